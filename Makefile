@@ -39,9 +39,9 @@ bench: ## benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
 # $(value RUN) keeps the $ at the end of a regular expression.
-bench-compare: build ## measure beside nats-server and update docs/reference/performance.md; RUN (a regexp), ROUNDS (5) and SCALE (1) shorten it
+bench-compare: build ## measure beside nats-server and rewrite the published figures; RUN (a regexp) only prints; ROUNDS (5), SCALE (1)
 	peer=$$(.ci/peers | grep /nats-server-v) && $(GO) run ./test/compare -bin midge=./midge -bin nats-server="$$peer" -page docs/reference/performance.md \
-		-rounds $(or $(ROUNDS),5) -scale $(or $(SCALE),1) $(if $(value RUN),-run '$(value RUN)')
+		-readme README.md -rounds $(or $(ROUNDS),5) -scale $(or $(SCALE),1) $(if $(value RUN),-run '$(value RUN)')
 
 pictures: build ## retake the pictures of the README, with chromium
 	MIDGE_PICTURES=$(CURDIR)/docs/images MIDGE_TEST_BIN=$(CURDIR)/midge $(GO) test -count 1 -run ReadmePictures ./test/browser

@@ -13,8 +13,8 @@ import (
 
 const requireVerifiedClientCert = tls.RequireAndVerifyClientCert
 
-// inProcessTLSFallback is how long a server with handshake_first and no fallback of its own waits for the handshake of
-// an in-process client, before it sends INFO without TLS.
+// inProcessTLSFallback is how long the server waits for an in-process client to start a TLS handshake before it sends
+// INFO without TLS. It applies if handshake_first is set without a fallback delay.
 const inProcessTLSFallback = 500 * time.Millisecond
 
 // Serve serves a client connection on the caller's goroutine until the connection closes.
@@ -33,7 +33,7 @@ func (s *Server) Serve(nc net.Conn) {
 			reason = protocol.ProtocolViolation
 			s.broker.Log().Warnf("Error reading PROXY protocol header from %s: %v", nc.RemoteAddr(), err)
 		}
-		c.conn.Discard(reason)
+		c.conn.AbortHandshake(reason)
 		return
 	}
 	c.expectConnect()
@@ -45,16 +45,16 @@ func (s *Server) Serve(nc net.Conn) {
 // client expects a TLS handshake first.
 func (s *Server) Refuse(nc net.Conn, e *protocol.Error) {
 	c := s.newConn(nc)
-	c.conn.Uncount()
+	c.conn.ExcludeFromConnCount()
 	// An error in reading the PROXY header is ignored, because the connection is refused in any case.
 	_ = c.readProxyHeader(refusedHeaderTimeout)
 	if set := s.Settings(); set.TLS == nil || !set.HandshakeFirst || c.inProcess {
 		info := c.newInfo()
 		defer info.free()
-		c.conn.Send(info.text())
+		c.conn.Send(info.encode())
 		c.conn.Fail(e)
 	}
-	c.conn.Discard(e.Reason)
+	c.conn.AbortHandshake(e.Reason)
 }
 
 // handshakeError is an error of the TLS handshake.
@@ -157,7 +157,7 @@ func (c *Conn) sendInfo(nc net.Conn) error {
 			return err
 		}
 	}
-	if _, err := nc.Write(info.text()); err != nil {
+	if _, err := nc.Write(info.encode()); err != nil {
 		return err
 	}
 	return nc.SetWriteDeadline(time.Time{})

@@ -21,7 +21,7 @@ type Conn struct {
 	inProcess bool // the client is part of this process, so it may use TLS but need not
 
 	// Owned by the read loop.
-	core.Operations
+	core.OpDispatcher
 	verbose         bool // acknowledge each accepted operation with +OK
 	pedantic        bool // send an error for a publish to an invalid subject
 	noResponders    bool // send status 503 for a request that has no subscriber
@@ -42,7 +42,7 @@ func (s *Server) newConn(nc net.Conn) *Conn {
 	c := &Conn{server: s, inProcess: netx.IsPipe(nc), verbose: true, pedantic: true}
 	c.proxy, _ = nc.(*netx.ProxyConn)
 	c.conn = s.broker.NewConn(nc, core.KindClient, c)
-	c.Operations = core.NewOperations(c.conn, protocol.Client, c)
+	c.OpDispatcher = core.NewOpDispatcher(c.conn, protocol.Client, c)
 	s.conns.Store(c.conn.ID(), c)
 	c.applyLimits(s.Settings())
 	if s.Settings().SendNonce {
@@ -56,7 +56,7 @@ func (s *Server) newConn(nc net.Conn) *Conn {
 
 // applyLimits sets the connection's limits and ping settings.
 func (c *Conn) applyLimits(s *Settings) {
-	subs, payload := c.conn.Grant().RestrictLimits(s.MaxSubs, s.MaxPayload)
+	subs, payload := c.conn.Grant().EffectiveLimits(s.MaxSubs, s.MaxPayload)
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, subs)
 	c.conn.SetRetryWrites(s.RetryWrites)
 	c.conn.SetInputLimits(payload, s.MaxControlLine)
@@ -101,7 +101,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 func (c *Conn) handlePing() {
 	c.conn.HandlePing()
 	c.conn.LogSent("PONG")
-	if o := c.conn.Connect(); o == nil || o.Protocol < 1 || c.firstPongSent.Swap(true) {
+	if o := c.conn.ConnectOptions(); o == nil || o.Protocol < 1 || c.firstPongSent.Swap(true) {
 		return
 	}
 	info := c.newInfo()
@@ -111,7 +111,7 @@ func (c *Conn) handlePing() {
 	info.RemoteAccount = acc.Name()
 	info.IsSystem = acc == c.server.systemAccount()
 	info.AuthRequired = c.server.Settings().AuthRequired
-	c.conn.Reply(info.text())
+	c.conn.Reply(info.encode())
 }
 
 // Closed implements core.Peer. It stops the authentication timer and unregisters the client from the Server.

@@ -77,7 +77,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	if o.NamesAccount() {
 		return c.logError(protocol.ErrAuthorization)
 	}
-	c.conn.SetConnect(o)
+	c.conn.SetConnectOptions(o)
 	c.conn.SetName(o.Name)
 	if err := c.authenticateAndBind(o); err != nil {
 		return err
@@ -111,7 +111,7 @@ func (c *Conn) parseConnect(arg []byte) (o *protocol.Connect, err error) {
 	done := make(chan struct{})
 	c.server.broker.Go("connect", func() {
 		defer close(done)
-		o, err = protocol.ParseConnect(arg, c.conn.Connect())
+		o, err = protocol.ParseConnect(arg, c.conn.ConnectOptions())
 	})
 	<-done
 	return o, err

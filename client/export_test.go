@@ -77,7 +77,7 @@ func TestWhichMessagesAreExported(t *testing.T) {
 			if x == nil {
 				x = new(fakeExporter)
 			}
-			l.broker.SetExporter(x, exportingServer)
+			l.broker.SetSpanExporter(x, exportingServer)
 			l.pub.send(hpub("foo", row.headers, "hi") + "PING\r\n")
 			l.pub.expectLines("PONG")
 			if m, want := l.sub.readMsg(), "NATS/1.0\r\n"+strings.Join(row.headers, "\r\n")+"\r\n\r\n"; m.header != want {
@@ -111,7 +111,7 @@ func TestWhichMessagesAreExported(t *testing.T) {
 func TestRefusedMessagesAreExported(t *testing.T) {
 	x := new(fakeExporter)
 	l := newTraceFixture(t, func(s *client.Settings) { s.MaxPayload = 200 }, nil, "", access.Rules{PublishDeny: []string{"foo"}})
-	l.broker.SetExporter(x, exportingServer)
+	l.broker.SetSpanExporter(x, exportingServer)
 	l.pub.send(hpub("foo", []string{sampledLine}, "hi") + "PING\r\n")
 	l.pub.expectLines("-ERR 'Permissions Violation for Publish to \"foo\"'")
 	l.pub.expectLines("PONG")
@@ -133,7 +133,7 @@ func TestUnsampledAllocs(t *testing.T) {
 	}
 	for name, line := range unsampledLines {
 		r := newRoundtrip(t, hpubWithHeader(line), 10)
-		r.broker.SetExporter(new(fakeExporter), exportingServer)
+		r.broker.SetSpanExporter(new(fakeExporter), exportingServer)
 		for range 20 {
 			r.run(t)
 		}
@@ -162,7 +162,7 @@ func BenchmarkUnsampled(b *testing.B) {
 		for _, name := range []string{"inert", "unsampled"} {
 			b.Run("header="+name, func(b *testing.B) {
 				r := newRoundtrip(b, hpubWithHeader(unsampledLines[name]), 100)
-				r.broker.SetExporter(new(fakeExporter), exportingServer)
+				r.broker.SetSpanExporter(new(fakeExporter), exportingServer)
 				for b.Loop() {
 					r.run(b)
 				}

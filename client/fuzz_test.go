@@ -33,7 +33,7 @@ func FuzzClient(f *testing.F) {
 	s.MaxPayload, s.MaxPending, s.MaxSubs, s.ProtocolLog = 4000, 1<<20, 50, new(core.ProtocolLog)
 	s.PingInterval = 0 // do not send PINGs to the bystander client
 	b := newPipeServer(f, s)
-	b.broker.SetServer(&trace.Server{Name: "S1", ID: "NID"})
+	b.broker.SetTraceServerInfo(&trace.Server{Name: "S1", ID: "NID"})
 	acc := b.broker.Account("A")
 	acc.SetTracing(&core.Tracing{Dest: "tr", Sampling: 50})
 	maps, err := subject.NewMappings([]subject.Mapping{{Source: "m.*", Dests: []subject.MappingDest{{Subject: "a.$1", Percent: 50}}}}, "")

@@ -38,8 +38,8 @@ func (c *Conn) newInfo() *infoLine {
 	return i
 }
 
-// text returns the encoded INFO line, which is valid until free is called.
-func (i *infoLine) text() []byte {
+// encode returns the encoded INFO line, which is valid until free is called.
+func (i *infoLine) encode() []byte {
 	i.encoded = i.Append(i.encoded[:0])
 	return i.encoded
 }

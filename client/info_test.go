@@ -103,7 +103,7 @@ func TestLaterInfo(t *testing.T) {
 		t.Errorf("INFO %v", m)
 	}
 	one.expectNothingMore()
-	if cc.Connect().Name != "one" || cc.Name() != "one" || cc.TLSFirst() || cc.Nonce() != "" {
+	if cc.ConnectOptions().Name != "one" || cc.Name() != "one" || cc.TLSFirst() || cc.Nonce() != "" {
 		t.Errorf("the client is %q", cc.Name())
 	}
 }

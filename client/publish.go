@@ -22,37 +22,37 @@ func (c *Conn) publish(op protocol.Op, p *protocol.Parser) error {
 	}
 	pub := c.conn.Publisher()
 	acc := c.conn.Account()
-	m := pub.Push()
+	m := pub.PushFrame()
 	m.Account, m.Subject, m.Reply = acc, p.Subject, p.Reply
 	m.Wire, m.SizeText = p.Wire, p.SizeText
 	if op == protocol.OpHPub && p.HdrLen > 0 {
 		m.HdrLen, m.HdrText = p.HdrLen, p.HdrText
 	}
-	if acc.MayBeWatched(m.Subject) && acc.MaySecondTokenBeWatched(m.Subject) {
-		c.conn.MatchWatches(m)
+	if acc.MayBeWatched(m.Subject) {
+		c.conn.RecordIfWatched(m)
 	}
 	// The condition is that of Msg.WantsTrace, which is too large to be inlined.
-	if m.HdrLen > 0 && (trace.Wanted(m.Header(), acc.Tracing() != nil) || acc.HasViewHeader(m.Header())) && !c.startTrace(m) {
-		pub.Pop()
+	if m.HdrLen > 0 && (trace.Wanted(m.Header(), acc.Tracing() != nil) || acc.HasTraceViewHeader(m.Header())) && !c.startTrace(m) {
+		pub.PopFrame()
 		return nil
 	}
 	err := c.publishMsg(pub, m)
 	if err == nil && !c.verbose && !c.pedantic {
 		pub.StartBurst(m, p.Lead())
 	}
-	pub.Pop()
+	pub.PopFrame()
 	return err
 }
 
 // publishMsg applies the account's mappings to m, checks the client's permissions, and delivers m.
 func (c *Conn) publishMsg(pub *core.Publisher, m *core.Msg) error {
 	pub.CountReceived(m.Account, m.Size())
-	if m.Account.Mappings() != nil && !pub.MapClientMsg(m) {
+	if m.Account.Mappings() != nil && !pub.ApplySubjectMappings(m) {
 		c.replyOK()
 		return nil
 	}
 	if e := pub.CheckClientMsg(m); e != nil {
-		pub.Drop(m, drops.PublishDenied, nil)
+		pub.RecordDrop(m, drops.PublishDenied, nil)
 		return e
 	}
 	c.replyOK()

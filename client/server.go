@@ -44,9 +44,9 @@ func (s *Server) Apply(next *Settings) {
 // expect an INFO yet; it is sent one after that PONG. [P-27]
 func (s *Server) SendInfo() {
 	s.eachConn(func(c *Conn) {
-		if o := c.conn.Connect(); o != nil && o.Protocol >= 1 && c.firstPongSent.Load() {
+		if o := c.conn.ConnectOptions(); o != nil && o.Protocol >= 1 && c.firstPongSent.Load() {
 			info := c.newInfo()
-			c.conn.Send(info.text())
+			c.conn.Send(info.encode())
 			info.free()
 		}
 	})
@@ -63,7 +63,7 @@ func (s *Server) SendLameDuck(id uint64) bool {
 	info := c.newInfo()
 	defer info.free()
 	info.LameDuck = true
-	c.conn.Send(info.text())
+	c.conn.Send(info.encode())
 	return true
 }
 

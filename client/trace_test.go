@@ -74,7 +74,7 @@ func newTraceFixture(t testing.TB, set func(*client.Settings), tracing *core.Tra
 		set(s)
 	}
 	l := &traceFixture{testServer: newTestServer(t, s)}
-	l.broker.SetServer(&trace.Server{Name: "S1", Host: "0.0.0.0", ID: "NID", Version: "2.15.2"})
+	l.broker.SetTraceServerInfo(&trace.Server{Name: "S1", Host: "0.0.0.0", ID: "NID", Version: "2.15.2"})
 	l.acc = l.broker.Account("A")
 	l.acc.SetTracing(tracing)
 	l.grant = func(o *protocol.Connect) (*core.Grant, error) {
@@ -482,7 +482,7 @@ func TestTraceMessagesBypassPublisherRules(t *testing.T) {
 // [trace.md 8.2]
 func TestTraceWithoutSystemAccount(t *testing.T) {
 	l := newTraceFixture(t, nil, nil, "")
-	l.broker.SetServer(nil)
+	l.broker.SetTraceServerInfo(nil)
 	l.pub.send(hpub("foo", []string{"Nats-Trace-Dest: tr"}, "1") + hpub("foo", []string{"Nats-Trace-Dest: tr", "Nats-Trace-Only: 1"}, "2") + "PING\r\n")
 	l.pub.expectLines("PONG")
 	if m := l.sub.readMsg(); m.payload != "1" {

@@ -13,7 +13,7 @@ import (
 // startTrace decides whether a message with tracing headers is traced, and if so starts the trace. It returns false if
 // the message must be dropped.
 func (c *Conn) startTrace(m *core.Msg) (process bool) {
-	return c.conn.StartTrace(m, core.TraceRules{ShouldSample: core.ShouldSample, MayTrace: c.mayTrace})
+	return c.conn.StartTrace(m, core.TraceOptions{ShouldSample: core.ShouldSample, MayTrace: c.mayTrace})
 }
 
 // mayTrace reports whether the client has permission to publish to the trace destination dest, and sends the client an
@@ -42,21 +42,20 @@ func (s *Server) AllowTraceInbox(id uint64, inbox string) *core.Conn {
 	return c.conn
 }
 
-// Refused logs the error when the parser rejects input from the client. If the input is a message that exceeds the
-// maximum payload, Refused also traces that message, provided that its tracing headers arrived together with the
+// HandleParseError logs the error when the parser rejects input from the client. If the input is a message that exceeds the
+// maximum payload, HandleParseError also traces that message, provided that its tracing headers arrived together with the
 // control line. The payload is never read. [T-23]
-func (c *Conn) Refused(err error, p *protocol.Parser) {
+func (c *Conn) HandleParseError(err error, p *protocol.Parser) {
 	c.logParseError(err, p)
 	if !errors.Is(err, protocol.ErrMaxPayload) || c.conn.Grant() == nil {
 		return
 	}
 	acc := c.conn.Account()
 	h, traced := trace.Scan(p.Wire)
-	traced = traced && h.OriginAccount == "" && trace.Wanted(p.Wire, acc.Tracing() != nil)
-	if !traced || !h.Only { // a trace-only message was never meant to be delivered
-		c.conn.Publisher().DropTooLarge(acc, p.Subject)
+	if !h.Only { // a trace-only message was never meant to be delivered
+		c.conn.Publisher().RecordTooLargeDrop(acc, p.Subject)
 	}
-	if !traced {
+	if !traced || h.OriginAccount != "" || !trace.Wanted(p.Wire, acc.Tracing() != nil) {
 		return
 	}
 	if t := acc.Tracing(); h.External {
@@ -68,5 +67,5 @@ func (c *Conn) Refused(err error, p *protocol.Parser) {
 	if h.Dest != "" && (len(h.Dest) > c.server.broker.MaxSubjectLen() || !subject.ValidLiteral(h.Dest) || !c.mayTrace(h.Dest)) {
 		return
 	}
-	c.conn.TraceTooLarge(h, acc, p)
+	c.conn.TraceOversizedMsg(h, acc, p)
 }

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"io"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -59,6 +60,17 @@ func TestRememberedMissHidesNoMatch(t *testing.T) {
 	}
 }
 
+// A client that takes a watched name with a second CONNECT is watched, also on subjects that it has used before.
+func TestWatchSeesRenamedClient(t *testing.T) {
+	b := newPipeServer(t, defaults())
+	w := startWatch(b.broker, watch.Spec{Subject: ">", Client: "second"})
+	const publish = "PUB a 0\r\n\r\n"
+	b.clients.Serve(&repeatingConn{first: quietConnect + publish + `CONNECT {"verbose":false,"name":"second"}` + "\r\n" + publish})
+	if s := w.Stats(); s.Reported+s.Skipped != 1 {
+		t.Errorf("%+v, want 1 in all", s)
+	}
+}
+
 // BenchmarkUnwatchedPublish measures what a watch costs the messages that it does not match. They have reply subjects,
 // so that they form no burst. [D-25]
 func BenchmarkUnwatchedPublish(b *testing.B) {
@@ -71,6 +83,12 @@ func BenchmarkUnwatchedPublish(b *testing.B) {
 		"similar":     strings.Repeat(msg("PUB perf.xa reply 128")+msg("PUB perf.xc reply 128"), 100),
 		"alternating": strings.Repeat(msg("PUB perf.a reply 128")+msg("PUB perf.c reply 128"), 100),
 	}
+	// These subjects are too many for the publisher's match cache.
+	var uncached strings.Builder
+	for i := range 100_000 {
+		uncached.WriteString(msg("PUB perf.x" + strconv.Itoa(i) + " reply 128"))
+	}
+	batches["uncached"] = uncached.String()
 	for kind, batch := range batches {
 		for name, pattern := range map[string]string{"none": "", "prefix": "orders.>", "wildcard": "*.new", "sibling": "perf.b.>", "inner": "*.x.>"} {
 			b.Run(kind+"/"+name, func(b *testing.B) {
@@ -79,7 +97,7 @@ func BenchmarkUnwatchedPublish(b *testing.B) {
 					startWatch(s.broker, watch.Spec{Subject: pattern})
 				}
 				input := []io.Reader{strings.NewReader(quietConnect + "SUB *.* 1\r\n")}
-				for range b.N/200 + 1 {
+				for range b.N/strings.Count(batch, "PUB ") + 1 {
 					input = append(input, strings.NewReader(batch))
 				}
 				s.clients.Serve(&discardingConn{input: io.MultiReader(input...)})

@@ -99,7 +99,7 @@ func newPipeServer(t testing.TB, s *client.Settings) *testServer {
 	log := logging.New(b.log)
 	log.SetLevels(true, true)
 	b.broker = core.New(b.group, log)
-	b.broker.SetEvents(b)
+	b.broker.SetConnObserver(b)
 	info := func(i *protocol.Info) { *i = protocol.Info{ServerID: "ID", ServerName: "test", Version: "2.15.2"} }
 	b.clients = client.NewServer(b.broker, b, info, func() *core.Account { return b.system }, s)
 	t.Cleanup(func() {

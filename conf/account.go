@@ -16,7 +16,7 @@ type Account struct {
 	Limits             *AccountLimits
 	DefaultPermissions *Permissions
 	TraceDest          string     // subject for the traces of messages that a traceparent header selects
-	TraceSampling      int        // percentage to trace of the messages whose traceparent has the sampled flag
+	TraceSampling      int        // percentage of messages to trace, among those with a sampled traceparent
 	TraceView          trace.View // applies if it is stricter than the server's view [D-2]
 	TraceViewPos       Pos
 	JetStream          *JetStreamLimits

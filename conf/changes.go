@@ -13,8 +13,8 @@ func describeChanges(old, next *Options) *Changes {
 	c.compareLogging(old, next)
 	c.compareUsers(old, next)
 	c.compareLimits(old, next)
-	c.compareLinks(old, next)
-	c.compareOther(old, next)
+	c.compareLinkOptions(old, next)
+	c.compareTLSAndMiscOptions(old, next)
 	c.compareMQTT(&old.MQTT, &next.MQTT)
 	return c
 }
@@ -67,9 +67,9 @@ func (c *Changes) compareLimits(old, next *Options) {
 	c.addIf(old.MaxPayload != next.MaxPayload, "max_payload", next.MaxPayload)
 }
 
-// compareLinks adds a log line for each changed option of routes, gateways, JetStream, log output, and the PID and
+// compareLinkOptions adds a log line for each changed option of routes, gateways, JetStream, log output, and the PID and
 // ports files. These options are grouped because nats-server logs their changes in this order.
-func (c *Changes) compareLinks(old, next *Options) {
+func (c *Changes) compareLinkOptions(old, next *Options) {
 	c.addIf(optionsDiffer(old.Cluster, next.Cluster), "cluster")
 	c.addIf(optionsDiffer(old.Gateway.Users(), next.Gateway.Users()) || !slices.EqualFunc(old.Gateway.Gateways, next.Gateway.Gateways,
 		func(a, b *RemoteGatewayOpts) bool { return !optionsDiffer(a.URLs, b.URLs) }), "gateway authorization")
@@ -83,8 +83,8 @@ func (c *Changes) compareLinks(old, next *Options) {
 	c.addIf(optionsDiffer(old.Routes, next.Routes), "cluster routes")
 }
 
-// compareOther adds a log line for each change to TLS, OCSP, OTLP and miscellaneous options such as tags.
-func (c *Changes) compareOther(old, next *Options) {
+// compareTLSAndMiscOptions adds a log line for each change to TLS, OCSP, OTLP and miscellaneous options such as tags.
+func (c *Changes) compareTLSAndMiscOptions(old, next *Options) {
 	c.addIf(old.TLSTimeout != next.TLSTimeout, "tls timeout", next.TLSTimeout)
 	state := "disabled"
 	if next.TLSConfig != nil {

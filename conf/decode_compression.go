@@ -96,7 +96,7 @@ func linkWriteTimeoutOption[T any](target func(*T) *string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		decode(d, to, f)
 		if *target(to) == WriteClose {
-			d.noteNoEffect(f, "links are closed only if they take nothing within the write deadline")
+			d.reportOptionHasNoEffect(f, "links are closed only if they take nothing within the write deadline")
 		}
 	}
 }

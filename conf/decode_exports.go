@@ -137,7 +137,7 @@ func (d *decoder) decodeLatencySampling(f *field) int {
 // decodeExports decodes an account's list of exports.
 func (d *decoder) decodeExports(f *field) []*Export {
 	var list []*Export
-	for _, n := range d.mapList(f, "Exports should", "export entry") {
+	for _, n := range d.decodeListOfMaps(f, "Exports should", "export entry") {
 		e := &exportEntry{Export: Export{Pos: Pos(n.Pos)}}
 		before := len(d.problems)
 		decodeBlock(d, exportFields, e, n.Value.(*tree), unknownField)

@@ -82,7 +82,7 @@ func (d *decoder) decodeImportSource(f *field) (s importSource) {
 func (d *decoder) decodeImports(f *field) []*Import {
 	var list []*Import
 	services := make(map[string]*Import)
-	for _, n := range d.mapList(f, "Imports should", "import entry") {
+	for _, n := range d.decodeListOfMaps(f, "Imports should", "import entry") {
 		i := &importEntry{Import: Import{Pos: Pos(n.Pos)}}
 		before := len(d.problems)
 		decodeBlock(d, importFields, i, n.Value.(*tree), unknownField)

@@ -38,7 +38,7 @@ func (d *decoder) decodeLeafUsers(f *field) []*User {
 		switch {
 		case len(d.problems) > before:
 		case u.Username == "":
-			d.fail(entryPos(n, t), "User entry requires a user")
+			d.fail(mapErrorPos(n, t), "User entry requires a user")
 		default:
 			users = append(users, u)
 		}

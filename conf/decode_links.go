@@ -124,7 +124,7 @@ func initGatewayFields() {
 		"write_deadline":  durationOption(func(g *G) *time.Duration { return &g.WriteDeadline }),
 		"write_timeout":   linkWriteTimeoutOption(func(g *G) *string { return &g.WriteTimeout }),
 		"gateways": func(d *decoder, g *G, f *field) {
-			for _, n := range d.mapList(f, "Expected gateways field to", "gateway entry") {
+			for _, n := range d.decodeListOfMaps(f, "Expected gateways field to", "gateway entry") {
 				r := new(RemoteGatewayOpts)
 				decodeBlock(d, remoteGatewayFields, r, n.Value.(*tree), unknownField)
 				g.Gateways = append(g.Gateways, r)
@@ -152,7 +152,7 @@ func initLeafFields() {
 		"tls":            tlsOption(func(l *L) tlsOptionFields { return tlsOptionFields{&l.TLSConfig, &l.TLSTimeout, &l.TLSBlock} }, &tlsFields),
 		"advertise":      stringOption(func(l *L) *string { return &l.Advertise }),
 		"no_advertise":   boolOption(func(l *L) *bool { return &l.NoAdvertise }),
-		"reconnect":      quietDurationOption(func(l *L) *time.Duration { return &l.ReconnectInterval }),
+		"reconnect":      durationOrSecondsOption(func(l *L) *time.Duration { return &l.ReconnectInterval }),
 		"dial_timeout":   warnIfNegative(negativeHubTimeout, durationOption(func(l *L) *time.Duration { return &l.DialTimeout })),
 		"min_version":    decodeLeafMinVersion,
 		"compression":    compressionOption(func(l *L) (*string, *[]time.Duration) { return &l.Compression, &l.CompressionRTT }, "s2_auto"),
@@ -160,7 +160,7 @@ func initLeafFields() {
 		"write_deadline": durationOption(func(l *L) *time.Duration { return &l.WriteDeadline }),
 		"write_timeout":  linkWriteTimeoutOption(func(l *L) *string { return &l.WriteTimeout }),
 		"remotes": func(d *decoder, l *L, f *field) {
-			for _, n := range d.mapList(f, "Expected remotes field to", "remote leafnode entry") {
+			for _, n := range d.decodeListOfMaps(f, "Expected remotes field to", "remote leafnode entry") {
 				r := new(RemoteLeafOpts)
 				decodeBlock(d, leafRemoteFields, r, n.Value.(*tree), unknownField)
 				l.Remotes = append(l.Remotes, r)

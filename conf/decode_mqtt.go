@@ -36,7 +36,7 @@ func init() {
 		},
 		"consumer_replicas": func(d *decoder, m *M, f *field) {
 			d.warn(f.Pos, "invalid use of field %q: consumer replicas setting ignored in this server version", f.Key)
-			d.noteNoEffect(f, "consumers have the replicas of their stream")
+			d.reportOptionHasNoEffect(f, "consumers have the replicas of their stream")
 		},
 	}
 	mqttFields.addAliases("host", "net")

@@ -40,7 +40,7 @@ func decodeOCSPPeer(d *decoder, t *tlsEntry, f *field) {
 		p.ClockSkew = DefaultOCSPClockSkew
 	}
 	if m, ok := f.Node.Value.(*tree); ok && !hasField(m, "verify") {
-		d.noteNoEffect(f, "it checks nothing without verify: true in its map")
+		d.reportOptionHasNoEffect(f, "it checks nothing without verify: true in its map")
 	}
 	t.OCSPPeer = p
 }

@@ -25,7 +25,7 @@ func decodeProxies(d *decoder, o *Options, f *field) {
 			var v proxy
 			decodeBlock(d, one, &v, entry, unknownField)
 			if !validUserKey(v.key) {
-				d.fail(entryPos(n, entry), "proxy trusted key %q is invalid", v.key)
+				d.fail(mapErrorPos(n, entry), "proxy trusted key %q is invalid", v.key)
 			}
 			p.trusted = append(p.trusted, v.key)
 		}

@@ -94,7 +94,7 @@ func (d *decoder) checkResolver(r *Resolver, at position) {
 	}
 }
 
-func decodePreload(d *decoder, o *Options, f *field) {
+func decodeResolverPreload(d *decoder, o *Options, f *field) {
 	r := o.ensureResolver()
 	t, ok := f.Node.Value.(*tree)
 	if !ok {

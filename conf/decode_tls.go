@@ -151,7 +151,7 @@ func pinnedCertVerifier(keys []string) func(tls.ConnectionState) error {
 
 func (d *decoder) decodeCertFiles(f *field) []certFiles {
 	var list []certFiles
-	for _, n := range d.mapList(f, "certs should", "certs entry") {
+	for _, n := range d.decodeListOfMaps(f, "certs should", "certs entry") {
 		var c certFiles
 		decodeBlock(d, optionDecoders[certFiles]{
 			"cert_file": stringOption(func(c *certFiles) *string { return &c.cert }),

@@ -62,7 +62,7 @@ func init() { //nolint:funlen // a table
 		"operator":          decodeOperators,
 		"trusted_keys":      decodeTrustedKeys,
 		"resolver":          decodeResolver,
-		"resolver_preload":  decodePreload,
+		"resolver_preload":  decodeResolverPreload,
 		"resolver_tls": func(d *decoder, o *O, f *field) {
 			if t, cfg := d.decodeTLSBlock(f, tlsFields); t != nil {
 				o.ResolverTLS = cfg

@@ -31,7 +31,7 @@ var traceFields = optionDecoders[Options]{
 		o.MsgTrace.View, o.MsgTrace.ViewPos = d.decodeTraceView(f), Pos(f.Pos)
 	},
 	"insiders": func(d *decoder, o *Options, f *field) {
-		o.MsgTrace.Insiders, o.MsgTrace.InsidersPos = d.checkedStrings(f, checkInsider), Pos(f.Pos)
+		o.MsgTrace.Insiders, o.MsgTrace.InsidersPos = d.validatedStringList(f, checkInsider), Pos(f.Pos)
 	},
 	"redact": decodeRedactedHeaders,
 	"sample": decodeTraceSamples,
@@ -53,7 +53,7 @@ var traceFields = optionDecoders[Options]{
 
 // decodeRedactedHeaders decodes the redact option, and warns about entries that have no effect. [D-12]
 func decodeRedactedHeaders(d *decoder, o *Options, f *field) {
-	o.MsgTrace.Redact = d.checkedStrings(f, checkRedactedHeader)
+	o.MsgTrace.Redact = d.validatedStringList(f, checkRedactedHeader)
 	for _, pattern := range o.MsgTrace.Redact {
 		if trace.IsNeverRedacted(strings.TrimSuffix(pattern, "*")) {
 			d.warn(f.Pos, "%q is never redacted, because traces cannot be assembled without it: remove it from redact", pattern)
@@ -61,7 +61,7 @@ func decodeRedactedHeaders(d *decoder, o *Options, f *field) {
 	}
 }
 
-// decodeTraceView decodes the view of the server or of an account. [D-2]
+// decodeTraceView decodes the view option of the server or of an account, which sets how much detail traces reveal. [D-2]
 func (d *decoder) decodeTraceView(f *field) trace.View {
 	name, isText := f.Node.Value.(string)
 	view, ok := trace.ParseView(strings.ToLower(name))
@@ -75,9 +75,9 @@ func (d *decoder) decodeTraceView(f *field) trace.View {
 	return view
 }
 
-// decodeTraceSamples decodes the list of standing watches. [D-26]
+// decodeTraceSamples decodes trace.sample, the list of rules that select messages for continuous tracing. [D-26]
 func decodeTraceSamples(d *decoder, o *Options, f *field) {
-	for _, n := range d.mapList(f, "sample should", "sample entry") {
+	for _, n := range d.decodeListOfMaps(f, "sample should", "sample entry") {
 		s, before := TraceSample{Rate: watch.DefaultRate}, len(d.problems)
 		decodeBlock(d, traceSampleFields, &s, n.Value.(*tree), unknownField)
 		switch {
@@ -101,9 +101,10 @@ var traceSampleFields = optionDecoders[TraceSample]{
 	"slower":  durationOption(func(s *TraceSample) *time.Duration { return &s.Slower }),
 }
 
-// checkReplacedTraceBlocks reports a view or redact option that is lost because t repeats the key of its block. The
-// last value of a key wins, so a "trace: true" added for debugging would otherwise open the domain.
-func (d *decoder) checkReplacedTraceBlocks(t *tree) {
+// checkDuplicateTraceBlocks reports an error if a duplicate key in t overrides a trace block that sets view or redact. The
+// last value of a key wins, so without this check, adding "trace: true" for debugging would silently expose the servers
+// and headers that the block hides.
+func (d *decoder) checkDuplicateTraceBlocks(t *tree) {
 	last := map[string]*field{}
 	for _, f := range slices.Backward(t.Fields) {
 		if !slices.Contains([]string{"trace", "msg_trace", "trace_dest"}, strings.ToLower(f.Key)) {

@@ -15,9 +15,9 @@ type userEntry struct {
 	nkeyPos              position
 }
 
-// entryPos returns the position at which to report an error about the map t as a whole: the position of its last
+// mapErrorPos returns the position at which to report an error about the map t as a whole: the position of its last
 // field, or the end of the map if it is empty.
-func entryPos(n *node, t *tree) position {
+func mapErrorPos(n *node, t *tree) position {
 	if len(t.Fields) == 0 {
 		return n.End
 	}
@@ -64,13 +64,13 @@ func (d *decoder) decodeUserList(f *field, acc *Account) (users []*User, nkeys [
 		switch {
 		case len(d.problems) > before:
 		case e.nkey != "" && (e.user != "" || e.password != ""):
-			d.fail(entryPos(n, t), "Nkey users do not take usernames or passwords")
+			d.fail(mapErrorPos(n, t), "Nkey users do not take usernames or passwords")
 		case e.nkey != "" && !validUserKey(e.nkey):
 			d.fail(e.nkeyPos, "Not a valid public nkey for a user")
 		case e.nkey != "":
 			nkeys = append(nkeys, &NkeyUser{Nkey: e.nkey, Account: acc, Permissions: e.permissions, AllowedConnectionTypes: e.connectionTypes, ProxyRequired: e.proxyRequired, Pos: Pos(n.Pos)})
 		case e.user == "":
-			d.fail(entryPos(n, t), "User entry requires a user")
+			d.fail(mapErrorPos(n, t), "User entry requires a user")
 		default:
 			users = append(users, &User{
 				Username: e.user, Password: e.password, Account: acc, Permissions: e.permissions,

@@ -17,7 +17,7 @@ func init() {
 		"tls":               tlsOption(func(w *W) tlsOptionFields { return tlsOptionFields{&w.TLSConfig, &w.TLSTimeout, &w.TLSBlock} }, &tlsFields),
 		"same_origin":       boolOption(func(w *W) *bool { return &w.SameOrigin }),
 		"allowed_origins":   stringListOption(func(w *W) *[]string { return &w.AllowedOrigins }),
-		"handshake_timeout": warnIfNegative(negativeHandshakeTimeout, quietDurationOption(func(w *W) *time.Duration { return &w.HandshakeTimeout })),
+		"handshake_timeout": warnIfNegative(negativeHandshakeTimeout, durationOrSecondsOption(func(w *W) *time.Duration { return &w.HandshakeTimeout })),
 		"compression":       boolOption(func(w *W) *bool { return &w.Compression }),
 		"authorization": func(d *decoder, w *W, f *field) {
 			if a := d.decodeAuthorization(f, websocketMQTTAuthFields); a != nil {

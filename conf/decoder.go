@@ -76,7 +76,7 @@ const maxProblemsWithHints = 100
 func decodeBlock[T any](d *decoder, b optionDecoders[T], to *T, t *tree, unknown unknownKeyFormat) {
 	fields := t.EffectiveFields()
 	if len(fields) < len(t.Fields) {
-		d.checkReplacedTraceBlocks(t)
+		d.checkDuplicateTraceBlocks(t)
 	}
 	for _, f := range fields {
 		if decode := b[strings.ToLower(f.Key)]; decode != nil {
@@ -174,8 +174,8 @@ func durationOption[T any](target func(*T) *time.Duration) decodeField[T] {
 	return newDurationDecoder(target, false)
 }
 
-// quietDurationOption returns a decoder for a duration option that accepts an integer number of seconds without a warning.
-func quietDurationOption[T any](target func(*T) *time.Duration) decodeField[T] {
+// durationOrSecondsOption returns a decoder for a duration option that accepts an integer number of seconds without a warning.
+func durationOrSecondsOption[T any](target func(*T) *time.Duration) decodeField[T] {
 	return newDurationDecoder(target, true)
 }
 
@@ -252,8 +252,9 @@ func (d *decoder) stringList(f *field) []string {
 	return texts
 }
 
-// checkedStrings is like stringList, and reports the error that check returns for a string at that string's position.
-func (d *decoder) checkedStrings(f *field, check func(string) error) (texts []string) {
+// validatedStringList is like stringList, but also validates each string with check. An error is reported at the position of
+// the invalid string.
+func (d *decoder) validatedStringList(f *field, check func(string) error) (texts []string) {
 	for _, w := range d.stringsWithPos(f) {
 		d.failOnError(w.pos, check(w.text))
 		texts = append(texts, w.text)
@@ -289,10 +290,10 @@ func (d *decoder) stringsWithPos(f *field) []stringWithPos {
 	}
 }
 
-// mapList returns the elements of f, whose value must be a list of maps. The other arguments are parts of error
+// decodeListOfMaps returns the elements of f, whose value must be a list of maps. The other arguments are parts of error
 // messages: listPrefix, such as "Imports should", precedes "be an array", and entryName, such as "import entry",
 // names an element that is not a map.
-func (d *decoder) mapList(f *field, listPrefix, entryName string) []*node {
+func (d *decoder) decodeListOfMaps(f *field, listPrefix, entryName string) []*node {
 	list, ok := f.Node.Value.([]*node)
 	if !ok {
 		d.fail(f.Pos, "%s be an array, got %s", listPrefix, typeName(f.Node.Value))

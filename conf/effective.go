@@ -48,7 +48,7 @@ func (o *Options) findIneffectiveOptions() *ineffectiveOptions {
 	f.checkListenerAuth(o)
 	f.checkLinkPasswords(o)
 	f.checkClientTLS(o)
-	f.checkOtherTLS(o)
+	f.checkLinkAndWebSocketTLS(o)
 	f.checkMsgTrace(o)
 	f.checkMQTT(o)
 	f.warnIf(o.JetStream && o.JetStreamCipher != "" && o.JetStreamKey == "" && o.JetStreamOldKey == "", "jetstream.cipher",
@@ -176,9 +176,9 @@ func (f *ineffectiveOptions) checkPinnedCerts(path string, b *TLS, c *tls.Config
 		"TLSConfig has no VerifyConnection that checks them")
 }
 
-// checkOtherTLS looks for options that would not take effect in the tls blocks of the cluster, gateway, leafnode and
+// checkLinkAndWebSocketTLS looks for options that would not take effect in the tls blocks of the cluster, gateway, leafnode and
 // WebSocket listeners, and of leafnode and gateway remotes.
-func (f *ineffectiveOptions) checkOtherTLS(o *Options) {
+func (f *ineffectiveOptions) checkLinkAndWebSocketTLS(o *Options) {
 	for _, l := range []struct {
 		path   string
 		block  *TLS

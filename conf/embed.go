@@ -31,7 +31,7 @@ func (o *Options) Reread() (*Options, *Report, error) {
 	}
 	next := o.base.Clone()
 	next.base = o.base
-	return decodeOnTopOf(next, t, o.ConfigFile)
+	return decodeIntoOptions(next, t, o.ConfigFile)
 }
 
 // Clone returns a deep copy of o, including its slices, accounts and TLS settings. Functions, the AccountResolver and

@@ -77,7 +77,7 @@ func tokenAt(subj string, n int) string {
 func (c *importChecker) checkImport(a *Account, im *Import, seen map[string]bool) {
 	word, subj := kindAndSubject(im.Stream, im.Service)
 	from := c.accountsByName[im.Account]
-	switch why := im.checkLocalSubject(); {
+	switch why := im.localSubjectProblem(); {
 	case from == nil:
 		c.addProblem("%q account not defined for %s import", im.Account, word)
 	case from.ExportOf(a.Name, im) == nil:
@@ -99,9 +99,9 @@ func (c *importChecker) checkImport(a *Account, im *Import, seen map[string]bool
 	}
 }
 
-// checkLocalSubject checks the import's Prefix or To field, which determine its subject in the importing account. It
+// localSubjectProblem checks the import's Prefix or To field, which determine its subject in the importing account. It
 // returns a description of the problem, or "" if there is none.
-func (im *Import) checkLocalSubject() string {
+func (im *Import) localSubjectProblem() string {
 	word, subj := kindAndSubject(im.Stream, im.Service)
 	if im.Stream != "" && im.Prefix != "" {
 		if !subject.ValidLiteral(im.Prefix) {

@@ -40,7 +40,7 @@ func valueKindName(v any) string {
 func (d *decoder) failWrongType(at position, key string, n *node, want string) {
 	text, isText := n.Value.(string)
 	switch have := valueKindName(n.Value); {
-	case isText && n.Quoted && kindWithoutQuotes(text) == want:
+	case isText && n.Quoted && valueKindIfUnquoted(text) == want:
 		d.fail(at, "%s has to be %s, and quotes make it text: write %s: %s", key, want, key, text)
 	case want == kindText && (have == kindNumber || have == kindBool || have == kindTime):
 		d.fail(at, "%s has to be text, not %s: put it in quotes", key, have)
@@ -52,8 +52,8 @@ func (d *decoder) failWrongType(at position, key string, n *node, want string) {
 	}
 }
 
-// kindWithoutQuotes returns the kind of value that the parser would read if text were written without quotes.
-func kindWithoutQuotes(text string) string {
+// valueKindIfUnquoted returns the kind of value that the parser would read if text were written without quotes.
+func valueKindIfUnquoted(text string) string {
 	if _, _, ok := conflang.SplitInteger(text); ok {
 		return kindNumber
 	}

@@ -78,9 +78,9 @@ func decodeLinkUsers(d *decoder, a *authBlock, f *field) {
 		switch {
 		case len(d.problems) > before:
 		case u.Username == "":
-			d.fail(entryPos(n, t), "User entry requires a user")
+			d.fail(mapErrorPos(n, t), "User entry requires a user")
 		case u.Password == "":
-			d.fail(entryPos(n, t), "User entry would admit a server without a password: give it one")
+			d.fail(mapErrorPos(n, t), "User entry would admit a server without a password: give it one")
 		}
 		a.otherUsers = append(a.otherUsers, u)
 	}

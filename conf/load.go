@@ -27,12 +27,12 @@ func Parse(text, name string) (*Options, *Report, error) {
 }
 
 func decode(t *tree, name string) (*Options, *Report, error) {
-	return decodeOnTopOf(&Options{Logtime: true, JetStreamStrict: true}, t, name)
+	return decodeIntoOptions(&Options{Logtime: true, JetStreamStrict: true}, t, name)
 }
 
-// decodeOnTopOf decodes the parsed file t into o. Options that the file does not set keep the values that they have in
+// decodeIntoOptions decodes the parsed file t into o. Options that the file does not set keep the values that they have in
 // o.
-func decodeOnTopOf(o *Options, t *tree, name string) (*Options, *Report, error) {
+func decodeIntoOptions(o *Options, t *tree, name string) (*Options, *Report, error) {
 	digest, err := t.Digest()
 	if err != nil {
 		return nil, nil, err

@@ -15,7 +15,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Limits of the trace block. The lists are searched for each traced message, and the samples for each message.
+// Size limits for the trace block. They bound the cost per message: the insiders and redacted headers are searched for
+// each traced message, and the sampling rules for every message.
 const (
 	maxTraceDomainBytes = 256
 	maxTraceInsiders    = 1024
@@ -26,10 +27,10 @@ const (
 // MsgTraceOpts configures who sees message traces, and which messages the server traces without being asked. The zero
 // value shows everything to every publisher. [trace-control.md 1]
 type MsgTraceOpts struct {
-	// Domain names the tracing domain. If it is empty and View is not trace.ViewFull, the cluster's name is used, or
-	// else the server's. [D-13]
+	// Domain names the tracing domain, a group of servers that traces can show as a single hop. If Domain is empty and
+	// View is not trace.ViewFull, the cluster's name is used, or else the server's. [D-13]
 	Domain string
-	// View is how much of the domain a trace shows to everybody but the insiders.
+	// View sets how much traces reveal about the domain to users who are not listed in Insiders.
 	View    trace.View
 	ViewPos Pos
 	// Insiders lists who may ask for full traces, each as ACCOUNT or ACCOUNT/USER. In operator mode both are public keys.
@@ -37,7 +38,7 @@ type MsgTraceOpts struct {
 	InsidersPos Pos
 	// Redact lists the headers whose values no trace shows. A name that ends in * is a prefix. [D-12]
 	Redact []string
-	// Sample lists the standing watches. [D-26]
+	// Sample lists the standing watches: rules that select messages for continuous tracing. [D-26]
 	Sample []TraceSample
 }
 
@@ -76,7 +77,8 @@ func checkInsider(entry string) error {
 	return nil
 }
 
-// checkRedactedHeader refuses a pattern that cannot match, because the header that was meant would stay visible.
+// checkRedactedHeader returns an error if pattern can never match a header name. Such a typo would leave the intended
+// header unredacted.
 func checkRedactedHeader(pattern string) error {
 	name := strings.TrimSuffix(pattern, "*")
 	if pattern == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(":*,", r) }) {
@@ -172,8 +174,8 @@ func (o *Options) checkInsiderExists(entry string) error {
 	return nil
 }
 
-// checkMsgTrace looks for entries of the trace block that have no effect. An unknown insider is only a warning, because
-// it reveals nothing, and must not block the reload that removes a user.
+// checkMsgTrace looks for entries of the trace block that have no effect. An unknown user in the insiders list is only a
+// warning: the entry grants no access, and an error would block a reload that removes the user.
 func (f *ineffectiveOptions) checkMsgTrace(o *Options) {
 	for _, entry := range o.MsgTrace.Insiders {
 		if err := o.checkInsiderExists(entry); err != nil {

@@ -110,9 +110,9 @@ func checkOCSPListener(block *TLS, cfg *tls.Config) error {
 	case !block.VerifiesOCSP():
 		return nil
 	case cfg == nil:
-		return block.errorAtBlock("ocsp_peer needs TLS, which is switched off: switch it on, or remove ocsp_peer")
+		return block.errorWithBlockPos("ocsp_peer needs TLS, which is switched off: switch it on, or remove ocsp_peer")
 	case cfg.ClientAuth < tls.VerifyClientCertIfGiven:
-		return block.errorAtBlock("OCSP peer verification for client connections requires TLS verify (mTLS) to be enabled: add verify: true, or remove ocsp_peer")
+		return block.errorWithBlockPos("OCSP peer verification for client connections requires TLS verify (mTLS) to be enabled: add verify: true, or remove ocsp_peer")
 	}
 	return nil
 }
@@ -121,12 +121,12 @@ func checkOCSPListener(block *TLS, cfg *tls.Config) error {
 // server's certificate chain.
 func checkOCSPDialer(block *TLS, cfg *tls.Config) error {
 	if block.VerifiesOCSP() && (cfg == nil || cfg.InsecureSkipVerify) {
-		return block.errorAtBlock("ocsp_peer needs a verified certificate: remove insecure, or remove ocsp_peer")
+		return block.errorWithBlockPos("ocsp_peer needs a verified certificate: remove insecure, or remove ocsp_peer")
 	}
 	return nil
 }
 
-// errorAtBlock returns an error with the given text, prefixed with the position of the tls block.
-func (t *TLS) errorAtBlock(text string) error {
+// errorWithBlockPos returns an error with the given text, prefixed with the position of the tls block.
+func (t *TLS) errorWithBlockPos(text string) error {
 	return errors.New(Problem{Pos: t.Pos, Text: text}.String())
 }

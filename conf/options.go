@@ -132,7 +132,7 @@ type Options struct {
 
 	// OTLP configures the export of traced messages as OpenTelemetry spans. It is nil if the file has no otlp option.
 	OTLP *OTLP
-	// MsgTrace configures the tracing domain, the redaction of headers, and standing watches.
+	// MsgTrace configures message tracing: which servers and headers traces reveal, and which messages are sampled.
 	MsgTrace MsgTraceOpts
 
 	// The following fields configure the HTTP monitoring listener.

@@ -107,13 +107,13 @@ func sameTLS(a, b *tls.Config) bool {
 	}
 	return a.ClientAuth == b.ClientAuth && a.MinVersion == b.MinVersion && a.InsecureSkipVerify == b.InsecureSkipVerify &&
 		slices.Equal(a.CipherSuites, b.CipherSuites) && slices.Equal(a.CurvePreferences, b.CurvePreferences) &&
-		samePool(a.RootCAs, b.RootCAs) && samePool(a.ClientCAs, b.ClientCAs) &&
+		sameCertPool(a.RootCAs, b.RootCAs) && sameCertPool(a.ClientCAs, b.ClientCAs) &&
 		slices.EqualFunc(a.Certificates, b.Certificates, func(a, b tls.Certificate) bool {
 			return slices.EqualFunc(a.Certificate, b.Certificate, slices.Equal[[]byte])
 		})
 }
 
-func samePool(a, b *x509.CertPool) bool {
+func sameCertPool(a, b *x509.CertPool) bool {
 	if a == nil || b == nil {
 		return a == b
 	}

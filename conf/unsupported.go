@@ -51,19 +51,19 @@ func isFalseOrEmpty(n *node) bool {
 // ignoredOption returns a decoder for a tuning option that does not apply to midge. The decoder discards the value and adds
 // a note to the report.
 func ignoredOption[T any](why string) decodeField[T] {
-	return func(d *decoder, _ *T, f *field) { d.noteNoEffect(f, why) }
+	return func(d *decoder, _ *T, f *field) { d.reportOptionHasNoEffect(f, why) }
 }
 
 // withNoEffectNote wraps decode so that it also adds a note to the report, saying that the option has no effect.
 func withNoEffectNote[T any](decode decodeField[T], why string) decodeField[T] {
 	return func(d *decoder, to *T, f *field) {
 		decode(d, to, f)
-		d.noteNoEffect(f, why)
+		d.reportOptionHasNoEffect(f, why)
 	}
 }
 
-// noteNoEffect adds a note to the report, saying that the option f has no effect and why.
-func (d *decoder) noteNoEffect(f *field, why string) {
+// reportOptionHasNoEffect adds a note to the report, saying that the option f has no effect and why.
+func (d *decoder) reportOptionHasNoEffect(f *field, why string) {
 	d.report.Notes = append(d.report.Notes, Problem{Pos: Pos(f.Pos), Text: fmt.Sprintf("%q has no effect: %s", f.Key, why)})
 }
 
@@ -75,7 +75,7 @@ func decodeFeatureFlags(d *decoder, o *Options, f *field) {
 	if t, ok := f.Node.Value.(*tree); ok {
 		for _, e := range t.EffectiveFields() {
 			if e.Key != "js_ack_fc_v2" && !e.UsedAsVariable {
-				d.noteNoEffect(e, whyNotApplicable)
+				d.reportOptionHasNoEffect(e, whyNotApplicable)
 			}
 		}
 	}
@@ -89,5 +89,5 @@ func decodeExtensionHint(d *decoder, _ *jetStreamEntry, f *field) {
 			"and reach the hub's streams by theirs")(d, nil, f)
 		return
 	}
-	d.noteNoEffect(f, "a leafnode never joins the JetStream cluster of its hub")
+	d.reportOptionHasNoEffect(f, "a leafnode never joins the JetStream cluster of its hub")
 }

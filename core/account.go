@@ -50,9 +50,9 @@ type Account struct {
 	handlersMu        sync.Mutex               // guards the field below; taken before any interestMu
 	importingHandlers map[*Subscription]string // internal subscriptions that also receive from stream imports, each with its JetStream stream's name or ""
 
-	remoteQueueMembers atomic.Int64        // number of queue group members on other servers
-	singleResponseSubs atomic.Int64        // number of subscriptions to the reply subject of one particular service request
-	measuredReplies    measuredReplyCounts // reply subjects of the account's pending requests whose latency is measured
+	remoteQueueMembers atomic.Int64          // number of queue group members on other servers
+	singleResponseSubs atomic.Int64          // number of subscriptions to the reply subject of one particular service request
+	measuredReplies    pendingLatencyReplies // reply subjects of the account's pending requests whose latency is measured
 
 	// interestMu makes a change of interest and its announcement to links one atomic step.
 	interestMu sync.Mutex
@@ -122,10 +122,10 @@ func (a *Account) SetMappings(m *subject.Mappings) {
 		s := newSubscription(a, nil, []byte(source.Source), nil, nil, time.Now().UnixNano())
 		s.private = true
 		a.mappingSources = append(a.mappingSources, s)
-		a.reportInterestLocked(s, 1)
+		a.notifyObserversLocked(s, 1)
 	}
 	for _, s := range before {
-		a.reportInterestLocked(s, -1)
+		a.notifyObserversLocked(s, -1)
 	}
 }
 
@@ -270,7 +270,7 @@ func (a *Account) Traffic() (in, out Traffic) { return a.traffic.in.load(), a.tr
 // LinkTraffic returns the part of the account's traffic that was received from and sent to other servers over links
 // of the given kind.
 func (a *Account) LinkTraffic(kind Kind) (in, out Traffic) {
-	f := &a.linkTraffic[kind.linkGroup()]
+	f := &a.linkTraffic[kind.linkStatsIndex()]
 	return f.in.load(), f.out.load()
 }
 
@@ -288,8 +288,8 @@ func (a *Account) Subscriptions() iter.Seq[*Subscription] {
 // SubscriptionCount returns the number of the account's subscriptions.
 func (a *Account) SubscriptionCount() int { return a.subs.Len() }
 
-// Index returns the account's subscriptions as a sublist, which looks them up by subject.
-func (a *Account) Index() *sublist.Sublist[*Subscription] { return a.subs }
+// Sublist returns the account's subscriptions as a sublist, which looks them up by subject.
+func (a *Account) Sublist() *sublist.Sublist[*Subscription] { return a.subs }
 
 // GatewaySubscriptions returns the other clusters' subscriptions that match subject, or all of them if subject is nil.
 // Those of the nearest cluster come first.

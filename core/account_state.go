@@ -4,9 +4,9 @@ package core
 
 import "github.com/midge-nats/midge/internal/pubsub/sublist"
 
-// accountState is a publisher's state for one account: its cache of subject matches and the statistics of the current
+// publisherAccountState is a publisher's state for one account: its cache of subject matches and the statistics of the current
 // batch. A publisher that sends requests to another account's service alternates between two of these states.
-type accountState struct {
+type publisherAccountState struct {
 	acc    *Account
 	cache  sublist.Cache[*Subscription]
 	stats  batchStats
@@ -16,7 +16,7 @@ type accountState struct {
 }
 
 // accountStateFor returns the publisher's state for acc, and marks that state as used in the current batch.
-func (p *Publisher) accountStateFor(acc *Account) *accountState {
+func (p *Publisher) accountStateFor(acc *Account) *publisherAccountState {
 	if l := p.currentAccount; l != nil && l.acc == acc {
 		return l
 	}
@@ -24,15 +24,15 @@ func (p *Publisher) accountStateFor(acc *Account) *accountState {
 }
 
 // switchAccount makes acc the publisher's current account and returns its state, creating the state if necessary.
-func (p *Publisher) switchAccount(acc *Account) *accountState {
+func (p *Publisher) switchAccount(acc *Account) *publisherAccountState {
 	l := p.previous
 	if l == nil || l.acc != acc {
 		l = p.accounts[acc]
 	}
 	if l == nil {
-		l = &accountState{acc: acc}
+		l = &publisherAccountState{acc: acc}
 		if p.accounts == nil {
-			p.accounts = make(map[*Account]*accountState, 1)
+			p.accounts = make(map[*Account]*publisherAccountState, 1)
 		}
 		p.accounts[acc] = l
 	}

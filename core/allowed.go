@@ -29,9 +29,9 @@ func (c *Conn) mayReceive(subj []byte, queue string) bool {
 	return g == nil || g.Permissions == nil || g.Permissions.MayReceive(subj, queue)
 }
 
-// responseRule returns the allow_responses rule for a reply subject that is about to be sent to the connection. It
+// allowResponsesRule returns the allow_responses rule for a reply subject that is about to be sent to the connection. It
 // returns nil if the connection has no such rule, or may publish to the reply subject anyway.
-func (c *Conn) responseRule(reply []byte) *access.Responses {
+func (c *Conn) allowResponsesRule(reply []byte) *access.Responses {
 	g := c.grant.Load()
 	if g == nil || !g.Permissions.MayRespond() || g.Permissions.MayPublish(reply) {
 		return nil
@@ -44,7 +44,7 @@ func (c *Conn) responseRule(reply []byte) *access.Responses {
 func (c *Conn) useResponsePermission(subj []byte) bool {
 	c.outbound.mu.Lock()
 	defer c.outbound.mu.Unlock()
-	if c.publisher.handlesTraceOnly() {
+	if c.publisher.isCurrentMsgTraceOnly() {
 		return c.replies.Permits(subj)
 	}
 	return c.replies.ConsumePermission(subj)

@@ -23,11 +23,11 @@ const (
 	linkPendingFactor = 8           // a link is closed when its backlog exceeds this multiple of max_pending
 )
 
-// stallLocked stalls the publisher briefly because the receiver c is slow. Only clients are stalled. Their stalls in
+// stallForSlowConsumerLocked stalls the publisher briefly because the receiver c is slow. Only clients are stalled. Their stalls in
 // one batch are limited to stallBudget in total, or to maxLinkStall if c is a link that has reached max_pending. The
 // result is a trace.NotDelivered reason if the message must not be queued, and "" otherwise. c.outbound.mu is released
 // during the wait.
-func (p *Publisher) stallLocked(c *Conn) string {
+func (p *Publisher) stallForSlowConsumerLocked(c *Conn) string {
 	o := &c.outbound
 	if o.flags&outClosed != 0 {
 		return trace.NotDeliveredClientClosed
@@ -93,6 +93,20 @@ func (p *Publisher) pauseForBacklog(c *Conn) {
 	waitUntilClosed(relief, maxBacklogPause)
 }
 
+// IsSoleSubscriberBacklogged reports whether subject has exactly one subscriber in this cluster, and that is a client of this
+// server whose backlog exceeds half of max_pending. A sender that can wait should then do so. Several subscribers never
+// count as backlogged, so that a slow one does not hold up the others.
+func (a *Account) IsSoleSubscriberBacklogged(subject []byte) bool {
+	sub, ok := a.subs.MatchSole(subject)
+	if !ok || sub.conn == nil || !sub.conn.Kind().IsClient() {
+		return false
+	}
+	o := &sub.conn.outbound
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.pendingBytes > o.maxPending/2
+}
+
 // waitUntilClosed waits until c is closed or limit has elapsed, and returns how long it waited.
 func waitUntilClosed(c <-chan struct{}, limit time.Duration) time.Duration {
 	began := time.Now()
@@ -105,10 +119,10 @@ func waitUntilClosed(c <-chan struct{}, limit time.Duration) time.Duration {
 	return time.Since(began)
 }
 
-// checkBacklog marks the connection as slow if its backlog is above the stall threshold, and closes it if the backlog
+// checkSlowConsumer marks the connection as slow if its backlog is above the stall threshold, and closes it if the backlog
 // exceeds its limit. It is called without c.outbound.mu, after a message or a protocol response has taken the backlog
 // above the stall threshold.
-func (c *Conn) checkBacklog() {
+func (c *Conn) checkSlowConsumer() {
 	o := &c.outbound
 	o.mu.Lock()
 	most := o.maxPending

@@ -222,7 +222,7 @@ func TestLinkIsWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		link := b.join(KindRoute, "")
-		link.SetLink(protocol.AppendRouteMsg, true, true)
+		link.ConfigureAsLink(protocol.AppendRouteMsg, true, true)
 		link.SetLimits(100_000, 10*time.Second, 0)
 		if err := link.AddInterest(link.Account(), []byte("a"), nil, nil, []byte("a"), 1); err != nil {
 			t.Fatal(err)

@@ -17,13 +17,14 @@ type Broker struct {
 	log                   Logger
 	subscriptionObservers []SubscriptionObserver
 	gateways              Gateways
-	events                Events
-	requesterInfo         func(c *Conn, service string) []byte // describes a requester in JSON; see SetRequesterInfo
-	latencies             Latencies
+	events                ConnObserver
+	requesterInfo         func(c *Conn, service string) []byte // describes a requester in JSON; see SetRequesterInfoFunc
+	latencies             LatencyObserver
 	limitsChanged         []func(acc *Account)
-	measuredReplySuffix   []byte // appended to the reply subjects of measured requests; see SetLatencies
+	measuredReplySuffix   []byte // appended to the reply subjects of measured requests; see SetLatencyObserver
 	reportInbox           string // last token of the subject on which other servers report about traces
-	// hiddenTraceWatch shows the operator the whole of traces that an account's destination gets in a hidden view. [D-11]
+	// hiddenTraceWatch publishes the full trace for the operator when an account's trace destination gets only a trace
+	// with the internal hops hidden. [D-11]
 	hiddenTraceWatch *Watch
 	sandbox          Sandbox // nil on an ordinary server
 
@@ -31,12 +32,15 @@ type Broker struct {
 	processorCount int // GOMAXPROCS when the broker was created
 	nextID         atomic.Uint64
 	conns          sync.Map      // uint64 -> *Conn
-	routes         sync.Map      // set of route connections (*Conn), which AwaitRoutes pings
+	routes         sync.Map      // set of route connections (*Conn), which PingRoutesAndWait pings
 	closeAllReason atomic.Uint32 // close reason + 1 after CloseAll; 0 before
 
-	mu       sync.Mutex // serializes writes to the accounts map; reads need no lock
-	accounts sync.Map   // string -> *Account
-	watches  []*Watch   // guarded by mu
+	mu           sync.Mutex // serializes writes to the accounts map; reads need no lock
+	accounts     sync.Map   // string -> *Account
+	watches      []*Watch   // guarded by mu
+	watchVersion uint64     // version of the latest watchSet
+
+	idlePublishers sync.Pool // see BorrowPublisher
 
 	traffic, clientTraffic    inOutTraffic            // traffic of all connections, and of clients only
 	subscriptions             atomic.Int64            // number of subscriptions in all accounts
@@ -46,20 +50,20 @@ type Broker struct {
 	stalls                    atomic.Int64            // how often a slow receiver has stalled a publisher
 	drops                     *drops.Ledger           // dropped messages that belong to no account; the pointer never changes
 	dropExamples              drops.Examples
-	noStall                   atomic.Bool                 // drop messages for slow consumers instead of stalling publishers
-	maxPayload, maxSubjectLen atomic.Int64                // bytes; see SetSizeLimits
-	protocolLog               atomic.Pointer[ProtocolLog] // nil: deliveries are not logged
-	streams                   atomic.Pointer[Streams]     // finds the stream that captures a subject; nil unless JetStream is clustered
+	noStall                   atomic.Bool                   // drop messages for slow consumers instead of stalling publishers
+	maxPayload, maxSubjectLen atomic.Int64                  // bytes; see SetSizeLimits
+	protocolLog               atomic.Pointer[ProtocolLog]   // nil: deliveries are not logged
+	streams                   atomic.Pointer[StreamLocator] // finds the stream that captures a subject; nil unless JetStream is clustered
 
 	// server identifies this server in the events and traces that it publishes. It is nil if there is no system
 	// account, and then no traces are published. [T-21]
 	server      atomic.Pointer[trace.Server]
-	seq         atomic.Uint64                   // last sequence number returned by NextSeq
+	seq         atomic.Uint64                   // last sequence number returned by NextEventSeq
 	spanExport  atomic.Pointer[spanExportState] // nil unless spans are exported
 	tracePolicy atomic.Pointer[TracePolicy]     // never nil
 
 	systemAccount               atomic.Pointer[Account]                    // nil if there is none
-	isSystemMember              atomic.Pointer[func(serverID string) bool] // see SetSystemMembers
+	isSystemMember              atomic.Pointer[func(serverID string) bool] // see SetSharesSystemAccountFunc
 	domainReports, watchReports reportTable
 	delayed                     delayQueue
 }
@@ -75,18 +79,18 @@ func New(g *group.Group, log Logger) *Broker {
 	return b
 }
 
-// SetEvents sets the observer that is notified when connections open and close. Call it before the first connection
+// SetConnObserver sets the observer that is notified when connections open and close. Call it before the first connection
 // is created.
-func (b *Broker) SetEvents(e Events) { b.events = e }
+func (b *Broker) SetConnObserver(e ConnObserver) { b.events = e }
 
 // SetGateways sets the component that forwards messages to other clusters. Call it before the first connection is
 // created.
 func (b *Broker) SetGateways(g Gateways) { b.gateways = g }
 
-// SetRequesterInfo sets the function that describes a requester in JSON, for service imports that have "share" set. The
+// SetRequesterInfoFunc sets the function that describes a requester in JSON, for service imports that have "share" set. The
 // function's service argument is usually empty. If the request passes through a chain of imports, it is the name of the
-// account that forwards the request. Call SetRequesterInfo before the first connection is created.
-func (b *Broker) SetRequesterInfo(fn func(c *Conn, service string) []byte) { b.requesterInfo = fn }
+// account that forwards the request. Call SetRequesterInfoFunc before the first connection is created.
+func (b *Broker) SetRequesterInfoFunc(fn func(c *Conn, service string) []byte) { b.requesterInfo = fn }
 
 // OnLimitsChanged adds a function that is called whenever the limits of an account change. Call OnLimitsChanged
 // before the first connection is created.
@@ -94,10 +98,10 @@ func (b *Broker) OnLimitsChanged(fn func(acc *Account)) {
 	b.limitsChanged = append(b.limitsChanged, fn)
 }
 
-// SetLatencies sets the receiver of service latency measurements. The name argument identifies this server in the reply
-// subjects of measured requests, and must consist of letters and digits. Call SetLatencies before the first connection
+// SetLatencyObserver sets the receiver of service latency measurements. The name argument identifies this server in the reply
+// subjects of measured requests, and must consist of letters and digits. Call SetLatencyObserver before the first connection
 // is created.
-func (b *Broker) SetLatencies(l Latencies, name string) {
+func (b *Broker) SetLatencyObserver(l LatencyObserver, name string) {
 	b.latencies, b.measuredReplySuffix = l, []byte("."+name+latencyReplySuffix)
 }
 
@@ -109,15 +113,15 @@ func (b *Broker) AddSubscriptionObserver(o SubscriptionObserver) {
 // SetNoStall sets whether messages for a slow consumer are dropped instead of stalling their publisher.
 func (b *Broker) SetNoStall(on bool) { b.noStall.Store(on) }
 
-// SetServer sets the description of this server that trace messages carry. If s is nil, no trace messages are
+// SetTraceServerInfo sets the description of this server that trace messages carry. If s is nil, no trace messages are
 // published.
-func (b *Broker) SetServer(s *trace.Server) { b.server.Store(s) }
+func (b *Broker) SetTraceServerInfo(s *trace.Server) { b.server.Store(s) }
 
-// Server returns the server description set by SetServer, or nil if there is none.
-func (b *Broker) Server() *trace.Server { return b.server.Load() }
+// TraceServerInfo returns the server description set by SetTraceServerInfo, or nil if there is none.
+func (b *Broker) TraceServerInfo() *trace.Server { return b.server.Load() }
 
-// NextSeq returns the next sequence number for the "server" field of events and trace messages. [T-21]
-func (b *Broker) NextSeq() uint64 { return b.seq.Add(1) }
+// NextEventSeq returns the next sequence number for the "server" field of events and trace messages. [T-21]
+func (b *Broker) NextEventSeq() uint64 { return b.seq.Add(1) }
 
 // NextID returns the next connection id. All kinds of connections share one counter.
 func (b *Broker) NextID() uint64 { return b.nextID.Add(1) }
@@ -139,15 +143,15 @@ func (b *Broker) Conn(id uint64) *Conn {
 // ConnCount returns the number of open connections of a kind.
 func (b *Broker) ConnCount(k Kind) int { return int(b.openConns[k].Load()) }
 
-// Conns calls fn for each open connection, and stops when fn returns false.
-func (b *Broker) Conns(fn func(c *Conn) bool) {
+// EachConn calls fn for each open connection, and stops when fn returns false.
+func (b *Broker) EachConn(fn func(c *Conn) bool) {
 	b.conns.Range(func(_, c any) bool { return fn(c.(*Conn)) })
 }
 
 // CloseAll closes every connection. Connections that are created afterwards are closed immediately.
 func (b *Broker) CloseAll(reason protocol.CloseReason) {
 	b.closeAllReason.Store(uint32(reason) + 1)
-	b.Conns(func(c *Conn) bool {
+	b.EachConn(func(c *Conn) bool {
 		c.Close(reason)
 		return true
 	})

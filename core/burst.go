@@ -22,7 +22,7 @@ type publishBurst struct {
 	origin      []byte // leafnode cluster that the messages come from
 	hasHeaders  bool   // the messages have headers
 	skipQueues  bool   // the sending server asked that no queue group receive the messages
-	account     *accountState
+	account     *publisherAccountState
 	repeatCount uint64 // number of messages after the first
 
 	// result holds the subscriptions that match the subject. It is nil until the burst's second message arrives. The
@@ -52,8 +52,8 @@ var burstBuffers = sync.Pool{New: func() any { return new([maxBurst][]byte) }}
 // begins with linePrefix. Both m and linePrefix point into the read buffer.
 //
 // No burst begins if linePrefix is nil, as it is for a message with a reply subject. Nor does one begin if the account
-// has mappings or m names queue groups, because each message may then go to different receivers. After a traced
-// message, a watch may want the next one.
+// has mappings or m names queue groups, because each message may then go to different receivers. A traced message does
+// not begin a burst either, because a watch may need to trace the next message too.
 func (p *Publisher) StartBurst(m *Msg, linePrefix []byte) {
 	if linePrefix == nil || len(m.Queues) > 0 || m.Trace != nil || m.Account.Mappings() != nil {
 		return
@@ -89,7 +89,7 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 // tracing, or the message comes from a leafnode and has a request info header.
 func (p *Publisher) headerPreventsBurst(header []byte) bool {
 	acc := p.burst.account.acc
-	return trace.Wanted(header, acc.Tracing() != nil) || acc.HasViewHeader(header) ||
+	return trace.Wanted(header, acc.Tracing() != nil) || acc.HasTraceViewHeader(header) ||
 		p.kind.IsLeafnode() && protocol.HasIdentity(header, requestInfoHeader)
 }
 
@@ -121,7 +121,7 @@ func (p *Publisher) endBurst() {
 		if b.clientCount+len(p.links) == 0 {
 			p.countBurstAsDropped()
 		} else if b.account.acc.hasLeaderlessStream.Load() {
-			p.countBurstIfStreamMissed()
+			p.dropBurstIfLeaderNotReached()
 		}
 		if watches := b.account.acc.watches.Load(); watches != nil {
 			p.countBurstAsSkipped(watches.list)

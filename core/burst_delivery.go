@@ -38,7 +38,7 @@ func (p *Publisher) deliverBurst() {
 // deliverBurstToClient queues the buffered messages for a client's subscription. It returns false,
 // having done nothing, if they have to be delivered one by one.
 func (p *Publisher) deliverBurstToClient(sub *Subscription) bool {
-	if sub.needsFilter.Load() || sub.closed.Load() {
+	if sub.needsDeliveryCheck.Load() || sub.closed.Load() {
 		return false
 	}
 	b := &p.burst
@@ -46,9 +46,9 @@ func (p *Publisher) deliverBurstToClient(sub *Subscription) bool {
 	if b.hasHeaders {
 		verb = "HMSG "
 	}
-	subject := p.localSubject(sub.viaImport, b.subject)
+	subject := p.importedSubject(sub.viaImport, b.subject)
 	p.lineScratch = append(append(append(append(append(p.lineScratch[:0], verb...), subject...), ' '), sub.sid...), ' ')
-	if !p.queueBurst(sub.conn, p.lineScratch, sub.countingSubscription()) {
+	if !p.queueBurst(sub.conn, p.lineScratch, sub.originalOrSelf()) {
 		return false
 	}
 	b.account.stats.client.addMany(b.count, b.msgBytes)
@@ -76,7 +76,7 @@ func (p *Publisher) sendBurstToLink(t *linkTarget) bool {
 	if !p.queueBurst(c, p.lineScratch[:len(p.lineScratch)-sizes], nil) {
 		return false
 	}
-	b.account.stats.links[c.Kind().linkGroup()].addMany(b.count, b.msgBytes)
+	b.account.stats.links[c.Kind().linkStatsIndex()].addMany(b.count, b.msgBytes)
 	return true
 }
 
@@ -144,9 +144,9 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, sub *Subscription) bool {
 
 	b.account.stats.out.addMany(b.count, b.msgBytes)
 	if much && b.clientCount+len(p.links) > 1 {
-		p.flushOneOfMany(c)
+		p.flushFanOutReceiver(c)
 	} else if much {
-		c.flush(true, p.batchStart())
+		c.flush(true, p.batchStartNanos())
 	} else if !listed {
 		p.toFlush = append(p.toFlush, c)
 	}
@@ -172,6 +172,6 @@ func (p *Publisher) deliverBurstOneByOne(to *Conn, send func(*Msg) string) {
 		if refused := send(m); refused != "" {
 			p.countRefusedDelivery(m, refused, to)
 		}
-		p.Pop()
+		p.PopFrame()
 	}
 }

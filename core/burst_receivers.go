@@ -13,14 +13,14 @@ func (p *Publisher) findBurstReceivers() bool {
 	if p.broker.protocolLog.Load() != nil || p.conn.gatewayReplies.MayHaveEntries() || p.conn.hasAllowResponses.Load() || IsGatewayReply(b.subject) {
 		return false
 	}
-	if !b.account.acc.isUnrestricted(b.subject) {
+	if !b.account.acc.isUnrestrictedSubject(b.subject) {
 		return false
 	}
 	r := p.match(b.account.acc, b.subject)
 	if len(r.Queues) > 0 && !b.skipQueues {
 		return false
 	}
-	class := classifyReceivers(r)
+	class := classifyBurstReceivers(r)
 	if class == needsOneByOne {
 		return false
 	}
@@ -32,17 +32,17 @@ func (p *Publisher) findBurstReceivers() bool {
 }
 
 // These classes describe the subscriptions that match a subject, and decide whether a burst can be delivered to them as
-// a whole. classifyReceivers caches the class in sublist.Result.Memo.
+// a whole. classifyBurstReceivers caches the class in sublist.Result.Memo.
 const (
 	onlyClients   uint32 = iota + 1 // only local clients, each with one matching subscription
 	hasLinks                        // links, and possibly local clients with one matching subscription each
 	needsOneByOne                   // messages have to be delivered one by one
 )
 
-// classifyReceivers returns the class of the receivers in r, and caches it in r. If a client has two matching
+// classifyBurstReceivers returns the class of the receivers in r, and caches it in r. If a client has two matching
 // subscriptions, the messages have to be delivered one by one, because the client must get each message on both
 // subscriptions before it gets the next.
-func classifyReceivers(r *sublist.Result[*Subscription]) uint32 {
+func classifyBurstReceivers(r *sublist.Result[*Subscription]) uint32 {
 	if note := r.Memo.Load(); note != 0 {
 		return note
 	}
@@ -76,13 +76,13 @@ func (p *Publisher) findBurstLinks() {
 		}
 	}
 	p.addGatewayTargets(m, nil)
-	p.Pop()
+	p.PopFrame()
 }
 
 // pushBurstMsg pushes a Msg onto the publisher's message stack, and fills in the fields that all messages of the
 // burst share.
 func (p *Publisher) pushBurstMsg() *Msg {
-	b, m := &p.burst, p.Push()
+	b, m := &p.burst, p.PushFrame()
 	m.Account, m.Subject, m.Origin, m.QueuesOnly = b.account.acc, b.subject, b.origin, b.skipQueues
 	return m
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// MapClientMsg applies the account's mappings to the subject of m. If they discard the message, it counts the drop and
+// ApplySubjectMappings applies the account's mappings to the subject of m. If they discard the message, it counts the drop and
 // returns false. [A-15] [T-24]
-func (p *Publisher) MapClientMsg(m *Msg) bool {
+func (p *Publisher) ApplySubjectMappings(m *Msg) bool {
 	maps := m.Account.Mappings()
 	if maps == nil {
 		return true
@@ -21,14 +21,14 @@ func (p *Publisher) MapClientMsg(m *Msg) bool {
 		return true
 	}
 	if p.broker.SubjectGrewTooLong(m.Subject, to) {
-		p.Drop(m, drops.SubjectTooLong, nil)
+		p.RecordDrop(m, drops.SubjectTooLong, nil)
 		return false
 	}
 	if m.Trace != nil {
 		m.Trace.Mapping(string(to))
 	}
 	if lost {
-		p.Drop(m, drops.Mapping, nil)
+		p.RecordDrop(m, drops.Mapping, nil)
 		return false
 	}
 	m.subject = append(m.subject[:0], to...)
@@ -39,16 +39,16 @@ func (p *Publisher) MapClientMsg(m *Msg) bool {
 // CheckClientMsg returns an error if the client may not publish m, because of its subject or its reply subject.
 func (p *Publisher) CheckClientMsg(m *Msg) *protocol.Error {
 	if m.Account.IsReservedSubject(m.Subject) || !p.MayPublish(m.Subject) {
-		return p.DenySubject(m)
+		return p.ReportDeniedSubject(m)
 	}
 	if IsReservedReply(m.Reply) {
-		return p.DenyReply(m)
+		return p.ReportDeniedReply(m)
 	}
 	return nil
 }
 
-// DenySubject logs and traces that the client may not publish to the subject of m, and returns the error. [T-22]
-func (p *Publisher) DenySubject(m *Msg) *protocol.Error {
+// ReportDeniedSubject logs and traces that the client may not publish to the subject of m, and returns the error. [T-22]
+func (p *Publisher) ReportDeniedSubject(m *Msg) *protocol.Error {
 	if m.Trace != nil {
 		m.Trace.Fail(trace.PublishDenied(string(m.Subject)))
 	}
@@ -56,8 +56,8 @@ func (p *Publisher) DenySubject(m *Msg) *protocol.Error {
 	return protocol.PublishViolation(m.Subject)
 }
 
-// DenyReply is like DenySubject, for the reply subject.
-func (p *Publisher) DenyReply(m *Msg) *protocol.Error {
+// ReportDeniedReply is like ReportDeniedSubject, for the reply subject.
+func (p *Publisher) ReportDeniedReply(m *Msg) *protocol.Error {
 	if m.Trace != nil {
 		m.Trace.Fail(trace.ReplyDenied(string(m.Reply)))
 	}

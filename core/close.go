@@ -22,10 +22,10 @@ func (c *Conn) setCloseReason(reason protocol.CloseReason) bool {
 	return c.closeReason.CompareAndSwap(0, uint32(reason)+1)
 }
 
-// closeInline is like Close, but is called on the connection's own read loop and returns when the queued data is
+// closeFromReadLoop is like Close, but is called on the connection's own read loop and returns when the queued data is
 // written. It does not close the socket; teardown does, after it has removed the connection. Otherwise a client that
 // reconnects at once could find its old connection still counted against max_connections.
-func (c *Conn) closeInline(reason protocol.CloseReason) {
+func (c *Conn) closeFromReadLoop(reason protocol.CloseReason) {
 	if c.setCloseReason(reason) {
 		c.flushForClose(reason)
 		c.closedInline = true
@@ -95,16 +95,16 @@ func (c *Conn) Closed() (protocol.CloseReason, bool) {
 	return protocol.CloseReason(r - 1), true
 }
 
-// Discard closes and cleans up a connection whose handshake failed. Call it instead of Serve, on the goroutine that
+// AbortHandshake closes and cleans up a connection whose handshake failed. Call it instead of Serve, on the goroutine that
 // would have called Serve.
-func (c *Conn) Discard(reason protocol.CloseReason) {
-	c.closeInline(reason)
+func (c *Conn) AbortHandshake(reason protocol.CloseReason) {
+	c.closeFromReadLoop(reason)
 	c.teardown()
 }
 
-// Uncount removes the connection from the broker's count of open connections, so that a connection that is being
+// ExcludeFromConnCount removes the connection from the broker's count of open connections, so that a connection that is being
 // refused does not count against max_connections. Call it on the goroutine that serves the connection.
-func (c *Conn) Uncount() {
+func (c *Conn) ExcludeFromConnCount() {
 	if !c.uncounted {
 		c.uncounted = true
 		c.broker.openConns[c.Kind()].Add(-1)
@@ -124,7 +124,7 @@ func (c *Conn) teardown() {
 		g.Account.removeConn(c)
 	}
 	c.broker.conns.Delete(c.id)
-	c.Uncount()
+	c.ExcludeFromConnCount()
 	if c.closedInline {
 		c.closeSocket(reason)
 	}

@@ -111,7 +111,7 @@ func TestCloseOnce(t *testing.T) {
 	m.sub("a 1")
 	m.Close(protocol.Kicked)
 	m.Close(protocol.WriteError)
-	m.Discard(protocol.ReadError)
+	m.AbortHandshake(protocol.ReadError)
 	if m.closeReasonText() != "Kicked" || len(m.peer.closed) != 1 || m.peer.closed[0] != protocol.Kicked {
 		t.Errorf("it is %s, the peer heard %v", m.closeReasonText(), m.peer.closed)
 	}
@@ -138,7 +138,7 @@ func TestCloseAll(t *testing.T) {
 		b.group.Go("serve", func() {
 			peer := new(fakePeer)
 			c := b.broker.NewConn(server, KindClient, peer)
-			peer.Operations = NewOperations(c, protocol.Client, peer)
+			peer.OpDispatcher = NewOpDispatcher(c, protocol.Client, peer)
 			if err := c.Admit(&Grant{Account: b.broker.Account(GlobalAccount)}); err != nil {
 				t.Error(err)
 			}
@@ -149,7 +149,7 @@ func TestCloseAll(t *testing.T) {
 		}
 	}
 	b.awaitWrites()
-	b.broker.Conns(func(c *Conn) bool {
+	b.broker.EachConn(func(c *Conn) bool {
 		t.Errorf("%v is still there", c)
 		return true
 	})

@@ -20,7 +20,7 @@ type Conn struct {
 	broker        *Broker
 	startTime     time.Time
 	style         ControlLineFormatter // formats the control lines of a link; nil for clients
-	mqtt          MQTTPeer             // the peer again if it is an MQTT client; otherwise nil
+	mqtt          MQTTPeer             // the peer field as an MQTTPeer; nil if it is not an MQTT client
 	nonce         string               // the nonce that the peer has to sign; empty if there is none
 	tlsFirst      bool                 // TLS began before INFO
 	remoteAccount string               // the other server's name for the account, if it differs from ours; see SetRemoteAccount
@@ -33,13 +33,14 @@ type Conn struct {
 
 	// Owned by the read loop.
 	publisher    Publisher
-	closedInline bool // closeInline was called, so teardown has to close the socket
-	uncounted    bool // no longer in Broker.openConns; see Uncount
+	closedInline bool // closeFromReadLoop was called, so teardown has to close the socket
+	uncounted    bool // no longer in Broker.openConns; see ExcludeFromConnCount
 
 	// Safe to read from any goroutine.
 	kind                atomic.Uint32 // holds a Kind; atomic because BecomeSpoke changes it
 	closeReason         atomic.Uint32 // close reason + 1; 0 while open
 	grant               atomic.Pointer[Grant]
+	grantVersion        atomic.Uint64                      // incremented whenever grant is replaced
 	writeDeadline       atomic.Int64                       // nanoseconds; 0 means none
 	retriesWrites       atomic.Bool                        // whether a write that made progress is retried after a timeout
 	drainDeadline       atomic.Int64                       // deadline for the last writes, in Unix nanoseconds; 0 until closing
@@ -51,9 +52,9 @@ type Conn struct {
 	sendPermissions     atomic.Pointer[access.Permissions] // subjects that may be sent over a link; nil allows all
 	hasAllowResponses   atomic.Bool                        // whether the connection's permissions include allow_responses
 	peerSupportsTracing atomic.Bool                        // whether the other server of a link supports tracing
-	peerSupportsIntents atomic.Bool                        // whether the remote server can decode a message's Intent
+	peerSupportsIntents atomic.Bool                        // whether the remote server can decode a message's PublishIntent
 	tracePeer           atomic.Pointer[TracePeer]          // nil until the other server has announced itself
-	forwardsAPI         atomic.Bool                        // whether a leafnode link may carry JetStream API responses; see SetForwardsAPI
+	forwardsAPI         atomic.Bool                        // whether a leafnode link may carry JetStream API responses; see SetCarriesJetStreamAPI
 	receivedTraffic     atomicTraffic
 	name                atomic.Pointer[string]
 	connect             atomic.Pointer[protocol.Connect] // nil before CONNECT
@@ -66,14 +67,14 @@ type Conn struct {
 
 	ping pinger
 
-	gatewayReplies   gatewayReplies                   // gateway reply subjects of requests delivered to this client
-	requestTimes     atomic.Pointer[requestTimes]     // delivery times of requests whose latency another server measures; may be nil
-	writtenPositions atomic.Pointer[writtenPositions] // the last acknowledged write per stream, for read-your-writes; may be nil
+	gatewayReplies   gatewayReplies                    // gateway reply subjects of requests delivered to this client
+	requestTimes     atomic.Pointer[requestStartTimes] // delivery times of requests whose latency another server measures; may be nil
+	writtenPositions atomic.Pointer[writtenPositions]  // the last acknowledged write per stream, for read-your-writes; may be nil
 
 	// replies records the reply subjects that allow_responses lets the peer publish to. It is guarded by outbound.mu. A
 	// reply subject is recorded before the request is written to the socket, so that the permission exists when the
 	// response arrives.
-	replies access.Replies
+	replies access.ReplyPermissions
 
 	mu          sync.Mutex // guards the fields below
 	subs        map[string]*Subscription
@@ -198,7 +199,7 @@ func (c *Conn) Reply(bytes []byte) {
 		c.publisher.toFlush = append(c.publisher.toFlush, c)
 	}
 	if behind {
-		c.checkBacklog()
+		c.checkSlowConsumer()
 	}
 }
 
@@ -211,7 +212,12 @@ func (c *Conn) ReplyErr(e *protocol.Error) {
 }
 
 // Send queues bytes from any goroutine and flushes them.
-func (c *Conn) Send(bytes []byte) {
+func (c *Conn) Send(bytes []byte) { c.queueAndFlush(bytes, true) }
+
+// SendInBackground is like Send, but leaves the write to another goroutine. Calls in quick succession thus share a write.
+func (c *Conn) SendInBackground(bytes []byte) { c.queueAndFlush(bytes, false) }
+
+func (c *Conn) queueAndFlush(bytes []byte, inline bool) {
 	o := &c.outbound
 	o.mu.Lock()
 	if o.flags&outClosed != 0 {
@@ -221,9 +227,9 @@ func (c *Conn) Send(bytes []byte) {
 	o.appendLocked(bytes)
 	behind := o.pendingBytes > o.stallThreshold
 	o.mu.Unlock()
-	c.flush(true, time.Now().UnixNano())
+	c.flush(inline, time.Now().UnixNano())
 	if behind {
-		c.checkBacklog()
+		c.checkSlowConsumer()
 	}
 }
 
@@ -253,12 +259,12 @@ func (c *Conn) SetTLSFirst() { c.tlsFirst = true }
 // TLSFirst reports whether the TLS handshake came before INFO.
 func (c *Conn) TLSFirst() bool { return c.tlsFirst }
 
-// SetConnect records the options that the peer sent in CONNECT.
-func (c *Conn) SetConnect(o *protocol.Connect) { c.connect.Store(o) }
+// SetConnectOptions records the options that the peer sent in CONNECT.
+func (c *Conn) SetConnectOptions(o *protocol.Connect) { c.connect.Store(o) }
 
-// Connect returns the options that the peer sent in CONNECT. It returns nil before CONNECT has arrived, and for
+// ConnectOptions returns the options that the peer sent in CONNECT. It returns nil before CONNECT has arrived, and for
 // connections that this server dialed.
-func (c *Conn) Connect() *protocol.Connect { return c.connect.Load() }
+func (c *Conn) ConnectOptions() *protocol.Connect { return c.connect.Load() }
 
 // SetName sets the peer's name, which also appears in its log lines from now on.
 func (c *Conn) SetName(name string) {

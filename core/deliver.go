@@ -5,6 +5,7 @@ package core
 import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -33,17 +34,22 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	if done, delivered := p.forwardGatewayReply(m); done {
 		if !delivered && p.dropCount == dropped {
 			// The response could not be forwarded to the cluster that the request came from.
-			p.Drop(m, drops.LinkDown, nil)
+			p.RecordDrop(m, drops.LinkDown, nil)
 		}
 		return delivered
 	}
 	if reserved {
-		if prefix := m.Account.privatePrefix(m.Subject); prefix != "" {
-			return p.publishPrivate(m, prefix)
+		if prefix := m.Account.privateSubjectPrefix(m.Subject); prefix != "" {
+			return p.publishToServersOnly(m, prefix)
 		}
-		p.setNeededPosition(m)
+		p.setMinReadPosition(m)
 	}
-	r := p.match(m.Account, m.Subject)
+	var r *sublist.Result[*Subscription]
+	if m.matched.isFor(m.Subject) {
+		r = m.matched.result
+	} else {
+		r = p.match(m.Account, m.Subject)
+	}
 	first, served := len(p.links), len(p.servedQueues)
 	for _, sub := range r.Plain {
 		if p.deliverToPlainSub(sub, m, first) {
@@ -69,7 +75,7 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	if !delivered && p.dropCount == dropped {
 		p.dropNoInterest(m)
 	} else if m.Trace != nil || m.Account.hasLeaderlessStream.Load() {
-		p.dropIfStreamMissed(m, r)
+		p.dropIfLeaderNotReached(m, r)
 	}
 	return delivered
 }
@@ -118,8 +124,8 @@ func (p *Publisher) tryDeliverToClient(sub *Subscription, m *Msg) string {
 func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	c := sub.conn
 	subject := p.deliverySubject(sub, m)
-	if sub.needsFilter.Load() {
-		if refused := p.filterDelivery(sub, m, subject); refused != "" {
+	if sub.needsDeliveryCheck.Load() {
+		if refused := p.deliveryDeniedReason(sub, m, subject); refused != "" {
 			return refused
 		}
 	}
@@ -128,7 +134,7 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	}
 	reply := m.Reply
 	if IsGatewayReply(reply) {
-		reply = c.gatewayReplies.Remember(reply)
+		reply = c.gatewayReplies.RecordAndTrimPrefix(reply)
 	}
 	if isLatencyReply(reply) && m.From.IsLink() {
 		c.recordRequestTime(reply)
@@ -138,7 +144,7 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	}
 	var permission *access.Responses
 	if len(reply) > 0 && c.hasAllowResponses.Load() {
-		permission = c.responseRule(reply)
+		permission = c.allowResponsesRule(reply)
 	}
 	o := &c.outbound
 	o.mu.Lock()
@@ -146,13 +152,13 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 		o.mu.Unlock()
 		return trace.NotDeliveredNoEcho
 	}
-	counted := sub.countingSubscription()
+	counted := sub.originalOrSelf()
 	if counted.reachedMaxMsgsLocked() {
 		o.mu.Unlock()
 		return trace.NotDeliveredAutoUnsubscribe
 	}
 	if o.flags&(outSlow|outClosed) != 0 {
-		reason := p.stallLocked(c)
+		reason := p.stallForSlowConsumerLocked(c)
 		// Another publisher may have exhausted the subscription while the lock was released.
 		if reason == "" && counted.reachedMaxMsgsLocked() {
 			reason = trace.NotDeliveredAutoUnsubscribe
@@ -184,17 +190,17 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 		p.toFlush = append(p.toFlush, c)
 	}
 	if behind {
-		c.checkBacklog()
+		c.checkSlowConsumer()
 	}
 	return ""
 }
 
-// filterDelivery checks m against the subscriber's permissions and the injected faults. subject is the subject that the
+// deliveryDeniedReason checks m against the subscriber's permissions and the injected faults. subject is the subject that the
 // subscriber would see. The result is "", or a trace.NotDelivered reason.
-func (p *Publisher) filterDelivery(sub *Subscription, m *Msg, subject []byte) string {
+func (p *Publisher) deliveryDeniedReason(sub *Subscription, m *Msg, subject []byte) string {
 	switch c, sandbox := sub.conn, p.broker.sandbox; {
 	case !c.mayReceive(subject, sub.queue):
-		if p.rejectsEcho(c, m) {
+		if p.isSenderWithNoEcho(c, m) {
 			return trace.NotDeliveredNoEcho
 		}
 		return trace.NotDeliveredSubscriptionDenied
@@ -211,12 +217,12 @@ func (p *Publisher) deliverySubject(sub *Subscription, m *Msg) []byte {
 	if len(m.DeliverSubject) > 0 {
 		return m.DeliverSubject
 	}
-	return p.localSubject(sub.viaImport, m.Subject)
+	return p.importedSubject(sub.viaImport, m.Subject)
 }
 
-// localSubject returns the subject as renamed by an import, or unchanged if im is nil or does not
+// importedSubject returns the subject as renamed by an import, or unchanged if im is nil or does not
 // rename.
-func (p *Publisher) localSubject(im *StreamImport, subject []byte) []byte {
+func (p *Publisher) importedSubject(im *StreamImport, subject []byte) []byte {
 	if im == nil || im.toLocal == nil {
 		return subject
 	}
@@ -243,7 +249,7 @@ func appendMsgLocked(c *Conn, subject []byte, sid string, reply []byte, m *Msg) 
 		wire = wire[m.HdrLen:]
 		b = protocol.AppendMsg(b, subject, sid, reply, appendInt(text[:0], len(wire)-len(crlf)))
 	}
-	o.commitLocked(b, before, wire)
+	o.finishMsgLocked(b, before, wire)
 	return len(wire) - len(crlf)
 }
 

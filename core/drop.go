@@ -25,10 +25,10 @@ func (b *Broker) DropExamples() map[string]map[string][]drops.Example {
 	return b.dropExamples.ByAccount()
 }
 
-// Drop counts n dropped messages of the account, for callers that have no Publisher. The example argument is a function
+// RecordDrops counts n dropped messages of the account, for callers that have no Publisher. The example argument is a function
 // that describes one of the messages. It is called only if the account's ledger needs a new example.
-func (a *Account) Drop(r drops.Reason, n int64, example func() drops.Example) {
-	l := a.dropLedger()
+func (a *Account) RecordDrops(r drops.Reason, n int64, example func() drops.Example) {
+	l := a.ensureDropLedger()
 	l.Add(r, n)
 	if now := time.Now(); l.WantsExample(r, now.UnixNano()) {
 		x := example()
@@ -37,16 +37,16 @@ func (a *Account) Drop(r drops.Reason, n int64, example func() drops.Example) {
 	}
 }
 
-// DropBetween counts one dropped message with the given sender and receiver, either of which may be nil.
-func (a *Account) DropBetween(r drops.Reason, subj string, from, to *Conn) {
-	a.Drop(r, 1, func() drops.Example {
+// RecordConnDrop counts one dropped message with the given sender and receiver, either of which may be nil.
+func (a *Account) RecordConnDrop(r drops.Reason, subj string, from, to *Conn) {
+	a.RecordDrops(r, 1, func() drops.Example {
 		return drops.Example{Subject: subj, From: from.describeForDrop(), To: to.describeForDrop()}
 	})
 }
 
-// dropLedger returns the account's ledger of dropped messages. The ledger is created on first use, because most accounts
+// ensureDropLedger returns the account's ledger of dropped messages. The ledger is created on first use, because most accounts
 // of a large server never need one.
-func (a *Account) dropLedger() *drops.Ledger {
+func (a *Account) ensureDropLedger() *drops.Ledger {
 	if l := a.drops.Load(); l != nil {
 		return l
 	}
@@ -54,10 +54,10 @@ func (a *Account) dropLedger() *drops.Ledger {
 	return a.drops.Load()
 }
 
-// Drop counts m as dropped, in the ledger of m's account, or in the broker's ledger if m has no account. The last
+// RecordDrop counts m as dropped, in the ledger of m's account, or in the broker's ledger if m has no account. The last
 // argument is the intended receiver, or nil if there is none in particular. A trace-only message is not meant to be
 // delivered, so it is counted only for the reason drops.NoTraceSupport.
-func (p *Publisher) Drop(m *Msg, r drops.Reason, to *Conn) {
+func (p *Publisher) RecordDrop(m *Msg, r drops.Reason, to *Conn) {
 	if m.Trace != nil && m.Trace.Only() && r != drops.NoTraceSupport {
 		return
 	}
@@ -65,29 +65,29 @@ func (p *Publisher) Drop(m *Msg, r drops.Reason, to *Conn) {
 	p.dropCount++
 	l := p.broker.drops
 	if m.Account != nil {
-		l = m.Account.dropLedger()
+		l = m.Account.ensureDropLedger()
 	}
 	l.Add(r, 1)
 	p.keepDropExample(l, m.Subject, r, to)
 }
 
-// DropTooLarge counts the drop of a message that exceeds its sender's max_payload. It takes a subject instead of a Msg
+// RecordTooLargeDrop counts the drop of a message that exceeds its sender's max_payload. It takes a subject instead of a Msg
 // because only the control line of such a message is read.
-func (p *Publisher) DropTooLarge(acc *Account, subject []byte) {
+func (p *Publisher) RecordTooLargeDrop(acc *Account, subject []byte) {
 	m := p.pushPlaceholderMsg(acc, subject)
 	if acc != nil && acc.MayBeWatched(m.Subject) {
-		p.conn.MatchWatches(m)
+		p.conn.RecordIfWatched(m)
 	}
 	if m.Trace != nil {
 		m.Trace.Fail(trace.MaxPayload)
 	}
-	p.Drop(m, drops.MaxPayload, nil)
-	p.Pop()
+	p.RecordDrop(m, drops.MaxPayload, nil)
+	p.PopFrame()
 }
 
 // pushPlaceholderMsg pushes an empty Msg in place of a message whose content was not read.
 func (p *Publisher) pushPlaceholderMsg(acc *Account, subject []byte) *Msg {
-	m := p.Push()
+	m := p.PushFrame()
 	m.Account, m.Subject = acc, subject
 	m.SetContent(nil, nil)
 	return m
@@ -96,7 +96,7 @@ func (p *Publisher) pushPlaceholderMsg(acc *Account, subject []byte) *Msg {
 // keepDropExample stores the subject, sender and receiver of a dropped message in the ledger l, for diagnostics. It
 // does so only if l needs a new example of a drop with the reason r.
 func (p *Publisher) keepDropExample(l *drops.Ledger, subject []byte, r drops.Reason, to *Conn) {
-	if now := p.batchStart(); l.WantsExample(r, now) {
+	if now := p.batchStartNanos(); l.WantsExample(r, now) {
 		l.KeepExample(r, &drops.Example{Time: time.Unix(0, now).UTC(), Subject: string(subject), From: p.conn.describeForDrop(), To: to.describeForDrop()})
 	}
 }
@@ -121,7 +121,7 @@ func (p *Publisher) countRefusedDelivery(m *Msg, why string, to *Conn) {
 	}
 	r := drops.ReasonFromTrace(why)
 	// The server's own API requests, such as MQTT's, are meant for the local JetStream domain only.
-	if r == drops.PublishDenied && m.From.IsAccount() && m.Trace == nil && to.Kind().IsLeafnode() && subject.HasPrefix(m.Subject, apiPrefix) {
+	if r == drops.PublishDenied && m.From.IsInternalAccountClient() && m.Trace == nil && to.Kind().IsLeafnode() && subject.HasPrefix(m.Subject, apiPrefix) {
 		return
 	}
 	if r == drops.ClientClosed && to.Kind().IsLink() {
@@ -130,7 +130,7 @@ func (p *Publisher) countRefusedDelivery(m *Msg, why string, to *Conn) {
 	if r == drops.LinkLimit {
 		to.warnLinkLimit(m.Account, "message", string(m.Subject), why)
 	}
-	p.Drop(m, r, to)
+	p.RecordDrop(m, r, to)
 }
 
 // dropNoInterest counts a message that has no receiver. It is called only if the message was not counted as dropped for
@@ -149,12 +149,12 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	p.dropCount++
 	st := &p.accountStateFor(m.Account).stats
 	if st.noInterest++; st.noInterest == 1 {
-		p.keepDropExample(m.Account.dropLedger(), m.Subject, drops.NoInterest, nil)
+		p.keepDropExample(m.Account.ensureDropLedger(), m.Subject, drops.NoInterest, nil)
 	}
 }
 
-// isForwardedServerEvent reports whether a message is an event, a watch result or MQTT housekeeping that another server
-// has published. Such messages keep arriving for a moment after their last subscriber has left.
+// isForwardedServerEvent reports whether a message is an event, a watch result or an internal MQTT message that another
+// server has published. Such messages keep arriving for a moment after their last subscriber has left.
 func isForwardedServerEvent(from Kind, acc *Account, subj []byte) bool {
 	return from.IsLink() && (protocol.IsMQTTHousekeeping(subj) || acc.IsSystem() &&
 		(subject.HasPrefix(subj, "$SYS.TRACE.") || subject.HasPrefix(subj, "$SYS.SERVER.") || subject.HasPrefix(subj, "$SYS.ACCOUNT.")))
@@ -179,7 +179,7 @@ func (c *Conn) countUnsentAsDropped(reason protocol.CloseReason) {
 	}
 	l := c.broker.drops
 	if acc := c.Account(); acc != nil {
-		l = acc.dropLedger()
+		l = acc.ensureDropLedger()
 	}
 	l.Add(why, lost)
 	if now := time.Now(); l.WantsExample(why, now.UnixNano()) {

@@ -34,7 +34,7 @@ type Export struct {
 	// AllowTrace lets a trace continue into this service. [T-44]
 	AllowTrace bool
 	// Latency configures latency tracking; nil disables it.
-	Latency *Latency
+	Latency *LatencyConfig
 }
 
 // defaultResponseThreshold is how long the server waits for a service's response if the export sets no threshold.

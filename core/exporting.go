@@ -7,9 +7,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Exporter exports traced messages as spans. It is called on the goroutines of publishers
+// SpanExporter exports traced messages as spans. It is called on the goroutines of publishers
 // and must not block. [O-32]
-type Exporter interface {
+type SpanExporter interface {
 	// Admit reports whether spans may be exported for a message of the account. It is called before the message is
 	// delivered or forwarded. admittedUpstream is true if the message came over a route or gateway, from a server that
 	// has already admitted it. [O-6]
@@ -26,20 +26,20 @@ type Exporter interface {
 
 // spanExportState is the current span exporter, with the defaults that apply while spans are exported.
 type spanExportState struct {
-	Exporter
-	server  *trace.Server // identifies this server in spans when Broker.Server is nil (no system account)
+	SpanExporter
+	server  *trace.Server // identifies this server in spans when Broker.TraceServerInfo is nil (no system account)
 	tracing *Tracing      // used by accounts that have no trace destination
 }
 
-// SetExporter sets the exporter of traced messages; nil disables the export. While there is an exporter, a sampled
+// SetSpanExporter sets the exporter of traced messages; nil disables the export. While there is an exporter, a sampled
 // traceparent header activates tracing in all accounts. The server argument identifies this server in spans when
-// Broker.Server returns nil, as it does without a system account. [O-2]
-func (b *Broker) SetExporter(e Exporter, server *trace.Server) {
+// Broker.TraceServerInfo returns nil, as it does without a system account. [O-2]
+func (b *Broker) SetSpanExporter(e SpanExporter, server *trace.Server) {
 	if e == nil {
 		b.spanExport.Store(nil)
 		return
 	}
-	b.spanExport.Store(&spanExportState{Exporter: e, server: server, tracing: new(Tracing)})
+	b.spanExport.Store(&spanExportState{SpanExporter: e, server: server, tracing: new(Tracing)})
 }
 
 // defaultTracing returns the tracing configuration for accounts that have none of their own, or nil if spans are not
@@ -55,11 +55,12 @@ func (b *Broker) defaultTracing() *Tracing {
 // exporting them, or nil if no spans are exported. [O-1] [O-6]
 func (c *Conn) decideSpanExport(acc *Account, reply []byte, h *trace.Headers, d *domainTrace) *trace.Export {
 	x, link := c.broker.spanExport.Load(), c.Kind().IsLink()
-	if x == nil || link && isFromStream(reply) {
+	if x == nil || link && isJetStreamAckSubject(reply) {
 		return nil
 	}
 	e, announced, ok := h.NewExport(link, x.Adhoc())
-	// Inside a domain that hides itself, the header is an outsider's; only h.Parent comes from a server of the domain.
+	// A tracing domain that hides its hops forwards the parent span header unchanged, so anybody may have set it.
+	// There, only h.Parent proves that another server of the domain has admitted the message.
 	if !ok || !x.Admit(acc.name, announced && c.isTrustedServer() && (h.Parent != "" || !d.isOpaque())) {
 		return nil
 	}
@@ -70,27 +71,27 @@ func (c *Conn) decideSpanExport(acc *Account, reply []byte, h *trace.Headers, d 
 // because anybody with a user's credentials can run one.
 func (c *Conn) isTrustedServer() bool { return c.Kind().IsRoute() || c.Kind().IsGateway() }
 
-// removeParentHeader removes trace.ParentHeader from m if m comes from a client or leafnode. It is called when this
+// removeParentSpanHeader removes trace.ParentHeader from m if m comes from a client or leafnode. It is called when this
 // server exports no spans for m. If the header stayed, servers downstream would take it as proof that Exporter.Admit
 // had accepted the message, and would export spans for it. [O-6]
-func (c *Conn) removeParentHeader(m *Msg) {
-	if c.broker.spanExport.Load() == nil || c.isTrustedServer() || isFromStream(m.Reply) || !bytes.Contains(m.Header(), []byte(trace.ParentHeader)) {
+func (c *Conn) removeParentSpanHeader(m *Msg) {
+	if c.broker.spanExport.Load() == nil || c.isTrustedServer() || isJetStreamAckSubject(m.Reply) || !bytes.Contains(m.Header(), []byte(trace.ParentHeader)) {
 		return
 	}
 	m.ReplaceHeader(protocol.AppendWithoutHeader(nil, m.Header(), trace.ParentHeader))
 }
 
-// ExportLife passes a lifecycle event of a stored message to the span exporter, if there is one.
-func (b *Broker) ExportLife(l *trace.Life) {
+// ExportLifecycleEvent passes a lifecycle event of a stored message to the span exporter, if there is one.
+func (b *Broker) ExportLifecycleEvent(l *trace.Life) {
 	if x := b.spanExport.Load(); x != nil {
 		x.ExportLife(x.server, l)
 	}
 }
 
-// isFromStream reports whether reply is a JetStream ack subject, which shows that the message was delivered from a
+// isJetStreamAckSubject reports whether reply is a JetStream ack subject, which shows that the message was delivered from a
 // stream. The traceparent of such a message dates from its original publish, which may be long ago. [O-3]
-func isFromStream(reply []byte) bool {
-	return bytes.HasPrefix(PlainReply(reply), []byte(ackPrefix))
+func isJetStreamAckSubject(reply []byte) bool {
+	return bytes.HasPrefix(TrimGatewayPrefix(reply), []byte(ackPrefix))
 }
 
 // pushTracedCopyForLink pushes a copy of the traced message m for sending over one link. The copy has a header with the
@@ -101,7 +102,7 @@ func (p *Publisher) pushTracedCopyForLink(m *Msg, hop string) *Msg {
 	if e == nil || m.Trace.View() != trace.ViewFull { // [D-9]
 		return p.pushWithHeader(m, trace.HopHeader, hop)
 	}
-	n := p.pushEmptyCopy(m)
+	n := p.pushCopyWithoutContent(m)
 	if n == nil {
 		return nil
 	}

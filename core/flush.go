@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"runtime"
 	"time"
 
 	"github.com/midge-nats/midge/protocol"
@@ -11,18 +12,23 @@ import (
 
 // flush flushes the connections for which the current batch has queued data.
 func (p *Publisher) flush() {
+	if p.flusher != nil {
+		p.flusher.toFlush = append(p.flusher.toFlush, p.toFlush...)
+		clear(p.toFlush)
+		p.toFlush = p.toFlush[:0]
+	}
 	switch len(p.toFlush) {
 	case 0:
 	case 1:
 		c := p.toFlush[0]
-		if c.flush(true, p.batchStart()) {
+		if c.flush(true, p.batchStartNanos()) {
 			p.pauseForBacklog(c)
 		}
 		p.toFlush[0] = nil
 	default:
 		for i, c := range p.toFlush {
 			p.toFlush[i] = nil
-			p.flushOneOfMany(c)
+			p.flushFanOutReceiver(c)
 		}
 	}
 	p.toFlush = p.toFlush[:0]
@@ -31,19 +37,34 @@ func (p *Publisher) flush() {
 	}
 }
 
-// flushOneOfMany flushes c, which is one of several receivers of the batch. The publisher's own goroutine does the
+// YieldBeforeFlush lets other goroutines run before p's batch ends. If they publish to the same connections, one socket write
+// carries the output of all. Their output does not wait for p.
+func (p *Publisher) YieldBeforeFlush() {
+	if len(p.toFlush) == 0 {
+		return
+	}
+	p.commitStats()
+	for _, c := range p.toFlush {
+		c.outbound.mu.Lock()
+		c.outbound.flags &^= outDirty
+		c.outbound.mu.Unlock()
+	}
+	runtime.Gosched()
+}
+
+// flushFanOutReceiver flushes c, which is one of several receivers of the batch. The publisher's own goroutine does the
 // writing, which costs less than waking another goroutine and slows the publisher down to the pace of its receivers. If
 // there is a lot to write, helper goroutines take over some of the receivers.
-func (p *Publisher) flushOneOfMany(c *Conn) {
+func (p *Publisher) flushFanOutReceiver(c *Conn) {
 	if p.parallelFlush == nil {
 		helper := func(fn func()) { p.broker.Go("writer", fn) }
-		p.parallelFlush = newParallelBatch(p.broker.processorCount, helper, func(c *Conn) { c.flush(true, p.batchStart()) })
+		p.parallelFlush = newParallelBatch(p.broker.processorCount, helper, func(c *Conn) { c.flush(true, p.batchStartNanos()) })
 	}
 	p.parallelFlush.Do(c)
 }
 
-// batchStart returns when the batch began, in unix nanoseconds.
-func (p *Publisher) batchStart() int64 {
+// batchStartNanos returns when the batch began, in unix nanoseconds.
+func (p *Publisher) batchStartNanos() int64 {
 	if p.conn != nil {
 		return p.conn.lastRead.Load()
 	}

@@ -6,9 +6,9 @@ package core
 // imports, because each import pushes a copy of the message. A message that would need a longer chain is not delivered.
 const maxFrames = 8
 
-// Push pushes a reused Msg onto the publisher's message stack and returns it, or returns nil if the stack is full. Only
+// PushFrame pushes a reused Msg onto the publisher's message stack and returns it, or returns nil if the stack is full. Only
 // the optional fields of the Msg are cleared; the caller must set all others.
-func (p *Publisher) Push() *Msg {
+func (p *Publisher) PushFrame() *Msg {
 	if p.depth == maxFrames {
 		return nil
 	}
@@ -20,26 +20,27 @@ func (p *Publisher) Push() *Msg {
 	m.Reply, m.DeliverSubject, m.HdrText, m.Queues, m.Origin = nil, nil, nil, nil, nil
 	m.HdrLen, m.QueuesOnly, m.From, m.ToGateways, m.Trace = 0, false, p.kind, false, nil
 	m.importedBy, m.firstImport, m.originalRequest, m.traceDest, m.crossedAccount = nil, nil, nil, "", false
-	m.linkMetadata = linkMetadata{}
+	m.linkMetadata, m.matched.length = linkMetadata{}, 0
 	return m
 }
 
-// PushCopy pushes a copy of m onto the publisher's message stack and returns the copy, which the caller can modify and
+// PushFrameCopy pushes a copy of m onto the publisher's message stack and returns the copy, which the caller can modify and
 // deliver. It returns nil if the stack is full.
-func (p *Publisher) PushCopy(m *Msg) *Msg {
-	n := p.Push()
+func (p *Publisher) PushFrameCopy(m *Msg) *Msg {
+	n := p.PushFrame()
 	if n == nil {
 		return nil
 	}
 	memory := n.msgBuffers
 	*n = *m
+	n.matched.length = 0
 	n.msgBuffers = memory
 	return n
 }
 
-// Pop removes the top message from the publisher's message stack. If that was the last message and it was traced, Pop
+// PopFrame removes the top message from the publisher's message stack. If that was the last message and it was traced, PopFrame
 // queues the trace for publication, unless a stream still has a reference to the trace.
-func (p *Publisher) Pop() {
+func (p *Publisher) PopFrame() {
 	p.depth--
 	m := &p.frames[p.depth]
 	if r := m.Trace; r != nil {

@@ -35,9 +35,9 @@ func SplitGatewayReply(s []byte) (cluster, server, plain []byte) {
 	return s[n : n+6], s[n+7 : n+13], s[gatewayReplyPrefixBytes:]
 }
 
-// PlainReply returns subject without its gateway reply prefix, if it has one. Users see only the subject without the
+// TrimGatewayPrefix returns subject without its gateway reply prefix, if it has one. Users see only the subject without the
 // prefix, and permissions apply to that form.
-func PlainReply(subject []byte) []byte {
+func TrimGatewayPrefix(subject []byte) []byte {
 	if IsGatewayReply(subject) {
 		return subject[gatewayReplyPrefixBytes:]
 	}
@@ -61,9 +61,9 @@ type gatewayReplyEntry struct {
 // MayHaveEntries reports whether the table may have an entry.
 func (a *gatewayReplies) MayHaveEntries() bool { return a.nonEmpty.Load() }
 
-// Remember records a gateway reply subject and returns it without its prefix. If two reply subjects differ only in
+// RecordAndTrimPrefix records a gateway reply subject and returns it without its prefix. If two reply subjects differ only in
 // their prefix, the later one replaces the earlier. [G-27]
-func (a *gatewayReplies) Remember(reply []byte) (plain []byte) {
+func (a *gatewayReplies) RecordAndTrimPrefix(reply []byte) (plain []byte) {
 	_, _, plain = SplitGatewayReply(reply)
 	full := string(reply)
 	now := time.Now()
@@ -78,9 +78,9 @@ func (a *gatewayReplies) Remember(reply []byte) (plain []byte) {
 	return plain
 }
 
-// Find returns the full gateway reply subject that was recorded for subject, or "" if there is none or it has
+// PrefixedSubject returns the full gateway reply subject that was recorded for subject, or "" if there is none or it has
 // expired.
-func (a *gatewayReplies) Find(subject []byte) string {
+func (a *gatewayReplies) PrefixedSubject(subject []byte) string {
 	now := time.Now()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -119,17 +119,17 @@ func (p *Publisher) forwardGatewayReply(m *Msg) (done, delivered bool) {
 		}
 		return true, p.forwardToRequesterCluster(m)
 	case c != nil && c.gatewayReplies.MayHaveEntries() && m.From == c.Kind():
-		full := c.gatewayReplies.Find(m.Subject)
+		full := c.gatewayReplies.PrefixedSubject(m.Subject)
 		if full == "" {
 			return false, false
 		}
-		n := p.PushCopy(m)
+		n := p.PushFrameCopy(m)
 		if n == nil {
 			return true, false
 		}
 		n.Subject = []byte(full)
 		delivered = p.forwardToRequesterCluster(n)
-		p.Pop()
+		p.PopFrame()
 		return true, delivered
 	}
 	return false, false

@@ -28,7 +28,7 @@ func TestMappedReplies(t *testing.T) {
 		} else if cluster, server, own := SplitGatewayReply(s); string(cluster) != "clustr" || string(server) != "server" || string(own) != plain {
 			t.Errorf("%q is split into %q, %q and %q", subject, cluster, server, own)
 		}
-		if got := PlainReply(s); string(got) != plain {
+		if got := TrimGatewayPrefix(s); string(got) != plain {
 			t.Errorf("users see %q of %q", got, subject)
 		}
 	}
@@ -39,22 +39,22 @@ func TestMappedReplies(t *testing.T) {
 func TestGatewayRepliesExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r gatewayReplies
-		if r.MayHaveEntries() || r.Find([]byte("inbox")) != "" {
+		if r.MayHaveEntries() || r.PrefixedSubject([]byte("inbox")) != "" {
 			t.Error("there is a reply before any request")
 		}
 		for _, reply := range []string{"_GR_.clustr.first1.inbox", "_GR_.clustr.second.inbox"} {
-			if plain := r.Remember([]byte(reply)); string(plain) != "inbox" {
+			if plain := r.RecordAndTrimPrefix([]byte(reply)); string(plain) != "inbox" {
 				t.Errorf("the client is shown %q", plain)
 			}
-			if got := r.Find([]byte("inbox")); got != reply {
+			if got := r.PrefixedSubject([]byte("inbox")); got != reply {
 				t.Errorf("the response goes to %q, want %q", got, reply)
 			}
 		}
-		if !r.MayHaveEntries() || r.Find([]byte("other")) != "" {
+		if !r.MayHaveEntries() || r.PrefixedSubject([]byte("other")) != "" {
 			t.Error("a response to another subject is taken for one")
 		}
 		<-time.After(GatewayReplyLifetime + time.Millisecond)
-		if got := r.Find([]byte("inbox")); got != "" || r.MayHaveEntries() {
+		if got := r.PrefixedSubject([]byte("inbox")); got != "" || r.MayHaveEntries() {
 			t.Errorf("the response still goes to %q", got)
 		}
 	})

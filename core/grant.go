@@ -40,9 +40,9 @@ type UserLimits struct {
 	PayloadBytes  int64
 }
 
-// RestrictLimits takes the server's limits for a client's subscriptions and payload size, and returns the strictest of
+// EffectiveLimits takes the server's limits for a client's subscriptions and payload size, and returns the strictest of
 // these, the account's and the user's. g may be nil.
-func (g *Grant) RestrictLimits(subs int, payload int64) (int, int64) {
+func (g *Grant) EffectiveLimits(subs int, payload int64) (int, int64) {
 	if g == nil {
 		return subs, payload
 	}
@@ -108,6 +108,7 @@ func (c *Conn) setGrant(g *Grant) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.grant.Store(g)
+	c.grantVersion.Add(1)
 	c.hasAllowResponses.Store(g.Permissions.MayRespond())
 	c.setLogPrefix()
 	c.stopExpiryLocked()
@@ -130,7 +131,7 @@ func (c *Conn) Regrant(g *Grant) {
 	c.setGrant(g)
 	for _, s := range c.Subscriptions() {
 		if g.Permissions.CheckSubscription([]byte(s.subject), []byte(s.queue)) == nil {
-			c.updateNeedsFilter(s, g.Permissions)
+			c.updateNeedsDeliveryCheck(s, g.Permissions)
 			continue
 		}
 		c.Unsubscribe(s)
@@ -139,20 +140,21 @@ func (c *Conn) Regrant(g *Grant) {
 	}
 }
 
-// needsFilter reports whether each message for the subscription s of c must pass Publisher.filterDelivery. That is so
-// if the permissions p deny some of its subjects, and in a sandbox, where any message may be a reply that must be lost.
-func (c *Conn) needsFilter(s *Subscription, p *access.Permissions) bool {
-	return c.broker.sandbox != nil || p.NeedsFilter(s.subject, s.queue)
+// needsDeliveryCheck reports whether each message for the subscription s of c must pass Publisher.deliveryDeniedReason. The check is
+// needed if the permissions p deny some subjects that s matches. It is also needed in a sandbox, where an injected
+// fault may drop any reply.
+func (c *Conn) needsDeliveryCheck(s *Subscription, p *access.Permissions) bool {
+	return c.broker.sandbox != nil || p.NeedsDeliveryCheck(s.subject, s.queue)
 }
 
-// updateNeedsFilter recomputes whether each message for s has to be checked against the permissions p. It stores the
+// updateNeedsDeliveryCheck recomputes whether each message for s has to be checked against the permissions p. It stores the
 // result in s, and in the copies of s that stream imports have added to other accounts.
-func (c *Conn) updateNeedsFilter(s *Subscription, p *access.Permissions) {
-	filtered := c.needsFilter(s, p)
+func (c *Conn) updateNeedsDeliveryCheck(s *Subscription, p *access.Permissions) {
+	filtered := c.needsDeliveryCheck(s, p)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s.needsFilter.Store(filtered)
+	s.needsDeliveryCheck.Store(filtered)
 	for _, shadow := range s.shadows {
-		shadow.needsFilter.Store(filtered)
+		shadow.needsDeliveryCheck.Store(filtered)
 	}
 }

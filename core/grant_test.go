@@ -33,7 +33,7 @@ func (e *fakeEvents) Closed(c *Conn, r protocol.CloseReason) {
 func TestAdmitAgain(t *testing.T) {
 	b := newBench(t)
 	ev := new(fakeEvents)
-	b.broker.SetEvents(ev)
+	b.broker.SetConnObserver(ev)
 	m := b.join(KindClient, "ONE")
 	m.sub("a 1")
 	if err := m.Admit(b.grant("TWO")); err != nil {
@@ -52,7 +52,7 @@ func TestAdmitAgain(t *testing.T) {
 			t.Errorf("%s has %d connections", name, now)
 		}
 	}
-	m.Discard(protocol.ClientClosed)
+	m.AbortHandshake(protocol.ClientClosed)
 	if want := []string{"+ONE", "<ONE", "+TWO", "+ONE", "+TWO", "-TWO Client Closed"}; !slices.Equal(ev.list, want) {
 		t.Errorf("events %v", ev.list)
 	}
@@ -124,7 +124,7 @@ func TestAccountConnectionLimit(t *testing.T) {
 	if acc := three.Account(); acc == nil || acc.Name() != "A" {
 		t.Errorf("monitoring would show account %v of it", acc)
 	}
-	one.Discard(protocol.ClientClosed)
+	one.AbortHandshake(protocol.ClientClosed)
 	if err := three.Admit(b.grant("A")); err != nil {
 		t.Errorf("after one has gone: %v", err)
 	}

@@ -15,10 +15,10 @@ func TestPanicInHandler(t *testing.T) {
 	b := core.New(new(group.Group), log)
 	acc, p, heard := b.Account("A"), b.NewPublisher(core.KindSystem), 0
 	for subject, h := range map[string]core.MsgHandler{
-		"bad":  func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool { p.PushCopy(m); panic("planted") },
+		"bad":  func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool { p.PushFrameCopy(m); panic("planted") },
 		"good": func(*core.Publisher, *core.Subscription, *core.Msg) bool { heard++; return true },
 	} {
-		if _, err := acc.Handle(subject, "", h); err != nil {
+		if _, err := acc.AddHandler(subject, "", h); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -5,7 +5,7 @@ import "github.com/midge-nats/midge/internal/pubsub/subject"
 // This file is on the hot path of message handling.
 
 // A server applies its mappings and imports to the messages that it receives from a leafnode, and they may turn an
-// ordinary subject into an API subject. The receiving server therefore needs the message's Intent. The intent is sent
+// ordinary subject into an API subject. The receiving server therefore needs the message's PublishIntent. The intent is sent
 // as a mark: the name of a queue group that has no members. (A header would be visible to subscribers.) A mark can
 // only restrict where a message goes, so it is safe to accept one from any peer. [P-31]
 
@@ -21,13 +21,13 @@ var intentQueueNames = [IntentServer + 1]string{
 // exception: their intent also limits who receives them, so it is always sent.
 var prefixesWithoutIntent = [...]string{"_INBOX.", replyPrefix, "$JS.M.", "$JS.S."}
 
-// SetPeerSupportsIntents sets whether the remote server can decode an Intent, which says why a server has published a
+// SetPeerSupportsIntents sets whether the remote server can decode a PublishIntent, which says why a server has published a
 // message.
 func (c *Conn) SetPeerSupportsIntents(on bool) { c.peerSupportsIntents.Store(on) }
 
-// encodeIntent passes m's Intent (why this server published it) to the other server if that server needs it. The intent
+// addIntentAsQueueName passes m's PublishIntent (why this server published it) to the other server if that server needs it. The intent
 // is encoded as an extra queue group name in the control line.
-func (t *linkTarget) encodeIntent(m *Msg) {
+func (t *linkTarget) addIntentAsQueueName(m *Msg) {
 	if m.intent == intentPeer || m.intent == IntentServer {
 		return
 	}
@@ -39,22 +39,22 @@ func (t *linkTarget) encodeIntent(m *Msg) {
 	t.addQueue(intentQueueNames[m.intent])
 }
 
-// SetQueues sets the queue group names that another server sent with m. Some special names encode metadata instead of a
-// group; SetQueues decodes them into m's intent and stream position. m.Account and m.Subject must already be set. The
-// result reports whether a name is about tracing, in which case Conn.ContinueWatch must see the message.
-func (p *Publisher) SetQueues(m *Msg, names [][]byte) (hasTraceMark bool) {
+// DecodeQueueNames sets the queue group names that another server sent with m. Some special names encode metadata instead of a
+// group; DecodeQueueNames decodes them into m's intent and stream position. m.Account and m.Subject must already be set. The
+// result reports whether a name is about tracing, in which case Conn.RecordIfWatchedUpstream must see the message.
+func (p *Publisher) DecodeQueueNames(m *Msg, names [][]byte) (hasTraceMark bool) {
 	m.Queues, m.QueuesOnly = names, true
-	return len(names) > 0 && p.decodeQueueListMarks(m)
+	return len(names) > 0 && p.decodeMetadataInQueueNames(m)
 }
 
-func (p *Publisher) decodeQueueListMarks(m *Msg) (hasTraceMark bool) {
+func (p *Publisher) decodeMetadataInQueueNames(m *Msg) (hasTraceMark bool) {
 	for _, name := range m.Queues {
 		if name[0] != '$' {
 			continue
 		}
 		hasTraceMark = hasTraceMark || isTraceMark(name)
 		if isEncodedPosition(name) {
-			p.readPosition(m, name)
+			p.decodePosition(m, name)
 		}
 		for intent := IntentUserSubject; intent < IntentServer; intent++ {
 			if string(name) == intentQueueNames[intent] {

@@ -2,6 +2,7 @@ package core
 
 import (
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/protocol"
@@ -18,10 +19,10 @@ func (a *Account) insertSubscription(s *Subscription) error {
 		return err
 	}
 	a.broker.subscriptions.Add(1)
-	if a.matchesOneRequest(s.subject) {
+	if a.matchesSingleServiceReply(s.subject) {
 		a.singleResponseSubs.Add(1)
 	}
-	a.reportInterestLocked(s, s.weight.Load())
+	a.notifyObserversLocked(s, s.weight.Load())
 	return nil
 }
 
@@ -39,10 +40,10 @@ func (a *Account) removeFromIndex(s *Subscription) {
 	defer a.interestMu.Unlock()
 	if a.subs.Remove(s.subject, s.queue, s) {
 		a.broker.subscriptions.Add(-1)
-		if a.matchesOneRequest(s.subject) {
+		if a.matchesSingleServiceReply(s.subject) {
 			a.singleResponseSubs.Add(-1)
 		}
-		a.reportInterestLocked(s, -s.weight.Load())
+		a.notifyObserversLocked(s, -s.weight.Load())
 	}
 }
 
@@ -51,13 +52,13 @@ func (a *Account) setWeight(s *Subscription, weight int32) {
 	a.interestMu.Lock()
 	defer a.interestMu.Unlock()
 	if by := weight - s.weight.Swap(weight); by != 0 && s.queue != "" && !s.closed.Load() {
-		a.reportInterestLocked(s, by)
+		a.notifyObserversLocked(s, by)
 	}
 }
 
-// reportInterestLocked notifies the subscription observers that s now represents delta more subscribers (fewer, if
+// notifyObserversLocked notifies the subscription observers that s now represents delta more subscribers (fewer, if
 // delta is negative).
-func (a *Account) reportInterestLocked(s *Subscription, delta int32) {
+func (a *Account) notifyObserversLocked(s *Subscription, delta int32) {
 	if s.queue != "" && s.conn != nil && s.conn.Kind().IsLink() {
 		a.remoteQueueMembers.Add(int64(delta))
 	}
@@ -89,19 +90,19 @@ func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 	})
 }
 
-// Handle creates an internal subscription whose messages are passed to h; queue may be empty. The subscription receives
+// AddHandler creates an internal subscription whose messages are passed to h; queue may be empty. The subscription receives
 // messages, and is announced to other servers, in the same way as a client's.
-func (a *Account) Handle(subject, queue string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
+func (a *Account) AddHandler(subject, queue string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), []byte(queue), nil, time.Now().UnixNano())
-	s.handler = withPanicRecovery(h, opts)
+	s.handler, s.batchesInterest = withPanicRecovery(h, opts), slices.Contains(opts, WithBatchedInterest)
 	if err := a.insertSubscription(s); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-// HandlePrivate is like Handle, but the subscription is announced only to leafnodes.
-func (a *Account) HandlePrivate(subject string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
+// AddPrivateHandler is like AddHandler, but the subscription is announced only to leafnodes.
+func (a *Account) AddPrivateHandler(subject string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), nil, nil, time.Now().UnixNano())
 	s.handler, s.private = withPanicRecovery(h, opts), true
 	if err := a.insertSubscription(s); err != nil {
@@ -110,16 +111,16 @@ func (a *Account) HandlePrivate(subject string, h MsgHandler, opts ...HandlerOpt
 	return s, nil
 }
 
-// AddLoopProbe subscribes to the subject with which this server detects leafnode loops. This subscription is announced
+// SubscribeForLoopDetection subscribes to the subject with which this server detects leafnode loops. This subscription is announced
 // to all other servers. It is an exception: other local subscriptions to loop detection subjects are not announced to
 // routes and gateways. [L-8]
-func (a *Account) AddLoopProbe(subject string) error {
+func (a *Account) SubscribeForLoopDetection(subject string) error {
 	s := newSubscription(a, nil, []byte(subject), nil, nil, time.Now().UnixNano())
 	s.handler, s.private = func(*Publisher, *Subscription, *Msg) bool { return false }, false
 	return a.insertSubscription(s)
 }
 
-// RemoveHandler removes a subscription that Handle created. A message whose delivery is in progress may still reach the
+// RemoveHandler removes a subscription that AddHandler created. A message whose delivery is in progress may still reach the
 // handler.
 func (a *Account) RemoveHandler(s *Subscription) {
 	s.closed.Store(true)
@@ -152,7 +153,7 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	}
 	c.recordActivity()
 	s := newSubscription(g.Account, c, subject, queue, sid, c.lastRead.Load())
-	s.needsFilter.Store(c.needsFilter(s, g.Permissions))
+	s.needsDeliveryCheck.Store(c.needsDeliveryCheck(s, g.Permissions))
 	if err := g.Account.insertSubscription(s); err != nil {
 		return protocol.ErrInvalidSubject
 	}
@@ -205,7 +206,7 @@ func (c *Conn) UnsubscribeSID(sid []byte, max uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.recordActivity()
-	if s := c.subs[string(sid)]; s != nil && (max == 0 || s.setMax(max)) {
+	if s := c.subs[string(sid)]; s != nil && (max == 0 || s.setMaxMsgs(max)) {
 		c.unsubscribeLocked(s)
 	}
 }
@@ -244,3 +245,15 @@ func (c *Conn) SubscriptionCount() int {
 	defer c.mu.Unlock()
 	return len(c.subs)
 }
+
+// HandlerOption is an option of an internal subscription.
+type HandlerOption uint8
+
+const (
+	// WithTraceOnly passes trace-only messages to a handler, which must not act on them. Without this option the handler
+	// is not called for such a message, and the message counts as accepted.
+	WithTraceOnly HandlerOption = 1 + iota
+	// WithBatchedInterest is for subscriptions that come and go in large numbers, such as those of consumers. Routes announce
+	// them from another goroutine, so that many share a socket write. The order of a route's output does not change.
+	WithBatchedInterest
+)

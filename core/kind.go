@@ -51,8 +51,8 @@ func (k Kind) IsLink() bool { return kindInfo[k].link }
 // -ERR, or given a "no responders" response.
 func (k Kind) IsClient() bool { return k == KindClient }
 
-// IsAccount reports whether k is the server itself, publishing on behalf of an account.
-func (k Kind) IsAccount() bool { return k == KindAccount }
+// IsInternalAccountClient reports whether k is the server itself, publishing on behalf of an account.
+func (k Kind) IsInternalAccountClient() bool { return k == KindAccount }
 
 // IsRoute reports whether the peer is another server of this cluster. A response for another cluster that arrived
 // over a route is not forwarded to another route. [gateway.md 8.3]
@@ -69,5 +69,5 @@ const (
 	linkGroupCount
 )
 
-// linkGroup returns the group that a kind of link belongs to.
-func (k Kind) linkGroup() int { return min(int(k-KindRoute), leafnodeLinks) }
+// linkStatsIndex returns the group that a kind of link belongs to.
+func (k Kind) linkStatsIndex() int { return min(int(k-KindRoute), leafnodeLinks) }

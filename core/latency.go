@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// Latency configures the latency measurements of a service. Immutable.
-type Latency struct {
+// LatencyConfig configures the latency measurements of a service. Immutable.
+type LatencyConfig struct {
 	Subject  string // subject on which the measurements are published, in the exporting account
 	Sampling int    // percentage of requests to measure; if 0, a request is measured when its headers ask for it
 }
@@ -26,8 +26,8 @@ const (
 	LatencyServiceTimeout LatencyStatus = 504
 )
 
-// Measurement is the latency record of one completed request to a service. [ADR-3]
-type Measurement struct {
+// LatencyMeasurement is the latency record of one completed request to a service. [ADR-3]
+type LatencyMeasurement struct {
 	Export             *Export       // the service that was requested
 	ExportingAccount   *Account      // the account that exports the service
 	Requester          string        // the requester's description in JSON, as sent to the service
@@ -46,7 +46,7 @@ type Measurement struct {
 
 // startLatencyMeasurement starts a latency measurement for a request, or returns nil if the request is not sampled. The
 // argument m is the original request, and n is its copy in the exporting account.
-func (im *ServiceImport) startLatencyMeasurement(p *Publisher, n, m *Msg) *Measurement {
+func (im *ServiceImport) startLatencyMeasurement(p *Publisher, n, m *Msg) *LatencyMeasurement {
 	l := im.Export.Latency
 	if l == nil || p.broker.latencies == nil || m.Trace != nil && m.Trace.Only() {
 		return nil
@@ -61,7 +61,7 @@ func (im *ServiceImport) startLatencyMeasurement(p *Publisher, n, m *Msg) *Measu
 		return nil
 	}
 	now := time.Now()
-	ms := &Measurement{
+	ms := &LatencyMeasurement{
 		Export: im.Export, ExportingAccount: im.From, Requester: im.requesterInfo(p, n).text, Header: header, sentAt: now,
 		hadReplyInterest: len(m.Reply) > 0 && im.importer.HasInterest(m.Reply),
 	}
@@ -72,15 +72,15 @@ func (im *ServiceImport) startLatencyMeasurement(p *Publisher, n, m *Msg) *Measu
 	return ms
 }
 
-// finish sets the measurement's status and passes the measurement to the broker's Latencies.
-func (ms *Measurement) finish(b *Broker, status LatencyStatus) {
+// finish sets the measurement's status and passes the measurement to the broker's LatencyObserver.
+func (ms *LatencyMeasurement) finish(b *Broker, status LatencyStatus) {
 	ms.Status = status
 	b.latencies.RequestMeasured(ms)
 }
 
-// finishWithResponse completes the measurement when the response m has arrived. The delivered argument says whether the
+// finishWithResponse completes the measurement when the response m has arrived. The delivered argument is true if the
 // response reached the requester.
-func (ms *Measurement) finishWithResponse(p *Publisher, m *Msg, delivered bool) {
+func (ms *LatencyMeasurement) finishWithResponse(p *Publisher, m *Msg, delivered bool) {
 	if ms.hadReplyInterest && !delivered {
 		ms.finish(p.broker, LatencyRequesterGone)
 		return
@@ -118,19 +118,19 @@ func (a *Account) endAbandonedMeasurements() {
 	}
 }
 
-// measuredReplyCounts counts an account's pending requests whose latency is being measured, by reply subject. With these
+// pendingLatencyReplies counts an account's pending requests whose latency is being measured, by reply subject. With these
 // counts the server notices when a requester unsubscribes, and can report that to the service at once.
-type measuredReplyCounts struct {
+type pendingLatencyReplies struct {
 	nonEmpty atomic.Bool    // whether replies has entries; checked on every unsubscribe
 	mu       sync.Mutex     // guards the field below
 	replies  map[string]int // number of pending requests, by reply subject
 }
 
 // HasPending reports whether any measured request is pending.
-func (a *measuredReplyCounts) HasPending() bool { return a.nonEmpty.Load() }
+func (a *pendingLatencyReplies) HasPending() bool { return a.nonEmpty.Load() }
 
 // Add records a pending request with the given reply subject.
-func (a *measuredReplyCounts) Add(reply []byte) {
+func (a *pendingLatencyReplies) Add(reply []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.replies == nil {
@@ -141,7 +141,7 @@ func (a *measuredReplyCounts) Add(reply []byte) {
 }
 
 // Remove removes one pending request with the given reply subject.
-func (a *measuredReplyCounts) Remove(reply []byte) {
+func (a *pendingLatencyReplies) Remove(reply []byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.replies[string(reply)]--; a.replies[string(reply)] <= 0 {
@@ -151,7 +151,7 @@ func (a *measuredReplyCounts) Remove(reply []byte) {
 }
 
 // Matches reports whether pattern matches the reply subject of a pending request.
-func (a *measuredReplyCounts) Matches(pattern string) bool {
+func (a *pendingLatencyReplies) Matches(pattern string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.replies[pattern] > 0 {

@@ -11,11 +11,11 @@ import (
 // fakeLatencies records the measurements and timed responses that the broker reports.
 type fakeLatencies struct {
 	mu    sync.Mutex
-	list  []*Measurement
+	list  []*LatencyMeasurement
 	timed []*TimedResponse
 }
 
-func (f *fakeLatencies) RequestMeasured(m *Measurement) {
+func (f *fakeLatencies) RequestMeasured(m *LatencyMeasurement) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.list = append(f.list, m)
@@ -28,7 +28,7 @@ func (f *fakeLatencies) ResponseTimed(a *TimedResponse) {
 }
 
 // take returns what was measured since the last call.
-func (f *fakeLatencies) take() []*Measurement {
+func (f *fakeLatencies) take() []*LatencyMeasurement {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	taken := f.list
@@ -38,9 +38,9 @@ func (f *fakeLatencies) take() []*Measurement {
 
 // recordMeasurements installs a fakeLatencies in the broker, and returns a function that yields the measurements made since its
 // last call.
-func (b *bench) recordMeasurements() func() []*Measurement {
+func (b *bench) recordMeasurements() func() []*LatencyMeasurement {
 	f := new(fakeLatencies)
-	b.broker.SetLatencies(f, "servers8")
+	b.broker.SetLatencyObserver(f, "servers8")
 	return f.take
 }
 
@@ -49,7 +49,7 @@ func TestLatencyOfResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		measured := b.recordMeasurements()
-		b.importService("svc", "", &Export{Latency: &Latency{Subject: "lat", Sampling: 100}})
+		b.importService("svc", "", &Export{Latency: &LatencyConfig{Subject: "lat", Sampling: 100}})
 		svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 		svc.sub("svc 1")
 		asker.sub("inbox 2")
@@ -80,7 +80,7 @@ func TestLatencyOfSomeRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		measured := b.recordMeasurements()
-		b.importService("svc", "", &Export{Latency: &Latency{Subject: "lat", Sampling: 40}})
+		b.importService("svc", "", &Export{Latency: &LatencyConfig{Subject: "lat", Sampling: 40}})
 		svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 		svc.sub("svc 1")
 		asker.sub("inbox 2")
@@ -99,7 +99,7 @@ func TestLatencyWithoutResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		measured := b.recordMeasurements()
-		b.importService("svc", "", &Export{ResponseThreshold: time.Second, Latency: &Latency{Subject: "lat", Sampling: 100}})
+		b.importService("svc", "", &Export{ResponseThreshold: time.Second, Latency: &LatencyConfig{Subject: "lat", Sampling: 100}})
 		svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
 		expect := func(what string, want ...LatencyStatus) {
 			t.Helper()
@@ -151,7 +151,7 @@ func TestLatencyForAnotherServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		f := new(fakeLatencies)
-		b.broker.SetLatencies(f, "servers8")
+		b.broker.SetLatencyObserver(f, "servers8")
 		far, svc := b.join(KindRoute, "EXP"), b.join(KindClient, "EXP")
 		svc.sub("svc 1")
 		const measured, plain = "_R_.abcdef.ghijkl.SERVER12.T", "_R_.abcdef.mnopqr"
@@ -176,7 +176,7 @@ func TestLatencySampling(t *testing.T) {
 	for percent, bounds := range map[int][2]int{1: {1, 60}, 50: {400, 600}, 100: {1000, 1000}} {
 		b := newBench(t)
 		measured := b.recordMeasurements()
-		b.importService("svc", "", &Export{Latency: &Latency{Subject: "lat", Sampling: percent}})
+		b.importService("svc", "", &Export{Latency: &LatencyConfig{Subject: "lat", Sampling: percent}})
 		b.importInto("OTHER", "EXP", "plain", "", new(Export))
 		asker, other := b.join(KindClient, "IMP"), b.join(KindClient, "OTHER")
 		seed := uint64(time.Now().UnixNano())

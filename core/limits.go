@@ -44,12 +44,12 @@ func (a *Account) Broker() *Broker { return a.broker }
 type linkLimits struct {
 	lineBytes    atomic.Int64 // maximum length of a control line's arguments
 	payloadBytes atomic.Int64 // maximum size of header block plus payload; 0 means unlimited
-	knowsMQTT    atomic.Bool  // MQTT housekeeping may exceed payloadBytes
+	knowsMQTT    atomic.Bool  // the server accepts internal MQTT messages that exceed payloadBytes
 }
 
 // SetPeerLimits records the limits of the server at the other end of the link. maxPayload is 0 if that server's
 // max_payload does not apply to this link, and maxControlLine is 0 if it has announced no max_control_line. Call
-// SetPeerLimits after SetLink.
+// SetPeerLimits after ConfigureAsLink.
 func (c *Conn) SetPeerLimits(maxPayload int64, maxControlLine int) {
 	// If the peer announces no limit, assume the lower of the default and this server's own limit.
 	if maxControlLine <= 0 {
@@ -71,21 +71,21 @@ func (c *Conn) acceptsPayload(size int) bool {
 	return most == 0 || int64(size) <= most
 }
 
-// SetPeerKnowsMQTT sets whether the other server of a leafnode link applies [protocol.MaxMQTTHousekeepingBytes].
-func (c *Conn) SetPeerKnowsMQTT(on bool) { c.peerLimits.knowsMQTT.Store(on) }
+// SetPeerAllowsMQTTOverhead sets whether the other server of a leafnode link applies [protocol.MaxMQTTHousekeepingBytes].
+func (c *Conn) SetPeerAllowsMQTTOverhead(on bool) { c.peerLimits.knowsMQTT.Store(on) }
 
-func (c *Conn) acceptsMQTTHousekeeping(subj []byte, size int) bool {
+func (c *Conn) fitsInternalMQTTLimit(subj []byte, size int) bool {
 	return c.peerLimits.knowsMQTT.Load() && protocol.IsMQTTHousekeeping(subj) && int64(size) <= protocol.MaxMQTTHousekeepingBytes(c.PeerMaxPayload())
 }
 
 // peerMaxControlLine returns how many bytes of arguments the other server of a link accepts in a control line.
 func (c *Conn) peerMaxControlLine() int { return int(c.peerLimits.lineBytes.Load()) }
 
-// checkLinkMsg returns why a message of size bytes cannot be written to a link, as a
+// unsendableReason returns why a message of size bytes cannot be written to a link, as a
 // trace.NotDelivered reason, or "" if it can.
-func (c *Conn) checkLinkMsg(l *protocol.LinkMsg, size int) string {
+func (c *Conn) unsendableReason(l *protocol.LinkMsg, size int) string {
 	switch {
-	case !c.acceptsPayload(size) && !c.acceptsMQTTHousekeeping(l.Subject, size):
+	case !c.acceptsPayload(size) && !c.fitsInternalMQTTLimit(l.Subject, size):
 		return trace.NotDeliveredTooLarge
 	case !l.WellFormed() || l.ArgBytes() > c.peerMaxControlLine():
 		return trace.NotDeliveredControlLine
@@ -113,14 +113,14 @@ func (c *Conn) trimQueuesToFit(l *protocol.LinkMsg) (cut bool) {
 	return true
 }
 
-// MayAnnounce reports whether the interest update i is well formed and short enough to be sent over the link. If an
-// update that adds interest cannot be sent, MayAnnounce counts a drop in acc and logs a warning.
-func (c *Conn) MayAnnounce(acc *Account, i *protocol.Interest) bool {
+// MayAnnounceInterest reports whether the interest update i is well formed and short enough to be sent over the link. If an
+// update that adds interest cannot be sent, MayAnnounceInterest counts a drop in acc and logs a warning.
+func (c *Conn) MayAnnounceInterest(acc *Account, i *protocol.Interest) bool {
 	if i.WellFormed() && i.ArgBytes() <= c.peerMaxControlLine() {
 		return true
 	}
 	if i.Weight > 0 {
-		acc.Drop(drops.LinkLimit, 1, func() drops.Example { return drops.Example{Subject: i.Subject, To: c.describeForDrop()} })
+		acc.RecordDrops(drops.LinkLimit, 1, func() drops.Example { return drops.Example{Subject: i.Subject, To: c.describeForDrop()} })
 		c.warnLinkLimit(acc, "subscription", i.Subject, trace.NotDeliveredControlLine)
 	}
 	return false
@@ -167,7 +167,7 @@ const maxTraceHeadroom = 1024
 // encodeTrace encodes r as a trace message for the subject in p.destScratch, and truncates it if it is too large.
 // [T-59]
 func (p *Publisher) encodeTrace(r *trace.Recorder, server *trace.Server, acc *Account, now time.Time) (header, body []byte) {
-	seq := p.broker.NextSeq()
+	seq := p.broker.NextEventSeq()
 	p.traceScratch = r.Append(p.traceScratch[:0], server, seq, now)
 	header, body = r.Encode(p.traceScratch)
 	if len(p.traceScratch) <= smallTraceBytes {

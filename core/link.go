@@ -9,9 +9,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// SetLink makes the connection a link: it sets the style of its control lines, and whether the other server supports
+// ConfigureAsLink makes the connection a link: it sets the style of its control lines, and whether the other server supports
 // headers and tracing. Call it before Serve or on the read loop, before the connection's first subscription.
-func (c *Conn) SetLink(style ControlLineFormatter, headers, traces bool) {
+func (c *Conn) ConfigureAsLink(style ControlLineFormatter, headers, traces bool) {
 	c.style = style
 	// Without its headers, a trace-only message would arrive as a real one.
 	c.peerSupportsTracing.Store(traces && headers)
@@ -20,7 +20,7 @@ func (c *Conn) SetLink(style ControlLineFormatter, headers, traces bool) {
 }
 
 // BecomeSpoke makes this server the spoke of an accepted leafnode connection whose peer has
-// declared itself the hub. Call it on the read loop, before Bind. [L-31]
+// declared itself the hub. Call it on the read loop, before AdmitLeafnode. [L-31]
 func (c *Conn) BecomeSpoke() {
 	was := Kind(c.kind.Swap(uint32(KindLeafSpoke)))
 	c.publisher.kind = KindLeafSpoke
@@ -65,9 +65,9 @@ func (c *Conn) AddInterest(acc *Account, subject, queue, origin, key []byte, wei
 	return nil
 }
 
-// Bind gives a leafnode connection the permissions and limits in g, and adds the connection to g's account. It returns
+// AdmitLeafnode gives a leafnode connection the permissions and limits in g, and adds the connection to g's account. It returns
 // an error if the account has reached its limit of leafnodes. [leafnode.md 5]
-func (c *Conn) Bind(g *Grant) error {
+func (c *Conn) AdmitLeafnode(g *Grant) error {
 	if !g.Account.addLeafnode(c) {
 		return protocol.ErrMaxAccountConnections
 	}
@@ -75,8 +75,8 @@ func (c *Conn) Bind(g *Grant) error {
 	return nil
 }
 
-// Rebind replaces a leafnode's user, permissions and limits. The account must stay the same.
-func (c *Conn) Rebind(g *Grant) { c.setGrant(g) }
+// ReplaceLeafnodeGrant replaces a leafnode's user, permissions and limits. The account must stay the same.
+func (c *Conn) ReplaceLeafnodeGrant(g *Grant) { c.setGrant(g) }
 
 // SetSendPermissions restricts the messages sent over a link to the subjects on which p allows publishing; nil
 // removes the restriction. [leafnode.md 8]
@@ -86,7 +86,7 @@ func (c *Conn) SetSendPermissions(p *access.Permissions) { c.sendPermissions.Sto
 // check is for a member of that queue group. It returns "" if the message may be sent, and a trace.NotDelivered
 // reason otherwise. [T-31]
 func (c *Conn) sendDeniedReason(subject []byte, queue string) string {
-	subject = PlainReply(subject)
+	subject = TrimGatewayPrefix(subject)
 	switch p := c.sendPermissions.Load(); {
 	case !c.mayReceive(subject, queue):
 		return trace.NotDeliveredSubscriptionDenied
@@ -105,7 +105,7 @@ func (c *Conn) MaySend(subject []byte) bool { return c.sendDeniedReason(subject,
 // MayRespond reports whether allow_responses lets the other server of a link publish to subject. It does if that server
 // was sent a request with this reply subject. In that case MayRespond uses up one permitted response.
 func (c *Conn) MayRespond(subject []byte) bool {
-	return c.hasAllowResponses.Load() && c.useResponsePermission(PlainReply(subject))
+	return c.hasAllowResponses.Load() && c.useResponsePermission(TrimGatewayPrefix(subject))
 }
 
 // RemoveInterest removes a subscription of another server; an unknown key is ignored.

@@ -166,7 +166,7 @@ func (w *modelRunner) publish(conn int) {
 
 // replaceConn closes a connection and replaces it with a new one in a random account.
 func (w *modelRunner) replaceConn(b *bench, conn int) {
-	w.members[conn].Discard(0)
+	w.members[conn].AbortHandshake(0)
 	w.model.subs = slices.DeleteFunc(w.model.subs, func(s *modelSub) bool { return s.conn == conn })
 	w.model.accounts[conn] = []string{"ONE", "TWO"}[w.r.IntN(2)]
 	w.members[conn] = b.join(KindClient, w.model.accounts[conn])
@@ -234,7 +234,7 @@ func TestModelConcurrently(t *testing.T) {
 	b.awaitWrites()
 	for _, m := range members {
 		parseMessages(t, m.sock.take()) // fails the test if a message is malformed
-		m.Discard(0)
+		m.AbortHandshake(0)
 	}
 	if n := b.broker.Totals().Subscriptions; n != 0 {
 		t.Errorf("seed %d: %d subscriptions are left", seed, n)

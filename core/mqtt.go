@@ -15,14 +15,14 @@ type MQTTPeer interface {
 	// trace.NotDelivered reason. For a trace-only message it only returns what the result would be. Like a MsgHandler, it
 	// must not block, and must copy what it keeps.
 	Deliver(p *Publisher, sub *Subscription, subject, reply []byte, m *Msg) (refusal string)
-	// GetsStoredCopy reports whether sub belongs to a persistent session whose consumer delivers a copy of m.
-	GetsStoredCopy(p *Publisher, sub *Subscription, m *Msg) bool
+	// ReceivesViaConsumer reports whether sub belongs to a persistent session whose consumer delivers a copy of m.
+	ReceivesViaConsumer(p *Publisher, sub *Subscription, m *Msg) bool
 	// DescribeDelivery returns the MQTT details for the egress event of m.
 	DescribeDelivery(sub *Subscription, subject []byte, m *Msg) *trace.MQTT
 	// DescribeSubscription returns the topic filter and the QoS of one of the client's subscriptions.
 	DescribeSubscription(sub *Subscription) (topicFilter string, qos int)
-	// Disconnect returns the last packet to send before the connection closes for the given reason, or nil.
-	Disconnect(reason protocol.CloseReason) []byte
+	// DisconnectPacket returns the last packet to send before the connection closes for the given reason, or nil.
+	DisconnectPacket(reason protocol.CloseReason) []byte
 	// Version returns the client's protocol level, or 0 before CONNECT.
 	Version() int
 }
@@ -49,11 +49,11 @@ func (c *Conn) MQTTClientID() string {
 
 // deliverToMQTT is the end of deliver for an MQTT client.
 func (p *Publisher) deliverToMQTT(sub *Subscription, subject, reply []byte, m *Msg) (refusal string) {
-	c, counted := sub.conn, sub.countingSubscription()
+	c, counted := sub.conn, sub.originalOrSelf()
 	o := &c.outbound
 	o.mu.Lock()
 	if o.flags&(outSlow|outClosed) != 0 {
-		refusal = p.stallLocked(c)
+		refusal = p.stallForSlowConsumerLocked(c)
 	}
 	counted.delivered++ // counted in advance, so that the usual case needs the lock only once
 	o.mu.Unlock()
@@ -72,12 +72,12 @@ func (p *Publisher) deliverToMQTT(sub *Subscription, subject, reply []byte, m *M
 // stored copy. If that copy is refused too, the session counts the drop.
 func (p *Publisher) isDeferredToMQTTSession(sub *Subscription, m *Msg, refusal string) bool {
 	peer := sub.conn.mqtt
-	return peer != nil && refusal != NoMatch && refusal != trace.NotDeliveredNoEcho && peer.GetsStoredCopy(p, sub, m)
+	return peer != nil && refusal != NoMatch && refusal != trace.NotDeliveredNoEcho && peer.ReceivesViaConsumer(p, sub, m)
 }
 
-// needsImportMark reports whether m, which has come through an import, is an MQTT message of QoS 1 or 2 that can be sent
+// needsMQTTImportedHeader reports whether m, which has come through an import, is an MQTT message of QoS 1 or 2 that can be sent
 // over the link c with protocol.MQTTImportedHeader.
-func needsImportMark(c *Conn, m *Msg) bool {
+func needsMQTTImportedHeader(c *Conn, m *Msg) bool {
 	return m.hasMQTTQoS() && len(m.DeliverSubject) == 0 && c.acceptsPayload(m.Size()+len(protocol.MQTTImportedHeader+": 1\r\n"))
 }
 
@@ -87,14 +87,12 @@ func (m *Msg) hasMQTTQoS() bool {
 	return len(qos) == 1 && qos[0] != '0'
 }
 
-// MarkNoSessionCopy adds protocol.MQTTImportedHeader to an MQTT message of QoS 1 or 2 whose subject changes on its way.
+// AddMQTTImportedHeader adds protocol.MQTTImportedHeader to an MQTT message of QoS 1 or 2 whose subject changes on its way.
 // Its stored copy has the old subject, so the consumers of persistent sessions on the new subject do not deliver it.
-func (m *Msg) MarkNoSessionCopy() {
+func (m *Msg) AddMQTTImportedHeader() {
 	if m.hasMQTTQoS() {
-		payload := m.Payload()
 		m.header = protocol.AppendWithHeader(m.header[:0], m.Header(), protocol.MQTTImportedHeader, "1")
-		m.header, m.wire = m.wire, m.header // payload may point into m.wire
-		m.appendPayload(payload)
+		m.swapInHeader()
 	}
 }
 
@@ -126,7 +124,7 @@ func (p *Publisher) queueForMQTT(c *Conn, head, payload []byte, msgs int) {
 		p.toFlush = append(p.toFlush, c)
 	}
 	if behind {
-		c.checkBacklog()
+		c.checkSlowConsumer()
 	}
 }
 
@@ -135,7 +133,7 @@ func (c *Conn) queueDisconnect(reason protocol.CloseReason) bool {
 	if c.mqtt == nil {
 		return false
 	}
-	packet, o := c.mqtt.Disconnect(reason), &c.outbound
+	packet, o := c.mqtt.DisconnectPacket(reason), &c.outbound
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	// A client with a full socket would not read the packet.
@@ -152,16 +150,16 @@ func (c *Conn) CloseSlowConsumer() { c.closeSlowConsumer(protocol.SlowConsumerPe
 
 // AllowResponse lets the connection publish to a reply subject, if its permissions have allow_responses.
 func (c *Conn) AllowResponse(reply []byte) {
-	if rule := c.responseRule(reply); rule != nil {
+	if rule := c.allowResponsesRule(reply); rule != nil {
 		c.outbound.mu.Lock()
 		defer c.outbound.mu.Unlock()
 		c.replies.Allow(reply, rule)
 	}
 }
 
-// PublishUncounted is like Publish, but does not count a message without receivers as dropped, because a session may
+// PublishAllowingNoInterest is like Publish, but does not count a message without receivers as dropped, because a session may
 // still want it. It reports whether it has left that to the caller.
-func (p *Publisher) PublishUncounted(m *Msg) (noInterest bool) {
+func (p *Publisher) PublishAllowingNoInterest(m *Msg) (noInterest bool) {
 	outer := p.uncounted
 	p.uncounted = m
 	p.Publish(m)
@@ -186,9 +184,9 @@ func (p *Publisher) PublishToConn(c *Conn, m *Msg) (delivered bool) {
 	return delivered
 }
 
-// PublishToGroup delivers m to one member of a queue group alone, and reports whether there was one. A server that is
+// PublishToOneQueueMember delivers m to one member of a queue group alone, and reports whether there was one. A server that is
 // sent a message also delivers it to its plain subscriptions, so only servers without those are considered.
-func (p *Publisher) PublishToGroup(queue string, m *Msg) bool {
+func (p *Publisher) PublishToOneQueueMember(queue string, m *Msg) bool {
 	r, first := m.Account.subs.Match(m.Subject), len(p.links)
 	hasPlain := make(map[*Conn]bool)
 	for _, sub := range r.Plain {

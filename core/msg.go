@@ -1,12 +1,13 @@
 package core
 
 import (
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
 
-// Msg is a message that is being delivered within one account. Msgs are reused: Publisher.Push hands one out, and it is
-// valid only until the matching Publisher.Pop. Most of its slices point into the read buffer.
+// Msg is a message that is being delivered within one account. Msgs are reused: Publisher.PushFrame hands one out, and it is
+// valid only until the matching Publisher.PopFrame. Most of its slices point into the read buffer.
 type Msg struct {
 	Account *Account
 	Subject []byte
@@ -38,7 +39,7 @@ type Msg struct {
 	Trace *trace.Recorder
 
 	linkMetadata
-	position Position // stream position; valid unless linkMetadata.role is noPosition
+	position StreamPosition // stream position; valid unless linkMetadata.role is noPosition
 
 	// importedBy is the service import that forwarded the message into this account. A request may pass through a chain
 	// of imports, and firstImport is the first of them.
@@ -47,14 +48,29 @@ type Msg struct {
 	traceDest               string // if not empty, replaces the trace destination in Trace
 	crossedAccount          bool   // the message has crossed an account boundary, so stream imports skip it
 
+	matched matchedSubject // set if Conn.RecordIfWatched has already looked up the subscriptions
+
 	msgBuffers
+}
+
+// matchedSubject holds the subscriptions that match a subject. It identifies the subject by address, which is cheaper than
+// comparing it. That suffices, because a mapping writes the new subject to another buffer.
+type matchedSubject struct {
+	result *sublist.Result[*Subscription]
+	start  *byte
+	length int // 0 if nothing has been looked up
+}
+
+// isFor reports whether s.result was looked up for subj.
+func (s *matchedSubject) isFor(subj []byte) bool {
+	return s.length > 0 && len(subj) == s.length && &subj[0] == s.start
 }
 
 // linkMetadata is the metadata that is sent to other servers along with a message, encoded as queue group names. Most
 // messages have none.
 type linkMetadata struct {
-	intent Intent       // the message's purpose, which decides which reserved subjects it may be published to
-	role   positionRole // why the message carries a stream position, if it does
+	intent PublishIntent // the message's purpose, which decides which reserved subjects it may be published to
+	role   positionRole  // why the message carries a stream position, if it does
 }
 
 // msgBuffers holds the buffers that a Msg owns. They are kept when the Msg is reused for another message.
@@ -72,14 +88,14 @@ func (m *Msg) WantsTrace() bool {
 	if m.Account == nil {
 		return trace.Wanted(m.Header(), false)
 	}
-	return trace.Wanted(m.Header(), m.Account.Tracing() != nil) || m.Account.HasViewHeader(m.Header())
+	return trace.Wanted(m.Header(), m.Account.Tracing() != nil) || m.Account.HasTraceViewHeader(m.Header())
 }
 
 // IsImported reports whether a service import has brought the message into its account.
 func (m *Msg) IsImported() bool { return m.crossedAccount }
 
 // SetIntent limits the reserved subjects that the message may reach.
-func (m *Msg) SetIntent(i Intent) { m.intent = i }
+func (m *Msg) SetIntent(i PublishIntent) { m.intent = i }
 
 // Payload returns the message without its header block.
 func (m *Msg) Payload() []byte { return m.Wire[m.HdrLen : len(m.Wire)-len(crlf)] }
@@ -92,8 +108,13 @@ func (m *Msg) ReplaceHeader(hdr []byte) { m.SetContent(hdr, m.Payload()) }
 
 // SetRequestInfo sets the value of the request info header, which describes the requester.
 func (m *Msg) SetRequestInfo(value string) {
-	payload := m.Payload()
 	m.header = protocol.AppendWithIdentity(m.header[:0], m.Header(), requestInfoHeader, value)
+	m.swapInHeader()
+}
+
+// swapInHeader replaces the message's header block with the one that has been built in m.header.
+func (m *Msg) swapInHeader() {
+	payload := m.Payload()
 	// Swap the buffers instead of overwriting m.wire, because payload may point into it.
 	m.header, m.wire = m.wire, m.header
 	m.appendPayload(payload)

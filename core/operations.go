@@ -14,26 +14,26 @@ type OpHandler interface {
 	// valid only until HandleOp returns. A returned *protocol.Error is sent to the peer, and closes the connection if
 	// its Close field is set. Any other error closes the connection.
 	HandleOp(op protocol.Op, p *protocol.Parser) error
-	// Refused is called when the parser rejects input with a fatal error, before the error is sent to the peer.
-	Refused(err error, p *protocol.Parser)
+	// HandleParseError is called when the parser rejects input with a fatal error, before the error is sent to the peer.
+	HandleParseError(err error, p *protocol.Parser)
 }
 
-// Operations parses and dispatches the operations of the NATS protocol. It is the part of a [Peer] that clients,
+// OpDispatcher parses and dispatches the operations of the NATS protocol. It is the part of a [Peer] that clients,
 // routes, gateways and leafnodes share. Only the read loop may use it.
-type Operations struct {
+type OpDispatcher struct {
 	Parser  protocol.Parser
 	conn    *Conn
 	handler OpHandler
 }
 
-// NewOperations returns an Operations that parses the input of c in dialect d and passes each operation to h.
-func NewOperations(c *Conn, d protocol.Dialect, h OpHandler) Operations {
-	return Operations{Parser: protocol.Parser{Dialect: d}, conn: c, handler: h}
+// NewOpDispatcher returns an OpDispatcher that parses the input of c in dialect d and passes each operation to h.
+func NewOpDispatcher(c *Conn, d protocol.Dialect, h OpHandler) OpDispatcher {
+	return OpDispatcher{Parser: protocol.Parser{Dialect: d}, conn: c, handler: h}
 }
 
 // Process handles every complete operation in buf. It returns the number of bytes consumed and, if buf ends in an
 // incomplete operation, how many more bytes that operation needs.
-func (o *Operations) Process(buf []byte) (used, need int, err error) {
+func (o *OpDispatcher) Process(buf []byte) (used, need int, err error) {
 	c, p := o.conn, &o.Parser
 	p.MaxPayload, p.MaxControlLine = c.maxPayload.Load(), int(c.maxControlLine.Load())
 	for used < len(buf) {
@@ -44,7 +44,7 @@ func (o *Operations) Process(buf []byte) (used, need int, err error) {
 		op, n, err := p.Next(buf[used:])
 		if err != nil {
 			c.publisher.endBurst()
-			o.handler.Refused(err, p)
+			o.handler.HandleParseError(err, p)
 			return used, 0, err
 		}
 		if op == protocol.OpNone {

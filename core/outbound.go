@@ -68,7 +68,7 @@ func (o *Outbound) setLimit(maxPending int64) {
 }
 
 // reserveLocked returns the tail buffer with space for the given number of additional bytes, or for as many as fit into
-// one block. commitLocked puts any excess into further blocks.
+// one block. finishMsgLocked puts any excess into further blocks.
 func (o *Outbound) reserveLocked(need int) []byte {
 	if free := cap(o.tail) - len(o.tail); need <= free {
 		return o.tail
@@ -95,10 +95,10 @@ func (o *Outbound) growLocked(need int) []byte {
 	return o.tail
 }
 
-// commitLocked finishes queuing a message. The caller has obtained the buffer b from reserveLocked, when its length was
-// oldLen, and has appended the control line to it. commitLocked appends wire, the rest of the message, and adds further
+// finishMsgLocked finishes queuing a message. The caller has obtained the buffer b from reserveLocked, when its length was
+// oldLen, and has appended the control line to it. finishMsgLocked appends wire, the rest of the message, and adds further
 // blocks if b is too small.
-func (o *Outbound) commitLocked(b []byte, oldLen int, wire []byte) {
+func (o *Outbound) finishMsgLocked(b []byte, oldLen int, wire []byte) {
 	o.pendingBytes += int64(len(b) - oldLen + len(wire))
 	// A message that is larger than a block is split across several blocks.
 	for len(b)+len(wire) > cap(b) {
@@ -114,7 +114,7 @@ func (o *Outbound) commitLocked(b []byte, oldLen int, wire []byte) {
 // appendLocked queues raw bytes, without adding a control line.
 func (o *Outbound) appendLocked(bytes []byte) {
 	b := o.reserveLocked(len(bytes))
-	o.commitLocked(b, len(b), bytes)
+	o.finishMsgLocked(b, len(b), bytes)
 }
 
 // popBlockLocked removes and returns the next block to write. It returns nil if nothing is queued.

@@ -57,7 +57,7 @@ func TestOutboundModel(t *testing.T) {
 			line, wire := randomBytes(r, 1+r.IntN(300)), randomBytes(r, randomSize(r))
 			b := o.reserveLocked(len(line) + len(wire))
 			before := len(b)
-			o.commitLocked(append(b, line...), before, wire)
+			o.finishMsgLocked(append(b, line...), before, wire)
 			model = append(append(model, line...), wire...)
 		case op < 9: // the socket takes a block, or a part of it
 			b := o.popBlockLocked()
@@ -130,7 +130,7 @@ func TestOutboundLongControlLine(t *testing.T) {
 	o.appendLocked([]byte("before"))
 	b := o.reserveLocked(len(line) + 5)
 	before := len(b)
-	o.commitLocked(append(b, line...), before, []byte("x\r\n"))
+	o.finishMsgLocked(append(b, line...), before, []byte("x\r\n"))
 	var got []byte
 	for b := o.popBlockLocked(); b != nil; b = o.popBlockLocked() {
 		got = append(got, b...)

@@ -196,14 +196,14 @@ func (c *Conn) HandlePing() {
 // RTT returns the most recent round-trip time, or 0 if it is not known.
 func (c *Conn) RTT() time.Duration { return time.Duration(c.rtt.Load()) }
 
-// AwaitRoutes sends a PING on every route and waits, up to timeout, for the PONGs. Once they have arrived, the other
+// PingRoutesAndWait sends a PING on every route and waits, up to timeout, for the PONGs. Once they have arrived, the other
 // servers know of all subscriptions that this server made before the call. This server has also delivered all messages
 // that those servers sent before their PONG. [JC-40]
-func (b *Broker) AwaitRoutes(timeout time.Duration) { b.AwaitRoutesTo("", timeout) }
+func (b *Broker) PingRoutesAndWait(timeout time.Duration) { b.PingServerAndWait("", timeout) }
 
-// AwaitRoutesTo is like AwaitRoutes, but waits only for the routes to the named server. If server is empty, it waits
+// PingServerAndWait is like PingRoutesAndWait, but waits only for the routes to the named server. If server is empty, it waits
 // for all routes.
-func (b *Broker) AwaitRoutesTo(server string, timeout time.Duration) {
+func (b *Broker) PingServerAndWait(server string, timeout time.Duration) {
 	var probes []<-chan struct{}
 	for key := range b.routes.Range {
 		if c := key.(*Conn); server == "" || c.Name() == server {

@@ -31,7 +31,7 @@ func servePipe(t *testing.T) *pipeClient {
 	server, client := net.Pipe()
 	l := &pipeClient{t: t, peer: new(fakePeer), nc: client, r: bufio.NewReader(client), done: g}
 	l.conn = b.NewConn(server, KindClient, l.peer)
-	l.peer.Operations = NewOperations(l.conn, protocol.Client, l.peer)
+	l.peer.OpDispatcher = NewOpDispatcher(l.conn, protocol.Client, l.peer)
 	l.conn.SetInputLimits(1<<20, 4096)
 	if err := l.conn.Admit(&Grant{Account: b.Account(GlobalAccount)}); err != nil {
 		t.Fatal(err)
@@ -269,7 +269,7 @@ func TestReadLoopBuffers(t *testing.T) {
 	})
 }
 
-// AwaitRoutes returns with the PONG for its own PING, not with the PONG for an earlier one. It gives up on a
+// PingRoutesAndWait returns with the PONG for its own PING, not with the PONG for an earlier one. It gives up on a
 // route that is silent, and does not wait for one that closes. [JC-40]
 func TestAwaitRoutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -284,7 +284,7 @@ func TestAwaitRoutes(t *testing.T) {
 				time.AfterFunc(time.Duration(i+1)*time.Second, f)
 			}
 			start := time.Now()
-			if l.conn.broker.AwaitRoutes(time.Minute); time.Since(start) != want {
+			if l.conn.broker.PingRoutesAndWait(time.Minute); time.Since(start) != want {
 				t.Errorf("it waits for %v, want %v", time.Since(start), want)
 			}
 		}

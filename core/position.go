@@ -20,8 +20,8 @@ import (
 // The alternative is to record each write when it is published, which would need no position on acknowledgements. But
 // that would cost a lookup for every request, and the server could not tell when a write in progress has completed.
 
-// Position is a point in the history of a stream. The zero value means no position.
-type Position struct {
+// StreamPosition is a point in the history of a stream. The zero value means no position.
+type StreamPosition struct {
 	Stream  uint64 `json:"stream"`  // hash of the account and stream names; see StreamKey
 	Created int64  `json:"created"` // the stream's creation time in Unix nanoseconds; higher for a recreated stream
 	Index   uint64 `json:"index"`   // index of an entry in the stream's Raft log
@@ -32,7 +32,7 @@ type Position struct {
 const LatestPosition = math.MaxInt64
 
 // Before reports whether a is earlier than b. Both must refer to the same stream name.
-func (a Position) Before(b Position) bool {
+func (a StreamPosition) Before(b StreamPosition) bool {
 	return a.Created < b.Created || a.Created == b.Created && a.Index < b.Index
 }
 
@@ -54,37 +54,37 @@ const (
 	positionNeeded  positionRole = 'N' // the message is a direct get; a replica must reach the position to serve it
 )
 
-// NeededPosition returns the stream position that a replica must have reached to serve the direct get m, or the zero
+// MinReadPosition returns the stream position that a replica must have reached to serve the direct get m, or the zero
 // Position if any replica may serve it.
-func (m *Msg) NeededPosition() Position {
+func (m *Msg) MinReadPosition() StreamPosition {
 	if m.role != positionNeeded {
-		return Position{}
+		return StreamPosition{}
 	}
 	return m.position
 }
 
 // RequireLeader marks the direct get m so that only the leader of the named stream serves it.
 func (m *Msg) RequireLeader(stream string) {
-	m.role, m.position = positionNeeded, Position{StreamKey(m.Account.name, []byte(stream)), LatestPosition, LatestPosition}
+	m.role, m.position = positionNeeded, StreamPosition{StreamKey(m.Account.name, []byte(stream)), LatestPosition, LatestPosition}
 }
 
 // PublishAck publishes the acknowledgement of a write to a stream, and attaches the write's position unless it is zero.
 // The connections that receive the acknowledgement remember the position, so that their later direct gets see the
 // write.
-func (p *Publisher) PublishAck(intent Intent, at Position, acc *Account, subject, header, payload []byte) bool {
-	m := p.Push()
+func (p *Publisher) PublishAck(intent PublishIntent, at StreamPosition, acc *Account, subject, header, payload []byte) bool {
+	m := p.PushFrame()
 	if m == nil {
 		return false
 	}
 	m.Account, m.Subject, m.intent = acc, subject, intent
 	m.SetContent(header, payload)
-	if at != (Position{}) {
+	if at != (StreamPosition{}) {
 		m.role, m.position = positionWritten, at
 		p.RecordWrittenPosition(m)
 	}
 	p.logInternalMsg(m)
 	delivered := p.Publish(m)
-	p.Pop()
+	p.PopFrame()
 	return delivered
 }
 
@@ -103,14 +103,14 @@ func (p *Publisher) RecordWrittenPosition(m *Msg) {
 	}
 }
 
-func recordWrittenPosition(subs []*Subscription, at Position) {
+func recordWrittenPosition(subs []*Subscription, at StreamPosition) {
 	for _, sub := range subs {
 		c := sub.conn
 		if c == nil || !isClientOrLeafnode(c.Kind()) {
 			continue
 		}
 		if c.writtenPositions.Load() == nil {
-			c.writtenPositions.CompareAndSwap(nil, &writtenPositions{byStream: make(map[uint64]Position)})
+			c.writtenPositions.CompareAndSwap(nil, &writtenPositions{byStream: make(map[uint64]StreamPosition)})
 		}
 		c.writtenPositions.Load().record(at)
 	}
@@ -118,9 +118,9 @@ func recordWrittenPosition(subs []*Subscription, at Position) {
 
 const directPrefix = apiPrefix + "DIRECT.GET."
 
-// setNeededPosition checks whether m is a direct get, and if so attaches the position of the last write to that stream that
+// setMinReadPosition checks whether m is a direct get, and if so attaches the position of the last write to that stream that
 // was acknowledged to the requesting connection.
-func (p *Publisher) setNeededPosition(m *Msg) {
+func (p *Publisher) setMinReadPosition(m *Msg) {
 	if p.conn == nil || m.From != p.kind {
 		return
 	}
@@ -142,11 +142,11 @@ const maxRememberedStreams = 1024
 // writtenPositions records, for each stream, the position of the latest write that was acknowledged to a connection.
 type writtenPositions struct {
 	mu         sync.Mutex // guards the fields below
-	byStream   map[uint64]Position
+	byStream   map[uint64]StreamPosition
 	overflowed bool // byStream was full, so the writes to some streams were not recorded
 }
 
-func (w *writtenPositions) record(at Position) {
+func (w *writtenPositions) record(at StreamPosition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch old, known := w.byStream[at.Stream]; {
@@ -159,13 +159,13 @@ func (w *writtenPositions) record(at Position) {
 
 // find returns the position that a replica of the stream must have reached before it may serve this connection's direct
 // gets. It returns false if any replica may serve them.
-func (w *writtenPositions) find(stream uint64) (Position, bool) {
+func (w *writtenPositions) find(stream uint64) (StreamPosition, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if at, known := w.byStream[stream]; known {
 		return at, true
 	}
-	return Position{Stream: stream, Created: LatestPosition, Index: LatestPosition}, w.overflowed
+	return StreamPosition{Stream: stream, Created: LatestPosition, Index: LatestPosition}, w.overflowed
 }
 
 // On routes and gateways a position is sent as the name of a queue group, like an intent mark (see intent_mark.go). No
@@ -187,10 +187,10 @@ func isEncodedPosition(name []byte) bool {
 	return len(name) == positionMarkBytes && subject.HasPrefix(name, positionPrefix)
 }
 
-// encodePosition passes m's stream position, if it has one, to the other server. The position is encoded as an extra
+// addPositionAsQueueName passes m's stream position, if it has one, to the other server. The position is encoded as an extra
 // queue group name in the control line. It is not sent to leafnodes, where the same stream name may refer to a
 // different stream.
-func (t *linkTarget) encodePosition(m *Msg) {
+func (t *linkTarget) addPositionAsQueueName(m *Msg) {
 	if m.role == noPosition || t.conn.Kind().IsLeafnode() {
 		return
 	}
@@ -203,8 +203,8 @@ func (t *linkTarget) encodePosition(m *Msg) {
 	*name = base64.RawURLEncoding.AppendEncode(append(*name, byte(m.role)), b[:])
 }
 
-// readPosition decodes m's stream position from a queue group name that another server has sent.
-func (p *Publisher) readPosition(m *Msg, mark []byte) {
+// decodePosition decodes m's stream position from a queue group name that another server has sent.
+func (p *Publisher) decodePosition(m *Msg, mark []byte) {
 	var b [positionBytes]byte
 	n, err := base64.RawURLEncoding.Decode(b[:], mark[len(positionPrefix)+1:])
 	role := positionRole(mark[len(positionPrefix)])
@@ -212,6 +212,6 @@ func (p *Publisher) readPosition(m *Msg, mark []byte) {
 		return
 	}
 	m.role = role
-	m.position = Position{binary.BigEndian.Uint64(b[0:]), int64(binary.BigEndian.Uint64(b[8:])), binary.BigEndian.Uint64(b[16:])}
+	m.position = StreamPosition{binary.BigEndian.Uint64(b[0:]), int64(binary.BigEndian.Uint64(b[8:])), binary.BigEndian.Uint64(b[16:])}
 	p.RecordWrittenPosition(m)
 }

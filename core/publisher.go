@@ -2,7 +2,6 @@ package core
 
 import (
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/access"
@@ -23,18 +22,18 @@ type Publisher struct {
 	depth         int    // number of messages on the message stack, publishState.frames
 	dropCount     uint64 // messages dropped so far; compared before and after a delivery to detect a drop
 
-	currentAccount *accountState // state for the last message's account; nil when a batch begins
-	previous       *accountState // state for the account that was used before currentAccount
-	accounts       map[*Account]*accountState
-	active         []*accountState // states of the accounts that were used in this batch
+	currentAccount *publisherAccountState // state for the last message's account; nil when a batch begins
+	previous       *publisherAccountState // state for the account that was used before currentAccount
+	accounts       map[*Account]*publisherAccountState
+	active         []*publisherAccountState // states of the accounts that were used in this batch
 
 	toFlush                []*Conn               // connections with queued output that this publisher will flush
+	flusher                *Publisher            // flushes in place of this publisher; see DelegateFlush
 	parallelFlush          *parallelBatch[*Conn] // flushes several connections in parallel; nil until first needed
 	traces                 []*trace.Recorder     // completed traces, to be published at the end of the batch
 	stallTime              time.Duration         // total time that the publisher was stalled in this batch
 	msgsWrittenAtLastPause int64                 // messages written to a slow receiver when the publisher last paused for it
 	permissionCache        access.Cache          // caches checks of the connection's publish permissions
-	unwatched              []byte                // a subject of this batch that matched no watch; see Conn.MatchWatches
 }
 
 // publishState is the part of a Publisher that is allocated on the first publish. Most connections of a large server
@@ -51,14 +50,15 @@ type publishState struct {
 	random         rand.PCG           // chooses queue group members and the requests whose latency is measured
 	batchTime      time.Time          // cached result of Publisher.now; zero until its first call in a batch
 	requestInfo    requestInfoCache
-	subjectScratch []byte   // reusable buffer for the subject of an imported message
-	traceScratch   []byte   // reusable buffer for a trace message
-	destScratch    []byte   // reusable buffer for the destination subject of a trace message
-	lineScratch    []byte   // reusable buffer for the control line of one delivery
-	replyScratch   []byte   // reusable buffer for the reply subject of a JetStream delivery over a link
-	deferredWork   []Worker // work to run at the end of the batch
+	subjectScratch []byte // reusable buffer for the subject of an imported message
+	traceScratch   []byte // reusable buffer for a trace message
+	destScratch    []byte // reusable buffer for the destination subject of a trace message
+	lineScratch    []byte // reusable buffer for the control line of one delivery
+	replyScratch   []byte // reusable buffer for the reply subject of a JetStream delivery over a link
 
-	uncounted *Msg       // the message of PublishUncounted, until it turns out to have no receiver
+	work deferredWork // work to run at the end of the batch
+
+	uncounted *Msg       // the message of PublishAllowingNoInterest, until it turns out to have no receiver
 	throttles []Throttle // throttles that the read loop waits for before its next read
 }
 
@@ -88,6 +88,21 @@ func (b *Broker) NewPublisher(k Kind) *Publisher {
 	return p
 }
 
+// BorrowPublisher returns a pooled publisher of kind KindJetStream, for a short job. Pass it to ReturnPublisher afterwards.
+func (b *Broker) BorrowPublisher() *Publisher {
+	if p, ok := b.idlePublishers.Get().(*Publisher); ok {
+		return p
+	}
+	return b.NewPublisher(KindJetStream)
+}
+
+// ReturnPublisher ends the batch of a publisher from BorrowPublisher, and returns the publisher to the pool.
+func (b *Broker) ReturnPublisher(p *Publisher) {
+	p.EndBatch()
+	p.flusher = nil
+	b.idlePublishers.Put(p)
+}
+
 // Conn returns the connection whose read loop owns p, or nil if p is an internal publisher.
 func (p *Publisher) Conn() *Conn { return p.conn }
 
@@ -98,8 +113,7 @@ func (p *Publisher) EndBatch() {
 	p.stallTime = 0
 	if p.publishState != nil {
 		p.batchTime = time.Time{}
-		p.unwatched = p.unwatched[:0]
-		if len(p.deferredWork) > 0 {
+		if p.work.isPending() {
 			p.runDeferredWork()
 		}
 	}
@@ -129,44 +143,9 @@ func (p *Publisher) flushBatch() {
 	}
 }
 
-// Release is like EndBatch, and also frees the publisher's buffers. It is for publishers that may
+// EndBatchAndFreeBuffers is like EndBatch, and also frees the publisher's buffers. It is for publishers that may
 // stay idle for a long time.
-func (p *Publisher) Release() {
+func (p *Publisher) EndBatchAndFreeBuffers() {
 	p.EndBatch()
 	p.publishState = nil
-}
-
-// maxDeferredWork is the maximum number of Workers that one batch may defer.
-const maxDeferredWork = 8
-
-// DeferClientWork schedules one call of w.Work at the end of the batch if the publisher is a client, and reports
-// whether the call was scheduled. Running the work on the client's read loop is cheaper than waking a goroutine. Links
-// do not run such work, because a link carries the messages of many clients, which must not wait for one another.
-func (p *Publisher) DeferClientWork(w Worker) bool {
-	return p.kind.IsClient() && p.DeferWork(w)
-}
-
-// DeferWork schedules one call of w.Work at the end of the batch if the publisher is a client or a link, and reports
-// whether the call was scheduled. The work delays the connection's next read, so it must finish quickly.
-func (p *Publisher) DeferWork(w Worker) bool {
-	if p.conn == nil {
-		return false
-	}
-	if slices.Contains(p.deferredWork, w) {
-		return true
-	}
-	if len(p.deferredWork) == maxDeferredWork {
-		return false
-	}
-	p.deferredWork = append(p.deferredWork, w)
-	return true
-}
-
-// runDeferredWork runs the workers deferred by this batch.
-func (p *Publisher) runDeferredWork() {
-	for i, w := range p.deferredWork {
-		p.deferredWork[i] = nil
-		w.Work()
-	}
-	p.deferredWork = p.deferredWork[:0]
 }

@@ -96,7 +96,7 @@ func (p *Publisher) tryWeightedMembers(g *sublist.Group[*Subscription], m *Msg, 
 		if sub.conn == nil && g.Name == MQTTPublishQueue && p.tryQueueMember(sub, m) {
 			return true, true
 		}
-		if p.isEligibleMember(sub, m) && !sub.behindLeafnode() {
+		if p.isEligibleMember(sub, m) && !sub.isBehindLeafnode() {
 			total += int(sub.weight.Load())
 		}
 	}
@@ -107,7 +107,7 @@ func (p *Publisher) tryWeightedMembers(g *sublist.Group[*Subscription], m *Msg, 
 	}
 	leafs := 0
 	for _, sub := range g.Members {
-		if p.isEligibleMember(sub, m) && sub.behindLeafnode() {
+		if p.isEligibleMember(sub, m) && sub.isBehindLeafnode() {
 			leafs += int(sub.weight.Load())
 		}
 	}
@@ -124,10 +124,10 @@ func (p *Publisher) redirectQueueMessage(g *sublist.Group[*Subscription], m *Msg
 	var chosen *Subscription
 	total := 0
 	for _, sub := range g.Members {
-		if !p.mayRedirectTo(sub, m) || chosen != nil && sub.behindLeafnode() && !chosen.behindLeafnode() {
+		if !p.mayRedirectTo(sub, m) || chosen != nil && sub.isBehindLeafnode() && !chosen.isBehindLeafnode() {
 			continue
 		}
-		if chosen != nil && chosen.behindLeafnode() && !sub.behindLeafnode() {
+		if chosen != nil && chosen.isBehindLeafnode() && !sub.isBehindLeafnode() {
 			// Members behind leafnodes are a last resort, and this member is not one of them. Discard those seen so
 			// far.
 			total = 0
@@ -148,7 +148,7 @@ func (p *Publisher) redirectQueueMessage(g *sublist.Group[*Subscription], m *Msg
 // server that sent m, nor on a server that has already been sent m for its plain subscriptions.
 func (p *Publisher) mayRedirectTo(sub *Subscription, m *Msg) bool {
 	c := sub.conn
-	if c == nil || !mayRedirect(m.From, c.Kind()) || p.arrivedOver(c, m) || c.Name() == p.conn.Name() || len(m.Origin) > 0 && sub.origin == string(m.Origin) {
+	if c == nil || !mayRedirectQueueMsg(m.From, c.Kind()) || p.arrivedOver(c, m) || c.Name() == p.conn.Name() || len(m.Origin) > 0 && sub.origin == string(m.Origin) {
 		return false
 	}
 	return !slices.ContainsFunc(p.match(m.Account, m.Subject).Plain, func(o *Subscription) bool { return o.conn == c })
@@ -161,7 +161,7 @@ func (p *Publisher) mayRedirectTo(sub *Subscription, m *Msg) bool {
 func (p *Publisher) tryQueueMembersFrom(g *sublist.Group[*Subscription], m *Msg, first, draw int, leafs bool) (served, here bool) {
 	start := 0
 	for i, sub := range g.Members {
-		if !p.isEligibleMember(sub, m) || sub.behindLeafnode() != leafs {
+		if !p.isEligibleMember(sub, m) || sub.isBehindLeafnode() != leafs {
 			continue
 		}
 		if draw -= int(sub.weight.Load()); draw < 0 {
@@ -171,7 +171,7 @@ func (p *Publisher) tryQueueMembersFrom(g *sublist.Group[*Subscription], m *Msg,
 	}
 	for k := range g.Members {
 		sub := g.Members[(start+k)%len(g.Members)]
-		if !p.isEligibleMember(sub, m) || sub.behindLeafnode() != leafs {
+		if !p.isEligibleMember(sub, m) || sub.isBehindLeafnode() != leafs {
 			continue
 		}
 		if sub.conn != nil && sub.conn.Kind().IsLink() {
@@ -189,7 +189,7 @@ func (p *Publisher) tryQueueMembersFrom(g *sublist.Group[*Subscription], m *Msg,
 // that the group does not lose the message by choosing a member that cannot receive it.
 func (p *Publisher) isEligibleMember(sub *Subscription, m *Msg) bool {
 	if c := sub.conn; c != nil && c.Kind().IsLink() {
-		return !(m.crossedAccount && sub.viaImport != nil) && p.mayForward(sub, m) && c.sendDeniedReason(p.localSubject(sub.viaImport, m.Subject), sub.queue) == ""
+		return !(m.crossedAccount && sub.viaImport != nil) && p.mayForward(sub, m) && c.sendDeniedReason(p.importedSubject(sub.viaImport, m.Subject), sub.queue) == ""
 	}
 	return sub.conn == nil || mayDeliverBetweenKinds(m.From, sub.conn.Kind())
 }

@@ -92,7 +92,7 @@ func TestQueuePassesFailingMembersOver(t *testing.T) {
 	if counts["3:1"] != total || len(counts) != 1 {
 		t.Errorf("of %d messages the members got %v", total, counts)
 	}
-	good.Discard(0)
+	good.AbortHandshake(0)
 	if pub.pub("a", "x") {
 		t.Error("delivered although no member can take it")
 	}
@@ -108,11 +108,11 @@ func TestQueuesNamedByLink(t *testing.T) {
 	m.sub("a r 3")
 	send := func(queues ...[]byte) {
 		p := link.Publisher()
-		msg := p.Push()
+		msg := p.PushFrame()
 		msg.Account, msg.Subject, msg.Wire, msg.SizeText = link.Account(), []byte("a"), []byte("x\r\n"), []byte("1")
 		msg.Queues, msg.QueuesOnly = queues, true
 		p.Publish(msg)
-		p.Pop()
+		p.PopFrame()
 		p.EndBatch()
 	}
 	send()

@@ -107,7 +107,7 @@ func (c *Conn) closeWithError(err error) {
 		reason = e.Reason
 	}
 	c.publisher.EndBatch()
-	c.closeInline(reason)
+	c.closeFromReadLoop(reason)
 }
 
 // closeAfterReadError closes the connection with the reason that fits err.
@@ -118,5 +118,5 @@ func (c *Conn) closeAfterReadError(err error) {
 	} else {
 		c.broker.log.Debugf("%s - read error: %v", c, err)
 	}
-	c.closeInline(reason)
+	c.closeFromReadLoop(reason)
 }

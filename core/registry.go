@@ -16,7 +16,7 @@ func (b *Broker) Account(name string) *Account {
 		return a
 	}
 	a := newAccount(b, name)
-	b.assignWatchesLocked(a)
+	b.updateAccountWatchesLocked(a)
 	b.accounts.Store(name, a)
 	return a
 }

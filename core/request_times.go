@@ -19,9 +19,9 @@ func isLatencyReply(reply []byte) bool {
 	return len(reply) > len(latencyReplyPrefix)+len(latencyReplySuffix) && string(reply[len(reply)-len(latencyReplySuffix):]) == latencyReplySuffix && string(reply[:len(latencyReplyPrefix)]) == latencyReplyPrefix
 }
 
-// requestTimes records when requests were delivered to one client. It covers only requests whose latency another server
+// requestStartTimes records when requests were delivered to one client. It covers only requests whose latency another server
 // measures. An entry is removed when the client responds.
-type requestTimes struct {
+type requestStartTimes struct {
 	mu      sync.Mutex
 	started map[string]time.Time // by reply subject
 }
@@ -33,8 +33,8 @@ const (
 	maxRequestTimes     = 4096
 )
 
-// Begin records the current time as the delivery time of the request with this reply subject.
-func (t *requestTimes) Begin(reply []byte) {
+// RecordStart records the current time as the delivery time of the request with this reply subject.
+func (t *requestStartTimes) RecordStart(reply []byte) {
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -53,8 +53,8 @@ func (t *requestTimes) Begin(reply []byte) {
 	}
 }
 
-// End removes the entry for the request with this reply subject, and returns the request's delivery time.
-func (t *requestTimes) End(reply []byte) (began time.Time, found bool) {
+// PopStart removes the entry for the request with this reply subject, and returns the request's delivery time.
+func (t *requestStartTimes) PopStart(reply []byte) (began time.Time, found bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	began, found = t.started[string(reply)]
@@ -77,19 +77,19 @@ type TimedResponse struct {
 func (c *Conn) recordRequestTime(reply []byte) {
 	t := c.requestTimes.Load()
 	if t == nil {
-		c.requestTimes.CompareAndSwap(nil, new(requestTimes))
+		c.requestTimes.CompareAndSwap(nil, new(requestStartTimes))
 		t = c.requestTimes.Load()
 	}
-	t.Begin(reply)
+	t.RecordStart(reply)
 }
 
-// reportResponseTime reports the client's response time to the broker's Latencies, if m is the response to a request
+// reportResponseTime reports the client's response time to the broker's LatencyObserver, if m is the response to a request
 // recorded in t.
-func (c *Conn) reportResponseTime(t *requestTimes, m *Msg) {
+func (c *Conn) reportResponseTime(t *requestStartTimes, m *Msg) {
 	if !isLatencyReply(m.Subject) || m.IsTraceOnly() {
 		return
 	}
-	began, found := t.End(m.Subject)
+	began, found := t.PopStart(m.Subject)
 	if !found || c.broker.latencies == nil {
 		return
 	}

@@ -10,22 +10,22 @@ import (
 // The number of requests that are timed for one client is limited, and requests that get no response are evicted.
 func TestRequestTimesAreEvicted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var c requestTimes
+		var c requestStartTimes
 		for i := range maxRequestTimes + 10 {
-			c.Begin(fmt.Appendf(nil, "_R_.%d.T", i))
+			c.RecordStart(fmt.Appendf(nil, "_R_.%d.T", i))
 		}
 		if n := len(c.started); n != maxRequestTimes {
 			t.Errorf("%d are timed", n)
 		}
 		<-time.After(requestTimeLifetime + time.Second)
-		c.Begin([]byte("_R_.new.T"))
+		c.RecordStart([]byte("_R_.new.T"))
 		if n := len(c.started); n != 1 {
 			t.Errorf("%d are timed after a while", n)
 		}
-		if _, found := c.End([]byte("_R_.new.T")); !found {
+		if _, found := c.PopStart([]byte("_R_.new.T")); !found {
 			t.Error("the latest request is not timed")
 		}
-		if _, found := c.End([]byte("_R_.new.T")); found {
+		if _, found := c.PopStart([]byte("_R_.new.T")); found {
 			t.Error("a second response is timed")
 		}
 	})
@@ -34,7 +34,7 @@ func TestRequestTimesAreEvicted(t *testing.T) {
 // A reply subject with several pending requests stays pending until the last one is removed. Wildcard patterns match it
 // too.
 func TestMeasuredReplyCounts(t *testing.T) {
-	var w measuredReplyCounts
+	var w pendingLatencyReplies
 	w.Add([]byte("inbox.1"))
 	w.Add([]byte("inbox.1"))
 	for range 2 {

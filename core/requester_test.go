@@ -28,7 +28,7 @@ func TestOnlyTheAskingAccountSharesItsUsers(t *testing.T) {
 		want            string
 	}{{false, true, `{"acc":"C","svc":"B"}`}, {true, false, `{user of C by B}`}, {true, true, `{user of C by B}`}, {false, false, `{"acc":"C","svc":"B"}`}} {
 		b := newBench(t)
-		b.broker.SetRequesterInfo(func(c *Conn, service string) []byte {
+		b.broker.SetRequesterInfoFunc(func(c *Conn, service string) []byte {
 			return []byte("{user of " + c.Account().name + " by " + service + "}")
 		})
 		b.importWithShare("C", "B", c.asking)

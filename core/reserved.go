@@ -18,23 +18,23 @@ import (
 //
 // Permissions are checked when a client or leafnode publishes. No permissions apply to the server's own messages,
 // although users choose many of their subjects: reply subjects, deliver subjects, and republish and trace
-// destinations. So each such message has an Intent. The server that creates the message checks that the Intent allows
+// destinations. So each such message has a PublishIntent. The server that creates the message checks that the PublishIntent allows
 // the subject, and checks again after each import. See intent_mark.go for imports on other servers. [P-31] [P-32]
 
-// Intent is the purpose for which a message is published. It determines which reserved subjects the message may be
+// PublishIntent is the purpose for which a message is published. It determines which reserved subjects the message may be
 // published to.
-type Intent uint8
+type PublishIntent uint8
 
 // The intents.
 const (
 	// intentPeer is for messages received from a client or another server.
-	intentPeer Intent = iota
+	intentPeer PublishIntent = iota
 	// IntentUserSubject is for messages that this server publishes to a subject that a user may have chosen, such as a reply
 	// subject or a consumer's deliver subject.
 	IntentUserSubject
 	// IntentAPIResponse is for the JetStream API's responses to accounts other than the system account. A user chose
 	// their subject, as with IntentUserSubject. They are published in the system account, and are sent only to
-	// leafnodes that forward API requests to this server; see SetForwardsAPI.
+	// leafnodes that forward API requests to this server; see SetCarriesJetStreamAPI.
 	IntentAPIResponse
 	// IntentFlowControl is for the response to a flow control request.
 	IntentFlowControl
@@ -61,7 +61,7 @@ const (
 	classReplication                 // Raft messages and requests between servers
 )
 
-// allowedClassesByIntent limits where the server may publish its own messages. For each Intent (the reason for
+// allowedClassesByIntent limits where the server may publish its own messages. For each PublishIntent (the reason for
 // publishing), it holds a bit set of the allowed classes of reserved subjects.
 var allowedClassesByIntent = [...]uint8{
 	IntentUserSubject: 1<<classOrdinary | 1<<classServerResponse,
@@ -92,11 +92,11 @@ func mayBeReserved(s []byte) bool {
 	return len(s) > len(replyPrefix) && (s[0] == '$' || s[0] == '_' && s[1] != 'I')
 }
 
-// FinalSubject returns s with all gateway reply prefixes removed. Such a prefix routes a message to one server, which
+// TrimAllGatewayPrefixes returns s with all gateway reply prefixes removed. Such a prefix routes a message to one server, which
 // then publishes it without the prefix, so subject checks must be applied to the remainder.
-func FinalSubject(s []byte) []byte {
+func TrimAllGatewayPrefixes(s []byte) []byte {
 	for IsGatewayReply(s) {
-		s = PlainReply(s)
+		s = TrimGatewayPrefix(s)
 	}
 	return s
 }
@@ -104,7 +104,7 @@ func FinalSubject(s []byte) []byte {
 // classifySubject returns the purpose for which the subject s is reserved in this account, or classOrdinary if it is
 // not reserved.
 func (a *Account) classifySubject(s []byte) subjectClass {
-	s = FinalSubject(s)
+	s = TrimAllGatewayPrefixes(s)
 	if rest, ok := cutPrefix(s, protocol.StreamPrefix); ok {
 		return classifyJetStream(rest)
 	}
@@ -162,7 +162,7 @@ func (a *Account) IsSystemAPI(s []byte) bool {
 	if !a.isSystem.Load() {
 		return false
 	}
-	rest, ok := cutPrefix(FinalSubject(s), protocol.StreamPrefix)
+	rest, ok := cutPrefix(TrimAllGatewayPrefixes(s), protocol.StreamPrefix)
 	if ok {
 		_, ok = cutAPIPrefix(rest)
 	}
@@ -173,7 +173,7 @@ func (a *Account) IsSystemAPI(s []byte) bool {
 // request in the system account. That must be prevented, because the publisher could forge the request info header.
 func (p *Publisher) importsSystemAPI(sub *Subscription, m *Msg) bool {
 	acc := sub.original.acc
-	return acc.isSystem.Load() && acc.IsSystemAPI(p.localSubject(sub.viaImport, m.Subject))
+	return acc.isSystem.Load() && acc.IsSystemAPI(p.importedSubject(sub.viaImport, m.Subject))
 }
 
 // sourcingRequests are the prefixes of the API requests in classSourcing.
@@ -185,8 +185,8 @@ func (a *Account) IsServerOnlySubject(subject []byte) bool {
 	return a.classifySubject(subject) >= classServerEvent
 }
 
-// mayReachClass reports whether m may be published to a subject of the given class.
-func (m *Msg) mayReachClass(class subjectClass) bool {
+// mayPublishToSubjectClass reports whether m may be published to a subject of the given class.
+func (m *Msg) mayPublishToSubjectClass(class subjectClass) bool {
 	switch {
 	case m.intent != intentPeer:
 		return allowedClassesByIntent[m.intent]&(1<<class) != 0
@@ -203,11 +203,11 @@ func (m *Msg) mayReachClass(class subjectClass) bool {
 // mayPublishReserved reports whether m may be published to its subject, and counts it as dropped if not.
 func (p *Publisher) mayPublishReserved(m *Msg) bool {
 	acc := m.Account
-	if !m.mayReachClass(acc.classifySubject(m.Subject)) {
+	if !m.mayPublishToSubjectClass(acc.classifySubject(m.Subject)) {
 		if m.Trace != nil {
 			m.Trace.Fail(trace.PublishDenied(string(m.Subject)))
 		}
-		p.Drop(m, drops.PublishDenied, nil)
+		p.RecordDrop(m, drops.PublishDenied, nil)
 		return false
 	}
 	// A system account user could forge a request info header that names another account, and other servers could not
@@ -218,11 +218,11 @@ func (p *Publisher) mayPublishReserved(m *Msg) bool {
 	return true
 }
 
-// privatePrefix checks whether s is private, meaning that only servers may receive its messages. It returns the prefix
+// privateSubjectPrefix checks whether s is private, meaning that only servers may receive its messages. It returns the prefix
 // that makes s private, or "" if s is not private. Replication subjects are private in every account. In the system
 // account, JetStream API requests and their responses are private too, because that account carries them on behalf of
 // all accounts.
-func (a *Account) privatePrefix(s []byte) string {
+func (a *Account) privateSubjectPrefix(s []byte) string {
 	switch {
 	case subject.HasPrefix(s, ReplicationPrefix):
 		return ReplicationPrefix
@@ -231,16 +231,16 @@ func (a *Account) privatePrefix(s []byte) string {
 		return apiPrefix
 	case subject.HasPrefix(s, replyPrefix):
 		return replyPrefix
-	case IsGatewayReply(s) && subject.HasPrefix(PlainReply(s), replyPrefix):
+	case IsGatewayReply(s) && subject.HasPrefix(TrimGatewayPrefix(s), replyPrefix):
 		return protocol.GatewayReplyPrefix
 	}
 	return ""
 }
 
-// publishPrivate delivers m to this server's handlers and to other servers, but not to clients or importing accounts.
+// publishToServersOnly delivers m to this server's handlers and to other servers, but not to clients or importing accounts.
 // It ignores subscriptions whose subject does not begin with prefix, because a broader one from another server, such as
 // ">", belongs to a client. If that server runs an older version, it would deliver m to the client.
-func (p *Publisher) publishPrivate(m *Msg, prefix string) (delivered bool) {
+func (p *Publisher) publishToServersOnly(m *Msg, prefix string) (delivered bool) {
 	dropped, first := p.dropCount, len(p.links)
 	for _, sub := range p.match(m.Account, m.Subject).Plain {
 		if sub.viaImport != nil || !strings.HasPrefix(sub.subject, prefix) {
@@ -272,22 +272,22 @@ func leafnodeMayReceivePrivate(pattern string) bool {
 	return !strings.HasPrefix(pattern, ReplicationPrefix)
 }
 
-// SetForwardsAPI sets whether a leafnode link may carry the JetStream API responses that are meant for accounts other
+// SetCarriesJetStreamAPI sets whether a leafnode link may carry the JetStream API responses that are meant for accounts other
 // than the system account.
-func (c *Conn) SetForwardsAPI(on bool) { c.forwardsAPI.Store(on) }
+func (c *Conn) SetCarriesJetStreamAPI(on bool) { c.forwardsAPI.Store(on) }
 
-// MarkRemoteEvent marks a server event, such as STATSZ, that came from a leafnode outside this JetStream system. The
+// MarkExternalServerEvent marks a server event, such as STATSZ, that came from a leafnode outside this JetStream system. The
 // mark keeps receivers from counting the sender as one of their JetStream servers. It travels to other servers with the
 // message. Other kinds of message are not marked.
-func (m *Msg) MarkRemoteEvent() {
+func (m *Msg) MarkExternalServerEvent() {
 	if m.intent == intentPeer && m.Account.classifySubject(m.Subject) == classServerEvent {
 		m.intent = intentRemoteEvent
 	}
 }
 
-// IsRemoteEvent reports whether m is a server event, such as STATSZ, from a leafnode that JetStream API requests cannot
+// IsExternalServerEvent reports whether m is a server event, such as STATSZ, from a leafnode that JetStream API requests cannot
 // be sent to. That leafnode may be connected to this server, or to a server that forwarded m.
-func (m *Msg) IsRemoteEvent() bool { return m.intent == intentRemoteEvent }
+func (m *Msg) IsExternalServerEvent() bool { return m.intent == intentRemoteEvent }
 
 // mustWithholdFromLink reports whether m must not be sent over the link c even though c has a matching subscription.
 // JetStream API responses are withheld from a leafnode that does not forward API requests to this server. Its
@@ -297,10 +297,10 @@ func (c *Conn) mustWithholdFromLink(m *Msg) bool {
 	return m.intent == IntentAPIResponse && c.Kind().IsLeafnode() && !c.forwardsAPI.Load()
 }
 
-// isUnrestricted reports whether any client or link may publish to s and receive its messages, subject only to
+// isUnrestrictedSubject reports whether any client or link may publish to s and receive its messages, subject only to
 // permissions. That is the case if s is neither reserved nor private to servers.
-func (a *Account) isUnrestricted(s []byte) bool {
-	return !mayBeReserved(s) || a.classifySubject(s) == classOrdinary && a.privatePrefix(s) == ""
+func (a *Account) isUnrestrictedSubject(s []byte) bool {
+	return !mayBeReserved(s) || a.classifySubject(s) == classOrdinary && a.privateSubjectPrefix(s) == ""
 }
 
 func cutPrefix(s []byte, prefix string) (rest []byte, ok bool) {

@@ -5,15 +5,15 @@ import (
 	"testing"
 )
 
-// A message that the server itself publishes reaches only the reserved subjects that its Intent allows, even if the
+// A message that the server itself publishes reaches only the reserved subjects that its PublishIntent allows, even if the
 // subject has a gateway reply prefix. [P-31]
 func TestOwnMessagesReachByIntent(t *testing.T) {
-	all := []Intent{IntentUserSubject, IntentFlowControl, IntentSourcing, IntentServer}
-	server := []Intent{IntentServer}
+	all := []PublishIntent{IntentUserSubject, IntentFlowControl, IntentSourcing, IntentServer}
+	server := []PublishIntent{IntentServer}
 	for _, c := range []struct {
 		subject string
 		system  bool
-		want    []Intent
+		want    []PublishIntent
 	}{
 		{"orders.new", false, all},
 		{"_INBOX.a.b", false, all},
@@ -38,10 +38,10 @@ func TestOwnMessagesReachByIntent(t *testing.T) {
 		{"$SYS.DEBUG.SUBSCRIBERS", true, server},
 		{"$SYS.SERVER.x.SHUTDOWN", true, server},
 		{"$SYS._STREAMS.x.CALL", true, server},
-		{"$JS.API.CONSUMER.CREATE.S", false, []Intent{IntentSourcing, IntentServer}},
-		{"$JS.hub.API.CONSUMER.RESET.S.C", false, []Intent{IntentSourcing, IntentServer}},
-		{"$JS.FC.S.C.abcd", false, []Intent{IntentFlowControl, IntentServer}},
-		{"$JS.SNAPSHOT.ACK.S.x.1.1", false, []Intent{IntentFlowControl, IntentServer}},
+		{"$JS.API.CONSUMER.CREATE.S", false, []PublishIntent{IntentSourcing, IntentServer}},
+		{"$JS.hub.API.CONSUMER.RESET.S.C", false, []PublishIntent{IntentSourcing, IntentServer}},
+		{"$JS.FC.S.C.abcd", false, []PublishIntent{IntentFlowControl, IntentServer}},
+		{"$JS.SNAPSHOT.ACK.S.x.1.1", false, []PublishIntent{IntentFlowControl, IntentServer}},
 	} {
 		b := newBench(t)
 		acc, p := b.broker.Account("A"), b.broker.NewPublisher(KindJetStream)
@@ -49,10 +49,10 @@ func TestOwnMessagesReachByIntent(t *testing.T) {
 			acc.MarkSystem()
 		}
 		arrived := false
-		if _, err := acc.Handle(c.subject, "", func(*Publisher, *Subscription, *Msg) bool { arrived = true; return true }); err != nil {
+		if _, err := acc.AddHandler(c.subject, "", func(*Publisher, *Subscription, *Msg) bool { arrived = true; return true }); err != nil {
 			t.Fatal(err)
 		}
-		var got []Intent
+		var got []PublishIntent
 		for _, intent := range all {
 			arrived = false
 			if p.PublishWithIntent(intent, acc, []byte(c.subject), nil, nil, nil); arrived {
@@ -88,7 +88,7 @@ func TestServerTrafficBySender(t *testing.T) {
 		acc := b.broker.Account("SYS")
 		acc.MarkSystem()
 		var got []Kind
-		if _, err := acc.Handle(subject, "", func(_ *Publisher, _ *Subscription, m *Msg) bool { got = append(got, m.From); return true }); err != nil {
+		if _, err := acc.AddHandler(subject, "", func(_ *Publisher, _ *Subscription, m *Msg) bool { got = append(got, m.From); return true }); err != nil {
 			t.Fatal(err)
 		}
 		for _, kind := range append([]Kind{KindClient}, links...) {

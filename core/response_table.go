@@ -47,9 +47,9 @@ type responseEntry struct {
 
 // responseExtras has the fields that few entries of a responseTable need.
 type responseExtras struct {
-	reply        []byte         // the reply subject, if it is too long for responseEntry.reply
-	measurement  *Measurement   // nil unless the request's latency is measured
-	traceReturns *trace.Returns // counts trace messages from other servers; nil in an entry for responses
+	reply        []byte              // the reply subject, if it is too long for responseEntry.reply
+	measurement  *LatencyMeasurement // nil unless the request's latency is measured
+	traceReturns *trace.Returns      // counts trace messages from other servers; nil in an entry for responses
 }
 
 // replySubject returns the requester's reply subject.
@@ -109,7 +109,7 @@ func (t *responseTable) growLocked() {
 	t.slots = make([]responseEntry, max(2*len(old), minSlots))
 	for i := range old {
 		if id := old[i].id; id != 0 {
-			t.slots[id.Index(len(t.slots))] = old[i]
+			t.slots[id.TableIndex(len(t.slots))] = old[i]
 		}
 	}
 }
@@ -119,7 +119,7 @@ func (t *responseTable) findLocked(id token.Token) *responseEntry {
 	if id == 0 || len(t.slots) == 0 {
 		return nil
 	}
-	if r := &t.slots[id.Index(len(t.slots))]; r.id == id {
+	if r := &t.slots[id.TableIndex(len(t.slots))]; r.id == id {
 		return r
 	}
 	return nil
@@ -137,7 +137,7 @@ func (t *responseTable) removeLocked(r *responseEntry) {
 }
 
 // remove removes an entry if it is still there, and returns its latency measurement, if any.
-func (t *responseTable) remove(id token.Token) (measured *Measurement) {
+func (t *responseTable) remove(id token.Token) (measured *LatencyMeasurement) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.findLocked(id)
@@ -222,7 +222,7 @@ func (t *responseTable) expire() {
 }
 
 // removeExpired removes expired entries and returns their latency measurements. It frees the slots if no entry is left.
-func (t *responseTable) removeExpired() (measured []*Measurement) {
+func (t *responseTable) removeExpired() (measured []*LatencyMeasurement) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Since(t.created)

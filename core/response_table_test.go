@@ -29,7 +29,7 @@ func newServiceRoundTrip(t testing.TB, hdr string) (round func()) {
 		},
 	} {
 		for _, m := range []*benchConn{svc, asker} {
-			if _, err := m.Account().Handle(subject, "", h); err != nil {
+			if _, err := m.Account().AddHandler(subject, "", h); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -38,10 +38,10 @@ func newServiceRoundTrip(t testing.TB, hdr string) (round func()) {
 	ask, response, subject, inbox, size := []byte(hdr+payload), []byte(payload), []byte("my.a"), []byte("inbox"), []byte("128")
 	send := func(m *benchConn, subject, reply, wire []byte, header int) {
 		p := m.Publisher()
-		msg := p.Push()
+		msg := p.PushFrame()
 		msg.Account, msg.Subject, msg.Reply, msg.Wire, msg.HdrLen, msg.SizeText = m.Account(), subject, reply, wire, header, size
 		p.Publish(msg)
-		p.Pop()
+		p.PopFrame()
 		p.EndBatch()
 	}
 	return func() {
@@ -86,10 +86,10 @@ func TestManyRequestsAreOpen(t *testing.T) {
 	im := asker.Account().ServiceImports()[0]
 	open := make(map[string]token.Token) // by the requester's reply subject
 	p := asker.Publisher()
-	if p.Push() == nil { // makes the publisher allocate its publishState
+	if p.PushFrame() == nil { // makes the publisher allocate its publishState
 		t.Fatal("no frame")
 	}
-	p.Pop()
+	p.PopFrame()
 	response := &Msg{Wire: []byte("response" + crlf)}
 	for i := range 5_000 {
 		name := strings.Repeat("long.", random.IntN(40)) + string(token.New(i%64, 64).Append(nil))

@@ -15,39 +15,40 @@ type Sandbox interface {
 	// RecordMsg adds m, which the client c has published, to the record. It returns the id of the entry, or 0 if m is
 	// exempt from both the record and faults. One call of Report follows for each entry.
 	RecordMsg(c *Conn, m *Msg) (id uint64)
-	// ExpectReport announces one more call of Report for an entry, because its message is about to be sent to the given
-	// server. It returns false, and expects nothing, if that server is not in the sandbox.
+	// ExpectReport tells the sandbox to expect one more call of Report for the entry id, because the entry's message is
+	// about to be sent to the given server. It does nothing and returns false if that server is not in the sandbox.
 	ExpectReport(id uint64, serverID string) bool
-	// Report adds the way in which this server has handled a message to the message's entry.
-	Report(id uint64, h Handling)
+	// Report records in the entry id what this server did with the entry's message.
+	Report(id uint64, h MsgOutcome)
 	// ChooseFault returns the fault to inject into m, or nil if there is none. id is 0 for a trace-only message, which
 	// must leave the faults unchanged.
 	ChooseFault(id uint64, c *Conn, m *Msg) *Fault
-	// ChooseMQTTFault is ChooseFault for a message of the MQTT client c, which need not be in the record yet. hasAck says
-	// whether the client expects an acknowledgement. Package mqtt applies the fault.
+	// ChooseMQTTFault is like ChooseFault, for a message of the MQTT client c. The message need not be recorded yet.
+	// hasAck is true if the client expects an acknowledgement. Package mqtt applies the fault.
 	ChooseMQTTFault(c *Conn, subject string, hasAck bool) *Fault
-	// RecordFault notes in an entry that f has hit its message.
+	// RecordFault records that the fault f was injected into the message of the entry id.
 	RecordFault(id uint64, f *Fault)
 	// LosesReply reports whether a message with the given subject is a reply that must not reach the client c.
 	LosesReply(c *Conn, subject []byte) bool
 }
 
-// Handling describes how one server has handled a recorded message.
-type Handling struct {
+// MsgOutcome describes how one server has handled a recorded message.
+type MsgOutcome struct {
 	// Events holds the message's deliveries to clients, and the decisions of streams.
 	Events []trace.Event
 	// Drops names the reasons for which the message was dropped, as in the drop ledger.
 	Drops []string
 	// WantStreams names the clustered streams that should get the message, on whichever server.
 	WantStreams []string
-	// Accepted is set if a receiver that has no event got the message: a service of the server, such as the JetStream
-	// API, or a server to which the record cannot follow the message.
+	// Accepted is set if the message reached a receiver that Events does not list. That is either a service of this
+	// server, such as the JetStream API, or another server that does not report to the sandbox.
 	Accepted bool
 	// MQTT has the details of an MQTT publish, and is nil for other messages.
 	MQTT *trace.MQTT
 }
 
-// recordMarkPrefix, followed by the id of an entry, is the mark of a recorded message on a link.
+// recordMarkPrefix begins the special queue group name that tells another server that the sandbox is recording a
+// message. The id of the message's entry follows the prefix.
 const recordMarkPrefix = traceMarkPrefix + "R:"
 
 // recordedMsg is this server's state for a message that is in the sandbox's record.
@@ -64,7 +65,7 @@ func (b *Broker) SetSandbox(s Sandbox) {
 	defer b.mu.Unlock()
 	b.sandbox = s
 	for acc := range b.Accounts() {
-		b.assignWatchesLocked(acc)
+		b.updateAccountWatchesLocked(acc)
 	}
 }
 
@@ -81,8 +82,9 @@ func (c *Conn) startSandboxRecord(m *Msg) {
 	}
 }
 
-// continueSandboxRecord follows m on this server, if another server of the sandbox has marked m as recorded.
-func (c *Conn) continueSandboxRecord(m *Msg) {
+// recordIfSandboxedUpstream starts to record what this server does with m, if the server that sent m has marked it as
+// recorded by the sandbox.
+func (c *Conn) recordIfSandboxedUpstream(m *Msg) {
 	for _, name := range m.Queues {
 		text, found := cutPrefix(name, recordMarkPrefix)
 		if !found {
@@ -105,7 +107,7 @@ func (p *Publisher) addSandboxMark(t *linkTarget, m *Msg, id uint64) bool {
 		return false
 	}
 	if !p.addTraceMark(t, m, recordMarkPrefix+strconv.FormatUint(id, markBase)) {
-		p.broker.sandbox.Report(id, Handling{})
+		p.broker.sandbox.Report(id, MsgOutcome{})
 		return false
 	}
 	return true
@@ -115,7 +117,7 @@ func (p *Publisher) addSandboxMark(t *linkTarget, m *Msg, id uint64) bool {
 func (p *Publisher) forwardSandboxMsg(t *linkTarget, m *Msg, s *watchedMsg) (failed string) {
 	marked := p.addSandboxMark(t, m, s.record.id)
 	switch {
-	case !s.isOnlyRecorded():
+	case !s.isSandboxOnly():
 		failed = p.forwardWatchedMsg(t, m, s)
 	case m.Trace.Requested():
 		failed = p.forwardWithRequestedTrace(t, m)
@@ -124,12 +126,12 @@ func (p *Publisher) forwardSandboxMsg(t *linkTarget, m *Msg, s *watchedMsg) (fai
 	}
 	switch {
 	case failed != "" && marked:
-		p.broker.sandbox.Report(s.record.id, Handling{})
+		p.broker.sandbox.Report(s.record.id, MsgOutcome{})
 	case failed == "":
 		s.record.forwarded, s.record.leftSandbox = true, s.record.leftSandbox || !marked
 	}
 	return failed
 }
 
-// isOnlyRecorded reports whether the message is followed for the sandbox's record alone, and by no watch.
-func (s *watchedMsg) isOnlyRecorded() bool { return s.isEntryServer() && len(s.watches) == 0 }
+// isSandboxOnly reports whether the message is traced only because the sandbox records it, and not for any watch.
+func (s *watchedMsg) isSandboxOnly() bool { return s.isEntryServer() && len(s.watches) == 0 }

@@ -41,8 +41,8 @@ type delayQueue struct {
 	changed chan struct{} // wakes the goroutine; nil while it is not running
 }
 
-// DelayMsg passes a copy of m, a recorded message of the client c, to publish after the delay. It returns false if the
-// queue is full or the server is shutting down.
+// DelayMsg copies m, a message of the client c that the sandbox records, and calls publish with the copy after the
+// delay. It returns false if the queue is full or the server is shutting down.
 func (b *Broker) DelayMsg(c *Conn, m *Msg, delay time.Duration, publish func(*Publisher, *Msg)) bool {
 	d := &delayedMsg{
 		due: time.Now().Add(delay), from: c, account: m.Account, trace: m.Trace, publish: publish,
@@ -75,7 +75,7 @@ func (b *Broker) DiscardDelayed() {
 	q.wakeLocked()
 	q.mu.Unlock()
 	for _, d := range msgs {
-		d.resume(func(p *Publisher, m *Msg) { p.DropForFault(m, new(Fault)) })
+		d.runWithNewPublisher(func(p *Publisher, m *Msg) { p.DropForFault(m, new(Fault)) })
 	}
 }
 
@@ -91,7 +91,7 @@ func (q *delayQueue) run(changed <-chan struct{}) {
 	for {
 		switch d, wait := q.popDue(); {
 		case d != nil:
-			d.resume(d.publish)
+			d.runWithNewPublisher(d.publish)
 		case wait == 0:
 			return
 		default:
@@ -121,20 +121,21 @@ func (q *delayQueue) popDue() (d *delayedMsg, wait time.Duration) {
 	return d, 0
 }
 
-// resume passes the message to handle, with a new Publisher for the client's connection. The connection's own Publisher
+// runWithNewPublisher passes the message to handle, with a new Publisher for the client's connection. The connection's own Publisher
 // belongs to its read loop, which may have ended.
-func (d *delayedMsg) resume(handle func(*Publisher, *Msg)) {
+func (d *delayedMsg) runWithNewPublisher(handle func(*Publisher, *Msg)) {
 	p := new(Publisher)
 	p.init(d.from.broker, d.from, d.from.Kind())
-	m := p.Push()
+	m := p.PushFrame()
 	m.Account, m.Subject, m.Reply, m.Trace = d.account, d.subject, d.reply, d.trace
 	m.SetContent(d.header, d.payload)
 	handle(p, m)
-	p.Pop()
+	p.PopFrame()
 	p.EndBatch()
 }
 
-// publishDelayed delivers m. If m is a request without a receiver, a client that has asked for it gets "no responders".
+// publishDelayed delivers m. If m is a request and has no receiver, the client is sent a "no responders" status,
+// provided that it enabled no_responders in CONNECT.
 func (p *Publisher) publishDelayed(m *Msg) {
 	if connect := p.conn.connect.Load(); !p.Publish(m) && len(m.Reply) > 0 && connect != nil && connect.NoResponders {
 		p.PublishInternal(m.Account, m.Reply, nil, protocol.AppendNoResponders(nil, m.Subject), nil)

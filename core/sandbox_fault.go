@@ -43,7 +43,7 @@ func (p *Publisher) injectFault(m *Msg) (done, delivered bool) {
 	}
 	if p.conn.closedInline {
 		// A fault has closed the connection, and m was already in the read buffer.
-		p.Drop(m, drops.InjectedFault, nil)
+		p.RecordDrop(m, drops.InjectedFault, nil)
 		return true, true
 	}
 	f := p.broker.sandbox.ChooseFault(id, p.conn, m)
@@ -67,7 +67,7 @@ func (p *Publisher) injectFault(m *Msg) (done, delivered bool) {
 	return false, false
 }
 
-// RecordFault notes in the trace of m, and in the sandbox's record, that f has hit m.
+// RecordFault records that the fault f was injected into m, both in the trace of m and in the sandbox.
 func (p *Publisher) RecordFault(m *Msg, f *Fault) {
 	m.Trace.SetFault(f.Name)
 	if s := m.watchState(); s != nil {
@@ -78,12 +78,12 @@ func (p *Publisher) RecordFault(m *Msg, f *Fault) {
 // DropForFault discards m, and then responds to the publisher or disconnects it if f says so.
 func (p *Publisher) DropForFault(m *Msg, f *Fault) {
 	m.Trace.Fail(trace.NotDeliveredInjectedFault)
-	p.Drop(m, drops.InjectedFault, nil)
+	p.RecordDrop(m, drops.InjectedFault, nil)
 	switch {
 	case m.Trace.Only():
 	case f.Disconnect:
 		p.flush()
-		p.conn.closeInline(protocol.Kicked)
+		p.conn.closeFromReadLoop(protocol.Kicked)
 	case f.Response != nil && len(m.Reply) > 0:
 		p.PublishInternal(m.Account, m.Reply, nil, nil, f.Response)
 	}

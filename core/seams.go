@@ -3,7 +3,7 @@ package core
 import "github.com/midge-nats/midge/protocol"
 
 // Peer is the protocol-specific half of a connection. It parses the input. Peers that speak the NATS protocol use
-// [Operations]; MQTT clients implement [MQTTPeer].
+// [OpDispatcher]; MQTT clients implement [MQTTPeer].
 type Peer interface {
 	// Process handles all complete input in buf, on the connection's read loop. It returns the number
 	// of bytes used and how many more it needs; buf is valid only during the call. An error closes the connection; a
@@ -55,8 +55,8 @@ type Authenticator interface {
 	Authenticate(c *Conn, req *protocol.Connect) (*Grant, error)
 }
 
-// Events is notified when connections open and close, for advisories and monitoring.
-type Events interface {
+// ConnObserver is notified when connections open and close, for advisories and monitoring.
+type ConnObserver interface {
 	// Opened is called when a connection has been authenticated and has received its Grant.
 	Opened(c *Conn)
 	// LeftAccount is called when a connection moves from acc to another account.
@@ -65,13 +65,13 @@ type Events interface {
 	Closed(c *Conn, reason protocol.CloseReason)
 }
 
-// Latencies receives the latency measurements of service exports that have latency tracking enabled. Its methods are
+// LatencyObserver receives the latency measurements of service exports that have latency tracking enabled. Its methods are
 // called either on a publisher's goroutine, or on a background goroutine with no lock held, and must not block.
 //
-type Latencies interface {
+type LatencyObserver interface {
 	// RequestMeasured is called with the latency that this server has measured for a request, once the request has
 	// ended.
-	RequestMeasured(m *Measurement)
+	RequestMeasured(m *LatencyMeasurement)
 	// ResponseTimed is called when a client of this server has responded to a request whose latency another server
 	// measures.
 	ResponseTimed(a *TimedResponse)
@@ -81,13 +81,6 @@ type Latencies interface {
 // goroutine, so it must not block, and it must copy any part of m that it keeps. It reports whether it accepted the
 // message. It is not called for trace-only messages; see WithTraceOnly.
 type MsgHandler func(p *Publisher, sub *Subscription, m *Msg) (delivered bool)
-
-// Worker has work that a publisher can run on its own goroutine, after it has flushed the current batch of messages.
-type Worker interface {
-	// Work runs a job that was registered with Publisher.DeferWork. It is called once, on the publisher's goroutine,
-	// after the publisher has flushed its pending messages. It must not block.
-	Work()
-}
 
 // Logger is the logging interface that core needs.
 type Logger interface {

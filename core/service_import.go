@@ -97,7 +97,7 @@ func (a *Account) SetServiceImports(list []*ServiceImport) error {
 			continue
 		}
 		im.importer = a
-		sub, err := a.HandlePrivate(im.Local, im.deliver, WithTraceOnly)
+		sub, err := a.AddPrivateHandler(im.Local, im.deliver, WithTraceOnly)
 		if err != nil {
 			return fmt.Errorf("service import %q: %w", im.Local, err)
 		}
@@ -122,9 +122,9 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 	if offeredToGateways&(1<<m.From) == 0 && !m.isGatewayAck() || p.hasPassedThroughImport(im) {
 		return false
 	}
-	n := p.Push()
+	n := p.PushFrame()
 	if n == nil {
-		p.Drop(m, drops.ImportChain, nil)
+		p.RecordDrop(m, drops.ImportChain, nil)
 		return false
 	}
 	n.Account, n.From, n.intent, n.importedBy, n.crossedAccount = im.From, m.From, m.intent, im, true
@@ -133,10 +133,10 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 		n.firstImport, n.originalRequest = im, m
 	}
 	switch {
-	case !im.setSubject(n, m):
-		p.Drop(n, drops.Mapping, nil)
+	case !im.mapRequestSubject(n, m):
+		p.RecordDrop(n, drops.Mapping, nil)
 	case p.broker.SubjectGrewTooLong(m.Subject, n.Subject):
-		p.Drop(m, drops.SubjectTooLong, nil)
+		p.RecordDrop(m, drops.SubjectTooLong, nil)
 	case im.traceRequest(n, m):
 		delivered = im.sendRequest(p, n, m)
 	}
@@ -165,8 +165,8 @@ func (im *ServiceImport) traceRequest(n, m *Msg) bool {
 // that route its responses and traces back.
 func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 	measurement := im.startLatencyMeasurement(p, n, m)
-	response := im.setReply(p, n, m, measurement)
-	traced, returns := im.setHeader(p, n, m)
+	response := im.mapReplySubject(p, n, m, measurement)
+	traced, returns := im.copyContentWithRequestInfo(p, n, m)
 	events := 0
 	if returns != nil {
 		events = m.Trace.Events()
@@ -196,7 +196,7 @@ func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 // first, because the trace belongs to the original message.
 func (p *Publisher) popImportedMsg(n *Msg) {
 	n.Trace, n.importedBy, n.crossedAccount = nil, nil, false
-	p.Pop()
+	p.PopFrame()
 }
 
 // hasPassedThroughImport reports whether the current message has already passed through im or an equivalent import.
@@ -210,9 +210,9 @@ func (p *Publisher) hasPassedThroughImport(im *ServiceImport) bool {
 	return false
 }
 
-// setSubject sets n.Subject to the service's subject for the request m, and applies the exporting account's mappings
+// mapRequestSubject sets n.Subject to the service's subject for the request m, and applies the exporting account's mappings
 // to it. It returns false if a mapping discards the request.
-func (im *ServiceImport) setSubject(n, m *Msg) bool {
+func (im *ServiceImport) mapRequestSubject(n, m *Msg) bool {
 	switch {
 	case im.literalSubject != nil:
 		n.Subject = im.literalSubject
@@ -230,10 +230,10 @@ func (im *ServiceImport) setSubject(n, m *Msg) bool {
 	return n.applyMappings()
 }
 
-// setReply gives the request n a generated reply subject in the exporting account, and returns that subject's token.
+// mapReplySubject gives the request n a generated reply subject in the exporting account, and returns that subject's token.
 // Responses to that subject are forwarded to the requester. If m has no reply subject, or if it has a JetStream ack
 // subject, n keeps the reply subject of m and the result is 0.
-func (im *ServiceImport) setReply(p *Publisher, n, m *Msg, ms *Measurement) (id token.Token) {
+func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMeasurement) (id token.Token) {
 	switch {
 	case len(m.Reply) == 0:
 		return 0
@@ -255,13 +255,13 @@ func (im *ServiceImport) setReply(p *Publisher, n, m *Msg, ms *Measurement) (id 
 	return id
 }
 
-// setHeader gives n, the request in the exporting account, the headers and payload of the original request m. It adds a
+// copyContentWithRequestInfo gives n, the request in the exporting account, the headers and payload of the original request m. It adds a
 // header that names the requester's account.
 //
 // If m is traced but the export does not allow tracing, n is not traced. If the export allows tracing, n gets a
 // generated trace destination, and a new response table entry forwards the trace messages that arrive there to m's
-// trace destination. setHeader then returns that entry's token and its counter of trace messages. [T-43] [T-44]
-func (im *ServiceImport) setHeader(p *Publisher, n, m *Msg) (id token.Token, returns *trace.Returns) {
+// trace destination. copyContentWithRequestInfo then returns that entry's token and its counter of trace messages. [T-43] [T-44]
+func (im *ServiceImport) copyContentWithRequestInfo(p *Publisher, n, m *Msg) (id token.Token, returns *trace.Returns) {
 	info := im.requesterInfo(p, n)
 	hdr := info.block
 	if m.HdrLen > 0 {

@@ -32,7 +32,7 @@ func (a *Account) responseTable() *responseTable {
 	prefix := append(a.replyToken.Append([]byte(replyPrefix)), '.')
 	t := &responseTable{account: a, prefix: prefix, lookupSubject: append(slices.Clone(prefix), '-'), created: time.Now()}
 	// The subject is generated and always valid, so an error is not expected.
-	if _, err := a.Handle(string(t.prefix)+">", "", t.deliver, WithTraceOnly); err != nil {
+	if _, err := a.AddHandler(string(t.prefix)+">", "", t.deliver, WithTraceOnly); err != nil {
 		a.broker.log.Errorf("Account %q: %v", a.name, err)
 	}
 	a.responses.Store(t)
@@ -69,7 +69,7 @@ func (t *responseTable) tokenOf(reply []byte) token.Token {
 
 // deliver sends a response back to the requester.
 func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivered bool) {
-	n := p.Push()
+	n := p.PushFrame()
 	if n == nil {
 		return false
 	}
@@ -89,7 +89,7 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 		forward := extras != nil && extras.traceReturns != nil || n.applyMappings()
 		if forward && p.broker.SubjectGrewTooLong(reply, n.Subject) {
 			forward = false
-			p.Drop(n, drops.SubjectTooLong, nil)
+			p.RecordDrop(n, drops.SubjectTooLong, nil)
 		}
 		if forward && m.role == positionWritten {
 			n.role, n.position = m.role, m.position
@@ -157,9 +157,9 @@ func (a *Account) responseLookupSubject(subject []byte) []byte {
 	return t.lookupSubject
 }
 
-// matchesOneRequest reports whether a subscription to pattern would receive the responses to just one request to
+// matchesSingleServiceReply reports whether a subscription to pattern would receive the responses to just one request to
 // the account's services. The last token of such a pattern is a request's token, not a wildcard.
-func (a *Account) matchesOneRequest(pattern string) bool {
+func (a *Account) matchesSingleServiceReply(pattern string) bool {
 	if pattern[0] != replyPrefix[0] && pattern[0] != '*' {
 		return false
 	}

@@ -99,13 +99,13 @@ func TestServiceStreamOfResponses(t *testing.T) {
 			svc.pub(inbox, "chunk")
 		}
 		p := svc.Publisher()
-		m := p.Push()
+		m := p.PushFrame()
 		m.Account, m.Subject = svc.Account(), []byte(inbox)
 		m.SetContent([]byte("NATS/1.0\r\nState: busy\r\n\r\n"), nil)
 		if !p.Publish(m) {
 			t.Error("a response of headers was not delivered")
 		}
-		p.Pop()
+		p.PopFrame()
 		svc.pub(inbox, "")
 		if svc.pub(inbox, "late") {
 			t.Error("a response behind the last")
@@ -153,11 +153,11 @@ func TestServiceHeaders(t *testing.T) {
 		t.Errorf("reply %q", inbox)
 	}
 	p := asker.Publisher()
-	m := p.Push()
+	m := p.PushFrame()
 	m.Account, m.Subject = asker.Account(), []byte("svc")
 	m.SetContent([]byte("NATS/1.0\r\nA: b\r\nNats-Request-Info: {\"acc\":\"ROOT\"}\r\n\r\n"), []byte("ask"))
 	p.Publish(m)
-	p.Pop()
+	p.PopFrame()
 	p.EndBatch()
 	if got := svc.takeReceived(); len(got) != 1 || got[0] != "1 svc NATS/1.0\r\nA: b\r\nNats-Request-Info: {\"acc\":\"IMP\"}\r\n\r\nask" {
 		t.Errorf("the service got %q", got)

@@ -24,12 +24,12 @@ func (m *benchConn) tracedRequestWithHeader(subj, header string) {
 		m.bench.t.Fatal("not traced")
 	}
 	p := m.Publisher()
-	msg := p.Push()
+	msg := p.PushFrame()
 	msg.Account, msg.Subject = m.Account(), []byte(subj)
 	msg.SetContent(hdr, []byte("ask"))
 	msg.Trace = trace.NewRecorder(h, trace.Ingress{Kind: trace.Client, Account: m.Account().Name(), Subject: subj}, msg.Size(), time.Now())
 	p.Publish(msg)
-	p.Pop()
+	p.PopFrame()
 	p.EndBatch()
 	m.bench.awaitWrites()
 }
@@ -39,8 +39,8 @@ func (m *benchConn) tracedRequestWithHeader(subj, header string) {
 func (b *bench) addRouteWithInterest(account, subj string, traces bool) *benchConn {
 	b.t.Helper()
 	m := b.unauthenticatedConn(KindRoute)
-	m.SetLink(protocol.AppendRouteMsg, true, traces)
-	if err := m.Bind(b.grant(account)); err != nil {
+	m.ConfigureAsLink(protocol.AppendRouteMsg, true, traces)
+	if err := m.AdmitLeafnode(b.grant(account)); err != nil {
 		b.t.Fatal(err)
 	}
 	if err := m.AddInterest(b.broker.Account(account), []byte(subj), nil, nil, []byte(account+" "+subj), 1); err != nil {
@@ -63,7 +63,7 @@ func traceOf(hop string, more ...string) string {
 // the request, directly or indirectly, has sent its trace message. Then it is removed. [T-44] [T-46]
 func TestTracesOfAllServersComeBack(t *testing.T) {
 	b := newBench(t)
-	b.broker.SetServer(&trace.Server{Name: "one"})
+	b.broker.SetTraceServerInfo(&trace.Server{Name: "one"})
 	b.importService("svc", "", &Export{AllowTrace: true})
 	far, asker := b.addRouteWithInterest("EXP", "svc", true), b.join(KindClient, "IMP")
 	asker.sub("my.traces 1")
@@ -138,10 +138,10 @@ func TestTraceReturnSubscriptionExistsInAdvance(t *testing.T) {
 // queueIn publishes a message in the given account, as a link does with the messages that it receives.
 func (m *benchConn) queueIn(acc *Account, subj, payload string) {
 	p := m.Publisher()
-	msg := p.Push()
+	msg := p.PushFrame()
 	msg.Account, msg.Subject = acc, []byte(subj)
 	msg.SetContent(nil, []byte(payload))
 	p.Publish(msg)
-	p.Pop()
+	p.PopFrame()
 	p.EndBatch()
 }

@@ -51,7 +51,7 @@ func TestOwnMessageAfterOneWithoutHeaders(t *testing.T) {
 func TestHandlerPublishesMeanwhile(t *testing.T) {
 	b := newBench(t)
 	acc := b.broker.Account("A")
-	if _, err := acc.Handle("news", "", func(p *Publisher, _ *Subscription, m *Msg) bool {
+	if _, err := acc.AddHandler("news", "", func(p *Publisher, _ *Subscription, m *Msg) bool {
 		return p.PublishInternal(acc, []byte("echo"), nil, []byte("NATS/1.0\r\nOther: header\r\n\r\n"), bytes.ToUpper(m.Payload()))
 	}); err != nil {
 		t.Fatal(err)
@@ -76,7 +76,7 @@ func TestHandlerPublishesMeanwhile(t *testing.T) {
 func (b *bench) linkTo(account, subj string, headers bool) *benchConn {
 	b.t.Helper()
 	m := b.addRouteWithInterest(account, subj, true)
-	m.SetLink(protocol.AppendRouteMsg, headers, true)
+	m.ConfigureAsLink(protocol.AppendRouteMsg, headers, true)
 	return m
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// TraceRules are a protocol's rules for messages whose headers ask for tracing.
-type TraceRules struct {
+// TraceOptions are a protocol's rules for messages whose headers ask for tracing.
+type TraceOptions struct {
 	// Account is the account name that the sender gave with the message. It is used only in log messages.
 	Account string
 	// ShouldSample decides at random, with the given probability in percent, whether a message with an external
@@ -24,7 +24,7 @@ type TraceRules struct {
 
 // StartTrace decides whether a message with tracing headers is traced on this server. It returns false if the message
 // must be dropped, in which case no trace is published. [trace.md 2.4] [T-53]
-func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
+func (c *Conn) StartTrace(m *Msg, rules TraceOptions) (process bool) {
 	h, ok := trace.Scan(m.Header())
 	size := m.Size() // as received
 	m.removeViewHeader()
@@ -62,7 +62,7 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 		if rules.MayTrace != nil && !rules.MayTrace(h.Dest) || protocol.ForGateways(h.Dest) {
 			log.Errorf("%s - %s", c, trace.LogPublishViolation(h.Dest))
 			if !h.Only {
-				c.publisher.Drop(m, drops.TraceDenied, nil)
+				c.publisher.RecordDrop(m, drops.TraceDenied, nil)
 			}
 			return false
 		}
@@ -71,14 +71,15 @@ func (c *Conn) StartTrace(m *Msg, rules TraceRules) (process bool) {
 	return true
 }
 
-// attachTrace sets m.Trace for a message that may be traced, unless the trace would go nowhere. If the message is
-// watched, the new Recorder takes over m's reference to the watch's.
+// attachTrace sets m.Trace to a new Recorder, unless the trace has no destination and is not exported as spans. If
+// m.Trace already holds a watch's Recorder, the new Recorder takes ownership of that reference.
 func (c *Conn) attachTrace(m *Msg, h trace.Headers, size int) {
 	d := c.enterTraceDomain(m.Account, &h, m.Queues)
 	export := c.decideSpanExport(m.Account, m.Reply, &h, d)
-	// A domain that hides its inside passes the header on unchanged, and does not trust it. [D-9]
+	// A tracing domain that hides its hops must not change the headers. It keeps the parent span header, but does not
+	// trust it. [D-9]
 	if export == nil && !d.isOpaque() {
-		c.removeParentHeader(m)
+		c.removeParentSpanHeader(m)
 	}
 	if export == nil && h.Dest == "" {
 		return
@@ -99,15 +100,15 @@ func (c *Conn) attachTrace(m *Msg, h trace.Headers, size int) {
 	m.Trace = r
 }
 
-// TraceTooLarge traces a message that exceeds its sender's max_payload, and of which p has read only the beginning.
-// [T-23]
-func (c *Conn) TraceTooLarge(h trace.Headers, acc *Account, p *protocol.Parser) {
+// TraceOversizedMsg traces a message that exceeds its sender's max_payload. The parser p has read only the beginning of the
+// message. [T-23]
+func (c *Conn) TraceOversizedMsg(h trace.Headers, acc *Account, p *protocol.Parser) {
 	m := c.publisher.pushPlaceholderMsg(acc, p.Subject)
 	m.Reply = p.Reply
 	if c.attachTrace(m, h, p.Size); m.Trace != nil {
 		m.Trace.Fail(trace.MaxPayload)
 	}
-	c.publisher.Pop()
+	c.publisher.PopFrame()
 }
 
 // newRecorder begins the trace of a message that was received on this connection. acc is nil if the account is unknown.

@@ -10,13 +10,13 @@ func TestReservedTraceDestinations(t *testing.T) {
 		c := b.join(kind, "")
 		for dest, want := range map[string]bool{"_GR_.abcdef.x": false, "_GR_.x": false, "$GR.x": false, "traces": true, "_R_.x": true} {
 			p := c.Publisher()
-			m := p.Push()
+			m := p.PushFrame()
 			m.Account, m.Subject = c.Account(), []byte("a")
 			m.SetContent([]byte("NATS/1.0\r\nNats-Trace-Dest: "+dest+"\r\n\r\n"), nil)
-			if goes := c.StartTrace(m, TraceRules{}); goes != want || (m.Trace != nil) != want {
+			if goes := c.StartTrace(m, TraceOptions{}); goes != want || (m.Trace != nil) != want {
 				t.Errorf("%v, trace to %s: it goes on %v, want %v", kind, dest, goes, want)
 			}
-			p.Pop()
+			p.PopFrame()
 		}
 	}
 }

@@ -45,7 +45,7 @@ type batchStats struct {
 }
 
 // commitStats adds the batch's statistics for this account to the shared counters, and resets the batch's statistics.
-func (l *accountState) commitStats(p *Publisher) {
+func (l *publisherAccountState) commitStats(p *Publisher) {
 	st := &l.stats
 	if st.in.Msgs != 0 {
 		p.broker.traffic.in.add(st.in)
@@ -58,7 +58,7 @@ func (l *accountState) commitStats(p *Publisher) {
 		}
 		l.acc.traffic.in.add(st.in)
 		if p.conn != nil && p.conn.Kind().IsLink() {
-			l.acc.linkTraffic[p.conn.Kind().linkGroup()].in.add(st.in)
+			l.acc.linkTraffic[p.conn.Kind().linkStatsIndex()].in.add(st.in)
 		}
 	}
 	if st.out.Msgs != 0 {
@@ -72,7 +72,7 @@ func (l *accountState) commitStats(p *Publisher) {
 		}
 	}
 	if st.noInterest != 0 {
-		l.acc.dropLedger().Add(drops.NoInterest, st.noInterest)
+		l.acc.ensureDropLedger().Add(drops.NoInterest, st.noInterest)
 	}
 	*st = batchStats{}
 }

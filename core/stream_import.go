@@ -63,9 +63,9 @@ func (a *Account) SetStreamImports(list []*StreamImport) {
 	}
 }
 
-// HandleWithImports is like Handle, but the handler also receives matching messages from the account's stream imports.
-func (a *Account) HandleWithImports(subject, queue string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
-	s, err := a.Handle(subject, queue, h, opts...)
+// AddHandlerWithImports is like AddHandler, but the handler also receives matching messages from the account's stream imports.
+func (a *Account) AddHandlerWithImports(subject, queue string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
+	s, err := a.AddHandler(subject, queue, h, opts...)
 	if err != nil {
 		return nil, err
 	}
@@ -79,10 +79,10 @@ func (a *Account) HandleWithImports(subject, queue string, h MsgHandler, opts ..
 	return s, nil
 }
 
-// HandleForStream is like HandleWithImports, for the subscription through which the named stream receives messages. The
+// AddStreamHandler is like AddHandlerWithImports, for the subscription through which the named stream receives messages. The
 // handler also gets trace-only messages.
-func (a *Account) HandleForStream(stream, subject string, h MsgHandler) (*Subscription, error) {
-	s, err := a.HandleWithImports(subject, "", h, WithTraceOnly)
+func (a *Account) AddStreamHandler(stream, subject string, h MsgHandler) (*Subscription, error) {
+	s, err := a.AddHandlerWithImports(subject, "", h, WithTraceOnly)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (a *Account) HandleForStream(stream, subject string, h MsgHandler) (*Subscr
 }
 
 // Stream returns the account and name of the stream that receives messages through s. The name is "" unless s comes from
-// HandleForStream, directly or through a stream import.
+// AddStreamHandler, directly or through a stream import.
 func (s *Subscription) Stream() (acc *Account, name string) {
 	if s.original != nil {
 		s = s.original
@@ -121,7 +121,7 @@ func (a *Account) addHandlerShadowSubs(s *Subscription) {
 		}
 		shadow := newSubscription(im.From, nil, []byte(remote), []byte(s.queue), nil, s.created)
 		shadow.original, shadow.viaImport = s, im
-		shadow.handler = im.handle
+		shadow.handler = im.deliverToHandler
 		if err := im.From.insertSubscription(shadow); err != nil {
 			a.broker.log.Errorf("Account %q: import of %q: %v", a.name, remote, err)
 			continue
@@ -130,13 +130,13 @@ func (a *Account) addHandlerShadowSubs(s *Subscription) {
 	}
 }
 
-// handle is the MsgHandler of a shadow subscription. It passes the imported message, with its local subject, to the
+// deliverToHandler is the MsgHandler of a shadow subscription. It passes the imported message, with its local subject, to the
 // handler of the original subscription. The message's trace continues only if the import allows tracing. [T-49]
-func (im *StreamImport) handle(p *Publisher, shadow *Subscription, m *Msg) (delivered bool) {
+func (im *StreamImport) deliverToHandler(p *Publisher, shadow *Subscription, m *Msg) (delivered bool) {
 	if m.crossedAccount {
 		return false
 	}
-	n := p.PushCopy(m)
+	n := p.PushFrameCopy(m)
 	if n == nil {
 		return false
 	}
@@ -155,7 +155,7 @@ func (im *StreamImport) handle(p *Publisher, shadow *Subscription, m *Msg) (deli
 	if n.Trace == m.Trace || !m.Trace.Only() {
 		delivered = s.handler(p, s, n)
 	}
-	p.Pop()
+	p.PopFrame()
 	return delivered
 }
 
@@ -177,7 +177,7 @@ func (c *Conn) addShadowSubsLocked(s *Subscription) {
 		}
 		shadow := newSubscription(im.From, c, []byte(remote), []byte(s.queue), []byte(s.sid), s.created)
 		shadow.original, shadow.viaImport = s, im
-		shadow.needsFilter.Store(c.needsFilter(s, c.grant.Load().Permissions))
+		shadow.needsDeliveryCheck.Store(c.needsDeliveryCheck(s, c.grant.Load().Permissions))
 		if err := im.From.insertSubscription(shadow); err != nil {
 			c.broker.log.Errorf("%s - Import of %q: %v", c, remote, err)
 			continue

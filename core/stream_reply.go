@@ -22,7 +22,7 @@ func (m *Msg) SetReply(reply []byte) {
 	if len(reply) == 0 || reply[0] != ackPrefix[0] && reply[0] != protocol.GatewayReplyPrefix[0] {
 		return
 	}
-	own := PlainReply(reply)
+	own := TrimGatewayPrefix(reply)
 	if len(own) < len(ackPrefix) || string(own[:len(ackPrefix)]) != ackPrefix {
 		return
 	}

@@ -37,20 +37,20 @@ func TestReplyOfStreamNamesTheSubject(t *testing.T) {
 func TestStreamMessageOnLinks(t *testing.T) {
 	b := newBench(t)
 	client, route := b.join(KindClient, ""), b.join(KindRoute, "")
-	route.SetLink(protocol.AppendRouteMsg, true, true)
+	route.ConfigureAsLink(protocol.AppendRouteMsg, true, true)
 	client.sub("deliver 1")
 	if err := route.AddInterest(b.broker.Account(GlobalAccount), []byte("deliver"), nil, nil, []byte("k"), 1); err != nil {
 		t.Fatal(err)
 	}
 	p := b.broker.NewPublisher(KindJetStream)
 	send := func() {
-		m := p.Push()
+		m := p.PushFrame()
 		m.Account, m.Subject, m.DeliverSubject = b.broker.Account(GlobalAccount), []byte("deliver"), []byte("stored")
 		m.Reply, m.Wire, m.SizeText = []byte("$JS.ACK.S.D.1.2.3.4.5"), []byte("x\r\n"), []byte("1")
 		if !p.Publish(m) {
 			t.Error("nobody took it")
 		}
-		p.Pop()
+		p.PopFrame()
 		p.EndBatch()
 	}
 	send()

@@ -91,7 +91,7 @@ func TestStreamImportsChange(t *testing.T) {
 	pub.pub("a", "2")
 	pub.pub("b", "3")
 	m.expectReceived("1 a 1", "1 b 3")
-	m.Discard(0)
+	m.AbortHandshake(0)
 	if n := b.broker.Totals().Subscriptions; n != 0 || !slices.Equal(m.takeReceived(), nil) {
 		t.Errorf("%d subscriptions are left", n)
 	}

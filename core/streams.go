@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Streams maps subjects to the streams of a JetStream cluster, including streams whose leader is on another server.
+// StreamLocator maps subjects to the streams of a JetStream cluster, including streams whose leader is on another server.
 // Its methods are called on publishers' goroutines, so they must not block, and must not allocate for each message.
-type Streams interface {
+type StreamLocator interface {
 	// Find returns the name of the stream that captures subject, or "" if there is none.
 	Find(acc *Account, subject []byte) string
 	// Lookup returns the stream that stores the messages published to subject, or nil if there is none. Unlike Find,
@@ -33,12 +33,13 @@ type StreamInfo struct {
 	MayBeLedBy func(server string) bool
 }
 
-// SetHasLeaderlessStream records whether any stream of the account lacks a leader. Only then are untraced messages
-// that reach a subscriber checked for having missed their stream.
+// SetHasLeaderlessStream records whether any stream of the account lacks a leader. While one does, the server checks
+// whether each message reaches its stream's leader. Otherwise it skips that check for untraced messages that have a
+// subscriber.
 func (a *Account) SetHasLeaderlessStream(has bool) { a.hasLeaderlessStream.Store(has) }
 
-// SetStreams sets the index of clustered streams; nil removes it.
-func (b *Broker) SetStreams(s Streams) {
+// SetStreamLocator sets the index of clustered streams; nil removes it.
+func (b *Broker) SetStreamLocator(s StreamLocator) {
 	if s == nil {
 		b.streams.Store(nil)
 		return
@@ -73,7 +74,7 @@ func isClientOrLeafnode(k Kind) bool { return k.IsClient() || k.IsLeafnode() }
 func (p *Publisher) dropIfLeaderless(m *Msg) bool {
 	stream := p.findLeaderlessStream(m.From, m.Account, m.Subject)
 	if stream != "" {
-		p.dropForStream(m, stream)
+		p.dropNoStreamLeader(m, stream)
 	}
 	return stream != ""
 }
@@ -87,19 +88,20 @@ func (p *Publisher) lookupStream(from Kind, acc *Account, subject []byte) *Strea
 	return nil
 }
 
-// dropIfStreamMissed is like dropIfLeaderless, for a message that was offered to the subscriptions in r.
-func (p *Publisher) dropIfStreamMissed(m *Msg, r *sublist.Result[*Subscription]) {
+// dropIfLeaderNotReached is like dropIfLeaderless, for a message that was offered to the subscriptions in r.
+func (p *Publisher) dropIfLeaderNotReached(m *Msg, r *sublist.Result[*Subscription]) {
 	switch stream := p.lookupStream(m.From, m.Account, m.Subject); {
 	case stream == nil:
 	case !p.mayReachLeader(stream, m.Account, m.Subject, r):
-		p.dropForStream(m, stream.Name)
+		p.dropNoStreamLeader(m, stream.Name)
 	default:
-		m.expectStream(stream.Name)
+		m.recordExpectedStream(stream.Name)
 	}
 }
 
 // mayReachLeader reports whether a message that matches the subscriptions in r may reach the stream's leader. Another
-// server's subscription does not show whether it belongs to a stream or to a client, so the result is true in doubt.
+// server's subscription does not show whether it belongs to a stream or to a client, so it is assumed to be the
+// stream's if that server could be the leader.
 func (p *Publisher) mayReachLeader(stream *StreamInfo, acc *Account, subject []byte, r *sublist.Result[*Subscription]) bool {
 	for _, sub := range r.Plain {
 		if sub.viaImport != nil || !slices.Contains(stream.Subjects, sub.subject) {
@@ -113,8 +115,8 @@ func (p *Publisher) mayReachLeader(stream *StreamInfo, acc *Account, subject []b
 	return g != nil && g.HasInterest(acc, subject) && stream.MayBeLedBy("")
 }
 
-// dropForStream counts and traces m as dropped because the named stream has no leader.
-func (p *Publisher) dropForStream(m *Msg, stream string) {
+// dropNoStreamLeader counts and traces m as dropped because the named stream has no leader.
+func (p *Publisher) dropNoStreamLeader(m *Msg, stream string) {
 	if r := m.Trace; r != nil {
 		r.JetStream(stream).Complete(trace.Outcome{Error: trace.NoLeader, Drop: drops.StreamNoLeader.String()})
 		if r.Only() {
@@ -123,9 +125,9 @@ func (p *Publisher) dropForStream(m *Msg, stream string) {
 	}
 	m.recordDrop(drops.StreamNoLeader, nil)
 	p.dropCount++
-	l := m.Account.dropLedger()
+	l := m.Account.ensureDropLedger()
 	l.Add(drops.StreamNoLeader, 1)
-	if now := p.batchStart(); l.WantsExample(drops.StreamNoLeader, now) {
+	if now := p.batchStartNanos(); l.WantsExample(drops.StreamNoLeader, now) {
 		l.KeepExample(drops.StreamNoLeader, &drops.Example{
 			Time: time.Unix(0, now).UTC(), Subject: string(m.Subject), From: p.conn.describeForDrop(), To: &drops.Party{Kind: "Stream", Name: stream},
 		})
@@ -137,7 +139,7 @@ func (p *Publisher) dropForStream(m *Msg, stream string) {
 func (p *Publisher) countBurstAsDropped() {
 	b := &p.burst
 	if p.findLeaderlessStream(p.kind, b.account.acc, b.subject) != "" {
-		b.account.acc.dropLedger().Add(drops.StreamNoLeader, int64(b.repeatCount))
+		b.account.acc.ensureDropLedger().Add(drops.StreamNoLeader, int64(b.repeatCount))
 		return
 	}
 	if !isForwardedServerEvent(p.kind, b.account.acc, b.subject) {
@@ -145,11 +147,11 @@ func (p *Publisher) countBurstAsDropped() {
 	}
 }
 
-// countBurstIfStreamMissed is like countBurstAsDropped, for a burst that has receivers. It counts the messages only if
+// dropBurstIfLeaderNotReached is like countBurstAsDropped, for a burst that has receivers. It counts the messages only if
 // they have missed the leader of their stream.
-func (p *Publisher) countBurstIfStreamMissed() {
+func (p *Publisher) dropBurstIfLeaderNotReached() {
 	b, acc := &p.burst, p.burst.account.acc
 	if stream := p.lookupStream(p.kind, acc, b.subject); stream != nil && !p.mayReachLeader(stream, acc, b.subject, b.result) {
-		acc.dropLedger().Add(drops.StreamNoLeader, int64(b.repeatCount))
+		acc.ensureDropLedger().Add(drops.StreamNoLeader, int64(b.repeatCount))
 	}
 }

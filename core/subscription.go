@@ -21,14 +21,15 @@ type Subscription struct {
 	origin  string // for a remote subscription, the leafnode cluster that it comes from
 	// A shadow is the copy of a subscription that a stream import adds to the exporting account. In a shadow, these two
 	// fields point to the copied subscription and to the import. Otherwise they are nil.
-	original  *Subscription
-	viaImport *StreamImport
-	private   bool // announced to leafnodes, but not to routes or gateways; set for service imports, for example
+	original        *Subscription
+	viaImport       *StreamImport
+	private         bool // announced to leafnodes, but not to routes or gateways; set for service imports, for example
+	batchesInterest bool // see WithBatchedInterest
 
-	// needsFilter is true if the subscriber's permissions deny some subject that this subscription matches, so that each
+	// needsDeliveryCheck is true if the subscriber's permissions deny some subject that this subscription matches, so that each
 	// message has to be checked. It is always true for a client in a sandbox. [P-19]
-	needsFilter atomic.Bool
-	closed      atomic.Bool
+	needsDeliveryCheck atomic.Bool
+	closed             atomic.Bool
 	// weight is the number of queue group members that a remote queue subscription represents. It is 1 for all other
 	// subscriptions.
 	weight atomic.Int32
@@ -71,9 +72,9 @@ func (s *Subscription) Queue() string { return s.queue }
 // Private reports whether the subscription must not be announced to routes and gateways.
 func (s *Subscription) Private() bool { return s.private }
 
-// Origin returns the name of the leafnode cluster that a remote subscription comes from. It returns "" if the
+// OriginCluster returns the name of the leafnode cluster that a remote subscription comes from. It returns "" if the
 // subscription does not come from a leafnode, or if the leafnode has no cluster name.
-func (s *Subscription) Origin() string {
+func (s *Subscription) OriginCluster() string {
 	if s.origin == NoOrigin {
 		return ""
 	}
@@ -96,9 +97,9 @@ func (s *Subscription) Account() *Account { return s.acc }
 // Conn returns the subscriber's connection, or nil for an internal subscription.
 func (s *Subscription) Conn() *Conn { return s.conn }
 
-// Counts returns the number of messages delivered to the subscription, and its auto-unsubscribe maximum, which is 0
+// DeliveryCounts returns the number of messages delivered to the subscription, and its auto-unsubscribe maximum, which is 0
 // if there is none.
-func (s *Subscription) Counts() (delivered, max uint64) {
+func (s *Subscription) DeliveryCounts() (delivered, max uint64) {
 	if s.conn == nil {
 		return 0, 0
 	}
@@ -107,9 +108,9 @@ func (s *Subscription) Counts() (delivered, max uint64) {
 	return s.delivered, s.max
 }
 
-// setMax sets the auto-unsubscribe maximum, which counts all deliveries since the subscription was created. It
+// setMaxMsgs sets the auto-unsubscribe maximum, which counts all deliveries since the subscription was created. It
 // reports whether that maximum has already been reached. [P-14]
-func (s *Subscription) setMax(max uint64) (reached bool) {
+func (s *Subscription) setMaxMsgs(max uint64) (reached bool) {
 	s.conn.outbound.mu.Lock()
 	defer s.conn.outbound.mu.Unlock()
 	if s.delivered >= max {
@@ -123,17 +124,20 @@ func (s *Subscription) setMax(max uint64) (reached bool) {
 // the connection's Outbound.mu.
 func (s *Subscription) reachedMaxMsgsLocked() bool { return s.max != 0 && s.delivered >= s.max }
 
-// countingSubscription returns the subscription in which deliveries to s are counted. If s is a copy that a stream
+// originalOrSelf returns the subscription in which deliveries to s are counted. If s is a copy that a stream
 // import made, that is the original subscription; otherwise it is s itself.
-func (s *Subscription) countingSubscription() *Subscription {
+func (s *Subscription) originalOrSelf() *Subscription {
 	if s.original != nil {
 		return s.original
 	}
 	return s
 }
 
-// behindLeafnode reports whether the subscriber is reached through a leafnode connection. Such a queue group member
+// isBehindLeafnode reports whether the subscriber is reached through a leafnode connection. Such a queue group member
 // is chosen only if no other member is available. [P-18]
-func (s *Subscription) behindLeafnode() bool {
+func (s *Subscription) isBehindLeafnode() bool {
 	return s.origin != "" || s.conn != nil && leafnodeKinds&(1<<s.conn.Kind()) != 0
 }
+
+// BatchesInterest reports whether s was created with the option WithBatchedInterest.
+func (s *Subscription) BatchesInterest() bool { return s.batchesInterest }

@@ -37,20 +37,20 @@ func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	if sub.viaImport != nil && p.importsSystemAPI(sub, m) {
 		return false
 	}
-	if m.From.IsSpoke() && c.Kind().IsSpoke() && p.returnsToHub(sub, m) {
+	if m.From.IsSpoke() && c.Kind().IsSpoke() && p.wouldLoopBackToHub(sub, m) {
 		return false
 	}
 	return mayDeliverBetweenKinds(m.From, c.Kind()) || alwaysGetResponses&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix
 }
 
-// returnsToHub reports whether an import on this server would send m back to the hub that it came from, through the
+// wouldLoopBackToHub reports whether an import on this server would send m back to the hub that it came from, through the
 // hub's subscription sub. Such a message is not sent, because the hub itself applies the imports between its accounts.
 // If either hub has no cluster name, the two are assumed to be the same hub. [leafnode.md 7.4]
-func (p *Publisher) returnsToHub(sub *Subscription, m *Msg) bool {
+func (p *Publisher) wouldLoopBackToHub(sub *Subscription, m *Msg) bool {
 	if sub.viaImport == nil && !m.crossedAccount {
 		return false
 	}
-	from, to := string(p.frames[0].Origin), sub.countingSubscription().origin
+	from, to := string(p.frames[0].Origin), sub.originalOrSelf().origin
 	return from == "" || to == "" || from == to
 }
 
@@ -184,11 +184,11 @@ func (p *Publisher) truncateLinkTargets(first int) {
 // account by a different name, sendToTarget writes that name into the Nats-Request-Info header as the requester's
 // account. [L-30] [T-31]
 func (p *Publisher) sendToTarget(t *linkTarget, m *Msg) string {
-	if m.HdrLen > 0 && (t.imported || m.crossedAccount) && needsImportMark(t.conn, m) {
+	if m.HdrLen > 0 && (t.imported || m.crossedAccount) && needsMQTTImportedHeader(t.conn, m) {
 		if m = p.pushWithHeader(m, protocol.MQTTImportedHeader, "1"); m == nil {
 			return trace.NotDeliveredClientClosed
 		}
-		defer p.Pop()
+		defer p.PopFrame()
 	}
 	if t.conn.remoteAccount == "" || m.HdrLen == 0 {
 		return p.sendToLink(t, m)
@@ -202,14 +202,14 @@ func (p *Publisher) sendToTarget(t *linkTarget, m *Msg) string {
 		return trace.NotDeliveredClientClosed
 	}
 	failed := p.sendToLink(t, n)
-	p.Pop()
+	p.PopFrame()
 	return failed
 }
 
-// pushEmptyCopy adds a copy of m to the stack p.frames and returns the copy, or nil if the stack is full. The copy has
+// pushCopyWithoutContent adds a copy of m to the stack p.frames and returns the copy, or nil if the stack is full. The copy has
 // m's subjects and routing fields, but no header block or payload.
-func (p *Publisher) pushEmptyCopy(m *Msg) *Msg {
-	n := p.Push()
+func (p *Publisher) pushCopyWithoutContent(m *Msg) *Msg {
+	n := p.PushFrame()
 	if n != nil {
 		n.Account, n.Subject, n.Reply, n.DeliverSubject, n.From, n.Origin = m.Account, m.Subject, m.Reply, m.DeliverSubject, m.From, m.Origin
 		n.linkMetadata, n.position = m.linkMetadata, m.position
@@ -220,7 +220,7 @@ func (p *Publisher) pushEmptyCopy(m *Msg) *Msg {
 // pushWithHeader adds a copy of m to the stack p.frames and returns the copy, or nil if the stack is full. In the copy,
 // which is meant for one link, the named header has the given value.
 func (p *Publisher) pushWithHeader(m *Msg, name, value string) *Msg {
-	n := p.pushEmptyCopy(m)
+	n := p.pushCopyWithoutContent(m)
 	if n == nil {
 		return nil
 	}
@@ -254,7 +254,7 @@ func replaceRequester(info []byte, quoted string) (string, bool) {
 // sendToLink checks m against the link's permissions and size limits, and queues it. It returns "", or a
 // trace.NotDelivered reason.
 func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
-	c, subject := t.conn, p.localSubject(t.renamingImport, m.Subject)
+	c, subject := t.conn, p.importedSubject(t.renamingImport, m.Subject)
 	if reason := c.sendDeniedReason(subject, ""); reason != "" {
 		return reason
 	}
@@ -266,8 +266,8 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 		reply = p.joinReplyAndDeliverSubject(reply, m.DeliverSubject)
 	}
 	if m.linkMetadata != (linkMetadata{}) && c.peerSupportsIntents.Load() {
-		t.encodeIntent(m)
-		t.encodePosition(m)
+		t.addIntentAsQueueName(m)
+		t.addPositionAsQueueName(m)
 	}
 	line := &p.line
 	*line = protocol.LinkMsg{
@@ -275,7 +275,7 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 		HdrText: m.HdrText, SizeText: m.SizeText,
 	}
 	cut := c.trimQueuesToFit(line)
-	if reason := c.checkLinkMsg(line, m.Size()); reason != "" {
+	if reason := c.unsendableReason(line, m.Size()); reason != "" {
 		return reason
 	}
 	if cut {
@@ -290,8 +290,8 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string {
 	reply := line.Reply
 	var permission *access.Responses
-	if len(reply) > 0 && c.hasAllowResponses.Load() && !p.handlesTraceOnly() {
-		permission = c.responseRule(PlainReply(reply))
+	if len(reply) > 0 && c.hasAllowResponses.Load() && !p.isCurrentMsgTraceOnly() {
+		permission = c.allowResponsesRule(TrimGatewayPrefix(reply))
 	}
 	wire := m.Wire
 	o := &c.outbound
@@ -302,13 +302,13 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 		return trace.NotDeliveredTooLarge
 	}
 	if o.flags&(outSlow|outClosed) != 0 {
-		if reason := p.stallLocked(c); reason != "" {
+		if reason := p.stallForSlowConsumerLocked(c); reason != "" {
 			o.mu.Unlock()
 			return reason
 		}
 	}
 	if permission != nil {
-		c.replies.Allow(PlainReply(reply), permission)
+		c.replies.Allow(TrimGatewayPrefix(reply), permission)
 	}
 	// Strip the headers if the other server does not support them.
 	if m.HdrLen > 0 && o.flags&outHeaders == 0 {
@@ -319,7 +319,7 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 	b := o.reserveLocked(len("HMSG \r\n") + line.ArgBytes() + len(wire))
 	before := len(b)
 	b = c.style(b, line)
-	o.commitLocked(b, before, wire)
+	o.finishMsgLocked(b, before, wire)
 	size := len(wire) - len(crlf)
 	o.sent.add(size)
 	behind := o.pendingBytes > o.stallThreshold
@@ -328,12 +328,12 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 	o.mu.Unlock()
 	st := &p.accountStateFor(m.Account).stats
 	st.out.add(size)
-	st.links[c.Kind().linkGroup()].add(size)
+	st.links[c.Kind().linkStatsIndex()].add(size)
 	if !listed {
 		p.toFlush = append(p.toFlush, c)
 	}
 	if behind {
-		c.checkBacklog()
+		c.checkSlowConsumer()
 	}
 	return ""
 }

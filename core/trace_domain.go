@@ -19,8 +19,8 @@ const (
 	maxDomainReportBytes = 64 << 20
 )
 
-// domainTrace is the state of a trace that passes through a tracing domain. It exists only if the server or the
-// account has configured a domain, a view or insiders.
+// domainTrace is the state of a trace that passes through a tracing domain. It exists only if the server or the account
+// has configured a domain, a trace.View, or users who may request full traces.
 type domainTrace struct {
 	traceReporter
 	view       trace.View
@@ -28,13 +28,13 @@ type domainTrace struct {
 	innerHops  int  // number of hop ids issued for servers inside the domain
 }
 
-// isOpaque reports whether the trace must not show the domain's inside. d may be nil.
+// isOpaque reports whether the trace must hide the hops between the domain's servers. d may be nil.
 func (d *domainTrace) isOpaque() bool { return d != nil && d.view != trace.ViewFull }
 
 // enterTraceDomain returns the domainTrace for a traced message that was received on c, or nil if none is needed. The
-// entry server chooses the view. The domain's other servers read the view from the mark in queues (see
-// trace_mark.go). They also update h from the mark, because a hidden trace keeps the headers with which it entered
-// the domain. [D-1] [D-2] [D-4]
+// first server of the domain to receive the message chooses the trace.View, and passes it to the others in a special
+// queue group name (see trace_mark.go). Those servers also update h from that name, because a domain that hides its
+// hops does not update the message's headers. [D-1] [D-2] [D-4]
 func (c *Conn) enterTraceDomain(acc *Account, h *trace.Headers, queues [][]byte) *domainTrace {
 	inside := c.isInTraceDomain()
 	if k, ok := findTraceMark(queues, domainMarkPrefix); ok && inside {
@@ -47,25 +47,26 @@ func (c *Conn) enterTraceDomain(acc *Account, h *trace.Headers, queues [][]byte)
 		}
 		return d
 	}
-	if !acc.hasTraceViews() {
+	if !acc.hasTracePolicy() {
 		return nil
 	}
-	d := &domainTrace{view: acc.OutsiderView(), fromClient: c.Kind().IsClient()}
+	d := &domainTrace{view: acc.DefaultTraceView(), fromClient: c.Kind().IsClient()}
 	switch {
 	case inside && d.isOpaque():
 		// The message comes from inside the domain, but has no mark. An opaque trace that started here would reveal the
 		// name of this inner server.
 		d.view = trace.ViewNone
-	case h.FullView && c.isTraceInsider():
+	case h.FullView && c.mayRequestFullTrace():
 		d.view = trace.ViewFull
 	}
 	return d
 }
 
-// removeViewHeader removes trace.ViewHeader from m, in any spelling that a client library might accept. Otherwise a
-// service that is an insider and copies a request's headers would ask for a full trace on an outsider's behalf. [D-2]
+// removeViewHeader removes trace.ViewHeader from m, in any spelling that a client library might accept. A service may
+// copy a request's headers into its own messages. If the header stayed, a service that is allowed full traces would
+// then request one for a user who is not. [D-2]
 func (m *Msg) removeViewHeader() {
-	if m.Account != nil && m.Account.hasTraceViews() && protocol.HasIdentity(m.Header(), trace.ViewHeader) {
+	if m.Account != nil && m.Account.hasTracePolicy() && protocol.HasIdentity(m.Header(), trace.ViewHeader) {
 		normalized := protocol.AppendWithIdentity(nil, m.Header(), trace.ViewHeader, "")
 		m.ReplaceHeader(protocol.AppendWithoutHeader(nil, normalized, trace.ViewHeader))
 	}
@@ -74,7 +75,7 @@ func (m *Msg) removeViewHeader() {
 // mayTraceInto reports whether the trace that m's publisher has requested continues through an import into the account
 // acc. allowTrace is the setting of the import or export. [T-44] [T-49] [D-2]
 func (m *Msg) mayTraceInto(acc *Account, allowTrace bool) bool {
-	return allowTrace && acc.OutsiderView() <= max(m.Trace.View(), m.Account.OutsiderView())
+	return allowTrace && acc.DefaultTraceView() <= max(m.Trace.View(), m.Account.DefaultTraceView())
 }
 
 // forwardWithDomainTrace sends a traced message from a server of a tracing domain over a link. It returns "", or a
@@ -88,9 +89,9 @@ func (p *Publisher) forwardWithDomainTrace(t *linkTarget, m *Msg, d *domainTrace
 		// If there is no space for the mark, the receiver chooses a view that is at least as strict.
 		p.addTraceMark(t, m, new(traceMark).encode(domainMarkPrefix))
 	}
-	e, failed := p.sendWithHop(t, m)
+	e, failed := p.sendAndRecordEgress(t, m)
 	if d.view == trace.ViewOpaque {
-		d.Exits = append(d.Exits, tracereport.Exit{Time: time.Now(), Kind: e.Kind, Name: e.Name, Hop: e.Hop, Error: e.Error})
+		d.Exits = append(d.Exits, tracereport.DomainExit{Time: time.Now(), Kind: e.Kind, Name: e.Name, Hop: e.Hop, Error: e.Error})
 	}
 	return failed
 }
@@ -102,7 +103,7 @@ func (p *Publisher) forwardWithOpaqueTrace(t *linkTarget, m *Msg, d *domainTrace
 	k := traceMark{view: d.view, fromClient: d.fromClient, hop: strings.TrimPrefix(d.Hop+"."+strconv.Itoa(d.innerHops), ".")}
 	reports := d.view == trace.ViewOpaque && r.Dest() != ""
 	if reports {
-		k.inbox, reports = d.reportAddress(p.broker, &p.broker.domainReports, r)
+		k.inbox, reports = d.reportInbox(p.broker, &p.broker.domainReports, r)
 		k.id = d.ID
 	}
 	if e := r.Export(); e != nil {
@@ -130,17 +131,17 @@ func (p *Publisher) finishOpaqueTrace(server *trace.Server, r *trace.Recorder, d
 	}
 	opaque, domain := r.Opaque(), cmp.Or(p.broker.tracePolicy.Load().Domain, server.Cluster, server.Name)
 	d.awaitReports(p, &p.broker.domainReports, func(p *Publisher, reports []*tracereport.Report, _ int) {
-		for _, x := range mergeExits(reports, domain) {
+		for _, x := range mergeDomainEgresses(reports, domain) {
 			opaque.AddOpaqueEgress(trace.Egress{Kind: x.Kind, Name: x.Name, Hop: x.Hop, Error: x.Error}, x.Time)
 		}
 		p.publishTrace(server.Opaque(domain), opaque, time.Now())
 	})
 }
 
-// mergeExits returns the egress events of an opaque domain: one for each copy that left the domain over a link, and
+// mergeDomainEgresses returns the egress events of an opaque domain: one for each copy that left the domain over a link, and
 // one for all receivers inside the domain. The events are sorted by time, so that their order does not reveal which
 // copies left from the same server. [D-7]
-func mergeExits(reports []*tracereport.Report, domain string) (exits []tracereport.Exit) {
+func mergeDomainEgresses(reports []*tracereport.Report, domain string) (exits []tracereport.DomainExit) {
 	var first time.Time
 	for _, r := range reports {
 		exits = append(exits, r.Exits...)
@@ -149,8 +150,8 @@ func mergeExits(reports []*tracereport.Report, domain string) (exits []tracerepo
 		}
 	}
 	if !first.IsZero() {
-		exits = append(exits, tracereport.Exit{Time: first, Kind: trace.Client, Name: domain})
+		exits = append(exits, tracereport.DomainExit{Time: first, Kind: trace.Client, Name: domain})
 	}
-	slices.SortStableFunc(exits, func(a, b tracereport.Exit) int { return a.Time.Compare(b.Time) })
+	slices.SortStableFunc(exits, func(a, b tracereport.DomainExit) int { return a.Time.Compare(b.Time) })
 	return exits
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // Tracing domains and watches pass their state to the next server in a mark: an extra queue group name in the control
-// line, as for an Intent. Unlike a header, a mark cannot be sent by a client, is never delivered or stored, and does not
+// line, as for a PublishIntent. Unlike a header, a mark cannot be sent by a client, is never delivered or stored, and does not
 // count against max_payload. [D-4] [D-9] [D-21]
 //
 //	$_TRACE:D:<view>:<c, if a client sent it>:<inbox>:<id>:<hop>:<parent span>
@@ -23,7 +23,7 @@ const (
 	markBase   = 36 // numbers in a mark are written in this base
 )
 
-// traceMark is the content of a mark.
+// traceMark is the tracing state that a server passes to the next server in a special queue group name.
 type traceMark struct {
 	view       trace.View
 	fromClient bool   // the message entered the domain from a client, so its hop header is ignored [T-29]
@@ -60,8 +60,8 @@ func findTraceMark(names [][]byte, prefix string) (k traceMark, ok bool) {
 	return k, false
 }
 
-// isTraceMark reports whether a queue group's name would be read as a mark. Such a group is never named in a message
-// to another server, or a subscriber could forge marks.
+// isTraceMark reports whether a queue group name would be decoded as a traceMark. A real queue group with such a name
+// is never listed in a message to another server, because a subscriber could otherwise forge tracing state.
 func isTraceMark[S subject.Bytes](name S) bool {
 	return len(name) > len(traceMarkPrefix) && string(name[:len(traceMarkPrefix)]) == traceMarkPrefix
 }
@@ -72,7 +72,7 @@ const markHeadroom = 128
 // addTraceMark adds a mark to the control line of m for the target t, and reports whether there was space for it. A mark
 // must not displace a queue group, or make the line too long to send.
 func (p *Publisher) addTraceMark(t *linkTarget, m *Msg, mark string) bool {
-	size := markHeadroom + len(mark) + len(m.Origin) + len(m.Account.name) + len(p.localSubject(t.renamingImport, m.Subject)) +
+	size := markHeadroom + len(mark) + len(m.Origin) + len(m.Account.name) + len(p.importedSubject(t.renamingImport, m.Subject)) +
 		max(len(m.Reply), len(t.reply)) + len(m.DeliverSubject)
 	for _, name := range t.queues {
 		size += len(name) + len(" ")

@@ -9,13 +9,6 @@ package core
 // IsTraceOnly reports whether m is only to be traced, and so must have no effect.
 func (m *Msg) IsTraceOnly() bool { return m.Trace != nil && m.Trace.Only() }
 
-// handlesTraceOnly reports whether the message that p is processing is trace-only. Use it where Msg.IsTraceOnly is
+// isCurrentMsgTraceOnly reports whether the message that p is processing is trace-only. Use it where Msg.IsTraceOnly is
 // not available: in code that has only the subject, or an untraced copy of the message.
-func (p *Publisher) handlesTraceOnly() bool { return p.depth > 0 && p.frames[0].IsTraceOnly() }
-
-// HandlerOption changes which messages a MsgHandler receives.
-type HandlerOption uint8
-
-// WithTraceOnly passes trace-only messages to a handler, which must not act on them. Without this option the handler
-// is not called for such a message, and the message counts as accepted.
-const WithTraceOnly HandlerOption = 1
+func (p *Publisher) isCurrentMsgTraceOnly() bool { return p.depth > 0 && p.frames[0].IsTraceOnly() }

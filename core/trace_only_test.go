@@ -18,10 +18,10 @@ func TestHandlersDoNotSeeTraceOnly(t *testing.T) {
 		b.importService("svc", "", &Export{AllowTrace: true})
 		acc, calls := b.broker.Account("EXP"), 0
 		count := func(*Publisher, *Subscription, *Msg) bool { calls++; return true }
-		acc.Handle("svc", "", count, opts...)
-		acc.Handle("svc", "queue", count, opts...)
-		acc.HandlePrivate("svc", count, opts...)
-		acc.HandleWithImports("svc", "", count, opts...)
+		acc.AddHandler("svc", "", count, opts...)
+		acc.AddHandler("svc", "queue", count, opts...)
+		acc.AddPrivateHandler("svc", count, opts...)
+		acc.AddHandlerWithImports("svc", "", count, opts...)
 		for _, from := range []*benchConn{b.join(KindClient, "EXP"), b.join(KindClient, "IMP"), b.join(KindRoute, "EXP"), b.join(KindGateway, "EXP"), b.join(KindLeafHub, "EXP")} {
 			calls = 0
 			from.tracedRequestWithHeader("svc", traceOnlyHeaders)
@@ -37,12 +37,12 @@ func TestHandlersDoNotSeeTraceOnly(t *testing.T) {
 // whileTraceOnly runs f while m's publisher handles a trace-only message.
 func (m *benchConn) whileTraceOnly(subj, reply string, f func(*Msg)) {
 	p := m.Publisher()
-	msg := p.Push()
+	msg := p.PushFrame()
 	msg.Account, msg.Subject, msg.Reply = m.Account(), []byte(subj), []byte(reply)
 	msg.SetContent([]byte("NATS/1.0\r\n"+traceOnlyHeaders+"\r\n\r\n"), nil)
 	msg.Trace = trace.NewRecorder(trace.Headers{Only: true}, trace.Ingress{}, msg.Size(), time.Now())
 	f(msg)
-	p.Pop()
+	p.PopFrame()
 	p.EndBatch()
 	m.bench.awaitWrites()
 }
@@ -65,7 +65,7 @@ func TestTraceOnlyUsesNoResponse(t *testing.T) {
 func TestTraceOnlyGrantsNoResponse(t *testing.T) {
 	b := newBench(t)
 	leaf, asker := b.join(KindLeafHub, "", access.Rules{Responses: &access.Responses{}}), b.join(KindClient, "")
-	leaf.SetLink(protocol.AppendLeafMsg, true, true)
+	leaf.ConfigureAsLink(protocol.AppendLeafMsg, true, true)
 	asker.whileTraceOnly("req", "rep", func(m *Msg) {
 		if !asker.Publisher().ForwardTo(leaf.Conn, m, nil) {
 			t.Error("not forwarded")
@@ -81,7 +81,7 @@ func TestTraceOnlyEndsNoMeasurement(t *testing.T) {
 	svc := newBench(t).join(KindClient, "")
 	svc.recordRequestTime([]byte(reply))
 	svc.tracedRequestWithHeader(reply, traceOnlyHeaders)
-	if _, found := svc.requestTimes.Load().End([]byte(reply)); !found {
+	if _, found := svc.requestTimes.Load().PopStart([]byte(reply)); !found {
 		t.Error("the real response would not be measured")
 	}
 }
@@ -90,7 +90,7 @@ func TestTraceOnlyEndsNoMeasurement(t *testing.T) {
 func TestTraceOnlyNeedsLinkWithHeaders(t *testing.T) {
 	for _, headers := range []bool{true, false} {
 		b := newBench(t)
-		b.addRouteWithInterest("A", "s", true).SetLink(protocol.AppendRouteMsg, headers, true)
+		b.addRouteWithInterest("A", "s", true).ConfigureAsLink(protocol.AppendRouteMsg, headers, true)
 		from := b.join(KindClient, "A")
 		from.whileTraceOnly("s", "", func(m *Msg) {
 			if sent := from.Publisher().Publish(m); sent != headers {

@@ -11,7 +11,7 @@ import (
 type TracePolicy struct {
 	// Domain is the tracing domain that this server announces, or empty if it announces none. [D-13]
 	Domain string
-	// View applies to everybody but the insiders.
+	// View sets how much a trace reveals to users who are not listed in Insiders.
 	View trace.View
 	// Insiders lists who may ask for full traces, each as ACCOUNT or ACCOUNT/USER.
 	Insiders []string
@@ -22,40 +22,41 @@ type TracePolicy struct {
 // SetTracePolicy replaces the policy for all later messages.
 func (b *Broker) SetTracePolicy(p TracePolicy) { b.tracePolicy.Store(&p) }
 
-// SetTraceView sets the account's view, which applies only if it is stricter than the server's. [D-2]
+// SetTraceView sets how much the account's traces reveal. It applies only if it is stricter than the server's setting.
+// [D-2]
 func (a *Account) SetTraceView(v trace.View) { a.traceView.Store(uint32(v)) }
 
-// OutsiderView returns the view of the account's messages for everybody but insiders: the stricter of the server's and
-// the account's. [D-2]
-func (a *Account) OutsiderView() trace.View {
+// DefaultTraceView returns how much the account's traces reveal to users who are not in TracePolicy.Insiders. It is the
+// stricter of the server's and the account's setting. [D-2]
+func (a *Account) DefaultTraceView() trace.View {
 	return max(a.broker.tracePolicy.Load().View, trace.View(a.traceView.Load()))
 }
 
-// hasTraceViews reports whether the server or the account has configured a tracing domain, a view or insiders.
-func (a *Account) hasTraceViews() bool {
+// hasTracePolicy reports whether the server or the account has configured a tracing domain, a view or insiders.
+func (a *Account) hasTracePolicy() bool {
 	p := a.broker.tracePolicy.Load()
-	return p.Domain != "" || len(p.Insiders) > 0 || a.OutsiderView() != trace.ViewFull
+	return p.Domain != "" || len(p.Insiders) > 0 || a.DefaultTraceView() != trace.ViewFull
 }
 
-// HasViewHeader reports whether there are insiders and the header block hdr has a trace.ViewHeader. Conn.StartTrace must
-// then see the message to remove that header, even if the message is not traced. Hot path.
-func (a *Account) HasViewHeader(hdr []byte) bool {
+// HasTraceViewHeader reports whether TracePolicy.Insiders is not empty and the header block hdr has a trace.ViewHeader.
+// Conn.StartTrace must then see the message to remove that header, even if the message is not traced. Hot path.
+func (a *Account) HasTraceViewHeader(hdr []byte) bool {
 	return len(a.broker.tracePolicy.Load().Insiders) > 0 && protocol.HasIdentity(hdr, trace.ViewHeader)
 }
 
-// isTraceInsider reports whether c is a client that may ask for full traces. In operator mode only public keys count,
-// because an account chooses the names in its JWTs itself. [D-2] [D-3]
-func (c *Conn) isTraceInsider() bool {
+// mayRequestFullTrace reports whether c is a client that may ask for full traces. In operator mode, accounts and users are
+// matched by public key, because an account can put any name into its JWTs. [D-2] [D-3]
+func (c *Conn) mayRequestFullTrace() bool {
 	g, insiders := c.Grant(), c.broker.tracePolicy.Load().Insiders
 	return c.Kind().IsClient() && g != nil && (slices.Contains(insiders, g.Account.name) || g.User != "" && slices.Contains(insiders, g.Account.name+"/"+g.User))
 }
 
-// WidestTraceView returns the view that the client c gets if it asks for the full one. [D-2]
+// WidestTraceView returns the most detailed trace view that the client c may request. [D-2]
 func (c *Conn) WidestTraceView() trace.View {
-	if c.isTraceInsider() {
+	if c.mayRequestFullTrace() {
 		return trace.ViewFull
 	}
-	return c.Account().OutsiderView()
+	return c.Account().DefaultTraceView()
 }
 
 // TracePeer holds the tracing settings that the server at the other end of a link has announced.

@@ -23,19 +23,19 @@ const reportPrefix = "$SYS.TRACE.REPORT."
 type traceReporter struct {
 	tracereport.Report
 	inbox string     // the entry server's reportInbox; empty on the entry server itself
-	set   *reportSet // on the entry server, once the message is forwarded
+	set   *reportSet // the collected reports; set only on the entry server, once it has forwarded the message
 }
 
 func (r *traceReporter) isEntryServer() bool { return r.inbox == "" }
 
-// reportAddress returns the inbox to which the next servers on the message's path must report. It returns false if
+// reportInbox returns the inbox to which the next servers on the message's path must report. It returns false if
 // this is the entry server and the table t cannot take another message.
-func (r *traceReporter) reportAddress(b *Broker, t *reportTable, rec *trace.Recorder) (inbox string, ok bool) {
+func (r *traceReporter) reportInbox(b *Broker, t *reportTable, rec *trace.Recorder) (inbox string, ok bool) {
 	if !r.isEntryServer() {
 		return r.inbox, true
 	}
 	if r.set == nil {
-		if r.set = t.open(b, rec.Memory()); r.set == nil {
+		if r.set = t.addReportSet(b, rec.Memory()); r.set == nil {
 			return "", false
 		}
 		r.ID = r.set.id
@@ -55,7 +55,7 @@ func (r *traceReporter) awaitReports(p *Publisher, t *reportTable, assemble repo
 	}
 	t.update(p, r.ID, func(s *reportSet) {
 		s.reports[0], s.assemble = &r.Report, assemble
-		s.expect(r.Forwarded)
+		s.expectReportsFrom(r.Forwarded)
 	})
 }
 
@@ -84,10 +84,10 @@ func (b *Broker) initReports() {
 	b.hiddenTraceWatch = newWatch(b, WatchConfig{Spec: watch.Spec{Rate: watch.DefaultRate}, Dest: watch.SampleSubject})
 }
 
-// ReceiveReports subscribes to the reports of other servers, in the system account acc. A server without links
+// SubscribeToTraceReports subscribes to the reports of other servers, in the system account acc. A server without links
 // does not need to call it.
-func (b *Broker) ReceiveReports(acc *Account) (*Subscription, error) {
-	return acc.Handle(reportPrefix+b.reportInbox, "", func(p *Publisher, _ *Subscription, m *Msg) bool {
+func (b *Broker) SubscribeToTraceReports(acc *Account) (*Subscription, error) {
+	return acc.AddHandler(reportPrefix+b.reportInbox, "", func(p *Publisher, _ *Subscription, m *Msg) bool {
 		if r, err := tracereport.Decode(m.Payload()); err == nil {
 			b.domainReports.add(p, r, m.Size())
 			b.watchReports.add(p, r, m.Size())
@@ -126,9 +126,9 @@ type reportSet struct {
 	bytes       int
 }
 
-// open adds a reportSet for a message whose trace occupies size bytes. It returns nil if the table is full, or if
+// addReportSet adds a reportSet for a message whose trace occupies size bytes. It returns nil if the table is full, or if
 // there is no system account in which reports could arrive.
-func (t *reportTable) open(b *Broker, size int) *reportSet {
+func (t *reportTable) addReportSet(b *Broker, size int) *reportSet {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.bytes+size > t.maxBytes || b.systemAccount.Load() == nil {
@@ -163,7 +163,8 @@ func (t *reportTable) add(p *Publisher, r *tracereport.Report, size int) {
 	t.update(p, r.ID, func(s *reportSet) {
 		arrived, expected := s.arrived[r.Hop]
 		if t.bytes+size > t.maxBytes {
-			// The outcome matters more than the details, and is far smaller.
+			// The table is full. Discard the large trace message, but keep the rest of the report, which has the
+			// outcome.
 			size, r.TraceMessage = size-len(r.TraceMessage), nil
 		}
 		if arrived {
@@ -180,7 +181,7 @@ func (t *reportTable) add(p *Publisher, r *tracereport.Report, size int) {
 			s.outstanding--
 		}
 		s.arrived[r.Hop] = true
-		s.expect(r.Forwarded)
+		s.expectReportsFrom(r.Forwarded)
 		s.reports = append(s.reports, r)
 		s.bytes += size
 		t.bytes += size
@@ -209,8 +210,8 @@ func (t *reportTable) update(p *Publisher, id uint64, change func(*reportSet)) {
 	}
 }
 
-// expect records that the servers with the given hop ids will report.
-func (s *reportSet) expect(hops []string) {
+// expectReportsFrom records that the servers with the given hop ids will report.
+func (s *reportSet) expectReportsFrom(hops []string) {
 	for _, hop := range hops {
 		if _, known := s.arrived[hop]; !known {
 			s.arrived[hop] = false

@@ -23,15 +23,15 @@ type entryBench struct {
 
 func newEntryBench(t *testing.T) *entryBench {
 	b := &entryBench{bench: newBench(t), published: make(chan []byte, 100)}
-	b.broker.SetServer(&trace.Server{Name: "ENTRY", ID: "NID"})
+	b.broker.SetTraceServerInfo(&trace.Server{Name: "ENTRY", ID: "NID"})
 	b.broker.SetTracePolicy(TracePolicy{Domain: "hub", View: trace.ViewOpaque})
 	system := b.broker.Account("SYS")
 	system.MarkSystem()
-	if _, err := b.broker.ReceiveReports(system); err != nil {
+	if _, err := b.broker.SubscribeToTraceReports(system); err != nil {
 		t.Fatal(err)
 	}
 	for _, acc := range []*Account{system, b.broker.Account("A")} {
-		if _, err := acc.Handle("out", "", func(_ *Publisher, _ *Subscription, m *Msg) bool {
+		if _, err := acc.AddHandler("out", "", func(_ *Publisher, _ *Subscription, m *Msg) bool {
 			b.published <- bytes.Clone(m.Payload())
 			return true
 		}); err != nil {
@@ -48,13 +48,13 @@ const tracedToOut = "NATS/1.0\r\nNats-Trace-Dest: out\r\n\r\n"
 // receive handles a message as the connection's read loop would.
 func (m *benchConn) receive(subj, header string, queues ...[]byte) {
 	p := m.Publisher()
-	msg := p.Push()
+	msg := p.PushFrame()
 	msg.Account, msg.Subject, msg.Queues = m.Account(), []byte(subj), queues
 	msg.SetContent([]byte(header), nil)
-	if m.MatchWatches(msg); m.StartTrace(msg, TraceRules{}) {
+	if m.RecordIfWatched(msg); m.StartTrace(msg, TraceOptions{}) {
 		p.Publish(msg)
 	}
-	p.Pop()
+	p.PopFrame()
 	p.EndBatch()
 }
 
@@ -85,7 +85,7 @@ func TestOpaqueTraceWaitsForAllReports(t *testing.T) {
 		b.client.receive("far", tracedToOut)
 		k, _ := b.takeMark(domainMarkPrefix)
 		for range 2 {
-			b.report(k, tracereport.Report{Hop: "1.1", Exits: []tracereport.Exit{{Time: start.Add(time.Hour), Kind: trace.Leaf, Name: "L", Hop: "123456789"}}})
+			b.report(k, tracereport.Report{Hop: "1.1", Exits: []tracereport.DomainExit{{Time: start.Add(time.Hour), Kind: trace.Leaf, Name: "L", Hop: "123456789"}}})
 		}
 		if len(b.published) > 0 {
 			t.Fatal("published before the first server has reported")
@@ -218,22 +218,37 @@ func TestWatchMayMatch(t *testing.T) {
 		if !b.Account("LATER").MayBeWatched([]byte(subj)) {
 			t.Errorf("%s alone rules out %s", pattern, subj)
 		}
-		b.StartWatch(WatchConfig{Spec: watch.Spec{Account: "LATER", Subject: "*.z.z"}}) // enables the check of the second token
-		if acc, s := b.Account("LATER"), []byte(subj); !acc.MayBeWatched(s) || !acc.MaySecondTokenBeWatched(s) || !w.mayMatch(s) || !w.hasInfix(s) {
+		b.StartWatch(WatchConfig{Spec: watch.Spec{Account: "LATER", Subject: "*.z.z"}})
+		if acc, s := b.Account("LATER"), []byte(subj); !acc.MayBeWatched(s) || !w.mayMatch(s) || w.infix != "" && !w.mayHaveInfix(s) {
 			t.Errorf("%s rules out %s", pattern, subj)
 		}
 	}
 }
 
-// A pattern with wildcards at both ends rules out subjects by their second token, also beside other watches. [D-25]
-func TestWatchRulesOutBySecondToken(t *testing.T) {
-	b := newBench(t).broker
-	for _, pattern := range []string{"*.eu.>", "orders.>"} {
-		b.StartWatch(WatchConfig{Spec: watch.Spec{Account: "A", Subject: pattern}})
+// A subject that is cached as unwatched is compared again when another watch starts. [D-25]
+func TestNewWatchSeesCachedSubject(t *testing.T) {
+	b := newEntryBench(t)
+	b.broker.StartWatch(WatchConfig{Spec: watch.Spec{Account: "A", Subject: "*.eu.>"}})
+	b.client.receive("stock.us.1", "")
+	w := b.broker.StartWatch(WatchConfig{Spec: watch.Spec{Account: "A", Subject: "*.us.>"}, Dest: "nobody"})
+	b.client.receive("stock.us.1", "")
+	if s := w.Stats(); s.Skipped != 1 {
+		t.Errorf("%+v, want 1 match", s)
 	}
-	for subj, want := range map[string]bool{"stock.eu.1": true, "orders.us.1": true, "stock.us.1": false} {
-		if got := b.Account("A").MaySecondTokenBeWatched([]byte(subj)); got != want {
-			t.Errorf("%s: got %v, want %v", subj, got, want)
-		}
+}
+
+// Publish does not reuse the subscriptions that RecordIfWatched looked up if the subject has been mapped since. [D-21]
+func TestWatchKeepsReceiversOfMappedSubject(t *testing.T) {
+	b := newEntryBench(t)
+	b.broker.StartWatch(WatchConfig{Spec: watch.Spec{Account: "A", Subject: "*.eu.>"}})
+	p := b.client.Publisher()
+	m := p.PushFrame()
+	m.Account, m.Subject = b.client.Account(), []byte("old")
+	m.SetContent(nil, nil)
+	b.client.RecordIfWatched(m)
+	if m.Subject = []byte("out"); !p.Publish(m) {
+		t.Error("the message did not reach the subscriber of its new subject")
 	}
+	p.PopFrame()
+	p.EndBatch()
 }

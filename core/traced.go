@@ -24,7 +24,7 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	}
 	var failed string
 	if r.Only() {
-		failed = p.checkDelivery(sub, m)
+		failed = p.simulateDelivery(sub, m)
 	} else {
 		failed = p.deliver(sub, m)
 	}
@@ -53,14 +53,14 @@ func (c *Conn) newEgress(hop string) trace.Egress {
 	return e
 }
 
-// checkDelivery simulates the delivery of the trace-only message m to sub. It returns the reason why the delivery would
+// simulateDelivery simulates the delivery of the trace-only message m to sub. It returns the reason why the delivery would
 // fail, or "" if it would succeed. trace.md 10 lists the checks that it makes.
-func (p *Publisher) checkDelivery(sub *Subscription, m *Msg) string {
+func (p *Publisher) simulateDelivery(sub *Subscription, m *Msg) string {
 	c := sub.conn
 	switch {
-	case p.rejectsEcho(c, m):
+	case p.isSenderWithNoEcho(c, m):
 		return trace.NotDeliveredNoEcho
-	case sub.needsFilter.Load() && !c.mayReceive(p.deliverySubject(sub, m), sub.queue):
+	case sub.needsDeliveryCheck.Load() && !c.mayReceive(p.deliverySubject(sub, m), sub.queue):
 		return trace.NotDeliveredSubscriptionDenied
 	case sub.closed.Load():
 		return trace.NotDeliveredSubscriptionClosed
@@ -70,9 +70,9 @@ func (p *Publisher) checkDelivery(sub *Subscription, m *Msg) string {
 	return ""
 }
 
-// rejectsEcho reports whether c is the sender of m and has echo disabled. A trace reports this reason for a failed
+// isSenderWithNoEcho reports whether c is the sender of m and has echo disabled. A trace reports this reason for a failed
 // delivery in preference to any other.
-func (p *Publisher) rejectsEcho(c *Conn, m *Msg) bool {
+func (p *Publisher) isSenderWithNoEcho(c *Conn, m *Msg) bool {
 	if c != p.conn || m.From != p.kind {
 		return false
 	}
@@ -137,7 +137,7 @@ func (p *Publisher) publishTrace(server *trace.Server, r *trace.Recorder, now ti
 	}
 	p.destScratch = append(p.destScratch[:0], r.Dest()...)
 	if acc == nil || p.match(acc, p.destScratch).IsEmpty() && !acc.HasInterest(p.destScratch) {
-		p.broker.NextSeq()
+		p.broker.NextEventSeq()
 		return
 	}
 	header, body := p.encodeTrace(r, server, acc, now)
@@ -151,9 +151,9 @@ func (p *Publisher) PublishInternal(acc *Account, subject, reply, header, payloa
 	return p.PublishInternalWithIntent(IntentUserSubject, acc, subject, reply, header, payload)
 }
 
-// PublishInternalWithIntent is like PublishInternal, but the caller chooses the Intent, which determines the reserved
+// PublishInternalWithIntent is like PublishInternal, but the caller chooses the PublishIntent, which determines the reserved
 // subjects that the message may reach.
-func (p *Publisher) PublishInternalWithIntent(intent Intent, acc *Account, subject, reply, header, payload []byte) bool {
+func (p *Publisher) PublishInternalWithIntent(intent PublishIntent, acc *Account, subject, reply, header, payload []byte) bool {
 	return p.publishInternal(KindAccount, intent, acc, subject, reply, nil, header, payload)
 }
 
@@ -167,12 +167,12 @@ func (p *Publisher) PublishToUserSubject(acc *Account, subject, reply, deliver, 
 
 // PublishWithIntent publishes a message that the server generated, with the publisher's own Kind as the sender. The
 // intent determines which reserved subjects the message may reach. See also PublishToUserSubject.
-func (p *Publisher) PublishWithIntent(intent Intent, acc *Account, subject, reply, header, payload []byte) bool {
+func (p *Publisher) PublishWithIntent(intent PublishIntent, acc *Account, subject, reply, header, payload []byte) bool {
 	return p.publishInternal(p.kind, intent, acc, subject, reply, nil, header, payload)
 }
 
-func (p *Publisher) publishInternal(from Kind, intent Intent, acc *Account, subject, reply, deliver, header, payload []byte) bool {
-	m := p.Push()
+func (p *Publisher) publishInternal(from Kind, intent PublishIntent, acc *Account, subject, reply, deliver, header, payload []byte) bool {
+	m := p.PushFrame()
 	if m == nil {
 		return false
 	}
@@ -181,14 +181,14 @@ func (p *Publisher) publishInternal(from Kind, intent Intent, acc *Account, subj
 	m.SetContent(header, payload)
 	p.logInternalMsg(m)
 	delivered := p.Publish(m)
-	p.Pop()
+	p.PopFrame()
 	return delivered
 }
 
-// Requester returns the account that the request m comes from, and whether m arrived through a service import. If
+// RequesterAccount returns the account that the request m comes from, and whether m arrived through a service import. If
 // account A imports the service from B, and B imports it from this account, the result is B, because B lets A send
 // requests on its behalf.
-func (p *Publisher) Requester(m *Msg) (acc *Account, imported bool) {
+func (p *Publisher) RequesterAccount(m *Msg) (acc *Account, imported bool) {
 	if m.importedBy != nil {
 		return m.importedBy.importer, true
 	}

@@ -20,33 +20,33 @@ func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
 // forwardWithRequestedTrace is like sendTraced, for the trace that the message's own headers have requested.
 func (p *Publisher) forwardWithRequestedTrace(t *linkTarget, m *Msg) string {
 	if t.untraced {
-		m.Trace.StreamExport(t.conn.Account().name, string(p.localSubject(t.renamingImport, m.Subject)))
+		m.Trace.StreamExport(t.conn.Account().name, string(p.importedSubject(t.renamingImport, m.Subject)))
 		return p.sendUntraced(t, m)
 	}
 	if d, ok := m.Trace.State().(*domainTrace); ok {
 		return p.forwardWithDomainTrace(t, m, d)
 	}
-	_, failed := p.sendWithHop(t, m)
+	_, failed := p.sendAndRecordEgress(t, m)
 	return failed
 }
 
-// sendWithHop sends a traced message over a link, with a header that gives its hop id, and records the egress in the
+// sendAndRecordEgress sends a traced message over a link, with a header that gives its hop id, and records the egress in the
 // trace. A trace-only message is not sent if the other server does not support tracing. It returns the egress, and "" or
 // a trace.NotDelivered reason. [T-28] [T-33]
-func (p *Publisher) sendWithHop(t *linkTarget, m *Msg) (e trace.Egress, failed string) {
+func (p *Publisher) sendAndRecordEgress(t *linkTarget, m *Msg) (e trace.Egress, failed string) {
 	r, c := m.Trace, t.conn
 	e = c.newEgress(r.NextHop())
-	failed = c.sendDeniedReason(p.localSubject(t.renamingImport, m.Subject), "")
+	failed = c.sendDeniedReason(p.importedSubject(t.renamingImport, m.Subject), "")
 	if failed == "" && !c.peerSupportsTracing.Load() {
 		if e.Error = trace.DeliveredNoSupport; r.Only() {
 			failed = trace.NotDeliveredNoSupport
 		}
 	}
-	if failed == "" && r.Only() && c.peerMightExecuteTraceOnly(p.localSubject(t.renamingImport, m.Subject)) {
+	if failed == "" && r.Only() && c.peerMightExecuteTraceOnly(p.importedSubject(t.renamingImport, m.Subject)) {
 		failed = trace.NotDeliveredWouldExecute
 	}
 	if failed == "" {
-		failed = p.sendHopCopy(t, m, &e)
+		failed = p.sendCopyWithHopHeader(t, m, &e)
 	}
 	if failed != "" {
 		e.Error = failed
@@ -55,9 +55,9 @@ func (p *Publisher) sendWithHop(t *linkTarget, m *Msg) (e trace.Egress, failed s
 	return e, failed
 }
 
-// sendHopCopy sends a copy of m with the hop id of e. If only the added trace headers make the copy too large, it is
+// sendCopyWithHopHeader sends a copy of m with the hop id of e. If only the added trace headers make the copy too large, it is
 // sent untraced and e gets a warning: tracing must not lose a message. [T-58]
-func (p *Publisher) sendHopCopy(t *linkTarget, m *Msg, e *trace.Egress) string {
+func (p *Publisher) sendCopyWithHopHeader(t *linkTarget, m *Msg, e *trace.Egress) string {
 	n := p.pushTracedCopyForLink(m, e.Hop)
 	if n == nil {
 		return trace.NotDeliveredClientClosed
@@ -67,7 +67,7 @@ func (p *Publisher) sendHopCopy(t *linkTarget, m *Msg, e *trace.Egress) string {
 		e.Error = trace.DeliveredUntraced
 	}
 	failed := p.sendToTarget(t, n)
-	p.Pop()
+	p.PopFrame()
 	return failed
 }
 
@@ -87,7 +87,7 @@ func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
 	if m.Trace.Only() {
 		return ""
 	}
-	n := p.pushEmptyCopy(m)
+	n := p.pushCopyWithoutContent(m)
 	if n == nil {
 		return trace.NotDeliveredClientClosed
 	}
@@ -95,7 +95,7 @@ func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
 		n.SetContent(withoutTraceHeaders(m.Header()), m.Payload())
 	}
 	failed := p.sendToTarget(t, n)
-	p.Pop()
+	p.PopFrame()
 	return failed
 }
 

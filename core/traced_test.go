@@ -18,13 +18,13 @@ func TestTraceReportsNoEchoBeforeOtherReasons(t *testing.T) {
 	sub := c.Subscriptions()[0]
 	for from, want := range map[*benchConn]string{c: trace.NotDeliveredNoEcho, other: trace.NotDeliveredSubscriptionDenied} {
 		p := from.Publisher()
-		m := p.Push()
+		m := p.PushFrame()
 		m.Account, m.Subject = c.Account(), []byte("a.secret")
 		m.SetContent(nil, []byte("x"))
-		if got, only := p.deliver(sub, m), p.checkDelivery(sub, m); got != want || only != want {
+		if got, only := p.deliver(sub, m), p.simulateDelivery(sub, m); got != want || only != want {
 			t.Errorf("from %s: %q, traced only %q, want %q", from, got, only, want)
 		}
-		p.Pop()
+		p.PopFrame()
 	}
 }
 
@@ -44,14 +44,14 @@ func TestTraceOnlyMessageSkipsServerWithoutTracing(t *testing.T) {
 		}
 		for _, subject := range []string{"plain", "shared"} {
 			p := asker.Publisher()
-			m := p.Push()
+			m := p.PushFrame()
 			m.Account, m.Subject = asker.Account(), []byte(subject)
 			m.SetContent(hdr, []byte("ask"))
 			m.Trace = trace.NewRecorder(h, trace.Ingress{Kind: trace.Client, Account: "A", Subject: subject}, m.Size(), time.Now())
 			if delivered := p.Publish(m); delivered != traces {
 				t.Errorf("%s, to a server that traces (%t): delivered %t", subject, traces, delivered)
 			}
-			p.Pop()
+			p.PopFrame()
 			p.EndBatch()
 		}
 	}

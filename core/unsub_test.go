@@ -105,7 +105,7 @@ func TestInterestIsObserved(t *testing.T) {
 	m.sub("b q 2")
 	m.UnsubscribeSID([]byte("1"), 1)
 	m.pub("a", "x")
-	m.Discard(0)
+	m.AbortHandshake(0)
 	want := "[$G a  1 $G b q 1 $G a  -1 $G b q -1]"
 	if got := fmt.Sprint(o.changes); got != want {
 		t.Errorf("observed %s", got)
@@ -117,7 +117,7 @@ func TestHandler(t *testing.T) {
 	b := newBench(t)
 	m := b.join(KindClient, "")
 	var got []string
-	s, err := m.Account().Handle("a.*", "", func(_ *Publisher, s *Subscription, m *Msg) bool {
+	s, err := m.Account().AddHandler("a.*", "", func(_ *Publisher, s *Subscription, m *Msg) bool {
 		got = append(got, string(m.Subject)+" "+s.Subject()+" "+string(m.Payload()))
 		return true
 	})
@@ -134,10 +134,10 @@ func TestHandler(t *testing.T) {
 	if fmt.Sprint(got) != "[a.b a.* x]" {
 		t.Errorf("got %q", got)
 	}
-	if d, max := s.Counts(); d != 0 || max != 0 || s.Conn() != nil {
+	if d, max := s.DeliveryCounts(); d != 0 || max != 0 || s.Conn() != nil {
 		t.Errorf("counts %d, %d", d, max)
 	}
-	if _, err := m.Account().Handle("a..b", "", nil); err == nil {
+	if _, err := m.Account().AddHandler("a..b", "", nil); err == nil {
 		t.Error("an invalid subject was taken")
 	}
 }

@@ -55,7 +55,7 @@ func (b *Broker) StartWatch(cfg WatchConfig) *Watch {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.watches = append(b.watches, w)
-	b.assignWatchesLocked(b.LookupAccount(cfg.Account))
+	b.updateAccountWatchesLocked(b.LookupAccount(cfg.Account))
 	return w
 }
 
@@ -65,53 +65,46 @@ func (w *Watch) Stop() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.watches = slices.DeleteFunc(b.watches, func(other *Watch) bool { return other == w })
-	b.assignWatchesLocked(b.LookupAccount(w.config.Account))
+	b.updateAccountWatchesLocked(b.LookupAccount(w.config.Account))
 }
 
-// assignWatchesLocked updates the list of watches of acc, which may be nil.
-func (b *Broker) assignWatchesLocked(acc *Account) {
+// updateAccountWatchesLocked updates the list of watches of acc, which may be nil.
+func (b *Broker) updateAccountWatchesLocked(acc *Account) {
 	if acc == nil {
 		return
 	}
 	list := slices.DeleteFunc(slices.Clone(b.watches), func(w *Watch) bool { return w.config.Account != acc.name })
+	b.watchVersion++
 	switch {
 	case b.sandbox != nil:
 		// The sandbox records every message, so use the tables of a watch that rules out no subject.
-		set := newWatchSet([]*Watch{{}})
+		set := newWatchSet([]*Watch{{}}, b.watchVersion)
 		set.list = list
 		acc.watches.Store(set)
 	case len(list) == 0:
 		acc.watches.Store(nil)
 	default:
-		acc.watches.Store(newWatchSet(list))
+		acc.watches.Store(newWatchSet(list, b.watchVersion))
 	}
 }
 
 // watchSet holds the watches of an account. It is immutable.
 type watchSet struct {
-	list []*Watch
+	list    []*Watch
+	version uint64 // higher than that of every earlier set
 	// Bit i%32 of first[b] is set if list[i] may match a subject whose first byte is b. Likewise, inner is for the byte
 	// at innerIndex, and last is for the final byte.
 	first, inner, last [256]uint32
 	// innerIndex is the position of the last character of the watches' shortest literal prefix, such as the "u" of
 	// "orders.eu.>". Related subjects begin alike, and tend to differ there.
 	innerIndex uint
-	// second is like first, but for the first byte of a subject's second token. It is used only if checkSecond is set,
-	// which means that a pattern such as "*.eu.>" begins with a wildcard and continues with a literal token.
-	second      [256]uint32
-	checkSecond bool
 }
 
-func newWatchSet(list []*Watch) *watchSet {
+func newWatchSet(list []*Watch, version uint64) *watchSet {
 	shortest := slices.MinFunc(list, func(a, b *Watch) int { return len(a.prefix) - len(b.prefix) }).prefix
-	s := &watchSet{list: list, innerIndex: uint(max(len(strings.TrimSuffix(shortest, "."))-1, 0))}
+	s := &watchSet{list: list, version: version, innerIndex: uint(max(len(strings.TrimSuffix(shortest, "."))-1, 0))}
 	for i, w := range list {
-		hasSecond := w.prefix == "" && w.infix != ""
-		s.checkSecond = s.checkSecond || hasSecond
 		for b := range s.first {
-			if !hasSecond || int(w.infix[0]) == b {
-				s.second[b] |= 1 << (i % 32)
-			}
 			if w.prefix == "" || int(w.prefix[0]) == b {
 				s.first[b] |= 1 << (i % 32)
 			}
@@ -133,30 +126,17 @@ func (w *Watch) Stats() watch.Stats {
 	return w.stats
 }
 
-// SetSystemMembers sets the function that reports whether a server shares this server's system account. A watch follows
+// SetSharesSystemAccountFunc sets the function that reports whether a server shares this server's system account. A watch follows
 // a message over a leafnode connection only to such a server. [D-22]
-func (b *Broker) SetSystemMembers(isMember func(serverID string) bool) {
+func (b *Broker) SetSharesSystemAccountFunc(isMember func(serverID string) bool) {
 	b.isSystemMember.Store(&isMember)
 }
 
-// MayBeWatched reports whether a watch of the account could match subj, in which case Conn.MatchWatches must see the
+// MayBeWatched reports whether a watch of the account could match subj, in which case Conn.RecordIfWatched must see the
 // message. It is inlined, and costs the same for any number of watches. [D-25]
 func (a *Account) MayBeWatched(subj []byte) bool {
 	s := a.watches.Load()
 	return s != nil && s.innerIndex < uint(len(subj)) && s.first[subj[0]]&s.inner[subj[s.innerIndex]]&s.last[subj[len(subj)-1]] != 0
-}
-
-// MaySecondTokenBeWatched is an optional check after MayBeWatched, which rules out nothing for a pattern such as
-// "*.eu.>". The two are separate functions because together they would be too large to be inlined. [D-25]
-func (a *Account) MaySecondTokenBeWatched(subj []byte) bool {
-	if s := a.watches.Load(); s != nil && s.checkSecond {
-		for i := 2; i < len(subj); i++ {
-			if subj[i-1] == subject.Separator {
-				return s.first[subj[0]]&s.second[subj[i]] != 0
-			}
-		}
-	}
-	return true
 }
 
 // mayMatch rules out most subjects at a fraction of the cost of matches. [D-25]
@@ -165,15 +145,16 @@ func (w *Watch) mayMatch(subj []byte) bool {
 	return (w.suffix == "" || start >= 0 && string(subj[start:]) == w.suffix) && (w.prefix == "" || subject.HasPrefix(subj, w.prefix))
 }
 
-// hasInfix reports whether subj continues with w.infix after the token that the first wildcard matches. It is a quick
-// check for patterns such as "*.eu.>", for which mayMatch rules out nothing.
-func (w *Watch) hasInfix(subj []byte) bool {
-	for i := len(w.prefix); i < len(subj); i++ {
+// mayHaveInfix is a quick check for patterns such as "*.eu.>", for which mayMatch rules out nothing. It compares the
+// first and the last byte of w.infix, which must not be empty.
+func (w *Watch) mayHaveInfix(subj []byte) bool {
+	last := len(w.infix)
+	for i := len(w.prefix); i+last < len(subj); i++ {
 		if subj[i] == subject.Separator {
-			return subject.HasPrefix(subj[i+1:], w.infix)
+			return subj[i+1] == w.infix[0] && subj[i+last] == w.infix[last-1]
 		}
 	}
-	return w.infix == ""
+	return false
 }
 
 // matches reports whether the watch selects a message that c has sent to subj.
@@ -198,7 +179,7 @@ func (w *Watch) shouldTrace(now time.Time) bool {
 	hasReceiver := w.config.Export != nil || acc != nil && acc.HasInterest(w.dest)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !hasReceiver || w.isRateReachedLocked(now) {
+	if !hasReceiver || w.isRateLimitedLocked(now) {
 		w.stats.Skipped++
 		return false
 	}
@@ -219,7 +200,7 @@ func (w *Watch) shouldPublish(r *watch.Result, partial bool) bool {
 	switch discard := w.config.Failed && !r.Failed || w.config.Slower > 0 && r.Duration <= w.config.Slower && r.HasDuration(); {
 	case discard && !partial:
 		w.stats.Filtered++
-	case discard || w.hasFilter() && !w.consumeRateLocked(r):
+	case discard || w.hasFilter() && !w.allowByRateLimitLocked(r):
 		w.stats.Skipped++
 	default:
 		w.stats.Reported++
@@ -230,21 +211,21 @@ func (w *Watch) shouldPublish(r *watch.Result, partial bool) bool {
 
 func (w *Watch) hasFilter() bool { return w.config.Failed || w.config.Slower > 0 }
 
-// isRateReachedLocked reports whether the watch has used up its rate for the current second.
-func (w *Watch) isRateReachedLocked(now time.Time) bool {
+// isRateLimitedLocked reports whether the watch has used up its rate for the current second.
+func (w *Watch) isRateLimitedLocked(now time.Time) bool {
 	if !now.Before(w.windowEnd) {
 		w.windowEnd, w.used, w.unconfirmed = now.Add(time.Second), 0, 0
 	}
 	return w.used >= w.config.Rate
 }
 
-// consumeRateLocked counts r against the rate, or returns false if the rate does not allow r. Unconfirmed results may use
+// allowByRateLimitLocked counts r against the rate, or returns false if the rate does not allow r. Unconfirmed results may use
 // only half of the rate: one slow server causes many of them, and they must not crowd out the certain losses.
-func (w *Watch) consumeRateLocked(r *watch.Result) bool {
-	if w.isRateReachedLocked(time.Now()) {
+func (w *Watch) allowByRateLimitLocked(r *watch.Result) bool {
+	if w.isRateLimitedLocked(time.Now()) {
 		return false
 	}
-	if r.IsUnconfirmed() {
+	if r.IsOutcomeUnknown() {
 		if 2*w.unconfirmed >= w.config.Rate {
 			return false
 		}

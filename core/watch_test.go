@@ -75,7 +75,7 @@ func TestDiscardedReportIsNoFailure(t *testing.T) {
 }
 
 // streamOnFar is an index with the one stream S, which any server may lead.
-type streamOnFar struct{ Streams }
+type streamOnFar struct{ StreamLocator }
 
 func (streamOnFar) Lookup(*Account, []byte) *StreamInfo {
 	return &StreamInfo{Name: "S", Subjects: []string{"far"}, MayBeLedBy: func(string) bool { return true }}
@@ -85,7 +85,7 @@ func (streamOnFar) Lookup(*Account, []byte) *StreamInfo {
 func TestWatchNoticesMissedStreamInReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newEntryBench(t)
-		b.broker.SetStreams(streamOnFar{})
+		b.broker.SetStreamLocator(streamOnFar{})
 		w := b.watchFailures(10)
 		for _, r := range []tracereport.Report{{Streams: []string{"S"}}, {TraceEnds: true}, {Streams: []string{"OTHER"}}} {
 			k := b.forwardWatched(1)[0]

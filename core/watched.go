@@ -49,37 +49,42 @@ func (m *Msg) watchState() *watchedMsg {
 	return nil
 }
 
-// MatchWatches starts to record m, which was received on c, if one of its account's watches selects it. Call it before
-// StartTrace. It allocates nothing for a message that is not selected. [D-20] [D-25]
-func (c *Conn) MatchWatches(m *Msg) {
-	if string(m.Subject) != string(c.publisher.unwatched) { // inlined into the caller
-		c.matchEachWatch(m)
-	}
-}
-
-// matchEachWatch is the slow path of MatchWatches. If it takes more than mayMatch to rule out the subject, the publisher
-// remembers that subject until the end of its batch.
-func (c *Conn) matchEachWatch(m *Msg) {
-	if c.broker.sandbox != nil {
-		c.startSandboxRecord(m)
-	}
-	watches := m.Account.watches.Load()
+// RecordIfWatched starts to record m, which was received on c, if one of its account's watches selects it. Call it before
+// StartTrace. It allocates nothing for a message that is not selected. [D-20]
+//
+// A subject that no watch selects is tagged in the publisher's match cache, so it is compared with the watches only once.
+// Reading the tag takes a cache lookup, but Publish needs that lookup anyway, and reuses its result. [D-25]
+func (c *Conn) RecordIfWatched(m *Msg) {
+	acc := m.Account
+	watches := acc.watches.Load()
 	if watches == nil {
 		return
 	}
-	compared, matched := false, false
-	for _, w := range watches.list {
-		if !w.mayMatch(m.Subject) {
-			continue
-		}
-		if compared = true; w.hasInfix(m.Subject) && w.matches(c, m.Subject) {
-			matched = true
+	if subject.HasPrefix(m.Subject, replyPrefix) { // the responses to an account's services share one cache entry
+		c.recordIfWatchedSlow(m, watches.list)
+		return
+	}
+	cache := &c.publisher.accountStateFor(acc).cache
+	m.matched = matchedSubject{cache.Match(acc.subs, m.Subject), &m.Subject[0], len(m.Subject)}
+	// Watches also select by user and client name. Both versions only grow, so their sum changes whenever one of them does.
+	unwatched := watches.version + c.grantVersion.Load()
+	if !cache.LastSubjectHasTag(unwatched) && !c.recordIfWatchedSlow(m, watches.list) {
+		cache.TagLastSubject(unwatched)
+	}
+}
+
+// recordIfWatchedSlow is the slow path of RecordIfWatched. It reports whether a watch, or the sandbox, selects m.
+func (c *Conn) recordIfWatchedSlow(m *Msg, watches []*Watch) (selected bool) {
+	if selected = c.broker.sandbox != nil; selected {
+		c.startSandboxRecord(m)
+	}
+	for _, w := range watches {
+		if (w.infix == "" || w.mayHaveInfix(m.Subject)) && w.mayMatch(m.Subject) && w.matches(c, m.Subject) {
+			selected = true
 			c.addWatch(m, w)
 		}
 	}
-	if compared && !matched && c.broker.sandbox == nil {
-		c.publisher.unwatched = append(c.publisher.unwatched[:0], m.Subject...)
-	}
+	return selected
 }
 
 // addWatch starts to record m for the watch w, unless m is trace-only or exceeds the watch's rate.
@@ -116,17 +121,17 @@ func (m *Msg) hasTraceOnlyHeader() bool {
 	return h.Only
 }
 
-// ContinueWatch starts to record m, which another server has marked as watched. Call it before MatchWatches.
-func (c *Conn) ContinueWatch(m *Msg) {
+// RecordIfWatchedUpstream starts to record m, which another server has marked as watched. Call it before RecordIfWatched.
+func (c *Conn) RecordIfWatchedUpstream(m *Msg) {
 	c.readWatchMark(m)
 	if c.broker.sandbox != nil {
-		c.continueSandboxRecord(m)
+		c.recordIfSandboxedUpstream(m)
 	}
 }
 
 func (c *Conn) readWatchMark(m *Msg) {
 	k, ok := findTraceMark(m.Queues, watchMarkPrefix)
-	if !ok || k.inbox == "" || c.watchEndWarning() != "" {
+	if !ok || k.inbox == "" || c.unwatchableLinkWarning() != "" {
 		return
 	}
 	if acc := c.broker.systemAccount.Load(); acc != nil && acc.HasInterest([]byte(reportPrefix+k.inbox)) {
@@ -140,9 +145,9 @@ func (c *Conn) attachWatchRecorder(m *Msg, s *watchedMsg) {
 	m.Trace.SetState(s)
 }
 
-// watchEndWarning returns a warning that explains why a watch cannot follow a message over the link c, or "" if the
+// unwatchableLinkWarning returns a warning that explains why a watch cannot follow a message over the link c, or "" if the
 // watch can follow it. [D-22]
-func (c *Conn) watchEndWarning() string {
+func (c *Conn) unwatchableLinkWarning() string {
 	peer, isMember := c.tracePeer.Load(), c.broker.isSystemMember.Load()
 	switch {
 	case peer == nil || !peer.Watches:
@@ -158,8 +163,8 @@ func (c *Conn) watchEndWarning() string {
 func (p *Publisher) forwardWatchedMsg(t *linkTarget, m *Msg, s *watchedMsg) (failed string) {
 	r := m.Trace.Watch()
 	e := t.conn.newEgress(r.NextHop())
-	if e.Error = t.conn.watchEndWarning(); e.Error == "" {
-		inbox, ok := s.reportAddress(p.broker, &p.broker.watchReports, r)
+	if e.Error = t.conn.unwatchableLinkWarning(); e.Error == "" {
+		inbox, ok := s.reportInbox(p.broker, &p.broker.watchReports, r)
 		k := traceMark{inbox: inbox, id: s.ID, hop: e.Hop}
 		if !ok || !p.addTraceMark(t, m, k.encode(watchMarkPrefix)) {
 			e.Error, s.partial = trace.DeliveredWatchLimit, true
@@ -205,9 +210,9 @@ func (m *Msg) recordDrop(why drops.Reason, to *Conn) {
 	}
 }
 
-// expectStream records that the named stream should receive m, if m is watched. The entry server checks the servers'
+// recordExpectedStream records that the named stream should receive m, if m is watched. The entry server checks the servers'
 // reports for that stream. If the watch first saw m on a leafnode connection, the stream may have received m earlier.
-func (m *Msg) expectStream(name string) {
+func (m *Msg) recordExpectedStream(name string) {
 	if s := m.watchState(); s != nil && (m.From.IsClient() || !s.isEntryServer()) {
 		s.WantStreams = appendDistinct(s.WantStreams, name)
 	}
@@ -241,11 +246,11 @@ func (p *Publisher) finishWatchTrace(r *trace.Recorder) {
 	s.End, s.Elapsed, s.Drops = summary.End, summary.End.Sub(summary.Start), appendDistinct(s.Drops, summary.StreamDrops...)
 	s.Streams, s.Redact = summary.Streams, p.broker.tracePolicy.Load().Redact
 	if s.record.id != 0 {
-		p.broker.sandbox.Report(s.record.id, Handling{
+		p.broker.sandbox.Report(s.record.id, MsgOutcome{
 			Events: r.ReceiverEvents(), Drops: s.Drops, WantStreams: s.WantStreams, Accepted: s.handled || s.record.leftSandbox, MQTT: r.IngressMQTT(),
 		})
 	}
-	if s.isOnlyRecorded() {
+	if s.isSandboxOnly() {
 		r.Free()
 		return
 	}
@@ -302,7 +307,7 @@ func (b *Broker) describeServer() *trace.Server {
 }
 
 // encodeWatchTrace returns this server's trace message for a watched message. Its sequence number is 0: using
-// Broker.NextSeq would leave gaps in the sequence numbers of the traces that publishers request.
+// Broker.NextEventSeq would leave gaps in the sequence numbers of the traces that publishers request.
 func (p *Publisher) encodeWatchTrace(r *trace.Recorder) []byte {
 	server, now := p.broker.describeServer(), time.Now()
 	text := r.Append(make([]byte, 0, 2*smallTraceBytes), server, 0, now)
@@ -325,15 +330,15 @@ func summarizeReports(result *watch.Result, reports []*tracereport.Report, missi
 		// and at most waited, each of which was measured on a single clock.
 		result.Duration = max(result.Duration, r.Elapsed, min(r.End.Sub(result.Time), waited))
 	}
-	if result.Missing = missing; missing == 0 && missedStream(reports) {
+	if result.Missing = missing; missing == 0 && failedToReachStream(reports) {
 		result.Drops = appendDistinct(result.Drops, drops.StreamNoLeader.String())
 	}
 	result.Failed = result.Receivers == 0 || missing > 0 || slices.ContainsFunc(result.Drops, drops.IsLoss)
 }
 
-// missedStream reports whether the complete reports about a message prove that it did not reach a stream that captures
+// failedToReachStream reports whether the complete reports about a message prove that it did not reach a stream that captures
 // its subject.
-func missedStream(reports []*tracereport.Report) bool {
+func failedToReachStream(reports []*tracereport.Report) bool {
 	for _, r := range reports {
 		for _, name := range r.WantStreams {
 			mayHaveReached := func(other *tracereport.Report) bool { return other.TraceEnds || slices.Contains(other.Streams, name) }

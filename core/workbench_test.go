@@ -63,7 +63,7 @@ func (b *bench) join(kind Kind, account string, rules ...access.Rules) *benchCon
 func (b *bench) unauthenticatedConn(kind Kind) *benchConn {
 	m := &benchConn{bench: b, sock: newFakeSocket(), peer: new(fakePeer)}
 	m.Conn = b.broker.NewConn(m.sock, kind, m.peer)
-	m.peer.Operations = NewOperations(m.Conn, protocol.Client, m.peer)
+	m.peer.OpDispatcher = NewOpDispatcher(m.Conn, protocol.Client, m.peer)
 	m.SetDeliveryOptions(true, true)
 	m.SetInputLimits(1<<20, 4096)
 	return m
@@ -101,7 +101,7 @@ func (m *benchConn) trySub(words string) error {
 // pubInBatch publishes without ending the batch.
 func (m *benchConn) pubInBatch(subject, reply, payload string) (delivered bool) {
 	p := m.Publisher()
-	msg := p.Push()
+	msg := p.PushFrame()
 	msg.Account = m.Account()
 	msg.Subject, msg.Wire = []byte(subject), []byte(payload+crlf)
 	msg.SizeText = strconv.AppendInt(nil, int64(len(payload)), 10)
@@ -110,7 +110,7 @@ func (m *benchConn) pubInBatch(subject, reply, payload string) (delivered bool) 
 	}
 	p.CountReceived(msg.Account, msg.Size())
 	delivered = p.Publish(msg)
-	p.Pop()
+	p.PopFrame()
 	return delivered
 }
 
@@ -172,7 +172,7 @@ func (m *benchConn) closeReasonText() string {
 
 // fakePeer is a minimal protocol handler for a test connection. It implements only PING and PONG.
 type fakePeer struct {
-	Operations
+	OpDispatcher
 	mu     sync.Mutex
 	closed []protocol.CloseReason
 	ops    int
@@ -198,8 +198,8 @@ func (p *fakePeer) HandleOp(op protocol.Op, _ *protocol.Parser) error {
 // Regrant does nothing.
 func (p *fakePeer) Regrant(*Grant) {}
 
-// Refused does nothing.
-func (p *fakePeer) Refused(error, *protocol.Parser) {}
+// HandleParseError does nothing.
+func (p *fakePeer) HandleParseError(error, *protocol.Parser) {}
 
 // Closed records the reason.
 func (p *fakePeer) Closed(r protocol.CloseReason) {

@@ -20,7 +20,7 @@ type Conn struct {
 	remote  *remoteCluster // the cluster that was dialed; nil for an accepted connection
 
 	// Owned by the read loop.
-	core.Operations
+	core.OpDispatcher
 	accounts link.AccountCache // looks up the accounts that incoming messages name
 	urls     []string          // this cluster's URLs, as sent in the INFO of an accepted connection
 	ended    chan struct{}     // closed when a dialed connection has ended
@@ -32,8 +32,8 @@ type Conn struct {
 	authTimer       atomic.Pointer[time.Timer]       // closes the connection if the handshake takes too long
 	traceDomains    link.TraceDomains
 
-	interest     remoteInterest // the other cluster's interest, on a dialed connection
-	sentAccounts sentAccounts   // accounts whose interest has been sent, on an accepted connection
+	interest     remoteInterest    // the other cluster's interest, on a dialed connection
+	sentAccounts announcedAccounts // accounts whose interest has been sent, on an accepted connection
 }
 
 func (m *Manager) newConn(nc net.Conn, r *remoteCluster) *Conn {
@@ -41,7 +41,7 @@ func (m *Manager) newConn(nc net.Conn, r *remoteCluster) *Conn {
 	c := &Conn{manager: m, remote: r}
 	c.interest.onChange = m.deps.InterestChanged
 	c.conn = m.deps.Broker.NewConn(nc, core.KindGateway, c)
-	c.Operations = core.NewOperations(c.conn, protocol.Gateway, c)
+	c.OpDispatcher = core.NewOpDispatcher(c.conn, protocol.Gateway, c)
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, 0)
 	c.conn.SetInputLimits(-1, s.MaxControlLine)
 	return c
@@ -93,7 +93,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	}
 	if !c.registered.Load() && op != protocol.OpOK {
 		// The other server has not identified itself yet.
-		return link.CloseSilently(protocol.ProtocolViolation)
+		return link.SilentCloseError(protocol.ProtocolViolation)
 	}
 	if c.IsOutbound() {
 		return c.handleInterest(op, p)
@@ -102,14 +102,14 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpMsg, protocol.OpHMsg:
 		return link.Receive(c.conn, c.accounts.Find(c.manager.deps.Broker, p.Account), p, c)
 	case protocol.OpSubscribe, protocol.OpUnsubscribe, protocol.OpAccountSub, protocol.OpAccountUnsub:
-		return link.CloseSilently(protocol.ProtocolViolation) // [G-36]
+		return link.SilentCloseError(protocol.ProtocolViolation) // [G-36]
 	}
 	return nil
 }
 
-// Refused is called when the parser rejects the other server's input. It logs the error, but publishes no trace for a
+// HandleParseError is called when the parser rejects the other server's input. It logs the error, but publishes no trace for a
 // rejected message.
-func (c *Conn) Refused(err error, p *protocol.Parser) {
+func (c *Conn) HandleParseError(err error, p *protocol.Parser) {
 	link.LogParseError(c.manager.deps.Broker.Log(), c.conn, err, p)
 }
 
@@ -148,7 +148,7 @@ func (c *Conn) setInfo(info *protocol.Info) {
 	if info.GatewayOrigin { // [G-41]
 		style, c.Parser.GatewayOrigin = protocol.AppendRouteMsg, !c.IsOutbound()
 	}
-	c.conn.SetLink(style, info.Headers, info.Proto >= trace.Level) // [G-34] [G-40]
+	c.conn.ConfigureAsLink(style, info.Headers, info.Proto >= trace.Level) // [G-34] [G-40]
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
 	c.conn.SetPeerSupportsIntents(info.Intents)
 	c.traceDomains.SetPeer(c.conn, info)
@@ -161,8 +161,8 @@ func formatWithoutOrigin(dst []byte, m *protocol.LinkMsg) []byte {
 	return protocol.AppendRouteMsg(dst, m)
 }
 
-// sentAccounts is the set of accounts for which this server has sent its complete interest to the other server.
-type sentAccounts struct {
+// announcedAccounts is the set of accounts for which this server has sent its complete interest to the other server.
+type announcedAccounts struct {
 	mu              sync.Mutex
 	accounts        map[string]bool
 	reportedUnknown map[string]bool // unknown accounts that were reported to the other server with A-
@@ -170,7 +170,7 @@ type sentAccounts struct {
 
 // add adds an account to the set. It reports whether the account was already in the set, and whether the other server
 // had been told that the account does not exist.
-func (t *sentAccounts) add(name string) (already, wasAbsent bool) {
+func (t *announcedAccounts) add(name string) (already, wasAbsent bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.accounts == nil {
@@ -188,7 +188,7 @@ const maxAbsentAccounts = 10000
 
 // markReportedUnknown records that an account does not exist on this server. It reports whether the other server should be
 // notified, which happens at most once for each account. [G-19]
-func (t *sentAccounts) markReportedUnknown(name string) bool {
+func (t *announcedAccounts) markReportedUnknown(name string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.reportedUnknown[name] || t.accounts[name] || len(t.reportedUnknown) >= maxAbsentAccounts {

@@ -15,7 +15,7 @@ func (c *Conn) startFailover(serverID string) {
 		Conn: c.conn, ServerID: serverID, Addresses: r.listAddresses, ProbeServerID: r.probeServerID,
 		SetNextAddress: func(address string) { r.preferredAddress.Store(&address) },
 	}
-	m.deps.Broker.Go("gateway failover", func() { failover.Watch(c.ended) })
+	m.deps.Broker.Go("gateway failover", func() { failover.RunProbeLoop(c.ended) })
 }
 
 // probeServerID connects to address and returns the server ID from the INFO that it receives, or "" on failure. It

@@ -53,5 +53,5 @@ func (m *Manager) mappedReply(p *core.Publisher, msg *core.Msg) []byte {
 	return append([]byte(m.replyPrefix), msg.Reply...)
 }
 
-// Hash returns the short hash that identifies a cluster or a server in mapped reply subjects. [G-25]
-func Hash(name string) string { return token.HashName(name, 6) }
+// HashName returns the short hash that identifies a cluster or a server in mapped reply subjects. [G-25]
+func HashName(name string) string { return token.HashName(name, 6) }

@@ -29,7 +29,7 @@ func start(t *testing.T, name, cluster string, change func(o *server.Options), r
 	if change != nil {
 		change(opts)
 	}
-	return harness.Run(t, opts)
+	return harness.StartWithOptions(t, opts)
 }
 
 // inCluster returns a function that configures a server as a member of a cluster, with routes to the given servers.
@@ -49,7 +49,7 @@ func TestThreeClustersFindEachOther(t *testing.T) {
 	a := start(t, "A", "GA", nil)
 	b := start(t, "B", "GB", nil, a)
 	c := start(t, "C", "GC", nil, a)
-	harness.Until(t, "everybody has two gateways each way", func() bool {
+	harness.WaitUntil(t, "everybody has two gateways each way", func() bool {
 		for _, s := range []*server.Server{a, b, c} {
 			if s.NumOutboundGateways() != 2 || s.NumInboundGateways() != 2 {
 				return false
@@ -84,7 +84,7 @@ func TestClustersOfTwo(t *testing.T) {
 	b1 := start(t, "B1", "GB", inCluster("GB"), a1)
 	b2 := start(t, "B2", "GB", inCluster("GB", b1))
 	all := []*server.Server{a1, a2, b1, b2}
-	harness.Until(t, "everybody has a gateway", func() bool {
+	harness.WaitUntil(t, "everybody has a gateway", func() bool {
 		for _, s := range all {
 			if s.NumOutboundGateways() != 1 || s.NumRoutes() != 1 {
 				return false

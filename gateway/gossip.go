@@ -63,7 +63,7 @@ func (m *Manager) DiscoverCluster(name string, urls []string) {
 		if m.settings().RejectUnknown {
 			return
 		}
-		r = &remoteCluster{manager: m, name: name, hash: Hash(name), learnedAddresses: make(map[string]bool)}
+		r = &remoteCluster{manager: m, name: name, hash: HashName(name), learnedAddresses: make(map[string]bool)}
 		m.remotes[name] = r
 	}
 	r.learnAddressesLocked(urls)

@@ -22,12 +22,12 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 		}
 	}
 	if !m.deps.Trust.KeepIfTrusted(c.conn) {
-		c.conn.Discard(protocol.TLSHandshakeFailure)
+		c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 		return
 	}
 	c.Parser.ConnectFirst = true // the peer must begin with CONNECT [G-2]
 	c.urls = m.clusterURLs()
-	c.conn.Send(c.traceDomains.RecordHandshakeInfo(m.info()))
+	c.conn.Send(c.traceDomains.RecordAndMarshalInfo(m.info()))
 	c.authTimer.Store(time.AfterFunc(limit, func() { c.conn.Fail(protocol.ErrAuthTimeout) })) // [G-6]
 	c.conn.Serve()
 }
@@ -50,7 +50,7 @@ func (m *Manager) serveDialed(nc net.Conn, r *remoteCluster, host string) *Conn 
 func (c *Conn) handshakeTLS(tc *tls.Conn, limit time.Duration) bool {
 	if err := netx.Handshake(tc, limit); err != nil {
 		c.manager.deps.Broker.Log().Errorf("%s - TLS gateway handshake error: %v", c.conn, err)
-		c.conn.Discard(protocol.TLSHandshakeFailure)
+		c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 		return false
 	}
 	c.conn.SetTransport(tc)
@@ -61,7 +61,7 @@ func (c *Conn) handshakeTLS(tc *tls.Conn, limit time.Duration) bool {
 // CONNECT. [G-3] [G-5] [G-6]
 func (c *Conn) handleConnect(arg []byte) error {
 	if c.IsOutbound() {
-		return link.CloseSilently(protocol.ProtocolViolation)
+		return link.SilentCloseError(protocol.ProtocolViolation)
 	}
 	connect, err := protocol.ParseLinkConnect(arg)
 	if err != nil {
@@ -101,16 +101,16 @@ func (c *Conn) handleInfo(arg []byte) error {
 	case c.IsOutbound():
 		return c.handleFirstOutboundInfo(info)
 	case info.Gateway == "" || info.GatewayCmd != 0:
-		return link.CloseSilently(protocol.WrongGateway)
+		return link.SilentCloseError(protocol.WrongGateway)
 	case c.manager.deps.InCluster(info.ServerName):
-		return link.CloseSilently(protocol.DuplicateServerName)
+		return link.SilentCloseError(protocol.DuplicateServerName)
 	}
 	c.stopAuthTimer()
 	c.setInfo(info)
 	c.registered.Store(true)
 	m := c.manager
 	m.registerInbound(c)
-	c.traceDomains.Announce(c.conn, m.deps.Info) // a reload may have changed it during the handshake
+	c.traceDomains.SendDomainIfChanged(c.conn, m.deps.Info) // a reload may have changed it during the handshake
 	// Record the remote cluster before sending gossip. Then, if two clusters connect at the same time, at least one
 	// of them is told about the other. [G-8]
 	m.DiscoverCluster(info.Gateway, info.GatewayURLs)
@@ -136,20 +136,20 @@ func (c *Conn) handleFirstOutboundInfo(info *protocol.Info) error {
 	case info.Gateway != want:
 		return link.RefusalError(protocol.WrongGateway, "Connection from %q rejected, wanted to connect to %q, this is %q", m.settings().Name, want, info.Gateway)
 	case m.deps.InCluster(info.ServerName):
-		return link.CloseSilently(protocol.DuplicateServerName)
+		return link.SilentCloseError(protocol.DuplicateServerName)
 	}
 	c.stopAuthTimer()
 	c.setInfo(info)
 	if !c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust) {
-		return link.CloseSilently(protocol.TLSHandshakeFailure)
+		return link.SilentCloseError(protocol.TLSHandshakeFailure)
 	}
-	c.conn.Send(c.traceDomains.RecordHandshakeInfo(m.info()))
+	c.conn.Send(c.traceDomains.RecordAndMarshalInfo(m.info()))
 	if !m.registerOutbound(c) {
-		return link.CloseSilently(protocol.WrongGateway)
+		return link.SilentCloseError(protocol.WrongGateway)
 	}
 	c.registered.Store(true)
 	// Send the credentials and the tracing domain again if a reload has changed them during the handshake.
-	c.traceDomains.Announce(c.conn, m.deps.Info)
+	c.traceDomains.SendDomainIfChanged(c.conn, m.deps.Info)
 	c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust)
 	m.deps.Broker.Log().Noticef("%s - Outbound gateway connection to %q (%s) registered", c.conn, want, info.ServerID)
 	c.conn.EstimateRTT()
@@ -164,7 +164,7 @@ func (c *Conn) buildConnect() *protocol.LinkConnect {
 	s := c.manager.settings()
 	hello := &protocol.LinkConnect{Gateway: s.Name}
 	hello.Name = c.manager.deps.Info().ServerID
-	cfg, _ := c.remote.tls(s)
+	cfg, _ := c.remote.tlsConfigAndTimeout(s)
 	hello.TLSRequired = cfg != nil
 	login := c.remote.credentials(s)
 	hello.User, hello.Pass = login.User, login.Password

@@ -72,28 +72,30 @@ func (w *remoteInterest) match(account string, subject []byte) (plain bool, grou
 	if i == nil {
 		return false, nil
 	}
-	return i.effectiveMatch(i.subs.Match(subject))
+	return i.matchesToForward(i.subs.Match(subject))
 }
 
-// effectiveMatch returns the part of the match result r that is used for forwarding messages. It reports whether a
+// matchesToForward returns the part of the match result r that is used for forwarding messages. It reports whether a
 // plain subscription matches, and lists the matching queue groups. Plain subscriptions count only after the remote
 // cluster has sent all its interest. [G-12] [G-14]
-func (i *accountInterest) effectiveMatch(r *sublist.Result[*interestEntry]) (plain bool, groups []sublist.Group[*interestEntry]) {
+func (i *accountInterest) matchesToForward(r *sublist.Result[*interestEntry]) (plain bool, groups []sublist.Group[*interestEntry]) {
 	if i.noInterest.Load() {
 		return false, nil
 	}
-	return len(r.Plain) > 0 && i.isComplete(), r.Queues
+	return len(r.Plain) > 0 && i.isFullyReceived(), r.Queues
 }
 
-// isComplete reports whether the other cluster has sent all its interest.
-func (i *accountInterest) isComplete() bool { return interestMode(i.mode.Load()) == modeInterestOnly }
+// isFullyReceived reports whether the other cluster has sent all its interest.
+func (i *accountInterest) isFullyReceived() bool {
+	return interestMode(i.mode.Load()) == modeInterestOnly
+}
 
 // has reports whether the remote cluster has announced a subscription with exactly this subject and queue group.
 func (w *remoteInterest) has(account string, subject []byte, queue string) bool {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	i := w.accounts[account]
-	return i != nil && !i.noInterest.Load() && (queue != "" || i.isComplete()) && i.subs.HasSubscription(subject, queue)
+	return i != nil && !i.noInterest.Load() && (queue != "" || i.isFullyReceived()) && i.subs.HasSubscription(subject, queue)
 }
 
 // accountLocked returns the interest in an account, creating an empty entry if necessary.
@@ -192,7 +194,7 @@ func (c *Conn) handleInterest(op protocol.Op, p *protocol.Parser) error {
 		c.interest.setNoInterest(account, true)
 		c.manager.deps.AccountChanged(account)
 	case protocol.OpMsg, protocol.OpHMsg:
-		return link.CloseSilently(protocol.ProtocolViolation) // [G-36]
+		return link.SilentCloseError(protocol.ProtocolViolation) // [G-36]
 	}
 	return nil
 }
@@ -234,7 +236,7 @@ func (w *remoteInterest) matchingEntries(account string, subject []byte) (list [
 		return slices.Collect(maps.Values(i.entries))
 	}
 	r := i.subs.Match(subject)
-	plain, groups := i.effectiveMatch(r)
+	plain, groups := i.matchesToForward(r)
 	if plain {
 		list = append(list, r.Plain...)
 	}
@@ -263,8 +265,8 @@ func (c *Conn) Accounts() []AccountSummary {
 	return list
 }
 
-// SentAccounts returns the accounts for which this server has sent its complete interest to the other cluster.
-func (c *Conn) SentAccounts() []string {
+// AnnouncedAccounts returns the accounts for which this server has sent its complete interest to the other cluster.
+func (c *Conn) AnnouncedAccounts() []string {
 	c.sentAccounts.mu.Lock()
 	defer c.sentAccounts.mu.Unlock()
 	return slices.Sorted(maps.Keys(c.sentAccounts.accounts))

@@ -40,7 +40,7 @@ func TestRequestsThroughLeafnodes(t *testing.T) {
 	}
 	for from, nc := range clients {
 		for to := range clients {
-			harness.Until(t, from+" asks "+to, func() bool {
+			harness.WaitUntil(t, from+" asks "+to, func() bool {
 				m, err := nc.Request("ask."+to, nil, 200*time.Millisecond)
 				return err == nil && string(m.Data) == to
 			})
@@ -74,7 +74,7 @@ func startLeafnode(t *testing.T, name string, hub *server.Server, user ...*url.U
 	if len(user) > 0 {
 		at.User = user[0]
 	}
-	return harness.Run(t, &server.Options{
+	return harness.StartWithOptions(t, &server.Options{
 		ServerName: name, Host: "127.0.0.1", Port: -1,
 		LeafNode: conf.LeafNodeOpts{Host: "127.0.0.1", Port: -1, Remotes: []*conf.RemoteLeafOpts{{URLs: []*url.URL{at}}}},
 	})
@@ -100,7 +100,7 @@ func TestRestrictedLeafnodesRespond(t *testing.T) {
 			spoke := startLeafnode(t, "L", hub, url.UserPassword("leaf", "pw"))
 			asker, service := harness.ConnectTo(t, far.ClientURL(), nats.UserInfo("c", "pw")), harness.ConnectTo(t, spoke.ClientURL())
 			harness.Respond(t, service, "svc.a", func(*nats.Msg) []byte { return []byte("response") })
-			harness.Until(t, "a response", func() bool {
+			harness.WaitUntil(t, "a response", func() bool {
 				inbox := nats.NewInbox() // no other server knows this inbox when the request is sent
 				sub, err := asker.SubscribeSync(inbox)
 				if err != nil {

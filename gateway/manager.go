@@ -34,7 +34,7 @@ type Deps struct {
 	ClusterURLs func() []string
 	// InCluster reports whether this cluster has a server with the given name.
 	InCluster func(serverName string) bool
-	// RouteTo returns the route to the server whose ID has the given [Hash], or nil if there is none.
+	// RouteTo returns the route to the server whose ID has the given [HashName], or nil if there is none.
 	RouteTo func(hash string) *core.Conn
 	// SendToRoutes sends a line to the other servers of the cluster.
 	SendToRoutes func(line []byte)
@@ -72,14 +72,14 @@ func New(deps Deps, s *Settings) *Manager {
 	m := &Manager{
 		deps: deps, Acceptor: link.NewAcceptor(deps.Broker, s.Network, s.Host, s.Port),
 		remotes: make(map[string]*remoteCluster), inbound: make(map[*Conn]struct{}),
-		clusterHash: Hash(s.Name), serverHash: Hash(deps.Info().ServerID),
+		clusterHash: HashName(s.Name), serverHash: HashName(deps.Info().ServerID),
 	}
 	m.replyPrefix = protocol.GatewayReplyPrefix + m.clusterHash + "." + m.serverHash + "."
 	m.currentSettings.Store(s)
 	m.outbound.Store(new([]*Conn))
 	for i := range s.Remotes {
 		if r := &s.Remotes[i]; r.Name != s.Name {
-			m.remotes[r.Name] = &remoteCluster{manager: m, name: r.Name, hash: Hash(r.Name), config: r, learnedAddresses: make(map[string]bool)}
+			m.remotes[r.Name] = &remoteCluster{manager: m, name: r.Name, hash: HashName(r.Name), config: r, learnedAddresses: make(map[string]bool)}
 		}
 	}
 	return m
@@ -230,7 +230,7 @@ func (m *Manager) ClusterChanged() {
 // AnnounceTraceDomain sends the tracing domain of Deps.Info on all connections, if it has changed. [D-14]
 func (m *Manager) AnnounceTraceDomain() {
 	for _, c := range slices.Concat(m.Outbound(), m.Inbound()) {
-		c.traceDomains.Announce(c.conn, m.deps.Info)
+		c.traceDomains.SendDomainIfChanged(c.conn, m.deps.Info)
 	}
 }
 

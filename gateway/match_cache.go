@@ -40,7 +40,7 @@ func (m *matchCache) match(c *Conn, account string, subject []byte) (plain bool,
 			return false, nil
 		}
 	}
-	return a.interest.effectiveMatch(a.cache.Match(a.interest.subs, subject))
+	return a.interest.matchesToForward(a.cache.Match(a.interest.subs, subject))
 }
 
 // cacheFor returns the cache for a connection's cluster, creating it if necessary. When it creates a cache, it also

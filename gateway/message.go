@@ -11,7 +11,7 @@ import (
 // StartTrace decides whether this server traces a message received from the gateway, and reports whether to go on
 // processing the message.
 func (c *Conn) StartTrace(m *core.Msg, p *protocol.Parser) (process bool) {
-	return c.conn.StartTrace(m, core.TraceRules{Account: string(p.Account), MayTrace: func(dest string) bool {
+	return c.conn.StartTrace(m, core.TraceOptions{Account: string(p.Account), MayTrace: func(dest string) bool {
 		return !link.IsForbiddenTraceDest(dest, m.Account, c.manager.deps.SystemAccount())
 	}})
 }

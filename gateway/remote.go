@@ -63,7 +63,7 @@ func (r *remoteCluster) listAddresses() []string {
 // clientTLS returns the TLS configuration and handshake timeout for dialing host. It sets the TLS server name if the
 // configuration has none.
 func (r *remoteCluster) clientTLS(host string) (*tls.Config, time.Duration) {
-	cfg, limit := r.tls(r.manager.settings())
+	cfg, limit := r.tlsConfigAndTimeout(r.manager.settings())
 	if cfg != nil && cfg.ServerName == "" {
 		cfg = cfg.Clone()
 		cfg.ServerName = netx.TLSServerName(host, r.listAddresses())
@@ -71,9 +71,9 @@ func (r *remoteCluster) clientTLS(host string) (*tls.Config, time.Duration) {
 	return cfg, limit
 }
 
-// tls returns the TLS configuration and handshake timeout for connecting to the cluster. The configuration is nil if
+// tlsConfigAndTimeout returns the TLS configuration and handshake timeout for connecting to the cluster. The configuration is nil if
 // TLS is not used.
-func (r *remoteCluster) tls(s *Settings) (*tls.Config, time.Duration) {
+func (r *remoteCluster) tlsConfigAndTimeout(s *Settings) (*tls.Config, time.Duration) {
 	for i := range s.Remotes {
 		if c := &s.Remotes[i]; c.Name == r.name && c.TLS != nil {
 			return c.TLS, cmp.Or(c.TLSTimeout, s.TLSTimeout)

@@ -46,7 +46,7 @@ func (m *Manager) sendToRequesterCluster(p *core.Publisher, msg *core.Msg, clust
 // argument. The response does not name the queue groups that it is for. So every matching queue group receives it once,
 // in this cluster or in another. [G-23] [G-30]
 func (m *Manager) deliverReply(p *core.Publisher, msg *core.Msg, plain []byte) bool {
-	n := p.PushCopy(msg)
+	n := p.PushFrameCopy(msg)
 	if n == nil {
 		return false
 	}
@@ -54,6 +54,6 @@ func (m *Manager) deliverReply(p *core.Publisher, msg *core.Msg, plain []byte) b
 	n.ToGateways = !bytes.HasPrefix(plain, serviceReplyPrefix)
 	p.RecordWrittenPosition(n)
 	delivered := p.Publish(n)
-	p.Pop()
+	p.PopFrame()
 	return delivered
 }

@@ -32,6 +32,7 @@ type account struct {
 	stopOnce sync.Once // runs stopStreams
 
 	storedBytes         rpc.UsageMeter
+	claimedBytes        rpc.UsageMeter // bytes of accepted messages that are not in storedBytes yet
 	pendingReplicaBytes rpc.UsageMeter // bytes that running restores will need for their replicas on other servers
 	apiTotal, apiErrors atomic.Uint64  // number of API requests, and of those that failed
 
@@ -65,7 +66,8 @@ func newAccount(e *Engine, ca *core.Account) *account {
 			Limits: stream.BatchLimits{MaxBatchInflightPerStream: o.Limits.MaxBatchInflightPerStream, MaxBatchInflightTotal: o.Limits.MaxBatchInflightTotal, MaxBatchSize: o.Limits.MaxBatchSize, MaxBatchTimeout: o.Limits.MaxBatchTimeout},
 		},
 		Account: ca, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: acc, OnHalt: acc.reopenHaltedStream,
-		ConsumerCleaner: source.NewConsumerCleaner(ca, e.broker, layout.ReadersFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), AccountDir: acc.directory}),
+		Redo:            e.redo,
+		ConsumerCleaner: source.NewConsumerCleaner(ca, e.broker, layout.ConsumerDeletionsFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), AccountDir: acc.directory}),
 	}
 	return acc
 }
@@ -82,7 +84,7 @@ func (acc *account) registerStream(s *stream.Stream) {
 	acc.mu.Lock()
 	acc.streams[s.Name] = s
 	acc.mu.Unlock()
-	acc.engine.standby.policy.noteStreamOpened()
+	acc.engine.standby.policy.onStreamOpened()
 	acc.engine.scheduleAssignmentCheck()
 }
 
@@ -125,19 +127,47 @@ func (acc *account) AddUsage(c *api.StreamConfig, by int64) {
 // With tiered limits, a message counts only once, regardless of the number of replicas. It implements stream.Host.
 // [J-25] [JC-65]
 func (acc *account) CheckStorageLimits(c *api.StreamConfig, size int64) *api.Error {
-	return acc.checkStorage(c, size, func(tier int) int64 { return acc.remoteStoredBytes(tier, c.Storage) })
+	return acc.checkStorageWithRemoteUsage(c, size, func(tier int) int64 { return acc.remoteStoredBytes(tier, c.Storage) })
 }
 
-// checkStorage returns an error if storing size more bytes would exceed a limit of the server or the account. The
+// ClaimStorage implements stream.claimingHost. It claims before it checks, so that of two streams that compete for the
+// same space, at least one sees the claim of the other.
+func (acc *account) ClaimStorage(c *api.StreamConfig, size, spare int64) *api.Error {
+	// Check a large claim beforehand too, or it could briefly keep smaller messages out although it is refused.
+	const largeClaimBytes = 4096
+	if size > largeClaimBytes {
+		if err := acc.CheckStorageLimits(c, size+spare); err != nil {
+			return err
+		}
+	}
+	acc.addClaim(c, size)
+	err := acc.CheckStorageLimits(c, spare)
+	if err != nil {
+		acc.addClaim(c, -size)
+	}
+	return err
+}
+
+// ReleaseClaim implements stream.claimingHost.
+func (acc *account) ReleaseClaim(c *api.StreamConfig, size int64) { acc.addClaim(c, -size) }
+
+func (acc *account) addClaim(c *api.StreamConfig, by int64) {
+	acc.claimedBytes.Add(c, by)
+	acc.engine.claimedBytes(c.Storage).Add(by)
+}
+
+// checkStorageWithRemoteUsage returns an error if storing size more bytes would exceed a limit of the server or the account. The
 // elsewhere callback returns how many bytes the account has stored in a tier on other servers.
-func (acc *account) checkStorage(c *api.StreamConfig, size int64, elsewhere func(tier int) int64) *api.Error {
-	if acc.engine.isFull(c.Storage, size) {
+func (acc *account) checkStorageWithRemoteUsage(c *api.StreamConfig, size int64, elsewhere func(tier int) int64) *api.Error {
+	if acc.engine.wouldExceedCapacity(c.Storage, size) {
 		return api.ErrInsufficientResources
 	}
 	l, tier := acc.limitsOf(c.Replicas)
 	if l.Bytes(c.Storage) < 0 {
 		return nil
 	}
+	// Read the claims first: a stream adds to the stored bytes before it releases its claim.
+	size += acc.claimedBytes.BytesInTier(tier).ForStorage(c.Storage)
 	stored := (acc.storedBytes.BytesInTier(tier).ForStorage(c.Storage) + elsewhere(tier)) / int64(max(tier, 1))
 	if stored+size > l.Bytes(c.Storage) {
 		return api.ErrAccountResourcesExceeded
@@ -156,7 +186,7 @@ func (acc *account) localReservedBytes(s api.Storage) int64 {
 	return n
 }
 
-// stop stops the account's streams and closes their stores. Engine.Stop and Engine.Disable may both call it; every
+// stop stops the account's streams and closes their stores. Engine.Stop and Engine.DisableAccount may both call it; every
 // call returns only after the streams have stopped.
 func (acc *account) stop() { acc.stopOnce.Do(acc.stopStreams) }
 
@@ -177,12 +207,12 @@ func (acc *account) stopStreams() {
 	for _, s := range streams {
 		acc.leaveGroup(s, false)
 		s.StopServing()
-		s.EndPulls()
+		s.EndPullsForShutdown()
 		s.Stop()
 		if err := s.Messages.Close(); err != nil {
 			acc.engine.log.Errorf("JetStream close '%s > %s': %v", acc.name, s.Name, err)
 		}
-		s.ReleaseUsage()
+		s.ReleaseStorageUsage()
 	}
 }
 
@@ -201,13 +231,13 @@ func (acc *account) localUsage(tier int) api.Usage {
 	return u
 }
 
-// RecordRefusal records why a message was not stored, for the log. It implements stream.Host.
-func (acc *account) RecordRefusal(why error) { acc.engine.reserve.recordRefusedWrite(why) }
+// RecordRefusedWrite records why a message was not stored, for the log. It implements stream.Host.
+func (acc *account) RecordRefusedWrite(why error) { acc.engine.reserve.recordRefusedWrite(why) }
 
 // subscribeAPI subscribes to $JS.API.> in the account itself, with a handler that discards requests. A request to an
 // unknown API subject then times out instead of getting "no responders".
 func (acc *account) subscribeAPI() error {
-	sub, err := acc.core.HandlePrivate(api.Prefix+">", acc.engine.ignoreRequest, core.WithTraceOnly)
+	sub, err := acc.core.AddPrivateHandler(api.Prefix+">", acc.engine.ignoreRequest, core.WithTraceOnly)
 	if err != nil {
 		return err
 	}
@@ -235,7 +265,7 @@ func (acc *account) newStream(cfg *api.StreamConfig) (*stream.Stream, error) {
 	// A deleted stream of this name may have a creation time in the future, if its server's clock was ahead.
 	if old := acc.assignment(cfg.Name); old != nil && !created.After(old.Created) {
 		// The new stream must have a later creation time than the old stream, because direct gets compare creation
-		// times to tell which of the two is newer (see core.Position). [JC-83]
+		// times to tell which of the two is newer (see core.StreamPosition). [JC-83]
 		created = old.Created.Add(time.Nanosecond)
 	}
 	return stream.New(acc.streamEnv, cfg, created, dir), nil

@@ -34,8 +34,19 @@ func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 			return err
 		}
 	}
+	r.call = r.newCreateConsumerCall(s, q, resp)
+	return nil
+}
+
+// newCreateConsumerCall returns the call that creates or updates a consumer of s.
+func (r *request) newCreateConsumerCall(s *stream.Stream, q *api.ConsumerCall, resp *api.ConsumerResponse) *streamCall {
 	var made *consumer.Consumer
-	failed := s.RunAsLeaderThen(func() {
+	var err *api.Error
+	run := func() {
+		if !s.RequireLeadership() {
+			err = api.ErrConsumerCreate.With(stream.ErrNotLeader)
+			return
+		}
 		had := s.Consumer(q.Name)
 		resp.ConsumerInfo, err = r.account.createConsumer(s, q)
 		if made = s.Consumer(q.Name); made == had {
@@ -44,28 +55,26 @@ func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 		if made == nil || !layout.IsShortLived(made.Config()) {
 			s.RequireCommit()
 		}
-	}, func() {
-		r.account.addClusterInfo(s, resp.ConsumerInfo)
-		if q.Config.DeliverSubject != "" || r.engine.opts.AwaitInterest == nil {
-			// Respond now, so that the response precedes the consumer's first delivery.
-			r.respond(resp, err)
+	}
+	finish := func(failed error) *api.Error {
+		if failed == nil {
+			r.account.addClusterInfo(s, resp.ConsumerInfo)
+			return err
 		}
-	})
-	if failed != nil {
 		// The commit failed, so the new consumer's state is not on disk. Remove the consumer again.
 		if made != nil {
 			failed = errors.Join(failed, s.UndoAddConsumer(made))
 		}
 		return api.ErrConsumerCreate.With(failed)
 	}
-	return err
+	return &streamCall{run: run, finish: finish, precedesDeliveries: q.Config.DeliverSubject != ""}
 }
 
 // createConsumer creates or updates a consumer, on the stream's goroutine.
 func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.ConsumerInfo, *api.Error) {
 	cfg := &q.Config
 	feeding := prepareSourcingConsumer(s, q)
-	env := acc.consumerEnv(s)
+	env := acc.consumerValidationEnv(s)
 	if old := s.Consumer(q.Name); old != nil {
 		env.Stays = old.Config().InactiveThreshold == 0
 	}
@@ -83,7 +92,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.
 	if old := s.Consumer(q.Name); old != nil {
 		return updateExistingConsumer(s, old, q)
 	}
-	if why := s.OfflineReason(q.Name); why != "" {
+	if why := s.ConsumerOfflineReason(q.Name); why != "" {
 		return nil, api.ErrConsumerOfflineReason.With(why)
 	}
 	if q.Action == api.UpdateOnly {
@@ -110,8 +119,8 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.
 	return c.Info(), nil
 }
 
-// consumerEnv returns the limits and the stream configuration against which a stream's consumers are validated.
-func (acc *account) consumerEnv(s *stream.Stream) api.ConsumerEnv {
+// consumerValidationEnv returns the limits and the stream configuration against which a stream's consumers are validated.
+func (acc *account) consumerValidationEnv(s *stream.Stream) api.ConsumerEnv {
 	return api.ConsumerEnv{
 		Stream: s.Config(), MaxAckPending: acc.MaxAckPending(s.Config()), MaxBatch: acc.engine.opts.Limits.MaxRequestBatch,
 		MaxSubject: acc.engine.broker.MaxSubjectLen(),
@@ -151,7 +160,7 @@ func (acc *account) checkCanAddConsumer(s *stream.Stream, name string, cfg *api.
 	if !acc.canAddConsumer(s, cfg, s.NumVisibleConsumers()) {
 		return api.ErrMaximumConsumersLimit
 	}
-	return cmp.Or(checkWorkQueue(s, cfg), api.CheckConsumerNameLength(name))
+	return cmp.Or(checkWorkQueueConsumer(s, cfg), api.CheckConsumerNameLength(name))
 }
 
 // canAddConsumer reports whether max_consumers allows a consumer with configuration cfg to be added to a stream.
@@ -162,16 +171,17 @@ func (acc *account) canAddConsumer(s *stream.Stream, cfg *api.ConsumerConfig, nu
 		account, _ := acc.limitsOf(s.Config().Replicas)
 		limit = account.MaxConsumers
 	}
-	// Each persistent MQTT subscription has a consumer, so the default would limit the number of devices.
+	// The MQTT streams are exempt from the default limit. Each persistent MQTT subscription has a consumer, so the limit
+	// would cap the number of MQTT devices.
 	if limit <= 0 && s.Name != "$MQTT_msgs" && s.Name != "$MQTT_out" {
 		limit = acc.engine.opts.Limits.DefaultMaxConsumers
 	}
 	return consumer.IsForMirrorOrSource(cfg) || limit <= 0 || numExisting < limit
 }
 
-// checkWorkQueue returns an error if the stream is a work queue and the new consumer would violate the rules for work
+// checkWorkQueueConsumer returns an error if the stream is a work queue and the new consumer would violate the rules for work
 // queues.
-func checkWorkQueue(s *stream.Stream, cfg *api.ConsumerConfig) *api.Error {
+func checkWorkQueueConsumer(s *stream.Stream, cfg *api.ConsumerConfig) *api.Error {
 	if s.Config().Retention != api.WorkQueueRetention || cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl {
 		return nil
 	}
@@ -184,37 +194,43 @@ func checkWorkQueue(s *stream.Stream, cfg *api.ConsumerConfig) *api.Error {
 	return cfg.CheckWorkQueue(others)
 }
 
-// withConsumer looks up the stream and the consumer that the request names, and calls fn with them on the stream's
-// goroutine.
+// withConsumer looks up the stream that the request names, and sets the call that passes the named consumer to fn on the
+// stream's goroutine. Unless the request is read-only, the response waits until the changes of fn are committed.
 func (r *request) withConsumer(fn func(s *stream.Stream, c *consumer.Consumer) *api.Error) *api.Error {
-	return r.withConsumerVia((*stream.Stream).Call, fn)
-}
-
-// withConsumerVia looks up the stream and the consumer that the request names, and calls fn with them. The run argument
-// executes fn on the stream's goroutine. Pass Stream.Call if fn makes changes, and Stream.Inspect if fn only reads.
-func (r *request) withConsumerVia(run func(*stream.Stream, func()) error, fn func(s *stream.Stream, c *consumer.Consumer) *api.Error) *api.Error {
 	s, err := r.findStream(2)
 	if err != nil {
 		return err
 	}
-	name := r.tokens[3]
-	err = api.ErrConsumerNotFound
-	failed := run(s, func() {
+	name, changes := r.tokens[3], !r.isReadOnly()
+	run := func() {
+		if !s.IsLeader() { // a follower has no open consumers
+			err = errNotExecuted
+			return
+		}
+		if changes {
+			s.RequireLeadership()
+			s.RequireCommit()
+		}
 		if c := s.Consumer(name); c != nil {
 			err = fn(s, c)
-		} else if why := s.OfflineReason(name); why != "" {
+		} else if why := s.ConsumerOfflineReason(name); why != "" {
 			err = api.ErrConsumerOfflineReason.With(why)
+		} else {
+			err = api.ErrConsumerNotFound
 		}
-	})
-	switch {
-	case errors.Is(failed, stream.ErrStreamGone):
-		return api.ErrStreamNotFound
-	case errors.Is(failed, stream.ErrNotLeader):
-		return api.ErrClusterNotAvail
-	case failed != nil:
-		return api.ErrInsufficientResources
 	}
-	return err
+	r.call = &streamCall{run: run, finish: func(failed error) *api.Error {
+		switch {
+		case errors.Is(failed, stream.ErrStreamGone):
+			return api.ErrStreamNotFound
+		case failed == nil || !changes:
+			return err
+		case errors.Is(failed, stream.ErrNotLeader):
+			return api.ErrClusterNotAvail
+		}
+		return api.ErrInsufficientResources
+	}}
+	return nil
 }
 
 // consumerInfo handles CONSUMER.INFO.
@@ -222,7 +238,7 @@ func consumerInfo(r *request, resp *api.ConsumerResponse) *api.Error {
 	if !api.Empty(r.payload) {
 		return api.ErrNotEmptyRequest
 	}
-	return r.withConsumerVia((*stream.Stream).Inspect, func(s *stream.Stream, c *consumer.Consumer) *api.Error {
+	return r.withConsumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
 		resp.ConsumerInfo = c.Info()
 		r.account.addClusterInfo(s, resp.ConsumerInfo)
 		return nil
@@ -235,7 +251,7 @@ func deleteConsumer(r *request, resp *api.SuccessResponse) *api.Error {
 		return api.ErrNotEmptyRequest
 	}
 	return r.withConsumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
-		if err := s.Delete(c); err != nil {
+		if err := s.DeleteConsumer(c); err != nil {
 			return api.ErrStreamGeneralError.With(err)
 		}
 		resp.Success = true
@@ -263,7 +279,7 @@ func consumerList(r *request, resp *api.ConsumerListResponse) *api.Error {
 		i.Config = c.Config()
 		resp.Consumers = append(resp.Consumers, i)
 	})
-	if err == api.ErrStreamNotFound && r.engine.clustered() && !r.wasInterrupted() {
+	if err == api.ErrStreamNotFound && r.engine.clustered() && !r.wasStreamClosedMidRequest() {
 		resp.Limit, err = api.ListPage, nil
 	}
 	return err
@@ -280,6 +296,10 @@ func (r *request) eachConsumerInPage(page *api.Paged, size int, fn func(s *strea
 		return err
 	}
 	failed := s.Inspect(func() {
+		if !s.IsLeader() {
+			err = api.ErrClusterNotAvail
+			return
+		}
 		all := s.VisibleConsumers()
 		from, to := page.Cut(len(all), q.Offset, size)
 		for _, c := range all[from:to] {
@@ -289,7 +309,7 @@ func (r *request) eachConsumerInPage(page *api.Paged, size int, fn func(s *strea
 	if failed != nil {
 		return api.ErrStreamNotFound
 	}
-	return nil
+	return err
 }
 
 // pauseConsumer handles CONSUMER.PAUSE. [J-104]
@@ -352,6 +372,9 @@ func resetConsumer(r *request, resp *api.ConsumerResetResponse) *api.Error {
 		}
 		return err
 	})
+	if err == nil {
+		err = r.runCallNow()
+	}
 	if err == api.ErrConsumerNotFound || err == api.ErrStreamNotFound {
 		r.reply = ""
 	}

@@ -25,12 +25,29 @@ func getMsg(r *request, resp *api.MsgGetResponse) *api.Error {
 		return api.ErrBadRequest
 	}
 	var rec store.Record
-	var failed error
-	if err := s.Read(func() { failed = stream.FindMessage(s.Messages, &q, &rec) }); errors.Is(err, stream.ErrNotLeader) {
-		return api.ErrClusterNotAvail
-	} else if errors.Is(err, stream.ErrStreamGone) {
-		return api.ErrStreamNotFound
+	var readErr error
+	var leads bool
+	r.call = &streamCall{
+		run: func() {
+			if leads = s.RequireLeadership(); leads {
+				readErr = stream.FindMessage(s.Messages, &q, &rec)
+			}
+		},
+		finish: func(failed error) *api.Error {
+			switch {
+			case errors.Is(failed, stream.ErrStreamGone):
+				return api.ErrStreamNotFound
+			case errors.Is(failed, stream.ErrNotLeader), !leads:
+				return api.ErrClusterNotAvail
+			}
+			return fillMsgGetResponse(resp, &q, &rec, readErr)
+		},
 	}
+	return nil
+}
+
+// fillMsgGetResponse puts rec into resp, or returns the API's error for a read that has failed.
+func fillMsgGetResponse(resp *api.MsgGetResponse, q *api.MsgGetRequest, rec *store.Record, failed error) *api.Error {
 	if err := store.ReadFailure(failed); err != nil {
 		// Report the read error: a corrupt message must not look as if it had been deleted. [J-66]
 		return api.ErrStreamGeneralError.With(err)
@@ -62,7 +79,7 @@ func deleteMsg(r *request, resp *api.SuccessResponse) *api.Error {
 	}
 	var refused *api.Error
 	if err := s.Call(func() { refused = s.DeleteMsg(q.Seq, !q.NoErase) }); err != nil {
-		return api.ErrStreamMsgDeleteFailed.With(err)
+		return errorOfCall(api.ErrStreamMsgDeleteFailed, err)
 	}
 	r.attachWritePosition(s)
 	resp.Success = refused == nil

@@ -40,10 +40,10 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 	if api.HasPathSeparator(name) {
 		return api.ErrStreamNameContainsPathSeparators
 	}
-	if done, err := r.placeStream(&q.Config); done {
+	if done, err := r.placeStreamAndForward(&q.Config); done {
 		return err
 	}
-	if err := r.engine.awaitAssignments(); err != nil {
+	if err := r.engine.awaitMetaCatchUp(); err != nil {
 		return err
 	}
 	if acc.findStreamConfig(name) != nil || acc.offlineReason(name) != "" {
@@ -87,7 +87,7 @@ type streamRestore struct {
 	receiver *backup.Receiver
 	client   []byte // the client's info, as JSON
 	start    time.Time
-	position core.Position // sent with the final response, so that the client's direct gets see the restored stream
+	position core.StreamPosition // sent with the final response, so that the client's direct gets see the restored stream
 }
 
 // run reads the archive and responds to the last chunk with the result.
@@ -152,15 +152,15 @@ func (rs *streamRestore) createStreamFromArchive(info *api.StreamInfo) error {
 	if err != nil {
 		return errors.Join(err, rs.removePartialStream(s))
 	}
-	if err := rs.commit(s, info); err != nil {
+	if err := rs.addStreamToAccount(s, info); err != nil {
 		return err
 	}
 	rs.awaitReplicas()
 	return nil
 }
 
-// commit adds the complete stream to the account, if the account still has space for it.
-func (rs *streamRestore) commit(s *stream.Stream, info *api.StreamInfo) error {
+// addStreamToAccount adds the complete stream to the account, if the account still has space for it.
+func (rs *streamRestore) addStreamToAccount(s *stream.Stream, info *api.StreamInfo) error {
 	acc := rs.account
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
@@ -175,7 +175,7 @@ func (rs *streamRestore) commit(s *stream.Stream, info *api.StreamInfo) error {
 		err = api.ErrStreamNameExist
 	}
 	if err == nil {
-		err = acc.assignNewStream(s, rs.config, rs.servers, meta.Precondition{})
+		err = acc.assignNewStream(s, rs.config, rs.servers, meta.AssignPrecondition{})
 	}
 	if err != nil && errors.Is(err, api.ErrStreamNameExist) {
 		err = api.ErrStreamNameExistRestoreFailed
@@ -254,7 +254,7 @@ func (acc *account) isRestoringInto(dir string) bool {
 
 // removePartialStream removes a partly restored stream.
 func (rs *streamRestore) removePartialStream(s *stream.Stream) error {
-	s.ReleaseUsage()
+	s.ReleaseStorageUsage()
 	for _, c := range s.SortedConsumers() {
 		s.RemoveConsumer(c, false)
 	}
@@ -275,7 +275,7 @@ func (rs *streamRestore) writeIncompleteMarker(s *stream.Stream) error {
 // saveAndStartStream saves and starts a stream whose messages have all been restored. The caller holds changeMu.
 func (rs *streamRestore) saveAndStartStream(s *stream.Stream) error {
 	acc := rs.account
-	if err := s.Save(rs.config); err != nil {
+	if err := s.SaveConfig(rs.config); err != nil {
 		return errors.Join(err, rs.removePartialStream(s))
 	}
 	if s.Dir != "" {

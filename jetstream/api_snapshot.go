@@ -38,7 +38,7 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 			return
 		}
 		for _, c := range s.VisibleConsumers() {
-			sn.contents.Consumers = append(sn.contents.Consumers, archiveConsumer(c))
+			sn.contents.Consumers = append(sn.contents.Consumers, copyConsumerForBackup(c))
 		}
 	})
 	if failed != nil {
@@ -51,9 +51,9 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 	return nil
 }
 
-// archiveConsumer returns a copy of a consumer's configuration and state, for the archive. Call it on the stream's
+// copyConsumerForBackup returns a copy of a consumer's configuration and state, for the archive. Call it on the stream's
 // goroutine.
-func archiveConsumer(c *consumer.Consumer) backup.Consumer {
+func copyConsumerForBackup(c *consumer.Consumer) backup.Consumer {
 	m, st := c.Meta(), c.State().Clone()
 	return backup.Consumer{Name: m.Name, Created: m.Created, StartSeq: m.Start, ResumeSeq: m.Resume, Config: m.Config, State: &st}
 }

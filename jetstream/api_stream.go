@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// streamConfigEnv returns the limits and other settings against which a stream configuration is validated.
-func (acc *account) streamConfigEnv(replicas int) *api.StreamEnv {
+// streamValidationEnv returns the limits and other settings against which a stream configuration is validated.
+func (acc *account) streamValidationEnv(replicas int) *api.StreamEnv {
 	account, _ := acc.limitsOf(replicas)
 	limit := acc.engine.opts.Limits.Duplicates
 	return &api.StreamEnv{
@@ -41,10 +41,10 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if q.MirrorDirect && q.Mirror == nil {
 		return api.ErrStreamInvalidConfig.With("stream has no mirror but does have mirror direct")
 	}
-	if done, err := r.placeStream(&q.StreamConfig); done {
+	if done, err := r.placeStreamAndForward(&q.StreamConfig); done {
 		return err
 	}
-	if err := r.engine.awaitAssignments(); err != nil {
+	if err := r.engine.awaitMetaCatchUp(); err != nil {
 		return err
 	}
 	s, made, err := acc.findOrAddStream(&q, r.Servers, r.precondition())
@@ -78,7 +78,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 }
 
 // findOrAddStream returns the stream that a request describes, and whether it had to be created.
-func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre meta.Precondition) (s *stream.Stream, made bool, err *api.Error) {
+func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre meta.AssignPrecondition) (s *stream.Stream, made bool, err *api.Error) {
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
 	if s = acc.stream(q.Name); s == nil {
@@ -93,7 +93,7 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre 
 		}
 		err = acc.checkCanAddStream(&q.StreamConfig, q.Pedantic)
 	} else {
-		err = q.Prepare(acc.streamConfigEnv(q.Replicas), q.Pedantic)
+		err = q.Prepare(acc.streamValidationEnv(q.Replicas), q.Pedantic)
 	}
 	if err != nil {
 		return nil, false, err
@@ -102,7 +102,9 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre 
 		return nil, false, api.ErrStreamReplicasNotSupported
 	}
 	q.Stamp()
-	if s == nil && q.Replicas > 1 && len(servers) == 0 { // the stream existed when the request was routed, so no servers were chosen; it is now deleted
+	// A new replicated stream needs a list of servers. None were chosen if the stream still existed when the request was
+	// routed, and has been deleted since. The client must then retry.
+	if s == nil && q.Replicas > 1 && len(servers) == 0 {
 		return nil, false, api.ErrClusterNotAvail
 	}
 	if s == nil {
@@ -121,7 +123,7 @@ func (acc *account) checkCanAddStream(c *api.StreamConfig, pedantic bool) *api.E
 	if err := cmp.Or(acc.checkAccountLimits(c), acc.checkServerReservation(c, &api.StreamConfig{})); err != nil {
 		return err
 	}
-	return c.Prepare(acc.streamConfigEnv(c.Replicas), pedantic)
+	return c.Prepare(acc.streamValidationEnv(c.Replicas), pedantic)
 }
 
 // checkAccountLimitsOnMetaLeader repeats the check of checkAccountLimits on the meta leader, which assigns one stream
@@ -241,7 +243,7 @@ func (acc *account) overlapsOtherStream(c *api.StreamConfig) (yes bool) {
 
 // addStream creates a stream on disk and then serves it. In a cluster, the servers argument lists the servers that get
 // a replica, and the meta leader checks the precondition pre. [J-63]
-func (acc *account) addStream(c *api.StreamConfig, servers []string, pre meta.Precondition) (*stream.Stream, *api.Error) {
+func (acc *account) addStream(c *api.StreamConfig, servers []string, pre meta.AssignPrecondition) (*stream.Stream, *api.Error) {
 	if acc.overlapsOtherStream(c) {
 		return nil, api.ErrStreamSubjectOverlap
 	}
@@ -250,7 +252,7 @@ func (acc *account) addStream(c *api.StreamConfig, servers []string, pre meta.Pr
 		return nil, api.ErrStreamCreate.With(err)
 	}
 	s.Replicated = c.Replicas > 1
-	if err = s.Save(c); err == nil {
+	if err = s.SaveConfig(c); err == nil {
 		err = s.Open(c)
 	}
 	if err != nil {
@@ -276,19 +278,19 @@ func (acc *account) addStream(c *api.StreamConfig, servers []string, pre meta.Pr
 
 // assignNewStream records a newly created or restored stream in the meta group, whose leader checks the account's limits
 // again. If more than one server is given, the stream is then scaled up to those servers.
-func (acc *account) assignNewStream(s *stream.Stream, c *api.StreamConfig, servers []string, pre meta.Precondition) *api.Error {
+func (acc *account) assignNewStream(s *stream.Stream, c *api.StreamConfig, servers []string, pre meta.AssignPrecondition) *api.Error {
 	if !acc.engine.clustered() {
 		return nil
 	}
 	here := &meta.Assignment{Record: &meta.Record{ID: streamID(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}}
-	here.Precondition = pre
+	here.AssignPrecondition = pre
 	from := &meta.PreviousPlacement{Members: here.Members, Placement: c.Placement}
 	if len(servers) <= 1 {
 		servers, from = here.Members, nil
 	}
 	err := acc.assignToServers(s, here, c, servers, from)
-	// Recording the create as abandoned makes the reconciler withdraw the stream's assignment. A lost memory stream
-	// must keep its assignment, because its recreation will be tried again.
+	// If the meta group was unavailable, record the create as abandoned, so that the reconciler deletes any assignment
+	// for it. Skip this when recreating a lost memory stream: the next attempt still needs the assignment.
 	if pre.Recreates == "" {
 		acc.recordAbandonedCreate(s, err)
 	}
@@ -302,13 +304,13 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err := r.decode(&q); err != nil {
 		return err
 	}
-	if err := r.engine.awaitAssignments(); err != nil {
+	if err := r.engine.awaitMetaCatchUp(); err != nil {
 		return err
 	}
 	acc := r.account
 	acc.changeMu.Lock()
 	defer acc.changeMu.Unlock()
-	if err := q.Prepare(acc.streamConfigEnv(q.Replicas), q.Pedantic); err != nil {
+	if err := q.Prepare(acc.streamValidationEnv(q.Replicas), q.Pedantic); err != nil {
 		return err
 	}
 	if q.Name != r.tokens[2] {
@@ -318,11 +320,14 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	// The update itself may close the stream, to move it from memory to disk (see runWithDiskFallback). A request is
+	// The update itself may close the stream, to move it from memory to disk (see applyChangeMovingToDiskIfNeeded). A request is
 	// normally retried if its target stream was closed. Clear r.target to prevent that retry. This is safe because
 	// nothing else can close the stream while changeMu is held.
 	r.target = nil
-	if err := acc.runWithDiskFallback(&s, func() *api.Error { return acc.replaceStreamConfig(s, &q.StreamConfig) }); err != nil {
+	if err := acc.applyChangeMovingToDiskIfNeeded(&s, func() *api.Error { return acc.replaceStreamConfig(s, &q.StreamConfig) }); err != nil {
+		if err == errNotExecuted {
+			r.target = s // for passToNextLeader
+		}
 		return err
 	}
 	// Lowering a limit removes messages, so the client's later direct gets must see the effect of this update.
@@ -363,24 +368,24 @@ func (acc *account) replaceStreamConfig(s *stream.Stream, next *api.StreamConfig
 	if err := acc.assignUpdatedStream(s, next); err != nil {
 		return err
 	}
-	err := s.RecordDroppedSources(next)
+	err := s.ScheduleRemovedSourceCleanup(next)
 	// A replicated stream saves its configuration later, when the change is committed.
 	if err == nil && acc.replica(s) == nil {
-		err = s.Save(next)
+		err = s.SaveConfig(next)
 	}
 	if err != nil {
 		return api.ErrStreamUpdate.With(err)
 	}
 	var failed *api.Error
 	if err := s.Call(func() { failed = s.Reconfigure(next) }); err != nil {
-		return api.ErrStreamUpdate.With(err)
+		return errorOfCall(api.ErrStreamUpdate, err)
 	}
 	if failed != nil {
 		if err := acc.assignStream(s, old); err != nil {
 			acc.engine.log.Warnf("JetStream stream '%s > %s' differs from its assignment: %v", acc.name, s.Name, err)
 		}
 		if acc.replica(s) == nil {
-			if err := s.Save(old); err != nil {
+			if err := s.SaveConfig(old); err != nil {
 				return api.ErrStreamUpdate.With(err)
 			}
 		}
@@ -448,7 +453,7 @@ func (acc *account) removeStream(s *stream.Stream) error {
 	acc.leaveGroup(s, true)
 	s.StopServing()
 	s.Stop()
-	s.ReleaseUsage()
+	s.ReleaseStorageUsage()
 	acc.mu.Lock()
 	delete(acc.streams, s.Name)
 	acc.mu.Unlock()
@@ -484,7 +489,7 @@ func purgeStream(r *request, resp *api.PurgeResponse) *api.Error {
 	}
 	purged, failed := s.Purge(store.Purge{Filter: q.Filter, Seq: q.Seq, Keep: q.Keep})
 	if failed != nil {
-		return api.ErrStreamPurgeFailed.With(failed)
+		return errorOfCall(api.ErrStreamPurgeFailed, failed)
 	}
 	r.attachWritePosition(s)
 	resp.Success, resp.Purged = true, purged

@@ -74,7 +74,7 @@ func streamInfo(r *request, resp *api.StreamInfoResponse) *api.Error {
 		return err
 	}
 	s.DescribeSources(&resp.StreamInfo)
-	resp.State.Consumers += r.account.replica(s).NumFollowerConsumers()
+	resp.State.Consumers += r.account.replica(s).NumConsumersIfFollower()
 	resp.Sync = s.SyncInfo()
 	resp.Cluster = r.account.clusterInfo(s)
 	resp.Domain, resp.Alternates = r.engine.opts.Domain, r.listAlternates(s.Name)

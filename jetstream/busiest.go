@@ -9,7 +9,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// The busiest streams share a budget of consumers to show, within a minimum and a maximum for each stream.
+// Limits on the number of consumers in a report of the busiest streams. The budget is divided among the reported streams,
+// and each stream's share is clamped to the minimum and the maximum.
 const (
 	busiestConsumersBudget = 300
 	minBusiestConsumers    = 3

@@ -43,9 +43,9 @@ type clusterEngine struct {
 	interruptedCreates interruptedCreates
 	restartCatchUp     restartCatchUp // progress of catching up with the meta group after a restart
 
-	heldReads heldDirectGets
+	heldReads delayedDirectGets
 	repeater  *rpc.RequestRetrier // republishes requests that have received no response
-	// handleRequest is request.handle. Calling that method directly would create an initialization cycle with the
+	// handleRequest is request.serveWithPanicRecovery. Calling that method directly would create an initialization cycle with the
 	// endpoints variable.
 	handleRequest func(r *request)
 	// serveForwarded is Engine.serveForwardedRequest. Calling that method directly would create an initialization cycle
@@ -68,12 +68,14 @@ type clusterEngine struct {
 	allAssigned       atomic.Bool  // all local streams are assigned; reset when a stream or an assignment changes
 	draining          atomic.Bool  // in lame duck mode
 	numHeldRequests   atomic.Int64 // number of requests that are waiting for a leader
+	numPassedRequests atomic.Int64 // number of requests that are being passed to a successor
 	metaLeaderSeenAt  atomic.Int64 // when the meta group last had a leader, in Unix nanoseconds
 }
 
 // The method names of RPC requests between servers.
 const (
 	serveMethod    = "serve"    // handles a forwarded API request; the body is a forwardedRequest
+	passMethod     = "pass"     // handles an API request from a former leader; the body is a passedRequest
 	describeMethod = "describe" // returns stream infos; the body is a describeStreamsRequest
 )
 
@@ -93,7 +95,7 @@ func (e *Engine) startCluster() error {
 		return nil
 	}
 	ce := &clusterEngine{engine: e, stop: make(chan struct{})}
-	ce.assignments.Warn, ce.handleRequest, ce.serveForwarded = e.log.Errorf, (*request).handle, e.serveForwardedRequest
+	ce.assignments.Warn, ce.handleRequest, ce.serveForwarded = e.log.Errorf, (*request).serveWithPanicRecovery, e.serveForwardedRequest
 	ce.reconciler.Go, ce.reconciler.Reconcile = e.broker.Go, ce.reconcileStreams
 	ce.subjects.NewThrottle, ce.subjects.MayBeLedBy = ce.newPublishThrottle, ce.mayBeLedBy
 	ce.rpc = rpc.NewEndpoint(rpc.Options{
@@ -103,12 +105,13 @@ func (e *Engine) startCluster() error {
 	ce.regrouper, ce.repeater = ce.newClusterMigrator(), &rpc.RequestRetrier{Broker: e.broker, System: e.system, Stop: ce.stop}
 	var err error
 	ce.node, err = cluster.Open(cluster.Options{
-		Server: e.opts.ServerName, System: e.system.Name(), ClusterSize: e.opts.ClusterSize, CountServers: e.opts.CountServers, Log: e.log, Place: ce.describeForPlacement,
+		Publisher: e.broker.NewPublisher(core.KindJetStream),
+		Server:    e.opts.ServerName, System: e.system.Name(), ClusterSize: e.opts.ClusterSize, CountServers: e.opts.CountServers, Log: e.log, Place: ce.localPlacementInfo,
 		Store:      file.Options{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "cluster"), Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.isFull},
 		Unsynced:   !e.opts.SyncAlways,
 		Send:       ce.rpc.SendRaftMessage,
 		Broadcast:  func(m []byte) { ce.rpc.Send(rpc.AnnounceSubject, m) },
-		Join:       ce.replicas.Join,
+		Join:       ce.replicas.HandleAddedToGroup,
 		OnLeftMeta: func() { ce.assignments.Clear(); ce.subjects.Clear(); ce.allAssigned.Store(false) }, OnDiskReverted: e.opts.Restart,
 		OnBecameLeader: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishMetaElected(st) }) },
 		OnCommitted: func(k meta.Key, rec *meta.Record) {
@@ -126,20 +129,20 @@ func (e *Engine) startCluster() error {
 	}
 	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.dedupe, Log: e.log, BlockedByMigration: ce.regrouper.BlocksStreamCreation, CheckLimits: e.checkAccountLimitsOnMetaLeader}
 	ce.placer.LoadPlacementInfo(ce.node)
-	ce.startedWithoutMeta = !ce.node.StartedWithMeta() && e.standby.savedLeader() == ""
+	ce.startedWithoutMeta = !ce.node.HadMetaGroupAtStartup() && e.standby.savedLeader() == ""
 	e.cluster.Store(ce)
 	ce.metaLeaderSeenAt.Store(time.Now().UnixNano())
-	if leader := e.standby.savedLeader(); leader != "" || !ce.node.StartedWithMeta() && !ce.node.State().Usable {
+	if leader := e.standby.savedLeader(); leader != "" || !ce.node.HadMetaGroupAtStartup() && !ce.node.State().Usable {
 		ce.recoveryPostponed.Store(true)
 		ce.recoveryPending.Store(true)
 		ce.workers.Go("jetstream held streams", func() { ce.recoverPostponedStreams(leader) })
-	} else if ce.node.StartedWithMeta() {
+	} else if ce.node.HadMetaGroupAtStartup() {
 		ce.restartCatchUp.begin()
 	}
 	if err := ce.rpc.Open(ce.node.HandleAnnouncement, ce.remoteUsage.HandleReport, ce.node); err != nil {
 		return errors.Join(err, ce.node.Close())
 	}
-	e.broker.SetStreams(&ce.subjects)
+	e.broker.SetStreamLocator(&ce.subjects)
 	return nil
 }
 
@@ -149,7 +152,7 @@ func (e *Engine) leaveCluster() {
 	if ce == nil {
 		return
 	}
-	e.broker.SetStreams(nil)
+	e.broker.SetStreamLocator(nil)
 	ce.reconciler.Stop()
 	if err := ce.node.Close(); err != nil {
 		e.log.Errorf("JetStream: close the meta store: %v", err)
@@ -159,8 +162,8 @@ func (e *Engine) leaveCluster() {
 	ce.workers.Wait()
 }
 
-// describeForPlacement returns the information that other servers need to place streams on this server.
-func (ce *clusterEngine) describeForPlacement() cluster.PlacementInfo {
+// localPlacementInfo returns the information that other servers need to place streams on this server.
+func (ce *clusterEngine) localPlacementInfo() cluster.PlacementInfo {
 	e := ce.engine
 	st, c := e.stats(), e.Capacity()
 	p := cluster.PlacementInfo{Cluster: e.opts.ClusterName, Tags: c.Tags, UniqueTagPrefix: e.opts.UniqueTag, Draining: ce.draining.Load(), DiskFull: e.reserve.isFull()}
@@ -170,7 +173,7 @@ func (ce *clusterEngine) describeForPlacement() cluster.PlacementInfo {
 		p.Streams += len(acc.unsortedStreams())
 	}
 	p.TooManyGroups = e.opts.Limits.MaxHAAssets > 0 && st.HAAssets > e.opts.Limits.MaxHAAssets
-	p.StreamsLed, p.PendingMigrations = ce.replicas.CountLedStreams(), ce.regrouper.CountWaitingReplicas()
+	p.StreamsLed, p.PendingMigrations = ce.replicas.CountLedStreams(), ce.regrouper.CountUnassignedReplicas()
 	if list := ce.obstacles.Load(); list != nil {
 		p.Obstacles = *list
 	}
@@ -185,12 +188,14 @@ func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.
 			ce.engine.serveForwardedRequest(p, f)
 			return nil, nil
 		})
+	case passMethod:
+		return decodeAndHandle(c, func(q *passedRequest) (bool, *api.Error) { return ce.servePassedRequest(p, q) })
 	case cluster.AssignMethod, cluster.UnassignMethod, cluster.EndFormingMethod:
 		return nil, ce.registrar.Serve(c)
 	case describeMethod:
 		return decodeAndHandle(c, func(q *describeStreamsRequest) (any, *api.Error) { return ce.describeStreams(q), nil })
 	case rpc.UsageMethod:
-		return decodeAndHandle(c, func(account *string) (any, *api.Error) { return ce.usage(*account), nil })
+		return decodeAndHandle(c, func(account *string) (any, *api.Error) { return ce.localAccountUsage(*account), nil })
 	case orphansMethod:
 		return decodeAndHandle(c, func(q *orphanRequest) (any, *api.Error) { return ce.reportOrphans(q) })
 	case backlogMethod:
@@ -244,7 +249,7 @@ func (acc *account) assignStream(s *stream.Stream, c *api.StreamConfig) *api.Err
 }
 
 // unassignStream records in the meta group that a stream is deleted. The reply argument is the reply subject of the
-// delete request. On a standalone server unassign does nothing.
+// delete request. On a standalone server unassignStream does nothing.
 func (acc *account) unassignStream(s *stream.Stream, reply string) *api.Error {
 	if ce := acc.engine.cluster.Load(); ce != nil {
 		return ce.registrar.Unassign(acc.name, s.Name, streamID(s), reply)
@@ -261,8 +266,8 @@ func (e *Engine) unassignAllStreams(account string) (int, *api.Error) {
 // maintenanceInterval is how often a server does its periodic work for the cluster.
 const maintenanceInterval = time.Second
 
-// startClusterWork starts the cluster's background goroutines. It is called after the streams on disk have been opened.
-func (e *Engine) startClusterWork() {
+// startClusterGoroutines starts the cluster's background goroutines. It is called after the streams on disk have been opened.
+func (e *Engine) startClusterGoroutines() {
 	ce := e.cluster.Load()
 	if ce == nil {
 		return
@@ -290,7 +295,7 @@ func (ce *clusterEngine) maintain() {
 			acc.storedBytes.AddToReport(stored, acc.name, acc.accountingRules().Tiers)
 			acc.core.SetHasLeaderlessStream(ce.subjects.HasLeaderless(acc.name))
 		}
-		ce.remoteUsage.Publish(ce.rpc, stored, ce.node.State().OtherServers(ce.engine.opts.ServerName))
+		ce.remoteUsage.PublishLocalUsage(ce.rpc, stored, ce.node.State().OtherServers(ce.engine.opts.ServerName))
 		ce.obstacles.Store(new(ce.listMissingReplicaReasons()))
 		// metaHealthProblems is called only for its side effect of updating metaLeaderSeenAt.
 		ce.engine.metaHealthProblems()
@@ -303,7 +308,7 @@ func (ce *clusterEngine) maintain() {
 		}
 		current := ce.isMetaCurrent()
 		if current && !wasCurrent {
-			ce.retryPendingStreams()
+			ce.retryOutOfSyncStreams()
 		}
 		wasCurrent = current
 		if current && !ce.caughtUp.Load() && !ce.isStarting() && ce.reconciler.IsCaughtUp() { // all replicas are open by now
@@ -343,7 +348,7 @@ func (ce *clusterEngine) requestAssignment(s *stream.Stream) {
 	ce.allAssigned.Store(false)
 	// Normally only the stream's leader asks for the assignment. A replica without a leader also asks, because the
 	// other replicas may have lost their disks. [JC-95]
-	if !acc.isStreamLeader(s) && (acc.assignment(s.Name) != nil || !acc.replica(s).LacksLeader(cluster.ElectionTimeout)) {
+	if !acc.isStreamLeader(s) && (acc.assignment(s.Name) != nil || !acc.replica(s).HasBeenLeaderlessFor(cluster.ElectionTimeout)) {
 		return
 	}
 	acc.changeMu.Lock()
@@ -360,8 +365,8 @@ func (ce *clusterEngine) requestAssignment(s *stream.Stream) {
 	acc.markStreamOffline(s.Name, errors.Join(errStreamConflict, acc.closeStream(s)))
 }
 
-// recreateMemoryStream recreates a memory stream that was lost when this server stopped. The new stream is empty.
-// Without it, the old assignment would reserve the name for a stream that does not exist. The caller holds changeMu.
+// recreateMemoryStream creates an empty stream in place of a memory stream that was lost when this server stopped.
+// Otherwise the old assignment would reserve the name for a stream that does not exist. The caller holds changeMu.
 //
 // A stream with interest retention is deleted instead. Its consumers are lost too, so it would drop every message.
 func (acc *account) recreateMemoryStream(a *meta.Assignment) error {
@@ -369,14 +374,15 @@ func (acc *account) recreateMemoryStream(a *meta.Assignment) error {
 	var err *api.Error
 	if c.Retention == api.InterestRetention {
 		err = ce.registrar.Unassign(acc.name, c.Name, a.ID, "")
-	} else if _, err = acc.addStream(c, nil, meta.Precondition{Recreates: a.ID}); err != nil && errors.Is(err, api.ErrStreamNameExist) {
-		// A meta leader of an earlier version cannot replace a stream in one change.
+	} else if _, err = acc.addStream(c, nil, meta.AssignPrecondition{Recreates: a.ID}); err != nil && errors.Is(err, api.ErrStreamNameExist) {
+		// The meta leader may run an older midge, which cannot replace an assignment in one step. Delete the old
+		// assignment first, and then create the stream.
 		if err = ce.registrar.Unassign(acc.name, c.Name, a.ID, ""); err == nil {
-			_, err = acc.addStream(c, nil, meta.Precondition{})
+			_, err = acc.addStream(c, nil, meta.AssignPrecondition{})
 		}
 	}
-	// Wait until this server sees a new assignment, so that the reconciler does not act on the old one again. The wait
-	// also ends after a refusal caused by a concurrent change, because that change replaces the assignment too.
+	// Wait until this server sees the assignment change, so that the reconciler does not act on the old one again. Wait
+	// even after an error: the meta leader may have refused because another request has just changed the assignment.
 	ce.assignments.AwaitChanged(meta.Key{Account: acc.name, Stream: c.Name}, a)
 	if err != nil && acc.assignment(c.Name) == a {
 		return err
@@ -388,7 +394,7 @@ func (acc *account) recreateMemoryStream(a *meta.Assignment) error {
 // with an assigned stream.
 func (acc *account) findAssignmentConflict(s *stream.Stream) error {
 	ce := acc.engine.cluster.Load()
-	if ce == nil || ce.supersedesAssignedStreams(acc.name, s) {
+	if ce == nil || ce.mayReplaceConflictingStreams(acc.name, s) {
 		return nil
 	}
 	if a := ce.assignments.GetLive(acc.name, s.Name); a != nil && (a.ID != streamID(s) || !slices.Contains(a.Members, acc.engine.opts.ServerName)) {
@@ -412,7 +418,7 @@ func (e *Engine) isClusterConfigured() bool {
 // serves it. The request is skipped if the stream needs no new assignment, or if there is no meta leader.
 func (acc *account) assignRecoveredStream(s *stream.Stream) error {
 	ce := acc.engine.cluster.Load()
-	if ce == nil || acc.assignment(s.Name) != nil && !ce.supersedesAssignedStreams(acc.name, s) {
+	if ce == nil || acc.assignment(s.Name) != nil && !ce.mayReplaceConflictingStreams(acc.name, s) {
 		return nil
 	}
 	if _, known := ce.registrar.Leader(); !known {
@@ -452,7 +458,7 @@ func (ce *clusterEngine) recoverPostponedStreams(leader string) {
 	for k := range ce.assignments.All() {
 		ce.reconciler.Add(k)
 	}
-	ce.retryPendingStreams()
+	ce.retryOutOfSyncStreams()
 }
 
 // closeStream stops a stream and closes its store. Its files stay.
@@ -466,13 +472,13 @@ func (acc *account) stopStream(s *stream.Stream) {
 	acc.leaveGroup(s, false)
 	s.StopSources()
 	s.StopServing()
-	s.EndPulls()
+	s.EndPullsForShutdown()
 	s.Stop()
 	for _, c := range s.SortedConsumers() {
 		// Close the consumer, or other servers would keep routing its pull requests to this server.
 		c.Close()
 	}
-	s.ReleaseUsage()
+	s.ReleaseStorageUsage()
 	acc.mu.Lock()
 	delete(acc.streams, s.Name)
 	acc.mu.Unlock()

@@ -46,14 +46,15 @@ func (r *request) listAlternates(stream string) (list []api.StreamAlternate) {
 	return list
 }
 
-// awaitMirrorKnownToOrigin is called after the stream with configuration c was created or deleted. If that stream is a
-// mirror, it waits until the servers of the origin know, so that the origin's next stream info has the right
-// alternates.
+// awaitMirrorKnownToOrigin waits until the servers of a mirror's origin stream have learned that the mirror was created
+// or deleted. The origin's next stream info then lists the right alternates. c is the configuration of the created or
+// deleted stream; if that stream is not a mirror, there is no wait.
 func (acc *account) awaitMirrorKnownToOrigin(c *api.StreamConfig) {
 	if c.Mirror == nil || c.Mirror.External != nil {
 		return
 	}
 	if origin := acc.assignment(c.Mirror.Name); origin.IsLive() {
-		_ = acc.engine.cluster.Load().registrar.AwaitApplied(origin.Members...) // the change itself has succeeded
+		// Ignore a failed wait, because the mirror has been created or deleted regardless.
+		_ = acc.engine.cluster.Load().registrar.AwaitMetaApplied(origin.Members...)
 	}
 }

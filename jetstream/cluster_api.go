@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"cmp"
+	"errors"
 	"path"
 	"slices"
 	"strings"
@@ -42,39 +43,95 @@ func (r *request) shouldRespondLocally() (bool, *api.Error) {
 	if ce == nil {
 		return true, nil
 	}
-	if r.isOutdated(ce) {
+	if r.wasStreamRecreated(ce) {
 		return false, nil
 	}
-	if r.needsRepeater && (r.isReadOnly() || api.IsRepeatable(r.endpoint.typ)) {
+	if r.needsRepeater && r.isRepeatable() {
 		ce.repeater.RetryUntilResponse(rpc.Message{Subject: r.subject, Reply: r.reply, Header: r.header, Payload: r.payload})
 	}
 	r.needsRepeater = false
 	scope := r.streamName()
 	// Two requests are duplicates if they have the same reply subject and the same scope. The scope is normally the
-	// stream's name. For a create request it is the list of online servers, because the server chosen for the stream
-	// may leave. The list then changes, and a repeated request is executed again.
+	// stream's name. A create request, however, must run again if the server chosen for the new stream goes offline. Its
+	// scope is therefore the list of online servers: once that list changes, a retry no longer counts as a duplicate.
 	if scope == "" && r.endpoint.typ == "stream_create" && !r.MustRespond {
 		scope = strings.Join(ce.node.State().OtherServers(r.engine.opts.ServerName), ".") + "."
 	}
 	ours, err := r.shouldRespond(ce)
-	return ours && ce.dedupe.Admit(r.reply, scope, r.MayBeDuplicate, r.arrived), err
+	if !ours {
+		return false, err
+	}
+	r.dedupeKey = r.keyForDedupe(scope)
+	return ce.dedupe.Admit(r.dedupeKey, r.MayBeDuplicate, r.arrived), err
+}
+
+// keyForDedupe returns the key that identifies the request within a scope.
+func (r *request) keyForDedupe(scope string) rpc.RequestKey {
+	k := rpc.RequestKey{Reply: r.reply, Scope: scope}
+	if r.endpoint.typ != "stream_delete" { // cluster.Registrar also admits deletes, and knows only the reply and the stream
+		k.Digest = rpc.DigestRequest(r.subject, r.payload)
+	}
+	return k
+}
+
+// lostResponseDelay is the time after which the retry of a read is executed again. An earlier retry has probably crossed the
+// response. A later one means that the response was lost, for example with a route.
+const lostResponseDelay = time.Second
+
+// isRepeatable reports whether it is harmless to execute the request twice.
+func (r *request) isRepeatable() bool { return r.isReadOnly() || api.IsRepeatable(r.endpoint.typ) }
+
+// passToNextLeader leaves a request to the stream's next leader, if the request has failed with err because this server lost
+// the leadership after accepting it. It then sets r.responded. A request that may have taken effect is passed on only if it
+// is repeatable. [JC-23]
+func (r *request) passToNextLeader(err *api.Error) {
+	if err == nil || r.responded || !errors.Is(err, api.ErrClusterNotAvail) || r.target == nil || !r.isRepeatable() && err != errNotExecuted {
+		return
+	}
+	ce, rep, a := r.engine.cluster.Load(), r.account.replica(r.target), r.account.assignment(r.target.Name)
+	if rep == nil || !a.IsReplicated() {
+		return
+	}
+	leadership := rep.Leadership()
+	if leadership.Leads {
+		return
+	}
+	ce.dedupe.ReadmitAfter(r.dedupeKey, 0) // this server may be the one to respond after all
+	if r.isRepeatable() {
+		// Any later leader may execute this request, of any version. Another goroutine serves the held request, while the
+		// caller still uses r.
+		held := *r
+		held.call, held.target, held.arrived, held.wasPassed = nil, nil, time.Time{}, false
+		r.responded = held.delayUntilLeaderElected(ce, a, leadership)
+	}
+	if r.term != 0 && r.term == leadership.LastTerm.Number && r.passToSuccessor(ce, leadership.LastTerm, !r.responded) {
+		r.responded = true
+	}
+}
+
+// errorOfCall returns the API error for a failed stream.Stream.Call. base describes the operation.
+func errorOfCall(base *api.Error, failed error) *api.Error {
+	if errors.Is(failed, stream.ErrFollower) {
+		return errNotExecuted
+	}
+	return base.With(failed)
 }
 
 // maxHeldRequests is the maximum number of requests that may be waiting for a leader.
 const maxHeldRequests = 1000
 
-// electionWait returns how long a request may wait for an election. The since argument is the time at which the leader
+// maxWaitForElection returns how long a request may wait for an election. The since argument is the time at which the leader
 // was lost. The result is 0 if the election should have ended by now.
-func electionWait(since time.Time) time.Duration {
+func maxWaitForElection(since time.Time) time.Duration {
 	if time.Since(since) > cluster.ElectionTimeout {
 		return 0
 	}
 	return cluster.ElectionTimeout
 }
 
-// holdRequest delays a request until findServer returns the server that should handle it, but no longer than maxWait.
+// delayUntilResponderKnown delays a request until findServer returns the server that should handle it, but no longer than maxWait.
 // It returns false if the request cannot be held: either it was held before, or too many requests are being held.
-func (ce *clusterEngine) holdRequest(r *request, maxWait time.Duration, findServer func() (server string, known bool)) bool {
+func (ce *clusterEngine) delayUntilResponderKnown(r *request, maxWait time.Duration, findServer func() (server string, known bool)) bool {
 	if r.wasHeld || maxWait == 0 || ce.numHeldRequests.Load() >= maxHeldRequests {
 		return false
 	}
@@ -89,12 +146,12 @@ func (ce *clusterEngine) holdRequest(r *request, maxWait time.Duration, findServ
 				return
 			}
 		}
-		if r.hasReceivedResponse() {
+		if r.wasAnsweredByOtherServer() {
 			return
 		}
 		r.publisher = ce.engine.broker.NewPublisher(core.KindJetStream)
 		if !known || leader == ce.engine.opts.ServerName {
-			r.handle()
+			r.serveWithPanicRecovery()
 		} else if err := r.forward(leader, forwardingInfo{StreamName: r.StreamName, MayBeDuplicate: true, HeldForStreamID: r.HeldForStreamID}); err != nil {
 			ce.engine.log.Warnf("JetStream: %v", err)
 		}
@@ -103,16 +160,16 @@ func (ce *clusterEngine) holdRequest(r *request, maxWait time.Duration, findServ
 	return true
 }
 
-// hasReceivedResponse reports whether a request from a client of this server has already received its response from another
+// wasAnsweredByOtherServer reports whether a request from a client of this server has already received its response from another
 // server.
-func (r *request) hasReceivedResponse() bool {
+func (r *request) wasAnsweredByOtherServer() bool {
 	return r.fromLocalClient && strings.HasPrefix(r.reply, protocol.ServiceReplyPrefix) && !r.engine.system.AwaitsResponse([]byte(r.reply))
 }
 
-// isOutdated reports whether the request's stream was deleted and created again while the request was held. Such a
+// wasStreamRecreated reports whether the request's stream was deleted and created again while the request was held. Such a
 // request must be dropped: the old stream's leader may have responded to it long ago, and a delete or purge must not
 // hit the new stream.
-func (r *request) isOutdated(ce *clusterEngine) bool {
+func (r *request) wasStreamRecreated(ce *clusterEngine) bool {
 	if r.HeldForStreamID == "" || r.account == nil {
 		return false
 	}
@@ -120,9 +177,9 @@ func (r *request) isOutdated(ce *clusterEngine) bool {
 	return s != nil && streamID(s) != r.HeldForStreamID || a != nil && a.ID != r.HeldForStreamID
 }
 
-// placeStream chooses the server for a new stream and forwards the request to that server. It returns false if this
+// placeStreamAndForward chooses the server for a new stream and forwards the request to that server. It returns false if this
 // server should create the stream itself. [JC-30]
-func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
+func (r *request) placeStreamAndForward(c *api.StreamConfig) (bool, *api.Error) {
 	ce := r.engine.cluster.Load()
 	if ce == nil || r.MustRespond || r.StreamName != "" || c.Replicas < 0 || c.Replicas > api.MaxReplicas {
 		return r.awaitOldStreamRemoval(c.Name) // this server creates the stream, or refuses an invalid configuration
@@ -153,11 +210,12 @@ func (r *request) placeStream(c *api.StreamConfig) (bool, *api.Error) {
 	return true, r.forward(r.Servers[0], forwardingInfo{MustRespond: true, Servers: r.Servers, ReplacesStreamID: r.ReplacesStreamID, TombstoneKnown: true})
 }
 
-// awaitAssignments waits until this server knows all stream changes that have been acknowledged, so that it validates
-// a configuration against the current streams. On a standalone server it does nothing. [JC-24]
-func (e *Engine) awaitAssignments() *api.Error {
+// awaitMetaCatchUp waits until this server has applied every acknowledged change to the stream assignments. A
+// configuration can then be validated against an up-to-date list of streams. On a standalone server it does nothing.
+// [JC-24]
+func (e *Engine) awaitMetaCatchUp() *api.Error {
 	if ce := e.cluster.Load(); ce != nil {
-		return ce.registrar.AwaitApplied(e.opts.ServerName)
+		return ce.registrar.AwaitMetaApplied(e.opts.ServerName)
 	}
 	return nil
 }
@@ -179,15 +237,15 @@ func (r *request) forwardToAssignedStream(c *api.StreamConfig) *api.Error {
 		return errNotOnDisk
 	}
 	r.forwardingInfo = forwardingInfo{}
-	if done, err := r.placeStream(c); done {
+	if done, err := r.placeStreamAndForward(c); done {
 		return err
 	}
 	return api.ErrClusterNotAvail // the reconciler is about to open the stream on this server
 }
 
 // awaitOldStreamRemoval delays a create request until this server has removed the deleted stream of the same name.
-// Without the wait, the request would mistake the deleted stream for an existing one. After a timeout, the results are
-// true (the request is finished) and the error for the client.
+// Without the wait, the request would mistake the deleted stream for an existing one. It returns (false, nil) once the
+// request may proceed. On a timeout it returns true and the error to send to the client.
 func (r *request) awaitOldStreamRemoval(name string) (bool, *api.Error) {
 	for deadline := time.Now().Add(rpc.Timeout); r.ReplacesStreamID != "" && !r.account.isDeletionReconciled(name, r.ReplacesStreamID); {
 		if time.Now().After(deadline) || !r.account.sleep(time.Millisecond) {
@@ -200,7 +258,7 @@ func (r *request) awaitOldStreamRemoval(name string) (bool, *api.Error) {
 // isDeletionReconciled reports whether this server knows that the stream with the given ID is deleted, and no longer
 // has the stream, either open or offline.
 func (acc *account) isDeletionReconciled(name, id string) bool {
-	if a := acc.assignment(name); a == nil || !a.RecordsDeletionOf(id) {
+	if a := acc.assignment(name); a == nil || !a.ShowsStreamDeleted(id) {
 		if ce := acc.engine.cluster.Load(); a != nil && a.ID == id || ce != nil && !ce.isMetaCurrent() {
 			return false
 		}
@@ -213,7 +271,7 @@ func (acc *account) isDeletionReconciled(name, id string) bool {
 	}
 	acc.changeMu.Lock() // the reconciler may be removing it
 	defer acc.changeMu.Unlock()
-	stored, _ := layout.ReadStored(acc.engine.opts.FS, path.Join(acc.directory(), name), acc.name)
+	stored, _ := layout.ReadStoredStream(acc.engine.opts.FS, path.Join(acc.directory(), name), acc.name)
 	return stored.ID != id
 }
 
@@ -313,8 +371,8 @@ func (acc *account) streamListEntries(names []string) (list []*api.StreamInfo, m
 	return list, missing
 }
 
-// usage returns an account's usage on this server.
-func (ce *clusterEngine) usage(account string) (u rpc.Usage) {
+// localAccountUsage returns an account's usage on this server.
+func (ce *clusterEngine) localAccountUsage(account string) (u rpc.Usage) {
 	if acc := ce.engine.account(account); acc != nil {
 		u.Usage = acc.localUsage(0)
 		for tier := 1; tier <= api.MaxReplicas && acc.accountingRules().Tiers; tier++ {

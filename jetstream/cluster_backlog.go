@@ -46,17 +46,21 @@ func (ce *clusterEngine) lacksLeader(account, name string) bool {
 	return ce.lacksMajority(a.Members)
 }
 
-// mayBeLedBy implements core.StreamInfo.MayBeLedBy. It rules a server out only if the stream cannot elect a leader,
-// because this server may be the last to learn the result of an election.
+// mayBeLedBy reports whether the given server might be the stream's leader. This server may not have heard of the latest
+// election yet, so the result is always true while the stream is able to elect a leader. It implements
+// core.StreamInfo.MayBeLedBy.
 func (ce *clusterEngine) mayBeLedBy(account, name, server string) bool {
 	a := ce.assignments.GetLive(account, name)
 	if a == nil || !ce.lacksMajority(a.Members) || !ce.lacksLeader(account, name) {
 		return true
 	}
 	if server == "" {
-		return !slices.Contains(a.Members, ce.engine.opts.ServerName) // a stream's servers are all in one cluster
+		// An empty name stands for a server in another cluster. All replicas of a stream are in one cluster, so such a
+		// server cannot be the leader if this server has a replica.
+		return !slices.Contains(a.Members, ce.engine.opts.ServerName)
 	}
-	// A server that counts as offline but still has a route may only be slow, and store the message later.
+	// A member that seems to be offline may only be slow. It could still be the leader, and store a forwarded message
+	// later.
 	return slices.Contains(a.Members, server) && !ce.node.State().IsPresent(server)
 }
 
@@ -95,7 +99,7 @@ func (ce *clusterEngine) findLeaderInboxBacklog(k meta.Key, leader string) (stre
 	}
 	if leader != "" {
 		// The request travels on a different connection than the messages, and must not overtake them.
-		ce.engine.broker.AwaitRoutesTo(leader, routeTimeout)
+		ce.engine.broker.PingServerAndWait(leader, routeTimeout)
 		return ce.requestInboxBacklog(k, []string{leader})
 	}
 	servers := slices.Clone(a.Members)

@@ -24,15 +24,19 @@ func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 	s, err := r.findStream(3)
 	rep := r.account.replica(s)
 	if err == nil && len(r.tokens) > 4 {
-		replicas := 0
+		replicas, leads := 0, true
 		failed := s.Inspect(func() {
+			leads = s.IsLeader()
 			if c := s.Consumer(r.tokens[4]); c != nil {
 				replicas = max(c.Config().Copies(s.Config()), 1)
 			}
 		})
-		if failed != nil || replicas == 0 {
+		switch {
+		case !leads:
+			return errNotExecuted
+		case failed != nil || replicas == 0:
 			return api.ErrConsumerNotFound
-		} else if replicas == 1 {
+		case replicas == 1:
 			rep = nil
 		}
 	}
@@ -96,7 +100,7 @@ func (acc *account) publishQuorumLost(rep *replica.Replica) {
 	ev := events.ElectionAdvisory{Stream: rep.Stream.Name, Replicas: acc.describeReplicas(rep, true)}
 	acc.warnQuorumLost(rep)
 	acc.publishElectionAdvisory("QUORUM_LOST", &ev)
-	err := layout.EachConsumer(acc.engine.opts.FS, rep.Stream.Dir, func(n layout.ConsumerRecord) {
+	err := rep.Stream.EachStoredConsumer(func(n layout.ConsumerRecord) {
 		ev.Consumer = n.Name
 		acc.publishElectionAdvisory("QUORUM_LOST", &ev)
 	})
@@ -126,12 +130,12 @@ func (acc *account) warnQuorumLost(rep *replica.Replica) {
 	cause := fmt.Sprintf("these of its servers are offline or have lost their disks: %q", missing)
 	ways := "bring its servers back with their disks, or "
 	switch {
-	case rep.IsPlaceholder():
+	case rep.IsNotYetVoter():
 		cause = fmt.Sprintf("this server has not got its data yet; it is assigned to %q", a.Members)
 		ways += "follow the log of one that has the data"
 	case len(missing) == 0:
 		cause, ways = fmt.Sprintf("all its servers are online: %q", a.Members), "see their logs and /healthz"
-	case hasMetaLeader && assigned && a.StreamConfig.Replicas <= 2 && rep.LostOtherReplica() != "":
+	case hasMetaLeader && assigned && a.StreamConfig.Replicas <= 2 && rep.OtherReplicaIfLost() != "":
 		ways += "continue with one replica, which loses nothing (nats stream edit " + name + " --replicas 1)"
 	default:
 		ways += "continue without them (midge js rescue " + name + " --account " + acc.name + ")"

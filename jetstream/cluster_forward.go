@@ -29,10 +29,10 @@ type forwardingInfo struct {
 	Servers []string `json:"servers,omitempty"`
 	// ReplacesStreamID is the ID of a deleted stream of the same name, which the receiver may still have.
 	ReplacesStreamID string `json:"replaces,omitempty"`
-	// TombstoneKnown is set if the sender has filled in ReplacesStreamID, possibly with "". Older versions of midge do
-	// not. If it is set, the meta leader compares ReplacesStreamID with the ID in the name's deletion record
-	// (tombstone). A different ID shows that the new stream has already been created and deleted, so the meta leader
-	// refuses to create it again.
+	// TombstoneKnown is set if ReplacesStreamID is valid, even when empty. Older versions of midge do not set it. It
+	// keeps a delayed create request from bringing a deleted stream back. The meta leader compares ReplacesStreamID with
+	// the ID in the latest deletion record (tombstone) for the stream's name. If they differ, the stream was created and
+	// deleted in the meantime, and the meta leader refuses the request.
 	TombstoneKnown bool `json:"vacant,omitempty"`
 	// StreamName is the name of the replicated stream whose leader must respond. It may be "" if the request's subject
 	// names the stream.
@@ -49,30 +49,38 @@ type forwardingInfo struct {
 
 // precondition returns the condition that the meta leader checks before it assigns the new stream. It applies to
 // forwarded create requests.
-func (f *forwardingInfo) precondition() meta.Precondition {
+func (f *forwardingInfo) precondition() meta.AssignPrecondition {
 	if !f.TombstoneKnown {
-		return meta.Precondition{}
+		return meta.AssignPrecondition{}
 	}
-	return meta.Precondition{TombstoneID: &f.ReplacesStreamID}
+	return meta.AssignPrecondition{TombstoneID: &f.ReplacesStreamID}
 }
 
 // forward forwards the request to another server.
 func (r *request) forward(server string, h forwardingInfo) *api.Error {
-	f := &forwardedRequest{r.clientAccount.Name(), r.subject, r.reply, r.header, r.payload, r.clientInfo, h}
-	if err := r.engine.cluster.Load().rpc.Notify(server, serveMethod, f); err != nil {
+	if err := r.engine.cluster.Load().rpc.Notify(server, serveMethod, r.toForwarded(h)); err != nil {
 		return api.ErrStreamCreate.With(err)
 	}
 	r.responded = true
 	return nil
 }
 
+// toForwarded returns the request in the form in which it is sent to another server.
+func (r *request) toForwarded(h forwardingInfo) *forwardedRequest {
+	return &forwardedRequest{r.clientAccount.Name(), r.subject, r.reply, r.header, r.payload, r.clientInfo, h}
+}
+
 // serveForwardedRequest handles a request that another server has forwarded.
 func (e *Engine) serveForwardedRequest(p *core.Publisher, f *forwardedRequest) {
-	r := &request{
+	e.newForwardedRequest(p, f).serveWithPanicRecovery()
+}
+
+// newForwardedRequest is the inverse of request.toForwarded.
+func (e *Engine) newForwardedRequest(p *core.Publisher, f *forwardedRequest) *request {
+	return &request{
 		engine: e, accountName: f.Account, subject: f.Subject, tokens: strings.Split(strings.TrimPrefix(f.Subject, api.Prefix), "."),
 		reply: f.Reply, header: f.Header, payload: f.Payload, clientInfo: f.Info, publisher: p, forwardingInfo: f.forwardingInfo,
 	}
-	r.handle()
 }
 
 // eachStreamConfig calls f with the configuration of each stream of the account, on any server, until f returns false.

@@ -53,12 +53,12 @@ func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig
 	return nil
 }
 
-// scalesDownToRemainingReplica reports whether the request scales a stream from two replicas down to one after the
+// isScaleDownToSurvivingReplica reports whether the request scales a stream from two replicas down to one after the
 // other replica was lost. Such an update needs no leader, because in a group of two, each replica has every
 // acknowledged message.
-func (r *request) scalesDownToRemainingReplica(rep *replica.Replica, a *meta.Assignment) bool {
+func (r *request) isScaleDownToSurvivingReplica(rep *replica.Replica, a *meta.Assignment) bool {
 	var q api.StreamRequest
-	return r.decode(&q) == nil && q.Replicas <= 1 && a.StreamConfig.Replicas <= 2 && rep.LostOtherReplica() != ""
+	return r.decode(&q) == nil && q.Replicas <= 1 && a.StreamConfig.Replicas <= 2 && rep.OtherReplicaIfLost() != ""
 }
 
 // assignToServers records in the meta group which servers should have a stream.
@@ -100,7 +100,7 @@ func (acc *account) placeUpdatedStream(s *stream.Stream, a *meta.Assignment, nex
 		return nil, api.ErrStreamMoveInProgress
 	}
 	ce := acc.engine.cluster.Load()
-	return ce.placer.ChooseForUpdate(ce.node.State(), a, next, acc.engine.opts.ServerName)
+	return ce.placer.ChooseServersForUpdate(ce.node.State(), a, next, acc.engine.opts.ServerName)
 }
 
 // comparePlacement reports whether an update changes a stream's placement (moved), and whether it changes the number of
@@ -112,8 +112,8 @@ func comparePlacement(old, next *api.StreamConfig) (moved, scaled bool) {
 // isMoving reports whether a stream's replicas do not match its assignment yet.
 func (acc *account) isMoving(s *stream.Stream, a *meta.Assignment) bool {
 	rep := acc.replica(s)
-	// A stream without a local replica has not bootstrapped its Raft group yet, and a stream scaled down to one server
-	// must dissolve its group. In both cases, work remains if the assignment names a group.
+	// Handle a stream that has no Raft group here, or that is assigned to a single server. If its assignment names a
+	// group, the stream is still changing: the group has yet to be bootstrapped (scaling up) or dissolved (scaling down).
 	if rep == nil || len(a.Members) == 1 && a.StreamConfig.Replicas <= 1 {
 		return a.Group != ""
 	}
@@ -151,10 +151,10 @@ func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 	if !a.IsLive() { // this server is rejoining the meta group
 		return api.ErrClusterNotAvail
 	}
-	if !slices.ContainsFunc(a.Members, cluster.MatchServer(q)) {
+	if !slices.ContainsFunc(a.Members, cluster.NewServerMatcher(q)) {
 		return api.ErrClusterPeerNotMember
 	}
-	servers, err := ce.placer.PlaceWithout(ce.node.State(), a, cluster.MatchServer(q))
+	servers, err := ce.placer.PlaceWithoutLeavingServers(ce.node.State(), a, cluster.NewServerMatcher(q))
 	if err == nil {
 		err = acc.moveStreamTo(&s, a, servers)
 	}
@@ -165,7 +165,7 @@ func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 // moveStreamTo moves a stream to other servers without changing its configuration. The caller holds changeMu.
 func (acc *account) moveStreamTo(s **stream.Stream, a *meta.Assignment, servers []string) *api.Error {
 	from := &meta.PreviousPlacement{Members: a.Members, Placement: a.StreamConfig.Placement}
-	return acc.runWithDiskFallback(s, func() *api.Error { return acc.assignToServers(*s, a, (*s).Config(), servers, from) })
+	return acc.applyChangeMovingToDiskIfNeeded(s, func() *api.Error { return acc.assignToServers(*s, a, (*s).Config(), servers, from) })
 }
 
 // moveStream handles ACCOUNT.STREAM.MOVE. [JC-39]
@@ -188,7 +188,7 @@ func moveStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 		return api.ErrStreamMoveInProgress
 	}
 	q.Server = cmp.Or(q.Server, r.engine.opts.ServerName)
-	servers, err := ce.placer.ChooseForMove(ce.node.State(), a, &q)
+	servers, err := ce.placer.ChooseServersForMove(ce.node.State(), a, &q)
 	if err == nil {
 		err = acc.moveStreamTo(&s, a, servers)
 	}
@@ -267,7 +267,7 @@ func removeServer(r *request, resp *api.SuccessResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	err = r.engine.cluster.Load().registrar.RemoveServer(cluster.MatchServer(q))
+	err = r.engine.cluster.Load().registrar.RemoveServer(cluster.NewServerMatcher(q))
 	resp.Success = err == nil
 	return err
 }
@@ -278,7 +278,7 @@ func readmitServer(r *request, resp *api.SuccessResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	err = r.engine.cluster.Load().registrar.ReadmitServer(cluster.MatchServer(q))
+	err = r.engine.cluster.Load().registrar.ReadmitServer(cluster.NewServerMatcher(q))
 	resp.Success = err == nil
 	return err
 }
@@ -291,11 +291,11 @@ func evacuateServer(r *request, resp *api.SuccessResponse) *api.Error {
 		return err
 	}
 	ce := r.engine.cluster.Load()
-	if !slices.ContainsFunc(ce.node.State().Members, cluster.MatchServer(q)) {
+	if !slices.ContainsFunc(ce.node.State().Members, cluster.NewServerMatcher(q)) {
 		return api.ErrClusterServerNotMember
 	}
 	for k, a := range ce.assignments.All() {
-		if slices.ContainsFunc(a.Members, cluster.MatchServer(q)) {
+		if slices.ContainsFunc(a.Members, cluster.NewServerMatcher(q)) {
 			subject := api.Prefix + "STREAM.PEER.EVACUATE." + k.Stream
 			ce.forwardToMembers(r.publisher, a, &forwardedRequest{Account: k.Account, Subject: subject, Payload: r.payload, forwardingInfo: forwardingInfo{MustRespond: a.Group == ""}})
 		}

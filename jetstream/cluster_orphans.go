@@ -255,7 +255,7 @@ func (acc *account) assignOrphan(o *orphanReplica, servers []string) {
 		ID: streamID(s), Members: servers, Created: o.Created, BootstrapServer: e.opts.ServerName, StoreIdentity: o.identity,
 		Group: fmt.Sprintf("S-%s-r%08x", streamID(s), crc32.ChecksumIEEE([]byte(o.group))),
 	}
-	if err := s.Save(o.config); err != nil {
+	if err := s.SaveConfig(o.config); err != nil {
 		e.log.Errorf("JetStream stream '%s > %s': assign it again: %v", acc.name, name, err)
 		return
 	}

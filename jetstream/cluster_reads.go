@@ -41,15 +41,15 @@ const (
 	interestTimeout = 500 * time.Millisecond
 )
 
-// heldDirectGets contains the direct gets that are waiting for an up-to-date replica. Each queue has one goroutine,
+// delayedDirectGets contains the direct gets that are waiting for an up-to-date replica. Each queue has one goroutine,
 // which searches for a replica on behalf of all gets in the queue.
-type heldDirectGets struct {
+type delayedDirectGets struct {
 	mu     sync.Mutex // guards the fields below
 	queues map[directGetQueueKey][]*stream.DirectGet
 	count  int // number of held gets, including those that are popped but not finished
 }
 
-// directGetQueueKey identifies a queue in heldDirectGets. Gets that require a request to the meta leader have a queue
+// directGetQueueKey identifies a queue in delayedDirectGets. Gets that require a request to the meta leader have a queue
 // of their own, so that the other gets for the stream do not wait for that request.
 type directGetQueueKey struct {
 	meta.Key
@@ -60,7 +60,7 @@ type directGetQueueKey struct {
 
 // push adds g to a queue. It returns ok = false if there is no space for g. It returns first = true if the queue is
 // new, in which case the caller must start a goroutine for the queue.
-func (h *heldDirectGets) push(k directGetQueueKey, g *stream.DirectGet) (ok, first bool) {
+func (h *delayedDirectGets) push(k directGetQueueKey, g *stream.DirectGet) (ok, first bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.count >= maxHeldReads {
@@ -78,7 +78,7 @@ func (h *heldDirectGets) push(k directGetQueueKey, g *stream.DirectGet) (ok, fir
 // popAll removes and returns all direct gets in a queue. It deletes a queue that was already empty. The done argument
 // is the number of gets that the caller has finished since its last call. Those gets stop counting against
 // maxHeldReads.
-func (h *heldDirectGets) popAll(k directGetQueueKey, done int) []*stream.DirectGet {
+func (h *delayedDirectGets) popAll(k directGetQueueKey, done int) []*stream.DirectGet {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.count -= done
@@ -89,9 +89,9 @@ func (h *heldDirectGets) popAll(k directGetQueueKey, done int) []*stream.DirectG
 	return gets
 }
 
-// holdDirectGet holds a direct get that the local replica cannot serve yet, and reports whether it held the get. A get
+// delayDirectGet holds a direct get that the local replica cannot serve yet, and reports whether it held the get. A get
 // is held at most once.
-func (e *Engine) holdDirectGet(g *stream.DirectGet) bool {
+func (e *Engine) delayDirectGet(g *stream.DirectGet) bool {
 	ce := e.cluster.Load()
 	if ce == nil || g.HasWaited {
 		return false
@@ -104,7 +104,7 @@ func (e *Engine) holdDirectGet(g *stream.DirectGet) bool {
 		ce.engine.workers.Go("jetstream held reads", func() {
 			p := ce.engine.broker.NewPublisher(core.KindJetStream)
 			for gets := ce.heldReads.popAll(k, 0); len(gets) > 0; gets = ce.heldReads.popAll(k, len(gets)) {
-				ce.dispatchHeldDirectGets(p, k, gets)
+				ce.dispatchDelayedDirectGets(p, k, gets)
 				p.EndBatch()
 			}
 		})
@@ -112,9 +112,9 @@ func (e *Engine) holdDirectGet(g *stream.DirectGet) bool {
 	return ok
 }
 
-// dispatchHeldDirectGets passes each held get to a replica that has reached the get's position, or refuses the get if
+// dispatchDelayedDirectGets passes each held get to a replica that has reached the get's position, or refuses the get if
 // there is no such replica.
-func (ce *clusterEngine) dispatchHeldDirectGets(p *core.Publisher, k directGetQueueKey, gets []*stream.DirectGet) {
+func (ce *clusterEngine) dispatchDelayedDirectGets(p *core.Publisher, k directGetQueueKey, gets []*stream.DirectGet) {
 	needs := gets[0].MinPosition
 	for _, g := range gets {
 		if needs.Before(g.MinPosition) {
@@ -123,9 +123,9 @@ func (ce *clusterEngine) dispatchHeldDirectGets(p *core.Publisher, k directGetQu
 	}
 	found := ce.findCaughtUpReplica(k, needs)
 	for _, g := range gets {
-		// The position in found is the stream leader's in two cases: if the meta leader had to be asked, or if that
-		// position is lower than the one this get requires. No replica is ahead of the leader, so require only the
-		// leader's position.
+		// A get may require a position that no replica will reach: one in a deleted stream of the same name
+		// (k.needsMetaLeader), or one beyond the stream leader's. In both cases the search has returned the leader's
+		// position. No replica is ahead of the leader, so require that position instead.
 		if found != nil && (k.needsMetaLeader || found.Position.Before(g.MinPosition)) {
 			g.MinPosition = found.Position
 		}
@@ -138,7 +138,7 @@ func (ce *clusterEngine) dispatchHeldDirectGets(p *core.Publisher, k directGetQu
 				continue
 			}
 		}
-		g.Refuse(p)
+		g.RespondNoCurrentReplica(p)
 	}
 }
 
@@ -152,7 +152,7 @@ func (ce *clusterEngine) localReplica(k meta.Key) *stream.Stream {
 
 // localReplicaIfCaughtUp returns this server's replica of a stream if the replica has reached the given position, and
 // nil otherwise.
-func (ce *clusterEngine) localReplicaIfCaughtUp(k meta.Key, at core.Position) *stream.Stream {
+func (ce *clusterEngine) localReplicaIfCaughtUp(k meta.Key, at core.StreamPosition) *stream.Stream {
 	if s := ce.localReplica(k); s != nil && s.HasReached(at) {
 		return s
 	}
@@ -162,20 +162,20 @@ func (ce *clusterEngine) localReplicaIfCaughtUp(k meta.Key, at core.Position) *s
 // replicaPositionRequest asks a server whether its replica of a stream has reached a position, and so can serve the
 // direct gets that require that position.
 type replicaPositionRequest struct {
-	Key         meta.Key      `json:"key"`
-	MinPosition core.Position `json:"needs"`
+	Key         meta.Key            `json:"key"`
+	MinPosition core.StreamPosition `json:"needs"`
 }
 
 // replicaPositionResponse is the response to a replicaPositionRequest from a server that has reached the position.
 type replicaPositionResponse struct {
-	Server   string        `json:"server"`
-	Position core.Position `json:"position"`
+	Server   string              `json:"server"`
+	Position core.StreamPosition `json:"position"`
 }
 
 // findCaughtUpReplica searches for a replica that has reached the position given by the needs argument. It returns the
 // first such server, possibly this one, and its position. It returns nil if the stream is deleted or the search times
 // out.
-func (ce *clusterEngine) findCaughtUpReplica(k directGetQueueKey, needs core.Position) *replicaPositionResponse {
+func (ce *clusterEngine) findCaughtUpReplica(k directGetQueueKey, needs core.StreamPosition) *replicaPositionResponse {
 	ctx, cancel := context.WithTimeout(context.Background(), heldReadTimeout)
 	defer cancel()
 	canceled := func() bool { return ctx.Err() != nil || !ce.engine.isStarted() }
@@ -259,9 +259,9 @@ func (ce *clusterEngine) requestReplicaPosition(server string, q *replicaPositio
 // reportReplicaPosition handles positionReachedMethod: it tells another server whether the local replica has reached a
 // position.
 //
-// The leader has every acknowledged message, so it always responds with success once a majority has confirmed its
-// leadership. This lets a get proceed even if no replica can reach the requested index. Examples are
-// core.LatestPosition and an index that was lost in `midge js rescue`.
+// Some positions are never reached, such as core.LatestPosition or an index that was lost in `midge js rescue`. A direct
+// get that requires one must still be served. The leader has every acknowledged message, so it reports success for any
+// index, once a majority has confirmed its leadership.
 func (ce *clusterEngine) reportReplicaPosition(q *replicaPositionRequest) (*replicaPositionResponse, *api.Error) {
 	s := ce.localReplica(q.Key)
 	if s == nil {
@@ -272,7 +272,7 @@ func (ce *clusterEngine) reportReplicaPosition(q *replicaPositionRequest) (*repl
 		return nil, api.ErrStreamNotFound
 	}
 	if at.Before(q.MinPosition) {
-		if rep := ce.replicas.FindByStream(s); rep != nil && !rep.Leadership().Leads || s.Read(func() {}) != nil {
+		if rep := ce.replicas.FindByStream(s); rep != nil && !rep.Leadership().Leads || s.RunLinearizableRead(func() {}) != nil {
 			return nil, api.ErrClusterNotAvail
 		}
 		at = s.Position()
@@ -345,7 +345,7 @@ func (ce *clusterEngine) serveForwardedDirectGet(p *core.Publisher, f *forwarded
 	g := &stream.DirectGet{DirectRequest: f.DirectRequest, Stream: s, Caller: rpc.CallerOfReply(f.Reply), HasWaited: true}
 	serve := func(p *core.Publisher) {
 		if !ce.engine.enqueueDirectGet(g) {
-			g.Refuse(p)
+			g.RespondNoCurrentReplica(p)
 		}
 	}
 	if s.Env.Account.HasInterest(f.Reply) {
@@ -354,7 +354,7 @@ func (ce *clusterEngine) serveForwardedDirectGet(p *core.Publisher, f *forwarded
 	}
 	// The get arrived through another server, and may have overtaken the subscription to its reply subject.
 	ce.engine.workers.Go("jetstream held reads", func() {
-		ce.engine.broker.AwaitRoutes(interestTimeout)
+		ce.engine.broker.PingRoutesAndWait(interestTimeout)
 		p := ce.engine.broker.NewPublisher(core.KindJetStream)
 		serve(p)
 		p.EndBatch()

@@ -31,7 +31,7 @@ func TestStreamIsCreatedAfterItsPredecessor(t *testing.T) {
 // get in a queue tells the caller to start a goroutine.
 func TestHeldReadsAreBounded(t *testing.T) {
 	t.Parallel()
-	var h heldDirectGets
+	var h delayedDirectGets
 	var k directGetQueueKey
 	push := func(wantOK, wantFirst bool) {
 		t.Helper()

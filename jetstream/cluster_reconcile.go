@@ -68,7 +68,7 @@ func (p *reconcilePass) reconcileLocked(results []reconcile.Result, streams []st
 }
 
 // reconcileStream runs the actions that reconcile.NextStep chooses until the stream matches its assignment. It stops
-// early if Next says to wait, or chooses the same action a second time.
+// early if NextStep chooses to wait, or chooses the same action a second time.
 func (p *reconcilePass) reconcileStream(name string) reconcile.Result {
 	k := meta.Key{Account: p.accountName, Stream: name}
 	var taken []reconcile.Action
@@ -116,20 +116,20 @@ func (p *reconcilePass) readLocalState(k meta.Key, want *meta.Assignment) *recon
 		return have
 	}
 	have.Unconfirmed, have.CreateAbandoned = acc.unconfirmedStream(k.Stream) != nil, p.isAbandonedCreate(k, want)
-	have.HasMigratedReplica = p.regrouper.HasWaitingReplica(k)
+	have.HasMigratedReplica = p.regrouper.HasReplicaAwaitingBootstrap(k)
 	why := acc.offlineError(k.Stream)
 	if why != nil {
 		have.OfflineReason = why.Error()
 	}
 	switch {
 	case errors.Is(why, errStreamConflict):
-		stored, _ := layout.ReadStored(p.engine.opts.FS, path.Join(acc.directory(), k.Stream), p.accountName)
+		stored, _ := layout.ReadStoredStream(p.engine.opts.FS, path.Join(acc.directory(), k.Stream), p.accountName)
 		have.Cause, have.OfflineID = reconcile.NameTaken, stored.ID
 	case errors.Is(why, errNotAssigned):
 		have.Cause = reconcile.Unassigned
 	}
 	s := acc.stream(k.Stream)
-	have.Superseded = (s != nil || have.Cause == reconcile.NameTaken) && acc.isSuperseded(k.Stream, want)
+	have.Superseded = (s != nil || have.Cause == reconcile.NameTaken) && acc.isSupersededByNewerStream(k.Stream, want)
 	if s == nil {
 		return have
 	}
@@ -141,9 +141,9 @@ func (p *reconcilePass) readLocalState(k meta.Key, want *meta.Assignment) *recon
 	}
 	have.Replica = &reconcile.Replica{
 		Group: rep.Group(), DesiredServers: rep.DesiredServers(), Removed: rep.IsRemoved(), DroppedByRescue: rep.DroppedByRescue(), Failed: isDueToReopen(rep), Leads: rep.Leadership().Leads,
-		Leaderless: rep.LacksLeader(cluster.ElectionTimeout),
+		Leaderless: rep.HasBeenLeaderlessFor(cluster.ElectionTimeout),
 	}
-	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isOtherReplicaRemoved(rep)
+	have.Replica.PartnerRemoved = have.Replica.Leaderless && p.isOnlyPeerLostAndRemoved(rep)
 	if rep.Leadership().Leader == "" && !rep.HasGroup() && rep.FailedAt() == nil {
 		have.Replica.NeverJoined = rep.NeverHadMessages()
 		have.Replica.LostRaftState = !have.Replica.NeverJoined && !rep.IsRemoved()
@@ -164,12 +164,12 @@ func (p *reconcilePass) findDeletedStreamDir(k meta.Key, want *meta.Assignment) 
 	}
 	if p.storedDirs == nil {
 		p.storedDirs = make(map[string][]layout.StoredStream)
-		for _, s := range layout.ListStored(p.engine.opts.FS, p.engine.dir(), p.accountName) {
+		for _, s := range layout.ListStoredStreams(p.engine.opts.FS, p.engine.dir(), p.accountName) {
 			p.storedDirs[s.Name] = append(p.storedDirs[s.Name], s)
 		}
 	}
 	for _, s := range p.storedDirs[k.Stream] {
-		if want.RecordsDeletionOf(s.ID) {
+		if want.ShowsStreamDeleted(s.ID) {
 			return &s
 		}
 	}
@@ -211,7 +211,7 @@ func (acc *account) runReconcileAction(action reconcile.Action, k meta.Key, want
 		_ = acc.closeStream(s) // its files are removed anyway
 		return acc.discardStream(s)
 	case reconcile.ResolveUnconfirmed:
-		return acc.resolveUnconfirmedStream(k, want)
+		return acc.serveOrDiscardUnconfirmed(k, want)
 	case reconcile.Unassign:
 		return acc.engine.cluster.Load().withdrawAbandonedCreate(k, want)
 	case reconcile.DeleteHalfCreated:
@@ -292,10 +292,10 @@ func (ce *clusterEngine) isStableOnAssignedServers(k meta.Key, want *meta.Assign
 	})
 }
 
-// isOtherReplicaRemoved reports whether rep is one of two replicas, and the server of the other replica is both lost and
+// isOnlyPeerLostAndRemoved reports whether rep is one of two replicas, and the server of the other replica is both lost and
 // removed from the cluster.
-func (ce *clusterEngine) isOtherReplicaRemoved(rep *replica.Replica) bool {
-	partner := rep.LostOtherReplica()
+func (ce *clusterEngine) isOnlyPeerLostAndRemoved(rep *replica.Replica) bool {
+	partner := rep.OtherReplicaIfLost()
 	return partner != "" && ce.node.State().Memberships[partner].Removed
 }
 
@@ -325,9 +325,9 @@ func (acc *account) reconcileLater(name string) {
 	}
 }
 
-// retryPendingStreams queues all streams that do not match their assignments for immediate reconciliation, without waiting
+// retryOutOfSyncStreams queues all streams that do not match their assignments for immediate reconciliation, without waiting
 // for their backoff to expire.
-func (ce *clusterEngine) retryPendingStreams() {
+func (ce *clusterEngine) retryOutOfSyncStreams() {
 	for _, s := range ce.reconciler.OutOfSync() {
 		ce.reconciler.Retry(s.Key)
 	}

@@ -18,18 +18,18 @@ func (ce *clusterEngine) newClusterMigrator() *migrate.ClusterMigrator {
 	e := ce.engine
 	return migrate.NewClusterMigrator(migrate.ClusterMigratorOptions{
 		Server: e.opts.ServerName, FS: e.opts.FS, Dir: e.opts.Dir, Log: e.log, State: func() *cluster.State { return ce.node.State() }, Streams: &ce.assignments, RPC: ce.rpc,
-		Bootstrap: ce.startMigratedStream, Consumers: e.migration.Consumers, Ready: func() bool { return !ce.recoveryPostponed.Load() },
+		Bootstrap: ce.startMigratedStream, Consumers: e.migration.ReadNATSConsumers, Ready: func() bool { return !ce.recoveryPostponed.Load() },
 		Reconcile: func(k meta.Key) { ce.reconcileStreams(k.Account, []string{k.Stream}) },
 		HasReplicaUpTo: func(k meta.Key, last uint64) bool {
 			acc := e.account(k.Account)
-			return acc != nil && acc.replica(acc.stream(k.Stream)).IsCurrentThrough(last)
+			return acc != nil && acc.replica(acc.stream(k.Stream)).IsCaughtUpToSeq(last)
 		},
 	})
 }
 
-// holdMigratedReplica reports whether the replica in dir was migrated from a nats-server cluster and must stay closed
+// postponeOpenIfMigrated reports whether the replica in dir was migrated from a nats-server cluster and must stay closed
 // for now. Such a replica stays closed until the servers have chosen which replica the stream continues from.
-func (acc *account) holdMigratedReplica(dir string, m *layout.StreamFileMeta) bool {
+func (acc *account) postponeOpenIfMigrated(dir string, m *layout.StreamFileMeta) bool {
 	ce := acc.engine.cluster.Load()
 	return ce != nil && ce.regrouper.HoldReplicaUntilAssigned(acc.name, dir, m)
 }
@@ -49,17 +49,17 @@ func (ce *clusterEngine) startMigratedStream(b *migrate.BootstrapRequest) error 
 		return err
 	}
 	if len(b.Consumers)+len(b.DeletedConsumers) > 0 {
-		if err := ce.engine.migration.SetConsumers(c.Account, c.Dir, m.Config, b.Consumers, b.DeletedConsumers); err != nil {
+		if err := ce.engine.migration.UpdateMigratedConsumers(c.Account, c.Dir, m.Config, b.Consumers, b.DeletedConsumers); err != nil {
 			return err
 		}
 	}
 	s := stream.New(acc.streamEnv, m.Config, m.Created, c.Dir)
 	if c.Replicas <= 1 {
 		// Save the stream's metadata again to clear its Migrated field, which would keep the stream closed.
-		if err := s.Save(m.Config); err != nil {
+		if err := s.SaveConfig(m.Config); err != nil {
 			return err
 		}
-		ce.regrouper.RemoveWaitingReplica(c)
+		ce.regrouper.UntrackMigratedReplica(c)
 		if err := acc.recoverStream(c.Dir); err != nil {
 			acc.markStreamOffline(c.Stream, err)
 		}
@@ -74,10 +74,10 @@ func (ce *clusterEngine) startMigratedStream(b *migrate.BootstrapRequest) error 
 		StoreIdentity: s.FileStore().Identity(), Migrated: &c.Migrated,
 	}
 	if err := ce.registrar.Assign(acc.name, entry, m.Config, true); err != nil {
-		s.ReleaseUsage()
+		s.ReleaseStorageUsage()
 		return errors.Join(err, s.Messages.Close())
 	}
-	ce.regrouper.RemoveWaitingReplica(c)
+	ce.regrouper.UntrackMigratedReplica(c)
 	_, _, err = acc.bootstrapGroup(s, entry)
 	return err
 }
@@ -94,11 +94,11 @@ func (acc *account) assignMissingReplicas(rep *replica.Replica, a *meta.Assignme
 	ce := acc.engine.cluster.Load()
 	entry := *a.Record
 	if len(a.Members) < a.StreamConfig.Replicas {
-		if servers, err := ce.placer.PlaceWithout(ce.node.State(), a, func(string) bool { return false }); err == nil {
+		if servers, err := ce.placer.PlaceWithoutLeavingServers(ce.node.State(), a, func(string) bool { return false }); err == nil {
 			entry.Members = servers
 		}
 	}
-	if a.Migrated != nil && a.BootstrapServer != "" && slices.ContainsFunc(rep.Progress(), func(c raft.Progress) bool { return !c.IsLearner() }) && rep.Stream.SaveGroup(a.Group) == nil {
+	if a.Migrated != nil && a.BootstrapServer != "" && slices.ContainsFunc(rep.Progress(), func(c raft.Progress) bool { return !c.IsLearner() }) && rep.Stream.SaveRaftGroupName(a.Group) == nil {
 		entry.BootstrapServer = ""
 	}
 	if entry.BootstrapServer == a.BootstrapServer && len(entry.Members) == len(a.Members) {

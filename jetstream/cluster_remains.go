@@ -25,7 +25,7 @@ func (p *reconcilePass) findLeftoverDirs(k meta.Key, want *meta.Assignment) (lis
 		p.quarantinedDirs = new(layout.ListQuarantined(fs, p.engine.dir(), p.accountName))
 	}
 	for _, a := range *p.quarantinedDirs {
-		if want.IsAccountPurge() && a.Since.Before(want.Deleted) || a.ID != "" && want.RecordsDeletionOf(a.ID) {
+		if want.IsAccountPurge() && a.Since.Before(want.Deleted) || a.ID != "" && want.ShowsStreamDeleted(a.ID) {
 			list = append(list, a.StoredStream)
 		}
 	}
@@ -34,7 +34,7 @@ func (p *reconcilePass) findLeftoverDirs(k meta.Key, want *meta.Assignment) (lis
 		list = append(list, layout.ListLeftoverDirs(fs, p.engine.dir(), p.accountName)...)
 	}
 	if acc := p.account; acc != nil && acc.offlineReason(k.Stream) != "" && acc.stream(k.Stream) == nil {
-		if s, ok := layout.ReadStored(fs, path.Join(acc.directory(), k.Stream), p.accountName); ok && want.RecordsDeletionOf(s.ID) {
+		if s, ok := layout.ReadStoredStream(fs, path.Join(acc.directory(), k.Stream), p.accountName); ok && want.ShowsStreamDeleted(s.ID) {
 			list = append(list, s)
 		}
 	}
@@ -43,13 +43,13 @@ func (p *reconcilePass) findLeftoverDirs(k meta.Key, want *meta.Assignment) (lis
 
 // hasLeftoverFiles reports whether a deleted stream or a purged account has left files on this server.
 func (p *reconcilePass) hasLeftoverFiles(k meta.Key, want *meta.Assignment) bool {
-	return len(p.findLeftoverDirs(k, want)) > 0 || p.hasStaleReadersFile(want)
+	return len(p.findLeftoverDirs(k, want)) > 0 || p.hasStaleConsumerDeletionsFile(want)
 }
 
-// hasStaleReadersFile reports whether a purged account has left its layout.ReadersFile behind. That file lists the
+// hasStaleConsumerDeletionsFile reports whether a purged account has left its layout.ConsumerDeletionsFile behind. That file lists the
 // consumers created by the account's mirrors and sources. It is stale once the account has neither JetStream nor
 // streams.
-func (p *reconcilePass) hasStaleReadersFile(want *meta.Assignment) bool {
+func (p *reconcilePass) hasStaleConsumerDeletionsFile(want *meta.Assignment) bool {
 	if want == nil || !want.IsAccountPurge() || p.account != nil {
 		return false
 	}
@@ -77,7 +77,7 @@ func (p *reconcilePass) deleteLeftoverFiles(k meta.Key, want *meta.Assignment) (
 		err = errors.Join(err, e.discardLeftoverDir(p.account, s.Dir))
 	}
 	p.quarantinedDirs = nil
-	if p.hasStaleReadersFile(want) {
+	if p.hasStaleConsumerDeletionsFile(want) {
 		err = errors.Join(err, e.consumerDeletionsFile(p.accountName).Save(nil))
 	}
 	return err
@@ -118,9 +118,9 @@ func (e *Engine) discardLeftoverDir(acc *account, dir string) error {
 	return nil
 }
 
-// consumerDeletionsFile returns the layout.ReadersFile of an account that has no JetStream on this server.
-func (e *Engine) consumerDeletionsFile(account string) layout.ReadersFile {
-	return layout.ReadersFile{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "readers"), AccountDir: func() string {
+// consumerDeletionsFile returns the layout.ConsumerDeletionsFile of an account that has no JetStream on this server.
+func (e *Engine) consumerDeletionsFile(account string) layout.ConsumerDeletionsFile {
+	return layout.ConsumerDeletionsFile{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "readers"), AccountDir: func() string {
 		// The error is ignored because the directory may not exist.
 		names, _ := e.opts.FS.List(e.dir())
 		return layout.AccountDir(names, account)

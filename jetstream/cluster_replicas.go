@@ -31,13 +31,13 @@ func (acc *account) replica(s *stream.Stream) *replica.Replica {
 
 // createReplicatedStream assigns a new, open stream and bootstraps its Raft group, which the given servers then join. The stream
 // begins to serve once one of the other servers has created its replica.
-func (acc *account) createReplicatedStream(s *stream.Stream, c *api.StreamConfig, servers []string, pre meta.Precondition) *api.Error {
+func (acc *account) createReplicatedStream(s *stream.Stream, c *api.StreamConfig, servers []string, pre meta.AssignPrecondition) *api.Error {
 	ce := acc.engine.cluster.Load()
 	if ce == nil {
 		return api.ErrStreamReplicasNotSupported
 	}
 	entry := &meta.Record{ID: streamID(s), Members: servers, Created: s.Created, BootstrapServer: acc.engine.opts.ServerName, Group: "S-" + streamID(s), StoreIdentity: s.FileStore().Identity()}
-	entry.Precondition = pre
+	entry.AssignPrecondition = pre
 	entry.Forming = ce.node.State().SupportsProvisionalAssignment(servers)
 	if err := ce.registrar.Assign(acc.name, entry, c, false); err != nil {
 		acc.recordAbandonedCreate(s, err)
@@ -67,7 +67,7 @@ func (acc *account) awaitFirstLeader(rep *replica.Replica) *api.Error {
 	for began := time.Now(); !rep.AwaitLeadership(raft.TickInterval); {
 		a, st := ce.assignments.Get(k.Account, k.Stream), ce.node.State()
 		switch id := streamID(rep.Stream); {
-		case a != nil && a.RecordsDeletionOf(id):
+		case a != nil && a.ShowsStreamDeleted(id):
 			return api.ErrClusterNotAvail // the assignment was deleted; the client may create the stream again
 		case a != nil && a.ID == id && !a.Forming && rep.Leadership().Leader != "":
 			return nil
@@ -98,7 +98,7 @@ func (acc *account) startGroup(s *stream.Stream, entry *meta.Record) error {
 	if !existed && !rep.AwaitBootstrapped(rpc.Timeout) {
 		return errNoResponse
 	}
-	if err = s.SaveGroup(entry.Group); err != nil {
+	if err = s.SaveRaftGroupName(entry.Group); err != nil {
 		return errors.Join(err, acc.closeStream(s))
 	}
 	return nil
@@ -107,7 +107,7 @@ func (acc *account) startGroup(s *stream.Stream, entry *meta.Record) error {
 // bootstrapGroup is like startGroup, but does not wait for the group to be written to disk. It reports whether the
 // group already existed.
 func (acc *account) bootstrapGroup(s *stream.Stream, entry *meta.Record) (rep *replica.Replica, existed bool, err error) {
-	if rep, err = acc.newReplica(s, entry); err != nil {
+	if rep, err = acc.newReplica(s, entry, false); err != nil {
 		return nil, false, err
 	}
 	s.Start()
@@ -123,8 +123,9 @@ func (acc *account) bootstrapGroup(s *stream.Stream, entry *meta.Record) (rep *r
 	return rep, existed, nil
 }
 
-// newReplica creates the replica of an open stream, without starting it. After an error the stream is closed.
-func (acc *account) newReplica(s *stream.Stream, entry *meta.Record) (*replica.Replica, error) {
+// newReplica creates the replica of an open stream, without starting it. isEmpty is set if the stream's directory has just
+// been created. After an error the stream is closed.
+func (acc *account) newReplica(s *stream.Stream, entry *meta.Record, isEmpty bool) (*replica.Replica, error) {
 	ce := acc.engine.cluster.Load()
 	k := meta.Key{Account: acc.name, Stream: s.Name}
 	var confirm func() bool
@@ -134,6 +135,7 @@ func (acc *account) newReplica(s *stream.Stream, entry *meta.Record) (*replica.R
 	var rep *replica.Replica
 	rep, err := replica.New(s, replica.Options{
 		Server: acc.engine.opts.ServerName, Group: entry.Group, Groups: ce.node, ConfirmCreated: confirm,
+		IsInitial:   isEmpty && entry.Forming,
 		SendRequest: replica.NewPeerRequester(ce.rpc, func(server string) bool { return ce.node.State().IsPresent(server) }),
 		CanCompare:  func() bool { return ce.node.State().SupportsReplicaComparison() },
 		OnLead:      func() { acc.publishStreamElected(s, rep) },
@@ -151,7 +153,7 @@ func (acc *account) newReplica(s *stream.Stream, entry *meta.Record) (*replica.R
 // closeUnstartedStream closes a stream that is open and has no goroutine yet.
 func (acc *account) closeUnstartedStream(s *stream.Stream) error {
 	acc.leaveGroup(s, false)
-	s.ReleaseUsage()
+	s.ReleaseStorageUsage()
 	return s.Messages.Close()
 }
 
@@ -184,7 +186,7 @@ func (acc *account) quarantineDir(name string) error {
 // in the replica's files, so that an operator can still open them with a standalone server.
 func (acc *account) quarantineReplica(s *stream.Stream) error {
 	s.Group = ""
-	return errors.Join(s.Save(s.Config()), acc.quarantineDir(path.Base(s.Dir)))
+	return errors.Join(s.SaveConfig(s.Config()), acc.quarantineDir(path.Base(s.Dir)))
 }
 
 // convertToReplicated converts an unreplicated stream into the first replica of a new Raft group. The caller holds changeMu.
@@ -229,7 +231,7 @@ func (acc *account) convertToUnreplicated(rep *replica.Replica, a *meta.Assignme
 		return err
 	}
 	ce.assignments.AwaitUnreplicated(meta.Key{Account: acc.name, Stream: s.Name})
-	err := errors.Join(s.SaveGroup(""), acc.closeStream(s))
+	err := errors.Join(s.SaveRaftGroupName(""), acc.closeStream(s))
 	// The store now has all data on disk, so the group can be removed from the journal.
 	if err == nil {
 		_ = rep.LeaveGroup(true)
@@ -241,9 +243,9 @@ func (acc *account) convertToUnreplicated(rep *replica.Replica, a *meta.Assignme
 	return err
 }
 
-// createEmptyReplica creates a new, empty replica of a stream. The isMember argument says whether this server is still
-// a member of the stream's Raft group. If so, the new replica takes the place of the server's previous replica. If not,
-// the new replica waits to be added to the group. The caller holds changeMu.
+// createEmptyReplica creates a new, empty replica of a stream. Set isMember if this server is still a member of the
+// stream's Raft group; the new replica then takes the place of the server's previous replica. Otherwise the new replica
+// waits to be added to the group. The caller holds changeMu.
 func (acc *account) createEmptyReplica(a *meta.Assignment, isMember bool) error {
 	if r := acc.engine.reserve; r.isFull() && !r.claimSpace(newReplicaBytes) {
 		return errDiskFull
@@ -254,13 +256,13 @@ func (acc *account) createEmptyReplica(a *meta.Assignment, isMember bool) error 
 	}
 	s := stream.New(acc.streamEnv, a.StreamConfig, a.Created, dir)
 	s.Replicated, s.StoreIdentity, s.Group = true, a.StoreIdentity, a.Group
-	if err = s.Save(a.StreamConfig); err == nil {
+	if err = s.SaveConfig(a.StreamConfig); err == nil {
 		err = s.Open(a.StreamConfig)
 	}
 	if err != nil {
 		return errors.Join(err, acc.discardStream(s))
 	}
-	rep, err := acc.newReplica(s, a.Record)
+	rep, err := acc.newReplica(s, a.Record, true)
 	if err != nil {
 		return errors.Join(err, acc.discardStream(s))
 	}
@@ -275,6 +277,8 @@ func (acc *account) createEmptyReplica(a *meta.Assignment, isMember bool) error 
 	acc.registerStream(s)
 	if isMember {
 		_, err = rep.RestartGroup()
+	} else {
+		rep.JoinGroupIfAdded()
 	}
 	rep.SetDesiredServers(a.Members)
 	return err
@@ -301,7 +305,7 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 		// offline until it is assigned to the current name.
 		return errStreamConflict
 	// The stream was deleted, or its group was dissolved, while this replica was closed.
-	case a.RecordsDeletionOf(streamID(s)) || a.ID == streamID(s) && a.IsReplicaObsolete(s.Group, acc.engine.opts.ServerName):
+	case a.ShowsStreamDeleted(streamID(s)) || a.ID == streamID(s) && a.IsReplicaObsolete(s.Group, acc.engine.opts.ServerName):
 		acc.engine.removeGroupLog(s.Group)
 		return acc.discardStream(s)
 	case a.ID != streamID(s):
@@ -328,7 +332,7 @@ func (acc *account) recoverReplica(s *stream.Stream, a *meta.Assignment) error {
 		}
 		return nil
 	}
-	rep, err := acc.newReplica(s, a.Record)
+	rep, err := acc.newReplica(s, a.Record, false)
 	if err != nil {
 		return err
 	}
@@ -398,7 +402,7 @@ func (ce *clusterEngine) maintainReplica(rep *replica.Replica) {
 	// No event signals a change in a group's membership. So the leader's server runs the reconciler every second to
 	// look for one.
 	who := rep.Leadership()
-	if isDueToReopen(rep) || rep.LacksLeader(cluster.ElectionTimeout) && ce.isOtherReplicaRemoved(rep) || who.Leads && (time.Since(who.Since) < 2*maintenanceInterval || ce.reconciler.Status(k).State != reconcile.InSync) {
+	if isDueToReopen(rep) || rep.HasBeenLeaderlessFor(cluster.ElectionTimeout) && ce.isOnlyPeerLostAndRemoved(rep) || who.Leads && (time.Since(who.Since) < 2*maintenanceInterval || ce.reconciler.Status(k).State != reconcile.InSync) {
 		ce.reconciler.Retry(k)
 	}
 }

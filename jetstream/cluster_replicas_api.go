@@ -17,7 +17,7 @@ func (ce *clusterEngine) isResponderFor(acc *account, s *stream.Stream) bool {
 	}
 	a := ce.assignments.GetLive(acc.name, s.Name)
 	return rep.Leadership().Leader == "" && a != nil &&
-		ce.node.State().RespondsForLeaderlessStream(ce.engine.opts.ServerName, a.Members) && !rep.IsPlaceholder()
+		ce.node.State().RespondsForLeaderlessStream(ce.engine.opts.ServerName, a.Members) && !rep.IsNotYetVoter()
 }
 
 // forwardToReplicas forwards a request to all servers that have a replica of a stream, so that the leader responds. It

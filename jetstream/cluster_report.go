@@ -55,7 +55,7 @@ func (e *Engine) metaHealthProblems() []api.HealthProblem {
 	if st.Usable && st.Leader != "" {
 		ce.metaLeaderSeenAt.Store(time.Now().UnixNano())
 		if st.Removed {
-			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + cluster.RemovalAdvice(e.opts.ServerName)}}
+			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + cluster.AdviceForRemovedServer(e.opts.ServerName)}}
 		}
 		if st.NameConflict != nil {
 			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + st.NameConflict.Error()}}
@@ -64,10 +64,11 @@ func (e *Engine) metaHealthProblems() []api.HealthProblem {
 			if acc := e.account(k.Account); acc != nil {
 				return acc.stream(k.Stream) != nil
 			}
-			// A replica that is waiting for its account counts as open, because the account may never be loaded.
+			// The account is not loaded, and may never be. Count a replica that waits for it as open, or the health check
+			// could fail forever.
 			return ce.reconciler.Status(k).State == reconcile.Waiting
 		}
-		if ce.isStarting() || !ce.caughtUp.Load() && (!st.CaughtUp || ce.assignments.LacksReplica(e.opts.ServerName, isOpen)) {
+		if ce.isStarting() || !ce.caughtUp.Load() && (!st.CaughtUp || ce.assignments.IsServerMissingReplica(e.opts.ServerName, isOpen)) {
 			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream is still recovering meta layer"}}
 		}
 		return nil

@@ -38,7 +38,7 @@ type requestRoutingFacts struct {
 
 	// These fields are set only for a replicated stream without a leader.
 	respondsForLeader            bool // this server responds in place of the leader; see cluster.State.RespondsForLeaderlessStream
-	isPlaceholder                bool // the local replica is missing or has not caught up; see replica.Replica.IsPlaceholder
+	isPlaceholder                bool // the local replica is missing or has not caught up; see replica.Replica.IsNotYetVoter
 	scalesDownToRemainingReplica bool // the request scales the stream down to its only surviving replica
 	metaLeaderLost               bool // the meta group has had no leader for longer than an election takes
 
@@ -178,20 +178,27 @@ func (r *request) shouldRespond(ce *clusterEngine) (bool, *api.Error) {
 		return true, nil
 	}
 	v := r.gatherRoutingFacts(ce)
+	if r.wasPassed {
+		return r.shouldRespondToPassed(ce, v.leadership), nil
+	}
+	if v.leadership != nil && v.leadership.Leads {
+		r.term = v.leadership.LastTerm.Number
+	}
+	r.passOnIfFormerLeader(ce, v.leadership)
 	action, err := chooseResponderAction(&v)
 	switch action {
 	case actionHoldForMeta:
-		return !ce.holdRequest(r, electionWait(time.Unix(0, ce.metaLeaderSeenAt.Load())), ce.registrar.Leader), err
+		return !ce.delayUntilResponderKnown(r, maxWaitForElection(time.Unix(0, ce.metaLeaderSeenAt.Load())), ce.registrar.Leader), err
 	case actionHoldForLeader:
-		if r.holdForLeader(ce, v.assignment, v.leadership) {
+		if r.delayUntilLeaderElected(ce, v.assignment, v.leadership) {
 			return false, err
 		}
 		return err == nil || !v.isPlaceholder || !r.forwardToNextReplica(ce, v.assignment), err
 	case actionHoldForServer:
-		return !r.holdForAssignedServer(ce, v.assignment), err
+		return !r.delayUntilStreamServerOnline(ce, v.assignment), err
 	case actionHoldForStart:
 		r.StreamName, r.HeldForStreamID = v.assignment.StreamConfig.Name, v.assignment.ID
-		return !ce.holdRequest(r, cluster.ElectionTimeout, func() (string, bool) { return v.server, !ce.isStarting() }), err
+		return !ce.delayUntilResponderKnown(r, cluster.ElectionTimeout, func() (string, bool) { return v.server, !ce.isStarting() }), err
 	default:
 		return action == actionRespond, err
 	}
@@ -211,7 +218,7 @@ func (r *request) gatherRoutingFacts(ce *clusterEngine) requestRoutingFacts {
 	if s == nil && a.IsLive() && !a.IsReplicated() && a.Members[0] == v.server {
 		acc.changeMu.Lock() // the stream may be in the middle of a create, a delete or a change of replicas
 		a, s = ce.assignments.Get(acc.name, name), acc.stream(name)
-		v.mayOpenLater = !st.CaughtUp || acc.unconfirmedStream(name) != nil || ce.regrouper.HasWaitingReplica(meta.Key{Account: acc.name, Stream: name})
+		v.mayOpenLater = !st.CaughtUp || acc.unconfirmedStream(name) != nil || ce.regrouper.HasReplicaAwaitingBootstrap(meta.Key{Account: acc.name, Stream: name})
 		acc.changeMu.Unlock()
 	}
 	v.assignment = a
@@ -230,29 +237,29 @@ func (r *request) gatherRoutingFacts(ce *clusterEngine) requestRoutingFacts {
 		}
 		v.offline = acc.offlineReason(name) != ""
 		if !a.IsLive() {
-			v.migrationWaitReason = ce.regrouper.WaitReason(meta.Key{Account: acc.name, Stream: name})
+			v.migrationWaitReason = ce.regrouper.BootstrapWaitReason(meta.Key{Account: acc.name, Stream: name})
 		}
 	case rep == nil || !v.leadership.Leads && v.leadership.Leader == "":
 		v.respondsForLeader, v.metaLeaderLost = r.StandIn || st.RespondsForLeaderlessStream(v.server, a.Members), ce.lacksMetaLeader()
-		v.isPlaceholder = v.respondsForLeader && (rep == nil || rep.IsPlaceholder())
-		v.scalesDownToRemainingReplica = v.respondsForLeader && rep != nil && v.endpoint == "stream_update" && r.scalesDownToRemainingReplica(rep, a)
+		v.isPlaceholder = v.respondsForLeader && (rep == nil || rep.IsNotYetVoter())
+		v.scalesDownToRemainingReplica = v.respondsForLeader && rep != nil && v.endpoint == "stream_update" && r.isScaleDownToSurvivingReplica(rep, a)
 	}
 	return v
 }
 
-// holdForLeader holds a request until its stream has a leader, and reports whether it held the request. The leadership
+// delayUntilLeaderElected holds a request until its stream has a leader, and reports whether it held the request. The leadership
 // argument is nil if this server has no replica yet.
-func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadership *replica.Leadership) bool {
+func (r *request) delayUntilLeaderElected(ce *clusterEngine, a *meta.Assignment, leadership *replica.Leadership) bool {
 	r.StreamName, r.HeldForStreamID = a.StreamConfig.Name, a.ID
 	since := time.Now()
 	if leadership != nil {
 		since = leadership.Since
 	}
-	wait := electionWait(since)
+	wait := maxWaitForElection(since)
 	if !r.StandIn { // a request with StandIn set has already waited for standInDelay on the server that forwarded it
 		wait = max(wait, standInDelay)
 	}
-	return ce.holdRequest(r, wait, func() (string, bool) {
+	return ce.delayUntilResponderKnown(r, wait, func() (string, bool) {
 		rep := ce.replicas.FindByStream(r.account.stream(a.StreamConfig.Name))
 		if rep == nil {
 			return "", false // the replica is about to be created
@@ -266,15 +273,15 @@ func (r *request) holdForLeader(ce *clusterEngine, a *meta.Assignment, leadershi
 // the data that this server lacks. It picks the next online server in name order. It reports whether it forwarded the
 // request.
 func (r *request) forwardToNextReplica(ce *clusterEngine, a *meta.Assignment) bool {
-	next := ce.node.State().NextServerToTry(r.engine.opts.ServerName, a.Members)
+	next := ce.node.State().NextMemberToForwardTo(r.engine.opts.ServerName, a.Members)
 	return next != "" && r.forward(next, forwardingInfo{StreamName: r.StreamName, MayBeDuplicate: true, HeldForStreamID: r.HeldForStreamID, StandIn: true}) == nil
 }
 
-// holdForAssignedServer holds a request until a server of its stream is online, and reports whether it held the
+// delayUntilStreamServerOnline holds a request until a server of its stream is online, and reports whether it held the
 // request.
-func (r *request) holdForAssignedServer(ce *clusterEngine, a *meta.Assignment) bool {
+func (r *request) delayUntilStreamServerOnline(ce *clusterEngine, a *meta.Assignment) bool {
 	r.StreamName, r.HeldForStreamID = a.StreamConfig.Name, a.ID
-	return ce.holdRequest(r, standInDelay, func() (string, bool) {
+	return ce.delayUntilResponderKnown(r, standInDelay, func() (string, bool) {
 		if i := slices.IndexFunc(a.Members, ce.node.State().IsPresent); i >= 0 {
 			return a.Members[i], true
 		}

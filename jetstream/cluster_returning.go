@@ -49,7 +49,7 @@ func (acc *account) serveRecoveredStream(s *stream.Stream) error {
 		acc.withheldStreams = append(acc.withheldStreams, s)
 		return nil
 	}
-	if a := acc.assignment(s.Name); a != nil && a.RecordsDeletionOf(streamID(s)) {
+	if a := acc.assignment(s.Name); a != nil && a.ShowsStreamDeleted(streamID(s)) {
 		return nil // the reconciler removes it
 	}
 	return s.Resubscribe()
@@ -70,7 +70,7 @@ func (ce *clusterEngine) serveStreamsAfterMetaCatchUp() {
 		acc.serveWithheldStreams()
 	}
 	ce.restartCatchUp.inProgress.Store(false)
-	ce.retryPendingStreams()
+	ce.retryOutOfSyncStreams()
 }
 
 // serveWithheldStreams serves the account's withheld streams that are still open.
@@ -93,7 +93,7 @@ func (acc *account) serveWithheldStreams() {
 // purge, because a purge must leave nothing behind.
 func (p *reconcilePass) hasMessagesAfterDeletion(s *stream.Stream, want *meta.Assignment) bool {
 	id := streamID(s)
-	if want == nil || !want.RecordsDeletionOf(id) || s.Dir == "" || s.Config().Mirror != nil || p.assignments.PurgedSince(p.accountName, s.Created) {
+	if want == nil || !want.ShowsStreamDeleted(id) || s.Dir == "" || s.Config().Mirror != nil || p.assignments.WasAccountPurgedSince(p.accountName, s.Created) {
 		return false
 	}
 	st := s.Messages.State()
@@ -108,7 +108,7 @@ func (acc *account) quarantineDeletedStream(s *stream.Stream) error {
 	if err := acc.closeStream(s); err != nil {
 		acc.engine.log.Warnf("JetStream close '%s > %s': %v", acc.name, s.Name, err)
 	}
-	err := stream.New(acc.streamEnv, s.Config(), s.Created.Add(time.Nanosecond), s.Dir).Save(s.Config())
+	err := stream.New(acc.streamEnv, s.Config(), s.Created.Add(time.Nanosecond), s.Dir).SaveConfig(s.Config())
 	if err == nil {
 		err = acc.quarantineDir(path.Base(s.Dir))
 	}

@@ -14,21 +14,21 @@ import (
 // shorter than the time that clients wait for a response.
 const journalStallTimeout = leaderTimeout / 2
 
-// isJournalStalled reports whether the journal has waited for space for longer than journalStallTimeout.
-func (e *Engine) isJournalStalled() bool {
+// isJournalStalledOnFullDisk reports whether the journal has waited for space for longer than journalStallTimeout.
+func (e *Engine) isJournalStalledOnFullDisk() bool {
 	ce := e.cluster.Load()
 	return ce != nil && ce.node.JournalStallDuration() > journalStallTimeout
 }
 
-// announceState sends this server's state to the others without waiting for the next periodic announcement.
-func (e *Engine) announceState() {
+// broadcastNodeState sends this server's state to the others without waiting for the next periodic announcement.
+func (e *Engine) broadcastNodeState() {
 	if ce := e.cluster.Load(); ce != nil {
-		ce.node.Announce()
+		ce.node.AnnounceSelfNow()
 	}
 }
 
-// replicasLackSpace reports whether full disks leave a replicated stream without a majority of servers that can store
-// messages.
+// replicasLackSpace reports whether so many of a replicated stream's servers have full disks that the rest are not a
+// majority.
 func (acc *account) replicasLackSpace(c *api.StreamConfig) bool {
 	ce := acc.engine.cluster.Load()
 	if ce == nil || c.Replicas <= 1 || !ce.node.State().HasFullDisk() {

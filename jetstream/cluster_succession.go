@@ -12,16 +12,16 @@ import (
 // exist only if the older stream was deleted and its server missed the deletion. See meta.Record.IsSupersededBy.
 // [JC-98]
 
-// supersedesAssignedStreams reports whether an unreplicated stream on this server's disk may replace the assigned
+// mayReplaceConflictingStreams reports whether an unreplicated stream on this server's disk may replace the assigned
 // streams that it conflicts with.
-func (ce *clusterEngine) supersedesAssignedStreams(account string, s *stream.Stream) bool {
+func (ce *clusterEngine) mayReplaceConflictingStreams(account string, s *stream.Stream) bool {
 	older, ok := ce.assignments.FindSuperseded(account, s.Config(), s.Created)
 	return ok && len(older) > 0 && ce.startedWithoutMeta
 }
 
-// isSuperseded reports whether the named local stream, which is open or offline, has been replaced by a newer stream.
+// isSupersededByNewerStream reports whether the named local stream, which is open or offline, has been replaced by a newer stream.
 // The want argument is the current assignment for the name. The caller holds changeMu.
-func (acc *account) isSuperseded(name string, want *meta.Assignment) bool {
+func (acc *account) isSupersededByNewerStream(name string, want *meta.Assignment) bool {
 	streams := &acc.engine.cluster.Load().assignments
 	if s := acc.stream(name); s != nil {
 		return want != nil && want.ID != streamID(s) && streams.IsSuperseded(acc.name, s.Config(), s.Created)

@@ -33,11 +33,11 @@ type interruptedCreates struct {
 	abandoned   sync.Map // maps a meta.Key to the stream's ID
 }
 
-// holdUnconfirmedStream reports whether a stream that was found on disk is unconfirmed, and if so, leaves the stream
+// postponeOpenIfUnconfirmed reports whether a stream that was found on disk is unconfirmed, and if so, leaves the stream
 // closed for the reconciler. A stream is unconfirmed if it has no assignment and has never had a message or a consumer.
-func (acc *account) holdUnconfirmedStream(s *stream.Stream, m *layout.StreamFileMeta) bool {
+func (acc *account) postponeOpenIfUnconfirmed(s *stream.Stream, m *layout.StreamFileMeta) bool {
 	ce, a := acc.engine.cluster.Load(), acc.assignment(s.Name)
-	if ce == nil || !ce.node.StartedWithMeta() || m.Group != "" || m.Migrated != nil || a != nil && (a.ID == streamID(s) || a.RecordsDeletionOf(streamID(s))) {
+	if ce == nil || !ce.node.HadMetaGroupAtStartup() || m.Group != "" || m.Migrated != nil || a != nil && (a.ID == streamID(s) || a.ShowsStreamDeleted(streamID(s))) {
 		return false
 	}
 	if layout.IsQuarantined(path.Base(s.Dir)) {
@@ -69,10 +69,11 @@ func (acc *account) unconfirmedStream(name string) *stream.Stream {
 	return nil
 }
 
-// resolveUnconfirmedStream either serves or discards an unconfirmed stream (one found on disk without an assignment).
-// Such a stream may simply be older than the meta group. So it is assigned and served unless it conflicts with another
-// stream. This server must have caught up with the meta group. The caller holds changeMu.
-func (acc *account) resolveUnconfirmedStream(k meta.Key, want *meta.Assignment) error {
+// serveOrDiscardUnconfirmed either serves or discards a stream that was found on disk without an assignment. The stream is
+// not necessarily left over from a failed create: it may have been created before the meta group existed. It is therefore
+// assigned and served, unless it conflicts with another stream. This server must have caught up with the meta group. The
+// caller holds changeMu.
+func (acc *account) serveOrDiscardUnconfirmed(k meta.Key, want *meta.Assignment) error {
 	ce, s := acc.engine.cluster.Load(), acc.unconfirmedStream(k.Stream)
 	if want == nil || want.ID != streamID(s) {
 		refused := api.ErrStreamNameExist

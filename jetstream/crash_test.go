@@ -17,7 +17,7 @@ import (
 // times. Whatever happens to unsynced data, every acknowledged message survives, none is duplicated, none is
 // redelivered after a confirmed acknowledgement, and no sequence is reused. [J-60] [J-67] [J-71] [J-72] [J-73]
 func TestCrashUnderLoad(t *testing.T) {
-	from, to := testutil.Seeds(120)
+	from, to := testutil.SeedRange(120)
 	for seed := from; seed < to; seed++ {
 		if err := crashUnderLoad(seed); err != nil {
 			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
@@ -55,7 +55,7 @@ func killOrCut(disk *vfs.Mem, rng *rand.Rand) *vfs.Mem {
 // Whichever disk operation fails once under load, every acknowledged message survives a restart, and none is
 // duplicated. [J-70]
 func TestFaultUnderLoad(t *testing.T) {
-	from, to := testutil.Seeds(40)
+	from, to := testutil.SeedRange(40)
 	for call := 1; call <= int(to-from); call++ {
 		for _, cause := range []error{vfs.ErrIO, vfs.ErrNoSpace} {
 			l := newLedger(rand.New(rand.NewPCG(uint64(call), 5)), []string{"limits", "workqueue", "interest"}[call%3])
@@ -75,7 +75,7 @@ func TestFaultUnderLoad(t *testing.T) {
 // then stopped and may lose power, three times over. The guarantees of TestCrashUnderLoad still hold. [J-60]
 // [J-70] [J-72]
 func TestFaultsThenCrash(t *testing.T) {
-	from, to := testutil.Seeds(120)
+	from, to := testutil.SeedRange(120)
 	for seed := from; seed < to; seed++ {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		l := newLedger(rng, []string{"limits", "workqueue", "interest"}[seed%3])

@@ -102,7 +102,7 @@ func TestNamesThatDifferOnlyInCase(t *testing.T) {
 		must(t, b.createConsumer("ORDERS", map[string]any{"durable_name": name, "ack_policy": "explicit", "description": name}))
 	}
 	for _, name := range []string{"app", "App"} {
-		must(t, b.engine.Enable(b.broker.Account(name), api.Unlimited, nil))
+		must(t, b.engine.EnableAccount(b.broker.Account(name), api.Unlimited, nil))
 	}
 	dirs := map[string]bool{}
 	for _, acc := range b.engine.accountList() {

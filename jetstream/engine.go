@@ -21,6 +21,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/store/redo"
 )
 
 // Engine is one server's JetStream.
@@ -39,6 +40,8 @@ type Engine struct {
 
 	// The bytes that all accounts together have stored, by storage type.
 	memoryBytes, diskBytes atomic.Int64
+	// claimedMemoryBytes and claimedDiskBytes count the accepted messages that are not in memoryBytes or diskBytes yet.
+	claimedMemoryBytes, claimedDiskBytes atomic.Int64
 	// restoreMemory accounts for the memory that all running restores together use to read their archives.
 	restoreMemory backup.MemoryPool
 	// The number of API requests and of API errors, summed over all accounts.
@@ -48,6 +51,7 @@ type Engine struct {
 
 	files     layout.SyncTrackingFS // the file system; opts.FS points to this field
 	reserve   *diskReserve          // disk space that is set aside for when the disk is full
+	redo      *redo.Log             // lets streams share syncs
 	dirOwners sync.Map              // maps a lower-cased directory name to the name of the first account that used it
 
 	cluster     atomic.Pointer[clusterEngine] // nil on a standalone server; set by Start
@@ -98,6 +102,7 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 	e.SetCapacity(Capacity{MaxMemory: opts.MaxMemory, MaxStore: opts.MaxStore, Tags: opts.Tags})
 	e.reserve = e.newDiskReserve()
 	e.opts.FS, e.files.FS = &e.files, e.reserve.wrapFS()
+	e.redo = redo.New(e.opts.FS, opts.Dir, e.logRedoProblem)
 	e.standby = e.newStandby()
 	return e
 }
@@ -115,13 +120,13 @@ func (e *Engine) newStandby() *Standby {
 // Standby returns the component that decides whether this server serves streams.
 func (e *Engine) Standby() *Standby { return e.standby }
 
-// Migrate imports the streams that a nats-server has stored in the store directory. Call it before Start. It returns
+// MigrateFromNATSServer imports the streams that a nats-server has stored in the store directory. Call it before Start. It returns
 // false if the stop channel was closed during the migration.
-func (e *Engine) Migrate(stop <-chan struct{}) bool {
-	return e.migration.Run(stop, e.standby.Replaced())
+func (e *Engine) MigrateFromNATSServer(stop <-chan struct{}) bool {
+	return e.migration.Run(stop, e.standby.Demoted())
 }
 
-// MigrationProgress describes the progress of Migrate. It returns "" if no migration is running.
+// MigrationProgress describes the progress of MigrateFromNATSServer. It returns "" if no migration is running.
 func (e *Engine) MigrationProgress() string { return e.migration.Progress() }
 
 // Start opens the store directory, recovers the streams of the accounts enabled so far, and begins to serve the API.
@@ -130,7 +135,7 @@ func (e *Engine) MigrationProgress() string { return e.migration.Progress() }
 func (e *Engine) Start() error {
 	e.lifecycleMu.Lock()
 	defer e.lifecycleMu.Unlock()
-	if e.standby.StandsBy() {
+	if e.standby.IsStandingBy() {
 		return nil
 	}
 	if err := e.opts.FS.MkdirAll(e.opts.Dir); err != nil {
@@ -143,16 +148,19 @@ func (e *Engine) Start() error {
 		}
 		return fmt.Errorf("jetstream store_dir %q: %w", e.opts.Dir, err)
 	}
-	missing := e.reserve.isMissing()
+	missing := e.reserve.isReserveFileMissing()
 	if !missing {
 		// The disk may be full, so the reserve must be ready before anything else is written.
 		e.reserve.fillReserveFile()
 	}
-	if err := layout.SyncAfterKill(e.opts.FS, e.opts.Dir); err != nil {
+	if err := layout.SyncDirsIfUncleanShutdown(e.opts.FS, e.opts.Dir); err != nil {
 		e.log.Warnf("JetStream store_dir %q: %v", e.opts.Dir, err)
 	}
-	if err := e.startCluster(); err != nil {
-		return errors.Join(fmt.Errorf("jetstream store_dir %q: %w", e.opts.Dir, err), unlock())
+	if err = e.recoverRedoLog(); err == nil {
+		err = e.startCluster()
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("jetstream store_dir %q: %w", e.opts.Dir, err), e.redo.Close(), unlock())
 	}
 	if missing {
 		// Write a new reserve file in the background, so that clients need not wait for it.
@@ -180,7 +188,7 @@ func (e *Engine) Start() error {
 	for _, acc := range accounts {
 		acc.resumeSources()
 	}
-	e.startClusterWork()
+	e.startClusterGoroutines()
 	return nil
 }
 
@@ -218,6 +226,9 @@ func (e *Engine) Stop() {
 	for _, acc := range accounts {
 		acc.stop()
 	}
+	if err := e.redo.Close(); err != nil {
+		e.log.Warnf("JetStream redo log is kept for the next start: %v", err)
+	}
 	// Take the lock to wait for a call of discardStoredStream that may still be removing files.
 	e.enableMu.Lock()
 	e.files.MarkCleanShutdown(e.opts.Dir)
@@ -231,9 +242,9 @@ func (e *Engine) accountListLocked() []*account {
 	return slices.Collect(maps.Values(e.accounts))
 }
 
-// Enable enables JetStream for an account, or changes the limits of an account that is already enabled. If the tiers
+// EnableAccount enables JetStream for an account, or changes the limits of an account that is already enabled. If the tiers
 // argument is not nil, the limits argument is ignored.
-func (e *Engine) Enable(ca *core.Account, limits api.AccountLimits, tiers Tiers) error {
+func (e *Engine) EnableAccount(ca *core.Account, limits api.AccountLimits, tiers Tiers) error {
 	e.enableMu.Lock()
 	defer e.enableMu.Unlock()
 	e.mu.Lock()
@@ -267,19 +278,19 @@ func (e *Engine) EnabledAccounts() []string {
 	return slices.Collect(maps.Keys(e.accounts))
 }
 
-// EnableAccountsOf enables JetStream for every account that is enabled in the old engine, with the same limits. It is
+// EnableSameAccountsAs enables JetStream for every account that is enabled in the old engine, with the same limits. It is
 // used when e replaces the old engine.
-func (e *Engine) EnableAccountsOf(old *Engine) {
+func (e *Engine) EnableSameAccountsAs(old *Engine) {
 	for _, acc := range old.accountList() {
 		acc.mu.RLock()
 		limits, tiers := acc.limits, acc.tiers
 		acc.mu.RUnlock()
-		_ = e.Enable(acc.core, limits, tiers)
+		_ = e.EnableAccount(acc.core, limits, tiers)
 	}
 }
 
-// Disable disables JetStream for an account. The account's streams stay on disk.
-func (e *Engine) Disable(name string) {
+// DisableAccount disables JetStream for an account. The account's streams stay on disk.
+func (e *Engine) DisableAccount(name string) {
 	e.enableMu.Lock()
 	defer e.enableMu.Unlock()
 	e.mu.Lock()
@@ -311,13 +322,22 @@ func (e *Engine) accountList() []*account {
 	return e.accountListLocked()
 }
 
-// isFull reports whether the server lacks the space for another size bytes of storage type s.
-func (e *Engine) isFull(s api.Storage, size int64) bool {
+// wouldExceedCapacity reports whether the server lacks the space for another size bytes of storage type s.
+func (e *Engine) wouldExceedCapacity(s api.Storage, size int64) bool {
 	c := e.capacity.Load()
+	size += e.claimedBytes(s).Load()
 	if s == api.MemoryStorage {
 		return c.MaxMemory > 0 && e.memoryBytes.Load()+size > c.MaxMemory
 	}
 	return c.MaxStore > 0 && e.diskBytes.Load()+size > c.MaxStore || e.reserve.isFull()
+}
+
+// claimedBytes returns the counter of the bytes that streams have claimed in one kind of storage.
+func (e *Engine) claimedBytes(s api.Storage) *atomic.Int64 {
+	if s == api.MemoryStorage {
+		return &e.claimedMemoryBytes
+	}
+	return &e.claimedDiskBytes
 }
 
 // dir returns the parent of the accounts' directories.
@@ -331,7 +351,7 @@ func (e *Engine) maintain() {
 }
 
 func (e *Engine) maintainStreams(tick int) {
-	e.reserve.update()
+	e.reserve.maintain()
 	budget := stream.ScrubBytes
 	e.eachStream(func(s *stream.Stream) { budget -= s.RunMaintenance(tick, budget) })
 	for _, acc := range e.accountList() {

@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 )
 
-// memoryReleaser returns memory to the operating system a few seconds after a burst of allocations. The Go runtime
-// collects only when the heap has doubled or after two minutes, and then releases pages slowly. Without this type, an
-// idle server would long keep the memory of past work, such as a mirror's catch-up.
+// memoryReleaser returns memory to the operating system a few seconds after a burst of allocations, such as a mirror's
+// catch-up. Without it, an idle server would keep that memory for a long time: the Go runtime collects garbage only when
+// the heap has doubled or after two minutes, and then releases pages slowly.
 type memoryReleaser struct {
 	samples           [4]metrics.Sample
 	allocated         uint64 // total bytes allocated by the process, as of the last sample
@@ -20,7 +20,8 @@ type memoryReleaser struct {
 	releasesLeft      int    // how many more times memory is to be released after the last burst
 	releasedEarly     bool   // the process was still allocating when memory was last released
 
-	// releases runs debug.FreeOSMemory. Nobody waits for it, because it ends by itself and uses nothing of the server.
+	// releases runs the goroutines that call debug.FreeOSMemory. Shutdown does not wait for them, because they finish on
+	// their own and do not use the server's state.
 	releases group.Group
 }
 
@@ -73,9 +74,8 @@ func (g *memoryReleaser) isDue(allocated, held uint64) bool {
 	fresh := allocated - g.allocated
 	g.peakAllocBytes = max(g.peakAllocBytes, fresh)
 	g.allocated, g.baselineHeapBytes = allocated, min(g.baselineHeapBytes, held)
-	// Schedule releases of memory in two cases. Either the heap has grown enough, or the process has become quiet since
-	// an early release. An early release happens while the process is still allocating, so it may leave unused memory
-	// in the heap.
+	// Schedule releases of memory if the heap has grown enough. Also schedule them if the process is idle now but was
+	// still allocating during the last release, because that release may have left unused memory in the heap.
 	if held > g.baselineHeapBytes+max(minHeapGrowth, g.baselineHeapBytes/4) || g.releasedEarly && fresh <= quietAllocBytes {
 		g.releasesLeft, g.releasedEarly = releasesPerBurst, false
 	}

@@ -12,9 +12,9 @@ import (
 // kept on disk.
 var errNeedsDir = api.ErrStreamUpdate.With("the stream has no folder for its copies")
 
-// runWithDiskFallback calls the change function. If that returns errNeedsDir, runWithDiskFallback copies the memory
+// applyChangeMovingToDiskIfNeeded calls the change function. If that returns errNeedsDir, applyChangeMovingToDiskIfNeeded copies the memory
 // stream *s to disk, sets *s to the copy, and calls the function again. The caller holds changeMu. [JC-32]
-func (acc *account) runWithDiskFallback(s **stream.Stream, change func() *api.Error) *api.Error {
+func (acc *account) applyChangeMovingToDiskIfNeeded(s **stream.Stream, change func() *api.Error) *api.Error {
 	if err := change(); err != errNeedsDir {
 		return err
 	}
@@ -25,8 +25,8 @@ func (acc *account) runWithDiskFallback(s **stream.Stream, change func() *api.Er
 	}
 	acc.stopStream(old)
 	// If the stream cannot be copied to disk, it continues in memory.
-	if err = acc.copyStream(old, dir); err != nil {
-		err = errors.Join(err, acc.copyStream(old, ""))
+	if err = acc.copyStreamAndServe(old, dir); err != nil {
+		err = errors.Join(err, acc.copyStreamAndServe(old, ""))
 	}
 	if err = errors.Join(err, old.Messages.Close()); err != nil {
 		return api.ErrStreamUpdate.With(err)
@@ -35,8 +35,8 @@ func (acc *account) runWithDiskFallback(s **stream.Stream, change func() *api.Er
 	return change()
 }
 
-// copyStream copies a stopped stream to dir, or to memory if dir is "", and serves the copy.
-func (acc *account) copyStream(old *stream.Stream, dir string) error {
+// copyStreamAndServe copies a stopped stream to dir, or to memory if dir is "", and serves the copy.
+func (acc *account) copyStreamAndServe(old *stream.Stream, dir string) error {
 	rs := &streamRestore{engine: acc.engine, account: acc, config: old.Config()}
 	s := stream.New(acc.streamEnv, rs.config, old.Created, dir)
 	err := rs.writeIncompleteMarker(s)

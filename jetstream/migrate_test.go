@@ -43,7 +43,7 @@ func TestMigrationKeepsNamesApart(t *testing.T) {
 		}
 	}
 	b := startBench(t, disk, func(o *Options) { o.MigrationSource = root })
-	must(t, b.engine.Enable(b.broker.Account("app"), api.Unlimited, nil))
+	must(t, b.engine.EnableAccount(b.broker.Account("app"), api.Unlimited, nil))
 	for at, payload := range want {
 		account, name := path.Split(at)
 		s := b.engine.account(path.Clean(account)).stream(name)

@@ -124,7 +124,7 @@ func (m *modelStream) ack(c *modelConsumer, seq uint64) {
 // After every step of a random sequence of operations, the stream and its consumers match a naive model.
 // [J-13] [J-25] [J-33] [J-36]
 func TestModel(t *testing.T) {
-	from, to := testutil.Seeds(60)
+	from, to := testutil.SeedRange(60)
 	for seed := from; seed < to; seed++ {
 		r := &modelRun{t: t, rng: rand.New(rand.NewPCG(seed, 9))}
 		if err := r.run(); err != nil {

@@ -69,8 +69,9 @@ func (acc *account) refusePublishesToOfflineStreams(list []unopenedStream) {
 		}
 		body := api.ErrStreamOfflineReason.With(why).AppendJSON([]byte(`{"error":`))
 		body = fmt.Appendf(body, `,"stream":%s,"seq":0}`, api.QuoteJSON(name))
-		// The overlap check below skips any stream with this name. After a conflict, the name may belong to a different
-		// stream on another server. Clear the name, so that the check covers that stream too.
+		// overlapsOtherStream, called below, skips the stream with the given name. But if this stream is offline because
+		// of a conflict, its name may now belong to a different stream on another server. Clear the name, so that no
+		// stream is skipped.
 		if errors.Is(u.err, errStreamConflict) {
 			name = ""
 		}
@@ -81,7 +82,7 @@ func (acc *account) refusePublishesToOfflineStreams(list []unopenedStream) {
 				// stream's subject.
 				continue
 			}
-			sub, err := acc.core.Handle(subj, "", func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
+			sub, err := acc.core.AddHandler(subj, "", func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
 				// Unsubscribe once this stream is back online, or another stream has taken the subject.
 				if acc.offlineReason(u.name) == "" || acc.overlapsOtherStream(own) {
 					acc.engine.broker.Go("jetstream offline", func() { acc.core.RemoveHandler(sub) })

@@ -23,7 +23,8 @@ type Options struct {
 	ClockOffset func() time.Duration
 	// Dir is the store directory; it is created when needed.
 	Dir string
-	// MemoryOnly refuses streams with file storage. It is set if FS does not outlast the process.
+	// MemoryOnly makes the engine reject streams with file storage. It is set if the files in FS are lost when the
+	// process exits.
 	MemoryOnly bool
 	// MigrationSource is the file system from which a nats-server's streams are migrated. It has a directory for each
 	// account. If it is nil, the streams are read from Dir on the real disk.
@@ -78,7 +79,7 @@ type Options struct {
 	// account. It may be nil.
 	AwaitInterest func(*core.Account)
 	// OnClaimChange is called when the server must tell the other servers again whether it serves streams.
-	// Standby.Claim returns what to tell them. OnClaimChange must not block.
+	// Standby.OwnLeaderClaim returns what to tell them. OnClaimChange must not block.
 	OnClaimChange func()
 	// Restart stops this engine and starts a new one. It returns without waiting for the restart.
 	Restart func()

@@ -18,7 +18,7 @@ import (
 func (e *Engine) enqueueRequest(p *core.Publisher, who rpc.Caller, r *request) bool {
 	started, dropped := e.pushOrDropRequests(who, r)
 	if dropped > 0 {
-		e.system.Drop(drops.TooManyRequests, int64(dropped), func() drops.Example { return drops.Example{Subject: r.subject, Messages: int64(dropped)} })
+		e.system.RecordDrops(drops.TooManyRequests, int64(dropped), func() drops.Example { return drops.Example{Subject: r.subject, Messages: int64(dropped)} })
 		e.log.Warnf("JetStream API queue limit reached: %d requests are dropped", dropped)
 		e.publishAdvisory(p, e.system, events.AdvisoryPrefix+"API.LIMIT_REACHED", "advisory.v1.api_limit_reached", func(ev events.Advisory) any {
 			return &events.APILimitAdvisory{Advisory: ev, Server: e.opts.ServerName, Dropped: dropped}

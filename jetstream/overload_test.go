@@ -26,7 +26,7 @@ func TestTooManyRequests(t *testing.T) {
 			faults := &vfs.Faults{FS: vfs.NewMem()}
 			b := startBench(t, faults, func(o *Options) { o.MaxRequests, o.MaxInfoRequests = 5, 3 })
 			advisories := make(chan int, 10)
-			_, err := b.engine.system.Handle(events.AdvisoryPrefix+"API.LIMIT_REACHED", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			_, err := b.engine.system.AddHandler(events.AdvisoryPrefix+"API.LIMIT_REACHED", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 				var ev struct {
 					Type, Server string
 					Dropped      int

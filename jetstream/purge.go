@@ -31,7 +31,7 @@ func purgeAccount(r *request, resp *api.AccountPurgeResponse) (err *api.Error) {
 
 // purgeLocalStreams deletes the streams of an account on a standalone server, and returns how many there were.
 func (e *Engine) purgeLocalStreams(account string) (deleted int, err error) {
-	for _, s := range layout.ListStored(e.opts.FS, e.dir(), account) {
+	for _, s := range layout.ListStoredStreams(e.opts.FS, e.dir(), account) {
 		done, err := e.discardStoredStream(account, &s)
 		if err != nil {
 			return deleted, err
@@ -52,7 +52,7 @@ func (e *Engine) purgeLocalStreams(account string) (deleted int, err error) {
 		err = errors.Join(err, acc.removeStream(s))
 		deleted++
 	}
-	for _, s := range layout.ListStored(e.opts.FS, e.dir(), account) {
+	for _, s := range layout.ListStoredStreams(e.opts.FS, e.dir(), account) {
 		if name := path.Base(s.Dir); acc.offlineReason(name) != "" {
 			failed := acc.discardStream(&stream.Stream{Dir: s.Dir})
 			if err = errors.Join(err, failed); failed == nil {
@@ -73,7 +73,7 @@ func (e *Engine) discardStoredStream(account string, s *layout.StoredStream) (do
 	if e.account(account) != nil || !e.isStarted() {
 		return false, nil
 	}
-	if now, ok := layout.ReadStored(e.opts.FS, s.Dir, account); !ok || now != *s {
+	if now, ok := layout.ReadStoredStream(e.opts.FS, s.Dir, account); !ok || now != *s {
 		// The directory has changed since the caller read it, so the account has been used in the meantime. Leave the
 		// directory alone.
 		return true, nil

@@ -10,20 +10,19 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// ServeDirect subscribes to the direct gets for the given stream name, and serves them from s. It implements
-// stream.Host.
+// SubscribeDirectGets subscribes to the direct gets for the given stream name, and serves them from s. It implements stream.Host.
 //
-// If s is a mirror, the name may be that of its origin. The origin then serves the gets whenever the mirror lags behind
-// or still has messages that the origin has deleted. Only a server that has both streams can compare them. On other
-// servers, the mirror does not respond under its origin's name. [J-94]
-func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Subscription, err error) {
+// A mirror may pass the name of its origin stream, to serve gets on the origin's behalf. If the mirror lags behind, or
+// still has messages that the origin has deleted, such a get is served from the origin instead. That check needs both
+// streams on this server. So in a cluster, SubscribeDirectGets does not subscribe if the origin is elsewhere. [J-94]
+func (acc *account) SubscribeDirectGets(s *stream.Stream, name string) (subs []*core.Subscription, err error) {
 	clustered := acc.engine.clustered()
 	if name != s.Name && clustered && acc.stream(name) == nil {
 		return []*core.Subscription{}, nil
 	}
 	base := api.Prefix + api.DirectPrefix + name
 	for _, subj := range []string{base, base + ".>"} {
-		sub, err := acc.core.Handle(subj, stream.DirectQueueGroup, func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
+		sub, err := acc.core.AddHandler(subj, stream.DirectQueueGroup, func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
 			from := s
 			if name != s.Name {
 				other := acc.stream(name)
@@ -31,7 +30,7 @@ func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Sub
 					acc.engine.workers.Go("jetstream mirror", func() { acc.core.RemoveHandler(sub) })
 					return false
 				}
-				if other != nil && (m.NeededPosition() != core.Position{} || !stream.HaveSameMessages(s, other)) {
+				if other != nil && (m.MinReadPosition() != core.StreamPosition{} || !stream.HaveSameMessages(s, other)) {
 					from = other
 				}
 			}
@@ -45,14 +44,21 @@ func (acc *account) ServeDirect(s *stream.Stream, name string) (subs []*core.Sub
 	return subs, nil
 }
 
-// receiveDirectGet queues a direct get for the worker goroutines. A client can ask for the last message on a subject by
+// receiveDirectGet serves a direct get, or queues it for the workers. A client can ask for the last message on a subject by
 // appending that subject to the request's subject. The appended part, if any, is m.Subject[offset:].
 func (acc *account) receiveDirectGet(s *stream.Stream, p *core.Publisher, m *core.Msg, offset int) bool {
 	if len(m.Reply) == 0 {
 		return true
 	}
+	// An inline response must not overtake those to the client's queued gets.
+	if m.From.IsClient() && len(m.Subject) > offset && acc.engine.reads.IsIdle(rpc.CallerOf(p, m)) && s.TryServeLast(p, m, m.Subject[offset:]) {
+		return true
+	}
 	g := &stream.DirectGet{Stream: s, Caller: rpc.CallerOf(p, m)}
-	g.Reply, g.Header, g.Body, g.MinPosition = bytes.Clone(m.Reply), bytes.Clone(m.Header()), bytes.Clone(m.Payload()), m.NeededPosition()
+	g.Reply, g.Header, g.Body = bytes.Clone(m.Reply), bytes.Clone(m.Header()), bytes.Clone(m.Payload())
+	if s.Env.Clustered { // a standalone server has every write, but would never reach core.LatestPosition
+		g.MinPosition = m.MinReadPosition()
+	}
 	if len(m.Subject) > offset {
 		g.LastForSubject = bytes.Clone(m.Subject[offset:])
 	}
@@ -70,12 +76,12 @@ func (e *Engine) enqueueDirectGet(g *stream.DirectGet) bool {
 // stream's goroutine.
 func (e *Engine) serveDirectGets() {
 	p := e.broker.NewPublisher(core.KindJetStream)
-	e.reads.Work(func(g *stream.DirectGet) {
+	e.reads.RunWorker(func(g *stream.DirectGet) {
 		if err := p.RunWithRecovery("a direct get of", g.Stream.Name, func() { e.serveDirectGet(p, g) }); err != nil {
-			g.Fail(p, err)
+			g.RespondWithError(p, err)
 		}
 		p.EndBatch()
-	})
+	}, func() {})
 }
 
 // serveDirectGet serves a direct get. If the local replica has not yet applied the earlier writes of the requesting
@@ -84,8 +90,8 @@ func (e *Engine) serveDirectGet(p *core.Publisher, g *stream.DirectGet) {
 	if g.Serve(p) {
 		return
 	}
-	if !e.holdDirectGet(g) {
-		g.Refuse(p)
+	if !e.delayDirectGet(g) {
+		g.RespondNoCurrentReplica(p)
 	}
 }
 
@@ -93,19 +99,20 @@ func (e *Engine) serveDirectGet(p *core.Publisher, g *stream.DirectGet) {
 // The client's later direct gets are then served only by replicas that have reached that position.
 func (r *request) attachWritePosition(s *stream.Stream) { r.writePosition = r.engine.streamPosition(s) }
 
-// attachDeletionPosition attaches to the response a position that only a newer stream of the same name can reach. The
-// client's later direct gets are thus not served from the deleted stream.
+// attachDeletionPosition keeps a client that has deleted a stream from reading it with later direct gets. It attaches a
+// core.StreamPosition to the response, which a replica must reach before it serves this client's gets. Only a newer stream of
+// the same name can reach that position.
 func (r *request) attachDeletionPosition(name string, created time.Time) {
 	if r.engine.clustered() {
-		r.writePosition = core.Position{Stream: core.StreamKey(r.account.name, []byte(name)), Created: created.UnixNano() + 1}
+		r.writePosition = core.StreamPosition{Stream: core.StreamKey(r.account.name, []byte(name)), Created: created.UnixNano() + 1}
 	}
 }
 
-// streamPosition returns the position that covers all changes of a stream so far. On a standalone server, which does
-// not need positions, it returns the zero position.
-func (e *Engine) streamPosition(s *stream.Stream) core.Position {
+// streamPosition returns the core.StreamPosition of a stream's latest change. Positions keep direct gets away from lagging
+// replicas. A standalone server has no such replicas, so there the result is the zero position.
+func (e *Engine) streamPosition(s *stream.Stream) core.StreamPosition {
 	if !e.clustered() {
-		return core.Position{}
+		return core.StreamPosition{}
 	}
 	return s.Position()
 }

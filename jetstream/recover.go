@@ -119,7 +119,7 @@ func (acc *account) recoverStream(dir string) error {
 	if damaged {
 		e.log.Warnf("JetStream stream '%s > %s': one of two copies of the configuration is damaged", acc.name, name)
 	}
-	if meta != nil && acc.holdMigratedReplica(dir, meta) {
+	if meta != nil && acc.postponeOpenIfMigrated(dir, meta) {
 		return nil
 	}
 	if err != nil {
@@ -129,14 +129,14 @@ func (acc *account) recoverStream(dir string) error {
 	if s.Group = meta.Group; meta.Migrated != nil && !e.clustered() {
 		// Save the stream's metadata again to clear its Migrated field. That field makes a replica wait for the other
 		// migrated replicas, and a standalone server has none to wait for.
-		if err := s.Save(meta.Config); err != nil {
+		if err := s.SaveConfig(meta.Config); err != nil {
 			return err
 		}
 	}
-	if acc.holdUnconfirmedStream(s, meta) {
+	if acc.postponeOpenIfUnconfirmed(s, meta) {
 		return nil
 	}
-	if a := acc.assignment(meta.Name); meta.Group != "" && (a == nil || a.Group != "" || a.RecordsDeletionOf(streamID(s)) || !slices.Contains(a.Members, e.opts.ServerName)) || a != nil && a.Group != "" && a.ID == streamID(s) {
+	if a := acc.assignment(meta.Name); meta.Group != "" && (a == nil || a.Group != "" || a.ShowsStreamDeleted(streamID(s)) || !slices.Contains(a.Members, e.opts.ServerName)) || a != nil && a.Group != "" && a.ID == streamID(s) {
 		return acc.recoverReplica(s, a)
 	}
 	s.Group = ""

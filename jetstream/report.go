@@ -50,7 +50,7 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 			st := s.Messages.State()
 			p.Streams++
 			led += s.NumVisibleConsumers()
-			p.Consumers += s.NumVisibleConsumers() + acc.replica(s).NumFollowerConsumers()
+			p.Consumers += s.NumVisibleConsumers() + acc.replica(s).NumConsumersIfFollower()
 			p.Messages += st.Messages
 			p.Bytes += st.Bytes
 			if at := st.LastSync.UTC(); s.Dir != "" && (p.LastSync == nil || at.Before(*p.LastSync)) {
@@ -111,7 +111,7 @@ func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.Stream
 		return nil
 	}
 	s.DescribeSources(&info)
-	info.State.Consumers += acc.replica(s).NumFollowerConsumers()
+	info.State.Consumers += acc.replica(s).NumConsumersIfFollower()
 	d := &api.StreamDetail{
 		Name: s.Name, Created: s.Created, State: info.State, Mirror: info.Mirror, Sources: info.Sources,
 		Cluster: acc.clusterInfo(s), Sync: s.SyncInfo(),
@@ -134,8 +134,8 @@ func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.Stream
 	if err != nil {
 		return nil
 	}
-	if len(consumers) == 0 && acc.replica(s).NumFollowerConsumers() > 0 {
-		consumers = s.FollowerConsumers()
+	if len(consumers) == 0 && acc.replica(s).NumConsumersIfFollower() > 0 {
+		consumers = s.ConsumerInfosIfFollower()
 	}
 	for _, i := range consumers {
 		if acc.engine.clustered() {

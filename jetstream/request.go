@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"strings"
 	"time"
@@ -35,11 +36,15 @@ type request struct {
 	arrived         time.Time       // when the request was queued; zero if another server forwarded it
 	needsRepeater   bool            // the request came from a local service import, and must still be registered with rpc.RequestRetrier
 	wasHeld         bool            // the request has already been delayed once to wait for a leader
+	wasPassed       bool            // the stream's former leader has passed the request to this server
+	term            uint64          // the term in which this server accepts the request as the stream's leader, or 0
+	dedupeKey       rpc.RequestKey  // the key under which a clustered server has admitted the request
 	forwardingInfo                  // set if another server forwarded the request
 
-	responseHeader []byte         // header of a successful response; may be nil
-	writePosition  core.Position  // the stream's position after this request changed it; zero if no change
-	target         *stream.Stream // the stream that the handler has looked up, or nil
+	responseHeader []byte              // header of a successful response; may be nil
+	writePosition  core.StreamPosition // the stream's position after this request changed it; zero if no change
+	target         *stream.Stream      // the stream that the handler has looked up, or nil
+	call           *streamCall         // the rest of the handler, which runs on target; nil if the handler has finished
 }
 
 // response is the response to a request. All responses share the fields of api.Response.
@@ -49,6 +54,7 @@ type response interface{ Head() *api.Response }
 type endpoint struct {
 	pattern     string // the subject pattern after $JS.API.
 	systemOnly  bool   // available only to the system account
+	batches     bool   // the handler sets request.call, unless it fails
 	typ         string // the request type, such as "stream_create"; see api.TypeOf
 	newResponse func() response
 	run         func(r *request, resp response) *api.Error
@@ -60,7 +66,7 @@ func newEndpoint[T any, P interface {
 	response
 }](pattern, typ string, run func(r *request, a P) *api.Error) endpoint {
 	return endpoint{
-		pattern, false, typ, func() response { return P(new(T)) },
+		pattern, false, false, typ, func() response { return P(new(T)) },
 		func(r *request, resp response) *api.Error { return run(r, resp.(P)) },
 	}
 }
@@ -76,20 +82,20 @@ var endpoints = []endpoint{
 	newEndpoint("STREAM.INFO.*", "stream_info", streamInfo),
 	newEndpoint("STREAM.DELETE.*", "stream_delete", deleteStream),
 	newEndpoint("STREAM.PURGE.*", "stream_purge", purgeStream),
-	newEndpoint("STREAM.MSG.GET.*", "stream_msg_get", getMsg),
+	newBatchingEndpoint(newEndpoint("STREAM.MSG.GET.*", "stream_msg_get", getMsg)),
 	newEndpoint("STREAM.MSG.DELETE.*", "stream_msg_delete", deleteMsg),
 	newEndpoint("STREAM.SNAPSHOT.*", "stream_snapshot", snapshotStream),
 	newEndpoint("STREAM.RESTORE.*", "stream_restore", restoreStream),
-	newEndpoint("CONSUMER.CREATE.*", "consumer_create", createConsumer),
-	newEndpoint("CONSUMER.CREATE.*.*", "consumer_create", createConsumer),
-	newEndpoint("CONSUMER.CREATE.*.*.>", "consumer_create", createConsumer),
-	newEndpoint("CONSUMER.DURABLE.CREATE.*.*", "consumer_create", createConsumer),
+	newBatchingEndpoint(newEndpoint("CONSUMER.CREATE.*", "consumer_create", createConsumer)),
+	newBatchingEndpoint(newEndpoint("CONSUMER.CREATE.*.*", "consumer_create", createConsumer)),
+	newBatchingEndpoint(newEndpoint("CONSUMER.CREATE.*.*.>", "consumer_create", createConsumer)),
+	newBatchingEndpoint(newEndpoint("CONSUMER.DURABLE.CREATE.*.*", "consumer_create", createConsumer)),
 	newEndpoint("CONSUMER.NAMES.*", "consumer_names", consumerNames),
 	newEndpoint("CONSUMER.LIST.*", "consumer_list", consumerList),
-	newEndpoint("CONSUMER.INFO.*.*", "consumer_info", consumerInfo),
-	newEndpoint("CONSUMER.DELETE.*.*", "consumer_delete", deleteConsumer),
-	newEndpoint("CONSUMER.PAUSE.*.*", "consumer_pause", pauseConsumer),
-	newEndpoint("CONSUMER.UNPIN.*.*", "consumer_unpin", unpinConsumer),
+	newBatchingEndpoint(newEndpoint("CONSUMER.INFO.*.*", "consumer_info", consumerInfo)),
+	newBatchingEndpoint(newEndpoint("CONSUMER.DELETE.*.*", "consumer_delete", deleteConsumer)),
+	newBatchingEndpoint(newEndpoint("CONSUMER.PAUSE.*.*", "consumer_pause", pauseConsumer)),
+	newBatchingEndpoint(newEndpoint("CONSUMER.UNPIN.*.*", "consumer_unpin", unpinConsumer)),
 	newEndpoint("CONSUMER.RESET.*.*", "consumer_reset", resetConsumer),
 	newEndpoint("STREAM.LEADER.STEPDOWN.*", "stream_leader_stepdown", stepDown),
 	newEndpoint("CONSUMER.LEADER.STEPDOWN.*.*", "consumer_leader_stepdown", stepDown),
@@ -111,9 +117,15 @@ func newSystemEndpoint(c endpoint) endpoint {
 	return c
 }
 
+// newBatchingEndpoint lets the requests to an endpoint share a turn of their stream; see requestBatch.
+func newBatchingEndpoint(c endpoint) endpoint {
+	c.batches = true
+	return c
+}
+
 // subscribeAPI subscribes to the API's subjects in the system account.
 func (e *Engine) subscribeAPI() error {
-	sub, err := e.system.Handle(api.Prefix+">", "", e.receiveRequest)
+	sub, err := e.system.AddHandler(api.Prefix+">", "", e.receiveRequest)
 	if err != nil {
 		return err
 	}
@@ -144,7 +156,7 @@ func (e *Engine) receiveRequest(p *core.Publisher, _ *core.Subscription, m *core
 		engine: e, subject: string(m.Subject), tokens: strings.Split(rest, "."), reply: string(m.Reply),
 		header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()), arrived: time.Now(),
 	}
-	from, imported := p.Requester(m)
+	from, imported := p.RequesterAccount(m)
 	r.clientAccount, r.fromLocalClient, r.needsRepeater = from, !m.From.IsLink(), imported && !m.Trace.Requested()
 	if info := protocol.HeaderValue(m.Header(), api.RequestInfoHeader); info != nil && (imported || !m.From.IsClient()) {
 		r.clientInfo = bytes.Clone(info)
@@ -193,17 +205,25 @@ func (e *Engine) findAccount(name string) *core.Account {
 // serveRequests handles queued requests until the queue is closed.
 func (e *Engine) serveRequests() {
 	p := e.broker.NewPublisher(core.KindJetStream)
-	e.requests.Work(func(r *request) {
+	batch := &requestBatch{publisher: p}
+	e.requests.RunWorker(func(r *request) {
 		r.publisher = p
-		r.handle()
+		r.runWithRecovery(func() { r.serve(batch) })
 		p.EndBatch()
 		r.releaseReadOnlySlot()
-	})
+	}, batch.run)
 }
 
-// handle serves the request. A panic fails this request only.
-func (r *request) handle() {
-	err := r.publisher.RunWithRecovery("JetStream API request", r.subject, r.serve)
+// serveWithPanicRecovery serves a request that does not come from the queue.
+func (r *request) serveWithPanicRecovery() {
+	batch := &requestBatch{publisher: r.publisher}
+	r.runWithRecovery(func() { r.serve(batch) })
+	batch.run()
+}
+
+// runWithRecovery calls f, which serves the request. A panic fails this request only.
+func (r *request) runWithRecovery(f func()) {
+	err := r.publisher.RunWithRecovery("JetStream API request", r.subject, f)
 	if err != nil && r.endpoint != nil && !r.responded {
 		// The panic has already been logged. Send the client an error. If that panics too, RunWithRecovery logs the
 		// second panic, so its result can be ignored.
@@ -211,8 +231,8 @@ func (r *request) handle() {
 	}
 }
 
-// serve finds the request's endpoint, runs it and responds. [J-7] [J-8]
-func (r *request) serve() {
+// serve finds the request's endpoint, and runs it. It then responds, or adds the request to batch. [J-7] [J-8]
+func (r *request) serve(batch *requestBatch) {
 	c := r.findEndpoint()
 	if c == nil || !r.resolveAccounts() {
 		return
@@ -221,6 +241,7 @@ func (r *request) serve() {
 	if c.systemOnly && (r.clientAccount != r.engine.system || !r.engine.clustered() && c.typ != "account_purge") {
 		return
 	}
+	batch.prepareFor(r)
 	resp := c.newResponse()
 	ours, err := r.shouldRespondLocally()
 	if !ours {
@@ -232,20 +253,39 @@ func (r *request) serve() {
 	if err == nil {
 		err = c.run(r, resp)
 	}
-	if err != nil && r.wasInterrupted() {
-		err = api.ErrClusterNotAvail
+	if err == nil && r.call != nil {
+		r.call.response = resp
+		batch.add(r)
+		return
 	}
-	if !r.responded {
-		if await := r.engine.opts.AwaitInterest; await != nil && err == nil && api.ChangesSubjects(c.typ) {
-			// Wait until the other servers know of the new subjects. Otherwise a client that uses them right after the
-			// response could get "no responders".
-			await(r.account.core)
-		}
-		r.respond(resp, err)
+	batch.run() // earlier requests get their responses first
+	if r.mustAwaitInterest(err) {
+		r.awaitInterest()
 	}
+	r.passToNextLeader(err)
+	r.respondOnce(resp, err)
 	if err == nil && r.afterResponse != nil {
 		r.publisher.EndBatch()
 		r.afterResponse()
+	}
+}
+
+// mustAwaitInterest reports whether awaitInterest must precede the response to a request with the given result.
+func (r *request) mustAwaitInterest(err *api.Error) bool {
+	return err == nil && !r.responded && r.engine.opts.AwaitInterest != nil && api.ChangesSubjects(r.endpoint.typ)
+}
+
+// awaitInterest waits until the other servers know of the account's new subjects. Otherwise a client that uses them right
+// after the response could get "no responders".
+func (r *request) awaitInterest() { r.engine.opts.AwaitInterest(r.account.core) }
+
+// respondOnce responds with a handler's result, unless the handler has responded or forwarded the request.
+func (r *request) respondOnce(resp response, err *api.Error) {
+	if err != nil && r.wasStreamClosedMidRequest() {
+		err = api.ErrClusterNotAvail
+	}
+	if !r.responded {
+		r.respond(resp, err)
 	}
 }
 
@@ -278,6 +318,9 @@ func (r *request) respond(resp response, err *api.Error) {
 		}
 		r.publisher.PublishAck(intent, r.writePosition, r.engine.system, []byte(r.reply), header, body)
 	}
+	if ce := r.engine.cluster.Load(); ce != nil && (r.isReadOnly() || r.endpoint.typ == "stream_msg_get") {
+		ce.dedupe.ReadmitAfter(r.dedupeKey, lostResponseDelay)
+	}
 	if err != nil || !r.skipAudit {
 		r.publishAuditAdvisory(body)
 	}
@@ -297,11 +340,15 @@ func (r *request) findEndpoint() *endpoint {
 // checkPreconditions returns the error that rejects a request before it runs, or nil. For a consumer create request, invalid
 // JSON takes precedence over the other errors. [jetstream-api.md 1]
 func (r *request) checkPreconditions(c *endpoint) *api.Error {
-	if c.typ == "consumer_create" {
-		if err := r.decode(new(api.ConsumerRequest)); err != nil {
-			return err
-		}
+	err := r.checkLevelAndAccount(c)
+	if err != nil && c.typ == "consumer_create" {
+		return cmp.Or(r.decode(new(api.ConsumerRequest)), err)
 	}
+	return err
+}
+
+// checkLevelAndAccount returns an error if the request needs a later API level, or its account has no JetStream.
+func (r *request) checkLevelAndAccount(c *endpoint) *api.Error {
 	if err := api.CheckLevel(protocol.HeaderValue(r.header, api.RequiredLevelHeader)); err != nil {
 		return err
 	}
@@ -366,9 +413,9 @@ func (r *request) findStream(i int) (*stream.Stream, *api.Error) {
 	return nil, api.ErrStreamNotFound
 }
 
-// wasInterrupted reports whether the request's stream still exists but was closed while the handler ran. The closing
+// wasStreamClosedMidRequest reports whether the request's stream still exists but was closed while the handler ran. The closing
 // may have caused the handler's error, such as "stream not found", so the request can be retried.
-func (r *request) wasInterrupted() bool {
+func (r *request) wasStreamClosedMidRequest() bool {
 	return r.target != nil && r.account.isClosedButAssigned(r.target)
 }
 

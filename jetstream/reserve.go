@@ -66,7 +66,7 @@ type diskReserve struct {
 	lastWritten   int64 // value of writtenBytes at the last call of update
 }
 
-// newDiskReserve returns the reserve for a directory. The reserve's file is not created until fill is called.
+// newDiskReserve returns the reserve for a directory. The reserve's file is not created until fillReserveFile is called.
 func newDiskReserve(opt diskReserveOptions) *diskReserve {
 	return &diskReserve{opt: opt, filePath: path.Join(opt.Dir, reserveFileName), size: opt.Size}
 }
@@ -74,9 +74,9 @@ func newDiskReserve(opt diskReserveOptions) *diskReserve {
 // recordRefusedWrite records why a message was not stored.
 func (r *diskReserve) recordRefusedWrite(err error) { r.lastRefusal.Store(&err) }
 
-// update is called every second. It logs when the server starts and stops refusing messages, and it refills the
+// maintain is called every second. It logs when the server starts and stops refusing messages, and it refills the
 // reserve as far as the free space allows.
-func (r *diskReserve) update() {
+func (r *diskReserve) maintain() {
 	r.logRefusedWrites()
 	written := r.writtenBytes.Load()
 	if r.raiseTargetSize(written-r.lastWritten) || r.depleted.Load() {
@@ -116,8 +116,8 @@ func (r *diskReserve) raiseTargetSize(written int64) bool {
 	return r.size+r.extraBytes > r.fileBytes.Load()
 }
 
-// isMissing reports whether the reserve's file does not exist yet.
-func (r *diskReserve) isMissing() bool {
+// isReserveFileMissing reports whether the reserve's file does not exist yet.
+func (r *diskReserve) isReserveFileMissing() bool {
 	f, err := r.opt.FS.Open(r.filePath)
 	if err == nil {
 		err = f.Close()

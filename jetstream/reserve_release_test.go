@@ -37,7 +37,7 @@ func TestReserveIsReleasedInSteps(t *testing.T) {
 			t.Fatalf("a write of %d bytes: %d, %v, and %d are left, want %d", x.write, n, err, left, x.left)
 		}
 	}
-	if r.update(); r.isFull() || len(mem.Bytes("data/reserve")) != size {
+	if r.maintain(); r.isFull() || len(mem.Bytes("data/reserve")) != size {
 		t.Error("the reserve is not restored")
 	}
 }
@@ -58,7 +58,7 @@ func TestHeadroom(t *testing.T) {
 		t.Error("a message is refused with a quarter of the disk free")
 	}
 	free = 9 << 20
-	if r.update(); r.hasSpaceFor(1) || changes != 1 {
+	if r.maintain(); r.hasSpaceFor(1) || changes != 1 {
 		t.Errorf("a message is admitted with less than an eighth free, after %d changes", changes)
 	}
 	if !r.claimSpace(5<<20) || r.claimSpace(1<<20) {

@@ -18,7 +18,7 @@ const (
 	headroomDivisor = 8
 	maxHeadroom     = 256 << 20
 	// fullSecondsAfterRefusal is how many seconds the disk counts as full after claimSpace has failed. The seconds are
-	// counted in calls of diskReserve.update. The period is longer than a leader takes to resend refused Raft entries.
+	// counted in calls of diskReserve.maintain. The period is longer than a leader takes to resend refused Raft entries.
 	fullSecondsAfterRefusal = 4
 )
 
@@ -53,9 +53,9 @@ func (r *diskReserve) hasSpaceFor(size int64) bool {
 	return !s.full.Load()
 }
 
-// claimSpace sets aside space to write size bytes twice, to the journal and to a store. It returns false if there is
-// not enough space. It is used for entries that a leader has already accepted. So, unlike hasSpaceFor, it may draw on
-// the reserve and succeed while the disk counts as full.
+// claimSpace reserves the disk space to write size bytes twice: to the journal (the Raft log) and to a store. It returns
+// false if there is not enough space. It is used for entries that a leader has already accepted, so it is more lenient
+// than hasSpaceFor. It counts part of the reserve file as free space, and may succeed even while isFull is true.
 func (r *diskReserve) claimSpace(size int) bool {
 	s, need := &r.space, 2*int64(size)
 	s.mu.Lock()
@@ -75,7 +75,7 @@ func (r *diskReserve) claimSpace(size int) bool {
 }
 
 // markFullFor makes the disk count as full for the given number of seconds, regardless of the free space. The seconds
-// are counted in calls of diskReserve.update.
+// are counted in calls of diskReserve.maintain.
 func (r *diskReserve) markFullFor(updates int) {
 	r.space.mu.Lock()
 	r.space.fullSecondsLeft = max(r.space.fullSecondsLeft, updates)

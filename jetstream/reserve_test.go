@@ -97,7 +97,7 @@ func TestShortageEnds(t *testing.T) {
 				if _, err := b.put("a", "without"); apiErrorCode(err) != 10023 {
 					t.Errorf("%s, %s, round %d: without space: %v", name, op, round, err)
 				}
-				b.engine.eachStream((*stream.Stream).Maintain)
+				b.engine.eachStream((*stream.Stream).MaintainStore)
 				faults.SetHook(nil)
 			}
 			info, err := b.streamInfo("S")
@@ -118,9 +118,9 @@ func TestLogNamesWhatRanOut(t *testing.T) {
 		r := newDiskReserve(diskReserveOptions{FS: vfs.NewMem(), Dir: "/data", Log: log})
 		for range 2 {
 			r.recordRefusedWrite(fmt.Errorf("%w: %w", store.ErrFull, cause))
-			r.update()
+			r.maintain()
 		}
-		r.update()
+		r.maintain()
 		if got := log.String(); strings.Count(got, want) != 1 || !strings.Contains(got, "stored again") || strings.Contains(got, "disk is full") != vfs.IsNoSpace(cause) {
 			t.Errorf("%v: the log says\n%s", cause, got)
 		}

@@ -39,7 +39,7 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 	acc.pendingReplicaBytes.Add(c, others-l.pendingReplicaBytes)
 	l.pendingReplicaBytes = others
 
-	err := acc.checkStorage(c, size, l.bytesOnOtherServers)
+	err := acc.checkStorageWithRemoteUsage(c, size, l.bytesOnOtherServers)
 	if err == nil {
 		return nil
 	}
@@ -48,7 +48,7 @@ func (l *restoreLimits) AdmitBytes(size int64) error {
 	}
 	for deadline := time.Now().Add(restoreSpaceTimeout + rand.N(2*restoreSpaceTimeout)); time.Now().Before(deadline) && acc.sleep(restorePollInterval); {
 		l.remoteUsage = nil
-		if err = acc.checkStorage(c, size, l.bytesOnOtherServers); err == nil {
+		if err = acc.checkStorageWithRemoteUsage(c, size, l.bytesOnOtherServers); err == nil {
 			return nil
 		}
 	}
@@ -85,7 +85,7 @@ func (l *restoreLimits) release() {
 
 // PrepareConsumer implements migrate.RestoreLimits.
 func (l *restoreLimits) PrepareConsumer(cfg *api.ConsumerConfig, others int) error {
-	env := l.account.consumerEnv(l.stream)
+	env := l.account.consumerValidationEnv(l.stream)
 	if cfg.Replicas > env.Stream.Replicas || cfg.Replicas > 0 && env.Stream.Retention != api.LimitsRetention {
 		// The stream may be restored with a different replica count than it had, so let the consumer inherit it.
 		cfg.Replicas = 0

@@ -199,7 +199,7 @@ func TestRestoreIsCheckedLikeCreatesAndPublishes(t *testing.T) {
 					if limits.MaxStore, limits.MaxMemory = 1<<20, 1<<20; c.account != nil {
 						c.account(&limits)
 					}
-					must(t, b.engine.Enable(b.account, limits, nil))
+					must(t, b.engine.EnableAccount(b.account, limits, nil))
 					cfg := streamConfig{"name": "S", "subjects": []string{"a.*"}, "storage": storage}
 					maps.Copy(cfg, c.config)
 					if err := b.restore(cfg, data); !strings.Contains(fmt.Sprint(err), c.want) {
@@ -228,7 +228,7 @@ func TestFiveRestoresAtOnce(t *testing.T) {
 			b := startBench(t, vfs.NewMem(), nil)
 			limits := api.Unlimited
 			limits.MaxStore, limits.MaxStreams = 1<<20, c.maxStreams
-			must(t, b.engine.Enable(b.account, limits, nil))
+			must(t, b.engine.EnableAccount(b.account, limits, nil))
 			data := backupContents{messages: c.messages, size: 10_000, subject: "a"}.entriesArchive(t)
 			var subjects []string
 			for i := range 5 {
@@ -318,7 +318,7 @@ func TestRestoreOfLargeBlockWithDeletedMessages(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	limits := api.Unlimited
 	limits.MaxStore = 4 << 20
-	must(t, b.engine.Enable(b.account, limits, nil))
+	must(t, b.engine.EnableAccount(b.account, limits, nil))
 	const written, deleted = 190, 160
 	var block, tombstones []byte
 	for seq := uint64(1); seq <= written; seq++ {

@@ -2,7 +2,9 @@ package jetstream
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,4 +45,28 @@ func TestStalledOriginGetsANewConsumer(t *testing.T) {
 			t.Errorf("the sourcing stream has %d messages after %d consumers", info.State.Messages, created)
 		}
 	})
+}
+
+// A mirror or source that cannot store the next message says why in the log, but not at each retry. [J-93]
+func TestBlockedMirrorOrSourceIsLogged(t *testing.T) {
+	origin := map[string]any{"name": "FROM"}
+	for why, cfg := range map[string]streamConfig{
+		"message size exceeds maximum allowed":  {"sources": []any{origin}, "max_msg_size": 100},
+		"maximum messages exceeded":             {"sources": []any{origin}, "discard": "new", "max_msgs": 1},
+		"maximum messages per subject exceeded": {"mirror": origin, "discard": "new", "discard_new_per_subject": true, "max_msgs_per_subject": 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := startBench(t, vfs.NewMem(), nil)
+			cfg["name"] = "DEST"
+			must(t, errors.Join(b.createStream(streamConfig{"name": "FROM"}), b.createStream(cfg)))
+			for _, size := range []int{1, 200, 1} {
+				_, err := b.put("FROM", strings.Repeat("x", size))
+				must(t, err)
+			}
+			<-time.After(time.Minute)
+			if n := strings.Count(b.logged.String(), "'APP > DEST' cannot store the next message from its origin: "+why); n != 1 {
+				t.Errorf("%q is logged %d times in\n%s", why, n, b.logged)
+			}
+		})
+	}
 }

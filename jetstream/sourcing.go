@@ -66,13 +66,13 @@ func resumeSourcingConsumer(s *stream.Stream, c *consumer.Consumer, asked *api.C
 			return nil, err
 		}
 	}
-	floor, start := c.RestartFromConfig(asked)
-	s.ReleaseSourced(c, floor+1, start)
+	floor, start := c.RestartAtConfiguredStart(asked)
+	s.AckSourcedRange(c, floor+1, start)
 	return c.Info(), nil
 }
 
 // resetConsumerTo restarts a consumer at seq. If the consumer feeds a mirror or source, only that mirror or source may
-// ask to skip unacknowledged messages. No other requester knows which messages have already been stored there.
+// ask to skip unacknowledged messages, because only it knows which messages it has already stored.
 func resetConsumerTo(r *request, s *stream.Stream, c *consumer.Consumer, seq uint64) (uint64, *api.Error) {
 	if c.Config().AckPolicy != api.AckFlowControl || s.Config().Retention == api.LimitsRetention {
 		return c.Reset(seq)
@@ -83,7 +83,7 @@ func resetConsumerTo(r *request, s *stream.Stream, c *consumer.Consumer, seq uin
 	}
 	seq, err := c.Reset(seq)
 	if err == nil {
-		s.ReleaseSourced(c, floor+1, seq)
+		s.AckSourcedRange(c, floor+1, seq)
 	}
 	return seq, err
 }

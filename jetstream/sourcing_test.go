@@ -22,7 +22,7 @@ import (
 // received each message once and in order, and the edge must hold what its retention policy requires. [J-27] [J-92]
 // [J-93]
 func TestSourcingLosesNothing(t *testing.T) {
-	from, to := testutil.Seeds(36)
+	from, to := testutil.SeedRange(36)
 	for seed := from; seed < to; seed++ {
 		synctest.Test(t, func(t *testing.T) {
 			p := newEdgeHubPair(seed)

@@ -19,7 +19,7 @@ var errDiskFull = errors.New("the disk is full: " + DiskFullRemedy)
 // newDiskReserve returns the disk space reserve for the store directory.
 func (e *Engine) newDiskReserve() *diskReserve {
 	o := &e.opts
-	opt := diskReserveOptions{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes, OnFullChange: e.announceState}
+	opt := diskReserveOptions{FS: o.FS, Dir: o.Dir, Log: e.log, Size: o.ReserveBytes, OnFullChange: e.broadcastNodeState}
 	if e.isClusterConfigured() && o.FreeBytes != nil {
 		opt.FreeBytes, opt.UsedBytes = func() int64 { return o.FreeBytes(o.Dir) }, e.diskBytes.Load
 	}
@@ -30,7 +30,8 @@ func (e *Engine) newDiskReserve() *diskReserve {
 // configured with memory storage.
 func isOnDisk(c *api.StreamConfig) bool { return c.Storage != api.MemoryStorage || c.Replicas > 1 }
 
-// LacksSpace implements the stream package's spaceHost.
+// LacksSpace reports whether a stream must refuse size more bytes for lack of disk space, either on this server or on too
+// many of the stream's other servers. It implements stream.diskSpaceHost.
 func (acc *account) LacksSpace(c *api.StreamConfig, size int64) bool {
 	if !isOnDisk(c) {
 		return false
@@ -38,14 +39,14 @@ func (acc *account) LacksSpace(c *api.StreamConfig, size int64) bool {
 	return !acc.engine.reserve.hasSpaceFor(size) || acc.replicasLackSpace(c)
 }
 
-// IsDiskFull implements the stream package's spaceHost.
+// IsDiskFull reports whether this server's disk is too full to accept new messages. It implements stream.diskSpaceHost.
 func (acc *account) IsDiskFull() bool { return acc.engine.reserve.isFull() }
 
 // diskHealthProblems returns the /healthz problems for a full disk. As long as the server can still purge and delete, a
 // full disk is only a notice and not an error: a failing readiness probe would cut off the clients that could free
 // space.
 func (e *Engine) diskHealthProblems() []api.HealthProblem {
-	if e.isJournalStalled() {
+	if e.isJournalStalledOnFullDisk() {
 		return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream cannot write its journal: free space on the disk"}}
 	}
 	if e.reserve.isFull() {

@@ -17,7 +17,7 @@ func BenchmarkPublish(b *testing.B) {
 				w := startBench(b, vfs.NewMem(), func(o *Options) { o.SyncAlways = false })
 				must(b, w.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "storage": storage, "max_msgs": 10_000}))
 				acked := make(chan struct{}, together)
-				_, err := w.account.Handle("acks", "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
+				_, err := w.account.AddHandler("acks", "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
 					acked <- struct{}{}
 					return true
 				})
@@ -45,13 +45,13 @@ func BenchmarkWorkQueue(b *testing.B) {
 	must(b, w.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "retention": "workqueue"}))
 	must(b, w.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
 	got := make(chan []byte, together)
-	_, err := w.account.Handle("got", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	_, err := w.account.AddHandler("got", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		got <- append([]byte(nil), m.Reply...)
 		return true
 	})
 	must(b, err)
 	done := make(chan struct{}, 1)
-	_, err = w.account.Handle("done", "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
+	_, err = w.account.AddHandler("done", "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
 		done <- struct{}{}
 		return true
 	})

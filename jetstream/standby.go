@@ -28,7 +28,7 @@ type standbyPolicy interface {
 	initialRole(alone bool) Role                              // returns the role at startup; alone is true if no other servers are configured
 	ownLeaderClaim() *api.Claim                               // returns the announcement that this server serves streams, or nil if it does not
 	handleLeaderClaimLocked(server string, c *api.Claim) bool // records whether another server serves streams; true means this one must stand by
-	noteStreamOpened()                                        // called whenever a stream is opened
+	onStreamOpened()                                          // called whenever a stream is opened
 	standbyReason(leader string) string                       // describes why this server stands by, and what to do about it
 }
 
@@ -39,7 +39,7 @@ type standbyModeOptions struct {
 	Dir    string // the store directory
 	Log    core.Logger
 	// OnClaimChange is called when this server must tell the other servers again whether it serves streams.
-	// Standby.Claim returns the announcement to send. OnClaimChange must not block.
+	// Standby.OwnLeaderClaim returns the announcement to send. OnClaimChange must not block.
 	OnClaimChange func()
 }
 
@@ -70,7 +70,7 @@ type savedStandbyState struct {
 	Claim api.Claim `json:"claim,omitzero"`
 }
 
-// Role says whether a server serves streams or stands by.
+// Role is what a server does in JetStream: it either serves streams, or is a standby for the server that does.
 type Role uint8
 
 // The roles.
@@ -97,9 +97,9 @@ func newClusteredStandby(opt standbyModeOptions, hadMeta bool, isMetaBootstrappe
 // server is configured without links to other servers.
 func (s *Standby) InitialRole(alone bool) Role { return s.policy.initialRole(alone) }
 
-// Claim returns the announcement with which this server tells the other servers that it serves streams. It returns nil
+// OwnLeaderClaim returns the announcement with which this server tells the other servers that it serves streams. It returns nil
 // if this server does not serve streams.
-func (s *Standby) Claim() *api.Claim { return s.policy.ownLeaderClaim() }
+func (s *Standby) OwnLeaderClaim() *api.Claim { return s.policy.ownLeaderClaim() }
 
 // HandleLeaderClaim records another server's announcement that it serves streams; c is nil if that server serves none.
 // HandleLeaderClaim returns true if this server has just become a standby. The caller must then stop the engine.
@@ -109,14 +109,14 @@ func (s *Standby) HandleLeaderClaim(server string, c *api.Claim) (standBy bool) 
 	return s.policy.handleLeaderClaimLocked(server, c)
 }
 
-// Replaced returns a channel that is closed when another server takes over the streams, and this server becomes a
+// Demoted returns a channel that is closed when another server takes over the streams, and this server becomes a
 // standby.
-func (s *Standby) Replaced() <-chan struct{} { return s.becameStandby }
+func (s *Standby) Demoted() <-chan struct{} { return s.becameStandby }
 
-// StandsBy reports whether this server stands by while another server serves the streams.
-func (s *Standby) StandsBy() bool { return s.isStandby() }
+// IsStandingBy reports whether this server stands by while another server serves the streams.
+func (s *Standby) IsStandingBy() bool { return s.isStandby() }
 
-// ClearSavedState clears the saved savedStandbyState, so that this server does not stand by after a restart.
+// ClearSavedState clears the standby state on disk, so that this server does not stand by after a restart.
 func (s *Standby) ClearSavedState() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -124,8 +124,8 @@ func (s *Standby) ClearSavedState() {
 	s.saveLocked()
 }
 
-// savedLeader returns the leader's name from the saved savedStandbyState, or "" if the record has none. The leader is
-// the server that served the streams while this server was a standby.
+// savedLeader reads from disk the name of the server that served the streams while this server was a standby. It returns
+// "" if no name was saved.
 func (s *Standby) savedLeader() string {
 	var r savedStandbyState
 	m, err := metafile.Read(s.opt.FS, s.opt.Dir, standbyFileName)
@@ -148,7 +148,7 @@ func (s *Standby) healthProblems(account string) []api.HealthProblem {
 		return []api.HealthProblem{{Type: "JETSTREAM", Text: s.policy.standbyReason(s.leader), Notice: account == ""}}
 	}
 	for name, r := range s.rivals {
-		if r.isOverdue() {
+		if r.hasCompetedTooLong() {
 			list = append(list, api.HealthProblem{Type: "JETSTREAM", Text: competingLeaderWarning(name)})
 		}
 	}
@@ -196,7 +196,7 @@ func (s *standbyModeState) recordCompetingServerLocked(server string) bool {
 		s.rivals[server] = &competingServer{since: time.Now()}
 		return false
 	}
-	if r.logged || !r.isOverdue() {
+	if r.logged || !r.hasCompetedTooLong() {
 		return false
 	}
 	r.logged = true
@@ -209,10 +209,11 @@ type competingServer struct {
 	logged bool      // the conflict has been logged
 }
 
-// competitorTimeout is how long another server may take to stand by before it is reported as a rival.
+// competitorTimeout is how long another server may keep serving streams, when it should be a standby, before this server
+// reports the conflict.
 const competitorTimeout = 2 * time.Second
 
-func (r *competingServer) isOverdue() bool { return time.Since(r.since) >= competitorTimeout }
+func (r *competingServer) hasCompetedTooLong() bool { return time.Since(r.since) >= competitorTimeout }
 
 // competingLeaderWarning returns the warning that the named server also serves streams although it should stand by.
 func competingLeaderWarning(server string) string {

@@ -51,8 +51,8 @@ func (s *clusteredStandbyPolicy) handleLeaderClaimLocked(server string, c *api.C
 	return false
 }
 
-// noteStreamOpened does nothing, because a clustered server makes the same announcement with or without streams.
-func (s *clusteredStandbyPolicy) noteStreamOpened() {}
+// onStreamOpened does nothing, because a clustered server makes the same announcement with or without streams.
+func (s *clusteredStandbyPolicy) onStreamOpened() {}
 
 func (s *clusteredStandbyPolicy) standbyReason(leader string) string {
 	return fmt.Sprintf("JetStream stands by: nats-server %q serves streams in this system. This server migrates those in %s when the last nats-server is gone", leader, s.opt.Dir)

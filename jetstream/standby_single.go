@@ -90,9 +90,9 @@ func (s *singleLeaderStandbyPolicy) handleLeaderClaimLocked(server string, c *ap
 	return true
 }
 
-// noteStreamOpened records when the first stream was created, so that this server takes precedence over servers without
+// onStreamOpened records when the first stream was created, so that this server takes precedence over servers without
 // streams.
-func (s *singleLeaderStandbyPolicy) noteStreamOpened() {
+func (s *singleLeaderStandbyPolicy) onStreamOpened() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.record.Since.IsZero() {

@@ -42,7 +42,7 @@ func TestLeaderIsTheSameForAll(t *testing.T) {
 					stood++
 				}
 			}
-			if e.leaderName() != "older" || e.Claim() != nil || life == RoleUndecided && stood != 1 {
+			if e.leaderName() != "older" || e.OwnLeaderClaim() != nil || life == RoleUndecided && stood != 1 {
 				t.Errorf("%v: %q leads, stood by %d times", order, e.leaderName(), stood)
 			}
 		}
@@ -59,7 +59,7 @@ func TestLeaderReportsCompetingServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newTestStandby(vfs.NewMem())
 		e.InitialRole(false)
-		e.policy.noteStreamOpened()
+		e.policy.onStreamOpened()
 		early := &api.Claim{Since: time.Now().Add(-time.Hour)}
 		if e.HandleLeaderClaim("other", early) || len(e.healthProblems("")) != 0 {
 			t.Errorf("with one that has just come: %+v", e.healthProblems(""))
@@ -71,7 +71,7 @@ func TestLeaderReportsCompetingServer(t *testing.T) {
 		if e.HandleLeaderClaim("other", nil) || len(e.healthProblems("")) != 0 {
 			t.Errorf("with one that serves: %+v", e.healthProblems(""))
 		}
-		if e.HandleLeaderClaim("other", &api.Claim{Since: time.Now().Add(-time.Hour), Streams: true}); e.Claim() != nil {
+		if e.HandleLeaderClaim("other", &api.Claim{Since: time.Now().Add(-time.Hour), Streams: true}); e.OwnLeaderClaim() != nil {
 			t.Error("the one who has had streams longer does not lead")
 		}
 	})

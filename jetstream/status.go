@@ -9,13 +9,13 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// ReplicaStatus describes this server's part in a stream or consumer. It is zero if the server has no replica.
+// ReplicaStatus is the status of this server's replica of a stream or consumer. It is zero if the server has no replica.
 type ReplicaStatus struct {
 	Leader  bool // this server is the leader
 	Current bool // this server is the leader, or has caught up with the leader
 }
 
-// StreamStatus returns this server's part in a stream.
+// StreamStatus returns the status of this server's replica of a stream.
 func (e *Engine) StreamStatus(account, name string) ReplicaStatus {
 	acc, s, err := e.findLocalStream(account, name)
 	if err != nil {
@@ -25,7 +25,8 @@ func (e *Engine) StreamStatus(account, name string) ReplicaStatus {
 	return ReplicaStatus{Leader: leads, Current: leads || !acc.replica(s).IsBehind(0)}
 }
 
-// ConsumerStatus returns this server's part in a consumer. A consumer belongs to the Raft group of its stream.
+// ConsumerStatus returns the status of this server's replica of a consumer. A consumer shares its stream's Raft group, so
+// an existing consumer has the same status as its stream.
 func (e *Engine) ConsumerStatus(account, streamName, consumer string) ReplicaStatus {
 	acc, s, err := e.findLocalStream(account, streamName)
 	if err != nil || !acc.hasConsumer(s, consumer) {
@@ -55,16 +56,17 @@ func (e *Engine) IsMetaCurrent() bool {
 	return st.Usable && st.Leader != "" && st.CaughtUp && len(e.metaHealthProblems()) == 0
 }
 
-// IsReadyWith reports whether this server has caught up with the meta leader, one of the named servers is that leader, and
-// all of them are present. A server that is not clustered, or was removed from the cluster, is always ready.
-func (e *Engine) IsReadyWith(servers []string) bool {
+// HasFormedClusterWith reports whether this server has formed a working JetStream cluster with the named servers. All of them must
+// be online, one of them must be the meta leader, and this server must have caught up with that leader. The result is
+// always true if this server is not clustered, or was removed from the cluster.
+func (e *Engine) HasFormedClusterWith(servers []string) bool {
 	node := e.Node()
 	if node == nil || node.State().Removed {
 		return true
 	}
 	st := node.State()
 	return e.IsMetaCurrent() && slices.Contains(servers, st.Leader) && st.Leads == (st.Leader == e.opts.ServerName) &&
-		!slices.ContainsFunc(servers, func(name string) bool { return !st.IsPresent(name) }) && node.IsSettledVoter()
+		!slices.ContainsFunc(servers, func(name string) bool { return !st.IsPresent(name) }) && node.IsVoterInNonJointConfig()
 }
 
 // RemovedServers returns the servers that, as far as this server knows, were removed from the JetStream cluster and not
@@ -146,7 +148,7 @@ func (e *Engine) SnapshotMeta() error {
 	if node == nil {
 		return api.ErrClusterRequired
 	}
-	return node.ScheduleSync()
+	return node.ScheduleMetaStoreSync()
 }
 
 // findLocalStream returns a stream that is open on this server.
@@ -161,7 +163,7 @@ func (e *Engine) findLocalStream(accountName, name string) (*account, *stream.St
 
 // hasConsumer reports whether this server has the named consumer of s, as leader or as follower.
 func (acc *account) hasConsumer(s *stream.Stream, name string) bool {
-	found := slices.Contains(acc.replica(s).FollowerConsumers(), name)
+	found := slices.Contains(acc.replica(s).ConsumerNamesIfFollower(), name)
 	err := s.Inspect(func() { found = found || s.Consumer(name) != nil })
 	return err == nil && found
 }

@@ -21,7 +21,7 @@ func TestDisableDuringStop(t *testing.T) {
 		if !concurrent {
 			<-stopped
 		}
-		b.engine.Disable(b.account.Name())
+		b.engine.DisableAccount(b.account.Name())
 		<-stopped
 		if log := b.logged.String(); strings.Contains(log, "JetStream close") {
 			t.Errorf("the log says\n%s", log)

@@ -51,7 +51,7 @@ func (f *hubInterestTracker) connect(edge, hub *bench) (*wire, error) {
 	w := &wire{edge: edge, hub: hub, toEdge: newLane(edge), toHub: newLane(hub), fromEdge: map[string]*core.Subscription{}}
 	for subj, to := range map[string]string{"FAR.API.>": api.Prefix, "$JS.FC.>": api.FlowPrefix} {
 		prefix := strings.TrimSuffix(subj, ">")
-		sub, err := hub.account.Handle(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		sub, err := hub.account.AddHandler(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 			w.toEdge.forwardMessage(edge, m, to+strings.TrimPrefix(string(m.Subject), prefix))
 			return true
 		})
@@ -80,7 +80,7 @@ func (w *wire) setForwarding(subj string, some bool) {
 	if !some {
 		return
 	}
-	sub, err := w.edge.account.Handle(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	sub, err := w.edge.account.AddHandler(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		w.toHub.forwardMessage(w.hub, m, string(m.Subject))
 		return true
 	})

@@ -97,10 +97,10 @@ func newBench(fs vfs.FS, change func(*Options), watch ...core.SubscriptionObserv
 	if err := b.account.SetServiceImports(list); err != nil {
 		return nil, err
 	}
-	if _, err := b.account.Handle("_INBOX.*", "", b.receive); err != nil {
+	if _, err := b.account.AddHandler("_INBOX.*", "", b.receive); err != nil {
 		return nil, err
 	}
-	if err := b.engine.Enable(b.account, api.Unlimited, nil); err != nil {
+	if err := b.engine.EnableAccount(b.account, api.Unlimited, nil); err != nil {
 		return nil, err
 	}
 	return b, b.engine.Start()
@@ -160,7 +160,7 @@ func (b *bench) inbox() *inbox {
 func (b *bench) listen(subj string) *inbox {
 	in := &inbox{subject: subj, bench: b, arrived: make(chan struct{}, 1)}
 	var err error
-	in.sub, err = b.account.Handle(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool { return in.add(m) })
+	in.sub, err = b.account.AddHandler(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool { return in.add(m) })
 	if err != nil {
 		panic(err) // the test's subject is wrong
 	}

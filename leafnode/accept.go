@@ -29,11 +29,11 @@ func (m *Manager) Accept(nc net.Conn) {
 	c.conn.SetNonce(rand.Text()[:nonceBytes])
 	if err := c.sendInfoAndStartTLS(nc); err != nil {
 		c.log().Errorf("%s - TLS leafnode handshake error: %v", c.conn, err)
-		c.conn.Discard(protocol.TLSHandshakeFailure)
+		c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 		return
 	}
 	if !m.deps.Trust.KeepIfTrusted(c.conn) {
-		c.conn.Discard(protocol.TLSHandshakeFailure)
+		c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 		return
 	}
 	c.Parser.ConnectFirst = true
@@ -113,7 +113,7 @@ func (c *Conn) negotiateCompression(arg []byte) error {
 	// has a leafnode port of its own.
 	c.conn.SetPeerLimits(info.MaxPayload, 0)
 	s := c.manager.settings().Compression
-	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.Compresses(c.compressionMode) {
+	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.IsCompressedMode(c.compressionMode) {
 		return err
 	}
 	c.conn.WrapTransport(nil, func(nc net.Conn) net.Conn { return c.startCompression(nc, s) })
@@ -155,7 +155,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	}
 	c.stopHandshakeTimer()
 	c.peerConnect = connect
-	c.conn.SetConnect(&connect.Connect)
+	c.conn.SetConnectOptions(&connect.Connect)
 	c.conn.SetName(connect.Name)
 	grant, err := c.manager.deps.Authenticate(c.conn, connect)
 	if err != nil {
@@ -177,7 +177,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	if cluster := c.manager.deps.Cluster(); cluster != "" && connect.Cluster == cluster {
 		return errSameCluster
 	}
-	if err := c.conn.Bind(grant); err != nil {
+	if err := c.conn.AdmitLeafnode(grant); err != nil {
 		return err
 	}
 	c.account, c.cluster, c.remoteAccount = grant.Account, connect.Cluster, connect.RemoteAccount
@@ -188,12 +188,12 @@ func (c *Conn) handleConnect(arg []byte) error {
 		return err
 	}
 	payload := cmp.Or(connect.MaxPayload, c.conn.PeerMaxPayload())
-	c.conn.SetLink(protocol.AppendLeafMsg, connect.Headers, connect.Protocol >= trace.Level)
+	c.conn.ConfigureAsLink(protocol.AppendLeafMsg, connect.Headers, connect.Protocol >= trace.Level)
 	c.conn.SetPeerSupportsIntents(connect.Intents)
-	c.conn.SetPeerKnowsMQTT(connect.KnowsMQTT)
+	c.conn.SetPeerAllowsMQTTOverhead(connect.KnowsMQTT)
 	c.conn.SetTracePeer(core.TracePeer{ServerID: connect.ServerID, Watches: connect.TraceControl})
 	c.setPeerLimits(connect.Version, payload, connect.MaxControlLine)
-	c.sendConnectInfo(c.infoAfterConnect(grant))
+	c.sendInfoAfterConnect(c.infoAfterConnect(grant))
 	c.Parser.MaxPayload = c.conn.MaxPayload() // for messages that were read together with the CONNECT
 	if isOlderVersion(connect.Version, own.MinVersion) {
 		return link.RefusalError(protocol.MinimumVersionRequired, "connection rejected since minimum version required is %q", own.MinVersion)
@@ -209,7 +209,7 @@ func (c *Conn) infoAfterConnect(g *core.Grant) *protocol.Info {
 	info.IsSystem = c.manager.deps.SystemAccount() == g.Account
 	if p := g.Permissions; p != nil {
 		r := p.Rules()
-		allow, none := subscribeRules(r)
+		allow, none := subscribeAllowAndDeny(r)
 		info.Import = &protocol.SubjectPermission{Allow: allow, Deny: slices.Concat(nonQueueSubjects(r.SubscribeDeny), none)}
 		info.Export = new(protocol.SubjectPermission)
 		// Do not announce the publish rules of a user with allow_responses. The spoke would apply the rules to
@@ -232,10 +232,10 @@ func nonQueueSubjects(rules []string) []string {
 	return list
 }
 
-// subscribeRules converts the subscribe allow list in r to the allow and deny lists for a leafnode connection. The
+// subscribeAllowAndDeny converts the subscribe allow list in r to the allow and deny lists for a leafnode connection. The
 // leafnode protocol cannot express rules for queue groups, so they are left out. If the list has only queue group
 // rules, every subject is denied, because an empty allow list would allow every subject.
-func subscribeRules(r access.Rules) (allow, deny []string) {
+func subscribeAllowAndDeny(r access.Rules) (allow, deny []string) {
 	if allow = nonQueueSubjects(r.SubscribeAllow); len(allow) == 0 && len(r.SubscribeAllow) > 0 {
 		return nil, []string{">"}
 	}
@@ -251,7 +251,7 @@ func (c *Conn) setSpokePermissions(p *access.Permissions, connect *protocol.Link
 	if p != nil {
 		rules = p.Rules()
 	}
-	allow, none := subscribeRules(rules)
+	allow, none := subscribeAllowAndDeny(rules)
 	sending := access.Rules{PublishAllow: allow, PublishDeny: slices.Concat(connect.DenyPub, both, outgoing, none)}
 	denied := rules.PublishDeny
 	rules.PublishDeny = slices.Concat(denied, both)
@@ -267,7 +267,7 @@ func (c *Conn) setSpokePermissions(p *access.Permissions, connect *protocol.Link
 	if err := c.setPermissions(rules); err != nil {
 		return err
 	}
-	return c.setAPIRules(denied, connect.JetStream || connect.Domain != "")
+	return c.setJetStreamAPIPermissions(denied, connect.JetStream || connect.Domain != "")
 }
 
 // setPermissions compiles the leafnode user's rules r into c.permissions and c.receivePermissions. On a hub, the
@@ -276,7 +276,7 @@ func (c *Conn) setSpokePermissions(p *access.Permissions, connect *protocol.Link
 func (c *Conn) setPermissions(r access.Rules) error {
 	sends := r
 	if c.IsSpoke() {
-		allow, none := subscribeRules(r)
+		allow, none := subscribeAllowAndDeny(r)
 		sends = access.Rules{PublishAllow: allow, PublishDeny: append(nonQueueSubjects(r.SubscribeDeny), none...), Responses: r.Responses}
 	}
 	coming, err := access.NewPermissions(sends)

@@ -19,7 +19,7 @@ import (
 // runServer starts a server with the given leafnode options. The server is shut down when the test ends.
 func runServer(t *testing.T, name string, l conf.LeafNodeOpts) *server.Server {
 	t.Helper()
-	return harness.Run(t, &server.Options{ServerName: name, Host: "127.0.0.1", Port: -1, LeafNode: l})
+	return harness.StartWithOptions(t, &server.Options{ServerName: name, Host: "127.0.0.1", Port: -1, LeafNode: l})
 }
 
 // leafCompressionMode returns the compression mode with which s sends on its only leafnode connection, or "" if s has no leafnode

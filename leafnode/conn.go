@@ -12,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
 )
 
 // addedHeaderBytes is the amount by which a received message may exceed max_payload. The other server can add
@@ -41,7 +42,7 @@ type Conn struct {
 	isolated      bool // the interest of other leafnodes is not sent to the other server
 
 	// Owned by the read loop.
-	core.Operations
+	core.OpDispatcher
 	registered            bool                  // the handshake is complete; see Manager.register
 	compressionNegotiated bool                  // compression has been negotiated
 	peerConnect           *protocol.LinkConnect // the other server's CONNECT; nil if this server dialed
@@ -75,7 +76,7 @@ func (m *Manager) newConn(nc net.Conn, r *Remote) *Conn {
 	}
 	c := &Conn{manager: m, remote: r, initialSettings: s}
 	c.conn = m.deps.Broker.NewConn(nc, kind, c)
-	c.Operations = core.NewOperations(c.conn, protocol.Leaf, c)
+	c.OpDispatcher = core.NewOpDispatcher(c.conn, protocol.Leaf, c)
 	c.Parser.HeaderAllowance = addedHeaderBytes
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, 0)
 	c.conn.SetInputLimits(s.MaxPayload, s.MaxControlLine)
@@ -134,12 +135,15 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	return nil // PUB and +OK are ignored on leafnode connections
 }
 
-// Refused logs input that the parser refused. If the input is a message that exceeds max_payload, Refused also counts
-// it as dropped. Such messages are not traced.
-func (c *Conn) Refused(err error, p *protocol.Parser) {
+// HandleParseError logs input that the parser refused. If the input is a message that exceeds max_payload, HandleParseError also counts
+// it as dropped, unless it is trace-only. Such messages are not traced.
+func (c *Conn) HandleParseError(err error, p *protocol.Parser) {
 	link.LogParseError(c.log(), c.conn, err, p)
-	if errors.Is(err, protocol.ErrMaxPayload) && c.registered {
-		c.conn.Publisher().DropTooLarge(c.account, p.Subject)
+	if !errors.Is(err, protocol.ErrMaxPayload) || !c.registered {
+		return
+	}
+	if h, _ := trace.Scan(p.Wire); !h.Only {
+		c.conn.Publisher().RecordTooLargeDrop(c.account, p.Subject)
 	}
 }
 

@@ -12,9 +12,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Identity returns the credentials with which this server authenticates to a hub: a public nkey or a user JWT, and a
+// CredentialsFunc returns the credentials with which this server authenticates to a hub: a public nkey or a user JWT, and a
 // signature of the hub's nonce. It is called for each connection. If the Identity is nil, no key is sent.
-type Identity func(nonce []byte) (jwt, nkey, sig string, err error)
+type CredentialsFunc func(nonce []byte) (jwt, nkey, sig string, err error)
 
 // sendConnect sends CONNECT to a hub. The info argument is the hub's first INFO. If it says that the hub will not
 // respond to CONNECT with another INFO, sendConnect completes the handshake at once. [L-3] [L-4]
@@ -30,16 +30,16 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	if err := c.addCredentials(&connect, info, u); err != nil {
 		return err
 	}
-	if err := c.conn.Bind(&core.Grant{Account: c.account}); err != nil {
+	if err := c.conn.AdmitLeafnode(&core.Grant{Account: c.account}); err != nil {
 		return err
 	}
 	c.conn.SetInputLimits(c.payloadLimit(), c.initialSettings.MaxControlLine)
 	connect.MaxPayload, connect.MaxControlLine = c.conn.MaxPayload(), protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	c.cluster, c.isolated = info.Cluster, r.Isolate
 	c.conn.SetName(info.ServerName)
-	c.conn.SetLink(protocol.AppendLeafMsg, info.Headers, info.Proto >= trace.Level)
+	c.conn.ConfigureAsLink(protocol.AppendLeafMsg, info.Headers, info.Proto >= trace.Level)
 	c.conn.SetPeerSupportsIntents(info.Intents)
-	c.conn.SetPeerKnowsMQTT(info.KnowsMQTT)
+	c.conn.SetPeerAllowsMQTTOverhead(info.KnowsMQTT)
 	c.conn.SetTracePeer(core.TracePeer{ServerID: info.ServerID, Watches: info.TraceControl})
 	c.setPeerLimits(info.Version, info.MaxPayload, info.MaxControlLine)
 	c.conn.Send(connect.Marshal())
@@ -145,7 +145,7 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 	if err := c.setPermissions(r); err != nil {
 		return err
 	}
-	if err := c.setAPIRules(nonQueueSubjects(denied), info.JetStream || info.Domain != ""); err != nil {
+	if err := c.setJetStreamAPIPermissions(nonQueueSubjects(denied), info.JetStream || info.Domain != ""); err != nil {
 		return err
 	}
 	c.conn.SetSendPermissions(sending)

@@ -73,10 +73,10 @@ func (c *Conn) shouldAnnounce(s *core.Subscription) bool {
 	if o == nil {
 		return true
 	}
-	if o == c.conn || s.Origin() != "" && s.Origin() == c.cluster {
+	if o == c.conn || s.OriginCluster() != "" && s.OriginCluster() == c.cluster {
 		return false
 	}
-	if c.isolated && (o.Kind().IsLeafnode() || s.Origin() != "") {
+	if c.isolated && (o.Kind().IsLeafnode() || s.OriginCluster() != "") {
 		return false
 	}
 	return c.conn.Kind().ReceivesInterestFrom(o.Kind())
@@ -86,7 +86,7 @@ func (c *Conn) shouldAnnounce(s *core.Subscription) bool {
 // server needs to know of the change.
 func (c *Conn) updateInterestCount(i link.Interest, delta int32) {
 	before, now := c.sentInterest.Add(i, delta)
-	if !i.NeedsUpdate(before, now) {
+	if !i.ShouldPropagate(before, now) {
 		return
 	}
 	if line := c.appendInterest(nil, i, now); len(line) > 0 {
@@ -143,7 +143,7 @@ func (c *Conn) appendInterest(dst []byte, i link.Interest, n int32) []byte {
 		return dst
 	}
 	in := &protocol.Interest{Subject: i.Subject, Queue: i.Queue, Weight: int(n)}
-	if !c.conn.MayAnnounce(c.account, in) {
+	if !c.conn.MayAnnounceInterest(c.account, in) {
 		return dst
 	}
 	if n > 0 {
@@ -186,11 +186,11 @@ func ruleSubjectForQueue(rule, queue string) (subj string, ok bool) {
 	return subj, !named || queue != "" && subject.Matches(queue, strings.TrimSpace(group))
 }
 
-// checkInterest checks an interest announced by the other server against that server's permissions. A forbidden
+// checkInterestPermission checks an interest announced by the other server against that server's permissions. A forbidden
 // interest yields an error that closes the connection, unless the other server could have announced it in good faith;
 // it is then only ignored. That applies to a wildcard subject, which a server announces if it merely overlaps an
 // allowed subject. It also applies if only a queue group rule is violated, because INFO does not carry such rules.
-func (c *Conn) checkInterest(subj, queue string) (ignored bool, err error) {
+func (c *Conn) checkInterestPermission(subj, queue string) (ignored bool, err error) {
 	may := c.permissions.Load()
 	switch {
 	case c.IsSpoke() || isServerSubject(subj) || maySubscribe(may, subj, queue):
@@ -213,14 +213,14 @@ func (c *Conn) addInterest(p *protocol.Parser) error {
 	if c.manager.isOwnLoopSubject(c.account, p.Subject) {
 		return c.closeForLoop()
 	}
-	if ignored, err := c.checkInterest(subj, string(p.Queue)); ignored {
+	if ignored, err := c.checkInterestPermission(subj, string(p.Queue)); ignored {
 		return err
 	}
 	if c.IsSpoke() && !isServerSubject(subj) && !subject.HasWildcard(subj) && !c.permissions.Load().MayPublish(p.Subject) {
 		// This server is not allowed to send messages on this subject to the hub, so the interest is of no use.
 		return nil
 	}
-	c.recordAPIInterest(p.Subject)
+	c.detectPeerJetStream(p.Subject)
 	if c.exceedsSubscriptionLimit(c.conn.SubscriptionCount() + 1) {
 		c.conn.ReplyErr(protocol.ErrMaxSubscriptions)
 		return nil

@@ -7,8 +7,8 @@ import (
 
 // This file applies the limits of the server, the account and the user to a leafnode connection. [A-26] [L-38]
 
-// sendConnectInfo sets the payload limit of an accepted connection, and sends info, the response to its CONNECT.
-func (c *Conn) sendConnectInfo(info *protocol.Info) {
+// sendInfoAfterConnect sets the payload limit of an accepted connection, and sends info, the response to its CONNECT.
+func (c *Conn) sendInfoAfterConnect(info *protocol.Info) {
 	c.infoMu.Lock()
 	defer c.infoMu.Unlock()
 	c.connectInfoSent = true
@@ -33,7 +33,7 @@ func (c *Conn) sendInfoLocked(info *protocol.Info) {
 
 // payloadLimit returns the lowest of the server's, the account's and the user's payload limits, in bytes.
 func (c *Conn) payloadLimit() int64 {
-	_, limit := c.conn.Grant().RestrictLimits(0, c.initialSettings.MaxPayload)
+	_, limit := c.conn.Grant().EffectiveLimits(0, c.initialSettings.MaxPayload)
 	return limit
 }
 

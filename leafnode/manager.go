@@ -144,7 +144,7 @@ func (m *Manager) loopSubject(acc *core.Account) (string, error) {
 	if there {
 		return s, nil
 	}
-	return s, acc.AddLoopProbe(s)
+	return s, acc.SubscribeForLoopDetection(s)
 }
 
 // isOwnLoopSubject reports whether a subject is the account's own loop detection subject.

@@ -29,7 +29,7 @@ func (c *Conn) handleMessage(p *protocol.Parser) error {
 // StartTrace decides whether this server traces a message received from the leafnode, and reports whether to go on
 // processing the message.
 func (c *Conn) StartTrace(m *core.Msg, _ *protocol.Parser) (process bool) {
-	return c.conn.StartTrace(m, core.TraceRules{MayTrace: c.mayTrace})
+	return c.conn.StartTrace(m, core.TraceOptions{MayTrace: c.mayTrace})
 }
 
 // Admit reports whether a message from the other server may be published on this server, and applies subject mappings
@@ -52,11 +52,11 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 			why, lost = drops.PublishDenied, true
 		}
 		if lost {
-			c.conn.Publisher().Drop(m, why, nil)
+			c.conn.Publisher().RecordDrop(m, why, nil)
 		}
 		return !lost, nil
 	}
-	c.conn.Publisher().Drop(m, drops.PublishDenied, nil)
+	c.conn.Publisher().RecordDrop(m, drops.PublishDenied, nil)
 	if c.IsSpoke() || c.conn.Grant().Permissions.MayRespond() {
 		// Keep the connection open, because the other server could not have known that the subject is denied.
 		return false, nil
@@ -69,7 +69,7 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 // mayReceive reports whether the permissions allow the other server to send messages on a subject. It does not consider
 // allow_responses. A gateway reply prefix is removed from the subject before the check.
 func (c *Conn) mayReceive(subj []byte) bool {
-	subj = core.FinalSubject(subj)
+	subj = core.TrimAllGatewayPrefixes(subj)
 	return c.receivePermissions.Load().MayPublish(subj) || bytes.HasPrefix(subj, serviceReplyPrefix) || bytes.HasPrefix(subj, ackPrefix)
 }
 
@@ -91,7 +91,7 @@ func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 		m.Trace.Mapping(string(to))
 	}
 	if !bytes.Equal(to, m.Subject) {
-		m.MarkNoSessionCopy()
+		m.AddMQTTImportedHeader()
 	}
 	m.Subject, m.QueuesOnly = to, false
 	return why, false

@@ -58,7 +58,7 @@ func (m *Manager) register(c *Conn) error {
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().PingInterval, m.settings().MaxPingsOut, true)
 	c.conn.NotifyOpened()
-	c.updateLimits() // they may have changed during the handshake
+	c.updateLimits() // the limits may have changed during the handshake
 	return nil
 }
 

@@ -42,7 +42,7 @@ func (c *Conn) Regrant(g *core.Grant) {
 		c.conn.Close(protocol.ClientClosed)
 		return
 	}
-	c.conn.Rebind(g)
+	c.conn.ReplaceLeafnodeGrant(g)
 	c.updateLimits()
 }
 

@@ -47,7 +47,7 @@ type Remote struct {
 	Config           any    // the options this Remote was built from; opaque to this package
 	Account          string // name of the local account that the connection is bound to
 	URLs             []*url.URL
-	Identity         Identity // authenticates this server to the hub
+	Identity         CredentialsFunc // authenticates this server to the hub
 	TLS              *tls.Config
 	TLSTimeout       time.Duration
 	HandshakeFirst   bool

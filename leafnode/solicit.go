@@ -184,29 +184,29 @@ func (d *dialer) connect() (*Conn, error) {
 		if errors.Is(err, errTLSHandshake) {
 			reason = protocol.TLSHandshakeFailure
 		}
-		c.conn.Discard(reason)
+		c.conn.AbortHandshake(reason)
 		return nil, err
 	}
 	if info, tc, err = c.negotiateWithHub(info, tc); err != nil {
-		c.conn.Discard(protocol.ProtocolViolation)
+		c.conn.AbortHandshake(protocol.ProtocolViolation)
 		return nil, err
 	}
 	if tc != nc {
 		c.conn.SetTransport(tc)
 	}
 	if !d.manager.deps.Trust.KeepIfTrusted(c.conn) {
-		c.conn.Discard(protocol.TLSHandshakeFailure)
+		c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 		return nil, errHubUntrusted
 	}
 	d.addDiscoveredURLs(info)
 	if err := c.sendConnect(info, u); err != nil {
-		c.conn.Discard(protocol.AuthenticationFailure)
+		c.conn.AbortHandshake(protocol.AuthenticationFailure)
 		return nil, err
 	}
 	done := make(chan struct{})
 	defer close(done)
 	failover := d.newFailover(c, info.ServerID)
-	d.manager.deps.Broker.Go("leafnode failover", func() { failover.Watch(done) })
+	d.manager.deps.Broker.Go("leafnode failover", func() { failover.RunProbeLoop(done) })
 	c.conn.Serve()
 	return c, nil
 }
@@ -220,7 +220,7 @@ func (c *Conn) negotiateWithHub(info *protocol.Info, nc net.Conn) (*protocol.Inf
 		return info, nc, nil
 	}
 	var err error
-	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.Compresses(c.compressionMode) {
+	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.IsCompressedMode(c.compressionMode) {
 		return info, nc, err
 	}
 	own := c.manager.info()

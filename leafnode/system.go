@@ -13,14 +13,15 @@ import (
 
 var (
 	apiPrefix = []byte(protocol.StreamPrefix + "API.")
-	// sampleAPISubject stands for the whole JetStream API in permission checks. It is a request to create a stream,
-	// because a server that cannot receive that request cannot host streams for another server.
+	// sampleAPISubject is the subject that is checked to find out whether permissions allow the JetStream API. Stream
+	// creation is used as the test, because a server that cannot receive that request cannot host streams for another
+	// server.
 	sampleAPISubject = []byte(protocol.StreamPrefix + "API.STREAM.CREATE.S")
 )
 
-// setAPIRules records the JetStream API subjects that the peer may not publish to, and whether the peer
+// setJetStreamAPIPermissions records the JetStream API subjects that the peer may not publish to, and whether the peer
 // has JetStream or a JetStream domain. It must be called after setPermissions.
-func (c *Conn) setAPIRules(denied []string, peerUsesJetStream bool) error {
+func (c *Conn) setJetStreamAPIPermissions(denied []string, peerUsesJetStream bool) error {
 	mapped, err := access.NewPermissions(access.Rules{PublishDeny: denied})
 	if err != nil {
 		return protocol.ErrBadArguments
@@ -29,7 +30,7 @@ func (c *Conn) setAPIRules(denied []string, peerUsesJetStream bool) error {
 	// A hub can change the permissions of an open connection. Stop forwarding API responses if API requests are no
 	// longer allowed.
 	if !c.mayReceive(sampleAPISubject) {
-		c.conn.SetForwardsAPI(false)
+		c.conn.SetCarriesJetStreamAPI(false)
 	}
 	return nil
 }
@@ -40,14 +41,14 @@ func (c *Conn) admitSystemMessage(m *core.Msg, unmapped []byte) bool {
 	switch {
 	case !m.Account.IsSystemAPI(m.Subject):
 		if !c.canSendAPIRequests() {
-			m.MarkRemoteEvent()
+			m.MarkExternalServerEvent()
 		}
-	case !c.mappedPermissions.MayPublish(core.FinalSubject(m.Subject)):
+	case !c.mappedPermissions.MayPublish(core.TrimAllGatewayPrefixes(m.Subject)):
 		return false
 	case c.extendsDomain && bytes.HasPrefix(unmapped, apiPrefix) && c.mayReceive(unmapped):
 		// The leafnode forwards other accounts' requests, so it needs their responses. A matching domain alone would
 		// not show that: the leafnode declares the domain itself, and may deny the API subjects on its side.
-		c.conn.SetForwardsAPI(true)
+		c.conn.SetCarriesJetStreamAPI(true)
 	default:
 		// Servers forward other accounts' requests only under $JS.API, so this one is the system account's own.
 		c.infoCorrector.correctAccount(m)
@@ -55,9 +56,9 @@ func (c *Conn) admitSystemMessage(m *core.Msg, unmapped []byte) bool {
 	return true
 }
 
-// recordAPIInterest sets peerUsesJetStream if the other server has subscribed to a subject of the JetStream API. This
+// detectPeerJetStream sets peerUsesJetStream if the other server has subscribed to a subject of the JetStream API. This
 // is needed because the CONNECT of a nats-server does not say whether it has JetStream.
-func (c *Conn) recordAPIInterest(subject []byte) {
+func (c *Conn) detectPeerJetStream(subject []byte) {
 	c.peerUsesJetStream = c.peerUsesJetStream || bytes.HasPrefix(subject, apiPrefix)
 }
 

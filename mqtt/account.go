@@ -21,7 +21,7 @@ type account struct {
 	domain string // the JetStream domain of the streams, or ""
 	streams
 	callSlots     chan struct{} // limits the concurrent API requests
-	consumerSlots chan struct{} // limits those that change a consumer
+	consumerSlots chan struct{} // limits the concurrent API requests that change a consumer
 
 	subscribeOnce   sync.Once
 	advisoriesOnce  sync.Once
@@ -29,10 +29,10 @@ type account struct {
 	warnRetainOnce  sync.Once
 	noJetStreamAt   atomic.Int64 // when the API last said that JetStream is not enabled, in Unix nanoseconds; 0 if it is enabled
 	warnedAt        atomic.Int64 // time of the last warning by warnf, in Unix nanoseconds
-	// streamDomain is the domain that the streams name in their acknowledgements. It differs from domain if a server without
-	// one reaches the streams through a leafnode. It is nil until it is known.
+	// streamDomain is the JetStream domain that the streams name in their acknowledgements, or nil while it is unknown.
+	// It differs from the domain field if this server has no domain and reaches the streams through a leafnode.
 	streamDomain atomic.Pointer[string]
-	// lastRetain is closed when the stream has responded to the latest retained message of this server.
+	// lastRetain is closed when the stream has responded to this server's latest request to store a retained message.
 	lastRetain atomic.Pointer[chan struct{}]
 
 	requests requestTable
@@ -87,7 +87,7 @@ func (s *Server) listAccounts() []*account {
 
 // subscribeHandler adds an internal subscription. It logs an error and returns nil if the subject is invalid.
 func (a *account) subscribeHandler(subject, queue string, h core.MsgHandler, opts ...core.HandlerOption) *core.Subscription {
-	sub, err := a.core.Handle(subject, queue, h, opts...)
+	sub, err := a.core.AddHandler(subject, queue, h, opts...)
 	if err != nil {
 		a.warnf("subscribe to %q: %v", subject, err)
 	}
@@ -97,7 +97,8 @@ func (a *account) subscribeHandler(subject, queue string, h core.MsgHandler, opt
 // takeoverSubject returns the subject on which the servers of a JetStream domain announce CONNECTs.
 func (a *account) takeoverSubject() string { return "$MQTT.connect." + cmp.Or(a.domain, "_") }
 
-// hasPersistence reports whether the account uses streams. That is assumed until the API says otherwise.
+// hasPersistence reports whether the account stores MQTT state in JetStream. If persistence is configured, the result
+// is true until the API responds that the account has no JetStream.
 func (a *account) hasPersistence() bool {
 	return a.server.settings.Load().Persistence && a.noJetStreamAt.Load() == 0
 }

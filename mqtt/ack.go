@@ -12,8 +12,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// pendingAck collects the outcome of one publish. The publisher and each request to a stream call complete once. Each
-// of them writes its own fields before that call, and the last one reads them all.
+// pendingAck collects the outcome of one PUBLISH, which has several concurrent steps: the delivery, and one write for
+// each stream that stores the message. Each step sets its own fields and then calls complete. The last call reads all
+// fields and acknowledges the PUBLISH.
 type pendingAck struct {
 	account *account
 	conn    *Conn       // nil for a message from $MQTT.pub
@@ -48,7 +49,7 @@ func (c *Conn) newAck(kind packet.Type, id uint16) *pendingAck {
 	c.mu.Lock()
 	if c.acks.length >= receiveMaximum {
 		c.mu.Unlock()
-		c.runBlocking(func() { c.awaitAcks(receiveMaximum / 2) })
+		c.runBlocking(func() { c.awaitAckQueueAtMost(receiveMaximum / 2) })
 		c.mu.Lock()
 	}
 	defer c.mu.Unlock()
@@ -69,8 +70,9 @@ func (c *Conn) newAckLocked(kind packet.Type, id uint16) *pendingAck {
 	return ack
 }
 
-// awaitAcks waits until the queue has at most the given length. The deadlines of the requests limit the wait.
-func (c *Conn) awaitAcks(length int) {
+// awaitAckQueueAtMost waits until at most length acknowledgements are pending. It needs no timeout, because the stream writes
+// that they wait for have deadlines.
+func (c *Conn) awaitAckQueueAtMost(length int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.acks.length > length {
@@ -82,8 +84,9 @@ func (c *Conn) awaitAcks(length int) {
 	}
 }
 
-// completeStore is complete for the response of a stream. An account that turns out to have no JetStream needs no copy.
-func (k *pendingAck) completeStore(p *core.Publisher, err error) {
+// handleStoreResult calls complete with the result of a write to a stream. If the account turns out to have no JetStream,
+// the write counts as successful, because nothing has to be stored.
+func (k *pendingAck) handleStoreResult(p *core.Publisher, err error) {
 	if err == nil || isNoJetStream(err) {
 		k.complete(p, nil)
 		return
@@ -105,7 +108,7 @@ func (k *pendingAck) complete(p *core.Publisher, e *packet.Error) {
 		if k.conn != nil {
 			from = k.conn.conn
 		}
-		k.account.core.DropBetween(drops.NoInterest, k.unwanted, from, nil)
+		k.account.core.RecordConnDrop(drops.NoInterest, k.unwanted, from, nil)
 	}
 	if k.trace != nil {
 		k.finishTrace(p, e)
@@ -120,8 +123,8 @@ func (k *pendingAck) complete(p *core.Publisher, e *packet.Error) {
 // hasNoInterest reports whether the message had no subscriber, and was neither stored for a session nor retained.
 func (k *pendingAck) hasNoInterest() bool { return k.unwanted != "" && !k.stored && !k.retained }
 
-// holdTrace makes the trace r wait for the responses of the streams. The ingress of r must have its MQTT details.
-func (k *pendingAck) holdTrace(r *trace.Recorder) {
+// deferTraceUntilStored keeps the trace r open until the streams have responded. r.SetIngressMQTT must have been called.
+func (k *pendingAck) deferTraceUntilStored(r *trace.Recorder) {
 	r.Hold()
 	k.trace, k.traceDetail = r, r.IngressMQTT()
 }
@@ -152,7 +155,7 @@ func (c *Conn) sendFinishedAcks(p *core.Publisher, k *pendingAck) {
 		switch k, e := q.first, q.first.err.Load(); {
 		case k.kind == 0 || c.isClosing():
 		case e != nil && c.version != packet.V5 && e.Code != packet.NotAuthorized && e.Code != packet.PacketIDNotFound:
-			c.fail(packet.NewError(e.Code, "a message cannot be stored: "+e.Text)) // MQTT 3 has no other way to refuse it
+			c.fail(packet.NewError(e.Code, "a message cannot be stored: "+e.Text)) // MQTT 3 cannot report an error in an ack
 		default:
 			if e != nil && k.kind == packet.PUBREC {
 				delete(q.unreleased, k.id)

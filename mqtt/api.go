@@ -7,9 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -41,7 +39,7 @@ type apiError struct {
 // Error returns the description.
 func (e *apiError) Error() string { return e.Description }
 
-// The values of apiError.Code that MQTT tells apart.
+// The values of apiError.Code that this package checks for.
 const (
 	codeAccountResources  = 10002
 	codeNoPeers           = 10005
@@ -93,7 +91,7 @@ func toPacketError(err error) *packet.Error {
 	return packet.NewError(packet.UnspecifiedError, err.Error())
 }
 
-// response has the members of JetStream's responses that MQTT reads.
+// response holds the fields of JetStream API responses that this package uses.
 type response struct {
 	Error      *apiError       `json:"error"`
 	Domain     string          `json:"domain"`
@@ -104,7 +102,8 @@ type response struct {
 	PushBound  bool            `json:"push_bound"`
 	Consumers  json.RawMessage `json:"consumers"` // names or a number, depending on the endpoint
 	State      struct {
-		LastSeq uint64 `json:"last_seq"`
+		Messages uint64 `json:"messages"`
+		LastSeq  uint64 `json:"last_seq"`
 	} `json:"state"`
 }
 
@@ -157,24 +156,13 @@ func (a *account) callJetStreamAPI(s *stream, deadline time.Time, endpoint strin
 			return r, err
 		}
 	}
-	return a.roundTripWithRetry(request{stream: s, subject: a.apiSubject(endpoint), payload: payload, deadline: deadline, lane: a.chooseLane(endpoint, payload)})
+	return a.roundTripWithRetry(request{stream: s, subject: a.apiSubject(endpoint), payload: payload, deadline: deadline, inboxShard: a.chooseLane(s)})
 }
 
-// numLanes is the number of an account's requests that the JetStream API can serve concurrently for this server.
-const numLanes = 8
-
 // chooseLane returns the token of the reply subject that tells independent requests apart. The JetStream API serves the
-// requests of one inbox in order, each with its own round trip to the replicas. Requests about different consumers need
-// no order, and neither do reads of sessions, because a write names the record that it replaces.
-func (a *account) chooseLane(endpoint string, payload []byte) byte {
-	var key []byte
-	switch {
-	case strings.HasPrefix(endpoint, "CONSUMER."):
-		key = []byte(endpoint[strings.LastIndexByte(endpoint, '.'):])
-	case endpoint == "STREAM.MSG.GET."+a.sessions.name:
-		key = payload
-	}
-	return byte(crc32.ChecksumIEEE(key) % numLanes)
+// requests of one inbox in order, and batches those that are about the same stream. So each busy stream gets its own lane.
+func (a *account) chooseLane(s *stream) byte {
+	return byte(1 + slices.Index([]*stream{a.messages, a.sessions, a.retained}, s))
 }
 
 // roundTripWithRetry sends an idempotent request, and repeats it after temporary failures until its deadline. [Q-40]
@@ -207,21 +195,21 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 	}
 }
 
-// acquireSlot waits for one of the slots, which the caller must release, and returns the request's new deadline. While
-// the stream responds to others, the wait does not count against the deadline: a burst of clients is slowed down
-// instead of refused. During an outage the wait is bounded, because the requests ahead reach their own deadlines.
-func (s *stream) acquireSlot(slots chan<- struct{}, deadline time.Time) time.Time {
+// acquireRequestSlot acquires the semaphore slots, which the caller must release, and returns the request's new deadline. The
+// deadline is extended by the time spent waiting while the stream was responding to other requests, so that a spike of
+// clients is slowed down instead of refused. During an outage the wait still ends, because the requests ahead time out.
+func (s *stream) acquireRequestSlot(slots chan<- struct{}, deadline time.Time) time.Time {
 	start := time.Now()
 	slots <- struct{}{}
 	return deadline.Add(max(time.Unix(0, s.respondedAt.Load()).Sub(start), 0))
 }
 
 // roundTrip sends a request once and returns the payload of the final response. It waits for at most timeout after
-// sending. It may extend the template's deadline; see acquireSlot.
+// sending. It may extend the template's deadline; see acquireRequestSlot.
 func (a *account) roundTrip(template *request, timeout time.Duration) (payload []byte, err error) {
 	// The requests that create a stream take no slot, because the holders of all slots may be waiting for them.
 	if s := template.stream; s != nil {
-		template.deadline = s.acquireSlot(a.callSlots, template.deadline)
+		template.deadline = s.acquireRequestSlot(a.callSlots, template.deadline)
 		defer func() { <-a.callSlots }()
 		if time.Now().After(template.deadline) {
 			return nil, errTimeout
@@ -238,9 +226,19 @@ func (a *account) roundTrip(template *request, timeout time.Duration) (payload [
 		}
 		result <- err
 	}
-	a.server.withPublisher(func(p *core.Publisher) { a.sendRequest(p, &r) })
+	a.server.withPublisher(func(p *core.Publisher) {
+		a.sendRequest(p, &r)
+		a.yieldIfBusy(p)
+	})
 	err = <-result
 	return payload, err
+}
+
+// yieldIfBusy lets the requests of many connections share a write to a route, if other requests are in progress.
+func (a *account) yieldIfBusy(p *core.Publisher) {
+	if len(a.callSlots) > 1 {
+		p.YieldBeforeFlush()
+	}
 }
 
 // callAPI sends a request about the stream to the endpoint with the given prefix, such as "STREAM.INFO".
@@ -266,7 +264,7 @@ func (s *stream) eachMsg(filter string, from uint64, f func(*storedMsg)) error {
 	}
 }
 
-// deleteMsg removes a message. It is no error if the message is gone already.
+// deleteMsg removes a message from the stream. It returns nil if the message is already gone.
 func (s *stream) deleteMsg(seq uint64) error {
 	_, err := s.callAPI(s.account.requestDeadline(), "STREAM.MSG.DELETE", object{"seq": seq, "no_erase": true})
 	if hasCode(err, codeSequenceNotFound, codeNoMessage, codeDeleteFailed) {

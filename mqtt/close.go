@@ -38,8 +38,8 @@ var disconnectErrors = map[protocol.CloseReason]*packet.Error{
 	protocol.Kicked:                        packet.NewError(packet.AdministrativeAction, protocol.Kicked.String()),
 }
 
-// prepareClose logs e, keeps it for DISCONNECT, and returns the error with which core closes the connection.
-func (c *Conn) prepareClose(e *packet.Error) *protocol.Error {
+// recordCloseError logs e, keeps it for DISCONNECT, and returns the error with which core closes the connection.
+func (c *Conn) recordCloseError(e *packet.Error) *protocol.Error {
 	if e == errDisconnected {
 		return &protocol.Error{Close: true, Reason: protocol.ClientClosed}
 	}
@@ -58,15 +58,15 @@ func (c *Conn) prepareClose(e *packet.Error) *protocol.Error {
 }
 
 // fail closes the connection because JetStream has failed. It may be called from any goroutine.
-func (c *Conn) fail(err error) { c.conn.Fail(c.prepareClose(toPacketError(err))) }
+func (c *Conn) fail(err error) { c.conn.Fail(c.recordCloseError(toPacketError(err))) }
 
 func (c *Conn) isClosing() bool {
 	_, closing := c.conn.Closed()
 	return closing
 }
 
-// Disconnect implements core.MQTTPeer.
-func (c *Conn) Disconnect(reason protocol.CloseReason) []byte {
+// DisconnectPacket implements core.MQTTPeer.
+func (c *Conn) DisconnectPacket(reason protocol.CloseReason) []byte {
 	e := c.closeError.Load()
 	if e == nil {
 		e = disconnectErrors[reason]
@@ -87,7 +87,8 @@ func (c *Conn) reasonString(e *packet.Error, codes int) (props packet.Properties
 	return props.AppendBytes(packet.ReasonString, []byte(e.Text))
 }
 
-// ackReasonString is like reasonString, for the packets in which a client may decline Reason Strings.
+// ackReasonString is like reasonString, for acknowledgements. It returns nil if the client has turned off Reason
+// Strings in CONNECT.
 func (c *Conn) ackReasonString(e *packet.Error, codes int) packet.Properties {
 	if !c.wantsReasons {
 		return nil
@@ -133,7 +134,7 @@ func (c *Conn) cleanUpAfterClose(reason protocol.CloseReason) {
 	if c.will != nil && c.scheduleWill() {
 		c.publishWill()
 	}
-	c.awaitAcks(0) // a successor's messages must not overtake this connection's
+	c.awaitAckQueueAtMost(0) // the client's next connection must not publish before these messages are stored
 	c.awaitPreviousConn(c.server.settings.Load().APITimeout)
 	if c.session != nil {
 		c.closeSession(open)
@@ -182,7 +183,7 @@ func (a *account) endWillDelayLocked(clientID string, publish bool) {
 		defer a.server.unfinished.Done()
 		if <-c.sessionEnd; publish {
 			c.publishWill()
-			c.awaitAcks(0)
+			c.awaitAckQueueAtMost(0)
 		}
 	})
 }
@@ -202,5 +203,5 @@ func (c *Conn) publishWill() {
 		return
 	}
 	c.publish(&m, c.newAck(0, 0))
-	c.conn.Publisher().Release()
+	c.conn.Publisher().EndBatchAndFreeBuffers()
 }

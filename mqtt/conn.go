@@ -35,15 +35,15 @@ type Conn struct {
 	account       *account
 	version       packet.Version
 	clientID      string
-	hash          string // of clientID
+	hash          string // hash of clientID
 	token         string // identifies the connection among those of all servers; later connections have higher tokens
 	cleanStart    bool
-	maxPacketSize int           // of the packets that the client accepts
+	maxPacketSize int           // size of the largest packet that the client accepts
 	wantsReasons  bool          // acknowledgements may have a Reason String
 	canRetain     bool          // CONNACK said that retained messages are available
 	keepAlive     time.Duration // silence after which the connection is closed; 0 means unlimited
 
-	// Owned by the read loop, and after its end by the goroutine that runs finish.
+	// Owned by the read loop and, once it has ended, by the goroutine that runs cleanUpAfterClose.
 	session               *session        // nil for a clean session
 	previousEnd           <-chan struct{} // sessionEnd of the connection that this one took over; may be nil
 	requestedExpiry       uint32          // the Session Expiry Interval in CONNECT
@@ -64,7 +64,7 @@ type Conn struct {
 	// Guarded by account.mu.
 	rivals     []string      // tokens of other servers' connections with this client ID, announced after this one
 	announced  bool          // the other servers have been told of this connection
-	contests   []takeoverMsg // wait for that announcement, which they must not overtake
+	contests   []takeoverMsg // takeover responses that must not be sent until announced is set
 	ownsRecord bool          // the connection has written the record of its session
 	resumed    bool          // a later connection has resumed the session
 	takenOver  bool          // a later connection has the same client ID
@@ -90,7 +90,7 @@ func (s *Server) Serve(nc net.Conn, overLimit bool) {
 	c.initialized.Store(true)
 	c.applyLimits()
 	if overLimit {
-		c.conn.Uncount()
+		c.conn.ExcludeFromConnCount()
 	}
 	s.log.Debugf("%s - Client connection created", c.conn)
 	set := s.settings.Load()
@@ -98,7 +98,7 @@ func (s *Server) Serve(nc net.Conn, overLimit bool) {
 		tc := tls.Server(nc, set.TLS)
 		if err := netx.Handshake(tc, set.TLSTimeout); err != nil {
 			s.log.Errorf("%s - TLS handshake error: %v", c.conn, err)
-			c.conn.Discard(protocol.TLSHandshakeFailure)
+			c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 			return
 		}
 		c.conn.SetTransport(tc)
@@ -109,7 +109,7 @@ func (s *Server) Serve(nc net.Conn, overLimit bool) {
 
 func (c *Conn) applyLimits() {
 	s := c.server.settings.Load()
-	subs, payload := c.conn.Grant().RestrictLimits(s.MaxSubs, s.MaxPayload)
+	subs, payload := c.conn.Grant().EffectiveLimits(s.MaxSubs, s.MaxPayload)
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, subs)
 	c.conn.SetRetryWrites(s.RetryWrites)
 	c.conn.SetInputLimits(payload, s.MaxControlLine)
@@ -138,7 +138,7 @@ func (c *Conn) Process(buf []byte) (used, need int, err error) {
 	for used < len(buf) && e == nil && !c.isClosing() {
 		var f packet.Frame
 		var size int
-		if f, size, e = packet.Next(buf[used:]); e == nil {
+		if f, size, e = packet.NextFrame(buf[used:]); e == nil {
 			e = c.checkSize(&f, size)
 		}
 		if need = max(used+size-len(buf), 0); e != nil || need > 0 {
@@ -148,10 +148,10 @@ func (c *Conn) Process(buf []byte) (used, need int, err error) {
 		e = c.handlePacket(&f)
 	}
 	if len(c.released) > 0 {
-		c.runBlocking(c.releaseHeldMessages)
+		c.runBlocking(c.processPubrels)
 	}
 	if e != nil {
-		return used, 0, c.prepareClose(e)
+		return used, 0, c.recordCloseError(e)
 	}
 	return used, need, nil
 }
@@ -225,8 +225,9 @@ func (c *Conn) handleSessionPacket(f packet.Frame) (e *packet.Error) {
 	return e
 }
 
-// runBlocking flushes the read loop's output and runs f, which may block. The time that f takes does not count as the
-// client's silence. f runs on another goroutine, so that the read loop of a mostly idle client keeps a small stack.
+// runBlocking flushes the read loop's output and runs f, which may block. The time that f takes does not count against
+// the client's keep alive. f runs on another goroutine, so that the read loop of a mostly idle client keeps a small
+// stack.
 func (c *Conn) runBlocking(f func()) {
 	p := c.conn.Publisher()
 	p.EndBatch()

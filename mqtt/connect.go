@@ -87,7 +87,7 @@ func (c *Conn) applyConnect(req *packet.Connect) *packet.Error {
 func (c *Conn) authenticate(req *packet.Connect) *packet.Error {
 	password := string(req.Password)
 	o := &protocol.Connect{User: string(req.User), Pass: password, Token: password, Echo: true, Headers: true}
-	c.conn.SetConnect(o)
+	c.conn.SetConnectOptions(o)
 	g, err := c.server.deps.Auth.Authenticate(c.conn, o)
 	if err != nil {
 		c.server.log.Errorf("%s - authentication error - User %.256q", c.conn, redact.Keys(o.ShownUser()))
@@ -116,11 +116,12 @@ func (c *Conn) authenticate(req *packet.Connect) *packet.Error {
 // startSession takes over the client ID, and creates or resumes its session. It reports whether a session was resumed.
 func (c *Conn) startSession(will *packet.Publish) (present bool, e *packet.Error) {
 	a := c.account
-	// A CONNECT that is certain to be refused must not close the connection that has its client ID.
-	if e := c.checkWithoutPersistence(will); e != nil && !a.hasPersistence() && (!a.mayHavePersistence() || a.sessions.ensureExists() != nil) {
+	// Check this before the takeover, so that a refused CONNECT does not close an existing connection with the same
+	// client ID.
+	if e := c.refuseIfNeedsPersistence(will); e != nil && !a.hasPersistence() && (!a.mayHavePersistence() || a.sessions.ensureExists() != nil) {
 		return false, e
 	}
-	a.takeOver(c)
+	a.takeOverClientID(c)
 	var err error
 	switch {
 	case !a.mayHavePersistence():
@@ -137,13 +138,13 @@ func (c *Conn) startSession(will *packet.Publish) (present bool, e *packet.Error
 	case err != nil && !isNoJetStream(err):
 		return false, packet.NewError(packet.ServerUnavailable, "the session is not available: "+err.Error())
 	case c.session == nil && (!c.canRetain || c.requestedExpiry != 0):
-		return false, c.checkWithoutPersistence(will)
+		return false, c.refuseIfNeedsPersistence(will)
 	}
 	return present, nil
 }
 
-// checkWithoutPersistence returns the error, if any, that the CONNECT gets in an account without persistence.
-func (c *Conn) checkWithoutPersistence(will *packet.Publish) *packet.Error {
+// refuseIfNeedsPersistence returns the error, if any, that the CONNECT gets in an account without persistence.
+func (c *Conn) refuseIfNeedsPersistence(will *packet.Publish) *packet.Error {
 	switch {
 	case c.requestedExpiry != 0 && c.version != packet.V5:
 		return packet.NewError(packet.ServerUnavailable, "a persistent session needs JetStream: enable it for the account, or connect with Clean Session")

@@ -13,10 +13,12 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/mqtt/internal/packet"
 	"github.com/midge-nats/midge/protocol"
 )
 
-// consumerConfig is the configuration of a consumer, as the API takes it and a session's record holds it.
+// consumerConfig is the configuration of a JetStream consumer. It is sent to the API and stored in the session's
+// record.
 type consumerConfig struct {
 	Durable           string        `json:"durable_name"`
 	DeliverPolicy     string        `json:"deliver_policy"`
@@ -54,19 +56,20 @@ func newDeliverSubject() string { return deliverPrefix + rand.Text()[:22] }
 
 // putConsumer creates or updates a consumer.
 func (s *stream) putConsumer(name string, config any) error {
-	return s.changeConsumer("CONSUMER.DURABLE.CREATE", name, object{"stream_name": s.name, "config": config})
+	return s.callConsumerAPI("CONSUMER.DURABLE.CREATE", name, object{"stream_name": s.name, "config": config})
 }
 
-// changeConsumer sends a request about the named consumer to the endpoint with the given prefix.
-func (s *stream) changeConsumer(prefix, name string, body object) error {
+// callConsumerAPI sends a request about the named consumer to the endpoint with the given prefix.
+func (s *stream) callConsumerAPI(prefix, name string, body object) error {
 	a := s.account
-	deadline := s.acquireSlot(a.consumerSlots, a.requestDeadline())
+	deadline := s.acquireRequestSlot(a.consumerSlots, a.requestDeadline())
 	defer func() { <-a.consumerSlots }()
 	_, err := a.callJetStreamAPI(s, deadline, prefix+"."+s.name+"."+name, body)
 	return err
 }
 
-// createConsumer creates a consumer. If the account allows fewer unacknowledged messages, its limit applies.
+// createConsumer creates a consumer. If the account's limit on unacknowledged messages is lower than the one in config,
+// the account's limit is used.
 func (s *stream) createConsumer(config *consumerConfig) error {
 	err := s.putConsumer(config.Durable, config)
 	if hasCode(err, codeMaxAckPending) {
@@ -77,15 +80,16 @@ func (s *stream) createConsumer(config *consumerConfig) error {
 }
 
 func (s *stream) deleteConsumer(name string) error {
-	if err := s.changeConsumer("CONSUMER.DELETE", name, nil); !errors.Is(err, errStreamNotCreated) {
+	if err := s.callConsumerAPI("CONSUMER.DELETE", name, nil); !errors.Is(err, errStreamNotCreated) {
 		return ignoreCodes(err, codeConsumerNotFound)
 	}
 	return nil
 }
 
-// inspectConsumer returns the state of a session's consumer, and creates the consumer again if it is missing. It waits
-// briefly for the session's previous server to unsubscribe, because that server's last acknowledgements arrive first.
-func (s *stream) inspectConsumer(config *consumerConfig) (response, error) {
+// loadOrRecreateConsumer returns the state of a session's consumer, and creates the consumer again if it is missing. It waits
+// briefly for the session's previous server to unsubscribe, because by then the consumer has received all
+// acknowledgements from that server.
+func (s *stream) loadOrRecreateConsumer(config *consumerConfig) (response, error) {
 	a := s.account
 	for end := time.Now().Add(handoverWait); ; {
 		info, err := a.callJetStreamAPI(s, a.requestDeadline(), "CONSUMER.INFO."+s.name+"."+config.Durable, nil)
@@ -101,7 +105,7 @@ func (s *stream) inspectConsumer(config *consumerConfig) (response, error) {
 // resumeConsumer prepares a consumer of messages for a new connection, and updates config.DeliverSubject. If the
 // consumer has unacknowledged messages, it gets a new deliver subject, which makes it redeliver them at once. [Q-38]
 func (a *account) resumeConsumer(config *consumerConfig) error {
-	info, err := a.messages.inspectConsumer(config)
+	info, err := a.messages.loadOrRecreateConsumer(config)
 	if err != nil || info.Config == nil {
 		return err
 	}
@@ -124,7 +128,7 @@ func (a *account) resumeConsumer(config *consumerConfig) error {
 // deliverySource identifies the delivery of a stored message by one consumer.
 type deliverySource struct {
 	Consumer string `json:"consumer,omitempty"`
-	Seq      uint64 `json:"seq,omitempty"` // in the stream
+	Seq      uint64 `json:"seq,omitempty"` // the message's stream sequence
 }
 
 // ackSubject returns the subject that acknowledges a message of the stream.
@@ -136,10 +140,10 @@ func (s *stream) ackSubject(src deliverySource, consumerSeq uint64) []byte {
 
 // parseAckSubject returns the numbers in the reply subject of a consumer's delivery. seq is 0 for any other subject.
 func parseAckSubject(reply []byte) (deliveries, seq, consumerSeq uint64) {
-	if reply = core.PlainReply(reply); !subject.HasPrefix(reply, protocol.AckPrefix) {
+	if reply = core.TrimGatewayPrefix(reply); !subject.HasPrefix(reply, protocol.AckPrefix) {
 		return 0, 0, 0
 	}
-	i := -4 // index among the numbers, which follow four tokens, or six if the subject names domain and account
+	i := -4 // skip the four tokens before the numbers, or six if the subject includes domain and account
 	if subject.TokenCount(reply) > 9 {
 		i = -6
 	}
@@ -162,12 +166,12 @@ func (c *Conn) bindConsumer(s *subscription, config *consumerConfig) {
 		s.binding = a.subscribeHandler(config.DeliverSubject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 			c.handleConsumerMsg(p, s, name, m)
 			return true
-		})
+		}, core.WithBatchedInterest)
 	}
 }
 
-// removeBinding removes the internal subscription in *binding, if there is one.
-func (c *Conn) removeBinding(binding **core.Subscription) {
+// removeInternalSub removes the internal subscription in *binding, if there is one.
+func (c *Conn) removeInternalSub(binding **core.Subscription) {
 	if *binding != nil {
 		c.account.core.RemoveHandler(*binding)
 		*binding = nil
@@ -177,11 +181,12 @@ func (c *Conn) removeBinding(binding **core.Subscription) {
 // unbindConsumer stops the deliveries of a subscription's consumer.
 func (c *Conn) unbindConsumer(s *subscription) {
 	c.account.connsByConsumer.CompareAndDelete(s.consumer, c)
-	c.removeBinding(&s.binding)
+	c.removeInternalSub(&s.binding)
 }
 
-// unbindConsumers stops all deliveries to a closed connection. Connections take turns, because thousands that wait for
-// the account's subscription lock at once would stall the routes, which need it too.
+// unbindConsumers stops all deliveries to a closed connection. Only one connection of an account does this at a time.
+// Otherwise thousands could queue up for the account's subscription lock, and stall the routes that also need that
+// lock.
 func (c *Conn) unbindConsumers() {
 	c.account.unbindMu.Lock()
 	defer c.account.unbindMu.Unlock()
@@ -189,26 +194,37 @@ func (c *Conn) unbindConsumers() {
 		c.unbindConsumer(s)
 	}
 	if c.session != nil {
-		c.removeBinding(&c.session.pubrelBinding)
+		c.removeInternalSub(&c.session.pubrelBinding)
 	}
 }
+
+var errDeliveryLost = packet.NewError(packet.UnspecifiedError, "a delivery was lost between servers: reconnect to receive the messages in order")
 
 // handleConsumerMsg queues a message that the named consumer of s has delivered. Hot path.
 func (c *Conn) handleConsumerMsg(p *core.Publisher, s *subscription, consumer string, m *core.Msg) {
 	deliveries, seq, consumerSeq := parseAckSubject(m.Reply)
 	src, w := deliverySource{consumer, seq}, &c.window
 	c.mu.Lock()
-	defer c.unlock(p)
+	defer c.unlockAndSendAcks(p)
+	if c.closed || seq == 0 || s.consumer != consumer {
+		return
+	}
+	// A lost delivery would be repeated only after AckWait, behind newer messages. Resuming the session restores the order.
+	// The sequence may go back, when a new leader repeats deliveries.
+	if s.lastConsumerSeq != 0 && consumerSeq > s.lastConsumerSeq+1 {
+		c.fail(errDeliveryLost)
+		return
+	}
+	s.lastConsumerSeq = consumerSeq
 	switch d, known := w.bySource[src]; {
-	case c.closed || seq == 0 || s.consumer != consumer:
 	case !known:
 		d = &delivery{sub: s, source: src, consumerSeq: consumerSeq, dup: deliveries > 1 && !w.knowsOpen}
-		d.quietUntil = time.Now().Add(c.server.settings.Load().AckWait / 2) // leaves time for the way here and back
+		d.quietUntil = time.Now().Add(c.server.settings.Load().AckWait / 2) // half, to allow for network delays
 		if d.unloaded = w.prefetchedBytes > c.server.settings.Load().MaxPending; !d.unloaded {
 			c.fillFromStoredMsgLocked(d, m.DeliverSubject, m.Header(), m.Payload())
 		}
 		c.enqueueLocked(p, d)
-	case d == nil:
+	case d == nil || d.isUnconfirmed:
 		w.acks = append(w.acks, c.account.messages.ackSubject(src, consumerSeq))
 	}
 }
@@ -217,7 +233,7 @@ func (c *Conn) handleConsumerMsg(p *core.Publisher, s *subscription, consumer st
 // message.
 func (c *Conn) fillFromStoredMsgLocked(d *delivery, storedSubject, header, payload []byte) {
 	subj := bytes.TrimPrefix(storedSubject, []byte(c.account.messages.prefix))
-	d.message = restoreMessage(subj, header, payload, max(parseQoS(protocol.HeaderValue(header, qosHeader)), 1))
+	d.message = decodeStoredMessage(subj, header, payload, max(parseQoS(protocol.HeaderValue(header, qosHeader)), 1))
 	if subject.Matches(subj, d.sub.subject) && c.applySubscriptionOptionsLocked(d) == "" {
 		d.message = d.clone()
 	} else {

@@ -18,7 +18,7 @@ func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []b
 	d := delivery{message: message{subject: subj, reply: reply, header: m.Header(), payload: m.Payload()}}
 	d.parseHeader()
 	c.mu.Lock()
-	defer c.unlock(p)
+	defer c.unlockAndSendAcks(p)
 	if c.closed {
 		return trace.NotDeliveredClientClosed
 	}
@@ -34,11 +34,11 @@ func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []b
 		return refusal
 	}
 	if d.sub.replay != nil {
-		c.supersedeRetainedLocked(d.sub.replay, subj)
+		c.excludeFromReplayLocked(d.sub.replay, subj)
 	}
 	switch {
 	case d.qos > 0 && d.sub.consumer != "" && hasStoredCopy(p, to, m):
-	case d.qos == 0 && c.window.waitingRetained+c.window.waitingQoS0 == 0 && !d.isStale():
+	case d.qos == 0 && c.window.waitingRetained+c.window.waitingQoS0 == 0 && !d.isExpiredAfterGrace():
 		c.writePublishLocked(p, &d, payload)
 	default:
 		c.enqueueLocked(p, &delivery{message: d.clone(), sub: d.sub})
@@ -54,11 +54,11 @@ func (c *Conn) DescribeDelivery(to *core.Subscription, subj []byte, m *core.Msg)
 	if s := c.subs[to.SID()]; s != nil {
 		qos = min(qos, s.QoS)
 	}
-	return &trace.MQTT{Version: int(c.version), Topic: string(topic.Append(nil, subj)), QoS: int(qos)}
+	return &trace.MQTT{Version: int(c.version), Topic: string(topic.AppendFromSubject(nil, subj)), QoS: int(qos)}
 }
 
-// GetsStoredCopy implements core.MQTTPeer.
-func (c *Conn) GetsStoredCopy(p *core.Publisher, to *core.Subscription, m *core.Msg) bool {
+// ReceivesViaConsumer implements core.MQTTPeer.
+func (c *Conn) ReceivesViaConsumer(p *core.Publisher, to *core.Subscription, m *core.Msg) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.subs[to.SID()]
@@ -79,9 +79,10 @@ func hasStoredCopy(p *core.Publisher, to *core.Subscription, m *core.Msg) bool {
 	case m.From.IsClient():
 		return p.Conn().MQTT() != nil
 	case !m.From.IsLink():
-		return m.From.IsAccount()
+		return m.From.IsInternalAccountClient()
 	}
-	// The server that applied a service import has added the request info.
+	// A message from another server has no stored copy if it was republished by a stream (streamHeader) or came through
+	// a service import (requestInfoHeader), unless storedHeader says that it has one.
 	h := m.Header()
 	return bytes.Equal(protocol.HeaderValue(h, storedHeader), m.Subject) ||
 		protocol.HeaderValue(h, streamHeader) == nil && protocol.HeaderValue(h, requestInfoHeader) == nil
@@ -116,14 +117,14 @@ func (c *Conn) encodePublishLocked(d *delivery) (payload []byte, refusal string)
 		}
 		pub.Properties = c.propertyBuf
 	}
-	c.topicBuf = topic.Append(c.topicBuf[:0], d.subject)
+	c.topicBuf = topic.AppendFromSubject(c.topicBuf[:0], d.subject)
 	if pub.Topic = c.topicBuf; !isSendableTopic(pub.Topic) {
 		return nil, trace.NotDeliveredMQTTTopic
 	}
 	if isSparkplugDeath(d.subject) {
 		pub.Payload = withTimestamp(pub.Payload)
 	}
-	if c.packetBuf = pub.AppendHead(c.packetBuf[:0], c.version); len(c.packetBuf)+len(pub.Payload) > c.maxPacketSize {
+	if c.packetBuf = pub.AppendWithoutPayload(c.packetBuf[:0], c.version); len(c.packetBuf)+len(pub.Payload) > c.maxPacketSize {
 		return nil, trace.NotDeliveredMQTTPacketSize
 	}
 	return pub.Payload, ""
@@ -136,7 +137,7 @@ func (c *Conn) responseTopicLocked(m *message) []byte {
 	if named := protocol.HeaderValue(m.header, responseHeader); named != nil && !subject.HasPrefix(m.reply, protocol.ServiceReplyPrefix) {
 		c.topicBuf = appendUnescaped(c.topicBuf[:0], named)
 	} else {
-		c.topicBuf = topic.Append(c.topicBuf[:0], m.reply)
+		c.topicBuf = topic.AppendFromSubject(c.topicBuf[:0], m.reply)
 	}
 	if !isSendableTopic(c.topicBuf) {
 		return nil
@@ -148,7 +149,8 @@ func (c *Conn) responseTopicLocked(m *message) []byte {
 func (c *Conn) writePublishLocked(p *core.Publisher, d *delivery, payload []byte) {
 	if c.version == packet.V5 && c.conn.Grant().Permissions.MayRespond() {
 		if response := c.responseTopicLocked(&d.message); response != nil {
-			// A header must not grant what a reply subject could not.
+			// A Response Topic from a header has not been checked like a reply subject, so it must not give the client
+			// permission to publish to a reserved subject.
 			if s := topic.AppendSubject(nil, response); bytes.Equal(s, d.reply) || !core.IsReservedReply(s) {
 				c.conn.AllowResponse(s)
 			}

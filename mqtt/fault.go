@@ -8,18 +8,19 @@ import (
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 )
 
-// chooseFault returns the fault that hits m, or nil. in.subject must be the subject before any mapping.
+// chooseFault returns the fault to inject into m, or nil. in.subject must be the subject before any mapping.
 func (c *Conn) chooseFault(m *core.Msg, in *message) *core.Fault {
 	sandbox := c.server.deps.Broker.Sandbox()
-	// Core shows faults in trace-only messages. A will is exempt, so that the fault "disconnect" triggers it.
+	// Package core handles the faults of trace-only messages. A closing connection gets no faults, so that its will is
+	// still published after an injected disconnect.
 	if sandbox == nil || m.IsTraceOnly() || c.isClosing() {
 		return nil
 	}
 	return sandbox.ChooseMQTTFault(c.conn, string(in.subject), in.qos > 0)
 }
 
-// publishWithFault is publishAdmitted for a message that f has hit. It returns the error with which the caller completes
-// ack. ack may be nil.
+// publishWithFault is like publishAdmitted, but injects the fault f. It returns the error that the caller must pass to
+// ack.complete. ack may be nil.
 func (c *Conn) publishWithFault(m *core.Msg, in *message, ack *pendingAck, f *core.Fault) *packet.Error {
 	p := c.conn.Publisher()
 	p.RecordFault(m, f)
@@ -67,15 +68,16 @@ func (c *Conn) discardPublish(m *core.Msg, ack *pendingAck, f *core.Fault) *pack
 	return nil
 }
 
-// delayPublish stores, delivers and acknowledges m after the delay of f. It returns false if the server cannot keep m. The
-// acknowledgement joins the queue only then, so that it holds up neither later publishes nor the end of the connection.
+// delayPublish stores, delivers and acknowledges m after f.Delay. It returns false if the server cannot queue m. The
+// acknowledgement is queued only after the delay, so that neither later publishes nor closing the connection wait for
+// it.
 func (c *Conn) delayPublish(m *core.Msg, in *message, ack *pendingAck, f *core.Fault) bool {
 	kind, id, qos, retain := ack.kind, ack.id, in.qos, in.retain
 	kept := c.server.deps.Broker.DelayMsg(c.conn, m, f.Delay, func(p *core.Publisher, m *core.Msg) {
 		c.mu.Lock()
 		late := c.newAckLocked(kind, id)
 		c.mu.Unlock()
-		late.holdTrace(m.Trace)
+		late.deferTraceUntilStored(m.Trace)
 		c.account.publishAdmitted(p, m, &message{subject: m.Subject, header: m.Header(), payload: m.Payload(), qos: qos, retain: retain}, late)
 		late.complete(p, nil)
 	})
@@ -85,9 +87,9 @@ func (c *Conn) delayPublish(m *core.Msg, in *message, ack *pendingAck, f *core.F
 	return kept
 }
 
-// holdQoS2WithFault applies f to a persistent session's message of QoS 2, and reports whether the message is still to
+// injectFaultBeforePubrel applies f to a persistent session's message of QoS 2, and reports whether the message is still to
 // be held until its PUBREL. If not, it completes ack.
-func (c *Conn) holdQoS2WithFault(m *core.Msg, in *message, ack *pendingAck, f *core.Fault) bool {
+func (c *Conn) injectFaultBeforePubrel(m *core.Msg, in *message, ack *pendingAck, f *core.Fault) bool {
 	if !f.Drop {
 		if setEntry(&c.heldFaults, ack.id, f); f.LoseAck {
 			ack.kind = 0

@@ -22,7 +22,7 @@ import (
 // handleNATSPublish turns a message on $MQTT.pub.SUBJECT into a PUBLISH on SUBJECT.
 func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	in := message{subject: m.Subject[len(protocol.MQTTPublishPrefix):], header: m.Header(), payload: m.Payload(), qos: 1}
-	// A stream that republishes SUBJECT to $MQTT.pub.SUBJECT would send the message around for ever.
+	// Ignore a message that a stream has republished from SUBJECT to $MQTT.pub.SUBJECT, because it would loop forever.
 	if len(m.Reply) == 0 && !m.From.IsClient() && bytes.Equal(protocol.HeaderValue(in.header, storedHeader), in.subject) {
 		return true
 	}
@@ -40,7 +40,7 @@ func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *
 		ack.reply = bytes.Clone(m.Reply)
 	}
 	if e := a.checkNATSPublish(in.subject, protocol.HeaderValue(m.Header(), qosHeader)); e != nil {
-		p.Drop(m, drops.PublishDenied, nil)
+		p.RecordDrop(m, drops.PublishDenied, nil)
 		ack.complete(p, e)
 		return true
 	}
@@ -51,15 +51,15 @@ func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *
 	n.SetIntent(core.IntentUserSubject)
 	if n.Trace = m.Trace; n.Trace != nil {
 		n.Trace.Mapping(string(n.Subject))
-		detail := trace.MQTT{Topic: string(topic.Append(nil, n.Subject)), QoS: int(in.qos), Retain: in.retain}
-		if original := n.Trace.IngressMQTT(); original != nil { // an import has led a device's message here
+		detail := trace.MQTT{Topic: string(topic.AppendFromSubject(nil, n.Subject)), QoS: int(in.qos), Retain: in.retain}
+		if original := n.Trace.IngressMQTT(); original != nil { // an MQTT client sent the message, through an import
 			detail.Version, detail.Topic = original.Version, original.Topic
 		}
 		n.Trace.SetIngressMQTT(&detail)
-		ack.holdTrace(n.Trace)
+		ack.deferTraceUntilStored(n.Trace)
 	}
 	a.storeAndDeliver(p, n, &in, ack)
-	p.Pop()
+	p.PopFrame()
 	ack.complete(p, nil)
 	return true
 }
@@ -67,7 +67,7 @@ func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *
 // checkNATSPublish returns an error if a message on $MQTT.pub cannot become a PUBLISH. qos is the value of its QoS header.
 func (a *account) checkNATSPublish(subj, qos []byte) *packet.Error {
 	switch {
-	case !subject.ValidLiteral(subj) || !topic.Valid(topic.Append(nil, subj)):
+	case !subject.ValidLiteral(subj) || !topic.Valid(topic.AppendFromSubject(nil, subj)):
 		return packet.NewError(packet.InvalidTopic, "the subject cannot be converted to a valid topic")
 	case isInternalSubject(subj) || a.core.IsReservedSubject(subj):
 		return packet.NewError(packet.NotAuthorized, protocol.PublishViolation(subj).Text)
@@ -102,9 +102,9 @@ func (s *Server) signReply(rest []byte) []byte {
 	return base64url.AppendEncode(nil, mac.Sum(nil)[:12])
 }
 
-// correlateReply replaces the reply subject of a request with Correlation Data. If the data is too long for a subject
-// that a NATS client may publish to, the reply subject stays the Response Topic.
-func (c *Conn) correlateReply(m *core.Msg) {
+// embedCorrelationInReply gives a request that has Correlation Data a new reply subject that encodes the data; see replyPrefix.
+// If that subject would be too long for a NATS client to publish to, the reply subject remains the Response Topic.
+func (c *Conn) embedCorrelationInReply(m *core.Msg) {
 	if len(m.Reply) == 0 {
 		return
 	}
@@ -136,7 +136,7 @@ func (a *account) handleCorrelatedReply(p *core.Publisher, _ *core.Subscription,
 	if n == nil {
 		return false
 	}
-	defer p.Pop()
+	defer p.PopFrame()
 	n.DeliverSubject, n.Reply, n.Trace = n.Subject, m.Reply, m.Trace
 	return p.PublishToConn(c, n)
 }

@@ -34,9 +34,9 @@ const (
 	correlationHeader = "Nmqtt-Correlation"
 	formatHeader      = "Nmqtt-Format"
 	expiresHeader     = "Nmqtt-Expires"
-	// storedHeader marks a message that has a copy for persistent sessions although one of the next two headers
-	// suggests otherwise. Its value
-	// is the subject of that copy, so that the mark does not apply when a stream republishes the message.
+	// storedHeader marks a message as stored for persistent sessions. It is needed only if the message has streamHeader
+	// or requestInfoHeader, which normally mean that it was not stored. The value is the subject of the stored message,
+	// so that the header no longer applies when a stream republishes the message on another subject.
 	storedHeader      = "Nmqtt-Stored"
 	streamHeader      = "Nats-Stream"
 	requestInfoHeader = "Nats-Request-Info"
@@ -77,7 +77,8 @@ func (h headerBlock) all(yield func(name, value []byte) bool) {
 	}
 }
 
-// withoutRetain returns h without the retainHeader, for a stored copy that has RETAIN among its flags.
+// withoutRetain returns h without retainHeader. It is used for stored messages, which keep RETAIN in a flags header.
+//
 func (h headerBlock) withoutRetain() headerBlock {
 	return protocol.AppendWithoutHeader(nil, h, retainHeader)
 }
@@ -142,7 +143,8 @@ func decodeUserProperty(buf, encoded []byte) (name, value []byte, ok bool) {
 	return name, value, ok && nameErr == nil && valueErr == nil
 }
 
-// appendEscapedHeader appends a header in whose value "%", control characters and spaces at either end are %XX.
+// appendEscapedHeader appends a header with a percent-encoded value. It encodes "%", control characters, and leading
+// and trailing spaces.
 func appendEscapedHeader(dst []byte, name string, value []byte) []byte {
 	const digits = "0123456789ABCDEF"
 	dst = append(append(dst, name...), ':')
@@ -177,12 +179,12 @@ func appendHeaderProperties(props packet.Properties, m *message) packet.Properti
 	for name, value := range m.header.all {
 		switch {
 		case !subject.HasPrefix(name, headerPrefix):
-			props = props.AppendUser(name, value)
+			props = props.AppendUserProperty(name, value)
 		case string(name) == propertyHeader:
 			// A service import replaces the request info that a client has sent, but does not see an encoded one.
 			name, value, ok := decodeUserProperty(buf[:0], value)
 			if ok && string(name) != requestInfoHeader {
-				props = props.AppendUser(name, value)
+				props = props.AppendUserProperty(name, value)
 			}
 		case string(name) == contentTypeHeader && !hasType:
 			if text := appendUnescaped(buf[:0], value); packet.ValidString(text) {
@@ -208,7 +210,8 @@ func isServerHeader(name []byte) bool {
 	return subject.HasPrefix(name, "Nats-") || subject.HasPrefix(name, "Midge-")
 }
 
-// isStorageHeader reports whether the named header describes a copy in a stream, or is written separately for it.
+// isStorageHeader reports whether the named header is one that the server sets itself when it stores or forwards a
+// message, and so must not be copied from another header block.
 func isStorageHeader(name []byte) bool {
 	switch string(name) {
 	case qosHeader, storedHeader, protocol.MQTTImportedHeader, retainedTopicHeader, retainedFlagsHeader, retainedOriginHeader, subjectHeader, unmappedHeader:
@@ -217,9 +220,9 @@ func isStorageHeader(name []byte) bool {
 	return false
 }
 
-// finishStoredHeader completes the header block of a message's copy in a stream. It appends the headers h in a form that
-// has no effect on the stream, and that starts no trace.
-func finishStoredHeader(dst []byte, h headerBlock) []byte {
+// finishHeaderForStorage appends the headers h to dst, the unfinished header block of a message to be stored, and ends the
+// block. The headers are written in such a way that the stream does not act on them and no trace is started.
+func finishHeaderForStorage(dst []byte, h headerBlock) []byte {
 	hasParent := false
 	for name, value := range h.all {
 		switch {
@@ -236,8 +239,8 @@ func finishStoredHeader(dst []byte, h headerBlock) []byte {
 	return append(dst, crlf...)
 }
 
-// restoreHeader returns the header block that a message had before it was stored with the given headers.
-func restoreHeader(stored headerBlock, qos byte) headerBlock {
+// decodeStoredHeader returns the header block that a message had before it was stored with the given headers.
+func decodeStoredHeader(stored headerBlock, qos byte) headerBlock {
 	dst := startHeaderBlock(make([]byte, 0, len(stored)), qos, false)
 	for name, value := range stored.all {
 		switch {

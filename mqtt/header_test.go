@@ -16,15 +16,15 @@ func FuzzProperties(f *testing.F) {
 		if !packet.ValidString(name) || !packet.ValidString(value) || bytes.EqualFold(name, []byte("traceparent")) || bytes.EqualFold(value, []byte("traceparent")) {
 			return
 		}
-		props := packet.Properties(nil).AppendUser(name, value).AppendBytes(packet.ContentType, value).AppendBytes(packet.CorrelationData, name).AppendUser(value, name)
+		props := packet.Properties(nil).AppendUserProperty(name, value).AppendBytes(packet.ContentType, value).AppendBytes(packet.CorrelationData, name).AppendUserProperty(value, name)
 		live := headerBlock(append(appendPropertyHeaders(startHeaderBlock(nil, 1, false), props), crlf...))
-		stored := headerBlock(finishStoredHeader([]byte(headerStart), live))
+		stored := headerBlock(finishHeaderForStorage([]byte(headerStart), live))
 		for name := range stored.all {
 			if isServerHeader(name) {
 				t.Errorf("the stored form has %q", name)
 			}
 		}
-		for _, h := range []headerBlock{live, restoreHeader(stored, 1)} {
+		for _, h := range []headerBlock{live, decodeStoredHeader(stored, 1)} {
 			m := message{header: h}
 			if m.parseHeader(); m.qos != 1 || !bytes.Equal(appendHeaderProperties(nil, &m), props) {
 				t.Errorf("%q becomes %q, and comes back as %q with QoS %d", props, h, appendHeaderProperties(nil, &m), m.qos)
@@ -41,7 +41,7 @@ func FuzzForeignMessage(f *testing.F) {
 		m := message{header: header}
 		m.parseHeader()
 		pub := packet.Publish{Topic: []byte("a"), Properties: appendHeaderProperties(nil, &m), Payload: withTimestamp(payload)}
-		frame, _, err := packet.Next(append(pub.AppendHead(nil, packet.V5), pub.Payload...))
+		frame, _, err := packet.NextFrame(append(pub.AppendWithoutPayload(nil, packet.V5), pub.Payload...))
 		if err == nil {
 			err = pub.Parse(packet.V5, &frame)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/topic"
 )
 
-// The limits of one call to Inspect.
+// The limits of one call to OfflineSubscriptions.
 const (
 	inspectTimeout      = 2 * time.Second
 	maxInspectedFilters = 1000
@@ -21,12 +21,12 @@ const (
 
 // text returns the topic filter as the client wrote it.
 func (f filter) text() string {
-	text := topic.Filter(f.subject)
+	text := topic.SubjectToFilter(f.subject)
 	if f.isParent {
 		text += "/#"
 	}
 	if f.group != "" {
-		text = "$share/" + string(topic.Append(nil, []byte(f.group))) + "/" + text
+		text = "$share/" + string(topic.AppendFromSubject(nil, []byte(f.group))) + "/" + text
 	}
 	return text
 }
@@ -38,11 +38,11 @@ func (c *Conn) DescribeSubscription(sub *core.Subscription) (topicFilter string,
 	if s := c.subs[sub.SID()]; s != nil {
 		return s.text(), int(s.QoS)
 	}
-	return topic.Filter(sub.Subject()), 0 // SUBSCRIBE is still in progress
+	return topic.SubjectToFilter(sub.Subject()), 0 // SUBSCRIBE is still in progress
 }
 
-// OfflineFilter is a subscription of a persistent session that has no connection.
-type OfflineFilter struct {
+// OfflineSubscription is a subscription of a persistent session that has no connection.
+type OfflineSubscription struct {
 	ClientID string
 	Filter   string
 	QoS      int
@@ -70,15 +70,15 @@ func (s *Server) CheckStreams(acc *core.Account) error {
 	return nil
 }
 
-// Inspect reports whether an account has persistence, and returns the filters of its sessions without a connection that
-// match any of the subjects. It blocks for up to inspectTimeout. After an error the list is incomplete, and persistence is
-// true only if JetStream has responded.
-func (s *Server) Inspect(acc *core.Account, subjects []string) (persistence bool, list []OfflineFilter, err error) {
+// OfflineSubscriptions returns the subscriptions of the account's disconnected sessions that match any of the subjects. It also
+// reports whether the account has persistence. It blocks for up to inspectTimeout. After an error the list is
+// incomplete, and persistence is true only if JetStream has responded.
+func (s *Server) OfflineSubscriptions(acc *core.Account, subjects []string) (persistence bool, list []OfflineSubscription, err error) {
 	if !s.settings.Load().Persistence {
 		return false, nil, nil
 	}
 	defer func() {
-		slices.SortFunc(list, func(x, y OfflineFilter) int {
+		slices.SortFunc(list, func(x, y OfflineSubscription) int {
 			return cmp.Or(cmp.Compare(x.ClientID, y.ClientID), cmp.Compare(x.Filter, y.Filter))
 		})
 	}()
@@ -109,11 +109,11 @@ func (s *session) isOffline() bool {
 	return s.isResumable() && !s.account.isServerRunning(s.Midge.Server)
 }
 
-func (s *session) appendMatchingFilters(list []OfflineFilter, subjects []string) []OfflineFilter {
+func (s *session) appendMatchingFilters(list []OfflineSubscription, subjects []string) []OfflineSubscription {
 	for key, o := range s.filters() {
 		for _, f := range parseFilterKey(key).withParentFilter() {
 			if i := slices.IndexFunc(subjects, func(subj string) bool { return subject.Matches(subj, f.subject) }); i >= 0 {
-				list = append(list, OfflineFilter{ClientID: s.ID, Filter: f.text(), QoS: int(o.QoS), Subject: f.subject, Queue: f.group, Matched: subjects[i]})
+				list = append(list, OfflineSubscription{ClientID: s.ID, Filter: f.text(), QoS: int(o.QoS), Subject: f.subject, Queue: f.group, Matched: subjects[i]})
 			}
 		}
 	}

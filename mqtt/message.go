@@ -10,7 +10,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// message is an application message in the terms of NATS.
+// message is an MQTT application message, converted to a NATS subject, headers and payload.
 type message struct {
 	subject, reply []byte
 	header         headerBlock
@@ -48,18 +48,18 @@ func parseQoS(text []byte) byte {
 	return 0
 }
 
-// restoreMessage returns the message whose copy in a stream has the given headers and payload.
-func restoreMessage(subj []byte, stored headerBlock, payload []byte, qos byte) message {
-	m := message{subject: subj, header: restoreHeader(stored, qos), payload: payload}
+// decodeStoredMessage rebuilds the original message from the headers and payload that were stored in a stream.
+func decodeStoredMessage(subj []byte, stored headerBlock, payload []byte, qos byte) message {
+	m := message{subject: subj, header: decodeStoredHeader(stored, qos), payload: payload}
 	m.parseHeader()
 	return m
 }
 
 func (m *message) isExpired() bool { return m.expires != 0 && m.expires < time.Now().UnixMilli() }
 
-// isStale is isExpired for a message that has not waited in a queue. It allows for the time in transit, so that a message
-// with a Message Expiry Interval of 0 reaches the present subscribers.
-func (m *message) isStale() bool {
+// isExpiredAfterGrace is like isExpired, but adds a grace period for the time in transit. It is used for messages that have not
+// been queued, so that a message with a Message Expiry Interval of 0 still reaches the connected subscribers.
+func (m *message) isExpiredAfterGrace() bool {
 	const transitMillis = 250
 	return m.expires != 0 && m.expires < time.Now().UnixMilli()-transitMillis
 }

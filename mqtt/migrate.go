@@ -1,6 +1,7 @@
 package mqtt
 
-// This file adapts the retained messages that a nats-server has left. Its other MQTT state needs no change.
+// This file converts the retained messages that a nats-server has stored. The other MQTT state of nats-server needs no
+// conversion.
 
 import (
 	"bytes"
@@ -89,7 +90,7 @@ func (a *account) convertLegacyRetained() error {
 	return err
 }
 
-// removeLegacyConsumers removes the consumers with which each nats-server has followed the retained messages.
+// removeLegacyConsumers removes the consumers that nats-servers have created on the stream of retained messages.
 func (a *account) removeLegacyConsumers() error {
 	r, err := a.callJetStreamAPI(nil, a.requestDeadline(), "CONSUMER.NAMES."+a.retained.name, nil)
 	var names []string

@@ -1,6 +1,6 @@
 package mqtt
 
-// This file turns a client's PUBLISH into a message of core. It is on the hot path of message handling.
+// This file turns a client's PUBLISH into a core.Msg. It is on the hot path of message handling.
 
 import (
 	"bytes"
@@ -39,7 +39,7 @@ func (c *Conn) handlePublish(f *packet.Frame) *packet.Error {
 	case m.qos == 1:
 		c.publish(&m, c.newAck(packet.PUBACK, pub.ID))
 	case m.retain || isSparkplugBirth(m.subject):
-		c.publish(&m, c.newAck(0, 0)) // the client gets no packet, but is slowed down to the pace of the stream
+		c.publish(&m, c.newAck(0, 0)) // sends no ack, but limits the client to the pace of the stream
 	default:
 		c.publish(&m, nil)
 	}
@@ -96,7 +96,8 @@ func (c *Conn) convertPublish(pub *packet.Publish, m *message) *packet.Error {
 	return nil
 }
 
-// appendStoredHeader appends the storedHeader to the unfinished header block h if the message needs it.
+// appendStoredHeader appends storedHeader to the unfinished header block h if h has a header from which other servers
+// would conclude that the message was not stored; see hasStoredCopy.
 func appendStoredHeader(h, subj []byte) []byte {
 	if protocol.HeaderValue(h, streamHeader) != nil || protocol.HeaderValue(h, requestInfoHeader) != nil {
 		return appendHeader(h, storedHeader, subj)
@@ -110,7 +111,7 @@ func (c *Conn) exceedsMaxPayload(size int) bool {
 }
 
 func (c *Conn) dropTooLarge(name []byte) {
-	c.conn.Publisher().DropTooLarge(c.account.core, topic.AppendSubject(nil, name))
+	c.conn.Publisher().RecordTooLargeDrop(c.account.core, topic.AppendSubject(nil, name))
 }
 
 // publish publishes a message as the connection's user. If ack is not nil, it is completed when the message has been
@@ -122,7 +123,7 @@ func (c *Conn) publish(in *message, ack *pendingAck) {
 	if e == nil {
 		var ok bool
 		if ok, e = c.admitPublish(m); ok {
-			c.correlateReply(m)
+			c.embedCorrelationInReply(m)
 			fault := c.chooseFault(m, in)
 			in.subject, in.header = m.Subject, m.Header()
 			if fault != nil {
@@ -132,7 +133,7 @@ func (c *Conn) publish(in *message, ack *pendingAck) {
 			}
 		}
 	}
-	p.Pop()
+	p.PopFrame()
 	if ack != nil {
 		ack.complete(p, e)
 	}
@@ -153,7 +154,7 @@ func (a *account) publishAdmitted(p *core.Publisher, m *core.Msg, in *message, a
 
 // pushMsg pushes a message onto the connection's publisher.
 func (c *Conn) pushMsg(in *message) *core.Msg {
-	m := c.conn.Publisher().Push()
+	m := c.conn.Publisher().PushFrame()
 	m.Account, m.Subject, m.Reply = c.account.core, in.subject, in.reply
 	m.SetContent(in.header, in.payload)
 	return m
@@ -161,17 +162,17 @@ func (c *Conn) pushMsg(in *message) *core.Msg {
 
 // startTrace starts the trace and the watches of m, if it has any. It returns an error if m must be dropped.
 func (c *Conn) startTrace(m *core.Msg, in *message, ack *pendingAck) *packet.Error {
-	if m.Account.MayBeWatched(m.Subject) && m.Account.MaySecondTokenBeWatched(m.Subject) {
-		c.conn.MatchWatches(m)
+	if m.Account.MayBeWatched(m.Subject) {
+		c.conn.RecordIfWatched(m)
 	}
-	if c.version == packet.V5 && m.WantsTrace() && !c.conn.StartTrace(m, core.TraceRules{ShouldSample: core.ShouldSample, MayTrace: c.mayTrace}) {
+	if c.version == packet.V5 && m.WantsTrace() && !c.conn.StartTrace(m, core.TraceOptions{ShouldSample: core.ShouldSample, MayTrace: c.mayTrace}) {
 		return packet.NewError(packet.NotAuthorized, protocol.PublishViolation(protocol.HeaderValue(in.header, trace.DestHeader)).Text)
 	}
 	if m.Trace != nil {
-		detail := &trace.MQTT{Version: int(c.version), Topic: string(topic.Append(nil, m.Subject)), QoS: int(in.qos), Retain: in.retain}
+		detail := &trace.MQTT{Version: int(c.version), Topic: string(topic.AppendFromSubject(nil, m.Subject)), QoS: int(in.qos), Retain: in.retain}
 		m.Trace.SetIngressMQTT(detail)
 		if ack != nil {
-			ack.holdTrace(m.Trace)
+			ack.deferTraceUntilStored(m.Trace)
 		}
 	}
 	return nil
@@ -194,10 +195,10 @@ func (c *Conn) admitPublish(m *core.Msg) (ok bool, _ *packet.Error) {
 	var e *protocol.Error
 	switch {
 	case isInternalSubject(m.Subject):
-		e = p.DenySubject(m)
+		e = p.ReportDeniedSubject(m)
 	case isInternalSubject(m.Reply):
-		e = p.DenyReply(m)
-	case m.Account.Mappings() != nil && !p.MapClientMsg(m):
+		e = p.ReportDeniedReply(m)
+	case m.Account.Mappings() != nil && !p.ApplySubjectMappings(m):
 		return false, nil
 	default:
 		if e = p.CheckClientMsg(m); e == nil && subject.HasPrefix(m.Subject, protocol.MQTTPublishPrefix) {
@@ -205,20 +206,21 @@ func (c *Conn) admitPublish(m *core.Msg) (ok bool, _ *packet.Error) {
 		}
 	}
 	if e != nil {
-		p.Drop(m, drops.PublishDenied, nil)
+		p.RecordDrop(m, drops.PublishDenied, nil)
 		return false, packet.NewError(packet.NotAuthorized, e.Text)
 	}
 	return true, nil
 }
 
-// unwrapPublishSubject changes the subject $MQTT.pub.SUBJECT, to which a mapping has led a client's message, to SUBJECT.
-// The client's acknowledgement then waits for the streams, and its Response Topic is left to the responder.
+// unwrapPublishSubject handles an MQTT client's message that was mapped to $MQTT.pub.SUBJECT, by changing the subject
+// to SUBJECT. The message is then processed like any other PUBLISH: it is acknowledged once it is stored, and the
+// server sends no response of its own to the Response Topic.
 func unwrapPublishSubject(p *core.Publisher, m *core.Msg) *protocol.Error {
 	if m.Subject = m.Subject[len(protocol.MQTTPublishPrefix):]; m.Trace != nil {
 		m.Trace.Mapping(string(m.Subject))
 	}
 	if isInternalSubject(m.Subject) || m.Account.IsReservedSubject(m.Subject) {
-		return p.DenySubject(m)
+		return p.ReportDeniedSubject(m)
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ var errUnknownPacketID = packet.NewError(packet.PacketIDNotFound, "unknown packe
 
 func (c *Conn) publishQoS2(m *message, id uint16, dup bool) {
 	if slices.Contains(c.released, id) { // the client reuses the identifier without waiting for PUBCOMP
-		c.runBlocking(c.releaseHeldMessages)
+		c.runBlocking(c.processPubrels)
 	}
 	c.mu.Lock()
 	_, repeated := c.acks.unreleased[id]
@@ -39,12 +39,13 @@ func (c *Conn) publishQoS2(m *message, id uint16, dup bool) {
 	case c.session == nil, traced && (h.Only || !h.External && !c.mayTrace(h.Dest)):
 		c.publish(m, ack)
 	default:
-		c.holdUntilPubrel(m, dup, ack)
+		c.storeUntilPubrel(m, dup, ack)
 	}
 }
 
-// exceedsReceiveMaximum reports whether an MQTT 5 client has no quota left for a publish with the given identifier. Only
-// unreleased messages count, because those that wait for a stream stop the read loop instead. [Q-27] [Q-47]
+// exceedsReceiveMaximum reports whether an MQTT 5 client has no quota left for a publish with the given identifier.
+// Only QoS 2 messages that await their PUBREL count. Messages that are still being stored are limited by blocking the
+// read loop instead. [Q-27] [Q-47]
 func (c *Conn) exceedsReceiveMaximum(id uint16) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -52,7 +53,8 @@ func (c *Conn) exceedsReceiveMaximum(id uint16) bool {
 	return !repeated && len(c.acks.unreleased)-len(c.released) >= receiveMaximum
 }
 
-// qos2SubjectPrefix returns the prefix of the subjects of a client's held messages. [Q-42]
+// qos2SubjectPrefix returns the subject prefix under which a client's QoS 2 messages are stored until their PUBREL.
+// [Q-42]
 func (a *account) qos2SubjectPrefix(clientID string) string {
 	const maxTokenBytes = 1024
 	if len(clientID) > maxTokenBytes || strings.ContainsAny(clientID, " .*>") || strings.ContainsFunc(clientID, isControl) {
@@ -61,12 +63,12 @@ func (a *account) qos2SubjectPrefix(clientID string) string {
 	return a.qos2in.prefix + clientID + "."
 }
 
-// holdUntilPubrel stores a persistent session's message until its PUBREL. The message is traced when it is released, or
+// storeUntilPubrel stores a persistent session's message until its PUBREL. The message is traced when it is released, or
 // now if it is refused.
-func (c *Conn) holdUntilPubrel(in *message, dup bool, ack *pendingAck) {
+func (c *Conn) storeUntilPubrel(in *message, dup bool, ack *pendingAck) {
 	a, p := c.account, c.conn.Publisher()
 	m := c.pushMsg(in)
-	defer p.Pop()
+	defer p.PopFrame()
 	if ok, e := c.admitPublish(m); !ok {
 		if m.Subject = in.subject; c.startTrace(m, in, nil) == nil && m.Trace != nil && e != nil {
 			m.Trace.Fail(e.Text)
@@ -74,32 +76,33 @@ func (c *Conn) holdUntilPubrel(in *message, dup bool, ack *pendingAck) {
 		ack.complete(p, e)
 		return
 	}
-	if f := c.chooseFault(m, in); f != nil && !c.holdQoS2WithFault(m, in, ack, f) {
+	if f := c.chooseFault(m, in); f != nil && !c.injectFaultBeforePubrel(m, in, ack, f) {
 		return
 	}
-	h := appendHeader(a.startSessionHeader(), qosHeader, []byte{'2', '0' + packet.PublishFlags(2, in.retain)})
+	h := appendHeader(a.newSessionHeaderBlock(), qosHeader, []byte{'2', '0' + packet.PublishFlags(2, in.retain)})
 	if h = appendHeader(h, subjectHeader, m.Subject); !bytes.Equal(m.Subject, in.subject) {
 		h = appendHeader(h, unmappedHeader, in.subject)
 	}
 	r := request{
 		stream: a.qos2in, subject: []byte(a.qos2SubjectPrefix(c.clientID) + strconv.Itoa(int(ack.id))),
-		header: finishStoredHeader(h, in.header.withoutRetain()), payload: in.payload, deadline: a.requestDeadline(),
+		header: finishHeaderForStorage(h, in.header.withoutRetain()), payload: in.payload, deadline: a.requestDeadline(),
 	}
-	// Only MQTT 5 lets a client give up a message that the stream may have stored, and then use its identifier again.
+	// An MQTT 5 client may abandon a failed publish and reuse its packet identifier. The stream may have stored the
+	// abandoned message, so a new message must replace it.
 	replaces := c.version == packet.V5 && !dup
 	if replaces {
 		r.payload = bytes.Clone(r.payload)
 	}
-	a.storeHeldQoS2(p, r, replaces, ack)
+	a.storeUnreleasedQoS2(p, r, replaces, ack)
 }
 
-// storeHeldQoS2 stores a message until its PUBREL, and completes ack. If the stream already has a message with the same
+// storeUnreleasedQoS2 stores a message until its PUBREL, and completes ack. If the stream already has a message with the same
 // packet identifier, that message stays unless replaces is set.
-func (a *account) storeHeldQoS2(p *core.Publisher, r request, replaces bool, ack *pendingAck) {
+func (a *account) storeUnreleasedQoS2(p *core.Publisher, r request, replaces bool, ack *pendingAck) {
 	a.storeInStream(p, new(r), func(p *core.Publisher, _ uint64, err error) {
 		switch exists := hasCode(err, codeStoreFailed) && strings.Contains(err.Error(), "per subject"); {
 		case exists && replaces:
-			a.server.deps.Broker.Go("mqtt replace", func() { a.replaceHeldQoS2(r, ack) })
+			a.server.deps.Broker.Go("mqtt replace", func() { a.replaceUnreleasedQoS2(r, ack) })
 		case exists, err == nil:
 			ack.complete(p, nil)
 		default:
@@ -108,7 +111,7 @@ func (a *account) storeHeldQoS2(p *core.Publisher, r request, replaces bool, ack
 	})
 }
 
-func (a *account) replaceHeldQoS2(r request, ack *pendingAck) {
+func (a *account) replaceUnreleasedQoS2(r request, ack *pendingAck) {
 	old, err := a.qos2in.loadMsg(r.deadline, object{"last_by_subj": string(r.subject)})
 	if old != nil {
 		err = a.qos2in.deleteMsg(old.Seq)
@@ -117,7 +120,7 @@ func (a *account) replaceHeldQoS2(r request, ack *pendingAck) {
 		if err != nil {
 			ack.complete(p, toPacketError(err))
 		} else {
-			a.storeHeldQoS2(p, r, false, ack)
+			a.storeUnreleasedQoS2(p, r, false, ack)
 		}
 	})
 }
@@ -128,12 +131,12 @@ func (c *Conn) handlePubrel(id uint16) {
 		return
 	}
 	if slices.Contains(c.released, id) || len(c.released) == maxParallel {
-		c.runBlocking(c.releaseHeldMessages)
+		c.runBlocking(c.processPubrels)
 	}
 	c.released = append(c.released, id)
 }
 
-// sendPubcomp frees a packet identifier. wasHeld says whether the stream had a message for it.
+// sendPubcomp sends PUBCOMP, which frees the packet identifier id. wasHeld is true if the stream had a message for id.
 func (c *Conn) sendPubcomp(id uint16, wasHeld bool) {
 	c.mu.Lock()
 	_, known := c.acks.unreleased[id]
@@ -151,16 +154,17 @@ type releasedQoS2Message struct {
 	message
 	stored *storedMsg  // nil if the stream has no message with the identifier
 	ack    *pendingAck // the outcome of storing its copies; nil if the message is not published
-	fault  *core.Fault // the injected fault that has hit the message, or nil
+	fault  *core.Fault // the fault that was injected into the message, or nil
 }
 
-// releaseHeldMessages processes the PUBRELs in c.released. After a failure the client repeats them, so the order of the
-// steps matters: first the copies, which the stream deduplicates; then the removal of the held message; and last the
-// delivery to present subscribers, which must not happen twice.
-func (c *Conn) releaseHeldMessages() {
+// processPubrels processes the PUBRELs in c.released. After a failure the client resends them, so the order of the
+// steps matters. First each message is stored for persistent sessions, which is safe to repeat because the stream
+// deduplicates it. Then it is deleted from the qos2in stream. Delivery to connected subscribers comes last, because it
+// must not happen twice.
+func (c *Conn) processPubrels() {
 	a, ids := c.account, c.released
 	c.released = nil
-	c.awaitAcks(0)
+	c.awaitAckQueueAtMost(0)
 	held := make([]releasedQoS2Message, len(ids))
 	err := c.server.runInParallel(len(ids), func(i int) (err error) {
 		held[i].stored, err = a.qos2in.loadMsg(a.requestDeadline(), object{"last_by_subj": a.qos2SubjectPrefix(c.clientID) + strconv.Itoa(int(ids[i]))})
@@ -176,7 +180,7 @@ func (c *Conn) releaseHeldMessages() {
 		c.storeReleasedQoS2(&held[i])
 	}
 	c.conn.Publisher().EndBatch()
-	c.awaitAcks(0)
+	c.awaitAckQueueAtMost(0)
 	removed := make([]bool, len(ids))
 	err = c.server.runInParallel(len(ids), func(i int) (err error) {
 		if h := &held[i]; h.ack != nil && h.ack.err.Load() != nil {
@@ -205,25 +209,25 @@ func (c *Conn) storeReleasedQoS2(h *releasedQoS2Message) {
 		return
 	}
 	a, p, header := c.account, c.conn.Publisher(), h.stored.Header
-	h.message = restoreMessage(protocol.HeaderValue(header, subjectHeader), header, h.stored.Payload, 2)
+	h.message = decodeStoredMessage(protocol.HeaderValue(header, subjectHeader), header, h.stored.Payload, 2)
 	flags, err := strconv.ParseUint(string(protocol.HeaderValue(header, qosHeader)), 16, 8)
 	if h.retain = err == nil && flags&packet.FlagRetain != 0; h.retain {
 		h.header = protocol.AppendWithHeader(nil, h.header, retainHeader, "1")
 	}
 	rules := c.conn.Grant().Permissions
 	if !subject.ValidLiteral(h.subject) || a.core.IsReservedSubject(h.subject) || rules != nil && !rules.MayPublish(h.subject) && !rules.MayRespond() {
-		a.core.DropBetween(drops.PublishDenied, string(h.subject), c.conn, nil)
+		a.core.RecordConnDrop(drops.PublishDenied, string(h.subject), c.conn, nil)
 		return
 	}
 	h.ack = c.newAck(0, 0)
 	if h.fault == nil { // otherwise publishWithFault stores the copies
-		a.storeCopies(p, &h.message, h.ack, fmt.Sprintf("%s-%d-%x", c.hash, h.stored.Seq, h.stored.Time.UnixNano()))
+		a.storeForSessionsAndRetain(p, &h.message, h.ack, fmt.Sprintf("%s-%d-%x", c.hash, h.stored.Seq, h.stored.Time.UnixNano()))
 		a.publishBirthCertificate(p, &h.message, h.ack)
 	}
 	h.ack.complete(p, nil)
 }
 
-// deliverReleasedQoS2 delivers a released message to the present subscribers.
+// deliverReleasedQoS2 delivers a QoS 2 message to the connected subscribers after its PUBREL has arrived.
 func (c *Conn) deliverReleasedQoS2(h *releasedQoS2Message) {
 	if h.ack == nil {
 		return
@@ -245,12 +249,12 @@ func (c *Conn) deliverReleasedQoS2(h *releasedQoS2Message) {
 		if m.Subject = h.subject; m.Trace != nil && unmapped != nil {
 			m.Trace.Mapping(string(m.Subject))
 		}
-		if c.correlateReply(m); h.fault != nil {
+		if c.embedCorrelationInReply(m); h.fault != nil {
 			e = c.publishWithFault(m, &h.message, ack, h.fault)
-		} else if p.PublishUncounted(m) {
+		} else if p.PublishAllowingNoInterest(m) {
 			ack.unwanted = string(m.Subject)
 		}
 	}
-	p.Pop()
+	p.PopFrame()
 	ack.complete(p, e)
 }

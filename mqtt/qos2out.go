@@ -1,8 +1,13 @@
 package mqtt
 
 // This file completes the delivery of a stored message of QoS 2. A client forgets the packet identifier when it gets
-// PUBREL, and would then take a redelivery for a new message. So after PUBREC the server stores the PUBREL, has the
-// consumer confirm the acknowledgement of the message, and only then sends the PUBREL.
+// PUBREL, and would then mistake a redelivery for a new message. So the server stores the PUBREL before it sends it, and
+// passes on no redelivery of a message whose PUBREL is stored. The PUBREL is removed when the client has sent PUBCOMP and the
+// consumer has confirmed the acknowledgement of the message.
+//
+// The client must not have to wait for that confirmation. After a leader change, the consumer may have to deliver the message
+// again before it accepts the acknowledgement, and max_ack_pending may delay that until the client has acknowledged
+// earlier messages.
 
 import (
 	"fmt"
@@ -26,7 +31,7 @@ func (c *Conn) pubrelAckSubject(seq uint64) []byte {
 
 func (c *Conn) storePubrel(p *core.Publisher, d *delivery) {
 	a := c.account
-	h := appendHeader(a.startSessionHeader(), pubrelHeader, strconv.Itoa(int(d.id)))
+	h := appendHeader(a.newSessionHeaderBlock(), pubrelHeader, strconv.Itoa(int(d.id)))
 	h = appendHeader(h, pubrelSourceHeader, fmt.Sprint(d.source.Consumer, " ", d.source.Seq))
 	r := &request{stream: a.pubrels, subject: []byte(pubrelSubjectPrefix + c.hash), header: append(h, crlf...), deadline: a.requestDeadline()}
 	a.storeInStream(p, r, func(p *core.Publisher, seq uint64, err error) {
@@ -36,39 +41,24 @@ func (c *Conn) storePubrel(p *core.Publisher, d *delivery) {
 		}
 		c.mu.Lock()
 		if !c.closed {
-			d.pubrelSeq = seq
+			d.pubrelSeq, d.isUnconfirmed = seq, true
 		}
 		c.mu.Unlock()
-		c.confirmAckAndSendPubrel(p, d, a.requestDeadline())
+		c.confirmAck(p, d, firstAttemptTimeout)
 	})
 }
 
-// confirmAckAndSendPubrel acknowledges the message of d to its consumer, and sends PUBREL when the consumer has
-// confirmed that, or if the client has unsubscribed. It repeats the acknowledgement until the deadline.
-func (c *Conn) confirmAckAndSendPubrel(p *core.Publisher, d *delivery, deadline time.Time) {
-	release := func(p *core.Publisher, confirmed bool) bool {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		done := c.closed || confirmed || d.sub == nil || d.sub.consumer != d.source.Consumer
-		if done && !c.closed {
-			c.sendPubrelLocked(p, d)
-		}
-		return done
-	}
-	if release(p, false) {
-		return
-	}
+// confirmAck acknowledges the message of d to its consumer, and repeats that until the consumer has confirmed it, the
+// client has unsubscribed, or the connection has closed. The timeout doubles with each attempt, up to AckWait.
+func (c *Conn) confirmAck(p *core.Publisher, d *delivery, timeout time.Duration) {
 	a := c.account
-	r := &request{subject: a.messages.ackSubject(d.source, d.consumerSeq), deadline: time.Now().Add(firstAttemptTimeout)}
+	r := &request{subject: a.messages.ackSubject(d.source, d.consumerSeq), deadline: time.Now().Add(timeout)}
 	r.done = func(p *core.Publisher, m *core.Msg, err error) {
-		switch {
-		case release(p, err == nil && m.HdrLen == 0):
-		case time.Now().After(deadline):
-			c.fail(errTimeout)
-		default:
-			c.server.deps.Broker.Go("mqtt ack", func() {
-				if c.server.sleepUnlessStopped(4 * retryPause) {
-					c.server.withPublisher(func(p *core.Publisher) { c.confirmAckAndSendPubrel(p, d, deadline) })
+		if mustRetry := c.handleConfirmation(p, d, err == nil && m.HdrLen == 0); mustRetry {
+			time.AfterFunc(time.Until(r.deadline), func() {
+				next := max(min(2*timeout, c.server.settings.Load().AckWait), firstAttemptTimeout)
+				if !c.isClosing() {
+					c.server.withPublisher(func(p *core.Publisher) { c.confirmAck(p, d, next) })
 				}
 			})
 		}
@@ -76,12 +66,32 @@ func (c *Conn) confirmAckAndSendPubrel(p *core.Publisher, d *delivery, deadline 
 	a.sendRequest(p, r)
 }
 
+// handleConfirmation handles the outcome of one attempt of confirmAck, and reports whether another is needed. It sends the
+// PUBREL after the first attempt. That attempt nearly always succeeds, so the stored PUBREL is removed as soon as PUBCOMP
+// arrives, and a client that then reconnects does not get it again.
+func (c *Conn) handleConfirmation(p *core.Publisher, d *delivery, isConfirmed bool) (mustRetry bool) {
+	c.mu.Lock()
+	defer c.unlockAndSendAcks(p)
+	if c.closed {
+		return false
+	}
+	d.isUnconfirmed = !isConfirmed && d.sub.consumer == d.source.Consumer
+	switch {
+	case d.state == stateReceived:
+		c.sendPubrelLocked(p, d)
+	case d.state == stateCompleted && !d.isUnconfirmed:
+		c.finishDeliveryLocked(d)
+		c.sendWaitingLocked(p)
+	}
+	return d.isUnconfirmed
+}
+
 // loadPubrels returns a delivery for each PUBREL that earlier connections of the session have stored.
 func (c *Conn) loadPubrels() (list []*delivery, err error) {
 	err = c.account.pubrels.eachMsg(pubrelSubjectPrefix+c.hash, 1, func(m *storedMsg) {
 		d := &delivery{message: message{qos: 2}, state: stateReceived, id: parsePubrelID(m.Header), pubrelSeq: m.Seq}
 		if _, err := fmt.Sscan(string(protocol.HeaderValue(m.Header, pubrelSourceHeader)), &d.source.Consumer, &d.source.Seq); err != nil {
-			d.source = deliverySource{} // nats-server does not name the message
+			d.source = deliverySource{} // nats-server does not record which message a PUBREL belongs to
 		}
 		list = append(list, d)
 	})
@@ -107,7 +117,7 @@ func (c *Conn) bindPubrelConsumer() {
 	s.pubrelBinding = c.account.subscribeHandler(s.Pubrel.DeliverSubject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		_, seq, _ := parseAckSubject(m.Reply)
 		c.mu.Lock()
-		defer c.unlock(p)
+		defer c.unlockAndSendAcks(p)
 		d := c.window.byID[parsePubrelID(m.Header())]
 		if !c.closed && seq != 0 && (d == nil || d.pubrelSeq != 0 && d.pubrelSeq != seq) {
 			c.window.acks = append(c.window.acks, c.pubrelAckSubject(seq))

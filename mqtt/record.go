@@ -14,7 +14,8 @@ import (
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 )
 
-// sessionRecord is a session in the stream. All members but "midge" are those of nats-server.
+// sessionRecord is the stored form of a persistent session. It has the JSON format of nats-server, plus the "midge"
+// key.
 type sessionRecord struct {
 	Origin    string                     `json:"origin,omitempty"` // hash of the name of the server that wrote the record
 	ID        string                     `json:"id"`
@@ -32,20 +33,21 @@ type sessionExtension struct {
 	Server  string                         `json:"server,omitempty"`  // instance token of the server, while the client is connected
 	Cluster string                         `json:"cluster,omitempty"` // that server's cluster
 	Ended   time.Time                      `json:"ended,omitzero"`    // when the last connection ended
-	Closed  bool                           `json:"closed,omitempty"`  // the last connection has written Open
+	Closed  bool                           `json:"closed,omitempty"`  // the last connection saved Open when it ended
 	Options map[string]subscriptionOptions `json:"options,omitempty"` // the filters that Subs cannot describe, by key
 	Open    []unackedDelivery              `json:"open,omitempty"`
 }
 
-// maxInlineBytes limits the total size of the unacknowledged messages that a record holds because no consumer has them.
+// maxInlineBytes limits the total size of the unacknowledged messages that are stored in a session's record. Only
+// messages that no consumer can redeliver are stored there.
 const maxInlineBytes = 64 << 10
 
 // unackedDelivery is a message that the client has been sent but has not acknowledged.
 type unackedDelivery struct {
 	ID     uint16 `json:"id"`
 	QoS    byte   `json:"qos"`
-	Filter string `json:"filter"`        // the key
-	Seq    uint64 `json:"seq,omitempty"` // in the stream; if it is 0, the following members hold the message
+	Filter string `json:"filter"`        // the subscription's filter.key
+	Seq    uint64 `json:"seq,omitempty"` // stream sequence; if it is 0, the fields below hold the message
 
 	Released bool   `json:"released,omitempty"` // PUBREL was sent
 	Retain   bool   `json:"retain,omitempty"`
@@ -62,16 +64,16 @@ func (d *delivery) toUnacked() unackedDelivery {
 	return o
 }
 
-// session is a record with its place in the stream. One goroutine uses it at a time.
+// session is a sessionRecord together with its stream sequence. Only one goroutine may use it at a time.
 type session struct {
 	sessionRecord
 	account *account
-	seq     uint64 // of the record in the stream; 0 if there is none
+	seq     uint64 // stream sequence of the record; 0 if it is not stored
 
-	// Set for the session of a connection.
+	// The fields below are set only while the session belongs to a connection.
 	pubrelBinding *core.Subscription // receives the stored PUBRELs
-	storedPubrels []*delivery        // from CONNECT until CONNACK
-	wasClosed     bool               // the previous connection has recorded its open deliveries
+	storedPubrels []*delivery        // PUBRELs loaded during CONNECT, kept until resumeDeliveries
+	wasClosed     bool               // the previous connection saved its unacknowledged deliveries
 }
 
 var (
@@ -118,7 +120,7 @@ func (s *session) save() error {
 		var r response
 		r, err = a.roundTripWithRetry(request{
 			stream: a.sessions, subject: []byte(a.sessions.prefix + hashName(s.ID)), payload: payload, deadline: a.requestDeadline(),
-			header: fmt.Appendf(a.startSessionHeader(), "%s:%d\r\n\r\n", expectedSeqHeader, s.seq), isWrite: true,
+			header: fmt.Appendf(a.newSessionHeaderBlock(), "%s:%d\r\n\r\n", expectedSeqHeader, s.seq), isWrite: true,
 		})
 		if err == nil {
 			s.seq = r.Seq
@@ -126,7 +128,7 @@ func (s *session) save() error {
 		if !hasCode(err, codeWrongLastSequence) {
 			break
 		}
-		// The other write may be an earlier one of this owner, whose acknowledgement was lost.
+		// The conflicting write may be this owner's own earlier write, if its acknowledgement was lost.
 		var current *session
 		if current, err = a.loadSession(s.ID); err == nil {
 			if current.Midge.Owner != s.Midge.Owner || current.seq == s.seq {
@@ -138,9 +140,9 @@ func (s *session) save() error {
 	return err
 }
 
-// clear deletes everything that the session has in the streams, except for its record. It first marks the record, so that
+// deleteAllButRecord deletes everything that the session has in the streams, except for its record. It first marks the record, so that
 // the session is not resumed half deleted, and so that any server can finish the work. owner is a unique token.
-func (s *session) clear(owner string) error {
+func (s *session) deleteAllButRecord(owner string) error {
 	a := s.account
 	s.Clean, s.Midge = true, sessionExtension{Owner: owner, Ended: time.Now().UTC()}
 	if err := s.save(); err != nil {
@@ -163,7 +165,7 @@ func (s *session) remove(owner string) error {
 	if s.seq == 0 {
 		return nil
 	}
-	if err := s.clear(owner); err != nil {
+	if err := s.deleteAllButRecord(owner); err != nil {
 		return err
 	}
 	return s.account.sessions.deleteMsg(s.seq)

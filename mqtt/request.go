@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// inboxPrefix begins the reply subjects of the server's requests. The server's instance token, the request's lane and
-// its number follow.
+// inboxPrefix begins the reply subjects of the server's requests. The server's instance token, a token from chooseLane
+// and the request's number follow.
 const inboxPrefix = "$MQTT.inbox."
 
 // maxRequests is the maximum number of an account's requests that await a response.
@@ -32,11 +32,11 @@ var (
 // request is a message to a stream or to the JetStream API.
 type request struct {
 	stream                   *stream // the stream that must exist first; may be nil
-	subject, header, payload []byte  // need be valid only until send returns
+	subject, header, payload []byte  // must stay valid until sendRequest returns
 	deadline                 time.Time
 	leaderOf                 string // for a direct get: the stream whose leader has to serve it
 	isWrite                  bool   // the message is to be stored, so the streams of other domains may respond too
-	lane                     byte   // see chooseLane
+	inboxShard               byte   // see chooseLane
 	// isFinal is called for each response, and reports whether the response ends the request. If it is nil, the first
 	// response does.
 	isFinal func(m *core.Msg) bool
@@ -60,7 +60,7 @@ func (t *requestTable) find(id uint64) *request {
 	return t.byID[id]
 }
 
-// sendRequest sends a request. Requests for one stream are sent in order, also if they have to wait for the stream.
+// sendRequest sends a request. Requests for one stream are sent in order, even if they have to wait for the stream.
 func (a *account) sendRequest(p *core.Publisher, r *request) {
 	switch {
 	case !a.registerRequest(r):
@@ -96,8 +96,8 @@ func (a *account) publishRequest(p *core.Publisher, r *request) bool {
 	if m == nil {
 		return false
 	}
-	defer p.Pop()
-	reply := append(append(append(make([]byte, 0, 40), inboxPrefix...), a.server.instance...), '.', 'a'+r.lane, '.')
+	defer p.PopFrame()
+	reply := append(append(append(make([]byte, 0, 40), inboxPrefix...), a.server.instance...), '.', 'a'+r.inboxShard, '.')
 	m.Reply = strconv.AppendUint(reply, r.id, 36)
 	if r.leaderOf != "" {
 		m.RequireLeader(r.leaderOf)
@@ -107,7 +107,7 @@ func (a *account) publishRequest(p *core.Publisher, r *request) bool {
 
 // pushMsg pushes a message of the server's own onto p. It returns nil if the message stack is full.
 func (a *account) pushMsg(p *core.Publisher, subject, header, payload []byte) *core.Msg {
-	m := p.Push()
+	m := p.PushFrame()
 	if m != nil {
 		m.Account, m.From, m.Subject = a.core, core.KindAccount, subject
 		m.SetContent(header, payload)
@@ -119,13 +119,13 @@ func (a *account) pushMsg(p *core.Publisher, subject, header, payload []byte) *c
 func (a *account) publish(p *core.Publisher, subject, payload []byte) {
 	if m := a.pushMsg(p, subject, nil, payload); m != nil {
 		p.Publish(m)
-		p.Pop()
+		p.PopFrame()
 	}
 }
 
 func (a *account) handleResponse(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 	id, err := strconv.ParseUint(string(m.Subject[bytes.LastIndexByte(m.Subject, '.')+1:]), 36, 64)
-	// A client that responds to every request it sees must not be taken for a stream.
+	// Ignore responses from clients. A client with a wildcard subscription may see the request and respond to it.
 	if r := a.requests.find(id); err == nil && r != nil && !m.From.IsClient() && (!r.isWrite || a.isFromOwnDomain(m)) && (r.isFinal == nil || r.isFinal(m)) {
 		a.finishRequest(p, r, m, nil)
 	}

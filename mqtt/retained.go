@@ -24,26 +24,36 @@ const (
 	pageBytes    = 1 << 20
 )
 
-// retainedReplay is the progress of one subscription through the retained messages.
+// A request with a wildcard filter makes the stream test all of its subjects, so reading many pages that way takes quadratic
+// time. A replay with many matches therefore scans the stream: it reads all messages, and applies the filter itself.
+const (
+	minScanPages = 16 // this many filtered requests take about as long as a scan
+	maxScanRatio = 16 // messages that a scan may read for each match; they may have to cross a slow link
+)
+
+// retainedReplay tracks the progress of sending retained messages to one new subscription.
 type retainedReplay struct {
 	// Immutable after construction.
 	sub       *subscription
 	lastWrite *chan struct{} // account.lastRetain at the time of SUBSCRIBE; reading must not overtake that write
 
 	// Owned by the read loop until startReplays, and then by continueReplays.
-	nextSeq   uint64
-	lastSeq   uint64 // of the stream when reading began; 0 until it is needed
-	exhausted bool   // all messages have been read
-	noDirect  bool   // the stream does not serve batches
-	page      []*storedMsg
+	nextSeq     uint64
+	lastSeq     uint64 // the stream's last sequence when reading began; 0 until it is needed
+	numStored   uint64 // the number of messages in the stream at that time
+	exhausted   bool   // all messages have been read
+	scansAll    bool   // the requests have no filter; see isScanCheaper
+	singleReads int    // how many messages to read one by one, because a batch has failed
+	page        []*storedMsg
 
 	// Guarded by Conn.mu.
 	superseded      map[string]struct{} // subjects on which the subscription has received a newer message
 	supersededBytes int64
 }
 
-// supersedeRetainedLocked keeps the retained message of a subject from following a newer message.
-func (c *Conn) supersedeRetainedLocked(r *retainedReplay, subj []byte) {
+// excludeFromReplayLocked records that the subscription has received a live message on subj, so that the replay r skips
+// the older retained message on that subject.
+func (c *Conn) excludeFromReplayLocked(r *retainedReplay, subj []byte) {
 	if _, ok := r.superseded[string(subj)]; ok {
 		return
 	}
@@ -54,7 +64,7 @@ func (c *Conn) supersedeRetainedLocked(r *retainedReplay, subj []byte) {
 	const entryBytes = 32
 	r.supersededBytes += int64(entryBytes + len(subj))
 	c.window.waitingBytes += int64(entryBytes + len(subj))
-	c.checkBacklogLocked()
+	c.closeIfSlowConsumerLocked()
 }
 
 // endReplayLocked detaches r from its subscription. r may be nil.
@@ -65,8 +75,9 @@ func (c *Conn) endReplayLocked(r *retainedReplay) {
 	}
 }
 
-// prefetchRetained reads about one page in total before SUBACK. For most subscriptions that is everything, so that
-// their retained messages precede whatever the client does next. continueReplays reads the rest, also after an error.
+// prefetchRetained reads about one page of retained messages, for all replays together, before SUBACK is sent. Usually
+// there are no more, so the client gets them all before its next packet is processed. continueReplays reads any that
+// remain, even if the prefetch failed.
 func (c *Conn) prefetchRetained(replays []*retainedReplay, deadline time.Time) {
 	room := pageBytes
 	for _, r := range replays {
@@ -97,7 +108,7 @@ func (c *Conn) startReplays(replays []*retainedReplay) {
 	c.replays = append(c.replays, replays...)
 }
 
-// continueReplays works through c.replays, whose first element is r.
+// continueReplays sends the remaining retained messages for each element of c.replays, starting with the first, r.
 func (c *Conn) continueReplays(r *retainedReplay) {
 	for pause := time.Millisecond; r != nil; {
 		before := len(r.page)
@@ -153,7 +164,8 @@ func (c *Conn) sendRetainedBatch(r *retainedReplay) (ended bool) {
 	return ended
 }
 
-// decodeRetained returns the message that the stream holds as stored. A removal marker has no payload.
+// decodeRetained decodes a message from the stream of retained messages. If the stored message only marks the removal
+// of a retained message, the result has no payload.
 func (a *account) decodeRetained(stored *storedMsg) (m message, ok bool) {
 	subj := []byte(strings.TrimPrefix(stored.Subject, a.retained.prefix))
 	text := protocol.HeaderValue(stored.Header, retainedFlagsHeader)
@@ -163,25 +175,30 @@ func (a *account) decodeRetained(stored *storedMsg) (m message, ok bool) {
 		return message{subject: subj, payload: old.Payload, qos: min(old.Flags>>1&3, 2)}, ok
 	}
 	flags, err := strconv.ParseInt(string(text), 16, 8)
-	return restoreMessage(subj, stored.Header, stored.Payload, min(byte(flags)>>1&3, 2)), err == nil
+	return decodeStoredMessage(subj, stored.Header, stored.Payload, min(byte(flags)>>1&3, 2)), err == nil
 }
 
-// readRetained appends the next retained messages to r.page. The leader decides whether there are any, so that no
-// acknowledged message is missed. A direct get then fetches a batch of those that follow.
+// readRetained appends the next retained messages to r.page. It reads the first message from the stream's leader,
+// because a lagging replica could miss an acknowledged message. It then fetches a batch of further messages with a
+// direct get.
 func (a *account) readRetained(r *retainedReplay, deadline time.Time) error {
 	if r.lastWrite != nil && !a.server.await(*r.lastWrite, time.Until(deadline)) {
 		return errTimeout
 	}
 	s := a.retained
-	pattern := s.prefix + r.sub.subject
+	wanted := s.prefix + r.sub.subject
+	pattern := wanted
+	if r.scansAll {
+		pattern = ">"
+	}
 	m, err := s.loadMsg(deadline, object{"seq": r.nextSeq, "next_by_subj": pattern})
 	if err != nil && !isNoJetStream(err) {
 		return err
 	}
-	if r.exhausted = m == nil || r.lastSeq != 0 && m.Seq > r.lastSeq; r.exhausted {
+	if r.exhausted = m == nil; r.exhausted {
 		return nil
 	}
-	r.page, r.nextSeq = append(r.page, m), m.Seq+1
+	r.addMatching(wanted, m)
 	if r.exhausted = !subject.HasWildcard(pattern); r.exhausted {
 		return nil
 	}
@@ -190,19 +207,36 @@ func (a *account) readRetained(r *retainedReplay, deadline time.Time) error {
 		if err != nil {
 			return err
 		}
-		r.lastSeq = info.State.LastSeq
+		r.lastSeq, r.numStored = info.State.LastSeq, info.State.Messages
 	}
-	if !r.noDirect && r.nextSeq <= r.lastSeq {
-		batch, err := s.loadBatch(pattern, r.nextSeq)
-		r.noDirect = err != nil && len(batch) == 0
-		for _, m := range batch {
-			if r.nextSeq = m.Seq + 1; m.Seq <= r.lastSeq {
-				r.page = append(r.page, m)
-			}
+	if r.singleReads > 0 {
+		r.singleReads--
+	} else if r.nextSeq <= r.lastSeq {
+		if batch, err := s.loadBatch(pattern, r.nextSeq); len(batch) > 0 {
+			r.addMatching(wanted, batch...)
+			r.scansAll = r.scansAll || isScanCheaper(batch, r.numStored)
+		} else if err != nil {
+			r.singleReads = pageMessages
 		}
 	}
 	r.exhausted = r.nextSeq > r.lastSeq
 	return nil
+}
+
+// addMatching advances r past msgs, and adds to r.page those that match pattern and were stored before reading began.
+func (r *retainedReplay) addMatching(pattern string, msgs ...*storedMsg) {
+	for _, m := range msgs {
+		if r.nextSeq = m.Seq + 1; (r.lastSeq == 0 || m.Seq <= r.lastSeq) && subject.Matches(m.Subject, pattern) {
+			r.page = append(r.page, m)
+		}
+	}
+}
+
+// isScanCheaper reports whether the matches that follow a filtered batch are better found by reading the whole stream.
+func isScanCheaper(batch []*storedMsg, numStored uint64) bool {
+	text := protocol.HeaderValue(batch[len(batch)-1].Header, "Nats-Num-Pending")
+	pending, _ := strconv.ParseUint(string(text), 10, 64) // 0 on error
+	return pending >= minScanPages*uint64(len(batch)) && pending*maxScanRatio >= numStored
 }
 
 // loadBatch returns consecutive messages that match pattern, starting at the sequence from. It may return some even on

@@ -38,7 +38,7 @@ type Settings struct {
 	APITimeout        time.Duration
 	StreamReplicas    func() int // returns the number of replicas for a new stream
 	MemoryConsumers   bool
-	InactiveThreshold time.Duration // of consumers; 0 means none
+	InactiveThreshold time.Duration // time after which an unused consumer is deleted; 0 means never
 	MaxSessionExpiry  time.Duration // 0 means unlimited
 
 	Cluster string // the name of this server's cluster, or of the server if it is in none
@@ -63,16 +63,17 @@ type Deps struct {
 // Server is the state that all MQTT clients of a server share.
 type Server struct {
 	// Immutable after construction.
-	deps      Deps
-	log       core.Logger
-	origin    string        // hash of the server's name, as stored in streams
-	instance  string        // random subject token that identifies this run of the server
-	replyKey  []byte        // signs the reply subjects of requests with Correlation Data
-	stopped   chan struct{} // closed at the end of Stop, or by Abort
-	abortOnce sync.Once
+	deps       Deps
+	log        core.Logger
+	origin     string        // hash of the server's name, as stored in streams
+	instance   string        // random subject token that identifies this run of the server
+	replyKey   []byte        // signs the reply subjects of requests with Correlation Data
+	stopped    chan struct{} // closed at the end of Stop, or by Abort
+	abortOnce  sync.Once
+	tokenClock func() time.Time // time.Now, except in tests of servers whose clocks differ
 
 	settings   atomic.Pointer[Settings]
-	publishers sync.Pool      // of *core.Publisher, for the server's own messages
+	publishers sync.Pool      // reusable *core.Publisher values for the server's own messages
 	unfinished sync.WaitGroup // counts connections until their will and session have been stored
 
 	mu       sync.Mutex // guards the fields below
@@ -84,7 +85,7 @@ type Server struct {
 func NewServer(deps Deps, settings *Settings) *Server {
 	s := &Server{
 		deps: deps, log: deps.Broker.Log(), origin: hashName(deps.ServerName), instance: rand.Text()[:12], replyKey: []byte(rand.Text()),
-		stopped: make(chan struct{}), accounts: make(map[*core.Account]*account),
+		stopped: make(chan struct{}), tokenClock: time.Now, accounts: make(map[*core.Account]*account),
 	}
 	s.publishers.New = func() any { return deps.Broker.NewPublisher(core.KindAccount) }
 	s.settings.Store(settings)
@@ -167,7 +168,7 @@ func (s *Server) sleepUnlessStopped(d time.Duration) bool {
 }
 
 func (s *Server) eachConn(f func(*Conn)) {
-	s.deps.Broker.Conns(func(c *core.Conn) bool {
+	s.deps.Broker.EachConn(func(c *core.Conn) bool {
 		if peer, ok := c.Peer().(*Conn); ok && peer.initialized.Load() {
 			f(peer)
 		}
@@ -175,7 +176,7 @@ func (s *Server) eachConn(f func(*Conn)) {
 	})
 }
 
-// withPublisher lends f a publisher, and then flushes what f has published. f must not block.
+// withPublisher calls f with a pooled publisher, and then flushes what f has published. f must not block.
 func (s *Server) withPublisher(f func(p *core.Publisher)) {
 	p := s.publishers.Get().(*core.Publisher)
 	f(p)
@@ -183,7 +184,7 @@ func (s *Server) withPublisher(f func(p *core.Publisher)) {
 	s.publishers.Put(p)
 }
 
-// maxParallel is the number of API requests that one connection has in flight at most.
+// maxParallel is the maximum number of concurrent API requests for one connection.
 const maxParallel = 32
 
 // runInParallel calls f for the numbers 0 to n-1 concurrently, and returns one of the errors, if any. After an error it

@@ -14,7 +14,7 @@ import (
 // handoverWait is how long a CONNECT waits for another server to store the session and unsubscribe from its consumers.
 const handoverWait = time.Second
 
-// maxDiscarded limits the number of sessions whose removal waits for the streams to return.
+// maxDiscarded limits the number of session removals that are queued while the streams are unavailable.
 const maxDiscarded = 1 << 20
 
 // discardStoredSession removes the stored session for a clean CONNECT. If the streams do not respond in time, the
@@ -46,7 +46,8 @@ func (a *account) removeDiscardedSession(clientID, token string) error {
 		if !isDue {
 			return nil
 		}
-		// A later connection, whose announcement this server may have missed, keeps its session.
+		// If the removal was delayed, a newer connection on another server may own the session by now. Keep the session
+		// then.
 		if err == nil && (s.Midge.Owner <= token || time.Since(tokenTime(token)) < cleanSessionWait) {
 			err = s.remove(token)
 		}
@@ -94,14 +95,15 @@ func (c *Conn) openSession() (present bool, err error) {
 	if err = c.server.runInParallel(len(configs), func(i int) error { return a.resumeConsumer(configs[i]) }); err != nil || s.Pubrel == nil {
 		return true, err
 	}
-	if _, err = a.pubrels.inspectConsumer(s.Pubrel); err == nil {
+	if _, err = a.pubrels.loadOrRecreateConsumer(s.Pubrel); err == nil {
 		s.storedPubrels, err = c.loadPubrels()
 	}
 	return true, err
 }
 
-// claimSession makes c the owner of the record. If awaitsHandover is set and the client is still connected to another
-// server, it pauses and returns errRecordChanged, because that server is about to record the open deliveries.
+// claimSession makes c the owner of the stored session. If awaitsHandover is set and the client is still connected to
+// another server, it pauses and returns errRecordChanged, so that the caller retries. That gives the other server time
+// to save its unacknowledged deliveries.
 func (c *Conn) claimSession(cleanStart, awaitsHandover bool) (present bool, err error) {
 	a := c.account
 	s, err := a.loadSession(c.clientID)
@@ -117,13 +119,13 @@ func (c *Conn) claimSession(cleanStart, awaitsHandover bool) (present bool, err 
 			return false, s.remove(c.token)
 		}
 		if s.seq != 0 {
-			if err := s.clear(c.token); err != nil {
+			if err := s.deleteAllButRecord(c.token); err != nil {
 				return false, err
 			}
 		}
 		s.sessionRecord = sessionRecord{ID: c.clientID}
 	}
-	// The open deliveries leave the record, because they would be out of date after a crash.
+	// Save the record without the unacknowledged deliveries, because that list would be out of date after a crash.
 	old := s.Midge
 	s.Midge = sessionExtension{Expiry: c.requestedExpiry, Owner: c.token, Server: c.server.instance, Cluster: c.server.settings.Load().Cluster, Options: old.Options}
 	if err := s.save(); err != nil {
@@ -140,7 +142,7 @@ func (c *Conn) claimSession(cleanStart, awaitsHandover bool) (present bool, err 
 func (c *Conn) resumeDeliveries() {
 	s, w := c.session, &c.window
 	c.mu.Lock()
-	w.knowsOpen, w.loading = s.wasClosed, true // new messages wait until the open ones have their identifiers
+	w.knowsOpen, w.loading = s.wasClosed, true // new messages wait until the unacknowledged ones are restored
 	c.mu.Unlock()
 	var active []filter
 	for key, o := range s.filters() {
@@ -154,11 +156,11 @@ func (c *Conn) resumeDeliveries() {
 		}
 		active = append(active, allowed...)
 	}
-	var pubrels []*delivery
+	var unconfirmed []*delivery
 	c.withLockIfOpen(func(p *core.Publisher) {
 		newer := w.waiting
 		w.waiting, w.loading = nil, false
-		pubrels = c.restorePubrelsLocked()
+		unconfirmed = c.restorePubrelsLocked(p)
 		for _, o := range s.Midge.Open {
 			c.restoreUnackedLocked(p, o)
 		}
@@ -167,13 +169,14 @@ func (c *Conn) resumeDeliveries() {
 	})
 	s.storedPubrels, s.Midge.Open = nil, nil
 	c.bindConsumers(active)
-	for _, d := range pubrels {
-		c.server.withPublisher(func(p *core.Publisher) { c.confirmAckAndSendPubrel(p, d, c.account.requestDeadline()) })
+	for _, d := range unconfirmed {
+		c.server.withPublisher(func(p *core.Publisher) { c.confirmAck(p, d, firstAttemptTimeout) })
 	}
 }
 
-// restorePubrelsLocked adds the session's stored PUBRELs to the window, and returns them without duplicates.
-func (c *Conn) restorePubrelsLocked() (added []*delivery) {
+// restorePubrelsLocked adds the session's stored PUBRELs to the window and sends them. It returns those whose
+// messages a consumer may deliver again.
+func (c *Conn) restorePubrelsLocked(p *core.Publisher) (unconfirmed []*delivery) {
 	w := &c.window
 	for _, d := range c.session.storedPubrels {
 		if d.id == 0 || w.byID[d.id] != nil || len(w.byID) >= maxWindow {
@@ -182,13 +185,16 @@ func (c *Conn) restorePubrelsLocked() (added []*delivery) {
 		}
 		for _, s := range c.subs {
 			if s.consumer != "" && s.consumer == d.source.Consumer {
-				d.sub = s
+				d.sub, d.isUnconfirmed = s, true
 			}
 		}
 		w.add(d)
-		added = append(added, d)
+		c.sendPubrelLocked(p, d)
+		if d.isUnconfirmed {
+			unconfirmed = append(unconfirmed, d)
+		}
 	}
-	return added
+	return unconfirmed
 }
 
 // restoreUnackedLocked adds a delivery of an earlier connection to the window.
@@ -213,15 +219,17 @@ func (c *Conn) restoreUnackedLocked(p *core.Publisher, o unackedDelivery) {
 	}
 }
 
-// closeSession records that the connection has ended with the given open deliveries, or removes a session that ends
-// with its connection. If that fails, the sweeper later notices that the session has no connection.
+// closeSession marks the stored session as disconnected, and saves its unacknowledged deliveries, which are listed in
+// open. If the session's expiry is 0, it removes the session instead. After a failure, the sweeper later notices that
+// the session has no connection.
 func (c *Conn) closeSession(open []unackedDelivery) {
 	s := c.session
 	var err error
 	if s.Midge.Expiry == 0 {
 		err = s.remove(c.token)
 	} else {
-		// The earlier deliveries are still in the record if CONNECT has failed.
+		// Append to Open, because it still holds the previous connection's deliveries if this connection's CONNECT has
+		// failed.
 		s.Midge.Server, s.Midge.Cluster, s.Midge.Ended = "", "", time.Now().UTC()
 		s.Midge.Open, s.Midge.Closed = append(s.Midge.Open, open...), s.wasClosed || c.accepted.Load()
 		err = s.save()

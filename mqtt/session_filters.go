@@ -1,7 +1,8 @@
 package mqtt
 
-// This file stores changes to the subscriptions of a persistent session. The record names a consumer before the consumer
-// is created and until it has been deleted. So a crash leaves no consumer that collects messages for nobody.
+// This file stores changes to the subscriptions of a persistent session. A consumer is added to the session's record
+// before it is created, and removed from the record only after it is deleted. So a crash cannot leave an orphaned
+// consumer.
 
 import (
 	"cmp"
@@ -18,7 +19,7 @@ const maxSessionFilters = 10_000
 
 // pendingConsumer is a consumer that a SUBSCRIBE has added to the record.
 type pendingConsumer struct {
-	key    string // of the filter
+	key    string // the filter's key
 	config *consumerConfig
 }
 
@@ -81,7 +82,8 @@ func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]s
 		isChange := !existed || old != r.subscriptionOptions
 		s.setFilter(r.filter, r.subscriptionOptions)
 		for _, f := range r.allowed {
-			// A consumer in the record of a filter without QoS is left from a failed SUBSCRIBE, and may not exist.
+			// If the filter had QoS 0, a consumer in the record is left over from a failed SUBSCRIBE. It may not exist,
+			// so create it again.
 			if config := s.Consumers[f.key()]; r.QoS > 0 && f.group == "" && (config == nil || old.QoS == 0) {
 				config = cmp.Or(config, c.server.newConsumerConfig(c.hash+"_"+rand.Text()[:22], c.account.messages.prefix+f.subject, newDeliverSubject()))
 				setEntry(&s.Consumers, f.key(), config)
@@ -112,7 +114,7 @@ func (s *session) createConsumers(list []pendingConsumer, err error) map[string]
 	return failures
 }
 
-// restoreFilter gives f the options that it has in before, or removes f if it has none there.
+// restoreFilter resets the options of f to those in the map before. It removes f if the map has no entry for it.
 func (r *sessionRecord) restoreFilter(f filter, before map[string]subscriptionOptions) {
 	if old, ok := before[f.key()]; ok {
 		r.setFilter(f, old)

@@ -31,7 +31,7 @@ func (a *account) publishBirthCertificate(p *core.Publisher, m *message, ack *pe
 	if !isSparkplugBirth(m.subject) {
 		return
 	}
-	h := finishStoredHeader(startHeaderBlock(nil, 0, !m.retain), m.header)
+	h := finishHeaderForStorage(startHeaderBlock(nil, 0, !m.retain), m.header)
 	certificate := message{
 		subject: append([]byte(certificatePrefix), m.subject...), header: protocol.AppendWithoutHeader(nil, h, trace.DestHeader), payload: m.payload, qos: m.qos,
 	}

@@ -1,6 +1,7 @@
 package mqtt
 
-// This file sends the copies of a published message to the streams. [Q-27] [Q-28] [Q-31]
+// This file stores copies of a published message in the streams for retained messages and persistent sessions.
+// [Q-27] [Q-28] [Q-31]
 
 import (
 	"bytes"
@@ -15,24 +16,25 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// storeAndDeliver stores the copies of a message and delivers it to the present subscribers. m and in describe the same
-// message. ack may be nil if the message needs no copy. Hot path.
+// storeAndDeliver writes a message to the streams that need it, and delivers it to the connected subscribers. m is its
+// NATS form and in its MQTT form. If ack is nil, nothing is stored. Hot path.
 func (a *account) storeAndDeliver(p *core.Publisher, m *core.Msg, in *message, ack *pendingAck) {
 	if ack == nil || m.IsTraceOnly() {
 		p.Publish(m)
 		return
 	}
-	// Storing comes first, so that a concurrent SUBSCRIBE gets a retained message in one way or the other.
-	a.storeCopies(p, in, ack, "")
-	if p.PublishUncounted(m) {
+	// Store before delivering, so that a concurrent SUBSCRIBE either reads a retained message from the stream or
+	// receives it live.
+	a.storeForSessionsAndRetain(p, in, ack, "")
+	if p.PublishAllowingNoInterest(m) {
 		ack.unwanted = string(m.Subject)
 	}
 }
 
-// storeCopies sends a message to the streams of retained messages and of persistent sessions, as far as it belongs
-// there. If msgID is not empty, the copy for sessions is stored only once.
-func (a *account) storeCopies(p *core.Publisher, m *message, ack *pendingAck, msgID string) {
-	if isInternalSubject(m.subject) { // a mapping has led the message under $MQTT
+// storeForSessionsAndRetain writes m to the streams that need it: the stream of retained messages, the stream for persistent
+// sessions, or both. If msgID is not empty, the stream for sessions uses it to discard duplicates.
+func (a *account) storeForSessionsAndRetain(p *core.Publisher, m *message, ack *pendingAck, msgID string) {
+	if isInternalSubject(m.subject) { // a mapping has changed the subject to one under $MQTT
 		return
 	}
 	if !a.hasPersistence() {
@@ -53,13 +55,13 @@ func (a *account) storeCopies(p *core.Publisher, m *message, ack *pendingAck, ms
 			h = appendHeader(h, "Nats-Msg-Id", msgID)
 		}
 		ack.remaining.Add(1)
-		r := &request{stream: a.messages, subject: b, header: finishStoredHeader(h, m.header), payload: m.payload, deadline: a.requestDeadline()}
+		r := &request{stream: a.messages, subject: b, header: finishHeaderForStorage(h, m.header), payload: m.payload, deadline: a.requestDeadline()}
 		a.storeInStream(p, r, func(p *core.Publisher, seq uint64, err error) {
 			if errors.Is(err, errStreamNotCreated) { // without the stream there is no consumer, so no session misses the message
 				err = nil
 			}
 			ack.stored = seq != 0
-			ack.completeStore(p, err)
+			ack.handleStoreResult(p, err)
 		})
 	}
 }
@@ -74,23 +76,23 @@ func (a *account) retain(p *core.Publisher, m *message, ack *pendingAck) {
 			a.deleteRetained(p, seq)
 		}
 		close(responded)
-		ack.completeStore(p, err)
+		ack.handleStoreResult(p, err)
 	})
 	a.lastRetain.Store(&responded)
 }
 
 // newRetainRequest returns the request that stores m as retained. For an empty payload it stores a removal marker,
-// which keeps its place among the other writes, as a purge through the API would not.
+// because a purge through the API could be reordered with other writes.
 func (a *account) newRetainRequest(m *message, extraHeaders string) *request {
 	flags := strconv.Itoa(int(packet.PublishFlags(m.qos, true)))
 	if len(m.payload) == 0 {
 		flags = "-" + flags
 	}
-	name := bytes.Map(func(r rune) rune { return max(r, ' ') }, topic.Append(nil, m.subject)) // only nats-server reads it
+	name := bytes.Map(func(r rune) rune { return max(r, ' ') }, topic.AppendFromSubject(nil, m.subject)) // only nats-server reads it
 	h := appendHeader([]byte(headerStart+extraHeaders), retainedTopicHeader, name)
 	h = appendHeader(appendHeader(h, retainedFlagsHeader, flags), retainedOriginHeader, a.server.origin)
 	return &request{
-		stream: a.retained, subject: append([]byte(a.retained.prefix), m.subject...), header: finishStoredHeader(h, m.header.withoutRetain()),
+		stream: a.retained, subject: append([]byte(a.retained.prefix), m.subject...), header: finishHeaderForStorage(h, m.header.withoutRetain()),
 		payload: m.payload, deadline: a.requestDeadline(),
 	}
 }
@@ -122,14 +124,15 @@ func (a *account) storeInStream(p *core.Publisher, r *request, done func(p *core
 	a.sendRequest(p, r)
 }
 
-// startSessionHeader begins the header block of a message with the state of a session, which the streams of other domains
-// must not store. The account must have read from one of its streams before.
-func (a *account) startSessionHeader() []byte {
+// newSessionHeaderBlock begins the header block for a write of session state. It adds a header that keeps the streams of
+// other JetStream domains from storing the write. The account must already have read from a stream, so that its domain
+// is known.
+func (a *account) newSessionHeaderBlock() []byte {
 	return appendHeader([]byte(headerStart), protocol.IfDomainHeader, cmp.Or(*a.streamDomain.Load(), "_"))
 }
 
 // isFromOwnDomain reports whether the acknowledgement m may be from this domain's stream. The streams of other domains
-// have the same subjects, and respond too. An error does not name its domain.
+// have the same subjects, and respond too. An error response does not name its domain, so it is always accepted.
 func (a *account) isFromOwnDomain(m *core.Msg) bool {
 	_, rest, _ := bytes.Cut(m.Payload(), []byte(`"domain":"`))
 	domain, _, _ := bytes.Cut(rest, []byte(`"`))

@@ -48,7 +48,7 @@ type stream struct {
 	// Immutable after construction.
 	account *account
 	name    string
-	prefix  string // of the stream's subjects
+	prefix  string // common prefix of the stream's subjects
 	config  object // the settings that differ between the streams
 
 	ready       atomic.Bool           // the stream is known to exist, and the backlog is empty
@@ -136,9 +136,16 @@ func (s *stream) ensureExists() error {
 	info, err := a.callJetStreamAPI(nil, a.requestDeadline(), "STREAM.INFO."+s.name, nil)
 	switch {
 	case hasCode(err, codeStreamNotFound):
-		config := object{"name": s.name, "subjects": []string{s.prefix + ">"}, "storage": "file", "num_replicas": a.server.settings.Load().StreamReplicas()}
+		replicas := a.server.settings.Load().StreamReplicas()
+		config := object{"name": s.name, "subjects": []string{s.prefix + ">"}, "storage": "file", "num_replicas": replicas}
 		maps.Copy(config, s.config)
 		_, err = a.callJetStreamAPI(nil, a.requestDeadline(), "STREAM.CREATE."+s.name, config)
+		if hasCode(err, codeNoPeers) {
+			if s == a.messages { // do not make the publishes of clean sessions wait for the servers
+				err = errStreamNotCreated
+			}
+			return fmt.Errorf("%w: start %d servers with JetStream, or set stream_replicas", err, replicas)
+		}
 		if _, isRefusal := errors.AsType[*apiError](err); isRefusal && !isTemporary(err) && !hasCode(err, codeStreamNameInUse) {
 			err = fmt.Errorf("%w: %w", errStreamNotCreated, err)
 			s.createErr.Store(&err)

@@ -16,11 +16,11 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// filter is a topic filter as a subject.
+// filter is an MQTT topic filter, converted to a NATS subject.
 type filter struct {
 	subject  string
 	group    string // the queue group of a shared subscription
-	isParent bool   // the filter is the "a" that "a/#" includes
+	isParent bool   // the filter is the extra "a" for "a/#", which in MQTT also matches "a"
 }
 
 // parseFilter converts a topic filter. It returns false if the filter is invalid.
@@ -32,7 +32,7 @@ func parseFilter(text []byte) (f filter, ok bool) {
 		}
 		f.group = string(topic.AppendSubject(nil, group))
 	}
-	f.subject, ok = topic.FilterSubject(text)
+	f.subject, ok = topic.FilterToSubject(text)
 	return f, ok
 }
 
@@ -82,6 +82,8 @@ type subscription struct {
 	subscriptionOptions
 	consumer string          // name of the consumer that delivers the stored messages; "" if there is none
 	replay   *retainedReplay // nil unless retained messages are being sent
+	// lastConsumerSeq is the consumer sequence of the consumer's latest delivery, or 0 before the first.
+	lastConsumerSeq uint64
 }
 
 func (c *Conn) maySubscribe(s *subscription) bool {
@@ -93,7 +95,7 @@ func (c *Conn) maySubscribe(s *subscription) bool {
 type filterRequest struct {
 	filter
 	subscriptionOptions
-	allowed       []filter // the parts that the user may subscribe to
+	allowed       []filter // the filters from withParentFilter that the user may subscribe to
 	wantsRetained bool
 	err           *packet.Error
 }
@@ -155,7 +157,8 @@ func (c *Conn) newFilterRequest(x packet.Filter, id uint32) *filterRequest {
 	return r
 }
 
-// subscribeInCore subscribes to the parts of f, and returns those that the user may have.
+// subscribeInCore creates a core subscription for each filter in f.withParentFilter, and returns the filters that the
+// user's permissions allow.
 func (c *Conn) subscribeInCore(f filter) (allowed []filter, e *packet.Error) {
 	if isInternalSubject([]byte(f.subject)) {
 		return nil, packet.NewError(packet.NotAuthorized, "topics under $MQTT/ are reserved")
@@ -209,6 +212,9 @@ func (c *Conn) activateSubscription(f filter, o subscriptionOptions, wantsRetain
 	defer c.mu.Unlock()
 	if c.subs == nil {
 		c.subs = make(map[string]*subscription)
+	}
+	if s.consumer != consumer {
+		s.lastConsumerSeq = 0
 	}
 	c.subs[key], s.subscriptionOptions, s.consumer = s, o, consumer
 	if !wantsRetained {

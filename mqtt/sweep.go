@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 )
 
@@ -24,8 +25,8 @@ type sessionSweeper struct {
 	running atomic.Bool
 
 	sweptAt       time.Time
-	lastSeq       uint64              // of the stream at the last sweep
-	maxExpiry     time.Duration       // the setting with which candidates was collected
+	lastSeq       uint64              // the stream's last sequence at the previous sweep
+	maxExpiry     time.Duration       // MaxSessionExpiry when the candidates were collected
 	candidates    map[string]*session // the sessions that may have to be removed, by client ID, without their filters
 	wasCutOff     bool                // the stream has been unreachable since the last sweep
 	legacyRemoved bool                // removeLegacyConsumers has succeeded
@@ -94,8 +95,11 @@ func (a *account) readChangedSessions() error {
 	}
 	errLost := packet.NewError(packet.UnspecifiedError, "the session has expired or was taken over")
 	if info.State.LastSeq > w.lastSeq {
-		err = a.sessions.eachMsg(a.sessions.prefix+"*", w.lastSeq+1, func(m *storedMsg) {
-			w.lastSeq = m.Seq
+		// A narrower filter would make each request test all subjects of the stream.
+		err = a.sessions.eachMsg(">", w.lastSeq+1, func(m *storedMsg) {
+			if w.lastSeq = m.Seq; !subject.Matches(m.Subject, a.sessions.prefix+"*") {
+				return
+			}
 			s := a.decodeSession(m)
 			if s == nil {
 				return

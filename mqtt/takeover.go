@@ -6,9 +6,9 @@ package mqtt
 //	contest   server A has the connection "old" with that ID
 //	evict     server B confirms that "old" has to go
 //
-// If both servers accept a connection at once, their announcements cross, and each takes its own connection for the
-// older. Server B notices that, because A's announcement arrives between B's CONNECT and A's contest. Only then do the
-// connections' timestamps decide, and both servers come to the same result.
+// If both servers accept a connection at once, their announcements cross, and each assumes that its own connection is
+// the older one. Server B notices that, because A's announcement arrives between B's CONNECT and A's contest. Only then
+// do the connections' timestamps decide, and both servers come to the same result.
 
 import (
 	"fmt"
@@ -22,12 +22,12 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// maxRivals is the number of crossing announcements that a connection remembers.
+// maxRivals is the number of other servers' connections with the same client ID that a connection remembers.
 const maxRivals = 64
 
 // newOwnerToken returns a token that identifies a connection among those of all servers. Tokens sort by time.
 func (s *Server) newOwnerToken(connID uint64) string {
-	return fmt.Sprintf("%016x-%s-%d", time.Now().UnixNano(), s.instance, connID)
+	return fmt.Sprintf("%016x-%s-%d", s.tokenClock().UnixNano(), s.instance, connID)
 }
 
 // tokenTime returns when this server created a token.
@@ -40,7 +40,7 @@ func tokenTime(token string) time.Time {
 type takeoverMsg struct {
 	verb               string
 	newToken, oldToken string
-	cleanStart         bool // of the new connection
+	cleanStart         bool // the Clean Start flag of the new connection
 	clientID           string
 }
 
@@ -49,10 +49,11 @@ func (a *account) publishTakeover(p *core.Publisher, t takeoverMsg) {
 	a.publish(p, []byte(a.takeoverSubject()), []byte(text))
 }
 
-// takeOver makes c the connection of its client ID, closes its predecessor on this server, and tells the other servers.
-func (a *account) takeOver(c *Conn) {
-	// The other servers must know of the takeover subscription before a client can move on to one of them.
-	a.awaitRoutesOnce.Do(func() { a.server.deps.Broker.AwaitRoutes(cleanSessionWait / 4) })
+// takeOverClientID makes c the connection of its client ID, closes its predecessor on this server, and tells the other servers.
+func (a *account) takeOverClientID(c *Conn) {
+	// Wait until the other servers know of this server's takeover subscription. Otherwise this server could miss the
+	// announcement if the client reconnects to one of them.
+	a.awaitRoutesOnce.Do(func() { a.server.deps.Broker.PingRoutesAndWait(cleanSessionWait / 4) })
 	a.mu.Lock()
 	c.token = a.server.newOwnerToken(c.conn.ID()) // under the lock, so that it is later than the announcements seen so far
 	if old := a.conns[c.clientID]; old != nil {
@@ -71,12 +72,13 @@ func (a *account) takeOver(c *Conn) {
 		for _, t := range contests {
 			a.publishTakeover(p, t)
 		}
+		a.yieldIfBusy(p)
 	})
 }
 
 // evictLocked closes c in favor of a later connection with the given Clean Start flag. The caller holds account.mu.
 func (c *Conn) evictLocked(cleanStart bool) {
-	// The will of an MQTT 3 connection that was lost just before is still due.
+	// An MQTT 3 connection that is already closing does not count as taken over, so that its will is still published.
 	c.takenOver = c.takenOver || !c.isClosing() || c.version == packet.V5
 	c.resumed = !cleanStart
 	c.conn.Close(protocol.DuplicateClientID)

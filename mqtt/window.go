@@ -1,6 +1,7 @@
 package mqtt
 
-// This file limits the unacknowledged messages to a client, and sends them again.
+// This file limits the number of unacknowledged messages to a client, and resends those that stay unacknowledged.
+//
 
 import (
 	"cmp"
@@ -15,18 +16,19 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// maxWindow is the highest number of unacknowledged messages. Messages from consumers have the packet identifiers above
-// it, and other messages those up to it.
+// maxWindow is the maximum number of unacknowledged messages. It also divides the packet identifiers: messages from
+// consumers use those above maxWindow, and all other messages use 1 to maxWindow.
 const maxWindow = 1<<15 - 1
 
 // deliveryState is the progress of a message towards the client.
 type deliveryState uint8
 
 const (
-	stateWaiting   deliveryState = iota // for room in the window
+	stateWaiting   deliveryState = iota // awaits space in the window
 	statePublished                      // awaits PUBACK or PUBREC
 	stateReceived                       // PUBREC has arrived, and the PUBREL is being stored
 	stateReleased                       // awaits PUBCOMP
+	stateCompleted                      // PUBCOMP has arrived, but the consumer has yet to confirm the acknowledgement
 )
 
 // delivery is a message on its way to one subscription.
@@ -41,6 +43,8 @@ type delivery struct {
 	unloaded    bool      // the message has to be read from the stream before it is sent
 	quietUntil  time.Time // until then, the consumer does not redeliver the message; zero if it may at any time
 	pubrelSeq   uint64    // stream sequence of the stored PUBREL, or 0
+	// isUnconfirmed is set while the PUBREL must stay stored, because the consumer may still deliver the message again.
+	isUnconfirmed bool
 
 	state  deliveryState
 	id     uint16
@@ -57,24 +61,24 @@ type deliveryWindow struct {
 	// bySource has the messages from consumers, to recognize redeliveries. The value is nil if the message is finished
 	// but a redelivery may be on its way.
 	bySource map[deliverySource]*delivery
-	finished []deliverySource // the keys of those nil values, oldest first
+	finished []deliverySource // the keys whose value in bySource is nil, oldest first
 
-	inFlight        int   // deliveries that are past stateWaiting
-	inFlightBytes   int64 // their size
+	inFlight        int   // deliveries that the client has yet to acknowledge
+	inFlightBytes   int64 // total size of the deliveries in flight
 	waitingBytes    int64 // size of the waiting messages that exist only in memory
 	prefetchedBytes int64 // size of the waiting messages from consumers
 	waitingRetained int   // number of waiting retained messages
-	waitingQoS0     int   // number of messages of QoS 0 that wait behind those, and that later ones must not overtake
+	waitingQoS0     int   // number of QoS 0 messages queued behind retained messages; later ones must queue too
 	lastID          uint16
 	lastOrder       uint64
 	loading         bool        // a goroutine reads the first waiting message from the stream
 	knowsOpen       bool        // the session's record listed all messages that earlier connections had sent
-	resendTimer     *time.Timer // nil unless it runs
+	resendTimer     *time.Timer // nil unless the timer is running
 	acks            [][]byte    // ack subjects to publish to when Conn.mu is released
 }
 
-// unlock releases c.mu, and then sends the acknowledgements to consumers that have become due.
-func (c *Conn) unlock(p *core.Publisher) {
+// unlockAndSendAcks releases c.mu, and then publishes the JetStream acknowledgements that were queued while it was held.
+func (c *Conn) unlockAndSendAcks(p *core.Publisher) {
 	acks := c.window.acks
 	if acks != nil {
 		c.window.acks = nil
@@ -89,7 +93,7 @@ func (c *Conn) unlock(p *core.Publisher) {
 func (c *Conn) withLockIfOpen(f func(p *core.Publisher)) {
 	c.server.withPublisher(func(p *core.Publisher) {
 		c.mu.Lock()
-		defer c.unlock(p)
+		defer c.unlockAndSendAcks(p)
 		if !c.closed {
 			f(p)
 		}
@@ -99,6 +103,7 @@ func (c *Conn) withLockIfOpen(f func(p *core.Publisher)) {
 // adjustCounts adds d to the window's totals if sign is 1, and removes it if sign is -1.
 func (w *deliveryWindow) adjustCounts(d *delivery, sign int) {
 	switch size := int64(sign) * d.size(); {
+	case d.state == stateCompleted:
 	case d.state != stateWaiting:
 		w.inFlight, w.inFlightBytes = w.inFlight+sign, w.inFlightBytes+size
 	case d.isRetained:
@@ -137,8 +142,8 @@ func (w *deliveryWindow) remove(d *delivery) {
 	delete(w.bySource, d.source)
 }
 
-// ignoreRedeliveries remembers a finished message, because its acknowledgement may cross a redelivery by its consumer. The
-// window keeps at most the given number of such messages.
+// ignoreRedeliveries remembers that the message src is acknowledged, because its consumer may redeliver it before the
+// acknowledgement arrives. At most limit such messages are remembered.
 func (w *deliveryWindow) ignoreRedeliveries(src deliverySource, limit int) {
 	w.bySource[src] = nil
 	if w.finished = append(w.finished, src); len(w.finished) > limit {
@@ -147,8 +152,9 @@ func (w *deliveryWindow) ignoreRedeliveries(src deliverySource, limit int) {
 	}
 }
 
-// assignID gives d a free packet identifier. That of a stored message is derived from its consumer and sequence. So it
-// is nearly always the same after a crash, and the client recognizes a message of QoS 2 that it has received already.
+// assignID gives d a free packet identifier. For a stored message, the identifier is derived from the consumer and the
+// stream sequence. A redelivery after a crash then nearly always has the same identifier, so that the client can
+// recognize a duplicate of a QoS 2 message.
 func (w *deliveryWindow) assignID(d *delivery) {
 	if d.source.Seq != 0 {
 		d.id = uint16(d.source.Seq) + uint16(crc32.ChecksumIEEE([]byte(d.source.Consumer))) | (maxWindow + 1)
@@ -168,10 +174,10 @@ func (w *deliveryWindow) assignID(d *delivery) {
 func (c *Conn) enqueueLocked(p *core.Publisher, d *delivery) {
 	c.window.add(d)
 	c.sendWaitingLocked(p)
-	c.checkBacklogLocked()
+	c.closeIfSlowConsumerLocked()
 }
 
-func (c *Conn) checkBacklogLocked() {
+func (c *Conn) closeIfSlowConsumerLocked() {
 	if c.window.waitingBytes > c.server.settings.Load().MaxPending {
 		c.conn.CloseSlowConsumer()
 	}
@@ -183,6 +189,9 @@ func (c *Conn) sendWaitingLocked(p *core.Publisher) {
 	w, maxBytes := &c.window, c.server.settings.Load().MaxPending/2
 	for len(w.waiting) > 0 && !w.loading {
 		d := w.waiting[0]
+		if d.id == 0 && len(w.byID) >= maxWindow { // completed deliveries hold identifiers, but no space in the window
+			return
+		}
 		if (d.qos > 0 || d.unloaded) && (w.inFlight >= w.limit || w.inFlight > 0 && w.inFlightBytes+d.size() > maxBytes) {
 			return
 		}
@@ -192,7 +201,7 @@ func (c *Conn) sendWaitingLocked(p *core.Publisher) {
 			return
 		}
 		if w.waiting[0] = nil; len(w.waiting) == 1 && cap(w.waiting) == 1 {
-			w.waiting = w.waiting[:0] // the usual case reuses its memory
+			w.waiting = w.waiting[:0] // keep the slice's memory for reuse
 		} else {
 			w.waiting = w.waiting[1:]
 		}
@@ -212,7 +221,7 @@ func (c *Conn) sendLocked(p *core.Publisher, d *delivery) {
 	switch payload, refusal := c.encodePublishLocked(d); {
 	case d.subject == nil: // the stream no longer has the message, or the subscription leaves it out
 	case !c.maySubscribe(d.sub) && d.source.Seq != 0:
-		w.remove(d) // the message stays in the stream for a user who may have it
+		w.remove(d) // not acknowledged, so a user with permission can still receive it
 		return
 	case !c.maySubscribe(d.sub), rules != nil && !rules.MayReceive(d.subject, d.sub.group):
 		c.dropDelivery(d, drops.SubscriptionDenied)
@@ -222,7 +231,7 @@ func (c *Conn) sendLocked(p *core.Publisher, d *delivery) {
 		c.dropDelivery(d, drops.ReasonFromTrace(refusal))
 	default:
 		if c.writePublishLocked(p, d, payload); d.qos > 0 {
-			c.awaitAckLocked(d)
+			c.startAckWaitLocked(d)
 			return
 		}
 	}
@@ -230,10 +239,10 @@ func (c *Conn) sendLocked(p *core.Publisher, d *delivery) {
 }
 
 func (c *Conn) dropDelivery(d *delivery, why drops.Reason) {
-	c.account.core.DropBetween(why, string(d.subject), nil, c.conn)
+	c.account.core.RecordConnDrop(why, string(d.subject), nil, c.conn)
 }
 
-// finishDeliveryLocked removes d from the window, and acknowledges what the streams hold for it.
+// finishDeliveryLocked removes d from the window, and queues the JetStream ack for its stored PUBREL or message, if any.
 func (c *Conn) finishDeliveryLocked(d *delivery) {
 	w := &c.window
 	if w.remove(d); d.source.Seq != 0 && time.Now().After(d.quietUntil) {
@@ -252,10 +261,14 @@ func (c *Conn) handleAck(kind packet.Type, id uint16, code packet.Code) {
 	var received *delivery
 	c.mu.Lock()
 	switch d, refused := w.byID[id], code >= packet.UnspecifiedError; {
-	case d == nil:
+	case d == nil || d.state == stateCompleted:
 		if kind == packet.PUBREC && !refused {
 			c.sendAckLocked(p, packet.PUBREL, id, errUnknownPacketID)
 		}
+	case d.state == stateReleased && kind == packet.PUBCOMP && d.isUnconfirmed:
+		w.adjustCounts(d, -1)
+		d.state, d.message = stateCompleted, message{qos: 2}
+		c.sendWaitingLocked(p)
 	case d.state == statePublished && (kind == packet.PUBACK && d.qos == 1 || kind == packet.PUBREC && refused),
 		d.state == stateReleased && kind == packet.PUBCOMP:
 		c.finishDeliveryLocked(d)
@@ -266,7 +279,7 @@ func (c *Conn) handleAck(kind packet.Type, id uint16, code packet.Code) {
 	case d.state == statePublished, d.state == stateReleased:
 		c.sendPubrelLocked(p, d)
 	}
-	c.unlock(p)
+	c.unlockAndSendAcks(p)
 	if received != nil {
 		c.storePubrel(p, received)
 	}
@@ -275,11 +288,12 @@ func (c *Conn) handleAck(kind packet.Type, id uint16, code packet.Code) {
 func (c *Conn) sendPubrelLocked(p *core.Publisher, d *delivery) {
 	d.state = stateReleased
 	c.sendAckLocked(p, packet.PUBREL, d.id, nil)
-	c.awaitAckLocked(d)
+	c.startAckWaitLocked(d)
 }
 
-// awaitAckLocked starts the ack wait of d. MQTT 5 forbids resending on the same connection.
-func (c *Conn) awaitAckLocked(d *delivery) {
+// startAckWaitLocked schedules d to be resent if it is not acknowledged within AckWait. It does nothing for MQTT 5, which
+// forbids resending on the same connection.
+func (c *Conn) startAckWaitLocked(d *delivery) {
 	if w := &c.window; c.version != packet.V5 {
 		if d.sentAt = time.Now(); w.resendTimer == nil {
 			w.resendTimer = time.AfterFunc(c.server.settings.Load().AckWait, func() { c.withLockIfOpen(c.resendLocked) })
@@ -295,7 +309,7 @@ func (c *Conn) resendLocked(p *core.Publisher) {
 		switch left := wait - time.Since(d.sentAt); {
 		case left > 0:
 			next = min(next, left)
-		case congested: // much of the first attempt has not even been written
+		case congested: // do not resend while much of the first attempt is still in the outbound queue
 		case d.state == statePublished:
 			d.dup = true
 			c.sendLocked(p, d)
@@ -333,7 +347,7 @@ func (c *Conn) closeWindow(reason protocol.CloseReason) (open []unackedDelivery)
 	room := min(maxInlineBytes, int64(c.maxInputSize()-maxPacketOverhead)/4)
 	for _, d := range append(w.listUnacked(), slices.DeleteFunc(w.waiting, func(d *delivery) bool { return d.id != 0 })...) {
 		switch {
-		case d.pubrelSeq != 0, d.source.Seq != 0 && d.id == 0: // the streams have all that is needed
+		case d.pubrelSeq != 0, d.source.Seq != 0 && d.id == 0: // can be restored from the streams alone
 		case d.source.Seq != 0:
 			open = append(open, d.toUnacked())
 		case d.sub.group != "" && c.offerToSharedGroup(d):
@@ -352,8 +366,8 @@ func (c *Conn) offerToSharedGroup(d *delivery) (taken bool) {
 	c.server.withPublisher(func(p *core.Publisher) {
 		m := c.account.pushMsg(p, d.subject, d.header, d.payload)
 		m.Reply = d.reply
-		taken = p.PublishToGroup(d.sub.group, m)
-		p.Pop()
+		taken = p.PublishToOneQueueMember(d.sub.group, m)
+		p.PopFrame()
 	})
 	return taken
 }

@@ -17,10 +17,10 @@ func isBlank(c byte) bool { return c == ' ' || c == '\t' }
 // a subject or sid never contains a CR that could corrupt the lines it is later written to. [client.md 1]
 func isSeparator(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
 
-// lowByteMask tests the eight bytes of w at once for values below 0x21, a range that includes all separators. It returns
+// spaceOrControlMask tests the eight bytes of w at once for values below 0x21, a range that includes all separators. It returns
 // 0 if there is no such byte. Otherwise the lowest set bit of the result is in the first such byte. This works
 // because subtracting 0x21 from such a byte sets its top bit; bytes whose top bit was already set are masked out.
-func lowByteMask(w uint64) uint64 {
+func spaceOrControlMask(w uint64) uint64 {
 	const ones, tops = 0x0101010101010101, 0x8080808080808080
 	return (w - 0x21*ones) &^ w & tops
 }
@@ -31,7 +31,7 @@ func lowByteMask(w uint64) uint64 {
 func tokenEnd(b []byte, i int) int {
 	for {
 		for i+8 <= len(b) {
-			hit := lowByteMask(binary.LittleEndian.Uint64(b[i:]))
+			hit := spaceOrControlMask(binary.LittleEndian.Uint64(b[i:]))
 			if hit == 0 {
 				i += 8
 				continue

@@ -33,15 +33,15 @@ func HasSeparator(s string) bool { return strings.ContainsAny(s, " \t\r\n") }
 // WellFormed reports whether m can be written as a control line that the peer will parse back into the same
 // arguments. Queue names are not checked, because they were themselves parsed from control lines.
 func (m *LinkMsg) WellFormed() bool {
-	if !hasLowByte(m.Subject) && !hasLowByte(m.Reply) && !hasLowByte(m.Origin) && !hasLowByte(m.Account) {
+	if !hasSpaceOrControl(m.Subject) && !hasSpaceOrControl(m.Reply) && !hasSpaceOrControl(m.Origin) && !hasSpaceOrControl(m.Account) {
 		return len(m.Subject) > 0
 	}
 	return len(m.Subject) > 0 && isOneArg(m.Subject) && isOneArg(m.Reply) && isOneArg(m.Origin) && isOneArg(m.Account)
 }
 
-// hasLowByte reports whether b contains a space or a control character. It is faster than tokenEnd for checking a
+// hasSpaceOrControl reports whether b contains a space or a control character. It is faster than tokenEnd for checking a
 // whole slice, because it tests the last eight bytes as one word, which may overlap the previous word.
-func hasLowByte(b []byte) bool {
+func hasSpaceOrControl(b []byte) bool {
 	if len(b) < 8 {
 		for _, c := range b {
 			if c <= ' ' {
@@ -50,9 +50,9 @@ func hasLowByte(b []byte) bool {
 		}
 		return false
 	}
-	hit := lowByteMask(binary.LittleEndian.Uint64(b[len(b)-8:]))
+	hit := spaceOrControlMask(binary.LittleEndian.Uint64(b[len(b)-8:]))
 	for ; len(b) > 8; b = b[8:] {
-		hit |= lowByteMask(binary.LittleEndian.Uint64(b))
+		hit |= spaceOrControlMask(binary.LittleEndian.Uint64(b))
 	}
 	return hit != 0
 }

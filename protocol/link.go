@@ -6,20 +6,20 @@ package protocol
 // thousands of queue names does not hold on to memory.
 const maxKeptQueues = 256
 
-// hasScopeArgs reports whether an origin cluster and an account precede the subject on this link. The origin cluster is
+// expectsOriginAndAccount reports whether an origin cluster and an account precede the subject on this link. The origin cluster is
 // present if verbHasOrigin is set and the link is either a route or a gateway with GatewayOrigin. The account is
 // present on all links except leafnode links and dedicated routes. [route.md 11, leafnode.md 1]
-func (p *Parser) hasScopeArgs(verbHasOrigin bool) (hasOrigin, hasAccount bool) {
+func (p *Parser) expectsOriginAndAccount(verbHasOrigin bool) (hasOrigin, hasAccount bool) {
 	if p.Dialect == Leaf {
 		return false, false
 	}
 	return verbHasOrigin && (p.Dialect == Route || p.GatewayOrigin), !p.Dedicated
 }
 
-// parseScope parses the origin cluster and the account, if this link has them, from the front of arg. It returns the
+// parseOriginAndAccount parses the origin cluster and the account, if this link has them, from the front of arg. It returns the
 // remaining arguments.
-func (p *Parser) parseScope(origin bool, arg []byte) (rest []byte, ok bool) {
-	hasOrigin, hasAccount := p.hasScopeArgs(origin)
+func (p *Parser) parseOriginAndAccount(origin bool, arg []byte) (rest []byte, ok bool) {
+	hasOrigin, hasAccount := p.expectsOriginAndAccount(origin)
 	p.Origin, p.Account = nil, nil
 	if hasOrigin {
 		if p.Origin, arg = nextToken(arg); p.Origin == nil {
@@ -44,7 +44,7 @@ func (p *Parser) parseScope(origin bool, arg []byte) (rest []byte, ok bool) {
 //
 // The number of arguments determines the form, so in "s | 2" the "|" is a reply subject, not an indicator. [RT-5]
 func (p *Parser) parseMessageArgs(v *verb, arg []byte) error {
-	arg, ok := p.parseScope(v.fromLeaf, arg)
+	arg, ok := p.parseOriginAndAccount(v.fromLeaf, arg)
 	if !ok {
 		return ErrBadArguments
 	}
@@ -106,7 +106,7 @@ func (p *Parser) parseReplyAndQueues(arg []byte) bool {
 // parseLinkSubArgs parses the arguments of RS+ and LS+: a subject, optionally followed by a queue group and its weight.
 // A weight that is not a positive number counts as 1. [route.md 9.3]
 func (p *Parser) parseLinkSubArgs(v *verb, arg []byte) error {
-	key, arg, ok := p.parseKeyAndScope(v, true, arg)
+	key, arg, ok := p.parseKeyOriginAndAccount(v, true, arg)
 	if !ok {
 		return ErrBadArguments
 	}
@@ -128,7 +128,7 @@ func (p *Parser) parseLinkSubArgs(v *verb, arg []byte) error {
 // parseLinkUnsubArgs parses the arguments of RS- and LS-: a subject and an optional queue group. On a route, LS-
 // includes the origin cluster only if both sides advertised support for it.
 func (p *Parser) parseLinkUnsubArgs(v *verb, arg []byte) error {
-	key, arg, ok := p.parseKeyAndScope(v, p.UnsubOrigin, arg)
+	key, arg, ok := p.parseKeyOriginAndAccount(v, p.UnsubOrigin, arg)
 	if !ok {
 		return ErrBadArguments
 	}
@@ -146,11 +146,11 @@ func (p *Parser) parseLinkUnsubArgs(v *verb, arg []byte) error {
 	return nil
 }
 
-// parseKeyAndScope parses the origin cluster and the account from the front of arg. The result key is the part of arg
+// parseKeyOriginAndAccount parses the origin cluster and the account from the front of arg. The result key is the part of arg
 // from which Parser.Key is taken. It includes the origin only if this link also sends the origin in LS-, so that a
 // subscription and its removal have the same key.
-func (p *Parser) parseKeyAndScope(v *verb, origin bool, arg []byte) (key, rest []byte, ok bool) {
-	rest, ok = p.parseScope(v.fromLeaf && origin, arg)
+func (p *Parser) parseKeyOriginAndAccount(v *verb, origin bool, arg []byte) (key, rest []byte, ok bool) {
+	rest, ok = p.parseOriginAndAccount(v.fromLeaf && origin, arg)
 	key = arg
 	if p.Origin != nil && !p.UnsubOrigin {
 		_, key = nextToken(arg)

@@ -139,7 +139,7 @@ func (p *Parser) Next(buf []byte) (op Op, n int, err error) {
 	if n == 0 {
 		return OpNone, 1, nil
 	}
-	return p.dispatch(v, arg, buf, n)
+	return p.parseArgsAndBody(v, arg, buf, n)
 }
 
 // isAllowedBeforeAuth reports whether an operation whose first byte is c is allowed before authentication: CONNECT, or INFO
@@ -209,18 +209,15 @@ func (p *Parser) scanControlLine(v *verb, buf []byte) (arg []byte, n int, err er
 	return arg, first + end + 1, nil
 }
 
-// dispatch parses the arguments of verb v and, for a message, its body. The parameter n is the length of the control
+// parseArgsAndBody parses the arguments of verb v and, for a message, its body. The parameter n is the length of the control
 // line.
-func (p *Parser) dispatch(v *verb, arg, buf []byte, n int) (Op, int, error) {
+func (p *Parser) parseArgsAndBody(v *verb, arg, buf []byte, n int) (Op, int, error) {
 	p.FromLeaf, p.controlLine = v.fromLeaf, buf[:n]
 	var err error
 	switch v.op {
 	case OpPub, OpHPub:
 		if err = p.parsePubArgs(v.op, arg); err == nil {
 			return p.parseBody(v.op, buf, n)
-		}
-		if err == ErrMaxPayload {
-			p.Wire = buf[n:min(len(buf), n+p.HdrLen)]
 		}
 	case OpMsg, OpHMsg:
 		if err = p.parseMessageArgs(v, arg); err == nil {
@@ -247,6 +244,9 @@ func (p *Parser) dispatch(v *verb, arg, buf []byte, n int) (Op, int, error) {
 		}
 	}
 	if err != nil {
+		if err == ErrMaxPayload {
+			p.Wire = buf[n:min(len(buf), n+p.HdrLen)]
+		}
 		p.Verb, p.Arg = v.word, arg
 		return OpNone, 0, err
 	}

@@ -14,7 +14,7 @@ func (p *Parser) parsePubFast(buf []byte) int {
 	if len(buf) < head+4 || buf[0]|0x20 != 'p' || buf[1]|0x20 != 'u' || buf[2]|0x20 != 'b' || buf[3] != ' ' {
 		return 0
 	}
-	return p.parsePlainFast(buf, head, head)
+	return p.parseHeaderlessFast(buf, head, head)
 }
 
 // parseMsgFast is like parsePubFast, for a message without headers or queue groups that arrives on a link:
@@ -41,7 +41,7 @@ func (p *Parser) parseMsgFast(buf []byte) int {
 		}
 		account, start = buf[head:end:end], end+1
 	}
-	n := p.parsePlainFast(buf, head, start)
+	n := p.parseHeaderlessFast(buf, head, start)
 	if n > 0 {
 		p.FromLeaf, p.Origin, p.Account = p.Dialect == Leaf, nil, account
 		p.clearQueues()
@@ -49,9 +49,9 @@ func (p *Parser) parseMsgFast(buf []byte) int {
 	return n
 }
 
-// parsePlainFast is the part of the fast path that parsePubFast and parseMsgFast share. It parses a message without
+// parseHeaderlessFast is the part of the fast path that parsePubFast and parseMsgFast share. It parses a message without
 // headers. The line's first argument begins at buf[argsStart], and the subject at buf[subjectStart].
-func (p *Parser) parsePlainFast(buf []byte, argsStart, subjectStart int) int {
+func (p *Parser) parseHeaderlessFast(buf []byte, argsStart, subjectStart int) int {
 	subjectEnd := tokenEnd(buf, subjectStart)
 	var reply []byte
 	start := subjectEnd + 1
@@ -73,7 +73,7 @@ func (p *Parser) parsePlainFast(buf []byte, argsStart, subjectStart int) int {
 	}
 	total := end + 2 + size + 2
 	if subjectEnd == subjectStart || buf[subjectEnd] != ' ' || end-argsStart > p.controlLineLimit() ||
-		p.limitsPayload() && int64(size) > p.MaxPayload ||
+		p.enforcesMaxPayload() && int64(size) > p.MaxPayload ||
 		!isLineEnd(buf, total-2) {
 		return 0
 	}
@@ -213,18 +213,19 @@ func (p *Parser) setSizes(hdr, total []byte) error {
 			p.HdrText = hdr
 		}
 	}
-	if p.limitsPayload() && int64(p.Size-min(p.HdrLen, p.HeaderAllowance)) > p.MaxPayload && !p.fitsAsMQTTHousekeeping() {
+	if p.enforcesMaxPayload() && int64(p.Size-min(p.HdrLen, p.HeaderAllowance)) > p.MaxPayload && !p.fitsInternalMQTTLimit() {
 		return ErrMaxPayload
 	}
 	return nil
 }
 
-// fitsAsMQTTHousekeeping reports whether the current message is within the higher limit for MQTT housekeeping.
-func (p *Parser) fitsAsMQTTHousekeeping() bool {
+// fitsInternalMQTTLimit reports whether the current message is an internal MQTT message that is within the higher size
+// limit for such messages.
+func (p *Parser) fitsInternalMQTTLimit() bool {
 	return p.Dialect == Leaf && IsMQTTHousekeeping(p.Subject) && int64(p.Size) <= MaxMQTTHousekeepingBytes(p.MaxPayload)
 }
 
-// limitsPayload reports whether the parser enforces MaxPayload. It does so only for clients and leafnodes.
-func (p *Parser) limitsPayload() bool {
+// enforcesMaxPayload reports whether the parser enforces MaxPayload. It does so only for clients and leafnodes.
+func (p *Parser) enforcesMaxPayload() bool {
 	return p.MaxPayload >= 0 && (p.Dialect == Client || p.Dialect == Leaf)
 }

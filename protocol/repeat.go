@@ -23,7 +23,7 @@ func (p *Parser) Lead() []byte {
 }
 
 // Repeat is the fast path for a complete message whose control line differs from an earlier message's only in the
-// sizes. The lead argument is the common prefix, as returned by Lead. The headers argument says whether the earlier
+// sizes. The lead argument is the common prefix, as returned by Lead. The headers argument is true if the earlier
 // message had a header block. Repeat sets HdrLen, Size, Wire and Rest, and leaves the other fields unchanged. It
 // returns the number of bytes consumed; if that is 0, the caller must use Next instead.
 func (p *Parser) Repeat(buf, lead []byte, headers bool) int {
@@ -39,7 +39,7 @@ func (p *Parser) Repeat(buf, lead []byte, headers bool) int {
 	}
 	total := end + 2 + size + 2
 	if end == 0 || headers && hdr == 0 || hdr > size || end > p.controlLineLimit() ||
-		p.limitsPayload() && int64(size) > p.MaxPayload ||
+		p.enforcesMaxPayload() && int64(size) > p.MaxPayload ||
 		!isLineEnd(buf, total-2) {
 		return 0
 	}

@@ -21,7 +21,7 @@ type RequestInfo struct {
 	RTT        time.Duration `json:"rtt,omitempty"`
 	Server     string        `json:"server,omitempty"`
 	Cluster    string        `json:"cluster,omitempty"`
-	Alternates []string      `json:"alts,omitempty"` // part of the format
+	Alternates []string      `json:"alts,omitempty"` // present for compatibility with nats-server's format
 	Stop       time.Time     `json:"stop,omitzero"`  // when the requester disconnected; midge does not set it
 	JWT        string        `json:"jwt,omitempty"`
 	IssuerKey  string        `json:"issuer_key,omitempty"` // public key of the issuer of the user's JWT

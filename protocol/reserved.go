@@ -49,6 +49,7 @@ func IsMQTTHousekeeping(subj []byte) bool {
 	return ok && !bytes.HasPrefix(rest, []byte("pub.")) && !bytes.HasPrefix(rest, []byte("reply."))
 }
 
-// MaxMQTTHousekeepingBytes returns the size limit for MQTT housekeeping on a leafnode link with the given max_payload. A
-// message of that size must still fit with the headers of its stored copy, and in base64 when it is read back.
+// MaxMQTTHousekeepingBytes returns the size limit for the servers' internal MQTT messages on a leafnode link with the
+// given max_payload. The limit is higher than max_payload, because a client's message gains headers when it is stored,
+// and is encoded in base64 when it is read back.
 func MaxMQTTHousekeepingBytes(maxPayload int64) int64 { return 2*maxPayload + 128<<10 }

@@ -30,7 +30,7 @@ type Conn struct {
 	expectedServerID string    // id that the other server must have, unless this is the first connection to it
 
 	// Owned by the read loop.
-	core.Operations
+	core.OpDispatcher
 	compressionNegotiated bool              // compression has been negotiated
 	connectAccepted       bool              // the dialer's CONNECT was accepted
 	registered            bool              // the connection has been added to the Manager
@@ -51,7 +51,7 @@ type Conn struct {
 	open              atomic.Bool // the handshake is complete, so the connection may be used
 	dedicationRefused atomic.Bool // the other server refused this dedicated connection
 
-	// timedOutProbe holds a channel for the last PING on which AwaitInterest timed out. The channel is closed when the
+	// timedOutProbe holds a channel for the last PING on which AwaitInterestPropagation timed out. The channel is closed when the
 	// PONG arrives.
 	timedOutProbe atomic.Pointer[<-chan struct{}]
 
@@ -66,7 +66,7 @@ type Conn struct {
 	// sentAccounts is the set of accounts whose complete interest was sent to the other server. An account is added
 	// while its interest lock is held. The set also has its own mutex, because different accounts can be added
 	// concurrently.
-	sentAccounts sentAccounts
+	sentAccounts announcedAccounts
 }
 
 func (m *Manager) newConn(nc net.Conn, t *dialTarget) *Conn {
@@ -77,7 +77,7 @@ func (m *Manager) newConn(nc net.Conn, t *dialTarget) *Conn {
 		c.address, c.configuredHost = nc.RemoteAddr().String(), t.configuredHost
 	}
 	c.conn = m.deps.Broker.NewConn(nc, core.KindRoute, c)
-	c.Operations = core.NewOperations(c.conn, protocol.Route, c)
+	c.OpDispatcher = core.NewOpDispatcher(c.conn, protocol.Route, c)
 	c.Parser.Dedicated = c.dedicatedAccount != ""
 	c.conn.SetLimits(s.MaxPending, s.WriteDeadline, 0)
 	c.conn.SetInputLimits(-1, s.MaxControlLine)
@@ -108,7 +108,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpMsg, protocol.OpHMsg, protocol.OpSubscribe, protocol.OpUnsubscribe:
 		if !c.registered {
 			// The other server's INFO determines how to parse these operations, so they must not come before it.
-			return link.CloseSilently(protocol.ProtocolViolation)
+			return link.SilentCloseError(protocol.ProtocolViolation)
 		}
 	}
 	switch op {
@@ -139,8 +139,8 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	return nil // A+, A- and +OK are ignored on routes
 }
 
-// Refused logs input that the parser has rejected. Even if the input is a traced message, no trace is published.
-func (c *Conn) Refused(err error, p *protocol.Parser) {
+// HandleParseError logs input that the parser has rejected. Even if the input is a traced message, no trace is published.
+func (c *Conn) HandleParseError(err error, p *protocol.Parser) {
 	link.LogParseError(c.manager.deps.Broker.Log(), c.conn, err, p)
 }
 

@@ -17,7 +17,7 @@ func (c *Conn) moveToDedicatedRoute(serverID, account string) {
 		next := *p
 		next.settings = &s
 		m.peers[serverID] = &next
-		m.publishPeersLocked()
+		m.updatePeerSnapshotLocked()
 	}
 	m.mu.Unlock()
 	for _, s := range c.conn.Subscriptions() {

@@ -17,10 +17,10 @@ const (
 	gossipOverride        // both ends gossip, because the first announcement may miss some servers
 )
 
-// gossip announces the server at the other end of c to the rest of the cluster, so that they connect to it. A pool
+// gossipNewServer announces the server at the other end of c to the rest of the cluster, so that they connect to it. A pool
 // connection is announced only if the argument first is true. A connection that is dedicated to an account is announced
 // on that account's other dedicated connections. [R-43] [route.md 10]
-func (m *Manager) gossip(c *Conn, info *protocol.Info, first bool) {
+func (m *Manager) gossipNewServer(c *Conn, info *protocol.Info, first bool) {
 	heard := c.url != nil && !c.configured
 	if !first && c.dedicatedAccount == "" || heard && c.gossipMode != gossipOverride || info.GossipMode == gossipDisabled {
 		return

@@ -20,17 +20,17 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 		tc := tls.Server(nc, link.ServerTLS(m.settings().TLS, m.settings().knownURLs()))
 		if err := netx.Handshake(tc, m.settings().TLSTimeout); err != nil {
 			m.deps.Broker.Log().Errorf("%s - TLS route handshake error: %v", c.conn, err)
-			c.conn.Discard(protocol.TLSHandshakeFailure)
+			c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 			return
 		}
 		c.conn.SetTransport(tc)
 	}
 	if !m.deps.Trust.KeepIfTrusted(c.conn) {
-		c.conn.Discard(protocol.TLSHandshakeFailure)
+		c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 		return
 	}
 	c.Parser.ConnectFirst = true
-	c.conn.Send(c.traceDomains.RecordHandshakeInfo(m.info()))
+	c.conn.Send(c.traceDomains.RecordAndMarshalInfo(m.info()))
 	if m.settings().Username != "" && m.settings().AuthTimeout > 0 {
 		c.authTimer.Store(time.AfterFunc(m.settings().AuthTimeout, func() { c.conn.Fail(protocol.ErrAuthTimeout) }))
 	} else {
@@ -51,14 +51,14 @@ func (m *Manager) serveDialed(nc net.Conn, t *dialTarget) *Conn {
 		tc := tls.Client(nc, cfg)
 		if err := netx.Handshake(tc, m.settings().TLSTimeout); err != nil {
 			m.deps.Broker.Log().Errorf("%s - TLS route handshake error: %v", c.conn, err)
-			c.conn.Discard(protocol.TLSHandshakeFailure)
+			c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 			return c
 		}
 		c.conn.SetTransport(tc)
 	}
 	c.connectAccepted = true
 	if !c.login.SendConnect(c.conn, c.buildConnect, m.deps.Trust) {
-		c.conn.Discard(protocol.TLSHandshakeFailure)
+		c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 		return c
 	}
 	c.startInfoTimer()
@@ -140,15 +140,15 @@ func (c *Conn) handleInfo(arg []byte) error {
 	case info.ServerID == own.ServerID:
 		c.manager.recordRouteToSelf(c.url)
 		// This server has connected to itself.
-		return link.CloseSilently(protocol.DuplicateRoute)
+		return link.SilentCloseError(protocol.DuplicateRoute)
 	case c.expectedServerID != "" && info.ServerID != c.expectedServerID:
 		// The address now leads to a different server than the one this connection was dialed for.
-		return link.CloseSilently(protocol.DuplicateRoute)
+		return link.SilentCloseError(protocol.DuplicateRoute)
 	case c.manager.hasOtherClusterName(info):
-		return link.CloseSilently(protocol.ClusterNameConflict)
+		return link.SilentCloseError(protocol.ClusterNameConflict)
 	case c.url == nil && info.ServerName == own.ServerName:
 		c.manager.deps.Broker.Log().Errorf("%s - Remote server has a duplicate name: %q", c.conn, info.ServerName)
-		return link.CloseSilently(protocol.DuplicateServerName)
+		return link.SilentCloseError(protocol.DuplicateServerName)
 	}
 	if !c.compressionNegotiated {
 		if check := c.manager.deps.CheckStaple; check != nil {
@@ -163,7 +163,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 			return err
 		}
 	}
-	if err := c.checkSlot(info); err != nil {
+	if err := c.resolvePoolSlot(info); err != nil {
 		return err
 	}
 	return c.manager.register(c, info)
@@ -174,12 +174,12 @@ func (c *Conn) handleInfo(arg []byte) error {
 func (c *Conn) negotiateCompression(info *protocol.Info) (expectInfo bool, err error) {
 	c.compressionNegotiated = true
 	s := c.manager.settings().Compression
-	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.Compresses(c.compressionMode) {
+	if c.compressionMode, err = s.Negotiate(info.Compression); err != nil || !link.IsCompressedMode(c.compressionMode) {
 		return false, err
 	}
 	own := c.manager.info()
 	own.Compression = c.compressionMode
-	line := c.traceDomains.RecordHandshakeInfo(own)
+	line := c.traceDomains.RecordAndMarshalInfo(own)
 	wrap := func(nc net.Conn) net.Conn {
 		c.compressedConn = link.NewConn(nc, c.compressionMode, s)
 		return c.compressedConn
@@ -193,9 +193,9 @@ func (c *Conn) negotiateCompression(info *protocol.Info) (expectInfo bool, err e
 	return true, nil
 }
 
-// checkSlot validates the pool slot or dedicated account of a new connection. The dialing server chooses these, so
-// for an accepted connection checkSlot takes them from the other server's INFO and records them in c.
-func (c *Conn) checkSlot(info *protocol.Info) error {
+// resolvePoolSlot validates the pool slot or dedicated account of a new connection. The dialing server chooses these, so
+// for an accepted connection resolvePoolSlot takes them from the other server's INFO and records them in c.
+func (c *Conn) resolvePoolSlot(info *protocol.Info) error {
 	s := c.manager.settings()
 	pooled, size := s.negotiatePool(info.RoutePoolSize)
 	if c.url != nil {

@@ -11,15 +11,15 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// sentAccounts is the set of accounts whose complete interest has been sent on a connection. When the interest of an
+// announcedAccounts is the set of accounts whose complete interest has been sent on a connection. When the interest of an
 // account that is not in the set changes, the account's complete interest is sent instead of the single change.
-type sentAccounts struct {
+type announcedAccounts struct {
 	mu       sync.Mutex
 	accounts map[*core.Account]bool
 }
 
 // add adds an account to the set, and reports whether it was already in the set.
-func (t *sentAccounts) add(acc *core.Account) (already bool) {
+func (t *announcedAccounts) add(acc *core.Account) (already bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.accounts == nil {
@@ -43,12 +43,12 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, delta int32) {
 		if !c.Kind().AdvertisedToRoutes() {
 			return
 		}
-		i.Origin = cmp.Or(s.Origin(), core.NoOrigin)
+		i.Origin = cmp.Or(s.OriginCluster(), core.NoOrigin)
 	}
 	acc := s.Account()
 	all := m.tallies.ForAccount(acc)
 	before, now := all.Add(i, delta)
-	if !i.NeedsUpdate(before, now) {
+	if !i.ShouldPropagate(before, now) {
 		return
 	}
 	for _, p := range *m.peerSnapshot.Load() {
@@ -57,23 +57,23 @@ func (m *Manager) SubscriptionChanged(s *core.Subscription, delta int32) {
 			continue
 		}
 		if c.sentAccounts.add(acc) {
-			c.sendInterest(acc, i, now)
+			c.sendInterest(s, i, now)
 			continue
 		}
 		c.sendAllInterest(acc, all) // the complete interest includes this change
 	}
 }
 
-// interestTimeout is the longest time that AwaitInterest waits.
+// interestTimeout is the longest time that AwaitInterestPropagation waits.
 const interestTimeout = time.Second / 2
 
-// AwaitInterest waits until the other servers have processed this server's current interest in an account. Without
+// AwaitInterestPropagation waits until the other servers have processed this server's current interest in an account. Without
 // this wait, a message in a different account, which travels on a different connection, could overtake the interest.
 // A server that has timed out once is not waited for again until it has caught up.
-func (m *Manager) AwaitInterest(acc *core.Account) {
+func (m *Manager) AwaitInterestPropagation(acc *core.Account) {
 	probes := make(map[*Conn]<-chan struct{})
 	for _, p := range *m.peerSnapshot.Load() {
-		if c := p.connFor(acc.Name()); c != nil && c.open.Load() && !c.hasOverdueProbe() {
+		if c := p.connFor(acc.Name()); c != nil && c.open.Load() && !c.hasOverduePong() {
 			probes[c] = c.conn.Probe()
 		}
 	}
@@ -88,9 +88,9 @@ func (m *Manager) AwaitInterest(acc *core.Account) {
 	}
 }
 
-// hasOverdueProbe reports whether AwaitInterest has timed out on a PING to the other server, and the PONG has still not
+// hasOverduePong reports whether AwaitInterestPropagation has timed out on a PING to the other server, and the PONG has still not
 // arrived.
-func (c *Conn) hasOverdueProbe() bool {
+func (c *Conn) hasOverduePong() bool {
 	done := c.timedOutProbe.Load()
 	if done == nil {
 		return false
@@ -152,9 +152,13 @@ func (c *Conn) sendAllInterest(acc *core.Account, all link.InterestCounts) {
 	}
 }
 
-// sendInterest sends one change of interest to the other server.
-func (c *Conn) sendInterest(acc *core.Account, i link.Interest, n int32) {
-	if line := c.appendInterest(nil, acc, i, n); len(line) > 0 {
+// sendInterest sends the change of interest that s has caused to the other server.
+func (c *Conn) sendInterest(s *core.Subscription, i link.Interest, n int32) {
+	switch line := c.appendInterest(nil, s.Account(), i, n); {
+	case len(line) == 0:
+	case s.BatchesInterest():
+		c.conn.SendInBackground(line)
+	default:
 		c.conn.Send(line)
 	}
 }
@@ -165,11 +169,11 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n 
 	if !c.manager.settings().Import.MaySubscribe(i.Subject, "") {
 		return dst
 	}
-	in := &protocol.Interest{Origin: c.supportedOrigin(i.Origin), Subject: i.Subject, Queue: i.Queue, Weight: int(n)}
+	in := &protocol.Interest{Origin: c.originIfPeerSupports(i.Origin), Subject: i.Subject, Queue: i.Queue, Weight: int(n)}
 	if c.dedicatedAccount == "" {
 		in.Account = acc.Name()
 	}
-	if !c.conn.MayAnnounce(acc, in) {
+	if !c.conn.MayAnnounceInterest(acc, in) {
 		return dst
 	}
 	if n > 0 {
@@ -178,10 +182,10 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n 
 	return protocol.AppendRouteUnsub(dst, in, c.Parser.UnsubOrigin)
 }
 
-// supportedOrigin returns the origin cluster o of an interest, or "" if the other server would not understand it. Some servers
+// originIfPeerSupports returns the origin cluster o of an interest, or "" if the other server would not understand it. Some servers
 // support no origins at all. Others lack only core.NoOrigin, the placeholder for a leafnode without a cluster name.
 //
-func (c *Conn) supportedOrigin(o string) string {
+func (c *Conn) originIfPeerSupports(o string) string {
 	info := c.info.Load()
 	if info == nil || !info.LeafOrigin || o == core.NoOrigin && !info.LeafNoOrigin {
 		return ""

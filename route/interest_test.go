@@ -47,7 +47,7 @@ func newRoutedManager(t *testing.T, respond <-chan struct{}) *Manager {
 	return m
 }
 
-// AwaitInterest times out only once on an unresponsive server. Later calls, such as those for each new stream or
+// AwaitInterestPropagation times out only once on an unresponsive server. Later calls, such as those for each new stream or
 // consumer, do not wait for that server until it has caught up.
 func TestSlowServerIsAwaitedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -57,7 +57,7 @@ func TestSlowServerIsAwaitedOnce(t *testing.T) {
 		expectWait := func(when string, want time.Duration) {
 			t.Helper()
 			began := time.Now()
-			m.AwaitInterest(m.deps.Broker.Account("APP"))
+			m.AwaitInterestPropagation(m.deps.Broker.Account("APP"))
 			if got := time.Since(began); got != want {
 				t.Errorf("%s: waited %v, want %v", when, got, want)
 			}

@@ -193,7 +193,7 @@ func (m *Manager) AnnounceLameDuck() {
 func (m *Manager) AnnounceTraceDomain() {
 	for _, c := range m.Conns() {
 		if c.open.Load() {
-			c.traceDomains.Announce(c.conn, m.deps.Info)
+			c.traceDomains.SendDomainIfChanged(c.conn, m.deps.Info)
 		}
 	}
 }

@@ -26,7 +26,7 @@ func (c *Conn) accountOf(name []byte) *core.Account {
 // StartTrace starts tracing a message received from the route, if the message requests it. The route's import
 // permissions must allow the trace destination. StartTrace reports whether to go on processing the message. [T-14]
 func (c *Conn) StartTrace(m *core.Msg, p *protocol.Parser) (process bool) {
-	return c.conn.StartTrace(m, core.TraceRules{Account: string(p.Account) + c.dedicatedAccount, MayTrace: func(dest string) bool {
+	return c.conn.StartTrace(m, core.TraceOptions{Account: string(p.Account) + c.dedicatedAccount, MayTrace: func(dest string) bool {
 		return !link.IsForbiddenTraceDest(dest, m.Account, c.manager.deps.SystemAccount()) && c.manager.settings().Import.MayPublish([]byte(dest))
 	}})
 }

@@ -28,7 +28,7 @@ func (m *Manager) adoptClusterName(name string, dynamic bool) bool {
 	next := *old
 	next.Name = name
 	m.currentSettings.Store(&next)
-	parted := m.detachAllLocked()
+	parted := m.removeAllPeersLocked()
 	m.mu.Unlock()
 	m.deps.Broker.Log().Noticef("Cluster name updated to %s", name)
 	m.closeRemovedConns(parted, protocol.ClusterNameConflict)
@@ -46,14 +46,14 @@ func (m *Manager) hasOtherClusterName(info *protocol.Info) bool {
 	return other
 }
 
-// detachAllLocked removes all peers from the Manager and returns their connections, which the caller must close.
-func (m *Manager) detachAllLocked() []*Conn {
+// removeAllPeersLocked removes all peers from the Manager and returns their connections, which the caller must close.
+func (m *Manager) removeAllPeersLocked() []*Conn {
 	var list []*Conn
 	for _, p := range m.peers {
 		list = append(list, p.conns()...)
 	}
 	clear(m.peers)
-	m.publishPeersLocked()
+	m.updatePeerSnapshotLocked()
 	return list
 }
 

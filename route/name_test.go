@@ -44,7 +44,7 @@ func TestClusterNamesAgree(t *testing.T) {
 			if want == "" {
 				want = max(was, b.ClusterName())
 			}
-			harness.Until(t, "a route", func() bool { return a.NumRoutes() == 1 && b.NumRoutes() == 1 })
+			harness.WaitUntil(t, "a route", func() bool { return a.NumRoutes() == 1 && b.NumRoutes() == 1 })
 			if a.ClusterName() != want || b.ClusterName() != want {
 				t.Errorf("names %q and %q, want %q", a.ClusterName(), b.ClusterName(), want)
 			}
@@ -57,7 +57,7 @@ func TestClusterNamesAgree(t *testing.T) {
 func TestConfiguredNamesStay(t *testing.T) {
 	a := startWithClusterName(t, "A")
 	b, c := startWithClusterName(t, "B", a), startWithClusterName(t, "A", a)
-	harness.Until(t, "the one of the same name is there", func() bool { return a.NumRoutes() == 1 && c.NumRoutes() == 1 })
+	harness.WaitUntil(t, "the one of the same name is there", func() bool { return a.NumRoutes() == 1 && c.NumRoutes() == 1 })
 	if b.NumRoutes() != 0 || a.ClusterName() != "A" || b.ClusterName() != "B" {
 		t.Errorf("%s has %d routes, %s has %d", a.ClusterName(), a.NumRoutes(), b.ClusterName(), b.NumRoutes())
 	}

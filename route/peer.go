@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// Slot returns the index of the pool connection that carries the interest in an account. Each server computes the slot
+// PoolSlot returns the index of the pool connection that carries the interest in an account. Each server computes the slot
 // for its own interest from its own pool size, and sends a message on the connection on which the matching interest
 // arrived.
-func Slot(account string, poolSize int) int {
+func PoolSlot(account string, poolSize int) int {
 	if poolSize <= 1 {
 		return 0
 	}
@@ -65,7 +65,7 @@ func (p *peer) connFor(account string) *Conn {
 	case p.settings.hasDedicatedRoute(account):
 		return p.dedicated[account]
 	}
-	return p.slots[Slot(account, p.settings.PoolSize)]
+	return p.slots[PoolSlot(account, p.settings.PoolSize)]
 }
 
 // withConnReplaced returns a copy of the peer in which replacement takes the place of c, as a pool connection or as a
@@ -107,10 +107,10 @@ func (s *Settings) negotiatePool(peerPoolSize int) (pooled bool, size int) {
 // maxPoolSize is the maximum number of pool connections to one server, whatever pool size that server announces.
 const maxPoolSize = 256
 
-// missingConn reports whether a connection to the given server has yet to be dialed. If an account is given, missing is
+// isConnMissing reports whether a connection to the given server has yet to be dialed. If an account is given, missing is
 // true if the account has no dedicated connection. If account is empty, missing is true if the pool has a free slot.
 // The connected result is true if there is at least one connection to the server.
-func (m *Manager) missingConn(serverID, account string) (connected, missing bool) {
+func (m *Manager) isConnMissing(serverID, account string) (connected, missing bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	p := m.peers[serverID]
@@ -156,7 +156,7 @@ func (m *Manager) claimSlot(c *Conn, id string, peerPoolSize int) (displaced *Co
 	first = c.dedicatedAccount == "" && p.poolEmpty()
 	m.peers[id] = p.withConnReplaced(c, c)
 	m.everConnected = m.everConnected || first
-	m.publishPeersLocked()
+	m.updatePeerSnapshotLocked()
 	return old, first, true
 }
 
@@ -174,12 +174,12 @@ func (m *Manager) releaseSlot(c *Conn, serverID string) (lastOfPool, last bool) 
 	if last = len(p.conns()) == 0; last {
 		delete(m.peers, serverID)
 	}
-	m.publishPeersLocked()
+	m.updatePeerSnapshotLocked()
 	return c.dedicatedAccount == "" && p.poolEmpty(), last
 }
 
-// publishPeersLocked updates the lock-free snapshot of the peers.
-func (m *Manager) publishPeersLocked() {
+// updatePeerSnapshotLocked updates the lock-free snapshot of the peers.
+func (m *Manager) updatePeerSnapshotLocked() {
 	list := make([]*peer, 0, len(m.peers))
 	for _, p := range m.peers {
 		list = append(list, p)

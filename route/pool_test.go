@@ -35,7 +35,7 @@ func startPooledServer(t *testing.T, name string, cluster conf.ClusterOpts, rout
 	for _, r := range routes {
 		opts.Routes = append(opts.Routes, &url.URL{Scheme: "nats-route", Host: r})
 	}
-	return harness.Run(t, opts)
+	return harness.StartWithOptions(t, opts)
 }
 
 // routeAccounts returns a sorted list with one element for each route connection of s: the account that the connection is

@@ -14,10 +14,10 @@ import (
 func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	c.info.Store(info)
 	c.conn.SetName(info.ServerName)
-	c.setFormat(info)
+	c.setControlLineFormat(info)
 	displaced, first, ok := m.claimSlot(c, info.ServerID, info.RoutePoolSize)
 	if !ok {
-		return link.CloseSilently(protocol.DuplicateRoute)
+		return link.SilentCloseError(protocol.DuplicateRoute)
 	}
 	if displaced != nil {
 		displaced.conn.Close(protocol.DuplicateRoute)
@@ -26,13 +26,13 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	if c.url != nil {
 		own := m.info()
 		own.Compression, own.RoutePoolIdx, own.RouteAccount, own.GossipMode = c.compressionMode, c.slot, c.dedicatedAccount, c.gossipMode
-		c.conn.Send(c.traceDomains.RecordHandshakeInfo(own))
+		c.conn.Send(c.traceDomains.RecordAndMarshalInfo(own))
 	}
 	c.registered = true
 	c.open.Store(true)
 	// A reload may have changed the credentials or the tracing domain during the handshake.
 	c.resendConnectIfChanged()
-	c.traceDomains.Announce(c.conn, m.deps.Info)
+	c.traceDomains.SendDomainIfChanged(c.conn, m.deps.Info)
 	m.deps.Broker.Log().Noticef("%s - Route connection created", c.conn)
 	c.conn.EstimateRTT()
 	c.conn.StartPing(m.settings().pingPolicy().Interval, m.settings().MaxPingsOut, true)
@@ -41,7 +41,7 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	// If c replaces a pool connection, gossip that was sent on the old connection may have been lost. Treat c like a
 	// first connection, so that it is sent again.
 	again := displaced != nil && c.dedicatedAccount == ""
-	m.gossip(c, info, first || again)
+	m.gossipNewServer(c, info, first || again)
 	if first || again {
 		m.deps.ServerJoined(c.conn)
 	}
@@ -51,9 +51,9 @@ func (m *Manager) register(c *Conn, info *protocol.Info) error {
 	return nil
 }
 
-// setFormat selects the syntax of the protocol lines on c. It depends on whether c is dedicated to an account, and on
+// setControlLineFormat selects the syntax of the protocol lines on c. It depends on whether c is dedicated to an account, and on
 // the features that the other server's INFO announces.
-func (c *Conn) setFormat(info *protocol.Info) {
+func (c *Conn) setControlLineFormat(info *protocol.Info) {
 	style := core.ControlLineFormatter(protocol.AppendRouteMsg)
 	switch {
 	case c.dedicatedAccount != "":
@@ -62,7 +62,7 @@ func (c *Conn) setFormat(info *protocol.Info) {
 	case !info.LeafOrigin:
 		style = formatWithoutOrigin
 	}
-	c.conn.SetLink(style, info.Headers, info.Proto >= trace.Level)
+	c.conn.ConfigureAsLink(style, info.Headers, info.Proto >= trace.Level)
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
 	c.conn.SetPeerSupportsIntents(info.Intents)
 	c.traceDomains.SetPeer(c.conn, info)
@@ -94,7 +94,7 @@ func (m *Manager) unregister(c *Conn) {
 
 // hasRouteTo reports whether there is a route to a server.
 func (m *Manager) hasRouteTo(id string) bool {
-	linked, _ := m.missingConn(id, "")
+	linked, _ := m.isConnMissing(id, "")
 	return linked
 }
 
@@ -104,9 +104,9 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 	own := c.manager.deps.Info()
 	switch known := c.info.Load(); {
 	case info.ServerID == own.ServerID:
-		return link.CloseSilently(protocol.DuplicateRoute)
+		return link.SilentCloseError(protocol.DuplicateRoute)
 	case c.manager.hasOtherClusterName(info):
-		return link.CloseSilently(protocol.ClusterNameConflict)
+		return link.SilentCloseError(protocol.ClusterNameConflict)
 	case info.TraceUpdate:
 		c.traceDomains.SetPeer(c.conn, info)
 		if changed := c.manager.deps.TraceDomainChanged; changed != nil {

@@ -25,7 +25,7 @@ func (m *Manager) Apply(next *Settings) {
 			})...)
 		}
 	} else {
-		gone = m.detachAllLocked()
+		gone = m.removeAllPeersLocked()
 	}
 	m.mu.Unlock()
 	m.closeRemovedConns(gone, protocol.RouteRemoved)

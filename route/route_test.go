@@ -23,7 +23,7 @@ func startClusterMember(t *testing.T, name string, routes ...*server.Server) *se
 	for _, r := range routes {
 		opts.Routes = append(opts.Routes, &url.URL{Scheme: "nats-route", Host: r.ClusterAddr().String()})
 	}
-	return harness.Run(t, opts)
+	return harness.StartWithOptions(t, opts)
 }
 
 // A server with a route to one cluster member discovers all the others. Messages and requests reach other servers in
@@ -31,7 +31,7 @@ func startClusterMember(t *testing.T, name string, routes ...*server.Server) *se
 func TestThreeServersFindEachOther(t *testing.T) {
 	a := startClusterMember(t, "A")
 	b, c := startClusterMember(t, "B", a), startClusterMember(t, "C", a)
-	harness.Until(t, "everybody has two routes", func() bool {
+	harness.WaitUntil(t, "everybody has two routes", func() bool {
 		return a.NumRoutes() == 2 && b.NumRoutes() == 2 && c.NumRoutes() == 2
 	})
 	na, nb, nc := harness.ConnectTo(t, a.ClientURL()), harness.ConnectTo(t, b.ClientURL()), harness.ConnectTo(t, c.ClientURL())
@@ -118,7 +118,7 @@ func TestRouteReconnects(t *testing.T) {
 	nb := harness.ConnectTo(t, b.ClientURL())
 	harness.AwaitDelivery(t, nb, na, "probe.1")
 	b.Shutdown()
-	harness.Until(t, "the route is gone", func() bool { return a.NumRoutes() == 0 })
+	harness.WaitUntil(t, "the route is gone", func() bool { return a.NumRoutes() == 0 })
 	again := startClusterMember(t, "B", a)
 	harness.AwaitDelivery(t, harness.ConnectTo(t, again.ClientURL()), na, "probe.2")
 	if err := harness.ConnectTo(t, again.ClientURL()).Publish("still", nil); err != nil {

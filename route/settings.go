@@ -53,8 +53,8 @@ func (s *Settings) pingPolicy() link.PingPolicy {
 	return link.NewPingPolicy(s.PingInterval, s.MaxPingsOut, maxPingInterval)
 }
 
-// knownURLs returns the URLs of which a dialing server's certificate must match one: those of the configured routes. It
-// returns nil if KnownHostsOnly is not set.
+// knownURLs returns the URLs of the configured routes if KnownHostsOnly is set, and nil otherwise. A dialing server's
+// certificate must match one of these URLs.
 func (s *Settings) knownURLs() []*url.URL {
 	if !s.KnownHostsOnly {
 		return nil

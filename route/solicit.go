@@ -84,7 +84,7 @@ func (m *Manager) dialPool(c *Conn, info *protocol.Info) {
 		return
 	}
 	for _, acc := range m.settings().DedicatedAccounts {
-		if _, lacks := m.missingConn(info.ServerID, acc); lacks {
+		if _, lacks := m.isConnMissing(info.ServerID, acc); lacks {
 			t := &dialTarget{manager: m, url: c.url, configuredHost: c.configuredHost, configured: c.configured, gossipMode: c.gossipMode, serverID: info.ServerID, address: c.address, account: acc}
 			m.deps.Broker.Go("dial route", func() { m.keepConnected(t) })
 		}
@@ -99,7 +99,7 @@ func (m *Manager) dialNextOfPool(c *Conn) {
 	}
 	c.dialedNextOfPool = true
 	id := c.info.Load().ServerID
-	if _, lacks := m.missingConn(id, ""); lacks {
+	if _, lacks := m.isConnMissing(id, ""); lacks {
 		t := &dialTarget{manager: m, url: c.url, configuredHost: c.configuredHost, configured: c.configured, gossipMode: c.gossipMode, serverID: id, address: c.address}
 		m.deps.Broker.Go("dial route", func() { m.keepConnected(t) })
 	}
@@ -115,7 +115,7 @@ func (m *Manager) keepConnected(t *dialTarget) {
 func (t *dialTarget) Connect() error {
 	m, dialedBefore := t.manager, t.dialed
 	t.dialed, t.lastConn = true, nil
-	if dialedBefore && !m.isWanted(t) {
+	if dialedBefore && !m.shouldDial(t) {
 		return link.ErrUnwanted
 	}
 	nc, err := m.dial(t)
@@ -159,14 +159,14 @@ func (t *dialTarget) NextAttempt(failures int) (pause time.Duration, again bool)
 	return t.manager.settings().retryDelay(t.configured && !atOnce || t.lastConn.unauthorized, failures), true
 }
 
-// isWanted reports whether a target should still be dialed. A configured route is wanted as long as it stays in the
+// shouldDial reports whether a target should still be dialed. A configured route is wanted as long as it stays in the
 // configuration. An additional pool or dedicated connection is wanted if its slot is empty and the server is still
 // connected. So after all connections to a server are lost, only the first one is dialed again.
-func (m *Manager) isWanted(t *dialTarget) bool {
+func (m *Manager) shouldDial(t *dialTarget) bool {
 	if t.serverID == "" {
 		return !t.configured || m.refreshConfiguredTarget(t)
 	}
-	linked, lacks := m.missingConn(t.serverID, t.account)
+	linked, lacks := m.isConnMissing(t.serverID, t.account)
 	return linked && lacks
 }
 
@@ -222,7 +222,7 @@ func (m *Manager) shouldRedial(c *Conn, t *dialTarget) bool {
 		return m.SleepUnlessStopped(dialPause) && !m.hasRouteTo(info.ServerID)
 	}
 	for info != nil {
-		if _, lacks := m.missingConn(info.ServerID, ""); lacks || !m.isWanted(t) {
+		if _, lacks := m.isConnMissing(info.ServerID, ""); lacks || !m.shouldDial(t) {
 			break
 		}
 		if !m.SleepUnlessStopped(dialPause) {
@@ -254,7 +254,7 @@ func (m *Manager) dial(t *dialTarget) (net.Conn, error) {
 // Gossip finds most servers anyway, but if each server dialed only one address chosen at random, the cluster could
 // split into groups that never connect to each other.
 func (m *Manager) dialOtherAddresses(t *dialTarget) {
-	others := t.dialer.OtherAddresses()
+	others := t.dialer.FallbackAddresses()
 	if !t.configured || t.serverID != "" || len(others) == 0 {
 		return
 	}

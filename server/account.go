@@ -25,7 +25,7 @@ func (s *Server) LookupAccount(name string) (*Account, error) {
 	found := &Account{Name: name}
 	switch {
 	case hasOperators(opts):
-		if !s.operators.manager.IsOpen() || s.operators.manager.LoadAccount(name) != nil {
+		if !s.operators.manager.HasSource() || s.operators.manager.LoadAccount(name) != nil {
 			return nil, errNoAccount
 		}
 	case name == core.GlobalAccount || !opts.NoSystemAccount && name == opts.SystemAccount:
@@ -88,7 +88,7 @@ func (a runningAccount) EnableJetStream(limits *JetStreamAccountLimits) error {
 	}
 	s.runtimeLimits.Store(a.name, &l)
 	defer s.enableMQTTPersistence(acc)
-	if err := e.Enable(acc, l, nil); err != nil || hasOperators(opts) {
+	if err := e.EnableAccount(acc, l, nil); err != nil || hasOperators(opts) {
 		return err
 	}
 	st, err := s.compileAccounts(opts)

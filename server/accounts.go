@@ -129,7 +129,7 @@ func (s *Server) buildUsers(r *auth.Rules, opts *Options) error {
 	if opts.Username != "" {
 		r.SingleUser = &auth.User{Name: opts.Username, Password: opts.Password, Account: r.GlobalAccount, ProxyRequired: opts.ProxyRequired}
 	}
-	r.AllowAnonymous = !opts.AuthorizationBlock && onlySystemUsers(r, opts)
+	r.AllowAnonymous = !opts.AuthorizationBlock && hasOnlySystemUsers(r, opts)
 	if opts.NoAuthUser != "" {
 		if r.DefaultUser = r.Users[opts.NoAuthUser]; r.DefaultUser == nil {
 			r.DefaultUser = r.NKeys[opts.NoAuthUser]
@@ -147,9 +147,9 @@ func defaultPermissions(opts *Options, a *conf.Account) *conf.Permissions {
 	return a.DefaultPermissions
 }
 
-// onlySystemUsers reports whether all configured users belong to the system account. In that case, other clients can
+// hasOnlySystemUsers reports whether all configured users belong to the system account. In that case, other clients can
 // still connect without credentials.
-func onlySystemUsers(r *auth.Rules, opts *Options) bool {
+func hasOnlySystemUsers(r *auth.Rules, opts *Options) bool {
 	if opts.NoSystemAccount || opts.AuthCallout != nil || r.Token != "" || r.SingleUser != nil {
 		return false
 	}

@@ -27,7 +27,7 @@ func (s *Server) ClientURL() string {
 	if !ok {
 		return ""
 	}
-	u := url.URL{Scheme: "nats", Host: net.JoinHostPort(localHost(opts.Host), fmt.Sprint(port))}
+	u := url.URL{Scheme: "nats", Host: net.JoinHostPort(localDialHost(opts.Host), fmt.Sprint(port))}
 	if opts.TLSConfig != nil {
 		u.Scheme = "tls"
 	}
@@ -47,11 +47,11 @@ func (s *Server) WebsocketURL() string {
 	if !ok {
 		return ""
 	}
-	return (&url.URL{Scheme: webSocketScheme(opts), Host: net.JoinHostPort(localHost(opts.Websocket.Host), fmt.Sprint(port))}).String()
+	return (&url.URL{Scheme: webSocketScheme(opts), Host: net.JoinHostPort(localDialHost(opts.Websocket.Host), fmt.Sprint(port))}).String()
 }
 
-// localHost returns the host to dial from this machine in order to reach a listener that is bound to host.
-func localHost(host string) string {
+// localDialHost returns the host to dial from this machine in order to reach a listener that is bound to host.
+func localDialHost(host string) string {
 	switch host {
 	case "", "0.0.0.0", "::":
 		return "127.0.0.1"
@@ -140,9 +140,9 @@ func (s *Server) writeBackChosenPorts() {
 	}
 }
 
-// resetChosenOptions sets a port in next back to -1, and the store directory back to "", if the server chose the
+// resetAutoAssignedOptions sets a port in next back to -1, and the store directory back to "", if the server chose the
 // value itself. Otherwise a reload would see the value as a change.
-func (s *Server) resetChosenOptions(old, next *Options) {
+func (s *Server) resetAutoAssignedOptions(old, next *Options) {
 	for _, p := range s.listenerPorts() {
 		if port, ok := addrPort(p.listener); ok && *p.option(old) == RANDOM_PORT && *p.option(next) == port {
 			*p.option(next) = RANDOM_PORT

@@ -27,18 +27,18 @@ func (s *Server) newAuthenticator(opts *Options, trust *operator.Trust) (core.Au
 	}
 	s.calloutRequester = asker
 	if trust == nil {
-		s.callout = callout.NewConfigAuthenticator(s.auth, asker, s.calloutRules(opts))
+		s.callout = callout.NewConfigAuthenticator(s.auth, asker, s.compileAuthCallout(opts))
 		return s.callout, nil
 	}
 	s.initOperatorMode(opts, trust)
-	s.operators.manager.SetDelegate(func(c *core.Conn, req *protocol.Connect, d operator.Delegation) (*jwt.UserClaims, error) {
-		return asker.RequestUser(c, req, callout.Target{Account: d.Account, Issuer: d.ID, XKey: d.XKey, UserClaims: d.UserClaims, MaySign: d.MaySign})
+	s.operators.manager.SetCalloutFunc(func(c *core.Conn, req *protocol.Connect, d operator.CalloutAccount) (*jwt.UserClaims, error) {
+		return asker.RequestUserClaims(c, req, callout.AuthService{Account: d.Account, Issuer: d.ID, XKey: d.XKey, UserClaims: d.UserClaims, MaySign: d.MaySign})
 	})
 	return s.operators.manager, nil
 }
 
-// calloutRules compiles the auth_callout block. It returns nil if there is none.
-func (s *Server) calloutRules(opts *Options) *callout.Rules {
+// compileAuthCallout compiles the auth_callout block. It returns nil if there is none.
+func (s *Server) compileAuthCallout(opts *Options) *callout.Rules {
 	b := opts.AuthCallout
 	if b == nil {
 		return nil
@@ -57,13 +57,13 @@ func (s *Server) calloutServerID() jwt.ServerID {
 // reloadCallout applies a changed auth_callout block.
 func (s *Server) reloadCallout(next *Options) {
 	if s.callout != nil {
-		s.callout.Apply(s.calloutRules(next))
+		s.callout.Apply(s.compileAuthCallout(next))
 	}
 }
 
-// restrictCalloutGrant adds a restriction to the permissions in g after a reload has recomputed them: users in the auth
+// denyAuthRequestPublish adds a restriction to the permissions in g after a reload has recomputed them: users in the auth
 // callout service's account may not publish authorization requests.
-func (s *Server) restrictCalloutGrant(g *core.Grant) *core.Grant {
+func (s *Server) denyAuthRequestPublish(g *core.Grant) *core.Grant {
 	if s.callout == nil {
 		return g
 	}

@@ -53,9 +53,9 @@ func (r *DirAccResolver) Store(id, token string) error {
 	return r.update(id, token)
 }
 
-// setUpdate replaces the function that Store calls. A running server installs a function that both stores a JWT and
+// setStoreFunc replaces the function that Store calls. A running server installs a function that both stores a JWT and
 // applies it to the account.
-func (r *DirAccResolver) setUpdate(update func(id, token string) error) {
+func (r *DirAccResolver) setStoreFunc(update func(id, token string) error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.update = update

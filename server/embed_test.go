@@ -17,7 +17,7 @@ import (
 // permissions and accounts in its options take effect.
 func TestNATSServerOptionNamesWork(t *testing.T) {
 	shop := server.NewAccount("SHOP")
-	s := harness.Run(t, &server.Options{
+	s := harness.StartWithOptions(t, &server.Options{
 		Host: server.DEFAULT_HOST, Port: server.RANDOM_PORT,
 		Accounts: []*server.Account{shop},
 		Users: []*server.User{{
@@ -95,7 +95,7 @@ func TestNewServerRefusesInvalidOptions(t *testing.T) {
 
 // Methods report a listener or account that the server does not have as nil or empty. [embedded.md 2]
 func TestMethodsOfAbsentFeatures(t *testing.T) {
-	s := harness.Run(t, &server.Options{DontListen: true, NoSystemAccount: true})
+	s := harness.StartWithOptions(t, &server.Options{DontListen: true, NoSystemAccount: true})
 	for method, absent := range map[string]bool{
 		"ClientURL":          s.ClientURL() == "",
 		"WebsocketURL":       s.WebsocketURL() == "",

@@ -50,7 +50,7 @@ func (s *Server) startSpanExport(opts *Options) error {
 }
 
 // prepareSpanExport validates the options for span export, and returns a function that applies them. That function also
-// applies the standing watches, which depend on whether spans are exported.
+// applies the trace.sample rules, which depend on whether spans are exported.
 func (s *Server) prepareSpanExport(opts *Options) (apply func(), err error) {
 	if s.exporter == nil {
 		return func() {
@@ -67,9 +67,9 @@ func (s *Server) prepareSpanExport(opts *Options) (apply func(), err error) {
 	return func() {
 		on := switchOn()
 		if on {
-			s.broker.SetExporter(s.exporter, s.describeServer(opts))
+			s.broker.SetSpanExporter(s.exporter, s.describeServer(opts))
 		} else {
-			s.broker.SetExporter(nil, nil)
+			s.broker.SetSpanExporter(nil, nil)
 		}
 		s.applyStandingWatches(opts, on)
 	}, nil

@@ -73,7 +73,7 @@ func TestOthersFilesAreNotReplaced(t *testing.T) {
 func TestReloadMovesPidAndPortsFiles(t *testing.T) {
 	before, after := t.TempDir(), t.TempDir()
 	opts := server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, PortsFileDir: before, PidFile: filepath.Join(before, "pid")}
-	s := harness.Run(t, &opts)
+	s := harness.StartWithOptions(t, &opts)
 	opts.PortsFileDir, opts.PidFile = after, filepath.Join(after, "pid")
 	if err := s.ReloadOptions(&opts); err != nil {
 		t.Fatal(err)

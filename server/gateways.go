@@ -19,8 +19,8 @@ func (s *Server) newGateways(opts *Options) *gateway.Manager {
 	}
 	return gateway.New(gateway.Deps{
 		Broker: s.broker, Info: newInfoFunc(s.fillGatewayInfo), SystemAccount: s.systemAccount, ClusterURLs: s.peerGatewayURLs, InCluster: s.isClusterMember,
-		RouteTo: s.routeTo, SendToRoutes: s.sendToRoutes, InterestChanged: s.gatewayInterestChanged, AccountChanged: s.gatewayAccountChanged,
-		CheckStaple: s.stapleCheck(revocation.KindGateway), Trust: s.keepIfTrusted,
+		RouteTo: s.routeTo, SendToRoutes: s.sendToRoutes, InterestChanged: s.onGatewayInterestChanged, AccountChanged: s.onGatewayAccountInterest,
+		CheckStaple: s.newOCSPStapleVerifier(revocation.KindGateway), Trust: s.verifyPeerCertOrClose,
 		Authorize: func(user, password string) bool {
 			return acceptsLinkCredentials(s.getOpts().Gateway.Users(), user, password)
 		},
@@ -114,7 +114,7 @@ func (s *Server) isClusterMember(name string) bool {
 func (s *Server) routeTo(hash string) *core.Conn {
 	if s.routes != nil {
 		for _, c := range s.routes.Peers() {
-			if gateway.Hash(c.Info().ServerID) == hash {
+			if gateway.HashName(c.Info().ServerID) == hash {
 				return c.Core()
 			}
 		}
@@ -131,18 +131,18 @@ func (s *Server) sendToRoutes(line []byte) {
 	}
 }
 
-// gatewayInterestChanged notifies the leafnode manager and JetStream that another cluster's interest in a subject has
+// onGatewayInterestChanged notifies the leafnode manager and JetStream that another cluster's interest in a subject has
 // changed. The argument by is the change in the subscription count.
-func (s *Server) gatewayInterestChanged(account string, i link.Interest, by int32) {
+func (s *Server) onGatewayInterestChanged(account string, i link.Interest, by int32) {
 	s.leafnodes.GatewayInterestChanged(account, i, by)
 	if e := s.jetstream.Load(); e != nil {
 		e.RemoteInterestChanged(account, i.Subject)
 	}
 }
 
-// gatewayAccountChanged notifies JetStream that another cluster's interest has changed for an entire account rather
+// onGatewayAccountInterest notifies JetStream that another cluster's interest has changed for an entire account rather
 // than for one subject. For the system account, it also publishes this server's statistics.
-func (s *Server) gatewayAccountChanged(account string) {
+func (s *Server) onGatewayAccountInterest(account string) {
 	if e := s.jetstream.Load(); e != nil {
 		e.RemoteInterestChanged(account, "")
 	}
@@ -202,7 +202,7 @@ func (s *Server) gatewayState() *monitor.GatewayState {
 	for _, c := range s.gateways.Inbound() {
 		link := gatewayLink(c)
 		link.Accounts = func() (list []*monitor.AccountGatewayz) {
-			for _, name := range c.SentAccounts() {
+			for _, name := range c.AnnouncedAccounts() {
 				list = append(list, &monitor.AccountGatewayz{Name: name, InterestMode: gateway.InterestOnly})
 			}
 			return list

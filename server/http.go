@@ -59,7 +59,7 @@ func (s *Server) startMonitoring(opts *Options) error {
 	}
 	at := netx.JoinHostPort(host, l.Addr().(*net.TCPAddr).Port)
 	if scheme == "https" {
-		l = tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: s.monitoringTLS(opts.TLSConfig)})
+		l = tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: s.monitoringTLSConfigFunc(opts.TLSConfig)})
 	}
 	serving, end := context.WithCancel(context.Background())
 	srv := &http.Server{
@@ -91,10 +91,10 @@ func (w debugWriter) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// monitoringTLS returns the GetConfigForClient callback of the HTTPS monitoring endpoint. The callback uses the current
+// monitoringTLSConfigFunc returns the GetConfigForClient callback of the HTTPS monitoring endpoint. The callback uses the current
 // client TLS configuration, so that a reload can change the certificates. If a reload removes that configuration, the
 // callback falls back to startupConfig.
-func (s *Server) monitoringTLS(startupConfig *tls.Config) func(*tls.ClientHelloInfo) (*tls.Config, error) {
+func (s *Server) monitoringTLSConfigFunc(startupConfig *tls.Config) func(*tls.ClientHelloInfo) (*tls.Config, error) {
 	return func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		cfg := cmp.Or(s.getOpts().TLSConfig, startupConfig)
 		// With OCSP, the client TLS configuration has a callback of its own, which adds the staples. Call it too.

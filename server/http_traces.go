@@ -25,7 +25,7 @@ func (s *Server) WatchTraces(receive func(account string, body []byte, encoding 
 		if t == nil || t.Dest == "" {
 			continue
 		}
-		sub, err := acc.Handle(t.Dest, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		sub, err := acc.AddHandler(t.Dest, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 			receive(acc.DisplayName(), bytes.Clone(m.Payload()), string(protocol.HeaderValue(m.Header(), trace.ContentEncodingHeader)))
 			return true
 		})
@@ -38,15 +38,15 @@ func (s *Server) WatchTraces(receive func(account string, body []byte, encoding 
 	return stop, nil
 }
 
-// WatchSamples calls receive with each result of the standing watches of all servers, until stop is called. The receive
-// function may be called concurrently, must return quickly, and must not retain its argument. WatchSamples is meant for
-// HTTP handlers in other midge packages. [D-26]
+// WatchSamples calls receive with the result for each message that any server traces because of its trace.sample option,
+// until stop is called. The receive function may be called concurrently, must return quickly, and must not retain its
+// argument. WatchSamples is meant for HTTP handlers in other midge packages. [D-26]
 func (s *Server) WatchSamples(receive func(result []byte)) (stop func(), err error) {
 	acc := s.systemAccount()
 	if acc == nil {
 		return nil, errNoSurvey
 	}
-	sub, err := acc.Handle(watch.SampleSubject, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	sub, err := acc.AddHandler(watch.SampleSubject, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		receive(m.Payload())
 		return true
 	})
@@ -56,17 +56,17 @@ func (s *Server) WatchSamples(receive func(result []byte)) (stop func(), err err
 	return func() { acc.RemoveHandler(sub) }, nil
 }
 
-// OpenTraceInbox lets the in-process client with the connection id cid trace to the subjects one token below inbox,
-// although its user may not be allowed to publish or subscribe to them. It calls receive for each trace message until
-// stop is called. The receive function may be called concurrently and must return quickly. The view is the one that the
-// client gets if it asks for the full one. OpenTraceInbox is meant for HTTP handlers in other midge packages.
+// OpenTraceInbox lets the in-process client with connection id cid use subjects that match inbox+".*" as trace
+// destinations, regardless of its permissions. It calls receive for each trace message until stop is called. The receive
+// function may be called concurrently and must return quickly. The returned view is the most detailed one that the client
+// is allowed. OpenTraceInbox is meant for HTTP handlers in other midge packages.
 func (s *Server) OpenTraceInbox(cid uint64, inbox string, receive func(dest string, body []byte, encoding string)) (view trace.View, stop func(), err error) {
 	c := s.clients.AllowTraceInbox(cid, inbox)
 	if c == nil {
 		return view, nil, fmt.Errorf("trace inbox: connection %d is not an in-process client", cid)
 	}
 	acc := c.Account()
-	sub, err := acc.Handle(inbox+".*", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	sub, err := acc.AddHandler(inbox+".*", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		receive(string(m.Subject), bytes.Clone(m.Payload()), string(protocol.HeaderValue(m.Header(), trace.ContentEncodingHeader)))
 		return true
 	})

@@ -41,7 +41,7 @@ func newExport(e *conf.Export) *core.Export {
 		x.Subject, x.IsService = e.Service, true
 	}
 	if l := e.Latency; l != nil {
-		x.Latency = &core.Latency{Subject: l.Subject, Sampling: l.Sampling}
+		x.Latency = &core.LatencyConfig{Subject: l.Subject, Sampling: l.Sampling}
 	}
 	switch e.ResponseType {
 	case "stream":

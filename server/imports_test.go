@@ -51,7 +51,7 @@ func must[T any](t *testing.T) func(T, error) T {
 // A stream import delivers the exporting account's messages on the importing account's own subjects. Each such message
 // counts toward a subscription's auto-unsubscribe limit.
 func TestStreamImport(t *testing.T) {
-	s := harness.Run(t, twoAccounts())
+	s := harness.StartWithOptions(t, twoAccounts())
 	app, svc := connect(t, s, "app"), connect(t, s, "svc")
 	sub := must[*nats.Subscription](t)(app.SubscribeSync("got.>"))
 	if err := sub.AutoUnsubscribe(2); err != nil {
@@ -84,7 +84,7 @@ func TestStreamImport(t *testing.T) {
 // A service import maps a request's subject, delivers the request in the exporting account, and returns the response.
 // If the service has no subscriber, the requester gets "no responders".
 func TestServiceImport(t *testing.T) {
-	s := harness.Run(t, twoAccounts())
+	s := harness.StartWithOptions(t, twoAccounts())
 	app, svc := connect(t, s, "app"), connect(t, s, "svc")
 	if _, err := app.Request("sum.1.2", nil, 5*time.Second); err != nats.ErrNoResponders {
 		t.Errorf("request without responder: %v", err)
@@ -119,7 +119,7 @@ func TestServiceImport(t *testing.T) {
 func TestServiceLatency(t *testing.T) {
 	o := twoAccounts()
 	o.Accounts[1].Exports[1].Latency = &conf.Latency{Sampling: 100, Subject: "lat"}
-	s := harness.Run(t, o)
+	s := harness.StartWithOptions(t, o)
 	app, svc := connect(t, s, "app"), connect(t, s, "svc")
 	must[*nats.Subscription](t)(svc.Subscribe("add.*.*", func(m *nats.Msg) { m.Respond(nil) }))
 	figures := must[*nats.Subscription](t)(svc.SubscribeSync("lat"))

@@ -43,16 +43,16 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 	}
 	o.FS, o.FreeBytes = findDisk(o.Dir)
 	if s.isInSandbox() {
-		o.FS, o.ReserveBytes = vfs.Unsynced{}, 0
+		o.FS, o.ReserveBytes = vfs.NoSyncFS{}, 0
 	}
 	if s.isMemoryOnly(opts) {
 		o.MemoryOnly, o.FS, o.FreeBytes, o.ReserveBytes = true, vfs.NewMem(), nil, 0
 	}
 	if hasLinks(opts) && isJetStreamClustered(opts) {
-		o.ClusterSize, o.ClusterName, o.Tags, o.UniqueTag = opts.JetStreamClusterSize, s.leafCluster(opts), opts.Tags, opts.JetStreamUniqueTag
+		o.ClusterSize, o.ClusterName, o.Tags, o.UniqueTag = opts.JetStreamClusterSize, s.clusterNameForLeafnodes(opts), opts.Tags, opts.JetStreamUniqueTag
 		o.CountServers = func() int { return s.countJetStreamServers(s.getOpts()) }
 		if s.routes != nil {
-			o.AwaitInterest = s.routes.AwaitInterest
+			o.AwaitInterest = s.routes.AwaitInterestPropagation
 		}
 	}
 	if hasOperators(opts) {
@@ -148,16 +148,16 @@ func (s *Server) enableJetStream(opts *Options) error {
 	for _, name := range e.EnabledAccounts() {
 		// Disable JetStream for an account that a reload has removed from the configuration.
 		if !slices.Contains(names, name) && s.jetStreamLimits(opts, name) == nil {
-			e.Disable(name)
+			e.DisableAccount(name)
 		}
 	}
 	for _, name := range names {
 		l := s.jetStreamLimits(opts, name)
 		if l == nil || name == opts.SystemAccount {
-			e.Disable(name)
+			e.DisableAccount(name)
 			continue
 		}
-		if err := e.Enable(s.broker.Account(name), *l, nil); err != nil {
+		if err := e.EnableAccount(s.broker.Account(name), *l, nil); err != nil {
 			return err
 		}
 		s.enableMQTTPersistence(s.broker.Account(name))
@@ -178,7 +178,7 @@ func (s *Server) applyJetStreamClaims(acc *core.Account, l *jwt.OperatorLimits) 
 		return
 	}
 	if l == nil {
-		e.Disable(acc.Name())
+		e.DisableAccount(acc.Name())
 		return
 	}
 	var tiers jetstream.Tiers
@@ -188,7 +188,7 @@ func (s *Server) applyJetStreamClaims(acc *core.Account, l *jwt.OperatorLimits) 
 		}
 		tiers[name] = limitsFromClaims(&tier)
 	}
-	if err := e.Enable(acc, limitsFromClaims(&l.JetStreamLimits), tiers); err != nil {
+	if err := e.EnableAccount(acc, limitsFromClaims(&l.JetStreamLimits), tiers); err != nil {
 		s.log.Errorf("JetStream for account [%s]: %v", acc.Name(), err)
 	}
 	s.enableMQTTPersistence(acc)
@@ -291,7 +291,7 @@ func (s *Server) toggleJetStream(old, next *Options) error {
 // startJetStreamAtRuntime starts a newly created engine while the server is already running. If it fails, JetStream is
 // left disabled.
 func (s *Server) startJetStreamAtRuntime(opts *Options) error {
-	wait, err := s.resumeJetStreamRole(opts)
+	wait, err := s.resumeJetStreamOrStandby(opts)
 	if err == nil && wait {
 		err = s.startJetStreamUnlessStandby(opts)
 	}
@@ -350,7 +350,7 @@ func (s *Server) startJetStream(opts *Options) error {
 }
 
 // engineForMonitoring returns the JetStream engine for monitoring, or nil if JetStream is disabled.
-func (s *Server) engineForMonitoring() monitor.Streams {
+func (s *Server) engineForMonitoring() monitor.JetStreamSource {
 	if e := s.jetstream.Load(); e != nil {
 		return e
 	}

@@ -26,7 +26,7 @@ func (s *Server) migrateAndStartJetStream(opts *Options) error {
 	if err := checkStoreWritable(s.effectiveStoreDir(opts), e.EnabledAccounts()); err != nil {
 		return err
 	}
-	if !s.isMemoryOnly(opts) && !e.Migrate(s.stopping) {
+	if !s.isMemoryOnly(opts) && !e.MigrateFromNATSServer(s.stopping) {
 		return nil
 	}
 	err := s.startJetStream(opts)
@@ -67,8 +67,8 @@ func (s *Server) checkClientPort(opts *Options) error {
 	return l.Close()
 }
 
-// monitoredStreams returns the source of the JetStream data for monitoring, or nil if JetStream is disabled.
-func (s *Server) monitoredStreams() monitor.Streams {
+// jetStreamMonitorSource returns the source of the JetStream data for monitoring, or nil if JetStream is disabled.
+func (s *Server) jetStreamMonitorSource() monitor.JetStreamSource {
 	e := s.jetstream.Load()
 	if e == nil {
 		return nil
@@ -86,7 +86,7 @@ type migratingEngine struct {
 	progress string // how far the migration has come, as text for the health check
 }
 
-// Health implements monitor.Streams. It reports the progress of the migration as the only problem.
+// Health implements monitor.JetStreamSource. It reports the progress of the migration as the only problem.
 func (t migratingEngine) Health(string, string, string) []api.HealthProblem {
 	return []api.HealthProblem{{Type: "JETSTREAM", Text: t.progress}}
 }

@@ -23,7 +23,7 @@ func isJetStreamClustered(opts *Options) bool {
 // countJetStreamServers returns the expected number of servers with JetStream, including this server. As long as any of
 // them is a nats-server, it returns math.MaxInt32, so that no majority is reached and no meta group forms.
 func (s *Server) countJetStreamServers(opts *Options) int {
-	own, total := s.leafCluster(opts), 1
+	own, total := s.clusterNameForLeafnodes(opts), 1
 	expected := map[string]int{own: s.countRoutesToOthers(opts.Routes)}
 	for _, g := range opts.Gateway.Gateways {
 		if g.Name != opts.Gateway.Name {

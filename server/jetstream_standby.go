@@ -30,11 +30,11 @@ func dialsOtherServers(opts *Options) bool {
 		slices.ContainsFunc(opts.LeafNode.Remotes, func(r *conf.RemoteLeafOpts) bool { return r.LocalAccount == opts.SystemAccount })
 }
 
-// resumeJetStreamRole decides from the state of the previous run whether this server serves streams, and starts
+// resumeJetStreamOrStandby decides from the state of the previous run whether this server serves streams, and starts
 // JetStream if it does. A server that was on standby stays on standby. If the role is undecided and this server dials
 // other servers, it returns wait = true, and the caller must call startJetStreamUnlessStandby once the links are
 // started.
-func (s *Server) resumeJetStreamRole(opts *Options) (wait bool, err error) {
+func (s *Server) resumeJetStreamOrStandby(opts *Options) (wait bool, err error) {
 	if s.jetstream.Load() == nil {
 		return false, nil
 	}
@@ -47,10 +47,11 @@ func (s *Server) resumeJetStreamRole(opts *Options) (wait bool, err error) {
 	}
 	switch e.Standby().InitialRole(!hasLinks(opts)) {
 	case jetstream.RoleStandby:
-		s.broker.SetServer(s.describeServer(opts))
+		s.broker.SetTraceServerInfo(s.describeServer(opts))
 		return false, nil
 	case jetstream.RoleUndecided:
-		// A clustered server waits only to discover a nats-server, and a sandbox contains none.
+		// A clustered server in a test sandbox need not wait. It would wait only to discover nats-server peers, and a
+		// sandbox has none.
 		if dialsOtherServers(opts) && !(s.isInSandbox() && isJetStreamClustered(opts)) {
 			return true, nil
 		}
@@ -70,15 +71,15 @@ func (s *Server) startJetStreamUnlessStandby(opts *Options) error {
 	select {
 	case <-timer.C:
 		return s.migrateAndStartJetStream(opts)
-	case <-e.Standby().Replaced():
+	case <-e.Standby().Demoted():
 	case <-s.stopping:
 	}
 	return nil
 }
 
-// replaceNATSServers waits on standby until the last nats-server with JetStream in this domain has left, and then
+// standByUntilNATSServersLeave waits on standby until the last nats-server with JetStream in this domain has left, and then
 // starts serving streams. This allows a nats-server cluster to be replaced one server at a time.
-func (s *Server) replaceNATSServers(e *jetstream.Engine) {
+func (s *Server) standByUntilNATSServersLeave(e *jetstream.Engine) {
 	select {
 	case <-s.ready: // the engine has finished starting
 	case <-s.stopping:
@@ -108,8 +109,8 @@ func (s *Server) replaceNATSServers(e *jetstream.Engine) {
 	next := s.newJetStream(opts)
 	next.Standby().ClearSavedState()
 	s.jetstream.Store(next)
-	next.EnableAccountsOf(e)
-	s.broker.SetServer(s.describeServer(opts))
+	next.EnableSameAccountsAs(e)
+	s.broker.SetTraceServerInfo(s.describeServer(opts))
 	if err := s.migrateAndStartJetStream(opts); err != nil {
 		s.log.Errorf("JetStream: %v", err)
 	}
@@ -118,7 +119,7 @@ func (s *Server) replaceNATSServers(e *jetstream.Engine) {
 // isStandby reports whether this server has JetStream enabled, but another server serves the streams.
 func (s *Server) isStandby() bool {
 	e := s.jetstream.Load()
-	return e != nil && e.Standby().StandsBy()
+	return e != nil && e.Standby().IsStandingBy()
 }
 
 // systemAdapter adapts Server to system.Server, the interface through which the system account's services exchange state
@@ -129,7 +130,7 @@ type systemAdapter struct{ *Server }
 // none.
 func (m systemAdapter) Claim() *api.Claim {
 	if e := m.jetstream.Load(); e != nil {
-		return e.Standby().Claim()
+		return e.Standby().OwnLeaderClaim()
 	}
 	return nil
 }
@@ -147,12 +148,12 @@ func (m systemAdapter) ServerSeen(name, domain string, c *api.Claim) {
 	if e == nil || domain != m.getOpts().JetStreamDomain || !e.Standby().HandleLeaderClaim(name, c) {
 		return
 	}
-	m.broker.SetServer(m.describeServer(m.getOpts()))
+	m.broker.SetTraceServerInfo(m.describeServer(m.getOpts()))
 	m.goroutines.Go("jetstream stand by", func() {
 		e.Stop()
 		m.system.PublishStatsz()
 		if isJetStreamClustered(m.getOpts()) {
-			m.replaceNATSServers(e)
+			m.standByUntilNATSServersLeave(e)
 		}
 	})
 }

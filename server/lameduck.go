@@ -29,7 +29,7 @@ func (s *Server) LameDuckShutdown() {
 		s.system.PublishLameDuck()
 	}
 	s.closeListeners(listeners)
-	if len(s.lameDuckConns()) > 0 {
+	if len(s.connsToCloseInLameDuck()) > 0 {
 		if e := s.jetstream.Load(); e != nil {
 			e.EnterLameDuck()
 		}
@@ -39,7 +39,7 @@ func (s *Server) LameDuckShutdown() {
 		}
 		if s.sleepUnlessStopped(opts.LameDuckGracePeriod) {
 			s.log.Noticef("Closing existing clients")
-			s.closeGradually(s.lameDuckConns(), opts.LameDuckDuration-opts.LameDuckGracePeriod)
+			s.closeGradually(s.connsToCloseInLameDuck(), opts.LameDuckDuration-opts.LameDuckGracePeriod)
 		}
 	}
 	s.Shutdown()
@@ -52,11 +52,11 @@ func (s *Server) isLameDuck() bool {
 	return s.state == stateLameDuck
 }
 
-// lameDuckConns lists the connections that lame duck mode closes: those of clients, and those of leafnode spokes for
+// connsToCloseInLameDuck lists the connections that lame duck mode closes: those of clients, and those of leafnode spokes for
 // which this server is the hub. Unlike clients, spokes are not notified beforehand. [leafnode.md 11]
-func (s *Server) lameDuckConns() []*core.Conn {
+func (s *Server) connsToCloseInLameDuck() []*core.Conn {
 	var list []*core.Conn
-	s.broker.Conns(func(c *core.Conn) bool {
+	s.broker.EachConn(func(c *core.Conn) bool {
 		if c.Kind().IsClient() || c.Kind().IsLeafnode() && !c.Kind().IsSpoke() {
 			list = append(list, c)
 		}

@@ -32,8 +32,8 @@ func (s *Server) newLeafnodes(opts *Options, authenticator *auth.ProxyAuthentica
 	}
 	own := &leafAuth{server: s, proxyAuth: authenticator}
 	return leafnode.New(leafnode.Deps{
-		Broker: s.broker, Info: newInfoFunc(s.fillFullInfo), WebSocketURLs: s.clusterWebSocketAddrs, PeerURLs: s.otherLeafAddrs, Authenticate: own.authenticate, SystemAccount: s.systemAccount,
-		Trust: s.keepIfTrusted, Account: s.loadAccount, Cluster: func() string { return s.leafCluster(s.getOpts()) }, HasGateways: opts.Gateway.Name != "",
+		Broker: s.broker, Info: newInfoFunc(s.fillFullInfo), WebSocketURLs: s.clusterWebSocketAddrs, PeerURLs: s.peerLeafAddrs, Authenticate: own.authenticate, SystemAccount: s.systemAccount,
+		Trust: s.verifyPeerCertOrClose, Account: s.loadAccount, Cluster: func() string { return s.clusterNameForLeafnodes(s.getOpts()) }, HasGateways: opts.Gateway.Name != "",
 		HasMetaGroup: func() bool { o := s.getOpts(); return o.JetStream && isJetStreamClustered(o) },
 	}, set), nil
 }
@@ -72,7 +72,7 @@ func leafSettings(opts *Options) (*leafnode.Settings, error) {
 		if r.Disabled {
 			continue
 		}
-		remote, err := leafRemote(r, l)
+		remote, err := newLeafRemote(r, l)
 		if err != nil {
 			return nil, err
 		}
@@ -84,9 +84,9 @@ func leafSettings(opts *Options) (*leafnode.Settings, error) {
 	return set, nil
 }
 
-// leafCluster returns the cluster name that this server announces on leafnode connections. A standalone server that
+// clusterNameForLeafnodes returns the cluster name that this server announces on leafnode connections. A standalone server that
 // has leafnode remotes uses its server name. [L-4]
-func (s *Server) leafCluster(opts *Options) string {
+func (s *Server) clusterNameForLeafnodes(opts *Options) string {
 	switch {
 	case s.routes != nil:
 		return s.routes.Name()
@@ -105,7 +105,7 @@ func leafCompression(mode string, rtt []time.Duration) link.Compression {
 	return link.Compression{Mode: mode, RTTThresholds: rtt}
 }
 
-func leafRemote(r *conf.RemoteLeafOpts, l *conf.LeafNodeOpts) (*leafnode.Remote, error) {
+func newLeafRemote(r *conf.RemoteLeafOpts, l *conf.LeafNodeOpts) (*leafnode.Remote, error) {
 	remote := &leafnode.Remote{
 		Config: r, Account: r.LocalAccount, URLs: r.URLs, TLS: r.TLSConfig, TLSTimeout: revocation.DialHandshakeTimeout(r.TLSBlock, seconds(r.TLSTimeout)),
 		HandshakeFirst: r.TLSBlock != nil && r.TLSBlock.HandshakeFirst, IsHub: r.Hub,
@@ -120,7 +120,7 @@ func leafRemote(r *conf.RemoteLeafOpts, l *conf.LeafNodeOpts) (*leafnode.Remote,
 	}
 	if r.Proxy != nil {
 		var err error
-		if remote.Proxy, err = leafProxy(r.Proxy); err != nil {
+		if remote.Proxy, err = newLeafProxy(r.Proxy); err != nil {
 			return nil, err
 		}
 	}
@@ -142,9 +142,9 @@ func leafRemote(r *conf.RemoteLeafOpts, l *conf.LeafNodeOpts) (*leafnode.Remote,
 // defaultProxyPort is the default port for a proxy URL that does not specify one. [RFC 9110 4.2.1]
 const defaultProxyPort = 80
 
-// leafProxy converts the HTTP proxy options of a leafnode remote. If the options have no user name, the credentials
+// newLeafProxy converts the HTTP proxy options of a leafnode remote. If the options have no user name, the credentials
 // are taken from the proxy's URL.
-func leafProxy(o *conf.ProxyOpts) (*leafnode.Proxy, error) {
+func newLeafProxy(o *conf.ProxyOpts) (*leafnode.Proxy, error) {
 	host, port, err := netx.SplitHostPort(o.URL.Host, defaultProxyPort)
 	if err != nil {
 		return nil, fmt.Errorf("leafnode proxy: %w", err)
@@ -242,8 +242,8 @@ func (s *Server) leafAddrs() []string {
 	return s.leafnodes.URLs()
 }
 
-// otherLeafAddrs returns the leafnode addresses of the other servers of the cluster.
-func (s *Server) otherLeafAddrs() []string {
+// peerLeafAddrs returns the leafnode addresses of the other servers of the cluster.
+func (s *Server) peerLeafAddrs() []string {
 	if s.routes == nil {
 		return nil
 	}

@@ -62,8 +62,8 @@ func (s *Server) leafAuthRules(opts *Options, clients *auth.Rules) *auth.Rules {
 	return own
 }
 
-// rulesForLeaf returns the rules by which the leafnode c was authenticated.
-func (s *Server) rulesForLeaf(c *core.Conn, opts *Options, clients *auth.Rules) *auth.Rules {
+// authRulesForLeafConn returns the rules by which the leafnode c was authenticated.
+func (s *Server) authRulesForLeafConn(c *core.Conn, opts *Options, clients *auth.Rules) *auth.Rules {
 	if own := s.leafAuthRules(opts, clients); own != nil {
 		return own
 	}

@@ -33,8 +33,8 @@ func listenForClients(opts *Options) (net.Listener, error) {
 	return l, nil
 }
 
-// startClients opens the client listener and serves it.
-func (s *Server) startClients(opts *Options) error {
+// startClientListener opens the client listener and serves it.
+func (s *Server) startClientListener(opts *Options) error {
 	l, err := listenForClients(opts)
 	if err != nil {
 		return err
@@ -88,7 +88,7 @@ func (s *Server) serveClient(nc net.Conn, clients *client.Server) {
 		s.closeSocket(nc)
 		return
 	}
-	s.monitor.CountClient()
+	s.monitor.IncrementTotalClients()
 	if most := s.getOpts().MaxConn; most > 0 && s.NumClients() >= most {
 		s.log.Errorf("maximum connections exceeded")
 		clients.Refuse(nc, protocol.ErrMaxConnections)

@@ -99,7 +99,7 @@ func (s *Server) applyLogLevels() {
 	}
 	s.mu.Unlock()
 	s.log.SetLevels(opts.Debug, opts.Trace)
-	s.broker.SetProtocolLog(protocolLog(&opts))
+	s.broker.SetProtocolLog(protocolLogSettings(&opts))
 }
 
 // ReopenLogFile reopens the log file, after log rotation. [C-15]

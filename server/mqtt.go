@@ -69,17 +69,16 @@ func (s *Server) mqttSettings(opts *Options) *mqtt.Settings {
 }
 
 // mqttStreamReplicas returns the number of replicas for a new MQTT stream. By default that is the size of the cluster, up
-// to three. The size of the meta group is more reliable than the routes, which may name only a seed server.
+// to three. The routes alone do not tell that size: they may name only a seed server, or servers without JetStream. Nor does
+// the meta group, which begins to work as soon as a majority has joined it.
 func (s *Server) mqttStreamReplicas() int {
 	opts := s.getOpts()
 	if opts.MQTT.StreamReplicas > 0 {
 		return opts.MQTT.StreamReplicas
 	}
 	servers := len(opts.Routes)
-	if e := s.jetstream.Load(); e != nil {
-		if meta := e.Varz().Meta; meta != nil {
-			servers = min(meta.Size, max(servers, s.NumRoutes()+1, opts.JetStreamClusterSize))
-		}
+	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
+		servers = min(e.Node().State().ExpectedServers(), max(servers, s.NumRoutes()+1, opts.JetStreamClusterSize))
 	}
 	return min(max(servers, 1), 3)
 }
@@ -109,7 +108,7 @@ func (a mqttAuth) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant
 	switch o := &opts.MQTT; {
 	case hasOperators(opts):
 		withJWT := *req
-		// With a default sentinel, a password that is no JWT is meant for the auth callout.
+		// If default_sentinel is set, a password that is not a JWT is left for the auth callout to check.
 		if opts.DefaultSentinel == "" || strings.HasPrefix(req.Pass, natsJWTPrefix) {
 			withJWT.JWT = req.Pass
 		}
@@ -121,7 +120,7 @@ func (a mqttAuth) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant
 	if err != nil {
 		return nil, err
 	}
-	return a.server.restrictCalloutGrant(g), nil
+	return a.server.denyAuthRequestPublish(g), nil
 }
 
 // natsJWTPrefix is the base64 form of `{"typ":"JWT","alg":"ed25519`, with which the JWTs of NATS begin.
@@ -157,12 +156,12 @@ func (s *Server) startMQTT(opts *Options) error {
 
 // serveMQTT serves one MQTT client until its connection ends.
 func (s *Server) serveMQTT(nc net.Conn) {
-	<-s.startDone // until then, JetStream may respond as if it were disabled
+	<-s.startDone // before startup ends, JetStream may respond as if it were disabled
 	if !s.Running() {
 		s.closeSocket(nc)
 		return
 	}
-	s.monitor.CountClient()
+	s.monitor.IncrementTotalClients()
 	most := s.getOpts().MaxConn
 	s.mqtt.Serve(nc, most > 0 && s.NumClients() >= most)
 }
@@ -181,5 +180,5 @@ func (s *Server) MQTTURL() string {
 		return ""
 	}
 	opts := s.getOpts()
-	return mqttScheme(opts) + "://" + netx.JoinHostPort(localHost(opts.MQTT.Host), s.mqttPort())
+	return mqttScheme(opts) + "://" + netx.JoinHostPort(localDialHost(opts.MQTT.Host), s.mqttPort())
 }

@@ -21,7 +21,7 @@ type mqttFixture struct {
 func runMQTTWithFakeClock(t *testing.T, o server.MQTTOpts, test func(f mqttFixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		o.Host, o.Port = "127.0.0.1", -1
-		test(mqttFixture{harness.Run(t, &server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), MQTT: o}), t})
+		test(mqttFixture{harness.StartWithOptions(t, &server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), MQTT: o}), t})
 	})
 }
 
@@ -50,7 +50,7 @@ func (f mqttFixture) expectStored(messages, consumers int) {
 }
 
 func expiringSession(id string, seconds uint32) harness.MQTTOptions {
-	return harness.MQTTOptions{ID: id, Version: 5, Resume: true, Properties: harness.SessionExpiry.Int(seconds)}
+	return harness.MQTTOptions{ID: id, Version: 5, Resume: true, Properties: harness.SessionExpiry.EncodeInt(seconds)}
 }
 
 //
@@ -97,10 +97,10 @@ func TestMQTT3ResendsAfterAckWait(t *testing.T) {
 					f.t.Errorf("got %+v, want DUP and the identifier %d", p, id)
 				}
 			})
-			d.Put(harness.MQTTPacket{Type: harness.MQTTPubrec, ID: id})
+			d.MustSend(harness.MQTTPacket{Type: harness.MQTTPubrec, ID: id})
 			d.Await(harness.MQTTPubrel)
 			f.expectAfter(30*time.Second, func() { d.Await(harness.MQTTPubrel) })
-			d.Put(harness.MQTTPacket{Type: harness.MQTTPubcomp, ID: id})
+			d.MustSend(harness.MQTTPacket{Type: harness.MQTTPubcomp, ID: id})
 			time.Sleep(time.Minute)
 			d.ExpectNothing()
 		}
@@ -128,8 +128,8 @@ func TestMQTTSessionExpiry(t *testing.T) {
 			lifetime   time.Duration
 		}{
 			{expiringSession("d", 10), nil, 10 * time.Second},
-			{expiringSession("d", 10), harness.SessionExpiry.Int(50), 50 * time.Second},
-			{expiringSession("d", 10), harness.SessionExpiry.Int(500), 100 * time.Second},
+			{expiringSession("d", 10), harness.SessionExpiry.EncodeInt(50), 50 * time.Second},
+			{expiringSession("d", 10), harness.SessionExpiry.EncodeInt(500), 100 * time.Second},
 			{harness.MQTTOptions{ID: "d", Resume: true}, nil, 100 * time.Second},
 		} {
 			d := f.connect(c.connect)
@@ -154,11 +154,11 @@ func TestMQTTMessageExpiry(t *testing.T) {
 	runMQTTWithFakeClock(t, server.MQTTOpts{}, func(f mqttFixture) {
 		f.connect(expiringSession("away", 600)).Subscribe("+", 1).Disconnect()
 		d := f.connect(harness.MQTTOptions{Version: 5})
-		d.Retain("short", "x", 1, harness.MessageExpiry.Int(10))
-		d.Retain("long", "x", 1, harness.MessageExpiry.Int(60))
+		d.PublishRetained("short", "x", 1, harness.MessageExpiry.EncodeInt(10))
+		d.PublishRetained("long", "x", 1, harness.MessageExpiry.EncodeInt(60))
 		time.Sleep(20 * time.Second)
 		for _, p := range []harness.MQTTPacket{f.connect(expiringSession("away", 600)).Next(), d.Subscribe("+", 1).Next()} {
-			if p.Topic != "long" || p.Value(harness.MessageExpiry) != "40" {
+			if p.Topic != "long" || p.PropertyValue(harness.MessageExpiry) != "40" {
 				f.t.Errorf("got %+v, want the topic long with 40 seconds left", p)
 			}
 		}
@@ -172,18 +172,18 @@ func TestMQTTWillDelay(t *testing.T) {
 		watcher := f.connect(harness.MQTTOptions{}).Subscribe("will", 0)
 		device := func(id string, sessionExpiry uint32) *harness.Device {
 			o := expiringSession(id, sessionExpiry)
-			o.Will = &harness.MQTTPacket{Topic: "will", Payload: id, Properties: harness.WillDelay.Int(30)}
+			o.Will = &harness.MQTTPacket{Topic: "will", Payload: id, Properties: harness.WillDelay.EncodeInt(30)}
 			return f.connect(o)
 		}
-		device("resumed", 60).Drop()
+		device("resumed", 60).CloseAbruptly()
 		time.Sleep(29 * time.Second)
 		device("resumed", 60)
 		device("resumed", 60) // a takeover resumes the session too
 		for expiry, want := range map[uint32]time.Duration{0: 0, 10: 10 * time.Second, 60: 30 * time.Second} {
-			device("gone", expiry).Drop()
+			device("gone", expiry).CloseAbruptly()
 			f.expectAfter(want, func() { watcher.ExpectMessages("will gone q0") })
 		}
-		device("replaced", 60).Drop()
+		device("replaced", 60).CloseAbruptly()
 		time.Sleep(time.Second)
 		f.connect(harness.MQTTOptions{ID: "replaced"})
 		f.expectAfter(0, func() { watcher.ExpectMessages("will replaced q0") })

@@ -91,9 +91,9 @@ func (s *Server) ShutdownError() error {
 	return nil
 }
 
-// stapleCheck returns a function that verifies the OCSP staple of a route or gateway peer when the peer's first INFO
+// newOCSPStapleVerifier returns a function that verifies the OCSP staple of a route or gateway peer when the peer's first INFO
 // arrives. [V-11]
-func (s *Server) stapleCheck(kind string) func(*core.Conn, *protocol.Info) error {
+func (s *Server) newOCSPStapleVerifier(kind string) func(*core.Conn, *protocol.Info) error {
 	return func(c *core.Conn, info *protocol.Info) error {
 		tc, ok := netx.FindTLSConn(c.Transport())
 		if !ok {
@@ -101,7 +101,7 @@ func (s *Server) stapleCheck(kind string) func(*core.Conn, *protocol.Info) error
 		}
 		if err := s.revocation.CheckStaplePresent(kind, c, tc.ConnectionState(), info); err != nil {
 			s.log.Errorf("%s - TLS handshake error: %v", c, err)
-			return link.CloseSilently(protocol.TLSHandshakeFailure)
+			return link.SilentCloseError(protocol.TLSHandshakeFailure)
 		}
 		return nil
 	}

@@ -40,7 +40,7 @@ const (
 // loadTrustedOperators parses the operators in the options, and sets the options that follow from their claims, such as
 // the system account and the resolver. It returns nil if there are no operators. Call it before SetDefaults.
 func loadTrustedOperators(opts *Options) (*operator.Trust, error) {
-	if err := checkSentinel(opts); err != nil || !hasOperators(opts) {
+	if err := checkDefaultSentinelJWT(opts); err != nil || !hasOperators(opts) {
 		return nil, err
 	}
 	t, err := newTrust(opts)
@@ -95,16 +95,16 @@ func newTrust(opts *Options) (*operator.Trust, error) {
 	return operator.NewTrustFromClaims(given, Version)
 }
 
-// checkSentinel returns an error if default_sentinel is set to a JWT that no client could connect with. It must be an
+// checkDefaultSentinelJWT returns an error if default_sentinel is set to a JWT that no client could connect with. It must be an
 // unexpired bearer user JWT.
-func checkSentinel(opts *Options) error {
+func checkDefaultSentinelJWT(opts *Options) error {
 	if opts.DefaultSentinel == "" {
 		return nil
 	}
 	if !hasOperators(opts) {
 		return errors.New("default sentinel requires operators and accounts")
 	}
-	c, err := decodeUser(opts.DefaultSentinel)
+	c, err := decodeUserJWT(opts.DefaultSentinel)
 	switch {
 	case err != nil:
 		return fmt.Errorf("default sentinel JWT not valid: %w", err)
@@ -116,7 +116,7 @@ func checkSentinel(opts *Options) error {
 	return nil
 }
 
-func decodeUser(token string) (c *jwt.UserClaims, err error) {
+func decodeUserJWT(token string) (c *jwt.UserClaims, err error) {
 	defer resolver.RecoverPanic(&err)
 	return jwt.DecodeUserClaims(token)
 }
@@ -176,9 +176,9 @@ func (s *Server) startOperatorMode() error {
 			source.FetchRemote = o.service.RequestToken
 		}
 	}
-	o.manager.Open(source)
+	o.manager.SetSource(source)
 	if own, ok := opts.AccountResolver.(*DirAccResolver); ok {
-		own.setUpdate(o.manager.UpdateAccount)
+		own.setStoreFunc(o.manager.UpdateAccount)
 	}
 	if o.service == nil {
 		return nil
@@ -305,10 +305,10 @@ func (s *Server) reloadOperatorMode(next *Options) {
 	}
 	o.manager.SetPinnedAccounts(next.PinnedAccounts)
 	// If the resolver is not open yet, startOperatorMode will preload the new JWTs.
-	if next.Resolver.Type != "memory" || !o.manager.IsOpen() {
+	if next.Resolver.Type != "memory" || !o.manager.HasSource() {
 		return
 	}
-	s.dropAccounts(next)
+	s.dropAccountsNotInPreload(next)
 	for id, token := range next.Resolver.Preload {
 		if old, err := o.manager.StoredToken(id); err == nil && old == token {
 			continue
@@ -320,9 +320,9 @@ func (s *Server) reloadOperatorMode(next *Options) {
 	o.preloadedAccounts = slices.Collect(maps.Keys(next.Resolver.Preload))
 }
 
-// dropAccounts removes from the memory resolver the accounts that are no longer in resolver_preload, and closes their
+// dropAccountsNotInPreload removes from the memory resolver the accounts that are no longer in resolver_preload, and closes their
 // connections. The system account is never removed.
-func (s *Server) dropAccounts(next *Options) {
+func (s *Server) dropAccountsNotInPreload(next *Options) {
 	o := s.operators
 	tokens, ok := o.memoryResolver.get().(*MemAccResolver)
 	// A resolver provided by the embedding program manages its own contents.
@@ -361,8 +361,8 @@ func (s *Server) isOperatorGrant(g *core.Grant) bool {
 	return ok
 }
 
-// accountToken returns an account's JWT, or "" if the server is not in operator mode.
-func (s *Server) accountToken(id string) string {
+// accountJWT returns an account's JWT, or "" if the server is not in operator mode.
+func (s *Server) accountJWT(id string) string {
 	if s.operators == nil {
 		return ""
 	}

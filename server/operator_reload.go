@@ -6,8 +6,8 @@ func (s *Server) reloadSentinelAndResolverTLS(next *Options) {
 	if o == nil {
 		return
 	}
-	o.manager.SetSentinel(next.DefaultSentinel)
-	if o.manager.IsOpen() && o.urlResolver != nil {
+	o.manager.SetSentinelJWT(next.DefaultSentinel)
+	if o.manager.HasSource() && o.urlResolver != nil {
 		o.urlResolver.SetTLS(next.ResolverTLS)
 	}
 }

@@ -71,7 +71,7 @@ func listenURLs(scheme, host string, l net.Listener) []string {
 	}
 	hosts := []string{host}
 	if netx.IsWildcard(host) {
-		hosts = netx.AllHosts(host)
+		hosts = netx.ExpandWildcardHost(host)
 	}
 	var urls []string
 	for _, h := range hosts {

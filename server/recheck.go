@@ -41,10 +41,10 @@ var (
 
 // closeUntrustedConns closes the connections that the reloaded options would reject: routes and gateways whose
 // password is no longer valid, and any connection whose certificate is no longer trusted. Links that are still in their
-// TLS handshake, or are about to send credentials, are skipped here; they call keepIfTrusted later. [C-18]
+// TLS handshake, or are about to send credentials, are skipped here; they call verifyPeerCertOrClose later. [C-18]
 func (s *Server) closeUntrustedConns(old, next *Options) {
 	routes, gateways := cachedCredentialsCheck(next.Cluster.Users()), cachedCredentialsCheck(next.Gateway.Users())
-	s.broker.Conns(func(c *core.Conn) bool {
+	s.broker.EachConn(func(c *core.Conn) bool {
 		var presented *link.Credentials // nil unless c is an incoming link that has sent CONNECT
 		var accepts func(link.Credentials) bool
 		switch peer := c.Peer().(type) {
@@ -65,9 +65,9 @@ func (s *Server) closeUntrustedConns(old, next *Options) {
 	})
 }
 
-// keepIfTrusted reports whether the current options trust the peer's certificate, and closes c if they do not. It is
+// verifyPeerCertOrClose reports whether the current options trust the peer's certificate, and closes c if they do not. It is
 // the link.TrustCheck of routes, gateways and leafnodes.
-func (s *Server) keepIfTrusted(c *core.Conn) bool {
+func (s *Server) verifyPeerCertOrClose(c *core.Conn) bool {
 	err := s.checkCertificate(c, nil, s.getOpts())
 	if err != nil {
 		s.closeUntrustedConn(c, err)

@@ -24,7 +24,7 @@ func (s *Server) Reload() error { return s.withReloadLock(s.reload) }
 func (s *Server) ReloadOptions(next *Options) error {
 	return s.withReloadLock(func(old *Options) error {
 		own := *next
-		s.resetChosenOptions(old, &own)
+		s.resetAutoAssignedOptions(old, &own)
 		return s.replaceOptions(old, &own)
 	})
 }
@@ -126,7 +126,7 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	s.broker.SetNoStall(next.NoFastProducerStall)
 	s.broker.SetSizeLimits(int64(next.MaxPayload), int(next.MaxControlLine))
 	if s.system != nil {
-		s.broker.SetServer(s.describeServer(next))
+		s.broker.SetTraceServerInfo(s.describeServer(next))
 		if hasLinks(next) {
 			if err := s.system.WatchServers(); err != nil {
 				s.log.Errorf("Reload: %v", err)
@@ -145,13 +145,13 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 		if s.isOperatorGrant(c.Grant()) {
 			return
 		}
-		if e := rules.RecheckConn(was, c, c.Connect()); e != nil {
+		if e := rules.CheckConnAfterReload(was, c, c.ConnectOptions()); e != nil {
 			c.Fail(e)
 		} else if g := rules.UpdatedGrant(c.Grant()); g != nil {
-			c.Peer().Regrant(s.restrictCalloutGrant(g))
+			c.Peer().Regrant(s.denyAuthRequestPublish(g))
 		}
 	}
-	s.broker.Conns(func(c *core.Conn) bool {
+	s.broker.EachConn(func(c *core.Conn) bool {
 		if c.Kind().IsClient() && c.Grant() != nil {
 			recheck(c, authRulesFor(c, old, before), authRulesFor(c, next, st.rules))
 		}
@@ -159,8 +159,8 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	})
 	for _, l := range s.leafnodes.Peers() {
 		// Only incoming leafnode connections have authenticated with this server and need to be checked again.
-		if c := l.Core(); c.Connect() != nil {
-			recheck(c, s.rulesForLeaf(c, old, before), s.rulesForLeaf(c, next, st.rules))
+		if c := l.Core(); c.ConnectOptions() != nil {
+			recheck(c, s.authRulesForLeafConn(c, old, before), s.authRulesForLeafConn(c, next, st.rules))
 		}
 	}
 	if old.ProfBlockRate != next.ProfBlockRate {
@@ -168,7 +168,7 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	}
 	s.closeExcessClients(next.MaxConn)
 	s.reconfigureLog(old, next)
-	s.updateProcessFiles(old, next)
+	s.updatePidAndPortsFiles(old, next)
 	if old.ClientAdvertise != next.ClientAdvertise {
 		s.sendInfoToClients()
 	}
@@ -207,7 +207,7 @@ func (s *Server) closeExcessClients(limit int) {
 		return
 	}
 	closed := 0
-	s.broker.Conns(func(c *core.Conn) bool {
+	s.broker.EachConn(func(c *core.Conn) bool {
 		if c.Kind().IsClient() && closed < over {
 			c.Fail(protocol.ErrMaxConnections)
 			closed++
@@ -235,8 +235,8 @@ func (s *Server) reconfigureLog(old, next *Options) {
 	s.applyLogLevels()
 }
 
-// updateProcessFiles rewrites the pid and ports files if their paths have changed.
-func (s *Server) updateProcessFiles(old, next *Options) {
+// updatePidAndPortsFiles rewrites the pid and ports files if their paths have changed.
+func (s *Server) updatePidAndPortsFiles(old, next *Options) {
 	if old.PidFile != next.PidFile {
 		if err := writePidFile(next.PidFile); err != nil {
 			s.log.Errorf("%v", err)

@@ -24,11 +24,11 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 	}
 	return route.New(route.Deps{
 		Broker: s.broker, Info: newInfoFunc(s.fillRouteInfo), SystemAccount: s.systemAccount, ClientURLs: s.clientAddrs, WebSocketURLs: s.webSocketAddrs, LeafURLs: s.leafAddrs,
-		URLsChanged: s.clusterChanged, ClusterRenamed: s.clusterRenamed, ServerJoined: s.onRouteConnected, ServerLeft: s.onRouteDisconnected, GatewayGossip: s.handleGatewayGossip,
+		URLsChanged: s.onClusterPeersChanged, ClusterRenamed: s.onClusterRenamed, ServerJoined: s.onRouteConnected, ServerLeft: s.onRouteDisconnected, GatewayGossip: s.handleGatewayGossip,
 		AccountExists: func(account string) bool {
 			return s.operators != nil && nkeys.IsValidPublicAccountKey(account) || s.broker.LookupAccount(account) != nil
 		},
-		CheckStaple: s.stapleCheck(revocation.KindRouter), Trust: s.keepIfTrusted, TraceDomainChanged: s.logTraceDomainNotices,
+		CheckStaple: s.newOCSPStapleVerifier(revocation.KindRouter), Trust: s.verifyPeerCertOrClose, TraceDomainChanged: s.logTraceDomainNotices,
 		Authorize: func(user, password string) bool {
 			return acceptsLinkCredentials(s.getOpts().Cluster.Users(), user, password)
 		},
@@ -106,9 +106,9 @@ func compileLinkPermissions(p *conf.SubjectPermission) (*access.Permissions, err
 // randomClusterNameLen is the length of the random cluster name that is generated if none is configured.
 const randomClusterNameLen = 22
 
-// clusterChanged is called when the cluster's servers change. It notifies the gateway and leafnode managers, and
+// onClusterPeersChanged is called when the cluster's servers change. It notifies the gateway and leafnode managers, and
 // sends clients the new list of servers to connect to.
-func (s *Server) clusterChanged() {
+func (s *Server) onClusterPeersChanged() {
 	s.logTraceDomainNotices()
 	if s.gateways != nil && s.Running() {
 		s.gateways.ClusterChanged()
@@ -121,9 +121,9 @@ func (s *Server) clusterChanged() {
 	}
 }
 
-// clusterRenamed is called when the cluster's name has changed. Leafnode hubs know this server under the old cluster
+// onClusterRenamed is called when the cluster's name has changed. Leafnode hubs know this server under the old cluster
 // name, so the server reconnects to them.
-func (s *Server) clusterRenamed() {
+func (s *Server) onClusterRenamed() {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
 	opts := s.getOpts()
@@ -136,7 +136,7 @@ func (s *Server) clusterRenamed() {
 		s.log.Errorf("Cluster name: %v", err)
 	}
 	if s.system != nil {
-		s.broker.SetServer(s.describeServer(opts))
+		s.broker.SetTraceServerInfo(s.describeServer(opts))
 	}
 	s.applyTracePolicy() // the tracing domain may be named after the cluster
 	s.leafnodes.ClusterRenamed()

@@ -6,8 +6,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// NewSandboxServer is like NewServer, but the server gets the injected faults, the message record and the clock of sb.
-// It exists for package test and for "midge dev". Other modules cannot create a sandbox, and use package test instead.
+// NewSandboxServer is like NewServer, but the server uses sb for fault injection, message recording and an adjustable
+// clock. It exists for package test and for "midge dev". Other modules cannot create a sandbox, and use package test
+// instead.
 func NewSandboxServer(opts *Options, sb *sandbox.Sandbox) (*Server, error) {
 	s, err := newServer(opts, sb.Clock.Offset)
 	if err != nil {

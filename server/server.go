@@ -216,7 +216,7 @@ func (s *Server) start() error {
 			return err
 		}
 	}
-	if err := s.startSystem(opts); err != nil {
+	if err := s.startSystemServices(opts); err != nil {
 		return err
 	}
 	if err := s.startSpanExport(opts); err != nil {
@@ -226,7 +226,7 @@ func (s *Server) start() error {
 	if err := s.startOperatorMode(); err != nil {
 		return err
 	}
-	wait, err := s.resumeJetStreamRole(opts)
+	wait, err := s.resumeJetStreamOrStandby(opts)
 	if err != nil {
 		return err
 	}
@@ -238,7 +238,7 @@ func (s *Server) start() error {
 		return err
 	}
 	if !opts.DontListen {
-		if err := s.startClients(opts); err != nil {
+		if err := s.startClientListener(opts); err != nil {
 			return err
 		}
 	}
@@ -281,9 +281,9 @@ func (s *Server) listenForServers() error {
 	return s.leafnodes.Listen()
 }
 
-// startSystem starts the services of the system account. If links to other servers are configured, it also starts
+// startSystemServices starts the services of the system account. If links to other servers are configured, it also starts
 // tracking those servers.
-func (s *Server) startSystem(opts *Options) error {
+func (s *Server) startSystemServices(opts *Options) error {
 	if s.system == nil {
 		return nil
 	}

@@ -22,7 +22,7 @@ import (
 
 // TestEmbedded shows the minimal set of calls that a test needs in order to embed the server.
 func TestEmbedded(t *testing.T) {
-	s := harness.Run(t, &server.Options{Host: "127.0.0.1", Port: -1})
+	s := harness.StartWithOptions(t, &server.Options{Host: "127.0.0.1", Port: -1})
 	nc, err := nats.Connect(s.ClientURL())
 	if err != nil {
 		t.Fatal(err)
@@ -228,7 +228,7 @@ func TestShutdownTwice(t *testing.T) {
 
 // The profiling port serves pprof profiles, and PortsInfo lists it like the other ports. [C-9: prof_port]
 func TestProfiling(t *testing.T) {
-	s := harness.Run(t, &server.Options{DontListen: true, Host: "127.0.0.1", ProfPort: -1})
+	s := harness.StartWithOptions(t, &server.Options{DontListen: true, Host: "127.0.0.1", ProfPort: -1})
 	p := s.PortsInfo(time.Minute)
 	if p == nil || len(p.Profile) != 1 {
 		t.Fatalf("ports %+v", p)

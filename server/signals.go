@@ -42,7 +42,7 @@ func (s *Server) startSignalHandling(opts *Options) {
 			s.log.Noticef("Trapped %q signal", sig)
 			s.handleSignal(sig)
 		}
-		exitIfLastSignaled()
+		exitIfSignaledAndLastServer()
 	})
 }
 
@@ -81,9 +81,9 @@ func (s *Server) stopAndExit(name string, stop func()) {
 	new(group.Group).Go(name, stop)
 }
 
-// exitIfLastSignaled is called when a server that handles signals has stopped. It exits the process if this was the last
+// exitIfSignaledAndLastServer is called when a server that handles signals has stopped. It exits the process if this was the last
 // such server and a terminating signal was received.
-func exitIfLastSignaled() {
+func exitIfSignaledAndLastServer() {
 	signalState.mu.Lock()
 	defer signalState.mu.Unlock()
 	signalState.servers--

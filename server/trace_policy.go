@@ -32,8 +32,8 @@ func (s *Server) applyTracePolicy() {
 	}
 }
 
-// traceDomainNotices returns a sentence for each server of the cluster that is outside this server's tracing domain,
-// and that traces may therefore show. [D-13]
+// traceDomainNotices returns a notice for each server of the cluster that is outside this server's tracing domain. The
+// domain cannot hide such a server from traces. [D-13]
 func (s *Server) traceDomainNotices() (notices []string) {
 	if s.routes == nil {
 		return nil
@@ -42,7 +42,7 @@ func (s *Server) traceDomainNotices() (notices []string) {
 	for _, c := range s.routes.Peers() {
 		var why string
 		switch peer := c.TracePeer(); {
-		case !peer.Watches && (own != "" || s.hasAccountView()):
+		case !peer.Watches && (own != "" || s.anyAccountRestrictsTraces()):
 			why = "it does not support tracing domains, so traces show it"
 		case peer.Domain == own:
 			continue
@@ -60,10 +60,10 @@ func (s *Server) traceDomainNotices() (notices []string) {
 	return notices
 }
 
-// hasAccountView reports whether the traces of any account are restricted.
-func (s *Server) hasAccountView() bool {
+// anyAccountRestrictsTraces reports whether the traces of any account are restricted.
+func (s *Server) anyAccountRestrictsTraces() bool {
 	for acc := range s.broker.Accounts() {
-		if acc.OutsiderView() != trace.ViewFull {
+		if acc.DefaultTraceView() != trace.ViewFull {
 			return true
 		}
 	}

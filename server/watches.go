@@ -8,19 +8,20 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 )
 
-// watchExporter is a SpanExporter that also exports the messages that standing watches sample.
+// watchExporter is a SpanExporter that can also export the messages selected by the trace.sample option.
 type watchExporter interface {
 	ExportWatched(account string, traces []json.RawMessage)
 }
 
-// standingWatch is everything that defines a watch from the option trace.sample.
+// standingWatch holds the settings of one entry of the trace.sample option, which continuously traces a sample of the
+// matching messages.
 type standingWatch struct {
 	spec    watch.Spec
 	exports bool
 }
 
-// applyStandingWatches starts and stops standing watches to match the options. Those that have not changed keep
-// running, so a reload misses no message. exporting says whether the export of spans is on. [D-26]
+// applyStandingWatches starts and stops watches to match the trace.sample option. Unchanged watches keep running, so they
+// miss no messages during a reload. exporting reports whether span export is enabled. [D-26]
 func (s *Server) applyStandingWatches(opts *Options, exporting bool) {
 	var export func(*watch.Result)
 	if e, ok := s.exporter.(watchExporter); ok && exporting {

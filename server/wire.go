@@ -39,8 +39,8 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	s.mqtt = s.newMQTTServer(opts, authenticator)
 	s.monitor = monitor.New(monitor.Source{
 		Broker: s.broker, Started: s.startTime, Build: Build(), Options: s.getOpts, ConfigLoadTime: s.configLoadTime, ConfigDigest: s.configDigest,
-		Info: newInfoFunc(s.fillMonitoringInfo), SystemAccount: s.systemAccount, AccountJWT: s.accountToken, HTTPPort: s.httpPort, IsReady: s.isReady,
-		Routes: s.routeList, Cluster: s.clusterState, Gateways: s.gatewayState, Leafnodes: s.leafnodeList, LeafOptions: s.leafnodeVarz, Interest: s.linkInterest, Streams: s.monitoredStreams,
+		Info: newInfoFunc(s.fillMonitoringInfo), SystemAccount: s.systemAccount, AccountJWT: s.accountJWT, HTTPPort: s.httpPort, IsReady: s.isReady,
+		Routes: s.routeList, Cluster: s.clusterState, Gateways: s.gatewayState, Leafnodes: s.leafnodeList, LeafOptions: s.leafnodeVarz, Interest: s.linkInterest, Streams: s.jetStreamMonitorSource,
 		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, MQTTPort: s.mqttPort, IsLameDuck: s.isLameDuck, OCSPCache: s.ocspCacheInfo, TraceDomainNotices: s.traceDomainNotices,
 	})
 	if s.routes, err = s.newRoutes(opts); err != nil {
@@ -59,21 +59,21 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	s.broker.AddSubscriptionObserver(s.leafnodes)
 	s.broker.OnLimitsChanged(s.leafnodes.LimitsChanged)
 	s.applyTracePolicy()
-	events := observers{s.monitor}
+	events := connEventObservers{s.monitor}
 	if !opts.NoSystemAccount {
 		s.system = system.New(s.broker, s.broker.Account(opts.SystemAccount), s.monitor, systemAdapter{s}, s.ID())
 		s.broker.AddSubscriptionObserver(s.system)
-		s.broker.SetServer(s.describeServer(opts))
-		s.broker.SetRequesterInfo(s.system.RequestInfo)
+		s.broker.SetTraceServerInfo(s.describeServer(opts))
+		s.broker.SetRequesterInfoFunc(s.system.RequestInfo)
 		s.broker.OnLimitsChanged(s.system.LimitsChanged)
-		s.broker.SetLatencies(s.system, s.system.NameHash())
-		s.broker.SetSystemMembers(s.system.IsPeer)
+		s.broker.SetLatencyObserver(s.system, s.system.ServerNameHash())
+		s.broker.SetSharesSystemAccountFunc(s.system.IsPeer)
 		events = append(events, s.system)
 	}
 	if s.operators != nil {
 		events = append(events, s.operators.manager)
 	}
-	s.broker.SetEvents(events)
+	s.broker.SetConnObserver(events)
 	s.jetstream.Store(s.newJetStream(opts))
 	s.broker.AddSubscriptionObserver(jetStreamObserver{s})
 	if err := s.applyAccounts(setup); err != nil {
@@ -82,25 +82,25 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	return s.enableJetStream(opts)
 }
 
-// observers is a core.Events that forwards each connection event to every element, in order.
-type observers []core.Events
+// connEventObservers is a core.ConnObserver that forwards each connection event to every element, in order.
+type connEventObservers []core.ConnObserver
 
-// Opened implements core.Events.
-func (l observers) Opened(c *core.Conn) {
+// Opened implements core.ConnObserver.
+func (l connEventObservers) Opened(c *core.Conn) {
 	for _, o := range l {
 		o.Opened(c)
 	}
 }
 
-// LeftAccount implements core.Events.
-func (l observers) LeftAccount(acc *core.Account) {
+// LeftAccount implements core.ConnObserver.
+func (l connEventObservers) LeftAccount(acc *core.Account) {
 	for _, o := range l {
 		o.LeftAccount(acc)
 	}
 }
 
-// Closed implements core.Events.
-func (l observers) Closed(c *core.Conn, reason protocol.CloseReason) {
+// Closed implements core.ConnObserver.
+func (l connEventObservers) Closed(c *core.Conn, reason protocol.CloseReason) {
 	for _, o := range l {
 		o.Closed(c, reason)
 	}
@@ -117,7 +117,7 @@ func (s *Server) systemAccount() *core.Account {
 // describeServer returns the description of this server that appears in its trace messages and system events. [T-21]
 func (s *Server) describeServer(opts *Options) *trace.Server {
 	return &trace.Server{
-		Name: s.Name(), Host: opts.Host, ID: s.ID(), Version: Version, Cluster: s.leafCluster(opts),
+		Name: s.Name(), Host: opts.Host, ID: s.ID(), Version: Version, Cluster: s.clusterNameForLeafnodes(opts),
 		Tags: opts.Tags, Metadata: opts.Metadata, Domain: opts.JetStreamDomain,
 		JetStream: s.announcesJetStream(opts), Flags: s.jetStreamFlags(opts),
 		FeatureFlags: map[string]bool{
@@ -137,12 +137,12 @@ func clientSettings(opts *Options, rules *auth.Rules) *client.Settings {
 		AuthTimeout: seconds(opts.AuthTimeout), SendNonce: len(rules.NKeys) > 0 || hasOperators(opts) || opts.AuthCallout != nil || nkeyDefault || opts.AlwaysEnableNonce || len(opts.TrustedProxies) > 0,
 		TLS: opts.TLSConfig, TLSTimeout: seconds(opts.TLSTimeout), AllowNonTLS: opts.AllowNonTLS,
 		HandshakeFirst: opts.TLSHandshakeFirst, TLSFallback: opts.TLSHandshakeFirstFallback,
-		ProtocolLog: protocolLog(opts), MaxTLSHandshakeRate: opts.TLSRateLimit,
+		ProtocolLog: protocolLogSettings(opts), MaxTLSHandshakeRate: opts.TLSRateLimit,
 	}
 }
 
-// protocolLog returns the settings for logging protocol operations, or nil if trace logging is off.
-func protocolLog(opts *Options) *core.ProtocolLog {
+// protocolLogSettings returns the settings for logging protocol operations, or nil if trace logging is off.
+func protocolLogSettings(opts *Options) *core.ProtocolLog {
 	if !opts.Trace {
 		return nil
 	}

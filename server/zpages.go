@@ -33,9 +33,9 @@ func convertViaJSON[To any](from any) (*To, error) {
 	return to, nil
 }
 
-// queryPage returns a monitoring page as the public type Result. It converts the options o, which may be nil, to the
+// queryMonitoringPage returns a monitoring page as the public type Result. It converts the options o, which may be nil, to the
 // type Internal and passes them to the generate function.
-func queryPage[Result, Options, Internal, Page any](o *Options, generate func(Internal) (Page, error)) (*Result, error) {
+func queryMonitoringPage[Result, Options, Internal, Page any](o *Options, generate func(Internal) (Page, error)) (*Result, error) {
 	internal := new(Internal)
 	if o != nil {
 		var err error
@@ -57,7 +57,9 @@ type VarzOptions struct{}
 func (s *Server) Varz(*VarzOptions) (*Varz, error) { return convertViaJSON[Varz](s.monitor.Varz()) }
 
 // Connz lists client connections.
-func (s *Server) Connz(o *ConnzOptions) (*Connz, error) { return queryPage[Connz](o, s.monitor.Connz) }
+func (s *Server) Connz(o *ConnzOptions) (*Connz, error) {
+	return queryMonitoringPage[Connz](o, s.monitor.Connz)
+}
 
 // errNotLeader is returned by Jsz if the LeaderOnly option is set and this server is not the meta leader.
 var errNotLeader = errors.New("this server does not lead")
@@ -67,25 +69,27 @@ func (s *Server) Jsz(o *JSzOptions) (*JSInfo, error) {
 	if o != nil && o.LeaderOnly && !s.JetStreamIsLeader() {
 		return nil, errNotLeader
 	}
-	return queryPage[JSInfo](o, func(o api.JszOptions) (*api.Jsz, error) { return s.monitor.Jsz(o), nil })
+	return queryMonitoringPage[JSInfo](o, func(o api.JszOptions) (*api.Jsz, error) { return s.monitor.Jsz(o), nil })
 }
 
 // Subsz describes the subscriptions.
-func (s *Server) Subsz(o *SubszOptions) (*Subsz, error) { return queryPage[Subsz](o, s.monitor.Subsz) }
+func (s *Server) Subsz(o *SubszOptions) (*Subsz, error) {
+	return queryMonitoringPage[Subsz](o, s.monitor.Subsz)
+}
 
 // Routez lists the routes.
 func (s *Server) Routez(o *RoutezOptions) (*Routez, error) {
-	return queryPage[Routez](o, func(o monitor.LinkOptions) (*monitor.Routez, error) { return s.monitor.Routez(o), nil })
+	return queryMonitoringPage[Routez](o, func(o monitor.LinkOptions) (*monitor.Routez, error) { return s.monitor.Routez(o), nil })
 }
 
 // Gatewayz lists the gateways.
 func (s *Server) Gatewayz(o *GatewayzOptions) (*Gatewayz, error) {
-	return queryPage[Gatewayz](o, func(o monitor.GatewayzOptions) (*monitor.Gatewayz, error) { return s.monitor.Gatewayz(o), nil })
+	return queryMonitoringPage[Gatewayz](o, func(o monitor.GatewayzOptions) (*monitor.Gatewayz, error) { return s.monitor.Gatewayz(o), nil })
 }
 
 // Leafz lists the leafnodes.
 func (s *Server) Leafz(o *LeafzOptions) (*Leafz, error) {
-	return queryPage[Leafz](o, func(o monitor.LinkOptions) (*monitor.Leafz, error) { return s.monitor.Leafz(o), nil })
+	return queryMonitoringPage[Leafz](o, func(o monitor.LinkOptions) (*monitor.Leafz, error) { return s.monitor.Leafz(o), nil })
 }
 
 // Accountz lists the accounts, or describes the account that o names.
@@ -105,7 +109,7 @@ func (s *Server) Accountz(o *AccountzOptions) (*Accountz, error) {
 // not "ok", StatusCode is the HTTP status that /healthz would respond with.
 func (s *Server) Healthz(o *HealthzOptions) *HealthStatus {
 	code := http.StatusOK
-	h, err := queryPage[HealthStatus](o, func(o monitor.HealthzOptions) (h *monitor.HealthStatus, _ error) {
+	h, err := queryMonitoringPage[HealthStatus](o, func(o monitor.HealthzOptions) (h *monitor.HealthStatus, _ error) {
 		h, code = s.monitor.Healthz(o)
 		return h, nil
 	})

@@ -11,7 +11,7 @@ import (
 
 // Monitoring pages are returned as copies, so a program can modify a page without affecting the server.
 func TestPagesAreCopies(t *testing.T) {
-	s := harness.Run(t, &server.Options{
+	s := harness.StartWithOptions(t, &server.Options{
 		Host: "127.0.0.1", Port: -1, Tags: []string{"a"},
 		Websocket: server.WebsocketOpts{Host: "127.0.0.1", Port: -1, NoTLS: true, AllowedOrigins: []string{"http://a"}},
 	})
@@ -24,7 +24,7 @@ func TestPagesAreCopies(t *testing.T) {
 	closed := func() []*server.ConnInfo {
 		return must[*server.Connz](t)(s.Connz(&server.ConnzOptions{State: server.ConnClosed, SubscriptionsDetail: true})).Conns
 	}
-	harness.Until(t, "the connection is listed as closed", func() bool { return len(closed()) == 1 })
+	harness.WaitUntil(t, "the connection is listed as closed", func() bool { return len(closed()) == 1 })
 
 	for range 2 {
 		v, c := must[*server.Varz](t)(s.Varz(nil)), closed()[0]

@@ -11,7 +11,8 @@ import (
 )
 
 // Cluster is one or more servers with JetStream that run inside the test's process, on free loopback ports and with
-// temporary stores. Each Cluster has its own faults, record and clock, so tests that create their own may be parallel.
+// temporary stores. Each Cluster has its own injected faults, recorded messages and clock, so tests with separate
+// Clusters can run in parallel.
 //
 // The methods are safe for concurrent use. If one cannot do its job, it calls Fatal on the test that created the Cluster.
 type Cluster struct {
@@ -104,8 +105,8 @@ func (c *Cluster) wrapNode(n *testbroker.Node) *Server {
 }
 
 // AddLeaf starts a server with a leafnode connection to the first cluster, and returns when it is connected. The leaves
-// are named leaf1, leaf2 and so on, and each has a JetStream domain of its name. The configure functions may change the
-// leaf's options, for example to add credentials to LeafNode.Remotes[0].
+// are named leaf1, leaf2 and so on, and each uses its name as its JetStream domain. The configure functions may change
+// the leaf's options, for example to add credentials to LeafNode.Remotes[0].
 func (c *Cluster) AddLeaf(configure ...func(*server.Options)) *Server {
 	c.t.Helper()
 	n, err := c.system.AddLeaf(context.Background(), func(o *server.Options) {
@@ -117,8 +118,8 @@ func (c *Cluster) AddLeaf(configure ...func(*server.Options)) *Server {
 	return c.wrapNode(n)
 }
 
-// Reset returns the streams, faults, record and clock to their state after the start, and heals and starts all servers.
-// Clients stay connected.
+// Reset restores the streams, injected faults, recorded messages and clock to their initial state. It also reconnects
+// isolated servers and starts stopped ones. Clients stay connected.
 func (c *Cluster) Reset() {
 	c.t.Helper()
 	c.check("reset", c.system.Reset(context.Background()))

@@ -39,7 +39,8 @@ func WithConfig(text string) Option {
 	}
 }
 
-// WithOptions calls configure before each start of each server except the leaves, to change that server's options.
+// WithOptions lets configure change a server's options each time that server starts. It does not apply to servers added
+// with AddLeaf.
 func WithOptions(configure func(*server.Options)) Option {
 	return func(s *settings) error {
 		earlier := s.Configure

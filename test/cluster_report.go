@@ -54,8 +54,8 @@ func formatSection(title string, lines []string) string {
 	return title + ":\n  " + strings.Join(lines, "\n  ") + "\n"
 }
 
-// summarizeMessages returns one line for each combination of subject, publisher and reason, so that many equal losses
-// do not hide a rare one.
+// summarizeMessages returns one line for each combination of subject, publisher and reason, so that many identical
+// delivery failures do not bury a rare one.
 func summarizeMessages(list []Message) (lines []string) {
 	keyOf := func(m *Message) [4]string { return [4]string{m.Account, m.Subject, m.Client, m.Reason} }
 	counts := make(map[[4]string]int)

@@ -1,6 +1,6 @@
 package test
 
-// This file exposes the faults, the record and the clock, which docs/reference/fault-injection.md describes.
+// This file exposes fault injection, message recording and the adjustable clock. See docs/reference/fault-injection.md.
 
 import (
 	"context"
@@ -66,7 +66,8 @@ func (c *Cluster) Inject(f Fault) Fault {
 	return added
 }
 
-// Faults returns the faults with their hits, the oldest first. It includes those that have reached their count.
+// Faults returns the injected faults with their hit counts, oldest first. It includes faults that have ended because they
+// reached their Count.
 func (c *Cluster) Faults() []Fault { return c.system.Sandbox.Faults.List() }
 
 // RemoveFault removes the fault with the given id.
@@ -81,8 +82,8 @@ func (c *Cluster) RemoveFault(id int) {
 func (c *Cluster) ClearFaults() { c.system.Sandbox.Faults.Clear() }
 
 // Advance moves the streams' clock forward, which affects ack waits, backoff, TTLs, max age, duplicate windows, schedules
-// and pauses. It returns when all that was due has happened, in order. Connections, waiting pull requests and elections
-// keep real time.
+// and pauses. It returns after all timers that became due have fired, in order. Connections, waiting pull requests and
+// elections still use real time.
 func (c *Cluster) Advance(d time.Duration) {
 	c.t.Helper()
 	c.check("advance the clock", c.system.Sandbox.Clock.Advance(context.Background(), d))
@@ -120,5 +121,6 @@ func (c *Cluster) Query(q Query) []Message {
 	return list
 }
 
-// Undelivered returns the messages that have reached nobody, have missed a receiver, or were made to lose their reply.
+// Undelivered returns the messages that reached no receiver, were dropped for some receiver, or had their reply dropped
+// by an injected fault.
 func (c *Cluster) Undelivered() []Message { return c.system.Sandbox.Record.Undelivered() }

@@ -90,7 +90,7 @@ func TestFaultsAndReset(t *testing.T) {
 	expect(t, "faults and messages after the reset", len(c.Faults())+len(c.Messages(">")), 0)
 	expect(t, "first sequence after the reset", must(js.Publish("orders.new", nil)).Sequence, 1)
 	expect(t, "disconnected clients", c.DisconnectClient("shop"), 1)
-	harness.Until(t, "the client is disconnected", nc.IsClosed)
+	harness.WaitUntil(t, "the client is disconnected", nc.IsClosed)
 }
 
 func TestOptionsAndAccounts(t *testing.T) {
@@ -137,7 +137,7 @@ func TestSuperClusterLeavesNothingBehind(t *testing.T) {
 		worker, _ := connect(t, far.URL())
 		must(worker.Subscribe("ping", func(m *nats.Msg) { _ = m.Respond(nil) }))
 		nc, _ := connect(t, leaf.URL())
-		harness.Until(t, "a request crosses the leafnode and the gateway", func() bool {
+		harness.WaitUntil(t, "a request crosses the leafnode and the gateway", func() bool {
 			_, err := nc.Request("ping", nil, time.Second)
 			return err == nil
 		})
@@ -147,7 +147,7 @@ func TestSuperClusterLeavesNothingBehind(t *testing.T) {
 		far.LameDuck()
 	})
 	expect(t, "files", len(must(os.ReadDir(dir))), 0)
-	harness.Until(t, "all goroutines have ended", func() bool { return runtime.NumGoroutine() <= before })
+	harness.WaitUntil(t, "all goroutines have ended", func() bool { return runtime.NumGoroutine() <= before })
 }
 
 // fakeTest is a test that can fail without failing the real one.

@@ -16,13 +16,13 @@ import (
 func Synctest(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	t.Setenv("MIDGE_SYNCTEST", "1") // Setenv is the testing package's way to exclude t.Parallel
-	emptyPools()
-	defer emptyPools()
+	clearSyncPools()
+	defer clearSyncPools()
 	synctest.Test(t, f)
 }
 
-// emptyPools empties every sync.Pool. An idle item survives one garbage collection, but not two.
-func emptyPools() {
+// clearSyncPools empties every sync.Pool. An idle item survives one garbage collection, but not two.
+func clearSyncPools() {
 	runtime.GC()
 	runtime.GC()
 }

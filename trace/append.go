@@ -29,7 +29,7 @@ func (r *Recorder) Append(dst []byte, s *Server, seq uint64, now time.Time) []by
 		dst = r.appendEvent(dst, &r.events[i], start)
 	}
 	dst = append(dst, ']')
-	if r.midgeFieldValue(s) {
+	if r.identifiesAsMidge(s) {
 		dst = append(dst, `,"midge":true`...)
 	}
 	if r.export != nil {
@@ -38,9 +38,9 @@ func (r *Recorder) Append(dst []byte, s *Server, seq uint64, now time.Time) []by
 	return append(dst, '}')
 }
 
-// midgeFieldValue returns the value of [Message.Midge]. The value is false for an opaque domain, which has an empty
-// server id.
-func (r *Recorder) midgeFieldValue(s *Server) bool { return r.headers.Detail && s.ID != "" }
+// identifiesAsMidge returns the value of [Message.Midge], which identifies the server as midge if the traced message asked
+// for details. It is false if s has no id, which means that s stands for a tracing domain that hides its servers.
+func (r *Recorder) identifiesAsMidge(s *Server) bool { return r.headers.Detail && s.ID != "" }
 
 // appendRequest appends the members of the JSON object "request", which describes the traced message. [T-20]
 func (r *Recorder) appendRequest(dst []byte) []byte {
@@ -114,8 +114,8 @@ func (r *Recorder) appendEvent(dst []byte, e *event, start time.Time) []byte {
 		dst = appendConn(dst, e)
 		dst = appendString(append(dst, `,"acc":`...), e.account)
 		dst = appendString(append(dst, `,"subj":`...), e.subject)
-		dst = appendOptional(dst, `,"fault":`, r.fault)
-		dst = appendOptional(dst, `,"error":`, e.errorText)
+		dst = appendStringIfSet(dst, `,"fault":`, r.fault)
+		dst = appendStringIfSet(dst, `,"error":`, e.errorText)
 	case mappingEvent:
 		dst = appendEventTime(append(dst, `{"type":"sm","ts":"`...), start.Add(e.sinceIngress))
 		dst = appendString(append(dst, `,"to":`...), e.to)
@@ -133,22 +133,22 @@ func (r *Recorder) appendEvent(dst []byte, e *event, start time.Time) []byte {
 	case egressEvent:
 		dst = appendEgress(dst, e, start)
 	}
-	return append(e.mqtt.appendMember(dst), '}')
+	return append(e.mqtt.appendJSONField(dst), '}')
 }
 
 func appendEgress(dst []byte, e *event, start time.Time) []byte {
 	dst = appendEventTime(append(dst, `{"type":"eg","ts":"`...), start.Add(e.sinceIngress))
 	dst = appendConn(dst, e)
-	dst = appendOptional(dst, `,"hop":`, e.hop)
-	dst = appendOptional(dst, `,"acc":`, e.account)
-	dst = appendOptional(dst, `,"sub":`, e.subject)
-	dst = appendOptional(dst, `,"queue":`, e.queue)
-	return appendOptional(dst, `,"error":`, e.errorText)
+	dst = appendStringIfSet(dst, `,"hop":`, e.hop)
+	dst = appendStringIfSet(dst, `,"acc":`, e.account)
+	dst = appendStringIfSet(dst, `,"sub":`, e.subject)
+	dst = appendStringIfSet(dst, `,"queue":`, e.queue)
+	return appendStringIfSet(dst, `,"error":`, e.errorText)
 }
 
 // appendConn appends the JSON members that identify the connection of an ingress or egress event.
 func appendConn(dst []byte, e *event) []byte {
 	dst = strconv.AppendInt(append(dst, `,"kind":`...), int64(e.connKind), 10)
 	dst = strconv.AppendUint(append(dst, `,"cid":`...), e.cid, 10)
-	return appendOptional(dst, `,"name":`, e.name)
+	return appendStringIfSet(dst, `,"name":`, e.name)
 }

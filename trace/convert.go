@@ -10,7 +10,7 @@ func (r *Recorder) Message(s *Server) *Message {
 		Server:  s.Info(),
 		Request: Request{Header: r.headers.toMap(), Size: r.size},
 		Hops:    r.hops,
-		Midge:   r.midgeFieldValue(s),
+		Midge:   r.identifiesAsMidge(s),
 		Events:  make([]Event, len(r.events)),
 	}
 	for i := range r.events {
@@ -18,7 +18,7 @@ func (r *Recorder) Message(s *Server) *Message {
 	}
 	m.Events[0].Fault = r.fault
 	if r.export != nil {
-		m.Span = string(r.export.appendContext(nil))
+		m.Span = string(r.export.appendSpanContext(nil))
 	}
 	return m
 }
@@ -64,7 +64,7 @@ func (e *event) toEvent(start time.Time) Event {
 	case egressEvent:
 		read.Subscription = e.subject
 	case jetStreamEvent:
-		out := e.stream.result(e.sinceIngress)
+		out := e.stream.outcomeOrDefault(e.sinceIngress)
 		read.Time, read.Name, read.Stream = start.Add(out.sinceIngress), "", e.name
 		read.StoredSubject, read.NoInterest, read.Error = out.Subject, out.NoInterest, out.Error
 		read.StreamDetail = out.StreamDetail
@@ -77,7 +77,7 @@ func (r *Recorder) Memory() int {
 	const recorderBytes, eventBytes = 512, 256
 	n := recorderBytes + len(r.headers.block) + len(r.ingress.Subject) + len(r.events)*eventBytes
 	for i := range r.events {
-		n += r.events[i].mqtt.memory()
+		n += r.events[i].mqtt.memoryBytes()
 	}
 	return n
 }

@@ -36,7 +36,7 @@ func (r *Recorder) AppendCut(dst []byte, s *Server, seq uint64, now time.Time, l
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(r.truncationRank(a), r.truncationRank(b)) })
 	kept, start := 0, r.start.Local()
 	for _, i := range order {
-		scratch = r.appendEvent(scratch[:0], new(r.events[i].shortenMQTT()), start)
+		scratch = r.appendEvent(scratch[:0], new(r.events[i].withTruncatedMQTTFields()), start)
 		if space -= len(scratch) + len(","); space < 0 {
 			if r.truncationRank(i) == rankRequired {
 				return dst, false
@@ -47,7 +47,7 @@ func (r *Recorder) AppendCut(dst []byte, s *Server, seq uint64, now time.Time, l
 	}
 	slices.Sort(order[:kept])
 	for _, i := range order[:kept] {
-		cut.events = append(cut.events, r.events[i].shortenMQTT())
+		cut.events = append(cut.events, r.events[i].withTruncatedMQTTFields())
 	}
 
 	dst = cut.Append(dst, s, seq, now)

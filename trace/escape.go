@@ -59,8 +59,8 @@ var needsNoEscape = func() (t [256]bool) {
 	return t
 }()
 
-// appendOptional appends label, followed by s as a JSON string. It appends nothing if s is empty.
-func appendOptional(dst []byte, label, s string) []byte {
+// appendStringIfSet appends label, followed by s as a JSON string. It appends nothing if s is empty.
+func appendStringIfSet(dst []byte, label, s string) []byte {
 	if s == "" {
 		return dst
 	}

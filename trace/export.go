@@ -108,11 +108,11 @@ func (r *Recorder) Export() *Export { return r.export }
 
 // appendSpan appends the JSON member "span", which identifies the server's own span. [O-22]
 func (e *Export) appendSpan(dst []byte) []byte {
-	return append(e.appendContext(append(dst, `,"span":"`...)), '"')
+	return append(e.appendSpanContext(append(dst, `,"span":"`...)), '"')
 }
 
-// appendContext appends the server's own span as "<trace id>-<span id>-<flags>".
-func (e *Export) appendContext(dst []byte) []byte {
+// appendSpanContext appends the server's own span as "<trace id>-<span id>-<flags>".
+func (e *Export) appendSpanContext(dst []byte) []byte {
 	dst = hex.AppendEncode(dst, e.Span.TraceID[:])
 	dst = hex.AppendEncode(append(dst, '-'), e.Span.SpanID[:])
 	return hex.AppendEncode(append(dst, '-'), []byte{e.Span.Flags})

@@ -53,9 +53,9 @@ type timedOutcome struct {
 	sinceIngress time.Duration
 }
 
-// result returns the stream's decision and its time. If the stream has not decided yet, it returns an empty outcome
+// outcomeOrDefault returns the stream's decision and its time. If the stream has not decided yet, it returns an empty outcome
 // with defaultTime as its time.
-func (e *JetStreamEvent) result(defaultTime time.Duration) timedOutcome {
+func (e *JetStreamEvent) outcomeOrDefault(defaultTime time.Duration) timedOutcome {
 	if o := e.outcome.Load(); o != nil {
 		return *o
 	}
@@ -68,18 +68,18 @@ func (e *JetStreamEvent) Complete(o Outcome) {
 }
 
 // Outcome returns the stream's decision, or the zero Outcome if the stream has not decided yet.
-func (e *JetStreamEvent) Outcome() Outcome { return e.result(0).Outcome }
+func (e *JetStreamEvent) Outcome() Outcome { return e.outcomeOrDefault(0).Outcome }
 
 // appendJetStream appends a JetStream event as JSON, without the closing brace.
 func appendJetStream(dst []byte, e *event, start time.Time, detail bool) []byte {
-	out := e.stream.result(e.sinceIngress)
+	out := e.stream.outcomeOrDefault(e.sinceIngress)
 	dst = appendEventTime(append(dst, `{"type":"js","ts":"`...), start.Add(out.sinceIngress))
 	dst = appendString(append(dst, `,"stream":`...), e.name)
-	dst = appendOptional(dst, `,"subject":`, out.Subject)
+	dst = appendStringIfSet(dst, `,"subject":`, out.Subject)
 	if out.NoInterest {
 		dst = append(dst, `,"nointerest":true`...)
 	}
-	dst = appendOptional(dst, `,"error":`, out.Error)
+	dst = appendStringIfSet(dst, `,"error":`, out.Error)
 	if detail {
 		dst = out.appendJSON(dst)
 	}
@@ -119,17 +119,17 @@ func (d *StreamDetail) appendJSON(dst []byte) []byte {
 	if d.Duplicate {
 		dst = append(dst, `,"duplicate":true`...)
 	}
-	dst = appendWait(dst, `,"wait_turn":`, d.TurnWait)
-	dst = appendWait(dst, `,"wait_disk":`, d.DiskWait)
-	dst = appendWait(dst, `,"wait_majority":`, d.MajorityWait)
+	dst = appendDurationIfSet(dst, `,"wait_turn":`, d.TurnWait)
+	dst = appendDurationIfSet(dst, `,"wait_disk":`, d.DiskWait)
+	dst = appendDurationIfSet(dst, `,"wait_majority":`, d.MajorityWait)
 	if d.Replicas != "" {
 		dst = d.Replicas.appendJSON(append(dst, `,"replicas":`...))
 	}
 	return dst
 }
 
-// appendWait appends key followed by d in nanoseconds, or nothing if d is 0.
-func appendWait(dst []byte, key string, d time.Duration) []byte {
+// appendDurationIfSet appends key followed by d in nanoseconds, or nothing if d is 0.
+func appendDurationIfSet(dst []byte, key string, d time.Duration) []byte {
 	if d == 0 {
 		return dst
 	}

@@ -51,8 +51,8 @@ func (m *MQTT) Stores() (names []string) {
 // IngressMQTT returns the value passed to SetIngressMQTT, or nil.
 func (r *Recorder) IngressMQTT() *MQTT { return r.events[0].mqtt }
 
-// memory returns the approximate number of bytes of memory that m uses. m may be nil.
-func (m *MQTT) memory() int {
+// memoryBytes returns the approximate number of bytes of memory that m uses. m may be nil.
+func (m *MQTT) memoryBytes() int {
 	const structBytes = 64
 	if m == nil {
 		return 0
@@ -64,8 +64,8 @@ func (m *MQTT) memory() int {
 // otherwise leave no space for other events.
 const maxCutMQTTBytes = 256
 
-// shortenMQTT returns a copy of e whose MQTT client ID and topic, if it has them, are cut off after maxCutMQTTBytes.
-func (e *event) shortenMQTT() event {
+// withTruncatedMQTTFields returns a copy of e whose MQTT client ID and topic, if it has them, are cut off after maxCutMQTTBytes.
+func (e *event) withTruncatedMQTTFields() event {
 	shorten := func(s string) string {
 		if len(s) <= maxCutMQTTBytes {
 			return s
@@ -80,8 +80,8 @@ func (e *event) shortenMQTT() event {
 	return short
 }
 
-// SetIngressMQTT records that the message came from an MQTT client. The holder of a reference to the recorder may still
-// change detail.
+// SetIngressMQTT records that the message came from an MQTT client. The caller may modify *detail for as long as it holds
+// a reference to the recorder.
 func (r *Recorder) SetIngressMQTT(detail *MQTT) {
 	r.events[0].mqtt = detail
 	if r.watch != nil {
@@ -89,8 +89,8 @@ func (r *Recorder) SetIngressMQTT(detail *MQTT) {
 	}
 }
 
-// appendMember appends the JSON member "mqtt", unless m is nil.
-func (m *MQTT) appendMember(dst []byte) []byte {
+// appendJSONField appends the JSON member "mqtt", unless m is nil.
+func (m *MQTT) appendJSONField(dst []byte) []byte {
 	if m == nil {
 		return dst
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// SetView sets the view that the tracing domain has decided on for the message. [D-1]
+// SetView sets how much this message's trace may reveal about the servers of the tracing domain. [D-1]
 func (r *Recorder) SetView(v View) { r.view = v }
 
 // View returns the value passed to SetView, or ViewFull.

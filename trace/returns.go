@@ -52,7 +52,7 @@ func (r *Returns) Seal() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.sealed = true
-	return r.complete()
+	return r.allHopsReturned()
 }
 
 // Returned records the arrival of a trace message from another server, and reports whether it was the last one
@@ -77,10 +77,10 @@ func (r *Returns) Returned(body []byte) bool {
 			r.setHopFlag(e.Hop, hopExpected)
 		}
 	}
-	return r.complete()
+	return r.allHopsReturned()
 }
 
-func (r *Returns) complete() bool { return r.sealed && r.outstanding == 0 && !r.overflowed }
+func (r *Returns) allHopsReturned() bool { return r.sealed && r.outstanding == 0 && !r.overflowed }
 
 // setHopFlag sets a flag in the state of a hop id, and updates the number of outstanding trace messages.
 func (r *Returns) setHopFlag(hop string, as hopState) {

@@ -71,16 +71,16 @@ func Wanted(hdr []byte, external bool) bool {
 		if at == 0 || hdr[at-1]|0x20 != 't' {
 			continue
 		}
-		if bytes.HasSuffix(hdr[:at], destBytes) || hasTraceparentSuffix(hdr[:at]) && isSampledValue(hdr[at+1:]) {
+		if bytes.HasSuffix(hdr[:at], destBytes) || hasTraceparentSuffix(hdr[:at]) && startsWithSampledTraceparent(hdr[at+1:]) {
 			return true
 		}
 	}
 }
 
-// isSampledValue reports whether a traceparent header requests tracing. The rest argument is the header block after
+// startsWithSampledTraceparent reports whether a traceparent header requests tracing. The rest argument is the header block after
 // that header's colon. Most traceparent headers do not request tracing, and such messages need no work beyond this
 // check. [O-35]
-func isSampledValue(rest []byte) bool {
+func startsWithSampledTraceparent(rest []byte) bool {
 	end := bytes.IndexByte(rest, '\r') // end of the line, unless the line is malformed
 	if end < 0 {
 		return false

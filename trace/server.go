@@ -35,7 +35,7 @@ type Server struct {
 // AppendJSON appends the "server" JSON object that identifies this server in trace messages and in the other messages
 // that the server itself publishes. seq is a sequence number shared by all of these messages. [trace.md 4]
 func (s *Server) AppendJSON(dst []byte, seq uint64, now time.Time) []byte {
-	s.once.Do(s.encode)
+	s.once.Do(s.cacheJSONPrefix)
 	dst = append(dst, s.jsonPrefix...)
 	if s.opaque {
 		seq = 0
@@ -46,13 +46,13 @@ func (s *Server) AppendJSON(dst []byte, seq uint64, now time.Time) []byte {
 	return append(dst, `"}`...)
 }
 
-// encode caches the constant prefix of the server's JSON object: everything before the value of "seq".
-func (s *Server) encode() {
+// cacheJSONPrefix caches the constant prefix of the server's JSON object: everything before the value of "seq".
+func (s *Server) cacheJSONPrefix() {
 	b := appendString([]byte(`{"name":`), s.Name)
 	b = appendString(append(b, `,"host":`...), s.Host)
 	b = appendString(append(b, `,"id":`...), s.ID)
-	b = appendOptional(b, `,"cluster":`, s.Cluster)
-	b = appendOptional(b, `,"domain":`, s.Domain)
+	b = appendStringIfSet(b, `,"cluster":`, s.Cluster)
+	b = appendStringIfSet(b, `,"domain":`, s.Domain)
 	b = appendString(append(b, `,"ver":`...), s.Version)
 	if len(s.Tags) > 0 {
 		b = appendStrings(append(b, `,"tags":`...), s.Tags)

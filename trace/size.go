@@ -70,7 +70,7 @@ func (m *Message) Memory() int {
 	for i := range m.Events {
 		e := &m.Events[i]
 		n += size(string(e.Type), e.Name, e.Account, e.From, e.To, e.Subject, e.Stream, e.StoredSubject, e.Hop, e.Subscription, e.Queue, e.Error, string(e.Replicas))
-		n += e.MQTT.memory()
+		n += e.MQTT.memoryBytes()
 	}
 	return n
 }

@@ -59,8 +59,8 @@ func (r *Recorder) Watch() *Recorder {
 	return r.watch
 }
 
-// Requested reports whether the message's own headers asked for the trace. It returns false for a nil Recorder, and for
-// that of a watch, which must not change the message or what happens to it. [D-21]
+// Requested reports whether the message's own headers asked for the trace. It returns false if r is nil or belongs to a
+// watch. A watch only observes a message, and must not affect its content or delivery. [D-21]
 func (r *Recorder) Requested() bool { return r != nil && r.watch != r }
 
 // Summary describes the outcome of a message on one server.
@@ -84,7 +84,7 @@ func (r *Recorder) Summarize() Summary {
 		at, received := e.sinceIngress, e.typ == egressEvent && e.connKind == Client && e.errorText == ""
 		if e.typ == jetStreamEvent {
 			s.Streams = append(s.Streams, e.name)
-			out := e.stream.result(at)
+			out := e.stream.outcomeOrDefault(at)
 			at, received = out.sinceIngress, out.Deferred || out.Error == "" && !out.NoInterest
 			if out.Drop != "" && !slices.Contains(s.StreamDrops, out.Drop) {
 				s.StreamDrops = append(s.StreamDrops, out.Drop)

@@ -82,7 +82,7 @@ func (p *program) auditInterest(f *auditFlags) error {
 		return err
 	}
 	if len(r.Differences) > 0 {
-		return exitError(1)
+		return silentExitError(1)
 	}
 	return nil
 }

@@ -95,7 +95,7 @@ func (p *program) checkConfigFile(file string) error {
 	fmt.Fprint(p.stderr, e.text.String())
 	if e.numErrorsAndWarnings > 0 {
 		fmt.Fprintf(p.stderr, "%s: %s\n", file, formatCount(e.numErrorsAndWarnings, "problem"))
-		return exitError(1)
+		return silentExitError(1)
 	}
 	fmt.Fprintf(p.stdout, "%s: valid (%s)\n", file, report.Digest)
 	return nil
@@ -129,7 +129,7 @@ func (e *problemFormatter) addProblem(severity string, problem conf.Problem) {
 		}
 		margin := strconv.Itoa(problem.Pos.Line)
 		fmt.Fprintf(&e.text, "  %s | %s\n", margin, line)
-		if mark := underline(line, problem.Pos); mark != "" {
+		if mark := caretUnderline(line, problem.Pos); mark != "" {
 			fmt.Fprintf(&e.text, "  %s | %s\n", strings.Repeat(" ", len(margin)), mark)
 		}
 	}
@@ -152,7 +152,7 @@ func (e *problemFormatter) sourceLine(at conf.Pos) (string, bool) {
 	}
 	lines, ok := e.lines[at.File]
 	if !ok {
-		if text, err := textfile.ReadLenient(at.File); err == nil {
+		if text, err := textfile.ReadAnyEncoding(at.File); err == nil {
 			lines = strings.Split(redact.Config(string(text)), "\n")
 		}
 		e.lines[at.File] = lines
@@ -163,9 +163,9 @@ func (e *problemFormatter) sourceLine(at conf.Pos) (string, bool) {
 	return strings.TrimRight(lines[at.Line-1], "\r"), true
 }
 
-// underline returns a line of carets that underlines the word at the given position in line. Tabs before the word are
+// caretUnderline returns a line of carets that underlines the word at the given position in line. Tabs before the word are
 // kept as tabs, so that the carets line up with the word.
-func underline(line string, at conf.Pos) string {
+func caretUnderline(line string, at conf.Pos) string {
 	column, ok := offsetInLine(line, at)
 	if !ok {
 		return ""
@@ -238,6 +238,8 @@ var remedies = []struct{ text, remedy string }{
 	{"should be converted to a duration", `write the unit too, in quotes, such as "5s" or "2m"`},
 	{"no such file or directory", "check the path; that of an include is relative to the file it is in"},
 	{"interface conversion", "the option needs a value of another type; write numbers, true and false without quotes"},
+	{"Expected a map value terminator", "two entries on one line need a comma between them, and a { is closed by a }"},
+	{"Expected an array value terminator", "two values on one line need a comma between them, and a [ is closed by a ]"},
 	{"to end with a new line", "two entries on one line need a comma between them"},
 }
 

@@ -133,7 +133,7 @@ func FuzzUnderline(f *testing.F) {
 	f.Add("\tport: 4222", 2, 2)
 	f.Add("prot: 1", 1, 0)
 	f.Fuzz(func(t *testing.T, line string, lineNumber, column int) {
-		mark := underline(line, conf.Pos{Line: lineNumber, Col: column})
+		mark := caretUnderline(line, conf.Pos{Line: lineNumber, Col: column})
 		if mark != "" && !strings.HasSuffix(mark, "^") {
 			t.Errorf("mark %q for %q", mark, line)
 		}

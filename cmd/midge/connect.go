@@ -23,8 +23,8 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// connectFlags are the flags that configure a command's client connection to a NATS server. They have the names that
-// the nats command uses. A flag overrides an environment variable, and both override a context.
+// connectFlags are the flags that configure a command's client connection to a NATS server. They have the same names as
+// in the nats CLI. A flag overrides an environment variable, and both override a saved nats CLI context.
 type connectFlags struct {
 	server, user, password, token string
 	creds, nkey                   string // file names
@@ -76,8 +76,8 @@ func (c *connectFlags) register(flags *pflag.FlagSet, getenv func(string) string
 	flags.StringVar(&c.inboxPrefix, "inbox-prefix", "", "`subject` below which responses and traces are received (default _INBOX)")
 }
 
-// applyTimeoutVariable makes NATS_TIMEOUT the default of --timeout, for a command that has the connection flags.
-func (p *program) applyTimeoutVariable(c *cobra.Command) error {
+// applyTimeoutFromEnv makes NATS_TIMEOUT the default of --timeout, for a command that has the connection flags.
+func (p *program) applyTimeoutFromEnv(c *cobra.Command) error {
 	value, f := p.getenv("NATS_TIMEOUT"), c.Flags().Lookup("timeout")
 	if value == "" || f == nil || f.Changed || c.Flags().Lookup("context") == nil {
 		return nil
@@ -88,9 +88,9 @@ func (p *program) applyTimeoutVariable(c *cobra.Command) error {
 	return nil
 }
 
-// checkDurations rejects negative durations and a zero --timeout, for a command that has the connection flags. It skips
+// checkDurationFlags rejects negative durations and a zero --timeout, for a command that has the connection flags. It skips
 // midge trace export, which checks its own flags and has a different exit status for bad ones.
-func checkDurations(c *cobra.Command) (err error) {
+func checkDurationFlags(c *cobra.Command) (err error) {
 	flags := c.Flags()
 	if flags.Lookup("context") == nil || c.Name() == "export" {
 		return nil
@@ -107,10 +107,10 @@ func checkDurations(c *cobra.Command) (err error) {
 	return err
 }
 
-// resolve fills in unset settings from the nats CLI context. If credentials were given as flags, it first discards keys
+// mergeSettingSources fills in unset settings from the nats CLI context. If credentials were given as flags, it first discards keys
 // that came from environment variables, because the server would use those keys instead. The exception is a credentials
 // file combined with a password or token: an auth callout in operator mode needs both.
-func (c *connectFlags) resolve() error {
+func (c *connectFlags) mergeSettingSources() error {
 	if c.loaded != nil {
 		return nil
 	}
@@ -208,7 +208,7 @@ func readCAFile(file string) (*x509.CertPool, error) {
 // connect connects to the server that the flags specify, with the given client name. The caller must close the
 // connection.
 func (c *connectFlags) connect(name string, timeout time.Duration, more ...nats.Option) (*nats.Conn, error) {
-	if err := c.resolve(); err != nil {
+	if err := c.mergeSettingSources(); err != nil {
 		return nil, err
 	}
 	c.server = cmp.Or(c.server, nats.DefaultURL)
@@ -237,8 +237,8 @@ func (c *connectFlags) connect(name string, timeout time.Duration, more ...nats.
 	return nc, nil
 }
 
-// addAdvice wraps the error of a failed connection attempt, adding advice for the common causes.
-// certRequested says whether the server asked for a client certificate.
+// addAdvice wraps the error of a failed connection attempt, adding advice for the common causes. certRequested reports
+// whether the server asked for a client certificate.
 func (c *connectFlags) addAdvice(err error, certRequested bool) error {
 	// A URL parse error quotes the whole URL, including the password, so it is replaced.
 	if _, ok := errors.AsType[*url.Error](err); ok {

@@ -11,8 +11,9 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// detectCertificateRequest returns an option that sets requested when the server asks for a client certificate. The
-// connection's error does not reliably tell: in TLS 1.3, a rejected client may see only a closed socket.
+// detectCertificateRequest returns an option that stores true in *requested when the server asks for a client
+// certificate. The connection error does not reliably show that a certificate was needed: in TLS 1.3, a rejected client
+// may see only a closed socket.
 func (c *connectFlags) detectCertificateRequest(requested *atomic.Bool) nats.Option {
 	return func(o *nats.Options) error {
 		if !o.Secure && firstURL(c.server).Scheme == "ws" {

@@ -41,8 +41,9 @@ type natsContext struct {
 	WindowsCertStore string `json:"windows_cert_store"`
 }
 
-// applyContext fills the settings that no flag or variable has set from the named context, or else from the selected
-// one. It does nothing for connectFlags that were not registered on a command, such as those of the demo.
+// applyContext fills in unset connection settings from a nats CLI context: the one that the user named, or else the CLI's
+// currently selected context. It does nothing for connectFlags that were not registered on a command, such as those of
+// the demo.
 func (c *connectFlags) applyContext() error {
 	if c.getenv == nil || c.noContext {
 		return nil
@@ -78,13 +79,13 @@ func (c *connectFlags) natsConfigDir() string {
 	if dir := c.getenv("XDG_CONFIG_HOME"); dir != "" {
 		return filepath.Join(dir, "nats")
 	}
-	if home := c.home(); home != "" {
+	if home := c.homeDir(); home != "" {
 		return filepath.Join(home, ".config", "nats")
 	}
 	return ""
 }
 
-func (c *connectFlags) home() string { return cmp.Or(c.getenv("HOME"), c.getenv("USERPROFILE")) }
+func (c *connectFlags) homeDir() string { return cmp.Or(c.getenv("HOME"), c.getenv("USERPROFILE")) }
 
 func (c *connectFlags) loadContext() error {
 	x, file := new(natsContext), c.context
@@ -133,7 +134,7 @@ func (c *connectFlags) loadContext() error {
 func (c *connectFlags) expandPath(path string) string {
 	path = os.Expand(path, c.getenv)
 	if rest, ok := strings.CutPrefix(path, "~"); ok {
-		return filepath.Join(c.home(), rest)
+		return filepath.Join(c.homeDir(), rest)
 	}
 	return path
 }

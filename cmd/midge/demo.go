@@ -135,8 +135,8 @@ type demoSystem struct {
 
 // demoFlags are the flags of midge demo.
 type demoFlags struct {
-	pages       pageFlags // --html and --svg
-	fault       string    // name of the demoFault to show; empty for the normal demo
+	pages       pageOutputFlags // --html and --svg
+	fault       string          // name of the demoFault to show; empty for the normal demo
 	keepRunning bool
 	opaque      bool   // show the message to an outsider and to an insider of a tracing domain
 	otlp        string // URL of an OpenTelemetry collector
@@ -187,7 +187,7 @@ func (p *program) demo(d *demoFlags) error {
 		if span, err = p.newDemoSpan(d.otlp); err != nil {
 			return fmt.Errorf("demo: %w", err)
 		}
-		f.header = append(f.header, span.header())
+		f.header = append(f.header, span.traceparentHeader())
 	}
 	s, err := startDemo(d.servers(), demoClients, d.otlp)
 	if s != nil {
@@ -217,7 +217,7 @@ func (p *program) demo(d *demoFlags) error {
 		}
 	}
 	fmt.Fprintf(p.stdout, "\nThe same with your own system:  midge trace SUBJECT --server nats://HOST:4222\n")
-	if d.hasTraffic() {
+	if d.hasBackgroundTraffic() {
 		stop, err := s.startTraffic()
 		defer stop()
 		if err != nil {

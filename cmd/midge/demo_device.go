@@ -15,7 +15,7 @@ import (
 var demoDevice = demoClient{server: "EDGE", user: "shop", name: "label-printer", subject: "orders/+/new"}
 
 // connectDevice connects demoDevice and subscribes it with QoS 0. The device sends only two packets of MQTT 3.1.1, which
-// does not justify linking a client library into midge. It ends when its server closes the connection.
+// does not justify linking a client library into midge. The device runs until its server closes the connection.
 func (s *demoSystem) connectDevice() error {
 	const (
 		connect, connack, subscribe, suback = 0x10, 0x20, 0x82, 0x90 // the first byte of each packet
@@ -40,7 +40,7 @@ func (s *demoSystem) connectDevice() error {
 		return err
 	}
 	if err := exchangeBytes(nc, request, want); err != nil {
-		_ = nc.Close() // the first error says more
+		_ = nc.Close() // report the earlier error instead
 		return err
 	}
 	s.goroutines.Go("demo device", func() {

@@ -40,8 +40,10 @@ func (p *program) newDemoSpan(url string) (*demoSpan, error) {
 	}, nil
 }
 
-// header returns the traceparent header line that makes this span the parent of the demo message's trace.
-func (d *demoSpan) header() string { return fmt.Sprintf("traceparent: 00-%v-%v-01", d.traceID, d.id) }
+// traceparentHeader returns the traceparent header line that makes this span the parent of the demo message's trace.
+func (d *demoSpan) traceparentHeader() string {
+	return fmt.Sprintf("traceparent: 00-%v-%v-01", d.traceID, d.id)
+}
 
 // sendDemoSpan sends the publisher's span to the collector and prints the trace ID. The span's timestamp is the time at
 // which the message was published. sendDemoSpan returns an error if the collector does not accept the span.
@@ -65,7 +67,7 @@ func (p *program) sendDemoSpan(d *demoSpan, published time.Time) error {
 		}}}},
 	}, nil)
 	d.sender.Close(demoTimeout)
-	if d.sender.Count(otlp.Sent) == 0 {
+	if d.sender.SpanCount(otlp.Sent) == 0 {
 		return remedy.With(fmt.Errorf("demo: %s", *d.warning), "is a collector running there? docs/tutorial/otel.md has one in two commands")
 	}
 	fmt.Fprintf(p.stdout, "\nThe collector accepted the spans: look for the trace %v\n", d.traceID)

@@ -24,7 +24,7 @@ type demoPublisher struct {
 	traceparent                 bool // the client behaves as if it used OpenTelemetry
 }
 
-// demoPublishers give each view of the live page something to show. The messages of the last two are dropped.
+// demoPublishers generate traffic for each view of the web UI. The last two publish messages that get dropped.
 var demoPublishers = []demoPublisher{
 	{"EAST-1", "shop", "webshop", "orders.new", 24, 300, false},
 	{"WEST-2", "shop", "courier", "orders.shipped", 16, 120, false},
@@ -42,11 +42,12 @@ const (
 	demoSetupTimeout  = 30 * time.Second       // includes the election of a leader
 )
 
-// hasTraffic reports whether the demo has background traffic. With --fault it has none, so that the fault stands out.
-func (d *demoFlags) hasTraffic() bool { return d.keepRunning && d.fault == "" }
+// hasBackgroundTraffic reports whether the demo has background traffic. With --fault it has none, so that the fault stands out.
+func (d *demoFlags) hasBackgroundTraffic() bool { return d.keepRunning && d.fault == "" }
 
-// servers returns the servers to start. With traffic, all servers of EAST have JetStream, SHOP has standing watches, and
-// BILLING has a trace destination. With --opaque, the clusters are a tracing domain.
+// servers returns the servers to start. If the demo has background traffic, all servers of the cluster EAST run
+// JetStream, the account SHOP has its messages sampled for tracing, and the account BILLING has a trace destination. With
+// --opaque, the clusters form one tracing domain.
 func (d *demoFlags) servers() (list []demoServer) {
 	for _, s := range demoServers {
 		list = append(list, demoServer{s.name, func(running map[string]*server.Server) string {
@@ -54,9 +55,9 @@ func (d *demoFlags) servers() (list []demoServer) {
 			if d.opaque && s.name == "EDGE" {
 				config = withoutDemoImports(config)
 			} else if d.opaque {
-				config, traceOptions = withDemoInsider(config), demoDomain
+				config, traceOptions = withDemoInsiderUser(config), demoDomain
 			}
-			if d.hasTraffic() {
+			if d.hasBackgroundTraffic() {
 				config = strings.Replace(config, "BILLING {", `BILLING { msg_trace: { dest: "traces" }`, 1)
 				if strings.HasPrefix(s.name, "EAST") {
 					config += fmt.Sprintf("\njetstream { store_dir: \"%s/%s\", cluster_size: 3 }", demoDirPlaceholder, s.name)
@@ -81,7 +82,7 @@ func (s *demoSystem) startTraffic() (stop func(), err error) {
 	done := make(chan struct{})
 	t := &demoTraffic{system: s, done: done}
 	stop = func() { close(done); t.goroutines.Wait() }
-	if err := t.startStreams(); err != nil {
+	if err := t.startStreamTraffic(); err != nil {
 		return stop, fmt.Errorf("streams: %w", err)
 	}
 	nc, err := t.connect("EAST-3", "shop", "dashboard", nats.InProcessServer(&stallingConn{server: s.servers["EAST-3"], done: done}))
@@ -146,8 +147,8 @@ func (t *demoTraffic) startPublisher(p demoPublisher, period time.Duration) erro
 	return nil
 }
 
-// startStreams adds a replicated stream with two consumers: one that keeps up, and one that works in batches.
-func (t *demoTraffic) startStreams() error {
+// startStreamTraffic adds a replicated stream with two consumers: one that keeps up, and one that works in batches.
+func (t *demoTraffic) startStreamTraffic() error {
 	nc, err := t.connect("EAST-1", "billing", "bookkeeper")
 	if err != nil {
 		return err

@@ -76,14 +76,14 @@ API's JSON. The API has no authentication: never use midge dev for real data.`,
 			if !c.Flags().Changed("seed") {
 				d.seed = uint64(rand.Uint32()) // small enough to be exact in any JSON parser
 			}
-			if err := d.completeAddresses(c.Flags(), d.inImage); err != nil {
+			if err := d.fillAddressDefaults(c.Flags(), d.inImage); err != nil {
 				return err
 			}
 			return d.run(p)
 		},
 	}
 	f := c.Flags()
-	d.registerAddresses(f)
+	d.registerAddressFlags(f)
 	f.StringVarP(&d.configFile, "config", "c", "", "configuration `file` for each server, with accounts and the like")
 	f.StringVar(&d.streamsFile, "streams", "", "JSON `file` with the streams, consumers and buckets to create first")
 	f.StringVar(&d.tlsDir, "tls", "", "require TLS, and write the certificates to this `directory`")
@@ -97,8 +97,8 @@ API's JSON. The API has no authentication: never use midge dev for real data.`,
 	return c
 }
 
-// startupParent is the id of the process that started this one. It is read early, because the id changes when the parent
-// ends.
+// startupParent is the PID of the parent process. It is read at startup, because os.Getppid returns a different PID once
+// the parent has exited.
 var startupParent = os.Getppid()
 
 // run runs the servers until a signal arrives or, with --exit-with-parent, the parent process ends.
@@ -126,7 +126,7 @@ func (d *devRunner) run(p *program) (err error) {
 	}
 	defer func() { err = errors.Join(err, sys.Close()) }()
 	ready := devReadyLine{Seed: d.seed, TLS: d.tlsFiles}
-	if ready.Servers, err = d.exposeServers(ctx, sys, &goroutines); err != nil {
+	if ready.Servers, err = d.exposeOnPublicAddresses(ctx, sys, &goroutines); err != nil {
 		return err
 	}
 	l, err := d.listen(d.controlPort)
@@ -153,7 +153,7 @@ func (d *devRunner) run(p *program) (err error) {
 func (d *devRunner) buildConfig(p *program) (c testbroker.Config, err error) {
 	c = testbroker.Config{
 		Servers: d.servers, ConfigFile: d.configFile, Seed: d.seed,
-		Configure: d.configureServer, Prepare: addCommandFeatures, Logger: newDevLoggers(p.stderr, d.verbose),
+		Configure: d.configureServer, Prepare: addTelemetryAndLivePage, Logger: newDevLoggers(p.stderr, d.verbose),
 	}
 	if c.ConfigFile == "" {
 		if c.ConfigFile, err = mountedConfigFile(filepath.SplitList(p.getenv(imageConfigsEnvVar))); err != nil {
@@ -161,7 +161,8 @@ func (d *devRunner) buildConfig(p *program) (c testbroker.Config, err error) {
 		}
 	}
 	if c.ConfigFile != "" {
-		// Each server reads the file at each start, so all but the first would find a pipe empty, and run without its users.
+		// Require a regular file, because each server reads it on every start. A pipe can be read only once, so later
+		// servers would get an empty configuration and run without authentication.
 		if info, err := os.Stat(c.ConfigFile); err == nil && !info.Mode().IsRegular() {
 			return c, fmt.Errorf("--config %s is not a regular file", c.ConfigFile)
 		}
@@ -185,8 +186,8 @@ func (d *devRunner) prepareTLS() (err error) {
 	if d.inImage {
 		keyMode = 0o644 // the tests on the host run as another user
 	}
-	hosts := append(netx.AllHosts(d.host), "localhost", "127.0.0.1", "::1", d.publicHost())
-	if d.tlsFiles, d.tlsConfig, err = devtls.Prepare(d.tlsDir, hosts, keyMode); err != nil {
+	hosts := append(netx.ExpandWildcardHost(d.host), "localhost", "127.0.0.1", "::1", d.publicHost())
+	if d.tlsFiles, d.tlsConfig, err = devtls.EnsureCertificates(d.tlsDir, hosts, keyMode); err != nil {
 		return fmt.Errorf("--tls: %w", err)
 	}
 	return nil
@@ -218,7 +219,7 @@ func (d *devRunner) printReady(p *program, r *devReadyLine) error {
 	if r.TLS != nil {
 		fmt.Fprintf(p.stderr, "CA         %s\n", r.TLS.CA)
 	}
-	// Test libraries wait for the last line, which an ordinary server logs too.
+	// Test libraries wait for "Server is ready", so print the same line as an ordinary server.
 	fmt.Fprintf(p.stderr, "control    %s\nseed       %d\nServer is ready\n", r.Control, r.Seed)
 	return nil
 }

@@ -31,7 +31,7 @@ type devAddresses struct {
 	port, httpPort, controlPort int
 }
 
-func (a *devAddresses) registerAddresses(f *pflag.FlagSet) {
+func (a *devAddresses) registerAddressFlags(f *pflag.FlagSet) {
 	f.IntVar(&a.servers, "servers", 1, "`number` of servers, which are named s1, s2 and so on")
 	f.StringVarP(&a.host, "addr", "a", "", "`host` to listen on (default 127.0.0.1; 0.0.0.0 in the container image)")
 	f.IntVarP(&a.port, "port", "p", conf.DefaultPort, "client `port` of s1; the other servers take the next ports; -1 for free ports")
@@ -40,13 +40,13 @@ func (a *devAddresses) registerAddresses(f *pflag.FlagSet) {
 	f.StringVar(&a.advertise, "advertise", "", "`host` at which clients are told to find the servers, with the same port numbers")
 }
 
-// completeAddresses fills in the defaults that depend on other flags, and checks the result.
-func (a *devAddresses) completeAddresses(f *pflag.FlagSet, inImage bool) error {
+// fillAddressDefaults fills in the defaults that depend on other flags, and checks the result.
+func (a *devAddresses) fillAddressDefaults(f *pflag.FlagSet, inImage bool) error {
 	host, httpPort, controlPort := "127.0.0.1", defaultMonitorPort, defaultControlPort
 	if inImage {
 		host = "0.0.0.0"
 	} else if f.Changed("port") {
-		// A user who chooses the client port may be running several instances.
+		// An explicit client port suggests that several instances are running, so avoid the fixed default ports.
 		httpPort, controlPort = server.RANDOM_PORT, server.RANDOM_PORT
 	}
 	a.host, a.port, a.controlPort = cmp.Or(a.host, host), cmp.Or(a.port, conf.DefaultPort), cmp.Or(a.controlPort, controlPort)
@@ -67,7 +67,8 @@ func (a *devAddresses) completeAddresses(f *pflag.FlagSet, inImage bool) error {
 	return nil
 }
 
-// nthPort returns the port of the server with the given index, if the first server's port is first.
+// nthPort returns the port of the server with the given index, counting up from the first server's port. The special
+// values 0 and -1 are returned unchanged.
 func nthPort(first, index int) int {
 	if first <= 0 {
 		return first
@@ -75,8 +76,8 @@ func nthPort(first, index int) int {
 	return first + index
 }
 
-// usesForwarders reports whether the public ports belong to forwarders (see package forward) and not to the servers. They
-// do if a cluster listens on all addresses, as in a container, and does not know at which address clients reach it.
+// usesForwarders reports whether TCP proxies (see package forward) listen on the public ports in place of the servers.
+// They are needed if a cluster listens on all interfaces, as in a container, and has no address to advertise to clients.
 func (a *devAddresses) usesForwarders() bool {
 	return a.servers > 1 && netx.IsWildcard(a.host) && a.advertise == ""
 }
@@ -93,7 +94,8 @@ func (a *devAddresses) setAddresses(index int, o *conf.Options) {
 		}
 		return
 	}
-	// The client and monitoring listeners stay on free loopback ports. The others get no forwarders.
+	// The client and monitoring listeners use free loopback ports behind the forwarders. The WebSocket, MQTT and leafnode
+	// listeners have no forwarders, so they default to the public host.
 	o.Cluster.NoAdvertise, o.LeafNode.NoAdvertise = true, true
 	if a.httpPort != 0 {
 		o.HTTPPort = server.RANDOM_PORT
@@ -114,8 +116,8 @@ func (a *devAddresses) publicAddress(l net.Listener) string {
 	return netx.JoinHostPort(a.publicHost(), l.Addr().(*net.TCPAddr).Port)
 }
 
-// exposeServers starts the forwarders if they are needed, and returns the servers' public addresses.
-func (a *devAddresses) exposeServers(ctx context.Context, sys *testbroker.System, goroutines *group.Group) (list []devServer, err error) {
+// exposeOnPublicAddresses starts the forwarders if they are needed, and returns the servers' public addresses.
+func (a *devAddresses) exposeOnPublicAddresses(ctx context.Context, sys *testbroker.System, goroutines *group.Group) (list []devServer, err error) {
 	var clientURLs, monitorURLs []string
 	for _, n := range sys.Nodes() {
 		clientURLs = append(clientURLs, n.URL())

@@ -103,7 +103,7 @@ func (p *program) controlCallCommand(d controlCall) *cobra.Command {
 		}
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
-		values, err := d.collectValues(c, args)
+		values, err := d.collectParamValues(c, args)
 		if err != nil {
 			return remedy.With(err, "for example: %s", strings.TrimSpace(c.Example))
 		}
@@ -116,8 +116,8 @@ func (p *program) controlCallCommand(d controlCall) *cobra.Command {
 	return c
 }
 
-// collectValues returns the parameters that the command line gives, by name.
-func (d controlCall) collectValues(c *cobra.Command, args []string) (map[string]string, error) {
+// collectParamValues returns the parameters that the command line gives, by name.
+func (d controlCall) collectParamValues(c *cobra.Command, args []string) (map[string]string, error) {
 	values := map[string]string{}
 	for _, param := range d.params {
 		switch {
@@ -196,7 +196,7 @@ func sendControlRequest(req *http.Request, out io.Writer) error {
 	if json.NewDecoder(io.LimitReader(resp.Body, maxErrorBytes)).Decode(&refusal) != nil || refusal.Error == "" {
 		return remedy.With(fmt.Errorf("%s responded with %s", req.URL.Host, resp.Status), advice)
 	}
-	return fmt.Errorf("%s", oneLine(refusal.Error))
+	return fmt.Errorf("%s", collapseWhitespace(refusal.Error))
 }
 
 // dialControl connects to the control port. It keeps trying for two seconds, because a script may have started midge dev

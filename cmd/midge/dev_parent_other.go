@@ -11,8 +11,8 @@ import (
 // instead, but does so as soon as the parent's thread ends, even if the process lives on.
 const parentPollInterval = 100 * time.Millisecond
 
-// waitForParentExit returns when the parent process, whose id is given, has ended. The system then gives this process
-// another parent.
+// waitForParentExit blocks until the parent process with the given PID has exited. It detects the exit by the change of
+// this process's parent PID.
 func waitForParentExit(parent int) {
 	for range time.Tick(parentPollInterval) {
 		if os.Getppid() != parent {

@@ -21,36 +21,36 @@ func requireOneArgument(c *cobra.Command, args []string) error {
 	return remedy.With(fmt.Errorf("%s takes one argument, not %d", c.CommandPath(), len(args)), "for example: %s", example)
 }
 
-// exitError is an error that carries only an exit status. A command returns it after printing its own error messages.
-type exitError int
+// silentExitError is an error that carries only an exit status. A command returns it after printing its own error messages.
+type silentExitError int
 
 // Error returns a text with just the exit status. The text is not meant to be shown to users.
-func (e exitError) Error() string {
+func (e silentExitError) Error() string {
 	return fmt.Sprintf("exit status %d", int(e))
 }
 
-// statusError is an error together with the status that the program exits with. The program prints the error before it
+// exitStatusError is an error together with the status that the program exits with. The program prints the error before it
 // exits.
-type statusError struct {
+type exitStatusError struct {
 	error
 	status int
 }
 
 // Unwrap returns the error without the status.
-func (e *statusError) Unwrap() error { return e.error }
+func (e *exitStatusError) Unwrap() error { return e.error }
 
-// withStatus wraps err so that the program exits with the given status instead of the default of 1.
-func withStatus(err error, status int) error { return &statusError{err, status} }
+// withExitStatus wraps err so that the program exits with the given status instead of the default of 1.
+func withExitStatus(err error, status int) error { return &exitStatusError{err, status} }
 
-// fail prints err as "midge: text", followed by any advice attached to it with package remedy, and returns the exit
+// reportError prints err as "midge: text", followed by any advice attached to it with package remedy, and returns the exit
 // status. [C-8]
-func (p *program) fail(err error) int {
-	var exit exitError
+func (p *program) reportError(err error) int {
+	var exit silentExitError
 	if errors.As(err, &exit) {
 		return int(exit)
 	}
 	status := 1
-	if own := (*statusError)(nil); errors.As(err, &own) {
+	if own := (*exitStatusError)(nil); errors.As(err, &own) {
 		status = own.status
 	}
 	fmt.Fprintf(p.stderr, "%s: %s\n", p.name, redact.Text(err.Error()))

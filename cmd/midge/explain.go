@@ -108,7 +108,7 @@ func (p *program) explain(f *explainFlags) error {
 		return fmt.Errorf("write the result: %w", err)
 	}
 	if a.Verdict == explain.NotDelivered {
-		return exitError(1)
+		return silentExitError(1)
 	}
 	return nil
 }
@@ -132,8 +132,9 @@ func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
 		return nil, err
 	}
 	defer nc.Close()
-	// A request that nobody receives would show up as a drop in the very account that is being traced. midge explain
-	// sends its request regardless, because an account may import the service.
+	// For midge trace, do not send the request from outside the system account: with no responder, it would count as a
+	// dropped message in the account being traced. midge explain does send it, because the account may import the
+	// service.
 	if f.forTrace && !nc.IsSystemAccount() {
 		return nil, remedy.With(errNotSystemUser,
 			"use --explain nats://USER:PASSWORD@HOST:PORT with such a user, or --explain FILE with the server's configuration")

@@ -81,7 +81,8 @@ NATS_URL and NATS_CONTEXT count only if no server is found here.`,
 func (h *healthcheck) checkLocalServer(ctx context.Context, p *program) error {
 	o, err := p.runningServerOptions(h.procDir)
 	if err != nil {
-		// The selected context is not used: it would make a local server that is down look healthy.
+		// Ignore the nats CLI's selected context. It may point to another server, which would pass the check even if the
+		// local server is down.
 		if h.connect.server != "" || h.connect.context != "" {
 			fmt.Fprintln(p.stderr, "checking the server that the environment names")
 			return h.ping(ctx, p.stdout)
@@ -133,7 +134,7 @@ func (h *healthcheck) checkHealthz(ctx context.Context, out io.Writer) error {
 		return fmt.Errorf("unhealthy: read response from %q: %w", target, err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("unhealthy: %q responded with %s: %s", target, resp.Status, oneLine(string(body)))
+		return fmt.Errorf("unhealthy: %q responded with %s: %s", target, resp.Status, collapseWhitespace(string(body)))
 	}
 	fmt.Fprintln(out, "ok")
 	return nil

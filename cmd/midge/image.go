@@ -48,7 +48,7 @@ func (p *program) addEnvAndImageFlags(values flagValues) error {
 	// Use the configuration file that the user has mounted into the container, unless --config names another file.
 	// Other flags do not change this: otherwise, adding a flag such as -js would start the server without the passwords
 	// in the mounted file.
-	if named, _ := values.text("config"); named == "" || hasContent(named, []byte(imageDefaultConfig)) {
+	if named, _ := values.text("config"); named == "" || fileContentEquals(named, []byte(imageDefaultConfig)) {
 		file, err := mountedConfigFile(files)
 		if err != nil {
 			return err
@@ -70,23 +70,23 @@ func (p *program) addEnvAndImageFlags(values flagValues) error {
 func mountedConfigFile(files []string) (string, error) {
 	mounted := slices.DeleteFunc(slices.Clone(files), func(file string) bool {
 		_, err := os.Lstat(file)
-		return errors.Is(err, fs.ErrNotExist) || hasContent(file, []byte(imageDefaultConfig))
+		return errors.Is(err, fs.ErrNotExist) || fileContentEquals(file, []byte(imageDefaultConfig))
 	})
 	if len(mounted) == 0 {
 		return "", nil
 	}
 	first, _ := os.ReadFile(mounted[0])
 	for _, other := range mounted[1:] {
-		if !hasContent(other, first) {
+		if !fileContentEquals(other, first) {
 			return "", remedy.With(fmt.Errorf("two configurations are mounted, %s and %s", mounted[0], other), "name the one to use with -c")
 		}
 	}
 	return mounted[0], nil
 }
 
-// hasContent reports whether file is a regular file with the given content. It never reads from a pipe, since that
+// fileContentEquals reports whether file is a regular file with the given content. It never reads from a pipe, since that
 // would consume the pipe's data.
-func hasContent(file string, content []byte) bool {
+func fileContentEquals(file string, content []byte) bool {
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
 		return false
 	}

@@ -89,7 +89,7 @@ func TestPageTracesForUserWithAllowList(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := tracepage.Conclude(report).Text; !strings.HasPrefix(got, want) {
+		if got := tracepage.Summarize(report).Text; !strings.HasPrefix(got, want) {
 			t.Errorf("%s: %q, want %q", subject, got, want)
 		}
 	}

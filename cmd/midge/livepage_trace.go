@@ -82,7 +82,7 @@ func (t pageTracer) trace(ctx context.Context, q livepage.TraceRequest) (*tracep
 		return nil, errHasSideEffects
 	}
 	if view != trace.ViewFull {
-		why = nil // the rules name the mappings, accounts and receivers that the view hides
+		why = nil // the explanation would reveal mappings, accounts and receivers that this user may not see
 	}
 	ctx, cancel := context.WithTimeout(ctx, pageTraceTimeout)
 	defer cancel()

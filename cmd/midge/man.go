@@ -21,7 +21,7 @@ func (p *program) manCommand() *cobra.Command {
 		Hidden:  true,
 		RunE: func(c *cobra.Command, args []string) error {
 			root := c.Root()
-			pages := map[string]string{"midge.1": p.manServerPage(root)}
+			pages := map[string]string{"midge.1": p.serverManPage(root)}
 			addManPages(pages, root)
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return fmt.Errorf("man pages: %w", err)
@@ -49,8 +49,8 @@ func addManPages(pages map[string]string, c *cobra.Command) {
 // manName returns the name of a command's page, such as midge-store-check.
 func manName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
 
-// manServerPage returns the man page midge(1), which it generates from serverFlags.
-func (p *program) manServerPage(root *cobra.Command) string {
+// serverManPage returns the man page midge(1), which it generates from serverFlags.
+func (p *program) serverManPage(root *cobra.Command) string {
 	var b strings.Builder
 	writeManHeader(&b, "midge", root.Short)
 	fmt.Fprintf(&b, ".SH SYNOPSIS\n.B midge\n[options]\n.br\n.B midge\n\\fIcommand\\fR [arguments]\n")

@@ -56,7 +56,7 @@ func subscribeDevice(t *testing.T, srv harness.Server, o harness.MQTTOptions, qo
 func leaveSession(t *testing.T, srv harness.Server, id, topic string, qos byte, filters ...string) {
 	t.Helper()
 	subscribeDevice(t, srv, harness.MQTTOptions{ID: id, Resume: true}, qos, filters...).Close()
-	harness.Until(t, "the session is offline", func() bool {
+	harness.WaitUntil(t, "the session is offline", func() bool {
 		out := explainOnServer(srv, "--as dev --topic "+topic)
 		return strings.Contains(out, fmt.Sprintf("offline MQTT session %q", id)) && !strings.Contains(out, fmt.Sprintf("MQTT client %q", id))
 	})

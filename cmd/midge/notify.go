@@ -17,10 +17,10 @@ func reloadingNotification(monotonicMicros int64) string {
 	return fmt.Sprintf("RELOADING=1\nMONOTONIC_USEC=%d", monotonicMicros)
 }
 
-// notify sends a state notification to the service manager (systemd). The socket argument is the value of
+// notifySystemd sends a state notification to the service manager (systemd). The socket argument is the value of
 // $NOTIFY_SOCKET; if it is empty, there is no service manager and notify does nothing. A socket name that starts with @
 // is in the abstract namespace, which package net supports.
-func notify(socket, state string) error {
+func notifySystemd(socket, state string) error {
 	if socket == "" {
 		return nil
 	}

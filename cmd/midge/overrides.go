@@ -142,7 +142,7 @@ func (v flagValues) overrideTLS(o *conf.Options) error {
 	if !given {
 		return nil
 	}
-	config, err := serverTLS(o)
+	config, err := buildTLSConfigFromFlags(o)
 	if err != nil {
 		return err
 	}
@@ -150,9 +150,9 @@ func (v flagValues) overrideTLS(o *conf.Options) error {
 	return nil
 }
 
-// serverTLS returns the TLS configuration that results from applying the -tls flags to the tls block of the
+// buildTLSConfigFromFlags returns the TLS configuration that results from applying the -tls flags to the tls block of the
 // configuration file. The block's other settings, such as pinned certificates and min_version, are kept.
-func serverTLS(o *conf.Options) (config *tls.Config, err error) {
+func buildTLSConfigFromFlags(o *conf.Options) (config *tls.Config, err error) {
 	if config = o.TLSConfig.Clone(); config == nil {
 		config = &tls.Config{MinVersion: tls.VersionTLS12}
 	}

@@ -163,7 +163,7 @@ func flagRow(name, variable, fallback, help string) string {
 
 var markdownEscapes = strings.NewReplacer("<", `\<`, "*", `\*`, "|", `\|`, "$", `\$`)
 
-func markdownCell(text string) string { return markdownEscapes.Replace(oneLine(text)) }
+func markdownCell(text string) string { return markdownEscapes.Replace(collapseWhitespace(text)) }
 
 // helpToMarkdown converts a help text to Markdown. A paragraph with indented lines is treated as a listing and keeps its layout.
 func helpToMarkdown(text string) string {

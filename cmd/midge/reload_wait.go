@@ -14,9 +14,10 @@ import (
 	"github.com/midge-nats/midge/internal/process"
 )
 
-// A signal has no response. So that "systemctl reload" can fail, --signal reload --wait listens on a Unix socket before
-// it sends SIGHUP, and the server writes the result of the reload to that socket. The result is a single word. The
-// reason for a refusal goes only to the log, because any user may create a socket in a shared temporary directory.
+// A signal cannot return a result, but "systemctl reload" needs to know whether the reload failed. Therefore --signal
+// reload --wait listens on a Unix socket before it sends SIGHUP, and the server writes the result of the reload to that
+// socket. The result is a single word. The reason for a refusal goes only to the log, because any user may create a
+// socket in a shared temporary directory.
 const (
 	reloadApplied = "applied"
 	reloadRefused = "refused"

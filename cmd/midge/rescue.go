@@ -77,12 +77,14 @@ type survivingReplica struct {
 }
 
 // stuckGroup describes a Raft group that may have lost its majority. It lists the surviving replicas, and the servers
-// that did not respond.
+// whose replicas are lost.
 type stuckGroup struct {
 	account, name  string             // the group's account, and its Raft group name
 	survivors      []survivingReplica // replicas that responded, most up-to-date first
-	missingServers []string
-	sinceLastSeen  time.Duration // time since the most recent contact with any of the missing servers
+	missingServers []string           // members whose servers did not respond
+	sinceLastSeen  time.Duration      // time since the most recent contact with any of the missing servers
+	emptyServers   []string           // members whose servers responded but have no replica, as after the loss of a disk
+	onlineServers  map[string]bool    // names of all servers that responded; shared by all groups
 }
 
 func (g *stuckGroup) String() string {
@@ -146,7 +148,7 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 // group.
 func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*stuckGroup, error) {
 	type key struct{ account, name string }
-	groups := make(map[key]*stuckGroup)
+	groups, online := make(map[key]*stuckGroup), make(map[string]bool)
 	err := gatherResponses(nc, "$SYS.REQ.SERVER.PING.RAFTZ", []byte(`{"all":true}`), f.timeout, f.maxResponseGap, func(data []byte) error {
 		var a struct {
 			Server struct{ Name, ID string } `json:"server"`
@@ -155,11 +157,12 @@ func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*stuckGroup, error) {
 		if err := json.Unmarshal(data, &a); err != nil {
 			return fmt.Errorf("response from a server: %w", err)
 		}
+		online[a.Server.Name] = true
 		for account, list := range a.Data {
 			for name, x := range list {
 				k := key{account, name}
 				if groups[k] == nil {
-					groups[k] = &stuckGroup{account: account, name: name}
+					groups[k] = &stuckGroup{account: account, name: name, onlineServers: online}
 				}
 				groups[k].survivors = append(groups[k].survivors, survivingReplica{a.Server.Name, a.Server.ID, x})
 			}
@@ -219,7 +222,7 @@ func (f *rescueFlags) selectStuckGroups(groups []*stuckGroup, streams []string) 
 			continue
 		}
 		found[stream] = true
-		if why := g.whyNoRescue(); why == "" {
+		if why := g.reasonToSkipRescue(); why == "" {
 			stuck = append(stuck, g)
 		} else if len(streams) > 0 {
 			return nil, remedy.With(fmt.Errorf("%s needs no rescue: %s", g, why), "nats stream info %s shows its replicas", stream)
@@ -247,9 +250,9 @@ func countLeaderless(groups []*stuckGroup) (n int) {
 	return n
 }
 
-// whyNoRescue returns the reason why the group needs no rescue, or "" if it needs one. As a side effect, it sorts the
-// surviving replicas, most up-to-date first. If a rescue is needed, it also records in g which servers are missing.
-func (g *stuckGroup) whyNoRescue() (why string) {
+// reasonToSkipRescue returns the reason why the group needs no rescue, or "" if it needs one. As a side effect, it sorts the
+// surviving replicas, most up-to-date first. If a rescue is needed, it also records in g which servers lack their replicas.
+func (g *stuckGroup) reasonToSkipRescue() (why string) {
 	slices.SortFunc(g.survivors, func(a, b survivingReplica) int {
 		whole := func(c survivingReplica) int {
 			if c.CatchingUp {
@@ -272,21 +275,26 @@ func (g *stuckGroup) whyNoRescue() (why string) {
 		if slices.ContainsFunc(g.survivors, func(c survivingReplica) bool { return c.ID == id }) {
 			continue
 		}
+		if g.onlineServers[peer.Name] {
+			g.emptyServers = append(g.emptyServers, peer.Name)
+			continue
+		}
 		g.missingServers = append(g.missingServers, peer.Name)
 		if seen, err := time.ParseDuration(peer.LastSeen); err == nil && (g.sinceLastSeen == 0 || seen < g.sinceLastSeen) {
 			g.sinceLastSeen = seen
 		}
 	}
 	slices.Sort(g.missingServers)
+	slices.Sort(g.emptyServers)
 	return ""
 }
 
 // printRescuePlan prints the rescue plan: the replica from which each group will continue, and which servers are
-// missing.
+// missing or have lost their data.
 func (p *program) printRescuePlan(stuck []*stuckGroup) {
-	var missing []string
+	var missing, empty []string
 	for _, g := range stuck {
-		missing = append(missing, g.missingServers...)
+		missing, empty = append(missing, g.missingServers...), append(empty, g.emptyServers...)
 		best := g.survivors[0]
 		fmt.Fprintf(p.stdout, "%s: %s continues from entry %d", g, best.server, best.LastIndex)
 		if best.LastIndex > best.Committed {
@@ -295,19 +303,35 @@ func (p *program) printRescuePlan(stuck []*stuckGroup) {
 		for _, c := range g.survivors[1:] {
 			fmt.Fprintf(p.stdout, "; %s has %d", c.server, c.LastIndex)
 		}
-		fmt.Fprintf(p.stdout, "; %s missing, last heard %s ago\n", joinWithVerb(g.missingServers), g.sinceLastSeen.Round(time.Second))
+		if len(g.emptyServers) > 0 {
+			fmt.Fprintf(p.stdout, "; %s running, but without the data", joinNamesWithIsOrAre(g.emptyServers))
+		}
+		if len(g.missingServers) > 0 {
+			fmt.Fprintf(p.stdout, "; %s missing, last heard %s ago", joinNamesWithIsOrAre(g.missingServers), g.sinceLastSeen.Round(time.Second))
+		}
+		fmt.Fprintln(p.stdout)
 	}
-	slices.Sort(missing)
-	missing = slices.Compact(missing)
+	missing, empty = sortedSet(missing), sortedSet(empty)
 	fmt.Fprintf(p.stdout, `
-Messages that only %[1]s had will be lost.
+Messages that only %s had will be lost.
 Streams with no replica on another server are not listed, and stay offline. To give one up, delete it afterwards.
-Do this only if %[2]s lost for good, or stopped.
-`, strings.Join(missing, " and "), joinWithVerb(missing))
+`, strings.Join(sortedSet(slices.Concat(missing, empty)), " and "))
+	if len(missing) > 0 {
+		fmt.Fprintf(p.stdout, "Do this only if %s lost for good, or stopped.\n", joinNamesWithIsOrAre(missing))
+	}
+	if len(empty) > 0 {
+		fmt.Fprintf(p.stdout, "Do this only if the data of %s is lost for good: check the store_dir, and that its disk is mounted.\n", strings.Join(empty, " and "))
+	}
 }
 
-// joinWithVerb joins server names and appends the matching verb, as in "n1 is" or "n1 and n2 are".
-func joinWithVerb(servers []string) string {
+// sortedSet sorts names in place, and returns them without duplicates.
+func sortedSet(names []string) []string {
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// joinNamesWithIsOrAre joins server names and appends the matching verb, as in "n1 is" or "n1 and n2 are".
+func joinNamesWithIsOrAre(servers []string) string {
 	if len(servers) == 1 {
 		return servers[0] + " is"
 	}

@@ -36,10 +36,10 @@ func (p *program) rootCommand() *cobra.Command {
 		Version:       version,
 
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error {
-			if err := p.applyTimeoutVariable(c); err != nil {
+			if err := p.applyTimeoutFromEnv(c); err != nil {
 				return err
 			}
-			return checkDurations(c)
+			return checkDurationFlags(c)
 		},
 	}
 	root.SetOut(p.stdout)
@@ -108,7 +108,7 @@ func (p *program) runCommand(args []string) int {
 	p.allowWatchAsSubject(root, args)
 	root.SetArgs(args)
 	if err := root.Execute(); err != nil {
-		return p.fail(err)
+		return p.reportError(err)
 	}
 	return 0
 }
@@ -134,7 +134,7 @@ func (p *program) versionCommand() *cobra.Command {
 	return c
 }
 
-// oneLine returns s with each run of white space, including line breaks, replaced by one space.
-func oneLine(s string) string {
+// collapseWhitespace returns s with each run of white space, including line breaks, replaced by one space.
+func collapseWhitespace(s string) string {
 	return strings.Join(strings.Fields(s), " ")
 }

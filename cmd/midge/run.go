@@ -35,21 +35,21 @@ func (p *program) runServer(args []string) int {
 	}
 	if signal, ok := values.text("signal"); ok {
 		if err := p.sendSignal(signal, values.isTrue("wait")); err != nil {
-			return p.fail(err)
+			return p.reportError(err)
 		}
 		return 0
 	}
 	if values.isTrue("wait") {
-		return p.fail(errWaitWithoutReload)
+		return p.reportError(errWaitWithoutReload)
 	}
 	if err := p.addEnvAndImageFlags(values); err != nil {
-		return p.fail(err)
+		return p.reportError(err)
 	}
 	if values.isTrue("t") {
 		return p.testConfig(values)
 	}
 	if _, ok := values.text("test_reload"); ok {
-		return p.fail(errors.New("--test_reload can only be used together with -t"))
+		return p.reportError(errors.New("--test_reload can only be used together with -t"))
 	}
 	return p.serve(values)
 }
@@ -95,12 +95,12 @@ func (p *program) runPositionalArg(word string) int {
 	}
 	err := fmt.Errorf("unrecognized command: %q", word)
 	if isCommand(word) {
-		return p.fail(remedy.With(err, "write the command first: %s %s ...", p.name, word))
+		return p.reportError(remedy.With(err, "write the command first: %s %s ...", p.name, word))
 	}
 	if near := closestMatch(word, commandNames); near != "" {
-		return p.fail(remedy.With(err, "did you mean %q?", near))
+		return p.reportError(remedy.With(err, "did you mean %q?", near))
 	}
-	return p.fail(err)
+	return p.reportError(err)
 }
 
 // sendSignal implements --signal and --wait. [C-12]

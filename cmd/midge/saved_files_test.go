@@ -72,7 +72,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 			wantTrace(t, srv.URL(), "expect "+recorded+context+" --jwt "+creds+" --seed "+creds, 0)
 
 			streams := map[string][]byte{}
-			if _, err := readConfig(save("{\n\"name\": \"S\"\n}\n"), &storeFlags{}, streams); err != nil || streams["S"] == nil {
+			if _, err := readStreamOrServerConfig(save("{\n\"name\": \"S\"\n}\n"), &storeFlags{}, streams); err != nil || streams["S"] == nil {
 				t.Errorf("a stream's configuration: %v, %q", err, streams)
 			}
 		})

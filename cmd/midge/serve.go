@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/cmd/midge/internal/resident"
 	"github.com/midge-nats/midge/cmd/midge/internal/slack"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/group"
@@ -26,7 +27,7 @@ const version = server.Version
 func (p *program) testConfig(values flagValues) int {
 	file, _ := values.text("config")
 	if file == "" {
-		return p.fail(errors.New("must specify [-c, --config] option to check configuration file syntax"))
+		return p.reportError(errors.New("must specify [-c, --config] option to check configuration file syntax"))
 	}
 	opts, report, err := conf.Load(file)
 	if err == nil && len(report.Warnings) > 0 {
@@ -71,7 +72,7 @@ func (p *program) testReload(oldOpts *conf.Options, file string, values flagValu
 		return p.reportConfigError(err)
 	}
 	if _, err := conf.Diff(oldOpts, next); err != nil {
-		p.fail(remedy.With(err, "restart the server to apply it"))
+		p.reportError(remedy.With(err, "restart the server to apply it"))
 		return needsRestartStatus
 	}
 	fmt.Fprintf(p.stderr, "%s: configuration file %s can be reloaded\n", p.name, file)
@@ -81,7 +82,7 @@ func (p *program) testReload(oldOpts *conf.Options, file string, values flagValu
 // validateStartup applies the flags to opts and validates the result as server startup does. It returns the error that
 // startup would fail with, or nil.
 func validateStartup(opts *conf.Options, values flagValues) error {
-	if err := values.overrideAll(opts); err != nil {
+	if err := values.applyFlagsAndCommandSettings(opts); err != nil {
 		return err
 	}
 	_, err := server.NewServer(opts)
@@ -91,7 +92,7 @@ func validateStartup(opts *conf.Options, values flagValues) error {
 // reportConfigError prints a configuration error and returns the exit status. A list of errors is followed by an empty line,
 // as in nats-server. [C-5]
 func (p *program) reportConfigError(err error) int {
-	status := p.fail(err)
+	status := p.reportError(err)
 	var list *conf.Errors
 	if errors.As(err, &list) {
 		fmt.Fprintln(p.stderr)
@@ -115,16 +116,17 @@ func (p *program) loadServerOptions(values flagValues) (*conf.Options, error) {
 	}
 	// The server calls Override again on each reload. If a certificate cannot be read at that point, the reload fails
 	// and the old certificates remain in use. [C-17]
-	opts.Override = values.overrideAll
-	return opts, values.overrideAll(opts)
+	opts.Override = values.applyFlagsAndCommandSettings
+	return opts, values.applyFlagsAndCommandSettings(opts)
 }
 
-// overrideAll applies the flags to o, and then sets the options that the midge command itself requires.
-func (v flagValues) overrideAll(o *conf.Options) error {
+// applyFlagsAndCommandSettings applies the flags to o, and then sets the options that the midge command itself requires.
+func (v flagValues) applyFlagsAndCommandSettings(o *conf.Options) error {
 	err := v.override(o)
 	o.NoSigs = true // this command handles signals itself
 	if o.JetStream && o.StoreDir == "" {
-		// With an empty StoreDir, the server would also pick another directory if it may not write to the default one.
+		// Set the default explicitly, so that an unwritable directory is an error. If StoreDir were empty, the server
+		// would fall back to another directory.
 		o.StoreDir, o.StoreDirIsDefault = conf.DefaultStoreDir(), true
 	}
 	return err
@@ -142,10 +144,10 @@ func (p *program) serve(values flagValues) int {
 		return p.reportConfigError(err)
 	}
 	if opts.JetStream {
-		slack.Widen()
+		slack.IncreaseTimerSlack()
 	}
 	srv.ConfigureLogger()
-	addCommandFeatures(srv, opts)
+	addTelemetryAndLivePage(srv, opts)
 
 	goroutines := new(group.Group)
 	stopped := make(chan struct{})
@@ -162,7 +164,8 @@ func (p *program) serve(values flagValues) int {
 	if srv.StartError() != nil {
 		return 1
 	}
-	h.notify(notifyReady)
+	resident.ReleaseExecutablePages()
+	h.notifySystemd(notifyReady)
 	if values.isTrue("ready-json") {
 		if err := writeReady(p.stdout, srv); err != nil {
 			srv.Errorf("%v", err)
@@ -175,9 +178,9 @@ func (p *program) serve(values flagValues) int {
 	return 0
 }
 
-// addCommandFeatures adds the parts that are too heavy for package server: the export of spans, the Prometheus metrics and
-// the live page. Call it before srv starts.
-func addCommandFeatures(srv *server.Server, opts *conf.Options) {
+// addTelemetryAndLivePage adds OpenTelemetry span export, Prometheus metrics and the web UI to srv. They are kept out of
+// package server so that embedding programs need not link them. Call it before srv starts.
+func addTelemetryAndLivePage(srv *server.Server, opts *conf.Options) {
 	exporter := otel.Enable(srv)
 	srv.HandleHTTP("/metrics", metrics.Handler(srv.MonitorSnapshot, exporterMetrics(exporter)))
 	if opts.UI {

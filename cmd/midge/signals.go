@@ -79,7 +79,7 @@ func (h *signalHandler) handleSignal(sig os.Signal) {
 	case process.LameDuck:
 		if !h.lameDuck {
 			h.lameDuck = true
-			h.notify(notifyStopping)
+			h.notifySystemd(notifyStopping)
 			h.group.Go("lame duck", h.server.LameDuckShutdown)
 		}
 	case syscall.SIGHUP:
@@ -88,20 +88,20 @@ func (h *signalHandler) handleSignal(sig os.Signal) {
 }
 
 func (h *signalHandler) shutdown() {
-	h.notify(notifyStopping)
+	h.notifySystemd(notifyStopping)
 	h.group.Go("shutdown", h.server.Shutdown)
 }
 
 // reload reloads the configuration. If the new configuration is rejected, the old one remains in effect. [C-17]
 func (h *signalHandler) reload() {
-	h.notify(reloadingNotification(monotonicMicros()))
+	h.notifySystemd(reloadingNotification(monotonicMicros()))
 	reloadAndReport(h.server.Reload)
-	h.notify(notifyReady)
+	h.notifySystemd(notifyReady)
 }
 
-// notify sends a new state to the service manager. A failure is logged and otherwise ignored.
-func (h *signalHandler) notify(state string) {
-	if err := notify(h.notifySocket, state); err != nil {
+// notifySystemd sends a new state to the service manager. A failure is logged and otherwise ignored.
+func (h *signalHandler) notifySystemd(state string) {
+	if err := notifySystemd(h.notifySocket, state); err != nil {
 		h.log.Errorf("%s", err)
 	}
 }

@@ -111,12 +111,12 @@ func TestReloadNotifiesServiceManager(t *testing.T) {
 
 // The server keeps running if the service manager is not listening, or if there is none.
 func TestNotifyWithoutManager(t *testing.T) {
-	if err := notify("", notifyReady); err != nil {
+	if err := notifySystemd("", notifyReady); err != nil {
 		t.Errorf("no socket: %v", err)
 	}
 	f := newFakeServer(nil)
 	h := &signalHandler{server: f, log: f, group: new(group.Group), notifySocket: filepath.Join(t.TempDir(), "gone")}
-	h.notify(notifyReady)
+	h.notifySystemd(notifyReady)
 	if got := <-f.calls; !strings.HasPrefix(got, "ERR notify service manager: ") {
 		t.Errorf("log: %s", got)
 	}

@@ -48,7 +48,7 @@ DIR is the server's store_dir, or any directory in it: an account's or a stream'
 Exit status 1 if there is damage. A loss that repair has recorded does not count.`,
 		Example: `  midge store check /var/lib/midge --config /etc/midge/midge.conf`,
 		Args:    requireOneArgument,
-		RunE:    func(_ *cobra.Command, args []string) error { return p.eachStream(args[0], &f, p.checkStore) },
+		RunE:    func(_ *cobra.Command, args []string) error { return p.checkStores(args[0], &f) },
 	}
 	repair := &cobra.Command{
 		Use:   "repair DIR",
@@ -58,7 +58,7 @@ are recorded, and each damaged file is kept beside the stream as lost-*.
 Replicas and a cluster's own files are not changed: the server repairs them from the other servers.`,
 		Example: `  midge store repair /var/lib/midge`,
 		Args:    requireOneArgument,
-		RunE:    func(_ *cobra.Command, args []string) error { return p.eachStream(args[0], &f, p.repairStore) },
+		RunE:    func(_ *cobra.Command, args []string) error { return p.repairStores(args[0], &f) },
 	}
 	for _, each := range []*cobra.Command{check, repair} {
 		each.Flags().StringVar(&f.config, "config", "", "the server's configuration, for the key")
@@ -93,25 +93,15 @@ func (p *program) storeOptions(dir string, f *storeFlags) (file.Options, error) 
 // exits with status 1.
 func (p *program) eachStream(dir string, f *storeFlags, fn func(dir string, o file.Options) error) error {
 	if f.config != "" {
-		if _, err := readConfig(f.config, f, map[string][]byte{}); err != nil {
+		if _, err := readStreamOrServerConfig(f.config, f, map[string][]byte{}); err != nil {
 			return err
 		}
 	}
-	var dirs []string
-	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		if d.IsDir() && metafile.HasSegments(vfs.OS{}, path) || d.IsDir() && d.Name() == "msgs" && (isStreamDir(filepath.Dir(path)) || isNATSServerMsgsDir(path)) {
-			dirs = append(dirs, path)
-			return filepath.SkipDir
-		}
-		return nil
-	})
+	dirs, err := findStores(filepath.Clean(dir), map[string]bool{})
 	if err != nil {
 		return remedy.With(err, "name the store_dir of a server, or a directory in it")
 	}
-	if len(dirs) == 0 {
+	if len(dirs) == 0 && !isInStoreDir(dir) {
 		return remedy.With(fmt.Errorf("no streams in %s", dir), "name the store_dir of a server, or a directory in it")
 	}
 	bad, locked := 0, false
@@ -133,7 +123,7 @@ func (p *program) eachStream(dir string, f *storeFlags, fn func(dir string, o fi
 	}
 	fmt.Fprintf(p.stdout, "%s, %d with problems\n", formatCount(len(dirs), "stream"), bad)
 	if bad > 0 {
-		return exitError(1)
+		return silentExitError(1)
 	}
 	return nil
 }
@@ -179,8 +169,9 @@ const replicaAdvice = "start the server, which repairs it from the other servers
 // metadataAdvice is the remedy for a damaged configuration file of a stream or consumer.
 const metadataAdvice = `repair cannot rebuild a configuration; see "A damaged configuration" in docs/how-to/repair-disk.md`
 
-// isReplicated reports whether the store in dir is a replica of a stream, the journal or the meta group's store.
-// Repairing one offline would make its damage look like valid data, which the server could then serve as the leader.
+// isReplicated reports whether the store in dir is part of Raft replication: a stream replica, the journal or the meta
+// group's store. Such a store must not be repaired offline. It would then look intact despite its lost data, and the
+// server could serve it as the leader.
 func isReplicated(dir string) (bool, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -209,15 +200,13 @@ func (p *program) checkStore(dir string, o file.Options) error {
 // reportDamage reads all files of a midge stream and prints what it finds. If there is damage, it returns an error
 // that names the remedy.
 func (p *program) reportDamage(dir string, o file.Options) error {
-	metadataErr := p.reportMetadata(dir)
+	metadataErr := p.reportMetadataProblems(dir)
 	r, err := file.Check(o, p.newPercentProgress("checking"))
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes\n", r.Messages, formatCount(r.Segments, "segment"), r.Bytes)
-	if t := r.Torn; t != nil {
-		fmt.Fprintf(p.stdout, "  %s: %d bytes at %d are an unfinished write, normal after a crash\n", t.File, t.Bytes, t.Offset)
-	}
+	p.printTornTail(r.Torn)
 	for _, n := range r.Notes {
 		fmt.Fprintf(p.stdout, "  %s\n", n)
 	}
@@ -233,9 +222,20 @@ func (p *program) reportDamage(dir string, o file.Options) error {
 	return errDamaged
 }
 
-// reportMetadata prints the problems of the configuration files of a stream and its consumers, and returns an error if
+// printTornTail describes the incomplete data at the end of a stream's log, if there is any. [J-67]
+func (p *program) printTornTail(t *file.Torn) {
+	switch {
+	case t == nil:
+	case t.Cut:
+		fmt.Fprintf(p.stdout, "  %s: is cut short after offset %d, by a crash or by damage; later messages may be lost\n", t.File, t.Offset)
+	default:
+		fmt.Fprintf(p.stdout, "  %s: %d bytes at %d are an unfinished write, normal after a crash\n", t.File, t.Bytes, t.Offset)
+	}
+}
+
+// reportMetadataProblems prints the problems of the configuration files of a stream and its consumers, and returns an error if
 // there are any.
-func (p *program) reportMetadata(dir string) error {
+func (p *program) reportMetadataProblems(dir string) error {
 	problems := checkMetadataFiles(dir)
 	for _, problem := range problems {
 		fmt.Fprintf(p.stdout, "  %s\n", problem)
@@ -302,11 +302,15 @@ func (p *program) repairStore(dir string, o file.Options) error {
 	for _, d := range r.Recovery.Damage {
 		fmt.Fprintf(p.stdout, "  %v\n", d)
 	}
+	p.printTornTail(r.Recovery.Torn)
 	if r.Lost.Count > 0 {
 		fmt.Fprintf(p.stdout, "  %d messages are lost: %v\n", r.Lost.Count, r.Lost.Seqs)
+	}
+	if n := r.Recovery.Skipped; n > 0 {
+		fmt.Fprintf(p.stdout, "  the next %d sequences are skipped, because acknowledged messages may have had them\n", n)
 	}
 	for _, k := range r.Kept {
 		fmt.Fprintf(p.stdout, "  kept %s\n", k)
 	}
-	return p.reportMetadata(dir)
+	return p.reportMetadataProblems(dir)
 }

@@ -61,7 +61,7 @@ func (p *program) importStore(dir string, f *storeFlags, configs []string, impor
 	importOpts.Configs, importOpts.Progress = map[string][]byte{}, p.newImportProgress()
 	flags := *f
 	for _, name := range configs {
-		server, err := readConfig(name, &flags, importOpts.Configs)
+		server, err := readStreamOrServerConfig(name, &flags, importOpts.Configs)
 		if err == nil && server != nil && !importOpts.DryRun {
 			err = checkPortFree(name, server)
 		}
@@ -87,9 +87,9 @@ func (p *program) importStore(dir string, f *storeFlags, configs []string, impor
 		err = errors.Join(err, fmt.Errorf("--config has a configuration for stream %q, which does not exist", name))
 	}
 	failed := p.printImportResults(list, importOpts.DryRun)
-	p.warnAboutNATSServers(list, dir, importOpts.DryRun)
+	p.warnIfNATSServerRunning(list, dir, importOpts.DryRun)
 	if err == nil && failed > 0 {
-		return exitError(1)
+		return silentExitError(1)
 	}
 	return err
 }
@@ -115,8 +115,8 @@ func checkPortFree(config string, o *conf.Options) error {
 	return l.Close()
 }
 
-// warnAboutNATSServers warns about running nats-server processes that use, or might use, the store directory dir.
-func (p *program) warnAboutNATSServers(list []jetstream.ImportResult, dir string, dry bool) {
+// warnIfNATSServerRunning warns about running nats-server processes that use, or might use, the store directory dir.
+func (p *program) warnIfNATSServerRunning(list []jetstream.ImportResult, dir string, dry bool) {
 	users, unknown := process.FindServersUsingStore("/proc", dir)
 	for _, name := range users {
 		if dry {
@@ -189,11 +189,11 @@ func unmatchedConfigs(list []jetstream.ImportResult, configs map[string][]byte) 
 	return names
 }
 
-// readConfig reads a file given with --config, which holds either stream configurations as JSON or a server
+// readStreamOrServerConfig reads a file given with --config, which holds either stream configurations as JSON or a server
 // configuration. For stream configurations, it adds them to the streams map and returns nil. For a server
 // configuration, it copies the encryption settings to f and returns the server options.
-func readConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Options, error) {
-	text, err := textfile.ReadLenient(name)
+func readStreamOrServerConfig(name string, f *storeFlags, streams map[string][]byte) (*conf.Options, error) {
+	text, err := textfile.ReadAnyEncoding(name)
 	if err != nil {
 		return nil, err
 	}

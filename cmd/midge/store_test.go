@@ -23,6 +23,22 @@ import (
 func fillStore(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
+	withServerOn(t, dir, func(ctx context.Context, js jetstream.JetStream) {
+		if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}); err != nil {
+			t.Fatal(err)
+		}
+		for i := range 10 {
+			if _, err := js.Publish(ctx, "s", fmt.Appendf(nil, "message %d", i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+	return dir
+}
+
+// withServerOn runs a server with the store_dir dir until use returns.
+func withServerOn(t *testing.T, dir string, use func(context.Context, jetstream.JetStream)) {
+	t.Helper()
 	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: dir})
 	if err != nil {
 		t.Fatal(err)
@@ -41,15 +57,7 @@ func fillStore(t *testing.T) string {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}); err != nil {
-		t.Fatal(err)
-	}
-	for i := range 10 {
-		if _, err := js.Publish(ctx, "s", fmt.Appendf(nil, "message %d", i)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return dir
+	use(ctx, js)
 }
 
 // The check finds a flipped bit and reports the sequence number of the damaged message. The repair keeps the other
@@ -83,6 +91,54 @@ func TestStoreCheckAndRepair(t *testing.T) {
 	p = newTestProgram(nil)
 	if status := p.run([]string{"store", "check", dir}); status != 0 || !strings.Contains(p.out.String(), "9 messages") {
 		t.Fatalf("after repair: status %d\n%s%s", status, p.out.String(), p.errs.String())
+	}
+}
+
+// Repair accounts for every sequence that a truncated segment costs: it is either lost or skipped. [J-67]
+func TestRepairReportsSkippedSequences(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		hasCheckpoint bool
+		cutInHeader   bool
+		lastKnownSeq  uint64
+		want          string
+	}{
+		{name: "after a crash", lastKnownSeq: 6, want: "is cut short"},
+		{name: "after a clean shutdown", hasCheckpoint: true, lastKnownSeq: 10, want: "missing at offset 0, 0 bytes, lost 7-10\n"},
+		{name: "in the header, after a crash", cutInHeader: true, want: "are skipped"},
+		{name: "in the header, after a clean shutdown", cutInHeader: true, hasCheckpoint: true, lastKnownSeq: 10, want: "10 messages are lost"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			dir := fillStore(t)
+			msgs := filepath.Join(dir, "jetstream", "$G", "S", "msgs")
+			segment := filepath.Join(msgs, format.SegmentName(1))
+			data, err := os.ReadFile(segment)
+			size := strings.Index(string(data), "message 6")
+			if c.cutInHeader {
+				size = 10
+			}
+			if !c.hasCheckpoint {
+				err = errors.Join(err, os.Remove(filepath.Join(msgs, format.CheckpointName)))
+			}
+			if err = errors.Join(err, os.Truncate(segment, int64(size))); err != nil {
+				t.Fatal(err)
+			}
+			p := newTestProgram(nil)
+			if status := p.run([]string{"store", "repair", dir}); status != 0 || !strings.Contains(p.out.String(), c.want) {
+				t.Fatalf("status %d, want %q in\n%s%s", status, c.want, p.out.String(), p.errs.String())
+			}
+			var skipped uint64
+			if _, rest, found := strings.Cut(p.out.String(), "the next "); found {
+				if _, err := fmt.Sscanf(rest, "%d sequences are skipped", &skipped); err != nil {
+					t.Fatal(err)
+				}
+			}
+			withServerOn(t, dir, func(ctx context.Context, js jetstream.JetStream) {
+				if ack, err := js.Publish(ctx, "s", nil); err != nil || ack.Sequence != c.lastKnownSeq+skipped+1 {
+					t.Errorf("the next publish gets %+v, %v after\n%s", ack, err, p.out.String())
+				}
+			})
+		})
 	}
 }
 
@@ -155,10 +211,47 @@ func TestStoreInUse(t *testing.T) {
 	}
 }
 
+// A store_dir that has no streams has no damage either.
+func TestStoreWithoutStreams(t *testing.T) {
+	dir := t.TempDir()
+	withServerOn(t, dir, func(context.Context, jetstream.JetStream) {})
+	account := filepath.Join(dir, "jetstream", "APP")
+	if err := os.MkdirAll(account, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{"check", "repair"} {
+		for _, d := range []string{dir, filepath.Dir(account), account} {
+			p := newTestProgram(nil)
+			if status := p.run([]string{"store", command, d}); status != 0 || p.out.String() != "0 streams, 0 with problems\n" {
+				t.Errorf("%s %s: status %d\n%s%s", command, d, status, p.out.String(), p.errs.String())
+			}
+		}
+	}
+}
+
 // A directory without a store is an error.
 func TestStoreCommandWithoutStore(t *testing.T) {
 	p := newTestProgram(nil)
 	if status := p.run([]string{"store", "check", t.TempDir()}); status != 1 || !strings.Contains(p.errs.String(), "no streams in") {
 		t.Errorf("status %d, %s", status, p.errs.String())
+	}
+}
+
+// Repair changes nothing in a sound stream that was closed cleanly, even if the stream would skip sequences after a crash.
+func TestRepairSkipsNothingAfterCleanShutdown(t *testing.T) {
+	dir := t.TempDir()
+	for want := uint64(1); want <= 3; want++ {
+		withServerOn(t, dir, func(ctx context.Context, js jetstream.JetStream) {
+			if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", PersistMode: jetstream.AsyncPersistMode}); err != nil {
+				t.Fatal(err)
+			}
+			if ack, err := js.Publish(ctx, "S", nil); err != nil || ack.Sequence != want {
+				t.Fatalf("publish %d gets %+v, %v", want, ack, err)
+			}
+		})
+		p := newTestProgram(nil)
+		if status := p.run([]string{"store", "repair", dir}); status != 0 || strings.Contains(p.out.String(), "skipped") {
+			t.Fatalf("status %d\n%s%s", status, p.out.String(), p.errs.String())
+		}
 	}
 }

@@ -20,8 +20,8 @@ import (
 // traceFlags are the flags of midge trace.
 type traceFlags struct {
 	connect connectFlags
-	pages   pageFlags // --html and --svg
-	header  []string  // each in the form "key:value"
+	pages   pageOutputFlags // --html and --svg
+	header  []string        // each in the form "key:value"
 	reply   string
 	topic   string // the MQTT topic that takes the place of the subject
 	deliver bool   // deliver the message as well as tracing it
@@ -188,16 +188,16 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	if err := show(request, result); err != nil {
 		return result.Published, err
 	}
-	why, err := p.finishTrace(f, request, result)
+	why, err := p.explainAndWriteFiles(f, request, result)
 	if err != nil || f.follow <= 0 {
 		return result.Published, err
 	}
 	return result.Published, p.followStreamEvents(t, result, f, func() error { return f.pages.write(request, result, why) })
 }
 
-// finishTrace prints the explanation requested with --explain, and writes the files requested with --html and --svg.
+// explainAndWriteFiles prints the explanation requested with --explain, and writes the files requested with --html and --svg.
 // The files are written even if getting the explanation fails.
-func (p *program) finishTrace(f *traceFlags, r tracer.Request, s *tracer.Message) (why *explain.Answer, explainErr error) {
+func (p *program) explainAndWriteFiles(f *traceFlags, r tracer.Request, s *tracer.Message) (why *explain.Answer, explainErr error) {
 	why, explainErr = f.fetchExplanation(r, s)
 	text := !f.json && !f.mermaid
 	if why == nil && text {
@@ -212,7 +212,7 @@ func (p *program) finishTrace(f *traceFlags, r tracer.Request, s *tracer.Message
 	if err := f.pages.write(r, s, why); err != nil {
 		return why, err
 	}
-	if files := f.pages.names(); len(files) > 0 && text {
+	if files := f.pages.outputFiles(); len(files) > 0 && text {
 		fmt.Fprintf(p.stdout, "\nDiagram: %s\n", strings.Join(files, ", "))
 	}
 	return why, explainErr

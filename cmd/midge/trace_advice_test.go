@@ -43,7 +43,7 @@ func (w triggerWriter) Write(b []byte) (int, error) {
 }
 
 func TestFollowReportsLostConnection(t *testing.T) {
-	srv := harness.Run(t, parseTestConfig(t, "server_name: one"))
+	srv := harness.StartWithOptions(t, parseTestConfig(t, "server_name: one"))
 	wantTrace(t, srv.ClientURL(), "x --deliver --follow 1ms", 0, "no stream that stored", "!lifecycle")
 	p := newTestProgram(nil)
 	p.stdout = triggerWriter{"Events in streams", srv.Shutdown}
@@ -55,7 +55,7 @@ func TestFollowReportsLostConnection(t *testing.T) {
 
 func TestExportEndsWhenItsUserIsRemoved(t *testing.T) {
 	t.Parallel()
-	srv := harness.Run(t, parseTestConfig(t, "authorization { users: [{user: a, password: p}] }"))
+	srv := harness.StartWithOptions(t, parseTestConfig(t, "authorization { users: [{user: a, password: p}] }"))
 	p, removed := newTestProgram(nil), false
 	p.stderr = triggerWriter{"until Ctrl-C", func() {
 		if err := srv.ReloadOptions(parseTestConfig(t, "authorization { users: [{user: b, password: p}] }")); err != nil {
@@ -166,7 +166,7 @@ func TestClientCertificateIsRequired(t *testing.T) {
 			authorization { users: [{user: a, password: p}] }`, cert, key, authority.File, verify))
 	}
 	request := livepage.TraceRequest{Subject: "x", User: "a", Password: "p"}
-	srv := harness.Run(t, options("verify: false"))
+	srv := harness.StartWithOptions(t, options("verify: false"))
 	if _, err := (pageTracer{srv}).trace(t.Context(), request); err != nil {
 		t.Fatal(err)
 	}

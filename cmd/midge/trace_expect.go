@@ -75,12 +75,12 @@ func (p *program) compareWithRecording(f *traceFlags, file string, servers bool)
 	for _, l := range added {
 		fmt.Fprintf(p.stdout, "+ %s\n", l)
 	}
-	return exitError(1)
+	return silentExitError(1)
 }
 
 // comparableSteps describes a trace as a sorted list of steps. It omits details that vary between messages on the same
 // path, such as which queue group member was chosen. If the servers argument is true, the steps name the server of each
-// event; otherwise they name only its cluster. The stable function maps each such name to the one to compare.
+// event; otherwise they name only its cluster. The stable function normalizes these names for comparison.
 func comparableSteps(root *link.Node, servers bool, stable func(string) string) (list []string) {
 	add := func(format string, v ...any) { list = append(list, fmt.Sprintf(format, v...)) }
 	root.Walk(func(n *link.Node) {

@@ -27,7 +27,7 @@ func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*exp
 	}
 	size := (&nats.Msg{Header: r.Header, Data: r.Payload}).Size()
 	ask := &explainFlags{forTrace: true, timeout: f.timeout, question: explain.Question{Subject: r.Subject, User: f.connect.userName(), Size: int64(size)}}
-	if subject, err := explain.TopicSubject(f.topic); err == nil && subject == r.Subject { // r may be about the trace's inbox instead
+	if subject, err := explain.TopicSubject(f.topic); err == nil && subject == r.Subject { // r.Subject may be the trace inbox
 		ask.question.Topic = f.topic
 	}
 	fetch, account := ask.explainFromConfig, f.connect.jwtAccount
@@ -57,7 +57,7 @@ func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*exp
 	case errors.Is(err, nats.ErrNoServers):
 		return nil, replaceAdvice(err, "is a server running there? Check the URL given with --explain")
 	case err == nil && s != nil && ask.config != "":
-		for _, name := range acceptingStreams(s) {
+		for _, name := range streamsThatAccepted(s) {
 			why.AddStream(name)
 		}
 	}
@@ -69,8 +69,8 @@ func replaceAdvice(err error, advice string) error {
 	return remedy.With(errors.New(err.Error()), "%s", advice)
 }
 
-// acceptingStreams returns the names of the streams that, according to its trace, did not reject or discard msg.
-func acceptingStreams(msg *tracer.Message) (names []string) {
+// streamsThatAccepted returns the names of the streams that, according to its trace, did not reject or discard msg.
+func streamsThatAccepted(msg *tracer.Message) (names []string) {
 	msg.Collector.Root().Walk(func(n *link.Node) {
 		for i := range n.Message.Events {
 			if e := &n.Message.Events[i]; e.Type == trace.JetStreamType && e.Error == "" && !e.NoInterest {

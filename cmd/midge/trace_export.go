@@ -77,7 +77,7 @@ OTEL_EXPORTER_OTLP_ENDPOINT.`,
 		if e, ok := errors.AsType[*pflag.InvalidValueError](err); ok && e.GetFlag().Name == "headers" {
 			err = errors.New("--headers takes key=value pairs with commas between them")
 		}
-		return withStatus(remedy.With(err, "midge trace export --help shows all flags"), badUsageExitStatus)
+		return withExitStatus(remedy.With(err, "midge trace export --help shows all flags"), badUsageExitStatus)
 	})
 	f.connect.register(c.Flags(), p.getenv)
 	f.register(c.Flags())
@@ -112,12 +112,12 @@ func (f *exportFlags) register(flags *pflag.FlagSet) {
 // checkArgs validates the subjects given as arguments. At least one is required unless --stream is set.
 func (f *exportFlags) checkArgs(args []string) error {
 	if len(args) == 0 && f.stream == "" {
-		return withStatus(remedy.With(errors.New("the subject of the trace messages is missing"),
+		return withExitStatus(remedy.With(errors.New("the subject of the trace messages is missing"),
 			"it is the account's msg_trace, for example: midge trace export trace.app"), badUsageExitStatus)
 	}
 	for _, s := range args {
 		if !subject.Valid(s) {
-			return withStatus(remedy.With(fmt.Errorf("%q is not a subject to subscribe to", s), "such as trace.app or trace.>"), badUsageExitStatus)
+			return withExitStatus(remedy.With(fmt.Errorf("%q is not a subject to subscribe to", s), "such as trace.app or trace.>"), badUsageExitStatus)
 		}
 	}
 	return nil
@@ -169,12 +169,12 @@ func parsePairs(flag string, list []string) (map[string]string, error) {
 // exportTraces runs midge trace export. [O-40]
 func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 	settings, warnings, err := f.settings(p.getenv)
-	log := &lineLog{p}
+	log := &stderrLogger{p}
 	for _, w := range warnings {
 		log.Warnf("%s", w)
 	}
 	if err != nil {
-		return withStatus(err, badUsageExitStatus)
+		return withExitStatus(err, badUsageExitStatus)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -185,14 +185,14 @@ func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 		return err
 	}
 	defer func() {
-		// Flush the pending acknowledgements; otherwise the stream would redeliver those messages.
-		// A failure causes no more than that, so it is ignored.
+		// Flush the pending acknowledgements; otherwise the stream would redeliver those messages. An error is ignored,
+		// since it only leads to redeliveries.
 		_ = nc.FlushTimeout(time.Second)
 		nc.Close()
 	}()
 	o := exporter.Options{Version: server.Build(), Log: log, SeesPartialTraces: f.queue != "" || f.stream != "", RetryForever: f.stream != ""}
 	if f.verbose {
-		o.OnMessage = log.showMessage
+		o.OnMessage = log.logExportOutcome
 	}
 	x := exporter.New(settings, o)
 	defer x.Close(exportCloseTimeout)
@@ -215,21 +215,21 @@ func (p *program) exportTraces(f *exportFlags, subjects []string) error {
 	}
 }
 
-// lineLog is a logger that prints each log message as one line on stderr. [O-44]
-type lineLog struct{ p *program }
+// stderrLogger is a logger that prints each log message as one line on stderr. [O-44]
+type stderrLogger struct{ p *program }
 
 // Warnf implements [otlp.Log].
-func (l *lineLog) Warnf(format string, v ...any) { l.print(format, v...) }
+func (l *stderrLogger) Warnf(format string, v ...any) { l.print(format, v...) }
 
 // Noticef implements [otlp.Log].
-func (l *lineLog) Noticef(format string, v ...any) { l.print(format, v...) }
+func (l *stderrLogger) Noticef(format string, v ...any) { l.print(format, v...) }
 
-func (l *lineLog) print(format string, v ...any) {
-	fmt.Fprintf(l.p.stderr, "%s %s\n", time.Now().Format("15:04:05"), oneLine(fmt.Sprintf(format, v...)))
+func (l *stderrLogger) print(format string, v ...any) {
+	fmt.Fprintf(l.p.stderr, "%s %s\n", time.Now().Format("15:04:05"), collapseWhitespace(fmt.Sprintf(format, v...)))
 }
 
-// showMessage logs what the exporter did with a trace message. m is nil if the message could not be parsed.
-func (l *lineLog) showMessage(m *trace.Message, what string) {
+// logExportOutcome logs what the exporter did with a trace message. m is nil if the message could not be parsed.
+func (l *stderrLogger) logExportOutcome(m *trace.Message, what string) {
 	if m == nil {
 		l.print("no trace message, %s", what)
 		return

@@ -46,7 +46,7 @@ func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *t
 	}
 	switch {
 	case shown > 0 || f.json:
-	case len(acceptingStreams(msg)) == 0:
+	case len(streamsThatAccepted(msg)) == 0:
 		fmt.Fprintln(p.stdout, "none; the trace shows no stream that stored the message")
 	default:
 		fmt.Fprintln(p.stdout, "none; either nothing happened to the message, or the stream's server is not midge with trace { jetstream: lifecycle }")

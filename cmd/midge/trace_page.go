@@ -19,22 +19,22 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// pageFlags holds the file names given with --html and --svg, to which a trace is written.
-type pageFlags struct{ html, svg string }
+// pageOutputFlags holds the file names given with --html and --svg, to which a trace is written.
+type pageOutputFlags struct{ html, svg string }
 
-func (f *pageFlags) register(flags *pflag.FlagSet) {
+func (f *pageOutputFlags) register(flags *pflag.FlagSet) {
 	flags.StringVar(&f.html, "html", "", "also write the trace to a `file`, as a self-contained HTML page")
 	flags.StringVar(&f.svg, "svg", "", "also write the trace to a `file`, as an SVG drawing")
 }
 
-// names returns the names of the output files that were requested.
-func (f *pageFlags) names() []string {
+// outputFiles returns the names of the output files that were requested.
+func (f *pageOutputFlags) outputFiles() []string {
 	return slices.DeleteFunc([]string{f.html, f.svg}, func(name string) bool { return name == "" })
 }
 
 // check returns an error if one of the output files cannot be written. Call it before publishing the message.
-func (f *pageFlags) check() error {
-	for _, name := range f.names() {
+func (f *pageOutputFlags) check() error {
+	for _, name := range f.outputFiles() {
 		if err := checkOverwritable(name); err != nil {
 			return err
 		}
@@ -71,7 +71,7 @@ func checkOverwritable(name string) error {
 }
 
 // write writes the trace to the requested HTML and SVG files. The explanation may be nil.
-func (f *pageFlags) write(r tracer.Request, s *tracer.Message, explanation *explain.Answer) error {
+func (f *pageOutputFlags) write(r tracer.Request, s *tracer.Message, explanation *explain.Answer) error {
 	report := &tracepage.Report{
 		Root: s.Collector.Root(), Subject: r.Subject, Size: len(r.Payload), Delivered: r.Deliver, Published: s.Published,
 		ReturnTimes: s.RoundTrips, NumUnlinked: len(s.Collector.Unlinked()), Explanation: explanation, Build: server.Build(),

@@ -86,28 +86,30 @@ type routeServerStats struct {
 	children          []*routeServerStats
 }
 
-// memberCounts counts the messages received by each member of a queue group.
-type memberCounts map[string]int
+// deliveriesByQueueMember counts the messages received by each member of a queue group.
+type deliveriesByQueueMember map[string]int
 
 // routeReport aggregates the paths of many messages.
 type routeReport struct {
 	numMessages int
-	root        routeServerStats        // dummy node; its children are the servers that the publisher sent to
-	groups      map[string]memberCounts // deliveries to queue groups, keyed by queue name and subscription subject
+	root        routeServerStats                   // dummy node; its children are the servers that the publisher sent to
+	groups      map[string]deliveriesByQueueMember // deliveries to queue groups, keyed by queue name and subscription subject
 }
 
-func newRouteReport() *routeReport { return &routeReport{groups: make(map[string]memberCounts)} }
+func newRouteReport() *routeReport {
+	return &routeReport{groups: make(map[string]deliveriesByQueueMember)}
+}
 
 // add adds the path of one traced message to the report.
 func (r *routeReport) add(s *tracer.Message) {
 	r.numMessages++
 	if root := s.Collector.Root(); root != nil {
-		r.visit(&r.root, root, s)
+		r.addSubtree(&r.root, root, s)
 	}
 }
 
-// visit records the server of the trace node n as a child of parent, and then visits the children of n.
-func (r *routeReport) visit(parent *routeServerStats, n *link.Node, s *tracer.Message) {
+// addSubtree records the server of the trace node n as a child of parent, and then visits the children of n.
+func (r *routeReport) addSubtree(parent *routeServerStats, n *link.Node, s *tracer.Message) {
 	name, by := n.Name(), n.Message.Ingress().Kind.String()
 	if n.IsGap() {
 		name = "gap"
@@ -130,7 +132,7 @@ func (r *routeReport) visit(parent *routeServerStats, n *link.Node, s *tracer.Me
 		}
 	}
 	for _, child := range n.Children() {
-		r.visit(here, child, s)
+		r.addSubtree(here, child, s)
 	}
 }
 
@@ -138,7 +140,7 @@ func (r *routeReport) visit(parent *routeServerStats, n *link.Node, s *tracer.Me
 func (r *routeReport) countQueueDelivery(n *link.Node, e *trace.Event) {
 	group := fmt.Sprintf("%q by subscription %q", e.Queue, e.Subscription)
 	if r.groups[group] == nil {
-		r.groups[group] = make(memberCounts)
+		r.groups[group] = make(deliveriesByQueueMember)
 	}
 	name := fmt.Sprintf("%q", e.Name)
 	if e.Name == "" {

@@ -34,7 +34,7 @@ type traceSource struct {
 	nc       *nats.Conn
 	context  *natsContext // may be nil
 	exporter *exporter.Exporter
-	log      *lineLog
+	log      *stderrLogger
 
 	// Set by subscribe or readStream.
 	name  string      // the subjects or the stream, for log messages
@@ -50,7 +50,7 @@ func (s *traceSource) String() string { return s.name }
 
 // connectWithReconnect connects to a server, and reconnects whenever the connection is lost. It closes the channel when
 // the connection ends for good, for example because the server no longer accepts the user.
-func (f *exportFlags) connectWithReconnect(log *lineLog, closed chan<- struct{}) (*nats.Conn, error) {
+func (f *exportFlags) connectWithReconnect(log *stderrLogger, closed chan<- struct{}) (*nats.Conn, error) {
 	return f.connect.connect("midge trace export", f.timeout,
 		func(o *nats.Options) error { o.AllowReconnect = true; return nil },
 		nats.MaxReconnects(-1),
@@ -113,7 +113,7 @@ func (s *traceSource) readStream(ctx context.Context, stream, durable string, su
 		return remedy.With(fmt.Errorf("read stream %q: %w", stream, err), "--stream names a stream that keeps the subjects where trace messages go")
 	}
 	s.unacked = make(map[jetstream.Msg]bool)
-	reading, err := consumer.Consume(s.addMessage, jetstream.PullMaxMessages(maxUnacked/4),
+	reading, err := consumer.Consume(s.exportAndAck, jetstream.PullMaxMessages(maxUnacked/4),
 		jetstream.ConsumeErrHandler(func(_ jetstream.ConsumeContext, err error) { s.log.Warnf("Stream %q: %v", stream, err) }))
 	if err != nil {
 		return fmt.Errorf("read stream %q: %w", stream, err)
@@ -140,9 +140,9 @@ func (s *traceSource) jetStream() (jetstream.JetStream, error) {
 	return jetstream.New(s.nc)
 }
 
-// addMessage passes a trace message from the stream to the exporter, and acknowledges it when the exporter is done
+// exportAndAck passes a trace message from the stream to the exporter, and acknowledges it when the exporter is done
 // with it.
-func (s *traceSource) addMessage(m jetstream.Msg) {
+func (s *traceSource) exportAndAck(m jetstream.Msg) {
 	s.mu.Lock()
 	s.unacked[m] = true
 	s.mu.Unlock()

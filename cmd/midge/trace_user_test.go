@@ -74,7 +74,7 @@ func TestTraceJetStreamRequests(t *testing.T) {
 		t.Error("tracing created the stream")
 	}
 	wantTrace(t, srv.URL(), create+" --deliver", 0, "!--X ", "Request to the JetStream API", id[:8]+"…", "!"+id)
-	harness.Until(t, "the stream exists", exists)
+	harness.WaitUntil(t, "the stream exists", exists)
 	wantTrace(t, srv.URL(), "$JS.ACK.S.c.1.1.1.0.0", 0, "!--X ", "the server itself")
 	wantTrace(t, srv.URL(), "route S --count 1 --interval 1ms", 0, id[:8]+"…", "!"+id)
 	wantTrace(t, srv.URL(), "nobody", 0, "--X No active interest")

@@ -28,7 +28,7 @@ const (
 	maxPendingResultBytes = 32 << 20
 )
 
-// watchDrainGap is how long the command waits, after the watch has stopped, for another result that was on its way.
+// watchDrainGap is how long the command waits for each further in-flight result after the watch has stopped.
 const watchDrainGap = 100 * time.Millisecond
 
 // watchFlags are the flags of midge trace watch.
@@ -146,7 +146,7 @@ func (p *program) watch(f *watchFlags) error {
 		return err
 	}
 	defer out.close()
-	lease, err := f.connectWatch(request, &lineLog{p})
+	lease, err := f.connectWatch(request, &stderrLogger{p})
 	if err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func showWatchResults(ctx context.Context, lease *watchLease, results *nats.Subs
 	}
 	stopLease()
 	g.Wait()
-	// Take the results that are still queued, and wait longer for those that the servers say they have sent.
+	// Drain the queued results. Wait longer if the servers report having sent more results than have arrived.
 	for outputErr == nil {
 		wait := watchDrainGap
 		if out.summary.count < lease.totals.Reported {

@@ -19,11 +19,11 @@ type watchGaps struct {
 
 // watchGap is a period in which one server, or the command itself, did not take part in the watch.
 type watchGap struct {
-	who, cause string    // together they form a sentence
+	who, cause string    // printed together, as in "this command" "was suspended"
 	from, to   time.Time // to is zero while the gap lasts
 }
 
-// begin starts a gap, unless the same participant is already in one.
+// begin records the start of a gap for who (a server or this command), unless who already has an open gap.
 func (g *watchGaps) begin(who, cause string, from time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -36,7 +36,7 @@ func (g *watchGaps) begin(who, cause string, from time.Time) {
 	}
 }
 
-// end ends the participant's current gap, if there is one.
+// end records the end of the open gap for who (a server or this command), if there is one.
 func (g *watchGaps) end(who string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// watchPeerTimeout is how long the start of a watch waits for servers other than the command's own.
+	// watchPeerTimeout is how long a starting watch waits for responses from servers other than the connected one.
 	watchPeerTimeout = 2 * time.Second
 	// watchRetryInterval is how often the first request is repeated. A distant server's response is lost until that
 	// server has learned of the command's subscription.
@@ -28,13 +28,13 @@ const (
 	maxWatchServers = 16 << 10
 )
 
-// errNoWatchService means that the command's own server did not respond to a watch request.
+// errNoWatchService means that the connected server did not respond to a watch request.
 var errNoWatchService = errors.New("no response to the watch request")
 
 // watchLease starts a watch on the servers, keeps it alive and stops it. It is not safe for concurrent use. [D-24]
 type watchLease struct {
 	nc      *nats.Conn
-	log     *lineLog
+	log     *stderrLogger
 	request watch.Request
 	timeout time.Duration // for responses from the command's own server
 
@@ -42,21 +42,21 @@ type watchLease struct {
 	responses chan *nats.Msg
 	failures  chan error // errors of the connection that end the watch
 
-	running bool                    // start has succeeded
-	peers   []watch.Peer            // the other servers that were known at the start
-	servers map[string]*watchServer // by server id
-	totals  watch.Stats             // the sum over all servers, including those that have left
+	running bool                         // start has succeeded
+	peers   []watch.Peer                 // the other servers that were known at the start
+	servers map[string]*serverWatchState // by server id
+	totals  watch.Stats                  // the sum over all servers, including those that have left
 
 	gaps       watchGaps
-	lastActive time.Time // when detectSuspension last ran
+	lastActive time.Time // when recordGapIfSuspended last ran
 	lastAway   time.Time // when the command was last suspended or disconnected
 }
 
 // connectWatch connects to a server, and reconnects whenever the connection is lost. The caller must close the lease's
 // connection.
-func (f *watchFlags) connectWatch(request watch.Request, log *lineLog) (*watchLease, error) {
+func (f *watchFlags) connectWatch(request watch.Request, log *stderrLogger) (*watchLease, error) {
 	l := &watchLease{
-		log: log, request: request, timeout: f.timeout, servers: make(map[string]*watchServer),
+		log: log, request: request, timeout: f.timeout, servers: make(map[string]*serverWatchState),
 		responses: make(chan *nats.Msg, maxWatchServers), failures: make(chan error, 1),
 	}
 	fail := func(err error) {
@@ -106,16 +106,16 @@ func (l *watchLease) start(ctx context.Context) error {
 	if _, err := l.nc.ChanSubscribe(l.inbox+"*", l.responses); err != nil {
 		return err
 	}
-	if err := l.startOnOwnServer(ctx); err != nil {
+	if err := l.startOnConnectedServer(ctx); err != nil {
 		return err
 	}
 	isAwaited := func(p watch.Peer) bool { return p.CanWatch && l.servers[p.ID] == nil }
-	if err := l.requestUntil(ctx, watchPeerTimeout, func() bool { return !slices.ContainsFunc(l.peers, isAwaited) }); err != nil {
+	if err := l.resendRequestUntil(ctx, watchPeerTimeout, func() bool { return !slices.ContainsFunc(l.peers, isAwaited) }); err != nil {
 		return err
 	}
 	l.reportAbsentPeers()
 	l.running = true
-	return l.checkAccount()
+	return l.checkAccountExists()
 }
 
 // checkPayloadLimit returns an error if the user's max_payload is too small for the requests that control the watch.
@@ -130,24 +130,26 @@ func (l *watchLease) checkPayloadLimit() error {
 	return err
 }
 
-// startOnOwnServer starts the watch on the server that the command is connected to. If that server cannot watch, it
+// startOnConnectedServer starts the watch on the server that the command is connected to. If that server cannot watch, it
 // moves on to the other servers that the connection knows.
-func (l *watchLease) startOnOwnServer(ctx context.Context) error {
+func (l *watchLease) startOnConnectedServer(ctx context.Context) error {
 	accepted := func() bool { return l.servers[l.nc.ConnectedServerId()] != nil }
 	for attempt := 1; ; attempt++ {
-		err := l.requestUntil(ctx, l.timeout, accepted)
+		err := l.resendRequestUntil(ctx, l.timeout, accepted)
 		if accepted() || err != nil && !errors.Is(err, errNoWatchService) {
 			return err
 		}
 		if !l.nc.IsConnected() {
 			return errors.New("the connection was lost before the watch started")
 		}
-		// Every NATS server answers this request, but only in the system account.
+		// Find out why there was no response. Every NATS server answers VARZ in the system account, so if VARZ fails too,
+		// the user is probably not in that account.
 		name := link.ShortName(l.nc.ConnectedServerName())
 		if _, err := l.nc.Request("$SYS.REQ.SERVER."+l.nc.ConnectedServerId()+".VARZ", nil, l.timeout); err != nil {
 			return remedy.With(fmt.Errorf("server %q offers no watches to this user", name), "%s", systemUserAdvice(l.nc))
 		}
-		// The connection may know its first server under two addresses, and shuffles the list when it grows.
+		// Allow two attempts per known server, because a reconnect may reach a server that was already tried: nats.go may
+		// list one server under two addresses, and reshuffles its list when it discovers more.
 		if known := len(l.nc.Servers()); known == 1 || attempt > 2*known {
 			return remedy.With(fmt.Errorf("server %q cannot watch: it is not midge, or is an older version", name),
 				"name a current midge server of the same system with --server")
@@ -158,8 +160,8 @@ func (l *watchLease) startOnOwnServer(ctx context.Context) error {
 	}
 }
 
-// checkAccount returns an error if no server has the watched account, and none can load it later.
-func (l *watchLease) checkAccount() error {
+// checkAccountExists returns an error if no server has the watched account, and none can load it later.
+func (l *watchLease) checkAccountExists() error {
 	advice := "--account takes a name from the accounts block, a public key in operator mode, or '$G' for users without an account"
 	for _, s := range l.servers {
 		if s.status.HasAccount {
@@ -201,9 +203,9 @@ func (l *watchLease) keepAlive(ctx context.Context) error {
 // stop ends the watch, and waits until the servers have finished their pending messages and sent their final counts.
 func (l *watchLease) stop() {
 	l.request.Stop = true
-	l.sendLeaseRequest() // even if no server is known to watch, because a response may be on its way
+	l.sendLeaseRequest() // always send it: a server may be watching although its response has not arrived yet
 	// After an error, the leases expire by themselves, and the summary says that final counts are missing.
-	_ = l.requestUntil(context.Background(), l.timeout, func() bool { return l.numWatching() == 0 || !l.nc.IsConnected() })
+	_ = l.resendRequestUntil(context.Background(), l.timeout, func() bool { return l.numWatching() == 0 || !l.nc.IsConnected() })
 }
 
 // numWatching returns the number of servers on which the watch runs.
@@ -232,8 +234,8 @@ func (l *watchLease) sendLeaseRequest() {
 	}
 }
 
-// requestUntil is like receiveUntil, but also sends the request repeatedly.
-func (l *watchLease) requestUntil(ctx context.Context, timeout time.Duration, done func() bool) error {
+// resendRequestUntil is like receiveUntil, but also sends the request repeatedly.
+func (l *watchLease) resendRequestUntil(ctx context.Context, timeout time.Duration, done func() bool) error {
 	for start := time.Now(); !done() && time.Since(start) < timeout; {
 		l.sendLeaseRequest()
 		if err := l.receiveUntil(ctx, watchRetryInterval, done); err != nil {
@@ -245,11 +247,11 @@ func (l *watchLease) requestUntil(ctx context.Context, timeout time.Duration, do
 
 // receiveUntil handles responses until done returns true or the timeout passes. A timeout is not an error.
 func (l *watchLease) receiveUntil(ctx context.Context, timeout time.Duration, done func() bool) error {
-	defer l.detectSuspension()
+	defer l.recordGapIfSuspended()
 	for expired := time.After(timeout); !done(); {
 		select {
 		case m := <-l.responses:
-			l.detectSuspension()
+			l.recordGapIfSuspended()
 			if err := l.handleResponse(m); err != nil {
 				return err
 			}
@@ -271,7 +273,7 @@ func (l *watchLease) handleResponse(m *nats.Msg) error {
 	}
 	var r watchResponse
 	if json.Unmarshal(m.Data, &r) != nil || r.Server.ID == "" {
-		return nil // an application that subscribes to all subjects has responded
+		return nil // not from a server; probably from an application that subscribes to all subjects
 	}
 	refusal := r.Error.Description
 	if refusal != "" && !l.running && r.Server.ID == l.nc.ConnectedServerId() {

@@ -58,7 +58,7 @@ func (p *program) newWatchOutput(f *watchFlags) (*watchOutput, error) {
 	if f.otlp == "" {
 		return o, nil
 	}
-	log := &lineLog{p}
+	log := &stderrLogger{p}
 	settings, warnings, err := otlp.Resolve(&conf.OTLP{URL: f.otlp}, p.getenv)
 	for _, w := range warnings {
 		log.Warnf("%s", w)
@@ -91,7 +91,7 @@ func (o *watchOutput) add(data []byte) error {
 	path := describeWatchedPath(r, root)
 	o.summary.add(path, r, len(data))
 	if o.sender != nil {
-		for _, made := range o.maker.WatchSpans(root) {
+		for _, made := range o.maker.SampledMessageSpans(root) {
 			o.numSpans += len(made.ScopeSpans[0].Spans)
 			o.sender.Add(made, nil)
 		}
@@ -145,7 +145,7 @@ func (o *watchOutput) finish(totals watch.Stats, caveats []string) error {
 	}
 	if o.sender != nil {
 		o.close()
-		if sent := int(o.sender.Count(otlp.Sent)); sent < o.numSpans {
+		if sent := int(o.sender.SpanCount(otlp.Sent)); sent < o.numSpans {
 			return remedy.With(fmt.Errorf("the collector accepted %d of %s", sent, formatCount(o.numSpans, "span")),
 				"is a collector running there? If it cannot keep up, lower --rate")
 		}

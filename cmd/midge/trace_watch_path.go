@@ -38,7 +38,7 @@ func describeWatchedPath(r *watch.Result, root *link.Node) string {
 	if cut := fmt.Sprintf("%.*s", maxPathRunes, text); cut != text {
 		text = cut + "…"
 	}
-	if incomplete && r.Receivers > 0 { // a small max_payload leaves out trace messages, but not this count
+	if incomplete && r.Receivers > 0 { // the count is known even if max_payload forced traces to be omitted
 		text += ", " + formatCount(r.Receivers, "receiver") + " in all"
 	}
 	if !r.Failed {
@@ -47,7 +47,7 @@ func describeWatchedPath(r *watch.Result, root *link.Node) string {
 	reasons := failureReasons(r)
 	outcome := "NOT DELIVERED"
 	switch {
-	case r.IsUnconfirmed():
+	case r.IsOutcomeUnknown():
 		outcome = "UNCONFIRMED"
 	case r.Receivers > 0:
 		outcome = "PARTLY LOST"

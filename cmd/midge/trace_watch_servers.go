@@ -13,8 +13,8 @@ import (
 
 // This file tracks which servers take part in a watch, and tells the user when that changes. [D-24]
 
-// watchServer is the state of the watch on one server, according to that server's latest response.
-type watchServer struct {
+// serverWatchState is the state of the watch on one server, according to that server's latest response.
+type serverWatchState struct {
 	name     string
 	place    string // cluster and JetStream domain; with the name, it identifies a server across restarts
 	status   watch.Status
@@ -39,8 +39,9 @@ type watchResponse struct {
 // serverLabel names a server in the summary.
 func serverLabel(name string) string { return fmt.Sprintf("server %q", name) }
 
-// reportAbsence warns that the named server has not been watching since the given time, and begins a gap.
-func (l *watchLease) reportAbsence(name, cause string, since time.Time) {
+// reportNotWatching warns that the named server has not been watching since the given time, and records the start of a gap in
+// the watch's coverage.
+func (l *watchLease) reportNotWatching(name, cause string, since time.Time) {
 	l.log.Warnf("Server %q %s. Messages that enter there are not shown", name, cause)
 	l.gaps.begin(serverLabel(name), cause, since)
 }
@@ -58,7 +59,7 @@ func (l *watchLease) reportAbsentPeers() {
 		case p.Offline:
 			cause = "is offline"
 		}
-		l.reportAbsence(link.ShortName(p.Name), cause, time.Now())
+		l.reportNotWatching(link.ShortName(p.Name), cause, time.Now())
 	}
 }
 
@@ -67,19 +68,20 @@ func (l *watchLease) reportSilentServers() {
 	for _, s := range l.servers {
 		if s.watching && time.Since(s.lastSeen) > watch.LeaseDuration && !l.wasRecentlyDisconnected() {
 			s.watching = false
-			l.reportAbsence(s.name, "no longer responds", s.lastSeen)
+			l.reportNotWatching(s.name, "no longer responds", s.lastSeen)
 		}
 	}
 }
 
-// wasRecentlyDisconnected reports whether the command was suspended or disconnected so recently that a server's
-// silence, or the expiry of its lease, is no fault of the server.
+// wasRecentlyDisconnected reports whether this command was recently suspended or disconnected. If so, a missing response
+// or an expired lease does not indicate a problem with the server.
 func (l *watchLease) wasRecentlyDisconnected() bool {
 	return time.Since(l.lastAway) < watch.LeaseDuration
 }
 
-// detectSuspension records a gap if the command has not run for so long that the leases may have expired.
-func (l *watchLease) detectSuspension() {
+// recordGapIfSuspended checks whether this process was suspended long enough for its watch to expire on the servers. If so,
+// it warns the user and records a gap in the watch's coverage.
+func (l *watchLease) recordGapIfSuspended() {
 	now := time.Now().Round(0) // use the wall clock, because the monotonic clock stops while the computer sleeps
 	if away := now.Sub(l.lastActive); l.running && away > watch.LeaseDuration-watch.RenewInterval {
 		l.log.Warnf("This command was suspended for %v, and may have missed messages", away.Round(time.Second))
@@ -97,12 +99,12 @@ func (l *watchLease) updateServer(r *watchResponse, afterStop bool) {
 		if len(l.servers) >= maxWatchServers {
 			return
 		}
-		s = &watchServer{name: link.ShortName(r.Server.Name), place: r.Server.Cluster + " " + r.Server.Domain, countsCurrent: true}
+		s = &serverWatchState{name: link.ShortName(r.Server.Name), place: r.Server.Cluster + " " + r.Server.Domain, countsCurrent: true}
 		l.detectRestart(s)
 		l.servers[r.Server.ID] = s
 	}
 	if !afterStop {
-		l.reportChange(s, r)
+		l.reportJoinOrLeave(s, r)
 	}
 	hasLease := !r.Data.Started.IsZero()
 	s.refusal, s.lastSeen, s.watching = r.Error.Description, time.Now(), hasLease && r.Data.Ended == ""
@@ -112,8 +114,9 @@ func (l *watchLease) updateServer(r *watchResponse, afterStop bool) {
 	}
 }
 
-// detectRestart checks whether s, a server with a new id, replaces one that ended without notice.
-func (l *watchLease) detectRestart(s *watchServer) {
+// detectRestart checks whether s, a server with a new id, is a restarted instance of a server that was watching. If so,
+// it tells the user and records a gap in the watch's coverage.
+func (l *watchLease) detectRestart(s *serverWatchState) {
 	if !l.running {
 		return
 	}
@@ -126,18 +129,18 @@ func (l *watchLease) detectRestart(s *watchServer) {
 	}
 }
 
-// reportChange tells the user if the response r shows that the server s has joined or left the watch.
-func (l *watchLease) reportChange(s *watchServer, r *watchResponse) {
+// reportJoinOrLeave tells the user if the response r shows that the server s has joined or left the watch.
+func (l *watchLease) reportJoinOrLeave(s *serverWatchState, r *watchResponse) {
 	switch refusal := r.Error.Description; {
 	case refusal != "":
 		if refusal != s.refusal && s.status.Ended != watch.EndShutdown {
-			l.reportAbsence(s.name, "does not watch: "+displayText(refusal), time.Now())
+			l.reportNotWatching(s.name, "does not watch: "+displayText(refusal), time.Now())
 		}
 	case r.Data.Ended == watch.EndShutdown:
-		l.reportAbsence(s.name, "has shut down", time.Now())
+		l.reportNotWatching(s.name, "has shut down", time.Now())
 	case r.Data.Ended != "":
 		if s.watching && !l.wasRecentlyDisconnected() {
-			l.reportAbsence(s.name, "has ended the watch: "+displayText(r.Data.Ended), s.lastSeen)
+			l.reportNotWatching(s.name, "has ended the watch: "+displayText(r.Data.Ended), s.lastSeen)
 		}
 	case !s.watching:
 		l.gaps.end(serverLabel(s.name))
@@ -148,7 +151,7 @@ func (l *watchLease) reportChange(s *watchServer, r *watchResponse) {
 }
 
 // recordStatus stores a server's status, and updates the totals by the difference from its previous status.
-func (l *watchLease) recordStatus(s *watchServer, status watch.Status) {
+func (l *watchLease) recordStatus(s *serverWatchState, status watch.Status) {
 	var before watch.Stats // a server counts from zero if its lease has expired in between
 	if status.Started.Equal(s.status.Started) {
 		before = s.status.Stats

@@ -16,13 +16,13 @@ func TestWatchReportsGaps(t *testing.T) {
 	respond := func(l *watchLease, id, ended string) {
 		r := &watchResponse{Data: watch.Status{Started: time.Unix(1, 0), Ended: ended}}
 		r.Server.ID, r.Server.Name = id, "A"
-		l.detectSuspension()
+		l.recordGapIfSuspended()
 		l.updateServer(r, ended == watch.EndStopped)
 	}
 	runPastLease := func(l *watchLease) {
 		for range 10 {
 			<-time.After(watch.RenewInterval)
-			l.detectSuspension()
+			l.recordGapIfSuspended()
 			l.reportSilentServers()
 		}
 	}
@@ -41,7 +41,7 @@ func TestWatchReportsGaps(t *testing.T) {
 		},
 		"T to T: this command was suspended": func(l *watchLease) {
 			<-time.After(time.Minute)
-			l.detectSuspension()
+			l.recordGapIfSuspended()
 			l.reportSilentServers()
 			respond(l, "1", watch.EndExpired)
 		},
@@ -53,7 +53,7 @@ func TestWatchReportsGaps(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l := &watchLease{log: &lineLog{&program{stderr: new(strings.Builder)}}, servers: make(map[string]*watchServer)}
+			l := &watchLease{log: &stderrLogger{&program{stderr: new(strings.Builder)}}, servers: make(map[string]*serverWatchState)}
 			respond(l, "1", "")
 			l.running = true
 			scenario(l)

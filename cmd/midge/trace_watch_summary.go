@@ -74,7 +74,8 @@ func (s *watchSummary) add(path string, r *watch.Result, size int) {
 	}
 }
 
-// sortedPaths returns the paths of failed messages and then the others, each with the most frequent first.
+// sortedPaths returns the paths of failed messages, followed by those of delivered messages. Each group is sorted by
+// descending message count.
 func (s *watchSummary) sortedPaths() []*pathSummary {
 	byCount := func(a, b *pathSummary) int { return cmp.Or(cmp.Compare(b.count, a.count), cmp.Compare(a.text, b.text)) }
 	return append(slices.SortedFunc(maps.Values(s.failed), byCount), slices.SortedFunc(maps.Values(s.delivered), byCount)...)

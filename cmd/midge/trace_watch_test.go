@@ -58,7 +58,7 @@ func TestWatchShowsNoTimeoutAsDuration(t *testing.T) {
 // A server whose lease has expired in between counts from zero again.
 func TestWatchTotalsSpanLeases(t *testing.T) {
 	var l watchLease
-	var s watchServer
+	var s serverWatchState
 	for _, step := range [][2]uint64{{1, 5}, {1, 9}, {2, 3}} {
 		l.recordStatus(&s, watch.Status{Started: time.Unix(int64(step[0]), 0), Stats: watch.Stats{Skipped: step[1]}})
 	}

@@ -30,7 +30,7 @@ func (h *signalHandler) runWatchdog(every time.Duration, stopped <-chan struct{}
 	defer tick.Stop()
 	for {
 		if _, err := h.server.Varz(nil); err == nil {
-			h.notify(notifyAlive)
+			h.notifySystemd(notifyAlive)
 		}
 		select {
 		case <-stopped:

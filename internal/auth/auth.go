@@ -84,7 +84,7 @@ func (a *Authenticator) Authenticate(c *core.Conn, req *protocol.Connect) (*core
 	if err != nil {
 		return nil, err
 	}
-	// The certificate names the user of an MQTT client, but does not replace the password.
+	// With TLS mapping, the certificate selects the user, but an MQTT client must still send that user's password.
 	if r.MapTLS && c.MQTT() != nil && u.Name != "" && (u != r.DefaultUser || !r.isAnonymous(req)) && !secretMatches(u.Password, req.Pass) {
 		return nil, errCredentials
 	}

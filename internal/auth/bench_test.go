@@ -43,7 +43,7 @@ func (b *bench) conn(nc net.Conn, nonce string) *core.Conn {
 	}
 	c := b.broker.NewConn(nc, core.KindClient, new(fakePeer))
 	c.SetNonce(nonce)
-	b.t.Cleanup(func() { c.Discard(protocol.ClientClosed) })
+	b.t.Cleanup(func() { c.AbortHandshake(protocol.ClientClosed) })
 	return c
 }
 

@@ -24,10 +24,10 @@ func TestRecheckWithoutCredentials(t *testing.T) {
 		t.Fatal(err)
 	}
 	said := protocol.DefaultConnect()
-	if e := open.RecheckConn(open, c, &said); e != nil {
+	if e := open.CheckConnAfterReload(open, c, &said); e != nil {
 		t.Errorf("still open: closed with %v", e)
 	}
-	if e := named.RecheckConn(open, c, &said); e == nil {
+	if e := named.CheckConnAfterReload(open, c, &said); e == nil {
 		t.Error("a default user was named, and the client stays in the global account")
 	}
 }

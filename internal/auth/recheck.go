@@ -11,14 +11,14 @@ import (
 // ErrCloseSilently closes a connection without an error message.
 var ErrCloseSilently = &protocol.Error{Close: true, Reason: protocol.AuthenticationFailure}
 
-// RecheckConn checks an open connection when a reload replaces oldRules with r. It returns the error to close the
+// CheckConnAfterReload checks an open connection when a reload replaces oldRules with r. It returns the error to close the
 // connection with, or nil if the connection may stay open.
 //
 // If the user was removed or has moved to another account, the connection is closed without an error message. If the
 // password has changed, or the user may no longer use this type of connection, the error is an authorization
-// violation. RecheckConn compares the old and the new configured password, because hashing the password of every client
+// violation. CheckConnAfterReload compares the old and the new configured password, because hashing the password of every client
 // again would take minutes. [C-18]
-func (r *Rules) RecheckConn(oldRules *Rules, c *core.Conn, connect *protocol.Connect) *protocol.Error {
+func (r *Rules) CheckConnAfterReload(oldRules *Rules, c *core.Conn, connect *protocol.Connect) *protocol.Error {
 	g := c.Grant()
 	switch {
 	case !r.RequiresAuth():

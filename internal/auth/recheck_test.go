@@ -60,7 +60,7 @@ func TestRecheck(t *testing.T) {
 			if err := c.Admit(g); err != nil {
 				t.Fatal(err)
 			}
-			switch e := row.after.RecheckConn(row.before, c, row.said); {
+			switch e := row.after.CheckConnAfterReload(row.before, c, row.said); {
 			case e == nil:
 				if row.want != stays {
 					t.Error("it stays")

@@ -128,9 +128,9 @@ func (s *rotatingFile) rotate() {
 	if err == nil {
 		if err = s.open(); err == nil {
 			// The \r makes this line end in \r\n, like the same notice in nats-server. [C-14]
-			s.writeOwnLine(levelInfo, "Rotated log, backup saved as %q\r", backup)
+			s.logRotationEvent(levelInfo, "Rotated log, backup saved as %q\r", backup)
 			if err := closeFile(old); err != nil {
-				s.writeOwnLine(levelError, "%v\r", err)
+				s.logRotationEvent(levelError, "%v\r", err)
 			}
 			s.removeOldBackups()
 			return
@@ -140,7 +140,7 @@ func (s *rotatingFile) rotate() {
 		err = errors.Join(err, os.Rename(backup, s.name))
 	}
 	s.rotateAtSize = s.size + s.opts.SizeLimit
-	s.writeOwnLine(levelError, "Unable to rotate log file: %v\r", err)
+	s.logRotationEvent(levelError, "Unable to rotate log file: %v\r", err)
 }
 
 // moveTo renames the open log file to backup. It fails if s.name no longer refers to the open file, which happens
@@ -163,8 +163,8 @@ func (s *rotatingFile) moveTo(backup string) error {
 	return os.Rename(s.name, backup)
 }
 
-// writeOwnLine writes a line about the log file itself.
-func (s *rotatingFile) writeOwnLine(lv level, format string, v ...any) {
+// logRotationEvent writes a line about the log file itself.
+func (s *rotatingFile) logRotationEvent(lv level, format string, v ...any) {
 	n, err := s.file.Write(s.opts.appendLine(nil, time.Now(), lv, format, v))
 	if err == nil {
 		s.size += int64(n)
@@ -179,7 +179,7 @@ func (s *rotatingFile) removeOldBackups() {
 	backups := s.backups()
 	for len(backups) > s.opts.MaxFiles-1 {
 		if err := os.Remove(backups[0]); err != nil {
-			s.writeOwnLine(levelError, "Unable to remove log file: %v\r", err)
+			s.logRotationEvent(levelError, "Unable to remove log file: %v\r", err)
 		}
 		backups = backups[1:]
 	}

@@ -62,7 +62,7 @@ func (m *Monitor) AccountDetail(account string) (*AccountDetail, error) {
 		return nil, fmt.Errorf("Account %s does not exist", account)
 	}
 	clients, leafs := acc.ConnCount()
-	st, token := acc.Index().Stats(), describeToken(m.AccountJWT(acc.Name()))
+	st, token := acc.Sublist().Stats(), describeToken(m.AccountJWT(acc.Name()))
 	return &AccountDetail{
 		Name: acc.Name(), Updated: m.ConfigLoadTime().UTC(), IsSystem: acc == m.SystemAccount(), Complete: true, JetStream: m.hasJetStream(acc.Name()),
 		Clients: clients, Leafs: leafs, Subs: uint32(acc.SubscriptionCount()), NameTag: acc.DisplayName(),

@@ -89,7 +89,7 @@ func newConnEntry(c *core.Conn) connEntry {
 		Pending: int(f.Pending), InMsgs: f.In.Msgs, InBytes: f.In.Bytes, OutMsgs: f.Out.Msgs, OutBytes: f.Out.Bytes,
 		Stalls: f.Stalls, NumSubs: uint32(c.SubscriptionCount()),
 	}}
-	if o := c.Connect(); o != nil {
+	if o := c.ConnectOptions(); o != nil {
 		ci.AuthorizedUser = o.ShownUser()
 	}
 	if g := c.Grant(); g != nil {
@@ -114,7 +114,7 @@ func (ci *connEntry) fillDetails(now time.Time, subs bool) {
 	if ci.rtt > 0 {
 		ci.RTT = ci.rtt.String()
 	}
-	if o := c.Connect(); o != nil {
+	if o := c.ConnectOptions(); o != nil {
 		ci.Lang, ci.Version = o.Lang, o.Version
 	}
 	measureRTT(c)
@@ -126,7 +126,7 @@ func (ci *connEntry) fillDetails(now time.Time, subs bool) {
 	}
 	ci.TLSFirst = c.TLSFirst()
 	if tc, ok := netx.FindTLSConn(c.Transport()); ok {
-		describeTLS(&ci.ConnInfo, tc.ConnectionState())
+		fillTLSInfo(&ci.ConnInfo, tc.ConnectionState())
 	}
 	if !subs {
 		return
@@ -141,12 +141,12 @@ func (ci *connEntry) fillDetails(now time.Time, subs bool) {
 // response.
 func measureRTT(c *core.Conn) {
 	// Only client libraries set Lang. Requiring it avoids sending a PING to a person in a telnet session.
-	if o := c.Connect(); o != nil && c.RTT() == 0 && o.Lang != "" {
+	if o := c.ConnectOptions(); o != nil && c.RTT() == 0 && o.Lang != "" {
 		c.MeasureRTT()
 	}
 }
 
-func describeTLS(ci *ConnInfo, st tls.ConnectionState) {
+func fillTLSInfo(ci *ConnInfo, st tls.ConnectionState) {
 	if !st.HandshakeComplete {
 		return
 	}
@@ -168,7 +168,7 @@ func peerCert(cert *x509.Certificate) *TLSPeerCert {
 }
 
 func subDetail(s *core.Subscription) SubDetail {
-	delivered, limit := s.Counts()
+	delivered, limit := s.DeliveryCounts()
 	d := SubDetail{Subject: s.Subject(), Queue: s.Queue(), Sid: s.SID(), Msgs: int64(delivered), Max: int64(limit)}
 	if c := s.Conn(); c != nil {
 		d.Cid = c.ID()

@@ -67,7 +67,7 @@ func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 	list := newTopConns(o.Offset+o.Limit, func(a, b *connEntry) int { return cmp.Or(less(a, b), cmp.Compare(a.Cid, b.Cid)) })
 	if o.State != StateClosed {
 		var ci connEntry
-		m.Broker.Conns(func(c *core.Conn) bool {
+		m.Broker.EachConn(func(c *core.Conn) bool {
 			if _, closed := c.Closed(); !closed && isListedInConnz(c.Kind()) {
 				if ci = newConnEntry(c); o.matches(&ci) {
 					list.add(&ci)
@@ -90,7 +90,7 @@ func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 		if c.conn != nil {
 			c.fillDetails(now, o.Subs || o.SubsDetail)
 		}
-		o.clearUnrequested(c)
+		o.clearUnrequestedFields(c)
 		z.Conns = append(z.Conns, &c.ConnInfo)
 	}
 	z.Total, z.NumConns = list.total, len(z.Conns)
@@ -121,8 +121,8 @@ func (o *ConnzOptions) matches(c *connEntry) bool {
 	return slices.ContainsFunc(c.SubsDetail, func(s SubDetail) bool { return subject.Overlaps(s.Subject, o.Subject) })
 }
 
-// clearUnrequested clears the fields of c that the options do not request.
-func (o *ConnzOptions) clearUnrequested(c *connEntry) {
+// clearUnrequestedFields clears the fields of c that the options do not request.
+func (o *ConnzOptions) clearUnrequestedFields(c *connEntry) {
 	if o.Subs && !o.SubsDetail {
 		for _, s := range c.SubsDetail {
 			c.Subs = append(c.Subs, s.Subject)

@@ -37,11 +37,11 @@ func TestConnzSort(t *testing.T) {
 				t.Errorf("by %q: %s, want %s", by, got, want)
 			}
 		}
-		two.Discard(protocol.StaleConnection)
+		two.AbortHandshake(protocol.StaleConnection)
 		step()
-		three.Discard(protocol.ClientClosed)
+		three.AbortHandshake(protocol.ClientClosed)
 		step()
-		one.Discard(protocol.Kicked)
+		one.AbortHandshake(protocol.Kicked)
 		for by, want := range map[string]string{"": "[one two three]", "stop": "[one three two]", "reason": "[three one two]"} {
 			if got := b.connzNames(monitor.ConnzOptions{Sort: by, State: monitor.StateClosed}); got != want {
 				t.Errorf("closed, by %q: %s, want %s", by, got, want)
@@ -61,7 +61,7 @@ func TestConnzFilters(t *testing.T) {
 	one := b.join("A", "one", "a.b", "c")
 	b.join("A", "two", "a.*")
 	b.join("B", "three", "a.b")
-	b.join("B", "gone").Discard(protocol.ClientClosed)
+	b.join("B", "gone").AbortHandshake(protocol.ClientClosed)
 	for want, o := range map[string]monitor.ConnzOptions{
 		"[one two three]":      {},
 		"[gone]":               {State: monitor.StateClosed},
@@ -173,7 +173,7 @@ func TestClosedList(t *testing.T) {
 	b := newBench(t)
 	b.options.MaxClosedClients = 3
 	for i := range 7 {
-		b.join("A", fmt.Sprint(i), "s").Discard(protocol.SlowConsumerPendingBytes)
+		b.join("A", fmt.Sprint(i), "s").AbortHandshake(protocol.SlowConsumerPendingBytes)
 	}
 	z, err := b.monitor.Connz(monitor.ConnzOptions{State: monitor.StateClosed, Subs: true})
 	if err != nil {
@@ -196,7 +196,7 @@ func TestClosedList(t *testing.T) {
 		t.Errorf("the list was changed by its reader: %v", err)
 	}
 	b.options.MaxClosedClients = 0
-	b.join("A", "none").Discard(protocol.ClientClosed)
+	b.join("A", "none").AbortHandshake(protocol.ClientClosed)
 	if got := b.connzNames(monitor.ConnzOptions{State: monitor.StateClosed}); got != "[4 5 6]" {
 		t.Errorf("kept %s", got)
 	}

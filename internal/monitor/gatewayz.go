@@ -131,9 +131,9 @@ func (m *Monitor) Gatewayz(o GatewayzOptions) *Gatewayz {
 	return z
 }
 
-// listInterest adds to each element of accounts the subjects that the remote cluster is interested in, if the options
+// fillSubscriptions adds to each element of accounts the subjects that the remote cluster is interested in, if the options
 // request subscriptions.
-func (l *GatewayLink) listInterest(accounts []*AccountGatewayz, o *GatewayzOptions) {
+func (l *GatewayLink) fillSubscriptions(accounts []*AccountGatewayz, o *GatewayzOptions) {
 	if l.EachInterest == nil || !o.AccountSubscriptions && !o.AccountSubscriptionsDetail {
 		return
 	}
@@ -159,7 +159,7 @@ func (m *Monitor) describeGateway(l *GatewayLink, o *GatewayzOptions) *RemoteGat
 	for i := range accounts {
 		accounts[i].InterestOnlyThreshold = interestOnlyThreshold
 	}
-	l.listInterest(accounts, o)
+	l.fillSubscriptions(accounts, o)
 	return &RemoteGatewayz{IsConfigured: l.Configured, Accounts: accounts, Connection: &ConnInfo{
 		Cid: r.RID, Kind: "Gateway", IP: r.IP, Port: r.Port, Start: r.Start, LastActivity: r.LastActivity, RTT: r.RTT,
 		Uptime: r.Uptime, Idle: r.Idle, Pending: int(r.Pending), InMsgs: r.InMsgs, OutMsgs: r.OutMsgs, InBytes: r.InBytes,

@@ -28,7 +28,7 @@ type LatencyInfo struct {
 	Results  string `json:"results"`  // subject on which the measurements are published
 }
 
-func latencyInfo(l *core.Latency) *LatencyInfo {
+func latencyInfo(l *core.LatencyConfig) *LatencyInfo {
 	switch {
 	case l == nil:
 		return nil

@@ -8,8 +8,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Streams provides JetStream's monitoring data. It is nil on a server without JetStream.
-type Streams interface {
+// JetStreamSource provides JetStream's monitoring data. It is nil on a server without JetStream.
+type JetStreamSource interface {
 	// Varz returns the JetStream section of /varz.
 	Varz() api.Varz
 	// Jsz returns the JetStream page, without the fields that all pages share.
@@ -23,15 +23,15 @@ func (m *Monitor) Jsz(o api.JszOptions) *api.Jsz {
 	p := &api.Jsz{Disabled: true}
 	if st := m.Streams(); st != nil {
 		p = st.Jsz(o)
-		m.setSyncAlways(&p.Config)
+		m.copySyncAlwaysOption(&p.Config)
 	}
 	p.ID, p.Now = m.Info().ServerID, time.Now().UTC()
 	return p
 }
 
-// setSyncAlways makes c report the sync_always option as it was configured, because tools expect that. So SyncAlways is
+// copySyncAlwaysOption makes c report the sync_always option as it was configured, because tools expect that. So SyncAlways is
 // false if the server syncs every write only because sync_interval is 0.
-func (m *Monitor) setSyncAlways(c *api.ServerConfig) { c.SyncAlways = m.Options().SyncAlways }
+func (m *Monitor) copySyncAlwaysOption(c *api.ServerConfig) { c.SyncAlways = m.Options().SyncAlways }
 
 // AccountJsz describes the streams of one account. [M-11]
 func (m *Monitor) AccountJsz(account string, o api.JszOptions) (*api.AccountDetail, error) {
@@ -51,7 +51,7 @@ var errNotLeader = errors.New("filtered response: not leader")
 func (m *Monitor) jszPage(q *queryParser) (any, int, error) {
 	o := q.jszOptions()
 	p := m.Jsz(o)
-	if o.LeaderOnly && !p.Leads(m.Broker.Server().Name) {
+	if o.LeaderOnly && !p.Leads(m.Broker.TraceServerInfo().Name) {
 		return nil, 0, errNotLeader
 	}
 	return p, 0, q.firstError(nil)

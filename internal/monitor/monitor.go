@@ -46,7 +46,7 @@ type Source struct {
 	// has no links.
 	Interest func() []LinkInterest
 	// Streams returns the source of JetStream's monitoring data, or nil if JetStream is disabled.
-	Streams func() Streams
+	Streams func() JetStreamSource
 	// RaftGroups returns this server's Raft groups (the meta group and the groups of replicated streams), or nil if it
 	// has none.
 	RaftGroups func() RaftGroups
@@ -89,7 +89,7 @@ func New(src Source) *Monitor {
 		src.Gateways = func() *GatewayState { return nil }
 	}
 	if src.Streams == nil {
-		src.Streams = func() Streams { return nil }
+		src.Streams = func() JetStreamSource { return nil }
 	}
 	if src.RaftGroups == nil {
 		src.RaftGroups = func() RaftGroups { return nil }
@@ -100,10 +100,10 @@ func New(src Source) *Monitor {
 	return &Monitor{Source: src, closedConns: newClosedConnRing(), requestsByPath: make(map[string]uint64), extraPages: make(map[string]http.Handler)}
 }
 
-// Opened implements core.Events. It does nothing, because connections are counted when they are accepted.
+// Opened implements core.ConnObserver. It does nothing, because connections are counted when they are accepted.
 func (m *Monitor) Opened(*core.Conn) {}
 
-// LeftAccount implements core.Events. It does nothing.
+// LeftAccount implements core.ConnObserver. It does nothing.
 func (m *Monitor) LeftAccount(*core.Account) {}
 
 // Closed adds a connection to the list of closed ones. [M-4]
@@ -119,8 +119,8 @@ func (m *Monitor) Closed(c *core.Conn, reason protocol.CloseReason) {
 	m.closedConns.add(&was, reason, m.Options().MaxClosedClients)
 }
 
-// CountClient adds one to the total number of client connections since startup.
-func (m *Monitor) CountClient() { m.totalClients.Add(1) }
+// IncrementTotalClients adds one to the total number of client connections since startup.
+func (m *Monitor) IncrementTotalClients() { m.totalClients.Add(1) }
 
 // Handle registers h to serve an additional page at path.
 func (m *Monitor) Handle(path string, h http.Handler) {

@@ -152,7 +152,7 @@ func (r *recorder) Write(b []byte) (int, error) { return len(b), nil }
 func TestVarzCounters(t *testing.T) {
 	b := newBench(t)
 	one := b.join("A", "one", "x", "y")
-	b.join("B", "two").Discard(protocol.ClientClosed)
+	b.join("B", "two").AbortHandshake(protocol.ClientClosed)
 	b.publish(one, "x", 3)
 	b.publish(one, "nobody", 1)
 	v := b.monitor.Varz()
@@ -227,7 +227,7 @@ func TestAccounts(t *testing.T) {
 func TestAccountExportsAndImports(t *testing.T) {
 	b := newBench(t)
 	exporter, importer := b.broker.Account("EXP"), b.broker.Account("IMP")
-	service := &core.Export{Subject: "s.*", IsService: true, Response: core.ResponseStream, Latency: &core.Latency{Subject: "lat", Sampling: 50}}
+	service := &core.Export{Subject: "s.*", IsService: true, Response: core.ResponseStream, Latency: &core.LatencyConfig{Subject: "lat", Sampling: 50}}
 	exporter.SetExports([]*core.Export{service, {Subject: "e.*", ApprovedAccounts: []string{"IMP"}}})
 	im, err := core.NewServiceImport(exporter, "s.*", "my.*", true, service)
 	if err != nil {

@@ -61,7 +61,7 @@ func (m *Monitor) Snapshot() (*Snapshot, error) {
 // snapshot truncates.
 func (m *Monitor) countMQTTConns() map[string]int {
 	counts := map[string]int{"3.1": 0, "3.1.1": 0, "5": 0}
-	m.Broker.Conns(func(c *core.Conn) bool {
+	m.Broker.EachConn(func(c *core.Conn) bool {
 		if peer := c.MQTT(); peer != nil && c.Grant() != nil {
 			counts[trace.MQTTVersionName(peer.Version())]++
 		}

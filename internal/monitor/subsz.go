@@ -57,7 +57,7 @@ func (m *Monitor) Subsz(o SubszOptions) (*Subsz, error) {
 			continue
 		}
 		accounts++
-		st := acc.Index().Stats()
+		st := acc.Sublist().Stats()
 		z.NumSubs += uint32(st.Subscriptions)
 		z.NumInserts += st.Inserts
 		z.NumRemoves += st.Removes

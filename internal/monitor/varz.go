@@ -142,8 +142,8 @@ type SlowConsumersStats struct {
 	Leafs    uint64 `json:"leafs"`
 }
 
-// kindCounts converts counts by connection kind to their /varz form, and also returns their sum.
-func kindCounts(by map[core.Kind]int64) (c SlowConsumersStats, total int64) {
+// statsByConnKind converts counts by connection kind to their /varz form, and also returns their sum.
+func statsByConnKind(by map[core.Kind]int64) (c SlowConsumersStats, total int64) {
 	c = SlowConsumersStats{
 		Clients: uint64(by[core.KindClient]), Routes: uint64(by[core.KindRoute]), Gateways: uint64(by[core.KindGateway]),
 		Leafs: uint64(by[core.KindLeafHub] + by[core.KindLeafSpoke]),
@@ -151,9 +151,9 @@ func kindCounts(by map[core.Kind]int64) (c SlowConsumersStats, total int64) {
 	return c, int64(c.Clients + c.Routes + c.Gateways + c.Leafs)
 }
 
-// VarzStats returns a Varz with only the statistics filled in, not the configuration. Servers send these statistics to
+// VarzWithoutConfig returns a Varz with only the statistics filled in, not the configuration. Servers send these statistics to
 // each other every few seconds.
-func (m *Monitor) VarzStats() *Varz {
+func (m *Monitor) VarzWithoutConfig() *Varz {
 	t, now := m.Broker.Totals(), time.Now().UTC()
 	v := &Varz{
 		Start: m.Started.UTC(), Now: now, Uptime: formatUptime(now.Sub(m.Started)),
@@ -167,14 +167,14 @@ func (m *Monitor) VarzStats() *Varz {
 	if st := m.Streams(); st != nil {
 		v.JetStream = st.Varz()
 	}
-	v.SlowConsumerStats, v.SlowConsumers = kindCounts(t.SlowConsumers)
-	v.StaleConnStats, v.StaleConnections = kindCounts(t.StaleConnections)
+	v.SlowConsumerStats, v.SlowConsumers = statsByConnKind(t.SlowConsumers)
+	v.StaleConnStats, v.StaleConnections = statsByConnKind(t.StaleConnections)
 	return v
 }
 
 // Varz returns the server's current statistics and configuration.
 func (m *Monitor) Varz() *Varz {
-	o, info, v := m.Options(), m.Info(), m.VarzStats()
+	o, info, v := m.Options(), m.Info(), m.VarzWithoutConfig()
 	v.ID, v.Name, v.Version, v.Build, v.Proto, v.Go = info.ServerID, info.ServerName, info.Version, m.Build, 1, info.Go
 	v.Host, v.Port, v.ConnectURLs, v.WSConnectURLs = info.Host, info.Port, info.ConnectURLs, info.WSConnectURLs
 	v.AuthRequired, v.TLSRequired, v.TLSVerify = info.AuthRequired, o.TLSConfig != nil && !o.AllowNonTLS, o.TLSVerify || o.TLSMap
@@ -184,7 +184,7 @@ func (m *Monitor) Varz() *Varz {
 	v.AuthTimeout, v.TLSTimeout, v.WriteDeadline = o.AuthTimeout, o.TLSTimeout, o.WriteDeadline
 	v.HTTPReqStats, v.ConfigLoadTime, v.ConfigDigest = m.requestCounts(), m.ConfigLoadTime().UTC(), m.ConfigDigest()
 	v.Tags, v.Metadata, v.FeatureFlags, v.Proxies = o.Tags, o.Metadata, o.FeatureFlags, trustedProxies(o.TrustedProxies)
-	if b := m.Broker.Server(); b != nil {
+	if b := m.Broker.TraceServerInfo(); b != nil {
 		// Prefer the broker's feature flags: they include the defaults, while the options have only the configured
 		// flags.
 		v.FeatureFlags = b.FeatureFlags
@@ -220,7 +220,7 @@ func (m *Monitor) Varz() *Varz {
 		v.WebSocket = m.WebSocket()
 	}
 	if c := v.JetStream.Config; c != nil {
-		m.setSyncAlways(c)
+		m.copySyncAlwaysOption(c)
 	}
 	if sys := m.SystemAccount(); sys != nil {
 		v.SystemAccount = sys.Name()

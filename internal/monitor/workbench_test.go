@@ -53,7 +53,7 @@ func newBench(t *testing.T) *bench {
 		HTTPPort:       func() int { return 8222 },
 		IsReady:        b.ready.Load,
 	})
-	b.broker.SetEvents(b.monitor)
+	b.broker.SetConnObserver(b.monitor)
 	t.Cleanup(func() {
 		b.broker.CloseAll(protocol.ServerShutdown)
 		g.Wait()
@@ -67,9 +67,9 @@ func (b *bench) join(account, user string, subs ...string) *core.Conn {
 	server, client := net.Pipe()
 	b.t.Cleanup(func() { client.Close() })
 	c := b.broker.NewConn(server, core.KindClient, new(fakePeer))
-	c.SetConnect(&protocol.Connect{Lang: "", Version: "1.2"})
+	c.SetConnectOptions(&protocol.Connect{Lang: "", Version: "1.2"})
 	c.SetName("name of " + user)
-	b.monitor.CountClient()
+	b.monitor.IncrementTotalClients()
 	if err := c.Admit(&core.Grant{Account: b.broker.Account(account), User: user, Authenticated: true}); err != nil {
 		b.t.Fatal(err)
 	}
@@ -85,11 +85,11 @@ func (b *bench) join(account, user string, subs ...string) *core.Conn {
 func (b *bench) publish(c *core.Conn, subject string, n int) {
 	p := c.Publisher()
 	for range n {
-		m := p.Push()
+		m := p.PushFrame()
 		m.Account, m.Subject, m.Wire, m.SizeText = c.Account(), []byte(subject), []byte("12345\r\n"), []byte("5")
 		p.CountReceived(m.Account, m.Size())
 		p.Publish(m)
-		p.Pop()
+		p.PopFrame()
 	}
 	p.EndBatch()
 }

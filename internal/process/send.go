@@ -56,11 +56,11 @@ func (s Sender) Send(value string) error {
 
 func (s Sender) resolveTarget(target string) ([]int, error) {
 	if prefix, ok := strings.CutSuffix(target, "*"); ok && isDigits(prefix) {
-		return s.runningWithPrefix(prefix)
+		return s.serverPidsWithPrefix(prefix)
 	}
 	switch {
 	case target == "":
-		pids, err := s.runningWithPrefix("")
+		pids, err := s.serverPidsWithPrefix("")
 		if err == nil && len(pids) > 1 {
 			return nil, fmt.Errorf("multiple %s processes running:\n%s", s.Program, formatPids(pids))
 		}
@@ -72,8 +72,8 @@ func (s Sender) resolveTarget(target string) ([]int, error) {
 	return []int{pid}, err
 }
 
-// runningWithPrefix returns the running servers whose process id starts with prefix.
-func (s Sender) runningWithPrefix(prefix string) ([]int, error) {
+// serverPidsWithPrefix returns the running servers whose process id starts with prefix.
+func (s Sender) serverPidsWithPrefix(prefix string) ([]int, error) {
 	pids, err := s.ListServers()
 	if err != nil {
 		return nil, fmt.Errorf("list %s processes (give a process id instead, as in --signal reload=1234): %w", s.Program, err)

@@ -27,7 +27,7 @@ func FindServers(procDir, name string, ownPID int, isTool func(word string) bool
 		if err != nil || pid == ownPID {
 			continue
 		}
-		if runsServer(filepath.Join(procDir, e.Name()), name, isTool) {
+		if isServerProcess(filepath.Join(procDir, e.Name()), name, isTool) {
 			pids = append(pids, pid)
 		}
 	}
@@ -35,9 +35,9 @@ func FindServers(procDir, name string, ownPID int, isTool func(word string) bool
 	return pids, nil
 }
 
-// runsServer reports whether the process whose /proc directory is dir runs the named program as a server. It returns
+// isServerProcess reports whether the process whose /proc directory is dir runs the named program as a server. It returns
 // false if the process has exited, or runs one of the program's other subcommands.
-func runsServer(dir, name string, isTool func(string) bool) bool {
+func isServerProcess(dir, name string, isTool func(string) bool) bool {
 	cmdline, err := os.ReadFile(filepath.Join(dir, "cmdline"))
 	if err != nil || len(cmdline) == 0 { // a kernel thread or a zombie
 		return false

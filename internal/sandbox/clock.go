@@ -8,25 +8,25 @@ import (
 	"time"
 )
 
-// ErrInvalidAdvance is wrapped by the error for an advance that is negative or exceeds a limit.
+// ErrInvalidAdvance is wrapped by the error that Advance returns if the duration is negative or a limit is exceeded.
 var ErrInvalidAdvance = errors.New("invalid advance")
 
 const (
-	// maxOffset limits the sum of all advances. Timestamps in Unix nanoseconds end in the year 2262.
+	// maxOffset limits how far the clock can be moved ahead of real time. Timestamps in Unix nanoseconds end in the year 2262.
 	maxOffset = 100 * 365 * 24 * time.Hour
-	// maxAdvanceSteps limits the number of deadlines at which one advance stops.
+	// maxAdvanceSteps limits the number of timer deadlines that one call to Advance steps through.
 	maxAdvanceSteps = 100_000
-	// advanceTimeout limits the real time that one advance takes.
+	// advanceTimeout limits the real time that one call to Advance takes.
 	advanceTimeout = time.Minute
 )
 
-// Clock is the time of the streams on all servers of the sandbox. It runs at the speed of real time, and is ahead of
-// real time by the sum of all advances.
+// Clock provides the time for the streams on all servers of the sandbox. It runs at the speed of real time, and Advance
+// moves it ahead.
 type Clock struct {
 	sandbox   *Sandbox
 	maxSteps  int           // maxAdvanceSteps, except in tests
 	offset    atomic.Int64  // nanoseconds
-	advancing chan struct{} // holds a token during an advance
+	advancing chan struct{} // semaphore that lets only one call to Advance run at a time
 }
 
 // Now returns the streams' time.
@@ -41,10 +41,10 @@ func (c *Clock) reset() {
 	<-c.advancing
 }
 
-// Advance moves the streams' time forward by d. It stops at each deadline of any stream on the way, and continues when
-// the work that was due there has been committed. Concurrent calls run one after the other.
+// Advance moves the streams' time forward by d. It pauses at each deadline of a stream's timer, until the work that is
+// due at that time has been committed. Concurrent calls run one after the other.
 //
-// If ctx ends or a limit is reached, the clock keeps the time that it has reached, and the error says how far it came.
+// If ctx ends or a limit is reached, the clock is not set back, and the error says how far it has advanced.
 func (c *Clock) Advance(ctx context.Context, d time.Duration) error {
 	select {
 	case c.advancing <- struct{}{}:
@@ -70,7 +70,7 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) error {
 
 // stepThroughDeadlines moves the clock from one deadline to the next, until it has advanced by the given duration.
 func (c *Clock) stepThroughDeadlines(ctx context.Context, left time.Duration) error {
-	// Publishes and acknowledgements that a server has already received belong to the time before the advance.
+	// Before the clock moves, let the servers finish the publishes and acknowledgements that they have already received.
 	record := c.sandbox.Record
 	record.awaitOutcomes(ctx, record.find((*messageEntry).isInFlight))
 	r := newTimerRunner(c.sandbox)

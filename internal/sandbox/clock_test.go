@@ -23,7 +23,7 @@ func (c *cluster) advance(d time.Duration) {
 // callAPI sends a request to the JetStream API until it succeeds.
 func callAPI(t *testing.T, nc *nats.Conn, subject, format string, args ...any) {
 	t.Helper()
-	harness.Until(t, subject+" succeeds", func() bool {
+	harness.WaitUntil(t, subject+" succeeds", func() bool {
 		m, err := nc.Request("$JS.API."+subject, fmt.Appendf(nil, format, args...), timeout)
 		return err == nil && !strings.Contains(string(m.Data), `"error"`)
 	})
@@ -58,7 +58,7 @@ func TestAdvanceOverLeaderChangeAndRestart(t *testing.T) {
 	for round := range uint64(2) {
 		c.advance(61 * time.Minute)
 		leader := -1
-		harness.Until(t, "the stream has a leader", func() bool {
+		harness.WaitUntil(t, "the stream has a leader", func() bool {
 			leader = slices.IndexFunc(c.servers, func(s *server.Server) bool { return s.JetStreamIsStreamLeader("A", "a") })
 			return leader >= 0
 		})
@@ -67,7 +67,7 @@ func TestAdvanceOverLeaderChangeAndRestart(t *testing.T) {
 		js := must(c.connect((leader+1)%3, "app").JetStream(nats.MaxWait(timeout)))
 		expect(t, "messages", must(js.StreamInfo("a")).State.Msgs, 13+12*round)
 		c.start(leader)
-		harness.Until(t, "the server has caught up", func() bool { return c.servers[leader].JetStreamIsStreamCurrent("A", "a") })
+		harness.WaitUntil(t, "the server has caught up", func() bool { return c.servers[leader].JetStreamIsStreamCurrent("A", "a") })
 	}
 }
 
@@ -87,7 +87,7 @@ func TestAdvanceExpiresOnAllReplicas(t *testing.T) {
 	c.advance(3 * time.Hour)
 	gaveUp := time.Since(began) >= sandbox.MaxFollowerWait // possible on an overloaded machine
 	for _, s := range c.servers {
-		harness.Until(t, "the follower catches up", func() bool { return !gaveUp || must(s.Jsz(nil)).Messages == 0 })
+		harness.WaitUntil(t, "the follower catches up", func() bool { return !gaveUp || must(s.Jsz(nil)).Messages == 0 })
 		expect(t, "messages on "+s.Name(), must(s.Jsz(nil)).Messages, 0)
 	}
 }
@@ -135,7 +135,7 @@ func TestClockKeepsRunningAfterRestart(t *testing.T) {
 	c.servers[0].Shutdown()
 	c.advance(time.Hour - 200*time.Millisecond)
 	c.start(0)
-	harness.Until(t, "the message expires", func() bool {
+	harness.WaitUntil(t, "the message expires", func() bool {
 		info := must(c.servers[0].Jsz(nil))
 		return info.Streams == 1 && info.Messages == 0
 	})

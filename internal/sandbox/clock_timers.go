@@ -7,14 +7,14 @@ import (
 	"github.com/midge-nats/midge/jetstream"
 )
 
-// The longest total times, in real time, that one advance waits for others.
+// Limits on the total real time that one call to Clock.UpdateTimelines spends waiting.
 const (
 	maxElectionWait = 10 * time.Second       // for streams to elect a leader
 	maxAckWait      = 500 * time.Millisecond // for clients to acknowledge recent deliveries
 	maxFollowerWait = 2 * time.Second        // for followers to apply their leaders' changes
 )
 
-// timerRunner runs the timers of all streams during one advance.
+// timerRunner runs the timers of all streams during one call to Clock.UpdateTimelines.
 type timerRunner struct {
 	sandbox          *Sandbox
 	leadersConfirmed bool
@@ -99,7 +99,8 @@ func (r *timerRunner) awaitFollowers(ctx context.Context) {
 	}
 }
 
-// hasLaggingFollower reports whether a follower in streams is behind the state that its leader has in goals.
+// hasLaggingFollower reports whether any follower in streams has not yet caught up with its leader. The goals map holds
+// the leaders' states to compare with.
 func hasLaggingFollower(streams, goals map[string]streamReplicas) bool {
 	for id, s := range streams {
 		for _, f := range s.followers {

@@ -74,7 +74,7 @@ func startCluster(t *testing.T, n int) *cluster {
 		}
 		c.add(config)
 	}
-	harness.Until(t, "JetStream is ready", func() bool {
+	harness.WaitUntil(t, "JetStream is ready", func() bool {
 		return n == 1 || slices.ContainsFunc(c.servers, func(s *server.Server) bool { return len(s.JetStreamClusterPeers()) == n })
 	})
 	return c
@@ -109,7 +109,7 @@ func (c *cluster) connect(i int, name string, opts ...nats.Option) *nats.Conn {
 func (c *cluster) addStream(nc *nats.Conn, cfg nats.StreamConfig) nats.JetStreamContext {
 	js := must(nc.JetStream(nats.MaxWait(timeout)))
 	cfg.Name, cfg.Subjects, cfg.Replicas = "S", []string{"s.>"}, len(c.servers)
-	harness.Until(c.t, "the stream is created", func() bool {
+	harness.WaitUntil(c.t, "the stream is created", func() bool {
 		_, err := js.AddStream(&cfg)
 		return err == nil
 	})
@@ -121,7 +121,7 @@ func (c *cluster) inject(f sandbox.Fault) sandbox.Fault { return must(c.Faults.A
 // recorded waits until the record has n messages with the subject, and knows their outcomes.
 func (c *cluster) recorded(subject string, n int) (list []sandbox.Message) {
 	c.t.Helper()
-	harness.Until(c.t, "the outcomes are known", func() bool {
+	harness.WaitUntil(c.t, "the outcomes are known", func() bool {
 		list = must(c.Record.Messages(c.t.Context(), sandbox.Query{Subject: subject, Count: n, Wait: timeout}))
 		return !slices.ContainsFunc(list, func(m sandbox.Message) bool { return m.Outcome == sandbox.Pending || m.Outcome == sandbox.Unknown })
 	})

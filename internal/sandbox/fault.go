@@ -127,8 +127,8 @@ func (f *Fault) UnmarshalJSON(text []byte) error {
 
 var errProbability = errors.New("probability must be greater than 0 and at most 1; leave it out to hit every message")
 
-// validateSelection checks the fields that select messages.
-func (f *Fault) validateSelection() error {
+// validateMatchFields checks the fields that select messages.
+func (f *Fault) validateMatchFields() error {
 	switch {
 	case max(len(f.Subject), len(f.Account), len(f.Client)) > maxTextBytes:
 		return fmt.Errorf("subject, account and client may each have at most %d bytes", maxTextBytes)
@@ -178,5 +178,5 @@ func (f *Fault) compile() core.Fault {
 	return effect
 }
 
-// describeFault names a fault in traces and in the record.
+// describeFault returns the text that identifies a fault in traces and in recorded messages.
 func describeFault(id int, a Action) string { return fmt.Sprintf("injected fault %d (%s)", id, a) }

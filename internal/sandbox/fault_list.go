@@ -11,7 +11,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// maxFaults limits the number of faults, including those that have reached their count.
+// maxFaults limits the number of faults, including those that are inactive because they have reached Fault.Count.
 const maxFaults = 1000
 
 // Faults is the list of injected faults. A message is hit by at most one of them, the oldest that applies.
@@ -33,7 +33,7 @@ type addedFault struct {
 
 // Add adds a fault, which takes effect on all servers at once, and returns it with its id.
 func (fs *Faults) Add(f Fault) (Fault, error) {
-	if err := cmp.Or(f.validateAction(), f.validateSelection()); err != nil {
+	if err := cmp.Or(f.validateAction(), f.validateMatchFields()); err != nil {
 		return Fault{}, err
 	}
 	fs.mu.Lock()
@@ -47,7 +47,7 @@ func (fs *Faults) Add(f Fault) (Fault, error) {
 	return f, nil
 }
 
-// List returns the faults with their hits, the oldest first. It includes those that have reached their count.
+// List returns the faults with their hit counts, oldest first. It includes those that have reached Fault.Count.
 func (fs *Faults) List() []Fault {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -74,7 +74,8 @@ func (fs *Faults) Clear() {
 	fs.list = nil
 }
 
-// reset removes all faults and starts the ids again, so that the same faults get the same random numbers as before.
+// reset removes all faults and restarts their numbering. A fault's id seeds its random numbers, so adding the same faults
+// again reproduces the same behavior.
 func (fs *Faults) reset() {
 	fs.lostReplies.clear()
 	fs.mu.Lock()

@@ -144,7 +144,7 @@ func TestDisconnect(t *testing.T) {
 	for _, subject := range []string{"a", "b", "b", "c"} {
 		_ = victim.Publish(subject, []byte(subject)) // fails once the client has noticed the disconnect
 	}
-	harness.Until(t, "the publisher is disconnected", victim.IsClosed)
+	harness.WaitUntil(t, "the publisher is disconnected", victim.IsClosed)
 	publish(t, nc, "d", "d")
 	expect(t, "received", receive(t, sub, 2), "ad")
 	expect(t, "hits", c.Faults.List()[0].Hits, 1)

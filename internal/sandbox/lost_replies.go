@@ -12,12 +12,12 @@ import (
 const (
 	// maxLostReplies limits the number of reply subjects in lostReplies. At the limit, the older half is forgotten.
 	maxLostReplies = 100_000
-	// furtherReplyWindow is how long after a lost reply the further replies to the same request are lost too.
+	// furtherReplyWindow is how long additional replies to a request are dropped after its first reply was dropped.
 	furtherReplyWindow = 5 * time.Second
 )
 
-// lostReplies holds the reply subjects of the requests that DropReply has hit. The replies are discarded just before
-// they would reach the requester, so the responder sees an unchanged request and a successful reply.
+// lostReplies holds the reply subjects of the requests that a DropReply fault has hit. The replies are discarded just
+// before they would reach the requester, so the responder sees an unchanged request and a successful reply.
 type lostReplies struct {
 	mu       sync.Mutex // guards the fields below
 	subjects map[replyKey]*lostReply
@@ -30,16 +30,18 @@ type replyKey struct{ account, subject string }
 type lostReply struct {
 	requester  *core.Conn // nil if the requester does not subscribe to the subject; all subscribers then lose the reply
 	request    int        // the value of lostReplies.requests after the last hit
-	unanswered int        // requests that were hit, and have not lost a reply yet
+	unanswered int        // number of hit requests whose first reply has yet to be dropped
 	reused     bool       // a later request with this reply subject was not hit, so its reply must arrive
 	lostAt     time.Time  // when unanswered last decreased
 }
 
-// noteRequest is called for each request m of the client c. hit says whether the request's replies must be lost.
-func (l *lostReplies) noteRequest(c *core.Conn, m *core.Msg, hit bool) {
-	// A request without a receiver gets no reply. Waiting for one would lose the reply to a later request.
+// trackRequest records whether the replies to the request m from client c must be dropped. It is called for every request;
+// hit is true if a DropReply fault applies to it.
+func (l *lostReplies) trackRequest(c *core.Conn, m *core.Msg, hit bool) {
+	// Ignore the fault if nobody receives the request. No reply will come, so the entry would remain, and would drop the
+	// reply to a later request with the same reply subject.
 	hit = hit && m.Account.HasInterest(m.Subject)
-	if hit && !slices.ContainsFunc(m.Account.Index().Match(m.Reply).Plain, func(s *core.Subscription) bool { return s.Conn() == c }) {
+	if hit && !slices.ContainsFunc(m.Account.Sublist().Match(m.Reply).Plain, func(s *core.Subscription) bool { return s.Conn() == c }) {
 		c = nil
 	}
 	key := replyKey{m.Account.Name(), string(m.Reply)}

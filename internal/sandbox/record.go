@@ -63,8 +63,8 @@ func (q *Query) matches(e *messageEntry) bool {
 		(q.Subject == "" || subject.Matches(m.Subject, q.Subject))
 }
 
-// Messages waits up to q.Wait for q.Count matching messages, and then returns all that match, the oldest first. It is
-// no error if there are fewer. If some of the messages are on their way, Messages also waits for their outcomes.
+// Messages waits up to q.Wait for q.Count matching messages, and then returns all that match, oldest first. Finding fewer
+// is not an error. If some of the messages are still being delivered, Messages also waits for their outcomes.
 func (r *MessageRecord) Messages(ctx context.Context, q Query) ([]Message, error) {
 	if err := q.validate(); err != nil {
 		return nil, err
@@ -77,13 +77,13 @@ func (r *MessageRecord) Messages(ctx context.Context, q Query) ([]Message, error
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	return r.describe(found), nil
+	return r.toMessages(found), nil
 }
 
-// Undelivered returns the messages that have reached nobody, have missed a receiver, or were made to lose their reply.
+// Undelivered returns the messages that reached nobody, that some receiver did not get, or whose reply a fault dropped.
 func (r *MessageRecord) Undelivered() []Message {
 	r.awaitOutcomes(context.Background(), r.find((*messageEntry).isInFlight))
-	return r.describe(r.find(func(e *messageEntry) bool { return !e.isInFlight() && e.isUndelivered() }))
+	return r.toMessages(r.find(func(e *messageEntry) bool { return !e.isInFlight() && e.isUndelivered() }))
 }
 
 // Clear empties the record.
@@ -143,19 +143,19 @@ func (r *MessageRecord) find(matches func(*messageEntry) bool) (found []*message
 	return found
 }
 
-// describe returns the messages of the given entries. The result is never nil.
-func (r *MessageRecord) describe(entries []*messageEntry) []Message {
+// toMessages returns the messages of the given entries. The result is never nil.
+func (r *MessageRecord) toMessages(entries []*messageEntry) []Message {
 	list := make([]Message, len(entries))
 	for i, e := range entries {
 		r.mu.Lock()
 		snapshot := *e
 		r.mu.Unlock()
-		list[i] = snapshot.describe()
+		list[i] = snapshot.toMessage()
 	}
 	return list
 }
 
-// awaitOutcomes waits until none of the given messages is on its way, or ctx ends.
+// awaitOutcomes waits until none of the given messages is still being delivered, or ctx ends.
 func (r *MessageRecord) awaitOutcomes(ctx context.Context, entries []*messageEntry) {
 	for {
 		r.mu.Lock()

@@ -17,7 +17,7 @@ import (
 // corrects the outcome.
 const reportTimeout = 2 * time.Second
 
-// The estimated memory of an entry without its message, and of each of its receivers, in bytes.
+// Estimated memory overheads in bytes: per entry, not counting the message's content, and per receiver.
 const (
 	entryOverhead    = 512
 	receiverOverhead = 128
@@ -30,10 +30,10 @@ type messageEntry struct {
 	header         string    // the header block as published
 	sentAt         time.Time // when delivery begins, in real time; in the future while the message is delayed
 	missingReports int       // servers that have the message, or were sent it, and have not reported yet
-	wantStreams    []string  // see core.Handling.WantStreams
-	accepted       bool      // see core.Handling.Accepted
+	wantStreams    []string  // see core.MsgOutcome.WantStreams
+	accepted       bool      // see core.MsgOutcome.Accepted
 	stored         bool      // a stream has stored the message
-	undecided      bool      // a stream has put the message aside, for a batch or for its next leader
+	undecided      bool      // a stream is holding the message until its batch completes or a leader is elected
 }
 
 func newMessageEntry(server string, c *core.Conn, m *core.Msg, now time.Time) *messageEntry {
@@ -54,7 +54,7 @@ func (e *messageEntry) size() int {
 }
 
 // addReport adds the named server's report.
-func (e *messageEntry) addReport(server string, h core.Handling) {
+func (e *messageEntry) addReport(server string, h core.MsgOutcome) {
 	m := &e.msg
 	e.missingReports--
 	e.accepted = e.accepted || h.Accepted
@@ -76,7 +76,7 @@ func (e *messageEntry) addReport(server string, h core.Handling) {
 		e.addDrop(name)
 	}
 	e.wantStreams = append(e.wantStreams, h.WantStreams...)
-	if e.missingReports == 0 && !e.accepted && slices.ContainsFunc(e.wantStreams, e.hasMissedStream) {
+	if e.missingReports == 0 && !e.accepted && slices.ContainsFunc(e.wantStreams, e.lacksStreamResult) {
 		e.addDrop(drops.StreamNoLeader.String())
 	}
 }
@@ -87,7 +87,7 @@ func (e *messageEntry) addDrop(reason string) {
 	}
 }
 
-func (e *messageEntry) hasMissedStream(name string) bool {
+func (e *messageEntry) lacksStreamResult(name string) bool {
 	return !slices.ContainsFunc(e.msg.Streams, func(s StreamResult) bool { return s.Stream == name })
 }
 
@@ -110,19 +110,19 @@ func (e *messageEntry) outcome() string {
 	return Dropped
 }
 
-// isUndelivered reports whether the message has reached nobody, has missed a receiver, or was made to lose its reply.
+// isUndelivered reports whether the message reached nobody, some receiver did not get it, or a fault dropped its reply.
 func (e *messageEntry) isUndelivered() bool {
 	return e.missingReports > 0 || e.outcome() == Dropped || e.msg.Fault == DropReply || slices.ContainsFunc(e.msg.Drops, drops.IsLoss)
 }
 
-// describe returns the complete Message, which shares no mutable memory with the entry.
-func (e *messageEntry) describe() Message {
+// toMessage returns the complete Message, which shares no mutable memory with the entry.
+func (e *messageEntry) toMessage() Message {
 	m := e.msg
 	m.Data, m.Deliveries, m.Streams, m.Drops = bytes.Clone(m.Data), slices.Clone(m.Deliveries), slices.Clone(m.Streams), slices.Clone(m.Drops)
 	m.Headers, m.Outcome = parseHeaders(e.header), e.outcome()
 	if m.MQTT != nil {
 		m.MQTT = new(*m.MQTT)
-		m.MQTT.Drop, m.MQTT.End = "", time.Time{} // only for watches
+		m.MQTT.Drop, m.MQTT.End = "", time.Time{} // only watches use these fields
 	}
 	var reasons []string
 	if m.Fault != "" {

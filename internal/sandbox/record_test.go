@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/sandbox"
+	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -27,7 +29,7 @@ func TestRecordAcrossServers(t *testing.T) {
 	c.add(fmt.Sprintf(`leafnodes { remotes: [{url: "nats://a:a@127.0.0.1:%d", account: A}] }`, leaf))
 	samples := subscribe(t, c.connect(1, "admin", nats.UserInfo("sys", "sys")), watch.SampleSubject)
 	nc, sub := c.connect(2, "shop"), must(c.connect(0, "worker").QueueSubscribeSync("*", "q"))
-	harness.Until(t, "the subscription is known", func() bool {
+	harness.WaitUntil(t, "the subscription is known", func() bool {
 		publish(t, nc, "probe", "x")
 		n, _, _ := sub.Pending()
 		return n > 0
@@ -75,6 +77,28 @@ func TestUndelivered(t *testing.T) {
 			t.Errorf("%v lacks %q", list[i], want)
 		}
 	}
+}
+
+// A leader that loses its quorum before the commit cannot tell whether the next leader will store the message.
+func TestOutcomeIsUnknownAfterLostLeader(t *testing.T) {
+	c := startCluster(t, 3)
+	js := c.addStream(c.connect(0, "setup"), nats.StreamConfig{})
+	name := must(js.StreamInfo("S")).Cluster.Leader
+	leader := slices.IndexFunc(c.servers, func(s *server.Server) bool { return s.Name() == name })
+	nc := c.connect(leader, "app")
+	c.servers[(leader+1)%3].Shutdown()
+	c.servers[(leader+2)%3].Shutdown()
+	publish(t, nc, "s.a", "1")
+
+	// The outcome is also unknown while the stream's report is overdue, so wait for the report.
+	var m sandbox.Message
+	harness.WaitUntil(t, "the leader gives up", func() bool {
+		m = must(c.Record.Messages(t.Context(), sandbox.Query{Subject: "s.a"}))[0]
+		return len(m.Drops) > 0
+	})
+	expect(t, "drops", fmt.Sprint(m.Drops), "[stream_unconfirmed]")
+	expect(t, "outcome", m.Outcome, sandbox.Unknown)
+	expect(t, "listed as undelivered", strings.Contains(fmt.Sprint(c.Record.Undelivered()), m.String()), true)
 }
 
 func TestRecordLimits(t *testing.T) {

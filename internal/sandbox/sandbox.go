@@ -13,8 +13,8 @@ import (
 	"github.com/midge-nats/midge/jetstream"
 )
 
-// ControlClient is the connection name of the clients that manage a test cluster. Their messages get no faults and are
-// not recorded.
+// ControlClient is the connection name of the clients that manage a test cluster. Their messages are exempt from injected
+// faults and are not recorded.
 const ControlClient = "midge-sandbox-control"
 
 // Sandbox is the shared state of a test cluster. Its methods, and those of its fields, are safe for concurrent use.
@@ -109,7 +109,7 @@ func (h brokerHooks) ExpectReport(id uint64, serverID string) bool {
 }
 
 // Report implements core.Sandbox.
-func (h brokerHooks) Report(id uint64, handling core.Handling) {
+func (h brokerHooks) Report(id uint64, handling core.MsgOutcome) {
 	h.Record.update(id, func(e *messageEntry) { e.addReport(h.server, handling) })
 }
 
@@ -117,7 +117,7 @@ func (h brokerHooks) Report(id uint64, handling core.Handling) {
 func (h brokerHooks) ChooseFault(id uint64, c *core.Conn, m *core.Msg) *core.Fault {
 	f := h.Faults.choose(faultCandidate{from: c, subject: m.Trace.Subject(), wantsReply: len(m.Reply) > 0, traceOnly: m.Trace.Only()})
 	if id != 0 && len(m.Reply) > 0 {
-		h.Faults.lostReplies.noteRequest(c, m, f != nil && f.Action == DropReply)
+		h.Faults.lostReplies.trackRequest(c, m, f != nil && f.Action == DropReply)
 	}
 	if f == nil {
 		return nil

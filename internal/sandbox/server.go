@@ -21,14 +21,14 @@ func (sb *Sandbox) FindServer(id string) *Server {
 }
 
 // Request sends a request in an account and returns the payload of the response. The server itself is the sender, so the
-// request needs no credentials, gets no faults and is not recorded.
+// request needs no credentials, is exempt from injected faults and is not recorded.
 func (s *Server) Request(ctx context.Context, account, subject string, body []byte) ([]byte, error) {
 	acc := s.Broker.LookupAccount(account)
 	if acc == nil {
 		return nil, fmt.Errorf("there is no account %q", account)
 	}
 	inbox, responses := "_INBOX."+rand.Text(), make(chan []byte, 1)
-	sub, err := acc.Handle(inbox, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	sub, err := acc.AddHandler(inbox, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		select {
 		case responses <- bytes.Clone(m.Payload()):
 		default:
@@ -53,7 +53,7 @@ func (s *Server) Request(ctx context.Context, account, subject string, body []by
 // DisconnectClients closes the client connections that have the given account and connection name, and returns their
 // number. An empty argument matches all connections.
 func (s *Server) DisconnectClients(account, name string) (closed int) {
-	s.Broker.Conns(func(c *core.Conn) bool {
+	s.Broker.EachConn(func(c *core.Conn) bool {
 		_, isClosed := c.Closed()
 		acc := c.Account()
 		if c.Kind().IsClient() && !isClosed && acc != nil && (account == "" || acc.Name() == account) && (name == "" || c.Name() == name) {

@@ -71,8 +71,8 @@ func (nw *network) trackConn(nc net.Conn) bool {
 	return true
 }
 
-// isClosed reports whether a socket was closed. A wrapper could record that, but would hide the socket from the server's
-// non-blocking writes.
+// isClosed reports whether a socket was closed. It asks the socket itself, because wrapping the socket to track Close
+// calls would keep the server from using non-blocking writes.
 func isClosed(nc net.Conn) bool {
 	raw, err := nc.(syscall.Conn).SyscallConn()
 	return err != nil || raw.Control(func(uintptr) {}) != nil
@@ -102,7 +102,7 @@ func (nw *network) RedialRequested() <-chan struct{} {
 	return nw.redial
 }
 
-// requestRedial ends the server's current pauses between attempts to dial.
+// requestRedial makes the server retry its failed connections now, instead of after the reconnect delay.
 func (nw *network) requestRedial() {
 	nw.mu.Lock()
 	defer nw.mu.Unlock()

@@ -75,8 +75,8 @@ func (n *Node) State() State {
 	return Running
 }
 
-// isLinked reports whether the server should be connected to the other servers.
-func (n *Node) isLinked() bool {
+// isReachable reports whether the server should be connected to the other servers.
+func (n *Node) isReachable() bool {
 	return n.State() != Stopped && !n.instance.Load().network.isIsolated()
 }
 
@@ -148,7 +148,7 @@ func (n *Node) kill() {
 	}
 }
 
-// Stop shuts the server down in an orderly way: it hands its leaderships to other servers first.
+// Stop shuts the server down gracefully. The server first transfers the leadership of its Raft groups to other servers.
 func (n *Node) Stop(ctx context.Context) error {
 	return n.system.runOperation(ctx, func(context.Context) error {
 		n.Server().Shutdown()

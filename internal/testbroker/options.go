@@ -20,7 +20,8 @@ const (
 	loopback = "127.0.0.1"
 	linkUser = "link" // the user of routes and gateways
 
-	// syncInterval selects the mode in which acknowledgements do not wait for a sync. A sandbox skips the syncs themselves.
+	// syncInterval is the servers' sync_interval. It is positive so that acknowledgements do not wait for a disk sync. In
+	// a sandbox, the periodic syncs are skipped as well.
 	syncInterval = 2 * time.Minute
 
 	// Lame duck mode is shorter than on an ordinary server, unless the options say otherwise.
@@ -46,7 +47,7 @@ func (n *Node) buildOptions() (o *conf.Options, err error) {
 // adaptOptions turns the options of the configuration file into those of the node's server, at a start or a reload.
 func (n *Node) adaptOptions(o *conf.Options) error {
 	c := &n.system.config
-	n.setOwnOptions(o)
+	n.setPerServerOptions(o)
 	switch {
 	case n.IsLeaf:
 		n.addLeafRemote(o)
@@ -80,8 +81,8 @@ func declareSystemAccount(o *conf.Options) {
 	}
 }
 
-// setOwnOptions replaces the options that servers in one process cannot share, and those that would leave files behind.
-func (n *Node) setOwnOptions(o *conf.Options) {
+// setPerServerOptions replaces the options that servers in one process cannot share, and those that would leave files behind.
+func (n *Node) setPerServerOptions(o *conf.Options) {
 	o.ServerName, o.NoSigs = n.Name, true
 	o.Host, o.Port, o.ClientAdvertise = loopback, server.RANDOM_PORT, ""
 	o.HTTPHost, o.HTTPPort, o.HTTPSPort, o.ProfPort = "", 0, 0, 0
@@ -100,7 +101,7 @@ func (n *Node) setOwnOptions(o *conf.Options) {
 	}
 }
 
-// chooseAddresses replaces each port of -1 with a reserved port. A listener without a host gets that of the client port.
+// chooseAddresses replaces each port of -1 with a reserved port. A listener without a host uses the client listener's host.
 func (n *Node) chooseAddresses(o *conf.Options) (err error) {
 	for name, l := range map[string]struct {
 		host *string
@@ -138,7 +139,7 @@ func (n *Node) addRoutes(o *conf.Options) error {
 			return err
 		case peer == n:
 			o.Cluster = conf.ClusterOpts{Name: n.Cluster, Host: loopback, Port: port, Username: linkUser, Password: sys.linkPassword, PoolSize: -1}
-		case peer.index < n.index: // if both servers dialed, they would first have to discard a duplicate
+		case peer.index < n.index: // only one server of each pair dials, which avoids duplicate routes
 			o.Routes = append(o.Routes, sys.linkURL(port))
 		}
 	}

@@ -27,7 +27,7 @@ func poll(ctx context.Context, check func() error) error {
 	}
 }
 
-// awaitNextPoll pauses a wait that started at begin. It returns false if ctx ends first.
+// awaitNextPoll sleeps until the next check is due; begin is when polling started. It returns false if ctx ends first.
 func awaitNextPoll(ctx context.Context, begin time.Time) bool {
 	select {
 	case <-ctx.Done():
@@ -37,12 +37,12 @@ func awaitNextPoll(ctx context.Context, begin time.Time) bool {
 	}
 }
 
-// awaitReady waits until the servers that are neither stopped nor isolated are connected to each other and, if they are a
-// majority, have caught up with the meta leader. Meanwhile it makes the servers take the steps at once for which they
-// would otherwise wait for a timer.
+// awaitReady waits until all servers are connected to each other, ignoring stopped and isolated ones. If they form a
+// majority, it also waits until they have caught up with the meta leader. To save time, it triggers the redials and meta
+// group checks that would otherwise wait for a timer.
 func (sys *System) awaitReady(ctx context.Context) error {
 	return poll(ctx, func() error {
-		linked := sys.filterNodes((*Node).isLinked)
+		linked := sys.filterNodes((*Node).isReachable)
 		// The round trips deliver pending subscriptions, and make the servers notice links that were just closed.
 		for _, n := range linked {
 			n.instance.Load().FlushLinks(ctx)
@@ -87,7 +87,8 @@ func (n *Node) checkLinks(linked []*Node) error {
 	return nil
 }
 
-// checkMetaGroup returns an error if the linked nodes could have a meta leader, but cannot place streams on each other yet.
+// checkMetaGroup returns an error if the linked nodes have not all joined the meta group yet. It returns nil if they are
+// too few to elect a meta leader.
 func (sys *System) checkMetaGroup(linked []*Node) error {
 	members := slices.DeleteFunc(slices.Clone(linked), func(n *Node) bool { return n.IsLeaf || !n.Server().JetStreamIsClustered() })
 	if 2*len(members) <= sys.numClusterServers() {
@@ -98,12 +99,12 @@ func (sys *System) checkMetaGroup(linked []*Node) error {
 		names = append(names, n.Name)
 	}
 	for _, n := range members {
-		if e := n.instance.Load().JetStream(); e == nil || e.IsReadyWith(names) {
+		if e := n.instance.Load().JetStream(); e == nil || e.HasFormedClusterWith(names) {
 			continue
 		}
 		for _, n := range members {
 			if e := n.instance.Load().JetStream(); e != nil && e.Node() != nil {
-				e.Node().CheckMetaNow()
+				e.Node().MaintainMetaNow()
 			}
 		}
 		return fmt.Errorf("server %s has not joined the meta group", n.Name)
@@ -111,8 +112,8 @@ func (sys *System) checkMetaGroup(linked []*Node) error {
 	return nil
 }
 
-// speedUpNewGroups makes new replicated streams form their Raft groups without waiting for ticks, until stop is called.
-func (sys *System) speedUpNewGroups(ctx context.Context) (stop func()) {
+// speedUpRaftBootstrap makes new replicated streams form their Raft groups without waiting for ticks, until stop is called.
+func (sys *System) speedUpRaftBootstrap(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {

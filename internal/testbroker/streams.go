@@ -41,7 +41,7 @@ func (n *Node) callAPI(ctx context.Context, account, subject string, body []byte
 		if err := json.Unmarshal(text, &response); err != nil {
 			return err
 		}
-		if response.Error != nil && hasCodeOf(response.Error, api.ErrClusterNotAvail) {
+		if response.Error != nil && hasSameErrCode(response.Error, api.ErrClusterNotAvail) {
 			return response.Error
 		}
 		return nil
@@ -52,21 +52,21 @@ func (n *Node) callAPI(ctx context.Context, account, subject string, body []byte
 	return err
 }
 
-// hasCodeOf reports whether err is a JetStream error with the same code as kind.
-func hasCodeOf(err error, kind *api.Error) bool {
+// hasSameErrCode reports whether err is a JetStream error with the same code as kind.
+func hasSameErrCode(err error, kind *api.Error) bool {
 	refusal, ok := errors.AsType[*api.Error](err)
 	return ok && refusal.ErrCode == kind.ErrCode
 }
 
-// Reset returns the system to its state after the start: all servers run and are connected, only the configured assets
-// exist and they are empty, there are no faults and no recorded messages, and the clock shows real time. Clients stay
-// connected, and leaves stay.
+// Reset returns the system to its initial state. Afterwards, all servers are running and connected, and only the
+// configured streams and consumers exist, without messages. Faults and recorded messages are cleared, and the clock shows
+// real time. Clients stay connected, and leafnode servers are kept.
 func (sys *System) Reset(ctx context.Context) error {
 	return sys.runOperation(ctx, func(ctx context.Context) error {
 		if err := sys.restoreNodes(ctx); err != nil {
 			return err
 		}
-		if err := sys.readmitServers(ctx); err != nil {
+		if err := sys.readmitRemovedServers(ctx); err != nil {
 			return err
 		}
 		if err := sys.deleteStreams(ctx); err != nil {
@@ -77,8 +77,8 @@ func (sys *System) Reset(ctx context.Context) error {
 	})
 }
 
-// readmitServers undoes SERVER.REMOVE requests, and waits until the servers are members of the meta group again.
-func (sys *System) readmitServers(ctx context.Context) error {
+// readmitRemovedServers undoes SERVER.REMOVE requests, and waits until the servers are members of the meta group again.
+func (sys *System) readmitRemovedServers(ctx context.Context) error {
 	readmitted := false
 	err := poll(ctx, func() (err error) {
 		for _, n := range sys.Nodes() {
@@ -103,7 +103,7 @@ func (sys *System) readmitServers(ctx context.Context) error {
 
 // streamID identifies a stream in a system.
 type streamID struct {
-	leaf          *Node // the leaf that has the stream, or nil for a stream of the clusters
+	leaf          *Node // the leafnode server that has the stream; nil if the stream is in a cluster
 	account, name string
 }
 
@@ -140,7 +140,7 @@ func (sys *System) deleteStreams(ctx context.Context) error {
 			operation = "STREAM.PURGE."
 		}
 		requests.Go(func() error {
-			if err := n.callAPI(ctx, id.account, api.Prefix+operation+id.name, nil); err != nil && !hasCodeOf(err, api.ErrStreamNotFound) {
+			if err := n.callAPI(ctx, id.account, api.Prefix+operation+id.name, nil); err != nil && !hasSameErrCode(err, api.ErrStreamNotFound) {
 				return fmt.Errorf("delete stream %s: %w", id.name, err)
 			}
 			return nil
@@ -151,7 +151,7 @@ func (sys *System) deleteStreams(ctx context.Context) error {
 
 // createAssets creates the configured streams, and then the configured consumers.
 func (sys *System) createAssets(ctx context.Context) error {
-	defer sys.speedUpNewGroups(ctx)()
+	defer sys.speedUpRaftBootstrap(ctx)()
 	for _, streams := range []bool{true, false} {
 		var requests errgroup.Group
 		requests.SetLimit(maxParallelRequests)
@@ -167,8 +167,8 @@ func (sys *System) createAssets(ctx context.Context) error {
 	return nil
 }
 
-// assignDefaultAccount sets the account of the assets that name none. It runs once, so that a reset creates them in the
-// same account even if the configuration has gained others.
+// assignDefaultAccount puts each asset that specifies no account into the default account. It runs only once, so that
+// Reset recreates the assets in the same account even if accounts have been added since.
 func (sys *System) assignDefaultAccount() (err error) {
 	sys.config.Assets = slices.Clone(sys.config.Assets)
 	for i := range sys.config.Assets {
@@ -188,8 +188,8 @@ func (n *Node) createAsset(ctx context.Context, a Asset) error {
 	return nil
 }
 
-// findDefaultAccount returns the account of assets that name none: the only account that has JetStream, or else the
-// account of no_auth_user.
+// findDefaultAccount returns the account for assets that do not specify one: the only account that has JetStream, or else
+// the account of no_auth_user.
 func (n *Node) findDefaultAccount() (string, error) {
 	in := n.instance.Load()
 	e := in.JetStream()
@@ -213,7 +213,7 @@ func (n *Node) findDefaultAccount() (string, error) {
 }
 
 // findStream returns the stream with the given name. The account may be empty if only one account has such a stream. A
-// stream of the clusters takes precedence over the streams of leaves.
+// stream in a cluster takes precedence over one on a leafnode server.
 func (sys *System) findStream(account, name string) (streamID, error) {
 	found := slices.DeleteFunc(slices.Collect(maps.Keys(sys.listStreams())), func(id streamID) bool {
 		return id.name != name || account != "" && id.account != account
@@ -241,14 +241,14 @@ func (sys *System) listReplicas(id streamID) (total int, available []*Node) {
 	}
 	var members []string
 	for _, n := range sys.Nodes()[:sys.numClusterServers()] {
-		if e := n.instance.Load().JetStream(); e != nil && n.State() != Stopped && (members == nil || n.isLinked()) {
+		if e := n.instance.Load().JetStream(); e != nil && n.State() != Stopped && (members == nil || n.isReachable()) {
 			if known := e.StreamMembers(id.account, id.name); known != nil {
 				members = known
 			}
 		}
 	}
 	return len(members), sys.filterNodes(func(n *Node) bool {
-		return slices.Contains(members, n.Name) && (n.isLinked() || len(members) == 1 && n.State() != Stopped)
+		return slices.Contains(members, n.Name) && (n.isReachable() || len(members) == 1 && n.State() != Stopped)
 	})
 }
 

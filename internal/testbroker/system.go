@@ -173,8 +173,8 @@ func (sys *System) Node(name string) (*Node, error) {
 }
 
 // AddLeaf starts a server that has a leafnode connection to the first cluster, and returns when it is connected. The
-// leaves are named leaf1, leaf2 and so on, and each has a JetStream domain of its name. If configure is not nil, it may
-// change the leaf's options, for example to add credentials to LeafNode.Remotes[0].
+// leaves are named leaf1, leaf2 and so on, and each uses its name as its JetStream domain. If configure is not nil, it
+// may change the leaf's options, for example to add credentials to LeafNode.Remotes[0].
 func (sys *System) AddLeaf(ctx context.Context, configure func(*conf.Options)) (*Node, error) {
 	if !sys.config.AcceptLeaves {
 		return nil, errors.New("the servers do not accept leafnode connections")
@@ -185,7 +185,7 @@ func (sys *System) AddLeaf(ctx context.Context, configure func(*conf.Options)) (
 		n.Name = fmt.Sprint("leaf", n.index-sys.numClusterServers()+1)
 		err := n.start()
 		if err == nil {
-			err = poll(ctx, func() error { return n.checkLinks(sys.filterNodes((*Node).isLinked)) })
+			err = poll(ctx, func() error { return n.checkLinks(sys.filterNodes((*Node).isReachable)) })
 		}
 		if err != nil {
 			n.kill()

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-const patience = time.Minute
+const timeout = time.Minute
 
 var orders = []Asset{
 	{Subject: "$JS.API.STREAM.CREATE.ORDERS", Body: []byte(`{"name":"ORDERS","subjects":["orders.*"],"num_replicas":3}`)},
@@ -36,10 +36,10 @@ func start(t testing.TB, c Config) *System {
 
 func connect(t *testing.T, n *Node, options ...nats.Option) (*nats.Conn, nats.JetStreamContext) {
 	t.Helper()
-	nc, err := nats.Connect(n.URL(), append(options, nats.NoReconnect(), nats.Timeout(patience))...)
+	nc, err := nats.Connect(n.URL(), append(options, nats.NoReconnect(), nats.Timeout(timeout))...)
 	check(t, err)
 	t.Cleanup(nc.Close)
-	js, err := nc.JetStream(nats.MaxWait(patience))
+	js, err := nc.JetStream(nats.MaxWait(timeout))
 	check(t, err)
 	return nc, js
 }
@@ -51,7 +51,7 @@ func publish(t *testing.T, n *Node, wantSeq uint64, options ...nats.Option) {
 	nc, js := connect(t, n, options...)
 	defer nc.Close()
 	id := nats.NewInbox()
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(timeout); ; {
 		ack, err := js.Publish("orders.new", nil, nats.MsgId(id), nats.AckWait(time.Second))
 		if err == nil && ack.Sequence == wantSeq {
 			return
@@ -82,7 +82,7 @@ func TestLoseTheLeader(t *testing.T) {
 				lose, restore = old.Isolate, old.Heal
 			}
 			check(t, lose(ctx))
-			if err := nc.FlushTimeout(patience); (err == nil) != (how == "isolate") {
+			if err := nc.FlushTimeout(timeout); (err == nil) != (how == "isolate") {
 				t.Errorf("the server's client: %v", err)
 			}
 			leader, err := sys.StreamLeader(ctx, "", "ORDERS")
@@ -130,8 +130,8 @@ func TestKillSendsNoEvent(t *testing.T) {
 	nodes := sys.Nodes()
 	nc, _ := connect(t, nodes[0], nats.UserInfo("sys", "x"))
 	events, _ := nc.SubscribeSync("$SYS.SERVER.*.SHUTDOWN")
-	check(t, errors.Join(nc.FlushTimeout(patience), nodes[1].Kill(t.Context()), nodes[2].Stop(t.Context())))
-	m, err := events.NextMsg(patience)
+	check(t, errors.Join(nc.FlushTimeout(timeout), nodes[1].Kill(t.Context()), nodes[2].Stop(t.Context())))
+	m, err := events.NextMsg(timeout)
 	if check(t, err); !strings.Contains(m.Subject, nodes[2].Server().ID()) {
 		t.Errorf("first event: %s", m.Data)
 	}
@@ -189,8 +189,8 @@ func TestResetEndsWaitingPulls(t *testing.T) {
 		nc, _ := connect(t, leader)
 		sub, _ := nc.SubscribeSync(nats.NewInbox())
 		nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.ORDERS.c", sub.Subject, nil)
-		check(t, errors.Join(nc.FlushTimeout(patience), sys.Reset(t.Context())))
-		m, err := sub.NextMsg(patience)
+		check(t, errors.Join(nc.FlushTimeout(timeout), sys.Reset(t.Context())))
+		m, err := sub.NextMsg(timeout)
 		if check(t, err); m.Header.Get("Status") != "409" {
 			t.Fatalf("the pull request got %v", m.Header)
 		}
@@ -207,7 +207,7 @@ func TestLameDuck(t *testing.T) {
 	check(t, n.LameDuck(t.Context()))
 	select {
 	case <-told:
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatal("the client was not told")
 	}
 	n.Server().WaitForShutdown()

@@ -37,7 +37,7 @@ func newTempDir() (*tempDir, error) {
 	}
 	marker := filepath.Join(path, markerFile)
 	d := &tempDir{path, sync.OnceValue(func() error {
-		_ = os.Remove(marker) // keeps other processes away; RemoveAll reports a failure
+		_ = os.Remove(marker) // so that no other process cleans up too; RemoveAll reports any failure
 		return errors.Join(unlock(), os.RemoveAll(path))
 	})}
 	if err := os.WriteFile(marker, []byte(filepath.Clean(path)), 0o600); err != nil {

@@ -35,7 +35,7 @@ const (
 
 var consumerChecks = []func(c *ConsumerConfig, env *ConsumerEnv) *Error{
 	checkConsumerSubjectSizes, setConsumerDefaults, setInheritedDefaults, checkConsumerNames, checkConsumerReplicas, checkAckWaitAndBackOff, checkFlowControlAckPolicy,
-	checkBackOffAndDescription, checkPush, checkPull, checkConsumerLimits, checkDirectConsumer, checkFilters, checkStartPosition, checkSamplingAndFlowControl, checkConsumerNameAndMetadata, checkPriority,
+	checkBackOffAndDescription, checkPushConsumer, checkPullConsumer, checkConsumerLimits, checkDirectConsumer, checkFilters, checkStartPosition, checkSamplingAndFlowControl, checkConsumerNameAndMetadata, checkPriorityGroups,
 }
 
 // Prepare fills in defaults and checks the configuration in the same order as nats-server. [J-31]
@@ -235,8 +235,8 @@ func checkBackOffAndDescription(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	return nil
 }
 
-// checkPush checks the settings of a push consumer.
-func checkPush(c *ConsumerConfig, env *ConsumerEnv) *Error {
+// checkPushConsumer checks the settings of a push consumer.
+func checkPushConsumer(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	d := c.DeliverSubject
 	switch {
 	case !c.Push():
@@ -267,8 +267,8 @@ func streamCapturesSubject(s *StreamConfig, d string) bool {
 	return false
 }
 
-// checkPull checks the settings of a pull consumer.
-func checkPull(c *ConsumerConfig, env *ConsumerEnv) *Error {
+// checkPullConsumer checks the settings of a pull consumer.
+func checkPullConsumer(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	switch {
 	case c.Push():
 		return nil
@@ -425,8 +425,8 @@ func CheckGroup(name string) *Error {
 	return nil
 }
 
-// checkPriority checks that the priority policy and the priority groups are valid and consistent. [J-103]
-func checkPriority(c *ConsumerConfig, _ *ConsumerEnv) *Error {
+// checkPriorityGroups checks that the priority policy and the priority groups are valid and consistent. [J-103]
+func checkPriorityGroups(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	if c.PriorityPolicy == PriorityNone {
 		switch {
 		case len(c.PriorityGroups) > 0:

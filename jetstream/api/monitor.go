@@ -180,8 +180,8 @@ type Claim struct {
 	Foreign bool      `json:"-"`                // the server is a nats-server, not midge
 }
 
-// Before reports whether server takes precedence over otherServer for serving streams. The receiver c is the
-// announcement of the first, and other is that of the second. A server that has streams wins. Ties go to the earlier
+// Before reports whether the server that sent c takes precedence, for serving streams, over the server that sent the
+// other claim. The two string arguments are the servers' names. A server that has streams wins. Ties go to the earlier
 // Since, and then to the smaller server name.
 func (c *Claim) Before(server string, other *Claim, otherServer string) bool {
 	if c.Streams != other.Streams {

@@ -11,9 +11,9 @@ var Imported = []string{
 	"$JS.API.CONSUMER.UNPIN.>", "$JS.API.CONSUMER.RESET.>", "$JS.API.CONSUMER.LEADER.>",
 }
 
-// IsRepeatable reports whether two servers can safely both execute a request of the given type, such as
-// "stream_create". Callers must check separately for info and list requests: those are always safe to repeat, but
-// IsRepeatable returns false for them.
+// IsRepeatable reports whether it is safe for two servers to execute the same request of the given type, such as
+// "stream_create". It does not cover info and list requests, and returns false for them. They are always safe to repeat,
+// so callers must check for them separately.
 func IsRepeatable(typ string) bool {
 	return slices.Contains([]string{"stream_msg_get", "stream_create", "consumer_create"}, typ)
 }

@@ -56,7 +56,7 @@ func checkMirror(c *StreamConfig, env *StreamEnv) *Error {
 		}
 		return nil
 	}
-	return c.checkExternal(m.External)
+	return c.checkExternalPrefixes(m.External)
 }
 
 // hasValidConsumer checks the settings of a mirror or source that reads from a durable consumer. The consumer name and
@@ -122,7 +122,7 @@ func checkSources(c *StreamConfig, env *StreamEnv) *Error {
 			return err
 		}
 		if s.External != nil {
-			if err := c.checkExternal(s.External); err != nil {
+			if err := c.checkExternalPrefixes(s.External); err != nil {
 				return err
 			}
 			continue
@@ -159,8 +159,8 @@ func (s *StreamSource) sameAs(o *StreamSource) bool {
 // stream.
 const ownAPIPrefix = "$JS.API"
 
-// checkExternal validates the API prefix and the deliver prefix of an external stream. [J-96]
-func (c *StreamConfig) checkExternal(x *ExternalStream) *Error {
+// checkExternalPrefixes validates the API prefix and the deliver prefix of an external stream. [J-96]
+func (c *StreamConfig) checkExternalPrefixes(x *ExternalStream) *Error {
 	if x.DeliverPrefix != "" {
 		if !subject.ValidLiteral(x.DeliverPrefix) {
 			return ErrStreamInvalidExternalDeliverySubj.With(x.DeliverPrefix)
@@ -183,12 +183,12 @@ func (c *StreamConfig) checkExternal(x *ExternalStream) *Error {
 	return nil
 }
 
-// checkCycles rejects a stream that would source from itself, directly or through other streams. It also rejects a
+// checkSourcingCycles rejects a stream that would source from itself, directly or through other streams. It also rejects a
 // stream that would receive the same messages twice. For example, the sources [A, B] are rejected if B sources all of
 // A.
-func checkCycles(c *StreamConfig, env *StreamEnv) *Error {
+func checkSourcingCycles(c *StreamConfig, env *StreamEnv) *Error {
 	taken := map[string]bool{c.Name: true}
-	for _, s := range c.origins() {
+	for _, s := range c.sameAccountUpstreams() {
 		if s.Name == c.Name || env.sourcesFromAny(s.Name, taken, map[string]bool{}) {
 			return errInvalid("detected cycle")
 		}
@@ -208,7 +208,7 @@ func (e *StreamEnv) sourcesFromAny(name string, targets, seen map[string]bool) b
 		return false
 	}
 	seen[name] = true
-	for _, next := range o.origins() {
+	for _, next := range o.sameAccountUpstreams() {
 		if next != o.Mirror && next.FilterSubject != "" {
 			continue
 		}
@@ -219,25 +219,25 @@ func (e *StreamEnv) sourcesFromAny(name string, targets, seen map[string]bool) b
 	return false
 }
 
-// subjectFlow identifies a subset of one stream's messages: those that match a subject pattern.
-type subjectFlow struct{ stream, subjects string }
+// filteredStream identifies a subset of one stream's messages: those that match a subject pattern.
+type filteredStream struct{ stream, subjects string }
 
 // hasMessageLoop reports whether a message of stream c could return to c through mirrors and sources, and so loop
 // forever. Streams may source from each other as long as they exchange different subjects.
 func (e *StreamEnv) hasMessageLoop(c *StreamConfig) bool {
-	for f := range e.upstreamFlows(c, subjectFlow{c.Name, ">"}) {
-		if f.stream == c.Name && e.upstreamFlows(c, f)[f] {
+	for f := range e.transitiveSources(c, filteredStream{c.Name, ">"}) {
+		if f.stream == c.Name && e.transitiveSources(c, f)[f] {
 			return true
 		}
 	}
 	return false
 }
 
-// upstreamFlows traces a flow (a stream and a subject pattern) back through mirrors and sources. It returns all flows
+// transitiveSources traces a flow (a stream and a subject pattern) back through mirrors and sources. It returns all flows
 // whose messages can end up in the given one, directly or through other streams.
-func (e *StreamEnv) upstreamFlows(c *StreamConfig, of subjectFlow) map[subjectFlow]bool {
-	found := make(map[subjectFlow]bool)
-	for next := []subjectFlow{of}; len(next) > 0; {
+func (e *StreamEnv) transitiveSources(c *StreamConfig, of filteredStream) map[filteredStream]bool {
+	found := make(map[filteredStream]bool)
+	for next := []filteredStream{of}; len(next) > 0; {
 		f := next[len(next)-1]
 		next = next[:len(next)-1]
 		o := c
@@ -246,9 +246,9 @@ func (e *StreamEnv) upstreamFlows(c *StreamConfig, of subjectFlow) map[subjectFl
 				continue
 			}
 		}
-		for _, s := range o.origins() {
-			for _, subj := range s.originSubjects(f.subjects) {
-				from := subjectFlow{s.Name, subj}
+		for _, s := range o.sameAccountUpstreams() {
+			for _, subj := range s.subjectsBeforeTransform(f.subjects) {
+				from := filteredStream{s.Name, subj}
 				if !found[from] {
 					found[from] = true
 					next = append(next, from)
@@ -259,9 +259,9 @@ func (e *StreamEnv) upstreamFlows(c *StreamConfig, of subjectFlow) map[subjectFl
 	return found
 }
 
-// originSubjects applies the source's filter and transforms in reverse. Given a subject pattern in the sourcing stream,
+// subjectsBeforeTransform applies the source's filter and transforms in reverse. Given a subject pattern in the sourcing stream,
 // it returns the corresponding patterns in the origin stream.
-func (s *StreamSource) originSubjects(pattern string) []string {
+func (s *StreamSource) subjectsBeforeTransform(pattern string) []string {
 	maps := s.SubjectTransforms
 	if len(maps) == 0 {
 		maps = []SubjectTransform{{Source: s.FilterSubject}}
@@ -280,8 +280,8 @@ func (s *StreamSource) originSubjects(pattern string) []string {
 	return list
 }
 
-// origins returns the streams of the same account that stream c mirrors or sources.
-func (c *StreamConfig) origins() []*StreamSource {
+// sameAccountUpstreams returns the streams of the same account that stream c mirrors or sources.
+func (c *StreamConfig) sameAccountUpstreams() []*StreamSource {
 	var list []*StreamSource
 	if c.Mirror != nil && c.Mirror.External == nil {
 		list = append(list, c.Mirror)

@@ -41,7 +41,7 @@ type streamCheck func(c *StreamConfig, env *StreamEnv) *Error
 
 var streamChecks = []streamCheck{
 	checkStreamBasics, checkStreamSubjectSizes, setStreamDefaults, checkReplicas, normalizeLimits, checkMaxAgeAndDuplicates, checkRollupAllowed, checkCounter,
-	checkDiscardPerSubject, checkDeleteMarkers, checkSchedules, checkPersistMode, checkMirror, checkSources, checkCycles, checkSubjects, checkMaxBytes,
+	checkDiscardPerSubject, checkDeleteMarkers, checkSchedules, checkPersistMode, checkMirror, checkSources, checkSourcingCycles, checkSubjects, checkMaxBytes,
 	checkTransform, checkRePublish, checkPlacement,
 }
 
@@ -305,7 +305,7 @@ func checkRePublish(c *StreamConfig, env *StreamEnv) *Error {
 		}
 		r.Source = ">"
 	}
-	if c.republishLoops() {
+	if c.hasRepublishLoop() {
 		return errInvalid("stream configuration for republish destination forms a cycle")
 	}
 	if _, err := subject.NewTransform(r.Source, r.Destination); err != nil {
@@ -314,8 +314,8 @@ func checkRePublish(c *StreamConfig, env *StreamEnv) *Error {
 	return nil
 }
 
-// republishLoops reports whether the stream could capture a message that it has republished.
-func (c *StreamConfig) republishLoops() bool {
+// hasRepublishLoop reports whether the stream could capture a message that it has republished.
+func (c *StreamConfig) hasRepublishLoop() bool {
 	meets := func(subj string) bool {
 		return slices.ContainsFunc(c.Subjects, func(s string) bool { return subject.Overlaps(subj, s) })
 	}

@@ -10,15 +10,15 @@ import "strings"
 // entry with all others, which takes quadratic time.
 const maxListLen = 10_000
 
-// subjectChecker checks the sizes of the subjects in a configuration, and records the first error.
-type subjectChecker struct {
+// subjectSizeChecker checks the sizes of the subjects in a configuration, and records the first error.
+type subjectSizeChecker struct {
 	maxBytes int
 	err      *Error
 }
 
 // checkSubjects checks the number of subjects and the length of each. The first argument is the setting's name, for the
 // error text.
-func (k *subjectChecker) checkSubjects(what string, subjects ...string) {
+func (k *subjectSizeChecker) checkSubjects(what string, subjects ...string) {
 	k.checkCount(what, len(subjects))
 	for _, s := range subjects {
 		if k.err == nil && len(s) > k.maxBytes {
@@ -29,7 +29,7 @@ func (k *subjectChecker) checkSubjects(what string, subjects ...string) {
 
 // checkName checks the length of a name and that it has no whitespace. It is for names that are sent in control lines
 // and are not validated anywhere else.
-func (k *subjectChecker) checkName(what, name string, maxBytes int) {
+func (k *subjectSizeChecker) checkName(what, name string, maxBytes int) {
 	switch {
 	case k.err != nil:
 	case len(name) > maxBytes:
@@ -40,13 +40,13 @@ func (k *subjectChecker) checkName(what, name string, maxBytes int) {
 }
 
 // checkCount checks the length of a list.
-func (k *subjectChecker) checkCount(what string, n int) {
+func (k *subjectSizeChecker) checkCount(what string, n int) {
 	if k.err == nil && n > maxListLen {
 		k.err = errInvalid("more than %d entries for %s", maxListLen, what)
 	}
 }
 
-func (k *subjectChecker) checkSource(what string, s *StreamSource) {
+func (k *subjectSizeChecker) checkSource(what string, s *StreamSource) {
 	k.checkSubjects(what+" filter subject", s.FilterSubject)
 	k.checkCount(what+" subject transform", len(s.SubjectTransforms))
 	for _, t := range s.SubjectTransforms {
@@ -75,7 +75,7 @@ func checkStreamSubjectSizes(c *StreamConfig, env *StreamEnv) *Error {
 	if env.MaxSubject == 0 {
 		return nil
 	}
-	k := subjectChecker{maxBytes: env.MaxSubject}
+	k := subjectSizeChecker{maxBytes: env.MaxSubject}
 	k.checkSubjects("subject", c.Subjects...)
 	if t := c.SubjectTransform; t != nil {
 		k.checkSubjects("subject transform", t.Source, t.Destination)
@@ -99,7 +99,7 @@ func checkConsumerSubjectSizes(c *ConsumerConfig, env *ConsumerEnv) *Error {
 	if env.MaxSubject == 0 {
 		return nil
 	}
-	k := subjectChecker{maxBytes: env.MaxSubject}
+	k := subjectSizeChecker{maxBytes: env.MaxSubject}
 	k.checkSubjects("consumer filter subject", c.Filters()...)
 	k.checkSubjects("consumer deliver subject", c.DeliverSubject)
 	k.checkName("consumer deliver group", c.DeliverGroup, env.MaxSubject)

@@ -81,7 +81,7 @@ func ReadTar(r io.Reader, v *BackupVisitor) (notes []string, err error) {
 	if b.stream.Name == "" {
 		return nil, fmt.Errorf("%w: it has no configuration", ErrBackup)
 	}
-	return b.stream.Notes, b.endConsumer()
+	return b.stream.Notes, b.emitCurrentConsumer()
 }
 
 // isSparse reports whether h describes a sparse file. The holes of such a file are read as zeros that take no space
@@ -138,16 +138,16 @@ func (b *tarReader) readContent(name string, firstByte byte, maxBytes int64, res
 	return data, nil
 }
 
-// reserveIndex reserves memory for an index. It saves the error in b.reserveErr, because the index parsers report every
+// reserveIndexMemory reserves memory for an index. It saves the error in b.reserveErr, because the index parsers report every
 // error as a malformed index.
-func (b *tarReader) reserveIndex(bytes int) error {
+func (b *tarReader) reserveIndexMemory(bytes int) error {
 	b.reserveErr = b.v.Memory.Reserve(bytes)
 	return b.reserveErr
 }
 
-// release releases all reserved memory after a file has been read. It then reserves the memory of b.blockBuf again,
+// releaseMemory releases all reserved memory after a file has been read. It then reserves the memory of b.blockBuf again,
 // because that buffer is kept for the next file.
-func (b *tarReader) release() error {
+func (b *tarReader) releaseMemory() error {
 	b.v.Memory.Release()
 	return b.v.Memory.ReserveBuffer(cap(b.blockBuf))
 }
@@ -157,7 +157,7 @@ func (b *tarReader) handleFile(name string) error {
 	ofConsumer := strings.HasPrefix(dir, consumersDir+"/")
 	// A consumer's files are adjacent in the archive, so any other file means that the current consumer is complete.
 	if b.currentConsumer != nil && (!ofConsumer || path.Base(dir) != b.currentConsumer.Name) {
-		if err := b.endConsumer(); err != nil {
+		if err := b.emitCurrentConsumer(); err != nil {
 			return err
 		}
 	}
@@ -191,7 +191,7 @@ func (b *tarReader) readConfig() error {
 		return fmt.Errorf("%w: its configuration has no name", ErrBackup)
 	}
 	b.stream.Name = c.Name
-	return b.release()
+	return b.releaseMemory()
 }
 
 func (b *tarReader) readBlockFile(file string) error {
@@ -205,7 +205,7 @@ func (b *tarReader) readBlockFile(file string) error {
 		return fmt.Errorf("%w: %.255s: %w", ErrBackup, file, errTooLarge)
 	}
 	if suffix == "idx" {
-		b.blockIndex, err = parseBlockIndex(b.archive, b.reserveIndex)
+		b.blockIndex, err = parseBlockIndex(b.archive, b.reserveIndexMemory)
 		return cmp.Or(b.reserveErr, err)
 	}
 	err = b.eachBlockChunk(func(piece []byte) error {
@@ -225,7 +225,7 @@ func (b *tarReader) readBlockFile(file string) error {
 	if err != nil {
 		return err
 	}
-	if err := b.release(); err != nil {
+	if err := b.releaseMemory(); err != nil {
 		return err
 	}
 	return b.v.Block(b.numBlocks, b.lastSeq, b.lastTime)
@@ -287,7 +287,7 @@ func findCompleteRecordsEnd(b []byte) (end, nextLen int) {
 func (b *tarReader) readIndex() error {
 	sum := trailingChecksumVerifier{hash: newChecksum(b.stream.Name)}
 	r := io.TeeReader(b.archive, &sum)
-	x, err := parseIndex(bufio.NewReader(r), b.reserveIndex)
+	x, err := parseIndex(bufio.NewReader(r), b.reserveIndexMemory)
 	if b.reserveErr != nil {
 		return b.reserveErr
 	}
@@ -312,10 +312,10 @@ func (b *tarReader) readIndex() error {
 	if err != nil {
 		return err
 	}
-	return b.release()
+	return b.releaseMemory()
 }
 
-// readConsumerFile reads a consumer's configuration or state file, and keeps the content until endConsumer is called.
+// readConsumerFile reads a consumer's configuration or state file, and keeps the content until emitCurrentConsumer is called.
 func (b *tarReader) readConsumerFile(name string) (err error) {
 	if b.currentConsumer == nil {
 		// Free the block buffer: all blocks precede the consumers in the archive.
@@ -331,8 +331,8 @@ func (b *tarReader) readConsumerFile(name string) (err error) {
 	return err
 }
 
-// endConsumer decodes the consumer whose files were read last, if there is one, and passes it to the visitor.
-func (b *tarReader) endConsumer() error {
+// emitCurrentConsumer decodes the consumer whose files were read last, if there is one, and passes it to the visitor.
+func (b *tarReader) emitCurrentConsumer() error {
 	c, state := b.currentConsumer, b.stateFileData
 	if c == nil {
 		return nil
@@ -341,7 +341,7 @@ func (b *tarReader) endConsumer() error {
 	var of struct{ Created time.Time }
 	err := json.Unmarshal(c.Config, &of)
 	if c.Created = of.Created; err == nil && state != nil {
-		c.State, err = parseState(state, b.v.Memory.ReservePending)
+		c.State, err = parseConsumerState(state, b.v.Memory.ReservePending)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: consumer %.255q: %w", ErrBackup, c.Name, err)
@@ -349,5 +349,5 @@ func (b *tarReader) endConsumer() error {
 	if err := b.v.Consumer(c); err != nil {
 		return err
 	}
-	return b.release()
+	return b.releaseMemory()
 }

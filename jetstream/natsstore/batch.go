@@ -41,11 +41,11 @@ type partialBatch struct {
 	time             int64
 
 	// earlierMessages holds, by subject, the stored messages that the batch's remaining messages roll up or increment.
-	earlierMessages map[string][]messageBeforeBatch
+	earlierMessages map[string][]messageAffectedByBatch
 }
 
-// messageBeforeBatch is a stored message that the batch affects, either by a rollup or by incrementing its counter.
-type messageBeforeBatch struct {
+// messageAffectedByBatch is a stored message that the batch affects, either by a rollup or by incrementing its counter.
+type messageAffectedByBatch struct {
 	seq   uint64
 	value *big.Int // the counter value in the message, or 0
 }
@@ -80,7 +80,7 @@ func (s *Stream) findPartialBatch() error {
 		if r.staged = staged; !r.hasBatchID(id) {
 			continue
 		}
-		if err := r.prepare(s); err != nil || r.total <= r.storedCount {
+		if err := r.collectAffectedMessages(s); err != nil || r.total <= r.storedCount {
 			return err
 		}
 		s.partialBatch = r
@@ -152,9 +152,9 @@ func (r *partialBatch) hasBatchID(id string) bool {
 	return same && errors.Is(err, errFound)
 }
 
-// eachRemaining calls fn for each staged message that the stream has not stored, with the message's position in the
+// eachRemainingMessage calls fn for each staged message that the stream has not stored, with the message's position in the
 // batch. It calls onBlock after each block of the staging store.
-func (r *partialBatch) eachRemaining(fn func(m *store.Record, place uint64) error, onBlock func(done int) error) error {
+func (r *partialBatch) eachRemainingMessage(fn func(m *store.Record, place uint64) error, onBlock func(done int) error) error {
 	return r.staged.Visit(0, &Visitor{
 		Message: func(m *store.Record) error {
 			if place := batchSeq(m.Header); place > r.storedCount {
@@ -167,11 +167,11 @@ func (r *partialBatch) eachRemaining(fn func(m *store.Record, place uint64) erro
 	})
 }
 
-// prepare sets r.total to the length of the batch, and collects the existing messages of s that the batch's remaining
+// collectAffectedMessages sets r.total to the length of the batch, and collects the existing messages of s that the batch's remaining
 // messages increment or roll up.
-func (r *partialBatch) prepare(s *Stream) error {
-	r.earlierMessages = make(map[string][]messageBeforeBatch)
-	err := r.eachRemaining(func(m *store.Record, place uint64) error {
+func (r *partialBatch) collectAffectedMessages(s *Stream) error {
+	r.earlierMessages = make(map[string][]messageAffectedByBatch)
+	err := r.eachRemainingMessage(func(m *store.Record, place uint64) error {
 		r.total = max(r.total, place)
 		if protocol.HeaderValue(m.Header, incrementHeader) != nil || isRollup(m) {
 			r.earlierMessages[string(m.Subject)] = nil
@@ -185,7 +185,7 @@ func (r *partialBatch) prepare(s *Stream) error {
 	err = s.Visit(0, &Visitor{
 		Message: func(m *store.Record) error {
 			if list, ok := r.earlierMessages[string(m.Subject)]; ok {
-				r.earlierMessages[string(m.Subject)] = append(list, messageBeforeBatch{m.Seq, counterValue(m.Payload)})
+				r.earlierMessages[string(m.Subject)] = append(list, messageAffectedByBatch{m.Seq, counterValue(m.Payload)})
 			}
 			return nil
 		},
@@ -193,7 +193,7 @@ func (r *partialBatch) prepare(s *Stream) error {
 		Block:   func(int, uint64, int64) error { return nil },
 	})
 	for subj, list := range r.earlierMessages {
-		r.earlierMessages[subj] = slices.Clip(slices.DeleteFunc(list, func(e messageBeforeBatch) bool { return dead.has(e.seq) }))
+		r.earlierMessages[subj] = slices.Clip(slices.DeleteFunc(list, func(e messageAffectedByBatch) bool { return dead.has(e.seq) }))
 	}
 	return err
 }
@@ -219,11 +219,11 @@ func counterValue(payload []byte) *big.Int {
 	return new(big.Int)
 }
 
-// visit passes the remaining messages of the batch to v as if the stream had stored them. It passes nothing from the
+// visitRemainingMessages passes the remaining messages of the batch to v as if the stream had stored them. It passes nothing from the
 // first skipBlocks blocks of the staging store, so that an interrupted Visit can resume.
-func (r *partialBatch) visit(skipBlocks int, v *Visitor, block func(done int, last uint64) error) error {
+func (r *partialBatch) visitRemainingMessages(skipBlocks int, v *Visitor, block func(done int, last uint64) error) error {
 	before, last, done := maps.Clone(r.earlierMessages), r.seq, 0
-	return r.eachRemaining(func(m *store.Record, place uint64) error {
+	return r.eachRemainingMessage(func(m *store.Record, place uint64) error {
 		last = r.seq + place - r.storedCount
 		m.Seq, m.Time = last, r.time
 		if place == r.total && protocol.HeaderValue(m.Header, batchCommitHeader) == nil {
@@ -245,7 +245,7 @@ func (r *partialBatch) visit(skipBlocks int, v *Visitor, block func(done int, la
 			list = nil
 		}
 		value := applyIncrement(m, list)
-		before[string(m.Subject)] = append(list, messageBeforeBatch{last, value})
+		before[string(m.Subject)] = append(list, messageAffectedByBatch{last, value})
 		if done < skipBlocks {
 			return nil
 		}
@@ -260,7 +260,7 @@ func (r *partialBatch) visit(skipBlocks int, v *Visitor, block func(done int, la
 
 // applyIncrement adds the Nats-Incr header of m, if any, to the counter's previous value. That value is in the last
 // element of history. Like nats-server, it makes the new value the payload of m. It also returns the new value.
-func applyIncrement(m *store.Record, history []messageBeforeBatch) *big.Int {
+func applyIncrement(m *store.Record, history []messageAffectedByBatch) *big.Int {
 	value := new(big.Int)
 	if len(history) > 0 {
 		value.Set(history[len(history)-1].value)

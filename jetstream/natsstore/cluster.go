@@ -157,7 +157,7 @@ func (c *Cluster) applyEntry(entry []byte) error {
 		if s := c.Streams[a.streamRef(a.Stream)]; s != nil && entry[0] == consumerRemoved {
 			delete(s.Consumers, a.Name)
 		} else if s != nil {
-			s.Consumers[a.Name] = a.commonFields()
+			s.Consumers[a.Name] = a.creationTimeAndGroup()
 		}
 	}
 	return nil
@@ -171,13 +171,13 @@ func (c *Cluster) recordStream(a *streamAssignment) {
 		s = &Assignment{Consumers: make(map[string]Listed)}
 		c.Streams[ref] = s
 	}
-	s.Listed = a.commonFields()
+	s.Listed = a.creationTimeAndGroup()
 	for i := range a.Consumers {
-		s.Consumers[a.Consumers[i].Name] = a.Consumers[i].commonFields()
+		s.Consumers[a.Consumers[i].Name] = a.Consumers[i].creationTimeAndGroup()
 	}
 }
 
-func (a *metaEntry) commonFields() Listed { return Listed{a.Created, a.Group.Name} }
+func (a *metaEntry) creationTimeAndGroup() Listed { return Listed{a.Created, a.Group.Name} }
 
 // streamRef returns the Ref of a stream in the entry's account.
 func (a *metaEntry) streamRef(stream string) Ref {

@@ -21,7 +21,7 @@ var (
 // PendingBytes is the approximate memory that a consumer's state needs for one pending or redelivered message.
 const PendingBytes = 48
 
-// parseState parses o.dat, the file with a consumer's state. It consists of a magic byte, a version byte, and:
+// parseConsumerState parses o.dat, the file with a consumer's state. It consists of a magic byte, a version byte, and:
 //
 //	uvarint ack floor (consumer, stream), delivered (consumer, stream), pending
 //	[varint base time T, seconds]; each: uvarint stream sequence-floor, [consumer sequence-floor]; varint T-time, seconds
@@ -29,7 +29,7 @@ const PendingBytes = 48
 //
 // In version 1, written before nats-server 2.2, the delivered sequences are relative to the ack floor, and pending
 // messages have no consumer sequence.
-func parseState(b []byte, reserve reserveMemoryFunc) (*store.ConsumerState, error) {
+func parseConsumerState(b []byte, reserve reserveMemoryFunc) (*store.ConsumerState, error) {
 	if len(b) < 2 || b[0] != commonMagic || b[1] < 1 || b[1] > 2 {
 		return nil, errMalformedState
 	}
@@ -153,7 +153,7 @@ func (s *Stream) readConsumer(name string) Consumer {
 		b, err = k.decryptFile(b)
 	}
 	if err == nil {
-		c.State, err = parseState(b, reserveMemoryUpTo(maxIndexOrStateBytes))
+		c.State, err = parseConsumerState(b, reserveMemoryUpTo(maxIndexOrStateBytes))
 	}
 	c.StateErr = err
 	return c

@@ -95,7 +95,7 @@ func FuzzIndexes(f *testing.F) {
 		if x, err := parseBlockIndex(bytes.NewReader(b), reserveMemoryUpTo(maxIndexOrStateBytes)); err == nil {
 			x.isLive(x.last)
 		}
-		if s, err := parseState(b, reserveMemoryUpTo(maxIndexOrStateBytes)); err == nil {
+		if s, err := parseConsumerState(b, reserveMemoryUpTo(maxIndexOrStateBytes)); err == nil {
 			s.Clone()
 		}
 		if list, _, err := parseSources(b); err == nil && len(list) > len(b) {

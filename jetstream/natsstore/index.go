@@ -135,7 +135,7 @@ type indexDecoder struct {
 // not allocate that many more bytes.
 type reserveMemoryFunc func(bytes int) error
 
-// reserveMemoryUpTo returns a reserver that allows a total of limit bytes.
+// reserveMemoryUpTo returns a reserveMemoryFunc that fails once more than limit bytes have been reserved in total.
 func reserveMemoryUpTo(limit int) reserveMemoryFunc {
 	return func(n int) error {
 		if limit -= n; limit < 0 {

@@ -43,8 +43,8 @@ type Change struct {
 	Purge  *store.Purge
 }
 
-// Stored tells ReadLog how far a stream's message blocks reach. It also holds the stream settings that affect the
-// replay of the Raft log.
+// Stored is what ReadLog needs to know about a stream: the last sequence in its message blocks, and the settings that
+// affect the replay of its Raft log.
 type Stored struct {
 	// Last is the last sequence in the stream's blocks.
 	Last uint64
@@ -124,7 +124,7 @@ func (r *logReader) initFromSnapshot(snapshot []byte) {
 	r.reset()
 	s, err := parseSnapshot(snapshot)
 	if err != nil {
-		// Continue without the snapshot. It is needed mainly for the count of rejected messages, which matchLastRecord
+		// Continue without the snapshot. It is needed mainly for the count of rejected messages, which alignWithStoredMessages
 		// can also derive from the log.
 		s = streamSnapshot{}
 	}
@@ -135,9 +135,9 @@ func (r *logReader) initFromSnapshot(snapshot []byte) {
 	case s.Messages == 0:
 		// The snapshot shows an empty stream, so the messages up to its last sequence were removed, not lost. Skip
 		// their sequences without counting them as missing.
-		r.addSkip(s.LastSeq - r.lastSeq)
+		r.addSkippedSeqs(s.LastSeq - r.lastSeq)
 	default:
-		r.addMissing(s.LastSeq - r.lastSeq)
+		r.addMissingSeqs(s.LastSeq - r.lastSeq)
 	}
 }
 
@@ -165,7 +165,7 @@ func (r *logReader) readEntry(entry []byte) error {
 			return err
 		}
 		if end := skip.First + skip.Num - 1; skip.Num > 0 && end > r.lastSeq {
-			r.addSkip(end - r.lastSeq)
+			r.addSkippedSeqs(end - r.lastSeq)
 		}
 	case deleteMessage:
 		var d struct{ Seq uint64 }
@@ -212,10 +212,11 @@ func (r *logReader) readBatchMessage(entry []byte) error {
 	return nil
 }
 
-// dropBatch discards the buffered messages of an atomic batch that a failed leader never committed. The next argument
-// is the message that follows the batch in the log. The log numbers its messages, and that numbering may have continued
-// after the batch. In that case the batch used up numbers but no stream sequences, so its messages count toward
-// r.numRejected.
+// dropBatch discards the buffered messages of an atomic batch that a failed leader never committed. The next argument is
+// the message that follows the batch in the Raft log.
+//
+// Each logged message has a number; its stream sequence is that number minus r.numRejected. If the numbering continues
+// after the batch, dropBatch counts the discarded messages as rejected, so that later sequences are correct.
 func (r *logReader) dropBatch(next *loggedMessage) {
 	if n := len(r.batch); n > 0 && next.number == r.batch[n-1].number+1 {
 		r.numRejected += uint64(n)
@@ -223,9 +224,9 @@ func (r *logReader) dropBatch(next *loggedMessage) {
 	r.batch, r.batchBytes = nil, 0
 }
 
-// matchLastRecord reports whether the logged message m is one of r.lastRecords, the newest messages in the stream's
-// blocks. A match reveals the stream sequence of m. matchLastRecord uses that sequence to correct r.numRejected.
-func (r *logReader) matchLastRecord(m *loggedMessage) bool {
+// alignWithStoredMessages reports whether the logged message m is one of r.lastRecords, the newest messages in the stream's
+// blocks. A match reveals the stream sequence of m. alignWithStoredMessages uses that sequence to correct r.numRejected.
+func (r *logReader) alignWithStoredMessages(m *loggedMessage) bool {
 	i := slices.IndexFunc(r.lastRecords, func(end store.Record) bool {
 		same := end.Subject == nil || bytes.Equal(end.Subject, m.Subject) && bytes.Equal(end.Payload, m.Payload)
 		// All messages of an atomic batch have the same time, so compare the sequence too.
@@ -245,19 +246,19 @@ func (r *logReader) readMessage(m *loggedMessage) error {
 	}
 	seq, repeated := m.number-r.numRejected, r.isDuplicate(m)
 	switch {
-	case r.matchLastRecord(m), seq <= r.Last && r.lastSeq == r.Last:
+	case r.alignWithStoredMessages(m), seq <= r.Last && r.lastSeq == r.Last:
 		r.reset()
 		return nil
 	case seq <= r.lastSeq:
 		return errLogOutOfOrder
 	case seq > r.lastSeq+1:
-		r.addMissing(seq - r.lastSeq - 1)
+		r.addMissingSeqs(seq - r.lastSeq - 1)
 	}
 	switch {
 	case repeated:
 		r.lastSeq++
 	case len(m.Subject) == 0:
-		r.addSkip(1)
+		r.addSkippedSeqs(1)
 	default:
 		r.lastSeq++
 		rec := &store.Record{Time: m.Time, Subject: slices.Clone(m.Subject), Header: slices.Clone(m.Header), Payload: slices.Clone(m.Payload)}
@@ -280,14 +281,14 @@ func (r *logReader) isDuplicate(m *loggedMessage) bool {
 	return false
 }
 
-func (r *logReader) addMissing(count uint64) {
+func (r *logReader) addMissingSeqs(count uint64) {
 	if r.err == nil {
 		r.log.Missing += count
 	}
-	r.addSkip(count)
+	r.addSkippedSeqs(count)
 }
 
-func (r *logReader) addSkip(count uint64) {
+func (r *logReader) addSkippedSeqs(count uint64) {
 	r.lastSeq += count
 	if n := len(r.log.Behind); r.err == nil && n > 0 && r.log.Behind[n-1].Skip > 0 {
 		r.log.Behind[n-1].Skip += count

@@ -57,7 +57,7 @@ func (c *Cluster) replayConsumerLog(x *Consumer, group string) error {
 	if x.State != nil {
 		p.ConsumerState = x.State
 	}
-	if saved, err := parseState(g.snapshot, reserveMemoryUpTo(maxIndexOrStateBytes)); err == nil && isOlderState(p.ConsumerState, saved) {
+	if saved, err := parseConsumerState(g.snapshot, reserveMemoryUpTo(maxIndexOrStateBytes)); err == nil && isOlderState(p.ConsumerState, saved) {
 		p.ConsumerState, p.changed = saved, true
 	}
 	err = g.eachEntry(func(entry []byte) error { p.apply(entry); return nil })

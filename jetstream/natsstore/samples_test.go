@@ -51,7 +51,7 @@ type position struct {
 func eachStore(t *testing.T, test func(t *testing.T, sample samples.Sample, want *expectedSample)) {
 	samples.Each(t, func(t *testing.T, sample samples.Sample) {
 		var want expectedSample
-		sample.Expected(t, &want)
+		sample.DecodeExpectation(t, &want)
 		test(t, sample, &want)
 	}, samples.Store)
 }

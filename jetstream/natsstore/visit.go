@@ -29,10 +29,10 @@ type Visitor struct {
 	Block func(done int, last uint64, lastTime int64) error
 }
 
-// reportLost reports lost messages by passing the last lost sequence to v.Damaged. If v.Damaged is nil, it passes the
+// reportLostMessages reports lost messages by passing the last lost sequence to v.Damaged. If v.Damaged is nil, it passes the
 // sequence to the seen callback, which marks it as used. A lost sequence must not be reused, because a publisher may
 // have received an acknowledgement for it.
-func (v *Visitor) reportLost(last uint64, seen func(uint64, int64)) {
+func (v *Visitor) reportLostMessages(last uint64, seen func(uint64, int64)) {
 	if v.Damaged != nil {
 		v.Damaged(last)
 	} else {
@@ -40,11 +40,12 @@ func (v *Visitor) reportLost(last uint64, seen func(uint64, int64)) {
 	}
 }
 
-// reportIndexEnd is called after the blocks covered by the index x have been read. The last argument is the highest
-// sequence found in those blocks. Normally reportIndexEnd passes the index's last sequence to the seen callback, which
-// marks the sequence as used. After a power loss, however, the index may end in a live message that the blocks lack.
-// That loss goes to v.Damaged instead, if v.Damaged is set. A nil x is ignored.
-func (v *Visitor) reportIndexEnd(x *index, last uint64, seen func(uint64, int64)) {
+// reportLastIndexedSeq marks the last sequence in the index x as used, by passing it to the seen callback. It does nothing if x
+// is nil. Call it after reading the blocks that x covers, with last set to the highest sequence found in them.
+//
+// After a power loss, the index's last message may be live but missing from the blocks. Its sequence is then passed to
+// v.Damaged instead, if that callback is set.
+func (v *Visitor) reportLastIndexedSeq(x *index, last uint64, seen func(uint64, int64)) {
 	switch {
 	case x == nil:
 	case x.last > last && x.isLive(x.last) && v.Damaged != nil:
@@ -69,7 +70,7 @@ func (s *Stream) Blocks() int {
 func (s *Stream) Exact() bool { return s.indexUpToDate }
 
 // Visit passes the stream's messages to v, block by block, starting with the block at index firstBlock. It adds a
-// description of any damage to s.Notes. A second visit to a block adds no duplicates.
+// description of any damage to s.Notes, unless an earlier call has already added that description.
 func (s *Stream) Visit(firstBlock int, v *Visitor) error {
 	var last uint64
 	var lastTime int64
@@ -86,19 +87,19 @@ func (s *Stream) Visit(firstBlock int, v *Visitor) error {
 			return fmt.Errorf("%s: %w", s.blockFilePath(number, ".blk"), err)
 		}
 		if i == len(s.blocks)-1 {
-			v.reportIndexEnd(s.index, last, seen)
+			v.reportLastIndexedSeq(s.index, last, seen)
 		}
 		if err := v.Block(i+1, last, lastTime); err != nil {
 			return err
 		}
 	}
 	if s.partialBatch != nil {
-		return s.partialBatch.visit(firstBlock-len(s.blocks), v, func(done int, seq uint64) error {
+		return s.partialBatch.visitRemainingMessages(firstBlock-len(s.blocks), v, func(done int, seq uint64) error {
 			return v.Block(len(s.blocks)+done, max(last, seq), lastTime)
 		})
 	}
 	if len(s.blocks) == 0 {
-		v.reportIndexEnd(s.index, 0, seen)
+		v.reportLastIndexedSeq(s.index, 0, seen)
 		return v.Block(0, last, lastTime)
 	}
 	return nil
@@ -147,13 +148,13 @@ func (s *Stream) visitRecords(number uint64, raw []byte, blockIdx *index, v *Vis
 			if rest := plain[offset:]; len(rest) >= recordHeaderBytes && binary.LittleEndian.Uint64(rest[4:]) == last+1 {
 				begun = last + 1
 			}
-			v.reportLost(begun, seen)
+			v.reportLostMessages(begun, seen)
 		},
 	}
 	if err := b.visit(s.Name, number, plain); err != nil {
 		return err
 	}
-	v.reportIndexEnd(blockIdx, last, seen)
+	v.reportLastIndexedSeq(blockIdx, last, seen)
 	for _, seq := range deleted {
 		if err := v.Deleted(seq); err != nil {
 			return err

@@ -198,10 +198,10 @@ func (s *ConsumerState) advanceFloor() {
 	}
 }
 
-// OfAnotherStream reports whether the named consumer state belongs to a mirror or source rather than to a real
+// IsSourceCursor reports whether the named consumer state belongs to a mirror or source rather than to a real
 // consumer. Such a state records how far the origin stream has been read, so its sequences are those of the origin. Its
 // name contains a space, which a real consumer's name cannot.
-func OfAnotherStream(name string) bool { return strings.Contains(name, " ") }
+func IsSourceCursor(name string) bool { return strings.Contains(name, " ") }
 
 // Clamp moves the consumer's position back to lastSeq if it is beyond that sequence, which can happen after the
 // stream has lost its newest messages. It reports whether it changed the state. [J-71]

@@ -4,3 +4,8 @@ package store
 //
 // Deprecated: Use ErrReplicasUnavailable.
 var ErrAway = ErrReplicasUnavailable
+
+// OfAnotherStream is the former name of IsSourceCursor.
+//
+// Deprecated: Use IsSourceCursor.
+func OfAnotherStream(name string) bool { return IsSourceCursor(name) }

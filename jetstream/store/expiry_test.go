@@ -47,7 +47,7 @@ func TestDue(t *testing.T) {
 		{30, 1, []uint64{1}, 30},
 		{50, 10, []uint64{1, 2, 4, 0}, 0},
 	} {
-		if due, next := h.Due(c.now, c.limit, exists, nil); !slices.Equal(due, c.due) || next != c.next {
+		if due, next := h.AppendExpired(c.now, c.limit, exists, nil); !slices.Equal(due, c.due) || next != c.next {
 			t.Errorf("at %d, limit %d: %d are due and the next at %d, want %d and %d", c.now, c.limit, due, next, c.due, c.next)
 		}
 	}

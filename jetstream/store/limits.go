@@ -29,9 +29,9 @@ type Arrival struct {
 	Size   uint64 // bytes that the message counts toward MaxBytes
 	Rollup Rollup
 
-	// OnSubject is the number of messages already stored on the new message's subject. Oldest is the size in bytes of
-	// the oldest of those messages. Least is a lower bound on the size of each of them.
-	OnSubject, Oldest, Least uint64
+	OnSubject uint64 // number of messages already stored on the new message's subject
+	Oldest    uint64 // size of the oldest message on that subject, in bytes
+	Least     uint64 // no message on that subject has fewer bytes than this
 }
 
 // Refuse returns the error with which the "discard new" policy refuses a message, or nil if the message fits. Older

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"sync/atomic"
 )
 
 // OS implements FS with the operating system's file system. The files that it creates are accessible only to the user
@@ -97,6 +98,9 @@ func (OS) SyncDir(name string) error {
 
 // Boot implements FS with a hash of the Linux boot ID.
 func (OS) Boot() uint64 {
+	if cached := bootHash.Load(); cached != 0 {
+		return cached
+	}
 	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
 		// The boot ID is unknown, so the store will assume that there was a power loss.
@@ -104,8 +108,12 @@ func (OS) Boot() uint64 {
 	}
 	h := fnv.New64a()
 	_, _ = h.Write(id) // writing to a hash never fails
+	bootHash.Store(h.Sum64())
 	return h.Sum64()
 }
+
+// bootHash caches the result of OS.Boot, which each new segment needs.
+var bootHash atomic.Uint64
 
 // osFile is an *os.File with the methods of File.
 type osFile struct{ f *os.File }

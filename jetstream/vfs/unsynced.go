@@ -2,20 +2,20 @@ package vfs
 
 import "os"
 
-// Unsynced is like OS, but never syncs. It is for temporary stores, which need not survive a power failure.
-type Unsynced struct{ OS }
+// NoSyncFS is like OS, but never syncs. It is for temporary stores, which need not survive a power failure.
+type NoSyncFS struct{ OS }
 
 // Create implements FS.
-func (u Unsynced) Create(name string) (File, error) { return withoutSync(u.OS.Create(name)) }
+func (u NoSyncFS) Create(name string) (File, error) { return withoutSync(u.OS.Create(name)) }
 
 // Open implements FS.
-func (u Unsynced) Open(name string) (File, error) { return withoutSync(u.OS.Open(name)) }
+func (u NoSyncFS) Open(name string) (File, error) { return withoutSync(u.OS.Open(name)) }
 
 // MkdirAll implements FS.
-func (Unsynced) MkdirAll(name string) error { return os.MkdirAll(name, dirMode) }
+func (NoSyncFS) MkdirAll(name string) error { return os.MkdirAll(name, dirMode) }
 
 // SyncDir implements FS. It only checks that the directory exists.
-func (Unsynced) SyncDir(name string) error {
+func (NoSyncFS) SyncDir(name string) error {
 	_, err := os.Stat(name)
 	return err
 }

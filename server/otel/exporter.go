@@ -238,7 +238,7 @@ func (x *Exporter) drainInbox(list []inboxItem) []inboxItem {
 		default:
 			x.exportMessage(s, w)
 		}
-		x.inbox.finish(account)
+		x.inbox.decrementPending(account)
 	}
 	return list
 }

@@ -20,10 +20,10 @@ func (x *Exporter) Figures() []Figure {
 	}
 	const spans, messages = "midge_otlp_spans_total", "midge_otlp_messages_total"
 	return []Figure{
-		{spans, "sent", s.Count(otlp.Sent)},
-		{spans, "rejected", s.Count(otlp.Rejected)},
-		{spans, "refused", s.Count(otlp.Refused)},
-		{spans, "expired", s.Count(otlp.Expired)},
+		{spans, "sent", s.SpanCount(otlp.Sent)},
+		{spans, "rejected", s.SpanCount(otlp.Rejected)},
+		{spans, "refused", s.SpanCount(otlp.Refused)},
+		{spans, "expired", s.SpanCount(otlp.Expired)},
 		{messages, "exported", x.messageCounts[exported].Load()},
 		{messages, "over_limit", x.messageCounts[overRateLimit].Load()},
 		{messages, "queue_full", x.messageCounts[queueFull].Load()},

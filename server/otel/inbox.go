@@ -86,7 +86,7 @@ func (b *inbox) add(w inboxItem) bool {
 	account, more := w.account(), otlp.QueueUsage{Count: 1, Bytes: w.memoryBytes()}
 	b.mu.Lock()
 	own := b.used[account]
-	if !otlp.MayQueue(own, more, b.free) {
+	if !otlp.FitsAccountShare(own, more, b.free) {
 		b.mu.Unlock()
 		return false
 	}
@@ -115,8 +115,8 @@ func (b *inbox) takeAll(spare []inboxItem) []inboxItem {
 	return list
 }
 
-// finish records that the spans of an item of the account have been queued in the sender, or dropped.
-func (b *inbox) finish(account string) {
+// decrementPending records that the spans of an item of the account have been queued in the sender, or dropped.
+func (b *inbox) decrementPending(account string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.numPending--
@@ -131,5 +131,5 @@ func (b *inbox) finish(account string) {
 func (b *inbox) hasSpace(account string, senderHasSpace func(account string, accountPending, totalPending int) bool) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return otlp.MayAdmit(b.used[account], b.free) && senderHasSpace(account, b.pending[account], b.numPending)
+	return otlp.BelowAdmissionLimit(b.used[account], b.free) && senderHasSpace(account, b.pending[account], b.numPending)
 }

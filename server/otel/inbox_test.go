@@ -28,9 +28,9 @@ func TestTakenItemsStayPending(t *testing.T) {
 	}
 	b.takeAll(nil)
 	expect(2, 3)
-	b.finish("A")
+	b.decrementPending("A")
 	expect(1, 2)
-	b.finish("A")
-	b.finish("B")
+	b.decrementPending("A")
+	b.decrementPending("B")
 	expect(0, 0)
 }

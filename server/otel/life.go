@@ -47,7 +47,7 @@ func (d *unackedDeliveries) remove(key deliveryKey) (deliveryInfo, bool) {
 }
 
 // settlements maps each kind of acknowledgement to the outcome that is recorded in the delivery's span.
-var settlements = map[trace.LifeType]spans.Settlement{
+var settlements = map[trace.LifeType]spans.DeliveryOutcome{
 	trace.LifeAck: spans.Acked, trace.LifeNak: spans.Nacked, trace.LifeTerm: spans.Terminated,
 }
 
@@ -79,7 +79,7 @@ func (x *Exporter) exportLifecycleEvent(s *activeConfig, server *trace.Server, l
 	x.addSpan(s, server, l, l.Time, settled)
 }
 
-func (x *Exporter) addSpan(s *activeConfig, server *trace.Server, l *trace.Life, began time.Time, settled spans.Settlement) {
+func (x *Exporter) addSpan(s *activeConfig, server *trace.Server, l *trace.Life, began time.Time, settled spans.DeliveryOutcome) {
 	info := server.Info()
 	if !s.sender.AddForAccount(l.Account, s.maker.LifecycleSpan(&info, l, began, settled), nil) {
 		x.countDrop(queueFull)

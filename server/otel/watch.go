@@ -6,9 +6,9 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 )
 
-// ExportWatched queues the spans of a message that a standing watch has sampled. traces holds the trace message of each
-// server on its path, this server's first, and must not be modified afterwards. The watch has a rate of its own, so the
-// message does not count against the export's limit. ExportWatched does not block. [D-26]
+// ExportWatched queues the spans of a message that a trace.sample rule has selected. traces holds one trace message per
+// server on the path, starting with this server, and must not be modified afterwards. The rule has its own rate limit, so
+// the exporter's rate limit does not apply. ExportWatched does not block. [D-26]
 func (x *Exporter) ExportWatched(account string, traces []json.RawMessage) {
 	s := x.state.Load()
 	if s == nil || !s.exportsAccount(account) {
@@ -22,7 +22,7 @@ func (x *Exporter) ExportWatched(account string, traces []json.RawMessage) {
 // exportWatchResult builds the spans of a watched message and queues them in the sender.
 func (x *Exporter) exportWatchResult(s *activeConfig, r *watch.Result) {
 	root, _ := r.Tree()
-	made := s.watchMaker.WatchSpans(root)
+	made := s.watchMaker.SampledMessageSpans(root)
 	for _, spans := range made {
 		if !s.sender.AddForAccount(r.Account, spans, nil) {
 			x.countDrop(queueFull)

@@ -124,7 +124,7 @@ func message(size int) *nats.Msg {
 func BenchmarkOneToOne(b *testing.B) {
 	for _, size := range payloadSizes {
 		b.Run(fmt.Sprintf("%dB", size), func(b *testing.B) {
-			srv := harness.StartAny(b, "")
+			srv := harness.StartForBenchmark(b, "")
 			c := subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "")
 			nc := harness.Connect(b, srv)
 			b.SetBytes(int64(size))
@@ -143,7 +143,7 @@ func BenchmarkHeaders(b *testing.B) {
 	}
 	for name, header := range headers {
 		b.Run(name, func(b *testing.B) {
-			srv := harness.StartAny(b, "")
+			srv := harness.StartForBenchmark(b, "")
 			c := subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "")
 			m := message(128)
 			m.Header = header
@@ -159,8 +159,8 @@ func BenchmarkHeaders(b *testing.B) {
 func BenchmarkTraced(b *testing.B) {
 	for _, only := range []string{"false", "true"} {
 		b.Run("only="+only, func(b *testing.B) {
-			srv := harness.StartAny(b, "")
-			harness.NeedVersion(b, srv, "2.11", "message tracing")
+			srv := harness.StartForBenchmark(b, "")
+			harness.SkipIfOlderThan(b, srv, "2.11", "message tracing")
 			subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "")
 			traces := subscribeCounter(b, harness.Connect(b, srv), "trace", "")
 			m := message(128)
@@ -177,7 +177,7 @@ func BenchmarkTraced(b *testing.B) {
 func BenchmarkFanOut(b *testing.B) {
 	for _, subscribers := range []int{10, 100} {
 		b.Run(fmt.Sprint(subscribers), func(b *testing.B) {
-			srv := harness.StartAny(b, "")
+			srv := harness.StartForBenchmark(b, "")
 			c := subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "")
 			for range subscribers - 1 {
 				c.addSubscription(b, harness.Connect(b, srv), "bench.subject", "")
@@ -195,7 +195,7 @@ func BenchmarkFanIn(b *testing.B) {
 	for _, members := range []int{1, 4} {
 		b.Run(fmt.Sprintf("members=%d", members), func(b *testing.B) {
 			const publishers = 8
-			srv := harness.StartAny(b, "")
+			srv := harness.StartForBenchmark(b, "")
 			c := subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "q")
 			for range members - 1 {
 				c.addSubscription(b, harness.Connect(b, srv), "bench.subject", "q")
@@ -230,7 +230,7 @@ func BenchmarkFanIn(b *testing.B) {
 // BenchmarkRequest measures the time per request: for one request at a time, for many concurrent requests, and for a
 // request without responders.
 func BenchmarkRequest(b *testing.B) {
-	srv := harness.StartAny(b, "")
+	srv := harness.StartForBenchmark(b, "")
 	harness.Respond(b, harness.Connect(b, srv), "bench.request", func(m *nats.Msg) []byte { return m.Data })
 	b.Run("alone", func(b *testing.B) {
 		nc := harness.Connect(b, srv)
@@ -262,7 +262,7 @@ func BenchmarkRequest(b *testing.B) {
 
 // A client connects, subscribes and disconnects.
 func BenchmarkConnect(b *testing.B) {
-	srv := harness.StartAny(b, "")
+	srv := harness.StartForBenchmark(b, "")
 	for b.Loop() {
 		nc, err := harness.Dial(srv)
 		if err != nil {

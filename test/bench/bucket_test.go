@@ -22,7 +22,7 @@ func BenchmarkReplicatedBucket(b *testing.B) {
 		b.Fatal(err)
 	}
 	const get = "$JS.API.DIRECT.GET.KV_B.$KV.B.k"
-	harness.Within(b, time.Minute, "three replicas serve direct gets", func() bool {
+	harness.WaitUpTo(b, time.Minute, "three replicas serve direct gets", func() bool {
 		_, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B", Replicas: 3})
 		var subsz struct{ Total int }
 		harness.GetJSON(b, servers[0], "/subsz?subs=1&acc=$G&test="+get, &subsz)
@@ -41,7 +41,7 @@ func BenchmarkReplicatedBucket(b *testing.B) {
 		inbox := nats.NewInbox()
 		responses := harness.Subscribe(b, c.nc, inbox+".*")
 		used := func() time.Duration {
-			return harness.CPU(b, servers[0]) + harness.CPU(b, servers[1]) + harness.CPU(b, servers[2])
+			return harness.CPUTime(b, servers[0]) + harness.CPUTime(b, servers[1]) + harness.CPUTime(b, servers[2])
 		}
 		b.Run(c.name, func(b *testing.B) {
 			before := used()

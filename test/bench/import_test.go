@@ -23,11 +23,11 @@ func user(name string) nats.Option { return nats.UserInfo(name, "p") }
 // cpuPerOp calls run and reports the server's CPU time per operation. For an embedded server that time includes the
 // clients, so compare only results that were measured with the server binary.
 func cpuPerOp(b *testing.B, srv harness.Server, run func()) {
-	before := harness.CPU(b, srv)
+	before := harness.CPUTime(b, srv)
 	b.ResetTimer()
 	run()
 	b.StopTimer()
-	b.ReportMetric(float64(harness.CPU(b, srv)-before)/float64(b.N), "cpu-ns/op")
+	b.ReportMetric(float64(harness.CPUTime(b, srv)-before)/float64(b.N), "cpu-ns/op")
 }
 
 // makeRequests returns a list of requests to the given subject. Each has a different reply subject, as with a real client.
@@ -45,7 +45,7 @@ func makeRequests(subject string) []*nats.Msg {
 func BenchmarkServiceImport(b *testing.B) {
 	for name, c := range map[string]struct{ user, subject string }{"plain": {"exp", "bench.service"}, "import": {"imp", "my.service"}} {
 		b.Run(name, func(b *testing.B) {
-			srv := harness.StartAny(b, importConfig)
+			srv := harness.StartForBenchmark(b, importConfig)
 			harness.Respond(b, harness.Connect(b, srv, user("exp")), "bench.service", func(m *nats.Msg) []byte { return m.Data })
 			responses := subscribeCounter(b, harness.Connect(b, srv, user(c.user)), "_INBOX.Xk8mXvCkrEVBBVoy0kN2bS.*", "")
 			nc, list := harness.Connect(b, srv, user(c.user)), makeRequests(c.subject)
@@ -59,7 +59,7 @@ func BenchmarkServiceImport(b *testing.B) {
 func BenchmarkStreamImport(b *testing.B) {
 	for name, c := range map[string]struct{ user, subject string }{"plain": {"exp", "bench.stream"}, "import": {"imp", "my.stream"}} {
 		b.Run(name, func(b *testing.B) {
-			srv := harness.StartAny(b, importConfig)
+			srv := harness.StartForBenchmark(b, importConfig)
 			got := subscribeCounter(b, harness.Connect(b, srv, user(c.user)), c.subject, "")
 			m := message(128)
 			m.Subject = "bench.stream"

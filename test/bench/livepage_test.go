@@ -21,14 +21,14 @@ import (
 func BenchmarkLivePage(b *testing.B) {
 	const watched = 30 * time.Second
 	for name, c := range map[string]struct {
-		crowd              harness.Crowd
+		crowd              harness.ClientLoad
 		streams, consumers int
 		config             string
 	}{
-		"watch":                        {crowd: harness.Crowd{Clients: 10, MessagesPerSecond: 100}, config: `trace { sample: [ {account: "$G", subject: ">"} ] }`},
-		"clients=10000":                {crowd: harness.Crowd{Clients: 10_000}},
-		"clients=10000,messages=20000": {crowd: harness.Crowd{Clients: 10_000, MessagesPerSecond: 20_000}},
-		"streams=1000":                 {crowd: harness.Crowd{Clients: 1}, streams: 1000, consumers: 10},
+		"watch":                        {crowd: harness.ClientLoad{Clients: 10, MessagesPerSecond: 100}, config: `trace { sample: [ {account: "$G", subject: ">"} ] }`},
+		"clients=10000":                {crowd: harness.ClientLoad{Clients: 10_000}},
+		"clients=10000,messages=20000": {crowd: harness.ClientLoad{Clients: 10_000, MessagesPerSecond: 20_000}},
+		"streams=1000":                 {crowd: harness.ClientLoad{Clients: 1}, streams: 1000, consumers: 10},
 	} {
 		b.Run(name, func(b *testing.B) {
 			srv := harness.StartBinary(b, fmt.Sprintf("ui: true\nping_interval: \"1h\"\njetstream { store_dir: %q }\n%s", b.TempDir(), c.config))
@@ -72,9 +72,9 @@ func followPage(srv harness.Server, events io.Reader) {
 // cpuTimeDuring returns the CPU time that a server uses during a period.
 func cpuTimeDuring(b *testing.B, srv harness.Server, while time.Duration) time.Duration {
 	b.Helper()
-	before := harness.CPU(b, srv)
+	before := harness.CPUTime(b, srv)
 	<-time.After(while)
-	return harness.CPU(b, srv) - before
+	return harness.CPUTime(b, srv) - before
 }
 
 // addStreams makes streams with consumers.

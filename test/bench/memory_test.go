@@ -57,7 +57,7 @@ func TestStreamMemory(t *testing.T) {
 	within := func(what string, n, bytes int) {
 		t.Helper()
 		budget += int64(n) * int64(bytes)
-		used := harness.Memory(t, srv)
+		used := harness.MemoryUsage(t, srv)
 		t.Logf("with %d %s: %d of %d MB", n, what, used>>20, budget>>20)
 		if used > budget {
 			t.Errorf("with %d %s the server uses %d MB, its budget is %d MB", n, what, used>>20, budget>>20)
@@ -97,14 +97,14 @@ func TestMirrorsReleaseMemory(t *testing.T) {
 		}
 		stream, err := js.CreateStream(ctx, cfg)
 		check(t, err)
-		harness.Until(t, "it has caught up", func() bool {
+		harness.WaitUntil(t, "it has caught up", func() bool {
 			info, err := stream.Info(ctx)
 			check(t, err)
 			return info.State.Msgs == messages
 		})
 	}
 	budget := int64(serverBytes + (mirrors+1)*(mirrorBytes+messages*messageBytes))
-	harness.Until(t, "the memory is given back", func() bool { return harness.Memory(t, srv) <= budget })
+	harness.WaitUntil(t, "the memory is given back", func() bool { return harness.MemoryUsage(t, srv) <= budget })
 }
 
 func check(t *testing.T, err error) {

@@ -78,7 +78,7 @@ func BenchmarkCompressedRoute(b *testing.B) {
 				return "server_name: " + name + harness.Cluster{Routes: routes, Options: "pool_size: 1, no_advertise: true, compression: " + mode}.String()
 			}
 			near := harness.StartBinary(b, config("NEAR"))
-			harness.NeedVersion(b, near, "2.10", "compression of routes")
+			harness.SkipIfOlderThan(b, near, "2.10", "compression of routes")
 			w := newCountingProxy(b, near.ClusterAddr())
 			far := harness.StartBinary(b, config("FAR", w.Addr().String()))
 			pub, sub := harness.Connect(b, near), harness.Connect(b, far)
@@ -90,7 +90,7 @@ func BenchmarkCompressedRoute(b *testing.B) {
 				messages[i] = &nats.Msg{Subject: "orders", Data: orderPayload()}
 				size += len(messages[i].Data)
 			}
-			cpu := func() int64 { return int64(harness.CPU(b, near) + harness.CPU(b, far)) }
+			cpu := func() int64 { return int64(harness.CPUTime(b, near) + harness.CPUTime(b, far)) }
 			b.SetBytes(int64(size / len(messages)))
 			wireBefore, cpuBefore := w.bytes.Load(), cpu()
 			b.ResetTimer()

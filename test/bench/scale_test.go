@@ -32,7 +32,7 @@ func BenchmarkConnections(b *testing.B) {
 	for _, n := range []int{1, 100, 10_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			srv := harness.StartBinary(b, "")
-			harness.Crowd{Clients: n}.Start(b, srv)
+			harness.ClientLoad{Clients: n}.Start(b, srv)
 			cpuTimeDuring(b, srv, 5*time.Second) // wait until the new connections' first pings are over
 			measureCPUPerMessage(b, srv)
 		})
@@ -80,9 +80,9 @@ func measureCPUPerMessage(b *testing.B, srv harness.Server) {
 		messages = append(messages, m)
 	}
 	publishEach(b, nc, messages, c, 10_000, 1) // fills the caches
-	before := harness.CPU(b, srv)
+	before := harness.CPUTime(b, srv)
 	b.ResetTimer()
 	c.n.Store(0)
 	publishEach(b, nc, messages, c, int64(b.N), 1)
-	b.ReportMetric(float64((harness.CPU(b, srv)-before)/time.Nanosecond)/float64(b.N), "cpu-ns/msg")
+	b.ReportMetric(float64((harness.CPUTime(b, srv)-before)/time.Nanosecond)/float64(b.N), "cpu-ns/msg")
 }

@@ -37,7 +37,7 @@ const browserTimeout = 10 * time.Minute
 // startBrowser starts a browser, which is closed when the test ends.
 func startBrowser(t *testing.T) *browser {
 	t.Helper()
-	path := harness.Tool(t, "chromium")
+	path := harness.RequireTool(t, "chromium")
 	ctx, cancel := context.WithTimeout(context.Background(), browserTimeout)
 	cmd := exec.CommandContext(ctx, path, "--headless", "--remote-debugging-pipe", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
 		"--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-extensions",

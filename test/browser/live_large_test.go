@@ -93,9 +93,9 @@ func checkManyServers(t *testing.T, b *browser) {
 // checkManyClients opens the live page of a server with ten thousand active clients.
 func checkManyClients(t *testing.T, b *browser) {
 	const clients = 10_000
-	harness.NeedFiles(t, clients+100)
+	harness.SkipIfFileLimitBelow(t, clients+100)
 	srv := harness.StartBinary(t, "ui: true")
-	harness.Crowd{Clients: clients, MessagesPerSecond: 1000}.Start(t, srv)
+	harness.ClientLoad{Clients: clients, MessagesPerSecond: 1000}.Start(t, srv)
 	b.openLive(srv.MonitorURL()+"/ui/", "#/clients", screens[0])
 	b.await(`text("#state") === "1 server, 10,000 clients" && all("#clients tr").length === 50 && /Of 10,000 clients/.test(text("main"))`)
 	b.checkLayout("many-clients")

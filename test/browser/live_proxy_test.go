@@ -31,7 +31,7 @@ http {
 // checkBehindNginx uses the page through nginx, under a path and another host name: with the location block of the
 // manual, and with nothing but proxy_pass. The server requires TLS of its clients.
 func checkBehindNginx(t *testing.T, b *browser) {
-	nginx := harness.Tool(t, "nginx")
+	nginx := harness.RequireTool(t, "nginx")
 	cert, key := harness.NewAuthority(t).Issue(t, "proxy.test", "")
 	srv := harness.StartBinary(t, fmt.Sprintf("ui: true\ntls { cert_file: %q, key_file: %q }", cert, key))
 	manual, err := os.ReadFile("../../docs/how-to/live-page.md")
@@ -50,7 +50,7 @@ func checkBehindNginx(t *testing.T, b *browser) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { proxy.Wait() })
-	harness.Until(t, "nginx listens", func() bool {
+	harness.WaitUntil(t, "nginx listens", func() bool {
 		c, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", secure))
 		return err == nil && c.Close() == nil
 	})

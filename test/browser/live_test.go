@@ -185,7 +185,7 @@ func checkOutage(t *testing.T, b *browser) {
 	for i := range 3 {
 		cluster := harness.Cluster{}
 		if i > 0 {
-			cluster = cluster.Join(servers[0])
+			cluster = cluster.WithRoutesTo(servers[0])
 		}
 		servers = append(servers, harness.StartBinary(t, fmt.Sprintf("server_name: n%d\nui: true\njetstream { store_dir: %q, cluster_size: 3 }%v", i, t.TempDir(), cluster)))
 	}
@@ -193,7 +193,7 @@ func checkOutage(t *testing.T, b *browser) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	harness.Until(t, "the stream is created", func() bool {
+	harness.WaitUntil(t, "the stream is created", func() bool {
 		_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Replicas: 3})
 		return err == nil
 	})

@@ -18,7 +18,7 @@ import (
 )
 
 // readmeScreen is the screen that the README's picture of a trace is taken from.
-var readmeScreen = screen{"readme", 1000, 1070, false}
+var readmeScreen = screen{"readme", 1000, 1090, false}
 
 // overviewScreen ends below the charts of the live page's overview.
 var overviewScreen = screen{"readme", 1200, 806, false}

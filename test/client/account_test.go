@@ -16,7 +16,7 @@ func TestAccountIsolation(t *testing.T) {
 		A { users: [{user: a, password: pw}, {user: a2, password: pw}] }
 		B { users: [{user: b, password: pw}] }
 	}`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		a, a2 := harness.Connect(t, srv, nats.UserInfo("a", "pw")), harness.Connect(t, srv, nats.UserInfo("a2", "pw"))
 		b := harness.Connect(t, srv, nats.UserInfo("b", "pw"))
 		all, same := harness.Subscribe(t, b, ">"), harness.Subscribe(t, b, "news")
@@ -52,7 +52,7 @@ func TestImportsAndExports(t *testing.T) {
 			]
 		}
 	}`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		shop, b := harness.Connect(t, srv, nats.UserInfo("shop", "pw")), harness.Connect(t, srv, nats.UserInfo("b", "pw"))
 		prices := harness.Subscribe(t, b, "shop.price.*")
 		harness.Publish(t, shop, "price.tea", "3.50")
@@ -88,7 +88,7 @@ func TestMappings(t *testing.T) {
 		}
 		B { users: [{user: b, password: pw}] }
 	}`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		a := harness.Connect(t, srv, nats.UserInfo("a", "pw"))
 		all := harness.Subscribe(t, a, ">")
 		harness.Publish(t, a, "old.name", "1")
@@ -124,7 +124,7 @@ func TestMappings(t *testing.T) {
 
 // Subject mappings also work in a configuration without accounts.
 func TestGlobalMappings(t *testing.T) {
-	harness.Everywhere(t, `mappings { "from": "to" }`, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, `mappings { "from": "to" }`, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
 		harness.Respond(t, nc, "to", func(m *nats.Msg) []byte { return []byte(m.Subject) })
 		if got := harness.Request(t, nc, "from", ""); string(got.Data) != "to" {
@@ -136,12 +136,12 @@ func TestGlobalMappings(t *testing.T) {
 // The server enforces an account's connection limit.
 func TestAccountConnectionLimit(t *testing.T) {
 	const config = `accounts { A { users: [{user: a, password: pw}], limits: {max_connections: 1} } }`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
-		harness.NeedVersion(t, srv, "2.10", "account limits in the configuration")
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
+		harness.SkipIfOlderThan(t, srv, "2.10", "account limits in the configuration")
 		one := harness.Connect(t, srv, nats.UserInfo("a", "pw"))
 		w := harness.OpenWire(t, srv)
 		w.Send(t, `CONNECT {"verbose":false,"user":"a","pass":"pw","name":"second"}|`)
-		w.Want(t, "-ERR 'maximum account active connections exceeded'")
+		w.ExpectLines(t, "-ERR 'maximum account active connections exceeded'")
 		if reason := harness.AwaitCloseReason(t, srv, "second", 0); reason != "Maximum Account Connections Exceeded" {
 			t.Errorf("reason %q", reason)
 		}

@@ -53,7 +53,7 @@ func bcryptHash(t *testing.T, secret string) string {
 }
 
 func TestSingleUser(t *testing.T) {
-	harness.Everywhere(t, `authorization { user: ann, password: "s3cr3t" }`, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, `authorization { user: ann, password: "s3cr3t" }`, func(t *testing.T, srv harness.Server) {
 		nc := expectAuthSuccess(t, srv, nats.UserInfo("ann", "s3cr3t"))
 		if !nc.AuthRequired() {
 			t.Error("INFO does not ask for credentials")
@@ -71,7 +71,7 @@ func TestUsersAndBcrypt(t *testing.T) {
 		{user: plain, password: "a b:c@d"}
 		{user: hash, password: %q}
 	]}`, bcryptHash(t, "deep secret"))
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		expectAuthSuccess(t, srv, nats.UserInfo("plain", "a b:c@d"))
 		expectAuthSuccess(t, srv, nats.UserInfo("hash", "deep secret"))
 		expectAuthFailure(t, srv, "wrong", nats.UserInfo("hash", "shallow secret"))
@@ -81,7 +81,7 @@ func TestUsersAndBcrypt(t *testing.T) {
 
 // A client can take its credentials from the URL or from a callback.
 func TestUserInURL(t *testing.T) {
-	harness.Everywhere(t, `authorization { user: ann, password: "p@ss/w" }`, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, `authorization { user: ann, password: "p@ss/w" }`, func(t *testing.T, srv harness.Server) {
 		u := url.URL{Scheme: "nats", User: url.UserPassword("ann", "p@ss/w"), Host: srv.Addr()}
 		nc, err := nats.Connect(u.String())
 		if err != nil {
@@ -94,7 +94,7 @@ func TestUserInURL(t *testing.T) {
 }
 
 func TestToken(t *testing.T) {
-	harness.Everywhere(t, `authorization { token: "open sesame" }`, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, `authorization { token: "open sesame" }`, func(t *testing.T, srv harness.Server) {
 		expectAuthSuccess(t, srv, nats.Token("open sesame"))
 		expectAuthSuccess(t, srv, nats.TokenHandler(func() string { return "open sesame" }))
 		expectAuthFailure(t, srv, "wrong token", nats.Token("open sesam"))
@@ -104,7 +104,7 @@ func TestToken(t *testing.T) {
 
 func TestBcryptToken(t *testing.T) {
 	config := fmt.Sprintf(`authorization { token: %q }`, bcryptHash(t, "open sesame"))
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		expectAuthSuccess(t, srv, nats.Token("open sesame"))
 		expectAuthFailure(t, srv, "the hash itself", nats.Token(bcryptHash(t, "open sesame")))
 	})
@@ -114,7 +114,7 @@ func TestBcryptToken(t *testing.T) {
 func TestNkey(t *testing.T) {
 	user, public := newUser(t)
 	_, stranger := newUser(t)
-	harness.Everywhere(t, fmt.Sprintf(`authorization { users: [{nkey: %s}] }`, public), func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, fmt.Sprintf(`authorization { users: [{nkey: %s}] }`, public), func(t *testing.T, srv harness.Server) {
 		if nonce := harness.ReadInfo(t, srv).Nonce; len(nonce) != 15 {
 			t.Errorf("nonce %q, want 15 characters", nonce)
 		}
@@ -149,7 +149,7 @@ func TestNoAuthUser(t *testing.T) {
 			{user: boss, password: pw}
 		]}
 		no_auth_user: guest`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		guest := expectAuthSuccess(t, srv)
 		if guest.AuthRequired() {
 			// Only the first INFO omits auth_required; the second INFO sets it.
@@ -169,9 +169,9 @@ func TestNoAuthUser(t *testing.T) {
 
 // A client that sends nothing in time is disconnected. [P-21]
 func TestAuthTimeout(t *testing.T) {
-	harness.Everywhere(t, `authorization { user: ann, password: pw, timeout: 0.2 }`, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, `authorization { user: ann, password: pw, timeout: 0.2 }`, func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)
-		w.Want(t, "-ERR 'Authentication Timeout'")
+		w.ExpectLines(t, "-ERR 'Authentication Timeout'")
 		if rest := w.ReadUntilClosed(t); len(rest) != 0 {
 			t.Errorf("then %q", rest)
 		}
@@ -187,7 +187,7 @@ func TestOnlySystemUsers(t *testing.T) {
 	const system = `system_account: SYS
 accounts { SYS { users: [ { user: admin, password: s3cr3t } ] }, APP { %s } }
 %s`
-	harness.Everywhere(t, fmt.Sprintf(system, "", ""), func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, fmt.Sprintf(system, "", ""), func(t *testing.T, srv harness.Server) {
 		nc := expectAuthSuccess(t, srv)
 		expectAuthSuccess(t, srv, nats.UserInfo("admin", "s3cr3t"))
 		expectAuthFailure(t, srv, "wrong password", nats.UserInfo("admin", "other"))
@@ -200,7 +200,7 @@ accounts { SYS { users: [ { user: admin, password: s3cr3t } ] }, APP { %s } }
 		srv.Reload(t, fmt.Sprintf(system, "", "authorization { timeout: 2 }"))
 		expectAuthFailure(t, srv, "no credentials beside an authorization block")
 		srv.Reload(t, fmt.Sprintf(system, "", ""))
-		harness.Until(t, "the server is open again", func() bool {
+		harness.WaitUntil(t, "the server is open again", func() bool {
 			again, err := harness.Dial(srv)
 			if err == nil {
 				again.Close()

@@ -12,7 +12,7 @@ import (
 
 // INFO describes the server to its client. [P-4] [P-6]
 func TestClientKnowsItsServer(t *testing.T) {
-	harness.Everywhere(t, `server_name: hive, max_payload: 2048`, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, `server_name: hive, max_payload: 2048`, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
 		if nc.ConnectedServerName() != "hive" {
 			t.Errorf("server name %q, want hive", nc.ConnectedServerName())
@@ -48,11 +48,11 @@ func TestClientKnowsItsAccount(t *testing.T) {
 	const config = `
 		accounts { SYS { users: [{user: admin, password: pw}] }, APP { users: [{user: app, password: pw}] } }
 		system_account: SYS`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
-		harness.NeedVersion(t, srv, "2.12", "the INFO with connect_info")
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
+		harness.SkipIfOlderThan(t, srv, "2.12", "the INFO with connect_info")
 		admin := harness.Connect(t, srv, nats.UserInfo("admin", "pw"))
 		app := harness.Connect(t, srv, nats.UserInfo("app", "pw"))
-		harness.Until(t, "both know their accounts", func() bool {
+		harness.WaitUntil(t, "both know their accounts", func() bool {
 			return admin.RemoteAccount() == "SYS" && app.RemoteAccount() == "APP"
 		})
 		if !admin.IsSystemAccount() || app.IsSystemAccount() {
@@ -63,7 +63,7 @@ func TestClientKnowsItsAccount(t *testing.T) {
 
 // Monitoring shows a client's name, language and version.
 func TestNameIsShown(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		harness.Connect(t, srv, nats.Name("billing: worker 7 ü"))
 		list := harness.Connz(t, srv, "")
 		if len(list) != 1 {
@@ -77,7 +77,7 @@ func TestNameIsShown(t *testing.T) {
 
 // Verbose clients get +OK for everything and work the same. [P-5]
 func TestVerboseAndPedantic(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		for _, mode := range []struct{ verbose, pedantic bool }{{true, false}, {false, true}, {true, true}} {
 			nc := harness.Connect(t, srv, func(o *nats.Options) error {
 				o.Verbose, o.Pedantic = mode.verbose, mode.pedantic
@@ -98,7 +98,7 @@ func TestVerboseAndPedantic(t *testing.T) {
 // A pedantic client gets an error when it publishes to a subject with a wildcard, but the message is still delivered.
 // [P-10]
 func TestPedanticReportsSubjects(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		errs := make(chan error, 1)
 		nc := harness.Connect(t, srv,
 			func(o *nats.Options) error { o.Pedantic = true; return nil },
@@ -110,7 +110,7 @@ func TestPedanticReportsSubjects(t *testing.T) {
 			t.Fatal(err)
 		}
 		harness.Expect(t, sub, "a.*", "")
-		harness.Until(t, "the client hears of it", func() bool {
+		harness.WaitUntil(t, "the client hears of it", func() bool {
 			return nc.LastError() != nil && strings.Contains(strings.ToLower(nc.LastError().Error()), "invalid publish subject")
 		})
 	})
@@ -118,7 +118,7 @@ func TestPedanticReportsSubjects(t *testing.T) {
 
 // With echo turned off, a client does not receive its own messages, but other clients do. [P-16]
 func TestNoEcho(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		quiet := harness.Connect(t, srv, nats.NoEcho())
 		other := harness.Connect(t, srv)
 		mine := harness.Subscribe(t, quiet, "news")
@@ -133,7 +133,7 @@ func TestNoEcho(t *testing.T) {
 
 // Without echo, another member of the queue group gets the message. [P-16]
 func TestNoEchoTriesOtherMembers(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		quiet := harness.Connect(t, srv, nats.NoEcho())
 		other := harness.Connect(t, srv)
 		mine := harness.QueueSubscribe(t, quiet, "work", "q")
@@ -148,7 +148,7 @@ func TestNoEchoTriesOtherMembers(t *testing.T) {
 
 // The connection's callbacks are called in order.
 func TestConnectionCallbacks(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		events := make(chan string, 10)
 		note := func(event string) nats.ConnHandler { return func(*nats.Conn) { events <- event } }
 		nc := harness.Connect(t, srv,
@@ -177,7 +177,7 @@ func TestInboxPrefix(t *testing.T) {
 		{user: svc, password: pw}
 		{user: joe, password: pw, permissions: {publish: "svc.>", subscribe: "_INBOX_joe.>"}}
 	]}`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		svc := harness.Connect(t, srv, nats.UserInfo("svc", "pw"))
 		joe := harness.Connect(t, srv, nats.UserInfo("joe", "pw"), nats.CustomInboxPrefix("_INBOX_joe"))
 		harness.Respond(t, svc, "svc.echo", func(m *nats.Msg) []byte {
@@ -194,7 +194,7 @@ func TestInboxPrefix(t *testing.T) {
 
 // A server at max_connections refuses the next client until a connection closes. [P-30]
 func TestMaxConnections(t *testing.T) {
-	harness.Everywhere(t, `max_connections: 2`, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, `max_connections: 2`, func(t *testing.T, srv harness.Server) {
 		one := harness.Connect(t, srv)
 		harness.Connect(t, srv)
 		// The client library may see the end of the connection before the -ERR.
@@ -203,12 +203,12 @@ func TestMaxConnections(t *testing.T) {
 			t.Fatal("the third client was let in")
 		}
 		full := harness.OpenWire(t, srv)
-		full.Want(t, "-ERR 'maximum connections exceeded'")
+		full.ExpectLines(t, "-ERR 'maximum connections exceeded'")
 		if reason := harness.AwaitCloseReason(t, srv, "", full.Info.ClientID); reason != "Maximum Connections Exceeded" {
 			t.Errorf("reason %q", reason)
 		}
 		one.Close()
-		harness.Until(t, "a connection is accepted again", func() bool {
+		harness.WaitUntil(t, "a connection is accepted again", func() bool {
 			nc, err := harness.Dial(srv)
 			if err == nil {
 				nc.Close()
@@ -220,7 +220,7 @@ func TestMaxConnections(t *testing.T) {
 
 // A client may start before its server.
 func TestRetryOnFailedConnect(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, "")
 		addr := srv.Addr()
 		srv.Stop(t)
@@ -244,7 +244,7 @@ func TestRetryOnFailedConnect(t *testing.T) {
 
 // MQTT without JetStream does not stop the server from starting. The log says what is missing. [C-3] [Q-2]
 func TestServesMQTTWithoutJetStream(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, `mqtt { listen: "127.0.0.1:-1" }`)
 		nc := harness.Connect(t, srv)
 		harness.AwaitDelivery(t, nc, nc, "a")

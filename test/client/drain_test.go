@@ -13,7 +13,7 @@ import (
 // Draining a subscription processes everything that was sent to it before, and
 // nothing else. [P-15]
 func TestDrainSubscription(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		const n = 500
 		sender, nc := harness.Connect(t, srv), harness.Connect(t, srv)
 		hold := make(chan struct{})
@@ -53,7 +53,7 @@ func TestDrainSubscription(t *testing.T) {
 
 // Members of a queue group that drain lose nothing while others take over.
 func TestDrainQueueMember(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		const n = 2000
 		sender, leaver, stayer := harness.Connect(t, srv), harness.Connect(t, srv), harness.Connect(t, srv)
 		var got atomic.Int32
@@ -84,7 +84,7 @@ func TestDrainQueueMember(t *testing.T) {
 		}
 		harness.Flush(t, sender)
 		harness.Receive(t, "every message is processed once", all)
-		harness.Until(t, "the subscription is gone", func() bool { return !leaving.IsValid() })
+		harness.WaitUntil(t, "the subscription is gone", func() bool { return !leaving.IsValid() })
 		if got.Load() != n {
 			t.Errorf("%d messages processed, want %d", got.Load(), n)
 		}
@@ -93,7 +93,7 @@ func TestDrainQueueMember(t *testing.T) {
 
 // Draining a connection finishes the work, responses included, and closes it.
 func TestDrainConnection(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		const n = 200
 		asker := harness.Connect(t, srv)
 		closed := make(chan struct{})

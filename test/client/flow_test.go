@@ -15,7 +15,7 @@ import (
 
 // When Flush returns the server has processed everything before it.
 func TestFlushIsABarrier(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		sender, receiver := harness.Connect(t, srv), harness.Connect(t, srv)
 		sub := harness.Subscribe(t, receiver, "f")
 		total := 0
@@ -36,12 +36,12 @@ func TestFlushIsABarrier(t *testing.T) {
 
 // A client measures its round trip, and so does the server.
 func TestRTT(t *testing.T) {
-	harness.Everywhere(t, "ping_interval: \"50ms\"", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "ping_interval: \"50ms\"", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
 		if rtt, err := nc.RTT(); err != nil || rtt <= 0 {
 			t.Errorf("rtt %v (%v)", rtt, err)
 		}
-		harness.Until(t, "the server has measured", func() bool {
+		harness.WaitUntil(t, "the server has measured", func() bool {
 			list := harness.Connz(t, srv, "")
 			if len(list) != 1 || list[0].RTT == "" {
 				return false
@@ -54,7 +54,7 @@ func TestRTT(t *testing.T) {
 
 // A client that knows max_payload respects it, and one that exceeds it is closed. [P-9]
 func TestMaxPayload(t *testing.T) {
-	harness.Everywhere(t, `max_payload: 100`, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, `max_payload: 100`, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
 		sub := harness.Subscribe(t, nc, "p")
 		if err := nc.Publish("p", make([]byte, 101)); !errors.Is(err, nats.ErrMaxPayload) {
@@ -66,7 +66,7 @@ func TestMaxPayload(t *testing.T) {
 
 		w := harness.OpenWire(t, srv)
 		w.Send(t, `CONNECT {"verbose":false,"name":"greedy"}|PUB p 101|`)
-		w.Want(t, "-ERR 'Maximum Payload Violation'")
+		w.ExpectLines(t, "-ERR 'Maximum Payload Violation'")
 		if rest := w.ReadUntilClosed(t); len(rest) != 0 {
 			t.Errorf("then %q", rest)
 		}
@@ -79,12 +79,12 @@ func TestMaxPayload(t *testing.T) {
 
 // The server keeps sending PINGs to quiet clients. The deadline for a PONG is tested on fake time, in package core.
 func TestPingPong(t *testing.T) {
-	harness.Everywhere(t, `ping_interval: "100ms", ping_max: 1000`, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, `ping_interval: "100ms", ping_max: 1000`, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv, nats.NoReconnect())
 		w := harness.OpenWire(t, srv)
 		w.Send(t, `CONNECT {"verbose":false}|`)
 		for range 10 {
-			w.Want(t, "PING")
+			w.ExpectLines(t, "PING")
 			w.Send(t, "PONG|")
 		}
 		harness.Flush(t, nc)
@@ -93,10 +93,10 @@ func TestPingPong(t *testing.T) {
 
 // A client that does not respond to PINGs is closed as a stale connection. [P-23]
 func TestStaleConnection(t *testing.T) {
-	harness.Everywhere(t, `ping_interval: "50ms", ping_max: 2`, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, `ping_interval: "50ms", ping_max: 2`, func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)
 		w.Send(t, `CONNECT {"verbose":false,"name":"sleeper"}|`)
-		w.Want(t, "PING", "PING", "-ERR 'Stale Connection'")
+		w.ExpectLines(t, "PING", "PING", "-ERR 'Stale Connection'")
 		w.Drain(t)
 		if reason := harness.AwaitCloseReason(t, srv, "sleeper", 0); reason != "Stale Connection" {
 			t.Errorf("reason %q", reason)
@@ -106,7 +106,7 @@ func TestStaleConnection(t *testing.T) {
 
 // A server responds to the client's own pings, however often they come.
 func TestClientPings(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv, nats.PingInterval(time.Millisecond), nats.MaxPingsOutstanding(1000), nats.NoReconnect())
 		for range 200 {
 			harness.Flush(t, nc)
@@ -121,10 +121,10 @@ func TestClientPings(t *testing.T) {
 // [P-24]
 func TestSlowConsumer(t *testing.T) {
 	const config = `max_pending: 1MB, max_payload: 64KB, write_deadline: "10s"`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		slow := harness.OpenWire(t, srv)
 		slow.Send(t, `CONNECT {"verbose":false,"name":"slow"}|SUB flood 1|PING|`)
-		slow.Want(t, "PONG")
+		slow.ExpectLines(t, "PONG")
 		reader, sender := harness.Connect(t, srv), harness.Connect(t, srv)
 		sub := harness.Subscribe(t, reader, "flood")
 		if err := sub.SetPendingLimits(-1, -1); err != nil {
@@ -132,7 +132,7 @@ func TestSlowConsumer(t *testing.T) {
 		}
 		payload := bytes.Repeat([]byte("x"), 32<<10)
 		sent := 0
-		harness.Until(t, "the slow reader is closed", func() bool {
+		harness.WaitUntil(t, "the slow reader is closed", func() bool {
 			for range 50 {
 				if err := sender.Publish("flood", payload); err != nil {
 					t.Fatal(err)
@@ -162,7 +162,7 @@ func TestSlowConsumer(t *testing.T) {
 
 // A subscription whose callback is too slow loses messages in the client library and says so; the connection stays.
 func TestSlowCallback(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		errs := make(chan error, 10)
 		nc := harness.Connect(t, srv, nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { errs <- err }))
 		hold := make(chan struct{})
@@ -187,8 +187,8 @@ func TestSlowCallback(t *testing.T) {
 // Two thousand clients each have an inbox, and all receive their messages.
 func TestTwoThousandConnections(t *testing.T) {
 	const n = 2000
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
-		harness.NeedFiles(t, 2*n+500)
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
+		harness.SkipIfFileLimitBelow(t, 2*n+500)
 		options := []nats.Option{nats.PingInterval(time.Hour), nats.SyncQueueLen(8), nats.WriteBufferSize(512)}
 		subs := make([]*nats.Subscription, n)
 		conns := make([]*nats.Conn, n)
@@ -232,7 +232,7 @@ func TestTwoThousandConnections(t *testing.T) {
 		for _, nc := range conns {
 			nc.Close()
 		}
-		harness.Until(t, "all are gone", func() bool {
+		harness.WaitUntil(t, "all are gone", func() bool {
 			harness.GetJSON(t, srv, "/varz", &varz)
 			return varz.Connections == 0
 		})

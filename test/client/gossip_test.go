@@ -11,7 +11,7 @@ import (
 
 // Clients get the address that a server advertises, not the one that it listens on.
 func TestClientAdvertise(t *testing.T) {
-	harness.Everywhere(t, `client_advertise: "nats.example.com:4333"`, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, `client_advertise: "nats.example.com:4333"`, func(t *testing.T, srv harness.Server) {
 		info := harness.ReadInfo(t, srv)
 		if info.Host != "nats.example.com" || info.Port != 4333 {
 			t.Errorf("INFO says %s:%d", info.Host, info.Port)
@@ -38,7 +38,7 @@ func needsCluster(t *testing.T, srv harness.Server) {
 // A clustered server without routes announces no other servers. [P-27]
 func TestClusterOfOne(t *testing.T) {
 	config := "server_name: lonely" + harness.Cluster{}.String()
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		needsCluster(t, srv)
 		nc := harness.Connect(t, srv)
 		if nc.ConnectedClusterName() != "C" {
@@ -52,7 +52,7 @@ func TestClusterOfOne(t *testing.T) {
 
 // Clients learn of servers that join the cluster, and reconnect to one of them when their own server leaves. [P-27]
 func TestDiscoveredServers(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		const config = `
 			server_name: %s
 			lame_duck_grace_period: "100ms"
@@ -64,7 +64,7 @@ func TestDiscoveredServers(t *testing.T) {
 			nats.DiscoveredServersHandler(func(*nats.Conn) { discovered <- struct{}{} }),
 			nats.ReconnectHandler(func(*nats.Conn) { back <- struct{}{} }))...)
 		sub := harness.Subscribe(t, nc, "a")
-		two := start(t, fmt.Sprintf(config, "two")+harness.Cluster{}.Join(one).String())
+		two := start(t, fmt.Sprintf(config, "two")+harness.Cluster{}.WithRoutesTo(one).String())
 		harness.Receive(t, "the client hears of the second server", discovered)
 		if known := nc.DiscoveredServers(); len(known) != 1 || known[0] != two.URL() {
 			t.Errorf("discovered %q, want %q", known, two.URL())

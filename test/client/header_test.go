@@ -12,7 +12,7 @@ import (
 // Headers arrive as they were sent: names keep their case, several values their
 // order. [P-11]
 func TestHeaders(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
 		sub := harness.Subscribe(t, nc, "h")
 		sent := nats.NewMsg("h")
@@ -32,7 +32,7 @@ func TestHeaders(t *testing.T) {
 
 // A message, such as a response, may have headers and no payload.
 func TestHeaderWithoutData(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
 		_, err := nc.Subscribe("status", func(m *nats.Msg) {
 			reply := nats.NewMsg(m.Reply)
@@ -53,17 +53,17 @@ func TestHeaderWithoutData(t *testing.T) {
 
 // A client that does not support headers receives only the payload. [P-11]
 func TestHeadersAreStripped(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		old := harness.OpenWire(t, srv)
 		old.Send(t, `CONNECT {"verbose":false}|SUB h 1|PING|`)
-		old.Want(t, "PONG")
+		old.ExpectLines(t, "PONG")
 		nc := harness.Connect(t, srv)
 		sent := nats.NewMsg("h")
 		sent.Reply = "r"
 		sent.Header.Set("A", "b")
 		sent.Data = []byte("hi")
 		harness.PublishMsg(t, nc, sent)
-		old.Want(t, "MSG h 1 r 2", "hi")
+		old.ExpectLines(t, "MSG h 1 r 2", "hi")
 	})
 }
 
@@ -73,7 +73,7 @@ func TestHeadersCrossAccounts(t *testing.T) {
 		A { users: [{user: a, password: pw}], exports: [{stream: "news"}, {service: "svc"}] }
 		B { users: [{user: b, password: pw}], imports: [{stream: {account: A, subject: "news"}}, {service: {account: A, subject: "svc"}}] }
 	}`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		a, b := harness.Connect(t, srv, nats.UserInfo("a", "pw")), harness.Connect(t, srv, nats.UserInfo("b", "pw"))
 		sub := harness.Subscribe(t, b, "news")
 		m := nats.NewMsg("news")

@@ -11,8 +11,8 @@ import (
 // A program that embeds the server can connect to it without a socket, and can exchange messages with clients that use
 // sockets.
 func TestInProcessConnection(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
-		inside, ok := harness.InProcess(srv)
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
+		inside, ok := harness.InProcessOption(srv)
 		if !ok {
 			t.Skip("SKIPPED: a connection within the process needs the embedded server")
 		}

@@ -19,7 +19,7 @@ const lameDuckSoon = `
 
 // In lame duck mode clients are notified, new ones are refused, and then the server exits. [P-26] [C-16]
 func TestLameDuck(t *testing.T) {
-	harness.Everywhere(t, lameDuckSoon, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, lameDuckSoon, func(t *testing.T, srv harness.Server) {
 		told, closed := make(chan struct{}), make(chan struct{})
 		nc := harness.Connect(t, srv, nats.NoReconnect(),
 			nats.LameDuckModeHandler(func(*nats.Conn) { close(told) }),
@@ -42,22 +42,22 @@ func TestLameDuckStillWorks(t *testing.T) {
 	const config = `
 		lame_duck_grace_period: "20s"
 		lame_duck_duration: "30s"`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		old := harness.OpenWire(t, srv)
 		old.Send(t, `CONNECT {"verbose":false}|SUB a 1|PING|`)
-		old.Want(t, "PONG")
+		old.ExpectLines(t, "PONG")
 		modern := harness.OpenWire(t, srv)
 		modern.Send(t, `CONNECT {"verbose":false,"protocol":1}|SUB a 1|PING|`)
-		for line, _ := modern.Line(t); line != "PONG"; line, _ = modern.Line(t) {
+		for line, _ := modern.ReadLine(t); line != "PONG"; line, _ = modern.ReadLine(t) {
 		}
 		srv.LameDuck(t)
 		for info := modern.ReadInfo(t); !info.LameDuck; info = modern.ReadInfo(t) {
 		}
 		modern.Send(t, "PUB a 1|x|PING|")
-		modern.Want(t, "MSG a 1 1", "x", "PONG")
-		old.Want(t, "MSG a 1 1", "x")
+		modern.ExpectLines(t, "MSG a 1 1", "x", "PONG")
+		old.ExpectLines(t, "MSG a 1 1", "x")
 		old.Send(t, "PING|")
-		old.Want(t, "PONG")
+		old.ExpectLines(t, "PONG")
 		// The server ends when the last client has left, before the grace period ends.
 		// Until then it can be stopped as usual.
 		old.Close()

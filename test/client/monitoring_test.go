@@ -28,8 +28,8 @@ func TestMonitoringPages(t *testing.T) {
 		"/jsz":       {"server_id", "now", "memory", "storage", "streams", "consumers"},
 		"/ipqueuesz": {},
 	}
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
-		harness.NeedVersion(t, srv, "2.11", "the header for other origins, and some keys of pages")
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
+		harness.SkipIfOlderThan(t, srv, "2.11", "the header for other origins, and some keys of pages")
 		harness.Connect(t, srv)
 		for path, keys := range pages {
 			resp, err := http.Get(srv.MonitorURL() + path)
@@ -62,7 +62,7 @@ func TestMonitoringPages(t *testing.T) {
 
 // Monitoring pages are served while clients are busy, and show exact counts once the clients have finished. [M-3]
 func TestMonitoringWhileClientsWork(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		const clients, n = 8, 1000
 		var working atomic.Int32
 		working.Store(clients)
@@ -124,7 +124,7 @@ func TestMonitoringWhileClientsWork(t *testing.T) {
 // /connz supports paging, sorting and filtering. [M-3]
 func TestConnzPages(t *testing.T) {
 	const config = `accounts { A { users: [{user: a, password: pw}] }, B { users: [{user: b, password: pw}] } }`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		for i := range 5 {
 			nc := harness.Connect(t, srv, nats.UserInfo("a", "pw"), nats.Name(fmt.Sprint(i)))
 			for range i {
@@ -163,7 +163,7 @@ func TestConnzPages(t *testing.T) {
 
 // Monitoring lists closed connections together with their close reasons. [M-4]
 func TestClosedConnections(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv, nats.Name("gone"))
 		harness.Publish(t, nc, "x", "abc")
 		nc.Close()
@@ -184,11 +184,11 @@ func TestClosedConnections(t *testing.T) {
 // /varz shows the listeners, the authentication settings and the known servers, with the defaults filled in. [M-1]
 func TestVarzShowsPortsAndLinks(t *testing.T) {
 	cert, key := harness.NewAuthority(t).Issue(t, "server", "")
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, fmt.Sprintf("server_name: HUB\ntls { cert_file: %q, key_file: %q }", cert, key)+harness.Cluster{}.String()+`
 authorization { user: u, password: p }
 leafnodes { listen: "127.0.0.1:-1" }`)
-		member := start(t, harness.Cluster{}.Join(hub).String()+`server_name: MEMBER
+		member := start(t, harness.Cluster{}.WithRoutesTo(hub).String()+`server_name: MEMBER
 leafnodes { remotes: [ {url: "nats://u:secret@127.0.0.1:1"} ] }`)
 		type port struct {
 			AuthTimeout float64 `json:"auth_timeout"`
@@ -204,7 +204,7 @@ leafnodes { remotes: [ {url: "nats://u:secret@127.0.0.1:1"} ] }`)
 			Routes, Remotes int
 			Cluster, Leaf   port
 		}
-		harness.Until(t, "the pool of routes is full", func() bool {
+		harness.WaitUntil(t, "the pool of routes is full", func() bool {
 			harness.GetJSON(t, hub, "/varz", &varz)
 			return varz.Routes >= 3
 		})

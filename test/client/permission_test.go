@@ -39,7 +39,7 @@ func TestPublishPermissions(t *testing.T) {
 		{user: all, password: pw}
 		{user: u, password: pw, permissions: {publish: {allow: ["p.>", "q.*"], deny: "p.no.>"}}}
 	]}`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		all := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
 		sub := harness.Subscribe(t, all, ">")
 		u, errs := connectCollectingViolations(t, srv, "u")
@@ -62,7 +62,7 @@ func TestSubscribePermissions(t *testing.T) {
 		{user: all, password: pw}
 		{user: u, password: pw, permissions: {subscribe: {allow: ["s.>", "_INBOX.>"], deny: "s.secret.*"}}}
 	]}`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		all := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
 		u, errs := connectCollectingViolations(t, srv, "u")
 		for _, subject := range []string{">", "x", "*.a", "s.secret.plan", "s.secret.*"} {
@@ -82,7 +82,7 @@ func TestSubscribePermissions(t *testing.T) {
 // With the client option PermissionErrOnSubscribe, NextMsg on a denied subscription returns the permissions error.
 func TestPermissionErrorOnSubscription(t *testing.T) {
 	const config = `authorization { users: [{user: u, password: pw, permissions: {subscribe: "s"}}] }`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv, nats.UserInfo("u", "pw"), nats.PermissionErrOnSubscribe(true))
 		sub := harness.Subscribe(t, nc, "x")
 		if _, err := sub.NextMsg(responseTimeout); !errors.Is(err, nats.ErrPermissionViolation) {
@@ -99,7 +99,7 @@ func TestQueuePermissions(t *testing.T) {
 	const config = `authorization { users: [
 		{user: u, password: pw, permissions: {subscribe: {allow: ["qs q1", "qs v1.*", "both", "both g", "open"], deny: "open bad"}}}
 	]}`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		u, errs := connectCollectingViolations(t, srv, "u")
 		allowed := [][2]string{{"qs", "q1"}, {"qs", "v1.5"}, {"both", ""}, {"both", "g"}, {"open", ""}}
 		for _, a := range allowed {
@@ -127,7 +127,7 @@ func TestAllowResponses(t *testing.T) {
 		{user: once, password: pw, permissions: {subscribe: "once", allow_responses: true}}
 		{user: thrice, password: pw, permissions: {subscribe: "thrice", allow_responses: {max: 3, expires: "1m"}}}
 	]}`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		all := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
 		for user, max := range map[string]int{"once": 1, "thrice": 3} {
 			svc, errs := connectCollectingViolations(t, srv, user)
@@ -163,7 +163,7 @@ func TestAllowResponsesExpire(t *testing.T) {
 		{user: all, password: pw}
 		{user: svc, password: pw, permissions: {subscribe: "ask", allow_responses: {max: 1000000, expires: "100ms"}}}
 	]}`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		all := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
 		svc, errs := connectCollectingViolations(t, srv, "svc")
 		sub := harness.Subscribe(t, svc, "ask")

@@ -89,12 +89,12 @@ func TestProxyProtocol(t *testing.T) {
 // The address from the PROXY protocol header appears in the log, in events and in the second INFO, but not in the first
 // INFO. [V-20]
 func TestProxyProtocolAddress(t *testing.T) {
-	harness.Everywhere(t, `proxy_protocol: true
+	harness.OnBinaryAndEmbedded(t, `proxy_protocol: true
 		accounts { "$SYS" { users: [{ user: sys }] }, A { users: [{ user: a }] } }`, func(t *testing.T, srv harness.Server) {
 		events := harness.Subscribe(t, harness.Connect(t, srv, nats.UserInfo("sys", "")), "$SYS.ACCOUNT.A.CONNECT")
 		w := harness.OpenWire(t, srv)
 		w.Send(t, headerV1+`CONNECT {"user":"a","protocol":1,"verbose":false}|PING|`)
-		w.Want(t, "PONG")
+		w.ExpectLines(t, "PONG")
 		if second := w.ReadInfo(t); w.Info.ClientIP != "" || second.ClientIP != "192.0.2.1" {
 			t.Errorf("client_ip is %q, then %q", w.Info.ClientIP, second.ClientIP)
 		}
@@ -103,7 +103,7 @@ func TestProxyProtocolAddress(t *testing.T) {
 			t.Errorf("the event has %+v: %v", event, err)
 		}
 		harness.OpenWire(t, srv).Send(t, headerV1+`CONNECT {"user":"stranger"}|`)
-		harness.Until(t, "the log has the address", func() bool { return strings.Contains(srv.Log(), "[ERR] 192.0.2.1:5000 - cid:") })
+		harness.WaitUntil(t, "the log has the address", func() bool { return strings.Contains(srv.Log(), "[ERR] 192.0.2.1:5000 - cid:") })
 	})
 }
 
@@ -150,7 +150,7 @@ func TestProxyProtocolLimits(t *testing.T) {
 			t.Errorf("the response to %q is %q", header, got)
 		}
 	}
-	harness.Until(t, "the log has four errors", func() bool {
+	harness.WaitUntil(t, "the log has four errors", func() bool {
 		return strings.Count(srv.Log(), "Error reading PROXY protocol header from 127.0.0.1:") == 4
 	})
 }
@@ -159,8 +159,8 @@ func TestProxyProtocolLimits(t *testing.T) {
 func TestProxyProtocolSkipsWebSocketAndInProcess(t *testing.T) {
 	t.Parallel()
 	srv := harness.StartEmbedded(t, `proxy_protocol: true, websocket { listen: "127.0.0.1:-1", no_tls: true }`)
-	inProcess, _ := harness.InProcess(srv)
-	harness.AwaitDelivery(t, harness.ConnectTo(t, srv.WebURL()), harness.Connect(t, srv, inProcess), "a")
+	inProcess, _ := harness.InProcessOption(srv)
+	harness.AwaitDelivery(t, harness.ConnectTo(t, srv.WebSocketURL()), harness.Connect(t, srv, inProcess), "a")
 }
 
 // Clients are served behind a real load balancer, which sends both versions, extensions and
@@ -200,7 +200,7 @@ func (d *recordingDialer) Dial(network, address string) (net.Conn, error) {
 // already listening, so the test does not have to wait for it to start.
 func startHAProxy(t *testing.T, backend, options string) string {
 	t.Helper()
-	program := harness.Tool(t, "haproxy")
+	program := harness.RequireTool(t, "haproxy")
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 // Exactly one member of a group gets a message, and each gets its share; a
 // plain subscription gets all. [P-17] [P-18]
 func TestQueueGroup(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		const members, n = 4, 2000
 		sender := harness.Connect(t, srv)
 		plain := harness.Subscribe(t, sender, "work")
@@ -47,7 +47,7 @@ func TestQueueGroup(t *testing.T) {
 // Queue groups with different names are independent. Subscriptions with the same queue name form one group, even if
 // they have different subject patterns. [P-17]
 func TestQueueGroupsByName(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		const n = 600
 		nc := harness.Connect(t, srv)
 		same := []*nats.Subscription{
@@ -78,12 +78,12 @@ func TestQueueGroupsByName(t *testing.T) {
 
 // When a member leaves a queue group, the remaining members receive all messages.
 func TestQueueMemberLeaves(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		sender, leaver, stayer := harness.Connect(t, srv), harness.Connect(t, srv), harness.Connect(t, srv)
 		harness.QueueSubscribe(t, leaver, "work", "q")
 		sub := harness.QueueSubscribe(t, stayer, "work", "q")
 		leaver.Close()
-		harness.Until(t, "the server has seen it go", func() bool { return len(harness.Connz(t, srv, "")) == 2 })
+		harness.WaitUntil(t, "the server has seen it go", func() bool { return len(harness.Connz(t, srv, "")) == 2 })
 		for range 100 {
 			if err := sender.Publish("work", nil); err != nil {
 				t.Fatal(err)

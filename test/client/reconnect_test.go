@@ -19,7 +19,7 @@ func reconnectForever(options ...nats.Option) []nats.Option {
 
 // When a server returns its clients reconnect, with their subscriptions and with what they published meanwhile. [P-29]
 func TestReconnectKeepsSubscriptions(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, "")
 		lost, back := make(chan struct{}, 1), make(chan struct{}, 1)
 		nc := harness.Connect(t, srv, reconnectForever(
@@ -62,7 +62,7 @@ func TestReconnectKeepsSubscriptions(t *testing.T) {
 
 // A client can force a reconnect, and keeps its subscriptions.
 func TestForceReconnect(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		back := make(chan struct{}, 1)
 		nc := harness.Connect(t, srv, reconnectForever(nats.Name("mover"), nats.ReconnectHandler(func(*nats.Conn) { back <- struct{}{} }))...)
 		sub := harness.Subscribe(t, nc, "a")
@@ -88,7 +88,7 @@ func TestForceReconnect(t *testing.T) {
 
 // A client whose server does not return goes to another one it knows.
 func TestReconnectToAnotherServer(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		one, two := start(t, "server_name: one"), start(t, "server_name: two")
 		back := make(chan struct{}, 1)
 		nc, err := nats.Connect(one.URL()+","+two.URL(), reconnectForever(nats.DontRandomize(),
@@ -113,7 +113,7 @@ func TestReconnectToAnotherServer(t *testing.T) {
 
 // A client that may not reconnect is closed for good.
 func TestNoReconnect(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		closed := make(chan struct{})
 		nc := harness.Connect(t, srv, nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { close(closed) }))
 		srv.Stop(t)

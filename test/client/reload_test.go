@@ -21,7 +21,7 @@ func TestReloadUsers(t *testing.T) {
 		{user: changes, password: other}
 		{user: comes, password: pw}
 	]}`
-	harness.Everywhere(t, before, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, before, func(t *testing.T, srv harness.Server) {
 		closed := map[string]chan struct{}{"changes": make(chan struct{}), "goes": make(chan struct{})}
 		told := make(chan error, 10)
 		for name, ch := range closed {
@@ -41,7 +41,7 @@ func TestReloadUsers(t *testing.T) {
 		if len(told) != 0 {
 			t.Errorf("the removed user is told %v", <-told)
 		}
-		harness.Until(t, "the new user may connect", func() bool {
+		harness.WaitUntil(t, "the new user may connect", func() bool {
 			nc, err := harness.Dial(srv, nats.UserInfo("comes", "pw"))
 			if err == nil {
 				nc.Close()
@@ -62,7 +62,7 @@ func TestReloadPermissions(t *testing.T) {
 		{user: u, password: pw, permissions: {publish: "p.>", subscribe: %s}}
 	]}`
 	withSubscribe := func(what string) string { return replaceOnce(config, "%s", what) }
-	harness.Everywhere(t, withSubscribe(`["s.one", "s.two"]`), func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, withSubscribe(`["s.one", "s.two"]`), func(t *testing.T, srv harness.Server) {
 		all := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
 		u, errs := connectCollectingViolations(t, srv, "u")
 		one, two := harness.Subscribe(t, u, "s.one"), harness.Subscribe(t, u, "s.two")
@@ -78,15 +78,15 @@ func TestReloadPermissions(t *testing.T) {
 // A reload changes limits without disconnecting clients. Reloading an invalid configuration changes nothing. [C-17]
 // [C-18]
 func TestReloadLimits(t *testing.T) {
-	harness.Everywhere(t, `max_payload: 100`, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, `max_payload: 100`, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
 		srv.Reload(t, `max_payload: 200`)
-		harness.Until(t, "the new limit is in INFO", func() bool { return harness.ReadInfo(t, srv).MaxPayload == 200 })
-		if srv.Embedded() {
+		harness.WaitUntil(t, "the new limit is in INFO", func() bool { return harness.ReadInfo(t, srv).MaxPayload == 200 })
+		if srv.IsEmbedded() {
 			return // with an embedded server, the harness fails the test if a reload returns an error
 		}
 		srv.Reload(t, `max_payload: {}`)
-		harness.Until(t, "the server complains", func() bool { return countLines(srv.Log(), "[ERR]") > 0 })
+		harness.WaitUntil(t, "the server complains", func() bool { return countLines(srv.Log(), "[ERR]") > 0 })
 		harness.Flush(t, nc)
 		if got := harness.ReadInfo(t, srv).MaxPayload; got != 200 {
 			t.Errorf("max payload %d, want 200 as before", got)
@@ -96,13 +96,13 @@ func TestReloadLimits(t *testing.T) {
 
 // Mappings and imports change live.
 func TestReloadMappings(t *testing.T) {
-	harness.Everywhere(t, `mappings { from: "one" }`, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, `mappings { from: "one" }`, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
 		sub := harness.Subscribe(t, nc, "*")
 		harness.Publish(t, nc, "from", "x")
 		harness.Expect(t, sub, "one", "x")
 		srv.Reload(t, `mappings { from: "two" }`)
-		harness.Until(t, "the mapping has changed", func() bool {
+		harness.WaitUntil(t, "the mapping has changed", func() bool {
 			harness.Publish(t, nc, "from", "x")
 			return harness.Next(t, sub).Subject == "two"
 		})

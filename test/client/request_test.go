@@ -18,7 +18,7 @@ import (
 const responseTimeout = 20 * time.Second
 
 func TestRequest(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		server := harness.Connect(t, srv)
 		harness.Respond(t, server, "echo", func(m *nats.Msg) []byte { return m.Data })
 		styles := map[string][]nats.Option{"muxed inbox": nil, "an inbox each": {nats.UseOldRequestStyle()}}
@@ -42,7 +42,7 @@ func TestRequest(t *testing.T) {
 
 // Many goroutines share one connection, each gets its own response.
 func TestConcurrentRequests(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		server, nc := harness.Connect(t, srv), harness.Connect(t, srv)
 		harness.Respond(t, server, "echo", func(m *nats.Msg) []byte { return m.Data })
 		var wg sync.WaitGroup
@@ -64,7 +64,7 @@ func TestConcurrentRequests(t *testing.T) {
 
 // Several responses to one request, gathered until the count is reached.
 func TestRequestMany(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		const servers = 5
 		for i := range servers {
 			harness.Respond(t, harness.Connect(t, srv), "who", func(*nats.Msg) []byte { return fmt.Append(nil, i) })
@@ -97,7 +97,7 @@ func TestRequestMany(t *testing.T) {
 
 // A requester receives several responses to one request. The last is an empty message, which marks the end.
 func TestRequestManySentinel(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		server, nc := harness.Connect(t, srv), harness.Connect(t, srv)
 		_, err := server.Subscribe("count", func(m *nats.Msg) {
 			for _, part := range []string{"one", "two", "three", ""} {
@@ -123,7 +123,7 @@ func TestRequestManySentinel(t *testing.T) {
 
 // A request that nobody listens to fails at once. [P-12]
 func TestNoResponders(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		for _, options := range [][]nats.Option{nil, {nats.UseOldRequestStyle()}} {
 			nc := harness.Connect(t, srv, options...)
 			if _, err := nc.Request("nobody", nil, responseTimeout); !errors.Is(err, nats.ErrNoResponders) {
@@ -144,7 +144,7 @@ func TestNoResponders(t *testing.T) {
 // A subscriber that does not reply still counts as a responder. Once the last one has left, requests get "no
 // responders".
 func TestNoRespondersFollowsInterest(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		server, nc := harness.Connect(t, srv), harness.Connect(t, srv)
 		sub := harness.QueueSubscribe(t, server, "slow.*", "q")
 		ctx, cancel := context.WithCancel(t.Context())
@@ -170,7 +170,7 @@ func TestNoRespondersFollowsInterest(t *testing.T) {
 
 // The service framework of the client library: discovery, statistics, groups.
 func TestMicroService(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		server, nc := harness.Connect(t, srv), harness.Connect(t, srv)
 		svc, err := micro.AddService(server, micro.Config{Name: "sum", Version: "1.2.3"})
 		if err != nil {

@@ -57,7 +57,7 @@ func TestWaysToReceive(t *testing.T) {
 			return got
 		},
 	}
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		sender := harness.Connect(t, srv)
 		got := map[string]<-chan *nats.Msg{}
 		for name, receive := range ways {
@@ -99,7 +99,7 @@ func receiveIntoChannel(n int, next func() (*nats.Msg, error)) <-chan *nats.Msg 
 
 // The server stops delivering once the auto-unsubscribe limit is reached. [P-14]
 func TestAutoUnsubscribe(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		nc, sender := harness.Connect(t, srv), harness.Connect(t, srv)
 		sub := harness.Subscribe(t, nc, "a")
 		harness.Publish(t, sender, "a", "0")
@@ -137,7 +137,7 @@ func totalSubscriptions(list []harness.ConnInfo) (n int) {
 
 // After Unsubscribe nothing more comes.
 func TestUnsubscribe(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		nc, sender := harness.Connect(t, srv), harness.Connect(t, srv)
 		sub := harness.Subscribe(t, nc, "a")
 		harness.Publish(t, sender, "a", "x")
@@ -169,7 +169,7 @@ func TestWildcards(t *testing.T) {
 		"foo.b*":    nil,
 		"foo.bar.>": {"foo.bar.baz"},
 	}
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		nc, sender := harness.Connect(t, srv), harness.Connect(t, srv, nats.SkipSubjectValidation())
 		subs := map[string]*nats.Subscription{}
 		for pattern := range want {
@@ -189,7 +189,7 @@ func TestWildcards(t *testing.T) {
 
 // Each matching subscription gets its own copy of a message, even if the subscriptions are on the same connection.
 func TestOverlappingSubscriptions(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
 		var subs []*nats.Subscription
 		for range 3 {
@@ -207,7 +207,7 @@ func TestOverlappingSubscriptions(t *testing.T) {
 
 // Payloads of every size arrive unchanged, from nothing to the limit.
 func TestPayloadSizes(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
 		sub := harness.Subscribe(t, nc, "p")
 		big := make([]byte, nc.MaxPayload())

@@ -28,7 +28,7 @@ const systemAccountConfig = `
 // withAdmin runs a scenario with two connected clients: admin in the system account, and app in the application
 // account.
 func withAdmin(t *testing.T, scenario func(t *testing.T, srv harness.Server, admin, app *nats.Conn)) {
-	harness.Everywhere(t, systemAccountConfig, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, systemAccountConfig, func(t *testing.T, srv harness.Server) {
 		admin := harness.Connect(t, srv, nats.UserInfo("admin", "pw"), nats.Name("admin"))
 		app := harness.Connect(t, srv, nats.UserInfo("app", "pw"), nats.Name("app"))
 		scenario(t, srv, admin, app)
@@ -51,7 +51,7 @@ func TestSystemPing(t *testing.T) {
 		if _, err := app.Request("$SYS.REQ.SERVER.PING", nil, responseTimeout); !errors.Is(err, nats.ErrNoResponders) {
 			t.Errorf("request of a user: %v", err)
 		}
-		harness.NeedVersion(t, srv, "2.10", "$SYS.REQ.SERVER.PING.IDZ")
+		harness.SkipIfOlderThan(t, srv, "2.10", "$SYS.REQ.SERVER.PING.IDZ")
 		var id struct{ Name, Host, ID string }
 		harness.RequestJSON(t, admin, "$SYS.REQ.SERVER.PING.IDZ", "", &id)
 		if id.Name != "S" || id.ID != admin.ConnectedServerId() {
@@ -168,7 +168,7 @@ func TestUserMayAskAboutItsAccount(t *testing.T) {
 // The request of "nats account info": the user and its permissions. [M-13]
 func TestUserInfo(t *testing.T) {
 	withAdmin(t, func(t *testing.T, srv harness.Server, admin, app *nats.Conn) {
-		harness.NeedVersion(t, srv, "2.10", "$SYS.REQ.USER.INFO")
+		harness.SkipIfOlderThan(t, srv, "2.10", "$SYS.REQ.USER.INFO")
 		type response struct {
 			Data struct {
 				User        string `json:"user"`
@@ -278,8 +278,8 @@ func TestServerEvents(t *testing.T) {
 
 // An operator can kick a client, or ask it to reconnect elsewhere. [M-14]
 func TestKickAndMove(t *testing.T) {
-	harness.Everywhere(t, systemAccountConfig, func(t *testing.T, srv harness.Server) {
-		harness.NeedVersion(t, srv, "2.10", "$SYS.REQ.SERVER.ID.KICK and LDM")
+	harness.OnBinaryAndEmbedded(t, systemAccountConfig, func(t *testing.T, srv harness.Server) {
+		harness.SkipIfOlderThan(t, srv, "2.10", "$SYS.REQ.SERVER.ID.KICK and LDM")
 		admin := harness.Connect(t, srv, nats.UserInfo("admin", "pw"))
 		told, closed := make(chan struct{}, 1), make(chan struct{}, 1)
 		app := harness.Connect(t, srv, nats.UserInfo("app", "pw"), nats.Name("kicked"), nats.NoReconnect(),

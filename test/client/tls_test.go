@@ -39,7 +39,7 @@ func expectConnectFailure(t *testing.T, srv harness.Server, what string, options
 // The connection is upgraded after INFO. [P-25]
 func TestTLSServer(t *testing.T) {
 	a := harness.NewAuthority(t)
-	harness.Everywhere(t, tlsBlock(t, a, ""), func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, tlsBlock(t, a, ""), func(t *testing.T, srv harness.Server) {
 		nc := expectAuthSuccess(t, srv, nats.RootCAs(a.File))
 		state, err := nc.TLSConnectionState()
 		if err != nil || !state.HandshakeComplete || state.Version < tls.VersionTLS12 {
@@ -55,7 +55,7 @@ func TestTLSServer(t *testing.T) {
 // Plain text instead of a handshake ends the connection. [P-25]
 func TestTLSRefusesPlainText(t *testing.T) {
 	a := harness.NewAuthority(t)
-	harness.Everywhere(t, tlsBlock(t, a, ""), func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, tlsBlock(t, a, ""), func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)
 		if !w.Info.TLSRequired {
 			t.Error("INFO does not say tls_required")
@@ -71,7 +71,7 @@ func TestTLSRefusesPlainText(t *testing.T) {
 // With verify, only clients with a certificate from the authority are accepted.
 func TestTLSVerify(t *testing.T) {
 	a, other := harness.NewAuthority(t), harness.NewAuthority(t)
-	harness.Everywhere(t, tlsBlock(t, a, "verify: true"), func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, tlsBlock(t, a, "verify: true"), func(t *testing.T, srv harness.Server) {
 		expectAuthSuccess(t, srv, nats.RootCAs(a.File), clientCertOption(a, t, "client", ""))
 		expectConnectFailure(t, srv, "no certificate", nats.RootCAs(a.File))
 		expectConnectFailure(t, srv, "a stranger's certificate", nats.RootCAs(a.File), clientCertOption(other, t, "client", ""))
@@ -87,7 +87,7 @@ func TestTLSVerifyAndMap(t *testing.T) {
 			MAIL { users: [{user: "ann@example.com"}] }
 			NAME { users: [{user: "CN=bob"}] }
 		}`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		expectAuthSuccess(t, srv, nats.RootCAs(a.File), clientCertOption(a, t, "ann", "ann@example.com"), nats.Name("ann"))
 		expectAuthSuccess(t, srv, nats.RootCAs(a.File), clientCertOption(a, t, "bob", ""), nats.Name("bob"))
 		want := map[string][2]string{"ann": {"ann@example.com", "MAIL"}, "bob": {"CN=bob", "NAME"}}
@@ -105,7 +105,7 @@ func TestTLSVerifyAndMap(t *testing.T) {
 func TestReloadOfMappedUsers(t *testing.T) {
 	a := harness.NewAuthority(t)
 	block := tlsBlock(t, a, "verify_and_map: true")
-	harness.Everywhere(t, block+`authorization { users: [{user: "ann@example.com"}, {user: "CN=bob"}] }`, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, block+`authorization { users: [{user: "ann@example.com"}, {user: "CN=bob"}] }`, func(t *testing.T, srv harness.Server) {
 		closed := make(chan struct{})
 		ann := expectAuthSuccess(t, srv, nats.RootCAs(a.File), clientCertOption(a, t, "ann", "ann@example.com"))
 		expectAuthSuccess(t, srv, nats.RootCAs(a.File), clientCertOption(a, t, "bob", ""), nats.NoReconnect(), nats.ClosedHandler(func(*nats.Conn) { close(closed) }))
@@ -122,8 +122,8 @@ func TestReloadOfMappedUsers(t *testing.T) {
 func TestTLSHandshakeFirst(t *testing.T) {
 	a := harness.NewAuthority(t)
 	plain := tlsBlock(t, a, "")
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
-		harness.NeedVersion(t, start(t, ""), "2.10", "tls handshake_first")
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
+		harness.SkipIfOlderThan(t, start(t, ""), "2.10", "tls handshake_first")
 		srv := start(t, tlsBlock(t, a, "handshake_first: true"))
 		nc := expectAuthSuccess(t, srv, nats.RootCAs(a.File), nats.TLSHandshakeFirst())
 		if _, err := nc.TLSConnectionState(); err != nil {
@@ -137,8 +137,8 @@ func TestTLSHandshakeFirst(t *testing.T) {
 // With auto, clients that wait get INFO in plain text and upgrade.
 func TestTLSHandshakeFirstAuto(t *testing.T) {
 	a := harness.NewAuthority(t)
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
-		harness.NeedVersion(t, start(t, ""), "2.10", "tls handshake_first")
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
+		harness.SkipIfOlderThan(t, start(t, ""), "2.10", "tls handshake_first")
 		srv := start(t, tlsBlock(t, a, "handshake_first: auto"))
 		expectAuthSuccess(t, srv, nats.RootCAs(a.File), nats.TLSHandshakeFirst())
 		expectAuthSuccess(t, srv, nats.RootCAs(a.File))
@@ -148,11 +148,11 @@ func TestTLSHandshakeFirstAuto(t *testing.T) {
 // With allow_non_tls both kinds of clients talk to each other. [P-25]
 func TestTLSOptional(t *testing.T) {
 	a := harness.NewAuthority(t)
-	harness.Everywhere(t, tlsBlock(t, a, "")+"allow_non_tls: true\n", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, tlsBlock(t, a, "")+"allow_non_tls: true\n", func(t *testing.T, srv harness.Server) {
 		if info := harness.ReadInfo(t, srv); info.TLSRequired || !info.TLSAvailable {
 			t.Errorf("INFO says required %v, available %v", info.TLSRequired, info.TLSAvailable)
 		}
-		secure := expectAuthSuccess(t, srv, nats.RootCAs(a.File), nats.Secure(a.Client()))
+		secure := expectAuthSuccess(t, srv, nats.RootCAs(a.File), nats.Secure(a.ClientTLSConfig()))
 		if _, err := secure.TLSConnectionState(); err != nil {
 			t.Error(err)
 		}
@@ -169,7 +169,7 @@ func TestTLSMonitoringReload(t *testing.T) {
 	const ports = "http: 0\nhttps: \"127.0.0.1:-1\"\n"
 	srv := harness.StartEmbedded(t, ports+tlsBlock(t, first, ""))
 	knows := func(a *harness.Authority) bool {
-		config := a.Client()
+		config := a.ClientTLSConfig()
 		config.ServerName = "127.0.0.1"
 		c, err := tls.Dial("tcp", strings.TrimPrefix(srv.MonitorURL(), "http://"), config)
 		if err == nil {

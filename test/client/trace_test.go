@@ -64,9 +64,9 @@ func parenthesize(s string) string {
 
 // withTracingServer starts a scenario on a server that traces messages.
 func withTracingServer(t *testing.T, config string, scenario func(t *testing.T, srv harness.Server)) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		// Check the version with an empty configuration first, because an older server cannot parse the real one.
-		harness.NeedVersion(t, start(t, ""), "2.11", "message tracing")
+		harness.SkipIfOlderThan(t, start(t, ""), "2.11", "message tracing")
 		scenario(t, start(t, "server_name: T\n"+config))
 	})
 }
@@ -315,7 +315,7 @@ func TestTraceSampling(t *testing.T) {
 		}
 		harness.Flush(t, nc)
 		// Trace messages are sent asynchronously, and only a few can still be in flight.
-		harness.Until(t, "about a quarter is traced", func() bool { return pendingMessages(t, traces) > n/5 })
+		harness.WaitUntil(t, "about a quarter is traced", func() bool { return pendingMessages(t, traces) > n/5 })
 		harness.Flush(t, nc)
 		if got := pendingMessages(t, traces); got > n/3 {
 			t.Errorf("%d of %d were traced, want a quarter", got, n)

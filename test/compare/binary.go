@@ -26,7 +26,7 @@ func (o *options) addBinary(arg string) error {
 	if !ok || name == "" || path == "" {
 		return errors.New("want NAME=PATH")
 	}
-	if slices.ContainsFunc(o.binaries, func(b serverBinary) bool { return b.name == name }) {
+	if name == limitName || slices.ContainsFunc(o.binaries, func(b serverBinary) bool { return b.name == name }) {
 		return fmt.Errorf("the name %q is taken", name)
 	}
 	path, err := exec.LookPath(path)

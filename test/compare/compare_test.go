@@ -1,21 +1,28 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
+	"io"
 	"math"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/midge-nats/midge/test/harness"
 )
 
-func TestMain(m *testing.M) { harness.Main(m) }
+func TestMain(m *testing.M) {
+	runRelayIfAsked()
+	harness.Main(m)
+}
 
 // invoke runs the program with a command line.
 func invoke(t *testing.T, args ...string) (status int, stdout, stderr string) {
@@ -60,54 +67,100 @@ func checkWorkload(t *testing.T, w workload, b serverBinary) {
 	}
 }
 
-// The test compares midge with the minimal server in ./floor, which has no TLS, so the TLS workload fails. That
-// workload's row in the page must stay unchanged, while the row of a successful workload is updated.
-func TestRunUpdatesOnlyMeasuredRows(t *testing.T) {
+func TestEveryLimitRuns(t *testing.T) {
 	t.Parallel()
+	for name, limit := range limits {
+		if !slices.ContainsFunc(workloads, func(w workload) bool { return w.name == name }) {
+			t.Errorf("there is no workload %q", name)
+		}
+		f, err := runLimit(t.Context(), limit, 0)
+		if v := f[rate] + f[latency50] + f[creationTime]; err != nil || !(v > 0) || math.IsInf(v, 0) {
+			t.Errorf("%s: %v, %v", name, f, err)
+		}
+	}
+}
+
+func TestRelayCopiesBytesAndAnswersWholeRequests(t *testing.T) {
+	type socket struct {
+		io.Reader
+		io.Writer
+	}
+	const input = "one two thr"
+	var replies, first, second bytes.Buffer
+	acks := strings.NewReader("123")
+	r := relay{RequestBytes: 4, AwaitedBytes: 1, ReplyBytes: 5}
+	err := r.forward(socket{iotest.OneByteReader(strings.NewReader(input)), &replies}, socket{acks, &first}, &second)
+	if err != nil || first.String() != input || second.String() != input || replies.Len() != 10 || acks.Len() != 1 {
+		t.Errorf("%v: forwarded %q and %q, replied %d bytes, left %d acks", err, &first, &second, replies.Len(), acks.Len())
+	}
+}
+
+func TestOnlyWholeRunRewritesPages(t *testing.T) {
+	t.Parallel()
+	const sampleReadme = "By <!-- ratio p1s1-128 -->444."
 	dir := t.TempDir()
-	floor, file, raw := filepath.Join(dir, "floor"), filepath.Join(dir, "page.md"), filepath.Join(dir, "raw.json")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", floor, "./floor").CombinedOutput(); err != nil {
-		t.Fatalf("build floor: %v\n%s", err, out)
+	page, readme, raw := filepath.Join(dir, "page.md"), filepath.Join(dir, "readme.md"), filepath.Join(dir, "raw.json")
+	os.WriteFile(page, []byte(samplePage), 0o600)
+	os.WriteFile(readme, []byte(sampleReadme), 0o600)
+	read := func(file string) string {
+		text, _ := os.ReadFile(file)
+		return string(text)
 	}
-	if err := os.WriteFile(file, []byte(samplePage), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	status, stdout, stderr := invoke(t, "-bin", "a="+harness.Binary(t), "-bin", "b="+floor, "-page", file, "-json", raw,
-		"-run", "^(p1s1-128|fan10-128|tls-128)$", "-rounds", "2", "-scale", "0.001")
-	if status != 1 || !strings.Contains(stderr, "tls-128 on b") || !strings.Contains(stderr, "[1/3] p1s1-128, round 2 of 2") {
-		t.Errorf("status %d, stderr:\n%s", status, stderr)
-	}
-	if !strings.Contains(stdout, "fan10-128") || !strings.Contains(stdout, " x") || strings.Contains(stdout, "tls-128") {
-		t.Errorf("stdout:\n%s", stdout)
+	run := func(wantStatus int, reference string, args ...string) (stdout string) {
+		t.Helper()
+		status, stdout, stderr := invoke(t, append(args, "-bin", "a="+harness.Binary(t), "-bin", "b="+reference,
+			"-page", page, "-readme", readme, "-json", raw, "-rounds", "2", "-scale", "0.001")...)
+		if status != wantStatus {
+			t.Fatalf("status %d, stderr:\n%s", status, stderr)
+		}
+		return stdout
 	}
 
-	var results map[string]result
-	data, _ := os.ReadFile(raw)
-	if err := json.Unmarshal(data, &results); err != nil || len(results) != 2 || len(results["p1s1-128"]["b"]) != 2 {
-		t.Fatalf("%v: %s", err, data)
+	if stdout := run(0, harness.Binary(t), "-run", "^p1s1-128$"); !strings.Contains(stdout, limitName) {
+		t.Errorf("stdout:\n%s", stdout)
+	}
+	if stdout := run(1, "true"); !strings.Contains(stdout, "repeated: kv-put on b") { // a server that exits at once
+		t.Errorf("stdout:\n%s", stdout)
+	}
+	if read(page) != samplePage || read(readme) != sampleReadme {
+		t.Fatalf("a partial or failed run wrote:\n%s\n%s", read(page), read(readme))
+	}
+
+	run(0, harness.Binary(t))
+	var results map[string]metricsByBinary
+	if err := json.Unmarshal([]byte(read(raw)), &results); err != nil || len(results) != 2 || len(results["kv-put"]["b"]) != 2 {
+		t.Fatalf("%v: %s", err, read(raw))
 	}
 	old, _ := parsePage(samplePage)
-	p, err := readPage(file)
-	if err != nil {
-		t.Fatal(err)
+	p, err := readPage(page)
+	if err != nil || len(p.rows) != len(old.rows) || p.before != old.before || p.after != old.after {
+		t.Fatalf("%v: the page has become:\n%s", err, read(page))
 	}
-	if len(p.rows) != len(old.rows) || p.before != old.before || p.after != old.after {
-		t.Fatalf("the page has become:\n%s", p)
+	ratio := formatFactor(results["p1s1-128"].ratioToBaseline("a", "b", rate))
+	sockets, library := p.rows[0].figures, p.rows[2].figures
+	if sockets[ratioColumn] != ratio || sockets[clientCPUColumn] != "" || library[shareColumn] == "" ||
+		library[clientCPUColumn] == "" && runtime.GOOS == "linux" || !strings.Contains(p.caption, "2 rounds at scale 0.001") {
+		t.Errorf("the page has become:\n%s", p)
 	}
-	for i, row := range p.rows {
-		if row.workload != "p1s1-128" {
-			if row != old.rows[i] {
-				t.Errorf("%+v has become %+v", old.rows[i], row)
-			}
-			continue
+	if want := strings.Replace(sampleReadme, "444", ratio, 1); read(readme) != want {
+		t.Errorf("the README is %q, want %q", read(readme), want)
+	}
+}
+
+func TestFailedRoundIsRepeated(t *testing.T) {
+	attempts := 0
+	w := workload{name: "w", topology: func(*benchEnv) error { return nil }, load: func(*benchEnv, int) (metricValues, error) {
+		if attempts++; attempts < 3 {
+			return nil, errors.New("bad luck")
 		}
-		if want := formatFactor(results[row.workload].ratioToBaseline("a", "b", rate)); row.rate != want || want == "" {
-			t.Errorf("rate %q, want %q", row.rate, want)
-		}
-		if r := row.run; r.date <= "2020-01-02" || !strings.HasSuffix(r.servers, " against floor") ||
-			r.method != "rounds 2, scale 0.001" || !strings.Contains(r.machine, "cores") {
-			t.Errorf("run %+v", r)
-		}
+		return metricValues{rate: 1}, nil
+	}}
+	var stderr strings.Builder
+	c := command{stderr: &stderr, repeatedRounds: map[string]int{}}
+	f, err := c.runRound(t.Context(), w, 1, serverBinary{name: "b"})
+	summary := c.describeRepeatedRounds()
+	if err != nil || f[rate] != 1 || !strings.Contains(stderr.String(), "bad luck") || !strings.Contains(summary, "w on b (2)") {
+		t.Errorf("%v, %v, %q, %q", f, err, &stderr, summary)
 	}
 }
 
@@ -140,7 +193,7 @@ func TestCommandLine(t *testing.T) {
 }
 
 func TestFactorsOfMedians(t *testing.T) {
-	r := result{
+	r := metricsByBinary{
 		"a": {{rate: 900, cpu: 1, memory: 1}, {rate: 10, cpu: 3}, {rate: 30, cpu: 2}},
 		"b": {{rate: 5, cpu: 7, memory: 1}, {rate: 15, cpu: 9, memory: 1}},
 	}

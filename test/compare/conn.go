@@ -32,14 +32,19 @@ type message struct {
 	data           []byte // header block and payload
 }
 
+func newConn(socket net.Conn) *conn {
+	c := &conn{Conn: socket}
+	c.reader = bufio.NewReaderSize(c, writeBytes)
+	return c
+}
+
 // dial connects, and waits until the server has accepted the connection.
 func dial(addr string) (*conn, error) {
 	socket, err := net.DialTimeout("tcp", addr, stallTimeout)
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{Conn: socket}
-	c.reader = bufio.NewReaderSize(c, writeBytes)
+	c := newConn(socket)
 	if err = c.await("INFO "); err == nil {
 		err = c.send(connectLine)
 	}
@@ -64,8 +69,8 @@ func (e *benchEnv) dial(s *server, subject ...string) (*conn, error) {
 	return c, c.send("SUB " + strings.Join(subject, " ") + " 1\r\n")
 }
 
-// awaitInterest waits until the server from knows all current subscriptions of the server to. Links carry subscriptions
-// in order, so it is enough to wait until a new subscription receives a message.
+// awaitInterest waits until all current subscriptions on the receiving server (to) have propagated to the publishing
+// server (from). Links carry subscriptions in order, so it is enough to wait until a new subscription receives a message.
 func (e *benchEnv) awaitInterest(from, to *server) error {
 	if from == to {
 		return nil
@@ -81,7 +86,7 @@ func (e *benchEnv) awaitInterest(from, to *server) error {
 		return err
 	}
 	var arrived atomic.Bool
-	go func() { arrived.Store(sub.skip(1) == nil) }()
+	go func() { arrived.Store(sub.skipMessages(1) == nil) }()
 	return retry(e.ctx, 5*time.Millisecond, func() error {
 		if arrived.Load() {
 			return nil
@@ -183,8 +188,8 @@ func (c *conn) next() (m message, err error) {
 	return m, err
 }
 
-// skip reads n messages.
-func (c *conn) skip(n int) error {
+// skipMessages reads n messages.
+func (c *conn) skipMessages(n int) error {
 	return repeat(n, func(i int) error {
 		if _, err := c.next(); err != nil {
 			return fmt.Errorf("after %d of %d messages: %w", i, n, err)
@@ -193,9 +198,9 @@ func (c *conn) skip(n int) error {
 	})
 }
 
-// drain discards input, and subtracts its size from the counter left until that reaches zero. Several connections may
-// share the counter. PINGs are counted too, which is negligible.
-func (c *conn) drain(left *atomic.Int64) error {
+// discardBytes reads and discards input, subtracting the bytes read from *left, until that counter reaches zero. Several
+// connections may share the counter. The bytes of PINGs are counted too, but the error is negligible.
+func (c *conn) discardBytes(left *atomic.Int64) error {
 	buffer := make([]byte, min(max(left.Load(), 1), drainBytes))
 	for left.Load() > 0 {
 		n, err := c.reader.Read(buffer)
@@ -207,9 +212,9 @@ func (c *conn) drain(left *atomic.Int64) error {
 	return nil
 }
 
-// deliveredBytes returns a counter for drain. It starts at the number of bytes that a subscriber with sid 1 receives
+// newExpectedBytesCounter returns a counter for drain. It starts at the number of bytes that a subscriber with sid 1 receives
 // for n publishes.
-func deliveredBytes(operation string, n int) *atomic.Int64 {
+func newExpectedBytesCounter(operation string, n int) *atomic.Int64 {
 	var count atomic.Int64
 	count.Store(int64(n) * int64(len(operation)+len(" 1")))
 	return &count

@@ -5,9 +5,12 @@
 //
 //	go run ./test/compare -bin new=./midge -bin old=/usr/bin/midge -run '^route-' -rounds 5
 //
-// Most load comes over raw sockets, which leaves the machine to the servers. On a busy machine cpu,
-// the servers' own processor time, says more than rate. Processor time and memory are measured on
-// Linux only. The program does not check that every message arrives intact: tests do that.
+// Most workloads use raw sockets, so that the clients take little CPU time from the servers. On a busy machine, the "cpu"
+// metric (the servers' CPU time) is more reliable than "rate". CPU time and memory are measured on Linux only. The
+// program does not check that every message arrives intact: tests do that.
 //
-// With -page it also updates the table of docs/reference/performance.md, which is what make bench-compare does.
+// Many workloads also have a limit: what the machine achieves with relays that only copy bytes, and with the disk's own rate
+// of syncs. See limits.go.
+//
+// With -page it also rewrites the table of docs/reference/performance.md, which is what make bench-compare does.
 package main

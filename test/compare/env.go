@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/nats-io/nats.go"
 )
 
 // stallTimeout is how long a workload waits for anything before it fails.
@@ -22,21 +24,38 @@ type benchEnv struct {
 	servers                 []*server
 	entryServer, exitServer *server // the servers of the publishers and of the subscribers
 	webSocketAddr           string
+	libraryConns            []*nats.Conn
 	closers                 []func()
 	probeCount              int // number of probe messages that awaitInterest has used
 }
 
 // runWorkload starts a workload's servers, runs it with n messages, and removes everything again.
-func runWorkload(ctx context.Context, w workload, n int, b serverBinary) (f metricValues, err error) {
+func runWorkload(ctx context.Context, w workload, n int, b serverBinary) (metricValues, error) {
+	return runInNewEnv(ctx, func(e *benchEnv) (metricValues, error) {
+		e.binary = b
+		if err := w.topology(e); err != nil {
+			return nil, err
+		}
+		return w.load(e, n)
+	})
+}
+
+// runLimit measures a limit for about the given time.
+func runLimit(ctx context.Context, limit limitFunc, d time.Duration) (metricValues, error) {
+	ctx, cancel := context.WithTimeout(ctx, d+stallTimeout) // kills the relays, which closes their sockets
+	defer cancel()
+	return runInNewEnv(ctx, func(e *benchEnv) (metricValues, error) { return limit(e, d) })
+}
+
+// runInNewEnv calls measure, and then removes the processes, connections and files that it has left.
+func runInNewEnv(ctx context.Context, measure func(*benchEnv) (metricValues, error)) (metricValues, error) {
 	dir, err := os.MkdirTemp("", "midge-compare")
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	e := &benchEnv{ctx: ctx, binary: b, dir: dir}
-	if err = w.topology(e); err == nil {
-		f, err = w.load(e, n)
-	}
+	e := &benchEnv{ctx: ctx, dir: dir}
+	f, err := measure(e)
 	for _, s := range e.servers {
 		if err != nil {
 			err = fmt.Errorf("%w\nthe log of server %s ends with:\n%s", err, s.name, s.logTail())
@@ -44,6 +63,11 @@ func runWorkload(ctx context.Context, w workload, n int, b serverBinary) (f metr
 	}
 	for _, closer := range slices.Backward(e.closers) {
 		closer()
+	}
+	for _, s := range e.servers {
+		if s.process != nil {
+			_ = s.process.Kill() // a clean shutdown can take seconds; an error means that it has ended already
+		}
 	}
 	cancel()
 	for _, s := range e.servers {
@@ -56,20 +80,25 @@ func runWorkload(ctx context.Context, w workload, n int, b serverBinary) (f metr
 func (e *benchEnv) usage() (sum resourceUsage) {
 	for _, s := range e.servers {
 		r := readUsage(s.process.Pid)
-		sum = resourceUsage{sum.cpu + r.cpu, sum.kernelCPU + r.kernelCPU, sum.memoryBytes + r.memoryBytes}
+		sum = resourceUsage{sum.cpu + r.cpu, sum.kernelCPU + r.kernelCPU, sum.memoryBytes + r.memoryBytes, sum.anonymousBytes + r.anonymousBytes}
 	}
 	return sum
 }
 
-// measureTasks runs tasks that together move n messages, and measures the rate and the servers' resource usage.
+// measureTasks runs tasks that together move n messages, and measures the rate and the servers' resource usage. If the
+// tasks use nats.go, it also measures the load generator's CPU time.
 func (e *benchEnv) measureTasks(n int, tasks ...func() error) (metricValues, error) {
 	// The kernel reports system time in steps of 10 ms, so below this CPU time its share would be off by more than 10%.
 	const minForKernelShare = 100 * time.Millisecond
+	ownBefore, libraryMessages := readUsage(os.Getpid()), e.countLibraryMessages()
 	before, began := e.usage(), time.Now()
 	if err := runConcurrently(tasks...); err != nil {
 		return nil, err
 	}
 	f := metricValues{rate: float64(n) / time.Since(began).Seconds()}
+	if used := readUsage(os.Getpid()).cpu - ownBefore.cpu; used > 0 && e.countLibraryMessages() > libraryMessages {
+		f[clientCPU] = microseconds(used) / float64(n)
+	}
 	after := e.usage()
 	if used := after.cpu - before.cpu; used > 0 {
 		f[cpu] = microseconds(used) / float64(n)
@@ -77,13 +106,13 @@ func (e *benchEnv) measureTasks(n int, tasks ...func() error) (metricValues, err
 			f[kernelShare] = 100 * float64(after.kernelCPU-before.kernelCPU) / float64(used)
 		}
 	}
-	e.addMemory(f, memory, resourceUsage{}, 1<<20)
+	e.recordMemoryGrowth(f, memory, resourceUsage{}, 1<<20)
 	return f, nil
 }
 
-// addMemory records in f[name] how much the servers' memory has grown, compared with the earlier measurement in before.
+// recordMemoryGrowth records in f[name] how much the servers' memory has grown, compared with the earlier measurement in before.
 // The value is in units of unitBytes.
-func (e *benchEnv) addMemory(f metricValues, name metric, before resourceUsage, unitBytes float64) {
+func (e *benchEnv) recordMemoryGrowth(f metricValues, name metric, before resourceUsage, unitBytes float64) {
 	if now := e.usage().memoryBytes; now > 0 {
 		f[name] = float64(now-before.memoryBytes) / unitBytes
 	}
@@ -126,8 +155,8 @@ func retry(ctx context.Context, interval time.Duration, try func() error) error 
 	}
 }
 
-// runConcurrently runs tasks concurrently until all have ended or one fails. The others then end when
-// their connections are closed.
+// runConcurrently runs tasks concurrently until all have ended or one fails. After a failure, the remaining tasks end
+// when their connections are closed.
 func runConcurrently(tasks ...func() error) error {
 	errs := make(chan error, len(tasks))
 	for _, task := range tasks {
@@ -141,8 +170,8 @@ func runConcurrently(tasks ...func() error) error {
 	return nil
 }
 
-// workers returns n tasks. Each calls work the given number of times, with the task's index and the iteration's index.
-func workers(n, times int, work func(worker, i int) error) (tasks []func() error) {
+// newWorkerTasks returns n tasks. Each calls work the given number of times, with the task's index and the iteration's index.
+func newWorkerTasks(n, times int, work func(worker, i int) error) (tasks []func() error) {
 	for worker := range n {
 		tasks = append(tasks, func() error {
 			return repeat(times, func(i int) error { return work(worker, i) })

@@ -17,7 +17,9 @@ const (
 	rate            metric = "rate"         // messages per second; deliveries, where there are subscribers
 	cpu             metric = "cpu-µs"       // processor time per message
 	kernelShare     metric = "kernel-%"     // the kernel's share of that time
+	clientCPU       metric = "client-µs"    // processor time per message of a load generator that uses nats.go
 	memory          metric = "memory-MB"    // resident memory
+	anonymousMemory metric = "anon-MB"      // resident memory without the pages of the executable and other files
 	memoryPerItem   metric = "each-KB"      // resident memory per connection or subscription
 	latency50       metric = "p50-µs"       // median
 	latency99       metric = "p99-µs"       // 99th percentile
@@ -25,6 +27,10 @@ const (
 	baselineLatency metric = "usual-p99-µs" // 99th percentile before a disturbance
 	startTime       metric = "start-ms"     // time until the server accepts requests
 	failoverTime    metric = "failover-ms"  // from the leader's death to the next acknowledgement
+	deliveryTime    metric = "delivery-ms"  // from the leader's death until a consumer delivers a new message
+	worstDelivery   metric = "worst-ms"     // the longest deliveryTime of a round
+	creationTime    metric = "create-ms"    // mean time to create a stream
+	syncTime        metric = "sync-µs"      // mean time of the disk's cheapest sync
 	catchUpTime     metric = "catch-up-ms"  // until a replica that returns is current
 	idleCoreShare   metric = "core-%"       // processor time while idle
 )
@@ -32,11 +38,11 @@ const (
 // metricValues are the outcome of one round on one binary.
 type metricValues map[metric]float64
 
-// result holds the figures of each round of a workload, by binary name.
-type result map[string][]metricValues
+// metricsByBinary holds the figures of each round of a workload, by binary name or limitName.
+type metricsByBinary map[string][]metricValues
 
 // median returns the median of a figure over all rounds, or false if a round lacks the figure.
-func (r result) median(binary string, f metric) (float64, bool) {
+func (r metricsByBinary) median(binary string, f metric) (float64, bool) {
 	var values []float64
 	for _, round := range r[binary] {
 		if v, ok := round[f]; ok {
@@ -47,12 +53,17 @@ func (r result) median(binary string, f metric) (float64, bool) {
 	if n == 0 || n < len(r[binary]) {
 		return 0, false
 	}
+	return median(values), true
+}
+
+// median sorts values, which must not be empty, and returns their median.
+func median(values []float64) float64 {
 	slices.Sort(values)
-	return (values[(n-1)/2] + values[n/2]) / 2, true
+	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
 }
 
 // ratioToBaseline returns how many times better a binary is than the baseline binary, or 0 if that is unknown.
-func (r result) ratioToBaseline(binary, baseline string, f metric) float64 {
+func (r metricsByBinary) ratioToBaseline(binary, baseline string, f metric) float64 {
 	own, _ := r.median(binary, f)
 	other, _ := r.median(baseline, f)
 	switch {
@@ -64,8 +75,9 @@ func (r result) ratioToBaseline(binary, baseline string, f metric) float64 {
 	return other / own
 }
 
-// printResult prints one line per figure, with each binary's median and its ratio to the baseline.
-func printResult(w io.Writer, workload string, binaries []serverBinary, r result) {
+// printResult prints one line per figure, with each binary's median and its ratio to the baseline. If the figure has a
+// limit, the line ends with that and with the first binary's share of it.
+func printResult(w io.Writer, workload string, binaries []serverBinary, r metricsByBinary) {
 	measured := metricValues{}
 	for _, rounds := range r {
 		maps.Copy(measured, rounds[0])
@@ -83,8 +95,19 @@ func printResult(w io.Writer, workload string, binaries []serverBinary, r result
 			}
 			line += fmt.Sprintf("  %s %7s %-7s", b.name, value, factor)
 		}
+		if v, ok := r.median(limitName, f); ok {
+			line += fmt.Sprintf("  %s %7s %s", limitName, formatValue(v), formatShare(r.ratioToBaseline(binaries[0].name, limitName, f)))
+		}
 		fmt.Fprintln(w, strings.TrimSpace(line))
 	}
+}
+
+// formatShare formats a fraction as a percentage. It returns "" for 0, which means unknown.
+func formatShare(x float64) string {
+	if x == 0 {
+		return ""
+	}
+	return formatFactor(100*x) + "%"
 }
 
 func formatValue(v float64) string {

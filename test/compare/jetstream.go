@@ -11,20 +11,28 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// The stream of most workloads.
+// Settings of the stream that most workloads use.
 const (
 	streamName     = "PERF"
 	streamPrefix   = "perf.js."
-	streamSubjects = 1000 // number of subjects that publishAll spreads messages over
+	streamSubjects = 1000 // number of subjects that publishToStream spreads messages over
 )
 
 // connect returns a nats.go connection that does not move to another server.
 func (e *benchEnv) connect(url string, options ...nats.Option) (*nats.Conn, error) {
 	nc, err := nats.Connect(url, append(options, nats.NoReconnect(), nats.Timeout(stallTimeout))...)
 	if err == nil {
-		e.closers = append(e.closers, nc.Close)
+		e.closers, e.libraryConns = append(e.closers, nc.Close), append(e.libraryConns, nc)
 	}
 	return nc, err
+}
+
+// countLibraryMessages returns how many messages the round has sent through nats.go.
+func (e *benchEnv) countLibraryMessages() (n uint64) {
+	for _, nc := range e.libraryConns {
+		n += nc.Stats().OutMsgs
+	}
+	return n
 }
 
 // jetStream returns a JetStream client on the server that publishers use.
@@ -38,10 +46,8 @@ func (e *benchEnv) jetStream() (jetstream.JetStream, error) {
 
 // awaitMetaLeader waits until the cluster can place a replica on each server.
 func (e *benchEnv) awaitMetaLeader() error {
-	const (
-		name    = "READY"
-		timeout = time.Second // without a leader nobody may respond
-	)
+	const name = "READY"
+	timeout := 300 * time.Millisecond // the request may go unanswered while there is no leader
 	js, err := e.jetStream()
 	if err != nil {
 		return err
@@ -49,6 +55,7 @@ func (e *benchEnv) awaitMetaLeader() error {
 	if err := retry(e.ctx, 50*time.Millisecond, func() error {
 		ctx, cancel := context.WithTimeout(e.ctx, timeout)
 		defer cancel()
+		timeout = min(timeout*9/8, time.Second) // for slow machines
 		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: len(e.servers)})
 		return err
 	}); err != nil {
@@ -69,7 +76,7 @@ func (e *benchEnv) createStream(js jetstream.JetStream, config jetstream.StreamC
 
 // checkReplicas returns an error unless a stream has a leader, and a current replica on each server.
 func (e *benchEnv) checkReplicas(s jetstream.Stream) error {
-	ctx, cancel := context.WithTimeout(e.ctx, 5*time.Second) // without a leader nobody may respond
+	ctx, cancel := context.WithTimeout(e.ctx, 5*time.Second) // the request may go unanswered while there is no leader
 	defer cancel()
 	info, err := s.Info(ctx)
 	if err != nil {
@@ -86,7 +93,7 @@ func (e *benchEnv) checkReplicas(s jetstream.Stream) error {
 	return nil
 }
 
-// createFilledStream creates the stream of most workloads, with n small messages.
+// createFilledStream creates the default benchmark stream and fills it with n small messages.
 func (e *benchEnv) createFilledStream(storage jetstream.StorageType, n int) (jetstream.Stream, error) {
 	js, err := e.jetStream()
 	if err != nil {
@@ -100,17 +107,17 @@ func (e *benchEnv) createFilledStream(storage jetstream.StorageType, n int) (jet
 	if err != nil {
 		return nil, err
 	}
-	return s, c.publishAll(n, 1024, len(payload))
+	return s, c.publishToStream(n, 1024, len(payload))
 }
 
 // ackInbox is where a raw publisher gets its acknowledgements.
 const ackInbox = "_INBOX.js"
 
-// dialPublisher returns a connection for publishAll.
+// dialPublisher returns a connection for publishToStream.
 func (e *benchEnv) dialPublisher() (*conn, error) { return e.dial(e.entryServer, ackInbox) }
 
-// publishAll publishes n messages to the stream, with a limited number of acknowledgements outstanding.
-func (c *conn) publishAll(n, outstanding, size int) error {
+// publishToStream publishes n messages to the stream, with a limited number of acknowledgements outstanding.
+func (c *conn) publishToStream(n, outstanding, size int) error {
 	data, sent := bytes.Repeat([]byte("x"), size), 0
 	for acked := range n {
 		for ; sent < min(n, acked+outstanding); sent++ {
@@ -125,7 +132,7 @@ func (c *conn) publishAll(n, outstanding, size int) error {
 
 func (c *conn) readAck() error {
 	m, err := c.next()
-	if err == nil && (!bytes.Contains(m.data, []byte(`"seq"`)) || bytes.Contains(m.data, []byte(`"error"`))) {
+	if err == nil && !isPubAck(&nats.Msg{Data: m.data}) {
 		return fmt.Errorf("a publish was refused: %q", m.data)
 	}
 	return err

@@ -5,6 +5,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -26,9 +27,10 @@ func connectOverWebSocket(e *benchEnv) (*nats.Conn, error) {
 	return e.connect("ws://" + e.webSocketAddr)
 }
 
-// libraryPubSub publishes to some subscribers. It counts deliveries.
-func libraryPubSub(connect func(*benchEnv) (*nats.Conn, error), subscribers int) workloadFunc {
-	const maxAhead = 20_000 // a publisher's lead in messages; nats.go drops messages if a subscriber lags far
+// clientLibraryWorkload returns a workload that uses nats.go to publish to the given number of subscribers. Its rate counts
+// deliveries rather than publishes.
+func clientLibraryWorkload(connect func(*benchEnv) (*nats.Conn, error), subscribers int) workloadFunc {
+	const maxAhead = 20_000 // how many messages the publisher may be ahead; nats.go drops messages for slow subscribers
 	return func(e *benchEnv, n int) (metricValues, error) {
 		var got atomic.Int64
 		for range subscribers {
@@ -72,9 +74,9 @@ func withJetStream(run func(e *benchEnv, js jetstream.JetStream, n int) (metricV
 	}
 }
 
-// manyStreams returns a workload with up to most streams. Each stream has one publisher, which waits for every
-// acknowledgement.
-func manyStreams(most int) workloadFunc {
+// manyStreamsWorkload returns a workload that publishes to many streams; the argument caps their number. Each stream has one
+// publisher, which waits for every acknowledgement.
+func manyStreamsWorkload(most int) workloadFunc {
 	return withJetStream(func(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 		names := make([]string, min(most, n))
 		for i := range names {
@@ -84,7 +86,7 @@ func manyStreams(most int) workloadFunc {
 			}
 		}
 		each := n / len(names)
-		return e.measureTasks(each*len(names), workers(len(names), each, func(stream, _ int) error {
+		return e.measureTasks(each*len(names), newWorkerTasks(len(names), each, func(stream, _ int) error {
 			_, err := js.Publish(e.ctx, names[stream], payload)
 			return err
 		})...)
@@ -104,8 +106,9 @@ func (e *benchEnv) consume(s jetstream.Stream, config jetstream.ConsumerConfig, 
 	return err
 }
 
-// workQueue measures workers that consume a work queue, and wait for the server to confirm each acknowledgement.
-func workQueue(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
+// measureWorkQueue measures the consumption of a work queue stream. The workers wait for the server to confirm each
+// acknowledgement.
+func measureWorkQueue(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 	s, err := e.createStream(js, jetstream.StreamConfig{Name: "JOBS", Retention: jetstream.WorkQueuePolicy})
 	if err != nil {
 		return nil, err
@@ -134,9 +137,9 @@ func (e *benchEnv) measureDelivery(js jetstream.JetStream, n int, subject func(i
 	})
 }
 
-// manyConsumers returns a workload with up to most consumers on one stream. Each consumer filters on a different
-// subject.
-func manyConsumers(most int) workloadFunc {
+// manyConsumersWorkload returns a workload with many consumers on one stream; the argument caps their number. Each consumer
+// filters on a different subject.
+func manyConsumersWorkload(most int) workloadFunc {
 	return withJetStream(func(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 		s, err := e.createStream(js, jetstream.StreamConfig{Name: "USERS", Subjects: []string{"user.*"}})
 		if err != nil {
@@ -159,8 +162,8 @@ func manyConsumers(most int) workloadFunc {
 	})
 }
 
-// consumerChurn creates a consumer, fetches one message and deletes the consumer, n times.
-func consumerChurn(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
+// measureConsumerChurn creates a consumer, fetches one message and deletes the consumer, n times.
+func measureConsumerChurn(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 	s, err := e.createStream(js, jetstream.StreamConfig{Name: "LOG"})
 	if err != nil {
 		return nil, err
@@ -169,12 +172,13 @@ func consumerChurn(e *benchEnv, js jetstream.JetStream, n int) (metricValues, er
 		return nil, err
 	}
 	each := max(1, n/clientCount)
-	return e.measureTasks(each*clientCount, workers(clientCount, each, func(_, _ int) error {
+	return e.measureTasks(each*clientCount, newWorkerTasks(clientCount, each, func(_, _ int) error {
 		c, err := s.CreateConsumer(e.ctx, jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy, InactiveThreshold: stallTimeout})
 		if err != nil {
 			return err
 		}
-		// In a cluster the first pull can overtake the subscription of its consumer.
+		// In a cluster, the first pull request may get "no responders" because the new consumer's subscription has not
+		// propagated yet.
 		if _, err := c.Next(); err != nil && !errors.Is(err, nats.ErrNoResponders) {
 			return err
 		}
@@ -182,21 +186,21 @@ func consumerChurn(e *benchEnv, js jetstream.JetStream, n int) (metricValues, er
 	})...)
 }
 
-// keyValuePut measures synchronous puts to a key-value bucket.
-func keyValuePut(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
+// measureKeyValuePut measures synchronous puts to a key-value bucket.
+func measureKeyValuePut(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 	const keys = 10_000
 	kv, err := js.CreateKeyValue(e.ctx, jetstream.KeyValueConfig{Bucket: "B", History: 5})
 	if err != nil {
 		return nil, err
 	}
-	return e.measureTasks(n, workers(1, n, func(_, i int) error {
+	return e.measureTasks(n, newWorkerTasks(1, n, func(_, i int) error {
 		_, err := kv.Put(e.ctx, fmt.Sprint("key.", i%keys), payload)
 		return err
 	})...)
 }
 
-// keyValueGet reads the keys of a bucket out of order.
-func keyValueGet(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
+// measureKeyValueGet reads the keys of a bucket out of order.
+func measureKeyValueGet(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 	const stride = 7919 // a prime
 	keys, each := min(20_000, n), max(1, n/clientCount)
 	kv, err := js.CreateKeyValue(e.ctx, jetstream.KeyValueConfig{Bucket: "B"})
@@ -206,14 +210,14 @@ func keyValueGet(e *benchEnv, js jetstream.JetStream, n int) (metricValues, erro
 	if err := e.publishAsync(js, keys, func(i int) string { return fmt.Sprint("$KV.B.k", i) }); err != nil {
 		return nil, err
 	}
-	return e.measureTasks(each*clientCount, workers(clientCount, each, func(reader, i int) error {
+	return e.measureTasks(each*clientCount, newWorkerTasks(clientCount, each, func(reader, i int) error {
 		_, err := kv.Get(e.ctx, fmt.Sprint("k", (i%keys*stride+reader*keys/clientCount)%keys))
 		return err
 	})...)
 }
 
-// objectPutGet puts objects and gets them back. It counts megabytes.
-func objectPutGet(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
+// measureObjectPutGet measures writing objects to an object store and reading them back. Its rate counts megabytes.
+func measureObjectPutGet(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 	store, err := js.CreateObjectStore(e.ctx, jetstream.ObjectStoreConfig{Bucket: "O", Replicas: len(e.servers)})
 	if err != nil {
 		return nil, err
@@ -221,17 +225,20 @@ func objectPutGet(e *benchEnv, js jetstream.JetStream, n int) (metricValues, err
 	megabytes := min(8, n)
 	data := make([]byte, megabytes<<20)
 	rand.Read(data)
-	return e.measureTasks(n/megabytes*megabytes, workers(1, n/megabytes, func(_, i int) error {
+	return e.measureTasks(n/megabytes*megabytes, newWorkerTasks(1, n/megabytes, func(_, i int) error {
 		name := fmt.Sprint("o", i)
 		if _, err := store.PutBytes(e.ctx, name, data); err != nil {
 			return err
 		}
 		var back []byte
-		// A replica that is a moment behind may not know the object yet.
-		err := retry(e.ctx, 10*time.Millisecond, func() (err error) {
-			back, err = store.GetBytes(e.ctx, name)
-			return err
+		var getErr error
+		err := retry(e.ctx, 10*time.Millisecond, func() error {
+			if back, getErr = store.GetBytes(e.ctx, name); errors.Is(getErr, jetstream.ErrObjectNotFound) {
+				return getErr // a replica that is a moment behind may not know the object yet
+			}
+			return nil
 		})
+		err = cmp.Or(err, getErr)
 		if err == nil && !bytes.Equal(back, data) {
 			err = errors.New("an object came back changed")
 		}

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// requestReply measures request-reply latency, with one responder and a fixed number of outstanding requests.
-func requestReply(outstanding int) workloadFunc {
+// requestReplyWorkload measures request-reply latency, with one responder and a fixed number of outstanding requests.
+func requestReplyWorkload(outstanding int) workloadFunc {
 	const inbox = "_INBOX.perf."
 	return func(e *benchEnv, n int) (metricValues, error) {
 		responder, err := e.dial(e.exitServer, "perf.svc")
@@ -75,13 +75,13 @@ func (s schedule) due(i int) time.Time { return s.first.Add(time.Duration(i) * s
 
 // await returns when message i is due.
 func (s schedule) await(i int) {
-	if wait := time.Until(s.due(i)); wait > 0 {
-		<-time.After(wait)
+	for wait := time.Until(s.due(i)); wait > 0; wait = time.Until(s.due(i)) {
+		sleepPrecisely(wait)
 	}
 }
 
-// fixedRate publishes to one subscriber on a schedule.
-func fixedRate(perSecond int) workloadFunc {
+// fixedRateWorkload publishes to one subscriber on a schedule.
+func fixedRateWorkload(perSecond int) workloadFunc {
 	return func(e *benchEnv, n int) (metricValues, error) {
 		sub, err := e.dial(e.exitServer, "perf.rate")
 		if err != nil {
@@ -91,22 +91,32 @@ func fixedRate(perSecond int) workloadFunc {
 		if err != nil {
 			return nil, err
 		}
-		line, latencies := []byte(pubLine("perf.rate", len(payload))), make([]time.Duration, n)
-		plan := newSchedule(perSecond)
-		send := func(i int) error {
-			plan.await(i)
-			return pub.write(line)
-		}
-		receive := func(i int) error {
-			_, err := sub.next()
-			latencies[i] = time.Since(plan.due(i))
-			return err
-		}
-		f, err := e.measureTasks(n, func() error { return repeat(n, send) }, func() error { return repeat(n, receive) })
-		if err == nil {
-			f.addLatencies(latencies)
-			delete(f, rate)
-		}
-		return f, err
+		return e.measureFixedRate(pub, sub, pubLine("perf.rate", len(payload)), perSecond, n)
 	}
+}
+
+// measureFixedRate writes an operation to pub n times on a schedule, and measures when each message reaches sub.
+func (e *benchEnv) measureFixedRate(pub, sub *conn, operation string, perSecond, n int) (metricValues, error) {
+	latencies := make([]time.Duration, n)
+	plan := newSchedule(perSecond)
+	send := func(i int) error {
+		plan.await(i)
+		pub.queued.WriteString(operation)
+		// Overdue messages share a write, as in a client library. Otherwise the publisher's own backlog would be measured.
+		if i+1 < n && time.Until(plan.due(i+1)) <= 0 {
+			return nil
+		}
+		return pub.write(pub.queued.Next(pub.queued.Len()))
+	}
+	receive := func(i int) error {
+		_, err := sub.next()
+		latencies[i] = time.Since(plan.due(i))
+		return err
+	}
+	f, err := e.measureTasks(n, func() error { return repeat(n, send) }, func() error { return repeat(n, receive) })
+	if err == nil {
+		f.addLatencies(latencies)
+		delete(f, rate)
+	}
+	return f, err
 }

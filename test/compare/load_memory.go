@@ -1,22 +1,43 @@
 package main
 
-// Workloads of core NATS that measure what a server, a connection and a subscription cost.
+// Workloads that measure what a server, a connection and a subscription cost.
 
 import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
 )
 
-// startup measures a server that has only just started.
-func startup(e *benchEnv, _ int) (metricValues, error) {
+// measureStartup measures a server that has only just started.
+func measureStartup(e *benchEnv, _ int) (metricValues, error) {
 	f := metricValues{startTime: milliseconds(e.entryServer.startupDuration)}
-	e.addMemory(f, memory, resourceUsage{}, 1<<20)
+	e.recordMemoryGrowth(f, memory, resourceUsage{}, 1<<20)
 	return f, nil
 }
 
-// idleConnections opens n connections with one subscription each.
-func idleConnections(e *benchEnv, n int) (metricValues, error) {
+// measureMemoryAtRest measures a server's memory after n milliseconds without load.
+func measureMemoryAtRest(e *benchEnv, n int) (metricValues, error) {
+	f := metricValues{}
+	err := e.idle(time.Duration(n) * time.Millisecond)
+	e.recordMemoryGrowth(f, memory, resourceUsage{}, 1<<20)
+	if n := e.usage().anonymousBytes; n > 0 {
+		f[anonymousMemory] = float64(n) / (1 << 20)
+	}
+	return f, err
+}
+
+// measureMemoryWithStream is like measureMemoryAtRest, but first stores n messages in a stream.
+func measureMemoryWithStream(e *benchEnv, n int) (metricValues, error) {
+	if _, err := e.createFilledStream(jetstream.FileStorage, n); err != nil {
+		return nil, err
+	}
+	return measureMemoryAtRest(e, n)
+}
+
+// measureIdleConnections opens n connections with one subscription each.
+func measureIdleConnections(e *benchEnv, n int) (metricValues, error) {
 	const restEach = 500 * time.Microsecond // wait per connection, for the server to free its handshake buffers
 	before := e.usage()
 	f, err := e.measureTasks(n, func() error {
@@ -29,12 +50,12 @@ func idleConnections(e *benchEnv, n int) (metricValues, error) {
 		return nil, err
 	}
 	err = e.idle(time.Duration(n) * restEach)
-	e.addMemory(f, memoryPerItem, before, float64(n)*1024)
+	e.recordMemoryGrowth(f, memoryPerItem, before, float64(n)*1024)
 	return f, err
 }
 
-// subscriptions subscribes one connection to n subjects.
-func subscriptions(e *benchEnv, n int) (metricValues, error) {
+// measureSubscriptions subscribes one connection to n subjects.
+func measureSubscriptions(e *benchEnv, n int) (metricValues, error) {
 	c, err := e.dial(e.entryServer)
 	if err != nil {
 		return nil, err
@@ -46,7 +67,7 @@ func subscriptions(e *benchEnv, n int) (metricValues, error) {
 	before := e.usage()
 	f, err := e.measureTasks(n, func() error { return c.send(lines.String()) })
 	if err == nil {
-		e.addMemory(f, memoryPerItem, before, float64(n)*1024)
+		e.recordMemoryGrowth(f, memoryPerItem, before, float64(n)*1024)
 	}
 	return f, err
 }

@@ -16,8 +16,8 @@ const (
 	traceHeader = "NATS/1.0\r\nX-App: perf\r\nNats-Trace-Dest: perf.trace\r\n\r\n"
 )
 
-// publishOnly publishes messages that nobody subscribes to.
-func publishOnly(size int) workloadFunc {
+// publishOnlyWorkload publishes messages that nobody subscribes to.
+func publishOnlyWorkload(size int) workloadFunc {
 	return func(e *benchEnv, n int) (metricValues, error) {
 		pub, err := e.dial(e.entryServer)
 		if err != nil {
@@ -32,21 +32,22 @@ func publishOnly(size int) workloadFunc {
 	}
 }
 
-// pubSub gives each publisher a subject and subscribers of its own. It counts deliveries.
-func pubSub(publishers, subscribers, size int) workloadFunc {
-	return deliver(publishers, subscribers, func(subject string) string { return pubLine(subject, size) })
+// pubSubWorkload returns a workload in which each publisher has its own subject and subscribers. Its rate counts deliveries
+// rather than publishes.
+func pubSubWorkload(publishers, subscribers, size int) workloadFunc {
+	return deliveryWorkload(publishers, subscribers, func(subject string) string { return pubLine(subject, size) })
 }
 
-// withHeader publishes messages with a header block to one subscriber.
-func withHeader(header string) workloadFunc {
-	return deliver(1, 1, func(subject string) string { return hpubLine(subject, header) })
+// headerPubSubWorkload publishes messages with a header block to one subscriber.
+func headerPubSubWorkload(header string) workloadFunc {
+	return deliveryWorkload(1, 1, func(subject string) string { return hpubLine(subject, header) })
 }
 
 func hpubLine(subject, header string) string {
 	return fmt.Sprintf("HPUB %s %d %d\r\n%s%s\r\n", subject, len(header), len(header)+len(payload), header, payload)
 }
 
-func deliver(publishers, subscribers int, operation func(subject string) string) workloadFunc {
+func deliveryWorkload(publishers, subscribers int, operation func(subject string) string) workloadFunc {
 	return func(e *benchEnv, n int) (metricValues, error) {
 		each := max(1, n/(publishers*subscribers))
 		var tasks []func() error
@@ -58,7 +59,7 @@ func deliver(publishers, subscribers int, operation func(subject string) string)
 				if err != nil {
 					return nil, err
 				}
-				tasks = append(tasks, func() error { return sub.drain(deliveredBytes(line, each)) })
+				tasks = append(tasks, func() error { return sub.discardBytes(newExpectedBytesCounter(line, each)) })
 			}
 			pub, err := e.dial(e.entryServer)
 			if err != nil {
@@ -73,8 +74,8 @@ func deliver(publishers, subscribers int, operation func(subject string) string)
 	}
 }
 
-// tracedPubSub publishes traced messages to one subscriber, and also waits for all their trace messages.
-func tracedPubSub(e *benchEnv, n int) (metricValues, error) {
+// measureTracedPubSub publishes traced messages to one subscriber, and also waits for all their trace messages.
+func measureTracedPubSub(e *benchEnv, n int) (metricValues, error) {
 	sub, err := e.dial(e.exitServer, "perf.h")
 	if err != nil {
 		return nil, err
@@ -91,13 +92,13 @@ func tracedPubSub(e *benchEnv, n int) (metricValues, error) {
 		return nil, err
 	}
 	return e.measureTasks(n,
-		func() error { return sub.skip(n) },
-		func() error { return traces.skip(n * len(e.servers)) },
+		func() error { return sub.skipMessages(n) },
+		func() error { return traces.skipMessages(n * len(e.servers)) },
 		func() error { return pub.writeRepeated(hpubLine("perf.h", traceHeader), n) })
 }
 
-// queueGroup publishes to a queue group.
-func queueGroup(size int) workloadFunc {
+// queueGroupWorkload publishes to a queue group.
+func queueGroupWorkload(size int) workloadFunc {
 	return func(e *benchEnv, n int) (metricValues, error) {
 		members := make([]*conn, size)
 		if err := repeat(size, func(i int) (err error) {
@@ -111,18 +112,18 @@ func queueGroup(size int) workloadFunc {
 			return nil, err
 		}
 		line := pubLine("perf.q", len(payload))
-		left, ended := deliveredBytes(line, n), make(chan error, size)
+		left, ended := newExpectedBytesCounter(line, n), make(chan error, size)
 		for _, member := range members {
-			go func() { ended <- member.drain(left) }()
+			go func() { ended <- member.discardBytes(left) }()
 		}
 		// Wait only for the queue member that reads the last byte. The others return when their connections close.
 		return e.measureTasks(n, func() error { return <-ended }, func() error { return pub.writeRepeated(line, n) })
 	}
 }
 
-// manySubjects measures subject matching. It publishes to random subjects that match the wildcard subscriptions of one
+// manySubjectsWorkload measures subject matching. It publishes to random subjects that match the wildcard subscriptions of one
 // connection.
-func manySubjects(limit int) workloadFunc {
+func manySubjectsWorkload(limit int) workloadFunc {
 	const (
 		chunks   = 64
 		perChunk = 1024    // messages
@@ -156,7 +157,7 @@ func manySubjects(limit int) workloadFunc {
 			left.Add(int64(len(*chunk) + perChunk*len(" 100000")))
 		}
 		return e.measureTasks(writes*perChunk,
-			func() error { return sub.drain(left) },
+			func() error { return sub.discardBytes(left) },
 			func() error { return repeat(writes, func(i int) error { return pub.write(prepared[i%chunks]) }) })
 	}
 }

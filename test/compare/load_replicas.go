@@ -1,6 +1,6 @@
 package main
 
-// Workloads in which a cluster is idle, loses a server or gets one back.
+// Workloads in which a cluster creates streams, is idle or gets a server back.
 
 import (
 	"context"
@@ -14,8 +14,21 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// idleStreams creates n replicated streams and measures what they cost while nobody uses them.
-func idleStreams(e *benchEnv, n int) (metricValues, error) {
+// measureStreamCreation creates n replicated streams, one at a time.
+func measureStreamCreation(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
+	f, err := e.measureTasks(n, newWorkerTasks(1, n, func(_, i int) error {
+		_, err := js.CreateStream(e.ctx, jetstream.StreamConfig{Name: fmt.Sprint("R", i), Replicas: len(e.servers)})
+		return err
+	})...)
+	if err == nil {
+		f[creationTime] = 1000 / f[rate]
+		delete(f, rate)
+	}
+	return f, err
+}
+
+// measureIdleStreams creates n replicated streams and measures what they cost while nobody uses them.
+func measureIdleStreams(e *benchEnv, n int) (metricValues, error) {
 	window := time.Duration(n) * 10 * time.Millisecond
 	js, err := e.jetStream()
 	if err != nil {
@@ -36,7 +49,7 @@ func idleStreams(e *benchEnv, n int) (metricValues, error) {
 	if before.cpu > 0 {
 		f[idleCoreShare] = 100 * float64(e.usage().cpu-before.cpu) / float64(time.Since(began))
 	}
-	e.addMemory(f, memory, empty, 1<<20)
+	e.recordMemoryGrowth(f, memory, empty, 1<<20)
 	return f, err
 }
 
@@ -53,30 +66,6 @@ func (e *benchEnv) leaderAndFollowers(s jetstream.Stream) (leader *server, follo
 	return e.servers[i], slices.Concat(e.servers[:i], e.servers[i+1:]), nil
 }
 
-// failover kills the leader of a stream with n messages, and measures until a publish on another
-// server is acknowledged.
-func failover(e *benchEnv, n int) (metricValues, error) {
-	s, err := e.createFilledStream(jetstream.FileStorage, n)
-	if err != nil {
-		return nil, err
-	}
-	leader, followers, err := e.leaderAndFollowers(s)
-	if err != nil {
-		return nil, err
-	}
-	e.entryServer = followers[0]
-	js, err := e.jetStream()
-	if err != nil {
-		return nil, err
-	}
-	if err := leader.process.Kill(); err != nil {
-		return nil, err
-	}
-	began := time.Now()
-	err = e.publishUntilAcknowledged(js, nil)
-	return metricValues{failoverTime: milliseconds(time.Since(began))}, err
-}
-
 // publishUntilAcknowledged repeats a publish that is refused or lost, as happens during an election.
 func (e *benchEnv) publishUntilAcknowledged(js jetstream.JetStream, data []byte) error {
 	return retry(e.ctx, 5*time.Millisecond, func() error {
@@ -87,15 +76,15 @@ func (e *benchEnv) publishUntilAcknowledged(js jetstream.JetStream, data []byte)
 	})
 }
 
-// The message size and rate of the workload catchUp.
+// The message size and rate of the workload measureCatchUp.
 const (
 	catchUpBytes = 16 << 10 // size of one message
 	catchUpRate  = 500      // messages per second
 )
 
-// catchUp lets a follower miss n messages, and measures the latency of a steady publisher before the
+// measureCatchUp lets a follower miss n messages, and measures the latency of a steady publisher before the
 // follower returns and while it catches up.
-func catchUp(e *benchEnv, n int) (metricValues, error) {
+func measureCatchUp(e *benchEnv, n int) (metricValues, error) {
 	s, err := e.createFilledStream(jetstream.FileStorage, 0)
 	if err != nil {
 		return nil, err
@@ -114,7 +103,7 @@ func catchUp(e *benchEnv, n int) (metricValues, error) {
 		return nil, err
 	}
 	followers[0].stop()
-	if err := c.publishAll(n, 64, catchUpBytes); err != nil {
+	if err := c.publishToStream(n, 64, catchUpBytes); err != nil {
 		return nil, err
 	}
 	usual, err := e.publishSteadily(js, func(sent int) bool { return sent < min(n, 5*catchUpRate) })
@@ -161,17 +150,25 @@ func (e *benchEnv) restartAndAwaitCatchUp(s *server, n int) error {
 
 // storedMessages asks a server's monitoring how many messages its replicas have.
 func (s *server) storedMessages() (int, error) {
-	client := http.Client{Timeout: stallTimeout}
-	response, err := client.Get("http://" + s.monitorAddr + "/jsz")
-	if err != nil {
-		return 0, err
-	}
-	defer response.Body.Close()
 	var jsz struct {
 		Messages int `json:"messages"`
 	}
-	err = json.NewDecoder(response.Body).Decode(&jsz)
+	err := s.queryMonitor("/jsz", &jsz)
 	return jsz.Messages, err
+}
+
+// queryMonitor decodes the response of a monitoring endpoint into result.
+func (s *server) queryMonitor(path string, result any) error {
+	client := http.Client{Timeout: stallTimeout}
+	response, err := client.Get("http://" + s.monitorAddr + path)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s on %s: %s", path, s.name, response.Status)
+	}
+	return json.NewDecoder(response.Body).Decode(result)
 }
 
 // publishSteadily publishes at a fixed rate, at least once and until more returns false. It returns each message's

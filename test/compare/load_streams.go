@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// streamPublish publishes to a stream over a raw connection.
-func streamPublish(storage jetstream.StorageType, outstanding, size int) workloadFunc {
+// streamPublishWorkload publishes to a stream over a raw connection.
+func streamPublishWorkload(storage jetstream.StorageType, outstanding, size int) workloadFunc {
 	return func(e *benchEnv, n int) (metricValues, error) {
 		if _, err := e.createFilledStream(storage, 0); err != nil {
 			return nil, err
@@ -21,12 +21,12 @@ func streamPublish(storage jetstream.StorageType, outstanding, size int) workloa
 		if err != nil {
 			return nil, err
 		}
-		return e.measureTasks(n, func() error { return c.publishAll(n, outstanding, size) })
+		return e.measureTasks(n, func() error { return c.publishToStream(n, outstanding, size) })
 	}
 }
 
-// streamFetch reads a stream in batches, and acknowledges each message.
-func streamFetch(e *benchEnv, n int) (metricValues, error) {
+// measureStreamFetch reads a stream in batches, and acknowledges each message.
+func measureStreamFetch(e *benchEnv, n int) (metricValues, error) {
 	const batch = 500
 	s, err := e.createFilledStream(jetstream.FileStorage, n)
 	if err != nil {
@@ -65,8 +65,8 @@ func fetch(c jetstream.Consumer, n int, handle func(jetstream.Msg) error) error 
 	return nil
 }
 
-// streamReplay reads a whole stream with an ordered consumer.
-func streamReplay(e *benchEnv, n int) (metricValues, error) {
+// measureStreamReplay reads a whole stream with an ordered consumer.
+func measureStreamReplay(e *benchEnv, n int) (metricValues, error) {
 	s, err := e.createFilledStream(jetstream.FileStorage, n)
 	if err != nil {
 		return nil, err
@@ -86,16 +86,16 @@ func streamReplay(e *benchEnv, n int) (metricValues, error) {
 	})
 }
 
-// streamFiltered reads single subjects of a stream. A server that scans the whole stream for them is
+// measureFilteredReads reads single subjects of a stream. A server that scans the whole stream for them is
 // slower by orders of magnitude.
-func streamFiltered(e *benchEnv, n int) (metricValues, error) {
+func measureFilteredReads(e *benchEnv, n int) (metricValues, error) {
 	const consumers = 20
 	each := max(1, n/streamSubjects)
 	s, err := e.createFilledStream(jetstream.FileStorage, each*streamSubjects)
 	if err != nil {
 		return nil, err
 	}
-	return e.measureTasks(consumers*each, workers(1, consumers, func(_, i int) error {
+	return e.measureTasks(consumers*each, newWorkerTasks(1, consumers, func(_, i int) error {
 		filter := fmt.Sprint(streamPrefix, i*streamSubjects/consumers)
 		c, err := s.OrderedConsumer(e.ctx, jetstream.OrderedConsumerConfig{FilterSubjects: []string{filter}})
 		if err != nil {
@@ -105,8 +105,8 @@ func streamFiltered(e *benchEnv, n int) (metricValues, error) {
 	})...)
 }
 
-// streamRestart measures from stopping a server until it serves its stream's last message again.
-func streamRestart(e *benchEnv, n int) (metricValues, error) {
+// measureStreamRestart measures the time from stopping a server until the restarted server serves the stream's last message.
+func measureStreamRestart(e *benchEnv, n int) (metricValues, error) {
 	if _, err := e.createFilledStream(jetstream.FileStorage, n); err != nil {
 		return nil, err
 	}
@@ -131,6 +131,6 @@ func streamRestart(e *benchEnv, n int) (metricValues, error) {
 		return err
 	})
 	f := metricValues{startTime: milliseconds(time.Since(began))}
-	e.addMemory(f, memory, resourceUsage{}, 1<<20)
+	e.recordMemoryGrowth(f, memory, resourceUsage{}, 1<<20)
 	return f, err
 }

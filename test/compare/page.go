@@ -3,38 +3,57 @@ package main
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 )
 
-// These markers enclose the part of the results page that the program rewrites. That part has two tables: the figures,
-// and the runs that produced them. The existing rows determine which workloads are shown, in which order and under
-// which titles. To add a workload, write a row with its name and empty cells.
+// These markers enclose the part of the results page that the program rewrites: a table, and a caption that describes the run.
+// The existing rows determine which workloads are shown, in which order and under which titles. To add a workload, write a
+// row with its name and empty cells.
 const (
 	beginMarker = "<!-- begin: make bench-compare -->\n"
 	endMarker   = "<!-- end: make bench-compare -->\n"
 
-	figuresHeader = "| | workload | rate | processor time per message | run |\n|---|---|---|---|---|\n"
-	runsHeader    = "| run | date | servers | medians of | machine |\n|---|---|---|---|---|\n"
-	pageColumns   = 5
+	tableHeader = "| | workload | midge | `nats-server` | ratio | CPU ratio | limit | share of limit | nats.go CPU |\n" +
+		"|---|---|--:|--:|--:|--:|--:|--:|--:|\n"
+	pageColumns   = 2 + figureColumns
+	captionPrefix = "Measured on "
 )
 
-// resultsPage is a Markdown file with a table of performance ratios.
+// The columns that follow a row's title and workload.
+const (
+	ownColumn = iota
+	referenceColumn
+	ratioColumn
+	cpuRatioColumn
+	limitColumn
+	shareColumn
+	clientCPUColumn
+	figureColumns
+)
+
+// headlines lists the metrics that a row can show. It shows the first that its workload measures.
+var headlines = []struct {
+	metric metric
+	unit   string
+}{{rate, "/s"}, {creationTime, " ms"}, {failoverTime, " ms"}, {latency50, " µs"}, {memory, " MB"}}
+
+// quotedRatio matches a ratio that another page quotes from the table, such as "<!-- ratio req-1 -->1.6".
+var quotedRatio = regexp.MustCompile(`(<!-- ratio (\S+) -->)(?:\d+(?:\.\d+)?)?`)
+
+// resultsPage is a Markdown file with a table of results.
 type resultsPage struct {
 	before, after string // the text around the markers
 	rows          []pageRow
+	caption       string // whole lines, starting with captionPrefix
 }
 
 // pageRow is a row of figures, or a heading if it has no workload.
 type pageRow struct {
 	title, workload string
-	rate, cpu       string
-	run             pageRun // zero if the row was never measured
+	figures         [figureColumns]string
 }
-
-// pageRun records the date, the versions and the machine of a measurement.
-type pageRun struct{ date, servers, method, machine string }
 
 func readPage(file string) (*resultsPage, error) {
 	text, err := os.ReadFile(file)
@@ -51,34 +70,21 @@ func readPage(file string) (*resultsPage, error) {
 // parsePage parses a results page. It rejects unknown text between the markers, because a rewrite would lose it.
 func parsePage(text string) (*resultsPage, error) {
 	before, rest, _ := strings.Cut(text, beginMarker)
-	tables, after, ok := strings.Cut(rest, endMarker)
+	generated, after, ok := strings.Cut(rest, endMarker)
 	if !ok {
 		return nil, fmt.Errorf("want a line %s, and later %s", strings.TrimSpace(beginMarker), strings.TrimSpace(endMarker))
 	}
-	figureTable, runTable, _ := strings.Cut(tables, runsHeader)
-	runRows, err := splitRows(runTable)
+	table, caption, _ := strings.Cut(generated, "\n"+captionPrefix)
+	caption, remainder, _ := strings.Cut(caption, "\n\n")
+	rows, err := splitRows(strings.Replace(table, tableHeader, "", 1) + remainder)
 	if err != nil {
 		return nil, err
 	}
-	runs := map[string]pageRun{"": {}}
-	for _, cells := range runRows {
-		if _, taken := runs[cells[0]]; taken {
-			return nil, fmt.Errorf("run %q needs a number of its own", cells[0])
-		}
-		runs[cells[0]] = pageRun{cells[1], cells[2], cells[3], cells[4]}
-	}
-	figureRows, err := splitRows(strings.Replace(figureTable, figuresHeader, "", 1))
-	if err != nil {
-		return nil, err
-	}
-	p := &resultsPage{before: before, after: after}
-	for _, cells := range figureRows {
-		row := pageRow{title: cells[0], workload: strings.Trim(cells[1], "`"), rate: cells[2], cpu: cells[3]}
+	p := &resultsPage{before: before, after: after, caption: captionPrefix + caption + "\n"}
+	for _, cells := range rows {
+		row := pageRow{cells[0], strings.Trim(cells[1], "`"), [figureColumns]string(cells[2:])}
 		if row.workload != "" && !slices.ContainsFunc(workloads, func(w workload) bool { return w.name == row.workload }) {
 			return nil, fmt.Errorf("there is no workload %q", row.workload)
-		}
-		if row.run, ok = runs[cells[4]]; !ok {
-			return nil, fmt.Errorf("the run %q of %s is not described", cells[4], row.workload)
 		}
 		p.rows = append(p.rows, row)
 	}
@@ -108,15 +114,44 @@ func (p *resultsPage) has(workload string) bool {
 	return slices.ContainsFunc(p.rows, func(r pageRow) bool { return r.workload == workload })
 }
 
-// set replaces the ratios of a workload, and reports whether the page lists that workload. A ratio of 0 clears its
-// cell, so that no figure of an earlier run remains.
-func (p *resultsPage) set(workload string, rate, cpu float64, run pageRun) bool {
-	for i := range p.rows {
-		if r := &p.rows[i]; r.workload == workload {
-			r.rate, r.cpu, r.run = formatFactor(rate), formatFactor(cpu), run
+// formatFigures returns the cells of a workload's row. A cell is empty if its figure was not measured.
+func formatFigures(r metricsByBinary, own, reference string) [figureColumns]string {
+	format := func(binary string, f metric, unit string) string {
+		if v, ok := r.median(binary, f); ok {
+			return formatValue(v) + unit
+		}
+		return ""
+	}
+	for _, h := range headlines {
+		if _, ok := r.median(own, h.metric); ok {
+			return [...]string{
+				ownColumn:       format(own, h.metric, h.unit),
+				referenceColumn: format(reference, h.metric, h.unit),
+				ratioColumn:     formatFactor(r.ratioToBaseline(own, reference, h.metric)),
+				cpuRatioColumn:  formatFactor(r.ratioToBaseline(own, reference, cpu)),
+				limitColumn:     format(limitName, h.metric, h.unit),
+				shareColumn:     formatShare(r.ratioToBaseline(own, limitName, h.metric)),
+				clientCPUColumn: format(own, clientCPU, " µs"),
+			}
 		}
 	}
-	return p.has(workload)
+	return [figureColumns]string{}
+}
+
+// updateQuotedRatios replaces each quotedRatio in a text with the table's.
+func (p *resultsPage) updateQuotedRatios(text string) (updated string, err error) {
+	updated = quotedRatio.ReplaceAllStringFunc(text, func(quote string) string {
+		match := quotedRatio.FindStringSubmatch(quote)
+		marker, workload := match[1], match[2]
+		for _, row := range p.rows {
+			if row.workload == workload && row.figures[ratioColumn] != "" {
+				return marker + row.figures[ratioColumn]
+			}
+		}
+		err = fmt.Errorf("the table has no ratio for %q", workload)
+		return quote
+	})
+	return updated, err
 }
 
 // formatFactor formats a ratio with two significant digits. A third would be noise.
@@ -132,30 +167,23 @@ func formatFactor(x float64) string {
 	return fmt.Sprintf("%.0f", x)
 }
 
-// String returns the whole page. Runs are numbered in the order of the rows, and those that no row
-// refers to are left out.
+// String returns the whole page.
 func (p *resultsPage) String() string {
-	var figureTable, runTable strings.Builder
-	numbers := map[pageRun]string{{}: ""}
+	var table strings.Builder
 	for _, r := range p.rows {
-		if _, ok := numbers[r.run]; !ok {
-			number := strconv.Itoa(len(numbers))
-			numbers[r.run] = number
-			writeRow(&runTable, number, r.run.date, r.run.servers, r.run.method, r.run.machine)
-		}
 		if r.workload != "" {
 			r.workload = "`" + r.workload + "`"
 		}
-		writeRow(&figureTable, r.title, r.workload, r.rate, r.cpu, numbers[r.run])
+		writeRow(&table, append([]string{r.title, r.workload}, r.figures[:]...)...)
 	}
-	return p.before + beginMarker + "\n" + figuresHeader + figureTable.String() + "\n" + runsHeader + runTable.String() + "\n" + endMarker + p.after
+	return p.before + beginMarker + "\n" + tableHeader + table.String() + "\n" + p.caption + "\n" + endMarker + p.after
 }
 
 func writeRow(b *strings.Builder, cells ...string) {
 	for _, cell := range cells {
 		b.WriteString("| ")
 		if cell != "" {
-			b.WriteString(strings.ReplaceAll(cell, "|", "/") + " ")
+			b.WriteString(cell + " ")
 		}
 	}
 	b.WriteString("|\n")

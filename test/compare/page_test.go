@@ -13,18 +13,12 @@ var samplePage = markdown(`# Before
 
 <!-- begin: make bench-compare -->
 
-| | workload | rate | processor time per message | run |
-|---|---|---|---|---|
-| to one subscriber | 'p1s1-128' | 4 | 6 | 1 |
-| **a heading** | | | | |
-| over TLS | 'tls-128' | 1.5 | 2.5 | 2 |
-| requests | 'req-1' | 1.6 | 2.0 | 2 |
-| never measured | 'kv-put' | | | |
+` + tableHeader + `| to one subscriber | 'p1s1-128' | 4/s | 1/s | 444 | 6.0 | 8/s | 50% | 1 µs |
+| **a heading** | | | | | | | | |
+| never measured | 'kv-put' | | | | | | | |
 
-| run | date | servers | medians of | machine |
-|---|---|---|---|---|
-| 1 | 2020-01-01 | a against b | rounds 5 | small |
-| 2 | 2020-01-02 | c against b | rounds 3 | large |
+Measured on 2020-01-01: a against b,
+on a small machine.
 
 <!-- end: make bench-compare -->
 
@@ -34,22 +28,37 @@ var samplePage = markdown(`# Before
 // markdown turns the quotes of a raw string into backquotes.
 func markdown(s string) string { return strings.ReplaceAll(s, "'", "`") }
 
-func TestPartialRunKeepsOtherRows(t *testing.T) {
-	p, err := parsePage(samplePage)
+func TestRowShowsHeadlineFigure(t *testing.T) {
+	for want, r := range map[string]metricsByBinary{
+		"300/s|100/s|3.0|2.0|1200/s|25%|7 µs": {
+			"a": {{rate: 300, cpu: 1, clientCPU: 7, memory: 1}}, "b": {{rate: 100, cpu: 2, clientCPU: 9}}, limitName: {{rate: 1200}},
+		},
+		"40 µs|20 µs|0.50||10 µs|25%|": {"a": {{latency50: 40, memory: 1}}, "b": {{latency50: 20}}, limitName: {{latency50: 10}}},
+		"10 MB|15 MB|1.5||||":          {"a": {{memory: 10}}, "b": {{memory: 15}}},
+		"||||||":                       nil,
+	} {
+		if got := formatFigures(r, "a", "b"); strings.Join(got[:], "|") != want {
+			t.Errorf("got %q, want %s", got, want)
+		}
+	}
+}
+
+func TestReadmeQuotesTheTable(t *testing.T) {
+	p, err := readPage(performancePage)
 	if err != nil {
 		t.Fatal(err)
 	}
-	run := pageRun{"2021-03-04", "d against e", "rounds 1", "odd|name"}
-	if !p.set("p1s1-128", 27.4, 0.876, run) || !p.set("req-1", 1.25001, 0, run) || p.set("pub-16", 1, 1, run) {
-		t.Error("set is wrong about which rows there are")
+	text, err := os.ReadFile("../../README.md")
+	if err != nil || !quotedRatio.Match(text) {
+		t.Fatalf("the README quotes no ratio: %v", err)
 	}
-	want := strings.NewReplacer(
-		"| 4 | 6 | 1 |", "| 27 | 0.88 | 1 |",
-		"| 1.6 | 2.0 | 2 |", "| 1.3 | | 1 |",
-		"| 1 | 2020-01-01 | a against b | rounds 5 | small |", "| 1 | 2021-03-04 | d against e | rounds 1 | odd/name |",
-	).Replace(samplePage)
-	if got := p.String(); got != want {
-		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	for _, quote := range quotedRatio.FindAllString(string(text), -1) {
+		if want, err := p.updateQuotedRatios(quote); err != nil || quote != want {
+			t.Errorf("the README has %s, want %s: %v", quote, want, err)
+		}
+	}
+	if _, err := p.updateQuotedRatios("<!-- ratio unknown -->2"); err == nil {
+		t.Error("a ratio that is not in the table was accepted")
 	}
 }
 
@@ -58,10 +67,8 @@ func TestBrokenPageIsRefused(t *testing.T) {
 		{beginMarker, "", "want a line"},
 		{endMarker, "", "want a line"},
 		{endMarker, "A remark.\n" + endMarker, "not a row"},
-		{"| 4 | 6 | 1 |", "| 4 | 1 |", "not a row"},
-		{"| 4 | 6 | 1 |", "| 4 | 6 | 7 |", "not described"},
-		{"| 2 | 2020", "| 1 | 2020", "number of its own"},
-		{"req-1", "req-2", "no workload"},
+		{"| 444 |", "|", "not a row"},
+		{"kv-put", "kv-putt", "no workload"},
 	} {
 		if _, err := parsePage(strings.Replace(samplePage, c.old, c.new, 1)); err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("with %q for %q: %v, want %q", c.new, c.old, err, c.says)
@@ -80,7 +87,7 @@ func TestPerformancePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p.String() != string(text) {
-		t.Errorf("a run that measures nothing would change the page to:\n%s", p)
+		t.Errorf("a run would write the same figures as:\n%s", p)
 	}
 	commands := regexp.MustCompile(`(?:RUN=|-run )'([^']+)'`).FindAllStringSubmatch(string(text), -1)
 	if len(commands) == 0 {

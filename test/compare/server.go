@@ -31,12 +31,13 @@ type server struct {
 	startupDuration time.Duration // from exec to the first PONG
 }
 
-// resourceUsage are the CPU time and memory that processes have used. They are zero if the operating system does not
-// report them.
+// resourceUsage holds the CPU time and memory that processes have used. The fields are zero if the operating system does
+// not report them.
 type resourceUsage struct {
-	cpu         time.Duration // user and system time
-	kernelCPU   time.Duration // system time, in steps of 10 ms
-	memoryBytes int64         // resident set size
+	cpu            time.Duration // user and system time
+	kernelCPU      time.Duration // system time, in steps of 10 ms
+	memoryBytes    int64         // resident set size
+	anonymousBytes int64         // the part of memoryBytes that no file backs
 }
 
 // addServer starts a server with the given configuration and a free client port.

@@ -67,10 +67,10 @@ func jetStreamCluster(sync syncInterval) topology {
 	}
 }
 
-// linkedPair returns a topology of two linked servers with the configurations in and out. Publishers connect to the
+// twoLinkedServers returns a topology of two linked servers with the configurations in and out. Publishers connect to the
 // first server and subscribers to the second, which starts first. In the configurations, $IN and $OUT stand for the
 // link addresses of the two servers.
-func linkedPair(in, out string) topology {
+func twoLinkedServers(in, out string) topology {
 	return func(e *benchEnv) error {
 		addrs, err := freeAddrs(2)
 		if err != nil {
@@ -88,9 +88,9 @@ func linkedPair(in, out string) topology {
 const bothGateways = "gateways: [{name: GA, url: nats://$IN}, {name: GB, url: nats://$OUT}]"
 
 var (
-	route    = linkedPair("cluster { name: C, listen: $IN, routes: [nats://$OUT] }", "cluster { name: C, listen: $OUT }")
-	gateway  = linkedPair("gateway { name: GA, listen: $IN, "+bothGateways+" }", "gateway { name: GB, listen: $OUT, "+bothGateways+" }")
-	leafnode = linkedPair("leafnodes { remotes: [{url: nats://$OUT}] }", "leafnodes { listen: $OUT }")
+	route    = twoLinkedServers("cluster { name: C, listen: $IN, routes: [nats://$OUT] }", "cluster { name: C, listen: $OUT }")
+	gateway  = twoLinkedServers("gateway { name: GA, listen: $IN, "+bothGateways+" }", "gateway { name: GB, listen: $OUT, "+bothGateways+" }")
+	leafnode = twoLinkedServers("leafnodes { remotes: [{url: nats://$OUT}] }", "leafnodes { listen: $OUT }")
 )
 
 // tlsAndWebSocketServer is one server that offers TLS beside plain connections, and WebSocket.

@@ -19,7 +19,7 @@ import (
 // smallBufferBytes is the receive buffer of a client that is to be a slow consumer.
 const smallBufferBytes = 4096
 
-// connSpec is a connection of a scenario.
+// connSpec describes a client connection in scenario.json.
 type connSpec struct {
 	ID       string  `json:"id"`
 	Server   string  `json:"server"`
@@ -53,8 +53,8 @@ type serverInfo struct {
 	LameDuck   bool   `json:"ldm"`
 }
 
-// client speaks the protocol itself, not through a library: scenarios need exact
-// header bytes, every -ERR and INFO, and no reconnects.
+// client is a minimal NATS client. A client library would not do, because scenarios must control the exact header bytes,
+// see every -ERR and INFO, and never reconnect.
 type client struct {
 	// Immutable after dial.
 	spec   connSpec
@@ -266,7 +266,7 @@ func (c *client) flush() error {
 func (c *client) close() error {
 	defer c.abort()
 	c.markClosing()
-	if half, ok := c.conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil && !closedInTime(c.ended) {
+	if half, ok := c.conn.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil && !closesBeforeTimeout(c.ended) {
 		return fmt.Errorf("connection %s: the server keeps it open", c.spec.ID)
 	}
 	return nil

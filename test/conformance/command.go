@@ -46,7 +46,7 @@ func (r *scenarioRun) runCommand(spec cliSpec) any {
 	pid := p.cmd.Process.Pid
 	shown := make(map[string]any)
 	if spec.Until != "" {
-		ready := regexp.MustCompile(r.expand(spec.Until))
+		ready := regexp.MustCompile(r.expandTemplate(spec.Until))
 		r.await(func() error {
 			if output := readText(stdout) + readText(stderr); p.running() && !ready.MatchString(output) {
 				return fmt.Errorf("the output does not match %q:\n%s", ready, output)
@@ -58,12 +58,12 @@ func (r *scenarioRun) runCommand(spec cliSpec) any {
 			shown["was"] = "ready"
 			r.awaitFiles(spec.Files)
 		}
-	} else if !closedInTime(p.ended) {
+	} else if !closesBeforeTimeout(p.ended) {
 		r.fatalf("still running:\n%s%s", readText(stdout), readText(stderr))
 	}
-	r.describeFiles(shown, "files", spec.Files, pid)
+	r.addMatchingFiles(shown, "files", spec.Files, pid)
 	shown["exit"] = r.stop(p, endSignals[cmp.Or(spec.End, "term")])
-	r.describeFiles(shown, "after", spec.After, pid)
+	r.addMatchingFiles(shown, "after", spec.After, pid)
 	for key, file := range map[string]string{"stdout": stdout, "stderr": stderr} {
 		if lines := r.outputLines(spec, readText(file), pid); len(lines) > 0 {
 			shown[key] = lines
@@ -84,7 +84,7 @@ func (r *scenarioRun) awaitFiles(patterns []string) {
 	}
 }
 
-func (r *scenarioRun) describeFiles(shown map[string]any, key string, patterns []string, pid int) {
+func (r *scenarioRun) addMatchingFiles(shown map[string]any, key string, patterns []string, pid int) {
 	files := make(map[string]any)
 	for _, pattern := range patterns {
 		files[pattern] = r.matchingFiles(fileSpec{Path: pattern}, pid)
@@ -112,13 +112,13 @@ func (r *scenarioRun) outputLines(spec cliSpec, output string, pid int) []string
 }
 
 func (r *scenarioRun) glob(pattern string) []string {
-	names, err := filepath.Glob(r.path(r.expand(pattern)))
+	names, err := filepath.Glob(r.path(r.expandTemplate(pattern)))
 	r.check(err)
 	return names
 }
 
-// matchingFiles returns the files that match a pattern, for an outcome. pid is the process that wrote them, unless a
-// server did.
+// matchingFiles returns the normalized names and contents of the files that match spec.Path. If a command rather than a
+// server wrote the files, pid is that command's process id.
 func (r *scenarioRun) matchingFiles(spec fileSpec, pid int) any {
 	var files []any
 	for _, name := range r.glob(spec.Path) {
@@ -127,7 +127,7 @@ func (r *scenarioRun) matchingFiles(spec fileSpec, pid int) any {
 			return "unreadable"
 		}
 		file := map[string]any{"name": r.normalizeText(filepath.Base(name))}
-		if v, err := decode([]byte(r.normalizeText(string(text)))); err == nil && isStructured(text) {
+		if v, err := decode([]byte(r.normalizeText(string(text)))); err == nil && looksLikeObjectOrArray(text) {
 			if len(spec.Pick) > 0 {
 				v = selectPaths(v, spec.Pick)
 			}
@@ -146,8 +146,8 @@ func (r *scenarioRun) matchingFiles(spec fileSpec, pid int) any {
 	return files
 }
 
-// newLogLines returns the lines that a server has logged since the last log step.
-func (r *scenarioRun) newLogLines(spec logSpec) any {
+// readNewLogLines returns the lines that a server has logged since the last log step.
+func (r *scenarioRun) readNewLogLines(spec logSpec) any {
 	if len(spec.Match) == 0 {
 		spec.Match = []string{`Reload|reload`, `\[ERR\]`, `\[FTL\]`}
 	}
@@ -192,21 +192,21 @@ func (r *scenarioRun) matchingLines(text string, match []string, pid int) (match
 	return matchingLines
 }
 
-// normalizeText replaces the run's directory, ports, digests, server ids and the name of
-// the program.
+// normalizeText replaces the parts of text that vary between runs with placeholders: the working directory, ports,
+// digests, server ids and the program name.
 func (r *scenarioRun) normalizeText(text string) string {
 	text = strings.NewReplacer(r.dir+"/", "", r.dir, ".", r.programs.main, "<bin>").Replace(text)
 	text = connLabel.ReplaceAllString(text, "<conn>")
 	text = portsFileName.ReplaceAllString(text, "<bin>_<pid>.ports")
-	text = localAddress.ReplaceAllStringFunc(text, r.addressName)
+	text = localAddress.ReplaceAllStringFunc(text, r.normalizeAddress)
 	text = configDigest.ReplaceAllString(text, "<digest>")
 	text = serverID.ReplaceAllString(text, "<server id>")
 	program := regexp.MustCompile(`\b(` + regexp.QuoteMeta(filepath.Base(r.programs.main)) + `|midge|nats-server)\b`)
 	return program.ReplaceAllString(text, "<bin>")
 }
 
-// addressName replaces the port in an address with the name of its server and listener.
-func (r *scenarioRun) addressName(address string) string {
+// normalizeAddress replaces the port in an address with the name of its server and listener.
+func (r *scenarioRun) normalizeAddress(address string) string {
 	host, port, _ := strings.Cut(address, ":")
 	for _, variables := range r.variables {
 		for _, listener := range listeners {

@@ -10,7 +10,7 @@ const contextLines = 3
 
 // lineDiff returns a diff. Lines that are only in want begin with "-", and lines that are only in got with "+".
 func lineDiff(want, got string) string {
-	lines := markLines(strings.Split(want, "\n"), strings.Split(got, "\n"))
+	lines := markChangedLines(strings.Split(want, "\n"), strings.Split(got, "\n"))
 	var shown []string
 	for i, line := range lines {
 		near := lines[max(0, i-contextLines):min(len(lines), i+contextLines+1)]
@@ -24,8 +24,9 @@ func lineDiff(want, got string) string {
 	return strings.Join(shown, "\n")
 }
 
-// markLines merges two texts along their longest common subsequence.
-func markLines(a, b []string) (lines []string) {
+// markChangedLines returns a line diff of a and b. Lines only in a are prefixed with "-", lines only in b with "+", and common
+// lines with spaces.
+func markChangedLines(a, b []string) (lines []string) {
 	common := make([][]int, len(a)+1) // common[i][j] is the LCS length of a[i:] and b[j:]
 	for i := range common {
 		common[i] = make([]int, len(b)+1)

@@ -39,7 +39,7 @@ func renumberHops(traces []*trace) map[string]string {
 			t.adjustMessageSize(len(t.renumberedHop) - len(t.hop))
 		}
 		// Sort the events again, because their order depends on the hop ids.
-		sortRuns(t.events(), func(event any) string {
+		sortAdjacentWithSameKey(t.events(), func(event any) string {
 			if asObject(event)["hop"] == nil {
 				return ""
 			}

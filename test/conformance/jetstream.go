@@ -37,7 +37,7 @@ var errorPaths = []string{"error.code", "error.err_code", "error.description"}
 // effects is retried only if it had no responders, or if the step has an "until" condition.
 func (r *scenarioRun) requestJetStream(spec jsSpec, until condition, onlyReads bool) any {
 	c := r.conn(spec.Conn)
-	subject, body := r.expand(cmp.Or(spec.Prefix, apiPrefix)+"."+spec.API), r.expand(string(spec.Body))
+	subject, body := r.expandTemplate(cmp.Or(spec.Prefix, apiPrefix)+"."+spec.API), r.expandTemplate(string(spec.Body))
 	limit := waitTimeout
 	if onlyReads {
 		limit = retryInterval
@@ -50,7 +50,7 @@ func (r *scenarioRun) requestJetStream(spec jsSpec, until condition, onlyReads b
 			return nil, err
 		}
 		response, err := decode(data)
-		return r.normalizer.withRoles(response), err
+		return r.normalizer.replaceServersWithRoles(response), err
 	}), slices.Concat(errorPaths, spec.Pick))
 }
 

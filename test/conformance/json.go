@@ -28,7 +28,7 @@ func canonicalJSON(v any) string {
 	return strings.TrimSpace(text.String())
 }
 
-// roundTripJSON returns v as it would be read from a file.
+// roundTripJSON encodes v as JSON and decodes it again, so that it has the same Go types as a value read from a file.
 func roundTripJSON(v any) any {
 	decoded, err := decode([]byte(canonicalJSON(v)))
 	if err != nil {
@@ -40,8 +40,10 @@ func roundTripJSON(v any) any {
 // equal reports whether two values are the same in JSON.
 func equal(a, b any) bool { return canonicalJSON(roundTripJSON(a)) == canonicalJSON(roundTripJSON(b)) }
 
-// isStructured reports whether a text starts as an object or an array does.
-func isStructured(text []byte) bool { return len(text) > 0 && (text[0] == '{' || text[0] == '[') }
+// looksLikeObjectOrArray reports whether text begins like a JSON object or array.
+func looksLikeObjectOrArray(text []byte) bool {
+	return len(text) > 0 && (text[0] == '{' || text[0] == '[')
+}
 
 // asObject, asList and asString return the zero value for any other type.
 func asObject(v any) map[string]any { object, _ := v.(map[string]any); return object }
@@ -81,8 +83,8 @@ func sortValues(list []any) {
 	slices.SortStableFunc(list, func(a, b any) int { return cmp.Compare(canonicalJSON(a), canonicalJSON(b)) })
 }
 
-// sortRuns sorts each run of adjacent elements that have the same non-empty key.
-func sortRuns(list []any, key func(any) string) {
+// sortAdjacentWithSameKey sorts each run of adjacent elements that have the same non-empty key.
+func sortAdjacentWithSameKey(list []any, key func(any) string) {
 	for len(list) > 0 {
 		n := 1
 		for first := key(list[0]); first != "" && n < len(list) && key(list[n]) == first; {

@@ -58,8 +58,8 @@ func sign(seed, text string) ([]byte, error) {
 	return pair.Sign([]byte(text))
 }
 
-// token returns the named JWT, and signs it at its first use. Times in its claims are relative to that moment.
-func (r *scenarioRun) token(name string) string {
+// signedJWT returns the named JWT, and signs it at its first use. Times in its claims are relative to that moment.
+func (r *scenarioRun) signedJWT(name string) string {
 	if token, ok := r.tokens[name]; ok {
 		return token
 	}
@@ -93,7 +93,7 @@ func (r *scenarioRun) token(name string) string {
 func (r *scenarioRun) natsClaims(spec jwtSpec) map[string]any {
 	claims := map[string]any{"type": spec.Type, "version": 2}
 	if len(spec.NATS) > 0 {
-		r.check(json.Unmarshal([]byte(r.expand(string(spec.NATS))), &claims))
+		r.check(json.Unmarshal([]byte(r.expandTemplate(string(spec.NATS))), &claims))
 	}
 	limits := map[string]any{"subs": -1, "data": -1, "payload": -1}
 	switch {

@@ -14,7 +14,7 @@ import (
 // replyID is the subscription id under which an outcome lists the responses to a request.
 const replyID = "(reply)"
 
-// subSpec is a subscription of a scenario.
+// subSpec describes a subscription in scenario.json.
 type subSpec struct {
 	ID             string      `json:"id"`
 	Conn           string      `json:"conn"`
@@ -61,7 +61,7 @@ type subscription struct {
 // connect opens a connection of the scenario.
 func (r *scenarioRun) connect(spec connSpec) error {
 	for _, field := range []*string{&spec.User, &spec.Pass, &spec.Token, &spec.JWT, &spec.Seed, &spec.NKey} {
-		*field = r.expand(*field)
+		*field = r.expandTemplate(*field)
 	}
 	c, err := r.dial(spec, r.inbox.add)
 	if err != nil {
@@ -74,7 +74,7 @@ func (r *scenarioRun) connect(spec connSpec) error {
 	info := c.serverInfo()
 	r.normalizer.clients[clientKey{info.ServerName, info.ClientID}] = spec.ID
 	if spec.Raw {
-		c.send(r.expandFor(spec.Send, c))
+		c.send(r.expandTemplateFor(spec.Send, c))
 	} else {
 		r.logins[spec.loginName()] = spec
 	}
@@ -103,13 +103,13 @@ func (r *scenarioRun) refusalReason(err error) string {
 
 func (r *scenarioRun) subscribe(spec subSpec) {
 	c := r.conn(spec.Conn)
-	sid := c.subscribe(r.expand(spec.Subject), spec.Queue, spec.Max, func(m *message) {
+	sid := c.subscribe(r.expandTemplate(spec.Subject), spec.Queue, spec.Max, func(m *message) {
 		if strings.Contains(m.subject, probeToken) {
 			return
 		}
 		// Respond before recording the message, so that the flush at the end of the step also covers the response.
 		if spec.Respond != nil && m.reply != "" {
-			c.send(spec.responses(m))
+			c.send(spec.responseOps(m))
 		}
 		r.inbox.add(event{kind: kindMessage, source: spec.ID, message: m, trace: spec.Trace, pick: spec.Pick})
 	})
@@ -117,8 +117,8 @@ func (r *scenarioRun) subscribe(spec subSpec) {
 	r.check(c.flush())
 }
 
-// responses returns the operations with which a subscription responds to m.
-func (spec subSpec) responses(m *message) string {
+// responseOps returns the operations with which a subscription responds to m.
+func (spec subSpec) responseOps(m *message) string {
 	data := *spec.Respond
 	if data == "$echo" {
 		data = string(m.data)
@@ -135,7 +135,7 @@ func (r *scenarioRun) unsubscribe(spec unsubSpec) {
 }
 
 func (r *scenarioRun) publish(spec pubSpec) {
-	subject, reply, data := r.expand(spec.Subject), r.expand(spec.Reply), r.expand(spec.Data)
+	subject, reply, data := r.expandTemplate(spec.Subject), r.expandTemplate(spec.Reply), r.expandTemplate(spec.Data)
 	if spec.Size > 0 {
 		data = strings.Repeat("x", spec.Size)
 	}
@@ -151,8 +151,8 @@ func (r *scenarioRun) publish(spec pubSpec) {
 	r.conn(spec.Conn).send(ops.String())
 }
 
-// request publishes with a reply subject of its own. The subscription stays, so
-// that a late response is seen.
+// request publishes a message with a unique reply subject. The reply subscription stays open, so that late responses are
+// recorded too.
 func (r *scenarioRun) request(spec pubSpec) {
 	spec.Reply = r.newReplySubject()
 	r.subscribe(subSpec{ID: replyID, Conn: spec.Conn, Subject: spec.Reply, Pick: spec.Pick})
@@ -164,7 +164,7 @@ func (r *scenarioRun) forgetLastRequest() {
 	sub := r.subs[replyID]
 	sub.client.unsubscribe(sub.sid)
 	r.check(sub.client.flush())
-	r.inbox.drop(replyID)
+	r.inbox.dropEventsFrom(replyID)
 }
 
 // newReplySubject returns a unique reply subject. All have the same length, because recorded message sizes include it.
@@ -175,7 +175,7 @@ func (r *scenarioRun) newReplySubject() string {
 
 func (r *scenarioRun) sendRaw(spec rawSpec) {
 	c := r.conn(spec.Conn)
-	c.sendInChunks(r.expandFor(spec.Send, c), spec.Chunk)
+	c.sendInChunks(r.expandTemplateFor(spec.Send, c), spec.Chunk)
 }
 
 // flushAll makes PING round trips on all connections. Afterwards each server has read its clients' input, and the

@@ -73,13 +73,13 @@ func (r *scenarioRun) queryMonitor(spec monitorSpec, until condition) any {
 	return selectPaths(r.awaitCondition(until, func() (any, error) {
 		var page any
 		err := s.getPage(spec.Path, &page)
-		return r.normalizer.withRoles(page), err
+		return r.normalizer.replaceServersWithRoles(page), err
 	}), spec.Pick)
 }
 
 // requestHTTP requests a monitoring page, and returns the response as an outcome, whatever its status.
 func (r *scenarioRun) requestHTTP(spec httpSpec) any {
-	spec.Path = r.expand(spec.Path)
+	spec.Path = r.expandTemplate(spec.Path)
 	status, headers, body, err := r.server(spec.Server).fetch(spec)
 	if err != nil {
 		return map[string]any{"failed": true}
@@ -89,21 +89,22 @@ func (r *scenarioRun) requestHTTP(spec httpSpec) any {
 		shown["header "+key] = strings.Join(headers.Values(key), ", ")
 	}
 	switch v, err := decode(body); {
-	case err != nil || !isStructured(body):
+	case err != nil || !looksLikeObjectOrArray(body):
 		shown["text"] = normalizePayload(bytes.TrimSpace(body))
 	case spec.Pick != nil:
-		shown["body"] = selectPaths(r.normalizer.withRoles(v), spec.Pick)
+		shown["body"] = selectPaths(r.normalizer.replaceServersWithRoles(v), spec.Pick)
 	default:
-		shown["body"] = r.normalizer.withRoles(v)
+		shown["body"] = r.normalizer.replaceServersWithRoles(v)
 	}
-	return r.normalizer.withAliases(shown)
+	return r.normalizer.replaceWithAliases(shown)
 }
 
-// awaitLinks waits until servers, by name or role, have their links.
+// awaitLinks waits until each server has its expected routes, gateways and leafnodes. The map is keyed by server name or
+// role.
 func (r *scenarioRun) awaitLinks(ready map[string]expectedLinks) {
 	for _, name := range sortedKeys(ready) {
 		s := r.server(name)
-		r.await(func() error { return s.missingLinks(ready[name]) })
+		r.await(func() error { return s.checkExpectedLinks(ready[name]) })
 	}
 }
 
@@ -120,7 +121,7 @@ type linkInfo struct {
 	Subjects []string `json:"subscriptions_list"`
 }
 
-func (s *server) linkPages(paths ...string) (pages linkPages, err error) {
+func (s *server) fetchLinkPages(paths ...string) (pages linkPages, err error) {
 	for _, path := range paths {
 		if err := s.getPage(path, &pages); err != nil {
 			return pages, err
@@ -129,16 +130,16 @@ func (s *server) linkPages(paths ...string) (pages linkPages, err error) {
 	return pages, nil
 }
 
-// missingLinks reports which expected connections a server lacks. It requests only the pages that it needs, because
+// checkExpectedLinks reports which expected connections a server lacks. It requests only the pages that it needs, because
 // /varz counts the requests.
-func (s *server) missingLinks(want expectedLinks) error {
+func (s *server) checkExpectedLinks(want expectedLinks) error {
 	var paths []string
 	for path, wanted := range map[string]int{"/routez": want.Routes, "/gatewayz": len(want.Gateways) + len(want.Inbound), "/leafz": want.Leafs} {
 		if wanted > 0 {
 			paths = append(paths, path)
 		}
 	}
-	have, err := s.linkPages(paths...)
+	have, err := s.fetchLinkPages(paths...)
 	if err != nil {
 		return err
 	}
@@ -161,7 +162,7 @@ func (r *scenarioRun) awaitInterest(interest map[string][]string) {
 	for _, name := range sortedKeys(interest) {
 		s := r.server(name)
 		r.await(func() error {
-			pages, err := s.linkPages("/routez?subs=1", "/leafz?subs=1")
+			pages, err := s.fetchLinkPages("/routez?subs=1", "/leafz?subs=1")
 			var known []string
 			for _, link := range slices.Concat(pages.Routes, pages.Leafs) {
 				known = append(known, link.Subjects...)

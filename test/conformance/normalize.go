@@ -61,18 +61,18 @@ func (n *normalizer) displayName(displayName string) string {
 	return cmp.Or(n.roles[displayName], n.aliases[displayName], displayName)
 }
 
-// withRoles replaces the names of servers anywhere in v.
-func (n *normalizer) withRoles(v any) any {
+// replaceServersWithRoles replaces each server name in v with that server's role, such as "leader", if it has one.
+func (n *normalizer) replaceServersWithRoles(v any) any {
 	return mapStrings(v, func(s string) string { return cmp.Or(n.roles[s], s) })
 }
 
-// withAliases replaces names, keys and server ids anywhere in v.
-func (n *normalizer) withAliases(v any) any {
-	return mapStrings(v, func(s string) string { return n.withoutKeys(n.displayName(s)) })
+// replaceWithAliases replaces the names, public keys and server ids in v with aliases that are the same in every run.
+func (n *normalizer) replaceWithAliases(v any) any {
+	return mapStrings(v, func(s string) string { return n.replacePublicKeys(n.displayName(s)) })
 }
 
-// withoutKeys replaces public keys inside a text.
-func (n *normalizer) withoutKeys(text string) string {
+// replacePublicKeys replaces the public keys in text with their aliases, and server ids with a placeholder.
+func (n *normalizer) replacePublicKeys(text string) string {
 	for key, alias := range n.aliases {
 		if len(key) >= minKeyBytes {
 			text = strings.ReplaceAll(text, key, alias)
@@ -84,11 +84,11 @@ func (n *normalizer) withoutKeys(text string) string {
 // normalizeMessage normalizes a message other than a trace message. paths, if any, select fields of the payload. hops
 // maps the Nats-Trace-Hop header to its normalized id.
 func (n *normalizer) normalizeMessage(m *message, paths []string, hops map[string]string) map[string]any {
-	shown := envelope(m)
-	shown["subj"] = n.withoutKeys(normalizeSubject(m.subject))
+	shown := normalizeEnvelope(m)
+	shown["subj"] = n.replacePublicKeys(normalizeSubject(m.subject))
 	var headers []string
 	for _, h := range slices.SortedStableFunc(slices.Values(m.headers), func(a, b header) int { return cmp.Compare(a.key, b.key) }) {
-		value := n.headerValue(h.key, h.value)
+		value := n.normalizeHeaderValue(h.key, h.value)
 		if strings.EqualFold(h.key, hopHeader) {
 			value = cmp.Or(hops[value], value)
 		}
@@ -98,15 +98,15 @@ func (n *normalizer) normalizeMessage(m *message, paths []string, hops map[strin
 		shown["hdr"] = headers
 	}
 	if paths != nil {
-		shown["data"] = n.pickPayload(m, paths)
+		shown["data"] = n.selectPayloadPaths(m, paths)
 	} else if len(m.data) > 0 {
-		shown["data"] = n.withRoles(normalizePayload(m.data))
+		shown["data"] = n.replaceServersWithRoles(normalizePayload(m.data))
 	}
 	return shown
 }
 
-// envelope returns the normalized subject, reply subject and status.
-func envelope(m *message) map[string]any {
+// normalizeEnvelope returns the normalized subject, reply subject and status.
+func normalizeEnvelope(m *message) map[string]any {
 	shown := map[string]any{"subj": normalizeSubject(m.subject)}
 	if m.reply != "" {
 		shown["reply"] = normalizeSubject(m.reply)
@@ -117,7 +117,7 @@ func envelope(m *message) map[string]any {
 	return shown
 }
 
-func (n *normalizer) pickPayload(m *message, paths []string) any {
+func (n *normalizer) selectPayloadPaths(m *message, paths []string) any {
 	data, err := m.decompressed()
 	if err != nil {
 		return "cannot be decompressed"
@@ -126,10 +126,10 @@ func (n *normalizer) pickPayload(m *message, paths []string) any {
 	if err != nil {
 		return normalizePayload(data)
 	}
-	return n.withAliases(selectPaths(n.withRoles(v), paths))
+	return n.replaceWithAliases(selectPaths(n.replaceServersWithRoles(v), paths))
 }
 
-func (n *normalizer) headerValue(key, value string) string {
+func (n *normalizer) normalizeHeaderValue(key, value string) string {
 	switch strings.ToLower(key) {
 	case "nats-trace-dest":
 		if strings.HasPrefix(value, "_R_.") {
@@ -137,7 +137,7 @@ func (n *normalizer) headerValue(key, value string) string {
 		}
 	case "nats-request-info":
 		if info, err := decode([]byte(value)); err == nil {
-			return n.requestInfo(asObject(info))
+			return n.normalizeRequestInfo(asObject(info))
 		}
 	case "nats-time-stamp":
 		return "*"
@@ -152,7 +152,7 @@ func (n *normalizer) headerValue(key, value string) string {
 	return value
 }
 
-func (n *normalizer) requestInfo(info map[string]any) string {
+func (n *normalizer) normalizeRequestInfo(info map[string]any) string {
 	var kept []string
 	for _, key := range []string{"acc", "svc", "user"} {
 		if value, ok := info[key].(string); ok {
@@ -176,7 +176,7 @@ func hideInboxes(text string) string { return replyInText.ReplaceAllString(text,
 func normalizePayload(data []byte) any {
 	var v any
 	switch {
-	case isStructured(data) && json.Unmarshal(data, &v) == nil:
+	case looksLikeObjectOrArray(data) && json.Unmarshal(data, &v) == nil:
 		dropTimes(v)
 		return v
 	case len(data) > longValueBytes || !utf8.Valid(data):

@@ -71,9 +71,9 @@ func (in *inbox) peek() []event {
 	return in.events
 }
 
-// take removes and returns the first n events, and any further events that arrived before the given time. With the zero
+// popEvents removes and returns the first n events, and any further events that arrived before the given time. With the zero
 // time, it takes all events.
-func (in *inbox) take(n int, before time.Time) []event {
+func (in *inbox) popEvents(n int, before time.Time) []event {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	n = min(n, len(in.events))
@@ -85,8 +85,8 @@ func (in *inbox) take(n int, before time.Time) []event {
 	return taken
 }
 
-// drop forgets the events of a source.
-func (in *inbox) drop(source string) {
+// dropEventsFrom forgets the events of a source.
+func (in *inbox) dropEventsFrom(source string) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.events = slices.DeleteFunc(in.events, func(e event) bool { return e.source == source })

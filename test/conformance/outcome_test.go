@@ -38,7 +38,7 @@ func TestInboxLeavesEventsOfNextStep(t *testing.T) {
 		for second := range 4 {
 			in.events = append(in.events, event{arrival: start.Add(time.Duration(second) * time.Second)})
 		}
-		taken := in.take(c.expected, start.Add(time.Duration(c.fromSecond)*time.Second))
+		taken := in.popEvents(c.expected, start.Add(time.Duration(c.fromSecond)*time.Second))
 		if len(taken) != c.want || len(in.peek()) != 4-c.want {
 			t.Errorf("%+v: %d are taken and %d left", c, len(taken), len(in.peek()))
 		}

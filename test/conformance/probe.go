@@ -11,7 +11,8 @@ import (
 // A probe synchronizes two servers: one subscribes to a new subject, and the other publishes to it. Links keep their
 // order, so when the message arrives, all earlier interest and messages of that account have arrived too.
 //
-// The recording finds out which logins can reach which servers, and saves that in want.json as "LOGIN FROM>TO".
+// When a scenario is recorded, the runner tests which pairs of servers a probe can travel between, for each set of
+// credentials. It saves the pairs in want.json as "LOGIN FROM>TO".
 
 const (
 	// probeToken is a token in the subject of every probe message. It identifies probes that reach a scenario's

@@ -24,7 +24,7 @@ const (
 	longLineBytes = 400
 )
 
-// sendInChunks writes text in pieces of a size, or whole if that is 0.
+// sendInChunks writes text in chunks of size bytes, or in a single write if size is 0.
 func (c *client) sendInChunks(text string, size int) {
 	if size == 0 {
 		c.send(text)
@@ -52,7 +52,7 @@ func (c *client) readRaw() error {
 	}
 	shown := ""
 	if err == nil {
-		shown, err = c.describe(line)
+		shown, err = c.normalizeProtocolLine(line)
 	} else if line != "" {
 		shown = line + " (cut off)"
 	}
@@ -62,8 +62,8 @@ func (c *client) readRaw() error {
 	return err
 }
 
-// describe returns the form of a protocol line in an outcome, or "" if the line is omitted.
-func (c *client) describe(raw string) (shown string, err error) {
+// normalizeProtocolLine normalizes a protocol line for the step's outcome. It returns "" if the line is to be omitted.
+func (c *client) normalizeProtocolLine(raw string) (shown string, err error) {
 	shown = strings.TrimRight(raw, "\r\n")
 	switch op, args, _ := strings.Cut(shown, " "); op {
 	case "":
@@ -74,7 +74,7 @@ func (c *client) describe(raw string) (shown string, err error) {
 			return "", nil
 		}
 	case "INFO":
-		shown = c.describeInfo([]byte(args))
+		shown = c.normalizeInfo([]byte(args))
 	case "MSG", "HMSG":
 		var payload string
 		payload, err = c.describePayload(args)
@@ -86,8 +86,8 @@ func (c *client) describe(raw string) (shown string, err error) {
 	return shown, err
 }
 
-// describeInfo returns the INFO fields that the scenario selects, or two default flags if it selects none.
-func (c *client) describeInfo(text []byte) string {
+// normalizeInfo returns the INFO fields that the scenario selects, or two default flags if it selects none.
+func (c *client) normalizeInfo(text []byte) string {
 	var members map[string]any
 	info := c.serverInfo()
 	if json.Unmarshal(text, &members) != nil || json.Unmarshal(text, &info) != nil {
@@ -139,7 +139,7 @@ func shortenLine(line string) string {
 // sortDeliveries sorts the deliveries of one message to several subscriptions of a connection, because a server may send
 // them in any order.
 func sortDeliveries(lines []any) {
-	sortRuns(lines, func(v any) string {
+	sortAdjacentWithSameKey(lines, func(v any) string {
 		head, payload, ok := strings.Cut(fmt.Sprint(v), "|")
 		args := strings.Fields(head)
 		if !ok || len(args) < 4 || args[0] != "MSG" && args[0] != "HMSG" {

@@ -26,7 +26,7 @@ type recording struct {
 	Steps    []expectation `json:"steps"`
 }
 
-// loadRecording returns an empty recording for a scenario that has none yet.
+// loadRecording reads the scenario's want.json. It returns an empty recording if there is none yet.
 func loadRecording(t testing.TB, sc *scenario) *recording {
 	t.Helper()
 	rec := new(recording)
@@ -40,7 +40,7 @@ func loadRecording(t testing.TB, sc *scenario) *recording {
 
 // record runs a scenario against p.main, and writes the outcomes to its want.json. A step with several acceptable
 // outcomes keeps them if the new outcome is one of them.
-func record(t *testing.T, sc *scenario, p programs) {
+func record(t *testing.T, sc *scenario, p serverBinaries) {
 	before := loadRecording(t, sc)
 	version, err := exec.CommandContext(t.Context(), p.main, "--version").Output()
 	check(t, err)
@@ -81,7 +81,7 @@ func (r *scenarioRun) collectOutcomes() (outcomes []outcome) {
 	for i := range r.scenario.Steps {
 		st := r.beginStep(i)
 		direct := r.performAction(st)
-		r.synchronize(st)
+		r.awaitStepProcessed(st)
 		sleepMillis(st.RecordMillis)
 		poll(waitTimeout, func() bool { return !r.inbox.await(len(r.inbox.peek())+1, duration(quietPeriodMillis)) })
 		outcomes = append(outcomes, r.collectOutcome(st, direct, 0))

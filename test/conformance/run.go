@@ -12,8 +12,8 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// programs are the binaries that run as the servers of a scenario.
-type programs struct {
+// serverBinaries are the binaries that run as the servers of a scenario.
+type serverBinaries struct {
 	main        string   // the one under test, or the one to record from
 	old         string   // for the servers that a scenario lists as "old"
 	peer        string   // the binary for the servers in peerServers
@@ -21,7 +21,7 @@ type programs struct {
 }
 
 // binaryFor returns the binary for a server.
-func (p programs) binaryFor(sc *scenario, server string) string {
+func (p serverBinaries) binaryFor(sc *scenario, server string) string {
 	switch {
 	case slices.Contains(sc.Old, server):
 		return p.old
@@ -35,7 +35,7 @@ func (p programs) binaryFor(sc *scenario, server string) string {
 type scenarioRun struct {
 	t          testing.TB
 	scenario   *scenario
-	programs   programs
+	programs   serverBinaries
 	dir        string // working directory of all its processes
 	inbox      *inbox
 	normalizer *normalizer
@@ -55,7 +55,7 @@ type scenarioRun struct {
 }
 
 // newScenarioRun writes the files of a scenario and starts nothing yet.
-func newScenarioRun(t testing.TB, sc *scenario, p programs) *scenarioRun {
+func newScenarioRun(t testing.TB, sc *scenario, p serverBinaries) *scenarioRun {
 	r := &scenarioRun{
 		t: t, scenario: sc, programs: p, dir: t.TempDir(), inbox: newInbox(), normalizer: newNormalizer(sc.Alias),
 		servers:   make(map[string]*server),
@@ -69,7 +69,7 @@ func newScenarioRun(t testing.TB, sc *scenario, p programs) *scenarioRun {
 	for _, name := range slices.Concat(sc.Ports, sc.serverNames()) {
 		r.variables[name] = r.serverVariables(name)
 	}
-	if sc.mentions("{{.tls.") {
+	if sc.anyFileContains("{{.tls.") {
 		r.certificates = newCertificates(t, r.dir)
 		r.variables["tls"] = r.certificates.files
 	}
@@ -90,14 +90,15 @@ func newScenarioRun(t testing.TB, sc *scenario, p programs) *scenarioRun {
 func (r *scenarioRun) serverVariables(name string) map[string]string {
 	variables := map[string]string{"name": name, "store": r.path("store-" + name), "dir": r.dir}
 	for _, listener := range listeners {
-		if r.scenario.mentions("." + name + "." + listener) {
+		if r.scenario.anyFileContains("." + name + "." + listener) {
 			variables[listener] = harness.FreeAddr(r.t)
 		}
 	}
 	return variables
 }
 
-// setUp does all that precedes the first step. Events that arrive meanwhile are part of that step's outcome.
+// setUp prepares the servers and clients for the first step. Events that arrive during setup count toward that step's
+// outcome.
 func (r *scenarioRun) setUp() {
 	sc := r.scenario
 	for _, stage := range sc.Start {

@@ -19,7 +19,7 @@ const (
 // scenario is a scenario.json. README.md explains the keys.
 type scenario struct {
 	About    string                       `json:"about"`
-	Start    []stage                      `json:"start"`
+	Start    []startupStage               `json:"start"`
 	Ready    map[string]expectedLinks     `json:"ready"`
 	Old      []string                     `json:"old"`
 	Conns    []connSpec                   `json:"conns"`
@@ -37,8 +37,8 @@ type scenario struct {
 	files map[string]string // the text of each file but the recording, by name
 }
 
-// stage is a set of servers that start together.
-type stage struct {
+// startupStage is a set of servers that start together.
+type startupStage struct {
 	Up    []string                 `json:"up"`
 	Ready map[string]expectedLinks `json:"ready"`
 }
@@ -114,8 +114,8 @@ func (sc *scenario) serverNames() (names []string) {
 	return names
 }
 
-// mentions reports whether any of the scenario's files contains text.
-func (sc *scenario) mentions(text string) bool {
+// anyFileContains reports whether any of the scenario's files contains text.
+func (sc *scenario) anyFileContains(text string) bool {
 	for _, file := range sc.files {
 		if strings.Contains(file, text) {
 			return true
@@ -128,8 +128,7 @@ func (sc *scenario) mentions(text string) bool {
 var readOnlySubject = regexp.MustCompile(`^\$JS\.API\.(INFO$|DIRECT\.GET\.|STREAM\.MSG\.GET\.|(STREAM|CONSUMER)\.(INFO|NAMES|LIST)\b)` +
 	`|^\$SYS\.REQ\.(SERVER|ACCOUNT)\..*\.([A-Z]+Z|INFO|CONNS)$|^\$SYS\.REQ\.SERVER\.PING$|^\$SYS\.DEBUG\.SUBSCRIBERS$`)
 
-// onlyReads reports whether the step leaves the servers as they are, so that it
-// can be used to wait for a state.
+// onlyReads reports whether the step has no side effects on the servers, so that it can be repeated to poll for a state.
 func (st step) onlyReads() bool {
 	switch {
 	case st.JS != nil:

@@ -35,7 +35,7 @@ func TestScenarios(t *testing.T) {
 
 // Clients also observe the recorded outcomes when midge is linked to a nats-server that predates message tracing.
 func TestOldServerScenarios(t *testing.T) {
-	eachScenario(t, harness.Peer(t, harness.OldNATS))
+	eachScenario(t, harness.NATSServerBinary(t, harness.OldNATS))
 }
 
 // eachScenario runs the scenarios that need an old nats-server, whose binary is oldServer. If oldServer is empty, it
@@ -67,8 +67,8 @@ func eachScenario(t *testing.T, oldServer string) {
 	}
 }
 
-func choosePrograms(t *testing.T, oldServer string) programs {
-	p := programs{old: oldServer}
+func choosePrograms(t *testing.T, oldServer string) serverBinaries {
+	p := serverBinaries{old: oldServer}
 	if *assign != "" {
 		p.peer, p.peerServers = absoluteProgramPath(t, *peer), strings.Split(*assign, ",")
 	}

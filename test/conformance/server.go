@@ -31,13 +31,13 @@ type process struct {
 func (r *scenarioRun) launch(program string, args []string, env map[string]string, stdout, stderr string) *process {
 	cmd := exec.Command(program)
 	for _, arg := range args {
-		cmd.Args = append(cmd.Args, r.expand(arg))
+		cmd.Args = append(cmd.Args, r.expandTemplate(arg))
 	}
 	cmd.Dir, cmd.Env = r.dir, os.Environ()
 	for name, value := range env {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
-	out, errs := r.appendTo(stdout), r.appendTo(stderr)
+	out, errs := r.openForAppend(stdout), r.openForAppend(stderr)
 	cmd.Stdout, cmd.Stderr = out, errs
 	r.check(cmd.Start())
 	p := &process{cmd: cmd, ended: make(chan struct{})}
@@ -51,7 +51,7 @@ func (r *scenarioRun) launch(program string, args []string, env map[string]strin
 	return p
 }
 
-func (r *scenarioRun) appendTo(name string) *os.File {
+func (r *scenarioRun) openForAppend(name string) *os.File {
 	file, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	r.check(err)
 	return file
@@ -69,7 +69,7 @@ func (p *process) signal(sig syscall.Signal) {
 // stop sends a signal that ends a process, and returns the exit code.
 func (r *scenarioRun) stop(p *process, sig syscall.Signal) int {
 	p.signal(sig)
-	if !closedInTime(p.ended) {
+	if !closesBeforeTimeout(p.ended) {
 		r.fatalf("the process did not end after the signal %q", sig)
 	}
 	return p.cmd.ProcessState.ExitCode()
@@ -104,14 +104,14 @@ func (r *scenarioRun) start(names []string) {
 	}
 }
 
-// readServerID connects once and saves the server's id. The connection counts in recorded outcomes include this
-// connection.
+// readServerID connects once and saves the server's id. This extra connection is included in the connection totals of
+// recorded outcomes.
 func (s *server) readServerID(tlsFirst bool) error {
 	conn, err := net.DialTimeout("tcp", s.variables["client"], waitTimeout)
 	if err != nil {
 		return err
 	}
-	defer s.closeServerIDConn(conn)
+	defer s.closeAndAwaitDisconnect(conn)
 	if tlsFirst {
 		return nil
 	}
@@ -128,10 +128,10 @@ func (s *server) readServerID(tlsFirst bool) error {
 	return err
 }
 
-// closeServerIDConn closes the connection of readServerID, and waits until the server has closed its side, so that it no
+// closeAndAwaitDisconnect closes the connection of readServerID, and waits until the server has closed its side, so that it no
 // longer counts against max_connections. If the server logs connections, it also waits for the line about that,
 // which could otherwise appear among the lines of a later step.
-func (s *server) closeServerIDConn(conn net.Conn) {
+func (s *server) closeAndAwaitDisconnect(conn net.Conn) {
 	label := regexp.QuoteMeta(conn.LocalAddr().String()) + ` - cid:\d+ - .*connection `
 	if tcp, ok := conn.(*net.TCPConn); ok && tcp.CloseWrite() == nil && conn.SetDeadline(time.Now().Add(waitTimeout)) == nil {
 		_, _ = io.Copy(io.Discard, conn) // a reset also shows that the server has closed its side
@@ -154,10 +154,10 @@ func readText(name string) string {
 // awaitExit waits for the end of a server that was told to stop, and shows its log if
 // the test has failed.
 func (s *server) awaitExit(t testing.TB) {
-	if s.running() && !closedInTime(s.ended) {
+	if s.running() && !closesBeforeTimeout(s.ended) {
 		t.Errorf("server %s did not stop within %v", s.name, waitTimeout)
 		s.signal(syscall.SIGQUIT) // makes it log the stacks of all goroutines
-		closedInTime(s.ended)
+		closesBeforeTimeout(s.ended)
 	}
 	log := s.log()
 	if strings.Contains(log, "Panic in ") || strings.Contains(log, "\npanic: ") {
@@ -203,7 +203,7 @@ type reloadSpec struct {
 	How    string `json:"how"`
 }
 
-// reload replaces a configuration and waits until the log says how that went.
+// reload replaces a server's configuration and waits until the server logs that the reload succeeded or failed.
 func (r *scenarioRun) reload(spec reloadSpec) {
 	s := r.server(spec.Server)
 	if spec.With != "" {

@@ -29,18 +29,18 @@ func (r *scenarioRun) beginStep(i int) step {
 func (r *scenarioRun) runStep(st step, want expectation) outcome {
 	var direct outcome
 	if st.onlyReads() && !st.Ignore {
-		direct = r.readUntil(st, want)
+		direct = r.repeatReadUntilExpected(st, want)
 	} else {
-		direct = r.performWhenAvailable(st, want)
+		direct = r.retryStepWhileLeaderless(st, want)
 	}
-	r.synchronize(st)
+	r.awaitStepProcessed(st)
 	r.inbox.await(want.minEventCount(), waitTimeout+duration(st.RecordMillis))
 	return r.collectOutcome(st, direct, want.minEventCount())
 }
 
-// performWhenAvailable runs a step, and retries while JetStream refuses it for lack of a leader. A cluster on a busy host
+// retryStepWhileLeaderless runs a step, and retries while JetStream refuses it for lack of a leader. A cluster on a busy host
 // may hold an election at any time.
-func (r *scenarioRun) performWhenAvailable(st step, want expectation) (direct outcome) {
+func (r *scenarioRun) retryStepWhileLeaderless(st step, want expectation) (direct outcome) {
 	poll(waitTimeout, func() bool {
 		direct = r.performAction(st)
 		result := direct["result"]
@@ -49,9 +49,9 @@ func (r *scenarioRun) performWhenAvailable(st step, want expectation) (direct ou
 	return direct
 }
 
-// readUntil repeats a read-only step until it has the expected outcome. Counters, mirrors and followers may lag behind
+// repeatReadUntilExpected repeats a read-only step until it has the expected outcome. Counters, mirrors and followers may lag behind
 // the responses that a client has received.
-func (r *scenarioRun) readUntil(st step, want expectation) (direct outcome) {
+func (r *scenarioRun) repeatReadUntilExpected(st step, want expectation) (direct outcome) {
 	poll(waitTimeout, func() bool {
 		if direct != nil && st.Request != nil {
 			r.forgetLastRequest()
@@ -65,8 +65,8 @@ func (r *scenarioRun) readUntil(st step, want expectation) (direct outcome) {
 	return direct
 }
 
-// synchronize waits until the servers have processed a step's input, and until the step's own wait conditions hold.
-func (r *scenarioRun) synchronize(st step) {
+// awaitStepProcessed waits until the servers have processed a step's input, and until the step's own wait conditions hold.
+func (r *scenarioRun) awaitStepProcessed(st step) {
 	r.flushAll()
 	r.awaitLinks(st.Ready)
 	r.awaitInterest(st.Interest)
@@ -83,7 +83,7 @@ func (r *scenarioRun) collectOutcome(st step, direct outcome, expected int) outc
 	if st.Log != nil {
 		r.server(st.Log.Server).advanceLogOffset()
 	}
-	events := r.inbox.take(expected, r.nextStepStart)
+	events := r.inbox.popEvents(expected, r.nextStepStart)
 	if st.Ignore {
 		return outcome{"step": st.title(), "ignored": true}
 	}
@@ -151,7 +151,7 @@ func (r *scenarioRun) performQuery(st step) any {
 	case st.HTTP != nil:
 		return r.awaitCondition(st.Until, func() (any, error) { return r.requestHTTP(*st.HTTP), nil })
 	case st.Log != nil:
-		return r.newLogLines(*st.Log)
+		return r.readNewLogLines(*st.Log)
 	case st.File != nil:
 		return r.matchingFiles(*st.File, 0)
 	case st.Signal != nil:

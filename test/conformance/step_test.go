@@ -48,8 +48,10 @@ func TestStepsThatOnlyRead(t *testing.T) {
 }
 
 func TestRolesFollowTheLeader(t *testing.T) {
-	r := newScenarioRun(t, &scenario{files: map[string]string{"N1.conf": "", "N2.conf": "", "N3.conf": ""}}, programs{})
-	roles := func() string { return canonicalJSON(r.normalizer.withRoles([]any{"N1", "N2", "N3", "N4"})) }
+	r := newScenarioRun(t, &scenario{files: map[string]string{"N1.conf": "", "N2.conf": "", "N3.conf": ""}}, serverBinaries{})
+	roles := func() string {
+		return canonicalJSON(r.normalizer.replaceServersWithRoles([]any{"N1", "N2", "N3", "N4"}))
+	}
 	r.assignRoles(leaderSpec{As: "L", Others: []string{"F1", "F2"}}, groupInfo{Leader: "N2"})
 	if got := roles(); got != `["F1","L","F2","N4"]` {
 		t.Errorf("roles are %s", got)
@@ -58,7 +60,7 @@ func TestRolesFollowTheLeader(t *testing.T) {
 	if got := roles(); got != `["F1","N2","L","N4"]` {
 		t.Errorf("after a change of leader roles are %s", got)
 	}
-	if got := r.expand("{{.L.name}}") + r.server("F1").name; got != "N3N1" {
+	if got := r.expandTemplate("{{.L.name}}") + r.server("F1").name; got != "N3N1" {
 		t.Errorf("L and F1 are %s", got)
 	}
 }
@@ -79,9 +81,9 @@ func TestGroupIsSettled(t *testing.T) {
 }
 
 func TestSubjectTransformsAreNotExpandedAsTemplates(t *testing.T) {
-	r := newScenarioRun(t, &scenario{Ports: []string{"A"}}, programs{})
+	r := newScenarioRun(t, &scenario{Ports: []string{"A"}}, serverBinaries{})
 	for text, want := range map[string]string{"a.{{wildcard(1)}}": "a.{{wildcard(1)}}", "{{.A.name}}": "A", "{{rep `x` 3}}": "xxx"} {
-		if got := r.expand(text); got != want {
+		if got := r.expandTemplate(text); got != want {
 			t.Errorf("%s becomes %s, want %s", text, got, want)
 		}
 	}

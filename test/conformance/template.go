@@ -11,11 +11,11 @@ import (
 // {{wildcard(1)}}, which are meant for the server.
 var templateAction = regexp.MustCompile("\\{\\{(\\.|`|(key|seed|jwt|cid|rep|sig|sigstd|slice) )")
 
-// expand renders a string of scenario.json, if it is a template.
-func (r *scenarioRun) expand(text string) string { return r.expandFor(text, nil) }
+// expandTemplate renders a string of scenario.json, if it is a template.
+func (r *scenarioRun) expandTemplate(text string) string { return r.expandTemplateFor(text, nil) }
 
-// expandFor is like expand, for text that a raw connection sends. The template may sign that connection's nonce.
-func (r *scenarioRun) expandFor(text string, sender *client) string {
+// expandTemplateFor is like expandTemplate, for text that a raw connection sends. The template may sign that connection's nonce.
+func (r *scenarioRun) expandTemplateFor(text string, sender *client) string {
 	if !templateAction.MatchString(text) {
 		return text
 	}
@@ -31,7 +31,7 @@ func (r *scenarioRun) render(text string, sender *client) string {
 	parsed, err := template.New("").Option("missingkey=error").Funcs(template.FuncMap{
 		"key":    func(name string) string { return r.deriveNKey(name).public },
 		"seed":   func(name string) string { return r.deriveNKey(name).seed },
-		"jwt":    r.token,
+		"jwt":    r.signedJWT,
 		"rep":    strings.Repeat,
 		"cid":    func(id string) uint64 { return r.conn(id).serverInfo().ClientID },
 		"sig":    func(key string) string { return base64.RawURLEncoding.EncodeToString(signNonce(key)) },

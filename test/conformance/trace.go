@@ -50,7 +50,7 @@ func (n *normalizer) normalizeTrace(m *message) *trace {
 	if err != nil {
 		return &trace{normalized: map[string]any{"unreadable": "not JSON: " + err.Error()}}
 	}
-	t := &trace{normalized: envelope(m)}
+	t := &trace{normalized: normalizeEnvelope(m)}
 	if encoding := m.encoding(); encoding != "" {
 		t.normalized["encoding"] = encoding
 	}
@@ -109,7 +109,7 @@ func (n *normalizer) normalizeTraceRequest(t *trace) {
 		values := asList(list)
 		for i, value := range values {
 			if text, ok := value.(string); ok {
-				short := n.headerValue(key, text)
+				short := n.normalizeHeaderValue(key, text)
 				values[i] = short
 				t.adjustMessageSize(len(short) - len(text))
 			}

@@ -3,8 +3,8 @@ package conformance
 import "time"
 
 const (
-	// waitTimeout is how long anything may take before a run gives up. It only catches hangs: on any host, what a run
-	// waits for happens much sooner.
+	// waitTimeout limits every wait in a scenario. It is generous even for a slow host, because it is only meant to catch
+	// hangs.
 	waitTimeout = 30 * time.Second
 
 	// Polling starts with a short interval and backs off.
@@ -38,8 +38,8 @@ func sleepMillis(millis int) { <-time.After(duration(millis)) }
 
 func duration(millis int) time.Duration { return time.Duration(millis) * time.Millisecond }
 
-// closedInTime waits for a channel to be closed, and reports whether that happened within waitTimeout.
-func closedInTime(ch <-chan struct{}) bool {
+// closesBeforeTimeout waits for a channel to be closed, and reports whether that happened within waitTimeout.
+func closesBeforeTimeout(ch <-chan struct{}) bool {
 	select {
 	case <-ch:
 		return true

@@ -126,7 +126,7 @@ func (x *trio) useBucket(seed uint64) (judge func()) {
 	x.t.Cleanup(stop)
 	for client, js := range x.pinnedClients {
 		var kv jetstream.KeyValue
-		harness.Until(x.t, "each server knows the bucket", func() bool {
+		harness.WaitUntil(x.t, "each server knows the bucket", func() bool {
 			var err error
 			kv, err = js.KeyValue(ctx, "b")
 			return err == nil

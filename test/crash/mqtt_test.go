@@ -130,14 +130,16 @@ func (l *deviceLedger) subscriber(r *rand.Rand) func(c *harness.MQTTClient) erro
 // message of QoS 2 arrives twice. [Q-27]
 func TestDevicesLoseNothing(t *testing.T) {
 	t.Parallel()
-	from, to := testutil.Seeds(1)
+	from, to := testutil.SeedRange(1)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runDevices(t, seed) })
 	}
 }
 
 func runDevices(t *testing.T, seed uint64) {
-	x, r := startTrio(t, "always"), rand.New(rand.NewPCG(seed, 0))
+	// With the small limit the consumers are always at it, as they otherwise are only behind a large backlog.
+	maxAckPending := []int{4, 1024}[seed/2%2]
+	x, r := startTrio(t, "always", fmt.Sprint("max_ack_pending: ", maxAckPending)), rand.New(rand.NewPCG(seed, 0))
 	x.createStream(jetstream.StreamConfig{Name: "READY", Replicas: 3})
 	sub := harness.MQTTOptions{ID: "subscriber", Resume: true}
 	if seed%2 == 1 {
@@ -149,6 +151,7 @@ func runDevices(t *testing.T, seed uint64) {
 	var devices sync.WaitGroup
 	defer devices.Wait()
 	defer cancel()
+	defer x.logDeviceStateIfFailed(l)
 	for qos := range byte(3) {
 		r := rand.New(rand.NewPCG(seed, uint64(qos)+1))
 		if qos == 0 {
@@ -161,7 +164,7 @@ func runDevices(t *testing.T, seed uint64) {
 	}
 	await := func(what string, condition func() bool) {
 		t.Helper()
-		harness.Within(t, time.Minute, what, func() (ok bool) {
+		harness.WaitUpTo(t, time.Minute, what, func() (ok bool) {
 			l.with(func() { ok = condition() })
 			return ok
 		})
@@ -193,7 +196,7 @@ func runDevices(t *testing.T, seed uint64) {
 			t.Errorf("retained: %+v, %v; want the last of %d", m, err, l.acked[qos])
 		}
 	}
-	harness.Within(t, time.Minute, "nothing is left to redeliver", func() bool {
+	harness.WaitUpTo(t, time.Minute, "nothing is left to redeliver", func() bool {
 		return !slices.ContainsFunc([]string{"$MQTT_msgs", "$MQTT_qos2in", "$MQTT_out"}, func(name string) bool {
 			s, err := x.js.Stream(t.Context(), name)
 			return err != nil || s.CachedInfo().State.Msgs > 0
@@ -209,10 +212,30 @@ func runDevices(t *testing.T, seed uint64) {
 	})
 }
 
+// logDeviceStateIfFailed logs what tells a stalled publisher from a stalled subscriber, and where the messages wait.
+func (x *trio) logDeviceStateIfFailed(l *deviceLedger) {
+	if !x.t.Failed() {
+		return
+	}
+	l.with(func() {
+		x.t.Logf("QoS 1: %d acknowledged, %d received; QoS 2: %d acknowledged, %d received", l.acked[1], len(l.received[1]), l.acked[2], len(l.received[2]))
+	})
+	for _, name := range []string{"sess", "msgs", "rmsgs", "qos2in", "out"} {
+		for _, endpoint := range []string{"STREAM.INFO", "CONSUMER.LIST"} {
+			subject := "$JS.API." + endpoint + ".$MQTT_" + name
+			if m, err := x.js.Conn().Request(subject, nil, time.Second); err != nil {
+				x.t.Logf("%s: %v", subject, err)
+			} else {
+				x.t.Logf("%s: %s", subject, m.Data)
+			}
+		}
+	}
+}
+
 // subscribeDevice connects a device and subscribes it, as soon as the streams allow that.
 func (x *trio) subscribeDevice(o harness.MQTTOptions, filter string, qos byte) (c *harness.MQTTClient) {
 	x.t.Helper()
-	harness.Within(x.t, time.Minute, "a device subscribes", func() bool {
+	harness.WaitUpTo(x.t, time.Minute, "a device subscribes", func() bool {
 		attempt, err := harness.DialMQTT(x.mqttAddrs[0], o)
 		if err != nil {
 			return false

@@ -22,7 +22,7 @@ func TestPullOutlivesAKilledLeader(t *testing.T) {
 	}
 	leader := int(c.CachedInfo().Cluster.Leader[1] - '1')
 	nc := x.pinnedClients[(leader+1)%3].Conn()
-	harness.Until(t, "the client's server knows the consumer", func() bool {
+	harness.WaitUntil(t, "the client's server knows the consumer", func() bool {
 		_, err := nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.C", []byte(`{"no_wait":true}`), time.Second)
 		return err == nil
 	})

@@ -23,7 +23,7 @@ type trio struct {
 	configs       [3]string
 	dirs          [3]string
 	mqttAddrs     [3]string
-	routes        [3]*harness.Cable      // to each server
+	routes        [3]*harness.FaultProxy // to each server
 	js            jetstream.JetStream    // of a client that reconnects to any server
 	pinnedClients [3]jetstream.JetStream // of clients that stay with their server
 	streams       []string               // names of the streams made by create
@@ -33,13 +33,13 @@ type trio struct {
 }
 
 // startTrio starts the servers. Acknowledgements wait for the disk, unless a sync_interval is given.
-func startTrio(t *testing.T, syncInterval string) *trio {
+func startTrio(t *testing.T, syncInterval string, mqttSettings ...string) *trio {
 	t.Helper()
 	x := &trio{t: t}
 	var clients, routes, cables [3]string
 	for i := range x.servers {
 		clients[i], routes[i] = harness.FreeAddr(t), harness.FreeAddr(t)
-		x.routes[i] = harness.NewCable(t, routes[i])
+		x.routes[i] = harness.NewFaultProxy(t, routes[i])
 		cables[i] = x.routes[i].Addr()
 	}
 	for i := range x.servers {
@@ -47,9 +47,10 @@ func startTrio(t *testing.T, syncInterval string) *trio {
 		x.configs[i] = fmt.Sprintf(`
 			server_name: N%d
 			listen: %q
-			mqtt { listen: %q, ack_wait: "2s", js_api_timeout: "2s" }
+			mqtt { listen: %q, ack_wait: "2s", js_api_timeout: "2s"
+%s }
 			jetstream { store_dir: %q, sync_interval: %q }
-			accounts { $SYS { users: [{user: admin, password: secret}] } }`, i+1, clients[i], x.mqttAddrs[i], x.dirs[i], syncInterval) +
+			accounts { $SYS { users: [{user: admin, password: secret}] } }`, i+1, clients[i], x.mqttAddrs[i], strings.Join(mqttSettings, "\n"), x.dirs[i], syncInterval) +
 			harness.Cluster{Listen: routes[i], Advertise: cables[i], Routes: cables[:]}.String()
 		x.servers[i] = harness.StartBinary(t, x.configs[i])
 	}
@@ -77,7 +78,7 @@ func (x *trio) connect(servers ...string) jetstream.JetStream {
 // createStream makes a stream, as soon as the servers can.
 func (x *trio) createStream(cfg jetstream.StreamConfig) (s jetstream.Stream) {
 	x.t.Helper()
-	harness.Until(x.t, "stream "+cfg.Name+" is made", func() bool {
+	harness.WaitUntil(x.t, "stream "+cfg.Name+" is made", func() bool {
 		ctx, cancel := context.WithTimeout(x.t.Context(), 2*time.Second)
 		defer cancel()
 		var err error
@@ -123,7 +124,7 @@ func (x *trio) publish(ctx context.Context) {
 func (x *trio) awaitMoreAcks(what string) {
 	x.t.Helper()
 	want := x.acked.Load() + 20
-	harness.Until(x.t, "messages are stored "+what, func() bool { return x.acked.Load() >= want })
+	harness.WaitUntil(x.t, "messages are stored "+what, func() bool { return x.acked.Load() >= want })
 }
 
 // awaitCurrent waits until all replicas of all streams are current, and checks that none was found to differ.
@@ -137,7 +138,7 @@ func (x *trio) awaitCurrent() {
 		}
 	}()
 	for _, name := range x.streams {
-		harness.Until(x.t, "all replicas of "+name+" are there", func() bool { return x.isCurrent(name) })
+		harness.WaitUntil(x.t, "all replicas of "+name+" are there", func() bool { return x.isCurrent(name) })
 	}
 }
 
@@ -156,7 +157,7 @@ func (x *trio) isCurrent(name string) bool {
 // An R3 stream stays available while its servers are killed one after the other, and keeps each acknowledged message
 // once and in order. [JC-43] [JC-44] [JC-80]
 func TestReplicasOutliveKills(t *testing.T) {
-	seed, _ := testutil.Seeds(1)
+	seed, _ := testutil.SeedRange(1)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	x := startTrio(t, "2m") // acknowledged messages are already written, so a kill loses none
 	stop := x.startPublishing()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -126,7 +127,7 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 
 	harness.Kill(t, x.servers[1])
 	harness.Kill(t, x.servers[2])
-	harness.Until(t, "the command sees what is lost", func() bool {
+	harness.WaitUntil(t, "the command sees what is lost", func() bool {
 		out, ok := x.rescue("", "--dry-run")
 		return ok && strings.Count(out, ": N1 continues from entry ") == 3
 	})
@@ -137,7 +138,7 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 	x.expectRescueOutput(true, "yes\n", []string{"S"}, []string{"stream S of account $G: N1 leads"})
 	publish(20)
 	x.expectRescueOutput(true, "", []string{"--yes"}, []string{"the meta group: N1 leads", "stream EMPTY of account $G: N1 leads"})
-	harness.Until(t, "streams can be made", func() bool { return try(create("NEW", 1)) })
+	harness.WaitUntil(t, "streams can be made", func() bool { return try(create("NEW", 1)) })
 	if _, err := x.js.Publish(ctx, "empty.x", nil); err != nil {
 		t.Errorf("an empty stream does not continue: %v", err)
 	}
@@ -145,7 +146,7 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 	for i := 1; i < 3; i++ {
 		x.servers[i] = harness.StartBinary(t, x.configs[i])
 	}
-	harness.Until(t, "three servers have everything again", func() bool {
+	harness.WaitUntil(t, "three servers have everything again", func() bool {
 		x.expectOnlyLeaderResponds()
 		return x.hasCompleteGroups(3)
 	})
@@ -159,8 +160,30 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 		}
 	}
 	harness.Kill(t, x.servers[0]) // the others have everything
-	harness.Until(t, "the others continue", func() bool {
+	harness.WaitUntil(t, "the others continue", func() bool {
 		return try(create("LAST", 2)) && try(func(ctx context.Context) error { _, err := x.js.Publish(ctx, "s.x", []byte("last")); return err })
 	})
 	x.audit()
+}
+
+// A server that runs with an empty disk is not called missing, and gets its replicas back after the rescue.
+func TestRescueTellsEmptyServersFromMissingOnes(t *testing.T) {
+	t.Parallel()
+	x := startTrio(t, "always")
+	x.createStream(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3})
+	harness.WaitUntil(t, "three servers have everything", func() bool { return x.hasCompleteGroups(2) })
+	harness.Kill(t, x.servers[1])
+	harness.Kill(t, x.servers[2])
+	for i, want := range []string{"; N2 is running, but without the data; N3 is missing, last heard", "; N2 and N3 are running, but without the data\n"} {
+		if err := os.RemoveAll(x.dirs[i+1]); err != nil {
+			t.Fatal(err)
+		}
+		x.servers[i+1] = harness.StartBinary(t, x.configs[i+1])
+		harness.WaitUntil(t, "the plan says for both groups"+want, func() bool {
+			out, ok := x.rescue("", "--dry-run")
+			return ok && strings.Count(out, want) == 2
+		})
+	}
+	x.expectRescueOutput(true, "", []string{"--yes"}, []string{"only if the data of N2 and N3 is lost", "stream S of account $G: N1 leads"})
+	harness.WaitUntil(t, "three servers have everything again", func() bool { return x.hasCompleteGroups(2) })
 }

@@ -58,9 +58,9 @@ func TestBusyReplicasFreeDiskSpace(t *testing.T) {
 			}
 		})
 	}
-	harness.Within(t, 2*time.Minute, "300 MB are stored", func() bool { return stored.Load() > enough })
+	harness.WaitUpTo(t, 2*time.Minute, "300 MB are stored", func() bool { return stored.Load() > enough })
 	for i, dir := range x.dirs {
-		harness.Within(t, time.Minute, fmt.Sprintf("N%d uses less than 150 MB", i+1), func() bool { return countBytes(dir) < most })
+		harness.WaitUpTo(t, time.Minute, fmt.Sprintf("N%d uses less than 150 MB", i+1), func() bool { return countBytes(dir) < most })
 	}
 	x.expectNoReplicaFailed()
 }

@@ -37,14 +37,14 @@ var faults = []fault{
 		resume()
 	}},
 	{"is sent nothing that arrives", func(x *trio, i int, _ *rand.Rand) {
-		x.routes[i].Mute()
+		x.routes[i].DropTraffic()
 		x.awaitMoreAcks("over the other links")
-		x.routes[i].Cut()
+		x.routes[i].CloseConns()
 	}},
 	{"has slow links", func(x *trio, i int, rng *rand.Rand) {
-		x.routes[i].Slow(time.Duration(10+rng.IntN(60)) * time.Millisecond)
+		x.routes[i].SetWriteDelay(time.Duration(10+rng.IntN(60)) * time.Millisecond)
 		x.awaitMoreAcks("over slow links")
-		x.routes[i].Slow(0)
+		x.routes[i].SetWriteDelay(0)
 	}},
 	{"is the first of a rolling restart", func(x *trio, first int, _ *rand.Rand) {
 		for n := range x.servers {
@@ -54,7 +54,7 @@ var faults = []fault{
 			x.awaitCurrent()
 		}
 	}},
-	{"loses its links", func(x *trio, i int, _ *rand.Rand) { x.routes[i].Cut() }},
+	{"loses its links", func(x *trio, i int, _ *rand.Rand) { x.routes[i].CloseConns() }},
 	{"loses its disk", func(x *trio, i int, _ *rand.Rand) {
 		x.restart(i, func() { x.wipeDisk(i) })
 	}},
@@ -84,7 +84,7 @@ var faults = []fault{
 // has acknowledged; and a bucket with three replicas is linearizable for clients on all servers. [JC-43] [JC-44]
 // [JC-80] [JC-81]
 func TestReplicasOutliveTrouble(t *testing.T) {
-	from, _ := testutil.Seeds(1)
+	from, _ := testutil.SeedRange(1)
 	for seed := from; seed < from+uint64(max(*kills/20, 1)); seed++ {
 		t.Run(fmt.Sprint("MIDGE_SEED=", seed), func(t *testing.T) { injectAllFaults(t, seed) })
 	}

@@ -19,8 +19,8 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // The step that starts midge in GitHub Actions gives the tests its address, and
 // fails when an option is misspelled.
 func TestGitHubActions(t *testing.T) {
-	harness.Tool(t, "jq")
-	bash := harness.Tool(t, "bash")
+	harness.RequireTool(t, "jq")
+	bash := harness.RequireTool(t, "bash")
 	workflow, err := os.ReadFile("../../deploy/ci/github-actions.yml")
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func TestGitHubActions(t *testing.T) {
 			}
 			if !c.fails {
 				url := ""
-				harness.Until(t, "the step has set NATS_URL", func() bool {
+				harness.WaitUntil(t, "the step has set NATS_URL", func() bool {
 					env, err := os.ReadFile(filepath.Join(dir, "env"))
 					line, whole := strings.CutSuffix(string(env), "\n")
 					url = strings.TrimPrefix(line, "NATS_URL=")

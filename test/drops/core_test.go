@@ -70,7 +70,7 @@ var dropScenarios = map[string]struct {
 		reader.Send(t, "SUB much 1|")
 		reader.ExpectAlive(t)
 		a := connectAs(t, srv, "a")
-		harness.Until(t, "the reader is closed", func() bool {
+		harness.WaitUntil(t, "the reader is closed", func() bool {
 			harness.Publish(t, a, "much", strings.Repeat("x", 60_000))
 			return len(harness.Connz(t, srv, "")) == 1
 		})
@@ -147,6 +147,33 @@ func TestTooLargeFromLeafnode(t *testing.T) {
 	leaf.ReadUntilClosed(t)
 	if x := expectDrops(t, srv, "A", "max_payload", 1); x.Subject != "large" || x.From.Kind != "Leafnode" || x.From.Name != "x" {
 		t.Errorf("the example is %+v", x)
+	}
+}
+
+// A trace-only message is not meant to be delivered, so it does not count as dropped even if it is too large.
+func TestTooLargeTraceOnly(t *testing.T) {
+	const only = "NATS/1.0\r\nNats-Trace-Dest: d\r\nNats-Trace-Only: true\r\n\r\n"
+	senders := map[string]func(testing.TB, harness.Server) *harness.Wire{"HPUB": harness.OpenWire, "HMSG": harness.OpenLeaf}
+	for verb, open := range senders {
+		srv := harness.StartEmbedded(t, baseConfig)
+		for header, want := range map[string]int64{
+			only: 0,
+			strings.Replace(only, "true", "true\r\nNats-Trace-Origin-Account: B", 1): 0,
+			strings.Replace(only, "true", "false", 1):                                1,
+			"": 1,
+		} {
+			before := dropz(t, srv, "A").Dropped["max_payload"]
+			w := open(t, srv)
+			w.Send(t, `CONNECT {"user":"a","pass":"a","name":"x","headers":true}|`)
+			w.ExpectAlive(t)
+			// The headers of the small message must not be taken for those of the large one.
+			small := fmt.Sprintf("%s small %d %[2]d|%s|", verb, len(only), only)
+			w.Send(t, small+fmt.Sprintf("%s large %d 99999999|%s", verb, len(header), header))
+			w.ReadUntilClosed(t)
+			if got := dropz(t, srv, "A").Dropped["max_payload"] - before; got != want {
+				t.Errorf("%s with header %q: %d drops, want %d", verb, header, got, want)
+			}
+		}
 	}
 }
 

@@ -45,7 +45,7 @@ func dropz(t *testing.T, srv harness.Server, account string) ledger {
 func expectDrops(t *testing.T, srv harness.Server, account, reason string, n int64) example {
 	t.Helper()
 	var l ledger
-	harness.Until(t, "a message is discarded: "+reason, func() bool {
+	harness.WaitUntil(t, "a message is discarded: "+reason, func() bool {
 		l = dropz(t, srv, account)
 		return l.Dropped[reason] > 0 && l.Dropped[reason] >= n
 	})

@@ -32,7 +32,7 @@ func TestNothingIsLostBetweenServers(t *testing.T) {
 	}
 	one := harness.StartEmbedded(t, "server_name: ONE\n"+accounts+gateway("EAST")+harness.Cluster{Name: "EAST"}.String()+
 		`leafnodes { listen: "127.0.0.1:-1" }`)
-	two := harness.StartEmbedded(t, "server_name: TWO\n"+accounts+harness.Cluster{Name: "EAST"}.Join(one).String()+
+	two := harness.StartEmbedded(t, "server_name: TWO\n"+accounts+harness.Cluster{Name: "EAST"}.WithRoutesTo(one).String()+
 		`gateway { name: EAST, listen: "127.0.0.1:-1" }`)
 	west := harness.StartEmbedded(t, "server_name: THREE\n"+accounts+gateway("WEST"))
 	edge := harness.StartEmbedded(t, "server_name: EDGE\n"+accounts+fmt.Sprintf(`leafnodes { remotes: [{url: "nats://a:a@%s", account: A}] }`, one.LeafAddr()))
@@ -45,7 +45,7 @@ func TestNothingIsLostBetweenServers(t *testing.T) {
 	}
 	for _, from := range clients {
 		for name := range servers {
-			harness.Until(t, "a request finds the service", func() bool {
+			harness.WaitUntil(t, "a request finds the service", func() bool {
 				// A request or its response may be lost while the links connect, so one attempt must not use up the wait.
 				_, err := from.Request("ask."+name, nil, time.Second)
 				return err == nil
@@ -53,7 +53,7 @@ func TestNothingIsLostBetweenServers(t *testing.T) {
 		}
 	}
 	news := harness.Subscribe(t, connectAs(t, two, "b"), "news")
-	harness.Until(t, "news arrive", func() bool {
+	harness.WaitUntil(t, "news arrive", func() bool {
 		harness.Publish(t, clients["west"], "news", "")
 		_, err := news.NextMsg(50 * time.Millisecond)
 		return err == nil

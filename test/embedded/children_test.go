@@ -49,7 +49,7 @@ func TestRestartBesideChildProcesses(t *testing.T) {
 			}
 			runChildren(t)
 			for range 200 {
-				harness.Run(t, opts.Clone()).Shutdown()
+				harness.StartWithOptions(t, opts.Clone()).Shutdown()
 			}
 		})
 	}

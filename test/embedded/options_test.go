@@ -216,7 +216,7 @@ func TestReloadOptions(t *testing.T) {
 	if err := s.ReloadOptions(&next); err != nil {
 		t.Fatal(err)
 	}
-	harness.Until(t, "one client is sent away", func() bool { return s.NumClients() == 1 })
+	harness.WaitUntil(t, "one client is sent away", func() bool { return s.NumClients() == 1 })
 	next.Port = freePort(t)
 	if err := s.ReloadOptions(&next); err == nil || !strings.Contains(err.Error(), "not supported for Port") {
 		t.Errorf("another port: %v", err)
@@ -296,7 +296,7 @@ func TestPagesWithoutNetwork(t *testing.T) {
 	edge.Port, edge.ServerName = -1, "edge"
 	edge.LeafNode.Remotes = []*server.RemoteLeafOpts{{URLs: server.RoutesFromStr(fmt.Sprintf("nats://127.0.0.1:%d", hub.LeafNode.Port))}}
 	defer test.RunServer(&edge).Shutdown()
-	harness.Until(t, "peer and edge are there", func() bool { return s.NumRoutes() > 0 && s.NumLeafNodes() == 1 })
+	harness.WaitUntil(t, "peer and edge are there", func() bool { return s.NumRoutes() > 0 && s.NumLeafNodes() == 1 })
 
 	if z, err := s.Routez(nil); err != nil || z.NumRoutes == 0 || z.Routes[0].RemoteName != "peer" {
 		t.Errorf("%+v, %v", z, err)
@@ -370,7 +370,7 @@ func TestGenTLSConfigRefusals(t *testing.T) {
 func TestRefusedReloadChangesNothing(t *testing.T) {
 	opts := test.DefaultTestOptions
 	opts.Port, opts.MaxPayload = -1, 100
-	s := harness.Run(t, &opts)
+	s := harness.StartWithOptions(t, &opts)
 	invalid := &server.Permissions{Publish: &server.SubjectPermission{Allow: []string{"a..b"}}}
 	for want, change := range map[string]func(*server.Options){
 		`user "ann"`:       func(o *server.Options) { o.Users = []*server.User{{Username: "ann", Permissions: invalid}} },
@@ -403,7 +403,7 @@ func TestNoAuthUserIsNkey(t *testing.T) {
 		accounts { GUESTS { users: [{nkey: %s}] } }
 		no_auth_user: %[1]s
 		websocket { listen: "127.0.0.1:-1", no_tls: true, no_auth_user: %[1]s }`, public))
-	for _, url := range []string{srv.URL(), srv.WebURL()} {
+	for _, url := range []string{srv.URL(), srv.WebSocketURL()} {
 		var response struct {
 			Data struct{ User, Account string }
 		}

@@ -154,7 +154,7 @@ func TestSignalReloads(t *testing.T) {
 	if err := server.ProcessSignal(server.CommandReload, strconv.Itoa(p.cmd.Process.Pid)); err != nil {
 		t.Fatal(err)
 	}
-	harness.Until(t, "the server wants a token", func() bool {
+	harness.WaitUntil(t, "the server wants a token", func() bool {
 		nc, err := nats.Connect(url)
 		if err == nil {
 			nc.Close()

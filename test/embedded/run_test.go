@@ -182,7 +182,7 @@ func TestChosenPorts(t *testing.T) {
 	}}
 	leaf := test.RunServer(&spoke)
 	defer leaf.Shutdown()
-	harness.Until(t, "the leafnode is connected", func() bool { return s.NumLeafNodes() == 1 && leaf.NumLeafNodes() == 1 })
+	harness.WaitUntil(t, "the leafnode is connected", func() bool { return s.NumLeafNodes() == 1 && leaf.NumLeafNodes() == 1 })
 }
 
 // The methods of a server work after Shutdown, and before Start. [E-4]

@@ -62,7 +62,7 @@ func TestAccountsShare(t *testing.T) {
 	check(err)
 	check(ann.Flush())
 	for subject, nc := range map[string]*nats.Conn{"shop.price": bob, "price": guest} {
-		harness.Until(t, subject+" gets a response", func() bool {
+		harness.WaitUntil(t, subject+" gets a response", func() bool {
 			m, err := nc.Request(subject, nil, time.Second)
 			return err == nil && string(m.Data) == "20"
 		})

@@ -16,7 +16,7 @@ import (
 func awaitOne(t *testing.T, what string, all []*server.Server, condition func(*server.Server) bool) *server.Server {
 	t.Helper()
 	var found []*server.Server
-	harness.Until(t, what, func() bool {
+	harness.WaitUntil(t, what, func() bool {
 		found = slices.DeleteFunc(slices.Clone(all), func(s *server.Server) bool { return !condition(s) })
 		return len(found) == 1
 	})
@@ -42,7 +42,7 @@ func TestClusterStatus(t *testing.T) {
 		return slices.Equal(s.JetStreamClusterPeers(), []string{"n0", "n1", "n2"})
 	})
 	for _, s := range all {
-		harness.Until(t, "the server is current", func() bool { return s.JetStreamIsClustered() && s.JetStreamIsCurrent() && s.NumRemotes() == 2 })
+		harness.WaitUntil(t, "the server is current", func() bool { return s.JetStreamIsClustered() && s.JetStreamIsCurrent() && s.NumRemotes() == 2 })
 	}
 	js := jetStream(t, harness.ConnectTo(t, all[0].ClientURL()))
 	for name, replicas := range map[string]int{"ONE": 1, "S": 3} {
@@ -56,7 +56,7 @@ func TestClusterStatus(t *testing.T) {
 	account := all[0].GlobalAccount().GetName()
 	awaitOne(t, "one server has the unreplicated stream", all, func(s *server.Server) bool { return s.JetStreamIsStreamAssigned(account, "ONE") })
 	for _, s := range all {
-		harness.Until(t, "the replica is current", func() bool {
+		harness.WaitUntil(t, "the replica is current", func() bool {
 			return s.JetStreamIsStreamCurrent(account, "S") && s.JetStreamIsConsumerCurrent(account, "S", "C")
 		})
 		if s.JetStreamIsConsumerCurrent(account, "S", "other") || s.JetStreamIsStreamCurrent("other", "S") {
@@ -73,7 +73,7 @@ func TestClusterStatus(t *testing.T) {
 		return s.JetStreamIsStreamLeader(account, "S") && s.JetStreamIsConsumerLeader(account, "S", "C")
 	}
 	first := awaitOne(t, "a stream leader", all, leads)
-	harness.Until(t, "the leader steps down", func() bool { return first.JetStreamStepdownStream(account, "S") == nil && !leads(first) })
+	harness.WaitUntil(t, "the leader steps down", func() bool { return first.JetStreamStepdownStream(account, "S") == nil && !leads(first) })
 	second := awaitOne(t, "the next leader", all, leads)
 	second.Shutdown()
 	if leads(second) || second.JetStreamIsCurrent() {
@@ -120,5 +120,5 @@ func TestStatusOfSingleServer(t *testing.T) {
 	if err := s.DisconnectClientByID(id); err != nil {
 		t.Fatal(err)
 	}
-	harness.Until(t, "the client is closed", nc.IsClosed)
+	harness.WaitUntil(t, "the client is closed", nc.IsClosed)
 }

@@ -138,7 +138,7 @@ func TestClusterInOneProcess(t *testing.T) {
 		}
 		return n
 	}
-	harness.Until(t, "the cluster is whole, and has a leader", func() bool {
+	harness.WaitUntil(t, "the cluster is whole, and has a leader", func() bool {
 		for _, s := range all {
 			if s.NumRoutes() < len(all)-1 {
 				return false
@@ -229,7 +229,7 @@ func TestAccountLimitsFromProgram(t *testing.T) {
 	opts := test.DefaultTestOptions
 	opts.Port, opts.StoreDir = -1, t.TempDir()
 	opts.Accounts, opts.Users = []*server.Account{shop}, []*server.User{{Username: "shop", Password: "p", Account: shop}}
-	s := harness.Run(t, &opts)
+	s := harness.StartWithOptions(t, &opts)
 	acc, err := s.LookupAccount("SHOP")
 	if err != nil {
 		t.Fatal(err)

@@ -15,17 +15,17 @@ import (
 	"time"
 )
 
-// Main runs the tests of a package and removes what was built for them. It is the TestMain of each package that starts
-// servers. If the process was started for a [Crowd], Main runs that instead.
+// Main runs a package's tests and then removes the binary that was built for them. Each package that starts servers calls
+// it from TestMain. In a child process started by a [ClientLoad], Main runs the clients instead of the tests.
 func Main(m *testing.M) {
 	if task := os.Getenv(crowdVariable); task != "" {
-		if err := runCrowd(task); err != nil {
+		if err := runClientLoad(task); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
 		return
 	}
-	if err := hideNATSSettings(); err != nil {
+	if err := clearNATSCLIEnvironment(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
@@ -70,7 +70,7 @@ func Binary(t testing.TB) string {
 	return builtBinary.path
 }
 
-// process is a server that runs as a program.
+// process is a Server that runs as a child process.
 type process struct {
 	cmd    *exec.Cmd
 	config string // its configuration file
@@ -99,7 +99,7 @@ func startProgram(t testing.TB, path, config string) Server {
 	t.Helper()
 	dir := t.TempDir()
 	p := &process{config: filepath.Join(dir, "server.conf"), log: &logBuffer{}, done: make(chan struct{})}
-	write(t, p.config, addDefaultListeners(config))
+	writeFile(t, p.config, addDefaultListeners(config))
 	p.cmd = exec.Command(path, "-c", p.config, "--ports_file_dir", dir)
 	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
 	if err := p.cmd.Start(); err != nil {
@@ -113,10 +113,10 @@ func startProgram(t testing.TB, path, config string) Server {
 	}()
 	t.Cleanup(func() {
 		p.Stop(t)
-		showLog(t, p)
+		showLogOnFailure(t, p)
 	})
 	file := filepath.Join(dir, fmt.Sprintf("%s_%d.ports", filepath.Base(p.cmd.Path), p.cmd.Process.Pid))
-	Until(t, "the server writes its ports file", func() bool {
+	WaitUntil(t, "the server writes its ports file", func() bool {
 		select {
 		case <-p.done:
 			t.Fatal("the server did not start")
@@ -130,19 +130,19 @@ func startProgram(t testing.TB, path, config string) Server {
 }
 
 func (p *process) URL() string           { return "nats://" + p.Addr() }
-func (p *process) Addr() string          { return host(p.ports.NATS) }
-func (p *process) ClusterAddr() string   { return host(p.ports.Cluster) }
-func (p *process) LeafAddr() string      { return host(p.ports.LeafNodes) }
-func (p *process) WebURL() string        { return first(p.ports.WebSocket) }
-func (p *process) MonitorURL() string    { return "http://" + host(p.ports.Monitoring) }
+func (p *process) Addr() string          { return firstHostPort(p.ports.NATS) }
+func (p *process) ClusterAddr() string   { return firstHostPort(p.ports.Cluster) }
+func (p *process) LeafAddr() string      { return firstHostPort(p.ports.LeafNodes) }
+func (p *process) WebSocketURL() string  { return first(p.ports.WebSocket) }
+func (p *process) MonitorURL() string    { return "http://" + firstHostPort(p.ports.Monitoring) }
 func (p *process) Done() <-chan struct{} { return p.done }
-func (p *process) Embedded() bool        { return false }
+func (p *process) IsEmbedded() bool      { return false }
 func (p *process) Log() string           { return p.log.String() }
 
 // Reload rewrites the configuration file and sends SIGHUP. [C-15]
 func (p *process) Reload(t testing.TB, config string) {
 	t.Helper()
-	write(t, p.config, addDefaultListeners(config))
+	writeFile(t, p.config, addDefaultListeners(config))
 	p.signal(t, syscall.SIGHUP)
 }
 
@@ -152,7 +152,7 @@ func (p *process) LameDuck(t testing.TB) {
 	p.signal(t, syscall.SIGUSR2)
 }
 
-// Stop sends the signal to stop. TERM would be ignored in lame duck mode.
+// Stop shuts the server down with SIGINT, because SIGTERM is ignored in lame duck mode.
 func (p *process) Stop(t testing.TB) {
 	t.Helper()
 	select {
@@ -179,9 +179,9 @@ func (p *process) signal(t testing.TB, sig syscall.Signal) {
 	}
 }
 
-// Memory returns how many bytes of memory the process of a server uses now, as its
-// own monitoring says. For an embedded server that is the test's process.
-func Memory(t testing.TB, srv Server) int64 {
+// MemoryUsage returns the memory usage of the server's process in bytes, as reported by its monitoring endpoint. For an
+// embedded server, this covers the whole test process.
+func MemoryUsage(t testing.TB, srv Server) int64 {
 	t.Helper()
 	var varz struct {
 		Mem int64 `json:"mem"`
@@ -190,8 +190,8 @@ func Memory(t testing.TB, srv Server) int64 {
 	return varz.Mem
 }
 
-// host returns the host:port of the first URL.
-func host(urls []string) string {
+// firstHostPort returns the host:port of the first URL.
+func firstHostPort(urls []string) string {
 	_, addr, _ := strings.Cut(first(urls), "://")
 	return addr
 }
@@ -203,16 +203,16 @@ func first(urls []string) string {
 	return urls[0]
 }
 
-// write writes a file or fails the test.
-func write(t testing.TB, name, text string) {
+// writeFile writes a file or fails the test.
+func writeFile(t testing.TB, name, text string) {
 	t.Helper()
 	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// showLog shows what the server logged when the test has failed.
-func showLog(t testing.TB, srv Server) {
+// showLogOnFailure shows what the server logged when the test has failed.
+func showLogOnFailure(t testing.TB, srv Server) {
 	t.Helper()
 	if strings.Contains(srv.Log(), "Panic in ") {
 		t.Errorf("the server at %s has recovered from a panic", srv.Addr())

@@ -17,7 +17,7 @@ func Connect(t testing.TB, srv Server, options ...nats.Option) *nats.Conn {
 	return ConnectTo(t, srv.URL(), options...)
 }
 
-// ConnectTo is Connect for another of a server's listeners.
+// ConnectTo is like Connect, but takes a URL, such as that of a WebSocket listener.
 func ConnectTo(t testing.TB, url string, options ...nats.Option) *nats.Conn {
 	t.Helper()
 	nc, err := DialTo(url, options...)
@@ -35,7 +35,7 @@ func Dial(srv Server, options ...nats.Option) (*nats.Conn, error) {
 	return DialTo(srv.URL(), options...)
 }
 
-// DialTo is Dial for another of a server's listeners.
+// DialTo is like Dial, but takes a URL, such as that of a WebSocket listener.
 func DialTo(url string, options ...nats.Option) (*nats.Conn, error) {
 	defaults := []nats.Option{
 		nats.Timeout(timeout),
@@ -52,7 +52,7 @@ func DialTo(url string, options ...nats.Option) (*nats.Conn, error) {
 	}
 }
 
-// Subscribe subscribes synchronously and waits until the server knows it.
+// Subscribe creates a synchronous subscription and waits until the server has registered it.
 func Subscribe(t testing.TB, nc *nats.Conn, subject string) *nats.Subscription {
 	t.Helper()
 	sub, err := nc.SubscribeSync(subject)
@@ -131,7 +131,7 @@ func AwaitDelivery(t testing.TB, from, to *nats.Conn, subject string) {
 			t.Errorf("unsubscribe %q: %v", subject, err)
 		}
 	}()
-	Until(t, "a message on "+subject+" arrives", func() bool {
+	WaitUntil(t, "a message on "+subject+" arrives", func() bool {
 		Publish(t, from, subject, "x")
 		_, err := sub.NextMsg(resendInterval)
 		return err == nil
@@ -179,7 +179,7 @@ func Request(t testing.TB, nc *nats.Conn, subject, data string) *nats.Msg {
 	return m
 }
 
-// RequestJSON is Request with a response in JSON.
+// RequestJSON is like Request, but decodes the JSON response into the last argument.
 func RequestJSON(t testing.TB, nc *nats.Conn, subject, data string, into any) {
 	t.Helper()
 	m := Request(t, nc, subject, data)
@@ -203,7 +203,7 @@ func Get(t testing.TB, srv Server, path string) (int, []byte) {
 	return resp.StatusCode, body
 }
 
-// GetJSON reads a monitoring page that must be there.
+// GetJSON fetches a monitoring page and decodes its JSON. It fails the test if the page is unavailable.
 func GetJSON(t testing.TB, srv Server, path string, into any) {
 	t.Helper()
 	status, body := Get(t, srv, path)
@@ -247,12 +247,12 @@ func Connz(t testing.TB, srv Server, query string) []ConnInfo {
 	return page.Connections
 }
 
-// AwaitCloseReason waits until the connection of that name, or of that cid when name
-// is empty, is in the list of closed ones, and returns the reason. [P-29]
+// AwaitCloseReason waits until /connz lists a connection as closed, and returns the close reason. The connection is
+// identified by name, or by cid if name is empty. [P-29]
 func AwaitCloseReason(t testing.TB, srv Server, name string, cid uint64) string {
 	t.Helper()
 	var reason string
-	Until(t, "the connection is listed as closed", func() bool {
+	WaitUntil(t, "the connection is listed as closed", func() bool {
 		for _, c := range Connz(t, srv, "state=closed&limit=20000") {
 			if name != "" && c.Name == name || name == "" && c.CID == cid {
 				reason = c.Reason

@@ -11,13 +11,13 @@ import (
 type Cluster struct {
 	Name      string   // C if empty
 	Listen    string   // host:port of the route listener; a free loopback port if empty
-	Advertise string   // host:port that the other servers are told to dial, such as a [Cable]'s
+	Advertise string   // host:port that the other servers are told to dial, such as a [FaultProxy]'s
 	Routes    []string // host:port of each server to dial
 	Options   string   // further settings of the block, such as "pool_size: -1"
 }
 
-// Join returns c with a route to each of the servers. It skips nil ones, which stand for servers that are down.
-func (c Cluster) Join(servers ...Server) Cluster {
+// WithRoutesTo returns c with a route to each of the servers. It skips nil ones, which stand for servers that are down.
+func (c Cluster) WithRoutesTo(servers ...Server) Cluster {
 	c.Routes = append([]string(nil), c.Routes...)
 	for _, srv := range servers {
 		if srv != nil {
@@ -49,7 +49,7 @@ func (c Cluster) Start(t testing.TB, start Starter, size int, config func(i int)
 	t.Helper()
 	var servers []Server
 	for i := range size {
-		servers = append(servers, start(t, config(i)+c.Join(servers...).String()))
+		servers = append(servers, start(t, config(i)+c.WithRoutesTo(servers...).String()))
 	}
 	return servers
 }

@@ -50,12 +50,12 @@ func (c *Command) Stdout() string { return c.stdout.String() }
 // Stderr returns what the command has written to standard error so far.
 func (c *Command) Stderr() string { return c.stderr.String() }
 
-// Await waits until the command has written each of the texts, to either stream.
-func (c *Command) Await(t testing.TB, texts ...string) {
+// AwaitOutput waits until the command has written each of the texts, to either stream.
+func (c *Command) AwaitOutput(t testing.TB, texts ...string) {
 	t.Helper()
 	for _, text := range texts {
 		written := func() bool { return strings.Contains(c.Stdout(), text) || strings.Contains(c.Stderr(), text) }
-		Until(t, "the command writes "+text, func() bool {
+		WaitUntil(t, "the command writes "+text, func() bool {
 			select {
 			case <-c.done:
 				return true

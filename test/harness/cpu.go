@@ -12,9 +12,9 @@ import (
 // clockTick is the unit of processor time in /proc.
 const clockTick = 10 * time.Millisecond
 
-// CPU returns how much processor time the process of a server has used. For an
+// CPUTime returns how much processor time the process of a server has used. For an
 // embedded server that is the test's process.
-func CPU(t testing.TB, srv Server) time.Duration {
+func CPUTime(t testing.TB, srv Server) time.Duration {
 	t.Helper()
 	pid := os.Getpid()
 	if p, ok := srv.(*process); ok {

@@ -1,30 +1,24 @@
-// Package harness runs servers for black-box tests and talks to them, by the
-// public client library or byte by byte.
+// Package harness starts servers for black-box tests, and connects to them with nats.go or over raw sockets.
 //
-// A scenario is a function of a Server. Everywhere runs it once against the
-// binary, as a process of its own, and once against an embedded server, so the
-// two cannot drift apart:
+// A scenario is a test function that takes a [Server]. [OnBinaryAndEmbedded] runs a scenario twice: against the midge binary in a
+// child process, and against a server embedded in the test process. This checks that both behave the same:
 //
 //	func TestEcho(t *testing.T) {
-//		harness.Everywhere(t, `max_payload: 1k`, func(t *testing.T, srv harness.Server) {
+//		harness.OnBinaryAndEmbedded(t, `max_payload: 1k`, func(t *testing.T, srv harness.Server) {
 //			nc := harness.Connect(t, srv)
 //			...
 //		})
 //	}
 //
-// Every test has servers of its own, on free ports of the loopback address;
-// they end with the test, and their log is shown when it fails. Nothing here
-// sleeps: a test waits for a message, for the end of a connection, or for a
-// condition with Until.
+// Each test gets its own servers on free loopback ports. They are stopped when the test ends, and their logs are printed
+// if it fails. Instead of sleeping, tests wait for a message, for a connection to close, or for a condition with [WaitUntil].
 //
-// Environment:
+// Environment variables:
 //
-//	MIDGE_TEST_BIN   the server to run; built from cmd/midge when unset. Any
-//	                 NATS server will do, which is how a scenario is proved
-//	                 against another one.
-//	MIDGE_TEST_ONLY  "binary" or "embedded", to run only that half.
-//	MIDGE_TEST_PEERS directories with nats-servers to test with, as in PATH, before
-//	                 those that are installed.
-//	MIDGE_SKIP_TOOLS     skips the tests that need other programs, installed or not.
-//	MIDGE_REQUIRE_TOOLS  fails the tests whose programs are missing.
+//	MIDGE_TEST_BIN       path of the server binary; by default it is built from cmd/midge.
+//	                     Set it to another NATS server to run the same scenarios against that server.
+//	MIDGE_TEST_ONLY      "binary" or "embedded", to run scenarios in only that mode.
+//	MIDGE_TEST_PEERS     directories to search first for nats-server binaries, separated as in PATH.
+//	MIDGE_SKIP_TOOLS     if set, tests that need external programs are skipped, even if those are installed.
+//	MIDGE_REQUIRE_TOOLS  if set, a missing external program fails the test instead of skipping it.
 package harness

@@ -31,7 +31,7 @@ type embedded struct {
 func StartEmbedded(t testing.TB, config string) Server {
 	t.Helper()
 	e := &embedded{config: filepath.Join(t.TempDir(), "server.conf"), log: &logBuffer{}, done: make(chan struct{})}
-	write(t, e.config, addDefaultListeners(config))
+	writeFile(t, e.config, addDefaultListeners(config))
 	opts, _, err := conf.Load(e.config)
 	if err != nil {
 		t.Fatalf("configuration: %v", err)
@@ -47,7 +47,7 @@ func StartEmbedded(t testing.TB, config string) Server {
 	}()
 	t.Cleanup(func() {
 		e.Stop(t)
-		showLog(t, e)
+		showLogOnFailure(t, e)
 	})
 	if !e.srv.ReadyForConnections(timeout) {
 		t.Fatalf("the server did not start: %v", e.srv.StartError())
@@ -56,8 +56,8 @@ func StartEmbedded(t testing.TB, config string) Server {
 	return e
 }
 
-// Run starts a server with options of its own inside the test.
-func Run(t testing.TB, opts *server.Options) *server.Server {
+// StartWithOptions starts an embedded server from opts rather than from a configuration file.
+func StartWithOptions(t testing.TB, opts *server.Options) *server.Server {
 	t.Helper()
 	s, err := server.NewServer(opts)
 	if err != nil {
@@ -72,19 +72,19 @@ func Run(t testing.TB, opts *server.Options) *server.Server {
 }
 
 func (e *embedded) URL() string           { return "nats://" + e.Addr() }
-func (e *embedded) Addr() string          { return host(e.ports.Nats) }
-func (e *embedded) ClusterAddr() string   { return host(e.ports.Cluster) }
-func (e *embedded) LeafAddr() string      { return host(e.ports.LeafNodes) }
-func (e *embedded) WebURL() string        { return first(e.ports.WebSocket) }
-func (e *embedded) MonitorURL() string    { return "http://" + host(e.ports.Monitoring) }
+func (e *embedded) Addr() string          { return firstHostPort(e.ports.Nats) }
+func (e *embedded) ClusterAddr() string   { return firstHostPort(e.ports.Cluster) }
+func (e *embedded) LeafAddr() string      { return firstHostPort(e.ports.LeafNodes) }
+func (e *embedded) WebSocketURL() string  { return first(e.ports.WebSocket) }
+func (e *embedded) MonitorURL() string    { return "http://" + firstHostPort(e.ports.Monitoring) }
 func (e *embedded) Done() <-chan struct{} { return e.done }
-func (e *embedded) Embedded() bool        { return true }
+func (e *embedded) IsEmbedded() bool      { return true }
 func (e *embedded) Log() string           { return e.log.String() }
 
 // Reload rewrites the configuration file and has the server read it.
 func (e *embedded) Reload(t testing.TB, config string) {
 	t.Helper()
-	write(t, e.config, addDefaultListeners(config))
+	writeFile(t, e.config, addDefaultListeners(config))
 	if err := e.srv.Reload(); err != nil {
 		t.Fatalf("reload: %v", err)
 	}
@@ -93,7 +93,7 @@ func (e *embedded) Reload(t testing.TB, config string) {
 // LameDuck begins lame duck mode, which ends on its own or by Stop.
 func (e *embedded) LameDuck(testing.TB) { go e.srv.LameDuckShutdown() }
 
-// Stop shuts down and waits until nothing of the server runs any more.
+// Stop shuts the server down and waits until all its goroutines have exited.
 func (e *embedded) Stop(t testing.TB) {
 	t.Helper()
 	e.stopOnce.Do(func() { go e.srv.Shutdown() })
@@ -106,9 +106,9 @@ func (e *embedded) Stop(t testing.TB) {
 	}
 }
 
-// InProcess returns the option that connects a client without a socket; false if the
-// server is a process of its own.
-func InProcess(srv Server) (nats.Option, bool) {
+// InProcessOption returns the nats.go option that connects to an embedded server without a socket. It returns false if the
+// server runs in a separate process.
+func InProcessOption(srv Server) (nats.Option, bool) {
 	e, ok := srv.(*embedded)
 	if !ok {
 		return nil, false

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// hideNATSSettings keeps the commands that tests run from using the developer's own servers and credentials, which the
-// variables and the selected context of the nats command would name.
-func hideNATSSettings() (err error) {
+// clearNATSCLIEnvironment unsets the nats CLI's environment variables and hides its selected context. Otherwise, commands run by
+// tests could use the developer's own servers and credentials.
+func clearNATSCLIEnvironment() (err error) {
 	for name := range strings.FieldsSeq("URL USER PASSWORD TOKEN CREDS NKEY JWT SEED CERT KEY CA CONTEXT TIMEOUT") {
 		err = errors.Join(err, os.Unsetenv("NATS_"+name))
 	}

@@ -37,7 +37,7 @@ const (
 func MQTTAddr(t testing.TB, srv Server) (addr string) {
 	t.Helper()
 	line := regexp.MustCompile(`Listening for MQTT clients on \w+://(\S+)\n`)
-	Until(t, "the MQTT listener is open", func() bool {
+	WaitUntil(t, "the MQTT listener is open", func() bool {
 		if m := line.FindStringSubmatch(srv.Log()); m != nil {
 			addr = m[1]
 		}
@@ -79,8 +79,8 @@ type MQTTClient struct {
 	in      *bufio.Reader
 }
 
-// MQTTField returns text preceded by its length.
-func MQTTField(text string) []byte {
+// EncodeMQTTString returns text preceded by its length.
+func EncodeMQTTString(text string) []byte {
 	return append(binary.BigEndian.AppendUint16(nil, uint16(len(text))), text...)
 }
 
@@ -109,31 +109,31 @@ func DialMQTT(addr string, o MQTTOptions) (*MQTTClient, error) {
 	if err != nil {
 		return nil, err
 	}
-	return StartMQTT(nc, o)
+	return HandshakeMQTT(nc, o)
 }
 
-// StartMQTT is DialMQTT on a connection that is open already. On error it closes the connection.
-func StartMQTT(nc net.Conn, o MQTTOptions) (c *MQTTClient, err error) {
+// HandshakeMQTT is DialMQTT on a connection that is open already. On error it closes the connection.
+func HandshakeMQTT(nc net.Conn, o MQTTOptions) (c *MQTTClient, err error) {
 	c = &MQTTClient{Conn: nc, Timeout: timeout, version: cmp.Or(o.Version, 4), in: bufio.NewReader(nc)}
-	name, flags, rest := "MQTT", flagIf(!o.Resume, 0x02), MQTTField(o.ID)
+	name, flags, rest := "MQTT", flagIf(!o.Resume, 0x02), EncodeMQTTString(o.ID)
 	if c.version == 3 {
 		name = "MQIsdp"
 	}
 	if w := o.Will; w != nil {
-		flags, rest = flags|0x04|w.QoS<<3|flagIf(w.Retain, 0x20), slices.Concat(rest, c.encodeProperties(w.Properties), MQTTField(w.Topic), MQTTField(w.Payload))
+		flags, rest = flags|0x04|w.QoS<<3|flagIf(w.Retain, 0x20), slices.Concat(rest, c.encodeProperties(w.Properties), EncodeMQTTString(w.Topic), EncodeMQTTString(w.Payload))
 	}
 	if o.User != "" {
-		flags, rest = flags|0x80, append(rest, MQTTField(o.User)...)
+		flags, rest = flags|0x80, append(rest, EncodeMQTTString(o.User)...)
 	}
 	if o.Password != "" {
-		flags, rest = flags|0x40, append(rest, MQTTField(o.Password)...)
+		flags, rest = flags|0x40, append(rest, EncodeMQTTString(o.Password)...)
 	}
 	fixed := binary.BigEndian.AppendUint16([]byte{c.version, flags}, o.KeepAlive)
-	if _, err = c.Write(mqttFrame(MQTTConnect<<4, MQTTField(name), fixed, c.encodeProperties(o.Properties), rest)); err == nil {
+	if _, err = c.Write(mqttFrame(MQTTConnect<<4, EncodeMQTTString(name), fixed, c.encodeProperties(o.Properties), rest)); err == nil {
 		c.Connack, err = c.Expect(MQTTConnack)
 	}
 	if err != nil {
-		_ = nc.Close() // the first error says more
+		_ = nc.Close() // report the earlier error instead
 		return nil, err
 	}
 	return c, nil
@@ -162,11 +162,11 @@ func (c *MQTTClient) Send(p MQTTPacket) error {
 	}
 	switch p.Type {
 	case MQTTPublish:
-		b = mqttFrame(first|flagIf(p.Dup, 8)|p.QoS<<1|flagIf(p.Retain, 1), MQTTField(p.Topic), id[:min(2*p.QoS, 2)], props, []byte(p.Payload))
+		b = mqttFrame(first|flagIf(p.Dup, 8)|p.QoS<<1|flagIf(p.Retain, 1), EncodeMQTTString(p.Topic), id[:min(2*p.QoS, 2)], props, []byte(p.Payload))
 	case MQTTSubscribe:
-		b = mqttFrame(first|2, id, props, MQTTField(p.Topic), []byte{p.QoS})
+		b = mqttFrame(first|2, id, props, EncodeMQTTString(p.Topic), []byte{p.QoS})
 	case MQTTUnsubscribe:
-		b = mqttFrame(first|2, id, props, MQTTField(p.Topic))
+		b = mqttFrame(first|2, id, props, EncodeMQTTString(p.Topic))
 	case MQTTPingreq, MQTTDisconnect:
 		b = mqttFrame(first, reason)
 	default:

@@ -24,12 +24,12 @@ type Device struct {
 // NewDevice sends CONNECT on nc, and returns when CONNACK has arrived, whatever its code.
 func NewDevice(t testing.TB, nc net.Conn, o MQTTOptions) *Device {
 	t.Helper()
-	c, err := StartMQTT(nc, o)
+	c, err := HandshakeMQTT(nc, o)
 	if err != nil {
 		t.Fatalf("connect %.40q: %v", o.ID, err)
 	}
 	d := &Device{MQTTClient: c, t: t, name: fmt.Sprintf("device %.40q", o.ID)}
-	t.Cleanup(d.Drop)
+	t.Cleanup(d.CloseAbruptly)
 	return d
 }
 
@@ -51,8 +51,8 @@ func (p MQTTPacket) Summary() string {
 	return s
 }
 
-// Put sends a packet.
-func (d *Device) Put(p MQTTPacket) {
+// MustSend sends a packet.
+func (d *Device) MustSend(p MQTTPacket) {
 	d.t.Helper()
 	if err := d.Send(p); err != nil {
 		d.t.Fatalf("%s: %v", d.name, err)
@@ -82,7 +82,7 @@ func (d *Device) Request(p MQTTPacket, response byte) MQTTPacket {
 	d.t.Helper()
 	d.lastID++
 	p.ID = d.lastID
-	d.Put(p)
+	d.MustSend(p)
 	return d.Await(response)
 }
 
@@ -92,14 +92,14 @@ func (d *Device) Ping() {
 	d.Request(MQTTPacket{Type: MQTTPingreq}, MQTTPingresp)
 }
 
-// TryPublish completes the publish of p with its QoS, and returns the PUBACK or PUBREC, if any.
+// TryPublish publishes p and completes the acknowledgement flow for its QoS. It returns the PUBACK or PUBREC, if any.
 func (d *Device) TryPublish(p MQTTPacket) (ack MQTTPacket) {
 	d.t.Helper()
 	if p.Type = MQTTPublish; p.QoS == 0 {
-		d.Put(p)
+		d.MustSend(p)
 		d.Ping()
 	} else if ack = d.Request(p, MQTTPublish+p.QoS); p.QoS == 2 && ack.Code < 0x80 {
-		d.Put(MQTTPacket{Type: MQTTPubrel, ID: ack.ID})
+		d.MustSend(MQTTPacket{Type: MQTTPubrel, ID: ack.ID})
 		d.Await(MQTTPubcomp)
 	}
 	return ack
@@ -118,13 +118,13 @@ func (d *Device) Publish(topic, payload string, qos byte, properties ...[]byte) 
 	d.mustPublish(MQTTPacket{Topic: topic, Payload: payload, QoS: qos, Properties: slices.Concat(properties...)})
 }
 
-// Retain is Publish with the RETAIN flag.
-func (d *Device) Retain(topic, payload string, qos byte, properties ...[]byte) {
+// PublishRetained is Publish with the RETAIN flag.
+func (d *Device) PublishRetained(topic, payload string, qos byte, properties ...[]byte) {
 	d.t.Helper()
 	d.mustPublish(MQTTPacket{Topic: topic, Payload: payload, QoS: qos, Retain: true, Properties: slices.Concat(properties...)})
 }
 
-// TrySubscribe returns the code in the SUBACK. The low two bits of options are the QoS.
+// TrySubscribe subscribes to filter and returns the code in the SUBACK. The low two bits of options are the QoS.
 func (d *Device) TrySubscribe(filter string, options byte, properties ...[]byte) byte {
 	d.t.Helper()
 	return d.Request(MQTTPacket{Type: MQTTSubscribe, Topic: filter, QoS: options, Properties: slices.Concat(properties...)}, MQTTSuback).Code
@@ -139,7 +139,7 @@ func (d *Device) Subscribe(filter string, options byte, properties ...[]byte) *D
 	return d
 }
 
-// Unsubscribe returns the code in the UNSUBACK.
+// Unsubscribe unsubscribes from filter and returns the code in the UNSUBACK.
 func (d *Device) Unsubscribe(filter string) byte {
 	d.t.Helper()
 	return d.Request(MQTTPacket{Type: MQTTUnsubscribe, Topic: filter}, MQTTUnsuback).Code
@@ -149,10 +149,10 @@ func (d *Device) Unsubscribe(filter string) byte {
 func (d *Device) Acknowledge(p MQTTPacket) {
 	d.t.Helper()
 	if p.QoS > 0 {
-		d.Put(MQTTPacket{Type: MQTTPublish + p.QoS, ID: p.ID})
+		d.MustSend(MQTTPacket{Type: MQTTPublish + p.QoS, ID: p.ID})
 	}
 	if p.QoS == 2 {
-		d.Put(MQTTPacket{Type: MQTTPubcomp, ID: d.Await(MQTTPubrel).ID})
+		d.MustSend(MQTTPacket{Type: MQTTPubcomp, ID: d.Await(MQTTPubrel).ID})
 	}
 }
 
@@ -201,12 +201,12 @@ func (d *Device) AwaitClose() (code byte) {
 // Disconnect sends DISCONNECT, and waits until the server has closed the connection.
 func (d *Device) Disconnect(properties ...[]byte) {
 	d.t.Helper()
-	d.Put(MQTTPacket{Type: MQTTDisconnect, Properties: slices.Concat(properties...)})
+	d.MustSend(MQTTPacket{Type: MQTTDisconnect, Properties: slices.Concat(properties...)})
 	d.AwaitClose()
 }
 
-// Drop closes the connection without DISCONNECT.
-func (d *Device) Drop() {
+// CloseAbruptly closes the connection without DISCONNECT.
+func (d *Device) CloseAbruptly() {
 	_ = d.Close() // it may be closed already
 }
 
@@ -242,22 +242,22 @@ var mqttIntSizes = map[MQTTProperty]int{
 	ReceiveMaximum: 2, TopicAliasMaximum: 2, TopicAlias: 2, MessageExpiry: 4, SessionExpiry: 4, WillDelay: 4, MaximumPacketSize: 4,
 }
 
-// Int encodes the property with an integer value.
-func (id MQTTProperty) Int(n uint32) []byte {
+// EncodeInt encodes the property with an integer value.
+func (id MQTTProperty) EncodeInt(n uint32) []byte {
 	return append([]byte{byte(id)}, binary.BigEndian.AppendUint32(nil, n)[4-mqttIntSizes[id]:]...)
 }
 
-// Text encodes the property with a string or binary data. A User Property takes a name and a value.
-func (id MQTTProperty) Text(fields ...string) []byte {
+// EncodeStrings encodes the property with a string or binary data. A User Property takes a name and a value.
+func (id MQTTProperty) EncodeStrings(fields ...string) []byte {
 	b := []byte{byte(id)}
 	for _, f := range fields {
-		b = append(b, MQTTField(f)...)
+		b = append(b, EncodeMQTTString(f)...)
 	}
 	return b
 }
 
-// Values returns the values of a property of p, in order. An integer is in decimal, and a User Property is "name=value".
-func (p MQTTPacket) Values(wanted MQTTProperty) (values []string) {
+// PropertyValues returns the values of a property of p, in order. An integer is in decimal, and a User Property is "name=value".
+func (p MQTTPacket) PropertyValues(wanted MQTTProperty) (values []string) {
 	rest := p.Properties
 	readInt := func(size int) (n uint32) {
 		for range size {
@@ -285,5 +285,5 @@ func (p MQTTPacket) Values(wanted MQTTProperty) (values []string) {
 	return values
 }
 
-// Value returns the first of the Values of a property, or "" if p does not have the property.
-func (p MQTTPacket) Value(id MQTTProperty) string { return first(p.Values(id)) }
+// PropertyValue returns the first value of the given property as text, or "" if p does not have the property.
+func (p MQTTPacket) PropertyValue(id MQTTProperty) string { return first(p.PropertyValues(id)) }

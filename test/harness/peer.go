@@ -20,23 +20,23 @@ const (
 	CurrentNATS = "2.15"
 )
 
-// Peer returns the path of a nats-server of a release, such as "2.9". Without one the test ends as [Missing] says.
-// [PeerDirs] says where it looks; the release is taken from --version, not from the file name.
-func Peer(t testing.TB, release string) string {
+// NATSServerBinary returns the path of the nats-server binary of the given release, such as "2.9". It searches [NATSServerDirs], and
+// identifies releases by their --version output. If none matches, the test is skipped or fails; see [SkipOrFailMissing].
+func NATSServerBinary(t testing.TB, release string) string {
 	t.Helper()
-	needTool(t, "nats-server "+release)
-	peers.once.Do(func() { peers.byRelease = findPeers(PeerDirs()) })
+	skipIfToolsDisabled(t, "nats-server "+release)
+	peers.once.Do(func() { peers.byRelease = findNATSServers(NATSServerDirs()) })
 	path, ok := peers.byRelease[release]
 	if !ok {
-		Missing(t, "nats-server "+release)
+		SkipOrFailMissing(t, "nats-server "+release)
 	}
 	return path
 }
 
-// StartPeer is StartBinary with a nats-server of a release.
-func StartPeer(t testing.TB, release, config string) Server {
+// StartNATSServer is like StartBinary, but runs the given release of nats-server instead of midge.
+func StartNATSServer(t testing.TB, release, config string) Server {
 	t.Helper()
-	return startProgram(t, Peer(t, release), config)
+	return startProgram(t, NATSServerBinary(t, release), config)
 }
 
 // peers caches the installed nats-server binaries, which are searched for once per test process.
@@ -45,22 +45,22 @@ var peers struct {
 	byRelease map[string]string // paths of the binaries
 }
 
-// PeerDirs returns the directories in which Peer looks for programs called nats-server or nats-server-something:
-// those in MIDGE_TEST_PEERS, where .ci/peers puts them, and PATH.
-func PeerDirs() []string {
+// NATSServerDirs returns the directories to search for nats-server binaries, in order: those in MIDGE_TEST_PEERS, the cache
+// directory that .ci/peers installs into, those in PATH, and /usr/sbin.
+func NATSServerDirs() []string {
 	dirs := filepath.SplitList(os.Getenv("MIDGE_TEST_PEERS"))
 	if cache, err := os.UserCacheDir(); err == nil {
 		dirs = append(dirs, filepath.Join(cache, "midge-peers"))
 	}
 	dirs = append(dirs, filepath.SplitList(os.Getenv("PATH"))...)
-	return append(dirs, "/usr/sbin") // Debian's place, which is not in everybody's PATH
+	return append(dirs, "/usr/sbin") // Debian installs it here, which may not be in PATH
 }
 
 // versionLine is what nats-server --version prints.
 var versionLine = regexp.MustCompile(`^nats-server: v(\d+\.\d+)\.\d+`)
 
-// findPeers returns the first nats-server of each release in directories.
-func findPeers(dirs []string) map[string]string {
+// findNATSServers searches dirs for nats-server binaries, and returns the path of the first one found for each release.
+func findNATSServers(dirs []string) map[string]string {
 	found := make(map[string]string)
 	var seen []string
 	for _, dir := range dirs {
@@ -82,7 +82,7 @@ func findPeers(dirs []string) map[string]string {
 	return found
 }
 
-// releaseOf asks a program for its release; "" if it is no nats-server.
+// releaseOf returns the release that a binary reports with --version, or "" if the binary is not nats-server.
 func releaseOf(file string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -93,14 +93,14 @@ func releaseOf(file string) string {
 	return ""
 }
 
-// EachPeer runs a scenario once for each release, as a subtest of its own.
-func EachPeer(t *testing.T, scenario func(t *testing.T, start Starter)) {
+// ForEachNATSRelease runs scenario in a subtest for each nats-server release that midge is tested with.
+func ForEachNATSRelease(t *testing.T, scenario func(t *testing.T, start Starter)) {
 	t.Helper()
 	for _, release := range []string{OldNATS, CurrentNATS} {
 		t.Run(fmt.Sprintf("nats-server %s", release), func(t *testing.T) {
 			t.Parallel()
-			Peer(t, release) // skips the whole subtest if the release is not installed
-			scenario(t, func(t testing.TB, config string) Server { return StartPeer(t, release, config) })
+			NATSServerBinary(t, release) // skips the whole subtest if the release is not installed
+			scenario(t, func(t testing.TB, config string) Server { return StartNATSServer(t, release, config) })
 		})
 	}
 }

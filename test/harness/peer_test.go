@@ -32,7 +32,7 @@ func TestFindPeers(t *testing.T) {
 	if err := os.Symlink(midge, filepath.Join(first, "nats-server-link")); err != nil {
 		t.Fatal(err)
 	}
-	found := findPeers([]string{filepath.Join(first, "missing"), first, second})
+	found := findNATSServers([]string{filepath.Join(first, "missing"), first, second})
 	if len(found) != 2 || found["2.9"] != old || found["2.15"] != current {
 		t.Errorf("found %v, want %s and %s", found, old, current)
 	}

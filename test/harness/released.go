@@ -13,18 +13,18 @@ import (
 // LastRelease is the commit of the latest released midge.
 const LastRelease = "43d0fa8"
 
-// StartReleased is StartBinary with the midge of a released commit. It is built from the
-// repository's history at its first use, and kept in the user's cache. If the history does not have the
-// commit, the test ends as [Missing] says.
-func StartReleased(t testing.TB, commit, config string) Server {
+// StartMidgeRelease is like StartBinary, but runs the midge release with the given commit. The binary is built from git
+// history on first use, and kept in the user's cache directory. If the commit is not available, the test is skipped or
+// fails; see [SkipOrFailMissing].
+func StartMidgeRelease(t testing.TB, commit, config string) Server {
 	t.Helper()
-	needTool(t, "midge "+commit)
+	skipIfToolsDisabled(t, "midge "+commit)
 	top, err := exec.Command("git", "rev-parse", "--show-toplevel", "--verify", commit+"^{commit}").Output()
 	if err != nil {
-		Missing(t, "the history back to commit "+commit)
+		SkipOrFailMissing(t, "the history back to commit "+commit)
 	}
 	root, _, _ := strings.Cut(string(top), "\n")
-	path, err := buildReleased(root, commit)
+	path, err := buildMidgeRelease(root, commit)
 	if err != nil {
 		t.Fatalf("build midge %s: %v", commit, err)
 	}
@@ -34,7 +34,7 @@ func StartReleased(t testing.TB, commit, config string) Server {
 // releasedBuildMu keeps the tests of one process from building the same binary.
 var releasedBuildMu sync.Mutex
 
-func buildReleased(root, commit string) (path string, err error) {
+func buildMidgeRelease(root, commit string) (path string, err error) {
 	releasedBuildMu.Lock()
 	defer releasedBuildMu.Unlock()
 	cache, err := os.UserCacheDir()

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Server is a running server, whichever way it runs.
+// Server is a running server under test, either a child process or embedded in the test process.
 type Server interface {
 	// URL is where clients connect: nats://127.0.0.1:4222.
 	URL() string
@@ -18,9 +18,9 @@ type Server interface {
 	ClusterAddr() string
 	// LeafAddr is the host:port of the leafnode listener, empty without one.
 	LeafAddr() string
-	// WebURL is where WebSocket clients connect, ws:// or wss://; empty without
+	// WebSocketURL is where WebSocket clients connect, ws:// or wss://; empty without
 	// such a listener.
-	WebURL() string
+	WebSocketURL() string
 	// MonitorURL is the base URL of the monitoring pages, without a trailing slash.
 	MonitorURL() string
 	// Reload replaces the configuration and tells the server to reload it, without waiting for the result. The new
@@ -32,25 +32,25 @@ type Server interface {
 	Stop(t testing.TB)
 	// Done is closed when the server is gone.
 	Done() <-chan struct{}
-	// Embedded reports whether the server runs inside the test.
-	Embedded() bool
+	// IsEmbedded reports whether the server runs inside the test.
+	IsEmbedded() bool
 	// Log is what the server has logged so far.
 	Log() string
 }
 
-// Everywhere runs a scenario against the binary and against an embedded server,
-// each with a server of its own.
-func Everywhere(t *testing.T, config string, scenario func(t *testing.T, srv Server)) {
+// OnBinaryAndEmbedded runs scenario twice, each time with a new server: once against the binary and once against an embedded
+// server.
+func OnBinaryAndEmbedded(t *testing.T, config string, scenario func(t *testing.T, srv Server)) {
 	t.Helper()
-	EverywhereStarted(t, func(t *testing.T, start Starter) { scenario(t, start(t, config)) })
+	ForEachStarter(t, func(t *testing.T, start Starter) { scenario(t, start(t, config)) })
 }
 
 // Starter starts a server with a configuration. If that sets no listen or http address, free loopback ports are used.
 type Starter func(t testing.TB, config string) Server
 
-// EverywhereStarted is like Everywhere, but the scenario starts the servers itself, so that it can run several or
+// ForEachStarter is like OnBinaryAndEmbedded, but the scenario starts the servers itself, so that it can run several or
 // restart one.
-func EverywhereStarted(t *testing.T, scenario func(t *testing.T, start Starter)) {
+func ForEachStarter(t *testing.T, scenario func(t *testing.T, start Starter)) {
 	t.Helper()
 	t.Parallel()
 	for _, way := range runModes {
@@ -73,8 +73,8 @@ var runModes = []struct {
 	{"embedded", StartEmbedded},
 }
 
-// StartAny starts a server for a benchmark. It is embedded, unless MIDGE_TEST_ONLY selects the binary.
-func StartAny(t testing.TB, config string) Server {
+// StartForBenchmark starts a server for a benchmark. It is embedded, unless MIDGE_TEST_ONLY selects the binary.
+func StartForBenchmark(t testing.TB, config string) Server {
 	if os.Getenv("MIDGE_TEST_ONLY") == "binary" {
 		return StartBinary(t, config)
 	}
@@ -101,9 +101,9 @@ func addDefaultListeners(config string) string {
 	return b.String()
 }
 
-// NeedVersion skips a test, with a visible message, on a server older than the feature: scenarios are also run against other
-// servers than midge.
-func NeedVersion(t testing.TB, srv Server, version, feature string) {
+// SkipIfOlderThan skips the test if the server is older than version, which the named feature requires. This can happen when
+// scenarios run against a server other than midge.
+func SkipIfOlderThan(t testing.TB, srv Server, version, feature string) {
 	t.Helper()
 	have := ReadInfo(t, srv).Version
 	if olderThan(have, version) {

@@ -46,7 +46,7 @@ func NewAuthority(t testing.TB) *Authority {
 		t.Fatal(err)
 	}
 	a.Pool.AddCert(a.cert)
-	a.File = a.file(t, "ca.pem", "CERTIFICATE", der)
+	a.File = a.writePEM(t, "ca.pem", "CERTIFICATE", der)
 	return a
 }
 
@@ -72,11 +72,11 @@ func (a *Authority) Issue(t testing.TB, name, email string) (certFile, keyFile s
 		t.Fatal(err)
 	}
 	file := fmt.Sprint(serial)
-	return a.file(t, file+".pem", "CERTIFICATE", a.sign(t, template, key)), a.file(t, file+".key", "EC PRIVATE KEY", der)
+	return a.writePEM(t, file+".pem", "CERTIFICATE", a.sign(t, template, key)), a.writePEM(t, file+".key", "EC PRIVATE KEY", der)
 }
 
-// Client returns the TLS settings of a client that trusts the authority.
-func (a *Authority) Client() *tls.Config {
+// ClientTLSConfig returns the TLS settings of a client that trusts the authority.
+func (a *Authority) ClientTLSConfig() *tls.Config {
 	return &tls.Config{RootCAs: a.Pool, ServerName: "127.0.0.1", MinVersion: tls.VersionTLS12}
 }
 
@@ -89,10 +89,10 @@ func (a *Authority) sign(t testing.TB, template *x509.Certificate, key *ecdsa.Pr
 	return der
 }
 
-func (a *Authority) file(t testing.TB, name, kind string, der []byte) string {
+func (a *Authority) writePEM(t testing.TB, name, kind string, der []byte) string {
 	t.Helper()
 	file := filepath.Join(a.dir, name)
-	write(t, file, string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})))
+	writeFile(t, file, string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})))
 	return file
 }
 

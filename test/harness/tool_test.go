@@ -34,7 +34,7 @@ func TestToolIsSkippedOrRequired(t *testing.T) {
 		t.Setenv("MIDGE_REQUIRE_TOOLS", c.require)
 		f := &fakeTB{TB: t}
 		var wg sync.WaitGroup
-		wg.Go(func() { f.end = "found " + Tool(f, c.tool) })
+		wg.Go(func() { f.end = "found " + RequireTool(f, c.tool) })
 		wg.Wait()
 		if !strings.HasPrefix(f.end, c.want) {
 			t.Errorf("%+v: got %q", c, f.end)

@@ -9,21 +9,21 @@ import (
 	"time"
 )
 
-// timeout is how long anything may take before a test gives up. It only catches hangs: on any host, what a test waits
-// for happens much sooner.
+// timeout is the default limit for waits in a test. It is generous even for a slow host, because it is only meant to
+// catch hangs.
 const timeout = 20 * time.Second
 
-// pollInterval is the polling interval of Until and Within.
+// pollInterval is the polling interval of WaitUntil and WaitUpTo.
 const pollInterval = 2 * time.Millisecond
 
-// Until polls until a condition holds. what describes the condition in the failure message.
-func Until(t testing.TB, what string, condition func() bool) {
+// WaitUntil polls until a condition holds. what describes the condition in the failure message.
+func WaitUntil(t testing.TB, what string, condition func() bool) {
 	t.Helper()
-	Within(t, timeout, what, condition)
+	WaitUpTo(t, timeout, what, condition)
 }
 
-// Within is Until with its own timeout, for slow conditions such as an election.
-func Within(t testing.TB, timeout time.Duration, what string, condition func() bool) {
+// WaitUpTo is WaitUntil with its own timeout, for slow conditions such as an election.
+func WaitUpTo(t testing.TB, timeout time.Duration, what string, condition func() bool) {
 	t.Helper()
 	deadline := time.After(timeout)
 	tick := time.NewTicker(pollInterval)
@@ -42,7 +42,7 @@ func Within(t testing.TB, timeout time.Duration, what string, condition func() b
 func AwaitLog(t testing.TB, srv Server, texts ...string) {
 	t.Helper()
 	for _, text := range texts {
-		Until(t, "the log has "+text, func() bool { return strings.Contains(srv.Log(), text) })
+		WaitUntil(t, "the log has "+text, func() bool { return strings.Contains(srv.Log(), text) })
 	}
 }
 
@@ -58,8 +58,8 @@ func Receive[T any](t testing.TB, what string, ch <-chan T) T {
 	}
 }
 
-// Parallel calls work for 0 to n-1, width at a time, and fails the test with
-// the first errors.
+// Parallel calls work(i) for each i from 0 to n-1, on width goroutines. A goroutine stops at its first error, and any
+// error fails the test.
 func Parallel(t testing.TB, n, width int, work func(i int) error) {
 	t.Helper()
 	var next atomic.Int64
@@ -80,9 +80,8 @@ func Parallel(t testing.TB, n, width int, work func(i int) error) {
 	}
 }
 
-// NeedFiles skips a test, with a visible message, if a process may not open n files. Each end of a connection takes
-// one.
-func NeedFiles(t testing.TB, n uint64) {
+// SkipIfFileLimitBelow skips the test if the process's limit on open files is below n. Each end of a connection counts as one file.
+func SkipIfFileLimitBelow(t testing.TB, n uint64) {
 	t.Helper()
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err == nil && limit.Max < n {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Info is what a test reads of the server's INFO. [P-4]
+// Info holds the fields of the server's INFO that tests use. [P-4]
 type Info struct {
 	ID           string   `json:"server_id"`
 	Name         string   `json:"server_name"`
@@ -34,7 +34,7 @@ type Info struct {
 	Account      string   `json:"remote_account"`
 }
 
-// Wire is a connection that is driven byte by byte.
+// Wire is a raw TCP connection on which a test speaks the NATS protocol directly, without a client library.
 type Wire struct {
 	net.Conn
 	Info Info // the first INFO from the server
@@ -44,21 +44,21 @@ type Wire struct {
 // OpenWire connects and reads the first INFO.
 func OpenWire(t testing.TB, srv Server) *Wire {
 	t.Helper()
-	w := OpenSilent(t, srv)
+	w := OpenWithoutReading(t, srv)
 	w.Info = w.ReadInfo(t)
 	return w
 }
 
-// OpenSilent connects and reads nothing yet.
-func OpenSilent(t testing.TB, srv Server) *Wire {
+// OpenWithoutReading connects and reads nothing yet.
+func OpenWithoutReading(t testing.TB, srv Server) *Wire {
 	t.Helper()
-	return openSilent(t, srv.Addr())
+	return dialWire(t, srv.Addr())
 }
 
 // OpenLeaf is OpenWire for the leafnode listener.
 func OpenLeaf(t testing.TB, srv Server) *Wire {
 	t.Helper()
-	w := openSilent(t, srv.LeafAddr())
+	w := dialWire(t, srv.LeafAddr())
 	w.Info = w.ReadInfo(t)
 	return w
 }
@@ -66,12 +66,12 @@ func OpenLeaf(t testing.TB, srv Server) *Wire {
 // OpenRoute is OpenWire for the cluster listener.
 func OpenRoute(t testing.TB, srv Server) *Wire {
 	t.Helper()
-	w := openSilent(t, srv.ClusterAddr())
+	w := dialWire(t, srv.ClusterAddr())
 	w.Info = w.ReadInfo(t)
 	return w
 }
 
-func openSilent(t testing.TB, addr string) *Wire {
+func dialWire(t testing.TB, addr string) *Wire {
 	t.Helper()
 	nc, err := net.DialTimeout("tcp", addr, timeout)
 	if err != nil {
@@ -84,10 +84,10 @@ func openSilent(t testing.TB, addr string) *Wire {
 // FirstResponse sends hello to a port and returns the first line after the INFO, or "" if the server closes without one.
 func FirstResponse(t testing.TB, port net.Addr, hello string) string {
 	t.Helper()
-	w := openSilent(t, port.String())
+	w := dialWire(t, port.String())
 	w.Send(t, hello)
 	w.ReadInfo(t)
-	line, ok := w.Line(t)
+	line, ok := w.ReadLine(t)
 	if ok && line == "" {
 		t.Errorf("an empty line is the response to %q", hello)
 	}
@@ -104,8 +104,8 @@ func ReadInfo(t testing.TB, srv Server) Info {
 	return w.Info
 }
 
-// Send writes text, with | for CRLF. It does not fail if the server closes meanwhile: the server's last lines can
-// still be read.
+// Send writes text, replacing each "|" with CRLF. It does not fail the test if the server has closed the connection, so
+// that the test can still read the server's last lines.
 func (w *Wire) Send(t testing.TB, text string) {
 	t.Helper()
 	w.SendBytes(t, []byte(strings.ReplaceAll(text, "|", "\r\n")))
@@ -122,9 +122,8 @@ func (w *Wire) SendBytes(t testing.TB, data []byte) {
 	}
 }
 
-// Line reads one line, without its end; ok is false at the end of the
-// connection.
-func (w *Wire) Line(t testing.TB) (line string, ok bool) {
+// ReadLine reads one line and strips its line ending. ok is false if the connection has closed.
+func (w *Wire) ReadLine(t testing.TB) (line string, ok bool) {
 	t.Helper()
 	if err := w.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return "", false
@@ -139,11 +138,11 @@ func (w *Wire) Line(t testing.TB) (line string, ok bool) {
 	return strings.TrimRight(line, "\r\n"), true
 }
 
-// Want reads lines and checks them. "INFO" stands for any INFO.
-func (w *Wire) Want(t testing.TB, lines ...string) {
+// ExpectLines reads lines and checks them. "INFO" stands for any INFO.
+func (w *Wire) ExpectLines(t testing.TB, lines ...string) {
 	t.Helper()
 	for _, want := range lines {
-		got, ok := w.Line(t)
+		got, ok := w.ReadLine(t)
 		if !ok {
 			t.Fatalf("connection ended behind %q, want %q", got, want)
 		}
@@ -156,7 +155,7 @@ func (w *Wire) Want(t testing.TB, lines ...string) {
 // ReadInfo reads an INFO.
 func (w *Wire) ReadInfo(t testing.TB) Info {
 	t.Helper()
-	line, ok := w.Line(t)
+	line, ok := w.ReadLine(t)
 	rest, isInfo := strings.CutPrefix(line, "INFO ")
 	if !ok || !isInfo {
 		t.Fatalf("got %q, want INFO", line)
@@ -173,7 +172,7 @@ func (w *Wire) ReadUntilClosed(t testing.TB) []string {
 	t.Helper()
 	var lines []string
 	for {
-		line, ok := w.Line(t)
+		line, ok := w.ReadLine(t)
 		if line != "" && line != "PING" && !strings.HasPrefix(line, "INFO {") {
 			lines = append(lines, line)
 		}
@@ -189,7 +188,7 @@ func (w *Wire) ExpectAlive(t testing.TB) []string {
 	w.Send(t, "PING|")
 	var lines []string
 	for {
-		line, ok := w.Line(t)
+		line, ok := w.ReadLine(t)
 		switch {
 		case !ok:
 			t.Fatalf("connection ended behind %q", lines)
@@ -206,7 +205,7 @@ func (w *Wire) ExpectAlive(t testing.TB) []string {
 func awaitReady(t testing.TB, srv Server) {
 	t.Helper()
 	var port int
-	Until(t, "the server accepts connections", func() bool {
+	WaitUntil(t, "the server accepts connections", func() bool {
 		nc, err := net.DialTimeout("tcp", srv.Addr(), timeout)
 		if err != nil {
 			return false
@@ -215,7 +214,7 @@ func awaitReady(t testing.TB, srv Server) {
 		nc.Close()
 		return true
 	})
-	Until(t, "the server has seen it go", func() bool {
+	WaitUntil(t, "the server has seen it go", func() bool {
 		return slices.ContainsFunc(Connz(t, srv, "state=closed&limit=20000"), func(c ConnInfo) bool { return c.Port == port })
 	})
 }
@@ -247,8 +246,8 @@ func isTimeout(err error) bool {
 	return errors.As(err, &ne) && ne.Timeout()
 }
 
-// Bytes reads exactly n bytes.
-func (w *Wire) Bytes(t testing.TB, n int) []byte {
+// ReadBytes reads exactly n bytes.
+func (w *Wire) ReadBytes(t testing.TB, n int) []byte {
 	t.Helper()
 	if err := w.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		t.Fatal(err)

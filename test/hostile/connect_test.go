@@ -19,7 +19,7 @@ func TestDeepJSON(t *testing.T) {
 	}
 	right := strings.Repeat(`{"a":`, depth-1) + "1" + strings.Repeat("}", depth-1)
 	// Lines this long are allowed, so that the JSON is looked at.
-	harness.Everywhere(t, "max_control_line: 64KB", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "max_control_line: 64KB", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
 		expectBoundedMemory(t, srv, 64*megabyte, func() {
 			for _, doc := range bad {
@@ -29,8 +29,8 @@ func TestDeepJSON(t *testing.T) {
 			}
 			w := harness.OpenWire(t, srv)
 			w.Send(t, "CONNECT "+right+"|PING|")
-			if line, ok := w.Line(t); ok {
-				if next, _ := w.Line(t); line != "+OK" || next != "PONG" {
+			if line, ok := w.ReadLine(t); ok {
+				if next, _ := w.ReadLine(t); line != "+OK" || next != "PONG" {
 					t.Errorf("responses %q, %q", line, next)
 				}
 			}
@@ -41,7 +41,7 @@ func TestDeepJSON(t *testing.T) {
 
 // With the default max_control_line, a line of deeply nested JSON is refused before it is parsed.
 func TestDeepJSONUnderTheUsualLimit(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)
 		w.Send(t, "CONNECT "+strings.Repeat(`{"a":`, 10_000)+"|")
 		expectCloseOrReset(t, srv, w, "maximum control line exceeded", "Maximum Control Line Exceeded")
@@ -55,7 +55,7 @@ func TestBadConnect(t *testing.T) {
 		`{"user":["a"]}`, `{"echo":1}`, `{"verbose":false}}`, `{'verbose':false}`, "{\"name\":\"\x01\"}", `{"name":"\q"}`,
 		`{"protocol":99999999999999999999}`,
 	}
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
 		for _, doc := range documents {
 			w := harness.OpenWire(t, srv)
@@ -75,7 +75,7 @@ func TestUnsupportedConnectOptions(t *testing.T) {
 		{`{"account":"$SYS"}`, "Authorization Violation", "Authentication Failure"},
 		{`{"new_account":true}`, "Authorization Violation", "Authentication Failure"},
 	}
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		for _, c := range cases {
 			w := harness.OpenWire(t, srv)
 			w.Send(t, "CONNECT "+strings.Replace(c.doc, "{", `{"verbose":false,`, 1)+"|")
@@ -93,7 +93,7 @@ func TestHostileCredentials(t *testing.T) {
 		`{"nkey":"UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4","sig":"AAAA"}`, `{"nkey":"U","sig":"!!!"}`,
 		`{"jwt":"a.b.c","sig":"AAAA"}`, `{"jwt":"....","nkey":"","sig":""}`, `{"user":"` + strings.Repeat("x", 3000) + `","pass":"pw"}`,
 	}
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		for _, doc := range documents {
 			w := harness.OpenWire(t, srv)
 			w.Send(t, "CONNECT "+doc+"|PING|")

@@ -38,7 +38,7 @@ type extremes struct {
 // Every request of the API, the system account and the monitoring port is sent with each field at
 // its extremes. None may cause a panic, a hang, a large allocation or the end of a route.
 func TestExtremeRequests(t *testing.T) {
-	for seed, end := testutil.Seeds(1); seed < end; seed++ {
+	for seed, end := testutil.SeedRange(1); seed < end; seed++ {
 		for _, size := range []int{1, 3} {
 			t.Run(fmt.Sprintf("seed %d, %d servers", seed, size), func(t *testing.T) {
 				x := &extremes{t: t, rand: rand.New(rand.NewPCG(seed, 0)), servers: startStreamServers(t, size)}

@@ -80,13 +80,13 @@ const megabyte = 1 << 20
 // server shares its memory with the test, so only the binary is measured.
 func expectBoundedMemory(t *testing.T, srv harness.Server, most int64, work func()) {
 	t.Helper()
-	if srv.Embedded() {
+	if srv.IsEmbedded() {
 		work()
 		return
 	}
-	before := harness.Memory(t, srv)
+	before := harness.MemoryUsage(t, srv)
 	work()
-	if after := harness.Memory(t, srv); after-before > most {
+	if after := harness.MemoryUsage(t, srv); after-before > most {
 		t.Errorf("memory grew from %d to %d bytes, want no more than %d", before, after, most)
 	}
 }

@@ -34,7 +34,7 @@ func startLinked(t *testing.T, kind string, startFar harness.Starter, nearConf, 
 	case "route":
 		cluster := harness.Cluster{Options: "pool_size: -1"}
 		l.near = harness.StartEmbedded(t, nearConf+cluster.String())
-		l.far = startFar(t, farConf+cluster.Join(l.near).String())
+		l.far = startFar(t, farConf+cluster.WithRoutesTo(l.near).String())
 	case "gateway":
 		l.near = harness.StartEmbedded(t, nearConf+fmt.Sprintf(`gateway { name: N, listen: "127.0.0.1:%d" }`, port))
 		l.far = startFar(t, farConf+fmt.Sprintf(`gateway { name: F, listen: "127.0.0.1:-1", gateways: [{name: N, url: "nats://127.0.0.1:%d"}] }`, port))
@@ -47,7 +47,7 @@ func startLinked(t *testing.T, kind string, startFar harness.Starter, nearConf, 
 		l.near = harness.StartEmbedded(t, nearConf+remote)
 	}
 	l.nearClient, l.farClient = harness.Connect(t, l.near), harness.Connect(t, l.far)
-	harness.Until(t, "the link", func() bool { l.links = linkIDs(t, l.near); return len(l.links) == want })
+	harness.WaitUntil(t, "the link", func() bool { l.links = linkIDs(t, l.near); return len(l.links) == want })
 	l.expectLinkIntact(t)
 	return l
 }
@@ -66,7 +66,7 @@ func (l *linkedServers) expectLinkIntact(t *testing.T) {
 // awaitDrop waits until a server has counted a drop for a reason.
 func awaitDrop(t *testing.T, srv harness.Server, reason string) {
 	t.Helper()
-	harness.Until(t, "a drop for "+reason, func() bool {
+	harness.WaitUntil(t, "a drop for "+reason, func() bool {
 		_, page := harness.Get(t, srv, "/dropz")
 		return strings.Contains(string(page), `"`+reason+`"`)
 	})
@@ -76,7 +76,7 @@ func awaitDrop(t *testing.T, srv harness.Server, reason string) {
 func eachLink(t *testing.T, kinds []string, scenario func(t *testing.T, kind string, startFar harness.Starter)) {
 	t.Parallel()
 	peer := func(t testing.TB, config string) harness.Server {
-		return harness.StartPeer(t, harness.CurrentNATS, config)
+		return harness.StartNATSServer(t, harness.CurrentNATS, config)
 	}
 	for _, kind := range kinds {
 		t.Run(kind+" to midge", func(t *testing.T) { scenario(t, kind, harness.StartEmbedded) })
@@ -214,7 +214,7 @@ func TestSubjectsThatGrow(t *testing.T) {
 	t.Parallel()
 	l := startLinked(t, "route", harness.StartEmbedded, `mappings { "m.*": "`+strings.Repeat("$1.", 30)+`end" }`, "")
 	all := harness.Subscribe(t, l.farClient, ">")
-	harness.Until(t, "the interest", func() bool { return harness.HasInterest(t, l.near, ">") })
+	harness.WaitUntil(t, "the interest", func() bool { return harness.HasInterest(t, l.near, ">") })
 	harness.Publish(t, l.nearClient, "m."+strings.Repeat("x", 3000), "too long")
 	harness.PublishMsg(t, l.nearClient, &nats.Msg{Subject: "s", Data: []byte("untraced"), Header: nats.Header{trace.DestHeader: {strings.Repeat("x", 70_000)}}})
 	harness.Publish(t, l.nearClient, "m.x", "fits")

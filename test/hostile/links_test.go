@@ -40,7 +40,7 @@ func newHub(t testing.TB) *hub {
 		Gateway:       conf.GatewayOpts{Name: "C", Host: "127.0.0.1", Port: -1, AuthTimeout: 0.2},
 		LeafNode:      conf.LeafNodeOpts{Host: "127.0.0.1", Port: -1, AuthTimeout: 0.2},
 	}
-	srv := harness.Run(t, opts)
+	srv := harness.StartWithOptions(t, opts)
 	h := &hub{srv: srv}
 	_, leaf, _ := strings.Cut(srv.PortsInfo(time.Minute).LeafNodes[0], "://")
 	h.addrs = map[string]string{"route": srv.ClusterAddr().String(), "gateway": srv.GatewayAddr().String(), "leafnode": leaf}
@@ -112,7 +112,7 @@ func (h *hub) sendHostileInput(t *testing.T, addr string, said []byte) {
 	h.expectWitnessServed(t, said)
 	_ = nc.Close()
 	<-heard
-	harness.Until(t, fmt.Sprintf("%q is forgotten", said), func() bool {
+	harness.WaitUntil(t, fmt.Sprintf("%q is forgotten", said), func() bool {
 		return h.srv.NumRoutes() == 0 && h.srv.NumLeafNodes() == 0 && h.srv.NumSubscriptions() <= h.numIdleSubs
 	})
 }
@@ -197,9 +197,9 @@ func TestLinkThatStopsReading(t *testing.T) {
 	if _, err := io.WriteString(nc, "CONNECT {\"name\":\"DEAF\",\"cluster\":\"DEAF\"}\r\nLS+ flood\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	harness.Until(t, "it is a leafnode", func() bool { return h.srv.NumLeafNodes() == 1 })
+	harness.WaitUntil(t, "it is a leafnode", func() bool { return h.srv.NumLeafNodes() == 1 })
 	block := make([]byte, 8000)
-	harness.Until(t, "it is let go", func() bool {
+	harness.WaitUntil(t, "it is let go", func() bool {
 		for range 100 {
 			if err := h.witness.Publish("flood", block); err != nil {
 				t.Fatal(err)

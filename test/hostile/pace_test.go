@@ -13,7 +13,7 @@ import (
 // [P-21]
 func TestSilence(t *testing.T) {
 	const config = `authorization { user: a, password: pw, timeout: 0.5 }`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		var silent []*harness.Wire
 		for range 100 {
 			silent = append(silent, harness.OpenWire(t, srv))
@@ -21,7 +21,7 @@ func TestSilence(t *testing.T) {
 		// A client that is not silent is served meanwhile.
 		w := harness.OpenWire(t, srv)
 		w.Send(t, `CONNECT {"verbose":false,"user":"a","pass":"pw"}|PING|`)
-		w.Want(t, "PONG")
+		w.ExpectLines(t, "PONG")
 		for _, s := range silent {
 			expectClose(t, srv, s, "Authentication Timeout", "Authentication Timeout")
 		}
@@ -32,21 +32,21 @@ func TestSilence(t *testing.T) {
 // A client that sends one byte at a time is slow, but valid. Each byte is a separate packet; the next response shows
 // that all have arrived.
 func TestOneByteAtATime(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
 		w := harness.OpenWire(t, srv)
 		text := connectLine("drip") + "SUB drip.* q 1\r\nPUB drip.x reply.to 5\r\nh\r\nlo\r\nHPUB drip.h 12 14\r\nNATS/1.0\r\n\r\nhi\r\nUNSUB 1\r\nPING\r\n"
 		for i := range len(text) {
 			w.SendBytes(t, []byte{text[i]})
 		}
-		w.Want(t, "MSG drip.x 1 reply.to 5", "h", "lo", "HMSG drip.h 1 12 14", "NATS/1.0", "", "hi", "PONG")
+		w.ExpectLines(t, "MSG drip.x 1 reply.to 5", "h", "lo", "HMSG drip.h 1 12 14", "NATS/1.0", "", "hi", "PONG")
 		others.expectDelivery(t)
 	})
 }
 
 // One byte of a bad operation at a time is refused as soon as it is bad.
 func TestOneBadByteAtATime(t *testing.T) {
-	harness.Everywhere(t, "max_control_line: 64", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "max_control_line: 64", func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)
 		for range 200 {
 			w.SendBytes(t, []byte("X"))
@@ -64,7 +64,7 @@ func TestOneBadByteAtATime(t *testing.T) {
 // leaked. [P-29]
 func TestFiveThousandReconnects(t *testing.T) {
 	const n = 5000
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
 		expectBoundedMemory(t, srv, 128*megabyte, func() {
 			harness.Parallel(t, n, 8, func(i int) error {
@@ -87,7 +87,7 @@ func TestFiveThousandReconnects(t *testing.T) {
 				return err
 			})
 			// The last ones may still wait to be accepted.
-			harness.Until(t, "all of them have come and gone", func() bool {
+			harness.WaitUntil(t, "all of them have come and gone", func() bool {
 				var varz struct {
 					Total int64 `json:"total_connections"`
 				}
@@ -109,7 +109,7 @@ func TestFiveThousandReconnects(t *testing.T) {
 // A hundred readers stop, others continue reading what the same publisher sends. [P-24]
 func TestReadersThatStop(t *testing.T) {
 	const config = "max_pending: 512KB\nmax_payload: 64KB"
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		const stopped = 20
 		others := newWitness(t, srv)
 		expectBoundedMemory(t, srv, 64*megabyte, func() {
@@ -117,14 +117,14 @@ func TestReadersThatStop(t *testing.T) {
 			for i := range stopped {
 				w := harness.OpenWire(t, srv)
 				w.Send(t, connectLine(fmt.Sprint("stopped ", i))+"SUB witness.flood 1|PING|")
-				w.Want(t, "PONG")
+				w.ExpectLines(t, "PONG")
 				readers = append(readers, w)
 			}
 			if err := others.sub.SetPendingLimits(-1, -1); err != nil {
 				t.Fatal(err)
 			}
 			payload := make([]byte, 60<<10)
-			harness.Until(t, "those that stopped are gone", func() bool {
+			harness.WaitUntil(t, "those that stopped are gone", func() bool {
 				for range 20 {
 					if err := others.from.Publish("witness.flood", payload); err != nil {
 						t.Fatal(err)
@@ -149,12 +149,12 @@ func TestReadersThatStop(t *testing.T) {
 // A publisher that never reads is closed when its own responses pile up.
 func TestWriterThatNeverReads(t *testing.T) {
 	const config = "max_pending: 256KB\nmax_payload: 64KB\nwrite_deadline: \"1s\""
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
 		w := harness.OpenWire(t, srv)
 		w.Send(t, `CONNECT {"verbose":true,"name":"deaf"}|SUB deaf 1|`)
 		message := []byte(fmt.Sprintf("PUB deaf %d\r\n%s\r\n", 32<<10, strings.Repeat("x", 32<<10)))
-		harness.Until(t, "the deaf publisher is gone", func() bool {
+		harness.WaitUntil(t, "the deaf publisher is gone", func() bool {
 			for range 10 {
 				w.SendBytes(t, message)
 			}
@@ -169,7 +169,7 @@ func TestWriterThatNeverReads(t *testing.T) {
 
 // max_subscriptions limits the subscriptions of one client. They are all removed when the client disconnects. [P-30]
 func TestSubscriptionFlood(t *testing.T) {
-	harness.Everywhere(t, "max_subscriptions: 1000", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "max_subscriptions: 1000", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
 		w := harness.OpenWire(t, srv)
 		w.Send(t, connectLine("flood"))
@@ -182,7 +182,7 @@ func TestSubscriptionFlood(t *testing.T) {
 			t.Errorf("responses %q", got)
 		}
 		w.Close()
-		harness.Until(t, "its subscriptions are gone", func() bool {
+		harness.WaitUntil(t, "its subscriptions are gone", func() bool {
 			n := 0
 			for _, c := range harness.Connz(t, srv, "") {
 				n += c.Subscriptions

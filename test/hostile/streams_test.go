@@ -28,14 +28,14 @@ func startStreamServers(t *testing.T, size int) (servers []harness.Server) {
 		clusterSize, cluster := "", ""
 		if size > 1 {
 			clusterSize = fmt.Sprintf(", cluster_size: %d", size)
-			cluster = harness.Cluster{}.Join(servers...).String()
+			cluster = harness.Cluster{}.WithRoutesTo(servers...).String()
 		}
 		srv := harness.StartEmbedded(t, fmt.Sprintf("server_name: N%d\njetstream { store_dir: %q, sync_interval: 1m, max_file: 1GB, max_mem: 256MB%s }\n%s\n%s",
 			i, t.TempDir(), clusterSize, cluster, streamAccounts))
 		servers = append(servers, srv)
 	}
 	for _, srv := range servers {
-		harness.Until(t, "healthy servers", func() bool {
+		harness.WaitUntil(t, "healthy servers", func() bool {
 			code, _ := harness.Get(t, srv, "/healthz")
 			return code == http.StatusOK && len(linkIDs(t, srv)) >= 4*(size-1) // per server: three pooled routes and one for the system account
 		})
@@ -158,7 +158,7 @@ func (a *asker) ask(subject string, body any) (failure string) {
 // await repeats a request until it gets a response: one may be lost while a leader changes.
 func (a *asker) await(subject string, body any) {
 	a.t.Helper()
-	harness.Until(a.t, "a response to "+subject+", after "+a.about, func() bool {
+	harness.WaitUntil(a.t, "a response to "+subject+", after "+a.about, func() bool {
 		_, responded := a.try(subject, body, 2*time.Second)
 		return responded
 	})
@@ -167,7 +167,7 @@ func (a *asker) await(subject string, body any) {
 // retryUntilSuccess repeats a request until it succeeds.
 func (a *asker) retryUntilSuccess(subject string, body any) {
 	a.t.Helper()
-	harness.Until(a.t, "the success of "+subject+", after "+a.about, func() bool {
+	harness.WaitUntil(a.t, "the success of "+subject+", after "+a.about, func() bool {
 		failure, responded := a.try(subject, body, 5*time.Second)
 		return responded && failure == ""
 	})

@@ -20,11 +20,11 @@ var hostileStrings = []string{
 // Control characters in subjects, queues and sids. [P-13]
 func TestNastySubjects(t *testing.T) {
 	const config = `authorization { users: [{user: u, password: pw, permissions: {publish: "ok", subscribe: "ok"}}] }`
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		for _, s := range hostileStrings {
 			w := harness.OpenWire(t, srv)
 			w.Send(t, `CONNECT {"verbose":false,"user":"u","pass":"pw"}`+"|PING|")
-			w.Want(t, "PONG")
+			w.ExpectLines(t, "PONG")
 			for sent, want := range map[string]string{
 				"PUB %s 1|x|":     `-ERR 'Permissions Violation for Publish to "%s"'`,
 				"SUB %s 1|":       `-ERR 'Permissions Violation for Subscription to "%s"'`,
@@ -56,12 +56,12 @@ func sameText(got, want string) bool {
 
 // A bare CR or LF only ends a line. What follows is the next operation of the same client. [P-1]
 func TestLineEndsInSubjects(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		others := newWitness(t, srv)
 		w := harness.OpenWire(t, srv)
 		w.Send(t, connectLine("lines"))
 		w.SendBytes(t, []byte("SUB a 1\nPUB a 1\r\nx\r\n"))
-		w.Want(t, "MSG a 1 1", "x")
+		w.ExpectLines(t, "MSG a 1 1", "x")
 		// In a connection name, control characters are JSON escapes, so they do not end the line.
 		for _, name := range []string{`a\r\n-ERR 'x'\r\n`, `a\nb`, `a\u0000b`, `\u001b[2J`, `\ud800`, `\"`, `\\`} {
 			w := harness.OpenWire(t, srv)
@@ -80,7 +80,7 @@ func TestLineEndsInSubjects(t *testing.T) {
 
 // Monitoring stays JSON, whatever clients call themselves and subscribe to.
 func TestNastyTextInMonitoring(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		for _, s := range hostileStrings {
 			name, err := json.Marshal(s)
 			if err != nil {
@@ -107,7 +107,7 @@ func TestNastyTextInMonitoring(t *testing.T) {
 // Client input cannot break a log line or forge another.
 func TestNastyTextInLog(t *testing.T) {
 	const config = "debug: true\ntrace: true\nauthorization { user: a, password: pw }"
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		for _, name := range []string{`x\n[1] 2026/01/01 00:00:00.000000 [INF] forged`, `x\r[INF] forged`} {
 			w := harness.OpenWire(t, srv)
 			w.Send(t, `CONNECT {"user":"`+name+`","pass":"x","name":"`+name+`"}`+"|")
@@ -122,7 +122,7 @@ func TestFailedHandshakesInLog(t *testing.T) {
 	a := harness.NewAuthority(t)
 	cert, key := a.Issue(t, "server", "")
 	config := fmt.Sprintf("tls { cert_file: %q, key_file: %q }\n", cert, key)
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		for _, text := range []string{"CONNECT {}|", "\x16\x03\x01\x00\x05hello", "\x16\x03\x01\xff\xff", "\x80\x80\x80"} {
 			w := harness.OpenWire(t, srv)
 			w.Send(t, text)
@@ -131,7 +131,7 @@ func TestFailedHandshakesInLog(t *testing.T) {
 				t.Errorf("%q: closed because of %q", text, reason)
 			}
 		}
-		harness.Until(t, "they are logged", func() bool { return strings.Count(srv.Log(), "TLS handshake error") >= 4 })
+		harness.WaitUntil(t, "they are logged", func() bool { return strings.Count(srv.Log(), "TLS handshake error") >= 4 })
 		checkLog(t, srv.Log())
 	})
 }
@@ -156,7 +156,7 @@ func checkLog(t *testing.T, log string) {
 
 // Paths and parameters of monitoring are input as well.
 func TestNastyMonitoringRequests(t *testing.T) {
-	harness.Everywhere(t, "", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, "", func(t *testing.T, srv harness.Server) {
 		for _, path := range []string{
 			"/connz?limit=-1", "/connz?limit=99999999999999999999", "/connz?offset=-5", "/connz?offset=9223372036854775807&limit=9223372036854775807",
 			"/connz?cid=-1", "/connz?subs=maybe", "/connz?state=%00", "/connz?acc=%ff%fe", "/connz?sort=%0a", "/subsz?test=a..b&subs=1", "/subsz?limit=-1&offset=-1&subs=1",

@@ -28,7 +28,7 @@ const helmConfig = `{
 // the same volume.
 func TestHelmChart(t *testing.T) {
 	if os.Getenv("MIDGE_TEST_IMAGE") == "" {
-		harness.Missing(t, "an image in MIDGE_TEST_IMAGE")
+		harness.SkipOrFailMissing(t, "an image in MIDGE_TEST_IMAGE")
 	}
 	t.Parallel()
 	config := t.TempDir()
@@ -51,7 +51,7 @@ func TestHelmChart(t *testing.T) {
 		pod.passesProbes(t)
 	}
 	js := streams(t, pods[0].connect(t))
-	harness.Until(t, "a stream is made", func() bool {
+	harness.WaitUntil(t, "a stream is made", func() bool {
 		_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
 		return err == nil
 	})
@@ -71,7 +71,7 @@ func TestHelmChart(t *testing.T) {
 		pods[i].passesProbes(t)
 	}
 	js = streams(t, pods[0].connect(t))
-	harness.Until(t, "the message is there", func() bool {
+	harness.WaitUntil(t, "the message is there", func() bool {
 		s, err := js.Stream(t.Context(), "S")
 		if err != nil {
 			return false
@@ -86,7 +86,7 @@ func TestHelmChart(t *testing.T) {
 func (c *container) passesProbes(t *testing.T) {
 	t.Helper()
 	for _, query := range []string{"", "?js-server-only=true", "?js-enabled-only=true"} {
-		harness.Until(t, "the probe /healthz"+query+" is passed", func() bool {
+		harness.WaitUntil(t, "the probe /healthz"+query+" is passed", func() bool {
 			resp, err := http.Get("http://" + docker(t, "port", c.id, "8222/tcp") + "/healthz" + query)
 			if err != nil {
 				return false

@@ -27,7 +27,7 @@ func start(t *testing.T, files map[string]string, args ...string) *container {
 	t.Helper()
 	image := os.Getenv("MIDGE_TEST_IMAGE")
 	if image == "" {
-		harness.Missing(t, "an image in MIDGE_TEST_IMAGE")
+		harness.SkipOrFailMissing(t, "an image in MIDGE_TEST_IMAGE")
 	}
 	create := []string{"create", "-p", "127.0.0.1::4222", "--health-interval", "1s", "--health-timeout", "20s"}
 	for i, a := range args {
@@ -85,7 +85,7 @@ func (c *container) state(t *testing.T) (s state) {
 func (c *container) connect(t *testing.T, options ...nats.Option) *nats.Conn {
 	t.Helper()
 	var nc *nats.Conn
-	harness.Until(t, "the container serves clients", func() (ok bool) {
+	harness.WaitUntil(t, "the container serves clients", func() (ok bool) {
 		if s := c.state(t); !s.Running {
 			t.Fatalf("the container ended with %d", s.ExitCode)
 		}
@@ -99,7 +99,7 @@ func (c *container) connect(t *testing.T, options ...nats.Option) *nats.Conn {
 
 func (c *container) becomesHealthy(t *testing.T) {
 	t.Helper()
-	harness.Until(t, "the container is healthy", func() bool {
+	harness.WaitUntil(t, "the container is healthy", func() bool {
 		s := c.state(t)
 		if s.Health.Status == "unhealthy" {
 			t.Fatalf("unhealthy: %+v", s.Health.Log)
@@ -249,7 +249,7 @@ func TestDevAdvertises(t *testing.T) {
 	t.Parallel()
 	c := start(t, nil, "--", "dev", "--servers", "3", "--advertise", "localhost")
 	nc := c.connect(t, nats.NoReconnect())
-	harness.Until(t, "the client knows the third server", func() bool {
+	harness.WaitUntil(t, "the client knows the third server", func() bool {
 		return strings.Contains(strings.Join(nc.DiscoveredServers(), " "), "localhost:4224")
 	})
 	c.becomesHealthy(t)

@@ -84,10 +84,10 @@ func TestFirstMessagesAreLostOnTheWay(t *testing.T) {
 		return append(a.Consumers, consumer{})[0]
 	}
 	p.until("the hub listens", func() bool { return reader().Bound })
-	p.cable.Mute()
+	p.cable.DropTraffic()
 	p.publish(3)
 	p.until("they are sent", func() bool { return reader().Delivered.Stream == 3 })
 	p.hub.restart(true)
-	p.cable.Cut()
+	p.cable.CloseConns()
 	p.awaitSourcedAndCompare()
 }

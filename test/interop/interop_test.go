@@ -48,7 +48,7 @@ type side struct {
 }
 
 func TestWithPeers(t *testing.T) {
-	harness.EachPeer(t, func(t *testing.T, peer harness.Starter) {
+	harness.ForEachNATSRelease(t, func(t *testing.T, peer harness.Starter) {
 		for _, l := range layouts {
 			t.Run(l.name+"/midge first", func(t *testing.T) { testLinkedServers(t, l.first, l.second, harness.StartBinary, peer) })
 			t.Run(l.name+"/midge second", func(t *testing.T) { testLinkedServers(t, l.first, l.second, peer, harness.StartBinary) })
@@ -73,7 +73,7 @@ func testLinkedServers(t *testing.T, firstLinks, secondLinks string, first, seco
 	for _, again := range []*side{a, b} {
 		again.srv.Stop(t)
 		again.run(t)
-		harness.Until(t, "the client is back", again.client.IsConnected)
+		harness.WaitUntil(t, "the client is back", again.client.IsConnected)
 		exchange(t, a, b, "after a restart of "+again.config[13:14])
 	}
 }
@@ -123,7 +123,7 @@ func awaitInterest(t *testing.T, from, to *nats.Conn) {
 	probe := nats.NewInbox()
 	sub := harness.Subscribe(t, to, probe)
 	tries := 0
-	harness.Until(t, "a probe crosses", func() bool {
+	harness.WaitUntil(t, "a probe crosses", func() bool {
 		if tries++; forgetful && tries%maxProbes == 0 {
 			unsubscribe(t, sub)
 			probe = nats.NewInbox()

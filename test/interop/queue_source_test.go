@@ -24,7 +24,7 @@ func TestQueueIsSourcedOverLeafnodes(t *testing.T) {
 		{harness.OldNATS, "workqueue", 10},
 		{harness.OldNATS, "interest", 0},
 	} {
-		peer := func(t testing.TB, config string) harness.Server { return harness.StartPeer(t, c.release, config) }
+		peer := func(t testing.TB, config string) harness.Server { return harness.StartNATSServer(t, c.release, config) }
 		for name, start := range map[string][2]harness.Starter{
 			"by": {peer, harness.StartBinary}, "from": {harness.StartBinary, peer},
 		} {
@@ -111,7 +111,7 @@ func (s stream) awaitMessageCount(name string, n int) {
 	s.until(fmt.Sprintf("%s has %d messages", name, n), func() bool { return s.ask("INFO."+name, "") == n })
 }
 
-// until waits longer than harness.Until: a nats-server takes its time to look for an
+// until waits longer than harness.WaitUntil: a nats-server takes its time to look for an
 // origin again.
 func (s stream) until(what string, condition func() bool) {
 	s.t.Helper()

@@ -17,7 +17,7 @@ import (
 // its retention does not keep. An old nats-server has no durable sourcing consumers, so with it the origin has limits
 // retention. [J-27] [J-92] [J-93] [L-23]
 func TestSourcingSurvivesCuts(t *testing.T) {
-	from, to := testutil.Seeds(4)
+	from, to := testutil.SeedRange(4)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
@@ -41,7 +41,7 @@ type pair struct {
 	peerIsHub bool // the nats-server is the hub
 	mirror    bool
 
-	cable     *harness.Cable
+	cable     *harness.FaultProxy
 	hub, edge *node
 	sent      int // messages that the edge has acknowledged
 }
@@ -64,7 +64,7 @@ func newPair(t *testing.T, seed uint64) *pair {
 	if p.retention == "limits" && p.rng.IntN(2) == 0 {
 		p.release = harness.OldNATS
 	}
-	harness.Peer(t, p.release)
+	harness.NATSServerBinary(t, p.release)
 	return p
 }
 
@@ -83,7 +83,7 @@ const fromEdge = `{"name":"FROM","external":{"api":"$JS.EDGE.API"}}`
 func (p *pair) connect() {
 	p.t.Helper()
 	port := harness.FreePort(p.t)
-	p.cable = harness.NewCable(p.t, fmt.Sprintf("127.0.0.1:%d", port))
+	p.cable = harness.NewFaultProxy(p.t, fmt.Sprintf("127.0.0.1:%d", port))
 	p.hub.config = p.hub.jetStreamConfig("HUB") + fmt.Sprintf("leafnodes { listen: \"127.0.0.1:%d\" }", port)
 	p.edge.config = p.edge.jetStreamConfig("EDGE") + fmt.Sprintf("leafnodes { reconnect: 1, remotes: [{url: \"nats-leaf://%s\"}] }", p.cable.Addr())
 	p.hub.start()
@@ -125,7 +125,7 @@ func (n *node) start() {
 	if n.release == "" {
 		n.server = harness.StartBinary(n.t, n.config)
 	} else {
-		n.server = harness.StartPeer(n.t, n.release, n.config)
+		n.server = harness.StartNATSServer(n.t, n.release, n.config)
 	}
 	n.nc = harness.Connect(n.t, n.server)
 }
@@ -171,12 +171,12 @@ func (p *pair) step() {
 	case n < 5:
 		p.publish(1 + p.rng.IntN(300))
 	case n < 6:
-		p.cable.Mute()
+		p.cable.DropTraffic()
 		p.t.Log("the link is dead")
 		p.publish(1 + p.rng.IntN(300))
-		p.cable.Cut()
+		p.cable.CloseConns()
 	case n < 7:
-		p.cable.Cut()
+		p.cable.CloseConns()
 		p.t.Log("the link is cut")
 	case n < 8:
 		p.hub.restart(p.rng.IntN(2) == 0)

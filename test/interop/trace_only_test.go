@@ -13,10 +13,10 @@ import (
 // A traced acknowledgement does not reach a nats-server, which would execute it: neither directly, nor through midge.
 // [trace.md 13]
 func TestTracedAckDoesNotReachNATSServer(t *testing.T) {
-	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachNATSRelease(t, func(t *testing.T, start harness.Starter) {
 		addr := harness.FreeAddr(t)
 		hub := start(t, fmt.Sprintf("jetstream { store_dir: %q }\nleafnodes { listen: %q }", t.TempDir(), addr))
-		harness.NeedVersion(t, hub, "2.11.0", "message tracing")
+		harness.SkipIfOlderThan(t, hub, "2.11.0", "message tracing")
 		leaf := harness.StartEmbedded(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s"}] }`, addr))
 		nc := harness.Connect(t, hub)
 		harness.Request(t, nc, "$JS.API.STREAM.CREATE.JOBS", `{"name":"JOBS","retention":"workqueue"}`)

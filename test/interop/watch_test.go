@@ -12,13 +12,13 @@ import (
 )
 
 // A watched message reaches a nats-server unchanged, and its trace ends there. [D-22]
-func TestWatchWithPeers(t *testing.T) { harness.EachPeer(t, testWatchBeside) }
+func TestWatchWithPeers(t *testing.T) { harness.ForEachNATSRelease(t, testWatchBeside) }
 
 // The same holds for a midge from before watches. [D-22]
 func TestWatchWithOlderMidge(t *testing.T) {
 	const beforeWatches = "43d0fa8"
 	testWatchBeside(t, func(t testing.TB, config string) harness.Server {
-		return harness.StartReleased(t, beforeWatches, config)
+		return harness.StartMidgeRelease(t, beforeWatches, config)
 	})
 }
 
@@ -40,7 +40,7 @@ func testWatchBeside(t *testing.T, startPeer harness.Starter) {
 			sub := harness.QueueSubscribe(t, receiver, "orders.*", "work")
 			harness.AwaitDelivery(t, pub, receiver, "probe")
 			admin := harness.Connect(t, midge, nats.UserInfo("admin", "x"))
-			harness.Until(t, "the servers know each other", func() bool {
+			harness.WaitUntil(t, "the servers know each other", func() bool {
 				m := harness.Request(t, admin, "$SYS.REQ.SERVER."+admin.ConnectedServerId()+".STATSZ", "")
 				return strings.Contains(string(m.Data), `"active_servers":2`)
 			})
@@ -48,23 +48,23 @@ func testWatchBeside(t *testing.T, startPeer harness.Starter) {
 				return harness.StartCommand(t, "trace", "watch", "orders.>", "--account", "APP", "--server", srv.URL(), "--user", "admin", "--password", "x")
 			}
 			w := watchAt(midge)
-			w.Await(t, `Server "OLD" cannot watch`, "on 1 server,")
+			w.AwaitOutput(t, `Server "OLD" cannot watch`, "on 1 server,")
 			for i, header := range []nats.Header{nil, {"Key": {"value"}}} {
 				subject := fmt.Sprint("orders.", i)
 				harness.PublishMsg(t, pub, &nats.Msg{Subject: subject, Header: header, Data: []byte("order")})
 				if m := harness.Expect(t, sub, subject, "order"); !reflect.DeepEqual(m.Header, header) {
 					t.Errorf("headers %v, want %v", m.Header, header)
 				}
-				w.Await(t, subject, "[trace ends: it cannot watch]\n")
+				w.AwaitOutput(t, subject, "[trace ends: it cannot watch]\n")
 			}
 			w.Interrupt(t)
-			w.Await(t, "2 messages shown, 0 failed")
+			w.AwaitOutput(t, "2 messages shown, 0 failed")
 
 			// Within a cluster, the command finds a server that can watch.
 			if name == "cluster" {
-				watchAt(peer).Await(t, `Connected to server "NEW"`, "Watching ")
+				watchAt(peer).AwaitOutput(t, `Connected to server "NEW"`, "Watching ")
 			} else {
-				watchAt(peer).Await(t, `server "OLD" cannot watch`, "--server")
+				watchAt(peer).AwaitOutput(t, `server "OLD" cannot watch`, "--server")
 			}
 		})
 	}

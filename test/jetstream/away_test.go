@@ -40,7 +40,7 @@ func TestRestoreWhileOneIsAway(t *testing.T) {
 	}
 	s.start(2)
 	s.awaitPeers("S", 3)
-	harness.Until(t, "the third replica has all messages", func() bool { return s.readJsz(2).Messages == fillCount })
+	harness.WaitUntil(t, "the third replica has all messages", func() bool { return s.readJsz(2).Messages == fillCount })
 }
 
 // Two of three servers are lost. The log of the third explains how to recover the meta group and each stream.

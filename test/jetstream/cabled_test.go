@@ -17,14 +17,14 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// cabledCluster is a cluster in which the routes between each pair of servers pass through a harness.Cable, a TCP proxy that
+// cabledCluster is a cluster in which the routes between each pair of servers pass through a harness.FaultProxy, a TCP proxy that
 // can stall traffic. The system account has its own route connections, so replication can be stalled while clients'
 // messages still get through.
 type cabledCluster struct {
 	t       *testing.T
 	servers []harness.Server
-	cables  map[[2]int]*harness.Cable // by pair of server indexes, the higher one first
-	admin   jetstream.JetStream       // on the outsider
+	cables  map[[2]int]*harness.FaultProxy // by pair of server indexes, the higher one first
+	admin   jetstream.JetStream            // on the outsider
 }
 
 // The servers of a cabled cluster. The first three have the replicas.
@@ -54,15 +54,15 @@ const cabledAccounts = `
 // startCabled starts the cluster. more returns further configuration of a server, unless it is nil.
 func startCabled(t *testing.T, more func(server int) string) *cabledCluster {
 	t.Helper()
-	c := &cabledCluster{t: t, cables: make(map[[2]int]*harness.Cable)}
+	c := &cabledCluster{t: t, cables: make(map[[2]int]*harness.FaultProxy)}
 	for i := range numCabled {
 		var routes []string
 		for j, srv := range c.servers {
-			c.cables[[2]int{i, j}] = harness.NewCable(t, srv.ClusterAddr())
+			c.cables[[2]int{i, j}] = harness.NewFaultProxy(t, srv.ClusterAddr())
 			routes = append(routes, c.cables[[2]int{i, j}].Addr())
 		}
 		// The advertised address is dead, or the other servers would bypass the cables.
-		nowhere := harness.NewCable(t, "127.0.0.1:0").Addr()
+		nowhere := harness.NewFaultProxy(t, "127.0.0.1:0").Addr()
 		config := fmt.Sprintf(`server_name: N%d, leafnodes { listen: "127.0.0.1:-1" }`, i+1) +
 			harness.Cluster{Advertise: nowhere, Routes: routes}.String()
 		if i != coreOnly {
@@ -78,7 +78,7 @@ func startCabled(t *testing.T, more func(server int) string) *cabledCluster {
 	}
 	t.Cleanup(c.release) // before the servers stop
 	for _, srv := range c.servers[:coreOnly] {
-		harness.Within(t, 2*timeout, "the server is healthy", func() bool {
+		harness.WaitUpTo(t, 2*timeout, "the server is healthy", func() bool {
 			code, _ := harness.Get(t, srv, "/healthz")
 			return code == http.StatusOK
 		})
@@ -116,7 +116,7 @@ func retry(t *testing.T, what string, f func(ctx context.Context) error) {
 			t.Log(err)
 		}
 	}()
-	harness.Within(t, 2*timeout, what, func() bool {
+	harness.WaitUpTo(t, 2*timeout, what, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
 		err = f(ctx)
@@ -172,7 +172,7 @@ func (c *cabledCluster) awaitServingGets(stream string) {
 	c.roles(stream)
 	last := must[jetstream.Stream](c.t)(c.admin.Stream(c.t.Context(), stream)).CachedInfo().State.LastSeq
 	for i := range outsider {
-		harness.Within(c.t, timeout, "the replica serves direct gets", func() bool {
+		harness.WaitUpTo(c.t, timeout, "the replica serves direct gets", func() bool {
 			return c.countServingGets(i, stream) > 0 && c.lastSeqOn(i, stream) >= last
 		})
 		nc := c.connect(i).Conn()
@@ -228,7 +228,7 @@ func (c *cabledCluster) lastSeqOn(server int, stream string) uint64 {
 func (c *cabledCluster) stallReplication(server int, others ...int) {
 	for pair, cable := range c.cables {
 		if i := slices.Index(pair[:], server); i >= 0 && (len(others) == 0 || slices.Contains(others, pair[1-i])) {
-			cable.Hold("$SYS._STREAMS.")
+			cable.StallOnText("$SYS._STREAMS.")
 		}
 	}
 }
@@ -239,7 +239,7 @@ func (c *cabledCluster) lag(follower, leader int) { c.stallReplication(follower,
 
 func (c *cabledCluster) release() {
 	for _, cable := range c.cables {
-		cable.Release()
+		cable.EndStall()
 	}
 }
 

@@ -30,7 +30,7 @@ type jsCluster struct {
 }
 
 func (s *jsCluster) config(i int) string {
-	size, block := len(s.dirs), harness.Cluster{}.Join(s.servers...).String()
+	size, block := len(s.dirs), harness.Cluster{}.WithRoutesTo(s.servers...).String()
 	if s.numInSecondCluster > 0 {
 		block = s.superclusterConfig(i)
 	}
@@ -56,7 +56,7 @@ func (s *jsCluster) superclusterConfig(i int) string {
 	}
 	links, gateways := harness.Cluster{Name: name}, ""
 	if i > from {
-		links = links.Join(s.servers[from])
+		links = links.WithRoutesTo(s.servers[from])
 	}
 	if i >= near {
 		gateways = fmt.Sprintf(`, gateways: [{ name: %s, urls: ["nats://%s"] }]`, other, s.gateway)

@@ -377,7 +377,7 @@ func TestStandbyPairBecomesACluster(t *testing.T) {
 	if m, err := st.GetMsg(ctx, 1); err != nil || string(m.Data) != "0" {
 		t.Errorf("S has the message %v of the server that stood by: %v", m, err)
 	}
-	harness.Until(t, "the other S is reported", func() bool {
+	harness.WaitUntil(t, "the other S is reported", func() bool {
 		return strings.Contains(s.servers[1].Log(), "stream 'A > S' is offline: another server of this system has a stream with the same name, or with a subject in common")
 	})
 }

@@ -65,7 +65,7 @@ func TestAcknowledgedMessageLeavesAllReplicas(t *testing.T) {
 			s.moveLeader("S")
 			s.takeNext("S", "C", 2)
 			for i := range s.servers {
-				harness.Until(t, fmt.Sprintf("N%d has one message left", i+1), func() bool { return s.readJsz(i).Messages == 1 })
+				harness.WaitUntil(t, fmt.Sprintf("N%d has one message left", i+1), func() bool { return s.readJsz(i).Messages == 1 })
 			}
 		})
 	}

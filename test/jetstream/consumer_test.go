@@ -146,7 +146,7 @@ func TestRemovedMessagesAreNotAckPending(t *testing.T) {
 				cfg.MaxMsgs = 1
 				must[jetstream.Stream](t)(js.UpdateStream(ctx, cfg))
 			}
-			harness.Until(t, "nothing is waited for", func() bool {
+			harness.WaitUntil(t, "nothing is waited for", func() bool {
 				return must[*jetstream.ConsumerInfo](t)(c.Info(ctx)).NumAckPending == 0
 			})
 			publish("3")

@@ -140,7 +140,7 @@ func TestAssignmentOfAFailedCreateIsWithdrawn(t *testing.T) {
 			c := startCabled(t, nil)
 			c.leadMeta(outsider)
 			for other := 1; other <= outsider; other++ { // N1 is the first by name, and is chosen
-				c.cables[[2]int{other, 0}].Hold(`"body":null`, `"strike"`) // stall the empty response, and for now the withdrawal
+				c.cables[[2]int{other, 0}].StallOnText(`"body":null`, `"strike"`) // stall the empty response, and for now the withdrawal
 			}
 			config := jetstream.StreamConfig{Name: "S", Replicas: replicas, Placement: onReplicas}
 			response := c.sendCreate(config)
@@ -202,7 +202,7 @@ func TestRestartKeepsTheCommittedConfiguration(t *testing.T) {
 	config.Description = "only assigned"
 	must[jetstream.Stream](t)(s.clients[0].UpdateStream(t.Context(), config))
 	for i := range s.servers {
-		harness.Until(t, "the replica has the update", func() bool { return s.metaOf(i, "S").Config.Description == config.Description })
+		harness.WaitUntil(t, "the replica has the update", func() bool { return s.metaOf(i, "S").Config.Description == config.Description })
 	}
 	for i := range s.servers {
 		s.stop(i)
@@ -249,9 +249,9 @@ func TestRepeatedCreateIsOvertakenByADeletion(t *testing.T) {
 	c.stallReplication(0)
 	repeated := c.sendCreate(config)
 	retry(t, "the stream is deleted", func(ctx context.Context) error { return deleteIfExists(ctx, c.admin, "S") })
-	c.cables[[2]int{1, 0}].Release()
+	c.cables[[2]int{1, 0}].EndStall()
 	c.leadMeta(1)
-	harness.Until(t, "N1 has removed the stream", func() bool { return c.lastSeqOn(0, "S") == 0 })
+	harness.WaitUntil(t, "N1 has removed the stream", func() bool { return c.lastSeqOn(0, "S") == 0 })
 	c.release()
 	if a := repeated(); a.code() != 10008 {
 		t.Errorf("the delayed create gets %+v", a.Error)
@@ -278,7 +278,7 @@ func TestCreateFollowsADeletionOnARenamedServer(t *testing.T) {
 	s.servers[0] = harness.StartEmbedded(t, s.configAs(0, "renamed")+"server_tags: [first]")
 	s.awaitLog(0, "files of a deleted stream are still here")
 	var a *apiResponse
-	harness.Within(t, 2*timeout, "the stream is placed", func() bool {
+	harness.WaitUpTo(t, 2*timeout, "the stream is placed", func() bool {
 		a = s.request(s.conns[1], "STREAM.CREATE.S", string(must[[]byte](t)(json.Marshal(config))))
 		return a.code() != 10005
 	})

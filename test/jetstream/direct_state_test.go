@@ -15,7 +15,7 @@ func TestDirectConsumerLeavesNoState(t *testing.T) {
 	s := startCluster(t, 3, 0)
 	origin := s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
 	mirror := s.create(jetstream.StreamConfig{Name: "M", Mirror: &jetstream.StreamSource{Name: "S"}}, 0)
-	harness.Until(t, "the mirror has the message", func() bool {
+	harness.WaitUntil(t, "the mirror has the message", func() bool {
 		info, err := mirror.Info(t.Context())
 		return err == nil && info.State.Msgs == 1
 	})

@@ -46,7 +46,7 @@ func TestSourcingByDurableConsumers(t *testing.T) {
 		awaitSourced(ctx, t, mirror, "o", sent)
 		awaitSourced(ctx, t, sourced, "o", sent)
 		empty := func() bool { return must[*jetstream.StreamInfo](t)(origin.Info(ctx)).State.Msgs == 0 }
-		harness.Until(t, "the origin removes what is sourced", empty)
+		harness.WaitUntil(t, "the origin removes what is sourced", empty)
 
 		config.Sources = nil
 		config.Subjects = []string{"elsewhere"}
@@ -59,7 +59,7 @@ func TestSourcingByDurableConsumers(t *testing.T) {
 		config.Sources = []*jetstream.StreamSource{sourcing}
 		must[jetstream.Stream](t)(js.UpdateStream(ctx, config))
 		awaitSourced(ctx, t, sourced, "o", sent)
-		harness.Until(t, "the origin lets go of the rest", empty)
+		harness.WaitUntil(t, "the origin lets go of the rest", empty)
 	})
 }
 
@@ -74,7 +74,7 @@ func TestSourceReportsUnsuitableConsumer(t *testing.T) {
 		archive := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "COPY", Sources: []*jetstream.StreamSource{
 			{Name: "ORIGIN", Consumer: &jetstream.StreamConsumerSource{Name: "C", DeliverSubject: "deliver"}},
 		}}))
-		harness.Until(t, "the info says why nothing is sourced", func() bool {
+		harness.WaitUntil(t, "the info says why nothing is sourced", func() bool {
 			err := must[*jetstream.StreamInfo](t)(archive.Info(ctx)).Sources[0].Error
 			return err != nil && err.ErrorCode == 10217
 		})

@@ -47,14 +47,14 @@ func TestErasedMessageLeavesAllFiles(t *testing.T) {
 		text := string(bytes.Repeat([]byte("kept "), 200)) // so that no compaction is worth it
 		kept[must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte(text))).Sequence] = text
 		for _, dir := range c.dirs {
-			harness.Until(t, "each replica has the message", func() bool { return anyFileContains(filepath.Join(dir, "jetstream"), secret) })
+			harness.WaitUntil(t, "each replica has the message", func() bool { return anyFileContains(filepath.Join(dir, "jetstream"), secret) })
 		}
 		return seq
 	}
 	awaitGone := func(secret string, servers ...int) {
 		t.Helper()
 		for _, i := range servers {
-			harness.Within(t, 45*time.Second, secret+" is in no file", func() bool { return !anyFileContains(c.dirs[i], secret) })
+			harness.WaitUpTo(t, 45*time.Second, secret+" is in no file", func() bool { return !anyFileContains(c.dirs[i], secret) })
 		}
 	}
 
@@ -118,9 +118,9 @@ func TestErasureOnABusyStream(t *testing.T) {
 		check(t, s.SecureDeleteMsg(ctx, seq))
 	}
 	erase(secret)
-	harness.Within(t, 45*time.Second, "the secret is in no file", func() bool {
+	harness.WaitUpTo(t, 45*time.Second, "the secret is in no file", func() bool {
 		erase("another one")
 		return !anyFileContains(c.dirs[0], secret) && !anyFileContains(c.dirs[1], secret) && !anyFileContains(c.dirs[2], secret)
 	})
-	harness.Until(t, "all other messages are there", func() bool { return countMessages(ctx, t, js, "S") == kept })
+	harness.WaitUntil(t, "all other messages are there", func() bool { return countMessages(ctx, t, js, "S") == kept })
 }

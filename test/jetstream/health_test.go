@@ -48,7 +48,7 @@ func TestServerWithAnEmptyDiskIsHealthyOnceItHasItsReplica(t *testing.T) {
 	s.stop(away)
 	check(t, os.RemoveAll(s.dirs[away]))
 	s.start(away)
-	harness.Until(t, "the server is healthy", func() bool {
+	harness.WaitUntil(t, "the server is healthy", func() bool {
 		code, _ := harness.Get(t, s.servers[away], "/healthz")
 		if m, err := s.conns[leader].Request(api.Prefix+"DIRECT.GET.S.S", nil, time.Second); err == nil && string(m.Data) != "5" {
 			t.Fatalf("the last message is %q, with %v", m.Data, m.Header)

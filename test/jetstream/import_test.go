@@ -17,7 +17,7 @@ import (
 // midge has everything that a nats-server stored, whether it migrates the store at startup, the store was migrated
 // beforehand with the command, or a backup of that server is restored. The original files are kept.
 func TestImportAndRestoreAreWhole(t *testing.T) {
-	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachNATSRelease(t, func(t *testing.T, start harness.Starter) {
 		dir := t.TempDir()
 		config := fmt.Sprintf("jetstream { store_dir: %q }", dir)
 		old := start(t, config)
@@ -51,7 +51,7 @@ func TestImportAndRestoreAreWhole(t *testing.T) {
 
 // Nothing is migrated from a running nats-server, even if it has no file open, as when its streams are empty.
 func TestImportRefusesARunningServer(t *testing.T) {
-	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachNATSRelease(t, func(t *testing.T, start harness.Starter) {
 		dir := t.TempDir()
 		config := fmt.Sprintf("jetstream { store_dir: %q }", dir)
 		old := start(t, config)

@@ -38,7 +38,7 @@ func putObject(t *testing.T, srv harness.Server, name string, size int64) {
 	defer cancel()
 	js := must[jetstream.JetStream](t)(jetstream.NewWithDomain(harness.Connect(t, srv), "hub"))
 	var bucket jetstream.ObjectStore
-	harness.Within(t, timeout, "the bucket is found", func() bool {
+	harness.WaitUpTo(t, timeout, "the bucket is found", func() bool {
 		var err error
 		bucket, err = js.ObjectStore(t.Context(), "FILES") // with the default timeout
 		return err == nil
@@ -93,7 +93,7 @@ func TestFrozenStreamReleasesItsPublisher(t *testing.T) {
 	roles := c.roles(js, "S", 1)
 	srv := c.servers[c.outsider(roles)]
 	nc := harness.Connect(t, srv)
-	harness.Until(t, "the stream is reached", func() bool { _, err := nc.Request("s", nil, time.Second); return err == nil })
+	harness.WaitUntil(t, "the stream is reached", func() bool { _, err := nc.Request("s", nil, time.Second); return err == nil })
 	defer harness.Pause(t, c.servers[roles[0]])()
 	done := make(chan error, 1)
 	go func() {
@@ -123,14 +123,14 @@ func TestStreamWithoutLeaderIsTheReason(t *testing.T) {
 			return err
 		})
 	}
-	harness.Until(t, "a stream is deleted", func() bool { return js.DeleteStream(ctx, "GONE") == nil })
+	harness.WaitUntil(t, "a stream is deleted", func() bool { return js.DeleteStream(ctx, "GONE") == nil })
 	roles := c.roles(js, "ORDERS", 3)
 	c.awaitHealthy()
 	harness.Kill(t, c.servers[roles[0]])
 	harness.Kill(t, c.servers[roles[1]])
 	for _, srv := range []harness.Server{c.servers[roles[2]], c.servers[c.outsider(roles)]} {
 		nc := harness.Connect(t, srv)
-		harness.Until(t, "no responders", func() bool {
+		harness.WaitUntil(t, "no responders", func() bool {
 			_, err := nc.Request("orders.new", nil, time.Second)
 			return errors.Is(err, nats.ErrNoResponders)
 		})
@@ -150,7 +150,7 @@ func TestStreamWithoutLeaderIsTheReason(t *testing.T) {
 			t.Errorf("dropped %v and then %v, want 1 and 11 without a leader, and one more without interest", before, after)
 		}
 		for _, subject := range []string{"$JS.API.CONSUMER.MSG.NEXT.%s.C", "$JS.ACK.%s.C.1.1.1.1.0", "$JS.ACK._.hash.%s.C.1.1.1.1.0"} {
-			harness.Until(t, subject+" is traced as without a leader", func() bool { // once the servers count as offline
+			harness.WaitUntil(t, subject+" is traced as without a leader", func() bool { // once the servers count as offline
 				harness.PublishMsg(t, nc, &nats.Msg{Subject: fmt.Sprintf(subject, "ORDERS"), Header: nats.Header{trace.DestHeader: {"traces"}, trace.OnlyHeader: {"true"}}})
 				return strings.Contains(string(harness.Next(t, traces).Data), trace.NoLeader)
 			})
@@ -175,7 +175,7 @@ func expectLossDespiteSubscriber(t *testing.T, servers ...harness.Server) {
 	for i, srv := range servers {
 		nc := harness.Connect(t, srv)
 		harness.AwaitDelivery(t, nc, receiver, fmt.Sprint("probe.", i))
-		harness.Until(t, "each message of a burst is counted once", func() bool {
+		harness.WaitUntil(t, "each message of a burst is counted once", func() bool {
 			before := droppedOn(t, srv)["stream_no_leader"]
 			for range 10 {
 				check(t, nc.Publish("orders.new", nil))
@@ -184,7 +184,7 @@ func expectLossDespiteSubscriber(t *testing.T, servers ...harness.Server) {
 			return droppedOn(t, srv)["stream_no_leader"] == before+10
 		})
 		traces := harness.Subscribe(t, nc, nc.NewInbox())
-		harness.Until(t, "a trace shows the loss", func() bool {
+		harness.WaitUntil(t, "a trace shows the loss", func() bool {
 			harness.PublishMsg(t, nc, &nats.Msg{Subject: "orders.new", Header: nats.Header{trace.DestHeader: {traces.Subject}}})
 			return strings.Contains(string(harness.Next(t, traces).Data), trace.NoLeader)
 		})

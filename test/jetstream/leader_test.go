@@ -66,8 +66,8 @@ func TestWarnsAboutNATSServerWithJetStream(t *testing.T) {
 	first := node(t, "FIRST", config("FIRST"))
 	_, js := client(t, first, "")
 	must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
-	harness.StartPeer(t, harness.OldNATS, config("NATS", first.ClusterAddr().String()))
-	harness.Until(t, "the first server complains", func() bool {
+	harness.StartNATSServer(t, harness.OldNATS, config("NATS", first.ClusterAddr().String()))
+	harness.WaitUntil(t, "the first server complains", func() bool {
 		code, text := health(t, first, "")
 		return code == http.StatusServiceUnavailable && strings.Contains(text, `on at server "NATS" as well`)
 	})

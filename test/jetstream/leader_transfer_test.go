@@ -91,7 +91,7 @@ func (p *publishers) stopPublishing() {
 // awaitInfo asks a server about the stream until it has a leader other than the one named.
 func (p *publishers) awaitInfo(server int, not string) (info *jetstream.StreamInfo) {
 	p.t.Helper()
-	harness.Until(p.t, "another server leads", func() bool {
+	harness.WaitUntil(p.t, "another server leads", func() bool {
 		ctx, cancel := context.WithTimeout(p.t.Context(), time.Second)
 		defer cancel()
 		st, err := p.clients[server].Stream(ctx, "S")
@@ -107,7 +107,7 @@ func (p *publishers) awaitInfo(server int, not string) (info *jetstream.StreamIn
 func (p *publishers) awaitMore() {
 	p.t.Helper()
 	n := p.acked.Load()
-	harness.Until(p.t, "more is acknowledged", func() bool { return p.acked.Load() > n+100 })
+	harness.WaitUntil(p.t, "more is acknowledged", func() bool { return p.acked.Load() > n+100 })
 }
 
 // checkStored stops the publishers. The stream must have exactly the acknowledged messages.

@@ -19,7 +19,7 @@ import (
 // With trace { jetstream: lifecycle } a traced message is followed after it was stored: each delivery, each
 // acknowledgement, its sourcing and its removal are reported to its trace destination, and to nobody else.
 func TestLifecycleTrace(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, fmt.Sprintf("jetstream { store_dir: %q }\ntrace { jetstream: lifecycle }", t.TempDir()))
 		ctx, js := open(t, srv)
 		nc := js.Conn()
@@ -163,7 +163,7 @@ func TestTraceOnlyIntoFullStream(t *testing.T) {
 
 // Every end of a message is reported: termination by a consumer, max_deliver, max_age, and sourcing by another stream.
 func TestLifecycleTraceOfEnds(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, fmt.Sprintf("jetstream { store_dir: %q }\ntrace { jetstream: lifecycle }", t.TempDir()))
 		ctx, js := open(t, srv)
 		s := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, AllowMsgTTL: true}))

@@ -12,7 +12,7 @@ import (
 
 // The reservations of an account's streams together stay within its limit, however they were made. [J-123]
 func TestReservations(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, withStreams(t)+`
 			accounts { A { users [{user: a, password: a}], jetstream { max_mem: 0, max_file: 1000, max_ack_pending: 5 } } }`)
 		k := &pipelinedClient{nc: harness.Connect(t, srv, nats.UserInfo("a", "a"))}
@@ -43,7 +43,7 @@ func TestReservations(t *testing.T) {
 // The messages of a burst or an atomic batch count as they arrive, so an account never exceeds its limit. [J-25]
 func TestBurstStaysBelowLimit(t *testing.T) {
 	const limit, message, burst = 1_000_000, 2000, 2000
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, withStreams(t)+`
 			accounts { A { users [{user: a, password: a}], jetstream { max_mem: 1M, max_file: 1M } } }`)
 		nc := harness.Connect(t, srv, nats.UserInfo("a", "a"))
@@ -81,7 +81,7 @@ func TestBurstStaysBelowLimit(t *testing.T) {
 
 // Names may be as long as nats-server allows, in any script.
 func TestLongNames(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		config := withStreams(t)
 		srv := start(t, config)
 		k := newPipelinedClient(t, srv)

@@ -31,7 +31,7 @@ func withStreams(t *testing.T) string {
 // everywhere runs a scenario with streams against the binary and the embedded
 // server.
 func everywhere(t *testing.T, scenario func(t *testing.T, srv harness.Server)) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		scenario(t, start(t, withStreams(t)))
 	})
 }

@@ -282,7 +282,7 @@ func TestSchedules(t *testing.T) {
 			if name == "source" {
 				want = "sampled"
 			}
-			harness.Until(t, "the message of "+name, func() bool {
+			harness.WaitUntil(t, "the message of "+name, func() bool {
 				m, err := s.GetLastMsgForSubject(ctx, "out."+name)
 				return err == nil && string(m.Data) == want
 			})

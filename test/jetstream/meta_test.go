@@ -122,7 +122,7 @@ func TestLostMetaGroupDeletesNothing(t *testing.T) {
 	s.awaitFilled(s.clients[at], "ONE")
 	for _, i := range first {
 		srv := s.servers[i]
-		harness.Until(t, "the stream that is not listed is named, or gone", func() bool {
+		harness.WaitUntil(t, "the stream that is not listed is named, or gone", func() bool {
 			_, err := os.Stat(s.streamDir(i, "THREE"))
 			return err != nil || strings.Contains(srv.Log(), "'A > THREE' is offline: it is not in the list of streams")
 		})

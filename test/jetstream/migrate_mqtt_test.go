@@ -12,7 +12,7 @@ import (
 // midge replaces a nats-server, and its devices miss nothing: sessions, waiting and unacknowledged messages, open
 // exchanges of QoS 2, and retained messages. What nats-server kept only for itself is removed.
 func TestMigrationOfDevices(t *testing.T) {
-	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachNATSRelease(t, func(t *testing.T, start harness.Starter) {
 		type packet = harness.MQTTPacket
 		config := fmt.Sprintf("server_name: A\njetstream { store_dir: %q }\nmqtt { listen: %q }", t.TempDir(), harness.FreeAddr(t))
 		srv := start(t, config)
@@ -65,7 +65,7 @@ func TestMigrationOfDevices(t *testing.T) {
 			exchange(pub, packet{Type: harness.MQTTPublish, ID: 77, Topic: "e", Payload: "held", QoS: 2}, harness.MQTTPubrec)
 		}
 		ctx, js := open(t, srv)
-		harness.Until(t, "nats-server has caught up", func() bool {
+		harness.WaitUntil(t, "nats-server has caught up", func() bool {
 			return countMessages(ctx, t, js, "$MQTT_msgs") == 2 && countMessages(ctx, t, js, "$MQTT_rmsgs") == 1
 		})
 		srv.Stop(t)
@@ -91,7 +91,7 @@ func TestMigrationOfDevices(t *testing.T) {
 		}
 		nc := harness.Connect(t, srv)
 		for stream, want := range map[string]int{"$MQTT_msgs": consumers, "$MQTT_rmsgs": 0} {
-			harness.Until(t, stream+" has only the consumers of sessions", func() bool {
+			harness.WaitUntil(t, stream+" has only the consumers of sessions", func() bool {
 				var list struct{ Consumers []string }
 				harness.RequestJSON(t, nc, "$JS.API.CONSUMER.NAMES."+stream, "", &list)
 				return len(list.Consumers) == want

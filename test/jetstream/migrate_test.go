@@ -21,8 +21,8 @@ import (
 // consumers' positions. After a kill, old releases bring back deleted messages; midge need not. nats-server's files
 // stay unchanged.
 func TestMigrationFromNATSServer(t *testing.T) {
-	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
-		seed, _ := testutil.Seeds(1)
+	harness.ForEachNATSRelease(t, func(t *testing.T, start harness.Starter) {
+		seed, _ := testutil.SeedRange(1)
 		for _, killed := range []bool{false, true} {
 			t.Run(fmt.Sprintf("killed %v, seed %d", killed, seed), func(t *testing.T) {
 				config := withStreams(t)
@@ -147,7 +147,7 @@ func compareInventories(t *testing.T, want, got map[string]streamInventory, kill
 // the old ones, and once they are deleted the queue empties. [J-27] [J-93]
 func TestMigratedQueueWithSources(t *testing.T) {
 	config := withStreams(t)
-	old := harness.StartPeer(t, harness.CurrentNATS, config)
+	old := harness.StartNATSServer(t, harness.CurrentNATS, config)
 	ctx, js := open(t, old)
 	sent := 0
 	send := func() {
@@ -169,7 +169,7 @@ func TestMigratedQueueWithSources(t *testing.T) {
 	}
 	arrived()
 	empty := func() bool { return countMessages(ctx, t, js, "JOBS") == 0 }
-	harness.Until(t, "the queue is empty", empty)
+	harness.WaitUntil(t, "the queue is empty", empty)
 	var a struct{ Consumers []string }
 	harness.RequestJSON(t, js.Conn(), "$JS.API.CONSUMER.NAMES.JOBS", "", &a)
 	old.Stop(t)
@@ -181,5 +181,5 @@ func TestMigratedQueueWithSources(t *testing.T) {
 		harness.AwaitLog(t, srv, "nats consumer rm JOBS "+name)
 		check(t, js.DeleteConsumer(ctx, "JOBS", name))
 	}
-	harness.Until(t, "the queue is empty again", empty)
+	harness.WaitUntil(t, "the queue is empty again", empty)
 }

@@ -17,7 +17,7 @@ func TestMirrorReturnsItsMemory(t *testing.T) {
 	srv := harness.StartBinary(t, "http: \"127.0.0.1:-1\"\n"+withStreams(t))
 	ctx, js := open(t, srv)
 	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "LOG", Subjects: []string{"log"}}))
-	idle := harness.Memory(t, srv)
+	idle := harness.MemoryUsage(t, srv)
 	const total, batch = 400_000, 4000
 	line := make([]byte, 200)
 	for range total / batch {
@@ -27,11 +27,11 @@ func TestMirrorReturnsItsMemory(t *testing.T) {
 		must[*jetstream.PubAck](t)(js.Publish(ctx, "log", line))
 	}
 	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "MIRROR", Mirror: &jetstream.StreamSource{Name: "LOG"}}))
-	harness.Within(t, 3*timeout, "the mirror has caught up", func() bool { return countMessages(ctx, t, js, "MIRROR") == total })
+	harness.WaitUpTo(t, 3*timeout, "the mirror has caught up", func() bool { return countMessages(ctx, t, js, "MIRROR") == total })
 	look := time.NewTicker(time.Second) // frequent requests would make the runtime collect by itself
 	defer look.Stop()
-	harness.Within(t, timeout, "the memory is returned", func() bool {
+	harness.WaitUpTo(t, timeout, "the memory is returned", func() bool {
 		<-look.C
-		return harness.Memory(t, srv) < idle+40<<20
+		return harness.MemoryUsage(t, srv) < idle+40<<20
 	})
 }

@@ -213,7 +213,7 @@ func TestSystemAccountMovesAndPurges(t *testing.T) {
 		t.Error("the purge has not begun")
 	}
 	for _, srv := range s.servers {
-		harness.Until(t, "no streams are left", func() bool {
+		harness.WaitUntil(t, "no streams are left", func() bool {
 			var page api.Jsz
 			harness.GetJSON(t, srv, "/jsz", &page)
 			return page.Streams == 0
@@ -330,7 +330,7 @@ func TestLastReplicaIsAssignedAgain(t *testing.T) {
 	t.Parallel()
 	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
-	harness.Until(t, "the first server has the messages", func() bool {
+	harness.WaitUntil(t, "the first server has the messages", func() bool {
 		var page api.Jsz
 		harness.GetJSON(t, s.servers[0], "/jsz", &page)
 		return page.Messages == 2
@@ -399,7 +399,7 @@ func TestLameDuckTransfersLeadership(t *testing.T) {
 	if err := json.Unmarshal(harness.Next(t, elections).Data, &elected); err != nil || elected.Leader == page.Meta.Peer || elected.Cluster != "C" {
 		t.Errorf("after %s the meta group is led by %+v: %v", page.Meta.Peer, elected, err)
 	}
-	harness.Until(t, duck+" is an offline follower", func() bool {
+	harness.WaitUntil(t, duck+" is an offline follower", func() bool {
 		c := s.request(s.conns[other], "STREAM.INFO.S", "").Cluster
 		return c != nil && c.Leader != "" && slices.ContainsFunc(c.Replicas, func(r *api.Replica) bool { return r.Name == duck && r.Offline })
 	})

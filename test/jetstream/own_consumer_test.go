@@ -33,6 +33,6 @@ func TestOwnSourceConsumerOnWorkQueue(t *testing.T) {
 			{Name: "Q", Consumer: &jetstream.StreamConsumerSource{Name: "copy", DeliverSubject: "to.copy"}},
 		}}))
 		awaitSourced(ctx, t, sourced, "q", jobs)
-		harness.Until(t, "the queue is empty", func() bool { return countMessages(ctx, t, js, "Q") == 0 })
+		harness.WaitUntil(t, "the queue is empty", func() bool { return countMessages(ctx, t, js, "Q") == 0 })
 	})
 }

@@ -71,9 +71,9 @@ func TestOwnWritesAndMirrors(t *testing.T) {
 	must[jetstream.Stream](t)(c.admin.CreateStream(t.Context(), jetstream.StreamConfig{
 		Name: "M", Mirror: &jetstream.StreamSource{Name: "KV_B"}, Replicas: 3, Placement: onReplicas, AllowDirect: true, MirrorDirect: true,
 	}))
-	harness.Until(t, "the mirror has the key", func() bool { return c.lastSeqOn(0, "M") == 1 })
+	harness.WaitUntil(t, "the mirror has the key", func() bool { return c.lastSeqOn(0, "M") == 1 })
 	var leader, mirror int
-	harness.Within(t, timeout, "the two streams have different leaders", func() bool {
+	harness.WaitUpTo(t, timeout, "the two streams have different leaders", func() bool {
 		leader, _, _ = c.roles("KV_B")
 		if mirror, _, _ = c.roles("M"); mirror == leader {
 			requestWithoutError(t, c.admin.Conn(), &nats.Msg{Subject: "$JS.API.STREAM.LEADER.STEPDOWN.M"})
@@ -81,10 +81,10 @@ func TestOwnWritesAndMirrors(t *testing.T) {
 		return mirror != leader
 	})
 	c.awaitServingGets("M")
-	harness.Within(t, timeout, "the mirror serves direct gets for its origin", func() bool { return c.countServingGets(mirror, "KV_B") == 2 })
+	harness.WaitUpTo(t, timeout, "the mirror serves direct gets for its origin", func() bool { return c.countServingGets(mirror, "KV_B") == 2 })
 	// Keep the write from the mirror's leader, so that both the mirror and the origin's replica on that server lack it.
 	c.stallReplication(mirror, leader)
-	c.cables[[2]int{max(mirror, leader), min(mirror, leader)}].Hold("$")
+	c.cables[[2]int{max(mirror, leader), min(mirror, leader)}].StallOnText("$")
 	nc := c.connect(outsider).Conn()
 	put(t, nc, "$KV.B.k", "new")
 	sendGets(t, nc, directGetSubject("B", "k"), "").expect("new")
@@ -140,20 +140,20 @@ func TestPositionsAreHidden(t *testing.T) {
 	}
 	w := harness.OpenWire(t, c.servers[coreOnly])
 	w.Send(t, `CONNECT {"user":"a","pass":"a","verbose":false}|SUB x $_@W`+strings.Repeat("A", 32)+" 1|")
-	w.Want(t, "-ERR 'Invalid Subject'")
+	w.ExpectLines(t, "-ERR 'Invalid Subject'")
 }
 
 // Buckets work in a cluster with the last midge release and with a nats-server, neither of which knows the write
 // positions that make direct gets see a connection's own writes.
 func TestBucketAmongOtherVersions(t *testing.T) {
 	t.Parallel()
-	harness.Peer(t, harness.CurrentNATS) // skips the test where there is none
+	harness.NATSServerBinary(t, harness.CurrentNATS) // skips the test where there is none
 	released := func(t testing.TB, config string) harness.Server {
-		return harness.StartReleased(t, harness.LastRelease, config)
+		return harness.StartMidgeRelease(t, harness.LastRelease, config)
 	}
 	var servers []harness.Server
 	for i, start := range []harness.Starter{harness.StartEmbedded, harness.StartEmbedded, released, startCurrent} {
-		config := fmt.Sprint("server_name: N", i+1, harness.Cluster{}.Join(servers...))
+		config := fmt.Sprint("server_name: N", i+1, harness.Cluster{}.WithRoutesTo(servers...))
 		if i < 3 {
 			config += fmt.Sprintf("\njetstream { store_dir: %q, cluster_size: 3 }", t.TempDir())
 		}

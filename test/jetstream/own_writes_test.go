@@ -287,7 +287,7 @@ func TestReadsStayWithTheirReplica(t *testing.T) {
 	for _, nc := range []*nats.Conn{reader, writer, elsewhere} {
 		before := [...]int{received(0), received(1), received(2)}
 		sendGets(t, nc, directGetSubject("B", "k"), "").expect("new")
-		harness.Until(t, "each replica has counted a share", func() bool {
+		harness.WaitUntil(t, "each replica has counted a share", func() bool {
 			a, b, c := received(0)-before[0], received(1)-before[1], received(2)-before[2]
 			return min(a, b, c) > 0 && a+b+c >= numGets
 		})
@@ -334,6 +334,6 @@ func TestOwnWritesWhileReplicasChange(t *testing.T) {
 	} {
 		step()
 		goal := seen.Load() + 100
-		harness.Within(t, timeout, "the client continues", func() bool { return seen.Load() >= goal || t.Failed() })
+		harness.WaitUpTo(t, timeout, "the client continues", func() bool { return seen.Load() >= goal || t.Failed() })
 	}
 }

@@ -228,11 +228,11 @@ func TestSystemLeafnodeOfAnotherDomain(t *testing.T) {
 		w.Send(t, fmt.Sprintf("HMSG %s.STREAM.INFO.PAY _R_.%s.1 %d %[3]d|%s|", api, domain, len(header), header))
 		for line := ""; !strings.HasPrefix(line, "LMSG _R_."); {
 			var open bool
-			if line, open = w.Line(t); !open {
+			if line, open = w.ReadLine(t); !open {
 				t.Fatal("the link was closed")
 			}
 		}
-		if line, _ := w.Line(t); !strings.Contains(line, want) {
+		if line, _ := w.ReadLine(t); !strings.Contains(line, want) {
 			t.Errorf("a leafnode of the domain %s is told %s", domain, line)
 		}
 	}

@@ -45,7 +45,7 @@ func (c *processes) start(i int) {
 func (c *processes) awaitHealthy() {
 	c.t.Helper()
 	for _, srv := range c.servers {
-		harness.Within(c.t, 2*timeout, "the server is healthy", func() bool {
+		harness.WaitUpTo(c.t, 2*timeout, "the server is healthy", func() bool {
 			code, _ := harness.Get(c.t, srv, "/healthz")
 			return code == http.StatusOK
 		})
@@ -55,13 +55,13 @@ func (c *processes) awaitHealthy() {
 // create retries until the servers can place the stream.
 func (c *processes) create(create func() error) {
 	c.t.Helper()
-	harness.Within(c.t, 2*timeout, "the stream is created", func() bool { return create() == nil })
+	harness.WaitUpTo(c.t, 2*timeout, "the stream is created", func() bool { return create() == nil })
 }
 
 // roles waits until all replicas of a stream are current, and returns their servers, the leader first.
 func (c *processes) roles(js jetstream.JetStream, stream string, replicas int) (servers []int) {
 	c.t.Helper()
-	harness.Within(c.t, 2*timeout, "all replicas are current", func() bool {
+	harness.WaitUpTo(c.t, 2*timeout, "all replicas are current", func() bool {
 		s, err := js.Stream(c.t.Context(), stream)
 		if err != nil || s.CachedInfo().Cluster.Leader == "" {
 			return false

@@ -67,7 +67,7 @@ func TestLateAcknowledgement(t *testing.T) {
 			harness.RequestJSON(t, k.nc, "$JS.API.CONSUMER.INFO.Q.c", "", &info)
 			return info.State.Messages, info.Acks
 		}
-		harness.Until(t, "the message is given up", func() bool { _, acks := state(); return acks == 0 })
+		harness.WaitUntil(t, "the message is given up", func() bool { _, acks := state(); return acks == 0 })
 		for _, ack := range []string{"$JS.ACK.Q.c.1.1.1.1.0", "$JS.ACK.Q.c.1.2.1.1.0"} { // message 1 does not belong to this consumer
 			harness.Request(t, k.nc, ack, "")
 		}
@@ -79,7 +79,7 @@ func TestLateAcknowledgement(t *testing.T) {
 
 // The delay of a nak survives a restart. [J-43]
 func TestDelayedNakSurvivesRestart(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		config := withStreams(t)
 		srv := start(t, config)
 		k := newPipelinedClient(t, srv)

@@ -40,7 +40,7 @@ func texts(ctx context.Context, t *testing.T, s jetstream.Stream) (list []string
 // An account sources queues of another from a start sequence. The server restarts, and the source is removed and added
 // again: each message arrives once, and the queue keeps what has not been sourced. [J-27] [J-93]
 func TestQueueIsSourcedByAnotherAccount(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		conf := withStreams(t) + queueExportConfig
 		srv := start(t, conf)
 		var ctx context.Context
@@ -75,18 +75,18 @@ func TestQueueIsSourcedByAnotherAccount(t *testing.T) {
 					want = append(want, fmt.Sprint(i))
 				}
 				var got []string
-				harness.Until(t, name+" is sourced", func() bool {
+				harness.WaitUntil(t, name+" is sourced", func() bool {
 					got = texts(ctx, t, must[jetstream.Stream](t)(far.Stream(ctx, config.Name)))
 					return len(got) >= len(want)
 				})
 				if !slices.Equal(got, want) {
 					t.Errorf("the sourcing stream of %s has %q, want %q", name, got, want)
 				}
-				harness.Until(t, name+" keeps only what nobody sources", func() bool { return countMessages(ctx, t, near, name) == left })
+				harness.WaitUntil(t, name+" keeps only what nobody sources", func() bool { return countMessages(ctx, t, near, name) == left })
 			}
 			if kind == jetstream.InterestPolicy {
 				first, left = 5, 0 // the earlier messages had no interest, and were not kept
-				harness.Until(t, "the source reads", func() bool {
+				harness.WaitUntil(t, "the source reads", func() bool {
 					return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(near.Stream(ctx, name)).Info(ctx)).State.Consumers == 1
 				})
 			}
@@ -100,7 +100,7 @@ func TestQueueIsSourcedByAnotherAccount(t *testing.T) {
 			from := config.Sources
 			config.Sources = nil
 			must[jetstream.Stream](t)(far.UpdateStream(ctx, config))
-			harness.Until(t, "nobody reads", func() bool {
+			harness.WaitUntil(t, "nobody reads", func() bool {
 				return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(near.Stream(ctx, name)).Info(ctx)).State.Consumers == 0
 			})
 			if kind == jetstream.WorkQueuePolicy {
@@ -108,7 +108,7 @@ func TestQueueIsSourcedByAnotherAccount(t *testing.T) {
 			}
 			config.Sources = from
 			must[jetstream.Stream](t)(far.UpdateStream(ctx, config))
-			harness.Until(t, "the source reads again", func() bool {
+			harness.WaitUntil(t, "the source reads again", func() bool {
 				return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(near.Stream(ctx, name)).Info(ctx)).State.Consumers == 1
 			})
 			send(5)

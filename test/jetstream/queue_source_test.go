@@ -21,7 +21,7 @@ func countMessages(ctx context.Context, t *testing.T, js jetstream.JetStream, na
 // A job leaves its queue when the worker has done it and the archive has stored it. The server is stopped and killed
 // in between: nothing is lost or duplicated, whether the archive mirrors or sources the queue. [J-27] [J-92] [J-93]
 func TestQueueWithWorkerAndArchive(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		conf := withStreams(t)
 		srv := start(t, conf)
 		ctx, js := open(t, srv)
@@ -63,13 +63,13 @@ func TestQueueWithWorkerAndArchive(t *testing.T) {
 			}
 			check(t, batch.Error())
 		}
-		harness.Until(t, "the queue is empty", func() bool { return countMessages(ctx, t, js, "JOBS") == 0 })
+		harness.WaitUntil(t, "the queue is empty", func() bool { return countMessages(ctx, t, js, "JOBS") == 0 })
 	})
 }
 
 // An edge without its hub keeps the messages that the hub lacks, also across its own restarts. [J-27] [J-93] [J-122]
 func TestEdgeKeepsWhatItsHubHasNot(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hubConf := fmt.Sprintf("server_name: hub\njetstream { store_dir: %q, domain: hub }\nleafnodes { listen: \"127.0.0.1:%d\" }", t.TempDir(), harness.FreePort(t))
 		hub := start(t, hubConf)
 		edgeConf := fmt.Sprintf("server_name: edge\njetstream { store_dir: %q, domain: edge }\nleafnodes { reconnect: \"100ms\", remotes: [{url: \"nats-leaf://%s\"}] }", t.TempDir(), hub.LeafAddr())
@@ -82,7 +82,7 @@ func TestEdgeKeepsWhatItsHubHasNot(t *testing.T) {
 			must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "FROM_" + name, Sources: []*jetstream.StreamSource{
 				{Name: name, External: &jetstream.ExternalStream{APIPrefix: "$JS.edge.API"}},
 			}}))
-			harness.Until(t, "the hub reads "+name, func() bool {
+			harness.WaitUntil(t, "the hub reads "+name, func() bool {
 				return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(far.Stream(ctx, name)).Info(ctx)).State.Consumers == 1
 			})
 		}
@@ -97,7 +97,7 @@ func TestEdgeKeepsWhatItsHubHasNot(t *testing.T) {
 			}
 		}
 		send()
-		harness.Until(t, "the edge has sent all", func() bool { return countMessages(ctx, t, far, both[0])+countMessages(ctx, t, far, both[1]) == 0 })
+		harness.WaitUntil(t, "the edge has sent all", func() bool { return countMessages(ctx, t, far, both[0])+countMessages(ctx, t, far, both[1]) == 0 })
 		hub.Stop(t)
 		send()
 		edge.Stop(t)
@@ -121,7 +121,7 @@ func TestEdgeKeepsWhatItsHubHasNot(t *testing.T) {
 // discard new, for the message size, and for the account's storage. They arrive when there is space. [J-25] [J-93]
 // [J-123]
 func TestSourcingWaitsForSpace(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, withStreams(t)+"\naccounts { A { jetstream { max_file: 2000, max_mem: 1MB }, users: [{user: a, password: a}] } }\nno_auth_user: a")
 		ctx, js := open(t, srv)
 		must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{
@@ -144,13 +144,13 @@ func TestSourcingWaitsForSpace(t *testing.T) {
 		info := func(name string) *jetstream.StreamInfo {
 			return must[*jetstream.StreamInfo](t)(must[jetstream.Stream](t)(js.Stream(ctx, name)).Info(ctx))
 		}
-		harness.Until(t, "all listen", func() bool { return info("QUEUE").State.Consumers == len(limited) })
+		harness.WaitUntil(t, "all listen", func() bool { return info("QUEUE").State.Consumers == len(limited) })
 		const sent = 10
 		for i := range sent {
 			must[*jetstream.PubAck](t)(js.Publish(ctx, "q.a", fmt.Append(nil, i, strings.Repeat("x", 200*min(i, 1)))))
 		}
 		for name := range limited {
-			harness.Until(t, name+" has what it takes, and lags by the rest", func() bool {
+			harness.WaitUntil(t, name+" has what it takes, and lags by the rest", func() bool {
 				i := info(name)
 				return i.State.Msgs > 0 && i.State.Msgs < sent && i.Sources[0].Lag == sent-i.State.Msgs
 			})
@@ -162,13 +162,13 @@ func TestSourcingWaitsForSpace(t *testing.T) {
 			cfg.Name, cfg.Sources = name, []*jetstream.StreamSource{{Name: "QUEUE"}}
 			cfg.MaxMsgSize, cfg.Storage = 0, info(name).Config.Storage
 			must[jetstream.Stream](t)(js.UpdateStream(ctx, cfg))
-			harness.Until(t, name+" has had all", func() bool {
+			harness.WaitUntil(t, name+" has had all", func() bool {
 				i := info(name)
 				check(t, must[jetstream.Stream](t)(js.Stream(ctx, name)).Purge(ctx))
 				return i.State.LastSeq == sent && i.Sources[0].Lag == 0
 			})
 		}
-		harness.Until(t, "the origin lets go", func() bool { return info("QUEUE").State.Msgs == 0 })
+		harness.WaitUntil(t, "the origin lets go", func() bool { return info("QUEUE").State.Msgs == 0 })
 	})
 }
 
@@ -197,13 +197,13 @@ func TestPurgeReachesMirrorsAndSources(t *testing.T) {
 		for _, subject := range []string{"b.password", "b.token"} {
 			must[*jetstream.PubAck](t)(js.Publish(ctx, subject, nil))
 		}
-		harness.Until(t, "the archive has what will be purged", func() bool { return count(all) == 2 })
+		harness.WaitUntil(t, "the archive has what will be purged", func() bool { return count(all) == 2 })
 		purge := &nats.Msg{Subject: "b.password", Header: nats.Header{"KV-Operation": {"PURGE"}, "Nats-Rollup": {"sub"}, "Nats-TTL": {"1s"}}}
 		must[*jetstream.PubAck](t)(js.PublishMsg(ctx, purge))
 		for _, s := range append(downstream, origin) {
-			harness.Until(t, "only the other key is left in "+s.CachedInfo().Config.Name, func() bool { return count(s) == 1 })
+			harness.WaitUntil(t, "only the other key is left in "+s.CachedInfo().Config.Name, func() bool { return count(s) == 1 })
 		}
-		harness.Until(t, "the archive has all", func() bool { return count(all) == 3 })
+		harness.WaitUntil(t, "the archive has all", func() bool { return count(all) == 3 })
 		check(t, origin.Purge(ctx, jetstream.WithPurgeSubject("b.token")))
 		for range 50 {
 			m := must[*nats.Msg](t)(js.Conn().Request("$JS.API.DIRECT.GET.B.b.token", nil, timeout))

@@ -33,7 +33,7 @@ func (s *jsCluster) awaitDetail(nc *nats.Conn, name, want string) {
 func (s *jsCluster) awaitNoFiles(name string) {
 	s.t.Helper()
 	for i := range s.dirs {
-		harness.Until(s.t, "the files are gone", func() bool { return len(must[[]string](s.t)(filepath.Glob(s.streamDir(i, name)+"*"))) == 0 })
+		harness.WaitUntil(s.t, "the files are gone", func() bool { return len(must[[]string](s.t)(filepath.Glob(s.streamDir(i, name)+"*"))) == 0 })
 	}
 }
 
@@ -59,7 +59,7 @@ func TestAccountComesLateToOneServer(t *testing.T) {
 	s.awaitHealth(late, "?details=true", http.StatusOK, "does not match its assignment: its account is unknown")
 	s.servers[late].Reload(t, whole)
 	s.awaitPeers("S", 3)
-	harness.Until(t, "the late replica has the message, and nothing is left to say", func() bool {
+	harness.WaitUntil(t, "the late replica has the message, and nothing is left to say", func() bool {
 		_, body := harness.Get(t, s.servers[late], "/healthz?details=true")
 		return s.readJsz(late).Messages == 1 && !strings.Contains(string(body), "assignment")
 	})
@@ -94,7 +94,7 @@ func TestTwoOfThreeCreateAndGrow(t *testing.T) {
 	at := indexOf(s.awaitPeers("GROWN", 1)[0])
 	away, other := (at+1)%3, (at+2)%3
 	for _, i := range []int{at, other} {
-		harness.Until(t, "the places are saved", func() bool {
+		harness.WaitUntil(t, "the places are saved", func() bool {
 			text, _ := os.ReadFile(filepath.Join(s.metaDir(i), "places.meta"))
 			return strings.Contains(string(text), fmt.Sprintf(`"N%d"`, away+1))
 		})
@@ -117,7 +117,7 @@ func TestTwoOfThreeCreateAndGrow(t *testing.T) {
 	s.start(away)
 	s.awaitPeers("GROWN", 3)
 	s.awaitPeers("NEW", 3)
-	harness.Until(t, "it has all messages", func() bool { return s.readJsz(away).Messages == 7 })
+	harness.WaitUntil(t, "it has all messages", func() bool { return s.readJsz(away).Messages == 7 })
 }
 
 // None of many creates at once fails because the servers are busy with each other's.
@@ -133,7 +133,7 @@ func TestManyCreatesAtOnce(t *testing.T) {
 		return err
 	})
 	for i := range s.servers {
-		harness.Until(t, "all replicas are there", func() bool { return s.readJsz(i).Streams == streams })
+		harness.WaitUntil(t, "all replicas are there", func() bool { return s.readJsz(i).Streams == streams })
 	}
 }
 
@@ -200,7 +200,7 @@ func TestFollowersAdoptAnUpdate(t *testing.T) {
 	for _, config.AllowDirect = range []bool{true, false} {
 		update()
 		for _, srv := range s.servers {
-			harness.Until(t, fmt.Sprint("direct gets are served: ", config.AllowDirect), func() bool {
+			harness.WaitUntil(t, fmt.Sprint("direct gets are served: ", config.AllowDirect), func() bool {
 				_, body := harness.Get(t, srv, "/subsz?subs=1&acc=A")
 				return strings.Contains(string(body), "DIRECT.GET.S") == config.AllowDirect
 			})
@@ -210,7 +210,7 @@ func TestFollowersAdoptAnUpdate(t *testing.T) {
 	update()
 	before := s.awaitPeers("S", 3)[0]
 	s.expectCode(s.conns[0], "STREAM.LEADER.STEPDOWN.S", "", 0)
-	harness.Until(t, "another leader", func() bool { return s.awaitPeers("S", 3)[0] != before })
+	harness.WaitUntil(t, "another leader", func() bool { return s.awaitPeers("S", 3)[0] != before })
 	for range 4 {
 		must[*jetstream.PubAck](t)(s.clients[0].Publish(t.Context(), "S", nil))
 	}

@@ -66,7 +66,7 @@ func TestReloadNeedsTheStore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := harness.Run(t, opts)
+	s := harness.StartWithOptions(t, opts)
 	write("server.conf", fmt.Sprintf("listen: \"127.0.0.1:-1\"\nmax_payload: 7\njetstream { store_dir: %q }\n", write("no directory", "")))
 	if err := s.Reload(); err == nil || !strings.Contains(err.Error(), "store_dir") {
 		t.Errorf("reload: %v", err)

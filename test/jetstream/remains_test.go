@@ -90,11 +90,11 @@ func TestDroppedReplicaLeavesNoFiles(t *testing.T) {
 			s.awaitReplicas(s.conns[0], "S", x.replicas)
 			must[*jetstream.PubAck](t)(s.clients[0].Publish(t.Context(), "S", []byte(secret)))
 			away := slices.Max(s.awaitReplicas(s.conns[0], "S", x.replicas)) // the others connect to the first server
-			harness.Until(t, "the replica has the message", func() bool { return anyFileContains(s.streamDir(away, "S"), secret) })
+			harness.WaitUntil(t, "the replica has the message", func() bool { return anyFileContains(s.streamDir(away, "S"), secret) })
 			s.stop(away)
 			x.drop(s, s.conns[0])
 			s.start(away)
-			harness.Within(t, 45*time.Second, "the message is in no file", func() bool { return !anyFileContains(s.dirs[away], secret) })
+			harness.WaitUpTo(t, 45*time.Second, "the message is in no file", func() bool { return !anyFileContains(s.dirs[away], secret) })
 		})
 	}
 }
@@ -130,14 +130,14 @@ func TestQuarantineEndsWithItsStream(t *testing.T) {
 	check(t, layout.WriteStream(vfs.OS{}, unknown, former, ""))
 	s.start(2)
 	s.expectCode(s.conns[0], "STREAM.DELETE.S", "", 0)
-	harness.Until(t, "what was quarantined of S is gone", func() bool { return isGone(ofS) && isGone(s.streamDir(2, "S")) })
+	harness.WaitUntil(t, "what was quarantined of S is gone", func() bool { return isGone(ofS) && isGone(s.streamDir(2, "S")) })
 	if isGone(ofT) || isGone(unknown) {
 		t.Fatal("a directory is gone whose stream was not deleted")
 	}
 	s.stop(2)
 	s.expectCode(s.connectAsSystem(0), "ACCOUNT.PURGE.A", "", 0)
 	s.start(2)
-	harness.Until(t, "all that was quarantined is gone", func() bool { return isGone(ofT) && isGone(unknown) })
+	harness.WaitUntil(t, "all that was quarantined is gone", func() bool { return isGone(ofT) && isGone(unknown) })
 }
 
 func configOfAccounts(dir string, accounts ...string) string {
@@ -226,7 +226,7 @@ func TestCompressionChangesAtOnce(t *testing.T) {
 				})
 			}
 			for i := range s.dirs {
-				harness.Until(t, "the replica has the messages", func() bool { return anyFileContains(s.streamDir(i, "S"), "behind "+compression+leader) })
+				harness.WaitUntil(t, "the replica has the messages", func() bool { return anyFileContains(s.streamDir(i, "S"), "behind "+compression+leader) })
 				if plain := anyFileContains(s.streamDir(i, "S"), text); plain != (compression == "none") {
 					t.Errorf("with %s and the %s leader, N%d has the plain text: %v", compression, leader, i+1, plain)
 				}

@@ -52,7 +52,7 @@ func TestRefusedCreateLeavesNothing(t *testing.T) {
 		creators.Wait()
 	}
 	for i := range s.servers {
-		harness.Until(t, "the server has one directory for each subject", func() bool {
+		harness.WaitUntil(t, "the server has one directory for each subject", func() bool {
 			return len(must[[]string](t)(filepath.Glob(s.streamDir(i, "S*")))) == rounds
 		})
 	}

@@ -22,7 +22,7 @@ import (
 // later. Here all three servers are killed during such a write. The midge servers that replace them have the same
 // messages under the same sequences, and nothing that was removed or refused.
 func TestReplacedClusterHasWhatWasOnlyLogged(t *testing.T) {
-	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachNATSRelease(t, func(t *testing.T, start harness.Starter) {
 		c := newReplacedCluster(t)
 		c.start(start, 0, 1, 2)
 		js := c.client()
@@ -65,7 +65,7 @@ func (c *replacedCluster) fillLogs(js jetstream.JetStream) {
 	create := func(name, settings string) {
 		t.Helper()
 		config := fmt.Appendf(nil, `{"name":%q,"num_replicas":3,%s}`, name, settings)
-		harness.Within(t, time.Minute, "the cluster makes "+name, func() bool {
+		harness.WaitUpTo(t, time.Minute, "the cluster makes "+name, func() bool {
 			response, err := nc.Request("$JS.API.STREAM.CREATE."+name, config, time.Second)
 			return err == nil && !bytes.Contains(response.Data, []byte(`"error"`))
 		})
@@ -115,7 +115,7 @@ func cutBlocks(t *testing.T, dir string) {
 // those that were not chosen are kept: they have what the chosen one lacks.
 func TestReplacedClusterAvoidsDamagedReplicas(t *testing.T) {
 	t.Parallel()
-	harness.Peer(t, harness.CurrentNATS) // skips the test where there is none
+	harness.NATSServerBinary(t, harness.CurrentNATS) // skips the test where there is none
 	c := newReplacedCluster(t)
 	c.start(startCurrent, 0, 1, 2)
 	js := c.client()
@@ -131,7 +131,7 @@ func TestReplacedClusterAvoidsDamagedReplicas(t *testing.T) {
 	}
 	for i := range c.servers {
 		for _, name := range []string{"ONE_SOUND", "NONE_SOUND"} {
-			harness.Within(t, time.Minute, "each server has written the messages", func() bool {
+			harness.WaitUpTo(t, time.Minute, "each server has written the messages", func() bool {
 				b, err := os.ReadFile(block(i, name))
 				return err == nil && bytes.Contains(b, []byte("message 4"))
 			})
@@ -158,7 +158,7 @@ func TestReplacedClusterAvoidsDamagedReplicas(t *testing.T) {
 			t.Errorf("%s has %d messages up to %d, want %d up to 5", name, st.Msgs, st.LastSeq, want)
 		}
 	}
-	harness.Within(t, time.Minute, "two servers name the replica that they keep", func() bool {
+	harness.WaitUpTo(t, time.Minute, "two servers name the replica that they keep", func() bool {
 		logs := c.servers[0].Log() + c.servers[1].Log() + c.servers[2].Log()
 		return strings.Count(logs, "lost by the replica from which the stream was bootstrapped") == 2
 	})

@@ -65,7 +65,7 @@ func (c *replacedCluster) client() jetstream.JetStream {
 
 // startCurrent starts the current nats-server.
 func startCurrent(t testing.TB, config string) harness.Server {
-	return harness.StartPeer(t, harness.CurrentNATS, config)
+	return harness.StartNATSServer(t, harness.CurrentNATS, config)
 }
 
 // kill ends a server by force.
@@ -115,7 +115,7 @@ func (l *ledger) awaitMoreStored(t *testing.T, by int) {
 		return len(l.stored)
 	}
 	want := count() + by
-	harness.Within(t, time.Minute, fmt.Sprint(by, " messages are stored"), func() bool { return count() >= want })
+	harness.WaitUpTo(t, time.Minute, fmt.Sprint(by, " messages are stored"), func() bool { return count() >= want })
 }
 
 // end ends the publishers.
@@ -162,7 +162,7 @@ func (c *replacedCluster) awaitCurrent(js jetstream.JetStream, name string) (lea
 			c.t.Logf("%s: %v", name, last)
 		}
 	}()
-	harness.Within(c.t, time.Minute, name+" has three replicas", func() bool {
+	harness.WaitUpTo(c.t, time.Minute, name+" has three replicas", func() bool {
 		ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
 		defer cancel()
 		s, err := js.Stream(ctx, name)
@@ -187,7 +187,7 @@ func (c *replacedCluster) consume(js jetstream.JetStream, name string, count, re
 	cfg := jetstream.ConsumerConfig{Durable: name, Replicas: replicas, AckPolicy: jetstream.AckExplicitPolicy, AckWait: time.Hour}
 	x := must[jetstream.Consumer](c.t)(js.CreateConsumer(c.t.Context(), "ORDERS", cfg))
 	done := 0
-	harness.Within(c.t, time.Minute, fmt.Sprint(name, " has done its messages"), func() bool { // another server may not know the consumer yet
+	harness.WaitUpTo(c.t, time.Minute, fmt.Sprint(name, " has done its messages"), func() bool { // another server may not know the consumer yet
 		for m := range must[jetstream.MessageBatch](c.t)(x.Fetch(count-done, jetstream.FetchMaxWait(time.Second))).Messages() {
 			check(c.t, m.DoubleAck(c.t.Context()))
 			done++
@@ -199,7 +199,7 @@ func (c *replacedCluster) consume(js jetstream.JetStream, name string, count, re
 // askFloor waits until a consumer has a leader that knows its state, and returns its ack floor.
 func (c *replacedCluster) askFloor(js jetstream.JetStream, name string) (done uint64) {
 	c.t.Helper()
-	harness.Within(c.t, time.Minute, name+" has a leader", func() bool {
+	harness.WaitUpTo(c.t, time.Minute, name+" has a leader", func() bool {
 		ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
 		defer cancel()
 		if x, err := js.Consumer(ctx, "ORDERS", name); err == nil && x.CachedInfo().Cluster != nil && x.CachedInfo().Cluster.Leader != "" {
@@ -224,7 +224,7 @@ func (c *replacedCluster) expectAckFloor(js jetstream.JetStream, name string, co
 // streams have their replicas again, with every acknowledged message. A stream that was deleted after the first server
 // was killed does not come back.
 func TestReplacedCluster(t *testing.T) {
-	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachNATSRelease(t, func(t *testing.T, start harness.Starter) {
 		c := newReplacedCluster(t)
 		c.start(start, 0, 1, 2)
 		js := c.client()
@@ -236,7 +236,7 @@ func TestReplacedCluster(t *testing.T) {
 		c.consume(js, "PACK", 50, 0)
 		c.kill(0)
 		l.awaitMoreStored(t, 100)
-		harness.Within(t, time.Minute, "the stream is deleted", func() bool {
+		harness.WaitUpTo(t, time.Minute, "the stream is deleted", func() bool {
 			wait, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
 			err := js.DeleteStream(wait, "GONE")
@@ -249,7 +249,7 @@ func TestReplacedCluster(t *testing.T) {
 		l.end()
 
 		c.start(harness.StartBinary, 0, 1, 2)
-		harness.Within(t, time.Minute, "the servers are together", func() bool { return strings.Contains(c.servers[0].Log(), "is the meta leader") })
+		harness.WaitUpTo(t, time.Minute, "the servers are together", func() bool { return strings.Contains(c.servers[0].Log(), "is the meta leader") })
 		for i := range c.servers { // interrupt the migration
 			c.kill(i)
 		}
@@ -263,7 +263,7 @@ func TestReplacedCluster(t *testing.T) {
 		if _, err := js.Stream(ctx, "GONE"); !errors.Is(err, jetstream.ErrStreamNotFound) {
 			t.Errorf("the stream that was deleted: %v", err)
 		}
-		harness.Within(t, time.Minute, "its replica is kept", func() bool {
+		harness.WaitUpTo(t, time.Minute, "its replica is kept", func() bool {
 			kept, err := filepath.Glob(filepath.Join(c.dirs[0], "jetstream", "$G", "GONE.aside-*"))
 			return err == nil && len(kept) == 1
 		})
@@ -273,7 +273,7 @@ func TestReplacedCluster(t *testing.T) {
 // create makes a stream with three replicas, as soon as the cluster can.
 func (c *replacedCluster) create(js jetstream.JetStream, name string) {
 	c.t.Helper()
-	harness.Within(c.t, time.Minute, "the cluster makes a stream", func() bool {
+	harness.WaitUpTo(c.t, time.Minute, "the cluster makes a stream", func() bool {
 		ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
 		defer cancel()
 		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name}, Replicas: 3})
@@ -298,7 +298,7 @@ func startCurrentCluster(t *testing.T) (*replacedCluster, jetstream.JetStream, *
 // continues too, wherever that was.
 func TestClusterReplacedOneByOne(t *testing.T) {
 	t.Parallel()
-	harness.Peer(t, harness.CurrentNATS) // skips the test where there is none
+	harness.NATSServerBinary(t, harness.CurrentNATS) // skips the test where there is none
 	c, js, l := startCurrentCluster(t)
 	c.consume(js, "SINGLE", 10, 1)
 	for i := range c.servers {
@@ -323,7 +323,7 @@ func TestClusterReplacedOneByOne(t *testing.T) {
 // acknowledged: it gets a replica like the others', and its old files are kept and named in the log.
 func TestLateReplicaHasMore(t *testing.T) {
 	t.Parallel()
-	harness.Peer(t, harness.CurrentNATS) // skips the test where there is none
+	harness.NATSServerBinary(t, harness.CurrentNATS) // skips the test where there is none
 	c, js, l := startCurrentCluster(t)
 	leader := must[jetstream.Stream](t)(js.Stream(t.Context(), "ORDERS")).CachedInfo().Cluster.Leader
 	late := int(leader[1] - '1')
@@ -341,7 +341,7 @@ func TestLateReplicaHasMore(t *testing.T) {
 
 	c.start(harness.StartBinary, others...)
 	js = c.client()
-	harness.Within(t, time.Minute, "the stream is there", func() bool {
+	harness.WaitUpTo(t, time.Minute, "the stream is there", func() bool {
 		_, err := js.Publish(t.Context(), "ORDERS", []byte("after"))
 		return err == nil
 	})
@@ -349,7 +349,7 @@ func TestLateReplicaHasMore(t *testing.T) {
 	c.start(harness.StartBinary, late)
 	c.awaitCurrent(js, "ORDERS")
 	l.check(t, js, "ORDERS")
-	harness.Within(t, time.Minute, "the other replica is named", func() bool {
+	harness.WaitUpTo(t, time.Minute, "the other replica is named", func() bool {
 		return strings.Contains(c.servers[late].Log(), "did not have when the stream was bootstrapped")
 	})
 }

@@ -16,7 +16,7 @@ import (
 // Tools learn of streams from the monitoring pages, the system account's services and the servers' periodic
 // statistics. [J-57] [M-11]
 func TestReports(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, fmt.Sprintf("jetstream { store_dir: %q, limits { max_ack_pending: 77 } }", t.TempDir())+`
 			accounts {
 				A { users [{user: a, password: a}], jetstream: enabled }

@@ -125,7 +125,7 @@ func TestServerOutputIsNoRequest(t *testing.T) {
 				harness.Subscribe(t, app, to)
 
 				way.send(t, srv, app, to)
-				harness.Until(t, "the server drops its message", func() bool {
+				harness.WaitUntil(t, "the server drops its message", func() bool {
 					requestAPI(t, admin, "STREAM.INFO.VICTIM", "")
 					return deniedPublishes(t, srv)+deniedPublishes(t, victims) > 0
 				})
@@ -162,7 +162,7 @@ func TestServerOutputIsNoAcknowledgement(t *testing.T) {
 		must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: name, RePublish: &jetstream.RePublish{Source: name, Destination: job.Reply()}}))
 		must[*jetstream.PubAck](t)(js.Publish(ctx, name, []byte("+ACK")))
 	}
-	harness.Until(t, "the servers drop their messages", func() bool {
+	harness.WaitUntil(t, "the servers drop their messages", func() bool {
 		return deniedPublishes(t, s.servers[0])+deniedPublishes(t, s.servers[1])+deniedPublishes(t, s.servers[2]) == 3
 	})
 	if n := must[*jetstream.ConsumerInfo](t)(worker.Info(ctx)).NumAckPending; n != 1 {

@@ -57,7 +57,7 @@ func eachSample(t *testing.T, kind samples.Kind, test func(t *testing.T, s *samp
 	t.Helper()
 	samples.Each(t, func(t *testing.T, unpacked samples.Sample) {
 		s := &sample{Sample: unpacked}
-		unpacked.Expected(t, s)
+		unpacked.DecodeExpectation(t, s)
 		test(t, s)
 	}, kind)
 }

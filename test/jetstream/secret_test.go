@@ -34,7 +34,7 @@ func findFilesContaining(t *testing.T, dir, text string) (files []string) {
 func TestEncryption(t *testing.T) {
 	for _, cipher := range []string{"chachapoly", "aes"} {
 		t.Run(cipher, func(t *testing.T) {
-			harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+			harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 				dir := t.TempDir()
 				with := func(keys string) harness.Server {
 					return start(t, fmt.Sprintf("http: \"127.0.0.1:-1\"\njetstream { store_dir: %q, cipher: %s, %s }", dir, cipher, keys))

@@ -26,11 +26,11 @@ func TestWaitingPullsShare(t *testing.T) {
 			check(t, nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", in.Subject, fmt.Appendf(nil, `{"batch":%d}`, messages)))
 			inboxes = append(inboxes, in)
 		}
-		harness.Until(t, "all of them wait", func() bool { return must[*jetstream.ConsumerInfo](t)(c.Info(ctx)).NumWaiting == clients })
+		harness.WaitUntil(t, "all of them wait", func() bool { return must[*jetstream.ConsumerInfo](t)(c.Info(ctx)).NumWaiting == clients })
 		for range messages {
 			must[jetstream.PubAckFuture](t)(js.PublishAsync("s", nil))
 		}
-		harness.Until(t, "all is delivered", func() bool { return must[*jetstream.ConsumerInfo](t)(c.Info(ctx)).NumAckPending == messages })
+		harness.WaitUntil(t, "all is delivered", func() bool { return must[*jetstream.ConsumerInfo](t)(c.Info(ctx)).NumAckPending == messages })
 		harness.Flush(t, nc)
 		for i, in := range inboxes {
 			if n, _, err := in.Pending(); err != nil || n != messages/clients && n != messages/clients+1 {
@@ -52,7 +52,7 @@ func TestMirrorSharesDirectGets(t *testing.T) {
 			t.Error("the mirror does not do as its origin")
 		}
 		responded := map[string]bool{}
-		harness.Until(t, "both have responded", func() bool {
+		harness.WaitUntil(t, "both have responded", func() bool {
 			m := must[*nats.Msg](t)(js.Conn().Request("$JS.API.DIRECT.GET.ORIGIN.o", nil, timeout))
 			if string(m.Data) != "x" {
 				t.Fatalf("response %q %v", m.Data, m.Header)
@@ -79,7 +79,7 @@ func TestMirrorWithOtherSubjectsIsNotAsked(t *testing.T) {
 		mirror := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "MIRROR", Mirror: &jetstream.StreamSource{
 			Name: "ORIGIN", SubjectTransforms: []jetstream.SubjectTransformConfig{{Source: "o.*", Destination: "m.{{wildcard(1)}}"}},
 		}}))
-		harness.Until(t, "it is mirrored", func() bool { return must[*jetstream.StreamInfo](t)(mirror.Info(ctx)).State.Msgs == 1 })
+		harness.WaitUntil(t, "it is mirrored", func() bool { return must[*jetstream.StreamInfo](t)(mirror.Info(ctx)).State.Msgs == 1 })
 		for range 50 {
 			if m := must[*nats.Msg](t)(js.Conn().Request("$JS.API.DIRECT.GET.ORIGIN.o.1", nil, timeout)); m.Header.Get("Nats-Stream") != "ORIGIN" {
 				t.Fatalf("response %v", m.Header)
@@ -90,7 +90,7 @@ func TestMirrorWithOtherSubjectsIsNotAsked(t *testing.T) {
 
 // A stream's max_consumers applies, or else the server's default. [J-50]
 func TestConsumersAreCounted(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, fmt.Sprintf("jetstream { store_dir: %q, limits { default_max_consumers: 2 } }", t.TempDir()))
 		ctx, js := open(t, srv)
 		for stream, want := range map[string]int{"DEFAULT": 2, "OWN": 3} {

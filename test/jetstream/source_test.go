@@ -22,7 +22,7 @@ func startHubAndLeafDomains(t *testing.T) (hub, leaf *server.Server) {
 	leaf = node(t, "LEAF", fmt.Sprintf(`
 		jetstream { store_dir: %q, domain: leaf }
 		leafnodes { remotes: [ { url: %q, account: APP } ] }`, t.TempDir(), leafURL(t, hub)))
-	harness.Until(t, "the leafnode is connected", func() bool { return hub.NumLeafNodes() == 1 && leaf.NumLeafNodes() == 1 })
+	harness.WaitUntil(t, "the leafnode is connected", func() bool { return hub.NumLeafNodes() == 1 && leaf.NumLeafNodes() == 1 })
 	return hub, leaf
 }
 
@@ -90,7 +90,7 @@ func mirrorAndSource(t *testing.T, from, to *server.Server, domain string) {
 // awaitSourced waits until a stream has n messages, and checks them.
 func awaitSourced(ctx context.Context, t *testing.T, s jetstream.Stream, subject string, n int) {
 	t.Helper()
-	harness.Until(t, fmt.Sprintf("all is in %s", s.CachedInfo().Config.Name), func() bool {
+	harness.WaitUntil(t, fmt.Sprintf("all is in %s", s.CachedInfo().Config.Name), func() bool {
 		return must[*jetstream.StreamInfo](t)(s.Info(ctx)).State.Msgs == uint64(n)
 	})
 	for _, i := range []int{0, n / 2, n - 1} {
@@ -157,7 +157,7 @@ func TestMirrorBeginsLate(t *testing.T) {
 		k.expect(t, "to.1 stored 1", "to.2 stored 2")
 		k.send(t, "$JS.API.STREAM.CREATE.M", `{"name":"M","mirror":{"name":"O","opt_start_time":"2099-01-01T00:00:00Z"}}`)
 		k.expect(t, "to.1 stream_create")
-		harness.Until(t, "the mirror is where its origin is", func() bool {
+		harness.WaitUntil(t, "the mirror is where its origin is", func() bool {
 			var info struct {
 				State struct {
 					First uint64 `json:"first_seq"`
@@ -173,7 +173,7 @@ func TestMirrorBeginsLate(t *testing.T) {
 // An account that imports the API and the subjects of a stream uses it as its owner does: messages are delivered with
 // their stored subjects, and stored as they were sent. [A-9] [J-36]
 func TestStreamOfAnotherAccount(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, withStreams(t)+`
 			accounts {
 				A { jetstream: enabled, users: [{user: a, password: a}], exports: [
@@ -210,7 +210,7 @@ func TestStreamOfAnotherAccount(t *testing.T) {
 
 // An account without JetStream that imports another's API unchanged gets that account's information. [J-2] [A-9]
 func TestAPIOfAnotherAccount(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, withStreams(t)+`
 			accounts {
 				A { jetstream: enabled, users: [{user: a, password: a}], exports: [ {service: "$JS.API.>"}, {service: "$JS.API.INFO"} ] }
@@ -245,7 +245,7 @@ func TestSourcedMessagesAreTransformed(t *testing.T) {
 		k.expect(t, "to.1 stream_create", "to.2 stream_create")
 		k.send(t, "o.1", "")
 		k.expect(t, "to.1 stored 1")
-		harness.Until(t, "the sourced message is there under its own subject", func() bool {
+		harness.WaitUntil(t, "the sourced message is there under its own subject", func() bool {
 			var got struct {
 				Message struct{ Subject string }
 			}
@@ -275,11 +275,11 @@ func TestOriginIsReplaced(t *testing.T) {
 		awaitSourced(ctx, t, mirror, "o", 5)
 		check(t, js.DeleteStream(ctx, "O"))
 		fill(3)
-		harness.Until(t, "the new messages are sourced", func() bool { return must[*jetstream.StreamInfo](t)(sourced.Info(ctx)).State.Msgs == 8 })
+		harness.WaitUntil(t, "the new messages are sourced", func() bool { return must[*jetstream.StreamInfo](t)(sourced.Info(ctx)).State.Msgs == 8 })
 		if m := must[*jetstream.RawStreamMsg](t)(sourced.GetMsg(ctx, 8)); m.Subject != "o.2" {
 			t.Errorf("the last one is %q", m.Subject)
 		}
-		harness.Until(t, "the mirror says what is wrong", func() bool {
+		harness.WaitUntil(t, "the mirror says what is wrong", func() bool {
 			err := must[*jetstream.StreamInfo](t)(mirror.Info(ctx)).Mirror.Error
 			return err != nil && err.ErrorCode == 10225
 		})

@@ -121,7 +121,7 @@ func TestAsyncPublish(t *testing.T) {
 
 // What was acknowledged is there after a restart, consumers continue where they were, and no sequence is used twice.
 func TestRestartKeepsEverything(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		config := withStreams(t)
 		srv := start(t, config)
 		ctx, js := open(t, srv)

@@ -31,7 +31,7 @@ func (s *jsCluster) loseMetaGroup() {
 func (s *jsCluster) awaitQuarantined(server int, name string) {
 	s.t.Helper()
 	var files []string
-	harness.Within(s.t, 30*time.Second, name+" is quarantined, and the log says where", func() bool {
+	harness.WaitUpTo(s.t, 30*time.Second, name+" is quarantined, and the log says where", func() bool {
 		files = must[[]string](s.t)(filepath.Glob(filepath.Join(s.streamDir(server, name+".aside-*"), "*", "*.seg")))
 		return len(files) > 0 && strings.Contains(s.servers[server].Log(), filepath.Base(filepath.Dir(filepath.Dir(files[0]))))
 	})
@@ -105,7 +105,7 @@ func TestStaleReplicasAfterTheMetaGroupIsLost(t *testing.T) {
 	s := startCluster(t, 3, 0)
 	s.fill(s.clients[0], "ONE", 3)
 	s.fill(s.clients[0], "TWO", 3)
-	harness.Until(t, "N3 has applied all messages", func() bool { // a current replica may have the last one only in its log
+	harness.WaitUntil(t, "N3 has applied all messages", func() bool { // a current replica may have the last one only in its log
 		var page struct{ Messages int }
 		harness.GetJSON(t, s.servers[2], "/jsz", &page)
 		return page.Messages == 2*fillCount

@@ -38,7 +38,7 @@ func node(t *testing.T, name, config string) *server.Server {
 	check(t, os.WriteFile(file, []byte(text), 0o600))
 	opts, _, err := conf.Load(file)
 	check(t, err)
-	return harness.Run(t, opts)
+	return harness.StartWithOptions(t, opts)
 }
 
 // leafURL returns where spokes reach a server.
@@ -72,7 +72,7 @@ func newTopology(t *testing.T) *topology {
 		leafnodes { remotes: [ { url: %q, account: APP } ] }`, leafURL(t, w.streams)))
 	w.memberSpoke = node(t, "BELOW", fmt.Sprintf(`
 		leafnodes { remotes: [ { url: %q, account: APP } ] }`, leafURL(t, w.member)))
-	harness.Until(t, "everybody is connected", func() bool {
+	harness.WaitUntil(t, "everybody is connected", func() bool {
 		return w.streams.NumRoutes() == 1 && w.member.NumOutboundGateways() == 1 && w.streams.NumOutboundGateways() == 1 &&
 			w.far.NumOutboundGateways() == 1 && w.spoke.NumLeafNodes() == 1 && w.memberSpoke.NumLeafNodes() == 1
 	})
@@ -95,7 +95,7 @@ func eventually[T any](t *testing.T, what string, call func() (T, error)) T {
 	t.Helper()
 	var v T
 	var err error
-	harness.Until(t, what, func() bool {
+	harness.WaitUntil(t, what, func() bool {
 		v, err = call()
 		return err == nil
 	})
@@ -266,7 +266,7 @@ func TestPushFollowsSubscriber(t *testing.T) {
 		check(t, m.AckSync())
 		check(t, sub.Unsubscribe())
 		harness.Flush(t, nc)
-		harness.Until(t, "nobody is bound", func() bool {
+		harness.WaitUntil(t, "nobody is bound", func() bool {
 			return !must[*nats.ConsumerInfo](t)(old.ConsumerInfo("S", "push")).PushBound
 		})
 		must[*jetstream.PubAck](t)(js.Publish(ctx, "s", fmt.Appendf(nil, "m%d", i+2)))
@@ -319,7 +319,7 @@ func TestImportedPushShowsStoredSubject(t *testing.T) {
 		no_auth_user: app`, t.TempDir()))
 	leaf := node(t, "LEAF", fmt.Sprintf(`
 		leafnodes { remotes: [ { url: %q, account: APP } ] }`, strings.Replace(leafURL(t, hub), "app:", "other:", 1)))
-	harness.Until(t, "the leafnode is connected", func() bool { return hub.NumLeafNodes() == 1 })
+	harness.WaitUntil(t, "the leafnode is connected", func() bool { return hub.NumLeafNodes() == 1 })
 	nc, js := client(t, hub, "")
 	must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s.*"}}))
 	must[*jetstream.PubAck](t)(js.Publish(t.Context(), "s.a", []byte("x")))

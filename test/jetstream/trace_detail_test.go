@@ -52,7 +52,7 @@ func TestTraceHasStreamDetail(t *testing.T) {
 		}
 	}
 	var group *jetstream.ClusterInfo
-	harness.Until(t, "all replicas are current", func() bool {
+	harness.WaitUntil(t, "all replicas are current", func() bool {
 		group = must[*jetstream.StreamInfo](t)(st.Info(ctx)).Cluster
 		return len(group.Replicas) == 2 && group.Replicas[0].Current && group.Replicas[1].Current
 	})

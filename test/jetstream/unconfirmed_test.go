@@ -127,7 +127,7 @@ func TestHeldDeleteSparesTheSuccessor(t *testing.T) {
 // awaitLeaderless waits until a server's replica of a stream knows no leader.
 func (c *cabledCluster) awaitLeaderless(server int, stream string) {
 	c.t.Helper()
-	harness.Within(c.t, 2*timeout, "the replica knows no leader", func() bool {
+	harness.WaitUpTo(c.t, 2*timeout, "the replica knows no leader", func() bool {
 		var jsz struct {
 			Accounts []struct {
 				Streams []struct {

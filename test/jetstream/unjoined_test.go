@@ -29,7 +29,7 @@ func TestReplicaThatNeverJoinedIsRemoved(t *testing.T) {
 		if strings.Contains(string(response), `"error"`) {
 			t.Fatalf("%s: %s", subject, response)
 		}
-		harness.Within(t, timeout, "the fourth server follows "+subject, func() bool {
+		harness.WaitUpTo(t, timeout, "the fourth server follows "+subject, func() bool {
 			_, page := harness.Get(t, c.servers[outsider], "/jsz?streams=1")
 			return strings.Contains(string(page), `"KV_B"`) == has
 		})
@@ -47,7 +47,7 @@ func TestDroppedReplicaWithoutJournalIsQuarantined(t *testing.T) {
 	s := startCluster(t, 3, 0)
 	s.fill(s.clients[0], "S", 3)
 	s.awaitPeers("S", 3)
-	harness.Within(t, timeout, "N3 has the messages", func() bool { return s.readJsz(2).Messages == fillCount })
+	harness.WaitUpTo(t, timeout, "N3 has the messages", func() bool { return s.readJsz(2).Messages == fillCount })
 	s.stop(2)
 	s.awaitOffline(0, 1)
 	s.expectCode(s.conns[0], "STREAM.UPDATE.S", `{"name":"S","num_replicas":2}`, 0)

@@ -22,13 +22,13 @@ func TestImportsAtBothEnds(t *testing.T) {
 	for _, cluster := range []string{"", harness.Cluster{Name: "HUBS"}.String()} {
 		hub := harness.StartEmbedded(t, accountsWithImports+cluster+"\nleafnodes { listen: \"127.0.0.1:-1\" }")
 		spoke := harness.StartEmbedded(t, accountsWithImports+fmt.Sprintf("leafnodes { remotes: [{url: %q, account: SHOP}, {url: %q, account: APP}] }", leafURL(hub, "s:s"), leafURL(hub, "a:a")))
-		harness.Until(t, "both accounts are linked", func() bool { return leafs(t, hub) == 2 && leafs(t, spoke) == 2 })
+		harness.WaitUntil(t, "both accounts are linked", func() bool { return leafs(t, hub) == 2 && leafs(t, spoke) == 2 })
 		asShop, asApp := nats.UserInfo("s", "s"), nats.UserInfo("a", "a")
 		shop, app := harness.Connect(t, hub, asShop), harness.Connect(t, hub, asApp)
 		below := harness.Connect(t, spoke, asApp)
 		events, sold := harness.Subscribe(t, app, "ev.x"), harness.Subscribe(t, shop, "buy")
 		wanted := harness.Subscribe(t, below, "ev.x") // the leafnode is sent the events too
-		harness.Until(t, "both sides know what the other wants", func() bool { return harness.HasInterest(t, hub, "ev.x") && harness.HasInterest(t, spoke, "ev.x") })
+		harness.WaitUntil(t, "both sides know what the other wants", func() bool { return harness.HasInterest(t, hub, "ev.x") && harness.HasInterest(t, spoke, "ev.x") })
 		harness.AwaitDelivery(t, shop, harness.Connect(t, spoke, asShop), "first")
 
 		harness.Publish(t, shop, "ev.x", "1")
@@ -99,7 +99,7 @@ func TestReloadOfLeafnodeUsers(t *testing.T) {
 // that is published at one hub reaches the clients of both hubs exactly once. [leafnode.md 7.4]
 func TestClusterBelowCluster(t *testing.T) {
 	server := func(name, cluster string, join harness.Server, more string) harness.Server {
-		return harness.StartEmbedded(t, fmt.Sprint("server_name: ", name, harness.Cluster{Name: cluster}.Join(join), accountsWithImports, more))
+		return harness.StartEmbedded(t, fmt.Sprint("server_name: ", name, harness.Cluster{Name: cluster}.WithRoutesTo(join), accountsWithImports, more))
 	}
 	const hub = "leafnodes { listen: \"127.0.0.1:-1\", no_advertise: true }"
 	h1 := server("H1", "HUBS", nil, hub)
@@ -111,7 +111,7 @@ func TestClusterBelowCluster(t *testing.T) {
 	l2 := server("L2", "BELOW", l1, remotes(h2))
 	all := []harness.Server{h1, h2, l1, l2}
 	for _, srv := range all {
-		harness.Until(t, "both accounts are linked", func() bool { return leafs(t, srv) == 2 })
+		harness.WaitUntil(t, "both accounts are linked", func() bool { return leafs(t, srv) == 2 })
 	}
 	var shop, app []*nats.Conn
 	var events []*nats.Subscription // on the hubs, then on the leafnodes, so that those get the events too

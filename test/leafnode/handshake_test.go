@@ -15,7 +15,7 @@ import (
 // The server that dials may be the hub of the connection: the interest of its own hub reaches the server that it
 // dialed, and its cluster does not learn of that server's routes. [L-31]
 func TestDialingHub(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		top := start(t, hubConfig("TOP", "", ""))
 		below := start(t, hubConfig("BELOW", "", ""))
 		middle := start(t, fmt.Sprintf(`server_name: MIDDLE
@@ -40,7 +40,7 @@ func TestDialingHub(t *testing.T) {
 
 // A user's permissions also apply in reverse, when the dialing server is the hub.
 func TestDialingHubIsHeldToItsUser(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		below := start(t, hubConfig("BELOW", "", `authorization { users: [
 			{user: hub, password: pw, permissions: {publish: ["to.below", "ok.>"], subscribe: ["from.below", "ok.>"]}}, {user: c, password: pw} ] }`))
 		above := start(t, spokeConfig("ABOVE", leafURL(below, "hub:pw"), "hub: true", ""))
@@ -63,7 +63,7 @@ func TestHandshakeFirst(t *testing.T) {
 		works      bool
 	}{{"false", "false", true}, {"true", "true", true}, {"auto", "true", true}, {"auto", "false", true}, {`"100ms"`, "false", true}, {"false", "true", false}, {"true", "false", false}} {
 		t.Run(tc.hub+" and "+tc.spoke, func(t *testing.T) {
-			harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+			harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 				hub := start(t, hubConfig("HUB", fmt.Sprintf("tls { cert_file: %q, key_file: %q, handshake_first: %s }", cert, key, tc.hub), ""))
 				spoke := start(t, spokeConfig("SPOKE", leafURL(hub, ""), fmt.Sprintf("tls { ca_file: %q, handshake_first: %s }", ca.File, tc.spoke), ""))
 				if tc.works {
@@ -83,7 +83,7 @@ func TestHandshakeFirst(t *testing.T) {
 func TestVerifyAndMap(t *testing.T) {
 	ca := harness.NewAuthority(t)
 	cert, key := ca.Issue(t, "server", "")
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", fmt.Sprintf(`tls { cert_file: %q, key_file: %q, ca_file: %q, verify_and_map: true }
 			authorization { users: [ {user: "one@example.com", password: "", account: ONE}, {user: "two@example.com", password: "", account: TWO} ] }`, cert, key, ca.File),
 			`accounts { ONE { users: [{user: one, password: pw}] }, TWO { users: [{user: two, password: pw}] } }`))
@@ -118,7 +118,7 @@ func TestCredentials(t *testing.T) {
 		{"a token", "", "authorization { token: sesame }", "sesame", "", "sesame"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+			harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 				hub := start(t, hubConfig("HUB", tc.listener, tc.more))
 				spoke := start(t, spokeConfig("SPOKE", leafURL(hub, tc.user), tc.remote, ""))
 				harness.AwaitDelivery(t, harness.ConnectTo(t, "nats://"+tc.client+"@"+hub.Addr()), harness.Connect(t, spoke), "a")
@@ -173,7 +173,7 @@ func TestCredentialsFile(t *testing.T) {
 	}
 	config := fmt.Sprintf("operator: %s\nresolver: MEMORY\nresolver_preload { %s: %s }", token(jwt.NewOperatorClaims(operatorKey), operator),
 		accountKey, token(jwt.NewAccountClaims(accountKey), operator))
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", config))
 		spoke := start(t, spokeConfig("SPOKE", leafURL(hub, ""), fmt.Sprintf("credentials: %q", file), ""))
 		harness.AwaitDelivery(t, harness.ConnectTo(t, hub.URL(), credentials(file)), harness.Connect(t, spoke), "a")
@@ -193,13 +193,13 @@ func pairOf(t *testing.T, make func() (nkeys.KeyPair, error)) nkeys.KeyPair {
 
 // A hub can require a minimum version of its spokes. [L-19]
 func TestMinimumVersion(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		low := start(t, hubConfig("LOW", "min_version: \"2.9.0\"", ""))
 		high := start(t, hubConfig("HIGH", "min_version: \"99.0.0\"", ""))
 		good := start(t, spokeConfig("GOOD", leafURL(low, ""), "", ""))
 		harness.AwaitDelivery(t, harness.Connect(t, low), harness.Connect(t, good), "a")
 		bad := start(t, spokeConfig("BAD", leafURL(high, ""), "", ""))
 		harness.AwaitLog(t, bad, `connection rejected since minimum version required is "99.0.0"`)
-		harness.Until(t, "the hub forgets it", func() bool { return leafs(t, high) == 0 })
+		harness.WaitUntil(t, "the hub forgets it", func() bool { return leafs(t, high) == 0 })
 	})
 }

@@ -90,7 +90,7 @@ func TestImportBesideLinkedAccounts(t *testing.T) {
 		SHOP { users: [{user: s, password: pw}], exports: [{stream: "ev.>"}, {service: "buy"}] }
 		APP { users: [{user: a, password: pw}], imports: [{stream: {account: SHOP, subject: "ev.>"}}, {service: {account: SHOP, subject: buy}}] }
 	}`
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", accounts))
 		spoke := start(t, fmt.Sprintf("server_name: SPOKE\n%s\nleafnodes { reconnect: 1, remotes: [{url: %q, account: SHOP}, {url: %q, account: APP}] }",
 			accounts, leafURL(hub, "s:pw"), leafURL(hub, "a:pw")))

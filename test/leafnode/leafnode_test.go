@@ -25,7 +25,7 @@ const waitTimeout = 10 * time.Second
 func start(t *testing.T, opts *server.Options) *server.Server {
 	t.Helper()
 	opts.Host, opts.Port = "127.0.0.1", -1
-	return harness.Run(t, opts)
+	return harness.StartWithOptions(t, opts)
 }
 
 func hub(t *testing.T) (s *server.Server, leafAddr string) {

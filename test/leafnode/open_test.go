@@ -17,20 +17,20 @@ func TestOnlySystemUsers(t *testing.T) {
 		accounts { SYS { users: [{user: admin, password: pw}] }, APP { %s } }
 		leafnodes { listen: "127.0.0.1:-1" }
 		websocket { listen: "127.0.0.1:-1", no_tls: true }`
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, fmt.Sprintf(config, ""))
 		here := harness.Connect(t, hub)
-		for name, url := range map[string]string{"TCP": leafURL(hub, ""), "WebSocket": hub.WebURL()} {
+		for name, url := range map[string]string{"TCP": leafURL(hub, ""), "WebSocket": hub.WebSocketURL()} {
 			spoke := start(t, spokeConfig(name, url, "", ""))
 			harness.AwaitDelivery(t, harness.Connect(t, spoke), here, "up."+name)
 		}
-		web, err := nats.Connect(hub.WebURL())
+		web, err := nats.Connect(hub.WebSocketURL())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer web.Close()
 		harness.AwaitDelivery(t, web, here, "web")
 		hub.Reload(t, fmt.Sprintf(config, "users: [{user: app, password: pw}]"))
-		harness.Until(t, "the leafnodes have left", func() bool { return leafs(t, hub) == 0 })
+		harness.WaitUntil(t, "the leafnodes have left", func() bool { return leafs(t, hub) == 0 })
 	})
 }

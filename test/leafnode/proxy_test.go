@@ -55,10 +55,10 @@ func (p *proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // A hub can be reached by way of a proxy, directly and by WebSocket; who may not
 // pass it is told why. [leafnode.md 4]
 func TestProxy(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", `websocket { listen: "127.0.0.1:-1", no_tls: true }`))
 		ch := harness.Connect(t, hub)
-		for _, url := range []string{leafURL(hub, ""), hub.WebURL()} {
+		for _, url := range []string{leafURL(hub, ""), hub.WebSocketURL()} {
 			p := newProxy(t)
 			remote := fmt.Sprintf("proxy: {url: %q, username: u, password: pw}", p.URL)
 			cs := harness.Connect(t, start(t, spokeConfig("SPOKE", url, remote, "")))

@@ -17,14 +17,14 @@ const restricted = `authorization { users: [{user: c, password: pw}, {user: leaf
 // A service behind a leafnode may reply to requests if its user has allow_responses. Excess replies are dropped
 // without an error, since the leafnode cannot know the limit. [L-14] [A-3]
 func TestRepliesOfRestrictedLeafnodes(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", fmt.Sprintf(restricted, `publish: "up.>", subscribe: "svc.>", allow_responses: {max: 2}`)))
 		spoke := start(t, spokeConfig("SPOKE", leafURL(hub, "leaf:pw"), "", ""))
 		asker, service := harness.Connect(t, hub, nats.UserInfo("c", "pw")), harness.Connect(t, spoke)
 		harness.AwaitDelivery(t, asker, service, "svc.first")
 		requests := harness.Subscribe(t, service, "svc.a")
 		responses := harness.Subscribe(t, asker, "responses")
-		harness.Until(t, "the interest has come", func() bool { return harness.HasInterest(t, hub, "svc.a") && harness.HasInterest(t, spoke, "responses") })
+		harness.WaitUntil(t, "the interest has come", func() bool { return harness.HasInterest(t, hub, "svc.a") && harness.HasInterest(t, spoke, "responses") })
 		if err := asker.PublishRequest("svc.a", "responses", nil); err != nil {
 			t.Fatal(err)
 		}
@@ -71,13 +71,13 @@ func TestConnectionsAtOnce(t *testing.T) {
 	hasEnded := func(w *harness.Wire) bool {
 		w.Send(t, "PING|")
 		for {
-			if line, ok := w.Line(t); !ok || line == "PONG" {
+			if line, ok := w.ReadLine(t); !ok || line == "PONG" {
 				return !ok
 			}
 		}
 	}
 	wires = slices.DeleteFunc(wires, hasEnded) // after which the server has read every CONNECT
-	harness.Until(t, "one is left", func() bool { return leafs(t, srv) == 1 })
+	harness.WaitUntil(t, "one is left", func() bool { return leafs(t, srv) == 1 })
 	if left := len(slices.DeleteFunc(wires, hasEnded)); left != 1 {
 		t.Errorf("%d connections are left", left)
 	}
@@ -86,12 +86,12 @@ func TestConnectionsAtOnce(t *testing.T) {
 // A nats-server as spoke enforces the permissions that it is sent, so it is told only that replies are allowed. [L-14]
 // [A-3]
 func TestRepliesOfOtherServers(t *testing.T) {
-	harness.EachPeer(t, func(t *testing.T, peer harness.Starter) {
+	harness.ForEachNATSRelease(t, func(t *testing.T, peer harness.Starter) {
 		hub := harness.StartEmbedded(t, hubConfig("HUB", "", fmt.Sprintf(restricted, `publish: "up.>", subscribe: "svc.>", allow_responses: true`)))
 		spoke := peer(t, spokeConfig("SPOKE", leafURL(hub, "leaf:pw"), "", ""))
 		asker := harness.Connect(t, hub, nats.UserInfo("c", "pw"))
 		harness.Respond(t, harness.Connect(t, spoke), "svc.a", func(*nats.Msg) []byte { return []byte("response") })
-		harness.Until(t, "a response", func() bool {
+		harness.WaitUntil(t, "a response", func() bool {
 			m, err := asker.Request("svc.a", nil, waitTimeout/20)
 			return err == nil && string(m.Data) == "response"
 		})

@@ -18,13 +18,13 @@ func credentials(file string) nats.Option { return nats.UserCredentials(file) }
 // A server that would close a loop detects it and stays away. The others continue, and deliver each message once.
 // [L-8] [L-22]
 func TestLoop(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		one := start(t, hubConfig("ONE", "", ""))
 		two := start(t, fmt.Sprintf("server_name: TWO\nleafnodes { listen: \"127.0.0.1:-1\", reconnect: 1, remotes: [ { url: %q } ] }", leafURL(one, "")))
 		c1, c2 := harness.Connect(t, one), harness.Connect(t, two)
 		harness.AwaitDelivery(t, c1, c2, "a")
 		three := start(t, fmt.Sprintf("server_name: THREE\nleafnodes { reconnect: 1, remotes: [ { url: %q }, { url: %q } ] }", leafURL(one, ""), leafURL(two, "")))
-		harness.Until(t, "the loop is found", func() bool {
+		harness.WaitUntil(t, "the loop is found", func() bool {
 			all := one.Log() + two.Log() + three.Log()
 			return strings.Contains(all, `Loop detected for leafnode account="$G". Delaying attempt to reconnect for 30s`)
 		})
@@ -46,7 +46,7 @@ func TestIsolation(t *testing.T) {
 		"hub": {"isolate_leafnode_interest: true", ""}, "spoke": {"", "request_isolation: true"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+			harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 				hub := start(t, hubConfig("HUB", setup.hub, ""))
 				one := start(t, spokeConfig("ONE", leafURL(hub, ""), setup.spoke, ""))
 				two := start(t, spokeConfig("TWO", leafURL(hub, ""), "", ""))
@@ -88,20 +88,20 @@ func TestIsolation(t *testing.T) {
 
 // Of two connections from the same server, the later one stays. [L-20]
 func TestDuplicate(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", ""))
 		local := strings.Replace(leafURL(hub, ""), "127.0.0.1", "localhost", 1)
 		spoke := start(t, fmt.Sprintf("server_name: SPOKE\nleafnodes { reconnect: 60, remotes: [ { url: %q }, { url: %q } ] }", leafURL(hub, ""), local))
 		harness.AwaitLog(t, hub, "Replacing connection from same server")
 		harness.AwaitLog(t, hub, "Duplicate Remote LeafNode Connection") // the spoke may find its write refused before it reads why
-		harness.Until(t, "one is left", func() bool { return leafs(t, hub) == 1 })
+		harness.WaitUntil(t, "one is left", func() bool { return leafs(t, hub) == 1 })
 		harness.AwaitDelivery(t, harness.Connect(t, hub), harness.Connect(t, spoke), "a")
 	})
 }
 
 // What a spoke denies does not pass, in the direction that it names. [L-15] [L-16]
 func TestDenials(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", ""))
 		spoke := start(t, spokeConfig("SPOKE", leafURL(hub, ""), `deny_imports: ["in.>"], deny_exports: ["out.>"]`, ""))
 		ch, cs := harness.Connect(t, hub), harness.Connect(t, spoke)
@@ -113,7 +113,7 @@ func TestDenials(t *testing.T) {
 
 // The permissions of a spoke's user restrict its messages in both directions. [L-14]
 func TestPermissions(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", `authorization { users: [
 			{user: leaf, password: pw, permissions: {publish: ["up.>", "ok.>"], subscribe: ["down.>", "ok.>"]}}, {user: c, password: pw} ] }`))
 		spoke := start(t, spokeConfig("SPOKE", leafURL(hub, "leaf:pw"), "", ""))
@@ -144,7 +144,7 @@ func TestPermissions(t *testing.T) {
 
 // A spoke that publishes without permission gets an error and is closed, and the message's trace ends there. [T-51]
 func TestViolation(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", `authorization { users: [
 			{user: leaf, password: pw, permissions: {publish: ["ok", "traces"]}}, {user: c, password: pw} ] }`))
 		traces := harness.Subscribe(t, harness.ConnectTo(t, "nats://c:pw@"+hub.Addr()), "traces")
@@ -169,7 +169,7 @@ func TestViolation(t *testing.T) {
 
 // A service behind a leafnode sees the requester's account under the name that it has on that server. [L-30]
 func TestRequesterIsRenamed(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, hubConfig("HUB", "", `accounts {
 			SERVICES { users: [ {user: leaf, password: pw} ], exports: [ {service: "ask"} ] }
 			USERS { users: [ {user: c, password: pw} ], imports: [ {service: {account: SERVICES, subject: "ask"}} ] } }`))
@@ -178,7 +178,7 @@ func TestRequesterIsRenamed(t *testing.T) {
 		harness.Respond(t, below, "ask", func(m *nats.Msg) []byte { return []byte(m.Header.Get("Nats-Request-Info")) })
 		nc := harness.ConnectTo(t, "nats://c:pw@"+hub.Addr())
 		var info struct{ Acc string }
-		harness.Until(t, "the service responds", func() bool {
+		harness.WaitUntil(t, "the service responds", func() bool {
 			m, err := nc.Request("ask", nil, 300*time.Millisecond)
 			return err == nil && json.Unmarshal(m.Data, &info) == nil
 		})
@@ -190,19 +190,19 @@ func TestRequesterIsRenamed(t *testing.T) {
 
 // Spokes learn when servers join or leave the hub's cluster, and move to another when theirs stops. [L-21] [L-32]
 func TestSpokesFollowTheCluster(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		member := func(name string, join ...harness.Server) harness.Server {
-			return start(t, hubConfig(name, "", harness.Cluster{}.Join(join...).String()))
+			return start(t, hubConfig(name, "", harness.Cluster{}.WithRoutesTo(join...).String()))
 		}
 		one := member("ONE")
 		spoke := start(t, spokeConfig("SPOKE", leafURL(one, ""), "", ""))
 		cs := harness.Connect(t, spoke)
 		harness.AwaitDelivery(t, harness.Connect(t, one), cs, "a")
 		two := member("TWO", one)
-		harness.Until(t, "the spoke is told of the other server", func() bool { return strings.Contains(spokeURLs(t, one), two.LeafAddr()) })
+		harness.WaitUntil(t, "the spoke is told of the other server", func() bool { return strings.Contains(spokeURLs(t, one), two.LeafAddr()) })
 		harness.AwaitDelivery(t, harness.Connect(t, two), cs, "b")
 		one.Stop(t)
-		harness.Until(t, "the spoke comes to the other server", func() bool { return leafs(t, two) == 1 })
+		harness.WaitUntil(t, "the spoke comes to the other server", func() bool { return leafs(t, two) == 1 })
 		harness.AwaitDelivery(t, harness.Connect(t, two), cs, "c")
 	})
 }

@@ -18,7 +18,7 @@ func TestAccountLimitIsForAllServers(t *testing.T) {
 	one := harness.StartEmbedded(t, fmt.Sprintf(config, "one")+harness.Cluster{}.String())
 	asA := nats.UserInfo("a", "a")
 	harness.Connect(t, one, asA, nats.NoReconnect())
-	two := harness.StartEmbedded(t, fmt.Sprintf(config, "two")+harness.Cluster{}.Join(one).String())
+	two := harness.StartEmbedded(t, fmt.Sprintf(config, "two")+harness.Cluster{}.WithRoutesTo(one).String())
 	harness.Connect(t, two, asA)
 	full := func(srv harness.Server) bool {
 		nc, err := harness.Dial(srv, asA)
@@ -28,7 +28,7 @@ func TestAccountLimitIsForAllServers(t *testing.T) {
 		return err != nil
 	}
 	for _, srv := range []harness.Server{two, one} {
-		harness.Until(t, "the account is full", func() bool { return full(srv) })
+		harness.WaitUntil(t, "the account is full", func() bool { return full(srv) })
 	}
 
 	// The statistics of a server tell of its route.
@@ -61,7 +61,7 @@ func TestAccountLimitIsForAllServers(t *testing.T) {
 	}
 
 	one.Stop(t)
-	harness.Until(t, "a connection is accepted again", func() bool { return !full(two) })
+	harness.WaitUntil(t, "a connection is accepted again", func() bool { return !full(two) })
 }
 
 // A server keeps the others' interest in an account that it does not know yet, since accounts are added by reloading
@@ -69,7 +69,7 @@ func TestAccountLimitIsForAllServers(t *testing.T) {
 func TestAccountIsAddedServerByServer(t *testing.T) {
 	const before, after = `accounts { A { users: [{user: a, password: a}] } }`, `accounts { A { users: [{user: a, password: a}] }, NEW { users: [{user: n, password: n}] } }`
 	config := func(name, accounts string, join ...harness.Server) string {
-		return "server_name: " + name + harness.Cluster{}.Join(join...).String() + accounts
+		return "server_name: " + name + harness.Cluster{}.WithRoutesTo(join...).String() + accounts
 	}
 	one := harness.StartEmbedded(t, config("one", before))
 	two := harness.StartEmbedded(t, config("two", before, one))
@@ -77,7 +77,7 @@ func TestAccountIsAddedServerByServer(t *testing.T) {
 	harness.AwaitDelivery(t, harness.Connect(t, two, asA), harness.Connect(t, one, asA), "old")
 
 	connect := func(srv harness.Server) (nc *nats.Conn) {
-		harness.Until(t, "the new user is known", func() (ok bool) {
+		harness.WaitUntil(t, "the new user is known", func() (ok bool) {
 			var err error
 			nc, err = harness.Dial(srv, asNew)
 			return err == nil
@@ -87,7 +87,7 @@ func TestAccountIsAddedServerByServer(t *testing.T) {
 	}
 	one.Reload(t, config("one", after))
 	news := harness.Subscribe(t, connect(one), "news")
-	harness.Until(t, "the other server hears of it", func() bool { return harness.HasInterest(t, two, "news") })
+	harness.WaitUntil(t, "the other server hears of it", func() bool { return harness.HasInterest(t, two, "news") })
 	two.Reload(t, config("two", after, one))
 	harness.Publish(t, connect(two), "news", "first")
 	harness.Expect(t, news, "news", "first")
@@ -99,7 +99,7 @@ func TestLoweredLimitIsForAllServers(t *testing.T) {
 	const config = `server_name: %s
 		accounts { A { users: [{user: a, password: a}], %s } }`
 	one := harness.StartEmbedded(t, fmt.Sprintf(config, "one", "")+harness.Cluster{}.String())
-	two := harness.StartEmbedded(t, fmt.Sprintf(config, "two", "")+harness.Cluster{}.Join(one).String())
+	two := harness.StartEmbedded(t, fmt.Sprintf(config, "two", "")+harness.Cluster{}.WithRoutesTo(one).String())
 	asA := nats.UserInfo("a", "a")
 	var all []*nats.Conn
 	for range 2 {
@@ -117,7 +117,7 @@ func TestLoweredLimitIsForAllServers(t *testing.T) {
 		return n
 	}
 	one.Reload(t, fmt.Sprintf(config, "one", "limits: {max_conn: 3}")+harness.Cluster{}.String())
-	harness.Until(t, "one connection has gone", func() bool { return left() < len(all) })
+	harness.WaitUntil(t, "one connection has gone", func() bool { return left() < len(all) })
 	if nc, err := harness.Dial(one, asA, nats.IgnoreDiscoveredServers()); err == nil {
 		nc.Close()
 		t.Error("one more connection is accepted")
@@ -133,12 +133,12 @@ func TestLeafnodeLimitIsForAllServers(t *testing.T) {
 		accounts { A { users: [{user: a, password: a}], limits: {max_leafnodes: 1} } }
 		leafnodes { listen: "127.0.0.1:-1" }`
 	one := harness.StartEmbedded(t, fmt.Sprintf(config, "one")+harness.Cluster{}.String())
-	two := harness.StartEmbedded(t, fmt.Sprintf(config, "two")+harness.Cluster{}.Join(one).String())
+	two := harness.StartEmbedded(t, fmt.Sprintf(config, "two")+harness.Cluster{}.WithRoutesTo(one).String())
 	admitted := func(srv harness.Server) (*harness.Wire, bool) {
 		w := harness.OpenLeaf(t, srv)
 		w.Send(t, `CONNECT {"user":"a","pass":"a","name":"edge"}|PING|`)
 		for {
-			line, ok := w.Line(t)
+			line, ok := w.ReadLine(t)
 			if !ok || line == "-ERR 'maximum account active connections exceeded'" {
 				return w, false
 			}
@@ -147,11 +147,11 @@ func TestLeafnodeLimitIsForAllServers(t *testing.T) {
 			}
 		}
 	}
-	harness.Until(t, "the servers are linked", func() bool { return routes(t, one) > 0 && routes(t, two) > 0 })
+	harness.WaitUntil(t, "the servers are linked", func() bool { return routes(t, one) > 0 && routes(t, two) > 0 })
 	if _, ok := admitted(one); !ok {
 		t.Fatal("the first leafnode is refused")
 	}
-	harness.Until(t, "the account is full on the other server", func() bool {
+	harness.WaitUntil(t, "the account is full on the other server", func() bool {
 		w, ok := admitted(two)
 		w.Close()
 		return !ok && leafs(t, two) == 0

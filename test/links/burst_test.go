@@ -37,7 +37,7 @@ var peerSubscriptions = map[string]string{
 // one message at a time.
 func TestBurstsOfLinksAreInvisible(t *testing.T) {
 	srv, all := startWithPeers(t)
-	from, to := testutil.Seeds(4)
+	from, to := testutil.SeedRange(4)
 	for seed := from; seed < to; seed++ {
 		for _, who := range []string{"a", "r", "l", "g"} {
 			said := conversation(rand.New(rand.NewPCG(seed, 0)), who)
@@ -70,7 +70,7 @@ func startWithPeers(t *testing.T) (*server.Server, map[string]*rawPeer) {
 		t.Fatal(err)
 	}
 	defer far.Close()
-	srv := harness.Run(t, &server.Options{
+	srv := harness.StartWithOptions(t, &server.Options{
 		ServerName: "M", Host: "127.0.0.1", Port: -1, Accounts: []*conf.Account{{Name: "SYS"}}, SystemAccount: "SYS",
 		Cluster: conf.ClusterOpts{Name: "C", Host: "127.0.0.1", Port: -1, PoolSize: -1},
 		Gateway: conf.GatewayOpts{Name: "C", Host: "127.0.0.1", Port: -1, Gateways: []*conf.RemoteGatewayOpts{

@@ -28,7 +28,7 @@ func reload(t *testing.T, srv harness.Server, config string) {
 	const done = "Reloaded server configuration"
 	before := strings.Count(srv.Log(), done)
 	srv.Reload(t, config)
-	harness.Until(t, "the reload", func() bool { return strings.Count(srv.Log(), done) > before })
+	harness.WaitUntil(t, "the reload", func() bool { return strings.Count(srv.Log(), done) > before })
 }
 
 // linkIDs returns the connection ids of a server's routes and gateways.
@@ -60,7 +60,7 @@ func linkIDs(t *testing.T, srv harness.Server) (ids []uint64) {
 // awaitLinks waits until each server has n links, and a message passes between any two.
 func awaitLinks(t *testing.T, n int, servers ...harness.Server) {
 	t.Helper()
-	harness.Until(t, fmt.Sprint(n, " links at each server"), func() bool {
+	harness.WaitUntil(t, fmt.Sprint(n, " links at each server"), func() bool {
 		return !slices.ContainsFunc(servers, func(srv harness.Server) bool { return len(linkIDs(t, srv)) != n })
 	})
 	for _, from := range servers {
@@ -118,7 +118,7 @@ func TestRotateRoutePassword(t *testing.T) {
 				t.Errorf("the routes were %s and are %s", before, now)
 			}
 			late := harness.StartEmbedded(t, seededClusterConfig("D", servers[0], more, rotation[0].accepted, "old"))
-			harness.Until(t, "the old password is refused", func() bool { return strings.Contains(late.Log(), "Authorization Violation") })
+			harness.WaitUntil(t, "the old password is refused", func() bool { return strings.Contains(late.Log(), "Authorization Violation") })
 		})
 	}
 }
@@ -190,7 +190,7 @@ func TestStaleGatewaysAreClosed(t *testing.T) {
 // awaitClosed waits until a server has none of these links.
 func awaitClosed(t *testing.T, srv harness.Server, ids []uint64) {
 	t.Helper()
-	harness.Until(t, "the links are closed", func() bool {
+	harness.WaitUntil(t, "the links are closed", func() bool {
 		return !slices.ContainsFunc(linkIDs(t, srv), func(id uint64) bool { return slices.Contains(ids, id) })
 	})
 }
@@ -272,7 +272,7 @@ func TestStaleLeafnodesAreClosed(t *testing.T) {
 			default:
 				reload(t, s, spokeConfig(spokePin))
 			}
-			harness.Until(t, "no leafnode", func() bool { return leafs(t, hub) == 0 })
+			harness.WaitUntil(t, "no leafnode", func() bool { return leafs(t, hub) == 0 })
 		})
 	}
 }
@@ -287,20 +287,20 @@ func TestUnpinnedClientIsClosed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		config := ca.Client()
+		config := ca.ClientTLSConfig()
 		config.Certificates = []tls.Certificate{pair}
 		return harness.Connect(t, srv, nats.Secure(config), nats.NoReconnect()), fmt.Sprintf("%x", sha256.Sum256(pair.Leaf.RawSubjectPublicKeyInfo))
 	}
 	stays, pin := connect()
 	goes, _ := connect()
 	reload(t, srv, fmt.Sprintf("tls { %s, verify: true, pinned_certs: [%q] }", own, pin))
-	harness.Until(t, "the client is closed", goes.IsClosed)
+	harness.WaitUntil(t, "the client is closed", goes.IsClosed)
 	harness.Flush(t, stays)
 }
 
 // nats-server keeps a route or gateway on which new credentials are presented.
 func TestNewCredentialsArePresentedToPeers(t *testing.T) {
-	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachNATSRelease(t, func(t *testing.T, start harness.Starter) {
 		const open = "server_name: %[1]s\n%s { name: %s, listen: \"127.0.0.1:%d\", %s }"
 		for _, kind := range []string{"cluster", "gateway"} {
 			port, ownPort := harness.FreePort(t), harness.FreePort(t)

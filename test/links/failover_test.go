@@ -30,7 +30,7 @@ var failoverConfigs = map[string]struct{ far, near string }{
 func startFar(t *testing.T, config string) (servers [2]harness.Server, addresses [2]string) {
 	for i := range servers {
 		port := harness.FreePort(t)
-		servers[i] = harness.StartBinary(t, fmt.Sprint("server_name: F", i, harness.Cluster{Name: "FAR"}.Join(servers[:]...))+fmt.Sprintf(config, port))
+		servers[i] = harness.StartBinary(t, fmt.Sprint("server_name: F", i, harness.Cluster{Name: "FAR"}.WithRoutesTo(servers[:]...))+fmt.Sprintf(config, port))
 		addresses[i] = fmt.Sprint("127.0.0.1:", port)
 	}
 	clients := [2]*nats.Conn{harness.Connect(t, servers[0]), harness.Connect(t, servers[1])}
@@ -60,9 +60,9 @@ func TestLinkFailsOverFromFrozenServer(t *testing.T) {
 			far, addresses := startFar(t, config.far)
 			near := harness.StartEmbedded(t, "server_name: N\n"+fmt.Sprintf(config.near, `"nats://`+addresses[0]+`"`))
 			nc := harness.Connect(t, near)
-			harness.Until(t, "a response", func() bool { return echoes(nc, 0) })
+			harness.WaitUntil(t, "a response", func() bool { return echoes(nc, 0) })
 			defer harness.Pause(t, far[0])()
-			harness.Until(t, "a response of the other server", func() bool { return echoes(nc, 1<<19) }) // large requests fill the socket buffer
+			harness.WaitUntil(t, "a response of the other server", func() bool { return echoes(nc, 1<<19) }) // large requests fill the socket buffer
 			if want := `Server "F0" does not respond, connecting to ` + addresses[1]; !strings.Contains(near.Log(), want) {
 				t.Errorf("the log lacks %q", want)
 			}
@@ -77,17 +77,17 @@ func TestSlowLinkStays(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			far, addresses := startFar(t, config.far)
-			cable := harness.NewCable(t, addresses[0])
+			cable := harness.NewFaultProxy(t, addresses[0])
 			nobody, attempts := countConnections(t)
 			near := harness.StartEmbedded(t, "server_name: N\n"+fmt.Sprintf(config.near, fmt.Sprintf(`"nats://%s", "nats://%s"`, cable.Addr(), nobody)))
 			nc, sub := harness.Connect(t, near), harness.Subscribe(t, harness.Connect(t, far[1]), "queued")
-			harness.Until(t, "interest", func() bool { return echoes(nc, 0) && harness.HasInterest(t, far[0], "queued") })
+			harness.WaitUntil(t, "interest", func() bool { return echoes(nc, 0) && harness.HasInterest(t, far[0], "queued") })
 			harness.AwaitDelivery(t, nc, harness.Connect(t, far[0]), "sync")
 			before := attempts.Load()
-			cable.Hold("queued")
+			cable.StallOnText("queued")
 			harness.Publish(t, nc, "queued", "all the while")
-			harness.Until(t, "two searches for another server", func() bool { return !echoes(nc, 0) && attempts.Load() >= before+2 })
-			cable.Release()
+			harness.WaitUntil(t, "two searches for another server", func() bool { return !echoes(nc, 0) && attempts.Load() >= before+2 })
+			cable.EndStall()
 			harness.Expect(t, sub, "queued", "all the while")
 			if strings.Contains(near.Log(), "does not respond") {
 				t.Error("the connection was replaced")

@@ -16,12 +16,12 @@ import (
 // The live page of one server also shows the others of its cluster, nats-servers included. Its event stream ends with
 // the server, although a browser would keep listening.
 func TestLivePageShowsOtherServers(t *testing.T) {
-	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachNATSRelease(t, func(t *testing.T, start harness.Starter) {
 		const accounts = `accounts { SYS { users: [ {user: sys, password: s} ] } }` + "\nsystem_account: SYS\n"
 		srv := harness.StartBinary(t, accounts+`
 			server_name: here
 			ui: true`+harness.Cluster{}.String())
-		start(t, accounts+"server_name: there"+harness.Cluster{}.Join(srv).String())
+		start(t, accounts+"server_name: there"+harness.Cluster{}.WithRoutesTo(srv).String())
 		response, err := http.Get(srv.MonitorURL() + "/ui/events")
 		if err != nil {
 			t.Fatal(err)
@@ -70,7 +70,7 @@ func checkLivePageTraces(t *testing.T, view string) {
 		APP { users: [ {user: app, password: a} ], msg_trace: { dest: "trace.app" } }
 	}` + "\nsystem_account: SYS\nui: true\n"
 	here := harness.StartBinary(t, accounts+"server_name: here"+harness.Cluster{}.String())
-	there := harness.StartBinary(t, accounts+"server_name: there"+harness.Cluster{}.Join(here).String())
+	there := harness.StartBinary(t, accounts+"server_name: there"+harness.Cluster{}.WithRoutesTo(here).String())
 	shop := harness.Connect(t, here, nats.UserInfo("app", "a"))
 	packer := harness.Connect(t, there, nats.UserInfo("app", "a"), nats.Name("packer"))
 	harness.Subscribe(t, packer, "orders.new")

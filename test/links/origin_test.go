@@ -20,7 +20,7 @@ func TestLeafnodeClusterAtTwoHubs(t *testing.T) {
 	east := harness.StartEmbedded(t, fmt.Sprintf(hub, "EAST", port, port))
 	west := harness.StartEmbedded(t, fmt.Sprintf(hub, "WEST", -1, port))
 	one := harness.StartEmbedded(t, fmt.Sprintf(leaf, "ONE", harness.Cluster{Name: "EDGE"}, east.LeafAddr()))
-	two := harness.StartEmbedded(t, fmt.Sprintf(leaf, "TWO", harness.Cluster{Name: "EDGE"}.Join(one), west.LeafAddr()))
+	two := harness.StartEmbedded(t, fmt.Sprintf(leaf, "TWO", harness.Cluster{Name: "EDGE"}.WithRoutesTo(one), west.LeafAddr()))
 	other := harness.StartEmbedded(t, fmt.Sprintf(leaf, "OTHER", harness.Cluster{Name: "OTHER"}, west.LeafAddr()))
 
 	sender, atWest, atTwo := harness.Connect(t, one), harness.Connect(t, west), harness.Connect(t, two)

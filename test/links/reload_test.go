@@ -26,7 +26,7 @@ func awaitDeliveryBetween(t *testing.T, from, to harness.Server, subject string)
 	t.Helper()
 	sub := harness.Subscribe(t, harness.Connect(t, to), subject)
 	nc := harness.Connect(t, from)
-	harness.Until(t, "a message on "+subject, func() bool {
+	harness.WaitUntil(t, "a message on "+subject, func() bool {
 		harness.Publish(t, nc, subject, "x")
 		harness.Flush(t, nc)
 		n, _, err := sub.Pending()
@@ -45,7 +45,7 @@ func TestReloadRoutes(t *testing.T) {
 		b.Reload(t, fmt.Sprintf(clusterMemberConfig, "B", to))
 		awaitDeliveryBetween(t, a, b, fmt.Sprint("there.", i))
 		b.Reload(t, fmt.Sprintf(clusterMemberConfig, "B", ""))
-		harness.Until(t, "no route", func() bool { return routes(t, a) == 0 && routes(t, b) == 0 })
+		harness.WaitUntil(t, "no route", func() bool { return routes(t, a) == 0 && routes(t, b) == 0 })
 	}
 }
 
@@ -56,7 +56,7 @@ func TestReloadCluster(t *testing.T) {
 	b := harness.StartEmbedded(t, fmt.Sprintf(clusterMemberConfig, "B", to))
 	awaitDeliveryBetween(t, a, b, "small.pool")
 	b.Reload(t, fmt.Sprintf(clusterMemberConfig, "B", "compression: s2_fast, "+to))
-	harness.Until(t, "compression", func() bool {
+	harness.WaitUntil(t, "compression", func() bool {
 		var page struct {
 			Routes []struct{ Compression string }
 		}
@@ -96,10 +96,10 @@ func TestReloadRemotes(t *testing.T) {
 		t.Errorf("the first hub had the connections %s and has %s", before, now)
 	}
 	s.Reload(t, fmt.Sprintf(spoke, remote(one, "disabled: true")+remote(two, "deny_imports: secret")))
-	harness.Until(t, "the disabled hub is left", func() bool { return leafs(t, one) == 0 && leafs(t, two) == 1 })
+	harness.WaitUntil(t, "the disabled hub is left", func() bool { return leafs(t, one) == 0 && leafs(t, two) == 1 })
 	awaitDeliveryBetween(t, two, s, "third")
 	s.Reload(t, "server_name: S")
-	harness.Until(t, "no hub", func() bool { return leafs(t, two) == 0 && leafs(t, s) == 0 })
+	harness.WaitUntil(t, "no hub", func() bool { return leafs(t, two) == 0 && leafs(t, s) == 0 })
 }
 
 // leafnodeIDs returns the ids of a server's leafnode connections.

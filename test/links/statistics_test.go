@@ -22,13 +22,13 @@ func TestStatisticsOfLinks(t *testing.T) {
 		gateway { name: %[1]s, listen: "127.0.0.1:%[3]d", gateways: [ {name: C1, url: "nats://127.0.0.1:%[4]d"} ] }`
 	port := harness.FreePort(t)
 	one := harness.StartEmbedded(t, "server_name: ONE\n"+fmt.Sprintf(system, "C1", harness.Cluster{Name: "C1"}, port, port))
-	two := harness.StartEmbedded(t, "server_name: TWO\n"+fmt.Sprintf(system, "C1", harness.Cluster{Name: "C1"}.Join(one), -1, port))
+	two := harness.StartEmbedded(t, "server_name: TWO\n"+fmt.Sprintf(system, "C1", harness.Cluster{Name: "C1"}.WithRoutesTo(one), -1, port))
 	far := harness.StartEmbedded(t, "server_name: FAR\n"+fmt.Sprintf(system, "C2", harness.Cluster{Name: "C2"}, -1, port))
 	awaitDeliveryBetween(t, one, two, "near")
 	awaitDeliveryBetween(t, one, far, "far")
 	awaitDeliveryBetween(t, far, one, "back")
 	sys := harness.Connect(t, one, nats.UserInfo("sys", "p"))
-	harness.Until(t, "the statistics name both links", func() bool {
+	harness.WaitUntil(t, "the statistics name both links", func() bool {
 		var m struct {
 			Statsz struct {
 				Routes []struct {

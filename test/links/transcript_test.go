@@ -126,7 +126,7 @@ func TestTranscripts(t *testing.T) {
 	for name, text := range transcripts {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			srv := harness.Run(t, &server.Options{
+			srv := harness.StartWithOptions(t, &server.Options{
 				ServerName: "M", Host: "127.0.0.1", Port: -1, Accounts: []*conf.Account{{Name: "SYS"}}, SystemAccount: "SYS",
 				Cluster:  conf.ClusterOpts{Name: "C", Host: "127.0.0.1", Port: -1, PoolSize: -1},
 				Gateway:  conf.GatewayOpts{Name: "C", Host: "127.0.0.1", Port: -1},

@@ -84,7 +84,7 @@ func TestDistrustedServerGetsNoNewPassword(t *testing.T) {
 				distrustAt("before INFO")
 				_, _ = io.WriteString(b, `INFO {"server_id":"B","server_name":"B","cluster":"C","gateway":"B"}`+"\r\n") // it may be closed
 				if when == "after INFO" {
-					harness.Until(t, "the link", func() bool { return len(linkIDs(t, a)) == 1 })
+					harness.WaitUntil(t, "the link", func() bool { return len(linkIDs(t, a)) == 1 })
 				}
 				distrustAt("after INFO")
 				got, err := io.ReadAll(b)
@@ -110,7 +110,7 @@ func TestTrustedDialedLinksStay(t *testing.T) {
 			harness.StartEmbedded(t, fmt.Sprintf("%s, listen: %q, %s }", block, addr, tlsBlockTrusting(t, theirs, "", own, theirs)))
 			first := tlsBlockTrusting(t, own, "", own, theirs)
 			a := harness.StartEmbedded(t, fmt.Sprintf(config, "x", addr, first))
-			harness.Until(t, "the link", func() bool { return len(linkIDs(t, a)) > 0 })
+			harness.WaitUntil(t, "the link", func() bool { return len(linkIDs(t, a)) > 0 })
 			dialed := linkIDs(t, a)[0]
 			for _, block := range []string{first, tlsBlockTrusting(t, own, "", theirs), tlsBlockTrusting(t, own, "insecure: true", own), first} {
 				reload(t, a, fmt.Sprintf(config, "x", addr, block))
@@ -170,7 +170,7 @@ func TestDistrustedLeafnodeIsClosed(t *testing.T) {
 				} else {
 					reload(t, s, spokeConfig(spokeCA))
 				}
-				harness.Until(t, "no leafnode", func() bool { return leafs(t, hub)+leafs(t, s) == 0 })
+				harness.WaitUntil(t, "no leafnode", func() bool { return leafs(t, hub)+leafs(t, s) == 0 })
 			})
 		}
 	}
@@ -181,14 +181,14 @@ func TestDistrustedLeafnodeIsClosed(t *testing.T) {
 func TestDistrustedClientIsClosed(t *testing.T) {
 	own, other := harness.NewAuthority(t), harness.NewAuthority(t)
 	srv := harness.StartEmbedded(t, tlsBlockTrusting(t, own, "", own))
-	without := harness.Connect(t, srv, nats.Secure(own.Client()), nats.NoReconnect())
+	without := harness.Connect(t, srv, nats.Secure(own.ClientTLSConfig()), nats.NoReconnect())
 	reload(t, srv, tlsBlockTrusting(t, own, "verify: true", own, other))
 	connect := func(ca *harness.Authority) *nats.Conn {
-		return harness.Connect(t, srv, nats.Secure(own.Client()), nats.ClientCert(ca.Issue(t, "client", "")), nats.NoReconnect())
+		return harness.Connect(t, srv, nats.Secure(own.ClientTLSConfig()), nats.ClientCert(ca.Issue(t, "client", "")), nats.NoReconnect())
 	}
 	stays, goes := connect(own), connect(other)
 	reload(t, srv, tlsBlockTrusting(t, own, "verify: true", own))
-	harness.Until(t, "the client is closed", goes.IsClosed)
+	harness.WaitUntil(t, "the client is closed", goes.IsClosed)
 	harness.Flush(t, stays)
 	harness.Flush(t, without)
 }

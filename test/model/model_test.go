@@ -50,7 +50,7 @@ func TestAgainstOracle(t *testing.T) {
 		n = configsShort
 	}
 	n = setting(t, "MIDGE_MODEL_CONFIGS", n)
-	seed, _ := testutil.Seeds(1)
+	seed, _ := testutil.SeedRange(1)
 	if os.Getenv("MIDGE_SEED") == "" {
 		seed = rand.Uint64()
 	}

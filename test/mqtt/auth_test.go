@@ -37,7 +37,7 @@ func TestAllowedConnectionTypes(t *testing.T) {
 		{user: web, password: pw, allowed_connection_types: [MQTT_WS]}
 		{user: nats, password: pw, allowed_connection_types: [STANDARD, WEBSOCKET]} ] }`, "")
 	for _, user := range []string{"tcp", "web", "nats"} {
-		web, _ := dialWebSocket(t, srv.WebURL()+"/mqtt", "mqtt")
+		web, _ := dialWebSocket(t, srv.WebSocketURL()+"/mqtt", "mqtt")
 		for transport, nc := range map[string]net.Conn{"tcp": dial(t, srv), "web": web} {
 			check(t, user+" is accepted over "+transport, harness.NewDevice(t, nc, as(user, clean3(""))).Connack.Code == 0, user == transport)
 		}
@@ -56,7 +56,7 @@ func TestCertificateNamesTheUser(t *testing.T) {
 	srv := harness.StartEmbedded(t, config("first"))
 	harness.AwaitLog(t, srv, "Listening for MQTT clients on tls://127.0.0.1:")
 	device := func(email string, o options) *harness.Device {
-		c := ca.Client()
+		c := ca.ClientTLSConfig()
 		c.Certificates = []tls.Certificate{must(tls.LoadX509KeyPair(ca.Issue(t, "device", email)))}
 		return harness.NewDevice(t, tls.Client(dial(t, srv), c), o)
 	}
@@ -85,15 +85,15 @@ func TestDeniedPublish(t *testing.T) {
 			ack := d.TryPublish(packet{Topic: "ok/out", Payload: "x", QoS: qos, Retain: true})
 			if o.Version == 5 && qos > 0 {
 				check(t, "code", ack.Code, 0x87)
-				check(t, "Reason String", ack.Value(harness.ReasonString), `Permissions Violation for Publish to "out"`)
+				check(t, "Reason String", ack.PropertyValue(harness.ReasonString), `Permissions Violation for Publish to "out"`)
 			}
 		}
-		d.Drop()
+		d.CloseAbruptly()
 	}
 	harness.AwaitLog(t, srv, `Publish Violation - Subject "out"`, `Publish Violation - Subject "will"`)
-	d := connect(t, srv, with(as("limited", clean5("d")), harness.RequestProblemInfo.Int(0)))
+	d := connect(t, srv, with(as("limited", clean5("d")), harness.RequestProblemInfo.EncodeInt(0)))
 	check(t, "declined Reason String", d.TryPublish(packet{Topic: "no", QoS: 1}).Properties, "[]")
-	d.Retain("in", "x", 1)
+	d.PublishRetained("in", "x", 1)
 	watcher.ExpectMessages("ok/in x q1")
 	watcher.Subscribe("#", 1).ExpectMessages("ok/in x q1 retained")
 }
@@ -107,7 +107,7 @@ func TestDeniedSubjectsAreLeftOut(t *testing.T) {
 	connect(t, srv, as("limited", persistent3("away"))).Subscribe("ok/#", 1).Disconnect()
 	pub := connect(t, srv, as("all", clean3("pub")))
 	for _, topic := range []string{"ok", "ok/secret", "ok/public"} {
-		pub.Retain(topic, "x", 1)
+		pub.PublishRetained(topic, "x", 1)
 	}
 	live.ExpectMessages("ok/public x q1")
 	connect(t, srv, as("limited", persistent3("away"))).ExpectMessages("ok/public x q1")
@@ -162,9 +162,9 @@ func TestServerTopicsAreReserved(t *testing.T) {
 	check(t, "filter", d.TrySubscribe("$MQTT/#", 0), 0x87)
 	check(t, "shared filter", d.TrySubscribe("$share/g/$MQTT/pub/#", 0), 0x87)
 	check(t, "topic", d.TryPublish(packet{Topic: "$MQTT/pub/a", QoS: 1}).Code, 0x87)
-	for _, property := range [][]byte{harness.ResponseTopic.Text("$MQTT/rmsgs/a"), userProperty("Nats-Trace-Dest", "$MQTT.rmsgs.a")} {
+	for _, property := range [][]byte{harness.ResponseTopic.EncodeStrings("$MQTT/rmsgs/a"), userProperty("Nats-Trace-Dest", "$MQTT.rmsgs.a")} {
 		check(t, string(property), d.TryPublish(packet{Topic: "a", QoS: 1, Properties: property}).Code, 0x87)
 	}
-	d.Drop()
+	d.CloseAbruptly()
 	harness.AwaitLog(t, srv, `Publish Violation - Subject "$MQTT.rmsgs.will"`)
 }

@@ -45,7 +45,7 @@ func TestInvalidConfigurationIsRefused(t *testing.T) {
 // [Q-1]
 func TestNoListenerWithoutPort(t *testing.T) {
 	t.Parallel()
-	s := harness.Run(t, must(server.ProcessConfigFile(writeConfig(t, "listen: \"127.0.0.1:-1\"\nmqtt { ack_wait: \"1s\" }"))))
+	s := harness.StartWithOptions(t, must(server.ProcessConfigFile(writeConfig(t, "listen: \"127.0.0.1:-1\"\nmqtt { ack_wait: \"1s\" }"))))
 	check(t, "MQTT ports", s.PortsInfo(timeout).MQTT, "[]")
 }
 
@@ -55,7 +55,7 @@ func TestReloadRefusesOtherSettings(t *testing.T) {
 	load := func(settings string) *server.Options {
 		return must(server.ProcessConfigFile(writeConfig(t, `listen: "127.0.0.1:-1"`+listener(settings))))
 	}
-	s := harness.Run(t, load(""))
+	s := harness.StartWithOptions(t, load(""))
 	for _, change := range []string{"js_domain: hub", "persistence: false", "authorization { token: secret }"} {
 		if err := fmt.Sprint(s.ReloadOptions(load(change))); !strings.Contains(err, "config reload not supported for MQTT: ") || strings.Contains(err, "secret") {
 			t.Errorf("%s: got %s", change, err)
@@ -73,12 +73,12 @@ func TestReloadAppliesToNewSessions(t *testing.T) {
 		reject_qos2_publish: true, downgrade_qos2_subscribe: true, max_session_expiry: "1m", js_api_timeout: "16s", stream_replicas: 1`))
 	harness.AwaitLog(t, srv, "Reloaded: MQTT ack_wait = 2s")
 	d := connect(t, srv, persistent5("new"))
-	check(t, "Maximum QoS", d.Connack.Value(harness.MaximumQoS), 1)
-	check(t, "Session Expiry Interval", d.Connack.Value(harness.SessionExpiry), 60)
+	check(t, "Maximum QoS", d.Connack.PropertyValue(harness.MaximumQoS), 1)
+	check(t, "Session Expiry Interval", d.Connack.PropertyValue(harness.SessionExpiry), 60)
 	check(t, "granted QoS", d.TrySubscribe("a", 2), 1)
 	checkJSON(t, callAPI(t, harness.Connect(t, srv), "CONSUMER.LIST.$MQTT_msgs", ""), "consumers.0.config.ack_wait=2000000000",
 		"consumers.0.config.max_ack_pending=7", "consumers.0.config.mem_storage=true", "consumers.0.config.inactive_threshold=3600000000000")
-	old.Put(packet{Type: harness.MQTTPublish, Topic: "a", QoS: 2, ID: 1})
+	old.MustSend(packet{Type: harness.MQTTPublish, Topic: "a", QoS: 2, ID: 1})
 	check(t, "DISCONNECT", old.AwaitClose(), 0x9B)
 	expectConnack(t, srv, withWill(clean3("w"), packet{Topic: "a", QoS: 2}), 5, 0x9B)
 }
@@ -94,20 +94,20 @@ func TestWithoutPersistence(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			srv := harness.StartEmbedded(t, config)
 			sub, pub := connect(t, srv, persistent5("sub")).Subscribe("a", 2), connect(t, srv, clean3("pub"))
-			check(t, "Session Expiry Interval", sub.Connack.Value(harness.SessionExpiry), 0)
-			check(t, "Retain Available", sub.Connack.Value(harness.RetainAvailable), 0)
+			check(t, "Session Expiry Interval", sub.Connack.PropertyValue(harness.SessionExpiry), 0)
+			check(t, "Retain Available", sub.Connack.PropertyValue(harness.RetainAvailable), 0)
 			expectConnack(t, srv, persistent3("other"), 3, 0)
 			// A refused CONNECT does not take over the connection that has its ID.
 			check(t, "CONNACK", harness.NewDevice(t, dial(t, srv), persistent3("pub")).Connack.Code, 3)
 			expectConnack(t, srv, withWill(clean3("w"), packet{Topic: "w", Retain: true}), 0, 0x9A)
 			for qos := range byte(3) {
-				pub.Retain("a", "x", qos)
+				pub.PublishRetained("a", "x", qos)
 				sub.ExpectMessages(fmt.Sprint("a x q", qos))
 			}
 			sub.Subscribe("a", 2).ExpectNothing()
 			check(t, "warnings about RETAIN", strings.Count(srv.Log(), "not kept"), 1)
 			check(t, "warning at the start", strings.Contains(srv.Log(), "mqtt requires JetStream"), name == "no JetStream")
-			sub.Put(packet{Type: harness.MQTTPublish, Topic: "a", Retain: true})
+			sub.MustSend(packet{Type: harness.MQTTPublish, Topic: "a", Retain: true})
 			check(t, "DISCONNECT", sub.AwaitClose(), 0x9A)
 		})
 	}

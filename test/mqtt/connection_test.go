@@ -55,7 +55,7 @@ func TestClientIDs(t *testing.T) {
 	anonymous := connect(t, srv, clean3(""))
 	connect(t, srv, clean3(""))
 	anonymous.Ping()
-	assigned := connect(t, srv, persistent5("")).Connack.Value(harness.AssignedClientID)
+	assigned := connect(t, srv, persistent5("")).Connack.PropertyValue(harness.AssignedClientID)
 	check(t, "Session Present for the assigned ID", connect(t, srv, persistent5(assigned)).Connack.Present, true)
 	for i, id := range []string{"a b", "a.b", "*", ">", "a\r\nb", "\u00a0é\u2028", strings.Repeat("x", 65535)} {
 		topic := fmt.Sprint("t", i)
@@ -117,7 +117,7 @@ func TestUnknownPacketIdentifiers(t *testing.T) {
 	srv := start(t, "", "")
 	for _, o := range []options{clean3("c"), persistent3("p")} {
 		d := connect(t, srv, o)
-		d.Put(packet{Type: harness.MQTTPuback, ID: 9})
+		d.MustSend(packet{Type: harness.MQTTPuback, ID: 9})
 		check(t, "PUBREL", d.Request(packet{Type: harness.MQTTPubrec}, harness.MQTTPubrel).ID, 1)
 		check(t, "PUBCOMP", d.Request(packet{Type: harness.MQTTPubrel}, harness.MQTTPubcomp).ID, 2)
 		d.ExpectNothing()
@@ -131,12 +131,12 @@ const plainHeaderBytes = len("NATS/1.0\r\nNmqtt-Pub:0\r\n\r\n")
 func TestMaxPayload(t *testing.T) {
 	srv := start(t, "max_payload: 1000", "")
 	d, largest := connect(t, srv, persistent5("d")).Subscribe("a", 2), strings.Repeat("x", 1000-plainHeaderBytes)
-	check(t, "Maximum Packet Size", d.Connack.Value(harness.MaximumPacketSize), 1000+128<<10)
+	check(t, "Maximum Packet Size", d.Connack.PropertyValue(harness.MaximumPacketSize), 1000+128<<10)
 	for qos := range byte(3) {
 		d.Publish("a", largest, qos)
 		d.ExpectMessages(fmt.Sprint("a ", largest, " q", qos))
 	}
-	d.Put(packet{Type: harness.MQTTPublish, Topic: "a", Payload: largest + "x"})
+	d.MustSend(packet{Type: harness.MQTTPublish, Topic: "a", Payload: largest + "x"})
 	check(t, "DISCONNECT", d.AwaitClose(), 0x95)
 	check(t, "reason", harness.AwaitCloseReason(t, srv, "d", 0), "Maximum Message Payload Exceeded")
 	d = connect(t, srv, clean5("length"))
@@ -159,11 +159,11 @@ func TestWhenWillsArePublished(t *testing.T) {
 	connect(t, srv, clean5("replaced5"))
 	check(t, "DISCONNECT", old.AwaitClose(), 0x8E)
 	watcher.ExpectMessages("mapped replaced5 q1")
-	device(clean3("lost")).Drop()
+	device(clean3("lost")).CloseAbruptly()
 	watcher.ExpectMessages("mapped lost q1")
-	device(clean5("asked")).Put(packet{Type: harness.MQTTDisconnect, Code: 4})
+	device(clean5("asked")).MustSend(packet{Type: harness.MQTTDisconnect, Code: 4})
 	watcher.ExpectMessages("mapped asked q1")
-	device(clean3("faulty")).Put(packet{Type: harness.MQTTPublish, Topic: "#"})
+	device(clean3("faulty")).MustSend(packet{Type: harness.MQTTPublish, Topic: "#"})
 	watcher.ExpectMessages("mapped faulty q1")
 	watcher.Subscribe("mapped", 2).ExpectMessages("mapped faulty q1 retained")
 }
@@ -177,7 +177,7 @@ func TestShutdownPublishesWills(t *testing.T) {
 			config := `lame_duck_grace_period: "1ms", lame_duck_duration: "30s"` + jetStream(t) + listener("")
 			srv := harness.StartEmbedded(t, config)
 			connect(t, srv, persistent3("watcher")).Subscribe("w/+", 1).Disconnect()
-			connect(t, srv, withWill(persistent5("gone"), packet{Topic: "w/delayed", Payload: "x", QoS: 1, Properties: harness.WillDelay.Int(600)})).Drop()
+			connect(t, srv, withWill(persistent5("gone"), packet{Topic: "w/delayed", Payload: "x", QoS: 1, Properties: harness.WillDelay.EncodeInt(600)})).CloseAbruptly()
 			harness.AwaitCloseReason(t, srv, "gone", 0)
 			d := connect(t, srv, withWill(clean5("d"), packet{Topic: "w/connected", Payload: "x", QoS: 1, Retain: true}))
 			stop(srv, t)
@@ -193,14 +193,14 @@ func TestShutdownPublishesWills(t *testing.T) {
 // [Q-46] [Q-47]
 func TestReceiveMaximumOfServer(t *testing.T) {
 	srv := start(t, "", "")
-	check(t, "CONNACK", harness.NewDevice(t, dial(t, srv), with(clean5("d"), harness.AuthMethod.Text("PLAIN"))).Connack.Code, 0x8C)
+	check(t, "CONNACK", harness.NewDevice(t, dial(t, srv), with(clean5("d"), harness.AuthMethod.EncodeStrings("PLAIN"))).Connack.Code, 0x8C)
 	for _, qos := range []byte{1, 2} {
 		d := connect(t, srv, clean5("d"))
-		check(t, "Receive Maximum", d.Connack.Value(harness.ReceiveMaximum), 1024)
+		check(t, "Receive Maximum", d.Connack.PropertyValue(harness.ReceiveMaximum), 1024)
 		for range 1024 {
 			d.Request(packet{Type: harness.MQTTPublish, Topic: "a", QoS: 2}, harness.MQTTPubrec)
 		}
-		d.Put(packet{Type: harness.MQTTPublish, Topic: "a", QoS: qos, ID: 2000})
+		d.MustSend(packet{Type: harness.MQTTPublish, Topic: "a", QoS: qos, ID: 2000})
 		check(t, "DISCONNECT", d.AwaitClose(), 0x93)
 	}
 }
@@ -244,19 +244,19 @@ func dialWebSocket(t *testing.T, url string, protocols ...string) (net.Conn, str
 // [Q-10] [Q-64]
 func TestWebSocket(t *testing.T) {
 	srv := start(t, webSocketListener, "authorization { user: m, password: pw, timeout: 15 }")
-	nc, protocol := dialWebSocket(t, srv.WebURL()+"/mqtt", "mqttv3.1")
+	nc, protocol := dialWebSocket(t, srv.WebSocketURL()+"/mqtt", "mqttv3.1")
 	check(t, "subprotocol", protocol, "mqttv3.1")
 	check(t, "CONNACK without a password", harness.NewDevice(t, nc, clean3("anonymous")).Connack.Code, 5)
-	nc, protocol = dialWebSocket(t, srv.WebURL()+"/proxy/mqtt?x=1", "mqttv3.1", "mqtt")
+	nc, protocol = dialWebSocket(t, srv.WebSocketURL()+"/proxy/mqtt?x=1", "mqttv3.1", "mqtt")
 	check(t, "subprotocol", protocol, "mqtt")
 	d := harness.NewDevice(t, nc, as("m", persistent5("web"))).Subscribe("a", 2)
 	d.Publish("a", "x", 2)
-	harness.Publish(t, harness.ConnectTo(t, srv.WebURL(), nats.ProxyPath("/mqtt/not")), "a", "y")
+	harness.Publish(t, harness.ConnectTo(t, srv.WebSocketURL(), nats.ProxyPath("/mqtt/not")), "a", "y")
 	expectInAnyOrder(t, d, "a x q2", "a y q0")
 	checkJSON(t, getPage(t, srv, "/connz?mqtt_client=web"), "connections.0.type=mqtt")
 	connect(t, srv, as("m", clean5("web")))
 	check(t, "DISCONNECT", d.AwaitClose(), 0x8E)
 
-	_, _, _, err := ws.Dial(t.Context(), harness.StartEmbedded(t, webSocketListener).WebURL()+"/mqtt")
+	_, _, _, err := ws.Dial(t.Context(), harness.StartEmbedded(t, webSocketListener).WebSocketURL()+"/mqtt")
 	check(t, "without an MQTT listener", err, ws.StatusError(404))
 }

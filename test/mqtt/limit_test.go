@@ -66,7 +66,7 @@ func TestFullStreamRefusesMessages(t *testing.T) {
 func TestFullAccountRecovers(t *testing.T) {
 	srv := start(t, accountWithLimits("max_file: 16KB"), "")
 	nc, pub := harness.Connect(t, srv), connect(t, srv, clean5("pub"))
-	pub.Retain("kept", "x", 1)
+	pub.PublishRetained("kept", "x", 1)
 	fill := func() (count int) {
 		connect(t, srv, persistent5("d")).Subscribe("a", 2).Disconnect()
 		for _, size := range []int{2000, 200, 1} {
@@ -84,7 +84,7 @@ func TestFullAccountRecovers(t *testing.T) {
 	}
 	awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)
 	fill()
-	pub.Retain("kept", "", 1)
+	pub.PublishRetained("kept", "", 1)
 	awaitStreamState(t, nc, "$MQTT_rmsgs", "messages", 0)
 	connect(t, srv, clean3("d"))
 	awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)
@@ -95,7 +95,7 @@ func TestFullAccountRecovers(t *testing.T) {
 func TestSlowConsumer(t *testing.T) {
 	srv := start(t, "max_payload: 8KB, max_pending: 64KB", "")
 	const count = 40
-	slow := connect(t, srv, with(clean5("slow"), harness.ReceiveMaximum.Int(1))).Subscribe("a", 1)
+	slow := connect(t, srv, with(clean5("slow"), harness.ReceiveMaximum.EncodeInt(1))).Subscribe("a", 1)
 	stored, pub := connect(t, srv, persistent5("stored")).Subscribe("a", 1), connect(t, srv, clean3("pub"))
 	for i := range count {
 		pub.Publish("a", fmt.Sprintf("%4000d", i), 1)

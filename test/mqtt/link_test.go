@@ -28,20 +28,20 @@ const roamingAckWait = `ack_wait: "10s"`
 // [Q-33] [Q-36] [Q-38] [Q-51] [Q-58]
 func checkRoaming(t *testing.T, a, b harness.Server) {
 	t.Helper()
-	device := withWill(persistent5("roamer"), packet{Topic: "r/will", Payload: "x", QoS: 1, Properties: harness.WillDelay.Int(600)})
+	device := withWill(persistent5("roamer"), packet{Topic: "r/will", Payload: "x", QoS: 1, Properties: harness.WillDelay.EncodeInt(600)})
 	d := connect(t, a, device).Subscribe("r/+", 2)
 	for range 2 {
 		nc, pub := harness.Connect(t, b), connect(t, b, persistent5(""))
 		harness.Respond(t, nc, "help", func(*nats.Msg) []byte { return []byte("!") })
 		awaitInterest(t, a, b)
 		awaitInterest(t, b, a)
-		d.Publish("help", "?", 0, harness.ResponseTopic.Text("r/response"), harness.CorrelationData.Text("17"))
-		check(t, "Correlation Data", d.ExpectMessages("r/response ! q0").Value(harness.CorrelationData), 17)
+		d.Publish("help", "?", 0, harness.ResponseTopic.EncodeStrings("r/response"), harness.CorrelationData.EncodeStrings("17"))
+		check(t, "Correlation Data", d.ExpectMessages("r/response ! q0").PropertyValue(harness.CorrelationData), 17)
 		check(t, "response", string(harness.Request(t, nc, "$MQTT.pub.r.nats", "x").Data), "{}")
 		d.ExpectMessages("r/nats x q1")
 		nc.Close()
 		for qos := range byte(3) {
-			pub.Retain(fmt.Sprint("r/", qos), "x", qos, userProperty("Nats-Stream", "S"))
+			pub.PublishRetained(fmt.Sprint("r/", qos), "x", qos, userProperty("Nats-Stream", "S"))
 			d.ExpectMessages(fmt.Sprint("r/", qos, " x q", qos))
 		}
 		d.Subscribe("r/+", 2).ExpectMessages("r/0 x q0 retained", "r/1 x q1 retained", "r/2 x q2 retained")
@@ -60,7 +60,7 @@ func checkRoaming(t *testing.T, a, b harness.Server) {
 func awaitHealthy(t *testing.T, servers ...harness.Server) {
 	t.Helper()
 	for _, srv := range servers {
-		harness.Within(t, time.Minute, "the server is healthy", func() bool {
+		harness.WaitUpTo(t, time.Minute, "the server is healthy", func() bool {
 			status, _ := harness.Get(t, srv, "/healthz")
 			return status == 200
 		})
@@ -83,12 +83,12 @@ func startThree(t *testing.T) []harness.Server {
 func TestOrderAfterResumeInCluster(t *testing.T) {
 	t.Parallel()
 	srv := startThree(t)[0]
-	d := connect(t, srv, with(persistent5("d"), harness.ReceiveMaximum.Int(1))).Subscribe("a", 1)
+	d := connect(t, srv, with(persistent5("d"), harness.ReceiveMaximum.EncodeInt(1))).Subscribe("a", 1)
 	pub := connect(t, srv, clean5("pub"))
 	for i := range 20 {
 		if pub.Publish("a", fmt.Sprint(i), 1); i == 10 {
 			d.Await(harness.MQTTPublish)
-			d.Drop()
+			d.CloseAbruptly()
 		}
 	}
 	d = connect(t, srv, persistent5("d"))
@@ -113,6 +113,29 @@ func TestCluster(t *testing.T) {
 	check(t, "message", d.Next().Payload, "will")
 	d.Publish("a", "x", 2)
 	d.ExpectMessages("a x q1")
+}
+
+// Streams that were created with two replicas would be unavailable whenever one of those two servers is down. [Q-44]
+func TestStreamsWaitForTheThirdServer(t *testing.T) {
+	t.Parallel()
+	routes := []string{harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)}
+	startServer := func(i int) harness.Server {
+		return harness.StartEmbedded(t, fmt.Sprint("server_name: s", i, jetStream(t), listener(`js_api_timeout: "1s"`), harness.Cluster{Listen: routes[i], Routes: routes}))
+	}
+	srv := startServer(0)
+	awaitHealthy(t, srv, startServer(1))
+	isAccepted := func() bool { return harness.NewDevice(t, dial(t, srv), persistent3("d")).Connack.Code == 0 }
+	harness.WaitUntil(t, "the log names the remedy", func() bool {
+		if isAccepted() {
+			t.Fatal("two of three servers have created the streams")
+		}
+		return strings.Contains(srv.Log(), "set stream_replicas")
+	})
+	clean := connect(t, srv, clean5("clean")).Subscribe("a", 1)
+	harness.WaitUntil(t, "a clean session publishes", func() bool { return clean.TryPublish(packet{Topic: "a", QoS: 1}).Code == 0 })
+	startServer(2)
+	harness.WaitUntil(t, "the device is accepted", isAccepted)
+	checkJSON(t, callAPI(t, harness.Connect(t, srv), "STREAM.INFO.$MQTT_sess", ""), "config.num_replicas=3")
 }
 
 // [Q-14]
@@ -195,7 +218,7 @@ func TestStreamsOnHub(t *testing.T) {
 func TestStreamsOnNATSServer(t *testing.T) {
 	t.Parallel()
 	addr := harness.FreeAddr(t)
-	hub := harness.StartPeer(t, harness.CurrentNATS, fmt.Sprintf("leafnodes { listen: %q }", addr)+jetStream(t, "domain: hub"))
+	hub := harness.StartNATSServer(t, harness.CurrentNATS, fmt.Sprintf("leafnodes { listen: %q }", addr)+jetStream(t, "domain: hub"))
 	leaf := startLeaf(t, addr, listener("js_domain: hub"))
 	checkRoaming(t, leaf, leaf)
 	for _, stream := range []string{"$MQTT_msgs", "$MQTT_out", "$MQTT_qos2in"} {
@@ -214,7 +237,7 @@ func TestLimitsFitThroughLink(t *testing.T) {
 		long = long[1:]
 	}
 	for topic, payload := range map[string]string{long: "x", "a": strings.Repeat("x", maxPayload-plainHeaderBytes-len("Nmqtt-Retain:1\r\n"))} {
-		d.Subscribe(topic, 2).Retain(topic, payload, 2)
+		d.Subscribe(topic, 2).PublishRetained(topic, payload, 2)
 		d.ExpectMessages(topic + " " + payload + " q2")
 		d.Subscribe(topic, 2).ExpectMessages(topic + " " + payload + " q2 retained")
 	}
@@ -282,18 +305,44 @@ func TestOwnRequestsAreNoDrops(t *testing.T) {
 	awaitDrops(t, leaf, "no_interest:1")
 }
 
+// Later messages do not overtake one whose delivery was lost with a link. [Q-38]
+func TestOrderAfterALostDelivery(t *testing.T) {
+	t.Parallel()
+	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub")+listener(""))
+	cable := harness.NewFaultProxy(t, hub.LeafAddr())
+	leaf := startLeaf(t, cable.Addr(), listener(`js_domain: hub, ack_wait: "1h"`))
+	nc, pub, d := harness.Connect(t, hub), connect(t, hub, clean5("pub")), connect(t, leaf, persistent3("d")).Subscribe("a", 1)
+	pub.Publish("a", "1", 1)
+	d.ExpectMessages("a 1 q1")
+	awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)
+
+	cable.DropTraffic()
+	pub.Publish("a", "2", 1)
+	harness.WaitUntil(t, "the consumer has delivered the message", func() bool {
+		return fmt.Sprint(member(callAPI(t, nc, "CONSUMER.LIST.$MQTT_msgs", ""), "consumers.0.num_ack_pending")) == "1"
+	})
+	cable.CloseConns()
+	awaitInterest(t, hub, leaf)
+	awaitInterest(t, leaf, hub)
+	pub.Publish("a", "3", 1)
+	if p, err := d.Receive(); err == nil {
+		t.Fatalf("got %s, want the end of the connection", p.Summary())
+	}
+	connect(t, leaf, persistent3("d")).ExpectMessages("a 2 q1", "a 3 q1")
+}
+
 // [Q-5] [Q-27] [Q-40] [Q-47]
 func TestOutageOfStreams(t *testing.T) {
 	t.Parallel()
 	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub"))
-	cable := harness.NewCable(t, hub.LeafAddr())
+	cable := harness.NewFaultProxy(t, hub.LeafAddr())
 	config := func(apiTimeout string) string {
 		return fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s", compression: off}] }`, cable.Addr()) + listener(fmt.Sprintf("js_domain: hub, js_api_timeout: %q", apiTimeout))
 	}
 	leaf := harness.StartEmbedded(t, config("15s"))
 	connect(t, leaf, persistent3("old")).Subscribe("old", 1).Disconnect()
 	d := connect(t, leaf, persistent5("d")).Subscribe("a", 1)
-	cable.Hold("")
+	cable.StallOnText("")
 	leaf.Reload(t, config("100ms"))
 
 	expectConnack(t, leaf, persistent5("new"), 3, 0x88)
@@ -307,43 +356,79 @@ func TestOutageOfStreams(t *testing.T) {
 	check(t, "MQTT 3.1.1", clean.Exchange(packet{Type: harness.MQTTPublish, Topic: "c", QoS: 1, ID: 1}, harness.MQTTPuback), io.EOF)
 
 	leaf.Reload(t, config("15s"))
-	cable.Release()
+	cable.EndStall()
 	check(t, "Session Present after a clean CONNECT", connect(t, leaf, persistent3("old")).Connack.Present, false)
 	d.Subscribe("b", 1).Publish("b", "x", 2)
 	d.ExpectMessages("b x q1")
 
 	// The stream stores a message after its publish has been refused. The client is free to use the identifier again.
-	cable.Hold("")
+	cable.StallOnText("")
 	leaf.Reload(t, config("100ms"))
 	refused := d.TryPublish(packet{Topic: "b", Payload: "refused", QoS: 2})
 	leaf.Reload(t, config("15s"))
-	cable.Release()
-	d.Put(packet{Type: harness.MQTTPublish, Topic: "b", Payload: "accepted", QoS: 2, ID: refused.ID})
+	cable.EndStall()
+	d.MustSend(packet{Type: harness.MQTTPublish, Topic: "b", Payload: "accepted", QoS: 2, ID: refused.ID})
 	check(t, "PUBRECs", []byte{refused.Code, d.Await(harness.MQTTPubrec).Code}, []byte{0x80, 0})
-	d.Put(packet{Type: harness.MQTTPubrel, ID: refused.ID})
+	d.MustSend(packet{Type: harness.MQTTPubrel, ID: refused.ID})
 	d.ExpectMessages("b accepted q1")
+}
+
+// The server stops reading from a publisher while 1024 of its messages wait for a stream, and loses none of the rest. [Q-27]
+func TestPublisherWaitsForSlowStream(t *testing.T) {
+	t.Parallel()
+	const limit, count = 1024, 1500
+	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub"))
+	cable := harness.NewFaultProxy(t, hub.LeafAddr())
+	leaf := startLeaf(t, cable.Addr(), listener("js_domain: hub"))
+	connect(t, leaf, persistent3("away")).Subscribe("a", 1).Disconnect()
+	watcher := connect(t, leaf, clean3("watcher")).Subscribe("a", 0)
+	for _, c := range []struct {
+		connect options
+		qos     byte
+	}{{clean3("pub"), 1}, {persistent5("pub"), 1}, {clean3("pub"), 2}, {clean5("pub"), 0}} {
+		pub := connect(t, leaf, c.connect)
+		cable.StallOnText("")
+		for i := range uint16(count) { // a message of QoS 0 waits for a stream only if it is retained
+			pub.MustSend(packet{
+				Type: harness.MQTTPublish, Topic: "a", Payload: fmt.Sprint(i), QoS: c.qos, ID: i + 1, Retain: c.qos == 0,
+			})
+		}
+		for i := range count {
+			if i == limit {
+				watcher.ExpectNothing()
+				cable.EndStall()
+			}
+			watcher.ExpectMessages(fmt.Sprint("a ", i, " q0"))
+		}
+		for i := 0; i < count && c.qos > 0; i++ {
+			ack := pub.Await(harness.MQTTPublish + c.qos)
+			check(t, "identifier and code", []any{ack.ID, ack.Code}, []any{i + 1, 0})
+		}
+		pub.Disconnect()
+	}
+	awaitStreamState(t, harness.Connect(t, hub), "$MQTT_msgs", "messages", 3*count)
 }
 
 // A redelivery by the session's consumer that crosses the client's acknowledgement is not a new message. [Q-38]
 func TestRedeliveryCrossesAcknowledgement(t *testing.T) {
 	t.Parallel()
 	hub := harness.StartEmbedded(t, hubListener+jetStream(t, "domain: hub"))
-	cable := harness.NewCable(t, hub.LeafAddr())
+	cable := harness.NewFaultProxy(t, hub.LeafAddr())
 	leaf := harness.StartEmbedded(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s", compression: off}] }`, cable.Addr())+listener(`js_domain: hub, ack_wait: "100ms"`))
 	nc, d := harness.Connect(t, hub), connect(t, leaf, persistent5("d")).Subscribe("a", 1)
 	d.Publish("a", "first", 1)
 	p := d.Await(harness.MQTTPublish)
-	cable.Hold("")
+	cable.StallOnText("")
 	deliveries := func() any {
 		return member(callAPI(t, nc, "CONSUMER.LIST.$MQTT_msgs", ""), "consumers.0.delivered.consumer_seq")
 	}
 	for range 2 {
 		before := deliveries()
-		harness.Until(t, "the consumer redelivers", func() bool { return deliveries() != before })
+		harness.WaitUntil(t, "the consumer redelivers", func() bool { return deliveries() != before })
 	}
 	d.Acknowledge(p)
 	d.Ping()
-	cable.Release()
+	cable.EndStall()
 	d.Publish("a", "second", 1)
 	d.ExpectMessages("a second q1")
 }
@@ -359,12 +444,12 @@ func TestHubSwitchesAccountPersistence(t *testing.T) {
 	leaf := startLeaf(t, "a:pw@"+hub.LeafAddr(), listener("js_domain: hub"))
 	connect(t, leaf, persistent5("first"))
 	hub.Reload(t, config(false))
-	check(t, "Retain Available", connect(t, leaf, persistent5("d")).Connack.Value(harness.RetainAvailable), 0)
+	check(t, "Retain Available", connect(t, leaf, persistent5("d")).Connack.PropertyValue(harness.RetainAvailable), 0)
 	hub.Reload(t, config(true))
-	harness.Until(t, "the account has persistence", func() bool {
+	harness.WaitUntil(t, "the account has persistence", func() bool {
 		d := connect(t, leaf, persistent5("d"))
-		defer d.Drop()
-		return d.Connack.Value(harness.RetainAvailable) == ""
+		defer d.CloseAbruptly()
+		return d.Connack.PropertyValue(harness.RetainAvailable) == ""
 	})
 }
 
@@ -378,7 +463,7 @@ func TestSessionOfCrashedServerStartsToExpire(t *testing.T) {
 	nc, d := harness.Connect(t, hub), connect(t, running, persistent5("connected"))
 	connect(t, crashing, persistent5("dev-1"))
 	harness.Kill(t, crashing)
-	harness.Until(t, "the record says when the connection ended", func() bool {
+	harness.WaitUntil(t, "the record says when the connection ended", func() bool {
 		return member(loadStored(nc, "$MQTT_sess", "$MQTT.sess.hub.3C3akiUI").Data, "midge.ended") != nil
 	})
 	d.Subscribe("a", 1)

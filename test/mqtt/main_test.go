@@ -63,7 +63,7 @@ func clean3(id string) options      { return options{ID: id} }
 func clean5(id string) options      { return options{ID: id, Version: 5} }
 func persistent3(id string) options { return options{ID: id, Resume: true} }
 func persistent5(id string) options {
-	return with(options{ID: id, Version: 5, Resume: true}, harness.SessionExpiry.Int(3600))
+	return with(options{ID: id, Version: 5, Resume: true}, harness.SessionExpiry.EncodeInt(3600))
 }
 
 // with adds properties to a CONNECT.
@@ -85,7 +85,7 @@ func withWill(o options, will packet) options {
 
 var (
 	connect      = harness.ConnectDevice
-	userProperty = harness.UserProperty.Text
+	userProperty = harness.UserProperty.EncodeStrings
 )
 
 func connectNATS(t *testing.T, srv harness.Server, user string) *nats.Conn {
@@ -107,6 +107,13 @@ func must[T any](v T, err error) T {
 		panic(err)
 	}
 	return v
+}
+
+// countReceived returns the number of unread messages that the server has sent to a subscription so far.
+func countReceived(nc *nats.Conn, sub *nats.Subscription) int {
+	must(0, nc.FlushTimeout(timeout))
+	n, _, err := sub.Pending()
+	return must(n, err)
 }
 
 // dial opens a socket to the MQTT listener.
@@ -190,7 +197,7 @@ func callAPI(t *testing.T, nc *nats.Conn, endpoint, body string) []byte {
 // awaitStreamState waits until a member of a stream's state has the given value.
 func awaitStreamState(t *testing.T, nc *nats.Conn, stream, name string, want int) {
 	t.Helper()
-	harness.Until(t, fmt.Sprint(stream, " has ", name, " ", want), func() bool {
+	harness.WaitUntil(t, fmt.Sprint(stream, " has ", name, " ", want), func() bool {
 		return fmt.Sprint(member(harness.Request(t, nc, "$JS.API.STREAM.INFO."+stream, "").Data, "state."+name)) == fmt.Sprint(want)
 	})
 }
@@ -205,7 +212,7 @@ func awaitDrops(t *testing.T, srv harness.Server, want string) {
 	t.Helper()
 	var got map[string]any
 	defer func() { t.Log("drops:", got) }()
-	harness.Until(t, "the drops are "+want, func() bool {
+	harness.WaitUntil(t, "the drops are "+want, func() bool {
 		got, _ = member(getPage(t, srv, "/dropz?acc=$G"), "accounts.0.dropped").(map[string]any)
 		return fmt.Sprint(got) == "map["+want+"]"
 	})

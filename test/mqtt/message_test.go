@@ -24,7 +24,7 @@ func TestTopicsAreSubjects(t *testing.T) {
 		d.ExpectMessages(topic + " up q2")
 		harness.PublishMsg(t, nc, natsMsg(subject, "down", "Name", "value"))
 		d.ExpectMessages(topic + " down q0")
-		d.Retain(topic, "kept", 0)
+		d.PublishRetained(topic, "kept", 0)
 		d.Subscribe(topic, 2).ExpectMessages(topic+" kept q0", topic+" kept q0 retained")
 	}
 }
@@ -37,7 +37,7 @@ func TestFilters(t *testing.T) {
 		for _, invalid := range []string{"a/#/b", "a+", "a#", "$share/g", "$share//a", "$share/+/a", strings.Repeat("x", 5000)} {
 			check(t, "SUBACK for "+invalid, d.TrySubscribe(invalid, 1), 0x8F)
 		}
-		d.Retain("$app/x", "x", 1)
+		d.PublishRetained("$app/x", "x", 1)
 		d.Subscribe("#", 0).Subscribe("+/x", 1).Subscribe("a/#", 2).Subscribe("a", 2).Subscribe("a", 1)
 		d.Publish("$app/x", "x", 1)
 		d.Publish("a", "x", 2)
@@ -57,7 +57,7 @@ func TestOrder(t *testing.T) {
 	subscribers := []*harness.Device{connect(t, srv, clean3("c")).Subscribe("a", 1), connect(t, srv, persistent5("p")).Subscribe("a", 1)}
 	pub := connect(t, srv, clean3("pub"))
 	for i := range uint16(count) {
-		pub.Put(packet{Type: harness.MQTTPublish, Topic: "a", Payload: fmt.Sprint(i), QoS: 1, ID: i + 1, Retain: i%7 == 0})
+		pub.MustSend(packet{Type: harness.MQTTPublish, Topic: "a", Payload: fmt.Sprint(i), QoS: 1, ID: i + 1, Retain: i%7 == 0})
 	}
 	for i := range count {
 		check(t, "PUBACK", pub.Await(harness.MQTTPuback).ID, i+1)
@@ -71,8 +71,8 @@ func TestOrder(t *testing.T) {
 func TestOrderBehindRetainedMessages(t *testing.T) {
 	srv := start(t, "", "max_ack_pending: 1")
 	pub, d := connect(t, srv, clean3("pub")), connect(t, srv, clean3("d"))
-	pub.Retain("old/1", "x", 1)
-	pub.Retain("old/2", "x", 1)
+	pub.PublishRetained("old/1", "x", 1)
+	pub.PublishRetained("old/2", "x", 1)
 	first := d.Subscribe("#", 1).Await(harness.MQTTPublish)
 	pub.Publish("blocked", "x", 1)
 	pub.Publish("a", "1", 0)
@@ -109,7 +109,7 @@ func TestRepeatedQoS2PacketsDeliverOnce(t *testing.T) {
 	for _, o := range []options{clean3("c"), persistent3("p")} {
 		d := connect(t, srv, o)
 		for _, dup := range []bool{false, true} {
-			d.Put(packet{Type: harness.MQTTPublish, Topic: "a", Payload: "x", QoS: 2, ID: 7, Dup: dup})
+			d.MustSend(packet{Type: harness.MQTTPublish, Topic: "a", Payload: "x", QoS: 2, ID: 7, Dup: dup})
 			if d.Await(harness.MQTTPubrec); o.Resume {
 				d = connect(t, srv, o)
 			}
@@ -119,7 +119,7 @@ func TestRepeatedQoS2PacketsDeliverOnce(t *testing.T) {
 		}
 		sub.ExpectNothing()
 		for range 2 {
-			d.Put(packet{Type: harness.MQTTPubrel, ID: 7})
+			d.MustSend(packet{Type: harness.MQTTPubrel, ID: 7})
 			d.Await(harness.MQTTPubcomp)
 		}
 		if o.Resume {
@@ -132,7 +132,7 @@ func TestRepeatedQoS2PacketsDeliverOnce(t *testing.T) {
 // The limit applies to the client, not to each of its subscriptions. [Q-30]
 func TestUnacknowledgedMessagesAreLimited(t *testing.T) {
 	srv := start(t, "", "max_ack_pending: 3")
-	for limit, o := range map[int]options{1: with(clean5("c"), harness.ReceiveMaximum.Int(1)), 2: with(persistent5("p"), harness.ReceiveMaximum.Int(2)), 3: persistent3("q")} {
+	for limit, o := range map[int]options{1: with(clean5("c"), harness.ReceiveMaximum.EncodeInt(1)), 2: with(persistent5("p"), harness.ReceiveMaximum.EncodeInt(2)), 3: persistent3("q")} {
 		d := connect(t, srv, o)
 		for i := range 5 {
 			topic := fmt.Sprint(o.ID, i)
@@ -153,17 +153,17 @@ func TestUnacknowledgedMessagesAreLimited(t *testing.T) {
 func TestRetainedMessages(t *testing.T) {
 	srv := start(t, "", "")
 	pub, d := connect(t, srv, clean3("pub")), connect(t, srv, persistent5("d")).Subscribe("a/#", 1)
-	pub.Retain("a", "old", 1)
-	pub.Retain("a", "new", 2)
+	pub.PublishRetained("a", "old", 1)
+	pub.PublishRetained("a", "new", 2)
 	d.ExpectMessages("a old q1", "a new q1")
-	d.Put(packet{Type: harness.MQTTSubscribe, Topic: "a/#", QoS: 1, ID: 9})
+	d.MustSend(packet{Type: harness.MQTTSubscribe, Topic: "a/#", QoS: 1, ID: 9})
 	must(d.Expect(harness.MQTTSuback))
 	d.ExpectMessages("a new q1 retained")
 	d.Disconnect()
 	d = connect(t, srv, persistent5("d"))
 	d.Subscribe("a/#", 1|retainedIfNew).Subscribe("+", 1|noRetained).ExpectNothing()
 	d.Subscribe("a", 1|retainedIfNew).ExpectMessages("a new q1 retained")
-	pub.Retain("a", "", 1)
+	pub.PublishRetained("a", "", 1)
 	d.ExpectMessages("a  q1", "a  q1", "a  q1")
 	d.Subscribe("a", 1).ExpectNothing()
 	awaitStreamState(t, harness.Connect(t, srv), "$MQTT_rmsgs", "messages", 0)
@@ -175,18 +175,73 @@ func TestManyRetainedMessages(t *testing.T) {
 	const count = 1500
 	pub := connect(t, srv, clean3("pub"))
 	for i := range count {
-		pub.Put(packet{Type: harness.MQTTPublish, Topic: fmt.Sprint("a/", i), Payload: strings.Repeat("x", 1000), QoS: 1, ID: uint16(i + 1), Retain: true})
+		pub.MustSend(packet{Type: harness.MQTTPublish, Topic: fmt.Sprint("a/", i), Payload: strings.Repeat("x", 1000), QoS: 1, ID: uint16(i + 1), Retain: true})
 	}
 	for range count {
 		pub.Await(harness.MQTTPuback)
 	}
 	d, last := connect(t, srv, clean3("d")).Subscribe("a/+", 1), make(map[string]string)
-	pub.Retain("a/400", "new", 1)
+	pub.PublishRetained("a/400", "new", 1)
 	for len(last) < count {
 		p := d.Next()
 		last[p.Topic] = p.Payload
 	}
 	check(t, "the replaced message", last["a/400"], "new")
+}
+
+// retainInTurn retains count messages, alternately under even/ and odd/.
+func retainInTurn(t *testing.T, srv harness.Server, count int, payload string) {
+	t.Helper()
+	pub := connect(t, srv, clean3("pub"))
+	for i := range count {
+		topic := fmt.Sprint([]string{"even/", "odd/"}[i%2], i)
+		pub.MustSend(packet{Type: harness.MQTTPublish, Topic: topic, Payload: payload, QoS: 1, ID: uint16(i + 1), Retain: true})
+	}
+	for range count {
+		pub.Await(harness.MQTTPuback)
+	}
+}
+
+// Retained messages are read in batches, and few requests make the stream test all of its subjects. [Q-32]
+func TestRetainedMessagesNeedFewRequests(t *testing.T) {
+	srv := start(t, "", "")
+	const count = 18_000
+	retainInTurn(t, srv, count, "x")
+	nc := harness.Connect(t, srv)
+	requests := harness.Subscribe(t, nc, "$JS.API.STREAM.MSG.GET.$MQTT_rmsgs")
+	d := connect(t, srv, clean3("d")).Subscribe("even/+", 0)
+	for i := 0; i < count; i += 2 {
+		d.ExpectMessages(fmt.Sprint("even/", i, " x q0 retained"))
+	}
+	d.ExpectNothing()
+	total, filtered := countReceived(nc, requests), 0
+	for range total {
+		if member(harness.Next(t, requests).Data, "next_by_subj") != ">" {
+			filtered++
+		}
+	}
+	if total > count/100 || filtered > 5 {
+		t.Errorf("%d requests, of which %d have a filter", total, filtered)
+	}
+}
+
+// [Q-32]
+func TestRetainedBatchesResumeAfterFailure(t *testing.T) {
+	srv := start(t, "max_payload: 2KB, max_pending: 256KB", "max_ack_pending: 10")
+	const count = 2000
+	retainInTurn(t, srv, count, strings.Repeat("x", 1000))
+	nc := harness.Connect(t, srv)
+	const config = `{"name":"$MQTT_rmsgs","subjects":["$MQTT.rmsgs.>"],"max_msgs_per_subject":1,"allow_direct":%v}`
+	callAPI(t, nc, "STREAM.UPDATE.$MQTT_rmsgs", fmt.Sprintf(config, false))
+	requests := harness.Subscribe(t, nc, "$JS.API.STREAM.MSG.GET.$MQTT_rmsgs")
+	d := connect(t, srv, clean3("d")).Subscribe("#", 1) // the replay pauses until the device acknowledges messages
+	callAPI(t, nc, "STREAM.UPDATE.$MQTT_rmsgs", fmt.Sprintf(config, true))
+	for range count {
+		d.Next()
+	}
+	if n := countReceived(nc, requests); n >= count*3/4 {
+		t.Errorf("%d of %d messages were read one by one", n, count)
+	}
 }
 
 // [Q-34]
@@ -219,7 +274,7 @@ func TestSharedSubscriptions(t *testing.T) {
 	srv := start(t, "", "")
 	const filter = "$share/g.1/jobs/#"
 	pub, d := connect(t, srv, clean3("pub")), connect(t, srv, persistent3("d"))
-	pub.Retain("jobs/old", "x", 1)
+	pub.PublishRetained("jobs/old", "x", 1)
 	check(t, "granted QoS", d.TrySubscribe(filter, 2), 1)
 	d.ExpectNothing()
 	d.Disconnect()
@@ -230,6 +285,6 @@ func TestSharedSubscriptions(t *testing.T) {
 	pub.Publish("jobs", "unfinished", 2)
 	check(t, "message", d.Await(harness.MQTTPublish).Summary(), "jobs unfinished q1")
 	other := harness.QueueSubscribe(t, harness.Connect(t, srv), "jobs", "g//1")
-	d.Drop()
+	d.CloseAbruptly()
 	harness.Expect(t, other, "jobs", "unfinished")
 }

@@ -13,7 +13,7 @@ import (
 // Mosquitto's command line clients exchange live, stored and retained messages in every version.
 func TestMosquittoClients(t *testing.T) {
 	t.Parallel()
-	pub, sub := harness.Tool(t, "mosquitto_pub"), harness.Tool(t, "mosquitto_sub")
+	pub, sub := harness.RequireTool(t, "mosquitto_pub"), harness.RequireTool(t, "mosquitto_sub")
 	for _, version := range []string{"31", "311", "5"} {
 		t.Run(version, func(t *testing.T) {
 			srv := start(t, "authorization { user: u, password: pw }", "")
@@ -34,7 +34,7 @@ func TestMosquittoClients(t *testing.T) {
 				topic, output := fmt.Sprint("live", qos), make(chan string, 1)
 				go func() { output <- run(sub, "-q 2 -C 1 -t "+topic+format) }()
 				// mosquitto_sub does not say when it has subscribed, so the message is repeated.
-				harness.Until(t, "mosquitto_sub exits", func() bool {
+				harness.WaitUntil(t, "mosquitto_sub exits", func() bool {
 					check(t, "mosquitto_pub", run(pub, fmt.Sprint("-m x -q ", qos, " -t ", topic)), "")
 					return len(output) > 0
 				})

@@ -18,7 +18,7 @@ func TestPublishFromNATS(t *testing.T) {
 	nc := harness.Connect(t, srv)
 	check(t, "response before any MQTT client", string(must(nc.RequestMsg(natsMsg("$MQTT.pub.a", "x", "Nmqtt-Retain", "1", "K", "v"), timeout)).Data), "{}")
 	d := connect(t, srv, persistent5("d")).Subscribe("a", 2)
-	check(t, "User Properties", d.ExpectMessages("a x q1 retained").Values(harness.UserProperty), "[K=v]")
+	check(t, "User Properties", d.ExpectMessages("a x q1 retained").PropertyValues(harness.UserProperty), "[K=v]")
 	for qos := range 3 {
 		must(nc.RequestMsg(natsMsg("alias", "x", "Nmqtt-Pub", fmt.Sprint(qos)), timeout))
 		check(t, "properties", d.ExpectMessages(fmt.Sprint("a x q", qos)).Properties, "[]")
@@ -95,14 +95,14 @@ func TestImports(t *testing.T) {
 	srv := start(t, importingAccounts, "")
 	a := connect(t, srv, as("a", persistent5("d"))).Subscribe("help", 1|noLocal)
 	b := connect(t, srv, as("b", persistent5("d"))).Subscribe("a/news/+", 1|noLocal).Subscribe("response", 1|noLocal)
-	a.Retain("news/1", "x", 1)
+	a.PublishRetained("news/1", "x", 1)
 	b.ExpectMessages("a/news/1 x q1")
 	b.Subscribe("a/news/+", 1).ExpectNothing()
 	checkRequestBetweenDevices(t, b, a)
 	check(t, "response", string(harness.Request(t, connectNATS(t, srv, "b"), "command", "x").Data), "{}")
 	a.ExpectMessages("help x q1")
 	b.Publish("help", "x", 0, userProperty("Nats-Request-Info", `{"acc":"forged"}`), userProperty("Nats-Request-Info", `{"acc":"forged"} `))
-	if got := fmt.Sprint(a.ExpectMessages("help x q0").Values(harness.UserProperty)); strings.Contains(got, "forged") { // [Q-49]
+	if got := fmt.Sprint(a.ExpectMessages("help x q0").PropertyValues(harness.UserProperty)); strings.Contains(got, "forged") { // [Q-49]
 		t.Errorf("the service got %s", got)
 	}
 }
@@ -110,10 +110,10 @@ func TestImports(t *testing.T) {
 // checkRequestBetweenDevices sends requests on "help" whose responses must arrive on "response".
 func checkRequestBetweenDevices(t *testing.T, requester, service *harness.Device) {
 	t.Helper()
-	for _, correlation := range [][]byte{nil, harness.CorrelationData.Text("17")} {
-		requester.Publish("help", "?", 1, harness.ResponseTopic.Text("response"), correlation)
-		service.Publish(service.ExpectMessages("help ? q1").Value(harness.ResponseTopic), "!", 1, correlation)
-		check(t, "Correlation Data", requester.ExpectMessages("response ! q1").Values(harness.CorrelationData), packet{Properties: correlation}.Values(harness.CorrelationData))
+	for _, correlation := range [][]byte{nil, harness.CorrelationData.EncodeStrings("17")} {
+		requester.Publish("help", "?", 1, harness.ResponseTopic.EncodeStrings("response"), correlation)
+		service.Publish(service.ExpectMessages("help ? q1").PropertyValue(harness.ResponseTopic), "!", 1, correlation)
+		check(t, "Correlation Data", requester.ExpectMessages("response ! q1").PropertyValues(harness.CorrelationData), packet{Properties: correlation}.PropertyValues(harness.CorrelationData))
 	}
 }
 
@@ -127,17 +127,17 @@ func TestNATSServiceRespondsToDevice(t *testing.T) {
 	d, bystander := connect(t, srv, as("all", persistent5("d"))).Subscribe("r/+", 1), connect(t, srv, as("all", clean5("bystander"))).Subscribe("r/+", 1)
 	var reply string
 	for qos := range byte(3) {
-		d.Publish("help", "?", qos, harness.ResponseTopic.Text("r/1"), harness.CorrelationData.Text("\x00.*"))
+		d.Publish("help", "?", qos, harness.ResponseTopic.EncodeStrings("r/1"), harness.CorrelationData.EncodeStrings("\x00.*"))
 		reply = harness.Next(t, requests).Reply
 		harness.Publish(t, other, strings.TrimSuffix(reply, "1")+"2", "for another topic")
 		harness.Publish(t, service, reply, "!")
-		check(t, "Correlation Data", d.ExpectMessages("r/1 ! q0").Value(harness.CorrelationData), "\x00.*")
+		check(t, "Correlation Data", d.ExpectMessages("r/1 ! q0").PropertyValue(harness.CorrelationData), "\x00.*")
 	}
 	d.Unsubscribe("r/+")
 	harness.Publish(t, other, reply, "unsubscribed")
 	d.ExpectNothing()
 	bystander.ExpectNothing()
-	d.Publish("help", "?", 0, harness.ResponseTopic.Text("r/1"))
+	d.Publish("help", "?", 0, harness.ResponseTopic.EncodeStrings("r/1"))
 	check(t, "reply subject without Correlation Data", harness.Next(t, requests).Reply, "r.1")
 }
 
@@ -148,7 +148,7 @@ func TestDeviceRespondsWithAllowResponses(t *testing.T) {
 	responses := harness.Subscribe(t, nc, "inbox.1")
 	for qos := range byte(3) {
 		harness.PublishMsg(t, nc, &nats.Msg{Subject: "help", Reply: "inbox.1"})
-		service.Publish(service.Next().Value(harness.ResponseTopic), "!", qos)
+		service.Publish(service.Next().PropertyValue(harness.ResponseTopic), "!", qos)
 		harness.Expect(t, responses, "inbox.1", "!")
 		check(t, "a second response", service.TryPublish(packet{Topic: "inbox/1", QoS: 1}).Code, 0x87)
 	}

@@ -23,7 +23,7 @@ func TestTracedPublish(t *testing.T) {
 		checkJSON(t, harness.Next(t, traces).Data, "events.0.name=pub", "events.1.type=eg", "events.1.name=sub", "events.1.error=<nil>", "events.2=<nil>")
 	}
 	for qos := range byte(3) {
-		pub.Retain("a", "only traced", qos, dest, userProperty("Nats-Trace-Only", "true"))
+		pub.PublishRetained("a", "only traced", qos, dest, userProperty("Nats-Trace-Only", "true"))
 		expectTrace()
 		for _, property := range [][]byte{dest, userProperty("traceparent", traceparent)} {
 			pub.Publish("a", "x", qos, property)
@@ -46,7 +46,7 @@ func TestNoInterestMeansThatNobodyTookTheMessage(t *testing.T) {
 	harness.AwaitCloseReason(t, srv, "away", 0)
 	d := connect(t, srv, persistent3("d")).Subscribe("+/x", 0)
 	for qos := range byte(3) {
-		d.Retain("retained", "x", qos)
+		d.PublishRetained("retained", "x", qos)
 		d.Publish("spBv1.0/g/NBIRTH/n", "retained as a certificate", qos)
 		d.Publish("stored", "x", max(qos, 1))
 		d.Publish("$nobody/x", "x", qos)
@@ -59,7 +59,7 @@ func TestNoInterestMeansThatNobodyTookTheMessage(t *testing.T) {
 func TestUndeliverableMessages(t *testing.T) {
 	srv := start(t, limitedUser, "")
 	nc := connectNATS(t, srv, "all")
-	d := connect(t, srv, with(as("limited", persistent5("d")), harness.MaximumPacketSize.Int(100), harness.ReceiveMaximum.Int(1))).Subscribe("ok/+", 1)
+	d := connect(t, srv, with(as("limited", persistent5("d")), harness.MaximumPacketSize.EncodeInt(100), harness.ReceiveMaximum.EncodeInt(1))).Subscribe("ok/+", 1)
 	traces, large := harness.Subscribe(t, nc, "traces"), strings.Repeat("x", 100)
 	for subject, want := range map[string]string{"ok.+": "the subject is no MQTT topic", "ok.large": "it exceeds the client's maximum packet size"} {
 		harness.PublishMsg(t, nc, natsMsg(subject, large, "Nats-Trace-Dest", "traces"))
@@ -81,7 +81,7 @@ func TestLossesOfWaitingMessages(t *testing.T) {
 	for range 3 {
 		d.Publish("a", "x", 1)
 	}
-	d.Drop()
+	d.CloseAbruptly()
 	awaitDrops(t, srv, "client_closed:2 expired:1")
 	check(t, "the ledger names the client", strings.Contains(string(getPage(t, srv, "/dropz?acc=$G")), `"the device"`), true)
 }
@@ -95,7 +95,7 @@ func TestMonitoring(t *testing.T) {
 		jetStream(t)+listener(`ack_wait: "1m", max_ack_pending: 9, no_auth_user: a`))
 	sys := connectNATS(t, srv, "sys")
 	events := harness.Subscribe(t, sys, "$SYS.ACCOUNT.A.*")
-	d := connect(t, srv, options{ID: "dev", Version: 5, User: "a", Password: password, Properties: harness.SessionExpiry.Int(60)}).Subscribe("a/+", 2)
+	d := connect(t, srv, options{ID: "dev", Version: 5, User: "a", Password: password, Properties: harness.SessionExpiry.EncodeInt(60)}).Subscribe("a/+", 2)
 	d.Publish("a/b", "x", 2)
 	d.Next()
 	d.Ping()

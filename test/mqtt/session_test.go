@@ -19,12 +19,12 @@ func TestSessionSurvivesRestart(t *testing.T) {
 		pub.Publish("a", fmt.Sprint(i), qos)
 		open = append(open, d.Await(harness.MQTTPublish))
 	}
-	d.Put(packet{Type: harness.MQTTPubrec, ID: open[0].ID})
+	d.MustSend(packet{Type: harness.MQTTPubrec, ID: open[0].ID})
 	d.Await(harness.MQTTPubrel)
 	d.Disconnect()
 	pub.Publish("a", "not kept", 0)
 	pub.Publish("zero", "not kept", 1)
-	pub.Retain("a", "3", 1)
+	pub.PublishRetained("a", "3", 1)
 	srv.Stop(t)
 
 	srv = harness.StartEmbedded(t, config)
@@ -32,7 +32,7 @@ func TestSessionSurvivesRestart(t *testing.T) {
 	check(t, "Session Present", connect(t, srv, persistent3("empty")).Connack.Present, true)
 	d = connect(t, srv, persistent5("d"))
 	check(t, "PUBREL comes first", must(d.Expect(harness.MQTTPubrel)).ID, open[0].ID)
-	d.Put(packet{Type: harness.MQTTPubcomp, ID: open[0].ID})
+	d.MustSend(packet{Type: harness.MQTTPubcomp, ID: open[0].ID})
 	check(t, "identifier", d.ExpectMessages("a 1 q1 dup").ID, open[1].ID)
 	check(t, "identifier", d.ExpectMessages("a 2 q2 dup").ID, open[2].ID)
 	d.ExpectMessages("a 3 q1")
@@ -41,6 +41,38 @@ func TestSessionSurvivesRestart(t *testing.T) {
 	nc := harness.Connect(t, srv)
 	awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)
 	awaitStreamState(t, nc, "$MQTT_out", "messages", 0)
+}
+
+// A leader change can make a consumer forget that it has delivered a message whose PUBREL is stored. The consumer then
+// accepts the acknowledgement of that message only after earlier ones have made room in max_ack_pending.
+func TestStoredPubrelOfAnUndeliveredMessage(t *testing.T) {
+	srv := start(t, "", "max_ack_pending: 1")
+	nc, pub := harness.Connect(t, srv), connect(t, srv, clean3("pub"))
+	connect(t, srv, persistent5("dev-1")).Subscribe("a", 2).Disconnect()
+	consumer := member(loadStored(nc, "$MQTT_sess", "$MQTT.sess.3C3akiUI").Data, "cons.a.durable_name")
+	harness.WaitUntil(t, "the consumer has no subscriber", func() bool {
+		return member(callAPI(t, nc, fmt.Sprint("CONSUMER.INFO.$MQTT_msgs.", consumer), ""), "push_bound") == nil
+	})
+	pub.Publish("a", "earlier", 1)
+	pub.Publish("a", "received", 2)
+	pub.Publish("a", "later", 1)
+	must(nc.RequestMsg(natsMsg("$MQTT.out.pubrel.3C3akiUI", "", "Nmqtt-PubRel", "7", "Nmqtt-PubRel-For", fmt.Sprint(consumer, " 2")), timeout))
+
+	// The PUBREL stays stored after PUBCOMP, or the second connection would get its message again.
+	var d *harness.Device
+	for range 2 {
+		d = connect(t, srv, persistent5("dev-1"))
+		check(t, "PUBREL comes first", must(d.Expect(harness.MQTTPubrel)).ID, 7)
+		d.MustSend(packet{Type: harness.MQTTPubcomp, ID: 7})
+		earlier := d.Await(harness.MQTTPublish)
+		if check(t, "payload", earlier.Payload, "earlier"); earlier.Dup {
+			d.Acknowledge(earlier)
+		}
+	}
+	d.ExpectMessages("a later q1")
+	awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)
+	awaitStreamState(t, nc, "$MQTT_out", "messages", 0)
+	d.ExpectNothing()
 }
 
 // A resumed session's subscriptions are in place when the client receives CONNACK.
@@ -63,8 +95,8 @@ func TestEndedSessionLeavesNothing(t *testing.T) {
 	nc := harness.Connect(t, srv)
 	for _, end := range []func(*harness.Device){
 		func(*harness.Device) { connect(t, srv, clean3("d")) },
-		func(d *harness.Device) { d.Disconnect(harness.SessionExpiry.Int(0)) },
-		func(*harness.Device) { connect(t, srv, options{ID: "d", Version: 5, Resume: true}).Drop() },
+		func(d *harness.Device) { d.Disconnect(harness.SessionExpiry.EncodeInt(0)) },
+		func(*harness.Device) { connect(t, srv, options{ID: "d", Version: 5, Resume: true}).CloseAbruptly() },
 	} {
 		d := connect(t, srv, persistent5("d")).Subscribe("a/#", 2)
 		check(t, "Session Present", d.Connack.Present, false)
@@ -85,14 +117,14 @@ func TestStoredFormat(t *testing.T) {
 	checkJSON(t, loadStored(nc, "$MQTT_sess", "$MQTT.sess.3C3akiUI").Data, "origin=3C3akiUI", "id=dev-1", "clean=<nil>", "subs=map[a.>:2 z:0]", "cons.z=<nil>",
 		"cons.a fwc.filter_subject=$MQTT.msgs.a", "cons.a fwc.ack_wait=30000000000", "cons.a fwc.max_ack_pending=1024", "cons.a fwc.deliver_policy=new",
 		"pubrel.durable_name=$MQTT_PUBREL_3C3akiUI", "pubrel.deliver_subject=$MQTT.deliver.pubrel.3C3akiUI")
-	d.Put(packet{Type: harness.MQTTPublish, Topic: "from", QoS: 2, ID: 77, Retain: true})
+	d.MustSend(packet{Type: harness.MQTTPublish, Topic: "from", QoS: 2, ID: 77, Retain: true})
 	d.Await(harness.MQTTPubrec)
 	check(t, "held", loadStored(nc, "$MQTT_qos2in", "$MQTT.qos2.in.dev-1.77").Header, "map[Nmqtt-Mapped:[from] Nmqtt-Pub:[25] Nmqtt-Subject:[to]]")
-	d.Retain("a/b.c", "x", 2)
+	d.PublishRetained("a/b.c", "x", 2)
 	check(t, "retained", loadStored(nc, "$MQTT_rmsgs", "$MQTT.rmsgs.a.b//c").Header, "map[Nmqtt-RFlags:[5] Nmqtt-ROrigin:[3C3akiUI] Nmqtt-RTopic:[a/b.c]]")
 	waiting := loadStored(nc, "$MQTT_msgs", "$MQTT.msgs.a.b//c").Header
 	check(t, "waiting", []string{waiting.Get("Nmqtt-Pub"), waiting.Get("Nmqtt-Retain")}, "[2 1]")
-	d.Put(packet{Type: harness.MQTTPubrec, ID: d.Await(harness.MQTTPublish).ID})
+	d.MustSend(packet{Type: harness.MQTTPubrec, ID: d.Await(harness.MQTTPublish).ID})
 	id := d.Await(harness.MQTTPubrel).ID
 	check(t, "PUBREL", loadStored(nc, "$MQTT_out", "$MQTT.out.pubrel.3C3akiUI").Header.Get("Nmqtt-PubRel"), id)
 	checkJSON(t, callAPI(t, nc, "STREAM.INFO.$MQTT_rmsgs", ""), "config.allow_direct=true", "config.max_msgs_per_subject=1", "config.storage=file", "config.num_replicas=1")

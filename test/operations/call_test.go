@@ -56,7 +56,7 @@ func (w *world) connectTo(srv *server, acc *account) (*client, error) {
 		options[2] = nats.UserCredentials(acc.credentials)
 	}
 	if w.authority != nil {
-		options = append(options, nats.Secure(w.authority.Client()))
+		options = append(options, nats.Secure(w.authority.ClientTLSConfig()))
 	}
 	nc, err := harness.DialTo(url, options...)
 	if err != nil {

@@ -53,11 +53,11 @@ func (w *world) withDevice(servers []*server, id string, resume bool, f func(c *
 		}
 		defer nc.Close()
 		if w.authority != nil {
-			config := w.authority.Client()
+			config := w.authority.ClientTLSConfig()
 			config.ServerName = "127.0.0.1"
 			nc = tls.Client(nc, config)
 		}
-		c, err := harness.StartMQTT(nc, harness.MQTTOptions{ID: id, Resume: resume, User: w.devices.account.name, Password: w.devices.password})
+		c, err := harness.HandshakeMQTT(nc, harness.MQTTOptions{ID: id, Resume: resume, User: w.devices.account.name, Password: w.devices.password})
 		if err == nil && c.Connack.Code != 0 {
 			err = fmt.Errorf("CONNACK %d", c.Connack.Code)
 		} else if err == nil {

@@ -20,18 +20,18 @@ func TestInterestComesBeforeTheAccount(t *testing.T) {
 		app := r.account(t, r.app, "APP", nil)
 		member := func(name string, join ...harness.Server) harness.Server {
 			return harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, app)+
-				"server_name: "+name+harness.Cluster{Options: more}.Join(join...).String())
+				"server_name: "+name+harness.Cluster{Options: more}.WithRoutesTo(join...).String())
 		}
 		one := member("one")
 		two := member("two", one)
 		asApp, _ := user(t, r.app, nil)
 		news := harness.Subscribe(t, harness.Connect(t, one, asApp), "news")
-		harness.Until(t, "the other server hears of it", func() bool { return harness.HasInterest(t, two, "news") })
+		harness.WaitUntil(t, "the other server hears of it", func() bool { return harness.HasInterest(t, two, "news") })
 		harness.Publish(t, harness.Connect(t, two, asApp), "news", "first")
 		harness.Expect(t, news, "news", "first")
 		two.Stop(t)
 		two = member("two", one)
-		harness.Until(t, "the server hears of it again", func() bool { return harness.HasInterest(t, two, "news") })
+		harness.WaitUntil(t, "the server hears of it again", func() bool { return harness.HasInterest(t, two, "news") })
 		harness.Publish(t, harness.Connect(t, two, asApp), "news", "second")
 		harness.Expect(t, news, "news", "second")
 	}
@@ -45,7 +45,7 @@ func TestLeafnodeBringsItsAccount(t *testing.T) {
 	app := r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.AddMapping("here", jwt.WeightedMapping{Subject: "there"}) })
 	spoke := harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, app)+
 		fmt.Sprintf("leafnodes { remotes: [{url: \"nats://%s\", account: %s}] }\n", hub.LeafAddr(), r.app.public))
-	harness.Until(t, "the hub hears of the mapping", func() bool { return harness.HasInterest(t, hub, "here") })
+	harness.WaitUntil(t, "the hub hears of the mapping", func() bool { return harness.HasInterest(t, hub, "here") })
 	asApp, _ := user(t, r.app, nil)
 	there := harness.Subscribe(t, harness.Connect(t, spoke, asApp), "there")
 	harness.Publish(t, harness.Connect(t, hub), "here", "mapped")
@@ -77,8 +77,8 @@ func TestInterestOfAnAccountBehindAGateway(t *testing.T) {
 				return len(z.Outbound) == 1
 			}
 		}
-		harness.Until(t, "the clusters are linked", linked(west))
-		harness.Until(t, "the clusters are linked", linked(east))
+		harness.WaitUntil(t, "the clusters are linked", linked(west))
+		harness.WaitUntil(t, "the clusters are linked", linked(east))
 		sender := harness.Connect(t, west, asApp)
 		harness.Publish(t, sender, "news", "too early")
 		listener := harness.Connect(t, east, asApp)

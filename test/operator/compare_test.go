@@ -15,7 +15,7 @@ func TestTokensCrossGateways(t *testing.T) {
 	r := newRealm(t)
 	port := harness.FreePort(t)
 	west := func(dir string, join ...harness.Server) harness.Server {
-		return harness.StartEmbedded(t, r.config(t, fullResolverConfig(dir))+harness.Cluster{Name: "WEST"}.Join(join...).String()+fmt.Sprintf(`
+		return harness.StartEmbedded(t, r.config(t, fullResolverConfig(dir))+harness.Cluster{Name: "WEST"}.WithRoutesTo(join...).String()+fmt.Sprintf(`
 			gateway { name: WEST, listen: "127.0.0.1:-1", gateways: [{name: EAST, url: "nats://127.0.0.1:%d"}] }`, port))
 	}
 	dir := t.TempDir()
@@ -26,7 +26,7 @@ func TestTokensCrossGateways(t *testing.T) {
 
 	harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil))+
 		fmt.Sprintf(`gateway { name: EAST, listen: "127.0.0.1:%d" }`, port))
-	harness.Until(t, "WEST has the token", func() bool {
+	harness.WaitUntil(t, "WEST has the token", func() bool {
 		_, err := os.Stat(filepath.Join(dir, r.app.public+".jwt"))
 		return err == nil
 	})

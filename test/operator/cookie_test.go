@@ -26,11 +26,11 @@ func TestCookieOfAPage(t *testing.T) {
 	}
 	page := func(origin, cookie string) []nats.Option {
 		return []nats.Option{
-			nats.Secure(ca.Client()), nats.WebSocketConnectionHeaders(http.Header{"Origin": {origin}, "Cookie": {"other=1; pass=" + cookie}}),
+			nats.Secure(ca.ClientTLSConfig()), nats.WebSocketConnectionHeaders(http.Header{"Origin": {origin}, "Cookie": {"other=1; pass=" + cookie}}),
 		}
 	}
-	harness.Everywhere(t, web+r.config(t, "MEMORY", r.app.public, r.account(t, r.app, "APP", nil)), func(t *testing.T, srv harness.Server) {
-		nc := harness.ConnectTo(t, srv.WebURL(), page("https://app.example", token(true))...)
+	harness.OnBinaryAndEmbedded(t, web+r.config(t, "MEMORY", r.app.public, r.account(t, r.app, "APP", nil)), func(t *testing.T, srv harness.Server) {
+		nc := harness.ConnectTo(t, srv.WebSocketURL(), page("https://app.example", token(true))...)
 		sub := harness.Subscribe(t, nc, "a")
 		harness.Publish(t, nc, "a", "b")
 		harness.Expect(t, sub, "a", "b")
@@ -40,7 +40,7 @@ func TestCookieOfAPage(t *testing.T) {
 			"no JWT":          page("https://app.example", "x"),
 			"another account": page("https://app.example", encode(t, jwt.NewUserClaims(newKey(t, nkeys.CreateUser).public), newKey(t, nkeys.CreateAccount))),
 		} {
-			if _, err := harness.DialTo(srv.WebURL(), options...); err == nil {
+			if _, err := harness.DialTo(srv.WebSocketURL(), options...); err == nil {
 				t.Errorf("%s: let in", name)
 			}
 		}

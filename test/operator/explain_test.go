@@ -49,18 +49,18 @@ func TestExplainUserWithJWT(t *testing.T) {
 	trace := func(flag, value string) *harness.Command {
 		return harness.StartCommand(t, "trace", "secret.a", "-s", srv.URL(), "--creds", alice, "--timeout", "1m", flag, value)
 	}
-	trace("--explain-creds", admin).Await(t, denied)
-	trace("--explain-creds", alice).Await(t, "as a user of its system account")
-	trace("--explain", file).Await(t, "defined by JWTs", "--explain-creds FILE")
+	trace("--explain-creds", admin).AwaitOutput(t, denied)
+	trace("--explain-creds", alice).AwaitOutput(t, "as a user of its system account")
+	trace("--explain", file).AwaitOutput(t, "defined by JWTs", "--explain-creds FILE")
 
 	harness.Connect(t, srv, nats.UserCredentials(alice))
 	explain := func(at harness.Server, args ...string) *harness.Command {
 		return harness.StartCommand(t, append([]string{"explain", "secret.a", "-s", at.URL(), "--creds", admin, "--timeout", "1m"}, args...)...)
 	}
-	explain(other, "--as", aliceKey).Await(t, denied)
-	explain(srv, "--as", aliceKey, "--size", "901").Await(t, "the payload limit is 900")
-	explain(srv, "--as", "alice").Await(t, `no user with the public key "alice" is connected`)
-	explain(srv, "--account", "APP").Await(t, `no account with the public key "APP" is loaded`)
+	explain(other, "--as", aliceKey).AwaitOutput(t, denied)
+	explain(srv, "--as", aliceKey, "--size", "901").AwaitOutput(t, "the payload limit is 900")
+	explain(srv, "--as", "alice").AwaitOutput(t, `no user with the public key "alice" is connected`)
+	explain(srv, "--account", "APP").AwaitOutput(t, `no account with the public key "APP" is loaded`)
 
 	text, err := os.ReadFile(alice)
 	check(t, err)

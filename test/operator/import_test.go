@@ -101,7 +101,7 @@ func TestActivationExpires(t *testing.T) {
 	in := harness.Subscribe(t, nc, "ev.>")
 	harness.Publish(t, out, "ev.1", "x")
 	harness.Expect(t, in, "ev.1", "x")
-	harness.Until(t, "the end of the import", func() bool {
+	harness.WaitUntil(t, "the end of the import", func() bool {
 		harness.Publish(t, out, "ev.2", "x")
 		harness.Publish(t, nc, "ev.own", "x")
 		first := harness.Next(t, in)
@@ -174,7 +174,7 @@ func TestProgramCannotAddExports(t *testing.T) {
 		t.Fatal(err)
 	}
 	opts.DontListen = true
-	srv := harness.Run(t, opts)
+	srv := harness.StartWithOptions(t, opts)
 	if err := srv.SystemAccount().AddStreamExport("news", nil); err == nil || !strings.Contains(err.Error(), "are in its claims") {
 		t.Errorf("export: %v", err)
 	}

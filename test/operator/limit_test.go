@@ -120,7 +120,7 @@ func TestLoweredLimitOfSubscriptions(t *testing.T) {
 	}
 	limit(1)
 	expectError(t, errs, "maximum subscriptions exceeded")
-	harness.Until(t, "the end of the connection", nc.IsClosed)
+	harness.WaitUntil(t, "the end of the connection", nc.IsClosed)
 }
 
 // Revoked users do not count: an update that also lowers the limit closes no other

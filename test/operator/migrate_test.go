@@ -18,7 +18,7 @@ import (
 // their streams, whose directories are named by the accounts' keys. Then nats-server takes its place again, and finds
 // its files unchanged.
 func TestMigrationFromNATSServer(t *testing.T) {
-	harness.EachPeer(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachNATSRelease(t, func(t *testing.T, start harness.Starter) {
 		r, dir := newRealm(t), t.TempDir()
 		config := r.config(t, fmt.Sprintf(`{ type: full, dir: %q, allow_delete: true }`, filepath.Join(dir, "jwt"))) +
 			fmt.Sprintf("jetstream { store_dir: %q, key: secret }\n", filepath.Join(dir, "store"))

@@ -21,7 +21,7 @@ func bearerDevice(t *testing.T, acc key, with func(c *jwt.UserClaims)) harness.M
 	if c.BearerToken = true; with != nil {
 		with(c)
 	}
-	return harness.MQTTOptions{ID: "device", Version: 5, Resume: true, Properties: harness.SessionExpiry.Int(600), User: "ignored", Password: encode(t, c, acc)}
+	return harness.MQTTOptions{ID: "device", Version: 5, Resume: true, Properties: harness.SessionExpiry.EncodeInt(600), User: "ignored", Password: encode(t, c, acc)}
 }
 
 func expectMQTTRefused(t *testing.T, srv harness.Server, o harness.MQTTOptions, code byte) {

@@ -29,7 +29,7 @@ func TestOwnWritesInOperatorMode(t *testing.T) {
 			t.Fatal(err)
 		}
 		var kv nats.KeyValue
-		harness.Within(t, time.Minute, "three replicas serve direct gets", func() bool {
+		harness.WaitUpTo(t, time.Minute, "three replicas serve direct gets", func() bool {
 			if kv, err = js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B", Replicas: 3}); err != nil {
 				return false
 			}

@@ -64,7 +64,7 @@ func TestAccountPage(t *testing.T) {
 		c.Tags.Add("red")
 		c.Revoke(gone.public)
 	})
-	harness.Everywhere(t, r.config(t, "MEMORY", r.app.public, token), func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, r.config(t, "MEMORY", r.app.public, token), func(t *testing.T, srv harness.Server) {
 		u, _ := user(t, r.app, nil)
 		harness.Connect(t, srv, u)
 		var page struct {

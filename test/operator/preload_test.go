@@ -66,7 +66,7 @@ func TestReloadPinsAccounts(t *testing.T) {
 	options, gone := reportFirstError()
 	harness.Connect(t, srv, append(options, asOther)...)
 	options, webGone := reportFirstError()
-	web, err := nats.Connect(srv.WebURL(), append(options, asOther)...)
+	web, err := nats.Connect(srv.WebSocketURL(), append(options, asOther)...)
 	if err != nil {
 		t.Fatal(err)
 	}

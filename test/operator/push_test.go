@@ -24,7 +24,7 @@ func fullResolverConfig(dir string) string {
 // Pushed accounts are there after a restart, whatever the configuration preloads.
 // [A-21] [A-23]
 func TestPushSurvivesRestart(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		r := newRealm(t)
 		dir := filepath.Join(t.TempDir(), "jwt")
 		other := newKey(t, nkeys.CreateAccount)
@@ -156,18 +156,18 @@ func TestResolversShareTokens(t *testing.T) {
 	asSystem, _ := user(t, r.system, nil)
 	push(t, harness.Connect(t, a, asSystem), r.account(t, r.app, "APP", nil))
 
-	joinA := harness.Cluster{}.Join(a).String()
+	joinA := harness.Cluster{}.WithRoutesTo(a).String()
 	dir := t.TempDir()
 	b := harness.StartEmbedded(t, r.config(t, fullResolverConfig(dir))+joinA)
 	c := harness.StartEmbedded(t, r.config(t, fmt.Sprintf(`{ type: cache, dir: %q, timeout: "5s" }`, t.TempDir()))+joinA)
 	asApp, _ := user(t, r.app, nil)
-	harness.Until(t, "replication", func() bool {
+	harness.WaitUntil(t, "replication", func() bool {
 		_, err := os.Stat(filepath.Join(dir, r.app.public+".jwt"))
 		return err == nil
 	})
 	harness.Connect(t, b, asApp)
 	sys := harness.Connect(t, c, asSystem)
-	harness.Until(t, "a route", func() bool {
+	harness.WaitUntil(t, "a route", func() bool {
 		return len(harness.Request(t, sys, "$SYS.REQ.ACCOUNT."+r.app.public+".CLAIMS.LOOKUP", "").Data) > 0
 	})
 	harness.Connect(t, c, asApp)
@@ -182,14 +182,14 @@ func TestReturningServerFetchesMissedPushes(t *testing.T) {
 	asSystem, _ := user(t, r.system, nil)
 	asApp, u := user(t, r.app, nil)
 	revoking := old
-	harness.Until(t, "a JWT with a later time of issue, which counts seconds", func() bool {
+	harness.WaitUntil(t, "a JWT with a later time of issue, which counts seconds", func() bool {
 		revoking = r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Revoke(u.public) })
 		return issuedAt(t, revoking) > issuedAt(t, old)
 	})
 	push(t, harness.Connect(t, a, asSystem), revoking)
 
-	b := harness.StartEmbedded(t, r.config(t, hourly(t.TempDir()), r.app.public, old)+harness.Cluster{}.Join(a).String())
-	harness.Until(t, "the revoked user is refused", func() bool {
+	b := harness.StartEmbedded(t, r.config(t, hourly(t.TempDir()), r.app.public, old)+harness.Cluster{}.WithRoutesTo(a).String())
+	harness.WaitUntil(t, "the revoked user is refused", func() bool {
 		nc, err := nats.Connect(b.URL(), asApp, nats.NoReconnect())
 		nc.Close()
 		return errors.Is(err, nats.ErrAuthorization)

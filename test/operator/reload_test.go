@@ -71,5 +71,5 @@ func TestReloadWithFullResolver(t *testing.T) {
 	config := newRealm(t).config(t, fmt.Sprintf("{ type: full, dir: %q }", t.TempDir()))
 	srv := harness.StartEmbedded(t, config)
 	srv.Reload(t, config+"\nping_max: 7")
-	harness.Until(t, "the reload is applied", func() bool { return strings.Contains(srv.Log(), "Reloaded: ping_max = 7") })
+	harness.WaitUntil(t, "the reload is applied", func() bool { return strings.Contains(srv.Log(), "Reloaded: ping_max = 7") })
 }

@@ -54,12 +54,12 @@ func (c *streamCluster) start(i int) {
 	resolver := fmt.Sprintf("{ type: full, dir: %q, allow_delete: true }", c.tokens[i])
 	c.servers[i] = harness.StartEmbedded(c.t, c.realm.config(c.t, resolver, c.preload...)+fmt.Sprintf(`
 		server_name: N%d
-		jetstream { store_dir: %q, cluster_size: 3 }`, i, c.stores[i])+harness.Cluster{}.Join(c.servers[:]...).String())
+		jetstream { store_dir: %q, cluster_size: 3 }`, i, c.stores[i])+harness.Cluster{}.WithRoutesTo(c.servers[:]...).String())
 }
 
 func (c *streamCluster) awaitHealthy(i int) {
 	c.t.Helper()
-	harness.Within(c.t, 30*time.Second, fmt.Sprintf("N%d is healthy", i), func() bool {
+	harness.WaitUpTo(c.t, 30*time.Second, fmt.Sprintf("N%d is healthy", i), func() bool {
 		code, _ := harness.Get(c.t, c.servers[i], "/healthz")
 		return code == http.StatusOK
 	})
@@ -74,7 +74,7 @@ func (c *streamCluster) addStream(acc key, name string) nats.JetStreamContext {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	harness.Within(c.t, 30*time.Second, name+" has three replicas", func() bool {
+	harness.WaitUpTo(c.t, 30*time.Second, name+" has three replicas", func() bool {
 		info, err := js.AddStream(&nats.StreamConfig{Name: name, Replicas: 3})
 		return err == nil && len(info.Cluster.Replicas) == 2 && info.Cluster.Replicas[0].Current && info.Cluster.Replicas[1].Current
 	})
@@ -94,7 +94,7 @@ func TestRestartWithAReplicatedStream(t *testing.T) {
 		c.servers[2].Stop(t)
 		c.start(2)
 		c.awaitHealthy(2)
-		harness.Until(t, "the replica has the message", func() bool {
+		harness.WaitUntil(t, "the replica has the message", func() bool {
 			var page struct{ Messages int }
 			harness.GetJSON(t, c.servers[2], "/jsz", &page)
 			return page.Messages == 1
@@ -119,7 +119,7 @@ func TestStreamsOfADeletedAccount(t *testing.T) {
 	request(t, sys, "$SYS.REQ.CLAIMS.DELETE", encode(t, order, r.operator))
 	awaitGone := func(name string) {
 		t.Helper()
-		harness.Within(t, 30*time.Second, name+" is gone", func() bool {
+		harness.WaitUpTo(t, 30*time.Second, name+" is gone", func() bool {
 			_, err := os.Stat(name)
 			return errors.Is(err, fs.ErrNotExist)
 		})
@@ -142,7 +142,7 @@ func TestStreamsOfADeletedAccount(t *testing.T) {
 	if err := metafile.Write(vfs.OS{}, readers, gone.public, []byte(`[{"stream":"O","name":"reader"}]`)); err != nil {
 		t.Fatal(err)
 	}
-	harness.Until(t, "the purge is initiated", func() bool {
+	harness.WaitUntil(t, "the purge is initiated", func() bool {
 		m, err := sys.Request("$JS.API.ACCOUNT.PURGE."+gone.public, nil, 5*time.Second)
 		return err == nil && strings.Contains(string(m.Data), `"initiated":true`)
 	})

@@ -28,7 +28,7 @@ func TestRestoreInTheOnlyTier(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	harness.Until(t, "the stream is made", func() bool {
+	harness.WaitUntil(t, "the stream is made", func() bool {
 		_, err := js.AddStream(&nats.StreamConfig{Name: "S", Replicas: 3})
 		return err == nil
 	})
@@ -62,7 +62,7 @@ func TestRestoreInTheOnlyTier(t *testing.T) {
 	if refusal := restore("S", 3); refusal != "" {
 		t.Fatal(refusal)
 	}
-	harness.Until(t, "the stream has its replicas", func() bool {
+	harness.WaitUntil(t, "the stream has its replicas", func() bool {
 		info, err := js.StreamInfo("S")
 		return err == nil && info.Config.Replicas == 3 && info.State.Msgs == 1 && len(info.Cluster.Replicas) == 2 &&
 			info.Cluster.Replicas[0].Current && info.Cluster.Replicas[1].Current

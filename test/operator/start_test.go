@@ -57,7 +57,7 @@ func TestStartWithoutSystemAccountJWT(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	srv = harness.Run(t, &server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, Operators: operator, AccountResolver: dir})
+	srv = harness.StartWithOptions(t, &server.Options{Host: "127.0.0.1", Port: -1, NoSigs: true, Operators: operator, AccountResolver: dir})
 	token := r.account(t, r.system, "SYS", nil)
 	if err := dir.Store(r.system.public, token); err != nil {
 		t.Fatal(err)

@@ -129,7 +129,7 @@ func TestClaimedStreamsFromElsewhere(t *testing.T) {
 		c.Limits.JetStreamLimits = jwt.JetStreamLimits{MemoryStorage: -1, DiskStorage: -1, Streams: -1, Consumer: -1}
 	})
 	start := func(name, more string, join ...harness.Server) harness.Server {
-		cluster := harness.Cluster{}.Join(join...).String()
+		cluster := harness.Cluster{}.WithRoutesTo(join...).String()
 		return harness.StartEmbedded(t, r.config(t, fullResolverConfig(t.TempDir()), r.app.public, claims)+cluster+"server_name: "+name+"\n"+more)
 	}
 	streams := start("STREAMS", fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir()))
@@ -139,7 +139,7 @@ func TestClaimedStreamsFromElsewhere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	harness.Until(t, "a stream is made on the other server", func() bool {
+	harness.WaitUntil(t, "a stream is made on the other server", func() bool {
 		_, err := js.AddStream(&nats.StreamConfig{Name: "S"})
 		return err == nil
 	})
@@ -164,7 +164,7 @@ func TestClaimedStreamsAfterRestart(t *testing.T) {
 	}
 	srv.Stop(t)
 	srv = harness.StartEmbedded(t, config)
-	harness.Until(t, "the stream is there", func() bool {
+	harness.WaitUntil(t, "the stream is there", func() bool {
 		var page struct{ Streams int }
 		_, body := harness.Get(t, srv, "/jsz")
 		return json.Unmarshal(body, &page) == nil && page.Streams == 1

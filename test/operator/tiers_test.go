@@ -41,7 +41,7 @@ func TestTiersOfReplicatedStreams(t *testing.T) {
 	}
 	two := &nats.StreamConfig{Name: "TWO", Replicas: 2, MaxBytes: 100_000}
 	for _, c := range []*nats.StreamConfig{{Name: "THREE", Replicas: 3}, two} {
-		harness.Until(t, "stream "+c.Name+" is made", func() bool {
+		harness.WaitUntil(t, "stream "+c.Name+" is made", func() bool {
 			_, err := js.AddStream(c)
 			return err == nil
 		})
@@ -55,7 +55,7 @@ func TestTiersOfReplicatedStreams(t *testing.T) {
 	_, err = js.AddConsumer("THREE", &nats.ConsumerConfig{Durable: "B"})
 	expect("the second consumer", err, "maximum consumers limit reached")
 
-	harness.Until(t, "each tier has its own stream, with all replicas", func() bool {
+	harness.WaitUntil(t, "each tier has its own stream, with all replicas", func() bool {
 		info, err := js.AccountInfo()
 		if err != nil {
 			return false

@@ -39,10 +39,10 @@ func upgradeUnderLoad(t *testing.T, as nats.Option, accounts func(server int) st
 	stores := [3]string{t.TempDir(), t.TempDir(), t.TempDir()}
 	config := func(i int) string {
 		return accounts(i) + fmt.Sprintf(`server_name: N%d
-			jetstream { store_dir: %q, cluster_size: 3 }`, i, stores[i]) + harness.Cluster{}.Join(servers[:i]...).Join(servers[i+1:]...).String()
+			jetstream { store_dir: %q, cluster_size: 3 }`, i, stores[i]) + harness.Cluster{}.WithRoutesTo(servers[:i]...).WithRoutesTo(servers[i+1:]...).String()
 	}
 	for i := range servers {
-		servers[i] = harness.StartReleased(t, harness.LastRelease, config(i))
+		servers[i] = harness.StartMidgeRelease(t, harness.LastRelease, config(i))
 	}
 	js, err := harness.Connect(t, servers[0], as, nats.DontRandomize(), nats.MaxReconnects(-1), nats.ReconnectWait(20*time.Millisecond)).
 		JetStream(nats.MaxWait(time.Second))
@@ -51,13 +51,13 @@ func upgradeUnderLoad(t *testing.T, as nats.Option, accounts func(server int) st
 	}
 	settle := func(stream string) {
 		for i, srv := range servers {
-			harness.Within(t, time.Minute, fmt.Sprintf("N%d is healthy", i), func() bool {
+			harness.WaitUpTo(t, time.Minute, fmt.Sprintf("N%d is healthy", i), func() bool {
 				code, _ := harness.Get(t, srv, "/healthz")
 				return code == http.StatusOK
 			})
 		}
 		for _, name := range []string{"LOAD", stream} {
-			harness.Within(t, time.Minute, name+" has three current replicas", func() bool {
+			harness.WaitUpTo(t, time.Minute, name+" has three current replicas", func() bool {
 				if _, err := js.AddStream(&nats.StreamConfig{Name: name, Replicas: 3}); err != nil {
 					return false
 				}
@@ -86,7 +86,7 @@ func upgradeUnderLoad(t *testing.T, as nats.Option, accounts func(server int) st
 		servers[i] = harness.StartBinary(t, config(i))
 		settle(fmt.Sprint("STEP", i))
 		from := acknowledged.Load()
-		harness.Within(t, time.Minute, "publishes continue", func() bool { return acknowledged.Load() > from+20 })
+		harness.WaitUpTo(t, time.Minute, "publishes continue", func() bool { return acknowledged.Load() > from+20 })
 	}
 	stop()
 	publisher.Wait()

@@ -23,17 +23,17 @@ func TestWatchInOperatorMode(t *testing.T) {
 	}
 
 	w := watch(r.app.public)
-	w.Await(t, "No server has loaded this account yet", "Watching ")
-	push(t, harness.Connect(t, srv, nats.UserCredentials(creds), nats.Secure(ca.Client())), r.account(t, r.app, "APP", nil))
-	results := harness.Subscribe(t, harness.Connect(t, srv, nats.UserCredentials(creds), nats.Secure(ca.Client())), "$SYS.TRACE.>")
+	w.AwaitOutput(t, "No server has loaded this account yet", "Watching ")
+	push(t, harness.Connect(t, srv, nats.UserCredentials(creds), nats.Secure(ca.ClientTLSConfig())), r.account(t, r.app, "APP", nil))
+	results := harness.Subscribe(t, harness.Connect(t, srv, nats.UserCredentials(creds), nats.Secure(ca.ClientTLSConfig())), "$SYS.TRACE.>")
 	alice, _ := user(t, r.app, func(c *jwt.UserClaims) { c.Name = "alice" })
-	harness.Publish(t, harness.Connect(t, srv, alice, nats.Secure(ca.Client())), "orders.new", "")
-	w.Await(t, "orders.new", "(alice)", "no_interest")
+	harness.Publish(t, harness.Connect(t, srv, alice, nats.Secure(ca.ClientTLSConfig())), "orders.new", "")
+	w.AwaitOutput(t, "orders.new", "(alice)", "no_interest")
 	if m := harness.Next(t, results); !strings.Contains(string(m.Data), `"account_name":"APP"`) {
 		t.Errorf("the result lacks the account's name: %s", m.Data)
 	}
 	if !strings.Contains(srv.Log(), fmt.Sprintf("started for user %q", admin)) {
 		t.Error("the log does not name the user's public key")
 	}
-	watch("APP").Await(t, "--account "+r.app.public)
+	watch("APP").AwaitOutput(t, "--account "+r.app.public)
 }

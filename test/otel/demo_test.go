@@ -54,7 +54,7 @@ func (s *system) waitForTree(trace, publisher string, copies int) {
 			s.t.Log(wrong)
 		}
 	}()
-	harness.Until(s.t, "all spans of a trace in one tree", func() bool {
+	harness.WaitUntil(s.t, "all spans of a trace in one tree", func() bool {
 		list := s.collector.trace(trace)
 		wrong = checkTree(list, publisher)
 		for _, name := range serversOnEveryPath {
@@ -92,7 +92,7 @@ func TestStoredMessageInSystem(t *testing.T) {
 		trace, span := publishOrders(t, nc, 1)
 		traces = append(traces, trace)
 		nakTimeOutAndAck(ctx, t, consumer, "00-"+trace+"-"+span+"-01")
-		harness.Until(t, "the spans of three deliveries", func() bool { return count(s.collector.trace(trace), "deliver billing") == 3 })
+		harness.WaitUntil(t, "the spans of three deliveries", func() bool { return count(s.collector.trace(trace), "deliver billing") == 3 })
 		s.waitForTree(trace, span, 1)
 		checkSettled(t, s.collector.trace(trace), "INVOICES")
 		if err := js.DeleteConsumer(ctx, "INVOICES", "billing"); err != nil {
@@ -132,7 +132,7 @@ func nakTimeOutAndAck(ctx context.Context, t *testing.T, consumer jetstream.Cons
 // skips the probe messages of publisherAt, which may have reached the stream after the consumer was created.
 func next(t *testing.T, consumer jetstream.Consumer) (m jetstream.Msg) {
 	t.Helper()
-	harness.Until(t, "the consumer is known", func() bool {
+	harness.WaitUntil(t, "the consumer is known", func() bool {
 		var err error
 		if m, err = consumer.Next(jetstream.FetchMaxWait(20 * time.Second)); err != nil && !errors.Is(err, nats.ErrNoResponders) {
 			t.Fatal(err)

@@ -48,7 +48,7 @@ func TestSpansAcrossHiddenDomain(t *testing.T) {
 					return !slices.ContainsFunc(list, func(s span) bool { return s.server == id })
 				})
 			}
-			harness.Until(t, "one tree outside, and one with the inside", func() bool {
+			harness.WaitUntil(t, "one tree outside, and one with the inside", func() bool {
 				in, out := inner.trace(id), outer.trace(id)
 				problem = checkTree(out, publisher) + checkTree(slices.Concat(in, out), publisher)
 				return problem == "" && hasServers(in, hubIDs...) && hasServers(out, clients[0].ConnectedServerId(), clients[1].ConnectedServerId())

@@ -62,8 +62,8 @@ func startExport(t *testing.T, url string, c *collector, args ...string) (stop f
 // tree, from whichever side it comes.
 func TestNATSServerAmongThem(t *testing.T) {
 	c := newCollector(t)
-	peer := harness.StartPeer(t, harness.CurrentNATS, sharedConfig+"server_name: REAL"+harness.Cluster{}.String())
-	midge := harness.StartBinary(t, sharedConfig+harness.Cluster{}.Join(peer).String()+fmt.Sprintf(`server_name: MIDGE
+	peer := harness.StartNATSServer(t, harness.CurrentNATS, sharedConfig+"server_name: REAL"+harness.Cluster{}.String())
+	midge := harness.StartBinary(t, sharedConfig+harness.Cluster{}.WithRoutesTo(peer).String()+fmt.Sprintf(`server_name: MIDGE
 		trace { otlp { url: %q, interval: "20ms", collector: true } }`, c.URL))
 	startExport(t, peer.URL(), c, "trace.shop")
 
@@ -77,7 +77,7 @@ func TestNATSServerAmongThem(t *testing.T) {
 	for name, nc := range map[string]*nats.Conn{"REAL": atPeer, "MIDGE": atMidge} {
 		trace, publisher, header := newContext()
 		harness.PublishMsg(t, nc, &nats.Msg{Subject: "orders.new", Header: nats.Header{"traceparent": {header}}})
-		harness.Until(t, "the spans of a message that enters at "+name, func() bool { return len(c.trace(trace)) == 2 })
+		harness.WaitUntil(t, "the spans of a message that enters at "+name, func() bool { return len(c.trace(trace)) == 2 })
 		list := c.trace(trace)
 		if text := checkTree(list, publisher); text != "" {
 			t.Errorf("entered at %s:\n%s", name, text)
@@ -93,7 +93,7 @@ func TestNATSServerAmongThem(t *testing.T) {
 // Trace messages in a stream are exported when an exporter runs, and only once.
 func TestExportReadsStream(t *testing.T) {
 	c := newCollector(t)
-	peer := harness.StartPeer(t, harness.CurrentNATS, sharedConfig+fmt.Sprintf("server_name: REAL, jetstream { store_dir: %q }", t.TempDir()))
+	peer := harness.StartNATSServer(t, harness.CurrentNATS, sharedConfig+fmt.Sprintf("server_name: REAL, jetstream { store_dir: %q }", t.TempDir()))
 	nc := harness.Connect(t, peer, nats.UserInfo("shop", "x"))
 	js, err := jetstream.New(nc)
 	if err != nil {
@@ -110,13 +110,13 @@ func TestExportReadsStream(t *testing.T) {
 		traces = append(traces, trace)
 		harness.PublishMsg(t, nc, &nats.Msg{Subject: "orders.new", Header: nats.Header{"traceparent": {header}}})
 	}
-	harness.Until(t, "all traces are kept", func() bool {
+	harness.WaitUntil(t, "all traces are kept", func() bool {
 		info, err := kept.Info(t.Context())
 		return err == nil && info.State.Msgs == messages
 	})
 	for range 2 { // the second time there is nothing to do
 		stop := startExport(t, peer.URL(), c, "--stream", "TRACES")
-		harness.Until(t, "the stream is read", func() bool {
+		harness.WaitUntil(t, "the stream is read", func() bool {
 			consumer, err := kept.Consumer(t.Context(), "midge-trace-export")
 			if err != nil {
 				return false

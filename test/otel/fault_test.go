@@ -134,7 +134,7 @@ func TestLameDuckSendsSpans(t *testing.T) {
 	srv := harness.StartBinary(t, fmt.Sprintf("lame_duck_grace_period: 0s\ntrace { otlp { url: %q, interval: 1h } }", c.URL))
 	nc := harness.Connect(t, srv)
 	srv.LameDuck(t)
-	harness.Until(t, "the server is a lame duck", func() bool { return strings.Contains(srv.Log(), "ame duck") })
+	harness.WaitUntil(t, "the server is a lame duck", func() bool { return strings.Contains(srv.Log(), "ame duck") })
 	trace, _, header := newContext()
 	harness.PublishMsg(t, nc, sampled("orders.new", header))
 	harness.Flush(t, nc)
@@ -195,14 +195,14 @@ func TestCommandInAContainer(t *testing.T) {
 	nc := harness.Connect(t, srv)
 	trace, publisher, header := newContext()
 	harness.PublishMsg(t, nc, sampled("orders.new", header))
-	harness.Until(t, "/metrics tells of a span", func() bool {
+	harness.WaitUntil(t, "/metrics tells of a span", func() bool {
 		_, page := harness.Get(t, srv, "/metrics")
 		return strings.Contains(string(page), `midge_otlp_spans_total{result="sent",server_id=`) && strings.Contains(string(page), "midge_otlp_queue_spans") &&
 			c.trace(trace) != nil
 	})
 	c.misbehave(faults["responds 500"])
 	harness.PublishMsg(t, nc, sampled("orders.new", header))
-	harness.Until(t, "the log tells of the trouble", func() bool { return strings.Contains(srv.Log(), "it responds with 500") })
+	harness.WaitUntil(t, "the log tells of the trouble", func() bool { return strings.Contains(srv.Log(), "it responds with 500") })
 	c.misbehave(nil)
 	harness.PublishMsg(t, nc, sampled("orders.new", header))
 	srv.Stop(t)

@@ -87,7 +87,7 @@ func TestAccountCannotCrowdOutAnother(t *testing.T) {
 				}
 				publishFlushed(t, b, sampled("b", ofB))
 			}
-			harness.Until(t, "all of B's spans arrive", func() bool { return len(c.trace(id)) == messages })
+			harness.WaitUntil(t, "all of B's spans arrive", func() bool { return len(c.trace(id)) == messages })
 		})
 	}
 }
@@ -117,7 +117,7 @@ func TestAnnouncementsDoNotPassTheLimit(t *testing.T) {
 				}
 				nc, receiver := connectAs(t, url, "a"), connectAs(t, second.ClientURL(), "a")
 				sub := harness.Subscribe(t, receiver, "s.traced")
-				harness.Until(t, "the subscriptions are known", func() bool {
+				harness.WaitUntil(t, "the subscriptions are known", func() bool {
 					publishFlushed(t, nc, &nats.Msg{Subject: "s.traced"})
 					n, _, _ := sub.Pending()
 					return n > 0

@@ -95,7 +95,7 @@ func TestStoredMessageKeepsItsSpan(t *testing.T) {
 	if _, err := js.PublishMsg(ctx, sampled("orders.new", header)); err != nil {
 		t.Fatal(err)
 	}
-	harness.Until(t, "the mirror has a copy", func() bool { return count(c.trace(id), "copy COPY") == 1 })
+	harness.WaitUntil(t, "the mirror has a copy", func() bool { return count(c.trace(id), "copy COPY") == 1 })
 	srv.Shutdown()
 
 	if js, err = jetstream.New(harness.ConnectTo(t, start(t, config).ClientURL())); err != nil {
@@ -109,13 +109,13 @@ func TestStoredMessageKeepsItsSpan(t *testing.T) {
 		if _, err := consumer.Next(jetstream.FetchMaxWait(20 * time.Second)); err != nil {
 			t.Fatal(err)
 		}
-		harness.Until(t, "the message is given up", func() bool { return count(c.trace(id), "max_deliveries once-"+stream) == 1 })
+		harness.WaitUntil(t, "the message is given up", func() bool { return count(c.trace(id), "max_deliveries once-"+stream) == 1 })
 	}
 	orders.MaxAge = 100 * time.Millisecond
 	if _, err := js.UpdateStream(ctx, orders); err != nil {
 		t.Fatal(err)
 	}
-	harness.Until(t, "the message expires", func() bool { return count(c.trace(id), "expire ORDERS") == 1 })
+	harness.WaitUntil(t, "the message expires", func() bool { return count(c.trace(id), "expire ORDERS") == 1 })
 	list := c.trace(id)
 	if text := checkTree(list, publisher); text != "" {
 		t.Error(text)

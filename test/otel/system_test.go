@@ -73,7 +73,7 @@ func startSystem(t *testing.T, real string) *system {
 	for _, name := range names {
 		s.start(name)
 	}
-	harness.Until(t, "the servers find each other", s.linked)
+	harness.WaitUntil(t, "the servers find each other", s.linked)
 	s.subscribe()
 	return s
 }
@@ -112,7 +112,7 @@ func (s *system) config(name string) string {
 func (s *system) start(name string) {
 	cluster, number, _ := strings.Cut(name, "-")
 	if name == s.natsServerName {
-		srv := harness.StartPeer(s.t, harness.CurrentNATS, s.config(name))
+		srv := harness.StartNATSServer(s.t, harness.CurrentNATS, s.config(name))
 		s.urls[name] = srv.URL()
 		if number == "1" {
 			s.clusters[cluster] = srv.ClusterAddr()
@@ -197,7 +197,7 @@ func (s *system) publisherAt(name string) *nats.Conn {
 		return each
 	}
 	plain, group := pending(s.plain), pending(s.group)
-	harness.Until(s.t, "orders get everywhere from "+name, func() bool {
+	harness.WaitUntil(s.t, "orders get everywhere from "+name, func() bool {
 		harness.Publish(s.t, nc, "orders.new", "x")
 		for i, n := range pending(s.plain) {
 			if n == plain[i] {
@@ -262,7 +262,7 @@ func TestAnySubsetIsOneTree(t *testing.T) {
 		copies := 1 + 3*(i%2) // alternate between one message and four identical ones
 		trace, span := publishOrders(t, nc, copies)
 		publishers[trace] = span
-		harness.Until(t, fmt.Sprintf("the spans of %v", which), func() bool {
+		harness.WaitUntil(t, fmt.Sprintf("the spans of %v", which), func() bool {
 			list := s.collector.trace(trace)
 			for _, name := range serversOnEveryPath {
 				if slices.Contains(which, name) && count(list, "route "+name) < copies {

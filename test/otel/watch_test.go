@@ -24,10 +24,10 @@ const (
 func startWatchedPair(t *testing.T, traceA, traceB string) (a harness.Server, config string, pub *nats.Conn) {
 	config = "server_name: A" + watchedAccounts + harness.Cluster{Listen: harness.FreeAddr(t)}.String()
 	a = harness.StartBinary(t, config+traceA)
-	b := harness.StartBinary(t, fmt.Sprintf("server_name: B, jetstream { store_dir: %q }", t.TempDir())+watchedAccounts+harness.Cluster{}.Join(a).String()+traceB)
+	b := harness.StartBinary(t, fmt.Sprintf("server_name: B, jetstream { store_dir: %q }", t.TempDir())+watchedAccounts+harness.Cluster{}.WithRoutesTo(a).String()+traceB)
 	pub, receiver := harness.Connect(t, a, nats.UserInfo("app", "x")), harness.Connect(t, b, nats.UserInfo("app", "x"))
 	js, _ := receiver.JetStream()
-	harness.Until(t, "the stream is created", func() bool {
+	harness.WaitUntil(t, "the stream is created", func() bool {
 		_, err := js.AddStream(&nats.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.*"}})
 		return err == nil
 	})
@@ -49,7 +49,7 @@ func (c *collector) spansOf(subject string) []span {
 // expectWatchedTree checks that the message on a subject has exactly one chain of spans, below the given parent.
 func (c *collector) expectWatchedTree(t *testing.T, subject, parent string) {
 	t.Helper()
-	harness.Until(t, "the spans of "+subject, func() bool { return len(c.spansOf(subject)) >= 3 })
+	harness.WaitUntil(t, "the spans of "+subject, func() bool { return len(c.spansOf(subject)) >= 3 })
 	list := c.spansOf(subject)
 	for _, name := range []string{"route A", "route B", "store ORDERS"} {
 		i := slices.IndexFunc(list, func(s span) bool { return s.Name == name && s.parent == parent })
@@ -73,7 +73,7 @@ func TestStandingWatchExportsSpans(t *testing.T) {
 			}
 			a, config, pub := startWatchedPair(t, "trace { "+sample+" }", traceB)
 			a.Reload(t, config+exporting)
-			harness.Until(t, "the reload", func() bool { return strings.Contains(a.Log(), "Reloaded server configuration") })
+			harness.WaitUntil(t, "the reload", func() bool { return strings.Contains(a.Log(), "Reloaded server configuration") })
 			for flags, subject := range []string{"orders.unsampled", "orders.sampled"} {
 				parent := fmt.Sprintf("00-%032x-%s-%02x", flags+1, watchedPublisherSpan, flags)
 				harness.PublishMsg(t, pub, &nats.Msg{Subject: subject, Header: nats.Header{"traceparent": {parent}}})
@@ -97,7 +97,7 @@ func TestStandingWatchWithoutSystemAccount(t *testing.T) {
 	srv := harness.StartBinary(t, fmt.Sprintf(`no_sys_acc: true, server_name: A
 		trace { otlp { url: %q, interval: "20ms" }, sample: [ {account: "$G", subject: ">", rate: 1} ] }`, c.URL))
 	harness.Publish(t, harness.Connect(t, srv), "orders.new", "")
-	harness.Until(t, "the span", func() bool { return count(c.spansOf("orders.new"), "route A") == 1 })
+	harness.WaitUntil(t, "the span", func() bool { return count(c.spansOf("orders.new"), "route A") == 1 })
 }
 
 // [D-23]
@@ -106,10 +106,10 @@ func TestWatchCommandExportsSpans(t *testing.T) {
 	c := newCollector(t)
 	a, _, pub := startWatchedPair(t, "", "")
 	w := harness.StartCommand(t, "trace", "watch", "orders.>", "--account", "APP", "--server", a.URL(), "--user", "admin", "--password", "x", "--otlp", c.URL)
-	w.Await(t, "Watching ")
+	w.AwaitOutput(t, "Watching ")
 	harness.Publish(t, pub, "orders.new", "")
-	w.Await(t, "A → B → stream ORDERS")
+	w.AwaitOutput(t, "A → B → stream ORDERS")
 	w.Interrupt(t)
-	w.Await(t, "The collector accepted 3 spans")
+	w.AwaitOutput(t, "The collector accepted 3 spans")
 	c.expectWatchedTree(t, "orders.new", "")
 }

@@ -121,7 +121,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 12, what: "waiting pulls are not told that the leader changes",
-		file: "jetstream/internal/stream/lead.go", old: `c.EndPulls(api.LeadershipChange, false)`, new: "_ = api.LeadershipChange",
+		file: "jetstream/internal/stream/lead.go", old: `c.EndWaitingPulls(api.LeadershipChange, false)`, new: "_ = api.LeadershipChange",
 		pkg: "test/jetstream", test: "TestPullThroughAStepDown", failurePattern: `the pull gets the response`,
 	},
 	{

@@ -58,12 +58,12 @@ var faults = []fault{
 	},
 	{
 		what:  "a stream that has lost one of two replicas cannot be shrunk",
-		edits: []edit{{"jetstream/cluster_responder.go", "&& r.scalesDownToRemainingReplica(rep, a)", "&& false"}},
+		edits: []edit{{"jetstream/cluster_responder.go", "&& r.isScaleDownToSurvivingReplica(rep, a)", "&& false"}},
 		seed:  11645, stepsPattern: `R2 file.*upper(.|\n)*east[23] is lost`, failurePattern: `STREAM.UPDATE.* fails .*10008`,
 	},
 	{
 		what:  "`/jsz` leaves out the consumers of followers",
-		edits: []edit{{"jetstream/report.go", "info.State.Consumers += acc.replica(s).NumFollowerConsumers()", ""}},
+		edits: []edit{{"jetstream/report.go", "info.State.Consumers += acc.replica(s).NumConsumersIfFollower()", ""}},
 		seed:  20332, stepsPattern: `create stream.*R3`, failurePattern: `its replica of .*Consumers:0`,
 	},
 	{

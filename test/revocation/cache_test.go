@@ -64,7 +64,7 @@ func TestEditedCacheIsNotBelieved(t *testing.T) {
 	expectAdmitted(t, srv, lost.setResponse(sends(revocation)), false)
 	encode, file := base64.StdEncoding.AppendEncode, filepath.Join(dir, cacheFile)
 	var saved []byte
-	harness.Until(t, "the cache is saved", func() bool {
+	harness.WaitUntil(t, "the cache is saved", func() bool {
 		saved, _ = os.ReadFile(file)
 		return bytes.Contains(saved, encode(nil, revocation))
 	})

@@ -31,7 +31,7 @@ func TestRevokedSpokeIsRefused(t *testing.T) {
 		harness.StartEmbedded(t, spokeConfig(hub.LeafAddr(), a.issue("lost").setResponse(revoked), first))
 		expectLog(t, hub, "TLS leafnode handshake error: client not OCSP valid")
 		harness.StartEmbedded(t, spokeConfig(hub.LeafAddr(), a.issue("valid"), first))
-		harness.Until(t, "the valid spoke is connected", func() bool {
+		harness.WaitUntil(t, "the valid spoke is connected", func() bool {
 			v := varz(t, hub)
 			return v.Leafs == 1 && v.LeafNode.TLSOCSPPeerVerify
 		})
@@ -44,7 +44,7 @@ func TestRevokedHubIsRefused(t *testing.T) {
 	a := newAuthority(t)
 	lost := a.issue("hub").setResponse(revoked)
 	hub := harness.StartEmbedded(t, hubConfig(lost, "")+"websocket { listen: \"127.0.0.1:-1\"\n"+lost.block("")+"}")
-	for _, url := range []string{hub.LeafAddr(), hub.WebURL()} {
+	for _, url := range []string{hub.LeafAddr(), hub.WebSocketURL()} {
 		own := a.issue("spoke")
 		spoke := harness.StartEmbedded(t, noCache+spokeConfig(url, own, "ocsp_peer { verify: true, ca_timeout: 15 }"))
 		expectLog(t, spoke, "server not OCSP valid")
@@ -52,7 +52,7 @@ func TestRevokedHubIsRefused(t *testing.T) {
 			t.Errorf("%d leafnodes, remotes %+v", v.Leafs, v.LeafNode.Remotes)
 		}
 		spoke.Reload(t, noCache+spokeConfig(url, own, ""))
-		harness.Until(t, "the spoke is connected", func() bool { return varz(t, spoke).Leafs == 1 })
+		harness.WaitUntil(t, "the spoke is connected", func() bool { return varz(t, spoke).Leafs == 1 })
 	}
 }
 
@@ -116,7 +116,7 @@ func TestLinksRequireStaples(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				x, y := k.pair(t, a.issue("one").block(""), a.issue("two").block(""))
 				two, one := start(t, y), harness.StartEmbedded(t, stapleAlways+x)
-				harness.Until(t, "several refusals", func() bool { return strings.Count(one.Log(), k.name+" peer missing OCSP Staple") >= 3 })
+				harness.WaitUntil(t, "several refusals", func() bool { return strings.Count(one.Log(), k.name+" peer missing OCSP Staple") >= 3 })
 				if log := one.Log(); strings.Contains(log, "too old") || strings.Contains(log, ") registered") || varz(t, one).Routes > 0 {
 					t.Fatal("a server without a staple was accepted")
 				}

@@ -65,7 +65,7 @@ func expectAdmitted(t *testing.T, srv harness.Server, c *certificate, want bool)
 
 func expectLog(t *testing.T, srv harness.Server, text string) {
 	t.Helper()
-	harness.Until(t, "the log has "+text, func() bool { return strings.Contains(srv.Log(), text) })
+	harness.WaitUntil(t, "the log has "+text, func() bool { return strings.Contains(srv.Log(), text) })
 }
 
 // handshake starts TLS with a listener, after its INFO if it sends that first.

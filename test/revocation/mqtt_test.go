@@ -16,7 +16,7 @@ func TestMQTTListener(t *testing.T) {
 	if harness.NewDevice(t, tc, harness.MQTTOptions{}).Ping(); len(tc.OCSPResponse()) == 0 {
 		t.Error("the listener has not stapled a response")
 	}
-	if _, err := harness.StartMQTT(handshake(t, addr, false, a.issue("lost").setResponse(revoked).client()), harness.MQTTOptions{}); err == nil {
+	if _, err := harness.HandshakeMQTT(handshake(t, addr, false, a.issue("lost").setResponse(revoked).client()), harness.MQTTOptions{}); err == nil {
 		t.Error("the revoked certificate got a CONNACK")
 	}
 	expectLog(t, srv, "TLS handshake error: client not OCSP valid")

@@ -25,13 +25,13 @@ import (
 
 // A revoked certificate is refused on each listener for clients. [V-1] [V-4]
 func TestRevokedClientIsRefused(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		a := newAuthority(t)
 		own, valid, lost := a.issue("server"), a.issue("valid"), a.issue("lost").setResponse(revoked)
 		srv := start(t, cacheIn(t.TempDir())+own.block("verify: true, ocsp_peer: true")+
 			"websocket { listen: \"127.0.0.1:-1\"\n"+own.block(verifyPeers)+"}")
 		first := start(t, noCache+own.block(verifyPeers+", handshake_first: auto"))
-		for url, options := range map[string][]nats.Option{srv.WebURL(): nil, srv.URL(): nil, first.URL(): {nats.TLSHandshakeFirst()}} {
+		for url, options := range map[string][]nats.Option{srv.WebSocketURL(): nil, srv.URL(): nil, first.URL(): {nats.TLSHandshakeFirst()}} {
 			if !admits(url, valid, options...) || admits(url, lost, options...) {
 				t.Errorf("%s does not tell the valid certificate from the revoked one", url)
 			}
@@ -194,7 +194,7 @@ func TestSlowResponder(t *testing.T) {
 	for range clients {
 		go func() { results <- admits(srv.URL(), slow) }()
 	}
-	harness.Until(t, "all handshakes wait", func() bool { return varz(t, srv).OCSPResponseCache.Misses == clients })
+	harness.WaitUntil(t, "all handshakes wait", func() bool { return varz(t, srv).OCSPResponseCache.Misses == clients })
 	expectAdmitted(t, srv, a.issue("other"), true)
 	close(release)
 	for range clients {
@@ -223,7 +223,7 @@ func TestTimeoutOfResponderAndHandshake(t *testing.T) {
 	hub := harness.StartEmbedded(t, noCache+silent.block("verify: true, "+lenient)+hubConfig(silent, "timeout: 2"))
 	spoke := harness.StartEmbedded(t, noCache+spokeConfig(hub.LeafAddr(), a.issue("spoke"), lenient))
 	expectAdmitted(t, hub, a.issue("client").setResponse(hangs), true)
-	harness.Until(t, "the spoke is connected", func() bool { return varz(t, spoke).Leafs == 1 })
+	harness.WaitUntil(t, "the spoke is connected", func() bool { return varz(t, spoke).Leafs == 1 })
 }
 
 // A shutdown does not wait for a responder, and is not taken for its failure.
@@ -235,7 +235,7 @@ func TestShutdownDuringRequest(t *testing.T) {
 	peer := a.issue("peer").setResponse(hangs)
 	result := make(chan bool, 1)
 	go func() { result <- admits(srv.URL(), peer) }()
-	harness.Until(t, "the request arrives", func() bool { return peer.requests.Load() == 1 })
+	harness.WaitUntil(t, "the request arrives", func() bool { return peer.requests.Load() == 1 })
 	srv.Stop(t)
 	if harness.Receive(t, "the result", result) {
 		t.Error("the client was served")
@@ -293,7 +293,7 @@ func TestEventsAndVarz(t *testing.T) {
 }
 
 func startNATSServer(t testing.TB, config string) harness.Server {
-	return harness.StartPeer(t, "2.15", config)
+	return harness.StartNATSServer(t, "2.15", config)
 }
 
 // A reload switches the check on and off, and one that is refused changes nothing.
@@ -346,7 +346,7 @@ func TestProgramWithCallbacks(t *testing.T) {
 		OCSPConfig:      &server.OCSPConfig{Mode: server.OCSPModeAlways},
 		OCSPCacheConfig: &server.OCSPResponseCacheConfig{Type: conf.OCSPCacheNone},
 	}
-	s := harness.Run(t, opts)
+	s := harness.StartWithOptions(t, opts)
 	must(0, s.EnableJetStream(&server.JetStreamConfig{StoreDir: t.TempDir()}))
 	defer s.Shutdown()
 	valid := a.issue("valid")

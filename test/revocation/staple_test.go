@@ -119,15 +119,15 @@ func TestRenewal(t *testing.T) {
 	t.Parallel()
 	own := newAuthority(t).issue("server").setResponse(shortLived)
 	p := run(t, stapleAlways+own.block(""))
-	harness.Until(t, "a renewal", func() bool { return own.requests.Load() > 1 })
+	harness.WaitUntil(t, "a renewal", func() bool { return own.requests.Load() > 1 })
 	own.setResponse(down)
-	harness.Until(t, "no staple", func() bool {
+	harness.WaitUntil(t, "no staple", func() bool {
 		before := own.requests.Load()
-		harness.Until(t, "a retry", func() bool { return own.requests.Load() > before })
+		harness.WaitUntil(t, "a retry", func() bool { return own.requests.Load() > before })
 		return stapleOf(t, p.Addr().String(), true, own) == nil
 	})
 	own.setResponse(good)
-	harness.Until(t, "a new staple", func() bool { return stapleOf(t, p.Addr().String(), true, own) != nil })
+	harness.WaitUntil(t, "a new staple", func() bool { return stapleOf(t, p.Addr().String(), true, own) != nil })
 }
 
 // In the modes "always" and "must", revocation of the server's own certificate makes the binary exit with status 1, and
@@ -145,11 +145,11 @@ func TestOwnCertificateIsRevoked(t *testing.T) {
 	harness.Receive(t, "the command ends", command.Done())
 	expectLog(t, command, "[CN=server]: revoked")
 	expectLog(t, command, "exit status 1")
-	harness.Until(t, "the embedded server stops", func() bool { return !embedded.Running() })
+	harness.WaitUntil(t, "the embedded server stops", func() bool { return !embedded.Running() })
 	if embedded.WaitForShutdown(); !errors.Is(embedded.ShutdownError(), server.ErrCertificateRevoked) {
 		t.Errorf("ShutdownError: %v", embedded.ShutdownError())
 	}
-	harness.Until(t, "the revocation is stapled", func() bool {
+	harness.WaitUntil(t, "the revocation is stapled", func() bool {
 		r := stapleOf(t, auto.Addr().String(), true, own)
 		return r != nil && r.Status == ocsp.Revoked
 	})
@@ -180,5 +180,5 @@ func TestStartWithoutResponder(t *testing.T) {
 	}
 	p = run(t, own.block(""))
 	own.setResponse(good)
-	harness.Until(t, "a late staple", func() bool { return stapleOf(t, p.Addr().String(), true, own) != nil })
+	harness.WaitUntil(t, "a late staple", func() bool { return stapleOf(t, p.Addr().String(), true, own) != nil })
 }

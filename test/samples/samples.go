@@ -36,7 +36,7 @@ const ExpectFile = "expect.json"
 //go:embed testdata/*.tar.gz
 var archives embed.FS
 
-// Sample is an unpacked copy, which its test may change.
+// Sample is an unpacked copy of a sample archive. The test may modify its files.
 type Sample struct {
 	Name string // such as 2.15-plain
 	Kind Kind
@@ -61,7 +61,8 @@ func Each(t *testing.T, test func(t *testing.T, s Sample), kinds ...Kind) {
 	}
 }
 
-// KindOf returns the kind of a sample, which is the end of its name unless it is [Store].
+// KindOf returns the kind of the named sample: [Cluster] or [Backup] if the name ends in "-cluster" or "-backup", and
+// otherwise [Store].
 func KindOf(name string) Kind {
 	for _, kind := range []Kind{Cluster, Backup} {
 		if strings.HasSuffix(name, "-"+string(kind)) {
@@ -71,7 +72,7 @@ func KindOf(name string) Kind {
 	return Store
 }
 
-// Unpack makes a copy of a sample that is removed with the test.
+// Unpack extracts the named sample into a temporary directory, which is removed when the test ends.
 func Unpack(t testing.TB, name string) Sample {
 	t.Helper()
 	s := Sample{Name: name, Kind: KindOf(name), Dir: t.TempDir()}
@@ -85,8 +86,8 @@ func Unpack(t testing.TB, name string) Sample {
 	return s
 }
 
-// Expected decodes the sample's [ExpectFile].
-func (s Sample) Expected(t testing.TB, into any) {
+// DecodeExpectation decodes the sample's [ExpectFile].
+func (s Sample) DecodeExpectation(t testing.TB, into any) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(s.Dir, ExpectFile))
 	if err == nil {

@@ -108,7 +108,7 @@ func (c *canaries) record(source string, text []byte) {
 func (c *canaries) await(source string, texts ...string) {
 	c.t.Helper()
 	for _, text := range texts {
-		harness.Until(c.t, fmt.Sprintf("%q in %s", text, source), func() bool {
+		harness.WaitUntil(c.t, fmt.Sprintf("%q in %s", text, source), func() bool {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			return bytes.Contains(c.output[source], []byte(text))
@@ -153,7 +153,7 @@ func verbose(name, config string) string {
 func (c *canaries) awaitLog(srv harness.Server, texts ...string) {
 	c.t.Helper()
 	for _, text := range texts {
-		harness.Until(c.t, fmt.Sprintf("%q in the log", text), func() bool { return strings.Contains(srv.Log(), text) })
+		harness.WaitUntil(c.t, fmt.Sprintf("%q in the log", text), func() bool { return strings.Contains(srv.Log(), text) })
 	}
 }
 

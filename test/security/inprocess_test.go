@@ -21,9 +21,9 @@ func TestInProcessClientNeedsNoTLS(t *testing.T) {
 	for _, option := range []string{"", "verify: true", "handshake_first: true"} {
 		t.Run(option, func(t *testing.T) {
 			srv := harness.StartEmbedded(t, config(option))
-			inProcess, _ := harness.InProcess(srv)
+			inProcess, _ := harness.InProcessOption(srv)
 			plain := harness.ConnectTo(t, "", inProcess, nats.NoReconnect())
-			secure := []nats.Option{inProcess, nats.Secure(ca.Client()), nats.ClientCert(cert, key)}
+			secure := []nats.Option{inProcess, nats.Secure(ca.ClientTLSConfig()), nats.ClientCert(cert, key)}
 			if option == "handshake_first: true" {
 				secure = append(secure, nats.TLSHandshakeFirst())
 			} else if !harness.ReadInfo(t, srv).TLSRequired {
@@ -35,7 +35,7 @@ func TestInProcessClientNeedsNoTLS(t *testing.T) {
 		})
 	}
 	srv := harness.StartEmbedded(t, config("verify_and_map: true")+`authorization { users: [ {user: "a@example.com"} ] }`)
-	inProcess, _ := harness.InProcess(srv)
+	inProcess, _ := harness.InProcessOption(srv)
 	if _, err := harness.DialTo("", inProcess, nats.UserInfo("a@example.com", "")); !errors.Is(err, nats.ErrAuthorization) {
 		t.Errorf("a certificate's user without the certificate gets %v", err)
 	}

@@ -50,7 +50,7 @@ func TestProtectiveOptionsAreRefused(t *testing.T) {
 			}
 		}
 		running.Reload(t, config)
-		harness.Until(t, "the reload is refused: "+want, func() bool { return strings.Contains(running.Log(), want) })
+		harness.WaitUntil(t, "the reload is refused: "+want, func() bool { return strings.Contains(running.Log(), want) })
 	}
 	if strings.Contains(running.Log(), "Reloaded") {
 		t.Errorf("a reload went through:\n%s", running.Log())
@@ -82,10 +82,10 @@ func TestWebSocketAuthorizationAlone(t *testing.T) {
 	for block, credentials := range map[string]nats.Option{"user: u, password: p": nats.UserInfo("u", "p"), "token: t": nats.Token("t")} {
 		config := fmt.Sprintf(`websocket { listen: "127.0.0.1:-1", no_tls: true, authorization { %s } }`, block)
 		srv := harness.StartEmbedded(t, config)
-		web := harness.ConnectTo(t, srv.WebURL(), credentials, nats.NoReconnect())
+		web := harness.ConnectTo(t, srv.WebSocketURL(), credentials, nats.NoReconnect())
 		srv.Reload(t, config)
 		harness.AwaitDelivery(t, web, harness.Connect(t, srv), "a")
-		if nc, err := harness.DialTo(srv.WebURL()); err == nil {
+		if nc, err := harness.DialTo(srv.WebSocketURL()); err == nil {
 			nc.Close()
 			t.Errorf("with %s a client without credentials is let in", block)
 		}
@@ -98,7 +98,7 @@ func TestWebSocketTLSBesideNoTLS(t *testing.T) {
 	ca := harness.NewAuthority(t)
 	cert, key := ca.Issue(t, "server", "")
 	srv := harness.StartEmbedded(t, fmt.Sprintf(`websocket { listen: "127.0.0.1:-1", no_tls: true, tls { cert_file: %q, key_file: %q } }`, cert, key))
-	_, addr, _ := strings.Cut(srv.WebURL(), "://")
+	_, addr, _ := strings.Cut(srv.WebSocketURL(), "://")
 	harness.ConnectTo(t, "wss://"+addr, nats.RootCAs(ca.File))
 	if nc, err := harness.DialTo("ws://" + addr); err == nil {
 		nc.Close()
@@ -134,7 +134,7 @@ func TestPermissionsSetInOptionsAreEnforced(t *testing.T) {
 		Users:    []*server.User{{Username: "global"}, {Username: "app", Account: app}},
 		LeafNode: server.LeafNodeOpts{Host: "127.0.0.1", Port: -1, Users: []*server.User{{Username: "leaf", Password: "p", Account: app}}},
 	}
-	hub := harness.Run(t, opts)
+	hub := harness.StartWithOptions(t, opts)
 	for _, user := range []string{"global", "app"} {
 		nc := harness.ConnectTo(t, hub.ClientURL(), nats.UserInfo(user, ""), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 		sub := harness.Subscribe(t, nc, "*")

@@ -152,7 +152,7 @@ func runSystem(c *canaries, m mode) {
 	c.record("the replies", harness.Request(t, harness.Connect(t, far, m.app), "$JS.API.INFO", "").Data)
 
 	stranger := c.bearer("of an unknown account", c.key(nkeys.CreateAccount), nil)
-	c.sendBadLogins(stranger, hub.Addr(), hub.ClusterAddr(), hub.LeafAddr(), fmt.Sprint("127.0.0.1:", gatewayPort), strings.TrimPrefix(hub.WebURL(), "ws://"))
+	c.sendBadLogins(stranger, hub.Addr(), hub.ClusterAddr(), hub.LeafAddr(), fmt.Sprint("127.0.0.1:", gatewayPort), strings.TrimPrefix(hub.WebSocketURL(), "ws://"))
 	c.await("the events", ".CONNECT", ".DISCONNECT", "CLIENT.AUTH.ERR", m.shown)
 	c.submitLivePageForm(hub, m.form)
 	c.submitLivePageForm(hub, url.Values{"user": {"app"}, "password": {c.secret("form")}, "credentials": {stranger}})
@@ -174,7 +174,7 @@ func reloadSecrets(c *canaries, hub harness.Server, config string) {
 		{"leafnodes {", c.fill(`leafnodes { remotes: ["nats://u:<misplaced>@h"], `)},
 	} {
 		hub.Reload(c.t, verbose("hub", strings.Replace(config, change[0], change[1], 1)))
-		harness.Until(c.t, "the reload fails", func() bool { return strings.Count(hub.Log(), "Failed to reload") > i })
+		harness.WaitUntil(c.t, "the reload fails", func() bool { return strings.Count(hub.Log(), "Failed to reload") > i })
 	}
 	for _, name := range []string{"route2", "gateway", "deadroute", "deadgateway", "otlppass", "otlpheader", "app"} {
 		config = strings.ReplaceAll(config, c.secret(name), c.secret("new"+name))

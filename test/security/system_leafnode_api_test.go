@@ -79,7 +79,7 @@ func readUntil(t *testing.T, w *harness.Wire, text string) string {
 	t.Helper()
 	var lines strings.Builder
 	for {
-		line, open := w.Line(t)
+		line, open := w.ReadLine(t)
 		if !open {
 			t.Fatalf("closed before %q, after:\n%s", text, &lines)
 		}
@@ -199,7 +199,7 @@ func TestEdgeForwardsNoForgedRequest(t *testing.T) {
 func TestReplyPrefixesHideNoDeniedSubject(t *testing.T) {
 	_, w := leaf(t, `publish: {deny: "no"}`)
 	w.Send(t, "LMSG _GR_.cccccc.ssssss._GR_.cccccc.ssssss.no 0||PING|")
-	if line, _ := w.Line(t); !strings.Contains(line, "Permissions Violation for Publish") {
+	if line, _ := w.ReadLine(t); !strings.Contains(line, "Permissions Violation for Publish") {
 		t.Errorf("the leafnode gets %q", line)
 	}
 }
@@ -292,7 +292,7 @@ func announceJetStream(t *testing.T, w *harness.Wire, domain string, srv harness
 	}
 	harness.GetJSON(t, srv, "/varz", &varz)
 	sys := login(t, srv, "sys")
-	harness.Until(t, "the server is counted", func() bool {
+	harness.WaitUntil(t, "the server is counted", func() bool {
 		var got struct {
 			Statsz struct {
 				Servers int `json:"active_servers"`
@@ -332,7 +332,7 @@ func TestDeniedServerIsNoRival(t *testing.T) {
 func TestDeniedServerIsNoRivalOfOthers(t *testing.T) {
 	srv := harness.StartEmbedded(t, systemConfig(withJetStream(t, "hub"), ""))
 	between := harness.StartEmbedded(t, systemConfig(withoutJetStream, "", systemRemote(srv, "sys", "")))
-	harness.Until(t, "the interest in statistics", func() bool {
+	harness.WaitUntil(t, "the interest in statistics", func() bool {
 		_, leafz := harness.Get(t, between, "/leafz?subs=1")
 		return strings.Contains(string(leafz), "$SYS.SERVER.*.STATSZ")
 	})
@@ -349,7 +349,7 @@ func TestRivalIsForgottenWhenGone(t *testing.T) {
 	health := func(want int) func() bool {
 		return func() bool { status, _ := harness.Get(t, srv, "/healthz"); return status == want }
 	}
-	harness.Until(t, "the rival is reported", health(http.StatusServiceUnavailable))
+	harness.WaitUntil(t, "the rival is reported", health(http.StatusServiceUnavailable))
 	w.Send(t, "LMSG $SYS.SERVER.FAR.SHUTDOWN 2|{}|")
-	harness.Until(t, "the rival is forgotten", health(http.StatusOK))
+	harness.WaitUntil(t, "the rival is forgotten", health(http.StatusOK))
 }

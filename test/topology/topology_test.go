@@ -39,7 +39,7 @@ const (
 
 // TestRandomTopologies runs the seeds that MIDGE_SEED and MIDGE_SEEDS select.
 func TestRandomTopologies(t *testing.T) {
-	from, to := testutil.Seeds(seedsInCI)
+	from, to := testutil.SeedRange(seedsInCI)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprintf("MIDGE_SEED=%d", seed), func(t *testing.T) {
 			t.Parallel()

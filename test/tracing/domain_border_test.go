@@ -58,7 +58,7 @@ func TestDomainOnAllRoutes(t *testing.T) {
 		t.Run(options, func(t *testing.T) {
 			s, cluster := newDomainSystem(t), harness.Cluster{Options: options}
 			a := s.start("A", hubAccounts+cluster.String(), hubOpaque)
-			b := s.start("B", hubAccounts+cluster.Join(a).String(), hubOpaque)
+			b := s.start("B", hubAccounts+cluster.WithRoutesTo(a).String(), hubOpaque)
 			for _, want := range []string{"[acme]", "[C]"} {
 				s.expect(want, a.domainClient, "orders.new")
 				s.expect(want, b.domainClient, "orders.new")
@@ -81,7 +81,7 @@ func TestDomainOfUnnamedCluster(t *testing.T) {
 // awaitDomainNotice waits until the log and /healthz of srv have a text, or until /healthz has no notice if it is empty.
 func awaitDomainNotice(t *testing.T, srv harness.Server, text string) {
 	t.Helper()
-	harness.Until(t, "the notice "+text, func() bool {
+	harness.WaitUntil(t, "the notice "+text, func() bool {
 		var health struct{ Notices []struct{ Error string } }
 		harness.GetJSON(t, srv, "/healthz?details=true", &health) // fails unless the status is 200
 		if text == "" {
@@ -95,7 +95,7 @@ func awaitDomainNotice(t *testing.T, srv harness.Server, text string) {
 func TestServerOutsideTheDomainIsReported(t *testing.T) {
 	s := newDomainSystem(t)
 	a := s.start("A", hubAccounts+harness.Cluster{}.String(), hubOpaque)
-	b := s.start("B", hubAccounts+harness.Cluster{}.Join(a).String(), "")
+	b := s.start("B", hubAccounts+harness.Cluster{}.WithRoutesTo(a).String(), "")
 	awaitDomainNotice(t, a, `Server "B" of this cluster is outside the tracing domain "acme": it announces no domain`)
 	b.reconfigure("trace { domain: other }")
 	awaitDomainNotice(t, a, `it announces the domain "other"`)

@@ -64,7 +64,7 @@ accounts {
 // [D-5] [D-7] [D-8] [D-9] [D-11]
 func TestOpaqueDomainKeepsCanaries(t *testing.T) {
 	t.Parallel()
-	for seed, end := testutil.Seeds(3); seed < end; seed++ {
+	for seed, end := testutil.SeedRange(3); seed < end; seed++ {
 		t.Run(fmt.Sprint("MIDGE_SEED=", seed), func(t *testing.T) {
 			w := &canaryWorld{domainSystem: newDomainSystem(t), rng: rand.New(rand.NewPCG(seed, 0)), known: map[string]bool{}}
 			w.starter = harness.StartBinary // which can export spans
@@ -137,7 +137,7 @@ func (w *canaryWorld) startHub() {
 				config += hubGateway(cluster.Name, listen, "canarycluster0", seed)
 			}
 			n := w.start(fmt.Sprint("canaryserver", len(w.hub)), shared, config)
-			w.hub, cluster = append(w.hub, n), cluster.Join(n)
+			w.hub, cluster = append(w.hub, n), cluster.WithRoutesTo(n)
 		}
 	}
 	w.store = w.hub[0]
@@ -176,7 +176,7 @@ func (w *canaryWorld) addReceivers() {
 	for i, from := range w.publishers {
 		for subject, to := range map[string]*domainClient{"mapped": worker, "service": back, "orders.new": back, "partner": w.partner} {
 			p := &domainProbe{payload: fmt.Sprint("ready ", subject, i)}
-			harness.Until(t, p.payload, func() bool {
+			harness.WaitUntil(t, p.payload, func() bool {
 				harness.Publish(t, from.nc, subject, p.payload)
 				return to == nil || to.copyOf(p) != nil
 			})
@@ -255,7 +255,7 @@ func (w *canaryWorld) search() {
 		w.stored = append(w.stored, consume(last.payload)...)
 	}
 	for _, sign := range []string{`"consumer":"OWNreader"`, "\nsampled "} {
-		harness.Until(w.t, "a message with "+sign, func() bool { return strings.Contains(strings.Join(w.outsideTexts(), "\n"), sign) })
+		harness.WaitUntil(w.t, "a message with "+sign, func() bool { return strings.Contains(strings.Join(w.outsideTexts(), "\n"), sign) })
 	}
 	for _, c := range w.publishers {
 		w.settle(c)

@@ -11,16 +11,16 @@ import (
 
 // The NATS CLI shows one tree across an opaque hub, in both directions between a nats-server and a midge. [D-8]
 func TestNATSTraceAcrossOpaqueHub(t *testing.T) {
-	cli := harness.Tool(t, "nats")
+	cli := harness.RequireTool(t, "nats")
 	h := startHub(t, hubOpaque)
 	h.starter = func(t testing.TB, config string) harness.Server {
-		return harness.StartPeer(t, harness.CurrentNATS, config)
+		return harness.StartNATSServer(t, harness.CurrentNATS, config)
 	}
 	peer := h.start("PEER", hubRemote(h.b, "app"), "")
 	for _, from := range []*domainNode{peer, h.in} {
 		h.expect("IN OUT PEER [acme]", from.domainClient, "orders.new")
 		// The command does not wait until its subscription has reached the other servers, so a first run may lack some.
-		harness.Until(t, "a whole tree", func() bool {
+		harness.WaitUntil(t, "a whole tree", func() bool {
 			cmd := exec.CommandContext(t.Context(), cli, "trace", "orders.new", "--server", from.URL(), "--timeout", "2s")
 			cmd.Env = []string{"XDG_CONFIG_HOME=" + t.TempDir()} // without the user's contexts
 			out, err := cmd.CombinedOutput()
@@ -38,10 +38,10 @@ func TestDomainBesideOtherServers(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]harness.Starter{
 		"nats-server": func(t testing.TB, config string) harness.Server {
-			return harness.StartPeer(t, harness.CurrentNATS, config)
+			return harness.StartNATSServer(t, harness.CurrentNATS, config)
 		},
 		"released": func(t testing.TB, config string) harness.Server {
-			return harness.StartReleased(t, harness.LastRelease, config)
+			return harness.StartMidgeRelease(t, harness.LastRelease, config)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -51,7 +51,7 @@ func TestDomainBesideOtherServers(t *testing.T) {
 			s.start("FAR", hubGateway("WEST", west, "WEST", west), "")
 			near := s.start("NEAR", gateway+harness.Cluster{}.String(), "")
 			s.starter = harness.StartEmbedded
-			hub := s.start("HUB", gateway+harness.Cluster{}.Join(near).String(), "trace { view: opaque }")
+			hub := s.start("HUB", gateway+harness.Cluster{}.WithRoutesTo(near).String(), "trace { view: opaque }")
 			s.expect("FAR NEAR [C]", hub.domainClient, "orders.new")
 			hub.reconfigure("trace { view: opaque, domain: acme }")
 			for _, n := range s.nodes {

@@ -111,7 +111,7 @@ func (s *domainSystem) settle(c *domainClient) {
 	s.t.Helper()
 	for range 2 {
 		for i, n := range s.nodes {
-			harness.Until(s.t, "a response from "+n.name, func() bool {
+			harness.WaitUntil(s.t, "a response from "+n.name, func() bool {
 				_, err := c.nc.Request(fmt.Sprint("echo.", i), nil, 300*time.Millisecond)
 				return err == nil
 			})
@@ -177,11 +177,11 @@ func (p *domainProbe) timedOut() bool {
 // or a domain has timed out, because interest may still be spreading. An unexpected sender fails the test at once.
 func (s *domainSystem) expect(want string, from *domainClient, subject string, headers ...string) (p *domainProbe) {
 	s.t.Helper()
-	harness.Until(s.t, "traces of "+subject+" from "+want, func() bool {
+	harness.WaitUntil(s.t, "traces of "+subject+" from "+want, func() bool {
 		s.settle(from)
 		p = s.send(from, subject, headers...)
 		retryAt := time.Now().Add(2 * time.Second)
-		harness.Until(s.t, "trace messages", func() bool { return len(p.collect()) >= len(want) || time.Now().After(retryAt) })
+		harness.WaitUntil(s.t, "trace messages", func() bool { return len(p.collect()) >= len(want) || time.Now().After(retryAt) })
 		s.settle(from)
 		got := p.collect()
 		for name := range strings.FieldsSeq(got) {
@@ -251,7 +251,7 @@ func startHub(t *testing.T, config string) *hubSystem {
 	h.c = h.start("C", base+hubGateway("WEST", west, "WEST", west), config)
 	base += hubGateway("EAST", "127.0.0.1:-1", "WEST", west)
 	h.a = h.start("A", base+east.String(), config)
-	h.b = h.start("B", base+east.Join(h.a).String(), config)
+	h.b = h.start("B", base+east.WithRoutesTo(h.a).String(), config)
 	h.in = h.start("IN", hubRemote(h.a, "app"), "")
 	h.out = h.start("OUT", hubRemote(h.c, "app"), "")
 	return h

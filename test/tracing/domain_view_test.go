@@ -65,16 +65,16 @@ func TestOpaqueDomainIsOneHop(t *testing.T) {
 func TestOpaqueDomainWithSilentServer(t *testing.T) {
 	s := newDomainSystem(t)
 	addr := harness.FreeAddr(t)
-	cable := harness.NewCable(t, addr)
+	cable := harness.NewFaultProxy(t, addr)
 	a := s.start("A", harness.Cluster{Listen: addr, Advertise: cable.Addr()}.String(), hubAccounts+hubOpaque)
 	s.start("B", harness.Cluster{Routes: []string{cable.Addr()}}.String(), hubAccounts+hubOpaque)
 	all := newDomainClient(t, a, "app", "", ">")
 	s.expect("[acme]", a.domainClient, "orders.new")
 
-	cable.Hold("$SYS.TRACE.REPORT")
+	cable.StallOnText("$SYS.TRACE.REPORT")
 	p := s.send(a.domainClient, "orders.new")
-	harness.Until(t, "the domain's message", func() bool { return p.collect() != "" })
-	cable.Release()
+	harness.WaitUntil(t, "the domain's message", func() bool { return p.collect() != "" })
+	cable.EndStall()
 	s.expect("[acme]", a.domainClient, "orders.new")
 	if got := p.collect(); got != "[acme]" || !p.timedOut() || p.exits() != "acme" {
 		t.Errorf("traces from %s: %s", got, p.opaqueJSON)
@@ -97,7 +97,7 @@ func TestOpaqueEgresses(t *testing.T) {
 		receiver       *domainClient
 	}{{"mapped", "acme", h.c.domainClient}, {"open", "acme", ops}, {"closed", "", ops}, {"salary", "", hr}, {"news", "", hr}} {
 		var p *domainProbe
-		harness.Until(t, "a delivery of "+c.subject, func() bool {
+		harness.WaitUntil(t, "a delivery of "+c.subject, func() bool {
 			p = h.expect("IN [acme]", h.in.domainClient, c.subject)
 			return c.receiver.copyOf(p) != nil
 		})
@@ -137,7 +137,7 @@ func TestOnlyInsidersGetFullTraces(t *testing.T) {
 
 	// An account in the list makes all its users insiders.
 	p := h.send(newDomainClient(t, h.a, "ops", ""), "anything", trace.ViewHeader, "full")
-	harness.Until(t, "a full trace", func() bool { return p.collect() == "A" })
+	harness.WaitUntil(t, "a full trace", func() bool { return p.collect() == "A" })
 
 	// A leafnode is no insider, even with an insider's credentials.
 	leaf := h.start("LEAF", hubRemote(h.b, "alice"), "")
@@ -150,7 +150,7 @@ func TestCopiedHeadersDoNotOpenTheDomain(t *testing.T) {
 	service := newDomainClient(t, h.b, "alice", "service", "work")
 	p := h.expect("IN [acme]", h.in.domainClient, "work", trace.ViewHeader, "full")
 	harness.PublishMsg(t, service.nc, &nats.Msg{Subject: "orders.next", Header: service.copyOf(p).Header})
-	harness.Until(t, "a second opaque trace", func() bool { return p.collect() == "IN IN OUT [acme] [acme]" })
+	harness.WaitUntil(t, "a second opaque trace", func() bool { return p.collect() == "IN IN OUT [acme] [acme]" })
 	if bytes.Contains(p.opaqueJSON, []byte("service")) {
 		t.Errorf("got %s", p.opaqueJSON)
 	}
@@ -163,7 +163,7 @@ func TestAccountView(t *testing.T) {
 	}
 	s := newDomainSystem(t)
 	a := s.start("A", harness.Cluster{}.String(), config("opaque"))
-	b := s.start("B", harness.Cluster{}.Join(a).String()+hubLeafPort, config("opaque"))
+	b := s.start("B", harness.Cluster{}.WithRoutesTo(a).String()+hubLeafPort, config("opaque"))
 	out := s.start("OUT", hubRemote(b, "app"), "")
 	s.expect("OUT [C]", a.domainClient, "orders.new")
 
@@ -223,7 +223,7 @@ func TestHiddenViewsPublishNoLifecycle(t *testing.T) {
 			}
 			continue
 		}
-		harness.Until(t, "a lifecycle message of the full trace", func() bool {
+		harness.WaitUntil(t, "a lifecycle message of the full trace", func() bool {
 			i := slices.IndexFunc(a.received(), func(m *nats.Msg) bool { return bytes.Contains(m.Data, []byte(`"consumer"`)) })
 			if i >= 0 && a.got[i].Subject != p.dest {
 				t.Fatalf("a hidden view has published %s", a.got[i].Data)
@@ -238,16 +238,16 @@ func TestReplicatedStreamInOpaqueDomain(t *testing.T) {
 	s, cluster := newDomainSystem(t), harness.Cluster{}
 	for _, name := range []string{"A", "B", "C"} {
 		store := fmt.Sprintf("jetstream { store_dir: %q, cluster_size: 3 }", t.TempDir())
-		cluster = cluster.Join(s.start(name, hubAccounts+store+cluster.String(), "trace { domain: acme, view: opaque, jetstream: lifecycle }"))
+		cluster = cluster.WithRoutesTo(s.start(name, hubAccounts+store+cluster.String(), "trace { domain: acme, view: opaque, jetstream: lifecycle }"))
 	}
 	js, _ := s.nodes[0].nc.JetStream()
-	harness.Until(t, "a stream", func() bool {
+	harness.WaitUntil(t, "a stream", func() bool {
 		_, err := js.AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"stored"}, Replicas: 3})
 		return err == nil
 	})
 	for _, n := range s.nodes {
 		var p *domainProbe
-		harness.Until(t, "a receiver inside", func() bool {
+		harness.WaitUntil(t, "a receiver inside", func() bool {
 			p = s.expect("[acme]", n.domainClient, "stored", trace.DetailHeader, "true")
 			return p.exits() == "acme"
 		})
@@ -266,7 +266,7 @@ func TestReplicatedStreamInOpaqueDomain(t *testing.T) {
 // reader, up to the one with the given payload.
 func addDomainStream(t *testing.T, owner, reader *nats.Conn, name, subject string) (consume func(last string) []*nats.Msg) {
 	js, _ := owner.JetStream()
-	harness.Until(t, "stream "+name, func() bool {
+	harness.WaitUntil(t, "stream "+name, func() bool {
 		_, err := js.AddStream(&nats.StreamConfig{Name: name, Subjects: []string{subject}, Storage: nats.MemoryStorage})
 		return err == nil
 	})

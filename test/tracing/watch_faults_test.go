@@ -26,7 +26,7 @@ func TestWatchRedactsAcrossServers(t *testing.T) {
 		harness.Subscribe(t, clients[1-i], subject)
 		harness.AwaitDelivery(t, pub, clients[1-i], fmt.Sprint("probe.", i))
 		harness.PublishMsg(t, pub, &nats.Msg{Subject: subject, Header: nats.Header{"Authorization": {"CANARY"}}})
-		w.Await(t, subject)
+		w.AwaitOutput(t, subject)
 	}
 	if w.Interrupt(t); strings.Contains(w.Stdout(), "CANARY") || strings.Count(w.Stdout(), "[redacted]") != 4 {
 		t.Error("the header is not redacted in all four trace messages")
@@ -38,7 +38,7 @@ func TestWatchRedactsAcrossServers(t *testing.T) {
 func TestWatchWithFrozenAndRestartedServer(t *testing.T) {
 	t.Parallel()
 	a := startWatchServer(t, "A", harness.Cluster{}.String())
-	config := "server_name: B" + watchAccounts + harness.Cluster{Listen: harness.FreeAddr(t)}.Join(a).String()
+	config := "server_name: B" + watchAccounts + harness.Cluster{Listen: harness.FreeAddr(t)}.WithRoutesTo(a).String()
 	b := harness.StartBinary(t, config)
 	awaitWatchSystem(t, a, b)
 	pub, receiver := watchClient(t, a, "app", ""), watchClient(t, b, "app", "")
@@ -49,16 +49,16 @@ func TestWatchWithFrozenAndRestartedServer(t *testing.T) {
 	harness.Publish(t, pub, "orders.new", "")
 	harness.Flush(t, pub)
 	w.Interrupt(t)
-	w.Await(t, "UNCONFIRMED: no report", "1 message shown", `to the end: server "B" is connected, but does not respond`)
+	w.AwaitOutput(t, "UNCONFIRMED: no report", "1 message shown", `to the end: server "B" is connected, but does not respond`)
 	harness.AwaitLog(t, a, "stopped; 1 reported, 0 left out, 0 discarded by its filter, 0 pending")
 
 	resume()
 	w = startWatch(t, a)
 	harness.Kill(t, b)
 	harness.StartBinary(t, config)
-	w.Await(t, `Server "B" has joined the watch`)
+	w.AwaitOutput(t, `Server "B" has joined the watch`)
 	admin := watchClient(t, a, "admin", "")
-	harness.Until(t, "only the restarted server is listed", func() bool {
+	harness.WaitUntil(t, "only the restarted server is listed", func() bool {
 		var r struct{ Data watch.Status }
 		harness.RequestJSON(t, admin, watch.RequestSubject(admin.ConnectedServerId()), watchRequestJSON("w", `,"list_peers":true`), &r)
 		return len(r.Data.Peers) == 1 && r.Data.Peers[0].CanWatch

@@ -19,7 +19,7 @@ import (
 // startWatchCluster starts the cluster of A and B.
 func startWatchCluster(t *testing.T) (a, b harness.Server) {
 	a = startWatchServer(t, "A", harness.Cluster{}.String())
-	b = startWatchServer(t, "B", harness.Cluster{}.Join(a).String())
+	b = startWatchServer(t, "B", harness.Cluster{}.WithRoutesTo(a).String())
 	awaitWatchSystem(t, a, b)
 	return a, b
 }
@@ -80,7 +80,7 @@ func TestWatchLeaseExpires(t *testing.T) {
 			t.Fatal(err)
 		}
 		opts.DontListen, opts.NoSigs = true, true
-		srv := harness.Run(t, opts)
+		srv := harness.StartWithOptions(t, opts)
 		admin := harness.ConnectTo(t, "", nats.InProcessServer(srv), nats.UserInfo("admin", "x"))
 		pub := harness.ConnectTo(t, "", nats.InProcessServer(srv), nats.UserInfo("app", "x"))
 		ends, results := harness.Subscribe(t, admin, "$SYS.SERVER.*.WATCH.END"), harness.Subscribe(t, admin, watch.ResultPrefix+"w")
@@ -108,33 +108,33 @@ func TestWatchSurvivesChangesOfServers(t *testing.T) {
 	t.Parallel()
 	// The addresses of stopped servers are still dialed, so they stay reserved for this test.
 	reserved := func(seed ...harness.Server) string {
-		return fmt.Sprintf("listen: %q", harness.FreeAddr(t)) + harness.Cluster{Listen: harness.FreeAddr(t)}.Join(seed...).String()
+		return fmt.Sprintf("listen: %q", harness.FreeAddr(t)) + harness.Cluster{Listen: harness.FreeAddr(t)}.WithRoutesTo(seed...).String()
 	}
 	listeners := reserved()
 	a := startWatchServer(t, "A", listeners)
 	w := startWatch(t, a)
 	publish := func(srv harness.Server, subject string) {
 		harness.Publish(t, watchClient(t, srv, "shop", ""), subject, "")
-		w.Await(t, subject)
+		w.AwaitOutput(t, subject)
 	}
 	a.Reload(t, "server_name: A, max_payload: 64k"+watchAccounts+listeners)
 	publish(a, "orders.reloaded")
-	b := startWatchServer(t, "B", harness.Cluster{}.Join(a).String())
-	w.Await(t, `Server "B" has joined the watch`)
+	b := startWatchServer(t, "B", harness.Cluster{}.WithRoutesTo(a).String())
+	w.AwaitOutput(t, `Server "B" has joined the watch`)
 	publish(b, "orders.joined")
 	a.Stop(t)
 	if !strings.Contains(a.Log(), "server shutdown; 1 reported") {
 		t.Error("the end of the watch is not in the log")
 	}
-	w.Await(t, `Connected to server "B"`)
+	w.AwaitOutput(t, `Connected to server "B"`)
 	c := startWatchServer(t, "C", reserved(b))
-	w.Await(t, `Server "C" has joined the watch`)
+	w.AwaitOutput(t, `Server "C" has joined the watch`)
 	publish(c, "orders.reconnected")
 
 	// A user who is removed loses the watch, and still gets the summary.
 	c.Stop(t)
-	b.Reload(t, "server_name: B"+strings.Replace(watchAccounts, "user: admin", "user: successor", 1)+harness.Cluster{}.Join(a).String())
-	w.Await(t, "3 messages shown", ": the connection was lost", `to the end: server "A" has shut down`, "the server has closed the connection")
+	b.Reload(t, "server_name: B"+strings.Replace(watchAccounts, "user: admin", "user: successor", 1)+harness.Cluster{}.WithRoutesTo(a).String())
+	w.AwaitOutput(t, "3 messages shown", ": the connection was lost", `to the end: server "A" has shut down`, "the server has closed the connection")
 }
 
 // [D-24]
@@ -148,7 +148,7 @@ func TestWatchLimit(t *testing.T) {
 			t.Fatalf("request %d: error %d", i, code)
 		}
 	}
-	runWatch(t, srv).Await(t, "16 watches are already running")
+	runWatch(t, srv).AwaitOutput(t, "16 watches are already running")
 	requestWatch(t, admin, "0", `,"stop":true`)
 	startWatch(t, srv)
 }
@@ -180,7 +180,7 @@ func TestWatchRequestsAreChecked(t *testing.T) {
 		t.Errorf("renewing another user's watch: code %d, want 409", code)
 	}
 	for _, srv := range []harness.Server{a, b} {
-		harness.Until(t, "the watch starts", func() bool { return strings.Contains(srv.Log(), `Watch good started for user "admin"`) })
+		harness.WaitUntil(t, "the watch starts", func() bool { return strings.Contains(srv.Log(), `Watch good started for user "admin"`) })
 		if strings.Contains(srv.Log(), "Watch refused") {
 			t.Error("a request that should be refused has started a watch")
 		}

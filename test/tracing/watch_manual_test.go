@@ -38,14 +38,14 @@ func TestWatchHowTo(t *testing.T) {
 	var commands []*harness.Command
 	for _, e := range examples {
 		c := harness.StartCommand(t, append(strings.Fields(strings.ReplaceAll(e[1], "'", "")), "--server", srv.URL())...)
-		c.Await(t, "Watching ")
+		c.AwaitOutput(t, "Watching ")
 		commands = append(commands, c)
 	}
 	for i, subject := range []string{"orders.new", "orders.neu", "orders.refund"} {
 		harness.Publish(t, []*nats.Conn{web, kiosk, web}[i], subject, "{}")
 		for j, c := range commands {
 			if strings.Contains(examples[j][2], subject) || j == 0 {
-				c.Await(t, subject)
+				c.AwaitOutput(t, subject)
 			}
 		}
 	}

@@ -91,7 +91,7 @@ func startWatchNetwork(t *testing.T, config string, hubL, hubF int) *watchNetwor
 			leafnodes { listen: "127.0.0.1:-1" }`, cluster, listen, gatewayA, gatewayB)
 	}
 	n.a1 = start("A1", hub("A", gatewayA)+harness.Cluster{Name: "A"}.String())
-	n.a2 = start("A2", hub("A", "127.0.0.1:-1")+harness.Cluster{Name: "A"}.Join(n.a1).String()+watchStore(t))
+	n.a2 = start("A2", hub("A", "127.0.0.1:-1")+harness.Cluster{Name: "A"}.WithRoutesTo(n.a1).String()+watchStore(t))
 	n.b = start("B", hub("B", gatewayB))
 	n.l = start("L", fmt.Sprintf(`leafnodes { listen: "127.0.0.1:-1", remotes: [
 		{url: "nats://app:x@%[1]s", account: APP}, {url: "nats://admin:x@%[1]s", account: SYS} ] }`, n.all[hubL].LeafAddr()))
@@ -105,7 +105,7 @@ func awaitWatchSystem(t *testing.T, servers ...harness.Server) {
 	t.Helper()
 	for _, srv := range servers {
 		nc := watchClient(t, srv, "admin", "")
-		harness.Until(t, "the servers know each other", func() bool {
+		harness.WaitUntil(t, "the servers know each other", func() bool {
 			var r struct {
 				Statsz struct {
 					Servers int `json:"active_servers"`
@@ -130,7 +130,7 @@ func addWatchStream(t *testing.T, nc *nats.Conn, config *nats.StreamConfig) nats
 	if err != nil {
 		t.Fatal(err)
 	}
-	harness.Until(t, "the stream is created", func() bool {
+	harness.WaitUntil(t, "the stream is created", func() bool {
 		_, err := js.AddStream(config)
 		return err == nil
 	})
@@ -149,7 +149,7 @@ func runWatch(t *testing.T, srv harness.Server, flags ...string) *harness.Comman
 func startWatch(t *testing.T, srv harness.Server, flags ...string) *harness.Command {
 	t.Helper()
 	c := runWatch(t, srv, flags...)
-	c.Await(t, "Watching ")
+	c.AwaitOutput(t, "Watching ")
 	return c
 }
 

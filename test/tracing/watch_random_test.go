@@ -27,7 +27,7 @@ const (
 // traces get the same bytes both times. [D-21]
 func TestWatchChangesNothing(t *testing.T) {
 	t.Parallel()
-	from, to := testutil.Seeds(3)
+	from, to := testutil.SeedRange(3)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
@@ -43,8 +43,8 @@ func TestWatchChangesNothing(t *testing.T) {
 				}
 			}()
 			// Streams publish traces on their own goroutines, so the last ones may still be on their way.
-			harness.Until(t, "both runs have the same outcome", func() bool { return x.difference() == "" })
-			harness.Until(t, "the watch has seen the traffic", func() bool { return strings.Count(w.Stdout(), "\n") >= published })
+			harness.WaitUntil(t, "both runs have the same outcome", func() bool { return x.difference() == "" })
+			harness.WaitUntil(t, "the watch has seen the traffic", func() bool { return strings.Count(w.Stdout(), "\n") >= published })
 			for _, r := range watchResults(t, w) {
 				if r.Missing > 0 {
 					t.Errorf("%d servers did not report on %.40s from %s", r.Missing, r.Subject, r.Server)
@@ -208,13 +208,13 @@ func (x *watchTraffic) readAll(run int) {
 		r.wire.Send(x.t, "PING|")
 		for line := ""; line != "PONG"; {
 			var open bool
-			if line, open = r.wire.Line(x.t); !open {
+			if line, open = r.wire.ReadLine(x.t); !open {
 				x.t.Fatalf("%s was disconnected", r.name)
 			}
 			switch words := strings.Fields(line); words[0] {
 			case "MSG", "HMSG":
 				size, _ := strconv.Atoi(words[len(words)-1])
-				body := string(r.wire.Bytes(x.t, size+2))
+				body := string(r.wire.ReadBytes(x.t, size+2))
 				if watchVolatile.MatchString(body) {
 					line = strings.TrimRight(line, " 0123456789") // the sizes vary too
 				}

@@ -35,12 +35,12 @@ func TestWatchFollowsMessagesThroughTheSystem(t *testing.T) {
 		harness.Publish(t, pub, "unwatched", "")
 	}
 	for _, w := range watches {
-		w.Await(t, "on 4 servers",
+		w.AwaitOutput(t, "on 4 servers",
 			" A1 → (A2 → billing, B → F [trace ends: another system], L → edge)\n",
 			" L → (A1 → (A2 → billing, B → F [trace ends: another system]), edge)\n",
 			"pub1 (app)", "pub2 (app)", "F (app)")
 		w.Interrupt(t)
-		w.Await(t, "5 messages shown, 0 failed; 0 left out\n")
+		w.AwaitOutput(t, "5 messages shown, 0 failed; 0 left out\n")
 	}
 	if strings.Contains(n.f.Log(), "Watch ") {
 		t.Error("the watch reached the other system")
@@ -100,8 +100,8 @@ func TestWatchRate(t *testing.T) {
 			t.Errorf("rate %d: %d shown and %d left out within %d s", rate, shown, left, seconds)
 		}
 	}
-	run("--rate", "1", "--failed").Await(t, "orders.lost", "1 message shown, 1 failed; 0 left out; 2000 discarded by --failed")
-	run("--rate", "1", "--slower", "1h").Await(t, "0 messages shown, 0 failed; 0 left out; 2001 discarded by --slower")
+	run("--rate", "1", "--failed").AwaitOutput(t, "orders.lost", "1 message shown, 1 failed; 0 left out; 2000 discarded by --failed")
+	run("--rate", "1", "--slower", "1h").AwaitOutput(t, "0 messages shown, 0 failed; 0 left out; 2001 discarded by --slower")
 }
 
 // [D-23]
@@ -132,7 +132,7 @@ func TestWatchOutput(t *testing.T) {
 	}
 	for _, p := range paths {
 		harness.PublishMsg(t, pub, &nats.Msg{Subject: "orders." + p[0], Data: []byte(payload), Header: nats.Header{"Authorization": {secret}}})
-		lines.Await(t, "orders."+p[0])
+		lines.AwaitOutput(t, "orders."+p[0])
 		if want := `(?m)^\d\d:\d\d:\d\d\.\d{3}  orders\.` + p[0] + ` +web \(shop\) +[\d.]+.?s  ` + regexp.QuoteMeta(p[1]); !regexp.MustCompile(want).MatchString(lines.Stdout()) {
 			t.Errorf("no line matches %s", want)
 		}
@@ -140,16 +140,16 @@ func TestWatchOutput(t *testing.T) {
 	harness.OpenWire(t, srv).Send(t, `CONNECT {"user":"app","pass":"x"}|PUB orders.huge 20000|`)
 	var all string
 	for _, w := range []*harness.Command{lines, failed, tree, asJSON} {
-		w.Await(t, "max_payload")
+		w.AwaitOutput(t, "max_payload")
 		w.Interrupt(t)
 		all += w.Stdout() + w.Stderr()
 	}
-	lines.Await(t, "9 messages shown, 5 failed", "\nno_interest: ")
+	lines.AwaitOutput(t, "9 messages shown, 5 failed", "\nno_interest: ")
 	if !regexp.MustCompile(`(?m)^ +2 +\S+ +\S+  A → \(billing`).MatchString(lines.Stdout()) {
 		t.Error("the summary does not count two messages for one path")
 	}
-	failed.Await(t, "5 messages shown, 5 failed; 0 left out; 4 discarded")
-	tree.Await(t, `Mapping subject:"orders.new"`, `Service Import from:"orders.bill"`, `stream:"ORDERS"`, "Legend:")
+	failed.AwaitOutput(t, "5 messages shown, 5 failed; 0 left out; 4 discarded")
+	tree.AwaitOutput(t, `Mapping subject:"orders.new"`, `Service Import from:"orders.bill"`, `stream:"ORDERS"`, "Legend:")
 	if got := watchResults(t, asJSON); len(got) != 9 {
 		t.Errorf("%d lines of JSON, want 9", len(got))
 	}
@@ -168,7 +168,7 @@ func TestWatchOutput(t *testing.T) {
 func TestWatchOverBadLink(t *testing.T) {
 	t.Parallel()
 	hub := startWatchServer(t, "HUB", `leafnodes { listen: "127.0.0.1:-1" }`)
-	cable := harness.NewCable(t, hub.LeafAddr())
+	cable := harness.NewFaultProxy(t, hub.LeafAddr())
 	leaf := startWatchServer(t, "L", fmt.Sprintf(`leafnodes { remotes: [
 		{url: "nats://app:x@%s", account: APP}, {url: "nats://admin:x@%s", account: SYS} ] }`, cable.Addr(), hub.LeafAddr()))
 	pub, sub := watchClient(t, hub, "app", "web"), watchClient(t, leaf, "app", "edge")
@@ -176,28 +176,28 @@ func TestWatchOverBadLink(t *testing.T) {
 	harness.AwaitDelivery(t, pub, sub, "probe")
 	awaitWatchSystem(t, hub, leaf)
 	slower, failed := startWatch(t, hub, "--slower", "50ms"), startWatch(t, hub, "--failed")
-	cable.Slow(60 * time.Millisecond)
+	cable.SetWriteDelay(60 * time.Millisecond)
 	harness.Publish(t, pub, "orders.slow", "")
-	slower.Await(t, "orders.slow", "HUB → L → edge\n")
-	cable.Mute()
+	slower.AwaitOutput(t, "orders.slow", "HUB → L → edge\n")
+	cable.DropTraffic()
 	harness.Publish(t, pub, "orders.gone", "")
-	failed.Await(t, "orders.gone", "HUB → L [no trace]  UNCONFIRMED: no report from 1 server")
+	failed.AwaitOutput(t, "orders.gone", "HUB → L [no trace]  UNCONFIRMED: no report from 1 server")
 	failed.Interrupt(t)
-	failed.Await(t, "1 message shown")
+	failed.AwaitOutput(t, "1 message shown")
 }
 
 // The outcome of a message is right even if its trace messages do not fit into max_payload. [D-23]
 func TestWatchWithSmallMaxPayload(t *testing.T) {
 	t.Parallel()
 	a := startWatchServer(t, "A", "max_payload: 1000"+harness.Cluster{}.String())
-	b := startWatchServer(t, "B", "max_payload: 1000"+harness.Cluster{}.Join(a).String())
+	b := startWatchServer(t, "B", "max_payload: 1000"+harness.Cluster{}.WithRoutesTo(a).String())
 	pub, sub := watchClient(t, a, "app", "web"), watchClient(t, b, "app", "billing")
 	harness.Subscribe(t, sub, "orders.new")
 	harness.AwaitDelivery(t, pub, sub, "probe")
 	harness.AwaitDelivery(t, watchClient(t, b, "admin", ""), watchClient(t, a, "admin", ""), "probe")
 	w := startWatch(t, a)
 	harness.Publish(t, pub, "orders.new", "")
-	w.Await(t, ", 1 receiver in all\n")
+	w.AwaitOutput(t, ", 1 receiver in all\n")
 }
 
 // JetStream's subjects do not cross a leafnode connection between domains. That is no loss. [D-23]
@@ -216,15 +216,15 @@ func TestWatchOfJetStreamBesideLeafnode(t *testing.T) {
 	}
 	awaitWatchSystem(t, hub, leaf)
 	w := harness.StartCommand(t, "trace", "watch", ">", "--account", "APP", "--client", "web", "--server", hub.URL(), "--user", "admin", "--password", "x")
-	w.Await(t, "Watching ")
+	w.AwaitOutput(t, "Watching ")
 	for _, nc := range clients {
 		for _, subject := range []string{"$JS.API.INFO", "$JS.hub.API.INFO", "$JS.edge.API.INFO", "$KV.B.key"} {
 			harness.Request(t, nc, subject, "")
 		}
 	}
-	harness.Until(t, "the results", func() bool { return strings.Count(w.Stdout(), "\n") == 8 })
+	harness.WaitUntil(t, "the results", func() bool { return strings.Count(w.Stdout(), "\n") == 8 })
 	w.Interrupt(t)
-	w.Await(t, "8 messages shown, 0 failed")
+	w.AwaitOutput(t, "8 messages shown, 0 failed")
 }
 
 func TestWatchErrors(t *testing.T) {
@@ -250,7 +250,7 @@ func TestWatchErrors(t *testing.T) {
 			t.Errorf("%s: exit status %d, want 1 and %q", flags, status, want)
 		}
 	}
-	harness.Until(t, "no watch is left running", func() bool {
+	harness.WaitUntil(t, "no watch is left running", func() bool {
 		return strings.Count(srv.Log(), " started for ") == strings.Count(srv.Log(), "): stopped;")
 	})
 }
@@ -269,6 +269,6 @@ func TestWatchAsSubject(t *testing.T) {
 		"watch orders.>":      "add --account NAME",
 		"watch --help":        "--client-user",
 	} {
-		harness.StartCommand(t, append([]string{"trace", "--server", srv.URL()}, strings.Fields(args)...)...).Await(t, want)
+		harness.StartCommand(t, append([]string{"trace", "--server", srv.URL()}, strings.Fields(args)...)...).AwaitOutput(t, want)
 	}
 }

@@ -27,7 +27,7 @@ func TestClusterTutorial(t *testing.T) {
 // The tutorial works as written, with the NATS CLI itself.
 func TestClusterTutorialWithCLI(t *testing.T) {
 	t.Parallel()
-	cli, home := harness.Tool(t, "nats"), t.TempDir()
+	cli, home := harness.RequireTool(t, "nats"), t.TempDir()
 	runTutorial(t, "cluster.md", func(t *testing.T, args []string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), cli, args...)
 		cmd.Env = []string{"HOME=" + home} // without the user's contexts
@@ -116,7 +116,7 @@ func (s *shell) step(command, want string) {
 	if slices.Contains(words, "healthcheck") || slices.Contains(words, "info") || slices.Contains(words, "trace") {
 		pace := time.NewTicker(100 * time.Millisecond) // each attempt starts a process
 		defer pace.Stop()
-		harness.Until(s.t, command, func() bool {
+		harness.WaitUntil(s.t, command, func() bool {
 			<-pace.C
 			return works()
 		})

@@ -99,7 +99,7 @@ func TestTestingHowToInAShell(t *testing.T) {
 
 func TestTestingHowToWithCurl(t *testing.T) {
 	t.Parallel()
-	harness.Tool(t, "curl")
+	harness.RequireTool(t, "curl")
 	ready := startDev(&shell{t: t}, []string{"dev"})
 	command := strings.Replace(readTestingBlock(t, "sh"), "http://127.0.0.1:8220", "--noproxy '*' "+ready.Control, 1)
 	if out, err := exec.CommandContext(t.Context(), "sh", "-c", command).Output(); err != nil || !strings.Contains(string(out), `"id":1`) {
@@ -109,7 +109,7 @@ func TestTestingHowToWithCurl(t *testing.T) {
 
 func TestPythonExample(t *testing.T) {
 	t.Parallel()
-	cmd := exec.CommandContext(t.Context(), harness.Tool(t, "python3"), "-B", "../../examples/orders/python/test_orders.py")
+	cmd := exec.CommandContext(t.Context(), harness.RequireTool(t, "python3"), "-B", "../../examples/orders/python/test_orders.py")
 	cmd.Env = append(os.Environ(), "MIDGE="+harness.Binary(t))
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "Ran 3 tests") {
 		t.Errorf("%v\n%s", err, out)

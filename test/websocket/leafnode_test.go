@@ -21,7 +21,7 @@ func remote(url, more string) string {
 // awaitResponse repeats a request until the interest has propagated and it gets a response.
 func awaitResponse(t *testing.T, nc *nats.Conn, subject, want string) {
 	t.Helper()
-	harness.Until(t, subject+" gets a response", func() bool {
+	harness.WaitUntil(t, subject+" gets a response", func() bool {
 		m, err := nc.Request(subject, nil, 300*time.Millisecond)
 		return err == nil && string(m.Data) == want
 	})
@@ -41,7 +41,7 @@ func checkRequestsBothWays(t *testing.T, one, two *nats.Conn) {
 	large := strings.Repeat("large ", 100_000)
 	sub := harness.Subscribe(t, one, "large")
 	awaitResponse(t, two, "at.one", "one") // so that the interest has come
-	harness.Until(t, "a large message crosses", func() bool {
+	harness.WaitUntil(t, "a large message crosses", func() bool {
 		harness.Publish(t, two, "large", large)
 		m, err := sub.NextMsg(300 * time.Millisecond)
 		return err == nil && string(m.Data) == large
@@ -61,9 +61,9 @@ func TestLeafnodes(t *testing.T) {
 		"wss, both":  {secure(t, ca), withTLS + ", ws_compression: true, ws_no_masking: true"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+			harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 				hub := start(t, "server_name: HUB\n"+leafs+setup.hub)
-				spoke := start(t, remote(hub.WebURL(), setup.remote))
+				spoke := start(t, remote(hub.WebSocketURL(), setup.remote))
 				checkRequestsBothWays(t, harness.Connect(t, hub), harness.Connect(t, spoke))
 				if !strings.Contains(hub.Log(), "lid_ws:") {
 					t.Error("the hub's log does not say that the leafnode came by WebSocket")
@@ -75,9 +75,9 @@ func TestLeafnodes(t *testing.T) {
 
 // A leafnode can connect to a WebSocket URL that has a path prefix, as it would behind a proxy.
 func TestLeafnodeBehindAPath(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, "server_name: HUB\n"+leafs+plain)
-		spoke := start(t, remote(hub.WebURL()+"/some/path", ""))
+		spoke := start(t, remote(hub.WebSocketURL()+"/some/path", ""))
 		checkRequestsBothWays(t, harness.Connect(t, hub), harness.Connect(t, spoke))
 	})
 }
@@ -88,11 +88,11 @@ func TestLeafnodeConnectionType(t *testing.T) {
 		authorization { users: [ {user: web, password: pw, allowed_connection_types: ["LEAFNODE_WS"]}
 			{user: leaf, password: pw, allowed_connection_types: ["LEAFNODE"]}, {user: c, password: pw, allowed_connection_types: ["STANDARD"]} ] }
 		`
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, config+leafs+plain)
-		at := strings.TrimPrefix(hub.WebURL(), "ws://")
+		at := strings.TrimPrefix(hub.WebSocketURL(), "ws://")
 		bad := start(t, remote("ws://leaf:pw@"+at, ""))
-		harness.Until(t, "the wrong user is refused", func() bool { return strings.Contains(bad.Log(), "Authorization Violation") })
+		harness.WaitUntil(t, "the wrong user is refused", func() bool { return strings.Contains(bad.Log(), "Authorization Violation") })
 		good := start(t, remote("ws://web:pw@"+at, ""))
 		checkRequestsBothWays(t, harness.Connect(t, hub, nats.UserInfo("c", "pw")), harness.Connect(t, good))
 	})
@@ -104,9 +104,9 @@ func TestLeafnodeWithoutCredentials(t *testing.T) {
 		accounts { INNER: { users: [{user: in, password: pw}] }, OUTER: { users: [{user: out, password: pw}] } }
 		no_auth_user: in
 		`
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, config+leafs+strings.Replace(plain, "{", "{ no_auth_user: out, ", 1))
-		web, other := start(t, remote(hub.WebURL(), "")), start(t, remote("nats://"+hub.LeafAddr(), ""))
+		web, other := start(t, remote(hub.WebSocketURL(), "")), start(t, remote("nats://"+hub.LeafAddr(), ""))
 		harness.AwaitDelivery(t, harness.Connect(t, web), harness.Connect(t, hub, nats.UserInfo("out", "pw")), "to.outer")
 		harness.AwaitDelivery(t, harness.Connect(t, other), harness.Connect(t, hub, nats.UserInfo("in", "pw")), "to.inner")
 	})
@@ -115,10 +115,10 @@ func TestLeafnodeWithoutCredentials(t *testing.T) {
 // Without a leafnode port there are no leafnodes by WebSocket either.
 // [leafnode.md 4]
 func TestNoLeafnodes(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		hub := start(t, plain)
-		start(t, remote(hub.WebURL(), ""))
-		harness.Until(t, "the log tells", func() bool {
+		start(t, remote(hub.WebSocketURL(), ""))
+		harness.WaitUntil(t, "the log tells", func() bool {
 			return strings.Contains(hub.Log(), "Not configured to accept leaf node connections")
 		})
 	})
@@ -127,13 +127,13 @@ func TestNoLeafnodes(t *testing.T) {
 // A nats-server is a spoke of midge over WebSocket, and a hub, with every combination of compression. [L-17]
 // [leafnode.md 4]
 func TestOtherServers(t *testing.T) {
-	harness.EachPeer(t, func(t *testing.T, peer harness.Starter) {
+	harness.ForEachNATSRelease(t, func(t *testing.T, peer harness.Starter) {
 		for _, more := range []string{"", "ws_compression: true", "ws_no_masking: true", "ws_compression: true, ws_no_masking: true"} {
 			t.Run(more, func(t *testing.T) {
 				hub := harness.StartEmbedded(t, "server_name: HUB\n"+leafs+plain)
-				below := peer(t, remote(hub.WebURL(), more))
+				below := peer(t, remote(hub.WebSocketURL(), more))
 				above := peer(t, "server_name: ABOVE\n"+leafs+plain)
-				spoke := harness.StartEmbedded(t, remote(above.WebURL(), more))
+				spoke := harness.StartEmbedded(t, remote(above.WebSocketURL(), more))
 				checkRequestsBothWays(t, harness.Connect(t, hub), harness.Connect(t, below))
 				checkRequestsBothWays(t, harness.Connect(t, above), harness.Connect(t, spoke))
 			})

@@ -37,11 +37,11 @@ func TestClients(t *testing.T) {
 	}{
 		"ws":         {plain, nil},
 		"compressed": {plain, []nats.Option{nats.Compression(true)}},
-		"wss":        {secure(t, ca), []nats.Option{nats.Secure(ca.Client())}},
+		"wss":        {secure(t, ca), []nats.Option{nats.Secure(ca.ClientTLSConfig())}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.Everywhere(t, setup.config, func(t *testing.T, srv harness.Server) {
-				web := harness.ConnectTo(t, srv.WebURL(), setup.options...)
+			harness.OnBinaryAndEmbedded(t, setup.config, func(t *testing.T, srv harness.Server) {
+				web := harness.ConnectTo(t, srv.WebSocketURL(), setup.options...)
 				tcp := harness.Connect(t, srv)
 				for _, way := range [][2]*nats.Conn{{web, tcp}, {tcp, web}, {web, web}} {
 					sub := harness.Subscribe(t, way[1], "a.*")
@@ -72,9 +72,9 @@ func TestClients(t *testing.T) {
 
 // Many messages in both directions at once arrive in order.
 func TestManyMessages(t *testing.T) {
-	harness.Everywhere(t, plain, func(t *testing.T, srv harness.Server) {
-		a := harness.ConnectTo(t, srv.WebURL())
-		b := harness.ConnectTo(t, srv.WebURL(), nats.Compression(true))
+	harness.OnBinaryAndEmbedded(t, plain, func(t *testing.T, srv harness.Server) {
+		a := harness.ConnectTo(t, srv.WebSocketURL())
+		b := harness.ConnectTo(t, srv.WebSocketURL(), nats.Compression(true))
 		const count = 10_000
 		subs := map[*nats.Conn]*nats.Subscription{a: harness.Subscribe(t, a, "to.a"), b: harness.Subscribe(t, b, "to.b")}
 		for i := range count {
@@ -102,8 +102,8 @@ func TestManyMessages(t *testing.T) {
 // Monitoring shows which clients use WebSocket, and the settings of the listener.
 func TestMonitoring(t *testing.T) {
 	config := strings.Replace(plain, "no_tls", "same_origin: true, allowed_origins: [\"http://ok.example\"], handshake_timeout: \"5s\", no_tls", 1)
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
-		harness.ConnectTo(t, srv.WebURL(), nats.Name("web"))
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
+		harness.ConnectTo(t, srv.WebSocketURL(), nats.Name("web"))
 		var connz struct {
 			Connections []struct{ Kind, Type, Name string }
 		}
@@ -125,8 +125,8 @@ func TestMonitoring(t *testing.T) {
 		page(t, srv, "/varz", &varz)
 		w := varz.Websocket
 		if w.Host != "127.0.0.1" || !w.NoTLS || !w.SameOrigin || !w.Compression || w.HandshakeTimeout != 5*time.Second ||
-			len(w.AllowedOrigins) != 1 || fmt.Sprintf("ws://%s:%d", w.Host, w.Port) != srv.WebURL() {
-			t.Errorf("websocket block %+v, listener %s", w, srv.WebURL())
+			len(w.AllowedOrigins) != 1 || fmt.Sprintf("ws://%s:%d", w.Host, w.Port) != srv.WebSocketURL() {
+			t.Errorf("websocket block %+v, listener %s", w, srv.WebSocketURL())
 		}
 	})
 }
@@ -146,13 +146,13 @@ func page(t *testing.T, srv harness.Server, path string, into any) {
 // A browser whose origin is not allowed gets an error, and the refusal is logged.
 func TestOriginIsRefused(t *testing.T) {
 	config := strings.Replace(plain, "no_tls", "same_origin: true, no_tls", 1)
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		header := http.Header{"Origin": {"http://evil.example"}}
-		_, err := harness.DialTo(srv.WebURL(), nats.WebSocketConnectionHeaders(header))
+		_, err := harness.DialTo(srv.WebSocketURL(), nats.WebSocketConnectionHeaders(header))
 		if err == nil {
 			t.Error("let in")
 		}
-		harness.Until(t, "the log tells", func() bool {
+		harness.WaitUntil(t, "the log tells", func() bool {
 			return strings.Contains(srv.Log(), "websocket handshake error: origin not allowed: not same origin")
 		})
 	})
@@ -177,16 +177,16 @@ func TestOwnAuthentication(t *testing.T) {
 			[]nats.Option{cookie("u=none; p=no"), nats.UserInfo("web", "pw")}, []nats.Option{cookie("u=web; p=pw"), nats.UserInfo("web", "no")}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			harness.Everywhere(t, tc.config, func(t *testing.T, srv harness.Server) {
-				nc := harness.ConnectTo(t, srv.WebURL(), tc.good...)
+			harness.OnBinaryAndEmbedded(t, tc.config, func(t *testing.T, srv harness.Server) {
+				nc := harness.ConnectTo(t, srv.WebSocketURL(), tc.good...)
 				sub := harness.Subscribe(t, nc, "a")
 				harness.Publish(t, nc, "a", "me")
 				harness.Expect(t, sub, "a", "me")
 				// The client's error depends on whether it is still writing.
-				if _, err := harness.DialTo(srv.WebURL(), tc.bad...); err == nil {
+				if _, err := harness.DialTo(srv.WebSocketURL(), tc.bad...); err == nil {
 					t.Error("the wrong one was let in")
 				}
-				harness.Until(t, "the log tells", func() bool { return strings.Contains(srv.Log(), "authentication error") })
+				harness.WaitUntil(t, "the log tells", func() bool { return strings.Contains(srv.Log(), "authentication error") })
 			})
 		})
 	}
@@ -212,8 +212,8 @@ func TestReload(t *testing.T) {
 	config := func(password string) string {
 		return fmt.Sprintf("authorization { user: main, password: %s }\n", password) + block(`authorization { user: web, password: pw }`)
 	}
-	harness.Everywhere(t, config("one"), func(t *testing.T, srv harness.Server) {
-		web := harness.ConnectTo(t, srv.WebURL(), nats.UserInfo("web", "pw"))
+	harness.OnBinaryAndEmbedded(t, config("one"), func(t *testing.T, srv harness.Server) {
+		web := harness.ConnectTo(t, srv.WebSocketURL(), nats.UserInfo("web", "pw"))
 		gone := make(chan struct{})
 		harness.Connect(t, srv, nats.UserInfo("main", "one"), nats.ClosedHandler(func(*nats.Conn) { close(gone) }), nats.NoReconnect())
 		srv.Reload(t, config("two"))
@@ -233,12 +233,12 @@ func TestReload(t *testing.T) {
 func TestReloadOfCertificates(t *testing.T) {
 	first, second := harness.NewAuthority(t), harness.NewAuthority(t)
 	config := secure(t, first)
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		srv := start(t, config)
-		old := harness.ConnectTo(t, srv.WebURL(), nats.Secure(first.Client()))
+		old := harness.ConnectTo(t, srv.WebSocketURL(), nats.Secure(first.ClientTLSConfig()))
 		srv.Reload(t, secure(t, second))
-		harness.Until(t, "the new certificate is shown", func() bool {
-			nc, err := tls.Dial("tcp", strings.TrimPrefix(srv.WebURL(), "wss://"), second.Client())
+		harness.WaitUntil(t, "the new certificate is shown", func() bool {
+			nc, err := tls.Dial("tcp", strings.TrimPrefix(srv.WebSocketURL(), "wss://"), second.ClientTLSConfig())
 			if err != nil {
 				return false
 			}

@@ -36,7 +36,7 @@ func openWire(t *testing.T, srv harness.Server) *wire {
 // dialPath opens a connection for a path.
 func dialPath(t *testing.T, srv harness.Server, path string) *wire {
 	t.Helper()
-	nc, err := net.Dial("tcp", strings.TrimPrefix(srv.WebURL(), "ws://"))
+	nc, err := net.Dial("tcp", strings.TrimPrefix(srv.WebSocketURL(), "ws://"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func TestClosingCodes(t *testing.T) {
 			if strings.HasPrefix(tc.name, "wrong") {
 				config += "authorization { user: a, password: b }\n"
 			}
-			harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+			harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 				w := openWire(t, srv)
 				w.say(t, ws.OpBinary, tc.say)
 				for _, want := range tc.want {
@@ -114,8 +114,8 @@ func TestClosingCodes(t *testing.T) {
 
 // MQTT clients are not taken for NATS clients.
 func TestNoMQTT(t *testing.T) {
-	harness.Everywhere(t, plain, func(t *testing.T, srv harness.Server) {
-		resp, err := http.Get("http" + strings.TrimPrefix(srv.WebURL(), "ws") + "/mqtt")
+	harness.OnBinaryAndEmbedded(t, plain, func(t *testing.T, srv harness.Server) {
+		resp, err := http.Get("http" + strings.TrimPrefix(srv.WebSocketURL(), "ws") + "/mqtt")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -129,7 +129,7 @@ func TestNoMQTT(t *testing.T) {
 
 // A stopping server says that it goes away.
 func TestShutdownSaysSo(t *testing.T) {
-	harness.Everywhere(t, plain, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, plain, func(t *testing.T, srv harness.Server) {
 		w := openWire(t, srv)
 		w.say(t, ws.OpBinary, "CONNECT {\"verbose\":false}\r\nPING\r\n")
 		if got := w.next(t); got != "PONG\r\n" {
@@ -145,7 +145,7 @@ func TestShutdownSaysSo(t *testing.T) {
 // Protocol operations may be split across frames anywhere, down to one byte per frame. Control frames between the
 // pieces do no harm.
 func TestOneByteFrames(t *testing.T) {
-	harness.Everywhere(t, plain, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, plain, func(t *testing.T, srv harness.Server) {
 		w := openWire(t, srv)
 		for i, b := range []byte("CONNECT {\"verbose\":false}\r\nSUB a 1\r\nPUB a 5\r\nhello\r\n") {
 			w.say(t, ws.OpBinary, string(b))
@@ -166,14 +166,14 @@ func TestOneByteFrames(t *testing.T) {
 // [P-21]
 func TestSlowPeers(t *testing.T) {
 	config := "authorization { user: a, password: b, timeout: 60 }\n" + block(`handshake_timeout: "200ms", authorization { timeout: 0.2 }`)
-	harness.Everywhere(t, config, func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		w := openWire(t, srv)
 		for _, want := range []string{"-ERR 'Authentication Timeout'\r\n", "CLOSE 1008 Authentication Timeout", "EOF"} {
 			if got := w.next(t); got != want {
 				t.Errorf("%q, want %q", got, want)
 			}
 		}
-		nc, err := net.Dial("tcp", strings.TrimPrefix(srv.WebURL(), "ws://"))
+		nc, err := net.Dial("tcp", strings.TrimPrefix(srv.WebSocketURL(), "ws://"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -192,11 +192,11 @@ func TestSlowPeers(t *testing.T) {
 
 // WebSocket clients are told the WebSocket URLs of the other servers; TCP clients are not. [client.md 2]
 func TestConnectURLs(t *testing.T) {
-	harness.EverywhereStarted(t, func(t *testing.T, start harness.Starter) {
+	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
 		one := start(t, "server_name: ONE"+harness.Cluster{}.String()+block(`advertise: "one.example:80"`))
-		two := start(t, "server_name: TWO"+harness.Cluster{}.Join(one).String()+plain)
-		nc := harness.ConnectTo(t, two.WebURL())
-		harness.Until(t, "the client hears of the other server", func() bool {
+		two := start(t, "server_name: TWO"+harness.Cluster{}.WithRoutesTo(one).String()+plain)
+		nc := harness.ConnectTo(t, two.WebSocketURL())
+		harness.WaitUntil(t, "the client hears of the other server", func() bool {
 			return fmt.Sprint(nc.DiscoveredServers()) == "[ws://one.example:80]"
 		})
 		tcp := harness.Connect(t, two)

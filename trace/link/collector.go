@@ -95,7 +95,7 @@ func (c *Collector) Complete() bool {
 func (c *Collector) subtreeComplete(m *trace.Message, hop string) bool {
 	for i := range m.Events {
 		e := &m.Events[i]
-		if !leadsToChild(e, hop) {
+		if !isEgressToChildHop(e, hop) {
 			continue
 		}
 		child := c.byHop[e.Hop]
@@ -106,9 +106,9 @@ func (c *Collector) subtreeComplete(m *trace.Message, hop string) bool {
 	return true
 }
 
-// leadsToChild reports whether e, an event of the server with the given hop id, is an egress to another server. The egress's
+// isEgressToChildHop reports whether e, an event of the server with the given hop id, is an egress to another server. The egress's
 // hop id must be exactly one level below the server's, so that a crafted message cannot form a cycle.
-func leadsToChild(e *trace.Event, hop string) bool {
+func isEgressToChildHop(e *trace.Event, hop string) bool {
 	return e.Type == trace.EgressType && e.Hop != "" && parentHop(e.Hop) == hop && validHop(e.Hop)
 }
 

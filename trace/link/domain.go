@@ -6,7 +6,8 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// Domain returns the name of the opaque tracing domain that n stands for, or "" if n is not one. [D-6]
+// Domain returns the domain's name if n represents an opaque tracing domain (a group of servers shown as one hop), and
+// otherwise "". [D-6]
 func (n *Node) Domain() string {
 	if n.Missing || !n.Message.IsOpaque() {
 		return ""

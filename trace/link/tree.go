@@ -43,7 +43,7 @@ func (c *Collector) Root() *Node {
 		n.Parent = parent
 		parent.reportedChildren = append(parent.reportedChildren, n)
 		if parent.Missing {
-			parent.inferFromChild(n)
+			parent.fillPlaceholderFromChild(n)
 		}
 	}
 	root := nodes[""]
@@ -69,9 +69,9 @@ func newPlaceholder(hop string) *Node {
 	return n
 }
 
-// inferFromChild fills in the placeholder n from a child's ingress event. That event names n's server. Its time is used
+// fillPlaceholderFromChild fills in the placeholder n from a child's ingress event. That event names n's server. Its time is used
 // as n's ingress time, unless another child received the message earlier.
-func (n *Node) inferFromChild(child *Node) {
+func (n *Node) fillPlaceholderFromChild(child *Node) {
 	in, from := n.Message.Ingress(), child.Message.Ingress()
 	if n.Message.Server.Name == Unknown && from.Name != "" {
 		n.Message.Server.Name = from.Name
@@ -91,7 +91,7 @@ func (n *Node) connectChildren() {
 	}
 	for i := range n.Message.Events {
 		e := &n.Message.Events[i]
-		if !leadsToChild(e, n.Hop) || n.children[e.Hop] != nil {
+		if !isEgressToChildHop(e, n.Hop) || n.children[e.Hop] != nil {
 			continue
 		}
 		child := kids[e.Hop]
@@ -119,7 +119,7 @@ func (n *Node) connectChildren() {
 func (n *Node) addMissingEgresses() {
 	known := make(map[string]bool)
 	for i := range n.Message.Events {
-		if e := &n.Message.Events[i]; leadsToChild(e, n.Hop) {
+		if e := &n.Message.Events[i]; isEgressToChildHop(e, n.Hop) {
 			known[e.Hop] = true
 		}
 	}

@@ -23,9 +23,9 @@ func (p *textWriter) writeDomain(n *link.Node, depth int) {
 			inside.startLine(n, e, 0, styleOf(e.Kind).arrow, "Clients or streams inside\n")
 		}
 	}
-	inside.writeEnding(n, 0)
+	inside.writeEndReason(n, 0)
 	p.writeBox(strings.Split(strings.TrimSuffix(inside.String(), "\n"), "\n"), depth)
-	p.writeExits(n, depth)
+	p.writeEgressesLeavingDomain(n, depth)
 }
 
 func (p *textWriter) writeBox(lines []string, depth int) {
@@ -44,7 +44,7 @@ func (p *textWriter) writeBox(lines []string, depth int) {
 // writeGap writes a domain that sent no trace message, followed by the links on which the message left it. [D-15]
 func (p *textWriter) writeGap(n *link.Node, depth int) {
 	p.WriteString(strings.Repeat("    ", depth) + "... " + describeGap(n, ", ") + "\n")
-	p.writeExits(n, depth)
+	p.writeEgressesLeavingDomain(n, depth)
 }
 
 func describeGap(n *link.Node, separator string) string {
@@ -55,7 +55,7 @@ func describeGap(n *link.Node, separator string) string {
 	return text
 }
 
-func (p *textWriter) writeExits(n *link.Node, depth int) {
+func (p *textWriter) writeEgressesLeavingDomain(n *link.Node, depth int) {
 	for i := range n.Message.Events {
 		if e := &n.Message.Events[i]; e.Type == trace.EgressType && !isDeliveryInDomain(n, e) {
 			p.writeEgress(n, e, depth)

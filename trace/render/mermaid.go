@@ -131,7 +131,7 @@ func (c *chart) writeEgress(n *link.Node, serverNodeID string, e *trace.Event) {
 		return
 	}
 	text := e.Kind.String()
-	if !slices.ContainsFunc(strings.Split(e.Hop, "."), trace.LeftDomain) { // a random number tells the reader nothing
+	if !slices.ContainsFunc(strings.Split(e.Hop, "."), trace.LeftDomain) { // random hop ids are not worth showing
 		text += " " + e.Hop
 	}
 	if d, ok := child.Travel(); ok && !child.Missing && !n.Missing {

@@ -102,7 +102,7 @@ func (p *textWriter) writeNode(n *link.Node, depth int) {
 	for _, store := range n.Message.Ingress().MQTT.Stores() {
 		p.WriteString(strings.Repeat("    ", depth) + "--J " + store + "\n")
 	}
-	p.writeEnding(n, depth)
+	p.writeEndReason(n, depth)
 }
 
 func (p *textWriter) writeIngress(n *link.Node, depth int) {
@@ -237,8 +237,9 @@ func (p *textWriter) writeMQTT(m *trace.MQTT) {
 	}
 }
 
-// writeEnding writes why the trace ends at n, if no event shows that.
-func (p *textWriter) writeEnding(n *link.Node, depth int) {
+// writeEndReason writes why the message went no further than the server n, unless one of n's events already shows the
+// reason.
+func (p *textWriter) writeEndReason(n *link.Node, depth int) {
 	indent := strings.Repeat("    ", depth+1)
 	switch ending, name := n.Ending(); ending {
 	case link.NoInterest:

@@ -17,9 +17,9 @@ const curlyQuotes = "\u201c\u201d\u201e\u201f\u2018\u2019\u201a\u201b\u00ab\u00b
 const spaceLookalikes = "\u0085\u00a0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a" +
 	"\u200b\u2028\u2029\u202f\u205f\u2060\u3000\ufeff"
 
-// checkLookalikes fails the parse if an unquoted word contains one of the characters in spaceLookalikes, or begins or
+// rejectLookalikeChars fails the parse if an unquoted word contains one of the characters in spaceLookalikes, or begins or
 // ends with a typographic quote.
-func (p *parser) checkLookalikes(word string) {
+func (p *parser) rejectLookalikeChars(word string) {
 	if i := strings.IndexAny(word, spaceLookalikes); i >= 0 {
 		r, _ := utf8.DecodeRuneInString(word[i:])
 		p.fail("%+q has a no-break space or the like in it (%U), which separates nothing: type a blank, or put the text in quotes", p.redactWord(word), r)
@@ -49,7 +49,7 @@ func (p *parser) checkLineEnd() {
 // skipped any. Such braces are tolerated because people who copy a block often copy one brace too many.
 func (p *parser) skipSurplusBraces() bool {
 	before := *p
-	for p.skipSpace(); p.peek() == '}'; p.skipSpace() {
+	for p.skipSpaceAndComments(); p.peek() == '}'; p.skipSpaceAndComments() {
 		p.surplusBraces = append(p.surplusBraces, p.pos())
 		p.offset++
 	}

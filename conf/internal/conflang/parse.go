@@ -19,8 +19,8 @@ const (
 	maxExpandedValues = 1 << 20   // total number of values produced by expanding variables
 )
 
-// limitUsage counts the included files and expanded values of one configuration, to enforce maxIncludedFiles and maxExpandedValues.
-type limitUsage struct{ numFiles, numExpandedValues int }
+// expansionCounts counts the included files and expanded values of one configuration, to enforce maxIncludedFiles and maxExpandedValues.
+type expansionCounts struct{ numFiles, numExpandedValues int }
 
 // parser is a recursive descent parser for one file. At the first error its methods panic with a parseError, which
 // parse recovers and returns as an error. That avoids an error check after every step.
@@ -28,16 +28,16 @@ type parser struct {
 	file             string // file name to report in positions
 	dir              string // directory against which relative include paths are resolved
 	text             string
-	offset           int             // offset of the next byte in text
-	line             int             // current line number, starting at 1
-	lineStart        int             // offset at which the current line begins
-	depth            int             // current nesting of maps and arrays
-	includeDepth     int             // current nesting of includes
-	scopes           []*Tree         // the maps that enclose the current position, outermost first
-	expandingEnvVars map[string]bool // environment variables whose values are being parsed, to detect cycles
-	usage            *limitUsage     // shared with the parsers of included files and environment variables
-	inSecret         bool            // the value being read may be a password
-	surplusBraces    []Pos           // positions of unmatched closing braces at the end of the file
+	offset           int              // offset of the next byte in text
+	line             int              // current line number, starting at 1
+	lineStart        int              // offset at which the current line begins
+	depth            int              // current nesting of maps and arrays
+	includeDepth     int              // current nesting of includes
+	scopes           []*Tree          // the maps that enclose the current position, outermost first
+	expandingEnvVars map[string]bool  // environment variables whose values are being parsed, to detect cycles
+	usage            *expansionCounts // shared with the parsers of included files and environment variables
+	inSecret         bool             // the value being read may be a password
+	surplusBraces    []Pos            // positions of unmatched closing braces at the end of the file
 }
 
 // parseError is the panic value with which the parser aborts at an error.
@@ -63,7 +63,7 @@ func (p *parser) parse() (t *Tree, err error) {
 		p.expandingEnvVars = make(map[string]bool)
 	}
 	if p.usage == nil {
-		p.usage = new(limitUsage)
+		p.usage = new(expansionCounts)
 	}
 	defer func() {
 		if r := recover(); r != nil {
@@ -76,12 +76,12 @@ func (p *parser) parse() (t *Tree, err error) {
 	}()
 	t = new(Tree)
 	p.scopes = []*Tree{t}
-	p.skipSpace()
+	p.skipSpaceAndComments()
 	// As in JSON, the whole file may be enclosed in braces.
 	if p.peek() == '{' {
 		p.offset++
 		p.parseEntries(t, '}')
-		p.skipSpace()
+		p.skipSpaceAndComments()
 		if p.offset < len(p.text) && !p.skipSurplusBraces() {
 			p.fail("Expected the end of the file behind the outermost map, but got '%c' instead.", p.peekRune())
 		}
@@ -160,8 +160,8 @@ func (p *parser) skipComment() bool {
 	return true
 }
 
-// skipSpace skips white space, including newlines, and comments.
-func (p *parser) skipSpace() {
+// skipSpaceAndComments skips white space, including newlines, and comments.
+func (p *parser) skipSpaceAndComments() {
 	for {
 		p.skipBlanks()
 		if p.skipComment() {
@@ -178,7 +178,7 @@ func (p *parser) skipSpace() {
 // extends to the end of the file.
 func (p *parser) parseEntries(t *Tree, end byte) {
 	for {
-		p.skipSpace()
+		p.skipSpaceAndComments()
 		switch {
 		case p.offset == len(p.text):
 			if end != 0 {
@@ -251,7 +251,7 @@ func (p *parser) skipSeparator() {
 			return
 		}
 	}
-	p.skipSpace()
+	p.skipSpaceAndComments()
 }
 
 func (p *parser) parseKey() string {
@@ -267,7 +267,7 @@ func (p *parser) parseKey() string {
 	if p.offset == begin {
 		p.fail("Unexpected key separator '%c'", p.peekRune())
 	}
-	p.checkLookalikes(p.text[begin:p.offset])
+	p.rejectLookalikeChars(p.text[begin:p.offset])
 	return p.text[begin:p.offset]
 }
 

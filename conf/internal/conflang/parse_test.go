@@ -50,6 +50,20 @@ func TestValues(t *testing.T) {
 	}
 }
 
+// A key ends at an opening brace or bracket. nats-server takes that character for a part of the key.
+func TestKeyNeedsNoSpaceBeforeMapOrArray(t *testing.T) {
+	want := map[string]any{"tls": map[string]any{"a": list{"b"}}}
+	for _, text := range []string{`v{tls{a[b]}}`, `v { tls{ a: [b] } }`, "v{\n tls{# c\n  a[\n b\n]\n }\n}"} {
+		tr, err := ParseText(text, "t.conf")
+		if err != nil {
+			t.Fatalf("%q: %v", text, err)
+		}
+		if got := tr.Get("v").Node.PlainValue(); !reflect.DeepEqual(got, want) {
+			t.Errorf("%q gives %#v, want %#v", text, got, want)
+		}
+	}
+}
+
 // Syntax errors give the line number and use nats-server's texts. [C-1]
 func TestParseErrors(t *testing.T) {
 	const escapes = `Only the following escape characters are allowed: \xXX, \t, \n, \r, \", \\.`

@@ -10,7 +10,7 @@ func TestBcryptStub(t *testing.T) {
 		"2secret": false,
 		"2b":      false,
 	} {
-		if got := isBcryptStub(word); got != want {
+		if got := isTruncatedBcryptHash(word); got != want {
 			t.Errorf("%q: %v", word, got)
 		}
 	}

@@ -62,7 +62,7 @@ func (p *parser) parseArray() []*Node {
 	p.offset++
 	list := []*Node{}
 	for {
-		p.skipSpace()
+		p.skipSpaceAndComments()
 		switch c := p.peek(); {
 		case p.offset == len(p.text):
 			p.fail("Unexpected EOF processing array.")
@@ -74,7 +74,7 @@ func (p *parser) parseArray() []*Node {
 			p.fail("Unexpected array value terminator ','.")
 		}
 		list = append(list, p.parseValue())
-		p.skipSpace()
+		p.skipSpaceAndComments()
 		switch c := p.peek(); {
 		case c == ',':
 			p.offset++
@@ -177,7 +177,7 @@ func (p *parser) readWord() string {
 	for p.offset < len(p.text) && strings.IndexByte(wordTerminators, p.peek()) < 0 {
 		p.offset += max(1, mappingFunctionLength(p.text[p.offset:]))
 	}
-	p.checkLookalikes(p.text[begin:p.offset])
+	p.rejectLookalikeChars(p.text[begin:p.offset])
 	return p.text[begin:p.offset]
 }
 
@@ -290,7 +290,7 @@ func (p *parser) parseVariable() any {
 	}
 	text, ok := os.LookupEnv(name)
 	if !ok || name == "" {
-		if !redact.IsVariableName(name) && !isBcryptStub(name) {
+		if !redact.IsVariableName(name) && !isTruncatedBcryptHash(name) {
 			name = p.redactWord(name)
 		}
 		p.failWithoutPrefix("variable reference for '%s' on line %d can not be found", name, line)
@@ -298,10 +298,10 @@ func (p *parser) parseVariable() any {
 	return p.parseEnvValue(name, text)
 }
 
-// isBcryptStub reports whether word looks like a truncated bcrypt hash without the leading $: a header such as
+// isTruncatedBcryptHash reports whether word looks like a truncated bcrypt hash without the leading $: a header such as
 // "2b$04$", followed by no more than the 22 characters of the salt. Such a word contains no secret, so an error
 // message may quote it, as nats-server's does.
-func isBcryptStub(word string) bool {
+func isTruncatedBcryptHash(word string) bool {
 	const head = len("2b$04$")
 	return len(word) >= head && len(word) <= head+22 && word[0] == '2' && word[2] == '$' && word[5] == '$'
 }

@@ -86,8 +86,8 @@ func (k *Requester) Stop() {
 	clear(k.inboxSubs)
 }
 
-// Target describes the authorization service that a request is sent to.
-type Target struct {
+// AuthService describes the authorization service that a request is sent to.
+type AuthService struct {
 	Account *core.Account // the account in which the service subscribes
 	Issuer  string        // public key of the service's issuer; becomes the sub claim of the request JWT
 	XKey    string        // the service's public encryption key; "" to send requests unencrypted
@@ -106,20 +106,20 @@ const xkeyHeader = "Nats-Server-Xkey"
 // errNoService is returned when no authorization service is subscribed to the request subject.
 var errNoService = errors.New("no authorization service listens")
 
-// RequestUser sends an authorization request for a client to the service t, and returns the user claims from the response. It
+// RequestUserClaims sends an authorization request for a client to the service t, and returns the user claims from the response. It
 // blocks the client's read loop while it waits.
 //
 // The JWT subject of the claims is a user nkey that was generated for this request. The caller must check who signed
 // the claims and what they allow.
-func (k *Requester) RequestUser(c *core.Conn, req *protocol.Connect, t Target) (*jwt.UserClaims, error) {
-	claims, err := k.requestUser(c, req, t)
+func (k *Requester) RequestUserClaims(c *core.Conn, req *protocol.Connect, t AuthService) (*jwt.UserClaims, error) {
+	claims, err := k.requestUserClaims(c, req, t)
 	if err != nil {
 		k.OnRefused(t.Account, c)
 	}
 	return claims, err
 }
 
-func (k *Requester) requestUser(c *core.Conn, req *protocol.Connect, t Target) (*jwt.UserClaims, error) {
+func (k *Requester) requestUserClaims(c *core.Conn, req *protocol.Connect, t AuthService) (*jwt.UserClaims, error) {
 	server, err := k.loadSigner()
 	if err != nil {
 		return nil, fmt.Errorf("authorization request: %w", err)
@@ -149,7 +149,7 @@ func (k *Requester) requestUser(c *core.Conn, req *protocol.Connect, t Target) (
 
 // buildRequest builds and signs an authorization request, encrypts it if the target has an XKey, and returns its header
 // and payload.
-func (k *Requester) buildRequest(server *signer, c *core.Conn, req *protocol.Connect, t Target, userKey string) (header, payload []byte, err error) {
+func (k *Requester) buildRequest(server *signer, c *core.Conn, req *protocol.Connect, t AuthService, userKey string) (header, payload []byte, err error) {
 	claims := jwt.NewAuthorizationRequestClaims(t.Issuer)
 	claims.Audience = requestAudience
 	claims.Expires = time.Now().Add(k.Timeout()).Unix()
@@ -159,7 +159,7 @@ func (k *Requester) buildRequest(server *signer, c *core.Conn, req *protocol.Con
 	describeClient(&claims.AuthorizationRequest, c, req)
 	if t.UserClaims != nil {
 		claims.ClientInformation.NameTag, claims.ClientInformation.Tags = t.UserClaims.Name, t.UserClaims.Tags
-		if c.MQTT() != nil { // also if the default sentinel has admitted the client
+		if c.MQTT() != nil { // MQTT sends its JWT as the password; pass it on even if the sentinel JWT was used
 			claims.ConnectOptions.JWT = req.Pass
 		}
 	}
@@ -220,7 +220,7 @@ func (k *Requester) subscribeToReplies(acc *core.Account) error {
 	if k.context.Err() != nil {
 		return k.context.Err()
 	}
-	sub, err := acc.Handle(k.inboxPrefix+"*", "", k.handleReply)
+	sub, err := acc.AddHandler(k.inboxPrefix+"*", "", k.handleReply)
 	if err != nil {
 		return err
 	}
@@ -247,7 +247,7 @@ const jwtPrefix = "eyJ"
 
 // decodeResponse decodes a response and returns the user claims in it. It checks that the response was signed by the service,
 // is addressed to this server, and belongs to the request for userKey.
-func (k *Requester) decodeResponse(response []byte, server *signer, t Target, userKey string) (claims *jwt.UserClaims, err error) {
+func (k *Requester) decodeResponse(response []byte, server *signer, t AuthService, userKey string) (claims *jwt.UserClaims, err error) {
 	defer resolver.RecoverPanic(&err)
 	if len(response) == 0 {
 		return nil, errors.New("empty")

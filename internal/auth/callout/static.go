@@ -57,7 +57,7 @@ func (s *ConfigAuthenticator) Authenticate(c *core.Conn, req *protocol.Connect) 
 	case err == nil && (slices.Contains(r.ExemptUsers, g.User) || g.Account.Name() != core.GlobalAccount && !r.allowsAccount(g.Account.Name())):
 		return s.DenyAuthRequests(g, err)
 	}
-	claims, err := s.requester.RequestUser(c, req, Target{Account: r.Account, Issuer: r.Issuer, XKey: r.XKey, MaySign: r.isIssuer})
+	claims, err := s.requester.RequestUserClaims(c, req, AuthService{Account: r.Account, Issuer: r.Issuer, XKey: r.XKey, MaySign: r.isIssuer})
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func (s *ConfigAuthenticator) Authenticate(c *core.Conn, req *protocol.Connect) 
 	if to == nil || !r.allowsAccount(to.Name()) {
 		return nil, fmt.Errorf("user JWT is for account %q, which is not there or not allowed", claims.Audience)
 	}
-	g, err = operator.GrantFor(c, &operator.User{Claims: claims}, to, time.Now())
+	g, err = operator.AuthorizeCalloutUser(c, &operator.User{Claims: claims}, to, time.Now())
 	if err != nil {
 		return nil, err
 	}

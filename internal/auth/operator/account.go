@@ -153,9 +153,9 @@ func newExport(e *jwt.Export) *core.Export {
 		Subject: string(e.Subject), IsService: e.IsService(), ResponseThreshold: e.ResponseThreshold, AllowTrace: e.AllowTrace,
 	}
 	if l := e.Latency; l != nil && e.IsService() && subject.ValidLiteral(string(l.Results)) {
-		// In both the claim and core.Latency, a Sampling of 0 means that request headers decide which requests are
+		// In both the claim and core.LatencyConfig, a Sampling of 0 means that request headers decide which requests are
 		// sampled.
-		x.Latency = &core.Latency{Subject: string(l.Results), Sampling: int(l.Sampling)}
+		x.Latency = &core.LatencyConfig{Subject: string(l.Results), Sampling: int(l.Sampling)}
 	}
 	switch {
 	case e.IsStreamResponse():

@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// Delegation describes an account that delegates the authentication of its users to its own authorization service.
+// CalloutAccount describes an account that delegates the authentication of its users to its own authorization service.
 // [ADR-26]
-type Delegation struct {
+type CalloutAccount struct {
 	Account *core.Account
 	ID      string // the account's public key
 	XKey    string // public key to encrypt requests for; "" for no encryption
@@ -23,13 +23,13 @@ type Delegation struct {
 	MaySign func(issuer, issuerAccount string) bool
 }
 
-// Delegate is a function that requests a client's user claims from an authorization service. It verifies the signature
+// CalloutFunc is a function that requests a client's user claims from an authorization service. It verifies the signature
 // of the claims; the caller must check who signed them and what they allow.
-type Delegate func(c *core.Conn, req *protocol.Connect, d Delegation) (*jwt.UserClaims, error)
+type CalloutFunc func(c *core.Conn, req *protocol.Connect, d CalloutAccount) (*jwt.UserClaims, error)
 
-// SetDelegate sets the function that sends requests to the authorization services of accounts. It must be called
+// SetCalloutFunc sets the function that sends requests to the authorization services of accounts. It must be called
 // before the first connection is accepted.
-func (m *Manager) SetDelegate(d Delegate) { m.delegate = d }
+func (m *Manager) SetCalloutFunc(d CalloutFunc) { m.callout = d }
 
 // Authenticate admits a client if its user JWT is signed by an account of a trusted operator and the client has
 // signed the nonce with the user's key. It blocks while the account's JWT is fetched.
@@ -59,7 +59,7 @@ func (m *Manager) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant
 		}
 	}
 	if ext := &a.claims.Authorization; ext.IsEnabled() && !ext.AuthUsers.Contains(claims.Subject) {
-		return m.delegateToService(c, req, a, claims)
+		return m.authenticateByCallout(c, req, a, claims)
 	}
 	return g, nil
 }
@@ -68,7 +68,7 @@ func (m *Manager) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant
 // the account and the user's grant.
 func (m *Manager) admitUser(c *core.Conn, u *User) (*account, *core.Grant, error) {
 	id := accountOf(u.Claims)
-	if !m.mayConnect(id) {
+	if !m.accountMayConnect(id) {
 		return nil, nil, fmt.Errorf("account %s is not pinned", id)
 	}
 	a, err := m.loadAccount(id)
@@ -83,15 +83,15 @@ func (m *Manager) admitUser(c *core.Conn, u *User) (*account, *core.Grant, error
 	return a, g, err
 }
 
-// delegateToService asks the account's authorization service to authenticate a client, and returns the grant for the
+// authenticateByCallout asks the account's authorization service to authenticate a client, and returns the grant for the
 // user that the service responds with. The presented argument holds the claims of the client's own user JWT, which the
 // account issued.
-func (m *Manager) delegateToService(c *core.Conn, req *protocol.Connect, a *account, presented *jwt.UserClaims) (*core.Grant, error) {
-	if m.delegate == nil {
+func (m *Manager) authenticateByCallout(c *core.Conn, req *protocol.Connect, a *account, presented *jwt.UserClaims) (*core.Grant, error) {
+	if m.callout == nil {
 		return nil, errors.New("no authorization service can be asked")
 	}
 	ext := &a.claims.Authorization
-	claims, err := m.delegate(c, req, Delegation{Account: a.core, ID: a.id, XKey: ext.XKey, UserClaims: presented, MaySign: a.hasSigningKey})
+	claims, err := m.callout(c, req, CalloutAccount{Account: a.core, ID: a.id, XKey: ext.XKey, UserClaims: presented, MaySign: a.hasSigningKey})
 	if err != nil {
 		return nil, err
 	}

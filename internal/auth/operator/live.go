@@ -107,14 +107,14 @@ func (a *account) recheckGrant(c *core.Conn, now time.Time) (*core.Grant, *proto
 	case err != nil:
 		return nil, protocol.ErrAuthorization
 	}
-	if reflect.DeepEqual(rulesOf(g), rulesOf(next)) {
+	if reflect.DeepEqual(permissionRulesOf(g), permissionRulesOf(next)) {
 		next.Permissions = g.Permissions
 	}
 	return next, nil
 }
 
-// rulesOf returns the rules that a grant's permissions were compiled from, or nil if the grant allows everything.
-func rulesOf(g *core.Grant) *access.Rules {
+// permissionRulesOf returns the rules that a grant's permissions were compiled from, or nil if the grant allows everything.
+func permissionRulesOf(g *core.Grant) *access.Rules {
 	if g.Permissions == nil {
 		return nil
 	}
@@ -157,7 +157,7 @@ func (m *Manager) SetPinnedAccounts(ids []string) {
 	defer m.mu.Unlock()
 	m.pinnedAccounts.Store(&ids)
 	for id, a := range m.accounts {
-		if m.mayConnect(id) {
+		if m.accountMayConnect(id) {
 			continue
 		}
 		for _, c := range jwtConns(a.core) {
@@ -166,14 +166,14 @@ func (m *Manager) SetPinnedAccounts(ids []string) {
 	}
 }
 
-// mayConnect reports whether the users of an account may connect. They may if no accounts are pinned, if the account is
+// accountMayConnect reports whether the users of an account may connect. They may if no accounts are pinned, if the account is
 // pinned, or if it is the system account.
-func (m *Manager) mayConnect(id string) bool {
+func (m *Manager) accountMayConnect(id string) bool {
 	pinned := *m.pinnedAccounts.Load()
 	return len(pinned) == 0 || id == m.SystemAccount || slices.Contains(pinned, id)
 }
 
-// Opened implements core.Events. It checks the connection's user again if the account's claims or the pinned accounts
+// Opened implements core.ConnObserver. It checks the connection's user again if the account's claims or the pinned accounts
 // have changed since the user was authenticated. This is needed because the code that applies such a change checks only
 // the connections that are already open.
 func (m *Manager) Opened(c *core.Conn) {
@@ -189,7 +189,7 @@ func (m *Manager) Opened(c *core.Conn) {
 	defer m.mu.Unlock()
 	a := m.accounts[g.Account.Name()]
 	switch {
-	case a != nil && !m.mayConnect(a.id):
+	case a != nil && !m.accountMayConnect(a.id):
 		c.Fail(protocol.ErrAuthorization)
 	case a == u.admittedBy:
 	case a == nil:
@@ -204,10 +204,10 @@ func (m *Manager) Opened(c *core.Conn) {
 	}
 }
 
-// LeftAccount implements core.Events.
+// LeftAccount implements core.ConnObserver.
 func (m *Manager) LeftAccount(*core.Account) {}
 
-// Closed implements core.Events.
+// Closed implements core.ConnObserver.
 func (m *Manager) Closed(*core.Conn, protocol.CloseReason) {}
 
 // UpdateAccount validates and stores a new JWT for an account. If the account is loaded, or a loaded account imports
@@ -269,9 +269,9 @@ func (m *Manager) isUsedOrImported(id string) bool {
 	return false
 }
 
-// SetSentinel replaces the sentinel, which is the user JWT used for clients that present no JWT. It closes the
+// SetSentinelJWT replaces the sentinel, which is the user JWT used for clients that present no JWT. It closes the
 // connections that were admitted with the previous sentinel.
-func (m *Manager) SetSentinel(token string) {
+func (m *Manager) SetSentinelJWT(token string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	old := *m.sentinel.Swap(&token)
@@ -280,7 +280,7 @@ func (m *Manager) SetSentinel(token string) {
 	}
 	for _, a := range m.accounts {
 		for _, c := range jwtConns(a.core) {
-			said := c.Connect()
+			said := c.ConnectOptions()
 			if u, ok := c.Grant().AuthData.(*User); ok && u.Token == old && (said == nil || said.JWT == "") {
 				c.Fail(protocol.ErrAuthorization)
 			}

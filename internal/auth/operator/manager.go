@@ -48,11 +48,11 @@ type Config struct {
 type Manager struct {
 	Config
 
-	source         atomic.Pointer[Source] // nil until Open
+	source         atomic.Pointer[Source] // nil until SetSource
 	fetches        singleflight.Group     // merges concurrent fetches of the same account's JWT
 	context        context.Context        // canceled by Stop
 	cancel         context.CancelFunc
-	delegate       Delegate                 // nil unless SetDelegate was called
+	callout        CalloutFunc              // nil unless SetCalloutFunc was called
 	pinnedAccounts atomic.Pointer[[]string] // the only accounts whose users may connect; empty allows all
 	sentinel       atomic.Pointer[string]   // the user JWT for clients that present no JWT
 
@@ -64,7 +64,7 @@ type Manager struct {
 // DefaultFetchTimeout is the default time limit for fetching an account's JWT. [accounts.md 10]
 const DefaultFetchTimeout = 1900 * time.Millisecond
 
-// New returns a Manager without accounts. The Manager cannot load any account until Open is called.
+// New returns a Manager without accounts. The Manager cannot load any account until SetSource is called.
 func New(c Config) *Manager {
 	if c.FetchTimeout <= 0 {
 		c.FetchTimeout = DefaultFetchTimeout
@@ -104,21 +104,21 @@ func (m *Manager) LoadAccount(id string) error {
 // LoadAccountQuietly is like LoadAccount, but does not log a failed or slow fetch of the account. It is for callers
 // that retry and log the error themselves.
 func (m *Manager) LoadAccountQuietly(id string) error {
-	_, err := m.loadAccountWith(id, func(string, ...any) {})
+	_, err := m.loadAccountWithLogger(id, func(string, ...any) {})
 	return err
 }
 
 // loadAccount returns the account with the given public key, loading it first if necessary. An account whose claims
 // have expired is fetched again, because the resolver may have newer claims that were never pushed to this server.
 func (m *Manager) loadAccount(id string) (*account, error) {
-	return m.loadAccountWith(id, m.warnf)
+	return m.loadAccountWithLogger(id, m.warnf)
 }
 
 func (m *Manager) warnf(format string, v ...any) { m.Broker.Log().Warnf(format, v...) }
 
-// loadAccountWith returns the account with the given public key, loading it first if necessary. It reports a failed or
+// loadAccountWithLogger returns the account with the given public key, loading it first if necessary. It reports a failed or
 // slow fetch through the warnf function.
-func (m *Manager) loadAccountWith(id string, warnf func(format string, v ...any)) (*account, error) {
+func (m *Manager) loadAccountWithLogger(id string, warnf func(format string, v ...any)) (*account, error) {
 	before := m.loadedAccount(id)
 	if before != nil && !before.expired(time.Now()) {
 		return before, nil

@@ -93,11 +93,11 @@ func (s *Service) Start() error {
 		return err
 	}
 	if s.dir != nil {
-		if err := s.subscribeDirSubjects(); err != nil {
+		if err := s.serveDirResolverRequests(); err != nil {
 			return err
 		}
 	}
-	sub, err := s.account.Handle(s.inbox+">", "", s.handleReply)
+	sub, err := s.account.AddHandler(s.inbox+">", "", s.handleReply)
 	if err != nil {
 		return fmt.Errorf("replies of claims: %w", err)
 	}
@@ -107,9 +107,9 @@ func (s *Service) Start() error {
 	return nil
 }
 
-// subscribeDirSubjects subscribes to the subjects that are served only if the resolver keeps JWTs in a directory.
+// serveDirResolverRequests subscribes to the subjects that are served only if the resolver keeps JWTs in a directory.
 //
-func (s *Service) subscribeDirSubjects() error {
+func (s *Service) serveDirResolverRequests() error {
 	if err := s.subscribe("$SYS.REQ.CLAIMS.LIST", "", s.handleList); err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (s *Service) subscribeDirSubjects() error {
 const packClustersSubject = "$SYS.REQ.CLAIMS.PACK.CLUSTERS"
 
 func (s *Service) subscribe(subject, group string, handle func(p *core.Publisher, r *claimsRequest)) error {
-	sub, err := s.account.Handle(subject, group, func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	sub, err := s.account.AddHandler(subject, group, func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		if group != "" && bytes.HasPrefix(m.Reply, []byte(s.inbox)) {
 			// This server sent the request, so leave it to another member of the queue group.
 			return false
@@ -298,8 +298,8 @@ func (s *Service) reply(p *core.Publisher, r *claimsRequest, payload []byte) {
 // replyJSON responds with the JSON object {"server": <this server's description>, <key>: <value>}.
 func (s *Service) replyJSON(p *core.Publisher, r *claimsRequest, key string, value any) {
 	server := json.RawMessage("{}")
-	if b := s.broker.Server(); b != nil {
-		server = b.AppendJSON(nil, s.broker.NextSeq(), time.Now())
+	if b := s.broker.TraceServerInfo(); b != nil {
+		server = b.AppendJSON(nil, s.broker.NextEventSeq(), time.Now())
 	}
 	text, err := json.Marshal(map[string]any{"server": server, key: value})
 	if err != nil {

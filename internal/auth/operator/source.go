@@ -19,15 +19,15 @@ type Source struct {
 	FetchRemote func(ctx context.Context, id string) (string, error)
 }
 
-// ErrNotOpen is returned by every attempt to load or save an account's JWT before Open is called.
+// ErrNotOpen is returned by every attempt to load or save an account's JWT before SetSource is called.
 var ErrNotOpen = errors.New("the account resolver is not open yet")
 
-// Open makes the Manager ready to load accounts, by giving it the source of account JWTs. This is a separate step
+// SetSource makes the Manager ready to load accounts, by giving it the source of account JWTs. This is a separate step
 // because the Manager is created before its resolver. Other goroutines may already be using the Manager.
-func (m *Manager) Open(s Source) { m.source.Store(&s) }
+func (m *Manager) SetSource(s Source) { m.source.Store(&s) }
 
-// IsOpen reports whether Open was called.
-func (m *Manager) IsOpen() bool { return m.source.Load() != nil }
+// HasSource reports whether SetSource was called.
+func (m *Manager) HasSource() bool { return m.source.Load() != nil }
 
 // StoredToken returns the token that the store has for an account, without asking other servers.
 func (m *Manager) StoredToken(id string) (string, error) {

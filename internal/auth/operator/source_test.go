@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/internal/auth/resolver"
 )
 
-// Before Open is called, a Manager fails to load accounts with ErrNotOpen. After Open, it looks them up in the store.
+// Before SetSource is called, a Manager fails to load accounts with ErrNotOpen. After SetSource, it looks them up in the store.
 func TestManagerBeforeOpen(t *testing.T) {
 	m := New(Config{})
 	defer m.Stop()
@@ -18,7 +18,7 @@ func TestManagerBeforeOpen(t *testing.T) {
 			t.Errorf("before Open: %v", err)
 		}
 	}
-	m.Open(Source{Store: emptyStore{}})
+	m.SetSource(Source{Store: emptyStore{}})
 	if _, err := m.findToken(t.Context(), "A"); !errors.Is(err, resolver.ErrUnknownAccount) {
 		t.Errorf("after Open: %v", err)
 	}

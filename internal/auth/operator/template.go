@@ -66,7 +66,7 @@ func (t *permissionTemplate) expand(entry string) ([]string, error) {
 	if at == nil {
 		return []string{entry}, nil
 	}
-	values, err := t.values(entry[at[2]:at[3]])
+	values, err := t.placeholderValues(entry[at[2]:at[3]])
 	if err != nil {
 		return nil, err
 	}
@@ -89,9 +89,9 @@ func (t *permissionTemplate) expand(entry string) ([]string, error) {
 	return list, nil
 }
 
-// values returns the values that a placeholder stands for. The text argument is the part between the braces, such as
+// placeholderValues returns the values that a placeholder stands for. The text argument is the part between the braces, such as
 // "tag(team)".
-func (t *permissionTemplate) values(text string) ([]string, error) {
+func (t *permissionTemplate) placeholderValues(text string) ([]string, error) {
 	f := functionPattern().FindStringSubmatch(strings.ToLower(text))
 	if f == nil {
 		return nil, fmt.Errorf("template operation in %q is not defined", text)
@@ -99,13 +99,13 @@ func (t *permissionTemplate) values(text string) ([]string, error) {
 	name, arg := f[1], f[2]
 	switch {
 	case name == "name" && arg == "":
-		return valueList(t.user.Name), nil
+		return singletonOrNil(t.user.Name), nil
 	case name == "subject" && arg == "":
-		return valueList(t.user.Subject), nil
+		return singletonOrNil(t.user.Subject), nil
 	case name == "account-name" && arg == "":
-		return valueList(t.account.Name), nil
+		return singletonOrNil(t.account.Name), nil
 	case name == "account-subject" && arg == "":
-		return valueList(accountOf(t.user)), nil
+		return singletonOrNil(accountOf(t.user)), nil
 	case name == "tag" && arg != "":
 		return tagValues(t.user.Tags, arg), nil
 	case name == "account-tag" && arg != "":
@@ -114,8 +114,8 @@ func (t *permissionTemplate) values(text string) ([]string, error) {
 	return nil, fmt.Errorf("template operation in %q is not defined", text)
 }
 
-// valueList returns a list that contains only v, or nil if v is empty.
-func valueList(v string) []string {
+// singletonOrNil returns a list that contains only v, or nil if v is empty.
+func singletonOrNil(v string) []string {
 	if v == "" {
 		return nil
 	}

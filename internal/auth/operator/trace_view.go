@@ -7,12 +7,12 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// traceViewTag begins the account tags that set the account's view of traces. [D-3]
+// traceViewTag is the prefix of the account tags that set how much of a trace the account's users see. [D-3]
 const traceViewTag = "trace-view:"
 
-// traceViewOf returns the strictest view that an account's tags ask for. A tag that is recognizably about the view but
-// is misspelled, such as "trace_view=opaque" or "trace-view:opak", counts as the strictest view and is reported as a
-// problem: its author wanted to hide something.
+// traceViewOf returns the strictest trace view that an account's tags ask for. A misspelled tag, such as
+// "trace_view=opaque" or "trace-view:opak", is reported as a problem. It selects the strictest possible view, because its
+// author evidently wanted to hide something.
 func traceViewOf(tags []string) (view trace.View, problems []error) {
 	for _, tag := range tags {
 		tag = strings.ToLower(strings.TrimSpace(tag))

@@ -74,7 +74,7 @@ func (a *account) authorizeUser(c *core.Conn, u *User, now time.Time) (*core.Gra
 	case !clientAddressAllowed(limits.Src, c):
 		return nil, errors.New("user is not allowed from this address")
 	}
-	until, ok := findTimeWindow(&limits.UserLimits, now)
+	until, ok := connectWindowEnd(&limits.UserLimits, now)
 	if !ok {
 		return nil, errors.New("user is not allowed at this time")
 	}
@@ -98,10 +98,10 @@ func (a *account) authorizeUser(c *core.Conn, u *User, now time.Time) (*core.Gra
 	}, nil
 }
 
-// GrantFor checks a user whose claims come from an auth callout service, and returns the user's grant. The to argument
+// AuthorizeCalloutUser checks a user whose claims come from an auth callout service, and returns the user's grant. The to argument
 // is the account that the service has chosen for the user. It is defined in the configuration file, not by a JWT. The
 // caller must check who signed the user's claims.
-func GrantFor(c *core.Conn, u *User, to *core.Account, now time.Time) (*core.Grant, error) {
+func AuthorizeCalloutUser(c *core.Conn, u *User, to *core.Account, now time.Time) (*core.Grant, error) {
 	a := &account{id: u.Claims.Issuer, claims: new(jwt.AccountClaims), core: to}
 	return a.authorizeUser(c, u, now)
 }
@@ -193,9 +193,9 @@ func clientAddressAllowed(networks jwt.CIDRList, c *core.Conn) bool {
 // timeOfDayLayout is the layout of the times of day in a user's claims.
 const timeOfDayLayout = "15:04:05"
 
-// findTimeWindow reports whether now falls within one of the daily time ranges in which the user may connect, and
+// connectWindowEnd reports whether now falls within one of the daily time ranges in which the user may connect, and
 // returns the end of that range. A range whose end is earlier than its start spans midnight.
-func findTimeWindow(l *jwt.UserLimits, now time.Time) (until time.Time, ok bool) {
+func connectWindowEnd(l *jwt.UserLimits, now time.Time) (until time.Time, ok bool) {
 	if len(l.Times) == 0 {
 		return time.Time{}, true
 	}

@@ -244,7 +244,7 @@ func (d *Dir) save(id, token string, shouldReplace func(iat int64, e *entry) boo
 	case e != nil && !shouldReplace(iat, e):
 		return false, nil
 	case e == nil:
-		if err := d.makeSpace(); err != nil {
+		if err := d.makeSpaceForToken(); err != nil {
 			return false, err
 		}
 		// The account is not in the index, so if a file with this name exists, it does not hold a token of the
@@ -260,8 +260,8 @@ func (d *Dir) save(id, token string, shouldReplace func(iat int64, e *entry) boo
 	return true, nil
 }
 
-// makeSpace makes sure that one more token fits within the limit.
-func (d *Dir) makeSpace() error {
+// makeSpaceForToken makes sure that one more token fits within the limit.
+func (d *Dir) makeSpaceForToken() error {
 	if d.settings.Limit <= 0 || int64(len(d.entries)) < d.settings.Limit {
 		return nil
 	}

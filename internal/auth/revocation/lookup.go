@@ -8,9 +8,10 @@ import (
 )
 
 const (
-	// optionalResponseTimeout is how long a handshake waits for an OCSP response that it can do without, if the
-	// previous request for the same certificate timed out. The usual wait, ca_timeout, is often at least as long as the
-	// peer's handshake timeout. Without a shorter wait, the peer could never connect while a responder hangs.
+	// optionalResponseTimeout is a shortened wait for an OCSP response. It applies if the handshake can succeed without
+	// the response, and the previous request for the same certificate timed out. The usual wait, ca_timeout, is often at
+	// least as long as the peer's handshake timeout. Without a shorter wait, the peer could never connect while a
+	// responder hangs.
 	optionalResponseTimeout = 500 * time.Millisecond
 	// maxTimedOutCerts limits the size of Manager.timedOutCerts, the set of certificates whose last request timed out.
 	maxTimedOutCerts = 100_000
@@ -71,7 +72,7 @@ func (m *Manager) refreshStatus(q statusQuery, w validityWindow) fetchResult {
 	if err != nil {
 		return fetchResult{err: err}
 	}
-	if r = chooseResponse(known, r); r.isCurrent(w) || r.revoked() {
+	if r = responseToKeep(known, r); r.isCurrent(w) || r.revoked() {
 		m.peerCache.put(q.cert, r)
 	}
 	return fetchResult{response: r}

@@ -41,14 +41,14 @@ func newPeerPolicy(block *conf.TLS) *peerPolicy {
 	}
 	o := *block.OCSPPeer
 	return &peerPolicy{
-		OCSPPeer: o, timeout: cmp.Or(seconds(o.Timeout), seconds(conf.DefaultOCSPTimeout)),
-		window: validityWindow{skew: seconds(o.ClockSkew), ttl: cmp.Or(seconds(o.TTLUnsetNextUpdate), seconds(conf.DefaultOCSPTTL))},
+		OCSPPeer: o, timeout: cmp.Or(secondsToDuration(o.Timeout), secondsToDuration(conf.DefaultOCSPTimeout)),
+		window: validityWindow{skew: secondsToDuration(o.ClockSkew), ttl: cmp.Or(secondsToDuration(o.TTLUnsetNextUpdate), secondsToDuration(conf.DefaultOCSPTTL))},
 	}
 }
 
-// seconds converts an option value in seconds to a duration. It clamps the value to between zero and a century, so
+// secondsToDuration converts an option value in seconds to a duration. It clamps the value to between zero and a century, so
 // that sums of such durations cannot overflow.
-func seconds(s float64) time.Duration {
+func secondsToDuration(s float64) time.Duration {
 	const century = 100 * 365 * 24 * 3600
 	return time.Duration(min(max(s, 0), century) * float64(time.Second))
 }
@@ -62,7 +62,7 @@ func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, 
 		return nil
 	}
 	peer := s.PeerCertificates[0]
-	lookups := m.lookUpChains(p, s.VerifiedChains)
+	lookups := m.startChainLookups(p, s.VerifiedChains)
 	bad := make(map[fingerprint]bool)
 	for _, chain := range s.VerifiedChains {
 		good := true
@@ -71,7 +71,7 @@ func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, 
 			if l := lookups[key]; l != nil {
 				// Chains can share certificates. Delete the lookup so that each certificate is reported only once.
 				delete(lookups, key)
-				reason := m.checkStatus(p, l)
+				reason := m.awaitRejectionReason(p, l)
 				bad[key] = reason != ""
 				if bad[key] && !p.WarnOnly {
 					m.deps.OnInvalidCert(peer, cert, reason)
@@ -91,9 +91,9 @@ func (m *Manager) verifyPeer(p *peerPolicy, kind string, s tls.ConnectionState, 
 	return refusal
 }
 
-// lookUpChains starts looking up the OCSP status of each certificate in the chains. It skips trust anchors, and
+// startChainLookups starts looking up the OCSP status of each certificate in the chains. It skips trust anchors, and
 // certificates without a responder URL.
-func (m *Manager) lookUpChains(p *peerPolicy, chains [][]*x509.Certificate) map[fingerprint]*statusLookup {
+func (m *Manager) startChainLookups(p *peerPolicy, chains [][]*x509.Certificate) map[fingerprint]*statusLookup {
 	lookups := make(map[fingerprint]*statusLookup)
 	for _, chain := range chains {
 		for i, cert := range chain[:len(chain)-1] {
@@ -105,9 +105,9 @@ func (m *Manager) lookUpChains(p *peerPolicy, chains [][]*x509.Certificate) map[
 	return lookups
 }
 
-// checkStatus waits for a certificate's status and applies the policy p. If the certificate is not acceptable, it logs
+// awaitRejectionReason waits for a certificate's status and applies the policy p. If the certificate is not acceptable, it logs
 // and returns the reason. Otherwise it returns "". [V-3]
-func (m *Manager) checkStatus(p *peerPolicy, l *statusLookup) (reason string) {
+func (m *Manager) awaitRejectionReason(p *peerPolicy, l *statusLookup) (reason string) {
 	log, name := m.deps.Log, printableSubject(l.cert)
 	r, err := l.wait(p.AllowWhenCAUnreachable || p.WarnOnly)
 	switch {

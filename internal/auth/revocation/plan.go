@@ -109,7 +109,7 @@ func (m *Manager) Prepare(o *conf.Options) (*OCSPPlan, error) {
 	for _, e := range list {
 		h := &tlsHooks{
 			manager: m, plan: p, original: *e.config, kind: e.kind, peerPolicy: newPeerPolicy(e.block),
-			handshakeTimeout: seconds(cmp.Or(e.timeout, conf.DefaultTLSTimeout)), isStapledLink: e.isRouteOrGateway() && p.staplingKinds[e.kind],
+			handshakeTimeout: secondsToDuration(cmp.Or(e.timeout, conf.DefaultTLSTimeout)), isStapledLink: e.isRouteOrGateway() && p.staplingKinds[e.kind],
 		}
 		p.checksPeers = p.checksPeers || h.peerPolicy != nil
 		if h.peerPolicy != nil || e.canStaple && p.staplingKinds[e.kind] {
@@ -117,7 +117,7 @@ func (m *Manager) Prepare(o *conf.Options) (*OCSPPlan, error) {
 			p.originalConfigs[*e.config] = h.original
 		}
 	}
-	p.planCaches(o)
+	p.setCacheSettings(o)
 	return p, nil
 }
 
@@ -189,15 +189,15 @@ func (p *OCSPPlan) stopsOnRevocation() bool {
 	return p.mode == conf.OCSPModeAlways || p.mode == conf.OCSPModeMust
 }
 
-// planCaches determines the settings of both response caches. The peer cache gets a directory only if peers are
+// setCacheSettings determines the settings of both response caches. The peer cache gets a directory only if peers are
 // checked, and the staple cache only if there are staples. [V-5]
-func (p *OCSPPlan) planCaches(o *conf.Options) {
+func (p *OCSPPlan) setCacheSettings(o *conf.Options) {
 	c := cmp.Or(o.OCSPCacheConfig, new(conf.OCSPResponseCacheConfig))
 	p.peerCacheSettings = cacheSettings{disabled: c.Type == conf.OCSPCacheNone, preserveRevoked: c.PreserveRevoked}
 	if p.checksPeers && !p.peerCacheSettings.disabled {
 		p.peerCacheSettings.dir = cmp.Or(c.LocalStore, conf.DefaultOCSPCacheDir)
 	}
-	p.saveInterval = max(cmp.Or(seconds(c.SaveInterval), seconds(conf.DefaultOCSPSaveInterval)), time.Second)
+	p.saveInterval = max(cmp.Or(secondsToDuration(c.SaveInterval), secondsToDuration(conf.DefaultOCSPSaveInterval)), time.Second)
 	if dir := filepath.Clean(o.StoreDir); o.StoreDir != "" && len(p.staples) > 0 {
 		// Do not put the cache inside the jetstream directory, where every subdirectory is taken for an account.
 		if filepath.Base(dir) == "jetstream" {

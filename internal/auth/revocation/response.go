@@ -137,10 +137,10 @@ func (r *response) isFresh(w validityWindow) bool {
 // revoked reports whether r is not nil and says that the certificate is revoked.
 func (r *response) revoked() bool { return r != nil && r.status == ocsp.Revoked }
 
-// chooseResponse chooses between the known response, which may be nil, and a response that has just arrived. It returns
+// responseToKeep chooses between the known response, which may be nil, and a response that has just arrived. It returns
 // the new response, unless the known response reports a revocation and is more recent: a replayed old response must not
 // undo a revocation.
-func chooseResponse(known, next *response) *response {
+func responseToKeep(known, next *response) *response {
 	if known.revoked() && !next.revoked() && next.thisUpdate.Before(known.thisUpdate) {
 		return known
 	}

@@ -53,23 +53,23 @@ func TestRenewalSchedule(t *testing.T) {
 		valid := func(d time.Duration) *response {
 			return &response{raw: []byte("der"), thisUpdate: time.Now(), nextUpdate: time.Now().Add(d)}
 		}
-		if wait := s.update(valid(7 * 24 * time.Hour)); wait != maxRenewalDelay {
+		if wait := s.updateAndScheduleRenewal(valid(7 * 24 * time.Hour)); wait != maxRenewalDelay {
 			t.Errorf("a week's staple is renewed after %v", wait)
 		}
-		wait := s.update(valid(10 * time.Minute))
+		wait := s.updateAndScheduleRenewal(valid(10 * time.Minute))
 		if wait != 5*time.Minute {
 			t.Errorf("a staple of ten minutes is renewed after %v", wait)
 		}
 		failures := 0
 		for <-time.After(wait); s.der() != nil; <-time.After(wait) {
-			wait = s.update(nil)
+			wait = s.updateAndScheduleRenewal(nil)
 			failures++
 		}
-		if wait = s.update(nil); failures < 10 || failures > 30 || wait > time.Second {
+		if wait = s.updateAndScheduleRenewal(nil); failures < 10 || failures > 30 || wait > time.Second {
 			t.Errorf("%d attempts before it expired, the next after %v", failures, wait)
 		}
 		for range 10 {
-			wait = s.update(nil)
+			wait = s.updateAndScheduleRenewal(nil)
 		}
 		if wait != maxRetryDelay {
 			t.Errorf("a long outage has an attempt each %v", wait)

@@ -66,9 +66,9 @@ func (s *staple) untilRenewal() time.Duration {
 	return time.Until(s.renewAt)
 }
 
-// update records a new response, or a failure if r is nil, and schedules the next renewal. It returns the time until
+// updateAndScheduleRenewal records a new response, or a failure if r is nil, and schedules the next renewal. It returns the time until
 // that renewal. [V-11]
-func (s *staple) update(r *response) time.Duration {
+func (s *staple) updateAndScheduleRenewal(r *response) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	wait := maxRenewalDelay
@@ -101,7 +101,7 @@ func (m *Manager) renewStaple(s *staple) error {
 		}
 	}
 	if err == nil {
-		switch r = chooseResponse(s.latest(), r); {
+		switch r = responseToKeep(s.latest(), r); {
 		case r.status == ocsp.Unknown:
 			err = errors.New("the status is unknown")
 		case !r.revoked() && !r.isCurrent(stapleWindow):
@@ -109,10 +109,10 @@ func (m *Manager) renewStaple(s *staple) error {
 		}
 	}
 	if err != nil {
-		s.update(nil)
+		s.updateAndScheduleRenewal(nil)
 		return fmt.Errorf("bad OCSP status update for certificate [%s]: %w", name, err)
 	}
-	wait := s.update(r)
+	wait := s.updateAndScheduleRenewal(r)
 	m.stapleCache.put(q.cert, r)
 	if r.revoked() {
 		return s.revokedError()

@@ -23,8 +23,12 @@ var (
 	huge   = sync.Pool{New: func() any { return new([Huge]byte) }}
 )
 
+// Read buffers for large messages grow by doubling, and shrink again after the message. These pools hold such blocks, as *[]byte.
+// A fresh block costs a page fault for every 4 KiB.
+var oversized = map[int]*sync.Pool{256 << 10: {}, 512 << 10: {}, 1 << 20: {}, 2 << 20: {}}
+
 // Get returns a block of length size. Its capacity is the smallest pooled size that fits, or exactly size if size
-// exceeds the largest pooled size. The block is not zeroed.
+// exceeds Huge. The block is not zeroed.
 func Get(size int) []byte {
 	switch {
 	case size <= Small:
@@ -35,13 +39,17 @@ func Get(size int) []byte {
 		return large.Get().(*[Large]byte)[:size]
 	case size <= Huge:
 		return huge.Get().(*[Huge]byte)[:size]
-	default:
-		return make([]byte, size)
 	}
+	if pool := oversized[size]; pool != nil {
+		if b, ok := pool.Get().(*[]byte); ok {
+			return *b
+		}
+	}
+	return make([]byte, size)
 }
 
 // Put returns a block that was obtained from Get to the pool. The block must not be used afterwards. Put ignores a
-// slice whose capacity is not a pooled size, such as nil, an oversized block or the tail of a block.
+// slice whose capacity is not a pooled size, such as nil or the tail of a block.
 func Put(b []byte) {
 	switch cap(b) {
 	case Small:
@@ -52,5 +60,9 @@ func Put(b []byte) {
 		large.Put((*[Large]byte)(b[:Large]))
 	case Huge:
 		huge.Put((*[Huge]byte)(b[:Huge]))
+	default:
+		if pool := oversized[cap(b)]; pool != nil {
+			pool.Put(new(b[:cap(b)]))
+		}
 	}
 }

@@ -64,14 +64,14 @@ func (g *Group) done(count *int) {
 
 // Wait blocks until no goroutine of the group is running, including goroutines that are started during the wait.
 func (g *Group) Wait() {
-	for members := g.currentGroup(); members != nil; members = g.currentGroup() {
+	for members := g.runningErrgroup(); members != nil; members = g.runningErrgroup() {
 		// There is no error to handle, because the goroutines always return nil.
 		_ = members.Wait()
 	}
 }
 
-// currentGroup returns the errgroup of the running goroutines, nil if there are none.
-func (g *Group) currentGroup() *errgroup.Group {
+// runningErrgroup returns the errgroup of the running goroutines, nil if there are none.
+func (g *Group) runningErrgroup() *errgroup.Group {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.numRunning == 0 {

@@ -76,7 +76,7 @@ func ReachableHosts(host string) []string {
 	if err != nil {
 		return []string{host}
 	}
-	return selectAddresses(host, addrs, false)
+	return usableAddresses(host, addrs, false)
 }
 
 // TLSServerName returns the name to verify in the TLS certificate of the server at the given host. Normally this is the
@@ -108,10 +108,10 @@ func PublicAddress(host, advertise string, port int) (string, int) {
 	return host, port
 }
 
-// AllHosts returns the addresses at which a listener on the given host accepts connections. For a wildcard, these are
+// ExpandWildcardHost returns the addresses at which a listener on the given host accepts connections. For a wildcard, these are
 // all addresses of the machine, including loopback addresses. The server lists them in the file that it writes to
 // ports_file_dir. [C-13]
-func AllHosts(host string) []string {
+func ExpandWildcardHost(host string) []string {
 	if !IsWildcard(host) {
 		return []string{host}
 	}
@@ -119,14 +119,14 @@ func AllHosts(host string) []string {
 	if err != nil {
 		return []string{host}
 	}
-	return selectAddresses(host, addrs, true)
+	return usableAddresses(host, addrs, true)
 }
 
-// selectAddresses filters the machine's addresses, dropping link-local, multicast and unspecified ones. It keeps
+// usableAddresses filters the machine's addresses, dropping link-local, multicast and unspecified ones. It keeps
 // loopback addresses only if includeLoopback is set or no other address remains. If nothing is left, it returns the
 // host argument. It returns both IPv4 and IPv6 addresses, because a Go listener on 0.0.0.0 or :: accepts both, and
 // nats-server lists both.
-func selectAddresses(host string, addrs []net.Addr, includeLoopback bool) []string {
+func usableAddresses(host string, addrs []net.Addr, includeLoopback bool) []string {
 	var reachable, local []netip.Addr
 	for _, a := range addrs {
 		prefix, err := netip.ParsePrefix(a.String())

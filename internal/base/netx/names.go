@@ -80,9 +80,9 @@ func (d *Dialer) MarkLastAddressAsSelf(host string) bool {
 	return net.ParseIP(host) == nil
 }
 
-// OtherAddresses returns the addresses from the last lookup, except the address dialed last and the addresses that lead
+// FallbackAddresses returns the addresses from the last lookup, except the address dialed last and the addresses that lead
 // to this server.
-func (d *Dialer) OtherAddresses() []string {
+func (d *Dialer) FallbackAddresses() []string {
 	return slices.DeleteFunc(slices.Clone(d.resolvedAddrs), func(a string) bool { return a == d.lastAddr || slices.Contains(d.selfAddrs, a) })
 }
 

@@ -82,19 +82,19 @@ func parseCIDRs(t *testing.T, list ...string) []net.Addr {
 
 func TestAddressesOfAWildcard(t *testing.T) { // [P-27] [C-13]
 	machine := parseCIDRs(t, "127.0.0.1/8", "::1/128", "fd00::2/64", "fe80::1/64", "192.0.2.2/24")
-	if got, want := selectAddresses("0.0.0.0", machine, false), []string{"192.0.2.2", "fd00::2"}; !slices.Equal(got, want) {
+	if got, want := usableAddresses("0.0.0.0", machine, false), []string{"192.0.2.2", "fd00::2"}; !slices.Equal(got, want) {
 		t.Errorf("non-local: %q, want %q", got, want)
 	}
-	if got, want := selectAddresses("0.0.0.0", machine, true), []string{"192.0.2.2", "127.0.0.1", "fd00::2", "::1"}; !slices.Equal(got, want) {
+	if got, want := usableAddresses("0.0.0.0", machine, true), []string{"192.0.2.2", "127.0.0.1", "fd00::2", "::1"}; !slices.Equal(got, want) {
 		t.Errorf("all: %q, want %q", got, want)
 	}
-	if got, want := selectAddresses("::", machine[:2], false), []string{"127.0.0.1", "::1"}; !slices.Equal(got, want) {
+	if got, want := usableAddresses("::", machine[:2], false), []string{"127.0.0.1", "::1"}; !slices.Equal(got, want) {
 		t.Errorf("loopback only: %q, want %q", got, want)
 	}
-	if got := selectAddresses("::", nil, true); !slices.Equal(got, []string{"::"}) {
+	if got := usableAddresses("::", nil, true); !slices.Equal(got, []string{"::"}) {
 		t.Errorf("no addresses: %q", got)
 	}
-	for _, f := range []func(string) []string{ReachableHosts, AllHosts} {
+	for _, f := range []func(string) []string{ReachableHosts, ExpandWildcardHost} {
 		if got := f("example.org"); !slices.Equal(got, []string{"example.org"}) {
 			t.Errorf("a named host became %q", got)
 		}

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// IsSafeHost reports whether an HTTP Host header is safe from DNS rebinding. It is safe if it is an IP address, a name that is
+// IsRebindingSafeHost reports whether an HTTP Host header is safe from DNS rebinding. It is safe if it is an IP address, a name that is
 // not in the public DNS, this machine's host name, or ownName, which the user has configured.
-func IsSafeHost(host, ownName string) bool {
+func IsRebindingSafeHost(host, ownName string) bool {
 	name, _, err := net.SplitHostPort(host)
 	if err != nil {
 		name = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")

@@ -52,8 +52,8 @@ func Config(text string, secretKeys ...string) string {
 	for _, name := range secretKeys {
 		names[name] = true
 	}
-	// Go backward, because a variable is defined before it is used. When a secret refers to a variable, the variable's
-	// definition is then still to come, and is hidden too.
+	// Scan backward. A variable is defined before it is used, so the scan sees that a secret refers to a variable before
+	// it reaches the variable's definition, which it must hide too.
 	for _, m := range slices.Backward(findKeyCandidates(text)) {
 		key := text[m.key:m.keyEnd]
 		secret := IsSecretName(key) || names[key]
@@ -124,7 +124,7 @@ func valueEnd(text string, at, limit int) int {
 			if c == '}' || c == ']' || c == ')' {
 				depth--
 			}
-		case c == '\n', strings.IndexByte(",;}]", c) >= 0 && !startsWithLoneWord(text[i+1:limit]):
+		case c == '\n', strings.IndexByte(",;}]", c) >= 0 && !firstWordHasNoValue(text[i+1:limit]):
 			return i
 		}
 	}
@@ -147,8 +147,8 @@ func quoteEnd(text string, at int) int {
 	return len(text) - 1
 }
 
-// startsWithLoneWord reports whether text begins with a word that is not followed by a value, and so cannot be a key.
-func startsWithLoneWord(text string) bool {
+// firstWordHasNoValue reports whether text begins with a word that is not followed by a value, and so cannot be a key.
+func firstWordHasNoValue(text string) bool {
 	end := strings.IndexAny(text, " \t\r\n,;}]:={[\"")
 	if end < 0 {
 		return text != ""

@@ -52,12 +52,13 @@ const maxKeyMaterialBytes = 64 << 20
 // Unlike Read, it accepts invalid UTF-8: decoders read only the ASCII between the BEGIN and END lines, so comments
 // outside those lines may be in any encoding.
 func ReadKeyMaterial(name string) ([]byte, error) {
-	text, err := ReadLenient(name)
+	text, err := ReadAnyEncoding(name)
 	return CleanKeyMaterial(text), err
 }
 
-// CleanKeyMaterial removes what editors, mail and concatenation add to certificates, keys and tokens, and what their
-// decoders do not accept: blanks and invisible characters around a line, empty lines, and line endings other than LF.
+// CleanKeyMaterial prepares certificates, keys and tokens for their strict decoders. It removes empty lines, trims blanks
+// and invisible characters from each line, and converts line endings to LF. Editors, mail programs and file concatenation
+// often introduce such flaws.
 func CleanKeyMaterial(text []byte) (clean []byte) {
 	for line := range bytes.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
 		if line = bytes.TrimFunc(line, isInvisible); len(line) == 0 {
@@ -76,8 +77,8 @@ func CleanKeyMaterial(text []byte) (clean []byte) {
 // isInvisible reports whether r is white space, a control character or a format character, such as a byte-order mark.
 func isInvisible(r rune) bool { return unicode.IsSpace(r) || unicode.In(r, unicode.Cc, unicode.Cf) }
 
-// ReadLenient is like Read, but returns a file in an unknown encoding as it is.
-func ReadLenient(name string) ([]byte, error) {
+// ReadAnyEncoding is like Read, but if the file's encoding is unknown, it returns the undecoded bytes instead of an error.
+func ReadAnyEncoding(name string) ([]byte, error) {
 	raw, err := readAll(name, maxKeyMaterialBytes)
 	if err != nil {
 		return nil, err

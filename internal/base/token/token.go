@@ -37,8 +37,8 @@ func New(index, size int) Token {
 	return Token(uint64(index) + uint64(size)*(random+1))
 }
 
-// Index returns the token's index in a table of the given size.
-func (t Token) Index(size int) int { return int(t) & (size - 1) }
+// TableIndex returns the token's index in a table of the given size.
+func (t Token) TableIndex(size int) int { return int(t) & (size - 1) }
 
 // Parse parses a token. It returns 0 for invalid input.
 func Parse(b []byte) (t Token) {

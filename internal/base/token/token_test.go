@@ -12,7 +12,7 @@ func TestToken(t *testing.T) {
 			place := rand.IntN(size)
 			id := New(place, size)
 			text := id.Append(nil)
-			if len(text) != Len || id == 0 || id.Index(size) != place || Parse(text) != id {
+			if len(text) != Len || id == 0 || id.TableIndex(size) != place || Parse(text) != id {
 				t.Fatalf("token %d (%s) of place %d in %d is read as %d", id, text, place, size, Parse(text))
 			}
 		}

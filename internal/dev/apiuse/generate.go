@@ -13,7 +13,7 @@ import (
 // affected API identifier instead of a line of the generated file.
 type generator struct {
 	body        strings.Builder          // the generated functions that use the API
-	helpers     strings.Builder          // the generic helper functions that useSignature generates
+	helpers     strings.Builder          // the generic helper functions that emitSignatureCheck generates
 	imports     map[string]string        // import names, by package path
 	publicNames map[types.Type]string    // qualified name of the exported alias for each aliased type
 	visited     map[*types.TypeName]bool // internal types whose members have been emitted
@@ -37,7 +37,7 @@ func generate(packages []*types.Package) string {
 		}
 	}
 	for _, o := range objects {
-		g.useObject(o)
+		g.emitObjectCheck(o)
 	}
 	var head strings.Builder
 	for _, path := range slices.Sorted(maps.Keys(g.imports)) {
@@ -71,28 +71,28 @@ func (g *generator) emit(apiName, format string, args ...any) {
 	fmt.Fprintf(&g.body, "//line %s:1\n%s\n", apiName, fmt.Sprintf(format, args...))
 }
 
-// useObject emits a function that uses the package-level object o.
-func (g *generator) useObject(o types.Object) {
+// emitObjectCheck emits a function that uses the package-level object o.
+func (g *generator) emitObjectCheck(o types.Object) {
 	apiName, name := o.Pkg().Name()+"."+o.Name(), g.qualify(o.Pkg())+"."+o.Name()
 	g.emit(apiName, "func _() {")
 	switch o.(type) {
 	case *types.Const:
 		g.emit(apiName, "const _ = %s", name)
 		if b, ok := o.Type().(*types.Basic); !ok || b.Info()&types.IsUntyped == 0 {
-			g.useValue(apiName, name, o.Type())
+			g.emitTypeCheck(apiName, name, o.Type())
 		}
 	case *types.TypeName:
 		g.emit(apiName, "var v %s", name)
-		g.useMembers(apiName, "v", types.Unalias(o.Type()))
+		g.emitMemberChecks(apiName, "v", types.Unalias(o.Type()))
 	default:
-		g.useValue(apiName, name, o.Type())
+		g.emitTypeCheck(apiName, name, o.Type())
 	}
 	g.emit(apiName, "}")
 }
 
-// useMembers emits statements that use the exported fields and methods of the variable v. If t is comparable, it also
+// emitMemberChecks emits statements that use the exported fields and methods of the variable v. If t is comparable, it also
 // emits a comparison.
-func (g *generator) useMembers(apiName, v string, t types.Type) {
+func (g *generator) emitMemberChecks(apiName, v string, t types.Type) {
 	g.emit(apiName, "_ = %s", v)
 	if types.Comparable(t) {
 		g.emit(apiName, "_ = %[1]s == %[1]s", v)
@@ -100,7 +100,7 @@ func (g *generator) useMembers(apiName, v string, t types.Type) {
 	if s, ok := t.Underlying().(*types.Struct); ok {
 		for f := range s.Fields() {
 			if f.Exported() {
-				g.useValue(apiName+"."+f.Name(), v+"."+f.Name(), f.Type())
+				g.emitTypeCheck(apiName+"."+f.Name(), v+"."+f.Name(), f.Type())
 			}
 		}
 	}
@@ -112,14 +112,14 @@ func (g *generator) useMembers(apiName, v string, t types.Type) {
 	}
 	for m := range types.NewMethodSet(t).Methods() {
 		if o := m.Obj(); o.Exported() {
-			g.useValue(apiName+"."+o.Name(), v+"."+o.Name(), m.Type())
+			g.emitTypeCheck(apiName+"."+o.Name(), v+"."+o.Name(), m.Type())
 		}
 	}
 }
 
-// useValue emits statements that compile only if expr has exactly the type t. If code outside the module cannot name
+// emitTypeCheck emits statements that compile only if expr has exactly the type t. If code outside the module cannot name
 // t, it checks the components of t instead, such as its elements, fields and methods.
-func (g *generator) useValue(apiName, expr string, t types.Type) {
+func (g *generator) emitTypeCheck(apiName, expr string, t types.Type) {
 	v := g.newName()
 	g.emit(apiName, "%s := %s; _ = %[1]s", v, expr)
 	if name, ok := g.formatType(t); ok {
@@ -128,26 +128,26 @@ func (g *generator) useValue(apiName, expr string, t types.Type) {
 	}
 	switch t := types.Unalias(t).(type) {
 	case *types.Pointer:
-		g.useValue(apiName, "*"+v, t.Elem())
+		g.emitTypeCheck(apiName, "*"+v, t.Elem())
 	case *types.Slice:
-		g.useValue(apiName, v+"[0]", t.Elem())
+		g.emitTypeCheck(apiName, v+"[0]", t.Elem())
 	case *types.Map:
 		g.emit(apiName, "for _, element := range %s {", v)
-		g.useValue(apiName, "element", t.Elem())
+		g.emitTypeCheck(apiName, "element", t.Elem())
 		g.emit(apiName, "}")
 	case *types.Signature:
-		g.useSignature(apiName, v, t)
+		g.emitSignatureCheck(apiName, v, t)
 	case *types.Named:
 		if !g.visited[t.Obj()] {
 			g.visited[t.Obj()] = true
-			g.useMembers(apiName, v, t)
+			g.emitMemberChecks(apiName, v, t)
 		}
 	}
 }
 
-// useSignature emits a check for the type of each parameter and result of the function f. It obtains a value of each
+// emitSignatureCheck emits a check for the type of each parameter and result of the function f. It obtains a value of each
 // type through type inference on a generic helper function.
-func (g *generator) useSignature(apiName, f string, s *types.Signature) {
+func (g *generator) emitSignatureCheck(apiName, f string, s *types.Signature) {
 	vars := slices.AppendSeq(slices.Collect(s.Params().Variables()), s.Results().Variables())
 	names := make([]string, len(vars))
 	for i := range names {
@@ -164,7 +164,7 @@ func (g *generator) useSignature(apiName, f string, s *types.Signature) {
 		split, all, strings.Join(params, ", "), strings.Join(names[len(params):], ", "))
 	g.emit(apiName, "%s := %s(%s)", all, split, f)
 	for i, v := range vars {
-		g.useValue(apiName, names[i], v.Type())
+		g.emitTypeCheck(apiName, names[i], v.Type())
 	}
 }
 

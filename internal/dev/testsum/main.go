@@ -74,15 +74,15 @@ func main() {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)
 	}
-	if !*brief && !s.report(*complete) {
+	if !*brief && !s.printResults(*complete) {
 		os.Exit(1)
 	}
 }
 
-// report prints the failed tests, followed by the number of tests with each outcome. It returns true if no test failed.
+// printResults prints the failed tests, followed by the number of tests with each outcome. It returns true if no test failed.
 // If the complete argument is set, a test also counts as failed if "make test" left it to another make target and no
 // target ran it.
-func (s *summary) report(complete bool) bool {
+func (s *summary) printResults(complete bool) bool {
 	count := make(map[outcome]int)
 	for _, key := range slices.Sorted(maps.Keys(s.outcomes)) {
 		o := s.outcomes[key]

@@ -48,7 +48,7 @@ func TestSum(t *testing.T) {
 func counts(t *testing.T, complete bool, input string) (string, bool) {
 	t.Helper()
 	s, _ := read(t, false, input)
-	ok := s.report(complete)
+	ok := s.printResults(complete)
 	return fmt.Sprint(s.out), ok
 }
 

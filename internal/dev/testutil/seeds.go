@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// Seeds returns the range of seeds [from, to) for a randomized test that runs n times by default. The environment
+// SeedRange returns the range of seeds [from, to) for a randomized test that runs n times by default. The environment
 // variable MIDGE_SEED sets the first seed, and MIDGE_SEEDS the number of seeds. MIDGE_SEED alone selects a single
 // seed. With -short, only a tenth of the seeds is used.
-func Seeds(n int) (from, to uint64) {
+func SeedRange(n int) (from, to uint64) {
 	from, err := strconv.ParseUint(os.Getenv("MIDGE_SEED"), 10, 64) // 0 if the variable is not set
 	if err == nil {
 		n = 1

@@ -20,7 +20,7 @@ import (
 )
 
 // toolFuncs are the functions of test/harness that need an external program.
-var toolFuncs = []string{"Tool", "Missing", "Peer", "StartPeer", "EachPeer", "StartReleased"}
+var toolFuncs = []string{"RequireTool", "SkipOrFailMissing", "NATSServerBinary", "StartNATSServer", "ForEachNATSRelease", "StartMidgeRelease"}
 
 func main() {
 	var all, packages []string

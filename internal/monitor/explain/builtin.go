@@ -49,7 +49,8 @@ func (a *Answer) AddStream(name string) {
 	a.addDelivery(fmt.Sprintf("stream %q listens on the subject", name))
 }
 
-// addDelivery records a delivery that needs no subscribing client, and corrects a verdict that assumed there was none.
+// addDelivery records a delivery to a receiver that is not a client, such as a stream, and sets the verdict to Delivered.
+// It does nothing if the message was stopped for a reason other than missing interest or a missing import.
 func (a *Answer) addDelivery(text string) {
 	if a.Rule == "" || a.Rule == ByInterest || a.Rule == ByImport {
 		a.Steps = append(a.Steps, Step{Text: text})

@@ -90,17 +90,17 @@ type Answer struct {
 type Interest interface {
 	// Receivers returns the subscribers that match a subject in an account.
 	Receivers(account, subject string) []Receiver
-	// Patterns returns the subjects of an account's subscriptions. They may contain wildcards.
-	Patterns(account string) []string
-	// Stream returns the name of the clustered stream that listens on a subject, or "" if there is none.
-	Stream(account, subject string) string
+	// SubscribedSubjects returns the subjects of an account's subscriptions. They may contain wildcards.
+	SubscribedSubjects(account string) []string
+	// FindStream returns the name of the clustered stream that listens on a subject, or "" if there is none.
+	FindStream(account, subject string) string
 	// ConnectedUser returns the connected user with the given name or public key, or nil if there is none. If account is
 	// not empty, the user must belong to that account.
 	ConnectedUser(account, name string) *ConnectedUser
 }
 
-// ConnectedUser describes what a user may publish. A server knows the users of JWTs and of an auth callout only while
-// they are connected.
+// ConnectedUser describes what a user may publish. Users that a JWT or an auth callout defines are not in the
+// configuration, so a server knows them only while they are connected.
 type ConnectedUser struct {
 	Account     string
 	Permissions *conf.Permissions // nil allows everything
@@ -109,8 +109,8 @@ type ConnectedUser struct {
 
 // Model holds the accounts, users and limits that determine how messages are delivered.
 type Model struct {
-	// FindMQTTSessions returns the persistent sessions in the account of q whose filters match any of the subjects. It
-	// may return nil if q has no topic. The field is nil if there is no running server.
+	// FindMQTTSessions returns the persistent MQTT sessions in q.Account whose topic filters match any of the subjects.
+	// It may return nil if q.Topic is empty. The field is nil if there is no running server.
 	FindMQTTSessions func(q Question, subjects []string) *MQTTSessions
 
 	options    *conf.Options
@@ -190,11 +190,11 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 	}
 	k := &deliveryWalk{model: w, user: u, result: &Answer{Question: q, Steps: []Step{}, Receivers: []Receiver{}, fromConfig: w.interest == nil}}
 	acc := w.accounts[q.Account]
-	if !k.admitTopic() {
+	if !k.checkMQTTPublish() {
 		return k.result, nil
 	}
-	if k.withinLimits(acc) {
-		k.enterAccount(acc, q.Subject, nil)
+	if k.checkMaxPayload(acc) {
+		k.mapAndPublish(acc, q.Subject, nil)
 		k.addMQTTSessions(acc)
 		k.setVerdict(acc)
 		k.addJetStreamSteps()

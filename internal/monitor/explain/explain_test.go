@@ -96,7 +96,7 @@ func (f fakeInterest) Receivers(account, subject string) (list []explain.Receive
 
 func (fakeInterest) ConnectedUser(_, _ string) *explain.ConnectedUser { return nil }
 
-func (f fakeInterest) Patterns(account string) (list []string) {
+func (f fakeInterest) SubscribedSubjects(account string) (list []string) {
 	for k := range f {
 		if name, subject, _ := strings.Cut(k, " "); name == account {
 			list = append(list, subject)
@@ -160,7 +160,7 @@ func TestUserPermissionsInExplanation(t *testing.T) {
 	}
 }
 
-func (fakeInterest) Stream(_, subject string) string {
+func (fakeInterest) FindStream(_, subject string) string {
 	if subject == "leaderless.new" {
 		return "LEADERLESS"
 	}

@@ -21,7 +21,7 @@ type MQTTReceiver struct {
 
 // MQTTSessions is a running server's report on the persistent sessions of an account.
 type MQTTSessions struct {
-	Persistence bool       // the account is known to have persistence
+	Persistence bool       // MQTT persistence is known to be available in the account
 	Offline     []Receiver // the matching subscriptions of sessions without a connection
 	Err         error      // why the report is incomplete, or nil
 	StreamErr   error      // why one of the MQTT streams is missing, or nil
@@ -44,11 +44,11 @@ func TopicHint(subj string) string {
 	return fmt.Sprintf("if %q is an MQTT topic, its subject is %q; --topic converts it", subj, converted)
 }
 
-// MQTTRefusal returns why an MQTT subscription with the subject pattern does not get a message on the matching subject
-// subj. It returns "" if the subscription gets the message. [Q-18] [Q-20]
-func MQTTRefusal(pattern, subj string) string {
+// MQTTNonDeliveryReason returns why an MQTT subscription to pattern does not get a message on subj, even though subj matches
+// pattern. It returns "" if the subscription gets the message. [Q-18] [Q-20]
+func MQTTNonDeliveryReason(pattern, subj string) string {
 	switch {
-	case !topic.Valid(topic.Append(nil, []byte(subj))):
+	case !topic.Valid(topic.AppendFromSubject(nil, []byte(subj))):
 		return "the subject cannot be converted to a valid topic"
 	case strings.HasPrefix(subj, "$") && strings.IndexAny(pattern, "*>") == 0:
 		return "a filter that begins with a wildcard matches no topic that begins with $"
@@ -56,9 +56,9 @@ func MQTTRefusal(pattern, subj string) string {
 	return ""
 }
 
-// admitTopic adds the first steps for a question about a topic, and reports whether an MQTT client could send the message.
-// It returns true for a question about a subject.
-func (k *deliveryWalk) admitTopic() bool {
+// checkMQTTPublish reports whether an MQTT client could publish to the topic in the Question, and adds its checks to the
+// explanation. It returns true if the Question names a NATS subject instead of a topic.
+func (k *deliveryWalk) checkMQTTPublish() bool {
 	a, u := k.result, k.user
 	if a.Topic == "" {
 		return true
@@ -68,7 +68,7 @@ func (k *deliveryWalk) admitTopic() bool {
 		a.Notes = append(a.Notes, Step{Text: "this server has no MQTT listener: devices must connect to another server, and only that server knows their sessions"})
 	}
 	if u != nil {
-		transports, refusal := u.mqttAccess(k.model.options)
+		transports, refusal := u.checkMQTTConnect(k.model.options)
 		if refusal != "" {
 			k.refuse(ByPermission, u.pos, "user %s may not connect by MQTT: %s", u.name, refusal)
 			return false
@@ -82,9 +82,9 @@ func (k *deliveryWalk) admitTopic() bool {
 	return true
 }
 
-// mqttAccess returns why u may not connect by MQTT, or "" if u may. In that case, transports describes any restriction to
-// one transport. [Q-8]
-func (u *user) mqttAccess(o *conf.Options) (transports, refusal string) {
+// checkMQTTConnect checks whether u may connect over MQTT. If not, refusal is the reason. If u is limited to one transport,
+// transports is a phrase that says so, such as ", but only over WebSocket". [Q-8]
+func (u *user) checkMQTTConnect(o *conf.Options) (transports, refusal string) {
 	allows := func(name string) bool {
 		return len(u.connectionTypes) == 0 || slices.ContainsFunc(u.connectionTypes, func(t string) bool { return strings.EqualFold(t, name) })
 	}
@@ -103,8 +103,8 @@ func (u *user) mqttAccess(o *conf.Options) (transports, refusal string) {
 	return "", ""
 }
 
-// addMQTTSessions adds the sessions without a connection to the receivers. For a question about a topic, it also says
-// whether the account has persistence.
+// addMQTTSessions adds the persistent sessions of offline MQTT clients to the receivers. If the Question names a topic,
+// it also adds a step that describes the account's MQTT persistence.
 func (k *deliveryWalk) addMQTTSessions(acc *conf.Account) {
 	a, w := k.result, k.model
 	if w.options.MQTT.Port == 0 {
@@ -137,8 +137,8 @@ func (k *deliveryWalk) addMQTTSessions(acc *conf.Account) {
 	}
 }
 
-// describePersistence says whether an account has persistence, in words that follow the account's name. sessions is nil
-// without a running server. [Q-5]
+// describePersistence returns the rest of a sentence that begins with the account's name, such as "has no MQTT
+// persistence: ...". sessions is nil if there is no running server. [Q-5]
 func (w *Model) describePersistence(acc *conf.Account, sessions *MQTTSessions) string {
 	o := w.options
 	// The global account has JetStream unless the configuration enables it for specific accounts.
@@ -163,9 +163,9 @@ func (w *Model) describePersistence(acc *conf.Account, sessions *MQTTSessions) s
 	return "has no MQTT persistence: JetStream is not enabled for it"
 }
 
-// refusalRule returns the kind of rule that keeps the message from all the given receivers. A permission is not to blame
-// if only the rules of MQTT exclude them.
-func refusalRule(refused []Receiver) Rule {
+// ruleThatRefused returns the rule to report when all receivers were refused the message. That is ByInterest if all of them
+// were refused for MQTT-specific reasons, and ByPermission otherwise.
+func ruleThatRefused(refused []Receiver) Rule {
 	if slices.ContainsFunc(refused, func(r Receiver) bool { return r.MQTT == nil || strings.HasPrefix(r.Refused, MayNotReceive) }) {
 		return ByPermission
 	}

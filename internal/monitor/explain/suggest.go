@@ -69,7 +69,7 @@ func (w *Model) candidateSubjects(acc *conf.Account) (list []string) {
 		}
 	}
 	if w.interest != nil {
-		return append(list, w.interest.Patterns(acc.Name)...)
+		return append(list, w.interest.SubscribedSubjects(acc.Name)...)
 	}
 	for _, m := range acc.Mappings {
 		list = append(list, m.Source)

@@ -8,7 +8,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// viewEffects says what a publisher learns under each restricted view.
+// viewEffects describes, for each restricted trace view, how much of a trace the publisher sees.
 var viewEffects = map[trace.View]string{
 	trace.ViewOpaque: "a trace shows the tracing domain as one hop",
 	trace.ViewNone:   "a trace shows nothing of the tracing domain",

@@ -36,8 +36,8 @@ func (k *deliveryWalk) refuse(rule Rule, at conf.Pos, format string, v ...any) {
 	k.result.Because = &Step{fmt.Sprintf(format, v...), at.String()}
 }
 
-// withinLimits reports whether the message fits within the max_payload of the user, the account and the server.
-func (k *deliveryWalk) withinLimits(acc *conf.Account) bool {
+// checkMaxPayload reports whether the message fits within the max_payload of the user, the account and the server.
+func (k *deliveryWalk) checkMaxPayload(acc *conf.Account) bool {
 	size := k.result.Size
 	if u := k.user; u != nil && u.maxPayload > 0 && size > u.maxPayload {
 		k.refuse(ByLimit, u.pos, "%d bytes are more than user %s may send: the payload limit is %d", size, u.name, u.maxPayload)
@@ -60,7 +60,7 @@ func (k *deliveryWalk) withinLimits(acc *conf.Account) bool {
 func (k *deliveryWalk) publish(acc *conf.Account, subj string, importChain []*conf.Import) {
 	if len(importChain) > 0 || k.checkPublishPermission(subj) {
 		k.publishPermitted = true
-		k.deliverIn(acc, subj, importChain)
+		k.deliverInAccount(acc, subj, importChain)
 	}
 }
 
@@ -129,9 +129,9 @@ func quoteSubjects(list []string) string {
 	return strings.Join(words, ", ")
 }
 
-// enterAccount applies the account's mapping to the message, at most once, and delivers the result in that account.
+// mapAndPublish applies the account's mapping to the message, at most once, and delivers the result in that account.
 // importChain lists the service imports that the message has passed through.
-func (k *deliveryWalk) enterAccount(acc *conf.Account, subj string, importChain []*conf.Import) {
+func (k *deliveryWalk) mapAndPublish(acc *conf.Account, subj string, importChain []*conf.Import) {
 	i := slices.IndexFunc(acc.Mappings, func(m *conf.Mapping) bool { return subject.Matches(subj, m.Source) })
 	if i < 0 {
 		k.publish(acc, subj, importChain)
@@ -139,7 +139,7 @@ func (k *deliveryWalk) enterAccount(acc *conf.Account, subj string, importChain 
 	}
 	m := acc.Mappings[i]
 	rest, loses := 100, false
-	for _, d := range k.localDestinations(m.Destinations) {
+	for _, d := range k.destsForLocalCluster(m.Destinations) {
 		t, err := subject.NewTransform(m.Source, d.Subject)
 		if err != nil {
 			// An invalid transform is already rejected when the configuration is loaded.
@@ -171,8 +171,8 @@ func (k *deliveryWalk) enterAccount(acc *conf.Account, subj string, importChain 
 	}
 }
 
-// localDestinations returns the destinations that apply in this cluster.
-func (k *deliveryWalk) localDestinations(dests []conf.MapDest) (list []conf.MapDest) {
+// destsForLocalCluster returns the destinations that apply in this cluster.
+func (k *deliveryWalk) destsForLocalCluster(dests []conf.MapDest) (list []conf.MapDest) {
 	for _, cluster := range []string{k.model.cluster, ""} {
 		for _, d := range dests {
 			if d.Cluster == cluster {
@@ -186,8 +186,8 @@ func (k *deliveryWalk) localDestinations(dests []conf.MapDest) (list []conf.MapD
 	return list
 }
 
-// deliverIn finds the receivers of the message in one account, and follows the account's service imports.
-func (k *deliveryWalk) deliverIn(acc *conf.Account, subj string, importChain []*conf.Import) {
+// deliverInAccount finds the receivers of the message in one account, and follows the account's service imports.
+func (k *deliveryWalk) deliverInAccount(acc *conf.Account, subj string, importChain []*conf.Import) {
 	k.result.Subjects = append(k.result.Subjects, subj)
 	if len(importChain) == 0 {
 		k.ownSubjects = append(k.ownSubjects, subj)
@@ -201,11 +201,11 @@ func (k *deliveryWalk) deliverIn(acc *conf.Account, subj string, importChain []*
 	if w.interest != nil {
 		for _, r := range w.interest.Receivers(acc.Name, subj) {
 			if len(importChain) == 0 || r.Account == acc.Name { // stream imports do not forward requests
-				w.addRefusalRule(&r, subj)
+				w.citeDenyingPermission(&r, subj)
 				k.result.Receivers = append(k.result.Receivers, r)
 			}
 		}
-		if name := w.interest.Stream(acc.Name, subj); name != "" {
+		if name := w.interest.FindStream(acc.Name, subj); name != "" {
 			k.stream = name
 		}
 		return
@@ -260,7 +260,7 @@ func (k *deliveryWalk) followServiceImport(acc *conf.Account, im *conf.Import, s
 		remote, _ = t.Apply(subj)
 	}
 	k.addStep(im.Pos, "account %s imports the service of account %s: the request goes there as %q", acc.Name, from.Name, remote)
-	k.enterAccount(from, remote, append(slices.Clone(importChain), im))
+	k.mapAndPublish(from, remote, append(slices.Clone(importChain), im))
 }
 
 // addPotentialReceivers records as a receiver every user of the account who may subscribe to subj.
@@ -275,10 +275,10 @@ func (k *deliveryWalk) addPotentialReceivers(account, subj string) {
 	}
 }
 
-// addRefusalRule adds detail for a receiver that may not receive the message. It appends the subscribe permission that
+// citeDenyingPermission adds detail for a receiver that may not receive the message. It appends the subscribe permission that
 // forbids delivery to r.Refused, and sets r.At to that permission's position in the configuration. It does nothing if
 // no permission forbids the delivery.
-func (w *Model) addRefusalRule(r *Receiver, subj string) {
+func (w *Model) citeDenyingPermission(r *Receiver, subj string) {
 	u := w.users[r.User]
 	if r.Refused != MayNotReceive || u == nil || u.permissions == nil || u.permissions.Subscribe == nil {
 		return
@@ -351,9 +351,9 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 		a.Verdict, a.Rule, a.Because = NotDelivered, ByMapping, k.discardingMapping
 	case len(a.Receivers) == 1:
 		r := &a.Receivers[0]
-		a.Verdict, a.Rule, a.Because = NotDelivered, refusalRule(a.Receivers), &Step{r.Who + " subscribes to it, but " + r.Refused, r.At}
+		a.Verdict, a.Rule, a.Because = NotDelivered, ruleThatRefused(a.Receivers), &Step{r.Who + " subscribes to it, but " + r.Refused, r.At}
 	case len(a.Receivers) > 0:
-		k.refuse(refusalRule(a.Receivers), conf.Pos{}, "nobody who subscribes may receive it")
+		k.refuse(ruleThatRefused(a.Receivers), conf.Pos{}, "nobody who subscribes may receive it")
 	case k.stream != "":
 		k.refuse(ByLeader, conf.Pos{}, "stream %q has its subject, but no leader", k.stream)
 	case len(missing) > 0:
@@ -365,8 +365,8 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 	}
 }
 
-// addJetStreamSteps adds the JetStream receivers that no local subscription reveals: a stream that is led by another
-// server, and the JetStream API if there is no running server.
+// addJetStreamSteps adds the JetStream receivers that cannot be found among the local subscriptions. These are a stream
+// whose leader is on another server and, if there is no running server, the JetStream API.
 func (k *deliveryWalk) addJetStreamSteps() {
 	a := k.result
 	switch {

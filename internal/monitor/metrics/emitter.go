@@ -19,8 +19,8 @@ type metricEmitter struct {
 	serverID string
 }
 
-// gauge emits one gauge. The label server_id is added to the given labels.
-func (s *metricEmitter) gauge(name string, value float64, labels ...label) {
+// emitGauge emits one gauge. The label server_id is added to the given labels.
+func (s *metricEmitter) emitGauge(name string, value float64, labels ...label) {
 	s.emit(prometheus.GaugeValue, name, value, labels...)
 }
 
@@ -49,10 +49,10 @@ func (s *metricEmitter) emit(kind prometheus.ValueType, name string, value float
 	s.out <- m
 }
 
-// gaugeUnlessZero emits a gauge unless value is 0. It is for fields that the monitoring pages omit when they are 0.
-func (s *metricEmitter) gaugeUnlessZero(name string, value float64, labels ...label) {
+// emitGaugeUnlessZero emits a gauge unless value is 0. It is for fields that the monitoring pages omit when they are 0.
+func (s *metricEmitter) emitGaugeUnlessZero(name string, value float64, labels ...label) {
 	if value != 0 {
-		s.gauge(name, value, labels...)
+		s.emitGauge(name, value, labels...)
 	}
 }
 

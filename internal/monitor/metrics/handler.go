@@ -74,7 +74,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 		if path == "/healthz" && !failed {
 			failed = !s.emitHealthz(p.Health, p.HealthStatus)
 		}
-		s.gauge("midge_scrape_failed", boolToFloat(failed), label{"path", path})
+		s.emitGauge("midge_scrape_failed", boolToFloat(failed), label{"path", path})
 	}
 	for _, list := range c.extraMetrics {
 		for _, f := range list() {

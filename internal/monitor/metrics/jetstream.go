@@ -4,22 +4,22 @@ import "github.com/midge-nats/midge/jetstream/api"
 
 // emitJsz emits the JetStream metrics of the server and of its accounts, streams and consumers.
 func (s *metricEmitter) emitJsz(z *api.Jsz) {
-	s.gauge("jetstream_server_jetstream_disabled", boolToFloat(z.Disabled))
+	s.emitGauge("jetstream_server_jetstream_disabled", boolToFloat(z.Disabled))
 	if z.Disabled {
 		return
 	}
-	s.gauge("jetstream_server_max_memory", float64(z.Config.MaxMemory))
-	s.gauge("jetstream_server_max_storage", float64(z.Config.MaxStore))
-	s.gauge("jetstream_server_total_streams", float64(z.Streams))
-	s.gauge("jetstream_server_total_consumers", float64(z.Consumers))
-	s.gauge("jetstream_server_total_messages", float64(z.Messages))
-	s.gauge("jetstream_server_total_message_bytes", float64(z.Bytes))
-	s.gauge("jetstream_server_memory_used", float64(z.Memory))
-	s.gauge("jetstream_server_storage_used", float64(z.Storage))
-	s.gauge("jetstream_server_reserved_memory", float64(z.ReservedMemory))
-	s.gauge("jetstream_server_reserved_storage", float64(z.ReservedStorage))
-	s.gauge("jetstream_server_api_total", float64(z.API.Total))
-	s.gauge("jetstream_server_api_errors", float64(z.API.Errors))
+	s.emitGauge("jetstream_server_max_memory", float64(z.Config.MaxMemory))
+	s.emitGauge("jetstream_server_max_storage", float64(z.Config.MaxStore))
+	s.emitGauge("jetstream_server_total_streams", float64(z.Streams))
+	s.emitGauge("jetstream_server_total_consumers", float64(z.Consumers))
+	s.emitGauge("jetstream_server_total_messages", float64(z.Messages))
+	s.emitGauge("jetstream_server_total_message_bytes", float64(z.Bytes))
+	s.emitGauge("jetstream_server_memory_used", float64(z.Memory))
+	s.emitGauge("jetstream_server_storage_used", float64(z.Storage))
+	s.emitGauge("jetstream_server_reserved_memory", float64(z.ReservedMemory))
+	s.emitGauge("jetstream_server_reserved_storage", float64(z.ReservedStorage))
+	s.emitGauge("jetstream_server_api_total", float64(z.API.Total))
+	s.emitGauge("jetstream_server_api_errors", float64(z.API.Errors))
 	// Dashboards group by the labels "cluster" and "meta_leader", so emit both even if there is no meta group.
 	var cluster, leader string
 	if z.Meta != nil {
@@ -33,10 +33,10 @@ func (s *metricEmitter) emitJsz(z *api.Jsz) {
 
 func (s *metricEmitter) emitJetStreamAccount(a *api.AccountDetail, labels []label) {
 	labels = appendLabels(labels, label{"account", a.Name}, label{"account_id", a.ID})
-	s.gauge("jetstream_account_memory_used", float64(a.Memory), labels...)
-	s.gauge("jetstream_account_storage_used", float64(a.Storage), labels...)
-	s.gauge("jetstream_account_max_memory", float64(a.ReservedMemory), labels...)
-	s.gauge("jetstream_account_max_storage", float64(a.ReservedStorage), labels...)
+	s.emitGauge("jetstream_account_memory_used", float64(a.Memory), labels...)
+	s.emitGauge("jetstream_account_storage_used", float64(a.Storage), labels...)
+	s.emitGauge("jetstream_account_max_memory", float64(a.ReservedMemory), labels...)
+	s.emitGauge("jetstream_account_max_storage", float64(a.ReservedStorage), labels...)
 	for _, st := range a.Streams {
 		s.emitStream(st, labels)
 	}
@@ -45,28 +45,28 @@ func (s *metricEmitter) emitJetStreamAccount(a *api.AccountDetail, labels []labe
 func (s *metricEmitter) emitStream(st *api.StreamDetail, labels []label) {
 	labels = appendLabels(labels, label{"stream_name", st.Name}, label{"stream_leader", leaderName(st.Cluster)})
 	if n := st.State; n != nil {
-		s.gauge("jetstream_stream_total_messages", float64(n.Messages), labels...)
-		s.gauge("jetstream_stream_total_bytes", float64(n.Bytes), labels...)
-		s.gauge("jetstream_stream_first_seq", float64(n.FirstSeq), labels...)
-		s.gauge("jetstream_stream_last_seq", float64(n.LastSeq), labels...)
-		s.gauge("jetstream_stream_consumer_count", float64(n.Consumers), labels...)
-		s.gaugeUnlessZero("jetstream_stream_subject_count", float64(n.NumSubjects), labels...)
-		s.gaugeUnlessZero("jetstream_stream_deleted_count", float64(n.NumDeleted), labels...)
+		s.emitGauge("jetstream_stream_total_messages", float64(n.Messages), labels...)
+		s.emitGauge("jetstream_stream_total_bytes", float64(n.Bytes), labels...)
+		s.emitGauge("jetstream_stream_first_seq", float64(n.FirstSeq), labels...)
+		s.emitGauge("jetstream_stream_last_seq", float64(n.LastSeq), labels...)
+		s.emitGauge("jetstream_stream_consumer_count", float64(n.Consumers), labels...)
+		s.emitGaugeUnlessZero("jetstream_stream_subject_count", float64(n.NumSubjects), labels...)
+		s.emitGaugeUnlessZero("jetstream_stream_deleted_count", float64(n.NumDeleted), labels...)
 	}
 	if c := st.Config; c != nil {
-		s.gauge("jetstream_stream_limit_bytes", float64(c.MaxBytes), labels...)
-		s.gauge("jetstream_stream_limit_messages", float64(c.MaxMsgs), labels...)
+		s.emitGauge("jetstream_stream_limit_bytes", float64(c.MaxBytes), labels...)
+		s.emitGauge("jetstream_stream_limit_messages", float64(c.MaxMsgs), labels...)
 	}
 	for _, c := range st.Consumers {
 		of := appendLabels(labels, label{"consumer_name", c.Name}, label{"consumer_leader", leaderName(c.Cluster)})
-		s.gauge("jetstream_consumer_num_ack_pending", float64(c.NumAckPending), of...)
-		s.gauge("jetstream_consumer_num_redelivered", float64(c.NumRedelivered), of...)
-		s.gauge("jetstream_consumer_num_waiting", float64(c.NumWaiting), of...)
-		s.gauge("jetstream_consumer_num_pending", float64(c.NumPending), of...)
-		s.gauge("jetstream_consumer_delivered_consumer_seq", float64(c.Delivered.Consumer), of...)
-		s.gauge("jetstream_consumer_delivered_stream_seq", float64(c.Delivered.Stream), of...)
-		s.gauge("jetstream_consumer_ack_floor_consumer_seq", float64(c.AckFloor.Consumer), of...)
-		s.gauge("jetstream_consumer_ack_floor_stream_seq", float64(c.AckFloor.Stream), of...)
+		s.emitGauge("jetstream_consumer_num_ack_pending", float64(c.NumAckPending), of...)
+		s.emitGauge("jetstream_consumer_num_redelivered", float64(c.NumRedelivered), of...)
+		s.emitGauge("jetstream_consumer_num_waiting", float64(c.NumWaiting), of...)
+		s.emitGauge("jetstream_consumer_num_pending", float64(c.NumPending), of...)
+		s.emitGauge("jetstream_consumer_delivered_consumer_seq", float64(c.Delivered.Consumer), of...)
+		s.emitGauge("jetstream_consumer_delivered_stream_seq", float64(c.Delivered.Stream), of...)
+		s.emitGauge("jetstream_consumer_ack_floor_consumer_seq", float64(c.AckFloor.Consumer), of...)
+		s.emitGauge("jetstream_consumer_ack_floor_stream_seq", float64(c.AckFloor.Stream), of...)
 	}
 }
 

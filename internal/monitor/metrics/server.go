@@ -24,7 +24,7 @@ var varzSkippedKeys = []string{"tags", "metadata", "feature_flags", "trusted_ope
 // gnatsd_varz_jetstream_stats_storage. A field that is added to the page becomes a metric automatically.
 func (s *metricEmitter) emitVarz(z *monitor.Varz) {
 	for path, n := range z.HTTPReqStats {
-		s.gauge("gnatsd_varz_http_req_stats", float64(n), label{"path", path})
+		s.emitGauge("gnatsd_varz_http_req_stats", float64(n), label{"path", path})
 	}
 	s.emitStruct("gnatsd_varz_", reflect.ValueOf(z).Elem())
 }
@@ -45,16 +45,16 @@ func (s *metricEmitter) emitStruct(prefix string, o reflect.Value) {
 			s.emitStruct(prefix+key+"_", v)
 		case reflect.String:
 			if slices.Contains(varzStringKeys, key) {
-				s.gauge(prefix+key, 1, label{"value", v.String()})
+				s.emitGauge(prefix+key, 1, label{"value", v.String()})
 			}
 		case reflect.Bool:
-			s.gauge(prefix+key, boolToFloat(v.Bool()))
+			s.emitGauge(prefix+key, boolToFloat(v.Bool()))
 		case reflect.Int, reflect.Int32, reflect.Int64:
-			s.gauge(prefix+key, float64(v.Int()))
+			s.emitGauge(prefix+key, float64(v.Int()))
 		case reflect.Uint32, reflect.Uint64:
-			s.gauge(prefix+key, float64(v.Uint()))
+			s.emitGauge(prefix+key, float64(v.Uint()))
 		case reflect.Float64:
-			s.gauge(prefix+key, v.Float())
+			s.emitGauge(prefix+key, v.Float())
 		}
 	}
 }
@@ -62,10 +62,10 @@ func (s *metricEmitter) emitStruct(prefix string, o reflect.Value) {
 // emitConnz emits the counts of /connz and totals over all connections. It emits no per-connection metrics, because their
 // number would be unbounded.
 func (s *metricEmitter) emitConnz(z *monitor.Connz) {
-	s.gauge("gnatsd_connz_num_connections", float64(z.NumConns))
-	s.gauge("gnatsd_connz_total", float64(z.Total))
-	s.gauge("gnatsd_connz_offset", float64(z.Offset))
-	s.gauge("gnatsd_connz_limit", float64(z.Limit))
+	s.emitGauge("gnatsd_connz_num_connections", float64(z.NumConns))
+	s.emitGauge("gnatsd_connz_total", float64(z.Total))
+	s.emitGauge("gnatsd_connz_offset", float64(z.Offset))
+	s.emitGauge("gnatsd_connz_limit", float64(z.Limit))
 	var pending, subs, stalls float64
 	var sum traffic
 	for _, c := range z.Conns {
@@ -77,46 +77,46 @@ func (s *metricEmitter) emitConnz(z *monitor.Connz) {
 		sum.inBytes += c.InBytes
 		sum.outBytes += c.OutBytes
 	}
-	s.gauge("gnatsd_connz_pending_bytes", pending)
-	s.gauge("gnatsd_connz_subscriptions", subs)
+	s.emitGauge("gnatsd_connz_pending_bytes", pending)
+	s.emitGauge("gnatsd_connz_subscriptions", subs)
 	s.emitTraffic("gnatsd_connz_", sum)
-	s.gauge("gnatsd_connz_stalls", stalls)
+	s.emitGauge("gnatsd_connz_stalls", stalls)
 }
 
 // emitMQTTConns emits the number of MQTT connections of each version. [Q-64]
 func (s *metricEmitter) emitMQTTConns(counts map[string]int) {
 	for version, n := range counts {
-		s.gauge("midge_mqtt_connections", float64(n), label{"version", version})
+		s.emitGauge("midge_mqtt_connections", float64(n), label{"version", version})
 	}
 }
 
 func (s *metricEmitter) emitSubsz(z *monitor.Subsz) {
-	s.gauge("gnatsd_subsz_num_subscriptions", float64(z.NumSubs))
-	s.gauge("gnatsd_subsz_num_cache", float64(z.NumCache))
-	s.gauge("gnatsd_subsz_num_inserts", float64(z.NumInserts))
-	s.gauge("gnatsd_subsz_num_removes", float64(z.NumRemoves))
-	s.gauge("gnatsd_subsz_num_matches", float64(z.NumMatches))
-	s.gauge("gnatsd_subsz_cache_hit_rate", z.CacheHitRate)
-	s.gauge("gnatsd_subsz_max_fanout", float64(z.MaxFanout))
-	s.gauge("gnatsd_subsz_avg_fanout", z.AvgFanout)
-	s.gauge("gnatsd_subsz_total", float64(z.Total))
-	s.gauge("gnatsd_subsz_offset", float64(z.Offset))
-	s.gauge("gnatsd_subsz_limit", float64(z.Limit))
+	s.emitGauge("gnatsd_subsz_num_subscriptions", float64(z.NumSubs))
+	s.emitGauge("gnatsd_subsz_num_cache", float64(z.NumCache))
+	s.emitGauge("gnatsd_subsz_num_inserts", float64(z.NumInserts))
+	s.emitGauge("gnatsd_subsz_num_removes", float64(z.NumRemoves))
+	s.emitGauge("gnatsd_subsz_num_matches", float64(z.NumMatches))
+	s.emitGauge("gnatsd_subsz_cache_hit_rate", z.CacheHitRate)
+	s.emitGauge("gnatsd_subsz_max_fanout", float64(z.MaxFanout))
+	s.emitGauge("gnatsd_subsz_avg_fanout", z.AvgFanout)
+	s.emitGauge("gnatsd_subsz_total", float64(z.Total))
+	s.emitGauge("gnatsd_subsz_offset", float64(z.Offset))
+	s.emitGauge("gnatsd_subsz_limit", float64(z.Limit))
 }
 
 // emitAccstatz emits the connection counts, traffic and dropped messages of each account.
 func (s *metricEmitter) emitAccstatz(z *monitor.Accstatz) {
 	for _, a := range z.Accounts {
 		labels := []label{{"account", a.Account}, {"account_name", a.Name}}
-		s.gauge("gnatsd_accstatz_current_connections", float64(a.Conns), labels...)
-		s.gauge("gnatsd_accstatz_total_connections", float64(a.TotalConns), labels...)
-		s.gauge("gnatsd_accstatz_leaf_nodes", float64(a.Leafs), labels...)
-		s.gauge("gnatsd_accstatz_subscriptions", float64(a.NumSubs), labels...)
-		s.gauge("gnatsd_accstatz_slow_consumers", float64(a.SlowConsumers), labels...)
-		s.gauge("gnatsd_accstatz_sent_messages", float64(a.Sent.Msgs), labels...)
-		s.gauge("gnatsd_accstatz_sent_bytes", float64(a.Sent.Bytes), labels...)
-		s.gauge("gnatsd_accstatz_received_messages", float64(a.Received.Msgs), labels...)
-		s.gauge("gnatsd_accstatz_received_bytes", float64(a.Received.Bytes), labels...)
+		s.emitGauge("gnatsd_accstatz_current_connections", float64(a.Conns), labels...)
+		s.emitGauge("gnatsd_accstatz_total_connections", float64(a.TotalConns), labels...)
+		s.emitGauge("gnatsd_accstatz_leaf_nodes", float64(a.Leafs), labels...)
+		s.emitGauge("gnatsd_accstatz_subscriptions", float64(a.NumSubs), labels...)
+		s.emitGauge("gnatsd_accstatz_slow_consumers", float64(a.SlowConsumers), labels...)
+		s.emitGauge("gnatsd_accstatz_sent_messages", float64(a.Sent.Msgs), labels...)
+		s.emitGauge("gnatsd_accstatz_sent_bytes", float64(a.Sent.Bytes), labels...)
+		s.emitGauge("gnatsd_accstatz_received_messages", float64(a.Received.Msgs), labels...)
+		s.emitGauge("gnatsd_accstatz_received_bytes", float64(a.Received.Bytes), labels...)
 		for reason, n := range a.Dropped {
 			s.emit(prometheus.CounterValue, "midge_dropped_messages_total", float64(n), appendLabels(labels, label{"reason", reason})...)
 		}
@@ -129,7 +129,7 @@ func (s *metricEmitter) emitHealthz(h *monitor.HealthStatus, status int) bool {
 	if status != http.StatusOK && status != http.StatusServiceUnavailable {
 		return false
 	}
-	s.gauge("gnatsd_healthz_status", boolToFloat(h.Status == "ok"))
-	s.gauge("gnatsd_healthz_status_value", 1, label{"value", h.Status})
+	s.emitGauge("gnatsd_healthz_status", boolToFloat(h.Status == "ok"))
+	s.emitGauge("gnatsd_healthz_status_value", 1, label{"value", h.Status})
 	return true
 }

@@ -14,7 +14,7 @@ func (s *System) commandHandlers() map[string]handler {
 	type target struct {
 		CID uint64 `json:"cid"`
 	}
-	done := func() any { return envelope{"server": s.serverBlock()} }
+	done := func() any { return envelope{"server": s.serverInfoJSON()} }
 	return map[string]handler{
 		"RELOAD": func(*request) (any, error) {
 			if err := s.server.Reload(); err != nil {

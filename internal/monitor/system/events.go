@@ -31,7 +31,7 @@ type ClientInfo struct {
 	NameTag    string         `json:"name_tag,omitempty"` // the account's display name
 	Kind       string         `json:"kind,omitempty"`
 	ClientType string         `json:"client_type,omitempty"`
-	ClientID   string         `json:"client_id,omitempty"` // of an MQTT client
+	ClientID   string         `json:"client_id,omitempty"` // set only for MQTT clients
 	JWT        string         `json:"jwt,omitempty"`
 	IssuerKey  string         `json:"issuer_key,omitempty"`
 	Tags       []string       `json:"tags,omitempty"`
@@ -44,7 +44,7 @@ func clientInfo(c *core.Conn) *ClientInfo {
 		ci.ClientType, ci.ClientID = c.ClientType(), c.MQTTClientID()
 	}
 	ci.Host, _ = c.RemoteHost()
-	if o := c.Connect(); o != nil {
+	if o := c.ConnectOptions(); o != nil {
 		// Do not include the JWT that the client sent in CONNECT. Even if this server rejected it, it may be a bearer
 		// token that is valid on another server or at a later time.
 		ci.Lang, ci.Version, ci.User = o.Lang, o.Version, o.ShownUser()
@@ -60,7 +60,7 @@ func clientInfo(c *core.Conn) *ClientInfo {
 
 // newEvent returns a new event of type typ with the fields common to all events.
 func (s *System) newEvent(typ string) envelope {
-	return envelope{"type": typ, "id": nuid.Next(), "timestamp": time.Now().UTC(), "server": s.serverBlock()}
+	return envelope{"type": typ, "id": nuid.Next(), "timestamp": time.Now().UTC(), "server": s.serverInfoJSON()}
 }
 
 // Opened publishes the connect event for a client or leafnode, and the account's new connection count. For an

@@ -59,7 +59,7 @@ func TestConnectionEvents(t *testing.T) {
 	expect("$SYS.SERVER.ACCOUNT.B.CONNS", "account_connections", figures, 1)
 	expect("$SYS.ACCOUNT.B.SERVER.CONNS", "account_connections", figures, 1)
 	expect("$SYS.ACCOUNT.B.CONNECT", "client_connect", "client", 0)
-	c.Discard(protocol.StaleConnection)
+	c.AbortHandshake(protocol.StaleConnection)
 	expect("$SYS.SERVER.ACCOUNT.B.CONNS", "account_connections", figures, 0)
 	expect("$SYS.ACCOUNT.B.SERVER.CONNS", "account_connections", figures, 0)
 	m = expect("$SYS.ACCOUNT.B.DISCONNECT", "client_disconnect", "client sent received reason", 0)
@@ -77,11 +77,11 @@ func TestLeafnodeEvents(t *testing.T) {
 		b := newBench(t, true)
 		b.listen(b.account, "$SYS.ACCOUNT.>")
 		c := b.broker.NewConn(pipe(t), kind, new(fakePeer))
-		if err := c.Bind(&core.Grant{Account: b.broker.Account("A"), User: "u"}); err != nil {
+		if err := c.AdmitLeafnode(&core.Grant{Account: b.broker.Account("A"), User: "u"}); err != nil {
 			t.Fatal(err)
 		}
 		c.NotifyOpened()
-		c.Discard(protocol.ClientClosed)
+		c.AbortHandshake(protocol.ClientClosed)
 		for _, w := range want {
 			got := b.next()
 			m := got.decodeJSON(t)
@@ -103,8 +103,8 @@ func TestAuthErrorEvent(t *testing.T) {
 	b := newBench(t, true)
 	b.listen(b.account, "$SYS.>")
 	c := b.broker.NewConn(pipe(t), core.KindClient, new(fakePeer))
-	c.SetConnect(&protocol.Connect{Lang: "go", Version: "1.2", User: "said"})
-	c.Discard(protocol.AuthenticationFailure)
+	c.SetConnectOptions(&protocol.Connect{Lang: "go", Version: "1.2", User: "said"})
+	c.AbortHandshake(protocol.AuthenticationFailure)
 	for _, want := range []string{"$SYS.SERVER.NID.CLIENT.AUTH.ERR", "$SYS.ACCOUNT.$G.DISCONNECT"} {
 		got := b.next()
 		m := got.decodeJSON(t)
@@ -153,8 +153,8 @@ func TestEventsStayInSystemAccount(t *testing.T) {
 	b := newBench(t, true)
 	b.listen(b.broker.Account("A"), ">")
 	c := b.join("A", "u")
-	c.Discard(protocol.ClientClosed)
-	if seq := b.broker.NextSeq(); seq != 1 {
+	c.AbortHandshake(protocol.ClientClosed)
+	if seq := b.broker.NextEventSeq(); seq != 1 {
 		t.Errorf("%d messages were stamped for nobody", seq-1)
 	}
 	b.listen(b.account, "$SYS.SERVER.NID.SHUTDOWN")

@@ -55,7 +55,7 @@ func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
 // toConfAccount converts the trace view, limits, mappings, service exports and service imports of a running account to
 // a conf.Account. It is needed for accounts and rules that are not in the configuration.
 func toConfAccount(acc *core.Account) *conf.Account {
-	a := &conf.Account{Name: acc.Name(), TraceView: acc.OutsiderView()}
+	a := &conf.Account{Name: acc.Name(), TraceView: acc.DefaultTraceView()}
 	l := acc.Limits()
 	a.Limits = &conf.AccountLimits{MaxConn: l.Connections, MaxLeafs: l.Leafnodes, MaxSubs: l.Subscriptions, MaxPayload: l.PayloadBytes}
 	for _, m := range acc.Mappings().List() {
@@ -89,7 +89,7 @@ func (b brokerInterest) Receivers(account, subject string) (list []explain.Recei
 	if acc == nil {
 		return nil
 	}
-	r := acc.Index().Match([]byte(subject))
+	r := acc.Sublist().Match([]byte(subject))
 	if strings.HasPrefix(subject, "$JS.API.") && acc.IsSystemAPI([]byte(subject)) {
 		// Only servers receive these requests, even if clients of the system account subscribe to them.
 		for _, sub := range r.Plain {
@@ -115,8 +115,8 @@ func (b brokerInterest) Receivers(account, subject string) (list []explain.Recei
 	return appendGatewayReceivers(list, acc, subject)
 }
 
-// appendGatewayReceivers appends the other clusters that would get a message to list, the receivers in this cluster. A
-// queue group gets the message only in the nearest cluster where a member may receive it. [G-23]
+// appendGatewayReceivers takes the list of a message's receivers in this cluster, and appends the other clusters that
+// would get the message. A queue group gets the message only in the nearest cluster where a member may receive it. [G-23]
 func appendGatewayReceivers(list []explain.Receiver, acc *core.Account, subject string) []explain.Receiver {
 	served := make(map[string]bool) // by queue group
 	for _, r := range list {
@@ -148,7 +148,7 @@ func describeReceiver(sub *core.Subscription, subject string) explain.Receiver {
 		r.Who, r.MQTT = fmt.Sprintf("MQTT client %.256q", c.Name()), &explain.MQTTReceiver{ClientID: c.Name()}
 		r.MQTT.Filter, r.MQTT.QoS = peer.DescribeSubscription(sub)
 		if !sub.IsImported() { // an import may change the subject
-			r.Refused = explain.MQTTRefusal(sub.Subject(), subject)
+			r.Refused = explain.MQTTNonDeliveryReason(sub.Subject(), subject)
 		}
 	}
 	g := c.Grant()
@@ -167,8 +167,8 @@ func describeReceiver(sub *core.Subscription, subject string) explain.Receiver {
 	return r
 }
 
-// Stream returns the name of the clustered stream that listens on a subject, or "" if there is none.
-func (b brokerInterest) Stream(account, subject string) string {
+// FindStream returns the name of the clustered stream that listens on a subject, or "" if there is none.
+func (b brokerInterest) FindStream(account, subject string) string {
 	acc := b.broker.LookupAccount(account)
 	if acc == nil {
 		return ""
@@ -176,8 +176,8 @@ func (b brokerInterest) Stream(account, subject string) string {
 	return b.broker.FindStream(acc, []byte(subject))
 }
 
-// Patterns returns the subjects that clients and other servers subscribe to in an account.
-func (b brokerInterest) Patterns(account string) (list []string) {
+// SubscribedSubjects returns the subjects that clients and other servers subscribe to in an account.
+func (b brokerInterest) SubscribedSubjects(account string) (list []string) {
 	acc := b.broker.LookupAccount(account)
 	if acc == nil {
 		return nil
@@ -199,7 +199,7 @@ func (b brokerInterest) Patterns(account string) (list []string) {
 func (b brokerInterest) ConnectedUser(account, name string) *explain.ConnectedUser {
 	var newest *core.Grant
 	var newestID uint64
-	b.broker.Conns(func(c *core.Conn) bool {
+	b.broker.EachConn(func(c *core.Conn) bool {
 		if g := c.Grant(); g != nil && g.User == name && (account == "" || account == g.Account.Name()) && c.ID() >= newestID {
 			newest, newestID = g, c.ID()
 		}

@@ -39,12 +39,12 @@ var latencyStatusTexts = map[core.LatencyStatus]string{
 	core.LatencyServiceTimeout: "Service Timeout",
 }
 
-// NameHash returns an 8-character hash of the server's name. The hash identifies this server in the subjects on which
+// ServerNameHash returns an 8-character hash of the server's name. The hash identifies this server in the subjects on which
 // other servers send it responses and latency reports.
-func (s *System) NameHash() string { return token.HashName(s.broker.Server().Name, 8) }
+func (s *System) ServerNameHash() string { return token.HashName(s.broker.TraceServerInfo().Name, 8) }
 
 // remoteLatencyPrefix begins the subject on which the responder's server sends its half of a latency measurement to the
-// server that measures the request. The rest of the subject is the measuring server's NameHash.
+// server that measures the request. The rest of the subject is the measuring server's ServerNameHash.
 const remoteLatencyPrefix = "$SYS.LATENCY.M2."
 
 // latencyHalfTimeout is how long one half of a latency measurement waits for the other half. A measurement has two
@@ -61,7 +61,7 @@ type remoteLatency struct {
 // RequestMeasured publishes a latency measurement in the account that exports the service. If the responder is connected to
 // another server, publishing is delayed until that server's half of the measurement arrives or a short timeout
 // expires.
-func (s *System) RequestMeasured(m *core.Measurement) {
+func (s *System) RequestMeasured(m *core.LatencyMeasurement) {
 	if m.RemoteReplySubject == "" {
 		s.publishLatency(m, nil)
 		return
@@ -91,7 +91,7 @@ func (s *System) ResponseTimed(a *core.TimedResponse) {
 // subscribeRemoteLatency subscribes to the halves of latency measurements that the responders' servers send to this
 // server.
 func (s *System) subscribeRemoteLatency() error {
-	sub, err := s.account.Handle(remoteLatencyPrefix+s.NameHash(), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	sub, err := s.account.AddHandler(remoteLatencyPrefix+s.ServerNameHash(), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		var a remoteLatency
 		if err := json.Unmarshal(m.Payload(), &a); err != nil || a.Request == "" {
 			return true
@@ -121,25 +121,25 @@ type partialLatencies struct {
 // partialLatency is one half of a latency measurement. Exactly one field is set, depending on whether the half comes from this
 // server or from the responder's server.
 type partialLatency struct {
-	local  *core.Measurement
+	local  *core.LatencyMeasurement
 	remote *ServiceLatency
 }
 
 // addLocal returns the remote half that matches m. If the remote half has not arrived yet, addLocal stores m and
 // returns nil.
-func (h *partialLatencies) addLocal(m *core.Measurement) *ServiceLatency {
-	return h.takeOtherHalf(m.RemoteReplySubject, partialLatency{local: m}).remote
+func (h *partialLatencies) addLocal(m *core.LatencyMeasurement) *ServiceLatency {
+	return h.matchOrStore(m.RemoteReplySubject, partialLatency{local: m}).remote
 }
 
 // addRemote returns the local half that matches a remote half. If there is no local half yet, addRemote stores the
 // remote half and returns nil.
-func (h *partialLatencies) addRemote(a *remoteLatency) *core.Measurement {
-	return h.takeOtherHalf(a.Request, partialLatency{remote: &a.Latency}).local
+func (h *partialLatencies) addRemote(a *remoteLatency) *core.LatencyMeasurement {
+	return h.matchOrStore(a.Request, partialLatency{remote: &a.Latency}).local
 }
 
-// takeOtherHalf removes and returns the stored half of the measurement with the given reply subject. If there is none,
+// matchOrStore removes and returns the stored half of the measurement with the given reply subject. If there is none,
 // it stores the given half and returns the zero value.
-func (h *partialLatencies) takeOtherHalf(reply string, half partialLatency) (other partialLatency) {
+func (h *partialLatencies) matchOrStore(reply string, half partialLatency) (other partialLatency) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	other, there := h.byReply[reply]
@@ -166,20 +166,20 @@ func (h *partialLatencies) remove(reply string) bool {
 
 // publishLatency publishes the measurement m. The remote argument is what the responder's server measured; if it is not
 // nil, it is merged into the event.
-func (s *System) publishLatency(m *core.Measurement, remote *ServiceLatency) {
+func (s *System) publishLatency(m *core.LatencyMeasurement, remote *ServiceLatency) {
 	now := time.Now().UTC()
 	s.jobs.Push(func(p *core.Publisher) {
 		l := s.newLatency(m, now)
 		if remote != nil {
-			mergeRemote(l, m, remote)
+			mergeRemoteLatency(l, m, remote)
 		}
 		s.send(p, m.ExportingAccount, m.Export.Latency.Subject, "", nil, l)
 	})
 }
 
-// mergeRemote sets the responder and the service time in l to the more accurate values from the responder's server,
+// mergeRemoteLatency sets the responder and the service time in l to the more accurate values from the responder's server,
 // and recomputes the system time.
-func mergeRemote(l *ServiceLatency, m *core.Measurement, remote *ServiceLatency) {
+func mergeRemoteLatency(l *ServiceLatency, m *core.LatencyMeasurement, remote *ServiceLatency) {
 	var responder protocol.RequestInfo
 	if err := json.Unmarshal(remote.Responder, &responder); err != nil {
 		return
@@ -188,7 +188,7 @@ func mergeRemote(l *ServiceLatency, m *core.Measurement, remote *ServiceLatency)
 	l.System = max(0, l.Total-l.Service-m.RequesterRTT-responder.RTT)
 }
 
-func (s *System) newLatency(m *core.Measurement, now time.Time) *ServiceLatency {
+func (s *System) newLatency(m *core.LatencyMeasurement, now time.Time) *ServiceLatency {
 	l := &ServiceLatency{
 		Type: typeLatency, ID: nuid.Next(), Timestamp: now, Status: int(m.Status), Description: latencyStatusTexts[m.Status],
 		Requestor: json.RawMessage(m.Requester), Start: m.Start.UTC(), Service: m.ServiceTime, Total: m.Total,

@@ -12,14 +12,14 @@ import (
 // requester, the responder, and the headers that caused the request to be sampled. [A-14]
 func TestServiceLatency(t *testing.T) {
 	b := newBench(t, true)
-	b.broker.SetRequesterInfo(b.system.RequestInfo)
+	b.broker.SetRequesterInfoFunc(b.system.RequestInfo)
 	exp := b.broker.Account("EXP")
 	b.listen(exp, "lat")
 	c := b.join("EXP", "worker")
 	measured := func(status core.LatencyStatus, responder *core.Conn, total, service time.Duration) map[string]any {
 		t.Helper()
-		b.system.RequestMeasured(&core.Measurement{
-			Export: &core.Export{Latency: &core.Latency{Subject: "lat"}}, ExportingAccount: exp, Requester: `{"acc":"APP","rtt":3000}`, RequesterRTT: 3000,
+		b.system.RequestMeasured(&core.LatencyMeasurement{
+			Export: &core.Export{Latency: &core.LatencyConfig{Subject: "lat"}}, ExportingAccount: exp, Requester: `{"acc":"APP","rtt":3000}`, RequesterRTT: 3000,
 			Header: []core.HeaderField{{Name: "x-b3-traceid", Value: "t"}}, Start: time.Now(), Status: status, Responder: responder,
 			Total: total, ServiceTime: service,
 		})
@@ -63,13 +63,13 @@ func TestLatencyOfAnotherServersClient(t *testing.T) {
 		b.listen(exp, "lat")
 		halves := []func(){
 			func() {
-				b.system.RequestMeasured(&core.Measurement{
-					Export: &core.Export{Latency: &core.Latency{Subject: "lat"}}, ExportingAccount: exp, Requester: `{"acc":"APP"}`, RequesterRTT: 300,
+				b.system.RequestMeasured(&core.LatencyMeasurement{
+					Export: &core.Export{Latency: &core.LatencyConfig{Subject: "lat"}}, ExportingAccount: exp, Requester: `{"acc":"APP"}`, RequesterRTT: 300,
 					Start: time.Now(), Status: core.LatencyOK, RemoteReplySubject: "_R_.a.b.c.T", ServiceTime: 6000, Total: 10_000,
 				})
 			},
 			func() {
-				subject := []byte("$SYS.LATENCY.M2." + b.system.NameHash())
+				subject := []byte("$SYS.LATENCY.M2." + b.system.ServerNameHash())
 				b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, subject, nil, nil, []byte("no JSON"))
 				b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, subject, nil, nil, []byte(remoteLatencyJSON))
 			},
@@ -94,8 +94,8 @@ func TestLatencyOfSilentServer(t *testing.T) {
 		b := newBench(t, true)
 		exp := b.broker.Account("EXP")
 		b.listen(exp, "lat")
-		b.system.RequestMeasured(&core.Measurement{
-			Export: &core.Export{Latency: &core.Latency{Subject: "lat"}}, ExportingAccount: exp, Requester: `{"acc":"APP"}`,
+		b.system.RequestMeasured(&core.LatencyMeasurement{
+			Export: &core.Export{Latency: &core.LatencyConfig{Subject: "lat"}}, ExportingAccount: exp, Requester: `{"acc":"APP"}`,
 			Start: time.Now(), Status: core.LatencyOK, RemoteReplySubject: "_R_.a.b.c.T", ServiceTime: 6000, Total: 10_000,
 		})
 		if m := b.next().decodeJSON(t); m["responder"] != nil || m["service"] != 6000.0 || m["status"] != 200.0 {

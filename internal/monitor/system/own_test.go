@@ -12,11 +12,11 @@ func (b *bench) ask(c *core.Conn, subject string) publishedMsg {
 	b.t.Helper()
 	b.listen(c.Account(), "_INBOX."+subject)
 	p := c.Publisher()
-	m := p.Push()
+	m := p.PushFrame()
 	m.Account, m.Subject, m.Reply = c.Account(), []byte(subject), []byte("_INBOX."+subject)
 	m.Wire, m.SizeText = []byte("\r\n"), []byte("0")
 	p.Publish(m)
-	p.Pop()
+	p.PopFrame()
 	p.EndBatch()
 	return b.next()
 }
@@ -25,7 +25,7 @@ func (b *bench) ask(c *core.Conn, subject string) publishedMsg {
 // [M-13]
 func TestUserCanQueryOwnAccountAndUser(t *testing.T) {
 	b := newBench(t, true)
-	b.broker.SetRequesterInfo(b.system.RequestInfo)
+	b.broker.SetRequesterInfoFunc(b.system.RequestInfo)
 	perms, err := access.NewPermissions(access.Rules{PublishAllow: []string{"$SYS.>"}, SubscribeDeny: []string{"no"}})
 	if err != nil {
 		t.Fatal(err)

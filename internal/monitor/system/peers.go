@@ -65,7 +65,8 @@ func (p *peerSet) list() (list []Peer) {
 func (s *System) Peers() []Peer { return s.peers.list() }
 
 // IsPeer reports whether the server with the given ID shares this server's system account. Servers exchange their
-// statistics as soon as a link carries that account, so a peer is known before any watch can reach it. [D-22]
+// statistics as soon as a link carries that account, so a peer is known before a request to watch messages can reach it.
+// [D-22]
 func (s *System) IsPeer(id string) bool {
 	s.peers.mu.Lock()
 	defer s.peers.mu.Unlock()
@@ -73,9 +74,9 @@ func (s *System) IsPeer(id string) bool {
 	return known
 }
 
-// remove removes the server with the given ID and returns it. The result last is true if no server with the same name
-// and domain remains. One remains if the server has restarted and is already known under a new ID. For an unknown ID,
-// last is false.
+// remove removes the server with the given ID and returns it. The result last reports whether that was the only entry
+// with its name and domain; a restarted server may already have a second entry under a new ID. For an unknown ID, last is
+// false.
 func (p *peerSet) remove(id string) (x Peer, last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -124,7 +125,7 @@ func (s *System) WatchServers() error {
 		return nil
 	}
 	for _, suffix := range []string{statszSuffix, shutdownSuffix} {
-		sub, err := s.account.Handle(serverEventPrefix+"*"+suffix, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		sub, err := s.account.AddHandler(serverEventPrefix+"*"+suffix, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 			id := strings.TrimSuffix(strings.TrimPrefix(string(m.Subject), serverEventPrefix), suffix)
 			if id == s.id {
 				return true
@@ -134,7 +135,7 @@ func (s *System) WatchServers() error {
 				s.jobs.Push(func(*core.Publisher) { s.removeDepartedServers([]string{id}) })
 				return true
 			}
-			body, remote := string(m.Payload()), m.IsRemoteEvent()
+			body, remote := string(m.Payload()), m.IsExternalServerEvent()
 			s.jobs.Push(func(p *core.Publisher) { s.handleServerStatsz(p, id, body, remote) })
 			return true
 		})
@@ -143,12 +144,12 @@ func (s *System) WatchServers() error {
 		}
 		s.trackSubscription(s.account, sub)
 	}
-	sub, err := s.account.Handle(s.connsInbox(), "", s.handleConnCounts)
+	sub, err := s.account.AddHandler(s.connsInbox(), "", s.handleConnCounts)
 	if err != nil {
 		return err
 	}
 	s.trackSubscription(s.account, sub)
-	if sub, err = s.broker.ReceiveReports(s.account); err != nil {
+	if sub, err = s.broker.SubscribeToTraceReports(s.account); err != nil {
 		return err
 	}
 	s.trackSubscription(s.account, sub)

@@ -58,7 +58,7 @@ func (s *System) profilez(r *request) (any, error) {
 		}
 		pprof.StopCPUProfile()
 		s.jobs.Push(func(p *core.Publisher) {
-			data := envelope{"server": s.serverBlock(), "data": newProfileResponse(text.Bytes(), nil)}
+			data := envelope{"server": s.serverInfoJSON(), "data": newProfileResponse(text.Bytes(), nil)}
 			s.send(p, r.account, r.reply, r.acceptEncoding, nil, data)
 		})
 	})

@@ -40,22 +40,22 @@ const excessConnsTimeout = 200 * time.Millisecond
 // the account has a connection limit, starts tracking its connections on other servers. [M-8]
 func (s *System) LimitsChanged(acc *core.Account) {
 	if l := acc.Limits(); l.Connections >= 0 || l.Leafnodes >= 0 {
-		s.watchAccount(acc)
+		s.trackRemoteConns(acc)
 		s.subscribeRemoteConns()
 	}
 	s.publishConnCounts(acc)
 }
 
-// watchAccount starts tracking the account's connections on other servers. If the account is already tracked, it
+// trackRemoteConns starts tracking the account's connections on other servers. If the account is already tracked, it
 // enforces the limit with the known counts.
-func (s *System) watchAccount(acc *core.Account) {
+func (s *System) trackRemoteConns(acc *core.Account) {
 	s.remoteConns.mu.Lock()
 	defer s.remoteConns.mu.Unlock()
 	if s.remoteConns.accounts == nil {
 		s.remoteConns.accounts = make(map[*core.Account]*remoteConns)
 	}
 	if e := s.remoteConns.accounts[acc]; e != nil {
-		s.applyRemoteConns(acc, e)
+		s.enforceConnLimitLocked(acc, e)
 	} else {
 		s.remoteConns.accounts[acc] = &remoteConns{conns: make(map[string]connCounts)}
 	}
@@ -73,7 +73,7 @@ func (s *System) subscribeRemoteConns() {
 		if e.sub != nil {
 			continue
 		}
-		sub, err := s.account.Handle("$SYS.SERVER.ACCOUNT."+acc.Name()+".CONNS", "", s.handleConnCounts)
+		sub, err := s.account.AddHandler("$SYS.SERVER.ACCOUNT."+acc.Name()+".CONNS", "", s.handleConnCounts)
 		if err != nil {
 			s.broker.Log().Errorf("Connections of account %q elsewhere: %v", acc.Name(), err)
 			continue
@@ -100,7 +100,7 @@ func (s *System) requestConnCounts(p *core.Publisher, acc *core.Account) {
 }
 
 // connsInbox returns the reply subject for this server's requests for connection counts.
-func (s *System) connsInbox() string { return "$SYS._INBOX." + s.NameHash() + ".CONNS" }
+func (s *System) connsInbox() string { return "$SYS._INBOX." + s.ServerNameHash() + ".CONNS" }
 
 // handleConnCounts handles a message in which another server reports its connection counts for an account.
 func (s *System) handleConnCounts(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
@@ -121,7 +121,7 @@ func (s *System) handleConnCounts(_ *core.Publisher, _ *core.Subscription, m *co
 		defer s.remoteConns.mu.Unlock()
 		if e := s.remoteConns.accounts[acc]; e != nil {
 			e.conns[said.Server.ID] = connCounts{max(0, said.Conns), max(0, said.Leafnodes)}
-			s.applyRemoteConns(acc, e)
+			s.enforceConnLimitLocked(acc, e)
 		}
 	})
 }
@@ -138,11 +138,11 @@ func (s *System) forgetConnCounts(gone []string) {
 		for _, id := range gone {
 			delete(e.conns, id)
 		}
-		s.applyRemoteConns(acc, e)
+		s.enforceConnLimitLocked(acc, e)
 	}
 }
 
-// applyRemoteConns updates the account's total of connections on other servers, and closes local connections that
+// enforceConnLimitLocked updates the account's total of connections on other servers, and closes local connections that
 // exceed the limit.
 //
 // All servers notice an excess at the same time, and too many connections would be closed if all of them acted. So a
@@ -151,7 +151,7 @@ func (s *System) forgetConnCounts(gone []string) {
 // this server closes connections itself.
 //
 // The caller must hold s.remoteConns.mu.
-func (s *System) applyRemoteConns(acc *core.Account, e *remoteConns) {
+func (s *System) enforceConnLimitLocked(acc *core.Account, e *remoteConns) {
 	sum, before, leafnodes := 0, 0, 0
 	for id, n := range e.conns {
 		sum += n.clients

@@ -19,7 +19,7 @@ func (s *System) RequestInfo(c *core.Conn, service string) []byte {
 	if g := c.Grant(); g != nil {
 		info.NameTag = g.UserName
 	}
-	if b := s.broker.Server(); b != nil {
+	if b := s.broker.TraceServerInfo(); b != nil {
 		info.Server, info.Cluster = b.Name, b.Cluster
 	}
 	text, err := json.Marshal(info)

@@ -39,7 +39,7 @@ var errNoResponse = fmt.Errorf("not asked")
 // serveRequests subscribes a handler to a subject in an account. The handler's result is normally wrapped in an
 // object with the keys "server" and "data". If bare is true, the result is sent unwrapped.
 func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a handler) error {
-	sub, err := acc.Handle(subject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	sub, err := acc.AddHandler(subject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		if len(m.Reply) == 0 {
 			return true
 		}
@@ -59,7 +59,7 @@ func (s *System) serveRequests(acc *core.Account, subject string, bare bool, a h
 
 // sendResponse runs a handler and sends its result or its error. [M-16] [M-21]
 func (s *System) sendResponse(p *core.Publisher, r *request, bare bool, handle handler) {
-	if !s.isAddressed(r) {
+	if !s.matchesServerFilter(r) {
 		return
 	}
 	var data any
@@ -75,13 +75,13 @@ func (s *System) sendResponse(p *core.Publisher, r *request, bare bool, handle h
 		if _, theirs := errors.AsType[malformedRequestError](err); theirs {
 			code = http.StatusBadRequest
 		}
-		e := envelope{"server": s.serverBlock(), "error": map[string]any{"code": code, "description": err.Error()}}
+		e := envelope{"server": s.serverInfoJSON(), "error": map[string]any{"code": code, "description": err.Error()}}
 		if !bare && code != http.StatusBadRequest {
 			e["data"] = nil
 		}
 		data = e
 	case !bare:
-		data = envelope{"server": s.serverBlock(), "data": data}
+		data = envelope{"server": s.serverInfoJSON(), "data": data}
 	}
 	s.send(p, r.account, r.reply, r.acceptEncoding, nil, data)
 }
@@ -96,14 +96,14 @@ type serverFilter struct {
 	Exact   bool     `json:"exact_match"` // Name, Cluster and Host must match in full, not as substrings
 }
 
-// isAddressed reports whether the server filter in the request's payload selects this server. It returns true for an
+// matchesServerFilter reports whether the server filter in the request's payload selects this server. It returns true for an
 // invalid payload, so that the handler can report the error.
-func (s *System) isAddressed(r *request) bool {
+func (s *System) matchesServerFilter(r *request) bool {
 	var f serverFilter
 	if len(r.payload) == 0 || json.Unmarshal(r.payload, &f) != nil {
 		return true
 	}
-	block := s.broker.Server()
+	block := s.broker.TraceServerInfo()
 	if block == nil {
 		return true
 	}
@@ -142,8 +142,8 @@ func decodeOptions[T any](r *request) (o T, err error) {
 	return o, nil
 }
 
-// withOptions returns a handler that decodes the request's options and passes them to the page function.
-func withOptions[T any](page func(o T) (any, error)) handler {
+// withDecodedOptions returns a handler that decodes the request's options and passes them to the page function.
+func withDecodedOptions[T any](page func(o T) (any, error)) handler {
 	return func(r *request) (any, error) {
 		o, err := decodeOptions[T](r)
 		if err != nil {
@@ -163,7 +163,7 @@ func (s *System) startServices() error {
 			}
 		}
 	}
-	for subject, a := range s.accountServices() {
+	for subject, a := range s.accountHandlers() {
 		if err := s.serveRequests(s.account, subject, strings.HasSuffix(subject, ".CONNS"), a); err != nil {
 			return err
 		}
@@ -173,7 +173,7 @@ func (s *System) startServices() error {
 			return err
 		}
 	}
-	ping := withOptions(func(struct{}) (any, error) { return s.statszMsg(), nil })
+	ping := withDecodedOptions(func(struct{}) (any, error) { return s.statszMsg(), nil })
 	if err := s.serveRequests(s.account, "$SYS.REQ.SERVER.PING", true, ping); err != nil {
 		return err
 	}
@@ -197,32 +197,32 @@ func (s *System) pageHandlers() map[string]handler {
 	none := struct{}{}
 	return map[string]handler{
 		"IDZ": func(*request) (any, error) {
-			b := s.broker.Server()
+			b := s.broker.TraceServerInfo()
 			return map[string]string{"name": b.Name, "host": b.Host, "id": b.ID}, nil
 		},
-		"STATSZ":    withOptions(func(struct{}) (any, error) { return s.statszMsg(), nil }),
-		"VARZ":      withOptions(func(struct{}) (any, error) { return m.Varz(), nil }),
-		"SUBSZ":     withOptions(func(o monitor.SubszOptions) (any, error) { return m.Subsz(o) }),
-		"CONNZ":     withOptions(func(o monitor.ConnzOptions) (any, error) { return m.Connz(o) }),
-		"ROUTEZ":    withOptions(func(o monitor.LinkOptions) (any, error) { return m.Routez(o), nil }),
-		"GATEWAYZ":  withOptions(func(o monitor.GatewayzOptions) (any, error) { return m.Gatewayz(o), nil }),
-		"INTERESTZ": withOptions(func(struct{}) (any, error) { return m.Interestz(), nil }),
-		"DROPZ":     withOptions(func(o monitor.DropzOptions) (any, error) { return m.Dropz(o), nil }),
-		"LEAFZ":     withOptions(func(o monitor.LinkOptions) (any, error) { return m.Leafz(o), nil }),
-		"JSZ": withOptions(func(o api.JszOptions) (any, error) {
+		"STATSZ":    withDecodedOptions(func(struct{}) (any, error) { return s.statszMsg(), nil }),
+		"VARZ":      withDecodedOptions(func(struct{}) (any, error) { return m.Varz(), nil }),
+		"SUBSZ":     withDecodedOptions(func(o monitor.SubszOptions) (any, error) { return m.Subsz(o) }),
+		"CONNZ":     withDecodedOptions(func(o monitor.ConnzOptions) (any, error) { return m.Connz(o) }),
+		"ROUTEZ":    withDecodedOptions(func(o monitor.LinkOptions) (any, error) { return m.Routez(o), nil }),
+		"GATEWAYZ":  withDecodedOptions(func(o monitor.GatewayzOptions) (any, error) { return m.Gatewayz(o), nil }),
+		"INTERESTZ": withDecodedOptions(func(struct{}) (any, error) { return m.Interestz(), nil }),
+		"DROPZ":     withDecodedOptions(func(o monitor.DropzOptions) (any, error) { return m.Dropz(o), nil }),
+		"LEAFZ":     withDecodedOptions(func(o monitor.LinkOptions) (any, error) { return m.Leafz(o), nil }),
+		"JSZ": withDecodedOptions(func(o api.JszOptions) (any, error) {
 			p := m.Jsz(o)
-			if o.LeaderOnly && !p.Leads(s.broker.Server().Name) {
+			if o.LeaderOnly && !p.Leads(s.broker.TraceServerInfo().Name) {
 				return nil, errNoResponse
 			}
 			return p, nil
 		}),
-		"IPQUEUESZ": withOptions(func(struct{}) (any, error) { return none, nil }), // midge has no such queues [M-17]
-		"RAFTZ":     withOptions(func(o api.RaftzOptions) (any, error) { return m.Raftz(o), nil }),
-		"EXPVARZ":   withOptions(func(struct{}) (any, error) { return expvars(), nil }),
+		"IPQUEUESZ": withDecodedOptions(func(struct{}) (any, error) { return none, nil }), // midge has no such queues [M-17]
+		"RAFTZ":     withDecodedOptions(func(o api.RaftzOptions) (any, error) { return m.Raftz(o), nil }),
+		"EXPVARZ":   withDecodedOptions(func(struct{}) (any, error) { return expvars(), nil }),
 		"PROFILEZ":  s.profilez,
-		"ACCOUNTZ":  withOptions(func(o struct{ Account string }) (any, error) { return m.Accountz(o.Account) }),
+		"ACCOUNTZ":  withDecodedOptions(func(o struct{ Account string }) (any, error) { return m.Accountz(o.Account) }),
 		"EXPLAIN":   s.serveExplain,
-		"HEALTHZ": withOptions(func(o monitor.HealthzOptions) (any, error) {
+		"HEALTHZ": withDecodedOptions(func(o monitor.HealthzOptions) (any, error) {
 			h, code := m.Healthz(o)
 			h.StatusCode = code
 			return h, nil
@@ -237,9 +237,9 @@ func expvars() any {
 	return map[string]any{"cmdline": os.Args[:1], "memstats": &mem}
 }
 
-// accountServices returns the handlers for the requests under $SYS.REQ.ACCOUNT, keyed by subject. A request concerns
+// accountHandlers returns the handlers for the requests under $SYS.REQ.ACCOUNT, keyed by subject. A request concerns
 // one account or all accounts. [M-11]
-func (s *System) accountServices() map[string]handler {
+func (s *System) accountHandlers() map[string]handler {
 	m := s.monitor
 	const prefix = "$SYS.REQ.ACCOUNT."
 	return map[string]handler{

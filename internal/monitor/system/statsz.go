@@ -89,7 +89,7 @@ func (s *System) linkStats() (routes []RouteStat, gateways []GatewayStat) {
 }
 
 func (s *System) statsz() *Statsz {
-	v := s.monitor.VarzStats()
+	v := s.monitor.VarzWithoutConfig()
 	st := &Statsz{
 		Start: v.Start, Mem: v.Mem, Cores: v.Cores, CPU: v.CPU, Connections: v.Connections,
 		TotalConnections: v.TotalConnections, NumSubs: v.Subscriptions, SlowConsumers: v.SlowConsumers, MaxProcs: v.MaxProcs,
@@ -121,7 +121,7 @@ func (s *System) statsz() *Statsz {
 }
 
 func (s *System) statszMsg() envelope {
-	return envelope{"server": s.serverBlock(), "statsz": s.statsz()}
+	return envelope{"server": s.serverInfoJSON(), "statsz": s.statsz()}
 }
 
 // sendStatsz publishes this server's statistics. If the server has links to other servers, the message includes its

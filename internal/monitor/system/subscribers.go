@@ -30,15 +30,15 @@ type subscriberQuery struct {
 	Queue   string `json:"queue,omitempty"`
 }
 
-// pendingCounts holds the subscriber count requests that are waiting for responses from other servers.
-type pendingCounts struct {
+// pendingCountRequests holds the subscriber count requests that are waiting for responses from other servers.
+type pendingCountRequests struct {
 	mu      sync.Mutex // guards the fields below
 	lastID  uint64
-	byReply map[string]*pendingCount // keyed by the reply subject sent to the other servers
+	byReply map[string]*pendingCountRequest // keyed by the reply subject sent to the other servers
 }
 
-// pendingCount is a subscriber count request that is waiting for responses from other servers.
-type pendingCount struct {
+// pendingCountRequest is a subscriber count request that is waiting for responses from other servers.
+type pendingCountRequest struct {
 	reply                       string // reply subject of the request
 	subscribers, pendingServers int    // subscribers counted so far; servers yet to respond
 }
@@ -46,7 +46,7 @@ type pendingCount struct {
 // serveSubscriberCounts starts the service that counts the subscribers of a subject across this server and all other
 // servers.
 func (s *System) serveSubscriberCounts() error {
-	inbox := "$SYS._INBOX." + s.NameHash() + ".NSUBS."
+	inbox := "$SYS._INBOX." + s.ServerNameHash() + ".NSUBS."
 	onRequest := func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		f := strings.Fields(string(m.Payload()))
 		c := p.Conn()
@@ -83,7 +83,7 @@ func (s *System) serveSubscriberCounts() error {
 		})
 	}
 	for subject, h := range map[string]core.MsgHandler{subscribersSubject: onRequest, serverSubscribersSubject: onServerRequest, inbox + "*": onResponse} {
-		sub, err := s.account.Handle(subject, "", h)
+		sub, err := s.account.AddHandler(subject, "", h)
 		if err != nil {
 			return fmt.Errorf("system service %q: %w", subject, err)
 		}
@@ -95,7 +95,7 @@ func (s *System) serveSubscriberCounts() error {
 // countAllSubscribers counts the local subscribers, requests the counts of the other servers if there are any, and
 // sends the sum to the reply subject.
 func (s *System) countAllSubscribers(p *core.Publisher, i *subscriberQuery, inbox, reply string) {
-	c := &pendingCount{reply: reply, subscribers: s.countLocalSubscribers(i), pendingServers: s.peers.count()}
+	c := &pendingCountRequest{reply: reply, subscribers: s.countLocalSubscribers(i), pendingServers: s.peers.count()}
 	payload, err := json.Marshal(i)
 	if c.pendingServers == 0 || err != nil {
 		s.sendSubscriberCount(p, reply, c.subscribers)
@@ -113,11 +113,11 @@ func (s *System) countAllSubscribers(p *core.Publisher, i *subscriberQuery, inbo
 }
 
 // register registers the pending count c and returns a unique reply subject for the other servers' responses.
-func (l *pendingCounts) register(inbox string, c *pendingCount) string {
+func (l *pendingCountRequests) register(inbox string, c *pendingCountRequest) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.byReply == nil {
-		l.byReply = make(map[string]*pendingCount)
+		l.byReply = make(map[string]*pendingCountRequest)
 	}
 	l.lastID++
 	which := inbox + strconv.FormatUint(l.lastID, 10)
@@ -127,7 +127,7 @@ func (l *pendingCounts) register(inbox string, c *pendingCount) string {
 
 // addResponse adds one server's response to a pending count. If no more responses are outstanding, it removes the count and
 // returns it; otherwise it returns nil.
-func (l *pendingCounts) addResponse(reply string, n int) *pendingCount {
+func (l *pendingCountRequests) addResponse(reply string, n int) *pendingCountRequest {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.byReply[reply]
@@ -143,7 +143,7 @@ func (l *pendingCounts) addResponse(reply string, n int) *pendingCount {
 }
 
 // remove removes a pending count and returns it. It returns nil if the count has already completed.
-func (l *pendingCounts) remove(reply string) *pendingCount {
+func (l *pendingCountRequests) remove(reply string) *pendingCountRequest {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.byReply[reply]

@@ -20,9 +20,9 @@ type Survey struct {
 // NewSurvey returns a Survey that passes each response to the receive function, together with the name of the page.
 // That function may be called concurrently and must return quickly.
 func (s *System) NewSurvey(receive func(page string, body []byte)) (*Survey, error) {
-	v := &Survey{system: s, inbox: "$SYS._INBOX." + s.NameHash() + ".PAGES." + strconv.FormatUint(s.numSurveys.Add(1), 10) + "."}
+	v := &Survey{system: s, inbox: "$SYS._INBOX." + s.ServerNameHash() + ".PAGES." + strconv.FormatUint(s.numSurveys.Add(1), 10) + "."}
 	var err error
-	v.sub, err = s.account.Handle(v.inbox+"*", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	v.sub, err = s.account.AddHandler(v.inbox+"*", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		receive(strings.TrimPrefix(string(m.Subject), v.inbox), bytes.Clone(m.Payload()))
 		return true
 	})

@@ -29,7 +29,7 @@ type Server interface {
 	// announcement that it does. c is nil if that server serves no streams, has left the system, or cannot be reached
 	// by this server's API requests.
 	ServerSeen(name, domain string, c *api.Claim)
-	// FindMQTTSessions is explain.Model.FindMQTTSessions. It may block.
+	// FindMQTTSessions returns the persistent MQTT sessions that match the subjects; see explain.Model. It may block.
 	FindMQTTSessions(q explain.Question, subjects []string) *explain.MQTTSessions
 }
 
@@ -46,15 +46,15 @@ type System struct {
 	stop              chan struct{}
 	done              chan struct{}
 	started, stopping atomic.Bool
-	watchingServers   atomic.Bool       // WatchServers has been called
-	statszQueued      atomic.Bool       // a job that publishes the statistics is already queued
-	peers             peerSet           // the other known servers
-	latencyHalves     partialLatencies  // latency measurements that wait for the part measured by another server
-	remoteConns       remoteConnTracker // accounts' connection counts on other servers
-	subscriberCounts  pendingCounts     // subscriber count requests that wait for other servers' responses
-	numSurveys        atomic.Uint64     // number of calls to NewSurvey; gives each Survey its own inbox
-	numExplaining     atomic.Int32      // EXPLAIN requests that are in progress on other goroutines
-	leases            watchLeases       // the watches that clients have started
+	watchingServers   atomic.Bool          // WatchServers has been called
+	statszQueued      atomic.Bool          // a job that publishes the statistics is already queued
+	peers             peerSet              // the other known servers
+	latencyHalves     partialLatencies     // latency measurements that wait for the part measured by another server
+	remoteConns       remoteConnTracker    // accounts' connection counts on other servers
+	subscriberCounts  pendingCountRequests // subscriber count requests that wait for other servers' responses
+	numSurveys        atomic.Uint64        // number of calls to NewSurvey; gives each Survey its own inbox
+	numExplaining     atomic.Int32         // EXPLAIN requests that are in progress on other goroutines
+	leases            watchLeases          // the watches that clients have started
 
 	mu   sync.Mutex // guards the field below
 	subs []accountSubscription
@@ -100,7 +100,7 @@ func (s *System) Stop() {
 	if s.stopping.Swap(true) || !s.started.Load() {
 		return
 	}
-	s.publish("$SYS.SERVER."+s.id+".SHUTDOWN", s.serverBlockEvent)
+	s.publish("$SYS.SERVER."+s.id+".SHUTDOWN", s.serverInfoEvent)
 	close(s.stop)
 	<-s.done
 	s.mu.Lock()
@@ -112,7 +112,7 @@ func (s *System) Stop() {
 }
 
 // PublishLameDuck publishes the event that announces that the server is entering lame duck mode.
-func (s *System) PublishLameDuck() { s.publish("$SYS.SERVER."+s.id+".LAMEDUCK", s.serverBlockEvent) }
+func (s *System) PublishLameDuck() { s.publish("$SYS.SERVER."+s.id+".LAMEDUCK", s.serverInfoEvent) }
 
 // loop does the queued work, and publishes statistics regularly. [M-9]
 func (s *System) loop() {
@@ -177,7 +177,7 @@ func (s *System) send(p *core.Publisher, acc *core.Account, subject, accept stri
 	s.sendJSON(p, core.IntentUserSubject, acc, subject, accept, header, body)
 }
 
-func (s *System) sendJSON(p *core.Publisher, intent core.Intent, acc *core.Account, subject, accept string, header []byte, body any) {
+func (s *System) sendJSON(p *core.Publisher, intent core.PublishIntent, acc *core.Account, subject, accept string, header []byte, body any) {
 	text, err := json.Marshal(body)
 	if err != nil {
 		s.broker.Log().Errorf("Encode %s: %v", subject, err)
@@ -189,17 +189,17 @@ func (s *System) sendJSON(p *core.Publisher, intent core.Intent, acc *core.Accou
 	p.PublishInternalWithIntent(intent, acc, []byte(subject), nil, header, text)
 }
 
-// serverBlock returns the "server" JSON object that identifies this server in its messages. [M-16]
-func (s *System) serverBlock() json.RawMessage {
-	block := s.broker.Server()
+// serverInfoJSON returns the "server" JSON object that identifies this server in its messages. [M-16]
+func (s *System) serverInfoJSON() json.RawMessage {
+	block := s.broker.TraceServerInfo()
 	if block == nil {
 		return json.RawMessage("{}")
 	}
-	return block.AppendJSON(nil, s.broker.NextSeq(), time.Now())
+	return block.AppendJSON(nil, s.broker.NextEventSeq(), time.Now())
 }
 
-// serverBlockEvent returns the body of an event that only identifies this server, such as the shutdown event.
-func (s *System) serverBlockEvent() any { return s.serverBlock() }
+// serverInfoEvent returns the body of an event that only identifies this server, such as the shutdown event.
+func (s *System) serverInfoEvent() any { return s.serverInfoJSON() }
 
 // trackSubscription records a subscription that Stop removes.
 func (s *System) trackSubscription(acc *core.Account, sub *core.Subscription) {

@@ -18,7 +18,7 @@ const (
 // watchLeases holds the watches that clients have started. It is owned by the system's goroutine.
 type watchLeases struct {
 	byID       map[string]*watchLease
-	nextExpiry <-chan time.Time // fires no later than the first lease expires; nil if no check is due
+	nextExpiry <-chan time.Time // fires at or before the earliest lease expiry; nil if no check is scheduled
 }
 
 // watchLease is a watch that runs for as long as its client renews it.
@@ -28,7 +28,7 @@ type watchLease struct {
 	watch            *core.Watch
 	started, expires time.Time
 	reply            string // reply subject of the latest request
-	stopping         bool   // the client has stopped the watch, which only waits for its pending messages
+	stopping         bool   // the client has stopped the watch, but some results are still pending
 }
 
 // applyWatchRequest starts, renews or stops a watch on this server.
@@ -55,7 +55,7 @@ func (s *System) applyWatchRequest(p *core.Publisher, r *watchRequest) (*watch.S
 	}
 	l.expires, l.reply = time.Now().Add(watch.LeaseDuration), r.Reply
 	status := s.leaseStatus(l)
-	if !status.HasAccount && r.ListPeers { // only at the start, because the search is linear
+	if !status.HasAccount && r.ListPeers { // ListPeers marks the first request; renewals skip this linear search
 		for acc := range s.broker.Accounts() {
 			if acc.DisplayName() == l.request.Account {
 				status.AccountKey = acc.Name()

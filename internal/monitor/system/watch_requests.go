@@ -12,10 +12,10 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 )
 
-// A client sends its watch requests to the server that it is connected to, because only that server knows who the
-// client is. The server adds the client's identity, and relays the request on $SYS.SERVER.<id>.WATCH. Neither clients
-// nor messages whose subject a user chose can reach that subject. All servers respond directly to the client.
-// [D-20] [D-24] [P-32]
+// A client sends its watch requests to the server that it is connected to, because only that server knows who the client
+// is. The server adds the client's identity, and relays the request on $SYS.SERVER.<id>.WATCH. Users cannot publish to
+// that subject, either directly or by making a server publish there. All servers respond directly to the client. [D-20]
+// [D-24] [P-32]
 const watchSuffix = ".WATCH"
 
 // Size limits for the fields that a server adds to a watch request or response.
@@ -28,9 +28,9 @@ const (
 type watchRequest struct {
 	watch.Request
 	Requester watchRequester `json:"requester"`
-	// Reply is the client's reply subject. It travels in the body, because gateways route the response to a real reply
-	// subject even before they know of the client's subscriptions. A response to Reply arrives only once they do, which
-	// proves that the watch's results will reach the client too.
+	// Reply is the client's reply subject. It is sent in the body, so that responses cross gateways as ordinary messages,
+	// only once the gateways know of the client's subscriptions. A response then proves that the watch's results will
+	// reach the client too. A response to a regular reply subject would be routed regardless, and would prove nothing.
 	Reply string `json:"reply"`
 }
 
@@ -57,7 +57,7 @@ type watchError struct {
 
 // subscribe adds a handler to the system account until Stop is called.
 func (s *System) subscribe(subject string, h core.MsgHandler) error {
-	sub, err := s.account.Handle(subject, "", h)
+	sub, err := s.account.AddHandler(subject, "", h)
 	if err != nil {
 		return fmt.Errorf("system service %q: %w", subject, err)
 	}
@@ -75,7 +75,7 @@ func (s *System) handleWatchRequest(p *core.Publisher, _ *core.Subscription, m *
 		return s.jobs.Push(func(p *core.Publisher) { s.sendWatchResponse(p, reply, nil, &watchError{code, text}) })
 	}
 	c := p.Conn()
-	if _, imported := p.Requester(m); imported || !m.From.IsClient() || c == nil || c.Account() != s.account {
+	if _, imported := p.RequesterAccount(m); imported || !m.From.IsClient() || c == nil || c.Account() != s.account {
 		return refuse(http.StatusForbidden, "only a user of the system account that is connected to this server may ask it for a watch")
 	}
 	request, err := watch.ParseRequest(m.Payload())
@@ -88,7 +88,7 @@ func (s *System) handleWatchRequest(p *core.Publisher, _ *core.Subscription, m *
 		if refusal == nil {
 			s.sendEvent(p, s.account, serverEventPrefix+s.id+watchSuffix, r)
 			if r.ListPeers {
-				status.Peers = s.watchPeers()
+				status.Peers = s.listPeersForWatch()
 			}
 		}
 		s.sendWatchResponse(p, reply, status, refusal)
@@ -100,14 +100,15 @@ func (s *System) describeRequester(c *core.Conn) watchRequester {
 	info := clientInfo(c)
 	return watchRequester{
 		Account: info.Account, User: truncate(info.User), Name: truncate(info.Name), Host: info.Host, ID: info.ID,
-		Server: s.broker.Server().Name,
+		Server: s.broker.TraceServerInfo().Name,
 	}
 }
 
 // handleRelayedWatchRequest handles a request that another server has accepted from one of its clients.
 func (s *System) handleRelayedWatchRequest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-	// Servers relay without headers. A message that crossed a service import on another server has Nats-Request-Info.
-	if _, imported := p.Requester(m); imported || !m.From.IsLink() || m.HdrLen > 0 || m.Size() > 2*watch.MaxRequestBytes {
+	// Accept only requests that a server has relayed, which have no headers. This excludes a user's message that crossed
+	// a service import on another server, because the import adds the Nats-Request-Info header.
+	if _, imported := p.RequesterAccount(m); imported || !m.From.IsLink() || m.HdrLen > 0 || m.Size() > 2*watch.MaxRequestBytes {
 		return true
 	}
 	r := new(watchRequest)
@@ -122,7 +123,7 @@ func (s *System) handleRelayedWatchRequest(p *core.Publisher, _ *core.Subscripti
 }
 
 func (s *System) sendWatchResponse(p *core.Publisher, reply string, status *watch.Status, refusal *watchError) {
-	response := envelope{"server": s.serverBlock()}
+	response := envelope{"server": s.serverInfoJSON()}
 	if refusal != nil {
 		response["error"] = refusal
 	} else {
@@ -131,16 +132,16 @@ func (s *System) sendWatchResponse(p *core.Publisher, reply string, status *watc
 	s.send(p, s.account, reply, "", nil, response)
 }
 
-// watchPeers lists the other servers of the system. Their subscriptions show their state: every connected server
-// subscribes to its VARZ requests, and a server that can watch also subscribes to its watch requests.
-func (s *System) watchPeers() (list []watch.Peer) {
+// listPeersForWatch lists the other servers of the system. It infers their state from their subscriptions: a server is online if
+// it subscribes to VARZ requests, and supports watches if it also subscribes to watch requests.
+func (s *System) listPeersForWatch() (list []watch.Peer) {
 	peers := s.peers.list()
 	slices.SortFunc(peers, func(a, b Peer) int { return b.lastSeen.Compare(a.lastSeen) })
 	listed := make(map[[2]string]bool)
 	for _, x := range peers[:min(len(peers), maxListedPeers)] {
 		peer := watch.Peer{ID: x.id, Name: x.Name, CanWatch: s.account.HasSubscription([]byte(watch.RequestSubject(x.id)), "")}
 		peer.Offline = !peer.CanWatch && !s.hasInterest("$SYS.REQ.SERVER."+x.id+".VARZ")
-		// A server that has restarted after a crash is also known under its old id for a while. Leave that one out.
+		// After a crash and restart, a server is known under both its old and its new id for a while. Skip the old id.
 		if name := [2]string{x.Name, x.Domain}; peer.CanWatch || !listed[name] {
 			list, listed[name] = append(list, peer), true
 		}

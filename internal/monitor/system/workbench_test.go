@@ -95,7 +95,7 @@ func newBench(t *testing.T, start bool) *bench {
 	b := &bench{t: t, group: new(group.Group), receivedMsgs: make(chan publishedMsg, 1000), serverSeenCalls: make(chan serverSeenCall, 1000)}
 	b.broker = core.New(b.group, logging.New(nil))
 	b.account = b.broker.Account("$SYS")
-	b.broker.SetServer(&trace.Server{
+	b.broker.SetTraceServerInfo(&trace.Server{
 		Name: "server-one", Host: "0.0.0.0", ID: "NID", Cluster: "east", Domain: "hub", Version: "2.15.2", Tags: []string{"a", "zone:1"},
 	})
 	now := time.Now()
@@ -107,7 +107,7 @@ func newBench(t *testing.T, start bool) *bench {
 		HTTPPort:      func() int { return 0 }, IsReady: func() bool { return true },
 	})
 	b.system = system.New(b.broker, b.account, m, b, "NID")
-	b.broker.SetEvents(b.system)
+	b.broker.SetConnObserver(b.system)
 	b.requestPublisher = b.broker.NewPublisher(core.KindSystem)
 	if start {
 		if err := b.system.Start(); err != nil {
@@ -125,7 +125,7 @@ func newBench(t *testing.T, start bool) *bench {
 // listen subscribes to a subject pattern in an account. The messages that arrive are returned by next.
 func (b *bench) listen(acc *core.Account, pattern string) {
 	b.t.Helper()
-	_, err := acc.Handle(pattern, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	_, err := acc.AddHandler(pattern, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		b.receivedMsgs <- publishedMsg{string(m.Subject), string(m.Header()), append([]byte(nil), m.Payload()...)}
 		return true
 	})
@@ -194,7 +194,7 @@ func (b *bench) join(account, user string) *core.Conn {
 	server, client := net.Pipe()
 	b.t.Cleanup(func() { client.Close() })
 	c := b.broker.NewConn(server, core.KindClient, new(fakePeer))
-	c.SetConnect(&protocol.Connect{Lang: "go", Version: "1.2", User: "said"})
+	c.SetConnectOptions(&protocol.Connect{Lang: "go", Version: "1.2", User: "said"})
 	c.SetName("client name")
 	if err := c.Admit(&core.Grant{Account: b.broker.Account(account), User: user, Authenticated: true}); err != nil {
 		b.t.Fatal(err)

@@ -53,7 +53,7 @@ type tracedMessageKey struct {
 }
 
 // admit reports whether a trace message should be converted to spans. p identifies the traced message and the server.
-// hasSpace says whether the send queue has space for the spans of a newly published message.
+// hasSpace is true if the send queue has space for the spans of a newly published message.
 func (a *admissionControl) admit(p *spans.TracePosition, hasSpace bool, now time.Time) bool {
 	a.rotateGenerations(now)
 	id := tracedMessageKey{p.Trace, p.HeaderSpan, p.MessageKey}
@@ -82,8 +82,8 @@ func (a *admissionControl) countRefusal(now time.Time) {
 	a.lastRefused = now
 }
 
-// rotateGenerations forgets old export decisions: when the current map of decisions is old or full, it replaces the
-// older map. The method also logs the end of an overload.
+// rotateGenerations forgets old export decisions. When the decisions map is old or full, it becomes olderDecisions, and a
+// new map is started. The method also logs the end of an overload.
 func (a *admissionControl) rotateGenerations(now time.Time) {
 	if !a.lastRefused.IsZero() && now.Sub(a.lastRefused) > overloadQuietPeriod {
 		a.log.Noticef("All traced messages are exported again; left out: %d", a.numRefused)

@@ -142,7 +142,7 @@ func (x *Exporter) Add(in Message) {
 	}
 	x.buffered = append(x.buffered, h)
 	if x.bufferedBytes += h.bytes; x.bufferedBytes > maxBufferedBytes {
-		x.export(x.takeBuffered(time.Time{}))
+		x.export(x.popBufferedMessages(time.Time{}))
 	}
 }
 
@@ -182,13 +182,13 @@ func (x *Exporter) flush(before time.Time) {
 		x.sendSpans(u.spans, u.done)
 	}
 	if len(x.unsent) == 0 {
-		x.export(x.takeBuffered(before))
+		x.export(x.popBufferedMessages(before))
 	}
 }
 
-// takeBuffered removes and returns the buffered messages that arrived before the given time, together with later messages
+// popBufferedMessages removes and returns the buffered messages that arrived before the given time, together with later messages
 // of the same traces. A zero time selects all messages.
-func (x *Exporter) takeBuffered(before time.Time) []bufferedMessage {
+func (x *Exporter) popBufferedMessages(before time.Time) []bufferedMessage {
 	due := make(map[trace.TraceID]bool)
 	for i := range x.buffered {
 		if h := &x.buffered[i]; before.IsZero() || h.arrivedAt.Before(before) {
@@ -214,7 +214,7 @@ func (x *Exporter) takeBuffered(before time.Time) []bufferedMessage {
 // export converts the messages to spans and queues the spans. It handles upstream servers first, so that a parent
 // span is registered before its children. [O-21]
 func (x *Exporter) export(list []bufferedMessage) {
-	slices.SortStableFunc(list, func(a, b bufferedMessage) int { return spans.ByPosition(a.message, b.message) })
+	slices.SortStableFunc(list, func(a, b bufferedMessage) int { return spans.CompareHopCount(a.message, b.message) })
 	for i := range list {
 		h := &list[i]
 		if !x.admission.admit(&h.place, h.done != nil || x.sender.HasSpace("", 0, 0), h.arrivedAt) {
@@ -231,7 +231,7 @@ func (x *Exporter) export(list []bufferedMessage) {
 			x.skipMessage(h.message, h.done, err.Error())
 			continue
 		}
-		x.reportMessage(h.message, "exported")
+		x.callOnMessage(h.message, "exported")
 		x.sendSpans(made, h.done)
 	}
 }
@@ -256,13 +256,13 @@ func (x *Exporter) sendSpans(made *tracepb.ResourceSpans, done func()) {
 
 // skipMessage discards a message without exporting it. It reports the reason to OnMessage and calls done.
 func (x *Exporter) skipMessage(m *trace.Message, done func(), why string) {
-	x.reportMessage(m, "left out: "+why)
+	x.callOnMessage(m, "left out: "+why)
 	if done != nil {
 		done()
 	}
 }
 
-func (x *Exporter) reportMessage(m *trace.Message, what string) {
+func (x *Exporter) callOnMessage(m *trace.Message, what string) {
 	if x.opts.OnMessage != nil {
 		x.opts.OnMessage(m, what)
 	}

@@ -107,8 +107,8 @@ func (e *environment) checkProtocol() {
 	}
 }
 
-// checkSampler records a warning if the environment asks for a sampler. The sampler parentbased_always_off gets none,
-// because it describes what midge does: it follows the publisher's decision, and starts no traces of its own.
+// checkSampler records a warning if the environment asks for a sampler. There is no warning for parentbased_always_off,
+// because midge already behaves that way: it follows the publisher's decision, and starts no traces of its own.
 func (e *environment) checkSampler() {
 	for _, name := range []string{"OTEL_TRACES_SAMPLER", "OTEL_TRACES_SAMPLER_ARG"} {
 		if v := strings.TrimSpace(e.get(name)); v != "" && !strings.EqualFold(v, "parentbased_always_off") {

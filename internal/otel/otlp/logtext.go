@@ -41,7 +41,7 @@ func decodeRPCStatusMessage(body []byte) string {
 // maxLoggedTextBytes is the maximum number of bytes of a response's text that is logged. [O-34]
 const maxLoggedTextBytes = 200
 
-// secretRedactor are texts that must not be logged, longest first. [O-13]
+// secretRedactor removes secrets from text that is to be logged. It lists the secrets, longest first. [O-13]
 type secretRedactor []string
 
 // minSecretLen is the minimum length of a secret that is redacted from log texts. Redacting shorter strings, such as a
@@ -82,8 +82,8 @@ func newSecretRedactor(s *Settings) secretRedactor {
 	return slices.Compact(list)
 }
 
-// quote makes untrusted text safe to log: it redacts the secrets, and then shortens and quotes the text.
-func (list secretRedactor) quote(text string) string {
+// redactAndQuote makes untrusted text safe to log: it redacts the secrets, and then shortens and quotes the text.
+func (list secretRedactor) redactAndQuote(text string) string {
 	if text = list.redact(text); len(text) > maxLoggedTextBytes {
 		text = strings.ToValidUTF8(text[:maxLoggedTextBytes], "") + "..."
 	}

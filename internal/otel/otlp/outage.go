@@ -47,12 +47,12 @@ type lastWarning struct {
 	at   time.Time
 }
 
-// record logs a warning, unless it is empty, repeats the last one or follows it too soon.
-func (w *lastWarning) record(log Log, from *collectorClient, text string, now time.Time) {
+// logIfNew logs a warning, unless it is empty, repeats the last one or follows it too soon.
+func (w *lastWarning) logIfNew(log Log, from *collectorClient, text string, now time.Time) {
 	if log == nil || text == "" || now.Sub(w.at) < warningInterval {
 		return
 	}
-	if text = from.secrets.quote(text); text != w.text {
+	if text = from.secrets.redactAndQuote(text); text != w.text {
 		*w = lastWarning{text, now}
 		log.Warnf("The collector %s accepts spans, but warns: %s", from.settings.Address(), text)
 	}
@@ -67,11 +67,11 @@ func (t *collectorClient) describeFailure(resp response) string {
 		if errors.Is(resp.err, context.DeadlineExceeded) || errors.Is(resp.err, os.ErrDeadlineExceeded) {
 			return fmt.Sprintf("no response within %v", t.settings.Timeout)
 		}
-		return t.secrets.quote(resp.err.Error())
+		return t.secrets.redactAndQuote(resp.err.Error())
 	}
 	said := fmt.Sprintf("it responds with %d", resp.status)
 	if resp.errorText != "" {
-		said += " " + t.secrets.quote(resp.errorText)
+		said += " " + t.secrets.redactAndQuote(resp.errorText)
 	}
 	if remedy := resp.remedy(); remedy != "" {
 		said += "; " + remedy

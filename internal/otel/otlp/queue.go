@@ -97,7 +97,7 @@ func (q *queue) add(account string, rs *tracepb.ResourceSpans, now time.Time, ba
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	l := q.byAccount[account]
-	if !MayQueue(l.usage(), more, q.freeSpaceLocked()) {
+	if !FitsAccountShare(l.usage(), more, q.freeSpaceLocked()) {
 		return false, false
 	}
 	if l == nil {
@@ -143,16 +143,16 @@ func (q *queue) takeBatch(maxSpans int, interval time.Duration, now time.Time) (
 			n++
 		}
 		batch, bytes = append(batch, l.entries[:n]...), bytes+size
-		if q.endTurnLocked(QueueUsage{n, size}); alone {
+		if q.rotateAccountsLocked(QueueUsage{n, size}); alone {
 			break
 		}
 	}
 	return batch, 0
 }
 
-// endTurnLocked ends the turn of the account at the head of the round-robin order. It removes the spans that were taken
+// rotateAccountsLocked ends the turn of the account at the head of the round-robin order. It removes the spans that were taken
 // from that account for a batch, and moves the account to the end if it has more spans.
-func (q *queue) endTurnLocked(taken QueueUsage) {
+func (q *queue) rotateAccountsLocked(taken QueueUsage) {
 	l := q.accounts[0]
 	l.entries, l.bytes, q.total = slices.Delete(l.entries, 0, taken.Count), l.bytes-taken.Bytes, q.total.Minus(taken)
 	q.accounts[0], q.accounts = nil, q.accounts[1:]
@@ -163,13 +163,12 @@ func (q *queue) endTurnLocked(taken QueueUsage) {
 	}
 }
 
-// hasSpace reports whether an account may start to export another message. accountPending is the number of this
-// account's messages that were admitted but are not queued yet, and totalPending is the same number for all accounts.
-// [O-6]
+// hasSpace reports whether the account's share of the queue has space for another traced message. See Sender.HasSpace for
+// the arguments. [O-6]
 func (q *queue) hasSpace(account string, accountPending, totalPending int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return MayAdmit(q.byAccount[account].usage().Plus(QueueUsage{Count: accountPending}), q.freeSpaceLocked().Minus(QueueUsage{Count: totalPending}))
+	return BelowAdmissionLimit(q.byAccount[account].usage().Plus(QueueUsage{Count: accountPending}), q.freeSpaceLocked().Minus(QueueUsage{Count: totalPending}))
 }
 
 func (q *queue) len() int {

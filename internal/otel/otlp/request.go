@@ -25,13 +25,13 @@ const (
 )
 
 // collectorClient holds the collector's address and everything else needed to post spans to it. Each new configuration
-// creates a new target. Only the sender's goroutine uses it.
+// creates a new collectorClient. Only the sender's goroutine uses it.
 type collectorClient struct {
 	settings   *Settings
 	version    string // midge's version, for the User-Agent header
 	transport  http.RoundTripper
 	secrets    secretRedactor
-	ctx        context.Context    // context of all requests to this target
+	ctx        context.Context    // context of all requests that this client sends
 	cancel     context.CancelFunc // may be called from any goroutine
 	gzipWriter *gzip.Writer       // reused, because a gzip.Writer is far larger than a request
 }

@@ -45,9 +45,9 @@ type retryState struct {
 	fromRetryAfter bool          // notBefore comes from Retry-After, so it also applies during Close
 }
 
-// postpone schedules the next request after a failure. It uses the response's Retry-After header if there is one, and
+// scheduleRetry schedules the next request after a failure. It uses the response's Retry-After header if there is one, and
 // exponential backoff with jitter otherwise.
-func (t *retryState) postpone(resp response, now time.Time) {
+func (t *retryState) scheduleRetry(resp response, now time.Time) {
 	if wait, ok := parseRetryAfter(resp.retryAfter, now); ok {
 		t.notBefore, t.fromRetryAfter = now.Add(min(wait, maxRetryAfter)), true
 		return

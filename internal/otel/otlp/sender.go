@@ -49,7 +49,7 @@ type Sender struct {
 	counts        [numOutcomes]atomic.Int64 // number of spans, by Outcome
 
 	// Used only by the goroutine that executes run.
-	currentTarget *collectorClient // target of the latest request
+	currentTarget *collectorClient // the client that sent the latest request
 	retry         retryState
 	batchSize     batchSize
 	outage        collectorOutage
@@ -102,8 +102,9 @@ func (s *Sender) AddForAccount(account string, spans *tracepb.ResourceSpans, don
 	return taken
 }
 
-// HasSpace reports whether an account is within its share of the queue. accountPending is the number of this account's
-// messages that were admitted but are not queued yet, and totalPending is the same number for all accounts. [O-6]
+// HasSpace reports whether the account's share of the queue has space for another traced message. Messages that the
+// caller is still converting to spans count as already queued: the caller has accountPending of them for this account,
+// and totalPending for all accounts together. [O-6]
 func (s *Sender) HasSpace(account string, accountPending, totalPending int) bool {
 	return s.queue.hasSpace(account, accountPending, totalPending)
 }
@@ -111,8 +112,8 @@ func (s *Sender) HasSpace(account string, accountPending, totalPending int) bool
 // QueueLen returns how many spans are queued.
 func (s *Sender) QueueLen() int { return s.queue.len() }
 
-// Count returns how many spans have had the outcome o since the sender was created.
-func (s *Sender) Count(o Outcome) int64 { return s.counts[o].Load() }
+// SpanCount returns how many spans have had the outcome o since the sender was created.
+func (s *Sender) SpanCount(o Outcome) int64 { return s.counts[o].Load() }
 
 // Close sends the queued spans, trying each batch once. It returns when the queue is empty or the timeout has
 // expired. [O-33]
@@ -140,7 +141,7 @@ func (s *Sender) run() {
 		// Read closeDeadline first, and only then take a batch. AddForAccount accepts no spans after Close, so this
 		// order ensures that no queued span is missed.
 		closing := s.closeDeadline.Load() != nil
-		s.applyTarget()
+		s.applyNewSettings()
 		interval := s.currentTarget.settings.Interval
 		if closing {
 			interval = 0
@@ -158,8 +159,8 @@ func (s *Sender) run() {
 	}
 }
 
-// applyTarget switches to a new configuration, if there is one, and resets the backoff and the batch size.
-func (s *Sender) applyTarget() {
+// applyNewSettings switches to a new configuration, if there is one, and resets the backoff and the batch size.
+func (s *Sender) applyNewSettings() {
 	t := s.target.Load()
 	if t == s.currentTarget {
 		return
@@ -213,7 +214,7 @@ func (s *Sender) sendBatch(batch []queuedSpan) {
 			s.finishBatch(batch, a)
 			return
 		}
-		s.retry.postpone(a, time.Now())
+		s.retry.scheduleRetry(a, time.Now())
 		s.outage.recordFailure(s.opts.Log, s.currentTarget, a)
 		if s.closeDeadline.Load() != nil || !s.opts.RetryForever && s.retry.notBefore.Sub(first) > retryTimeout {
 			s.recordOutcome(batch, Expired, 0)
@@ -226,7 +227,7 @@ func (s *Sender) sendBatch(batch []queuedSpan) {
 // and there is no time for another request.
 func (s *Sender) waitForBackoff() bool {
 	for {
-		s.applyTarget()
+		s.applyNewSettings()
 		wait := time.Until(s.retry.notBefore)
 		switch {
 		case s.ctx.Err() != nil:
@@ -265,7 +266,7 @@ func (s *Sender) finishBatch(batch []queuedSpan, resp response) {
 	s.recordOutcome(batch, Sent, rejected)
 	if rejected == 0 {
 		s.outage.end(s.opts.Log, "Spans reach the collector again")
-		s.warning.record(s.opts.Log, s.currentTarget, resp.errorText, time.Now())
+		s.warning.logIfNew(s.opts.Log, s.currentTarget, resp.errorText, time.Now())
 	}
 }
 

@@ -134,7 +134,7 @@ func start(t *testing.T, given conf.OTLP, replies ...reply) *bench {
 }
 
 func (b *bench) counts() string {
-	return fmt.Sprintf("sent %d rejected %d refused %d expired %d", b.Count(Sent), b.Count(Rejected), b.Count(Refused), b.Count(Expired))
+	return fmt.Sprintf("sent %d rejected %d refused %d expired %d", b.SpanCount(Sent), b.SpanCount(Rejected), b.SpanCount(Refused), b.SpanCount(Expired))
 }
 
 // partialSuccessBody returns the response of a collector that rejects some spans.
@@ -244,7 +244,7 @@ func TestDeadCollector(t *testing.T) {
 		if b.QueueLen() > 100 || refused == 0 {
 			t.Errorf("%d spans wait, and %d did not fit", b.QueueLen(), refused)
 		}
-		lost := b.Count(Expired)
+		lost := b.SpanCount(Expired)
 		b.mu.Lock()
 		b.replies = []reply{{status: 200}}
 		b.mu.Unlock()
@@ -339,7 +339,7 @@ func TestClose(t *testing.T) {
 				if got := b.counts(); got != c.want {
 					t.Errorf("%s, want %s", got, c.want)
 				}
-				if b.Count(Expired) > 0 && !strings.Contains(b.log.String(), fmt.Sprintf("lost: %d\n", b.Count(Expired))) {
+				if b.SpanCount(Expired) > 0 && !strings.Contains(b.log.String(), fmt.Sprintf("lost: %d\n", b.SpanCount(Expired))) {
 					t.Errorf("the loss is not logged: %s", b.log)
 				}
 			})
@@ -457,7 +457,7 @@ func TestCollectorWarning(t *testing.T) {
 			<-time.After(time.Hour)
 		}
 		b.Close(time.Second)
-		if len(b.log.Lines()) != 1 || !b.log.Has("quota nearly used") || b.Count(Sent) != 3 {
+		if len(b.log.Lines()) != 1 || !b.log.Has("quota nearly used") || b.SpanCount(Sent) != 3 {
 			t.Errorf("%s, log:\n%s", b.counts(), b.log)
 		}
 	})
@@ -472,7 +472,7 @@ func TestNoTimeout(t *testing.T) {
 		<-time.After(time.Hour + time.Minute)
 		b.Configure(settings(t, conf.OTLP{}))
 		b.Close(time.Second)
-		if got, want := b.requests(), "0s a; 1h0m0s b; 1h1m0s b"; got != want || b.Count(Sent) != 2 {
+		if got, want := b.requests(), "0s a; 1h0m0s b; 1h1m0s b"; got != want || b.SpanCount(Sent) != 2 {
 			t.Errorf("requests %q, want %q; %s", got, want, b.counts())
 		}
 	})

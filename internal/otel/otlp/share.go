@@ -3,12 +3,12 @@ package otlp
 // QueueUsage is an amount of queued data, as a number of items and their size in bytes.
 type QueueUsage struct{ Count, Bytes int }
 
-// Plus returns the sum of two loads.
+// Plus returns the sum of l and o.
 func (l QueueUsage) Plus(o QueueUsage) QueueUsage {
 	return QueueUsage{l.Count + o.Count, l.Bytes + o.Bytes}
 }
 
-// Minus returns the difference of two loads.
+// Minus returns l minus o.
 func (l QueueUsage) Minus(o QueueUsage) QueueUsage {
 	return QueueUsage{l.Count - o.Count, l.Bytes - o.Bytes}
 }
@@ -21,15 +21,15 @@ const (
 	queueFactor = 7 // the spans of accepted messages may fill up to 7/8 of the queue
 )
 
-// MayAdmit reports whether an account may start to export another message. The queued argument is the load that the
-// account already has in the queue, and the free argument is the queue's free space.
-func MayAdmit(queued, free QueueUsage) bool {
+// BelowAdmissionLimit reports whether an account may start to export another message. The queued argument is the space that the
+// account already uses, and the free argument is the queue's free space.
+func BelowAdmissionLimit(queued, free QueueUsage) bool {
 	return queued.Count < admitFactor*free.Count && queued.Bytes < admitFactor*free.Bytes
 }
 
-// MayQueue reports whether an account stays within its share of the queue if it adds the extra load. The queued
-// argument is the load that the account already has in the queue, and the free argument is the queue's free space.
-func MayQueue(queued, extra, free QueueUsage) bool {
+// FitsAccountShare reports whether an account stays within its share of the queue if its usage grows by extra. The queued
+// argument is the space that the account already uses, and the free argument is the queue's free space.
+func FitsAccountShare(queued, extra, free QueueUsage) bool {
 	after, left := queued.Plus(extra), free.Minus(extra)
 	// In a very small queue, an account's share could be too small for even one message. An account with nothing queued
 	// may therefore use all free slots.

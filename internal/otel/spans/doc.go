@@ -20,7 +20,7 @@
 //	}
 //
 // The trace messages of upstream servers must be passed to the Registry first, so collect trace messages for a while
-// and sort them with [ByPosition].
+// and sort them with [CompareHopCount].
 //
 // Anything in a trace message may be forged. The number and size of spans are therefore bounded, and their strings
 // are made valid UTF-8. [O-28] [O-41]

@@ -17,7 +17,7 @@ const maxEvents = 128
 func (k *Maker) makeEvents(m *trace.Message) (list []*tracepb.Span_Event, dropped uint32) {
 	total, plain := 0, 0
 	for i := range m.Events {
-		if e := &m.Events[i]; inServerSpan(e) {
+		if e := &m.Events[i]; belongsInServerSpan(e) {
 			total++
 			if isSuccessfulDelivery(e) {
 				plain++
@@ -29,7 +29,7 @@ func (k *Maker) makeEvents(m *trace.Message) (list []*tracepb.Span_Event, droppe
 	for i := range m.Events {
 		e := &m.Events[i]
 		switch {
-		case !inServerSpan(e):
+		case !belongsInServerSpan(e):
 			continue
 		case isSuccessfulDelivery(e):
 			if plainSpace == 0 {
@@ -45,9 +45,9 @@ func (k *Maker) makeEvents(m *trace.Message) (list []*tracepb.Span_Event, droppe
 	return list, uint32(total - len(list))
 }
 
-// inServerSpan reports whether a trace event becomes an event of the server's span. The ingress does not, because the
+// belongsInServerSpan reports whether a trace event becomes an event of the server's span. The ingress does not, because the
 // span itself represents it, and JetStream events get spans of their own.
-func inServerSpan(e *trace.Event) bool {
+func belongsInServerSpan(e *trace.Event) bool {
 	switch e.Type {
 	case trace.MappingType, trace.ServiceImportType, trace.StreamExportType, trace.EgressType:
 		return true

@@ -14,23 +14,23 @@ import (
 // for hours as a few dots on a long line. [O-45]
 const maxTraceAge = time.Minute
 
-// Settlement says how the delivery of a stored message to a consumer ended. [O-47]
-type Settlement string
+// DeliveryOutcome says how the delivery of a stored message to a consumer ended. [O-47]
+type DeliveryOutcome string
 
 // The ways in which a delivery can end. Unsettled is for deliveries that need no acknowledgement, and for events that
 // are not deliveries.
 const (
-	Unsettled  Settlement = ""
-	Acked      Settlement = "ack"
-	Nacked     Settlement = "nak"
-	Terminated Settlement = "term"
-	TimedOut   Settlement = "timeout"
+	Unsettled  DeliveryOutcome = ""
+	Acked      DeliveryOutcome = "ack"
+	Nacked     DeliveryOutcome = "nak"
+	Terminated DeliveryOutcome = "term"
+	TimedOut   DeliveryOutcome = "timeout"
 )
 
 // LifecycleSpan builds the span for something that happened to a stored message, such as its delivery or expiry. A
 // delivery's span lasts from the sending of the message until its acknowledgement, rejection or timeout. The spans of
 // other events have no duration. [otel.md 10]
-func (k *Maker) LifecycleSpan(server *trace.ServerInfo, l *trace.Life, began time.Time, settled Settlement) *tracepb.ResourceSpans {
+func (k *Maker) LifecycleSpan(server *trace.ServerInfo, l *trace.Life, began time.Time, settled DeliveryOutcome) *tracepb.ResourceSpans {
 	id := trace.NewSpanID()
 	s := &tracepb.Span{
 		SpanId:            id[:],

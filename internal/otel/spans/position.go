@@ -51,8 +51,9 @@ func (p *TracePosition) ServerSpanID() trace.SpanID { return p.spanIDAt(p.Positi
 // ParentSpanID returns the id of the span that directly precedes this server's span: the span of the previous server,
 // or of the publisher. Unless the message's headers name that span, its id is derived by hashing. [O-19]
 //
-// If the previous hop is a tracing domain that hides its servers, the hop before it becomes the parent. A domain with
-// the view "none" has no span, and the hop id does not tell which view the domain has. [D-11]
+// If the previous hop is a tracing domain that hides its servers, the hop before the domain becomes the parent. The
+// domain itself cannot be the parent: it has no span if its trace view is "none", and the hop id does not reveal the
+// view. [D-11]
 func (p *TracePosition) ParentSpanID() trace.SpanID {
 	at := p.Position
 	for trace.LeftDomain(at) && parentPosition(at) != p.HeaderSpanPosition {
@@ -66,13 +67,13 @@ func (p *TracePosition) ParentSpanID() trace.SpanID {
 
 // spanIDAt computes the span id for the server that has the given hop id on the same message's path.
 func (p *TracePosition) spanIDAt(position string) trace.SpanID {
-	return deriveID("server", p.Trace.String(), p.HeaderSpan.String(), p.MessageKey, position)
+	return deriveSpanID("server", p.Trace.String(), p.HeaderSpan.String(), p.MessageKey, position)
 }
 
 // StreamSpanID derives the id of a stream's span from the id of the server's span and the index of the stream's event in
 // the trace message. [O-19]
 func StreamSpanID(id trace.TraceID, server trace.SpanID, event int) trace.SpanID {
-	return deriveID("stream", id.String(), server.String(), strconv.Itoa(event))
+	return deriveSpanID("stream", id.String(), server.String(), strconv.Itoa(event))
 }
 
 // messageKey hashes the parts of a message that are the same on every server: the headers that servers never change,
@@ -98,8 +99,8 @@ func isHeaderChangedByServers(name string) bool {
 	return strings.HasPrefix(name, "Nats-Trace-") || name == "Nats-Request-Info" || name == trace.ParentHeader || name == trace.ViewHeader
 }
 
-// deriveID hashes the given strings to a span id.
-func deriveID(what ...string) trace.SpanID {
+// deriveSpanID hashes the given strings to a span id.
+func deriveSpanID(what ...string) trace.SpanID {
 	return hashToSpanID(append([]string{"midge/1"}, what...))
 }
 
@@ -122,9 +123,9 @@ func parentPosition(position string) string {
 	return trace.Origin
 }
 
-// ByPosition compares trace messages by the number of hops between their server and the server that the client
+// CompareHopCount compares trace messages by the number of hops between their server and the server that the client
 // published to. It is meant for [slices.SortStableFunc].
-func ByPosition(a, b *trace.Message) int { return hopCount(a.Position()) - hopCount(b.Position()) }
+func CompareHopCount(a, b *trace.Message) int { return hopCount(a.Position()) - hopCount(b.Position()) }
 
 func hopCount(position string) int {
 	if position == trace.Origin {

@@ -52,8 +52,8 @@ type Registry struct {
 type registryGeneration struct {
 	assignedIDs map[spanKey]bool
 
-	// forwards maps a server that a message was forwarded to, to the spans of the servers that forwarded it, oldest
-	// first. One of these spans becomes the parent of the receiving server's span.
+	// forwards lists, for each server that received a message, the spans of the servers that sent it there, oldest first.
+	// One of these spans becomes the parent of the receiving server's span.
 	forwards    map[forwardKey][]trace.SpanID
 	numForwards int
 
@@ -66,7 +66,7 @@ type registryGeneration struct {
 // forwardingSpan is the span of a server that forwarded a message.
 type forwardingSpan struct {
 	id       trace.SpanID
-	redacted bool // its trace message has redacted headers
+	redacted bool // the server's trace message has redacted headers
 }
 
 // spanKey identifies a span across all traces.
@@ -93,7 +93,7 @@ func newGeneration() registryGeneration {
 }
 
 // AssignIDs returns the ids for the spans of a trace message. It returns false if the message has no trace context, or
-// if the Registry has already seen it. Messages should be passed in the order of [ByPosition].
+// if the Registry has already seen it. Messages should be passed in the order of [CompareHopCount].
 func (r *Registry) AssignIDs(m *trace.Message, now time.Time) (IDs, bool) {
 	p, ok := FindTracePosition(m)
 	if !ok {
@@ -120,7 +120,7 @@ func (r *Registry) AssignIDsAtPosition(m *trace.Message, p *TracePosition, now t
 		if m.IsOpaque() {
 			seq = uint64(m.Ingress().Time.UnixNano()) // an opaque domain reports no server id or sequence [D-6]
 		}
-		id = deriveID("again", p.Trace.String(), id.String(), m.Server.ID, strconv.FormatUint(seq, 10))
+		id = deriveSpanID("again", p.Trace.String(), id.String(), m.Server.ID, strconv.FormatUint(seq, 10))
 		if r.isAssigned(spanKey{p.Trace, id}) {
 			return IDs{}, false
 		}
@@ -157,8 +157,9 @@ func wildcardForwardKey(p *TracePosition, hop, server string) forwardKey {
 	return forwardKey{spanKey{p.Trace, p.HeaderSpan}, hashToSpanID([]string{hop, server})}
 }
 
-// findParentDespiteRedaction returns the span of the server that forwarded the message to m's server, if one of the two
-// redacts headers.
+// findParentDespiteRedaction returns the span of the server that forwarded the message to m's server. It is the fallback
+// for when redacted headers make the usual lookup fail, so it returns false unless one of the two servers redacts
+// headers.
 func (r *Registry) findParentDespiteRedaction(m *trace.Message, p *TracePosition) (trace.SpanID, bool) {
 	key := wildcardForwardKey(p, p.Position, m.Server.Name)
 	from, ok := r.current.lastForwards[key]
@@ -219,7 +220,7 @@ func (r *Registry) isAssigned(key spanKey) bool {
 	return r.current.assignedIDs[key] || r.older.assignedIDs[key]
 }
 
-// rotateGenerations forgets old span ids: when the current set of ids is old or full, it replaces the older set.
+// rotateGenerations forgets old span ids. When r.current is old or full, it becomes r.older, and a new generation starts.
 func (r *Registry) rotateGenerations(now time.Time) {
 	full := len(r.current.assignedIDs) >= maxGenerationSize || max(r.current.numForwards, len(r.current.lastForwards)) >= maxGenerationSize
 	if r.current.assignedIDs != nil && !full && now.Sub(r.generationStart) < generationLifetime {

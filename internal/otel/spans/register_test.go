@@ -34,7 +34,7 @@ func load(t testing.TB, file string, want int) map[trace.TraceID][]*trace.Messag
 		traces[c.TraceID] = append(traces[c.TraceID], m)
 	}
 	for _, list := range traces {
-		slices.SortStableFunc(list, ByPosition)
+		slices.SortStableFunc(list, CompareHopCount)
 	}
 	if len(traces) != want {
 		t.Fatalf("%d traces in %s, want %d", len(traces), file, want)
@@ -266,7 +266,7 @@ func simulateExport(t *testing.T, list []*trace.Message, given map[string]role, 
 			msg.Request.Size += len(trace.ParentHeader) + len(": ") + len(announcement) + len("\r\n")
 		}
 		p, _ := FindTracePosition(&msg)
-		n := node{id: deriveID("random", self.String()), parent: p.HeaderSpan}
+		n := node{id: deriveSpanID("random", self.String()), parent: p.HeaderSpan}
 		carried[self] = announcement
 		switch given[m.Server.Name] {
 		case exportsNothing:

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// The attributes that say what a message waited for in a stream. [D-30]
+// The attribute keys that show where a stream spent time while it stored a message. [D-30]
 const (
 	turnWaitKey     = "messaging.nats.wait.turn_ns"
 	diskWaitKey     = "messaging.nats.wait.disk_ns"
@@ -20,13 +20,13 @@ func (a *attributes) addStreamDetail(d *trace.StreamDetail) {
 	if d.Seq != 0 {
 		a.addInt(streamSeqKey, int64(d.Seq))
 	}
-	a.addWait(turnWaitKey, d.TurnWait)
-	a.addWait(diskWaitKey, d.DiskWait)
-	a.addWait(majorityWaitKey, d.MajorityWait)
+	a.addDuration(turnWaitKey, d.TurnWait)
+	a.addDuration(diskWaitKey, d.DiskWait)
+	a.addDuration(majorityWaitKey, d.MajorityWait)
 	a.addString(replicasKey, strings.Join(d.Replicas.List(), ","))
 }
 
-func (a *attributes) addWait(key string, d time.Duration) {
+func (a *attributes) addDuration(key string, d time.Duration) {
 	if d > 0 {
 		a.addInt(key, d.Nanoseconds())
 	}

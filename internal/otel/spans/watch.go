@@ -13,10 +13,10 @@ const (
 	randomTraceIDFlag = 2
 )
 
-// WatchSpans builds one tree of spans for all servers on the path of a message that a watch has sampled. root may be
+// SampledMessageSpans builds one tree of spans for all servers on the path of a message that a watch has sampled. root may be
 // nil. The tree's parent is the span in the message's traceparent header; without that header, the tree starts a new
 // trace. Servers that have already exported their own span for the message are skipped. [D-26]
-func (k *Maker) WatchSpans(root *link.Node) []*tracepb.ResourceSpans {
+func (k *Maker) SampledMessageSpans(root *link.Node) []*tracepb.ResourceSpans {
 	if root == nil {
 		return nil
 	}

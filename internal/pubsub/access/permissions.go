@@ -114,7 +114,7 @@ func parseSubjectRules(entries []string) ([]subjectRule, error) {
 }
 
 // MayPublish reports whether the allow and deny lists permit publishing to subj. It does not consider temporary
-// permissions to respond, which Replies tracks.
+// permissions to respond, which ReplyPermissions tracks.
 func (p *Permissions) MayPublish(subj []byte) bool {
 	if p == nil {
 		return true
@@ -125,7 +125,8 @@ func (p *Permissions) MayPublish(subj []byte) bool {
 	if p.publishDeny.match(subj) {
 		return false
 	}
-	// A message on $MQTT.pub.SUBJECT is published on SUBJECT too, which must not be under $MQTT itself.
+	// A message on $MQTT.pub.SUBJECT is also published on SUBJECT. So the user must be allowed to publish to SUBJECT too,
+	// and SUBJECT must not itself be under $MQTT.
 	inner, forMQTT := bytes.CutPrefix(subj, []byte(protocol.MQTTPublishPrefix))
 	return !forMQTT || !bytes.HasPrefix(inner, []byte(protocol.MQTTPrefix)) && p.MayPublish(inner)
 }
@@ -203,9 +204,9 @@ func isDenied(rules []subjectRule, subj, queue string) bool {
 	return false
 }
 
-// NeedsFilter reports whether the subscription has wildcards and overlaps a deny rule, so that each message must be
+// NeedsDeliveryCheck reports whether the subscription has wildcards and overlaps a deny rule, so that each message must be
 // checked with MayReceive before delivery.
-func (p *Permissions) NeedsFilter(subj, queue string) bool {
+func (p *Permissions) NeedsDeliveryCheck(subj, queue string) bool {
 	if p == nil || !subject.HasWildcard(subj) {
 		return false
 	}

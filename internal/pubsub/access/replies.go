@@ -2,9 +2,9 @@ package access
 
 import "time"
 
-// Replies tracks the reply subjects to which a user may temporarily publish because it received a message with that
+// ReplyPermissions tracks the reply subjects to which a user may temporarily publish because it received a message with that
 // reply subject. It is not safe for concurrent use.
-type Replies struct {
+type ReplyPermissions struct {
 	allowed   map[string]allowedReply // by reply subject
 	lastSweep time.Time               // when expired entries were last removed
 }
@@ -19,7 +19,7 @@ type allowedReply struct {
 const replySweepThreshold = 1024
 
 // Allow permits responses to the given reply subject, within the count and time limits in r.
-func (a *Replies) Allow(reply []byte, r *Responses) {
+func (a *ReplyPermissions) Allow(reply []byte, r *Responses) {
 	allowed := allowedReply{remaining: r.Max}
 	now := time.Now()
 	if r.Expires > 0 {
@@ -40,13 +40,13 @@ func (a *Replies) Allow(reply []byte, r *Responses) {
 }
 
 // Permits reports whether a response to subj is permitted, without counting it.
-func (a *Replies) Permits(subj []byte) bool {
+func (a *ReplyPermissions) Permits(subj []byte) bool {
 	r, ok := a.allowed[string(subj)]
 	return ok && (r.expires.IsZero() || !time.Now().After(r.expires))
 }
 
 // ConsumePermission reports whether a response to subj is permitted and, if so, counts it against the subject's limit.
-func (a *Replies) ConsumePermission(subj []byte) bool {
+func (a *ReplyPermissions) ConsumePermission(subj []byte) bool {
 	r, ok := a.allowed[string(subj)]
 	if !ok {
 		return false

@@ -10,7 +10,7 @@ import (
 // Expired permissions to respond are removed once many reply subjects are being tracked.
 func TestRepliesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var r Replies
+		var r ReplyPermissions
 		rule := compile(t, Rules{Responses: &Responses{Expires: time.Second}}).Responses()
 		for i := range 4 * replySweepThreshold {
 			r.Allow(fmt.Appendf(nil, "rep.%d", i), rule)

@@ -54,16 +54,16 @@ func (s *transformStep) appendOutput(dst, subject []byte) []byte {
 	case split:
 		return appendSplit(dst, token, s.text)
 	case splitFromLeft:
-		return appendCut(dst, token, n)
+		return appendSplitAt(dst, token, n)
 	case splitFromRight:
-		return appendCut(dst, token, size-n)
+		return appendSplitAt(dst, token, size-n)
 	case sliceFromLeft:
-		return appendSlices(dst, token, n, n)
+		return appendTokenChunks(dst, token, n, n)
 	case sliceFromRight:
 		if n > 0 && size%n != 0 {
-			return appendSlices(dst, token, size%n, n)
+			return appendTokenChunks(dst, token, size%n, n)
 		}
-		return appendSlices(dst, token, n, n)
+		return appendTokenChunks(dst, token, n, n)
 	case left:
 		if n > 0 && n < size {
 			token = token[:n]
@@ -124,9 +124,9 @@ func appendSplit(dst, token, delimiter []byte) []byte {
 	return dst
 }
 
-// appendCut splits token at byte offset n and appends the two parts to dst as separate tokens. If either part would
+// appendSplitAt splits token at byte offset n and appends the two parts to dst as separate tokens. If either part would
 // be empty, it appends token unchanged.
-func appendCut(dst, token []byte, n int) []byte {
+func appendSplitAt(dst, token []byte, n int) []byte {
 	if n <= 0 || n >= len(token) {
 		return append(dst, token...)
 	}
@@ -135,9 +135,9 @@ func appendCut(dst, token []byte, n int) []byte {
 	return append(dst, token[n:]...)
 }
 
-// appendSlices cuts token into pieces and appends them to dst as separate tokens. The first piece has firstSize bytes,
+// appendTokenChunks cuts token into pieces and appends them to dst as separate tokens. The first piece has firstSize bytes,
 // and the following pieces have size bytes. The last piece may be shorter.
-func appendSlices(dst, token []byte, firstSize, size int) []byte {
+func appendTokenChunks(dst, token []byte, firstSize, size int) []byte {
 	if size <= 0 || size >= len(token) {
 		return append(dst, token...)
 	}

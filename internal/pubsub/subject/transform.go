@@ -42,7 +42,7 @@ func NewTransform(src, dest string) (*Transform, error) {
 // function is allowed and dest must use every wildcard of src, because subjects must be mapped in both directions.
 // [A-9] [A-17]
 func NewImportTransform(src, dest string) (*Transform, error) {
-	t, err := newTransform(src, numberWildcards(dest))
+	t, err := newTransform(src, wildcardsToReferences(dest))
 	if err != nil {
 		return nil, err
 	}
@@ -61,8 +61,8 @@ func NewImportTransform(src, dest string) (*Transform, error) {
 	return t, nil
 }
 
-// numberWildcards replaces the `*` tokens in an import's destination with the references $1, $2 and so on.
-func numberWildcards(dest string) string {
+// wildcardsToReferences replaces the `*` tokens in an import's destination with the references $1, $2 and so on.
+func wildcardsToReferences(dest string) string {
 	if !HasWildcard(dest) {
 		return dest
 	}
@@ -124,8 +124,8 @@ func (t *Transform) Apply(subject string) (string, bool) {
 func (t *Transform) Inverse() (*Transform, error) {
 	inverse := &Transform{fullWildcardIndex: -1}
 	var source, destination []string
-	// For each wildcard of t.source that the destination uses, this map holds the n of the reference $n that restores
-	// the wildcard in the inverse. The key is the wildcard's token position.
+	// This map takes the token position of a wildcard in t.source to the number n by which the inverse refers to that
+	// wildcard ($n). It has entries only for the wildcards that the destination uses.
 	used := make(map[int]int)
 	for position := range t.steps {
 		s := &t.steps[position]

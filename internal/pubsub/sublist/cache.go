@@ -41,8 +41,10 @@ const (
 // even if they recur in a long cycle.
 type Cache[T comparable] struct {
 	sublist *Sublist[T]
-	last    *slot[T]  // the most recently used element of slots
+	last    *slot[T]  // the slot of the last subject that was matched; nil if that subject is not cached
 	slots   []slot[T] // the table; each set is a run of consecutive slots (see cacheWays)
+
+	recentMerge recentMerge[T]
 
 	// Counters from which resize decides whether to grow the table; resize also resets them. lateHits counts the hits
 	// in the less recently used half of a set, which a table of half the size would have missed.
@@ -60,6 +62,7 @@ type slot[T comparable] struct {
 	version uint64 // value of Sublist.version when result was computed
 	result  *Result[T]
 	subject []byte
+	tag     uint64 // see Cache.TagLastSubject
 }
 
 // matchCounts holds match statistics that a Cache has not yet added to the Sublist's counters.
@@ -79,6 +82,16 @@ func (c *Cache[T]) Match(s *Sublist[T], subj []byte) *Result[T] {
 	return m.result
 }
 
+// TagLastSubject attaches a nonzero value to the subject of the last Match, for as long as that subject is cached.
+func (c *Cache[T]) TagLastSubject(tag uint64) {
+	if c.last != nil {
+		c.last.tag = tag
+	}
+}
+
+// LastSubjectHasTag reports whether tag is attached to the subject of the last Match.
+func (c *Cache[T]) LastSubjectHasTag(tag uint64) bool { return c.last != nil && c.last.tag == tag }
+
 // lookup is the slow path of Match. It searches the table when the most recently used slot has no current result for
 // subj.
 func (c *Cache[T]) lookup(s *Sublist[T], subj []byte) *Result[T] {
@@ -87,6 +100,7 @@ func (c *Cache[T]) lookup(s *Sublist[T], subj []byte) *Result[T] {
 		c.sublist, c.slots, c.flushStatsAt = s, make([]slot[T], cacheWays), 1
 	}
 	if len(subj) > maxCachedSubjectBytes {
+		c.last = nil
 		return c.match(subj)
 	}
 	hash := maphash.Bytes(seed, subj)
@@ -120,30 +134,31 @@ func (c *Cache[T]) handleHit(m *slot[T], i int, version uint64) *Result[T] {
 	return m.result
 }
 
-// handleMiss looks subj up in the Sublist and caches the result in one of the given slots. If the Cache is thrashing,
-// it seldom evicts a valid entry for the result, and usually leaves the result uncached.
+// handleMiss looks subj up in the Sublist and caches the result in one of the given slots. If the Cache is thrashing, it
+// usually leaves the result uncached rather than evict a valid entry.
 func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte) *Result[T] {
 	r := c.match(subj)
 	if last := &set[cacheWays-1]; last.result != nil && last.version == c.sublist.version(last.hash) {
 		if c.sparseAdmission && rand.Uint32()%sparseAdmissionOneIn != 0 {
+			c.last = nil
 			return r
 		}
 		if c.evictions++; c.evictions >= len(c.slots) {
-			c.resize(r)
+			c.adaptToMissRate(r)
 			set = c.slotsFor(hash)
 		}
 	}
 	buffer := set[cacheWays-1].subject
 	copy(set[1:], set)
-	set[0] = slot[T]{hash, version, r, append(buffer[:0], subj...)}
+	set[0] = slot[T]{hash, version, r, append(buffer[:0], subj...), 0}
 	c.last = &set[0]
 	return r
 }
 
-// resize decides whether to grow the table, and whether to cache only a sample of new subjects. It is called whenever
+// adaptToMissRate decides whether to grow the table, and whether to cache only a sample of new subjects. It is called whenever
 // the number of evictions reaches the number of slots. The table does not grow if few lookups have missed since the
 // last call, because such misses are only hash collisions. r serves as an estimate of the size of a typical result.
-func (c *Cache[T]) resize(r *Result[T]) {
+func (c *Cache[T]) adaptToMissRate(r *Result[T]) {
 	few := (c.lookups-c.hits)*16 < c.lookups
 	pays := !few && (len(c.slots) < unconditionalGrowthSlots || c.lateHits*64 >= c.lookups)
 	if pays && len(c.slots) < maxCacheSlots && len(c.slots)*r.subscriptionCount() <= maxCachedSubscriptions {
@@ -182,7 +197,7 @@ func (c *Cache[T]) slotsFor(hash uint64) []slot[T] {
 
 // match queries the index and counts the match.
 func (c *Cache[T]) match(subj []byte) *Result[T] {
-	r := c.sublist.match(subj)
+	r := c.sublist.match(subj, &c.recentMerge)
 	fanout := r.fanout()
 	c.pendingStats.fanout += fanout
 	c.pendingStats.maxFanout = max(c.pendingStats.maxFanout, fanout)

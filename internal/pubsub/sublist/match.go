@@ -14,24 +14,44 @@ const inlineLeaves = 16
 // Match allocates if several leaves match. If only one leaf matches, it allocates only the first time after that leaf
 // has changed.
 func (s *Sublist[T]) Match(subj []byte) *Result[T] {
-	r := s.match(subj)
+	r := s.match(subj, nil)
 	s.counters.addMatches(1, 0, r.fanout(), r.fanout())
 	return r
 }
 
-// match is like Match, but does not update the statistics.
-func (s *Sublist[T]) match(subj []byte) *Result[T] {
+// match is like Match, but does not update the statistics. recent may be nil.
+func (s *Sublist[T]) match(subj []byte, recent *recentMerge[T]) *Result[T] {
 	var buf [inlineLeaves]*leaf[T]
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	switch leaves := s.collectLocked(subj, buf[:0]); len(leaves) {
+	switch leaves := s.appendMatchesLocked(subj, buf[:0]); len(leaves) {
 	case 0:
 		return s.empty
 	case 1:
 		return leaves[0].cachedResult()
 	default:
-		return mergeLeaves(leaves)
+		return recent.merge(leaves)
 	}
+}
+
+// MatchSole returns the subscription that matches subj, if exactly one does. It allocates only when Match does so for a
+// single leaf, and does not update the statistics.
+func (s *Sublist[T]) MatchSole(subj []byte) (sub T, ok bool) {
+	var buf [inlineLeaves]*leaf[T]
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	leaves := s.appendMatchesLocked(subj, buf[:0])
+	if len(leaves) != 1 {
+		return sub, false
+	}
+	switch r := leaves[0].cachedResult(); {
+	case r.fanout() != 1:
+	case len(r.Plain) == 1:
+		return r.Plain[0], true
+	case len(r.Queues[0].Members) == 1:
+		return r.Queues[0].Members[0], true
+	}
+	return sub, false
 }
 
 // HasInterest reports whether any subscription matches subj. Unlike Match, it builds no Result and does not allocate.
@@ -39,7 +59,7 @@ func (s *Sublist[T]) HasInterest(subj []byte) bool {
 	var buf [inlineLeaves]*leaf[T]
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return len(s.collectLocked(subj, buf[:0])) > 0
+	return len(s.appendMatchesLocked(subj, buf[:0])) > 0
 }
 
 // HasSubscription reports whether the named queue group has a subscription to exactly subj. If queue is empty, it
@@ -52,11 +72,11 @@ func (s *Sublist[T]) HasSubscription(subj []byte, queue string) bool {
 	if l == nil && bytes.ContainsAny(subj, "*>") {
 		l = s.patterns.find(string(subj))
 	}
-	return l != nil && l.has(queue)
+	return l != nil && l.hasSubscription(queue)
 }
 
-// collectLocked appends the leaves that match subj to out. The leaf for the literal subject, if any, comes first.
-func (s *Sublist[T]) collectLocked(subj []byte, out []*leaf[T]) []*leaf[T] {
+// appendMatchesLocked appends the leaves that match subj to out. The leaf for the literal subject, if any, comes first.
+func (s *Sublist[T]) appendMatchesLocked(subj []byte, out []*leaf[T]) []*leaf[T] {
 	var ends [maxPrefixTokens]int
 	tokens := scanTokens(subj, &ends)
 	if tokens == 0 {
@@ -125,7 +145,7 @@ func (n *node[T]) appendMatchingLeaves(subj []byte, start int, out []*leaf[T]) [
 		if n.children == nil {
 			return out
 		}
-		c, star := n.children.findBytes(subj[start:end]), n.children.star
+		c, star := n.children.findLiteralChild(subj[start:end]), n.children.star
 		if last {
 			if c != nil && c.leaf != nil {
 				out = append(out, c.leaf)
@@ -146,9 +166,9 @@ func (n *node[T]) appendMatchingLeaves(subj []byte, start int, out []*leaf[T]) [
 	}
 }
 
-// findBytes returns the child for a token of a published subject, or nil if there is none. A `*` in a published subject
+// findLiteralChild returns the child for a token of a published subject, or nil if there is none. A `*` in a published subject
 // is not a wildcard and matches no child.
-func (b *branches[T]) findBytes(token []byte) *child[T] {
+func (b *branches[T]) findLiteralChild(token []byte) *child[T] {
 	if b.byName != nil {
 		return b.byName[string(token)]
 	}

@@ -63,6 +63,28 @@ func (l *leaf[T]) plainSubscriptions() []T {
 // array.
 func clipCapacity[T any](list []T) []T { return list[:len(list):len(list)] }
 
+// recentMerge remembers the last Result that was merged from a few leaves. Many different subjects often match the same
+// patterns, such as the gets for all keys of a bucket. They share that Result instead of each allocating one.
+type recentMerge[T comparable] struct {
+	parts  [4]*Result[T] // the Result of each leaf, which the leaf replaces when it changes
+	merged *Result[T]
+}
+
+// merge is like mergeLeaves, but returns the previous Result if the leaves are the same and unchanged. m may be nil.
+func (m *recentMerge[T]) merge(leaves []*leaf[T]) *Result[T] {
+	if m == nil || len(leaves) > len(m.parts) {
+		return mergeLeaves(leaves)
+	}
+	var parts [len(m.parts)]*Result[T]
+	for i, l := range leaves {
+		parts[i] = l.cachedResult()
+	}
+	if parts != m.parts {
+		m.parts, m.merged = parts, mergeLeaves(leaves)
+	}
+	return m.merged
+}
+
 // mergeLeaves returns a new Result with copies of the subscription lists of all the leaves.
 func mergeLeaves[T comparable](leaves []*leaf[T]) *Result[T] {
 	plain, groups := 0, 0

@@ -26,7 +26,7 @@ func Valid(topic []byte) bool {
 	return len(topic) > 0 && (all < utf8.RuneSelf || utf8.Valid(topic))
 }
 
-// AppendSubject appends the subject of a topic to dst.
+// AppendSubject converts an MQTT topic to a NATS subject, and appends the subject to dst.
 func AppendSubject(dst, topic []byte) []byte {
 	start := 0
 	for i, c := range topic {
@@ -57,8 +57,8 @@ func appendToken(dst, level []byte) []byte {
 	return dst
 }
 
-// FilterSubject returns the subject of a topic filter. It returns false if a wildcard is misplaced.
-func FilterSubject(filter []byte) (string, bool) {
+// FilterToSubject returns the subject of a topic filter. It returns false if a wildcard is misplaced.
+func FilterToSubject(filter []byte) (string, bool) {
 	var s []byte
 	for {
 		level, rest, more := bytes.Cut(filter, []byte("/"))
@@ -79,8 +79,8 @@ func FilterSubject(filter []byte) (string, bool) {
 	}
 }
 
-// Filter returns the topic filter of a subject that may have wildcards. It is the inverse of FilterSubject.
-func Filter(subject string) string {
+// SubjectToFilter returns the topic filter of a subject that may have wildcards. It is the inverse of FilterToSubject.
+func SubjectToFilter(subject string) string {
 	tokens := bytes.Split([]byte(subject), []byte("."))
 	for i, t := range tokens {
 		switch string(t) {
@@ -89,14 +89,14 @@ func Filter(subject string) string {
 		case ">":
 			t[0] = '#'
 		default:
-			tokens[i] = Append(nil, t)
+			tokens[i] = AppendFromSubject(nil, t)
 		}
 	}
 	return string(bytes.Join(tokens, []byte("/")))
 }
 
-// Append appends the topic of a subject to dst. The result need not be Valid.
-func Append(dst, subject []byte) []byte {
+// AppendFromSubject converts a NATS subject to an MQTT topic, and appends the topic to dst. The topic may be invalid; see Valid.
+func AppendFromSubject(dst, subject []byte) []byte {
 	for i := 0; i < len(subject); i++ {
 		switch c := subject[i]; c {
 		case '.':

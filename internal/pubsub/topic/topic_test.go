@@ -23,7 +23,7 @@ func TestSubjectOfTopic(t *testing.T) {
 // An empty topic in the table stands for one that is not valid.
 func TestTopicOfForeignSubject(t *testing.T) {
 	for subj, want := range map[string]string{"a/b": "ab", "a///b": "a.b", "a/2": "a2", "/": "", "a.+": "", "#": "", "a\x00": "", "\xff": ""} {
-		if got := Append(nil, []byte(subj)); Valid(got) != (want != "") || want != "" && string(got) != want {
+		if got := AppendFromSubject(nil, []byte(subj)); Valid(got) != (want != "") || want != "" && string(got) != want {
 			t.Errorf("%q becomes %q, want %q", subj, got, want)
 		}
 	}
@@ -32,7 +32,7 @@ func TestTopicOfForeignSubject(t *testing.T) {
 //
 func TestFilterSubject(t *testing.T) {
 	for filter, want := range map[string]string{"#": ">", "+/a/#": "*.a.>", "/+": "/.*", "*": "/2A", "a/#/b": "", "a+": "", "a#": "", "#/": ""} {
-		if got, ok := FilterSubject([]byte(filter)); got != want || ok != (want != "") {
+		if got, ok := FilterToSubject([]byte(filter)); got != want || ok != (want != "") {
 			t.Errorf("%q becomes %q, want %q", filter, got, want)
 		}
 	}
@@ -45,14 +45,14 @@ func FuzzRoundTrip(f *testing.F) {
 	}
 	f.Add("+/a/#")
 	f.Fuzz(func(t *testing.T, name string) {
-		if s, ok := FilterSubject([]byte(name)); ok && Filter(s) != name {
-			t.Errorf("the filter %q comes back as %q", name, Filter(s))
+		if s, ok := FilterToSubject([]byte(name)); ok && SubjectToFilter(s) != name {
+			t.Errorf("the filter %q comes back as %q", name, SubjectToFilter(s))
 		}
 		if !Valid([]byte(name)) {
 			return
 		}
-		if s := AppendSubject(nil, []byte(name)); !subject.ValidLiteral(s) || string(Append(nil, s)) != name {
-			t.Errorf("%q becomes %q, and comes back as %q", name, s, Append(nil, s))
+		if s := AppendSubject(nil, []byte(name)); !subject.ValidLiteral(s) || string(AppendFromSubject(nil, s)) != name {
+			t.Errorf("%q becomes %q, and comes back as %q", name, s, AppendFromSubject(nil, s))
 		}
 	})
 }

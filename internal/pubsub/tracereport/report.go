@@ -13,15 +13,15 @@ import (
 // Report describes how one server handled a message. On the wire it is one line of JSON, followed by TraceMessage.
 type Report struct {
 	ID        uint64   `json:"id"`                  // chosen by the entry server for the message
-	Hop       string   `json:"hop"`                 // identifies the report among those about the message
+	Hop       string   `json:"hop"`                 // hop id; tells apart the reports about one message
 	Forwarded []string `json:"forwarded,omitempty"` // hop ids of the next servers on the path, which will report too
 	Receivers int      `json:"receivers,omitempty"`
 
-	// Only for an opaque domain.
-	FirstDelivery time.Time `json:"first_delivery,omitzero"`
-	Exits         []Exit    `json:"exits,omitempty"`
+	// Set only if the message is traced in an opaque domain, which hides its servers from the publisher.
+	FirstDelivery time.Time    `json:"first_delivery,omitzero"`
+	Exits         []DomainExit `json:"exits,omitempty"`
 
-	// Only for a watch.
+	// Set only if a watch has selected the message.
 	End          time.Time     `json:"end,omitzero"`      // time of the last event
 	Elapsed      time.Duration `json:"elapsed,omitempty"` // from this server's ingress to End
 	Drops        []string      `json:"drops,omitempty"`
@@ -32,8 +32,8 @@ type Report struct {
 	TraceMessage []byte        `json:"-"`                      // not parsed on arrival, because a watch's filter discards most messages
 }
 
-// Exit is a copy of a message that left a domain over a link. [D-7]
-type Exit struct {
+// DomainExit records that a message was forwarded to a server outside the tracing domain. [D-7]
+type DomainExit struct {
 	Time  time.Time  `json:"ts"`
 	Kind  trace.Kind `json:"kind"`
 	Name  string     `json:"name"`
@@ -41,13 +41,12 @@ type Exit struct {
 	Error string     `json:"error,omitempty"`
 }
 
-// Encode returns the report's wire format. It leaves out the trace message and exits as far as needed to stay within
-// limit bytes.
+// Encode returns the report's wire format. To stay within limit bytes, it omits TraceMessage and shortens Exits if necessary.
 func (r *Report) Encode(limit int) ([]byte, error) {
 	cut := *r
 	line, err := json.Marshal(&cut)
 	if len(line) >= limit && len(cut.Redact) > 0 {
-		cut.Redact = []string{"*"} // shorter, and hides at least as much
+		cut.Redact = []string{"*"} // redact all headers: this is shorter than the list, and reveals nothing more
 		line, err = json.Marshal(&cut)
 	}
 	for ; err == nil && len(line) >= limit && len(cut.Exits) > 0; line, err = json.Marshal(&cut) {

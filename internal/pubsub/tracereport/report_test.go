@@ -6,7 +6,7 @@ import (
 )
 
 func TestEncodeKeepsTheOutcomeWithinALimit(t *testing.T) {
-	r := Report{ID: 7, Hop: "1", Receivers: 3, Exits: make([]Exit, 100), TraceMessage: make([]byte, 2000)}
+	r := Report{ID: 7, Hop: "1", Receivers: 3, Exits: make([]DomainExit, 100), TraceMessage: make([]byte, 2000)}
 	body, err := r.Encode(1000)
 	if err != nil || len(body) > 1000 {
 		t.Fatalf("%d bytes, %v", len(body), err)

@@ -25,7 +25,7 @@ const (
 	maxIDBytes      = 64
 )
 
-// ResultPrefix begins the subject of a watch's results in the system account. The watch's id follows.
+// ResultPrefix begins the subject in the system account on which a watch's results are published. The watch's id follows.
 const ResultPrefix = "$SYS.TRACE.WATCH."
 
 // RequestSubject returns the subject on which a server accepts a Request from its own clients.
@@ -37,8 +37,8 @@ type Request struct {
 	// ID is chosen by the client. It consists of letters, digits, '-' and '_'.
 	ID string `json:"id"`
 	Spec
-	// Stop ends the watch. The Spec is then ignored. A server with pending messages only stops matching new ones, so the
-	// client repeats the request until Status.Ended is set.
+	// Stop ends the watch; the Spec is then ignored. A server stops selecting new messages at once, but keeps the watch
+	// until its pending results are complete. The client therefore repeats the request until Status.Ended is set.
 	Stop bool `json:"stop,omitempty"`
 	// ListPeers asks the client's own server to fill in Status.Peers.
 	ListPeers bool `json:"list_peers,omitempty"`

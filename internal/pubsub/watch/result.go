@@ -29,11 +29,11 @@ type Result struct {
 	Receivers int `json:"receivers"`
 	// Duration is the time from the ingress to the last event that was reported. See HasDuration.
 	Duration time.Duration `json:"duration"`
-	// Drops names the reasons for which the message was dropped, as in the drop ledger, each once.
+	// Drops lists the distinct reasons for which the message was dropped, by their drops.Reason names.
 	Drops []string `json:"drops,omitempty"`
 	// Missing counts the servers that were sent the message and did not report in time.
 	Missing int `json:"missing,omitempty"`
-	// Failed is set if the message reached nobody, was lost on the way to some receiver, or is unconfirmed.
+	// Failed is set if the message reached nobody, was lost on the way to some receiver, or has an unknown outcome.
 	Failed bool `json:"failed,omitempty"`
 
 	// Traces holds one trace message for each server, the entry server's first. Package trace/link joins them into a
@@ -41,9 +41,9 @@ type Result struct {
 	Traces []json.RawMessage `json:"traces"`
 }
 
-// IsUnconfirmed reports whether the message's outcome is unknown: no receiver is known to have lost it, but a server
+// IsOutcomeUnknown reports whether the message's outcome is unknown: no receiver is known to have lost it, but a server
 // did not report, or a stream could not finish its commit.
-func (r *Result) IsUnconfirmed() bool {
+func (r *Result) IsOutcomeUnknown() bool {
 	unconfirmed := drops.StreamUnconfirmed.String()
 	isCertainLoss := func(reason string) bool { return reason != unconfirmed && drops.IsLoss(reason) }
 	return (r.Missing > 0 || slices.Contains(r.Drops, unconfirmed)) && !slices.ContainsFunc(r.Drops, isCertainLoss)
@@ -62,7 +62,7 @@ func (r *Result) AddTrace(text []byte) {
 	}
 }
 
-// Encode returns the result as JSON. It leaves out the last trace messages as far as needed to stay within limit bytes.
+// Encode returns the result as JSON. To stay within limit bytes, it omits trace messages from the end of Traces.
 func (r *Result) Encode(limit int) ([]byte, error) {
 	cut := *r
 	for {

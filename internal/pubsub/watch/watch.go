@@ -6,19 +6,20 @@ import "time"
 
 // Limits of a watch. [D-20] [D-24]
 const (
-	DefaultRate = 10   // results a second on each server
-	MaxRate     = 1000 // results a second on each server
-	MaxWatches  = 16   // leased watches on one server; standing watches are not counted
+	DefaultRate = 10   // results per second on each server
+	MaxRate     = 1000 // results per second on each server
+	MaxWatches  = 16   // watches that clients may run on one server; those in the configuration are not counted
 )
 
-// The entry server waits ReportTimeout for the other servers' reports about a message. While the reports about other
-// messages arrive late, as they do after a burst, it waits up to MaxReportTimeout.
+// The server at which a message entered normally waits ReportTimeout for the other servers' reports about it. If recent
+// reports have been arriving late, as after a traffic spike, it extends the wait up to MaxReportTimeout.
 const (
 	ReportTimeout    = 3 * time.Second
 	MaxReportTimeout = 30 * time.Second
 )
 
-// SampleSubject is the subject, in the system account, of the results of all standing watches. [D-26]
+// SampleSubject is the subject in the system account for the results of standing watches, which are defined in the
+// configuration rather than started by a client. [D-26]
 const SampleSubject = "$SYS.TRACE.SAMPLE"
 
 // Spec selects the messages that a watch reports.
@@ -29,11 +30,11 @@ type Spec struct {
 	// Client and User, if set, are the connection name and the user of the publisher.
 	Client string `json:"client,omitempty"`
 	User   string `json:"user,omitempty"`
-	// Rate is the maximum number of results a second on each server.
+	// Rate is the maximum number of results per second on each server.
 	Rate int `json:"rate"`
 	// Failed keeps only messages that reached nobody, or that were dropped on the way to some receiver.
 	Failed bool `json:"failed,omitempty"`
-	// Slower, if positive, keeps only messages that took longer.
+	// Slower, if positive, keeps only messages whose delivery took longer than this duration.
 	Slower time.Duration `json:"slower,omitempty"`
 }
 

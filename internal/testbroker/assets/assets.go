@@ -130,7 +130,7 @@ func (p *parser) addEntry(entry json.RawMessage, in scope) error {
 	if json.Unmarshal(entry, &o) != nil {
 		return errors.New("an entry must be a JSON object")
 	}
-	if err := o.takeString("account", &in.account); err != nil {
+	if err := o.popString("account", &in.account); err != nil {
 		return err
 	}
 	switch {
@@ -174,7 +174,7 @@ func (p *parser) addStream(o object, in scope) error {
 }
 
 func (p *parser) addConsumer(o object, in scope) error {
-	if err := errors.Join(o.takeString("stream", &in.stream), o.takeString("stream_name", &in.stream)); err != nil {
+	if err := errors.Join(o.popString("stream", &in.stream), o.popString("stream_name", &in.stream)); err != nil {
 		return err
 	}
 	var c api.ConsumerConfig
@@ -191,8 +191,8 @@ func (p *parser) addConsumer(o object, in scope) error {
 	return err
 }
 
-// takeString moves the value of key, if there is one, from o to *to.
-func (o object) takeString(key string, to *string) error {
+// popString moves the value of key, if there is one, from o to *to.
+func (o object) popString(key string, to *string) error {
 	if o[key] != nil && json.Unmarshal(o[key], to) != nil {
 		return fmt.Errorf("%q must be a string", key)
 	}

@@ -61,8 +61,8 @@ func (c Compression) Negotiate(theirs string) (mode string, err error) {
 	return theirs, nil
 }
 
-// Compresses reports whether a mode returned by Negotiate uses the S2 format.
-func Compresses(mode string) bool { return strings.HasPrefix(mode, "s2_") }
+// IsCompressedMode reports whether a mode returned by Negotiate uses the S2 format.
+func IsCompressedMode(mode string) bool { return strings.HasPrefix(mode, "s2_") }
 
 // levelForRTT returns the compression level that mode Auto uses for the given round-trip time.
 func (c Compression) levelForRTT(rtt time.Duration) string {

@@ -85,7 +85,7 @@ func (l *Conn) Write(p []byte) (done int, err error) {
 			l.frames.build(p[done:])
 		}
 		n, err := l.Conn.Write(l.frames.unwritten)
-		done += l.frames.countWritten(n)
+		done += l.frames.advanceWritten(n)
 		if err != nil {
 			return done, err
 		}
@@ -108,7 +108,7 @@ func (l *Conn) TryWrite(p []byte) (done int, err error) {
 			l.frames.build(p[done:])
 		}
 		n, err := l.tryWriter.TryWrite(l.frames.unwritten)
-		done += l.frames.countWritten(n)
+		done += l.frames.advanceWritten(n)
 		if err != nil || len(l.frames.unwritten) > 0 {
 			return done, err
 		}

@@ -40,9 +40,9 @@ type Failover struct {
 	SetNextAddress func(address string)
 }
 
-// Watch probes the connection whenever the connection has sent data but has not received any recently. Watch runs until
+// RunProbeLoop probes the connection whenever the connection has sent data but has not received any recently. Watch runs until
 // the connection or the done channel is closed.
-func (f *Failover) Watch(done <-chan struct{}) {
+func (f *Failover) RunProbeLoop(done <-chan struct{}) {
 	// The connection's outgoing traffic counters at the last probe. If they have not changed since, the connection is
 	// idle and needs no probe.
 	var probed core.Traffic

@@ -44,9 +44,9 @@ func (f *frameBuilder) build(p []byte) {
 	f.unwritten = f.frame
 }
 
-// countWritten records that n more bytes of the frame were written to the socket, and returns how many of them belong
+// advanceWritten records that n more bytes of the frame were written to the socket, and returns how many of them belong
 // to the body rather than the header.
-func (f *frameBuilder) countWritten(n int) int {
+func (f *frameBuilder) advanceWritten(n int) int {
 	body := len(f.frame) - frameHeaderBytes
 	before := min(len(f.unwritten), body)
 	f.unwritten = f.unwritten[n:]

@@ -15,10 +15,10 @@ func InterestOf(s *core.Subscription) Interest {
 	return Interest{Subject: s.Subject(), Queue: s.Queue()}
 }
 
-// NeedsUpdate reports whether another server must be told that the number of subscriptions for i has changed; the
+// ShouldPropagate reports whether another server must be told that the number of subscriptions for i has changed; the
 // arguments are the old and the new number. For a queue group, every change is sent, because the other server uses the
 // number as the group's weight. Otherwise, only a change from or to zero is sent.
-func (i Interest) NeedsUpdate(before, now int32) bool {
+func (i Interest) ShouldPropagate(before, now int32) bool {
 	return i.Queue != "" || ChangedFromOrToZero(before, now)
 }
 
@@ -41,10 +41,10 @@ func (t InterestCounts) Add(i Interest, delta int32) (before, now int32) {
 	return before, now
 }
 
-// InterestCountsByAccount has a tally for each account.
+// InterestCountsByAccount holds the InterestCounts of each account.
 type InterestCountsByAccount struct{ accounts sync.Map } // *core.Account -> InterestCounts
 
-// ForAccount returns an account's tally, to be used under the account's interest lock.
+// ForAccount returns the InterestCounts of acc. The caller must hold the account's interest lock while using them.
 func (t *InterestCountsByAccount) ForAccount(acc *core.Account) InterestCounts {
 	if tally, ok := t.accounts.Load(acc); ok {
 		return tally.(InterestCounts)

@@ -17,7 +17,7 @@ func TestTallyReportsChanges(t *testing.T) {
 		{plain, -1, 0, false}, // the count is already zero
 	} {
 		before, now := tally.Add(step.i, step.by)
-		if now != step.now || step.i.NeedsUpdate(before, now) != step.told {
+		if now != step.now || step.i.ShouldPropagate(before, now) != step.told {
 			t.Errorf("%+v: %d before, %d now", step, before, now)
 		}
 	}

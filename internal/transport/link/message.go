@@ -24,20 +24,20 @@ type Receiver interface {
 // queue group that the message lists. acc is nil if the account is unknown. [R-33] [R-34] [G-21] [G-22] [L-9]
 func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) error {
 	pub := c.Publisher()
-	m := pub.Push()
+	m := pub.PushFrame()
 	m.Account, m.Subject = acc, p.Subject
 	m.SetReply(p.Reply)
-	marked := pub.SetQueues(m, p.Queues)
+	marked := pub.DecodeQueueNames(m, p.Queues)
 	m.Origin = p.Origin
 	m.Wire, m.SizeText = p.Wire, p.SizeText
 	if p.HdrLen > 0 {
 		m.HdrLen, m.HdrText = p.HdrLen, p.HdrText
 	}
 	if marked {
-		c.ContinueWatch(m)
+		c.RecordIfWatchedUpstream(m)
 	}
-	if acc != nil && acc.MayBeWatched(m.Subject) && acc.MaySecondTokenBeWatched(m.Subject) {
-		c.MatchWatches(m)
+	if acc != nil && acc.MayBeWatched(m.Subject) {
+		c.RecordIfWatched(m)
 	}
 	process := m.HdrLen == 0 || !m.WantsTrace() || r.StartTrace(m, p)
 	var err error
@@ -49,10 +49,10 @@ func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) er
 			pub.Publish(m)
 			pub.StartBurst(m, p.Lead())
 		} else if acc == nil {
-			pub.Drop(m, drops.UnknownAccount, nil)
+			pub.RecordDrop(m, drops.UnknownAccount, nil)
 		}
 	}
-	pub.Pop()
+	pub.PopFrame()
 	return err
 }
 

@@ -12,8 +12,8 @@ func RefusalError(reason protocol.CloseReason, format string, v ...any) error {
 	return &protocol.Error{Text: fmt.Sprintf(format, v...), Close: true, Reason: reason}
 }
 
-// CloseSilently returns an error that, when returned from a protocol handler, closes the connection without sending
+// SilentCloseError returns an error that, when returned from a protocol handler, closes the connection without sending
 // an error message.
-func CloseSilently(reason protocol.CloseReason) error {
+func SilentCloseError(reason protocol.CloseReason) error {
 	return &protocol.Error{Close: true, Reason: reason}
 }

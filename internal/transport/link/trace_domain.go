@@ -9,7 +9,7 @@ import (
 )
 
 // TraceDomains holds the tracing domains that the two ends of a route or gateway connection have announced. Each end
-// announces its domain in the handshake, and a change in an INFO of its own. [D-1] [D-14]
+// announces its domain in the handshake, and sends another INFO if the domain changes. [D-1] [D-14]
 type TraceDomains struct {
 	peer atomic.Pointer[core.TracePeer]
 
@@ -17,18 +17,18 @@ type TraceDomains struct {
 	own string
 }
 
-// RecordHandshakeInfo records the domain of an INFO that this server sends in the handshake, and returns the INFO's
-// line.
-func (d *TraceDomains) RecordHandshakeInfo(own *protocol.Info) []byte {
+// RecordAndMarshalInfo takes the INFO that this server is about to send in the handshake, remembers the tracing domain in
+// it, and returns the encoded INFO line.
+func (d *TraceDomains) RecordAndMarshalInfo(own *protocol.Info) []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.own = own.TraceDomain
 	return own.Marshal()
 }
 
-// Announce sends this server's domain, taken from ownInfo, if it has changed. The handshake must be complete. A server
+// SendDomainIfChanged sends this server's domain, taken from ownInfo, if it has changed. The handshake must be complete. A server
 // that does not support tracing domains is sent nothing.
-func (d *TraceDomains) Announce(c *core.Conn, ownInfo func() *protocol.Info) {
+func (d *TraceDomains) SendDomainIfChanged(c *core.Conn, ownInfo func() *protocol.Info) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if own := ownInfo(); d.Peer().Watches && own.TraceDomain != d.own {

@@ -108,8 +108,8 @@ func TestHandshakeExtensions(t *testing.T) {
 		if resp == nil || err != nil {
 			t.Fatalf("%q: %v", offer, err)
 		}
-		if got := resp.Header.Get("Sec-Websocket-Extensions"); got != want || c.Deflate() != (want != "") {
-			t.Errorf("%q: %q, compression %v, want %q", offer, got, c.Deflate(), want)
+		if got := resp.Header.Get("Sec-Websocket-Extensions"); got != want || c.UsesDeflate() != (want != "") {
+			t.Errorf("%q: %q, compression %v, want %q", offer, got, c.UsesDeflate(), want)
 		}
 		r.Compression = false
 		if resp, _, _ := runHandshake(t, r, request(map[string]string{"Sec-WebSocket-Extensions": offer})); resp.Header.Get("Sec-Websocket-Extensions") != "" {

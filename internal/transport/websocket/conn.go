@@ -62,14 +62,14 @@ func newConn(nc net.Conn, a connParams) *Conn {
 	return c
 }
 
-// WebSocket is a marker method by which netx.WebSocket recognizes a WebSocket connection.
+// WebSocket is a marker method by which netx.IsWebSocket recognizes a WebSocket connection.
 func (c *Conn) WebSocket() {}
 
-// NetConn returns the underlying connection, for netx.TLS.
+// NetConn returns the underlying connection, for netx.FindTLSConn.
 func (c *Conn) NetConn() net.Conn { return c.Conn }
 
-// Deflate reports whether messages are compressed.
-func (c *Conn) Deflate() bool { return c.deflate }
+// UsesDeflate reports whether messages are compressed.
+func (c *Conn) UsesDeflate() bool { return c.deflate }
 
 // Cookie returns the value of the named cookie from the handshake request. Only the cookies listed in
 // AcceptOptions.Cookies are available.

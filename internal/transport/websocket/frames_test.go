@@ -233,8 +233,8 @@ func TestConnectionsCarryBytes(t *testing.T) {
 			if server.Path != "/up/leafnode" {
 				t.Errorf("path %q", server.Path)
 			}
-			if server.Deflate() != tc.wish.Compression || client.Deflate() != tc.wish.Compression {
-				t.Errorf("compression: server %v, client %v", server.Deflate(), client.Deflate())
+			if server.UsesDeflate() != tc.wish.Compression || client.UsesDeflate() != tc.wish.Compression {
+				t.Errorf("compression: server %v, client %v", server.UsesDeflate(), client.UsesDeflate())
 			}
 			for _, way := range [][2]*Conn{{server, client}, {client, server}} {
 				sent := make(chan error, 1)

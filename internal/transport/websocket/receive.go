@@ -121,7 +121,7 @@ func (r *receiver) nextFrame() error {
 	for {
 		h, err := ws.ReadHeaderBuffer(r.src, r.header[:])
 		if err != nil {
-			return r.readError(err)
+			return r.convertReadError(err)
 		}
 		if err := r.checkHeader(&h); err != nil {
 			return err
@@ -135,7 +135,7 @@ func (r *receiver) nextFrame() error {
 			body = make([]byte, h.Length)
 		}
 		if _, err := io.ReadFull(r.src, body); err != nil {
-			return r.readError(err)
+			return r.convertReadError(err)
 		}
 		if h.Masked {
 			ws.Cipher(body, h.Mask, 0)
@@ -167,9 +167,9 @@ func (r *receiver) checkHeader(h *ws.Header) error {
 	return nil
 }
 
-// readError converts an error from reading the socket. A malformed frame header becomes a violation, and io.EOF in
+// convertReadError converts an error from reading the socket. A malformed frame header becomes a violation, and io.EOF in
 // the middle of a message becomes io.ErrUnexpectedEOF.
-func (r *receiver) readError(err error) error {
+func (r *receiver) convertReadError(err error) error {
 	switch {
 	case errors.Is(err, ws.ErrHeaderLengthMSB), errors.Is(err, ws.ErrHeaderLengthUnexpected):
 		return newViolation(ws.StatusProtocolError, err.Error())
@@ -191,7 +191,7 @@ func (m *payloadReader) Read(p []byte) (int, error) {
 	n, err := r.src.Read(p[:min(int64(len(p)), r.unreadBytes)])
 	r.unmask(p[:n])
 	if err != nil {
-		err = r.readError(err)
+		err = r.convertReadError(err)
 	}
 	return n, err
 }
@@ -204,7 +204,7 @@ func (m *payloadReader) ReadByte() (byte, error) {
 	}
 	b, err := r.src.ReadByte()
 	if err != nil {
-		return 0, r.readError(err)
+		return 0, r.convertReadError(err)
 	}
 	one := [1]byte{b}
 	r.unmask(one[:])

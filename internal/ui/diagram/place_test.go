@@ -135,7 +135,7 @@ func TestPlaceLargeCluster(t *testing.T) {
 
 // In any random graph, no boxes or frames overlap, and each link joins its two boxes without crossing a box.
 func TestPlaceAnySystem(t *testing.T) {
-	from, to := testutil.Seeds(500)
+	from, to := testutil.SeedRange(500)
 	for seed := from; seed < to; seed++ {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		var boxes []Box

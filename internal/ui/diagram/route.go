@@ -31,14 +31,14 @@ func (r *router) routes(links []Link) [][]Point {
 	for _, l := range links {
 		arriving[l.To]++
 	}
-	trunks := r.spreadTrunks(links)
+	trunks := r.assignTrunkOffsets(links)
 	var all [][]Point
 	for _, l := range links {
 		if r.undirected && r.cells[l.From].along == r.cells[l.To].along {
 			all = append(all, r.routeWithinLevel(l, trunks[trunk{l.From, l.Kind}]))
 			continue
 		}
-		all = append(all, r.route(l, r.entryPosition(l.To, arrived[l.To], arriving[l.To]), trunks[trunk{l.From, l.Kind}]))
+		all = append(all, r.route(l, r.incomingLinkPosition(l.To, arrived[l.To], arriving[l.To]), trunks[trunk{l.From, l.Kind}]))
 		arrived[l.To]++
 	}
 	return all
@@ -83,9 +83,9 @@ func (r *router) routeWithinLevel(l Link, o trunkOffsets) []Point {
 	return []Point{{a.X + a.Width, from}, {lane, from}, {lane, to}, {b.X + b.Width, to}}
 }
 
-// spreadTrunks shifts the lines that leave the boxes, so that they run side by side and can be told apart. To avoid
-// crossings, a box's first line leaves it highest and runs farthest from it in the gap after the box.
-func (r *router) spreadTrunks(links []Link) map[trunk]trunkOffsets {
+// assignTrunkOffsets shifts the lines that leave the boxes, so that they run side by side and can be told apart. To avoid
+// crossings, the line that starts highest on a box makes its turn farthest from that box.
+func (r *router) assignTrunkOffsets(links []Link) map[trunk]trunkOffsets {
 	const apart, most = 6, 5
 	all, lanes := make(map[trunk]trunkOffsets), make(map[int][]trunk)
 	ofBox := make(map[int]int)
@@ -109,9 +109,9 @@ func (r *router) spreadTrunks(links []Link) map[trunk]trunkOffsets {
 	return all
 }
 
-// entryPosition returns where the nth of a box's incoming links enters the box: a y coordinate in a left-to-right
+// incomingLinkPosition returns where the nth of a box's incoming links enters the box: a y coordinate in a left-to-right
 // drawing, and an x coordinate in a top-to-bottom drawing. total is the number of incoming links.
-func (r *router) entryPosition(box, nth, total int) int {
+func (r *router) incomingLinkPosition(box, nth, total int) int {
 	b := r.drawing.Boxes[box]
 	if r.drawing.TopToBottom {
 		return b.X + (nth+1)*b.Width/(total+1)

@@ -30,7 +30,7 @@ var errTooManyListeners = fmt.Errorf("too many pages are open, the limit is %d: 
 type viewBroadcaster struct {
 	system System
 
-	mu        sync.Mutex // guards the fields below; held while a loop starts or stops, so that only one uses the records
+	mu        sync.Mutex // guards the fields below; held while a loop starts or stops, so that loops never overlap
 	listeners int
 	loop      *pollLoop   // nil while there are no listeners
 	expiry    *time.Timer // releases the records after the last listener has left
@@ -50,7 +50,7 @@ type pollLoop struct {
 	*collectedData
 	survey       MonitorPoller
 	destinations traceDestSubscriptions
-	closers      []func() // end the survey and the subscriptions to traces
+	closers      []func() // functions that close the poller and the subscriptions to traces
 	stop         chan struct{}
 	goroutines   group.Group
 
@@ -109,7 +109,7 @@ func (h *viewBroadcaster) removeListener(l *pollLoop) {
 	})
 }
 
-// subscribe starts the survey and subscribes to traces. The caller must call unsubscribe even if subscribe fails.
+// subscribe creates the MonitorPoller and subscribes to traces. The caller must call unsubscribe even if subscribe fails.
 func (l *pollLoop) subscribe(s System) (err error) {
 	if l.survey, err = s.StartSurvey(l.receive); err != nil {
 		return err

@@ -6,7 +6,7 @@
 // [View], which browsers receive as server-sent events. The figures of each view are also kept for ten minutes, for
 // the charts. The directory assets holds what runs in the browser; page.js is its entry point.
 //
-// Like the monitoring endpoints, the page has no login. It is read-only, and the guard type protects it against
+// Like the monitoring endpoints, the page has no login. It is read-only, and requestGuard protects it against
 // cross-site requests. Names and subjects are untrusted text: this package sanitizes them, and the page's script
 // shows them only as plain text.
 package livepage

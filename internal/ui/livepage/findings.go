@@ -21,7 +21,7 @@ type Finding struct {
 
 const (
 	maxFindings      = 50
-	findingSpan      = time.Minute // how long a drop or a slow consumer remains a finding, and the period in which a backlog must grow
+	findingSpan      = time.Minute // how far back to look for drops, slow consumers and backlog growth
 	minBacklogGrowth = 100         // messages
 )
 
@@ -44,7 +44,7 @@ func findingsOf(v *View, h *history) []Finding {
 		}
 	}
 	for i := range v.Streams {
-		f.addReplicas(&v.Streams[i])
+		f.addReplicaProblems(&v.Streams[i])
 	}
 	for _, s := range v.Servers {
 		slow := 0
@@ -71,13 +71,13 @@ func findingsOf(v *View, h *history) []Finding {
 				fmt.Sprintf("Consumer %q is %d messages behind", s.Consumers[0].Name, s.Consumers[0].backlog()))
 		}
 	}
-	f.addDrops(v.Drops, time.UnixMilli(since))
+	f.addUnintendedDrops(v.Drops, time.UnixMilli(since))
 	rank := map[bool]int{true: 0, false: 1}
 	slices.SortStableFunc(f, func(a, b Finding) int { return rank[a.Critical] - rank[b.Critical] })
 	return f[:min(len(f), maxFindings)]
 }
 
-func (f *findings) addReplicas(s *StreamView) {
+func (f *findings) addReplicaProblems(s *StreamView) {
 	if s.Server == "" {
 		f.add(true, "streams/"+s.Key, "Stream "+s.Name+" has no leader", "It cannot store messages for account "+s.Account)
 		return
@@ -89,13 +89,14 @@ func (f *findings) addReplicas(s *StreamView) {
 	}
 }
 
-// addDrops adds the unintended drops since the given time, the most frequent first.
-func (f *findings) addDrops(all []DropView, since time.Time) {
+// addUnintendedDrops adds the unintended drops since the given time, the most frequent first.
+func (f *findings) addUnintendedDrops(all []DropView, since time.Time) {
 	for _, d := range slices.SortedFunc(slices.Values(all), func(a, b DropView) int {
 		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Reason, b.Reason))
 	}) {
 		if d.Reason == drops.NoInterest.String() && slices.ContainsFunc(d.Last, isWatchRequest) {
-			// The rate includes the watch requests, so only the other examples count.
+			// Unanswered watch requests are harmless, so remove them from the examples. Ignore the rate too, because it
+			// includes them.
 			d.Last, d.Rate = slices.DeleteFunc(slices.Clone(d.Last), isWatchRequest), 0
 		}
 		if slices.Contains(intendedDrops, d.Reason) || d.Rate <= 0 && d.latest().Before(since) {

@@ -48,7 +48,7 @@ func TestUnansweredWatchRequestIsNoFinding(t *testing.T) {
 	now := time.Now()
 	examples := []DropExampleView{{Time: now, Subject: "$SYS.REQ.SERVER.N1.WATCH"}, {Time: now, Subject: "orders"}}
 	var f findings
-	f.addDrops([]DropView{{Reason: "no_interest", Rate: 1, Last: examples[:1]}, {Reason: "no_interest", Rate: 1, Last: examples}}, now.Add(-time.Minute))
+	f.addUnintendedDrops([]DropView{{Reason: "no_interest", Rate: 1, Last: examples[:1]}, {Reason: "no_interest", Rate: 1, Last: examples}}, now.Add(-time.Minute))
 	if len(f) != 1 || f[0].Title != "Drops on orders" {
 		t.Errorf("findings %+v, want only that for orders", f)
 	}

@@ -33,7 +33,7 @@ func (g *requestGuard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
 	switch {
-	case !netx.IsSafeHost(r.Host, g.host):
+	case !netx.IsRebindingSafeHost(r.Host, g.host):
 		http.Error(w, "This page is served only to requests that name the server by its address, by localhost or by the name of its machine. "+
 			"A reverse proxy must send one of these as Host.", http.StatusForbidden)
 	case !g.anyOrigin && !isOwnOrigin(r):

@@ -133,7 +133,8 @@ func addLinks[T interface{ ends() linkEnds }](l *linkBuilder, from int, kind str
 		if from > to {
 			sent, received = received, sent
 		}
-		// The sender's count is preferred, because each direction of a gateway is a connection of its own.
+		// Prefer the sender's count to the receiver's. A gateway has one connection for each direction, and only the
+		// outbound one is read from each server's report.
 		*sent = report.rate(previous[remote].out, end.out)
 		if *received == unknown {
 			*received = report.rate(previous[remote].in, end.in)

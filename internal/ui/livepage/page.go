@@ -21,7 +21,7 @@ type MonitorPoller interface {
 	// Ask sends a request for each monitoring page in pages, which maps page names to request options. The options
 	// are sent as JSON.
 	Ask(pages map[string]any) error
-	// Close ends the survey.
+	// Close stops receiving responses.
 	Close()
 }
 

@@ -73,10 +73,10 @@ func decodeSample(body []byte) *tracedMessage {
 	return m
 }
 
-// hasCompleteCopy reports whether m is an opaque trace of a message whose full trace is also in the store. An opaque
+// isSupersededByFullTrace reports whether m is an opaque trace of a message whose full trace is also in the store. An opaque
 // domain publishes the opaque trace to the account's trace destination, and may report the full path separately. An
 // opaque trace is recognized by its empty server ID. [D-6] [D-11]
-func (t *traceStore) hasCompleteCopy(m *tracedMessage) bool {
+func (t *traceStore) isSupersededByFullTrace(m *tracedMessage) bool {
 	return m.sample == nil && m.parts[""].Server.ID == "" && slices.ContainsFunc(t.messages, func(o *tracedMessage) bool {
 		return o.sample != nil && o.traceparent == m.traceparent && o.view.Subject == m.view.Subject
 	})

@@ -24,7 +24,7 @@ type StreamView struct {
 	reportedAt time.Time
 }
 
-// ReplicaView is one server's copy of a stream.
+// ReplicaView is one replica of a stream.
 type ReplicaView struct {
 	Server string `json:"server"`
 	State  string `json:"state"`
@@ -59,7 +59,7 @@ type streamReport struct {
 	server *server
 }
 
-// isFromLeader reports whether the server responds, and is the stream's leader or its only server.
+// isFromLeader reports whether r comes from the stream's leader or only server, and that server is still responding.
 func (r streamReport) isFromLeader() bool {
 	return r.server.silence == 0 && (r.Cluster.Leader == r.server.Name || r.Cluster.Leader == "" && len(r.Cluster.Replicas) == 0)
 }
@@ -72,7 +72,7 @@ func streamsOf(all []*server) []StreamView {
 		silent[s.Name] = s.silence > 0
 		for _, a := range s.jsz.latest.Accounts {
 			for i := range a.Streams {
-				k := key{a.Name, a.Streams[i].Name, s.jetStreamSystem()}
+				k := key{a.Name, a.Streams[i].Name, s.clusterOrServerName()}
 				reports[k] = append(reports[k], streamReport{&a.Streams[i], s})
 			}
 		}
@@ -96,9 +96,9 @@ func streamsOf(all []*server) []StreamView {
 	return list
 }
 
-// jetStreamSystem returns a name for the JetStream system that s belongs to: its cluster name, or else its own name. It
+// clusterOrServerName returns a name for the JetStream system that s belongs to: its cluster name, or else its own name. It
 // distinguishes unrelated streams with the same name, which are common on leafnodes that run their own JetStream.
-func (s *server) jetStreamSystem() string { return cmp.Or(s.Cluster, s.Name) }
+func (s *server) clusterOrServerName() string { return cmp.Or(s.Cluster, s.Name) }
 
 // mergeReports builds a stream's view from its leader's report, or from the latest report if no leader responds. The
 // silent map says, for each known server, whether the server has stopped responding.
@@ -187,8 +187,8 @@ func consumersOf(best streamReport, reports []streamReport) []ConsumerView {
 	return list
 }
 
-// hasMoreStreams reports whether the server's list of streams is incomplete.
-func (s *server) hasMoreStreams() bool {
+// isStreamListTruncated reports whether the server's list of streams is incomplete.
+func (s *server) isStreamListTruncated() bool {
 	listed := 0
 	for _, a := range s.jsz.latest.Accounts {
 		listed += len(a.Streams)

@@ -51,7 +51,7 @@ type traceStore struct {
 	undecodedBytes int         // total size of the undecoded traces
 	unmatchedParts []tracePart // decoded traces that arrived before the preceding server's trace
 	samples        [][]byte    // results of standing watches, not yet decoded
-	sampleBytes    int         // their total size
+	sampleBytes    int         // total size of samples
 	skipped        int         // traces and results that were left out because of a limit
 	lastID         int64       // ID of the newest traced message
 	messages       []*tracedMessage
@@ -185,9 +185,9 @@ func (t *traceStore) numSkipped() int {
 	return t.skipped
 }
 
-// assignParts decodes the queued traces and adds them to their messages. A trace that arrives before the preceding
+// matchPartsToMessages decodes the queued traces and adds them to their messages. A trace that arrives before the preceding
 // server's trace cannot be matched yet, so it is kept and tried again in the next few calls.
-func (t *traceStore) assignParts() {
+func (t *traceStore) matchPartsToMessages() {
 	const maxViews = 3
 	parts, space := t.unmatchedParts, maxTraceMemory
 	for i := range parts {
@@ -224,7 +224,7 @@ func (t *traceStore) evictOldest() {
 func (t *traceStore) view() []TraceView {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.assignParts()
+	t.matchPartsToMessages()
 	t.addSamples()
 	t.evictOldest()
 	views := []TraceView{}
@@ -232,7 +232,7 @@ func (t *traceStore) view() []TraceView {
 		if of.view == nil && of.collector.Complete() {
 			of.view = of.summarize()
 		}
-		if of.view != nil && !t.hasCompleteCopy(of) {
+		if of.view != nil && !t.isSupersededByFullTrace(of) {
 			of.view.ID = of.id
 			views = append(views, *of.view)
 		}
@@ -240,10 +240,10 @@ func (t *traceStore) view() []TraceView {
 	return views
 }
 
-// summarize summarizes the traced message for the list on the live page.
+// summarize returns the message's entry for the list on the live page.
 func (m *tracedMessage) summarize() *TraceView {
 	r := m.report()
-	c := tracepage.Conclude(r)
+	c := tracepage.Summarize(r)
 	var took time.Duration
 	r.Root.Walk(func(n *link.Node) {
 		for i := range n.Message.Events {

@@ -91,7 +91,7 @@ func (k *systemState) view(now time.Time) *View {
 	}
 	v.Links = v.linksOf(shown)
 	v.Notes = truncateList(v.Notes, &v.Links, maxShownLinks, "links")
-	if len(v.Streams) > maxShownStreams || slices.ContainsFunc(all, (*server).hasMoreStreams) {
+	if len(v.Streams) > maxShownStreams || slices.ContainsFunc(all, (*server).isStreamListTruncated) {
 		v.Streams = v.Streams[:min(len(v.Streams), maxShownStreams)]
 		v.Notes = append(v.Notes, fmt.Sprintf("The %d streams with the largest backlogs are shown.", len(v.Streams)))
 	}

@@ -49,7 +49,7 @@ func TestEndingsThatAreNoFailures(t *testing.T) {
 		trace.DeliveredUntraced:           routeEgressEvent("S2", "1", trace.DeliveredUntraced),
 	} {
 		r := report(t, message("S1", "", 0, ingressEvent(trace.Client), event))
-		if _, text := renderPage(t, r); !strings.Contains(text, want) || len(Conclude(r).Errors) > 0 {
+		if _, text := renderPage(t, r); !strings.Contains(text, want) || len(Summarize(r).Errors) > 0 {
 			t.Errorf("want %q and no error in\n%s", want, text)
 		}
 	}

@@ -106,12 +106,12 @@ func (w *waterfall) draw(r *Report, space diagram.Options) *drawing {
 		a.drawVisit(i)
 	}
 	for _, s := range w.steps {
-		a.addStep(s)
+		a.addRowToCard(s)
 	}
 	for i := range a.cards {
 		a.boxes[i].Height = a.layOutCard(&a.cards[i])
 	}
-	return a.placeAll(diagram.Place(a.boxes, a.links, space))
+	return a.buildFromLayout(diagram.Place(a.boxes, a.links, space))
 }
 
 func (a *drawingBuilder) addCard(c card, cluster string) int {
@@ -127,7 +127,7 @@ func (a *drawingBuilder) drawVisit(i int) {
 		id = v.node.Message.Server.ID
 	}
 	box, ok := a.findCard(id, name)
-	if v.isOpaque() || v.isGap() {
+	if v.isOpaqueDomain() || v.isDomainWithoutTrace() {
 		box = a.addDomainCard(i)
 	} else if !ok {
 		box = a.addCard(card{Class: "silent", Name: name, Target: fmt.Sprintf("s%d", i), id: id}, v.cluster)
@@ -137,7 +137,7 @@ func (a *drawingBuilder) drawVisit(i int) {
 		a.byID[id], a.byName[name] = box, box
 	}
 	c := &a.cards[box]
-	if v.fault == nil && !v.sentNoTrace() && !v.isOpaque() {
+	if v.fault == nil && !v.sentNoTrace() && !v.isOpaqueDomain() {
 		c.Class = "server"
 	}
 	c.Visits = strings.TrimSpace(fmt.Sprintf("%s %d", c.Visits, i))
@@ -158,10 +158,10 @@ func (a *drawingBuilder) drawVisit(i int) {
 func (a *drawingBuilder) addDomainCard(i int) int {
 	v := &a.visits[i]
 	c := card{Class: "opaque", Name: v.server(), Target: fmt.Sprintf("s%d", i), Lines: []cardLine{{Icon: "quiet", Text: "opaque domain"}}}
-	if v.isGap() {
+	if v.isDomainWithoutTrace() {
 		c.Class, c.Lines[0].Text = "gap", "a silent domain"
 	}
-	if spent := a.timeInDomain(v); spent != "" {
+	if spent := a.formatTimeInDomain(v); spent != "" {
 		c.Lines = append(c.Lines, cardLine{Icon: "quiet", Text: spent})
 	}
 	return a.addCard(c, "")
@@ -177,8 +177,8 @@ func (a *drawingBuilder) findCard(id, name string) (int, bool) {
 	return box, ok && (id == "" || a.cards[box].id == "")
 }
 
-// addStep adds a step to the card of its server.
-func (a *drawingBuilder) addStep(s waterfallRow) {
+// addRowToCard adds a step to the card of its server.
+func (a *drawingBuilder) addRowToCard(s waterfallRow) {
 	c := &a.cards[a.cardOf[s.Visit]]
 	switch {
 	case s.Warning != "":
@@ -222,8 +222,8 @@ func (a *drawingBuilder) layOutCard(c *card) int {
 	return cardHeaderHeight + len(c.Lines)*lineHeight + 6
 }
 
-// placeAll builds the final drawing, using the positions in the layout d for the cards, frames and hops.
-func (a *drawingBuilder) placeAll(d *diagram.Drawing) *drawing {
+// buildFromLayout builds the final drawing, using the positions in the layout d for the cards, frames and hops.
+func (a *drawingBuilder) buildFromLayout(d *diagram.Drawing) *drawing {
 	out := &drawing{Width: d.Width, Height: d.Height, Cards: a.cards}
 	for _, f := range d.Frames {
 		out.Frames = append(out.Frames, frame{f.Rect, truncateToWidth(SanitizeText(f.Group), float64(f.Width-2*cardPadding)/boldFactor)})

@@ -41,8 +41,8 @@ var faults = map[string]deliveryFailure{
 	trace.MaxPayload:                        {explain.ByLimit, "too large", "the message is larger than its sender may send"},
 }
 
-// deliveryFailureOf returns the fault that corresponds to an event's error, or nil if there is none. An error that only
-// says that the next server is too old to support tracing is not a fault.
+// deliveryFailureOf returns the failure that corresponds to an event's error, or nil if there is none. It also returns
+// nil if the error only says that the next server is too old to support tracing.
 func deliveryFailureOf(e *trace.Event) *deliveryFailure {
 	if e.Error == "" || trace.IsWarning(e.Error) || e.Error == link.Missing {
 		return nil

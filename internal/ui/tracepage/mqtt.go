@@ -19,8 +19,8 @@ func mqttPhrase(m *trace.MQTT) []phrasePart {
 	return append(makePhrase("over "+protocol), makePhrase("on topic", m.Topic, flags)...)
 }
 
-// addMQTTStores adds a step for each MQTT store that took the message at the ith server. The trace has no time for these
-// steps.
+// addMQTTStores adds a step for each way in which the ith server stored the message for MQTT clients, such as retaining
+// it. These steps have no timestamps in the trace.
 func (w *waterfall) addMQTTStores(i int) {
 	v := &w.visits[i]
 	for _, store := range v.node.Message.Ingress().MQTT.Stores() {

@@ -9,6 +9,7 @@ import (
 	"html/template"
 	"io"
 	"slices"
+	"sync"
 
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/trace"
@@ -29,7 +30,9 @@ var (
 	drawingSVG string
 )
 
-var templates = template.Must(template.New("page").Parse(pageHTML + drawingSVG))
+var templates = sync.OnceValue(func() *template.Template {
+	return template.Must(template.New("page").Parse(pageHTML + drawingSVG))
+})
 
 // Style returns the page's style sheet, so that other pages can have the same look.
 func Style() string { return drawingCSS + pageCSS }
@@ -115,19 +118,19 @@ func (r *Report) programVersion() string {
 	return "midge " + r.Build
 }
 
-// Conclusion summarizes the outcome of a traced message.
-type Conclusion struct {
+// Summary summarizes the outcome of a traced message.
+type Summary struct {
 	Text    string   // the outcome, as a sentence
 	Lost    bool     // a receiver did not get the message, or there were no receivers
 	Errors  []string // short reasons for the failed deliveries
 	Servers []string // the servers that the message passed through
 }
 
-// Conclude returns the outcome of the traced message. All strings in the result have been sanitized with SanitizeText.
-func Conclude(r *Report) Conclusion {
+// Summarize returns the outcome of the traced message. All strings in the result have been sanitized with SanitizeText.
+func Summarize(r *Report) Summary {
 	w := newWaterfall(r)
 	v := w.buildVerdict(r)
-	c := Conclusion{Text: v.Text, Lost: v.Class != "good", Errors: []string{}}
+	c := Summary{Text: v.Text, Lost: v.Class != "good", Errors: []string{}}
 	for _, s := range w.steps {
 		if s.Fault != nil {
 			c.Errors = append(c.Errors, SanitizeText(s.Fault.Short))
@@ -188,7 +191,7 @@ func SVG(w io.Writer, r *Report) error {
 // renderTemplate renders the named template to w. If rendering fails, nothing is written.
 func renderTemplate(w io.Writer, name string, data any) error {
 	var b bytes.Buffer
-	if err := templates.ExecuteTemplate(&b, name, data); err != nil {
+	if err := templates().ExecuteTemplate(&b, name, data); err != nil {
 		return fmt.Errorf("make the %s: %w", name, err)
 	}
 	_, err := w.Write(b.Bytes())

@@ -252,7 +252,7 @@ func FuzzPage(f *testing.F) {
 
 // Whatever way a message takes, each hop is on the drawing, and each server once.
 func TestEveryHopIsOnTheDrawing(t *testing.T) {
-	from, to := testutil.Seeds(50)
+	from, to := testutil.SeedRange(50)
 	for seed := from; seed < to; seed++ {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		all, servers := []*trace.Message{message("S0", "", 0, ingressEvent(trace.Client))}, map[string]bool{"S0": true}

@@ -48,7 +48,7 @@ func (r *Report) checkSize() error {
 		servers++
 		steps += len(n.Message.Events)
 		for i := range n.Message.Events {
-			if e := &n.Message.Events[i]; isForward(e) && n.Child(e) == nil {
+			if e := &n.Message.Events[i]; isForwardToServer(e) && n.Child(e) == nil {
 				servers++
 			}
 		}
@@ -59,7 +59,7 @@ func (r *Report) checkSize() error {
 	return nil
 }
 
-// isForward reports whether e records that the message was forwarded to another server.
-func isForward(e *trace.Event) bool {
+// isForwardToServer reports whether e records that the message was forwarded to another server.
+func isForwardToServer(e *trace.Event) bool {
 	return e.Type == trace.EgressType && (e.Kind == trace.Route || e.Kind == trace.Gateway || e.Kind == trace.Leaf)
 }

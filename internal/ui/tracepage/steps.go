@@ -91,29 +91,29 @@ func newWaterfall(r *Report) *waterfall {
 		}
 	}
 	for i := range w.visits {
-		w.addArrival(i)
-		w.addEvents(i)
+		w.addArrivalRow(i)
+		w.addEventRows(i)
 	}
 	return w
 }
 
-// addEvents adds a step for each event on the ith server of the message's path, in chronological order. Forwards to
+// addEventRows adds a step for each event on the ith server of the message's path, in chronological order. Forwards to
 // other servers are skipped, because they appear as arrival steps.
-func (w *waterfall) addEvents(i int) {
+func (w *waterfall) addEventRows(i int) {
 	v := &w.visits[i]
 	if v.node == nil {
 		return
 	}
 	var own []*trace.Event
 	for j := range v.node.Message.Events {
-		if e := &v.node.Message.Events[j]; e.Type != trace.InType && !isForward(e) {
+		if e := &v.node.Message.Events[j]; e.Type != trace.InType && !isForwardToServer(e) {
 			own = append(own, e)
 		}
 	}
 	slices.SortStableFunc(own, func(a, b *trace.Event) int { return cmp.Compare(sinceArrival(v.node, a), sinceArrival(v.node, b)) })
 	for _, e := range own {
-		s := w.eventStep(e)
-		if v.isOpaque() && s.Icon == "client" && s.Fault == nil {
+		s := w.rowForEvent(e)
+		if v.isOpaqueDomain() && s.Icon == "client" && s.Fault == nil {
 			s.Icon, s.Label, s.Phrase = "inside", "receivers inside", makePhrase(w.deliveryVerb()+" clients or streams inside", v.server())
 		}
 		s.Visit, s.Depth = i, v.depth+1
@@ -126,11 +126,11 @@ func (w *waterfall) addEvents(i int) {
 		w.steps = append(w.steps, s)
 	}
 	w.addMQTTStores(i)
-	w.addEnding(i)
+	w.addTraceEndRow(i)
 }
 
-// addEnding adds a step that says why the trace ends at the ith server, if no event shows that.
-func (w *waterfall) addEnding(i int) {
+// addTraceEndRow adds a step that explains why the trace ends at the ith server, unless one of the server's events already does.
+func (w *waterfall) addTraceEndRow(i int) {
 	v := &w.visits[i]
 	s := waterfallRow{Visit: i, Depth: v.depth + 1, Icon: "quiet", endsUnseen: true}
 	ending, name := v.node.Ending()
@@ -158,8 +158,8 @@ func (w *waterfall) addEnding(i int) {
 	w.steps = append(w.steps, s)
 }
 
-// addArrival adds the step for the message's arrival at the ith server of its path.
-func (w *waterfall) addArrival(i int) {
+// addArrivalRow adds the step for the message's arrival at the ith server of its path.
+func (w *waterfall) addArrivalRow(i int) {
 	v := &w.visits[i]
 	s := waterfallRow{Visit: i, Arrival: true, Icon: "server", Label: v.server(), Depth: v.depth, Fault: v.fault}
 	by := ""
@@ -167,14 +167,14 @@ func (w *waterfall) addArrival(i int) {
 		by = "by " + v.via.Kind.String()
 	}
 	s.Phrase = makePhrase("", v.server(), "in cluster", v.cluster, by)
-	if v.isOpaque() {
+	if v.isOpaqueDomain() {
 		s.Phrase = makePhrase("opaque domain", v.server(), by)
 	}
 	switch {
 	case v.fault != nil:
 		s.Icon = "fault"
 		s.Phrase = makePhrase("not sent on to", v.server(), by)
-	case v.isGap():
+	case v.isDomainWithoutTrace():
 		s.Phrase = makePhrase("gap: a domain that shows no trace")
 		if d, ok := v.node.TimeSpent(); ok && len(w.skewedServers) == 0 {
 			s.Bars = append(s.Bars, w.bar("gap", v.at, v.at+min(d, w.end-v.at)))
@@ -191,8 +191,8 @@ func (w *waterfall) addArrival(i int) {
 			s.Phrase = append(s.Phrase, phrasePart{Text: "refused the message"})
 		}
 	}
-	if (v.isOpaque() || v.isGap()) && w.timeInDomain(v) != "" {
-		s.Phrase = append(s.Phrase, phrasePart{Text: "(" + w.timeInDomain(v) + ")"})
+	if (v.isOpaqueDomain() || v.isDomainWithoutTrace()) && w.formatTimeInDomain(v) != "" {
+		s.Phrase = append(s.Phrase, phrasePart{Text: "(" + w.formatTimeInDomain(v) + ")"})
 	}
 	if d, ok := v.transitTime(); ok {
 		s.Hop = formatDuration(d)
@@ -233,14 +233,14 @@ func (w *waterfall) bar(class string, from, to time.Duration) bar {
 	if w.end <= 0 {
 		return bar{class, 0, least}
 	}
-	_, length := axisFor(w.end)
+	_, length := timeAxisScale(w.end)
 	scale := func(d time.Duration) int { return int(float64(d) / float64(length) * whole) }
 	width := max(least, scale(to)-scale(from))
 	return bar{class, min(scale(from), whole-width), width}
 }
 
-// eventStep returns the step for an event. The event must not be a forward to another server.
-func (w *waterfall) eventStep(e *trace.Event) waterfallRow {
+// rowForEvent returns the step for an event. The event must not be a forward to another server.
+func (w *waterfall) rowForEvent(e *trace.Event) waterfallRow {
 	s := waterfallRow{Fault: deliveryFailureOf(e)}
 	switch e.Type {
 	case trace.MappingType:
@@ -248,10 +248,10 @@ func (w *waterfall) eventStep(e *trace.Event) waterfallRow {
 	case trace.ServiceImportType, trace.StreamExportType:
 		s.Icon, s.Label, s.Phrase = "account", e.Account, makePhrase("crosses into account", e.Account, "as", e.To)
 	case trace.JetStreamType:
-		s.Icon, s.Label, s.Phrase = "stream", e.Stream, append(w.storedPhrase(e), detailPhrase(e)...)
+		s.Icon, s.Label, s.Phrase = "stream", e.Stream, append(w.storedPhrase(e), storageDetailPhrase(e)...)
 		s.noInterest, s.storeResultPending = e.NoInterest, e.StoredSubject == ""
 	default:
-		w.describeDelivery(&s, e)
+		w.fillDeliveryRow(&s, e)
 	}
 	return s
 }
@@ -281,8 +281,8 @@ func (w *waterfall) deliveryVerb() string {
 	return "delivered to"
 }
 
-// describeDelivery fills in s with the description of a delivery to a client.
-func (w *waterfall) describeDelivery(s *waterfallRow, e *trace.Event) {
+// fillDeliveryRow fills in s with the description of a delivery to a client.
+func (w *waterfall) fillDeliveryRow(s *waterfallRow, e *trace.Event) {
 	name := e.Name
 	if name == "" {
 		name = fmt.Sprintf("%v %d", e.Kind, e.CID)

@@ -7,9 +7,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// detailPhrase describes the sequence at which a stream stored the message, and how long each stage of storing took.
+// storageDetailPhrase describes the sequence at which a stream stored the message, and how long each stage of storing took.
 // [D-30]
-func detailPhrase(e *trace.Event) (phrase []phrasePart) {
+func storageDetailPhrase(e *trace.Event) (phrase []phrasePart) {
 	d := &e.StreamDetail
 	switch seq := strconv.FormatUint(d.Seq, 10); {
 	case d.Duplicate:

@@ -8,7 +8,7 @@ import (
 
 func TestDetailPhrase(t *testing.T) {
 	got := ""
-	for _, w := range detailPhrase(&trace.Event{StreamDetail: trace.StreamDetail{Seq: 7, Duplicate: true, TurnWait: 1000, DiskWait: 2e6, MajorityWait: 3e6, Replicas: "a b"}}) {
+	for _, w := range storageDetailPhrase(&trace.Event{StreamDetail: trace.StreamDetail{Seq: 7, Duplicate: true, TurnWait: 1000, DiskWait: 2e6, MajorityWait: 3e6, Replicas: "a b"}}) {
 		got += " " + w.Text
 	}
 	want := " as a duplicate of sequence 7 after waiting " + formatDuration(1000) + " for its turn, " + formatDuration(2e6) + " for the disk, " +
@@ -21,7 +21,7 @@ func TestDetailPhrase(t *testing.T) {
 // The page does not claim that a stream has lost a message which it may still store.
 func TestUnconfirmedCommitIsNoLoss(t *testing.T) {
 	w := &waterfall{steps: []waterfallRow{{Icon: "stream"}}}
-	w.steps = append(w.steps, w.eventStep(&trace.Event{Type: trace.JetStreamType, Stream: "S", Error: trace.CommitUnconfirmed}))
+	w.steps = append(w.steps, w.rowForEvent(&trace.Event{Type: trace.JetStreamType, Stream: "S", Error: trace.CommitUnconfirmed}))
 	if got := w.buildVerdict(new(Report)).Text; got != "Delivered to 1 stream; not confirmed by 1 stream." {
 		t.Error(got)
 	}

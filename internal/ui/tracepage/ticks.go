@@ -15,9 +15,9 @@ type tick struct {
 	Label string
 }
 
-// axisFor returns the distance between ticks and the length of the time axis. The distance is 1, 2 or 5 times a power of
+// timeAxisScale returns the distance between ticks and the length of the time axis. The distance is 1, 2 or 5 times a power of
 // ten, and the length is end rounded up to a multiple of that distance.
-func axisFor(end time.Duration) (step, length time.Duration) {
+func timeAxisScale(end time.Duration) (step, length time.Duration) {
 	for power := time.Duration(1); ; power *= 10 {
 		for _, step := range []time.Duration{power, 2 * power, 5 * power} {
 			if intervals := (end + step - 1) / step; intervals < maxTicks {
@@ -30,7 +30,7 @@ func axisFor(end time.Duration) (step, length time.Duration) {
 // ticks returns the ticks of the time axis, and the SVG path that draws a grid line for each tick in one row of the
 // chart.
 func (w *waterfall) ticks() (list []tick, grid string) {
-	step, length := axisFor(w.end)
+	step, length := timeAxisScale(w.end)
 	var path strings.Builder
 	for at := time.Duration(0); length > 0 && at <= length; at += step {
 		share := float64(at) / float64(length)

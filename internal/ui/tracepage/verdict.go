@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/trace"
@@ -45,7 +46,7 @@ func (w *waterfall) buildVerdict(r *Report) verdict {
 	}
 	var to []string
 	if clients > 0 {
-		to = append(to, atLeastPrefix(r)+formatCount(clients, "client", "clients"))
+		to = append(to, receiverCountQualifier(r)+formatCount(clients, "client", "clients"))
 	}
 	if streams > 0 {
 		to = append(to, formatCount(streams, "stream", "streams"))
@@ -131,9 +132,9 @@ func appliedRules(why *explain.Answer) (list []explain.Step) {
 	return list
 }
 
-// atLeastPrefix returns "at least " if the trace may show too few receivers, and "" otherwise. Receivers may be missing
+// receiverCountQualifier returns "at least " if the trace may show too few receivers, and "" otherwise. Receivers may be missing
 // if a server omitted events from its trace, or if a tracing domain hides them.
-func atLeastPrefix(r *Report) (words string) {
+func receiverCountQualifier(r *Report) (words string) {
 	r.Root.Walk(func(n *link.Node) {
 		if n.Message.OmittedEvents > 0 || n.IsGap() {
 			words = "at least "
@@ -189,7 +190,9 @@ func abbreviateNames(names []string) []string {
 
 // secretHeaderName matches the names of headers whose values are hidden, because trace pages are often shared with other
 // people.
-var secretHeaderName = regexp.MustCompile(`(?i)auth|cookie|key|pass|secret|token`)
+var secretHeaderName = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?i)auth|cookie|key|pass|secret|token`)
+})
 
 // headers returns the headers of the message, except those that request the trace.
 func headers(r *Report) (list []header) {
@@ -201,7 +204,7 @@ func headers(r *Report) (list []header) {
 			continue
 		}
 		for _, value := range h[name] {
-			if secretHeaderName.MatchString(name) {
+			if secretHeaderName().MatchString(name) {
 				value = "(not shown)"
 			}
 			list = append(list, header{SanitizeText(name), SanitizeText(value)})

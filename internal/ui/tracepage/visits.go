@@ -30,7 +30,7 @@ func collectVisits(root *link.Node, c *commonTimeline) []serverVisit {
 		all[me].cluster = clusterOf(all, &all[me])
 		for i := range n.Message.Events {
 			e := &n.Message.Events[i]
-			if !isForward(e) {
+			if !isForwardToServer(e) {
 				continue
 			}
 			if child := n.Child(e); child != nil {
@@ -51,7 +51,7 @@ func collectVisits(root *link.Node, c *commonTimeline) []serverVisit {
 
 // server returns the name of the server or tracing domain.
 func (v *serverVisit) server() string {
-	if v.isGap() {
+	if v.isDomainWithoutTrace() {
 		return "gap"
 	}
 	if v.node != nil {
@@ -60,17 +60,17 @@ func (v *serverVisit) server() string {
 	return link.ShortName(v.via.Name)
 }
 
-// isOpaque reports whether the visit is to a tracing domain that shows only where the message entered and left it. [D-5]
-func (v *serverVisit) isOpaque() bool { return v.node != nil && v.node.Domain() != "" }
+// isOpaqueDomain reports whether the visit is to a tracing domain that shows only where the message entered and left it. [D-5]
+func (v *serverVisit) isOpaqueDomain() bool { return v.node != nil && v.node.Domain() != "" }
 
-// isGap reports whether the visit is to a tracing domain that sent no trace. [D-10]
-func (v *serverVisit) isGap() bool { return v.node != nil && v.node.IsGap() }
+// isDomainWithoutTrace reports whether the visit is to a tracing domain that sent no trace. [D-10]
+func (v *serverVisit) isDomainWithoutTrace() bool { return v.node != nil && v.node.IsGap() }
 
-// timeInDomain describes how long the message was in a tracing domain. It returns "" if that is unknown.
-func (w *waterfall) timeInDomain(v *serverVisit) string {
+// formatTimeInDomain describes how long the message was in a tracing domain. It returns "" if that is unknown.
+func (w *waterfall) formatTimeInDomain(v *serverVisit) string {
 	d, ok := v.node.TimeSpent()
 	switch {
-	case ok && v.isOpaque():
+	case ok && v.isOpaqueDomain():
 		return formatDuration(d) + " inside"
 	case ok && len(w.skewedServers) == 0:
 		return formatDuration(d) + " across"
@@ -82,7 +82,7 @@ func (w *waterfall) timeInDomain(v *serverVisit) string {
 // counts as none, because a standalone server may report itself that way. If the server sent no trace but was reached
 // over a route, it is in the same cluster as the previous server.
 func clusterOf(all []serverVisit, v *serverVisit) string {
-	if v.isOpaque() || v.isGap() {
+	if v.isOpaqueDomain() || v.isDomainWithoutTrace() {
 		return ""
 	}
 	if v.node != nil && !v.node.Missing {

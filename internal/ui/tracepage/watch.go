@@ -6,6 +6,7 @@ import (
 	"html/template"
 	"io"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -20,7 +21,10 @@ var (
 	watchCSS string
 )
 
-var watchTemplate = template.Must(template.New("watch").Funcs(template.FuncMap{"clean": SanitizeText, "duration": formatDuration}).Parse(watchHTML))
+var watchTemplate = sync.OnceValue(func() *template.Template {
+	funcs := template.FuncMap{"clean": SanitizeText, "duration": formatDuration}
+	return template.Must(template.New("watch").Funcs(funcs).Parse(watchHTML))
+})
 
 // WatchReport is the summary of a watch. [D-23]
 type WatchReport struct {
@@ -64,5 +68,5 @@ func WatchHTML(w io.Writer, r *WatchReport) error {
 			size += b.Len()
 		}
 	}
-	return watchTemplate.Execute(w, p)
+	return watchTemplate().Execute(w, p)
 }

@@ -79,7 +79,7 @@ func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, e
 	if err != nil || nameLen > 1<<16 || headerLen > store.MaxRecordBytes || payloadLen > store.MaxRecordBytes-headerLen {
 		return nil, ErrMalformed
 	}
-	if e.seq == 0 && payloadLen > 0 && !beginsAsJSON(r, int(nameLen+headerLen)) {
+	if e.seq == 0 && payloadLen > 0 && !hasJSONObjectAt(r, int(nameLen+headerLen)) {
 		return nil, ErrMalformed
 	}
 	b, err := readN(r, int(nameLen+headerLen+payloadLen), reserve)
@@ -90,10 +90,10 @@ func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, e
 	return e, nil
 }
 
-// beginsAsJSON reports whether a JSON object begins after the next skip bytes of r. It only peeks, so skip must be
+// hasJSONObjectAt reports whether a JSON object begins after the next skip bytes of r. It only peeks, so skip must be
 // smaller than r's buffer. The caller passes the size of an entry's name and header, which is small enough for any
 // valid consumer.
-func beginsAsJSON(r *bufio.Reader, skip int) bool {
+func hasJSONObjectAt(r *bufio.Reader, skip int) bool {
 	b, err := r.Peek(skip + 1)
 	return err == nil && b[skip] == '{'
 }

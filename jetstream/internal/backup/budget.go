@@ -15,8 +15,8 @@ import (
 // limits. These constants limit the time and memory that the rest of an archive can cost.
 const (
 	// maxCompressionRatio limits the time spent on decompression: an archive may expand to at most this many times the
-	// bytes received. Real data stays well below the limit. S2 shrinks an index by a factor of 40 at most, but a
-	// megabyte of zeros to 20 bytes.
+	// bytes received. Real data stays well below the limit. A real index compresses by a factor of 40 at most, whereas a
+	// crafted archive can pack a megabyte of zeros into 20 bytes.
 	//
 	// Messages and consumers are exempt from the limit, but they can be recognized only after decompression. The limit
 	// is therefore raised by decompressionAllowance, which is enough for the largest message or consumer.
@@ -39,7 +39,7 @@ const (
 	pendingTextBytes = 96
 )
 
-// These errors reject an archive that needs implausibly much decompression or memory for its size.
+// These errors reject an archive whose decompressed size or memory use is implausibly large for its compressed size.
 var (
 	ErrTooLarge = fmt.Errorf("snapshot unpacks to more than %d times its size beside its messages and consumers: "+
 		"make a new backup, or copy the stream with a mirror", maxCompressionRatio)
@@ -98,16 +98,16 @@ func (b *limitedDecompressor) reserveDecodedConsumer(config []byte, state *store
 	}
 	b.decompressedBytes -= consumerOverheadBytes + int64(len(config)) + entries*pendingTextBytes
 	b.entryMemory = memoryUsage{}
-	b.retainedMemory.total += int64(consumerOverheadBytes+configMemory(config)) + entries*natsstore.PendingBytes
+	b.retainedMemory.total += int64(consumerOverheadBytes+estimateConfigMemory(config)) + entries*natsstore.PendingBytes
 	// A valid consumer has at most two state entries per message, one as pending and one as redelivered. Only the
 	// entries beyond that count against memoryAllowance.
 	b.retainedMemory.limited += max(entries-2*b.messageCount(), 0) * natsstore.PendingBytes
 	return b.addUsage(0, 0)
 }
 
-// configMemory estimates the memory, in bytes, of a consumer configuration after decoding its JSON text. Each filter
+// estimateConfigMemory estimates the memory, in bytes, of a consumer configuration after decoding its JSON text. Each filter
 // subject or metadata key adds an overhead to the size of the text.
-func configMemory(text []byte) int {
+func estimateConfigMemory(text []byte) int {
 	return len(text) + bytes.Count(text, []byte(`",`))*natsstore.PendingBytes
 }
 

@@ -41,8 +41,8 @@ type Visitor struct {
 	// Deleted is called for each message that the archive marks as deleted. It must remove that message from the
 	// restored stream.
 	Deleted func(seq uint64) error
-	// ApplyIndex is called after all messages, if the archive has an index of its undeleted messages. ApplyIndex must
-	// call the live function for each restored message, and remove the message if live returns false.
+	// ApplyIndex is called after all messages, if the archive has an index of the messages that were not deleted. It must
+	// remove each restored message for which the callback, named live, returns false.
 	ApplyIndex func(live func(seq uint64, time int64) bool) error
 	// Consumer is called for each consumer, possibly before the messages. It must return an error for a consumer that
 	// exceeds the consumer limits.
@@ -198,7 +198,7 @@ func (rd *archiveReader) decodeConfig(text []byte, name string) (*api.ConsumerCo
 	if len(text) > natsstore.MaxConsumerConfigBytes {
 		return nil, fmt.Errorf("%w: a configuration of more than %d bytes", ErrMalformed, natsstore.MaxConsumerConfigBytes)
 	}
-	if err := rd.budget.ReserveBuffer(configMemory(text)); err != nil {
+	if err := rd.budget.ReserveBuffer(estimateConfigMemory(text)); err != nil {
 		return nil, err
 	}
 	return rd.Config(text, name)

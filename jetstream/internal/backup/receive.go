@@ -51,7 +51,7 @@ type Receiver struct {
 // archive. The Receiver stops when quit is closed.
 func NewReceiver(acc *core.Account, stream string, quit <-chan struct{}) (rc *Receiver, err error) {
 	rc = &Receiver{account: acc, subject: "$JS.SNAPSHOT.RESTORE." + stream + "." + nuid.Next(), quit: quit, chunks: make(chan chunk, maxQueuedChunks)}
-	rc.sub, err = acc.Handle(rc.subject, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	rc.sub, err = acc.AddHandler(rc.subject, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		select {
 		case rc.chunks <- chunk{bytes.Clone(m.Reply), bytes.Clone(m.Payload())}:
 			return true
@@ -122,7 +122,7 @@ func (rc *Receiver) RejectRemainingChunks(body []byte) {
 	for rc.expectsMoreChunks {
 		rc.lastReply = nil
 		rc.Close(true)
-		rc.Respond(core.Position{}, body)
+		rc.Respond(core.StreamPosition{}, body)
 		rc.Publisher.EndBatch()
 	}
 }
@@ -143,14 +143,14 @@ func (rc *Receiver) nextChunk() (chunk, error) {
 
 // Respond sends body, the result of the restore, as the response to the last chunk that was read and to all queued
 // chunks. streamPos is the position of the restored stream, or zero if no stream was restored.
-func (rc *Receiver) Respond(streamPos core.Position, body []byte) {
-	for reply := rc.lastReply; len(reply) > 0; reply = rc.nextReply() {
+func (rc *Receiver) Respond(streamPos core.StreamPosition, body []byte) {
+	for reply := rc.lastReply; len(reply) > 0; reply = rc.popChunkReplySubject() {
 		rc.Publisher.PublishAck(core.IntentUserSubject, streamPos, rc.account, reply, nil, body)
 	}
 }
 
-// nextReply removes the next chunk from the queue and returns its reply subject, or nil if the queue is empty.
-func (rc *Receiver) nextReply() []byte {
+// popChunkReplySubject removes the next chunk from the queue and returns its reply subject, or nil if the queue is empty.
+func (rc *Receiver) popChunkReplySubject() []byte {
 	select {
 	case c := <-rc.chunks:
 		return c.reply

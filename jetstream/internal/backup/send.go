@@ -72,7 +72,7 @@ func clamp(v, def, low, high int) int {
 // so, the status is "409 Leadership Change", so that the client can repeat its request.
 func (sn *Sender) Send(p *core.Publisher, acc *core.Account, writeArchive func() error, wasInterrupted func() bool) error {
 	sn.publisher, sn.account = p, acc
-	sub, err := acc.Handle("$JS.SNAPSHOT.ACK."+sn.stream+"."+sn.id+".*.*", "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
+	sub, err := acc.AddHandler("$JS.SNAPSHOT.ACK."+sn.stream+"."+sn.id+".*.*", "", func(*core.Publisher, *core.Subscription, *core.Msg) bool {
 		select {
 		case sn.acks <- struct{}{}:
 		// The channel is full only if the client sends more acknowledgements than chunks.
@@ -136,7 +136,7 @@ func (sn *Sender) waitForInterest() error {
 
 // hasLiteralSubscription reports whether the deliver subject has a subscription without wildcards.
 func (sn *Sender) hasLiteralSubscription() bool {
-	for _, sub := range sn.account.Index().Match(sn.deliverSubject).Plain {
+	for _, sub := range sn.account.Sublist().Match(sn.deliverSubject).Plain {
 		if sub.Subject() == string(sn.deliverSubject) {
 			return true
 		}

@@ -321,7 +321,7 @@ func (s *server) newMachine() (*machine, error) {
 	if d := st.Recovery().Damage; len(d) > 0 && s.world.damagedServer != s {
 		return nil, fmt.Errorf("damage: %v", d)
 	}
-	st.RepairFrom(s.fetcher().Fetch)
+	st.SetRepairSource(s.fetcher().Fetch)
 	unsure := uint64(0)
 	if s.machine != nil {
 		unsure = s.machine.comparableFromIndex
@@ -349,7 +349,7 @@ func (s *server) fetcher() *MessageFetcher {
 		SendRequest: func(name string, q *Request, a *Response) error {
 			for i, o := range s.world.servers {
 				if o.name == name && o.host != nil && !s.world.partitioned[s.index][i] {
-					*a = *Serve(o.machine.store, q)
+					*a = *ServeMessageRequest(o.machine.store, q)
 					s.world.piecesFetched += min(1, len(a.Piece))
 					return nil
 				}
@@ -452,7 +452,7 @@ func (w *world) step() error {
 	if err == nil {
 		err = s.host.Err()
 	}
-	if b := s.host.Work(); b != nil {
+	if b := s.host.ProcessReadyGroups(); b != nil {
 		s.batch = b
 	}
 	return err
@@ -545,7 +545,7 @@ func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
 		}
 	}
 	for _, s := range w.servers {
-		s.machine.store.RepairFrom(nil) // check only what is on the server's own disk
+		s.machine.store.SetRepairSource(nil) // check only what is on the server's own disk
 		if err := w.modelAt(w.lastCommittedIndex()).Check(s.machine.store); err != nil {
 			return w, fmt.Errorf("%s in the end: %w", s.name, err)
 		}
@@ -556,7 +556,7 @@ func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
 // A stream's replicas stay equal on three servers that are killed, lose power and are partitioned, whether
 // they catch up from the log or from a snapshot. [JC-44] [JC-80] [JC-97]
 func TestReplicasStayEqual(t *testing.T) {
-	from, to := testutil.Seeds(10)
+	from, to := testutil.SeedRange(10)
 	var total world
 	turns := 0
 	for seed := from; seed < to; seed++ {
@@ -579,7 +579,7 @@ func TestReplicasStayEqual(t *testing.T) {
 // One of three disks keeps damaging the stream's files. Readers of that replica still get every message, and its totals
 // match those of the other replicas, even while it leads. In the end the replica is intact on its own disk. [JC-114]
 func TestDamagedReplicaIsRepaired(t *testing.T) {
-	from, to := testutil.Seeds(5)
+	from, to := testutil.SeedRange(5)
 	seeds := []uint64{}
 	for seed := from; seed < to; seed++ {
 		seeds = append(seeds, seed)

@@ -14,6 +14,10 @@
 //	request   phase 1 | from | below | offset                 the last three are uvarints
 //	response  phase 1 | more 1 | a piece of: next sequence | data from the store
 //
+// The removed and messages phases read the sender's current store, so they also leave out messages that were removed
+// after the snapshot's index. In the end phase, the sender therefore reports how far it has applied its log: that index
+// plus senderIndexFlag takes the place of the next sequence. Earlier versions of midge send a sequence there, and ignore it.
+//
 // A response that is too large for one piece, for example because of a large message, is sent in several pieces.
 //
 // Apart from snapshots, a replica can request a single message that is damaged on its disk (message.go). Any other

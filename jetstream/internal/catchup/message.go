@@ -18,8 +18,8 @@ type Request struct {
 	Seq    uint64 `json:"seq"`
 	Offset int    `json:"offset,omitempty"` // where the requested piece begins in the whole response, in bytes
 
-	// ComparedAtIndex, if not zero, asks whether the receiver's ReplicaTotals matched the leader's at this log index.
-	// Each replica made that comparison on reaching the index.
+	// ComparedAtIndex, if not zero, is a log index at which every replica compares its ReplicaTotals with the leader's.
+	// The request asks the receiver for the result of its comparison.
 	ComparedAtIndex uint64 `json:"compared,omitempty"`
 	// Diverged tells the receiver that its replica differs from the majority. It is sent to the server that was the
 	// leader when the replicas compared their ReplicaTotals.
@@ -54,8 +54,8 @@ const (
 	readAheadBytes = 64 << 10
 )
 
-// Serve responds to another replica's request for a message, by reading the message from the local store.
-func Serve(from *file.Store, q *Request) *Response {
+// ServeMessageRequest responds to another replica's request for a message, by reading the message from the local store.
+func ServeMessageRequest(from *file.Store, q *Request) *Response {
 	var r store.Record
 	switch err := from.LoadCommitted(q.Seq, &r); {
 	case errors.Is(err, store.ErrDeleted):

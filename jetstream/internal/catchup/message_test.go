@@ -16,7 +16,7 @@ func TestFetchAsksEveryReplica(t *testing.T) {
 	send := func(server string, q *Request, a *Response) error {
 		switch server {
 		case "intact":
-			*a = *Serve(intact, q)
+			*a = *ServeMessageRequest(intact, q)
 		case "damaged":
 			a.Lost = true
 		case "offline":

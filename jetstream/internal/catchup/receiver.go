@@ -19,6 +19,8 @@ type SnapshotReceiver struct {
 	request  snapshotRequest
 	response []byte // the pieces of the current response received so far
 	nextSeq  uint64 // the stream's next sequence once the replica has caught up
+	// senderIndex is the sender's applied index at the end of the transfer, or 0 if it is unknown.
+	senderIndex uint64
 }
 
 // InstallSnapshot implements raft.StateMachine.InstallSnapshot for a stream's store: it installs one part of the
@@ -55,6 +57,10 @@ func (t *SnapshotReceiver) InstallSnapshot(into *file.Store, index uint64, part 
 // ExpectsMessages reports whether the next part of the snapshot will contain messages.
 func (t *SnapshotReceiver) ExpectsMessages() bool { return t.request.phase == phaseMessages }
 
+// MayLackMessagesAt reports whether a replica that has applied its log up to index may have fewer messages than the others
+// had at that index. The last snapshot may have left out messages that only a later entry removes.
+func (t *SnapshotReceiver) MayLackMessagesAt(index uint64) bool { return index < t.senderIndex }
+
 // maxResponseBytes is the maximum size of a response with all its pieces. It is enough for the largest message, or
 // for the state of 100,000 consumers.
 const maxResponseBytes = 2 * store.MaxRecordBytes
@@ -71,7 +77,7 @@ func (t *SnapshotReceiver) applyResponse(into *file.Store, index, next uint64, d
 		t.request = snapshotRequest{phase: phaseRemoved, from: 1, below: have}
 		return false, nil
 	case phaseRemoved:
-		if err := into.ApplyRemoved(data); err != nil {
+		if err := into.ApplyRemovedRanges(data); err != nil {
 			return false, err
 		}
 		if t.request = (snapshotRequest{phase: phaseRemoved, from: next, below: t.request.below}); next >= t.request.below {
@@ -86,6 +92,9 @@ func (t *SnapshotReceiver) applyResponse(into *file.Store, index, next uint64, d
 		}
 		t.request = snapshotRequest{phase: phaseMessages, from: next}
 	case phaseEnd:
+		if next&senderIndexFlag != 0 {
+			t.senderIndex = next &^ senderIndexFlag
+		}
 		return true, into.Apply(index, data, onMessage)
 	}
 	if t.request.phase == phaseMessages && t.request.from >= t.nextSeq {

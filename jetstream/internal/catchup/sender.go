@@ -13,6 +13,8 @@ const (
 	partBytes = 128 << 10
 	// maxPieceBytes is the maximum size of one piece of a response, as returned by SnapshotSender.Snapshot.
 	maxPieceBytes = 1 << 20
+	// senderIndexFlag tells the sender's applied index from a sequence, which is always lower.
+	senderIndexFlag = 1 << 63
 )
 
 // snapshotPhase is a stage in the transfer of a snapshot. Each phase sends a different kind of data.
@@ -72,7 +74,7 @@ func (s *SnapshotSender) Snapshot(from *file.Store, index uint64, request []byte
 	if s.snapshot == nil || s.index != index {
 		return nil, errNoSnapshot
 	}
-	if err := s.prepareResponse(q); err != nil {
+	if err := s.prepareResponse(from, q); err != nil {
 		return nil, err
 	}
 	if q.offset > uint64(len(s.response)) {
@@ -89,7 +91,7 @@ func (s *SnapshotSender) Snapshot(from *file.Store, index uint64, request []byte
 
 // prepareResponse builds the whole response to q in s.response. It does nothing if q only asks for another piece of the
 // response that is already there.
-func (s *SnapshotSender) prepareResponse(q snapshotRequest) error {
+func (s *SnapshotSender) prepareResponse(from *file.Store, q snapshotRequest) error {
 	q.offset = 0
 	if s.response != nil && s.request == q {
 		return nil
@@ -103,7 +105,7 @@ func (s *SnapshotSender) prepareResponse(q snapshotRequest) error {
 	case phaseEnd:
 		// This is the last phase. Release the response buffer, which may be large, because the SnapshotSender may live
 		// long.
-		data, s.response = s.snapshot.End(), nil
+		data, next, s.response = s.snapshot.End(), senderIndexFlag|from.State().Applied, nil
 	}
 	if err != nil {
 		return err

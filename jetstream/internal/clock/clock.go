@@ -11,7 +11,7 @@ import (
 // never go backwards. If the wall clock is set back, this clock runs 1/8 slower until the wall clock has caught up.
 // That way timers are not delayed by the whole correction, and timestamps eventually become correct again.
 //
-// A Clock is owned by the stream's goroutine, which calls Advance before each round of processing.
+// A Clock is owned by the stream's goroutine, which calls UpdateTimelines before each round of processing.
 type Clock struct {
 	// Timeline is the stream's time, for timestamps, ack waits, expiry, schedules and pauses. A test server can move it
 	// ahead of real time. On an ordinary server, the two timelines have the same time.
@@ -20,8 +20,8 @@ type Clock struct {
 	Real Timeline
 
 	wall        func(time.Time) int64 // returns the wall-clock time in Unix nanoseconds
-	lastReadAt  time.Time             // time of the last ReadReal, with a monotonic reading
-	lastReading int64                 // result of the last ReadReal, Unix nanoseconds
+	lastReadAt  time.Time             // time of the last ReadRealTime, with a monotonic reading
+	lastReading int64                 // result of the last ReadRealTime, Unix nanoseconds
 
 	readOffset func() time.Duration // see SetOffset; nil on an ordinary server
 	offset     int64                // how far the stream's time is ahead of real time, in nanoseconds
@@ -30,8 +30,8 @@ type Clock struct {
 // New returns a clock that follows the wall clock. The given function returns the wall-clock time in Unix nanoseconds.
 func New(wall func(time.Time) int64) Clock { return Clock{wall: wall, lastReadAt: time.Now()} }
 
-// SetOffset sets the function that returns how far the stream's time is ahead of real time. It may be nil. The clock
-// ignores any decrease of the result.
+// SetOffset sets the function that returns the offset: how far the stream's time is ahead of real time. The function may
+// be nil. The offset never decreases, even if the function later returns a smaller value.
 func (c *Clock) SetOffset(read func() time.Duration) {
 	c.readOffset = read
 	c.updateOffset()
@@ -43,10 +43,10 @@ func (c *Clock) updateOffset() {
 	}
 }
 
-// Advance updates the time of both timelines. The stream's goroutine calls it before each round of processing.
-func (c *Clock) Advance() {
+// UpdateTimelines updates the time of both timelines. The stream's goroutine calls it before each round of processing.
+func (c *Clock) UpdateTimelines() {
 	c.updateOffset()
-	c.Real.now = c.ReadReal()
+	c.Real.now = c.ReadRealTime()
 	c.now = c.Real.now + c.offset
 }
 
@@ -79,14 +79,14 @@ func (c *Clock) StopAllTimers() {
 	c.Real.stopAll()
 }
 
-// WallTime returns the wall-clock time plus the offset. Unlike the result of Read, it may go backwards.
+// WallTime returns the wall-clock time, plus any offset from SetOffset. Unlike the result of ReadStreamTime, it may go backwards.
 func (c *Clock) WallTime() time.Time { return time.Unix(0, c.wall(time.Now())+c.offset) }
 
-// Read returns the stream's time at this moment, in Unix nanoseconds.
-func (c *Clock) Read() int64 { return c.ReadReal() + c.offset }
+// ReadStreamTime returns the stream's time at this moment, in Unix nanoseconds.
+func (c *Clock) ReadStreamTime() int64 { return c.ReadRealTime() + c.offset }
 
-// ReadReal returns the real time at this moment, in Unix nanoseconds.
-func (c *Clock) ReadReal() int64 {
+// ReadRealTime returns the real time at this moment, in Unix nanoseconds.
+func (c *Clock) ReadRealTime() int64 {
 	t := time.Now()
 	elapsed := int64(t.Sub(c.lastReadAt))
 	c.lastReading = max(c.wall(t), c.lastReading+elapsed-elapsed/8)

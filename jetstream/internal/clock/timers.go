@@ -16,14 +16,14 @@ type Timer struct {
 // IsSet reports whether t is waiting to fire.
 func (t *Timer) IsSet() bool { return t.heapPos > 0 }
 
-// Timeline is a current time and the timers that are measured against it. A Timer must always be set on the same
-// Timeline.
+// Timeline holds a current time, and the timers whose deadlines are compared with that time. A Timer must always be set on
+// the same Timeline.
 type Timeline struct {
 	now    int64 // Unix nanoseconds
 	timers timerHeap
 }
 
-// Now returns the time of the last call to Clock.Advance, in Unix nanoseconds.
+// Now returns the time of the last call to Clock.UpdateTimelines, in Unix nanoseconds.
 func (l *Timeline) Now() int64 { return l.now }
 
 // SetTimer makes t fire at the given time, whether or not t was already set.
@@ -43,8 +43,8 @@ func (l *Timeline) SetTimerIfEarlier(t *Timer, at int64) {
 	}
 }
 
-// Stop stops t, whichever timeline it is on.
-func (*Clock) Stop(t *Timer) {
+// StopTimer stops t, whichever timeline it is on.
+func (*Clock) StopTimer(t *Timer) {
 	if t.heapPos > 0 {
 		heap.Remove(&t.timeline.timers, t.heapPos-1)
 	}

@@ -59,18 +59,18 @@ func mayJoinMetaGroup(self *Peer, others []*Peer, group string) bool {
 	})
 }
 
-// hasEnoughVoters reports whether a new meta group has enough voters to come into use: a majority of the expected
-// number of servers, which is given by size.
+// hasEnoughVoters reports whether a new meta group has enough voters to start accepting assignments. It needs a majority
+// of the expected number of servers, which the size argument gives.
 func hasEnoughVoters(size int, members []raft.Member) bool {
 	return countVoters(members) >= majority(size)
 }
 
-// isMetaUsedByOthers reports whether another server announces that this server's meta group is in use (accepts
+// anyPeerReportsMetaUsable reports whether another server announces that this server's meta group is in use (accepts
 // assignments). An announcement is ignored if it reports more voters than this server knows of.
 //
 // This check complements hasEnoughVoters, which only counts voters. After servers were removed, a working group may
 // have fewer voters than a majority of the configured cluster size.
-func isMetaUsedByOthers(self *Peer, members []raft.Member, others []*Peer) bool {
+func anyPeerReportsMetaUsable(self *Peer, members []raft.Member, others []*Peer) bool {
 	return slices.ContainsFunc(others, func(o *Peer) bool {
 		return o.MetaUsable && o.MetaGroup == self.MetaGroup && o.NumVoters > 0 && o.NumVoters <= countVoters(members)
 	})
@@ -103,7 +103,7 @@ func allAreVoters(members []raft.Member, others []*Peer) bool {
 //   - Most members of the group have moved to another meta group.
 //   - The group never had another member.
 func isMetaGroupAbandoned(self *Peer, others []*Peer, members []raft.Member, hadLeader bool) bool {
-	if !self.MetaUsable && self.BootstrapServer == self.Server && self.NumVoters == 1 && slices.ContainsFunc(others, self.yieldsTo) {
+	if !self.MetaUsable && self.BootstrapServer == self.Server && self.NumVoters == 1 && slices.ContainsFunc(others, self.losesBootstrapRaceTo) {
 		return true
 	}
 	left, usable := 0, self.MetaUsable
@@ -124,9 +124,9 @@ func isMetaGroupAbandoned(self *Peer, others []*Peer, members []raft.Member, had
 	return !hadLeader && 1+len(others) >= majority(self.ClusterSize)
 }
 
-// yieldsTo reports whether peer must give up its new meta group in favor of a competing group that server o has
+// losesBootstrapRaceTo reports whether peer must give up its new meta group in favor of a competing group that server o has
 // bootstrapped. It assumes that peer is still the only member of its group.
-func (peer *Peer) yieldsTo(o *Peer) bool {
+func (peer *Peer) losesBootstrapRaceTo(o *Peer) bool {
 	return o.BootstrapServer == o.Server && o.MetaGroup != "" && o.MetaGroup != peer.MetaGroup && (o.NumVoters > 1 || o.NumVoters == 1 && o.Server < peer.Server)
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/queue"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
@@ -39,6 +40,8 @@ var errStopped = errors.New("the groups of this server have ended")
 type raftDriverOptions struct {
 	server  string
 	journal *journal.Journal
+	// publisher is used when the journal's goroutine runs the state machines itself, after a write.
+	publisher *core.Publisher
 	// boot identifies the current boot of the operating system, or is 0 if that is unknown.
 	boot uint64
 	// unsynced allows entries to be acknowledged before they are synced.
@@ -76,11 +79,11 @@ type raftDriver struct {
 
 	runMu sync.Mutex // held by the goroutine that runs the groups; guards all below
 
-	flows          map[string]*flowControl  // flow control state, by server name
-	message        []byte                   // reusable buffer for the next outgoing message
-	batch          []func()                 // reusable buffer for the events taken from the queue
-	toWake         []raft.AsyncStateMachine // state machines to wake when the current round of work ends
-	ticksPerWakeup int                      // the number of Raft ticks to run each time the ticker fires
+	flows          map[string]*flowControl // flow control state, by server name
+	message        []byte                  // reusable buffer for the next outgoing message
+	batch          []func()                // reusable buffer for the events taken from the queue
+	toWake         []core.DeferredWorker   // state machines to wake when the current round of work ends
+	ticksPerWakeup int                     // the number of Raft ticks to run each time the ticker fires
 	stopped        bool
 }
 
@@ -169,7 +172,12 @@ func (d *raftDriver) receive(message []byte, deferProcessing bool) error {
 func (d *raftDriver) isEventQueueFull() bool { return d.events.Len() >= maxEvents }
 
 // call runs f on the calling goroutine, with exclusive access to the Raft groups. f must not block.
-func (d *raftDriver) call(f func()) error {
+func (d *raftDriver) call(f func()) error { return d.callInBatch(nil, f) }
+
+// callInBatch is like call, but can postpone the Raft messages and journal writes that f causes. If p is not nil, they
+// wait until p.EndBatch is called. The proposals of many streams then share one network message per server, and one write
+// to the journal.
+func (d *raftDriver) callInBatch(p *core.Publisher, f func()) error {
 	defer exitOnPanic()
 	d.runMu.Lock()
 	if d.stopped {
@@ -178,14 +186,17 @@ func (d *raftDriver) call(f func()) error {
 	}
 	// Run the queued events first, so that f keeps its place in the order of events.
 	d.runEvents()
-	f()
-	d.processAndUnlock(raft.AsyncStateMachine.Notify)
+	if f(); p != nil && p.DeferWork(d) {
+		d.unlockAndWakeWorkers(p)
+	} else {
+		d.processAndUnlock(nil)
+	}
 	return nil
 }
 
-// Work implements core.Worker. It processes the queued Raft messages on the calling goroutine, unless another goroutine
+// Work implements core.DeferredWorker. It processes the queued Raft messages on the calling goroutine, unless another goroutine
 // is running the groups.
-func (d *raftDriver) Work() {
+func (d *raftDriver) Work(p *core.Publisher) {
 	if !d.runMu.TryLock() {
 		// Another goroutine is running the groups, and will process the new messages too.
 		return
@@ -194,8 +205,11 @@ func (d *raftDriver) Work() {
 		d.runMu.Unlock()
 		return
 	}
-	d.processAndUnlock(raft.AsyncStateMachine.Work)
+	d.processAndUnlock(p)
 }
+
+// Notify implements core.DeferredWorker.
+func (d *raftDriver) Notify() { d.events.Push(func() {}) }
 
 // loop runs on a background goroutine. It drives the groups' clock, and processes any queued events that no other
 // goroutine has processed.
@@ -218,7 +232,7 @@ func (d *raftDriver) loop() {
 		if ticks {
 			d.tickGroups()
 		}
-		d.processAndUnlock(raft.AsyncStateMachine.Notify)
+		d.processAndUnlock(nil)
 	}
 }
 
@@ -251,9 +265,8 @@ func (d *raftDriver) runEvents() {
 	}
 }
 
-// processAndUnlock lets the Raft groups process everything that is pending, and releases runMu. It then calls the wake function
-// for each state machine that was passed to scheduleWake.
-func (d *raftDriver) processAndUnlock(wake func(raft.AsyncStateMachine)) {
+// processAndUnlock lets the Raft groups process everything that is pending, and then calls unlockAndWakeWorkers.
+func (d *raftDriver) processAndUnlock(p *core.Publisher) {
 	b := d.processReadyGroups()
 	for n := 0; n < maxInlineWrites && b != nil && b.CanWriteInline(); n++ {
 		err := b.Write()
@@ -267,14 +280,14 @@ func (d *raftDriver) processAndUnlock(wake func(raft.AsyncStateMachine)) {
 	if b != nil {
 		d.writes <- b
 	}
-	d.unlockAndWake(wake)
+	d.unlockAndWakeWorkers(p)
 }
 
 // processReadyGroups runs the queued events and the groups' pending work. It returns the next batch to write, or nil if
 // there is nothing to write or another batch is still being written.
 func (d *raftDriver) processReadyGroups() *raft.Batch {
 	d.runEvents()
-	b := d.host.Work()
+	b := d.host.ProcessReadyGroups()
 	d.opt.afterWork()
 	if !d.host.Quiesced() {
 		d.setTicksPerWakeup(1)
@@ -282,19 +295,28 @@ func (d *raftDriver) processReadyGroups() *raft.Batch {
 	return b
 }
 
-func (d *raftDriver) unlockAndWake(wake func(raft.AsyncStateMachine)) {
-	listeners := d.toWake
+// unlockAndWakeWorkers releases runMu, and wakes the state machines that were passed to scheduleWake. If p is not nil, they run
+// as deferred work in p.EndBatch. Otherwise they run on their own goroutines.
+func (d *raftDriver) unlockAndWakeWorkers(p *core.Publisher) {
+	for _, w := range d.unlockAndGetWorkersToWake() {
+		if p == nil || !p.DeferWork(w) {
+			w.Notify()
+		}
+	}
+}
+
+// unlockAndGetWorkersToWake releases runMu, and returns the state machines that the caller must wake.
+func (d *raftDriver) unlockAndGetWorkersToWake() []core.DeferredWorker {
+	toWake := d.toWake
 	d.toWake = nil
 	d.runMu.Unlock()
 	// Wake the goroutine in raftDriver.loop, in case events were queued while runMu was held.
 	d.events.Signal()
-	for _, l := range listeners {
-		wake(l)
-	}
+	return toWake
 }
 
 // scheduleWake schedules a state machine to be woken when the groups finish their current round of work.
-func (d *raftDriver) scheduleWake(l raft.AsyncStateMachine) {
+func (d *raftDriver) scheduleWake(l core.DeferredWorker) {
 	if n := len(d.toWake); n == 0 || d.toWake[n-1] != l {
 		d.toWake = append(d.toWake, l)
 	}
@@ -312,13 +334,12 @@ func (d *raftDriver) writeBatches() {
 				d.runMu.Unlock()
 				return
 			}
-			wake := raft.AsyncStateMachine.Work
 			if b = d.processReadyGroups(); b != nil {
-				// This goroutine has another batch to write, so it has no time to run the state machines itself. Signal
-				// their own goroutines instead.
-				wake = raft.AsyncStateMachine.Notify
+				// This goroutine has another batch to write, so it has no time to run the state machines itself.
+				d.unlockAndWakeWorkers(nil)
+			} else if streams := d.unlockAndGetWorkersToWake(); len(streams) > 0 {
+				d.opt.publisher.RunWorkers(streams)
 			}
-			d.unlockAndWake(wake)
 		}
 	}
 }

@@ -142,7 +142,7 @@ func (node *Node) quarantineMeta(group string) {
 	}
 	node.opt.Log.Errorf("JetStream cluster: the meta group was rescued while this server was away; the local meta store is quarantined as %s, and the server catches up from the leader", to)
 	node.driver.events.Push(func() {
-		if err := node.driver.host.AbandonMember(group); err != nil {
+		if err := node.driver.host.AbandonMembership(group); err != nil {
 			node.opt.Log.Errorf("JetStream cluster: %v", err)
 		}
 	})

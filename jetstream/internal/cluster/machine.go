@@ -11,7 +11,7 @@ type metaStateMachine struct {
 	*meta.StateMachine
 	node *Node
 
-	reads []pendingRead
+	reads []pendingReadIndex
 }
 
 // Package raft finds optional interfaces by type assertion, so without these compile-time checks a method with the
@@ -31,15 +31,15 @@ func (sm *metaStateMachine) Apply(index uint64, entry []byte) error {
 func (sm *metaStateMachine) Committed(index uint64) error {
 	err := sm.StateMachine.Committed(index)
 	sm.node.metaApplied.Store(index)
-	sm.node.finishChanges(index, err)
+	sm.node.completeMetaChangesThrough(index, err)
 	return err
 }
 
 // Follow implements raft.StateMachine.
 func (sm *metaStateMachine) Follow(leader string) {
 	sm.StateMachine.Follow(leader)
-	sm.finishReads(^uint64(0), ErrNoLeader)
-	sm.node.finishChanges(^uint64(0), ErrNoLeader)
+	sm.completeReadIndexRequests(^uint64(0), ErrNoLeader)
+	sm.node.completeMetaChangesThrough(^uint64(0), ErrNoLeader)
 }
 
 // InstallSnapshot implements raft.StateMachine.

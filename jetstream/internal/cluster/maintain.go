@@ -12,7 +12,7 @@ import (
 
 // This file finds or bootstraps the meta group of this server, and maintains it.
 
-// startupTicks is the length of the startup phase, in ticks. During that phase checkMeta runs more often, until the meta
+// startupTicks is the length of the startup phase, in ticks. During that phase maintainMetaAndAnnounce runs more often, until the meta
 // group is in use.
 const startupTicks = 600
 
@@ -21,24 +21,24 @@ func (node *Node) tick() {
 	node.ticks++
 	if node.ticks%10 == 0 || node.ticks%2 == 0 && node.ticks < startupTicks && !node.self.MetaUsable {
 		node.isNewSecond = node.ticks%10 == 0
-		node.checkMeta()
+		node.maintainMetaAndAnnounce()
 		node.isNewSecond = false
 	}
 }
 
-// CheckMetaNow makes the node take its next step toward a complete meta group without waiting for a tick. Test clusters
+// MaintainMetaNow runs maintainMetaAndAnnounce immediately instead of on a later tick, so that the meta group forms sooner. Test clusters
 // call it to start quickly.
-func (node *Node) CheckMetaNow() {
-	node.driver.events.Push(node.checkMeta)
+func (node *Node) MaintainMetaNow() {
+	node.driver.events.Push(node.maintainMetaAndAnnounce)
 	node.ContactNewMembers()
 }
 
-// ContactNewMembers makes new Raft groups take their next step without waiting for a tick.
+// ContactNewMembers makes new Raft groups send heartbeats to their joining members now, instead of on the next tick.
 func (node *Node) ContactNewMembers() { node.driver.events.Push(node.driver.host.ContactNewMembers) }
 
-// IsSettledVoter reports whether this server is a voter of the meta group, and no change of the voters is in progress.
+// IsVoterInNonJointConfig reports whether this server is a voter of the meta group, and no change of the voters is in progress.
 // Until that holds for all servers, the loss of a single server may leave the group without a majority.
-func (node *Node) IsSettledVoter() bool {
+func (node *Node) IsVoterInNonJointConfig() bool {
 	var members []raft.Member
 	err := node.driver.call(func() {
 		if node.group != nil && !node.group.IsJoint() {
@@ -48,9 +48,9 @@ func (node *Node) IsSettledVoter() bool {
 	return err == nil && allAreVoters(members, []*Peer{{Server: node.opt.Server}})
 }
 
-// checkMeta finds or maintains the meta group, and announces this server. It is called each second, and more
+// maintainMetaAndAnnounce finds or maintains the meta group, and announces this server. It is called each second, and more
 // often during startup.
-func (node *Node) checkMeta() {
+func (node *Node) maintainMetaAndAnnounce() {
 	if !node.self.MetaUsable {
 		node.updateExpectedServers()
 	}
@@ -124,7 +124,7 @@ func (node *Node) maintainMeta(others []*Peer) {
 	}
 	if node.secondsSinceSync >= syncIntervalSeconds && node.group != nil {
 		node.secondsSinceSync = 0
-		node.syncMeta()
+		node.syncMetaStore()
 	}
 	if node.group != nil && node.group.IsLeader() && !node.self.MetaUsable {
 		// Until the meta group accepts assignments, its leader announces itself as the bootstrap server. Setting the
@@ -136,7 +136,7 @@ func (node *Node) maintainMeta(others []*Peer) {
 			node.driver.host.AddPeer(o.Server)
 		}
 	}
-	node.manageMembers()
+	node.updateDesiredMetaMembers()
 }
 
 // warnLeaderless logs which servers are missing while the meta group has no leader.
@@ -144,7 +144,7 @@ func (node *Node) warnLeaderless(others []*Peer, members []raft.Member) {
 	var missing []string
 	for _, m := range members {
 		present := slices.ContainsFunc(others, func(o *Peer) bool { return o.Server == m.Server })
-		if disk, known := node.driver.host.DiskOf(m.Server); m.Server != node.opt.Server && (!present || known && disk != m.Disk) {
+		if disk, known := node.driver.host.DiskIDOf(m.Server); m.Server != node.opt.Server && (!present || known && disk != m.Disk) {
 			missing = append(missing, m.Server)
 		}
 	}
@@ -191,7 +191,7 @@ func (node *Node) handleMetaEnded(sm *metaStateMachine, err error) {
 	if !errors.Is(err, raft.ErrRemoved) {
 		node.opt.Log.Errorf("JetStream cluster: this server's replica of the meta group has stopped: %v", err)
 	}
-	node.finishChanges(^uint64(0), ErrNoLeader)
+	node.completeMetaChangesThrough(^uint64(0), ErrNoLeader)
 	name := node.self.MetaGroup
 	node.meta, node.group, node.self.MetaGroup, node.self.MetaUsable, node.self.NumVoters = nil, nil, "", false, 0
 	if node.opt.OnLeftMeta != nil {
@@ -212,13 +212,13 @@ func (node *Node) handleMetaEnded(sm *metaStateMachine, err error) {
 	})
 }
 
-// ScheduleSync makes the periodic sync of the meta store due, so that it starts within a second.
-func (node *Node) ScheduleSync() error {
+// ScheduleMetaStoreSync makes the next periodic sync of the meta store start within a second.
+func (node *Node) ScheduleMetaStoreSync() error {
 	return node.driver.call(func() { node.secondsSinceSync = syncIntervalSeconds })
 }
 
-// syncMeta syncs the meta store on a background goroutine, so that the Raft log can be compacted.
-func (node *Node) syncMeta() {
+// syncMetaStore syncs the meta store on a background goroutine, so that the Raft log can be compacted.
+func (node *Node) syncMetaStore() {
 	sm, g, at := node.meta, node.group, node.MetaAppliedIndex()
 	node.driver.workers.Go("sync meta store", func() {
 		if _, err := sm.Sync(); err != nil {

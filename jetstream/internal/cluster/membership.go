@@ -50,15 +50,15 @@ func (node *Node) handleCommittedRecord(k meta.Key, st *meta.Record) {
 	next[st.Membership.Server] = *st.Membership
 	node.memberships, node.stateIsStale = next, true
 	// Tell the Raft groups the current server name for this disk. Skip removed servers, because their records may have
-	// a placeholder name (see findChanges).
+	// a placeholder name (see findRecordsToUpdate).
 	if m := st.Membership; !m.Removed {
 		node.driver.host.SetServerNameForDisk(m.Disk, next.CurrentName(m.Server))
 	}
 }
 
-// Remove records in the meta group that a server is removed. This server must be the meta leader. The removed server
+// RemoveServer records in the meta group that a server is removed. This server must be the meta leader. The removed server
 // loses its vote soon after. Renaming the server does not undo the removal; only readmission or a new disk does.
-func (node *Node) Remove(server string) error {
+func (node *Node) RemoveServer(server string) error {
 	return node.CommitMetaChange(func(sm *meta.StateMachine) error {
 		record, known := node.memberships[server]
 		voters, online := 0, 0
@@ -67,7 +67,7 @@ func (node *Node) Remove(server string) error {
 				record.Disk, known = m.Disk, true
 			} else if m.Role&raft.Voter != 0 && !node.memberships[m.Server].Removed {
 				voters++
-				if disk, ok := node.driver.host.DiskOf(m.Server); ok && disk == m.Disk {
+				if disk, ok := node.driver.host.DiskIDOf(m.Server); ok && disk == m.Disk {
 					online++
 				}
 			}
@@ -78,7 +78,7 @@ func (node *Node) Remove(server string) error {
 		if online < majority(voters) {
 			return ErrNoMajority
 		}
-		if disk, ok := node.driver.host.DiskOf(server); ok {
+		if disk, ok := node.driver.host.DiskIDOf(server); ok {
 			record.Disk = disk
 		}
 		return sm.PutMembership(meta.Membership{Server: server, Disk: record.Disk, Removed: true, Place: record.Place})
@@ -97,9 +97,9 @@ func (node *Node) ReadmitServer(server string) error {
 	})
 }
 
-// manageMembers sets the voters and non-voting observers that the meta group should have, if this server is the meta
+// updateDesiredMetaMembers sets the voters and non-voting observers that the meta group should have, if this server is the meta
 // leader.
-func (node *Node) manageMembers() {
+func (node *Node) updateDesiredMetaMembers() {
 	if node.group == nil {
 		return
 	}
@@ -107,7 +107,7 @@ func (node *Node) manageMembers() {
 	// Only the leader computes the voters and observers. On a follower they stay empty, because they would be outdated
 	// by the time the follower became the leader.
 	if node.group.IsLeader() {
-		present := node.presentMemberships()
+		present := node.onlineServerMemberships()
 		voters, observers = node.memberships.chooseMembers(node.group.Members(), present)
 		node.recordMembers(present)
 	}
@@ -115,16 +115,16 @@ func (node *Node) manageMembers() {
 	node.group.SetDesiredObservers(observers)
 }
 
-// presentMemberships returns a membership record for this server and for each other server that is online. It skips
+// onlineServerMemberships returns a membership record for this server and for each other server that is online. It skips
 // servers that belong to another meta group. A record's Disk is 0 if the server's disk ID is not known yet.
-func (node *Node) presentMemberships() Memberships {
+func (node *Node) onlineServerMemberships() Memberships {
 	present := make(Memberships)
 	for _, o := range append(node.otherServers.present(time.Now()), &node.self) {
 		if o.MetaGroup != "" && o.MetaGroup != node.self.MetaGroup {
 			continue
 		}
 		m := meta.Membership{Server: o.Server, Place: encodePlacementInfo(node.memberships[o.Server].Place, o.Place)}
-		if disk, ok := node.driver.host.DiskOf(o.Server); ok {
+		if disk, ok := node.driver.host.DiskIDOf(o.Server); ok {
 			m.Disk = disk
 		}
 		present[o.Server] = m
@@ -165,7 +165,7 @@ func (node *Node) recordMembers(present Memberships) {
 	if !node.self.MetaUsable || len(node.pendingChanges) > 0 {
 		return
 	}
-	records := node.memberships.findChanges(present)
+	records := node.memberships.findRecordsToUpdate(present)
 	if len(records) == 0 {
 		return
 	}
@@ -200,12 +200,12 @@ func (node *Node) listAdmittedServers() []*Peer {
 // isRemoved reports whether an operator has removed this server. It looks up the disk ID, so the removal of an
 // earlier server with the same name does not count.
 func (node *Node) isRemoved() bool {
-	disk, _ := node.driver.host.DiskOf(node.opt.Server)
+	disk, _ := node.driver.host.DiskIDOf(node.opt.Server)
 	return node.memberships.findByDiskID(disk).Removed
 }
 
-// RemovalAdvice returns the advice for the operator of a removed server.
-func RemovalAdvice(server string) string {
+// AdviceForRemovedServer returns the advice for the operator of a removed server.
+func AdviceForRemovedServer(server string) string {
 	// Marshaling a string cannot fail.
 	text, _ := json.Marshal(server)
 	return fmt.Sprintf(`this server was removed from the cluster: stop it, or admit it again with a request of the system account to $JS.API.SERVER.ADMIT with {"peer":%s}`, text)

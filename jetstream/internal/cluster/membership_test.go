@@ -68,10 +68,10 @@ func TestRemovedServerStaysRemoved(t *testing.T) {
 		n, first := startCluster(t, 5, all...)
 		rest := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return name == first })
 		second, rest := rest[0], rest[1:]
-		n.failOnError(n.nodes[first].Remove(second))
-		n.failOnError(n.nodes[first].Remove(first))
+		n.failOnError(n.nodes[first].RemoveServer(second))
+		n.failOnError(n.nodes[first].RemoveServer(first))
 		leader := n.expectMembers(rest...)
-		if err := n.nodes[leader].Remove(first); !errors.Is(err, ErrNotMember) {
+		if err := n.nodes[leader].RemoveServer(first); !errors.Is(err, ErrNotMember) {
 			t.Errorf("the second removal: %v", err)
 		}
 
@@ -110,13 +110,13 @@ func TestRemovalKeepsAMajority(t *testing.T) {
 		n, _ := startCluster(t, 3, "N1", "N2", "N3")
 		n.stop("N3")
 		leader := n.expectMembers("N1", "N2", "N3")
-		if err := n.nodes[leader].Remove("N2"); !errors.Is(err, ErrNoMajority) {
+		if err := n.nodes[leader].RemoveServer("N2"); !errors.Is(err, ErrNoMajority) {
 			t.Errorf("removing one of the two that run: %v", err)
 		}
-		n.failOnError(n.nodes[leader].Remove("N3"))
-		n.failOnError(n.nodes[leader].Remove("N2"))
+		n.failOnError(n.nodes[leader].RemoveServer("N3"))
+		n.failOnError(n.nodes[leader].RemoveServer("N2"))
 		n.expectMembers("N1")
-		if err := n.nodes["N1"].Remove("N1"); !errors.Is(err, ErrNoMajority) {
+		if err := n.nodes["N1"].RemoveServer("N1"); !errors.Is(err, ErrNoMajority) {
 			t.Errorf("removing the last one: %v", err)
 		}
 		n.stop("N2")
@@ -161,7 +161,7 @@ func TestRenamedServersStayMembers(t *testing.T) {
 func TestRemovedServerStaysRemovedWhenRenamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, leader := startCluster(t, 3, "N1", "N2", "N3", "N4")
-		n.failOnError(n.nodes[leader].Remove("N4"))
+		n.failOnError(n.nodes[leader].RemoveServer("N4"))
 		n.expectMembers("N1", "N2", "N3")
 		n.stop("N4")
 		n.expectMembers("N1", "N2", "N3")
@@ -198,7 +198,7 @@ func TestRenamedServerIsLost(t *testing.T) {
 					n.start("X")
 					n.expectMembers("N1", "N2", "X")
 				} else {
-					n.failOnError(n.nodes[leader].Remove("X"))
+					n.failOnError(n.nodes[leader].RemoveServer("X"))
 					n.expectMembers("N1", "N2")
 				}
 			})

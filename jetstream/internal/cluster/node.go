@@ -23,6 +23,8 @@ import (
 
 // Options configure a Node. Fields are required unless their comment says otherwise.
 type Options struct {
+	// Publisher is an internal publisher for the node's exclusive use.
+	Publisher *core.Publisher
 	// Server is the name of this server, System the name of the system account.
 	Server, System string
 	// ClusterSize is how many JetStream servers the system should have. If it is 0, the node calls CountServers
@@ -75,7 +77,7 @@ type Node struct {
 	meta               *metaStateMachine // nil without a meta group
 	group              *raft.Group       // the meta group; nil until this server has one
 	ticks              int               // Raft ticks since the node was opened
-	isNewSecond        bool              // the current call of checkMeta advances the counts of seconds
+	isNewSecond        bool              // set while maintainMetaAndAnnounce runs on a full second; the counters below advance only then
 	leaderlessSeconds  int               // seconds without a meta leader
 	joinWaitSeconds    int               // seconds that this server has waited to join a meta group that has no leader
 	secondsSinceSync   int               // seconds since the meta store was synced
@@ -147,14 +149,14 @@ func Open(opt Options) (*Node, error) {
 			return nil, fmt.Errorf("open the meta store: %w", errors.Join(err, node.journal.Close()))
 		}
 	}
-	if err := node.checkOwnName(node.hasAssignedStreams(opt.Server)); err != nil {
+	if err := node.checkOwnNameConflict(node.hasAssignedStreams(opt.Server)); err != nil {
 		return nil, errors.Join(err, node.meta.Close(), node.journal.Close())
 	}
 	alone := node.meta == nil && node.self.ClusterSize == 1
 	node.driver.start()
 	// A single server need not wait for announcements from others, so bootstrap the meta group right away.
 	if alone {
-		return node, node.driver.call(node.checkMeta)
+		return node, node.driver.call(node.maintainMetaAndAnnounce)
 	}
 	return node, nil
 }
@@ -213,9 +215,9 @@ func HasMeta(fs vfs.FS, dir string) bool {
 	return err == nil
 }
 
-// StartedWithMeta reports whether this server already belonged to a working meta group when the node was opened. If
+// HadMetaGroupAtStartup reports whether this server already belonged to a working meta group when the node was opened. If
 // not, the server did not know at startup which streams exist.
-func (node *Node) StartedWithMeta() bool { return node.startedWithMeta }
+func (node *Node) HadMetaGroupAtStartup() bool { return node.startedWithMeta }
 
 // markMetaUsable records on disk that the meta group is in use.
 func (node *Node) markMetaUsable() {
@@ -259,8 +261,8 @@ func (node *Node) openJournal() error {
 		if err == nil {
 			err = raft.ErrJournalReverted
 		} else if !vfs.IsShortage(err) {
-			// There is no marker file, so open the journal. The condition excludes a read that failed for lack of
-			// resources, because the marker might then exist after all.
+			// There is no marker file, so open the journal. A read that failed for lack of resources, such as file
+			// descriptors, does not get here, because it does not prove that the marker is absent.
 			j, err = journal.Open(journal.Options{Store: o, Unsynced: node.opt.Unsynced})
 		}
 		if (errors.Is(err, journal.ErrDamaged) || errors.Is(err, raft.ErrJournalReverted)) && !quarantined {
@@ -277,7 +279,8 @@ func (node *Node) openJournal() error {
 		}
 		node.journal = j
 		node.driver, err = newRaftDriver(raftDriverOptions{
-			server: node.opt.Server, journal: j, boot: o.FS.Boot(), unsynced: node.opt.Unsynced, peersUpToDate: func() bool { return node.State().peersUpToDate() },
+			publisher: node.opt.Publisher,
+			server:    node.opt.Server, journal: j, boot: o.FS.Boot(), unsynced: node.opt.Unsynced, peersUpToDate: func() bool { return node.State().allPeersSupportProtocol() },
 			join: node.joinGroup, send: node.opt.Send, tick: node.tick, afterWork: node.publishState, logf: node.opt.Log.Warnf,
 		})
 		if err != nil {
@@ -334,7 +337,7 @@ func (node *Node) Close() error {
 	// commit its entries.
 	for _, name := range node.driver.host.SavedGroups() {
 		if !isMetaGroup(name) {
-			node.driver.host.Close(name)
+			node.driver.host.CloseGroup(name)
 		}
 	}
 	var err error
@@ -350,8 +353,16 @@ func (node *Node) Receive(message []byte, deferProcessing bool) error {
 	return node.driver.receive(message, deferProcessing)
 }
 
-// Work implements core.Worker. It processes the messages that Receive has queued.
-func (node *Node) Work() { node.driver.Work() }
+// Work implements core.DeferredWorker. It processes the messages that Receive has queued.
+func (node *Node) Work(p *core.Publisher) { node.driver.Work(p) }
+
+// Notify implements core.DeferredWorker.
+func (node *Node) Notify() { node.driver.Notify() }
+
+// CallInBatch is like Call. If p is not nil, the Raft messages and journal writes that f causes wait until p.EndBatch.
+func (node *Node) CallInBatch(p *core.Publisher, f func()) error {
+	return node.driver.callInBatch(p, f)
+}
 
 // HandleAnnouncement handles another server's announcement.
 func (node *Node) HandleAnnouncement(message []byte) error {
@@ -390,7 +401,7 @@ func (node *Node) Enqueue(f func()) { node.driver.events.Push(f) }
 
 // ScheduleWake schedules the given state machine to be woken when the groups finish their current round of work. Only the
 // groups' goroutine may call it.
-func (node *Node) ScheduleWake(l raft.AsyncStateMachine) { node.driver.scheduleWake(l) }
+func (node *Node) ScheduleWake(l core.DeferredWorker) { node.driver.scheduleWake(l) }
 
 // Host returns the raft.Host that runs this server's groups. Only the groups' goroutine may use it.
 func (node *Node) Host() *raft.Host { return node.driver.host }
@@ -425,7 +436,7 @@ func (node *Node) TransferLeadership(server string) error {
 }
 
 // proposePendingChanges proposes the waiting changes that have not been proposed yet. It iterates over a clone of
-// node.pendingChanges, because the group may call finishChanges during a proposal. That call can remove any change from
+// node.pendingChanges, because the group may call completeMetaChangesThrough during a proposal. That call can remove any change from
 // the slice, including the one being proposed.
 func (node *Node) proposePendingChanges() {
 	for _, c := range slices.Clone(node.pendingChanges) {
@@ -454,7 +465,7 @@ func (node *Node) proposeChange(c *pendingMetaChange) error {
 		if failed = c.do(node.meta.StateMachine); failed != nil {
 			return nil
 		}
-		if entry, failed = node.meta.TakeChanges(index); entry != nil {
+		if entry, failed = node.meta.DrainChangesAsLogEntry(index); entry != nil {
 			c.index = index
 		}
 		return entry
@@ -465,9 +476,9 @@ func (node *Node) proposeChange(c *pendingMetaChange) error {
 	return errors.Join(err, failed)
 }
 
-// finishChanges completes the changes that were proposed at or before the given log index. Their waiting callers
+// completeMetaChangesThrough completes the changes that were proposed at or before the given log index. Their waiting callers
 // receive err.
-func (node *Node) finishChanges(index uint64, err error) {
+func (node *Node) completeMetaChangesThrough(index uint64, err error) {
 	node.pendingChanges = slices.DeleteFunc(node.pendingChanges, func(c *pendingMetaChange) bool {
 		if c.index == 0 || c.index > index {
 			return false
@@ -522,14 +533,14 @@ func (node *Node) publishState() {
 	}
 	node.stateIsStale = false
 	next := &State{CaughtUp: caughtUp, Memberships: node.memberships, Removed: node.isRemoved() && (caughtUp || old.Removed)}
-	if next.NameConflict = node.checkOwnName(false); next.NameConflict != nil && old.NameConflict == nil {
+	if next.NameConflict = node.checkOwnNameConflict(false); next.NameConflict != nil && old.NameConflict == nil {
 		node.opt.Log.Errorf("JetStream cluster: %v", next.NameConflict)
 	}
 	if node.group != nil {
 		list, others := node.listMembers(), node.listAdmittedServers()
 		// During startup, delay use of the meta group until all present servers are voters: a group with only two of
 		// three servers could not survive the loss of one.
-		if !node.self.MetaUsable && (hasEnoughVoters(node.self.ClusterSize, list) || isMetaUsedByOthers(&node.self, list, others)) && (node.ticks > startupTicks || allAreVoters(list, others)) {
+		if !node.self.MetaUsable && (hasEnoughVoters(node.self.ClusterSize, list) || anyPeerReportsMetaUsable(&node.self, list, others)) && (node.ticks > startupTicks || allAreVoters(list, others)) {
 			node.self.MetaUsable = true
 			node.markMetaUsable()
 		}
@@ -548,10 +559,10 @@ func (node *Node) publishState() {
 		node.opt.Log.Noticef("JetStream cluster: server %q is the meta leader", next.Leader)
 	}
 	if next.Removed && !old.Removed {
-		node.opt.Log.Warnf("JetStream cluster: %s", RemovalAdvice(node.opt.Server))
+		node.opt.Log.Warnf("JetStream cluster: %s", AdviceForRemovedServer(node.opt.Server))
 	}
 	if next.Leads != old.Leads || next.Leads && (!maps.Equal(next.Memberships, old.Memberships) || !slices.Equal(next.Members, old.Members)) {
-		node.driver.events.Push(node.manageMembers)
+		node.driver.events.Push(node.updateDesiredMetaMembers)
 	}
 	node.state.Store(next)
 	if next.Leads && !old.Leads && node.opt.OnBecameLeader != nil {

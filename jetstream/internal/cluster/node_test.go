@@ -444,7 +444,7 @@ func TestChangeFinishesDuringAProposal(t *testing.T) {
 		}))
 		n.failOnError(node.CommitMetaChange(func(sm *meta.StateMachine) error {
 			calls++
-			node.finishChanges(1, nil)
+			node.completeMetaChangesThrough(1, nil)
 			return sm.Put(meta.Key{Account: "APP", Stream: "S"}, &meta.Record{ID: "1"})
 		}))
 		if calls != 1 || len(earlier) != 1 {

@@ -41,7 +41,8 @@ func placementNeedsOf(c *api.StreamConfig) placementNeeds {
 	return placementNeeds{max(c.Replicas, 1), c.Storage, c.MaxBytes, fmt.Sprintf("%q", c.Placement)}
 }
 
-// placementTTL is how long the servers chosen for a new stream are remembered, and so how long its creation may take.
+// placementTTL is how long the servers chosen for a new stream are remembered. The stream should be created within that
+// time.
 const placementTTL = 3 * time.Second
 
 // ChooseServers returns the servers for a new stream; the first of them is to create the stream. clientCluster is the
@@ -162,8 +163,8 @@ func (s *State) findPresentPeer(server string) *Peer {
 	return nil
 }
 
-// peersUpToDate reports whether all present servers support this version's protocol level for Raft groups.
-func (s *State) peersUpToDate() bool {
+// allPeersSupportProtocol reports whether all present servers support this version's protocol level for Raft groups.
+func (s *State) allPeersSupportProtocol() bool {
 	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.ProtocolLevel < protocolLevel })
 }
 
@@ -200,9 +201,9 @@ func (s *State) RespondsForLeaderlessStream(own string, members []string) bool {
 	return slices.Contains(members, own) || s.Leads && !slices.ContainsFunc(members, s.IsPresent)
 }
 
-// NextServerToTry returns the server to which this server should forward a request for a leaderless stream. That is the
+// NextMemberToForwardTo returns the server to which this server should forward a request for a leaderless stream. That is the
 // stream's next online member in name order, after this server (the own argument). It returns "" if there is none.
-func (s *State) NextServerToTry(own string, members []string) string {
+func (s *State) NextMemberToForwardTo(own string, members []string) string {
 	for _, peer := range s.Present {
 		if peer.Server > own && slices.Contains(members, peer.Server) {
 			return peer.Server
@@ -244,30 +245,30 @@ func (s *State) ChooseNextLeader(replicas []raft.Progress, q *api.StepDownReques
 	return best
 }
 
-// PlaceWithout returns a new list of servers for a stream. It replaces the offline servers and those that satisfy
+// PlaceWithoutLeavingServers returns a new list of servers for a stream. It replaces the offline servers and those that satisfy
 // isLeaving. The replacements come from the stream's current cluster; it is an error if that cluster has too few. Only
-// the stream's leader may call PlaceWithout, because only the leader is sure to have the data. [JC-35] [JC-36]
-func (p *Placer) PlaceWithout(st *State, a *meta.Assignment, isLeaving func(server string) bool) ([]string, *api.Error) {
-	return p.placeAmong(p.Candidates(st), st, a, isLeaving)
+// the stream's leader may call PlaceWithoutLeavingServers, because only the leader is sure to have the data. [JC-35] [JC-36]
+func (p *Placer) PlaceWithoutLeavingServers(st *State, a *meta.Assignment, isLeaving func(server string) bool) ([]string, *api.Error) {
+	return p.placeAmongCandidates(p.Candidates(st), st, a, isLeaving)
 }
 
 // replaceLeavingServers returns a new list of servers for a stream, or nil if there are no replacements. It replaces
-// the servers that satisfy isLeaving. Unlike PlaceWithout, it keeps offline servers: it runs on the meta leader, which
+// the servers that satisfy isLeaving. Unlike PlaceWithoutLeavingServers, it keeps offline servers: it runs on the meta leader, which
 // does not know which replicas have the data.
 func (p *Placer) replaceLeavingServers(st *State, a *meta.Assignment, isLeaving func(server string) bool) []string {
 	p.mu.Lock()
 	absent := slices.DeleteFunc(p.listOfflineLocked(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) })
 	p.mu.Unlock()
-	chosen, _ := p.placeAmong(append(p.Candidates(st), absent...), st, a, isLeaving)
+	chosen, _ := p.placeAmongCandidates(append(p.Candidates(st), absent...), st, a, isLeaving)
 	if slices.ContainsFunc(a.Members, func(server string) bool { return !isLeaving(server) && !slices.Contains(chosen, server) }) {
 		return nil
 	}
 	return chosen
 }
 
-// placeAmong returns a new list of servers for a stream, chosen from the candidates in the stream's current cluster. It
+// placeAmongCandidates returns a new list of servers for a stream, chosen from the candidates in the stream's current cluster. It
 // replaces each server that satisfies isLeaving or is not a candidate. It modifies the candidates slice.
-func (p *Placer) placeAmong(candidates []meta.Server, st *State, a *meta.Assignment, isLeaving func(server string) bool) ([]string, *api.Error) {
+func (p *Placer) placeAmongCandidates(candidates []meta.Server, st *State, a *meta.Assignment, isLeaving func(server string) bool) ([]string, *api.Error) {
 	cluster := p.ClusterOf(st, a.Members)
 	candidates = slices.DeleteFunc(candidates, func(x meta.Server) bool { return isLeaving(x.Name) || cluster != "" && x.Cluster != cluster })
 	stay := slices.DeleteFunc(slices.Clone(a.Members), isLeaving)
@@ -278,12 +279,12 @@ func (p *Placer) placeAmong(candidates []meta.Server, st *State, a *meta.Assignm
 	return chosen, nil
 }
 
-// ChooseForUpdate chooses the servers for a stream whose configuration is being updated. [JC-33] [JC-38]
+// ChooseServersForUpdate chooses the servers for a stream whose configuration is being updated. [JC-33] [JC-38]
 //
 // If the update lowers the replica count, the leader keeps its replica. Any other update may use offline servers if too
 // few are online. An update that raises the replica count may also use servers with a full disk as a last resort,
 // provided that a majority of the chosen servers can still store messages.
-func (p *Placer) ChooseForUpdate(st *State, a *meta.Assignment, next *api.StreamConfig, leader string) ([]string, *api.Error) {
+func (p *Placer) ChooseServersForUpdate(st *State, a *meta.Assignment, next *api.StreamConfig, leader string) ([]string, *api.Error) {
 	r := &meta.PlacementRequest{Config: next, Cluster: p.ClusterOf(st, []string{leader}), CurrentServers: a.Members}
 	if next.Replicas < a.StreamConfig.Replicas {
 		r.PreferredServer = leader
@@ -319,9 +320,9 @@ func (p *Placer) placeAllowingOffline(st *State, r *meta.PlacementRequest) ([]st
 	return chosen, nil
 }
 
-// ChooseForMove returns the new servers for a stream when an operator requests that it be moved off a server. If the
+// ChooseServersForMove returns the new servers for a stream when an operator requests that it be moved off a server. If the
 // stream's current cluster has too few suitable servers, the servers are chosen from another cluster. [JC-39]
-func (p *Placer) ChooseForMove(st *State, a *meta.Assignment, q *api.MoveRequest) ([]string, *api.Error) {
+func (p *Placer) ChooseServersForMove(st *State, a *meta.Assignment, q *api.MoveRequest) ([]string, *api.Error) {
 	switch {
 	case !slices.Contains(st.Members, q.Server), q.Cluster != "" && q.Cluster != p.ClusterOf(st, []string{q.Server}):
 		return nil, api.ErrClusterServerNotMember
@@ -349,9 +350,9 @@ func (p *Placer) ClusterOf(st *State, servers []string) string {
 	return ""
 }
 
-// MatchServer returns a function that reports whether a server is the one that the request identifies, by name or by
+// NewServerMatcher returns a function that reports whether a server is the one that the request identifies, by name or by
 // peer ID.
-func MatchServer(q *api.PeerRequest) func(server string) bool {
+func NewServerMatcher(q *api.PeerRequest) func(server string) bool {
 	return func(server string) bool {
 		return server == q.Peer || PeerID(server) == q.Peer || q.ID != "" && PeerID(server) == q.ID
 	}

@@ -56,7 +56,7 @@ func TestStreamShrinksOnFullServers(t *testing.T) {
 		st.Present = append(st.Present, Peer{Server: name, Place: PlacementInfo{TooManyGroups: true}})
 	}
 	a := &meta.Assignment{Record: &meta.Record{Members: st.Members}, StreamConfig: &api.StreamConfig{Replicas: 3, MaxBytes: 100}}
-	if got, err := p.ChooseForUpdate(st, a, &api.StreamConfig{Replicas: 2, MaxBytes: 100}, "C"); !slices.Equal(got, []string{"A", "C"}) {
+	if got, err := p.ChooseServersForUpdate(st, a, &api.StreamConfig{Replicas: 2, MaxBytes: 100}, "C"); !slices.Equal(got, []string{"A", "C"}) {
 		t.Errorf("it is on %v: %v", got, err)
 	}
 }
@@ -117,13 +117,13 @@ func TestPlacementAvoidsFullDisks(t *testing.T) {
 	}
 	isA := func(server string) bool { return server == "A" }
 	ssd := &api.StreamConfig{Replicas: 1, Placement: &api.Placement{Tags: []string{"ssd"}}}
-	expect("evacuate one replica", "B")(p.PlaceWithout(st, newAssignment("A"), isA))
-	expect("evacuate two", "")(p.PlaceWithout(st, newAssignment("AB"), isA))
-	expect("evacuate beside a full disk", "BC")(p.PlaceWithout(st, newAssignment("AC"), isA))
-	expect("move", "")(p.ChooseForMove(st, newAssignment("AB"), &api.MoveRequest{Server: "A"}))
-	expect("new placement", "")(p.ChooseForUpdate(st, newAssignment("A"), ssd, "A"))
-	expect("scale to three", "ABC")(p.ChooseForUpdate(st, newAssignment("A"), &api.StreamConfig{Replicas: 3}, "A"))
-	expect("scale to four", "")(p.ChooseForUpdate(st, newAssignment("A"), &api.StreamConfig{Replicas: 4}, "A"))
+	expect("evacuate one replica", "B")(p.PlaceWithoutLeavingServers(st, newAssignment("A"), isA))
+	expect("evacuate two", "")(p.PlaceWithoutLeavingServers(st, newAssignment("AB"), isA))
+	expect("evacuate beside a full disk", "BC")(p.PlaceWithoutLeavingServers(st, newAssignment("AC"), isA))
+	expect("move", "")(p.ChooseServersForMove(st, newAssignment("AB"), &api.MoveRequest{Server: "A"}))
+	expect("new placement", "")(p.ChooseServersForUpdate(st, newAssignment("A"), ssd, "A"))
+	expect("scale to three", "ABC")(p.ChooseServersForUpdate(st, newAssignment("A"), &api.StreamConfig{Replicas: 3}, "A"))
+	expect("scale to four", "")(p.ChooseServersForUpdate(st, newAssignment("A"), &api.StreamConfig{Replicas: 4}, "A"))
 }
 
 // A stream is scaled up onto offline servers only while they are fewer than half of its servers. [JC-32]
@@ -135,7 +135,7 @@ func TestScalingUpNeedsAMajorityOnline(t *testing.T) {
 	} {
 		var p Placer
 		p.ClusterOf(newState("", "", ""), nil) // the placer learns of the servers while they are online
-		got, err := p.ChooseForUpdate(newState(c.offline, "", ""), newAssignment(c.members), &api.StreamConfig{Replicas: 3}, "A")
+		got, err := p.ChooseServersForUpdate(newState(c.offline, "", ""), newAssignment(c.members), &api.StreamConfig{Replicas: 3}, "A")
 		if strings.Join(got, "") != c.want || c.want == "" && (err == nil || err.ErrCode != 10005) {
 			t.Errorf("from %s while %s are offline: placed on %v, want %q: %v", c.members, c.offline, got, c.want, err)
 		}

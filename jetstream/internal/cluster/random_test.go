@@ -14,7 +14,7 @@ import (
 // Servers start late, and are killed, stopped and partitioned during and after bootstrap. In the end there is
 // one meta group, and it has every acknowledged change.
 func TestRandomBootstraps(t *testing.T) {
-	from, to := testutil.Seeds(30)
+	from, to := testutil.SeedRange(30)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { runBootstrap(t, rand.New(rand.NewPCG(seed, 0))) })

@@ -9,8 +9,8 @@ import (
 // this timeout expires.
 const readIndexTimeout = 3 * time.Second
 
-// pendingRead is a call of ReadIndex that waits for a majority.
-type pendingRead struct {
+// pendingReadIndex is a call of ReadIndex that waits for a majority.
+type pendingReadIndex struct {
 	id     uint64 // the request ID that raft.Group.ReadIndex returned
 	result chan error
 }
@@ -44,16 +44,16 @@ func (node *Node) requestReadIndex(result chan error) {
 	case id == 0:
 		result <- nil
 	default:
-		node.meta.reads = append(node.meta.reads, pendingRead{id, result})
+		node.meta.reads = append(node.meta.reads, pendingReadIndex{id, result})
 	}
 }
 
 // ReadIndexConfirmed implements raft.ReadIndexer.
-func (sm *metaStateMachine) ReadIndexConfirmed(id uint64) { sm.finishReads(id, nil) }
+func (sm *metaStateMachine) ReadIndexConfirmed(id uint64) { sm.completeReadIndexRequests(id, nil) }
 
-// finishReads completes the pending reads whose request ID is at most id. Their waiting callers receive err.
-func (sm *metaStateMachine) finishReads(id uint64, err error) {
-	sm.reads = slices.DeleteFunc(sm.reads, func(c pendingRead) bool {
+// completeReadIndexRequests completes the pending reads whose request ID is at most id. Their waiting callers receive err.
+func (sm *metaStateMachine) completeReadIndexRequests(id uint64, err error) {
+	sm.reads = slices.DeleteFunc(sm.reads, func(c pendingReadIndex) bool {
 		if c.id <= id {
 			c.result <- err
 		}

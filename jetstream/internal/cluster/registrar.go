@@ -23,7 +23,7 @@ const ElectionTimeout = 2 * time.Second
 const (
 	AssignMethod     = "list"   // carries an assignRequest
 	UnassignMethod   = "strike" // carries an unassignRequest
-	EndFormingMethod = "formed" // carries an resolveProvisionalRequest; see meta.Record.Forming
+	EndFormingMethod = "formed" // carries a resolveProvisionalRequest; see meta.Record.Forming
 )
 
 // Registrar lets any server create, change and remove the assignments of streams. It sends each change to the meta
@@ -162,13 +162,13 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 		return r.assignRecreatedStream(q)
 	}
 	if old := r.Streams.Get(q.Account, q.Stream); old.IsDeleted() && q.Record.TombstoneID != nil && *q.Record.TombstoneID != old.ID {
-		// A stream of this name was deleted after the request was made. The deleted stream may be the very one that
-		// this request creates, if the request was sent twice. Refuse, so that it does not come back.
+		// A stream of this name was deleted after the request was made. The request may be a duplicate of the one that
+		// created the deleted stream. Refuse it, so that the deleted stream is not recreated.
 		return errOutdated
 	}
 	q.Record.TombstoneID = nil
 	if q.FoundOnDisk && q.Record.Migrated == nil {
-		if a := r.Streams.Get(q.Account, q.Stream); a != nil && a.RecordsDeletionOf(q.Record.ID) {
+		if a := r.Streams.Get(q.Account, q.Stream); a != nil && a.ShowsStreamDeleted(q.Record.ID) {
 			return api.ErrStreamNotFound // the requesting server has not applied the deletion yet
 		}
 		if older, ok := r.Streams.FindSuperseded(q.Account, config, q.Record.Created); ok {
@@ -180,7 +180,7 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 			return api.ErrStreamNameExist
 		}
 		if !q.FoundOnDisk && q.Record.Revision != a.Revision {
-			return r.checkRetriedChange(&q.Record, a.Record)
+			return r.checkChangeAlreadyApplied(&q.Record, a.Record)
 		}
 		q.Record.Revision, q.Record.FoundOnDiskAt = a.Revision+1, a.FoundOnDiskAt
 	} else if r.BlockedByMigration(meta.Key{Account: q.Account, Stream: q.Stream}, q.Record.ID) {
@@ -213,14 +213,14 @@ func (r *Registrar) assignRecreatedStream(q *assignRequest) *api.Error {
 	case a == nil || a.ID != q.Record.Recreates || !slices.Equal(a.Members, q.Record.Members):
 		return errOutdated
 	}
-	q.Record.Precondition = meta.Precondition{}
+	q.Record.AssignPrecondition = meta.AssignPrecondition{}
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	return r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error { return sm.Replace(k, &q.Record) }))
 }
 
-// checkRetriedChange handles a change whose base revision is not the current one. The change may be a retry after a
-// lost response. checkRetriedChange returns nil if the change has already been applied, and an error otherwise.
-func (r *Registrar) checkRetriedChange(change, current *meta.Record) *api.Error {
+// checkChangeAlreadyApplied handles a change whose base revision is not the current one. The change may be a retry after a
+// lost response. checkChangeAlreadyApplied returns nil if the change has already been applied, and an error otherwise.
+func (r *Registrar) checkChangeAlreadyApplied(change, current *meta.Record) *api.Error {
 	switch {
 	case !r.Node.State().Leads, change.Revision > current.Revision: // this server is out of date, not the requester
 		return api.ErrClusterNotAvail
@@ -264,7 +264,7 @@ func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	switch a := r.Streams.GetLive(q.Account, q.Stream); {
 	case !r.Node.State().Leads:
 		return api.ErrClusterNotAvail
-	case a != nil && a.RecordsDeletionOf(q.ID) && q.Reply != "":
+	case a != nil && a.ShowsStreamDeleted(q.ID) && q.Reply != "":
 		// A new stream has replaced the one with this ID. The client may mean the new stream, so do not report success.
 		return errOutdated
 	case a == nil || a.ID != q.ID:
@@ -272,7 +272,7 @@ func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	}
 	// Mark the client's delete request as handled. This server may also receive that request directly, after the
 	// deletion. It must not respond with "not found" in that case.
-	r.Dedupe.Admit(q.Reply, q.Stream, false, time.Time{})
+	r.Dedupe.Admit(rpc.RequestKey{Reply: q.Reply, Scope: q.Stream}, false, time.Time{})
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	return r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error { return sm.Delete(k) }))
 }

@@ -6,29 +6,30 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// A change of an assignment is acknowledged as soon as it is committed, and some servers apply it later. The client's
-// next request may reach such a server first. The methods in this file close that gap. [JC-24]
+// A change of an assignment is acknowledged as soon as it is committed, and some servers apply it later. The client's next
+// request may reach such a server first. The methods in this file wait for such servers to apply the change. [JC-24]
 
 // AppliedMethod is the RPC method that returns a server's Node.MetaAppliedIndex.
 const AppliedMethod = "applied"
 
-// applyTimeout bounds the wait for a server to apply committed changes. The request then proceeds anyway, because a
-// server with a full disk may apply nothing, and the meta leader checks names, subjects and limits again.
+// applyTimeout limits how long an API request waits for a server to apply committed changes. The limit is needed because a
+// server with a full disk may never apply them. After the timeout the request proceeds anyway. That is safe, because the
+// meta leader checks names, subjects and limits again.
 const applyTimeout = time.Second
 
 // MetaAppliedIndex returns the index of the last committed meta group entry that this server has applied.
 func (node *Node) MetaAppliedIndex() uint64 { return node.metaApplied.Load() }
 
-// AwaitApplied waits until the given servers have applied the changes that were committed before the call. It skips
+// AwaitMetaApplied waits until the given servers have applied the changes that were committed before the call. It skips
 // servers that are offline or run an earlier version. It fails only if there is no meta leader.
-func (r *Registrar) AwaitApplied(servers ...string) *api.Error {
+func (r *Registrar) AwaitMetaApplied(servers ...string) *api.Error {
 	var index uint64
 	err := r.callLeader(AppliedMethod, struct{}{}, &index, func() *api.Error {
 		err := r.Node.ReadIndex() // a server that was paused may wrongly believe that it still leads
 		index = r.Node.MetaAppliedIndex()
 		return r.toAPIError(err)
 	})
-	if err != nil && err.ErrCode != api.ErrBadRequest.ErrCode { // earlier versions do not know the method
+	if err != nil && err.ErrCode != api.ErrBadRequest.ErrCode { // earlier versions respond with ErrBadRequest
 		return err
 	}
 	deadline := time.Now().Add(applyTimeout)

@@ -18,7 +18,7 @@ type resolveProvisionalRequest struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
 	ID      string `json:"id"`
-	// Withdraw is set to withdraw the stream rather than confirm it.
+	// Withdraw is set to delete the provisional assignment rather than confirm it.
 	Withdraw bool `json:"failed,omitempty"`
 }
 
@@ -74,8 +74,8 @@ func (r *Registrar) resolveProvisionalAssignment(q *resolveProvisionalRequest) *
 			refused = api.ErrStreamNotFound
 			return nil
 		}
-		// Write the record even if Forming is already false. The leader applies changes before they are committed, so
-		// the request that cleared Forming could still be lost with the leader.
+		// Write the record even if Forming is already false. The earlier change that cleared Forming may not be committed
+		// yet, and would be lost if this leader failed.
 		formed := *rec
 		formed.Forming = false
 		return sm.Put(k, &formed)

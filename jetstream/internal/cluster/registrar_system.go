@@ -25,7 +25,7 @@ func (r *Registrar) RemoveServer(matches func(server string) bool) *api.Error {
 		// The server was renamed and is a member under its new name, so there is nothing to remove.
 		return nil
 	}
-	if err := r.membershipError(r.Node.Remove(server)); err != nil {
+	if err := r.membershipError(r.Node.RemoveServer(server)); err != nil {
 		return err
 	}
 	r.awaitState(func(st *State) bool { return st.Memberships[server].Removed })
@@ -157,5 +157,5 @@ func (r *Registrar) DeleteAccountStreams(account string) (deleted int, err *api.
 		}
 		deleted++
 	}
-	return deleted, r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error { return sm.RecordPurge(account) }))
+	return deleted, r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error { return sm.RecordAccountPurge(account) }))
 }

@@ -76,7 +76,7 @@ func TestRecreateDoesNotUndoADeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, config := startRegistrar(t)
 		assign := func(id, recreates, server string) *api.Error {
-			rec := &meta.Record{ID: id, Members: []string{server}, Created: time.Now(), Precondition: meta.Precondition{Recreates: recreates}}
+			rec := &meta.Record{ID: id, Members: []string{server}, Created: time.Now(), AssignPrecondition: meta.AssignPrecondition{Recreates: recreates}}
 			return r.Assign("APP", rec, config, false)
 		}
 		expect := func(what string, got, want *api.Error, assigned string) {

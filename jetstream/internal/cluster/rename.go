@@ -23,13 +23,13 @@ func (ms Memberships) findByDiskID(disk uint64) meta.Membership {
 	return meta.Membership{}
 }
 
-// findChanges compares the stored memberships with the present servers, and returns the records that need to be
+// findRecordsToUpdate compares the stored memberships with the present servers, and returns the records that need to be
 // written. Removal from the cluster applies to a disk, not to a name. A removed server is admitted again with a new
 // disk, but a removed disk stays removed under any name.
-func (ms Memberships) findChanges(present Memberships) (records []meta.Membership) {
+func (ms Memberships) findRecordsToUpdate(present Memberships) (records []meta.Membership) {
 	for _, server := range slices.Sorted(maps.Keys(present)) {
 		now, old := present[server], ms[server]
-		if now.Disk == 0 || ms.checkName(server, now.Disk, false) != nil {
+		if now.Disk == 0 || ms.checkNameConflict(server, now.Disk, false) != nil {
 			continue
 		}
 		if now.Removed = ms.findByDiskID(now.Disk).Removed; now != old {
@@ -51,10 +51,10 @@ func (ms Memberships) findChanges(present Memberships) (records []meta.Membershi
 
 func (ms Memberships) hasDiskID(disk uint64) bool { return ms.findByDiskID(disk).Server != "" }
 
-// checkName returns an error if a member has been renamed to another member's name. The disk argument identifies the
+// checkNameConflict returns an error if a member has been renamed to another member's name. The disk argument identifies the
 // member, and server is its new name. hasStreams tells whether streams are still assigned to that name. If none are,
 // the name of a removed or renamed member may be reused.
-func (ms Memberships) checkName(server string, disk uint64, hasStreams bool) error {
+func (ms Memberships) checkNameConflict(server string, disk uint64, hasStreams bool) error {
 	own, other := ms.findByDiskID(disk), ms[server]
 	if own.Server == "" || other.Server == "" || other.Disk == disk || !hasStreams && (other.Removed || other.RenamedTo != "") {
 		return nil
@@ -62,17 +62,17 @@ func (ms Memberships) checkName(server string, disk uint64, hasStreams bool) err
 	return fmt.Errorf("this is the store of server %q, and %q is the name of another member of the cluster: set server_name back, or to a name that no member has", own.Server, server)
 }
 
-// checkOwnName returns an error if this server has been renamed to the name of another member. hasStreams tells whether
+// checkOwnNameConflict returns an error if this server has been renamed to the name of another member. hasStreams tells whether
 // streams are assigned to that name.
-func (node *Node) checkOwnName(hasStreams bool) error {
-	disk, _ := node.driver.host.DiskOf(node.opt.Server)
-	return node.memberships.checkName(node.opt.Server, disk, hasStreams)
+func (node *Node) checkOwnNameConflict(hasStreams bool) error {
+	disk, _ := node.driver.host.DiskIDOf(node.opt.Server)
+	return node.memberships.checkNameConflict(node.opt.Server, disk, hasStreams)
 }
 
 // IsFormerName reports whether the given name is a former name of this server.
 func (node *Node) IsFormerName(server string) (yes bool) {
 	_ = node.driver.call(func() { // fails only during shutdown
-		disk, _ := node.driver.host.DiskOf(node.opt.Server)
+		disk, _ := node.driver.host.DiskIDOf(node.opt.Server)
 		yes = server != node.opt.Server && node.memberships[server].Disk == disk
 	})
 	return yes

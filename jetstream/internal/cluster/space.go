@@ -21,9 +21,9 @@ func (s *State) HasFullDisk() bool {
 	return false
 }
 
-// LacksSpace reports whether full disks keep a group on the given servers from storing messages. A group needs a
-// majority of servers that are present and have disk space. The result is false if no disk is full, even without such a
-// majority.
+// LacksSpace reports whether full disks keep a group on the given servers from storing messages. A group needs a majority
+// of servers that are present and have disk space. If no disk is full, the result is false, however many servers are
+// offline.
 func (s *State) LacksSpace(servers []string) bool {
 	able := 0
 	for _, server := range servers {
@@ -34,9 +34,9 @@ func (s *State) LacksSpace(servers []string) bool {
 	return able < majority(len(servers)) && slices.ContainsFunc(servers, s.IsDiskFull)
 }
 
-// Announce sends this server's announcement to the other servers immediately, instead of waiting up to a second for
+// AnnounceSelfNow sends this server's announcement to the other servers immediately, instead of waiting up to a second for
 // the periodic one.
-func (node *Node) Announce() {
+func (node *Node) AnnounceSelfNow() {
 	node.driver.events.Push(func() {
 		node.announceSelf()
 		node.stateIsStale = true

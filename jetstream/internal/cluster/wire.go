@@ -53,9 +53,9 @@ func (w *flowControl) wrapFrame(b []byte, server string, run uint64, frame []byt
 	return append(b, frame...)
 }
 
-// header is the header of a message between two servers. It precedes the Raft frame, and carries the flow control
+// flowControlHeader is the header of a message between two servers. It precedes the Raft frame, and carries the flow control
 // counters.
-type header struct {
+type flowControlHeader struct {
 	server   string // the sender's name
 	run      uint64 // the sender's run ID, which changes when the sender restarts
 	sent     uint64 // total bytes of frames sent to the receiver, including this frame
@@ -65,7 +65,7 @@ type header struct {
 
 // parseMessage splits a message from another server into its header and its frame of Raft messages. The frame aliases
 // b.
-func parseMessage(b []byte) (h header, frame []byte, err error) {
+func parseMessage(b []byte) (h flowControlHeader, frame []byte, err error) {
 	if len(b) < 2 || b[0] != messageVersion || b[1] == 0 || len(b) < messageHeaderBytes+int(b[1]) {
 		return h, nil, errMalformedMessage
 	}
@@ -79,7 +79,7 @@ func parseMessage(b []byte) (h header, frame []byte, err error) {
 
 // applyHeader updates the counters from a received header. runID identifies this run of the server; an acknowledgement
 // that is meant for an earlier run is ignored.
-func (w *flowControl) applyHeader(h *header, runID uint64) {
+func (w *flowControl) applyHeader(h *flowControlHeader, runID uint64) {
 	w.peerRunID, w.receivedBytes = h.run, h.sent
 	if h.theirRun == runID && h.received <= w.sentBytes {
 		w.ackedBytes = max(w.ackedBytes, h.received)

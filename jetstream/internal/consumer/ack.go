@@ -56,11 +56,11 @@ func ParseAck(subj []byte) (t AckTokens, ok bool) {
 
 var dot = []byte(".")
 
-// ackAddresses returns the two forms of the tokens that identify the consumer after "$JS.ACK." and "$JS.FC.". The
+// ackSubjectIdentifiers returns the two forms of the tokens that identify the consumer after "$JS.ACK." and "$JS.FC.". The
 // plain form is <stream>.<consumer>. The full form puts the domain and account first, to distinguish consumers with
 // the same name in connected accounts or domains. Deliveries use one form; acknowledgements are accepted in both.
 // [J-110]
-func (c *Consumer) ackAddresses() (plain, full string) {
+func (c *Consumer) ackSubjectIdentifiers() (plain, full string) {
 	plain = c.env.Stream + "." + c.name
 	return plain, cmp.Or(c.env.Domain, "_") + "." + token.HashName(c.env.Account.Name(), 8) + "." + plain
 }
@@ -89,7 +89,7 @@ func (c *Consumer) handleAck(m *Message) {
 			c.confirmAckIfMessageRemoved(t.StreamSeq, m.Reply)
 			return
 		}
-		c.handleTerm(t, string(bytes.TrimSpace(p[len(ackTerm):])))
+		c.handleTermAck(t, string(bytes.TrimSpace(p[len(ackTerm):])))
 	case bytes.HasPrefix(p, ackNext):
 		if !undelivered {
 			c.ack(t)
@@ -140,7 +140,7 @@ func (c *Consumer) ack(t AckTokens) {
 	wasStalled := c.isAtMaxAckPending()
 	if c.env.TracesLifecycle {
 		for _, seq := range released {
-			c.stream.TraceSeq(events.Ack, seq, c.name, c.countDeliveries(seq))
+			c.stream.TraceMessageAtSeq(events.Ack, seq, c.name, c.countDeliveries(seq))
 		}
 	}
 	if n := c.propose(StateChange{Kind: Ack, Seq: t.StreamSeq, Flag: all}); n == 0 || !pending && !all {
@@ -155,18 +155,18 @@ func (c *Consumer) ack(t AckTokens) {
 	}
 	if c.stream.Config().Retention != api.LimitsRetention {
 		for _, seq := range released {
-			c.stream.Release(c, seq, nil)
+			c.stream.RemoveMessageIfUnneeded(c, seq, nil)
 		}
 	}
 	if wasStalled {
-		c.stream.Wake(c)
+		c.stream.WakeConsumer(c)
 	}
 }
 
-// handleAckForNonPending handles the acknowledgement of a message that is not pending. For example, the message may
-// have reached max_deliver, or a reset may have skipped it. The consumer still releases the message, because a work
-// queue stream must not keep processed messages. On an interest stream, it does not release messages before its start
-// sequence: those belong to other consumers.
+// handleAckForNonPending handles the acknowledgement of a message that is not pending. For example, the message may have
+// reached max_deliver, or a reset may have skipped it. The stream is still told that it may remove the message, because a
+// work queue must not keep processed messages. The exception is a message on an interest stream that precedes this
+// consumer's start sequence: it is kept for other consumers.
 func (c *Consumer) handleAckForNonPending(seq uint64) {
 	retention := c.stream.Config().Retention
 	if retention == api.LimitsRetention || retention == api.InterestRetention && seq < c.startSeq {
@@ -175,12 +175,12 @@ func (c *Consumer) handleAckForNonPending(seq uint64) {
 	if c.env.Messages.Load(seq, &c.record) != nil || !c.MatchesSubject(c.record.Subject) {
 		return
 	}
-	c.stream.Release(c, seq, c.record.Subject)
+	c.stream.RemoveMessageIfUnneeded(c, seq, c.record.Subject)
 }
 
 // publishAckMetric publishes the metric event for an acknowledgement that was chosen by sampling. [J-109]
 func (c *Consumer) publishAckMetric(t AckTokens, count uint64, took time.Duration) {
-	c.stream.Advise("$JS.EVENT.METRIC.CONSUMER.ACK."+c.env.Stream+"."+c.name, "metric.v1.consumer_ack", func(ev events.Advisory) any {
+	c.stream.PublishAdvisory("$JS.EVENT.METRIC.CONSUMER.ACK."+c.env.Stream+"."+c.name, "metric.v1.consumer_ack", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{
 			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.ConsumerSeq, StreamSeq: t.StreamSeq, AckTime: took, Deliveries: count,
 		}
@@ -195,19 +195,19 @@ func (c *Consumer) nak(t AckTokens, arg []byte) {
 		return
 	}
 	count := c.countDeliveries(t.StreamSeq)
-	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER.MSG_NAKED."+c.env.Stream+"."+c.name, "advisory.v1.nak", func(ev events.Advisory) any {
+	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER.MSG_NAKED."+c.env.Stream+"."+c.name, "advisory.v1.nak", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{
 			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.ConsumerSeq, StreamSeq: t.StreamSeq, Deliveries: count,
 		}
 	})
-	c.stream.TraceSeq(events.Nak, t.StreamSeq, c.name, count)
+	c.stream.TraceMessageAtSeq(events.Nak, t.StreamSeq, c.name, count)
 	if delay := nakDelay(arg); delay > 0 {
 		c.redelivery.removeFromQueue(t.StreamSeq)
 		c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+min(int64(delay), math.MaxInt64-c.env.Clock.Now()))
 		return
 	}
 	c.redelivery.queueOrGiveUp(c, t.StreamSeq)
-	c.stream.Wake(c)
+	c.stream.WakeConsumer(c)
 }
 
 // nakDelay parses the delay in a NAK. It returns 0 if the delay is missing or malformed.
@@ -239,9 +239,9 @@ func (c *Consumer) extendAckWait(t AckTokens) {
 	c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+int64(c.ackWait(c.countDeliveries(t.StreamSeq))))
 }
 
-// handleTerm handles +TERM. With AckAll it also acknowledges the earlier messages.
+// handleTermAck handles +TERM. With AckAll it also acknowledges the earlier messages.
 // [jetstream-consumers.md 11]
-func (c *Consumer) handleTerm(t AckTokens, reason string) {
+func (c *Consumer) handleTermAck(t AckTokens, reason string) {
 	if _, pending := c.state.State().GetPending(t.StreamSeq); !pending {
 		c.publishTerminatedAdvisory(t.StreamSeq, t.ConsumerSeq, c.countDeliveries(t.StreamSeq), reason)
 		// If the message had reached max_deliver, this removes the record of its deliveries.
@@ -263,21 +263,21 @@ func (c *Consumer) Terminate(seq uint64, reason string) {
 	}
 	count := c.countDeliveries(seq)
 	wasStalled := c.isAtMaxAckPending()
-	c.stream.TraceSeq(events.Term, seq, c.name, count)
+	c.stream.TraceMessageAtSeq(events.Term, seq, c.name, count)
 	c.propose(StateChange{Kind: Ack, Seq: seq})
 	c.lastAckTime = time.Unix(0, c.env.Clock.Now())
 	c.publishTerminatedAdvisory(seq, p.ConsumerSeq, count, reason)
 	if c.stream.Config().Retention != api.LimitsRetention {
-		c.stream.Release(c, seq, nil)
+		c.stream.RemoveMessageIfUnneeded(c, seq, nil)
 	}
 	if wasStalled {
-		c.stream.Wake(c)
+		c.stream.WakeConsumer(c)
 	}
 }
 
 // publishTerminatedAdvisory publishes the MSG_TERMINATED advisory, which dead-letter handlers subscribe to.
 func (c *Consumer) publishTerminatedAdvisory(seq, consumerSeq, count uint64, reason string) {
-	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER.MSG_TERMINATED."+c.env.Stream+"."+c.name, "advisory.v1.terminated", func(ev events.Advisory) any {
+	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER.MSG_TERMINATED."+c.env.Stream+"."+c.name, "advisory.v1.terminated", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{
 			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: consumerSeq, StreamSeq: seq, Deliveries: count, Reason: reason,
 		}

@@ -45,6 +45,7 @@ type Consumer struct {
 	pulls      pullQueue
 	push       pushState
 	replay     replayState
+	backlog    backlogState
 
 	lastDeliveryTime, lastAckTime time.Time    // times of the last delivery and ack; zero if there was none
 	idleTimer                     clock.Timer  // deletes the consumer after its inactive threshold
@@ -78,13 +79,13 @@ func (c *Consumer) NextSeq() uint64 { return max(c.state.State().Delivered.Strea
 func (c *Consumer) ResetToStoredState() {
 	c.resumeFromState()
 	c.redelivery.resumeAckWaits(c)
-	c.stream.Wake(c)
+	c.stream.WakeConsumer(c)
 }
 
 // resumeFromState sets the consumer's in-memory position from its stored state.
 func (c *Consumer) resumeFromState() {
 	c.nextSeq, c.pending = c.NextSeq(), pendingCount{}
-	c.findLastSeqs()
+	c.loadLastPerSubjectSeqs()
 }
 
 // openState opens the consumer's state in the stream's store or, for a volatile consumer, creates it in memory.
@@ -127,7 +128,7 @@ func (c *Consumer) PublishActionAdvisory(subjectToken, action string) {
 	if c.cfg.Direct {
 		return
 	}
-	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER."+subjectToken+"."+c.env.Stream+"."+c.name, "advisory.v1.consumer_action", func(ev events.Advisory) any {
+	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER."+subjectToken+"."+c.env.Stream+"."+c.name, "advisory.v1.consumer_action", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, Action: action}
 	})
 }

@@ -29,7 +29,7 @@ func (c *Consumer) setPauseTimer() {
 		c.publishPauseAdvisory(true)
 		return
 	}
-	c.env.Clock.Stop(&c.pauseTimer)
+	c.env.Clock.StopTimer(&c.pauseTimer)
 }
 
 // endPause resumes delivery after a pause.
@@ -40,7 +40,7 @@ func (c *Consumer) endPause() {
 		return
 	}
 	c.publishPauseAdvisory(false)
-	c.stream.Wake(c)
+	c.stream.WakeConsumer(c)
 }
 
 func (c *Consumer) publishPauseAdvisory(paused bool) {
@@ -48,7 +48,7 @@ func (c *Consumer) publishPauseAdvisory(paused bool) {
 	if c.cfg.PauseUntil != nil {
 		until = *c.cfg.PauseUntil
 	}
-	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER.PAUSE."+c.env.Stream+"."+c.name, "advisory.v1.consumer_pause", func(ev events.Advisory) any {
+	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER.PAUSE."+c.env.Stream+"."+c.name, "advisory.v1.consumer_pause", func(ev events.Advisory) any {
 		return &events.PauseAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, Paused: paused, Until: until}
 	})
 }
@@ -69,7 +69,7 @@ func (c *Consumer) SetPause(until time.Time) error {
 		c.setPauseTimer()
 		c.pulls.endNoWaitPulls(c)
 	} else if changed {
-		c.env.Clock.Stop(&c.pauseTimer)
+		c.env.Clock.StopTimer(&c.pauseTimer)
 		c.endPause()
 	}
 	return nil
@@ -91,7 +91,7 @@ func (c *Consumer) resetIdleTimer() {
 	// No idle timer is needed if the consumer has no inactive threshold, or is a push consumer with a subscriber. Stop
 	// any timer that is still running, for example from before an update removed the threshold.
 	if t <= 0 || c.cfg.Push() && c.push.hasInterest {
-		c.env.Clock.Stop(&c.idleTimer)
+		c.env.Clock.StopTimer(&c.idleTimer)
 		return
 	}
 	jitter := minIdleJitter + time.Duration(rand.Int64N(int64(900*time.Millisecond)))
@@ -127,7 +127,7 @@ func (c *Consumer) deleteIfIdle() {
 			return
 		}
 	}
-	if err := c.stream.Delete(c); err != nil {
+	if err := c.stream.DeleteConsumer(c); err != nil {
 		c.env.Log.Warnf("JetStream consumer '%s > %s > %s' is unused and cannot be deleted: %v", c.env.Account.Name(), c.env.Stream, c.name, err)
 		c.env.Clock.Real.SetTimer(&c.idleTimer, store.Later(c.env.Clock.Real.Now(), deleteRetryDelay))
 	}
@@ -185,7 +185,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	c.restartDeliveryAt(seq)
 	if c.stream.Config().Retention == api.InterestRetention {
 		// Remove the messages that the reset has skipped, unless other consumers need them.
-		c.stream.ReleaseAll(c.Filters())
+		c.stream.RemoveUnneededMessages(c.Filters())
 	}
 	return seq, nil
 }
@@ -199,7 +199,7 @@ func (c *Consumer) restartDeliveryAt(seq uint64) {
 	c.redelivery.init(c)
 	c.startSeq = min(c.startSeq, seq)
 	c.resumeFromState()
-	c.stream.Wake(c)
+	c.stream.WakeConsumer(c)
 }
 
 // Update replaces the configuration of the consumer. [J-32]
@@ -234,24 +234,24 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 		c.push.watchInterest()
 	}
 	if moved {
-		c.redelivery.queueAll(c)
+		c.redelivery.queueAllPending(c)
 	}
 	// Recompute the redelivery times, because the update may have changed the ack wait.
 	c.redelivery.queueExpired(c, c.env.Clock.Now())
-	c.stream.ReleaseAll(filtersOrAll(old))
+	c.stream.RemoveUnneededMessages(filtersOrAll(old))
 	if filtered {
-		// The ReleaseAll call above may have removed unacknowledged messages that only the old filters matched. Stop
+		// The RemoveUnneededMessages call above may have removed unacknowledged messages that only the old filters matched. Stop
 		// waiting for their acknowledgements.
 		c.dropRemovedFromPending(0)
 	}
 	c.resetIdleTimer()
-	c.stream.Wake(c)
+	c.stream.WakeConsumer(c)
 	return nil
 }
 
-// RestartFromConfig restarts delivery at the start position of cfg. It returns the old ack floor and the
+// RestartAtConfiguredStart restarts delivery at the start position of cfg. It returns the old ack floor and the
 // next sequence to be delivered.
-func (c *Consumer) RestartFromConfig(cfg *api.ConsumerConfig) (floor, next uint64) {
+func (c *Consumer) RestartAtConfiguredStart(cfg *api.ConsumerConfig) (floor, next uint64) {
 	floor, next = c.state.State().AckFloor.Stream, c.findStartSeq(cfg, new(uint64))
 	c.restartDeliveryAt(next)
 	return floor, next

@@ -34,8 +34,8 @@ func (c *Consumer) numPending() uint64 {
 	return c.pending.n
 }
 
-// countFirstDelivery decrements the cached pending count after a message was delivered for the first time.
-func (c *Consumer) countFirstDelivery() {
+// decrementPendingCount decrements the cached pending count after a message was delivered for the first time.
+func (c *Consumer) decrementPendingCount() {
 	if c.pending.known && c.pending.n > 0 {
 		c.pending.n--
 	}
@@ -60,6 +60,9 @@ func (c *Consumer) Deliver(budget int) (more bool) {
 	for range budget {
 		if !c.canDeliver() {
 			return false
+		}
+		if c.backlog.bytesUntilCheck <= 0 && c.deferIfBacklogged() {
+			continue
 		}
 		d, ok := c.loadNext()
 		if !ok {
@@ -103,11 +106,11 @@ func (c *Consumer) loadNext() (delivery, bool) {
 		return delivery{}, false
 	}
 	for {
-		seq, err := c.peekNext()
+		seq, err := c.peekNextMessage()
 		switch {
 		case err == nil:
-			if seq > c.stream.LastCommitted() {
-				c.stream.WakeAfterCommit(c)
+			if seq > c.stream.LastCommittedSeq() {
+				c.stream.WakeConsumerAfterCommit(c)
 				return delivery{}, false
 			}
 			if !c.replay.isDue(c) {
@@ -136,8 +139,8 @@ func (c *Consumer) scheduleReadRetry() {
 	c.env.Clock.Real.SetTimerIfEarlier(&c.readRetryTimer, c.env.Clock.Real.Now()+int64(readRetryDelay))
 }
 
-// peekNext loads the stream's next message without advancing the consumer.
-func (c *Consumer) peekNext() (uint64, error) {
+// peekNextMessage loads the stream's next message without advancing the consumer.
+func (c *Consumer) peekNextMessage() (uint64, error) {
 	st := c.env.Messages
 	for c.lastPerSubjectEnd > 0 && c.nextSeq <= c.lastPerSubjectEnd {
 		seq := c.lastPerSubjectSeqs.first()
@@ -189,7 +192,7 @@ func (c *Consumer) recordDelivery(d delivery, consumerSeq uint64) {
 	if !noAck {
 		c.redelivery.startAckWait(c, d, c.env.Clock.Now())
 	} else if c.stream.Config().Retention != api.LimitsRetention {
-		c.stream.Release(c, d.seq, c.record.Subject)
+		c.stream.RemoveMessageIfUnneeded(c, d.seq, c.record.Subject)
 	}
 }
 
@@ -200,7 +203,7 @@ func (c *Consumer) advancePastDelivery(d delivery) {
 	}
 	c.nextSeq = d.seq + 1
 	c.lastPerSubjectSeqs.dropBefore(c.nextSeq)
-	c.countFirstDelivery()
+	c.decrementPendingCount()
 }
 
 // ackSubject returns the reply subject of a delivery. [J-36]
@@ -253,7 +256,7 @@ func (c *Consumer) MatchesSubject(subj []byte) bool {
 // handleNoMoreMessages is called when there is nothing more to deliver for now.
 func (c *Consumer) handleNoMoreMessages() {
 	if c.cfg.Push() {
-		c.push.requestAcks()
+		c.push.requestAcksViaFlowControl()
 		return
 	}
 	c.pulls.endNoWaitPulls(c)

@@ -58,11 +58,11 @@ func (l *lastSeqsPerSubject) remove(first, last uint64) (some bool) {
 	return some
 }
 
-// findLastSeqs finds the last messages per subject that are still to be delivered.
-func (c *Consumer) findLastSeqs() {
+// loadLastPerSubjectSeqs finds the last messages per subject that are still to be delivered.
+func (c *Consumer) loadLastPerSubjectSeqs() {
 	c.lastPerSubjectSeqs = lastSeqsPerSubject{}
 	if c.cfg.DeliverPolicy == api.DeliverLastPerSubject && c.nextSeq <= c.lastPerSubjectEnd {
-		c.lastPerSubjectSeqs.seqs = c.lastPerSubject(c.filter, c.lastPerSubjectEnd)
+		c.lastPerSubjectSeqs.seqs = c.findLastSeqPerSubject(c.filter, c.lastPerSubjectEnd)
 		c.lastPerSubjectSeqs.dropBefore(c.nextSeq)
 	}
 }

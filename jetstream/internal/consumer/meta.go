@@ -43,7 +43,7 @@ func (c *Consumer) saveInitialState(st *store.ConsumerState) error {
 	found := c.state.State().Delivered != store.SeqPair{}
 	c.propose(StateChange{Kind: Reset, State: st})
 	if c.survivesRestart() {
-		if err := c.stream.SyncReusedName(c.name, found); err != nil {
+		if err := c.stream.SyncIfConsumerNameReused(c.name, found); err != nil {
 			return err
 		}
 	}
@@ -67,10 +67,10 @@ func (c *Consumer) ClampReplicas(stream *api.StreamConfig) error {
 // RemoveMeta removes the consumer's metadata file. It does nothing if the consumer is closed, because a new consumer
 // may be using the same name by then.
 func (c *Consumer) RemoveMeta() error {
-	if c.closed || !c.survivesRestart() && !c.savesVolatileMeta() {
+	if c.closed || !c.survivesRestart() && !c.savesMetaButNotState() {
 		return nil
 	}
-	if err := c.finishMetaMove(); err != nil {
+	if err := c.removeOldMetaFile(); err != nil {
 		return err
 	}
 	return c.stream.SaveConsumer(layout.ConsumerRecord{Name: c.name, Passing: c.isShortLived()})
@@ -81,16 +81,16 @@ func (c *Consumer) survivesRestart() bool {
 	return c.env.Dir != "" && !c.IsVolatile()
 }
 
-// savesVolatileMeta reports whether the consumer saves its metadata although its state is only in memory. It does so on
+// savesMetaButNotState reports whether the consumer saves its metadata although its state is only in memory. It does so on
 // an interest stream. After a restart, the stream learns from the file that the consumer is gone, and removes the
 // messages that only this consumer needed.
-func (c *Consumer) savesVolatileMeta() bool {
+func (c *Consumer) savesMetaButNotState() bool {
 	return c.IsVolatile() && !c.cfg.Direct && c.stream.Config().Retention == api.InterestRetention
 }
 
 // saveMeta writes the consumer's metadata to disk. It does nothing if no file is needed for this consumer.
 func (c *Consumer) saveMeta() error {
-	if !c.survivesRestart() && !c.savesVolatileMeta() {
+	if !c.survivesRestart() && !c.savesMetaButNotState() {
 		return nil
 	}
 	text, err := json.Marshal(c.Meta())
@@ -100,7 +100,7 @@ func (c *Consumer) saveMeta() error {
 	if err := c.stream.SaveConsumer(layout.ConsumerRecord{Name: c.name, Passing: c.isShortLived(), Text: text}); err != nil {
 		return err
 	}
-	return c.finishMetaMove()
+	return c.removeOldMetaFile()
 }
 
 // saveConfig saves a new configuration, and installs it only if saving succeeds. After a failure the old configuration
@@ -120,9 +120,9 @@ func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
 // may not survive a power failure.
 func (c *Consumer) isShortLived() bool { return c.cfg.MemoryStorage || layout.IsShortLived(c.cfg) }
 
-// finishMetaMove removes the consumer's old metadata file. Such a file remains after an update has moved the metadata
+// removeOldMetaFile removes the consumer's old metadata file. Such a file remains after an update has moved the metadata
 // into or out of the directory for short-lived consumers.
-func (c *Consumer) finishMetaMove() error {
+func (c *Consumer) removeOldMetaFile() error {
 	if !c.oldMetaMayExist {
 		return nil
 	}

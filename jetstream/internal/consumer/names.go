@@ -1,6 +1,6 @@
 package consumer
 
-// maxNames is the maximum number of names that a ApproximateNameSet stores.
+// maxNames is the maximum number of names that an ApproximateNameSet stores.
 const maxNames = 1024
 
 // ApproximateNameSet is an approximate set of consumer names that uses bounded memory. Its zero value is empty.

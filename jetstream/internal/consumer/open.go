@@ -23,7 +23,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, e
 		return nil, err
 	}
 	c.nextSeq = c.startSeq
-	c.findLastSeqs()
+	c.loadLastPerSubjectSeqs()
 	return c, c.startTimersAndSubscribe()
 }
 
@@ -40,7 +40,7 @@ func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 	if clamped := st.Clone(); clamped.Clamp(max(env.Messages.State().LastSeq, c.startSeq-1)) {
 		c.propose(StateChange{Kind: Reset, State: &clamped})
 	}
-	return c, c.resumeAndStart()
+	return c, c.startFromStoredState()
 }
 
 // Restore creates a consumer with a given state, such as one from a backup.
@@ -52,7 +52,7 @@ func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerSta
 	if err := c.saveInitialState(&st); err != nil {
 		return nil, err
 	}
-	return c, c.resumeAndStart()
+	return c, c.startFromStoredState()
 }
 
 // configureAndOpenState installs a configuration and opens the consumer's delivery state.
@@ -74,8 +74,8 @@ func stateStartingAt(seq uint64) *store.ConsumerState {
 	return &store.ConsumerState{Delivered: before, AckFloor: before}
 }
 
-// resumeAndStart starts the consumer at the position in its state.
-func (c *Consumer) resumeAndStart() error {
+// startFromStoredState starts the consumer at the position in its state.
+func (c *Consumer) startFromStoredState() error {
 	c.resumeFromState()
 	if err := c.startTimersAndSubscribe(); err != nil {
 		return err
@@ -88,7 +88,8 @@ func (c *Consumer) resumeAndStart() error {
 func (c *Consumer) startTimersAndSubscribe() error {
 	c.idleTimer.Fire = func(int64) { c.deleteIfIdle() }
 	c.pauseTimer.Fire = func(int64) { c.endPause() }
-	c.readRetryTimer.Fire = func(int64) { c.stream.Wake(c) }
+	c.backlog.retryTimer.Fire = func(int64) { c.retryBacklogged() }
+	c.readRetryTimer.Fire = func(int64) { c.stream.WakeConsumer(c) }
 	c.redelivery.init(c)
 	c.pulls.init(c)
 	c.push.init(c)
@@ -99,7 +100,7 @@ func (c *Consumer) startTimersAndSubscribe() error {
 	c.push.watchInterest()
 	c.setPauseTimer()
 	c.resetIdleTimer()
-	c.stream.Wake(c)
+	c.stream.WakeConsumer(c)
 	return nil
 }
 
@@ -122,14 +123,14 @@ type Message struct {
 
 // subscribe subscribes to the consumer's subjects for acknowledgements, pull requests and flow control responses.
 func (c *Consumer) subscribe() error {
-	plain, full := c.ackAddresses()
+	plain, full := c.ackSubjectIdentifiers()
 	if c.ackAddress = plain; c.env.FullAckSubjects {
 		c.ackAddress = full
 	}
 	listen := func(subj string, kind MessageKind) error {
-		sub, err := c.env.Account.Handle(subj, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-			return c.stream.Receive(c, kind, p, m)
-		})
+		sub, err := c.env.Account.AddHandler(subj, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			return c.stream.EnqueueForConsumer(c, kind, p, m)
+		}, core.WithBatchedInterest)
 		if err == nil {
 			c.subs = append(c.subs, sub)
 		}
@@ -170,8 +171,8 @@ func (c *Consumer) Close() bool {
 	for _, sub := range c.subs {
 		c.env.Account.RemoveHandler(sub)
 	}
-	for _, t := range []*clock.Timer{&c.idleTimer, &c.pauseTimer, &c.readRetryTimer} {
-		c.env.Clock.Stop(t)
+	for _, t := range []*clock.Timer{&c.idleTimer, &c.pauseTimer, &c.readRetryTimer, &c.backlog.retryTimer} {
+		c.env.Clock.StopTimer(t)
 	}
 	c.redelivery.stop(c)
 	c.push.stop()
@@ -180,8 +181,8 @@ func (c *Consumer) Close() bool {
 	return true
 }
 
-// EndPulls ends all waiting pull requests with the given status. If reportPending is true, each status message includes
+// EndWaitingPulls ends all waiting pull requests with the given status. If reportPending is true, each status message includes
 // how many messages and bytes the request had left.
-func (c *Consumer) EndPulls(status string, reportPending bool) {
+func (c *Consumer) EndWaitingPulls(status string, reportPending bool) {
 	c.pulls.endAll(c, status, reportPending)
 }

@@ -22,7 +22,7 @@ type pinState struct {
 
 func (n *pinState) init(c *Consumer) { n.idleTimer.Fire = func(int64) { n.unpin(c, "timeout") } }
 
-func (n *pinState) stop(c *Consumer) { c.env.Clock.Stop(&n.idleTimer) }
+func (n *pinState) stop(c *Consumer) { c.env.Clock.StopTimer(&n.idleTimer) }
 
 // lowestPriority is the lowest priority that a pull can have; the highest is 0.
 const lowestPriority = 9
@@ -36,9 +36,9 @@ func (p *waitingPull) priorityRank() int {
 	return p.Priority
 }
 
-// checkPriority returns the error status for a pull request with invalid priority options, or "" if they are valid.
+// priorityErrorStatus returns the error status for a pull request with invalid priority options, or "" if they are valid.
 // [J-103]
-func (c *Consumer) checkPriority(r *pullRequest) string {
+func (c *Consumer) priorityErrorStatus(r *pullRequest) string {
 	p := c.cfg.PriorityPolicy
 	switch {
 	case p != api.PriorityOverflow && (r.MinPending > 0 || r.MinAckPending > 0):
@@ -59,8 +59,8 @@ func (c *Consumer) checkPriority(r *pullRequest) string {
 	return ""
 }
 
-// isEligible reports whether a pull may be served now.
-func (q *pullQueue) isEligible(c *Consumer, p *waitingPull) bool {
+// priorityPolicyAllows reports whether a pull may be served now.
+func (q *pullQueue) priorityPolicyAllows(c *Consumer, p *waitingPull) bool {
 	switch c.cfg.PriorityPolicy {
 	case api.PriorityOverflow:
 		if p.MinPending == 0 && p.MinAckPending == 0 {
@@ -82,7 +82,7 @@ func (n *pinState) refreshTimeout(c *Consumer, p *waitingPull) {
 }
 
 // addPinHeader adds the Nats-Pin-Id header to the header block of a delivery, and returns the pin id and the new block.
-// If no client is pinned yet, it generates a new id; pinIfNew pins the client after the delivery. If the delivery needs
+// If no client is pinned yet, it generates a new id; pinClientIfNewID pins the client after the delivery. If the delivery needs
 // no pin id, addPinHeader returns "" and the unchanged block.
 func (n *pinState) addPinHeader(c *Consumer, p *waitingPull, header []byte) (id string, marked []byte) {
 	// A pull request whose body is just a number has no group, and cannot become pinned.
@@ -98,9 +98,9 @@ func (n *pinState) addPinHeader(c *Consumer, p *waitingPull, header []byte) (id 
 	return id, append(append([]byte{}, header[:len(header)-2]...), "Nats-Pin-Id: "+id+"\r\n\r\n"...)
 }
 
-// pinIfNew is called after a delivery to the pull request p. The id argument is the delivery's pin id. If that id is
-// new, pinIfNew pins the client that sent p.
-func (n *pinState) pinIfNew(c *Consumer, p *waitingPull, id string) {
+// pinClientIfNewID is called after a delivery to the pull request p. The id argument is the delivery's pin id. If that id is
+// new, pinClientIfNewID pins the client that sent p.
+func (n *pinState) pinClientIfNewID(c *Consumer, p *waitingPull, id string) {
 	if id == n.id {
 		return
 	}
@@ -118,23 +118,23 @@ func (n *pinState) unpin(c *Consumer, reason string) {
 	}
 	old := n.id
 	n.id, n.since = "", time.Time{}
-	c.env.Clock.Stop(&n.idleTimer)
+	c.env.Clock.StopTimer(&n.idleTimer)
 	n.publishAdvisory(c, "UNPINNED", "unpinned", "", reason)
 	q := &c.pulls
 	for i := 0; i < len(q.list); {
 		if p := q.list[i]; p.PinID == old {
 			q.remove(i)
-			c.finishPull(p, "423 Nats-Wrong-Pin-Id")
+			c.endPullWithStatus(p, "423 Nats-Wrong-Pin-Id")
 			continue
 		}
 		i++
 	}
-	c.stream.Wake(c)
+	c.stream.WakeConsumer(c)
 }
 
 // publishAdvisory publishes a pinned or unpinned advisory.
 func (n *pinState) publishAdvisory(c *Consumer, subj, typ, id, reason string) {
-	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER."+subj+"."+c.env.Stream+"."+c.name, "advisory.v1.consumer_group_"+typ, func(ev events.Advisory) any {
+	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER."+subj+"."+c.env.Stream+"."+c.name, "advisory.v1.consumer_group_"+typ, func(ev events.Advisory) any {
 		return &events.PinAdvisory{
 			Advisory: ev, Account: c.env.Account.Name(), Stream: c.env.Stream, Consumer: c.name, Group: c.priorityGroup(), PinnedID: id, Reason: reason,
 		}

@@ -42,6 +42,7 @@ type waitingPull struct {
 	expires        int64 // Unix nanoseconds, 0 for never
 	nextHeartbeat  int64 // time of the next heartbeat, or 0 if none is sent
 	seenByLastScan bool  // a call of EachLongWaitingPull has seen this request
+	isBacklogged   bool  // the requester must first read what is queued for it; see backlog.go
 }
 
 // pullQueue is the queue of a consumer's waiting pull requests, in the order in which they are served.
@@ -90,13 +91,13 @@ func (c *Consumer) handlePull(m *Message) {
 		return
 	}
 	r, plain, err := parsePull(m.Payload)
-	if why := c.checkPull(m, &r, plain, err); why != "" {
+	if why := c.pullErrorStatus(m, &r, plain, err); why != "" {
 		c.sendStatus(m.Reply, why)
 		return
 	}
 	c.resetIdleTimer()
 	q, now := &c.pulls, c.env.Clock.Real.Now()
-	if why := c.checkNoWait(&r); why != "" {
+	if why := c.noWaitErrorStatus(&r); why != "" {
 		c.sendStatus(m.Reply, why)
 		return
 	}
@@ -127,18 +128,18 @@ func (c *Consumer) handlePull(m *Message) {
 	if c.Paused() {
 		q.endNoWaitPulls(c)
 	}
-	c.stream.Wake(c)
+	c.stream.WakeConsumer(c)
 }
 
-// checkNoWait returns the status with which to reject a no_wait pull request, or "" to accept it. There are two reasons
+// noWaitErrorStatus returns the status with which to reject a no_wait pull request, or "" to accept it. There are two reasons
 // to reject it. Either no messages are available and the request has no expiry (404), or some are available but too few
 // for the requests already waiting (408).
-func (c *Consumer) checkNoWait(r *pullRequest) string {
+func (c *Consumer) noWaitErrorStatus(r *pullRequest) string {
 	if !r.NoWait {
 		return ""
 	}
 	left := c.numPending() + c.redelivery.countQueued(c)
-	taken := c.pulls.numRequested()
+	taken := c.pulls.numRequestedMessages()
 	switch {
 	case left == 0 && r.Expires == 0:
 		return "404 No Messages"
@@ -148,8 +149,8 @@ func (c *Consumer) checkNoWait(r *pullRequest) string {
 	return ""
 }
 
-// numRequested returns how many messages the waiting pulls still request.
-func (q *pullQueue) numRequested() uint64 {
+// numRequestedMessages returns how many messages the waiting pulls still request.
+func (q *pullQueue) numRequestedMessages() uint64 {
 	n := uint64(0)
 	for _, p := range q.list {
 		n += uint64(p.msgsLeft)
@@ -157,8 +158,8 @@ func (q *pullQueue) numRequested() uint64 {
 	return n
 }
 
-// checkPull returns the error status for an invalid pull request, or "" if the request is valid.
-func (c *Consumer) checkPull(m *Message, r *pullRequest, plain bool, err error) string {
+// pullErrorStatus returns the error status for an invalid pull request, or "" if the request is valid.
+func (c *Consumer) pullErrorStatus(m *Message, r *pullRequest, plain bool, err error) string {
 	cfg := c.cfg
 	switch {
 	case cfg.Push():
@@ -178,7 +179,7 @@ func (c *Consumer) checkPull(m *Message, r *pullRequest, plain bool, err error) 
 	case plain:
 		return ""
 	}
-	return c.checkPriority(r)
+	return c.priorityErrorStatus(r)
 }
 
 // sendStatus sends a status message, which has a header and no payload.
@@ -186,9 +187,9 @@ func (c *Consumer) sendStatus(to []byte, line string) {
 	c.stream.Send(to, nil, nil, []byte(api.HeaderVersion+" "+line+"\r\n\r\n"), nil)
 }
 
-// finishPull ends a pull request with a status message. The message tells the client how many of the requested messages
+// endPullWithStatus ends a pull request with a status message. The message tells the client how many of the requested messages
 // and bytes were not delivered.
-func (c *Consumer) finishPull(p *waitingPull, line string) {
+func (c *Consumer) endPullWithStatus(p *waitingPull, line string) {
 	c.stream.Send(p.reply, nil, nil, fmt.Appendf(nil, "%s %s\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d\r\n\r\n",
 		api.HeaderVersion, line, p.msgsLeft, max(p.bytesLeft, 0)), nil)
 }
@@ -207,7 +208,7 @@ func (q *pullQueue) canServePull(c *Consumer) bool {
 func (q *pullQueue) nextToServe(c *Consumer) int {
 	best := -1
 	for i, p := range q.list {
-		if !q.isEligible(c, p) {
+		if p.isBacklogged || !q.priorityPolicyAllows(c, p) {
 			continue
 		}
 		if c.cfg.PriorityPolicy != api.PriorityPrioritized {
@@ -227,7 +228,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	if c.cfg.PriorityPolicy == api.PriorityPinned && q.pin.id == "" && p.PinID != "" {
 		q.remove(i)
 		// The request has a pin id but no client is pinned. The client must pull again without the id.
-		c.finishPull(p, "423 Nats-Wrong-Pin-Id")
+		c.endPullWithStatus(p, "423 Nats-Wrong-Pin-Id")
 		return
 	}
 	seq := c.state.State().Delivered.Consumer + 1
@@ -241,7 +242,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	size := len(c.record.Subject) + len(reply) + len(header) + len(payload)
 	if p.MaxBytes > 0 && size > p.bytesLeft {
 		q.remove(i)
-		c.finishPull(p, "409 Message Size Exceeds MaxBytes")
+		c.endPullWithStatus(p, "409 Message Size Exceeds MaxBytes")
 		return
 	}
 	if !c.stream.Deliver(c.needsCommit(d), p.reply, reply, c.record.Subject, header, payload) {
@@ -249,13 +250,14 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 		q.remove(i)
 		return
 	}
-	q.pin.pinIfNew(c, p, id)
+	q.pin.pinClientIfNewID(c, p, id)
 	c.redelivery.dequeueDelivered(d.seq)
 	c.advancePastDelivery(d)
 	c.recordDelivery(d, seq)
 	p.msgsLeft--
 	p.delivered++
 	p.bytesLeft -= size
+	c.backlog.bytesUntilCheck -= size
 	q.list = append(append(q.list[:i], q.list[i+1:]...), p)
 	if p.Heartbeat > 0 {
 		p.nextHeartbeat = store.Later(c.env.Clock.Real.Now(), p.Heartbeat)
@@ -265,7 +267,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	if p.msgsLeft == 0 || p.MaxBytes > 0 && p.bytesLeft == 0 {
 		q.remove(len(q.list) - 1)
 		if p.MaxBytes > 0 && p.bytesLeft > 0 {
-			c.finishPull(p, "409 Batch Completed")
+			c.endPullWithStatus(p, "409 Batch Completed")
 		}
 	}
 }
@@ -317,7 +319,7 @@ func (q *pullQueue) expire(c *Consumer, now int64) {
 		if p.expires > 0 && p.expires <= now {
 			q.remove(i)
 			c.lastUsed = now
-			c.finishPull(p, "408 Request Timeout")
+			c.endPullWithStatus(p, "408 Request Timeout")
 			continue
 		}
 		if p.nextHeartbeat > 0 && p.nextHeartbeat <= now {
@@ -349,12 +351,12 @@ func (c *Consumer) sendHeartbeat(to []byte, stalled string) bool {
 // endAll ends all waiting pull requests with the given status line. If the pending argument is true, each status also
 // reports how many of the requested messages and bytes were not delivered.
 func (q *pullQueue) endAll(c *Consumer, line string, pending bool) {
-	c.env.Clock.Stop(&q.expiryTimer)
+	c.env.Clock.StopTimer(&q.expiryTimer)
 	q.pin.stop(c)
 	for _, p := range q.list {
 		q.notifyPullsChanged()
 		if pending {
-			c.finishPull(p, line)
+			c.endPullWithStatus(p, line)
 		} else {
 			c.sendStatus(p.reply, line)
 		}

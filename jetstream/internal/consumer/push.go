@@ -20,6 +20,7 @@ type pushState struct {
 	c              *Consumer
 	subject        []byte
 	hasInterest    bool        // the deliver subject has a subscriber
+	isBacklogged   bool        // the subscriber must first read what is queued for it; see backlog.go
 	unwatch        func()      // stops watching the deliver subject's subscriptions; may be nil
 	heartbeatTimer clock.Timer // sends the next heartbeat
 	rateTimer      clock.Timer // resumes delivery when the rate limit allows it
@@ -39,7 +40,7 @@ type pushState struct {
 func (p *pushState) init(c *Consumer) {
 	p.c, p.subject, p.windowBytes = c, []byte(c.cfg.DeliverSubject), initialWindowBytes
 	p.heartbeatTimer.Fire = func(int64) { p.sendIdleHeartbeat() }
-	p.rateTimer.Fire = func(int64) { c.stream.Wake(c) }
+	p.rateTimer.Fire = func(int64) { c.stream.WakeConsumer(c) }
 }
 
 // watchInterest starts to track whether the deliver subject has a subscriber.
@@ -53,16 +54,16 @@ func (p *pushState) watchInterest() {
 }
 
 func (p *pushState) stop() {
-	p.c.env.Clock.Stop(&p.heartbeatTimer)
-	p.c.env.Clock.Stop(&p.rateTimer)
+	p.c.env.Clock.StopTimer(&p.heartbeatTimer)
+	p.c.env.Clock.StopTimer(&p.rateTimer)
 	if p.unwatch != nil {
 		p.unwatch()
 	}
 }
 
 // checkInterest records whether the deliver subject has a subscriber. Wildcard subscriptions do not count, because a
-// subscriber to `>` would consume the messages in the intended client's absence. If the consumer has a deliver group,
-// only subscriptions in that group count. [jetstream-consumers.md 8]
+// subscriber to `>` would otherwise consume the messages while the intended client is offline. If the consumer has a
+// deliver group, only subscriptions in that group count. [jetstream-consumers.md 8]
 func (p *pushState) checkInterest() {
 	c := p.c
 	if c.closed || !c.cfg.Push() {
@@ -76,7 +77,7 @@ func (p *pushState) checkInterest() {
 	if bound {
 		p.unconfirmedBytes, p.flowReplySubject = 0, ""
 		p.armHeartbeat()
-		c.stream.Wake(c)
+		c.stream.WakeConsumer(c)
 	}
 	c.resetIdleTimer()
 }
@@ -102,7 +103,7 @@ func (p *pushState) sendIdleHeartbeat() {
 	// Allow the flow control request to be repeated, because the previous one may have been lost when a connection
 	// between servers closed.
 	p.flowRequestSeq = 0
-	p.requestAcks()
+	p.requestAcksViaFlowControl()
 }
 
 // isWindowFull reports whether delivery must wait for a flow control response, because too many bytes are in flight.
@@ -114,10 +115,10 @@ func (p *pushState) isWindowFull() bool {
 // [J-106]
 func (p *pushState) flowResponsesAreAcks() bool { return p.c.cfg.AckPolicy == api.AckFlowControl }
 
-// requestAcks sends a flow control request to get the pending messages acknowledged. It applies only to the ack policy
+// requestAcksViaFlowControl sends a flow control request to get the pending messages acknowledged. It applies only to the ack policy
 // that treats flow control responses as acknowledgements. Normally a delivery triggers the request. But the next
 // delivery may not come for a long time, or may itself be waiting for those acknowledgements.
-func (p *pushState) requestAcks() {
+func (p *pushState) requestAcksViaFlowControl() {
 	st := p.c.state.State()
 	if p.flowResponsesAreAcks() && p.flowReplySubject == "" && st.NumPending() > 0 && p.flowRequestSeq != st.Delivered.Consumer {
 		p.sendFlowRequest()
@@ -125,7 +126,7 @@ func (p *pushState) requestAcks() {
 }
 
 // canSend reports whether a message may be sent now.
-func (p *pushState) canSend() bool { return p.hasInterest && !p.isWindowFull() }
+func (p *pushState) canSend() bool { return p.hasInterest && !p.isBacklogged && !p.isWindowFull() }
 
 // isRateLimited reports whether the rate limit forbids sending a message of size bytes at this time. If so, it sets a
 // timer that wakes the consumer when the message may be sent. If not, it charges the message to the rate limit.
@@ -134,8 +135,8 @@ func (p *pushState) isRateLimited(size int) bool {
 	if p.c.cfg.RateLimit == 0 {
 		return false
 	}
-	done := max(p.rateUsedUntil, now) + p.sendDuration(int64(size))
-	if at := done - p.sendDuration(p.burstBytes()); p.rateUsedUntil > now && at > now {
+	done := max(p.rateUsedUntil, now) + p.nanosToSendAtRateLimit(int64(size))
+	if at := done - p.nanosToSendAtRateLimit(p.burstBytes()); p.rateUsedUntil > now && at > now {
 		p.c.env.Clock.Real.SetTimerIfEarlier(&p.rateTimer, at)
 		return true
 	}
@@ -143,8 +144,8 @@ func (p *pushState) isRateLimited(size int) bool {
 	return false
 }
 
-// sendDuration returns how many nanoseconds it takes to send the given number of bytes at the rate limit.
-func (p *pushState) sendDuration(bytes int64) int64 {
+// nanosToSendAtRateLimit returns how many nanoseconds it takes to send the given number of bytes at the rate limit.
+func (p *pushState) nanosToSendAtRateLimit(bytes int64) int64 {
 	return int64(float64(bytes*8) / float64(p.c.cfg.RateLimit) * float64(time.Second))
 }
 
@@ -179,16 +180,17 @@ func (p *pushState) send(d delivery) bool {
 	c.redelivery.dequeueDelivered(d.seq)
 	c.advancePastDelivery(d)
 	c.recordDelivery(d, seq)
+	c.backlog.bytesUntilCheck -= size
 	p.armHeartbeat()
 	if c.cfg.FlowControl {
-		p.countSent(size)
+		p.addToFlowControlWindow(size)
 	}
 	return true
 }
 
-// countSent counts a delivery of size bytes against the flow control window, and sends a flow control request if one
+// addToFlowControlWindow counts a delivery of size bytes against the flow control window, and sends a flow control request if one
 // is due.
-func (p *pushState) countSent(size int) {
+func (p *pushState) addToFlowControlWindow(size int) {
 	p.unconfirmedBytes += size
 	if p.flowReplySubject == "" && (p.unconfirmedBytes > p.windowBytes/2 || p.flowResponsesAreAcks() && 2*p.c.state.State().NumPending() >= p.c.maxAckPending) {
 		p.sendFlowRequest()
@@ -219,5 +221,5 @@ func (c *Consumer) handleFlowResponse(m *Message) {
 	p.flowReplySubject = ""
 	p.unconfirmedBytes = max(p.unconfirmedBytes-p.flowRequestBytes, 0)
 	p.windowBytes = min(2*p.windowBytes, maxWindowBytes)
-	c.stream.Wake(c)
+	c.stream.WakeConsumer(c)
 }

@@ -25,7 +25,7 @@ func (r *redeliveryState) init(c *Consumer) {
 	r.queued = make(map[uint64]struct{})
 }
 
-func (r *redeliveryState) stop(c *Consumer) { c.env.Clock.Stop(&r.timer) }
+func (r *redeliveryState) stop(c *Consumer) { c.env.Clock.StopTimer(&r.timer) }
 
 // resumeAckWaits resumes the ack waits of messages delivered before a restart.
 func (r *redeliveryState) resumeAckWaits(c *Consumer) {
@@ -100,7 +100,7 @@ func (r *redeliveryState) queueExpired(c *Consumer, now int64) {
 		c.env.Clock.SetTimer(&r.timer, next)
 	}
 	if len(due) > 0 {
-		c.stream.Wake(c)
+		c.stream.WakeConsumer(c)
 	}
 }
 
@@ -127,12 +127,12 @@ func (c *Consumer) stopRedelivery(seq uint64) {
 	if c.propose(StateChange{Kind: GiveUp, Seq: seq, Flag: remember}) == 0 {
 		return
 	}
-	c.stream.Advise(events.AdvisoryPrefix+"CONSUMER.MAX_DELIVERIES."+c.env.Stream+"."+c.name, "advisory.v1.max_deliver", func(ev events.Advisory) any {
+	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER.MAX_DELIVERIES."+c.env.Stream+"."+c.name, "advisory.v1.max_deliver", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, StreamSeq: seq, Deliveries: n}
 	})
-	c.stream.TraceSeq(events.MaxDeliveries, seq, c.name, n)
+	c.stream.TraceMessageAtSeq(events.MaxDeliveries, seq, c.name, n)
 	// One message fewer is pending, so max_ack_pending may allow another delivery.
-	c.stream.Wake(c)
+	c.stream.WakeConsumer(c)
 }
 
 // loadNext loads the next message that is queued for redelivery into c.record, and reports whether there is one.
@@ -192,8 +192,8 @@ func (r *redeliveryState) pop() {
 	}
 }
 
-// queueAll queues all pending messages for immediate redelivery. It is called after the deliver subject has changed.
-func (r *redeliveryState) queueAll(c *Consumer) {
+// queueAllPending queues all pending messages for immediate redelivery. It is called after the deliver subject has changed.
+func (r *redeliveryState) queueAllPending(c *Consumer) {
 	var seqs []uint64
 	c.state.State().EachPending(func(p store.Pending) bool {
 		seqs = append(seqs, p.StreamSeq)
@@ -202,13 +202,15 @@ func (r *redeliveryState) queueAll(c *Consumer) {
 	for _, seq := range seqs {
 		r.queueOrGiveUp(c, seq)
 	}
-	c.stream.Wake(c)
+	c.stream.WakeConsumer(c)
 }
 
-// promptAckTime is the real time within which a healthy client in a test is expected to acknowledge a delivery.
+// promptAckTime is how quickly, in real time, a healthy client is expected to acknowledge a delivery. It matters only on
+// test servers.
 const promptAckTime = 50 * time.Millisecond
 
-// ExpectsAckSoon reports whether the consumer was used a moment ago, and has a delivery that is within its ack wait.
+// ExpectsAckSoon reports whether an acknowledgement is likely to arrive soon: the consumer was used within promptAckTime,
+// and has an unacknowledged delivery whose ack wait has not ended.
 func (c *Consumer) ExpectsAckSoon() bool {
 	return c.state.State().NumPending() > len(c.redelivery.queued) && c.env.Clock.Real.Now()-c.lastUsed < int64(promptAckTime)
 }

@@ -72,11 +72,11 @@ func (c *Consumer) dropRemovedFromPending(firstSeq uint64) {
 		c.propose(StateChange{Kind: Reset, State: &n})
 		c.nextSeq = firstSeq
 	}
-	c.stream.Wake(c)
+	c.stream.WakeConsumer(c)
 }
 
-// TracksRemovals reports whether the consumer must be notified when an individual message is removed.
-func (c *Consumer) TracksRemovals() bool {
+// NeedsRemovalNotifications reports whether the consumer must be notified when an individual message is removed.
+func (c *Consumer) NeedsRemovalNotifications() bool {
 	st := c.state.State()
 	return st.NumPending() > 0 || len(st.Redelivered) > 0 || len(c.lastPerSubjectSeqs.seqs) > 0
 }

@@ -16,13 +16,13 @@ type replayState struct {
 }
 
 func (r *replayState) init(c *Consumer) {
-	r.timer.Fire = func(int64) { c.stream.Wake(c) }
+	r.timer.Fire = func(int64) { c.stream.WakeConsumer(c) }
 	if c.cfg.ReplayPolicy == api.ReplayOriginal {
 		r.lastSeq = c.stream.LastSeq()
 	}
 }
 
-func (r *replayState) stop(c *Consumer) { c.env.Clock.Stop(&r.timer) }
+func (r *replayState) stop(c *Consumer) { c.env.Clock.StopTimer(&r.timer) }
 
 // isDue reports whether the message in c.record may be delivered now. If not, it sets a timer that wakes the consumer
 // when the message is due.

@@ -24,7 +24,7 @@ func (c *Consumer) findStartSeq(cfg *api.ConsumerConfig, lastPerSubjectEnd *uint
 		return c.env.Messages.SeqByTime(store.Nanos(*cfg.OptStartTime))
 	case api.DeliverLastPerSubject:
 		*lastPerSubjectEnd = last
-		if ones := c.lastPerSubject(store.NewFilter(cfg.Filters()...), last); len(ones) > 0 {
+		if ones := c.findLastSeqPerSubject(store.NewFilter(cfg.Filters()...), last); len(ones) > 0 {
 			return ones[0]
 		}
 		// No message matches, so delivery begins with the first matching message that is stored later.
@@ -47,9 +47,9 @@ func (c *Consumer) lastMatchingSeq(f *store.Filter, firstSeq, lastSeq uint64) ui
 	return found
 }
 
-// lastPerSubject returns the sequence of the last message of each subject that matches f, ignoring messages after
+// findLastSeqPerSubject returns the sequence of the last message of each subject that matches f, ignoring messages after
 // upTo.
-func (c *Consumer) lastPerSubject(f *store.Filter, upTo uint64) []uint64 {
+func (c *Consumer) findLastSeqPerSubject(f *store.Filter, upTo uint64) []uint64 {
 	if upTo == 0 {
 		return nil
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// Stream is the interface through which a consumer uses its stream. All methods except Receive and Enqueue are called
+// Stream is the interface through which a consumer uses its stream. All methods except EnqueueForConsumer and Enqueue are called
 // on the stream's goroutine. That goroutine works in turns: in each turn it handles its queued input, and then commits
 // the resulting changes together.
 type Stream interface {
@@ -20,28 +20,28 @@ type Stream interface {
 	Config() *api.StreamConfig
 	// LastSeq returns the sequence of the stream's last message.
 	LastSeq() uint64
-	// LastCommitted returns the sequence of the last committed message. Later messages must not be delivered yet.
-	LastCommitted() uint64
+	// LastCommittedSeq returns the sequence of the last committed message. Later messages must not be delivered yet.
+	LastCommittedSeq() uint64
 
 	// Propose applies a change to a consumer's state, and includes the change in the stream's next commit. It returns 1
 	// if the change is an Ack or GiveUp that affected a pending message, and 0 otherwise.
 	Propose(state store.Consumer, ch StateChange) (count uint64)
-	// SyncReusedName is called for a new consumer, which may reuse the name of a deleted consumer. If the deleted
-	// consumer's state may still be on disk, SyncReusedName commits the stream's pending changes and syncs the store.
+	// SyncIfConsumerNameReused is called for a new consumer, which may reuse the name of a deleted consumer. If the deleted
+	// consumer's state may still be on disk, SyncIfConsumerNameReused commits the stream's pending changes and syncs the store.
 	// The new consumer then cannot inherit that state after a crash. hasOldState is true if the caller has seen the old
 	// state in the store.
-	SyncReusedName(name string, hasOldState bool) error
+	SyncIfConsumerNameReused(name string, hasOldState bool) error
 	// SaveConsumer writes a consumer's metadata, or removes it if n describes a deleted consumer.
 	SaveConsumer(n layout.ConsumerRecord) error
 	// ConfirmAck confirms a client's acknowledgement by sending an empty message to the given reply subject. The
 	// message is sent only after the stream's next commit is durable.
 	ConfirmAck(reply []byte)
-	// Release removes a message that a consumer has finished with, unless another consumer needs the message. subj is
+	// RemoveMessageIfUnneeded removes a message that a consumer has finished with, unless another consumer needs the message. subj is
 	// the message's subject, or nil if the caller does not know it.
-	Release(by *Consumer, seq uint64, subj []byte)
-	// ReleaseAll removes the messages that match filters and that no consumer needs. It is called after a consumer's
+	RemoveMessageIfUnneeded(by *Consumer, seq uint64, subj []byte)
+	// RemoveUnneededMessages removes the messages that match filters and that no consumer needs. It is called after a consumer's
 	// filters or position have changed.
-	ReleaseAll(filters []string)
+	RemoveUnneededMessages(filters []string)
 
 	// Send publishes a message to the subject dest and reports whether it had a receiver. If shownSubject is not nil,
 	// the receiver sees shownSubject instead of dest as the message's subject.
@@ -50,26 +50,26 @@ type Stream interface {
 	// nil, the receiver sees it as the message's subject. If needsCommit is true, the message is held back until the
 	// stream's Raft group has committed the delivery.
 	Deliver(needsCommit bool, dest, reply, shownSubject, header, payload []byte) bool
-	// Advise publishes an advisory; see events.Publish.
-	Advise(subj, typ string, body func(events.Advisory) any)
+	// PublishAdvisory publishes an advisory; see events.Publish.
+	PublishAdvisory(subj, typ string, body func(events.Advisory) any)
 	// TraceMessage reports a lifecycle event, such as a delivery, if the message is traced.
 	TraceMessage(what string, m *store.Record, consumer string, deliveries uint64)
-	// TraceSeq reports a lifecycle event if the message at seq is traced. The event is sent only after the stream's
+	// TraceMessageAtSeq reports a lifecycle event if the message at seq is traced. The event is sent only after the stream's
 	// next commit is durable.
-	TraceSeq(what string, seq uint64, consumer string, deliveries uint64)
+	TraceMessageAtSeq(what string, seq uint64, consumer string, deliveries uint64)
 
-	// Receive queues a client's message, and reports whether the queue had space. The stream's goroutine later passes
+	// EnqueueForConsumer queues a client's message, and reports whether the queue had space. The stream's goroutine later passes
 	// the message to the consumer's Handle method.
-	Receive(c *Consumer, kind MessageKind, p *core.Publisher, m *core.Msg) bool
+	EnqueueForConsumer(c *Consumer, kind MessageKind, p *core.Publisher, m *core.Msg) bool
 	// Enqueue queues fn to run on the stream's goroutine.
 	Enqueue(fn func())
-	// Wake schedules a call of the consumer's Deliver method. The stream makes the call after it has handled its
+	// WakeConsumer schedules a call of the consumer's Deliver method. The stream makes the call after it has handled its
 	// current or next batch of input.
-	Wake(c *Consumer)
-	// WakeAfterCommit calls Wake when the Raft group has committed its next entry.
-	WakeAfterCommit(c *Consumer)
-	// Delete closes and deletes the consumer. If that fails with a disk error, the consumer keeps running.
-	Delete(c *Consumer) error
+	WakeConsumer(c *Consumer)
+	// WakeConsumerAfterCommit calls WakeConsumer when the Raft group has committed its next entry.
+	WakeConsumerAfterCommit(c *Consumer)
+	// DeleteConsumer closes and deletes the consumer. If that fails with a disk error, the consumer keeps running.
+	DeleteConsumer(c *Consumer) error
 }
 
 // Env holds the dependencies and settings that all consumers of one stream share. It is immutable.

@@ -20,8 +20,9 @@ const TraceHeader = "Midge-Trace-Dest"
 // added only if spans are exported. Clients can neither see nor set it. [O-46]
 const spanHeader = "Midge-Trace-Parent"
 
-// InsiderHeader marks a stored message that was traced by a user in the "insiders" option. If the account's view is
-// opaque or none, only marked messages produce lifecycle events. Clients can neither see nor set the header. [D-11]
+// InsiderHeader marks a stored message whose trace was requested by a trusted user, one listed in the "insiders" trace
+// option. If the account restricts tracing (its trace view is "opaque" or "none"), only messages with this header produce
+// lifecycle events. Clients can neither see nor set the header. [D-11]
 const InsiderHeader = "Midge-Trace-Insider"
 
 // lifecycleHeaderPrefix is the common prefix of the headers above.
@@ -83,14 +84,15 @@ func (r *LifecyclePublisher) MayBeLifecycleTraced(hdr []byte) bool {
 	return bytes.Contains(hdr, lifecycleHeaderPrefix) || r.isHiddenFromTraces() && trace.Wanted(hdr, true)
 }
 
-// isHiddenFromTraces reports whether outsiders must not learn what happens to the account's messages. [D-11]
+// isHiddenFromTraces reports whether the account's trace view hides what happens to its messages from ordinary users.
+// [D-11]
 func (r *LifecyclePublisher) isHiddenFromTraces() bool {
-	return r.Account.OutsiderView() != trace.ViewFull
+	return r.Account.DefaultTraceView() != trace.ViewFull
 }
 
-// Report exports the event l of the message m as a span, and sends it to the message's trace destination. It fills in
+// PublishEvent exports the event l of the message m as a span, and sends it to the message's trace destination. It fills in
 // the fields of l that describe the stream and the message.
-func (r *LifecyclePublisher) Report(m *store.Record, l trace.Life) {
+func (r *LifecyclePublisher) PublishEvent(m *store.Record, l trace.Life) {
 	l.Account, l.Stream, l.Subject, l.Seq = r.Account.Name(), r.Stream, string(m.Subject), m.Seq
 	r.exportSpan(m, l)
 	dest := protocol.HeaderValue(m.Header, TraceHeader)
@@ -100,7 +102,7 @@ func (r *LifecyclePublisher) Report(m *store.Record, l trace.Life) {
 	if r.isHiddenFromTraces() && len(protocol.HeaderValue(m.Header, InsiderHeader)) == 0 {
 		return
 	}
-	block := r.Broker.Server()
+	block := r.Broker.TraceServerInfo()
 	if block == nil {
 		return
 	}
@@ -112,7 +114,7 @@ func (r *LifecyclePublisher) Report(m *store.Record, l trace.Life) {
 	if err != nil {
 		return
 	}
-	body := block.AppendJSON([]byte(`{"server":`), r.Broker.NextSeq(), now)
+	body := block.AppendJSON([]byte(`{"server":`), r.Broker.NextEventSeq(), now)
 	body = append(append(append(body, `,"js":`...), text...), '}')
 	r.Publisher.PublishInternal(r.Account, bytes.Clone(dest), nil, nil, body)
 }

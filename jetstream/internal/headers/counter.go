@@ -50,11 +50,11 @@ func ParseCounterPayload(payload []byte) (*big.Int, bool) {
 	return ParseCounter(body.Value)
 }
 
-// UpdateCounterSource records the new total of one source of a counter. headerValue is the value of a
-// Nats-Counter-Sources header: a JSON object of totals, keyed by stream and then by subject. UpdateCounterSource
+// UpdateCounterSourcesHeader records the new total of one source of a counter. headerValue is the value of a
+// Nats-Counter-Sources header: a JSON object of totals, keyed by stream and then by subject. UpdateCounterSourcesHeader
 // returns the updated value, and the amount by which that source's total has grown. The amount is nil if headerValue is
 // malformed.
-func UpdateCounterSource(headerValue, stream, subject string, total *big.Int) (next string, grown *big.Int) {
+func UpdateCounterSourcesHeader(headerValue, stream, subject string, total *big.Int) (next string, grown *big.Int) {
 	sources := make(map[string]map[string]string)
 	if headerValue != "" && (json.Unmarshal([]byte(headerValue), &sources) != nil || sources == nil) {
 		return "", nil

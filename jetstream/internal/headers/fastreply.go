@@ -28,8 +28,8 @@ type FastBatchReply struct {
 	Op        int    // the operation, such as FastStart or FastAppend
 }
 
-// ParseFastReply parses the reply subject of a message in a fast batch.
-func ParseFastReply(reply []byte) (r FastBatchReply, ok bool) {
+// ParseFastBatchReply parses the reply subject of a message in a fast batch.
+func ParseFastBatchReply(reply []byte) (r FastBatchReply, ok bool) {
 	t := bytes.Split(bytes.TrimSuffix(reply, FastSuffix), []byte("."))
 	if len(t) < 6 {
 		return r, false

@@ -1,5 +1,5 @@
 // Package headers parses the message headers that streams understand. To support a new header, add a field to Publish
-// and a case to the method Publish.field.
+// and a case to the method Publish.fieldForHeader.
 package headers
 
 import (
@@ -46,7 +46,7 @@ func (h *Publish) Parse(hdr []byte) {
 		if i < 0 {
 			continue
 		}
-		to := h.field(string(line[5:i]))
+		to := h.fieldForHeader(string(line[5:i]))
 		if to == nil || *to != nil {
 			continue
 		}
@@ -61,9 +61,9 @@ func (h *Publish) Parse(hdr []byte) {
 // crlf ends a line.
 var crlf = []byte("\r\n")
 
-// field returns a pointer to the field for the named header, or nil if Publish stores no value for that header. The
+// fieldForHeader returns a pointer to the field for the named header, or nil if Publish stores no value for that header. The
 // name is given without the prefix "Nats-".
-func (h *Publish) field(name string) *[]byte {
+func (h *Publish) fieldForHeader(name string) *[]byte {
 	switch name {
 	case "Msg-Id":
 		return &h.MsgID

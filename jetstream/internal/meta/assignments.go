@@ -29,14 +29,14 @@ type Assignment struct {
 	replacedAt time.Time // when the stream with the ID ReplacedID was deleted
 }
 
-// RecordsDeletionOf reports whether the assignment shows that the stream with the given ID was deleted. A server may
+// ShowsStreamDeleted reports whether the assignment shows that the stream with the given ID was deleted. A server may
 // remove a stream's data only if the result is true.
-func (a *Assignment) RecordsDeletionOf(id string) bool {
+func (a *Assignment) ShowsStreamDeleted(id string) bool {
 	return a.StreamConfig == nil && a.ID == id || a.ReplacedID != "" && a.ReplacedID == id || slices.Contains(a.DeletedIDs, id)
 }
 
 // DeletionTime returns when the stream with the given ID was deleted. If the exact time is not known, it returns an
-// upper bound. RecordsDeletionOf(id) must be true.
+// upper bound. ShowsStreamDeleted(id) must be true.
 func (a *Assignment) DeletionTime(id string) time.Time {
 	switch {
 	case a.ReplacedID == id:
@@ -47,8 +47,8 @@ func (a *Assignment) DeletionTime(id string) time.Time {
 	return a.Created
 }
 
-// PurgedSince reports whether an account was purged after the given time.
-func (as *Assignments) PurgedSince(account string, t time.Time) bool {
+// WasAccountPurgedSince reports whether an account was purged after the given time.
+func (as *Assignments) WasAccountPurgedSince(account string, t time.Time) bool {
 	a := as.Get(account, purgeName)
 	return a != nil && a.Deleted.After(t)
 }
@@ -150,9 +150,9 @@ func (as *Assignments) All() map[Key]*Assignment {
 	return all
 }
 
-// LacksReplica reports whether the named server is missing a replica: a replicated stream is assigned to the server,
+// IsServerMissingReplica reports whether the named server is missing a replica: a replicated stream is assigned to the server,
 // but isOpen returns false for that stream.
-func (as *Assignments) LacksReplica(server string, isOpen func(k Key) bool) bool {
+func (as *Assignments) IsServerMissingReplica(server string, isOpen func(k Key) bool) bool {
 	for k, a := range as.All() {
 		if a.Group != "" && slices.Contains(a.Members, server) && !isOpen(k) {
 			return true

@@ -11,9 +11,9 @@ import (
 // maxRecordHistory is how many deleted streams, and how many dissolved groups, a Record lists at most.
 const maxRecordHistory = 16
 
-// appendBounded returns a copy of list with name appended. It drops the oldest elements, so that at most
+// appendDroppingOldest returns a copy of list with name appended. It drops the oldest elements, so that at most
 // maxRecordHistory remain.
-func appendBounded(list []string, name string) []string {
+func appendDroppingOldest(list []string, name string) []string {
 	return append(slices.Clone(list[max(len(list)+1-maxRecordHistory, 0):]), name)
 }
 
@@ -30,7 +30,7 @@ func (rec *Record) inheritDeletionHistory(old *Record) *Record {
 	next.Forming = rec.Forming && (old.Forming || old.ID != rec.ID)
 	next.DeletedIDs = slices.DeleteFunc(slices.Clone(old.DeletedIDs), func(id string) bool { return id == rec.ID })
 	if !old.Deleted.IsZero() && old.ID != rec.ID {
-		next.DeletedIDs = appendBounded(next.DeletedIDs, old.ID)
+		next.DeletedIDs = appendDroppingOldest(next.DeletedIDs, old.ID)
 	}
 	return &next
 }
@@ -38,7 +38,7 @@ func (rec *Record) inheritDeletionHistory(old *Record) *Record {
 // MarkRaftGroupDissolved records that the stream's Raft group has been dissolved, and that its last member has every
 // message that was ever acknowledged.
 func (rec *Record) MarkRaftGroupDissolved() {
-	rec.DissolvedGroups = appendBounded(rec.DissolvedGroups, rec.Group)
+	rec.DissolvedGroups = appendDroppingOldest(rec.DissolvedGroups, rec.Group)
 }
 
 // IsReplicaObsolete reports whether the named server's replica in the given Raft group is obsolete. It is obsolete if
@@ -56,7 +56,7 @@ const purgeName = "account/purged"
 // holds the time of the purge.
 func (rec *Record) IsAccountPurge() bool { return rec.ID == purgeName }
 
-// RecordPurge records that an account was purged. Only the leader may call it.
-func (sm *StateMachine) RecordPurge(account string) error {
+// RecordAccountPurge records that an account was purged. Only the leader may call it.
+func (sm *StateMachine) RecordAccountPurge(account string) error {
 	return sm.Put(Key{account, purgeName}, &Record{ID: purgeName, Deleted: time.Now().UTC()})
 }

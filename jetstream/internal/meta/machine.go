@@ -63,8 +63,8 @@ func (sm *StateMachine) Committed(index uint64) error {
 // Lead is called when this server becomes the meta leader.
 func (sm *StateMachine) Lead(uint64) {
 	sm.leads = true
-	// Only the leader enforces the limit of one record per stream. Setting it removes nothing now, because the store
-	// already has only one message per stream.
+	// Only the leader enforces the limit of one record per stream. Setting the limit removes nothing now, because the
+	// store already has only one message per stream.
 	sm.fatalErr = errors.Join(sm.fatalErr, sm.store.SetLimits(store.Limits{MaxMsgsPerSubject: 1}))
 }
 

@@ -63,7 +63,8 @@ func Place(servers []Server, r *PlacementRequest) ([]string, *api.Error) {
 			return chosen, nil
 		}
 	}
-	// Scaling up an existing stream has its own error if max_ha_assets prevents it.
+	// If max_ha_assets prevents an existing stream from scaling up, report "insufficient resources" instead of "no
+	// suitable peers".
 	if why.obstacles&tooManyGroups != 0 && len(r.CurrentServers) > 0 && len(r.CurrentServers) < r.Config.Replicas {
 		return nil, api.ErrInsufficientResources
 	}
@@ -154,7 +155,7 @@ func (s *Server) findRejectionReason(tags []string, r *PlacementRequest) (o reje
 	if !has && s.hasTag(NoNewReplicasTag) {
 		return serverExcluded, ""
 	}
-	if o, tag := s.matchTags(tags); o != noObstacle || has {
+	if o, tag := s.findTagMismatch(tags); o != noObstacle || has {
 		return o, tag
 	}
 	space := s.FreeDisk
@@ -170,9 +171,9 @@ func (s *Server) findRejectionReason(tags []string, r *PlacementRequest) (o reje
 	return noObstacle, ""
 }
 
-// matchTags checks the server's tags against the tags of a placement. It returns the first required tag that the
+// findTagMismatch checks the server's tags against the tags of a placement. It returns the first required tag that the
 // server lacks, or the first excluded tag ("!tag") that the server has.
-func (s *Server) matchTags(tags []string) (o rejectionReason, tag string) {
+func (s *Server) findTagMismatch(tags []string) (o rejectionReason, tag string) {
 	for _, t := range tags {
 		switch name, unwanted := strings.CutPrefix(t, "!"); {
 		case unwanted && s.hasTag(name):
@@ -188,7 +189,7 @@ func (s *Server) matchTags(tags []string) (o rejectionReason, tag string) {
 // case-sensitive, but the tags are not. [JC-30]
 func MatchesPlacement(cluster string, tags []string, p *api.Placement) bool {
 	s := Server{Tags: tags}
-	o, _ := s.matchTags(p.Tags)
+	o, _ := s.findTagMismatch(p.Tags)
 	return (p.Cluster == "" || p.Cluster == cluster) && o == noObstacle
 }
 

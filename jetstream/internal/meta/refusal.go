@@ -10,7 +10,7 @@ type rejectionReason uint8
 
 const noObstacle rejectionReason = 0
 
-// Each obstacle is one bit. They are declared in the order in which the error description lists them.
+// Each rejectionReason is one bit. They are declared in the order in which the error description lists them.
 const (
 	serverOffline  rejectionReason = 1 << iota
 	serverExcluded                 // the server has NoNewReplicasTag
@@ -25,13 +25,13 @@ var obstacleTexts = [...]string{
 	"peer offline", "exclude tag set", "insufficient storage", "server tag not unique", "miscellaneous issue", "tags not matched", "tags excluded",
 }
 
-// placementFailure collects the obstacles of all servers that were considered for a stream.
+// placementFailure collects the reasons why servers were rejected for a stream's replicas.
 type placementFailure struct {
-	obstacles rejectionReason              // the set of obstacles, one bit each
+	obstacles rejectionReason              // the set of reasons, one bit each
 	tags      map[rejectionReason][]string // the placement tags that caused tagMissing or tagUnwanted
 }
 
-// add records the obstacle of one server. tag is used only if o is tagMissing or tagUnwanted.
+// add records why one server was rejected. tag is used only if o is tagMissing or tagUnwanted.
 func (r *placementFailure) add(o rejectionReason, tag string) {
 	r.obstacles |= o
 	if o != tagMissing && o != tagUnwanted || slices.Contains(r.tags[o], tag) {

@@ -66,14 +66,15 @@ type Record struct {
 	DissolvedGroups []string `json:"dissolved,omitempty"`
 	// Membership is set if this is the record of a server rather than a stream.
 	Membership *Membership `json:"membership,omitempty"`
-	Precondition
+	AssignPrecondition
 }
 
-// Precondition holds the conditions that the meta leader checks before it assigns a new stream. They concern the
+// AssignPrecondition holds the conditions that the meta leader checks before it assigns a new stream. They concern the
 // existing record with the same stream name. A Precondition is sent with the proposed record, but is not stored.
-type Precondition struct {
-	// TombstoneID is the ID in the tombstone that the stream's name had at placement time, or "" if it had no
-	// tombstone. The assignment is refused if the name now has a different tombstone. A nil pointer skips the check.
+type AssignPrecondition struct {
+	// TombstoneID detects a deletion that happened after the new stream's servers were chosen. It is the ID of the deleted
+	// stream that was on record under this name at that time, or "" if there was none. The assignment is refused if the
+	// name now has a different tombstone. A nil pointer skips the check.
 	TombstoneID *string `json:"follows,omitempty"`
 	// Recreates is set when the new stream replaces a memory stream whose data was lost. It is the old stream's ID. The
 	// assignment is refused unless the old stream is still assigned.
@@ -98,8 +99,8 @@ type Options struct {
 	OnCommitted func(k Key, rec *Record)
 }
 
-// StateMachine is one server's replica of the meta group's state. Its methods must be called on the goroutine that
-// drives the Raft groups. It implements all methods of raft.StateMachine except End.
+// StateMachine is one server's replica of the meta group's state. Its methods must be called on the goroutine that drives
+// the Raft groups. It implements all methods of raft.StateMachine except GroupEnded.
 type StateMachine struct {
 	store       *file.Store
 	onCommitted func(Key, *Record)
@@ -264,9 +265,9 @@ func (sm *StateMachine) Delete(k Key) error {
 	return sm.Put(k, &Record{ID: rec.ID, Members: rec.Members, Created: rec.Created, FoundOnDiskAt: rec.FoundOnDiskAt, Deleted: now})
 }
 
-// TakeChanges returns the changes made since the last call, encoded as the Raft log entry for index, or nil if there
+// DrainChangesAsLogEntry returns the changes made since the last call, encoded as the Raft log entry for index, or nil if there
 // are none. It is called from the group's Propose.
-func (sm *StateMachine) TakeChanges(index uint64) ([]byte, error) {
+func (sm *StateMachine) DrainChangesAsLogEntry(index uint64) ([]byte, error) {
 	entry, err := sm.store.Changes(index)
 	if err != nil || entry == nil {
 		return nil, err

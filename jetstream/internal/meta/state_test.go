@@ -75,7 +75,7 @@ func (y *testGroup) must(err error) {
 func (y *testGroup) commit(leader *server) {
 	y.t.Helper()
 	index := uint64(len(y.log) + 1)
-	entry, err := leader.TakeChanges(index)
+	entry, err := leader.DrainChangesAsLogEntry(index)
 	y.must(err)
 	if entry == nil {
 		return
@@ -99,7 +99,7 @@ func (y *testGroup) catchUp(s *server) {
 // Streams are created and deleted under changing leaders, which may lose uncommitted changes. All servers end with the
 // same state, and each has reported that whole state through OnCommitted.
 func TestMetaReplicasConverge(t *testing.T) {
-	from, to := testutil.Seeds(20)
+	from, to := testutil.SeedRange(20)
 	for seed := from; seed < to; seed++ {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		y := newTestGroup(t, 3)
@@ -207,7 +207,7 @@ func TestFollowerRefusesBadChanges(t *testing.T) {
 	leader := y.servers[0]
 	leader.Lead(1)
 	y.must(leader.Put(Key{"A", "S"}, &Record{ID: strings.Repeat("x", 100)}))
-	entry, err := leader.TakeChanges(1)
+	entry, err := leader.DrainChangesAsLogEntry(1)
 	y.must(err)
 	for i := range entry {
 		for _, bad := range [][]byte{entry[:i], slices.Concat(entry[:i], []byte{entry[i] ^ 0x55}, entry[i+1:])} {

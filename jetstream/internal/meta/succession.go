@@ -11,7 +11,7 @@ import (
 // subjects, and the two may be assigned again in either order. Two conflicting streams cannot have existed at the same
 // time, so the older one must be the deleted one. [JC-98]
 
-// IsSupersededBy reports whether rec's stream must give way to another stream with the same name or subjects.
+// IsSupersededBy reports whether rec's stream must be replaced by another stream with the same name or subjects.
 // otherCreated is the other stream's creation time. The result is true if that time is after rec.Created and before
 // rec.FoundOnDiskAt.
 func (rec *Record) IsSupersededBy(otherCreated time.Time) bool {
@@ -56,9 +56,9 @@ func (as *Assignments) IsSuperseded(account string, c *api.StreamConfig, created
 	return false
 }
 
-// UnassignSuperseded unassigns a stream in favour of the newer stream with the ID successorID. It writes successorID
-// into the tombstone, in place of the withdrawn stream's ID. The withdrawn stream therefore does not count as deleted,
-// and its data is kept. Only the leader may call UnassignSuperseded.
+// UnassignSuperseded unassigns an old stream that the stream with the ID successorID has replaced. The tombstone gets
+// successorID instead of the old stream's ID. Servers delete a stream's data only if its own ID is recorded as deleted, so
+// they keep the old stream's data. Only the leader may call UnassignSuperseded.
 func (sm *StateMachine) UnassignSuperseded(k Key, successorID string) error {
 	return sm.Put(k, &Record{ID: successorID, Deleted: time.Now().UTC()})
 }

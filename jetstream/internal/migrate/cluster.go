@@ -46,8 +46,8 @@ func readNATSMeta(disk vfs.FS, dir string) (*natsMeta, error) {
 	return l, err
 }
 
-// openCluster finds out whether the server belonged to a cluster, and if so saves its natsMeta.
-func (imp *importer) openCluster(root fs.FS) error {
+// importNATSClusterMeta finds out whether the server belonged to a cluster, and if so saves its natsMeta.
+func (imp *importer) importNATSClusterMeta(root fs.FS) error {
 	var err error
 	if imp.cluster, err = natsstore.OpenCluster(root, imp.keys); err != nil {
 		return err
@@ -74,13 +74,13 @@ func (imp *importer) openCluster(root fs.FS) error {
 	return err
 }
 
-// updateWaitingReplica handles a stream that an earlier run has migrated. The migrated replica may still be waiting for
+// recheckMigratedReplica handles a stream that an earlier run has migrated. The migrated replica may still be waiting for
 // the replicas of other servers. If nats-server's files have changed since that run, the waiting replica is removed. If
 // they are unchanged and Options.Alone names the stream, the replica stops waiting.
 //
 // It reports whether the stream must be migrated again. That is the case if the replica was just removed, or if
 // Options.Alone names the stream and this server has no replica.
-func (imp *importer) updateWaitingReplica(ref natsstore.Ref, changed bool) (renew bool, err error) {
+func (imp *importer) recheckMigratedReplica(ref natsstore.Ref, changed bool) (renew bool, err error) {
 	alone := slices.Contains(imp.Alone, ref.Name)
 	dir, there, err := imp.findStreamDir(ref)
 	if err != nil || !there {

@@ -96,7 +96,7 @@ func convertConsumerState(s store.Stream, state *store.ConsumerState, meta *layo
 	}
 	if state != nil {
 		state = natsstore.TrimState(state, st.FirstSeq)
-		restartFinalAckWait(state, cfg.MaxDeliver, now)
+		restartAckWaitAtMaxDeliver(state, cfg.MaxDeliver, now)
 		state.Clamp(max(st.LastSeq, meta.Start-1))
 		return *state
 	}
@@ -115,10 +115,10 @@ func convertConsumerState(s store.Stream, state *store.ConsumerState, meta *layo
 	return store.ConsumerState{Delivered: before, AckFloor: before}
 }
 
-// restartFinalAckWait restarts the ack_wait of each pending message that has reached max_deliver. Old releases of
+// restartAckWaitAtMaxDeliver restarts the ack_wait of each pending message that has reached max_deliver. Old releases of
 // nats-server keep such a message pending, so clients can still acknowledge it. midge gives up on the message when its
 // ack_wait ends. Without a new ack_wait, that could happen right after the migration.
-func restartFinalAckWait(s *store.ConsumerState, maxDeliver int, now time.Time) {
+func restartAckWaitAtMaxDeliver(s *store.ConsumerState, maxDeliver int, now time.Time) {
 	if maxDeliver <= 0 {
 		return
 	}
@@ -145,8 +145,8 @@ func (si *streamImport) resetConsumer(name string, state store.ConsumerState) er
 	return nil
 }
 
-// compareConsumers verifies that each consumer's state in the copy equals the state derived from the original.
-func (si *streamImport) compareConsumers() error {
+// verifyCopiedConsumers verifies that each consumer's state in the copy equals the state derived from the original.
+func (si *streamImport) verifyCopiedConsumers() error {
 	return si.eachConsumerState(func(name string, want store.ConsumerState) error {
 		got, err := si.store.Consumer(name)
 		if err == nil && !got.State().Equal(&want) {

@@ -101,7 +101,7 @@ func (si *streamImport) copyAndCompare() error {
 		err = si.applyLogTail()
 	}
 	if err == nil {
-		err = si.handleReappearedMessages()
+		err = si.handleLeftoverAckedMessages()
 	}
 	if err != nil {
 		return errors.Join(err, si.store.Close())
@@ -114,7 +114,7 @@ func (si *streamImport) copyAndCompare() error {
 func (si *streamImport) copyContents() error {
 	have := si.store.State().LastSeq
 	if si.checkpoint.BlocksCopied == 0 {
-		si.checkpoint.Sources.addSaved(si.original)
+		si.checkpoint.Sources.addFromNATSSourcesFile(si.original)
 	}
 	note := func(m *store.Record) {
 		si.checkpoint.Sources.addFromMessage(m)
@@ -133,11 +133,11 @@ func (si *streamImport) copyContents() error {
 		Deleted: func(seq uint64) error { si.deletedSeqs = append(si.deletedSeqs, seq); return nil },
 		Block: func(done int, last uint64, _ int64) error {
 			si.checkpoint.Last = max(si.checkpoint.Last, last)
-			if err := si.storeBlock(); err != nil {
+			if err := si.storeBlockMessages(); err != nil {
 				return err
 			}
 			si.checkpoint.BlocksCopied = done
-			return si.reportAndCheckpoint()
+			return si.reportProgressAndCheckpoint()
 		},
 	})
 	if err != nil {
@@ -173,8 +173,8 @@ func (si *streamImport) withTTL(m store.Record) store.Record {
 	return m
 }
 
-// storeBlock stores the messages of a block, and then removes those that the block marks as deleted.
-func (si *streamImport) storeBlock() error {
+// storeBlockMessages stores the messages of a block, and then removes those that the block marks as deleted.
+func (si *streamImport) storeBlockMessages() error {
 	if len(si.unstoredMsgs) > 0 {
 		_, err := si.store.Append(si.unstoredMsgs, false)
 		if i := slices.IndexFunc(si.unstoredMsgs, func(r store.Record) bool { return r.Err != nil }); i >= 0 {
@@ -194,9 +194,9 @@ func (si *streamImport) storeBlock() error {
 	return si.store.Commit(0)
 }
 
-// reportAndCheckpoint reports the progress and periodically writes the checkpoint. If the migration has been told to
+// reportProgressAndCheckpoint reports the progress and periodically writes the checkpoint. If the migration has been told to
 // stop, it writes the checkpoint and returns errStopped.
-func (si *streamImport) reportAndCheckpoint() error {
+func (si *streamImport) reportProgressAndCheckpoint() error {
 	si.imp.showProgress(si.original, 50*(si.checkpoint.BlocksCopied+si.checkpoint.BlocksCompared)/max(si.original.Blocks(), 1))
 	stopped := si.imp.isStopRequested()
 	if !stopped && time.Since(si.checkpointedAt) < checkpointInterval {
@@ -264,7 +264,7 @@ func (si *streamImport) compareWithOriginal() error {
 		},
 		Block: func(done int, _ uint64, _ int64) error {
 			m.BlocksCompared = done
-			return si.reportAndCheckpoint()
+			return si.reportProgressAndCheckpoint()
 		},
 	})
 	if err != nil {
@@ -273,5 +273,5 @@ func (si *streamImport) compareWithOriginal() error {
 	if st := si.store.State(); len(m.Missing) > 0 || m.NumEqualMessages != st.Messages || st.LastSeq != m.Last || st.Lost.Count > 0 {
 		return fmt.Errorf("%w: %d messages up to %d, %d missing, the copy has %d up to %d", errCopyDiffers, m.NumEqualMessages, m.Last, len(m.Missing), st.Messages, st.LastSeq)
 	}
-	return si.compareConsumers()
+	return si.verifyCopiedConsumers()
 }

@@ -37,7 +37,7 @@ func CopyStream(dst, src *stream.Stream) error {
 		}
 	}
 	for _, name := range src.Messages.Consumers() {
-		if !store.OfAnotherStream(name) {
+		if !store.IsSourceCursor(name) {
 			continue
 		}
 		was, err := src.Messages.Consumer(name)

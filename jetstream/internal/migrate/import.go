@@ -110,7 +110,7 @@ func Import(o Options) (list []Result, err error) {
 	}
 	refs, listErr := natsstore.List(root)
 	if listErr != nil {
-		listErr = withAdvice(listErr)
+		listErr = withOperatorAdvice(listErr)
 	}
 	if len(refs) == 0 {
 		return nil, listErr
@@ -118,18 +118,18 @@ func Import(o Options) (list []Result, err error) {
 	if !o.DryRun {
 		unlock, lockErr := o.FS.Lock(o.Dir)
 		if lockErr != nil {
-			return nil, fmt.Errorf("%s: %w", o.Dir, withAdvice(lockErr))
+			return nil, fmt.Errorf("%s: %w", o.Dir, withOperatorAdvice(lockErr))
 		}
 		defer func() { err = errors.Join(err, unlock()) }()
 	}
 	imp := &importer{Options: o, numStreams: len(refs), keys: o.keys(), configsByAccount: make(map[string][]*api.StreamConfig)}
 	writer := ""
 	if dir != "" && !o.DryRun {
-		writer = findProcessUsing(dir, root, refs)
+		writer = findProcessUsingStreams(dir, root, refs)
 	}
 	var clusterErr error
 	if writer == "" {
-		clusterErr = imp.openCluster(root)
+		clusterErr = imp.importNATSClusterMeta(root)
 	}
 	for i, ref := range refs {
 		imp.streamNumber, imp.reportedPercent = i+1, -1
@@ -225,7 +225,7 @@ func (imp *importer) showProgress(s *natsstore.Stream, percent int) {
 func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) error {
 	now, err := natsstore.Fingerprint(root, ref)
 	if err != nil {
-		return withAdvice(err)
+		return withOperatorAdvice(err)
 	}
 	r.fingerprint = now
 	if done, err := imp.checkAlreadyMigrated(ref, now, r); done || err != nil {
@@ -233,7 +233,7 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	}
 	s, err := natsstore.OpenStream(root, ref, imp.keys)
 	if err != nil {
-		return withAdvice(err)
+		return withOperatorAdvice(err)
 	}
 	if imp.cluster != nil {
 		imp.cluster.Advance(s)
@@ -247,13 +247,13 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	if replicas > 1 && (imp.cluster == nil || slices.Contains(imp.Alone, ref.Name)) {
 		r.Notes = append(r.Notes, fmt.Sprintf("it had %d replicas and has one now", replicas))
 	}
-	if err := imp.checkSubjects(ref, cfg); err != nil {
+	if err := imp.checkSubjectOverlap(ref, cfg); err != nil {
 		return err
 	}
 	si := &streamImport{imp: imp, original: s, config: cfg, replicas: replicas, dir: path.Join(imp.accountDir(ref.Account), layout.ImportingPrefix+layout.FileName(ref.Name))}
 	defer func() { r.Notes = append(r.Notes, s.Notes...) }()
 	if err := si.prepareDir(now); err != nil {
-		return withAdvice(err)
+		return withOperatorAdvice(err)
 	}
 	if err := imp.checkSpace(s, si.checkpoint.BlocksCopied); err != nil {
 		return si.abortCopy(err)
@@ -280,7 +280,7 @@ func (imp *importer) importStream(root fs.FS, ref natsstore.Ref, r *Result) erro
 	if again, err := natsstore.Fingerprint(root, ref); err != nil || again != now {
 		return si.abortCopy(errors.Join(errOriginalChanged, err))
 	}
-	return si.installCopy(now)
+	return si.installCopiedStream(now)
 }
 
 var (
@@ -288,9 +288,9 @@ var (
 	errStreamExists    = errors.New("midge has a stream of that name already, which stays as it is")
 )
 
-// withAdvice adds advice for the operator to an error caused by missing permissions or a wrong encryption key. It
+// withOperatorAdvice adds advice for the operator to an error caused by missing permissions or a wrong encryption key. It
 // returns other errors unchanged.
-func withAdvice(err error) error {
+func withOperatorAdvice(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w: midge's user has to be allowed to read and write there", err)
@@ -374,12 +374,12 @@ func (si *streamImport) abortCopy(err error) error {
 	if vfs.IsNoSpace(err) {
 		err = fmt.Errorf("the disk has no space for a copy: %w", err)
 	}
-	return errors.Join(withAdvice(err), layout.ClearStreamDir(si.imp.FS, si.dir, checkpointFile))
+	return errors.Join(withOperatorAdvice(err), layout.ClearStreamDir(si.imp.FS, si.dir, checkpointFile))
 }
 
-// installCopy turns the finished copy into a stream: it writes the stream's metadata, renames the directory to its
+// installCopiedStream turns the finished copy into a stream: it writes the stream's metadata, renames the directory to its
 // final name, and saves the import record.
-func (si *streamImport) installCopy(fingerprint string) error {
+func (si *streamImport) installCopiedStream(fingerprint string) error {
 	fs, ref := si.imp.FS, si.original.Ref
 	created := si.original.Created
 	if cl := si.imp.cluster; cl != nil && cl.Streams[ref] != nil {

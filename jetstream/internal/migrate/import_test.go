@@ -147,7 +147,7 @@ func TestImportSurvivesCrashes(t *testing.T) {
 	if r := importFrom(t, counted, root, Options{}); r.Err != nil || !checkCopy(t, counted.FS) {
 		t.Fatal(r.Err)
 	}
-	from, to := testutil.Seeds(60)
+	from, to := testutil.SeedRange(60)
 	for seed := from; seed < to; seed++ {
 		rng := rand.New(rand.NewPCG(seed, 7))
 		disk := vfs.NewMem()

@@ -32,7 +32,7 @@ func (si *streamImport) applyLogTail() error {
 		missing++
 		si.original.Notes = append(si.original.Notes, fmt.Sprintf("its Raft log cannot be read to its end: %v", err))
 	}
-	if err := si.repeatLastRollup(); err != nil {
+	if err := si.reapplyLastRollupPurge(); err != nil {
 		return err
 	}
 	for i := range log.Behind {
@@ -77,14 +77,14 @@ func (si *streamImport) applyChange(x *natsstore.Change) (err error) {
 // storeLoggedMessage stores m, a message from the Raft log, unless nats-server would have rejected it. leaderChecked is
 // true if the nats-server leader verified Nats-Expected-Last-Subject-Sequence before adding m to the log.
 func (si *streamImport) storeLoggedMessage(m *store.Record, leaderChecked bool) error {
-	if !si.isSourced(m) && (!si.matchesExpectedHeaders(m, leaderChecked) || si.isFull(m, leaderChecked)) {
+	if !si.isSourced(m) && (!si.matchesExpectedHeaders(m, leaderChecked) || si.exceedsDiscardNewLimits(m, leaderChecked)) {
 		return nil
 	}
 	rec := si.withTTL(*m)
 	rec.Seq = si.store.State().LastSeq + 1
 	si.checkpoint.Sources.addFromMessage(&rec)
 	si.unstoredMsgs = append(si.unstoredMsgs, rec)
-	if err := si.storeBlock(); err != nil {
+	if err := si.storeBlockMessages(); err != nil {
 		return err
 	}
 	return si.purgeRolledUp(&rec)
@@ -95,10 +95,10 @@ func (si *streamImport) isSourced(m *store.Record) bool {
 	return si.config.Mirror != nil || protocol.HeaderValue(m.Header, "Nats-Stream-Source") != nil
 }
 
-// repeatLastRollup repeats the purge caused by the last copied message, if that message is a rollup or ends a schedule.
-// A crash may have lost the purge, because nats-server stores the message first and records the purge afterwards. A
-// sourced message purges nothing here: it may date from before the stream allowed rollups.
-func (si *streamImport) repeatLastRollup() error {
+// reapplyLastRollupPurge repeats the purge caused by the last copied message, if that message is a rollup or ends a schedule. A
+// crash may have lost the purge, because nats-server stores the message first and records the purge afterwards. Sourced
+// messages are skipped, because they may have been stored before the stream allowed rollups.
+func (si *streamImport) reapplyLastRollupPurge() error {
 	var m store.Record
 	if si.store.Load(si.store.State().LastSeq, &m) != nil || si.isSourced(&m) {
 		return nil //nolint:nilerr // the message was removed; the comparison has shown that all others are readable
@@ -150,12 +150,12 @@ func (si *streamImport) matchesExpectedHeaders(m *store.Record, leaderChecked bo
 		(leaderChecked || h.ExpectedLastSubjectSeqSubject != nil || holds(h.ExpectedLastSubjectSeq, si.store.SubjectState(string(m.Subject)).Last))
 }
 
-// isFull reports whether a stream with the discard policy "new" has no space for m.
+// exceedsDiscardNewLimits reports whether a stream with the discard policy "new" has no space for m.
 //
 // The copy can be fuller than the original was, because nats-server writes no log entry when it removes a message by
 // acknowledgement, expiry or a per-subject limit. So if the stream allows such removals, and the leader checked m
-// before logging it, isFull assumes that m fits.
-func (si *streamImport) isFull(m *store.Record, leaderChecked bool) bool {
+// before logging it, exceedsDiscardNewLimits assumes that m fits.
+func (si *streamImport) exceedsDiscardNewLimits(m *store.Record, leaderChecked bool) bool {
 	cfg, st := si.config, si.store.State()
 	removes := cfg.Retention != api.LimitsRetention || cfg.AllowMsgTTL || cfg.MaxAge > 0 || cfg.MaxMsgsPerSubject > 0
 	if cfg.Discard != api.DiscardNew || leaderChecked && removes {

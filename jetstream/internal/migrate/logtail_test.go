@@ -99,7 +99,7 @@ func (h *history) skipSequences(count uint64) {
 func (h *history) originals(block []byte) fstest.MapFS {
 	root := fstest.MapFS{}
 	samples.AddStream(root, "A", "ORDERS", `{"name":"ORDERS","storage":"file","num_replicas":3,"duplicate_window":120000000000`+h.extraConfigJSON+`}`, block)
-	samples.AddLog(root, "A", "ORDERS", h.snapshot, h.log...)
+	samples.AddRaftFiles(root, "A", "ORDERS", h.snapshot, h.log...)
 	return root
 }
 

@@ -34,9 +34,9 @@ func consumerID(stream natsstore.Ref, name string, created time.Time) string {
 	return layout.StreamID(stream.Account, stream.Name+" "+name, created)
 }
 
-// Consumers returns the consumers of a stream that belonged to a nats-server cluster. It reads them from the
+// ReadNATSConsumers returns the consumers of a stream that belonged to a nats-server cluster. It reads them from the
 // nats-server files on this server.
-func (s *StartupMigrator) Consumers(account, stream string) (list []NATSConsumer, err error) {
+func (s *StartupMigrator) ReadNATSConsumers(account, stream string) (list []NATSConsumer, err error) {
 	root, _ := s.options.natsStoreDir()
 	if root == nil {
 		return nil, errNoOriginals
@@ -51,7 +51,7 @@ func (s *StartupMigrator) Consumers(account, stream string) (list []NATSConsumer
 	}
 	from, err := natsstore.OpenStream(root, ref, s.options.keys())
 	if err != nil {
-		return nil, withAdvice(err)
+		return nil, withOperatorAdvice(err)
 	}
 	s.cluster.Advance(from)
 	for i := range from.Consumers {
@@ -71,9 +71,9 @@ func (s *StartupMigrator) Consumers(account, stream string) (list []NATSConsumer
 
 var errNoOriginals = errors.New("the files of the nats-server are gone")
 
-// SetConsumers updates the consumers of the migrated replica in dir. The replica must not be open. SetConsumers removes
+// UpdateMigratedConsumers updates the consumers of the migrated replica in dir. The replica must not be open. UpdateMigratedConsumers removes
 // the consumers whose names are in deletedNames, and adds or overwrites the consumers in list.
-func (s *StartupMigrator) SetConsumers(account, dir string, cfg *api.StreamConfig, list []NATSConsumer, deletedNames []string) error {
+func (s *StartupMigrator) UpdateMigratedConsumers(account, dir string, cfg *api.StreamConfig, list []NATSConsumer, deletedNames []string) error {
 	from := &natsstore.Stream{Ref: natsstore.Ref{Account: account, Name: cfg.Name}}
 	for _, x := range list {
 		c := natsstore.Consumer{Name: x.Name, Config: x.Config, Created: x.Created}
@@ -93,7 +93,7 @@ func (s *StartupMigrator) SetConsumers(account, dir string, cfg *api.StreamConfi
 	if err == nil {
 		// Discard the warnings about the consumers. They were already logged during the migration.
 		from.Notes = nil
-		err = si.handleReappearedMessages()
+		err = si.handleLeftoverAckedMessages()
 	}
 	for _, n := range from.Notes {
 		s.broker.Log().Warnf("JetStream stream '%s > %s' of nats-server: %s", account, cfg.Name, n)

@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// SetConsumers gives a migrated replica the newer consumer states from other servers. The consumers continue from those
+// UpdateMigratedConsumers gives a migrated replica the newer consumer states from other servers. The consumers continue from those
 // states, and a deleted consumer is removed.
 func TestSetConsumersFromOtherServers(t *testing.T) {
 	root, disk := ordersOriginals(), vfs.NewMem()
@@ -35,7 +35,7 @@ func TestSetConsumersFromOtherServers(t *testing.T) {
 	}
 	s := NewStartupMigrator(nil, Options{FS: disk, Dir: "/data", Originals: fstest.MapFS{}})
 	for range 2 { // a crash before the stream is bootstrapped repeats the call
-		if err := s.SetConsumers("A", ordersDir, &api.StreamConfig{Name: "ORDERS", Retention: api.LimitsRetention}, list, []string{"GONE"}); err != nil {
+		if err := s.UpdateMigratedConsumers("A", ordersDir, &api.StreamConfig{Name: "ORDERS", Retention: api.LimitsRetention}, list, []string{"GONE"}); err != nil {
 			t.Fatal(err)
 		}
 	}

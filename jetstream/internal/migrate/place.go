@@ -72,7 +72,7 @@ func (imp *importer) checkAlreadyMigrated(ref natsstore.Ref, fingerprint string,
 	}
 	again := slices.Contains(imp.Again, ref.Name)
 	if rec != nil && !again {
-		if renew, err := imp.updateWaitingReplica(ref, rec.Fingerprint != fingerprint); renew || err != nil {
+		if renew, err := imp.recheckMigratedReplica(ref, rec.Fingerprint != fingerprint); renew || err != nil {
 			return false, err
 		}
 		if rec.Fingerprint != fingerprint {
@@ -140,8 +140,8 @@ func (imp *importer) saveImportRecord(ref natsstore.Ref, fingerprint string) err
 	return metafile.Write(imp.FS, dir, name, text)
 }
 
-// checkSubjects returns an error if a subject in cfg overlaps a subject of an existing midge stream in the account.
-func (imp *importer) checkSubjects(ref natsstore.Ref, cfg *api.StreamConfig) error {
+// checkSubjectOverlap returns an error if a subject in cfg overlaps a subject of an existing midge stream in the account.
+func (imp *importer) checkSubjectOverlap(ref natsstore.Ref, cfg *api.StreamConfig) error {
 	others, err := imp.loadStreamConfigs(ref.Account)
 	if err != nil {
 		return err

@@ -53,17 +53,17 @@ type ClusterMigrator struct {
 	waiting            map[meta.Key]*MigratedReplica
 	quarantined        []*MigratedReplica
 	loggedUnservedDirs map[string]bool // directories of the replicas that logUnservedReplica has already reported
-	// awaitedStreams holds the streams that have a waiting replica on any server, each with the reason for the wait. It
+	// pendingBootstraps holds the streams that have a waiting replica on any server, each with the reason for the wait. It
 	// is non-nil only on the meta leader, and only after every server has reported its waiting replicas.
-	awaitedStreams map[meta.Key]awaitedStream
+	pendingBootstraps map[meta.Key]pendingBootstrap
 
 	// These fields are used only by Run, and only on the meta leader.
 	waitingSince time.Time // when replicas began to wait
 	loggedAt     time.Time // when the reasons for waiting were last logged
 }
 
-// awaitedStream holds the ID of a stream that has not been bootstrapped yet, and the reason why it is waiting.
-type awaitedStream struct{ id, why string }
+// pendingBootstrap holds the ID of a stream that has not been bootstrapped yet, and the reason why it is waiting.
+type pendingBootstrap struct{ id, why string }
 
 // NewClusterMigrator returns a ClusterMigrator.
 func NewClusterMigrator(opt ClusterMigratorOptions) *ClusterMigrator {
@@ -99,8 +99,8 @@ func (p *ClusterMigrator) HoldReplicaUntilAssigned(account, dir string, m *layou
 	return true
 }
 
-// RemoveWaitingReplica removes c from the set of waiting replicas.
-func (p *ClusterMigrator) RemoveWaitingReplica(c *MigratedReplica) {
+// UntrackMigratedReplica removes c from the set of waiting replicas.
+func (p *ClusterMigrator) UntrackMigratedReplica(c *MigratedReplica) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.waiting[c.key()] == c {
@@ -108,18 +108,19 @@ func (p *ClusterMigrator) RemoveWaitingReplica(c *MigratedReplica) {
 	}
 }
 
-// CountWaitingReplicas returns the number of migrated replicas on this server whose streams have no assignment yet.
+// CountUnassignedReplicas returns the number of migrated replicas on this server whose streams have no assignment yet.
 // While a server from a nats-server cluster is still loading its streams, the number is unknown and
-// CountWaitingReplicas returns 1.
-func (p *ClusterMigrator) CountWaitingReplicas() int {
+// CountUnassignedReplicas returns 1.
+func (p *ClusterMigrator) CountUnassignedReplicas() int {
 	if p.natsMeta != nil && !p.opt.Ready() {
 		return 1
 	}
 	return len(p.unassignedReplicas())
 }
 
-// waitingReplicas returns the migrated replicas on this server that are waiting for a replica to be chosen.
-func (p *ClusterMigrator) waitingReplicas() []*MigratedReplica {
+// replicasAwaitingBootstrap returns this server's migrated replicas that are not served yet. Each waits for the meta leader to
+// choose the server that bootstraps its stream.
+func (p *ClusterMigrator) replicasAwaitingBootstrap() []*MigratedReplica {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Collect(maps.Values(p.waiting))
@@ -127,7 +128,7 @@ func (p *ClusterMigrator) waitingReplicas() []*MigratedReplica {
 
 // unassignedReplicas returns the waiting replicas whose streams have no assignment.
 func (p *ClusterMigrator) unassignedReplicas() (list []MigratedReplica) {
-	for _, c := range p.waitingReplicas() {
+	for _, c := range p.replicasAwaitingBootstrap() {
 		if a := p.opt.Streams.GetLive(c.Account, c.Stream); a == nil {
 			list = append(list, *c)
 		}
@@ -135,31 +136,31 @@ func (p *ClusterMigrator) unassignedReplicas() (list []MigratedReplica) {
 	return list
 }
 
-// WaitReason returns the reason why a stream has not been bootstrapped yet, or "" if the stream is not known to be
+// BootstrapWaitReason returns the reason why a stream has not been bootstrapped yet, or "" if the stream is not known to be
 // waiting. On servers other than the meta leader it always returns "".
-func (p *ClusterMigrator) WaitReason(k meta.Key) string {
+func (p *ClusterMigrator) BootstrapWaitReason(k meta.Key) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.awaitedStreams[k].why
+	return p.pendingBootstraps[k].why
 }
 
 // BlocksStreamCreation reports whether the creation of a new stream must wait. It must wait while any server has a
-// migrated replica with the same stream name but another ID, and that replica is not served yet. Until this server
-// knows the names of such replicas, any one of them blocks all new streams.
+// migrated replica with the same stream name but another ID, and that replica is not served yet. If this server knows that
+// unserved replicas exist but not their stream names, all new streams must wait.
 func (p *ClusterMigrator) BlocksStreamCreation(k meta.Key, id string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.awaitedStreams == nil {
-		return anyServerHasWaitingReplicas(p.opt.State())
+	if p.pendingBootstraps == nil {
+		return anyServerHasPendingMigrations(p.opt.State())
 	}
-	a, ok := p.awaitedStreams[k]
+	a, ok := p.pendingBootstraps[k]
 	return ok && a.id != id
 }
 
-// HasWaitingReplica reports whether this server has a migrated replica of the stream that is still waiting to be served
+// HasReplicaAwaitingBootstrap reports whether this server has a migrated replica of the stream that is still waiting to be served
 // or replaced. If the meta leader chooses that replica, Run bootstraps the stream from it. Once the stream is assigned,
 // Run also retries a failed bootstrap.
-func (p *ClusterMigrator) HasWaitingReplica(k meta.Key) bool {
+func (p *ClusterMigrator) HasReplicaAwaitingBootstrap(k meta.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.waiting[k] != nil
@@ -195,7 +196,7 @@ func (p *ClusterMigrator) Run(stop <-chan struct{}) {
 		if !st.Usable || st.Leader == "" {
 			return
 		}
-		for _, c := range p.waitingReplicas() {
+		for _, c := range p.replicasAwaitingBootstrap() {
 			p.reconcile(c)
 		}
 		p.removeReplacedReplicas()
@@ -203,7 +204,7 @@ func (p *ClusterMigrator) Run(stop <-chan struct{}) {
 			p.bootstrapReadyStreams(st)
 			return
 		}
-		p.setAwaitedStreams(nil)
+		p.setPendingBootstraps(nil)
 		p.waitingSince = time.Time{}
 	})
 }
@@ -217,7 +218,7 @@ func (p *ClusterMigrator) reconcile(c *MigratedReplica) {
 	case a == nil || a.StreamConfig == nil && a.ID != c.ID:
 		return // no replica has been chosen yet
 	case a.StreamConfig == nil:
-		p.RemoveWaitingReplica(c)
+		p.UntrackMigratedReplica(c)
 		err = p.removeReplica(c)
 	case a.ID != c.ID || a.Group == "":
 		p.logUnservedReplica(c, "another server has a stream of its name")
@@ -290,8 +291,8 @@ func (p *ClusterMigrator) removeReplica(c *MigratedReplica) error {
 	return layout.ClearStreamDir(p.opt.FS, c.Dir, layout.DeletedFile)
 }
 
-// clusterMigrationRequest is a request from the meta leader to a server. A request with no field set asks for the
-// server's offer, which lists its waiting replicas.
+// clusterMigrationRequest is a request from the meta leader to a server. A request with no field set asks for a
+// replicaReport, which lists the server's migrated replicas that are not served yet.
 type clusterMigrationRequest struct {
 	// IDsToCheck lists stream and consumer IDs. The server responds with those that the nats-server cluster had not
 	// deleted, according to the server's saved copy of that cluster's meta state.
@@ -304,7 +305,7 @@ type clusterMigrationRequest struct {
 	Quarantine *MigratedReplica `json:"gone,omitempty"`
 }
 
-// RegroupMethod is the RPC method name of the requests that Regroupers send to each other.
+// RegroupMethod is the RPC method name of the requests that ClusterMigrators send to each other.
 const RegroupMethod = "regroup"
 
 // Serve handles another server's request.
@@ -370,6 +371,6 @@ func (p *ClusterMigrator) quarantineDeletedReplica(c *MigratedReplica) {
 		p.opt.Log.Warnf("JetStream stream '%s > %s': %v", c.Account, c.Stream, err)
 		return
 	}
-	p.RemoveWaitingReplica(c)
+	p.UntrackMigratedReplica(c)
 	p.opt.Log.Warnf("JetStream stream '%s > %s' was deleted in the nats-server cluster while this server was away: it is not served, and kept in %s", c.Account, c.Stream, dir)
 }

@@ -9,7 +9,7 @@ import (
 // replica.
 type BootstrapRequest struct {
 	Replica *MigratedReplica `json:"copy"`
-	// Servers are the servers to assign the stream to. The first is the server that receives the order.
+	// Servers are the servers to assign the stream to. The first is the server that receives this request.
 	Servers []string `json:"servers"`
 	// Consumers holds the newest version of each of the stream's consumers. It is empty if the chosen replica's
 	// consumers are already up to date.
@@ -27,7 +27,7 @@ type replicaConsumers struct {
 // planBootstrap builds the BootstrapRequest for the chosen replica c. It asks all of the stream's servers for their
 // consumers, to find the newest version of each consumer. newestServer is the server with the newest meta state from
 // the nats-server cluster.
-func (p *ClusterMigrator) planBootstrap(c *replicaChoice, newestServer string) (*BootstrapRequest, error) {
+func (p *ClusterMigrator) planBootstrap(c *bootstrapReplicaChoice, newestServer string) (*BootstrapRequest, error) {
 	b := &BootstrapRequest{Replica: &c.MigratedReplica, Servers: c.servers}
 	if len(c.servers) == 1 {
 		return b, nil
@@ -52,7 +52,7 @@ func (p *ClusterMigrator) planBootstrap(c *replicaChoice, newestServer string) (
 	if !own.Readable || len(ids) == 0 {
 		return b, nil
 	}
-	assigned, err := p.findExistingIDs(newestServer, ids)
+	assigned, err := p.filterOutDeletedIDs(newestServer, ids)
 	if err != nil {
 		return nil, err
 	}

@@ -27,8 +27,8 @@ const (
 // bootstrapReadyStreams bootstraps each waiting stream once a majority of its replicas has been reported. It also
 // orders servers to quarantine their replicas of deleted streams. It runs on the meta leader.
 func (p *ClusterMigrator) bootstrapReadyStreams(st *cluster.State) {
-	if !anyServerHasWaitingReplicas(st) {
-		p.setAwaitedStreams(map[meta.Key]awaitedStream{})
+	if !anyServerHasPendingMigrations(st) {
+		p.setPendingBootstraps(map[meta.Key]pendingBootstrap{})
 		p.waitingSince = time.Time{}
 		return
 	}
@@ -37,24 +37,24 @@ func (p *ClusterMigrator) bootstrapReadyStreams(st *cluster.State) {
 	}
 	offers, whole := p.collectReplicaReports(st)
 	newest, missing := findServerWithNewestMeta(offers)
-	streams, now := chooseReplicas(offers), make(map[meta.Key]awaitedStream)
+	streams, now := chooseBootstrapReplicas(offers), make(map[meta.Key]pendingBootstrap)
 	var ids []string
 	for id, c := range streams {
 		ids = append(ids, id)
-		why := c.waitReason()
+		why := c.bootstrapWaitReason()
 		if missing > 0 {
 			why = fmt.Sprintf("%d more servers of the former cluster have to be here", missing)
 		}
-		now[c.key()] = awaitedStream{c.ID, why}
+		now[c.key()] = pendingBootstrap{c.ID, why}
 	}
-	if whole || p.knowsAwaitedStreams() {
-		p.setAwaitedStreams(now)
+	if whole || p.arePendingBootstrapsKnown() {
+		p.setPendingBootstraps(now)
 	}
-	p.logAwaitedStreams(now)
+	p.logPendingBootstraps(now)
 	if missing > 0 {
 		return
 	}
-	assigned, err := p.findExistingIDs(newest, ids)
+	assigned, err := p.filterOutDeletedIDs(newest, ids)
 	if err != nil {
 		p.opt.Log.Debugf("JetStream: %v", err)
 		return
@@ -63,28 +63,28 @@ func (p *ClusterMigrator) bootstrapReadyStreams(st *cluster.State) {
 	p.quarantineDeletedStreams(offers, assigned)
 }
 
-// anyServerHasWaitingReplicas reports whether any server that is present has waiting migrated replicas.
-func anyServerHasWaitingReplicas(st *cluster.State) bool {
+// anyServerHasPendingMigrations reports whether any server that is present has waiting migrated replicas.
+func anyServerHasPendingMigrations(st *cluster.State) bool {
 	return slices.ContainsFunc(st.Present, func(peer cluster.Peer) bool { return peer.Place.PendingMigrations > 0 })
 }
 
-// setAwaitedStreams replaces the set of streams that are waiting to be bootstrapped. A nil map means that the set is
+// setPendingBootstraps replaces the set of streams that are waiting to be bootstrapped. A nil map means that the set is
 // unknown on this server.
-func (p *ClusterMigrator) setAwaitedStreams(now map[meta.Key]awaitedStream) {
+func (p *ClusterMigrator) setPendingBootstraps(now map[meta.Key]pendingBootstrap) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.awaitedStreams = now
+	p.pendingBootstraps = now
 }
 
-// knowsAwaitedStreams reports whether this server knows which streams are waiting to be bootstrapped.
-func (p *ClusterMigrator) knowsAwaitedStreams() bool {
+// arePendingBootstrapsKnown reports whether this server knows which streams are waiting to be bootstrapped.
+func (p *ClusterMigrator) arePendingBootstrapsKnown() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.awaitedStreams != nil
+	return p.pendingBootstraps != nil
 }
 
-// logAwaitedStreams logs the reason why each stream is waiting, once the wait has lasted for waitLogDelay.
-func (p *ClusterMigrator) logAwaitedStreams(now map[meta.Key]awaitedStream) {
+// logPendingBootstraps logs the reason why each stream is waiting, once the wait has lasted for waitLogDelay.
+func (p *ClusterMigrator) logPendingBootstraps(now map[meta.Key]pendingBootstrap) {
 	if time.Since(p.waitingSince) < waitLogDelay || time.Since(p.loggedAt) < waitLogInterval {
 		return
 	}
@@ -114,10 +114,10 @@ func (p *ClusterMigrator) collectReplicaReports(st *cluster.State) (list []repli
 	return list, whole
 }
 
-// findExistingIDs returns those of the given stream and consumer IDs that the nats-server cluster had not deleted. It
+// filterOutDeletedIDs returns those of the given stream and consumer IDs that the nats-server cluster had not deleted. It
 // asks the named server, which has saved that cluster's meta state. An empty name means that no server has the meta
 // state; all IDs are then returned.
-func (p *ClusterMigrator) findExistingIDs(server string, ids []string) (map[string]bool, error) {
+func (p *ClusterMigrator) filterOutDeletedIDs(server string, ids []string) (map[string]bool, error) {
 	if server != "" && len(ids) > 0 {
 		q := &clusterMigrationRequest{IDsToCheck: slices.Clone(ids)}
 		ids = nil
@@ -134,7 +134,7 @@ func (p *ClusterMigrator) findExistingIDs(server string, ids []string) (map[stri
 
 // bootstrapStreams orders the servers with the chosen replicas to bootstrap their streams. newestServer is the server
 // with the newest meta state from the nats-server cluster.
-func (p *ClusterMigrator) bootstrapStreams(streams map[string]*replicaChoice, assigned map[string]bool, newestServer string) {
+func (p *ClusterMigrator) bootstrapStreams(streams map[string]*bootstrapReplicaChoice, assigned map[string]bool, newestServer string) {
 	begun := 0
 	for _, c := range streams {
 		if !assigned[c.ID] || c.reportsNeeded > 0 || begun == maxBootstraps || len(c.servers) < c.Replicas && time.Since(p.waitingSince) < gracePeriod {

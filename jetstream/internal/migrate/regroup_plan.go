@@ -30,15 +30,15 @@ type replicaReport struct {
 	Server   string            `json:"server"`
 	Replicas []MigratedReplica `json:"copies,omitempty"`
 	Partial  bool              `json:"part,omitempty"` // the server is still loading streams, so Replicas may be incomplete
-	// Term and Index identify the newest entry of the nats-server meta log on this server, and Servers is the size of
-	// that meta group. All are 0 if the server was not in a nats-server cluster.
+	// Term and Index identify the newest entry of the nats-server meta log on this server, and MetaGroupSize is the size
+	// of that meta group. All are 0 if the server was not in a nats-server cluster.
 	Term          uint64 `json:"term,omitempty"`
 	Index         uint64 `json:"index,omitempty"`
 	MetaGroupSize int    `json:"servers,omitempty"`
 }
 
-// compareMeta returns a positive number if o reports a newer state of the nats-server meta group than x does.
-func (o *replicaReport) compareMeta(x *replicaReport) int {
+// compareMetaTermAndIndex returns a positive number if o reports a newer state of the nats-server meta group than x does.
+func (o *replicaReport) compareMetaTermAndIndex(x *replicaReport) int {
 	return cmp.Or(cmp.Compare(o.Term, x.Term), cmp.Compare(o.Index, x.Index))
 }
 
@@ -53,7 +53,7 @@ func findServerWithNewestMeta(offers []replicaReport) (server string, missing in
 			continue
 		}
 		states++
-		if o.compareMeta(&best) > 0 {
+		if o.compareMetaTermAndIndex(&best) > 0 {
 			best = o
 		}
 	}
@@ -65,17 +65,17 @@ func findServerWithNewestMeta(offers []replicaReport) (server string, missing in
 
 func majority(n int) int { return n/2 + 1 }
 
-// replicaChoice is the replica from which a stream is bootstrapped, and the servers that the stream is assigned to.
-type replicaChoice struct {
+// bootstrapReplicaChoice is the replica from which a stream is bootstrapped, and the servers that the stream is assigned to.
+type bootstrapReplicaChoice struct {
 	MigratedReplica
 	bootstrapServer string
 	servers         []string // the bootstrap server is the first
 	reportsNeeded   int      // number of further replicas that must be reported to make a majority
 }
 
-// chooseReplicas chooses the most up-to-date replica of each stream among those that the servers have reported. The
+// chooseBootstrapReplicas chooses the most up-to-date replica of each stream among those that the servers have reported. The
 // result is keyed by stream ID.
-func chooseReplicas(offers []replicaReport) map[string]*replicaChoice {
+func chooseBootstrapReplicas(offers []replicaReport) map[string]*bootstrapReplicaChoice {
 	type held struct {
 		MigratedReplica
 		*replicaReport
@@ -86,18 +86,18 @@ func chooseReplicas(offers []replicaReport) map[string]*replicaChoice {
 			replicas[c.ID] = append(replicas[c.ID], held{c, &offers[i]})
 		}
 	}
-	all := make(map[string]*replicaChoice)
+	all := make(map[string]*bootstrapReplicaChoice)
 	for id, list := range replicas {
 		slices.SortFunc(list, func(a, b held) int {
 			// Sort the newest log first. In a tie, prefer the server with the newer nats-server meta state: it may have
 			// a newer stream configuration.
-			return cmp.Or(b.Compare(&a.Migrated), b.compareMeta(a.replicaReport), cmp.Compare(a.Server, b.Server))
+			return cmp.Or(b.Compare(&a.Migrated), b.compareMetaTermAndIndex(a.replicaReport), cmp.Compare(a.Server, b.Server))
 		})
 		// If the replica with the newest log has lost messages, prefer the replica that has the most intact messages.
 		if list[0].Missing > 0 {
 			slices.SortStableFunc(list, func(a, b held) int { return cmp.Compare(b.countIntactMessages(), a.countIntactMessages()) })
 		}
-		best := &replicaChoice{MigratedReplica: list[0].MigratedReplica, bootstrapServer: list[0].Server}
+		best := &bootstrapReplicaChoice{MigratedReplica: list[0].MigratedReplica, bootstrapServer: list[0].Server}
 		for _, c := range list[:min(len(list), max(best.Replicas, 1))] {
 			best.servers = append(best.servers, c.Server)
 		}
@@ -107,8 +107,8 @@ func chooseReplicas(offers []replicaReport) map[string]*replicaChoice {
 	return all
 }
 
-// waitReason returns a text for operators that explains why the stream has not been bootstrapped yet.
-func (c *replicaChoice) waitReason() string {
+// bootstrapWaitReason returns a text for operators that explains why the stream has not been bootstrapped yet.
+func (c *bootstrapReplicaChoice) bootstrapWaitReason() string {
 	if c.reportsNeeded == 0 {
 		return "it begins in a moment"
 	}

@@ -14,7 +14,7 @@ func TestNewestLogIsChosen(t *testing.T) {
 	replicaOf := func(id string, replicas int, term, index, last uint64) MigratedReplica {
 		return MigratedReplica{Account: "A", Stream: id, ID: id, Migrated: layout.Migrated{Replicas: replicas, Term: term, Index: index, Last: last}}
 	}
-	got := chooseReplicas([]replicaReport{
+	got := chooseBootstrapReplicas([]replicaReport{
 		{Server: "N1", Replicas: []MigratedReplica{replicaOf("ORDERS", 3, 4, 90, 120), replicaOf("ALONE", 3, 1, 5, 5)}},
 		{Server: "N2", Replicas: []MigratedReplica{replicaOf("ORDERS", 3, 5, 80, 100), replicaOf("SINGLE", 1, 0, 0, 7)}},
 	})
@@ -78,7 +78,7 @@ func TestIntactReplicaIsPreferredToDamaged(t *testing.T) {
 		"older":   {on("damaged", 90, 90, 30), on("older", 88, 88, 0), on("far behind", 5, 5, 0)},
 		"damaged": {on("damaged", 90, 90, 30), on("far behind", 5, 5, 0)},
 	} {
-		if got := chooseReplicas(offers)["S"].bootstrapServer; got != want {
+		if got := chooseBootstrapReplicas(offers)["S"].bootstrapServer; got != want {
 			t.Errorf("the replica %q is chosen, want %q", got, want)
 		}
 	}

@@ -27,9 +27,9 @@ const (
 	maxSourceKeyBytes  = 16 << 20
 )
 
-// addSaved adds the source positions that nats-server 2.15 and later save in a file. That file is the only record of
+// addFromNATSSourcesFile adds the source positions that nats-server 2.15 and later save in a file. That file is the only record of
 // a position once the sourced messages have been removed, as happens in a work queue.
-func (p *sourcePositions) addSaved(s *natsstore.Stream) {
+func (p *sourcePositions) addFromNATSSourcesFile(s *natsstore.Stream) {
 	for _, src := range s.Sources {
 		p.set(src.Name, sourcePosition{src.Seq, s.SourcesUntil})
 	}

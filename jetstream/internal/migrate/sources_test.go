@@ -32,7 +32,7 @@ func TestSourcesResumeWhereTheyWere(t *testing.T) {
 		{[]string{"", "", "S 9 > > a AbCdEfGh"}, []natsstore.Source{{Name: "S > >", Seq: 8}}, api.StreamSource{Name: "S"}, 9},
 	} {
 		var p sourcePositions
-		p.addSaved(&natsstore.Stream{Sources: c.noted, SourcesUntil: 3})
+		p.addFromNATSSourcesFile(&natsstore.Stream{Sources: c.noted, SourcesUntil: 3})
 		for i, h := range c.headers {
 			p.addFromMessage(&store.Record{Seq: uint64(i) + 1, Header: fmt.Appendf(nil, "NATS/1.0\r\nNats-Stream-Source: %s\r\n\r\n", h)})
 		}

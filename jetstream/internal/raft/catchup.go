@@ -179,8 +179,8 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 	data, err := g.machine.Snapshot(index, request)
 	if errors.Is(err, ErrPending) {
 		if x.logPosition.Index, x.data = index, request; request == nil {
-			// A nil request would start another snapshot. Make the retry pass an empty one, which selects the snapshot
-			// in progress.
+			// Make the retry continue with the snapshot in progress. An empty request does that, whereas a nil request
+			// would start a new snapshot.
 			x.data = []byte{}
 		}
 		g.retries = append(g.retries, func() { g.sendSnapshot(r, appliedAtRequest) })
@@ -255,7 +255,7 @@ func (g *Group) writePersistentState() {
 // markUsableIfSnapshotComplete marks the state machine's data as usable again. It does so once a snapshot is fully
 // installed and the log continues from that snapshot.
 func (g *Group) markUsableIfSnapshotComplete() {
-	if g.saved.unusable && !g.catchUp.needed && g.machineIndex <= g.log.Last().Index {
+	if g.saved.unusable && !g.catchUp.needed && g.machineIndex <= g.log.LastPosition().Index {
 		g.saved.unusable = false
 		g.writePersistentState()
 	}
@@ -307,7 +307,7 @@ func (g *Group) RetryStateMachineCalls() {
 			again()
 		}
 	}
-	g.scheduleWork()
+	g.queueForProcessing()
 }
 
 // reportSnapshotInstalled informs etcd/raft that the state machine has installed a snapshot. etcd/raft accepts a
@@ -362,7 +362,7 @@ func (g *Group) tickCatchUp() {
 func (g *Group) tickWithoutCampaigning() {
 	if g.catchUp.silentTicks++; g.catchUp.silentTicks > electionTicks {
 		g.catchUp.silentTicks = 0
-		g.callRaft(g.node.ForgetLeader)
+		g.callRaftRecoveringPanic(g.node.ForgetLeader)
 	}
 }
 
@@ -379,7 +379,7 @@ func (g *Group) resendSnapshotOffers() {
 		}
 	})
 	for _, id := range quiet {
-		g.callRaft(func() error {
+		g.callRaftRecoveringPanic(func() error {
 			g.node.ReportSnapshot(id, etcdraft.SnapshotFailure)
 			return nil
 		})

@@ -27,7 +27,7 @@ func (g *Group) SetDesiredServers(servers []string) {
 	}
 	g.desiredServers = slices.Clone(servers)
 	g.unquiesce()
-	g.scheduleWork()
+	g.queueForProcessing()
 }
 
 // IsJoint reports whether the group is in a joint configuration, in which both the old and the new voters need a majority.
@@ -44,14 +44,14 @@ func (g *Group) advanceMembership() {
 	if len(g.desiredServers) == 0 || g.members.isJoint() || g.applied < g.proposedChangeIndex || g.successor != 0 || !g.votersHaveLastConfChange() {
 		return
 	}
-	if g.advanceObservers() {
+	if g.proposeNextObserverChange() {
 		return
 	}
 	var wanted []uint64
 	var promote, remove []uint64
 	absent := false // whether a server that should become a voter is not responding
 	for _, server := range g.desiredServers {
-		disk, here := g.host.diskOf(server)
+		disk, here := g.host.diskIDOf(server)
 		m := g.members.findByServerAndDiskID(server, disk)
 		switch {
 		case m != nil:
@@ -188,9 +188,9 @@ func (g *Group) proposeVoterChange(promote, remove []uint64) {
 }
 
 func (g *Group) proposeConfChange(c *pb.ConfChangeV2) {
-	g.callRaft(func() error { return g.node.ProposeConfChange(c) })
+	g.callRaftRecoveringPanic(func() error { return g.node.ProposeConfChange(c) })
 	g.processReady()
-	// The last entry is now the change. If etcd/raft refused the change, it is an empty entry instead.
+	// The log's last entry is now the membership change, or an empty entry if etcd/raft refused the change.
 	g.proposedChangeIndex = g.lastIndex
 }
 
@@ -211,7 +211,7 @@ func (g *Group) applyConfChange(e *pb.Entry) error {
 	if added.rescuedID > 0 {
 		now = g.applyRescue(added.rescuedID)
 	} else {
-		g.callRaft(func() error {
+		g.callRaftRecoveringPanic(func() error {
 			now = g.node.ApplyConfChange(&c)
 			return nil
 		})
@@ -231,6 +231,9 @@ func (g *Group) applyConfChange(e *pb.Entry) error {
 	if m.find(g.id) == nil && g.id <= m.highestID {
 		g.stopLocally(ErrRemoved)
 		return nil
+	}
+	if w, ok := g.machine.(MembershipWatcher); ok {
+		w.MembersChanged()
 	}
 	// Persist the commit index. After a restart, etcd/raft derives the membership from the entries that it knows to be
 	// committed. This change must be among them. Otherwise an election would need votes from the removed members, which
@@ -273,7 +276,7 @@ func (g *Group) TransferLeadership(server string) error {
 	}
 	g.unquiesce()
 	g.successor, g.transferTicksLeft, g.lastReadBeforeTransfer = best, 2*electionTicks, g.lastReadRequested
-	g.scheduleWork()
+	g.queueForProcessing()
 	g.transferLeadershipIfIdle()
 	return nil
 }
@@ -282,7 +285,7 @@ func (g *Group) TransferLeadership(server string) error {
 // read index requests from before TransferLeadership are confirmed.
 func (g *Group) transferLeadershipIfIdle() {
 	if g.successor != 0 && g.leads && len(g.uncommittedSizes) == 0 && g.lastReadConfirmed >= g.lastReadBeforeTransfer {
-		g.callRaft(func() error {
+		g.callRaftRecoveringPanic(func() error {
 			g.node.TransferLeader(g.successor)
 			return nil
 		})

@@ -14,7 +14,7 @@ func TestOldReplicaStaysUntilNewOneCatchesUp(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "quiesced", w.hasConverged)
 	leader := w.leader(0)
-	w.tickUntil(t, "known to N4", func() bool { _, ok := leader.host.diskOf("N4"); return ok })
+	w.tickUntil(t, "known to N4", func() bool { _, ok := leader.host.diskIDOf("N4"); return ok })
 	w.partitioned[0][3] = true
 	w.desiredServers[0] = []string{"N1", "N2", "N4"}
 	ticks := 0

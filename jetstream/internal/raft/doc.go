@@ -16,7 +16,7 @@
 //	g.Propose(entry)         // on the leader, for each change
 //	b := h.Work()            // after any of these: sends, applies, returns the batch to write
 //	err := b.Write()         // on any goroutine, if b is not nil; one at a time
-//	h.FinishWrite(b, err)    // then call Work again
+//	h.FinishWrite(b, err)    // then call ProcessReadyGroups again
 //
 // All pending writes of all groups, votes included, share one sync, and all messages that are sent to a server at the
 // same time share one frame, which is the unit that a Transport carries.

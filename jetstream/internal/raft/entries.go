@@ -55,7 +55,7 @@ func (g *Group) Propose(encode func(index uint64) []byte) error {
 		g.stopLocally(fmt.Errorf("group %s: entry of %d bytes", g.name, len(data)))
 		return g.err
 	}
-	g.callRaft(func() error { return g.node.Propose(data) })
+	g.callRaftRecoveringPanic(func() error { return g.node.Propose(data) })
 	g.processReady()
 	if g.leads && g.lastIndex != index {
 		g.stopLocally(fmt.Errorf("group %s: entry %d became %d", g.name, index, g.lastIndex))
@@ -67,7 +67,7 @@ func (g *Group) Propose(encode func(index uint64) []byte) error {
 func (g *Group) processReady() {
 	for g.err == nil && g.node.HasReady() {
 		var ready etcdraft.Ready
-		g.callRaft(func() error {
+		g.callRaftRecoveringPanic(func() error {
 			ready = g.node.Ready()
 			return nil
 		})
@@ -154,15 +154,15 @@ func (g *Group) writeLog(m *pb.Message) {
 	}
 	for _, r := range m.GetResponses() {
 		if g.pendingBatch == nil {
-			g.deliverReply(r)
+			g.deliverDeferredReply(r)
 		} else {
 			g.pendingBatch.replies = append(g.pendingBatch.replies, deferredReply{g, r})
 		}
 	}
 }
 
-// deliverReply delivers a response that was waiting for a write: to another member, or to the local Raft node.
-func (g *Group) deliverReply(m *pb.Message) {
+// deliverDeferredReply delivers a response that was waiting for a write: to another member, or to the local Raft node.
+func (g *Group) deliverDeferredReply(m *pb.Message) {
 	if g.err != nil {
 		return
 	}
@@ -177,7 +177,7 @@ func (g *Group) stepRaft(m *pb.Message) {
 	if m.GetType() == pb.MsgApp {
 		g.leaderCommit = m.GetCommit()
 	}
-	g.callRaft(func() error {
+	g.callRaftRecoveringPanic(func() error {
 		// A message that etcd/raft refuses is treated as lost in transit.
 		_ = g.node.Step(m)
 		return nil
@@ -185,7 +185,7 @@ func (g *Group) stepRaft(m *pb.Message) {
 	if len(g.timed) > 0 {
 		g.recordAckTiming(m)
 	}
-	g.scheduleWork()
+	g.queueForProcessing()
 }
 
 // applyCommitted applies the entries that were committed.
@@ -256,9 +256,15 @@ func (g *Group) send(m *pb.Message) {
 		m = &pb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term, Index: &first}
 	}
 	x := &framePart{kind: partMessage, group: g.name, to: m.GetTo(), from: g.id, message: m}
-	if m.GetType() == pb.MsgApp && len(m.GetEntries()) == 0 && !g.mustSendCommit(m) {
-		g.host.sendLater(p, x)
-		return
+	if m.GetType() == pb.MsgApp {
+		// Each MsgApp carries the commit index, so it supersedes a delayed one. That halves the messages of a busy group.
+		g.delayedCommits = slices.DeleteFunc(g.delayedCommits, func(old *pb.Message) bool { return old.GetTo() == m.GetTo() })
+		if len(m.GetEntries()) == 0 && !g.mustSendCommitIndexNow(m) {
+			g.delayedCommits = append(g.delayedCommits, m)
+			return
+		}
+	} else {
+		g.sendDelayedCommits() // keeps the messages in order; a heartbeat gets here with each tick
 	}
 	if m.GetType() == pb.MsgAppResp && !m.GetReject() {
 		if d := g.recovery; d != nil && m.GetTerm() == d.term && m.GetIndex() >= d.targetIndex {
@@ -268,7 +274,7 @@ func (g *Group) send(m *pb.Message) {
 		// entries, so it can wait to be sent with other messages.
 		at := journal.LogPosition{Index: m.GetIndex(), Term: m.GetTerm()}
 		if at.Term == g.lastAcked.Term && at.Index <= g.lastAcked.Index {
-			g.host.sendLater(p, x)
+			g.host.sendByNextTick(p, x)
 			return
 		}
 		g.lastAcked = at
@@ -276,10 +282,20 @@ func (g *Group) send(m *pb.Message) {
 	g.host.send(p, x)
 }
 
-// mustSendCommit reports whether a MsgApp that only carries the commit index must be sent immediately. It must in three
+// sendDelayedCommits sends the messages in g.delayedCommits with the next frames.
+func (g *Group) sendDelayedCommits() {
+	for _, m := range g.delayedCommits {
+		if p := g.findPeer(m.GetTo()); p != nil {
+			g.host.sendByNextTick(p, &framePart{kind: partMessage, group: g.name, to: m.GetTo(), from: g.id, message: m})
+		}
+	}
+	g.delayedCommits = nil
+}
+
+// mustSendCommitIndexNow reports whether a MsgApp that only carries the commit index must be sent immediately. It must in three
 // cases: followers serve reads; the message commits a membership change; or the leader is still probing the follower's
 // log for a matching entry.
-func (g *Group) mustSendCommit(m *pb.Message) bool {
+func (g *Group) mustSendCommitIndexNow(m *pb.Message) bool {
 	if r, ok := g.machine.(FollowerReader); !ok || r.ServesReads() || g.unannouncedChangeIndex > 0 && m.GetCommit() >= g.unannouncedChangeIndex {
 		return true
 	}
@@ -311,7 +327,7 @@ const maxRetainedLogBytes = 512 << 20
 // them it would never catch up under load.
 func (g *Group) compactableIndex() uint64 {
 	index := g.applied
-	if g.err != nil || g.log.Bytes() > maxRetainedLogBytes {
+	if g.err != nil || g.log.ApproximateSize() > maxRetainedLogBytes {
 		return index
 	}
 	if g.snapshotSentIndex > 0 && g.host.ticks-g.snapshotSentAt < 2*snapshotTimeoutTicks {

@@ -41,7 +41,7 @@ const (
 	// frameFlushBytes is the size at which a frame is sent immediately, and a new frame is started.
 	frameFlushBytes = 1 << 20
 	// MaxReusedFrameBytes is the size of the largest frame buffer that is kept for reuse.
-	MaxReusedFrameBytes = 256 << 10
+	MaxReusedFrameBytes = 3 * frameFlushBytes
 	// MaxPartBytes is the maximum size of one part of a snapshot.
 	MaxPartBytes = 1 << 20
 	// maxEntryBytes is the maximum size of a log entry.
@@ -155,7 +155,7 @@ func readPart(v *store.Varints) (p framePart, err error) {
 	p.kind = framePartKind(v.Byte())
 	if p.kind == partVerifyPosition || p.kind == partPositionVerified {
 		p.positionToVerify = readJournalPosition(v)
-		return p, checkPart(v, true)
+		return p, errIfMalformed(v, true)
 	}
 	p.group = string(v.Bytes(v.Count(1)))
 	p.to, p.from = v.Uint(), v.Uint()
@@ -164,10 +164,7 @@ func readPart(v *store.Varints) (p framePart, err error) {
 	}
 	switch p.kind {
 	case partMessage:
-		p.message, err = readMessage(v)
-		if err == nil {
-			p.message.To, p.message.From = &p.to, &p.from
-		}
+		p.message, err = readMessage(v, p.to, p.from)
 		return p, err
 	case partQuiesce:
 		p.logPosition.Term, p.logPosition.Index = v.Uint(), v.Uint()
@@ -190,11 +187,11 @@ func readPart(v *store.Varints) (p framePart, err error) {
 	default:
 		return p, errMalformedFrame
 	}
-	return p, checkPart(v, len(p.data) <= MaxPartBytes)
+	return p, errIfMalformed(v, len(p.data) <= MaxPartBytes)
 }
 
-// checkPart returns errMalformedFrame if decoding from v has failed, or if ok is false.
-func checkPart(v *store.Varints, ok bool) error {
+// errIfMalformed returns errMalformedFrame if decoding from v has failed, or if ok is false.
+func errIfMalformed(v *store.Varints, ok bool) error {
 	if v.Bad || !ok {
 		return errMalformedFrame
 	}
@@ -247,7 +244,7 @@ func appendMessage(b []byte, m *pb.Message) []byte {
 }
 
 // readMessage decodes a message. The data of its entries aliases the frame.
-func readMessage(v *store.Varints) (*pb.Message, error) {
+func readMessage(v *store.Varints, to, from uint64) (*pb.Message, error) {
 	kind, flags := pb.MessageType(v.Byte()), v.Byte()
 	term, logTerm, index, commit, hint := v.Uint(), v.Uint(), v.Uint(), v.Uint(), v.Uint()
 	n := v.Count(3)
@@ -255,7 +252,15 @@ func readMessage(v *store.Varints) (*pb.Message, error) {
 		n > 0 && kind != pb.MsgApp || n > maxEntriesPerMessage || index > math.MaxUint64/2 || commit > math.MaxUint64/2 || hint > math.MaxUint64/2 {
 		return nil, errMalformedFrame
 	}
-	m := &pb.Message{Type: &kind, Term: &term, LogTerm: &logTerm, Index: &index, Commit: &commit, RejectHint: &hint}
+	// The fields of a pb.Message are pointers. One allocation holds the message and their values.
+	x := &struct {
+		pb.Message
+		kind                                         pb.MessageType
+		to, from, term, logTerm, index, commit, hint uint64
+	}{kind: kind, to: to, from: from, term: term, logTerm: logTerm, index: index, commit: commit, hint: hint}
+	m := &x.Message
+	m.Type, m.To, m.From, m.Term, m.LogTerm = &x.kind, &x.to, &x.from, &x.term, &x.logTerm
+	m.Index, m.Commit, m.RejectHint = &x.index, &x.commit, &x.hint
 	if flags&flagReject != 0 {
 		m.Reject = new(true)
 	}
@@ -275,5 +280,5 @@ func readMessage(v *store.Varints) (*pb.Message, error) {
 		last = e.Term
 		m.Entries = append(m.Entries, toRaftEntry(&e))
 	}
-	return m, checkPart(v, true)
+	return m, errIfMalformed(v, true)
 }

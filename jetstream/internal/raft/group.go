@@ -65,7 +65,10 @@ type Group struct {
 	transferTicksLeft      int    // ticks until the leadership transfer times out
 	lastReadBeforeTransfer uint64 // the last read index request before the transfer
 
-	timed []entryCommitTiming // the uncommitted entries that were passed to TimeEntry, oldest first
+	// delayedCommits holds, for each follower, the latest unsent MsgApp that only carries the commit index.
+	delayedCommits []*pb.Message
+
+	timed []entryCommitTiming // the uncommitted entries that were passed to TrackCommitTiming, oldest first
 
 	learnerSeenAt map[uint64]int // by learner ID: the tick at which its last message arrived
 
@@ -73,7 +76,7 @@ type Group struct {
 	snapshotSentIndex uint64 // the index of the snapshot that was last sent
 
 	campaignTicksLeft int    // remaining ticks during which campaignSoon tries to start an election
-	unknownSender     Member // the last sender that is too new to be in this replica's membership
+	unknownSender     Member // the last sender that is not in this replica's membership yet
 
 	recovery         *logRecovery // nil unless this member is recovering
 	catchUp          catchUp
@@ -107,7 +110,7 @@ func (g *Group) IsVoter() bool {
 // follower takes the commit index from the leader's last MsgApp, because a heartbeat does not reveal how far behind the
 // follower is. [JC-91]
 func (g *Group) IsCurrent() bool {
-	if !g.leads && g.applied < max(g.leaderCommit, 1) {
+	if !g.leads && g.applied < max(g.leaderCommit, initialPosition.Index+1) {
 		return false
 	}
 	st := g.node.BasicStatus()
@@ -150,6 +153,14 @@ func (g *Group) Progress() (list []Progress) {
 // BootstrapID is the ID of the member that bootstraps a group.
 const BootstrapID = 1
 
+// initialPosition is the base of the log of a group that is bootstrapped with an empty state machine.
+var initialPosition = journal.LogPosition{Index: 1, Term: 1}
+
+// initialMembers returns the membership of a group that the given server has just bootstrapped.
+func initialMembers(server string, disk uint64) members {
+	return members{highestID: BootstrapID, list: []Member{{ID: BootstrapID, Server: server, Disk: disk, Role: Voter}}}
+}
+
 // Bootstrap creates a new group whose only member is on this server. Use Group.SetDesiredServers to add members. The
 // log begins after the last entry that the state machine has applied.
 func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
@@ -159,12 +170,12 @@ func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
 	if l := h.opt.Journal.Log(name); !validGroupName(name) || l != nil {
 		return nil, fmt.Errorf("bootstrap group %q: the name is invalid or in use", name)
 	}
-	s := persistentState{id: BootstrapID, term: 1, members: members{highestID: BootstrapID, list: []Member{{ID: BootstrapID, Server: h.opt.Server, Disk: h.self.disk, Role: Voter}}}}
+	s := persistentState{id: BootstrapID, term: initialPosition.Term, members: initialMembers(h.opt.Server, h.self.disk)}
 	g, err := h.newGroup(name, machine, s)
 	if err != nil {
 		return nil, fmt.Errorf("bootstrap group %s: %w", name, err)
 	}
-	base := journal.LogPosition{Index: max(machine.Applied(), 1), Term: 1}
+	base := journal.LogPosition{Index: max(machine.Applied(), initialPosition.Index), Term: initialPosition.Term}
 	if err := g.log.Reset(base, appendPersistentState(nil, &g.saved)); err != nil {
 		return nil, fmt.Errorf("bootstrap group %s: %w", name, err)
 	}
@@ -193,22 +204,30 @@ func (h *Host) RestartGroup(name string, machine StateMachine) (*Group, error) {
 
 // joinGroup creates this server's member of a group that has just added this server. x must be the first message from
 // the group's leader. joinGroup returns nil for any other message, or if this server must not join.
-func (h *Host) joinGroup(x *framePart) *Group {
+func (h *Host) joinGroup(p *peer, x *framePart) *Group {
 	if x.kind != partMessage || x.message.GetType() != pb.MsgApp && x.message.GetType() != pb.MsgHeartbeat {
 		return nil
 	}
-	if l := h.opt.Journal.Log(x.group); l != nil {
+	l := h.opt.Journal.Log(x.group)
+	if l != nil {
 		if s, err := parsePersistentState(l.State()); err != nil || !s.removed || s.id >= x.to {
 			return nil
 		}
 	}
 	machine := h.opt.Join(x.group)
 	if machine == nil {
+		h.keepRefusedJoin(p, x)
 		return nil
 	}
-	g, err := h.newGroup(x.group, machine, persistentState{id: x.to})
+	delete(h.refusedJoins, x.group)
+	s, base := persistentState{id: x.to}, journal.LogPosition{}
+	if i, ok := machine.(InitialStateHolder); ok && l == nil && x.from == BootstrapID && i.HasInitialState() {
+		// Begin the log where the bootstrap member began its own. The leader can then send entries instead of a snapshot.
+		s.term, s.members, base = initialPosition.Term, initialMembers(p.name, p.disk), initialPosition
+	}
+	g, err := h.newGroup(x.group, machine, s)
 	if err == nil {
-		err = g.log.Reset(journal.LogPosition{}, appendPersistentState(nil, &g.saved))
+		err = g.log.Reset(base, appendPersistentState(nil, &g.saved))
 	}
 	if err == nil {
 		err = g.start()
@@ -232,7 +251,7 @@ func (h *Host) newGroup(name string, machine StateMachine, s persistentState) (*
 // already contains are skipped, except for membership changes.
 func (g *Group) start() error {
 	base := g.log.LastCompacted()
-	g.applied, g.lastIndex, g.members = base.Index, g.log.Last().Index, g.saved.members
+	g.applied, g.lastIndex, g.members = base.Index, g.log.LastPosition().Index, g.saved.members
 	if g.saved.recovering {
 		g.recovery = &logRecovery{termAtFailure: g.saved.term, logEnds: make(map[uint64]logEnd)}
 	}
@@ -240,7 +259,7 @@ func (g *Group) start() error {
 		g.machineIndex = 0
 	}
 	g.catchUp.needed = g.saved.unusable || base.Index > 1 && g.machineIndex < base.Index
-	g.callRaft(func() error {
+	g.callRaftRecoveringPanic(func() error {
 		node, err := etcdraft.NewRawNode(&etcdraft.Config{
 			ID: g.id, ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks, Storage: storage{g}, Applied: base.Index,
 			AsyncStorageWrites: true, MaxSizePerMsg: frameFlushBytes, MaxCommittedSizePerReady: maxUncommittedBytes,
@@ -256,18 +275,18 @@ func (g *Group) start() error {
 	i, _ := g.host.findGroup(g.name)
 	g.host.groups = slices.Insert(g.host.groups, i, g)
 	g.host.awake = append(g.host.awake, g)
-	g.scheduleWork()
+	g.queueForProcessing()
 	g.host.addPeers(&g.members)
 	if len(g.members.list) == 1 && g.members.list[0].ID == g.id && g.recovery == nil {
 		// The only member of a group need not wait for the election timeout.
-		g.callRaft(g.node.Campaign)
+		g.callRaftRecoveringPanic(g.node.Campaign)
 	}
 	return g.err
 }
 
-// callRaft runs f, which calls etcd/raft. etcd/raft panics when it finds its log inconsistent, and on some
+// callRaftRecoveringPanic runs f, which calls etcd/raft. etcd/raft panics when it finds its log inconsistent, and on some
 // unexpected messages; such a panic ends this group and no other.
-func (g *Group) callRaft(f func() error) {
+func (g *Group) callRaftRecoveringPanic(f func() error) {
 	if g.err != nil {
 		return
 	}
@@ -283,7 +302,7 @@ func (g *Group) callRaft(f func() error) {
 
 // stopLocally stops the group on this server. The log is normally kept. If the member was removed from the group, the
 // log is emptied, and records only the member's ID and its removal. If the error is ErrDroppedByRescue, the log is kept
-// until AbandonMember is called.
+// until AbandonMembership is called.
 func (g *Group) stopLocally(err error) {
 	if g.err != nil {
 		return
@@ -305,8 +324,8 @@ func (g *Group) stopLocally(err error) {
 	g.machine.GroupEnded(err)
 }
 
-// scheduleWork queues the group for the next call of Host.Work.
-func (g *Group) scheduleWork() {
+// queueForProcessing queues the group for the next call of Host.ProcessReadyGroups.
+func (g *Group) queueForProcessing() {
 	if !g.dirty {
 		g.dirty = true
 		g.host.dirty = append(g.host.dirty, g)

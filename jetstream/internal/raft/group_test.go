@@ -64,7 +64,7 @@ func (w *world) deliverUntilIdle(t *testing.T) {
 					}
 				}
 			}
-			for b := s.host.Work(); b != nil; b = s.host.Work() {
+			for b := s.host.ProcessReadyGroups(); b != nil; b = s.host.ProcessReadyGroups() {
 				s.host.FinishWrite(b, b.Write())
 			}
 		}
@@ -155,7 +155,7 @@ func TestStaleSnapshotIsRejected(t *testing.T) {
 		}
 		g.requestSnapshot(g.findPeer(leader.host.Group(groupName(0)).id), leader.host.Group(groupName(0)).id)
 		before := s.machines[0].committedState
-		old := journal.LogPosition{Index: g.applied - 2, Term: g.log.Last().Term}
+		old := journal.LogPosition{Index: g.applied - 2, Term: g.log.LastPosition().Term}
 		g.catchUp.needed = true // as during an install
 		g.receiveSnapshot(&framePart{from: g.catchUp.sourceMemberID, number: g.catchUp.lastRequestID, logPosition: old, members: g.members, data: make([]byte, 17)})
 		if s.machines[0].committedState != before {
@@ -296,7 +296,7 @@ func TestLargeBatchIsNotQuick(t *testing.T) {
 		if err := h.Group(groupName(0)).Propose(func(uint64) []byte { return make([]byte, size) }); err != nil {
 			t.Fatal(err)
 		}
-		b := h.Work()
+		b := h.ProcessReadyGroups()
 		if want := size < maxQuickBatchBytes; b.CanWriteInline() != want {
 			t.Errorf("CanWriteInline with an entry of %d bytes = %v, want %v", size, !want, want)
 		}
@@ -314,7 +314,7 @@ func TestQuiescedGroupsAreSilent(t *testing.T) {
 			if len(s.host.awake) > 0 {
 				t.Fatalf("%s has groups with a clock", s.name)
 			}
-			s.host.Work()
+			s.host.ProcessReadyGroups()
 			for to, frames := range w.links[n] {
 				if len(frames) > 1 || len(frames) == 1 && len(frames[0]) != frameHeaderBytes {
 					t.Fatalf("%s sends %d frames to %s", s.name, len(frames), w.servers[to].name)
@@ -344,7 +344,7 @@ func TestLeaderEndsWhileQuiesced(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "quiesced", w.hasConverged)
 	first := w.leader(0)
-	first.host.Close(groupName(0))
+	first.host.CloseGroup(groupName(0))
 	w.tickUntil(t, "led again", func() bool { return w.leader(0) != nil })
 }
 
@@ -387,7 +387,7 @@ func TestMembershipChangeAfterRollback(t *testing.T) {
 	}
 	before := w.desiredServers[0]
 	others := slices.DeleteFunc(slices.Clone(before), func(name string) bool { return name == first.name })
-	w.tickUntil(t, "known to N4", func() bool { _, ok := first.host.diskOf("N4"); return ok })
+	w.tickUntil(t, "known to N4", func() bool { _, ok := first.host.diskIDOf("N4"); return ok })
 	cut(true)
 	for range 20 {
 		if err := w.propose(first, 0); err != nil {
@@ -416,7 +416,7 @@ func captureFrames(w *world, t *testing.T, to string) [][]byte {
 	if err := w.propose(s, 0); err != nil {
 		t.Fatal(err)
 	}
-	if b := s.host.Work(); b != nil {
+	if b := s.host.ProcessReadyGroups(); b != nil {
 		s.host.FinishWrite(b, b.Write())
 	}
 	n := slices.IndexFunc(w.servers, func(s *server) bool { return s.name == to })
@@ -440,7 +440,7 @@ func TestHostileFrames(t *testing.T) {
 		if host.Receive("N1", frame[:len(frame)-rng.IntN(2)]) != nil {
 			refused++
 		}
-		host.Work()
+		host.ProcessReadyGroups()
 		if host.Err() != nil || host.Group(groupName(0)) == nil {
 			break // the frame reported a reverted journal or a removal, which ends the group without a crash
 		}
@@ -587,4 +587,33 @@ func TestLeaderReturnsAtOnceWithoutItsDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.tickUntil(t, "complete again", w.hasConverged)
+}
+
+// A follower that cannot reach the leader campaigns again and again. That must not unseat the leader of a quiesced group.
+func TestQuiescedLeaderOutlastsAPartitionedFollower(t *testing.T) {
+	for seed := range uint64(20) {
+		w := newCluster(t)
+		cryptotest.SetGlobalRandom(t, seed) // the outcome depends on the randomized election timeouts
+		w.tickUntil(t, "quiesced", w.hasConverged)
+		leader := w.leader(0)
+		a := slices.Index(w.servers, leader)
+		b := (a + 1) % 3
+		w.partitioned[a][b], w.partitioned[b][a] = true, true
+		ticks := 0
+		w.tickUntil(t, "done", func() bool { ticks++; return ticks == 400 || w.leader(0) != leader })
+		if w.leader(0) != leader {
+			t.Fatalf("seed %d: %s has lost the leadership after %d ticks", seed, leader.name, ticks)
+		}
+	}
+}
+
+// The members of a new group need a snapshot only if their state machines may differ from the bootstrap member's.
+func TestJoinWithoutSnapshot(t *testing.T) {
+	w := newCluster(t)
+	w.tickUntil(t, "quiesced", w.hasConverged)
+	for i, want := range []bool{true, false} { // see machine.HasInitialState
+		if got := w.leader(i).host.Group(groupName(i)).snapshotSentIndex > 0; got != want {
+			t.Errorf("group %d has sent a snapshot: %v, want %v", i, got, want)
+		}
+	}
 }

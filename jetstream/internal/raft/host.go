@@ -64,6 +64,8 @@ type Host struct {
 	namesByDisk  map[uint64]string // server names by disk ID; see SetServerNameForDisk
 	namesChanged bool              // the groups have yet to apply a change of server names
 
+	refusedJoins map[string]refusedJoin // by group name; see RetryJoin
+
 	groups            []*Group // sorted by name
 	awake             []*Group // the groups that are not quiesced
 	dirty             []*Group // the groups with pending work
@@ -103,20 +105,20 @@ const maxQuickBatchBytes = 256 << 10
 // CanWriteInline reports whether the batch is small and needs no sync. Write any other batch on a separate goroutine.
 // Writing it on the host's goroutine would delay the heartbeats of all groups.
 func (b *Batch) CanWriteInline() bool {
-	return !b.journal.WaitsForDisk() && b.journal.Bytes() <= maxQuickBatchBytes
+	return !b.journal.WaitsForDisk() && b.journal.MaxEncodedSize() <= maxQuickBatchBytes
 }
 
 // Open creates a Host on a journal. It does not open the groups in the journal; call RestartGroup for each. Open also
 // records a new random ID for this run of the server, which lasts from startup to exit.
 func Open(opt Options) (*Host, error) {
 	h := &Host{opt: opt, nextBatch: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequestID: randomID() >> 32}
-	if err := h.recordServerRun(); err != nil {
+	if err := h.recordStartupInJournal(); err != nil {
 		return nil, fmt.Errorf("open groups: %w", err)
 	}
 	return h, nil
 }
 
-func (h *Host) recordServerRun() error {
+func (h *Host) recordStartupInJournal() error {
 	j := h.opt.Journal
 	own, err := j.Create(diskLogName)
 	if err != nil {
@@ -193,7 +195,7 @@ func (h *Host) findGroup(name string) (int, bool) {
 // SavedGroups returns the sorted names of the groups that can be restarted from the journal. It omits groups from which
 // this server was removed.
 func (h *Host) SavedGroups() []string {
-	names := slices.DeleteFunc(h.opt.Journal.Names(), func(name string) bool {
+	names := slices.DeleteFunc(h.opt.Journal.LogNames(), func(name string) bool {
 		return !validGroupName(name) || h.WasRemovedFrom(name)
 	})
 	slices.Sort(names)
@@ -210,11 +212,11 @@ func (h *Host) WasRemovedFrom(name string) bool {
 	return err == nil && s.removed
 }
 
-// ErrClosed is the error with which a group ends when Host.Close is called.
+// ErrClosed is the error with which a group ends when Host.CloseGroup is called.
 var ErrClosed = errors.New("group was closed on this server")
 
-// Close stops a group on this server without giving up the server's membership. RestartGroup opens the group again.
-func (h *Host) Close(name string) {
+// CloseGroup stops a group on this server without giving up the server's membership. RestartGroup opens the group again.
+func (h *Host) CloseGroup(name string) {
 	if g := h.Group(name); g != nil {
 		g.stopLocally(ErrClosed)
 	}
@@ -237,12 +239,13 @@ func (h *Host) Tick() {
 		return
 	}
 	h.ticks++
+	h.expireRefusedJoins()
 	if h.namesChanged {
 		h.renameMembers()
 	}
 	if h.ticks%savePositionsTicks == 0 {
 		h.writePeerPositions()
-		h.opt.Journal.Sync()
+		h.opt.Journal.RequestSync()
 	}
 	for _, p := range h.peers {
 		if p.silentTicks++; p.silentTicks == unreachableTicks && !p.unreachable {
@@ -261,8 +264,9 @@ func (h *Host) Tick() {
 	h.startCatchUps()
 }
 
-// ContactNewMembers sends the heartbeats for which new groups would otherwise wait until the next tick. A server ignores
-// a group's first messages if it has not created its replica yet, and only a heartbeat makes the leader try again.
+// ContactNewMembers makes new groups send their heartbeats now instead of on the next tick, so that members join sooner. A
+// joining server ignores the leader's messages until it has created its replica, and the leader resends them only after a
+// heartbeat.
 func (h *Host) ContactNewMembers() {
 	if h.err != nil {
 		return
@@ -277,7 +281,7 @@ func (h *Host) ContactNewMembers() {
 		// An extra tick cannot cause an election, or the loss of a quorum, while the leader is the only voter.
 		if g.err == nil && g.leads && g.isAddingMembers() && g.members.countVoters() == 1 && !g.members.isJoint() {
 			g.node.Tick()
-			g.scheduleWork()
+			g.queueForProcessing()
 		}
 	}
 }
@@ -300,7 +304,7 @@ func (h *Host) Receive(from string, frame []byte) error {
 	now := readJournalPosition(&v)
 	to := binary.LittleEndian.Uint64(v.Bytes(8))
 	p := h.peer(from)
-	accepted := h.checkPeerJournal(p, now)
+	accepted := h.checkPeerDiskNotReverted(p, now)
 	if accepted {
 		h.markPeerAlive(p, now)
 		accepted = to == h.self.disk+h.self.run
@@ -318,7 +322,7 @@ func (h *Host) Receive(from string, frame []byte) error {
 			}
 			h.send(p, &framePart{kind: partPositionVerified, positionToVerify: x.positionToVerify})
 		case x.kind == partPositionVerified:
-			h.confirmPeerJournal(p, now, x.positionToVerify)
+			h.acceptRestartedPeer(p, now, x.positionToVerify)
 		case accepted:
 			h.dispatch(p, &x)
 		}
@@ -335,7 +339,8 @@ func (h *Host) markPeerAlive(p *peer, now journalPosition) {
 	}
 	before := p.disk
 	if p.disk = now.disk; before != 0 && before != now.disk {
-		// The server has a new journal. It never timed out, but its members were lost with the old disk.
+		// The server has a new journal, so the members that its old disk held are gone. Treat it as lost, even though it
+		// never timed out.
 		h.handleServerLost(p)
 	}
 	if before != now.disk {
@@ -350,7 +355,7 @@ func (h *Host) markPeerAlive(p *peer, now journalPosition) {
 func (h *Host) dispatch(p *peer, x *framePart) {
 	g := h.Group(x.group)
 	if g == nil {
-		g = h.joinGroup(x)
+		g = h.joinGroup(p, x)
 	}
 	switch {
 	case g == nil || g.err != nil:
@@ -360,8 +365,9 @@ func (h *Host) dispatch(p *peer, x *framePart) {
 		if x.from <= g.members.highestID && g.members.find(x.from) == nil {
 			g.rejectFormerMember(p, x.from)
 		}
-	// The sender addresses a newer member ID than this server has. So the local member must have been removed, and was
-	// never told. Ask the sender to check the local ID; the sender then reports the removal.
+	// The message is addressed to a higher member ID than the local member has. So the group must have removed the local
+	// member without its knowledge, and added this server again. Ask the sender whether the local ID is still a member;
+	// its response reports the removal.
 	case g.id < x.to:
 		h.send(p, &framePart{kind: partCheckMembership, group: g.name, to: x.from, from: g.id})
 	case x.from < g.members.rescuedID && g.members.find(x.from) == nil:
@@ -371,9 +377,9 @@ func (h *Host) dispatch(p *peer, x *framePart) {
 	}
 }
 
-// Work processes what earlier calls have queued: it applies committed entries and sends messages. It returns the next
+// ProcessReadyGroups processes what earlier calls have queued: it applies committed entries and sends messages. It returns the next
 // batch to write. It returns nil if there is nothing to write, or if another batch is still being written.
-func (h *Host) Work() *Batch {
+func (h *Host) ProcessReadyGroups() *Batch {
 	for len(h.dirty) > 0 {
 		g := h.dirty[0]
 		h.dirty = h.dirty[1:]
@@ -424,7 +430,7 @@ func (h *Host) FinishWrite(b *Batch, err error) {
 		}
 	}
 	for _, r := range b.replies {
-		r.group.deliverReply(r.message)
+		r.group.deliverDeferredReply(r.message)
 	}
 	for _, g := range b.groupsToReopen {
 		if g.err == nil {

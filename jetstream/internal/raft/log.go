@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	etcdraft "go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -54,7 +55,8 @@ func appendPersistentState(b []byte, s *persistentState) []byte {
 	if s.unusable {
 		flags |= stateFlagUnusable
 	}
-	b = append(b, persistentStateVersion, flags)
+	const typicalBytes = 96 // with three members
+	b = append(slices.Grow(b, typicalBytes), persistentStateVersion, flags)
 	for _, x := range [...]uint64{s.id, s.term, s.vote, s.commit} {
 		b = binary.AppendUvarint(b, x)
 	}
@@ -82,7 +84,7 @@ type storage struct{ *Group }
 // InitialState implements etcdraft.Storage.
 func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	// The state machine may be ahead of the saved commit index.
-	commit := min(max(s.saved.commit, s.log.LastCompacted().Index, s.machineIndex), s.log.Last().Index)
+	commit := min(max(s.saved.commit, s.log.LastCompacted().Index, s.machineIndex), s.log.LastPosition().Index)
 	return &pb.HardState{Term: &s.saved.term, Vote: &s.saved.vote, Commit: &commit}, s.saved.members.confState(), nil
 }
 
@@ -113,7 +115,7 @@ func (s storage) Term(i uint64) (uint64, error) {
 }
 
 // LastIndex implements etcdraft.Storage.
-func (s storage) LastIndex() (uint64, error) { return s.log.Last().Index, nil }
+func (s storage) LastIndex() (uint64, error) { return s.log.LastPosition().Index, nil }
 
 // FirstIndex implements etcdraft.Storage.
 func (s storage) FirstIndex() (uint64, error) { return s.log.LastCompacted().Index + 1, nil }
@@ -133,8 +135,14 @@ func newSnapshotMetadata(at journal.LogPosition, m *members) *pb.Snapshot {
 }
 
 func toRaftEntry(e *journal.Entry) *pb.Entry {
-	index, term, kind := e.Index, e.Term, pb.EntryType(e.Kind)
-	return &pb.Entry{Index: &index, Term: &term, Type: &kind, Data: e.Data}
+	// The fields of a pb.Entry are pointers. One allocation holds the entry and their values.
+	x := &struct {
+		pb.Entry
+		at   journal.LogPosition
+		kind pb.EntryType
+	}{at: e.LogPosition, kind: pb.EntryType(e.Kind)}
+	x.Index, x.Term, x.Type, x.Data = &x.at.Index, &x.at.Term, &x.kind, e.Data
+	return &x.Entry
 }
 
 func fromRaftEntry(e *pb.Entry) journal.Entry {
@@ -142,7 +150,7 @@ func fromRaftEntry(e *pb.Entry) journal.Entry {
 }
 
 // discardLogger discards etcd/raft's log lines. Its Fatal and Panic methods panic, which ends only the affected group;
-// see Group.callRaft.
+// see Group.callRaftRecoveringPanic.
 type discardLogger struct{}
 
 func (discardLogger) Debug(...any)              {}

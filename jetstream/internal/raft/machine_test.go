@@ -226,3 +226,6 @@ func (m *machine) GroupEnded(err error) {
 	m.endErr = err
 	m.world.logf("%s ends: %v", m.label, err)
 }
+
+// HasInitialState lets the members of one group join without a snapshot, so that the simulation covers both ways to join.
+func (m *machine) HasInitialState() bool { return m.history.name == groupName(1) && m.Applied() == 0 }

@@ -137,7 +137,7 @@ func (w *world) deliverOnce(t *testing.T) {
 				}
 			}
 		}
-		for b := s.host.Work(); b != nil; b = s.host.Work() {
+		for b := s.host.ProcessReadyGroups(); b != nil; b = s.host.ProcessReadyGroups() {
 			s.host.FinishWrite(b, b.Write())
 		}
 	}

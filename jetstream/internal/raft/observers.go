@@ -15,7 +15,7 @@ func (g *Group) SetDesiredObservers(servers []string) {
 	}
 	g.desiredObservers = slices.Clone(servers)
 	g.unquiesce()
-	g.scheduleWork()
+	g.queueForProcessing()
 }
 
 // isObserver reports whether a member is a reachable observer (see SetDesiredObservers). Such a member stays in the
@@ -24,11 +24,11 @@ func (g *Group) isObserver(m *Member) bool {
 	return slices.Contains(g.desiredObservers, m.Server) && g.host.canReach(m)
 }
 
-// advanceObservers proposes to add one missing observer, or to demote one voter to an observer, and reports whether
+// proposeNextObserverChange proposes to add one missing observer, or to demote one voter to an observer, and reports whether
 // it proposed a change. The leader never demotes itself; the next leader does that.
-func (g *Group) advanceObservers() bool {
+func (g *Group) proposeNextObserverChange() bool {
 	for _, server := range g.desiredObservers {
-		disk, here := g.host.diskOf(server)
+		disk, here := g.host.diskIDOf(server)
 		switch m := g.members.findByServerAndDiskID(server, disk); {
 		case !here:
 		case m == nil && len(g.members.list) < maxMembers:

@@ -22,7 +22,7 @@ func TestRaftPanicEndsOneGroup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	last := to.log.Last()
+	last := to.log.LastPosition()
 	next := last.Index + 1
 	leader.host.send(from.findPeer(to.id), &framePart{kind: partMessage, group: from.name, to: to.id, from: from.id, message: &pb.Message{
 		Type: pb.MsgApp.Enum(), Term: &last.Term, LogTerm: &last.Term, Index: &last.Index, Commit: &next,

@@ -53,7 +53,7 @@ type peer struct {
 	disk         uint64 // the ID of the server's current disk, 0 if unknown
 	run          uint64 // the ID of the server's last accepted run
 	outFrame     []byte // the outgoing frame, which bundles the messages of all groups
-	mustFlush    bool   // the next call of Work must send outFrame
+	mustFlush    bool   // the next call of ProcessReadyGroups must send outFrame
 	sentThisTick bool   // a frame was sent since the last tick
 	silentTicks  int    // ticks since the last frame from the server
 	unreachable  bool
@@ -99,11 +99,11 @@ func (h *Host) journalContainsPosition(m journalPosition) bool {
 	return m.seq <= end
 }
 
-// checkPeerJournal reports whether to accept a frame (a bundle of messages) from p. The now argument is the journal position
+// checkPeerDiskNotReverted reports whether to accept a frame (a bundle of messages) from p. The now argument is the journal position
 // in the frame's header. If p has restarted or its position has gone backwards, its disk may have been reverted.
-// checkPeerJournal then rejects the frame. It also asks p to confirm that p's journal still contains the last position
+// checkPeerDiskNotReverted then rejects the frame. It also asks p to confirm that p's journal still contains the last position
 // recorded here.
-func (h *Host) checkPeerJournal(p *peer, now journalPosition) bool {
+func (h *Host) checkPeerDiskNotReverted(p *peer, now journalPosition) bool {
 	i := slices.IndexFunc(h.peerPositions, func(m journalPosition) bool { return m.disk == now.disk })
 	switch {
 	case i < 0: // an unknown disk
@@ -122,9 +122,9 @@ func (h *Host) checkPeerJournal(p *peer, now journalPosition) bool {
 	return true
 }
 
-// confirmPeerJournal starts accepting messages from a server that has restarted. The server has just confirmed that its disk
+// acceptRestartedPeer starts accepting messages from a server that has restarted. The server has just confirmed that its disk
 // was not reverted: its journal still contains the last position recorded for it here.
-func (h *Host) confirmPeerJournal(p *peer, now, known journalPosition) {
+func (h *Host) acceptRestartedPeer(p *peer, now, known journalPosition) {
 	i := slices.IndexFunc(h.peerPositions, func(m journalPosition) bool { return m == known })
 	if i < 0 || known.disk != now.disk || known.run == now.run {
 		return
@@ -181,14 +181,14 @@ func (h *Host) addPeers(m *members) {
 	}
 }
 
-// send queues a message for a server. The next call of Work sends it.
+// send queues a message for a server. The next call of ProcessReadyGroups sends it.
 func (h *Host) send(p *peer, x *framePart) {
 	p.mustFlush = true
-	h.sendLater(p, x)
+	h.sendByNextTick(p, x)
 }
 
-// sendLater queues a message for a server, but lets it wait until the next tick.
-func (h *Host) sendLater(p *peer, x *framePart) {
+// sendByNextTick queues a message for a server, but lets it wait until the next tick.
+func (h *Host) sendByNextTick(p *peer, x *framePart) {
 	if len(p.outFrame) == 0 {
 		h.beginFrame(p)
 	}
@@ -225,8 +225,8 @@ func (h *Host) handleServerLost(p *peer) {
 	}
 }
 
-// handleServerReachable marks the server p as reachable again. The members on p may have missed entries, so it wakes
-// those of their groups that the local server leads.
+// handleServerReachable marks the server p as reachable again. It wakes each group that the local server leads and that
+// has a member on p, because that member may have missed entries.
 func (h *Host) handleServerReachable(p *peer) {
 	p.unreachable, p.silentTicks = false, 0
 	for _, g := range h.groups {

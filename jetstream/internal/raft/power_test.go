@@ -22,7 +22,7 @@ func TestAcknowledgementWaitsForASecondDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w.links[0][n], s.batch = nil, s.host.Work() // leave the batch unwritten, as on a slow disk
+		w.links[0][n], s.batch = nil, s.host.ProcessReadyGroups() // leave the batch unwritten, as on a slow disk
 	}
 	if w.deliverUntilIdle(t); w.stats.acked != 0 {
 		t.Fatal("an entry is acknowledged that only one disk has")

@@ -22,7 +22,7 @@ func (g *Group) tick() {
 	case g.catchUp.needed:
 		g.tickWithoutCampaigning()
 	default:
-		g.callRaft(func() error {
+		g.callRaftRecoveringPanic(func() error {
 			g.node.Tick()
 			return nil
 		})
@@ -37,12 +37,12 @@ func (g *Group) tick() {
 	if g.leads && g.err == nil {
 		g.tickLeader()
 	}
-	g.scheduleWork()
+	g.queueForProcessing()
 }
 
 func (g *Group) tickLeader() {
 	g.tickTransfer()
-	g.retryReadIndexIfAlone()
+	g.retryReadIndexIfOnlyVoter()
 	g.advanceMembership()
 	// Queue this tick's heartbeat first: it would wake the followers again if it arrived after partQuiesce.
 	g.processReady()
@@ -56,7 +56,7 @@ func (g *Group) tickLeader() {
 		for i := range g.members.list {
 			m := &g.members.list[i]
 			if p := g.findPeer(m.ID); p != nil && m.ID != g.id {
-				g.host.send(p, &framePart{kind: partQuiesce, group: g.name, to: m.ID, from: g.id, logPosition: g.log.Last()})
+				g.host.send(p, &framePart{kind: partQuiesce, group: g.name, to: m.ID, from: g.id, logPosition: g.log.LastPosition()})
 			}
 		}
 		g.quiesce()
@@ -109,12 +109,12 @@ func (h *Host) canReach(m *Member) bool {
 	if m == nil {
 		return false
 	}
-	disk, ok := h.diskOf(m.Server)
+	disk, ok := h.diskIDOf(m.Server)
 	return ok && disk == m.Disk
 }
 
-// diskOf returns the ID of a server's current disk, and whether the server can be reached.
-func (h *Host) diskOf(server string) (disk uint64, ok bool) {
+// diskIDOf returns the ID of a server's current disk, and whether the server can be reached.
+func (h *Host) diskIDOf(server string) (disk uint64, ok bool) {
 	if server == h.opt.Server {
 		return h.self.disk, true
 	}
@@ -132,7 +132,7 @@ func (g *Group) quiesce() {
 // applied all of the leader's entries.
 func (g *Group) quiesceWithLeader(x *framePart) {
 	st := g.node.BasicStatus()
-	if st.Lead == x.from && st.GetTerm() == x.logPosition.Term && st.GetCommit() == x.logPosition.Index && g.applied == x.logPosition.Index && g.log.Last() == x.logPosition &&
+	if st.Lead == x.from && st.GetTerm() == x.logPosition.Term && st.GetCommit() == x.logPosition.Index && g.applied == x.logPosition.Index && g.log.LastPosition() == x.logPosition &&
 		!g.catchUp.needed && g.recovery == nil && !g.quiesced {
 		g.quiesce()
 	}
@@ -143,7 +143,7 @@ func (g *Group) unquiesce() {
 	if g.quiesced && g.err == nil {
 		g.quiesced, g.idleTicks = false, 0
 		g.host.awake = append(g.host.awake, g)
-		g.scheduleWork()
+		g.queueForProcessing()
 	}
 }
 
@@ -156,6 +156,17 @@ func (g *Group) wakeFollowers() {
 		if p := g.findPeer(m.ID); p != nil {
 			g.host.send(p, &framePart{kind: partMessage, group: g.name, to: m.ID, from: g.id, message: &pb.Message{Type: pb.MsgHeartbeat.Enum(), Term: &term}})
 		}
+	}
+}
+
+// wakeLeader is called when the member wokenBy wakes this quiesced follower. That member may be cut off from the leader.
+// Unless the leader wakes too, this follower gets no heartbeats, and soon votes to replace a leader that is working.
+func (g *Group) wakeLeader(wokenBy uint64) {
+	st := g.node.BasicStatus()
+	if p := g.findPeer(st.Lead); p != nil && st.Lead != wokenBy {
+		// An acknowledgement of index 0 has no other effect.
+		m := &pb.Message{Type: pb.MsgAppResp.Enum(), Term: new(st.GetTerm())}
+		g.host.send(p, &framePart{kind: partMessage, group: g.name, to: st.Lead, from: g.id, message: m})
 	}
 }
 
@@ -175,10 +186,10 @@ func (g *Group) handleServerLost(server string) {
 	if leader == nil || leader.Server != server || leader.ID == g.id {
 		return
 	}
-	g.callRaft(g.node.ForgetLeader)
+	g.callRaftRecoveringPanic(g.node.ForgetLeader)
 	g.campaignTicksLeft = electionTicks
 	g.campaignSoon()
-	g.scheduleWork()
+	g.queueForProcessing()
 }
 
 // campaignSoon starts an election after the leader was lost, without waiting for the election timeout. To avoid split
@@ -205,7 +216,7 @@ func (g *Group) campaignSoon() {
 		voters++
 	}
 	if voters > 0 && (electionTicks-1-g.campaignTicksLeft)%voters == turn && g.mayCampaign() {
-		g.callRaft(g.node.Campaign)
+		g.callRaftRecoveringPanic(g.node.Campaign)
 	}
 }
 
@@ -229,6 +240,9 @@ func (g *Group) receiveFramePart(p *peer, x *framePart) {
 			// This is a late response to a heartbeat from before the group quiesced, and must not wake the group.
 			return
 		}
+		if g.quiesced {
+			g.wakeLeader(x.from)
+		}
 		g.unquiesce()
 		g.receiveMessage(p, x.message)
 	case partQuiesce:
@@ -246,7 +260,7 @@ func (g *Group) receiveFramePart(p *peer, x *framePart) {
 	case partSnapshot:
 		g.receiveSnapshot(x)
 	case partDroppedByRescue:
-		g.endAfterRescue()
+		g.stopAfterRescueByPeer()
 	case partCheckMembership, partVerifyPosition, partPositionVerified:
 	}
 }

@@ -29,16 +29,16 @@ func (g *Group) ReadIndex() (request uint64, err error) {
 
 // submitReadIndex passes the latest read index request to etcd/raft.
 func (g *Group) submitReadIndex() {
-	g.callRaft(func() error {
+	g.callRaftRecoveringPanic(func() error {
 		g.node.ReadIndex(binary.LittleEndian.AppendUint64(nil, g.lastReadRequested))
 		return nil
 	})
-	g.scheduleWork()
+	g.queueForProcessing()
 }
 
-// retryReadIndexIfAlone repeats a pending read index request once the leader has become the only voter. etcd/raft
+// retryReadIndexIfOnlyVoter repeats a pending read index request once the leader has become the only voter. etcd/raft
 // confirms a pending request only on a heartbeat response, and no member is left to send one.
-func (g *Group) retryReadIndexIfAlone() {
+func (g *Group) retryReadIndexIfOnlyVoter() {
 	if g.lastReadConfirmed < g.lastReadRequested && g.members.countVoters() == 1 && !g.members.isJoint() {
 		g.submitReadIndex()
 	}
@@ -49,7 +49,8 @@ func (g *Group) reportReadIndex(states []etcdraft.ReadState) {
 	if len(states) == 0 || !g.leads {
 		return
 	}
-	// The original of a repeated request may be confirmed after later requests, if the group grows again.
+	// Keep the highest request number, because confirmations can arrive out of order. If retryReadIndexIfOnlyVoter has
+	// repeated a request, the first attempt may still be confirmed later, when the group has gained voters again.
 	for _, s := range states {
 		g.lastReadConfirmed = max(g.lastReadConfirmed, binary.LittleEndian.Uint64(s.RequestCtx))
 	}

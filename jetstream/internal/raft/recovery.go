@@ -46,15 +46,15 @@ type logRecovery struct {
 	term         uint64 // the term of that leader
 	targetIndex  uint64 // recovery ends when the log matches the leader's up to this index
 	resetPending bool   // set while a reset of the log is waiting to be written
-	// requestedAt is the last tick at which an incoming message made this member ask where the sender's log ends. The
-	// message itself was ignored.
+	// requestedAt is the last tick at which this member ignored an incoming message, and instead asked the sender where
+	// its log ends.
 	requestedAt int
 }
 
 // logEnd is the last log position that another member has reported.
 type logEnd struct {
 	last       journal.LogPosition
-	receivedAt int // the value of recovery.ticks when the report arrived
+	receivedAt int // the value of logRecovery.ticks when the report arrived
 }
 
 // beginRecovery checks whether the power may have failed since the server last started. If so, it marks all groups in
@@ -130,7 +130,7 @@ func (g *Group) mayAckBeforeSync(entries []*pb.Entry) bool {
 // lastPosition then reports the term of the log's last entry. That term is never too high, so this member cannot win an
 // election against a member with a more recent log.
 func (g *Group) lastPosition() journal.LogPosition {
-	last := g.log.Last()
+	last := g.log.LastPosition()
 	switch {
 	case g.catchUp.needed:
 		// A member that needs a snapshot cannot lead, so it reports an empty log.
@@ -156,7 +156,7 @@ func (g *Group) tickRecovery() {
 	if d.resetPending {
 		return
 	}
-	if g.hasLeadersLog() {
+	if g.hasReachedLeaderLogEnd() {
 		g.endRecovery()
 		return
 	}
@@ -173,7 +173,7 @@ func (g *Group) tickRecovery() {
 	if !g.mayCampaign() {
 		return
 	}
-	if g.machineIndex > g.log.Last().Index {
+	if g.machineIndex > g.log.LastPosition().Index {
 		g.processReady()
 		// If a snapshot was installed, use the membership that came with it.
 		if g.catchUp.installed {
@@ -186,14 +186,14 @@ func (g *Group) tickRecovery() {
 	}
 }
 
-// hasLeadersLog reports whether a recovering member has written its log up to the end position that the leader
+// hasReachedLeaderLogEnd reports whether a recovering member has written its log up to the end position that the leader
 // reported.
 //
 // Recovery usually ends when the member acknowledges the entry at that position. But the member may have acknowledged
 // the entry before it knew of a leader. An idle leader then sends nothing more to acknowledge. Without this check,
 // recovery would never end.
-func (g *Group) hasLeadersLog() bool {
-	d, last := g.recovery, g.log.Last()
+func (g *Group) hasReachedLeaderLogEnd() bool {
+	d, last := g.recovery, g.log.LastPosition()
 	return d.leader != 0 && last.Term == d.term && last.Index >= max(d.targetIndex, g.machineIndex) && g.pendingBatch == nil && !g.catchUp.needed
 }
 
@@ -205,7 +205,7 @@ func (g *Group) requestLogEnd(id uint64) {
 	}
 	st := g.node.BasicStatus()
 	committed := journal.LogPosition{Index: max(g.machineIndex, st.GetCommit())}
-	if last := g.log.Last(); committed.Index <= last.Index {
+	if last := g.log.LastPosition(); committed.Index <= last.Index {
 		committed.Term, _ = g.log.Term(committed.Index)
 	} else if last.Term == g.recovery.termAtFailure {
 		// The committed entry is missing from the log, so its term has to be inferred. The log's last entry is from the
@@ -314,7 +314,7 @@ func (g *Group) serveLogEndRequest(p *peer, x *framePart) {
 // match both m.Index and m.Term. An m.Term of 0 means "unknown", and matches no uncompacted entry.
 func (g *Group) hasEntry(m journal.LogPosition) bool {
 	term, ok := g.log.Term(m.Index)
-	return m.Index <= g.log.Last().Index && (!ok || term == m.Term)
+	return m.Index <= g.log.LastPosition().Index && (!ok || term == m.Term)
 }
 
 // resetProgress makes etcd/raft on the leader probe a member's log again. etcd/raft does that only for new members,
@@ -334,12 +334,12 @@ func (g *Group) resetProgress(id uint64) {
 		kind pb.ConfChangeType
 		id   uint64
 	}{{add, place}, {pb.ConfChangeRemoveNode, id}, {add, id}, {pb.ConfChangeRemoveNode, place}} {
-		g.callRaft(func() error {
+		g.callRaftRecoveringPanic(func() error {
 			g.node.ApplyConfChange(&pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{Type: c.kind.Enum(), NodeId: &c.id}}})
 			return nil
 		})
 	}
-	g.scheduleWork()
+	g.queueForProcessing()
 }
 
 // receiveLogEnd handles another member's response to requestLogEnd.

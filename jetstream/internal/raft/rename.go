@@ -4,8 +4,8 @@ package raft
 // process at a time is accepted for each disk. The server's name is only an address. So a server that restarts under
 // another name stays the same member, and each host corrects the name on its own, without a log entry.
 
-// DiskOf returns the ID of a server's current disk, and whether the server can be reached.
-func (h *Host) DiskOf(server string) (disk uint64, ok bool) { return h.diskOf(server) }
+// DiskIDOf returns the ID of a server's current disk, and whether the server can be reached.
+func (h *Host) DiskIDOf(server string) (disk uint64, ok bool) { return h.diskIDOf(server) }
 
 // AddPeer starts exchanging heartbeats with another server. The heartbeats carry the server's disk ID, which reveals
 // whether it is an existing member under a new name.
@@ -49,15 +49,15 @@ func (h *Host) renameMembers() {
 func (h *Host) updateServerNames(m *members) (changed bool) {
 	for i := range m.list {
 		x := &m.list[i]
-		if name := h.serverOfDisk(x.Disk); name != "" && name != x.Server {
+		if name := h.serverNameForDisk(x.Disk); name != "" && name != x.Server {
 			x.Server, changed = name, true
 		}
 	}
 	return changed
 }
 
-// serverOfDisk returns the name of the server that has the given disk or had it last, or "" if no such server is known.
-func (h *Host) serverOfDisk(disk uint64) string {
+// serverNameForDisk returns the name of the server that has the given disk or had it last, or "" if no such server is known.
+func (h *Host) serverNameForDisk(disk uint64) string {
 	if disk == h.self.disk {
 		return h.opt.Server
 	}

@@ -18,7 +18,7 @@ import (
 // The rescue drops all members with a lower ID, because their state machines may have different data at the same index.
 // A dropped member learns of the rescue as soon as it contacts a current member. Its group then ends with
 // ErrDroppedByRescue but stays in the journal, so that the server cannot be added again until the data of its state
-// machine has been quarantined (AbandonMember). If a majority of the old members returns while the rescued member is
+// machine has been quarantined (AbandonMembership). If a majority of the old members returns while the rescued member is
 // unreachable, they can still elect a leader, and what they commit is discarded when they reconnect.
 //
 // Two members that cannot reach each other may both be rescued. When they reconnect, the member with the higher ID
@@ -43,7 +43,7 @@ func (h *Host) Rescue(name string) error {
 		return errors.Join(fmt.Errorf("group %s has no copy on this server that is open", name), h.err)
 	}
 	g.processReady()
-	if err := g.checkRescue(); err != nil {
+	if err := g.checkRescueAllowed(); err != nil {
 		return err
 	}
 	// The new ID must be higher than every ID in use. Uncommitted entries may have added members with IDs above
@@ -58,7 +58,7 @@ func (h *Host) Rescue(name string) error {
 		return fmt.Errorf("rescue group %s: %w", name, err)
 	}
 	s := g.saved
-	s.id, s.term, s.vote, s.commit, s.recovering = id, g.saved.term+1, 0, g.log.Last().Index+1, false
+	s.id, s.term, s.vote, s.commit, s.recovering = id, g.saved.term+1, 0, g.log.LastPosition().Index+1, false
 	g.log.SetState(appendPersistentState(nil, &s))
 	e := journal.Entry{LogPosition: journal.LogPosition{Index: s.commit, Term: s.term}, Kind: byte(pb.EntryConfChangeV2), Data: data}
 	if err := g.log.Append([]journal.Entry{e}); err != nil {
@@ -70,23 +70,23 @@ func (h *Host) Rescue(name string) error {
 	return nil
 }
 
-// LostOtherVoter returns the name of the other voter's server if the group has exactly two voters and the other voter
+// OtherVoterIfLost returns the name of the other voter's server if the group has exactly two voters and the other voter
 // is lost. Otherwise it returns "". In such a group both voters are needed to commit an entry, so this member has every
 // committed entry, and a Rescue loses nothing.
-func (g *Group) LostOtherVoter() string {
+func (g *Group) OtherVoterIfLost() string {
 	voters := slices.DeleteFunc(slices.Clone(g.members.list), func(m Member) bool { return m.Role == Learner })
 	own := slices.IndexFunc(voters, func(m Member) bool { return m.ID == g.id })
-	if len(voters) != 2 || own < 0 || g.members.isJoint() || g.recovery != nil || g.checkRescue() != nil || g.mayHaveMoreVoters() {
+	if len(voters) != 2 || own < 0 || g.members.isJoint() || g.recovery != nil || g.checkRescueAllowed() != nil || g.mayHaveUnappliedAddVoter() {
 		return ""
 	}
 	return voters[1-own].Server
 }
 
-// mayHaveMoreVoters reports whether the log contains an unapplied entry that adds a voter. Other members may already
+// mayHaveUnappliedAddVoter reports whether the log contains an unapplied entry that adds a voter. Other members may already
 // have applied such an entry. With the new voter, they may have a majority without this member.
-func (g *Group) mayHaveMoreVoters() bool {
+func (g *Group) mayHaveUnappliedAddVoter() bool {
 	addsVoter := func(c *pb.ConfChangeSingle) bool { return c.GetType() == pb.ConfChangeAddNode }
-	for next, last := g.applied+1, g.log.Last().Index; next <= last; {
+	for next, last := g.applied+1, g.log.LastPosition().Index; next <= last; {
 		entries, err := g.log.Entries(next, last, maxEntryBytes)
 		if err != nil {
 			return true
@@ -105,8 +105,8 @@ func (g *Group) mayHaveMoreVoters() bool {
 // WasRescued reports whether the group has ever been forced to continue without its majority (see Host.Rescue).
 func (g *Group) WasRescued() bool { return g.members.rescuedID > 0 }
 
-// checkRescue returns an error if this member must not take over the group alone.
-func (g *Group) checkRescue() error {
+// checkRescueAllowed returns an error if this member must not take over the group alone.
+func (g *Group) checkRescueAllowed() error {
 	if leader := g.node.BasicStatus().Lead; g.err != nil || leader != 0 {
 		server := ""
 		if m := g.members.find(leader); m != nil {
@@ -181,7 +181,7 @@ func (g *Group) applyRescue(survivorID uint64) (now *pb.ConfState) {
 		steps = append(steps, &pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeRemoveNode.Enum(), NodeId: &g.members.list[i].ID}}})
 	}
 	for _, c := range steps {
-		g.callRaft(func() error {
+		g.callRaftRecoveringPanic(func() error {
 			now = g.node.ApplyConfChange(c)
 			return nil
 		})
@@ -191,7 +191,7 @@ func (g *Group) applyRescue(survivorID uint64) (now *pb.ConfState) {
 }
 
 // rejectFormerMember notifies a server that its member no longer belongs to the group, because the member was either
-// removed or left out of a rescue.
+// removed or dropped by Host.Rescue.
 func (g *Group) rejectFormerMember(p *peer, from uint64) {
 	kind := partRemoved
 	if from < g.members.rescuedID {
@@ -211,9 +211,9 @@ func (g *Group) AskIfRemoved(servers []string) {
 	}
 }
 
-// endAfterRescue ends the group on this server, because another member has taken over the group alone (see Host.Rescue). It
+// stopAfterRescueByPeer ends the group on this server, because another member has taken over the group alone (see Host.Rescue). It
 // first passes the log's unapplied entries to the state machine: some of them may have been acknowledged.
-func (g *Group) endAfterRescue() {
+func (g *Group) stopAfterRescueByPeer() {
 	from := max(g.applied, g.machineIndex) + 1
 	for g.err == nil && !g.catchUp.needed && from <= g.lastIndex {
 		list, err := g.log.Entries(from, g.lastIndex, maxUncommittedBytes)
@@ -238,9 +238,9 @@ func (g *Group) endAfterRescue() {
 	g.stopLocally(ErrDroppedByRescue)
 }
 
-// AbandonMember records that this server has permanently discarded its state machine for the named group. The group
+// AbandonMembership records that this server has permanently discarded its state machine for the named group. The group
 // may then add the server again, as a new member with a new state machine.
-func (h *Host) AbandonMember(name string) error {
+func (h *Host) AbandonMembership(name string) error {
 	l := h.opt.Journal.Log(name)
 	if l == nil || h.Group(name) != nil || !validGroupName(name) {
 		return nil

@@ -24,14 +24,14 @@ func (w *world) forkHistory(i int, from uint64, servers ...*server) {
 	}
 }
 
-// abandonDroppedMembers calls Host.AbandonMember for each member that a rescue has dropped, as a real server would.
+// abandonDroppedMembers calls Host.AbandonMembership for each member that a rescue has dropped, as a real server would.
 func (w *world) abandonDroppedMembers(t *testing.T) {
 	t.Helper()
 	for i := range simGroups {
 		for _, s := range w.servers {
 			if m := s.machines[i]; s.host != nil && m != nil && errors.Is(m.endErr, ErrDroppedByRescue) {
 				s.machines[i] = nil
-				if err := s.host.AbandonMember(groupName(i)); err != nil {
+				if err := s.host.AbandonMembership(groupName(i)); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -73,7 +73,7 @@ func TestRescue(t *testing.T) {
 		w.stop(s, false)
 	}
 	w.partitioned = [simServers][simServers]bool{}
-	w.tickUntil(t, "alone", func() bool { return last.host.Group(groupName(0)).checkRescue() == nil })
+	w.tickUntil(t, "alone", func() bool { return last.host.Group(groupName(0)).checkRescueAllowed() == nil })
 	w.forkHistory(0, known, rest...)
 	if err := last.host.Rescue(groupName(0)); err != nil {
 		t.Fatal(err)
@@ -127,7 +127,7 @@ func TestTwoRescues(t *testing.T) {
 	w.stop(w.servers[0], false)
 	w.partitioned[1][2], w.partitioned[2][1] = true, true
 	for _, s := range w.servers[1:3] {
-		w.tickUntil(t, "alone", func() bool { return s.host.Group(groupName(0)).checkRescue() == nil })
+		w.tickUntil(t, "alone", func() bool { return s.host.Group(groupName(0)).checkRescueAllowed() == nil })
 	}
 	for _, s := range w.servers[1:3] {
 		if err := s.host.Rescue(groupName(0)); err != nil {

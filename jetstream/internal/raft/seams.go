@@ -55,21 +55,23 @@ type LeadershipTransferPreparer interface {
 	CancelTransfer()
 }
 
+// InitialStateHolder is a state machine that may be able to join a new group without a snapshot.
+type InitialStateHolder interface {
+	// HasInitialState reports whether this state machine is empty, and the group was bootstrapped with an empty one.
+	HasInitialState() bool
+}
+
+// MembershipWatcher is a state machine that waits for changes of its group's members.
+type MembershipWatcher interface {
+	// MembersChanged is called when a committed membership change is applied.
+	MembersChanged()
+}
+
 // ReadIndexer is a state machine that uses Group.ReadIndex to check that it is still the leader.
 type ReadIndexer interface {
 	// ReadIndexConfirmed is called when a majority has confirmed this server's leadership for the read index request
 	// with the given number. That also confirms all earlier requests.
 	ReadIndexConfirmed(request uint64)
-}
-
-// AsyncStateMachine is a state machine with its own goroutine. When the group calls one of its methods, it only queues
-// the call for that goroutine to handle.
-type AsyncStateMachine interface {
-	// Work handles the queued calls on the caller's goroutine, to avoid waking the state machine's own. It does so only
-	// if they are quick to handle and no other goroutine is handling them.
-	Work()
-	// Notify wakes the state machine's own goroutine to handle the queued calls.
-	Notify()
 }
 
 // FollowerReader is a state machine that tells its group whether followers serve reads. If they do, the leader sends

@@ -283,7 +283,7 @@ func (w *world) copyDiskIdentity(s *server, was *vfs.Mem) {
 		w.recordError(err)
 		return
 	}
-	for _, name := range old.Names() {
+	for _, name := range old.LogNames() {
 		l, err := j.Create(name)
 		state, base := old.Log(name).State(), journal.LogPosition{}
 		if validGroupName(name) {
@@ -378,12 +378,12 @@ func (w *world) takeBackup(s *server) {
 	}
 }
 
-// work calls Work on a server, and handles the groups that have ended.
+// work calls ProcessReadyGroups on a server, and handles the groups that have ended.
 func (w *world) work(s *server) error {
 	if s.host == nil {
 		return nil
 	}
-	if b := s.host.Work(); b != nil {
+	if b := s.host.ProcessReadyGroups(); b != nil {
 		s.batch = b
 	}
 	if err := s.host.Err(); errors.Is(err, ErrJournalReverted) {
@@ -747,14 +747,14 @@ func (w *world) verify() error {
 // Whatever happens to servers, disks and the network, no acknowledged entry is lost, all replicas converge, and idle
 // groups quiesce. [JC-44] [JC-80] [JC-97]
 func TestNothingAcknowledgedIsLost(t *testing.T) {
-	from, to := testutil.Seeds(20)
+	from, to := testutil.SeedRange(20)
 	runSeeds(t, from, to, false)
 }
 
 // Even if entries are acknowledged before they are synced, a power loss on a single server loses nothing. If all
 // servers lose power at once, they agree on the entries that remain.
 func TestPowerLossWithUnsyncedAcks(t *testing.T) {
-	from, to := testutil.Seeds(10)
+	from, to := testutil.SeedRange(10)
 	runSeeds(t, from, to, true)
 }
 

@@ -7,8 +7,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// entryCommitTiming records how one of the leader's entries gets committed. Only entries with traced messages are
-// timed. [D-30]
+// entryCommitTiming records when one of the leader's entries was written and committed, and which servers formed the
+// majority. Only entries with traced messages are timed. [D-30]
 type entryCommitTiming struct {
 	index              uint64
 	written, committed time.Time
@@ -16,15 +16,17 @@ type entryCommitTiming struct {
 	report             func(written, committed time.Time, majority []string)
 }
 
-// TimeEntry asks for a report on the entry that is being proposed at index. Call it from the encode function of
-// Propose. The report says when this server had written the entry, when a majority had, and which servers formed that
-// majority, fastest first. It is made just before StateMachine.Committed, or never if leadership is lost first.
-func (g *Group) TimeEntry(index uint64, report func(written, committed time.Time, majority []string)) {
+// TrackCommitTiming measures how long the entry being proposed at index takes to commit. Call it from the encode function of
+// Propose. The report callback receives the time of the local write, the time at which a majority had the entry, and the
+// servers in that majority, fastest first. The callback runs just before StateMachine.Committed, or never if leadership is
+// lost first.
+func (g *Group) TrackCommitTiming(index uint64, report func(written, committed time.Time, majority []string)) {
 	g.timed = append(g.timed, entryCommitTiming{index: index, report: report})
 }
 
-// recordAckTiming updates the timed entries after etcd/raft has processed m. The leader acknowledges its own writes
-// with the same kind of message as its followers.
+// recordAckTiming records the acknowledgement m in the entries that TrackCommitTiming is measuring. It is called after etcd/raft
+// has processed m. It also sees the leader's own writes, which are acknowledged with the same message type as a
+// follower's.
 func (g *Group) recordAckTiming(m *pb.Message) {
 	from := g.members.find(m.GetFrom())
 	if m.GetType() != pb.MsgAppResp || from == nil || g.err != nil {
@@ -48,14 +50,14 @@ func (g *Group) recordAckTiming(m *pb.Message) {
 	}
 }
 
-// reportCommitTiming reports on the committed entry at index, if it is timed.
+// reportCommitTiming calls the callback that was passed to TrackCommitTiming for the committed entry at index, if there is one.
 func (g *Group) reportCommitTiming(index uint64) {
 	if len(g.timed) == 0 || g.timed[0].index != index {
 		return
 	}
 	t := g.timed[0]
 	g.timed = slices.Delete(g.timed, 0, 1)
-	if t.committed.IsZero() { // a membership change has committed the entry, by making the majority smaller
+	if t.committed.IsZero() { // the entry was committed because a membership change lowered the quorum
 		t.committed = time.Now()
 	}
 	t.report(t.written, t.committed, t.majority)

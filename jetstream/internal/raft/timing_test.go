@@ -11,7 +11,7 @@ func TestTimedEntryNamesFirstMajority(t *testing.T) {
 	for slow, want := range [][]string{{"N2", "N3"}, {"N1", "N3"}, {"N1", "N2"}} {
 		c := newManyGroups(t, 1)
 		g, reports := c.findLeader(c.names[0]), 0
-		g.TimeEntry(g.lastIndex+1, func(written, committed time.Time, majority []string) {
+		g.TrackCommitTiming(g.lastIndex+1, func(written, committed time.Time, majority []string) {
 			reports++
 			if !slices.Equal(majority, want) {
 				t.Errorf("N%d is slow: the majority is %v", slow+1, majority)

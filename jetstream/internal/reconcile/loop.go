@@ -15,7 +15,7 @@ const (
 	maxDelay = 10 * time.Second
 )
 
-// State says whether a stream matches its assignment and, if it does not, why.
+// State indicates whether a stream matches its assignment and, if it does not, why.
 type State uint8
 
 // The states.
@@ -75,7 +75,7 @@ func (l *Loop) Start() {
 	defer l.mu.Unlock()
 	l.running = true
 	for name, a := range l.accounts {
-		l.wakeLocked(name, a)
+		l.startWorkerIfNeededLocked(name, a)
 	}
 }
 
@@ -108,7 +108,7 @@ func (l *Loop) enqueue(k meta.Key, changed bool) {
 	}
 	a.push(k.Stream)
 	a.changeQueued = a.changeQueued || changed
-	l.wakeLocked(k.Account, a)
+	l.startWorkerIfNeededLocked(k.Account, a)
 }
 
 func (a *accountReconcileState) push(stream string) {
@@ -124,7 +124,7 @@ func (a *accountReconcileState) stopTimer() {
 	}
 }
 
-func (l *Loop) wakeLocked(name string, a *accountReconcileState) {
+func (l *Loop) startWorkerIfNeededLocked(name string, a *accountReconcileState) {
 	if l.running && !a.hasGoroutine && len(a.queue) > 0 {
 		a.hasGoroutine = true
 		l.Go("jetstream reconcile", func() { l.reconcileQueued(name, a) })
@@ -145,15 +145,15 @@ func (l *Loop) reconcileQueued(name string, a *accountReconcileState) {
 		for i, stream := range streams {
 			a.recordResult(meta.Key{Account: name, Stream: stream}, results[i])
 		}
-		l.scheduleLocked(name, a)
+		l.scheduleRetryLocked(name, a)
 	}
 	if a.hasGoroutine = false; len(a.outOfSync)+len(a.queue) == 0 {
 		delete(l.accounts, name)
 	}
 }
 
-// recordResult stores the result of reconciling a stream. If the stream is out of sync and its State has changed, record
-// resets the retry delay, so that the stream is retried soon.
+// recordResult stores the result of reconciling a stream. If the stream is out of sync and its State has changed,
+// recordResult resets the retry delay, so that the stream is retried soon.
 func (a *accountReconcileState) recordResult(k meta.Key, r Result) {
 	old, known := a.outOfSync[k.Stream]
 	switch {
@@ -168,8 +168,8 @@ func (a *accountReconcileState) recordResult(k meta.Key, r Result) {
 	}
 }
 
-// scheduleLocked starts the retry timer for an account's out-of-sync streams, unless the timer is already running.
-func (l *Loop) scheduleLocked(name string, a *accountReconcileState) {
+// scheduleRetryLocked starts the retry timer for an account's out-of-sync streams, unless the timer is already running.
+func (l *Loop) scheduleRetryLocked(name string, a *accountReconcileState) {
 	if len(a.outOfSync) == 0 {
 		a.stopTimer()
 	}
@@ -188,7 +188,7 @@ func (l *Loop) scheduleLocked(name string, a *accountReconcileState) {
 		for stream := range a.outOfSync {
 			a.push(stream)
 		}
-		l.wakeLocked(name, a)
+		l.startWorkerIfNeededLocked(name, a)
 	})
 	a.timer = timer
 }

@@ -127,7 +127,7 @@ const dissolveDelay = 200 * time.Millisecond
 // NextStep returns the next step for a stream. The want argument is the stream's assignment, or nil if there is none. A
 // missing assignment never causes data to be deleted, because the meta group's files may have been lost.
 func NextStep(want *meta.Assignment, have *LocalState) Step {
-	deleted := want != nil && have.ID != "" && want.RecordsDeletionOf(have.ID)
+	deleted := want != nil && have.ID != "" && want.ShowsStreamDeleted(have.ID)
 	switch {
 	case have.Unconfirmed && have.MetaCurrent:
 		return Step{ResolveUnconfirmed, "it has no assignment"}

@@ -19,7 +19,9 @@ func TestDeposedLeaderDoesNotRespond(t *testing.T) {
 		<-time.After(10 * time.Second) // all replicas have joined, and the group has quiesced
 		former := x.brokers[0]
 		var last uint64
-		read := func() error { return former.stream.Read(func() { last = former.stream.Messages.State().LastSeq }) }
+		read := func() error {
+			return former.stream.RunLinearizableRead(func() { last = former.stream.Messages.State().LastSeq })
+		}
 		publishBehind := func(b *broker, seq string) {
 			header := api.HeaderVersion + "\r\nNats-Expected-Last-Sequence: " + seq + "\r\n\r\n"
 			b.client.PublishToUserSubject(b.account, []byte("s.x"), []byte("_INBOX.p"), nil, []byte(header), nil)

@@ -23,7 +23,7 @@ type pendingErasures struct {
 	nextCheck time.Time           // when to check for erasures next
 }
 
-// eraseFromJournalIfDue calls expunge if the next check for erasures is due. The caller must hold r.saveMu.
+// eraseFromJournalIfDue calls eraseFromJournal if the next check for erasures is due. The caller must hold r.saveMu.
 func (r *Registry) eraseFromJournalIfDue() {
 	e := &r.erasures
 	if time.Now().Before(e.nextCheck) {
@@ -42,15 +42,15 @@ func (r *Registry) eraseFromJournalNow() {
 }
 
 // eraseFromJournal tries to remove each replica's erased messages from the journal, and reports whether any replica had
-// such messages. For each replica it finishes the pending erasure before it starts a later one. Always switching to the
-// latest erasure might finish none, because a busy stream's newest entries cannot be compacted.
+// such messages. For each replica it finishes the pending erasure before it starts a later one. If it always switched to
+// the latest erasure, it might never finish one, because a busy stream's newest entries cannot be compacted yet.
 func (r *Registry) eraseFromJournal() (found bool) {
 	e := &r.erasures
 	maps.DeleteFunc(e.pending, func(rep *Replica, _ uint64) bool { return r.FindByStream(rep.Stream) != rep })
 	for _, rep := range r.All() {
 		index := e.pending[rep]
 		if index == 0 {
-			index = rep.Stream.TakeErasureIndex()
+			index = rep.Stream.PopLastErasureLogIndex()
 		}
 		if index == 0 {
 			continue

@@ -77,9 +77,9 @@ func (g *publishGate) withLock(f func()) {
 	f()
 }
 
-// wakeTransfer wakes the leadership transfer in progress, if any. It is called when the leader has changed or the
+// signalLeaderDecided wakes the leadership transfer in progress, if any. It is called when the leader has changed or the
 // transfer is canceled.
-func (g *publishGate) wakeTransfer() {
+func (g *publishGate) signalLeaderDecided() {
 	g.withLock(func() {
 		if g.forwarding != nil {
 			signal(g.forwarding.leaderDecided)
@@ -130,11 +130,11 @@ func (t *duplicateFilter) fingerprint(m *catchup.PendingPublish) uint64 {
 		_ = t.hash.WriteByte('\n')
 	}
 	write(m.Subject)
-	write(core.PlainReply(m.Reply))
+	write(core.TrimGatewayPrefix(m.Reply))
 	for header := m.Header; len(m.Reply) == 0 && len(header) > 0; {
 		var line []byte
 		line, header, _ = bytes.Cut(header, []byte("\r\n"))
-		if isPublisherHeader(line) {
+		if isHeaderSetByPublisher(line) {
 			write(line)
 		}
 	}
@@ -145,8 +145,9 @@ func (t *duplicateFilter) fingerprint(m *catchup.PendingPublish) uint64 {
 // serverHeaderPrefixes are the prefixes of the header lines that servers may add or change.
 var serverHeaderPrefixes = [][]byte{[]byte("NATS/"), []byte("Nats-Trace-"), []byte("Midge-Trace-"), []byte("traceparent"), []byte("Nats-Request-Info")}
 
-// isPublisherHeader reports whether a header line is one that servers leave as the publisher sent it.
-func isPublisherHeader(line []byte) bool {
+// isHeaderSetByPublisher reports whether a header line comes from the publisher, as opposed to one that servers may add or
+// change.
+func isHeaderSetByPublisher(line []byte) bool {
 	return len(line) > 0 && !slices.ContainsFunc(serverHeaderPrefixes, func(start []byte) bool {
 		return len(line) >= len(start) && bytes.EqualFold(line[:len(start)], start)
 	})

@@ -28,12 +28,12 @@ func (rep *Replica) runIncomingTransfer(r *leaderTransferState, from *catchup.Le
 	// Publishes may already be in flight to this server, for other subscribers to the stream's subjects. The leader may
 	// have stored those publishes, so they must not be stored here. Wait for them to arrive, and then discard everything
 	// that the gate has held back.
-	broker.AwaitRoutes(routeTimeout)
+	broker.PingRoutesAndWait(routeTimeout)
 	_ = rep.Stream.Inspect(func() {
 		rep.gate.withLock(func() { r.held.takeAll() })
-		rep.subscribe(r)
+		rep.subscribeAsIncomingLeader(r)
 	})
-	broker.AwaitRoutes(routeTimeout)
+	broker.PingRoutesAndWait(routeTimeout)
 	if rep.sendTransferMessage(from.Leader, &catchup.LeaderTransferMessage{Step: catchup.StepReady, ID: r.id}) && rep.awaitForwardedPublishes(r) {
 		rep.awaitSignal(r.leaderDecided, time.After(forwardTimeout))
 	}
@@ -48,7 +48,7 @@ func (rep *Replica) runIncomingTransfer(r *leaderTransferState, from *catchup.Le
 		rep.gate.duplicates = append(rep.gate.duplicates, t)
 		rep.machine.RequeuePublishes(append(r.forwarded.takeAll(), slices.DeleteFunc(held, func(p catchup.PendingPublish) bool { return t.consumeDuplicate(&p) })...))
 	})
-	broker.AwaitRoutes(duplicateTimeout)
+	broker.PingRoutesAndWait(duplicateTimeout)
 	rep.awaitSignal(nil, time.After(duplicateMargin))
 	_ = rep.Stream.Inspect(func() {
 		rep.gate.withLock(func() {
@@ -58,8 +58,8 @@ func (rep *Replica) runIncomingTransfer(r *leaderTransferState, from *catchup.Le
 	})
 }
 
-// isSuccessor reports whether this replica is the successor in a leadership transfer that is in progress.
-func (g *publishGate) isSuccessor() (yes bool) {
+// isIncomingLeader reports whether this replica is the successor in a leadership transfer that is in progress.
+func (g *publishGate) isIncomingLeader() (yes bool) {
 	g.withLock(func() { yes = g.forwarding != nil && !g.forwarding.isOutgoingLeader })
 	return yes
 }
@@ -75,9 +75,9 @@ func (rep *Replica) awaitForwardedPublishes(r *leaderTransferState) bool {
 	return step == catchup.StepLastPublishes
 }
 
-// subscribe subscribes a successor to the stream's subjects, unless it is already the leader. It runs on the stream's
+// subscribeAsIncomingLeader subscribes a successor to the stream's subjects, unless it is already the leader. It runs on the stream's
 // goroutine.
-func (rep *Replica) subscribe(r *leaderTransferState) {
+func (rep *Replica) subscribeAsIncomingLeader(r *leaderTransferState) {
 	if rep.streamTerm != 0 {
 		return
 	}

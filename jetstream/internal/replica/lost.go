@@ -20,14 +20,14 @@ func (rep *Replica) ShouldReportLeaderless() bool {
 	return true
 }
 
-// LacksLeader reports whether this replica has had no known leader for at least d.
-func (rep *Replica) LacksLeader(d time.Duration) bool {
+// HasBeenLeaderlessFor reports whether this replica has had no known leader for at least d.
+func (rep *Replica) HasBeenLeaderlessFor(d time.Duration) bool {
 	who := rep.Leadership()
 	return who.Leader == "" && time.Since(who.Since) >= d
 }
 
-// IsBehind reports whether this replica has no leader or has not caught up with its leader, and the last change of
-// leader was at least d ago. It returns false for a nil Replica.
+// IsBehind reports whether this replica is still leaderless, or still catching up, at least d after the last change of
+// leader. It returns false for a nil Replica.
 func (rep *Replica) IsBehind(d time.Duration) bool {
 	return rep != nil && (rep.Leadership().Leader == "" || !rep.servesDirect.Load()) && time.Since(rep.Leadership().Since) >= d
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// This file has the ways in which a replica joins and leaves its Raft group.
+// This file contains the methods by which a replica joins and leaves its Raft group.
 
 // Bootstrap creates the group, with this replica as its only member.
 func (rep *Replica) Bootstrap() error {
@@ -49,6 +49,11 @@ func (rep *Replica) RestartGroup() (found bool, err error) {
 	return found, err
 }
 
+// JoinGroupIfAdded makes a new replica join without waiting for a heartbeat, if the leader has already added this server.
+func (rep *Replica) JoinGroupIfAdded() {
+	rep.opt.Groups.Enqueue(func() { rep.opt.Groups.Host().RetryJoin(rep.opt.Group) })
+}
+
 // attachGroup sets rep.group after the group has added this replica as a member. It must be called on the groups'
 // goroutine.
 func (rep *Replica) attachGroup() {
@@ -66,9 +71,9 @@ func (rep *Replica) HasGroup() (yes bool) {
 	return yes
 }
 
-// IsPlaceholder reports whether the replica has not joined its group yet or is still catching up. The contents of such
+// IsNotYetVoter reports whether the replica has not joined its group yet or is still catching up. The contents of such
 // a replica say nothing about the stream.
-func (rep *Replica) IsPlaceholder() (yes bool) {
+func (rep *Replica) IsNotYetVoter() (yes bool) {
 	_ = rep.opt.Groups.Call(func() { yes = rep.group == nil || !rep.group.IsVoter() })
 	return yes
 }
@@ -132,7 +137,7 @@ func (rep *Replica) DroppedByRescue() bool { return rep.droppedByRescue.Load() }
 // AbandonMembership gives up this server's former membership, so that the group can add the server again with a new, empty
 // replica.
 func (rep *Replica) AbandonMembership() error {
-	return rep.runOnRaftGoroutine(func() error { return rep.opt.Groups.Host().AbandonMember(rep.opt.Group) })
+	return rep.runOnRaftGoroutine(func() error { return rep.opt.Groups.Host().AbandonMembership(rep.opt.Group) })
 }
 
 // LeaveGroup rolls back uncommitted changes, and closes the group on this server. If forget is true, LeaveGroup also
@@ -143,7 +148,7 @@ func (rep *Replica) LeaveGroup(forget bool) error {
 		if h := rep.opt.Groups.Host(); forget {
 			h.RemoveGroupLog(rep.opt.Group)
 		} else {
-			h.Close(rep.opt.Group)
+			h.CloseGroup(rep.opt.Group)
 		}
 		return nil
 	})

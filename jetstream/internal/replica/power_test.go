@@ -49,7 +49,7 @@ func (x *trio) storedPayloads(i int) (list []string) {
 // With a sync_interval, a server that loses power also loses the messages that it has just acknowledged. It gets them
 // back from the other servers, even if it was the leader. [JC-80]
 func TestServerThatLostPower(t *testing.T) {
-	from, to := testutil.Seeds(6)
+	from, to := testutil.SeedRange(6)
 	for seed := from; seed < to; seed++ {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 1))
@@ -88,7 +88,7 @@ func TestServerThatLostPower(t *testing.T) {
 // When all servers lose power at once, the messages that were acknowledged in the last seconds may be lost. The servers
 // agree on the remaining messages, and continue.
 func TestAllServersLosePower(t *testing.T) {
-	from, to := testutil.Seeds(6)
+	from, to := testutil.SeedRange(6)
 	for seed := from; seed < to; seed++ {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 2))

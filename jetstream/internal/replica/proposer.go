@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
 // proposer implements stream.Proposer: it lets the stream's goroutine call the replica's Raft group.
@@ -17,14 +18,17 @@ func (p proposer) Propose(entry func(index uint64) []byte) error {
 		return p.group.Propose(func(index uint64) []byte {
 			text := entry(index)
 			p.addUnsavedBytes(len(text))
+			if stream.EntryNeedsSync(text) {
+				p.lastSyncingIndex = index
+			}
 			return text
 		})
 	})
 }
 
-// TimeEntry implements stream.Proposer.
-func (p proposer) TimeEntry(index uint64, report func(written, committed time.Time, majority []string)) {
-	p.group.TimeEntry(index, report)
+// TrackCommitTiming implements stream.Proposer.
+func (p proposer) TrackCommitTiming(index uint64, report func(written, committed time.Time, majority []string)) {
+	p.group.TrackCommitTiming(index, report)
 }
 
 // ReadIndex implements stream.Proposer.
@@ -45,7 +49,7 @@ func (p proposer) ReadIndex() (request uint64) {
 // replica has lost the leadership, even if the stream has not been notified of that yet.
 func (p proposer) runAsLeader(f func() error) error {
 	err := raft.ErrNotLeader
-	ended := p.opt.Groups.Call(func() {
+	ended := p.opt.Groups.CallInBatch(p.Stream.SharedBatch(), func() {
 		if p.group != nil && p.term != 0 && p.term == p.streamTerm {
 			err = f()
 		}

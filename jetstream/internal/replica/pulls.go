@@ -47,11 +47,11 @@ type pullTracker struct {
 	received catchup.WaitingPulls // the last list received from the leader
 }
 
-// watchPulls makes the stream's consumers report changes to their pulls.
-func (rep *Replica) watchPulls() {
+// startTrackingWaitingPulls makes the stream's consumers report changes to their pulls.
+func (rep *Replica) startTrackingWaitingPulls() {
 	rep.pulls.timer = time.AfterFunc(time.Hour, func() { rep.Stream.Env.Broker.Go("stream's pulls", rep.sendWaitingPullsIfDue) })
 	rep.pulls.timer.Stop()
-	rep.machine.WatchPulls(rep.pulls.markChanged)
+	rep.machine.OnWaitingPullsChanged(rep.pulls.markChanged)
 }
 
 // markChanged records that the waiting pulls have changed, and schedules a scan. If a change is already recorded, as is
@@ -75,8 +75,8 @@ func (p *pullTracker) isResendDue() bool {
 	return at != nil && time.Since(*at) >= pullResendInterval
 }
 
-// resendPullsIfDue schedules a scan if it is time to send the list of pulls to the followers again.
-func (rep *Replica) resendPullsIfDue() {
+// schedulePullListResendIfDue schedules a scan if it is time to send the list of pulls to the followers again.
+func (rep *Replica) schedulePullListResendIfDue() {
 	if rep.pulls.isResendDue() {
 		rep.pulls.markChanged()
 	}
@@ -107,16 +107,16 @@ func (rep *Replica) sendWaitingPullsIfDue() {
 		if p.reportedAt.Store(nil); len(now.ReplySubjects) > 0 {
 			p.reportedAt.Store(new(time.Now()))
 		}
-		rep.sendPullsRequest(&now, func([][]byte) {})
+		rep.broadcastWaitingPulls(&now, func([][]byte) {})
 	}
 	if p.scanning.Store(false); p.changed.Load() {
 		p.scheduleScan()
 	}
 }
 
-// sendPullsRequest sends q to all reachable replicas concurrently, passes the reply subjects in each response to the
+// broadcastWaitingPulls sends q to all reachable replicas concurrently, passes the reply subjects in each response to the
 // callback, and waits until all requests have finished.
-func (rep *Replica) sendPullsRequest(q *catchup.WaitingPulls, onResponse func(replies [][]byte)) {
+func (rep *Replica) broadcastWaitingPulls(q *catchup.WaitingPulls, onResponse func(replies [][]byte)) {
 	var asking group.Group
 	for _, c := range rep.Progress() {
 		if c.Unreachable {
@@ -132,9 +132,9 @@ func (rep *Replica) sendPullsRequest(q *catchup.WaitingPulls, onResponse func(re
 	asking.Wait()
 }
 
-// serve handles the leader's request about waiting pulls. Normally it saves the list that q carries. If q.Collect is
+// handleLeaderRequest handles the leader's request about waiting pulls. Normally it saves the list that q carries. If q.Collect is
 // set, it instead returns the list that the previous leader sent.
-func (p *pullTracker) serve(q *catchup.WaitingPulls) (replies [][]byte) {
+func (p *pullTracker) handleLeaderRequest(q *catchup.WaitingPulls) (replies [][]byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -151,7 +151,7 @@ func (p *pullTracker) serve(q *catchup.WaitingPulls) (replies [][]byte) {
 // After an orderly leadership transfer the previous leader has terminated the pulls itself, so clients are sent
 // nothing. The method runs on the stream's goroutine, once the consumers accept pulls.
 func (rep *Replica) endPreviousLeaderPulls(term uint64) {
-	s, orderly := rep.Stream, rep.gate.isSuccessor()
+	s, orderly := rep.Stream, rep.gate.isIncomingLeader()
 	ended := make(map[string]bool)
 	end := func(replies [][]byte) {
 		for _, reply := range replies {
@@ -162,9 +162,9 @@ func (rep *Replica) endPreviousLeaderPulls(term uint64) {
 		}
 	}
 	q := &catchup.WaitingPulls{Term: term, Collect: true}
-	end(rep.pulls.serve(q))
+	end(rep.pulls.handleLeaderRequest(q))
 	s.Env.Broker.Go("stream's pulls", func() {
-		rep.sendPullsRequest(q, func(replies [][]byte) {
+		rep.broadcastWaitingPulls(q, func(replies [][]byte) {
 			if len(replies) > 0 {
 				s.RunBetweenTurns(false, func() { end(replies) })
 			}

@@ -40,7 +40,7 @@ func (x *trio) countEndedPulls(reply string) *atomic.Int64 {
 	x.t.Helper()
 	n := new(atomic.Int64)
 	for _, b := range x.brokers[1:] {
-		_, err := b.account.Handle(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		_, err := b.account.AddHandler(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 			if strings.Contains(string(m.Header()), "409 Leadership Change") {
 				n.Add(1)
 			}

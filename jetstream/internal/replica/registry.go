@@ -17,8 +17,8 @@ type Registry struct {
 	// before RunSaveLoop is called.
 	MustCompactSoon func() bool
 
-	// unsavedBytes approximates the sum of Replica.unsavedBytes over all replicas. RunSaveLoop needs the sum four times a
-	// second, too often to compute it exactly, and corrects it after each round of saves.
+	// unsavedBytes approximates the sum of Replica.unsavedBytes over all replicas. RunSaveLoop reads it four times a
+	// second, which is too often to visit every replica. The exact sum is recomputed after each round of saves.
 	unsavedBytes atomic.Int64
 
 	saveMu   sync.Mutex // held while replicas are saved; guards erasures
@@ -64,9 +64,9 @@ func (r *Registry) FindByGroup(group string) *Replica {
 	return r.byGroup[group]
 }
 
-// Join is called when the named group has added this server as a member. It returns the group's replica, or nil if
+// HandleAddedToGroup is called when the named group has added this server as a member. It returns the group's replica, or nil if
 // there is none. It must be called on the groups' goroutine.
-func (r *Registry) Join(group string) raft.StateMachine {
+func (r *Registry) HandleAddedToGroup(group string) raft.StateMachine {
 	// Refuse a replica that has just left its group. It would rejoin under its old member ID with an empty log, and the
 	// leader's next heartbeat would make this server conclude that its whole journal was rolled back.
 	rep := r.FindByGroup(group)
@@ -104,8 +104,8 @@ func (r *Registry) CountLedStreams() (n int) {
 // transferTimeout is how long a server waits for its leadership transfers during a shutdown.
 const transferTimeout = 2 * time.Second
 
-// PrepareShutdown prepares for a shutdown: it transfers the leadership of all streams to other servers, and
-// expunges erased messages from the journal.
+// PrepareShutdown prepares for a shutdown: it transfers the leadership of all streams to other servers, and removes erased
+// messages from the journal.
 func (r *Registry) PrepareShutdown() {
 	defer r.eraseFromJournalNow()
 	for _, rep := range r.All() {

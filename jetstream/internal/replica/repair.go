@@ -10,7 +10,7 @@ import (
 // enableRepairFromPeers sets the store up to fetch messages that are damaged on disk from other replicas.
 func (rep *Replica) enableRepairFromPeers() {
 	fetcher := &catchup.MessageFetcher{Group: rep.opt.Group, Servers: rep.otherServers, SendRequest: rep.opt.SendRequest}
-	rep.Stream.FileStore().RepairFrom(func(seq uint64, into *store.Record) error {
+	rep.Stream.FileStore().SetRepairSource(func(seq uint64, into *store.Record) error {
 		err := fetcher.Fetch(seq, into)
 		if err == nil {
 			rep.numFetched.Add(1)
@@ -75,10 +75,10 @@ func (r *Registry) serveRequest(q *catchup.Request) *catchup.Response {
 		return &catchup.Response{Accepted: rep.handleTransferMessage(q.Forwarding)}
 	}
 	if rep != nil && q.Pulls != nil {
-		return &catchup.Response{PullReplySubjects: rep.pulls.serve(q.Pulls)}
+		return &catchup.Response{PullReplySubjects: rep.pulls.handleLeaderRequest(q.Pulls)}
 	}
 	if rep != nil {
-		return catchup.Serve(rep.Stream.FileStore(), q)
+		return catchup.ServeMessageRequest(rep.Stream.FileStore(), q)
 	}
 	return &catchup.Response{}
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
@@ -20,15 +21,17 @@ import (
 type GroupRunner interface {
 	// Call runs f on the groups' goroutine and waits for it to finish. Enqueue does the same without waiting.
 	Call(f func()) error
+	// CallInBatch is like Call. If p is not nil, the Raft messages and journal writes that f causes wait until p.EndBatch.
+	CallInBatch(p *core.Publisher, f func()) error
 	Enqueue(f func())
 	// Host returns the raft.Host that runs the groups. Only the groups' goroutine may use it.
 	Host() *raft.Host
 	// ScheduleWake makes a stream process its queue later, once the groups' goroutine has handled its current batch of
 	// events. Only the groups' goroutine may call it.
-	ScheduleWake(l raft.AsyncStateMachine)
+	ScheduleWake(l core.DeferredWorker)
 }
 
-// Options configure a Replica. All are required, except HasSpace, IsFull and ConfirmCreated.
+// Options configure a Replica. All are required, except HasSpace, IsFull, ConfirmCreated and IsInitial.
 type Options struct {
 	Server string // the name of this server
 	Group  string // the name of the stream's group
@@ -41,6 +44,8 @@ type Options struct {
 	// joined its group. It reports whether that succeeded, and may block. It is nil if the stream is known to have
 	// formed.
 	ConfirmCreated func() bool
+	// IsInitial is set if both the stream and this replica have just been created, so that both begin empty.
+	IsInitial bool
 	// OnLead is called when this server begins to lead the stream, on the stream's goroutine.
 	OnLead func()
 	// OnRemoved is called when this server is no longer a member of the group. It must not block.
@@ -59,6 +64,7 @@ type Replica struct {
 
 	opt             Options
 	elected         chan struct{} // signaled once this replica has been elected
+	beganServing    chan struct{} // signaled when this replica begins to serve as the leader
 	machine         *stream.StateMachine
 	leadership      atomic.Pointer[Leadership]
 	servingDeferred atomic.Bool // this replica leads its group, but the stream has not been told to serve yet
@@ -91,14 +97,16 @@ type Replica struct {
 	diverged atomic.Bool
 
 	// Owned by the goroutine of the groups.
-	group          *raft.Group                 // nil while the group is not open on this server
-	term           uint64                      // the term in which this replica leads, 0 if it follows
-	desiredServers []string                    // servers that should have a replica
-	err            error                       // why the replica has failed
-	results        map[string]*asyncCallResult // pending and finished calls of runOnStreamAsync, by requestKey
-	stall          commitStall                 // how long this leader has been unable to commit
-	continuedAlone bool                        // the group's only rescue was by BecomeOnlyMember, which loses no data
-	hasLeft        bool                        // set once LeaveGroup has run
+	group *raft.Group // nil while the group is not open on this server
+	term  uint64      // the term in which this replica leads, 0 if it follows
+	// lastSyncingIndex is the index of the last proposed entry whose commit syncs a file. A route must not wait for that.
+	lastSyncingIndex uint64
+	desiredServers   []string                    // servers that should have a replica
+	err              error                       // why the replica has failed
+	results          map[string]*asyncCallResult // pending and finished calls of runOnStreamAsync, by requestKey
+	stall            commitStall                 // how long this leader has been unable to commit
+	continuedAlone   bool                        // the group's only rescue was by BecomeOnlyMember, which loses no data
+	hasLeft          bool                        // set once LeaveGroup has run
 
 	confirmingCreate bool // a call of Options.ConfirmCreated is in progress
 
@@ -124,17 +132,28 @@ type Leadership struct {
 	Leader string    // the leader's server, or "" if it is unknown
 	Leads  bool      // this server leads, and serves the stream
 	Since  time.Time // when this state began
+	// LastTerm is the latest term in which this replica has served the stream as its leader. It is zero if there is none.
+	LastTerm Term
+}
+
+// Term is a Raft term in which this replica is or was the leader.
+type Term struct {
+	Number    uint64
+	Began     time.Time // when the replica began to serve the stream
+	Ended     time.Time // zero while the replica leads
+	Successor string    // the server of the first leader that the replica has followed since, or "" if there is none yet
 }
 
 // New turns a stream into a replica of its Raft group. The stream must be open, but not started yet.
 func New(s *stream.Stream, opt Options) (*Replica, error) {
 	rep := &Replica{Stream: s, opt: opt, elected: make(chan struct{}, 1), transferSlot: make(chan struct{}, 1), results: make(map[string]*asyncCallResult)}
+	rep.beganServing = make(chan struct{}, 1)
 	rep.leadership.Store(&Leadership{Since: time.Now().UTC()})
 	rep.unsavedBytes.Store(1)
 	rep.enableRepairFromPeers()
 	var err error
 	rep.machine, err = s.ConvertToReplica(proposer{rep}, func(err error) { rep.opt.Groups.Enqueue(func() { rep.closeAfterFailure(err) }) })
-	rep.watchPulls()
+	rep.startTrackingWaitingPulls()
 	return rep, err
 }
 
@@ -155,22 +174,25 @@ func (rep *Replica) runOnRaftGoroutine(f func() error) error {
 func (rep *Replica) AwaitLeadership(timeout time.Duration) bool {
 	deadline := time.Now().Add(timeout)
 	for !rep.Leadership().Leads && time.Now().Before(deadline) {
-		rep.ServeIfReady()
-		<-time.After(raft.TickInterval / 50)
+		rep.ServeAsLeaderIfReady()
+		select {
+		case <-rep.beganServing:
+		case <-time.After(raft.TickInterval / 10): // to repeat a failed confirmation, or if another caller took the signal
+		}
 	}
 	return rep.Leadership().Leads
 }
 
-// NumFollowerConsumers returns the number of names that FollowerConsumers returns. It may be called on a nil Replica.
-func (rep *Replica) NumFollowerConsumers() int { return len(rep.FollowerConsumers()) }
+// NumConsumersIfFollower returns the number of names that ConsumerNamesIfFollower returns. It may be called on a nil Replica.
+func (rep *Replica) NumConsumersIfFollower() int { return len(rep.ConsumerNamesIfFollower()) }
 
-// FollowerConsumers returns the names of the stream's consumers if this replica is a follower. It returns nil if the
+// ConsumerNamesIfFollower returns the names of the stream's consumers if this replica is a follower. It returns nil if the
 // replica leads or is nil.
-func (rep *Replica) FollowerConsumers() []string {
+func (rep *Replica) ConsumerNamesIfFollower() []string {
 	if rep == nil || rep.Leadership().Leads {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(rep.Stream.Messages.Consumers()), store.OfAnotherStream)
+	return slices.DeleteFunc(slices.Clone(rep.Stream.Messages.Consumers()), store.IsSourceCursor)
 }
 
 // closeAfterFailure records that the replica has failed, so that FailedAt reports it, and closes the group on this
@@ -181,17 +203,17 @@ func (rep *Replica) closeAfterFailure(err error) {
 		rep.failedAt.Store(new(time.Now()))
 		s := rep.Stream
 		s.Env.Log.Errorf("JetStream stream '%s > %s': local replica failed, reopening it: %v", s.Env.Account.Name(), s.Name, err)
-		rep.opt.Groups.Host().Close(rep.opt.Group)
+		rep.opt.Groups.Host().CloseGroup(rep.opt.Group)
 	}
 }
 
 // FailedAt returns when the replica failed, nil if it has not. A failed replica has to be reopened.
 func (rep *Replica) FailedAt() *time.Time { return rep.failedAt.Load() }
 
-// queueOnStream queues f for the stream's goroutine, and reports whether the queue had space. f runs between two rounds
+// queueOnStreamGoroutine queues f for the stream's goroutine, and reports whether the queue had space. f runs between two rounds
 // of message handling. Set quick if f is short: the groups' goroutine may then run f itself instead of waking the
 // stream. If f returns an error or the queue is full, the replica is marked as failed and closed.
-func (rep *Replica) queueOnStream(quick bool, f func() error) bool {
+func (rep *Replica) queueOnStreamGoroutine(quick bool, f func() error) bool {
 	ok := rep.Stream.RunBetweenTurns(quick, func() {
 		if err := f(); err != nil {
 			rep.opt.Groups.Enqueue(func() { rep.closeAfterFailure(err) })
@@ -212,11 +234,11 @@ var errStreamQueueFull = errors.New("the stream does not keep up with its group"
 // arranges for the replica to be replaced if it differs from the majority. It must always be called from the same
 // goroutine.
 func (rep *Replica) Maintain() {
-	rep.ServeIfReady()
+	rep.ServeAsLeaderIfReady()
 	rep.logFetchedMessages()
 	rep.resolveTotalsMismatch()
 	rep.serveDirectGetsIfCurrent()
-	rep.resendPullsIfDue()
+	rep.schedulePullListResendIfDue()
 	rep.askIfRemoved()
 }
 

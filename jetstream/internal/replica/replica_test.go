@@ -44,9 +44,9 @@ type host struct{}
 
 func (host) AddUsage(*api.StreamConfig, int64)                      {}
 func (host) CheckStorageLimits(*api.StreamConfig, int64) *api.Error { return nil }
-func (host) RecordRefusal(error)                                    {}
+func (host) RecordRefusedWrite(error)                               {}
 func (host) MaxAckPending(*api.StreamConfig) int                    { return 0 }
-func (host) ServeDirect(*stream.Stream, string) ([]*core.Subscription, error) {
+func (host) SubscribeDirectGets(*stream.Stream, string) ([]*core.Subscription, error) {
 	return nil, nil
 }
 
@@ -64,7 +64,7 @@ func newBroker(t *testing.T, disk vfs.FS, cfg *api.StreamConfig, responses chan<
 	if err := b.stream.Open(cfg); err != nil {
 		t.Fatal(err)
 	}
-	_, err := b.account.Handle("_INBOX.*", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	_, err := b.account.AddHandler("_INBOX.*", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		responses <- string(m.Payload())
 		return true
 	})
@@ -133,7 +133,8 @@ func (x *trio) start(i int) {
 	log := new(testutil.Log)
 	b.stream.Env.Log, x.logs[i] = log, log
 	node, err := cluster.Open(cluster.Options{
-		Server: fmt.Sprint("N", i), ClusterSize: 3, Store: file.Options{FS: disk, Dir: "cluster"}, Unsynced: x.unsynced, Log: log,
+		Publisher: b.core.NewPublisher(core.KindJetStream),
+		Server:    fmt.Sprint("N", i), ClusterSize: 3, Store: file.Options{FS: disk, Dir: "cluster"}, Unsynced: x.unsynced, Log: log,
 		Place: func() cluster.PlacementInfo { return cluster.PlacementInfo{} }, OnCommitted: func(meta.Key, *meta.Record) {},
 		Send: func(to string, m []byte) {
 			if o := x.node(int(to[1] - '0')); o != nil && !x.dropsMessagesTo(to) {
@@ -147,7 +148,7 @@ func (x *trio) start(i int) {
 				}
 			}
 		},
-		Join: x.registries[i].Join, OnDiskReverted: func() { x.t.Errorf("N%d takes its journal for an old copy", i) },
+		Join: x.registries[i].HandleAddedToGroup, OnDiskReverted: func() { x.t.Errorf("N%d takes its journal for an old copy", i) },
 	})
 	if err != nil {
 		x.t.Fatal(err)
@@ -188,7 +189,7 @@ func (x *trio) stop(i int) {
 	}
 	b := x.brokers[i]
 	b.stream.StopServing()
-	b.stream.EndPulls()
+	b.stream.EndPullsForShutdown()
 	b.stream.Stop()
 	// The store of a failed replica reports that failure again.
 	if err := b.stream.Messages.Close(); err != nil && x.replicas[i].FailedAt() == nil {
@@ -204,7 +205,7 @@ func (x *trio) publish(text string) (seq uint64) {
 	responses := make(chan string, 300) // one channel per call: a retried publish may be acknowledged late, or twice
 	reply := fmt.Sprint("reply.", x.published.Add(1))
 	for _, b := range x.brokers {
-		sub, err := b.account.Handle(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		sub, err := b.account.AddHandler(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 			responses <- string(m.Payload())
 			return true
 		})
@@ -400,7 +401,7 @@ func TestCorruptMessageIsRepairedFromReplica(t *testing.T) {
 		if log := x.logs[1].String(); !strings.Contains(log, "'APP > S': messages are damaged on this server's disk: 1 were read from other replicas") {
 			t.Errorf("the log says\n%s", log)
 		}
-		s.Maintain()
+		s.MaintainStore()
 		if st := s.Messages.State(); st.Lost.Count > 0 || st.Messages != 20 {
 			t.Errorf("it has %d messages, lost are %v", st.Messages, st.Lost.Seqs)
 		}
@@ -425,6 +426,34 @@ func (x *trio) corruptMessage(i int, text string) (n int) {
 		}
 	}
 	return n
+}
+
+// A new stream waits for no tick or poll, even if the leader adds servers before they have created their replicas.
+func TestNewStreamWaitsForNoTimer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := &trio{t: t, responses: make(chan string, 100)}
+		for i := range x.nodes {
+			x.start(i)
+			defer x.stop(i)
+		}
+		<-time.After(5*time.Second + time.Millisecond) // the servers meet; the next tick is far away
+		x.registries[1].Remove(x.replicas[1])
+		x.registries[2].Remove(x.replicas[2])
+		if err := x.replicas[0].Bootstrap(); err != nil {
+			t.Fatal(err)
+		}
+		x.replicas[0].SetDesiredServers([]string{"N0", "N1", "N2"})
+		began, leads := time.Now(), make(chan bool)
+		go func() { leads <- x.replicas[0].AwaitLeadership(time.Second) }()
+		for i := 1; i < len(x.nodes); i++ {
+			synctest.Wait()
+			x.registries[i].Add(x.replicas[i])
+			x.replicas[i].JoinGroupIfAdded()
+		}
+		if ok := <-leads; !ok || time.Since(began) != 0 {
+			t.Errorf("leads: %t, after %v on the fake clock", ok, time.Since(began))
+		}
+	})
 }
 
 // A new replicated stream accepts no messages while it has only one replica, whatever its first sequence number is.

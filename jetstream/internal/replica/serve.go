@@ -7,11 +7,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
-// This file decides when a replica may serve: a leader the whole stream, and a follower direct gets.
+// This file decides when a leader may start serving its stream, and when a follower may start serving direct gets.
 
-// IsCurrentThrough reports whether this replica is current and has stored all messages up to and including sequence
+// IsCaughtUpToSeq reports whether this replica is current and has stored all messages up to and including sequence
 // seq. It returns false for a nil Replica.
-func (rep *Replica) IsCurrentThrough(seq uint64) bool {
+func (rep *Replica) IsCaughtUpToSeq(seq uint64) bool {
 	return rep != nil && rep.servesDirect.Load() && rep.Stream.Messages.State().LastSeq >= seq
 }
 
@@ -30,38 +30,45 @@ func (rep *Replica) beginServingDirectGets(wasLeader bool) {
 		return
 	}
 	rep.servesDirect.Store(true)
-	rep.queueOnStream(false, rep.machine.ServeDirect)
+	rep.queueOnStreamGoroutine(false, rep.machine.StartServingDirectGets)
 }
 
 // IsServingDeferred reports whether this replica leads its group, but is waiting for a second replica to join before it serves
 // the stream.
 func (rep *Replica) IsServingDeferred() bool { return rep.servingDeferred.Load() }
 
-// ServeIfReady starts serving the stream if this leader was waiting for a second replica, and no longer needs to wait.
-func (rep *Replica) ServeIfReady() {
+// ServeAsLeaderIfReady starts serving the stream if this leader was waiting for a second replica, and no longer needs to wait.
+func (rep *Replica) ServeAsLeaderIfReady() {
 	if rep.servingDeferred.Load() {
-		rep.opt.Groups.Enqueue(rep.serveIfReady)
+		rep.opt.Groups.Enqueue(rep.serveAsLeaderIfReady)
 	}
 }
 
-func (rep *Replica) serveIfReady() {
-	if !rep.servingDeferred.Load() || rep.group == nil || rep.awaitsSecondReplica() || !rep.confirmStreamCreated() {
+// MembersChanged implements raft.MembershipWatcher.
+func (rep *Replica) MembersChanged() { rep.ServeAsLeaderIfReady() }
+
+func (rep *Replica) serveAsLeaderIfReady() {
+	if !rep.servingDeferred.Load() || rep.group == nil || rep.awaitsSecondReplica() || !rep.pollCreationConfirmed() {
 		return
 	}
 	rep.servingDeferred.Store(false)
 	term := rep.term
-	rep.queueOnStream(false, func() error {
+	rep.queueOnStreamGoroutine(false, func() error {
 		rep.streamTerm = term
-		defer rep.gate.wakeTransfer()
+		defer rep.gate.signalLeaderDecided()
 		if err := rep.machine.Lead(rep.takeSubscriptions()...); err != nil {
 			return err
 		}
 		if rep.opt.CanCompare() {
-			rep.machine.CompareTotals()
+			rep.machine.ProposeTotalsComparison()
 		}
 		rep.endPreviousLeaderPulls(term)
 		rep.opt.OnLead()
-		rep.leadership.Store(&Leadership{Leader: rep.opt.Server, Leads: true, Since: time.Now().UTC()})
+		rep.leadership.Store(&Leadership{Leader: rep.opt.Server, Leads: true, Since: time.Now().UTC(), LastTerm: Term{Number: term, Began: time.Now()}})
+		select {
+		case rep.beganServing <- struct{}{}:
+		default:
+		}
 		return nil
 	})
 }
@@ -79,11 +86,11 @@ func (rep *Replica) awaitsSecondReplica() bool {
 	return voters == 1 && bootstrapped && rep.Stream.Config().Replicas > 1 && rep.NeverHadMessages()
 }
 
-// confirmStreamCreated reports whether the stream is known to have formed. A stream has formed once a second replica
-// has joined its group. If the meta group has not recorded this yet, confirmStreamCreated requests that in the
+// pollCreationConfirmed reports whether the stream is known to have formed. A stream has formed once a second replica
+// has joined its group. If the meta group has not recorded this yet, pollCreationConfirmed requests that in the
 // background. It sends no request during a joint configuration, because the group then still needs its first member to
 // elect a leader.
-func (rep *Replica) confirmStreamCreated() bool {
+func (rep *Replica) pollCreationConfirmed() bool {
 	confirm := rep.opt.ConfirmCreated
 	if confirm == nil || !rep.NeverHadMessages() {
 		return true
@@ -97,7 +104,7 @@ func (rep *Replica) confirmStreamCreated() bool {
 		rep.opt.Groups.Enqueue(func() {
 			if rep.confirmingCreate = false; ok {
 				rep.opt.ConfirmCreated = nil
-				rep.serveIfReady()
+				rep.serveAsLeaderIfReady()
 			}
 		})
 	})

@@ -58,7 +58,7 @@ func (rep *Replica) runOnStreamAsync(operation string, index uint64, input []byt
 	}
 	a := new(asyncCallResult)
 	rep.results[key] = a
-	rep.queueOnStream(false, func() error {
+	rep.queueOnStreamGoroutine(false, func() error {
 		data, err := f()
 		rep.opt.Groups.Enqueue(func() {
 			a.data, a.err, a.done = data, err, true

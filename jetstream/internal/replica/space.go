@@ -16,8 +16,8 @@ import (
 // hasSpace reports whether the disk has space for size bytes of messages.
 func (rep *Replica) hasSpace(size int) bool { return rep.opt.HasSpace == nil || rep.opt.HasSpace(size) }
 
-// Accepts implements raft.SpaceLimiter.
-func (rep *Replica) Accepts(text []byte) bool {
+// HasSpaceForEntry implements raft.SpaceLimiter.
+func (rep *Replica) HasSpaceForEntry(text []byte) bool {
 	if rep.hasSpace(len(text)) {
 		return true
 	}
@@ -26,8 +26,8 @@ func (rep *Replica) Accepts(text []byte) bool {
 	return err != nil || !format.HasMessages(changes)
 }
 
-// IsFull implements raft.SpaceLimiter.
-func (rep *Replica) IsFull(server string) bool {
+// IsDiskFull implements raft.SpaceLimiter.
+func (rep *Replica) IsDiskFull(server string) bool {
 	return rep.opt.IsFull != nil && rep.opt.IsFull(server)
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
@@ -20,11 +21,16 @@ var (
 	_ raft.ReadIndexer                = (*Replica)(nil)
 	_ raft.FollowerReader             = (*Replica)(nil)
 	_ raft.UnsyncedAcker              = (*Replica)(nil)
+	_ raft.InitialStateHolder         = (*Replica)(nil)
+	_ raft.MembershipWatcher          = (*Replica)(nil)
 	_ raft.SpaceLimiter               = (*Replica)(nil)
 )
 
 // Applied implements raft.StateMachine.
 func (rep *Replica) Applied() uint64 { return rep.machine.Applied() }
+
+// HasInitialState implements raft.InitialStateHolder.
+func (rep *Replica) HasInitialState() bool { return rep.opt.IsInitial && rep.Applied() == 0 }
 
 // maxInlineEntryBytes is the size of the largest entry that may be applied on the groups' goroutine instead of the
 // stream's goroutine.
@@ -33,7 +39,8 @@ const maxInlineEntryBytes = 16 << 10
 // Apply implements raft.StateMachine.
 func (rep *Replica) Apply(index uint64, text []byte) error {
 	rep.addUnsavedBytes(len(text))
-	if !rep.queueOnStream(len(text) <= maxInlineEntryBytes, func() error { return rep.recordTotalsMismatch(rep.machine.Apply(index, text)) }) {
+	quick := len(text) <= maxInlineEntryBytes && !stream.EntryNeedsSync(text)
+	if !rep.queueOnStreamGoroutine(quick, func() error { return rep.recordTotalsMismatch(rep.machine.Apply(index, text)) }) {
 		// Fail immediately. Otherwise the next entry might be queued although this one was dropped.
 		return errStreamQueueFull
 	}
@@ -45,19 +52,19 @@ func (rep *Replica) Apply(index uint64, text []byte) error {
 
 // Replay implements raft.Replayer.
 func (rep *Replica) Replay(_ uint64, text []byte) error {
-	rep.queueOnStream(false, func() error { return rep.machine.RecoverMsgIDs(text) })
+	rep.queueOnStreamGoroutine(false, func() error { return rep.machine.Replay(text) })
 	return rep.err
 }
 
 // Committed implements raft.StateMachine.
 func (rep *Replica) Committed(index uint64) error {
-	rep.queueOnStream(true, func() error { return rep.machine.Committed(index) })
+	rep.queueOnStreamGoroutine(index > rep.lastSyncingIndex, func() error { return rep.machine.Committed(index) })
 	return rep.err
 }
 
 // ReadIndexConfirmed implements raft.ReadIndexer.
 func (rep *Replica) ReadIndexConfirmed(request uint64) {
-	rep.queueOnStream(true, func() error {
+	rep.queueOnStreamGoroutine(true, func() error {
 		rep.machine.ReadIndexConfirmed(request)
 		return nil
 	})
@@ -79,7 +86,7 @@ func (rep *Replica) Lead(term uint64) {
 	}
 	rep.servingDeferred.Store(true)
 	rep.servesDirect.Store(true)
-	rep.serveIfReady()
+	rep.serveAsLeaderIfReady()
 }
 
 // Follow implements raft.StateMachine.
@@ -92,16 +99,21 @@ func (rep *Replica) Follow(leader string) {
 	}
 	rep.term = 0
 	rep.servingDeferred.Store(false)
-	rep.queueOnStream(false, func() error {
+	rep.queueOnStreamGoroutine(false, func() error {
+		last := rep.Leadership().LastTerm
+		if last.Successor == "" && last.Number != 0 {
+			last.Successor = leader
+		}
 		if rep.streamTerm != 0 {
-			rep.keepSubscriptions()
-			defer rep.gate.wakeTransfer()
+			last.Ended = time.Now()
+			rep.keepSubsIfOutgoingLeader()
+			defer rep.gate.signalLeaderDecided()
 		}
 		rep.streamTerm = 0
 		rep.hasFollowed.Store(true)
-		rep.leadership.Store(&Leadership{Leader: leader, Since: time.Now().UTC()})
+		rep.leadership.Store(&Leadership{Leader: leader, Since: time.Now().UTC(), LastTerm: last})
 		if leader == "" {
-			rep.Stream.Env.Account.SetHasLeaderlessStream(true) // the engine's periodic maintenance resets it
+			rep.Stream.Env.Account.SetHasLeaderlessStream(true) // JetStream's periodic maintenance clears the flag
 		}
 		return rep.machine.Follow()
 	})

@@ -30,7 +30,7 @@ func (x *trio) addReader(name string, pulls bool) *reader {
 	x.t.Helper()
 	r := &reader{trio: x, name: name, pulls: pulls, deliveries: make(chan delivery, 100)}
 	for _, b := range x.brokers {
-		_, err := b.account.Handle(name, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		_, err := b.account.AddHandler(name, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 			if _, ok := consumer.ParseAck(m.Reply); ok {
 				r.deliveries <- delivery{string(m.Payload()), string(m.Reply)}
 			}

@@ -5,12 +5,12 @@ import (
 	"slices"
 )
 
-// LostOtherReplica returns the name of the other replica's server if the stream has exactly two replicas and the other
+// OtherReplicaIfLost returns the name of the other replica's server if the stream has exactly two replicas and the other
 // replica is lost. Otherwise it returns "".
-func (rep *Replica) LostOtherReplica() (server string) {
+func (rep *Replica) OtherReplicaIfLost() (server string) {
 	_ = rep.runOnRaftGoroutine(func() error {
 		if rep.group != nil {
-			server = rep.group.LostOtherVoter()
+			server = rep.group.OtherVoterIfLost()
 		}
 		return nil
 	})
@@ -18,10 +18,10 @@ func (rep *Replica) LostOtherReplica() (server string) {
 }
 
 // BecomeOnlyMember makes this replica the only member of its group. It fails unless the group has two replicas and the
-// other one is lost (see LostOtherReplica).
+// other one is lost (see OtherReplicaIfLost).
 func (rep *Replica) BecomeOnlyMember() error {
 	return rep.runOnRaftGoroutine(func() error {
-		if rep.group == nil || rep.group.LostOtherVoter() == "" {
+		if rep.group == nil || rep.group.OtherVoterIfLost() == "" {
 			return errors.New("the replica is not the survivor of two")
 		}
 		rep.continuedAlone = !rep.group.WasRescued()

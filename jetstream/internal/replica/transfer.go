@@ -71,8 +71,8 @@ func (rep *Replica) PrepareTransferTo(server string) {
 
 // CancelTransfer implements raft.LeadershipTransferPreparer.
 func (rep *Replica) CancelTransfer() {
-	rep.queueOnStream(true, func() error {
-		rep.gate.wakeTransfer()
+	rep.queueOnStreamGoroutine(true, func() error {
+		rep.gate.signalLeaderDecided()
 		return nil
 	})
 }
@@ -119,9 +119,9 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 		return
 	}
 	rep.awaitSignal(r.stepReceived, time.After(forwardTimeout))
-	rep.Stream.Env.Broker.AwaitRoutes(routeTimeout)
+	rep.Stream.Env.Broker.PingRoutesAndWait(routeTimeout)
 	rep.unsubscribe(r)
-	// Inspect acts as a barrier: when it returns, every publish that was in the inbox has been held back by the gate.
+	// Wait until the stream has drained its input queue, so that the publishes in it are forwarded too.
 	_ = rep.Stream.Inspect(func() {})
 	rep.forwardHeldPublishes(successor, r.id, rep.openPublishGate(r, nil))
 }
@@ -143,7 +143,7 @@ func (rep *Replica) chooseSuccessor(server string) string {
 func (rep *Replica) startRaftTransfer(server string) error {
 	done := make(chan error, 1)
 	queued := rep.Stream.RunBetweenTurns(false, func() {
-		rep.machine.BeginTransfer(func() error {
+		rep.machine.BeginLeadershipTransfer(func() error {
 			err := rep.runOnRaftGoroutine(func() error {
 				if rep.group == nil || rep.term == 0 {
 					return raft.ErrNotLeader
@@ -192,9 +192,9 @@ func (rep *Replica) forwardHeldPublishes(successor string, id uint64, held []cat
 	}
 }
 
-// keepSubscriptions keeps an outgoing leader subscribed to the stream's subjects when it begins to follow. It
+// keepSubsIfOutgoingLeader keeps an outgoing leader subscribed to the stream's subjects when it begins to follow. It
 // runs on the stream's goroutine.
-func (rep *Replica) keepSubscriptions() {
+func (rep *Replica) keepSubsIfOutgoingLeader() {
 	rep.gate.withLock(func() {
 		if r := rep.gate.forwarding; r != nil && r.isOutgoingLeader {
 			r.subs = append(r.subs, rep.filterStreamSubscriptions(rep.Stream.TakeSubscriptions())...)

@@ -1,6 +1,8 @@
 package rpc
 
 import (
+	"cmp"
+	"hash/maphash"
 	"strings"
 	"sync"
 	"time"
@@ -13,44 +15,93 @@ import (
 // execute a request twice. A request can arrive twice if it is repeated, or if another server also received it and
 // forwards it later.
 type RequestDeduplicator struct {
-	mu                sync.Mutex              // guards the fields below
-	rotatedAt         time.Time               // when the current set was started
-	current, previous map[requestKey]struct{} // the requests admitted since rotatedAt, and in the period before
+	mu        sync.Mutex // guards the fields below
+	rotatedAt time.Time  // when the current set was started
+	// The requests admitted since rotatedAt, and in the period before. A value is zero unless ReadmitAfter has set it.
+	current, previous map[RequestKey]time.Time
 }
 
-// requestKey identifies a request by its reply subject, within a scope such as a stream.
-type requestKey struct{ reply, scope string }
+// RequestKey identifies a request by its reply subject, within a scope such as a stream.
+type RequestKey struct {
+	Reply, Scope string
+	// Digest tells apart requests that have the same reply subject by chance. A generated reply subject has only 36 random
+	// bits, so at 20,000 requests a second that happens a few times a minute.
+	Digest uint64
+}
+
+// withoutGatewayPrefix strips the prefix that a gateway may add to the reply subject. The same request has no prefix when
+// another server forwards it.
+func (k RequestKey) withoutGatewayPrefix() RequestKey {
+	k.Reply = k.Reply[len(k.Reply)-len(core.TrimGatewayPrefix([]byte(k.Reply))):]
+	return k
+}
+
+var digestSeed = maphash.MakeSeed()
+
+// DigestRequest returns the value of RequestKey.Digest for a request.
+func DigestRequest(subject string, payload []byte) uint64 {
+	return maphash.String(digestSeed, subject) + maphash.Bytes(digestSeed, payload)
+}
 
 const (
 	// dedupeWindow is the minimum time for which a request is remembered.
 	dedupeWindow = 5 * time.Second
-	// maxDedupeWindow takes its place while the queue is behind.
+	// maxDedupeWindow is used instead of dedupeWindow while requests are delayed in the server's queue; see Admit.
 	maxDedupeWindow = time.Minute
 )
 
-// Admit reports whether a request should be handled. It returns false for a duplicate: a request whose reply subject
-// was already admitted in the same scope, such as the same stream.
+// Admit reports whether a request should be handled. It returns false for a duplicate: a request whose key was
+// already admitted.
 //
 // A client may reuse one reply subject for many requests, so a repeated reply subject counts as a duplicate in only
 // two cases: if a service import generated the subject, or if mayBeDuplicate is true. The caller passes true for a
 // request that another server has held back and then forwarded.
 //
-// The arrived argument is when the request joined this server's queue, or zero if it bypassed the queue. Only these times
-// age the remembered requests, so that a duplicate is still recognized after a long wait in the queue.
-func (d *RequestDeduplicator) Admit(reply, scope string, mayBeDuplicate bool, arrived time.Time) bool {
-	if reply == "" {
+// The arrived argument is when the request joined this server's queue, or zero if it bypassed the queue. dedupeWindow is
+// measured against this time rather than the current time, so that a duplicate is still recognized after a long wait in
+// the queue.
+func (d *RequestDeduplicator) Admit(k RequestKey, mayBeDuplicate bool, arrived time.Time) bool {
+	if k.Reply == "" {
 		return true
+	}
+	k = k.withoutGatewayPrefix()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := time.Now()
+	if arrived.Sub(d.rotatedAt) > dedupeWindow || now.Sub(d.rotatedAt) > maxDedupeWindow {
+		d.rotatedAt, d.previous, d.current = now, d.current, make(map[RequestKey]time.Time)
+	}
+	readmitAt, seen := d.findLocked(k)
+	isDuplicate := seen && (mayBeDuplicate || strings.Contains(k.Reply, protocol.ServiceReplyPrefix))
+	if isDuplicate && (readmitAt.IsZero() || cmp.Or(arrived, now).Before(readmitAt)) {
+		d.current[k] = readmitAt
+		return false
+	}
+	d.current[k] = time.Time{}
+	return true
+}
+
+// IsAdmitted reports whether Admit would take a request for a duplicate. Unlike Admit, it does not record the request.
+func (d *RequestDeduplicator) IsAdmitted(k RequestKey) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	readmitAt, seen := d.findLocked(k.withoutGatewayPrefix())
+	return seen && (readmitAt.IsZero() || time.Now().Before(readmitAt))
+}
+
+func (d *RequestDeduplicator) findLocked(k RequestKey) (readmitAt time.Time, seen bool) {
+	if readmitAt, seen = d.current[k]; !seen {
+		readmitAt, seen = d.previous[k]
+	}
+	return readmitAt, seen
+}
+
+// ReadmitAfter lets Admit accept an admitted request once more, if the request arrives after the given delay from now.
+func (d *RequestDeduplicator) ReadmitAfter(k RequestKey, delay time.Duration) {
+	if k.Reply == "" {
+		return
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if now := time.Now(); arrived.Sub(d.rotatedAt) > dedupeWindow || now.Sub(d.rotatedAt) > maxDedupeWindow {
-		d.rotatedAt, d.previous, d.current = now, d.current, make(map[requestKey]struct{})
-	}
-	// A gateway may add a prefix to the reply subject. Strip it, because the same request has no prefix when another
-	// server forwards it.
-	k := requestKey{string(core.PlainReply([]byte(reply))), scope}
-	_, now := d.current[k]
-	_, before := d.previous[k]
-	d.current[k] = struct{}{}
-	return !now && !before || !mayBeDuplicate && !strings.Contains(reply, protocol.ServiceReplyPrefix)
+	d.current[k.withoutGatewayPrefix()] = time.Now().Add(delay)
 }

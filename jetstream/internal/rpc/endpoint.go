@@ -49,8 +49,9 @@ type Options struct {
 	System *core.Account // the system account
 	// Serve handles another server's request. Its result is sent as JSON.
 	Serve func(p *core.Publisher, c *Request) (any, *api.Error)
-	// ServeInline holds handlers by method name, for requests without a body. They run on the goroutine that receives
-	// the request and must not block. So they respond even while all workers are waiting for other servers.
+	// ServeInline holds handlers by method name, for requests without a body. They run on the goroutine that receives the
+	// request and must not block. Because they need no worker, they respond even while all workers are waiting for other
+	// servers.
 	ServeInline map[string]func() any
 }
 
@@ -111,9 +112,9 @@ func NewEndpoint(opt Options) *Endpoint {
 // RaftReceiver receives the messages of other servers' Raft groups.
 type RaftReceiver interface {
 	// Receive queues a message, and retains the slice. If deferProcessing is true, the message stays queued until the
-	// caller calls the Work method of the embedded core.Worker.
+	// caller calls the Work method of the embedded core.DeferredWorker.
 	Receive(message []byte, deferProcessing bool) error
-	core.Worker
+	core.DeferredWorker
 }
 
 // Open subscribes to the messages of the other servers. It calls onAnnouncement with each message on AnnounceSubject,
@@ -155,7 +156,7 @@ func (ep *Endpoint) Close() {
 
 // subscribe subscribes to subject, and calls handle with each message that another server sends to it.
 func (ep *Endpoint) subscribe(subject string, handle func(from *core.Publisher, payload []byte) error) error {
-	sub, err := ep.opt.System.Handle(subject, "", func(from *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	sub, err := ep.opt.System.AddHandler(subject, "", func(from *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		// Ignore messages that this server has published itself, such as its own announcement.
 		if !m.From.IsLink() {
 			return true

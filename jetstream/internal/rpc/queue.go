@@ -36,7 +36,7 @@ func inboxOf(reply []byte) string { return string(reply[:max(bytes.LastIndexByte
 type Queue[T any] struct {
 	// Immutable after construction.
 	limit int
-	ready chan queuedRequest[T] // requests that are ready for a worker, at most one per caller; its capacity is limit
+	ready chan *queuedRequest[T] // requests that are ready for a worker, at most one per caller; its capacity is limit
 
 	mu      sync.Mutex     // guards the fields below
 	backlog map[Caller][]T // requests that wait for an earlier request from the same caller
@@ -50,7 +50,7 @@ type queuedRequest[T any] struct {
 
 // NewQueue returns a queue that holds at most limit requests.
 func NewQueue[T any](limit int) *Queue[T] {
-	return &Queue[T]{limit: limit, ready: make(chan queuedRequest[T], limit), backlog: make(map[Caller][]T)}
+	return &Queue[T]{limit: limit, ready: make(chan *queuedRequest[T], limit), backlog: make(map[Caller][]T)}
 }
 
 // Push queues a request, and reports whether there was space. It never waits.
@@ -67,7 +67,7 @@ func (q *Queue[T]) Push(who Caller, request T) bool {
 		return true
 	}
 	q.backlog[who] = nil
-	q.ready <- queuedRequest[T]{who, request}
+	q.ready <- &queuedRequest[T]{who, request}
 	return true
 }
 
@@ -100,27 +100,46 @@ func (q *Queue[T]) Drop(unwanted func(T) bool) (n int) {
 	return n
 }
 
-// next marks a caller's current request as finished, and returns the caller's next request, if there is one.
-func (q *Queue[T]) next(who Caller) (request T, ok bool) {
+// next removes and returns the next queued request of the Caller who, after its previous request was handled. If there is
+// none and release is true, it marks the Caller as idle, so that any worker may take its future requests.
+func (q *Queue[T]) next(who Caller, release bool) (request T, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.count--
-	waiting := q.backlog[who]
-	if len(waiting) == 0 {
-		delete(q.backlog, who)
-		return request, false
+	if waiting := q.backlog[who]; len(waiting) > 0 {
+		q.count--
+		q.backlog[who] = waiting[1:]
+		return waiting[0], true
 	}
-	request, q.backlog[who] = waiting[0], waiting[1:]
-	return request, true
+	if release {
+		q.count--
+		delete(q.backlog, who)
+	}
+	return request, false
 }
 
-// Work handles requests until the queue is closed and empty. Several goroutines may call it.
-func (q *Queue[T]) Work(do func(T)) {
+// RunWorker handles requests until the queue is closed and empty. Several goroutines may call it.
+//
+// The handle callback may postpone part of its work, so that the finish callback can complete several requests together.
+// Work calls finish whenever the current Caller has no more requests queued. No other worker gets a request from that
+// Caller until finish has returned.
+func (q *Queue[T]) RunWorker(handle func(T), finish func()) {
 	for e := range q.ready {
-		for more := true; more; e.request, more = q.next(e.caller) {
-			do(e.request)
+		for more := true; more; {
+			handle(e.request)
+			if e.request, more = q.next(e.caller, false); !more {
+				finish()
+				e.request, more = q.next(e.caller, true)
+			}
 		}
 	}
+}
+
+// IsIdle reports whether no request of the caller is waiting or being handled.
+func (q *Queue[T]) IsIdle(who Caller) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	_, busy := q.backlog[who]
+	return !busy
 }
 
 // Len returns how many requests are waiting or being handled.

@@ -21,7 +21,7 @@ func TestRequestQueueKeepsCallerOrder(t *testing.T) {
 	var workers sync.WaitGroup
 	for range 2 {
 		workers.Go(func() {
-			q.Work(func(request int) {
+			q.RunWorker(func(request int) {
 				if request == 1 {
 					close(begun)
 					<-release
@@ -32,7 +32,7 @@ func TestRequestQueueKeepsCallerOrder(t *testing.T) {
 				if request == 100 {
 					close(passed)
 				}
-			})
+			}, func() {})
 		})
 	}
 	<-begun
@@ -64,7 +64,7 @@ func TestRequestQueueIsBounded(t *testing.T) {
 		t.Fatal("the queue does not hold exactly two requests")
 	}
 	q.Close()
-	q.Work(func(int) {})
+	q.RunWorker(func(int) {}, func() {})
 	if q.count != 0 {
 		t.Errorf("%d requests are counted when all are done", q.count)
 	}
@@ -90,7 +90,7 @@ func TestRequestQueueDropsUnwantedRequests(t *testing.T) {
 	push("loses all", 4, 5, 6, 7)
 	q.Close()
 	var done []int
-	q.Work(func(request int) { done = append(done, request) })
+	q.RunWorker(func(request int) { done = append(done, request) }, func() {})
 	if !slices.Equal(done, []int{1, 2, 3, 4, 5, 6, 7}) || q.Len() != 0 {
 		t.Errorf("done: %v, and %d requests are left", done, q.Len())
 	}

@@ -39,7 +39,7 @@ func TestRequestsAreRepeatedUntilResponse(t *testing.T) {
 			}
 			r, began := &RequestRetrier{Broker: b, System: system, Stop: stop}, time.Now()
 			arrivals := make(chan int64, 100)
-			_, err = system.Handle("service", "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			_, err = system.AddHandler("service", "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 				arrivals <- time.Since(began).Milliseconds()
 				if len(arrivals) == 1 {
 					r.RetryUntilResponse(Message{Subject: "service", Reply: string(m.Reply)})

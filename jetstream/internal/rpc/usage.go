@@ -16,9 +16,9 @@ import (
 // report. An account can therefore exceed a limit by the amount that it stores in one second. [JC-60]
 
 const (
-	// fullReportRounds is the number of rounds between two full reports. A round is one call of RemoteUsage.Publish.
+	// fullReportRounds is the number of rounds between two full reports. A round is one call of RemoteUsage.PublishLocalUsage.
 	fullReportRounds = 15
-	// expiryRounds is the lifetime of another server's usage report, counted in calls of RemoteUsage.Publish. Reports
+	// expiryRounds is the lifetime of another server's usage report, counted in calls of RemoteUsage.PublishLocalUsage. Reports
 	// must expire because older versions of midge do not mark their full reports. Without expiry, the usage that such a
 	// server reported before a restart would never be cleared.
 	expiryRounds = 3 * fullReportRounds
@@ -56,7 +56,7 @@ func (m *UsageMeter) BytesInTier(tier int) StoredBytes {
 	return StoredBytes{t[0].Load(), t[1].Load()}
 }
 
-// AddToReport adds the account's total usage to dst, a map for RemoteUsage.Publish. If tiers is true, it also adds the
+// AddToReport adds the account's total usage to dst, a map for RemoteUsage.PublishLocalUsage. If tiers is true, it also adds the
 // usage of each tier.
 func (m *UsageMeter) AddToReport(dst map[string]StoredBytes, account string, tiers bool) {
 	dst[account] = m.BytesInTier(0)
@@ -92,20 +92,20 @@ type reportedUsage struct {
 
 // RemoteUsage tracks how many bytes each account has stored on the other servers that are online.
 type RemoteUsage struct {
-	// Owned by the caller of Publish.
+	// Owned by the caller of PublishLocalUsage.
 	lastReport map[string]StoredBytes // the usage that this server reported in the last round
 	online     []string               // the other servers that were online in the last round
 
 	mu                  sync.RWMutex                             // guards the fields below
-	round               int                                      // number of calls of Publish so far
+	round               int                                      // number of calls of PublishLocalUsage so far
 	fullReportRequested bool                                     // another server wants a full report
 	servers             map[accountTier]map[string]reportedUsage // the reported usage, by account and tier, then by server name
 }
 
-// Publish reports the accounts' usage on this server to the other servers. It also discards the reports of servers
+// PublishLocalUsage reports the accounts' usage on this server to the other servers. It also discards the reports of servers
 // that are not online. Those reports may be outdated, because streams can be purged, moved and deleted while a server
 // is offline.
-func (x *RemoteUsage) Publish(ep *Endpoint, here map[string]StoredBytes, online []string) {
+func (x *RemoteUsage) PublishLocalUsage(ep *Endpoint, here map[string]StoredBytes, online []string) {
 	if m := x.nextReport(here, online); m != nil {
 		m.From = ep.opt.Server
 		ep.SendJSON(UsageSubject, m)

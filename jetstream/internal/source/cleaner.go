@@ -125,8 +125,8 @@ func (r *ConsumerCleaner) addReference(e *originConsumer, onDisk bool) {
 	r.loadLocked()
 	key := e.key()
 	r.userCounts[key]++
-	if i := r.indexLocked(key); i >= 0 && onDisk {
-		r.removeLocked(i)
+	if i := r.indexOfDeletionLocked(key); i >= 0 && onDisk {
+		r.removeDeletionLocked(i)
 	}
 }
 
@@ -135,7 +135,7 @@ func (r *ConsumerCleaner) scheduleDeletion(e *originConsumer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.loadLocked()
-	if r.indexLocked(e.key()) >= 0 {
+	if r.indexOfDeletionLocked(e.key()) >= 0 {
 		return
 	}
 	if len(r.deletions) >= maxPendingDeletions {
@@ -160,12 +160,12 @@ func (r *ConsumerCleaner) removeReference(e *originConsumer) bool {
 	return true
 }
 
-func (r *ConsumerCleaner) indexLocked(key string) int {
+func (r *ConsumerCleaner) indexOfDeletionLocked(key string) int {
 	return slices.IndexFunc(r.deletions, func(e *originConsumer) bool { return e.key() == key })
 }
 
-func (r *ConsumerCleaner) removeLocked(i int) {
-	r.endRequest(r.deletions[i])
+func (r *ConsumerCleaner) removeDeletionLocked(i int) {
+	r.stopAwaitingResponse(r.deletions[i])
 	r.deletions = slices.Delete(r.deletions, i, i+1)
 	r.saveLocked()
 }
@@ -173,7 +173,7 @@ func (r *ConsumerCleaner) removeLocked(i int) {
 func (r *ConsumerCleaner) abandonDeletionLocked(i int, why string) {
 	e := r.deletions[i]
 	r.log.Warnf("JetStream account %q: consumer %s of stream %q (%s) is not deleted, %s. If nobody uses it, delete it by hand: it keeps messages", r.account.Name(), e.Name, e.Stream, e.API, why)
-	r.removeLocked(i)
+	r.removeDeletionLocked(i)
 }
 
 // EnableDeletion enables DeleteUnused. It must be called only after all existing mirrors and sources have registered
@@ -197,7 +197,7 @@ func (r *ConsumerCleaner) DeleteUnused() {
 	for i := len(r.deletions) - 1; i >= 0; i-- {
 		e := r.deletions[i]
 		if r.userCounts[e.key()] > 0 {
-			r.endRequest(e)
+			r.stopAwaitingResponse(e)
 			continue
 		}
 		select {
@@ -213,16 +213,16 @@ func (r *ConsumerCleaner) DeleteUnused() {
 // handleResponseLocked handles the response to a CONSUMER.INFO or CONSUMER.DELETE request for r.deletions[i].
 func (r *ConsumerCleaner) handleResponseLocked(i int, a *consumerResponse) {
 	e := r.deletions[i]
-	r.endRequest(e)
+	r.stopAwaitingResponse(e)
 	missing := a.Error != nil && (errors.Is(a.Error, api.ErrConsumerNotFound) || errors.Is(a.Error, api.ErrStreamNotFound))
 	switch {
 	case a.Success, missing:
 		if e.deletionLogged {
 			r.log.Noticef("JetStream account %q: consumer %s of stream %q (%s) is deleted", r.account.Name(), e.Name, e.Stream, e.API)
 		}
-		r.removeLocked(i)
+		r.removeDeletionLocked(i)
 	case a.Error != nil:
-	case !a.Config.Sourcing || !maps.Equal(e.Metadata, commonEntries(a.Config.Metadata, e.Metadata)):
+	case !a.Config.Sourcing || !maps.Equal(e.Metadata, entriesWithKeysIn(a.Config.Metadata, e.Metadata)):
 		r.abandonDeletionLocked(i, "another client created it")
 	// The consumer has a subscriber. The subscriber may be just the removed source, whose unsubscribe has not reached
 	// the origin yet, so check several times before giving up.
@@ -235,8 +235,8 @@ func (r *ConsumerCleaner) handleResponseLocked(i int, a *consumerResponse) {
 	}
 }
 
-// commonEntries returns the entries of m whose keys are also in other.
-func commonEntries(m, other map[string]string) map[string]string {
+// entriesWithKeysIn returns the entries of m whose keys are also in other.
+func entriesWithKeysIn(m, other map[string]string) map[string]string {
 	m = maps.Clone(m)
 	maps.DeleteFunc(m, func(k, _ string) bool { _, ok := other[k]; return !ok })
 	return m
@@ -261,10 +261,10 @@ func (r *ConsumerCleaner) requestConsumerInfo(e *originConsumer) {
 // sendRequest sends the API request CONSUMER.<verb> for the consumer e. If a response arrives, the next call of
 // DeleteUnused handles it.
 func (r *ConsumerCleaner) sendRequest(e *originConsumer, verb string) {
-	r.endRequest(e)
+	r.stopAwaitingResponse(e)
 	reply := "$JSC.R." + nuid.Next()
 	response := make(chan *consumerResponse, 1)
-	sub, err := r.account.HandleWithImports(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	sub, err := r.account.AddHandlerWithImports(reply, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		a := new(consumerResponse)
 		if json.Unmarshal(m.Payload(), a) != nil {
 			return true
@@ -281,11 +281,11 @@ func (r *ConsumerCleaner) sendRequest(e *originConsumer, verb string) {
 	e.sub, e.response = sub, response
 	to := apiSubject(r.account, e.API, "CONSUMER."+verb+"."+e.Stream+"."+e.Name)
 	if !r.publisher.PublishWithIntent(core.IntentSourcing, r.account, to, []byte(reply), nil, nil) {
-		r.endRequest(e)
+		r.stopAwaitingResponse(e)
 	}
 }
 
-func (r *ConsumerCleaner) endRequest(e *originConsumer) {
+func (r *ConsumerCleaner) stopAwaitingResponse(e *originConsumer) {
 	if e.sub != nil {
 		r.account.RemoveHandler(e.sub)
 	}

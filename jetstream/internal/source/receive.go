@@ -74,7 +74,7 @@ func (src *Source) respondToFlowControl(reply []byte) {
 	case !src.durable:
 		src.stream.AfterTurn(func(err error) {
 			if err == nil {
-				src.stream.SendFor(core.IntentFlowControl, reply, nil, nil, nil)
+				src.stream.SendWithIntent(core.IntentFlowControl, reply, nil, nil, nil)
 			}
 		})
 		return
@@ -86,7 +86,7 @@ func (src *Source) respondToFlowControl(reply []byte) {
 	src.stream.RequireCommit()
 	src.stream.AfterTurn(func(err error) {
 		if err == nil {
-			src.stream.SendFor(core.IntentFlowControl, reply, nil, header, nil)
+			src.stream.SendWithIntent(core.IntentFlowControl, reply, nil, header, nil)
 		}
 	})
 }
@@ -226,7 +226,8 @@ var strippedHeaderPrefixes = [][]byte{[]byte("Nats-Expected-"), []byte("Nats-Bat
 // are removed, because a trace destination is trusted only from streams of the same account.
 func (src *Source) stripUntrustedTrace(header []byte) []byte {
 	if src.config.External == nil {
-		// Even a stream of the same account may be outside this server's tracing domain. [D-4]
+		// Always remove the mark that grants full tracing: even a stream of the same account may be on a server outside
+		// this server's tracing domain. [D-4]
 		return events.StripInsiderHeader(header)
 	}
 	return events.StripLifecycleHeaders(header)
@@ -286,7 +287,7 @@ func (src *Source) serveDirectGetsIfReady() {
 		if err != nil || src.directGetSubs != nil || src.deliverSub == nil {
 			return
 		}
-		if src.directGetSubs, err = src.stream.ServeDirectFor(src.config.Name); err != nil {
+		if src.directGetSubs, err = src.stream.ServeDirectGetsForOrigin(src.config.Name); err != nil {
 			src.env.Log.Errorf("JetStream stream '%s > %s': %v", src.env.Account.Name(), src.env.Stream, err)
 		}
 	})

@@ -112,7 +112,7 @@ func (src *Source) resetConsumer(seq uint64) {
 // an acknowledgement of all earlier messages. So the request is sent only after the local stream has committed those
 // messages.
 func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
-	src.endRequest()
+	src.stopAwaitingResponse()
 	src.numPending, src.lastConsumerSeq, src.lastStored = src.lag(), 0, store.SeqPair{}
 	src.awaitingFirstMessage, src.requestedAt, src.activeAt = true, src.env.Clock.Real.Now(), src.env.Clock.Real.Now()
 	src.waiting.clear()
@@ -136,7 +136,7 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 			src.durableMayExist = true
 			return
 		}
-		if src.resetHadNoResponders = src.resetsOwnConsumer(endpoint); src.resetHadNoResponders {
+		if src.resetHadNoResponders = src.isResetOfAutoCreatedConsumer(endpoint); src.resetHadNoResponders {
 			src.env.Clock.Real.SetTimer(&src.retryTimer, src.env.Clock.Real.Now())
 			return
 		}
@@ -145,10 +145,10 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 	})
 }
 
-// resetsOwnConsumer reports whether a request to the API endpoint resets a consumer that this Source created. Such a
+// isResetOfAutoCreatedConsumer reports whether a request to the API endpoint resets a consumer that this Source created. Such a
 // request may have no responders, because the origin's account may export only the create endpoint. The Source then
 // resets the consumer with a create request instead.
-func (src *Source) resetsOwnConsumer(endpoint string) bool {
+func (src *Source) isResetOfAutoCreatedConsumer(endpoint string) bool {
 	return src.config.Consumer == nil && strings.HasPrefix(endpoint, "CONSUMER.RESET.")
 }
 
@@ -165,11 +165,11 @@ func (src *Source) sendRequest(endpoint string, reply, body []byte) bool {
 		}
 		header = append(header, "\r\n\r\n"...)
 	}
-	return src.stream.SendFor(core.IntentSourcing, to, reply, header, body)
+	return src.stream.SendWithIntent(core.IntentSourcing, to, reply, header, body)
 }
 
-// endRequest stops waiting for the response to the pending request, if there is one.
-func (src *Source) endRequest() {
+// stopAwaitingResponse stops waiting for the response to the pending request, if there is one.
+func (src *Source) stopAwaitingResponse() {
 	if src.request.sub != nil {
 		src.env.Account.RemoveHandler(src.request.sub)
 	}
@@ -202,12 +202,12 @@ func (src *Source) subscribeToDeliveries(subj string) {
 // subscribeAndForward subscribes to subj and passes each message to the stream's goroutine, tagged with id. Set
 // isResponse if subj is the reply subject of an API request.
 func (src *Source) subscribeAndForward(subj, id string, isResponse bool) (*core.Subscription, error) {
-	return src.env.Account.HandleWithImports(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	return src.env.Account.AddHandlerWithImports(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		shown := m.Subject
 		if len(m.DeliverSubject) > 0 {
 			shown = m.DeliverSubject
 		}
-		return src.stream.ReceiveFrom(src, id, isResponse, shown, m)
+		return src.stream.EnqueueFromOrigin(src, id, isResponse, shown, m)
 	})
 }
 
@@ -234,7 +234,7 @@ func (src *Source) checkOriginAlive() {
 
 // scheduleConsumerRetry schedules another consumer request, with exponential backoff.
 func (src *Source) scheduleConsumerRetry() {
-	src.endRequest()
+	src.stopAwaitingResponse()
 	src.originAlive = false
 	src.env.Clock.Real.SetTimer(&src.retryTimer, src.env.Clock.Real.Now()+int64(src.retryDelay))
 	src.retryDelay = min(2*src.retryDelay, maxRetryDelay)
@@ -266,7 +266,7 @@ func (src *Source) handleResponse(header, body []byte) {
 	if err := json.Unmarshal(body, &r); err != nil {
 		return
 	}
-	src.endRequest()
+	src.stopAwaitingResponse()
 	identity := string(protocol.HeaderValue(header, api.StreamIdentityHeader))
 	if r.Error == nil {
 		r.Error = src.checkOriginResponse(identity, &r)
@@ -359,7 +359,7 @@ func (src *Source) handleErrorResponse(err *api.Error) {
 func (src *Source) restartFromBeginning() {
 	src.env.Log.Noticef("JetStream stream '%s > %s' sources a new stream %q from its beginning", src.env.Account.Name(), src.env.Stream, src.config.Name)
 	src.stream.RequireCommit()
-	src.stream.RemoveState(src.cursor.Name())
+	src.stream.RemoveSourceCursor(src.cursor.Name())
 	src.identity, src.seq = "", 0
 	if err := src.openCursor(); err != nil {
 		src.env.Log.Errorf("JetStream stream '%s > %s': %v", src.env.Account.Name(), src.env.Stream, err)
@@ -371,6 +371,6 @@ func (src *Source) restartFromBeginning() {
 // startMirrorAfter makes an empty mirror skip all sequences up to and including seq, so that the mirror begins where
 // the consumer on the origin begins. [J-92]
 func (src *Source) startMirrorAfter(seq uint64) {
-	src.stream.Skip(seq)
+	src.stream.AdvanceLastSeq(seq)
 	src.seq = seq
 }

@@ -58,7 +58,7 @@ type Source struct {
 	originAlive          bool // the origin has been heard from since the last request or failure
 	legacyOrigin         bool // requests omit the newer consumer options, which the origin's server does not support
 
-	waiting    waitQueue // received messages for which the stream has no space yet
+	waiting    unstoredMessageQueue // received messages for which the stream has no space yet
 	purgeCheck purgeCheck
 
 	// The progress and status, as reported in the stream info.
@@ -124,8 +124,8 @@ func New(s Stream, env *Env, cfg *api.StreamSource, isMirror bool, lastTime int6
 	if err := src.openCursor(); err != nil {
 		return nil, err
 	}
-	// A saved identity shows that the origin responded to an earlier run. That run may have left a durable consumer on
-	// the origin.
+	// A saved identity shows that the origin has responded to a consumer request before, for example before a restart.
+	// That request may have left a durable consumer on the origin.
 	src.durableMayExist = src.identity != ""
 	if cfg.Consumer == nil {
 		env.ConsumerCleaner.addReference(src.originConsumer(), !env.InMemory)
@@ -199,7 +199,7 @@ func (src *Source) saveOriginIdentity(identity string) {
 	src.stream.RequireCommit()
 	src.stream.Propose(next, consumer.StateChange{Kind: consumer.Reset, State: &state})
 	if old := src.cursorName(src.identity); src.identity != "" || src.cursor != nil {
-		src.stream.RemoveState(old)
+		src.stream.RemoveSourceCursor(old)
 	}
 	src.identity = identity
 	if !src.isMirror {
@@ -230,7 +230,7 @@ func (src *Source) ResetToStoredPosition() {
 	if !src.isMirror {
 		src.seq = src.cursor.State().Delivered.Stream
 	}
-	src.endRequest()
+	src.stopAwaitingResponse()
 	src.subscribeToDeliveries("")
 	src.numPending, src.lastConsumerSeq, src.lastStored = src.lag()+had-min(src.seq, had), 0, store.SeqPair{}
 	src.awaitingFirstMessage, src.originAlive = true, false
@@ -247,9 +247,9 @@ func (src *Source) Stop() {
 	src.endSourcing()
 }
 
-// StopLocally ends sourcing on this server but keeps the consumer on the origin, so that the stream's next leader can
+// StopKeepingOriginConsumer ends sourcing on this server but keeps the consumer on the origin, so that the stream's next leader can
 // continue with it.
-func (src *Source) StopLocally() {
+func (src *Source) StopKeepingOriginConsumer() {
 	if src.config.Consumer == nil {
 		src.env.ConsumerCleaner.removeReference(src.originConsumer())
 	}
@@ -257,14 +257,14 @@ func (src *Source) StopLocally() {
 }
 
 func (src *Source) endSourcing() {
-	src.endRequest()
+	src.stopAwaitingResponse()
 	src.endPurgeCheck()
 	src.subscribeToDeliveries("")
 	for _, sub := range src.directGetSubs {
 		src.env.Account.RemoveHandler(sub)
 	}
 	src.directGetSubs = nil
-	src.env.Clock.Stop(&src.retryTimer)
+	src.env.Clock.StopTimer(&src.retryTimer)
 }
 
 // Info describes the progress of the mirror or source.
@@ -277,7 +277,7 @@ func (src *Source) Info() *api.SourceInfo {
 		i.Seq = src.seq
 	}
 	if src.lastContact > 0 {
-		i.Active = time.Duration(src.env.Clock.ReadReal() - src.lastContact)
+		i.Active = time.Duration(src.env.Clock.ReadRealTime() - src.lastContact)
 	}
 	return i
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // Stream is the interface through which a Source uses the local stream, which stores the messages. All methods except
-// ReceiveFrom are called on the stream's goroutine.
+// EnqueueFromOrigin are called on the stream's goroutine.
 type Stream interface {
 	// Config returns the stream's current configuration.
 	Config() *api.StreamConfig
@@ -21,28 +21,28 @@ type Stream interface {
 	// the message.
 	StoreMirrored(m store.Record) bool
 	StoreSourced(from MessageOrigin, subj, header, payload []byte) bool
-	// Skip advances the last sequence of an empty stream to seq, so that the next message gets seq+1.
-	Skip(seq uint64)
+	// AdvanceLastSeq advances the last sequence of an empty stream to seq, so that the next message gets seq+1.
+	AdvanceLastSeq(seq uint64)
 
-	// Propose applies a change to a cursor, and returns the result of Change.Apply. A cursor is a consumer state that
+	// Propose applies a change to a cursor, and returns the result of StateChange.Apply. A cursor is a consumer state that
 	// holds a source's position in the origin.
 	Propose(state store.Consumer, ch consumer.StateChange) (count uint64)
-	// RemoveState removes the named cursor.
-	RemoveState(name string)
+	// RemoveSourceCursor removes the named cursor.
+	RemoveSourceCursor(name string)
 	// RequireCommit makes the stream commit all changes once it has handled its current batch of messages.
 	RequireCommit()
 	// AfterTurn calls fn once the stream has handled its current batch of messages. If the stream committed changes, fn
 	// receives the result of the commit.
 	AfterTurn(fn func(err error))
 
-	// SendFor publishes a message immediately and reports whether any subscriber received it.
-	SendFor(intent core.Intent, to, reply, header, payload []byte) bool
-	// ReceiveFrom queues a message from the origin in the stream's inbox, and reports whether the inbox accepted it. The
+	// SendWithIntent publishes a message immediately and reports whether any subscriber received it.
+	SendWithIntent(intent core.PublishIntent, to, reply, header, payload []byte) bool
+	// EnqueueFromOrigin queues a message from the origin in the stream's inbox, and reports whether the inbox accepted it. The
 	// stream later passes the message to src.Handle. The attempt argument is the ID of the request or subscription that
 	// received the message. isResponse is true for an API response, and false for a message from the consumer.
-	ReceiveFrom(src *Source, attempt string, isResponse bool, subject []byte, m *core.Msg) bool
-	// ServeDirectFor makes the stream serve the direct get requests that are addressed to the named origin stream.
-	ServeDirectFor(name string) ([]*core.Subscription, error)
+	EnqueueFromOrigin(src *Source, attempt string, isResponse bool, subject []byte, m *core.Msg) bool
+	// ServeDirectGetsForOrigin makes the stream serve the direct get requests that are addressed to the named origin stream.
+	ServeDirectGetsForOrigin(name string) ([]*core.Subscription, error)
 }
 
 // Env holds the dependencies that all sources of one stream share. It is immutable.

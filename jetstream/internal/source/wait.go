@@ -6,10 +6,10 @@ import "bytes"
 // the limit are dropped, though they still count towards the lag, and are requested again later.
 const maxWaitingBytes = 1 << 20
 
-// waitQueue holds received messages that the local stream cannot store yet, either because it is full and refuses
+// unstoredMessageQueue holds received messages that the local stream cannot store yet, either because it is full and refuses
 // new messages, or because the account, server or disk is full. The origin still has these messages, or sends them
 // again. [J-93]
-type waitQueue struct {
+type unstoredMessageQueue struct {
 	messages         []originMessage
 	bytes            int    // total size of the messages
 	overflowed       bool   // the queue was full, and later messages were dropped
@@ -17,14 +17,14 @@ type waitQueue struct {
 }
 
 // hasMessages reports whether the queue contains any message.
-func (q *waitQueue) hasMessages() bool { return len(q.messages) > 0 }
+func (q *unstoredMessageQueue) hasMessages() bool { return len(q.messages) > 0 }
 
 // clear drops the queued messages. The origin will send them again.
-func (q *waitQueue) clear() { *q = waitQueue{} }
+func (q *unstoredMessageQueue) clear() { *q = unstoredMessageQueue{} }
 
 // push appends a copy of m to the queue. If m does not fit, push drops it, and drops all later messages until the queue
 // is cleared.
-func (q *waitQueue) push(m *originMessage) {
+func (q *unstoredMessageQueue) push(m *originMessage) {
 	size := len(m.subject) + len(m.header) + len(m.payload)
 	if q.overflowed = q.overflowed || q.hasMessages() && q.bytes+size > maxWaitingBytes; q.overflowed {
 		return

@@ -206,7 +206,7 @@ func (s *Stream) commitBatch(b *atomicBatch, p *incomingMessage) {
 		})
 	}
 	s.mustCommit = true
-	before, displaced, previous := s.Messages.State(), s.findSubjectLimitEvictions(recs), s.findPreviousSeqs(recs)
+	before, displaced, previous := s.Messages.State(), s.findSubjectLimitEvictions(recs), s.findPrevSeqsForRepublish(recs)
 	if _, err := s.storeForWrite().Append(recs, true); err != nil {
 		s.refusePublish(p, &publishRefusal{err: api.ErrStreamStoreFailed.With(err), traceText: err.Error()})
 		return
@@ -257,7 +257,7 @@ func (s *Stream) checkBatch(b *atomicBatch) *publishRefusal {
 		if why := s.checkStorable(m); why != nil {
 			return why
 		}
-		s.raiseToMarkerTTL(m)
+		s.raiseTTLToDeleteMarkerTTL(m)
 		s.batchStaging.subjects[string(m.subject)] = true
 		s.batchStaging.numMessages++
 	}
@@ -270,7 +270,7 @@ func (s *Stream) closeBatch(b *atomicBatch) {
 		return
 	}
 	delete(s.batches, b.id)
-	s.clock.Stop(&b.idleTimer)
+	s.clock.StopTimer(&b.idleTimer)
 	s.batchBytes -= b.bytes
 	s.Env.Batches.Atomic.Add(-1)
 }
@@ -295,7 +295,7 @@ func (s *Stream) dropBatch(b *atomicBatch, reason string) {
 
 // publishBatchAbandonedAdvisory publishes the advisory for an abandoned batch.
 func (s *Stream) publishBatchAbandonedAdvisory(id, reason string) {
-	s.Advise(events.AdvisoryPrefix+"STREAM.BATCH_ABANDONED."+s.Name, "advisory.v1.stream_batch_abandoned", func(ev events.Advisory) any {
+	s.PublishAdvisory(events.AdvisoryPrefix+"STREAM.BATCH_ABANDONED."+s.Name, "advisory.v1.stream_batch_abandoned", func(ev events.Advisory) any {
 		return &events.BatchAbandonedAdvisory{Advisory: ev, Account: events.AdvisoryAccountName(s.Env.Account), Stream: s.Name, Batch: id, Reason: reason}
 	})
 }

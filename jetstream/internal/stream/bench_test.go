@@ -59,9 +59,9 @@ type host struct{}
 
 func (host) AddUsage(*api.StreamConfig, int64)                      {}
 func (host) CheckStorageLimits(*api.StreamConfig, int64) *api.Error { return nil }
-func (host) RecordRefusal(error)                                    {}
+func (host) RecordRefusedWrite(error)                               {}
 func (host) MaxAckPending(*api.StreamConfig) int                    { return 0 }
-func (host) ServeDirect(*Stream, string) ([]*core.Subscription, error) {
+func (host) SubscribeDirectGets(*Stream, string) ([]*core.Subscription, error) {
 	return nil, nil
 }
 
@@ -95,7 +95,7 @@ func newBenchOn(t *testing.T, disk vfs.FS, cfg *api.StreamConfig) *bench {
 		t.Fatal(err)
 	}
 	for subj, handler := range map[string]core.MsgHandler{"_INBOX.*": b.recordReceived, "push": b.recordReceived, api.Prefix + "CONSUMER.CREATE.FROM": b.handleOriginConsumerCreate} {
-		if _, err := b.account.Handle(subj, "", handler); err != nil {
+		if _, err := b.account.AddHandler(subj, "", handler); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -104,22 +104,37 @@ func (s *Stream) checkStorable(p *incomingMessage) *publishRefusal {
 	return nil
 }
 
-// checkSpace returns an error if storing a message would exceed a server or account limit. Otherwise it adds the
-// message's size to s.uncountedBytes, so that the checks of later messages include it. [J-25]
+// claimMargin limits a stream's claims to one part in claimMargin of the space that remains. A claim overstates the
+// growth of a stream that discards old messages. Without the margin, such claims could make other streams refuse
+// messages that fit.
+const claimMargin = 16
+
+// maxClaimAheadBytes is the most that a busy stream claims for messages that it has not seen yet. A claim writes to counters
+// that all streams share, which is too slow to do for every small message.
+const maxClaimAheadBytes = 64 << 10
+
+// checkSpace returns an error if storing a message would exceed a server or account limit. Otherwise it claims the
+// message's size, so that the checks of later messages, in any stream, include it. [J-25]
 func (s *Stream) checkSpace(p *incomingMessage) *api.Error {
-	cfg, size := s.Config(), int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
-	why := s.checkLimits(cfg, s.uncountedBytes+size)
-	// The recorded usage may be stale, so update it and check again before refusing. An atomic batch skips this,
-	// because checkBatch has just updated the usage.
-	if why != nil && s.batchStaging == nil {
-		s.appendAcceptedMessages()
-		s.updateUsage() // the append may have evicted messages
-		if why = s.checkLimits(cfg, size); why != nil && s.freesMQTTStorage(p) {
-			why = s.checkLimits(cfg, size-mqttHeadroomBytes)
-		}
+	size := int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
+	if s.batchStaging != nil {
+		return s.claimStorage(size, 0) // an atomic batch is appended as a whole, and checkBatch has just updated the usage
 	}
-	if why == nil {
-		s.uncountedBytes += size
+	if size <= s.unusedClaimBytes {
+		s.unusedClaimBytes -= size
+		return nil
+	}
+	claimed := s.uncountedBytes.Load()
+	if ahead := min(claimed, maxClaimAheadBytes); s.claimStorage(size+ahead, claimMargin*(claimed+ahead)) == nil {
+		s.unusedClaimBytes += ahead
+		return nil
+	}
+	// Space is short. Find out how much the accepted messages really take, and check again before refusing.
+	s.appendAcceptedMessages()
+	s.updateUsage() // the append may have evicted messages
+	why := s.claimStorage(size, 0)
+	if why != nil && s.isNeededToFreeMQTTStorage(p) {
+		why = s.claimStorage(size, -mqttHeadroomBytes)
 	}
 	return why
 }
@@ -182,7 +197,7 @@ func (s *Stream) checkExpectedHeaders(p *incomingMessage) *publishRefusal {
 		if s.batchStaging != nil && (s.batchStaging.subjects[string(p.subject)] || s.batchStaging.subjects[string(h.ExpectedLastSubjectSeqSubject)]) {
 			return &publishRefusal{err: api.ErrStreamWrongLastSequenceConstant}
 		}
-		want, last := parseExpected(h.ExpectedLastSubjectSeq), s.lastSeqFor(p.subject)
+		want, last := parseExpectedSeq(h.ExpectedLastSubjectSeq), s.lastSeqFor(p.subject)
 		if h.ExpectedLastSubjectSeqSubject != nil {
 			last = s.lastSeqFor(h.ExpectedLastSubjectSeqSubject)
 		}
@@ -200,15 +215,15 @@ func (s *Stream) checkExpectedHeaders(p *incomingMessage) *publishRefusal {
 	if s.batchStaging != nil {
 		last += s.batchStaging.numMessages
 	}
-	if want := parseExpected(h.ExpectedLastSeq); want != last {
+	if want := parseExpectedSeq(h.ExpectedLastSeq); want != last {
 		return &publishRefusal{err: api.ErrStreamWrongLastSequence.With(last), traceText: fmt.Sprintf("last sequence mismatch: %d vs %d", want, last)}
 	}
 	return nil
 }
 
-// parseExpected parses the value of an expected-sequence header. A malformed value yields MaxUint64, which matches no
+// parseExpectedSeq parses the value of an expected-sequence header. A malformed value yields MaxUint64, which matches no
 // sequence and is the number that nats-server shows in traces.
-func parseExpected(value []byte) uint64 {
+func parseExpectedSeq(value []byte) uint64 {
 	n, err := strconv.ParseUint(string(value), 10, 64)
 	if err != nil {
 		return math.MaxUint64
@@ -263,8 +278,8 @@ func checkRollup(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
 	return nil
 }
 
-// traceError formats an API error for a message trace. [T-41]
-func traceError(e *api.Error) string {
+// formatErrorForTrace formats an API error for a message trace. [T-41]
+func formatErrorForTrace(e *api.Error) string {
 	return fmt.Sprintf("%s (%d)", e.Description, e.ErrCode)
 }
 

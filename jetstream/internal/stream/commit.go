@@ -37,7 +37,7 @@ func (s *Stream) removeStoredState(name string) { _ = s.storeForWrite().RemoveCo
 // commit makes the pending changes durable. It returns false if they must still be proposed or rolled back. If the
 // commit fails, the queued responses and callbacks are completed with the error. [J-70]
 func (s *Stream) commit() (done bool) {
-	if s.broken != nil && s.isLeading() {
+	if s.broken != nil && s.IsLeader() {
 		return false
 	}
 	err := s.commitChanges()
@@ -51,7 +51,7 @@ func (s *Stream) commit() (done bool) {
 		return false
 	}
 	s.mustCommit = false
-	s.clock.Stop(&s.lazyCommitTimer)
+	s.clock.StopTimer(&s.lazyCommitTimer)
 	if err != nil {
 		s.handleCommitFailure(err)
 	}
@@ -83,8 +83,8 @@ func (s *Stream) commitChanges() error {
 // writes them. [J-62]
 const flushDelay = 5 * time.Millisecond
 
-// flushNow writes a stream's buffered, committed changes to its files. It is used with asynchronous persistence.
-func (s *Stream) flushNow() {
+// flushFileStore writes a stream's buffered, committed changes to its files. It is used with asynchronous persistence.
+func (s *Stream) flushFileStore() {
 	if f := s.FileStore(); f != nil && s.readOnlyErr.Load() == nil {
 		s.handleMaintenanceError(f.Flush())
 	}

@@ -95,14 +95,14 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleteState bool) {
 		s.mustCommit = true
 	}
 	if c.Config().Sourcing {
-		s.releaseAfterSourcingDeleted(c.Filters())
+		s.removeMsgsKeptForSourcing(c.Filters())
 	} else {
-		s.ReleaseAll(c.Filters())
+		s.RemoveUnneededMessages(c.Filters())
 	}
 }
 
-// Delete implements consumer.Stream: it deletes a consumer and publishes the advisory.
-func (s *Stream) Delete(c *consumer.Consumer) error {
+// DeleteConsumer implements consumer.Stream: it deletes a consumer and publishes the advisory.
+func (s *Stream) DeleteConsumer(c *consumer.Consumer) error {
 	if err := c.RemoveMeta(); err != nil {
 		return err
 	}
@@ -160,21 +160,21 @@ func (s *Stream) ConfirmAck(reply []byte) {
 // LastSeq implements consumer.Stream.
 func (s *Stream) LastSeq() uint64 { return s.lastSeq }
 
-// LastCommitted implements consumer.Stream.
-func (s *Stream) LastCommitted() uint64 { return s.lastCommittedSeq }
+// LastCommittedSeq implements consumer.Stream.
+func (s *Stream) LastCommittedSeq() uint64 { return s.lastCommittedSeq }
 
-// WakeAfterCommit implements consumer.Stream.
-func (s *Stream) WakeAfterCommit(c *consumer.Consumer) {
+// WakeConsumerAfterCommit implements consumer.Stream.
+func (s *Stream) WakeConsumerAfterCommit(c *consumer.Consumer) {
 	if s.awaitingCommit == nil {
 		s.awaitingCommit = make(map[*consumer.Consumer]struct{})
 	}
 	s.awaitingCommit[c] = struct{}{}
 }
 
-// Receive implements consumer.Stream.
-func (s *Stream) Receive(c *consumer.Consumer, kind consumer.MessageKind, p *core.Publisher, m *core.Msg) bool {
+// EnqueueForConsumer implements consumer.Stream.
+func (s *Stream) EnqueueForConsumer(c *consumer.Consumer, kind consumer.MessageKind, p *core.Publisher, m *core.Msg) bool {
 	it := inboxItem{kind: itemConsumer, consumer: c, messageKind: kind, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
-	return s.inbox.enqueue(it, p.DeferClientWork(s))
+	return s.inbox.enqueue(it, p.DeferWorkForClient(s))
 }
 
 // Enqueue implements consumer.Stream.
@@ -204,7 +204,7 @@ func (s *Stream) onMessagesAppended(before store.State, recs []store.Record) {
 	}
 	for _, c := range affected {
 		c.UpdatePendingAfterAppend(recs, before.LastSeq, removed, some)
-		s.Wake(c)
+		s.WakeConsumer(c)
 		early = early || c.NextSeq() > before.LastSeq+1
 	}
 	if early {
@@ -217,8 +217,8 @@ func (s *Stream) onMessagesAppended(before store.State, recs []store.Record) {
 // lookup may allocate, so streams with few consumers avoid it.
 func (s *Stream) hasManyConsumers() bool { return len(s.consumers) > 128 }
 
-// findMatchingConsumers returns, by name, at least the consumers whose filters match the subject of any of recs. If
-// many match, it returns all consumers, because visiting them is cheaper than collecting the matches.
+// findMatchingConsumers returns the consumers whose filters match the subject of any record in recs, keyed by name. If
+// many match, it returns all consumers instead, because visiting them all is cheaper than collecting the matches.
 func (s *Stream) findMatchingConsumers(recs []store.Record) map[string]*consumer.Consumer {
 	found, numMatches := make(map[string]*consumer.Consumer), 0
 	for i := range recs {
@@ -244,11 +244,11 @@ func (s *Stream) onMessagesRemoved(before store.State) {
 	}
 }
 
-// EndPulls ends all waiting pull requests with the status "409 Server Shutdown". [J-48]
-func (s *Stream) EndPulls() {
+// EndPullsForShutdown ends all waiting pull requests with the status "409 Server Shutdown". [J-48]
+func (s *Stream) EndPullsForShutdown() {
 	s.logFailure(s.Inspect(func() {
 		for _, c := range s.consumers {
-			c.EndPulls("409 Server Shutdown", true)
+			c.EndWaitingPulls("409 Server Shutdown", true)
 		}
 	}))
 }
@@ -272,9 +272,11 @@ func (s *Stream) VisibleConsumers() []*consumer.Consumer {
 // Consumer returns the named consumer, or nil if there is none.
 func (s *Stream) Consumer(name string) *consumer.Consumer { return s.consumers[name] }
 
-// OfflineReason returns the error text for a consumer that could not be opened, or "" if the named consumer is not
+// ConsumerOfflineReason returns the error text for a consumer that could not be opened, or "" if the named consumer is not
 // offline.
-func (s *Stream) OfflineReason(name string) string { return s.offlineReasons[layout.FileName(name)] }
+func (s *Stream) ConsumerOfflineReason(name string) string {
+	return s.offlineReasons[layout.FileName(name)]
+}
 
 // NumVisibleConsumers returns the number of consumers that are visible to users. Any goroutine may call it.
 func (s *Stream) NumVisibleConsumers() int { return int(s.numVisibleConsumers.Load()) }

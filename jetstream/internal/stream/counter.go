@@ -87,7 +87,7 @@ func (s *Stream) addSourcedCounter(of source.MessageOrigin, p *incomingMessage) 
 	if err != nil {
 		return false
 	}
-	next, grown := headers.UpdateCounterSource(text, of.Source, string(of.Subject), value)
+	next, grown := headers.UpdateCounterSourcesHeader(text, of.Source, string(of.Subject), value)
 	if grown == nil {
 		return false
 	}

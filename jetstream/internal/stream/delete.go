@@ -9,14 +9,15 @@ import (
 // their publishers still get responses.
 const lastCommitTimeout = 10 * time.Millisecond
 
-// DeleteReplicatedConsumers calls DeleteConsumers on the leader of a replicated stream whose deletion the meta group has
-// committed. The followers may have removed their replicas already, and then the stream's own group commits nothing more.
-// The consumers' clients are therefore notified without a commit. The only possible error is ErrStreamGone.
+// DeleteReplicatedConsumers deletes the consumers of a replicated stream. It is called on the stream's leader, after the
+// meta group has committed the stream's deletion. It notifies the consumers' clients without waiting for a Raft commit:
+// the followers may have removed their replicas already, so that commit might never happen. The only possible error is
+// ErrStreamGone.
 func (s *Stream) DeleteReplicatedConsumers() error {
 	notified, committed := make(chan struct{}), make(chan struct{})
 	ok := s.inbox.push(inboxItem{kind: itemCall, call: func() {
 		first := len(s.effects)
-		if s.isLeading() {
+		if s.IsLeader() {
 			s.mustCommit = true
 			s.DeleteConsumers()
 		}

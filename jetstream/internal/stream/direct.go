@@ -15,6 +15,8 @@ import (
 // DirectQueueGroup is the queue group in which a stream's replicas and mirrors share its direct gets.
 const DirectQueueGroup = "_sys_"
 
+const statusNotFound = "404 Message Not Found"
+
 // maxMultiLast is the maximum number of subjects that one multi_last request may match. [J-20]
 const maxMultiLast = 1024
 
@@ -28,7 +30,7 @@ type DirectRequest struct {
 	Body           []byte `json:"body,omitempty"`
 	// MinPosition is the stream's position after the last acknowledged write from the client's connection. Only a
 	// replica that has reached this position may respond. It is zero if the connection has not written to the stream.
-	MinPosition core.Position `json:"needs"`
+	MinPosition core.StreamPosition `json:"needs"`
 }
 
 // DirectGet is a direct get that is queued for a worker. It reads the store outside the stream's goroutine.
@@ -67,7 +69,7 @@ func (g *DirectGet) Serve(p *core.Publisher) bool {
 }
 
 // requiresMinPosition reports whether the response must reflect an earlier write by the same client (see MinPosition).
-func (g *DirectGet) requiresMinPosition() bool { return g.MinPosition != core.Position{} }
+func (g *DirectGet) requiresMinPosition() bool { return g.MinPosition != core.StreamPosition{} }
 
 // parse decodes the request into q. It returns the status line for an invalid request, or "".
 func (g *DirectGet) parse(q *api.MsgGetRequest) string {
@@ -95,12 +97,14 @@ func (g *DirectGet) parse(q *api.MsgGetRequest) string {
 	return ""
 }
 
-// Fail responds with status 500 and the text of err.
-func (g *DirectGet) Fail(p *core.Publisher, err error) { g.sendStatus(p, "500 "+err.Error()) }
+// RespondWithError responds with status 500 and the text of err.
+func (g *DirectGet) RespondWithError(p *core.Publisher, err error) {
+	g.sendStatus(p, "500 "+err.Error())
+}
 
-// Refuse responds with status 503, because no replica can serve the request at the moment. Clients treat that status
+// RespondNoCurrentReplica responds with status 503, because no replica can serve the request at the moment. Clients treat that status
 // as "no responders".
-func (g *DirectGet) Refuse(p *core.Publisher) {
+func (g *DirectGet) RespondNoCurrentReplica(p *core.Publisher) {
 	if !g.refused {
 		g.refused = true
 		p.PublishToUserSubject(g.Stream.Env.Account, g.Reply, nil, nil, statusHeader("503 No Current Replica"), nil)
@@ -111,11 +115,11 @@ func (g *DirectGet) sendStatus(p *core.Publisher, line string) { g.publish(p, st
 
 func statusHeader(line string) []byte { return []byte(api.HeaderVersion + " " + line + "\r\n\r\n") }
 
-// publish sends one message of the response. A snapshot installation that started after Serve began may have made the
-// read incomplete. In that case, publish refuses the request if it must see the client's own writes.
+// publish sends one message of the response. If the request must reflect the client's own writes, and a snapshot
+// installation has started since Serve began, it refuses the request instead. The read may then have missed messages.
 func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
 	if g.requiresMinPosition() && g.installCountAtStart != g.Stream.SnapshotInstallCount() {
-		g.Refuse(p)
+		g.RespondNoCurrentReplica(p)
 		return
 	}
 	p.PublishToUserSubject(g.Stream.Env.Account, g.Reply, nil, nil, header, payload)
@@ -134,7 +138,7 @@ func (g *DirectGet) sendOne(p *core.Publisher, q *api.MsgGetRequest) {
 		return
 	}
 	if err != nil {
-		g.sendStatus(p, "404 Message Not Found")
+		g.sendStatus(p, statusNotFound)
 		return
 	}
 	g.send(p, q, &rec, "")
@@ -169,7 +173,7 @@ func (g *DirectGet) sendBatch(p *core.Publisher, q *api.MsgGetRequest) {
 	var rec store.Record
 	last, left, budget := uint64(0), q.Batch, directByteBudget(q)
 	from := requestStartSeq(s.Messages, q)
-	var pending uint64 // counted only once, because counting takes time in proportion to the matching subjects
+	var pending uint64 // computed only once, because the cost grows with the number of matching subjects
 	for left > 0 && budget > 0 {
 		seq, err := s.Messages.Next(f, from, &rec)
 		if errors.Is(err, store.ErrLost) {
@@ -193,7 +197,7 @@ func (g *DirectGet) sendBatch(p *core.Publisher, q *api.MsgGetRequest) {
 		budget -= len(rec.Subject) + len(rec.Header) + len(rec.Payload)
 	}
 	if last == 0 {
-		g.sendStatus(p, "404 Message Not Found")
+		g.sendStatus(p, statusNotFound)
 		return
 	}
 	g.sendStatus(p, fmt.Sprintf("204 EOB\r\nNats-Num-Pending: %d\r\nNats-Last-Sequence: %d", s.Messages.NumPending(f, from), last))

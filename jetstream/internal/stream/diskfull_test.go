@@ -82,7 +82,7 @@ func TestFullDiskDoesNotSaveRefusedID(t *testing.T) {
 		b.send("s.1", "", "more")
 		b.stream.clock.StopAllTimers()
 		b.stream.initLeaderState() // as a restart does
-		b.stream.recoverMsgIDs(b.stream.clock.Read())
+		b.stream.recoverMsgIDs(b.stream.clock.ReadStreamTime())
 		b.send("s.1", id, "again")
 		if last := b.received[len(b.received)-1]; !strings.Contains(last, `\"seq\":3}`) {
 			t.Errorf("the response is %s", last)

@@ -23,8 +23,8 @@ func (s *Stream) interceptPublish(it *inboxItem) bool {
 	return (it.traced == nil || !it.traced.recorder.Only()) && s.divert(m, it.requeued)
 }
 
-// RequeuePublishes puts publishes that a PublishInterceptor took back into the inbox. They go ahead of the items that
-// have arrived since.
+// RequeuePublishes returns intercepted publishes (see PublishInterceptor) to the inbox. They are processed before the
+// items that have arrived since.
 func (sm *StateMachine) RequeuePublishes(list []catchup.PendingPublish) {
 	b, items := sm.stream.inbox, make([]inboxItem, len(list))
 	b.mu.Lock()

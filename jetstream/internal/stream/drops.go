@@ -11,11 +11,12 @@ import (
 // countDropped records in the account's drop statistics that the stream has discarded n messages. The subject argument
 // is the subject of one of them, or nil if it is not known.
 func (s *Stream) countDropped(r drops.Reason, n int64, subject []byte) {
-	// MQTT relies on these streams to refuse conflicting and repeated writes, which are no losses.
+	// Count nothing for these MQTT streams. They routinely refuse conflicting and repeated writes, and such a refusal
+	// loses no message.
 	if s.Name == "$MQTT_sess" || s.Name == "$MQTT_qos2in" || s.Name == "$MQTT_out" {
 		return
 	}
-	s.Env.Account.Drop(r, n, func() drops.Example {
+	s.Env.Account.RecordDrops(r, n, func() drops.Example {
 		x := drops.Example{Subject: string(subject), To: &drops.Party{Kind: "Stream", Name: s.Name}}
 		if n > 1 {
 			x.Messages = n
@@ -78,9 +79,9 @@ func (s *Stream) countEvicted(recs []store.Record) {
 func (s *Stream) countUndeliverable(event string, seq uint64, consumer string) {
 	switch event {
 	case events.Expire:
-		s.Env.Account.Drop(drops.Expired, 1, func() drops.Example { return s.buildDropExample(seq, "Stream", s.Name) })
+		s.Env.Account.RecordDrops(drops.Expired, 1, func() drops.Example { return s.buildDropExample(seq, "Stream", s.Name) })
 	case events.MaxDeliveries:
-		s.Env.Account.Drop(drops.MaxDeliveries, 1, func() drops.Example { return s.buildDropExample(seq, "Consumer", s.Name+" > "+consumer) })
+		s.Env.Account.RecordDrops(drops.MaxDeliveries, 1, func() drops.Example { return s.buildDropExample(seq, "Consumer", s.Name+" > "+consumer) })
 	}
 }
 
@@ -96,4 +97,4 @@ func (s *Stream) buildDropExample(seq uint64, kind, name string) drops.Example {
 }
 
 // countInboxOverflow counts a message that arrives while the stream's inbox is full.
-func countInboxOverflow(p *core.Publisher, m *core.Msg) { p.Drop(m, drops.TooManyRequests, nil) }
+func countInboxOverflow(p *core.Publisher, m *core.Msg) { p.RecordDrop(m, drops.TooManyRequests, nil) }

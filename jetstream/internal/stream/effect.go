@@ -12,8 +12,8 @@ import (
 // ErrStreamGone is returned if a stream stops before it can run a function that was queued for it.
 var ErrStreamGone = errors.New("stream is gone")
 
-// postCommitEffect is an output of a turn, such as an acknowledgement or a callback. It is sent or run once the turn is
-// durable, and never earlier. [J-60]
+// postCommitEffect is an action that must wait until the stream's current changes are durable, such as sending an
+// acknowledgement or running a callback. [J-60]
 type postCommitEffect struct {
 	reply []byte // reply subject, or empty if no reply is sent
 	kind  postCommitEffectKind
@@ -76,7 +76,7 @@ const (
 // committed yet, it queues the output instead.
 func (s *Stream) finishPostCommitEffects() {
 	s.nextTiming = nil
-	if s.needsLeaderCheck && s.isLeading() {
+	if s.needsLeaderCheck && s.IsLeader() {
 		s.readIndex = s.log.ReadIndex()
 	}
 	if s.needsLeaderCheck = false; s.committed < s.index || s.confirmedReadIndex < s.readIndex || len(s.waitingTurns) > 0 {
@@ -125,7 +125,7 @@ func (s *Stream) advanceCommitted(index uint64) {
 	s.committedIndex.Store(index)
 	s.finishWaitingTurns()
 	for c := range s.awaitingCommit {
-		s.Wake(c)
+		s.WakeConsumer(c)
 	}
 	clear(s.awaitingCommit)
 }
@@ -178,7 +178,7 @@ func (s *Stream) runPostCommitEffect(e *postCommitEffect, err error) {
 		} else {
 			// With interest or work queue retention, a consumer's acknowledgement may have removed the message. So
 			// treat it as a write, which the client's later direct gets must see.
-			s.acknowledge(e.reply, nil)
+			s.respondToCommittedWrite(e.reply, nil)
 		}
 	default:
 		ack := api.PubAck{Stream: s.quotedName, Domain: s.Env.Domain, Seq: e.seq, Duplicate: e.kind == effectDuplicate, Value: e.counterValue, Batch: e.batchID, Count: e.batchSize}
@@ -186,7 +186,7 @@ func (s *Stream) runPostCommitEffect(e *postCommitEffect, err error) {
 			ack.Error = e.err
 		}
 		s.ackBuf = ack.AppendJSON(s.ackBuf[:0])
-		s.acknowledge(e.reply, s.ackBuf)
+		s.respondToCommittedWrite(e.reply, s.ackBuf)
 	}
 }
 
@@ -206,9 +206,9 @@ func (s *Stream) handleCommitFailure(err error) {
 		undone := e.kind == effectStored || e.kind == effectDuplicate && (!full || e.seq > last)
 		switch {
 		case undone && full:
-			s.Env.Host.RecordRefusal(err)
+			s.Env.Host.RecordRefusedWrite(err)
 			e.kind, e.err = effectRefused, api.ErrInsufficientResources
-			s.recordFailedCommit(e, traceError(e.err), drops.StreamLimits)
+			s.recordFailedCommit(e, formatErrorForTrace(e.err), drops.StreamLimits)
 		case undone:
 			e.kind = effectNothing
 			s.recordFailedCommit(e, err.Error(), drops.StreamUnconfirmed)

@@ -131,9 +131,9 @@ func ParseEntry(b []byte) (metadata []metadataChange, changes []byte, err error)
 	return metadata, v.Rest, nil
 }
 
-// skippedMsgIDs returns the message ids among an entry's metadata changes. They belong to messages that were not stored
+// noInterestMsgIDs returns the message ids among an entry's metadata changes. They belong to messages that were not stored
 // because no consumer was interested.
-func skippedMsgIDs(metadata []metadataChange) (list []msgIDRecord) {
+func noInterestMsgIDs(metadata []metadataChange) (list []msgIDRecord) {
 	for _, n := range metadata {
 		if n.Kind == metadataMsgID {
 			list = append(list, n.ID)

@@ -9,6 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/redo"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -21,6 +22,7 @@ type Env struct {
 	Interest        *consumer.InterestNotifier // tracks subscribers for the push consumers of all streams
 	Batches         *OpenBatches               // counts the open batches of all streams
 	ConsumerCleaner *source.ConsumerCleaner    // shared by the account's mirrors and sources
+	Redo            *redo.Log                  // lets the stores of all streams share syncs; may be nil
 	Host            Host
 	// OnHalt, if not nil, is called when a panic has stopped an unreplicated stream. It must not block.
 	OnHalt func(s *Stream)
@@ -32,14 +34,14 @@ type Host interface {
 	AddUsage(c *api.StreamConfig, by int64)
 	// CheckStorageLimits returns an error if storing another size bytes would exceed a server or account limit.
 	CheckStorageLimits(c *api.StreamConfig, size int64) *api.Error
-	// RecordRefusal records the error that prevented a message from being stored.
-	RecordRefusal(why error)
+	// RecordRefusedWrite records the error that prevented a message from being stored.
+	RecordRefusedWrite(why error)
 	// MaxAckPending returns the server's or account's limit on a consumer's max_ack_pending, or 0 if there is no
 	// limit.
 	MaxAckPending(c *api.StreamConfig) int
-	// ServeDirect makes s serve the direct gets that are addressed to the named stream, until the returned
+	// SubscribeDirectGets makes s serve the direct gets that are addressed to the named stream, until the returned
 	// subscriptions are ended. The named stream is s itself or, if s is a mirror, its origin.
-	ServeDirect(s *Stream, name string) ([]*core.Subscription, error)
+	SubscribeDirectGets(s *Stream, name string) ([]*core.Subscription, error)
 }
 
 // OpenBatches counts the atomic batches and the fast batches that are in progress.

@@ -23,24 +23,24 @@ const sweepFile = "sweep"
 
 // erasureState tracks erased messages whose data may still be on this server's disk. Any goroutine may use it.
 type erasureState struct {
-	index atomic.Uint64 // index of the last log entry that erases a message; TakeErasureIndex resets it
+	index atomic.Uint64 // index of the last log entry that erases a message; PopLastErasureLogIndex resets it
 
-	mu            sync.Mutex  // guards the fields below, and sweepFile
-	markerChecked bool        // the directory has been checked for sweepFile since the stream was opened
-	sweep         *file.Sweep // the running pass that clears removed messages, or nil; RunMaintenance advances it
+	mu            sync.Mutex          // guards the fields below, and sweepFile
+	markerChecked bool                // the directory has been checked for sweepFile since the stream was opened
+	sweep         *file.SweepProgress // the running pass that clears removed messages, or nil; RunMaintenance advances it
 }
 
 // recordErasures checks whether the changes of a committed entry erase a message. If so, it records the entry's index,
-// which TakeErasureIndex returns.
+// which PopLastErasureLogIndex returns.
 func (s *Stream) recordErasures(index uint64, changes []byte) {
 	if format.HasErasures(changes) {
 		s.maintenance.erasures.index.Store(index)
 	}
 }
 
-// recordOwnErasure is called when the leader erases a message. After the erasure is committed, it records the log index
-// for TakeErasureIndex.
-func (s *Stream) recordOwnErasure() {
+// recordErasureAfterCommit is called when the leader erases a message. After the erasure is committed, it records the log index
+// for PopLastErasureLogIndex.
+func (s *Stream) recordErasureAfterCommit() {
 	s.effects = append(s.effects, postCommitEffect{fn: func(err error) {
 		if err == nil {
 			s.maintenance.erasures.index.Store(s.committed)
@@ -48,48 +48,48 @@ func (s *Stream) recordOwnErasure() {
 	}})
 }
 
-// TakeErasureIndex returns the index of the last log entry that erased a message, or 0 if no message was erased since the
+// PopLastErasureLogIndex returns the index of the last log entry that erased a message, or 0 if no message was erased since the
 // previous call. Any goroutine may call it.
-func (s *Stream) TakeErasureIndex() uint64 { return s.maintenance.erasures.index.Swap(0) }
+func (s *Stream) PopLastErasureLogIndex() uint64 { return s.maintenance.erasures.index.Swap(0) }
 
 // scheduleErasureSweep makes maintenance clear the data of removed messages from the store's files, if the files have
 // any. It is called after a snapshot was installed.
 func (s *Stream) scheduleErasureSweep() error {
-	if !s.FileStore().HoldsRemoved() {
+	if !s.FileStore().MayHaveRemovedMessagesOnDisk() {
 		return nil
 	}
 	e := &s.maintenance.erasures
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.markerChecked, e.sweep = true, new(file.Sweep)
+	e.markerChecked, e.sweep = true, new(file.SweepProgress)
 	return metafile.Write(s.Env.FS, s.Dir, sweepFile, []byte("removed messages may still be in the files"))
 }
 
-// currentSweep returns the sweep that is in progress, or nil if there is none.
-func (s *Stream) currentSweep() *file.Sweep {
+// currentErasureSweep returns the sweep that is in progress, or nil if there is none.
+func (s *Stream) currentErasureSweep() *file.SweepProgress {
 	e := &s.maintenance.erasures
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if !e.markerChecked {
 		_, err := metafile.Read(s.Env.FS, s.Dir, sweepFile)
 		if e.markerChecked = !vfs.IsShortage(err); e.markerChecked && !errors.Is(err, vfs.ErrNotExist) {
-			e.sweep = new(file.Sweep)
+			e.sweep = new(file.SweepProgress)
 		}
 	}
 	return e.sweep
 }
 
-// sweepIfDue runs the next step of clearing removed messages from the store's files, if such a sweep is in progress.
-func (s *Stream) sweepIfDue() {
+// continueErasureSweep runs the next step of clearing removed messages from the store's files, if such a sweep is in progress.
+func (s *Stream) continueErasureSweep() {
 	if !s.Replicated {
 		return
 	}
-	pass := s.currentSweep()
+	pass := s.currentErasureSweep()
 	if pass == nil {
 		return
 	}
 	s.maintenance.pace.markActive()
-	done, err := s.FileStore().Sweep(pass)
+	done, err := s.FileStore().SweepRemovedMessages(pass)
 	if !errors.Is(err, store.ErrUncommitted) {
 		s.logFailure(err) // the next tick tries again
 	}

@@ -22,7 +22,7 @@ const (
 func (s *Stream) expireMessages() {
 	c := s.Config()
 	if c.MaxAge <= 0 && !c.AllowMsgTTL {
-		s.clock.Stop(&s.expiryTimer)
+		s.clock.StopTimer(&s.expiryTimer)
 		return
 	}
 	s.appendAcceptedMessages()
@@ -34,7 +34,7 @@ func (s *Stream) expireMessages() {
 	case next > 0:
 		s.clock.SetTimer(&s.expiryTimer, max(next, s.clock.Now()+int64(minExpiryInterval)))
 	default:
-		s.clock.Stop(&s.expiryTimer)
+		s.clock.StopTimer(&s.expiryTimer)
 	}
 	for _, seq := range due {
 		// Expire messages only after the timer has been set above. Storing a delete marker may move the timer to an
@@ -56,7 +56,7 @@ func (s *Stream) expireMessage(seq uint64, c *api.StreamConfig) {
 		subj = string(s.scratch.Subject)
 		marker = s.Messages.SubjectState(subj).Last == seq && !headers.IsDeleteMarker(s.scratch.Header)
 	}
-	s.TraceSeq(events.Expire, seq, "", 0)
+	s.TraceMessageAtSeq(events.Expire, seq, "", 0)
 	s.removeMessage(seq)
 	s.notifyRemoved(seq)
 	if marker {
@@ -91,9 +91,9 @@ func (s *Stream) setMessageTimers(r *store.Record) {
 	}
 }
 
-// raiseToMarkerTTL makes sure that a message's TTL, if it has one, is at least the stream's delete marker TTL.
+// raiseTTLToDeleteMarkerTTL makes sure that a message's TTL, if it has one, is at least the stream's delete marker TTL.
 // [jetstream-api.md 8.8]
-func (s *Stream) raiseToMarkerTTL(p *incomingMessage) {
+func (s *Stream) raiseTTLToDeleteMarkerTTL(p *incomingMessage) {
 	c := s.Config()
 	m := c.SubjectDeleteMarkerTTL
 	if m <= 0 || c.MaxMsgsPerSubject == 1 || p.ttl <= 0 || p.ttl >= m {

@@ -38,7 +38,7 @@ func (s *Stream) handleFastBatch(p *incomingMessage) {
 	if len(p.header) > 0 {
 		p.headers.Parse(p.header)
 	}
-	r, ok := headers.ParseFastReply(p.reply)
+	r, ok := headers.ParseFastBatchReply(p.reply)
 	if why := s.checkFastMessage(&r, ok); why != nil {
 		s.refusePublish(p, &publishRefusal{err: why})
 		return
@@ -105,7 +105,7 @@ func (s *Stream) closeFastBatch(b *fastBatch) {
 	}
 	s.Env.Batches.Fast.Add(-1)
 	delete(s.fastBatches, b.id)
-	s.clock.Stop(&b.idleTimer)
+	s.clock.StopTimer(&b.idleTimer)
 }
 
 // reportFastBatchGap notifies the publisher that messages of a fast batch are missing. If the publisher chose the gap
@@ -147,15 +147,15 @@ func (s *Stream) storeFastMessage(p *incomingMessage, b *fastBatch, r *headers.F
 // refuseFastMessage reports to the publisher that a message was not stored.
 func (s *Stream) refuseFastMessage(p *incomingMessage, b *fastBatch, r *headers.FastBatchReply, why *publishRefusal) {
 	err := cmp.Or(why.err, api.ErrStreamDuplicateMessageConflict)
-	if p.item != nil { // otherwise the store has refused the message, which is counted already
+	if p.item != nil { // p.item is nil if the store refused the message; that drop is already counted
 		s.countRefused(p, why.err)
 	}
 	if r.FailOnGap && b.count == 0 && r.Seq == 1 {
 		s.closeFastBatch(b)
-		s.queueReply(p, &postCommitEffect{kind: effectRefused, err: err, seq: why.seq}, why.outcome(cmp.Or(why.traceText, traceError(err))))
+		s.queueReply(p, &postCommitEffect{kind: effectRefused, err: err, seq: why.seq}, why.outcome(cmp.Or(why.traceText, formatErrorForTrace(err))))
 		return
 	}
-	s.queueTraceOutcome(p, why.outcome(traceError(err)))
+	s.queueTraceOutcome(p, why.outcome(formatErrorForTrace(err)))
 	text := err.AppendJSON([]byte(`{"type":"err","seq":` + strconv.FormatUint(r.Seq, 10) + `,"error":`))
 	s.respondWhenDurable(p, string(append(text, '}')))
 	if r.FailOnGap || r.Op == headers.FastCommit {
@@ -200,7 +200,7 @@ func (s *Stream) respondWhenDurable(p *incomingMessage, body string) {
 	reply := bytes.Clone(p.reply)
 	s.effects = append(s.effects, postCommitEffect{fn: func(err error) {
 		if err == nil {
-			s.acknowledge(reply, []byte(body))
+			s.respondToCommittedWrite(reply, []byte(body))
 		}
 	}})
 }

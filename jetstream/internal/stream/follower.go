@@ -9,11 +9,11 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
-// FollowerConsumers describes the consumers of a follower, sorted by name. It returns nil on the leader. Fields that
+// ConsumerInfosIfFollower describes the consumers of a follower, sorted by name. It returns nil on the leader. Fields that
 // only the leader maintains, such as num_pending and num_waiting, are zero. [JC-101]
-func (s *Stream) FollowerConsumers() (list []*api.ConsumerInfo) {
+func (s *Stream) ConsumerInfosIfFollower() (list []*api.ConsumerInfo) {
 	follows := false
-	if s.Inspect(func() { follows = !s.isLeading() }) != nil || !follows {
+	if s.Inspect(func() { follows = !s.IsLeader() }) != nil || !follows {
 		return nil
 	}
 	// Read the files on the caller's goroutine, so that the stream's goroutine can keep applying entries.
@@ -23,7 +23,7 @@ func (s *Stream) FollowerConsumers() (list []*api.ConsumerInfo) {
 	_ = s.Inspect(func() {
 		for _, name := range s.Messages.Consumers() {
 			meta := stored[name]
-			if meta == nil || s.isLeading() {
+			if meta == nil || s.IsLeader() {
 				continue
 			}
 			c, err := s.Messages.Consumer(name)
@@ -46,6 +46,7 @@ func (s *Stream) FollowerConsumers() (list []*api.ConsumerInfo) {
 // readConsumers reads the consumers' metadata files and returns their contents by consumer name. An unreadable file is
 // skipped and is not an error, because its consumer may have just been deleted.
 func (s *Stream) readConsumers() map[string]*layout.ConsumerMeta {
+	s.logFailure(s.shortLived.Flush())
 	stored := make(map[string]*layout.ConsumerMeta)
 	for _, dir := range []string{path.Join(s.Dir, layout.ShortLivedDir), path.Join(s.Dir, layout.ConsumersDir)} {
 		names, _ := metafile.List(s.Env.FS, dir)

@@ -12,7 +12,7 @@ func (s *Stream) runWithPanicRecovery(turn func()) bool {
 		return true
 	}
 	if f := s.FileStore(); f != nil {
-		f.Abandon(err)
+		f.DisableWrites(err)
 	}
 	s.haltErr = err
 	s.stopping.Store(true)
@@ -30,11 +30,11 @@ func (s *Stream) haltAfterPanic() {
 	// its own panic.
 	release := func(f func()) { _ = s.publisher.RunWithRecovery("halted JetStream stream", s.Name, f) }
 	for _, c := range s.consumers {
-		release(func() { c.EndPulls("409 Server Shutdown", true) })
+		release(func() { c.EndWaitingPulls("409 Server Shutdown", true) })
 		release(func() { c.Close() })
 	}
 	for _, src := range s.sources {
-		release(src.StopLocally)
+		release(src.StopKeepingOriginConsumer)
 	}
 	release(s.closeBatches)
 	s.publisher.EndBatch()

@@ -4,6 +4,7 @@ package stream
 
 import (
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -53,10 +54,12 @@ const (
 var inboxLimitFactor = [...]int{itemPublish: 1, itemConsumer: 4, itemSource: 4, itemCall: 1 << 20}
 
 const (
-	// chunkBytes is the size of the memory chunks into which the inbox copies messages.
-	chunkBytes = 256 << 10
+	// The inbox copies messages into chunks of memory. Their size grows with the backlog, from minChunkBytes up to
+	// chunkBytes, so that a stream with little traffic needs little memory.
+	minChunkBytes = 4 << 10
+	chunkBytes    = 256 << 10
 	// maxFreeChunks is the maximum number of free chunks that are kept for reuse.
-	maxFreeChunks = 16
+	maxFreeChunks = 64
 	// maxInlineItems is the largest number of items that a client's goroutine processes itself, because that is cheaper
 	// than waking the stream's goroutine.
 	maxInlineItems = 8
@@ -72,15 +75,16 @@ type inbox struct {
 	throttleOnce sync.Once        // creates throttle, which most streams never need
 	throttle     *PublishThrottle // slows down the publishers on this server
 
-	mu            sync.Mutex // guards the fields below
-	items         []inboxItem
-	chunks        [][]byte // memory that the items point to; the last chunk is being filled
-	freeChunks    [][]byte
-	queuedBytes   int   // total size of the queued items
-	receivedBytes int64 // bytes ever enqueued
-	peakChunks    int   // most chunks used by one batch since the last call of shrink
-	woken         bool  // the stream's goroutine has been woken for the queued items
-	closed        bool
+	mu              sync.Mutex // guards the fields below
+	items           []inboxItem
+	chunks          [][]byte // memory that the items point to; the last chunk is being filled
+	freeChunks      [][]byte
+	takenChunkBytes int   // bytes at the start of the first chunk that belong to items already taken
+	queuedBytes     int   // total size of the queued items
+	receivedBytes   int64 // bytes ever enqueued
+	peakChunks      int   // most chunks used by one batch since the last call of shrink
+	woken           bool  // the stream's goroutine has been woken for the queued items
+	closed          bool
 }
 
 func newInbox(maxItems, maxBytes int) *inbox {
@@ -138,19 +142,31 @@ func copyInto(b, mem []byte) (kept, rest []byte) {
 func (b *inbox) allocLocked(n int) []byte {
 	last := len(b.chunks) - 1
 	if last < 0 || cap(b.chunks[last])-len(b.chunks[last]) < n {
-		var c []byte
-		if k := len(b.freeChunks); k > 0 && n <= chunkBytes {
-			c, b.freeChunks = b.freeChunks[k-1], b.freeChunks[:k-1]
-		} else {
-			c = make([]byte, 0, max(n, chunkBytes))
-		}
-		b.chunks = append(b.chunks, c)
+		b.chunks = append(b.chunks, b.newChunkLocked(n))
 		last = len(b.chunks) - 1
 	}
 	c := b.chunks[last]
 	used := len(c)
 	b.chunks[last] = c[:used+n]
 	return c[used : used+n : used+n]
+}
+
+// newChunkLocked returns an empty chunk with space for at least n bytes. It drops free chunks that are too small.
+func (b *inbox) newChunkLocked(n int) []byte {
+	if n > chunkBytes {
+		return make([]byte, 0, n)
+	}
+	size := minChunkBytes
+	for size < chunkBytes && size < b.queuedBytes+n {
+		size *= 4
+	}
+	for k := len(b.freeChunks); k > 0; k-- {
+		c := b.freeChunks[k-1]
+		if b.freeChunks = slices.Delete(b.freeChunks, k-1, k); cap(c) >= size {
+			return c
+		}
+	}
+	return make([]byte, 0, size)
 }
 
 // signal wakes the stream's goroutine. Signals coalesce.
@@ -186,16 +202,31 @@ func (b *inbox) take(t turnInput, maxBytes int) turnInput {
 	clear(t.items)
 	b.recycleLocked(t.chunks)
 	items := b.items[:n:n]
-	// Leave the current chunks to the GC instead of reusing them, because both the items taken and the remaining items
-	// may point into them.
-	b.items, b.chunks, b.queuedBytes, b.woken = b.items[n:], nil, b.queuedBytes-size, true
+	b.items, b.queuedBytes, b.woken = b.items[n:], b.queuedBytes-size, true
 	b.signal()
-	return turnInput{items: items}
+	return turnInput{items, b.takeFinishedChunksLocked(items)}
 }
 
-// takeUnlessWoken removes and returns all queued items, so that a client's goroutine can process them itself. If the
+// takeFinishedChunksLocked removes and returns the chunks that no queued item points into, now that the given items have been
+// taken. A chunk with both taken and queued items stays with the queued ones, whose turn ends last.
+func (b *inbox) takeFinishedChunksLocked(taken []inboxItem) [][]byte {
+	for i := range taken {
+		if !taken[i].requeued { // a requeued publish has memory of its own
+			b.takenChunkBytes += taken[i].size()
+		}
+	}
+	n := 0
+	for ; n < len(b.chunks) && b.takenChunkBytes >= len(b.chunks[n]); n++ {
+		b.takenChunkBytes -= len(b.chunks[n])
+	}
+	finished := slices.Clone(b.chunks[:n])
+	b.chunks, b.peakChunks = slices.Delete(b.chunks, 0, n), max(b.peakChunks, n)
+	return finished
+}
+
+// takeAllUnlessStreamWoken removes and returns all queued items, so that a client's goroutine can process them itself. If the
 // stream's goroutine has already been woken for the items, it takes nothing and returns false.
-func (b *inbox) takeUnlessWoken(t turnInput) (turnInput, bool) {
+func (b *inbox) takeAllUnlessStreamWoken(t turnInput) (turnInput, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.woken {
@@ -211,6 +242,7 @@ func (b *inbox) takeLocked(t turnInput) turnInput {
 	b.peakChunks = max(b.peakChunks, len(b.chunks))
 	items, chunks := b.items, b.chunks
 	b.items, b.chunks, b.queuedBytes, b.woken = t.items[:0], t.chunks[:0], 0, false
+	b.takenChunkBytes = 0
 	return turnInput{items, chunks}
 }
 
@@ -223,7 +255,7 @@ func (b *inbox) recycle(chunks [][]byte) {
 
 func (b *inbox) recycleLocked(chunks [][]byte) {
 	for _, c := range chunks {
-		if cap(c) == chunkBytes && len(b.freeChunks) < maxFreeChunks {
+		if cap(c) <= chunkBytes && len(b.freeChunks) < maxFreeChunks {
 			b.freeChunks = append(b.freeChunks, c[:0])
 		}
 	}

@@ -1,6 +1,12 @@
 package stream
 
-import "testing"
+import (
+	"bytes"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/midge-nats/midge/jetstream/internal/catchup"
+)
 
 // The memory of a burst is released even if heartbeats keep arriving, as they do for a mirror or
 // source. [J-74]
@@ -24,5 +30,32 @@ func TestInboxGivesMemoryBack(t *testing.T) {
 	}
 	if items := cap(b.items) + cap(w.items); kept > 2*chunkBytes || items > 2*maxInlineItems {
 		t.Errorf("%d bytes and capacity for %d items are kept", kept, items)
+	}
+}
+
+// The inbox reuses the chunks of a backlog that is taken in parts, but none that an item still points to.
+func TestPartialTakesKeepItemsIntact(t *testing.T) {
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	rng, b := rand.New(rand.NewPCG(seed, 0)), newInbox(1<<20, 1<<30)
+	var input turnInput
+	var pushed, taken byte
+	for range 1000 {
+		if rng.IntN(10) == 0 {
+			(&StateMachine{stream: &Stream{inbox: b}}).RequeuePublishes([]catchup.PendingPublish{{Payload: make([]byte, chunkBytes)}})
+		}
+		input = b.take(input, rng.IntN(2*chunkBytes))
+		for range rng.IntN(8) {
+			pushed++
+			b.push(inboxItem{payload: bytes.Repeat([]byte{pushed}, rng.IntN(2<<rng.IntN(19)))})
+		}
+		for _, it := range input.items {
+			if it.requeued {
+				continue
+			}
+			if taken++; bytes.Count(it.payload, []byte{taken}) != len(it.payload) {
+				t.Fatalf("an item of %d bytes was overwritten", len(it.payload))
+			}
+		}
 	}
 }

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"errors"
+	"fmt"
 	"math"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
@@ -21,7 +22,7 @@ type leaderState struct {
 	recs                []store.Record // the publishes accepted from the current batch of input
 	pendingAcks         []pendingAck   // element i has what is needed to acknowledge recs[i]
 	numAppended         int            // number of leading elements of recs that are already in the store
-	uncountedBytes      int64          // accepted bytes not yet counted in the account's usage
+	unusedClaimBytes    int64          // the part of Stream.uncountedBytes that was claimed for messages still to come
 	restoredBytes       uint64         // bytes that a restore has stored since its last commit
 	lastSeq             uint64         // the stream's last sequence, including the messages in recs
 	lastTime            int64          // timestamp of the last message, in Unix nanoseconds
@@ -54,47 +55,33 @@ type leaderState struct {
 	numSourcing       int                                  // number of consumers that feed mirrors or sources
 	deletedConsumers  consumer.ApproximateNameSet          // deleted consumers whose state may still be on disk
 
-	sources          []*source.Source
-	batches          map[string]*atomicBatch // open atomic batches, by id
-	batchBytes       int                     // total size of the messages staged in atomic batches
-	fastBatches      map[string]*fastBatch
-	batchStaging     *batchStaging        // pending changes of the atomic batch being checked, or nil
-	schedules        map[string]*schedule // by subject
-	schedulesChanged bool                 // schedules have changed since the last commit
+	sources            []*source.Source
+	nextBlockedWarning int64                   // earliest time of the next warning that a source is blocked, in Unix nanoseconds
+	batches            map[string]*atomicBatch // open atomic batches, by id
+	batchBytes         int                     // total size of the messages staged in atomic batches
+	fastBatches        map[string]*fastBatch
+	batchStaging       *batchStaging        // pending changes of the atomic batch being checked, or nil
+	schedules          map[string]*schedule // by subject
+	schedulesChanged   bool                 // schedules have changed since the last commit
 }
 
 // ErrNotLeader is returned when changes were not committed because another server is the leader.
 var ErrNotLeader = api.ErrLeaderLost
 
-// isLeading reports whether this replica is the stream's leader. It is always true for an unreplicated stream.
-func (s *Stream) isLeading() bool { return s.consumers != nil }
+// ErrFollower is the case of ErrNotLeader in which nothing was attempted, because this replica was a follower already. After
+// any other ErrNotLeader, the next leader may still commit the changes.
+var ErrFollower = fmt.Errorf("%w", ErrNotLeader)
 
-// RunAsLeaderThen is like RunThen, for an fn that needs the leader's state. On a follower it calls neither callback and
-// returns ErrNotLeader. Leadership is checked on the stream's goroutine, because the leader may change while fn is
-// queued in the inbox.
-func (s *Stream) RunAsLeaderThen(fn, onSuccess func()) error {
-	led := false
-	err := s.RunThen(func() {
-		if led = s.isLeading(); led {
-			fn()
-		}
-	}, func() {
-		if led {
-			onSuccess()
-		}
-	})
-	if err == nil && !led {
-		return ErrNotLeader
-	}
-	return err
-}
+// IsLeader reports whether this replica is the stream's leader. It is always true for an unreplicated stream. Call it on
+// the stream's goroutine.
+func (s *Stream) IsLeader() bool { return s.consumers != nil }
 
 // initLeaderState initializes the leader's state from the store. The caller completes the setup by calling RecoverConsumers,
 // Serve, ResumeAfterRecovery and StartSources.
 func (s *Stream) initLeaderState() {
 	s.leaderState = leaderState{consumers: make(map[string]*consumer.Consumer), offlineReasons: make(map[string]string), consumersByFilter: sublist.New[*consumer.Consumer]()}
 	s.lazyCommitTimer.Fire = func(int64) { s.mustCommit = true }
-	s.flushTimer.Fire = func(int64) { s.flushNow() }
+	s.flushTimer.Fire = func(int64) { s.flushFileStore() }
 	s.expiryTimer.Fire = func(int64) { s.expireMessages() }
 	s.scheduleReloadTimer.Fire = func(int64) { s.appendAcceptedMessages(); s.schedulesChanged = true; s.reloadSchedules() }
 	state := s.Messages.State()
@@ -134,11 +121,11 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	// be queued too, and would wait for a commit that never comes.
 	s.waitingTurns, s.effects = nil, nil
 	for _, c := range s.consumers {
-		c.EndPulls(api.LeadershipChange, false)
+		c.EndWaitingPulls(api.LeadershipChange, false)
 		c.Close()
 	}
 	for _, src := range s.sources {
-		src.StopLocally()
+		src.StopKeepingOriginConsumer()
 	}
 	s.closeBatches()
 	err := rollback()
@@ -163,7 +150,7 @@ func (s *Stream) runUnlessFailed(fn func() error) error {
 	}
 	// A failed leader must process no more requests. Setting mustCommit makes it wait for a commit that can never
 	// succeed.
-	s.mustCommit = s.mustCommit || s.broken != nil && s.isLeading()
+	s.mustCommit = s.mustCommit || s.broken != nil && s.IsLeader()
 	return s.broken
 }
 
@@ -188,7 +175,7 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]metadataChange, error)
 	if err != nil {
 		return nil, err
 	}
-	s.dedupe.addAll(append(ids, skippedMsgIDs(metadata)...))
+	s.dedupe.addAll(append(ids, noInterestMsgIDs(metadata)...))
 	s.recordErasures(index, changes)
 	return metadata, nil
 }

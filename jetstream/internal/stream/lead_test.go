@@ -20,7 +20,7 @@ import (
 // leader's state is rebuilt from the store, and clients that got no response retry. Clients cannot
 // distinguish it from a stream that has led all the time.
 func TestLeadLostBetweenTurns(t *testing.T) {
-	from, to := testutil.Seeds(60)
+	from, to := testutil.SeedRange(60)
 	lost, back := 0, 0
 	for seed := from; seed < to; seed++ {
 		synctest.Test(t, func(t *testing.T) {
@@ -40,7 +40,7 @@ func TestSimulationDetectsLostLeaderState(t *testing.T) {
 	for name, forget := range map[string]func(s *Stream){
 		"ids":       func(s *Stream) { s.dedupe = msgIDs{window: s.dedupe.window} },
 		"schedules": func(s *Stream) { s.schedules = nil },
-		"expiry":    func(s *Stream) { s.clock.Stop(&s.expiryTimer) },
+		"expiry":    func(s *Stream) { s.clock.StopTimer(&s.expiryTimer) },
 		"consumers": func(s *Stream) {
 			for _, c := range s.consumers {
 				c.Close()
@@ -48,7 +48,7 @@ func TestSimulationDetectsLostLeaderState(t *testing.T) {
 		},
 		"sourcing": func(s *Stream) {
 			for _, src := range s.sources {
-				src.StopLocally()
+				src.StopKeepingOriginConsumer()
 			}
 		},
 		"position of the source": func(s *Stream) {
@@ -442,7 +442,7 @@ func (r *streamPair) reconfigureAction() action {
 	}
 	if r.steady.stream.Consumer("MORE") != nil {
 		return action{name: "delete a consumer", do: func(b *bench) {
-			b.call(func() { b.stream.Delete(b.stream.Consumer("MORE")) })
+			b.call(func() { b.stream.DeleteConsumer(b.stream.Consumer("MORE")) })
 		}}
 	}
 	cfg := api.ConsumerConfig{Durable: "MORE", AckPolicy: api.AckExplicit, FilterSubject: "s.3", MaxDeliver: 2}

@@ -63,8 +63,8 @@ func (localLog) ReadIndex() uint64 { return 0 }
 type Proposer interface {
 	// Propose calls next with the next log index and proposes the entry that it returns, like raft.Group.Propose.
 	Propose(next func(index uint64) []byte) error
-	// TimeEntry is like raft.Group.TimeEntry. Only the function that was passed to Propose may call it.
-	TimeEntry(index uint64, report func(written, committed time.Time, majority []string))
+	// TrackCommitTiming is like raft.Group.TrackCommitTiming. Only the function that was passed to Propose may call it.
+	TrackCommitTiming(index uint64, report func(written, committed time.Time, majority []string))
 	// ReadIndex requests a confirmation of the leadership; see entryLog.ReadIndex.
 	ReadIndex() (request uint64)
 }
@@ -83,21 +83,10 @@ func (l groupLog) Commit(last uint64, changed bool, metadata []metadataChange, t
 	index = last
 	var failed error
 	err = l.Propose(func(next uint64) (text []byte) {
-		var err error
-		var changes []byte
-		if len(metadata) > 0 {
-			err = l.Messages.Begin()
-		}
-		if err == nil {
-			changes, err = l.Messages.Changes(next)
-		}
-		if err == nil {
-			text, err = encodeEntry(withTotals(metadata, l.Messages), changes)
-		}
-		if failed = err; text != nil {
+		if text, failed = l.encodeTurn(next, metadata); text != nil {
 			index = next
 			if timing != nil {
-				l.TimeEntry(index, timing.set)
+				l.TrackCommitTiming(index, timing.set)
 			}
 		}
 		return text
@@ -110,4 +99,19 @@ func (l groupLog) Commit(last uint64, changed bool, metadata []metadataChange, t
 		return last, false, errNotProposed
 	}
 	return index, false, nil
+}
+
+// encodeTurn ends the store's batch, and returns the log entry for the given index, or nil if nothing has changed.
+func (l groupLog) encodeTurn(index uint64, metadata []metadataChange) ([]byte, error) {
+	if len(metadata) == 0 {
+		return l.Messages.ChangesWithPrefix([]byte{entryVersion, 0}, index)
+	}
+	if err := l.Messages.Begin(); err != nil {
+		return nil, err
+	}
+	changes, err := l.Messages.Changes(index)
+	if err != nil {
+		return nil, err
+	}
+	return encodeEntry(withTotals(metadata, l.Messages), changes)
 }

@@ -27,11 +27,11 @@ func (s *Stream) RunMaintenance(tick, scrubBytes int) (read int) {
 	if !c.pace.isDue(tick) {
 		return 0
 	}
-	s.Maintain()
-	s.sweepIfDue()
+	s.MaintainStore()
+	s.continueErasureSweep()
 	if s.Dir != "" && s.readOnlyErr.Load() == nil {
 		var err error
-		if read, err = c.scrub.advance(s.Messages, scrubBytes); read > 0 {
+		if read, err = c.scrub.scrubNextMessages(s.Messages, scrubBytes); read > 0 {
 			c.pace.markActive()
 		}
 		s.handleMaintenanceError(err)
@@ -65,7 +65,7 @@ func (s *Stream) logLostMessages() {
 	c.numLostReported = int(lost.Count)
 	s.Env.Log.Errorf("JetStream stream '%s > %s' has lost %d messages to damage on disk: %v", s.Env.Account.Name(), s.Name, lost.Count, lost.Seqs)
 	s.inbox.push(inboxItem{kind: itemCall, call: func() {
-		s.Advise(events.AdvisoryPrefix+"STREAM.MESSAGES_LOST."+s.Name, "advisory.v1.stream_messages_lost", func(ev events.Advisory) any {
+		s.PublishAdvisory(events.AdvisoryPrefix+"STREAM.MESSAGES_LOST."+s.Name, "advisory.v1.stream_messages_lost", func(ev events.Advisory) any {
 			return &events.MessagesLostAdvisory{Advisory: ev, Stream: s.Name, Lost: &api.Lost{Msgs: lost.Seqs, Bytes: lost.Bytes}}
 		})
 	}})
@@ -77,8 +77,8 @@ const maxCompactBytesPerTick = 4 << 20
 // Sync syncs all acknowledged changes to disk.
 func (s *Stream) Sync() { s.handleMaintenanceError(s.Messages.Sync()) }
 
-// Maintain frees unused memory and runs the store's background work, such as compaction.
-func (s *Stream) Maintain() {
+// MaintainStore frees unused memory and runs the store's background work, such as compaction.
+func (s *Stream) MaintainStore() {
 	s.releaseIdleMemory()
 	more, err := s.Messages.Maintain(maxCompactBytesPerTick)
 	if s.handleMaintenanceError(err); more {

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store/layout"
@@ -15,9 +16,13 @@ func (s *Stream) writeMetadataFiles(metadata []metadataChange) error {
 		var err error
 		switch n.Kind {
 		case metadataConsumer:
-			err = n.Consumer.Write(s.Env.FS, s.Dir)
+			if n.Consumer.Passing {
+				err = s.shortLived.Defer(n.Consumer) // StateMachine.Replay restores it after a crash
+			} else {
+				err = n.Consumer.Write(s.Env.FS, s.Dir)
+			}
 		case metadataConfig:
-			err, s.committedConfig = s.Save(n.Config), n.Config
+			err, s.committedConfig = s.SaveConfig(n.Config), n.Config
 		case metadataMsgID:
 		}
 		if err != nil {
@@ -29,18 +34,32 @@ func (s *Stream) writeMetadataFiles(metadata []metadataChange) error {
 
 // SaveConsumer implements consumer.Stream.
 func (s *Stream) SaveConsumer(n layout.ConsumerRecord) error {
-	if !s.isReplicated() {
+	switch {
+	case s.isReplicated():
+		s.mustCommit = true
+		s.metadataChanges = append(s.metadataChanges, metadataChange{Kind: metadataConsumer, Consumer: n})
+		return nil
+	case !n.Passing:
 		return n.Write(s.Env.FS, s.Dir)
+	case n.Text != nil && s.consumers[n.Name] == nil:
+		return s.shortLived.Create(n)
 	}
-	s.mustCommit = true
-	s.metadataChanges = append(s.metadataChanges, metadataChange{Kind: metadataConsumer, Consumer: n})
-	return nil
+	return s.shortLived.Update(n, s.Env.SyncAlways)
 }
 
-// SyncReusedName implements consumer.Stream. It syncs the store before a new consumer reuses the name of a deleted one.
+// EachStoredConsumer calls f with the committed metadata of each consumer. It also works on a follower, and any goroutine may
+// call it.
+func (s *Stream) EachStoredConsumer(f func(layout.ConsumerRecord)) error {
+	if err := s.shortLived.Flush(); err != nil {
+		return err
+	}
+	return layout.EachConsumer(s.Env.FS, s.Dir, f)
+}
+
+// SyncIfConsumerNameReused implements consumer.Stream. It syncs the store before a new consumer reuses the name of a deleted one.
 // Without the sync, the new consumer could inherit the deleted consumer's state after a crash. A replicated stream
 // needs no sync, because it commits a consumer's metadata and state in one log entry.
-func (s *Stream) SyncReusedName(name string, found bool) (err error) {
+func (s *Stream) SyncIfConsumerNameReused(name string, found bool) (err error) {
 	if s.isReplicated() || !found && !s.deletedConsumers.MayHave(name) {
 		return nil
 	}
@@ -54,4 +73,12 @@ func (s *Stream) SyncReusedName(name string, found bool) (err error) {
 		s.deletedConsumers = consumer.ApproximateNameSet{}
 	}
 	return err
+}
+
+// EntryNeedsSync reports whether applying a log entry waits for the disk, because it changes a metadata file that is synced.
+func EntryNeedsSync(text []byte) bool {
+	metadata, _, _ := ParseEntry(text) // a malformed entry fails when it is applied
+	return slices.ContainsFunc(metadata, func(n metadataChange) bool {
+		return n.Kind == metadataConfig || n.Kind == metadataConsumer && !n.Consumer.Passing
+	})
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// acceptsMQTTDomain reports whether a message is meant for this stream's domain, and removes the header that says so.
-// The MQTT streams of all domains have the same subjects, but the state of a session belongs in only one of them.
-//
+// acceptsMQTTDomain reports whether a message is meant for this stream's JetStream domain. It also removes the header that
+// names the intended domain. The MQTT streams of all domains have the same subjects, but the state of a session belongs in
+// only one of them.
 func (s *Stream) acceptsMQTTDomain(it *inboxItem) bool {
 	domain := protocol.HeaderValue(it.header, protocol.IfDomainHeader)
 	if domain == nil {
@@ -20,13 +20,14 @@ func (s *Stream) acceptsMQTTDomain(it *inboxItem) bool {
 	return string(domain) == cmp.Or(s.Env.Domain, "_")
 }
 
-// mqttHeadroomBytes is how far the messages that freesMQTTStorage selects may exceed a storage limit.
+// mqttHeadroomBytes is how far a storage limit may be exceeded by the messages that MQTT must store in order to free
+// space; see isNeededToFreeMQTTStorage.
 const mqttHeadroomBytes = 1 << 20
 
-// freesMQTTStorage reports whether MQTT has to store p before it can free storage: to resume or remove an existing session,
-// to complete a delivery of QoS 2, or to remove a retained message. If a full account refused these messages, its devices
-// could never fetch the backlog that fills it.
-func (s *Stream) freesMQTTStorage(p *incomingMessage) bool {
+// isNeededToFreeMQTTStorage reports whether p is a write that MQTT needs in order to free storage. Such a write resumes or removes
+// an existing session, completes a QoS 2 delivery, or removes a retained message. If a full account refused these writes,
+// its MQTT clients could never consume the messages that fill the account.
+func (s *Stream) isNeededToFreeMQTTStorage(p *incomingMessage) bool {
 	switch s.Name {
 	case "$MQTT_sess":
 		replaced := protocol.HeaderValue(p.header, "Nats-Expected-Last-Subject-Sequence")
@@ -37,6 +38,7 @@ func (s *Stream) freesMQTTStorage(p *incomingMessage) bool {
 	return false
 }
 
-// redeliversInOrder reports whether redeliveries are sent without waiting for their commit, during which newer messages
-// would overtake them. A resumed MQTT session must get its messages in order, and does not see delivery counts.
+// redeliversInOrder reports whether the stream sends redeliveries at once, instead of waiting for their delivery counts to
+// be committed. Only MQTT's message stream does. Waiting would let newer messages overtake the redeliveries, but a resumed
+// MQTT session must get its messages in order. Losing a count is harmless, because MQTT clients never see it.
 func (s *Stream) redeliversInOrder() bool { return s.Name == "$MQTT_msgs" }

@@ -23,14 +23,15 @@ func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream
 		Env: env, Name: cfg.Name, quotedName: api.QuoteJSON(cfg.Name), Created: created, Dir: dir,
 		inbox: newInbox(env.MaxBufferedMsgs, env.MaxBufferedBytes), quit: make(chan struct{}), done: make(chan struct{}),
 		publisher: env.Broker.NewPublisher(core.KindJetStream), timer: time.NewTimer(time.Hour), clock: clock.New(env.Wall),
+		shortLived: layout.ShortLivedFiles{FS: env.FS, StreamDir: dir}, constructedAt: time.Now(),
 	}
 	s.clock.SetOffset(env.ClockOffset)
 	s.config.Store(cfg)
 	return s
 }
 
-// Save writes the configuration to disk, unless the stream is in memory.
-func (s *Stream) Save(cfg *api.StreamConfig) error {
+// SaveConfig writes the configuration to disk, unless the stream is in memory.
+func (s *Stream) SaveConfig(cfg *api.StreamConfig) error {
 	if s.Dir == "" {
 		return nil
 	}
@@ -56,7 +57,7 @@ func (s *Stream) Open(cfg *api.StreamConfig) error {
 	}
 	s.committedConfig = cfg
 	s.initLeaderState()
-	if err := s.recoverMsgIDs(s.clock.Read()); err != nil {
+	if err := s.recoverMsgIDs(s.clock.ReadStreamTime()); err != nil {
 		return errors.Join(err, st.Close())
 	}
 	s.updateUsage()
@@ -71,7 +72,7 @@ func (s *Stream) openStore(cfg *api.StreamConfig) (store.Stream, error) {
 	o := s.Env
 	opt := file.Options{
 		FS: o.FS, Dir: path.Join(s.Dir, layout.MsgsDir), Limits: layout.LimitsOf(cfg), FirstSeq: cfg.FirstSeq, Sync: o.syncLevel(cfg), Mirror: cfg.Mirror != nil,
-		DiskFull: s.isDiskFull, MemorySizes: cfg.Storage == api.MemoryStorage,
+		DiskFull: s.isDiskFull, Redo: o.Redo, MemorySizes: cfg.Storage == api.MemoryStorage,
 		Compress: cfg.Compression == api.S2Compression, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey,
 	}
 	// A replica's store need not sync each commit, because the Raft log has the changes that are not synced yet.
@@ -107,6 +108,8 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 	if used := s.usedBytes.Load(); cfg.Replicas != s.Config().Replicas { // accounts track usage per replica count
 		s.Env.Host.AddUsage(s.Config(), -used)
 		s.Env.Host.AddUsage(cfg, used)
+		s.unusedClaimBytes = 0
+		s.releaseStorageClaims()
 	}
 	if f := s.FileStore(); f != nil {
 		f.SetCompress(cfg.Compression == api.S2Compression)
@@ -139,14 +142,14 @@ func (s *Stream) Serve(existing ...*core.Subscription) error {
 	if !s.Config().AllowDirect {
 		return nil
 	}
-	subs, err := s.Env.Host.ServeDirect(s, s.Name)
+	subs, err := s.Env.Host.SubscribeDirectGets(s, s.Name)
 	s.subs = append(s.subs, subs...)
 	return err
 }
 
 // Subscribe subscribes the stream's inbox to a subject.
 func (s *Stream) Subscribe(subj string) (*core.Subscription, error) {
-	return s.Env.Account.HandleForStream(s.Name, subj, s.receivePublish)
+	return s.Env.Account.AddStreamHandler(s.Name, subj, s.receivePublish)
 }
 
 // StopServing marks the stream as stopping and ends its subscriptions.

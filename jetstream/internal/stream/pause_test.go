@@ -28,11 +28,11 @@ func TestBusyLeaderSendsSnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 		write := func() {
-			for b := m.host.Work(); b != nil; b = m.host.Work() {
+			for b := m.host.ProcessReadyGroups(); b != nil; b = m.host.ProcessReadyGroups() {
 				m.host.FinishWrite(b, b.Write())
 			}
 		}
-		for !m.sm.stream.isLeading() {
+		for !m.sm.stream.IsLeader() {
 			m.host.Tick()
 			write()
 		}

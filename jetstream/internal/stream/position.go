@@ -2,9 +2,8 @@ package stream
 
 import "github.com/midge-nats/midge/core"
 
-// Position returns how far this replica has got in the stream's history, counting only committed changes. Any goroutine
-// may call it.
-func (s *Stream) Position() core.Position {
+// Position returns the position of the last committed change that this replica has applied. Any goroutine may call it.
+func (s *Stream) Position() core.StreamPosition {
 	if s.groupEvents == nil {
 		return s.positionAt(s.Messages.State().Applied)
 	}
@@ -14,7 +13,7 @@ func (s *Stream) Position() core.Position {
 	return s.positionAt(min(committed, s.Messages.State().Applied))
 }
 
-func (s *Stream) positionAt(index uint64) core.Position {
+func (s *Stream) positionAt(index uint64) core.StreamPosition {
 	if s.Dir == "" {
 		// Cap the index of a memory stream at 1. If the stream is later replicated, it moves to disk and its log index
 		// starts over. The cap keeps the position from going backwards then.
@@ -23,24 +22,24 @@ func (s *Stream) positionAt(index uint64) core.Position {
 	if s.positionKey.Load() == 0 {
 		s.positionKey.Store(core.StreamKey(s.Env.Account.Name(), []byte(s.Name)))
 	}
-	return core.Position{Stream: s.positionKey.Load(), Created: s.Created.UnixNano(), Index: index}
+	return core.StreamPosition{Stream: s.positionKey.Load(), Created: s.Created.UnixNano(), Index: index}
 }
 
 // HasReached reports whether this replica has all writes up to the given position. It also returns true if the stream
 // was recreated after those writes. A direct get that carries the position may be served only if the result is true.
 // Any goroutine may call it. [JC-83]
-func (s *Stream) HasReached(at core.Position) bool { return !s.Position().Before(at) }
+func (s *Stream) HasReached(at core.StreamPosition) bool { return !s.Position().Before(at) }
 
 // SnapshotInstallCount returns how many snapshots this replica has begun to install. If the number changes during a read, the
 // read may have missed messages.
 func (s *Stream) SnapshotInstallCount() uint32 { return s.snapshotInstalls.Load() }
 
-// acknowledge sends the response to a committed write.
-func (s *Stream) acknowledge(reply, body []byte) {
-	var at core.Position
-	// Attach the stream's position to the response. The client's later direct gets are then served only by replicas
-	// that have this write. The position is not needed while direct gets are disabled: a replica that enables them
-	// later has this write by then.
+// respondToCommittedWrite sends the response to a committed write.
+func (s *Stream) respondToCommittedWrite(reply, body []byte) {
+	var at core.StreamPosition
+	// Attach the stream's position to the response. The client's later direct gets are then served only by replicas that
+	// have this write. The position is not needed while direct gets are disabled: a replica applies this write before any
+	// later update that enables them.
 	if s.Env.Clustered && s.Config().AllowDirect {
 		at = s.positionAt(s.committed)
 	}

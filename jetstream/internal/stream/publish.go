@@ -28,11 +28,11 @@ type incomingMessage struct {
 	headers      headers.Publish
 	ttl          time.Duration
 	rollup       store.Rollup
-	counterValue string       // the new value on a counter stream, for the acknowledgement
-	item         *inboxItem   // the inbox item, or nil if the stream itself produced the message
-	storedTrace  *storedTrace // nil unless the message's headers ask for a trace
-	sourced      bool         // the message comes from another stream; its lifecycle tracing headers are kept
-	traceOnly    bool         // the message is only checked and traced, not stored [T-41]
+	counterValue string              // the new value on a counter stream, for the acknowledgement
+	item         *inboxItem          // the inbox item, or nil if the stream itself produced the message
+	storedTrace  *storedTraceHeaders // nil unless the message's headers ask for a trace
+	sourced      bool                // the message comes from another stream; its lifecycle tracing headers are kept
+	traceOnly    bool                // the message is only checked and traced, not stored [T-41]
 }
 
 // pendingAck holds what is needed to acknowledge a publish once its message has been appended to the store.
@@ -54,7 +54,7 @@ func (s *Stream) receivePublish(p *core.Publisher, _ *core.Subscription, m *core
 		it.traced = &tracedPublish{recorder: r, event: r.JetStream(s.Name), queued: time.Now()}
 		r.Hold()
 	}
-	if s.inbox.enqueue(it, p.DeferClientWork(s)) {
+	if s.inbox.enqueue(it, p.DeferWorkForClient(s)) {
 		if p.MayThrottle(m) {
 			s.throttle(p, m.Size())
 		}
@@ -87,7 +87,7 @@ var tooManyRequestsHeader = []byte("NATS/1.0 429 Too Many Requests\r\n\r\n")
 func (s *Stream) processPublish(it *inboxItem) {
 	p := incomingMessage{subject: it.subject, reply: it.reply, header: it.header, payload: it.payload, item: it}
 	if it.traced != nil {
-		p.traceOnly, p.storedTrace = it.traced.recorder.Only(), s.newStoredTrace(it)
+		p.traceOnly, p.storedTrace = it.traced.recorder.Only(), s.newStoredTraceHeaders(it)
 	}
 	if s.isFastBatch(it.reply) {
 		s.handleFastBatch(&p)
@@ -129,7 +129,7 @@ func (s *Stream) acceptOrRefuse(p *incomingMessage) {
 		}
 		s.queueTraceOutcome(p, o)
 	case unwanted && string(protocol.HeaderValue(p.header, protocol.IfWantedHeader)) == "true":
-		s.needsLeaderCheck = true // a newer leader may have a consumer for the message
+		s.needsLeaderCheck = true // if this leader is stale, the new leader may have a consumer for the message
 		s.queueReply(p, &postCommitEffect{kind: effectIgnored}, trace.Outcome{Subject: string(p.subject), NoInterest: true})
 	case unwanted:
 		s.skipWithoutInterest(p)
@@ -146,7 +146,7 @@ func (s *Stream) refusePublish(p *incomingMessage, why *publishRefusal) {
 	if why.err == nil {
 		e.kind = effectDuplicate
 	} else if text == "" {
-		text = traceError(why.err)
+		text = formatErrorForTrace(why.err)
 	}
 	s.queueReply(p, &e, why.outcome(text))
 }
@@ -208,7 +208,7 @@ func (s *Stream) skipWithoutInterest(p *incomingMessage) {
 
 // acceptPublish queues a message that has passed all checks. appendAcceptedMessages later appends it to the store.
 func (s *Stream) acceptPublish(p *incomingMessage) {
-	s.raiseToMarkerTTL(p)
+	s.raiseTTLToDeleteMarkerTTL(p)
 	s.mustCommit = true
 	s.lastSeq++
 	s.recs = append(s.recs, store.Record{
@@ -264,7 +264,7 @@ func (s *Stream) appendAcceptedMessages() {
 	recs, owners := s.recs[s.numAppended:], s.pendingAcks[s.numAppended:]
 	s.numAppended = len(s.recs)
 	before := s.Messages.State()
-	previous, displaced := s.findPreviousSeqs(recs), s.findSubjectLimitEvictions(recs)
+	previous, displaced := s.findPrevSeqsForRepublish(recs), s.findSubjectLimitEvictions(recs)
 	_, err := s.storeForWrite().Append(recs, false)
 	for i := range recs {
 		s.queueAppendResponse(&recs[i], &owners[i], err)
@@ -289,7 +289,7 @@ func (s *Stream) queueAppendResponse(r *store.Record, o *pendingAck, err error) 
 			s.dedupe.remove(o.msgID)
 		}
 		if errors.Is(r.Err, store.ErrFull) {
-			s.Env.Host.RecordRefusal(r.Err)
+			s.Env.Host.RecordRefusedWrite(r.Err)
 		}
 		p := incomingMessage{reply: o.reply, item: o.item}
 		s.queueReply(&p, &postCommitEffect{kind: effectRefused, err: storeErrorToAPI(r.Err)}, trace.Outcome{
@@ -321,9 +321,9 @@ func storeErrorToAPI(err error) *api.Error {
 	return api.ErrStreamStoreFailed.With(err)
 }
 
-// findPreviousSeqs returns, for each record, the sequence of the previous message on the same subject. Republished
+// findPrevSeqsForRepublish returns, for each record, the sequence of the previous message on the same subject. Republished
 // messages carry that sequence in a header. It returns nil if the stream does not republish. [J-91]
-func (s *Stream) findPreviousSeqs(recs []store.Record) []uint64 {
+func (s *Stream) findPrevSeqsForRepublish(recs []store.Record) []uint64 {
 	if s.republish == nil {
 		return nil
 	}

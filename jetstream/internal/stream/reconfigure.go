@@ -76,7 +76,7 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 	if seq > s.Messages.State().LastSeq {
 		return api.ErrStreamMsgDeleteFailed.With("stream store EOF")
 	}
-	s.TraceSeq(events.Delete, seq, "", 0)
+	s.TraceMessageAtSeq(events.Delete, seq, "", 0)
 	before := s.Messages.State()
 	found, err := s.storeForWrite().Remove(seq, erase)
 	if err != nil && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrDeleted) {
@@ -86,7 +86,7 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 		return api.ErrSequenceNotFound.With(seq)
 	}
 	if erase && s.Replicated {
-		s.recordOwnErasure()
+		s.recordErasureAfterCommit()
 	}
 	s.onMessagesRemoved(before)
 	s.notifyRemoved(seq)

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"runtime"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store/file"
@@ -23,7 +25,7 @@ func (s *Stream) ResumeAfterRecovery() {
 	s.expireMessages()
 	s.recoverSchedules()
 	for _, c := range s.consumers {
-		s.Wake(c)
+		s.WakeConsumer(c)
 	}
 }
 
@@ -53,14 +55,18 @@ func (s *Stream) RecoverConsumers() error {
 	if s.Dir == "" {
 		return nil
 	}
+	if err := s.shortLived.Flush(); err != nil {
+		return err
+	}
 	fs, dir := s.Env.FS, path.Join(s.Dir, layout.ConsumersDir)
 	names, err := metafile.List(fs, dir)
 	if err != nil {
 		return err
 	}
-	s.clock.Advance()
-	for _, n := range names {
-		if err := s.recoverConsumer(dir, n); vfs.IsShortage(err) && s.isReplicated() {
+	s.clock.UpdateTimelines()
+	for i, stored := range readConsumerFiles(fs, dir, names) {
+		n := names[i]
+		if err := s.recoverConsumer(stored); vfs.IsShortage(err) && s.isReplicated() {
 			// Fail instead of taking the consumer offline, so that another replica becomes the leader and serves it.
 			return err
 		} else if err != nil {
@@ -73,8 +79,9 @@ func (s *Stream) RecoverConsumers() error {
 	if names, err = metafile.List(fs, dir); err != nil {
 		return err
 	}
-	for _, n := range names {
-		if err := s.recoverConsumer(dir, n); vfs.IsShortage(err) {
+	for i, stored := range readConsumerFiles(fs, dir, names) {
+		n := names[i]
+		if err := s.recoverConsumer(stored); vfs.IsShortage(err) {
 			return err
 		} else if err != nil {
 			// The consumer is lost. If its state was in memory, ResumeAfterRecovery later removes the messages that
@@ -89,10 +96,38 @@ func (s *Stream) RecoverConsumers() error {
 	return nil
 }
 
-func (s *Stream) recoverConsumer(dir, fileName string) error {
-	meta, err := layout.ReadConsumer(s.Env.FS, dir, fileName)
-	if err != nil {
-		return err
+// consumerFile is the result of reading a consumer's metadata file.
+type consumerFile struct {
+	meta *layout.ConsumerMeta
+	err  error
+}
+
+// minFilesPerReader is the number of files for which readConsumerFiles starts another goroutine.
+const minFilesPerReader = 500
+
+// readConsumerFiles reads the named metadata files in dir. It reads many in parallel, because a new leader accepts no publish
+// until it has them all.
+func readConsumerFiles(fs vfs.FS, dir string, names []string) []consumerFile {
+	files := make([]consumerFile, len(names))
+	numReaders := min(1+len(names)/minFilesPerReader, runtime.GOMAXPROCS(0))
+	read := func(first int) {
+		for i := first; i < len(names); i += numReaders {
+			files[i].meta, files[i].err = layout.ReadConsumer(fs, dir, names[i])
+		}
+	}
+	var readers group.Group
+	for first := 1; first < numReaders; first++ {
+		readers.Go("read consumers", func() { read(first) })
+	}
+	read(0)
+	readers.Wait()
+	return files
+}
+
+func (s *Stream) recoverConsumer(stored consumerFile) error {
+	meta := stored.meta
+	if stored.err != nil {
+		return stored.err
 	}
 	if s.consumers[meta.Name] != nil {
 		return errors.New("it is in both directories, because an update was not finished")

@@ -17,9 +17,9 @@ func (s *Stream) isRemoved(seq uint64) bool {
 	return errors.Is(err, store.ErrDeleted) || errors.Is(err, store.ErrNotFound)
 }
 
-// anyConsumerTracksRemovals reports whether any consumer must be notified when an individual message is removed.
-func (s *Stream) anyConsumerTracksRemovals() bool {
-	return s.anyConsumer((*consumer.Consumer).TracksRemovals)
+// mustNotifyOfRemovals reports whether any consumer must be notified when an individual message is removed.
+func (s *Stream) mustNotifyOfRemovals() bool {
+	return s.anyConsumer((*consumer.Consumer).NeedsRemovalNotifications)
 }
 
 // findSubjectLimitEvictions returns the sequences of the messages that the per-subject limit may remove when recs are
@@ -27,7 +27,7 @@ func (s *Stream) anyConsumerTracksRemovals() bool {
 // if no consumer tracks removals.
 func (s *Stream) findSubjectLimitEvictions(recs []store.Record) (list []uint64) {
 	limit := s.Config().MaxMsgsPerSubject
-	if limit <= 0 || !s.anyConsumerTracksRemovals() {
+	if limit <= 0 || !s.mustNotifyOfRemovals() {
 		return nil
 	}
 	added := make(map[string]int64)
@@ -69,7 +69,7 @@ func (s *Stream) notifyRemovedByAppend(before store.State, recs []store.Record, 
 		}
 	}
 	first := s.Messages.State().FirstSeq
-	if first <= before.FirstSeq || !s.anyConsumerTracksRemovals() {
+	if first <= before.FirstSeq || !s.mustNotifyOfRemovals() {
 		return
 	}
 	for _, c := range s.SortedConsumers() {
@@ -94,7 +94,7 @@ func (s *Stream) notifyLimitsChanged() {
 
 // notifyRemoved tells the consumers that a message was removed, because they may be waiting for its acknowledgement.
 func (s *Stream) notifyRemoved(seq uint64) {
-	if !s.anyConsumerTracksRemovals() {
+	if !s.mustNotifyOfRemovals() {
 		return
 	}
 	for _, c := range s.SortedConsumers() {

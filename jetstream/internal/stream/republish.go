@@ -2,6 +2,7 @@ package stream
 
 import (
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -51,6 +52,9 @@ func appendStoredHeader(b []byte, stream string, m *store.Record) []byte {
 	} else {
 		b = append(b, api.HeaderVersion+"\r\n"...)
 	}
-	return fmt.Appendf(b, "Nats-Stream: %s\r\nNats-Subject: %s\r\nNats-Sequence: %d\r\nNats-Time-Stamp: %s\r\n\r\n",
-		stream, m.Subject, m.Seq, clock.UnixTime(m.Time).Format(time.RFC3339Nano))
+	b = append(append(b, "Nats-Stream: "...), stream...)
+	b = append(append(b, "\r\nNats-Subject: "...), m.Subject...)
+	b = strconv.AppendUint(append(b, "\r\nNats-Sequence: "...), m.Seq, 10)
+	b = clock.UnixTime(m.Time).AppendFormat(append(b, "\r\nNats-Time-Stamp: "...), time.RFC3339Nano)
+	return append(b, "\r\n\r\n"...)
 }

@@ -18,7 +18,7 @@ const restoreCommitBytes = 16 << 20
 
 // BeginRestore prepares the stream for a restore by disabling its limits.
 func (s *Stream) BeginRestore() error {
-	s.clock.Advance()
+	s.clock.UpdateTimelines()
 	return s.storeForWrite().SetLimits(store.Limits{})
 }
 

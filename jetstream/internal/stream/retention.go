@@ -21,15 +21,15 @@ func (s *Stream) mustKeepAllMessages() bool {
 	return len(s.offlineReasons) > 0 && s.Config().Retention == api.InterestRetention
 }
 
-// mayKeepForSeveralConsumers reports whether a message may have to be kept for several consumers. That is the case on an interest
+// consumersMayShareMessages reports whether a message may have to be kept for several consumers. That is the case on an interest
 // stream, and on a work queue that feeds a mirror or source. [J-27]
-func (s *Stream) mayKeepForSeveralConsumers() bool {
+func (s *Stream) consumersMayShareMessages() bool {
 	return s.Config().Retention == api.InterestRetention || s.hasSourcingConsumers()
 }
 
-// Release implements consumer.Stream. It removes a message that a consumer has finished with, unless another consumer
+// RemoveMessageIfUnneeded implements consumer.Stream. It removes a message that a consumer has finished with, unless another consumer
 // needs the message. [jetstream-api.md 8.7]
-func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
+func (s *Stream) RemoveMessageIfUnneeded(by *consumer.Consumer, seq uint64, subj []byte) {
 	if s.mustKeepAllMessages() {
 		return
 	}
@@ -43,7 +43,7 @@ func (s *Stream) Release(by *consumer.Consumer, seq uint64, subj []byte) {
 		// If the message's subject is not known, assume that the consumer needs the message.
 		return subj == nil || c.MatchesSubject(subj)
 	}
-	if s.mayKeepForSeveralConsumers() {
+	if s.consumersMayShareMessages() {
 		if subj == nil && s.hasManyConsumers() && s.Messages.Load(seq, &s.scratch) == nil {
 			subj = s.scratch.Subject
 		}
@@ -90,15 +90,15 @@ func (s *Stream) anyConsumer(match func(c *consumer.Consumer) bool) bool {
 	return false
 }
 
-// ReleaseAll removes the messages that match filters and that no consumer needs. It is called after a consumer was
+// RemoveUnneededMessages removes the messages that match filters and that no consumer needs. It is called after a consumer was
 // deleted or changed its filters. On a work queue it removes only messages that a consumer has already processed.
-func (s *Stream) ReleaseAll(filters []string) {
+func (s *Stream) RemoveUnneededMessages(filters []string) {
 	if s.Config().Retention == api.LimitsRetention || s.deleting {
 		return
 	}
 	queue := s.Config().Retention == api.WorkQueueRetention
 	s.removeUnneeded(store.NewFilter(filters...), func(seq uint64, subj []byte) bool {
-		return !s.isMessageNeeded(seq, subj) && (!queue || s.isProcessed(seq, subj))
+		return !s.isMessageNeeded(seq, subj) && (!queue || s.isConsumedFromWorkQueue(seq, subj))
 	})
 }
 
@@ -130,10 +130,10 @@ func (s *Stream) removeUnneeded(f *store.Filter, unneeded func(seq uint64, subj 
 	s.onMessagesRemoved(before)
 }
 
-// ReleaseSourced treats the messages in the sequence range [from, to) as acknowledged by c, and removes those that no
-// other consumer needs. Consumer c feeds a mirror or source. That stream has stored these messages but has not
+// AckSourcedRange treats the messages in the sequence range [from, to) as acknowledged by c, and removes those that no
+// other consumer needs. Consumer c feeds a mirror or source, which has already stored these messages but has not
 // acknowledged them.
-func (s *Stream) ReleaseSourced(c *consumer.Consumer, from, to uint64) {
+func (s *Stream) AckSourcedRange(c *consumer.Consumer, from, to uint64) {
 	var rec store.Record
 	filter := store.NewFilter(c.Config().Filters()...)
 	before := s.Messages.State()
@@ -143,21 +143,21 @@ func (s *Stream) ReleaseSourced(c *consumer.Consumer, from, to uint64) {
 			break
 		}
 		if from = seq + 1; err == nil {
-			s.Release(c, seq, rec.Subject)
+			s.RemoveMessageIfUnneeded(c, seq, rec.Subject)
 		}
 	}
 	s.onMessagesRemoved(before)
 }
 
-// releaseAfterSourcingDeleted removes the messages that were kept only for a deleted sourcing consumer. A sourcing
+// removeMsgsKeptForSourcing removes the messages that were kept only for a deleted sourcing consumer. A sourcing
 // consumer feeds a mirror or source.
 //
-// Usually this method just calls ReleaseAll. The exception is a work queue with only sourcing consumers left. There, a
+// Usually this method just calls RemoveUnneededMessages. The exception is a work queue with only sourcing consumers left. There, a
 // message is removed if no remaining consumer needs it and at least one has finished with it.
-func (s *Stream) releaseAfterSourcingDeleted(filters []string) {
+func (s *Stream) removeMsgsKeptForSourcing(filters []string) {
 	list := s.SortedConsumers()
 	if s.Config().Retention != api.WorkQueueRetention || s.deleting || slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return !c.Config().Sourcing }) {
-		s.ReleaseAll(filters)
+		s.RemoveUnneededMessages(filters)
 		return
 	}
 	s.removeUnneeded(store.NewFilter(filters...), func(seq uint64, subj []byte) bool {
@@ -168,9 +168,9 @@ func (s *Stream) releaseAfterSourcingDeleted(filters []string) {
 // hasSourcingConsumers reports whether the stream has sourcing consumers, which feed a mirror or source.
 func (s *Stream) hasSourcingConsumers() bool { return s.numSourcing > 0 }
 
-// isProcessed reports whether an ordinary consumer of a work queue has finished with a message. Consumers that feed a
+// isConsumedFromWorkQueue reports whether an ordinary consumer of a work queue has finished with a message. Consumers that feed a
 // mirror or source do not count.
-func (s *Stream) isProcessed(seq uint64, subj []byte) bool {
+func (s *Stream) isConsumedFromWorkQueue(seq uint64, subj []byte) bool {
 	return slices.ContainsFunc(s.VisibleConsumers(), func(c *consumer.Consumer) bool {
 		return !c.Config().Sourcing && c.IsDoneWithMessage(seq, subj)
 	})

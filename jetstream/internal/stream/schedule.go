@@ -147,7 +147,7 @@ func (s *Stream) stopSchedule(subj string) {
 	if old == nil {
 		return
 	}
-	s.clock.Stop(&old.timer)
+	s.clock.StopTimer(&old.timer)
 	delete(s.schedules, subj)
 	s.schedulesChanged = true
 	if old.state != nil {
@@ -180,18 +180,18 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 		at = from
 	}
 	if _, once := when.(headers.OnceSchedule); !once && s.Dir != "" {
-		at = s.findNextTime(sc, at, h)
+		at = s.findNextFireTime(sc, at, h)
 	}
 	s.setScheduleTimer(sc, at)
 }
 
-// findNextTime returns the next firing time of a recurring schedule. It uses the first of these that applies:
+// findNextFireTime returns the next firing time of a recurring schedule. It uses the first of these that applies:
 //
 //   - the stored firing time (schedules migrated from nats-server have none)
 //   - the time given as the at argument, unless it has passed
 //   - the time announced in the last message that the schedule produced
 //   - a time computed from the current time
-func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) time.Time {
+func (s *Stream) findNextFireTime(sc *schedule, at time.Time, h *headers.Publish) time.Time {
 	var err error
 	if sc.state, err = s.Messages.Consumer(scheduleStatePrefix + strconv.FormatUint(sc.seq, 10)); err != nil {
 		s.Env.Log.Warnf("JetStream stream '%s > %s' cannot store the next time of schedule %q: %v", s.Env.Account.Name(), s.Name, sc.subject, err)
@@ -210,12 +210,12 @@ func (s *Stream) findNextTime(sc *schedule, at time.Time, h *headers.Publish) ti
 			}
 		}
 	}
-	s.storeNextTime(sc, at)
+	s.storeNextFireTime(sc, at)
 	return at
 }
 
-// storeNextTime stores the next firing time of a recurring schedule.
-func (s *Stream) storeNextTime(sc *schedule, at time.Time) {
+// storeNextFireTime stores the next firing time of a recurring schedule.
+func (s *Stream) storeNextFireTime(sc *schedule, at time.Time) {
 	if sc.state != nil {
 		s.Propose(sc.state, consumer.StateChange{Kind: consumer.Deliver, Flag: true, Delivery: store.Delivery{
 			ConsumerSeq: uint64(at.UnixNano()), StreamSeq: sc.seq, Time: s.clock.Now(), Count: 1,
@@ -226,13 +226,15 @@ func (s *Stream) storeNextTime(sc *schedule, at time.Time) {
 // setScheduleTimer arms a schedule's timer for a wall-clock time.
 func (s *Stream) setScheduleTimer(sc *schedule, at time.Time) {
 	sc.firesAt = at
-	// FromWallTime counts from the start of the turn. Add the time since then, or the timer would be early.
-	deadline := store.Later(s.clock.FromWallTime(at), time.Duration(s.clock.Read()-s.clock.Now()))
+	// FromWallTime is based on Clock.Now, which was last updated when the stream began to process its current input. Add
+	// the time that has passed since then, or the timer would fire early.
+	deadline := store.Later(s.clock.FromWallTime(at), time.Duration(s.clock.ReadStreamTime()-s.clock.Now()))
 	s.clock.SetTimer(&sc.timer, max(deadline, s.clock.Now()+int64(minScheduleDelay)))
 }
 
 // fireSchedule stores the message that a schedule produces.
 func (s *Stream) fireSchedule(sc *schedule) {
+	s.appendAcceptedMessages() // they may replace or cancel the schedule
 	if s.schedules[sc.subject] != sc {
 		return
 	}
@@ -253,7 +255,8 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	now := s.clock.WallTime()
 	next := time.Time{}
 	if _, once := sc.spec.(headers.OnceSchedule); !once {
-		// If the wall clock was set back a little, the next time of a cron schedule is the one that is firing now.
+		// If the wall clock was set back a little, a cron schedule may return the occurrence that is firing now. Skip to
+		// the following one, so that it does not fire twice.
 		if next = sc.spec.Next(now); next.Equal(sc.firesAt) {
 			next = sc.spec.Next(next)
 		}
@@ -274,14 +277,33 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	if h.ScheduleRollup != nil {
 		p.rollup = store.RollupSubject
 	}
-	if next.IsZero() {
-		s.stopSchedule(sc.subject)
-	} else {
-		s.storeNextTime(sc, next)
-		s.setScheduleTimer(sc, next)
+	// The message of a one-time schedule without a source takes the place of the schedule, so it needs no further space.
+	var why *api.Error
+	if !next.IsZero() || h.ScheduleSource != nil {
+		why = s.checkSpace(&p)
 	}
-	s.acceptPublish(&p)
-	s.appendAcceptedMessages()
+	s.advanceSchedule(sc, next, why == nil)
+	if why == nil {
+		s.acceptPublish(&p)
+		s.appendAcceptedMessages()
+	} else if !next.IsZero() {
+		s.countRefused(&p, why)
+	}
+}
+
+// advanceSchedule sets a schedule that was due to its next time, which is zero for a one-time schedule. If the schedule's
+// message did not fit within the storage limits, a recurring schedule misses that occurrence, and a one-time schedule
+// tries again in a second. [J-25]
+func (s *Stream) advanceSchedule(sc *schedule, next time.Time, fits bool) {
+	switch {
+	case !next.IsZero():
+		s.storeNextFireTime(sc, next)
+		s.setScheduleTimer(sc, next)
+	case fits:
+		s.stopSchedule(sc.subject)
+	default:
+		s.clock.SetTimer(&sc.timer, s.clock.Now()+int64(time.Second))
+	}
 }
 
 // retryIfUnreadable reports whether err is a temporary read failure. If so, it sets the given timer to fire in one
@@ -300,7 +322,7 @@ func (s *Stream) reloadSchedules() {
 		return
 	}
 	for _, sc := range s.schedules {
-		s.clock.Stop(&sc.timer)
+		s.clock.StopTimer(&sc.timer)
 	}
 	s.schedules = nil
 	s.recoverSchedules()

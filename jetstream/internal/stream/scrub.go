@@ -24,9 +24,9 @@ type scrubber struct {
 	scratch    store.Record
 }
 
-// advance continues the current pass over the store, if a pass is due. It reads about maxBytes bytes and returns the
+// scrubNextMessages continues the current pass over the store, if a pass is due. It reads about maxBytes bytes and returns the
 // number of bytes read. A read error ends the pass, but a damaged message is skipped and is not an error.
-func (c *scrubber) advance(messages store.Stream, maxBytes int) (read int, err error) {
+func (c *scrubber) scrubNextMessages(messages store.Stream, maxBytes int) (read int, err error) {
 	now := time.Now()
 	if c.nextPassAt.IsZero() {
 		c.nextPassAt = now.Add(scrubDelay)

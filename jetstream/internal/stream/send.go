@@ -17,13 +17,13 @@ func (s *Stream) isReplicated() bool {
 	return !alone
 }
 
-// hasUncommitted reports whether the stream has changes that are not committed yet.
-func (s *Stream) hasUncommitted() bool {
+// hasUncommittedChanges reports whether the stream has changes that are not committed yet.
+func (s *Stream) hasUncommittedChanges() bool {
 	return s.isReplicated() && (s.hasStagedChanges || len(s.metadataChanges) > 0 || s.committed < s.index || s.numAppended < len(s.recs))
 }
 
-// SendFor implements source.Stream. It publishes a message at once, and reports whether a subscriber received it.
-func (s *Stream) SendFor(intent core.Intent, subj, reply, header, payload []byte) bool {
+// SendWithIntent implements source.Stream. It publishes a message at once, and reports whether a subscriber received it.
+func (s *Stream) SendWithIntent(intent core.PublishIntent, subj, reply, header, payload []byte) bool {
 	return s.publisher.PublishWithIntent(intent, s.Env.Account, subj, reply, header, payload)
 }
 
@@ -38,7 +38,7 @@ func (s *Stream) Send(subj, reply, shownSubj, header, payload []byte) bool {
 	if !s.isReplicated() || len(s.effects)+len(s.waitingTurns) == 0 {
 		return s.SendNow(subj, reply, shownSubj, header, payload)
 	}
-	return s.sendLater(subj, reply, shownSubj, header, payload)
+	return s.sendAfterCommit(subj, reply, shownSubj, header, payload)
 }
 
 // Deliver implements consumer.Stream. needsCommit is true for a delivery that counts against max_deliver. Such a
@@ -47,12 +47,12 @@ func (s *Stream) Deliver(needsCommit bool, subj, reply, shownSubj, header, paylo
 	if !needsCommit || !s.isReplicated() || s.redeliversInOrder() {
 		return s.SendNow(subj, reply, shownSubj, header, payload)
 	}
-	return s.sendLater(subj, reply, shownSubj, header, payload)
+	return s.sendAfterCommit(subj, reply, shownSubj, header, payload)
 }
 
-// sendLater queues a message to be published after the stream's next commit. If the subject has no subscribers now, it
+// sendAfterCommit queues a message to be published after the stream's next commit. If the subject has no subscribers now, it
 // queues nothing and returns false.
-func (s *Stream) sendLater(subj, reply, shownSubj, header, payload []byte) bool {
+func (s *Stream) sendAfterCommit(subj, reply, shownSubj, header, payload []byte) bool {
 	if !s.Env.Account.HasInterest(subj) {
 		return false
 	}
@@ -61,8 +61,8 @@ func (s *Stream) sendLater(subj, reply, shownSubj, header, payload []byte) bool 
 	return true
 }
 
-// Advise publishes an advisory. Call it on the stream's goroutine.
-func (s *Stream) Advise(subj, typ string, body func(events.Advisory) any) {
+// PublishAdvisory publishes an advisory. Call it on the stream's goroutine.
+func (s *Stream) PublishAdvisory(subj, typ string, body func(events.Advisory) any) {
 	publish := func(err error) {
 		if err != nil {
 			return
@@ -71,7 +71,7 @@ func (s *Stream) Advise(subj, typ string, body func(events.Advisory) any) {
 			s.Env.Log.Errorf("JetStream event %s: %v", subj, err)
 		}
 	}
-	if s.hasUncommitted() {
+	if s.hasUncommittedChanges() {
 		s.effects = append(s.effects, postCommitEffect{fn: publish})
 		return
 	}

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"encoding/binary"
+	"errors"
 
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -60,7 +61,7 @@ func (sm *StateMachine) encodeMetadataPart(from int) ([]byte, error) {
 // snapshotMetadata returns the stream's state that is kept outside its store: configuration, consumer metadata and message ids.
 func (s *Stream) snapshotMetadata() ([]metadataChange, error) {
 	metadata := []metadataChange{{Kind: metadataConfig, Config: s.committedConfig}}
-	err := layout.EachConsumer(s.Env.FS, s.Dir, func(n layout.ConsumerRecord) {
+	err := s.EachStoredConsumer(func(n layout.ConsumerRecord) {
 		metadata = append(metadata, metadataChange{Kind: metadataConsumer, Consumer: n})
 	})
 	if err != nil {
@@ -80,10 +81,11 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 		s.unsubscribe()
 		sm.snapshotReceiver, sm.storePartBegun, sm.servesDirect = catchup.SnapshotReceiver{}, false, false
 		s.dedupe = msgIDs{window: s.dedupe.window}
-		if err = s.FileStore().BeginSnapshot(); err == nil {
+		if err = s.FileStore().BeginSnapshotInstall(); err == nil {
 			// Direct gets watch this counter to detect a snapshot installation during their read. Increment it here:
-			// BeginSnapshot has reset the replica's position to 0, and nothing has been removed yet.
+			// BeginSnapshotInstall has reset the replica's position to 0, and nothing has been removed yet.
 			s.snapshotInstalls.Add(1)
+			s.shortLived.DiscardDeferred()
 			err = layout.ClearConsumers(s.Env.FS, s.Dir)
 		}
 		if err != nil {
@@ -119,7 +121,8 @@ func (sm *StateMachine) installMetadataPart(part []byte) (request []byte, err er
 	}
 	metadata, _, err := ParseEntry(part[n:])
 	if err == nil {
-		err = s.writeMetadataFiles(metadata)
+		// No log entry could restore these records after a crash, so none may stay deferred.
+		err = errors.Join(s.writeMetadataFiles(metadata), s.shortLived.Flush())
 	}
 	if err != nil {
 		return nil, err

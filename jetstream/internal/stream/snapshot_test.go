@@ -8,6 +8,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -15,7 +16,7 @@ import (
 // A replica is killed, or loses power, at any point while it installs the first part of a snapshot. If the installation
 // has already removed its consumers, the replica must report applied index 0, so that it receives them again.
 func TestInstallIsInterrupted(t *testing.T) {
-	from, to := testutil.Seeds(20)
+	from, to := testutil.SeedRange(20)
 	lacking := 0
 	for seed := from; seed < to; seed++ {
 		synctest.Test(t, func(t *testing.T) {
@@ -69,4 +70,83 @@ func TestInstallIsInterrupted(t *testing.T) {
 	if lacking == 0 {
 		t.Error("no replica has lost its consumers")
 	}
+}
+
+// recordingGroup is a Proposer that keeps the entries.
+type recordingGroup struct {
+	Proposer
+	entries [][]byte // the entry with index i is at i-1
+}
+
+func (g *recordingGroup) Propose(encode func(index uint64) []byte) error {
+	if entry := encode(uint64(len(g.entries) + 1)); entry != nil {
+		g.entries = append(g.entries, entry)
+	}
+	return nil
+}
+
+// A snapshot lacks the messages that are removed while it is sent. Until its receiver has applied that removal, different
+// totals do not mean that it has diverged. From then on they do.
+func TestTotalsAfterASnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		check := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		cfg := &api.StreamConfig{Name: "S", Subjects: []string{"s"}, Storage: api.FileStorage, Replicas: 3}
+		if err := cfg.Prepare(&api.StreamEnv{Account: api.Unlimited, MaxPayload: 1 << 20}, false); err != nil {
+			t.Fatal(err)
+		}
+		group := new(recordingGroup)
+		newReplica := func() (*bench, *StateMachine) {
+			b := newBenchOn(t, vfs.NewMem(), cfg)
+			t.Cleanup(b.stop)
+			sm, err := b.stream.ConvertToReplica(group, func(err error) { t.Error(err) })
+			check(err)
+			return b, sm
+		}
+		b, leader := newReplica()
+		_, follower := newReplica()
+		check(leader.Lead())
+		commit := func(change func()) {
+			b.turn(action{do: func(*bench) { change() }})
+			check(leader.Committed(uint64(len(group.entries))))
+		}
+		publish := func() { b.publish("s", "_INBOX.a", "", "text") }
+		for range 3 {
+			commit(publish)
+		}
+
+		index := leader.Applied()
+		part, err := leader.Snapshot(index, nil)
+		check(err)
+		commit(publish)
+		commit(leader.ProposeTotalsComparison)
+		commit(func() {
+			_, err = b.stream.purge(store.Purge{Seq: 3})
+			b.stream.mustCommit = true
+		})
+		check(err)
+		for first := true; ; first = false {
+			request, err := follower.InstallSnapshot(index, part, first)
+			if check(err); request == nil {
+				break
+			}
+			part, err = leader.Snapshot(index, request)
+			check(err)
+		}
+		commit(leader.ProposeTotalsComparison)
+		for ; index < uint64(len(group.entries)); index++ {
+			check(follower.Apply(index+1, group.entries[index]))
+		}
+
+		commit(publish)
+		commit(leader.ProposeTotalsComparison)
+		index = uint64(len(group.entries)) // the follower misses the publish
+		if err := follower.Apply(index, group.entries[index-1]); !errors.As(err, new(*TotalsMismatch)) {
+			t.Errorf("a replica that lacks a message gets %v", err)
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -58,10 +59,10 @@ func (s *Stream) reconcileSources() {
 	s.sourceCount.Store(int64(len(s.sources)))
 }
 
-// RecordDroppedSources finds the sources that are missing from the new configuration, and schedules the deletion of
+// ScheduleRemovedSourceCleanup finds the sources that are missing from the new configuration, and schedules the deletion of
 // their consumers on the origin streams. It is called before the new configuration takes effect. This way the consumers
 // are deleted even if the server is killed during the update.
-func (s *Stream) RecordDroppedSources(next *api.StreamConfig) error {
+func (s *Stream) ScheduleRemovedSourceCleanup(next *api.StreamConfig) error {
 	if s.sourceCount.Load() == 0 {
 		return nil
 	}
@@ -119,17 +120,41 @@ func (s *Stream) prepareToStoreSourced(p *incomingMessage) bool {
 	}
 	// The result is ignored: if the stream does not allow rollups, the message is stored as an ordinary message.
 	checkRollup(p, c)
-	if s.readOnlyErr.Load() != nil || c.Sealed || exceedsMaxMsgSize(p, c) {
+	if s.readOnlyErr.Load() != nil || c.Sealed {
 		return false
 	}
-	return s.checkSpace(p) == nil
+	why := api.ErrStreamMessageExceedsMaximum
+	if !exceedsMaxMsgSize(p, c) {
+		why = s.checkSpace(p)
+	}
+	if why != nil {
+		s.warnOfBlockedSource(why.Description)
+	}
+	return why == nil
+}
+
+// blockedSourceWarningInterval is the shortest time between two warnings of warnOfBlockedSource. It is long because a stream
+// with discard: new may be meant to hold its origin back.
+const blockedSourceWarningInterval = 10 * time.Minute
+
+// warnOfBlockedSource logs why a mirror or source makes no progress. Stream info shows only that its lag grows. [J-93]
+func (s *Stream) warnOfBlockedSource(why string) {
+	if now := s.clock.Real.Now(); now >= s.nextBlockedWarning {
+		s.nextBlockedWarning = now + int64(blockedSourceWarningInterval)
+		s.Env.Log.Warnf("JetStream stream '%s > %s' cannot store the next message from its origin: %s; that message and later ones wait",
+			s.Env.Account.Name(), s.Name, why)
+	}
 }
 
 // appendSourcedMessage appends the mirrored or sourced message that was just queued, and reports whether the store
 // accepted it.
 func (s *Stream) appendSourcedMessage() bool {
 	s.appendAcceptedMessages()
-	return s.recs[len(s.recs)-1].Err == nil
+	err := s.recs[len(s.recs)-1].Err
+	if err != nil {
+		s.warnOfBlockedSource(err.Error())
+	}
+	return err == nil
 }
 
 // storeQueuedSourceMessages stores mirrored and sourced messages that were waiting for space.
@@ -188,15 +213,15 @@ func (s *Stream) StoreSourced(from source.MessageOrigin, subj, header, payload [
 	return true
 }
 
-// Skip implements source.Stream. It advances the last sequence of an empty stream to seq.
-func (s *Stream) Skip(seq uint64) {
+// AdvanceLastSeq implements source.Stream. It advances the last sequence of an empty stream to seq.
+func (s *Stream) AdvanceLastSeq(seq uint64) {
 	s.mustCommit = true
 	s.skipTo(seq + 1)
 	s.lastSeq = seq
 }
 
-// RemoveState implements source.Stream. It removes the named consumer state, in which a source keeps its position.
-func (s *Stream) RemoveState(name string) { s.removeStoredState(name) }
+// RemoveSourceCursor implements source.Stream. It removes the named consumer state, in which a source keeps its position.
+func (s *Stream) RemoveSourceCursor(name string) { s.removeStoredState(name) }
 
 // RequireCommit implements source.Stream.
 func (s *Stream) RequireCommit() { s.mustCommit = true }
@@ -206,14 +231,14 @@ func (s *Stream) AfterTurn(fn func(err error)) {
 	s.effects = append(s.effects, postCommitEffect{fn: fn})
 }
 
-// ReceiveFrom implements source.Stream. It queues a message from the origin of src in the stream's inbox.
-func (s *Stream) ReceiveFrom(src *source.Source, attempt string, response bool, shown []byte, m *core.Msg) bool {
+// EnqueueFromOrigin implements source.Stream. It queues a message from the origin of src in the stream's inbox.
+func (s *Stream) EnqueueFromOrigin(src *source.Source, attempt string, response bool, shown []byte, m *core.Msg) bool {
 	return s.inbox.push(inboxItem{
 		kind: itemSource, source: src, attempt: attempt, isResponse: response, subject: shown, reply: m.Reply, header: m.Header(), payload: m.Payload(),
 	})
 }
 
-// ServeDirectFor implements source.Stream. It makes this stream serve the direct gets for the named origin stream.
-func (s *Stream) ServeDirectFor(name string) ([]*core.Subscription, error) {
-	return s.Env.Host.ServeDirect(s, name)
+// ServeDirectGetsForOrigin implements source.Stream. It makes this stream serve the direct gets for the named origin stream.
+func (s *Stream) ServeDirectGetsForOrigin(name string) ([]*core.Subscription, error) {
+	return s.Env.Host.SubscribeDirectGets(s, name)
 }

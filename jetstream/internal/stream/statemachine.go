@@ -44,12 +44,12 @@ func (s *Stream) ConvertToReplica(group Proposer, onFailure func(error)) (*State
 	return &StateMachine{stream: s}, err
 }
 
-// SaveGroup records on disk which Raft group the stream belongs to. An empty name means that it belongs to none.
-func (s *Stream) SaveGroup(group string) error {
+// SaveRaftGroupName records on disk which Raft group the stream belongs to. An empty name means that it belongs to none.
+func (s *Stream) SaveRaftGroupName(group string) error {
 	var err error
 	gone := s.Inspect(func() {
 		s.Group = group
-		err = s.Save(s.committedConfig)
+		err = s.SaveConfig(s.committedConfig)
 	})
 	return errors.Join(gone, err)
 }
@@ -85,10 +85,10 @@ type Checkpoint struct {
 func (sm *StateMachine) Checkpoint() Checkpoint {
 	s := sm.stream
 	m := Checkpoint{Index: sm.Applied(), ids: savedMsgIDs{Seq: s.Messages.State().LastSeq}}
-	if s.isLeading() {
+	if s.IsLeader() {
 		m.Index, m.ids.Seq = s.committed, s.lastCommittedSeq
 	}
-	s.dedupe.expire(s.clock.Read())
+	s.dedupe.expire(s.clock.ReadStreamTime())
 	for _, r := range s.dedupe.allRecords() {
 		if r.Seq > 0 && r.Seq <= m.ids.Seq {
 			m.ids.IDs = append(m.ids.IDs, r)
@@ -102,6 +102,9 @@ func (sm *StateMachine) Checkpoint() Checkpoint {
 func (sm *StateMachine) Save(m *Checkpoint) error {
 	sm.saveMu.Lock()
 	defer sm.saveMu.Unlock()
+	if err := sm.stream.shortLived.Flush(); err != nil {
+		return err
+	}
 	// Skip saving the message ids if m.Index is 0. That means a snapshot is being installed, so the ids may be
 	// incomplete.
 	if err := sm.stream.Messages.Sync(); err != nil || m.Index == 0 {
@@ -122,27 +125,30 @@ func (sm *StateMachine) Apply(index uint64, text []byte) error {
 		return err
 	}
 	if sm.servesDirect && slices.ContainsFunc(metadata, func(n metadataChange) bool { return n.Kind == metadataConfig }) {
-		if err := sm.ServeDirect(); err != nil {
+		if err := sm.StartServingDirectGets(); err != nil {
 			return err
 		}
+	}
+	if sm.snapshotReceiver.MayLackMessagesAt(index) {
+		return nil
 	}
 	return compareTotals(index, metadata, sm.stream.Messages)
 }
 
-// RecoverMsgIDs restores message ids from a log entry that the replica applied before a restart. The log may be the
-// only source of these ids: the ids saved on disk may predate the entry, and the entry's messages may be gone from the
-// store.
-func (sm *StateMachine) RecoverMsgIDs(text []byte) error {
+// Replay restores message ids and short-lived consumers from a log entry that the replica applied before a restart. The log
+// may be their only source, because both are written to disk only when the replica is saved.
+func (sm *StateMachine) Replay(text []byte) error {
 	metadata, changes, err := ParseEntry(text)
 	var ids []msgIDRecord
 	if err == nil && len(changes) > 0 {
 		err = format.EachMessage(changes, func(m *store.Record) { ids = appendMsgID(ids, m) })
 	}
-	sm.stream.dedupe.addAll(append(ids, skippedMsgIDs(metadata)...))
-	// If the entry erases a message, record that again for TakeErasureIndex. The earlier record was lost in the
+	sm.stream.dedupe.addAll(append(ids, noInterestMsgIDs(metadata)...))
+	// If the entry erases a message, record that again for PopLastErasureLogIndex. The earlier record was lost in the
 	// restart, and the message's data may still be in the Raft log.
 	sm.stream.recordErasures(sm.Applied(), changes)
-	return err
+	shortLived := slices.DeleteFunc(metadata, func(n metadataChange) bool { return !n.Consumer.Passing })
+	return errors.Join(err, sm.stream.writeMetadataFiles(shortLived))
 }
 
 // Committed tells the leader that its entries up to the given index are committed. Raft may have refused an earlier
@@ -151,10 +157,10 @@ func (sm *StateMachine) Committed(index uint64) error {
 	return sm.stream.runUnlessFailed(func() error { return sm.stream.completeTurns(index) })
 }
 
-// CompareTotals proposes an entry that makes the followers compare their totals (message count, bytes and so on) with
+// ProposeTotalsComparison proposes an entry that makes the followers compare their totals (message count, bytes and so on) with
 // the leader's. It does nothing on a follower, or if the stream has not changed since the last comparison.
-func (sm *StateMachine) CompareTotals() {
-	if s := sm.stream; s.isLeading() && s.Messages.State().LastSeq > 0 && sm.Applied() > sm.comparedIndex {
+func (sm *StateMachine) ProposeTotalsComparison() {
+	if s := sm.stream; s.IsLeader() && s.Messages.State().LastSeq > 0 && sm.Applied() > sm.comparedIndex {
 		sm.comparedIndex = sm.Applied() + 1
 		s.mustCommit, s.metadataChanges = true, append(s.metadataChanges, metadataChange{Kind: metadataTotals})
 	}
@@ -190,26 +196,28 @@ func (s *Stream) applyLimitsToStore() error {
 	return err
 }
 
-// BeginTransfer proposes all outstanding changes, including deliveries, and then calls transfer, which must start the
+// BeginLeadershipTransfer proposes all outstanding changes, including deliveries, and then calls transfer, which must start the
 // leadership transfer. This replica delivers nothing after that, unless it remains the leader.
-func (sm *StateMachine) BeginTransfer(transfer func() error) {
+func (sm *StateMachine) BeginLeadershipTransfer(transfer func() error) {
 	s := sm.stream
-	if s.mustCommit = s.mustCommit || s.isLeading(); s.mustCommit {
+	if s.mustCommit = s.mustCommit || s.IsLeader(); s.mustCommit {
 		s.commitTurn()
 	}
 	if s.mustCommit {
 		// The changes could not be proposed: too many entries are uncommitted. Retry when some have been committed.
-		s.groupEvents.Push(func() { sm.BeginTransfer(transfer) })
-	} else if transfer() == nil && s.isLeading() {
+		s.groupEvents.Push(func() { sm.BeginLeadershipTransfer(transfer) })
+	} else if transfer() == nil && s.IsLeader() {
 		// The stream must process no requests during the transfer. These flags make it wait for a commit first, and the
 		// Raft group accepts no proposal while the transfer lasts.
 		s.hasStagedChanges, s.mustCommit = true, true
 	}
 }
 
-// WatchPulls registers a function that is called whenever a pull request starts or stops waiting; see
+// OnWaitingPullsChanged registers a function that is called whenever a pull request starts or stops waiting; see
 // consumer.Env.PullsChanged. Call it before the stream starts.
-func (sm *StateMachine) WatchPulls(changed func()) { sm.stream.consumerEnv.PullsChanged = changed }
+func (sm *StateMachine) OnWaitingPullsChanged(changed func()) {
+	sm.stream.consumerEnv.PullsChanged = changed
+}
 
 // EachLongWaitingPull calls f with the reply subject of each long-waiting pull request of the stream's consumers. A
 // request is long-waiting if it was already waiting at the previous call of this method. The result reports whether
@@ -221,26 +229,26 @@ func (sm *StateMachine) EachLongWaitingPull(f func(reply []byte)) (newer bool) {
 	return newer
 }
 
-// ServeDirect makes this follower serve direct gets from now on, whenever the stream's allow_direct setting is on. The
+// StartServingDirectGets makes this follower serve direct gets from now on, whenever the stream's allow_direct setting is on. The
 // follower keeps serving them even while the group has no leader.
-func (sm *StateMachine) ServeDirect() error {
+func (sm *StateMachine) StartServingDirectGets() error {
 	s := sm.stream
-	if sm.servesDirect = true; !s.isLeading() && !s.Config().AllowDirect {
+	if sm.servesDirect = true; !s.IsLeader() && !s.Config().AllowDirect {
 		s.unsubscribe()
 	}
 	s.subsMu.Lock()
 	defer s.subsMu.Unlock()
-	if s.isLeading() || s.stopping.Load() || len(s.subs) > 0 || !s.Config().AllowDirect {
+	if s.IsLeader() || s.stopping.Load() || len(s.subs) > 0 || !s.Config().AllowDirect {
 		return nil
 	}
-	subs, err := s.Env.Host.ServeDirect(s, s.Name)
+	subs, err := s.Env.Host.SubscribeDirectGets(s, s.Name)
 	s.subs = subs
 	return err
 }
 
 // ReadIndexConfirmed is called when the group has confirmed a request from entryLog.ReadIndex.
 func (sm *StateMachine) ReadIndexConfirmed(request uint64) {
-	if s := sm.stream; s.isLeading() {
+	if s := sm.stream; s.IsLeader() {
 		s.confirmedReadIndex = request
 		s.finishWaitingTurns()
 	}
@@ -249,15 +257,20 @@ func (sm *StateMachine) ReadIndexConfirmed(request uint64) {
 // AwaitCommitted waits until all changes that can currently be read from the store are committed. It returns at once
 // if the stream is not replicated or has no uncommitted changes.
 func (s *Stream) AwaitCommitted() error {
-	if s.groupEvents == nil || s.Messages.State().Applied <= s.committedIndex.Load() {
+	if s.isStoreCommitted() {
 		return nil
 	}
-	return s.RunThen(func() {}, nil)
+	return s.RunAndAwaitCommit(func() {}, nil)
+}
+
+// isStoreCommitted reports whether Raft has committed all entries that the store has applied. Any goroutine may call it.
+func (s *Stream) isStoreCommitted() bool {
+	return s.groupEvents == nil || s.Messages.State().Applied <= s.committedIndex.Load()
 }
 
 // Follow rolls back the uncommitted changes, and makes this replica a follower.
 func (sm *StateMachine) Follow() error {
-	if !sm.stream.isLeading() {
+	if !sm.stream.IsLeader() {
 		return nil
 	}
 	err := sm.stream.stopLeading(sm.stream.FileStore().Rollback)

@@ -45,7 +45,7 @@ func (all *simCluster) transferAndWait(to *member) {
 	all.t.Helper()
 	all.stepUntil(to.name+" leads", func() bool {
 		all.transferTo(to)
-		return to.bench.stream.isLeading()
+		return to.bench.stream.IsLeader()
 	})
 	to.bench.turn(action{do: func(b *bench) { b.publish("s.1", "", "", "for all replicas to apply") }})
 	all.stepUntil("all replicas are the same", all.allCaughtUp)
@@ -60,7 +60,7 @@ func TestConsumerIsOfflineOnlyWhereItIsDamaged(t *testing.T) {
 		file := bad.disk.Bytes("data/consumers/EACH.meta")
 		file[len(file)/2] ^= 1
 		s := bad.bench.stream
-		if all.transferAndWait(bad); s.OfflineReason("EACH") == "" || len(s.HealthProblems()) != 1 {
+		if all.transferAndWait(bad); s.ConsumerOfflineReason("EACH") == "" || len(s.HealthProblems()) != 1 {
 			t.Fatalf("the consumer is not offline, and health says %v", s.HealthProblems())
 		}
 		if all.transferAndWait(good); len(s.HealthProblems()) > 0 {
@@ -76,8 +76,8 @@ func TestConsumerIsOfflineOnlyWhereItIsDamaged(t *testing.T) {
 			})
 		}})
 		all.stepUntil("all have the update", all.allCaughtUp)
-		if all.transferAndWait(bad); s.Consumer("EACH") == nil || s.OfflineReason("EACH") != "" || len(s.HealthProblems()) > 0 {
-			t.Errorf("the consumer is offline for %q, and health says %v", s.OfflineReason("EACH"), s.HealthProblems())
+		if all.transferAndWait(bad); s.Consumer("EACH") == nil || s.ConsumerOfflineReason("EACH") != "" || len(s.HealthProblems()) > 0 {
+			t.Errorf("the consumer is offline for %q, and health says %v", s.ConsumerOfflineReason("EACH"), s.HealthProblems())
 		}
 	})
 }
@@ -97,10 +97,10 @@ func TestReplicaDoesNotLeadWithoutAConsumer(t *testing.T) {
 		})
 		all.stepUntil("it leads or gives up", func() bool {
 			all.transferTo(short)
-			return short.broken || short.host == nil || short.bench.stream.isLeading()
+			return short.broken || short.host == nil || short.bench.stream.IsLeader()
 		})
 		if short.host != nil && !short.broken {
-			t.Errorf("it leads, and the consumer is offline: %s", short.bench.stream.OfflineReason("EACH"))
+			t.Errorf("it leads, and the consumer is offline: %s", short.bench.stream.ConsumerOfflineReason("EACH"))
 		}
 	})
 }

@@ -151,9 +151,9 @@ func (m *member) Propose(entry func(index uint64) []byte) error {
 	return m.host.Group(groupName).Propose(entry)
 }
 
-// TimeEntry implements Proposer.
-func (m *member) TimeEntry(index uint64, report func(written, committed time.Time, majority []string)) {
-	m.host.Group(groupName).TimeEntry(index, report)
+// TrackCommitTiming implements Proposer.
+func (m *member) TrackCommitTiming(index uint64, report func(written, committed time.Time, majority []string)) {
+	m.host.Group(groupName).TrackCommitTiming(index, report)
 }
 
 // ReadIndex implements Proposer.
@@ -289,7 +289,7 @@ func (all *simCluster) publish(b *bench, n int) {
 func (m *member) addConsumer() error {
 	s := m.bench.stream
 	cfg := &api.ConsumerConfig{Durable: "EACH", AckPolicy: api.AckExplicit, AckWait: 200 * time.Millisecond, MaxDeliver: -1}
-	if s.Consumer("EACH") != nil || s.OfflineReason("EACH") != "" {
+	if s.Consumer("EACH") != nil || s.ConsumerOfflineReason("EACH") != "" {
 		return nil
 	}
 	if err := cfg.Prepare(&api.ConsumerEnv{Stream: s.Config()}, false); err != nil {
@@ -325,7 +325,7 @@ func (all *simCluster) step() error {
 			m.host.FinishWrite(b, b.Write())
 		}
 	case k < 910:
-		if g != nil && g.IsLeader() && m.sm.stream.isLeading() && (!m.broken || !m.sm.stream.mustDelayTurn()) {
+		if g != nil && g.IsLeader() && m.sm.stream.IsLeader() && (!m.broken || !m.sm.stream.mustDelayTurn()) {
 			if err = m.addConsumer(); err == nil {
 				m.runClientAction()
 			}
@@ -341,7 +341,7 @@ func (all *simCluster) step() error {
 		all.injectFault(m)
 		return nil
 	}
-	if b := m.host.Work(); b != nil {
+	if b := m.host.ProcessReadyGroups(); b != nil {
 		m.batch = b
 	}
 	if m.recordError(errors.Join(err, m.host.Err())); m.broken && (err != nil || m.host.Err() != nil || all.rng.IntN(30) == 0) {
@@ -375,10 +375,10 @@ func (all *simCluster) injectFault(m *member) {
 func (all *simCluster) allCaughtUp() bool {
 	var leader *Stream
 	for _, m := range all.servers {
-		if m.host == nil || m.broken || m.host.Group(groupName) == nil || len(m.host.Group(groupName).Members()) != 3 || m.bench.stream.hasUncommitted() {
+		if m.host == nil || m.broken || m.host.Group(groupName) == nil || len(m.host.Group(groupName).Members()) != 3 || m.bench.stream.hasUncommittedChanges() {
 			return false
 		}
-		if m.sm.stream.isLeading() && m.host.Group(groupName).IsLeader() {
+		if m.sm.stream.IsLeader() && m.host.Group(groupName).IsLeader() {
 			leader = m.bench.stream
 		}
 	}
@@ -395,7 +395,7 @@ func (all *simCluster) String() string {
 		}
 		g, s := m.host.Group(groupName), m.bench.stream
 		fmt.Fprintf(&b, "\n%s: leader %q, replica leads %v, members %v; applied %d, turn %d, committed %d, %d wait, changed %v, must %v, %d notes",
-			m.name, g.Leader(), m.sm.stream.isLeading(), g.Members(), m.sm.Applied(), s.index, s.committed, len(s.waitingTurns), s.hasStagedChanges, s.mustCommit, len(s.metadataChanges))
+			m.name, g.Leader(), m.sm.stream.IsLeader(), g.Members(), m.sm.Applied(), s.index, s.committed, len(s.waitingTurns), s.hasStagedChanges, s.mustCommit, len(s.metadataChanges))
 	}
 	return b.String()
 }
@@ -486,7 +486,7 @@ func (all *simCluster) verify() error {
 // message whose consumer acknowledgement was confirmed is not redelivered. All replicas are identical in the end.
 // [JC-44] [JC-80] [JC-97]
 func TestReplicatedStream(t *testing.T) {
-	from, to := testutil.Seeds(10)
+	from, to := testutil.SeedRange(10)
 	var stored, done, installed, leaders, stops int
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed) // etcd/raft draws its election timeouts from it

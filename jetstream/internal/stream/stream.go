@@ -17,6 +17,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -34,6 +35,7 @@ type Stream struct {
 	// StoreIdentity is the id that a newly created store is given. It is the same on all replicas. If it is 0, the store
 	// generates an id.
 	StoreIdentity uint64
+	constructedAt time.Time // has a monotonic clock reading, unlike Created
 	inbox         *inbox
 	quit          chan struct{} // closed to stop the stream's goroutine
 	done          chan struct{} // closed when the stream's goroutine has exited
@@ -47,6 +49,7 @@ type Stream struct {
 	config              atomic.Pointer[api.StreamConfig] // replaced on update, never modified in place
 	readOnlyErr         atomic.Pointer[error]            // the error that made the stream read only, or nil
 	usedBytes           atomic.Int64                     // stored bytes counted in the account's usage
+	uncountedBytes      atomic.Int64                     // accepted bytes not yet in usedBytes; see claimStorage
 	numVisibleConsumers atomic.Int64                     // number of consumers that are visible to users
 	committedIndex      atomic.Uint64                    // last committed log index, for readers on other goroutines
 	offlineNames        atomic.Pointer[[]string]         // file names of offline consumers, for health checks; may be nil
@@ -55,6 +58,8 @@ type Stream struct {
 	stopping            atomic.Bool                      // set by StopServing, or after a panic
 	sourceCount         atomic.Int64                     // number of running sources; a mirror counts as one
 	savedIDsSeq         atomic.Uint64                    // last sequence covered by the message ids saved on disk
+	inlineReadsResumeAt atomic.Int64                     // nanoseconds since constructedAt until which TryServeLast declines
+	shortLived          layout.ShortLivedFiles           // the metadata files of short-lived consumers
 	drain               drainRequest                     // lets maintenance suspend the leader until all its changes are committed
 	maintenance         maintenanceState
 
@@ -65,6 +70,7 @@ type Stream struct {
 	Group string
 
 	publisher     *core.Publisher
+	sharedBatch   *core.Publisher // see SharedBatch
 	clock         clock.Clock
 	input         turnInput    // the inbox items that are being processed
 	timer         *time.Timer  // wakes the stream's goroutine at the clock's next deadline
@@ -105,6 +111,7 @@ func (s *Stream) Config() *api.StreamConfig { return s.config.Load() }
 func (s *Stream) loop() {
 	defer close(s.done)
 	defer s.timer.Stop()
+	defer s.shortLived.DiscardDeferred() // the directory of a stopped stream may be removed
 	s.busy.Lock()
 	if !s.runWithPanicRecovery(s.runTurns) || s.haltErr != nil {
 		s.haltAfterPanic()
@@ -142,6 +149,7 @@ func (s *Stream) runTurns() {
 	s.publisher.EndBatch()
 	if !s.deleting {
 		s.saveMsgIDs()
+		s.logFailure(s.shortLived.Flush())
 	}
 	s.closeBatches()
 }
@@ -181,27 +189,47 @@ func (s *Stream) reusableTurnInput() turnInput {
 // s.busy.
 func (s *Stream) endTurn() {
 	s.maintenance.pace.markActive()
+	// Streams that have shared a sync respond at the same time, often to the same connections.
+	if f := s.FileStore(); f != nil && f.IsSharingSyncs() {
+		s.publisher.YieldBeforeFlush()
+	}
 	s.publisher.EndBatch()
 	if len(s.runnable) > 0 {
 		s.inbox.signal()
 	}
 	if at := s.clock.NextWakeUp(); at != 0 && (s.timerDeadline == 0 || at < s.timerDeadline) {
 		s.timerDeadline = at
-		s.timer.Reset(time.Duration(at - s.clock.ReadReal()))
+		s.timer.Reset(time.Duration(at - s.clock.ReadRealTime()))
 	}
+	s.unlockTurn()
+}
+
+// unlockTurn unlocks s.busy at the end of a turn.
+func (s *Stream) unlockTurn() {
+	s.sharedBatch = nil
+	s.publisher.DelegateFlush(nil)
 	s.busy.Unlock()
 }
 
-// Work implements core.Worker. After a client has published a few messages to an idle stream, Work processes them on
+// SharedBatch returns the publisher that was passed to the running call of Stream.Work, if that publisher has more
+// deferred work, such as other streams to run. The streams can then batch their output. Otherwise it returns nil. Call it
+// on the stream's goroutine.
+func (s *Stream) SharedBatch() *core.Publisher { return s.sharedBatch }
+
+// Work implements core.DeferredWorker. After a client has published a few messages to an idle stream, Work processes them on
 // that client's goroutine. This is faster than waking the stream's goroutine. If the client would have to wait for the
 // disk or for other tasks, Work leaves the messages to the stream's goroutine.
-func (s *Stream) Work() {
+func (s *Stream) Work(p *core.Publisher) {
 	if !s.busy.TryLock() {
 		s.inbox.signal()
 		return
 	}
+	if p.HasMoreWork() {
+		s.sharedBatch = p
+		s.publisher.DelegateFlush(p)
+	}
 	if s.haltErr != nil || !s.runWithPanicRecovery(s.runInlineTurn) {
-		s.busy.Unlock()
+		s.unlockTurn()
 		// The processing has panicked. Wake the stream's goroutine so that it halts the stream.
 		s.inbox.signal()
 	}
@@ -211,12 +239,12 @@ func (s *Stream) Work() {
 // and unlocks it.
 func (s *Stream) runInlineTurn() {
 	if !s.Messages.Quick() || !s.runRaftEventsInline() {
-		s.busy.Unlock()
+		s.unlockTurn()
 		s.inbox.signal()
 		return
 	}
 	var ok bool
-	if s.input, ok = s.inbox.takeUnlessWoken(s.reusableTurnInput()); !ok {
+	if s.input, ok = s.inbox.takeAllUnlessStreamWoken(s.reusableTurnInput()); !ok {
 		s.endTurn()
 		s.inbox.signal()
 		return
@@ -268,7 +296,7 @@ func (s *Stream) mustDelayTurn() bool {
 	if s.mustCommit = s.mustCommit || draining && s.hasStagedChanges; s.mustCommit || s.pause.isActive() {
 		s.commitTurn()
 	}
-	if draining && !s.hasUncommitted() {
+	if draining && !s.hasUncommittedChanges() {
 		s.drain.signalDone()
 	}
 	return s.mustCommit || draining || s.pause.isActive() || s.committed < s.index && s.FileStore().IsSegmentFull()
@@ -301,7 +329,7 @@ const (
 
 // runTurn handles the items taken from the inbox, commits the result and sends the replies.
 func (s *Stream) runTurn() {
-	s.clock.Advance()
+	s.clock.UpdateTimelines()
 	size := 0
 	for i := range s.input.items {
 		it := &s.input.items[i]
@@ -324,6 +352,9 @@ const maxCommitBytes = 8 << 20
 // commitTurn commits the pending changes, and sends the responses that were waiting for the commit.
 func (s *Stream) commitTurn() {
 	s.appendAcceptedMessages()
+	if s.uncountedBytes.Load() > 0 {
+		s.updateUsage() // before the wait for the disk, because the claims may overstate what was stored
+	}
 	if s.mustCommit && !s.commit() {
 		return
 	}
@@ -347,7 +378,7 @@ func (s *Stream) handleInboxItem(it *inboxItem) {
 				o.Error = ErrNotLeader.Error()
 			}
 			s.queueTraceOutcome(&incomingMessage{item: it}, o)
-		case !s.isLeading():
+		case !s.IsLeader():
 			// The publish is dropped, and the client retries.
 			if it.traced == nil || !it.traced.recorder.Only() {
 				s.countDropped(drops.StreamNoLeader, 1, it.subject)
@@ -378,7 +409,7 @@ func (s *Stream) runConsumerDeliveries(budget int) {
 	for _, c := range list {
 		c.InRunQueue = false
 		if c.Deliver(budget) {
-			s.Wake(c)
+			s.WakeConsumer(c)
 		}
 	}
 	clear(list)
@@ -398,8 +429,8 @@ func (s *Stream) commitDeliveries() {
 // consumers and the inbox.
 const deliveryBudget = 256
 
-// Wake implements consumer.Stream: it schedules a consumer to deliver as soon as the current input has been processed.
-func (s *Stream) Wake(c *consumer.Consumer) {
+// WakeConsumer implements consumer.Stream: it schedules a consumer to deliver as soon as the current input has been processed.
+func (s *Stream) WakeConsumer(c *consumer.Consumer) {
 	if !c.InRunQueue && !c.Closed() {
 		c.InRunQueue = true
 		s.runnable = append(s.runnable, c)
@@ -418,35 +449,36 @@ func (s *Stream) releaseIdleMemory() {
 	var quiet bool
 	if s.input, quiet = s.inbox.shrink(s.reusableTurnInput()); quiet && len(s.effects) == 0 {
 		s.recs, s.pendingAcks, s.effects, s.spareBuffers, s.scratch = nil, nil, nil, nil, store.Record{}
-		s.publisher.Release()
+		s.publisher.EndBatchAndFreeBuffers()
 	}
 }
 
 // updateUsage reports the change in stored bytes to the account.
 func (s *Stream) updateUsage() {
-	s.uncountedBytes = 0
 	n := int64(s.Messages.State().Bytes)
 	if by := n - s.usedBytes.Swap(n); by != 0 {
 		s.Env.Host.AddUsage(s.Config(), by)
 	}
+	s.unusedClaimBytes = 0
+	s.releaseStorageClaims() // last, so that other streams never find the bytes in neither count
 }
 
 // Call runs fn on the stream's goroutine and returns when the changes that fn made are durable. It returns
-// ErrNotLeader on a follower, ErrStreamGone if the stream stops first, or the error of the commit.
+// ErrFollower on a follower, ErrStreamGone if the stream stops first, or the error of the commit.
 func (s *Stream) Call(fn func()) error {
-	return s.Read(func() {
+	return s.RunLinearizableRead(func() {
 		s.mustCommit = true
 		fn()
 	})
 }
 
-// Read runs fn on the stream's goroutine if this replica is the leader. It then waits for the Raft group to confirm the
+// RunLinearizableRead runs fn on the stream's goroutine if this replica is the leader. It then waits for the Raft group to confirm the
 // leadership. The confirmation proves that fn read no stale data.
-func (s *Stream) Read(fn func()) error {
-	err := ErrNotLeader
-	if failed := s.RunThen(func() {
-		if s.isLeading() {
-			s.needsLeaderCheck, err = true, nil
+func (s *Stream) RunLinearizableRead(fn func()) error {
+	err := ErrFollower
+	if failed := s.RunAndAwaitCommit(func() {
+		if s.RequireLeadership() {
+			err = nil
 			fn()
 		}
 	}, nil); failed != nil {
@@ -455,18 +487,25 @@ func (s *Stream) Read(fn func()) error {
 	return err
 }
 
+// RequireLeadership reports whether this replica is the leader. If so, it makes the responses to the current batch of
+// input wait until the Raft group has confirmed the leadership. Call it on the stream's goroutine.
+func (s *Stream) RequireLeadership() bool {
+	s.needsLeaderCheck = s.IsLeader()
+	return s.needsLeaderCheck
+}
+
 // Inspect runs fn on the stream's goroutine and waits for it. fn must not change the store. Unlike Call, Inspect also
 // works on a follower and on a read-only stream.
 func (s *Stream) Inspect(fn func()) error {
-	if err := s.RunThen(fn, nil); errors.Is(err, ErrStreamGone) {
+	if err := s.RunAndAwaitCommit(fn, nil); errors.Is(err, ErrStreamGone) {
 		return err
 	}
 	return nil
 }
 
-// RunThen runs fn on the stream's goroutine, waits for any pending commit, and returns that commit's error. If there is
+// RunAndAwaitCommit runs fn on the stream's goroutine, waits for any pending commit, and returns that commit's error. If there is
 // no error and onSuccess is not nil, onSuccess is called on the same goroutine before the stream does anything else.
-func (s *Stream) RunThen(fn, onSuccess func()) error {
+func (s *Stream) RunAndAwaitCommit(fn, onSuccess func()) error {
 	finished := make(chan error, 1)
 	ok := s.inbox.push(inboxItem{kind: itemCall, call: func() {
 		fn()
@@ -499,8 +538,11 @@ func (s *Stream) Now() int64 { return s.clock.Now() }
 // Stopping returns a channel that is closed when the stream is told to stop.
 func (s *Stream) Stopping() <-chan struct{} { return s.quit }
 
-// ReleaseUsage subtracts the stream's bytes from the account's usage.
-func (s *Stream) ReleaseUsage() { s.Env.Host.AddUsage(s.Config(), -s.usedBytes.Swap(0)) }
+// ReleaseStorageUsage subtracts the stream's bytes from the account's usage.
+func (s *Stream) ReleaseStorageUsage() {
+	s.Env.Host.AddUsage(s.Config(), -s.usedBytes.Swap(0))
+	s.releaseStorageClaims()
+}
 
 // FileStore returns Messages as a file store, or nil if the stream is in memory.
 func (s *Stream) FileStore() *file.Store {

@@ -12,11 +12,12 @@ import (
 )
 
 // SubjectIndex maps subjects to streams. It is used on the server where a message enters the system, whether or not
-// that server has a replica of the stream. It implements core.Streams. Any goroutine may use it.
+// that server has a replica of the stream. It implements core.StreamLocator. Any goroutine may use it.
 type SubjectIndex struct {
 	// NewThrottle creates the throttle for a stream. The field is immutable.
 	NewThrottle func(account, stream string) *PublishThrottle
-	// MayBeLedBy implements core.StreamInfo.MayBeLedBy for all streams. The field is immutable.
+	// MayBeLedBy reports whether the named server may be the stream's leader; see core.StreamInfo.MayBeLedBy. The field is
+	// immutable.
 	MayBeLedBy func(account, stream, server string) bool
 
 	mu       sync.RWMutex // guards the field below
@@ -96,7 +97,7 @@ func (x *SubjectIndex) find(account string, subject []byte) *indexEntry {
 	return nil
 }
 
-// Lookup implements core.Streams.
+// Lookup implements core.StreamLocator.
 func (x *SubjectIndex) Lookup(acc *core.Account, subject []byte) *core.StreamInfo {
 	if e := x.find(acc.Name(), subject); e != nil {
 		return e.info.Load()
@@ -119,7 +120,7 @@ func (x *SubjectIndex) listEntries(account string) []*indexEntry {
 	return nil
 }
 
-// Find implements core.Streams.
+// Find implements core.StreamLocator.
 func (x *SubjectIndex) Find(acc *core.Account, subject []byte) string {
 	if e := x.find(acc.Name(), subject); e != nil {
 		return e.name
@@ -166,7 +167,7 @@ func streamOfConsumerSubject(subject []byte) []byte {
 	return stream
 }
 
-// RecordForwarded implements core.Streams.
+// RecordForwarded implements core.StreamLocator.
 func (x *SubjectIndex) RecordForwarded(acc *core.Account, subject []byte, size int) core.Throttle {
 	if e := x.find(acc.Name(), subject); e != nil && e.throttle.Add(size) {
 		return e.throttle

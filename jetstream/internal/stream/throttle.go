@@ -31,13 +31,13 @@ const (
 	backlogPollInterval = 5 * time.Millisecond
 )
 
-// IsShort reports whether the queue is so short that publishers need not wait.
-func (b *InboxBacklog) IsShort() bool { return b.hasReached(b.Received) }
+// IsBelowThrottleThreshold reports whether the queue is so short that publishers need not wait.
+func (b *InboxBacklog) IsBelowThrottleThreshold() bool { return b.hasProcessedMostOf(b.Received) }
 
-// hasReached reports whether the stream has processed nearly all of the first n bytes that it received. For a waiting
+// hasProcessedMostOf reports whether the stream has processed nearly all of the first n bytes that it received. For a waiting
 // publisher, n is the value of b.Received at the start of the wait. Waiting for a short queue instead could starve that
 // publisher, because other publishers can keep the queue long.
-func (b *InboxBacklog) hasReached(n int64) bool {
+func (b *InboxBacklog) hasProcessedMostOf(n int64) bool {
 	return b.processedBytes()+b.Limit/queueDivisor >= n
 }
 
@@ -134,7 +134,7 @@ func (t *PublishThrottle) awaitCatchUp() bool {
 			goal = &b
 		}
 		moved := b.Server != t.lastBacklog.Server || b.processedBytes() != t.lastBacklog.processedBytes()
-		if t.lastBacklog = b; b.hasReached(goal.Received) {
+		if t.lastBacklog = b; b.hasProcessedMostOf(goal.Received) {
 			return true
 		}
 		if moved {

@@ -10,7 +10,7 @@ import (
 // message that the publisher has just queued. [J-30]
 func (s *Stream) throttle(p *core.Publisher, size int) {
 	in := s.inbox
-	if b, _ := in.backlog(); b.IsShort() {
+	if b, _ := in.backlog(); b.IsBelowThrottleThreshold() {
 		return
 	}
 	in.throttleOnce.Do(func() { in.throttle = NewPublishThrottle(s.Env.Broker, in.maxBytes, s.InboxBacklog) })

@@ -13,18 +13,19 @@ import (
 type TimerState struct {
 	// Leader is set if the replica leads the stream. Only a leader has timers.
 	Leader bool
-	// Next is the earliest deadline in the stream's time, or zero if there is none.
+	// Next is when the earliest timer fires, by the stream's clock, or zero if no timer is set.
 	Next time.Time
 	// AwaitsAck is set if a client is likely to acknowledge a delivery in a moment.
 	AwaitsAck bool
 	// Applied is the log index of the latest changes in the replica's store.
 	Applied uint64
 
-	expiring   bool // more messages have expired than one turn removes
+	expiring   bool // expired messages remain to be removed; see maxExpiredPerTurn
 	delivering bool // consumers may have messages to deliver
 }
 
-// maxDeliveryTurns limits the turns for which RunDueTimers waits for deliveries, which never end on a busy stream.
+// maxDeliveryTurns limits how many rounds of processing RunDueTimers waits for consumers to finish delivering. On a busy
+// stream they would never finish.
 const maxDeliveryTurns = 64
 
 // RunDueTimers fires the timers that are due, and waits until their changes are committed and the resulting deliveries
@@ -47,13 +48,15 @@ func (s *Stream) RunDueTimers(ctx context.Context, confirmLeader bool) (TimerSta
 	return TimerState{}, false
 }
 
-// fireTimersAndReport fires the due timers on the stream's goroutine, and sends the state to finished after the commit.
+// fireTimersAndReport fires the due timers. Once their changes are committed, it sends a TimerState on the finished
+// channel. It runs on the stream's goroutine.
 func (s *Stream) fireTimersAndReport(confirmLeader bool, finished chan<- TimerState) {
-	if !s.isLeading() {
+	if !s.IsLeader() {
 		finished <- TimerState{Applied: s.Messages.State().Applied}
 		return
 	}
-	// The expiry timer may be up to minExpiryInterval later than the next message expires.
+	// Fire the expiry timer now. A message may have expired although the timer is not due, because expiry checks are at
+	// least minExpiryInterval apart.
 	if s.expiryTimer.IsSet() {
 		s.clock.SetTimerIfEarlier(&s.expiryTimer, s.clock.Now())
 	}
@@ -69,7 +72,8 @@ func (s *Stream) fireTimersAndReport(confirmLeader bool, finished chan<- TimerSt
 	}
 	s.AfterTurn(func(err error) {
 		if err != nil {
-			// The replica has lost its leadership or cannot write, so its deadlines must not hold the clock back.
+			// The replica has lost its leadership or cannot write. Report no deadline, so that the test server can advance
+			// its clock without waiting for this replica's timers.
 			state = TimerState{Leader: !s.isReplicated()}
 		}
 		state.Applied = s.Messages.State().Applied

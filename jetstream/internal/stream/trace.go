@@ -10,34 +10,36 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// storedTrace holds the values of the lifecycle headers that are stored with a traced message. It outlives the trace,
-// because a message of an atomic batch is stored only when the batch is committed.
-type storedTrace struct {
+// storedTraceHeaders holds the values of the lifecycle headers that are stored with a traced message. The values are kept
+// separately from the trace, which may end first: a message of an atomic batch is stored only when the whole batch is
+// committed.
+type storedTraceHeaders struct {
 	span, dest string
 	insider    bool
 }
 
-// asksForTrace reports whether the item's own headers asked for its trace. Only then may tracing change them. [D-21]
+// asksForTrace reports whether the message is traced because its own headers requested a trace. Tracing may modify the
+// headers only of such a message. [D-21]
 func (it *inboxItem) asksForTrace() bool { return it.traced != nil && it.traced.recorder.Requested() }
 
-// newStoredTrace returns nil unless the item asks for a trace. The result has the trace's destination subject only if
-// the trace belongs to the stream's account.
-func (s *Stream) newStoredTrace(it *inboxItem) *storedTrace {
+// newStoredTraceHeaders returns the lifecycle header values to store with a message, or nil if the message did not request a
+// trace. The trace's destination subject is included only if the trace belongs to the stream's account.
+func (s *Stream) newStoredTraceHeaders(it *inboxItem) *storedTraceHeaders {
 	if !it.asksForTrace() {
 		return nil
 	}
-	t := new(storedTrace)
+	t := new(storedTraceHeaders)
 	if r := it.traced.recorder; s.Env.TraceLifecycle && r.View() == trace.ViewFull { // [D-9] [D-11]
-		t.span = events.ParentSpanToStore(r, it.traced.event)
+		t.span = events.ParentSpanHeaderValue(r, it.traced.event)
 		if r.Account() == s.Env.Account.Name() {
-			t.dest, t.insider = r.Dest(), s.Env.Account.OutsiderView() != trace.ViewFull
+			t.dest, t.insider = r.Dest(), s.Env.Account.DefaultTraceView() != trace.ViewFull
 		}
 	}
 	return t
 }
 
 // addLifecycleHeaders adds the headers for lifecycle tracing to a header block. t may be nil.
-func (t *storedTrace) addLifecycleHeaders(hdr []byte) []byte {
+func (t *storedTraceHeaders) addLifecycleHeaders(hdr []byte) []byte {
 	if t != nil && t.span != "" {
 		hdr = protocol.AppendWithHeader(nil, hdr, trace.ParentHeader, t.span)
 	}
@@ -54,7 +56,7 @@ func (t *storedTrace) addLifecycleHeaders(hdr []byte) []byte {
 // consumer, the consumer and deliveries arguments are zero.
 func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, deliveries uint64) {
 	at := s.clock.Now() // the event keeps this time even if it is sent later
-	if s.hasLifecycleTracing(m) && s.hasUncommitted() {
+	if s.hasLifecycleTracing(m) && s.hasUncommittedChanges() {
 		kept := store.Record{Seq: m.Seq, Time: m.Time, TTL: m.TTL}
 		kept.SetBody(m.Subject, m.Header, m.Payload)
 		s.effects = append(s.effects, postCommitEffect{fn: func(err error) {
@@ -70,7 +72,7 @@ func (s *Stream) TraceMessage(what string, m *store.Record, consumer string, del
 func (s *Stream) reportLifecycle(what string, at int64, m *store.Record, consumer string, deliveries uint64) {
 	if s.hasLifecycleTracing(m) {
 		c := s.consumers[consumer]
-		s.lifecyclePublisher().Report(m, trace.Life{
+		s.lifecyclePublisher().PublishEvent(m, trace.Life{
 			Type: trace.LifeType(what), Time: time.Unix(0, at), Consumer: consumer, Deliveries: deliveries,
 			Acknowledged: c != nil && c.Config().AckPolicy != api.AckNone,
 		})
@@ -80,7 +82,7 @@ func (s *Stream) reportLifecycle(what string, at int64, m *store.Record, consume
 // reportRepublish reports that the committed message m was republished on subj. [J-91]
 func (s *Stream) reportRepublish(m *store.Record, subj []byte) {
 	if s.hasLifecycleTracing(m) {
-		s.lifecyclePublisher().Report(m, trace.Life{Type: trace.LifeRepublish, Time: time.Unix(0, s.clock.Read()), To: string(subj)})
+		s.lifecyclePublisher().PublishEvent(m, trace.Life{Type: trace.LifeRepublish, Time: time.Unix(0, s.clock.ReadStreamTime()), To: string(subj)})
 	}
 }
 
@@ -93,9 +95,9 @@ func (s *Stream) lifecyclePublisher() *events.LifecyclePublisher {
 	return &events.LifecyclePublisher{Broker: s.Env.Broker, Account: s.Env.Account, Stream: s.Name, Publisher: s.publisher}
 }
 
-// TraceSeq is like TraceMessage, but loads the message by its sequence. It reports the event after the stream's next
+// TraceMessageAtSeq is like TraceMessage, but loads the message by its sequence. It reports the event after the stream's next
 // commit.
-func (s *Stream) TraceSeq(typ string, seq uint64, consumer string, deliveries uint64) {
+func (s *Stream) TraceMessageAtSeq(typ string, seq uint64, consumer string, deliveries uint64) {
 	s.countUndeliverable(typ, seq, consumer)
 	if !s.Env.TraceLifecycle {
 		return

@@ -9,19 +9,20 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// tracedPublish follows a traced message through the stream, which keeps the trace open until it responds. Items and
-// effects only point to it, so that it costs other messages nothing. [T-39] [D-30]
+// tracedPublish holds the trace of a published message until the stream responds to the publisher. inboxItem and
+// postCommitEffect refer to it by pointer, so that they stay small for messages that are not traced. [T-39] [D-30]
 type tracedPublish struct {
 	recorder *trace.Recorder
 	event    *trace.JetStreamEvent
 	outcome  trace.Outcome
 
 	queued, started time.Time     // when the message entered the inbox, and when the stream began to process it
-	commit          *commitTiming // shared by the traced messages of one turn
+	commit          *commitTiming // shared by the traced messages that are committed together
 }
 
-// commitTiming records how a turn was committed. It stays zero if the turn changed nothing. The Raft group of a
-// replicated stream fills it in on another goroutine, so the stream may read it only after a successful commit.
+// commitTiming records when a batch of changes was written and committed. It stays zero if there was nothing to commit.
+// The Raft group of a replicated stream fills it in on another goroutine, so the stream may read it only after a
+// successful commit.
 type commitTiming struct {
 	written   time.Time // when this server had written the changes
 	committed time.Time // when a majority had them; zero if the stream is not replicated
@@ -32,7 +33,7 @@ func (c *commitTiming) set(written, committed time.Time, majority []string) {
 	*c = commitTiming{written, committed, trace.JoinServerNames(majority)}
 }
 
-// startPublishTrace notes that the stream begins to process a traced message.
+// startPublishTrace records that the stream begins to process a traced message.
 func (s *Stream) startPublishTrace(t *tracedPublish) {
 	if s.nextTiming == nil {
 		s.nextTiming = new(commitTiming)
@@ -47,7 +48,7 @@ func (why *publishRefusal) outcome(text string) trace.Outcome {
 	}
 }
 
-// fail records that the message's turn could not be committed. It does nothing if t is nil.
+// fail records in the trace that the message could not be committed. It does nothing if t is nil.
 func (t *tracedPublish) fail(text string, why drops.Reason) {
 	if t != nil {
 		t.outcome.Error, t.outcome.Drop, t.outcome.StreamDetail = text, why.String(), trace.StreamDetail{}
@@ -61,11 +62,13 @@ func (s *Stream) finishPublishTrace(t *tracedPublish, err error) {
 	switch {
 	case err != nil:
 	case !c.committed.IsZero():
-		// The followers write in parallel with the leader, and may form a majority before it has finished.
+		// The followers write in parallel with the leader, so a majority may have the entry before the leader's own write
+		// ends. MajorityWait is then 0.
 		o.DiskWait = max(c.written.Sub(t.started), 0)
 		o.MajorityWait, o.Replicas = max(c.committed.Sub(t.started)-o.DiskWait, 0), c.majority
 	case len(s.waitingTurns) > 0:
-		// The turn had no entry of its own. It waited for earlier entries, or for a majority to confirm the leader.
+		// No Raft entry was proposed for this message. Its response waited for earlier entries to be committed, or for a
+		// majority to confirm the leader.
 		o.MajorityWait = time.Since(t.started)
 	case !c.written.IsZero() && s.Config().Storage == api.FileStorage && s.Config().PersistMode != api.AsyncPersist:
 		o.DiskWait = c.written.Sub(t.started)

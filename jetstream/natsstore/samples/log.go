@@ -39,15 +39,15 @@ func BatchMessageEntry(position byte, commit bool, message string) string {
 	return string([]byte{kind, 1, 0, 'B', position}) + message
 }
 
-// AddLog adds the files that make a stream a replicated stream in a cluster of three servers: its assignment in the
+// AddRaftFiles adds the files that make a stream a replicated stream in a cluster of three servers: its assignment in the
 // meta group, its Raft snapshot (which may be empty), and a Raft log with the entries that follow the snapshot.
-func AddLog(to fstest.MapFS, account, stream, snapshot string, entries ...string) {
+func AddRaftFiles(to fstest.MapFS, account, stream, snapshot string, entries ...string) {
 	assigned := fmt.Sprintf(`{"client":{"acc":%q},"created":"2026-01-02T03:04:05Z","stream":{"name":%q},"group":{"name":"G"}}`, account, stream)
 	to["SYS/_js_/_meta_/msgs/1.blk"] = &fstest.MapFile{Data: AppendLogEntry(nil, "_meta_", 1, "\x00"+assigned)}
 	to["SYS/_js_/_meta_/peers.idx"] = &fstest.MapFile{Data: []byte{3, 0, 0, 0}}
 	file := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, 3), 1) // term and index
 	file = append(append(file, 0, 0, 0, 0), snapshot...)
-	to["SYS/_js_/G/snapshots/snap.3.1"] = &fstest.MapFile{Data: binary.LittleEndian.AppendUint64(file, Sum("G", file))}
+	to["SYS/_js_/G/snapshots/snap.3.1"] = &fstest.MapFile{Data: binary.LittleEndian.AppendUint64(file, Checksum("G", file))}
 	var log []byte
 	for i, work := range entries {
 		log = AppendLogEntry(log, "G", uint64(i+2), work)

@@ -17,8 +17,8 @@ const (
 	Tombstone = 1 << 62
 )
 
-// Sum returns nats-server's checksum of data, keyed with the digest of name.
-func Sum(name string, data []byte) uint64 {
+// Checksum returns nats-server's checksum of data, keyed with the digest of name.
+func Checksum(name string, data []byte) uint64 {
 	key := sha256.Sum256([]byte(name))
 	return highwayhash.Sum64(data, key[:])
 }
@@ -40,7 +40,7 @@ func AppendRecord(b []byte, block string, seq uint64, at int64, subject, header,
 	if header != "" {
 		b = append(binary.LittleEndian.AppendUint32(b, uint32(len(header))), header...)
 	}
-	return binary.LittleEndian.AppendUint64(append(b, payload...), Sum(block, sealed))
+	return binary.LittleEndian.AppendUint64(append(b, payload...), Checksum(block, sealed))
 }
 
 // AddStream adds a stream to fsys, which represents a server's directory of accounts. config is the stream's
@@ -62,5 +62,5 @@ func AddConsumer(to fstest.MapFS, account, stream, name, config string, state []
 
 func addMeta(to fstest.MapFS, dir, name, config string) {
 	to[path.Join(dir, "meta.inf")] = &fstest.MapFile{Data: []byte(config)}
-	to[path.Join(dir, "meta.sum")] = &fstest.MapFile{Data: fmt.Appendf(nil, "%x", binary.LittleEndian.AppendUint64(nil, Sum(name, []byte(config))))}
+	to[path.Join(dir, "meta.sum")] = &fstest.MapFile{Data: fmt.Appendf(nil, "%x", binary.LittleEndian.AppendUint64(nil, Checksum(name, []byte(config))))}
 }

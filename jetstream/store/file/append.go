@@ -30,6 +30,10 @@ const (
 	// keptTailBytes limits the memory that the in-memory tail of the log keeps after a large batch. A buffer with a
 	// larger capacity is not reused.
 	keptTailBytes = 8 << 20
+	// unreadTailBytes replaces Options.TailBytes until the active segment has been read readsBeforeFullTail times. A few reads
+	// do not count, because State reads the first message.
+	unreadTailBytes     = 1 << 10
+	readsBeforeFullTail = 8
 )
 
 var zeros [maxPreallocBytes]byte
@@ -43,7 +47,7 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 		r := &recs[i]
 		size += int64(format.MessageOverhead + len(r.Subject) + len(r.Header) + len(r.Payload))
 	}
-	if err := s.ensureRoomForFrame(size); err != nil {
+	if err := s.ensureSpaceForFrame(size); err != nil {
 		s.diskFull = s.diskFull || errors.Is(err, store.ErrFull)
 		return 0, err
 	}
@@ -133,7 +137,7 @@ func (s *Store) appendLocked(r *store.Record) error {
 	if r.Seq == 0 {
 		r.Seq = s.nextSeq
 	} else if r.Seq > s.nextSeq {
-		s.skipLocked(r.Seq)
+		s.skipToSeqLocked(r.Seq)
 	}
 	if r.Seq-s.active.base > math.MaxInt32 {
 		return store.ErrSequence // r.Seq is too far above the segment's base; the next batch starts a new segment
@@ -155,7 +159,7 @@ func (s *Store) appendLocked(r *store.Record) error {
 // segment g. The frame argument is the message's length on disk. The size argument is its store.FileMsgBytes.
 func (s *Store) addMessageLocked(g *segment, r *store.Record, off, frame int64, size uint64) {
 	id := s.subjects.Intern(r.Subject)
-	s.subjects.Add(id, r.Seq)
+	s.subjects.AddMessage(id, r.Seq)
 	if len(s.lostNewestBySubject) > 0 {
 		delete(s.lostNewestBySubject, string(r.Subject))
 	}
@@ -201,7 +205,7 @@ func (s *Store) compressMessage(r *store.Record) []byte {
 	if !s.compress.Load() {
 		return nil
 	}
-	return format.Pack(r, &s.compressBuf)
+	return format.CompressRecord(r, &s.compressBuf)
 }
 
 // beginBatch starts a batch at the end of the active segment, unless a batch is already open.
@@ -212,17 +216,18 @@ func (s *Store) beginBatch() {
 	}
 }
 
-// openFrame begins a frame other than a message. The caller appends the frame's body to the returned slice and passes
-// the result to closeFrame.
-func (s *Store) openFrame(k format.Kind, flags byte) []byte {
+// beginFrame begins a frame other than a message. The caller appends the frame's body to the returned slice and passes
+// the result to finishFrame.
+func (s *Store) beginFrame(k format.Kind, flags byte) []byte {
 	s.beginBatch()
+	s.active.trackNextFrame(k)
 	return s.active.codec.BeginFrame(s.tail.buf, k, flags)
 }
 
-// closeFrame completes a frame and stages it.
-func (s *Store) closeFrame(b []byte) {
+// finishFrame completes a frame and stages it.
+func (s *Store) finishFrame(b []byte) {
 	start := len(s.tail.buf)
-	s.tail.buf = s.active.codec.End(b, start, s.tail.off+int64(start))
+	s.tail.buf = s.active.codec.FinishFrame(b, start, s.tail.off+int64(start))
 	s.active.end = s.tail.off + int64(len(s.tail.buf))
 }
 
@@ -230,7 +235,7 @@ func (s *Store) closeFrame(b []byte) {
 func (s *Store) Skip(next uint64) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.ensureRoomForFrame(batchReserveBytes); err != nil {
+	if err := s.ensureSpaceForFrame(batchReserveBytes); err != nil {
 		return s.failBatch(err)
 	}
 	s.mu.Lock()
@@ -239,14 +244,14 @@ func (s *Store) Skip(next uint64) error {
 		return store.ErrSequence
 	}
 	if next > s.nextSeq {
-		s.skipLocked(next)
+		s.skipToSeqLocked(next)
 	}
 	return nil
 }
 
-// skipLocked advances the stream's next sequence to the given value, and stages a log record of the gap.
-func (s *Store) skipLocked(next uint64) {
-	s.closeFrame(binary.LittleEndian.AppendUint64(s.openFrame(format.KindSkip, 0), next))
+// skipToSeqLocked advances the stream's next sequence to the given value, and stages a log record of the gap.
+func (s *Store) skipToSeqLocked(next uint64) {
+	s.finishFrame(binary.LittleEndian.AppendUint64(s.beginFrame(format.KindSkip, 0), next))
 	s.setNextSeqLocked(next)
 }
 
@@ -259,9 +264,9 @@ func (s *Store) setNextSeqLocked(next uint64) {
 	}
 }
 
-// ensureRoomForFrame makes sure that an active segment exists and has disk space for size more bytes. It may do I/O. If
+// ensureSpaceForFrame makes sure that an active segment exists and has disk space for size more bytes. It may do I/O. If
 // it fails, the stream is unchanged. REQUIRES: wmu.
-func (s *Store) ensureRoomForFrame(size int64) error {
+func (s *Store) ensureSpaceForFrame(size int64) error {
 	if err := s.checkWritable(); err != nil {
 		return err
 	}
@@ -321,22 +326,39 @@ func wrapResourceShortage(err error) error {
 	return err
 }
 
+// tailLimit returns how many written bytes the in-memory tail of the log keeps. The tail of a store that nobody reads, such as
+// that of a follower, would only cost memory and page faults.
+func (s *Store) tailLimit() int {
+	if s.activeSegmentReads.Load() < readsBeforeFullTail {
+		return min(s.opt.TailBytes, unreadTailBytes)
+	}
+	return s.opt.TailBytes
+}
+
+// countActiveSegmentRead counts a read of segment g for tailLimit. REQUIRES: mu, at least for reading.
+func (s *Store) countActiveSegmentRead(g *segment) {
+	if g == s.active && s.activeSegmentReads.Load() < readsBeforeFullTail {
+		s.activeSegmentReads.Add(1)
+	}
+}
+
 // trimTailBuffer drops the older half of the in-memory tail of the log.
 func (s *Store) trimTailBuffer() {
-	if len(s.tail.buf) < 2*s.opt.TailBytes {
+	limit := s.tailLimit()
+	if len(s.tail.buf) < 2*limit {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	cut := min(len(s.tail.buf)-s.opt.TailBytes, int(s.writtenEnd-s.tail.off))
+	cut := min(len(s.tail.buf)-limit, int(s.writtenEnd-s.tail.off))
 	if cut <= 0 {
 		return
 	}
 	n := copy(s.tail.buf, s.tail.buf[cut:])
 	s.tail.buf = s.tail.buf[:n]
 	s.tail.off += int64(cut)
-	if cap(s.tail.buf) > max(8*s.opt.TailBytes, keptTailBytes) {
-		s.tail.buf = append(make([]byte, 0, 3*s.opt.TailBytes), s.tail.buf...)
+	if cap(s.tail.buf) > max(8*limit, keptTailBytes) {
+		s.tail.buf = append(make([]byte, 0, 3*limit), s.tail.buf...)
 	}
 }
 
@@ -349,5 +371,5 @@ func (s *Store) growTailBuffer(size int) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.tail.buf = append(make([]byte, 0, max(need+need/4, min(4*need, 2*s.opt.TailBytes+2*size))), s.tail.buf...)
+	s.tail.buf = append(make([]byte, 0, max(need+need/4, min(4*need, 2*s.tailLimit()+2*size))), s.tail.buf...)
 }

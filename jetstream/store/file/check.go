@@ -137,7 +137,9 @@ func (c *checker) checkSegment(i int, g *segment) error {
 	} else {
 		c.r.buf = b
 		c.r.findLogEnd(g, &sc, size, name)
-		if g.header.Last == c.s.checkpoint.segment && c.endsBeforeCheckpoint(g) { // a checkpoint covers only complete batches, so this is no torn write
+		// A checkpoint covers only complete batches. So a log that ends before the checkpoint's position has been
+		// damaged; an interrupted write cannot be the cause.
+		if g.header.Last == c.s.checkpoint.segment && c.endsBeforeCheckpoint(g) {
 			sc.Damage = append(sc.Damage, format.Span{Off: g.end, Size: c.s.checkpoint.off - g.end})
 		} else {
 			c.report.Torn = c.r.report.Torn
@@ -207,7 +209,7 @@ func (c *checker) checkIndex(g *segment) {
 			return
 		}
 		if err == nil {
-			_, err = format.OpenPage(b, n, nil)
+			_, err = format.VerifyAndDecryptPage(b, n, nil)
 		}
 		if err != nil {
 			c.report.Notes = append(c.report.Notes, fmt.Sprintf("%s: %v: it will be rebuilt", h.Name, err))
@@ -216,8 +218,9 @@ func (c *checker) checkIndex(g *segment) {
 	}
 }
 
-// checkCheckpoint checks the checkpoint file, and that the segments that it lists exist. It returns an error if the
-// checkpoint may be intact but cannot be read now: the key is wrong, or a resource is short.
+// checkCheckpoint verifies the checkpoint file, and checks that the segments listed in it exist. It returns an error if
+// the checkpoint may be intact but cannot be read now, because of a wrong key or a lack of resources such as file
+// descriptors.
 func (c *checker) checkCheckpoint() error {
 	h := &cachedFile{Name: format.CheckpointName}
 	f, err := c.s.files.Acquire(h)
@@ -231,7 +234,7 @@ func (c *checker) checkCheckpoint() error {
 		if size, err = f.Size(); err == nil {
 			b := make([]byte, size)
 			if _, err = f.ReadAt(b, 0); err == nil || errors.Is(err, io.EOF) {
-				err = c.checkListedSegments(b)
+				err = c.checkForMissingSegments(b)
 			}
 		}
 	}
@@ -244,14 +247,14 @@ func (c *checker) checkCheckpoint() error {
 	return nil
 }
 
-// foundEncryptedFile reports whether the keys have decrypted a segment or the checkpoint. It must be called after
-// checkCheckpoint.
+// foundEncryptedFile reports whether the checker has found, and was able to decrypt, an encrypted segment or checkpoint.
+// It must be called after checkCheckpoint.
 func (c *checker) foundEncryptedFile() bool {
 	return c.checkpointIsEncrypted || slices.ContainsFunc(c.r.segments, func(g *segment) bool { return g.header.Cipher != NoCipher })
 }
 
-// checkListedSegments reports each segment that has messages according to the checkpoint, but has no file.
-func (c *checker) checkListedSegments(checkpoint []byte) error {
+// checkForMissingSegments reports each segment that has messages according to the checkpoint, but has no file.
+func (c *checker) checkForMissingSegments(checkpoint []byte) error {
 	stream, body, err := format.OpenCheckpoint(checkpoint, c.s.opt.keys())
 	if err != nil {
 		return err

@@ -67,7 +67,7 @@ func (s *Store) encodeCheckpointLocked() []byte {
 	}
 	b = u(b, uint64(len(s.consumers)))
 	for name, c := range s.consumers {
-		b = c.state.AppendState(format.AppendName(b, name))
+		b = c.state.AppendState(format.AppendConsumerName(b, name))
 	}
 	b = u(b, uint64(len(s.lostNewestBySubject)))
 	for name, seq := range s.lostNewestBySubject {
@@ -173,7 +173,7 @@ func (s *Store) readCheckpoint(r *recoverer) error {
 	if v.Bad || len(v.Rest) > 0 || s.firstLiveSeq > s.nextSeq || s.nextSeq == 0 {
 		return format.ErrCheckpoint
 	}
-	return r.attachSegments(table)
+	return r.matchSegmentsToFiles(table)
 }
 
 func (s *Store) decodeTotals(v *store.Varints) {
@@ -217,13 +217,13 @@ func (s *Store) decodeTables(v *store.Varints) {
 		if v.Bad {
 			return
 		}
-		s.subjects.Restore(name, messages, first, last, stale)
+		s.subjects.RestoreEntry(name, messages, first, last, stale)
 	}
 	for range v.Count(2) {
 		s.ttls = append(s.ttls, store.Expiry{Expires: v.Int(), Seq: v.Uint()})
 	}
 	for range v.Count(2) {
-		name, rest, ok := format.CutName(v.Rest)
+		name, rest, ok := format.CutConsumerName(v.Rest)
 		if !ok {
 			v.Bad = true
 			return
@@ -246,9 +246,9 @@ func (s *Store) decodeTables(v *store.Varints) {
 	}
 }
 
-// attachSegments matches the segments listed in the checkpoint with the segment files on disk, and opens their indexes. A
+// matchSegmentsToFiles matches the segments listed in the checkpoint with the segment files on disk, and opens their indexes. A
 // compaction may have merged several listed segments into one file since the checkpoint was written.
-func (r *recoverer) attachSegments(table []*segment) error {
+func (r *recoverer) matchSegmentsToFiles(table []*segment) error {
 	s := r.s
 	var again []*segment
 	known := map[uint64]bool{}
@@ -306,7 +306,7 @@ func (r *recoverer) attachSegments(table []*segment) error {
 		}
 		// If a replica's segment has lost messages, reject the checkpoint. Recovery then replays the whole log and ends
 		// it at this segment, and other replicas send the rest.
-		if s.opt.Replicated && s.lacksMessagesLocked(g) {
+		if s.opt.Replicated && s.isIndexIncompleteLocked(g) {
 			return fmt.Errorf("%w: segment %d and its index are damaged", format.ErrCheckpoint, g.id)
 		}
 		r.reindexedSegs = append(r.reindexedSegs, g)

@@ -24,8 +24,8 @@ const maxUnwrittenBytes = 1 << 20
 // error the stream is read-only. [J-70]
 func (s *Store) Commit(applied uint64) error { return s.CommitAt(applied, s.opt.Sync) }
 
-// CommitAt is like Commit, but uses the given sync level instead of the store's. A SyncAlways store must not be given a
-// weaker level. Recovery decides from the store's level what a power loss may have dropped.
+// CommitAt is like Commit, but uses the given sync level instead of the store's. Do not pass a weaker level to a
+// SyncAlways store: after a power loss, its recovery assumes that every commit was synced.
 func (s *Store) CommitAt(applied uint64, level SyncLevel) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -61,7 +61,7 @@ func (s *Store) commit(applied uint64, level SyncLevel) error {
 		if len(s.changedConsumers) == 0 && (applied == s.applied || s.active == nil) {
 			return nil
 		}
-		if err := s.ensureRoomForNonMessageFrame(); err != nil {
+		if err := s.ensureSpaceForNonMessageFrame(); err != nil {
 			if errors.Is(err, store.ErrFull) {
 				return s.discardUnwrittenChanges(err)
 			}
@@ -72,7 +72,7 @@ func (s *Store) commit(applied uint64, level SyncLevel) error {
 		s.beginBatch()
 		s.stageConsumersLocked()
 		s.finishBatchLocked(applied)
-		s.eraseStagedLocked()
+		s.eraseUnwrittenMessagesLocked()
 	})
 	return s.writeBatch(s.batch.start, level)
 }
@@ -95,7 +95,7 @@ func (s *Store) writeBatch(from int64, level SyncLevel) error {
 		return err
 	}
 	if level == SyncAlways || len(s.batch.erasures) > 0 {
-		if err := s.sync(); errors.Is(err, store.ErrFull) {
+		if err := s.syncBatch(from); errors.Is(err, store.ErrFull) {
 			return s.undoWrite(err, from)
 		} else if err != nil {
 			return err
@@ -111,22 +111,22 @@ func (s *Store) finishBatchLocked(applied uint64) {
 	removed := slices.DeleteFunc(s.batch.removedSeqs, func(seq uint64) bool { return seq < s.firstLiveSeq })
 	if len(removed) > 0 {
 		slices.Sort(removed)
-		s.closeFrame(format.AppendRanges(s.openFrame(format.KindRemove, 0), removed))
+		s.finishFrame(format.AppendRanges(s.beginFrame(format.KindRemove, 0), removed))
 	}
 	s.batch.removedSeqs = removed[:0]
 	for i := range s.batch.erasures {
-		s.closeFrame(format.AppendVoid(s.openFrame(format.KindErase, 0), &s.batch.erasures[i].void))
+		s.finishFrame(format.AppendErasedMessage(s.beginFrame(format.KindErase, 0), &s.batch.erasures[i].void))
 	}
 	if s.batch.dismissedLost.Count > 0 {
-		s.closeFrame(format.AppendRanges(s.openFrame(format.KindRemove, 0), s.batch.dismissedLost.List(math.MaxInt)))
+		s.finishFrame(format.AppendRanges(s.beginFrame(format.KindRemove, 0), s.batch.dismissedLost.List(math.MaxInt)))
 		s.batch.dismissedLost = seqSet{}
 	}
 	if s.batch.lost.Count > 0 {
-		s.closeFrame(format.AppendRanges(s.openFrame(format.KindLost, 0), s.batch.lost.List(math.MaxInt)))
+		s.finishFrame(format.AppendRanges(s.beginFrame(format.KindLost, 0), s.batch.lost.List(math.MaxInt)))
 		s.batch.lost = seqSet{}
 	}
 	c := format.Commit{Start: uint32(s.batch.start), Applied: applied, Next: s.nextSeq, Floor: s.firstLiveSeq, Time: s.lastTime}
-	s.closeFrame(format.AppendCommit(s.openFrame(format.KindCommit, 0), &c))
+	s.finishFrame(format.AppendCommit(s.beginFrame(format.KindCommit, 0), &c))
 	s.loggedSinceSnapshot += s.active.end - s.batch.start
 	s.loggedSinceCheckpoint += s.active.end - s.batch.start
 	s.loggedTotal += s.active.end - s.batch.start
@@ -175,14 +175,15 @@ func (s *Store) writeActiveSegment(end int64) error {
 // is full. None of these changes was acknowledged. The next batch starts a new segment, so nothing is appended after a
 // partial write. If the reload fails for lack of file descriptors, the next commit retries it. REQUIRES: wmu.
 func (s *Store) discardUnwrittenChanges(cause error) error {
+	_ = s.replayLoggedBatches() // a failure matters only if the reload then misses batches
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.undoCount.Add(1)
 	before, limits := s.state, s.limits
 	s.recordUnsyncedRange()
-	s.retireAllFiles()
+	s.closeAllFilesWhenUnused()
 	if err := s.reloadLocked(true); vfs.IsShortage(err) {
-		s.retireAllFiles()
+		s.closeAllFilesWhenUnused()
 		s.state = before
 		s.writtenEnd, s.syncedEnd = 0, 0 // safe to reset: recordUnsyncedRange has listed the ranges that still need a sync
 		s.brokenErr.Store(&err)
@@ -191,6 +192,9 @@ func (s *Store) discardUnwrittenChanges(cause error) error {
 		return s.markFailed(errors.Join(cause, err))
 	}
 	s.limits = limits
+	if s.lacksLoggedBatchesLocked() {
+		return s.markFailed(errors.Join(cause, errLoggedBatchesMissing))
+	}
 	return wrapResourceShortage(cause)
 }
 
@@ -217,7 +221,7 @@ func (s *Store) sync() error {
 		err = s.syncActiveSegment()
 		s.syncFailed = err != nil
 	}
-	if vfs.IsShortage(err) {
+	if err = s.reportSyncToRedoLog(err); vfs.IsShortage(err) {
 		return wrapResourceShortage(err)
 	} else if err != nil {
 		return s.markFailed(fmt.Errorf("sync: %w", err))
@@ -244,7 +248,7 @@ func (s *Store) removeObsoleteSegments(n int) {
 			return
 		}
 		_ = s.opt.FS.Remove(s.path(format.IndexName(g.id))) // the index may never have been written
-		s.retireSegmentFiles(g)
+		s.closeSegmentFilesWhenUnused(g)
 		s.mu.Lock()
 		s.obsoleteSegs = slices.Delete(s.obsoleteSegs, 0, 1)
 		s.mu.Unlock()
@@ -272,16 +276,16 @@ func (s *Store) Sync() error {
 	return s.sync()
 }
 
-// eraseStagedLocked handles messages that are appended and erased in the same batch. It overwrites them in memory, so
+// eraseUnwrittenMessagesLocked handles messages that are appended and erased in the same batch. It overwrites them in memory, so
 // their contents never reach the disk. Overwriting them on disk would be unsafe: a crash during that write could make
 // the whole batch look torn.
-func (s *Store) eraseStagedLocked() {
+func (s *Store) eraseUnwrittenMessagesLocked() {
 	s.batch.erasures = slices.DeleteFunc(s.batch.erasures, func(e erasure) bool {
 		if e.seg != s.active || e.off < s.batch.start {
 			return false
 		}
 		f := s.tail.buf[e.off-s.tail.off:]
-		copy(f, e.seg.codec.VoidFrame(format.FrameLen(f), e.off, &e.void))
+		copy(f, e.seg.codec.ErasurePlaceholderFrame(format.FrameLen(f), e.off, &e.void))
 		return true
 	})
 }
@@ -304,9 +308,11 @@ func (s *Store) overwriteErasedMessages() error {
 	return nil
 }
 
-// finishErasures repeats the erasures that recovery found in the log, because a crash may have interrupted them. It
-// must run before the next checkpoint is written. Recovery does not replay the log before a checkpoint, so another
-// crash would leave the erased data on disk. If the log could not be synced, the next batch does the erasures instead.
+// finishErasures overwrites the erased messages that recovery found in the log, in case a crash interrupted the first
+// attempt. If the log could not be synced, it leaves this work to the next batch.
+//
+// It must run before the next checkpoint is written. A later recovery replays only the log after that checkpoint, so it
+// would not find these erasures, and the data would stay on disk.
 func (s *Store) finishErasures() error {
 	s.batch.erasures = slices.DeleteFunc(s.batch.erasures, func(e erasure) bool { return !slices.Contains(s.segs, e.seg) })
 	if len(s.unsyncedParts) > 0 {
@@ -328,10 +334,10 @@ func (s *Store) overwriteMessage(e *erasure) error {
 		return err
 	}
 	n := format.FrameLen(head[:])
-	if n < format.MinMessageSize || !e.isRetry && !format.IsMessage(head[:], e.void.Seq) {
+	if n < format.MinMessageSize || !e.isRetry && !format.IsMessageWithSeq(head[:], e.void.Seq) {
 		return nil // the frame is damaged or has already been erased
 	}
-	blank := e.seg.codec.VoidFrame(n, e.off, &e.void)
+	blank := e.seg.codec.ErasurePlaceholderFrame(n, e.off, &e.void)
 	if _, err := f.WriteAt(blank, e.off); err != nil {
 		return err
 	}

@@ -61,6 +61,7 @@ type compactionInput struct {
 	removedBits  []uint64 // bitmap of the segment's removed messages
 	numErased    int      // the segment's count of erased messages when the compaction was planned
 	firstLiveSeq uint64   // the stream's first sequence when the compaction was planned
+	isGarbage    bool     // only the segment's removals and its last commit may be needed, so the rest is not read
 	repair       bool     // fetch damaged messages from other replicas
 }
 
@@ -99,7 +100,10 @@ func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	defer s.mu.RUnlock()
 	var plan []compactionInput
 	for _, g := range s.chooseSegmentsToCompactLocked(budget) {
-		plan = append(plan, compactionInput{seg: g, removedBits: slices.Clone(g.removedBits), numErased: g.numErased, firstLiveSeq: s.firstLiveSeq, repair: g.damaged})
+		plan = append(plan, compactionInput{
+			seg: g, removedBits: slices.Clone(g.removedBits), numErased: g.numErased, firstLiveSeq: s.firstLiveSeq, repair: g.damaged,
+			isGarbage: g.isTracked && g.numLive == 0 && !g.damaged && g.header.Last < s.consumerSnapshotSeg,
+		})
 	}
 	return plan, nil
 }
@@ -229,24 +233,31 @@ func (s *Store) newCompaction(run []compactionInput) (*compaction, error) {
 // it stops at the first damage and returns true.
 func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 	s := c.s
-	b := make([]byte, e.seg.end-format.DataStart)
-	n, err := s.files.ReadAt(e.seg.file, b, format.DataStart)
+	s.mu.RLock()
+	snapshotAt := s.consumerSnapshotSeg
+	s.mu.RUnlock()
+	from := int64(format.DataStart)
+	if e.isGarbage {
+		from = max(from, e.seg.lastCommitOff)
+		if damaged, err := c.copyRemovals(e, from, snapshotAt); damaged || err != nil {
+			return damaged, err
+		}
+	}
+	b := make([]byte, e.seg.end-from)
+	n, err := s.files.ReadAt(e.seg.file, b, from)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return false, err
 	}
-	sc := e.seg.codec.Scan(b, format.DataStart)
+	sc := e.seg.codec.Scan(b, from)
 	if !c.repairing && (n < len(b) || len(sc.Damage) > 0 || sc.Rest.Size > 0) {
 		return true, nil
 	}
 	if e.repair && len(sc.Damage)+int(sc.Rest.Size)+len(b)-n > 0 {
 		c.appendFrame(format.KindLost, 0, nil) // an empty KindLost frame marks repaired damage; see truncateLogAtDamage
 	}
-	s.mu.RLock()
-	snapshotAt := s.consumerSnapshotSeg
-	s.mu.RUnlock()
 	dead := segment{base: e.seg.base, removedBits: e.removedBits}
 	for _, fr := range sc.Frames {
-		frame := format.Frame(b[fr.Off-format.DataStart : fr.End()-format.DataStart])
+		frame := format.Frame(b[fr.Off-from : fr.End()-from])
 		var ok bool
 		switch fr.Kind {
 		case format.KindMessage:
@@ -259,10 +270,10 @@ func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 				ok = c.copyMessage(e.seg, frame, fr.Off)
 			}
 		case format.KindVoid:
-			var v format.Void
-			if v, ok = format.ParseVoid(frame.Body()); ok && v.Seq >= e.firstLiveSeq && !dead.isRemoved(v.Seq) {
+			var v format.ErasedMessage
+			if v, ok = format.ParseErasedMessage(frame.Body()); ok && v.Seq >= e.firstLiveSeq && !dead.isRemoved(v.Seq) {
 				c.fetchMissingMessages(e.seg, v.Seq)
-				ok = c.copyVoid(e.seg, &v)
+				ok = c.copyErasurePlaceholder(e.seg, &v)
 			}
 		default:
 			ok = c.copyFrame(e, frame, fr.Off, snapshotAt)
@@ -275,6 +286,23 @@ func (c *compaction) copySegment(e compactionInput) (damaged bool, err error) {
 	return false, nil
 }
 
+// copyRemovals reads the frames in the segment's removalOffs that begin before end, and copies those that are still needed.
+func (c *compaction) copyRemovals(e compactionInput, end int64, snapshotAt uint64) (damaged bool, err error) {
+	for _, off := range e.seg.removalOffs {
+		if off >= end {
+			break
+		}
+		frame, err := c.s.readFrame(e.seg, off, new(store.Record))
+		if err != nil && !errors.Is(err, format.ErrFrame) {
+			return false, err
+		}
+		if err != nil || !c.copyFrame(e, frame, off, snapshotAt) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
 // copyMessage re-encodes one message with the current options for compression and encryption.
 func (c *compaction) copyMessage(from *segment, frame format.Frame, off int64) bool {
 	b := c.rec.Bytes(len(frame))
@@ -282,21 +310,22 @@ func (c *compaction) copyMessage(from *segment, frame format.Frame, off int64) b
 	if from.codec.DecodeMessage(b, off, &c.rec) != nil || c.rec.Seq < c.newSeg.base {
 		return false
 	}
-	c.writeMessage(from.codec.PackedBlock(frame, off))
+	c.writeMessage(from.codec.CompressedBlock(frame, off))
 	return true
 }
 
-// copyVoid copies a void frame (the placeholder for an erased message) into the new segment. The copy is needed only in
-// one case: damage made recovery end the log before the record of the erasure. The in-memory state then still counts
-// the message as live, until the Raft log applies the erasure again. That step needs the message's position in the
-// segment to subtract the message from the totals.
-func (c *compaction) copyVoid(from *segment, v *format.Void) bool {
+// copyErasurePlaceholder copies a void frame (the placeholder for an erased message) into the new segment.
+//
+// The frame is needed only while the store still counts the erased message as live. That happens if recovery has
+// truncated a damaged log, and so dropped the record of the erasure. Raft later applies the erasure again, and the store
+// must then find the placeholder in order to subtract the message from its totals.
+func (c *compaction) copyErasurePlaceholder(from *segment, v *format.ErasedMessage) bool {
 	if v.Seq < c.newSeg.base {
 		return false
 	}
 	at := format.DataStart + int64(len(c.buf))
 	c.recordMessage(v.Seq, c.subjectOf(from, v.Seq), at, v.Account)
-	c.buf = append(c.buf, c.newSeg.codec.VoidFrame(format.MinMessageSize, at, v)...)
+	c.buf = append(c.buf, c.newSeg.codec.ErasurePlaceholderFrame(format.MinMessageSize, at, v)...)
 	return true
 }
 
@@ -335,7 +364,7 @@ func (c *compaction) recordMessage(seq uint64, subject []byte, at int64, size ui
 // invalid.
 func (c *compaction) copyFrame(e compactionInput, frame format.Frame, off int64, snapshotAt uint64) bool {
 	k := frame.Kind()
-	b, ok := e.seg.codec.Open(frame, off)
+	b, ok := e.seg.codec.PlaintextBody(frame, off)
 	if !ok {
 		return false
 	}
@@ -359,7 +388,7 @@ func (c *compaction) copyFrame(e compactionInput, frame format.Frame, off int64,
 		}
 		return ok
 	case format.KindErase:
-		if v, vok := format.ParseVoid(b); vok && v.Seq >= e.firstLiveSeq && v.Seq < c.newSeg.base {
+		if v, vok := format.ParseErasedMessage(b); vok && v.Seq >= e.firstLiveSeq && v.Seq < c.newSeg.base {
 			c.appendFrame(k, 0, b)
 		}
 	case format.KindPurge:
@@ -380,7 +409,7 @@ func (c *compaction) copyFrame(e compactionInput, frame format.Frame, off int64,
 }
 
 func (c *compaction) appendFrame(k format.Kind, flags byte, b []byte) {
-	c.buf = c.newSeg.codec.Append(c.buf, format.DataStart+int64(len(c.buf)), k, flags, b)
+	c.buf = c.newSeg.codec.AppendFrame(c.buf, format.DataStart+int64(len(c.buf)), k, flags, b)
 }
 
 // finish appends a commit frame, so that the whole new segment is a single batch, and records the segment's end.
@@ -393,9 +422,9 @@ func (c *compaction) finish() {
 	c.newSeg.header.End = c.newSeg.end
 }
 
-// replaceSegments replaces the old segments with the new segment, unless the new segment is out of date. In that case
-// it discards the new segment. Three events during the compaction have that result: an old segment is dropped, damage
-// is found in one, or a message in one is erased.
+// replaceSegments replaces the old segments with the new segment. If an old segment has changed during the compaction, it
+// discards the new segment instead. A segment counts as changed if it was dropped, was found to be damaged, or had a
+// message erased.
 func (c *compaction) replaceSegments(run []compactionInput, tmp string) error {
 	s := c.s
 	s.wmu.Lock()
@@ -425,7 +454,7 @@ func (c *compaction) replaceSegments(run []compactionInput, tmp string) error {
 			_ = s.opt.FS.Remove(s.path(format.SegmentName(e.seg.id))) // on failure, recovery removes the file
 			_ = s.opt.FS.Remove(s.path(format.IndexName(e.seg.id)))
 		}
-		s.retireSegmentFiles(e.seg)
+		s.closeSegmentFilesWhenUnused(e.seg)
 	}
 	s.buildIndexLocked(c.newSeg)
 	if c.repairing && !c.newSeg.damaged && s.subjectsMiscounted {

@@ -51,14 +51,14 @@ func (s *Store) Consumer(name string) (store.Consumer, error) {
 	if c := s.consumers[name]; c != nil {
 		return c, nil
 	}
-	if err := s.ensureRoomForFrame(batchReserveBytes); err != nil {
+	if err := s.ensureSpaceForFrame(batchReserveBytes); err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := &consumer{s: s, name: name}
 	s.consumers[name] = c
-	s.closeFrame(c.state.AppendState(format.AppendName(s.openFrame(format.KindSnapshot, 0), name)))
+	s.finishFrame(c.state.AppendState(format.AppendConsumerName(s.beginFrame(format.KindSnapshot, 0), name)))
 	return c, nil
 }
 
@@ -66,7 +66,7 @@ func (s *Store) Consumer(name string) (store.Consumer, error) {
 func (s *Store) RemoveConsumer(name string) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.ensureRoomForNonMessageFrame(); err != nil {
+	if err := s.ensureSpaceForNonMessageFrame(); err != nil {
 		return s.failBatch(err)
 	}
 	s.mu.Lock()
@@ -77,7 +77,7 @@ func (s *Store) RemoveConsumer(name string) error {
 	}
 	c.removed, c.stagedChanges = true, nil
 	delete(s.consumers, name)
-	s.closeFrame(format.AppendName(s.openFrame(format.KindRemoveConsumer, 0), name))
+	s.finishFrame(format.AppendConsumerName(s.beginFrame(format.KindRemoveConsumer, 0), name))
 	return nil
 }
 
@@ -126,10 +126,10 @@ func (s *Store) stageConsumersLocked() {
 		if len(c.stagedChanges) == 0 || c.removed {
 			continue
 		}
-		b := format.AppendName(s.openFrame(format.KindConsumer, 0), c.name)
+		b := format.AppendConsumerName(s.beginFrame(format.KindConsumer, 0), c.name)
 		b = binary.AppendUvarint(b, c.deliveredBefore.Consumer)
 		b = binary.AppendUvarint(b, c.deliveredBefore.Stream)
-		s.closeFrame(append(b, c.stagedChanges...))
+		s.finishFrame(append(b, c.stagedChanges...))
 		c.stagedChanges = c.stagedChanges[:0]
 	}
 	s.changedConsumers = s.changedConsumers[:0]
@@ -149,10 +149,10 @@ func (s *Store) snapshotConsumers() error {
 	if s.consumerSnapshotSeg != 0 && 4*size > s.loggedSinceSnapshot {
 		return nil
 	}
-	s.closeFrame(s.openFrame(format.KindConsumers, 0))
+	s.finishFrame(s.beginFrame(format.KindConsumers, 0))
 	for _, name := range slices.Sorted(maps.Keys(s.consumers)) {
 		c := s.consumers[name]
-		s.closeFrame(c.state.AppendState(format.AppendName(s.openFrame(format.KindSnapshot, 0), name)))
+		s.finishFrame(c.state.AppendState(format.AppendConsumerName(s.beginFrame(format.KindSnapshot, 0), name)))
 		c.stagedChanges = c.stagedChanges[:0] // the snapshot includes these changes
 	}
 	s.consumerSnapshotSeg, s.loggedSinceSnapshot = s.active.id, 0
@@ -169,7 +169,7 @@ func (s *Store) replayConsumer(k format.Kind, b []byte) bool {
 		}
 		return true
 	}
-	name, rest, ok := format.CutName(b)
+	name, rest, ok := format.CutConsumerName(b)
 	if !ok {
 		return false
 	}

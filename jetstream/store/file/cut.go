@@ -48,7 +48,7 @@ func (r *recoverer) truncateLogAtDamage(g *segment, sc *format.ScanResult, name 
 func (r *recoverer) discardLog() error {
 	s := r.s
 	r.reportDamage(Damage{File: format.SegmentName(r.segments[0].header.Previous), What: "segment is missing"})
-	s.retireAllFiles()
+	s.closeAllFilesWhenUnused()
 	s.resetState()
 	r.maybeLost, r.pendingDamage, r.commitFloor = seqSet{}, nil, 0
 	return r.quarantineFrom(0)
@@ -81,7 +81,7 @@ func (r *recoverer) quarantineFrom(i int) error {
 func (s *Store) quarantineUnusedHeaderlessSegments() error {
 	for _, id := range s.headerlessSegments {
 		if slices.ContainsFunc(s.segs, func(g *segment) bool { return g.id == id }) {
-			continue // a placeholder, which is repaired in place
+			continue // the segment is still part of the log, and will be repaired; see createPlaceholderSegment
 		}
 		if err := s.quarantineAndDropIndex(id); err != nil {
 			return err

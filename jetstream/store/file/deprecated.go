@@ -14,10 +14,10 @@ func (s *Store) Redo(applied uint64, changes []byte, seen func(m *store.Record))
 // Deprecated: Use WriteCommitted.
 func (s *Store) Release(applied uint64) error { return s.WriteCommitted(applied) }
 
-// HealFrom is the former name of RepairFrom.
+// HealFrom is the former name of SetRepairSource.
 //
-// Deprecated: Use RepairFrom.
-func (s *Store) HealFrom(fetch func(seq uint64, into *store.Record) error) { s.RepairFrom(fetch) }
+// Deprecated: Use SetRepairSource.
+func (s *Store) HealFrom(fetch func(seq uint64, into *store.Record) error) { s.SetRepairSource(fetch) }
 
 // LoadAgreed is the former name of LoadCommitted.
 //
@@ -34,15 +34,15 @@ type Image = Snapshot
 // Deprecated: Use Snapshot.
 func (s *Store) Image() (*Snapshot, error) { return s.Snapshot() }
 
-// BeginImage is the former name of BeginSnapshot.
+// BeginImage is the former name of BeginSnapshotInstall.
 //
-// Deprecated: Use BeginSnapshot.
-func (s *Store) BeginImage() error { return s.BeginSnapshot() }
+// Deprecated: Use BeginSnapshotInstall.
+func (s *Store) BeginImage() error { return s.BeginSnapshotInstall() }
 
-// RemoveGone is the former name of ApplyRemoved.
+// RemoveGone is the former name of ApplyRemovedRanges.
 //
-// Deprecated: Use ApplyRemoved.
-func (s *Store) RemoveGone(gone []byte) error { return s.ApplyRemoved(gone) }
+// Deprecated: Use ApplyRemovedRanges.
+func (s *Store) RemoveGone(gone []byte) error { return s.ApplyRemovedRanges(gone) }
 
 // Gone is the former name of Removed.
 //

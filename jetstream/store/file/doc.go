@@ -25,6 +25,9 @@
 // at the next valid frame, and the sequences that are missing between the neighbouring frames are recorded as lost.
 // [J-65] [J-66] [J-67]
 //
+// With Options.Redo, a batch may be durable in the server's redo log before its segment is synced (redo.go). That log is
+// replayed before the store is read, so recovery finds the segments as if each batch had been synced.
+//
 // # Replication
 //
 // The leader of a replicated stream ends each batch by calling Changes, which returns the batch's changes without

@@ -27,10 +27,10 @@ func (s *Store) recordDiskFull(err error) error {
 	return err
 }
 
-// ensureRoomForNonMessageFrame makes sure that a change other than a new message, such as a removal, can be staged.
+// ensureSpaceForNonMessageFrame makes sure that a change other than a new message, such as a removal, can be staged.
 // REQUIRES: wmu.
-func (s *Store) ensureRoomForNonMessageFrame() error {
-	return s.recordDiskFull(s.ensureRoomForFrame(batchReserveBytes))
+func (s *Store) ensureSpaceForNonMessageFrame() error {
+	return s.recordDiskFull(s.ensureSpaceForFrame(batchReserveBytes))
 }
 
 // failBatch handles the failure to stage a change, and returns the error to report. The rest of the batch must not be

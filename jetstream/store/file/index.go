@@ -36,7 +36,7 @@ func (x *index) page(n int) ([]byte, error) {
 	if _, err := x.files.ReadAt(x.file, b, int64(n)*format.PageBytes); err != nil {
 		return nil, fmt.Errorf("%w: page %d: %w", format.ErrIndex, n, err)
 	}
-	p, err := format.OpenPage(b, n, x.aead)
+	p, err := format.VerifyAndDecryptPage(b, n, x.aead)
 	if err != nil {
 		return nil, err
 	}
@@ -45,10 +45,10 @@ func (x *index) page(n int) ([]byte, error) {
 }
 
 // entry returns the position of the segment's ith message, in sequence order.
-func (x *index) entry(i int) (format.Position, error) { return x.position(x.EntryAt(i)) }
+func (x *index) entry(i int) (format.Position, error) { return x.position(x.LocateEntry(i)) }
 
 // posting returns the ith message position in the index's posting lists, which group the positions by subject.
-func (x *index) posting(i int) (format.Position, error) { return x.position(x.PostAt(i)) }
+func (x *index) posting(i int) (format.Position, error) { return x.position(x.LocatePosting(i)) }
 
 // position reads the message position (sequence and file offset) that is stored at offset off of the given index page.
 func (x *index) position(page, off int) (format.Position, error) {
@@ -62,7 +62,7 @@ func (x *index) position(page, off int) (format.Position, error) {
 // subjectRow returns the ith row of the index's subject table: the subject's hash, and the range of the subject's
 // entries in the index's array of message positions.
 func (x *index) subjectRow(i int) (hash uint64, first, count int, err error) {
-	page, off := x.RowAt(i)
+	page, off := x.LocateRow(i)
 	p, err := x.page(page)
 	if err != nil {
 		return 0, 0, 0, err
@@ -120,7 +120,7 @@ func (s *Store) openIndex(g *segment) (*index, error) {
 	}
 	x := &index{cacheID: lastIndexCacheID.Add(1), file: h, files: s.files, cache: s.indexCache, IndexHeader: ih}
 	if err == nil {
-		if x.aead, err = ih.OpenKey(s.opt.keys()); err != nil {
+		if x.aead, err = ih.DerivePageCipher(s.opt.keys()); err != nil {
 			err = fmt.Errorf("%w: %w", format.ErrIndex, err)
 		}
 	}

@@ -23,7 +23,7 @@ func (s *Store) markLostLocked(g *segment, seq uint64, off int64) {
 		return
 	}
 	if f.subjectID != subjects.None {
-		s.recordLostLastOfSubjectLocked(f.subjectID, seq)
+		s.recordLossIfLastOnSubjectLocked(f.subjectID, seq)
 	}
 	s.removeFromStateLocked(seq, &f)
 }
@@ -39,9 +39,9 @@ func (s *Store) estimateMessageInfoLocked(g *segment, seq uint64, off int64) mes
 	return f
 }
 
-// recordLostLastOfSubjectLocked adds a lost message to s.lostNewestBySubject if it is the newest on its subject. A
+// recordLossIfLastOnSubjectLocked adds a lost message to s.lostNewestBySubject if it is the newest on its subject. A
 // key-value read then reports the loss instead of returning the key's previous value. [J-66]
-func (s *Store) recordLostLastOfSubjectLocked(id subjects.ID, seq uint64) {
+func (s *Store) recordLossIfLastOnSubjectLocked(id subjects.ID, seq uint64) {
 	name := string(s.subjects.Name(id))
 	if s.subjects.Entry(id).Last != seq || seq < s.lostNewestBySubject[name] || len(s.lostNewestBySubject) >= store.LostListed {
 		return
@@ -52,9 +52,9 @@ func (s *Store) recordLostLastOfSubjectLocked(id subjects.ID, seq uint64) {
 	s.lostNewestBySubject[name] = seq
 }
 
-// dismissLostRangeLocked stops reporting the sequences from first to last as lost, and stages that change in the log. A
-// loss no longer matters once the lost messages, or newer ones, have been removed.
-func (s *Store) dismissLostRangeLocked(first, last uint64) {
+// stopReportingLostRangeLocked stops reporting the sequences in [first, last] as lost, and stages that change in the log. It is
+// called when those messages would have been removed anyway, for example by a purge or by expiry.
+func (s *Store) stopReportingLostRangeLocked(first, last uint64) {
 	for _, r := range s.lost.Ranges {
 		s.batch.dismissedLost.Add(max(r.First, first), min(r.Last, last))
 	}
@@ -83,7 +83,7 @@ func (s *Store) frameSizeLocked(g *segment, off int64) int64 {
 		if err != nil {
 			return 0
 		}
-		if o := e.Off(); o > off && o < next {
+		if o := e.FileOffset(); o > off && o < next {
 			next = o
 		}
 	}
@@ -118,7 +118,7 @@ func (s *Store) subjectOfLocked(g *segment, seq uint64) subjects.ID {
 // subjectByHash returns the ID of a subject with the given hash, or subjects.None if there is no such subject.
 func (s *Store) subjectByHash(hash uint64) subjects.ID {
 	found := subjects.None
-	s.subjects.ByHash(hash, func(id subjects.ID) bool {
+	s.subjects.EachWithHash(hash, func(id subjects.ID) bool {
 		found = id
 		return false
 	})

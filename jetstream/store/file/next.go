@@ -20,7 +20,7 @@ import (
 // one index lookup for each matching subject that the segment may contain. Neither cost depends on the length of the
 // stream or on the number of messages that do not match.
 type filterCursor struct {
-	match *subjects.Match
+	match *subjects.Matcher
 
 	seg            *segment          // the segment being read
 	matchPositions []format.Position // positions of the matching messages in seg
@@ -33,11 +33,11 @@ type filterCursor struct {
 
 func (s *Store) cursorFor(f *store.Filter) *filterCursor {
 	if f == nil {
-		return &filterCursor{match: subjects.NewMatch(nil)}
+		return &filterCursor{match: subjects.NewMatcher(nil)}
 	}
 	c, ok := f.Cache.(*filterCursor)
 	if !ok {
-		c = &filterCursor{match: subjects.NewMatch(f.Subjects())}
+		c = &filterCursor{match: subjects.NewMatcher(f.Subjects())}
 		f.Cache = c
 	}
 	return c
@@ -99,9 +99,9 @@ func (s *Store) locateNext(c *filterCursor, fromSeq uint64, into *store.Record) 
 	return seq, at, nil
 }
 
-// loadWithReadAhead reads a message through the cursor's read-ahead buffer (the window). With prefetch set, a miss just
-// past the previous read refills the window, starting at the message. The window never extends past endOff: later data
-// is in memory and may not be in the file yet.
+// loadWithReadAhead reads a message from the cursor's read-ahead buffer, or from disk if the buffer lacks it. If prefetch
+// is set and the reads appear to be sequential, a miss refills the buffer, starting at the message. The refill stops at
+// endOff, because later data may not have been written to the file yet.
 func (s *Store) loadWithReadAhead(c *filterCursor, g *segment, off, endOff int64, prefetch bool, into *store.Record) error {
 	w := &c.window
 	f := w.frame(g, off)
@@ -114,7 +114,7 @@ func (s *Store) loadWithReadAhead(c *filterCursor, g *segment, off, endOff int64
 		copy(b, f)
 		return g.codec.DecodeMessage(b, off, into)
 	}
-	w.markPosition(g, off)
+	w.resetTo(g, off)
 	return s.loadFromDisk(g, off, into)
 }
 
@@ -123,8 +123,8 @@ func (s *Store) loadWithReadAhead(c *filterCursor, g *segment, off, endOff int64
 func (s *Store) nextMatchLocked(c *filterCursor, fromSeq uint64) (uint64, *segment, int64, error) {
 	fromSeq = max(fromSeq, s.firstLiveSeq)
 	last := s.nextSeq - 1
-	c.match.Update(&s.subjects)
-	if !c.match.MatchesAllSeen() {
+	c.match.MatchNewSubjects(&s.subjects)
+	if !c.match.MatchesAllKnownSubjects() {
 		first, end := s.matchBoundsLocked(c.match)
 		fromSeq, last = max(fromSeq, first), min(last, end)
 	}
@@ -144,7 +144,7 @@ func (s *Store) nextMatchLocked(c *filterCursor, fromSeq uint64) (uint64, *segme
 			return 0, g, 0, err
 		}
 		if ok {
-			return g.seqOf(p), g, p.Off(), nil
+			return g.seqOf(p), g, p.FileOffset(), nil
 		}
 	}
 	return 0, nil, 0, store.ErrNotFound
@@ -152,8 +152,8 @@ func (s *Store) nextMatchLocked(c *filterCursor, fromSeq uint64) (uint64, *segme
 
 // matchBoundsLocked returns a range of sequences that contains all messages on the matching subjects. If many subjects
 // match, it returns the whole stream, because examining each subject would cost more than it saves.
-func (s *Store) matchBoundsLocked(m *subjects.Match) (first, last uint64) {
-	if m.Update(&s.subjects) > 16 {
+func (s *Store) matchBoundsLocked(m *subjects.Matcher) (first, last uint64) {
+	if m.MatchNewSubjects(&s.subjects) > 16 {
 		return 0, s.nextSeq - 1
 	}
 	first = s.nextSeq
@@ -167,7 +167,7 @@ func (s *Store) matchBoundsLocked(m *subjects.Match) (first, last uint64) {
 
 // nextInSegmentLocked finds the first matching live message of one segment.
 func (s *Store) nextInSegmentLocked(c *filterCursor, g *segment, from uint64) (format.Position, bool, error) {
-	if c.match.MatchesAllSeen() {
+	if c.match.MatchesAllKnownSubjects() {
 		k, err := g.searchPosition(from)
 		for n := g.numPositions(); err == nil && k < n; k++ {
 			var e format.Position
@@ -233,7 +233,7 @@ func (s *Store) collectIndexMatchesLocked(c *filterCursor, g *segment) error {
 		runs++
 		return nil
 	}
-	if c.match.Update(&s.subjects) <= 16+g.idx.Rows/8 {
+	if c.match.MatchNewSubjects(&s.subjects) <= 16+g.idx.Rows/8 {
 		for id := range c.match.Each {
 			e := s.subjects.Entry(id)
 			if e.Messages == 0 || e.First > g.lastSeq || e.Last < g.base {
@@ -254,7 +254,7 @@ func (s *Store) collectIndexMatchesLocked(c *filterCursor, g *segment) error {
 				return err
 			}
 			hit := false
-			s.subjects.ByHash(hash, func(id subjects.ID) bool {
+			s.subjects.EachWithHash(hash, func(id subjects.ID) bool {
 				hit = c.match.HasID(id)
 				return !hit
 			})

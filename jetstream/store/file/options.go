@@ -5,6 +5,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/jetstream/store/redo"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -76,6 +77,9 @@ type Options struct {
 	// DiskFull reports whether the disk is low on space. While it returns true, the store frees space as early as it
 	// can and does not preallocate. DiskFull may be nil. [J-70]
 	DiskFull func() bool
+
+	// Redo is the log through which a SyncAlways store shares syncs with other stores. It may be nil.
+	Redo *redo.Log
 
 	// Drain pauses the writer of a Replicated store until resume is called. Drain returns once all changes are
 	// committed, or after a timeout. Without Drain, a busy leader always has uncommitted changes, and Maintain makes no

@@ -14,7 +14,7 @@ import (
 func (s *Store) Purge(p store.Purge) (uint64, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.ensureRoomForNonMessageFrame(); err != nil {
+	if err := s.ensureSpaceForNonMessageFrame(); err != nil {
 		return 0, err
 	}
 	s.mu.Lock()
@@ -30,16 +30,16 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 	}
 	s.beginBatch()
 	if all {
-		s.dismissLostRangeLocked(1, below-1)
+		s.stopReportingLostRangeLocked(1, below-1)
 		s.dropBelowLocked(below)
 	} else {
-		s.closeFrame(format.AppendPurge(s.openFrame(format.KindPurge, 0), below, []byte(p.Filter)))
+		s.finishFrame(format.AppendPurge(s.beginFrame(format.KindPurge, 0), below, []byte(p.Filter)))
 		for name, seq := range s.lostNewestBySubject {
 			if seq < below && subject.Matches(name, p.Filter) {
-				s.dismissLostRangeLocked(seq, seq)
+				s.stopReportingLostRangeLocked(seq, seq)
 			}
 		}
-		for id := range subjects.NewMatch([]string{p.Filter}).Resolve(&s.subjects) {
+		for id := range subjects.NewMatcher([]string{p.Filter}).MatchingIDs(&s.subjects) {
 			s.purgeSubjectIDLocked(id, below)
 		}
 	}
@@ -86,7 +86,7 @@ func (s *Store) rollupSubjectLocked(name []byte, below uint64) {
 	if !ok || s.subjects.Entry(id).Messages < 2 {
 		return // the subject has only the rollup message itself
 	}
-	s.closeFrame(format.AppendPurge(s.openFrame(format.KindPurge, format.FlagLiteral), below, name))
+	s.finishFrame(format.AppendPurge(s.beginFrame(format.KindPurge, format.FlagLiteral), below, name))
 	s.purgeSubjectIDLocked(id, below)
 }
 
@@ -177,7 +177,7 @@ func (s *Store) dropSegmentLocked(g *segment) bool {
 		}
 	}
 	for _, d := range drops {
-		if s.subjects.Drop(d.id, d.n) {
+		if s.subjects.SubtractMessages(d.id, d.n) {
 			e := s.subjects.Entry(d.id)
 			e.First, e.FirstStale = max(e.First, g.lastSeq+1), true
 		}

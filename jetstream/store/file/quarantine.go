@@ -17,7 +17,7 @@ func (s *Store) rewriteDamagedSegment(g *segment) error {
 	if !g.damaged || g.file == nil {
 		return nil
 	}
-	if err := s.keepSegmentCopy(g); err != nil {
+	if err := s.copySegmentToQuarantine(g); err != nil {
 		return err
 	}
 	// Log the lost sequences first, because the damaged regions are the evidence of the loss, and the rewrite removes
@@ -50,7 +50,7 @@ func (s *Store) rewriteDamagedSegment(g *segment) error {
 func (s *Store) writeLostRange(first, last uint64) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.ensureRoomForFrame(batchReserveBytes); err != nil {
+	if err := s.ensureSpaceForFrame(batchReserveBytes); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -67,8 +67,8 @@ func (s *Store) writeLostRange(first, last uint64) error {
 	return s.sync()
 }
 
-// keepSegmentCopy saves a copy of a segment's file in the same directory, under an unused lost-* name.
-func (s *Store) keepSegmentCopy(g *segment) error {
+// copySegmentToQuarantine saves a copy of a segment's file in the same directory, under an unused lost-* name.
+func (s *Store) copySegmentToQuarantine(g *segment) error {
 	f, err := s.files.Acquire(g.file)
 	if err != nil {
 		return err

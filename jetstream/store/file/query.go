@@ -41,7 +41,7 @@ func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
 				return nil
 			}
 			best = 0
-			return s.eachLastLocked(filter, upTo, func(seq uint64) { best = max(best, seq) })
+			return s.eachSubjectLastSeqLocked(filter, upTo, func(seq uint64) { best = max(best, seq) })
 		})
 		if err != nil {
 			return err
@@ -55,25 +55,25 @@ func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
 	}
 }
 
-// eachLastLocked calls yield with the last sequence of each matching subject.
-func (s *Store) eachLastLocked(filter string, upTo uint64, yield func(uint64)) error {
+// eachSubjectLastSeqLocked calls yield with the last sequence of each matching subject.
+func (s *Store) eachSubjectLastSeqLocked(filter string, upTo uint64, yield func(uint64)) error {
 	if !subject.HasWildcard(filter) {
 		id, ok := s.subjects.GetString(filter)
 		if !ok {
 			return nil
 		}
-		return s.lastUpToLocked(id, upTo, yield)
+		return s.yieldSubjectLastSeqLocked(id, upTo, yield)
 	}
-	for id := range subjects.NewMatch([]string{filter}).Resolve(&s.subjects) {
-		if err := s.lastUpToLocked(id, upTo, yield); err != nil {
+	for id := range subjects.NewMatcher([]string{filter}).MatchingIDs(&s.subjects) {
+		if err := s.yieldSubjectLastSeqLocked(id, upTo, yield); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// lastUpToLocked calls yield with the subject's last sequence at or below upTo, if any. An upTo of 0 means no limit.
-func (s *Store) lastUpToLocked(id subjects.ID, upTo uint64, yield func(uint64)) error {
+// yieldSubjectLastSeqLocked calls yield with the subject's last sequence at or below upTo, if any. An upTo of 0 means no limit.
+func (s *Store) yieldSubjectLastSeqLocked(id subjects.ID, upTo uint64, yield func(uint64)) error {
 	e := s.subjects.Entry(id)
 	switch {
 	case e.Messages == 0 || upTo > 0 && e.First > upTo:
@@ -98,8 +98,8 @@ func (s *Store) LastSeqs(f *store.Filter, upTo uint64, limit int) ([]uint64, boo
 	var seqs []uint64
 	err := s.withIndexRetry(func() error {
 		seqs = seqs[:0]
-		for id := range c.match.Resolve(&s.subjects) {
-			if err := s.lastUpToLocked(id, upTo, func(seq uint64) { seqs = append(seqs, seq) }); err != nil {
+		for id := range c.match.MatchingIDs(&s.subjects) {
+			if err := s.yieldSubjectLastSeqLocked(id, upTo, func(seq uint64) { seqs = append(seqs, seq) }); err != nil {
 				return err
 			}
 			if len(seqs) > limit {
@@ -130,8 +130,8 @@ func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 // numPendingLocked counts the matching messages whose sequence is at least fromSeq.
 func (s *Store) numPendingLocked(c *filterCursor, fromSeq uint64) (n uint64, err error) {
 	if fromSeq <= s.firstLiveSeq {
-		c.match.Update(&s.subjects)
-		if c.match.MatchesAllSeen() {
+		c.match.MatchNewSubjects(&s.subjects)
+		if c.match.MatchesAllKnownSubjects() {
 			return s.totals.Messages, nil
 		}
 		for id := range c.match.Each {
@@ -139,8 +139,8 @@ func (s *Store) numPendingLocked(c *filterCursor, fromSeq uint64) (n uint64, err
 		}
 		return n, nil
 	}
-	c.match.Update(&s.subjects)
-	if !c.match.MatchesAllSeen() {
+	c.match.MatchNewSubjects(&s.subjects)
+	if !c.match.MatchesAllKnownSubjects() {
 		first, last := s.matchBoundsLocked(c.match)
 		if fromSeq = max(fromSeq, first); fromSeq > last {
 			return 0, nil
@@ -161,8 +161,8 @@ func (s *Store) countInSegmentLocked(c *filterCursor, g *segment, from uint64) (
 	if g.numLive == 0 {
 		return 0, nil
 	}
-	if c.match.MatchesAllSeen() && from <= g.base {
-		return g.numLive, nil
+	if c.match.MatchesAllKnownSubjects() {
+		return g.countLiveFrom(from)
 	}
 	for at := from; ; n++ {
 		p, ok, err := s.nextInSegmentLocked(c, g, at)
@@ -208,7 +208,7 @@ func (s *Store) Subjects(f *store.Filter) iter.Seq[store.SubjectState] {
 		c := s.cursorFor(f)
 		s.mu.RLock()
 		defer s.mu.RUnlock()
-		for id := range c.match.Resolve(&s.subjects) {
+		for id := range c.match.MatchingIDs(&s.subjects) {
 			if s.subjects.Entry(id).Messages == 0 {
 				continue
 			}
@@ -226,7 +226,7 @@ func (s *Store) Deleted() iter.Seq[store.SeqRange] {
 	return func(yield func(store.SeqRange) bool) {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
-		c := &filterCursor{match: subjects.NewMatch(nil)}
+		c := &filterCursor{match: subjects.NewMatcher(nil)}
 		at := s.firstLiveSeq
 		for at < s.nextSeq {
 			seq, _, _, err := s.nextMatchLocked(c, at)
@@ -282,9 +282,9 @@ func (s *Store) timeAtLocked(g *segment, i int, r *store.Record) (seq uint64, un
 	if g.isRemoved(seq) {
 		return 0, 0, false
 	}
-	done, err := s.loadFromTailLocked(g, e.Off(), r)
+	done, err := s.loadFromTailLocked(g, e.FileOffset(), r)
 	if !done {
-		err = s.loadFromDisk(g, e.Off(), r)
+		err = s.loadFromDisk(g, e.FileOffset(), r)
 	}
 	if err != nil {
 		return seq, math.MaxInt64, vfs.IsShortage(err)
@@ -298,21 +298,21 @@ func (s *Store) Expired(now int64, limit int, into []uint64) ([]uint64, int64) {
 	defer s.wmu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	into, next := s.ttls.Due(now, limit, func(seq uint64) bool {
+	into, next := s.ttls.AppendExpired(now, limit, func(seq uint64) bool {
 		_, _, err := s.findLocked(seq)
 		return err == nil || errors.Is(err, format.ErrIndex)
 	}, into[:0])
-	return store.Aged(now, s.limits.MaxAge, &s.ageScanFrom, s.nextReadableLocked, limit, into, next)
+	return store.AppendExpiredByMaxAge(now, s.limits.MaxAge, &s.ageScanFrom, s.nextReadableLocked, limit, into, next)
 }
 
 // nextReadableLocked returns the first live message at or after seq, skipping lost messages.
-func (s *Store) nextReadableLocked(seq uint64) (store.AgedMessage, bool) {
+func (s *Store) nextReadableLocked(seq uint64) (store.MessageExpiryInfo, bool) {
 	for seq, ok := s.firstLiveLocked(max(seq, s.firstLiveSeq)); ok; seq, ok = s.firstLiveLocked(seq + 1) {
 		if f, err := s.readMessageInfoLocked(seq); !errors.Is(err, store.ErrLost) {
-			return store.AgedMessage{Seq: seq, Time: f.time, TTL: f.ttl}, err == nil
+			return store.MessageExpiryInfo{Seq: seq, Time: f.time, TTL: f.ttl}, err == nil
 		}
 	}
-	return store.AgedMessage{}, false
+	return store.MessageExpiryInfo{}, false
 }
 
 // Consumers implements store.Stream.
@@ -362,4 +362,32 @@ func (s *Store) firstTime(seq uint64) time.Time {
 		s.firstTimeCache.seq, s.firstTimeCache.time = seq, time.Unix(0, s.firstTimeCache.rec.Time)
 	}
 	return s.firstTimeCache.time
+}
+
+// LoadLastLocally loads the last message on a literal subject. Unlike LastFor, it allocates nothing and never waits for another
+// replica. After an error other than store.ErrNotFound, LastFor may still succeed.
+func (s *Store) LoadLastLocally(subj []byte, into *store.Record) error {
+	seq, err := s.lastSeqIfIntact(subj)
+	if err != nil {
+		return err
+	}
+	if err = s.loadLocal(seq, into); errors.Is(err, store.ErrNotFound) || err == nil && string(into.Subject) != string(subj) {
+		return store.ErrDeleted // the message was rolled back in the meantime
+	}
+	return err
+}
+
+// lastSeqIfIntact returns the last sequence on a literal subject, or store.ErrLost if the store has lost any message.
+func (s *Store) lastSeqIfIntact(subj []byte) (uint64, error) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	switch id, ok := s.subjects.Get(subj); {
+	case s.closed:
+		return 0, store.ErrClosed
+	case s.lost.Count > 0:
+		return 0, store.ErrLost
+	case ok && s.subjects.Entry(id).Messages > 0:
+		return s.subjects.Entry(id).Last, nil
+	}
+	return 0, store.ErrNotFound
 }

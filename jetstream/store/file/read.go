@@ -126,7 +126,7 @@ func (s *Store) handleReadError(g *segment, seq uint64, off int64, err error) er
 // loadFromTailLocked reads a message from the in-memory tail of the log. The result done is false if the message is not
 // in the tail.
 func (s *Store) loadFromTailLocked(g *segment, off int64, into *store.Record) (done bool, err error) {
-	if g != s.active || off < s.tail.off {
+	if s.countActiveSegmentRead(g); g != s.active || off < s.tail.off {
 		return false, nil
 	}
 	f := g.codec.VerifyFrame(s.tail.buf[off-s.tail.off:], off)
@@ -222,8 +222,8 @@ func (r *readAhead) refill(s *Store, g *segment, off, end int64) {
 	r.buf = r.buf[:got]
 }
 
-// markPosition records the position of a read and empties the read-ahead buffer. The buffer is filled only for a
+// resetTo records the position of a read and empties the read-ahead buffer. The buffer is filled only for a
 // sequential reader, that is, if the next read comes shortly after this position.
-func (r *readAhead) markPosition(g *segment, off int64) {
+func (r *readAhead) resetTo(g *segment, off int64) {
 	r.seg, r.off, r.buf = g, off, r.buf[:0]
 }

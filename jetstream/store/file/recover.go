@@ -12,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/store/redo"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -63,6 +64,15 @@ func (d Damage) String() string {
 	return fmt.Sprintf("%s: %s at offset %d, %d bytes%s", d.File, d.What, d.Offset, d.Bytes, lost.String())
 }
 
+// addLost adds seq, which must be higher than all sequences in d.Lost.
+func (d *Damage) addLost(seq uint64) {
+	if n := len(d.Lost); n > 0 && d.Lost[n-1].Last == seq-1 {
+		d.Lost[n-1].Last = seq
+	} else {
+		d.Lost = append(d.Lost, store.SeqRange{First: seq, Last: seq})
+	}
+}
+
 // maxBatchMessages is an upper bound on the number of messages in a segment's last batch, which may extend beyond the
 // configured segment size.
 const maxBatchMessages = 1 << 16
@@ -84,6 +94,7 @@ type recoverer struct {
 	replayedAny     bool   // at least one frame was replayed
 	tornTailUnacked bool   // incomplete data at the end of the log is known not to have been acknowledged
 	logShortened    bool   // recovery ended the log early and discarded the data that follows
+	hasRedoSkip     bool   // the directory has the metadata redo.SkipName
 	buf             []byte // contents of the segment that is being replayed, from format.DataStart on
 }
 
@@ -128,7 +139,7 @@ func (s *Store) reloadLocked(tornTailUnacked bool) error {
 		s.consumers[name] = c
 	}
 	for name, c := range s.consumers {
-		if !store.OfAnotherStream(name) {
+		if !store.IsSourceCursor(name) {
 			c.state.Clamp(s.nextSeq - 1)
 		}
 	}
@@ -199,9 +210,14 @@ func (r *recoverer) readHeaders() error {
 	}
 	for _, name := range names {
 		if strings.HasSuffix(name, format.TempSuffix) {
-			_ = metafile.RemoveOwnFile(s.opt.FS, s.path(name)) // a leftover from an interrupted write
+			_ = metafile.RemoveIfMidgeFile(s.opt.FS, s.path(name)) // a leftover from an interrupted write
 			continue
 		}
+		if name == format.GuardName {
+			s.redo.mayHaveGuard = true
+			continue
+		}
+		r.hasRedoSkip = r.hasRedoSkip || strings.HasPrefix(name, redo.SkipName)
 		id, ok := format.ParseName(name, format.SegmentSuffix)
 		if !ok {
 			continue
@@ -313,7 +329,7 @@ func (r *recoverer) checkForMissingSegment(g *segment, prevEnd logPosition) {
 	if missing {
 		r.pendingDamage, r.damageIsOneMessage = r.reportDamage(Damage{File: format.SegmentName(g.header.Previous), What: "segment is missing"}), false
 	}
-	r.resolvePendingDamage(g.base)
+	r.recordSeqsLostInDamage(g.base)
 	if g.base > s.nextSeq {
 		s.setNextSeqLocked(g.base)
 	}
@@ -377,6 +393,9 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 		}
 	} else {
 		r.findLogEnd(g, &sc, size, name)
+		if err := r.skipSeqsLostInRedoLog(g); err != nil {
+			return err
+		}
 	}
 	endsAtGap := r.s.opt.Replicated || r.s.opt.EndAtGap && !known && g.syncLevel() != SyncAlways && !r.isSameBoot(g)
 	r.logShortened = endsAtGap && r.truncateLogAtDamage(g, &sc, name)
@@ -389,8 +408,8 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 // Future acknowledgements and newer segments will depend on its contents. If this sync fails, the store's next sync
 // rewrites the segment's data. [J-60]
 func (r *recoverer) syncReplayedSegment(g *segment, f vfs.File) {
-	// A reload within the running process needs no sync, because unsyncedParts already lists the unsynced data. Only
-	// such a reload sets tornTailUnacked.
+	// If tornTailUnacked is set, the running process is reloading its state rather than recovering from a crash. No sync
+	// is needed then, because unsyncedParts already lists the unsynced data.
 	if r.tornTailUnacked || g.end <= format.DataStart {
 		return
 	}
@@ -431,13 +450,16 @@ func (r *recoverer) finish() {
 		// segment can hold.
 		r.report.Skipped += uint64(s.opt.SegmentBytes)/format.MinMessageSize + 1
 	}
-	if r.tornTailUnacked || s.opt.Mirror || s.opt.Replicated {
+	if r.tornTailUnacked || s.isNextSeqKnown || s.opt.Mirror || s.opt.Replicated {
 		r.report.Skipped = 0
 	}
 	if n := r.report.Skipped; n > 0 {
-		s.setNextSeqLocked(s.nextSeq + n)
+		s.seqAfterSkip = s.nextSeq + n
 	}
-	r.dropErasedDamage()
+	if s.seqAfterSkip > s.nextSeq {
+		s.setNextSeqLocked(s.seqAfterSkip)
+	}
+	r.ignoreDamageFromErasures()
 	for _, x := range r.maybeLost.Ranges {
 		s.lost.Add(x.First, x.Last)
 		r.markLostAsRemoved(x)
@@ -455,26 +477,26 @@ func (r *recoverer) finish() {
 // messages that the checkpoint counts, they are recorded as lost.
 func (r *recoverer) checkRebuiltSegment(g *segment) {
 	s := r.s
-	if !slices.Contains(s.segs, g) || !s.lacksMessagesLocked(g) {
+	if !slices.Contains(s.segs, g) || !s.isIndexIncompleteLocked(g) {
 		return
 	}
 	before := s.lost
 	before.Ranges = slices.Clone(before.Ranges)
-	s.markMissingLostLocked(g)
+	s.markUnindexedAsLostLocked(g)
 	d := r.reportDamage(Damage{File: format.SegmentName(g.id), What: "messages of the checkpoint are missing"})
 	for _, x := range s.lost.Ranges {
 		for seq := max(x.First, g.base); seq <= min(x.Last, g.lastSeq); seq++ {
 			if !before.Has(seq) {
-				d.Lost = append(d.Lost, store.SeqRange{First: seq, Last: seq})
+				d.addLost(seq)
 				r.maybeLost.Add(seq, seq)
 			}
 		}
 	}
 }
 
-// dropErasedDamage removes false alarms from the damage report. An interrupted erasure leaves a half-overwritten
+// ignoreDamageFromErasures removes false alarms from the damage report. An interrupted erasure leaves a half-overwritten
 // message that looks like damage, but a later frame in the log shows that the message was removed.
-func (r *recoverer) dropErasedDamage() {
+func (r *recoverer) ignoreDamageFromErasures() {
 	bad := map[string]bool{}
 	r.report.Damage = slices.DeleteFunc(r.report.Damage, func(d Damage) bool {
 		gone := len(d.Lost) > 0
@@ -514,11 +536,7 @@ func (r *recoverer) markSegmentLost(g *segment) {
 			continue
 		}
 		r.maybeLost.Add(seq, seq)
-		if n := len(d.Lost); n > 0 && d.Lost[n-1].Last == seq-1 {
-			d.Lost[n-1].Last = seq
-		} else {
-			d.Lost = append(d.Lost, store.SeqRange{First: seq, Last: seq})
-		}
+		d.addLost(seq)
 	}
 	if g.numLive == 0 {
 		d.What = "segment without messages is missing"

@@ -16,15 +16,15 @@ func (s *Store) reindexLocked(g *segment) error {
 	if err := s.rebuildIndexLocked(g); err != nil {
 		return err
 	}
-	if s.recovering || !s.lacksMessagesLocked(g) {
+	if s.recovering || !s.isIndexIncompleteLocked(g) {
 		return nil
 	}
-	s.markMissingLostLocked(g)
+	s.markUnindexedAsLostLocked(g)
 	return nil
 }
 
-// lacksMessagesLocked reports whether a segment's index lists fewer live messages than the expected number, g.numLive.
-func (s *Store) lacksMessagesLocked(g *segment) bool {
+// isIndexIncompleteLocked reports whether a segment's index lists fewer live messages than the expected number, g.numLive.
+func (s *Store) isIndexIncompleteLocked(g *segment) bool {
 	live := uint64(0)
 	for i := range g.numPositions() {
 		e, err := g.positionAt(i)
@@ -60,7 +60,7 @@ func (s *Store) rebuildIndexLocked(g *segment) error {
 	if s.opt.Replicated {
 		found := *g
 		found.idx, found.positions = nil, ents
-		short = s.lacksMessagesLocked(&found)
+		short = s.isIndexIncompleteLocked(&found)
 	}
 	if short {
 		if err := s.opt.FS.Remove(s.path(format.IndexName(g.id))); err != nil && !errors.Is(err, vfs.ErrNotExist) {
@@ -107,9 +107,9 @@ func (s *Store) scanMessagesLocked(g *segment) ([]format.Position, []subjects.ID
 	return ents, ids, nil
 }
 
-// markMissingLostLocked records as lost the live messages that are missing from a segment's rebuilt index. The subjects
+// markUnindexedAsLostLocked records as lost the live messages that are missing from a segment's rebuilt index. The subjects
 // of those messages are unknown, so it recomputes the message counts of all subjects from the remaining messages.
-func (s *Store) markMissingLostLocked(g *segment) {
+func (s *Store) markUnindexedAsLostLocked(g *segment) {
 	g.damaged = true
 	have := map[uint64]bool{}
 	for i := range g.numPositions() {
@@ -161,7 +161,7 @@ func (s *Store) recountSubjectsLocked() {
 			if err != nil {
 				break // the damaged index is rebuilt when it is next used
 			}
-			s.subjects.ByHash(hash, func(id subjects.ID) bool {
+			s.subjects.EachWithHash(hash, func(id subjects.ID) bool {
 				for k := first; k < first+n; k++ {
 					if p, err := g.idx.posting(k); err == nil {
 						count(g, id, p)
@@ -173,9 +173,9 @@ func (s *Store) recountSubjectsLocked() {
 	}
 	for id, c := range sums {
 		id := subjects.ID(id)
-		s.subjects.Drop(id, s.subjects.Entry(id).Messages)
+		s.subjects.SubtractMessages(id, s.subjects.Entry(id).Messages)
 		if c.n > 0 {
-			s.subjects.Restore(append([]byte(nil), s.subjects.Name(id)...), c.n, c.first, c.last, false)
+			s.subjects.RestoreEntry(append([]byte(nil), s.subjects.Name(id)...), c.n, c.first, c.last, false)
 		}
 	}
 }

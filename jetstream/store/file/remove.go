@@ -64,7 +64,7 @@ func (s *Store) readMessageInfoLocked(seq uint64) (messageInfo, error) {
 // window if possible. The result aliases the buffer of m.
 func (s *Store) peekFrameLocked(g *segment, off int64, m *store.Record) (format.Frame, error) {
 	var f format.Frame
-	if g == s.active && off >= s.tail.off {
+	if s.countActiveSegmentRead(g); g == s.active && off >= s.tail.off {
 		if f = g.codec.VerifyFrame(s.tail.buf[off-s.tail.off:], off); f == nil {
 			return nil, format.ErrFrame
 		}
@@ -77,7 +77,7 @@ func (s *Store) peekFrameLocked(g *segment, off int64, m *store.Record) (format.
 		f = s.removalWindow.frame(g, off)
 	}
 	if f == nil {
-		s.removalWindow.markPosition(g, off)
+		s.removalWindow.resetTo(g, off)
 		return s.readFrame(g, off, m)
 	}
 	b := m.Bytes(len(f))
@@ -90,7 +90,7 @@ func (s *Store) peekFrameLocked(g *segment, off int64, m *store.Record) (format.
 func (s *Store) messageInfoLocked(g *segment, frame format.Frame, off int64) (messageInfo, error) {
 	f := messageInfo{seg: g, off: off, frameBytes: int64(len(frame)), subjectID: subjects.None}
 	if frame.Kind() == format.KindVoid {
-		v, ok := format.ParseVoid(frame.Body())
+		v, ok := format.ParseErasedMessage(frame.Body())
 		if !ok {
 			return f, format.ErrFrame
 		}
@@ -148,7 +148,7 @@ func (s *Store) removeFromTotalsLocked(g *segment, seq uint64, frame int64, acco
 func (s *Store) removeFromSubjectLocked(id subjects.ID, seq uint64) {
 	e := s.subjects.Entry(id)
 	first, last := e.First, e.Last
-	if !s.subjects.Drop(id, 1) {
+	if !s.subjects.SubtractMessages(id, 1) {
 		return
 	}
 	if e.Messages == 1 && seq == first && last != seq {
@@ -255,7 +255,7 @@ func (s *Store) removeFirstMessageLocked() (subjects.ID, bool) {
 	}
 	if s.active != nil { // there is no active segment during recovery
 		s.beginBatch()
-		s.dismissLostRangeLocked(1, s.firstLiveSeq)
+		s.stopReportingLostRangeLocked(1, s.firstLiveSeq)
 	}
 	f, err := s.removeLocked(s.firstLiveSeq, true)
 	if err != nil {
@@ -306,18 +306,18 @@ func (s *Store) trimSubjectLocked(id subjects.ID, maxMsgs uint64) {
 func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.ensureRoomForNonMessageFrame(); err != nil {
+	if err := s.ensureSpaceForNonMessageFrame(); err != nil {
 		return false, s.failBatch(err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, _, err := s.findLocked(seq); errors.Is(err, store.ErrLost) {
-		s.dismissLostRangeLocked(seq, seq)
+		s.stopReportingLostRangeLocked(seq, seq)
 		return true, nil
 	}
 	if seq == s.firstLiveSeq && s.limits.MaxAge > 0 {
 		// Any lost messages with lower sequences are at least as old as this message, so treat them as expired.
-		s.dismissLostRangeLocked(1, seq)
+		s.stopReportingLostRangeLocked(1, seq)
 	}
 	// If secure is true, removeLocked does not log the removal, because the erase record written below does.
 	f, err := s.removeLocked(seq, secure)
@@ -329,7 +329,7 @@ func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 	}
 	if secure {
 		s.beginBatch()
-		v := format.Void{Seq: seq, Account: f.accountedBytes}
+		v := format.ErasedMessage{Seq: seq, Account: f.accountedBytes}
 		if f.subjectID != subjects.None {
 			v.Hash = s.subjects.Entry(f.subjectID).Hash
 		}
@@ -338,9 +338,9 @@ func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 	return true, nil
 }
 
-// anySubjectAboveLocked reports whether any subject has more than maxMsgs messages. SetLimits checks this first, so
+// anySubjectOverLimitLocked reports whether any subject has more than maxMsgs messages. SetLimits checks this first, so
 // that opening a stream with unchanged limits writes nothing.
-func (s *Store) anySubjectAboveLocked(maxMsgs uint64) bool {
+func (s *Store) anySubjectOverLimitLocked(maxMsgs uint64) bool {
 	for id := range subjects.ID(s.subjects.Len()) {
 		if s.subjects.Entry(id).Messages > maxMsgs {
 			return true
@@ -358,12 +358,12 @@ func (s *Store) SetLimits(l store.Limits) error {
 		old := s.limits
 		s.limits = l
 		lower = s.limits.Exceeded(s.accountedTotalsLocked()) ||
-			l.MaxMsgsPerSubject > 0 && (old.MaxMsgsPerSubject <= 0 || l.MaxMsgsPerSubject < old.MaxMsgsPerSubject) && s.anySubjectAboveLocked(uint64(l.MaxMsgsPerSubject))
+			l.MaxMsgsPerSubject > 0 && (old.MaxMsgsPerSubject <= 0 || l.MaxMsgsPerSubject < old.MaxMsgsPerSubject) && s.anySubjectOverLimitLocked(uint64(l.MaxMsgsPerSubject))
 	})
 	if !lower || s.totals.Messages == 0 {
 		return nil
 	}
-	if err := s.ensureRoomForNonMessageFrame(); err != nil {
+	if err := s.ensureSpaceForNonMessageFrame(); err != nil {
 		return err
 	}
 	s.mu.Lock()

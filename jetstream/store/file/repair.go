@@ -13,9 +13,9 @@ import (
 // make the same decisions as the leader. A read of a damaged message fetches it from another replica, and Maintain
 // rewrites the damaged segment with the fetched messages. A message that no replica has stays recorded as lost.
 
-// RepairFrom sets the function that reads a damaged message from other replicas. The function must fail with
-// store.ErrLost if no other replica has the message either. RepairFrom must be called before the store is used.
-func (s *Store) RepairFrom(fetch func(seq uint64, into *store.Record) error) { s.fetch = fetch }
+// SetRepairSource sets the function that reads a damaged message from other replicas. The function must fail with
+// store.ErrLost if no other replica has the message either. SetRepairSource must be called before the store is used.
+func (s *Store) SetRepairSource(fetch func(seq uint64, into *store.Record) error) { s.fetch = fetch }
 
 // Load implements store.Stream.
 func (s *Store) Load(seq uint64, into *store.Record) error {
@@ -41,10 +41,9 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 	}
 }
 
-// LoadCommitted reads a message from this server's files on behalf of another replica. It returns store.ErrNotFound if
-// the message is not committed yet. For a removed message, it also returns store.ErrNotFound while the removal might be
-// uncommitted. After a failure of the store, that applies to every removal, because a removal may have happened only in
-// memory.
+// LoadCommitted reads a message from this server's files on behalf of another replica. It never reveals uncommitted
+// changes: it returns store.ErrNotFound if the message is not committed yet, or if its removal might not be. Any removal
+// might be uncommitted while the store has pending changes, or after the store has failed.
 func (s *Store) LoadCommitted(seq uint64, into *store.Record) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -145,7 +144,7 @@ func (c *compaction) shouldAcceptRepair(g *segment) (bool, error) {
 	if c.numFetched == 0 {
 		return false, nil
 	}
-	err := c.s.keepSegmentCopy(g)
+	err := c.s.copySegmentToQuarantine(g)
 	return err == nil, err
 }
 

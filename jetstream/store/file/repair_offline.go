@@ -22,29 +22,31 @@ type RepairReport struct {
 	Kept []string
 }
 
-// Repair repairs a stream, which must not be open. It recovers the stream from the log without using the checkpoint,
-// records the lost messages, and rewrites damaged segments without their damaged regions. The original files are kept
-// under lost-* names. [midge store repair]
+// Repair repairs the files of a stream, which must not be open. It rebuilds the stream's state from the segments,
+// ignoring the checkpoint, and records unreadable messages as lost. It then rewrites each damaged segment, leaving out
+// the damaged bytes. The original files are kept under lost-* names. Repair implements the command `midge store repair`.
 //
-// Repair must not be used on a replica, a journal or a meta store. It would turn the damage into a valid state that
-// differs from that of the other servers, from which such a store otherwise recovers.
+// Do not use Repair on replicated data: a stream's replica, the journal (the Raft log) or the meta group's store. A
+// server that finds damage in such data restores it from the other servers. After Repair the files would look intact, so
+// the server would never fetch the missing data.
 func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	if progress == nil {
 		progress = func(int64, int64) {}
 	}
-	missing, err := prepareRepair(&opt)
+	first, err := prepareRepair(&opt)
 	if err != nil {
 		return nil, err
 	}
-	if err := metafile.RemoveOwnFile(opt.FS, opt.Dir+"/"+format.CheckpointName); err != nil {
+	if err := metafile.RemoveIfMidgeFile(opt.FS, opt.Dir+"/"+format.CheckpointName); err != nil {
 		return nil, fmt.Errorf("repair: %w", err)
 	}
-	s, err := Open(opt)
+	s, err := openWithNextSeq(opt, first.nextSeq)
 	if err != nil {
 		return nil, err
 	}
 	report := &RepairReport{Recovery: s.Recovery()}
-	report.Recovery.Damage = append(missing, report.Recovery.Damage...)
+	report.Recovery.Damage = append(first.damage, report.Recovery.Damage...)
+	report.Recovery.Skipped += first.skipped
 	// Log all lost sequences now. rewriteDamagedSegment logs them only up to a segment's last sequence, and messages
 	// that were lost at the end of a segment lie beyond that.
 	if s.State().Lost.Count > 0 {
@@ -78,8 +80,9 @@ func Repair(opt Options, progress Progress) (*RepairReport, error) {
 	return report, nil
 }
 
-// quarantineHeaderlessSegments renames the segment files without a readable header to lost-* names. Such a file is the
-// only evidence of the sequences that it had, so the lost and skipped sequences are logged first.
+// quarantineHeaderlessSegments renames the segment files without a readable header to lost-* names. It first writes the
+// lost and skipped sequences to the log. Recovery ignores the renamed files, so it could not otherwise tell that those
+// sequences were used.
 func (s *Store) quarantineHeaderlessSegments() error {
 	if len(s.headerlessSegments) == 0 {
 		return nil
@@ -95,20 +98,29 @@ func (s *Store) quarantineHeaderlessSegments() error {
 	return s.opt.FS.SyncDir(s.opt.Dir)
 }
 
-// prepareRepair lets Repair delete the checkpoint without losing information. If the end of the log is missing, only
-// the checkpoint knows its sequences. prepareRepair then records their loss in the log and returns the damage. It
-// fails without changing anything if the stream is in use or cannot be opened. [J-67]
+// checkpointFindings is what Repair learns from opening a stream with its checkpoint, before it deletes the checkpoint.
+type checkpointFindings struct {
+	// nextSeq is the sequence of the stream's next message, or 0 if it is unknown. Only the checkpoint shows that a stream
+	// was closed cleanly. Without it, a stream that does not sync every write would skip sequences as it does after a crash.
+	nextSeq uint64
+	skipped uint64   // number of sequences before nextSeq that were skipped just now
+	damage  []Damage // set only if the end of the log is missing
+}
+
+// prepareRepair makes it safe for Repair to delete the checkpoint. If the end of the log is missing, the checkpoint is
+// the only record of the sequences that were stored there. prepareRepair then logs those sequences as lost, and returns
+// what it found. It fails without changing anything if the stream is in use or cannot be opened. [J-67]
 //
-// If no intact file of the stream is encrypted, nothing shows that the key is the server's. prepareRepair then removes
-// the key from opt, because the server could not open a stream that was rewritten with a wrong key.
-func prepareRepair(opt *Options) ([]Damage, error) {
+// prepareRepair also clears the encryption keys in opt if the stream has no intact encrypted file to verify them against.
+// Otherwise Repair might encrypt the stream with a wrong key, and the server could not open it.
+func prepareRepair(opt *Options) (checkpointFindings, error) {
 	c, err := newChecker(*opt, nil)
 	if err != nil {
-		return nil, err
+		return checkpointFindings{}, err
 	}
 	if err := c.checkCheckpoint(); err != nil {
 		c.close()
-		return nil, err
+		return checkpointFindings{}, err
 	}
 	if !c.foundEncryptedFile() {
 		opt.Cipher, opt.Key, opt.PreviousKey = NoCipher, nil, nil
@@ -123,24 +135,32 @@ func prepareRepair(opt *Options) ([]Damage, error) {
 			err = restoreHeaderCopy(*opt, g.id)
 		}
 	}
-	if c.close(); err != nil || !lacksEnd {
-		return nil, err
+	if c.close(); err != nil || c.s.checkpoint.segment == 0 {
+		return checkpointFindings{}, err
 	}
 	s, err := Open(*opt)
-	if err != nil {
-		return nil, err
+	if err != nil && lacksEnd {
+		return checkpointFindings{}, err
+	} else if err != nil {
+		return checkpointFindings{}, nil // the stream may well open without its checkpoint
 	}
-	// Open does not read what the checkpoint covers, so it misses damage that leaves a file's size unchanged.
+	found := checkpointFindings{nextSeq: s.nextSeq, skipped: s.Recovery().Skipped}
+	if !lacksEnd {
+		return found, s.Close()
+	}
+	// Read the last segment's messages to find the damaged ones. Open may have missed them: for the part of the log that
+	// the checkpoint covers, it checks file sizes but reads no messages.
 	if last := len(c.r.segments) - 1; last >= 0 {
-		if err := s.markUnreadableFrom(c.r.segments[last].base); err != nil {
-			return nil, errors.Join(err, s.Close())
+		if err := s.scanForLostMessagesFrom(c.r.segments[last].base); err != nil {
+			return checkpointFindings{}, errors.Join(err, s.Close())
 		}
 	}
-	return s.Recovery().Damage, errors.Join(s.writeLostRange(0, math.MaxUint64), s.Close())
+	found.damage = s.Recovery().Damage
+	return found, errors.Join(s.writeLostRange(0, math.MaxUint64), s.Close())
 }
 
-// markUnreadableFrom reads all messages from seq on, which marks the damaged ones as lost.
-func (s *Store) markUnreadableFrom(seq uint64) error {
+// scanForLostMessagesFrom reads all messages from seq on, which marks the damaged ones as lost.
+func (s *Store) scanForLostMessagesFrom(seq uint64) error {
 	var r store.Record
 	for {
 		found, err := s.Next(nil, seq, &r)
@@ -154,7 +174,8 @@ func (s *Store) markUnreadableFrom(seq uint64) error {
 	}
 }
 
-// restoreHeaderCopy overwrites the damaged one of a segment's two header copies, if any, with the intact one.
+// restoreHeaderCopy repairs a segment's header, which is stored twice. If one copy is damaged, it is overwritten with the
+// other.
 func restoreHeaderCopy(opt Options, id uint64) (err error) {
 	f, err := opt.FS.Open(opt.Dir + "/" + format.SegmentName(id))
 	if err != nil {

@@ -122,7 +122,7 @@ func TestMissingSegmentIsRepairedFromAReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := open(disk)
-	s.RepairFrom(other.LoadCommitted)
+	s.SetRepairSource(other.LoadCommitted)
 	if d := s.Recovery().Damage; len(d) == 0 || d[0].File != format.SegmentName(2) {
 		t.Errorf("the damage is %+v", d)
 	}

@@ -44,7 +44,7 @@ func (r *recoverer) applyFrames(g *segment, sc *format.ScanResult, name string) 
 func (r *recoverer) replayErasuresFirst(frames []format.ScannedFrame) (n int) {
 	for ; n < len(frames) && frames[n].Kind != format.KindCommit; n++ {
 		if f := frames[n]; f.Kind == format.KindErase {
-			v, ok := format.ParseVoid(format.Frame(r.buf[f.Off-format.DataStart : f.End()-format.DataStart]).Body())
+			v, ok := format.ParseErasedMessage(format.Frame(r.buf[f.Off-format.DataStart : f.End()-format.DataStart]).Body())
 			if ok && v.Seq < r.s.nextSeq && !r.maybeLost.Has(v.Seq) {
 				// The normal replay reaches this frame again later. Applying it twice is harmless.
 				r.replayErase(&v)
@@ -55,12 +55,12 @@ func (r *recoverer) replayErasuresFirst(frames []format.ScannedFrame) (n int) {
 }
 
 // recordDamagedRegion records a damaged region of a segment, and looks up the lost sequences in the segment's index.
-// The index lists them only if it was built before the damage. If the lookup finds none, resolvePendingDamage later
+// The index lists them only if it was built before the damage. If the lookup finds none, recordSeqsLostInDamage later
 // derives them from the next frame that contains a sequence.
 func (r *recoverer) recordDamagedRegion(g *segment, d format.Span, name string) {
 	s := r.s
 	g.damaged = true
-	r.damageIsOneMessage = r.pendingDamage == nil && r.isOneMessage(d)
+	r.damageIsOneMessage = r.pendingDamage == nil && r.spansSingleMessage(d)
 	r.pendingDamage = r.reportDamage(Damage{File: name, Offset: d.Off, Bytes: d.Size, What: "record does not verify"})
 	x, err := s.openIndex(g)
 	if err != nil {
@@ -73,7 +73,7 @@ func (r *recoverer) recordDamagedRegion(g *segment, d format.Span, name string) 
 		if err != nil {
 			return
 		}
-		if p.Off() >= d.Off && p.Off() < d.End() {
+		if p.FileOffset() >= d.Off && p.FileOffset() < d.End() {
 			seq := g.seqOf(p)
 			r.addLostRange(seq, seq)
 			known = true
@@ -87,10 +87,10 @@ func (r *recoverer) recordDamagedRegion(g *segment, d format.Span, name string) 
 	}
 }
 
-// isOneMessage reports whether a damaged region is a single message, judging by the frame header at its start. An
+// spansSingleMessage reports whether a damaged region is a single message, judging by the frame header at its start. An
 // interrupted erasure does not change the length in that header, because the filler (a void frame) is as long as the
 // erased message.
-func (r *recoverer) isOneMessage(d format.Span) bool {
+func (r *recoverer) spansSingleMessage(d format.Span) bool {
 	at := d.Off - format.DataStart
 	if at < 0 || at+format.FrameHeaderBytes > int64(len(r.buf)) {
 		return false
@@ -113,9 +113,9 @@ func (r *recoverer) addLostRange(first, last uint64) {
 	r.maybeLost.Add(first, last)
 }
 
-// resolvePendingDamage records which sequences were lost in the damaged region r.pendingDamage, if there is one. The
+// recordSeqsLostInDamage records which sequences were lost in the damaged region r.pendingDamage, if there is one. The
 // seq argument is the first sequence that the log shows after the region, so the lost range is [s.nextSeq, seq-1].
-func (r *recoverer) resolvePendingDamage(seq uint64) {
+func (r *recoverer) recordSeqsLostInDamage(seq uint64) {
 	s := r.s
 	if r.pendingDamage != nil && seq > s.nextSeq {
 		r.addLostRange(s.nextSeq, seq-1)
@@ -133,16 +133,16 @@ func (r *recoverer) applyFrame(g *segment, frame format.Frame, off int64) bool {
 		return r.applyMessage(g, frame, off)
 	}
 	if k == format.KindVoid {
-		v, ok := format.ParseVoid(frame.Body())
-		return ok && r.applyVoid(g, &v, off)
+		v, ok := format.ParseErasedMessage(frame.Body())
+		return ok && r.applyErasurePlaceholder(g, &v, off)
 	}
-	b, ok := g.codec.Open(frame, off)
+	b, ok := g.codec.PlaintextBody(frame, off)
 	if !ok {
 		return false
 	}
 	switch k {
 	case format.KindErase:
-		v, ok := format.ParseVoid(frame.Body())
+		v, ok := format.ParseErasedMessage(frame.Body())
 		if ok {
 			r.replayErase(&v)
 		}
@@ -164,7 +164,7 @@ func (r *recoverer) applyFrame(g *segment, frame format.Frame, off int64) bool {
 		// which sequences were lost and which were skipped. The exception is a region of exactly one message, which has
 		// lost exactly one sequence.
 		if r.pendingDamage != nil && r.damageIsOneMessage {
-			r.resolvePendingDamage(s.nextSeq + 1)
+			r.recordSeqsLostInDamage(s.nextSeq + 1)
 		}
 		r.pendingDamage = nil
 		if next > s.nextSeq {
@@ -200,20 +200,20 @@ func (r *recoverer) applyMessage(g *segment, frame format.Frame, off int64) bool
 	if g.codec.DecodeMessage(b, off, m) != nil || m.Seq < s.nextSeq || m.Seq-g.base > 1<<31 {
 		return false
 	}
-	r.resolvePendingDamage(m.Seq)
+	r.recordSeqsLostInDamage(m.Seq)
 	s.addMessageLocked(g, m, off, int64(len(frame)), store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload)))
 	return true
 }
 
-// applyVoid replays a void frame, the filler that has overwritten an erased message. It marks the message as removed,
+// applyErasurePlaceholder replays a void frame, the filler that has overwritten an erased message. It marks the message as removed,
 // so the erase frame later in the log has no effect. It still adds the message's position to the segment, so that an
 // index built now equals one built before the erasure.
-func (r *recoverer) applyVoid(g *segment, v *format.Void, off int64) bool {
+func (r *recoverer) applyErasurePlaceholder(g *segment, v *format.ErasedMessage, off int64) bool {
 	s := r.s
 	if v.Seq < s.nextSeq || v.Seq-g.base > 1<<31 {
 		return false
 	}
-	r.resolvePendingDamage(v.Seq)
+	r.recordSeqsLostInDamage(v.Seq)
 	g.positions = append(g.positions, format.MakePosition(uint32(v.Seq-g.base), off))
 	g.subjectIDs = append(g.subjectIDs, subjects.None)
 	g.lastSeq = v.Seq
@@ -234,7 +234,7 @@ func (r *recoverer) replayRemove(first, last uint64) bool {
 
 // replayErase removes an erased message using only the information in its erase frame, because the message itself may
 // already be partly or fully overwritten.
-func (r *recoverer) replayErase(v *format.Void) {
+func (r *recoverer) replayErase(v *format.ErasedMessage) {
 	s := r.s
 	if r.maybeLost.Has(v.Seq) {
 		r.maybeLost.Remove(v.Seq, v.Seq)
@@ -271,7 +271,7 @@ func (r *recoverer) replayPurge(below uint64, filter string, literal bool) {
 		}
 		return
 	}
-	for id := range subjects.NewMatch([]string{filter}).Resolve(&s.subjects) {
+	for id := range subjects.NewMatcher([]string{filter}).MatchingIDs(&s.subjects) {
 		s.purgeSubjectIDLocked(id, below)
 	}
 }
@@ -291,7 +291,7 @@ func (r *recoverer) replayLostRange(first, last uint64) {
 
 func (r *recoverer) replayCommit(c *format.Commit) {
 	s := r.s
-	r.resolvePendingDamage(c.Next)
+	r.recordSeqsLostInDamage(c.Next)
 	if c.Next > s.nextSeq {
 		s.setNextSeqLocked(c.Next)
 	}
@@ -327,7 +327,7 @@ func (s *Store) reindexAllLocked() error {
 		if g.idx == nil {
 			continue
 		}
-		for p := range g.idx.Pages() {
+		for p := range g.idx.NumPages() {
 			if p == 0 {
 				continue
 			}

@@ -27,7 +27,11 @@ type uncommittedBatch struct {
 // Changes ends the batch as Commit does, but writes nothing: it returns the encoded changes, or nil if there are none.
 // The applied argument is the batch's Raft log index. WriteCommitted or Rollback must follow; several batches may be
 // uncommitted at a time.
-func (s *Store) Changes(applied uint64) ([]byte, error) {
+func (s *Store) Changes(applied uint64) ([]byte, error) { return s.ChangesWithPrefix(nil, applied) }
+
+// ChangesWithPrefix is like Changes, but a result other than nil begins with a copy of prefix. That saves the caller from copying
+// the changes.
+func (s *Store) ChangesWithPrefix(prefix []byte, applied uint64) ([]byte, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if err := s.checkWritable(); err != nil {
@@ -40,7 +44,7 @@ func (s *Store) Changes(applied uint64) ([]byte, error) {
 		if len(s.changedConsumers) == 0 {
 			return nil, nil
 		}
-		if err := s.ensureRoomForNonMessageFrame(); err != nil {
+		if err := s.ensureSpaceForNonMessageFrame(); err != nil {
 			return nil, err
 		}
 	}
@@ -50,18 +54,18 @@ func (s *Store) Changes(applied uint64) ([]byte, error) {
 	s.stageConsumersLocked()
 	before := s.applied
 	s.finishBatchLocked(applied)
-	s.eraseStagedLocked()
+	s.eraseUnwrittenMessagesLocked()
 	s.uncommitted = append(s.uncommitted, uncommittedBatch{before, applied, s.batch.start, s.batch.erasures})
 	s.batch.erasures = nil
-	return s.encodeChangesLocked(s.batch.start)
+	return s.encodeChangesLocked(prefix, s.batch.start)
 }
 
-// Begin starts an empty batch, so that the store records the log index of a Raft entry even if the entry changes
-// nothing in the store. Such an entry changes only state that is kept elsewhere.
+// Begin starts an empty batch. It is for Raft entries that change only state outside the store: the empty batch lets the
+// store still record such an entry's log index.
 func (s *Store) Begin() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if err := s.ensureRoomForNonMessageFrame(); err != nil {
+	if err := s.ensureSpaceForNonMessageFrame(); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -72,16 +76,17 @@ func (s *Store) Begin() error {
 
 // encodeChangesLocked encodes the frames from the given offset to the end of the log as changes for the other
 // replicas. It leaves out the commit frame.
-func (s *Store) encodeChangesLocked(from int64) ([]byte, error) {
+func (s *Store) encodeChangesLocked(prefix []byte, from int64) ([]byte, error) {
 	log := s.tail.buf[from-s.tail.off:]
-	b := format.AppendChangesHead(make([]byte, 0, len(log)+64), s.streamID, &format.Commit{Next: s.nextSeq, Floor: s.firstLiveSeq, Time: s.lastTime})
+	b := append(make([]byte, 0, len(prefix)+len(log)), prefix...) // the header takes the place of the commit frame
+	b = format.AppendChangesHeader(b, s.streamID, &format.Commit{Next: s.nextSeq, Floor: s.firstLiveSeq, Time: s.lastTime})
 	for off := from; len(log) > 0; {
 		n := format.FrameLen(log)
 		frame := format.Frame(log[:n])
 		log = log[n:]
 		if k := frame.Kind(); k != format.KindCommit && k != format.KindLost { // KindLost describes damage on this replica only
 			var ok bool
-			if b, ok = s.active.codec.AppendFrameChange(b, frame, off); !ok {
+			if b, ok = s.active.codec.AppendFrameAsChange(b, frame, off); !ok {
 				return nil, s.markFailed(fmt.Errorf("frame at %d cannot be read back", off))
 			}
 		}
@@ -190,7 +195,7 @@ func (s *Store) Apply(applied uint64, changes []byte, onMessage func(m *store.Re
 		return errors.New("apply changes: others are uncommitted")
 	}
 	v := store.Varints{Rest: changes}
-	stream, c, ok := format.ReadChangesHead(&v)
+	stream, c, ok := format.ReadChangesHeader(&v)
 	if c.Applied = applied; !ok || stream != s.streamID || c.Next < s.nextSeq || c.Next > math.MaxInt64 || c.Floor > c.Next {
 		return format.ErrInvalidChanges
 	}
@@ -225,7 +230,7 @@ func (s *Store) prepareForChanges(next uint64, size int64) error {
 			return err
 		}
 	}
-	return s.ensureRoomForFrame(size + batchReserveBytes)
+	return s.ensureSpaceForFrame(size + batchReserveBytes)
 }
 
 // changeApplier applies the changes from a leader, using the code with which recovery replays the log.
@@ -269,9 +274,9 @@ func (r *changeApplier) applyChange(k format.Kind, flags byte, b []byte) bool {
 	return ok
 }
 
-// removeRangeLocked removes the messages with sequences in [first, last]. Most of them may already be missing, if the
-// replica has installed a snapshot of a later state. It does not log the removal, because the caller logs the leader's
-// record of it.
+// removeRangeLocked removes the messages with sequences in [first, last]. Most of them may already be gone, if the
+// replica has installed a snapshot that includes the removal. removeRangeLocked writes nothing to the log, because the
+// caller appends the leader's removal frame.
 func (s *Store) removeRangeLocked(first, last uint64) bool {
 	for seq := first; seq <= last && seq < s.nextSeq; seq++ {
 		if _, err := s.removeLocked(seq, true); err != nil && last-seq > 64 {
@@ -293,7 +298,7 @@ func (r *changeApplier) applyErase(b []byte) bool {
 	if len(b) != format.VoidBodyBytes {
 		return false
 	}
-	v, _ := format.ParseVoid(b)
+	v, _ := format.ParseErasedMessage(b)
 	if f, err := s.readMessageInfoLocked(v.Seq); err == nil {
 		s.removeFromStateLocked(v.Seq, &f)
 		s.batch.erasures = append(s.batch.erasures, erasure{seg: f.seg, off: f.off, void: v})
@@ -309,11 +314,12 @@ func (r *changeApplier) applyErase(b []byte) bool {
 func (s *Store) stageLeaderFrameLocked(k format.Kind, flags byte, b []byte) (frame format.Frame, off int64) {
 	start := len(s.tail.buf)
 	off = s.tail.off + int64(start)
-	log := s.active.codec.Append(s.tail.buf, off, k, flags, b)
+	log := s.active.codec.AppendFrame(s.tail.buf, off, k, flags, b)
 	if log == nil {
 		return nil, 0
 	}
 	s.tail.buf = log
+	s.active.trackNextFrame(k)
 	s.active.end = s.tail.off + int64(len(s.tail.buf))
 	frame = s.tail.buf[start:]
 	if frame.Encrypted() {

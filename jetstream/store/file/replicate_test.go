@@ -138,11 +138,11 @@ func (a *replicaPair) step() error {
 
 // sweepAll runs a whole sweep, after which no file may hold a removed message.
 func sweepAll(s *Store) (err error) {
-	var pass Sweep
+	var pass SweepProgress
 	for done := false; !done && err == nil; {
-		done, err = s.Sweep(&pass)
+		done, err = s.SweepRemovedMessages(&pass)
 	}
-	if err == nil && s.HoldsRemoved() {
+	if err == nil && s.MayHaveRemovedMessagesOnDisk() {
 		err = errors.New("a removed message is left after a sweep")
 	}
 	return err
@@ -151,7 +151,7 @@ func sweepAll(s *Store) (err error) {
 // A follower that applies the leader's changes has the same contents as the leader, regardless of rollbacks and of the
 // storage options of either. After a crash, a replica recovers the state as of its applied index.
 func TestReplicasStayEqual(t *testing.T) {
-	from, to := testutil.Seeds(60)
+	from, to := testutil.SeedRange(60)
 	names := []string{"interval", "s2", "aes", "always", "chacha"}
 	rollbacks, changes := 0, 0
 	for seed := from; seed < to; seed++ {

@@ -46,7 +46,7 @@ func (s *Store) startSegment() error {
 	}
 	s.mu.Lock()
 	s.segs = append(s.segs, g)
-	s.active = g
+	s.active, g.isTracked = g, true
 	s.tail.buf, s.tail.off = s.tail.buf[:0], g.end
 	s.mu.Unlock()
 	s.writtenEnd, s.syncedEnd, s.allocatedEnd = g.end, g.end, g.end
@@ -62,7 +62,7 @@ func (s *Store) createSegment(h *format.Header, name string) (*segment, error) {
 	}
 	g := &segment{header: *h, id: h.ID, base: h.Base, lastSeq: h.Base - 1, file: &cachedFile{Name: name}, codec: codec, end: format.DataStart}
 	tmp := s.path(name + format.TempSuffix)
-	if err := metafile.RemoveOwnFile(s.opt.FS, tmp); err != nil {
+	if err := metafile.RemoveIfMidgeFile(s.opt.FS, tmp); err != nil {
 		return nil, err
 	}
 	f, err := s.opt.FS.Create(tmp)

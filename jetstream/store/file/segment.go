@@ -53,6 +53,29 @@ type segment struct {
 	// numErased counts the messages that were overwritten in place. A compaction compares the count before and after
 	// copying the segment, to detect a concurrent erasure.
 	numErased int
+	// isTracked is set if the two fields below are complete, which requires that this process has written the whole segment.
+	// They locate the frames that a compaction may still need when all of the segment's messages have been removed.
+	isTracked     bool
+	removalOffs   []int64 // offsets of the frames that remove messages or report them as lost
+	lastCommitOff int64
+}
+
+// maxTrackedRemovals limits segment.removalOffs. With many more, one read of the whole segment is cheaper than one for each.
+const maxTrackedRemovals = 32
+
+// trackNextFrame updates removalOffs and lastCommitOff for a frame of kind k that is about to be appended.
+func (g *segment) trackNextFrame(k format.Kind) {
+	switch k {
+	case format.KindCommit:
+		g.lastCommitOff = g.end
+	case format.KindMessage, format.KindVoid, format.KindSkip, format.KindConsumer, format.KindConsumers, format.KindSnapshot, format.KindRemoveConsumer:
+	default:
+		if g.isTracked = g.isTracked && len(g.removalOffs) < maxTrackedRemovals; g.isTracked {
+			g.removalOffs = append(g.removalOffs, g.end)
+		} else {
+			g.removalOffs = nil
+		}
+	}
 }
 
 // syncLevel returns the sync level with which the segment was created.
@@ -107,7 +130,7 @@ func (g *segment) numPositions() int {
 }
 
 // seqOf returns the sequence of the message at position p of this segment.
-func (g *segment) seqOf(p format.Position) uint64 { return g.base + uint64(p.Delta()) }
+func (g *segment) seqOf(p format.Position) uint64 { return g.base + uint64(p.SeqDelta()) }
 
 // positionAt returns the position of the segment's ith message, counting removed messages too.
 func (g *segment) positionAt(i int) (format.Position, error) {
@@ -133,15 +156,15 @@ func (g *segment) searchPosition(seq uint64) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	if delta <= first.Delta() {
+	if delta <= first.SeqDelta() {
 		return 0, nil
 	}
-	if guess := int(delta - first.Delta()); guess < n {
+	if guess := int(delta - first.SeqDelta()); guess < n {
 		e, err := g.positionAt(guess)
 		if err != nil {
 			return 0, err
 		}
-		if e.Delta() == delta {
+		if e.SeqDelta() == delta {
 			return guess, nil
 		}
 		n = guess // with gaps in the sequences, the wanted index lies before the guess
@@ -151,9 +174,36 @@ func (g *segment) searchPosition(seq uint64) (int, error) {
 		if eerr != nil {
 			err = eerr
 		}
-		return e.Delta() >= delta
+		return e.SeqDelta() >= delta
 	})
 	return i, err
+}
+
+// countLiveFrom counts the live messages whose sequence is at least from.
+func (g *segment) countLiveFrom(from uint64) (n uint64, err error) {
+	if from <= g.base {
+		return g.numLive, nil
+	}
+	first, err := g.searchPosition(from)
+	if err != nil {
+		return 0, err
+	}
+	count := g.numPositions() - first
+	hasGaps := from+uint64(count) != g.lastSeq+1 // without gaps, the sequences need not be read from the index
+	for i := range count {
+		seq := from + uint64(i)
+		if hasGaps {
+			p, err := g.positionAt(first + i)
+			if err != nil {
+				return 0, err
+			}
+			seq = g.seqOf(p)
+		}
+		if !g.isRemoved(seq) {
+			n++
+		}
+	}
+	return n, nil
 }
 
 // messageOffset returns the offset of a live message, or 0 if the segment has no live message with this sequence.
@@ -169,7 +219,7 @@ func (g *segment) messageOffset(seq uint64) (off int64, err error) {
 	if err != nil || g.seqOf(e) != seq {
 		return 0, err
 	}
-	return e.Off(), nil
+	return e.FileOffset(), nil
 }
 
 // findSegment returns the index in s.segs of the segment that covers seq or, failing that, of the first later

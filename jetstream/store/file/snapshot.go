@@ -46,7 +46,7 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 	x := &Snapshot{s: s, state: format.Commit{Applied: s.applied, Next: s.nextSeq, Floor: s.firstLiveSeq, Time: s.lastTime}}
 	x.consumers = format.AppendChange(nil, format.KindConsumers, 0, nil)
 	for _, name := range slices.Sorted(maps.Keys(s.consumers)) {
-		x.consumers = format.AppendChange(x.consumers, format.KindSnapshot, 0, s.consumers[name].state.AppendState(format.AppendName(nil, name)))
+		x.consumers = format.AppendChange(x.consumers, format.KindSnapshot, 0, s.consumers[name].state.AppendState(format.AppendConsumerName(nil, name)))
 	}
 	return x, nil
 }
@@ -70,7 +70,7 @@ func (x *Snapshot) Next() uint64 { return x.state.Next }
 
 // Removed finds the sequences that have no message, and returns them as encoded ranges. It searches the interval [from,
 // below), but may stop early; the result next is the sequence at which to continue. The receiving replica passes the
-// ranges to ApplyRemoved.
+// ranges to ApplyRemovedRanges.
 func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err error) {
 	s := x.s
 	s.wmu.Lock()
@@ -105,26 +105,26 @@ func (x *Snapshot) Removed(from, below uint64) (gone []byte, next uint64, err er
 // store's locks.
 const maxScannedMessages = 1 << 15
 
-// BeginSnapshot prepares the store for installing a snapshot, by durably setting the applied index to 0. A replica also
-// keeps state outside the store, and must call BeginSnapshot before it deletes that state. In the opposite order, a
+// BeginSnapshotInstall prepares the store for installing a snapshot, by durably setting the applied index to 0. A replica also
+// keeps state outside the store, and must call BeginSnapshotInstall before it deletes that state. In the opposite order, a
 // crash between the two steps would make the replica resume from its old index without that state.
-func (s *Store) BeginSnapshot() error {
-	if err := s.ApplyRemoved(nil); err != nil {
+func (s *Store) BeginSnapshotInstall() error {
+	if err := s.ApplyRemovedRanges(nil); err != nil {
 		return err
 	}
 	return s.Sync()
 }
 
-// ApplyRemoved is a step in installing another replica's snapshot. It removes the messages that the other replica no
-// longer has. The gone argument holds their sequence ranges, as encoded by Snapshot.Removed. ApplyRemoved also sets the
+// ApplyRemovedRanges is a step in installing another replica's snapshot. It removes the messages that the other replica no
+// longer has. The gone argument holds their sequence ranges, as encoded by Snapshot.Removed. ApplyRemovedRanges also sets the
 // applied index to 0, which marks the installation as unfinished.
-func (s *Store) ApplyRemoved(gone []byte) error {
+func (s *Store) ApplyRemovedRanges(gone []byte) error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if len(s.uncommitted) > 0 || s.batch.dirty {
 		return fmt.Errorf("remove what is gone: %w", store.ErrUncommitted)
 	}
-	if err := s.ensureRoomForNonMessageFrame(); err != nil {
+	if err := s.ensureSpaceForNonMessageFrame(); err != nil {
 		return err
 	}
 	var err error
@@ -187,12 +187,12 @@ func (x *Snapshot) Messages(fromSeq uint64, maxBytes int) (changes []byte, next 
 		frames, time = format.AppendMessageChange(frames, &r, s.compressMessage(&r)), r.Time
 	}
 	x.frames = frames
-	x.changes = append(format.AppendChangesHead(x.changes[:0], s.streamID, &format.Commit{Next: next, Floor: 1, Time: time}), frames...)
+	x.changes = append(format.AppendChangesHeader(x.changes[:0], s.streamID, &format.Commit{Next: next, Floor: 1, Time: time}), frames...)
 	return x.changes, next, nil
 }
 
 // End returns the last part of the snapshot, which contains the state of the consumers.
 func (x *Snapshot) End() []byte {
 	x.frames, x.changes = nil, nil
-	return append(format.AppendChangesHead(nil, x.s.streamID, &x.state), x.consumers...)
+	return append(format.AppendChangesHeader(nil, x.s.streamID, &x.state), x.consumers...)
 }

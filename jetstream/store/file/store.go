@@ -20,8 +20,9 @@ type Store struct {
 	files      *fileCache
 	indexCache *pageCache // index pages
 
-	lastSync atomic.Int64 // time of the last sync, in Unix nanoseconds
-	compress atomic.Bool  // whether to compress new messages
+	lastSync           atomic.Int64 // time of the last sync, in Unix nanoseconds
+	activeSegmentReads atomic.Int32 // see tailLimit
+	compress           atomic.Bool  // whether to compress new messages
 	// brokenErr is the error that has made the in-memory state unsafe to write to disk, such as a read error while a
 	// message was being removed. It is nil while the state is sound.
 	brokenErr  atomic.Pointer[error]
@@ -54,6 +55,14 @@ type Store struct {
 	compressBuf   []byte             // buffer for compression
 	scratchRecord store.Record       // buffer for decoding a message; requires mu locked exclusively, but not wmu
 	removalWindow readAhead          // read-ahead window for removing the oldest messages in order
+
+	redo redoState
+
+	// seqAfterSkip is the first sequence after those that Open has skipped, or 0. It keeps the skip in force if the state is
+	// reloaded before a new segment has recorded it.
+	seqAfterSkip uint64
+	// isNextSeqKnown is set if seqAfterSkip comes from Repair, which has read it from the checkpoint that it then deleted.
+	isNextSeqKnown bool
 
 	diskFull bool  // the disk was found full, so the next checkpoint frees as much space as it can
 	stageErr error // set if a change could not be staged; the next Commit discards the batch
@@ -151,7 +160,7 @@ type batch struct {
 type erasure struct {
 	seg  *segment
 	off  int64
-	void format.Void
+	void format.ErasedMessage
 	// isRetry is set if an earlier attempt to overwrite the message failed. That attempt's write may not have reached
 	// the disk.
 	isRetry bool
@@ -159,7 +168,11 @@ type erasure struct {
 
 // Open opens or creates the store of a stream. Damaged data does not make Open fail; Store.Recovery reports it. Open
 // fails if the directory is in use or cannot be read, or if none of the keys decrypts the stream.
-func Open(opt Options) (*Store, error) {
+func Open(opt Options) (*Store, error) { return openWithNextSeq(opt, 0) }
+
+// openWithNextSeq is like Open. If nextSeq is not 0, the caller knows that no message has ever had that sequence or a higher one.
+// The stream then continues there, and recovery skips no sequences of its own accord.
+func openWithNextSeq(opt Options, nextSeq uint64) (*Store, error) {
 	if err := opt.setDefaults(); err != nil {
 		return nil, err
 	}
@@ -174,17 +187,25 @@ func Open(opt Options) (*Store, error) {
 		opt: opt, unlock: unlock, indexCache: newPageCache(opt.CacheBytes),
 		files: newFileCache(opt.FS, opt.Dir),
 	}
+	s.seqAfterSkip, s.isNextSeqKnown = nextSeq, nextSeq > 0
 	s.compress.Store(opt.Compress)
 	s.state.consumers = map[string]*consumer{}
 	s.lastSync.Store(time.Now().UnixNano())
-	if err = s.loadState(); err == nil {
+	if opt.Redo != nil {
+		s.redo.writer, err = opt.Redo.NewWriter(opt.Dir, s.syncLoggedBatches)
+	}
+	if err == nil {
+		err = s.loadState()
+	}
+	if err == nil {
+		s.removeGuard()
 		err = s.finishErasures()
 	}
 	if err == nil && s.logShortened {
 		err = s.writeCheckpoint() // so that later recoveries do not replay the discarded data
 	}
 	if err != nil {
-		s.retireAllFiles()
+		s.closeAllFilesWhenUnused()
 		_ = unlock() // report the first error instead
 		return nil, fmt.Errorf("open stream store %s: %w", opt.Dir, err)
 	}
@@ -194,7 +215,7 @@ func Open(opt Options) (*Store, error) {
 	if opt.MemorySizes && opt.Replicated {
 		s.limits = opt.Limits
 	} else if err := s.SetLimits(opt.Limits); err != nil {
-		s.retireAllFiles()
+		s.closeAllFilesWhenUnused()
 		_ = unlock()
 		return nil, fmt.Errorf("open stream store %s: limits: %w", opt.Dir, err)
 	}
@@ -204,18 +225,18 @@ func Open(opt Options) (*Store, error) {
 // Recovery returns the report of the recovery that Open performed.
 func (s *Store) Recovery() Recovery { return s.recovery }
 
-// retireAllFiles closes the files of all segments when their readers are done.
-func (s *Store) retireAllFiles() {
+// closeAllFilesWhenUnused closes the files of all segments when their readers are done.
+func (s *Store) closeAllFilesWhenUnused() {
 	for _, g := range s.segs {
-		s.retireSegmentFiles(g)
+		s.closeSegmentFilesWhenUnused(g)
 	}
 	for _, g := range s.obsoleteSegs {
-		s.retireSegmentFiles(g)
+		s.closeSegmentFilesWhenUnused(g)
 	}
 }
 
-// retireSegmentFiles closes the files of one segment when their readers are done.
-func (s *Store) retireSegmentFiles(g *segment) {
+// closeSegmentFilesWhenUnused closes the files of one segment when their readers are done.
+func (s *Store) closeSegmentFilesWhenUnused(g *segment) {
 	if g.file != nil { // nil if the segment is missing on disk
 		s.files.CloseWhenUnused(g.file)
 	}
@@ -259,9 +280,9 @@ func (s *Store) markBroken(err error) error {
 	return err
 }
 
-// Abandon stops all further writes, including those that Close would make. It is for callers that can no longer trust
+// DisableWrites stops all further writes, including those that Close would make. It is for callers that can no longer trust
 // the staged or in-memory state. Reopening the store restores the state of the last commit.
-func (s *Store) Abandon(why error) { s.brokenErr.Store(&why) }
+func (s *Store) DisableWrites(why error) { s.brokenErr.Store(&why) }
 
 // withLock calls f with mu held, and releases mu even if f panics.
 func (s *Store) withLock(f func()) {
@@ -296,9 +317,13 @@ func (s *Store) Close() error {
 	} else if !s.batch.dirty && len(s.changedConsumers) == 0 {
 		err = nil
 	}
+	// The replay does nothing after a clean close. The redo log reports and retries a failure.
+	if s.replayLoggedBatches() == nil {
+		s.removeGuard()
+	}
 	s.mu.Lock()
 	s.closed = true
-	s.retireAllFiles()
+	s.closeAllFilesWhenUnused()
 	s.mu.Unlock()
 	if uerr := s.unlock(); err == nil {
 		err = uerr

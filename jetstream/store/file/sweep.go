@@ -8,9 +8,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Sweep tracks the progress of one pass that rewrites a store's files until they contain no removed messages. (Ordinary
+// SweepProgress tracks the progress of one pass that rewrites a store's files until they contain no removed messages. (Ordinary
 // compaction leaves removed messages on disk unless a rewrite frees much space.) The zero value starts a new pass.
-type Sweep struct {
+type SweepProgress struct {
 	// Rewritten is the size of the segments that were rewritten so far, in bytes.
 	Rewritten int64
 
@@ -18,8 +18,8 @@ type Sweep struct {
 	endSeq  uint64 // the stream's next sequence when the pass began; 0 before it begins
 }
 
-// HoldsRemoved reports whether any of the store's files may still contain a removed message.
-func (s *Store) HoldsRemoved() bool {
+// MayHaveRemovedMessagesOnDisk reports whether any of the store's files may still contain a removed message.
+func (s *Store) MayHaveRemovedMessagesOnDisk() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return len(s.obsoleteSegs) > 0 || slices.ContainsFunc(s.segs, (*segment).containsRemovedMessages)
@@ -33,10 +33,10 @@ func (g *segment) containsRemovedMessages() bool {
 	return uint64(len(g.positions)) > g.numLive
 }
 
-// Sweep performs the next step of the pass w: it rewrites about defaultMaintainBytes bytes of segments without their
+// SweepRemovedMessages performs the next step of the pass w: it rewrites about defaultMaintainBytes bytes of segments without their
 // removed messages. It returns true when the pass is complete. At that point, only damaged files can still contain a
 // message that was removed before the pass began. Sweep may be called again after an error.
-func (s *Store) Sweep(w *Sweep) (done bool, err error) {
+func (s *Store) SweepRemovedMessages(w *SweepProgress) (done bool, err error) {
 	s.maintainMu.Lock()
 	defer s.maintainMu.Unlock()
 	plan, err := s.planSweep(w)
@@ -70,7 +70,7 @@ func (s *Store) Sweep(w *Sweep) (done bool, err error) {
 // planSweep returns the next segments to rewrite. Like Maintain, it first writes a checkpoint, because a compaction
 // may drop only messages that the checkpoint records as removed. Writing the checkpoint also deletes the obsolete
 // segments.
-func (s *Store) planSweep(w *Sweep) ([]compactionInput, error) {
+func (s *Store) planSweep(w *SweepProgress) ([]compactionInput, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if err := s.checkWritable(); err != nil {
@@ -108,6 +108,6 @@ func (s *Store) planSweep(w *Sweep) ([]compactionInput, error) {
 }
 
 // needsRewrite reports whether this pass still has to rewrite the segment g.
-func (w *Sweep) needsRewrite(g *segment) bool {
+func (w *SweepProgress) needsRewrite(g *segment) bool {
 	return g.lastSeq >= w.fromSeq && g.base < w.endSeq && !g.damaged && g.containsRemovedMessages()
 }

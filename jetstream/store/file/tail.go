@@ -22,7 +22,7 @@ func (r *recoverer) findLogEnd(g *segment, sc *format.ScanResult, size int64, na
 	n := countCommittedFrames(sc.Frames)
 	if n > 0 && r.isBatchTorn(sc, n-1) {
 		// The commit frame reached the disk before other parts of its batch, so drop that batch. With SyncAlways, each
-		// batch is synced before the next is written, so only the last batch can be torn. Invalid data in an earlier
+		// batch is durable before the next is written, so only the last batch can be torn. Invalid data in an earlier
 		// batch then counts as damage.
 		n = countCommittedFrames(sc.Frames[:n-1])
 		for g.syncLevel() != SyncAlways && n > 0 && r.isBatchTorn(sc, n-1) {

@@ -84,7 +84,7 @@ func readConsumer(fs vfs.FS, dirName, name string) (meta ConsumerMeta, text []by
 // ClearConsumers removes the consumers' files from a stream's directory.
 func ClearConsumers(fs vfs.FS, dir string) error {
 	for _, dirName := range []string{ConsumersDir, ShortLivedDir} {
-		if err := metafile.ClearOwnFiles(fs, path.Join(dir, dirName)); err != nil {
+		if err := metafile.RemoveMidgeFiles(fs, path.Join(dir, dirName)); err != nil {
 			return err
 		}
 	}

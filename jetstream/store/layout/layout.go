@@ -153,27 +153,27 @@ func ReadStreamFile(fs vfs.FS, dir string) (m *StreamFileMeta, damaged bool, err
 	return m, text.Damaged, nil
 }
 
-// DirContent classifies an entry in an account's directory by what it contains.
-type DirContent int
+// DirKind classifies an entry in an account's directory by what it contains.
+type DirKind int
 
-// The kinds of DirContent.
+// The kinds of DirKind.
 const (
-	HoldsStream       DirContent = iota // a midge stream, possibly damaged
-	HoldsLeftovers                      // leftovers of a deletion or restore that a crash interrupted [J-73]
-	HoldsNothing                        // an empty directory, as left by a crash during stream creation
-	HoldsForeignFiles                   // anything else, such as another program's files
+	HoldsStream       DirKind = iota // a midge stream, possibly damaged
+	HoldsLeftovers                   // leftovers of a deletion or restore that a crash interrupted [J-73]
+	HoldsNothing                     // an empty directory, as left by a crash during stream creation
+	HoldsForeignFiles                // anything else, such as another program's files
 )
 
 // ClassifyDir classifies the content of a directory. A directory counts as midge's only if it contains files that midge
 // has written.
-func ClassifyDir(fs vfs.FS, dir string) DirContent {
+func ClassifyDir(fs vfs.FS, dir string) DirKind {
 	names, err := fs.List(dir)
 	switch {
 	// The path is a regular file, or a directory that this process may not read.
 	case err != nil:
 		return HoldsForeignFiles
 	case IsEffectivelyEmpty(fs, dir, names):
-		if slices.ContainsFunc(names, func(n string) bool { return metafile.IsUnfinished(fs, dir, n) }) {
+		if slices.ContainsFunc(names, func(n string) bool { return metafile.IsLeftoverTempFile(fs, dir, n) }) {
 			return HoldsLeftovers
 		}
 		return HoldsNothing
@@ -203,7 +203,7 @@ func ClassifyDir(fs vfs.FS, dir string) DirContent {
 // entries of dir.
 func IsEffectivelyEmpty(fs vfs.FS, dir string, names []string) bool {
 	for _, n := range names {
-		if metafile.IsUnfinished(fs, dir, n) {
+		if metafile.IsLeftoverTempFile(fs, dir, n) {
 			continue
 		}
 		below, err := fs.List(path.Join(dir, n))
@@ -222,14 +222,14 @@ var ErrOtherFiles = errors.New("holds files that are not midge's")
 // result is ErrOtherFiles.
 func ClearStreamDir(fs vfs.FS, dir string, removeLast ...string) error {
 	for _, sub := range []string{MsgsDir, ConsumersDir, ShortLivedDir} {
-		if err := metafile.ClearOwnFiles(fs, path.Join(dir, sub)); err != nil {
+		if err := metafile.RemoveMidgeFiles(fs, path.Join(dir, sub)); err != nil {
 			return err
 		}
 	}
-	if err := metafile.ClearOwnFiles(fs, dir, removeLast...); err != nil {
+	if err := metafile.RemoveMidgeFiles(fs, dir, removeLast...); err != nil {
 		return err
 	}
-	if err := metafile.ClearOwnFiles(fs, dir); err != nil {
+	if err := metafile.RemoveMidgeFiles(fs, dir); err != nil {
 		return err
 	}
 	if _, err := fs.List(dir); err == nil {

@@ -8,17 +8,17 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// ReadersFile is a file that lists the consumers that an account still has to delete. The account's mirrors and sources
+// ConsumerDeletionsFile is a file that lists the consumers that an account still has to delete. The account's mirrors and sources
 // created these consumers on their origin streams, in order to read messages. The file is in Dir, outside the stream
 // directories, and is named after the account's directory.
-type ReadersFile struct {
+type ConsumerDeletionsFile struct {
 	FS         vfs.FS
 	Dir        string
 	AccountDir func() string // returns the directory of the account's streams
 }
 
 // Load returns the saved data, or nil if there is none.
-func (f ReadersFile) Load() ([]byte, error) {
+func (f ConsumerDeletionsFile) Load() ([]byte, error) {
 	m, err := metafile.Read(f.FS, f.Dir, path.Base(f.AccountDir()))
 	if errors.Is(err, vfs.ErrNotExist) {
 		return nil, nil
@@ -27,7 +27,7 @@ func (f ReadersFile) Load() ([]byte, error) {
 }
 
 // Save replaces the file's content with text, or removes the file if text is empty.
-func (f ReadersFile) Save(text []byte) error {
+func (f ConsumerDeletionsFile) Save(text []byte) error {
 	if len(text) == 0 {
 		return metafile.Remove(f.FS, f.Dir, path.Base(f.AccountDir()))
 	}

@@ -14,7 +14,7 @@ import (
 // SalvageSubjects extracts a stream's subjects from its metadata file, even if the file fails its checksum. The
 // result may be wrong, so it is used only to reject publishes to an offline stream.
 func SalvageSubjects(fs vfs.FS, dir string) []string {
-	for _, text := range metafile.Salvage(fs, dir, StreamFile) {
+	for _, text := range metafile.ReadUnverified(fs, dir, StreamFile) {
 		_, list, ok := bytes.Cut(text, []byte(`"subjects":`))
 		if !ok {
 			continue

@@ -31,7 +31,7 @@ func (d *SyncTrackingFS) recordFailure(err error) error {
 	return err
 }
 
-// MarkCleanShutdown writes the marker of a clean shutdown to a store_dir, so that SyncAfterKill can skip its syncs at
+// MarkCleanShutdown writes the marker of a clean shutdown to a store_dir, so that SyncDirsIfUncleanShutdown can skip its syncs at
 // the next startup. It writes no marker if a directory sync has failed. A store_dir without streams needs no marker and
 // gets none.
 func (d *SyncTrackingFS) MarkCleanShutdown(storeDir string) {
@@ -47,10 +47,10 @@ func ClearShutdownMarker(fs vfs.FS, storeDir string) error {
 	return metafile.Remove(fs, storeDir, stoppedFile)
 }
 
-// SyncAfterKill syncs the directories of a store_dir, unless the previous server shut down cleanly. A killed server
+// SyncDirsIfUncleanShutdown syncs the directories of a store_dir, unless the previous server shut down cleanly. A killed server
 // may have left directory entries unsynced, and the new server must make them durable before it relies on them.
 // [J-63]
-func SyncAfterKill(fs vfs.FS, storeDir string) error {
+func SyncDirsIfUncleanShutdown(fs vfs.FS, storeDir string) error {
 	_, unread := metafile.Read(fs, storeDir, stoppedFile)
 	// ClearShutdownMarker also syncs storeDir itself.
 	failed := ClearShutdownMarker(fs, storeDir)

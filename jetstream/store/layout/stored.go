@@ -19,12 +19,12 @@ type StoredStream struct {
 	Group     string // the stream's Raft group, or "" if it is not replicated
 }
 
-// ListStored returns the streams that an account has on disk. The parameter root is the parent of all account
+// ListStoredStreams returns the streams that an account has on disk. The parameter root is the parent of all account
 // directories.
-func ListStored(fs vfs.FS, root, account string) (list []StoredStream) {
+func ListStoredStreams(fs vfs.FS, root, account string) (list []StoredStream) {
 	dir, names := listAccountDir(fs, root, account)
 	for _, name := range names {
-		if s, ok := ReadStored(fs, path.Join(dir, name), account); ok {
+		if s, ok := ReadStoredStream(fs, path.Join(dir, name), account); ok {
 			list = append(list, s)
 		}
 	}
@@ -42,9 +42,9 @@ func ListLeftoverDirs(fs vfs.FS, root, account string) (list []StoredStream) {
 	return list
 }
 
-// ReadStored identifies the stream in a directory. It returns false if the metadata cannot be read, or if the
+// ReadStoredStream identifies the stream in a directory. It returns false if the metadata cannot be read, or if the
 // directory's name does not match the metadata because the directory was quarantined or copied.
-func ReadStored(fs vfs.FS, dir, account string) (s StoredStream, ok bool) {
+func ReadStoredStream(fs vfs.FS, dir, account string) (s StoredStream, ok bool) {
 	m, _, err := ReadStreamFile(fs, dir)
 	if err != nil || cmp.Or(m.DirName, m.Name) != path.Base(dir) {
 		return s, false

@@ -162,7 +162,7 @@ func (s *Store) append(r *store.Record) error {
 		r.Seq = s.next
 	}
 	id := s.subjectTable.Intern(r.Subject)
-	s.subjectTable.Add(id, r.Seq)
+	s.subjectTable.AddMessage(id, r.Seq)
 	for int(id) >= len(s.seqsBySubject) {
 		s.seqsBySubject = append(s.seqsBySubject, subjectSeqs{})
 	}
@@ -214,7 +214,7 @@ func (s *Store) remove(seq uint64) bool {
 	} else if ok {
 		p.seqs = slices.Delete(p.seqs, p.head+i, p.head+i+1)
 	}
-	if s.subjectTable.Drop(m.subjectID, 1) {
+	if s.subjectTable.SubtractMessages(m.subjectID, 1) {
 		e := s.subjectTable.Entry(m.subjectID)
 		e.First, e.Last = p.seqs[p.head], p.seqs[len(p.seqs)-1]
 	} else {
@@ -346,7 +346,7 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 		below = min(p.Seq, s.next)
 	}
 	all := p.Filter == "" || p.Filter == ">"
-	ids := slices.Collect(subjects.NewMatch(filterAsList(p.Filter)).Resolve(&s.subjectTable))
+	ids := slices.Collect(subjects.NewMatcher(filterAsList(p.Filter)).MatchingIDs(&s.subjectTable))
 	if p.Keep > 0 {
 		seqs := s.seqsOfSubjects(ids)
 		if uint64(len(seqs)) <= p.Keep {

@@ -13,15 +13,15 @@ import (
 )
 
 // filterCache is the state that this store caches in a store.Filter: the filter's compiled subject patterns.
-type filterCache struct{ match *subjects.Match }
+type filterCache struct{ match *subjects.Matcher }
 
-func matchForFilter(f *store.Filter) *subjects.Match {
+func matchForFilter(f *store.Filter) *subjects.Matcher {
 	if f == nil {
-		return subjects.NewMatch(nil)
+		return subjects.NewMatcher(nil)
 	}
 	c, ok := f.Cache.(*filterCache)
 	if !ok {
-		c = &filterCache{match: subjects.NewMatch(f.Subjects())}
+		c = &filterCache{match: subjects.NewMatcher(f.Subjects())}
 		f.Cache = c
 	}
 	return c.match
@@ -62,7 +62,7 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 }
 
 // nextMatchingSeq returns the sequence of the first message at or after fromSeq that matches m, or 0 if there is none.
-func (s *Store) nextMatchingSeq(m *subjects.Match, fromSeq uint64) uint64 {
+func (s *Store) nextMatchingSeq(m *subjects.Matcher, fromSeq uint64) uint64 {
 	fromSeq = max(fromSeq, s.firstLiveSeq)
 	if m.MatchesAll() {
 		if seq := s.firstLive(fromSeq); seq < s.next {
@@ -70,7 +70,7 @@ func (s *Store) nextMatchingSeq(m *subjects.Match, fromSeq uint64) uint64 {
 		}
 		return 0
 	}
-	if m.Update(&s.subjectTable) <= 64 {
+	if m.MatchNewSubjects(&s.subjectTable) <= 64 {
 		best := uint64(0)
 		for id := range m.Each {
 			if int(id) >= len(s.seqsBySubject) || s.subjectTable.Entry(id).Last < fromSeq {
@@ -106,7 +106,7 @@ func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
 			best = s.lastUpTo(id, upTo)
 		}
 	} else {
-		for id := range subjects.NewMatch(filterAsList(filter)).Resolve(&s.subjectTable) {
+		for id := range subjects.NewMatcher(filterAsList(filter)).MatchingIDs(&s.subjectTable) {
 			best = max(best, s.lastUpTo(id, upTo))
 		}
 	}
@@ -137,7 +137,7 @@ func (s *Store) LastSeqs(f *store.Filter, upTo uint64, limit int) ([]uint64, boo
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	var seqs []uint64
-	for id := range matchForFilter(f).Resolve(&s.subjectTable) {
+	for id := range matchForFilter(f).MatchingIDs(&s.subjectTable) {
 		if seq := s.lastUpTo(id, upTo); seq != 0 {
 			seqs = append(seqs, seq)
 		}
@@ -154,7 +154,7 @@ func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if m := matchForFilter(f); !m.MatchesAll() || from > s.firstLiveSeq {
-		for id := range m.Resolve(&s.subjectTable) {
+		for id := range m.MatchingIDs(&s.subjectTable) {
 			if int(id) >= len(s.seqsBySubject) {
 				continue
 			}
@@ -200,7 +200,7 @@ func (s *Store) Subjects(f *store.Filter) iter.Seq[store.SubjectState] {
 	return func(yield func(store.SubjectState) bool) {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
-		for id := range matchForFilter(f).Resolve(&s.subjectTable) {
+		for id := range matchForFilter(f).MatchingIDs(&s.subjectTable) {
 			e := s.subjectTable.Entry(id)
 			if e.Messages == 0 {
 				continue
@@ -231,13 +231,13 @@ func (s *Store) Deleted() iter.Seq[store.SeqRange] {
 func (s *Store) Expired(now int64, limit int, into []uint64) (due []uint64, next int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	due, next = s.ttls.Due(now, limit, func(seq uint64) bool { return s.messageAt(seq) != nil }, into[:0])
-	return store.Aged(now, s.limits.MaxAge, &s.ageScanFrom, func(seq uint64) (store.AgedMessage, bool) {
+	due, next = s.ttls.AppendExpired(now, limit, func(seq uint64) bool { return s.messageAt(seq) != nil }, into[:0])
+	return store.AppendExpiredByMaxAge(now, s.limits.MaxAge, &s.ageScanFrom, func(seq uint64) (store.MessageExpiryInfo, bool) {
 		if seq = s.firstLive(max(seq, s.firstLiveSeq)); seq >= s.next {
-			return store.AgedMessage{}, false
+			return store.MessageExpiryInfo{}, false
 		}
 		m := s.messageAt(seq)
-		return store.AgedMessage{Seq: seq, Time: m.time, TTL: m.ttl}, true
+		return store.MessageExpiryInfo{Seq: seq, Time: m.time, TTL: m.ttl}, true
 	}, limit, due, next)
 }
 

@@ -114,9 +114,9 @@ func Read(fs vfs.FS, dir, name string) (Meta, error) {
 	return m, nil
 }
 
-// Salvage returns the raw data of each generation without verifying its checksum. The data may be corrupt, so it is
+// ReadUnverified returns the raw data of each generation without verifying its checksum. The data may be corrupt, so it is
 // suitable for reporting but must not be relied on.
-func Salvage(fs vfs.FS, dir, name string) (list [][]byte) {
+func ReadUnverified(fs vfs.FS, dir, name string) (list [][]byte) {
 	for _, suffix := range []string{format.MetaSuffix, format.MetaOldSuffix} {
 		f, err := fs.Open(path.Join(dir, name+suffix))
 		if err != nil {
@@ -207,7 +207,7 @@ func Remove(fs vfs.FS, dir, name string) error {
 		first, last = last, first
 	}
 	for _, file := range []string{first, last} {
-		if err := RemoveOwnFile(fs, file); err != nil {
+		if err := RemoveIfMidgeFile(fs, file); err != nil {
 			return fmt.Errorf("metadata: %w", err)
 		}
 	}

@@ -28,10 +28,10 @@ func HasSegments(fs vfs.FS, dir string) bool {
 	return false
 }
 
-// ClearOwnFiles removes the files in dir that were created by a file.Store or by [Write], except for the metadata named
-// in keep. Other programs' files are left in place. If dir is then empty, ClearOwnFiles removes it too. The removal of
+// RemoveMidgeFiles removes the files in dir that were created by a file.Store or by [Write], except for the metadata named
+// in keep. Other programs' files are left in place. If dir is then empty, RemoveMidgeFiles removes it too. The removal of
 // the files is durable on return, but the removal of dir is not synced. It is not an error if dir does not exist.
-func ClearOwnFiles(fs vfs.FS, dir string, keep ...string) error {
+func RemoveMidgeFiles(fs vfs.FS, dir string, keep ...string) error {
 	names, err := fs.List(dir)
 	if errors.Is(err, vfs.ErrNotExist) {
 		return nil
@@ -106,9 +106,9 @@ func trimLostPrefix(name string) string {
 	return name
 }
 
-// IsUnfinished reports whether a file is a temporary file that an interrupted Write left behind. The metadata in such
+// IsLeftoverTempFile reports whether a file is a temporary file that an interrupted Write left behind. The metadata in such
 // a file never took effect.
-func IsUnfinished(fs vfs.FS, dir, name string) bool {
+func IsLeftoverTempFile(fs vfs.FS, dir, name string) bool {
 	whole, unfinished := strings.CutSuffix(name, format.TempSuffix)
 	if !unfinished || !strings.HasSuffix(whole, format.MetaSuffix) && !strings.HasSuffix(whole, format.MetaOldSuffix) {
 		return false
@@ -139,14 +139,14 @@ func isEmpty(fs vfs.FS, name string) (bool, error) {
 	return err == nil && size == 0, err
 }
 
-// RemoveOwnFile removes a file only if midge created it. Other files are left in place, because users and other programs
+// RemoveIfMidgeFile removes a file only if midge created it. Other files are left in place, because users and other programs
 // may keep their own files in a server's directory.
-func RemoveOwnFile(fs vfs.FS, name string) error {
+func RemoveIfMidgeFile(fs vfs.FS, name string) error {
 	_, err := removeMidgeFile(fs, name)
 	return err
 }
 
-// removeMidgeFile is like RemoveOwnFile, but also reports whether the file was midge's.
+// removeMidgeFile is like RemoveIfMidgeFile, but also reports whether the file was midge's.
 func removeMidgeFile(fs vfs.FS, name string) (bool, error) {
 	made, err := isMidgeFile(fs, path.Dir(name), path.Base(name))
 	if made {

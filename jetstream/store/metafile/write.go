@@ -12,7 +12,7 @@ import (
 // content is durable on return, and a crash before then leaves either the old or the new content intact.
 func ReplaceFile(fs vfs.FS, name string, data []byte, sync bool) error {
 	tmp := name + format.TempSuffix
-	if err := RemoveOwnFile(fs, tmp); err != nil {
+	if err := RemoveIfMidgeFile(fs, tmp); err != nil {
 		return err
 	}
 	if err := CreateFile(fs, tmp, data, sync); err != nil {

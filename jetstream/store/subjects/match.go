@@ -8,15 +8,15 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// Match is a set of subject filters, together with the IDs of the subjects in one Table that they match. Update tests
+// Matcher is a set of subject filters, together with the IDs of the subjects in one Table that they match. Update tests
 // only the subjects that were added since its last call, and starts over after Table.Compact. A Match is not safe for
 // concurrent use.
-type Match struct {
+type Matcher struct {
 	patterns    []string
 	numLiterals int // number of patterns without a wildcard; they come first in patterns
 	matchesAll  bool
 
-	epoch       uint32 // the Table's epoch at the last Update
+	epoch       uint32 // the Table's epoch at the last MatchNewSubjects
 	numTested   int    // all IDs below this value have been tested
 	numMatching int    // number of tested IDs that match
 
@@ -28,9 +28,9 @@ type Match struct {
 	bits      []uint64
 }
 
-// NewMatch compiles subject filters, which must be valid. If there are no filters, every subject matches.
-func NewMatch(patterns []string) *Match {
-	m := &Match{matchesAll: len(patterns) == 0}
+// NewMatcher compiles subject filters, which must be valid. If there are no filters, every subject matches.
+func NewMatcher(patterns []string) *Matcher {
+	m := &Matcher{matchesAll: len(patterns) == 0}
 	for _, p := range patterns {
 		if p == ">" || p == "" {
 			m.matchesAll = true
@@ -49,10 +49,10 @@ func NewMatch(patterns []string) *Match {
 }
 
 // MatchesAll reports whether the filters match every possible subject, in which case no IDs need to be looked up.
-func (m *Match) MatchesAll() bool { return m.matchesAll }
+func (m *Matcher) MatchesAll() bool { return m.matchesAll }
 
 // MatchesSubject reports whether the filters match the given subject.
-func (m *Match) MatchesSubject(name []byte) bool {
+func (m *Matcher) MatchesSubject(name []byte) bool {
 	if m.matchesAll {
 		return true
 	}
@@ -64,12 +64,14 @@ func (m *Match) MatchesSubject(name []byte) bool {
 	return false
 }
 
-// MatchesAllSeen reports whether the filters match all subjects that Update has tested so far.
-func (m *Match) MatchesAllSeen() bool { return m.matchesAll || !m.storesIDs && m.numTested > 0 }
+// MatchesAllKnownSubjects reports whether the filters match all subjects that MatchNewSubjects has tested so far.
+func (m *Matcher) MatchesAllKnownSubjects() bool {
+	return m.matchesAll || !m.storesIDs && m.numTested > 0
+}
 
-// Update tests the subjects that were added to the table since the last call, and returns the total number of
+// MatchNewSubjects tests the subjects that were added to the table since the last call, and returns the total number of
 // matching IDs. The count may include subjects that have no messages.
-func (m *Match) Update(t *Table) int {
+func (m *Matcher) MatchNewSubjects(t *Table) int {
 	if m.epoch != t.epoch || m.numTested > t.Len() {
 		m.epoch, m.numTested, m.numMatching, m.storesIDs, m.ids, m.bits = t.epoch, 0, 0, false, m.ids[:0], nil
 	}
@@ -93,9 +95,9 @@ func (m *Match) Update(t *Table) int {
 	return m.numMatching
 }
 
-// updateLiterals implements Update for filters without wildcards. It looks up each filter in the table instead of
+// updateLiterals implements MatchNewSubjects for filters without wildcards. It looks up each filter in the table instead of
 // testing every subject.
-func (m *Match) updateLiterals(t *Table) {
+func (m *Matcher) updateLiterals(t *Table) {
 	m.storesIDs = true
 	if m.numTested < t.Len() && m.numMatching < len(m.patterns) {
 		for _, p := range m.patterns {
@@ -111,7 +113,7 @@ func (m *Match) updateLiterals(t *Table) {
 
 // switchToList makes m store its matching IDs in a list; until now, every tested ID has matched and none was stored.
 // The list starts with the IDs from 0 to end-1, which are all known to match.
-func (m *Match) switchToList(end ID) {
+func (m *Matcher) switchToList(end ID) {
 	m.storesIDs, m.numMatching = true, 0
 	for id := range end {
 		m.add(id)
@@ -119,7 +121,7 @@ func (m *Match) switchToList(end ID) {
 }
 
 // add records a matching ID, which must be greater than all IDs recorded before.
-func (m *Match) add(id ID) {
+func (m *Matcher) add(id ID) {
 	m.numMatching++
 	switch {
 	case !m.storesIDs:
@@ -137,7 +139,7 @@ func (m *Match) add(id ID) {
 	}
 }
 
-func (m *Match) setBit(id ID) {
+func (m *Matcher) setBit(id ID) {
 	for int(id>>6) >= len(m.bits) {
 		m.bits = append(m.bits, 0)
 	}
@@ -145,7 +147,7 @@ func (m *Match) setBit(id ID) {
 }
 
 // HasID reports whether the subject with the given ID matches. Update must already have tested the ID.
-func (m *Match) HasID(id ID) bool {
+func (m *Matcher) HasID(id ID) bool {
 	switch {
 	case m.matchesAll:
 		return true
@@ -158,8 +160,8 @@ func (m *Match) HasID(id ID) bool {
 	return ok
 }
 
-// Each calls yield for each matching ID that Update has found, in ascending order, until yield returns false.
-func (m *Match) Each(yield func(ID) bool) {
+// Each calls yield for each matching ID that MatchNewSubjects has found, in ascending order, until yield returns false.
+func (m *Matcher) Each(yield func(ID) bool) {
 	switch {
 	case !m.storesIDs:
 		for id := range ID(m.numTested) {
@@ -184,9 +186,9 @@ func (m *Match) Each(yield func(ID) bool) {
 	}
 }
 
-// Resolve returns an iterator over the IDs of the subjects in t that match. It first tests any subjects that are new.
-func (m *Match) Resolve(t *Table) iter.Seq[ID] {
-	m.Update(t)
+// MatchingIDs returns an iterator over the IDs of the subjects in t that match. It first tests any subjects that are new.
+func (m *Matcher) MatchingIDs(t *Table) iter.Seq[ID] {
+	m.MatchNewSubjects(t)
 	return m.Each
 }
 

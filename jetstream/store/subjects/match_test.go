@@ -8,7 +8,7 @@ import (
 )
 
 // A Match finds the same subjects as testing each subject individually would. This holds for any number of matching
-// subjects, and for subjects that are added between calls of Update.
+// subjects, and for subjects that are added between calls of MatchNewSubjects.
 func TestMatchOfAnySize(t *testing.T) {
 	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -18,7 +18,7 @@ func TestMatchOfAnySize(t *testing.T) {
 		if round%4 == 0 {
 			share = 100
 		}
-		m := NewMatch([]string{"a.*"})
+		m := NewMatcher([]string{"a.*"})
 		var want []ID
 		for range 1 + r.IntN(5) {
 			for range r.IntN(3000) {
@@ -31,11 +31,11 @@ func TestMatchOfAnySize(t *testing.T) {
 					want = append(want, id)
 				}
 			}
-			if n := m.Update(&table); n != len(want) || !slices.Equal(slices.Collect(m.Each), want) {
+			if n := m.MatchNewSubjects(&table); n != len(want) || !slices.Equal(slices.Collect(m.Each), want) {
 				t.Fatalf("seed %d, round %d: %d of %d subjects match, want %d", seed, round, n, table.Len(), len(want))
 			}
-			if every := len(want) == table.Len(); m.MatchesAllSeen() != (every && len(want) > 0) {
-				t.Fatalf("seed %d, round %d: Every says %v of %d of %d", seed, round, m.MatchesAllSeen(), len(want), table.Len())
+			if every := len(want) == table.Len(); m.MatchesAllKnownSubjects() != (every && len(want) > 0) {
+				t.Fatalf("seed %d, round %d: Every says %v of %d of %d", seed, round, m.MatchesAllKnownSubjects(), len(want), table.Len())
 			}
 			for id := range ID(table.Len()) {
 				if _, ok := slices.BinarySearch(want, id); m.HasID(id) != ok {

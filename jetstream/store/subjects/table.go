@@ -87,9 +87,9 @@ func (t *Table) find(hash uint64, name []byte) (ID, int) {
 	}
 }
 
-// ByHash calls yield for each subject with the given hash, until yield returns false. In practice at most one subject
+// EachWithHash calls yield for each subject with the given hash, until yield returns false. In practice at most one subject
 // has a given hash.
-func (t *Table) ByHash(hash uint64, yield func(ID) bool) {
+func (t *Table) EachWithHash(hash uint64, yield func(ID) bool) {
 	if len(t.slots) == 0 {
 		return
 	}
@@ -131,8 +131,8 @@ func (t *Table) grow() {
 	}
 }
 
-// Add records a new message on a subject. Its sequence must be higher than the subject's earlier sequences.
-func (t *Table) Add(id ID, seq uint64) {
+// AddMessage records a new message on a subject. Its sequence must be higher than the subject's earlier sequences.
+func (t *Table) AddMessage(id ID, seq uint64) {
 	e := &t.entries[id]
 	if e.Messages == 0 {
 		e.First, e.FirstStale = seq, false
@@ -142,10 +142,10 @@ func (t *Table) Add(id ID, seq uint64) {
 	e.Last = seq
 }
 
-// Drop subtracts n removed messages from a subject's count, and reports whether the subject still has messages. If
+// SubtractMessages subtracts n removed messages from a subject's count, and reports whether the subject still has messages. If
 // the subject's first message was removed, the caller must update First or set FirstStale. If its last message was
 // removed, the caller must update Last.
-func (t *Table) Drop(id ID, n uint64) bool {
+func (t *Table) SubtractMessages(id ID, n uint64) bool {
 	e := &t.entries[id]
 	if e.Messages == 0 {
 		return false
@@ -186,9 +186,9 @@ func (t *Table) Compact() []ID {
 	return ids
 }
 
-// Restore sets a subject's message count and its first and last sequence to the values read from a checkpoint. If stale
+// RestoreEntry sets a subject's message count and its first and last sequence to the values read from a checkpoint. If stale
 // is set, the first sequence is only a lower bound.
-func (t *Table) Restore(name []byte, messages, first, last uint64, stale bool) {
+func (t *Table) RestoreEntry(name []byte, messages, first, last uint64, stale bool) {
 	id := t.Intern(name)
 	e := &t.entries[id]
 	if e.Messages == 0 && messages > 0 {

@@ -9,7 +9,7 @@ import (
 func TestTableCountsMessages(t *testing.T) {
 	var table Table
 	for seq := uint64(1); seq <= 10000; seq++ {
-		table.Add(table.Intern(fmt.Appendf(nil, "orders.%d.new", seq%1000)), seq)
+		table.AddMessage(table.Intern(fmt.Appendf(nil, "orders.%d.new", seq%1000)), seq)
 	}
 	if table.NumLive() != 1000 || table.Len() != 1000 {
 		t.Fatalf("live %d, len %d; want 1000 both", table.NumLive(), table.Len())
@@ -29,12 +29,12 @@ func TestTableCountsMessages(t *testing.T) {
 func TestCompactForgetsOnlyEmptySubjects(t *testing.T) {
 	var table Table
 	for i := range 4000 {
-		table.Add(table.Intern(fmt.Appendf(nil, "s.%d", i)), uint64(i+1))
+		table.AddMessage(table.Intern(fmt.Appendf(nil, "s.%d", i)), uint64(i+1))
 	}
-	m := NewMatch([]string{"s.*"})
-	m.Update(&table)
+	m := NewMatcher([]string{"s.*"})
+	m.MatchNewSubjects(&table)
 	for i := range 3000 {
-		table.Drop(ID(i), 1)
+		table.SubtractMessages(ID(i), 1)
 	}
 	if !table.NeedsCompaction() {
 		t.Fatal("3000 of 4000 subjects are empty: the table should be wasteful")
@@ -46,22 +46,22 @@ func TestCompactForgetsOnlyEmptySubjects(t *testing.T) {
 	if ids[0] != None || string(table.Name(ids[3500])) != "s.3500" || table.Entry(ids[3500]).First != 3501 {
 		t.Errorf("renumbering is wrong: %v, %v", ids[0], ids[3500])
 	}
-	if got := m.Update(&table); got != 1000 {
+	if got := m.MatchNewSubjects(&table); got != 1000 {
 		t.Errorf("the filter resolves to %d subjects, want 1000", got)
 	}
 }
 
 func TestMatchFindsNewSubjects(t *testing.T) {
 	var table Table
-	literal, wild, all := NewMatch([]string{"a.b", "c"}), NewMatch([]string{"a.*", "d"}), NewMatch(nil)
+	literal, wild, all := NewMatcher([]string{"a.b", "c"}), NewMatcher([]string{"a.*", "d"}), NewMatcher(nil)
 	for _, name := range []string{"x", "a.b", "a.c", "c", "d", "a.b.c"} {
 		id := table.Intern([]byte(name))
-		table.Add(id, uint64(id)+1)
-		literal.Update(&table)
-		wild.Update(&table)
+		table.AddMessage(id, uint64(id)+1)
+		literal.MatchNewSubjects(&table)
+		wild.MatchNewSubjects(&table)
 	}
-	names := func(m *Match) (list []string) {
-		for id := range m.Resolve(&table) {
+	names := func(m *Matcher) (list []string) {
+		for id := range m.MatchingIDs(&table) {
 			list = append(list, string(table.Name(id)))
 		}
 		return list
@@ -88,7 +88,7 @@ func TestInternAllocs(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() {
 		for _, name := range names {
 			seq++
-			table.Add(table.Intern(name), seq)
+			table.AddMessage(table.Intern(name), seq)
 		}
 	}); n != 0 {
 		t.Errorf("a known subject allocates %v times per 1000, want 0", n)

@@ -10,7 +10,7 @@ import (
 // Pingresp is the complete PINGRESP packet.
 var Pingresp = []byte{byte(PINGRESP) << 4, 0}
 
-func appendField(dst, b []byte) []byte {
+func appendLengthPrefixed(dst, b []byte) []byte {
 	return append(binary.BigEndian.AppendUint16(dst, uint16(len(b))), b...)
 }
 
@@ -42,8 +42,8 @@ func PublishFlags(qos byte, retain bool) byte {
 	return qos << 1
 }
 
-// AppendHead appends the packet without its payload, which the caller sends next.
-func (p *Publish) AppendHead(dst []byte, v Version) []byte {
+// AppendWithoutPayload appends the packet without its payload, which the caller sends next.
+func (p *Publish) AppendWithoutPayload(dst []byte, v Version) []byte {
 	flags, length := PublishFlags(p.QoS, p.Retain), 2+len(p.Topic)+p.Properties.size(v)+len(p.Payload)
 	if p.Dup {
 		flags |= FlagDup
@@ -51,7 +51,7 @@ func (p *Publish) AppendHead(dst []byte, v Version) []byte {
 	if p.QoS > 0 {
 		length += 2
 	}
-	dst = appendField(appendFixedHeader(dst, PUBLISH, flags, length), p.Topic)
+	dst = appendLengthPrefixed(appendFixedHeader(dst, PUBLISH, flags, length), p.Topic)
 	if p.QoS > 0 {
 		dst = binary.BigEndian.AppendUint16(dst, p.ID)
 	}

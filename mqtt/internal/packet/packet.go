@@ -97,15 +97,15 @@ type Frame struct {
 	Body  []byte
 }
 
-// The flags of a PUBLISH. The two bits between them are its QoS.
+// The flags of a PUBLISH. Bits 1 and 2, which are not listed here, hold the QoS.
 const (
 	FlagRetain = 0x01
 	FlagDup    = 0x08
 )
 
-// Next returns the first packet in buf and its size in bytes. If the size exceeds len(buf), the packet is incomplete:
+// NextFrame returns the first packet in buf and its size in bytes. If the size exceeds len(buf), the packet is incomplete:
 // Body holds the part that has arrived, and the size may be only a lower bound.
-func Next(buf []byte) (f Frame, size int, err *Error) {
+func NextFrame(buf []byte) (f Frame, size int, err *Error) {
 	length := 0
 	for i := 1; i <= 4; i++ {
 		if i >= len(buf) {

@@ -7,7 +7,7 @@ import (
 
 // parse parses the first packet in b, if it is complete.
 func parse(v Version, b []byte) (pub *Publish, err *Error) {
-	f, size, err := Next(b)
+	f, size, err := NextFrame(b)
 	if err != nil || size > len(b) {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func TestParse(t *testing.T) {
 // The size of a packet is known as soon as its fixed header has arrived.
 func TestSizeOfIncompletePacket(t *testing.T) {
 	for input, want := range map[string]int{"\x30": 2, "\x30\x80": 3, "\x30\x05a": 7, "\x30\xff\xff\xff\x7f": MaxSize} {
-		if _, size, err := Next([]byte(input)); size != want || err != nil {
+		if _, size, err := NextFrame([]byte(input)); size != want || err != nil {
 			t.Errorf("%q: size %d, %v; want %d", input, size, err, want)
 		}
 	}
@@ -92,7 +92,7 @@ func FuzzParse(f *testing.F) {
 		if pub == nil || err != nil {
 			return
 		}
-		if again, err := parse(v, append(pub.AppendHead(nil, v), pub.Payload...)); err != nil || !reflect.DeepEqual(pub, again) {
+		if again, err := parse(v, append(pub.AppendWithoutPayload(nil, v), pub.Payload...)); err != nil || !reflect.DeepEqual(pub, again) {
 			t.Errorf("%+v comes back as %+v, %v", pub, again, err)
 		}
 	})

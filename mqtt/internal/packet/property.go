@@ -100,15 +100,15 @@ func (ps Properties) AppendInt(id PropertyID, n uint32) Properties {
 
 // AppendBytes appends a property whose value is a string or binary data of at most MaxFieldLen bytes.
 func (ps Properties) AppendBytes(id PropertyID, value []byte) Properties {
-	return appendField(append(ps, byte(id)), value)
+	return appendLengthPrefixed(append(ps, byte(id)), value)
 }
 
-// AppendUser appends a User Property. It appends nothing if the name or the value is not a ValidString.
-func (ps Properties) AppendUser(name, value []byte) Properties {
+// AppendUserProperty appends a User Property. It appends nothing if the name or the value is not a ValidString.
+func (ps Properties) AppendUserProperty(name, value []byte) Properties {
 	if !ValidString(name) || !ValidString(value) {
 		return ps
 	}
-	return appendField(ps.AppendBytes(UserProperty, name), value)
+	return appendLengthPrefixed(ps.AppendBytes(UserProperty, name), value)
 }
 
 func (r *reader) readProperty() (p Property) {

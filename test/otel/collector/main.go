@@ -1,6 +1,6 @@
-// Command collector is a real OpenTelemetry Collector with what midge needs of it: the
-// tests have it take midge's spans, and check the configuration in deploy/otel. It is
-// a module of its own, since the Collector brings hundreds of packages.
+// Command collector is an OpenTelemetry Collector built with only the components that midge needs. Tests use it to
+// receive midge's spans and to validate the configuration in deploy/otel. It is a separate module, because the Collector
+// depends on hundreds of packages.
 //
 //	go run . --config collector.yaml
 //	go run . validate --config ../../../deploy/otel/collector.yaml

@@ -21,7 +21,7 @@ const (
 	// shortPayloadBytes is the longest payload that is kept as text. Longer ones are kept as a checksum.
 	shortPayloadBytes = 80
 
-	// requestTimeout is the timeout of a request: a group without a leader gives no response.
+	// requestTimeout limits each request, because a Raft group without a leader never responds.
 	requestTimeout = 2 * time.Second
 )
 
@@ -91,7 +91,7 @@ func request(nc *nats.Conn, subject, body string, into any, timeout time.Duratio
 	return json.Unmarshal(response.Data, into)
 }
 
-// requestWithRetry repeats a request that changes nothing until it succeeds or finds nothing.
+// requestWithRetry repeats a read-only request until it succeeds or fails with errNotFound.
 func requestWithRetry(nc *nats.Conn, subject, body string, into any) (err error) {
 	await(func() error {
 		if err = request(nc, subject, body, into, requestTimeout); errors.Is(err, errNotFound) {

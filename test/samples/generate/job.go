@@ -46,7 +46,7 @@ func newJob(r sampleSpec) *sampleJob {
 
 func (j *sampleJob) cleanUp() {
 	for _, s := range j.servers {
-		s.end(syscall.SIGKILL)
+		s.signalAndWait(syscall.SIGKILL)
 	}
 	check(os.RemoveAll(j.workDir))
 }
@@ -56,8 +56,8 @@ func (j *sampleJob) saveStore(s *server, dir string) {
 	check(os.CopyFS(filepath.Join(j.sampleDir, dir, "jetstream"), os.DirFS(filepath.Join(s.storeDir, "jetstream"))))
 }
 
-// runNATS runs the nats command without the user's own settings.
-func (j *sampleJob) runNATS(s *server, args ...string) {
+// runNATSCLI runs the nats command without the user's own settings.
+func (j *sampleJob) runNATSCLI(s *server, args ...string) {
 	cmd := exec.Command(*natsCommand, append([]string{"--server", s.url}, args...)...)
 	cmd.Env = []string{"HOME=" + j.workDir}
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -71,7 +71,7 @@ type server struct {
 	cmd                            *exec.Cmd // nil while it does not run
 }
 
-// startServer starts a server of the job's release, with more configuration.
+// startServer starts the job's release of nats-server. The more argument holds additional configuration text.
 func (j *sampleJob) startServer(name, more string) *server {
 	addr := freeAddr()
 	s := &server{
@@ -100,9 +100,9 @@ func (s *server) start() {
 	s.cmd = cmd
 }
 
-func (s *server) stop() { s.end(syscall.SIGTERM) }
+func (s *server) stop() { s.signalAndWait(syscall.SIGTERM) }
 
-func (s *server) end(sig syscall.Signal) {
+func (s *server) signalAndWait(sig syscall.Signal) {
 	if s.cmd != nil {
 		check(s.cmd.Process.Signal(sig))
 		_ = s.cmd.Wait() // the exit status only reports the signal

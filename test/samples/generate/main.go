@@ -1,5 +1,5 @@
-// Command generate makes the sample stores again with real nats-servers. It is run
-// from the root of the repository; see README.md of test/samples.
+// Command generate regenerates the sample stores by running real nats-server binaries. It is run from the root of the
+// repository; see README.md of test/samples.
 package main
 
 import (
@@ -65,7 +65,7 @@ func main() {
 	for _, r := range recipes {
 		switch {
 		case !strings.Contains(r.name, *only):
-		case !r.hasPrograms():
+		case !r.hasRequiredBinaries():
 			log.Printf("%s stays as it is: a program that it needs is not named", r.name)
 		default:
 			check(os.WriteFile(filepath.Join(*out, r.name+".tar.gz"), r.generate(), 0o644))
@@ -79,8 +79,8 @@ func (r sampleSpec) release() string {
 	return release
 }
 
-// hasPrograms reports whether the programs for a sample are there.
-func (r sampleSpec) hasPrograms() bool {
+// hasRequiredBinaries reports whether the binaries needed to generate the sample are available.
+func (r sampleSpec) hasRequiredBinaries() bool {
 	return *releases[r.release()] != "" &&
 		(samples.KindOf(r.name) != samples.Backup || *natsCommand != "") &&
 		(r.name != "2.9-upgraded" || *releases["2.15"] != "")

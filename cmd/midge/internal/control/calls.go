@@ -17,10 +17,10 @@ import (
 //go:embed openapi.json
 var openAPI []byte
 
-// API implements the calls on a system of servers.
+// API implements the endpoints of the control API for a set of test servers.
 type API struct{ System *testbroker.System }
 
-// Routes returns all calls.
+// Routes returns all endpoints of the control API.
 func Routes() []Route {
 	return []Route{
 		{Pattern: "POST /faults", HasBody: true, handle: (*API).addFault},
@@ -43,8 +43,8 @@ func Routes() []Route {
 	}
 }
 
-// object is a JSON object in a response.
-type object map[string]any
+// jsonObject is a JSON object in a response.
+type jsonObject map[string]any
 
 func (a *API) addFault(r *request) (any, error) {
 	var f sandbox.Fault
@@ -61,27 +61,29 @@ func (a *API) listFaults(*request) (any, error) { return a.System.Sandbox.Faults
 
 func (a *API) clearFaults(*request) (any, error) {
 	a.System.Sandbox.Faults.Clear()
-	return object{}, nil
+	return jsonObject{}, nil
 }
 
 func (a *API) removeFault(r *request) (any, error) {
 	if id, err := strconv.Atoi(r.PathValue("id")); err != nil || !a.System.Sandbox.Faults.Remove(id) {
 		return nil, fmt.Errorf("there is no fault with the id %q", r.PathValue("id"))
 	}
-	return object{}, nil
+	return jsonObject{}, nil
 }
 
-func describeServer(n *testbroker.Node) object { return object{"name": n.Name, "state": n.State()} }
+func describeServer(n *testbroker.Node) jsonObject {
+	return jsonObject{"name": n.Name, "state": n.State()}
+}
 
 func (a *API) listServers(*request) (any, error) {
-	var list []object
+	var list []jsonObject
 	for _, n := range a.System.Nodes() {
 		list = append(list, describeServer(n))
 	}
 	return list, nil
 }
 
-// serverRoute returns the call that applies an operation to one server.
+// serverRoute returns the endpoint that applies an operation to one server.
 func serverRoute(action string, operation func(*testbroker.Node, context.Context) error) Route {
 	return Route{Pattern: "POST /servers/{name}/" + action, handle: func(a *API, r *request) (any, error) {
 		n, err := a.System.Node(r.PathValue("name"))
@@ -107,7 +109,7 @@ func (a *API) disconnectClients(r *request) (any, error) {
 	if err := a.System.CheckAccount(body.Account); err != nil {
 		return nil, err
 	}
-	return object{"disconnected": a.System.DisconnectClients(body.Account, body.Client)}, nil
+	return jsonObject{"disconnected": a.System.DisconnectClients(body.Account, body.Client)}, nil
 }
 
 func (a *API) stepDown(r *request) (any, error) {
@@ -121,7 +123,7 @@ func (a *API) stepDown(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return object{"leader": leader.Name}, nil
+	return jsonObject{"leader": leader.Name}, nil
 }
 
 func (a *API) advanceClock(r *request) (any, error) {
@@ -137,7 +139,7 @@ func (a *API) advanceClock(r *request) (any, error) {
 	}
 	clock := a.System.Sandbox.Clock
 	err = clock.Advance(r.Context(), d)
-	return object{"now": clock.Now().UTC(), "offset": clock.Offset().String()}, err
+	return jsonObject{"now": clock.Now().UTC(), "offset": clock.Offset().String()}, err
 }
 
 func (a *API) listMessages(r *request) (_ any, err error) {
@@ -156,7 +158,7 @@ func (a *API) listMessages(r *request) (_ any, err error) {
 
 func (a *API) reset(r *request) (any, error) {
 	// Finish the reset even if the caller gives up, so that the next test does not find half of the streams.
-	return object{}, a.System.Reset(context.WithoutCancel(r.Context()))
+	return jsonObject{}, a.System.Reset(context.WithoutCancel(r.Context()))
 }
 
 func parseDuration(name, text string) (time.Duration, error) {

@@ -21,13 +21,13 @@ import (
 // maxBodyBytes limits the body of a request.
 const maxBodyBytes = 64 << 10
 
-// Route is one call of the API.
+// Route is one endpoint of the control API.
 type Route struct {
 	Pattern string   // method and path, as for http.ServeMux
 	Query   []string // names of the query parameters
 	HasBody bool
 
-	// handle returns the value to send as JSON. An error is the caller's mistake, unless statusOf says otherwise.
+	// handle returns the value to send as JSON. If it returns an error, httpStatusOf chooses the HTTP status.
 	handle func(*API, *request) (any, error)
 }
 
@@ -49,9 +49,9 @@ func (a *API) Handler(ownName string) http.Handler {
 	mux := http.NewServeMux()
 	for _, route := range Routes() {
 		mux.HandleFunc(route.Pattern, func(w http.ResponseWriter, r *http.Request) {
-			result, err := a.call(route, r)
+			result, err := a.validateAndHandle(route, r)
 			if err != nil {
-				writeJSON(w, statusOf(err), ErrorResponse{err.Error()})
+				writeJSON(w, httpStatusOf(err), ErrorResponse{err.Error()})
 				return
 			}
 			writeJSON(w, http.StatusOK, result)
@@ -61,7 +61,7 @@ func (a *API) Handler(ownName string) http.Handler {
 		writeJSON(w, http.StatusBadRequest, ErrorResponse{fmt.Sprintf("unknown call %s %s; GET /openapi.json describes the calls", r.Method, r.URL.Path)})
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := checkCaller(r, ownName); err != nil {
+		if err := rejectBrowserRequest(r, ownName); err != nil {
 			writeJSON(w, http.StatusForbidden, ErrorResponse{err.Error()})
 			return
 		}
@@ -69,25 +69,25 @@ func (a *API) Handler(ownName string) http.Handler {
 	})
 }
 
-// checkCaller refuses requests that web pages make through a browser. The API has no page of its own, so any Origin
+// rejectBrowserRequest refuses requests that web pages make through a browser. The API has no page of its own, so any Origin
 // header is foreign. Browsers send that header with each POST and DELETE. A page can send a GET without it, but can read
 // the response only through DNS rebinding, which the check of the Host header prevents.
-func checkCaller(r *http.Request, ownName string) error {
+func rejectBrowserRequest(r *http.Request, ownName string) error {
 	if site := r.Header.Get("Sec-Fetch-Site"); r.Header.Get("Origin") != "" || site != "" && site != "none" {
 		return errors.New("web pages may not use the control API")
 	}
 	// Containers reach their host by names such as host.docker.internal. The domain is reserved for private use.
 	isPrivate := strings.HasSuffix((&url.URL{Host: r.Host}).Hostname(), ".internal")
-	if !isPrivate && !netx.IsSafeHost(r.Host, ownName) {
+	if !isPrivate && !netx.IsRebindingSafeHost(r.Host, ownName) {
 		return fmt.Errorf("host %q is not accepted: use an IP address or localhost, or pass the name to --advertise", r.Host)
 	}
 	return nil
 }
 
-// call checks a request's parameters and runs its handler. Unknown parameters are errors, because ignoring the one in
+// validateAndHandle checks a request's parameters and runs its handler. Unknown parameters are errors, because ignoring the one in
 // DELETE /faults?id=1, for example, would remove all faults. Content-Type is ignored, because curl -d and Python's urllib
 // label JSON as a form.
-func (a *API) call(route Route, r *http.Request) (any, error) {
+func (a *API) validateAndHandle(route Route, r *http.Request) (any, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return nil, fmt.Errorf("query: %w", err)
@@ -142,8 +142,8 @@ func (r *request) decode(v any) error {
 	return nil
 }
 
-// statusOf returns the HTTP status for the error of a call.
-func statusOf(err error) int {
+// httpStatusOf returns the HTTP status for the error of a call.
+func httpStatusOf(err error) int {
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 		return http.StatusServiceUnavailable
 	}

@@ -39,10 +39,10 @@ const (
 	minValidity = 7 * 24 * time.Hour
 )
 
-// Prepare makes sure that dir contains certificates that are valid for the given host names and addresses, and returns
+// EnsureCertificates makes sure that dir contains certificates that are valid for the given host names and addresses, and returns
 // the servers' TLS configuration. It reuses the certificates of an earlier run if they fit. It never replaces a file that
 // it did not write. The private keys get the permissions keyMode.
-func Prepare(dir string, hosts []string, keyMode fs.FileMode) (*Files, *tls.Config, error) {
+func EnsureCertificates(dir string, hosts []string, keyMode fs.FileMode) (*Files, *tls.Config, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, nil, err
@@ -98,7 +98,7 @@ func (f *Files) load(hosts []string) (*tls.Config, error) {
 func (f *Files) create(hosts []string, keyMode fs.FileMode) error {
 	authority := newTemplate("midge dev CA")
 	authority.IsCA, authority.KeyUsage = true, x509.KeyUsageCertSign
-	ca, err := issue(authority, nil)
+	ca, err := issueCertificate(authority, nil)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (f *Files) create(hosts []string, keyMode fs.FileMode) error {
 		}
 	}
 	writePair := func(template *x509.Certificate, certFile, keyFile string) error {
-		cert, err := issue(template, ca)
+		cert, err := issueCertificate(template, ca)
 		if err != nil {
 			return err
 		}
@@ -136,8 +136,8 @@ func newTemplate(name string, usage ...x509.ExtKeyUsage) *x509.Certificate {
 	}
 }
 
-// issue creates a key and a certificate that is signed by ca, or self-signed if ca is nil.
-func issue(template *x509.Certificate, ca *tls.Certificate) (*tls.Certificate, error) {
+// issueCertificate creates a key and a certificate that is signed by ca, or self-signed if ca is nil.
+func issueCertificate(template *x509.Certificate, ca *tls.Certificate) (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err

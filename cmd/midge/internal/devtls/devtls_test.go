@@ -10,7 +10,7 @@ import (
 func TestPrepare(t *testing.T) {
 	dir := t.TempDir()
 	prepare := func(hosts ...string) (*Files, string) {
-		files, _, err := Prepare(dir, hosts, 0o600)
+		files, _, err := EnsureCertificates(dir, hosts, 0o600)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -25,7 +25,7 @@ func TestPrepare(t *testing.T) {
 		t.Error("certificates for another host were reused")
 	}
 	os.WriteFile(files.ClientKey, []byte("mine"), 0o600)
-	_, _, err := Prepare(dir, []string{"broker"}, 0o600)
+	_, _, err := EnsureCertificates(dir, []string{"broker"}, 0o600)
 	if text, _ := os.ReadFile(files.ClientKey); string(text) != "mine" || err == nil || !strings.Contains(err.Error(), files.ClientKey) {
 		t.Errorf("the user's file contains %q; error %v", text, err)
 	}

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// Widen applies to all threads, including those started later, unless the administrator has set a non-default slack.
+// IncreaseTimerSlack applies to all threads, including those started later, unless the administrator has set a non-default slack.
 // The test runs a separate program built without cgo, because the race detector links the test binary with cgo.
-func TestWiden(t *testing.T) {
+func TestIncreaseTimerSlack(t *testing.T) {
 	for before, want := range map[string]string{"50000": "[500000]", "1000": "[1000]"} {
 		run := exec.CommandContext(t.Context(), "go", "run", "./testdata/threads", before)
 		run.Env, run.Stderr = append(os.Environ(), "CGO_ENABLED=0"), t.Output()

@@ -2,5 +2,5 @@
 
 package slack
 
-// Widen does nothing: only Linux has a timer slack.
-func Widen() {}
+// IncreaseTimerSlack does nothing: only Linux has a timer slack.
+func IncreaseTimerSlack() {}

@@ -14,15 +14,16 @@ import (
 // trace-only. [trace.md 13]
 func (r *Request) HasSideEffects() bool { return trace.IsServiceSubject(r.Subject) }
 
-// mayExecuteTraceOnly reports whether n's trace shows that it is nats-server or an early release of midge.
-func mayExecuteTraceOnly(n *link.Node) bool {
+// mayIgnoreTraceOnlyFlag reports whether the server n may execute an API request even if it is marked trace-only.
+// nats-server and early releases of midge do that.
+func mayIgnoreTraceOnlyFlag(n *link.Node) bool {
 	return !n.Missing && !n.Message.Midge && n.Domain() == ""
 }
 
-// requireMidge returns an error unless the connected server is a current midge. A current midge does not execute
+// checkServerIsMidge returns an error unless the connected server is a current midge. A current midge does not execute
 // trace-only API requests, and does not forward them to servers that would. INFO does not identify midge, so
-// requireMidge traces a harmless message to the tracer's own inbox and inspects the trace.
-func (t *Tracer) requireMidge(ctx context.Context) error {
+// checkServerIsMidge traces a harmless message to the tracer's own inbox and inspects the trace.
+func (t *Tracer) checkServerIsMidge(ctx context.Context) error {
 	s, err := t.sendRequest(&Request{Subject: t.inbox + ".0"}, false, "")
 	if err != nil {
 		return err
@@ -35,7 +36,7 @@ func (t *Tracer) requireMidge(ctx context.Context) error {
 	if !arrived() {
 		return t.errNoTrace()
 	}
-	if mayExecuteTraceOnly(s.Collector.Root()) {
+	if mayIgnoreTraceOnlyFlag(s.Collector.Root()) {
 		return remedy.With(fmt.Errorf("%q is not traced: server %q might execute the request even if it is only traced",
 			t.request.Subject, link.ShortName(t.nc.ConnectedServerName())),
 			"nothing was published on that subject; connect to a current midge, or send the request for real with midge trace --deliver")
@@ -54,7 +55,7 @@ func (t *Tracer) checkNoSideEffects(s *Message) (err error) {
 	root.Walk(func(n *link.Node) {
 		for i := range n.Message.Events {
 			e := &n.Message.Events[i]
-			if to := cmp.Or(e.To, e.Subject); mayExecuteTraceOnly(n) && trace.IsServiceSubject(to) {
+			if to := cmp.Or(e.To, e.Subject); mayIgnoreTraceOnlyFlag(n) && trace.IsServiceSubject(to) {
 				err = remedy.With(fmt.Errorf("%q became %q on server %q, which may have executed the request although it was only traced",
 					t.request.Subject, to, n.Name()), "only a current midge ignores such requests")
 			}

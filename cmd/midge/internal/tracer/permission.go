@@ -56,7 +56,7 @@ const refusalTimeout = 5 * time.Second
 
 // isPublishToInboxDenied reports whether the server refused the last message because of its trace destination.
 func (t *Tracer) isPublishToInboxDenied() bool {
-	_ = t.nc.FlushTimeout(refusalTimeout) // on failure, the errors received so far decide
+	_ = t.nc.FlushTimeout(refusalTimeout) // if the flush fails, check the errors received so far
 	err := t.nc.LastError()
 	return err != nil && strings.Contains(err.Error(), `for Publish to "`+t.inbox)
 }

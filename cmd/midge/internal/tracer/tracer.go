@@ -113,7 +113,7 @@ func NewWithInbox(nc *nats.Conn, request Request, asyncErrors <-chan error, subs
 // sends the real message. Otherwise it returns the complete probe as the result.
 func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 	if t.request.HasSideEffects() && !t.request.Deliver {
-		if err := t.requireMidge(ctx); err != nil {
+		if err := t.checkServerIsMidge(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -137,7 +137,7 @@ func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 		case isResult:
 			return probe, nil
 		}
-		t.omitViewHeader = root != nil && mayExecuteTraceOnly(root)
+		t.omitViewHeader = root != nil && mayIgnoreTraceOnlyFlag(root)
 	}
 	final, err := t.send(t.request.Deliver, t.request.Reply)
 	if err != nil {
@@ -201,9 +201,9 @@ func (t *Tracer) FollowStreamEvents(d, pingTimeout time.Duration, done func() bo
 // Conn returns the connection that was passed to New.
 func (t *Tracer) Conn() *nats.Conn { return t.nc }
 
-// sendProbes sends probes (trace-only copies of the message) until all traces of one probe have arrived. A server that
-// never sends a trace must not delay the real message, if one is to follow. In that case sendProbes also stops when two
-// consecutive probes took the same path and lack the traces of the same servers.
+// sendProbes sends probes (trace-only copies of the message) until all traces of one probe have arrived. If the real
+// message is still to be sent, it also stops when two consecutive probes took the same path and are missing the same
+// traces. That keeps a server that never sends traces from delaying the real message.
 func (t *Tracer) sendProbes(ctx context.Context) (*Message, error) {
 	limited := ctx
 	if t.request.Deliver || t.request.Reply != "" {

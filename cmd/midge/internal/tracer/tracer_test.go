@@ -75,6 +75,35 @@ func TestSilentServerGetsOneProbe(t *testing.T) {
 	}
 }
 
+// A hub with the view none looks like one that does not know the inbox yet. So probes go on, but ever more rarely. [D-10]
+func TestProbesBackOffWhileHubIsSilent(t *testing.T) {
+	const (
+		leafTrace = `{"events":[{"type":"in","kind":0},{"type":"eg","kind":4,"hop":"1"}]}`
+		hubTrace  = `{"request":{"header":{"Nats-Trace-Hop":["1"]}},"events":[{"type":"in","kind":4}]}`
+		timeout   = 5 * time.Second
+	)
+	for silence, want := range map[time.Duration]int{0: 1, time.Second: 6, timeout: 7} {
+		inBubble(t, Request{Subject: "foo"}, func(t *testing.T, tr *Tracer, _ *nats.Subscription) {
+			start, traces := time.Now(), make(chan *nats.Msg, 2)
+			tr.traces = traces // replaces the traces of the real server
+			if _, err := tr.Conn().Subscribe(tr.inbox+".*", func(m *nats.Msg) {
+				traces <- &nats.Msg{Subject: m.Subject, Data: []byte(leafTrace)}
+				if time.Since(start) >= silence {
+					traces <- &nats.Msg{Subject: m.Subject, Data: []byte(hubTrace)}
+				}
+			}); err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			m, err := tr.Trace(ctx)
+			if err != nil || len(tr.sent) != want || m.Collector.Complete() != (silence < timeout) {
+				t.Errorf("silent for %v: %d probes, want %d; result %+v, %v", silence, len(tr.sent), want, m, err)
+			}
+		})
+	}
+}
+
 func TestRepeatTracesEachMessage(t *testing.T) {
 	inBubble(t, Request{Subject: "foo"}, func(t *testing.T, tr *Tracer, sub *nats.Subscription) {
 		list, err := tr.TraceRepeatedly(3, time.Second, time.Minute)

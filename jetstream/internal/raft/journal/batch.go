@@ -78,8 +78,8 @@ func (j *Journal) TakeBatch() *Batch {
 // has entries from AppendUnsynced is written without a sync.
 func (b *Batch) WaitsForDisk() bool { return b.sync }
 
-// Bytes returns an upper bound on the size of the batch's records.
-func (b *Batch) Bytes() (size int) {
+// MaxEncodedSize returns an upper bound on the size of the batch's records.
+func (b *Batch) MaxEncodedSize() (size int) {
 	for i := range b.writes {
 		size += maxRecordBytes(&b.writes[i].content)
 	}
@@ -92,7 +92,7 @@ func (b *Batch) Write() error {
 	b.journal.writeMu.Lock()
 	defer b.journal.writeMu.Unlock()
 	s := b.journal.store
-	text := slices.Grow(b.journal.scratch[:0], b.Bytes())
+	text := slices.Grow(b.journal.scratch[:0], b.MaxEncodedSize())
 	if b.journal.scratch = text; cap(text) > recordSplitBytes {
 		b.journal.scratch = nil
 	}
@@ -112,7 +112,7 @@ func (b *Batch) Write() error {
 	}
 	for i := range b.purges {
 		p := &b.purges[i]
-		p.bound = b.purgeBound(p)
+		p.bound = b.firstSeqKeptByPurge(p)
 		_, err := s.Purge(store.Purge{Filter: p.log, Seq: p.bound})
 		if err != nil && !errors.Is(err, store.ErrFull) {
 			return fmt.Errorf("cut journal: %w", err)
@@ -135,8 +135,8 @@ func (b *Batch) Write() error {
 	return nil
 }
 
-// purgeBound returns the sequence below which a purge removes records.
-func (b *Batch) purgeBound(p *purgeRequest) uint64 {
+// firstSeqKeptByPurge returns the sequence below which a purge removes records.
+func (b *Batch) firstSeqKeptByPurge(p *purgeRequest) uint64 {
 	if p.earlierBound > 0 {
 		return p.earlierBound
 	}

@@ -114,7 +114,7 @@ func (j *Journal) load() error {
 	}
 	j.syncedSeq = j.store.State().LastSeq
 	j.writtenSeq = j.syncedSeq
-	j.sweeper.maybeInterrupted = true
+	j.sweeper.maybeInterrupted = j.syncedSeq > 0
 	return nil
 }
 
@@ -140,8 +140,8 @@ func (j *Journal) Create(name string) (*Log, error) {
 	return j.ensureLog(name), nil
 }
 
-// Names returns the names of all logs, in no particular order.
-func (j *Journal) Names() []string {
+// LogNames returns the names of all logs, in no particular order.
+func (j *Journal) LogNames() []string {
 	names := make([]string, 0, len(j.logs))
 	for name := range j.logs {
 		names = append(names, name)
@@ -161,23 +161,23 @@ func (j *Journal) Remove(name string) {
 	j.stageErasureSweep()
 }
 
-// Sync makes the next batch sync the entries that AppendUnsynced has left unsynced.
-func (j *Journal) Sync() { j.nextBatch.sync = j.nextBatch.sync || j.writtenSeq > j.syncedSeq }
+// RequestSync makes the next batch sync the entries that AppendUnsynced has left unsynced.
+func (j *Journal) RequestSync() { j.nextBatch.sync = j.nextBatch.sync || j.writtenSeq > j.syncedSeq }
 
 // SyncedSeq returns the sequence number of the last durable record. It never decreases, unless the disk is reverted to an
 // earlier state.
 func (j *Journal) SyncedSeq() uint64 { return j.syncedSeq }
 
-// Maintain frees part of the disk space that compacted entries occupy, and rewrites the files that contain expunged
-// entries. It should be called about once a second, from any goroutine.
+// Maintain frees part of the disk space that compacted entries occupy, and rewrites the files that contain entries
+// scheduled for erasure. It should be called about once a second, from any goroutine.
 func (j *Journal) Maintain() error {
 	_, err := j.store.Maintain(0)
-	return errors.Join(err, j.sweepIfDue())
+	return errors.Join(err, j.runErasureSweepIfDue())
 }
 
 // Close closes the journal. Changes that TakeBatch has not yet returned in a batch are lost.
 func (j *Journal) Close() error {
-	j.sweepBeforeClose()
+	j.runErasureSweepBeforeClose()
 	return j.store.Close()
 }
 

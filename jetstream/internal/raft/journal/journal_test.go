@@ -65,8 +65,8 @@ func makeEntries(first, term uint64, data ...string) []Entry {
 // formatLog formats a log's base, entries and state as a string.
 func formatLog(l *Log) string {
 	b := fmt.Appendf(nil, "%d/%d:", l.LastCompacted().Index, l.LastCompacted().Term)
-	if l.Last().Index > l.LastCompacted().Index {
-		list, err := l.Entries(l.LastCompacted().Index+1, l.Last().Index, 1<<30)
+	if l.LastPosition().Index > l.LastCompacted().Index {
+		list, err := l.Entries(l.LastCompacted().Index+1, l.LastPosition().Index, 1<<30)
 		if err != nil {
 			return err.Error()
 		}
@@ -112,8 +112,8 @@ func TestLogsSurviveReopening(t *testing.T) {
 	if got := formatLog(j.Log("b")); got != "0/0: (voted)" {
 		t.Errorf("log without entries came back as %s", got)
 	}
-	if j.Log("gone") != nil || len(j.Names()) != 2 {
-		t.Errorf("logs are %q, the removed one is back", j.Names())
+	if j.Log("gone") != nil || len(j.LogNames()) != 2 {
+		t.Errorf("logs are %q, the removed one is back", j.LogNames())
 	}
 	if _, err := j.Log("a").Entries(1, 2, 100); !errors.Is(err, ErrCompacted) {
 		t.Errorf("reading what was compacted: %v", err)
@@ -127,7 +127,7 @@ func TestLogsSurviveReopening(t *testing.T) {
 // Unsynced entries survive a killed process. A power loss drops some of them, always from the end, and nothing
 // that was synced.
 func TestUnsyncedEntries(t *testing.T) {
-	from, to := testutil.Seeds(40)
+	from, to := testutil.SeedRange(40)
 	lost := 0
 	for seed := from; seed < to; seed++ {
 		rng := rand.New(rand.NewPCG(seed, 4))
@@ -141,7 +141,7 @@ func TestUnsyncedEntries(t *testing.T) {
 			data := makeEntries(i, 1, fmt.Sprint("entry ", i, string(make([]byte, rng.IntN(200)))))
 			err := l.AppendUnsynced(data)
 			if rng.IntN(20) == 0 {
-				j.Sync()
+				j.RequestSync()
 			}
 			if b := j.TakeBatch(); err != nil || b.Write() != nil {
 				t.Fatal(err)
@@ -153,13 +153,13 @@ func TestUnsyncedEntries(t *testing.T) {
 			t.Errorf("seed %d: the journal has synced %d records, and says %d", seed, synced, j.SyncedSeq())
 		}
 		killed, powerless := smallOptions(disk.Clone()), smallOptions(disk.Crash(rng))
-		if got := mustOpen(t, killed).Log("a").Last().Index; got != 60 {
+		if got := mustOpen(t, killed).Log("a").LastPosition().Index; got != 60 {
 			t.Errorf("seed %d: a killed process leaves %d entries", seed, got)
 		}
 		l = mustOpen(t, powerless).Log("a")
 		left := uint64(0)
 		if l != nil {
-			left = l.Last().Index
+			left = l.LastPosition().Index
 		}
 		if left < synced {
 			t.Errorf("seed %d: %d entries were synced, %d are left", seed, synced, left)
@@ -252,8 +252,8 @@ func TestDamageIsNoticed(t *testing.T) {
 	if err != nil || to != "journal.old-1" {
 		t.Fatalf("quarantined as %q: %v", to, err)
 	}
-	if j := mustOpen(t, smallOptions(disk)); len(j.Names()) != 0 {
-		t.Errorf("new journal has %q", j.Names())
+	if j := mustOpen(t, smallOptions(disk)); len(j.LogNames()) != 0 {
+		t.Errorf("new journal has %q", j.LogNames())
 	}
 }
 
@@ -275,8 +275,8 @@ func (m *modelLog) check(l *Log) error {
 	if l == nil {
 		return errors.New("log is missing")
 	}
-	if l.LastCompacted() != m.base || l.Last() != m.last() || string(l.State()) != m.state {
-		return fmt.Errorf("log is %v to %v %q, want %v to %v %q", l.LastCompacted(), l.Last(), l.State(), m.base, m.last(), m.state)
+	if l.LastCompacted() != m.base || l.LastPosition() != m.last() || string(l.State()) != m.state {
+		return fmt.Errorf("log is %v to %v %q, want %v to %v %q", l.LastCompacted(), l.LastPosition(), l.State(), m.base, m.last(), m.state)
 	}
 	for at := 0; at < len(m.entries); {
 		got, err := l.Entries(m.entries[at].Index, m.last().Index, 700)
@@ -305,8 +305,8 @@ func (m model) clone() model {
 }
 
 func (m model) check(j *Journal) error {
-	if len(j.Names()) != len(m) {
-		return fmt.Errorf("logs are %q, want %d", j.Names(), len(m))
+	if len(j.LogNames()) != len(m) {
+		return fmt.Errorf("logs are %q, want %d", j.LogNames(), len(m))
 	}
 	for name, l := range m {
 		if err := l.check(j.Log(name)); err != nil {
@@ -434,7 +434,7 @@ func runCrashSeed(seed uint64) error {
 // After a power loss at any disk operation, every finished batch is present, the one being written is present
 // whole or not at all, and no damage is reported.
 func TestCrashAnywhere(t *testing.T) {
-	from, to := testutil.Seeds(100)
+	from, to := testutil.SeedRange(100)
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
 		if err := runCrashSeed(seed); err != nil {

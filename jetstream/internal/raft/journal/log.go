@@ -53,16 +53,16 @@ func (l *Log) State() []byte { return l.state }
 // LastCompacted returns the position of the last compacted entry, or the zero LogPosition if nothing was compacted.
 func (l *Log) LastCompacted() LogPosition { return l.base }
 
-// Last returns the position of the last entry. For an empty log, it returns that of the last compacted entry.
-func (l *Log) Last() LogPosition {
+// LastPosition returns the position of the last entry. For an empty log, it returns that of the last compacted entry.
+func (l *Log) LastPosition() LogPosition {
 	if n := len(l.records); n > 0 {
 		return l.records[n-1].lastPosition()
 	}
 	return l.base
 }
 
-// Bytes returns the approximate size of the log's entries.
-func (l *Log) Bytes() (n int) {
+// ApproximateSize returns the approximate size of the log's entries.
+func (l *Log) ApproximateSize() (n int) {
 	for _, r := range l.records {
 		n += r.bytes
 	}
@@ -84,6 +84,12 @@ func (l *Log) Term(index uint64) (uint64, bool) {
 
 // findRecord returns the position in l.records of the first record whose last entry is at index or later.
 func (l *Log) findRecord(index uint64) int {
+	// Nearly all lookups are for the newest entries. A binary search would miss the CPU's cache at each step.
+	for i := len(l.records); i > max(len(l.records)-4, 0); i-- {
+		if l.records[i-1].lastPosition().Index < index {
+			return i
+		}
+	}
 	i, _ := slices.BinarySearchFunc(l.records, index, func(r *record, index uint64) int {
 		if r.lastPosition().Index < index {
 			return -1
@@ -99,12 +105,15 @@ func (l *Log) Entries(first, last, maxBytes uint64) ([]Entry, error) {
 	if first <= l.base.Index {
 		return nil, ErrCompacted
 	}
-	if last > l.Last().Index || first > last {
+	if last > l.LastPosition().Index || first > last {
 		return nil, fmt.Errorf("log %s has no entries %d to %d", l.name, first, last)
 	}
 	var list []Entry
 	size := uint64(0)
 	for _, r := range l.records[l.findRecord(first):] {
+		if r.firstIndex() > last {
+			break
+		}
 		entries, err := l.journal.readEntries(r)
 		if err != nil {
 			return nil, fmt.Errorf("log %s: %w", l.name, err)
@@ -150,8 +159,8 @@ func (l *Log) appendEntries(entries []Entry, sync bool) error {
 		l.journal.stageWrite(l, nil, sync)
 		return nil
 	}
-	if first := entries[0].Index; first <= l.base.Index || first > l.Last().Index+1 {
-		return fmt.Errorf("log %s: entry %d does not follow %d to %d", l.name, first, l.base.Index, l.Last().Index)
+	if first := entries[0].Index; first <= l.base.Index || first > l.LastPosition().Index+1 {
+		return fmt.Errorf("log %s: entry %d does not follow %d to %d", l.name, first, l.base.Index, l.LastPosition().Index)
 	}
 	for len(entries) > 0 {
 		n, size := 0, 0
@@ -219,7 +228,7 @@ func (l *Log) dropThrough(base LogPosition) {
 
 // Reset drops all entries, makes the log continue after base, and sets the state.
 func (l *Log) Reset(base LogPosition, state []byte) error {
-	if l.Last().Index > 0 {
+	if l.LastPosition().Index > 0 {
 		// The dropped entries may contain messages that a client has since erased. After the reset this log will never
 		// see the entries that record those erasures, so remove the dropped entries from the files now.
 		l.journal.stageErasureSweep()
@@ -234,7 +243,7 @@ func (l *Log) Reset(base LogPosition, state []byte) error {
 // replayRecord applies a record that was read from disk.
 func (l *Log) replayRecord(c *recordContent, seq uint64) error {
 	l.state = c.state
-	first := l.Last().Index + 1
+	first := l.LastPosition().Index + 1
 	if len(c.entries) > 0 {
 		first = c.entries[0].Index
 	}
@@ -253,8 +262,8 @@ func (l *Log) replayRecord(c *recordContent, seq uint64) error {
 	if len(c.entries) == 0 {
 		return nil
 	}
-	if first <= l.base.Index || first > l.Last().Index+1 {
-		return fmt.Errorf("%w: entry %d does not follow %d to %d", errMalformedRecord, first, l.base.Index, l.Last().Index)
+	if first <= l.base.Index || first > l.LastPosition().Index+1 {
+		return fmt.Errorf("%w: entry %d does not follow %d to %d", errMalformedRecord, first, l.base.Index, l.LastPosition().Index)
 	}
 	r := newRecord(c.entries)
 	r.seq = seq

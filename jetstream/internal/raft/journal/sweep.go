@@ -41,8 +41,8 @@ func (l *Log) ScheduleErasure(index uint64) bool {
 // is durable, so it covers every purge requested so far.
 func (j *Journal) stageErasureSweep() { j.nextBatch.sweep, j.nextBatch.sync = true, true }
 
-// sweepIfDue runs a sweep if one was requested and the pause after the previous sweep is over.
-func (j *Journal) sweepIfDue() error {
+// runErasureSweepIfDue runs a sweep if one was requested and the pause after the previous sweep is over.
+func (j *Journal) runErasureSweepIfDue() error {
 	w := &j.sweeper
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -54,23 +54,23 @@ func (j *Journal) sweepIfDue() error {
 		return nil
 	}
 	w.maybeInterrupted = false
-	return j.sweepLocked()
+	return j.runErasureSweepLocked()
 }
 
-// sweepBeforeClose runs any pending sweep, ignoring the pause.
-func (j *Journal) sweepBeforeClose() {
+// runErasureSweepBeforeClose runs any pending sweep, ignoring the pause.
+func (j *Journal) runErasureSweepBeforeClose() {
 	j.sweeper.mu.Lock()
 	defer j.sweeper.mu.Unlock()
 	if j.sweeper.requested.Swap(false) {
 		// An error can be ignored, because the journal sweeps again after the next Open.
-		_ = j.sweepLocked()
+		_ = j.runErasureSweepLocked()
 	}
 }
 
-func (j *Journal) sweepLocked() (err error) {
-	var pass file.Sweep
+func (j *Journal) runErasureSweepLocked() (err error) {
+	var pass file.SweepProgress
 	for done := false; !done && err == nil; {
-		done, err = j.store.Sweep(&pass)
+		done, err = j.store.SweepRemovedMessages(&pass)
 	}
 	j.sweeper.callsToSkip = min(pass.Rewritten/bytesPerSkippedCall, maxCallsToSkip)
 	if err == nil {

@@ -20,15 +20,15 @@ const changesVersion = 1
 // another stream.
 var ErrInvalidChanges = errors.New("changes are malformed, or of another stream")
 
-// AppendChangesHead appends the header of encoded changes. The header contains the stream's ID and the stream's state
+// AppendChangesHeader appends the header of encoded changes. The header contains the stream's ID and the stream's state
 // after the changes.
-func AppendChangesHead(b []byte, stream uint64, after *Commit) []byte {
+func AppendChangesHeader(b []byte, stream uint64, after *Commit) []byte {
 	u := binary.AppendUvarint
 	return u(u(u(u(append(b, changesVersion), stream), after.Next), after.Floor), uint64(after.Time))
 }
 
-// ReadChangesHead decodes a header written by AppendChangesHead.
-func ReadChangesHead(v *store.Varints) (stream uint64, after Commit, ok bool) {
+// ReadChangesHeader decodes a header written by AppendChangesHeader.
+func ReadChangesHeader(v *store.Varints) (stream uint64, after Commit, ok bool) {
 	version := v.Byte()
 	stream = v.Uint()
 	after = Commit{Next: v.Uint(), Floor: v.Uint(), Time: int64(v.Uint())}
@@ -40,9 +40,9 @@ func AppendChange(b []byte, k Kind, flags byte, body []byte) []byte {
 	return append(append(binary.AppendUvarint(b, uint64(len(body))), byte(k), flags), body...)
 }
 
-// AppendFrameChange decrypts the log frame f, which is stored at offset off, and appends it to the encoded changes in b.
+// AppendFrameAsChange decrypts the log frame f, which is stored at offset off, and appends it to the encoded changes in b.
 // It reports whether the frame could be decoded.
-func (c *Codec) AppendFrameChange(b []byte, f Frame, off int64) ([]byte, bool) {
+func (c *Codec) AppendFrameAsChange(b []byte, f Frame, off int64) ([]byte, bool) {
 	if f.Kind() == KindVoid {
 		return AppendChange(b, KindVoid, f[5], f.Body()[:messageFixedBytes]), true // the rest of the body is zeros
 	}
@@ -53,11 +53,11 @@ func (c *Codec) AppendFrameChange(b []byte, f Frame, off int64) ([]byte, bool) {
 	if f.Encrypted() {
 		f = slices.Clone(f)
 	}
-	plain, err := c.open(f, area, off)
+	plain, err := c.decryptFrame(f, area, off)
 	return AppendChange(b, f.Kind(), f[5]&^flagEncrypted, f[FrameHeaderBytes:area+len(plain)]), err == nil
 }
 
-// AppendMessageChange appends a message to encoded changes. The packed argument is the result of Pack for the message,
+// AppendMessageChange appends a message to encoded changes. The packed argument is the result of CompressRecord for the message,
 // or nil.
 func AppendMessageChange(b []byte, r *store.Record, packed []byte) []byte {
 	return AppendChange(b, KindMessage, messageFlags(r, packed), appendMessageBody(nil, r, packed))
@@ -76,7 +76,7 @@ func ReadChange(v *store.Varints) (k Kind, flags byte, body []byte, ok bool) {
 // HasMessages reports whether the encoded changes add any message.
 func HasMessages(changes []byte) bool {
 	v := store.Varints{Rest: changes}
-	ReadChangesHead(&v)
+	ReadChangesHeader(&v)
 	for len(v.Rest) > 0 {
 		if k, _, _, ok := ReadChange(&v); !ok || k == KindMessage {
 			return ok
@@ -89,7 +89,7 @@ func HasMessages(changes []byte) bool {
 // remove. The callback must not retain the message.
 func EachMessage(changes []byte, f func(m *store.Record)) error {
 	v := store.Varints{Rest: changes}
-	ReadChangesHead(&v)
+	ReadChangesHeader(&v)
 	var m store.Record
 	var c Codec
 	for len(v.Rest) > 0 {

@@ -28,9 +28,9 @@ func (c *Codec) BeginFrame(b []byte, k Kind, flags byte) []byte {
 	return append(b, 0, 0, 0, 0, byte(k), flags)
 }
 
-// End completes the frame b[start:], which will be stored at offset off. It encrypts the body in place if required,
+// FinishFrame completes the frame b[start:], which will be stored at offset off. It encrypts the body in place if required,
 // and fills in the length and checksum.
-func (c *Codec) End(b []byte, start int, off int64) []byte {
+func (c *Codec) FinishFrame(b []byte, start int, off int64) []byte {
 	if flags := b[start+5]; flags&flagEncrypted != 0 {
 		area := start + unencryptedBytes(Kind(b[start+4]), flags)
 		b = append(b, make([]byte, tagBytes)...)
@@ -42,13 +42,13 @@ func (c *Codec) End(b []byte, start int, off int64) []byte {
 	return binary.LittleEndian.AppendUint32(b, frameChecksum(c.seed, off, b[start:]))
 }
 
-// Append appends a whole frame that will be stored at offset off. It returns nil if the body is too short for the
+// AppendFrame appends a whole frame that will be stored at offset off. It returns nil if the body is too short for the
 // frame's kind.
-func (c *Codec) Append(b []byte, off int64, k Kind, flags byte, body []byte) []byte {
+func (c *Codec) AppendFrame(b []byte, off int64, k Kind, flags byte, body []byte) []byte {
 	if FrameHeaderBytes+len(body) < unencryptedBytes(k, flags) {
 		return nil
 	}
-	return c.End(append(c.BeginFrame(b, k, flags), body...), len(b), off)
+	return c.FinishFrame(append(c.BeginFrame(b, k, flags), body...), len(b), off)
 }
 
 // VerifyFrame verifies the frame at the front of b, which was read from offset off. It returns the frame, or nil if it is
@@ -68,15 +68,15 @@ func (c *Codec) VerifyFrame(b []byte, off int64) Frame {
 	return f
 }
 
-// Open returns the plaintext body of a frame other than a message. It decrypts in place.
-func (c *Codec) Open(f Frame, off int64) ([]byte, bool) {
-	b, err := c.open(f, FrameHeaderBytes, off)
+// PlaintextBody returns the plaintext body of a frame other than a message. It decrypts in place.
+func (c *Codec) PlaintextBody(f Frame, off int64) ([]byte, bool) {
+	b, err := c.decryptFrame(f, FrameHeaderBytes, off)
 	return b, err == nil
 }
 
-// open decrypts a frame in place from index cipherStart on, and returns the plaintext. The bytes before that index are
+// decryptFrame decrypts a frame in place from index cipherStart on, and returns the plaintext. The bytes before that index are
 // never encrypted.
-func (c *Codec) open(f Frame, cipherStart int, off int64) ([]byte, error) {
+func (c *Codec) decryptFrame(f Frame, cipherStart int, off int64) ([]byte, error) {
 	b := f[cipherStart : len(f)-checksumBytes]
 	if f[5]&flagEncrypted == 0 {
 		return b, nil

@@ -20,7 +20,7 @@ func FuzzMessageFrame(f *testing.F) {
 		const off = 500
 		c := Codec{seed: 77}
 		in := store.Record{Seq: seq, Time: at, TTL: time.Duration(ttl), Subject: []byte(subject), Header: header, Payload: payload}
-		frame := c.VerifyFrame(c.AppendMessage(nil, off, &in, Pack(&in, new([]byte))), off)
+		frame := c.VerifyFrame(c.AppendMessage(nil, off, &in, CompressRecord(&in, new([]byte))), off)
 		if frame == nil {
 			t.Fatal("a frame just encoded does not verify")
 		}

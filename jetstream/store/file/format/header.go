@@ -36,6 +36,8 @@ const (
 	// DataStart is the offset of the first frame in a segment.
 	DataStart = HeaderBytes * headerCopies
 	version1  = 1
+	// guardVersion is the version in the guard file. No segment may ever have it.
+	guardVersion = 0xffff
 )
 
 var segmentMagic = [8]byte{'M', 'I', 'D', 'G', 'E', 'S', 'E', 'G'}
@@ -67,10 +69,15 @@ var (
 )
 
 // Encode returns the header as it is stored: two identical copies.
-func (h *Header) Encode() []byte {
+func (h *Header) Encode() []byte { return h.encode(version1) }
+
+// EncodeGuard returns the contents of the file GuardName.
+func EncodeGuard() []byte { return new(Header).encode(guardVersion) }
+
+func (h *Header) encode(version uint16) []byte {
 	b := make([]byte, 0, DataStart)
 	b = append(b, segmentMagic[:]...)
-	b = binary.LittleEndian.AppendUint16(b, version1)
+	b = binary.LittleEndian.AppendUint16(b, version)
 	b = append(b, byte(h.Cipher), h.Level)
 	b = binary.LittleEndian.AppendUint32(b, h.Generation)
 	for _, v := range [...]uint64{h.Stream, h.ID, h.Last, h.Base, h.Previous, uint64(h.PreviousEnd),

@@ -47,11 +47,11 @@ func MakePosition(delta uint32, off int64) Position {
 	return Position(uint64(delta)<<32 | uint64(uint32(off)))
 }
 
-// Delta returns the message's sequence minus the segment's base sequence.
-func (p Position) Delta() uint32 { return uint32(p >> 32) }
+// SeqDelta returns the message's sequence minus the segment's base sequence.
+func (p Position) SeqDelta() uint32 { return uint32(p >> 32) }
 
-// Off returns the offset in the segment's file.
-func (p Position) Off() int64 { return int64(uint32(p)) }
+// FileOffset returns the offset in the segment's file.
+func (p Position) FileOffset() int64 { return int64(uint32(p)) }
 
 // IndexRow is the record of one subject in a segment's index. It gives the subject's hash and locates the subject's
 // posting list: the positions of its messages, each of which is called a post.
@@ -89,7 +89,7 @@ func (h *IndexHeader) encode() []byte {
 	}
 	b = append(b, h.key[:]...)
 	b = b[:PageBytes]
-	sealPage(b, 0, nil)
+	encryptAndChecksumPage(b, 0, nil)
 	return b
 }
 
@@ -98,7 +98,7 @@ func DecodeIndexHeader(b []byte) (h IndexHeader, err error) {
 	if len(b) < PageBytes || [8]byte(b[:8]) != indexMagic || binary.LittleEndian.Uint16(b[8:]) != version1 {
 		return h, ErrIndex
 	}
-	if _, err := OpenPage(b, 0, nil); err != nil {
+	if _, err := VerifyAndDecryptPage(b, 0, nil); err != nil {
 		return h, err
 	}
 	u4 := func(off int) uint32 { return binary.LittleEndian.Uint32(b[off:]) }
@@ -109,33 +109,33 @@ func DecodeIndexHeader(b []byte) (h IndexHeader, err error) {
 	}, nil
 }
 
-// OpenKey returns the cipher that decrypts the index's pages, derived from whichever of the given keys matches. It
+// DerivePageCipher returns the cipher that decrypts the index's pages, derived from whichever of the given keys matches. It
 // returns nil if the index is not encrypted. The header page is never encrypted.
-func (h *IndexHeader) OpenKey(keys [][]byte) (cipher.AEAD, error) {
+func (h *IndexHeader) DerivePageCipher(keys [][]byte) (cipher.AEAD, error) {
 	return openFileKey(h.Cipher, keys, h.key, "index")
 }
 
-// Pages returns the number of pages in the index file, including the header page.
-func (h *IndexHeader) Pages() int {
+// NumPages returns the number of pages in the index file, including the header page.
+func (h *IndexHeader) NumPages() int {
 	return 1 + pagesFor(h.Entries, entriesPerPage) + pagesFor(h.Rows, rowsPerPage) + pagesFor(h.Posts, entriesPerPage)
 }
 
 func pagesFor(n, perPage int) int { return (n + perPage - 1) / perPage }
 
-// EntryAt returns the number of the page that holds the ith entry (a message position, in sequence order), and the
+// LocateEntry returns the number of the page that holds the ith entry (a message position, in sequence order), and the
 // entry's offset in that page.
-func (h *IndexHeader) EntryAt(i int) (page, off int) {
+func (h *IndexHeader) LocateEntry(i int) (page, off int) {
 	return 1 + i/entriesPerPage, i % entriesPerPage * entryBytes
 }
 
-// RowAt returns the number of the page that holds the ith IndexRow, and the row's offset in that page.
-func (h *IndexHeader) RowAt(i int) (page, off int) {
+// LocateRow returns the number of the page that holds the ith IndexRow, and the row's offset in that page.
+func (h *IndexHeader) LocateRow(i int) (page, off int) {
 	return 1 + pagesFor(h.Entries, entriesPerPage) + i/rowsPerPage, i % rowsPerPage * rowBytes
 }
 
-// PostAt returns the number of the page that holds the ith post (a message position in the subjects' posting lists),
+// LocatePosting returns the number of the page that holds the ith post (a message position in the subjects' posting lists),
 // and the post's offset in that page.
-func (h *IndexHeader) PostAt(i int) (page, off int) {
+func (h *IndexHeader) LocatePosting(i int) (page, off int) {
 	return 1 + pagesFor(h.Entries, entriesPerPage) + pagesFor(h.Rows, rowsPerPage) + i/entriesPerPage, i % entriesPerPage * entryBytes
 }
 
@@ -151,8 +151,8 @@ func pageChecksum(b []byte, n int) uint32 {
 	return crc32.Update(uint32(n)*0x9E3779B1, castagnoli, b[:PageBytes-checksumBytes])
 }
 
-// OpenPage verifies page n and returns its contents. If aead is not nil, OpenPage decrypts the contents in place.
-func OpenPage(b []byte, n int, aead cipher.AEAD) ([]byte, error) {
+// VerifyAndDecryptPage verifies page n and returns its contents. If aead is not nil, VerifyAndDecryptPage decrypts the contents in place.
+func VerifyAndDecryptPage(b []byte, n int, aead cipher.AEAD) ([]byte, error) {
 	if binary.LittleEndian.Uint32(b[PageBytes-checksumBytes:]) != pageChecksum(b, n) {
 		return nil, fmt.Errorf("%w: page %d", ErrIndex, n)
 	}
@@ -167,9 +167,9 @@ func OpenPage(b []byte, n int, aead cipher.AEAD) ([]byte, error) {
 	return p, nil
 }
 
-// sealPage completes page n, whose contents are b[:pageDataBytes]: it encrypts them if aead is not nil, and writes the
+// encryptAndChecksumPage completes page n, whose contents are b[:pageDataBytes]: it encrypts them if aead is not nil, and writes the
 // checksum.
-func sealPage(b []byte, n int, aead cipher.AEAD) {
+func encryptAndChecksumPage(b []byte, n int, aead cipher.AEAD) {
 	if aead != nil {
 		var nonce [nonceBytes]byte
 		aead.Seal(b[:0], nonceAt(&nonce, uint64(n)), b[:pageDataBytes], nil)
@@ -186,7 +186,7 @@ func EncodeIndex(h IndexHeader, key []byte, ents []Position, rows []IndexRow, po
 		return nil, err
 	}
 	h.key = hint
-	out := append(make([]byte, 0, PageBytes*h.Pages()), h.encode()...)
+	out := append(make([]byte, 0, PageBytes*h.NumPages()), h.encode()...)
 	out = appendPages(out, a, entriesPerPage, ents, func(b []byte, p Position) []byte {
 		return binary.LittleEndian.AppendUint64(b, uint64(p))
 	})
@@ -210,7 +210,7 @@ func appendPages[T any](out []byte, a cipher.AEAD, perPage int, list []T, put fu
 		}
 		list = list[k:]
 		out = out[:(n+1)*PageBytes]
-		sealPage(out[n*PageBytes:], n, a)
+		encryptAndChecksumPage(out[n*PageBytes:], n, a)
 	}
 	return out
 }

@@ -48,7 +48,7 @@ type messageHead struct {
 // Pack for the message, or nil to store the message uncompressed.
 func (c *Codec) AppendMessage(b []byte, off int64, r *store.Record, packed []byte) []byte {
 	start := len(b)
-	return c.End(appendMessageBody(c.BeginFrame(b, KindMessage, messageFlags(r, packed)), r, packed), start, off)
+	return c.FinishFrame(appendMessageBody(c.BeginFrame(b, KindMessage, messageFlags(r, packed)), r, packed), start, off)
 }
 
 func messageFlags(r *store.Record, packed []byte) (flags byte) {
@@ -111,8 +111,8 @@ func MessageSeq(f Frame) (seq uint64, ok bool) {
 	return h.seq, ok
 }
 
-// IsMessage reports whether head, the first MinMessageSize bytes of a frame, begins a message with the sequence seq.
-func IsMessage(head []byte, seq uint64) bool {
+// IsMessageWithSeq reports whether head, the first MinMessageSize bytes of a frame, begins a message with the sequence seq.
+func IsMessageWithSeq(head []byte, seq uint64) bool {
 	return Kind(head[4]) == KindMessage && binary.LittleEndian.Uint64(head[FrameHeaderBytes+2:]) == seq
 }
 
@@ -126,7 +126,7 @@ func (c *Codec) DecodeMessage(f Frame, off int64, into *store.Record) error {
 	if !ok {
 		return ErrFrame
 	}
-	area, err := c.open(f, unencryptedBytes(KindMessage, f[5]), off)
+	area, err := c.decryptFrame(f, unencryptedBytes(KindMessage, f[5]), off)
 	if err != nil {
 		return err
 	}
@@ -141,23 +141,23 @@ func (c *Codec) DecodeMessage(f Frame, off int64, into *store.Record) error {
 	return nil
 }
 
-// PackedBlock returns the compressed block with the header and payload of a message frame, or nil if they are not
-// compressed. The frame must have been decoded successfully before. PackedBlock decrypts the frame in place.
-func (c *Codec) PackedBlock(f Frame, off int64) []byte {
+// CompressedBlock returns the compressed block with the header and payload of a message frame, or nil if they are not
+// compressed. The frame must have been decoded successfully before. CompressedBlock decrypts the frame in place.
+func (c *Codec) CompressedBlock(f Frame, off int64) []byte {
 	if f[5]&flagS2 == 0 {
 		return nil
 	}
 	h, _ := parseMessageHead(f)
-	area, _ := c.open(f, unencryptedBytes(KindMessage, f[5]), off)
+	area, _ := c.decryptFrame(f, unencryptedBytes(KindMessage, f[5]), off)
 	return area[h.subjectLen:]
 }
 
 // minCompressBytes is the smallest size in bytes for which S2 compression is worthwhile.
 const minCompressBytes = 128
 
-// Pack compresses a message's headers and payload into one S2 block, which aliases scratch. It returns nil if
+// CompressRecord compresses a message's headers and payload into one S2 block, which aliases scratch. It returns nil if
 // compression would save too little.
-func Pack(r *store.Record, scratch *[]byte) []byte {
+func CompressRecord(r *store.Record, scratch *[]byte) []byte {
 	n := len(r.Header) + len(r.Payload)
 	if n < minCompressBytes {
 		return nil

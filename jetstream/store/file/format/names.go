@@ -11,7 +11,7 @@ const (
 	SegmentSuffix = ".seg"
 	IndexSuffix   = ".idx"
 	MetaSuffix    = ".meta"
-	MetaOldSuffix = ".meta.old" // the second file; writes alternate between the two, so it may be the newer
+	MetaOldSuffix = ".meta.old" // writes alternate between .meta and .meta.old, so either file may be the newer
 	TempSuffix    = ".tmp"      // a file that is still being written
 )
 
@@ -19,6 +19,9 @@ const (
 const (
 	CheckpointName = "checkpoint"
 	LostPrefix     = "lost-" // prefix of the file name of a damaged segment that was quarantined
+	// GuardName is the file that a store has while it may depend on the redo log. It looks like a segment of an unknown format
+	// version. Versions of midge that would ignore the redo log therefore refuse to open the store.
+	GuardName = "ffffffffffffffff" + SegmentSuffix
 )
 
 // SegmentName returns the name of a segment's file.

@@ -7,7 +7,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Void is the information that is kept about an erased message. It lets recovery repeat the removal after loading an
+// ErasedMessage is the information that is kept about an erased message. It lets recovery repeat the removal after loading an
 // older checkpoint. A Void is written twice. First it goes to the log, as the erase frame that removes the message.
 // Then it overwrites the message itself, padded with zeros to the message's size. A crash may tear the second write,
 // but the first is on disk by then.
@@ -17,7 +17,7 @@ import (
 //	| seq | account | hash | 0
 //	+-----+---------+------+- - -
 //	  8     8         8
-type Void struct {
+type ErasedMessage struct {
 	Seq     uint64
 	Account uint64 // accounted size: the bytes that the message counted toward the stream's size
 	Hash    uint64 // hash of the message's subject
@@ -26,27 +26,27 @@ type Void struct {
 // VoidBodyBytes is the size of the body of an erase frame.
 const VoidBodyBytes = 3 * 8
 
-// AppendVoid appends the body of an erase frame.
-func AppendVoid(b []byte, v *Void) []byte {
+// AppendErasedMessage appends the body of an erase frame.
+func AppendErasedMessage(b []byte, v *ErasedMessage) []byte {
 	b = binary.LittleEndian.AppendUint64(b, v.Seq)
 	b = binary.LittleEndian.AppendUint64(b, v.Account)
 	return binary.LittleEndian.AppendUint64(b, v.Hash)
 }
 
-// ParseVoid decodes the body of an erase frame, or of the void frame that has overwritten an erased message.
-func ParseVoid(b []byte) (v Void, ok bool) {
+// ParseErasedMessage decodes the body of an erase frame, or of the void frame that has overwritten an erased message.
+func ParseErasedMessage(b []byte) (v ErasedMessage, ok bool) {
 	if len(b) < VoidBodyBytes {
 		return v, false
 	}
-	return Void{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:]), binary.LittleEndian.Uint64(b[16:])}, true
+	return ErasedMessage{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:]), binary.LittleEndian.Uint64(b[16:])}, true
 }
 
-// VoidFrame returns the frame of n bytes that overwrites an erased message at offset off.
-func (c *Codec) VoidFrame(n int, off int64, v *Void) []byte {
+// ErasurePlaceholderFrame returns the frame of n bytes that overwrites an erased message at offset off.
+func (c *Codec) ErasurePlaceholderFrame(n int, off int64, v *ErasedMessage) []byte {
 	blank := make([]byte, n-checksumBytes, n)
 	binary.LittleEndian.PutUint32(blank, uint32(n))
 	blank[4] = byte(KindVoid)
-	AppendVoid(blank[:FrameHeaderBytes], v)
+	AppendErasedMessage(blank[:FrameHeaderBytes], v)
 	return binary.LittleEndian.AppendUint32(blank, frameChecksum(c.seed, off, blank))
 }
 
@@ -107,14 +107,14 @@ func ParsePurge(b []byte) (below uint64, filter string, ok bool) {
 	return binary.LittleEndian.Uint64(b), string(b[8:]), true
 }
 
-// AppendName appends a consumer's name, preceded by its length in one byte. Every frame about a single consumer
+// AppendConsumerName appends a consumer's name, preceded by its length in one byte. Every frame about a single consumer
 // begins this way.
-func AppendName(b []byte, name string) []byte {
+func AppendConsumerName(b []byte, name string) []byte {
 	return append(append(b, byte(len(name))), name...)
 }
 
-// CutName splits a consumer name written by AppendName off the front of a frame body.
-func CutName(b []byte) (name string, rest []byte, ok bool) {
+// CutConsumerName splits a consumer name written by AppendConsumerName off the front of a frame body.
+func CutConsumerName(b []byte) (name string, rest []byte, ok bool) {
 	if len(b) < 1 || len(b) < 1+int(b[0]) || b[0] == 0 {
 		return "", nil, false
 	}

@@ -1,4 +1,4 @@
-// Command threads prints the distinct timer slack values of its threads after calling slack.Widen. Its argument is
+// Command threads prints the distinct timer slack values of its threads after calling slack.IncreaseTimerSlack. Its argument is
 // the slack to set before that call, in nanoseconds.
 package main
 
@@ -26,7 +26,7 @@ func main() {
 	if _, _, errno := syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(before), 0); errno != 0 {
 		log.Fatal(errno)
 	}
-	slack.Widen()
+	slack.IncreaseTimerSlack()
 	found, slacks := make(chan int), make(map[int]bool)
 	var threads group.Group
 	for range 20 { // enough to use up the existing threads and start new ones

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Cable is a TCP proxy in front of a server. It can cut, stall, slow down or silently drop the traffic.
-type Cable struct {
+// FaultProxy is a TCP proxy in front of a server. It can cut, stall, slow down or silently drop the traffic.
+type FaultProxy struct {
 	listener   net.Listener
 	targetAddr string // the address of the server
 
@@ -20,31 +20,31 @@ type Cable struct {
 	muted bool          // data is dropped while the connections stay open
 	delay time.Duration // added to each write
 
-	stallTriggers []string      // texts at which traffic stalls; see Hold
+	stallTriggers []string      // texts at which traffic stalls; see StallOnText
 	released      chan struct{} // nil while nothing is held
 }
 
-// NewCable starts a proxy to an address, which need not be listening yet.
-func NewCable(t testing.TB, to string) *Cable {
+// NewFaultProxy starts a proxy to an address, which need not be listening yet.
+func NewFaultProxy(t testing.TB, to string) *FaultProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &Cable{listener: l, targetAddr: to}
+	c := &FaultProxy{listener: l, targetAddr: to}
 	t.Cleanup(func() {
 		_ = l.Close()
-		c.Release()
-		c.Cut()
+		c.EndStall()
+		c.CloseConns()
 	})
 	go c.accept()
 	return c
 }
 
-// Addr returns where to dial instead of the server.
-func (c *Cable) Addr() string { return c.listener.Addr().String() }
+// Addr returns the proxy's address, which clients dial instead of the server's.
+func (c *FaultProxy) Addr() string { return c.listener.Addr().String() }
 
-func (c *Cable) accept() {
+func (c *FaultProxy) accept() {
 	for {
 		near, err := c.listener.Accept()
 		if err != nil {
@@ -64,16 +64,16 @@ func (c *Cable) accept() {
 }
 
 // forward copies data in one direction.
-func (c *Cable) forward(from, to net.Conn) {
+func (c *FaultProxy) forward(from, to net.Conn) {
 	_, _ = io.Copy(faultWriter{to, c}, from) // ends with either connection
 	_ = from.Close()
 	_ = to.Close()
 }
 
-// faultWriter is a writer that applies the cable's faults.
+// faultWriter is a writer that applies the proxy's current faults: stalling, dropping or delaying data.
 type faultWriter struct {
 	to    net.Conn
-	cable *Cable
+	cable *FaultProxy
 }
 
 func (l faultWriter) Write(b []byte) (int, error) {
@@ -93,16 +93,16 @@ func (l faultWriter) Write(b []byte) (int, error) {
 	return l.to.Write(b)
 }
 
-// Slow delays each further write of up to 32 KB by the given time. A delay of 0 restores full speed.
-func (c *Cable) Slow(delay time.Duration) {
+// SetWriteDelay delays each further write of up to 32 KB by the given time. A delay of 0 restores full speed.
+func (c *FaultProxy) SetWriteDelay(delay time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.delay = delay
 }
 
-// Hold stalls each direction of each connection at the first piece that contains one of the texts, until Release
-// is called. Nothing is lost, and the other connections continue.
-func (c *Cable) Hold(texts ...string) {
+// StallOnText makes the proxy pause when it is about to forward data that contains one of the texts. Only that direction of that
+// connection pauses, until [FaultProxy.EndStall] is called. No data is lost.
+func (c *FaultProxy) StallOnText(texts ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stallTriggers = texts; c.released == nil {
@@ -110,8 +110,8 @@ func (c *Cable) Hold(texts ...string) {
 	}
 }
 
-// Release ends Hold.
-func (c *Cable) Release() {
+// EndStall resumes the traffic that [FaultProxy.StallOnText] has paused.
+func (c *FaultProxy) EndStall() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.released != nil {
@@ -120,15 +120,15 @@ func (c *Cable) Release() {
 	}
 }
 
-// Mute drops all further data, while the connections stay open at both ends.
-func (c *Cable) Mute() {
+// DropTraffic drops all further data, while the connections stay open at both ends.
+func (c *FaultProxy) DropTraffic() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.muted = len(c.conns) > 0
 }
 
-// Cut closes the connections. The cable still accepts new ones.
-func (c *Cable) Cut() {
+// CloseConns closes all current connections. The proxy still accepts new ones.
+func (c *FaultProxy) CloseConns() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, end := range c.conns {

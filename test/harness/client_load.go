@@ -13,19 +13,20 @@ import (
 	"time"
 )
 
-// crowdVariable makes a test binary run as a crowd, and holds the crowd's parameters.
+// crowdVariable names the environment variable that makes a test binary run the clients of a [ClientLoad] instead of tests.
+// Its value holds their parameters.
 const crowdVariable = "MIDGE_TEST_CROWD"
 
-// Crowd is many clients that connect to a server from a separate process, so that their CPU time and file descriptors
-// are not the test's.
-type Crowd struct {
+// ClientLoad describes a large number of clients that put load on a server. They run in a child process, so that their CPU
+// time and file descriptors do not count against the test process.
+type ClientLoad struct {
 	Clients           int
 	MessagesPerSecond int // per second from all clients together, each to another client
 }
 
 // Start connects all clients, each with a subscription, and returns when the server knows them.
 // They stay until the test ends.
-func (c Crowd) Start(t testing.TB, srv Server) {
+func (c ClientLoad) Start(t testing.TB, srv Server) {
 	t.Helper()
 	program, err := os.Executable()
 	if err != nil {
@@ -56,31 +57,32 @@ func (c Crowd) Start(t testing.TB, srv Server) {
 	}
 }
 
-// runCrowd is the main function of the crowd's process. It returns when the test closes its input.
-func runCrowd(task string) error {
+// runClientLoad is the main function of the child process that runs the clients. It returns when the test closes the child's
+// standard input.
+func runClientLoad(task string) error {
 	var addr string
-	var c Crowd
+	var c ClientLoad
 	if _, err := fmt.Sscan(task, &addr, &c.Clients, &c.MessagesPerSecond); err != nil {
 		return err
 	}
 	conns := make([]net.Conn, c.Clients)
 	for i := range conns {
 		var err error
-		if conns[i], err = joinCrowd(addr, i); err != nil {
+		if conns[i], err = connectLoadClient(addr, i); err != nil {
 			return fmt.Errorf("client %d of the crowd: %w", i, err)
 		}
 	}
 	fmt.Fprintln(os.Stdout, "connected")
 	gone := make(chan struct{})
 	go func() {
-		io.Copy(io.Discard, os.Stdin) // EOF or an error: both end the crowd
+		io.Copy(io.Discard, os.Stdin) // stop on EOF or any error
 		close(gone)
 	}()
 	return c.publishLoop(conns, gone)
 }
 
-// joinCrowd connects a client, and responds to the server's PINGs until the connection closes.
-func joinCrowd(addr string, i int) (net.Conn, error) {
+// connectLoadClient connects a client, and responds to the server's PINGs until the connection closes.
+func connectLoadClient(addr string, i int) (net.Conn, error) {
 	nc, err := net.DialTimeout("tcp", addr, timeout)
 	if err != nil {
 		return nil, err
@@ -111,7 +113,7 @@ func joinCrowd(addr string, i int) (net.Conn, error) {
 }
 
 // publishLoop sends messages from one client to the next until the test is over.
-func (c Crowd) publishLoop(conns []net.Conn, gone <-chan struct{}) error {
+func (c ClientLoad) publishLoop(conns []net.Conn, gone <-chan struct{}) error {
 	const ticks = 100 // publishing rounds per second
 	tick := time.NewTicker(time.Second / ticks)
 	defer tick.Stop()

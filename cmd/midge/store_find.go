@@ -1,0 +1,75 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// findStores returns the directories at or below dir that hold messages. Like the server, it follows symbolic links. It adds the
+// directories that it visits to visited, and does not visit them again.
+func findStores(dir string, visited map[string]bool) (stores []string, err error) {
+	abs, err := filepath.Abs(dir)
+	if err != nil {
+		return nil, err
+	}
+	resolved := resolveLinks(abs)
+	if visited[resolved] {
+		return nil, nil
+	}
+	visited[resolved] = true
+	isMsgs := filepath.Base(dir) == "msgs"
+	if metafile.HasSegments(vfs.OS{}, dir) || isMsgs && (isStreamDir(filepath.Dir(dir)) || isNATSServerMsgsDir(dir)) {
+		if !isMsgs && filepath.Base(filepath.Dir(abs)) != "cluster" {
+			dir = resolved // a link may hide the names by which isReplicated recognizes a store
+		}
+		return []string{dir}, nil
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		child := filepath.Join(dir, e.Name())
+		if info, err := os.Stat(child); e.IsDir() || err == nil && info.IsDir() {
+			below, err := findStores(child, visited)
+			if err != nil {
+				return nil, err
+			}
+			stores = append(stores, below...)
+		}
+	}
+	return stores, nil
+}
+
+// isInStoreDir reports whether a server has used dir as its store_dir, or as the directory of its accounts or of one account.
+// Such a directory may well have no streams. Any other directory without streams is probably a mistake, such as a volume that is
+// not mounted.
+func isInStoreDir(dir string) bool {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return false
+	}
+	for _, d := range []string{dir, filepath.Dir(dir)} {
+		if filepath.Base(d) == "jetstream" && hasLockFile(filepath.Dir(d)) {
+			return true
+		}
+	}
+	return hasLockFile(dir)
+}
+
+// hasLockFile reports whether dir has the file that a server leaves in each directory that it has locked.
+func hasLockFile(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, "LOCK"))
+	return err == nil
+}
+
+// resolveLinks returns path with its symbolic links resolved, or unchanged if that is not possible.
+func resolveLinks(path string) string {
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		return resolved
+	}
+	return path
+}

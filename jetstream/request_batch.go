@@ -1,0 +1,109 @@
+package jetstream
+
+import (
+	"slices"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+)
+
+// A client's requests are executed and responded to in order. Consecutive requests about one stream need not wait for each
+// other, though: they run in one turn of the stream, and share its commit, the wait for the routes and the socket write.
+
+// maxBatchedRequests limits how many requests share a turn. Each may sync a consumer's file, which delays all responses.
+const maxBatchedRequests = 32
+
+// streamCall is the part of a handler that runs in a turn of the request's stream.
+type streamCall struct {
+	// run is called on the stream's goroutine.
+	run func()
+	// finish returns the request's result. failed is the error of the turn's commit, or stream.ErrStreamGone.
+	finish func(failed error) *api.Error
+	// precedesDeliveries is set if the response must be sent before the stream delivers another message. finish is then called
+	// on the stream's goroutine, unless the turn has failed.
+	precedesDeliveries bool
+
+	response response
+	failed   error
+	result   *api.Error
+}
+
+// requestBatch collects consecutive requests of one caller about one stream. Only one goroutine uses it.
+type requestBatch struct {
+	publisher *core.Publisher
+	requests  []*request
+}
+
+// prepareFor runs the collected requests, unless r can join them.
+func (b *requestBatch) prepareFor(r *request) {
+	if len(b.requests) > 0 && (!r.endpoint.batches || r.streamName() != b.requests[0].target.Name) {
+		b.run()
+	}
+}
+
+// add adds a request whose handler has set request.call.
+func (b *requestBatch) add(r *request) {
+	if n := len(b.requests); n > 0 {
+		last := b.requests[n-1]
+		overtakes := r.call.precedesDeliveries && !last.call.precedesDeliveries
+		if overtakes || n == maxBatchedRequests || last.target != r.target {
+			b.run()
+		}
+	}
+	b.requests = append(b.requests, r)
+}
+
+// run executes the collected requests, and responds to them.
+func (b *requestBatch) run() {
+	requests := b.requests
+	if len(requests) == 0 {
+		return
+	}
+	b.requests = nil
+	runInOneTurn(requests)
+	requests = slices.DeleteFunc(requests, func(r *request) bool { return r.responded })
+	for _, r := range requests {
+		r.runWithRecovery(func() { r.call.result = r.call.finish(r.call.failed) })
+	}
+	if i := slices.IndexFunc(requests, func(r *request) bool { return r.mustAwaitInterest(r.call.result) }); i >= 0 {
+		b.publisher.EndBatch()
+		requests[i].awaitInterest()
+	}
+	for _, r := range requests {
+		r.runWithRecovery(func() {
+			r.passToNextLeader(r.call.result)
+			r.respondOnce(r.call.response, r.call.result)
+		})
+	}
+	b.publisher.EndBatch()
+}
+
+// runInOneTurn runs the calls of requests on their stream, and waits for the commit.
+func runInOneTurn(requests []*request) {
+	s := requests[0].target
+	for _, r := range requests {
+		r.call.failed = stream.ErrStreamGone
+	}
+	// The error can be ignored, because each call gets its own. They may differ, since a call can commit early.
+	_ = s.Inspect(func() {
+		for _, r := range requests {
+			c := r.call
+			c.run()
+			s.AfterTurn(func(failed error) {
+				// On a follower the call has failed, and requestBatch.run passes the request to the next leader.
+				if c.failed = failed; failed == nil && c.precedesDeliveries && s.IsLeader() {
+					r.respondOnce(c.response, c.finish(nil))
+				}
+			})
+		}
+	})
+}
+
+// runCallNow runs r.call outside any batch, for a handler that needs its result.
+func (r *request) runCallNow() *api.Error {
+	runInOneTurn([]*request{r})
+	c := r.call
+	r.call = nil
+	return c.finish(c.failed)
+}

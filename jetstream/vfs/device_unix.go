@@ -1,0 +1,11 @@
+//go:build unix
+
+package vfs
+
+import "syscall"
+
+// OnDifferentDevices reports whether two paths of the operating system are known to be on different file systems.
+func OnDifferentDevices(a, b string) bool {
+	var statA, statB syscall.Stat_t
+	return syscall.Stat(a, &statA) == nil && syscall.Stat(b, &statB) == nil && statA.Dev != statB.Dev
+}
