@@ -2,10 +2,10 @@ package jetstream
 
 import (
 	"fmt"
-	"runtime"
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/midge-nats/midge/internal/dev/testutil"
@@ -17,60 +17,59 @@ import (
 
 // When messages have filled the disk, they can still be deleted or purged, which makes space for new messages. [J-70]
 func TestFullDiskCanBeCleared(t *testing.T) {
-	const capacity, size = 4 << 20, 100_000
 	for _, always := range []bool{true, false} {
-		disk := vfs.NewMem()
-		used := func() (n int) {
-			for _, name := range disk.Files() {
-				n += len(disk.Bytes(name))
-			}
-			return n
+		// The fake clock keeps maintenance from refilling the reserve in the middle of the test.
+		synctest.Test(t, func(t *testing.T) { fillAndClearDisk(t, always) })
+	}
+}
+
+func fillAndClearDisk(t *testing.T, syncAlways bool) {
+	const capacity, size = 4 << 20, 100_000
+	disk := vfs.NewMem()
+	used := func() (n int) {
+		for _, name := range disk.Files() {
+			n += len(disk.Bytes(name))
 		}
-		b := startBench(t, &vfs.Faults{FS: disk, Hook: func(_ int, op vfs.Op, _ string) error {
-			if (op == vfs.OpWrite || op == vfs.OpCreate) && used() > capacity {
-				return vfs.ErrNoSpace
-			}
-			return nil
-		}}, func(o *Options) { o.SyncAlways, o.ReserveBytes = always, 1<<20 })
-		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
-		must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
-		for len(disk.Bytes("data/reserve")) == 0 { // the reserve file is written in the background after startup
-			runtime.Gosched()
+		return n
+	}
+	b := startBench(t, &vfs.Faults{FS: disk, Hook: func(_ int, op vfs.Op, _ string) error {
+		if (op == vfs.OpWrite || op == vfs.OpCreate) && used() > capacity {
+			return vfs.ErrNoSpace
 		}
-		stored := 0
-		for ; ; stored++ {
-			if _, err := b.put("a", strings.Repeat("x", size)); apiErrorCode(err) == 10023 {
-				break
-			} else if err != nil {
-				t.Fatal(err)
-			}
+		return nil
+	}}, func(o *Options) { o.SyncAlways, o.ReserveBytes = syncAlways, 1<<20 })
+	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
+	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
+	synctest.Wait() // the reserve file is written in the background after startup
+	stored := 0
+	for ; ; stored++ {
+		if _, err := b.put("a", strings.Repeat("x", size)); apiErrorCode(err) == 10023 {
+			break
+		} else if err != nil {
+			t.Fatal(err)
 		}
-		got, err := b.fetch("S", "C", 1)
-		must(t, err)
-		if m, err := b.request(got[0].reply, "", nil).next(); err != nil || m.payload != "" {
-			t.Errorf("an acknowledgement gets the response %q, %v", m.payload, err)
-		}
-		must(t, b.requestAPI("STREAM.MSG.DELETE.S", map[string]any{"seq": 5}, nil))
-		if _, err := b.put("a", "what was kept back is not for messages"); apiErrorCode(err) != 10023 && !always {
-			t.Errorf("a message when the disk is full: %v", err)
-		}
-		var purged api.PurgeResponse
-		if err := b.requestAPI("STREAM.PURGE.S", nil, &purged); err != nil || int(purged.Purged) < stored-1 {
-			t.Fatalf("purge: %+v, %v", purged, err)
-		}
-		for late := time.Now().Add(waitTimeout); ; runtime.Gosched() {
-			_, err := b.put("a", strings.Repeat("y", size))
-			if err == nil {
-				break
-			}
-			if apiErrorCode(err) != 10023 || time.Now().After(late) {
-				t.Fatalf("after the purge: %v, %d bytes used\n%s", err, used(), b.logged)
-			}
-		}
-		b.stop()
-		if log := b.logged.String(); strings.Count(log, "the disk is full") != 1 {
-			t.Errorf("the log says\n%s", log)
-		}
+	}
+	got, err := b.fetch("S", "C", 1)
+	must(t, err)
+	if m, err := b.request(got[0].reply, "", nil).next(); err != nil || m.payload != "" {
+		t.Errorf("an acknowledgement gets the response %q, %v", m.payload, err)
+	}
+	must(t, b.requestAPI("STREAM.MSG.DELETE.S", map[string]any{"seq": 5}, nil))
+	if _, err := b.put("a", "the reserve is not for messages"); apiErrorCode(err) != 10023 {
+		t.Errorf("a message when the disk is full: %v", err)
+	}
+	var purged api.PurgeResponse
+	if err := b.requestAPI("STREAM.PURGE.S", nil, &purged); err != nil || int(purged.Purged) < stored-1 {
+		t.Fatalf("purge: %+v, %v", purged, err)
+	}
+	time.Sleep(3 * maintenanceTick) // fake time: maintenance frees the space, and then refills the reserve
+	synctest.Wait()
+	if _, err := b.put("a", strings.Repeat("y", size)); err != nil {
+		t.Fatalf("after the purge: %v, %d bytes used\n%s", err, used(), b.logged)
+	}
+	b.stop()
+	if log := b.logged.String(); strings.Count(log, "the disk is full") != 1 {
+		t.Errorf("the log says\n%s", log)
 	}
 }
 
