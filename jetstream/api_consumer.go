@@ -42,13 +42,26 @@ func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 func (r *request) newCreateConsumerCall(s *stream.Stream, q *api.ConsumerCall, resp *api.ConsumerResponse) *streamCall {
 	var made *consumer.Consumer
 	var err *api.Error
+	var id stream.RequestID
+	if !q.Ephemeral { // a repeated request creates another consumer, which expires
+		id = r.idFor(s)
+	}
 	run := func() {
 		if !s.RequireLeadership() {
 			err = api.ErrConsumerCreate.With(stream.ErrNotLeader)
 			return
 		}
 		had := s.Consumer(q.Name)
-		resp.ConsumerInfo, err = r.account.createConsumer(s, q)
+		if s.WasExecuted(id) {
+			// The request may have been retried because its response was lost. It must not undo a later update or delete.
+			if r.responded = had == nil; had != nil {
+				resp.ConsumerInfo = had.Info()
+			}
+			return
+		}
+		if resp.ConsumerInfo, err = r.account.createConsumer(s, q); err == nil {
+			s.RecordExecuted(id)
+		}
 		if made = s.Consumer(q.Name); made == had {
 			made = nil
 		}
@@ -202,6 +215,10 @@ func (r *request) withConsumer(fn func(s *stream.Stream, c *consumer.Consumer) *
 		return err
 	}
 	name, changes := r.tokens[3], !r.isReadOnly()
+	var id stream.RequestID
+	if changes {
+		id = r.idFor(s)
+	}
 	run := func() {
 		if !s.IsLeader() { // a follower has no open consumers
 			err = errNotExecuted
@@ -210,6 +227,9 @@ func (r *request) withConsumer(fn func(s *stream.Stream, c *consumer.Consumer) *
 		if changes {
 			s.RequireLeadership()
 			s.RequireCommit()
+		}
+		if !r.claimExecution(s, id) {
+			return
 		}
 		if c := s.Consumer(name); c != nil {
 			err = fn(s, c)

@@ -78,8 +78,8 @@ func deleteMsg(r *request, resp *api.SuccessResponse) *api.Error {
 		return api.ErrStreamMsgDeleteFailed.With("message delete not permitted")
 	}
 	var refused *api.Error
-	if err := s.Call(func() { refused = s.DeleteMsg(q.Seq, !q.NoErase) }); err != nil {
-		return errorOfCall(api.ErrStreamMsgDeleteFailed, err)
+	if err := r.callOnce(s, api.ErrStreamMsgDeleteFailed, func() { refused = s.DeleteMsg(q.Seq, !q.NoErase) }); err != nil {
+		return err
 	}
 	r.attachWritePosition(s)
 	resp.Success = refused == nil

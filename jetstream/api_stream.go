@@ -320,11 +320,16 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
+	id := r.idFor(s)
+	if s.WasExecuted(id) {
+		r.responded = true
+		return nil
+	}
 	// The update itself may close the stream, to move it from memory to disk (see applyChangeMovingToDiskIfNeeded). A request is
 	// normally retried if its target stream was closed. Clear r.target to prevent that retry. This is safe because
 	// nothing else can close the stream while changeMu is held.
 	r.target = nil
-	if err := acc.applyChangeMovingToDiskIfNeeded(&s, func() *api.Error { return acc.replaceStreamConfig(s, &q.StreamConfig) }); err != nil {
+	if err := acc.applyChangeMovingToDiskIfNeeded(&s, func() *api.Error { return acc.replaceStreamConfig(s, &q.StreamConfig, id) }); err != nil {
 		if err == errNotExecuted {
 			r.target = s // for passToNextLeader
 		}
@@ -342,8 +347,8 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	return err
 }
 
-// replaceStreamConfig replaces the configuration of a stream.
-func (acc *account) replaceStreamConfig(s *stream.Stream, next *api.StreamConfig) *api.Error {
+// replaceStreamConfig replaces the configuration of a stream, for the request with the given ID.
+func (acc *account) replaceStreamConfig(s *stream.Stream, next *api.StreamConfig, id stream.RequestID) *api.Error {
 	old := s.Config()
 	if next.Replicas > 1 && !acc.engine.clustered() {
 		return api.ErrStreamReplicasNotSupported
@@ -377,7 +382,7 @@ func (acc *account) replaceStreamConfig(s *stream.Stream, next *api.StreamConfig
 		return api.ErrStreamUpdate.With(err)
 	}
 	var failed *api.Error
-	if err := s.Call(func() { failed = s.Reconfigure(next) }); err != nil {
+	if err := s.Call(func() { s.RecordExecuted(id); failed = s.Reconfigure(next) }); err != nil {
 		return errorOfCall(api.ErrStreamUpdate, err)
 	}
 	if failed != nil {
@@ -487,9 +492,14 @@ func purgeStream(r *request, resp *api.PurgeResponse) *api.Error {
 	case q.Seq > api.MaxSeq, q.Filter != "" && !subject.Valid(q.Filter):
 		return api.ErrBadRequest
 	}
-	purged, failed := s.Purge(store.Purge{Filter: q.Filter, Seq: q.Seq, Keep: q.Keep})
+	var purged uint64
+	var failed error
+	purge := func() { purged, failed = s.Purge(store.Purge{Filter: q.Filter, Seq: q.Seq, Keep: q.Keep}) }
+	if err := r.callOnce(s, api.ErrStreamPurgeFailed, purge); err != nil {
+		return err
+	}
 	if failed != nil {
-		return errorOfCall(api.ErrStreamPurgeFailed, failed)
+		return api.ErrStreamPurgeFailed.With(failed)
 	}
 	r.attachWritePosition(s)
 	resp.Success, resp.Purged = true, purged

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -85,4 +87,97 @@ func TestPurgeAfterStepDownIsExecutedOnce(t *testing.T) {
 	if got := must[*jetstream.StreamInfo](t)(s.Info(t.Context())).State.Msgs; got != numKeys+1 {
 		t.Errorf("the bucket has %d messages, want %d", got, numKeys+1)
 	}
+}
+
+// A follower's copies of some requests are delayed on its route until it has become the leader. It must not execute them,
+// because the former leader has. A second execution of each would undo a later change. [JC-23]
+func TestLateCopiesOfRequestsAreNotExecuted(t *testing.T) {
+	t.Parallel()
+	c := startCabled(t, nil)
+	cfg := jetstream.StreamConfig{Name: "S", Replicas: 3, Placement: onReplicas}
+	var s jetstream.Stream
+	retry(t, "the stream is created", func(ctx context.Context) (err error) {
+		s, err = c.admin.CreateStream(ctx, cfg)
+		return err
+	})
+	_, successor, _ := c.roles("S")
+	early, later := c.connect(coreOnly).Conn(), c.admin.Conn()
+	call := func(nc *nats.Conn, subject, body string) {
+		t.Helper()
+		requestWithoutError(t, nc, &nats.Msg{Subject: "$JS.API." + subject, Data: []byte(body)})
+	}
+	create := func(nc *nats.Conn, name, description string) {
+		t.Helper()
+		call(nc, "CONSUMER.CREATE.S."+name, fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":%q,"description":%q}}`, name, description))
+	}
+	update := func(nc *nats.Conn, description string) {
+		t.Helper()
+		cfg.Description = description
+		call(nc, "STREAM.UPDATE.S", string(must[[]byte](t)(json.Marshal(cfg))))
+	}
+	create(later, "recreated", "early")
+	create(later, "resumed", "later")
+
+	c.cables[[2]int{coreOnly, successor}].StallOnText("$JS.API.STREAM.PURGE.S")
+	call(early, "STREAM.PURGE.S", "")
+	put(t, later, "S", "published after the purge")
+	call(early, "CONSUMER.DELETE.S.recreated", "")
+	create(later, "recreated", "later")
+	create(early, "deleted", "early")
+	call(later, "CONSUMER.DELETE.S.deleted", "")
+	create(early, "updated", "early")
+	create(later, "updated", "later")
+	call(early, "CONSUMER.PAUSE.S.resumed", `{"pause_until":"2200-01-01T00:00:00Z"}`)
+	call(later, "CONSUMER.PAUSE.S.resumed", "")
+	update(early, "early")
+	update(later, "later")
+
+	harness.WaitUpTo(t, timeout, "the follower leads", func() bool {
+		leader, _, _ := c.roles("S")
+		if leader != successor {
+			call(later, "STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":"N%d"}}`, successor+1))
+		}
+		return leader == successor
+	})
+	c.release()
+	call(early, "STREAM.INFO.S", "") // follows the late copies on their route
+
+	info := must[*jetstream.StreamInfo](t)(s.Info(t.Context()))
+	if info.State.Msgs != 1 || info.Config.Description != "later" {
+		t.Errorf("the stream has %d messages and the %s configuration", info.State.Msgs, info.Config.Description)
+	}
+	var got []string
+	for i := range s.ListConsumers(t.Context()).Info() {
+		got = append(got, fmt.Sprint(i.Name, " ", i.Config.Description, " ", i.Paused))
+	}
+	if want := []string{"recreated later false", "resumed later false", "updated later false"}; !slices.Equal(got, want) {
+		t.Errorf("the consumers are %q, want %q", got, want)
+	}
+}
+
+// A replica on the last release applies the log entries that record a request, and can lead afterwards. [JC-23]
+func TestRecordedRequestsBesideTheLastRelease(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 3, 0)
+	s.servers, s.clients, s.conns, s.dirs = append(s.servers, nil), append(s.clients, nil), append(s.conns, nil), append(s.dirs, t.TempDir())
+	s.servers[3] = harness.StartMidgeRelease(t, harness.LastRelease, s.config(3))
+	s.awaitMetaSize(4)
+	s.awaitHealth(3, "", http.StatusOK, "ok")
+	stream := s.create(jetstream.StreamConfig{Name: "S", Replicas: 4}, 3)
+	lead := func(server int) {
+		s.await(fmt.Sprintf("N%d leads", server+1), func() error {
+			if leader := s.leaderOf("S", 4); leader != server {
+				a := s.request(s.conns[0], "STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":"N%d"}}`, server+1))
+				return fmt.Errorf("N%d leads: %+v", leader+1, a.Error)
+			}
+			return nil
+		})
+	}
+	lead(0)
+	s.expectCode(s.conns[0], "CONSUMER.CREATE.S.kept", `{"stream_name":"S","config":{"name":"kept","inactive_threshold":60000000000}}`, 0)
+	s.expectCode(s.conns[0], "STREAM.PURGE.S", `{"keep":1}`, 0)
+	lead(3)
+	s.awaitHealth(3, "", http.StatusOK, "ok")
+	s.expectMessages("S", 1)
+	must[jetstream.Consumer](t)(stream.Consumer(t.Context(), "kept"))
 }

@@ -13,8 +13,8 @@ import (
 
 // metadataChange is a record in a log entry that replicates state which is kept outside the stream's store. The store has the
 // messages and the positions of consumers. Metadata changes carry everything else: the configurations (kept in files beside
-// the store) and the ids of messages that were not stored because no consumer was interested. They are committed
-// together with the changes of their turn.
+// the store), the ids of messages that were not stored because no consumer was interested, and the IDs of executed API
+// requests. They are committed together with the changes of their turn.
 //
 // Each turn of the leader is one entry of the stream's log, in this format (fields marked 1 are one byte long):
 //
@@ -24,12 +24,16 @@ import (
 //	id:            id: length, bytes | sequence | time
 //	configuration: text: length, bytes
 //	totals:        messages | bytes | first | last | subjects | consumers
+//
+// A request is encoded as a consumer with all three flags, the name requestRecordName, and the 8 bytes of its ID as the text.
+// Earlier versions read that as the removal of a consumer that does not exist, so they can be in the same group.
 type metadataChange struct {
 	Kind     metadataKind
 	Consumer layout.ConsumerRecord // for metadataConsumer
 	ID       msgIDRecord           // the Nats-Msg-Id to remember
 	Config   *api.StreamConfig     // for metadataConfig
 	Totals   catchup.ReplicaTotals // for metadataTotals
+	Request  RequestID             // for metadataRequest
 }
 
 // metadataKind identifies the kind of state that a metadataChange carries.
@@ -41,6 +45,7 @@ const (
 	metadataMsgID                            // the id of a message that was skipped for lack of interest
 	metadataConfig                           // the stream's configuration
 	metadataTotals                           // the leader's totals after this entry, for followers to compare
+	metadataRequest                          // an API request that the leader has executed; encoded as metadataConsumer
 )
 
 const (
@@ -49,6 +54,11 @@ const (
 	// The flags of a consumer's metadata change.
 	flagShortLived = 1 // the consumer is short-lived, so its file is not synced
 	flagRemoved    = 2 // the consumer was deleted
+	flagRequest    = 4 // the record is about an API request instead of a consumer
+
+	// requestRecordName is not a valid consumer name, because it contains a dot.
+	requestRecordName = "api.request"
+	requestIDBytes    = 8
 )
 
 // errMalformedEntry is returned for a log entry that cannot be decoded.
@@ -65,6 +75,11 @@ func encodeEntry(metadata []metadataChange, changes []byte) ([]byte, error) {
 	b := u([]byte{entryVersion}, uint64(len(metadata)))
 	for i := range metadata {
 		n := &metadata[i]
+		if n.Kind == metadataRequest {
+			b = text(append(b, byte(metadataConsumer), flagShortLived|flagRemoved|flagRequest), requestRecordName)
+			b = binary.LittleEndian.AppendUint64(u(b, requestIDBytes), uint64(n.Request))
+			continue
+		}
 		b = append(b, byte(n.Kind))
 		switch n.Kind {
 		case metadataConsumer:
@@ -102,9 +117,13 @@ func ParseEntry(b []byte) (metadata []metadataChange, changes []byte, err error)
 		n := metadataChange{Kind: metadataKind(v.Byte())}
 		switch n.Kind {
 		case metadataConsumer:
-			flags := v.Byte()
-			n.Consumer = layout.ConsumerRecord{Name: string(v.Bytes(v.Count(1))), Passing: flags&flagShortLived != 0}
-			if text := v.Bytes(v.Count(1)); flags&flagRemoved == 0 {
+			flags, name, text := v.Byte(), v.Bytes(v.Count(1)), v.Bytes(v.Count(1))
+			if flags&flagRequest != 0 && len(text) == requestIDBytes {
+				n = metadataChange{Kind: metadataRequest, Request: RequestID(binary.LittleEndian.Uint64(text))}
+				break
+			}
+			n.Consumer = layout.ConsumerRecord{Name: string(name), Passing: flags&flagShortLived != 0}
+			if flags&flagRemoved == 0 {
 				n.Consumer.Text = append([]byte{}, text...)
 			}
 			v.Bad = v.Bad || n.Consumer.Name == ""

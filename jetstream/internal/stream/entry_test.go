@@ -17,6 +17,7 @@ func FuzzEntry(f *testing.F) {
 		{Kind: metadataConsumer, Consumer: layout.ConsumerRecord{Name: "GONE"}},
 		{Kind: metadataMsgID, ID: msgIDRecord{ID: "id", Seq: 7, At: 1e18}},
 		{Kind: metadataConfig, Config: &api.StreamConfig{Name: "S"}},
+		{Kind: metadataRequest, Request: 1 << 63},
 		{Kind: metadataTotals, Totals: catchup.ReplicaTotals{Messages: 1, Bytes: 2, FirstSeq: 3, LastSeq: 4, Subjects: 5, ConsumersChecksum: 6}},
 	}, []byte("changes"))
 	if err != nil {

@@ -467,7 +467,7 @@ func (r *streamPair) removeAction() action {
 	if r.rng.IntN(3) == 0 {
 		p := store.Purge{Filter: []string{"", "s.1", "s.2"}[r.rng.IntN(3)], Keep: r.rng.Uint64N(3)}
 		return action{name: fmt.Sprintf("purge %+v", p), do: func(b *bench) {
-			b.call(func() { _, _ = b.stream.purge(p) })
+			b.call(func() { _, _ = b.stream.Purge(p) })
 		}}
 	}
 	seq, erase := r.steady.stream.lastSeq-min(r.rng.Uint64N(6), r.steady.stream.lastSeq), r.rng.IntN(2) == 0

@@ -80,6 +80,7 @@ func (s *Stream) Sync() { s.handleMaintenanceError(s.Messages.Sync()) }
 // MaintainStore frees unused memory and runs the store's background work, such as compaction.
 func (s *Stream) MaintainStore() {
 	s.releaseIdleMemory()
+	s.executed.expire()
 	more, err := s.Messages.Maintain(maxCompactBytesPerTick)
 	if s.handleMaintenanceError(err); more {
 		s.maintenance.pace.markActive()

@@ -188,9 +188,9 @@ func (s *Stream) skipWithoutInterest(p *incomingMessage) {
 	s.mustCommit = true
 	switch p.rollup { // a rollup applies even though the message is not stored
 	case store.RollupSubject:
-		_, _ = s.purge(store.Purge{Filter: string(p.subject)}) // the commit reports any error
+		_, _ = s.Purge(store.Purge{Filter: string(p.subject)}) // the commit reports any error
 	case store.RollupAll:
-		_, _ = s.purge(store.Purge{}) // the commit reports any error
+		_, _ = s.Purge(store.Purge{}) // the commit reports any error
 	}
 	s.lastSeq++
 	s.skipTo(s.lastSeq + 1)

@@ -93,17 +93,8 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 	return nil
 }
 
-// Purge runs a purge request and returns the number of messages removed.
+// Purge runs a purge request and returns the number of messages removed. Call it on the stream's goroutine.
 func (s *Stream) Purge(p store.Purge) (purged uint64, err error) {
-	var failed error
-	if err = s.Call(func() { purged, failed = s.purge(p) }); err == nil {
-		err = failed
-	}
-	return purged, err
-}
-
-// purge implements Purge. It runs on the stream's goroutine.
-func (s *Stream) purge(p store.Purge) (purged uint64, err error) {
 	purged, err = s.storeForWrite().Purge(p)
 	// If the purge's sequence is beyond the end of the stream, the next message gets that sequence, as on nats-server.
 	if p.Filter == "" && p.Seq > s.lastSeq+1 && s.Config().Mirror == nil {

@@ -125,7 +125,7 @@ func TestTotalsAfterASnapshot(t *testing.T) {
 		commit(publish)
 		commit(leader.ProposeTotalsComparison)
 		commit(func() {
-			_, err = b.stream.purge(store.Purge{Seq: 3})
+			_, err = b.stream.Purge(store.Purge{Seq: 3})
 			b.stream.mustCommit = true
 		})
 		check(err)

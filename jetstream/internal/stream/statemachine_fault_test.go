@@ -181,7 +181,7 @@ func TestInstalledIDsSurviveAKill(t *testing.T) {
 		leader.send(0)
 		leader.bench.turn(action{do: func(b *bench) {
 			b.call(func() {
-				if _, err := b.stream.purge(store.Purge{}); err != nil {
+				if _, err := b.stream.Purge(store.Purge{}); err != nil {
 					t.Error(err)
 				}
 			})

@@ -78,10 +78,11 @@ type Stream struct {
 	scratch       store.Record // reusable buffer for loading a message
 	ackBuf        []byte       // reusable buffer for publish acknowledgements
 
-	hasStagedChanges bool   // the store has staged changes that are not in the log yet
-	index            uint64 // log index of the latest changes
-	committed        uint64 // log index of the latest committed changes
-	dedupe           msgIDs // message ids in the duplicate window, including those of removed messages
+	hasStagedChanges bool             // the store has staged changes that are not in the log yet
+	index            uint64           // log index of the latest changes
+	committed        uint64           // log index of the latest committed changes
+	dedupe           msgIDs           // message ids in the duplicate window, including those of removed messages
+	executed         executedRequests // API requests that other leaders have executed
 
 	broken  error              // set when this replica fails to apply or commit an entry; see runUnlessFailed
 	haltErr error              // set after a panic in the stream; see halt.go
