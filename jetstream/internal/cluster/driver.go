@@ -69,13 +69,12 @@ type raftDriver struct {
 	runID uint64 // random ID of this run of the server
 	host  *raft.Host
 
-	events             *queue.Queue[func()]
-	writes             chan *raft.Batch // passes a batch to the journal's goroutine; only one is in flight
-	ticker             *time.Ticker
-	stop               chan struct{}
-	workers            group.Group
-	stalledSince       atomic.Pointer[time.Time] // when the journal began to wait for disk space; nil if it is not waiting
-	maintenanceFailing bool                      // the last maintainJournal call failed; owned by the goroutine that calls it
+	events       *queue.Queue[func()]
+	writes       chan *raft.Batch // passes a batch to the journal's goroutine; only one is in flight
+	ticker       *time.Ticker
+	stop         chan struct{}
+	workers      group.Group
+	stalledSince atomic.Pointer[time.Time] // when the journal began to wait for disk space; nil if it is not waiting
 
 	runMu sync.Mutex // held by the goroutine that runs the groups; guards all below
 
@@ -103,17 +102,28 @@ func newRaftDriver(opt raftDriverOptions) (*raftDriver, error) {
 func (d *raftDriver) start() {
 	d.workers.Go("groups", d.loop)
 	d.workers.Go("groups' journal", d.writeBatches)
-	d.workers.Go("groups' maintenance", func() { group.Every(maintainInterval, d.stop, d.maintainJournal) })
+	d.workers.Go("groups' maintenance", d.maintainJournal)
 }
 
-// maintainJournal frees the disk space of compacted log entries.
+// maintainJournal frees the disk space of compacted log entries and removes erased ones, until the driver stops.
 func (d *raftDriver) maintainJournal() {
-	err := d.opt.journal.Maintain()
-	// Do not log a full disk here, because writeBatch reports it.
-	if err != nil && !d.maintenanceFailing && !errors.Is(err, store.ErrFull) {
-		d.opt.logf("JetStream cluster: free space in the journal: %v", err)
+	ticker := time.NewTicker(maintainInterval)
+	defer ticker.Stop()
+	for failing := false; ; {
+		select {
+		case <-d.stop:
+			return
+		case <-d.opt.journal.SweepRequested():
+			_ = d.opt.journal.SweepEarly() // Maintain repeats a failed sweep, and reports its error
+		case <-ticker.C:
+			err := d.opt.journal.Maintain()
+			// Do not log a full disk here, because writeBatch reports it.
+			if err != nil && !failing && !errors.Is(err, store.ErrFull) {
+				d.opt.logf("JetStream cluster: free space in the journal: %v", err)
+			}
+			failing = err != nil
+		}
 	}
-	d.maintenanceFailing = err != nil
 }
 
 // close stops the groups on this server. Everything that they have acknowledged is already on disk.

@@ -18,6 +18,9 @@ type SweepProgress struct {
 	endSeq  uint64 // the stream's next sequence when the pass began; 0 before it begins
 }
 
+// NewSweepFrom starts a pass that skips the segments whose sequences are all below seq.
+func NewSweepFrom(seq uint64) *SweepProgress { return &SweepProgress{fromSeq: seq} }
+
 // MayHaveRemovedMessagesOnDisk reports whether any of the store's files may still contain a removed message.
 func (s *Store) MayHaveRemovedMessagesOnDisk() bool {
 	s.mu.RLock()

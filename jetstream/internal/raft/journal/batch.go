@@ -15,8 +15,8 @@ type Batch struct {
 	journal *Journal
 	writes  []stagedWrite
 	purges  []purgeRequest
-	sync    bool // whether the batch must be synced
-	sweep   bool // whether to physically remove the purged records from the files afterwards
+	sync    bool         // whether the batch must be synced
+	sweep   sweepRequest // which purged records to physically remove from the files afterwards
 }
 
 // stagedWrite is one record that a batch will append to the store.
@@ -168,11 +168,12 @@ func (j *Journal) FinishBatch(b *Batch) {
 	for _, p := range b.purges {
 		if !p.done {
 			j.nextBatch.purges = append(j.nextBatch.purges, purgeRequest{log: p.log, earlierBound: p.bound})
-			j.nextBatch.sweep = j.nextBatch.sweep || b.sweep
+			j.nextBatch.sweep = j.nextBatch.sweep.merge(b.sweep)
 		}
 	}
-	if b.sweep {
-		j.sweeper.requested.Store(true)
+	if b.sweep != noSweep {
+		j.sweeper.request(b.sweep)
+		j.sweeper.signal()
 	}
 	j.evictOldest()
 }

@@ -67,6 +67,7 @@ func Open(opt Options) (*Journal, error) {
 	o.EndAtGap = true
 	o.TailBytes = tailBytes
 	j := &Journal{logs: map[string]*Log{}, maxRecentBytes: opt.RecentBytes, unsynced: opt.Unsynced}
+	j.sweeper.wake = make(chan struct{}, 1)
 	o.Drain = func() func() { j.writeMu.Lock(); return j.writeMu.Unlock }
 	s, err := file.Open(o)
 	if err != nil {
@@ -122,7 +123,7 @@ func (j *Journal) load() error {
 func (j *Journal) ensureLog(name string) *Log {
 	l := j.logs[name]
 	if l == nil {
-		l = &Log{journal: j, name: name}
+		l = &Log{journal: j, name: name, firstSeq: j.writtenSeq + 1}
 		j.logs[name] = l
 	}
 	return l
@@ -158,7 +159,7 @@ func (j *Journal) Remove(name string) {
 	l.dropRecords(0, len(l.records))
 	delete(j.logs, name)
 	j.nextBatch.purges = append(j.nextBatch.purges, purgeRequest{log: name, writeIndex: len(j.nextBatch.writes)})
-	j.stageErasureSweep()
+	l.stageErasureSweep()
 }
 
 // RequestSync makes the next batch sync the entries that AppendUnsynced has left unsynced.

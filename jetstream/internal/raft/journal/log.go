@@ -19,6 +19,7 @@ type Log struct {
 	base         LogPosition // the last entry that was compacted
 	resetPending bool        // the next record must carry the reset flag, which discards all earlier records
 	records      []*record
+	firstSeq     uint64 // no record of this log has ever had a lower sequence in the store
 }
 
 // record is the in-memory form of a journal record with at least one entry. Its entries have consecutive indexes, and
@@ -231,7 +232,7 @@ func (l *Log) Reset(base LogPosition, state []byte) error {
 	if l.LastPosition().Index > 0 {
 		// The dropped entries may contain messages that a client has since erased. After the reset this log will never
 		// see the entries that record those erasures, so remove the dropped entries from the files now.
-		l.journal.stageErasureSweep()
+		l.stageErasureSweep()
 	}
 	l.dropRecords(0, len(l.records))
 	l.base, l.state = base, state

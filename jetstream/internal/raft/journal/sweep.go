@@ -13,11 +13,45 @@ import (
 // erasureSweeper physically removes purged records from the journal's files, so that an erased message can no longer be
 // read from them. [J-14]
 type erasureSweeper struct {
-	requested atomic.Bool // a sweep is pending
+	pending atomic.Uint64 // the sweepRequest that has not been served yet
+	wake    chan struct{} // signaled when a sweep is requested
 
 	mu               sync.Mutex // held during a sweep; guards the fields below
 	maybeInterrupted bool       // set by Open: the previous process may have exited with a sweep pending
 	callsToSkip      int64      // how many calls of Maintain must still skip sweeping
+	ranEarly         bool       // SweepEarly has run a sweep since the last call of Maintain
+}
+
+// sweepRequest is the lowest sequence that a sweep has to cover. Files with only earlier records are not rewritten.
+type sweepRequest uint64
+
+const (
+	noSweep   sweepRequest = 0
+	fullSweep sweepRequest = 1
+)
+
+// merge returns a request that covers both r and other.
+func (r sweepRequest) merge(other sweepRequest) sweepRequest {
+	if r == noSweep || other == noSweep {
+		return max(r, other)
+	}
+	return min(r, other)
+}
+
+// request adds r to the pending request.
+func (w *erasureSweeper) request(r sweepRequest) {
+	for {
+		if old := w.pending.Load(); w.pending.CompareAndSwap(old, uint64(sweepRequest(old).merge(r))) {
+			return
+		}
+	}
+}
+
+func (w *erasureSweeper) signal() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
 }
 
 // Each sweep is followed by a pause, so that constant erasing of messages cannot keep the disk busy. During the pause,
@@ -33,50 +67,72 @@ func (l *Log) ScheduleErasure(index uint64) bool {
 	if l.base.Index < index || len(l.records) > 0 && l.records[0].firstOnDisk <= index {
 		return false
 	}
-	l.journal.stageErasureSweep()
+	l.stageErasureSweep()
 	return true
 }
 
-// stageErasureSweep requests a sweep, which removes purged records from the files. The sweep runs after the next batch
-// is durable, so it covers every purge requested so far.
-func (j *Journal) stageErasureSweep() { j.nextBatch.sweep, j.nextBatch.sync = true, true }
+// stageErasureSweep requests a sweep, which removes the log's purged records from the files. The sweep runs after the next
+// batch is durable, so it covers every purge requested so far.
+func (l *Log) stageErasureSweep() {
+	b := &l.journal.nextBatch
+	b.sweep, b.sync = b.sweep.merge(sweepRequest(l.firstSeq)), true
+}
+
+// SweepRequested returns a channel that is signaled when SweepEarly has work to do.
+func (j *Journal) SweepRequested() <-chan struct{} { return j.sweeper.wake }
+
+// SweepEarly runs a requested sweep now instead of in the next call of Maintain, which would also have to rewrite the records
+// written until then. It does so at most once between two calls of Maintain, and not during the pause after a sweep.
+func (j *Journal) SweepEarly() error {
+	w := &j.sweeper
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.callsToSkip > 0 || w.ranEarly {
+		return nil
+	}
+	w.ranEarly = true
+	return j.runPendingSweepLocked()
+}
 
 // runErasureSweepIfDue runs a sweep if one was requested and the pause after the previous sweep is over.
 func (j *Journal) runErasureSweepIfDue() error {
 	w := &j.sweeper
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.ranEarly = false
 	if w.callsToSkip > 0 {
 		w.callsToSkip--
 		return nil
 	}
-	if !w.requested.Swap(false) && !w.maybeInterrupted {
-		return nil
+	if w.maybeInterrupted {
+		w.maybeInterrupted = false
+		w.request(fullSweep)
 	}
-	w.maybeInterrupted = false
-	return j.runErasureSweepLocked()
+	return j.runPendingSweepLocked()
 }
 
 // runErasureSweepBeforeClose runs any pending sweep, ignoring the pause.
 func (j *Journal) runErasureSweepBeforeClose() {
 	j.sweeper.mu.Lock()
 	defer j.sweeper.mu.Unlock()
-	if j.sweeper.requested.Swap(false) {
-		// An error can be ignored, because the journal sweeps again after the next Open.
-		_ = j.runErasureSweepLocked()
-	}
+	// An error can be ignored, because the journal sweeps again after the next Open.
+	_ = j.runPendingSweepLocked()
 }
 
-func (j *Journal) runErasureSweepLocked() (err error) {
-	var pass file.SweepProgress
+func (j *Journal) runPendingSweepLocked() (err error) {
+	r := sweepRequest(j.sweeper.pending.Swap(uint64(noSweep)))
+	if r == noSweep {
+		return nil
+	}
+	pass := file.NewSweepFrom(uint64(r))
 	for done := false; !done && err == nil; {
-		done, err = j.store.SweepRemovedMessages(&pass)
+		done, err = j.store.SweepRemovedMessages(pass)
 	}
 	j.sweeper.callsToSkip = min(pass.Rewritten/bytesPerSkippedCall, maxCallsToSkip)
 	if err == nil {
 		return nil
 	}
-	j.sweeper.requested.Store(true)
+	j.sweeper.request(r)
 	// A batch is waiting for disk space. That is not a failure of the sweep, which is retried later.
 	if errors.Is(err, store.ErrUncommitted) {
 		return nil

@@ -68,3 +68,60 @@ func TestExpunge(t *testing.T) {
 		})
 	}
 }
+
+// filesContaining returns the names of the files on a disk that contain text.
+func filesContaining(disk *vfs.Mem, text string) (names []string) {
+	for _, name := range disk.Files() {
+		if bytes.Contains(disk.Bytes(name), []byte(text)) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// The sweep after the removal of a log does not rewrite the files from before the log was created. Only the first
+// of several removals between two calls of Maintain is swept early. [J-14]
+func TestSweepRewritesOnlyTheFilesOfItsLog(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	disk := vfs.NewMem()
+	j := mustOpen(t, smallOptions(disk))
+	old := mustCreate(t, j, "old")
+	filler := strings.Repeat("x", 1000)
+	// The first file has a compacted entry, which any sweep of that file would remove.
+	check(old.Append(makeEntries(1, 1, "compacted")))
+	for i := range uint64(10) {
+		check(old.Append(makeEntries(2+i, 1, filler)))
+		check(flush(j))
+	}
+	check(old.Compact(1, nil))
+	check(flush(j))
+
+	for i, secret := range []string{"first secret", "second secret"} {
+		check(mustCreate(t, j, "brief").Append(makeEntries(1, 1, secret)))
+		check(flush(j))
+		j.Remove("brief")
+		check(flush(j))
+		select {
+		case <-j.SweepRequested():
+		default:
+			t.Fatal("no sweep is requested")
+		}
+		check(j.SweepEarly())
+		if files := filesContaining(disk, secret); len(files) != i {
+			t.Errorf("after SweepEarly, the %s is in %q", secret, files)
+		}
+	}
+	check(j.Maintain())
+	if files := filesContaining(disk, "secret"); len(files) > 0 {
+		t.Errorf("after Maintain, a secret is in %q", files)
+	}
+	if len(filesContaining(disk, "compacted")) == 0 {
+		t.Error("a file from before the log was created has been rewritten")
+	}
+	check(j.Close())
+}
