@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"path"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -292,83 +290,6 @@ func (r *request) deleteUnreachableStream(name string) (bool, *api.Error) {
 		r.attachDeletionPosition(name, a.Created)
 	}
 	return true, err
-}
-
-// describeStreamsRequest asks a server for the STREAM.LIST entries of some streams of an account.
-type describeStreamsRequest struct {
-	Account string   `json:"account"`
-	Streams []string `json:"streams"`
-}
-
-// describeStreams returns the STREAM.LIST entries of the requested streams. It omits a stream unless this server is the
-// one that responds to requests about it.
-func (ce *clusterEngine) describeStreams(q *describeStreamsRequest) (list []*api.StreamInfo) {
-	acc := ce.engine.account(q.Account)
-	if acc == nil {
-		return nil
-	}
-	for _, name := range q.Streams {
-		s := acc.stream(name)
-		if s == nil || !ce.isResponderFor(acc, s) {
-			continue
-		}
-		if info := acc.streamListEntry(s); info != nil {
-			list = append(list, info)
-		}
-	}
-	return list
-}
-
-// streamListEntry returns the STREAM.LIST entry of a stream, or nil if the stream was closed.
-func (acc *account) streamListEntry(s *stream.Stream) *api.StreamInfo {
-	info := new(api.StreamInfo)
-	if s.Describe(info, nil, nil) != nil {
-		return nil
-	}
-	s.DescribeSources(info)
-	info.Config, info.Domain = s.Config(), acc.engine.opts.Domain
-	if acc.engine.clustered() {
-		info.Cluster = acc.clusterInfo(s)
-	}
-	return info
-}
-
-// streamListEntries returns the STREAM.LIST entries of the named streams, sorted by name. It also returns the names of the
-// streams whose servers did not respond.
-func (acc *account) streamListEntries(names []string) (list []*api.StreamInfo, missing []string) {
-	ce := acc.engine.cluster.Load()
-	if ce == nil {
-		for _, name := range names {
-			if s := acc.stream(name); s != nil {
-				// The entry is nil if the stream was deleted in the meantime.
-				if info := acc.streamListEntry(s); info != nil {
-					list = append(list, info)
-				}
-			}
-		}
-		return list, nil
-	}
-	q := &describeStreamsRequest{acc.name, names}
-	list = ce.describeStreams(q)
-	var mu sync.Mutex
-	ce.rpc.CallAll(ce.node.State().OtherServers(ce.engine.opts.ServerName), func(server string) error {
-		var part []*api.StreamInfo
-		err := ce.rpc.Call(server, describeMethod, q, &part, nil)
-		mu.Lock()
-		defer mu.Unlock()
-		list = append(list, part...)
-		return err
-	})
-	for _, name := range names {
-		if !slices.ContainsFunc(list, func(i *api.StreamInfo) bool { return i.Config.Name == name }) {
-			missing = append(missing, name)
-			if info := ce.placer.DescribeOfflineStream(ce.node.State(), ce.assignments.GetLive(acc.name, name)); info != nil {
-				list = append(list, info)
-			}
-		}
-	}
-	slices.SortFunc(list, func(a, b *api.StreamInfo) int { return cmp.Compare(a.Config.Name, b.Config.Name) })
-	return list, missing
 }
 
 // localAccountUsage returns an account's usage on this server.

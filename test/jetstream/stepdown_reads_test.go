@@ -34,3 +34,21 @@ func TestRequestsDuringStepDown(t *testing.T) {
 		}
 	}
 }
+
+// A stream is listed exactly once while its leadership moves, although the servers are asked at different times. [JC-23]
+func TestStreamListDuringStepDowns(t *testing.T) {
+	t.Parallel()
+	c := startCabled(t, nil)
+	c.createBucket("B")
+	nc := c.connect(outsider).Conn()
+	for range 20 {
+		c.roles("KV_B")
+		check(t, nc.PublishRequest("$JS.API.STREAM.LEADER.STEPDOWN.KV_B", nats.NewInbox(), nil))
+		for range 20 {
+			got := string(must[*nats.Msg](t)(nc.Request("$JS.API.STREAM.LIST", nil, timeout)).Data)
+			if strings.Count(got, `"name":"KV_B"`) != 1 || strings.Contains(got, `"missing"`) {
+				t.Fatalf("got %s", got)
+			}
+		}
+	}
+}
