@@ -74,6 +74,9 @@ func (r *request) newCreateConsumerCall(s *stream.Stream, q *api.ConsumerCall, r
 			r.account.addClusterInfo(s, resp.ConsumerInfo)
 			return err
 		}
+		if errors.Is(failed, stream.ErrStreamGone) {
+			return api.ErrStreamNotFound
+		}
 		// The commit failed, so the new consumer's state is not on disk. Remove the consumer again.
 		if made != nil {
 			failed = errors.Join(failed, s.UndoAddConsumer(made))
