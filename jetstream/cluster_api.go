@@ -102,7 +102,7 @@ func (r *request) passToNextLeader(err *api.Error) {
 		held.call, held.target, held.arrived, held.wasPassed = nil, nil, time.Time{}, false
 		r.responded = held.delayUntilLeaderElected(ce, a, leadership)
 	}
-	if r.term != 0 && r.term == leadership.LastTerm.Number && r.passToSuccessor(ce, leadership.LastTerm, !r.responded) {
+	if r.term != 0 && r.term == leadership.LastTerm.Number && r.passToSuccessor(ce, leadership.LastTerm, 0, !r.responded) {
 		r.responded = true
 	}
 }

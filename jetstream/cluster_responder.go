@@ -184,8 +184,11 @@ func (r *request) shouldRespond(ce *clusterEngine) (bool, *api.Error) {
 	if v.leadership != nil && v.leadership.Leads {
 		r.term = v.leadership.LastTerm.Number
 	}
-	r.passOnIfFormerLeader(ce, v.leadership)
+	mustRefuse := r.passOnIfFormerLeader(ce, v.leadership)
 	action, err := chooseResponderAction(&v)
+	if mustRefuse && action == actionIgnore {
+		return true, api.ErrClusterNotAvail
+	}
 	switch action {
 	case actionHoldForMeta:
 		return !ce.delayUntilResponderKnown(r, maxWaitForElection(time.Unix(0, ce.metaLeaderSeenAt.Load())), ce.registrar.Leader), err

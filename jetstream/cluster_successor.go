@@ -43,24 +43,35 @@ type passedRequest struct {
 }
 
 // passOnIfFormerLeader passes a request to the successor of this server, if this server has just lost the leadership of
-// the request's stream and has not executed the request.
-func (r *request) passOnIfFormerLeader(ce *clusterEngine, leadership *replica.Leadership) {
-	if leadership == nil || leadership.Leads || time.Since(leadership.LastTerm.Ended) > passWindow {
-		return
+// the request's stream and has not executed the request. It reports whether the request must be refused instead: it arrived
+// while this server was the leader, so no other server has kept it, and it is part of a backlog that is too long to pass on.
+func (r *request) passOnIfFormerLeader(ce *clusterEngine, leadership *replica.Leadership) (mustRefuse bool) {
+	if leadership == nil || leadership.Leads {
+		return false
 	}
+	term, wasQueued := leadership.LastTerm, !r.arrived.IsZero()
+	arrivedInTerm, isLate := wasQueued && r.arrived.Before(term.Ended), time.Since(term.Ended) > passWindow
 	// A request that has been queued since before this server's term is up to the leader before it, which may have executed it.
-	predatesTerm := !r.arrived.IsZero() && r.arrived.Before(leadership.LastTerm.Began)
-	if !predatesTerm && !ce.dedupe.IsAdmitted(r.keyForDedupe(r.streamName())) {
-		r.passToSuccessor(ce, leadership.LastTerm, false)
+	predatesTerm := wasQueued && r.arrived.Before(term.Began)
+	if isLate && !arrivedInTerm || predatesTerm || !r.canBePassed() || ce.dedupe.IsAdmitted(r.keyForDedupe(r.streamName())) {
+		return false
 	}
+	// If the successor does not take a repeatable request, the client's server retries it.
+	passed := !isLate && r.passToSuccessor(ce, term, passDelay, arrivedInTerm && !r.isRepeatable())
+	return arrivedInTerm && !passed
 }
 
-// passToSuccessor starts to pass a request to the leader of the term that follows ended, and reports whether it did. If
-// owesResponse is true and the successor does not take the request, the client gets an error.
-func (r *request) passToSuccessor(ce *clusterEngine, ended replica.Term, owesResponse bool) bool {
+// canBePassed reports whether a successor could recognize the request as one that it has executed. That needs a reply subject
+// that a service import has generated.
+func (r *request) canBePassed() bool {
+	return r.clientAccount != r.engine.system && strings.Contains(r.reply, protocol.ServiceReplyPrefix)
+}
+
+// passToSuccessor starts to pass a request to the leader of the term that follows ended, after a delay, and reports whether it
+// did. If owesResponse is true and the successor does not take the request, the client gets an error.
+func (r *request) passToSuccessor(ce *clusterEngine, ended replica.Term, delay time.Duration, owesResponse bool) bool {
 	a := r.account.assignment(r.streamName())
-	// Only a reply subject that a service import has generated lets the successor recognize a request that it has executed.
-	if !a.IsReplicated() || r.clientAccount == r.engine.system || !strings.Contains(r.reply, protocol.ServiceReplyPrefix) {
+	if !a.IsReplicated() || !r.canBePassed() {
 		return false
 	}
 	if ce.numPassedRequests.Add(1) > maxHeldRequests {
@@ -71,7 +82,7 @@ func (r *request) passToSuccessor(ce *clusterEngine, ended replica.Term, owesRes
 	passed.forwardingInfo = forwardingInfo{StreamName: a.StreamConfig.Name, MayBeDuplicate: true, HeldForStreamID: a.ID}
 	ce.engine.workers.Go("jetstream passed request", func() {
 		defer ce.numPassedRequests.Add(-1)
-		if !owesResponse && !passed.account.sleep(passDelay) {
+		if delay > 0 && !passed.account.sleep(delay) {
 			return
 		}
 		if !passed.offerToSuccessor(ce, ended) && owesResponse {

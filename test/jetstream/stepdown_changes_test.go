@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -180,4 +181,40 @@ func TestRecordedRequestsBesideTheLastRelease(t *testing.T) {
 	s.awaitHealth(3, "", http.StatusOK, "ok")
 	s.expectMessages("S", 1)
 	must[jetstream.Consumer](t)(stream.Consumer(t.Context(), "kept"))
+}
+
+// A leader steps down with more requests in its queue than it can pass on. Each request gets a response: it has either been
+// executed, or it is refused with an error that tells the client to retry. [JC-23]
+func TestBacklogIsAnsweredAfterStepDown(t *testing.T) {
+	t.Parallel()
+	const numRequests = 3000
+	c := startCabled(t, nil)
+	c.createBucket("B")
+	c.roles("KV_B")
+	nc := c.connect(coreOnly).Conn()
+	responses := harness.Subscribe(t, nc, "response.>")
+	delayCommits := func(delay time.Duration) {
+		for pair, cable := range c.cables {
+			if pair[0] < outsider {
+				cable.SetWriteDelay(delay)
+			}
+		}
+	}
+	delayCommits(2 * time.Millisecond)
+	for i := range numRequests {
+		check(t, nc.PublishRequest("$JS.API.STREAM.PURGE.KV_B", fmt.Sprint("response.", i), []byte(`{"filter":"$KV.B.none"}`)))
+	}
+	for i := range numRequests {
+		if i == 200 { // the other requests are in the leader's queue by now
+			requestWithoutError(t, c.admin.Conn(), &nats.Msg{Subject: "$JS.API.STREAM.LEADER.STEPDOWN.KV_B"})
+			delayCommits(0)
+		}
+		m, err := responses.NextMsg(timeout)
+		if err != nil {
+			t.Fatalf("%d requests have no response: %v", numRequests-i, err)
+		}
+		if got := string(m.Data); !strings.Contains(got, `"success":true`) && !strings.Contains(got, `"err_code":10008`) {
+			t.Fatalf("got %s", got)
+		}
+	}
 }
