@@ -36,7 +36,8 @@ func (m *Manager) gossipNewServer(c *Conn, info *protocol.Info, first bool) {
 		if c.dedicatedAccount != "" {
 			other = p.dedicated[c.dedicatedAccount]
 		}
-		if other != nil && p.id != info.ServerID {
+		// The first INFO on a connection identifies its server, so gossip may only follow it.
+		if other != nil && other.open.Load() && p.id != info.ServerID {
 			news.GossipMode = c.gossipModeFor(other)
 			other.conn.Send(news.Marshal())
 		}
