@@ -1,6 +1,7 @@
 package netx
 
 import (
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -31,8 +32,17 @@ func (pipeAddr) String() string  { return "pipe" }
 func (*pipeEnd) LocalAddr() net.Addr  { return pipeAddr{} }
 func (*pipeEnd) RemoteAddr() net.Addr { return pipeAddr{} }
 
-func (p *pipeEnd) Read(b []byte) (int, error)  { return p.in.read(b) }
-func (p *pipeEnd) Write(b []byte) (int, error) { return p.out.write(b) }
+func (p *pipeEnd) Read(b []byte) (int, error) { return p.in.read(b) }
+
+// Write discards b if the other end has closed and its last data is still unread. As with TCP, a client that writes CONNECT
+// and PING separately then gets to read why it was refused.
+func (p *pipeEnd) Write(b []byte) (int, error) {
+	n, err := p.out.write(b)
+	if errors.Is(err, io.ErrClosedPipe) && p.in.hasData() {
+		return len(b), nil
+	}
+	return n, err
+}
 
 // Close closes both directions. The other end can still read the data that was written before.
 func (p *pipeEnd) Close() error {
@@ -99,6 +109,13 @@ func (s *pipeBuffer) wake() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.changed.Broadcast()
+}
+
+// hasData reports whether the buffer holds unread data.
+func (s *pipeBuffer) hasData() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.buf) > 0
 }
 
 func (s *pipeBuffer) read(b []byte) (int, error) {

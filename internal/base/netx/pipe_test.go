@@ -24,11 +24,14 @@ func TestPipeDeliversDataWrittenBeforeClose(t *testing.T) {
 	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.Write([]byte("more")); !errors.Is(err, io.ErrClosedPipe) {
-		t.Errorf("a write to nobody: %v", err)
+	if _, err := a.Write([]byte("more")); err != nil {
+		t.Errorf("a write before the last message is read: %v", err)
 	}
 	if text, err := io.ReadAll(a); err != nil || string(text) != "go away" {
 		t.Errorf("it reads %q: %v", text, err)
+	}
+	if _, err := a.Write([]byte("more")); !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("a write to nobody: %v", err)
 	}
 	if _, err := b.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("a read of the closed end: %v", err)
