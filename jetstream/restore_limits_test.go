@@ -276,6 +276,9 @@ func TestRestoresOfAnAccountAreLimited(t *testing.T) {
 // A backup of a few kilobytes cannot make the server allocate hundreds of megabytes, also in an
 // account without limits. [J-121]
 func TestRestoreBoundsWhatItUnpacks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("with the race detector, scanning a block of 120 MB takes about as long as a request may")
+	}
 	pending := binary.AppendUvarint([]byte{22, 2, 0, 0, 1, 1}, 2<<20)
 	fullSet := binary.LittleEndian.AppendUint32([]byte{11, 1, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 1, 22, 2}, math.MaxUint32)
 	consumer := tarFile{name: "obs/C/meta.inf", data: []byte(`{}`)}

@@ -58,7 +58,9 @@ func TestPipelinedRequestsDuringStepDown(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: %d requests have no response: %v", r.subject, len(wants), err)
 			}
-			if want := wants[m.Subject]; !strings.Contains(string(m.Data), want) {
+			// Both leaders may update the stream's assignment at once. The update with the outdated one is refused. [JC-24]
+			isOutdated := r.subject == "STREAM.UPDATE.S" && strings.Contains(string(m.Data), `"err_code":10008`)
+			if want := wants[m.Subject]; !isOutdated && !strings.Contains(string(m.Data), want) {
 				t.Errorf("%s: got %s, want %s in it", r.subject, m.Data, want)
 			}
 			delete(wants, m.Subject)
