@@ -68,7 +68,7 @@ func (c *Conn) confirmAck(p *core.Publisher, d *delivery, timeout time.Duration)
 
 // handleConfirmation handles the outcome of one attempt of confirmAck, and reports whether another is needed. It sends the
 // PUBREL after the first attempt. That attempt nearly always succeeds, so the stored PUBREL is removed as soon as PUBCOMP
-// arrives, and a client that then reconnects does not get it again.
+// arrives, and a client that then reconnects rarely gets it again.
 func (c *Conn) handleConfirmation(p *core.Publisher, d *delivery, isConfirmed bool) (mustRetry bool) {
 	c.mu.Lock()
 	defer c.unlockAndSendAcks(p)

@@ -15,10 +15,11 @@ import (
 type Device struct {
 	*MQTTClient
 
-	t      testing.TB
-	name   string
-	held   []MQTTPacket // arrived while Await was waiting for another type
-	lastID uint16
+	t        testing.TB
+	name     string
+	held     []MQTTPacket // arrived while Await was waiting for another type
+	lastID   uint16
+	received []uint16 // identifiers for which this connection has sent PUBREC
 }
 
 // NewDevice sends CONNECT on nc, and returns when CONNACK has arrived, whatever its code.
@@ -54,6 +55,9 @@ func (p MQTTPacket) Summary() string {
 // MustSend sends a packet.
 func (d *Device) MustSend(p MQTTPacket) {
 	d.t.Helper()
+	if p.Type == MQTTPubrec {
+		d.received = append(d.received, p.ID)
+	}
 	if err := d.Send(p); err != nil {
 		d.t.Fatalf("%s: %v", d.name, err)
 	}
@@ -64,7 +68,7 @@ func (d *Device) Await(typ byte) MQTTPacket {
 	d.t.Helper()
 	for i := 0; ; i++ {
 		if i == len(d.held) {
-			p, err := d.Receive()
+			p, err := d.receiveAfterOldPubrels()
 			if err != nil {
 				d.t.Fatalf("%s: waiting for packet type %d: %v; it has received %.300s", d.name, typ, err, fmt.Sprintf("%+v", d.held))
 			}
@@ -74,6 +78,19 @@ func (d *Device) Await(typ byte) MQTTPacket {
 			d.held = slices.Delete(d.held, i, i+1)
 			return p
 		}
+	}
+}
+
+// receiveAfterOldPubrels returns the next packet, after completing the PUBRELs that belong to earlier connections of a
+// resumed session. A server may repeat those even after PUBCOMP. Use Expect to see them.
+func (d *Device) receiveAfterOldPubrels() (MQTTPacket, error) {
+	d.t.Helper()
+	for {
+		p, err := d.Receive()
+		if err != nil || p.Type != MQTTPubrel || !d.Connack.Present || slices.Contains(d.received, p.ID) {
+			return p, err
+		}
+		d.MustSend(MQTTPacket{Type: MQTTPubcomp, ID: p.ID})
 	}
 }
 
@@ -152,7 +169,10 @@ func (d *Device) Acknowledge(p MQTTPacket) {
 		d.MustSend(MQTTPacket{Type: MQTTPublish + p.QoS, ID: p.ID})
 	}
 	if p.QoS == 2 {
-		d.MustSend(MQTTPacket{Type: MQTTPubcomp, ID: d.Await(MQTTPubrel).ID})
+		if id := d.Await(MQTTPubrel).ID; id != p.ID {
+			d.t.Fatalf("%s got PUBREL %d, want %d", d.name, id, p.ID)
+		}
+		d.MustSend(MQTTPacket{Type: MQTTPubcomp, ID: p.ID})
 	}
 }
 

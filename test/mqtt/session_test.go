@@ -75,6 +75,32 @@ func TestStoredPubrelOfAnUndeliveredMessage(t *testing.T) {
 	d.ExpectNothing()
 }
 
+// A stream removes a stored PUBREL some time after PUBCOMP, so a quick reconnect may find it. Its repetition does not
+// disturb the deliveries that follow.
+func TestRepeatedPubrelOfACompletedDelivery(t *testing.T) {
+	srv := start(t, "", "")
+	nc, pub := harness.Connect(t, srv), connect(t, srv, clean3("pub"))
+	connect(t, srv, persistent5("dev-1")).Subscribe("+", 2).Disconnect()
+	harness.WaitUntil(t, "the consumer has no subscriber", func() bool {
+		return member(callAPI(t, nc, "CONSUMER.INFO.$MQTT_out.$MQTT_PUBREL_3C3akiUI", ""), "push_bound") == nil
+	})
+	must(nc.RequestMsg(natsMsg("$MQTT.out.pubrel.3C3akiUI", "", "Nmqtt-PubRel", "40000"), timeout))
+
+	d := connect(t, srv, persistent5("dev-1"))
+	for _, qos := range []byte{1, 2} {
+		pub.PublishRetained(fmt.Sprint(qos), "x", qos)
+		d.ExpectMessages(fmt.Sprint(qos, " x q", qos))
+	}
+	d.Subscribe("+", 2).ExpectMessages("1 x q1 retained", "2 x q2 retained")
+	d.Ping()
+	awaitStreamState(t, nc, "$MQTT_out", "messages", 0)
+	d = connect(t, srv, persistent5("dev-1"))
+	d.MustSend(packet{Type: harness.MQTTPingreq})
+	if p := must(d.Receive()); p.Type != harness.MQTTPingresp {
+		t.Errorf("the completed session got %+v", p)
+	}
+}
+
 // A resumed session's subscriptions are in place when the client receives CONNACK.
 func TestResumedSessionMissesNothingAfterConnack(t *testing.T) {
 	srv := start(t, "", "")
