@@ -382,7 +382,15 @@ func (acc *account) replaceStreamConfig(s *stream.Stream, next *api.StreamConfig
 		return api.ErrStreamUpdate.With(err)
 	}
 	var failed *api.Error
-	if err := s.Call(func() { s.RecordExecuted(id); failed = s.Reconfigure(next) }); err != nil {
+	reconfigure := func() {
+		if s.WasExecuted(id) { // another server has led the stream since updateStream checked
+			old, failed = s.Config(), api.ErrClusterNotAvail
+			return
+		}
+		s.RecordExecuted(id)
+		failed = s.Reconfigure(next)
+	}
+	if err := s.Call(reconfigure); err != nil {
 		return errorOfCall(api.ErrStreamUpdate, err)
 	}
 	if failed != nil {

@@ -53,17 +53,22 @@ func TestPipelinedRequestsDuringStepDown(t *testing.T) {
 			wants[reply] = number(r.want)
 			check(t, nc.PublishRequest("$JS.API."+number(r.subject), reply, []byte(number(r.body))))
 		}
+		numOutdated := 0
 		for len(wants) > 0 {
 			m, err := responses.NextMsg(timeout)
 			if err != nil {
 				t.Fatalf("%s: %d requests have no response: %v", r.subject, len(wants), err)
 			}
 			// Both leaders may update the stream's assignment at once. The update with the outdated one is refused. [JC-24]
-			isOutdated := r.subject == "STREAM.UPDATE.S" && strings.Contains(string(m.Data), `"err_code":10008`)
-			if want := wants[m.Subject]; !isOutdated && !strings.Contains(string(m.Data), want) {
+			if r.subject == "STREAM.UPDATE.S" && strings.Contains(string(m.Data), `"err_code":10008`) {
+				numOutdated++
+			} else if want := wants[m.Subject]; !strings.Contains(string(m.Data), want) {
 				t.Errorf("%s: got %s, want %s in it", r.subject, m.Data, want)
 			}
 			delete(wants, m.Subject)
+		}
+		if numOutdated == numRequests {
+			t.Errorf("%s: all requests were refused", r.subject)
 		}
 	}
 }
