@@ -2,11 +2,13 @@ package jetstream
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
@@ -80,40 +82,97 @@ func (acc *account) streamListEntries(names []string) (list []*api.StreamInfo, m
 }
 
 // A stream whose leadership is moving may be described by two servers, or by none. In the latter case the servers are asked
-// again every listRetryInterval, for at most listRetryTimeout. A leadership transfer takes a few milliseconds.
+// again every listRetryInterval, for listRetryTimeout. A leadership transfer takes a few milliseconds. The retries go on for
+// as long as a server has not responded at all, because its streams may have to elect new leaders.
 const (
 	listRetryInterval = 10 * time.Millisecond
 	listRetryTimeout  = time.Second
 )
 
 // collectStreamListEntries asks all servers for the STREAM.LIST entries of the named streams, and returns the entries by name.
+// Each server is polled independently, so that one that has just failed does not delay the others.
 func (ce *clusterEngine) collectStreamListEntries(acc *account, names []string) map[string]*api.StreamInfo {
-	entries := make(map[string]*api.StreamInfo, len(names))
-	var mu sync.Mutex
-	add := func(list []*api.StreamInfo) {
-		mu.Lock()
-		defer mu.Unlock()
-		for _, info := range list {
-			if old := entries[info.Config.Name]; old == nil || old.Cluster == nil || old.Cluster.Leader == "" {
-				entries[info.Config.Name] = info
+	ctx, cancel := context.WithTimeout(context.Background(), rpc.Timeout)
+	defer cancel()
+	own := ce.engine.opts.ServerName
+	servers := append(ce.node.State().OtherServers(own), own)
+	c := &streamListCollector{
+		names: names, retryUntil: time.Now().Add(listRetryTimeout),
+		entries: make(map[string]*api.StreamInfo, len(names)), silent: slices.Clone(servers),
+		mayGetLeader: func(name string) bool {
+			a := ce.assignments.GetLive(acc.name, name)
+			return a.IsReplicated() && !a.Forming && slices.ContainsFunc(a.Members, ce.node.State().IsPresent)
+		},
+	}
+	ce.rpc.CallAll(servers, func(server string) (err error) {
+		for pending := names; len(pending) > 0 && err == nil; pending = c.namesToRetry() {
+			var list []*api.StreamInfo
+			if q := (&describeStreamsRequest{acc.name, pending}); server == own {
+				list = ce.describeStreams(q)
+			} else {
+				err = ce.rpc.Call(server, describeMethod, q, &list, func() bool { return ctx.Err() != nil })
+			}
+			if c.add(server, list); c.isComplete() {
+				cancel()
+			}
+			select {
+			case <-time.After(listRetryInterval):
+			case <-ctx.Done():
+				return err
+			case <-acc.quit:
+				return err
 			}
 		}
-	}
-	for deadline := time.Now().Add(listRetryTimeout); ; {
-		q := &describeStreamsRequest{acc.name, names}
-		add(ce.describeStreams(q))
-		ce.rpc.CallAll(ce.node.State().OtherServers(ce.engine.opts.ServerName), func(server string) error {
-			var part []*api.StreamInfo
-			err := ce.rpc.Call(server, describeMethod, q, &part, nil)
-			add(part)
-			return err
-		})
-		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-			a := ce.assignments.GetLive(acc.name, name)
-			return entries[name] != nil || !a.IsReplicated() || a.Forming || !slices.ContainsFunc(a.Members, ce.node.State().IsPresent)
-		})
-		if len(names) == 0 || time.Now().After(deadline) || !acc.sleep(listRetryInterval) {
-			return entries
+		return err
+	})
+	return c.entries
+}
+
+// streamListCollector merges the servers' responses for one STREAM.LIST request.
+type streamListCollector struct {
+	names        []string
+	retryUntil   time.Time
+	mayGetLeader func(name string) bool
+
+	mu      sync.Mutex
+	entries map[string]*api.StreamInfo
+	silent  []string // the servers that have not responded yet
+}
+
+// add records a server's response. A leader's entry takes precedence over that of a replica without a leader.
+func (c *streamListCollector) add(server string, list []*api.StreamInfo) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.silent = slices.DeleteFunc(c.silent, func(s string) bool { return s == server })
+	for _, info := range list {
+		if c.lacksLeaderLocked(info.Config.Name) {
+			c.entries[info.Config.Name] = info
 		}
 	}
+}
+
+func (c *streamListCollector) lacksLeaderLocked(name string) bool {
+	info := c.entries[name]
+	return info == nil || info.Cluster == nil || info.Cluster.Leader == ""
+}
+
+// isComplete reports whether each stream has been described by its leader.
+func (c *streamListCollector) isComplete() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !slices.ContainsFunc(c.names, c.lacksLeaderLocked)
+}
+
+// namesToRetry returns the streams that the servers should be asked about again.
+func (c *streamListCollector) namesToRetry() (names []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, name := range c.names {
+		mayBeElecting := len(c.silent) > 0 && c.lacksLeaderLocked(name)
+		mayBeMoving := c.entries[name] == nil && time.Now().Before(c.retryUntil)
+		if (mayBeElecting || mayBeMoving) && c.mayGetLeader(name) {
+			names = append(names, name)
+		}
+	}
+	return names
 }

@@ -156,13 +156,21 @@ func (c *cabledCluster) roles(stream string) (leader, follower, other int) {
 		servers = []int{indexOf(info.Leader), indexOf(info.Replicas[0].Name), indexOf(info.Replicas[1].Name)}
 		return nil
 	})
-	var jsz struct {
-		Meta struct{ Leader string } `json:"meta_cluster"`
-	}
-	if harness.GetJSON(c.t, c.servers[outsider], "/jsz", &jsz); jsz.Meta.Leader != "" && indexOf(jsz.Meta.Leader) == servers[1] {
+	if c.metaLeader() == servers[1] {
 		return servers[0], servers[2], servers[1]
 	}
 	return servers[0], servers[1], servers[2]
+}
+
+// metaLeader returns the meta leader as the outsider sees it, or -1 if there is none.
+func (c *cabledCluster) metaLeader() int {
+	var jsz struct {
+		Meta struct{ Leader string } `json:"meta_cluster"`
+	}
+	if harness.GetJSON(c.t, c.servers[outsider], "/jsz", &jsz); jsz.Meta.Leader == "" {
+		return -1
+	}
+	return indexOf(jsz.Meta.Leader)
 }
 
 // awaitServingGets waits until the three replicas of a stream have all that its leader has, and each

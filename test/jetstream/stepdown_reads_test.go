@@ -1,11 +1,17 @@
 package jetstream_test
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
 )
 
 // Requests that the leader has accepted just before it steps down are served by its successor. The former leader, which
@@ -50,5 +56,27 @@ func TestStreamListDuringStepDowns(t *testing.T) {
 				t.Fatalf("got %s", got)
 			}
 		}
+	}
+}
+
+// A server that has just failed still counts as online, and the followers still take it for their leader. Its stream is
+// listed nevertheless. [JC-23]
+func TestStreamListAfterTheLeaderFails(t *testing.T) {
+	t.Parallel()
+	c := startCabled(t, nil)
+	c.createBucket("B")
+	sys := harness.Connect(t, c.servers[outsider], nats.UserInfo("sys", "sys"))
+	retry(t, "the outsider leads the meta group", func(ctx context.Context) error {
+		if c.metaLeader() == outsider {
+			return nil
+		}
+		_, err := sys.RequestWithContext(ctx, "$JS.API.META.LEADER.STEPDOWN", fmt.Appendf(nil, `{"placement":{"preferred":"N%d"}}`, outsider+1))
+		return cmp.Or(err, errors.New("another server leads"))
+	})
+	leader, _, _ := c.roles("KV_B")
+	c.stallReplication(leader)
+	got := string(must[*nats.Msg](t)(c.admin.Conn().Request("$JS.API.STREAM.LIST", nil, timeout)).Data)
+	if !strings.Contains(got, `"messages":1,`) || strings.Contains(got, `"missing"`) {
+		t.Fatalf("got %s", got)
 	}
 }
