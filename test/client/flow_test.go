@@ -95,10 +95,10 @@ func TestPingPong(t *testing.T) {
 func TestStaleConnection(t *testing.T) {
 	harness.OnBinaryAndEmbedded(t, `ping_interval: "50ms", ping_max: 2`, func(t *testing.T, srv harness.Server) {
 		w := harness.OpenWire(t, srv)
-		w.Send(t, `CONNECT {"verbose":false,"name":"sleeper"}|`)
+		w.Send(t, `CONNECT {"verbose":false}|`)
 		w.ExpectLines(t, "PING", "PING", "-ERR 'Stale Connection'")
 		w.Drain(t)
-		if reason := harness.AwaitCloseReason(t, srv, "sleeper", 0); reason != "Stale Connection" {
+		if reason := harness.AwaitCloseReason(t, srv, "", w.Info.ClientID); reason != "Stale Connection" {
 			t.Errorf("reason %q", reason)
 		}
 	})

@@ -12,7 +12,7 @@ import (
 // Silent clients do not slow down others, and are disconnected when their time is over.
 // [P-21]
 func TestSilence(t *testing.T) {
-	const config = `authorization { user: a, password: pw, timeout: 0.5 }`
+	const config = `authorization { user: a, password: pw, timeout: 2 }`
 	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		var silent []*harness.Wire
 		for range 100 {

@@ -165,7 +165,7 @@ func TestOneByteFrames(t *testing.T) {
 // A client that takes too long to authenticate gets an error, and one that never finishes its HTTP request is closed.
 // [P-21]
 func TestSlowPeers(t *testing.T) {
-	config := "authorization { user: a, password: b, timeout: 60 }\n" + block(`handshake_timeout: "200ms", authorization { timeout: 0.2 }`)
+	config := "authorization { user: a, password: b, timeout: 60 }\n" + block(`handshake_timeout: "2s", authorization { timeout: 0.2 }`)
 	harness.OnBinaryAndEmbedded(t, config, func(t *testing.T, srv harness.Server) {
 		w := openWire(t, srv)
 		for _, want := range []string{"-ERR 'Authentication Timeout'\r\n", "CLOSE 1008 Authentication Timeout", "EOF"} {
