@@ -57,6 +57,7 @@ func streamList(r *request, resp *api.StreamListResponse) *api.Error {
 		resp.Missing = append(resp.Missing, name)
 	}
 	slices.Sort(resp.Missing)
+	resp.Missing = slices.Compact(resp.Missing)
 	return nil
 }
 

@@ -71,7 +71,7 @@ func (acc *account) streamListEntries(names []string) (list []*api.StreamInfo, m
 		info := entries[name]
 		if info == nil {
 			missing = append(missing, name)
-			info = ce.placer.DescribeOfflineStream(ce.node.State(), ce.assignments.GetLive(acc.name, name))
+			info = ce.placer.DescribeMissingStream(ce.node.State(), ce.assignments.GetLive(acc.name, name))
 		}
 		if info != nil {
 			list = append(list, info)
@@ -105,12 +105,14 @@ func (ce *clusterEngine) collectStreamListEntries(acc *account, names []string) 
 		},
 	}
 	ce.rpc.CallAll(servers, func(server string) (err error) {
+		// The wait for a hung server ends when it counts as offline, so that the pages of a list do not each take rpc.Timeout.
+		canceled := func() bool { return ctx.Err() != nil || !ce.node.State().IsPresent(server) }
 		for pending := names; len(pending) > 0 && err == nil; pending = c.namesToRetry() {
 			var list []*api.StreamInfo
 			if q := (&describeStreamsRequest{acc.name, pending}); server == own {
 				list = ce.describeStreams(q)
 			} else {
-				err = ce.rpc.Call(server, describeMethod, q, &list, func() bool { return ctx.Err() != nil })
+				err = ce.rpc.Call(server, describeMethod, q, &list, canceled)
 			}
 			if c.add(server, list); c.isComplete() {
 				cancel()

@@ -3,8 +3,10 @@ package jetstream_test
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -59,8 +61,9 @@ func TestStreamListDuringStepDowns(t *testing.T) {
 	}
 }
 
-// A server that has just failed still counts as online, and the followers still take it for their leader. Its stream is
-// listed nevertheless. [JC-23]
+// A server that has just failed still counts as online, and the followers still take it for their leader. Its replicated
+// stream is described by the next leader. Its unreplicated stream is missing, but has an entry, because clients count
+// the entries to find the next page. [JC-23] [JC-49]
 func TestStreamListAfterTheLeaderFails(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)
@@ -74,9 +77,18 @@ func TestStreamListAfterTheLeaderFails(t *testing.T) {
 		return cmp.Or(err, errors.New("another server leads"))
 	})
 	leader, _, _ := c.roles("KV_B")
+	onLeader := &jetstream.Placement{Tags: []string{fmt.Sprint("N", leader+1)}}
+	retry(t, "the stream is created", func(ctx context.Context) error {
+		return errOf(c.admin.CreateStream(ctx, jetstream.StreamConfig{Name: "ONE", Placement: onLeader}))
+	})
 	c.stallReplication(leader)
-	got := string(must[*nats.Msg](t)(c.admin.Conn().Request("$JS.API.STREAM.LIST", nil, timeout)).Data)
-	if !strings.Contains(got, `"messages":1,`) || strings.Contains(got, `"missing"`) {
+	var page struct {
+		Streams []jetstream.StreamInfo
+		Missing []string
+	}
+	got := must[*nats.Msg](t)(c.admin.Conn().Request("$JS.API.STREAM.LIST", nil, timeout)).Data
+	check(t, json.Unmarshal(got, &page))
+	if len(page.Streams) != 2 || page.Streams[0].State.Msgs != 1 || !slices.Equal(page.Missing, []string{"ONE"}) {
 		t.Fatalf("got %s", got)
 	}
 }

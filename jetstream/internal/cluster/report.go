@@ -116,10 +116,11 @@ func (p *Placer) DescribeMove(st *State, a *meta.Assignment, statusType, statusT
 	return d
 }
 
-// DescribeOfflineStream returns the entry in a stream list response for a stream whose servers are all offline. It
-// returns nil if any of the stream's servers is present. [JC-49]
-func (p *Placer) DescribeOfflineStream(st *State, a *meta.Assignment) *api.StreamInfo {
-	if a == nil || slices.ContainsFunc(a.Members, st.IsPresent) {
+// DescribeMissingStream returns the entry in a stream list response for a stream that no server has described. Clients
+// count the entries to find the next page, so without it they would list other streams twice. It returns nil if the stream
+// has been deleted, or its creation is still in progress. [JC-49]
+func (p *Placer) DescribeMissingStream(st *State, a *meta.Assignment) *api.StreamInfo {
+	if a == nil || a.Forming && slices.ContainsFunc(a.Members, st.IsPresent) {
 		return nil
 	}
 	c := &api.ClusterInfo{Name: p.ClusterOf(st, a.Members), Replicas: st.AppendLostReplicas(nil, a)}
