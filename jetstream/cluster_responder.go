@@ -243,7 +243,11 @@ func (r *request) gatherRoutingFacts(ce *clusterEngine) requestRoutingFacts {
 			v.migrationWaitReason = ce.regrouper.BootstrapWaitReason(meta.Key{Account: acc.name, Stream: name})
 		}
 	case rep == nil || !v.leadership.Leads && v.leadership.Leader == "":
-		v.respondsForLeader, v.metaLeaderLost = r.StandIn || st.RespondsForLeaderlessStream(v.server, a.Members), ce.lacksMetaLeader()
+		// Followers learn of a new leader before it serves the stream. A request that one of them has held and then forwarded
+		// must wait here, because no other server has kept it.
+		wasHeldElsewhere := r.MayBeDuplicate && r.HeldForStreamID != ""
+		v.respondsForLeader = r.StandIn || wasHeldElsewhere || st.RespondsForLeaderlessStream(v.server, a.Members)
+		v.metaLeaderLost = ce.lacksMetaLeader()
 		v.isPlaceholder = v.respondsForLeader && (rep == nil || rep.IsNotYetVoter())
 		v.scalesDownToRemainingReplica = v.respondsForLeader && rep != nil && v.endpoint == "stream_update" && r.isScaleDownToSurvivingReplica(rep, a)
 	}
