@@ -42,11 +42,25 @@ func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 	}
 	if q := new(api.StepDownRequest); err == nil && rep != nil {
 		if err = api.DecodeOptional(r.payload, q, true); err == nil {
-			err = r.engine.cluster.Load().transferLeadership(rep, q)
+			err = r.transferLeadershipOnce(rep, q)
 		}
 	}
 	resp.Success = err == nil
 	return err
+}
+
+// transferLeadershipOnce records the request in the stream's log, and then transfers the leadership. The successor receives
+// the request too, and without the record it might step down in turn. A leader that cannot commit steps down anyway. [JC-23]
+func (r *request) transferLeadershipOnce(rep *replica.Replica, q *api.StepDownRequest) *api.Error {
+	s, isRepeated := rep.Stream, false
+	if id := r.idFor(s); id != 0 {
+		// If the stream has closed, the transfer reports that.
+		_ = s.Inspect(func() { isRepeated = s.IsLeader() && !r.claimExecution(s, id) })
+	}
+	if isRepeated {
+		return nil
+	}
+	return r.engine.cluster.Load().transferLeadership(rep, q)
 }
 
 // transferLeadership transfers a stream's leadership to a server that satisfies the step-down request q. [JC-41]

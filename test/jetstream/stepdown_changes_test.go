@@ -163,6 +163,38 @@ func TestLateCopiesOfRequestsAreNotExecuted(t *testing.T) {
 	}
 }
 
+// The successor gets its copy of a step-down request when it already leads. It must not step down in turn. [JC-23] [JC-40]
+func TestLateCopyOfStepDownIsNotExecuted(t *testing.T) {
+	t.Parallel()
+	c := startCabled(t, nil)
+	c.createBucket("B")
+	_, successor, _ := c.roles("KV_B")
+	nc := c.connect(coreOnly).Conn()
+	stepDown := func(nc *nats.Conn, body string) {
+		t.Helper()
+		requestWithoutError(t, nc, &nats.Msg{Subject: "$JS.API.STREAM.LEADER.STEPDOWN.KV_B", Data: []byte(body)})
+	}
+	elections := harness.Subscribe(t, c.admin.Conn(), "$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED.KV_B")
+	for i := range outsider {
+		harness.AwaitDelivery(t, c.connect(i).Conn(), c.admin.Conn(), nats.NewInbox())
+	}
+	c.cables[[2]int{coreOnly, successor}].StallOnText("$JS.API.STREAM.LEADER.STEPDOWN")
+	stepDown(nc, "")
+	must[*nats.Msg](t)(elections.NextMsg(timeout))
+	if leader, _, _ := c.roles("KV_B"); leader != successor {
+		stepDown(c.admin.Conn(), fmt.Sprintf(`{"placement":{"preferred":"N%d"}}`, successor+1))
+		must[*nats.Msg](t)(elections.NextMsg(timeout))
+		c.roles("KV_B")
+	}
+	c.release()
+	for range 20 { // these follow the late copy on its route, and take longer than a transfer
+		requestWithoutError(t, nc, &nats.Msg{Subject: "$JS.API.STREAM.PURGE.KV_B"})
+	}
+	if leader, _, _ := c.roles("KV_B"); leader != successor {
+		t.Errorf("N%d leads, want N%d", leader+1, successor+1)
+	}
+}
+
 // A replica on the last release applies the log entries that record a request, and can lead afterwards. [JC-23]
 func TestRecordedRequestsBesideTheLastRelease(t *testing.T) {
 	t.Parallel()
