@@ -136,15 +136,15 @@ func TestOwnWritesOfEveryKind(t *testing.T) {
 
 func errOf[T any](_ T, err error) error { return err }
 
-// Objects, and the lists and watchers of a bucket, are there as soon as they are put. [JC-83]
-func TestOwnObjectsAndKeys(t *testing.T) {
+// A connection can read an object as soon as it has put it. [JC-83]
+func TestOwnObjects(t *testing.T) {
 	t.Parallel()
 	c, ctx := startCabled(t, nil), t.Context()
-	c.createBucket("B")
-	must[jetstream.ObjectStore](t)(c.admin.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "O", Replicas: 3, Placement: onReplicas}))
+	retry(t, "the object store is created", func(ctx context.Context) error {
+		return errOf(c.admin.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "O", Replicas: 3, Placement: onReplicas}))
+	})
 	c.awaitServingGets("OBJ_O")
-	js := c.connect(outsider)
-	objects, kv := must[jetstream.ObjectStore](t)(js.ObjectStore(ctx, "O")), must[jetstream.KeyValue](t)(js.KeyValue(ctx, "B"))
+	objects := must[jetstream.ObjectStore](t)(c.connect(outsider).ObjectStore(ctx, "O"))
 	leader, follower, _ := c.roles("OBJ_O")
 	c.lag(follower, leader)
 	for i := range 15 {
@@ -163,8 +163,15 @@ func TestOwnObjectsAndKeys(t *testing.T) {
 			t.Fatalf("a deleted object: %v", err)
 		}
 	}
-	c.release()
-	leader, follower, _ = c.roles("KV_B")
+}
+
+// A connection's key listings, histories and watchers include a key as soon as it has put it. [JC-83]
+func TestOwnKeys(t *testing.T) {
+	t.Parallel()
+	c, ctx := startCabled(t, nil), t.Context()
+	c.createBucket("B")
+	kv := must[jetstream.KeyValue](t)(c.connect(outsider).KeyValue(ctx, "B"))
+	leader, follower, _ := c.roles("KV_B")
 	c.lag(follower, leader)
 	for i := range 10 {
 		key := fmt.Sprint("key", i)
