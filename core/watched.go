@@ -33,7 +33,7 @@ type watchedMsg struct {
 	// keptInDomain is set if a leafnode connection refused to carry the message into another JetStream domain. That
 	// happens to successful requests too, so it counts as a drop only if the message had no other receiver.
 	keptInDomain bool
-	record       recordedMsg // only in a sandbox
+	record       recordedMsg // state for a test cluster's message record; see Sandbox
 
 	// Only on the entry server.
 	watches []*Watch

@@ -144,7 +144,7 @@ func (ce *clusterEngine) delayUntilResponderKnown(r *request, maxWait time.Durat
 				return
 			}
 		}
-		if r.wasAnsweredByOtherServer() {
+		if r.hasResponseFromOtherServer() {
 			return
 		}
 		r.publisher = ce.engine.broker.NewPublisher(core.KindJetStream)
@@ -158,9 +158,9 @@ func (ce *clusterEngine) delayUntilResponderKnown(r *request, maxWait time.Durat
 	return true
 }
 
-// wasAnsweredByOtherServer reports whether a request from a client of this server has already received its response from another
+// hasResponseFromOtherServer reports whether a request from a client of this server has already received its response from another
 // server.
-func (r *request) wasAnsweredByOtherServer() bool {
+func (r *request) hasResponseFromOtherServer() bool {
 	return r.fromLocalClient && strings.HasPrefix(r.reply, protocol.ServiceReplyPrefix) && !r.engine.system.AwaitsResponse([]byte(r.reply))
 }
 

@@ -184,7 +184,7 @@ func (ce *clusterEngine) transferAllLeaderships() {
 
 // transferStreamLeaderships transfers the leadership of this server's replicated streams. It is called before the server stops.
 func (e *Engine) transferStreamLeaderships() {
-	if ce := e.cluster.Load(); ce != nil && !ce.node.IsHandoverDisabled() {
+	if ce := e.cluster.Load(); ce != nil && !ce.node.IsLeadershipTransferDisabled() {
 		ce.replicas.PrepareShutdown()
 	}
 }

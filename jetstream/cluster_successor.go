@@ -99,7 +99,7 @@ func (r *request) passToSuccessor(ce *clusterEngine, ended replica.Term, delay t
 func (r *request) offerToSuccessor(ce *clusterEngine, ended replica.Term) (taken bool) {
 	q := &passedRequest{*r.toForwarded(r.forwardingInfo), ended.Number + 1}
 	stopping := func() bool { return !ce.engine.isStarted() }
-	for deadline := time.Now().Add(cluster.ElectionTimeout); !r.wasAnsweredByOtherServer(); {
+	for deadline := time.Now().Add(cluster.ElectionTimeout); !r.hasResponseFromOtherServer(); {
 		if ended.Successor == "" {
 			rep := r.account.replica(r.account.stream(r.StreamName))
 			if rep == nil {

@@ -21,7 +21,7 @@ func (e *Engine) recoverRedoLog() error {
 
 func (e *Engine) logRedoProblem(err error) {
 	logf := e.log.Warnf
-	if errors.Is(err, redo.ErrSetAside) {
+	if errors.Is(err, redo.ErrQuarantined) {
 		logf = e.log.Errorf
 	}
 	logf("JetStream redo log: %v", err)

@@ -62,7 +62,7 @@ type Conn struct {
 
 	// infoMu ensures that the last INFO sent to a spoke has the payload limit that is in force. It guards connectInfoSent.
 	infoMu          sync.Mutex
-	connectInfoSent bool // the spoke's CONNECT has been answered
+	connectInfoSent bool // this server has responded to the spoke's CONNECT
 
 	// sentInterest counts the subscriptions behind each interest that was announced to the other server. Guarded by the
 	// account's interest lock.

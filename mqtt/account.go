@@ -20,7 +20,7 @@ type account struct {
 	core   *core.Account
 	domain string // the JetStream domain of the streams, or ""
 	streams
-	callSlots     chan struct{} // limits the concurrent API requests
+	requestSlots  chan struct{} // limits the concurrent API requests
 	consumerSlots chan struct{} // limits the concurrent API requests that change a consumer
 
 	subscribeOnce   sync.Once
@@ -60,7 +60,7 @@ func (s *Server) account(acc *core.Account) *account {
 	a := s.accounts[acc]
 	if a == nil {
 		a = &account{
-			server: s, core: acc, domain: s.settings.Load().Domain(acc.Name()), callSlots: make(chan struct{}, maxConcurrentCalls),
+			server: s, core: acc, domain: s.settings.Load().Domain(acc.Name()), requestSlots: make(chan struct{}, maxConcurrentRequests),
 			consumerSlots: make(chan struct{}, maxConcurrentConsumerChanges),
 			conns:         make(map[string]*Conn), wills: make(map[string]*Conn), discarded: make(map[string]string),
 		}

@@ -14,9 +14,9 @@ import (
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 )
 
-// maxConcurrentCalls limits an account's blocking requests, so that thousands of clients that connect at once do not
+// maxConcurrentRequests limits an account's blocking requests, so that thousands of clients that connect at once do not
 // overflow the API's queue.
-const maxConcurrentCalls = 128
+const maxConcurrentRequests = 128
 
 // maxConcurrentConsumerChanges limits an account's requests that create, update or delete a consumer. The stream syncs
 // a file for each, one after the other, so more would only wait there and time out.
@@ -147,9 +147,9 @@ func (a *account) apiSubject(endpoint string) []byte {
 	return subject
 }
 
-// callJetStreamAPI sends an idempotent request to the API and waits for the response. If s is not nil, that stream is
+// requestJetStreamAPI sends an idempotent request to the API and waits for the response. If s is not nil, that stream is
 // created first if necessary.
-func (a *account) callJetStreamAPI(s *stream, deadline time.Time, endpoint string, body object) (r response, err error) {
+func (a *account) requestJetStreamAPI(s *stream, deadline time.Time, endpoint string, body object) (r response, err error) {
 	var payload []byte
 	if body != nil {
 		if payload, err = json.Marshal(body); err != nil {
@@ -209,8 +209,8 @@ func (s *stream) acquireRequestSlot(slots chan<- struct{}, deadline time.Time) t
 func (a *account) roundTrip(template *request, timeout time.Duration) (payload []byte, err error) {
 	// The requests that create a stream take no slot, because the holders of all slots may be waiting for them.
 	if s := template.stream; s != nil {
-		template.deadline = s.acquireRequestSlot(a.callSlots, template.deadline)
-		defer func() { <-a.callSlots }()
+		template.deadline = s.acquireRequestSlot(a.requestSlots, template.deadline)
+		defer func() { <-a.requestSlots }()
 		if time.Now().After(template.deadline) {
 			return nil, errTimeout
 		}
@@ -236,19 +236,19 @@ func (a *account) roundTrip(template *request, timeout time.Duration) (payload [
 
 // yieldIfBusy lets the requests of many connections share a write to a route, if other requests are in progress.
 func (a *account) yieldIfBusy(p *core.Publisher) {
-	if len(a.callSlots) > 1 {
+	if len(a.requestSlots) > 1 {
 		p.YieldBeforeFlush()
 	}
 }
 
-// callAPI sends a request about the stream to the endpoint with the given prefix, such as "STREAM.INFO".
-func (s *stream) callAPI(deadline time.Time, prefix string, body object) (response, error) {
-	return s.account.callJetStreamAPI(s, deadline, prefix+"."+s.name, body)
+// requestAPI sends a request about the stream to the endpoint with the given prefix, such as "STREAM.INFO".
+func (s *stream) requestAPI(deadline time.Time, prefix string, body object) (response, error) {
+	return s.account.requestJetStreamAPI(s, deadline, prefix+"."+s.name, body)
 }
 
 // loadMsg returns the message that the query selects, as the stream's leader has it, or nil if there is none.
 func (s *stream) loadMsg(deadline time.Time, query object) (*storedMsg, error) {
-	r, err := s.callAPI(deadline, "STREAM.MSG.GET", query)
+	r, err := s.requestAPI(deadline, "STREAM.MSG.GET", query)
 	return r.Message, ignoreCodes(err, codeNoMessage)
 }
 
@@ -266,7 +266,7 @@ func (s *stream) eachMsg(filter string, from uint64, f func(*storedMsg)) error {
 
 // deleteMsg removes a message from the stream. It returns nil if the message is already gone.
 func (s *stream) deleteMsg(seq uint64) error {
-	_, err := s.callAPI(s.account.requestDeadline(), "STREAM.MSG.DELETE", object{"seq": seq, "no_erase": true})
+	_, err := s.requestAPI(s.account.requestDeadline(), "STREAM.MSG.DELETE", object{"seq": seq, "no_erase": true})
 	if hasCode(err, codeSequenceNotFound, codeNoMessage, codeDeleteFailed) {
 		if m, loadErr := s.loadMsg(s.account.requestDeadline(), object{"seq": seq}); m == nil {
 			return loadErr

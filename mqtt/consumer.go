@@ -64,7 +64,7 @@ func (s *stream) callConsumerAPI(prefix, name string, body object) error {
 	a := s.account
 	deadline := s.acquireRequestSlot(a.consumerSlots, a.requestDeadline())
 	defer func() { <-a.consumerSlots }()
-	_, err := a.callJetStreamAPI(s, deadline, prefix+"."+s.name+"."+name, body)
+	_, err := a.requestJetStreamAPI(s, deadline, prefix+"."+s.name+"."+name, body)
 	return err
 }
 
@@ -91,8 +91,8 @@ func (s *stream) deleteConsumer(name string) error {
 // acknowledgements from that server.
 func (s *stream) loadOrRecreateConsumer(config *consumerConfig) (response, error) {
 	a := s.account
-	for end := time.Now().Add(handoverWait); ; {
-		info, err := a.callJetStreamAPI(s, a.requestDeadline(), "CONSUMER.INFO."+s.name+"."+config.Durable, nil)
+	for end := time.Now().Add(takeoverWait); ; {
+		info, err := a.requestJetStreamAPI(s, a.requestDeadline(), "CONSUMER.INFO."+s.name+"."+config.Durable, nil)
 		if hasCode(err, codeConsumerNotFound) {
 			return response{}, s.createConsumer(config)
 		}

@@ -39,7 +39,7 @@ func (a *account) closeIfConsumerMissing(name string) {
 	if !isBound {
 		return
 	}
-	_, err := a.callJetStreamAPI(a.messages, a.requestDeadline(), "CONSUMER.INFO."+a.messages.name+"."+name, nil)
+	_, err := a.requestJetStreamAPI(a.messages, a.requestDeadline(), "CONSUMER.INFO."+a.messages.name+"."+name, nil)
 	if hasCode(err, codeConsumerNotFound) && a.connsByConsumer.CompareAndDelete(name, c) {
 		c.(*Conn).fail(errConsumerDeleted)
 	}

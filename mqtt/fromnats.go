@@ -108,7 +108,7 @@ func (c *Conn) embedCorrelationInReply(m *core.Msg) {
 	if len(m.Reply) == 0 {
 		return
 	}
-	const sizeFieldsBytes = 32 // room for the rest of the responder's control line
+	const sizeFieldsBytes = 32 // space for the rest of the responder's control line
 	if data := protocol.HeaderValue(m.Header(), correlationHeader); len(data) > 0 {
 		rest := fmt.Appendf(nil, "%d.%s.%s", c.conn.ID(), data, m.Reply)
 		reply := fmt.Appendf(nil, "%s%s.%s.%s", replyPrefix, c.server.instance, c.server.signReply(rest), rest)

@@ -84,7 +84,7 @@ func (s *Server) OfflineSubscriptions(acc *core.Account, subjects []string) (per
 	}()
 	a, deadline := s.account(acc), time.Now().Add(inspectTimeout)
 	for seq := uint64(1); time.Now().Before(deadline); {
-		r, err := a.callJetStreamAPI(nil, deadline, "STREAM.MSG.GET."+a.sessions.name, object{"seq": seq, "next_by_subj": a.sessions.prefix + "*"})
+		r, err := a.requestJetStreamAPI(nil, deadline, "STREAM.MSG.GET."+a.sessions.name, object{"seq": seq, "next_by_subj": a.sessions.prefix + "*"})
 		switch {
 		case isNoJetStream(err):
 			return false, nil, nil

@@ -35,7 +35,7 @@ func (a *account) upgradeRetainedStream(current json.RawMessage) error {
 	update := func(key string, value any) (err error) {
 		if fmt.Sprint(config[key]) != fmt.Sprint(value) {
 			config[key] = value
-			_, err = a.callJetStreamAPI(nil, a.requestDeadline(), "STREAM.UPDATE."+a.retained.name, config)
+			_, err = a.requestJetStreamAPI(nil, a.requestDeadline(), "STREAM.UPDATE."+a.retained.name, config)
 		}
 		return err
 	}
@@ -58,7 +58,7 @@ func (a *account) upgradeRetainedStream(current json.RawMessage) error {
 func (a *account) convertLegacyRetained() error {
 	last, skipped := make(map[string]legacyRetained), 0
 	for seq := uint64(1); ; {
-		r, err := a.callJetStreamAPI(nil, a.requestDeadline(), "STREAM.MSG.GET."+a.retained.name, object{"seq": seq, "next_by_subj": legacyRetainedSubject})
+		r, err := a.requestJetStreamAPI(nil, a.requestDeadline(), "STREAM.MSG.GET."+a.retained.name, object{"seq": seq, "next_by_subj": legacyRetainedSubject})
 		if err := ignoreCodes(err, codeNoMessage); err != nil {
 			return err
 		}
@@ -86,13 +86,13 @@ func (a *account) convertLegacyRetained() error {
 			return err
 		}
 	}
-	_, err := a.callJetStreamAPI(nil, a.requestDeadline(), "STREAM.PURGE."+a.retained.name, object{"filter": legacyRetainedSubject})
+	_, err := a.requestJetStreamAPI(nil, a.requestDeadline(), "STREAM.PURGE."+a.retained.name, object{"filter": legacyRetainedSubject})
 	return err
 }
 
 // removeLegacyConsumers removes the consumers that nats-servers have created on the stream of retained messages.
 func (a *account) removeLegacyConsumers() error {
-	r, err := a.callJetStreamAPI(nil, a.requestDeadline(), "CONSUMER.NAMES."+a.retained.name, nil)
+	r, err := a.requestJetStreamAPI(nil, a.requestDeadline(), "CONSUMER.NAMES."+a.retained.name, nil)
 	var names []string
 	if err == nil {
 		err = json.Unmarshal(r.Consumers, &names)

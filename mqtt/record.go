@@ -156,7 +156,7 @@ func (s *session) deleteAllButRecord(owner string) error {
 			return err
 		}
 	}
-	_, err := a.callJetStreamAPI(nil, a.requestDeadline(), "STREAM.PURGE."+a.qos2in.name, object{"filter": a.qos2SubjectPrefix(s.ID) + "*"})
+	_, err := a.requestJetStreamAPI(nil, a.requestDeadline(), "STREAM.PURGE."+a.qos2in.name, object{"filter": a.qos2SubjectPrefix(s.ID) + "*"})
 	return ignoreCodes(err, codeStreamNotFound)
 }
 

@@ -79,14 +79,14 @@ func (c *Conn) endReplayLocked(r *retainedReplay) {
 // there are no more, so the client gets them all before its next packet is processed. continueReplays reads any that
 // remain, even if the prefetch failed.
 func (c *Conn) prefetchRetained(replays []*retainedReplay, deadline time.Time) {
-	room := pageBytes
+	space := pageBytes
 	for _, r := range replays {
 		for read := 0; !r.exhausted; read = len(r.page) {
-			if room <= 0 || time.Now().After(deadline) || c.account.readRetained(r, deadline) != nil {
+			if space <= 0 || time.Now().After(deadline) || c.account.readRetained(r, deadline) != nil {
 				return
 			}
 			for _, m := range r.page[read:] {
-				room -= max(len(m.Header)+len(m.Payload), pageBytes/pageMessages)
+				space -= max(len(m.Header)+len(m.Payload), pageBytes/pageMessages)
 			}
 		}
 	}
@@ -128,7 +128,7 @@ func (c *Conn) continueReplays(r *retainedReplay) {
 	}
 }
 
-// sendRetainedBatch sends the messages of r.page for which the client has room. It reports whether the replay has
+// sendRetainedBatch sends the messages of r.page for which the client has space. It reports whether the replay has
 // ended.
 func (c *Conn) sendRetainedBatch(r *retainedReplay) (ended bool) {
 	a, most := c.account, min(c.server.settings.Load().MaxPending/4, pageBytes)
@@ -203,7 +203,7 @@ func (a *account) readRetained(r *retainedReplay, deadline time.Time) error {
 		return nil
 	}
 	if r.lastSeq == 0 {
-		info, err := s.callAPI(deadline, "STREAM.INFO", nil)
+		info, err := s.requestAPI(deadline, "STREAM.INFO", nil)
 		if err != nil {
 			return err
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/core"
 )
 
-// handoverWait is how long a CONNECT waits for another server to store the session and unsubscribe from its consumers.
-const handoverWait = time.Second
+// takeoverWait is how long a CONNECT waits for another server to store the session and unsubscribe from its consumers.
+const takeoverWait = time.Second
 
 // maxDiscarded limits the number of session removals that are queued while the streams are unavailable.
 const maxDiscarded = 1 << 20
@@ -77,7 +77,7 @@ func (c *Conn) openSession() (present bool, err error) {
 	a.mu.Unlock()
 	err = errRecordChanged
 	for start := time.Now(); errors.Is(err, errRecordChanged) && !c.isClosing(); {
-		present, err = c.claimSession(c.cleanStart || discarded, time.Since(start) < handoverWait)
+		present, err = c.claimSession(c.cleanStart || discarded, time.Since(start) < takeoverWait)
 	}
 	if err != nil && discarded {
 		a.mu.Lock()
@@ -101,16 +101,16 @@ func (c *Conn) openSession() (present bool, err error) {
 	return true, err
 }
 
-// claimSession makes c the owner of the stored session. If awaitsHandover is set and the client is still connected to
+// claimSession makes c the owner of the stored session. If awaitsTakeover is set and the client is still connected to
 // another server, it pauses and returns errRecordChanged, so that the caller retries. That gives the other server time
 // to save its unacknowledged deliveries.
-func (c *Conn) claimSession(cleanStart, awaitsHandover bool) (present bool, err error) {
+func (c *Conn) claimSession(cleanStart, awaitsTakeover bool) (present bool, err error) {
 	a := c.account
 	s, err := a.loadSession(c.clientID)
 	if err != nil {
 		return false, err
 	}
-	if awaitsHandover && s.Midge.Server != c.server.instance && a.isServerRunning(s.Midge.Server) {
+	if awaitsTakeover && s.Midge.Server != c.server.instance && a.isServerRunning(s.Midge.Server) {
 		c.server.sleepUnlessStopped(retryPause)
 		return false, errRecordChanged
 	}

@@ -101,13 +101,13 @@ func (a *account) newRetainRequest(m *message, extraHeaders string) *request {
 // busy, the next subscriber that reads the message tries again.
 func (a *account) deleteRetained(p *core.Publisher, seq uint64) {
 	select {
-	case a.callSlots <- struct{}{}:
+	case a.requestSlots <- struct{}{}:
 	default:
 		return
 	}
 	a.sendRequest(p, &request{
 		subject: a.apiSubject("STREAM.MSG.DELETE." + a.retained.name), payload: fmt.Appendf(nil, `{"seq":%d,"no_erase":true}`, seq),
-		deadline: a.requestDeadline(), done: func(*core.Publisher, *core.Msg, error) { <-a.callSlots },
+		deadline: a.requestDeadline(), done: func(*core.Publisher, *core.Msg, error) { <-a.requestSlots },
 	})
 }
 

@@ -127,19 +127,19 @@ var errStreamNotCreated = errors.New("the stream cannot be created")
 func (s *stream) ensureExists() error {
 	a := s.account
 	if a.streamDomain.Load() == nil {
-		info, err := a.callJetStreamAPI(nil, a.requestDeadline(), "INFO", nil)
+		info, err := a.requestJetStreamAPI(nil, a.requestDeadline(), "INFO", nil)
 		if err != nil {
 			return err
 		}
 		a.streamDomain.Store(&info.Domain)
 	}
-	info, err := a.callJetStreamAPI(nil, a.requestDeadline(), "STREAM.INFO."+s.name, nil)
+	info, err := a.requestJetStreamAPI(nil, a.requestDeadline(), "STREAM.INFO."+s.name, nil)
 	switch {
 	case hasCode(err, codeStreamNotFound):
 		replicas := a.server.settings.Load().StreamReplicas()
 		config := object{"name": s.name, "subjects": []string{s.prefix + ">"}, "storage": "file", "num_replicas": replicas}
 		maps.Copy(config, s.config)
-		_, err = a.callJetStreamAPI(nil, a.requestDeadline(), "STREAM.CREATE."+s.name, config)
+		_, err = a.requestJetStreamAPI(nil, a.requestDeadline(), "STREAM.CREATE."+s.name, config)
 		if hasCode(err, codeNoPeers) {
 			if s == a.messages { // do not make the publishes of clean sessions wait for the servers
 				err = errStreamNotCreated

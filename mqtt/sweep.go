@@ -85,7 +85,7 @@ func (a *account) readChangedSessions() error {
 	owners := maps.Clone(a.conns)
 	maps.DeleteFunc(owners, func(_ string, c *Conn) bool { return !c.ownsRecord })
 	a.mu.Unlock()
-	info, err := a.sessions.callAPI(a.requestDeadline(), "STREAM.INFO", nil)
+	info, err := a.sessions.requestAPI(a.requestDeadline(), "STREAM.INFO", nil)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,8 @@ func (a *account) readChangedSessions() error {
 	return nil
 }
 
-// needsSweep reports whether a session has to be removed, or has lost its connection without recording that.
+// needsSweep reports whether the sweep must act on a session. That is the case if the session has ended and must be
+// removed, or if its client is gone but its stored record does not show the disconnect.
 func (a *account) needsSweep(s *session, hasNATSServer bool) bool {
 	x, set := &s.Midge, a.server.settings.Load()
 	switch {

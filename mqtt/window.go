@@ -170,7 +170,7 @@ func (w *deliveryWindow) assignID(d *delivery) {
 	w.byID[d.id] = d
 }
 
-// enqueueLocked sends d as soon as the window has room.
+// enqueueLocked sends d as soon as the window has space.
 func (c *Conn) enqueueLocked(p *core.Publisher, d *delivery) {
 	c.window.add(d)
 	c.sendWaitingLocked(p)
@@ -183,7 +183,7 @@ func (c *Conn) closeIfSlowConsumerLocked() {
 	}
 }
 
-// sendWaitingLocked sends waiting messages while the window has room. The messages in flight may take up half of
+// sendWaitingLocked sends waiting messages while the window has space. The messages in flight may take up half of
 // max_pending, so that a session's large backlog does not make its client a slow consumer.
 func (c *Conn) sendWaitingLocked(p *core.Publisher) {
 	w, maxBytes := &c.window, c.server.settings.Load().MaxPending/2
@@ -344,15 +344,15 @@ func (c *Conn) closeWindow(reason protocol.CloseReason) (open []unackedDelivery)
 	if reason == protocol.SlowConsumerPendingBytes || reason == protocol.SlowConsumerWriteDeadline {
 		why = drops.SlowConsumer
 	}
-	room := min(maxInlineBytes, int64(c.maxInputSize()-maxPacketOverhead)/4)
+	space := min(maxInlineBytes, int64(c.maxInputSize()-maxPacketOverhead)/4)
 	for _, d := range append(w.listUnacked(), slices.DeleteFunc(w.waiting, func(d *delivery) bool { return d.id != 0 })...) {
 		switch {
 		case d.pubrelSeq != 0, d.source.Seq != 0 && d.id == 0: // can be restored from the streams alone
 		case d.source.Seq != 0:
 			open = append(open, d.toUnacked())
 		case d.sub.group != "" && c.offerToSharedGroup(d):
-		case c.session != nil && d.id != 0 && d.sub.group == "" && d.size() <= room:
-			room -= d.size()
+		case c.session != nil && d.id != 0 && d.sub.group == "" && d.size() <= space:
+			space -= d.size()
 			open = append(open, d.toUnacked())
 		case d.state == stateWaiting && !d.isRetained:
 			c.dropDelivery(d, why)

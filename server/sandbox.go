@@ -32,7 +32,7 @@ func (s *Server) kill() {
 	s.closeListeners(listeners)
 	s.broker.CloseAll(protocol.ServerShutdown)
 	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
-		e.Node().DisableLeaderHandover()
+		e.Node().DisableLeadershipTransfer()
 	}
 	if s.mqtt != nil {
 		s.mqtt.Abort()

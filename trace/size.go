@@ -10,7 +10,7 @@ import (
 // take a hundred times its size in memory when decoded.
 const (
 	minEventBytes = 64 // an event's type, time, kind and id already take more than this
-	minValueBytes = 8  // a value with its key, or a header
+	minValueBytes = 8  // per JSON object member or array element, such as the value of a message header
 )
 
 // preallocateThreshold is the number of events above which ParseLimited preallocates Message.Events.

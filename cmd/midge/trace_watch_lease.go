@@ -142,7 +142,7 @@ func (l *watchLease) startOnConnectedServer(ctx context.Context) error {
 		if !l.nc.IsConnected() {
 			return errors.New("the connection was lost before the watch started")
 		}
-		// Find out why there was no response. Every NATS server answers VARZ in the system account, so if VARZ fails too,
+		// Find out why there was no response. Every NATS server serves VARZ in the system account, so if VARZ fails too,
 		// the user is probably not in that account.
 		name := link.ShortName(l.nc.ConnectedServerName())
 		if _, err := l.nc.Request("$SYS.REQ.SERVER."+l.nc.ConnectedServerId()+".VARZ", nil, l.timeout); err != nil {

@@ -28,7 +28,7 @@ func measureFailover(e *benchEnv, n int) (metricValues, error) {
 		return nil, err
 	}
 	began := time.Now()
-	err = e.requestUntilAnswered(js.Conn(), streamPrefix+"a", "", isPubAck)
+	err = e.requestUntilAccepted(js.Conn(), streamPrefix+"a", "", isPubAck)
 	return metricValues{failoverTime: milliseconds(time.Since(began))}, err
 }
 
@@ -99,18 +99,18 @@ func (e *benchEnv) killAndAwaitDelivery(leader *server, nc *nats.Conn, consumer 
 		return 0, 0, err
 	}
 	began, subject := time.Now(), streamPrefix+consumer
-	if err := e.requestUntilAnswered(nc, subject, "", isPubAck); err != nil {
+	if err := e.requestUntilAccepted(nc, subject, "", isPubAck); err != nil {
 		return 0, 0, err
 	}
 	ack = time.Since(began)
-	err = e.requestUntilAnswered(nc, "$JS.API.CONSUMER.MSG.NEXT."+streamName+"."+consumer, `{"batch":1,"no_wait":true}`,
+	err = e.requestUntilAccepted(nc, "$JS.API.CONSUMER.MSG.NEXT."+streamName+"."+consumer, `{"batch":1,"no_wait":true}`,
 		func(m *nats.Msg) bool { return m.Subject == subject })
 	return ack, time.Since(began), err
 }
 
-// requestUntilAnswered repeats a request until a response is accepted. It does not wait for responses in between, because the
+// requestUntilAccepted repeats a request until a response is accepted. It does not wait for responses in between, because the
 // timeout of a lost request would count as the server's time.
-func (e *benchEnv) requestUntilAnswered(nc *nats.Conn, subject, body string, accept func(*nats.Msg) bool) error {
+func (e *benchEnv) requestUntilAccepted(nc *nats.Conn, subject, body string, accept func(*nats.Msg) bool) error {
 	var answered atomic.Bool
 	inbox := nc.NewInbox()
 	if _, err := nc.Subscribe(inbox, func(m *nats.Msg) { answered.CompareAndSwap(false, accept(m)) }); err != nil {

@@ -18,7 +18,7 @@ import (
 // Main runs a package's tests and then removes the binary that was built for them. Each package that starts servers calls
 // it from TestMain. In a child process started by a [ClientLoad], Main runs the clients instead of the tests.
 func Main(m *testing.M) {
-	if task := os.Getenv(crowdVariable); task != "" {
+	if task := os.Getenv(clientLoadEnvVar); task != "" {
 		if err := runClientLoad(task); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)

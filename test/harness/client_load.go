@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// crowdVariable names the environment variable that makes a test binary run the clients of a [ClientLoad] instead of tests.
+// clientLoadEnvVar names the environment variable that makes a test binary run the clients of a [ClientLoad] instead of tests.
 // Its value holds their parameters.
-const crowdVariable = "MIDGE_TEST_CROWD"
+const clientLoadEnvVar = "MIDGE_TEST_CLIENT_LOAD"
 
 // ClientLoad describes a large number of clients that put load on a server. They run in a child process, so that their CPU
 // time and file descriptors do not count against the test process.
@@ -33,7 +33,7 @@ func (c ClientLoad) Start(t testing.TB, srv Server) {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(program)
-	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d %d", crowdVariable, srv.Addr(), c.Clients, c.MessagesPerSecond))
+	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d %d", clientLoadEnvVar, srv.Addr(), c.Clients, c.MessagesPerSecond))
 	cmd.Stderr = os.Stderr
 	stay, err := cmd.StdinPipe()
 	if err != nil {
@@ -49,7 +49,7 @@ func (c ClientLoad) Start(t testing.TB, srv Server) {
 	t.Cleanup(func() {
 		stay.Close()
 		if err := cmd.Wait(); err != nil {
-			t.Errorf("the crowd ends with %v", err)
+			t.Errorf("the client load ends with %v", err)
 		}
 	})
 	if line, err := bufio.NewReader(said).ReadString('\n'); err != nil {
@@ -69,7 +69,7 @@ func runClientLoad(task string) error {
 	for i := range conns {
 		var err error
 		if conns[i], err = connectLoadClient(addr, i); err != nil {
-			return fmt.Errorf("client %d of the crowd: %w", i, err)
+			return fmt.Errorf("client %d of the load: %w", i, err)
 		}
 	}
 	fmt.Fprintln(os.Stdout, "connected")

@@ -224,7 +224,7 @@ func TestRecordedRequestsBesideTheLastRelease(t *testing.T) {
 
 // A leader steps down with more requests in its queue than it can pass on. Each request gets a response: it has either been
 // executed, or it is refused with an error that tells the client to retry. [JC-23]
-func TestBacklogIsAnsweredAfterStepDown(t *testing.T) {
+func TestBacklogGetsResponsesAfterStepDown(t *testing.T) {
 	t.Parallel()
 	const numRequests = 3000
 	c := startCabled(t, nil)

@@ -21,7 +21,7 @@ func awaitInterest(t *testing.T, from, to harness.Server) {
 	harness.AwaitDelivery(t, harness.Connect(t, from), harness.Connect(t, to), nats.NewInbox())
 }
 
-// roamingAckWait bounds the wait for an open message if a loaded machine makes the handover of a session time out.
+// roamingAckWait bounds the wait for an open message if a loaded machine makes the takeover of a session time out.
 const roamingAckWait = `ack_wait: "10s"`
 
 // checkRoaming checks two servers that share their streams: a session moves from one to the other and back. [Q-14] [Q-32]

@@ -35,7 +35,7 @@ type Service struct {
 	done    chan struct{}                         // closed when the goroutine has ended
 	started atomic.Bool
 	nextID  atomic.Uint64 // numbers the reply subjects of JWT lookups
-	// hasSynced is set once another server has answered a request to compare JWTs.
+	// hasSynced is set once another server has responded to a request to compare JWTs.
 	hasSynced atomic.Bool
 
 	mu             sync.Mutex // guards the fields below
@@ -192,7 +192,7 @@ const firstSyncDelay = 50 * time.Millisecond
 // loop handles the queued requests, and periodically compares this server's account JWTs with those of other servers.
 //
 // A server that was down may have missed pushes, and would enforce old limits and admit revoked users for a whole
-// interval. So the first comparison is due at once, and is repeated with backoff until another server answers.
+// interval. So the first comparison is due at once, and is repeated with backoff until another server responds.
 func (s *Service) loop() {
 	defer close(s.done)
 	p := s.broker.NewPublisher(core.KindSystem)

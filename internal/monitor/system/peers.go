@@ -154,7 +154,7 @@ func (s *System) WatchServers() error {
 	}
 	s.trackSubscription(s.account, sub)
 	s.subscribeRemoteConns()
-	return s.subscribe(serverEventPrefix+"*"+watchSuffix, s.handleRelayedWatchRequest)
+	return s.subscribe(serverEventPrefix+"*"+watchSuffix, s.handleForwardedWatchRequest)
 }
 
 // JetStreamFlags is the value of the "server.flags" field in the events of a midge server that has JetStream. It has

@@ -13,7 +13,7 @@ import (
 )
 
 // A client sends its watch requests to the server that it is connected to, because only that server knows who the client
-// is. The server adds the client's identity, and relays the request on $SYS.SERVER.<id>.WATCH. Users cannot publish to
+// is. The server adds the client's identity, and forwards the request on $SYS.SERVER.<id>.WATCH. Users cannot publish to
 // that subject, either directly or by making a server publish there. All servers respond directly to the client. [D-20]
 // [D-24] [P-32]
 const watchSuffix = ".WATCH"
@@ -24,7 +24,7 @@ const (
 	maxListedPeers        = 4096 // keeps the response below the default max_payload
 )
 
-// watchRequest is a client's request together with its origin. Servers relay it as JSON.
+// watchRequest is a client's request together with its origin. Servers forward it as JSON.
 type watchRequest struct {
 	watch.Request
 	Requester watchRequester `json:"requester"`
@@ -104,9 +104,9 @@ func (s *System) describeRequester(c *core.Conn) watchRequester {
 	}
 }
 
-// handleRelayedWatchRequest handles a request that another server has accepted from one of its clients.
-func (s *System) handleRelayedWatchRequest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-	// Accept only requests that a server has relayed, which have no headers. This excludes a user's message that crossed
+// handleForwardedWatchRequest handles a request that another server has accepted from one of its clients.
+func (s *System) handleForwardedWatchRequest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	// Accept only requests that a server has forwarded, which have no headers. This excludes a user's message that crossed
 	// a service import on another server, because the import adds the Nats-Request-Info header.
 	if _, imported := p.RequesterAccount(m); imported || !m.From.IsLink() || m.HdrLen > 0 || m.Size() > 2*watch.MaxRequestBytes {
 		return true

@@ -33,9 +33,9 @@ type viewBroadcaster struct {
 	mu        sync.Mutex // guards the fields below; held while a loop starts or stops, so that loops never overlap
 	listeners int
 	loop      *pollLoop   // nil while there are no listeners
-	expiry    *time.Timer // releases the records after the last listener has left
+	expiry    *time.Timer // releases the collected data after the last listener has left
 
-	records atomic.Pointer[collectedData] // nil if the page has not been open lately
+	collected atomic.Pointer[collectedData] // data for the charts and the trace list; nil if the page has not been open lately
 }
 
 // collectedData holds the data that polling has collected. It is kept for historySpan after the polling loop stops, so
@@ -68,7 +68,7 @@ func (h *viewBroadcaster) addListener() (*pollLoop, error) {
 		return nil, errTooManyListeners
 	}
 	if h.loop == nil {
-		l := &pollLoop{collectedData: h.records.Load(), stop: make(chan struct{}), viewChanged: make(chan struct{})}
+		l := &pollLoop{collectedData: h.collected.Load(), stop: make(chan struct{}), viewChanged: make(chan struct{})}
 		if l.collectedData == nil {
 			// Trace IDs count up from the current time, so that the URL of a discarded trace never refers to a newer
 			// trace.
@@ -78,7 +78,7 @@ func (h *viewBroadcaster) addListener() (*pollLoop, error) {
 			l.unsubscribe()
 			return nil, err
 		}
-		h.records.Store(l.collectedData)
+		h.collected.Store(l.collectedData)
 		l.goroutines.Go("live page", l.run)
 		h.loop = l
 	}
@@ -104,7 +104,7 @@ func (h *viewBroadcaster) removeListener(l *pollLoop) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		if h.loop == nil {
-			h.records.Store(nil)
+			h.collected.Store(nil)
 		}
 	})
 }

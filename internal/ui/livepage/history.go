@@ -150,7 +150,7 @@ func (h *viewBroadcaster) serveHistory(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	series := map[string][]point{}
-	if kept := h.records.Load(); kept != nil {
+	if kept := h.collected.Load(); kept != nil {
 		series = kept.state.history.pointsAfter(query.Get("of"), after)
 	}
 	w.Header().Set("Content-Type", "application/json")

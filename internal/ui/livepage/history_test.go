@@ -97,8 +97,8 @@ func TestClosedPageCostsNothing(t *testing.T) {
 		}
 		asked := s.askCalls
 		time.Sleep(historySpan + time.Second)
-		if s.askCalls != asked || s.openSurveys != 0 || watches != 0 || h.records.Load() != nil {
-			t.Errorf("closed: %d more polls, %d surveys, %d watches, records %p", s.askCalls-asked, s.openSurveys, watches, h.records.Load())
+		if s.askCalls != asked || s.openSurveys != 0 || watches != 0 || h.collected.Load() != nil {
+			t.Errorf("closed: %d more polls, %d surveys, %d watches, records %p", s.askCalls-asked, s.openSurveys, watches, h.collected.Load())
 		}
 	})
 }

@@ -295,7 +295,7 @@ func (t *traceStore) writePage(page *bytes.Buffer, id string) error {
 func (h *viewBroadcaster) serveTrace(w http.ResponseWriter, r *http.Request) {
 	var page bytes.Buffer
 	err := errTraceEvicted
-	if kept := h.records.Load(); kept != nil {
+	if kept := h.collected.Load(); kept != nil {
 		err = kept.traces.writePage(&page, r.URL.Query().Get("id"))
 	}
 	writeIframePage(w, &page, err)

@@ -63,13 +63,13 @@ type Options struct {
 // Node is this server as a member of a JetStream cluster: it runs the meta group and the Raft groups of
 // streams. Any goroutine may call its methods.
 type Node struct {
-	opt             Options
-	journal         *journal.Journal
-	driver          *raftDriver
-	startedWithMeta bool // whether Open found a meta group that is in use; immutable afterwards
-	state           atomic.Pointer[State]
-	noHandover      atomic.Bool   // see DisableLeaderHandover
-	metaApplied     atomic.Uint64 // the index of the last committed entry that the meta state machine contains
+	opt              Options
+	journal          *journal.Journal
+	driver           *raftDriver
+	startedWithMeta  bool // whether Open found a meta group that is in use; immutable afterwards
+	state            atomic.Pointer[State]
+	transferDisabled atomic.Bool   // see DisableLeadershipTransfer
+	metaApplied      atomic.Uint64 // the index of the last committed entry that the meta state machine contains
 
 	// Owned by the groups' goroutine.
 	self               Peer
@@ -305,12 +305,12 @@ func (node *Node) openMeta(group string) (*metaStateMachine, error) {
 	return &metaStateMachine{StateMachine: sm, node: node}, nil
 }
 
-// DisableLeaderHandover tells the node that the server is about to stop and can no longer reach other servers. The
+// DisableLeadershipTransfer tells the node that the server is about to stop and can no longer reach other servers. The
 // shutdown then does not wait for them to take over its leaderships.
-func (node *Node) DisableLeaderHandover() { node.noHandover.Store(true) }
+func (node *Node) DisableLeadershipTransfer() { node.transferDisabled.Store(true) }
 
-// IsHandoverDisabled reports whether DisableLeaderHandover was called.
-func (node *Node) IsHandoverDisabled() bool { return node.noHandover.Load() }
+// IsLeadershipTransferDisabled reports whether DisableLeadershipTransfer was called.
+func (node *Node) IsLeadershipTransferDisabled() bool { return node.transferDisabled.Load() }
 
 // Close stops the node. If it is the meta leader, it transfers leadership first.
 func (node *Node) Close() error {
@@ -323,7 +323,7 @@ func (node *Node) Close() error {
 		}
 	})
 	deadline := time.After(time.Second)
-	for node.State().Leads && len(node.State().Members) > 1 && !node.IsHandoverDisabled() {
+	for node.State().Leads && len(node.State().Members) > 1 && !node.IsLeadershipTransferDisabled() {
 		select {
 		case <-time.After(raft.TickInterval / 10):
 			_ = node.driver.call(func() {})

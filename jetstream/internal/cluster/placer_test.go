@@ -47,7 +47,7 @@ func TestRepeatedCreateGetsSameServers(t *testing.T) {
 	}
 }
 
-// A stream can be scaled down even if its servers have no room for a new replica, and the leader keeps its replica.
+// A stream can be scaled down even if its servers have no space for a new replica, and the leader keeps its replica.
 // [JC-33]
 func TestStreamShrinksOnFullServers(t *testing.T) {
 	var p Placer

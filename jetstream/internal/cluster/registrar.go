@@ -91,11 +91,11 @@ func (r *Registrar) Assign(account string, entry *meta.Record, c *api.StreamConf
 	entry.Config = text
 	q := &assignRequest{account, c.Name, *entry, foundOnDisk}
 	// assignStream modifies the request, so each attempt gets its own clone.
-	return r.callLeader(AssignMethod, q, nil, func() *api.Error { return r.assignStream(new(*q)) })
+	return r.requestFromLeader(AssignMethod, q, nil, func() *api.Error { return r.assignStream(new(*q)) })
 }
 
 // errOutdated is the error for a change that is based on an outdated assignment. A paused or partitioned server can
-// request such a change. callLeader does not retry after this error, and returns ErrClusterNotAvail in its place.
+// request such a change. requestFromLeader does not retry after this error, and returns ErrClusterNotAvail in its place.
 // [JC-24]
 var errOutdated = &api.Error{
 	Code: api.ErrClusterNotAvail.Code, ErrCode: api.ErrClusterNotAvail.ErrCode, Description: "the stream has changed meanwhile",
@@ -105,23 +105,23 @@ var errOutdated = &api.Error{
 // the reply subject of the API request that deletes the stream, or "" if there is none.
 func (r *Registrar) Unassign(account, name, id, reply string) *api.Error {
 	q := &unassignRequest{account, name, id, reply}
-	err := r.callLeader(UnassignMethod, q, nil, func() *api.Error { return r.unassignStream(q) })
+	err := r.requestFromLeader(UnassignMethod, q, nil, func() *api.Error { return r.unassignStream(q) })
 	if err == nil {
 		r.Streams.AwaitDeleted(meta.Key{Account: account, Stream: name}, id)
 	}
 	return err
 }
 
-// callLeader sends a request to the meta leader, and decodes the response into resp unless that is nil. If this
+// requestFromLeader sends a request to the meta leader, and decodes the response into resp unless that is nil. If this
 // server is the meta leader, it calls handleLocally instead. It retries for up to ElectionTimeout while no leader is
 // available.
-func (r *Registrar) callLeader(method string, q, resp any, handleLocally func() *api.Error) *api.Error {
+func (r *Registrar) requestFromLeader(method string, q, resp any, handleLocally func() *api.Error) *api.Error {
 	for deadline := time.Now().Add(ElectionTimeout); ; <-time.After(raft.TickInterval / 10) {
 		err := api.ErrClusterNotAvail
 		if leader, known := r.Leader(); known && leader == r.Server {
 			err = handleLocally()
 		} else if known {
-			err = r.callServer(leader, method, q, resp)
+			err = r.requestFromServer(leader, method, q, resp)
 		}
 		if err != nil && *err == *errOutdated {
 			return api.ErrClusterNotAvail
@@ -134,9 +134,9 @@ func (r *Registrar) callLeader(method string, q, resp any, handleLocally func() 
 	}
 }
 
-// callServer sends a request to the meta leader, and waits for the response. It stops waiting if another server becomes
+// requestFromServer sends a request to the meta leader, and waits for the response. It stops waiting if another server becomes
 // the leader.
-func (r *Registrar) callServer(leader, method string, q, resp any) *api.Error {
+func (r *Registrar) requestFromServer(leader, method string, q, resp any) *api.Error {
 	err := r.RPC.Call(leader, method, q, resp, func() bool {
 		now, known := r.Leader()
 		return known && now != leader

@@ -24,7 +24,7 @@ func (node *Node) MetaAppliedIndex() uint64 { return node.metaApplied.Load() }
 // servers that are offline or run an earlier version. It fails only if there is no meta leader.
 func (r *Registrar) AwaitMetaApplied(servers ...string) *api.Error {
 	var index uint64
-	err := r.callLeader(AppliedMethod, struct{}{}, &index, func() *api.Error {
+	err := r.requestFromLeader(AppliedMethod, struct{}{}, &index, func() *api.Error {
 		err := r.Node.ReadIndex() // a server that was paused may wrongly believe that it still leads
 		index = r.Node.MetaAppliedIndex()
 		return r.toAPIError(err)

@@ -48,7 +48,7 @@ func (r *Registrar) DeleteHalfCreatedStream(k meta.Key, id string) *api.Error {
 
 // requestResolveProvisional asks the meta leader to confirm or withdraw the assignment of a new stream.
 func (r *Registrar) requestResolveProvisional(q *resolveProvisionalRequest) *api.Error {
-	return r.callLeader(EndFormingMethod, q, nil, func() *api.Error { return r.resolveProvisionalAssignment(q) })
+	return r.requestFromLeader(EndFormingMethod, q, nil, func() *api.Error { return r.resolveProvisionalAssignment(q) })
 }
 
 // resolveProvisionalAssignment runs on the meta leader, and confirms or withdraws the assignment of a new stream. A

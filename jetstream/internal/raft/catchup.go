@@ -163,7 +163,7 @@ type snapshotRequest struct {
 func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 	// Serve no snapshot while this replica is itself catching up or recovering. Likewise, serve none after a restart
 	// until the replay of the log has reached the state machine's index.
-	if g.catchUp.needed || g.recovery != nil || g.applied < g.machineIndex {
+	if g.catchUp.needed || g.recovery != nil || g.applied < g.stateMachineIndex {
 		return
 	}
 	x := &r.part
@@ -176,7 +176,7 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 		// The log was compacted past the snapshot's index. The requesting replica will time out and start over.
 		return
 	}
-	data, err := g.machine.Snapshot(index, request)
+	data, err := g.stateMachine.Snapshot(index, request)
 	if errors.Is(err, ErrPending) {
 		if x.logPosition.Index, x.data = index, request; request == nil {
 			// Make the retry continue with the snapshot in progress. An empty request does that, whereas a nil request
@@ -226,13 +226,13 @@ func (g *Group) receiveSnapshot(x *framePart) {
 		c.fetching = false
 		return
 	}
-	if !c.needed && x.logPosition.Index <= g.machineIndex {
+	if !c.needed && x.logPosition.Index <= g.stateMachineIndex {
 		// The state machine already contains everything in the snapshot, so only the log must be reset.
 		c.fetching, c.installed = false, true
 		g.reportSnapshotInstalled()
 		return
 	}
-	c.needed, g.machineIndex = true, 0
+	c.needed, g.stateMachineIndex = true, 0
 	if g.saved.unusable {
 		g.installSnapshotPart(x, first)
 		return
@@ -255,7 +255,7 @@ func (g *Group) writePersistentState() {
 // markUsableIfSnapshotComplete marks the state machine's data as usable again. It does so once a snapshot is fully
 // installed and the log continues from that snapshot.
 func (g *Group) markUsableIfSnapshotComplete() {
-	if g.saved.unusable && !g.catchUp.needed && g.machineIndex <= g.log.LastPosition().Index {
+	if g.saved.unusable && !g.catchUp.needed && g.stateMachineIndex <= g.log.LastPosition().Index {
 		g.saved.unusable = false
 		g.writePersistentState()
 	}
@@ -267,7 +267,7 @@ func (g *Group) installSnapshotPart(x *framePart, first bool) {
 	if !c.fetching || x.number != c.lastRequestID || g.err != nil {
 		return
 	}
-	request, err := g.machine.InstallSnapshot(x.logPosition.Index, x.data, first)
+	request, err := g.stateMachine.InstallSnapshot(x.logPosition.Index, x.data, first)
 	if errors.Is(err, ErrPending) {
 		g.retries = append(g.retries, func() { g.installSnapshotPart(x, first) })
 		return
@@ -286,7 +286,7 @@ func (g *Group) installSnapshotPart(x *framePart, first bool) {
 		return
 	}
 	c.fetching, c.needed, c.installed = false, false, true
-	g.machineIndex = c.position.Index
+	g.stateMachineIndex = c.position.Index
 	g.markUsableIfSnapshotComplete()
 	waiting := g.deferredApplies
 	g.deferredApplies = nil

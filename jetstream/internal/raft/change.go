@@ -97,7 +97,7 @@ func (g *Group) advanceMembership() {
 		g.proposeVoterChange(promote, remove)
 	// The leader's own server is no longer desired. Transfer leadership, so that the next leader removes this member.
 	case !slices.Contains(wanted, g.id):
-		if r, ok := g.machine.(LeadershipTransferPreparer); ok {
+		if r, ok := g.stateMachine.(LeadershipTransferPreparer); ok {
 			r.PrepareTransfer()
 		} else {
 			_ = g.TransferLeadership("")
@@ -232,7 +232,7 @@ func (g *Group) applyConfChange(e *pb.Entry) error {
 		g.stopLocally(ErrRemoved)
 		return nil
 	}
-	if w, ok := g.machine.(MembershipWatcher); ok {
+	if w, ok := g.stateMachine.(MembershipWatcher); ok {
 		w.MembersChanged()
 	}
 	// Persist the commit index. After a restart, etcd/raft derives the membership from the entries that it knows to be

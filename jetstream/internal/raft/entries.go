@@ -113,7 +113,7 @@ func (g *Group) reportLeaderChange() {
 		g.lastReadConfirmed, g.timed = g.lastReadRequested, nil
 		// Another leader may have overwritten the proposed membership change.
 		g.proposedChangeIndex = 0
-		g.machine.Follow(leader)
+		g.stateMachine.Follow(leader)
 	}
 }
 
@@ -223,7 +223,7 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 		st := g.node.BasicStatus()
 		if !g.leads && st.RaftState == etcdraft.StateLeader && st.GetTerm() == e.GetTerm() {
 			g.leads, g.term, g.leader, g.leaderSince = true, e.GetTerm(), g.host.opt.Server, g.host.ticks
-			g.machine.Lead(g.term)
+			g.stateMachine.Lead(g.term)
 		}
 		return nil
 	case g.leads && e.GetTerm() == g.term:
@@ -232,17 +232,17 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 		}
 		g.uncommittedBytes -= g.uncommittedSizes[0]
 		g.uncommittedSizes = g.uncommittedSizes[1:]
-		g.machineIndex = index
+		g.stateMachineIndex = index
 		g.reportCommitTiming(index)
-		return g.machine.Committed(index)
-	case index <= g.machineIndex:
-		if r, ok := g.machine.(Replayer); ok {
+		return g.stateMachine.Committed(index)
+	case index <= g.stateMachineIndex:
+		if r, ok := g.stateMachine.(Replayer); ok {
 			return r.Replay(index, e.GetData())
 		}
 		return nil
 	}
-	g.machineIndex = index
-	return g.machine.Apply(index, e.GetData())
+	g.stateMachineIndex = index
+	return g.stateMachine.Apply(index, e.GetData())
 }
 
 // send sends a message to another member.
@@ -296,7 +296,7 @@ func (g *Group) sendDelayedCommits() {
 // cases: followers serve reads; the message commits a membership change; or the leader is still probing the follower's
 // log for a matching entry.
 func (g *Group) mustSendCommitIndexNow(m *pb.Message) bool {
-	if r, ok := g.machine.(FollowerReader); !ok || r.ServesReads() || g.unannouncedChangeIndex > 0 && m.GetCommit() >= g.unannouncedChangeIndex {
+	if r, ok := g.stateMachine.(FollowerReader); !ok || r.ServesReads() || g.unannouncedChangeIndex > 0 && m.GetCommit() >= g.unannouncedChangeIndex {
 		return true
 	}
 	follows := false

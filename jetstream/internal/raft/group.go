@@ -17,12 +17,12 @@ var ErrRemoved = errors.New("server was removed from the group")
 
 // Group is one server's part of a Raft group: the local member, its log and its state machine.
 type Group struct {
-	host    *Host
-	name    string
-	id      uint64 // the Raft ID of this server's member
-	machine StateMachine
-	node    *etcdraft.RawNode
-	log     *journal.Log
+	host         *Host
+	name         string
+	id           uint64 // the Raft ID of this server's member
+	stateMachine StateMachine
+	node         *etcdraft.RawNode
+	log          *journal.Log
 	// saved is the latest persistent state of the log. Its members are those at the log's base (the last compacted
 	// entry).
 	saved persistentState
@@ -36,10 +36,10 @@ type Group struct {
 	lastAcked journal.LogPosition
 
 	// What has been applied so far.
-	applied      uint64             // the index of the last applied entry
-	members      members            // the membership at the applied index
-	changes      []membershipChange // the applied membership changes that are still in the log
-	machineIndex uint64             // the last index that the state machine contains; may be ahead of applied
+	applied           uint64             // the index of the last applied entry
+	members           members            // the membership at the applied index
+	changes           []membershipChange // the applied membership changes that are still in the log
+	stateMachineIndex uint64             // the last index that the state machine contains; may be ahead of applied
 	// leaderCommit is the commit index in the leader's last MsgApp. It is kept here because etcd/raft caps its own
 	// commit index at the end of the local log.
 	leaderCommit    uint64
@@ -163,7 +163,7 @@ func initialMembers(server string, disk uint64) members {
 
 // Bootstrap creates a new group whose only member is on this server. Use Group.SetDesiredServers to add members. The
 // log begins after the last entry that the state machine has applied.
-func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
+func (h *Host) Bootstrap(name string, stateMachine StateMachine) (*Group, error) {
 	if h.err != nil {
 		return nil, h.err
 	}
@@ -171,11 +171,11 @@ func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
 		return nil, fmt.Errorf("bootstrap group %q: the name is invalid or in use", name)
 	}
 	s := persistentState{id: BootstrapID, term: initialPosition.Term, members: initialMembers(h.opt.Server, h.self.disk)}
-	g, err := h.newGroup(name, machine, s)
+	g, err := h.newGroup(name, stateMachine, s)
 	if err != nil {
 		return nil, fmt.Errorf("bootstrap group %s: %w", name, err)
 	}
-	base := journal.LogPosition{Index: max(machine.Applied(), initialPosition.Index), Term: initialPosition.Term}
+	base := journal.LogPosition{Index: max(stateMachine.Applied(), initialPosition.Index), Term: initialPosition.Term}
 	if err := g.log.Reset(base, appendPersistentState(nil, &g.saved)); err != nil {
 		return nil, fmt.Errorf("bootstrap group %s: %w", name, err)
 	}
@@ -183,7 +183,7 @@ func (h *Host) Bootstrap(name string, machine StateMachine) (*Group, error) {
 }
 
 // RestartGroup reopens a group whose log is already in the journal.
-func (h *Host) RestartGroup(name string, machine StateMachine) (*Group, error) {
+func (h *Host) RestartGroup(name string, stateMachine StateMachine) (*Group, error) {
 	l := h.opt.Journal.Log(name)
 	if h.err != nil || l == nil || !validGroupName(name) || h.Group(name) != nil {
 		return nil, errors.Join(fmt.Errorf("restart group %q: it is unknown or already open", name), h.err)
@@ -195,7 +195,7 @@ func (h *Host) RestartGroup(name string, machine StateMachine) (*Group, error) {
 	if err != nil {
 		return nil, fmt.Errorf("restart group %s: %w", name, err)
 	}
-	g, err := h.newGroup(name, machine, s)
+	g, err := h.newGroup(name, stateMachine, s)
 	if err != nil {
 		return nil, fmt.Errorf("restart group %s: %w", name, err)
 	}
@@ -214,18 +214,18 @@ func (h *Host) joinGroup(p *peer, x *framePart) *Group {
 			return nil
 		}
 	}
-	machine := h.opt.Join(x.group)
-	if machine == nil {
+	stateMachine := h.opt.Join(x.group)
+	if stateMachine == nil {
 		h.keepRefusedJoin(p, x)
 		return nil
 	}
 	delete(h.refusedJoins, x.group)
 	s, base := persistentState{id: x.to}, journal.LogPosition{}
-	if i, ok := machine.(InitialStateHolder); ok && l == nil && x.from == BootstrapID && i.HasInitialState() {
+	if i, ok := stateMachine.(InitialStateHolder); ok && l == nil && x.from == BootstrapID && i.HasInitialState() {
 		// Begin the log where the bootstrap member began its own. The leader can then send entries instead of a snapshot.
 		s.term, s.members, base = initialPosition.Term, initialMembers(p.name, p.disk), initialPosition
 	}
-	g, err := h.newGroup(x.group, machine, s)
+	g, err := h.newGroup(x.group, stateMachine, s)
 	if err == nil {
 		err = g.log.Reset(base, appendPersistentState(nil, &g.saved))
 	}
@@ -233,18 +233,18 @@ func (h *Host) joinGroup(p *peer, x *framePart) *Group {
 		err = g.start()
 	}
 	if err != nil {
-		machine.GroupEnded(err)
+		stateMachine.GroupEnded(err)
 		return nil
 	}
 	return g
 }
 
-func (h *Host) newGroup(name string, machine StateMachine, s persistentState) (*Group, error) {
+func (h *Host) newGroup(name string, stateMachine StateMachine, s persistentState) (*Group, error) {
 	l, err := h.opt.Journal.Create(name)
 	if err != nil {
 		return nil, err
 	}
-	return &Group{host: h, name: name, id: s.id, machine: machine, log: l, saved: s, machineIndex: machine.Applied()}, nil
+	return &Group{host: h, name: name, id: s.id, stateMachine: stateMachine, log: l, saved: s, stateMachineIndex: stateMachine.Applied()}, nil
 }
 
 // start opens the Raft node at the last compacted entry. When the log is replayed, entries that the state machine
@@ -256,9 +256,9 @@ func (g *Group) start() error {
 		g.recovery = &logRecovery{termAtFailure: g.saved.term, logEnds: make(map[uint64]logEnd)}
 	}
 	if g.saved.unusable {
-		g.machineIndex = 0
+		g.stateMachineIndex = 0
 	}
-	g.catchUp.needed = g.saved.unusable || base.Index > 1 && g.machineIndex < base.Index
+	g.catchUp.needed = g.saved.unusable || base.Index > 1 && g.stateMachineIndex < base.Index
 	g.callRaftRecoveringPanic(func() error {
 		node, err := etcdraft.NewRawNode(&etcdraft.Config{
 			ID: g.id, ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks, Storage: storage{g}, Applied: base.Index,
@@ -321,7 +321,7 @@ func (g *Group) stopLocally(err error) {
 			err = errors.Join(err, lerr)
 		}
 	}
-	g.machine.GroupEnded(err)
+	g.stateMachine.GroupEnded(err)
 }
 
 // queueForProcessing queues the group for the next call of Host.ProcessReadyGroups.

@@ -465,7 +465,7 @@ func TestDamagedJournal(t *testing.T) {
 	if _, err := journal.Quarantine(s.disk, "journal"); err != nil {
 		t.Fatal(err)
 	}
-	s.machines = [simGroups]*machine{}
+	s.machines = [simGroups]*stateMachine{}
 	if err := w.start(2); err != nil {
 		t.Fatal(err)
 	}
@@ -611,7 +611,7 @@ func TestQuiescedLeaderOutlastsAPartitionedFollower(t *testing.T) {
 func TestJoinWithoutSnapshot(t *testing.T) {
 	w := newCluster(t)
 	w.tickUntil(t, "quiesced", w.hasConverged)
-	for i, want := range []bool{true, false} { // see machine.HasInitialState
+	for i, want := range []bool{true, false} { // see stateMachine.HasInitialState
 		if got := w.leader(i).host.Group(groupName(i)).snapshotSentIndex > 0; got != want {
 			t.Errorf("group %d has sent a snapshot: %v, want %v", i, got, want)
 		}

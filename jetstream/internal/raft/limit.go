@@ -16,7 +16,7 @@ type SpaceLimiter interface {
 // truncateToAcceptedEntries truncates a MsgApp before the first new entry that the state machine does not accept. It
 // returns false if this leaves no entries, in which case the message must be dropped.
 func (g *Group) truncateToAcceptedEntries(m *pb.Message) bool {
-	l, ok := g.machine.(SpaceLimiter)
+	l, ok := g.stateMachine.(SpaceLimiter)
 	if !ok {
 		return true
 	}
@@ -34,6 +34,6 @@ func (g *Group) truncateToAcceptedEntries(m *pb.Message) bool {
 
 // isMemberDiskFull reports whether a member's server is known to be short of space.
 func (g *Group) isMemberDiskFull(m *Member) bool {
-	l, ok := g.machine.(SpaceLimiter)
+	l, ok := g.stateMachine.(SpaceLimiter)
 	return ok && l.IsDiskFull(m.Server)
 }

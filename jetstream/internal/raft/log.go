@@ -84,7 +84,7 @@ type storage struct{ *Group }
 // InitialState implements etcdraft.Storage.
 func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	// The state machine may be ahead of the saved commit index.
-	commit := min(max(s.saved.commit, s.log.LastCompacted().Index, s.machineIndex), s.log.LastPosition().Index)
+	commit := min(max(s.saved.commit, s.log.LastCompacted().Index, s.stateMachineIndex), s.log.LastPosition().Index)
 	return &pb.HardState{Term: &s.saved.term, Vote: &s.saved.vote, Commit: &commit}, s.saved.members.confState(), nil
 }
 

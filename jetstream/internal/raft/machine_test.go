@@ -29,8 +29,8 @@ type machineState struct {
 	sum     entryChecksum
 }
 
-// machine is the state machine of the simulation. It checks everything that it applies against the other replicas.
-type machine struct {
+// stateMachine is the state machine of the simulation. It checks everything that it applies against the other replicas.
+type stateMachine struct {
 	world   *world
 	history *commitHistory
 	label   string // the names of the server and the group, for error messages
@@ -93,16 +93,16 @@ func (t *commitHistory) lastIndex() uint64 {
 // snapshotParts is the number of parts in which a snapshot is sent.
 const snapshotParts = 3
 
-func (m *machine) Applied() uint64 { return m.committedState.applied }
+func (m *stateMachine) Applied() uint64 { return m.committedState.applied }
 
 // AcksBeforeSync implements UnsyncedAcker.
-func (m *machine) AcksBeforeSync() bool { return true }
+func (m *stateMachine) AcksBeforeSync() bool { return true }
 
 // ServesReads implements FollowerReader: only the replicas of the first group serve reads.
-func (m *machine) ServesReads() bool { return m.history.name == groupName(0) }
+func (m *stateMachine) ServesReads() bool { return m.history.name == groupName(0) }
 
 // commit records the new state, and reports a problem if it differs from that of other replicas.
-func (m *machine) commit(now machineState) error {
+func (m *stateMachine) commit(now machineState) error {
 	if m.history.lossAllowed && now.applied <= m.history.lastIndex() && now.sum != m.history.checksumAt(now.applied) {
 		m.history.rewind(m.committedState.applied) // older entries that were uncommitted have replaced the lost ones
 	}
@@ -116,7 +116,7 @@ func (m *machine) commit(now machineState) error {
 	return nil
 }
 
-func (m *machine) Apply(index uint64, entry []byte) error {
+func (m *stateMachine) Apply(index uint64, entry []byte) error {
 	if m.applyErr != nil {
 		return m.applyErr
 	}
@@ -126,7 +126,7 @@ func (m *machine) Apply(index uint64, entry []byte) error {
 	return m.commit(machineState{index, m.committedState.sum.add(entry)})
 }
 
-func (m *machine) Committed(index uint64) error {
+func (m *stateMachine) Committed(index uint64) error {
 	if len(m.uncommitted) == 0 || m.uncommitted[0].applied != index {
 		return fmt.Errorf("commit of %d with %v uncommitted", index, m.uncommitted)
 	}
@@ -137,7 +137,7 @@ func (m *machine) Committed(index uint64) error {
 	return m.commit(now)
 }
 
-func (m *machine) Lead(term uint64) {
+func (m *stateMachine) Lead(term uint64) {
 	m.leads, m.term = true, term
 	m.world.logf("%s leads with %v", m.label, m.committedState)
 	m.world.stats.leaders++
@@ -161,7 +161,7 @@ type pendingRead struct {
 
 // ReadIndexConfirmed implements ReadIndexer. It serves the confirmed reads, and checks that each sees every entry that
 // was acknowledged before the read began.
-func (m *machine) ReadIndexConfirmed(request uint64) {
+func (m *stateMachine) ReadIndexConfirmed(request uint64) {
 	for ; len(m.reads) > 0 && m.reads[0].request <= request; m.reads = m.reads[1:] {
 		m.world.stats.reads++
 		if r := m.reads[0]; r.appliedIndex < r.ackedIndex {
@@ -170,7 +170,7 @@ func (m *machine) ReadIndexConfirmed(request uint64) {
 	}
 }
 
-func (m *machine) Follow(string) {
+func (m *stateMachine) Follow(string) {
 	m.leads, m.reads = false, nil
 	m.world.stats.rolledBack += len(m.uncommitted)
 	if m.skipsRollback && len(m.uncommitted) > 0 {
@@ -180,12 +180,12 @@ func (m *machine) Follow(string) {
 }
 
 // shouldReturnPending reports whether to return ErrPending, as if the work ran on another goroutine. The retry succeeds.
-func (m *machine) shouldReturnPending() bool {
+func (m *stateMachine) shouldReturnPending() bool {
 	m.returnedPending = m.world.slowMachines && !m.returnedPending && m.world.rng.IntN(3) == 0
 	return m.returnedPending
 }
 
-func (m *machine) Snapshot(index uint64, ask []byte) ([]byte, error) {
+func (m *stateMachine) Snapshot(index uint64, ask []byte) ([]byte, error) {
 	if ask == nil { // take the snapshot now, even if it is returned only by a retry
 		m.servedSnapshot = machineState{index, m.committedState.sum}
 	}
@@ -202,7 +202,7 @@ func (m *machine) Snapshot(index uint64, ask []byte) ([]byte, error) {
 	return binary.LittleEndian.AppendUint64(b, m.servedSnapshot.sum.hash), nil
 }
 
-func (m *machine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
+func (m *stateMachine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {
 	if m.shouldReturnPending() {
 		return nil, ErrPending
 	}
@@ -222,10 +222,12 @@ func (m *machine) InstallSnapshot(index uint64, part []byte, first bool) ([]byte
 	return nil, m.commit(m.incomingSnapshot)
 }
 
-func (m *machine) GroupEnded(err error) {
+func (m *stateMachine) GroupEnded(err error) {
 	m.endErr = err
 	m.world.logf("%s ends: %v", m.label, err)
 }
 
 // HasInitialState lets the members of one group join without a snapshot, so that the simulation covers both ways to join.
-func (m *machine) HasInitialState() bool { return m.history.name == groupName(1) && m.Applied() == 0 }
+func (m *stateMachine) HasInitialState() bool {
+	return m.history.name == groupName(1) && m.Applied() == 0
+}

@@ -46,8 +46,8 @@ func newManyGroups(t *testing.T, groups int) *manyGroups {
 	return c
 }
 
-func (c *manyGroups) makeMachine(s *server, name string) *machine {
-	return &machine{world: c.world, history: c.historiesByName[name], label: s.name + " " + name}
+func (c *manyGroups) makeMachine(s *server, name string) *stateMachine {
+	return &stateMachine{world: c.world, history: c.historiesByName[name], label: s.name + " " + name}
 }
 
 // findLeader returns the member that leads a group, nil if none does.
@@ -65,7 +65,7 @@ func (c *manyGroups) proposeAll() {
 	c.t.Helper()
 	for _, name := range c.names {
 		g := c.findLeader(name)
-		m := g.machine.(*machine)
+		m := g.stateMachine.(*stateMachine)
 		err := g.Propose(func(index uint64) []byte {
 			entry := fmt.Append(nil, "entry ", index)
 			m.uncommitted = append(m.uncommitted, machineState{index, m.committedState.sum.add(entry)})

@@ -76,7 +76,7 @@ func (g *Group) tickTransfer() {
 	// If etcd/raft has not aborted the transfer yet, check again at the next tick.
 	if g.node.BasicStatus().LeadTransferee != etcdraft.None {
 		g.transferTicksLeft = 1
-	} else if r, ok := g.machine.(LeadershipTransferPreparer); ok {
+	} else if r, ok := g.stateMachine.(LeadershipTransferPreparer); ok {
 		r.CancelTransfer()
 	}
 }

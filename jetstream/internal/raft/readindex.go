@@ -54,7 +54,7 @@ func (g *Group) reportReadIndex(states []etcdraft.ReadState) {
 	for _, s := range states {
 		g.lastReadConfirmed = max(g.lastReadConfirmed, binary.LittleEndian.Uint64(s.RequestCtx))
 	}
-	if c, ok := g.machine.(ReadIndexer); ok {
+	if c, ok := g.stateMachine.(ReadIndexer); ok {
 		c.ReadIndexConfirmed(g.lastReadConfirmed)
 	}
 }

@@ -113,7 +113,7 @@ func (h *Host) RecordCleanShutdown() error {
 
 // mayAckBeforeSync reports whether the given entries may be acknowledged before they are synced.
 func (g *Group) mayAckBeforeSync(entries []*pb.Entry) bool {
-	if f, ok := g.machine.(UnsyncedAcker); !ok || !g.host.opt.Unsynced || !f.AcksBeforeSync() || !g.host.opt.PeersAreUpgraded() {
+	if f, ok := g.stateMachine.(UnsyncedAcker); !ok || !g.host.opt.Unsynced || !f.AcksBeforeSync() || !g.host.opt.PeersAreUpgraded() {
 		return false
 	}
 	for _, e := range entries {
@@ -137,8 +137,8 @@ func (g *Group) lastPosition() journal.LogPosition {
 		return journal.LogPosition{}
 	case g.recovery != nil && g.catchUp.installed && g.catchUp.position.Index > last.Index:
 		return g.catchUp.position
-	case g.recovery != nil && g.machineIndex > last.Index:
-		return journal.LogPosition{Index: g.machineIndex, Term: last.Term}
+	case g.recovery != nil && g.stateMachineIndex > last.Index:
+		return journal.LogPosition{Index: g.stateMachineIndex, Term: last.Term}
 	}
 	return last
 }
@@ -173,14 +173,14 @@ func (g *Group) tickRecovery() {
 	if !g.mayCampaign() {
 		return
 	}
-	if g.machineIndex > g.log.LastPosition().Index {
+	if g.stateMachineIndex > g.log.LastPosition().Index {
 		g.processReady()
 		// If a snapshot was installed, use the membership that came with it.
 		if g.catchUp.installed {
 			g.members = g.catchUp.members
 		}
 		g.saved.unusable = false
-		g.resetLogAndReopen(g.lastPosition(), g.machineIndex)
+		g.resetLogAndReopen(g.lastPosition(), g.stateMachineIndex)
 	} else if g.campaignTicksLeft == 0 {
 		g.campaignTicksLeft = electionTicks
 	}
@@ -194,7 +194,7 @@ func (g *Group) tickRecovery() {
 // recovery would never end.
 func (g *Group) hasReachedLeaderLogEnd() bool {
 	d, last := g.recovery, g.log.LastPosition()
-	return d.leader != 0 && last.Term == d.term && last.Index >= max(d.targetIndex, g.machineIndex) && g.pendingBatch == nil && !g.catchUp.needed
+	return d.leader != 0 && last.Term == d.term && last.Index >= max(d.targetIndex, g.stateMachineIndex) && g.pendingBatch == nil && !g.catchUp.needed
 }
 
 // requestLogEnd asks another member where its log ends.
@@ -204,7 +204,7 @@ func (g *Group) requestLogEnd(id uint64) {
 		return
 	}
 	st := g.node.BasicStatus()
-	committed := journal.LogPosition{Index: max(g.machineIndex, st.GetCommit())}
+	committed := journal.LogPosition{Index: max(g.stateMachineIndex, st.GetCommit())}
 	if last := g.log.LastPosition(); committed.Index <= last.Index {
 		committed.Term, _ = g.log.Term(committed.Index)
 	} else if last.Term == g.recovery.termAtFailure {
@@ -371,9 +371,9 @@ func (g *Group) receiveLogEnd(x *framePart) {
 }
 
 // resetLogAndReopen empties the log, makes it continue after the given position, and reopens the group once the reset
-// is written. The machineIndex argument is the index of the last entry that the state machine contains.
-func (g *Group) resetLogAndReopen(at journal.LogPosition, machineIndex uint64) {
-	g.saved.members, g.saved.commit, g.machineIndex, g.recovery.resetPending = g.members, at.Index, machineIndex, true
+// is written. The stateMachineIndex argument is the index of the last entry that the state machine contains.
+func (g *Group) resetLogAndReopen(at journal.LogPosition, stateMachineIndex uint64) {
+	g.saved.members, g.saved.commit, g.stateMachineIndex, g.recovery.resetPending = g.members, at.Index, stateMachineIndex, true
 	if err := g.log.Reset(at, appendPersistentState(nil, &g.saved)); err != nil {
 		g.stopLocally(fmt.Errorf("group %s: %w", g.name, err))
 		return

@@ -163,9 +163,9 @@ func (g *Group) reopenAfterReset() {
 	h := g.host
 	h.groups = slices.DeleteFunc(h.groups, func(x *Group) bool { return x == g })
 	h.awake = slices.DeleteFunc(h.awake, func(x *Group) bool { return x == g })
-	*g = Group{host: h, name: g.name, id: g.saved.id, machine: g.machine, log: g.log, saved: g.saved, machineIndex: g.machineIndex, desiredServers: g.desiredServers, dirty: g.dirty}
+	*g = Group{host: h, name: g.name, id: g.saved.id, stateMachine: g.stateMachine, log: g.log, saved: g.saved, stateMachineIndex: g.stateMachineIndex, desiredServers: g.desiredServers, dirty: g.dirty}
 	if err := g.start(); err != nil {
-		g.machine.GroupEnded(err)
+		g.stateMachine.GroupEnded(err)
 	}
 }
 
@@ -214,7 +214,7 @@ func (g *Group) AskIfRemoved(servers []string) {
 // stopAfterRescueByPeer ends the group on this server, because another member has taken over the group alone (see Host.Rescue). It
 // first passes the log's unapplied entries to the state machine: some of them may have been acknowledged.
 func (g *Group) stopAfterRescueByPeer() {
-	from := max(g.applied, g.machineIndex) + 1
+	from := max(g.applied, g.stateMachineIndex) + 1
 	for g.err == nil && !g.catchUp.needed && from <= g.lastIndex {
 		list, err := g.log.Entries(from, g.lastIndex, maxUncommittedBytes)
 		if err != nil {
@@ -224,9 +224,9 @@ func (g *Group) stopAfterRescueByPeer() {
 		for i := range list {
 			if e := &list[i]; e.Kind == byte(pb.EntryNormal) && len(e.Data) > 0 && err == nil {
 				if g.leads {
-					err = g.machine.Committed(e.Index)
+					err = g.stateMachine.Committed(e.Index)
 				} else {
-					err = g.machine.Apply(e.Index, e.Data)
+					err = g.stateMachine.Apply(e.Index, e.Data)
 				}
 			}
 		}

@@ -31,7 +31,7 @@ type server struct {
 	name         string
 	disk         *vfs.Mem
 	faults       *vfs.Faults // wraps disk for the running server, to inject errors
-	machines     [simGroups]*machine
+	machines     [simGroups]*stateMachine
 	host         *Host // nil while it is down
 	batch        *Batch
 	pausedSteps  int // how many more of its steps the server skips
@@ -136,8 +136,8 @@ func (w *world) journalOptions(fs vfs.FS) journal.Options {
 	}
 }
 
-func (w *world) newMachine(s *server, i int, holds machineState) *machine {
-	m := &machine{world: w, history: w.histories[i], label: s.name + " " + groupName(i), committedState: holds, onDisk: holds, skipsRollback: w.plantedDefect == keepsUncommitted}
+func (w *world) newMachine(s *server, i int, holds machineState) *stateMachine {
+	m := &stateMachine{world: w, history: w.histories[i], label: s.name + " " + groupName(i), committedState: holds, onDisk: holds, skipsRollback: w.plantedDefect == keepsUncommitted}
 	s.machines[i] = m
 	return m
 }
@@ -268,7 +268,7 @@ func (w *world) loseDisk(s *server) {
 	w.logf("%s loses its disk", s.name)
 	w.stop(s, false)
 	was := s.disk
-	s.disk, s.machines, s.backup, s.diskReverted = vfs.NewMem(), [simGroups]*machine{}, nil, false
+	s.disk, s.machines, s.backup, s.diskReverted = vfs.NewMem(), [simGroups]*stateMachine{}, nil, false
 	if w.plantedDefect == keepsMemberIDs {
 		w.copyDiskIdentity(s, was)
 	}
@@ -389,7 +389,7 @@ func (w *world) work(s *server) error {
 	if err := s.host.Err(); errors.Is(err, ErrJournalReverted) {
 		// The server rejoins as a new member, with an empty journal.
 		w.stop(s, false)
-		s.machines, s.diskReverted = [simGroups]*machine{}, false
+		s.machines, s.diskReverted = [simGroups]*stateMachine{}, false
 		_, err := journal.Quarantine(s.disk, "journal")
 		return err
 	} else if err != nil {
@@ -663,7 +663,7 @@ func (w *world) String() string {
 			st := g.node.Status()
 			fmt.Fprintf(&b, "\n%s %s: member %d, %v, term %d, leader %d, leads %v, quiesced %v; log %d to %d, commit %d, applied %d, state machine %d; want %v, members %v; %+v; recovery %+v",
 				s.name, g.name, g.id, st.RaftState, st.GetTerm(), st.Lead, g.leads, g.quiesced, g.log.LastCompacted().Index, g.lastIndex, st.GetCommit(), g.applied,
-				g.machineIndex, g.desiredServers, g.members.list, g.catchUp, g.recovery)
+				g.stateMachineIndex, g.desiredServers, g.members.list, g.catchUp, g.recovery)
 		}
 	}
 	return b.String()

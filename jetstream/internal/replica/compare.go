@@ -124,6 +124,6 @@ func (rep *Replica) warn(format string, v ...any) {
 // replica, to detect a replica that has diverged. It does nothing unless this replica leads.
 func (rep *Replica) CompareTotalsWithFollowers() {
 	if rep.Leadership().Leads && rep.opt.CanCompare() {
-		rep.Stream.RunBetweenTurns(false, rep.machine.ProposeTotalsComparison)
+		rep.Stream.RunBetweenTurns(false, rep.stateMachine.ProposeTotalsComparison)
 	}
 }

@@ -23,7 +23,7 @@ func (rep *Replica) newLeaderTransferState(id uint64, isLeader bool) *leaderTran
 func (rep *Replica) closePublishGate(r *leaderTransferState) (term uint64) {
 	if rep.streamTerm != 0 {
 		rep.gate.withLock(func() { rep.gate.forwarding = r })
-		rep.machine.SetPublishInterceptor(rep.gate.intercept)
+		rep.stateMachine.SetPublishInterceptor(rep.gate.intercept)
 	}
 	return rep.streamTerm
 }
@@ -50,7 +50,7 @@ func (rep *Replica) openPublishGate(r *leaderTransferState, callback func(held [
 // duplicates from one may still arrive. It runs on the stream's goroutine, under the gate's lock.
 func (rep *Replica) removeIdlePublishGate() {
 	if rep.gate.forwarding == nil && len(rep.gate.duplicates) == 0 {
-		rep.machine.SetPublishInterceptor(nil)
+		rep.stateMachine.SetPublishInterceptor(nil)
 	}
 }
 

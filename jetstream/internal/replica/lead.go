@@ -46,7 +46,7 @@ func (rep *Replica) runIncomingTransfer(r *leaderTransferState, from *catchup.Le
 		}
 		t = newDuplicateFilter(r.forwarded.list)
 		rep.gate.duplicates = append(rep.gate.duplicates, t)
-		rep.machine.RequeuePublishes(append(r.forwarded.takeAll(), slices.DeleteFunc(held, func(p catchup.PendingPublish) bool { return t.consumeDuplicate(&p) })...))
+		rep.stateMachine.RequeuePublishes(append(r.forwarded.takeAll(), slices.DeleteFunc(held, func(p catchup.PendingPublish) bool { return t.consumeDuplicate(&p) })...))
 	})
 	broker.PingRoutesAndWait(duplicateTimeout)
 	rep.awaitSignal(nil, time.After(duplicateMargin))
@@ -114,7 +114,7 @@ func (rep *Replica) beginIncomingTransfer(from *catchup.LeaderTransferMessage) b
 	r := rep.newLeaderTransferState(from.ID, false)
 	rep.gate.withLock(func() { rep.gate.forwarding = r })
 	// Queue this first, so that the gate is installed before the stream learns that it leads.
-	rep.Stream.RunBetweenTurns(false, func() { rep.machine.SetPublishInterceptor(rep.gate.intercept) })
+	rep.Stream.RunBetweenTurns(false, func() { rep.stateMachine.SetPublishInterceptor(rep.gate.intercept) })
 	rep.Stream.Env.Broker.Go("stream becomes leader", func() { rep.runIncomingTransfer(r, from) })
 	return true
 }

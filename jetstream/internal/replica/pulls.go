@@ -51,7 +51,7 @@ type pullTracker struct {
 func (rep *Replica) startTrackingWaitingPulls() {
 	rep.pulls.timer = time.AfterFunc(time.Hour, func() { rep.Stream.Env.Broker.Go("stream's pulls", rep.sendWaitingPullsIfDue) })
 	rep.pulls.timer.Stop()
-	rep.machine.OnWaitingPullsChanged(rep.pulls.markChanged)
+	rep.stateMachine.OnWaitingPullsChanged(rep.pulls.markChanged)
 }
 
 // markChanged records that the waiting pulls have changed, and schedules a scan. If a change is already recorded, as is
@@ -91,7 +91,7 @@ func (rep *Replica) sendWaitingPullsIfDue() {
 	now, size := catchup.WaitingPulls{Term: p.reported.Term}, 0
 	rep.runBetweenTurnsAndWait(func() {
 		now.Term = max(now.Term, rep.streamTerm)
-		p.changed.Store(rep.machine.EachLongWaitingPull(func(reply []byte) {
+		p.changed.Store(rep.stateMachine.EachLongWaitingPull(func(reply []byte) {
 			if size += len(reply); size <= maxPullBytes && len(now.ReplySubjects) < maxPulls {
 				now.ReplySubjects = append(now.ReplySubjects, reply)
 			}

@@ -65,7 +65,7 @@ type Replica struct {
 	opt             Options
 	elected         chan struct{} // signaled once this replica has been elected
 	beganServing    chan struct{} // signaled when this replica begins to serve as the leader
-	machine         *stream.StateMachine
+	stateMachine    *stream.StateMachine
 	leadership      atomic.Pointer[Leadership]
 	servingDeferred atomic.Bool // this replica leads its group, but the stream has not been told to serve yet
 	removed         atomic.Bool // this server is no longer a member of the group
@@ -152,7 +152,7 @@ func New(s *stream.Stream, opt Options) (*Replica, error) {
 	rep.unsavedBytes.Store(1)
 	rep.enableRepairFromPeers()
 	var err error
-	rep.machine, err = s.ConvertToReplica(proposer{rep}, func(err error) { rep.opt.Groups.Enqueue(func() { rep.closeAfterFailure(err) }) })
+	rep.stateMachine, err = s.ConvertToReplica(proposer{rep}, func(err error) { rep.opt.Groups.Enqueue(func() { rep.closeAfterFailure(err) }) })
 	rep.startTrackingWaitingPulls()
 	return rep, err
 }

@@ -75,7 +75,7 @@ func (rep *Replica) addUnsavedBytes(size int) {
 
 // saveIfChanged is like Save, but skips the sync if the replica has not changed since the last save.
 func (rep *Replica) saveIfChanged() error {
-	if rep.unsavedBytes.Load() == 0 && rep.savedIndex.Load() == rep.machine.Applied() {
+	if rep.unsavedBytes.Load() == 0 && rep.savedIndex.Load() == rep.stateMachine.Applied() {
 		// Compact anyway, because the last compaction may have kept entries for a replica that was behind.
 		rep.compactLog()
 		return nil
@@ -89,10 +89,10 @@ func (rep *Replica) Save() error {
 	defer rep.saveMu.Unlock()
 	size := rep.unsavedBytes.Load()
 	var mark stream.Checkpoint
-	if err := rep.Stream.Inspect(func() { mark = rep.machine.Checkpoint() }); err != nil {
+	if err := rep.Stream.Inspect(func() { mark = rep.stateMachine.Checkpoint() }); err != nil {
 		return err
 	}
-	if err := rep.machine.Save(&mark); err != nil {
+	if err := rep.stateMachine.Save(&mark); err != nil {
 		return err
 	}
 	rep.unsavedBytes.Add(-size)

@@ -20,7 +20,7 @@ func TestReplicasAreSavedEarly(t *testing.T) {
 		isSavedAfter := func(text string) bool {
 			x.publish(text)
 			<-time.After(time.Second)
-			return rep.savedIndex.Load() == rep.machine.Applied()
+			return rep.savedIndex.Load() == rep.stateMachine.Applied()
 		}
 		if isSavedAfter("first") {
 			t.Error("one message has the replica saved")
@@ -30,7 +30,7 @@ func TestReplicasAreSavedEarly(t *testing.T) {
 			b.client.PublishToUserSubject(b.account, []byte("s.x"), nil, nil, nil, large)
 			x.publish(fmt.Sprint("behind large one ", i))
 		}
-		if <-time.After(time.Second); rep.savedIndex.Load() != rep.machine.Applied() {
+		if <-time.After(time.Second); rep.savedIndex.Load() != rep.stateMachine.Applied() {
 			t.Error("the replica is not saved after many bytes")
 		}
 		if isSavedAfter("one more") {

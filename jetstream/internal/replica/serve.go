@@ -30,7 +30,7 @@ func (rep *Replica) beginServingDirectGets(wasLeader bool) {
 		return
 	}
 	rep.servesDirect.Store(true)
-	rep.queueOnStreamGoroutine(false, rep.machine.StartServingDirectGets)
+	rep.queueOnStreamGoroutine(false, rep.stateMachine.StartServingDirectGets)
 }
 
 // IsServingDeferred reports whether this replica leads its group, but is waiting for a second replica to join before it serves
@@ -56,11 +56,11 @@ func (rep *Replica) serveAsLeaderIfReady() {
 	rep.queueOnStreamGoroutine(false, func() error {
 		rep.streamTerm = term
 		defer rep.gate.signalLeaderDecided()
-		if err := rep.machine.Lead(rep.takeSubscriptions()...); err != nil {
+		if err := rep.stateMachine.Lead(rep.takeSubscriptions()...); err != nil {
 			return err
 		}
 		if rep.opt.CanCompare() {
-			rep.machine.ProposeTotalsComparison()
+			rep.stateMachine.ProposeTotalsComparison()
 		}
 		rep.endPreviousLeaderPulls(term)
 		rep.opt.OnLead()

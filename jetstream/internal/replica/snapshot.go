@@ -24,7 +24,7 @@ func (rep *Replica) Snapshot(index uint64, request []byte) ([]byte, error) {
 		// returned for another replica's request. It cannot be taken again, because the stream has changed since.
 		return nil, errSnapshotUnavailable
 	}
-	return rep.runOnStreamAsync("state", index, request, func() ([]byte, error) { return rep.machine.Snapshot(index, request) })
+	return rep.runOnStreamAsync("state", index, request, func() ([]byte, error) { return rep.stateMachine.Snapshot(index, request) })
 }
 
 var errSnapshotUnavailable = errors.New("the state of the stream as of that change is not there any more")

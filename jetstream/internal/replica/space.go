@@ -37,10 +37,10 @@ func (rep *Replica) IsDiskFull(server string) bool {
 func (rep *Replica) installSnapshotPart(index uint64, part []byte, first bool) ([]byte, error) {
 	// hasSpace assumes that messages are written twice, to the journal and to the store. A snapshot is written only to
 	// the store, so pass half its size.
-	if !first && rep.machine.ExpectsMessages() && !rep.hasSpace(len(part)/2) {
+	if !first && rep.stateMachine.ExpectsMessages() && !rep.hasSpace(len(part)/2) {
 		return nil, store.ErrFull
 	}
-	return rep.machine.InstallSnapshot(index, part, first)
+	return rep.stateMachine.InstallSnapshot(index, part, first)
 }
 
 const (

@@ -27,7 +27,7 @@ var (
 )
 
 // Applied implements raft.StateMachine.
-func (rep *Replica) Applied() uint64 { return rep.machine.Applied() }
+func (rep *Replica) Applied() uint64 { return rep.stateMachine.Applied() }
 
 // HasInitialState implements raft.InitialStateHolder.
 func (rep *Replica) HasInitialState() bool { return rep.opt.IsInitial && rep.Applied() == 0 }
@@ -40,7 +40,7 @@ const maxInlineEntryBytes = 16 << 10
 func (rep *Replica) Apply(index uint64, text []byte) error {
 	rep.addUnsavedBytes(len(text))
 	quick := len(text) <= maxInlineEntryBytes && !stream.EntryNeedsSync(text)
-	if !rep.queueOnStreamGoroutine(quick, func() error { return rep.recordTotalsMismatch(rep.machine.Apply(index, text)) }) {
+	if !rep.queueOnStreamGoroutine(quick, func() error { return rep.recordTotalsMismatch(rep.stateMachine.Apply(index, text)) }) {
 		// Fail immediately. Otherwise the next entry might be queued although this one was dropped.
 		return errStreamQueueFull
 	}
@@ -52,20 +52,20 @@ func (rep *Replica) Apply(index uint64, text []byte) error {
 
 // Replay implements raft.Replayer.
 func (rep *Replica) Replay(_ uint64, text []byte) error {
-	rep.queueOnStreamGoroutine(false, func() error { return rep.machine.Replay(text) })
+	rep.queueOnStreamGoroutine(false, func() error { return rep.stateMachine.Replay(text) })
 	return rep.err
 }
 
 // Committed implements raft.StateMachine.
 func (rep *Replica) Committed(index uint64) error {
-	rep.queueOnStreamGoroutine(index > rep.lastSyncingIndex, func() error { return rep.machine.Committed(index) })
+	rep.queueOnStreamGoroutine(index > rep.lastSyncingIndex, func() error { return rep.stateMachine.Committed(index) })
 	return rep.err
 }
 
 // ReadIndexConfirmed implements raft.ReadIndexer.
 func (rep *Replica) ReadIndexConfirmed(request uint64) {
 	rep.queueOnStreamGoroutine(true, func() error {
-		rep.machine.ReadIndexConfirmed(request)
+		rep.stateMachine.ReadIndexConfirmed(request)
 		return nil
 	})
 }
@@ -115,7 +115,7 @@ func (rep *Replica) Follow(leader string) {
 		if leader == "" {
 			rep.Stream.Env.Account.SetHasLeaderlessStream(true) // JetStream's periodic maintenance clears the flag
 		}
-		return rep.machine.Follow()
+		return rep.stateMachine.Follow()
 	})
 }
 

@@ -143,7 +143,7 @@ func (rep *Replica) chooseSuccessor(server string) string {
 func (rep *Replica) startRaftTransfer(server string) error {
 	done := make(chan error, 1)
 	queued := rep.Stream.RunBetweenTurns(false, func() {
-		rep.machine.BeginLeadershipTransfer(func() error {
+		rep.stateMachine.BeginLeadershipTransfer(func() error {
 			err := rep.runOnRaftGoroutine(func() error {
 				if rep.group == nil || rep.term == 0 {
 					return raft.ErrNotLeader
@@ -170,7 +170,7 @@ func (rep *Replica) startRaftTransfer(server string) error {
 func (rep *Replica) resumeStoringPublishes(r *leaderTransferState, term uint64) {
 	rep.openPublishGate(r, func(held []catchup.PendingPublish) {
 		if term != 0 && rep.streamTerm == term {
-			rep.machine.RequeuePublishes(held)
+			rep.stateMachine.RequeuePublishes(held)
 		}
 	})
 }

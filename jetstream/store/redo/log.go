@@ -26,8 +26,8 @@ const (
 	retryDelay = 10 * time.Second
 )
 
-// ErrSetAside is wrapped by the warning that a log could not be replayed in full, and is kept under another name.
-var ErrSetAside = errors.New("acknowledged messages may be lost")
+// ErrQuarantined is wrapped by the warning that a log could not be replayed in full, and is kept under another name.
+var ErrQuarantined = errors.New("acknowledged messages may be lost")
 
 // zeros is written ahead of the records, because a sync is faster if the file has not grown.
 var zeros [512 << 10]byte

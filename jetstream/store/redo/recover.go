@@ -49,7 +49,7 @@ func Check(fs vfs.FS, dir string, streams Streams) (Report, error) {
 	return r.Report, errors.Join(err, f.Close())
 }
 
-// Recover replays and removes the file that a crash has left, if any. A file that is damaged or has unapplied records is set aside
+// Recover replays and removes the file that a crash has left, if any. A file that is damaged or has unapplied records is quarantined
 // instead. Call Recover with the store directory locked, before any store is opened. It fails only if it cannot read the file or
 // list the streams. If a segment cannot be written, only its store fails to open.
 func (l *Log) Recover(streams Streams) (Report, error) {
@@ -197,8 +197,8 @@ func (r *recovery) recoverStore(store string) error {
 	return replayRecords(r.fs, dir, p.records)
 }
 
-// setFileAside renames the log to an unused name, and returns a warning that says why.
-func (r *recovery) setFileAside() (warning, err error) {
+// quarantineFile renames the log to an unused name, and returns a warning that says why.
+func (r *recovery) quarantineFile() (warning, err error) {
 	names, err := r.fs.List(r.dir)
 	if err != nil {
 		return nil, err
@@ -214,5 +214,5 @@ func (r *recovery) setFileAside() (warning, err error) {
 	if len(r.Unapplied) > 0 {
 		why = fmt.Sprintf("has records for missing or damaged segments in %q", slices.Sorted(maps.Keys(r.Unapplied)))
 	}
-	return fmt.Errorf("%w: %s %s, and is kept as %s", ErrSetAside, FileName, why, path.Join(r.dir, name)), nil
+	return fmt.Errorf("%w: %s %s, and is kept as %s", ErrQuarantined, FileName, why, path.Join(r.dir, name)), nil
 }

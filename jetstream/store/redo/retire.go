@@ -32,7 +32,7 @@ func (l *Log) retireFile() error {
 	return err
 }
 
-// removeFile closes the file, and removes it or sets it aside. In the latter case it returns a warning.
+// removeFile closes the file, and removes or quarantines it. In the latter case it returns a warning.
 func (l *Log) removeFile() (warning, err error) {
 	l.replayMu.Lock()
 	defer l.replayMu.Unlock()
@@ -41,7 +41,7 @@ func (l *Log) removeFile() (warning, err error) {
 	}
 	l.file, l.parsed = nil, contents{}
 	if r := l.recovery; r != nil && r.mustKeepFile() {
-		warning, err = r.setFileAside()
+		warning, err = r.quarantineFile()
 	} else {
 		err = l.fs.Remove(l.path())
 	}

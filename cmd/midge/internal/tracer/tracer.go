@@ -128,7 +128,7 @@ func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 		if err != nil {
 			return nil, err
 		}
-		// Send the real message even if no probe was answered. A tracing domain that hides its servers may send its
+		// Send the real message even if no probe got a response. A tracing domain that hides its servers may send its
 		// trace late, or not at all. [D-5] [D-10]
 		root, isResult := probe.Collector.Root(), !t.request.Deliver && t.request.Reply == ""
 		switch {
