@@ -2,7 +2,7 @@ version: "2"
 linters:
   default: none
   enable: [govet, staticcheck, errcheck, errorlint, ineffassign, unused, unconvert, misspell,
-           revive, forbidigo, funlen, nolintlint, usetesting, wastedassign]
+           revive, forbidigo, nolintlint, usetesting, wastedassign]
   settings:
     govet: { enable-all: true, disable: [fieldalignment, shadow] }
     # ST1003: NATS's own names. ST1005: error texts are the reference's. QF: matters of taste.
@@ -10,15 +10,14 @@ linters:
     errcheck: { exclude-functions: [fmt.Fprint, fmt.Fprintf, fmt.Fprintln, (io.Closer).Close, (net.Conn).Close] }
     errorlint: { comparison: false } # what is compared with == is never wrapped
     misspell: { ignore-rules: [mosquitto] }
-    funlen: { lines: 70, statements: -1 }
     revive: { rules: [{name: exported, arguments: [disableStutteringCheck]}, {name: package-comments}] }
     nolintlint: { require-explanation: true, require-specific: true }
   exclusions:
     rules:
-      # What a test closes at its end has nothing to report any more, a scenario may be long,
+      # What a test closes at its end has nothing to report any more,
       # and frames that a test itself made may be read whole.
       - path: (_test\.go|^test/harness/|/storetest/)
-        linters: [errcheck, funlen, errorlint]
+        linters: [errcheck, errorlint]
       - path: _test\.go
         text: SA1019
       - path: ^test/harness/

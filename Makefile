@@ -5,7 +5,7 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS  = -s -w -X github.com/midge-nats/midge/server.build=$(VERSION)
 
 # What these do is in .ci/target.
-CHECKS = test lint race random interop browser docker package platforms fuzz soak cover
+CHECKS = test lint race random interop browser docker package platforms fuzz soak growth cover
 
 .PHONY: $(CHECKS) help demo check bench bench-compare build pictures image planted man clean
 
@@ -25,7 +25,8 @@ docker: ## the container image and deploy/compose
 package: ## .deb, .rpm, archives and checksums in ./dist, for all systems or PLATFORMS; tries the .deb
 platforms: ## check the code for 386, arm, macOS and Windows
 fuzz: ## each fuzz target for FUZZTIME (2s)
-soak: ## random tests and fuzzing for FACTOR (10) times as long as in CI, and planted
+soak: ## random tests and fuzzing for FACTOR (10) times as long as in CI, planted and growth
+growth: ## see that the CPU time of each operation follows its job, in systems of two sizes
 cover: ## make test with statement coverage by package, profile in cover.out
 $(CHECKS):
 	@.ci/target $@
@@ -39,14 +40,15 @@ bench: ## benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
 # $(value RUN) keeps the $ at the end of a regular expression.
-bench-compare: build ## measure beside nats-server and rewrite the published figures; RUN (a regexp) only prints; ROUNDS (5), SCALE (1)
+bench-compare: build ## measure beside nats-server and Mosquitto, and rewrite the published figures; RUN (a regexp) only prints; ROUNDS (5), SCALE (1); RESUME=1 keeps what compare.json has
 	peer=$$(.ci/peers | grep /nats-server-v) && $(GO) run ./test/compare -bin midge=./midge -bin nats-server="$$peer" -page docs/reference/performance.md \
-		-readme README.md -rounds $(or $(ROUNDS),5) -scale $(or $(SCALE),1) $(if $(value RUN),-run '$(value RUN)')
+		-readme README.md -mosquitto -behind -json compare.json $(if $(RESUME),-resume) \
+		-rounds $(or $(ROUNDS),5) -scale $(or $(SCALE),1) $(if $(value RUN),-run '$(value RUN)')
 
 pictures: build ## retake the pictures of the README, with chromium
 	MIDGE_PICTURES=$(CURDIR)/docs/images MIDGE_TEST_BIN=$(CURDIR)/midge $(GO) test -count 1 -run ReadmePictures ./test/browser
 
-planted: ## plant defects in replication, one at a time, and see that tests find them
+planted: ## plant defects in replication and security, one at a time, and see that tests find them
 	MIDGE_PLANTED=1 $(GO) test -v -count 1 -timeout 30m ./test/planted
 
 build: ## the static binary ./midge

@@ -26,9 +26,11 @@ func (s *Server) Serve(nc net.Conn) {
 	c := s.newConn(nc)
 	if err := c.startTransport(nc); err != nil {
 		reason := protocol.ClientClosed
-		if failed := (handshakeError{}); errors.As(err, &failed) {
+		if errors.As(err, new(handshakeError)) {
 			reason = protocol.TLSHandshakeFailure
-			s.broker.Log().Errorf("%s - TLS handshake error: %v", c.conn, err)
+			if !netx.IsProbe(err) {
+				s.broker.Log().Errorf("%s - TLS handshake error: %v", c.conn, err)
+			}
 		} else if errors.As(err, new(netx.ProxyError)) {
 			reason = protocol.ProtocolViolation
 			s.broker.Log().Warnf("Error reading PROXY protocol header from %s: %v", nc.RemoteAddr(), err)

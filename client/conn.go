@@ -27,6 +27,7 @@ type Conn struct {
 	noResponders    bool // send status 503 for a request that has no subscriber
 	headers         bool // both the client and the server support message headers
 	connectAccepted bool // CONNECT was accepted
+	changedInterest bool // the client has sent SUB or UNSUB since its last PING
 
 	// Safe to read from any goroutine.
 	proxy         *netx.ProxyConn            // the socket; nil unless the listener accepts the PROXY protocol
@@ -77,8 +78,10 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpPub, protocol.OpHPub:
 		return c.publish(op, p)
 	case protocol.OpSub:
+		c.changedInterest = true
 		return c.subscribe(p)
 	case protocol.OpUnsub:
+		c.changedInterest = true
 		return c.unsubscribe(p)
 	case protocol.OpPing:
 		c.handlePing()
@@ -99,6 +102,10 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 // handlePing responds to PING. After the first PONG, a client with protocol version 1 is also sent an INFO that names
 // its account. [P-6]
 func (c *Conn) handlePing() {
+	if sandbox := c.server.broker.Sandbox(); sandbox != nil && c.changedInterest {
+		c.changedInterest = false
+		sandbox.AwaitInterest()
+	}
 	c.conn.HandlePing()
 	c.conn.LogSent("PONG")
 	if o := c.conn.ConnectOptions(); o == nil || o.Protocol < 1 || c.firstPongSent.Swap(true) {

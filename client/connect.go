@@ -41,7 +41,7 @@ func (c *Conn) authenticateAndBind(o *protocol.Connect) error {
 		if e, ok := errors.AsType[*protocol.Error](err); ok {
 			return c.logError(e)
 		}
-		c.server.broker.Log().Errorf("%s - authentication error%s", c.conn, describeUser(o))
+		c.server.broker.Log().Errorf("%s - authentication error%s", c.conn, c.describeUser(o))
 		c.server.broker.Log().Debugf("%s - %v", c.conn, err)
 		return protocol.ErrAuthorization
 	}
@@ -54,12 +54,12 @@ func (c *Conn) authenticateAndBind(o *protocol.Connect) error {
 }
 
 // describeUser names the user who failed to authenticate, for the log.
-func describeUser(o *protocol.Connect) string {
+func (c *Conn) describeUser(o *protocol.Connect) string {
 	switch {
 	case o.NKey != "":
-		return " - Nkey " + quote(redact.Keys(o.NKey))
+		return " - Nkey " + quote(redact.Truncate(c.server.broker.ShownName(o.NKey, o)))
 	case o.ShownUser() != "":
-		return " - User " + quote(redact.Keys(o.User))
+		return " - User " + quote(c.conn.ShownUser())
 	}
 	return ""
 }

@@ -10,7 +10,9 @@ import (
 func (c *Conn) sendNoResponders(m *core.Msg) {
 	for _, sub := range m.Account.Sublist().Match(m.Reply).Plain {
 		if sub.Conn() == c.conn {
-			c.conn.Reply(protocol.AppendNoRespondersMsg(nil, m.Subject, []byte(sub.SID()), m.Reply))
+			if !c.conn.Publisher().InjectNoRespondersFault(sub, m) {
+				c.conn.Reply(protocol.AppendNoRespondersMsg(nil, m.Subject, []byte(sub.SID()), m.Reply))
+			}
 			return
 		}
 	}

@@ -25,7 +25,7 @@ func (c *Conn) logOperation(t *core.ProtocolLog, op protocol.Op, p *protocol.Par
 		}
 		log.Tracef("%s - <<- [%s]", c.conn, joinWords("UNSUB", p.SID, max))
 	case protocol.OpConnect:
-		log.Tracef("%s - <<- [CONNECT %s]", c.conn, redactConnect(p.Arg))
+		log.Tracef("%s - <<- [CONNECT %s]", c.conn, redactConnect(c.server.broker, p.Arg))
 	default:
 		log.Tracef("%s - <<- [%s]", c.conn, op)
 	}

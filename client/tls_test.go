@@ -102,7 +102,7 @@ func TestTLSHandshakeFailure(t *testing.T) {
 			if got := b.waitCloseReason(w.info.ClientID); got != "TLS Handshake Failure" {
 				t.Errorf("%q closed for %s", say, got)
 			}
-			if d := time.Since(began); say == "" && d < 2*time.Second || d > 8*time.Second {
+			if d := time.Since(began); (say == "" && d < 2*time.Second) || d > 8*time.Second {
 				t.Errorf("%q: closed after %v", say, d)
 			}
 		})

@@ -25,7 +25,7 @@ func (w *rawClient) readMsg() (m msg) {
 	w.t.Helper()
 	line := strings.TrimSuffix(w.line(), "\r\n")
 	f := strings.Split(line, " ")
-	if f[0] != "MSG" && f[0] != "HMSG" || len(f) < 4 {
+	if (f[0] != "MSG" && f[0] != "HMSG") || len(f) < 4 {
 		w.t.Fatalf("got %q, want a message", line)
 	}
 	size := func(text string) int {

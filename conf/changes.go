@@ -55,8 +55,9 @@ func (c *Changes) compareUsers(old, next *Options) {
 	c.addIf(old.Password != next.Password, "authorization password")
 	c.addIf(old.Authorization != next.Authorization, "authorization token")
 	a, b := &old.LeafNode, &next.LeafNode
-	c.addIf(a.Username != b.Username || a.Password != b.Password || a.Nkey != b.Nkey || a.Account != b.Account || a.ProxyRequired != b.ProxyRequired ||
-		optionsDiffer(a.Users, b.Users), "leafnode authorization")
+	credentialsDiffer := a.Username != b.Username || a.Password != b.Password || a.Nkey != b.Nkey
+	c.addIf(credentialsDiffer || a.Account != b.Account || a.ProxyRequired != b.ProxyRequired || optionsDiffer(a.Users, b.Users),
+		"leafnode authorization")
 }
 
 func (c *Changes) compareLimits(old, next *Options) {
@@ -73,8 +74,8 @@ func (c *Changes) compareLinkOptions(old, next *Options) {
 	c.addIf(optionsDiffer(old.Cluster, next.Cluster), "cluster")
 	c.addIf(optionsDiffer(old.Gateway.Users(), next.Gateway.Users()) || !slices.EqualFunc(old.Gateway.Gateways, next.Gateway.Gateways,
 		func(a, b *RemoteGatewayOpts) bool { return !optionsDiffer(a.URLs, b.URLs) }), "gateway authorization")
-	c.addIf(old.JetStream != next.JetStream || next.JetStream &&
-		(old.JetStreamMaxMemory != next.JetStreamMaxMemory || old.JetStreamMaxStore != next.JetStreamMaxStore), "JetStream")
+	c.addIf(old.JetStream != next.JetStream || (next.JetStream &&
+		(old.JetStreamMaxMemory != next.JetStreamMaxMemory || old.JetStreamMaxStore != next.JetStreamMaxStore)), "JetStream")
 	c.addIf(old.LogFile != next.LogFile, "log_file", next.LogFile)
 	c.addIf(old.Syslog != next.Syslog, "syslog", next.Syslog)
 	c.addIf(old.RemoteSyslog != next.RemoteSyslog, "remote_syslog", next.RemoteSyslog)

@@ -67,7 +67,7 @@ func (d *decoder) decodeRTTThresholds(f *field) (list []time.Duration) {
 		switch {
 		case !ok:
 			return nil
-		case t < 0 || t != 0 && t <= last:
+		case t < 0 || (t != 0 && t <= last):
 			d.fail(w.pos, "%s have to increase, got %v after %v", f.Key, t, last)
 			return nil
 		}

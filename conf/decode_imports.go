@@ -86,7 +86,7 @@ func (d *decoder) decodeImports(f *field) []*Import {
 		i := &importEntry{Import: Import{Pos: Pos(n.Pos)}}
 		before := len(d.problems)
 		decodeBlock(d, importFields, i, n.Value.(*tree), unknownField)
-		if len(d.problems) > before || i.Stream == "" && i.Service == "" {
+		if len(d.problems) > before || (i.Stream == "" && i.Service == "") {
 			continue
 		}
 		d.checkImport(i, n.End, services)
@@ -120,7 +120,7 @@ func (d *decoder) checkImport(i *importEntry, entryEnd position, services map[st
 
 // laterPos returns whichever of a and b comes later in the file.
 func laterPos(a, b position) position {
-	if b.Line > a.Line || b.Line == a.Line && b.Col > a.Col {
+	if b.Line > a.Line || (b.Line == a.Line && b.Col > a.Col) {
 		return b
 	}
 	return a

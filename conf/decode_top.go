@@ -15,7 +15,7 @@ const (
 // topLevelFields holds the decoders for the top-level options of a configuration file.
 var topLevelFields optionDecoders[Options]
 
-func init() { //nolint:funlen // a table
+func init() {
 	type O = Options
 	topLevelFields = optionDecoders[O]{
 		"listen":           func(d *decoder, o *O, f *field) { d.decodeAddress(f, &o.Host, &o.Port) },

@@ -1,6 +1,9 @@
 package conf
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Default values of the options. [C-9]
 const (
@@ -15,6 +18,7 @@ const (
 	DefaultWriteDeadline       = 10 * time.Second
 	DefaultAuthTimeout         = 2.0    // seconds
 	DefaultTLSTimeout          = 2.0    // seconds
+	DefaultLinkTLSTimeout      = 10.0   // seconds, between servers and for WebSocket: three round trips by satellite, and lost packets
 	DefaultMaxClosed           = 10_000 // number of closed connections that /connz remembers
 	DefaultLameDuckDuration    = 2 * time.Minute
 	DefaultLameDuckGracePeriod = 10 * time.Second
@@ -52,13 +56,13 @@ func (o *Options) SetDefaults() {
 	setDefault(&o.MaxPingsOut, DefaultPingMax)
 	setDefault(&o.WriteDeadline, DefaultWriteDeadline)
 	setDefault(&o.TLSTimeout, DefaultTLSTimeout)
-	if o.TLSConfig != nil {
-		setDefault(&o.AuthTimeout, o.TLSTimeout+1)
-	}
-	setDefault(&o.AuthTimeout, DefaultAuthTimeout)
+	setDefault(&o.AuthTimeout, o.defaultAuthTimeout())
 	o.setLinkDefaults()
 	if o.MQTT.Port != 0 {
 		setDefault(&o.MQTT.Host, DefaultHost)
+		if o.MQTT.TLSConfig != nil {
+			setDefault(&o.MQTT.TLSTimeout, defaultMQTTConnectTimeout)
+		}
 		setDefault(&o.MQTT.TLSTimeout, DefaultTLSTimeout)
 	}
 	if r := o.Resolver; r != nil && r.Type == "full" {
@@ -70,6 +74,26 @@ func (o *Options) SetDefaults() {
 	setDefault(&o.SystemAccount, DefaultSystemAccount)
 	setDefault(&o.ConnectErrorReports, DefaultConnectErrorReports)
 	setDefault(&o.ReconnectErrorReports, DefaultReconnectErrorReports)
+}
+
+// defaultMQTTConnectTimeout is the time in seconds that an MQTT client has for its TLS handshake, and then for its CONNECT.
+// Devices on cellular networks need longer than the defaults for NATS clients allow.
+const defaultMQTTConnectTimeout = 30.0
+
+func (o *Options) defaultAuthTimeout() float64 {
+	if o.TLSConfig != nil {
+		return cmp.Or(o.TLSTimeout+1, DefaultAuthTimeout)
+	}
+	return DefaultAuthTimeout
+}
+
+// MQTTConnectTimeout returns how long the server waits for an MQTT client's CONNECT, in seconds. The general AuthTimeout
+// applies only if the file sets it, or if it differs from its default. SetDefaults must have been called.
+func (o *Options) MQTTConnectTimeout() float64 {
+	if _, isInFile := o.positions["authorization.timeout"]; isInFile || o.AuthTimeout != o.defaultAuthTimeout() {
+		return cmp.Or(o.MQTT.AuthTimeout, o.AuthTimeout)
+	}
+	return cmp.Or(o.MQTT.AuthTimeout, defaultMQTTConnectTimeout)
 }
 
 // setLinkDefaults sets the defaults of the route, gateway and leafnode listeners. The options of a listener that is not
@@ -91,10 +115,11 @@ func setListenerDefaults(port int, host *string, authTimeout, tlsTimeout *float6
 		return
 	}
 	setDefault(host, DefaultHost)
-	setDefault(tlsTimeout, DefaultTLSTimeout)
 	if secure {
+		setDefault(tlsTimeout, DefaultLinkTLSTimeout)
 		setDefault(authTimeout, *tlsTimeout+1)
 	}
+	setDefault(tlsTimeout, DefaultTLSTimeout)
 	setDefault(authTimeout, DefaultAuthTimeout)
 }
 
@@ -107,7 +132,7 @@ func (o *Options) withImplicitDefaults() *Options {
 		setDefault(policy, WriteDefault)
 	}
 	setDefault(&c.LeafNode.ReconnectInterval, time.Second)
-	setDefault(&c.LeafNode.DialTimeout, time.Second)
+	setDefault(&c.LeafNode.DialTimeout, 3*time.Second)
 	setDefault(&c.Websocket.HandshakeTimeout, 2*time.Second)
 	setDefault(&c.MQTT.AckWait, DefaultMQTTAckWait)
 	setDefault(&c.MQTT.MaxAckPending, DefaultMQTTMaxAckPending)

@@ -100,7 +100,7 @@ func checkUnchanged(before, after reflect.Value, names []string) error {
 // checkNoAuthUserReload returns an error if a reload changes no_auth_user. The only change allowed is to remove the option
 // together with the user that it names.
 func (o *Options) checkNoAuthUserReload(next *Options) error {
-	if o.NoAuthUser == next.NoAuthUser || next.NoAuthUser == "" && !next.hasUser(o.NoAuthUser) {
+	if o.NoAuthUser == next.NoAuthUser || (next.NoAuthUser == "" && !next.hasUser(o.NoAuthUser)) {
 		return nil
 	}
 	return notReloadableError("NoAuthUser", o.NoAuthUser, next.NoAuthUser)

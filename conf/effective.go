@@ -71,7 +71,8 @@ func (f *ineffectiveOptions) checkClientAuth(o *Options) {
 	f.refuseIf(o.Password != "" && o.Username == "", "authorization.password", whyNeedsUser)
 	f.refuseIf(o.DefaultPermissions != nil && !inBlock && (fromFile || !listed), "authorization.default_permissions",
 		`it, or "permissions", applies to the "users" of the same block only; list the users there, or set it in each account`)
-	f.refuseIf(o.ProxyRequired && (o.Username == "" && o.Authorization == "" || listed || o.AuthCallout != nil || o.hasOperators()),
+	hasSingleUser := (o.Username != "" || o.Authorization != "") && !listed
+	f.refuseIf(o.ProxyRequired && (!hasSingleUser || o.AuthCallout != nil || o.hasOperators()),
 		"authorization.proxy_required", whySingleUserOnly)
 	for _, a := range o.Accounts {
 		if o.AuthCallout == nil || a.DefaultPermissions == nil {
@@ -142,7 +143,9 @@ func (f *ineffectiveOptions) checkMQTT(o *Options) {
 	f.warnIf(m.Token != "" && m.Username != "", "mqtt.authorization.token", "the user takes its place")
 	f.warnIf(o.hasOperators() && m.Username != "", "mqtt.authorization.user", replaced)
 	f.warnIf(o.hasOperators() && m.Token != "", "mqtt.authorization.token", replaced)
-	f.warnIf(m.TLSBlock != nil && m.TLSBlock.Map && (len(o.Users) == 0 && o.Username == "" && m.Username == "" || o.hasOperators() || o.AuthCallout != nil),
+	hasNoUsers := len(o.Users) == 0 && o.Username == "" && m.Username == ""
+	mapsCertificates := m.TLSBlock != nil && m.TLSBlock.Map
+	f.warnIf(mapsCertificates && (hasNoUsers || o.hasOperators() || o.AuthCallout != nil),
 		"mqtt.tls.verify_and_map", `no configured users are mapped to certificates; add them, or write "verify"`)
 }
 
@@ -160,7 +163,7 @@ func (f *ineffectiveOptions) checkClientTLS(o *Options) {
 	}
 	f.refuseIf(o.TLSVerify && !asksForCertificate(o.TLSConfig), "TLSVerify", "set ClientAuth in TLSConfig, or Verify for GenTLSConfig")
 	f.refuseIf(o.TLSMap && !asksForCertificate(o.TLSConfig), "TLSMap", "set ClientAuth in TLSConfig, or Verify for GenTLSConfig")
-	f.warnIf(o.TLSMap && (len(o.Users) == 0 && o.Username == "" || o.hasOperators()), "tls.verify_and_map",
+	f.warnIf(o.TLSMap && ((len(o.Users) == 0 && o.Username == "") || o.hasOperators()), "tls.verify_and_map",
 		`there are no users to map certificates to; add them, or write "verify"`)
 	f.checkPinnedCerts("tls", o.TLSBlock, o.TLSConfig)
 }

@@ -23,7 +23,7 @@ func TestNarrowestExportDecides(t *testing.T) {
 			exports := strings.ReplaceAll(c.exports, "X", word)
 			for importer, other := range map[string]string{"B": "C", "C": "B"} {
 				got := problemsOf(t, `accounts {A {exports: [`+exports+`]}, `+other+` {}, `+importer+` {imports: [{`+word+`: {account: A, subject: "`+c.subj+`"}}]}}`)
-				if refused := strings.HasSuffix(got, word+" import not authorized"); refused != (importer == c.refused) || !refused && got != "" {
+				if refused := strings.HasSuffix(got, word+" import not authorized"); refused != (importer == c.refused) || (!refused && got != "") {
 					t.Errorf("%s: import of %q by %s: %s", exports, c.subj, importer, got)
 				}
 			}

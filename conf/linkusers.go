@@ -131,7 +131,7 @@ func (f *ineffectiveOptions) checkLinkPasswords(o *Options) {
 			return
 		}
 		hasPlain := slices.ContainsFunc(users, func(u LinkUser) bool { return !u.hasHashedPassword() })
-		if needed || hasPlain || len(users) > 1 && !inURLs {
+		if needed || hasPlain || (len(users) > 1 && !inURLs) {
 			f.warnings = append(f.warnings, Problem{Pos: f.positions[path], Text: fmt.Sprintf("the first password of %q is a bcrypt hash, "+
 				"which other servers refuse when this one presents it: put a plain password first, or list every server in a URL with credentials", path)})
 		}

@@ -74,7 +74,7 @@ func TestHashAsFirstLinkPasswordWarns(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := fmt.Sprint(o.Unused())
-		if strings.Contains(got, "bcrypt hash") != c.warns || c.warns && !strings.Contains(got, "f:1:") {
+		if strings.Contains(got, "bcrypt hash") != c.warns || (c.warns && !strings.Contains(got, "f:1:")) {
 			t.Errorf("%s: warnings are %s", text, got)
 		}
 	}

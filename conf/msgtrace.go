@@ -71,7 +71,7 @@ func checkTraceView(v trace.View) error {
 }
 
 func checkInsider(entry string) error {
-	if account, user, hasUser := strings.Cut(entry, "/"); account == "" || hasUser && user == "" {
+	if account, user, hasUser := strings.Cut(entry, "/"); account == "" || (hasUser && user == "") {
 		return fmt.Errorf("an insider should be ACCOUNT or ACCOUNT/USER, got %q", entry)
 	}
 	return nil
@@ -160,7 +160,9 @@ func (o *Options) checkInsiderExists(entry string) error {
 	if err := o.checkAccountReference(account); err != nil || !hasUser {
 		return err
 	}
-	isAccount := func(a *Account) bool { return a == nil && account == GlobalAccount || a != nil && a.Name == account }
+	isAccount := func(a *Account) bool {
+		return (a == nil && account == GlobalAccount) || (a != nil && a.Name == account)
+	}
 	switch {
 	case o.hasOperators() && !validUserKey(name):
 		return fmt.Errorf("in operator mode a user is named by its public key, not by %q", name)

@@ -98,7 +98,7 @@ func (o *Options) checkOCSP() error {
 }
 
 func checkResponderURL(text string) error {
-	if u, err := url.Parse(text); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+	if u, err := url.Parse(text); err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 		return errors.New(`ocsp: a responder needs an http or https URL, such as "http://ocsp.example.com"`)
 	}
 	return nil

@@ -89,6 +89,10 @@ type Options struct {
 	DefaultSentinel  string      // bearer user JWT that is assumed for a client that presents no JWT
 	PinnedAccounts   []string    // if set, only users of these accounts and of the system account may connect
 
+	// IsLocalClient, if not nil, reports whether the client of a connection runs on this host. On a server without any
+	// authentication, such a client may start watches and send EXPLAIN requests. The flag --dev sets it. [D-27]
+	IsLocalClient func(net.Conn) bool
+
 	// The following fields configure TLS for the client listener.
 	TLS                       bool
 	TLSVerify                 bool

@@ -78,7 +78,7 @@ func ParseOTLPURL(address string) (*url.URL, error) {
 // path.
 func ParseOTLPEndpoint(address string) (*url.URL, error) {
 	u, err := url.Parse(address)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+	if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Hostname() == "" {
 		return nil, errOTLPURL
 	}
 	return u, nil
@@ -97,7 +97,7 @@ func (o *OTLP) Check() error {
 			// wrote "name: value" instead of "name=value".
 			return errors.New("headers: a key is not the name of an HTTP header: give name and value apart, without blanks or a colon in the name")
 		}
-		if strings.ContainsFunc(value, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
+		if strings.ContainsFunc(value, func(r rune) bool { return (r < ' ' && r != '\t') || r == 0x7f }) {
 			return fmt.Errorf("headers: the value of %s has a control character in it", name)
 		}
 	}

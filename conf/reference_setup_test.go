@@ -6,6 +6,8 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
 )
 
 // Configuration fragments for the templates below.
@@ -112,16 +114,16 @@ var defaultsElsewhere = map[string]string{
 func provideExampleFiles(t *testing.T) {
 	t.Chdir(t.TempDir())
 	writeCertificates(t, ".", "server.key", "server.pem", "other.pem", "ca.pem")
-	operator, account, user := must(nkeys.CreateOperator()), must(nkeys.CreateAccount()), must(nkeys.CreateUser())
-	public := func(k nkeys.KeyPair) string { return must(k.PublicKey()) }
+	operator, account, user := testutil.Must(nkeys.CreateOperator()), testutil.Must(nkeys.CreateAccount()), testutil.Must(nkeys.CreateUser())
+	public := func(k nkeys.KeyPair) string { return testutil.Must(k.PublicKey()) }
 	for name, value := range map[string]string{
 		"PASSWORD": "new secret", "OLD_PASSWORD": "old secret", "KEY_SHA256": strings.Repeat("ab", 32),
 		"OPERATOR_KEY": public(operator), "ACCOUNT_KEY": public(account), "USER_KEY": public(user),
-		"OTHER_ACCOUNT_KEY": public(must(nkeys.CreateAccount())), "OTHER_USER_KEY": public(must(nkeys.CreateUser())),
-		"CURVE_KEY": public(must(nkeys.CreateCurveKeys())), "USER_SEED": string(must(user.Seed())),
-		"OPERATOR_JWT": must(jwt.NewOperatorClaims(public(operator)).Encode(operator)),
-		"ACCOUNT_JWT":  must(jwt.NewAccountClaims(public(account)).Encode(operator)),
-		"USER_JWT":     must(jwt.NewUserClaims(public(user)).Encode(account)),
+		"OTHER_ACCOUNT_KEY": public(testutil.Must(nkeys.CreateAccount())), "OTHER_USER_KEY": public(testutil.Must(nkeys.CreateUser())),
+		"CURVE_KEY": public(testutil.Must(nkeys.CreateCurveKeys())), "USER_SEED": string(testutil.Must(user.Seed())),
+		"OPERATOR_JWT": testutil.Must(jwt.NewOperatorClaims(public(operator)).Encode(operator)),
+		"ACCOUNT_JWT":  testutil.Must(jwt.NewAccountClaims(public(account)).Encode(operator)),
+		"USER_JWT":     testutil.Must(jwt.NewUserClaims(public(user)).Encode(account)),
 	} {
 		t.Setenv(name, `"`+value+`"`)
 	}

@@ -105,9 +105,11 @@ func sameTLS(a, b *tls.Config) bool {
 	if a == nil || b == nil || a == b {
 		return a == b
 	}
-	return a.ClientAuth == b.ClientAuth && a.MinVersion == b.MinVersion && a.InsecureSkipVerify == b.InsecureSkipVerify &&
-		slices.Equal(a.CipherSuites, b.CipherSuites) && slices.Equal(a.CurvePreferences, b.CurvePreferences) &&
-		sameCertPool(a.RootCAs, b.RootCAs) && sameCertPool(a.ClientCAs, b.ClientCAs) &&
+	sameHandshake := a.MinVersion == b.MinVersion &&
+		slices.Equal(a.CipherSuites, b.CipherSuites) && slices.Equal(a.CurvePreferences, b.CurvePreferences)
+	sameVerification := a.ClientAuth == b.ClientAuth && a.InsecureSkipVerify == b.InsecureSkipVerify &&
+		sameCertPool(a.RootCAs, b.RootCAs) && sameCertPool(a.ClientCAs, b.ClientCAs)
+	return sameHandshake && sameVerification &&
 		slices.EqualFunc(a.Certificates, b.Certificates, func(a, b tls.Certificate) bool {
 			return slices.EqualFunc(a.Certificate, b.Certificate, slices.Equal[[]byte])
 		})

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
 )
 
 // options parses a configuration and fills in the defaults.
@@ -33,16 +35,9 @@ func writeCertificates(t *testing.T, dir, keyFile string, certFiles ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(keyFile, "PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(key)))
+	write(keyFile, "PRIVATE KEY", testutil.Must(x509.MarshalPKCS8PrivateKey(key)))
 	for _, name := range certFiles {
 		template := &x509.Certificate{DNSNames: []string{name}}
-		write(name, "CERTIFICATE", must(x509.CreateCertificate(rand.Reader, template, template, public, key)))
+		write(name, "CERTIFICATE", testutil.Must(x509.CreateCertificate(rand.Reader, template, template, public, key)))
 	}
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }

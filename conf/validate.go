@@ -253,7 +253,7 @@ func (o *Options) checkLeafnodes() error {
 // hasSystemAccount reports whether a system account is configured explicitly. A server that has both leafnodes and
 // gateways needs one.
 func (o *Options) hasSystemAccount() bool {
-	return !o.NoSystemAccount && (o.SystemAccount != DefaultSystemAccount && o.SystemAccount != "" || o.account(DefaultSystemAccount) != nil)
+	return !o.NoSystemAccount && ((o.SystemAccount != DefaultSystemAccount && o.SystemAccount != "") || o.account(DefaultSystemAccount) != nil)
 }
 
 func accountNames(users []*User) []string {

@@ -50,7 +50,7 @@ func TestStartChecks(t *testing.T) {
 		{"mqtt {port: -1}", ""}, {"mqtt {port: -1}\njetstream: true", ""}, {"mqtt {port: -1}\nleafnodes {remotes: [{url: \"nats://h:1\"}]}", ""},
 	} {
 		err := options(t, c[0]).Validate()
-		if got := fmt.Sprint(err); c[1] == "" && err != nil || c[1] != "" && got != c[1] {
+		if got := fmt.Sprint(err); (c[1] == "" && err != nil) || (c[1] != "" && got != c[1]) {
 			t.Errorf("%s\n got %s\nwant %s", c[0], got, c[1])
 		}
 	}

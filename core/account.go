@@ -63,6 +63,7 @@ type Account struct {
 	connMu    sync.Mutex // guards the fields below
 	conns     map[*Conn]struct{}
 	leafnodes map[*Conn]struct{}
+	isActive  bool // counts in Broker.activeAccounts
 	limits    AccountLimits
 	// remoteConns and remoteLeafnodes count the account's clients and leafnodes on other servers, as last reported by
 	// those servers.
@@ -214,6 +215,7 @@ func (a *Account) addConn(c *Conn) bool {
 		return false
 	}
 	a.conns[c] = struct{}{}
+	a.updateActiveLocked()
 	return true
 }
 
@@ -228,6 +230,7 @@ func (a *Account) addLeafnode(c *Conn) bool {
 		a.leafnodes = make(map[*Conn]struct{})
 	}
 	a.leafnodes[c] = struct{}{}
+	a.updateActiveLocked()
 	return true
 }
 
@@ -236,6 +239,19 @@ func (a *Account) removeConn(c *Conn) {
 	defer a.connMu.Unlock()
 	delete(a.conns, c)
 	delete(a.leafnodes, c)
+	a.updateActiveLocked()
+}
+
+// updateActiveLocked makes the account count in Broker.NumActiveAccounts if it has a client or a leafnode.
+func (a *Account) updateActiveLocked() {
+	switch isActive := len(a.conns)+len(a.leafnodes) > 0; {
+	case isActive && !a.isActive:
+		a.isActive = true
+		a.broker.activeAccounts.Add(1)
+	case !isActive && a.isActive:
+		a.isActive = false
+		a.broker.activeAccounts.Add(-1)
+	}
 }
 
 // Leafnodes returns the account's leafnode connections, in no particular order.
@@ -314,5 +330,5 @@ func (a *Account) HasInterest(subject []byte) bool {
 // queue group. If queue is empty, it looks for a plain subscription.
 func (a *Account) HasSubscription(subject []byte, queue string) bool {
 	g := a.broker.gateways
-	return a.subs.HasSubscription(subject, queue) || g != nil && g.HasSubscription(a, subject, queue)
+	return a.subs.HasSubscription(subject, queue) || (g != nil && g.HasSubscription(a, subject, queue))
 }

@@ -12,7 +12,7 @@ import (
 // MayPublish uses up one permitted response, so call it exactly once for each message. [P-19]
 func (p *Publisher) MayPublish(subj []byte) bool {
 	rules := p.conn.grant.Load().Permissions
-	return rules == nil || p.permissionCache.MayPublish(rules, subj) || rules.MayRespond() && p.conn.useResponsePermission(subj)
+	return rules == nil || p.permissionCache.MayPublish(rules, subj) || (rules.MayRespond() && p.conn.useResponsePermission(subj))
 }
 
 // MayPublishTraces reports whether the connection may publish to the trace destination dest. Unlike MayPublish, it

@@ -94,8 +94,8 @@ func (p *Publisher) pauseForBacklog(c *Conn) {
 }
 
 // IsSoleSubscriberBacklogged reports whether subject has exactly one subscriber in this cluster, and that is a client of this
-// server whose backlog exceeds half of max_pending. A sender that can wait should then do so. Several subscribers never
-// count as backlogged, so that a slow one does not hold up the others.
+// server whose backlog exceeds half of max_pending, or its share of a memory limit. A sender that can wait should then do
+// so. Several subscribers never count as backlogged, so that a slow one does not hold up the others.
 func (a *Account) IsSoleSubscriberBacklogged(subject []byte) bool {
 	sub, ok := a.subs.MatchSole(subject)
 	if !ok || sub.conn == nil || !sub.conn.Kind().IsClient() {
@@ -104,7 +104,7 @@ func (a *Account) IsSoleSubscriberBacklogged(subject []byte) bool {
 	o := &sub.conn.outbound
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.pendingBytes > o.maxPending/2
+	return o.isBackloggedLocked()
 }
 
 // waitUntilClosed waits until c is closed or limit has elapsed, and returns how long it waited.

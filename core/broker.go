@@ -33,17 +33,26 @@ type Broker struct {
 	nextID         atomic.Uint64
 	conns          sync.Map      // uint64 -> *Conn
 	routes         sync.Map      // set of route connections (*Conn), which PingRoutesAndWait pings
+	gatewayConns   sync.Map      // set of gateway connections (*Conn), in both directions
+	numLingering   atomic.Int32  // sockets of closed connections that are still open; see startLinger
 	closeAllReason atomic.Uint32 // close reason + 1 after CloseAll; 0 before
+	aborted        atomic.Bool   // AbortAll was called
 
 	mu           sync.Mutex // serializes writes to the accounts map; reads need no lock
 	accounts     sync.Map   // string -> *Account
 	watches      []*Watch   // guarded by mu
 	watchVersion uint64     // version of the latest watchSet
 
+	fenceMu   sync.Mutex // held while a fence is queued; guards numFences
+	numFences uint64
+
+	gatewayPings gatewayPings
+
 	idlePublishers sync.Pool // see BorrowPublisher
 
 	traffic, clientTraffic    inOutTraffic            // traffic of all connections, and of clients only
 	subscriptions             atomic.Int64            // number of subscriptions in all accounts
+	activeAccounts            atomic.Int64            // number of accounts that have a client or a leafnode
 	slowConsumers             [kindCount]atomic.Int64 // number of connections closed as slow consumers, by kind
 	openConns                 [kindCount]atomic.Int64 // number of open connections, by kind
 	staleConns                [kindCount]atomic.Int64 // number of connections closed as stale, by kind
@@ -61,6 +70,7 @@ type Broker struct {
 	seq         atomic.Uint64                   // last sequence number returned by NextEventSeq
 	spanExport  atomic.Pointer[spanExportState] // nil unless spans are exported
 	tracePolicy atomic.Pointer[TracePolicy]     // never nil
+	logins      atomic.Pointer[Logins]          // nil until SetLogins
 
 	systemAccount               atomic.Pointer[Account]                    // nil if there is none
 	isSystemMember              atomic.Pointer[func(serverID string) bool] // see SetSharesSystemAccountFunc
@@ -142,6 +152,9 @@ func (b *Broker) Conn(id uint64) *Conn {
 
 // ConnCount returns the number of open connections of a kind.
 func (b *Broker) ConnCount(k Kind) int { return int(b.openConns[k].Load()) }
+
+// NumActiveAccounts returns the number of accounts that have a client or a leafnode on this server.
+func (b *Broker) NumActiveAccounts() int { return int(b.activeAccounts.Load()) }
 
 // EachConn calls fn for each open connection, and stops when fn returns false.
 func (b *Broker) EachConn(fn func(c *Conn) bool) {

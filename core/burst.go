@@ -73,7 +73,7 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 	b := &p.burst
 	for {
 		n := msg.Repeat(buf[used:], b.prefix, b.hasHeaders)
-		if n == 0 || b.hasHeaders && p.headerPreventsBurst(msg.Wire[:msg.HdrLen]) || b.result == nil && !p.findBurstReceivers() {
+		if n == 0 || (b.hasHeaders && p.headerPreventsBurst(msg.Wire[:msg.HdrLen])) || (b.result == nil && !p.findBurstReceivers()) {
 			return used
 		}
 		used += n
@@ -90,7 +90,7 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 func (p *Publisher) headerPreventsBurst(header []byte) bool {
 	acc := p.burst.account.acc
 	return trace.Wanted(header, acc.Tracing() != nil) || acc.HasTraceViewHeader(header) ||
-		p.kind.IsLeafnode() && protocol.HasIdentity(header, requestInfoHeader)
+		(p.kind.IsLeafnode() && protocol.HasIdentity(header, requestInfoHeader))
 }
 
 // addToBurst buffers the message that was just parsed. If the buffer is full, the buffered messages are delivered

@@ -59,7 +59,7 @@ func (p *Publisher) deliverBurstToClient(sub *Subscription) bool {
 // delivered one by one.
 func (p *Publisher) sendBurstToLink(t *linkTarget) bool {
 	b, c := &p.burst, t.conn
-	if b.hasHeaders && c.remoteAccount != "" || c.sendDeniedReason(b.subject, "") != "" {
+	if (b.hasHeaders && c.remoteAccount != "") || c.sendDeniedReason(b.subject, "") != "" {
 		return false
 	}
 	// Format the control line once and remove its size fields, because each buffered message begins with its own size
@@ -113,8 +113,11 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, sub *Subscription) bool {
 		needs = outHeaders
 	}
 	o.mu.Lock()
-	if o.flags&(outSlow|outClosed|needs) != needs || o.flags&outNoEcho != 0 && c == p.conn ||
-		sub != nil && sub.max != 0 || o.pendingBytes+int64(total) > o.stallThreshold {
+	if o.flags&(outSlow|outClosed|needs) != needs || (o.flags&outNoEcho != 0 && c == p.conn) {
+		o.mu.Unlock()
+		return false
+	}
+	if (sub != nil && sub.max != 0) || o.pendingBytes+int64(total) > o.stallThreshold {
 		o.mu.Unlock()
 		return false
 	}

@@ -4,6 +4,7 @@ package core
 
 import (
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -38,13 +39,29 @@ func (p *Publisher) ApplySubjectMappings(m *Msg) bool {
 
 // CheckClientMsg returns an error if the client may not publish m, because of its subject or its reply subject.
 func (p *Publisher) CheckClientMsg(m *Msg) *protocol.Error {
-	if m.Account.IsReservedSubject(m.Subject) || !p.MayPublish(m.Subject) {
+	if (m.Account.IsReservedSubject(m.Subject) && !p.admitStateWrite(m)) || !p.MayPublish(m.Subject) {
 		return p.ReportDeniedSubject(m)
 	}
 	if IsReservedReply(m.Reply) {
 		return p.ReportDeniedReply(m)
 	}
 	return nil
+}
+
+// admitStateWrite reports whether m is a write to the account's state by a user whom no permission restricts, and if so gives
+// it the intent of such a write. Refusing it would protect nothing, because that user can replace the streams with the state
+// through the JetStream API. Tools that load or repair the state rely on it. Acknowledgements and flow control count as
+// writes. [P-32]
+func (p *Publisher) admitStateWrite(m *Msg) bool {
+	isMapped := len(m.subject) > 0 && &m.subject[0] == &m.Subject[0]
+	if p.conn.grant.Load().Permissions != nil || isMapped || IsGatewayReply(m.Subject) {
+		return false
+	}
+	if class := m.Account.classifySubject(m.Subject); class != reserved.State && class != reserved.StateFlowControl {
+		return false
+	}
+	m.intent = IntentState
+	return true
 }
 
 // ReportDeniedSubject logs and traces that the client may not publish to the subject of m, and returns the error. [T-22]
@@ -69,17 +86,19 @@ func (p *Publisher) ReportDeniedReply(m *Msg) *protocol.Error {
 // permissions. The check is cheap, because the first bytes of nearly any subject show that it is not reserved. [P-20]
 // [P-32]
 func (a *Account) IsReservedSubject(s []byte) bool {
-	if len(s) < 5 || s[0] != '_' && s[0] != '$' || s[1] == 'I' {
+	if len(s) < 5 || (s[0] != '_' && s[0] != '$') || s[1] == 'I' {
 		return false
 	}
-	return protocol.ForGateways(s) || subject.HasPrefix(s, protocol.GroupPrefix) && !a.IsSystem() || a.IsServerOnlySubject(s)
+	return protocol.ForGateways(s) || (subject.HasPrefix(s, protocol.GroupPrefix) && !a.IsSystem()) || a.IsServerOnlySubject(s)
 }
 
-// IsReservedReply reports whether s is a reply subject that only servers may use: one for service imports, gateways or
-// JetStream.
+// IsReservedReply reports whether s is a reply subject that only servers may use: one for service imports, gateways,
+// JetStream, or the state of the account's clients. Nobody may use one under $MQTT.pub; see isPublicationSubject.
 func IsReservedReply(s []byte) bool {
-	if len(s) < 4 || s[0] != '_' && s[0] != '$' || s[1] == 'I' {
+	if len(s) < 4 || (s[0] != '_' && s[0] != '$') || s[1] == 'I' {
 		return false
 	}
-	return subject.HasPrefix(s, protocol.ServiceReplyPrefix) || protocol.ForGateways(s) || len(s) > len(protocol.StreamPrefix) && subject.HasPrefix(s, protocol.StreamPrefix)
+	isForJetStream := len(s) > len(protocol.StreamPrefix) && subject.HasPrefix(s, protocol.StreamPrefix)
+	isForMQTT := subject.HasPrefix(s, protocol.MQTTPublishPrefix)
+	return isForJetStream || isForMQTT || subject.HasPrefix(s, protocol.ServiceReplyPrefix) || protocol.ForGateways(s) || IsStateSubject(s)
 }

@@ -27,6 +27,7 @@ func (c *Conn) setCloseReason(reason protocol.CloseReason) bool {
 // reconnects at once could find its old connection still counted against max_connections.
 func (c *Conn) closeFromReadLoop(reason protocol.CloseReason) {
 	if c.setCloseReason(reason) {
+		c.endInput()
 		c.flushForClose(reason)
 		c.closedInline = true
 	}
@@ -39,12 +40,15 @@ func (c *Conn) flushAndClose(reason protocol.CloseReason) {
 
 // flushForClose ends the read loop, and writes or discards the queued data.
 func (c *Conn) flushForClose(reason protocol.CloseReason) {
+	c.abandonIfStalled()
 	c.ping.stop()
 	c.broker.routes.Delete(c)
+	c.broker.gatewayConns.Delete(c)
 	nc := c.Transport()
 	if err := nc.SetReadDeadline(time.Unix(1, 0)); err != nil {
 		c.broker.log.Debugf("%s - Read deadline: %v", c, err)
 	}
+	c.startLinger(nc, reason)
 	if c.queueDisconnect(reason) || flushesBeforeClose(reason) {
 		c.drain(nc)
 	} else {
@@ -58,7 +62,11 @@ func (c *Conn) flushForClose(reason protocol.CloseReason) {
 }
 
 func (c *Conn) closeSocket(reason protocol.CloseReason) {
-	if err := closeTransport(c.Transport(), reason); err != nil {
+	end := closeTransport
+	if c.linger != nil {
+		end = c.linger.endOutput
+	}
+	if err := end(c.Transport(), reason); err != nil {
 		c.broker.log.Debugf("%s - Close: %v", c, err)
 	}
 }
@@ -115,6 +123,7 @@ func (c *Conn) ExcludeFromConnCount() {
 // the goroutine that served the connection.
 func (c *Conn) teardown() {
 	reason, _ := c.Closed()
+	c.endInput()
 	c.mu.Lock()
 	c.stopExpiryLocked()
 	c.mu.Unlock()

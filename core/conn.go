@@ -24,6 +24,7 @@ type Conn struct {
 	nonce         string               // the nonce that the peer has to sign; empty if there is none
 	tlsFirst      bool                 // TLS began before INFO
 	remoteAccount string               // the other server's name for the account, if it differs from ours; see SetRemoteAccount
+	inputEnded    chan struct{}        // closed when the read loop reads no more; nil if it is not an MQTT client
 	startWriter   func()               // writeLoop as a bound method, so that starting it allocates no closure
 
 	// The transport is set before Serve, and changed later only by WrapTransport. The read loop and the flushing
@@ -35,6 +36,8 @@ type Conn struct {
 	publisher    Publisher
 	closedInline bool // closeFromReadLoop was called, so teardown has to close the socket
 	uncounted    bool // no longer in Broker.openConns; see ExcludeFromConnCount
+
+	linger *lingeringSocket // nil unless the socket lingers; owned by the goroutine that closes the connection
 
 	// Safe to read from any goroutine.
 	kind                atomic.Uint32 // holds a Kind; atomic because BecomeSpoke changes it
@@ -52,9 +55,11 @@ type Conn struct {
 	sendPermissions     atomic.Pointer[access.Permissions] // subjects that may be sent over a link; nil allows all
 	hasAllowResponses   atomic.Bool                        // whether the connection's permissions include allow_responses
 	peerSupportsTracing atomic.Bool                        // whether the other server of a link supports tracing
-	peerSupportsIntents atomic.Bool                        // whether the remote server can decode a message's PublishIntent
+	envelopeFormat      atomic.Uint32                      // how the remote server is told what travels beside a message
+	leafnodeAccess      atomic.Pointer[LeafnodeAccess]     // nil for other kinds of connection
 	tracePeer           atomic.Pointer[TracePeer]          // nil until the other server has announced itself
 	forwardsAPI         atomic.Bool                        // whether a leafnode link may carry JetStream API responses; see SetCarriesJetStreamAPI
+	stall               atomic.Pointer[connStall]          // nil unless a test has stalled the connection
 	receivedTraffic     atomicTraffic
 	name                atomic.Pointer[string]
 	connect             atomic.Pointer[protocol.Connect] // nil before CONNECT
@@ -89,15 +94,21 @@ func (b *Broker) NewConn(nc net.Conn, kind Kind, peer Peer) *Conn {
 	c.kind.Store(uint32(kind))
 	c.retriesWrites.Store(kind.IsLink())
 	c.startWriter = c.writeLoop
-	c.mqtt, _ = peer.(MQTTPeer)
+	if c.mqtt, _ = peer.(MQTTPeer); c.mqtt != nil {
+		c.inputEnded = make(chan struct{})
+	}
 	c.publisher.init(b, c, kind)
-	c.outbound.setLimit(defaultMaxPending)
+	c.outbound.setLimit(defaultMaxPending, false)
 	c.SetPeerLimits(0, 0)
 	c.lastRead.Store(c.startTime.UnixNano())
 	c.lastActivity.Store(c.startTime.UnixNano())
 	c.setTransport(nc)
 	b.conns.Store(c.id, c)
 	b.openConns[kind].Add(1)
+	if b.aborted.Load() {
+		c.Stall()
+		netx.Innermost(nc).Close() // a handshake writes to the socket directly
+	}
 	if r := b.closeAllReason.Load(); r != 0 {
 		c.Close(protocol.CloseReason(r - 1))
 	}
@@ -117,6 +128,9 @@ func (c *Conn) SetTransport(nc net.Conn) {
 
 func (c *Conn) setTransport(nc net.Conn) {
 	c.nc, c.tryWriter = nc, netx.NewTryWriter(nc)
+	if c.broker.sandbox != nil && c.tryWriter != nil {
+		c.tryWriter = stallableWriter{c.tryWriter, c}
+	}
 	c.setLogPrefix()
 }
 
@@ -151,7 +165,7 @@ func (c *Conn) String() string { return *c.logPrefix.Load() }
 // SetLimits sets the maximum size of the outbound queue in bytes, the timeout of one write, and the maximum number of
 // subscriptions (0 means unlimited). If the connection already has more than maxSubs subscriptions, it is closed.
 func (c *Conn) SetLimits(maxPending int64, writeDeadline time.Duration, maxSubs int) {
-	c.outbound.setLimit(maxPending)
+	c.outbound.setLimit(maxPending, c.Kind().IsLink())
 	c.writeDeadline.Store(int64(writeDeadline))
 	c.mu.Lock()
 	c.maxSubs = maxSubs
@@ -260,14 +274,23 @@ func (c *Conn) SetTLSFirst() { c.tlsFirst = true }
 func (c *Conn) TLSFirst() bool { return c.tlsFirst }
 
 // SetConnectOptions records the options that the peer sent in CONNECT.
-func (c *Conn) SetConnectOptions(o *protocol.Connect) { c.connect.Store(o) }
+func (c *Conn) SetConnectOptions(o *protocol.Connect) {
+	c.connect.Store(o)
+	if c.mqtt != nil {
+		c.SetName(c.Name()) // the client ID may hold the password
+	}
+}
 
 // ConnectOptions returns the options that the peer sent in CONNECT. It returns nil before CONNECT has arrived, and for
 // connections that this server dialed.
 func (c *Conn) ConnectOptions() *protocol.Connect { return c.connect.Load() }
 
-// SetName sets the peer's name, which also appears in its log lines from now on.
+// SetName sets the peer's name, which also appears in its log lines from now on. It removes secrets from the name of a
+// client, or of a leafnode that has sent CONNECT; see Broker.ShownName.
 func (c *Conn) SetName(name string) {
+	if o := c.connect.Load(); o != nil || c.mqtt != nil {
+		name = c.broker.ShownName(name, o)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.name.Store(&name)

@@ -5,6 +5,7 @@ package core
 import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -24,11 +25,14 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 			c.reportResponseTime(t, m)
 		}
 	}
-	reserved := mayBeReserved(m.Subject)
-	if reserved && !p.mayPublishReserved(m) {
-		// The message may not be published to this reserved subject. If this server created the message, report it as
-		// delivered anyway, because a JetStream consumer would otherwise retry forever.
-		return m.intent != intentPeer
+	m.admittedBy = nil // after injectFault, which may have published m as a duplicate
+	var entry *reserved.Entry
+	if reserved.MayBeListed(m.Subject) || m.intent == IntentState {
+		if entry = m.Account.lookupReserved(m.Subject); !p.mayPublishReserved(m, entry) {
+			// If a server created the message, report it as delivered anyway, because a JetStream consumer would
+			// otherwise retry forever.
+			return m.intent != intentPeer
+		}
 	}
 	dropped := p.dropCount
 	if done, delivered := p.forwardGatewayReply(m); done {
@@ -38,8 +42,8 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 		}
 		return delivered
 	}
-	if reserved {
-		if prefix := m.Account.privateSubjectPrefix(m.Subject); prefix != "" {
+	if entry != nil {
+		if prefix := m.privatePrefix(entry); prefix != nil {
 			return p.publishToServersOnly(m, prefix)
 		}
 		p.setMinReadPosition(m)
@@ -51,9 +55,11 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 		r = p.match(m.Account, m.Subject)
 	}
 	first, served := len(p.links), len(p.servedQueues)
-	for _, sub := range r.Plain {
-		if p.deliverToPlainSub(sub, m, first) {
-			delivered = true
+	if !m.isHandover {
+		for _, sub := range r.Plain {
+			if p.deliverToPlainSub(sub, m, first) {
+				delivered = true
+			}
 		}
 	}
 	if len(r.Queues) > 0 && p.publishToQueueGroups(r.Queues, m, first) {
@@ -103,7 +109,7 @@ func (p *Publisher) deliverToPlainSub(sub *Subscription, m *Msg, first int) bool
 	refused := p.tryDeliverToClient(sub, m)
 	if refused != "" && !p.isDeferredToMQTTSession(sub, m, refused) {
 		p.countRefusedDelivery(m, refused, sub.conn)
-		// The sender of a reply that an injected fault discards must not notice the loss.
+		// The sender of a message that an injected fault discards must not notice the loss.
 		return refused == trace.NotDeliveredInjectedFault
 	}
 	return true
@@ -125,7 +131,7 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	c := sub.conn
 	subject := p.deliverySubject(sub, m)
 	if sub.needsDeliveryCheck.Load() {
-		if refused := p.deliveryDeniedReason(sub, m, subject); refused != "" {
+		if done, refused := p.checkDelivery(sub, m, subject); done {
 			return refused
 		}
 	}
@@ -195,19 +201,19 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	return ""
 }
 
-// deliveryDeniedReason checks m against the subscriber's permissions and the injected faults. subject is the subject that the
-// subscriber would see. The result is "", or a trace.NotDelivered reason.
-func (p *Publisher) deliveryDeniedReason(sub *Subscription, m *Msg, subject []byte) string {
-	switch c, sandbox := sub.conn, p.broker.sandbox; {
+// checkDelivery checks m against the subscriber's permissions and the injected faults. subject is the subject that the
+// subscriber would see. If done is true, deliver must not queue m, and must return the second result.
+func (p *Publisher) checkDelivery(sub *Subscription, m *Msg, subject []byte) (done bool, refusal string) {
+	switch c := sub.conn; {
 	case !c.mayReceive(subject, sub.queue):
 		if p.isSenderWithNoEcho(c, m) {
-			return trace.NotDeliveredNoEcho
+			return true, trace.NotDeliveredNoEcho
 		}
-		return trace.NotDeliveredSubscriptionDenied
-	case sandbox != nil && sandbox.LosesReply(c, m.Subject):
-		return trace.NotDeliveredInjectedFault
+		return true, trace.NotDeliveredSubscriptionDenied
+	case p.broker.sandbox != nil:
+		return p.injectDeliveryFault(sub, m, subject)
 	}
-	return ""
+	return false, ""
 }
 
 // deliverySubject returns the subject that the subscriber sees on m. For a message from a JetStream consumer, that is

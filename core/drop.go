@@ -116,12 +116,14 @@ func (c *Conn) describeForDrop() *drops.Party {
 // countRefusedDelivery counts a message that was not delivered to a connection. The why argument is a
 // trace.NotDelivered reason.
 func (p *Publisher) countRefusedDelivery(m *Msg, why string, to *Conn) {
-	if why == NoMatch || protocol.IsMQTTHousekeeping(m.Subject) && to.mqtt != nil {
+	if why == NoMatch {
 		return
 	}
 	r := drops.ReasonFromTrace(why)
-	// The server's own API requests, such as MQTT's, are meant for the local JetStream domain only.
-	if r == drops.PublishDenied && m.From.IsInternalAccountClient() && m.Trace == nil && to.Kind().IsLeafnode() && subject.HasPrefix(m.Subject, apiPrefix) {
+	// The server's own API requests are meant for one JetStream domain, and a denied copy is counted with its original.
+	isOwnRequest := m.From.IsInternalAccountClient() && m.Trace == nil && subject.HasPrefix(m.Subject, apiPrefix)
+	isDenied := r == drops.PublishDenied || why == trace.NotDeliveredSubscriptionDenied
+	if isDenied && to.Kind().IsLeafnode() && (isOwnRequest || m.intent == IntentState) {
 		return
 	}
 	if r == drops.ClientClosed && to.Kind().IsLink() {
@@ -142,7 +144,7 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 		}
 		return
 	}
-	if !m.From.IsClient() && !m.From.IsLink() || isForwardedServerEvent(m.From, m.Account, m.Subject) || p.dropIfLeaderless(m) || m.IsTraceOnly() {
+	if (!m.From.IsClient() && !m.From.IsLink()) || isForwardedServerEvent(m.From, m.Account, m.Subject) || p.dropIfLeaderless(m) || m.IsTraceOnly() {
 		return
 	}
 	m.recordDrop(drops.NoInterest, nil)
@@ -153,11 +155,18 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	}
 }
 
-// isForwardedServerEvent reports whether a message is an event, a watch result or an internal MQTT message that another
+// isForwardedServerEvent reports whether a message is an event, a watch result or a message about state that another
 // server has published. Such messages keep arriving for a moment after their last subscriber has left.
 func isForwardedServerEvent(from Kind, acc *Account, subj []byte) bool {
-	return from.IsLink() && (protocol.IsMQTTHousekeeping(subj) || acc.IsSystem() &&
-		(subject.HasPrefix(subj, "$SYS.TRACE.") || subject.HasPrefix(subj, "$SYS.SERVER.") || subject.HasPrefix(subj, "$SYS.ACCOUNT.")))
+	switch {
+	case !from.IsLink():
+		return false
+	case IsStateSubject(subj):
+		return true
+	case !acc.IsSystem():
+		return false
+	}
+	return subject.HasPrefix(subj, "$SYS.TRACE.") || subject.HasPrefix(subj, "$SYS.SERVER.") || subject.HasPrefix(subj, "$SYS.ACCOUNT.")
 }
 
 // countUnsentAsDropped counts a drop for each message that was still queued when the connection closed. If a block was

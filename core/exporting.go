@@ -55,7 +55,7 @@ func (b *Broker) defaultTracing() *Tracing {
 // exporting them, or nil if no spans are exported. [O-1] [O-6]
 func (c *Conn) decideSpanExport(acc *Account, reply []byte, h *trace.Headers, d *domainTrace) *trace.Export {
 	x, link := c.broker.spanExport.Load(), c.Kind().IsLink()
-	if x == nil || link && isJetStreamAckSubject(reply) {
+	if x == nil || (link && isJetStreamAckSubject(reply)) {
 		return nil
 	}
 	e, announced, ok := h.NewExport(link, x.Adhoc())

@@ -259,6 +259,9 @@ func (c *Conn) WrapTransport(lastBytes []byte, wrap func(net.Conn) net.Conn) {
 // writeBlock writes all of b within the write deadline and, if the connection is
 // closing, by drainDeadline.
 func (c *Conn) writeBlock(b []byte) (int, error) {
+	if err := c.awaitResume(); err != nil {
+		return 0, err
+	}
 	var by time.Time
 	if d := time.Duration(c.writeDeadline.Load()); d > 0 {
 		by = time.Now().Add(d)

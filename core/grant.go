@@ -140,9 +140,9 @@ func (c *Conn) Regrant(g *Grant) {
 	}
 }
 
-// needsDeliveryCheck reports whether each message for the subscription s of c must pass Publisher.deliveryDeniedReason. The check is
+// needsDeliveryCheck reports whether each message for the subscription s of c must pass Publisher.checkDelivery. The check is
 // needed if the permissions p deny some subjects that s matches. It is also needed in a sandbox, where an injected
-// fault may drop any reply.
+// fault may hit any delivery.
 func (c *Conn) needsDeliveryCheck(s *Subscription, p *access.Permissions) bool {
 	return c.broker.sandbox != nil || p.NeedsDeliveryCheck(s.subject, s.queue)
 }

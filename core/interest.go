@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -13,6 +14,9 @@ const NoOrigin = "_"
 
 // insertSubscription adds a subscription to the account's index.
 func (a *Account) insertSubscription(s *Subscription) error {
+	if s.isInert() && subject.Valid(s.subject) {
+		return nil
+	}
 	a.interestMu.Lock()
 	defer a.interestMu.Unlock()
 	if err := a.subs.Insert(s.subject, s.queue, s); err != nil {
@@ -95,6 +99,7 @@ func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 func (a *Account) AddHandler(subject, queue string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), []byte(queue), nil, time.Now().UnixNano())
 	s.handler, s.batchesInterest = withPanicRecovery(h, opts), slices.Contains(opts, WithBatchedInterest)
+	s.isPreferred, s.servesUsers = slices.Contains(opts, WithLocalPreference), slices.Contains(opts, withUsersAsReceivers)
 	if err := a.insertSubscription(s); err != nil {
 		return nil, err
 	}
@@ -104,7 +109,7 @@ func (a *Account) AddHandler(subject, queue string, h MsgHandler, opts ...Handle
 // AddPrivateHandler is like AddHandler, but the subscription is announced only to leafnodes.
 func (a *Account) AddPrivateHandler(subject string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
 	s := newSubscription(a, nil, []byte(subject), nil, nil, time.Now().UnixNano())
-	s.handler, s.private = withPanicRecovery(h, opts), true
+	s.handler, s.private, s.servesUsers = withPanicRecovery(h, opts), true, slices.Contains(opts, withUsersAsReceivers)
 	if err := a.insertSubscription(s); err != nil {
 		return nil, err
 	}
@@ -145,7 +150,7 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	if c.maxSubs > 0 && len(c.subs) >= c.maxSubs {
 		return protocol.ErrMaxSubscriptions
 	}
-	if isEncodedPosition(queue) {
+	if isReservedQueue(queue) {
 		return protocol.ErrInvalidSubject
 	}
 	if _, used := c.subs[string(sid)]; used {
@@ -256,4 +261,10 @@ const (
 	// WithBatchedInterest is for subscriptions that come and go in large numbers, such as those of consumers. Routes announce
 	// them from another goroutine, so that many share a socket write. The order of a route's output does not change.
 	WithBatchedInterest
+	// WithLocalPreference makes a member of a queue group take the messages that its own server distributes to the group,
+	// so that those of one publisher keep their order.
+	WithLocalPreference
+	// withUsersAsReceivers is for the handlers of imports and of users' streams, which get no subject that is private to
+	// servers.
+	withUsersAsReceivers
 )

@@ -48,7 +48,7 @@ type LatencyMeasurement struct {
 // argument m is the original request, and n is its copy in the exporting account.
 func (im *ServiceImport) startLatencyMeasurement(p *Publisher, n, m *Msg) *LatencyMeasurement {
 	l := im.Export.Latency
-	if l == nil || p.broker.latencies == nil || m.Trace != nil && m.Trace.Only() {
+	if l == nil || p.broker.latencies == nil || (m.Trace != nil && m.Trace.Only()) {
 		return nil
 	}
 	var header []HeaderField

@@ -104,7 +104,13 @@ func (c *Conn) trimQueuesToFit(l *protocol.LinkMsg) (cut bool) {
 	if excess <= 0 {
 		return false
 	}
-	slices.SortStableFunc(l.Queues, func(a, b []byte) int { return cmp.Compare(len(a), len(b)) })
+	rank := func(name []byte) int {
+		if isEnvelope(name) { // must stay, because it restricts where the message goes
+			return 0
+		}
+		return len(name)
+	}
+	slices.SortStableFunc(l.Queues, func(a, b []byte) int { return cmp.Compare(rank(a), rank(b)) })
 	n := len(l.Queues)
 	for ; excess > 0 && n > 1; n-- {
 		excess -= len(l.Queues[n-1]) + len(" ")

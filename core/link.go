@@ -42,7 +42,7 @@ func (c *Conn) SetRemoteAccount(account string) {
 func (c *Conn) AddInterest(acc *Account, subject, queue, origin, key []byte, weight int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closeReason.Load() != 0 || isEncodedPosition(queue) || isTraceMark(queue) {
+	if c.closeReason.Load() != 0 || isReservedQueue(queue) || isTraceMark(queue) {
 		return nil
 	}
 	if s := c.subs[string(key)]; s != nil {
@@ -92,6 +92,8 @@ func (c *Conn) sendDeniedReason(subject []byte, queue string) string {
 		return trace.NotDeliveredSubscriptionDenied
 	case p == nil || p.MayPublish(subject):
 		return ""
+	case c.Kind().IsRoute() && IsStateSubject(subject) && p.ListsAllow(subject):
+		return "" // the servers of a cluster share their streams, whichever subject a stored copy has
 	case c.Kind().IsRoute():
 		// For a route, a denial by the cluster's permissions is reported as a denied subscription.
 		return trace.NotDeliveredSubscriptionDenied

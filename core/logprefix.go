@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/base/redact"
 )
 
 // setLogPrefix sets how log lines name the connection: by its address and id, and after
@@ -27,7 +28,7 @@ func (c *Conn) setLogPrefix() {
 		prefix += fmt.Sprintf(" - %q", s)
 	}
 	if g := c.grant.Load(); g != nil && g.User != "" {
-		prefix += fmt.Sprintf(" - %q", g.Account.name+"/user:"+g.User)
+		prefix += fmt.Sprintf(" - %q", g.Account.name+"/user:"+redact.Truncate(g.User))
 	}
 	c.logPrefix.Store(&prefix)
 }
@@ -36,19 +37,18 @@ func (c *Conn) setLogPrefix() {
 // and before CONNECT. For an MQTT client it returns the client ID.
 func (c *Conn) clientDescription() string {
 	if c.mqtt != nil {
-		const maxLoggedBytes = 256
-		id := c.Name()
-		return id[:min(len(id), maxLoggedBytes)]
+		return redact.Truncate(c.Name())
 	}
 	o := c.connect.Load()
 	if o == nil || !c.Kind().IsClient() {
 		return ""
 	}
 	var words []string
-	if o.Version != "" {
-		words = append(words, "v"+o.Version)
+	lang, version := c.ShownSoftware()
+	if version != "" {
+		words = append(words, "v"+version)
 	}
-	for _, w := range []string{o.Lang, o.Name} {
+	for _, w := range []string{lang, redact.Truncate(c.broker.ShownName(o.Name, o))} {
 		if w != "" {
 			words = append(words, w)
 		}

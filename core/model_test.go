@@ -55,7 +55,7 @@ func tokensMatch(subj, pattern []string) bool {
 		switch {
 		case p == ">":
 			return len(subj) > i
-		case i >= len(subj) || p != "*" && p != subj[i]:
+		case i >= len(subj) || (p != "*" && p != subj[i]):
 			return false
 		}
 	}

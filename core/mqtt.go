@@ -31,10 +31,6 @@ type MQTTPeer interface {
 // Such a message is neither traced nor counted as dropped for that subscription.
 const NoMatch = "no match"
 
-// MQTTPublishQueue is the queue group in which servers share the messages on $MQTT.pub. A server that is a member handles
-// the messages of its own clients itself, so that they keep their order.
-const MQTTPublishQueue = "$MQTT"
-
 // MQTT returns the connection's peer if it is an MQTT client, and nil otherwise. The Name of such a connection is its
 // client ID.
 func (c *Conn) MQTT() MQTTPeer { return c.mqtt }
@@ -184,10 +180,12 @@ func (p *Publisher) PublishToConn(c *Conn, m *Msg) (delivered bool) {
 	return delivered
 }
 
-// PublishToOneQueueMember delivers m to one member of a queue group alone, and reports whether there was one. A server that is
-// sent a message also delivers it to its plain subscriptions, so only servers without those are considered.
+// PublishToOneQueueMember delivers m to one member of a queue group alone, and reports whether there was one. Members in
+// other clusters come last. A server without envelopes would also deliver m to its plain subscriptions, so it is considered
+// only if it has none.
 func (p *Publisher) PublishToOneQueueMember(queue string, m *Msg) bool {
 	r, first := m.Account.subs.Match(m.Subject), len(p.links)
+	m.Queues, m.QueuesOnly, m.isHandover = [][]byte{[]byte(queue)}, true, true
 	hasPlain := make(map[*Conn]bool)
 	for _, sub := range r.Plain {
 		hasPlain[sub.conn] = true
@@ -199,13 +197,16 @@ func (p *Publisher) PublishToOneQueueMember(queue string, m *Msg) bool {
 		members := g.Members
 		g.Members = nil
 		for _, sub := range members {
-			if sub.viaImport == nil && sub.conn != nil && (sub.conn.Kind().IsClient() || !hasPlain[sub.conn]) {
+			if sub.viaImport == nil && sub.conn != nil && (sub.conn.Kind().IsClient() || sub.conn.SupportsEnvelopes() || !hasPlain[sub.conn]) {
 				g.Members = append(g.Members, sub)
 			}
 		}
 		_, here := p.tryWeightedMembers(&g, m, first)
 		p.refusal = queueMemberRefusal{}
-		return p.sendToLinks(first, m) || here
+		if p.sendToLinks(first, m) || here {
+			return true
+		}
 	}
-	return false
+	p.addGatewayTargets(m, nil)
+	return p.sendToLinks(first, m)
 }

@@ -48,6 +48,8 @@ type Msg struct {
 	traceDest               string // if not empty, replaces the trace destination in Trace
 	crossedAccount          bool   // the message has crossed an account boundary, so stream imports skip it
 
+	admittedBy *Intake // the last intake that has taken the message in this call of Publish
+
 	matched matchedSubject // set if Conn.RecordIfWatched has already looked up the subscriptions
 
 	msgBuffers
@@ -66,12 +68,17 @@ func (s *matchedSubject) isFor(subj []byte) bool {
 	return s.length > 0 && len(subj) == s.length && &subj[0] == s.start
 }
 
-// linkMetadata is the metadata that is sent to other servers along with a message, encoded as queue group names. Most
-// messages have none.
+// linkMetadata is the part of an envelope that stays with a message. Most messages have none.
 type linkMetadata struct {
 	intent PublishIntent // the message's purpose, which decides which reserved subjects it may be published to
 	role   positionRole  // why the message carries a stream position, if it does
+	// isHandover is set if a member of a queue group has left the message unacknowledged, and it is offered to that group
+	// again. Plain subscriptions have had it already.
+	isHandover bool
 }
+
+// IsHandover reports whether m is only for the queue group in m.Queues, and not for plain subscriptions.
+func (m *Msg) IsHandover() bool { return m.isHandover }
 
 // msgBuffers holds the buffers that a Msg owns. They are kept when the Msg is reused for another message.
 type msgBuffers struct{ subject, reply, header, wire, sizes []byte }

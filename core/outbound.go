@@ -28,8 +28,9 @@ const (
 // Outbound is a connection's queue of bytes that have yet to be written to the socket. Its mutex is a leaf lock: no
 // other lock is acquired and no I/O is done under it.
 type Outbound struct {
-	mu    sync.Mutex
-	flags uint8
+	mu     sync.Mutex
+	flags  uint8
+	isLink bool
 
 	// The queue consists of the full blocks, in order, followed by tail, which is still being filled. All buffers
 	// come from bufpool.
@@ -41,6 +42,10 @@ type Outbound struct {
 	pendingBytes   int64 // bytes queued but not yet written to the socket
 	maxPending     int64 // if the backlog exceeds this, the connection is a slow consumer
 	stallThreshold int64 // if the backlog exceeds this, publishers are stalled
+
+	// A memory limit can lower maxPending; see outbound_budget.go.
+	configuredMaxPending int64
+	chargedBytes         int64 // this queue's part of outboundBudget
 
 	sent Traffic // messages and bytes queued so far, whether or not they have been written yet
 	// takenMsgs is the total number of messages in all blocks that have been taken for writing. writtenMsgs is the
@@ -60,11 +65,15 @@ type outboundBlock struct {
 
 // setLimit sets the backlog, in bytes, above which the connection is a slow consumer. Publishers are stalled when the
 // backlog exceeds 75 % of that limit. [P-24]
-func (o *Outbound) setLimit(maxPending int64) {
+func (o *Outbound) setLimit(maxPending int64, isLink bool) {
 	o.mu.Lock()
-	o.maxPending = maxPending
-	o.stallThreshold = maxPending / 4 * 3
+	o.configuredMaxPending, o.isLink = maxPending, isLink
+	o.applyLimitLocked(maxPending)
 	o.mu.Unlock()
+}
+
+func (o *Outbound) applyLimitLocked(maxPending int64) {
+	o.maxPending, o.stallThreshold = maxPending, maxPending/4*3
 }
 
 // reserveLocked returns the tail buffer with space for the given number of additional bytes, or for as many as fit into
@@ -89,7 +98,7 @@ func (o *Outbound) growLocked(need int) []byte {
 		bufpool.Put(o.tail)
 		o.tail = bigger
 	case len(o.tail) > 0:
-		o.blocks.Push(outboundBlock{o.tail, o.sent.Msgs})
+		o.pushBlockLocked(o.tail)
 		o.tail = bufpool.Get(blockBytes)[:0]
 	}
 	return o.tail
@@ -105,7 +114,7 @@ func (o *Outbound) finishMsgLocked(b []byte, oldLen int, wire []byte) {
 		n := cap(b) - len(b)
 		b = append(b, wire[:n]...)
 		wire = wire[n:]
-		o.blocks.Push(outboundBlock{b, o.sent.Msgs})
+		o.pushBlockLocked(b)
 		b = bufpool.Get(blockBytes)[:0]
 	}
 	o.tail = append(b, wire...)
@@ -146,6 +155,7 @@ func (o *Outbound) releaseBlockLocked(b []byte) {
 // caught up. If the queue was discarded during the write, pendingBytes is already 0 and stays 0.
 func (o *Outbound) recordWriteLocked(n int) {
 	o.pendingBytes = max(o.pendingBytes-int64(n), 0)
+	o.refundBudgetLocked()
 	if o.flags&outSlow != 0 && o.pendingBytes <= o.stallThreshold {
 		o.flags &^= outSlow
 		o.wakePublishersLocked()
@@ -177,5 +187,6 @@ func (o *Outbound) discardLocked() {
 	}
 	o.takenMsgs = taken
 	o.pendingBytes = 0
+	o.refundBudgetLocked()
 	o.wakePublishersLocked()
 }

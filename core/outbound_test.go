@@ -45,7 +45,7 @@ func TestOutboundModel(t *testing.T) {
 	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 1))
 	var o Outbound
-	o.setLimit(1 << 40)
+	o.setLimit(1<<40, false)
 	var model []byte
 	for step := range 500 {
 		switch op := r.IntN(10); {

@@ -2,7 +2,9 @@ package core
 
 import (
 	"math/rand/v2"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/protocol"
@@ -19,6 +21,11 @@ const rttMaxAge = time.Hour
 
 // pinger pings a quiet peer and measures the round trip.
 type pinger struct {
+	isSilent    atomic.Bool   // see Broker.MarkServerSilent
+	isStarted   atomic.Bool   // StartPing has been called, so the handshake is complete
+	isRelaying  atomic.Bool   // relayedFences is not empty
+	oldestFence atomic.Uint64 // the first of ownFences, or 0
+
 	mu              sync.Mutex
 	timer           *time.Timer // nil until StartPing schedules the first PING
 	interval        time.Duration
@@ -28,9 +35,77 @@ type pinger struct {
 	measuredAt      time.Time // when the round-trip time was last measured
 	lastPeerPing    time.Time // when the peer last sent a PING
 	stopped         bool
-	// pongWaiters has one element for each PING whose PONG has not arrived, oldest first. The element is a channel that
-	// the PONG closes, or nil if nobody waits for that PONG.
-	pongWaiters []chan struct{}
+	pending         []pendingPing       // the PINGs whose PONG has not arrived, oldest first
+	ownFences       []fenceID           // this server's fences among them
+	relayedFences   map[*Conn][]fenceID // the fences of other servers among them, by the link to that server
+}
+
+// pendingPing is a PING whose PONG has not arrived.
+type pendingPing struct {
+	done       chan struct{} // closed by the PONG; may be nil
+	probedAt   time.Time     // when the PING was queued; set only with done
+	fence      fenceID       // 0 unless the PING sets a fence
+	relayedFor *Conn         // the link to the server whose fence it is; nil for this server
+}
+
+// queuePing queues a PING. The caller calls flushQueued afterwards.
+func (c *Conn) queuePing(w pendingPing) {
+	c.ping.mu.Lock()
+	defer c.ping.mu.Unlock()
+	c.queuePingLocked(w)
+}
+
+// queuePingLocked is like queuePing. PONGs are matched by their order, so the PING is queued under the same lock that records it.
+func (c *Conn) queuePingLocked(w pendingPing) {
+	p := &c.ping
+	if p.stopped {
+		if w.done != nil {
+			close(w.done)
+		}
+		return
+	}
+	p.pending = append(p.pending, w)
+	if w.fence != 0 {
+		p.addFenceLocked(w)
+	}
+	c.queue([]byte(protocol.PingLine))
+}
+
+// queue queues bytes without I/O, so that the caller may hold a lock. The caller calls flushQueued afterwards.
+func (c *Conn) queue(bytes []byte) {
+	o := &c.outbound
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.flags&outClosed == 0 {
+		o.appendLocked(bytes)
+	}
+}
+
+// flushQueued writes what is queued; see flush for inline.
+func (c *Conn) flushQueued(inline bool) {
+	o := &c.outbound
+	o.mu.Lock()
+	isClosed, isBehind := o.flags&outClosed != 0, o.pendingBytes > o.stallThreshold
+	o.mu.Unlock()
+	if isClosed {
+		return
+	}
+	c.flush(inline, time.Now().UnixNano())
+	if isBehind {
+		c.checkSlowConsumer()
+	}
+}
+
+// pingedLinks returns the routes or the gateways whose handshake is complete.
+func (b *Broker) pingedLinks(kind Kind) (links []*Conn) {
+	set := &b.gatewayConns
+	if kind.IsRoute() {
+		set = &b.routes
+	}
+	for key := range set.Range {
+		links = append(links, key.(*Conn))
+	}
+	return links
 }
 
 // StartPing starts pinging the peer at the given interval. The connection is closed as stale when more than
@@ -45,8 +120,11 @@ func (c *Conn) StartPing(interval time.Duration, maxOutstanding int, early bool)
 	if p.stopped {
 		return
 	}
+	p.isStarted.Store(true)
 	if c.Kind().IsRoute() {
 		c.broker.routes.Store(c, nil)
+	} else if c.Kind().IsLink() && !c.Kind().IsLeafnode() {
+		c.broker.gatewayConns.Store(c, nil)
 	}
 	if interval <= 0 {
 		if p.timer != nil {
@@ -70,21 +148,29 @@ func (p *pinger) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stopped = true
-	for len(p.pongWaiters) > 0 {
-		p.finishOldestPingLocked()
+	// The fences stay, because the read loop may still be publishing what it has read.
+	for _, w := range p.pending {
+		if w.done != nil {
+			close(w.done)
+		}
 	}
+	p.pending = nil
 	if p.timer != nil {
 		p.timer.Stop()
 	}
 }
 
-// finishOldestPingLocked removes the oldest PING from p.pongWaiters and wakes the goroutine that is waiting for its
+// finishOldestPingLocked removes the oldest PING from p.pending and wakes the goroutine that is waiting for its
 // PONG, if any.
 func (p *pinger) finishOldestPingLocked() {
-	if done := p.pongWaiters[0]; done != nil {
-		close(done)
+	w := p.pending[0]
+	p.pending[0], p.pending = pendingPing{}, p.pending[1:]
+	if w.fence != 0 {
+		p.removeFenceLocked(w)
 	}
-	p.pongWaiters = p.pongWaiters[1:]
+	if w.done != nil {
+		close(w.done)
+	}
 }
 
 // onPingTimer runs when the ping timer fires. It sends a PING if the peer was quiet for a whole interval or the
@@ -107,7 +193,8 @@ func (c *Conn) onPingTimer() {
 			stale = true
 		} else {
 			p.unansweredPings++
-			p.sentAt, p.pongWaiters = now, append(p.pongWaiters, nil)
+			p.sentAt = now
+			c.queuePingLocked(pendingPing{})
 		}
 	}
 	p.timer.Reset(p.interval)
@@ -116,7 +203,7 @@ func (c *Conn) onPingTimer() {
 	case stale:
 		c.CloseStale()
 	case send:
-		c.Send([]byte(protocol.PingLine))
+		c.flushQueued(true)
 	}
 }
 
@@ -138,11 +225,12 @@ func (c *Conn) MeasureRTT() {
 	send := !p.stopped && p.unansweredPings == 0 && p.measuredAt.IsZero()
 	if send {
 		p.unansweredPings++
-		p.sentAt, p.pongWaiters = time.Now(), append(p.pongWaiters, nil)
+		p.sentAt = time.Now()
+		c.queuePingLocked(pendingPing{})
 	}
 	p.mu.Unlock()
 	if send {
-		c.Send([]byte(protocol.PingLine))
+		c.flushQueued(true)
 	}
 }
 
@@ -150,13 +238,17 @@ func (c *Conn) MeasureRTT() {
 // everything that was sent before the PING. The channel is also closed when the connection closes.
 func (c *Conn) Probe() <-chan struct{} {
 	done := make(chan struct{})
-	c.ping.mu.Lock()
-	if c.ping.pongWaiters = append(c.ping.pongWaiters, done); c.ping.stopped {
-		c.ping.finishOldestPingLocked()
-	}
-	c.ping.mu.Unlock()
-	c.Send([]byte(protocol.PingLine))
+	c.queuePing(pendingPing{done: done, probedAt: time.Now()})
+	c.flushQueued(true)
 	return done
+}
+
+// hasProbeOlderThan reports whether a PING from Probe has waited for its PONG for at least the given time.
+func (c *Conn) hasProbeOlderThan(age time.Duration) bool {
+	c.ping.mu.Lock()
+	defer c.ping.mu.Unlock()
+	i := slices.IndexFunc(c.ping.pending, func(w pendingPing) bool { return w.done != nil })
+	return i >= 0 && time.Since(c.ping.pending[i].probedAt) >= age
 }
 
 // EstimateRTT sets the round-trip time to the age of the connection, as an estimate until a PING measures it. Call it
@@ -170,9 +262,10 @@ func (c *Conn) HandlePong() {
 	p := &c.ping
 	p.mu.Lock()
 	p.unansweredPings = 0
-	// Do not measure the round-trip time if this PONG responds to Probe, because p.sentAt is the time of another PING.
-	probed := len(p.pongWaiters) > 0 && p.pongWaiters[0] != nil
-	if len(p.pongWaiters) > 0 {
+	p.isSilent.Store(false)
+	// Do not measure the round-trip time if this PONG responds to a probe or a fence, because p.sentAt is the time of another PING.
+	probed := len(p.pending) > 0 && p.pending[0] != pendingPing{}
+	if len(p.pending) > 0 {
 		p.finishOldestPingLocked()
 	}
 	now := time.Now()
@@ -196,22 +289,55 @@ func (c *Conn) HandlePing() {
 // RTT returns the most recent round-trip time, or 0 if it is not known.
 func (c *Conn) RTT() time.Duration { return time.Duration(c.rtt.Load()) }
 
+// ParallelLinks returns all routes to the same server if c is a route, and otherwise c alone. It returns nil for a nil Conn.
+func (c *Conn) ParallelLinks() (links []*Conn) {
+	if c == nil {
+		return nil
+	}
+	if !c.Kind().IsRoute() {
+		return []*Conn{c}
+	}
+	for key := range c.broker.routes.Range {
+		if route := key.(*Conn); route.Name() == c.Name() {
+			links = append(links, route)
+		}
+	}
+	return links
+}
+
 // PingRoutesAndWait sends a PING on every route and waits, up to timeout, for the PONGs. Once they have arrived, the other
 // servers know of all subscriptions that this server made before the call. This server has also delivered all messages
 // that those servers sent before their PONG. [JC-40]
 func (b *Broker) PingRoutesAndWait(timeout time.Duration) { b.PingServerAndWait("", timeout) }
 
+// PingRoutesAndHubsAndWait is like Broker.PingRoutesAndWait, but also waits for the account's leafnode hubs.
+func (a *Account) PingRoutesAndHubsAndWait(timeout time.Duration) {
+	pingAndWait(append(a.broker.pingedLinks(KindRoute), a.hubs()...), timeout)
+}
+
 // PingServerAndWait is like PingRoutesAndWait, but waits only for the routes to the named server. If server is empty, it waits
 // for all routes.
 func (b *Broker) PingServerAndWait(server string, timeout time.Duration) {
+	pingAndWait(slices.DeleteFunc(b.pingedLinks(KindRoute), func(c *Conn) bool { return server != "" && c.Name() != server }), timeout)
+}
+
+// HasRouteTo reports whether the named server is connected to this one by a route.
+func (b *Broker) HasRouteTo(server string) bool {
+	return slices.ContainsFunc(b.pingedLinks(KindRoute), func(c *Conn) bool { return c.Name() == server })
+}
+
+func pingAndWait(links []*Conn, timeout time.Duration) {
 	var probes []<-chan struct{}
-	for key := range b.routes.Range {
-		if c := key.(*Conn); server == "" || c.Name() == server {
-			probes = append(probes, c.Probe())
-		}
+	for _, c := range links {
+		probes = append(probes, c.Probe())
 	}
+	awaitAll(probes, timeout)
+}
+
+// awaitAll waits until all channels are closed, or until the timeout.
+func awaitAll(signals []<-chan struct{}, timeout time.Duration) {
 	late := time.After(timeout)
-	for _, done := range probes {
+	for _, done := range signals {
 		select {
 		case <-done:
 		case <-late:

@@ -5,12 +5,9 @@ package core
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/base64"
 	"encoding/binary"
 	"math"
 	"sync"
-
-	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // Any replica may serve a direct get, but the result must include every write that was acknowledged to the requesting
@@ -33,7 +30,7 @@ const LatestPosition = math.MaxInt64
 
 // Before reports whether a is earlier than b. Both must refer to the same stream name.
 func (a StreamPosition) Before(b StreamPosition) bool {
-	return a.Created < b.Created || a.Created == b.Created && a.Index < b.Index
+	return a.Created < b.Created || (a.Created == b.Created && a.Index < b.Index)
 }
 
 // StreamKey returns the value of Position.Stream for a stream of an account. It uses a cryptographic hash because one
@@ -53,6 +50,8 @@ const (
 	positionWritten positionRole = 'W' // the message acknowledges a write, and carries the position of that write
 	positionNeeded  positionRole = 'N' // the message is a direct get; a replica must reach the position to serve it
 )
+
+func (r positionRole) isValid() bool { return r == positionWritten || r == positionNeeded }
 
 // MinReadPosition returns the stream position that a replica must have reached to serve the direct get m, or the zero
 // Position if any replica may serve it.
@@ -168,50 +167,16 @@ func (w *writtenPositions) find(stream uint64) (StreamPosition, bool) {
 	return StreamPosition{Stream: stream, Created: LatestPosition, Index: LatestPosition}, w.overflowed
 }
 
-// On routes and gateways a position is sent as the name of a queue group, like an intent mark (see intent_mark.go). No
-// subscription may use such a name, so a user cannot make a server send a forged position. The three numbers are big
-// endian and encoded in base64.
-//
-//	0     3      4                                      36
-//	+-----+------+------------+------------+------------+
-//	| $_@ | role | stream (8) | created(8) | index (8)  |
-//	+-----+------+------------+------------+------------+
-const (
-	positionPrefix    = "$_@"                                       // begins a queue group name that encodes a position
-	positionBytes     = 3 * 8                                       // size of a Position before base64 encoding
-	positionMarkBytes = len(positionPrefix) + 1 + positionBytes/3*4 // length of the whole queue group name
-)
+// positionBytes is the size of an encoded StreamPosition, whose three numbers are big endian.
+const positionBytes = 3 * 8
 
-// isEncodedPosition reports whether a queue group name has the form of an encoded stream position.
-func isEncodedPosition(name []byte) bool {
-	return len(name) == positionMarkBytes && subject.HasPrefix(name, positionPrefix)
+func (a StreamPosition) appendBytes(dst []byte) []byte {
+	for _, n := range [...]uint64{a.Stream, uint64(a.Created), a.Index} {
+		dst = binary.BigEndian.AppendUint64(dst, n)
+	}
+	return dst
 }
 
-// addPositionAsQueueName passes m's stream position, if it has one, to the other server. The position is encoded as an extra
-// queue group name in the control line. It is not sent to leafnodes, where the same stream name may refer to a
-// different stream.
-func (t *linkTarget) addPositionAsQueueName(m *Msg) {
-	if m.role == noPosition || t.conn.Kind().IsLeafnode() {
-		return
-	}
-	var b [positionBytes]byte
-	binary.BigEndian.PutUint64(b[0:], m.position.Stream)
-	binary.BigEndian.PutUint64(b[8:], uint64(m.position.Created))
-	binary.BigEndian.PutUint64(b[16:], m.position.Index)
-	t.addQueue(positionPrefix)
-	name := &t.queues[len(t.queues)-1]
-	*name = base64.RawURLEncoding.AppendEncode(append(*name, byte(m.role)), b[:])
-}
-
-// decodePosition decodes m's stream position from a queue group name that another server has sent.
-func (p *Publisher) decodePosition(m *Msg, mark []byte) {
-	var b [positionBytes]byte
-	n, err := base64.RawURLEncoding.Decode(b[:], mark[len(positionPrefix)+1:])
-	role := positionRole(mark[len(positionPrefix)])
-	if err != nil || n != len(b) || role != positionWritten && role != positionNeeded || p.kind.IsLeafnode() {
-		return
-	}
-	m.role = role
-	m.position = StreamPosition{binary.BigEndian.Uint64(b[0:]), int64(binary.BigEndian.Uint64(b[8:])), binary.BigEndian.Uint64(b[16:])}
-	p.RecordWrittenPosition(m)
+func positionFromBytes(b []byte) StreamPosition {
+	return StreamPosition{binary.BigEndian.Uint64(b), int64(binary.BigEndian.Uint64(b[8:])), binary.BigEndian.Uint64(b[16:])}
 }

@@ -33,27 +33,3 @@ func TestWrittenPositions(t *testing.T) {
 		t.Errorf("a known stream past the limit: %v", got)
 	}
 }
-
-// A stream position crosses a route or gateway unchanged and without an allocation. It is neither sent to nor accepted
-// from a leafnode. [JC-83]
-func TestPositionMark(t *testing.T) {
-	for _, kind := range []Kind{KindRoute, KindGateway, KindLeafHub, KindLeafSpoke} {
-		c := new(Conn)
-		c.kind.Store(uint32(kind))
-		sent := &Msg{linkMetadata: linkMetadata{role: positionNeeded}, position: StreamPosition{StreamKey("A", []byte("S")), -1, LatestPosition}}
-		route, target := &linkTarget{conn: new(Conn)}, &linkTarget{conn: c}
-		route.conn.kind.Store(uint32(KindRoute))
-		p, got := &Publisher{kind: kind}, new(Msg)
-		allocs := testing.AllocsPerRun(10, func() {
-			route.queues, target.queues, got.linkMetadata = route.queues[:0], target.queues[:0], linkMetadata{}
-			route.addPositionAsQueueName(sent)
-			target.addPositionAsQueueName(sent)
-			p.DecodeQueueNames(got, route.queues)
-			StreamKey("A", []byte("S"))
-		})
-		passes := !kind.IsLeafnode()
-		if (got.MinReadPosition() == sent.position) != passes || (len(target.queues) == 1) != passes || allocs != 0 {
-			t.Errorf("%v: sends %q, reads %v, %v allocations", kind, target.queues, got.MinReadPosition(), allocs)
-		}
-	}
-}

@@ -1,9 +1,12 @@
 package core
 
 import (
+	"bytes"
+	"slices"
 	"strings"
 
 	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/internal/pubsub/header"
 )
 
 // ProtocolLog configures how operations and deliveries are logged. [C-14]
@@ -63,12 +66,30 @@ func (t *ProtocolLog) LogPayload(log Logger, who any, direction string, body []b
 			return
 		}
 	}
-	text := redact.Keys(redact.Headers(string(body[:hdrLen])) + string(body[hdrLen:]))
+	text := redact.Keys(redactCredentialHeaders(body[:hdrLen]) + string(body[hdrLen:]))
 	if t.MaxBytes > 0 && len(text) > t.MaxBytes {
 		text = text[:t.MaxBytes] + "..."
 	}
 	log.Tracef("%s - %s MSG_PAYLOAD: [%q]", who, direction, text)
 }
+
+// redactCredentialHeaders returns a header block without the values of HTTP credential headers, such as Authorization and
+// Cookie.
+func redactCredentialHeaders(block []byte) string {
+	var text strings.Builder
+	for line := range bytes.Lines(block) {
+		if colon := bytes.IndexByte(line, ':'); colon >= 0 && slices.ContainsFunc(credentialHeaders, header.NameOfLine(nil, line).Is) {
+			value := bytes.TrimLeft(line[colon+1:], " \t")
+			text.Write(line[:len(line)-len(value)])
+			text.WriteString(redact.Placeholder)
+			line = line[len(bytes.TrimRight(line, crlf)):]
+		}
+		text.Write(line)
+	}
+	return text.String()
+}
+
+var credentialHeaders = []string{"Authorization", "Proxy-Authorization", "Cookie", "Set-Cookie", "Api-Key", "X-Api-Key"}
 
 // LogSent logs a protocol line that was sent to the peer, if the protocol log is enabled.
 func (c *Conn) LogSent(line string) {

@@ -17,10 +17,14 @@ type Publisher struct {
 	broker *Broker
 	conn   *Conn // nil for an internal publisher
 	kind   Kind
+	// deliversLate is set if the publisher makes a delivery that an injected fault has delayed.
+	deliversLate bool
 
 	*publishState        // nil until something is published
 	depth         int    // number of messages on the message stack, publishState.frames
 	dropCount     uint64 // messages dropped so far; compared before and after a delivery to detect a drop
+
+	predatedFence fenceID // the fence that a link's current message predates, according to its envelope
 
 	currentAccount *publisherAccountState // state for the last message's account; nil when a batch begins
 	previous       *publisherAccountState // state for the account that was used before currentAccount

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
+	"github.com/midge-nats/midge/trace"
 )
 
 // publishToQueueGroups offers m to one member of each queue group, and reports whether any member on this server
@@ -80,41 +81,70 @@ func (p *Publisher) tryQueueMember(sub *Subscription, m *Msg) bool {
 		return false
 	}
 	refused := p.tryDeliverToClient(sub, m)
-	if refused != "" {
+	switch refused {
+	case "":
+	case trace.NotDeliveredInjectedFault: // lost on its way to this member, so no other gets it
+		p.countRefusedDelivery(m, refused, sub.conn)
+	default:
 		p.refusal = queueMemberRefusal{refused, sub.conn}
+		return false
 	}
-	return refused == ""
+	return true
 }
 
 // tryWeightedMembers offers m to one member of a queue group that may have members on other servers. Each subscription is
 // chosen in proportion to its weight, the number of members that it represents. Local members are not preferred, and
-// members behind leafnodes are a last resort. It reports whether a member was found, and whether that member is on this
-// server. [P-18]
+// members behind leafnodes or on silent servers are a last resort. It reports whether a member was found, and whether that
+// member is on this server. [P-18]
 func (p *Publisher) tryWeightedMembers(g *sublist.Group[*Subscription], m *Msg, first int) (served, here bool) {
 	total := 0
 	for _, sub := range g.Members {
-		if sub.conn == nil && g.Name == MQTTPublishQueue && p.tryQueueMember(sub, m) {
+		if sub.isPreferred && p.tryQueueMember(sub, m) {
 			return true, true
 		}
-		if p.isEligibleMember(sub, m) && !sub.isBehindLeafnode() {
+		if p.isEligibleMember(sub, m) && !sub.isLastResort() {
 			total += int(sub.weight.Load())
 		}
 	}
 	if total > 0 {
-		if served, here = p.tryQueueMembersFrom(g, m, first, p.randomBelow(total), false); served {
+		if served, here = p.tryQueueMembersFrom(g, m, first, p.drawMember(g, m, total, false), false); served {
 			return served, here
 		}
 	}
-	leafs := 0
+	lastResorts := 0
 	for _, sub := range g.Members {
-		if p.isEligibleMember(sub, m) && sub.isBehindLeafnode() {
-			leafs += int(sub.weight.Load())
+		if p.isEligibleMember(sub, m) && sub.isLastResort() {
+			lastResorts += int(sub.weight.Load())
 		}
 	}
-	if leafs > 0 {
-		return p.tryQueueMembersFrom(g, m, first, p.randomBelow(leafs), true)
+	if lastResorts > 0 {
+		return p.tryQueueMembersFrom(g, m, first, p.drawMember(g, m, lastResorts, true), true)
 	}
 	return total == 0 && p.conn != nil && p.redirectQueueMessage(g, m, first), false
+}
+
+// APIQueueGroup is the queue group in which the JetStream servers of a cluster subscribe to the API. A server sends all its
+// messages for this group to the same member, so that a client's requests stay in order. [JC-21]
+const APIQueueGroup = "api-proxies"
+
+// drawMember returns the draw argument of tryQueueMembersFrom for members with the given total weight.
+func (p *Publisher) drawMember(g *sublist.Group[*Subscription], m *Msg, total int, lastResort bool) (draw int) {
+	if g.Name != APIQueueGroup {
+		return p.randomBelow(total)
+	}
+	// Choose the oldest link, so that a server that connects takes no requests away from another.
+	var oldest *Conn
+	weight := 0
+	for _, sub := range g.Members {
+		if !p.isEligibleMember(sub, m) || sub.isLastResort() != lastResort {
+			continue
+		}
+		if c := sub.conn; c != nil && (oldest == nil || c.id < oldest.id) {
+			oldest, draw = c, weight
+		}
+		weight += int(sub.weight.Load())
+	}
+	return draw
 }
 
 // redirectQueueMessage forwards a queue group's message that arrived over a route to a member on another server of
@@ -124,12 +154,11 @@ func (p *Publisher) redirectQueueMessage(g *sublist.Group[*Subscription], m *Msg
 	var chosen *Subscription
 	total := 0
 	for _, sub := range g.Members {
-		if !p.mayRedirectTo(sub, m) || chosen != nil && sub.isBehindLeafnode() && !chosen.isBehindLeafnode() {
+		if !p.mayRedirectTo(sub, m) || (chosen != nil && sub.isLastResort() && !chosen.isLastResort()) {
 			continue
 		}
-		if chosen != nil && chosen.isBehindLeafnode() && !sub.isBehindLeafnode() {
-			// Members behind leafnodes are a last resort, and this member is not one of them. Discard those seen so
-			// far.
+		if chosen != nil && chosen.isLastResort() && !sub.isLastResort() {
+			// The members seen so far are a last resort, and this member is not. Discard them.
 			total = 0
 		}
 		n := int(sub.weight.Load())
@@ -148,20 +177,27 @@ func (p *Publisher) redirectQueueMessage(g *sublist.Group[*Subscription], m *Msg
 // server that sent m, nor on a server that has already been sent m for its plain subscriptions.
 func (p *Publisher) mayRedirectTo(sub *Subscription, m *Msg) bool {
 	c := sub.conn
-	if c == nil || !mayRedirectQueueMsg(m.From, c.Kind()) || p.arrivedOver(c, m) || c.Name() == p.conn.Name() || len(m.Origin) > 0 && sub.origin == string(m.Origin) {
+	if c == nil || !mayRedirectQueueMsg(m.From, c.Kind()) {
 		return false
+	}
+	leadsBack := p.arrivedOver(c, m) || c.Name() == p.conn.Name() || (len(m.Origin) > 0 && sub.origin == string(m.Origin))
+	if leadsBack {
+		return false
+	}
+	if m.isHandover && c.SupportsEnvelopes() {
+		return true
 	}
 	return !slices.ContainsFunc(p.match(m.Account, m.Subject).Plain, func(o *Subscription) bool { return o.conn == c })
 }
 
 // tryQueueMembersFrom offers m to the eligible members of g in turn until one accepts it. The draw argument, a random
-// number below the members' total weight, selects the member to start at. If leafs is set, only members behind
-// leafnodes are considered; otherwise only the other members are. It reports whether a member was found, and whether
+// number below the members' total weight, selects the member to start at. If lastResort is set, only members of
+// last resort are considered; otherwise only the other members are. It reports whether a member was found, and whether
 // that member is on this server.
-func (p *Publisher) tryQueueMembersFrom(g *sublist.Group[*Subscription], m *Msg, first, draw int, leafs bool) (served, here bool) {
+func (p *Publisher) tryQueueMembersFrom(g *sublist.Group[*Subscription], m *Msg, first, draw int, lastResort bool) (served, here bool) {
 	start := 0
 	for i, sub := range g.Members {
-		if !p.isEligibleMember(sub, m) || sub.isBehindLeafnode() != leafs {
+		if !p.isEligibleMember(sub, m) || sub.isLastResort() != lastResort {
 			continue
 		}
 		if draw -= int(sub.weight.Load()); draw < 0 {
@@ -171,7 +207,7 @@ func (p *Publisher) tryQueueMembersFrom(g *sublist.Group[*Subscription], m *Msg,
 	}
 	for k := range g.Members {
 		sub := g.Members[(start+k)%len(g.Members)]
-		if !p.isEligibleMember(sub, m) || sub.isBehindLeafnode() != leafs {
+		if !p.isEligibleMember(sub, m) || sub.isLastResort() != lastResort {
 			continue
 		}
 		if sub.conn != nil && sub.conn.Kind().IsLink() {

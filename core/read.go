@@ -36,6 +36,9 @@ func (c *Conn) readLoop() {
 	buffered, smallReads := 0, 0
 	for c.closeReason.Load() == 0 {
 		n, err := c.nc.Read(buf[buffered:])
+		if c.IsStalled() && c.awaitResume() != nil {
+			return
+		}
 		if n > 0 {
 			buffered += n
 			c.lastRead.Store(time.Now().UnixNano())

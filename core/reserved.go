@@ -1,79 +1,24 @@
 package core
 
-// This file is on the hot path of message handling.
+// This file enforces the table of package reserved: it decides which messages may be published to a reserved subject, and
+// who receives them. It is on the hot path of message handling. [P-31] [P-32]
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
 
-// This file is the only place that decides which messages may be published to reserved subjects. Those are the subjects
-// on which servers accept requests.
-//
-// Permissions are checked when a client or leafnode publishes. No permissions apply to the server's own messages,
-// although users choose many of their subjects: reply subjects, deliver subjects, and republish and trace
-// destinations. So each such message has a PublishIntent. The server that creates the message checks that the PublishIntent allows
-// the subject, and checks again after each import. See intent_mark.go for imports on other servers. [P-31] [P-32]
-
-// PublishIntent is the purpose for which a message is published. It determines which reserved subjects the message may be
-// published to.
-type PublishIntent uint8
-
-// The intents.
-const (
-	// intentPeer is for messages received from a client or another server.
-	intentPeer PublishIntent = iota
-	// IntentUserSubject is for messages that this server publishes to a subject that a user may have chosen, such as a reply
-	// subject or a consumer's deliver subject.
-	IntentUserSubject
-	// IntentAPIResponse is for the JetStream API's responses to accounts other than the system account. A user chose
-	// their subject, as with IntentUserSubject. They are published in the system account, and are sent only to
-	// leafnodes that forward API requests to this server; see SetCarriesJetStreamAPI.
-	IntentAPIResponse
-	// IntentFlowControl is for the response to a flow control request.
-	IntentFlowControl
-	// IntentSourcing is for the requests by which a mirror or source manages its consumer.
-	IntentSourcing
-	// intentRemoteEvent is for server events, such as STATSZ, from a leafnode that this server cannot send JetStream
-	// API requests to.
-	intentRemoteEvent
-	// IntentServer is for requests and events whose subject the server itself has chosen.
-	IntentServer
-)
-
-// subjectClass classifies a subject by the purpose for which servers reserve it.
-type subjectClass uint8
-
-// The subject classes. Their order matters: clients may not publish to classServerEvent or to any later class.
-const (
-	classOrdinary       subjectClass = iota
-	classRequest                     // JetStream API requests, acknowledgements and system requests
-	classSourcing                    // JetStream API requests that mirrors and sources send
-	classFlowControl                 // flow control responses for consumers and stream backups
-	classServerEvent                 // events that servers send each other, and that system users may read
-	classServerResponse              // responses to a server's request for the other servers' connection counts
-	classReplication                 // Raft messages and requests between servers
-)
-
-// allowedClassesByIntent limits where the server may publish its own messages. For each PublishIntent (the reason for
-// publishing), it holds a bit set of the allowed classes of reserved subjects.
-var allowedClassesByIntent = [...]uint8{
-	IntentUserSubject: 1<<classOrdinary | 1<<classServerResponse,
-	IntentAPIResponse: 1 << classOrdinary,
-	IntentFlowControl: 1<<classOrdinary | 1<<classFlowControl,
-	IntentSourcing:    1<<classOrdinary | 1<<classSourcing,
-	intentRemoteEvent: 1<<classOrdinary | 1<<classServerEvent,
-	IntentServer:      0xff,
-}
-
 // ReplicationPrefix begins the subjects of Raft messages and of requests between servers.
-const ReplicationPrefix = "$SYS._STREAMS."
+const ReplicationPrefix = reserved.ReplicationPrefix
 
 const apiPrefix = protocol.StreamPrefix + "API."
 
@@ -86,12 +31,6 @@ func (a *Account) MarkSystem() {
 // IsSystem reports whether a is the system account.
 func (a *Account) IsSystem() bool { return a.isSystem.Load() }
 
-// mayBeReserved is a quick check of whether s could be a reserved subject. It returns false for nearly all subjects,
-// including inboxes.
-func mayBeReserved(s []byte) bool {
-	return len(s) > len(replyPrefix) && (s[0] == '$' || s[0] == '_' && s[1] != 'I')
-}
-
 // TrimAllGatewayPrefixes returns s with all gateway reply prefixes removed. Such a prefix routes a message to one server, which
 // then publishes it without the prefix, so subject checks must be applied to the remainder.
 func TrimAllGatewayPrefixes(s []byte) []byte {
@@ -101,59 +40,22 @@ func TrimAllGatewayPrefixes(s []byte) []byte {
 	return s
 }
 
-// classifySubject returns the purpose for which the subject s is reserved in this account, or classOrdinary if it is
-// not reserved.
-func (a *Account) classifySubject(s []byte) subjectClass {
-	s = TrimAllGatewayPrefixes(s)
-	if rest, ok := cutPrefix(s, protocol.StreamPrefix); ok {
-		return classifyJetStream(rest)
-	}
-	rest, ok := cutPrefix(s, "$SYS.")
-	switch {
-	case !ok:
-	case subject.HasPrefix(s, ReplicationPrefix):
-		return classReplication
-	case subject.HasPrefix(rest, "REQ."):
-		return classRequest
-	case !a.isSystem.Load():
-	case subject.HasPrefix(rest, "SERVER."), subject.HasPrefix(rest, "LATENCY.M2."), subject.HasPrefix(s, reportPrefix):
-		return classServerEvent
-	case subject.HasPrefix(rest, "_INBOX.") && bytes.HasSuffix(rest, []byte(".CONNS")):
-		return classServerResponse
-	case subject.HasPrefix(rest, "ACCOUNT."), subject.HasPrefix(rest, "DEBUG."): // claims updates and requests for subscriber counts
-		return classRequest
-	}
-	return classOrdinary
+// lookupReserved returns the table's entry for the subject s in this account.
+func (a *Account) lookupReserved(s []byte) *reserved.Entry {
+	return reserved.Lookup(TrimAllGatewayPrefixes(s), a.isSystem.Load())
 }
 
-// classifyJetStream returns the class of a JetStream subject; s is the part after "$JS.".
-func classifyJetStream(s []byte) subjectClass {
-	switch {
-	case subject.HasPrefix(s, "FC."), subject.HasPrefix(s, "SNAPSHOT.ACK."):
-		return classFlowControl
-	case subject.HasPrefix(s, "ACK."), subject.HasPrefix(s, "SNAPSHOT.RESTORE."):
-		return classRequest
-	}
-	request, ok := cutAPIPrefix(s)
-	// $KV and $OBJ subjects under an API prefix are ordinary writes to another domain's buckets.
-	if !ok || subject.HasPrefix(request, "$KV.") || subject.HasPrefix(request, "$OBJ.") {
-		return classOrdinary
-	}
-	for _, prefix := range sourcingRequests {
-		if subject.HasPrefix(request, prefix) {
-			return classSourcing
-		}
-	}
-	return classRequest
+func (a *Account) classifySubject(s []byte) reserved.Class { return a.lookupReserved(s).Class }
+
+// IsStateSubject reports whether s belongs to the traffic by which servers keep state for an account's clients.
+func IsStateSubject(s []byte) bool {
+	return reserved.MayBeListed(s) && reserved.Lookup(TrimAllGatewayPrefixes(s), false).Class >= reserved.State
 }
 
-// cutAPIPrefix removes the prefix "API." or "<domain>.API." from s, which is the part of a subject after "$JS.". It reports
-// whether s had such a prefix.
-func cutAPIPrefix(s []byte) (request []byte, ok bool) {
-	if request, ok = cutPrefix(s, "API."); ok {
-		return request, true
-	}
-	return cutPrefix(s[bytes.IndexByte(s, '.')+1:], "API.")
+// isPublicationSubject reports whether a message on s asks a server to publish it on another subject. Such a subject is no
+// reply subject, because the response would be published and stored with the responder's permissions.
+func isPublicationSubject(s []byte) bool {
+	return reserved.MayBeListed(s) && reserved.Lookup(TrimAllGatewayPrefixes(s), false).Class == reserved.Publication
 }
 
 // IsSystemAPI reports whether a is the system account and s is a JetStream API subject of any domain. For such a
@@ -163,47 +65,57 @@ func (a *Account) IsSystemAPI(s []byte) bool {
 		return false
 	}
 	rest, ok := cutPrefix(TrimAllGatewayPrefixes(s), protocol.StreamPrefix)
-	if ok {
-		_, ok = cutAPIPrefix(rest)
-	}
-	return ok
+	afterDomain := rest[bytes.IndexByte(rest, '.')+1:]
+	return ok && (subject.HasPrefix(rest, "API.") || subject.HasPrefix(afterDomain, "API."))
 }
 
-// importsSystemAPI reports whether a stream import would deliver m to a leafnode's subscription as a JetStream API
-// request in the system account. That must be prevented, because the publisher could forge the request info header.
-func (p *Publisher) importsSystemAPI(sub *Subscription, m *Msg) bool {
-	acc := sub.original.acc
-	return acc.isSystem.Load() && acc.IsSystemAPI(p.importedSubject(sub.viaImport, m.Subject))
+// importsServerTraffic reports whether a stream import would deliver m to a leafnode's subscription on a subject where the
+// leafnode takes it for a server's message. In an API request of the system account, for example, the publisher could
+// forge the request info header.
+func (p *Publisher) importsServerTraffic(sub *Subscription, m *Msg) bool {
+	local := p.importedSubject(sub.viaImport, m.Subject)
+	return sub.original.acc.IsSystemAPI(local) || IsStateSubject(local)
 }
-
-// sourcingRequests are the prefixes of the API requests in classSourcing.
-var sourcingRequests = [...]string{"CONSUMER.CREATE.", "CONSUMER.RESET.", "CONSUMER.INFO.", "CONSUMER.DELETE.", "STREAM.INFO."}
 
 // IsServerOnlySubject reports whether only servers may publish to a subject. Clients may not, whatever their
 // permissions. [P-32]
 func (a *Account) IsServerOnlySubject(subject []byte) bool {
-	return a.classifySubject(subject) >= classServerEvent
+	return a.classifySubject(subject) >= reserved.ServerEvent
 }
 
 // mayPublishToSubjectClass reports whether m may be published to a subject of the given class.
-func (m *Msg) mayPublishToSubjectClass(class subjectClass) bool {
+func (m *Msg) mayPublishToSubjectClass(class reserved.Class) bool {
 	switch {
+	case class >= reserved.State && m.importedBy != nil:
+		return class == reserved.StateFlowControl && m.intent == IntentFlowControl // of a mirror in another account
 	case m.intent != intentPeer:
 		return allowedClassesByIntent[m.intent]&(1<<class) != 0
+	case class >= reserved.State:
+		return false
 	// Replication messages are accepted only from routes and gateways. Even there, a message with an Origin is refused:
 	// it came from a leafnode, and an older server forwarded it.
-	case class == classReplication:
+	case class == reserved.Replication:
 		return (m.From.IsRoute() || m.From.IsGateway()) && len(m.Origin) == 0
-	case class >= classServerEvent:
+	case class >= reserved.ServerEvent:
 		return !m.From.IsClient()
 	}
 	return true
 }
 
-// mayPublishReserved reports whether m may be published to its subject, and counts it as dropped if not.
-func (p *Publisher) mayPublishReserved(m *Msg) bool {
+// mayPublishReserved reports whether m may be published to its subject, whose entry is e, and counts it as dropped if not.
+func (p *Publisher) mayPublishReserved(m *Msg, e *reserved.Entry) bool {
 	acc := m.Account
-	if !m.mayPublishToSubjectClass(acc.classifySubject(m.Subject)) {
+	if e.Class >= reserved.State && m.From.IsLink() && m == &p.frames[0] {
+		p.conn.inferStateIntent(m, e.Class)
+	}
+	if e.Class == reserved.Publication && m.From.IsLink() && p.conn != nil {
+		p.conn.inferConfiguredIntent(m)
+	}
+	// The API responds to the system account without an import. No user's stream could abuse that, because the account has none.
+	if e.Class == reserved.StateResponse && m.intent == IntentUserSubject && acc.IsSystem() {
+		m.intent = intentStateResponse
+	}
+	if !m.mayPublishToSubjectClass(e.Class) {
 		if m.Trace != nil {
 			m.Trace.Fail(trace.PublishDenied(string(m.Subject)))
 		}
@@ -218,89 +130,125 @@ func (p *Publisher) mayPublishReserved(m *Msg) bool {
 	return true
 }
 
-// privateSubjectPrefix checks whether s is private, meaning that only servers may receive its messages. It returns the prefix
-// that makes s private, or "" if s is not private. Replication subjects are private in every account. In the system
-// account, JetStream API requests and their responses are private too, because that account carries them on behalf of
-// all accounts.
-func (a *Account) privateSubjectPrefix(s []byte) string {
-	switch {
-	case subject.HasPrefix(s, ReplicationPrefix):
-		return ReplicationPrefix
-	case !a.isSystem.Load():
-	case subject.HasPrefix(s, apiPrefix):
-		return apiPrefix
-	case subject.HasPrefix(s, replyPrefix):
-		return replyPrefix
-	case IsGatewayReply(s) && subject.HasPrefix(TrimGatewayPrefix(s), replyPrefix):
-		return protocol.GatewayReplyPrefix
+// privatePrefix checks whether only servers may receive m, whose subject has the entry e. It returns the part of the subject
+// with which their subscriptions begin, or nil if clients may receive m too.
+func (m *Msg) privatePrefix(e *reserved.Entry) []byte {
+	switch prefix := e.PrivatePrefix(m.Account.isSystem.Load()); {
+	case prefix != "" && !IsGatewayReply(m.Subject):
+		return m.Subject[:len(prefix)]
+	case prefix != "", m.intent == IntentState:
+		return m.Subject[:bytes.IndexByte(m.Subject, '.')+1]
 	}
-	return ""
+	return nil
+}
+
+// ServerInterestPrefix returns the prefix that a subscription of another cluster needs in order to receive m, or nil if any
+// matching subscription will do.
+func (m *Msg) ServerInterestPrefix() []byte {
+	if !m.intent.isAboutState() {
+		return nil
+	}
+	return m.lookupPrivatePrefix()
+}
+
+func (m *Msg) lookupPrivatePrefix() []byte {
+	return m.privatePrefix(m.Account.lookupReserved(m.Subject))
+}
+
+// isServersSubscription reports whether sub may receive a message that is meant for servers only; see Msg.privatePrefix. A
+// broader subscription from another server, such as ">", belongs to a client. If that server runs an older version, it would
+// deliver the message to the client.
+func isServersSubscription(sub *Subscription, prefix []byte) bool {
+	if sub.viaImport != nil || len(sub.subject) < len(prefix) || sub.subject[:len(prefix)] != string(prefix) {
+		return false
+	}
+	switch c := sub.conn; {
+	case c == nil:
+		return true
+	case c.Kind().IsLeafnode():
+		return leafnodeMayReceivePrivate(sub.subject)
+	default:
+		return !c.Kind().IsClient()
+	}
 }
 
 // publishToServersOnly delivers m to this server's handlers and to other servers, but not to clients or importing accounts.
-// It ignores subscriptions whose subject does not begin with prefix, because a broader one from another server, such as
-// ">", belongs to a client. If that server runs an older version, it would deliver m to the client.
-func (p *Publisher) publishToServersOnly(m *Msg, prefix string) (delivered bool) {
-	dropped, first := p.dropCount, len(p.links)
-	for _, sub := range p.match(m.Account, m.Subject).Plain {
-		if sub.viaImport != nil || !strings.HasPrefix(sub.subject, prefix) {
-			continue
+func (p *Publisher) publishToServersOnly(m *Msg, prefix []byte) (delivered bool) {
+	dropped, first, served := p.dropCount, len(p.links), len(p.servedQueues)
+	r := p.match(m.Account, m.Subject)
+	for _, sub := range r.Plain {
+		if isServersSubscription(sub, prefix) && p.deliverToPlainSub(sub, m, first) {
+			delivered = true
 		}
-		if c := sub.conn; c != nil && (c.Kind().IsClient() || c.Kind().IsLeafnode() && !leafnodeMayReceivePrivate(sub.subject)) {
-			continue
-		}
-		delivered = p.deliverToPlainSub(sub, m, first) || delivered
 	}
-	p.addGatewayTargets(m, nil)
-	if len(p.links) > first && p.sendToLinks(first, m) {
+	if len(r.Queues) > 0 && p.publishToQueueGroups(keepServerMembers(r.Queues, prefix), m, first) {
 		delivered = true
 	}
+	p.addGatewayTargets(m, p.servedQueues[served:])
+	if len(p.links) > first && p.sendToLinks(first, m) {
+		delivered = true
+		if m.intent == IntentState && p.MayThrottle(m) {
+			p.throttleForwarded(m)
+		}
+	}
+	p.servedQueues = p.servedQueues[:served]
 	if !delivered && p.dropCount == dropped {
 		p.dropNoInterest(m)
 	}
 	return delivered
 }
 
-// leafnodeMayReceivePrivate reports whether a leafnode's subscription to pattern may receive messages that are meant
-// for servers only. API requests are allowed, because a leafnode that extends the JetStream domain serves the API.
-// Service responses are allowed only if the token after "_R_." is not a wildcard, as when a leafnode subscribes to the
-// responses for its own imports. Replication messages are never allowed.
-func leafnodeMayReceivePrivate(pattern string) bool {
-	if rest, ok := strings.CutPrefix(pattern, replyPrefix); ok {
-		return rest[0] != '*' && rest[0] != '>'
+// keepServerMembers returns the queue groups without the members that isServersSubscription refuses. It copies the groups
+// only if there is such a member.
+func keepServerMembers(groups []sublist.Group[*Subscription], prefix []byte) []sublist.Group[*Subscription] {
+	isUsers := func(sub *Subscription) bool { return !isServersSubscription(sub, prefix) }
+	if !slices.ContainsFunc(groups, func(g sublist.Group[*Subscription]) bool { return slices.ContainsFunc(g.Members, isUsers) }) {
+		return groups
 	}
-	return !strings.HasPrefix(pattern, ReplicationPrefix)
+	var kept []sublist.Group[*Subscription]
+	for _, g := range groups {
+		if g.Members = slices.DeleteFunc(slices.Clone(g.Members), isUsers); len(g.Members) > 0 {
+			kept = append(kept, g)
+		}
+	}
+	return kept
 }
 
-// SetCarriesJetStreamAPI sets whether a leafnode link may carry the JetStream API responses that are meant for accounts other
-// than the system account.
-func (c *Conn) SetCarriesJetStreamAPI(on bool) { c.forwardsAPI.Store(on) }
-
-// MarkExternalServerEvent marks a server event, such as STATSZ, that came from a leafnode outside this JetStream system. The
-// mark keeps receivers from counting the sender as one of their JetStream servers. It travels to other servers with the
-// message. Other kinds of message are not marked.
-func (m *Msg) MarkExternalServerEvent() {
-	if m.intent == intentPeer && m.Account.classifySubject(m.Subject) == classServerEvent {
-		m.intent = intentRemoteEvent
+// isPrivatePattern reports whether all subjects that match pattern are private in every account.
+func isPrivatePattern(pattern string) bool {
+	if !reserved.MayBeListed(pattern) {
+		return false
 	}
+	for e := range reserved.All() {
+		prefix := e.PrivatePrefix(false)
+		if pattern == e.Pattern && prefix != "" {
+			return true
+		}
+		if strings.HasSuffix(prefix, ".") && strings.HasPrefix(pattern, prefix) {
+			return true
+		}
+	}
+	return false
 }
 
-// IsExternalServerEvent reports whether m is a server event, such as STATSZ, from a leafnode that JetStream API requests cannot
-// be sent to. That leafnode may be connected to this server, or to a server that forwarded m.
-func (m *Msg) IsExternalServerEvent() bool { return m.intent == intentRemoteEvent }
-
-// mustWithholdFromLink reports whether m must not be sent over the link c even though c has a matching subscription.
-// JetStream API responses are withheld from a leafnode that does not forward API requests to this server. Its
-// subscription does not show that the response is meant for it: every leafnode of the system account learns a server's
-// reply prefix, and could subscribe to it.
-func (c *Conn) mustWithholdFromLink(m *Msg) bool {
-	return m.intent == IntentAPIResponse && c.Kind().IsLeafnode() && !c.forwardsAPI.Load()
+// isInert reports whether s is a user's subscription to private subjects, or an import of or into such subjects. It could
+// receive nothing, so it stays out of the account's index. Other servers and consumers would take it for a server's.
+func (s *Subscription) isInert() bool {
+	if s.original != nil && isPrivatePattern(s.original.subject) {
+		return true
+	}
+	isUsers := s.servesUsers || s.original != nil || (s.conn != nil && s.conn.Kind().IsClient())
+	return isUsers && isPrivatePattern(s.subject)
 }
 
 // isUnrestrictedSubject reports whether any client or link may publish to s and receive its messages, subject only to
 // permissions. That is the case if s is neither reserved nor private to servers.
 func (a *Account) isUnrestrictedSubject(s []byte) bool {
-	return !mayBeReserved(s) || a.classifySubject(s) == classOrdinary && a.privateSubjectPrefix(s) == ""
+	if !reserved.MayBeListed(s) {
+		return true
+	}
+	e := a.lookupReserved(s)
+	return e.Class <= reserved.Publication && e.PrivatePrefix(a.isSystem.Load()) == ""
 }
 
 func cutPrefix(s []byte, prefix string) (rest []byte, ok bool) {

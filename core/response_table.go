@@ -25,14 +25,25 @@ type responseTable struct {
 	prefix        []byte    // begins the reply subjects that the table generates: "_R_.XXXXXX."
 	lookupSubject []byte    // replaces a response's subject in subscriber lookups, so that they share a cache entry
 	created       time.Time // expiry times are stored relative to this time
+	maxWeight     int       // limits the weight of one importing account's entries
 
 	mu           sync.Mutex      // guards the fields below
 	slots        []responseEntry // the length is 0 or a power of two
 	nextSlot     int             // index at which the search for a free slot starts
 	pendingCount int             // number of slots in use
+	weight       int             // sum of the weights of the entries
 	timer        *time.Timer     // removes expired entries
 	timerDue     time.Duration   // when the timer fires, relative to the table's creation; 0 if it is not set
+	// weightByImporter is nil until the table as a whole reaches maxWeight, so that other tables do not pay for the map.
+	weightByImporter map[*Account]int
 }
+
+// maxPendingResponses is the number of requests that one account may have pending at the services of another. The limit is
+// per importer, so that one cannot lock the others out of a service, such as the JetStream API.
+const maxPendingResponses = 2_000_000
+
+// responseEntryBytes is the size of a responseEntry.
+const responseEntryBytes = 128
 
 // responseEntry is an entry of a responseTable. It routes back either the responses to a request, or the trace messages
 // that other servers publish about the request after it was imported. An entry occupies two cache lines.
@@ -60,16 +71,24 @@ func (r *responseEntry) replySubject() []byte {
 	return r.reply[:r.replyLen]
 }
 
+// weighReply returns the weight of an entry with the given reply subject: its memory, as a number of ordinary entries.
+func weighReply(reply []byte) int { return 1 + len(reply)/responseEntryBytes }
+
 // minSlots is the minimum number of slots in a responseTable.
 const minSlots = 16
 
 // addEntry adds an entry whose responses will be forwarded to the given reply subject in the importing account, and
-// returns the entry's token. The extras argument may be nil.
+// returns the entry's token, or 0 if the importer has reached its limit. The extras argument may be nil.
 func (t *responseTable) addEntry(p *Publisher, im *ServiceImport, reply []byte, extras *responseExtras) token.Token {
 	now := p.now().Sub(t.created)
 	expires := now + im.Export.responseThreshold()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	weight := weighReply(reply)
+	if (t.weight+weight > t.maxWeight || t.weightByImporter != nil) && !t.chargeImporterLocked(im.importer, weight) {
+		return 0
+	}
+	t.weight += weight
 	if 2*t.pendingCount >= len(t.slots) {
 		t.growLocked()
 	}
@@ -104,6 +123,23 @@ func (t *responseTable) addEntry(p *Publisher, im *ServiceImport, reply []byte, 
 	return r.id
 }
 
+// chargeImporterLocked adds weight to that of an importer, unless that would exceed the limit. It reports whether it did.
+func (t *responseTable) chargeImporterLocked(importer *Account, weight int) bool {
+	if t.weightByImporter == nil {
+		t.weightByImporter = make(map[*Account]int)
+		for i := range t.slots {
+			if r := &t.slots[i]; r.id != 0 {
+				t.weightByImporter[r.viaImport.importer] += weighReply(r.replySubject())
+			}
+		}
+	}
+	if t.weightByImporter[importer]+weight > t.maxWeight {
+		return false
+	}
+	t.weightByImporter[importer] += weight
+	return true
+}
+
 func (t *responseTable) growLocked() {
 	old := t.slots
 	t.slots = make([]responseEntry, max(2*len(old), minSlots))
@@ -127,6 +163,11 @@ func (t *responseTable) findLocked(id token.Token) *responseEntry {
 
 func (t *responseTable) removeLocked(r *responseEntry) {
 	r.id = 0
+	weight := weighReply(r.replySubject())
+	t.weight -= weight
+	if t.weightByImporter != nil {
+		t.weightByImporter[r.viaImport.importer] -= weight
+	}
 	if r.extras != nil {
 		if ms := r.extras.measurement; ms != nil && ms.hadReplyInterest {
 			r.viaImport.importer.measuredReplies.Remove(r.replySubject())
@@ -240,6 +281,9 @@ func (t *responseTable) removeExpired() (measured []*LatencyMeasurement) {
 		case next == 0 || r.expires < next:
 			next = r.expires
 		}
+	}
+	if t.weight < t.maxWeight/2 {
+		t.weightByImporter = nil
 	}
 	if t.pendingCount == 0 {
 		t.slots = nil

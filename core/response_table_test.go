@@ -1,6 +1,7 @@
 package core
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -110,6 +111,57 @@ func TestManyRequestsAreOpen(t *testing.T) {
 	if n := svc.Account().PendingResponses(); n != len(open) {
 		t.Errorf("seed %d: %d are open, want %d", seed, n, len(open))
 	}
+}
+
+// An importer at its limit is refused until a response or the expiry makes space. Other importers are not affected.
+func TestPendingResponsesAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t)
+		export := &Export{ResponseThreshold: time.Minute}
+		b.importService("svc", "", export)
+		svc, asker, other := b.join(KindClient, "EXP"), b.join(KindClient, "IMP"), b.join(KindClient, "OTHER")
+		im, err := NewServiceImport(svc.Account(), "svc", "", false, export)
+		if err == nil {
+			err = other.Account().SetServiceImports([]*ServiceImport{im})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		svc.sub("svc 1")
+		asker.sub("inbox 2")
+		const limit = 10
+		svc.Account().responseTable().maxWeight = limit
+		expectAccepted := func(from *benchConn, reply string, want int) {
+			t.Helper()
+			accepted := 0
+			for range 2 * limit {
+				if from.pubInBatch("svc", reply, "ask") {
+					accepted++
+				}
+				from.Publisher().EndBatch()
+			}
+			if received := len(svc.takeReceived()); accepted != want || received != want {
+				t.Fatalf("%d requests are accepted and %d received, want %d", accepted, received, want)
+			}
+		}
+		first, _ := asker.sendRequest(svc, "svc", "inbox")
+		expectAccepted(asker, "inbox", limit-1)
+		dropped := make(map[string]int64)
+		asker.Account().Drops().AddCountsTo(dropped)
+		if got := fmt.Sprint(dropped); got != "map[too_many_requests:11]" {
+			t.Errorf("the drops are %s", got)
+		}
+		expectAccepted(asker, "", 2*limit)
+		expectAccepted(other, strings.Repeat("x", 4*responseEntryBytes), limit/5)
+
+		svc.pub(first, "response")
+		asker.expectReceived("2 inbox response")
+		expectAccepted(asker, "inbox", 1)
+		advanceClock(2 * time.Minute)
+		expectAccepted(asker, "inbox", limit)
+		expectAccepted(other, "inbox", limit)
+		svc.Account().responseTable().stop()
+	})
 }
 
 // When the last pending request has expired, the response table frees its slots.

@@ -1,8 +1,6 @@
 package core
 
 import (
-	"strconv"
-
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -28,8 +26,12 @@ type Sandbox interface {
 	ChooseMQTTFault(c *Conn, subject string, hasAck bool) *Fault
 	// RecordFault records that the fault f was injected into the message of the entry id.
 	RecordFault(id uint64, f *Fault)
-	// LosesReply reports whether a message with the given subject is a reply that must not reach the client c.
-	LosesReply(c *Conn, subject []byte) bool
+	// InterceptDelivery is called before m is queued for the client c under the given subject, and returns the fault to
+	// inject into that delivery, or nil. The fault either drops or delays. Its ID is 0 if the fault has hit the request that m
+	// responds to. If isLate is true, a fault has already delayed the delivery, and the result is nil.
+	InterceptDelivery(c *Conn, subject []byte, m *Msg, isLate bool) *Fault
+	// AwaitInterest waits until all reachable servers know of this server's current subscriptions.
+	AwaitInterest()
 }
 
 // MsgOutcome describes how one server has handled a recorded message.
@@ -46,10 +48,6 @@ type MsgOutcome struct {
 	// MQTT has the details of an MQTT publish, and is nil for other messages.
 	MQTT *trace.MQTT
 }
-
-// recordMarkPrefix begins the special queue group name that tells another server that the sandbox is recording a
-// message. The id of the message's entry follows the prefix.
-const recordMarkPrefix = traceMarkPrefix + "R:"
 
 // recordedMsg is this server's state for a message that is in the sandbox's record.
 type recordedMsg struct {
@@ -82,21 +80,13 @@ func (c *Conn) startSandboxRecord(m *Msg) {
 	}
 }
 
-// recordIfSandboxedUpstream starts to record what this server does with m, if the server that sent m has marked it as
-// recorded by the sandbox.
-func (c *Conn) recordIfSandboxedUpstream(m *Msg) {
-	for _, name := range m.Queues {
-		text, found := cutPrefix(name, recordMarkPrefix)
-		if !found {
-			continue
-		}
-		if id, err := strconv.ParseUint(string(text), markBase, 64); err == nil {
-			if m.Trace == nil {
-				c.attachWatchRecorder(m, new(watchedMsg))
-			}
-			m.watchState().record.id = id
-		}
+// recordSandboxedUpstream starts to record what this server does with m, which another server has entered in the sandbox's
+// record with the given id.
+func (c *Conn) recordSandboxedUpstream(m *Msg, id uint64) {
+	if m.Trace == nil {
+		c.attachWatchRecorder(m, new(watchedMsg))
 	}
+	m.watchState().record.id = id
 }
 
 // addSandboxMark marks m as recorded on the link t, and reports whether the sandbox now expects a report from the other
@@ -106,7 +96,7 @@ func (p *Publisher) addSandboxMark(t *linkTarget, m *Msg, id uint64) bool {
 	if peer == nil || !p.broker.sandbox.ExpectReport(id, peer.ServerID) {
 		return false
 	}
-	if !p.addTraceMark(t, m, recordMarkPrefix+strconv.FormatUint(id, markBase)) {
+	if !p.addTraceMarks(t, m, traceMarks{recordID: id}) {
 		p.broker.sandbox.Report(id, MsgOutcome{})
 		return false
 	}

@@ -25,7 +25,14 @@ type delayedMsg struct {
 	account                         *Account
 	subject, reply, header, payload []byte
 	trace                           *trace.Recorder
-	publish                         func(*Publisher, *Msg)
+	publish, discard                func(*Publisher, *Msg) // one of them is called
+}
+
+func newDelayedMsg(from *Conn, m *Msg, delay time.Duration) *delayedMsg {
+	return &delayedMsg{
+		due: time.Now().Add(delay), from: from, account: m.Account,
+		subject: bytes.Clone(m.Subject), reply: bytes.Clone(m.Reply), header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()),
+	}
 }
 
 func (d *delayedMsg) size() int {
@@ -44,17 +51,22 @@ type delayQueue struct {
 // DelayMsg copies m, a message of the client c that the sandbox records, and calls publish with the copy after the
 // delay. It returns false if the queue is full or the server is shutting down.
 func (b *Broker) DelayMsg(c *Conn, m *Msg, delay time.Duration, publish func(*Publisher, *Msg)) bool {
-	d := &delayedMsg{
-		due: time.Now().Add(delay), from: c, account: m.Account, trace: m.Trace, publish: publish,
-		subject: bytes.Clone(m.Subject), reply: bytes.Clone(m.Reply), header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()),
-	}
+	d := newDelayedMsg(c, m, delay)
+	d.trace, d.publish, d.discard = m.Trace, publish, func(p *Publisher, m *Msg) { p.DropForFault(m, new(Fault)) }
+	return b.queueDelayed(d)
+}
+
+// queueDelayed adds d to the queue. It returns false if the queue is full or the server is shutting down.
+func (b *Broker) queueDelayed(d *delayedMsg) bool {
 	q := &b.delayed
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.bytes+d.size() > maxDelayedBytes || b.closeAllReason.Load() != 0 {
 		return false
 	}
-	d.trace.Hold()
+	if d.trace != nil {
+		d.trace.Hold()
+	}
 	q.bytes += d.size()
 	q.msgs = slices.Insert(q.msgs, sort.Search(len(q.msgs), func(i int) bool { return q.msgs[i].due.After(d.due) }), d)
 	if q.changed == nil {
@@ -75,7 +87,7 @@ func (b *Broker) DiscardDelayed() {
 	q.wakeLocked()
 	q.mu.Unlock()
 	for _, d := range msgs {
-		d.runWithNewPublisher(func(p *Publisher, m *Msg) { p.DropForFault(m, new(Fault)) })
+		d.runWithNewPublisher(d.discard)
 	}
 }
 

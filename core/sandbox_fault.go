@@ -27,6 +27,8 @@ type Fault struct {
 	NoResponders bool
 	// Response, if not nil, is published to the message's reply subject.
 	Response []byte
+	// Status, if not nil, is a header block that is published instead of Response, without a payload.
+	Status []byte
 	// Disconnect closes the publisher's connection.
 	Disconnect bool
 }
@@ -84,6 +86,8 @@ func (p *Publisher) DropForFault(m *Msg, f *Fault) {
 	case f.Disconnect:
 		p.flush()
 		p.conn.closeFromReadLoop(protocol.Kicked)
+	case f.Status != nil && len(m.Reply) > 0:
+		p.PublishInternal(m.Account, m.Reply, nil, f.Status, nil)
 	case f.Response != nil && len(m.Reply) > 0:
 		p.PublishInternal(m.Account, m.Reply, nil, nil, f.Response)
 	}

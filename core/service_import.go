@@ -11,6 +11,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/token"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -97,7 +98,7 @@ func (a *Account) SetServiceImports(list []*ServiceImport) error {
 			continue
 		}
 		im.importer = a
-		sub, err := a.AddPrivateHandler(im.Local, im.deliver, WithTraceOnly)
+		sub, err := a.AddPrivateHandler(im.Local, im.deliver, WithTraceOnly, withUsersAsReceivers)
 		if err != nil {
 			return fmt.Errorf("service import %q: %w", im.Local, err)
 		}
@@ -119,8 +120,11 @@ func (a *Account) ServiceImports() []*ServiceImport {
 // Only the server that first received a request applies the import. A request from a route or gateway has been
 // through the import already, unless it was sent to a gateway reply subject of this server; see isGatewayAck.
 func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (delivered bool) {
-	if offeredToGateways&(1<<m.From) == 0 && !m.isGatewayAck() || p.hasPassedThroughImport(im) {
+	if (offeredToGateways&(1<<m.From) == 0 && !m.isGatewayAck()) || p.hasPassedThroughImport(im) {
 		return false
+	}
+	if m.intent == IntentState && subject.HasPrefix(m.Subject, ackPrefix) {
+		return false // the consumer is in this account
 	}
 	n := p.PushFrame()
 	if n == nil {
@@ -147,7 +151,7 @@ func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (deliver
 // isGatewayAck reports whether m is a JetStream acknowledgement or flow control response that another cluster has
 // sent to a gateway reply subject. Such subjects are used for a short time after a consumer is created. [G-35]
 func (m *Msg) isGatewayAck() bool {
-	return m.ToGateways && (subject.HasPrefix(m.Subject, ackPrefix) || m.Account.classifySubject(m.Subject) == classFlowControl)
+	return m.ToGateways && (subject.HasPrefix(m.Subject, ackPrefix) || m.Account.classifySubject(m.Subject) == reserved.FlowControl)
 }
 
 // traceRequest records the import in the trace of m, if m is traced, and reports whether the request is to be
@@ -162,17 +166,21 @@ func (im *ServiceImport) traceRequest(n, m *Msg) bool {
 }
 
 // sendRequest publishes n, the copy of the request m in the exporting account, and adds the response table entries
-// that route its responses and traces back.
+// that route its responses and traces back. It drops the request if the table refuses an entry.
 func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 	measurement := im.startLatencyMeasurement(p, n, m)
-	response := im.mapReplySubject(p, n, m, measurement)
+	response, hasEntries := im.mapReplySubject(p, n, m, measurement)
 	traced, returns := im.copyContentWithRequestInfo(p, n, m)
 	events := 0
 	if returns != nil {
 		events = m.Trace.Events()
 	}
-	delivered = p.Publish(n)
-	if response != 0 && (!delivered || m.Trace != nil && m.Trace.Only()) {
+	if hasEntries && (returns == nil || traced != 0) {
+		delivered = p.Publish(n)
+	} else {
+		p.RecordDrop(m, drops.TooManyRequests, nil)
+	}
+	if response != 0 && (!delivered || (m.Trace != nil && m.Trace.Only())) {
 		im.From.responseTable().remove(response)
 	}
 	switch {
@@ -203,7 +211,11 @@ func (p *Publisher) popImportedMsg(n *Msg) {
 // That can happen because imports may briefly form a cycle while they are being updated.
 func (p *Publisher) hasPassedThroughImport(im *ServiceImport) bool {
 	for i := range p.depth {
-		if via := p.frames[i].importedBy; via != nil && (via == im || via.Export == im.Export && via.From == im.From && via.importer == im.importer) {
+		via := p.frames[i].importedBy
+		if via == nil {
+			continue
+		}
+		if via == im || (via.Export == im.Export && via.From == im.From && via.importer == im.importer) {
 			return true
 		}
 	}
@@ -232,14 +244,14 @@ func (im *ServiceImport) mapRequestSubject(n, m *Msg) bool {
 
 // mapReplySubject gives the request n a generated reply subject in the exporting account, and returns that subject's token.
 // Responses to that subject are forwarded to the requester. If m has no reply subject, or if it has a JetStream ack
-// subject, n keeps the reply subject of m and the result is 0.
-func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMeasurement) (id token.Token) {
+// subject, n keeps the reply subject of m and the token is 0. ok is false if the response table has refused the entry.
+func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMeasurement) (id token.Token, ok bool) {
 	switch {
 	case len(m.Reply) == 0:
-		return 0
+		return 0, true
 	case len(m.Reply) > len(ackPrefix) && string(m.Reply[:len(ackPrefix)]) == ackPrefix:
 		n.Reply = m.Reply
-		return 0
+		return 0, true
 	}
 	var extras *responseExtras
 	if ms != nil {
@@ -252,7 +264,7 @@ func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMea
 		n.reply = append(n.reply, p.broker.measuredReplySuffix...)
 	}
 	n.Reply = n.reply
-	return id
+	return id, id != 0
 }
 
 // copyContentWithRequestInfo gives n, the request in the exporting account, the headers and payload of the original request m. It adds a

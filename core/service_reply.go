@@ -30,7 +30,9 @@ func (a *Account) responseTable() *responseTable {
 		return t
 	}
 	prefix := append(a.replyToken.Append([]byte(replyPrefix)), '.')
-	t := &responseTable{account: a, prefix: prefix, lookupSubject: append(slices.Clone(prefix), '-'), created: time.Now()}
+	t := &responseTable{
+		account: a, prefix: prefix, lookupSubject: append(slices.Clone(prefix), '-'), created: time.Now(), maxWeight: maxPendingResponses,
+	}
 	// The subject is generated and always valid, so an error is not expected.
 	if _, err := a.AddHandler(string(t.prefix)+">", "", t.deliver, WithTraceOnly); err != nil {
 		a.broker.log.Errorf("Account %q: %v", a.name, err)
@@ -81,12 +83,18 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 		n.Account, n.From, n.crossedAccount, n.Trace = im.importer, KindAccount, true, m.Trace.Watch()
 		// The requester chose the reply subject, so keep the response away from reserved subjects. Flow control
 		// subjects are an exception, because a client may be responding to a consumer's flow control request. The
-		// exception does not apply if a server generated the response (IntentUserSubject, IntentAPIResponse).
-		if n.intent = IntentFlowControl; m.intent == IntentUserSubject || m.intent == IntentAPIResponse {
+		// exception does not apply if a server generated the response.
+		if n.intent = IntentFlowControl; m.intent.isServerOutput() {
 			n.intent = IntentUserSubject
 		}
+		// Only a server can have sent a request with such a reply subject.
+		isTrace := extras != nil && extras.traceReturns != nil
+		isForServer := !isTrace && IsStateSubject(reply)
+		if isForServer {
+			n.intent = intentStateResponse
+		}
 		n.subject, n.Subject, n.Reply, n.DeliverSubject = reply, reply, m.Reply, m.DeliverSubject
-		forward := extras != nil && extras.traceReturns != nil || n.applyMappings()
+		forward := isTrace || isForServer || n.applyMappings()
 		if forward && p.broker.SubjectGrewTooLong(reply, n.Subject) {
 			forward = false
 			p.RecordDrop(n, drops.SubjectTooLong, nil)
@@ -99,7 +107,7 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 	}
 	p.popImportedMsg(n)
 	switch {
-	case im == nil || m.Trace != nil && m.Trace.Only():
+	case im == nil || (m.Trace != nil && m.Trace.Only()):
 	case extras != nil && extras.measurement != nil:
 		extras.measurement.finishWithResponse(p, m, delivered)
 	case extras != nil && extras.traceReturns != nil:
@@ -165,7 +173,12 @@ func (a *Account) matchesSingleServiceReply(pattern string) bool {
 	}
 	first, rest, _ := strings.Cut(pattern, ".")
 	second, third, _ := strings.Cut(rest, ".")
-	return (first == "*" || first == replyPrefix[:len(replyPrefix)-1]) &&
-		(second == "*" || second == string(a.replyToken.Append(nil))) &&
-		third != "" && third != "*" && third != ">" && !strings.Contains(third, ".")
+	if first != "*" && first != replyPrefix[:len(replyPrefix)-1] {
+		return false
+	}
+	if second != "*" && second != string(a.replyToken.Append(nil)) {
+		return false
+	}
+	isWildcard := third == "*" || third == ">"
+	return third != "" && !isWildcard && !strings.Contains(third, ".")
 }

@@ -59,7 +59,7 @@ func (c *Conn) StartTrace(m *Msg, rules TraceOptions) (process bool) {
 		}
 		// The destination must not be a gateway reply subject, because a client could use that to forge a response in
 		// another cluster. [T-15]
-		if rules.MayTrace != nil && !rules.MayTrace(h.Dest) || protocol.ForGateways(h.Dest) {
+		if (rules.MayTrace != nil && !rules.MayTrace(h.Dest)) || protocol.ForGateways(h.Dest) {
 			log.Errorf("%s - %s", c, trace.LogPublishViolation(h.Dest))
 			if !h.Only {
 				c.publisher.RecordDrop(m, drops.TraceDenied, nil)

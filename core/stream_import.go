@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
@@ -82,7 +83,7 @@ func (a *Account) AddHandlerWithImports(subject, queue string, h MsgHandler, opt
 // AddStreamHandler is like AddHandlerWithImports, for the subscription through which the named stream receives messages. The
 // handler also gets trace-only messages.
 func (a *Account) AddStreamHandler(stream, subject string, h MsgHandler) (*Subscription, error) {
-	s, err := a.AddHandlerWithImports(subject, "", h, WithTraceOnly)
+	s, err := a.AddHandlerWithImports(subject, "", h, StreamHandlerOptions(stream, subject)...)
 	if err != nil {
 		return nil, err
 	}
@@ -90,6 +91,14 @@ func (a *Account) AddStreamHandler(stream, subject string, h MsgHandler) (*Subsc
 	defer a.handlersMu.Unlock()
 	a.importingHandlers[s] = stream
 	return s, nil
+}
+
+// StreamHandlerOptions returns the options of a handler that receives the messages on subject for the named stream.
+func StreamHandlerOptions(stream, subject string) []HandlerOption {
+	if owner := reserved.Lookup([]byte(subject), false).Stream; owner != "" && owner == stream {
+		return []HandlerOption{WithTraceOnly}
+	}
+	return []HandlerOption{WithTraceOnly, withUsersAsReceivers}
 }
 
 // Stream returns the account and name of the stream that receives messages through s. The name is "" unless s comes from

@@ -19,7 +19,7 @@ const (
 // clients see.
 func (m *Msg) SetReply(reply []byte) {
 	m.Reply = reply
-	if len(reply) == 0 || reply[0] != ackPrefix[0] && reply[0] != protocol.GatewayReplyPrefix[0] {
+	if len(reply) == 0 || (reply[0] != ackPrefix[0] && reply[0] != protocol.GatewayReplyPrefix[0]) {
 		return
 	}
 	own := TrimGatewayPrefix(reply)

@@ -107,7 +107,7 @@ func (p *Publisher) mayReachLeader(stream *StreamInfo, acc *Account, subject []b
 		if sub.viaImport != nil || !slices.Contains(stream.Subjects, sub.subject) {
 			continue
 		}
-		if c := sub.conn; c == nil || c.Kind().IsRoute() && stream.MayBeLedBy(c.Name()) || c.Kind().IsLeafnode() && stream.MayBeLedBy("") {
+		if c := sub.conn; c == nil || (c.Kind().IsRoute() && stream.MayBeLedBy(c.Name())) || (c.Kind().IsLeafnode() && stream.MayBeLedBy("")) {
 			return true
 		}
 	}

@@ -24,6 +24,8 @@ type Subscription struct {
 	original        *Subscription
 	viaImport       *StreamImport
 	private         bool // announced to leafnodes, but not to routes or gateways; set for service imports, for example
+	isPreferred     bool // see WithLocalPreference
+	servesUsers     bool // the handler passes its messages on to users; see withUsersAsReceivers
 	batchesInterest bool // see WithBatchedInterest
 
 	// needsDeliveryCheck is true if the subscriber's permissions deny some subject that this subscription matches, so that each
@@ -136,7 +138,7 @@ func (s *Subscription) originalOrSelf() *Subscription {
 // isBehindLeafnode reports whether the subscriber is reached through a leafnode connection. Such a queue group member
 // is chosen only if no other member is available. [P-18]
 func (s *Subscription) isBehindLeafnode() bool {
-	return s.origin != "" || s.conn != nil && leafnodeKinds&(1<<s.conn.Kind()) != 0
+	return s.origin != "" || (s.conn != nil && leafnodeKinds&(1<<s.conn.Kind()) != 0)
 }
 
 // BatchesInterest reports whether s was created with the option WithBatchedInterest.

@@ -20,6 +20,8 @@ type linkTarget struct {
 	untraced       bool          // the link gets the message only through imports that forbid tracing
 	reply          []byte        // replaces the message's reply subject, unless nil
 	queues         [][]byte
+	marks          *traceMarks // the tracing state for the envelope; nil if there is none
+	predatedFence  fenceID     // for the envelope; see Publisher.oldestFenceOf
 }
 
 // arrivedOver reports whether m arrived over the link c, and so must not be sent back over it. It is false for a message
@@ -31,16 +33,16 @@ func (p *Publisher) arrivedOver(c *Conn, m *Msg) bool { return c == p.conn && m.
 // to its hub, except responses to the hub's service requests. [L-10] [L-11]
 func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	c := sub.conn
-	if p.arrivedOver(c, m) || len(m.Origin) > 0 && sub.viaImport == nil && sub.origin == string(m.Origin) {
+	if p.arrivedOver(c, m) || (len(m.Origin) > 0 && sub.viaImport == nil && sub.origin == string(m.Origin)) {
 		return false
 	}
-	if sub.viaImport != nil && p.importsSystemAPI(sub, m) {
+	if sub.viaImport != nil && p.importsServerTraffic(sub, m) {
 		return false
 	}
 	if m.From.IsSpoke() && c.Kind().IsSpoke() && p.wouldLoopBackToHub(sub, m) {
 		return false
 	}
-	return mayDeliverBetweenKinds(m.From, c.Kind()) || alwaysGetResponses&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix
+	return mayDeliverBetweenKinds(m.From, c.Kind()) || (alwaysGetResponses&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix)
 }
 
 // wouldLoopBackToHub reports whether an import on this server would send m back to the hub that it came from, through the
@@ -111,7 +113,7 @@ func (p *Publisher) AddTarget(c *Conn, reply []byte, queues []string) {
 	t := p.newLinkTarget(c)
 	t.reply = reply
 	for _, q := range queues {
-		if !isTraceMark(q) {
+		if !isTraceMark(q) && !isEnvelope(q) {
 			t.addQueue(q)
 		}
 	}
@@ -151,19 +153,22 @@ func (im *StreamImport) appendLocalSubject(dst, subject []byte) []byte {
 func (p *Publisher) sendToLinks(first int, m *Msg) (delivered bool) {
 	for i := first; i < len(p.links); i++ {
 		t := &p.links[i]
-		if t.conn.mustWithholdFromLink(m) {
-			continue
-		}
+		isRestricted := m.intent != intentPeer && t.conn.Kind().IsLeafnode()
 		var refused string
-		if m.Trace == nil {
+		switch {
+		case isRestricted && t.conn.mustWithholdFromLeafnode(m):
+			continue
+		case isRestricted && m.intent.isAboutState() && IsStateSubject(m.Subject):
+			refused = p.sendStateToLeafnode(t, m)
+		case m.Trace == nil:
 			refused = p.sendToTarget(t, m)
-		} else {
+		default:
 			refused = p.sendTraced(t, m)
 		}
 		// A JetStream delivery that is too large for the link is reported as delivered, as if it had been lost in
 		// transit. The consumer then redelivers it up to max_deliver times, and the message does not block later
 		// messages.
-		delivered = delivered || refused == "" || refused == trace.NotDeliveredTooLarge && len(m.DeliverSubject) > 0
+		delivered = delivered || refused == "" || (refused == trace.NotDeliveredTooLarge && len(m.DeliverSubject) > 0)
 		if refused != "" {
 			p.countRefusedDelivery(m, refused, t.conn)
 		}
@@ -265,9 +270,11 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 	if len(m.DeliverSubject) > 0 {
 		reply = p.joinReplyAndDeliverSubject(reply, m.DeliverSubject)
 	}
-	if m.linkMetadata != (linkMetadata{}) && c.peerSupportsIntents.Load() {
-		t.addIntentAsQueueName(m)
-		t.addPositionAsQueueName(m)
+	if p.isRelayingFence() {
+		t.predatedFence = p.oldestFenceOf(c, m)
+	}
+	if m.linkMetadata != (linkMetadata{}) || t.marks != nil || t.predatedFence != 0 {
+		t.addEnvelope(m)
 	}
 	line := &p.line
 	*line = protocol.LinkMsg{

@@ -32,12 +32,12 @@ type domainTrace struct {
 func (d *domainTrace) isOpaque() bool { return d != nil && d.view != trace.ViewFull }
 
 // enterTraceDomain returns the domainTrace for a traced message that was received on c, or nil if none is needed. The
-// first server of the domain to receive the message chooses the trace.View, and passes it to the others in a special
-// queue group name (see trace_mark.go). Those servers also update h from that name, because a domain that hides its
+// first server of the domain to receive the message chooses the trace.View, and passes it to the others in the
+// message's envelope. Those servers also update h from the envelope, because a domain that hides its
 // hops does not update the message's headers. [D-1] [D-2] [D-4]
 func (c *Conn) enterTraceDomain(acc *Account, h *trace.Headers, queues [][]byte) *domainTrace {
 	inside := c.isInTraceDomain()
-	if k, ok := findTraceMark(queues, domainMarkPrefix); ok && inside {
+	if k := c.readEnvelope(queues).domain; k != nil && inside {
 		d := &domainTrace{traceReporter: traceReporter{Report: tracereport.Report{ID: k.id, Hop: k.hop}, inbox: k.inbox}, view: k.view, fromClient: k.fromClient}
 		if d.isOpaque() && k.inbox == "" {
 			d.view = trace.ViewNone // with an empty inbox, isEntryServer would wrongly report true
@@ -87,7 +87,7 @@ func (p *Publisher) forwardWithDomainTrace(t *linkTarget, m *Msg, d *domainTrace
 	}
 	if inside {
 		// If there is no space for the mark, the receiver chooses a view that is at least as strict.
-		p.addTraceMark(t, m, new(traceMark).encode(domainMarkPrefix))
+		p.addTraceMarks(t, m, traceMarks{domain: new(traceMark)})
 	}
 	e, failed := p.sendAndRecordEgress(t, m)
 	if d.view == trace.ViewOpaque {
@@ -109,7 +109,7 @@ func (p *Publisher) forwardWithOpaqueTrace(t *linkTarget, m *Msg, d *domainTrace
 	if e := r.Export(); e != nil {
 		k.parent = (&trace.Announcement{SpanContext: e.Span, Position: trace.Origin}).String()
 	}
-	if !p.addTraceMark(t, m, k.encode(domainMarkPrefix)) {
+	if !p.addTraceMarks(t, m, traceMarks{domain: &k}) {
 		return p.sendUntraced(t, m)
 	}
 	e := t.conn.newEgress(k.hop)

@@ -48,7 +48,10 @@ func (a *Account) HasTraceViewHeader(hdr []byte) bool {
 // matched by public key, because an account can put any name into its JWTs. [D-2] [D-3]
 func (c *Conn) mayRequestFullTrace() bool {
 	g, insiders := c.Grant(), c.broker.tracePolicy.Load().Insiders
-	return c.Kind().IsClient() && g != nil && (slices.Contains(insiders, g.Account.name) || g.User != "" && slices.Contains(insiders, g.Account.name+"/"+g.User))
+	if !c.Kind().IsClient() || g == nil {
+		return false
+	}
+	return slices.Contains(insiders, g.Account.name) || (g.User != "" && slices.Contains(insiders, g.Account.name+"/"+g.User))
 }
 
 // WidestTraceView returns the most detailed trace view that the client c may request. [D-2]
@@ -76,5 +79,5 @@ func (c *Conn) isInTraceDomain() bool {
 	if peer == nil || !peer.Watches || peer.Domain != c.broker.tracePolicy.Load().Domain {
 		return false
 	}
-	return c.Kind().IsRoute() || c.Kind().IsGateway() && peer.Domain != ""
+	return c.Kind().IsRoute() || (c.Kind().IsGateway() && peer.Domain != "")
 }

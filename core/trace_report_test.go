@@ -3,7 +3,6 @@ package core
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -40,6 +39,7 @@ func newEntryBench(t *testing.T) *entryBench {
 	}
 	b.client, b.route = b.join(KindClient, "A"), b.addRouteWithInterest("A", "far", true)
 	b.route.SetTracePeer(TracePeer{Domain: "hub", Watches: true})
+	b.route.SetPeerEnvelopeSupport(true, true)
 	return b
 }
 
@@ -61,7 +61,11 @@ func (m *benchConn) receive(subj, header string, queues ...[]byte) {
 // takeMark returns the mark of the message that the route was sent.
 func (b *entryBench) takeMark(prefix string) (traceMark, bool) {
 	b.awaitWrites()
-	return findTraceMark(bytes.Fields(b.route.sock.take()), prefix)
+	e := b.route.readEnvelope(bytes.Fields(b.route.sock.take()))
+	if k := map[string]*traceMark{domainMarkPrefix: e.domain, watchMarkPrefix: e.watch}[prefix]; k != nil {
+		return *k, true
+	}
+	return traceMark{}, false
 }
 
 func (b *entryBench) report(k traceMark, r tracereport.Report) {
@@ -124,8 +128,9 @@ func TestOpaqueTraceWithoutReports(t *testing.T) {
 
 // Only a server of the domain can say that a view is full. [D-4]
 func TestForgedDomainMarks(t *testing.T) {
-	b, full := newEntryBench(t), []byte(new(traceMark).encode(domainMarkPrefix))
+	b, full := newEntryBench(t), (&envelope{traceMarks: traceMarks{domain: new(traceMark)}}).appendName(nil)
 	leaf := b.join(KindLeafHub, "A")
+	leaf.SetPeerEnvelopeSupport(true, true)
 	leaf.SetTracePeer(TracePeer{Domain: "hub", Watches: true})
 	for c, opaque := range map[*benchConn]bool{leaf: true, b.route: false} {
 		var m trace.Message
@@ -196,17 +201,6 @@ func TestWatchNeverOverflowsAControlLine(t *testing.T) {
 	}
 }
 
-func FuzzTraceMark(f *testing.F) {
-	f.Add("opaque:c:abc:z9:1.2:span:later")
-	f.Fuzz(func(t *testing.T, text string) {
-		if k, ok := findTraceMark([][]byte{fmt.Append(nil, domainMarkPrefix, text)}, domainMarkPrefix); ok {
-			if again, ok := findTraceMark([][]byte{[]byte(k.encode(domainMarkPrefix))}, domainMarkPrefix); !ok || again != k {
-				t.Errorf("%+v became %+v", k, again)
-			}
-		}
-	})
-}
-
 // The quick check never rules out a subject that matches, also where * and > are ordinary characters.
 func TestWatchMayMatch(t *testing.T) {
 	for pattern, subj := range map[string]string{
@@ -219,7 +213,7 @@ func TestWatchMayMatch(t *testing.T) {
 			t.Errorf("%s alone rules out %s", pattern, subj)
 		}
 		b.StartWatch(WatchConfig{Spec: watch.Spec{Account: "LATER", Subject: "*.z.z"}})
-		if acc, s := b.Account("LATER"), []byte(subj); !acc.MayBeWatched(s) || !w.mayMatch(s) || w.infix != "" && !w.mayHaveInfix(s) {
+		if acc, s := b.Account("LATER"), []byte(subj); !acc.MayBeWatched(s) || !w.mayMatch(s) || (w.infix != "" && !w.mayHaveInfix(s)) {
 			t.Errorf("%s rules out %s", pattern, subj)
 		}
 	}

@@ -106,7 +106,7 @@ func (p *Publisher) publishTraces() {
 		if requested {
 			p.finishRequestedTrace(server, r, now)
 		}
-		if !requested || watched != nil && watched.Release() {
+		if !requested || (watched != nil && watched.Release()) {
 			p.finishWatchTrace(watched)
 		}
 	}
@@ -136,7 +136,7 @@ func (p *Publisher) publishTrace(server *trace.Server, r *trace.Recorder, now ti
 		acc = p.broker.LookupAccount(r.Account())
 	}
 	p.destScratch = append(p.destScratch[:0], r.Dest()...)
-	if acc == nil || p.match(acc, p.destScratch).IsEmpty() && !acc.HasInterest(p.destScratch) {
+	if acc == nil || (p.match(acc, p.destScratch).IsEmpty() && !acc.HasInterest(p.destScratch)) {
 		p.broker.NextEventSeq()
 		return
 	}
@@ -169,6 +169,11 @@ func (p *Publisher) PublishToUserSubject(acc *Account, subject, reply, deliver, 
 // intent determines which reserved subjects the message may reach. See also PublishToUserSubject.
 func (p *Publisher) PublishWithIntent(intent PublishIntent, acc *Account, subject, reply, header, payload []byte) bool {
 	return p.publishInternal(p.kind, intent, acc, subject, reply, nil, header, payload)
+}
+
+// PublishForStream is like PublishToUserSubject, for a stream's output. The intent is the result of IntentOfStream.
+func (p *Publisher) PublishForStream(intent PublishIntent, acc *Account, subject, reply, deliver, header, payload []byte) bool {
+	return p.publishInternal(p.kind, intent, acc, subject, reply, deliver, header, payload)
 }
 
 func (p *Publisher) publishInternal(from Kind, intent PublishIntent, acc *Account, subject, reply, deliver, header, payload []byte) bool {

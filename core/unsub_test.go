@@ -36,7 +36,7 @@ func TestAutoUnsubscribe(t *testing.T) {
 				if delivered := m.pub("a", "x"); delivered != (s.want != "") {
 					t.Fatalf("step %d: delivered %v", i, delivered)
 				}
-				if got := fmt.Sprint(m.takeReceived()); got != fmt.Sprint([]string{s.want}) && s.want != "" || s.want == "" && got != "[]" {
+				if got := fmt.Sprint(m.takeReceived()); (got != fmt.Sprint([]string{s.want}) && s.want != "") || (s.want == "" && got != "[]") {
 					t.Fatalf("step %d: got %s, want %q", i, got, s.want)
 				}
 			}

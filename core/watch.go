@@ -142,7 +142,7 @@ func (a *Account) MayBeWatched(subj []byte) bool {
 // mayMatch rules out most subjects at a fraction of the cost of matches. [D-25]
 func (w *Watch) mayMatch(subj []byte) bool {
 	start := len(subj) - len(w.suffix)
-	return (w.suffix == "" || start >= 0 && string(subj[start:]) == w.suffix) && (w.prefix == "" || subject.HasPrefix(subj, w.prefix))
+	return (w.suffix == "" || (start >= 0 && string(subj[start:]) == w.suffix)) && (w.prefix == "" || subject.HasPrefix(subj, w.prefix))
 }
 
 // mayHaveInfix is a quick check for patterns such as "*.eu.>", for which mayMatch rules out nothing. It compares the
@@ -160,7 +160,7 @@ func (w *Watch) mayHaveInfix(subj []byte) bool {
 // matches reports whether the watch selects a message that c has sent to subj.
 func (w *Watch) matches(c *Conn, subj []byte) bool {
 	cfg := &w.config
-	if !isClientOrLeafnode(c.Kind()) || cfg.Client != "" && cfg.Client != c.Name() {
+	if !isClientOrLeafnode(c.Kind()) || (cfg.Client != "" && cfg.Client != c.Name()) {
 		return false
 	}
 	g := c.Grant()
@@ -176,7 +176,7 @@ func (w *Watch) matches(c *Conn, subj []byte) bool {
 // not count the message against its rate here, but in shouldPublish, when the outcome is known. [D-23]
 func (w *Watch) shouldTrace(now time.Time) bool {
 	acc := w.broker.systemAccount.Load()
-	hasReceiver := w.config.Export != nil || acc != nil && acc.HasInterest(w.dest)
+	hasReceiver := w.config.Export != nil || (acc != nil && acc.HasInterest(w.dest))
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !hasReceiver || w.isRateLimitedLocked(now) {
@@ -197,10 +197,11 @@ func (w *Watch) shouldPublish(r *watch.Result, partial bool) bool {
 	defer w.mu.Unlock()
 	w.stats.Pending--
 	// A message whose duration is unknown may have been slow, so Spec.Slower keeps it.
-	switch discard := w.config.Failed && !r.Failed || w.config.Slower > 0 && r.Duration <= w.config.Slower && r.HasDuration(); {
+	isTooFast := w.config.Slower > 0 && r.Duration <= w.config.Slower && r.HasDuration()
+	switch discard := (w.config.Failed && !r.Failed) || isTooFast; {
 	case discard && !partial:
 		w.stats.Filtered++
-	case discard || w.hasFilter() && !w.allowByRateLimitLocked(r):
+	case discard || (w.hasFilter() && !w.allowByRateLimitLocked(r)):
 		w.stats.Skipped++
 	default:
 		w.stats.Reported++

@@ -126,3 +126,16 @@ func TestForwardedServerEventsAreNoDrops(t *testing.T) {
 		t.Errorf("dropped %v, want one message", counts)
 	}
 }
+
+// A watch on everything shows a device's message, but not the copy that another server sends to a stream. [P-32]
+func TestWatchSkipsStoredCopies(t *testing.T) {
+	b := newEntryBench(t)
+	b.broker.StartWatch(WatchConfig{Spec: watch.Spec{Account: "A", Subject: ">", Rate: 100}, Dest: "out"})
+	leaf := b.join(KindLeafHub, "A")
+	leaf.receive("$MQTT.msgs.a", "")
+	leaf.receive("a", "")
+	var result watch.Result
+	if b.takePublished(&result); result.Subject != "a" {
+		t.Errorf("the watch shows %q", result.Subject)
+	}
+}

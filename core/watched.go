@@ -75,6 +75,9 @@ func (c *Conn) RecordIfWatched(m *Msg) {
 
 // recordIfWatchedSlow is the slow path of RecordIfWatched. It reports whether a watch, or the sandbox, selects m.
 func (c *Conn) recordIfWatchedSlow(m *Msg, watches []*Watch) (selected bool) {
+	if c.Kind().IsLink() && IsStateSubject(m.Subject) { // a watch follows the original message, not the server's copies
+		return false
+	}
 	if selected = c.broker.sandbox != nil; selected {
 		c.startSandboxRecord(m)
 	}
@@ -93,7 +96,7 @@ func (c *Conn) addWatch(m *Msg, w *Watch) {
 		return
 	}
 	s := m.watchState()
-	if s != nil && !s.isEntryServer() || !w.shouldTrace(c.publisher.now()) {
+	if (s != nil && !s.isEntryServer()) || !w.shouldTrace(c.publisher.now()) {
 		return
 	}
 	if s == nil {
@@ -123,15 +126,15 @@ func (m *Msg) hasTraceOnlyHeader() bool {
 
 // RecordIfWatchedUpstream starts to record m, which another server has marked as watched. Call it before RecordIfWatched.
 func (c *Conn) RecordIfWatchedUpstream(m *Msg) {
-	c.readWatchMark(m)
-	if c.broker.sandbox != nil {
-		c.recordIfSandboxedUpstream(m)
+	marks := c.readEnvelope(m.Queues).traceMarks
+	c.applyWatchMark(m, marks.watch)
+	if c.broker.sandbox != nil && marks.recordID != 0 {
+		c.recordSandboxedUpstream(m, marks.recordID)
 	}
 }
 
-func (c *Conn) readWatchMark(m *Msg) {
-	k, ok := findTraceMark(m.Queues, watchMarkPrefix)
-	if !ok || k.inbox == "" || c.unwatchableLinkWarning() != "" {
+func (c *Conn) applyWatchMark(m *Msg, k *traceMark) {
+	if k == nil || k.inbox == "" || c.unwatchableLinkWarning() != "" {
 		return
 	}
 	if acc := c.broker.systemAccount.Load(); acc != nil && acc.HasInterest([]byte(reportPrefix+k.inbox)) {
@@ -166,7 +169,7 @@ func (p *Publisher) forwardWatchedMsg(t *linkTarget, m *Msg, s *watchedMsg) (fai
 	if e.Error = t.conn.unwatchableLinkWarning(); e.Error == "" {
 		inbox, ok := s.reportInbox(p.broker, &p.broker.watchReports, r)
 		k := traceMark{inbox: inbox, id: s.ID, hop: e.Hop}
-		if !ok || !p.addTraceMark(t, m, k.encode(watchMarkPrefix)) {
+		if !ok || !p.addTraceMarks(t, m, traceMarks{watch: &k}) {
 			e.Error, s.partial = trace.DeliveredWatchLimit, true
 		}
 	}
@@ -194,7 +197,7 @@ func (p *Publisher) deliverWatchedToHandler(h MsgHandler, sub *Subscription, m *
 	r := m.Trace.Watch()
 	before := r.Events()
 	accepted := h(p, sub, m)
-	s.handled = s.handled || accepted && r.Events() == before
+	s.handled = s.handled || (accepted && r.Events() == before)
 	return accepted
 }
 

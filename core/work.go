@@ -72,6 +72,15 @@ func (p *Publisher) HasMoreWork() bool { return p.work.numStarted < len(p.work.i
 // goroutine must own both publishers.
 func (p *Publisher) DelegateFlush(flusher *Publisher) { p.flusher = flusher }
 
+// SourceConn returns the connection whose read loop is running p, or nil. Unlike Conn, it follows DelegateFlush, so it also finds the
+// connection if an internal publisher passes on what has arrived there.
+func (p *Publisher) SourceConn() *Conn {
+	for p.conn == nil && p.flusher != nil {
+		p = p.flusher
+	}
+	return p.conn
+}
+
 // RunWorkers runs workers as one batch of the internal publisher p.
 func (p *Publisher) RunWorkers(workers []DeferredWorker) {
 	if p.publishState == nil {

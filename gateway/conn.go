@@ -150,7 +150,7 @@ func (c *Conn) setInfo(info *protocol.Info) {
 	}
 	c.conn.ConfigureAsLink(style, info.Headers, info.Proto >= trace.Level) // [G-34] [G-40]
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
-	c.conn.SetPeerSupportsIntents(info.Intents)
+	c.conn.SetPeerEnvelopeSupport(info.Intents, info.Envelopes)
 	c.traceDomains.SetPeer(c.conn, info)
 }
 

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	"crypto/tls"
 
 	"github.com/midge-nats/midge/internal/base/netx"
@@ -25,14 +26,16 @@ func (r *remoteCluster) probeServerID(address string) (serverID string) {
 	if err != nil {
 		return ""
 	}
-	nc, err := new(netx.Dialer).Dial(r.manager.settings().Network, host, port, link.ProbeStepTimeout)
+	ctx, cancel := context.WithTimeout(r.manager.Context(), link.ProbeLookupTimeout)
+	defer cancel()
+	nc, err := new(netx.Dialer).Dial(ctx, r.manager.settings().Network, host, port, link.ProbeStepTimeout)
 	if err != nil {
 		return ""
 	}
 	defer nc.Close()
 	if cfg, limit := r.clientTLS(host); cfg != nil {
 		tc := tls.Client(nc, cfg)
-		if netx.Handshake(tc, limit) != nil {
+		if netx.Handshake(tc, min(limit, link.ProbeTLSTimeout)) != nil {
 			return ""
 		}
 		nc = tc

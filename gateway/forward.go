@@ -24,10 +24,21 @@ func (m *Manager) AddTargets(p *core.Publisher, msg *core.Msg, served []string) 
 	wanted := false
 	for _, c := range list {
 		plain, groups := known.match(c, msg.Account.Name(), msg.Subject)
+		if prefix := msg.ServerInterestPrefix(); prefix != nil && (plain || len(groups) > 0) {
+			plain, groups = known.matchServers(c, msg.Subject, prefix)
+		}
+		if msg.IsHandover() {
+			// A cluster without envelopes would repeat the message to its plain subscriptions. That is still better than
+			// losing one that another server has given up.
+			if plain && !c.conn.SupportsEnvelopes() && !msg.From.IsLink() {
+				continue
+			}
+			plain = false
+		}
 		already := len(assigned)
 		for i := range groups {
 			name := groups[i].Name
-			if slices.Contains(served, name) || slices.Contains(assigned, name) || msg.QueuesOnly && !core.ContainsQueue(msg.Queues, name) {
+			if slices.Contains(served, name) || slices.Contains(assigned, name) || (msg.QueuesOnly && !core.ContainsQueue(msg.Queues, name)) {
 				continue
 			}
 			assigned = append(assigned, name)

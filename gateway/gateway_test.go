@@ -207,7 +207,7 @@ func TestGatewayPortRejectsInvalidConnections(t *testing.T) {
 		`CONNECT {"gateway":"GX"|`:  "",
 		"\x16\x03\x01":              "-ERR",
 	} {
-		if response := harness.FirstResponse(t, a.GatewayAddr(), hello); !strings.HasPrefix(response, want) || want == "" && response != "" {
+		if response := harness.FirstResponse(t, a.GatewayAddr(), hello); !strings.HasPrefix(response, want) || (want == "" && response != "") {
 			t.Errorf("%q got the response %q, want %q", hello, response, want)
 		}
 	}

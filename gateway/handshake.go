@@ -49,7 +49,9 @@ func (m *Manager) serveDialed(nc net.Conn, r *remoteCluster, host string) *Conn 
 // handshakeTLS performs the TLS handshake and reports whether it succeeded. On failure it closes the connection.
 func (c *Conn) handshakeTLS(tc *tls.Conn, limit time.Duration) bool {
 	if err := netx.Handshake(tc, limit); err != nil {
-		c.manager.deps.Broker.Log().Errorf("%s - TLS gateway handshake error: %v", c.conn, err)
+		if c.IsOutbound() || !netx.IsProbe(err) {
+			c.manager.deps.Broker.Log().Errorf("%s - TLS gateway handshake error: %v", c.conn, err)
+		}
 		c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 		return false
 	}

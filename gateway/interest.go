@@ -120,7 +120,7 @@ func (w *remoteInterest) add(account, key string, v *interestEntry) {
 		return
 	}
 	i := w.accountLocked(account)
-	if i.entries[key] != nil || v.queue == "" && interestMode(i.mode.Load()) == modeNone || i.subs.Insert(v.subject, v.queue, v) != nil {
+	if i.entries[key] != nil || (v.queue == "" && interestMode(i.mode.Load()) == modeNone) || i.subs.Insert(v.subject, v.queue, v) != nil {
 		return
 	}
 	i.entries[key] = v

@@ -43,6 +43,23 @@ func (m *matchCache) match(c *Conn, account string, subject []byte) (plain bool,
 	return a.interest.matchesToForward(a.cache.Match(a.interest.subs, subject))
 }
 
+// matchServers is like match, which must have found interest, but considers only the subscriptions that begin with prefix.
+// Broader ones belong to clients, which must not get the message.
+func (m *matchCache) matchServers(c *Conn, subject, prefix []byte) (plain bool, groups []sublist.Group[*interestEntry]) {
+	isServers := func(e *interestEntry) bool {
+		return len(e.subject) >= len(prefix) && e.subject[:len(prefix)] == string(prefix)
+	}
+	a := m.cacheFor(c)
+	r := a.cache.Match(a.interest.subs, subject)
+	plain, all := a.interest.matchesToForward(r)
+	for _, g := range all {
+		if slices.ContainsFunc(g.Members, isServers) {
+			groups = append(groups, g)
+		}
+	}
+	return plain && slices.ContainsFunc(r.Plain, isServers), groups
+}
+
 // cacheFor returns the cache for a connection's cluster, creating it if necessary. When it creates a cache, it also
 // drops the caches of closed connections.
 func (m *matchCache) cacheFor(c *Conn) *clusterCache {

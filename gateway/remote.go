@@ -97,7 +97,7 @@ func (r *remoteCluster) credentials(s *Settings) link.Credentials {
 
 // The timeout and default port for dialing, and the pauses between attempts. [gateway.md 9]
 const (
-	dialTimeout  = time.Second
+	dialTimeout  = 3 * time.Second        // a lost SYN, and a round trip by satellite
 	dialJitter   = 100 * time.Millisecond // maximum random addition to a pause
 	dialPause    = time.Second
 	maxDialPause = 30 * time.Second // upper limit if ConnectBackoff is set
@@ -141,7 +141,7 @@ func (r *remoteCluster) NextAttempt(failures int) (pause time.Duration, again bo
 		return 0, false
 	}
 	pause = rand.N(dialJitter)
-	if r.config != nil && r.preferredAddress.Load() == nil || failures > 0 {
+	if (r.config != nil && r.preferredAddress.Load() == nil) || failures > 0 {
 		pause += r.manager.redialDelay(failures)
 	}
 	return pause, true
@@ -168,7 +168,7 @@ func (m *Manager) dialEachAddress(r *remoteCluster) bool {
 		if err != nil {
 			continue
 		}
-		found, err := netx.ResolveAddresses(m.settings().Network, host, port, dialTimeout)
+		found, err := netx.ResolveAddresses(m.Context(), m.settings().Network, host, port)
 		if err != nil {
 			m.deps.Broker.Log().Debugf("Gateway %q: %v", r.name, err)
 		}

@@ -1,17 +1,14 @@
 package jetstream
 
 import (
-	"cmp"
-	"maps"
 	"path"
-	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
@@ -24,39 +21,30 @@ type account struct {
 	engine    *Engine
 	core      *core.Account
 	name      string
-	quit      chan struct{} // closed when JetStream stops for the account
-	streamEnv *stream.Env   // shared by all streams of the account
+	quit      chan struct{}    // closed when JetStream stops for the account
+	catalog   *catalog.Catalog // owns the streams
+	streamEnv *stream.Env      // shared by all streams of the account
 
-	dirOnce  sync.Once // initializes dir
-	dir      string    // parent of the stream directories; read it only through acc.directory()
 	stopOnce sync.Once // runs stopStreams
 
 	storedBytes         rpc.UsageMeter
 	claimedBytes        rpc.UsageMeter // bytes of accepted messages that are not in storedBytes yet
 	pendingReplicaBytes rpc.UsageMeter // bytes that running restores will need for their replicas on other servers
-	apiTotal, apiErrors atomic.Uint64  // number of API requests, and of those that failed
+	allowance           allowance
+	apiTotal, apiErrors atomic.Uint64 // number of API requests, and of those that failed
 
-	// changeMu serializes the creation, update and deletion of streams. It is held during disk I/O, and is taken before
-	// mu.
-	changeMu        sync.Mutex
-	restoring       map[string]*stream.Stream // streams that are being restored, by name; guarded by changeMu
-	withheldStreams []*stream.Stream          // found on disk, not served until the meta group confirms them; guarded by changeMu
-	restoreWorkers  group.Group
-	numRestores     atomic.Int32 // number of running restores
+	restoreWorkers group.Group
+	numRestores    atomic.Int32 // number of running restores
 
-	mu          sync.RWMutex // guards the fields below
-	limits      api.AccountLimits
-	tiers       Tiers // limits by replica count, or nil; if set, the limits field is a copy of the R1 tier
-	streams     map[string]*stream.Stream
-	offline     map[string]error     // streams that are not served, and why
-	ignoredDirs []string             // the directories that midge leaves alone, each as its path, a space, and the reason
-	subs        []*core.Subscription // subscriptions made by subscribeAPI
+	mu     sync.RWMutex // guards the fields below
+	limits api.AccountLimits
+	tiers  Tiers                // limits by replica count, or nil; if set, the limits field is a copy of the R1 tier
+	subs   []*core.Subscription // subscriptions made by subscribeAPI
 }
 
 func newAccount(e *Engine, ca *core.Account) *account {
 	acc := &account{
 		engine: e, core: ca, name: ca.Name(), limits: api.Unlimited, quit: make(chan struct{}),
-		streams: make(map[string]*stream.Stream), offline: make(map[string]error),
 	}
 	o := &e.opts
 	acc.streamEnv = &stream.Env{
@@ -65,52 +53,12 @@ func newAccount(e *Engine, ca *core.Account) *account {
 			Clustered: e.isClusterConfigured(), FullAckSubjects: o.FullAckSubjects, TraceLifecycle: o.TraceLifecycle, MaxPayload: o.MaxPayload, MaxBufferedMsgs: o.MaxBufferedMsgs, MaxBufferedBytes: o.MaxBufferedBytes,
 			Limits: stream.BatchLimits{MaxBatchInflightPerStream: o.Limits.MaxBatchInflightPerStream, MaxBatchInflightTotal: o.Limits.MaxBatchInflightTotal, MaxBatchSize: o.Limits.MaxBatchSize, MaxBatchTimeout: o.Limits.MaxBatchTimeout},
 		},
-		Account: ca, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: acc, OnHalt: acc.reopenHaltedStream,
+		Account: ca, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: acc,
 		Redo:            e.redo,
-		ConsumerCleaner: source.NewConsumerCleaner(ca, e.broker, layout.ConsumerDeletionsFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), AccountDir: acc.directory}),
+		ConsumerCleaner: source.NewConsumerCleaner(ca, e.broker, layout.ConsumerDeletionsFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), AccountDir: func() string { return acc.catalog.Dir() }}),
 	}
+	acc.catalog = e.catalogs.NewCatalog(acc.streamEnv, acc.publishStreamElected)
 	return acc
-}
-
-// stream returns an open stream, or nil if there is none.
-func (acc *account) stream(name string) *stream.Stream {
-	acc.mu.RLock()
-	defer acc.mu.RUnlock()
-	return acc.streams[name]
-}
-
-// registerStream adds an open stream to the account.
-func (acc *account) registerStream(s *stream.Stream) {
-	acc.mu.Lock()
-	acc.streams[s.Name] = s
-	acc.mu.Unlock()
-	acc.engine.standby.policy.onStreamOpened()
-	acc.engine.scheduleAssignmentCheck()
-}
-
-// sortedStreams returns the streams, sorted by name.
-func (acc *account) sortedStreams() []*stream.Stream {
-	return slices.SortedFunc(slices.Values(acc.unsortedStreams()), func(a, b *stream.Stream) int { return cmp.Compare(a.Name, b.Name) })
-}
-
-// unsortedStreams returns the streams in no particular order. It is for work that runs every second, where sorting
-// thousands of streams would dominate the cost.
-func (acc *account) unsortedStreams() []*stream.Stream {
-	acc.mu.RLock()
-	defer acc.mu.RUnlock()
-	return slices.AppendSeq(make([]*stream.Stream, 0, len(acc.streams)), maps.Values(acc.streams))
-}
-
-// anyStream reports whether f returns true for any stream. It visits the streams in no particular order.
-func (acc *account) anyStream(f func(s *stream.Stream) bool) bool {
-	acc.mu.RLock()
-	defer acc.mu.RUnlock()
-	for _, s := range acc.streams {
-		if f(s) {
-			return true
-		}
-	}
-	return false
 }
 
 // AddUsage adds to the bytes that the account and the server have stored. It implements stream.Host.
@@ -127,7 +75,10 @@ func (acc *account) AddUsage(c *api.StreamConfig, by int64) {
 // With tiered limits, a message counts only once, regardless of the number of replicas. It implements stream.Host.
 // [J-25] [JC-65]
 func (acc *account) CheckStorageLimits(c *api.StreamConfig, size int64) *api.Error {
-	return acc.checkStorageWithRemoteUsage(c, size, func(tier int) int64 { return acc.remoteStoredBytes(tier, c.Storage) })
+	if err := acc.checkStorageWithRemoteUsage(c, size, func(tier int) int64 { return acc.remoteStoredBytes(tier, c.Storage) }); err != nil {
+		return err
+	}
+	return acc.checkCensus(c, size)
 }
 
 // ClaimStorage implements stream.claimingHost. It claims before it checks, so that of two streams that compete for the
@@ -175,17 +126,6 @@ func (acc *account) checkStorageWithRemoteUsage(c *api.StreamConfig, size int64,
 	return nil
 }
 
-// localReservedBytes returns the bytes that the account's streams on this server have reserved.
-func (acc *account) localReservedBytes(s api.Storage) int64 {
-	n := int64(0)
-	for _, st := range acc.unsortedStreams() {
-		if c := st.Config(); c.Storage == s && c.MaxBytes > 0 {
-			n += c.MaxBytes
-		}
-	}
-	return n
-}
-
 // stop stops the account's streams and closes their stores. Engine.Stop and Engine.DisableAccount may both call it; every
 // call returns only after the streams have stopped.
 func (acc *account) stop() { acc.stopOnce.Do(acc.stopStreams) }
@@ -193,27 +133,14 @@ func (acc *account) stop() { acc.stopOnce.Do(acc.stopStreams) }
 func (acc *account) stopStreams() {
 	close(acc.quit)
 	acc.restoreWorkers.Wait()
-	acc.changeMu.Lock()
-	defer acc.changeMu.Unlock()
 	acc.mu.Lock()
-	streams := acc.streams
-	acc.streams = make(map[string]*stream.Stream)
 	subs := acc.subs
 	acc.subs = nil
 	acc.mu.Unlock()
 	for _, sub := range subs {
 		acc.core.RemoveHandler(sub)
 	}
-	for _, s := range streams {
-		acc.leaveGroup(s, false)
-		s.StopServing()
-		s.EndPullsForShutdown()
-		s.Stop()
-		if err := s.Messages.Close(); err != nil {
-			acc.engine.log.Errorf("JetStream close '%s > %s': %v", acc.name, s.Name, err)
-		}
-		s.ReleaseStorageUsage()
-	}
+	acc.catalog.Stop()
 }
 
 // localUsage returns the account's usage of the given tier on this server. Tier 0 means all tiers together.
@@ -245,28 +172,4 @@ func (acc *account) subscribeAPI() error {
 	defer acc.mu.Unlock()
 	acc.subs = append(acc.subs, sub)
 	return nil
-}
-
-// newStream returns a new stream whose store is not open yet. It chooses a directory for the stream if the stream is
-// kept on disk.
-func (acc *account) newStream(cfg *api.StreamConfig) (*stream.Stream, error) {
-	dir := ""
-	// Replicas are kept on disk even if the stream has memory storage.
-	if cfg.Storage == api.FileStorage || cfg.Replicas > 1 {
-		if r := acc.engine.reserve; r.isFull() && (cfg.Replicas <= 1 || !r.claimSpace(newReplicaBytes)) {
-			return nil, errDiskFull
-		}
-		var err error
-		if dir, err = acc.chooseStreamDir(cfg.Name); err != nil {
-			return nil, err
-		}
-	}
-	created := time.Now().UTC()
-	// A deleted stream of this name may have a creation time in the future, if its server's clock was ahead.
-	if old := acc.assignment(cfg.Name); old != nil && !created.After(old.Created) {
-		// The new stream must have a later creation time than the old stream, because direct gets compare creation
-		// times to tell which of the two is newer (see core.StreamPosition). [JC-83]
-		created = old.Created.Add(time.Nanosecond)
-	}
-	return stream.New(acc.streamEnv, cfg, created, dir), nil
 }

@@ -21,7 +21,7 @@ func (r *request) publishAuditAdvisory(response []byte) {
 		if len(client) == 0 {
 			client = json.RawMessage(`{}`)
 		}
-		return &events.AuditAdvisory{Advisory: ev, Server: r.engine.opts.ServerName, Client: client, Subject: r.subject, Request: string(r.payload), Response: string(response)}
+		return &events.AuditAdvisory{Advisory: ev, Server: r.engine.opts.ServerName, Client: events.DescribeClient(client), Subject: r.subject, Request: string(r.payload), Response: string(response)}
 	})
 }
 

@@ -53,9 +53,14 @@ func TestPublishAllocs(t *testing.T) {
 
 // A delivery that needs no acknowledgement allocates nothing. Only the pull request does.
 func TestPullAllocs(t *testing.T) {
+	t.Run("messages", func(t *testing.T) { testPullAllocs(t, false) })
+	t.Run("headers only", func(t *testing.T) { testPullAllocs(t, true) })
+}
+
+func testPullAllocs(t *testing.T, headersOnly bool) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "storage": "memory"}))
-	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "none"}))
+	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "none", "headers_only": headersOnly}))
 	const bursts = 32
 	for range bursts*allocBurst - 1 {
 		b.send("a", "", "", make([]byte, 100))

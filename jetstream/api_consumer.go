@@ -21,11 +21,7 @@ func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 	if q.Config.Replicas > 1 && !r.engine.clustered() {
 		return api.ErrStreamReplicasNotSupported
 	}
-	token := 2
-	if r.tokens[1] == "DURABLE" {
-		token = 3
-	}
-	s, err := r.findStream(token)
+	s, err := r.findStream(r.endpoint.streamToken)
 	if err != nil {
 		return err
 	}
@@ -41,27 +37,28 @@ func createConsumer(r *request, resp *api.ConsumerResponse) *api.Error {
 // newCreateConsumerCall returns the call that creates or updates a consumer of s.
 func (r *request) newCreateConsumerCall(s *stream.Stream, q *api.ConsumerCall, resp *api.ConsumerResponse) *streamCall {
 	var made *consumer.Consumer
+	var staged *stream.StagedConsumer
 	var err *api.Error
-	var id stream.RequestID
-	if !q.Ephemeral { // a repeated request creates another consumer, which expires
-		id = r.idFor(s)
-	}
+	r.mayRunTwice = q.Ephemeral
+	prepared := s.PrepareConsumer(&q.Config)
 	run := func() {
 		if !s.RequireLeadership() {
-			err = api.ErrConsumerCreate.With(stream.ErrNotLeader)
+			err = errNotExecuted
 			return
 		}
+		defer func() { staged = s.StagedConsumer(q.Name) }()
 		had := s.Consumer(q.Name)
-		if s.WasExecuted(id) {
-			// The request may have been retried because its response was lost. It must not undo a later update or delete.
-			if r.responded = had == nil; had != nil {
-				resp.ConsumerInfo = had.Info()
-			}
+		if had != nil && r.wasBroadcastExecuted(s) {
+			// The request may have been retried because its response was lost. It must not undo a later update.
+			resp.ConsumerInfo = had.Info()
 			return
 		}
-		if resp.ConsumerInfo, err = r.account.createConsumer(s, q); err == nil {
-			s.RecordExecuted(id)
-		}
+		err = r.runOnce(s, func() (hash uint64, err *api.Error) {
+			if resp.ConsumerInfo, err = r.account.createConsumer(s, q, prepared); err == nil {
+				hash = hashConsumer(resp.Name, resp.Created)
+			}
+			return hash, err
+		})
 		if made = s.Consumer(q.Name); made == had {
 			made = nil
 		}
@@ -70,6 +67,10 @@ func (r *request) newCreateConsumerCall(s *stream.Stream, q *api.ConsumerCall, r
 		}
 	}
 	finish := func(failed error) *api.Error {
+		if failed == nil && staged.Err() != nil {
+			resp.ConsumerInfo = nil
+			return cmp.Or(err, api.ErrConsumerStoreFailed.With(staged.Err()))
+		}
 		if failed == nil {
 			r.account.addClusterInfo(s, resp.ConsumerInfo)
 			return err
@@ -87,7 +88,7 @@ func (r *request) newCreateConsumerCall(s *stream.Stream, q *api.ConsumerCall, r
 }
 
 // createConsumer creates or updates a consumer, on the stream's goroutine.
-func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.ConsumerInfo, *api.Error) {
+func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall, prepared consumer.Preparation) (*api.ConsumerInfo, *api.Error) {
 	cfg := &q.Config
 	feeding := prepareSourcingConsumer(s, q)
 	env := acc.consumerValidationEnv(s)
@@ -126,7 +127,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall) (*api.
 	if t := cfg.PauseUntil; t != nil && (t.IsZero() || store.Nanos(*t) <= s.Now()) {
 		cfg.PauseUntil = nil
 	}
-	c, err := s.AddConsumer(q.Name, cfg)
+	c, err := s.AddPreparedConsumer(q.Name, cfg, prepared)
 	if err != nil {
 		return nil, api.ErrConsumerStoreFailed.With(err)
 	}
@@ -148,7 +149,7 @@ func (acc *account) consumerValidationEnv(s *stream.Stream) api.ConsumerEnv {
 func (acc *account) MaxAckPending(c *api.StreamConfig) int {
 	l, _ := acc.limitsOf(c.Replicas)
 	server, account := acc.engine.opts.Limits.MaxAckPending, l.MaxAckPending
-	if server <= 0 || account > 0 && account < server {
+	if server <= 0 || (account > 0 && account < server) {
 		return max(account, 0)
 	}
 	return server
@@ -198,14 +199,12 @@ func (acc *account) canAddConsumer(s *stream.Stream, cfg *api.ConsumerConfig, nu
 // checkWorkQueueConsumer returns an error if the stream is a work queue and the new consumer would violate the rules for work
 // queues.
 func checkWorkQueueConsumer(s *stream.Stream, cfg *api.ConsumerConfig) *api.Error {
-	if s.Config().Retention != api.WorkQueueRetention || cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl {
+	if s.Config().Retention != api.WorkQueueRetention || (cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl) {
 		return nil
 	}
 	var others []*api.ConsumerConfig
-	for _, c := range s.SortedConsumers() {
-		if !consumer.IsForMirrorOrSource(c.Config()) {
-			others = append(others, c.Config())
-		}
+	if c := s.FindCompetingConsumer(cfg); c != nil {
+		others = append(others, c.Config())
 	}
 	return cfg.CheckWorkQueue(others)
 }
@@ -217,39 +216,38 @@ func (r *request) withConsumer(fn func(s *stream.Stream, c *consumer.Consumer) *
 	if err != nil {
 		return err
 	}
-	name, changes := r.tokens[3], !r.isReadOnly()
-	var id stream.RequestID
-	if changes {
-		id = r.idFor(s)
+	name, changes := r.tokens[3], r.endpoint.effect != readsOnly
+	use := func() (result uint64, err *api.Error) {
+		if c := s.Consumer(name); c != nil {
+			err = fn(s, c)
+			return r.execution.result, err
+		}
+		if why := s.ConsumerOfflineReason(name); why != "" {
+			return 0, api.ErrConsumerOfflineReason.With(why)
+		}
+		return 0, api.ErrConsumerNotFound
 	}
 	run := func() {
 		if !s.IsLeader() { // a follower has no open consumers
 			err = errNotExecuted
 			return
 		}
-		if changes {
-			s.RequireLeadership()
-			s.RequireCommit()
-		}
-		if !r.claimExecution(s, id) {
+		if !changes {
+			_, err = use()
 			return
 		}
-		if c := s.Consumer(name); c != nil {
-			err = fn(s, c)
-		} else if why := s.ConsumerOfflineReason(name); why != "" {
-			err = api.ErrConsumerOfflineReason.With(why)
-		} else {
-			err = api.ErrConsumerNotFound
-		}
+		s.RequireLeadership()
+		s.RequireCommit()
+		err = r.runOnce(s, use)
 	}
 	r.call = &streamCall{run: run, finish: func(failed error) *api.Error {
 		switch {
 		case errors.Is(failed, stream.ErrStreamGone):
 			return api.ErrStreamNotFound
+		case errors.Is(failed, stream.ErrNotLeader): // even a read may have seen changes that are now rolled back
+			return api.ErrClusterNotAvail
 		case failed == nil || !changes:
 			return err
-		case errors.Is(failed, stream.ErrNotLeader):
-			return api.ErrClusterNotAvail
 		}
 		return api.ErrInsufficientResources
 	}}
@@ -323,9 +321,7 @@ func (r *request) eachConsumerInPage(page *api.Paged, size int, fn func(s *strea
 			err = api.ErrClusterNotAvail
 			return
 		}
-		all := s.VisibleConsumers()
-		from, to := page.Cut(len(all), q.Offset, size)
-		for _, c := range all[from:to] {
+		for _, c := range s.VisibleConsumersInPage(page, q.Offset, size) {
 			fn(s, c)
 		}
 	})
@@ -390,7 +386,7 @@ func resetConsumer(r *request, resp *api.ConsumerResetResponse) *api.Error {
 		}
 		seq, err := resetConsumerTo(r, s, c, q.Seq)
 		if err == nil {
-			resp.ConsumerInfo, resp.ResetSeq = c.Info(), seq
+			resp.ConsumerInfo, resp.ResetSeq, r.execution.result = c.Info(), seq, seq
 			r.account.addClusterInfo(s, resp.ConsumerInfo)
 		}
 		return err

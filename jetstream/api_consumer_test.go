@@ -12,11 +12,6 @@ func TestConsumerRequestsDuringStreamDelete(t *testing.T) {
 	must(t, b.createStream(streamConfig{"name": "S"}))
 	acc := b.engine.account("APP")
 	acc.stream("S").Stop()
-	defer func() { // the engine must not stop it again
-		acc.mu.Lock()
-		defer acc.mu.Unlock()
-		delete(acc.streams, "S")
-	}()
 	if err := b.createConsumer("S", map[string]any{"durable_name": "C"}); apiErrorCode(err) != 10059 {
 		t.Errorf("create: %v", err)
 	}

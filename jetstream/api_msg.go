@@ -29,7 +29,11 @@ func getMsg(r *request, resp *api.MsgGetResponse) *api.Error {
 	var leads bool
 	r.call = &streamCall{
 		run: func() {
-			if leads = s.RequireLeadership(); leads {
+			switch leads = s.RequireLeadership(); {
+			case !leads:
+			case q.NextFor != "" && q.LastFor == "" && r.wantsExtensions():
+				resp.IsLastMatch, readErr = stream.FindNextAndLookAhead(s.Messages, &q, &rec)
+			default:
 				readErr = stream.FindMessage(s.Messages, &q, &rec)
 			}
 		},
@@ -77,11 +81,8 @@ func deleteMsg(r *request, resp *api.SuccessResponse) *api.Error {
 	} else if c.DenyDelete {
 		return api.ErrStreamMsgDeleteFailed.With("message delete not permitted")
 	}
-	var refused *api.Error
-	if err := r.callOnce(s, api.ErrStreamMsgDeleteFailed, func() { refused = s.DeleteMsg(q.Seq, !q.NoErase) }); err != nil {
-		return err
-	}
+	err = r.callAndRecord(s, api.ErrStreamMsgDeleteFailed, func() (uint64, *api.Error) { return 0, s.DeleteMsg(q.Seq, !q.NoErase) })
 	r.attachWritePosition(s)
-	resp.Success = refused == nil
-	return refused
+	resp.Success = err == nil
+	return err
 }

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,13 +10,11 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/backup"
+	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/events"
-	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/migrate"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
 // maxRestores is the maximum number of concurrent restores per account on a server. It limits the memory that their
@@ -64,7 +63,11 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 		acc.numRestores.Add(-1)
 		return api.ErrStreamRestore.With(errTooManyRestores)
 	}
-	receiver, failed := backup.NewReceiver(acc.core, name, acc.quit)
+	from := r.conn
+	if a := r.execution.attempt; a != nil {
+		from = a.Conn
+	}
+	receiver, failed := backup.NewReceiver(acc.core, name, from, acc.quit)
 	if failed != nil {
 		acc.numRestores.Add(-1)
 		return api.ErrRestoreSubscribeFailed.With(receiver.Subject(), failed)
@@ -72,7 +75,7 @@ func restoreStream(r *request, resp *api.RestoreResponse) *api.Error {
 	rs.receiver = receiver
 	resp.DeliverSubject = receiver.Subject()
 	r.engine.publishAdvisory(r.publisher, acc.core, events.AdvisoryPrefix+"STREAM.RESTORE_CREATE."+name, "advisory.v1.restore_create", func(ev events.Advisory) any {
-		return &events.SnapshotAdvisory{Advisory: ev, Stream: name, Client: r.clientInfo}
+		return &events.SnapshotAdvisory{Advisory: ev, Stream: name, Client: events.DescribeClient(r.clientInfo)}
 	})
 	r.afterResponse = func() { acc.restoreWorkers.Go("jetstream restore", rs.run) }
 	return nil
@@ -106,13 +109,14 @@ func (rs *streamRestore) run() {
 		// Wait for the stream's interest to reach the other servers. Without the wait, the client's first publish to
 		// the stream could fail with "no responders".
 		await(rs.account.core)
+		rs.account.core.AwaitInterestInOtherClusters()
 	}
 	body, jsonErr := json.Marshal(resp)
 	if jsonErr == nil {
 		rs.receiver.Respond(rs.position, body)
 	}
 	rs.engine.publishAdvisory(p, rs.account.core, events.AdvisoryPrefix+"STREAM.RESTORE_COMPLETE."+rs.config.Name, "advisory.v1.restore_complete", func(ev events.Advisory) any {
-		return &events.SnapshotAdvisory{Advisory: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()), Bytes: rs.receiver.Bytes(), Client: rs.client}
+		return &events.SnapshotAdvisory{Advisory: ev, Stream: rs.config.Name, Start: &rs.start, End: new(time.Now().UTC()), Bytes: rs.receiver.Bytes(), Client: events.DescribeClient(rs.client)}
 	})
 	p.EndBatch()
 	rs.receiver.RejectRemainingChunks(body)
@@ -127,30 +131,22 @@ func (rs *streamRestore) runWithPanicRecovery(part func() error) (err error) {
 }
 
 // createStreamFromArchive creates the stream from the archive and fills in info. If it fails, it leaves nothing behind.
-// The client controls how long the upload takes, so createStreamFromArchive does not keep the account locked. Other
-// streams can be created and changed meanwhile.
-func (rs *streamRestore) createStreamFromArchive(info *api.StreamInfo) error {
+// The client controls how long the upload takes, so createStreamFromArchive keeps no change open meanwhile.
+func (rs *streamRestore) createStreamFromArchive(info *api.StreamInfo) (err error) {
 	acc, name := rs.account, rs.config.Name
 	rs.config.Stamp()
-	s, err := rs.reserveNameAndCreateStream()
-	if err != nil {
+	var s *stream.Stream
+	if acc.catalog.Do(name, func(ch *catalog.Change) { s, err = ch.BeginRestore(rs.config) }); err != nil {
 		return err
 	}
-	defer func() {
-		acc.changeMu.Lock()
-		delete(acc.restoring, name)
-		acc.changeMu.Unlock()
-	}()
-	if err := s.Open(rs.config); err != nil {
-		return errors.Join(err, acc.discardStream(s))
-	}
+	defer acc.catalog.Do(name, func(ch *catalog.Change) { err = errors.Join(err, ch.AbortRestore(s)) })
 	limits := &restoreLimits{account: acc, stream: s}
 	defer limits.release()
 	if err = rs.runWithPanicRecovery(func() error { return migrate.Restore(s, rs.receiver, limits, &rs.engine.restoreMemory) }); err == nil {
 		err = limits.checkFinalSize()
 	}
 	if err != nil {
-		return errors.Join(err, rs.removePartialStream(s))
+		return err
 	}
 	if err := rs.addStreamToAccount(s, info); err != nil {
 		return err
@@ -162,28 +158,18 @@ func (rs *streamRestore) createStreamFromArchive(info *api.StreamInfo) error {
 // addStreamToAccount adds the complete stream to the account, if the account still has space for it.
 func (rs *streamRestore) addStreamToAccount(s *stream.Stream, info *api.StreamInfo) error {
 	acc := rs.account
-	acc.changeMu.Lock()
-	defer acc.changeMu.Unlock()
+	ch := acc.catalog.Begin(s.Name)
+	defer ch.End()
 	select {
 	case <-acc.quit:
-		return errors.Join(backup.ErrStopped, rs.removePartialStream(s))
+		return backup.ErrStopped
 	default:
 	}
 	// Check a copy, because the check fills in defaults and the stream's configuration must not change.
-	err := rs.validateConfig(new(*rs.config))
-	if err == nil && acc.stream(s.Name) != nil { // the reconciler opened a stream of this name during the upload
-		err = api.ErrStreamNameExist
+	if err := cmp.Or(rs.validateConfig(new(*rs.config)), acc.reserveOnServer(ch, rs.config, &api.StreamConfig{})); err != nil {
+		return err
 	}
-	if err == nil {
-		err = acc.assignNewStream(s, rs.config, rs.servers, meta.AssignPrecondition{})
-	}
-	if err != nil && errors.Is(err, api.ErrStreamNameExist) {
-		err = api.ErrStreamNameExistRestoreFailed
-	}
-	if err != nil {
-		return errors.Join(err, rs.removePartialStream(s))
-	}
-	if err := rs.saveAndStartStream(s); err != nil {
+	if err := ch.FinishRestore(s, rs.servers); err != nil {
 		return err
 	}
 	if err := s.Describe(info, nil, nil); err != nil {
@@ -199,7 +185,7 @@ func (rs *streamRestore) validateConfig(c *api.StreamConfig) *api.Error {
 	if err := rs.account.checkCanAddStream(c, false); err != nil {
 		return err
 	}
-	if rs.account.overlapsOtherStream(c) {
+	if rs.account.catalog.OverlapsOtherStream(c) {
 		return api.ErrStreamSubjectOverlap
 	}
 	return nil
@@ -212,85 +198,11 @@ func (rs *streamRestore) awaitReplicas() {
 	if l, _ := acc.limitsOf(rs.config.Replicas); len(rs.servers) <= 1 || l.Bytes(rs.config.Storage) < 0 {
 		return
 	}
-	for deadline := time.Now().Add(rpc.Timeout); time.Now().Before(deadline) && acc.sleep(restorePollInterval); {
-		if s, a := acc.stream(rs.config.Name), acc.assignment(rs.config.Name); s != nil && a.IsReplicated() && !acc.isMoving(s, a) {
-			return
-		}
+	name, deadline := rs.config.Name, time.Now().Add(rpc.Timeout)
+	if rep := acc.catalog.AwaitReplica(name, rpc.Timeout, acc.quit); rep != nil {
+		rep.AwaitMembers(time.Until(deadline), acc.quit, func() bool {
+			a := acc.assignment(name)
+			return !a.IsReplicated() || !acc.isMoving(rep.Stream, a)
+		})
 	}
-}
-
-// reserveNameAndCreateStream returns the new stream, whose store is not open yet, and reserves its name and directory
-// in account.restoring.
-func (rs *streamRestore) reserveNameAndCreateStream() (*stream.Stream, error) {
-	acc, name := rs.account, rs.config.Name
-	acc.changeMu.Lock()
-	defer acc.changeMu.Unlock()
-	if acc.restoring[name] != nil || acc.stream(name) != nil || acc.offlineReason(name) != "" {
-		return nil, api.ErrStreamNameExistRestoreFailed
-	}
-	s, err := acc.newStream(rs.config)
-	if err != nil {
-		return nil, err
-	}
-	if err := rs.writeIncompleteMarker(s); err != nil {
-		return nil, errors.Join(err, acc.discardStream(s))
-	}
-	if acc.restoring == nil {
-		acc.restoring = make(map[string]*stream.Stream)
-	}
-	acc.restoring[name] = s
-	return s, nil
-}
-
-// isRestoringInto reports whether a stream is being restored into dir. The caller holds changeMu.
-func (acc *account) isRestoringInto(dir string) bool {
-	for _, s := range acc.restoring {
-		if s.Dir == dir {
-			return true
-		}
-	}
-	return false
-}
-
-// removePartialStream removes a partly restored stream.
-func (rs *streamRestore) removePartialStream(s *stream.Stream) error {
-	s.ReleaseStorageUsage()
-	for _, c := range s.SortedConsumers() {
-		s.RemoveConsumer(c, false)
-	}
-	if err := s.Messages.Close(); err != nil {
-		rs.engine.log.Debugf("JetStream close '%s > %s': %v", rs.account.name, s.Name, err)
-	}
-	return rs.account.discardStream(s)
-}
-
-// writeIncompleteMarker marks the stream as incomplete on disk, so that it is removed after a crash.
-func (rs *streamRestore) writeIncompleteMarker(s *stream.Stream) error {
-	if s.Dir == "" {
-		return nil
-	}
-	return metafile.Write(rs.engine.opts.FS, s.Dir, layout.RestoringFile, nil)
-}
-
-// saveAndStartStream saves and starts a stream whose messages have all been restored. The caller holds changeMu.
-func (rs *streamRestore) saveAndStartStream(s *stream.Stream) error {
-	acc := rs.account
-	if err := s.SaveConfig(rs.config); err != nil {
-		return errors.Join(err, rs.removePartialStream(s))
-	}
-	if s.Dir != "" {
-		if err := metafile.Remove(rs.engine.opts.FS, s.Dir, layout.RestoringFile); err != nil {
-			rs.engine.log.Warnf("JetStream stream '%s > %s': %v", acc.name, s.Name, err)
-		}
-	}
-	s.Start()
-	if err := s.Serve(); err != nil {
-		return err
-	}
-	acc.registerStream(s)
-	if err := s.Call(s.ResumeAfterRecovery); err != nil {
-		return err
-	}
-	s.StartSources()
-	return nil
 }

@@ -27,11 +27,11 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 		return err
 	}
 	sn := &streamBackup{
-		engine: r.engine, account: r.account, stream: s, sender: backup.NewSender(s.Name, &q, s.Stopping()),
+		engine: r.engine, account: r.account, stream: s, sender: backup.NewSender(s.Name, &q, &r.engine.interest.Changed, s.Stopping()),
 		verify: q.CheckMsgs, start: time.Now().UTC(), client: r.clientInfo,
 	}
 	failed := s.Call(func() {
-		shown := s.APIState(nil, nil)
+		shown := s.APIState(nil)
 		sn.contents = backup.Contents{APIState: &shown, State: s.Messages.State(), Messages: s.Messages}
 		resp.Config, resp.State = s.Config().Shown(), &shown
 		if q.NoConsumers {
@@ -45,7 +45,7 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 		return api.ErrStreamSnapshot.With(failed)
 	}
 	r.engine.publishAdvisory(r.publisher, r.account.core, events.AdvisoryPrefix+"STREAM.SNAPSHOT_CREATE."+s.Name, "advisory.v1.snapshot_create", func(ev events.Advisory) any {
-		return &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, State: resp.State, Client: r.clientInfo}
+		return &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, State: resp.State, Client: events.DescribeClient(r.clientInfo)}
 	})
 	r.afterResponse = func() { r.engine.broker.Go("jetstream snapshot", sn.run) }
 	return nil
@@ -89,7 +89,7 @@ func (sn *streamBackup) run() {
 		return cmp.Or(failed, err)
 	}, func() bool { return sn.account.isClosedButAssigned(s) })
 	sn.engine.publishAdvisory(p, ca, events.AdvisoryPrefix+"STREAM.SNAPSHOT_COMPLETE."+s.Name, "advisory.v1.snapshot_complete", func(ev events.Advisory) any {
-		e := &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, Start: &sn.start, End: new(time.Now().UTC()), Client: sn.client}
+		e := &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, Start: &sn.start, End: new(time.Now().UTC()), Client: events.DescribeClient(sn.client)}
 		if err != nil {
 			e.Error = err.Error()
 		}

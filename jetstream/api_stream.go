@@ -7,6 +7,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -59,10 +60,8 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 		// advisory, and the response would then count that message.
 		defer r.publishStreamAdvisory(q.Name, "CREATED", "create")
 	}
-	// Wait without holding changeMu. The other servers need their own changeMu to create a replica, and they may be
-	// creating streams too, so two servers could otherwise wait for each other.
 	if rep := acc.replica(s); rep != nil {
-		if err := acc.awaitFirstLeader(rep); err != nil {
+		if err := acc.catalog.AwaitFirstLeader(rep); err != nil {
 			return err
 		}
 	}
@@ -79,19 +78,21 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 
 // findOrAddStream returns the stream that a request describes, and whether it had to be created.
 func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre meta.AssignPrecondition) (s *stream.Stream, made bool, err *api.Error) {
-	acc.changeMu.Lock()
-	defer acc.changeMu.Unlock()
-	if s = acc.stream(q.Name); s == nil {
+	ch := acc.catalog.Begin(q.Name)
+	defer ch.End()
+	if s = ch.Stream(); s == nil {
 		if why := acc.offlineReason(q.Name); why != "" {
 			return nil, false, api.ErrStreamOfflineReason.With(why)
 		}
-		if acc.unconfirmedStream(q.Name) != nil {
+		if ch.IsAboutToOpen() {
 			return nil, false, api.ErrClusterNotAvail
 		}
-		if acc.restoring[q.Name] != nil {
+		if ch.IsRestoring() {
 			return nil, false, api.ErrStreamNameExist
 		}
 		err = acc.checkCanAddStream(&q.StreamConfig, q.Pedantic)
+	} else if a := acc.assignment(q.Name); a != nil && a.ShowsStreamDeleted(streamID(s)) {
+		err = api.ErrClusterNotAvail // the reconciler is about to remove s
 	} else {
 		err = q.Prepare(acc.streamValidationEnv(q.Replicas), q.Pedantic)
 	}
@@ -108,7 +109,13 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre 
 		return nil, false, api.ErrClusterNotAvail
 	}
 	if s == nil {
-		s, err = acc.addStream(&q.StreamConfig, servers, pre)
+		if acc.catalog.OverlapsOtherStream(&q.StreamConfig) {
+			return nil, false, api.ErrStreamSubjectOverlap
+		}
+		if err := acc.reserveOnServer(ch, &q.StreamConfig, &api.StreamConfig{}); err != nil {
+			return nil, false, err
+		}
+		s, err = ch.Create(&q.StreamConfig, servers, pre)
 		return s, true, err
 	}
 	if !s.Config().Equal(&q.StreamConfig) {
@@ -126,14 +133,17 @@ func (acc *account) checkCanAddStream(c *api.StreamConfig, pedantic bool) *api.E
 	return c.Prepare(acc.streamValidationEnv(c.Replicas), pedantic)
 }
 
-// checkAccountLimitsOnMetaLeader repeats the check of checkAccountLimits on the meta leader, which assigns one stream
-// at a time. The repetition is needed because servers that create streams concurrently do not see each other's new
-// streams.
+// checkAccountLimitsOnMetaLeader repeats the check of a new or updated stream on the meta leader, which assigns one stream at a
+// time. Concurrent changes of different streams do not see each other before that.
 func (e *Engine) checkAccountLimitsOnMetaLeader(account string, c *api.StreamConfig) *api.Error {
-	if acc := e.account(account); acc != nil {
-		return acc.checkAccountLimits(c)
+	acc := e.account(account)
+	if acc == nil {
+		return nil
 	}
-	return nil
+	if a := acc.assignment(c.Name); a.IsLive() {
+		return acc.checkAccountReservation(c, a.StreamConfig)
+	}
+	return acc.checkAccountLimits(c)
 }
 
 // checkAccountLimits returns an error if one more stream would exceed the account's limits. It skips the check if the
@@ -162,10 +172,16 @@ func (acc *account) checkAccountLimits(c *api.StreamConfig) *api.Error {
 	return acc.checkAccountReservation(c, &api.StreamConfig{})
 }
 
-// checkStorageReservation returns an error if changing a stream's configuration from old to c would reserve more bytes
-// than the account or the server allows.
-func (acc *account) checkStorageReservation(c, old *api.StreamConfig) *api.Error {
-	return cmp.Or(acc.checkAccountReservation(c, old), acc.checkServerReservation(c, old))
+// reserveOnServer is like checkServerReservation, but also reserves the bytes until the change ends. Changes of other streams run
+// concurrently, and could otherwise be granted the same bytes.
+func (acc *account) reserveOnServer(ch *catalog.Change, c, old *api.StreamConfig) *api.Error {
+	acc.engine.reservationMu.Lock()
+	defer acc.engine.reservationMu.Unlock()
+	err := acc.checkServerReservation(c, old)
+	if err == nil {
+		ch.Reserve(c)
+	}
+	return err
 }
 
 // checkAccountReservation returns an error if changing a stream's configuration from old to c would reserve more bytes
@@ -182,14 +198,14 @@ func (acc *account) checkAccountReservation(c, old *api.StreamConfig) *api.Error
 			return api.ErrMaximumStreamsLimit
 		}
 	}
-	if here <= 0 && more <= 0 || err != nil {
+	if (here <= 0 && more <= 0) || err != nil {
 		return err
 	}
 	limit, kind := l.Bytes(c.Storage), cmp.Or(c.Storage, api.FileStorage)
 	if limit < 0 {
 		return nil
 	}
-	acc.eachStreamConfig(func(other *api.StreamConfig) bool {
+	acc.catalog.EachConfig(func(other *api.StreamConfig) bool {
 		if other.Storage == kind && by.Together(c, other) {
 			more = saturatingAdd(more, by.Reserved(other))
 		}
@@ -212,10 +228,7 @@ func (acc *account) checkServerReservation(c, old *api.StreamConfig) *api.Error 
 	if here <= 0 || limit <= 0 {
 		return nil
 	}
-	for _, other := range acc.engine.accountList() {
-		here = saturatingAdd(here, other.localReservedBytes(kind))
-	}
-	if here > limit {
+	if saturatingAdd(here, acc.engine.catalogs.ReservedBytes(kind)) > limit {
 		return errNoSpace(kind)
 	}
 	return nil
@@ -232,71 +245,6 @@ func errNoSpace(kind api.Storage) *api.Error {
 	return api.ErrStorageResourcesExceeded
 }
 
-// overlapsOtherStream reports whether another stream's subjects overlap those of c.
-func (acc *account) overlapsOtherStream(c *api.StreamConfig) (yes bool) {
-	acc.eachStreamConfig(func(other *api.StreamConfig) bool {
-		yes = other.Name != c.Name && other.Overlap(c)
-		return !yes
-	})
-	return yes
-}
-
-// addStream creates a stream on disk and then serves it. In a cluster, the servers argument lists the servers that get
-// a replica, and the meta leader checks the precondition pre. [J-63]
-func (acc *account) addStream(c *api.StreamConfig, servers []string, pre meta.AssignPrecondition) (*stream.Stream, *api.Error) {
-	if acc.overlapsOtherStream(c) {
-		return nil, api.ErrStreamSubjectOverlap
-	}
-	s, err := acc.newStream(c)
-	if err != nil {
-		return nil, api.ErrStreamCreate.With(err)
-	}
-	s.Replicated = c.Replicas > 1
-	if err = s.SaveConfig(c); err == nil {
-		err = s.Open(c)
-	}
-	if err != nil {
-		return nil, api.ErrStreamCreate.With(errors.Join(err, acc.discardStream(s)))
-	}
-	if c.Replicas > 1 {
-		return s, acc.createReplicatedStream(s, c, servers, pre)
-	}
-	if err := acc.assignNewStream(s, c, nil, pre); err != nil {
-		if lost := errors.Join(s.Messages.Close(), acc.discardStream(s)); lost != nil {
-			acc.engine.log.Warnf("JetStream stream '%s > %s': clean up after a failed create: %v", acc.name, s.Name, lost)
-		}
-		return nil, err
-	}
-	s.Start()
-	if err := s.Serve(); err != nil {
-		return nil, api.ErrStreamCreate.With(err)
-	}
-	acc.registerStream(s)
-	s.StartSources()
-	return s, nil
-}
-
-// assignNewStream records a newly created or restored stream in the meta group, whose leader checks the account's limits
-// again. If more than one server is given, the stream is then scaled up to those servers.
-func (acc *account) assignNewStream(s *stream.Stream, c *api.StreamConfig, servers []string, pre meta.AssignPrecondition) *api.Error {
-	if !acc.engine.clustered() {
-		return nil
-	}
-	here := &meta.Assignment{Record: &meta.Record{ID: streamID(s), Members: []string{acc.engine.opts.ServerName}, Created: s.Created}}
-	here.AssignPrecondition = pre
-	from := &meta.PreviousPlacement{Members: here.Members, Placement: c.Placement}
-	if len(servers) <= 1 {
-		servers, from = here.Members, nil
-	}
-	err := acc.assignToServers(s, here, c, servers, from)
-	// If the meta group was unavailable, record the create as abandoned, so that the reconciler deletes any assignment
-	// for it. Skip this when recreating a lost memory stream: the next attempt still needs the assignment.
-	if pre.Recreates == "" {
-		acc.recordAbandonedCreate(s, err)
-	}
-	return err
-}
-
 // updateStream handles STREAM.UPDATE. Like nats-server, it validates the configuration before it checks that the
 // stream names in the subject and in the body match. [J-12]
 func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
@@ -308,8 +256,8 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 		return err
 	}
 	acc := r.account
-	acc.changeMu.Lock()
-	defer acc.changeMu.Unlock()
+	ch := acc.catalog.Begin(r.tokens[2])
+	defer ch.End()
 	if err := q.Prepare(acc.streamValidationEnv(q.Replicas), q.Pedantic); err != nil {
 		return err
 	}
@@ -320,16 +268,16 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	id := r.idFor(s)
-	if s.WasExecuted(id) {
-		r.responded = true
+	if r.wasBroadcastExecuted(s) {
+		r.drop(r.publisher)
 		return nil
 	}
-	// The update itself may close the stream, to move it from memory to disk (see applyChangeMovingToDiskIfNeeded). A request is
+	// The update itself may close the stream, to move it from memory to disk (see catalog.Change.AssignServers). A request is
 	// normally retried if its target stream was closed. Clear r.target to prevent that retry. This is safe because
-	// nothing else can close the stream while changeMu is held.
+	// nothing else can close the stream until the change ends.
 	r.target = nil
-	if err := acc.applyChangeMovingToDiskIfNeeded(&s, func() *api.Error { return acc.replaceStreamConfig(s, &q.StreamConfig, id) }); err != nil {
+	err = r.replaceStreamConfig(ch, &q.StreamConfig)
+	if s = ch.Stream(); err != nil || r.responded {
 		if err == errNotExecuted {
 			r.target = s // for passToNextLeader
 		}
@@ -347,9 +295,9 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	return err
 }
 
-// replaceStreamConfig replaces the configuration of a stream, for the request with the given ID.
-func (acc *account) replaceStreamConfig(s *stream.Stream, next *api.StreamConfig, id stream.RequestID) *api.Error {
-	old := s.Config()
+// replaceStreamConfig replaces the configuration of a stream.
+func (r *request) replaceStreamConfig(ch *catalog.Change, next *api.StreamConfig) *api.Error {
+	acc, old := r.account, ch.Stream().Config()
 	if next.Replicas > 1 && !acc.engine.clustered() {
 		return api.ErrStreamReplicasNotSupported
 	}
@@ -361,18 +309,19 @@ func (acc *account) replaceStreamConfig(s *stream.Stream, next *api.StreamConfig
 		next.Seal()
 	}
 	next.Stamp()
-	if acc.overlapsOtherStream(next) {
+	if acc.catalog.OverlapsOtherStream(next) {
 		return api.ErrStreamSubjectOverlap
 	}
-	if err := acc.checkStorageReservation(next, old); err != nil {
+	if err := cmp.Or(acc.checkAccountReservation(next, old), acc.reserveOnServer(ch, next, old)); err != nil {
 		return err
 	}
 	if l, _ := acc.limitsOf(next.Replicas); l.MaxConsumers > 0 && next.MaxConsumers > l.MaxConsumers {
 		return api.ErrMaximumConsumersLimit
 	}
-	if err := acc.assignUpdatedStream(s, next); err != nil {
+	if err := acc.assignUpdatedStream(ch, next); err != nil {
 		return err
 	}
+	s := ch.Stream()
 	err := s.ScheduleRemovedSourceCleanup(next)
 	// A replicated stream saves its configuration later, when the change is committed.
 	if err == nil && acc.replica(s) == nil {
@@ -383,18 +332,14 @@ func (acc *account) replaceStreamConfig(s *stream.Stream, next *api.StreamConfig
 	}
 	var failed *api.Error
 	reconfigure := func() {
-		if s.WasExecuted(id) { // another server has led the stream since updateStream checked
-			old, failed = s.Config(), api.ErrClusterNotAvail
-			return
-		}
-		s.RecordExecuted(id)
-		failed = s.Reconfigure(next)
+		old = s.Config() // another server may have led the stream meanwhile
+		failed = r.runOnce(s, func() (uint64, *api.Error) { return 0, s.Reconfigure(next) })
 	}
 	if err := s.Call(reconfigure); err != nil {
 		return errorOfCall(api.ErrStreamUpdate, err)
 	}
-	if failed != nil {
-		if err := acc.assignStream(s, old); err != nil {
+	if failed != nil || r.responded {
+		if err := ch.Assign(old); err != nil {
 			acc.engine.log.Warnf("JetStream stream '%s > %s' differs from its assignment: %v", acc.name, s.Name, err)
 		}
 		if acc.replica(s) == nil {
@@ -428,17 +373,17 @@ func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 		return err
 	}
 	acc := r.account
-	// Wait for the lock, because a stream is briefly closed while its Raft group is bootstrapped or dissolved.
-	acc.changeMu.Lock()
-	defer acc.changeMu.Unlock()
+	// Wait for a running change, because a stream is briefly closed while its Raft group is bootstrapped or dissolved.
+	ch := acc.catalog.Begin(r.tokens[2])
+	defer ch.End()
 	s, err := r.findStream(2)
 	if err != nil {
 		return err
 	}
-	if err := acc.unassignStream(s, r.reply); err != nil {
+	if err := acc.unassignStream(s, r.identify()); err != nil {
 		return err
 	}
-	if err := acc.removeStream(s); err != nil {
+	if err := ch.Delete(); err != nil {
 		return api.ErrStreamDelete.With(err)
 	}
 	acc.awaitMirrorKnownToOrigin(s.Config())
@@ -446,37 +391,6 @@ func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 	r.publishStreamAdvisory(s.Name, "DELETED", "delete")
 	resp.Success = true
 	return nil
-}
-
-// removeStream stops a stream and deletes its consumers and files.
-func (acc *account) removeStream(s *stream.Stream) error {
-	if rep := acc.replica(s); rep == nil || rep.Leadership().Leads {
-		s.StopSources()
-		s.StopServing()
-		deleteConsumers := func() error { return s.Call(s.DeleteConsumers) }
-		if rep != nil {
-			deleteConsumers = s.DeleteReplicatedConsumers
-		}
-		if err := deleteConsumers(); errors.Is(err, stream.ErrStreamGone) {
-			// Only ErrStreamGone is returned. Other errors come from the disk and do not matter, because the files are
-			// removed anyway.
-			return err
-		}
-	}
-	acc.leaveGroup(s, true)
-	s.StopServing()
-	s.Stop()
-	s.ReleaseStorageUsage()
-	acc.mu.Lock()
-	delete(acc.streams, s.Name)
-	acc.mu.Unlock()
-	if s.Dir == "" {
-		return s.Messages.Close()
-	}
-	if err := s.Messages.Close(); err != nil {
-		acc.engine.log.Warnf("JetStream close '%s > %s': %v", acc.name, s.Name, err)
-	}
-	return acc.discardStream(s)
 }
 
 // purgeStream handles STREAM.PURGE. [J-14] [jetstream-api.md 6.3]
@@ -500,16 +414,21 @@ func purgeStream(r *request, resp *api.PurgeResponse) *api.Error {
 	case q.Seq > api.MaxSeq, q.Filter != "" && !subject.Valid(q.Filter):
 		return api.ErrBadRequest
 	}
-	var purged uint64
-	var failed error
-	purge := func() { purged, failed = s.Purge(store.Purge{Filter: q.Filter, Seq: q.Seq, Keep: q.Keep}) }
-	if err := r.callOnce(s, api.ErrStreamPurgeFailed, purge); err != nil {
+	var result *stream.PurgeResult
+	purge := func() (uint64, *api.Error) {
+		result = s.StartPurge(store.Purge{Filter: q.Filter, Seq: q.Seq, Keep: q.Keep})
+		return result.NumPurged(), nil
+	}
+	if err := r.callAndRecord(s, api.ErrStreamPurgeFailed, purge); err != nil {
 		return err
 	}
-	if failed != nil {
-		return api.ErrStreamPurgeFailed.With(failed)
+	if result != nil { // nil if an earlier leader has executed the request
+		var failed error
+		if resp.Purged, failed = result.Wait(); failed != nil {
+			return api.ErrStreamPurgeFailed.With(failed)
+		}
 	}
 	r.attachWritePosition(s)
-	resp.Success, resp.Purged = true, purged
+	resp.Success = true
 	return nil
 }

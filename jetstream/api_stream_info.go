@@ -13,14 +13,7 @@ func (r *request) findStreamNames() (names []string, offset int, err *api.Error)
 	if err := r.decodeOptional(&q); err != nil {
 		return nil, 0, err
 	}
-	r.account.eachStreamConfig(func(c *api.StreamConfig) bool {
-		if c.Captures(q.Subject) {
-			names = append(names, c.Name)
-		}
-		return true
-	})
-	slices.Sort(names)
-	return names, q.Offset, nil
+	return r.account.catalog.StreamNames(q.Subject), q.Offset, nil
 }
 
 // streamNames handles STREAM.NAMES. [J-6]
@@ -47,9 +40,7 @@ func streamList(r *request, resp *api.StreamListResponse) *api.Error {
 	resp.Streams = []*api.StreamInfo{}
 	list, missing := r.account.streamListEntries(all[from:to])
 	resp.Streams, resp.Missing = append(resp.Streams, list...), missing
-	r.account.mu.RLock()
-	defer r.account.mu.RUnlock()
-	for name, why := range r.account.offline {
+	for name, why := range r.account.catalog.OfflineStreams() {
 		if resp.Offline == nil {
 			resp.Offline = make(map[string]string)
 		}

@@ -129,7 +129,7 @@ func TestAbandonedBatches(t *testing.T) {
 			}
 			var got struct{ Account, Stream, Batch, Reason string }
 			must(t, json.Unmarshal([]byte(expectStatus(t, advisories, "").payload), &got))
-			if got.Account != "APP" || got.Stream != "S" || got.Batch != "one" || got.Reason != c.reason {
+			if got.Account != "" || got.Stream != "S" || got.Batch != "one" || got.Reason != c.reason {
 				t.Errorf("%s: advisory %+v", c.reason, got)
 			}
 			if err := stage("3", "Nats-Batch-Commit", "eob"); apiErrorCode(err) != 10176 {

@@ -15,13 +15,17 @@ func (r *request) listAlternates(stream string) (list []api.StreamAlternate) {
 	if ce == nil {
 		return nil
 	}
+	var names []string
+	ce.assignments.ReadConfigs(r.account.name, func(x *meta.ConfigIndex) { names = x.Mirrors(stream) })
+	if !slices.Contains(names, stream) {
+		names = append(names, stream)
+	}
 	var found []*meta.Assignment
-	ce.assignments.Each(r.account.name, func(name string, a *meta.Assignment) bool {
-		if m := a.StreamConfig.Mirror; name == stream || m != nil && m.Name == stream && m.External == nil {
+	for _, name := range names {
+		if a := ce.assignments.GetLive(r.account.name, name); a != nil {
 			found = append(found, a)
 		}
-		return true
-	})
+	}
 	if len(found) < 2 {
 		return nil
 	}

@@ -25,6 +25,8 @@ func TestScalingNeedsTheAssignment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := startMetaLeader(t, vfs.NewMem())
 		must(t, b.createStream(streamConfig{"name": "S"}))
+		time.Sleep(2 * maintenanceInterval) // or the server would assign the stream again while the proxy retries
+		synctest.Wait()
 		b.engine.cluster.Load().assignments.Clear()
 		for _, update := range []streamConfig{
 			{"name": "S", "num_replicas": 3},

@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -115,7 +114,6 @@ func (ce *clusterEngine) findLeaderInboxBacklog(k meta.Key, leader string) (stre
 // stream's leader.
 func (ce *clusterEngine) requestInboxBacklog(k meta.Key, servers []string) (stream.InboxBacklog, error) {
 	var found atomic.Pointer[stream.InboxBacklog]
-	var older atomic.Bool // a server runs an older version that does not support the method
 	var wg sync.WaitGroup
 	for _, server := range servers {
 		wg.Go(func() {
@@ -125,17 +123,12 @@ func (ce *clusterEngine) requestInboxBacklog(k meta.Key, servers []string) (stre
 			})
 			if err == nil {
 				found.Store(b)
-			} else if errors.Is(err, api.ErrBadRequest) {
-				older.Store(true)
 			}
 		})
 	}
 	wg.Wait()
 	if b := found.Load(); b != nil {
 		return *b, nil
-	}
-	if older.Load() {
-		return stream.InboxBacklog{}, stream.ErrNoBacklog
 	}
 	return stream.InboxBacklog{}, api.ErrClusterNotAvail
 }
@@ -151,7 +144,7 @@ func (ce *clusterEngine) reportInboxBacklog(k *meta.Key) (any, *api.Error) {
 		return nil, api.ErrStreamNotFound
 	}
 	b, err := s.InboxBacklog()
-	if rep := acc.replica(s); err != nil || rep != nil && !rep.Leadership().Leads {
+	if rep := acc.replica(s); err != nil || (rep != nil && !rep.Leadership().Leads) {
 		return nil, api.ErrClusterNotAvail
 	}
 	b.Server = ce.engine.opts.ServerName

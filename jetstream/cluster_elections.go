@@ -49,16 +49,18 @@ func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 	return err
 }
 
-// transferLeadershipOnce records the request in the stream's log, and then transfers the leadership. The successor receives
-// the request too, and without the record it might step down in turn. A leader that cannot commit steps down anyway. [JC-23]
-func (r *request) transferLeadershipOnce(rep *replica.Replica, q *api.StepDownRequest) *api.Error {
-	s, isRepeated := rep.Stream, false
-	if id := r.idFor(s); id != 0 {
-		// If the stream has closed, the transfer reports that.
-		_ = s.Inspect(func() { isRepeated = s.IsLeader() && !r.claimExecution(s, id) })
-	}
-	if isRepeated {
-		return nil
+// transferLeadershipOnce records the request in the stream's log, and then transfers the leadership. Without the record, the
+// successor might step down in turn. A leader that cannot commit steps down anyway. [JC-23]
+func (r *request) transferLeadershipOnce(rep *replica.Replica, q *api.StepDownRequest) (err *api.Error) {
+	s := rep.Stream
+	// If the stream has closed, the transfer reports that.
+	_ = s.Inspect(func() {
+		if err = errNotExecuted; s.IsLeader() {
+			err = r.runOnce(s, func() (uint64, *api.Error) { return 0, nil })
+		}
+	})
+	if err != nil || r.responded {
+		return err
 	}
 	return r.engine.cluster.Load().transferLeadership(rep, q)
 }
@@ -145,7 +147,7 @@ func (acc *account) warnQuorumLost(rep *replica.Replica) {
 	ways := "bring its servers back with their disks, or "
 	switch {
 	case rep.IsNotYetVoter():
-		cause = fmt.Sprintf("this server has not got its data yet; it is assigned to %q", a.Members)
+		cause = fmt.Sprintf("this server has no replica of it yet; it is assigned to %q", a.Members)
 		ways += "follow the log of one that has the data"
 	case len(missing) == 0:
 		cause, ways = fmt.Sprintf("all its servers are online: %q", a.Members), "see their logs and /healthz"

@@ -2,12 +2,11 @@ package jetstream
 
 import (
 	"cmp"
-	"fmt"
 	"reflect"
 	"slices"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
@@ -20,7 +19,8 @@ import (
 
 // assignUpdatedStream records a stream's updated configuration in the meta group, together with the servers that should
 // have its replicas under that configuration.
-func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig) *api.Error {
+func (acc *account) assignUpdatedStream(ch *catalog.Change, next *api.StreamConfig) *api.Error {
+	s := ch.Stream()
 	a := acc.assignment(s.Name)
 	if !a.IsLive() {
 		if moved, scaled := comparePlacement(s.Config(), next); acc.engine.clustered() && (moved || scaled) {
@@ -28,7 +28,7 @@ func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig
 			// move or scaling would never happen.
 			return api.ErrClusterNotAvail
 		}
-		return acc.assignStream(s, next)
+		return ch.Assign(next)
 	}
 	servers, err := acc.placeUpdatedStream(s, a, next)
 	if err != nil {
@@ -40,7 +40,7 @@ func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig
 	} else if acc.isMoving(s, a) {
 		from = a.PlacementBeforeMove // keep the previous placement, so that the move can still be canceled after this update
 	}
-	if err := acc.assignToServers(s, a, next, servers, from); err != nil {
+	if err := ch.AssignServers(a, next, servers, from); err != nil {
 		return err
 	}
 	// A stream of two replicas has no leader once one replica is lost. If the update scales it down to one, let the
@@ -59,32 +59,6 @@ func (acc *account) assignUpdatedStream(s *stream.Stream, next *api.StreamConfig
 func (r *request) isScaleDownToSurvivingReplica(rep *replica.Replica, a *meta.Assignment) bool {
 	var q api.StreamRequest
 	return r.decode(&q) == nil && q.Replicas <= 1 && a.StreamConfig.Replicas <= 2 && rep.OtherReplicaIfLost() != ""
-}
-
-// assignToServers records in the meta group which servers should have a stream.
-func (acc *account) assignToServers(s *stream.Stream, a *meta.Assignment, c *api.StreamConfig, servers []string, from *meta.PreviousPlacement) *api.Error {
-	entry := *a.Record
-	entry.Members, entry.PlacementBeforeMove = servers, from
-	if entry.Group == "" && !slices.Equal(servers, a.Members) {
-		messages := s.FileStore()
-		if messages == nil {
-			return errNeedsDir
-		}
-		// Give the group a new name, because some server may still have the stream's previous group.
-		entry.Group, entry.StoreIdentity, entry.BootstrapServer = fmt.Sprintf("S-%s-%d", entry.ID, entry.Revision+1), messages.Identity(), acc.engine.opts.ServerName
-	}
-	ce := acc.engine.cluster.Load()
-	before := a
-	if entry.Group != "" && a.StreamConfig == nil { // the assignment is provisional: the stream is being created or restored
-		before = acc.assignment(s.Name)
-	}
-	err := ce.registrar.Assign(acc.name, &entry, c, false)
-	// Wait until this server has applied the new assignment, because the response and the client's next request
-	// depend on it.
-	if err == nil {
-		ce.assignments.AwaitChanged(meta.Key{Account: acc.name, Stream: s.Name}, before)
-	}
-	return err
 }
 
 // placeUpdatedStream returns the servers that should have replicas of a stream under its new configuration, next.
@@ -114,7 +88,7 @@ func (acc *account) isMoving(s *stream.Stream, a *meta.Assignment) bool {
 	rep := acc.replica(s)
 	// Handle a stream that has no Raft group here, or that is assigned to a single server. If its assignment names a
 	// group, the stream is still changing: the group has yet to be bootstrapped (scaling up) or dissolved (scaling down).
-	if rep == nil || len(a.Members) == 1 && a.StreamConfig.Replicas <= 1 {
+	if rep == nil || (len(a.Members) == 1 && a.StreamConfig.Replicas <= 1) {
 		return a.Group != ""
 	}
 	have := []string{acc.engine.opts.ServerName}
@@ -139,10 +113,9 @@ func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	// Lock before the lookup. Scaling down to one replica closes and reopens the stream under changeMu, and a lookup
-	// in between would not find it.
-	acc.changeMu.Lock()
-	defer acc.changeMu.Unlock()
+	// Begin before the lookup, because a stream is briefly closed while its Raft group is bootstrapped or dissolved.
+	ch := acc.catalog.Begin(r.tokens[3])
+	defer ch.End()
 	s, err := r.findStream(3)
 	if err != nil {
 		return err
@@ -156,16 +129,16 @@ func removePeer(r *request, resp *api.SuccessResponse) *api.Error {
 	}
 	servers, err := ce.placer.PlaceWithoutLeavingServers(ce.node.State(), a, cluster.NewServerMatcher(q))
 	if err == nil {
-		err = acc.moveStreamTo(&s, a, servers)
+		err = moveStreamTo(ch, a, servers)
 	}
 	resp.Success = err == nil
 	return err
 }
 
-// moveStreamTo moves a stream to other servers without changing its configuration. The caller holds changeMu.
-func (acc *account) moveStreamTo(s **stream.Stream, a *meta.Assignment, servers []string) *api.Error {
+// moveStreamTo moves a stream to other servers without changing its configuration.
+func moveStreamTo(ch *catalog.Change, a *meta.Assignment, servers []string) *api.Error {
 	from := &meta.PreviousPlacement{Members: a.Members, Placement: a.StreamConfig.Placement}
-	return acc.applyChangeMovingToDiskIfNeeded(s, func() *api.Error { return acc.assignToServers(*s, a, (*s).Config(), servers, from) })
+	return ch.AssignServers(a, ch.Stream().Config(), servers, from)
 }
 
 // moveStream handles ACCOUNT.STREAM.MOVE. [JC-39]
@@ -175,8 +148,8 @@ func moveStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err := r.decode(&q); err != nil && len(r.payload) > 0 {
 		return err
 	}
-	acc.changeMu.Lock()
-	defer acc.changeMu.Unlock()
+	ch := acc.catalog.Begin(r.tokens[4])
+	defer ch.End()
 	s, err := r.findStream(4)
 	a := ce.assignments.GetLive(acc.name, r.tokens[4])
 	switch {
@@ -190,11 +163,12 @@ func moveStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	q.Server = cmp.Or(q.Server, r.engine.opts.ServerName)
 	servers, err := ce.placer.ChooseServersForMove(ce.node.State(), a, &q)
 	if err == nil {
-		err = acc.moveStreamTo(&s, a, servers)
+		err = moveStreamTo(ch, a, servers)
 	}
 	if err != nil {
 		return err
 	}
+	s = ch.Stream()
 	resp.Cluster = acc.clusterInfo(s)
 	return s.Describe(&resp.StreamInfo, nil, nil)
 }
@@ -205,9 +179,9 @@ func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
 		return api.ErrClusterRequired
 	}
 	acc := r.account
-	// Wait for the lock, because a stream is briefly closed while its Raft group is bootstrapped or dissolved.
-	acc.changeMu.Lock()
-	defer acc.changeMu.Unlock()
+	// Wait for a running change, because a stream is briefly closed while its Raft group is bootstrapped or dissolved.
+	ch := acc.catalog.Begin(r.tokens[len(r.tokens)-1])
+	defer ch.End()
 	s, err := r.findStream(len(r.tokens) - 1)
 	if err != nil {
 		return err
@@ -220,9 +194,10 @@ func cancelMove(r *request, resp *api.StreamCreateResponse) *api.Error {
 	}
 	c := *s.Config()
 	c.Placement = a.PlacementBeforeMove.Placement
-	if err := acc.assignToServers(s, a, &c, a.PlacementBeforeMove.Members, nil); err != nil {
+	if err := ch.AssignServers(a, &c, a.PlacementBeforeMove.Members, nil); err != nil {
 		return err
 	}
+	s = ch.Stream()
 	if failed := s.Call(func() { err = s.Reconfigure(&c) }); failed != nil {
 		return api.ErrStreamUpdate.With(failed)
 	}
@@ -296,21 +271,9 @@ func evacuateServer(r *request, resp *api.SuccessResponse) *api.Error {
 	}
 	for k, a := range ce.assignments.All() {
 		if slices.ContainsFunc(a.Members, cluster.NewServerMatcher(q)) {
-			subject := api.Prefix + "STREAM.PEER.EVACUATE." + k.Stream
-			ce.forwardToMembers(r.publisher, a, &forwardedRequest{Account: k.Account, Subject: subject, Payload: r.payload, forwardingInfo: forwardingInfo{MustRespond: a.Group == ""}})
+			ce.submitForAccount(r.publisher, k, api.Prefix+"STREAM.PEER.EVACUATE."+k.Stream, r.payload)
 		}
 	}
 	resp.Success = true
 	return nil
-}
-
-// forwardToMembers forwards a request that needs no response to the servers that have a stream.
-func (ce *clusterEngine) forwardToMembers(p *core.Publisher, a *meta.Assignment, f *forwardedRequest) {
-	for _, server := range a.Members {
-		if server == ce.engine.opts.ServerName {
-			ce.serveForwarded(p, f)
-		} else if err := ce.rpc.Notify(server, serveMethod, f); err != nil {
-			ce.engine.log.Warnf("JetStream: %v", err)
-		}
-	}
 }

@@ -272,7 +272,7 @@ func (ce *clusterEngine) reportReplicaPosition(q *replicaPositionRequest) (*repl
 		return nil, api.ErrStreamNotFound
 	}
 	if at.Before(q.MinPosition) {
-		if rep := ce.replicas.FindByStream(s); rep != nil && !rep.Leadership().Leads || s.RunLinearizableRead(func() {}) != nil {
+		if rep := ce.replicas.FindByStream(s); (rep != nil && !rep.Leadership().Leads) || s.RunLinearizableRead(func() {}) != nil {
 			return nil, api.ErrClusterNotAvail
 		}
 		at = s.Position()
@@ -300,13 +300,7 @@ func (ce *clusterEngine) requestStreamCreationTime(k meta.Key, canceled func() b
 			}
 			errors.As(err, &refused)
 		}
-		switch {
-		case refused == nil:
-		// The meta leader runs an older version that does not support the method. Use the local assignment.
-		case refused.ErrCode == api.ErrBadRequest.ErrCode:
-			created, refused = ce.assignedCreationTime(k)
-			return created, refused == nil
-		case refused.ErrCode == api.ErrStreamNotFound.ErrCode:
+		if refused != nil && refused.ErrCode == api.ErrStreamNotFound.ErrCode {
 			return 0, false
 		}
 	}
@@ -319,10 +313,6 @@ func (ce *clusterEngine) reportStreamCreationTime(k *meta.Key) (int64, *api.Erro
 	if ce.node.ReadIndex() != nil {
 		return 0, api.ErrClusterNotAvail
 	}
-	return ce.assignedCreationTime(*k)
-}
-
-func (ce *clusterEngine) assignedCreationTime(k meta.Key) (int64, *api.Error) {
 	if a := ce.assignments.GetLive(k.Account, k.Stream); a != nil {
 		return a.Created.UnixNano(), nil
 	}

@@ -5,7 +5,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -15,14 +14,12 @@ import (
 // created that one. [JC-83]
 func TestStreamIsCreatedAfterItsPredecessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := startBench(t, vfs.NewMem(), nil).engine
-		acc, ce, future := e.accountList()[0], new(clusterEngine), time.Now().Add(time.Hour)
-		ce.assignments.Apply(meta.Key{Account: acc.name, Stream: "S"}, &meta.Record{Created: future, Deleted: time.Now()})
-		e.cluster.Store(ce)
-		defer e.cluster.Store(nil)
-		s, err := acc.newStream(&api.StreamConfig{Name: "S", Storage: api.MemoryStorage})
-		if err != nil || !s.Created.After(future) {
-			t.Errorf("created %v, %v; its predecessor %v", s.Created, err, future)
+		b := startMetaLeader(t, vfs.NewMem())
+		acc, future := b.engine.account("APP"), time.Now().Add(time.Hour)
+		b.engine.cluster.Load().assignments.Apply(meta.Key{Account: acc.name, Stream: "S"}, &meta.Record{ID: "old", Created: future, Deleted: time.Now()})
+		must(t, b.createStream(streamConfig{"name": "S"}))
+		if s := acc.stream("S"); !s.Created.After(future) {
+			t.Errorf("created %v; its predecessor %v", s.Created, future)
 		}
 	})
 }

@@ -7,8 +7,6 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
-	"github.com/midge-nats/midge/jetstream/internal/meta"
-	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/reconcile"
 )
 
@@ -24,8 +22,8 @@ func (e *Engine) assignmentHealthProblems(account, stream string) (list []api.He
 	if ce == nil {
 		return nil
 	}
-	for _, s := range ce.reconciler.OutOfSync() {
-		if account != "" && s.Account != account || stream != "" && s.Stream != stream {
+	for _, s := range ce.engine.catalogs.Reconciler.OutOfSync() {
+		if (account != "" && s.Account != account) || (stream != "" && s.Stream != stream) {
 			continue
 		}
 		list = append(list, api.HealthProblem{
@@ -46,7 +44,7 @@ const (
 
 // listMissingReplicaReasons returns the reasons why replicas that are assigned to this server are not open here.
 func (ce *clusterEngine) listMissingReplicaReasons() (list []cluster.MissingReplicaReason) {
-	for _, s := range ce.reconciler.OutOfSync() {
+	for _, s := range ce.engine.catalogs.Reconciler.OutOfSync() {
 		o := cluster.MissingReplicaReason{Account: s.Account, Stream: s.Stream, Why: s.Reason[:min(len(s.Reason), maxObstacleBytes)]}
 		if s.NoAccount {
 			o.Stream = ""
@@ -56,15 +54,4 @@ func (ce *clusterEngine) listMissingReplicaReasons() (list []cluster.MissingRepl
 		}
 	}
 	return list
-}
-
-// describeMembershipMismatch describes how the membership of a stream's Raft group differs from its assignment, or returns ""
-// if they match. The parameter others lists the members other than this server.
-func (ce *clusterEngine) describeMembershipMismatch(k meta.Key, want *meta.Assignment, others []raft.Progress) string {
-	members := []reconcile.Member{{Server: ce.engine.opts.ServerName}}
-	for i := range others {
-		members = append(members, reconcile.Member{Server: others[i].Server, Learner: others[i].IsLearner()})
-	}
-	st := ce.node.State()
-	return reconcile.DescribeMembershipDiff(want.Members, members, func(server string) string { return st.MissingReplicaReason(server, k) })
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
@@ -18,37 +17,6 @@ func (ce *clusterEngine) isResponderFor(acc *account, s *stream.Stream) bool {
 	a := ce.assignments.GetLive(acc.name, s.Name)
 	return rep.Leadership().Leader == "" && a != nil &&
 		ce.node.State().RespondsForLeaderlessStream(ce.engine.opts.ServerName, a.Members) && !rep.IsNotYetVoter()
-}
-
-// forwardToReplicas forwards a request to all servers that have a replica of a stream, so that the leader responds. It
-// is needed when the request's subject does not select the leader, as with STREAM.CREATE for an existing stream. It
-// returns false if this server is the leader.
-func (r *request) forwardToReplicas(a *meta.Assignment) (bool, *api.Error) {
-	ce := r.engine.cluster.Load()
-	if rep := ce.replicas.FindByStream(r.account.stream(a.StreamConfig.Name)); rep != nil && rep.Leadership().Leads {
-		return false, nil
-	}
-	there := false
-	for _, server := range a.Members {
-		if server == r.engine.opts.ServerName || !ce.node.State().IsPresent(server) {
-			continue
-		}
-		if err := r.forward(server, forwardingInfo{StreamName: a.StreamConfig.Name}); err != nil {
-			return true, err
-		}
-		there = true
-	}
-	if slices.Contains(a.Members, r.engine.opts.ServerName) {
-		r.StreamName, r.responded = a.StreamConfig.Name, true
-		again := *r
-		again.responded = false
-		ce.handleRequest(&again)
-		return true, nil
-	}
-	if !there {
-		return true, api.ErrStreamOffline
-	}
-	return true, nil
 }
 
 // clusterInfo describes the leader and the replicas of a stream. On a standalone server the result has no cluster
@@ -74,14 +42,14 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	}
 	c.Replicas = ce.node.State().AppendLostReplicas(acc.describeReplicas(rep, who.Leader == ""), a)
 	switch learns := func(r *api.Replica) bool { return r.Pending }; {
-	case !who.Leads && !rep.IsServingDeferred() || a == nil || !acc.isMoving(s, a):
+	case (!who.Leads && !rep.IsServingDeferred()) || a == nil || !acc.isMoving(s, a):
 		return c
 	case slices.ContainsFunc(c.Replicas, learns):
 		c.Desired = ce.placer.DescribeMove(ce.node.State(), a, "catchup", "waiting for peer to catch up before adding it")
 	default:
 		c.Desired = ce.placer.DescribeMove(ce.node.State(), a, "membership", "waiting for peer set to settle")
 	}
-	c.Desired.Status.Detail = ce.describeMembershipMismatch(meta.Key{Account: acc.name, Stream: s.Name}, a, rep.Progress())
+	c.Desired.Status.Detail = acc.catalog.DescribeMembershipDiff(a, rep.Progress())
 	return c
 }
 

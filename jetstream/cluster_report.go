@@ -66,9 +66,9 @@ func (e *Engine) metaHealthProblems() []api.HealthProblem {
 			}
 			// The account is not loaded, and may never be. Count a replica that waits for it as open, or the health check
 			// could fail forever.
-			return ce.reconciler.Status(k).State == reconcile.Waiting
+			return ce.engine.catalogs.Reconciler.Status(k).State == reconcile.Waiting
 		}
-		if ce.isStarting() || !ce.caughtUp.Load() && (!st.CaughtUp || ce.assignments.IsServerMissingReplica(e.opts.ServerName, isOpen)) {
+		if ce.isStarting() || (!ce.caughtUp.Load() && (!st.CaughtUp || ce.assignments.IsServerMissingReplica(e.opts.ServerName, isOpen))) {
 			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream is still recovering meta layer"}}
 		}
 		return nil

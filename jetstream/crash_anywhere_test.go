@@ -115,7 +115,7 @@ func TestCrashDuringConsumerMoveLeavesNoDuplicate(t *testing.T) {
 			after := startRig(t, disk, true)
 			info, err := after.streamInfo("S")
 			must(t, err)
-			if n := info.State.Consumers; n > 1 || n == 0 && to == time.Hour {
+			if n := info.State.Consumers; n > 1 || (n == 0 && to == time.Hour) {
 				t.Fatalf("from %v to %v: the stream has %d consumers", from, to, n)
 			} else if n == 1 {
 				must(t, after.requestAPI("CONSUMER.DELETE.S.C", nil, nil))

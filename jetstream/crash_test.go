@@ -129,7 +129,7 @@ func (l *ledger) runUntilDiskFails(disk vfs.FS, call, lasts int, cause error) er
 	}
 	powerOff()
 	<-b.responsesEnded
-	for err == nil || errors.Is(err, errPoweredOff) || cause != errPower && isAPIError(err) {
+	for err == nil || errors.Is(err, errPoweredOff) || (cause != errPower && isAPIError(err)) {
 		if len(l.responseCollectors) == 0 {
 			return nil
 		}

@@ -106,11 +106,11 @@ func TestDamageAtStart(t *testing.T) {
 	for body, want := range map[string]string{`{"seq":1}`: "first", `{"seq":2}`: "", `{"seq":2,"next_by_subj":"a"}`: "third"} {
 		var m api.MsgGetResponse
 		err := b.requestAPI("STREAM.MSG.GET.S", json.RawMessage(body), &m)
-		if want == "" && apiErrorCode(err) != 10051 || want != "" && (err != nil || string(m.Message.Data) != want) {
+		if (want == "" && apiErrorCode(err) != 10051) || (want != "" && (err != nil || string(m.Message.Data) != want)) {
 			t.Errorf("get %s: %v", body, err)
 		}
 		in := b.request("$JS.API.DIRECT.GET.S", "", []byte(body))
-		if got, err := in.next(); err != nil || got.payload != want || want == "" && got.status() != "500 message is damaged on disk" {
+		if got, err := in.next(); err != nil || got.payload != want || (want == "" && got.status() != "500 message is damaged on disk") {
 			t.Errorf("direct get %s: %+v, %v", body, got, err)
 		}
 	}

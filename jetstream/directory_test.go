@@ -106,7 +106,7 @@ func TestNamesThatDifferOnlyInCase(t *testing.T) {
 	}
 	dirs := map[string]bool{}
 	for _, acc := range b.engine.accountList() {
-		dirs[strings.ToLower(acc.directory())] = true
+		dirs[strings.ToLower(acc.catalog.Dir())] = true
 	}
 	if len(dirs) != 3 {
 		t.Errorf("three accounts are in %v", dirs)
@@ -171,7 +171,7 @@ func TestCopiedDirectories(t *testing.T) {
 	must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
 	b.stop()
 	b = startBench(t, disk, nil)
-	if why := fmt.Sprint(b.engine.account("APP").offline); !strings.Contains(why, `whose directory is called "S"`) {
+	if why := fmt.Sprint(b.engine.account("APP").catalog.OfflineStreams()); !strings.Contains(why, `whose directory is called "S"`) {
 		t.Errorf("the renamed stream: %s", why)
 	}
 }

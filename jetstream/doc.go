@@ -3,8 +3,8 @@
 // Programs that embed midge should use package server instead.
 //
 // The Engine is one server's JetStream. It serves the API and decides which server responds to a request. Each
-// account with JetStream enabled is represented by a value of type account, which creates, updates and deletes the
-// account's streams. Each stream runs on its own goroutine; see package stream.
+// account with JetStream enabled is represented by a value of type account, which enforces the account's limits.
+// Its streams belong to a catalog (package catalog). Each stream runs on its own goroutine; see package stream.
 //
 // # Files
 //
@@ -13,8 +13,7 @@
 //	request, overload, advisory    the path of an API request: queue, endpoint, response, audit
 //	api_*, purge, reads, sourcing  the API's handlers, direct gets, and consumers of mirrors and sources
 //	restore_limits                 the limits that apply to a restore
-//	directory, recover, import     streams on disk, and opening them
-//	offline, halted                streams that cannot be opened, or have panicked
+//	catalog                        the connection to package catalog, which alone opens and closes streams
 //	report, busiest                /varz, /jsz and /healthz
 //	reserve*, space                full disks
 //	maintenance, garbage           periodic work, and releasing memory after a burst
@@ -26,7 +25,6 @@
 //
 // # Lock order
 //
-// account.changeMu is taken before account.mu. Engine.mu is taken before account.mu, and account.mu before a store's
-// own lock. Neither Engine.mu nor account.mu may be held during a call into a stream, because the stream's goroutine
-// may need those locks, and the call would deadlock.
+// docs/design/architecture.md has the order of all locks. Neither Engine.mu nor account.mu may be held during a call into a
+// stream, because the stream's goroutine may need those locks, and the call would deadlock.
 package jetstream

@@ -15,6 +15,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/backup"
+	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/migrate"
@@ -42,6 +43,8 @@ type Engine struct {
 	memoryBytes, diskBytes atomic.Int64
 	// claimedMemoryBytes and claimedDiskBytes count the accepted messages that are not in memoryBytes or diskBytes yet.
 	claimedMemoryBytes, claimedDiskBytes atomic.Int64
+	// allowance tracks the growth of the replicated streams that this server leads, in all accounts.
+	allowance allowance
 	// restoreMemory accounts for the memory that all running restores together use to read their archives.
 	restoreMemory backup.MemoryPool
 	// The number of API requests and of API errors, summed over all accounts.
@@ -49,10 +52,10 @@ type Engine struct {
 	batches             stream.OpenBatches // counts the publish batches in progress
 	numInfoRequests     atomic.Int64       // read-only requests that are queued or running
 
-	files     layout.SyncTrackingFS // the file system; opts.FS points to this field
-	reserve   *diskReserve          // disk space that is set aside for when the disk is full
-	redo      *redo.Log             // lets streams share syncs
-	dirOwners sync.Map              // maps a lower-cased directory name to the name of the first account that used it
+	files    layout.SyncTrackingFS // the file system; opts.FS points to this field
+	reserve  *diskReserve          // disk space that is set aside for when the disk is full
+	redo     *redo.Log             // lets streams share syncs
+	catalogs *catalog.Server       // what the catalogs of all accounts share
 
 	cluster     atomic.Pointer[clusterEngine] // nil on a standalone server; set by Start
 	standby     *Standby
@@ -60,6 +63,8 @@ type Engine struct {
 	// enableMu is held while JetStream is enabled or disabled for an account, and while the files of an account
 	// without JetStream are removed.
 	enableMu sync.Mutex
+	// reservationMu is held while a change reserves max_bytes for a stream on this server.
+	reservationMu sync.Mutex
 
 	interest consumer.InterestNotifier // tracks interest in the deliver subjects of push consumers
 
@@ -104,6 +109,7 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 	e.opts.FS, e.files.FS = &e.files, e.reserve.wrapFS()
 	e.redo = redo.New(e.opts.FS, opts.Dir, e.logRedoProblem)
 	e.standby = e.newStandby()
+	e.catalogs = e.newCatalogServer()
 	return e
 }
 
@@ -169,11 +175,12 @@ func (e *Engine) Start() error {
 	e.mu.Lock()
 	e.unlockDir, e.started = unlock, true
 	accounts := e.accountListLocked()
+	for _, acc := range accounts {
+		acc.catalog.ExpectLoad()
+	}
 	e.mu.Unlock()
 	for _, acc := range accounts {
-		acc.changeMu.Lock()
-		acc.recoverFromDisk()
-		acc.changeMu.Unlock()
+		acc.load()
 	}
 	for range apiWorkers {
 		e.workers.Go("jetstream api", e.serveRequests)
@@ -186,8 +193,9 @@ func (e *Engine) Start() error {
 		return err
 	}
 	for _, acc := range accounts {
-		acc.resumeSources()
+		acc.catalog.ResumeSources()
 	}
+	e.catalogs.Reconciler.Start()
 	e.startClusterGoroutines()
 	return nil
 }
@@ -221,6 +229,7 @@ func (e *Engine) Stop() {
 	e.reads.Close()
 	e.requests.Close()
 	e.workers.Wait()
+	e.catalogs.Reconciler.Stop()
 	e.leaveCluster()
 	close(e.stop)
 	for _, acc := range accounts {
@@ -229,7 +238,7 @@ func (e *Engine) Stop() {
 	if err := e.redo.Close(); err != nil {
 		e.log.Warnf("JetStream redo log is kept for the next start: %v", err)
 	}
-	// Take the lock to wait for a call of discardStoredStream that may still be removing files.
+	// Take the lock to wait for a call of runWhileDisabled that may still be removing files.
 	e.enableMu.Lock()
 	e.files.MarkCleanShutdown(e.opts.Dir)
 	e.enableMu.Unlock()
@@ -253,20 +262,16 @@ func (e *Engine) EnableAccount(ca *core.Account, limits api.AccountLimits, tiers
 	if fresh {
 		acc = newAccount(e, ca)
 		e.accounts[ca.Name()] = acc
-		// The lock keeps requests from creating streams until the account's streams have been recovered.
 		if started {
-			acc.changeMu.Lock()
+			acc.catalog.ExpectLoad()
 		}
 	}
 	e.mu.Unlock()
 	acc.setLimits(limits, tiers)
 	if fresh && started {
-		func() {
-			defer acc.changeMu.Unlock()
-			acc.recoverFromDisk()
-		}()
-		acc.resumeSources()
-		e.reconcileAccount(acc.name)
+		acc.load()
+		acc.catalog.ResumeSources()
+		e.catalogs.ReconcileAccount(acc.name)
 	}
 	return nil
 }
@@ -299,7 +304,7 @@ func (e *Engine) DisableAccount(name string) {
 	e.mu.Unlock()
 	if acc != nil {
 		acc.stop()
-		time.AfterFunc(disabledAccountDelay, func() { e.reconcileAccount(name) })
+		time.AfterFunc(disabledAccountDelay, func() { e.catalogs.ReconcileAccount(name) })
 	}
 }
 
@@ -313,6 +318,15 @@ func (e *Engine) account(name string) *account {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
 	return e.accounts[name]
+}
+
+// HasAccount reports whether an account has JetStream enabled.
+func (e *Engine) HasAccount(name string) bool { return e.account(name) != nil }
+
+func (e *Engine) countAccounts() int {
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	return len(e.accounts)
 }
 
 // accountList returns the accounts that have JetStream enabled, in no particular order.
@@ -329,7 +343,7 @@ func (e *Engine) wouldExceedCapacity(s api.Storage, size int64) bool {
 	if s == api.MemoryStorage {
 		return c.MaxMemory > 0 && e.memoryBytes.Load()+size > c.MaxMemory
 	}
-	return c.MaxStore > 0 && e.diskBytes.Load()+size > c.MaxStore || e.reserve.isFull()
+	return (c.MaxStore > 0 && e.diskBytes.Load()+size > c.MaxStore) || e.reserve.isFull()
 }
 
 // claimedBytes returns the counter of the bytes that streams have claimed in one kind of storage.
@@ -339,9 +353,6 @@ func (e *Engine) claimedBytes(s api.Storage) *atomic.Int64 {
 	}
 	return &e.claimedDiskBytes
 }
-
-// dir returns the parent of the accounts' directories.
-func (e *Engine) dir() string { return path.Join(e.opts.Dir, "jetstream") }
 
 // maintain runs the streams' background work: periodic syncs, checkpoints and compaction.
 func (e *Engine) maintain() {
@@ -362,7 +373,7 @@ func (e *Engine) maintainStreams(tick int) {
 // eachStream calls fn for every stream that is not stopping, in no particular order.
 func (e *Engine) eachStream(fn func(*stream.Stream)) {
 	for _, acc := range e.accountList() {
-		for _, s := range acc.unsortedStreams() {
+		for _, s := range acc.catalog.Streams() {
 			fn(s)
 		}
 	}

@@ -111,7 +111,7 @@ func TestRefusedMessageIsNoDuplicate(t *testing.T) {
 		fill(t, r.bench, "a")
 		var began atomic.Bool
 		r.faults.SetHook(func(_ int, op vfs.Op, _ string) error {
-			if op == failing[0] || op == failing[1] && began.Load() {
+			if op == failing[0] || (op == failing[1] && began.Load()) {
 				began.Store(true)
 				return vfs.ErrNoSpace
 			}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -256,12 +257,7 @@ func (b *bench) await(t *testing.T, stream string, done func(*api.StreamInfo) bo
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testutil.Check
 
 // corruptMetaFile flips one bit in the named metadata file. If both is set, it also damages the file's previous generation.
 func corruptMetaFile(t *testing.T, disk *vfs.Mem, name string, both bool) {

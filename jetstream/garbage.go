@@ -76,7 +76,7 @@ func (g *memoryReleaser) isDue(allocated, held uint64) bool {
 	g.allocated, g.baselineHeapBytes = allocated, min(g.baselineHeapBytes, held)
 	// Schedule releases of memory if the heap has grown enough. Also schedule them if the process is idle now but was
 	// still allocating during the last release, because that release may have left unused memory in the heap.
-	if held > g.baselineHeapBytes+max(minHeapGrowth, g.baselineHeapBytes/4) || g.releasedEarly && fresh <= quietAllocBytes {
+	if held > g.baselineHeapBytes+max(minHeapGrowth, g.baselineHeapBytes/4) || (g.releasedEarly && fresh <= quietAllocBytes) {
 		g.releasesLeft, g.releasedEarly = releasesPerBurst, false
 	}
 	if fresh > max(quietAllocBytes, g.peakAllocBytes/quietPeakDivisor) || g.releasesLeft == 0 {

@@ -496,7 +496,7 @@ func (l *ledger) mayBeGone(seq uint64, surely bool) bool {
 		return false
 	}
 	for _, c := range l.consumers {
-		if !c.promised || !c.ackConfirmed[seq] && (surely || !c.ackSent[seq]) {
+		if !c.promised || (!c.ackConfirmed[seq] && (surely || !c.ackSent[seq])) {
 			return false
 		}
 	}

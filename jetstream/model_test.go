@@ -187,7 +187,7 @@ func (r *modelRun) step() error {
 		for range 1 + r.rng.IntN(4) {
 			subj := fmt.Sprintf("s.%d.%d", r.rng.IntN(2), r.rng.IntN(4))
 			a, err := b.put(subj, "x")
-			if stored := m.publish(subj); stored != (err == nil) || stored && a.Seq != m.last {
+			if stored := m.publish(subj); stored != (err == nil) || (stored && a.Seq != m.last) {
 				return fmt.Errorf("publish to %s: %+v, %v; the model has %v, %d", subj, a, err, stored, m.last)
 			}
 		}
@@ -242,7 +242,7 @@ func (r *modelRun) createConsumer() error {
 	m := &r.model
 	name := fmt.Sprintf("C%d", r.rng.IntN(3))
 	filter := []string{"s.>", "s.0.*", "s.*.1"}[r.rng.IntN(3)]
-	if m.consumers[name] != nil || m.workQueue && len(m.consumers) > 0 {
+	if m.consumers[name] != nil || (m.workQueue && len(m.consumers) > 0) {
 		return nil
 	}
 	first := m.last + 1

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -110,5 +111,6 @@ func (o *Options) setDefaults() {
 	o.MaxRequests = cmp.Or(max(o.MaxRequests, 0), defaultMaxRequests)
 	o.MaxInfoRequests = cmp.Or(max(o.MaxInfoRequests, 0), o.MaxRequests)
 	o.MaxBufferedMsgs = cmp.Or(max(o.MaxBufferedMsgs, 0), defaultMaxBufferedMsgs)
-	o.MaxBufferedBytes = cmp.Or(max(o.MaxBufferedBytes, 0), defaultMaxBufferedBytes)
+	defaultBufferedBytes := max(memlimit.Cap(defaultMaxBufferedBytes, 8), min(2*int(o.MaxPayload), defaultMaxBufferedBytes))
+	o.MaxBufferedBytes = cmp.Or(max(o.MaxBufferedBytes, 0), defaultBufferedBytes)
 }

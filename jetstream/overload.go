@@ -1,8 +1,6 @@
 package jetstream
 
 import (
-	"slices"
-
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/internal/events"
@@ -13,52 +11,59 @@ import (
 // Serving the oldest request first would help nobody, and later requests would wait just as long. So all queued
 // requests are dropped together, which lets the server respond to new requests in time. [J-128]
 
-// enqueueRequest queues a request for the workers. If the queue is full, it drops the request along with the requests that
-// are already queued.
+// enqueueRequest queues a request for the workers, and reports whether the engine is running. If the queue is full, it drops the
+// request along with the requests that are already queued. p may be nil.
 func (e *Engine) enqueueRequest(p *core.Publisher, who rpc.Caller, r *request) bool {
 	started, dropped := e.pushOrDropRequests(who, r)
-	if dropped > 0 {
-		e.system.RecordDrops(drops.TooManyRequests, int64(dropped), func() drops.Example { return drops.Example{Subject: r.subject, Messages: int64(dropped)} })
-		e.log.Warnf("JetStream API queue limit reached: %d requests are dropped", dropped)
-		e.publishAdvisory(p, e.system, events.AdvisoryPrefix+"API.LIMIT_REACHED", "advisory.v1.api_limit_reached", func(ev events.Advisory) any {
-			return &events.APILimitAdvisory{Advisory: ev, Server: e.opts.ServerName, Dropped: dropped}
-		})
+	if len(dropped) > 0 {
+		e.reportDroppedRequests(r.subject, len(dropped))
+	}
+	for _, r := range dropped {
+		r.drop(p)
 	}
 	return started
 }
 
-// pushOrDropRequests queues a request, or returns how many requests it dropped because the queue is full. Read-only
-// requests have their own limit; exceeding it drops only read-only requests.
-func (e *Engine) pushOrDropRequests(who rpc.Caller, r *request) (started bool, dropped int) {
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	if !e.started {
-		return false, 0
-	}
-	unwanted := func(*request) bool { return true }
-	if r.isReadOnly() && e.numInfoRequests.Add(1) > int64(e.opts.MaxInfoRequests) {
-		unwanted = (*request).isReadOnly
-	} else if e.requests.Push(who, r) {
-		return true, 0
-	}
-	r.releaseReadOnlySlot()
-	return true, 1 + e.requests.Drop(func(r *request) bool {
-		if !unwanted(r) {
-			return false
-		}
-		r.releaseReadOnlySlot()
-		return true
+// reportDroppedRequests reports that n requests were dropped when one with the given subject arrived.
+func (e *Engine) reportDroppedRequests(subject string, n int) {
+	e.system.RecordDrops(drops.TooManyRequests, int64(n), func() drops.Example { return drops.Example{Subject: subject, Messages: int64(n)} })
+	e.log.Warnf("JetStream API queue limit reached: %d requests are dropped", n)
+	p := e.broker.BorrowPublisher()
+	defer e.broker.ReturnPublisher(p)
+	e.publishAdvisory(p, e.system, events.AdvisoryPrefix+"API.LIMIT_REACHED", "advisory.v1.api_limit_reached", func(ev events.Advisory) any {
+		return &events.APILimitAdvisory{Advisory: ev, Server: e.opts.ServerName, Dropped: n}
 	})
 }
 
-// isReadOnly reports whether the request changes nothing. [jetstream-api.md 2]
-func (r *request) isReadOnly() bool {
-	return slices.Contains([]string{"INFO", "NAMES", "LIST"}, r.tokens[min(1, len(r.tokens)-1)])
+// pushOrDropRequests queues a request, or returns the requests that it dropped because the queue is full. Info requests
+// have their own limit; exceeding it drops only info requests.
+func (e *Engine) pushOrDropRequests(who rpc.Caller, r *request) (started bool, dropped []*request) {
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	if !e.started {
+		return false, nil
+	}
+	dropsOnlyInfo := r.endpoint.isInfo && e.numInfoRequests.Add(1) > int64(e.opts.MaxInfoRequests)
+	if !dropsOnlyInfo && e.requests.Push(who, r) {
+		return true, nil
+	}
+	dropped = append(dropped, r)
+	e.requests.Drop(func(r *request) bool {
+		if dropsOnlyInfo && !r.endpoint.isInfo {
+			return false
+		}
+		dropped = append(dropped, r)
+		return true
+	})
+	for _, r := range dropped {
+		r.releaseInfoSlot()
+	}
+	return true, dropped
 }
 
-// releaseReadOnlySlot removes a read-only request from Engine.numInfoRequests, where it was counted when it was queued.
-func (r *request) releaseReadOnlySlot() {
-	if r.isReadOnly() {
+// releaseInfoSlot removes an info request from Engine.numInfoRequests, where it was counted when it was queued.
+func (r *request) releaseInfoSlot() {
+	if r.endpoint.isInfo {
 		r.engine.numInfoRequests.Add(-1)
 	}
 }

@@ -26,8 +26,8 @@ func (f *panickingFS) MkdirAll(name string) error {
 	return f.FS.MkdirAll(name)
 }
 
-// A panic in an API request fails only that request. The panic happens while account.changeMu is held, so the next
-// request also shows that the lock was released.
+// A panic in an API request fails only that request. The panic happens during a catalog.Change, so the next
+// request also shows that the change has ended.
 func TestPanicFailsOneRequest(t *testing.T) {
 	fs := &panickingFS{FS: vfs.NewMem()}
 	b := startBench(t, fs, nil)

@@ -71,7 +71,7 @@ func TestBatchIsRepublished(t *testing.T) {
 	}
 }
 
-// A message of a fast batch that does not fit is reported as refused, and not counted. [J-102]
+// A message of a fast batch that does not fit is reported as refused, and the batch goes on. [J-102]
 func TestFastBatchIntoFullStream(t *testing.T) {
 	b := startBench(t, vfs.NewMem(), nil)
 	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}, "allow_batched": true, "discard": "new", "max_msgs": 1}))
@@ -80,7 +80,7 @@ func TestFastBatchIntoFullStream(t *testing.T) {
 	for _, step := range []struct{ reply, want string }{
 		{"fast.b.10.ok.1.0.$FI", `{"type":"ack","seq":0,"msgs":10}`},
 		{"fast.b.10.ok.2.1.$FI", `{"type":"err","seq":2,"error":{"code":503,"err_code":10077,"description":"maximum messages exceeded"}}`},
-		{"fast.b.10.ok.3.3.$FI", `{"stream":"S","seq":1,"batch":"b","count":1}`},
+		{"fast.b.10.ok.3.3.$FI", `{"stream":"S","seq":1,"batch":"b","count":2}`},
 	} {
 		b.send("a", step.reply, "", []byte("text"))
 		if m, err := responses.next(); err != nil || m.payload != step.want {

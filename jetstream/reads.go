@@ -72,8 +72,8 @@ func (e *Engine) enqueueDirectGet(g *stream.DirectGet) bool {
 	return e.started && e.reads.Push(g.Caller, g)
 }
 
-// serveDirectGets serves direct gets until the queue is closed. A direct get may wait for the disk, but never for a
-// stream's goroutine.
+// serveDirectGets serves direct gets until the queue is closed. A direct get may wait for the disk. It waits for a
+// stream's goroutine only if it has read uncommitted messages, or if a removal has disturbed its read of several messages.
 func (e *Engine) serveDirectGets() {
 	p := e.broker.NewPublisher(core.KindJetStream)
 	e.reads.RunWorker(func(g *stream.DirectGet) {

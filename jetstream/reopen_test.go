@@ -6,10 +6,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// A failed replica is reopened while the disk is still full. It is served again when there is space, without a
+// A halted stream is reopened while the disk is still full. It is served again when there is space, without a
 // restart, and is not opened after the server has stopped.
 func TestReopenOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -29,17 +30,18 @@ func TestReopenOnFullDisk(t *testing.T) {
 		acc := b.engine.accountList()[0]
 		fail := func() {
 			full.Store(true)
-			acc.changeMu.Lock()
-			acc.reopenReplica(acc.stream("S"))
-			acc.changeMu.Unlock()
+			if err := acc.stream("S").Call(func() { panic("planted") }); err == nil {
+				t.Fatal("the stream has not halted")
+			}
+			<-time.After(2 * time.Second)
 			if acc.stream("S") != nil || acc.offlineReason("S") == "" {
 				t.Fatal("the stream is opened on a full disk")
 			}
-			<-time.After(3 * reopenInterval)
+			<-time.After(3 * catalog.ReopenInterval)
 		}
 		fail()
 		full.Store(false)
-		<-time.After(2 * reopenInterval)
+		<-time.After(2 * catalog.ReopenInterval)
 		if why := acc.offlineReason("S"); why != "" {
 			t.Fatalf("there is space, and the stream is offline: %s", why)
 		}
@@ -49,7 +51,7 @@ func TestReopenOnFullDisk(t *testing.T) {
 		fail()
 		b.stop()
 		full.Store(false)
-		<-time.After(2 * reopenInterval)
+		<-time.After(2 * catalog.ReopenInterval)
 		if acc.stream("S") != nil {
 			t.Error("the stream is opened after its server has ended")
 		}

@@ -15,12 +15,9 @@ func (e *Engine) stats() api.ServerStats {
 		Memory: uint64(max(e.memoryBytes.Load(), 0)), Storage: uint64(max(e.diskBytes.Load(), 0)),
 		API: api.Stats{Level: api.Level, Total: e.apiTotal.Load(), Errors: e.apiErrors.Load()},
 	}
-	st.HAAssets = e.countGroups()
-	for _, acc := range e.accountList() {
-		st.Accounts++
-		st.ReservedMemory += uint64(acc.localReservedBytes(api.MemoryStorage))
-		st.ReservedStorage += uint64(acc.localReservedBytes(api.FileStorage))
-	}
+	st.HAAssets, st.Accounts = e.countGroups(), e.countAccounts()
+	st.ReservedMemory = uint64(e.catalogs.ReservedBytes(api.MemoryStorage))
+	st.ReservedStorage = uint64(e.catalogs.ReservedBytes(api.FileStorage))
 	return st
 }
 
@@ -28,7 +25,7 @@ func (e *Engine) stats() api.ServerStats {
 func (e *Engine) config() api.ServerConfig {
 	o, c := &e.opts, e.Capacity()
 	return api.ServerConfig{
-		MaxMemory: c.MaxMemory, MaxStore: c.MaxStore, StoreDir: e.dir(), SyncInterval: o.SyncInterval, SyncAlways: o.SyncAlways,
+		MaxMemory: c.MaxMemory, MaxStore: c.MaxStore, StoreDir: e.catalogs.AccountsDir(), SyncInterval: o.SyncInterval, SyncAlways: o.SyncAlways,
 		Domain: o.Domain, UniqueTag: o.UniqueTag, CompressOK: true, Strict: o.Strict,
 	}
 }
@@ -81,6 +78,15 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 		p.Details = append(p.Details, acc.jszDetail(o))
 	}
 	return p
+}
+
+// AccountJsz returns an account's entry in /jsz, or nil if the account has no JetStream. Unlike Jsz, it visits no other
+// account.
+func (e *Engine) AccountJsz(account string, o api.JszOptions) *api.AccountDetail {
+	if acc := e.account(account); acc != nil {
+		return acc.jszDetail(o)
+	}
+	return nil
 }
 
 // jszDetail returns the account's entry in /jsz.
@@ -207,16 +213,14 @@ func (e *Engine) findHealthProblems(account, stream, consumer string) []api.Heal
 // healthProblems returns the health problems of the account's streams.
 func (acc *account) healthProblems() []api.HealthProblem {
 	var list []api.HealthProblem
-	acc.mu.RLock()
-	for name := range acc.offline {
+	for name := range acc.catalog.OfflineStreams() {
 		list = append(list, api.HealthProblem{
 			Type: "STREAM", Account: acc.name, Stream: name, Text: fmt.Sprintf("JetStream stream '%s > %s' could not be recovered", acc.name, name),
 		})
 	}
-	for _, why := range acc.ignoredDirs {
+	for _, why := range acc.catalog.IgnoredDirs() {
 		list = append(list, api.HealthProblem{Type: "ACCOUNT", Account: acc.name, Text: why + " and is left alone", Notice: true})
 	}
-	acc.mu.RUnlock()
 	slices.SortFunc(list, func(a, b api.HealthProblem) int { return cmp.Compare(a.Stream, b.Stream) })
 	for _, s := range acc.sortedStreams() {
 		list = append(list, acc.streamProblems(s)...)

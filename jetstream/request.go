@@ -4,12 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/protocol"
@@ -17,29 +18,26 @@ import (
 
 // request is an API request, from its arrival to its response.
 type request struct {
-	engine          *Engine
-	clientAccount   *core.Account // the client's account; nil until resolveAccounts has looked it up
-	accountName     string        // name of the client's account, if the request came from another server
-	account         *account      // nil if the account has no JetStream
-	subject         string
-	tokens          []string // the tokens of the subject after $JS.API.
-	reply           string
-	header          []byte
-	payload         []byte
-	clientInfo      json.RawMessage // JSON description of the client, from the Nats-Request-Info header
-	publisher       *core.Publisher // publisher of the worker that handles the request
-	skipAudit       bool            // publish no audit advisory if the request succeeds
-	afterResponse   func()          // called after a successful response; may be nil
-	endpoint        *endpoint       // the matching entry of endpoints
-	responded       bool            // the response was sent, or is left to another server
-	fromLocalClient bool            // the client is connected to this server
-	arrived         time.Time       // when the request was queued; zero if another server forwarded it
-	needsRepeater   bool            // the request came from a local service import, and must still be registered with rpc.RequestRetrier
-	wasHeld         bool            // the request has already been delayed once to wait for a leader
-	wasPassed       bool            // the stream's former leader has passed the request to this server
-	term            uint64          // the term in which this server accepts the request as the stream's leader, or 0
-	dedupeKey       rpc.RequestKey  // the key under which a clustered server has admitted the request
-	forwardingInfo                  // set if another server forwarded the request
+	engine        *Engine
+	clientAccount *core.Account // the client's account; nil until resolveAccounts has looked it up
+	accountName   string        // name of the client's account
+	account       *account      // nil if the account has no JetStream
+	subject       string
+	tokens        []string // the tokens of the subject after $JS.API.
+	reply         string
+	header        []byte
+	payload       []byte
+	clientInfo    json.RawMessage // JSON description of the client, from the Nats-Request-Info header
+	conn          *core.Conn      // on which the request has arrived; nil for an attempt, and for a request of this server
+	publisher     *core.Publisher // publisher of the worker that handles the request
+	skipAudit     bool            // publish no audit advisory if the request succeeds
+	afterResponse func()          // called after a successful response; may be nil
+	endpoint      *endpoint       // the matching entry of endpoints
+	responded     bool            // the response was sent, or is left to another server
+
+	execution      execution // set in a cluster, if a proxy has sent the request
+	creation                 // set in a cluster, for a request that creates a stream
+	broadcastState           // set in a cluster, if all servers have received the request
 
 	responseHeader []byte              // header of a successful response; may be nil
 	writePosition  core.StreamPosition // the stream's position after this request changed it; zero if no change
@@ -50,89 +48,44 @@ type request struct {
 // response is the response to a request. All responses share the fields of api.Response.
 type response interface{ Head() *api.Response }
 
-// endpoint is one subject of the API and its handler.
-type endpoint struct {
-	pattern     string // the subject pattern after $JS.API.
-	systemOnly  bool   // available only to the system account
-	batches     bool   // the handler sets request.call, unless it fails
-	typ         string // the request type, such as "stream_create"; see api.TypeOf
-	newResponse func() response
-	run         func(r *request, resp response) *api.Error
-}
-
-// newEndpoint builds an endpoint from a handler with its own response type.
-func newEndpoint[T any, P interface {
-	*T
-	response
-}](pattern, typ string, run func(r *request, a P) *api.Error) endpoint {
-	return endpoint{
-		pattern, false, false, typ, func() response { return P(new(T)) },
-		func(r *request, resp response) *api.Error { return run(r, resp.(P)) },
-	}
-}
-
-// endpoints lists the subjects of the API. A request to any other subject gets no response.
-// [J-1] [jetstream-api.md 2]
-var endpoints = []endpoint{
-	newEndpoint("INFO", "account_info", accountInfo),
-	newEndpoint("STREAM.CREATE.*", "stream_create", createStream),
-	newEndpoint("STREAM.UPDATE.*", "stream_update", updateStream),
-	newEndpoint("STREAM.NAMES", "stream_names", streamNames),
-	newEndpoint("STREAM.LIST", "stream_list", streamList),
-	newEndpoint("STREAM.INFO.*", "stream_info", streamInfo),
-	newEndpoint("STREAM.DELETE.*", "stream_delete", deleteStream),
-	newEndpoint("STREAM.PURGE.*", "stream_purge", purgeStream),
-	newBatchingEndpoint(newEndpoint("STREAM.MSG.GET.*", "stream_msg_get", getMsg)),
-	newEndpoint("STREAM.MSG.DELETE.*", "stream_msg_delete", deleteMsg),
-	newEndpoint("STREAM.SNAPSHOT.*", "stream_snapshot", snapshotStream),
-	newEndpoint("STREAM.RESTORE.*", "stream_restore", restoreStream),
-	newBatchingEndpoint(newEndpoint("CONSUMER.CREATE.*", "consumer_create", createConsumer)),
-	newBatchingEndpoint(newEndpoint("CONSUMER.CREATE.*.*", "consumer_create", createConsumer)),
-	newBatchingEndpoint(newEndpoint("CONSUMER.CREATE.*.*.>", "consumer_create", createConsumer)),
-	newBatchingEndpoint(newEndpoint("CONSUMER.DURABLE.CREATE.*.*", "consumer_create", createConsumer)),
-	newEndpoint("CONSUMER.NAMES.*", "consumer_names", consumerNames),
-	newEndpoint("CONSUMER.LIST.*", "consumer_list", consumerList),
-	newBatchingEndpoint(newEndpoint("CONSUMER.INFO.*.*", "consumer_info", consumerInfo)),
-	newBatchingEndpoint(newEndpoint("CONSUMER.DELETE.*.*", "consumer_delete", deleteConsumer)),
-	newBatchingEndpoint(newEndpoint("CONSUMER.PAUSE.*.*", "consumer_pause", pauseConsumer)),
-	newBatchingEndpoint(newEndpoint("CONSUMER.UNPIN.*.*", "consumer_unpin", unpinConsumer)),
-	newEndpoint("CONSUMER.RESET.*.*", "consumer_reset", resetConsumer),
-	newEndpoint("STREAM.LEADER.STEPDOWN.*", "stream_leader_stepdown", stepDown),
-	newEndpoint("CONSUMER.LEADER.STEPDOWN.*.*", "consumer_leader_stepdown", stepDown),
-	newEndpoint("STREAM.PEER.REMOVE.*", "stream_remove_peer", removePeer),
-	newEndpoint("STREAM.PEER.EVACUATE.*", "stream_evacuate_peer", removePeer),
-	newEndpoint("STREAM.CANCEL_MOVE.*", "stream_cancel_move", cancelMove),
-	newSystemEndpoint(newEndpoint("META.LEADER.STEPDOWN", "meta_leader_stepdown", stepDownMeta)),
-	newSystemEndpoint(newEndpoint("SERVER.REMOVE", "meta_server_remove", removeServer)),
-	newSystemEndpoint(newEndpoint("SERVER.ADMIT", "meta_server_admit", readmitServer)),
-	newSystemEndpoint(newEndpoint("SERVER.EVACUATE", "meta_server_evacuate", evacuateServer)),
-	newSystemEndpoint(newEndpoint("ACCOUNT.PURGE.*", "account_purge", purgeAccount)),
-	newSystemEndpoint(newEndpoint("ACCOUNT.STREAM.MOVE.*.*", "stream_update", moveStream)),
-	newSystemEndpoint(newEndpoint("ACCOUNT.STREAM.CANCEL_MOVE.*.*", "stream_cancel_move", cancelMove)),
-}
-
-// newSystemEndpoint restricts an endpoint to the system account; other accounts get no response. [JC-62]
-func newSystemEndpoint(c endpoint) endpoint {
-	c.systemOnly = true
-	return c
-}
-
-// newBatchingEndpoint lets the requests to an endpoint share a turn of their stream; see requestBatch.
-func newBatchingEndpoint(c endpoint) endpoint {
-	c.batches = true
-	return c
-}
-
 // subscribeAPI subscribes to the API's subjects in the system account.
 func (e *Engine) subscribeAPI() error {
-	sub, err := e.system.AddHandler(api.Prefix+">", "", e.receiveRequest)
+	if ce := e.cluster.Load(); ce != nil {
+		return ce.startProxy()
+	}
+	_, err := e.subscribeToAPI("", e.receiveRequest)
+	return err
+}
+
+// subscribeToAPI adds a handler for the API's subjects, which is removed when the engine stops. queue may be empty.
+func (e *Engine) subscribeToAPI(queue string, h core.MsgHandler, opts ...core.HandlerOption) (*core.Subscription, error) {
+	sub, err := e.system.AddHandler(api.Prefix+">", queue, h, opts...)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.subs = append(e.subs, internalSub{e.system, sub})
-	return nil
+	started := e.started
+	if started {
+		e.subs = append(e.subs, internalSub{e.system, sub})
+	}
+	e.mu.Unlock()
+	if !started {
+		e.system.RemoveHandler(sub)
+	}
+	return sub, nil
+}
+
+// unsubscribeFromAPI removes a subscription of subscribeToAPI, which may be nil.
+func (e *Engine) unsubscribeFromAPI(sub *core.Subscription) {
+	e.mu.Lock()
+	i := slices.Index(e.subs, internalSub{e.system, sub})
+	if i >= 0 {
+		e.subs = slices.Delete(e.subs, i, i+1)
+	}
+	e.mu.Unlock()
+	if i >= 0 {
+		e.system.RemoveHandler(sub)
+	}
 }
 
 // ignoreRequest is a subscription handler that accepts requests under $JS.API and discards them. As a result, a request
@@ -142,32 +95,81 @@ func (e *Engine) ignoreRequest(_ *core.Publisher, _ *core.Subscription, m *core.
 	if m.IsTraceOnly() {
 		return false
 	}
-	rest := string(m.Subject[min(len(api.Prefix), len(m.Subject)):])
-	return !strings.HasPrefix(rest, api.PullPrefix) && !strings.HasPrefix(rest, api.DirectPrefix)
+	return !isPullOrDirectGet(m.Subject)
 }
 
-// receiveRequest is the handler of all API requests. It runs on the publisher's goroutine.
+// isPullOrDirectGet reports whether a subject under $JS.API is served by a consumer or stream, and not by an endpoint.
+func isPullOrDirectGet(subject []byte) bool {
+	rest := string(subject[min(len(api.Prefix), len(subject)):])
+	return strings.HasPrefix(rest, api.PullPrefix) || strings.HasPrefix(rest, api.DirectPrefix)
+}
+
+// receiveRequest is the handler of a standalone server's API requests. It runs on the publisher's goroutine.
 func (e *Engine) receiveRequest(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-	rest := string(m.Subject[len(api.Prefix):])
-	if strings.HasPrefix(rest, api.PullPrefix) || strings.HasPrefix(rest, api.DirectPrefix) {
-		return false
+	if r := e.parseRequest(p, m); r != nil {
+		return e.enqueueRequest(p, rpc.CallerOf(p, m), r)
 	}
-	r := &request{
-		engine: e, subject: string(m.Subject), tokens: strings.Split(rest, "."), reply: string(m.Reply),
-		header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()), arrived: time.Now(),
+	return !isPullOrDirectGet(m.Subject)
+}
+
+// parseRequest returns the request in a message, or nil if the message gets no response.
+func (e *Engine) parseRequest(p *core.Publisher, m *core.Msg) *request {
+	r := e.newRequest(string(m.Subject))
+	if r == nil {
+		return nil
 	}
+	r.reply, r.header, r.payload = string(m.Reply), bytes.Clone(m.Header()), bytes.Clone(m.Payload())
+	r.conn = p.Conn()
 	from, imported := p.RequesterAccount(m)
-	r.clientAccount, r.fromLocalClient, r.needsRepeater = from, !m.From.IsLink(), imported && !m.Trace.Requested()
+	r.clientAccount, r.accountName = from, from.Name()
 	if info := protocol.HeaderValue(m.Header(), api.RequestInfoHeader); info != nil && (imported || !m.From.IsClient()) {
 		r.clientInfo = bytes.Clone(info)
 		if !imported {
 			r.clientAccount, r.accountName = nil, api.ReadCaller(r.clientInfo).Account
 		}
 	}
-	if r.clientAccount == nil && r.accountName == "" {
+	if r.accountName == "" || !r.isServed() {
+		return nil
+	}
+	return r
+}
+
+// newRequest returns a request to a subject under $JS.API, or nil if there is no such endpoint.
+func (e *Engine) newRequest(subject string) *request {
+	name := strings.TrimPrefix(subject, api.Prefix)
+	c := findEndpoint(name)
+	if c == nil {
+		return nil
+	}
+	return &request{engine: e, endpoint: c, subject: subject, tokens: strings.Split(name, ".")}
+}
+
+// isServed reports whether the request's endpoint is available to its client. [JC-62]
+func (r *request) isServed() bool {
+	c := r.endpoint
+	if !c.systemOnly {
 		return true
 	}
-	return e.enqueueRequest(p, rpc.CallerOf(p, m), r)
+	return r.accountName == r.engine.system.Name() && (r.engine.clustered() || !c.clusterOnly)
+}
+
+// streamKey returns the account and name of the stream that the request is about. It is zero if there is none.
+func (r *request) streamKey() meta.Key {
+	switch c := r.endpoint; {
+	case c.streamToken == 0:
+		return meta.Key{}
+	case c.accountToken != 0:
+		return meta.Key{Account: r.tokens[c.accountToken], Stream: r.streamName()}
+	}
+	return meta.Key{Account: r.accountName, Stream: r.streamName()}
+}
+
+// streamName returns the name of the stream that the request is about, or "".
+func (r *request) streamName() string {
+	if r.endpoint.streamToken == 0 {
+		return ""
+	}
+	return r.tokens[r.endpoint.streamToken]
 }
 
 // resolveAccounts resolves the client's account and the account that the request is about, and reports whether the
@@ -181,16 +183,10 @@ func (r *request) resolveAccounts() bool {
 	}
 	if r.clientAccount != e.system {
 		r.account = e.account(r.clientAccount.Name())
-	} else if r.isAccountStreamRequest() && e.findAccount(r.tokens[3]) != nil {
-		r.account = e.account(r.tokens[3])
+	} else if i := r.endpoint.accountToken; i != 0 && e.findAccount(r.tokens[i]) != nil {
+		r.account = e.account(r.tokens[i])
 	}
 	return true
-}
-
-// isAccountStreamRequest reports whether the request is an ACCOUNT.STREAM request, with which the system account
-// manages a stream of another account.
-func (r *request) isAccountStreamRequest() bool {
-	return r.tokens[0] == "ACCOUNT" && r.tokens[1] == "STREAM"
 }
 
 // findAccount returns the named account, or nil if it does not exist. It loads the account if this server has not
@@ -210,7 +206,7 @@ func (e *Engine) serveRequests() {
 		r.publisher = p
 		r.runWithRecovery(func() { r.serve(batch) })
 		p.EndBatch()
-		r.releaseReadOnlySlot()
+		r.releaseInfoSlot()
 	}, batch.run)
 }
 
@@ -224,34 +220,27 @@ func (r *request) serveWithPanicRecovery() {
 // runWithRecovery calls f, which serves the request. A panic fails this request only.
 func (r *request) runWithRecovery(f func()) {
 	err := r.publisher.RunWithRecovery("JetStream API request", r.subject, f)
-	if err != nil && r.endpoint != nil && !r.responded {
+	if err != nil && !r.responded {
 		// The panic has already been logged. Send the client an error. If that panics too, RunWithRecovery logs the
 		// second panic, so its result can be ignored.
 		_ = r.publisher.RunWithRecovery("the response to", r.subject, func() { r.respond(nil, api.ErrStreamGeneralError.With(err)) })
 	}
 }
 
-// serve finds the request's endpoint, and runs it. It then responds, or adds the request to batch. [J-7] [J-8]
+// serve runs the request's handler. It then responds, or adds the request to batch. [J-7] [J-8]
 func (r *request) serve(batch *requestBatch) {
-	c := r.findEndpoint()
-	if c == nil || !r.resolveAccounts() {
-		return
-	}
-	r.endpoint = c
-	if c.systemOnly && (r.clientAccount != r.engine.system || !r.engine.clustered() && c.typ != "account_purge") {
+	if !r.resolveAccounts() {
+		r.drop(r.publisher)
 		return
 	}
 	batch.prepareFor(r)
-	resp := c.newResponse()
-	ours, err := r.shouldRespondLocally()
+	resp := r.endpoint.newResponse()
+	ours, err := r.admit(resp)
 	if !ours {
 		return
 	}
-	if err == nil {
-		err = r.checkPreconditions(c)
-	}
-	if err == nil {
-		err = c.run(r, resp)
+	if err == nil && !r.execution.isRepeated {
+		err = r.run(resp)
 	}
 	if err == nil && r.call != nil {
 		r.call.response = resp
@@ -270,23 +259,68 @@ func (r *request) serve(batch *requestBatch) {
 	}
 }
 
+// admit reports whether the request is up to this server. The handler then runs, unless admit returns an error, or fills in
+// resp because the request has taken effect before.
+func (r *request) admit(resp response) (bool, *api.Error) {
+	switch ce := r.engine.cluster.Load(); {
+	case ce == nil:
+		return true, r.checkPreconditions()
+	case r.execution.givenUp != nil:
+		return true, r.explainGivenUp(ce, resp)
+	case r.execution.attempt != nil:
+		err := r.admitAttempt(ce, resp)
+		return !r.responded, err
+	default:
+		return r.admitBroadcast(ce)
+	}
+}
+
+// run runs the request's handler.
+func (r *request) run(resp response) *api.Error {
+	err := r.endpoint.run(r, resp)
+	if r.execution.attempt != nil {
+		return r.finishSteps(resp, err)
+	}
+	return err
+}
+
 // mustAwaitInterest reports whether awaitInterest must precede the response to a request with the given result.
 func (r *request) mustAwaitInterest(err *api.Error) bool {
-	return err == nil && !r.responded && r.engine.opts.AwaitInterest != nil && api.ChangesSubjects(r.endpoint.typ)
+	return err == nil && !r.responded && r.engine.opts.AwaitInterest != nil && r.endpoint.changesSubjects
 }
 
 // awaitInterest waits until the other servers know of the account's new subjects. Otherwise a client that uses them right
 // after the response could get "no responders".
-func (r *request) awaitInterest() { r.engine.opts.AwaitInterest(r.account.core) }
+func (r *request) awaitInterest() {
+	r.engine.opts.AwaitInterest(r.account.core)
+	if r.isFromOtherCluster() {
+		r.account.core.AwaitInterestInOtherClusters()
+	}
+}
+
+// isFromOtherCluster reports whether the response will cross a gateway. Only such a request waits for the gateways, which may
+// be slow. [JC-121]
+func (r *request) isFromOtherCluster() bool {
+	return r.engine.system.IsReachedByGateway([]byte(r.reply))
+}
 
 // respondOnce responds with a handler's result, unless the handler has responded or forwarded the request.
 func (r *request) respondOnce(resp response, err *api.Error) {
+	if !r.responded && r.mayTakeEffectAfter(err) {
+		r.drop(r.publisher)
+	}
 	if err != nil && r.wasStreamClosedMidRequest() {
 		err = api.ErrClusterNotAvail
 	}
-	if !r.responded {
+	if !r.responded && !r.leaveToProxy(err) {
 		r.respond(resp, err)
 	}
+}
+
+// mayTakeEffectAfter reports whether an attempt that has failed with err may yet take effect, so that the client must not get
+// the error. A new stream's assignment does not count, because its server withdraws it. [JC-24]
+func (r *request) mayTakeEffectAfter(err *api.Error) bool {
+	return err == cluster.ErrInDoubt && r.execution.attempt != nil && r.endpoint.effect != createsStream
 }
 
 // respond sends the response, and publishes the audit advisory.
@@ -300,49 +334,56 @@ func (r *request) respond(resp response, err *api.Error) {
 		if l, ok := resp.(interface{ NoItems() }); ok {
 			l.NoItems()
 		}
-		if r.clientAccount == r.engine.system && r.endpoint.typ != "account_info" && !r.endpoint.systemOnly {
+		if r.clientAccount == r.engine.system && !r.endpoint.keepsErrorType && !r.endpoint.systemOnly {
 			resp, typ = &api.SuccessResponse{Response: api.Response{Error: err}}, api.TypeOf("system")
 		}
 	}
 	resp.Head().Type = typ
+	if !r.wantsExtensions() {
+		api.RemoveExtensions(resp)
+	}
 	r.updateStats(err)
 	body, jsonErr := json.Marshal(resp)
 	if jsonErr != nil {
 		r.engine.log.Errorf("JetStream response to %s: %v", r.subject, jsonErr)
+		r.drop(r.publisher)
 		return
 	}
-	if r.reply != "" {
-		intent := core.IntentAPIResponse
-		if r.clientAccount == r.engine.system {
-			intent = core.IntentUserSubject
-		}
-		r.publisher.PublishAck(intent, r.writePosition, r.engine.system, []byte(r.reply), header, body)
-	}
-	if ce := r.engine.cluster.Load(); ce != nil && (r.isReadOnly() || r.endpoint.typ == "stream_msg_get") {
-		ce.dedupe.ReadmitAfter(r.dedupeKey, lostResponseDelay)
+	if r.execution.attempt != nil {
+		r.respondToProxy(err, header, body)
+	} else {
+		r.publishResponse(r.publisher, r.writePosition, header, body)
+		r.readmitBroadcastRead()
 	}
 	if err != nil || !r.skipAudit {
 		r.publishAuditAdvisory(body)
 	}
 }
 
-// findEndpoint returns the endpoint for the request's subject, or nil.
-func (r *request) findEndpoint() *endpoint {
-	name := r.subject[len(api.Prefix):]
-	for i := range endpoints {
-		if subject.Matches(name, endpoints[i].pattern) {
-			return &endpoints[i]
-		}
+// publishResponse sends a response to the client, if it has asked for one.
+func (r *request) publishResponse(p *core.Publisher, position core.StreamPosition, header, body []byte) {
+	if r.reply == "" {
+		return
 	}
-	return nil
+	intent := core.IntentAPIResponse
+	if r.accountName == r.engine.system.Name() {
+		intent = core.IntentUserSubject
+	}
+	p.PublishAck(intent, position, r.engine.system, []byte(r.reply), header, body)
 }
 
-// checkPreconditions returns the error that rejects a request before it runs, or nil. For a consumer create request, invalid
-// JSON takes precedence over the other errors. [jetstream-api.md 1]
-func (r *request) checkPreconditions(c *endpoint) *api.Error {
-	err := r.checkLevelAndAccount(c)
-	if err != nil && c.typ == "consumer_create" {
-		return cmp.Or(r.decode(new(api.ConsumerRequest)), err)
+// wantsExtensions reports whether the request asks for the members that only midge's responses have. The mirrors and sources
+// of earlier versions need api.ConsumerInfo.Origin to notice a recreated origin, and send only the identity header. [J-151]
+func (r *request) wantsExtensions() bool {
+	return string(protocol.HeaderValue(r.header, api.ExtensionsHeader)) == "true" ||
+		protocol.HeaderValue(r.header, api.StreamIdentityHeader) != nil
+}
+
+// checkPreconditions returns the error that rejects a request before it runs, or nil. [jetstream-api.md 1]
+func (r *request) checkPreconditions() *api.Error {
+	err := r.checkLevelAndAccount(r.endpoint)
+	if err != nil && r.endpoint.newEarlyBody != nil {
+		return cmp.Or(r.decode(r.endpoint.newEarlyBody()), err)
 	}
 	return err
 }
@@ -356,9 +397,9 @@ func (r *request) checkLevelAndAccount(c *endpoint) *api.Error {
 	case r.account != nil:
 	case !c.systemOnly:
 		return api.ErrNotEnabledForAccount
-	case r.isAccountStreamRequest() && r.engine.findAccount(r.tokens[3]) == nil:
+	case c.accountToken != 0 && r.engine.findAccount(r.tokens[c.accountToken]) == nil:
 		return api.ErrNoAccount
-	case r.isAccountStreamRequest():
+	case c.accountToken != 0:
 		return api.ErrStreamNotFound
 	}
 	return nil
@@ -399,6 +440,9 @@ func (r *request) updateStats(err *api.Error) {
 func (r *request) findStream(i int) (*stream.Stream, *api.Error) {
 	name := r.tokens[i]
 	if s := r.account.stream(name); s != nil {
+		if err := r.checkIsIntended(streamID(s)); err != nil {
+			return nil, err
+		}
 		r.target = s
 		return s, nil
 	}

@@ -68,7 +68,8 @@ func (b *requestBatch) run() {
 	}
 	if i := slices.IndexFunc(requests, func(r *request) bool { return r.mustAwaitInterest(r.call.result) }); i >= 0 {
 		b.publisher.EndBatch()
-		requests[i].awaitInterest()
+		// One wait serves all requests, provided that it includes the gateways if any request needs that.
+		requests[max(i, slices.IndexFunc(requests, func(r *request) bool { return r.mustAwaitInterest(r.call.result) && r.isFromOtherCluster() }))].awaitInterest()
 	}
 	for _, r := range requests {
 		r.runWithRecovery(func() {
@@ -89,6 +90,7 @@ func runInOneTurn(requests []*request) {
 	_ = s.Inspect(func() {
 		for _, r := range requests {
 			c := r.call
+			s.FinishRemovals() // the previous request may have started one
 			c.run()
 			s.AfterTurn(func(failed error) {
 				// On a follower the call has failed, and requestBatch.run passes the request to the next leader.

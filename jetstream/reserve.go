@@ -88,7 +88,7 @@ func (r *diskReserve) maintain() {
 
 func (r *diskReserve) logRefusedWrites() {
 	cause := r.lastRefusal.Swap(nil)
-	full := r.isFull() || cause != nil && vfs.IsNoSpace(*cause)
+	full := r.isFull() || (cause != nil && vfs.IsNoSpace(*cause))
 	switch refuses := full || cause != nil; {
 	case refuses == r.refusalLogged:
 		return
@@ -154,7 +154,7 @@ func (r *diskReserve) fillReserveFileLocked() (err error) {
 	if err != nil {
 		return err
 	}
-	if r.isOwnFile = r.isOwnFile || size <= 2*maxReserveGrowth*r.size && isAllZeros(f, size); !r.isOwnFile {
+	if r.isOwnFile = r.isOwnFile || (size <= 2*maxReserveGrowth*r.size && isAllZeros(f, size)); !r.isOwnFile {
 		r.opt.Log.Warnf("JetStream: %s is not midge's and is left alone, so no space is reserved for a full disk", r.filePath)
 		r.size = 0
 		return nil
@@ -175,7 +175,7 @@ func isAllZeros(f vfs.File, size int64) bool {
 	b := make([]byte, min(size, reserveChunkBytes))
 	for off := int64(0); off < size; off += reserveChunkBytes {
 		n, err := f.ReadAt(b, off)
-		if err != nil && !errors.Is(err, io.EOF) || bytes.Count(b[:n], []byte{0}) < n {
+		if (err != nil && !errors.Is(err, io.EOF)) || bytes.Count(b[:n], []byte{0}) < n {
 			return false
 		}
 	}
@@ -204,7 +204,7 @@ func (r *diskReserve) release(need int) bool {
 	r.extraBytes = 0
 	left := r.fileBytes.Load()
 	rest := max(left-int64(need)-slackBytes, 0)
-	if left == 0 || need > maxSmallWriteBytes && rest < r.size/4 {
+	if left == 0 || (need > maxSmallWriteBytes && rest < r.size/4) {
 		return false
 	}
 	f, err := r.opt.FS.Open(r.filePath)

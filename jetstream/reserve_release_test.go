@@ -33,7 +33,7 @@ func TestReserveIsReleasedInSteps(t *testing.T) {
 	} {
 		disk.SetHook(vfs.FailNth(vfs.OpWrite, "file", 1, false, vfs.ErrNoSpace))
 		n, err := f.WriteAt(make([]byte, x.write), 0)
-		if left := len(mem.Bytes("data/reserve")); left != x.left || (err != nil) != x.fails || err == nil && n != x.write || !r.isFull() {
+		if left := len(mem.Bytes("data/reserve")); left != x.left || (err != nil) != x.fails || (err == nil && n != x.write) || !r.isFull() {
 			t.Fatalf("a write of %d bytes: %d, %v, and %d are left, want %d", x.write, n, err, left, x.left)
 		}
 	}

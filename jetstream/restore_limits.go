@@ -11,7 +11,8 @@ import (
 
 // When a restore exceeds a storage limit, it retries the check for a while, because the replicas of a deleted stream
 // may be about to free their space. The retry period is random, from one to three times restoreSpaceTimeout. Competing
-// restores therefore give up one after another, and one of them gets the space.
+// restores therefore give up one after another, and one of them gets the space. It has to poll, because other servers do not
+// announce that they have freed space.
 const (
 	restoreSpaceTimeout = 250 * time.Millisecond
 	restorePollInterval = 20 * time.Millisecond
@@ -86,7 +87,7 @@ func (l *restoreLimits) release() {
 // PrepareConsumer implements migrate.RestoreLimits.
 func (l *restoreLimits) PrepareConsumer(cfg *api.ConsumerConfig, others int) error {
 	env := l.account.consumerValidationEnv(l.stream)
-	if cfg.Replicas > env.Stream.Replicas || cfg.Replicas > 0 && env.Stream.Retention != api.LimitsRetention {
+	if cfg.Replicas > env.Stream.Replicas || (cfg.Replicas > 0 && env.Stream.Retention != api.LimitsRetention) {
 		// The stream may be restored with a different replica count than it had, so let the consumer inherit it.
 		cfg.Replicas = 0
 	}

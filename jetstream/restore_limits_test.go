@@ -251,7 +251,7 @@ func TestFiveRestoresAtOnce(t *testing.T) {
 			}
 			u := b.engine.account("APP").localUsage(0)
 			// Restores that give up at the same moment may leave space unused.
-			if restored > 2 || restored < 2 && c.messages == 0 || u.Streams != restored || int(u.Storage)/400_000 != restored*c.messages/40 {
+			if restored > 2 || (restored < 2 && c.messages == 0) || u.Streams != restored || int(u.Storage)/400_000 != restored*c.messages/40 {
 				t.Errorf("%d were restored, and the account has %+v", restored, u)
 			}
 		})

@@ -54,9 +54,7 @@ func TestRecoverySparesARunningRestore(t *testing.T) {
 	_, err = b.request(to, "", data[:1]).ack()
 	must(t, err)
 	for _, acc := range b.engine.accountList() {
-		acc.changeMu.Lock()
-		acc.recoverStreams()
-		acc.changeMu.Unlock()
+		acc.catalog.Load()
 	}
 	must(t, b.upload(to, data[1:]))
 }

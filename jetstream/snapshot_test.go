@@ -82,6 +82,31 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	})
 }
 
+// A snapshot begins at the moment when its client subscribes. A wildcard may be the client's subscription for all inboxes, so it
+// counts only after a quarter of a second. [J-120]
+func TestSnapshotWaitsForItsSubscriber(t *testing.T) {
+	for _, c := range []struct {
+		subject           string
+		subscribes, begin time.Duration
+	}{
+		{"to.chunks", time.Millisecond, time.Millisecond},
+		{"to.*", time.Millisecond, 250 * time.Millisecond},
+		{"to.*", 1001 * time.Millisecond, 1001 * time.Millisecond},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := startBench(t, vfs.NewMem(), nil)
+			must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
+			requested := time.Now()
+			must(t, b.requestAPI("STREAM.SNAPSHOT.S", map[string]any{"deliver_subject": "to.chunks"}, nil))
+			<-time.After(c.subscribes)
+			expectStatus(t, b.listen(c.subject), "")
+			if got := time.Since(requested); got != c.begin {
+				t.Errorf("a subscriber to %s after %v gets the first chunk after %v, want %v", c.subject, c.subscribes, got, c.begin)
+			}
+		})
+	}
+}
+
 // A snapshot fails if its client stops acknowledging chunks or unsubscribes. [J-120]
 func TestSnapshotLosesItsClient(t *testing.T) {
 	for _, want := range []string{"408 No Flow Response", "408 No Interest"} {

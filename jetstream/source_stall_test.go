@@ -70,3 +70,22 @@ func TestBlockedMirrorOrSourceIsLogged(t *testing.T) {
 		})
 	}
 }
+
+// A mirror that holds back its flow control response because it is full does not blame flow control. [J-152]
+func TestFullMirrorIsNotStalledOnFlowControl(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBench(t, vfs.NewMem(), nil)
+		must(t, errors.Join(b.createStream(streamConfig{"name": "FROM"}),
+			b.createStream(streamConfig{"name": "DEST", "mirror": map[string]any{"name": "FROM"}, "discard": "new", "max_msgs": 1})))
+		for range 48 {
+			_, err := b.put("FROM", strings.Repeat("x", 128<<10))
+			must(t, err)
+		}
+		<-time.After(time.Minute)
+		info, err := b.streamInfo("DEST")
+		must(t, err)
+		if info.Mirror.Lag == 0 || info.Mirror.Error != nil {
+			t.Errorf("the mirror has %+v", info.Mirror)
+		}
+	})
+}

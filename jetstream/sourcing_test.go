@@ -276,7 +276,7 @@ func (p *edgeHubPair) catchUpAndCompare() error {
 	}
 	<-time.After(5 * time.Second)
 	kept, _ := payloadsAfter(p.edge, "FROM", 0)
-	if want := len(p.acked); p.retention == "limits" && len(kept) != want || p.retention != "limits" && len(kept) != 0 {
+	if want := len(p.acked); (p.retention == "limits" && len(kept) != want) || (p.retention != "limits" && len(kept) != 0) {
 		return fmt.Errorf("the edge keeps %d messages of %d", len(kept), want)
 	}
 	return nil

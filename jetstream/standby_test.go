@@ -42,7 +42,7 @@ func TestLeaderIsTheSameForAll(t *testing.T) {
 					stood++
 				}
 			}
-			if e.leaderName() != "older" || e.OwnLeaderClaim() != nil || life == RoleUndecided && stood != 1 {
+			if e.leaderName() != "older" || e.OwnLeaderClaim() != nil || (life == RoleUndecided && stood != 1) {
 				t.Errorf("%v: %q leads, stood by %d times", order, e.leaderName(), stood)
 			}
 		}

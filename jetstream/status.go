@@ -78,7 +78,7 @@ func (e *Engine) RemovedServers() (names []string) {
 	}
 	st := node.State()
 	for name, m := range st.Memberships {
-		if m.Removed || st.Removed && name == e.opts.ServerName {
+		if m.Removed || (st.Removed && name == e.opts.ServerName) {
 			names = append(names, name)
 		}
 	}
@@ -88,10 +88,7 @@ func (e *Engine) RemovedServers() (names []string) {
 // StreamNames returns the names of an account's streams, including those on other servers of the JetStream cluster.
 func (e *Engine) StreamNames(account string) (names []string) {
 	if acc := e.account(account); acc != nil {
-		acc.eachStreamConfig(func(c *api.StreamConfig) bool {
-			names = append(names, c.Name)
-			return true
-		})
+		names = acc.catalog.StreamNames("")
 	}
 	return names
 }
@@ -163,7 +160,7 @@ func (e *Engine) findLocalStream(accountName, name string) (*account, *stream.St
 
 // hasConsumer reports whether this server has the named consumer of s, as leader or as follower.
 func (acc *account) hasConsumer(s *stream.Stream, name string) bool {
-	found := slices.Contains(acc.replica(s).ConsumerNamesIfFollower(), name)
+	found := acc.replica(s).HasConsumerIfFollower(name)
 	err := s.Inspect(func() { found = found || s.Consumer(name) != nil })
 	return err == nil && found
 }

@@ -21,13 +21,7 @@ func (acc *account) setLimits(l api.AccountLimits, tiers Tiers) {
 // tierLimits returns the limits for streams with this replica count, and how many streams count against
 // them.
 func (acc *account) tierLimits(replicas int) (l api.AccountLimits, streams int, err *api.Error) {
-	c, by := &api.StreamConfig{Replicas: replicas}, acc.accountingRules()
-	acc.eachStreamConfig(func(other *api.StreamConfig) bool {
-		if by.Together(c, other) {
-			streams++
-		}
-		return true
-	})
+	streams = acc.catalog.CountStreams(acc.accountingRules(), replicas)
 	acc.mu.RLock()
 	defer acc.mu.RUnlock()
 	if acc.tiers == nil {
@@ -68,7 +62,7 @@ func (acc *account) usageByTier() (all api.Usage, tiers map[string]api.Usage) {
 	sum := func(tier int) api.Usage {
 		here, there := acc.localUsage(tier), others[tier]
 		u := api.Usage{Memory: here.Memory + there.Memory, Storage: here.Storage + there.Storage, Consumers: here.Consumers + there.Consumers}
-		acc.eachStreamConfig(func(c *api.StreamConfig) bool { u.AddStream(c, tier); return true })
+		acc.catalog.EachConfig(func(c *api.StreamConfig) bool { u.AddStream(c, tier); return true })
 		return u
 	}
 	all = sum(0)

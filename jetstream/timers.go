@@ -4,12 +4,24 @@ import (
 	"context"
 	"path"
 
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
+
+type (
+	// Outstanding is what a consumer expects from its clients.
+	Outstanding = consumer.Outstanding
+	// AckTokens are the numbers in the reply subject of a consumer's delivery.
+	AckTokens = consumer.AckTokens
+)
+
+// ParseAck returns the numbers in the reply subject of a consumer's delivery, and reports whether it has them.
+func ParseAck(subject []byte) (AckTokens, bool) { return consumer.ParseAck(subject) }
 
 // ReplicaTimers is the state of this server's replica of a stream, after the replica has run its due timers.
 type ReplicaTimers struct {
 	stream.TimerState
+	Account, Stream string
 	// StreamID is the same for all replicas of a stream, and differs between streams.
 	StreamID string
 	// Replicas is the configured number of replicas.
@@ -23,7 +35,7 @@ type ReplicaTimers struct {
 // a majority of its group has confirmed that.
 func (e *Engine) RunDueTimers(ctx context.Context, confirmLeaders bool) (list []*ReplicaTimers) {
 	for _, acc := range e.accountList() {
-		for _, s := range acc.unsortedStreams() {
+		for _, s := range acc.catalog.Streams() {
 			// A new leader sets its timers before it announces its leadership, so read the leadership first.
 			leads := acc.isStreamLeader(s)
 			state, ok := s.RunDueTimers(ctx, confirmLeaders)
@@ -31,7 +43,7 @@ func (e *Engine) RunDueTimers(ctx context.Context, confirmLeaders bool) (list []
 				continue
 			}
 			state.Leader = state.Leader && leads
-			r := &ReplicaTimers{TimerState: state, Replicas: s.Config().Replicas}
+			r := &ReplicaTimers{TimerState: state, Account: acc.name, Stream: s.Name, Replicas: s.Config().Replicas}
 			owner := e.opts.ServerName
 			if rep := acc.replica(s); rep != nil {
 				owner, r.KnowsLeader = rep.Group(), rep.Leadership().Leader != ""

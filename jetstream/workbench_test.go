@@ -291,6 +291,13 @@ func (b *bench) put(subj, payload string, header ...string) (pubAck, error) {
 
 // requestAPI sends an API request and decodes the response.
 func (b *bench) requestAPI(subj string, body, into any) error {
+	return b.requestAPIWithHeader(subj, "", body, into)
+}
+
+// withExtensions is the header block of a request that asks for midge's own members.
+const withExtensions = api.HeaderVersion + "\r\n" + api.ExtensionsHeader + ": true\r\n\r\n"
+
+func (b *bench) requestAPIWithHeader(subj, header string, body, into any) error {
 	var text []byte
 	if body != nil {
 		var err error
@@ -298,7 +305,7 @@ func (b *bench) requestAPI(subj string, body, into any) error {
 			return err
 		}
 	}
-	in := b.request(api.Prefix+subj, "", text)
+	in := b.request(api.Prefix+subj, header, text)
 	defer in.close()
 	m, err := in.next()
 	if err != nil {
@@ -342,7 +349,7 @@ func (b *bench) consumerInfo(stream, name string) (*api.ConsumerInfo, error) {
 
 func (b *bench) streamInfo(name string) (*api.StreamInfo, error) {
 	var resp api.StreamInfoResponse
-	err := b.requestAPI("STREAM.INFO."+name, nil, &resp)
+	err := b.requestAPIWithHeader("STREAM.INFO."+name, withExtensions, nil, &resp)
 	return &resp.StreamInfo, err
 }
 

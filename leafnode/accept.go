@@ -28,7 +28,9 @@ func (m *Manager) Accept(nc net.Conn) {
 	c := m.newConn(nc, nil)
 	c.conn.SetNonce(rand.Text()[:nonceBytes])
 	if err := c.sendInfoAndStartTLS(nc); err != nil {
-		c.log().Errorf("%s - TLS leafnode handshake error: %v", c.conn, err)
+		if !netx.IsProbe(err) {
+			c.log().Errorf("%s - TLS leafnode handshake error: %v", c.conn, err)
+		}
 		c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 		return
 	}
@@ -57,14 +59,14 @@ func (c *Conn) sendInfoAndStartTLS(nc net.Conn) error {
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			first = false
 		case err != nil:
-			return err
+			return netx.MarkProbe(err)
 		default:
 			nc, first = peeked, isTLS
 		}
 	}
 	if !first {
 		if err := writeAll(nc, line, orDefault(s.WriteDeadline, defaultAuthTimeout)); err != nil {
-			return err
+			return netx.MarkProbe(err)
 		}
 	}
 	if secure == nil {
@@ -189,7 +191,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	}
 	payload := cmp.Or(connect.MaxPayload, c.conn.PeerMaxPayload())
 	c.conn.ConfigureAsLink(protocol.AppendLeafMsg, connect.Headers, connect.Protocol >= trace.Level)
-	c.conn.SetPeerSupportsIntents(connect.Intents)
+	c.conn.SetPeerEnvelopeSupport(connect.Intents, connect.Envelopes)
 	c.conn.SetPeerAllowsMQTTOverhead(connect.KnowsMQTT)
 	c.conn.SetTracePeer(core.TracePeer{ServerID: connect.ServerID, Watches: connect.TraceControl})
 	c.setPeerLimits(connect.Version, payload, connect.MaxControlLine)

@@ -3,12 +3,14 @@ package leafnode
 import (
 	"errors"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
@@ -48,11 +50,14 @@ type Conn struct {
 	peerConnect           *protocol.LinkConnect // the other server's CONNECT; nil if this server dialed
 	retryAfter            time.Duration         // pause before the hub is dialed again; 0 for the default
 	infoCorrector         requestInfoCorrector  // corrects the account in the request info header of received messages
-	// mappedPermissions is used for a second check of the system account's JetStream API requests, after subject
-	// mappings have been applied. It denies the subjects that the configuration forbids the other server to send, but
-	// not the subjects that are denied only because the JetStream domains differ.
+	// mappedPermissions is used for a second check after subject mappings have been applied. It denies the subjects
+	// that the configuration forbids the other server to send, but not the subjects that are denied only because the
+	// JetStream domains differ.
 	mappedPermissions *access.Permissions
-	peerUsesJetStream bool // the other server has JetStream, a domain, or interest in the JetStream API
+	peerUsesJetStream bool     // the other server has JetStream, a domain, or interest in the JetStream API
+	peerDomain        string   // the other server's JetStream domain
+	deniedByDomain    []string // the result of subjectsDeniedByDomain
+	deniesStateAcks   bool     // see warnIfStateAcksAreDenied
 
 	// permissions determines which interest is exchanged with the other server. receivePermissions determines which
 	// messages the other server may send to this server. Both may be read from any goroutine.
@@ -152,7 +157,7 @@ func (c *Conn) Closed(reason protocol.CloseReason) {
 	c.stopHandshakeTimer()
 	name := ""
 	if n := c.conn.Name(); n != "" {
-		name = " - Remote: " + n
+		name = " - Remote: " + strings.Trim(strconv.Quote(redact.Truncate(n)), `"`) // a refused peer has a name too
 	}
 	c.log().Noticef("%s - Leafnode connection closed: %s%s", c.conn, reason, name)
 	c.manager.unregister(c)

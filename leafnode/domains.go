@@ -28,8 +28,9 @@ func (c *Conn) hubHasSeparateMetaGroup(hub *protocol.Info) bool {
 // server. If separateMetaGroups is true, a connection of the system account is treated as if the domains differed.
 // [L-23]
 func (c *Conn) subjectsDeniedByDomain(acc *core.Account, peerDomain string, separateMetaGroups bool) (bothWays, outgoing []string) {
+	defer func() { c.peerDomain, c.deniedByDomain = peerDomain, slices.Concat(bothWays, outgoing) }()
 	own, system := c.manager.deps.Info(), c.manager.deps.SystemAccount()
-	differ := own.Domain != peerDomain || !own.JetStream && own.Domain == "" || system == nil
+	differ := own.Domain != peerDomain || (!own.JetStream && own.Domain == "") || system == nil
 	c.extendsDomain = acc == system && !differ && !separateMetaGroups
 	if to, ok := c.manager.settings().DefaultDomains[acc.Name()]; ok && to == "" {
 		return nil, nil

@@ -1,6 +1,8 @@
 package leafnode
 
 import (
+	"context"
+
 	"github.com/midge-nats/midge/internal/transport/link"
 )
 
@@ -28,9 +30,15 @@ func (d *dialer) probeServerID(r *Remote, addr string) (serverID string) {
 	if i < 0 {
 		return ""
 	}
+	// The default timeouts would delay a failover, which waits for the probe of the silent server.
+	quick := *r
+	quick.DialTimeout, quick.FirstInfoTimeout = orDefault(r.DialTimeout, link.ProbeStepTimeout), orDefault(r.FirstInfoTimeout, link.ProbeStepTimeout)
+	quick.TLSTimeout = orDefault(r.TLSTimeout, link.ProbeTLSTimeout)
 	// Use a separate dialer, because only d's own goroutine may use d's state.
-	own := &dialer{manager: d.manager, remote: r, tlsServerName: d.tlsServerName}
-	nc, err := own.dial(urls[i])
+	own := &dialer{manager: d.manager, remote: &quick, tlsServerName: d.tlsServerName}
+	ctx, cancel := context.WithTimeout(d.manager.Context(), link.ProbeLookupTimeout)
+	defer cancel()
+	nc, err := own.dial(ctx, urls[i])
 	if err != nil {
 		return ""
 	}

@@ -73,7 +73,7 @@ func (c *Conn) shouldAnnounce(s *core.Subscription) bool {
 	if o == nil {
 		return true
 	}
-	if o == c.conn || s.OriginCluster() != "" && s.OriginCluster() == c.cluster {
+	if o == c.conn || (s.OriginCluster() != "" && s.OriginCluster() == c.cluster) {
 		return false
 	}
 	if c.isolated && (o.Kind().IsLeafnode() || s.OriginCluster() != "") {
@@ -183,7 +183,7 @@ func maySubscribe(p *access.Permissions, subj, queue string) bool {
 // rule that names no queue group always applies.
 func ruleSubjectForQueue(rule, queue string) (subj string, ok bool) {
 	subj, group, named := strings.Cut(rule, " ")
-	return subj, !named || queue != "" && subject.Matches(queue, strings.TrimSpace(group))
+	return subj, !named || (queue != "" && subject.Matches(queue, strings.TrimSpace(group)))
 }
 
 // checkInterestPermission checks an interest announced by the other server against that server's permissions. A forbidden
@@ -195,7 +195,7 @@ func (c *Conn) checkInterestPermission(subj, queue string) (ignored bool, err er
 	switch {
 	case c.IsSpoke() || isServerSubject(subj) || maySubscribe(may, subj, queue):
 		return false, nil
-	case subject.HasWildcard(subj) || queue != "" && maySubscribe(may, subj, ""):
+	case subject.HasWildcard(subj) || (queue != "" && maySubscribe(may, subj, "")):
 		c.log().Debugf("%s - Interest in %q, queue %q, is not permitted", c.conn, subj, queue)
 		return true, nil
 	}

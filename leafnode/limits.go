@@ -42,7 +42,7 @@ func (c *Conn) payloadLimit() int64 {
 func (c *Conn) exceedsSubscriptionLimit(n int) bool {
 	g := c.conn.Grant()
 	account, user := g.Account.Limits().Subscriptions, g.Limits.Subscriptions
-	return account >= 0 && n > account || user > 0 && n > user
+	return (account >= 0 && n > account) || (user > 0 && n > user)
 }
 
 // LimitsChanged applies the new limits of acc to its leafnode connections.

@@ -188,7 +188,7 @@ func (m *Manager) ClusterRenamed() {
 // info returns the INFO of this server for spokes. [L-1]
 func (m *Manager) info() *protocol.Info {
 	i := m.deps.Info()
-	i.Intents, i.TraceControl, i.KnowsMQTT = true, true, true
+	i.Intents, i.Envelopes, i.TraceControl, i.KnowsMQTT = true, true, true, true
 	i.Proto, i.MaxControlLine = trace.Level, protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	i.Host, i.Port = netx.PublicAddress(m.settings().Host, m.settings().Advertise, m.Port())
 	i.Headers, i.AuthRequired, i.InfoOnConnect = true, true, true

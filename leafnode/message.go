@@ -7,8 +7,10 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/internal/transport/link"
 	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
 )
 
 // The prefixes of subjects that permissions do not restrict: service responses and JetStream acknowledgements.
@@ -43,7 +45,14 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 		// from a hub and has no reply subject. [L-30]
 		c.infoCorrector.correctAccount(m)
 	}
-	if c.mayReceive(m.Subject) || c.conn.MayRespond(m.Subject) {
+	isState, isAdmitted := false, true
+	if reserved.MayBeListed(m.Subject) || reserved.MayBeListed(m.Reply) {
+		isState, isAdmitted = c.conn.AdmitStateTraffic(m)
+	}
+	if isAdmitted && (c.mayReceive(m.Subject) || c.conn.MayRespond(m.Subject)) {
+		if isState {
+			return true, nil
+		}
 		sent := m.Subject
 		why, lost := c.applyMappings(m)
 		if system && !lost && !c.admitSystemMessage(m, sent) {
@@ -57,7 +66,7 @@ func (c *Conn) Admit(m *core.Msg, _ *protocol.Parser) (publish bool, err error) 
 		return !lost, nil
 	}
 	c.conn.Publisher().RecordDrop(m, drops.PublishDenied, nil)
-	if c.IsSpoke() || c.conn.Grant().Permissions.MayRespond() {
+	if carried, _ := reserved.Carried(m.Subject); isState || carried != nil || c.IsSpoke() || c.conn.Grant().Permissions.MayRespond() {
 		// Keep the connection open, because the other server could not have known that the subject is denied.
 		return false, nil
 	}
@@ -74,7 +83,8 @@ func (c *Conn) mayReceive(subj []byte) bool {
 }
 
 // applyMappings applies the account's subject mappings to m. If the message must be dropped, it returns the reason and
-// true. A mapped message is no longer restricted to the queue groups that the sender selected. [T-24]
+// true. A mapped message is no longer restricted to the queue groups that the sender selected, unless it is a
+// handover. [T-24]
 func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 	maps := c.account.Mappings()
 	if maps == nil {
@@ -87,14 +97,30 @@ func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 	if c.conn.Broker().SubjectGrewTooLong(m.Subject, to) {
 		return drops.SubjectTooLong, true
 	}
+	if core.IsStateSubject(to) {
+		return drops.PublishDenied, true
+	}
 	if m.Trace != nil {
 		m.Trace.Mapping(string(to))
 	}
 	if !bytes.Equal(to, m.Subject) {
+		if c.isDeniedToUser(to) {
+			if m.Trace != nil {
+				m.Trace.Fail(trace.PublishDenied(string(to)))
+			}
+			return drops.PublishDenied, true
+		}
 		m.AddMQTTImportedHeader()
 	}
-	m.Subject, m.QueuesOnly = to, false
+	m.Subject, m.QueuesOnly = to, m.IsHandover()
 	return why, false
+}
+
+// isDeniedToUser reports whether a deny rule of the leafnode's user covers the result of a mapping. The allow list is not
+// consulted, because it names the subjects that the other server sends. A connection that this server has dialed has no
+// user here. [L-14]
+func (c *Conn) isDeniedToUser(mapped []byte) bool {
+	return c.remote == nil && !c.mappedPermissions.MayPublish(core.TrimAllGatewayPrefixes(mapped))
 }
 
 // mayTrace reports whether the other server may use dest as a trace destination. That server needs permission to

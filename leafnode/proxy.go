@@ -2,6 +2,7 @@ package leafnode
 
 import (
 	"bufio"
+	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -25,8 +26,9 @@ type Proxy struct {
 // maxProxyResponse is the maximum size, in bytes, of the status line and headers of a proxy's response.
 const maxProxyResponse = 32 << 10
 
-// dial opens a connection to the hub at u, through the remote's proxy if it has one.
-func (d *dialer) dial(u *url.URL) (net.Conn, error) {
+// dial opens a connection to the hub at u, through the remote's proxy if it has one. ctx can cut the lookup of
+// the host name short.
+func (d *dialer) dial(ctx context.Context, u *url.URL) (net.Conn, error) {
 	network, limit, p := d.manager.settings().Network, orDefault(d.remote.DialTimeout, defaultDialTimeout), d.remote.Proxy
 	to := hostPort(u)
 	if p != nil {
@@ -36,7 +38,7 @@ func (d *dialer) dial(u *url.URL) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	nc, err := d.netDialer.Dial(network, host, port, limit)
+	nc, err := d.netDialer.Dial(ctx, network, host, port, limit)
 	if p == nil {
 		return nc, err
 	}

@@ -79,7 +79,11 @@ func (m *Manager) unregister(c *Conn) {
 // replaces reports whether c supersedes the older connection o. It does if both were accepted from the same server
 // and are bound to the same accounts.
 func (c *Conn) replaces(o *Conn) bool {
-	return c.remote == nil && o.remote == nil && c.remoteAccount != "" && o.remoteAccount == c.remoteAccount && o.cluster == c.cluster && o.conn.Name() == c.conn.Name()
+	if c.remote != nil || o.remote != nil {
+		return false
+	}
+	sameAccount := c.remoteAccount != "" && o.remoteAccount == c.remoteAccount
+	return sameAccount && o.cluster == c.cluster && o.peerConnect.Name == c.peerConnect.Name
 }
 
 var errDuplicate = &protocol.Error{Text: "Duplicate Remote LeafNode Connection", Close: true, Reason: protocol.DuplicateRemoteLeafnodeConnection}

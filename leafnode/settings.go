@@ -66,15 +66,17 @@ type Remote struct {
 	Proxy            *Proxy        // HTTP proxy for reaching the hub; nil for a direct connection
 }
 
-// The default timeouts and delays, as specified in leafnode.md 2 and 6.
+// The default timeouts and delays, as specified in leafnode.md 2 and 6. They allow for a satellite link that loses a packet.
 const (
 	defaultAuthTimeout       = 2 * time.Second
-	defaultTLSTimeout        = 2 * time.Second
+	defaultTLSTimeout        = 10 * time.Second
 	defaultReconnectInterval = time.Second
-	defaultDialTimeout       = time.Second
-	defaultFirstInfoTimeout  = time.Second
+	defaultDialTimeout       = 3 * time.Second
+	defaultFirstInfoTimeout  = 5 * time.Second
 	defaultProxyTimeout      = 5 * time.Second
-	connectInfoTimeout       = 2 * time.Second // time limit for the hub's INFO in response to CONNECT
+	// connectInfoTimeout limits the wait for the hub's INFO in response to CONNECT. The hub may first have to ask an
+	// account resolver or an auth callout, and closes the connection itself if they take too long.
+	connectInfoTimeout = 15 * time.Second
 )
 
 func orDefault[T comparable](v, otherwise T) T {

@@ -169,7 +169,7 @@ func (d *dialer) connect() (*Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("local account %q: %w", d.remote.Account, err)
 	}
-	nc, err := d.dial(u)
+	nc, err := d.dial(d.manager.Context(), u)
 	if err != nil {
 		return nil, err
 	}
@@ -244,7 +244,7 @@ var errHubUntrusted = errors.New("the hub's certificate is no longer trusted")
 func (d *dialer) awaitInfo(nc net.Conn, u *url.URL) (*protocol.Info, net.Conn, error) {
 	r := d.remote
 	var err error
-	secured := r.HandshakeFirst || u.Scheme == "wss" || u.Scheme == "ws" && r.TLS != nil
+	secured := r.HandshakeFirst || u.Scheme == "wss" || (u.Scheme == "ws" && r.TLS != nil)
 	if secured {
 		if nc, err = d.handshakeTLS(nc, u); err != nil {
 			return nil, nil, err

@@ -19,7 +19,7 @@ var (
 	sampleAPISubject = []byte(protocol.StreamPrefix + "API.STREAM.CREATE.S")
 )
 
-// setJetStreamAPIPermissions records the JetStream API subjects that the peer may not publish to, and whether the peer
+// setJetStreamAPIPermissions records the subjects that the peer may not reach through mappings, and whether the peer
 // has JetStream or a JetStream domain. It must be called after setPermissions.
 func (c *Conn) setJetStreamAPIPermissions(denied []string, peerUsesJetStream bool) error {
 	mapped, err := access.NewPermissions(access.Rules{PublishDeny: denied})
@@ -27,6 +27,7 @@ func (c *Conn) setJetStreamAPIPermissions(denied []string, peerUsesJetStream boo
 		return protocol.ErrBadArguments
 	}
 	c.mappedPermissions, c.peerUsesJetStream = mapped, c.peerUsesJetStream || peerUsesJetStream
+	c.updateStateAccess()
 	// A hub can change the permissions of an open connection. Stop forwarding API responses if API requests are no
 	// longer allowed.
 	if !c.mayReceive(sampleAPISubject) {

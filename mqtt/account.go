@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,8 +21,10 @@ type account struct {
 	core   *core.Account
 	domain string // the JetStream domain of the streams, or ""
 	streams
+	writeBase     uint64        // a random number, to which a request's ID is added to identify a write among all servers'
 	requestSlots  chan struct{} // limits the concurrent API requests
-	consumerSlots chan struct{} // limits the concurrent API requests that change a consumer
+	consumerSlots chan struct{} // limits the concurrent API requests that update or delete a consumer
+	creationSlots chan struct{} // limits the concurrent API requests that create a consumer
 
 	subscribeOnce   sync.Once
 	advisoriesOnce  sync.Once
@@ -29,14 +32,17 @@ type account struct {
 	warnRetainOnce  sync.Once
 	noJetStreamAt   atomic.Int64 // when the API last said that JetStream is not enabled, in Unix nanoseconds; 0 if it is enabled
 	warnedAt        atomic.Int64 // time of the last warning by warnf, in Unix nanoseconds
+	// earlierVersionAt is when an earlier version of midge last announced a CONNECT, in Unix nanoseconds.
+	earlierVersionAt atomic.Int64
 	// streamDomain is the JetStream domain that the streams name in their acknowledgements, or nil while it is unknown.
 	// It differs from the domain field if this server has no domain and reaches the streams through a leafnode.
 	streamDomain atomic.Pointer[string]
 	// lastRetain is closed when the stream has responded to this server's latest request to store a retained message.
 	lastRetain atomic.Pointer[chan struct{}]
 
-	requests requestTable
-	sweeper  sessionSweeper
+	requests  requestTable
+	sweeper   sessionSweeper
+	willQuota willQuota
 
 	unbindMu        sync.Mutex // serializes Conn.unbindConsumers
 	connsByConsumer sync.Map   // maps a consumer's name to the *Conn that receives its messages
@@ -47,12 +53,22 @@ type account struct {
 	wills map[string]*Conn // closed connections whose will waits for its delay
 	// discarded has the IDs whose stored session must be removed because of a clean CONNECT. The value identifies
 	// that CONNECT.
-	discarded map[string]string
+	discarded    map[string]string
+	pendingWills map[string][]*pendingWill
+
+	// Guarded by mu too.
+	peers        map[string]*peerServer // by instance
+	rollCalls    map[uint64]*rollCall
+	lastRollCall uint64
+	lastEpoch    uint64 // the highest epoch of any connection that this server knows of
 }
 
 // EnableJetStream tells the server that an account has JetStream, so that the account's sessions expire and
 // $MQTT.pub is served even before a client connects.
 func (s *Server) EnableJetStream(acc *core.Account) { s.account(acc).noJetStreamAt.Store(0) }
+
+// publishQueue is the queue group in which servers share the messages on $MQTT.pub.
+const publishQueue = "$MQTT"
 
 // account returns the state for acc, creating it if necessary.
 func (s *Server) account(acc *core.Account) *account {
@@ -61,8 +77,9 @@ func (s *Server) account(acc *core.Account) *account {
 	if a == nil {
 		a = &account{
 			server: s, core: acc, domain: s.settings.Load().Domain(acc.Name()), requestSlots: make(chan struct{}, maxConcurrentRequests),
-			consumerSlots: make(chan struct{}, maxConcurrentConsumerChanges),
-			conns:         make(map[string]*Conn), wills: make(map[string]*Conn), discarded: make(map[string]string),
+			consumerSlots: make(chan struct{}, maxConcurrentConsumerChanges), creationSlots: make(chan struct{}, maxConcurrentCreations),
+			writeBase: rand.Uint64(),
+			conns:     make(map[string]*Conn), wills: make(map[string]*Conn), discarded: make(map[string]string),
 		}
 		if a.streams = newStreams(a); a.domain != "" {
 			a.streamDomain.Store(&a.domain)
@@ -74,7 +91,7 @@ func (s *Server) account(acc *core.Account) *account {
 		a.subscribeHandler(inboxPrefix+s.instance+".*.*", "", a.handleResponse)
 		a.subscribeHandler(a.takeoverSubject(), "", a.handleTakeover)
 		a.subscribeHandler(replyPrefix+s.instance+".>", "", a.handleCorrelatedReply, core.WithTraceOnly)
-		a.subscribeHandler(protocol.MQTTPublishPrefix+">", core.MQTTPublishQueue, a.handleNATSPublish, core.WithTraceOnly)
+		a.subscribeHandler(protocol.MQTTPublishPrefix+">", publishQueue, a.handleNATSPublish, core.WithTraceOnly, core.WithLocalPreference)
 	})
 	return a
 }

@@ -3,6 +3,7 @@ package mqtt
 // This file acknowledges a client's publishes, in order, once the streams have responded.
 
 import (
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +22,7 @@ type pendingAck struct {
 	reply   []byte      // reply subject of a message from $MQTT.pub
 	kind    packet.Type // 0 if the client gets no packet
 	id      uint16
+	will    *willPublication // nil unless the message is a will
 
 	remaining atomic.Int32 // calls of complete that are outstanding
 	err       atomic.Pointer[packet.Error]
@@ -87,11 +89,13 @@ func (c *Conn) awaitAckQueueAtMost(length int) {
 // handleStoreResult calls complete with the result of a write to a stream. If the account turns out to have no JetStream,
 // the write counts as successful, because nothing has to be stored.
 func (k *pendingAck) handleStoreResult(p *core.Publisher, err error) {
-	if err == nil || isNoJetStream(err) {
+	if err == nil || err == errObsolete || isNoJetStream(err) {
 		k.complete(p, nil)
 		return
 	}
-	k.account.warnf("a message cannot be stored: %v", err)
+	if !errors.Is(err, errSuperseded) {
+		k.account.warnf("a message cannot be stored: %v", err)
+	}
 	k.complete(p, toPacketError(err))
 }
 

@@ -18,9 +18,12 @@ import (
 // overflow the API's queue.
 const maxConcurrentRequests = 128
 
-// maxConcurrentConsumerChanges limits an account's requests that create, update or delete a consumer. The stream syncs
+// maxConcurrentConsumerChanges limits an account's requests that update or delete a consumer. The stream syncs
 // a file for each, one after the other, so more would only wait there and time out.
 const maxConcurrentConsumerChanges = 8
+
+// maxConcurrentCreations limits an account's requests that create a consumer. Those that arrive together share a sync.
+const maxConcurrentCreations = 64
 
 // retryPause is the pause before a request that found no responder is repeated.
 const retryPause = 25 * time.Millisecond
@@ -41,29 +44,32 @@ func (e *apiError) Error() string { return e.Description }
 
 // The values of apiError.Code that this package checks for.
 const (
-	codeAccountResources  = 10002
-	codeNoPeers           = 10005
-	codeUnavailable       = 10008
-	codeNotLeader         = 10009
-	codeConsumerNotFound  = 10014
-	codeServerResources   = 10023
-	codeMaxConsumers      = 10026
-	codeMaxStreams        = 10027
-	codeNoMessage         = 10037
-	codeNotForAccount     = 10039
-	codeSequenceNotFound  = 10043
-	codeStorageResources  = 10047
-	codeMessageTooLarge   = 10054
-	codeDeleteFailed      = 10057
-	codeStreamNameInUse   = 10058
-	codeStreamNotFound    = 10059
-	codeWrongLastSequence = 10071
-	codeNotEnabled        = 10076
-	codeStoreFailed       = 10077
-	codeStreamOffline     = 10118
-	codeMaxAckPending     = 10121
-	codeWriteInProgress   = 10164
-	codeTooManyRequests   = 10167
+	codeAccountResources    = 10002
+	codeNoPeers             = 10005
+	codeUnavailable         = 10008
+	codeNotLeader           = 10009
+	codeConsumerNameInUse   = 10013
+	codeConsumerNotFound    = 10014
+	codeServerResources     = 10023
+	codeMaxConsumers        = 10026
+	codeMaxStreams          = 10027
+	codeNoMessage           = 10037
+	codeNotForAccount       = 10039
+	codeSequenceNotFound    = 10043
+	codeStorageResources    = 10047
+	codeMessageTooLarge     = 10054
+	codeDeleteFailed        = 10057
+	codeStreamNameInUse     = 10058
+	codeStreamNotFound      = 10059
+	codeWrongLastMsgID      = 10070
+	codeWrongLastSequence   = 10071
+	codeNotEnabled          = 10076
+	codeStoreFailed         = 10077
+	codeStreamOffline       = 10118
+	codeMaxAckPending       = 10121
+	codeDuplicateInProgress = 10158
+	codeWriteInProgress     = 10164
+	codeTooManyRequests     = 10167
 )
 
 // hasCode reports whether err is an apiError with one of the codes.
@@ -77,7 +83,7 @@ func isNoJetStream(err error) bool { return hasCode(err, codeNotForAccount, code
 // isTemporary reports whether a request that failed with err may succeed if it is repeated.
 func isTemporary(err error) bool {
 	return errors.Is(err, errTimeout) || errors.Is(err, errNoResponders) || errors.Is(err, errOverloaded) ||
-		hasCode(err, codeNoPeers, codeUnavailable, codeNotLeader, codeStreamOffline, codeWriteInProgress, codeTooManyRequests)
+		hasCode(err, codeNoPeers, codeUnavailable, codeNotLeader, codeStreamOffline, codeDuplicateInProgress, codeWriteInProgress, codeTooManyRequests)
 }
 
 // toPacketError returns the reason code and text that a client gets for a failure of JetStream. [Q-47]
@@ -93,15 +99,16 @@ func toPacketError(err error) *packet.Error {
 
 // response holds the fields of JetStream API responses that this package uses.
 type response struct {
-	Error      *apiError       `json:"error"`
-	Domain     string          `json:"domain"`
-	Seq        uint64          `json:"seq"`
-	Message    *storedMsg      `json:"message"`
-	Config     json.RawMessage `json:"config"`
-	AckPending int             `json:"num_ack_pending"`
-	PushBound  bool            `json:"push_bound"`
-	Consumers  json.RawMessage `json:"consumers"` // names or a number, depending on the endpoint
-	State      struct {
+	Error       *apiError       `json:"error"`
+	Domain      string          `json:"domain"`
+	Seq         uint64          `json:"seq"`
+	Message     *storedMsg      `json:"message"`
+	IsLastMatch bool            `json:"is_last_match"` // see loadNextMsg
+	Config      json.RawMessage `json:"config"`
+	AckPending  int             `json:"num_ack_pending"`
+	PushBound   bool            `json:"push_bound"`
+	Consumers   json.RawMessage `json:"consumers"` // names or a number, depending on the endpoint
+	State       struct {
 		Messages uint64 `json:"messages"`
 		LastSeq  uint64 `json:"last_seq"`
 	} `json:"state"`
@@ -157,12 +164,6 @@ func (a *account) requestJetStreamAPI(s *stream, deadline time.Time, endpoint st
 		}
 	}
 	return a.roundTripWithRetry(request{stream: s, subject: a.apiSubject(endpoint), payload: payload, deadline: deadline, inboxShard: a.chooseLane(s)})
-}
-
-// chooseLane returns the token of the reply subject that tells independent requests apart. The JetStream API serves the
-// requests of one inbox in order, and batches those that are about the same stream. So each busy stream gets its own lane.
-func (a *account) chooseLane(s *stream) byte {
-	return byte(1 + slices.Index([]*stream{a.messages, a.sessions, a.retained}, s))
 }
 
 // roundTripWithRetry sends an idempotent request, and repeats it after temporary failures until its deadline. [Q-40]
@@ -226,10 +227,14 @@ func (a *account) roundTrip(template *request, timeout time.Duration) (payload [
 		}
 		result <- err
 	}
-	a.server.withPublisher(func(p *core.Publisher) {
-		a.sendRequest(p, &r)
-		a.yieldIfBusy(p)
-	})
+	if r.inboxShard != 0 {
+		r.stream.lane.send(a, &r)
+	} else {
+		a.server.withPublisher(func(p *core.Publisher) {
+			a.sendRequest(p, &r)
+			a.yieldIfBusy(p)
+		})
+	}
 	err = <-result
 	return payload, err
 }
@@ -252,10 +257,34 @@ func (s *stream) loadMsg(deadline time.Time, query object) (*storedMsg, error) {
 	return r.Message, ignoreCodes(err, codeNoMessage)
 }
 
+// extensionsHeader asks for the members that only midge's responses have. [J-151]
+const extensionsHeader = headerStart + "Midge-Extensions:true" + crlf + crlf
+
+// loadNextMsg is like loadMsg for the first message from a sequence on that matches pattern. If looksAhead is set, it also reports
+// whether no later message matches. nats-server and earlier versions of midge do not tell, so isLast is then false.
+func (s *stream) loadNextMsg(deadline time.Time, pattern string, from uint64, looksAhead bool) (m *storedMsg, isLast bool, err error) {
+	a := s.account
+	template := request{stream: s, subject: a.apiSubject("STREAM.MSG.GET." + s.name), deadline: deadline, inboxShard: a.chooseLane(s)}
+	if template.payload, err = json.Marshal(nextMsgQuery{from, pattern}); err != nil {
+		return nil, false, err
+	}
+	if looksAhead {
+		template.header = []byte(extensionsHeader)
+	}
+	r, err := a.roundTripWithRetry(template)
+	return r.Message, r.IsLastMatch, ignoreCodes(err, codeNoMessage)
+}
+
+// nextMsgQuery is the request of loadNextMsg.
+type nextMsgQuery struct {
+	From    uint64 `json:"seq"`
+	Pattern string `json:"next_by_subj"`
+}
+
 // eachMsg calls f for the messages that match filter, in order, starting at the sequence from.
 func (s *stream) eachMsg(filter string, from uint64, f func(*storedMsg)) error {
 	for {
-		m, err := s.loadMsg(s.account.requestDeadline(), object{"seq": from, "next_by_subj": filter})
+		m, _, err := s.loadNextMsg(s.account.requestDeadline(), filter, from, false)
 		if m == nil {
 			return err
 		}

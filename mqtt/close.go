@@ -1,12 +1,8 @@
 package mqtt
 
-// This file ends a connection: DISCONNECT in both directions, and the will.
+// This file ends a connection: DISCONNECT in both directions, and the cleanup.
 
 import (
-	"maps"
-	"slices"
-	"time"
-
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -129,10 +125,12 @@ func (c *Conn) Closed(reason protocol.CloseReason) {
 func (c *Conn) cleanUpAfterClose(reason protocol.CloseReason) {
 	a := c.account
 	defer c.server.unfinished.Done()
+	c.sessionMu.Lock()
 	c.unbindConsumers()
+	c.sessionMu.Unlock()
 	open := c.closeWindow(reason)
-	if c.will != nil && c.scheduleWill() {
-		c.publishWill()
+	if c.pendingWill != nil {
+		c.scheduleWill()
 	}
 	c.awaitAckQueueAtMost(0) // the client's next connection must not publish before these messages are stored
 	c.awaitPreviousConn(c.server.settings.Load().APITimeout)
@@ -145,63 +143,4 @@ func (c *Conn) cleanUpAfterClose(reason protocol.CloseReason) {
 	}
 	a.mu.Unlock()
 	close(c.sessionEnd)
-}
-
-// scheduleWill decides what happens to the will. It returns true if the will is to be published now.
-func (c *Conn) scheduleWill() (now bool) {
-	a := c.account
-	delay := min(time.Duration(c.will.Properties.Int(packet.WillDelay, 0))*time.Second, c.sessionLifetime())
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	switch {
-	case c.takenOver && c.version != packet.V5, c.resumed && delay > 0:
-		return false
-	case delay == 0, c.takenOver, c.server.isStopping():
-		return true
-	}
-	c.server.unfinished.Add(1)
-	a.wills[c.clientID] = c
-	c.willTimer = time.AfterFunc(delay, func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		if a.wills[c.clientID] == c {
-			a.endWillDelayLocked(c.clientID, true)
-		}
-	})
-	return false
-}
-
-// endWillDelayLocked publishes or drops the delayed will of a client ID, if there is one.
-func (a *account) endWillDelayLocked(clientID string, publish bool) {
-	c := a.wills[clientID]
-	if c == nil {
-		return
-	}
-	delete(a.wills, clientID)
-	c.willTimer.Stop()
-	a.server.deps.Broker.Go("mqtt will", func() {
-		defer a.server.unfinished.Done()
-		if <-c.sessionEnd; publish {
-			c.publishWill()
-			c.awaitAckQueueAtMost(0)
-		}
-	})
-}
-
-func (a *account) publishDelayedWills() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, clientID := range slices.Collect(maps.Keys(a.wills)) {
-		a.endWillDelayLocked(clientID, true)
-	}
-}
-
-func (c *Conn) publishWill() {
-	var m message
-	if e := c.convertPublish(c.will, &m); e != nil { // a reload has lowered a limit
-		c.server.log.Errorf("%s - MQTT: the will is not published: %s", c.conn, e.Text)
-		return
-	}
-	c.publish(&m, c.newAck(0, 0))
-	c.conn.Publisher().EndBatchAndFreeBuffers()
 }

@@ -35,13 +35,21 @@ type Conn struct {
 	account       *account
 	version       packet.Version
 	clientID      string
-	hash          string // hash of clientID
-	token         string // identifies the connection among those of all servers; later connections have higher tokens
+	hash          string      // hash of clientID
+	token         string      // identifies the connection among those of all servers; later connections have higher tokens
+	fence         *writeFence // nil on a server without links
 	cleanStart    bool
+	isBridge      bool          // the client is another broker, whose subscriptions have No Local and Retain As Published
+	connectBytes  int           // size of the CONNECT packet
 	maxPacketSize int           // size of the largest packet that the client accepts
 	wantsReasons  bool          // acknowledgements may have a Reason String
 	canRetain     bool          // CONNACK said that retained messages are available
+	pendingWill   *pendingWill  // nil if the connection has no will
 	keepAlive     time.Duration // silence after which the connection is closed; 0 means unlimited
+
+	// sessionMu lets restartConsumer take the read loop's place as the owner of the session's consumers and their bindings.
+	// It is held during requests to JetStream.
+	sessionMu sync.Mutex
 
 	// Owned by the read loop and, once it has ended, by the goroutine that runs cleanUpAfterClose.
 	session               *session        // nil for a clean session
@@ -65,6 +73,8 @@ type Conn struct {
 	rivals     []string      // tokens of other servers' connections with this client ID, announced after this one
 	announced  bool          // the other servers have been told of this connection
 	contests   []takeoverMsg // takeover responses that must not be sent until announced is set
+	hold       *connectHold  // nil unless the CONNECT waits for the wills of earlier connections
+	hasStarted bool          // the CONNECT has been accepted, so the client may have published
 	ownsRecord bool          // the connection has written the record of its session
 	resumed    bool          // a later connection has resumed the session
 	takenOver  bool          // a later connection has the same client ID
@@ -97,7 +107,9 @@ func (s *Server) Serve(nc net.Conn, overLimit bool) {
 	if set.TLS != nil && !netx.IsWebSocket(nc) {
 		tc := tls.Server(nc, set.TLS)
 		if err := netx.Handshake(tc, set.TLSTimeout); err != nil {
-			s.log.Errorf("%s - TLS handshake error: %v", c.conn, err)
+			if !netx.IsProbe(err) {
+				s.log.Errorf("%s - TLS handshake error: %v", c.conn, err)
+			}
 			c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 			return
 		}
@@ -211,6 +223,8 @@ func (c *Conn) handlePacket(f *packet.Frame) (e *packet.Error) {
 // handleSessionPacket processes the packets that may have to wait for JetStream.
 func (c *Conn) handleSessionPacket(f packet.Frame) (e *packet.Error) {
 	c.runBlocking(func() {
+		c.sessionMu.Lock()
+		defer c.sessionMu.Unlock()
 		if f.Type == packet.CONNECT {
 			e = c.handleConnect(f.Body)
 			return

@@ -7,7 +7,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -25,8 +24,11 @@ func (c *Conn) handleConnect(body []byte) *packet.Error {
 	}
 	c.setIdleTimer(0, nil)
 	req, e := packet.ParseConnect(bytes.Clone(body)) // the will outlives the read buffer
-	c.version = req.Version
+	c.version, c.connectBytes = req.Version, len(body)
 	c.level.Store(uint32(req.Version))
+	if size := req.Properties.Int(packet.MaximumPacketSize, 0); size != 0 { // applies to a refusal too
+		c.maxPacketSize = int(min(size, packet.MaxSize))
+	}
 	if e == nil {
 		e = c.applyConnect(&req)
 	}
@@ -36,12 +38,17 @@ func (c *Conn) handleConnect(body []byte) *packet.Error {
 	present := false
 	if e == nil {
 		present, e = c.startSession(req.Will)
+		c.awaitEarlierWills(e == nil, req.Will != nil)
 	}
 	if e != nil {
-		c.conn.Reply(packet.AppendConnack(nil, c.version, false, e.Code, c.reasonString(e, 0)))
+		if c.maxPacketSize >= emptyConnackBytes {
+			c.conn.Reply(packet.AppendConnack(nil, c.version, false, e.Code, c.reasonString(e, 0)))
+		}
 		return e
 	}
-	c.will = req.Will
+	if c.pendingWill != nil {
+		c.will = req.Will
+	}
 	c.conn.Reply(packet.AppendConnack(nil, c.version, present, packet.Success, c.connackProperties(len(req.ClientID) == 0)))
 	c.accepted.Store(true)
 	c.setIdleTimer(c.keepAlive, c.checkKeepAlive)
@@ -56,7 +63,7 @@ func (c *Conn) applyConnect(req *packet.Connect) *packet.Error {
 	props, set := req.Properties, c.server.settings.Load()
 	c.clientID, c.cleanStart = string(req.ClientID), req.CleanStart
 	c.keepAlive = time.Duration(req.KeepAlive) * 1500 * time.Millisecond
-	c.maxPacketSize = int(min(props.Int(packet.MaximumPacketSize, packet.MaxSize), packet.MaxSize))
+	c.isBridge = req.IsBridge
 	c.wantsReasons = props.Int(packet.RequestProblemInfo, 1) == 1
 	c.window.limit = min(int(props.Int(packet.ReceiveMaximum, maxWindow)), set.MaxAckPending, maxWindow)
 	if c.requestedExpiry = props.Int(packet.SessionExpiry, 0); c.version != packet.V5 && !c.cleanStart {
@@ -66,12 +73,17 @@ func (c *Conn) applyConnect(req *packet.Connect) *packet.Error {
 		if c.version != packet.V5 && !c.cleanStart {
 			return packet.NewError(packet.InvalidClientID, "a persistent session needs a client ID")
 		}
-		c.clientID = rand.Text()[:22]
+		c.clientID = rand.Text()[:assignedClientIDSize]
 	}
 	c.hash = hashName(c.clientID)
+	password := string(req.Password)
+	c.conn.SetConnectOptions(&protocol.Connect{User: string(req.User), Pass: password, Token: password, Echo: true, Headers: true})
 	c.conn.SetName(c.clientID)
 	if _, ok := props.Find(packet.AuthMethod); ok {
 		return packet.NewError(packet.BadAuthMethod, "enhanced authentication is not supported")
+	}
+	if e := c.checkConnackSize(len(req.ClientID) == 0); e != nil {
+		return e
 	}
 	if c.overLimit {
 		return errServerFull
@@ -85,12 +97,9 @@ func (c *Conn) applyConnect(req *packet.Connect) *packet.Error {
 
 // authenticate checks the client's credentials, and binds the connection to its account.
 func (c *Conn) authenticate(req *packet.Connect) *packet.Error {
-	password := string(req.Password)
-	o := &protocol.Connect{User: string(req.User), Pass: password, Token: password, Echo: true, Headers: true}
-	c.conn.SetConnectOptions(o)
-	g, err := c.server.deps.Auth.Authenticate(c.conn, o)
+	g, err := c.server.deps.Auth.Authenticate(c.conn, c.conn.ConnectOptions())
 	if err != nil {
-		c.server.log.Errorf("%s - authentication error - User %.256q", c.conn, redact.Keys(o.ShownUser()))
+		c.server.log.Errorf("%s - authentication error - User %q", c.conn, c.conn.ShownUser())
 		c.server.log.Debugf("%s - %v", c.conn, err)
 		return errNotAuthorized
 	}
@@ -163,8 +172,6 @@ func (c *Conn) awaitPreviousConn(timeout time.Duration) {
 
 // connackProperties returns the properties of a successful CONNACK.
 func (c *Conn) connackProperties(assignedID bool) (props packet.Properties) {
-	props = props.AppendInt(packet.ReceiveMaximum, receiveMaximum).AppendInt(packet.TopicAliasMaximum, topicAliasMaximum)
-	props = props.AppendInt(packet.MaximumPacketSize, uint32(c.maxInputSize()))
 	if assignedID {
 		props = props.AppendBytes(packet.AssignedClientID, []byte(c.clientID))
 	}
@@ -177,7 +184,7 @@ func (c *Conn) connackProperties(assignedID bool) (props packet.Properties) {
 	if granted := uint32((c.sessionLifetime() + time.Second - 1) / time.Second); granted != c.requestedExpiry {
 		props = props.AppendInt(packet.SessionExpiry, granted)
 	}
-	return props
+	return c.appendConnackLimits(props)
 }
 
 // sessionLifetime returns how long the session outlives the connection.

@@ -5,7 +5,6 @@ package mqtt
 import (
 	"bytes"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"strconv"
 	"strings"
@@ -13,7 +12,6 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/mqtt/internal/packet"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -44,26 +42,23 @@ func (s *Server) newConsumerConfig(name, filter, deliverSubject string) *consume
 // isValid reports whether a configuration from a record is safe to use in subjects.
 func (c *consumerConfig) isValid() bool {
 	return c != nil && isToken(c.Durable) && subject.ValidLiteral(c.DeliverSubject) &&
-		(strings.HasPrefix(c.DeliverSubject, deliverPrefix) || strings.HasPrefix(c.DeliverSubject, pubrelDeliverPrefix))
+		(strings.HasPrefix(c.DeliverSubject, protocol.MQTTDeliverPrefix) || strings.HasPrefix(c.DeliverSubject, pubrelDeliverPrefix))
 }
 
 func isToken(s string) bool { return subject.ValidLiteral(s) && !strings.Contains(s, ".") }
 
-// deliverPrefix begins the deliver subjects of the consumers of messages.
-const deliverPrefix = "$MQTT.sub."
+func newDeliverSubject() string { return protocol.MQTTDeliverPrefix + rand.Text()[:22] }
 
-func newDeliverSubject() string { return deliverPrefix + rand.Text()[:22] }
-
-// putConsumer creates or updates a consumer.
-func (s *stream) putConsumer(name string, config any) error {
-	return s.callConsumerAPI("CONSUMER.DURABLE.CREATE", name, object{"stream_name": s.name, "config": config})
+// putConsumer creates or updates a consumer, while it holds one of the slots.
+func (s *stream) putConsumer(slots chan struct{}, name string, config any) error {
+	return s.callConsumerAPI(slots, "CONSUMER.DURABLE.CREATE", name, object{"stream_name": s.name, "config": config})
 }
 
-// callConsumerAPI sends a request about the named consumer to the endpoint with the given prefix.
-func (s *stream) callConsumerAPI(prefix, name string, body object) error {
+// callConsumerAPI sends a request about the named consumer to the endpoint with the given prefix, while it holds one of the slots.
+func (s *stream) callConsumerAPI(slots chan struct{}, prefix, name string, body object) error {
 	a := s.account
-	deadline := s.acquireRequestSlot(a.consumerSlots, a.requestDeadline())
-	defer func() { <-a.consumerSlots }()
+	deadline := s.acquireRequestSlot(slots, a.requestDeadline())
+	defer func() { <-slots }()
 	_, err := a.requestJetStreamAPI(s, deadline, prefix+"."+s.name+"."+name, body)
 	return err
 }
@@ -71,58 +66,45 @@ func (s *stream) callConsumerAPI(prefix, name string, body object) error {
 // createConsumer creates a consumer. If the account's limit on unacknowledged messages is lower than the one in config,
 // the account's limit is used.
 func (s *stream) createConsumer(config *consumerConfig) error {
-	err := s.putConsumer(config.Durable, config)
+	err := s.putConsumer(s.account.creationSlots, config.Durable, config)
 	if hasCode(err, codeMaxAckPending) {
 		config.MaxAckPending = 0
-		return s.putConsumer(config.Durable, config)
+		return s.putConsumer(s.account.creationSlots, config.Durable, config)
 	}
 	return err
 }
 
 func (s *stream) deleteConsumer(name string) error {
-	if err := s.callConsumerAPI("CONSUMER.DELETE", name, nil); !errors.Is(err, errStreamNotCreated) {
+	if err := s.callConsumerAPI(s.account.consumerSlots, "CONSUMER.DELETE", name, nil); !errors.Is(err, errStreamNotCreated) {
 		return ignoreCodes(err, codeConsumerNotFound)
 	}
 	return nil
 }
 
-// loadOrRecreateConsumer returns the state of a session's consumer, and creates the consumer again if it is missing. It waits
-// briefly for the session's previous server to unsubscribe, because by then the consumer has received all
-// acknowledgements from that server.
-func (s *stream) loadOrRecreateConsumer(config *consumerConfig) (response, error) {
+// loadConsumer returns the state of a consumer.
+func (s *stream) loadConsumer(name string) (response, error) {
+	return s.account.requestJetStreamAPI(s, s.account.requestDeadline(), "CONSUMER.INFO."+s.name+"."+name, nil)
+}
+
+// loadUnboundConsumer returns the state of a session's consumer. It waits briefly for the consumer's previous subscriber to
+// unsubscribe, because by then the consumer has received all acknowledgements from that server.
+func (s *stream) loadUnboundConsumer(name string) (response, error) {
 	a := s.account
 	for end := time.Now().Add(takeoverWait); ; {
-		info, err := a.requestJetStreamAPI(s, a.requestDeadline(), "CONSUMER.INFO."+s.name+"."+config.Durable, nil)
-		if hasCode(err, codeConsumerNotFound) {
-			return response{}, s.createConsumer(config)
-		}
+		info, err := s.loadConsumer(name)
 		if err != nil || !info.PushBound || time.Now().After(end) || !a.server.sleepUnlessStopped(retryPause) {
 			return info, err
 		}
 	}
 }
 
-// resumeConsumer prepares a consumer of messages for a new connection, and updates config.DeliverSubject. If the
-// consumer has unacknowledged messages, it gets a new deliver subject, which makes it redeliver them at once.
-func (a *account) resumeConsumer(config *consumerConfig) error {
-	info, err := a.messages.loadOrRecreateConsumer(config)
-	if err != nil || info.Config == nil {
-		return err
+// loadOrRecreateConsumer is like loadUnboundConsumer, but creates the consumer again if it is missing.
+func (s *stream) loadOrRecreateConsumer(config *consumerConfig) (response, error) {
+	info, err := s.loadUnboundConsumer(config.Durable)
+	if hasCode(err, codeConsumerNotFound) {
+		return response{}, s.createConsumer(config)
 	}
-	if info.AckPending == 0 || info.PushBound {
-		var current consumerConfig
-		if err = json.Unmarshal(info.Config, &current); err == nil && current.isValid() {
-			config.DeliverSubject = current.DeliverSubject
-		}
-		return err
-	}
-	var update map[string]json.RawMessage // keeps whatever an operator has changed
-	if err := json.Unmarshal(info.Config, &update); err != nil || update == nil {
-		return err
-	}
-	config.DeliverSubject = newDeliverSubject()
-	update["deliver_subject"] = strconv.AppendQuote(nil, config.DeliverSubject)
-	return a.messages.putConsumer(config.Durable, update)
+	return info, err
 }
 
 // deliverySource identifies the delivery of a stored message by one consumer.
@@ -138,23 +120,29 @@ func (s *stream) ackSubject(src deliverySource, consumerSeq uint64) []byte {
 	return append(strconv.AppendUint(append(b, '.'), consumerSeq, 10), ".0.0"...)
 }
 
+// ackNumbers are the numbers in the reply subject of a consumer's delivery.
+type ackNumbers struct {
+	storedID
+	deliveries, consumerSeq uint64
+}
+
 // parseAckSubject returns the numbers in the reply subject of a consumer's delivery. seq is 0 for any other subject.
-func parseAckSubject(reply []byte) (deliveries, seq, consumerSeq uint64) {
+func parseAckSubject(reply []byte) ackNumbers {
 	if reply = core.TrimGatewayPrefix(reply); !subject.HasPrefix(reply, protocol.AckPrefix) {
-		return 0, 0, 0
+		return ackNumbers{}
 	}
 	i := -4 // skip the four tokens before the numbers, or six if the subject includes domain and account
 	if subject.TokenCount(reply) > 9 {
 		i = -6
 	}
-	var numbers [3]uint64
+	var numbers [4]uint64
 	for token := range bytes.SplitSeq(reply, []byte(".")) {
 		if i >= 0 && i < len(numbers) {
 			numbers[i], _ = strconv.ParseUint(string(token), 10, 64) // 0 on error
 		}
 		i++
 	}
-	return numbers[0], numbers[1], numbers[2]
+	return ackNumbers{deliveries: numbers[0], consumerSeq: numbers[2], storedID: storedID{seq: numbers[1], time: numbers[3]}}
 }
 
 // bindConsumer subscribes to the deliveries of a subscription's consumer, unless it has done so already.
@@ -198,34 +186,37 @@ func (c *Conn) unbindConsumers() {
 	}
 }
 
-var errDeliveryLost = packet.NewError(packet.UnspecifiedError, "a delivery was lost between servers: reconnect to receive the messages in order")
-
 // handleConsumerMsg queues a message that the named consumer of s has delivered. Hot path.
 func (c *Conn) handleConsumerMsg(p *core.Publisher, s *subscription, consumer string, m *core.Msg) {
-	deliveries, seq, consumerSeq := parseAckSubject(m.Reply)
-	src, w := deliverySource{consumer, seq}, &c.window
+	n := parseAckSubject(m.Reply)
+	src, w, progress := deliverySource{consumer, n.seq}, &c.window, &s.progress
 	c.mu.Lock()
 	defer c.unlockAndSendAcks(p)
-	if c.closed || seq == 0 || s.consumer != consumer {
+	if c.closed || n.seq == 0 || s.consumer != consumer || progress.isRestarting {
 		return
 	}
-	// A lost delivery would be repeated only after AckWait, behind newer messages. Resuming the session restores the order.
 	// The sequence may go back, when a new leader repeats deliveries.
-	if s.lastConsumerSeq != 0 && consumerSeq > s.lastConsumerSeq+1 {
-		c.fail(errDeliveryLost)
+	if progress.lastConsumerSeq != 0 && n.consumerSeq > progress.lastConsumerSeq+1 {
+		progress.isRestarting = true
+		c.server.deps.Broker.Go("mqtt consumer restart", func() { c.restartConsumer(s, consumer) })
 		return
 	}
-	s.lastConsumerSeq = consumerSeq
-	switch d, known := w.bySource[src]; {
-	case !known:
-		d = &delivery{sub: s, source: src, consumerSeq: consumerSeq, dup: deliveries > 1 && !w.knowsOpen}
-		d.quietUntil = time.Now().Add(c.server.settings.Load().AckWait / 2) // half, to allow for network delays
+	progress.lastConsumerSeq = n.consumerSeq
+	isBehind := progress.isBehind(n.storedID)
+	if !isBehind {
+		progress.newest = n.storedID
+	}
+	switch d := w.bySource[src]; {
+	case d != nil && !d.isUnconfirmed:
+	case d != nil, progress.isFinished(n.storedID):
+		w.acks = append(w.acks, c.account.messages.ackSubject(src, n.consumerSeq))
+	case isBehind && n.deliveries == 1: // from a former leader that was frozen; the present one repeats what is still due
+	default:
+		d = &delivery{sub: s, source: src, storedAt: n.time, consumerSeq: n.consumerSeq, dup: n.deliveries > 1 && !w.knowsOpen}
 		if d.unloaded = w.prefetchedBytes > c.server.settings.Load().MaxPending; !d.unloaded {
 			c.fillFromStoredMsgLocked(d, m.DeliverSubject, m.Header(), m.Payload())
 		}
 		c.enqueueLocked(p, d)
-	case d == nil || d.isUnconfirmed:
-		w.acks = append(w.acks, c.account.messages.ackSubject(src, consumerSeq))
 	}
 }
 

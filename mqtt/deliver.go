@@ -16,7 +16,9 @@ import (
 // Deliver implements core.MQTTPeer.
 func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []byte, m *core.Msg) (refusal string) {
 	d := delivery{message: message{subject: subj, reply: reply, header: m.Header(), payload: m.Payload()}}
-	d.parseHeader()
+	if d.parseHeader(); !d.header.isPlain() {
+		d.header = d.header.withoutImportedResponse(reply)
+	}
 	c.mu.Lock()
 	defer c.unlockAndSendAcks(p)
 	if c.closed {
@@ -26,6 +28,7 @@ func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []b
 		return core.NoMatch
 	}
 	d.isForeign = d.sub.NoLocal && isImported(to, m)
+	hadRetain := d.retain
 	if refusal = c.applySubscriptionOptionsLocked(&d); refusal != "" {
 		return refusal
 	}
@@ -33,15 +36,17 @@ func (c *Conn) Deliver(p *core.Publisher, to *core.Subscription, subj, reply []b
 	if refusal != "" || m.IsTraceOnly() {
 		return refusal
 	}
-	if d.sub.replay != nil {
-		c.excludeFromReplayLocked(d.sub.replay, subj)
-	}
+	isReplaying := d.sub.replay != nil
+	promoted := isReplaying && c.recordLiveLocked(&d, hadRetain && c.getsStoredCopy(p, to, m))
 	switch {
-	case d.qos > 0 && d.sub.consumer != "" && hasStoredCopy(p, to, m):
-	case d.qos == 0 && c.window.waitingRetained+c.window.waitingQoS0 == 0 && !d.isExpiredAfterGrace():
+	case promoted, d.qos > 0 && d.sub.consumer != "" && c.getsStoredCopy(p, to, m):
+	case d.qos == 0 && !c.window.holdsBackQoS0() && !d.isExpiredAfterGrace():
 		c.writePublishLocked(p, &d, payload)
 	default:
 		c.enqueueLocked(p, &delivery{message: d.clone(), sub: d.sub})
+	}
+	if isReplaying {
+		c.limitWaitingLocked(p)
 	}
 	return ""
 }
@@ -62,12 +67,12 @@ func (c *Conn) ReceivesViaConsumer(p *core.Publisher, to *core.Subscription, m *
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.subs[to.SID()]
-	return s != nil && s.consumer != "" && !isInternalSubject(m.Subject) && parseQoS(protocol.HeaderValue(m.Header(), qosHeader)) > 0 && hasStoredCopy(p, to, m)
+	return s != nil && s.consumer != "" && !isInternalSubject(m.Subject) && parseQoS(protocol.HeaderValue(m.Header(), qosHeader)) > 0 && c.getsStoredCopy(p, to, m)
 }
 
 // isImported reports whether m was published in another account than the subscriber's.
 func isImported(to *core.Subscription, m *core.Msg) bool {
-	return to.IsImported() || m.IsImported() || m.From.IsLink() && protocol.HeaderValue(m.Header(), protocol.MQTTImportedHeader) != nil
+	return to.IsImported() || m.IsImported() || (m.From.IsLink() && protocol.HeaderValue(m.Header(), protocol.MQTTImportedHeader) != nil)
 }
 
 // hasStoredCopy reports whether a message of QoS 1 or 2 has also been sent to the stream of the subscriber's account, so
@@ -85,7 +90,7 @@ func hasStoredCopy(p *core.Publisher, to *core.Subscription, m *core.Msg) bool {
 	// a service import (requestInfoHeader), unless storedHeader says that it has one.
 	h := m.Header()
 	return bytes.Equal(protocol.HeaderValue(h, storedHeader), m.Subject) ||
-		protocol.HeaderValue(h, streamHeader) == nil && protocol.HeaderValue(h, requestInfoHeader) == nil
+		(protocol.HeaderValue(h, streamHeader) == nil && protocol.HeaderValue(h, requestInfoHeader) == nil)
 }
 
 // applySubscriptionOptionsLocked applies the options of d.sub to the message. It returns why the subscription does not
@@ -99,7 +104,7 @@ func (c *Conn) applySubscriptionOptionsLocked(d *delivery) (refusal string) {
 		return trace.NotDeliveredNoEcho
 	}
 	d.qos = min(d.qos, s.QoS)
-	d.retain = d.isRetained || d.retain && (s.RetainAsPublished || subject.HasPrefix(d.subject, certificatePrefix))
+	d.retain = d.isRetained || (d.retain && (s.RetainAsPublished || subject.HasPrefix(d.subject, certificatePrefix)))
 	return ""
 }
 

@@ -10,6 +10,7 @@
 // # The path of a message
 //
 //	publish.go    a PUBLISH becomes a message of core; store.go sends its copies to the streams
+//	write.go      a copy that a stream has not answered is sent again
 //	ack.go        the PUBACK or PUBREC waits for the responses of the streams
 //	deliver.go    a message of core becomes a PUBLISH; consumer.go does the same for a stored copy
 //	window.go     messages of QoS 1 and 2 wait for a packet identifier, and then for the client's acknowledgement
@@ -18,5 +19,5 @@
 //
 // A connection's read loop processes its packets, and may block on the JetStream API. Deliveries and the responses of
 // streams arrive on other goroutines, which take Conn.mu and never block. Nothing is published while a mutex of this
-// package is held, because the message could be delivered to the same connection.
+// package other than Conn.sessionMu is held, because the message could be delivered to the same connection.
 package mqtt

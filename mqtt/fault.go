@@ -1,7 +1,7 @@
 package mqtt
 
 // This file applies the injected faults of a test server to a client's publishes. Core cannot do that alone, because a
-// fault also affects the stored copies and the acknowledgement. See docs/reference/fault-injection.md.
+// fault also affects the stored copies and the acknowledgement. See docs/reference/dev.md.
 
 import (
 	"github.com/midge-nats/midge/core"

@@ -28,7 +28,7 @@ func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *
 	}
 	in.parseHeader()
 	h := startHeaderBlock(nil, in.qos, in.retain)
-	for name, value := range in.header.all {
+	for name, value := range in.header.withoutImportedResponse(nil).all {
 		if !isStorageHeader(name) && string(name) != retainHeader {
 			h = appendHeader(h, name, value)
 		}
@@ -48,7 +48,7 @@ func (a *account) handleNATSPublish(p *core.Publisher, _ *core.Subscription, m *
 	if n == nil {
 		return false
 	}
-	n.SetIntent(core.IntentUserSubject)
+	n.SetIntent(core.IntentConfigured)
 	if n.Trace = m.Trace; n.Trace != nil {
 		n.Trace.Mapping(string(n.Subject))
 		detail := trace.MQTT{Topic: string(topic.AppendFromSubject(nil, n.Subject)), QoS: int(in.qos), Retain: in.retain}

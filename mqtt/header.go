@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/header"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 	"github.com/midge-nats/midge/protocol"
@@ -28,9 +30,9 @@ const (
 	qosHeader         = "Nmqtt-Pub"
 	retainHeader      = "Nmqtt-Retain"
 	fromHeader        = "Nmqtt-From" // hash of the publisher's client ID, for No Local
-	propertyHeader    = "Nmqtt-Prop"
+	propertyHeader    = header.Wrapper
 	contentTypeHeader = "Nmqtt-Content-Type"
-	responseHeader    = "Nmqtt-Response"
+	responseHeader    = header.Response
 	correlationHeader = "Nmqtt-Correlation"
 	formatHeader      = "Nmqtt-Format"
 	expiresHeader     = "Nmqtt-Expires"
@@ -51,6 +53,7 @@ const (
 	unmappedHeader       = "Nmqtt-Mapped"
 	pubrelHeader         = "Nmqtt-PubRel"
 	pubrelSourceHeader   = "Nmqtt-PubRel-For" // consumer and stream sequence of the message that a PUBREL releases
+	responderHeader      = "Midge-Responder"  // hash of the user whom only allow_responses let publish a held message
 	expectedSeqHeader    = "Nats-Expected-Last-Subject-Sequence"
 )
 
@@ -75,6 +78,11 @@ func (h headerBlock) all(yield func(name, value []byte) bool) {
 		}
 		rest = after
 	}
+}
+
+// isPlain reports whether h has no header but the QoS, like most messages of MQTT clients.
+func (h headerBlock) isPlain() bool {
+	return len(h) == len(plainHeaderStart+"0\r\n\r\n") && subject.HasPrefix(h, plainHeaderStart)
 }
 
 // withoutRetain returns h without retainHeader. It is used for stored messages, which keep RETAIN in a flags header.
@@ -111,9 +119,7 @@ func appendPropertyHeaders(dst []byte, props packet.Properties) []byte {
 		case packet.MessageExpiry:
 			dst = append(strconv.AppendInt(append(dst, expiresHeader+":"...), time.Now().UnixMilli()+1000*int64(p.Int), 10), crlf...)
 		case packet.PayloadFormat:
-			if p.Int == 1 {
-				dst = appendHeader(dst, formatHeader, "1")
-			}
+			dst = appendHeader(dst, formatHeader, []byte{'0' + byte(p.Int)})
 		}
 	}
 	return dst
@@ -121,26 +127,42 @@ func appendPropertyHeaders(dst []byte, props packet.Properties) []byte {
 
 func isControl(r rune) bool { return r < ' ' || r == 0x7f }
 
-// appendUserHeader appends a User Property as a header of the same name if possible, and encoded otherwise.
+// appendUserHeader appends a User Property as a header of the same name if possible, and wrapped otherwise.
 func appendUserHeader(dst, name, value []byte) []byte {
-	if len(name) == 0 || subject.HasPrefix(name, headerPrefix) || bytes.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }) ||
-		len(value) == 0 || value[0] == ' ' || value[len(value)-1] == ' ' || bytes.ContainsFunc(value, isControl) {
-		return appendEncodedHeader(dst, name, value)
+	if needsWrapper(name, value) {
+		return header.AppendWrapped(dst, name, value)
 	}
 	return appendHeader(dst, name, value)
 }
 
-func appendEncodedHeader(dst, name, value []byte) []byte {
-	dst = append(base64url.AppendEncode(append(dst, propertyHeader+":"...), name), '.')
-	return append(base64url.AppendEncode(dst, value), crlf...)
+// needsWrapper reports whether a User Property cannot be a header of the same name.
+func needsWrapper(name, value []byte) bool {
+	isInvalidInName := func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }
+	if len(name) == 0 || subject.HasPrefix(name, headerPrefix) || bytes.ContainsFunc(name, isInvalidInName) {
+		return true
+	}
+	return len(value) == 0 || value[0] == ' ' || value[len(value)-1] == ' ' || bytes.ContainsFunc(value, isControl)
 }
 
-// decodeUserProperty is the inverse of appendEncodedHeader. The results point into buf if they fit.
-func decodeUserProperty(buf, encoded []byte) (name, value []byte, ok bool) {
-	name, value, ok = bytes.Cut(encoded, []byte("."))
-	name, nameErr := base64url.AppendDecode(buf, name)
-	value, valueErr := base64url.AppendDecode(name[len(name):], value)
-	return name, value, ok && nameErr == nil && valueErr == nil
+// unwrapUserProperty decodes the value of a propertyHeader that a publisher has sent. It reports false if that is malformed, or
+// hides a header that the servers on the message's path would have replaced or checked: older servers do not look into
+// wrappers, and a wrapper starts no trace. The results point into buf if they fit.
+func unwrapUserProperty(buf, wrapped []byte) (name, value []byte, ok bool) {
+	name, value, ok = header.Unwrap(buf, wrapped)
+	n := header.NameOf(nil, name, value)
+	controlsTrace := (n.HasPrefix("Nats-Trace-") || n.HasPrefix("Midge-Trace-")) && !needsWrapper(name, value)
+	return name, value, ok && !n.Is(requestInfoHeader) && !controlsTrace
+}
+
+// withoutImportedResponse returns h without responseHeader if the message has come through a service import. The header is
+// the importer's choice, and would name a topic of the exporting account. reply is the message's reply subject: an import
+// leaves only reserved ones, which an MQTT client that merely copies requestInfoHeader cannot choose.
+func (h headerBlock) withoutImportedResponse(reply []byte) headerBlock {
+	hasOwnReply := len(reply) > 0 && !core.IsReservedReply(reply)
+	if hasOwnReply || protocol.HeaderValue(h, responseHeader) == nil || !protocol.HasIdentity(h, requestInfoHeader) {
+		return h
+	}
+	return protocol.AppendWithoutHeader(nil, h, responseHeader)
 }
 
 // appendEscapedHeader appends a header with a percent-encoded value. It encodes "%", control characters, and leading
@@ -149,7 +171,8 @@ func appendEscapedHeader(dst []byte, name string, value []byte) []byte {
 	const digits = "0123456789ABCDEF"
 	dst = append(append(dst, name...), ':')
 	for i, c := range value {
-		if c == '%' || isControl(rune(c)) || c == ' ' && (i == 0 || i == len(value)-1) {
+		isOuterSpace := c == ' ' && (i == 0 || i == len(value)-1)
+		if c == '%' || isControl(rune(c)) || isOuterSpace {
 			dst = append(dst, '%', digits[c>>4], digits[c&15])
 		} else {
 			dst = append(dst, c)
@@ -181,9 +204,7 @@ func appendHeaderProperties(props packet.Properties, m *message) packet.Properti
 		case !subject.HasPrefix(name, headerPrefix):
 			props = props.AppendUserProperty(name, value)
 		case string(name) == propertyHeader:
-			// A service import replaces the request info that a client has sent, but does not see an encoded one.
-			name, value, ok := decodeUserProperty(buf[:0], value)
-			if ok && string(name) != requestInfoHeader {
+			if name, value, ok := unwrapUserProperty(buf[:0], value); ok {
 				props = props.AppendUserProperty(name, value)
 			}
 		case string(name) == contentTypeHeader && !hasType:
@@ -194,8 +215,8 @@ func appendHeaderProperties(props packet.Properties, m *message) packet.Properti
 			if data, err := base64url.AppendDecode(buf[:0], value); err == nil && len(data) <= packet.MaxFieldLen {
 				props, hasCorrelation = props.AppendBytes(packet.CorrelationData, data), true
 			}
-		case string(name) == formatHeader && !hasFormat && string(value) == "1":
-			props, hasFormat = props.AppendInt(packet.PayloadFormat, 1), true
+		case string(name) == formatHeader && !hasFormat && (string(value) == "0" || string(value) == "1"):
+			props, hasFormat = props.AppendInt(packet.PayloadFormat, uint32(value[0]-'0')), true
 		}
 	}
 	if m.expires != 0 {
@@ -227,7 +248,12 @@ func finishHeaderForStorage(dst []byte, h headerBlock) []byte {
 	for name, value := range h.all {
 		switch {
 		case isServerHeader(name):
-			dst = appendEncodedHeader(dst, name, value)
+			dst = header.AppendWrapped(dst, name, value)
+		case string(name) == propertyHeader: // once stored, it cannot be told from the server's own wrappers
+			var buf [256]byte
+			if _, _, ok := unwrapUserProperty(buf[:0], value); ok {
+				dst = appendHeader(dst, name, value)
+			}
 		case !isStorageHeader(name):
 			dst = appendHeader(dst, name, value)
 			hasParent = hasParent || bytes.EqualFold(name, []byte("traceparent"))
@@ -245,7 +271,7 @@ func decodeStoredHeader(stored headerBlock, qos byte) headerBlock {
 	for name, value := range stored.all {
 		switch {
 		case string(name) == propertyHeader:
-			if name, value, ok := decodeUserProperty(nil, value); ok {
+			if name, value, ok := header.Unwrap(nil, value); ok {
 				dst = appendUserHeader(dst, name, value)
 			}
 		case !isServerHeader(name) && !isStorageHeader(name):

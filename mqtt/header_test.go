@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/midge-nats/midge/internal/pubsub/header"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 )
 
@@ -14,6 +15,9 @@ func FuzzProperties(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, name, value []byte) {
 		if !packet.ValidString(name) || !packet.ValidString(value) || bytes.EqualFold(name, []byte("traceparent")) || bytes.EqualFold(value, []byte("traceparent")) {
+			return
+		}
+		if header.NameOf(nil, name, value).Is(requestInfoHeader) || header.NameOf(nil, value, name).Is(requestInfoHeader) {
 			return
 		}
 		props := packet.Properties(nil).AppendUserProperty(name, value).AppendBytes(packet.ContentType, value).AppendBytes(packet.CorrelationData, name).AppendUserProperty(value, name)

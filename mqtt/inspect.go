@@ -4,6 +4,7 @@ package mqtt
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -30,6 +31,9 @@ func (f filter) text() string {
 	}
 	return text
 }
+
+// ClientID returns the client ID as it was sent. The Name of the core.Conn is the ID without any secrets in it.
+func (c *Conn) ClientID() string { return c.clientID }
 
 // DescribeSubscription implements core.MQTTPeer.
 func (c *Conn) DescribeSubscription(sub *core.Subscription) (topicFilter string, qos int) {
@@ -94,6 +98,9 @@ func (s *Server) OfflineSubscriptions(acc *core.Account, subjects []string) (per
 			return seq > 1, list, err
 		}
 		if stored := a.decodeSession(r.Message); stored != nil && stored.isOffline() {
+			if err := stored.replayLog(); err != nil && !errors.Is(err, errLogIncomplete) {
+				return true, list, err
+			}
 			list = stored.appendMatchingFilters(list, subjects)
 		}
 		if len(list) > maxInspectedFilters {

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"time"
-
-	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // message is an MQTT application message, converted to a NATS subject, headers and payload.
@@ -22,7 +20,7 @@ type message struct {
 
 // parseHeader sets the fields qos, retain and expires from the headers.
 func (m *message) parseHeader() {
-	if h := m.header; len(h) == len(plainHeaderStart+"0\r\n\r\n") && subject.HasPrefix(h, plainHeaderStart) {
+	if h := m.header; h.isPlain() {
 		m.qos = parseQoS(h[len(plainHeaderStart):])
 		return
 	}

@@ -78,7 +78,7 @@ func (c *Conn) convertPublish(pub *packet.Publish, m *message) *packet.Error {
 		return packet.NewError(packet.QoSNotSupported, "QoS 2 is disabled by reject_qos2_publish")
 	}
 	h := startHeaderBlock(c.headerBuf[:0], pub.QoS, pub.Retain)
-	if len(c.noLocalKeys) > 0 {
+	if len(c.noLocalKeys) > 0 || c.isBridge { // a bridge may subscribe while its message is still on its way
 		h = appendHeader(h, fromHeader, c.hash)
 	}
 	if len(pub.Properties) > 0 {
@@ -122,7 +122,10 @@ func (c *Conn) publish(in *message, ack *pendingAck) {
 	e := c.startTrace(m, in, ack)
 	if e == nil {
 		var ok bool
-		if ok, e = c.admitPublish(m); ok {
+		if ok, e = c.admitPublish(m); ok && ack != nil && ack.will != nil {
+			ok = ack.will.awaitClearance(m.Subject, in.retain && !m.IsTraceOnly() && !isInternalSubject(m.Subject))
+		}
+		if ok {
 			c.embedCorrelationInReply(m)
 			fault := c.chooseFault(m, in)
 			in.subject, in.header = m.Subject, m.Header()

@@ -36,7 +36,7 @@ func (c *Conn) publishQoS2(m *message, id uint16, dup bool) {
 	switch h, traced := trace.Scan(m.header); {
 	case repeated:
 		ack.complete(c.conn.Publisher(), nil)
-	case c.session == nil, traced && (h.Only || !h.External && !c.mayTrace(h.Dest)):
+	case c.session == nil, traced && (h.Only || (!h.External && !c.mayTrace(h.Dest))):
 		c.publish(m, ack)
 	default:
 		c.storeUntilPubrel(m, dup, ack)
@@ -83,13 +83,17 @@ func (c *Conn) storeUntilPubrel(in *message, dup bool, ack *pendingAck) {
 	if h = appendHeader(h, subjectHeader, m.Subject); !bytes.Equal(m.Subject, in.subject) {
 		h = appendHeader(h, unmappedHeader, in.subject)
 	}
+	if g := c.conn.Grant(); g.Permissions.MayRespond() && !g.Permissions.MayPublish(m.Subject) {
+		h = appendHeader(h, responderHeader, hashName(g.User))
+	}
 	r := request{
 		stream: a.qos2in, subject: []byte(a.qos2SubjectPrefix(c.clientID) + strconv.Itoa(int(ack.id))),
 		header: finishHeaderForStorage(h, in.header.withoutRetain()), payload: in.payload, deadline: a.requestDeadline(),
 	}
 	// An MQTT 5 client may abandon a failed publish and reuse its packet identifier. The stream may have stored the
-	// abandoned message, so a new message must replace it.
-	replaces := c.version == packet.V5 && !dup
+	// abandoned message, so a new message must replace it. With links, the late write of an earlier connection may have left
+	// one too, if the stream's leader did not know to refuse it.
+	replaces := (c.version == packet.V5 || c.fence != nil) && !dup
 	if replaces {
 		r.payload = bytes.Clone(r.payload)
 	}
@@ -99,7 +103,9 @@ func (c *Conn) storeUntilPubrel(in *message, dup bool, ack *pendingAck) {
 // storeUnreleasedQoS2 stores a message until its PUBREL, and completes ack. If the stream already has a message with the same
 // packet identifier, that message stays unless replaces is set.
 func (a *account) storeUnreleasedQoS2(p *core.Publisher, r request, replaces bool, ack *pendingAck) {
-	a.storeInStream(p, new(r), func(p *core.Publisher, _ uint64, err error) {
+	attempt := r
+	attempt.write = ack.newWrite(p)
+	a.storeInStream(p, &attempt, func(p *core.Publisher, _ uint64, err error) {
 		switch exists := hasCode(err, codeStoreFailed) && strings.Contains(err.Error(), "per subject"); {
 		case exists && replaces:
 			a.server.deps.Broker.Go("mqtt replace", func() { a.replaceUnreleasedQoS2(r, ack) })
@@ -114,7 +120,9 @@ func (a *account) storeUnreleasedQoS2(p *core.Publisher, r request, replaces boo
 func (a *account) replaceUnreleasedQoS2(r request, ack *pendingAck) {
 	old, err := a.qos2in.loadMsg(r.deadline, object{"last_by_subj": string(r.subject)})
 	if old != nil {
-		err = a.qos2in.deleteMsg(old.Seq)
+		if err = ack.conn.checkOwnsSession(); err == nil {
+			err = a.qos2in.deleteMsg(old.Seq)
+		}
 	}
 	a.server.withPublisher(func(p *core.Publisher) {
 		if err != nil {
@@ -123,6 +131,19 @@ func (a *account) replaceUnreleasedQoS2(r request, ack *pendingAck) {
 			a.storeUnreleasedQoS2(p, r, false, ack)
 		}
 	})
+}
+
+// checkOwnsSession returns an error if a later connection has claimed the session. A connection does that before it writes, so
+// after a nil result, nothing that was read before the call is a later connection's.
+func (c *Conn) checkOwnsSession() error {
+	if c.fence == nil { // within a server, the later connection waits for c
+		return nil
+	}
+	s, err := c.account.loadSession(c.clientID)
+	if err == nil && s.Midge.Owner != c.token {
+		return errSuperseded
+	}
+	return err
 }
 
 func (c *Conn) handlePubrel(id uint16) {
@@ -174,6 +195,9 @@ func (c *Conn) processPubrels() {
 		c.fail(err)
 		return
 	}
+	if c.hasLostAuthorization() { // the messages stay held for whoever resumes the session
+		return
+	}
 	for i := range held {
 		held[i].fault = c.heldFaults[ids[i]]
 		delete(c.heldFaults, ids[i])
@@ -202,8 +226,7 @@ func (c *Conn) processPubrels() {
 	}
 }
 
-// storeReleasedQoS2 decodes a held message and sends its copies to the streams. The permissions are checked again,
-// because another user may have resumed the session.
+// storeReleasedQoS2 decodes a held message and sends its copies to the streams.
 func (c *Conn) storeReleasedQoS2(h *releasedQoS2Message) {
 	if h.stored == nil {
 		return
@@ -214,17 +237,38 @@ func (c *Conn) storeReleasedQoS2(h *releasedQoS2Message) {
 	if h.retain = err == nil && flags&packet.FlagRetain != 0; h.retain {
 		h.header = protocol.AppendWithHeader(nil, h.header, retainHeader, "1")
 	}
-	rules := c.conn.Grant().Permissions
-	if !subject.ValidLiteral(h.subject) || a.core.IsReservedSubject(h.subject) || rules != nil && !rules.MayPublish(h.subject) && !rules.MayRespond() {
+	if !c.mayRelease(h) {
+		c.server.log.Errorf("%s - Publish Violation - Subject %.256q", c.conn, h.subject)
 		a.core.RecordConnDrop(drops.PublishDenied, string(h.subject), c.conn, nil)
 		return
 	}
 	h.ack = c.newAck(0, 0)
 	if h.fault == nil { // otherwise publishWithFault stores the copies
-		a.storeForSessionsAndRetain(p, &h.message, h.ack, fmt.Sprintf("%s-%d-%x", c.hash, h.stored.Seq, h.stored.Time.UnixNano()))
-		a.publishBirthCertificate(p, &h.message, h.ack)
+		stored := h.message
+		if a.core.HasTraceViewHeader(stored.header) { // startTrace removes it only from the live message [D-2]
+			stored.header = protocol.AppendWithoutHeader(nil, protocol.AppendWithIdentity(nil, stored.header, trace.ViewHeader, ""), trace.ViewHeader)
+		}
+		a.storeForSessionsAndRetain(p, &stored, h.ack, fmt.Sprintf("%s-%d-%x", c.hash, h.stored.Seq, h.stored.Time.UnixNano()))
+		a.publishBirthCertificate(p, &stored, h.ack)
 	}
 	h.ack.complete(p, nil)
+}
+
+// mayRelease reports whether the connection's user may publish a held message now. The permissions may have changed since
+// the PUBLISH, and another user may have resumed the session.
+func (c *Conn) mayRelease(h *releasedQoS2Message) bool {
+	if !subject.ValidLiteral(h.subject) || isInternalSubject(h.subject) || c.account.core.IsReservedSubject(h.subject) {
+		return false
+	}
+	if t, traced := trace.Scan(h.header); traced && !t.External && !c.mayTrace(t.Dest) {
+		return false
+	}
+	g := c.conn.Grant()
+	if g.Permissions == nil || g.Permissions.MayPublish(h.subject) {
+		return true
+	}
+	// A response used up its permission when it was stored.
+	return g.Permissions.MayRespond() && string(protocol.HeaderValue(h.stored.Header, responderHeader)) == hashName(g.User)
 }
 
 // deliverReleasedQoS2 delivers a QoS 2 message to the connected subscribers after its PUBREL has arrived.

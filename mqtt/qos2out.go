@@ -34,6 +34,7 @@ func (c *Conn) storePubrel(p *core.Publisher, d *delivery) {
 	h := appendHeader(a.newSessionHeaderBlock(), pubrelHeader, strconv.Itoa(int(d.id)))
 	h = appendHeader(h, pubrelSourceHeader, fmt.Sprint(d.source.Consumer, " ", d.source.Seq))
 	r := &request{stream: a.pubrels, subject: []byte(pubrelSubjectPrefix + c.hash), header: append(h, crlf...), deadline: a.requestDeadline()}
+	r.write = c.newWrite()
 	a.storeInStream(p, r, func(p *core.Publisher, seq uint64, err error) {
 		if err != nil {
 			c.fail(err)
@@ -115,11 +116,12 @@ func (c *Conn) bindPubrelConsumer() {
 		return
 	}
 	s.pubrelBinding = c.account.subscribeHandler(s.Pubrel.DeliverSubject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		_, seq, _ := parseAckSubject(m.Reply)
+		seq := parseAckSubject(m.Reply).seq
 		c.mu.Lock()
 		defer c.unlockAndSendAcks(p)
 		d := c.window.byID[parsePubrelID(m.Header())]
-		if !c.closed && seq != 0 && (d == nil || d.pubrelSeq != 0 && d.pubrelSeq != seq) {
+		isStale := d == nil || (d.pubrelSeq != 0 && d.pubrelSeq != seq)
+		if !c.closed && seq != 0 && isStale {
 			c.window.acks = append(c.window.acks, c.pubrelAckSubject(seq))
 		}
 		return true

@@ -24,27 +24,27 @@ type sessionRecord struct {
 	Consumers map[string]*consumerConfig `json:"cons,omitempty"`  // by filter key
 	Pubrel    *consumerConfig            `json:"pubrel,omitempty"`
 	Midge     sessionExtension           `json:"midge"`
+
+	numFilters int // the number of keys in Subs and Midge.Options together
 }
 
 // sessionExtension is the part of a record that nats-server does not have.
 type sessionExtension struct {
-	Expiry  uint32                         `json:"expiry"`            // seconds
-	Owner   string                         `json:"owner,omitempty"`   // token of the last connection; empty in a record of nats-server
-	Server  string                         `json:"server,omitempty"`  // instance token of the server, while the client is connected
-	Cluster string                         `json:"cluster,omitempty"` // that server's cluster
-	Ended   time.Time                      `json:"ended,omitzero"`    // when the last connection ended
-	Closed  bool                           `json:"closed,omitempty"`  // the last connection saved Open when it ended
-	Options map[string]subscriptionOptions `json:"options,omitempty"` // the filters that Subs cannot describe, by key
-	Open    []unackedDelivery              `json:"open,omitempty"`
+	Expiry   uint32                         `json:"expiry"`            // seconds
+	Owner    string                         `json:"owner,omitempty"`   // token of the last connection; empty in a record of nats-server
+	Server   string                         `json:"server,omitempty"`  // instance token of the server, while the client is connected
+	Cluster  string                         `json:"cluster,omitempty"` // that server's cluster
+	Ended    time.Time                      `json:"ended,omitzero"`    // when the last connection ended
+	Closed   bool                           `json:"closed,omitempty"`  // the last connection saved Open when it ended
+	Options  map[string]subscriptionOptions `json:"options,omitempty"` // the filters that Subs cannot describe, by key
+	Open     []unackedDelivery              `json:"open,omitempty"`
+	Overflow *overflow                      `json:"overflow,omitempty"` // continues Open
+	Log      *filterLog                     `json:"log,omitempty"`      // replaces the filters and consumers; set only in the stored form
 }
 
-// maxInlineBytes limits the total size of the unacknowledged messages that are stored in a session's record. Only
-// messages that no consumer can redeliver are stored there.
-const maxInlineBytes = 64 << 10
-
-// unackedDelivery is a message that the client has been sent but has not acknowledged.
+// unackedDelivery is a message that the client has not acknowledged.
 type unackedDelivery struct {
-	ID     uint16 `json:"id"`
+	ID     uint16 `json:"id"` // 0 if the message has not been sent
 	QoS    byte   `json:"qos"`
 	Filter string `json:"filter"`        // the subscription's filter.key
 	Seq    uint64 `json:"seq,omitempty"` // stream sequence; if it is 0, the fields below hold the message
@@ -68,12 +68,15 @@ func (d *delivery) toUnacked() unackedDelivery {
 type session struct {
 	sessionRecord
 	account *account
-	seq     uint64 // stream sequence of the record; 0 if it is not stored
+	seq     uint64     // stream sequence of the record; 0 if it is not stored
+	log     *filterLog // the log that the stored record names, or nil
 
 	// The fields below are set only while the session belongs to a connection.
 	pubrelBinding *core.Subscription // receives the stored PUBRELs
 	storedPubrels []*delivery        // PUBRELs loaded during CONNECT, kept until resumeDeliveries
 	wasClosed     bool               // the previous connection saved its unacknowledged deliveries
+	maxPartBytes  int                // see Conn.updatePartSize
+	hasLeftovers  bool               // the record may have consumers that no filter needs
 }
 
 var (
@@ -83,6 +86,26 @@ var (
 
 // loadSession returns the stored session of a client ID. If there is none, the result is empty and its seq is 0.
 func (a *account) loadSession(clientID string) (*session, error) {
+	for incompleteSeq := uint64(0); ; {
+		s, err := a.loadRecord(clientID)
+		if err == nil {
+			err = s.replayLog()
+		}
+		switch {
+		case !errors.Is(err, errLogIncomplete):
+			return s, err
+		case s.seq == incompleteSeq:
+			// The client learns that it has no session, and subscribes again.
+			a.warnf("the session %.128q cannot be resumed: %v", clientID, err)
+			s.Clean = true
+			return s, nil
+		}
+		incompleteSeq = s.seq // the owner may have replaced the record and deleted the log meanwhile
+	}
+}
+
+// loadRecord is like loadSession, but does not read the log of the session's filters.
+func (a *account) loadRecord(clientID string) (*session, error) {
 	m, err := a.sessions.loadMsg(a.requestDeadline(), object{"last_by_subj": a.sessions.prefix + hashName(clientID)})
 	if m == nil {
 		return &session{account: a, sessionRecord: sessionRecord{ID: clientID}}, err
@@ -108,14 +131,41 @@ func (a *account) decodeSession(m *storedMsg) *session {
 	if !s.Pubrel.isValid() {
 		s.Pubrel = nil
 	}
+	s.log, s.Midge.Log, s.numFilters = s.Midge.Log, nil, len(s.filters())
 	return s
 }
 
 // save replaces the record in the stream. It returns errRecordChanged if another owner has written it meanwhile.
+//
+// A log may have grown beyond what the stream accepts as one record. The record then keeps its log, so save must not be used to
+// store a change of filters.
 func (s *session) save() error {
+	err := s.saveWhole()
+	if _, isRefusal := errors.AsType[*apiError](err); isRefusal && !isTemporary(err) && s.log != nil {
+		return s.writeRecordWithLog()
+	}
+	return err
+}
+
+// saveWhole stores the record with all its filters, and deletes their log.
+func (s *session) saveWhole() error {
+	log := s.log
+	if log != nil {
+		log.isOpen = false
+	}
+	err := s.writeRecord(&s.sessionRecord)
+	if err == nil && log != nil {
+		s.account.deleteParts(log.seqs)
+		s.log = nil
+	}
+	return err
+}
+
+// writeRecord stores record as the session's; see save.
+func (s *session) writeRecord(record *sessionRecord) error {
 	a := s.account
-	s.Origin = a.server.origin
-	payload, err := json.Marshal(&s.sessionRecord)
+	record.Origin = a.server.origin
+	payload, err := json.Marshal(record)
 	for err == nil {
 		var r response
 		r, err = a.roundTripWithRetry(request{
@@ -130,7 +180,7 @@ func (s *session) save() error {
 		}
 		// The conflicting write may be this owner's own earlier write, if its acknowledgement was lost.
 		var current *session
-		if current, err = a.loadSession(s.ID); err == nil {
+		if current, err = a.loadRecord(s.ID); err == nil {
 			if current.Midge.Owner != s.Midge.Owner || current.seq == s.seq {
 				return errRecordChanged
 			}
@@ -214,14 +264,23 @@ func (r *sessionRecord) filters() map[string]subscriptionOptions {
 	return all
 }
 
+// findFilter returns the options of the filter with the given key, if the session has it.
+func (r *sessionRecord) findFilter(key string) (subscriptionOptions, bool) {
+	if o, ok := r.Midge.Options[key]; ok {
+		return o, true
+	}
+	qos, ok := r.Subs[key]
+	return subscriptionOptions{QoS: min(qos, 2)}, ok
+}
+
 func (r *sessionRecord) hasFilter(f filter) bool {
-	_, plain := r.Subs[f.key()]
-	_, extended := r.Midge.Options[f.key()]
-	return plain || extended
+	_, ok := r.findFilter(f.key())
+	return ok
 }
 
 func (r *sessionRecord) setFilter(f filter, o subscriptionOptions) {
 	r.deleteFilter(f)
+	r.numFilters++
 	if f.group == "" {
 		setEntry(&r.Subs, f.key(), o.QoS)
 	}
@@ -231,6 +290,9 @@ func (r *sessionRecord) setFilter(f filter, o subscriptionOptions) {
 }
 
 func (r *sessionRecord) deleteFilter(f filter) {
+	if r.hasFilter(f) {
+		r.numFilters--
+	}
 	delete(r.Subs, f.key())
 	delete(r.Midge.Options, f.key())
 }

@@ -5,6 +5,7 @@ package mqtt
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -36,6 +37,7 @@ type request struct {
 	deadline                 time.Time
 	leaderOf                 string // for a direct get: the stream whose leader has to serve it
 	isWrite                  bool   // the message is to be stored, so the streams of other domains may respond too
+	write                    *write // set if the request is repeated until the stream responds
 	inboxShard               byte   // see chooseLane
 	// isFinal is called for each response, and reports whether the response ends the request. If it is nil, the first
 	// response does.
@@ -52,6 +54,9 @@ type requestTable struct {
 	byID     map[uint64]*request
 	lastID   uint64
 	checking bool // a goroutine checks the deadlines
+
+	lastWrites map[writeChain]*request // the end of each chain that has unanswered writes
+	keptBytes  int                     // the size of the payloads of the writes that can be repeated
 }
 
 func (t *requestTable) find(id uint64) *request {
@@ -87,22 +92,38 @@ func (a *account) registerRequest(r *request) bool {
 	}
 	t.lastID++
 	r.id, t.byID[t.lastID] = t.lastID, r
+	if r.write != nil {
+		t.addWriteLocked(r)
+	}
 	return true
 }
 
 // publishRequest publishes r and reports whether anybody received it.
 func (a *account) publishRequest(p *core.Publisher, r *request) bool {
-	m := a.pushMsg(p, r.subject, r.header, r.payload)
+	if r.isWrite && !a.mayWriteCopy(r.subject) {
+		a.finishRequest(p, r, nil, errCopyDenied)
+		return true
+	}
+	header := r.header
+	if r.write != nil {
+		header = a.newAttemptHeader(r)
+	}
+	m := a.pushMsg(p, r.subject, header, r.payload)
 	if m == nil {
 		return false
 	}
 	defer p.PopFrame()
+	m.SetIntent(core.IntentState)
 	reply := append(append(append(make([]byte, 0, 40), inboxPrefix...), a.server.instance...), '.', 'a'+r.inboxShard, '.')
 	m.Reply = strconv.AppendUint(reply, r.id, 36)
 	if r.leaderOf != "" {
 		m.RequireLeader(r.leaderOf)
 	}
-	return p.Publish(m)
+	isReceived := p.Publish(m)
+	if isReceived && r.write != nil {
+		a.requests.markSent(r)
+	}
+	return isReceived
 }
 
 // pushMsg pushes a message of the server's own onto p. It returns nil if the message stack is full.
@@ -115,21 +136,42 @@ func (a *account) pushMsg(p *core.Publisher, subject, header, payload []byte) *c
 	return m
 }
 
-// publish publishes a message of the server's own that needs no response.
+// publish publishes a message for other servers or for JetStream that needs no response.
 func (a *account) publish(p *core.Publisher, subject, payload []byte) {
 	if m := a.pushMsg(p, subject, nil, payload); m != nil {
+		m.SetIntent(core.IntentState)
 		p.Publish(m)
 		p.PopFrame()
 	}
 }
 
 func (a *account) handleResponse(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	if bytes.Contains(m.Subject, []byte("."+rollCallLane+".")) {
+		a.handleRollCallAnswer(m)
+		return true
+	}
 	id, err := strconv.ParseUint(string(m.Subject[bytes.LastIndexByte(m.Subject, '.')+1:]), 36, 64)
-	// Ignore responses from clients. A client with a wildcard subscription may see the request and respond to it.
-	if r := a.requests.find(id); err == nil && r != nil && !m.From.IsClient() && (!r.isWrite || a.isFromOwnDomain(m)) && (r.isFinal == nil || r.isFinal(m)) {
+	r := a.requests.find(id)
+	if err != nil || r == nil {
+		return true
+	}
+	// Core keeps clients from responding, but a nats-server or an older midge passes on what its own clients send.
+	if r.isWrite && !(isPubAck(m) && a.isFromOwnDomain(m)) {
+		return true
+	}
+	if !a.requests.repeatIfRefused(r, m) && (r.isFinal == nil || r.isFinal(m)) {
 		a.finishRequest(p, r, m, nil)
 	}
 	return true
+}
+
+// isPubAck reports whether m has the form of a stream's response to a write, or is a status without a body.
+func isPubAck(m *core.Msg) bool {
+	body := m.Payload()
+	if len(body) == 0 {
+		return bytes.HasPrefix(m.Header(), []byte("NATS/1.0 "))
+	}
+	return bytes.HasPrefix(body, []byte(`{"stream"`)) || bytes.HasPrefix(body, []byte(`{"error"`))
 }
 
 // finishRequest removes r from the table and calls r.done, unless r has finished already.
@@ -137,29 +179,38 @@ func (a *account) finishRequest(p *core.Publisher, r *request, m *core.Msg, err 
 	t := &a.requests
 	t.mu.Lock()
 	open := t.byID[r.id] != nil
-	delete(t.byID, r.id)
+	if delete(t.byID, r.id); open && r.write != nil {
+		t.removeWriteLocked(r, m)
+	}
 	t.mu.Unlock()
 	if open {
 		r.done(p, m, err)
 	}
 }
 
-// expireRequests fails the requests whose deadline has passed. It runs until the table is empty.
+// expireRequests fails the requests whose deadline has passed, and has overdue writes repeated. It runs until the table is
+// empty.
 func (a *account) expireRequests() {
 	for t, more := &a.requests, true; more; {
 		running := a.server.sleepUnlessStopped(timeoutCheckInterval)
 		var expired []*request
+		var overdue []*stream
 		now := time.Now()
 		t.mu.Lock()
 		for _, r := range t.byID {
 			if !running || now.After(r.deadline) {
 				expired = append(expired, r)
+			} else if r.mayRepeatLocked(now) && now.After(r.write.repeatAt) && !slices.Contains(overdue, r.stream) {
+				overdue = append(overdue, r.stream)
 			}
 		}
 		if more = len(t.byID) > 0; !more {
-			t.checking, t.byID = false, nil
+			t.checking, t.byID, t.lastWrites = false, nil, nil
 		}
 		t.mu.Unlock()
+		for _, s := range overdue {
+			s.repeatWrites()
+		}
 		for _, r := range expired {
 			if r.stream != nil {
 				r.stream.ready.Store(false) // the stream may have been deleted

@@ -24,7 +24,7 @@ const (
 	pageBytes    = 1 << 20
 )
 
-// A request with a wildcard filter makes the stream test all of its subjects, so reading many pages that way takes quadratic
+// A request with a wildcard filter makes the stream find and count all matches, so reading many pages that way takes quadratic
 // time. A replay with many matches therefore scans the stream: it reads all messages, and applies the filter itself.
 const (
 	minScanPages = 16 // this many filtered requests take about as long as a scan
@@ -46,33 +46,7 @@ type retainedReplay struct {
 	singleReads int    // how many messages to read one by one, because a batch has failed
 	page        []*storedMsg
 
-	// Guarded by Conn.mu.
-	superseded      map[string]struct{} // subjects on which the subscription has received a newer message
-	supersededBytes int64
-}
-
-// excludeFromReplayLocked records that the subscription has received a live message on subj, so that the replay r skips
-// the older retained message on that subject.
-func (c *Conn) excludeFromReplayLocked(r *retainedReplay, subj []byte) {
-	if _, ok := r.superseded[string(subj)]; ok {
-		return
-	}
-	if r.superseded == nil {
-		r.superseded = make(map[string]struct{})
-	}
-	r.superseded[string(subj)] = struct{}{}
-	const entryBytes = 32
-	r.supersededBytes += int64(entryBytes + len(subj))
-	c.window.waitingBytes += int64(entryBytes + len(subj))
-	c.closeIfSlowConsumerLocked()
-}
-
-// endReplayLocked detaches r from its subscription. r may be nil.
-func (c *Conn) endReplayLocked(r *retainedReplay) {
-	if r != nil && r.sub.replay == r {
-		c.window.waitingBytes -= r.supersededBytes
-		r.sub.replay, r.superseded = nil, nil
-	}
+	replayOrder // guarded by Conn.mu
 }
 
 // prefetchRetained reads about one page of retained messages, for all replays together, before SUBACK is sent. Usually
@@ -114,14 +88,19 @@ func (c *Conn) continueReplays(r *retainedReplay) {
 		before := len(r.page)
 		switch {
 		case c.sendRetainedBatch(r):
+			c.extendHold()
 			c.mu.Lock()
 			if r, c.replays = nil, slices.Delete(c.replays, 0, 1); len(c.replays) > 0 {
 				r = c.replays[0]
 			}
 			c.mu.Unlock()
 		case len(r.page) < before, len(r.page) == 0 && c.account.readRetained(r, c.account.requestDeadline()) == nil:
+			c.extendHold()
 			pause = time.Millisecond
 		default: // the client or the stream is slow
+			if before > 0 {
+				c.extendHold()
+			}
 			c.server.sleepUnlessStopped(pause)
 			pause = min(pause+pause/2, time.Second)
 		}
@@ -135,27 +114,35 @@ func (c *Conn) sendRetainedBatch(r *retainedReplay) (ended bool) {
 	var obsolete []uint64
 	ended = true
 	c.withLockIfOpen(func(p *core.Publisher) {
+		w := &c.window
+		r.mayPromote = false
 		for ; r.sub.replay == r && len(r.page) > 0; r.page = r.page[1:] {
-			if w := &c.window; w.waitingRetained > 0 && w.waitingBytes > most || c.conn.Stats().Pending > most {
+			if w.retainedBytes > most || c.conn.Stats().Pending > most {
 				break
 			}
 			m, ok := a.decodeRetained(r.page[0])
 			d := &delivery{message: m, sub: r.sub, isRetained: true}
-			switch _, superseded := r.superseded[string(m.subject)]; {
+			switch {
 			case !ok:
 				a.warnf("skipped the retained message %q, which cannot be read", r.page[0].Subject)
+			case !a.mayReadCopy(m.subject):
 			case m.isExpired():
 				c.dropDelivery(d, drops.Expired)
 				fallthrough
 			case len(m.payload) == 0:
 				obsolete = append(obsolete, r.page[0].Seq)
-			case !superseded && c.applySubscriptionOptionsLocked(d) == "":
-				c.enqueueLocked(p, d)
+			case !r.isSuperseded(m.subject) && c.applySubscriptionOptionsLocked(d) == "":
+				c.enqueueRetainedLocked(p, r, d)
 			}
 		}
 		if r.exhausted && len(r.page) == 0 {
+			c.addReplacementsLocked(r)
 			c.endReplayLocked(r)
 		}
+		if w.numReplays == 0 {
+			w.endHold()
+		}
+		c.sendWaitingLocked(p)
 		ended = r.sub.replay != r
 	})
 	for _, seq := range obsolete {
@@ -191,7 +178,8 @@ func (a *account) readRetained(r *retainedReplay, deadline time.Time) error {
 	if r.scansAll {
 		pattern = ">"
 	}
-	m, err := s.loadMsg(deadline, object{"seq": r.nextSeq, "next_by_subj": pattern})
+	isFirst, hasWildcard := r.nextSeq == 1, subject.HasWildcard(pattern)
+	m, isLast, err := s.loadNextMsg(deadline, pattern, r.nextSeq, isFirst && hasWildcard)
 	if err != nil && !isNoJetStream(err) {
 		return err
 	}
@@ -199,7 +187,8 @@ func (a *account) readRetained(r *retainedReplay, deadline time.Time) error {
 		return nil
 	}
 	r.addMatching(wanted, m)
-	if r.exhausted = !subject.HasWildcard(pattern); r.exhausted {
+	// Many filters match one topic. If the leader has not said so, a second request shows that for less than it costs to begin a batch.
+	if r.exhausted = isLast || !hasWildcard; r.exhausted || isFirst {
 		return nil
 	}
 	if r.lastSeq == 0 {

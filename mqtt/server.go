@@ -41,8 +41,9 @@ type Settings struct {
 	InactiveThreshold time.Duration // time after which an unused consumer is deleted; 0 means never
 	MaxSessionExpiry  time.Duration // 0 means unlimited
 
-	Cluster string // the name of this server's cluster, or of the server if it is in none
-	IsSpoke bool   // the server dials a hub, and so may not see the subscriptions of the hub's other leafnodes
+	Cluster  string // the name of this server's cluster, or of the server if it is in none
+	HasLinks bool   // routes, gateways or leafnodes are configured, so messages between servers may be lost or late
+	IsSpoke  bool   // the server dials a hub, and so may not see the subscriptions of the hub's other leafnodes
 }
 
 // maxSubjectLen returns the length in bytes of the longest subject that a topic or filter may have. The JetStream API must
@@ -56,8 +57,12 @@ type Deps struct {
 	Broker     *core.Broker
 	Auth       core.Authenticator
 	ServerName string
+	// Reauthorize returns the grant that the user of a closed connection has now, or an error if it has none.
+	Reauthorize func(c *core.Conn) (*core.Grant, error)
 	// HasNATSServer reports whether a nats-server with JetStream is connected, and so may be using the same streams.
 	HasNATSServer func() bool
+	// PeersReadFilterLogs reports whether all other known servers can resume a session that logs the changes of its filters.
+	PeersReadFilterLogs func() bool
 }
 
 // Server is the state that all MQTT clients of a server share.
@@ -75,6 +80,7 @@ type Server struct {
 	settings   atomic.Pointer[Settings]
 	publishers sync.Pool      // reusable *core.Publisher values for the server's own messages
 	unfinished sync.WaitGroup // counts connections until their will and session have been stored
+	willQuota  willQuota
 
 	mu       sync.Mutex // guards the fields below
 	accounts map[*core.Account]*account
@@ -159,11 +165,16 @@ func (s *Server) await(done <-chan struct{}, timeout time.Duration) bool {
 // sleepUnlessStopped waits for d. It returns false if the server has stopped.
 func (s *Server) sleepUnlessStopped(d time.Duration) bool {
 	s.await(nil, d)
+	return !s.isAborted()
+}
+
+// isAborted reports whether the server has stopped waiting for JetStream and other servers.
+func (s *Server) isAborted() bool {
 	select {
 	case <-s.stopped:
-		return false
-	default:
 		return true
+	default:
+		return false
 	}
 }
 

@@ -17,6 +17,12 @@ const takeoverWait = time.Second
 // maxDiscarded limits the number of session removals that are queued while the streams are unavailable.
 const maxDiscarded = 1 << 20
 
+// A client ID may have 64 KiB, so the removal for an ID over maxShortIDBytes waits only among maxDiscardedWithLongID others.
+const (
+	maxShortIDBytes        = 256
+	maxDiscardedWithLongID = 1024
+)
+
 // discardStoredSession removes the stored session for a clean CONNECT. If the streams do not respond in time, the
 // removal is left to the sweeper.
 func (c *Conn) discardStoredSession() {
@@ -42,6 +48,7 @@ func (a *account) removeDiscardedSession(clientID, token string) error {
 		s, err := a.loadSession(clientID)
 		a.mu.Lock()
 		isDue := a.discarded[clientID] == token
+		mayWait := len(clientID) <= maxShortIDBytes || len(a.discarded) <= maxDiscardedWithLongID
 		a.mu.Unlock()
 		if !isDue {
 			return nil
@@ -53,7 +60,7 @@ func (a *account) removeDiscardedSession(clientID, token string) error {
 		}
 		switch {
 		case errors.Is(err, errRecordChanged):
-		case isTemporary(err):
+		case isTemporary(err) && mayWait:
 			return err
 		default:
 			a.mu.Lock()
@@ -88,11 +95,10 @@ func (c *Conn) openSession() (present bool, err error) {
 		return false, err
 	}
 	s := c.session
-	if err := s.deleteUnusedConsumers(); err != nil {
+	if err := s.deleteUnusedConsumers(slices.Collect(maps.Keys(s.Consumers))); err != nil {
 		return true, err
 	}
-	configs := slices.Collect(maps.Values(s.Consumers))
-	if err = c.server.runInParallel(len(configs), func(i int) error { return a.resumeConsumer(configs[i]) }); err != nil || s.Pubrel == nil {
+	if err = c.resumeConsumers(); err != nil || s.Pubrel == nil {
 		return true, err
 	}
 	if _, err = a.pubrels.loadOrRecreateConsumer(s.Pubrel); err == nil {
@@ -127,11 +133,16 @@ func (c *Conn) claimSession(cleanStart, awaitsTakeover bool) (present bool, err 
 	}
 	// Save the record without the unacknowledged deliveries, because that list would be out of date after a crash.
 	old := s.Midge
+	more, parts, err := s.loadOverflow()
+	if err != nil {
+		return false, err
+	}
 	s.Midge = sessionExtension{Expiry: c.requestedExpiry, Owner: c.token, Server: c.server.instance, Cluster: c.server.settings.Load().Cluster, Options: old.Options}
 	if err := s.save(); err != nil {
 		return false, err
 	}
-	c.session, s.wasClosed, s.Midge.Open = s, old.Closed || !present, old.Open
+	a.deleteParts(parts)
+	c.session, s.wasClosed, s.Midge.Open = s, old.Closed || !present, append(old.Open, more...)
 	a.mu.Lock()
 	c.ownsRecord = true
 	a.mu.Unlock()
@@ -178,15 +189,22 @@ func (c *Conn) resumeDeliveries() {
 // messages a consumer may deliver again.
 func (c *Conn) restorePubrelsLocked(p *core.Publisher) (unconfirmed []*delivery) {
 	w := &c.window
+	if len(c.session.storedPubrels) == 0 {
+		return nil
+	}
+	byConsumer := make(map[string]*subscription)
+	for _, s := range c.subs {
+		if s.consumer != "" {
+			byConsumer[s.consumer] = s
+		}
+	}
 	for _, d := range c.session.storedPubrels {
 		if d.id == 0 || w.byID[d.id] != nil || len(w.byID) >= maxWindow {
 			w.acks = append(w.acks, c.pubrelAckSubject(d.pubrelSeq))
 			continue
 		}
-		for _, s := range c.subs {
-			if s.consumer != "" && s.consumer == d.source.Consumer {
-				d.sub, d.isUnconfirmed = s, true
-			}
+		if s := byConsumer[d.source.Consumer]; s != nil {
+			d.sub, d.isUnconfirmed = s, true
 		}
 		w.add(d)
 		c.sendPubrelLocked(p, d)
@@ -200,11 +218,19 @@ func (c *Conn) restorePubrelsLocked(p *core.Publisher) (unconfirmed []*delivery)
 // restoreUnackedLocked adds a delivery of an earlier connection to the window.
 func (c *Conn) restoreUnackedLocked(p *core.Publisher, o unackedDelivery) {
 	w := &c.window
-	d := &delivery{sub: c.subs[o.Filter], id: o.ID, dup: true, message: message{subject: o.Subject, header: o.Header, payload: o.Payload}}
+	d := &delivery{sub: c.subs[o.Filter], id: o.ID, dup: o.ID != 0, message: o.message()}
 	d.parseHeader()
 	d.qos, d.retain = o.QoS, o.Retain
+	if d.sub == nil && o.Subject != nil { // an UNSUBSCRIBE does not end the deliveries that are in the window
+		d.sub = &subscription{filter: o.filter()}
+	}
 	switch {
-	case o.ID == 0 || o.QoS != 1 && o.QoS != 2 || w.byID[o.ID] != nil || len(w.byID) >= maxWindow:
+	case o.QoS != 1 && o.QoS != 2:
+	case o.ID == 0:
+		if d.sub != nil {
+			w.add(d)
+		}
+	case w.byID[o.ID] != nil, len(w.byID) >= maxWindow:
 	case o.Released, d.sub == nil && o.QoS == 2 && c.session.Consumers[o.Filter] == nil:
 		// After an UNSUBSCRIBE the message is gone, but the client may still hold its identifier.
 		d.state, d.sub = stateReleased, &subscription{}
@@ -231,10 +257,10 @@ func (c *Conn) closeSession(open []unackedDelivery) {
 		// Append to Open, because it still holds the previous connection's deliveries if this connection's CONNECT has
 		// failed.
 		s.Midge.Server, s.Midge.Cluster, s.Midge.Ended = "", "", time.Now().UTC()
-		s.Midge.Open, s.Midge.Closed = append(s.Midge.Open, open...), s.wasClosed || c.accepted.Load()
-		err = s.save()
+		s.Midge.Closed = s.wasClosed || c.accepted.Load()
+		err = c.saveWithUnacked(append(s.Midge.Open, open...))
 	}
 	if err != nil && !errors.Is(err, errRecordChanged) {
-		c.account.warnf("the end of the connection of %.128q cannot be stored: %v", c.clientID, err)
+		c.account.warnf("the end of the connection of %.128q cannot be stored: %v", c.conn.Name(), err)
 	}
 }

@@ -8,13 +8,14 @@ import (
 	"cmp"
 	"crypto/rand"
 	"errors"
-	"maps"
 	"slices"
+	"strings"
 
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 )
 
-// maxSessionFilters limits the filters of a persistent session, because each change rewrites its whole record.
+// maxSessionFilters limits the filters of a persistent session, because its whole record is written when it connects and
+// disconnects.
 const maxSessionFilters = 10_000
 
 // pendingConsumer is a consumer that a SUBSCRIBE has added to the record.
@@ -26,12 +27,22 @@ type pendingConsumer struct {
 // storeSubscriptions adds the accepted filters of a SUBSCRIBE to the session. It sets the error of those that fail.
 func (c *Conn) storeSubscriptions(requests []*filterRequest) {
 	s := c.session
-	before, hadPubrel := s.filters(), s.Pubrel != nil
+	before, hadPubrel := make(map[string]subscriptionOptions), s.Pubrel != nil
+	for _, r := range requests {
+		if o, ok := s.findFilter(r.key()); ok {
+			before[r.key()] = o
+		}
+	}
 	added, changed := c.addFiltersToRecord(requests, before)
 	if len(changed) == 0 {
 		return
 	}
-	err := s.save()
+	var keys []string
+	for _, r := range changed {
+		keys = r.appendKeys(keys)
+	}
+	c.updatePartSize()
+	err := s.saveFilters(keys)
 	var pubrelErr error
 	if err == nil && s.Pubrel != nil && !hadPubrel {
 		pubrelErr = c.account.pubrels.createConsumer(s.Pubrel)
@@ -58,9 +69,15 @@ func (c *Conn) storeSubscriptions(requests []*filterRequest) {
 	// During an outage the record is corrected later: by the next write, and when the session is resumed.
 	isOutage := slices.ContainsFunc(added, func(n pendingConsumer) bool { return isTemporary(failures[n.key]) })
 	if count := len(s.Consumers); err == nil && !isOutage {
-		if err = s.deleteUnusedConsumers(); err == nil && (mustSave || len(s.Consumers) < count) {
-			err = s.save()
+		if s.hasLeftovers {
+			keys = s.listKeys()
 		}
+		if err = s.deleteUnusedConsumers(keys); err == nil && (mustSave || len(s.Consumers) < count) {
+			err = s.saveFilters(keys)
+		}
+	}
+	if s.hasLeftovers = err != nil || isOutage; s.hasLeftovers && s.log != nil {
+		s.log.isOpen = false // the log lacks the filters that were restored
 	}
 	if errors.Is(err, errRecordChanged) {
 		c.fail(errTakenOver)
@@ -73,7 +90,7 @@ func (c *Conn) addFiltersToRecord(requests []*filterRequest, before map[string]s
 	s := c.session
 	for _, r := range requests {
 		old, existed := before[r.key()]
-		if r.err == nil && !existed && len(before)+len(changed) >= maxSessionFilters {
+		if r.err == nil && !s.hasFilter(r.filter) && s.numFilters >= maxSessionFilters {
 			r.err = packet.NewError(packet.QuotaExceeded, "the session has too many subscriptions")
 		}
 		if r.err != nil {
@@ -127,26 +144,31 @@ func (r *sessionRecord) restoreFilter(f filter, before map[string]subscriptionOp
 func (s *session) removeFilters(filters []filter) error {
 	var keys []string
 	for _, f := range filters {
-		for _, part := range f.withParentFilter() {
-			keys = append(keys, part.key())
-		}
+		keys = f.appendKeys(keys)
 	}
-	if err := s.deleteConsumers(keys); err != nil {
+	if err := s.deleteConsumers(slices.Clone(keys)); err != nil {
 		return err
 	}
 	for _, f := range filters {
 		s.deleteFilter(f)
 	}
-	return s.save()
+	return s.saveFilters(keys)
 }
 
-// deleteUnusedConsumers deletes the consumers that no filter needs.
-func (s *session) deleteUnusedConsumers() error {
-	used := make(map[string]bool)
-	for key, qos := range s.Subs {
-		for _, part := range parseFilterKey(key).withParentFilter() {
-			used[part.key()] = qos > 0
-		}
+// appendKeys appends the keys that f and its parent filter have in a record.
+func (f filter) appendKeys(keys []string) []string {
+	for _, part := range f.withParentFilter() {
+		keys = append(keys, part.key())
 	}
-	return s.deleteConsumers(slices.DeleteFunc(slices.Collect(maps.Keys(s.Consumers)), func(key string) bool { return used[key] }))
+	return keys
+}
+
+// deleteUnusedConsumers deletes those consumers with the given keys that no filter needs.
+func (s *session) deleteUnusedConsumers(keys []string) error {
+	return s.deleteConsumers(slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
+		if parent, isParent := strings.CutSuffix(key, parentSuffix); isParent {
+			key = parent + ".>"
+		}
+		return s.Subs[key] > 0
+	}))
 }

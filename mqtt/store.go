@@ -16,6 +16,14 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
+// The headers that a server adds to its writes.
+const (
+	msgIDHeader = "Nats-Msg-Id"
+	// connectionHeader has the hash of the client ID and the token of the connection that published a retained message. Only
+	// connections with a will set it, on a server with links. [Q-69]
+	connectionHeader = "Midge-Connection"
+)
+
 // storeAndDeliver writes a message to the streams that need it, and delivers it to the connected subscribers. m is its
 // NATS form and in its MQTT form. If ack is nil, nothing is stored. Hot path.
 func (a *account) storeAndDeliver(p *core.Publisher, m *core.Msg, in *message, ack *pendingAck) {
@@ -52,10 +60,12 @@ func (a *account) storeForSessionsAndRetain(p *core.Publisher, m *message, ack *
 		b := append(append(make([]byte, 0, 48+len(m.subject)+len(m.header)), a.messages.prefix...), m.subject...)
 		h := appendHeader(startHeaderBlock(b[len(b):], m.qos, false), protocol.IfWantedHeader, "true")
 		if msgID != "" {
-			h = appendHeader(h, "Nats-Msg-Id", msgID)
+			h = appendHeader(h, msgIDHeader, msgID)
 		}
 		ack.remaining.Add(1)
 		r := &request{stream: a.messages, subject: b, header: finishHeaderForStorage(h, m.header), payload: m.payload, deadline: a.requestDeadline()}
+		r.write = ack.newWrite(p)
+		r.write.hasID = msgID != ""
 		a.storeInStream(p, r, func(p *core.Publisher, seq uint64, err error) {
 			if errors.Is(err, errStreamNotCreated) { // without the stream there is no consumer, so no session misses the message
 				err = nil
@@ -66,17 +76,49 @@ func (a *account) storeForSessionsAndRetain(p *core.Publisher, m *message, ack *
 	}
 }
 
+// newWrite returns the state for a write of the message that k acknowledges, which is being published on p.
+func (k *pendingAck) newWrite(p *core.Publisher) *write {
+	if k.conn == nil {
+		return &write{chain: writeChain{publisher: p}}
+	}
+	w := k.conn.newWrite()
+	if k.will != nil {
+		w.isObsolete = k.will.isObsolete
+	}
+	return w
+}
+
 // retain replaces or removes the retained message of m's subject.
 func (a *account) retain(p *core.Publisher, m *message, ack *pendingAck) {
-	responded, removes := make(chan struct{}), len(m.payload) == 0
 	ack.retained = true
 	ack.remaining.Add(1)
-	a.storeInStream(p, a.newRetainRequest(m, ""), func(p *core.Publisher, seq uint64, err error) {
+	if w := ack.will; w != nil && w.isConditional && m.retain {
+		w.retained = new(m.clone())
+		w.storeRetained(p, func(p *core.Publisher) { ack.complete(p, nil) })
+		return
+	}
+	extraHeaders := ""
+	if c := ack.conn; c != nil && c.pendingWill != nil && ack.will == nil && a.server.settings.Load().HasLinks {
+		extraHeaders = connectionHeader + ":" + c.hash + " " + c.token + crlf
+	}
+	r := a.newRetainRequest(m, extraHeaders)
+	r.write = ack.newWrite(p)
+	if ack.will != nil && m.retain {
+		a.storeRetained(p, r, ack.will.retryIfStorageFull(m, ack.handleStoreResult))
+		return
+	}
+	a.storeRetained(p, r, ack.handleStoreResult)
+}
+
+// storeRetained sends a request from newRetainRequest, and calls done with the result.
+func (a *account) storeRetained(p *core.Publisher, r *request, done func(p *core.Publisher, err error)) {
+	responded, removes := make(chan struct{}), len(r.payload) == 0
+	a.storeInStream(p, r, func(p *core.Publisher, seq uint64, err error) {
 		if removes && err == nil {
 			a.deleteRetained(p, seq)
 		}
 		close(responded)
-		ack.handleStoreResult(p, err)
+		done(p, ignoreCodes(err, codeWrongLastMsgID)) // the publisher's next message has replaced this one; see newAttemptHeader
 	})
 	a.lastRetain.Store(&responded)
 }
@@ -113,11 +155,18 @@ func (a *account) deleteRetained(p *core.Publisher, seq uint64) {
 
 // storeInStream publishes r to its stream, and calls done with the message's sequence or an error.
 func (a *account) storeInStream(p *core.Publisher, r *request, done func(p *core.Publisher, seq uint64, err error)) {
-	r.isWrite = true
+	if r.isWrite = true; !a.server.settings.Load().HasLinks {
+		r.write = nil // nothing is lost within a server
+	}
 	r.done = func(p *core.Publisher, m *core.Msg, err error) {
 		var seq uint64
 		if err == nil {
 			seq, err = parsePubAck(m.Payload())
+		}
+		if err != nil {
+			if _, _, isFenced := parseFenceRefusal(err); isFenced {
+				err = errSuperseded
+			}
 		}
 		done(p, seq, err)
 	}
@@ -137,7 +186,7 @@ func (a *account) isFromOwnDomain(m *core.Msg) bool {
 	_, rest, _ := bytes.Cut(m.Payload(), []byte(`"domain":"`))
 	domain, _, _ := bytes.Cut(rest, []byte(`"`))
 	own := a.streamDomain.Load()
-	return own != nil && string(domain) == *own || bytes.HasPrefix(m.Payload(), []byte(`{"error"`))
+	return (own != nil && string(domain) == *own) || bytes.HasPrefix(m.Payload(), []byte(`{"error"`))
 }
 
 // parsePubAck returns the sequence in a stream's acknowledgement. It avoids encoding/json for the usual form.

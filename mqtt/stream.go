@@ -55,8 +55,11 @@ type stream struct {
 	respondedAt atomic.Int64          // time of the last successful blocking request, in Unix nanoseconds
 	createErr   atomic.Pointer[error] // the latest errStreamNotCreated
 
+	lane requestLane
+
 	mu           sync.Mutex // guards the fields below
-	backlog      []*request // unsent requests, in order; a goroutine runs sendBacklog while there are any
+	isSending    bool       // a goroutine runs sendBacklog
+	backlog      []*request // unsent requests, in order
 	backlogBytes int
 }
 
@@ -69,54 +72,97 @@ func (s *stream) addToBacklog(r *request) bool {
 	if s.backlogBytes > maxBacklogBytes {
 		return false
 	}
-	r.subject, r.header, r.payload = bytes.Clone(r.subject), bytes.Clone(r.header), bytes.Clone(r.payload)
-	s.ready.Store(false)
-	s.backlogBytes += r.size()
-	if s.backlog = append(s.backlog, r); len(s.backlog) == 1 {
-		s.account.server.deps.Broker.Go("mqtt backlog", func() { s.sendBacklog(r) })
+	if r.write == nil {
+		r.subject, r.header = bytes.Clone(r.subject), bytes.Clone(r.header)
 	}
+	if r.write == nil || !r.write.isKept {
+		r.payload = bytes.Clone(r.payload)
+	}
+	s.backlogBytes += r.size()
+	s.backlog = append(s.backlog, r)
+	s.holdRequestsLocked()
 	return true
 }
 
-// sendBacklog makes sure that the stream exists, and sends the backlog, whose first request is r. It returns when every
+// repeatWrites sends the unanswered writes again once the stream responds. Later requests wait behind them.
+func (s *stream) repeatWrites() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.holdRequestsLocked()
+}
+
+// holdRequestsLocked directs further requests to the backlog, and makes sure that sendBacklog runs.
+func (s *stream) holdRequestsLocked() {
+	if s.ready.Store(false); !s.isSending {
+		s.isSending = true
+		s.account.server.deps.Broker.Go("mqtt backlog", s.sendBacklog)
+	}
+}
+
+// sendBacklog makes sure that the stream exists, and sends the unanswered writes and then the backlog. It returns when every
 // request has been sent or has failed.
-func (s *stream) sendBacklog(r *request) {
+func (s *stream) sendBacklog() {
 	a := s.account
 	for {
 		err := s.ensureExists()
 		if err != nil && !isNoJetStream(err) && !a.server.isStopping() {
 			a.warnf("stream %s: %v", s.name, err)
 		}
+		isDone := false
 		a.server.withPublisher(func(p *core.Publisher) {
-			for ; r != nil; r = s.popBacklog(err == nil) {
-				switch {
-				case a.requests.find(r.id) == nil: // timed out
-				case err != nil && !isTemporary(err):
-					a.finishRequest(p, r, nil, err)
-				case err != nil || !a.publishRequest(p, r):
+			for _, r := range a.requests.listRepeatableWrites(s) {
+				if !s.sendOrFail(p, r, err) {
 					return
 				}
 			}
+			for r := s.peekBacklog(err == nil); r != nil; r = s.peekBacklog(err == nil) {
+				if !s.sendOrFail(p, r, err) {
+					return
+				}
+				s.popBacklog()
+			}
+			isDone = true
 		})
-		if r == nil || !a.server.sleepUnlessStopped(retryPause) {
+		if isDone || !a.server.sleepUnlessStopped(retryPause) {
 			return
 		}
 	}
 }
 
-// popBacklog removes the first request of the backlog and returns the next. If none is left and the stream exists, later
-// requests are sent directly.
-func (s *stream) popBacklog(exists bool) *request {
+// sendOrFail sends or finishes a request that has waited, given the result of ensureExists. It returns false if the request
+// has to wait longer.
+func (s *stream) sendOrFail(p *core.Publisher, r *request, streamErr error) bool {
+	switch a := s.account; {
+	case a.requests.find(r.id) == nil: // answered or timed out
+	case r.write != nil && r.write.isObsolete != nil && r.write.isObsolete():
+		a.finishRequest(p, r, nil, errObsolete)
+	case streamErr != nil && !isTemporary(streamErr):
+		a.finishRequest(p, r, nil, streamErr)
+	default:
+		return streamErr == nil && a.publishRequest(p, r)
+	}
+	return true
+}
+
+// peekBacklog returns the first request of the backlog. If there is none, sendBacklog must return, and later requests are sent
+// directly if the stream exists.
+func (s *stream) peekBacklog(exists bool) *request {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.backlog) > 0 {
+		return s.backlog[0]
+	}
+	s.backlog, s.isSending = nil, false
+	s.ready.Store(exists)
+	return nil
+}
+
+func (s *stream) popBacklog() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.backlogBytes -= s.backlog[0].size()
 	s.backlog[0] = nil
-	if s.backlog = s.backlog[1:]; len(s.backlog) > 0 {
-		return s.backlog[0]
-	}
-	s.backlog = nil
-	s.ready.Store(exists)
-	return nil
+	s.backlog = s.backlog[1:]
 }
 
 // errStreamNotCreated means that a stream does not exist, and that JetStream refuses to create it, for example because of

@@ -36,6 +36,9 @@ func parseFilter(text []byte) (f filter, ok bool) {
 	return f, ok
 }
 
+// parentSuffix ends the key of a parent filter.
+const parentSuffix = " fwc"
+
 // key returns the filter's key in a session's record, which is also its subscription ID in core.
 func (f filter) key() string {
 	key := f.subject
@@ -43,7 +46,7 @@ func (f filter) key() string {
 		key = "$share " + f.group + " " + key
 	}
 	if f.isParent {
-		key += " fwc"
+		key += parentSuffix
 	}
 	return key
 }
@@ -76,14 +79,13 @@ type subscriptionOptions struct {
 type subscription struct {
 	filter // immutable
 
-	binding *core.Subscription // receives the consumer's messages; owned by the read loop
+	binding *core.Subscription // receives the consumer's messages; guarded by Conn.sessionMu
 
 	// Guarded by Conn.mu.
 	subscriptionOptions
 	consumer string          // name of the consumer that delivers the stored messages; "" if there is none
 	replay   *retainedReplay // nil unless retained messages are being sent
-	// lastConsumerSeq is the consumer sequence of the consumer's latest delivery, or 0 before the first.
-	lastConsumerSeq uint64
+	progress consumerProgress
 }
 
 func (c *Conn) maySubscribe(s *subscription) bool {
@@ -101,6 +103,9 @@ type filterRequest struct {
 }
 
 func (c *Conn) handleSubscribe(s *packet.Subscribe) *packet.Error {
+	if e := c.checkSubackSize(s); e != nil {
+		return e
+	}
 	requests := make([]*filterRequest, len(s.Filters))
 	for i, x := range s.Filters {
 		if requests[i] = c.newFilterRequest(x, s.SubscriptionID); x.NoLocal && requests[i].group != "" {
@@ -128,6 +133,9 @@ func (c *Conn) handleSubscribe(s *packet.Subscribe) *packet.Error {
 		c.removeInactiveSubscriptions(r.allowed)
 	}
 	c.prefetchRetained(replays, time.Now().Add(cleanSessionWait))
+	if sandbox := c.conn.Broker().Sandbox(); sandbox != nil {
+		sandbox.AwaitInterest() // [B-3]
+	}
 	c.conn.Reply(packet.AppendSuback(nil, c.version, packet.SUBACK, s.ID, codes, c.ackReasonString(failure, len(codes))))
 	c.startReplays(replays)
 	for _, r := range requests {
@@ -142,10 +150,14 @@ func (c *Conn) newFilterRequest(x packet.Filter, id uint32) *filterRequest {
 	set := c.server.settings.Load()
 	f, ok := parseFilter(x.Text)
 	r := &filterRequest{filter: f, subscriptionOptions: subscriptionOptions{QoS: x.QoS, NoLocal: x.NoLocal, RetainAsPublished: x.RetainAsPublished, ID: id}}
+	if c.isBridge {
+		r.NoLocal, r.RetainAsPublished = f.group == "", true
+	}
 	if set.DowngradeQoS2 || f.group != "" {
 		r.QoS = min(r.QoS, 1)
 	}
-	r.wantsRetained = f.group == "" && c.account.hasPersistence() && (x.RetainHandling == 0 || x.RetainHandling == 1 && c.subs[f.key()] == nil)
+	asksForRetained := x.RetainHandling == 0 || (x.RetainHandling == 1 && c.subs[f.key()] == nil)
+	r.wantsRetained = f.group == "" && c.account.hasPersistence() && asksForRetained
 	switch {
 	case !ok || len(f.subject)+len(f.group) > set.maxSubjectLen():
 		r.err = packet.NewError(packet.InvalidFilter, "invalid topic filter")
@@ -201,7 +213,7 @@ func (c *Conn) activateSubscription(f filter, o subscriptionOptions, wantsRetain
 	if c.session != nil && c.session.Consumers[key] != nil && o.QoS > 0 {
 		consumer = c.session.Consumers[key].Durable
 	}
-	s := cmp.Or(c.subs[key], &subscription{filter: f})
+	s, isNew := cmp.Or(c.subs[key], &subscription{filter: f}), c.subs[key] == nil
 	if s.consumer != consumer {
 		c.unbindConsumer(s)
 	}
@@ -214,15 +226,13 @@ func (c *Conn) activateSubscription(f filter, o subscriptionOptions, wantsRetain
 		c.subs = make(map[string]*subscription)
 	}
 	if s.consumer != consumer {
-		s.lastConsumerSeq = 0
+		s.progress = consumerProgress{}
 	}
 	c.subs[key], s.subscriptionOptions, s.consumer = s, o, consumer
 	if !wantsRetained {
 		return nil
 	}
-	c.endReplayLocked(s.replay)
-	s.replay = &retainedReplay{sub: s, lastWrite: c.account.lastRetain.Load(), nextSeq: 1}
-	return s.replay
+	return c.beginReplayLocked(s, isNew)
 }
 
 // bindConsumers starts the deliveries of the filters' consumers.
@@ -236,6 +246,9 @@ func (c *Conn) bindConsumers(filters []filter) {
 }
 
 func (c *Conn) handleUnsubscribe(u *packet.Subscribe) *packet.Error {
+	if e := c.checkSubackSize(u); e != nil {
+		return e
+	}
 	codes := make([]packet.Code, len(u.Filters))
 	var stored []filter
 	for i, x := range u.Filters {
@@ -254,6 +267,7 @@ func (c *Conn) handleUnsubscribe(u *packet.Subscribe) *packet.Error {
 		}
 	}
 	if len(stored) > 0 {
+		c.updatePartSize()
 		if err := c.session.removeFilters(stored); err != nil {
 			return toPacketError(err)
 		}

@@ -109,7 +109,7 @@ func (a *account) readChangedSessions() error {
 			}
 			delete(owners, s.ID)
 			if delete(w.candidates, s.ID); s.Clean || s.lifetime() < unlimitedLifetime {
-				s.Subs, s.Consumers, s.Pubrel, s.Midge.Options, s.Midge.Open = nil, nil, nil, nil, nil
+				s.Subs, s.Consumers, s.Pubrel, s.Midge.Options, s.Midge.Open, s.log = nil, nil, nil, nil, nil, nil
 				w.candidates[s.ID] = s
 			}
 		})
@@ -133,7 +133,7 @@ func (a *account) needsSweep(s *session, hasNATSServer bool) bool {
 	case x.Owner == "" && s.Clean: // a record of nats-server does not say whether the client is connected
 		return s.Origin == a.server.origin
 	case x.Owner == "":
-		return s.Origin == a.server.origin || !hasNATSServer && !set.IsSpoke
+		return s.Origin == a.server.origin || (!hasNATSServer && !set.IsSpoke)
 	case s.Clean:
 		return time.Since(x.Ended) > removalGrace
 	case x.Server == "":

@@ -9,6 +9,11 @@ package mqtt
 // If both servers accept a connection at once, their announcements cross, and each assumes that its own connection is
 // the older one. Server B notices that, because A's announcement arrives between B's CONNECT and A's contest. Only then
 // do the connections' timestamps decide, and both servers come to the same result.
+//
+// The announcement is also a roll call (rollcall.go), as are two further messages:
+//
+//	hello     a server wants to know the others, before its first announcement
+//	will      a server is about to publish the will of the connection "old" (will_order.go)
 
 import (
 	"fmt"
@@ -36,35 +41,62 @@ func tokenTime(token string) time.Time {
 	return time.Unix(0, nanos)
 }
 
+// tokenInstance returns the instance of the server that created a token, or "" if the token is malformed.
+func tokenInstance(token string) string {
+	_, rest, _ := strings.Cut(token, "-")
+	instance, _, _ := strings.Cut(rest, "-")
+	return instance
+}
+
 // takeoverMsg is a message on the account's takeover subject. Its fields are separated by spaces.
 type takeoverMsg struct {
 	verb               string
-	newToken, oldToken string
-	cleanStart         bool // the Clean Start flag of the new connection
+	newToken, oldToken string // "connect" has the new connection's epoch in place of oldToken
+	cleanStart         bool   // the Clean Start flag of the new connection
 	clientID           string
 }
 
+func (t takeoverMsg) encode() []byte {
+	return []byte(strings.Join([]string{t.verb, t.newToken, t.oldToken, strconv.FormatBool(t.cleanStart), t.clientID}, " "))
+}
+
 func (a *account) publishTakeover(p *core.Publisher, t takeoverMsg) {
-	text := strings.Join([]string{t.verb, t.newToken, t.oldToken, strconv.FormatBool(t.cleanStart), t.clientID}, " ")
-	a.publish(p, []byte(a.takeoverSubject()), []byte(text))
+	a.publish(p, []byte(a.takeoverSubject()), t.encode())
+}
+
+// greetServers waits until the other servers of the cluster know of this server's takeover subscription, and this server
+// knows them. Otherwise it could miss the announcement if a client reconnects to one of them.
+func (a *account) greetServers() {
+	if a.server.settings.Load().HasLinks {
+		a.server.withPublisher(func(p *core.Publisher) { a.publishRollCall(p, takeoverMsg{verb: "hello"}, 0) })
+	}
+	a.server.deps.Broker.PingRoutesAndWait(cleanSessionWait / 4)
 }
 
 // takeOverClientID makes c the connection of its client ID, closes its predecessor on this server, and tells the other servers.
 func (a *account) takeOverClientID(c *Conn) {
-	// Wait until the other servers know of this server's takeover subscription. Otherwise this server could miss the
-	// announcement if the client reconnects to one of them.
-	a.awaitRoutesOnce.Do(func() { a.server.deps.Broker.PingRoutesAndWait(cleanSessionWait / 4) })
+	a.awaitRoutesOnce.Do(a.greetServers)
 	a.mu.Lock()
 	c.token = a.server.newOwnerToken(c.conn.ID()) // under the lock, so that it is later than the announcements seen so far
+	announcement := takeoverMsg{verb: "connect", newToken: c.token, cleanStart: c.cleanStart, clientID: c.clientID}
+	if a.server.settings.Load().HasLinks {
+		c.fence = a.newWriteFenceLocked(c.clientID)
+		announcement.oldToken = strconv.FormatUint(c.fence.epoch, 10)
+	}
 	if old := a.conns[c.clientID]; old != nil {
 		c.previousEnd = old.sessionEnd
 		old.evictLocked(c.cleanStart)
 	}
 	a.conns[c.clientID] = c
 	a.endWillDelayLocked(c.clientID, c.cleanStart)
+	c.holdLocked()
 	a.mu.Unlock()
 	a.server.withPublisher(func(p *core.Publisher) {
-		a.publishTakeover(p, takeoverMsg{verb: "connect", newToken: c.token, cleanStart: c.cleanStart, clientID: c.clientID})
+		if call := c.hold.call; call != nil {
+			a.publishRollCall(p, announcement, call.id)
+		} else {
+			a.publishTakeover(p, announcement)
+		}
 		a.mu.Lock()
 		contests := c.contests
 		c.announced, c.contests = true, nil
@@ -92,32 +124,47 @@ func (a *account) handleTakeover(p *core.Publisher, _ *core.Subscription, m *cor
 	if len(f) < 5 {
 		return true
 	}
-	if response := a.applyTakeover(takeoverMsg{f[0], f[1], f[2], f[3] == "true", f[4]}); response.verb != "" {
+	t := takeoverMsg{f[0], f[1], f[2], f[3] == "true", f[4]}
+	for _, response := range a.applyTakeover(t) {
 		a.publishTakeover(p, response)
+	}
+	caller, _, isRollCall := parseRollCallSubject(m.Reply)
+	if !isRollCall {
+		return true
+	}
+	if a.isServerRunning(caller) { // otherwise the permissions of a leafnode connection may stop the answers
+		a.mu.Lock()
+		a.notePeerLocked(caller)
+		a.mu.Unlock()
+	}
+	switch t.verb {
+	case "connect":
+		a.answerConnect(p, t.clientID, m.Reply)
+	case "will":
+		verb, token := a.answerWill(caller, t)
+		a.answerRollCall(p, m.Reply, verb, token)
+	default:
+		a.answerRollCall(p, m.Reply, answerDone, "")
 	}
 	return true
 }
 
-// applyTakeover processes a message from another server. It returns the response, whose verb is empty if there is none.
-func (a *account) applyTakeover(t takeoverMsg) takeoverMsg {
+// applyTakeover processes a message from another server, and returns the responses.
+func (a *account) applyTakeover(t takeoverMsg) (responses []takeoverMsg) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	c, verb := a.conns[t.clientID], t.verb
-	switch t.verb = ""; verb {
+	c := a.conns[t.clientID]
+	switch t.verb {
 	case "connect":
+		a.noteEpochLocked(t.oldToken)
 		delete(a.discarded, t.clientID) // the other server may be storing a new session
 		a.endWillDelayLocked(t.clientID, t.cleanStart)
-		if c != nil {
-			c.rivals = append(c.rivals[max(len(c.rivals)-maxRivals, 0):], t.newToken)
-			if t.verb, t.oldToken = "contest", c.token; !c.announced {
-				c.contests = append(c.contests, t)
-				return takeoverMsg{}
-			}
-		}
+		return a.contestLocked(c, t)
 	case "contest":
 		isLater := c != nil && c.token == t.newToken && !slices.Contains(c.rivals, t.oldToken)
-		if isLater || strings.Contains(t.newToken, a.server.instance) && t.newToken > t.oldToken {
+		if isLater || (tokenInstance(t.newToken) == a.server.instance && t.newToken > t.oldToken) {
 			t.verb = "evict"
+			return []takeoverMsg{t}
 		}
 	case "evict":
 		if c != nil && c.token == t.oldToken {
@@ -126,6 +173,32 @@ func (a *account) applyTakeover(t takeoverMsg) takeoverMsg {
 		if old := a.wills[t.clientID]; old != nil && old.token == t.oldToken {
 			a.endWillDelayLocked(t.clientID, t.cleanStart)
 		}
+		for _, w := range a.pendingWills[t.clientID] {
+			if w.token == t.oldToken && w.successor == "" {
+				w.successor = t.newToken
+			}
+		}
 	}
-	return t
+	return nil
+}
+
+// contestLocked returns the responses to the announcement t: one for the connection c unless it is nil, and one for each
+// closed connection that still has its will.
+func (a *account) contestLocked(c *Conn, t takeoverMsg) (contests []takeoverMsg) {
+	t.verb = "contest"
+	for _, w := range a.pendingWills[t.clientID] {
+		if w.contests++; c == nil || w.token != c.token {
+			t.oldToken = w.token
+			contests = append(contests, t)
+		}
+	}
+	if c == nil {
+		return contests
+	}
+	c.rivals = append(c.rivals[max(len(c.rivals)-maxRivals, 0):], t.newToken)
+	if t.oldToken = c.token; !c.announced {
+		c.contests = append(c.contests, t)
+		return contests
+	}
+	return append(contests, t)
 }

@@ -109,3 +109,21 @@ func TestOneSimultaneousConnectionStaysDespiteClockSkew(t *testing.T) {
 		}
 	})
 }
+
+//
+func TestLaterConnectionHasHigherEpochDespiteClockSkew(t *testing.T) {
+	forEachSkew(t, func(t *testing.T, a, b *skewedServer) {
+		for _, s := range []*skewedServer{a, b} {
+			s.account.server.settings.Load().HasLinks = true
+		}
+		var last uint64
+		for i, s := range []*skewedServer{a, b, a, a, b} {
+			s.account.awaitRoutesOnce.Do(func() {})
+			epoch := s.connect().fence.epoch
+			if exchangeTakeovers(a, b); epoch <= last {
+				t.Fatalf("connection %d has the epoch %d, after %d", i, epoch, last)
+			}
+			last = epoch
+		}
+	})
+}

@@ -13,7 +13,6 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
-	"github.com/midge-nats/midge/protocol"
 )
 
 // maxWindow is the maximum number of unacknowledged messages. It also divides the packet identifiers: messages from
@@ -40,9 +39,9 @@ type delivery struct {
 
 	source      deliverySource // zero unless a consumer has delivered the message
 	consumerSeq uint64
-	unloaded    bool      // the message has to be read from the stream before it is sent
-	quietUntil  time.Time // until then, the consumer does not redeliver the message; zero if it may at any time
-	pubrelSeq   uint64    // stream sequence of the stored PUBREL, or 0
+	storedAt    uint64 // storedID.time
+	unloaded    bool   // the message has to be read from the stream before it is sent
+	pubrelSeq   uint64 // stream sequence of the stored PUBREL, or 0
 	// isUnconfirmed is set while the PUBREL must stay stored, because the consumer may still deliver the message again.
 	isUnconfirmed bool
 
@@ -55,18 +54,18 @@ type delivery struct {
 
 // deliveryWindow holds a connection's messages until the client has acknowledged them.
 type deliveryWindow struct {
-	limit   int
-	waiting []*delivery
-	byID    map[uint16]*delivery
-	// bySource has the messages from consumers, to recognize redeliveries. The value is nil if the message is finished
-	// but a redelivery may be on its way.
-	bySource map[deliverySource]*delivery
-	finished []deliverySource // the keys whose value in bySource is nil, oldest first
+	limit    int
+	waiting  []*delivery
+	hold     *liveHold // nil unless live messages wait for retained ones
+	byID     map[uint16]*delivery
+	bySource map[deliverySource]*delivery // the messages from consumers, to recognize redeliveries
 
 	inFlight        int   // deliveries that the client has yet to acknowledge
 	inFlightBytes   int64 // total size of the deliveries in flight
 	waitingBytes    int64 // size of the waiting messages that exist only in memory
 	prefetchedBytes int64 // size of the waiting messages from consumers
+	retainedBytes   int64 // the part of waitingBytes that belongs to retained messages
+	numReplays      int   // subscriptions whose retained messages have not all been queued
 	waitingRetained int   // number of waiting retained messages
 	waitingQoS0     int   // number of QoS 0 messages queued behind retained messages; later ones must queue too
 	lastID          uint16
@@ -108,6 +107,7 @@ func (w *deliveryWindow) adjustCounts(d *delivery, sign int) {
 		w.inFlight, w.inFlightBytes = w.inFlight+sign, w.inFlightBytes+size
 	case d.isRetained:
 		w.waitingRetained, w.waitingBytes = w.waitingRetained+sign, w.waitingBytes+size
+		w.retainedBytes += size
 	case d.source.Seq != 0:
 		w.prefetchedBytes += size
 	case d.qos == 0:
@@ -130,9 +130,18 @@ func (w *deliveryWindow) add(d *delivery) {
 	if d.source.Seq != 0 {
 		w.bySource[d.source] = d
 	}
-	if w.adjustCounts(d, 1); d.state == stateWaiting {
+	switch w.adjustCounts(d, 1); {
+	case d.state != stateWaiting:
+	case w.hold != nil && !d.isRetained:
+		w.hold.held = append(w.hold.held, d)
+	default:
 		w.waiting = append(w.waiting, d)
 	}
+}
+
+// holdsBackQoS0 reports whether a live message of QoS 0 has to wait for other messages.
+func (w *deliveryWindow) holdsBackQoS0() bool {
+	return w.hold != nil || w.waitingRetained+w.waitingQoS0 > 0
 }
 
 // remove unregisters d, which must not be in w.waiting any more.
@@ -140,16 +149,6 @@ func (w *deliveryWindow) remove(d *delivery) {
 	w.adjustCounts(d, -1)
 	delete(w.byID, d.id)
 	delete(w.bySource, d.source)
-}
-
-// ignoreRedeliveries remembers that the message src is acknowledged, because its consumer may redeliver it before the
-// acknowledgement arrives. At most limit such messages are remembered.
-func (w *deliveryWindow) ignoreRedeliveries(src deliverySource, limit int) {
-	w.bySource[src] = nil
-	if w.finished = append(w.finished, src); len(w.finished) > limit {
-		delete(w.bySource, w.finished[0])
-		w.finished = w.finished[1:]
-	}
 }
 
 // assignID gives d a free packet identifier. For a stored message, the identifier is derived from the consumer and the
@@ -174,11 +173,17 @@ func (w *deliveryWindow) assignID(d *delivery) {
 func (c *Conn) enqueueLocked(p *core.Publisher, d *delivery) {
 	c.window.add(d)
 	c.sendWaitingLocked(p)
-	c.closeIfSlowConsumerLocked()
+	c.limitWaitingLocked(p)
 }
 
-func (c *Conn) closeIfSlowConsumerLocked() {
-	if c.window.waitingBytes > c.server.settings.Load().MaxPending {
+// limitWaitingLocked closes a client for which too many messages wait. Before that can happen, it stops holding live
+// messages back for retained ones.
+func (c *Conn) limitWaitingLocked(p *core.Publisher) {
+	w, most := &c.window, c.server.settings.Load().MaxPending
+	if w.hold != nil && w.waitingBytes-w.retainedBytes > most/2 {
+		c.releaseLiveLocked(p)
+	}
+	if w.waitingBytes > most {
 		c.conn.CloseSlowConsumer()
 	}
 }
@@ -192,7 +197,7 @@ func (c *Conn) sendWaitingLocked(p *core.Publisher) {
 		if d.id == 0 && len(w.byID) >= maxWindow { // completed deliveries hold identifiers, but no space in the window
 			return
 		}
-		if (d.qos > 0 || d.unloaded) && (w.inFlight >= w.limit || w.inFlight > 0 && w.inFlightBytes+d.size() > maxBytes) {
+		if (d.qos > 0 || d.unloaded) && (w.inFlight >= w.limit || (w.inFlight > 0 && w.inFlightBytes+d.size() > maxBytes)) {
 			return
 		}
 		if d.unloaded {
@@ -245,8 +250,8 @@ func (c *Conn) dropDelivery(d *delivery, why drops.Reason) {
 // finishDeliveryLocked removes d from the window, and queues the JetStream ack for its stored PUBREL or message, if any.
 func (c *Conn) finishDeliveryLocked(d *delivery) {
 	w := &c.window
-	if w.remove(d); d.source.Seq != 0 && time.Now().After(d.quietUntil) {
-		w.ignoreRedeliveries(d.source, min(c.server.settings.Load().MaxAckPending*max(len(c.subs), 1), 2*maxWindow))
+	if w.remove(d); d.source.Seq != 0 && d.sub != nil && d.sub.consumer == d.source.Consumer {
+		d.sub.progress.addFinished(storedID{d.source.Seq, d.storedAt}, c.server.settings.Load())
 	}
 	if d.pubrelSeq != 0 {
 		w.acks = append(w.acks, c.pubrelAckSubject(d.pubrelSeq))
@@ -269,7 +274,7 @@ func (c *Conn) handleAck(kind packet.Type, id uint16, code packet.Code) {
 		w.adjustCounts(d, -1)
 		d.state, d.message = stateCompleted, message{qos: 2}
 		c.sendWaitingLocked(p)
-	case d.state == statePublished && (kind == packet.PUBACK && d.qos == 1 || kind == packet.PUBREC && refused),
+	case d.state == statePublished && ((kind == packet.PUBACK && d.qos == 1) || (kind == packet.PUBREC && refused)),
 		d.state == stateReleased && kind == packet.PUBCOMP:
 		c.finishDeliveryLocked(d)
 		c.sendWaitingLocked(p)
@@ -327,47 +332,4 @@ func (c *Conn) resendLocked(p *core.Publisher) {
 // listUnacked returns the deliveries that have a packet identifier, in the order in which they were sent.
 func (w *deliveryWindow) listUnacked() []*delivery {
 	return slices.SortedFunc(maps.Values(w.byID), func(a, b *delivery) int { return cmp.Compare(a.order, b.order) })
-}
-
-// closeWindow empties the window of a closed connection. It returns the deliveries that the session's next connection
-// has to complete. The messages of shared subscriptions go to another member, and those that exist only in memory are
-// counted as dropped.
-func (c *Conn) closeWindow(reason protocol.CloseReason) (open []unackedDelivery) {
-	c.mu.Lock()
-	w := c.window
-	c.window = deliveryWindow{}
-	c.mu.Unlock()
-	if w.resendTimer != nil {
-		w.resendTimer.Stop()
-	}
-	why := drops.ClientClosed
-	if reason == protocol.SlowConsumerPendingBytes || reason == protocol.SlowConsumerWriteDeadline {
-		why = drops.SlowConsumer
-	}
-	space := min(maxInlineBytes, int64(c.maxInputSize()-maxPacketOverhead)/4)
-	for _, d := range append(w.listUnacked(), slices.DeleteFunc(w.waiting, func(d *delivery) bool { return d.id != 0 })...) {
-		switch {
-		case d.pubrelSeq != 0, d.source.Seq != 0 && d.id == 0: // can be restored from the streams alone
-		case d.source.Seq != 0:
-			open = append(open, d.toUnacked())
-		case d.sub.group != "" && c.offerToSharedGroup(d):
-		case c.session != nil && d.id != 0 && d.sub.group == "" && d.size() <= space:
-			space -= d.size()
-			open = append(open, d.toUnacked())
-		case d.state == stateWaiting && !d.isRetained:
-			c.dropDelivery(d, why)
-		}
-	}
-	return open
-}
-
-// offerToSharedGroup delivers d to another member of its shared subscription, and reports whether there was one.
-func (c *Conn) offerToSharedGroup(d *delivery) (taken bool) {
-	c.server.withPublisher(func(p *core.Publisher) {
-		m := c.account.pushMsg(p, d.subject, d.header, d.payload)
-		m.Reply = d.reply
-		taken = p.PublishToOneQueueMember(d.sub.group, m)
-		p.PopFrame()
-	})
-	return taken
 }

@@ -66,7 +66,7 @@ func TestLinkMessagesRoundTrip(t *testing.T) {
 func checkMessage(t *testing.T, p *Parser, m *LinkMsg, line []byte) {
 	t.Helper()
 	op, n, err := p.Next(append(bytes.Clone(line), "hi\r\n"...))
-	if err != nil || n != len(line)+4 || op != OpMsg && op != OpHMsg {
+	if err != nil || n != len(line)+4 || (op != OpMsg && op != OpHMsg) {
 		t.Fatalf("%q: %v, %d bytes, %v", line, op, n, err)
 	}
 	if !bytes.Equal(p.Origin, m.Origin) || !bytes.Equal(p.Account, m.Account) || !bytes.Equal(p.Subject, m.Subject) ||

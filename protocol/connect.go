@@ -88,6 +88,9 @@ type LinkConnect struct {
 	// Intents is a midge extension. It shows that the dialing leafnode understands intents: special queue names, such
 	// as $_O, that mark a message as published by a server and not by a client.
 	Intents bool `json:"midge_intents,omitempty"`
+	// Envelopes is a midge extension for links. It shows that the sender sends and expects envelopes in place of those
+	// names, if the other server does too. [P-31]
+	Envelopes bool `json:"midge_envelopes,omitempty"`
 	// KnowsMQTT is a midge extension for leafnodes. It shows that the sender applies [MaxMQTTHousekeepingBytes].
 	KnowsMQTT bool `json:"midge_mqtt,omitempty"`
 	// TraceControl is a midge extension. It shows that the dialing leafnode supports watches. [D-22]

@@ -122,7 +122,7 @@ func FuzzParseConnect(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, arg []byte) {
 		c, err := ParseConnect(arg, nil)
-		if (c == nil) != (err != nil) || err != nil && err != ErrBadArguments {
+		if (c == nil) != (err != nil) || (err != nil && err != ErrBadArguments) {
 			t.Errorf("%q: %+v, %v", arg, c, err)
 		}
 		link, err := ParseLinkConnect(arg)

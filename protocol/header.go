@@ -3,6 +3,8 @@ package protocol
 import (
 	"bytes"
 	"strconv"
+
+	"github.com/midge-nats/midge/internal/pubsub/header"
 )
 
 // A header block has the following format, and Parser.HdrLen counts all of its bytes:
@@ -78,7 +80,7 @@ func AppendReplacingHeader(dst, hdr []byte, name, value string) []byte {
 
 // AppendWithIdentity is like AppendWithHeader, for a header that identifies the sender and so must not be forged. It
 // removes every line that a lenient header parser could mistake for that header: lines with the name in a different
-// case or surrounded by whitespace, and lines with a bare CR or LF, which many libraries treat as a line end. It also
+// case, surrounded by whitespace or wrapped for MQTT, and lines with a bare CR or LF, which many libraries treat as a line end. It also
 // removes a truncated last line.
 func AppendWithIdentity(dst, hdr []byte, name, value string) []byte {
 	at := nextLine(hdr, 0)
@@ -111,17 +113,23 @@ func HasIdentity(hdr []byte, name string) bool {
 	for len(hdr) > 0 {
 		end := nextLine(hdr, 0)
 		if end == 0 {
-			return containsFold(hdr, name)
+			return mayHideHeader(hdr, name)
 		}
 		if end == len(crlf) {
 			return false
 		}
-		if mayHaveHeaderName(hdr[:end], name) && containsFold(hdr[:end], name) {
+		line := hdr[:end-len(crlf)]
+		if isHeaderLine(line, name) || (bytes.ContainsAny(line, crlf) && mayHideHeader(line, name)) {
 			return true
 		}
 		hdr = hdr[end:]
 	}
 	return false
+}
+
+// mayHideHeader reports whether a malformed line may hold the named header, plain or wrapped.
+func mayHideHeader(line []byte, name string) bool {
+	return containsFold(line, name) || containsFold(line, header.Wrapper)
 }
 
 // containsFold reports whether text contains name, ignoring case.
@@ -170,7 +178,7 @@ func appendLinesWithout(dst, hdr []byte, name string) (_, rest []byte) {
 	at := 0
 	for at < len(hdr) {
 		end := nextLine(hdr, at)
-		if end == 0 || at > 0 && end-at == len(crlf) {
+		if end == 0 || (at > 0 && end-at == len(crlf)) {
 			return dst, hdr[at:]
 		}
 		if at == 0 || !hasHeaderName(hdr[at:end], name) {
@@ -204,9 +212,11 @@ func hasHeaderName(line []byte, name string) bool {
 // with a bare CR or LF qualifies, because such a parser may treat that byte as a line end.
 func mayHaveHeaderName(line []byte, name string) bool {
 	line = line[:len(line)-len(crlf)]
-	key, _, _ := bytes.Cut(line, []byte(":"))
-	return bytes.ContainsAny(line, crlf) || bytes.EqualFold(bytes.TrimFunc(key, isSpaceOrControl), []byte(name))
+	return bytes.ContainsAny(line, crlf) || isHeaderLine(line, name)
 }
 
-// isSpaceOrControl reports whether r is a space or a control character, which lenient header parsers trim from header names.
-func isSpaceOrControl(r rune) bool { return r <= ' ' }
+// isHeaderLine reports whether line is the named header, in any spelling.
+func isHeaderLine(line []byte, name string) bool {
+	var buf [128]byte
+	return header.NameOfLine(buf[:], line).Is(name)
+}

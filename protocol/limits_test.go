@@ -45,7 +45,7 @@ func TestParseSizeFast(t *testing.T) {
 		if end == 0 {
 			size = -1
 		}
-		if size != want || want >= 0 && end != 1+strings.IndexByte(text, '\r') {
+		if size != want || (want >= 0 && end != 1+strings.IndexByte(text, '\r')) {
 			t.Errorf("%q: size %d and end %d, want size %d", text, size, end, want)
 		}
 	}

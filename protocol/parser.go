@@ -147,7 +147,7 @@ func (p *Parser) Next(buf []byte) (op Op, n int, err error) {
 // form a valid verb, Next returns ErrUnknownOp. [client.md 3, leafnode.md 5]
 func (p *Parser) isAllowedBeforeAuth(c byte) bool {
 	c |= 0x20
-	return c == 'c' || c == 'i' && p.Dialect == Leaf
+	return c == 'c' || (c == 'i' && p.Dialect == Leaf)
 }
 
 // controlLineLimit returns the number of argument bytes that this peer may send on a line.

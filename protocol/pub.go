@@ -72,9 +72,10 @@ func (p *Parser) parseHeaderlessFast(buf []byte, argsStart, subjectStart int) in
 		}
 	}
 	total := end + 2 + size + 2
-	if subjectEnd == subjectStart || buf[subjectEnd] != ' ' || end-argsStart > p.controlLineLimit() ||
-		p.enforcesMaxPayload() && int64(size) > p.MaxPayload ||
-		!isLineEnd(buf, total-2) {
+	if subjectEnd == subjectStart || buf[subjectEnd] != ' ' || end-argsStart > p.controlLineLimit() {
+		return 0
+	}
+	if (p.enforcesMaxPayload() && int64(size) > p.MaxPayload) || !isLineEnd(buf, total-2) {
 		return 0
 	}
 	p.Subject = buf[subjectStart:subjectEnd:subjectEnd]
@@ -108,8 +109,10 @@ func isLineEnd(buf []byte, i int) bool {
 //	HPUB SP <subject> SP [<reply> SP] <#hdr> SP <#total> CRLF <headers><payload> CRLF
 func (p *Parser) parseHPubFast(buf []byte) int {
 	const head = 5 // "HPUB "
-	if !p.Headers || len(buf) < head+6 ||
-		buf[0]|0x20 != 'h' || buf[1]|0x20 != 'p' || buf[2]|0x20 != 'u' || buf[3]|0x20 != 'b' || buf[4] != ' ' {
+	if !p.Headers || len(buf) < head+6 {
+		return 0
+	}
+	if buf[0]|0x20 != 'h' || buf[1]|0x20 != 'p' || buf[2]|0x20 != 'u' || buf[3]|0x20 != 'b' || buf[4] != ' ' {
 		return 0
 	}
 	subjectEnd := tokenEnd(buf, head)
@@ -132,9 +135,13 @@ func (p *Parser) parseHPubFast(buf []byte) int {
 		}
 	}
 	total := end + 2 + size + 2
-	if subjectEnd == head || buf[subjectEnd] != ' ' || end-head > p.controlLineLimit() || hdr == 0 || hdr > size ||
-		p.MaxPayload >= 0 && int64(size) > p.MaxPayload ||
-		!isLineEnd(buf, total-2) {
+	if subjectEnd == head || buf[subjectEnd] != ' ' || end-head > p.controlLineLimit() {
+		return 0
+	}
+	if hdr == 0 || hdr > size {
+		return 0
+	}
+	if (p.MaxPayload >= 0 && int64(size) > p.MaxPayload) || !isLineEnd(buf, total-2) {
 		return 0
 	}
 	p.Subject = buf[head:subjectEnd:subjectEnd]

@@ -38,9 +38,13 @@ func (p *Parser) Repeat(buf, lead []byte, headers bool) int {
 		size, end = parseSizeFast(buf, start)
 	}
 	total := end + 2 + size + 2
-	if end == 0 || headers && hdr == 0 || hdr > size || end > p.controlLineLimit() ||
-		p.enforcesMaxPayload() && int64(size) > p.MaxPayload ||
-		!isLineEnd(buf, total-2) {
+	if end == 0 || end > p.controlLineLimit() {
+		return 0
+	}
+	if (headers && hdr == 0) || hdr > size {
+		return 0
+	}
+	if (p.enforcesMaxPayload() && int64(size) > p.MaxPayload) || !isLineEnd(buf, total-2) {
 		return 0
 	}
 	p.HdrLen, p.Size = hdr, size

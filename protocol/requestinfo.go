@@ -1,6 +1,10 @@
 package protocol
 
-import "time"
+import (
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/header"
+)
 
 // RequestInfoHeader is the header that identifies the requester to a service. If a client sets this header itself,
 // the service import replaces it. [A-10]
@@ -31,4 +35,13 @@ type RequestInfo struct {
 	ClientType string        `json:"client_type,omitempty"` // protocol of a client, such as "nats" or "websocket"
 	ClientID   string        `json:"client_id,omitempty"`   // MQTT client ID; midge does not set it
 	Nonce      string        `json:"nonce,omitempty"`       // the nonce sent to the requester; midge does not set it
+}
+
+// AppendWithoutRequestInfo appends the header block hdr to dst without RequestInfoHeader. It also omits an MQTT Response
+// Topic, because nothing else would show that another account has chosen it. [Q-52]
+func AppendWithoutRequestInfo(dst, hdr []byte) []byte {
+	if HeaderValue(hdr, header.Response) != nil {
+		hdr = AppendWithoutHeader(nil, hdr, header.Response)
+	}
+	return AppendWithoutHeader(dst, hdr, RequestInfoHeader)
 }

@@ -50,7 +50,7 @@ func (m *Manager) configuredAddresses() (list []string) {
 		if err != nil {
 			continue
 		}
-		found, err := netx.ResolveAddresses(m.settings().Network, host, port, dialTimeout)
+		found, err := netx.ResolveAddresses(m.Context(), m.settings().Network, host, port)
 		if err != nil {
 			m.deps.Broker.Log().Debugf("Route %s: %v", u.Host, err)
 		}

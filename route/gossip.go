@@ -22,7 +22,8 @@ const (
 // on that account's other dedicated connections. [R-43] [route.md 10]
 func (m *Manager) gossipNewServer(c *Conn, info *protocol.Info, first bool) {
 	heard := c.url != nil && !c.configured
-	if !first && c.dedicatedAccount == "" || heard && c.gossipMode != gossipOverride || info.GossipMode == gossipDisabled {
+	isLaterPoolConn := !first && c.dedicatedAccount == ""
+	if isLaterPoolConn || (heard && c.gossipMode != gossipOverride) || info.GossipMode == gossipDisabled {
 		return
 	}
 	news := *info

@@ -19,7 +19,9 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 	if m.settings().TLS != nil {
 		tc := tls.Server(nc, link.ServerTLS(m.settings().TLS, m.settings().knownURLs()))
 		if err := netx.Handshake(tc, m.settings().TLSTimeout); err != nil {
-			m.deps.Broker.Log().Errorf("%s - TLS route handshake error: %v", c.conn, err)
+			if !netx.IsProbe(err) {
+				m.deps.Broker.Log().Errorf("%s - TLS route handshake error: %v", c.conn, err)
+			}
 			c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 			return
 		}
@@ -116,9 +118,10 @@ func (c *Conn) handleConnect(arg []byte) error {
 	case connect.Cluster != s.Name && !m.adoptClusterName(connect.Cluster, connect.Dynamic):
 		return link.RefusalError(protocol.ClusterNameConflict, "Rejecting connection, cluster name %q does not match %q", connect.Cluster, s.Name)
 	}
+	isFirst := !c.connectAccepted // a repeated CONNECT must not extend the handshake
 	c.connectAccepted = true
 	c.Parser.ConnectFirst = false
-	if !c.registered {
+	if isFirst && !c.registered {
 		c.stopAuthTimer()
 		c.startInfoTimer()
 	}

@@ -187,7 +187,7 @@ func (c *Conn) appendInterest(dst []byte, acc *core.Account, i link.Interest, n 
 //
 func (c *Conn) originIfPeerSupports(o string) string {
 	info := c.info.Load()
-	if info == nil || !info.LeafOrigin || o == core.NoOrigin && !info.LeafNoOrigin {
+	if info == nil || !info.LeafOrigin || (o == core.NoOrigin && !info.LeafNoOrigin) {
 		return ""
 	}
 	return o

@@ -143,7 +143,7 @@ func TestInvalidConnectionsToClusterPort(t *testing.T) {
 		`CONNECT {"name":"X","cluster":"C"}|RMSG $G a 99999999999|`: "",
 		"\x16\x03\x01":                                              "-ERR",
 	} {
-		if response := harness.FirstResponse(t, a.ClusterAddr(), hello); !strings.HasPrefix(response, want) || want == "" && response != "" {
+		if response := harness.FirstResponse(t, a.ClusterAddr(), hello); !strings.HasPrefix(response, want) || (want == "" && response != "") {
 			t.Errorf("%q got the response %q, want %q", hello, response, want)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 // The parameters for dialing routes. The pauses between attempts have jitter, so that two servers dialing each other do
 // not keep colliding. The pauses are a second longer for configured routes, which are retried forever.
 const (
-	dialTimeout  = time.Second
+	dialTimeout  = 3 * time.Second // a lost SYN, and a round trip by satellite
 	dialJitter   = 100 * time.Millisecond
 	dialPause    = time.Second
 	maxDialPause = 30 * time.Second // upper limit if connect_backoff is set
@@ -156,7 +156,7 @@ func (t *dialTarget) NextAttempt(failures int) (pause time.Duration, again bool)
 	// reload closed the connection to make it reconnect, or the connection led to this server itself and the next
 	// address should be tried.
 	atOnce := reason == protocol.RouteRemoved || t.lastConn.isRouteToSelf()
-	return t.manager.settings().retryDelay(t.configured && !atOnce || t.lastConn.unauthorized, failures), true
+	return t.manager.settings().retryDelay((t.configured && !atOnce) || t.lastConn.unauthorized, failures), true
 }
 
 // shouldDial reports whether a target should still be dialed. A configured route is wanted as long as it stays in the
@@ -247,7 +247,7 @@ func (m *Manager) dial(t *dialTarget) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.dialer.Dial(m.settings().Network, host, port, dialTimeout)
+	return t.dialer.Dial(m.Context(), m.settings().Network, host, port, dialTimeout)
 }
 
 // dialOtherAddresses dials, once each, the other addresses that the host name of a configured route resolves to.

@@ -28,7 +28,7 @@ func (s *Server) LookupAccount(name string) (*Account, error) {
 		if !s.operators.manager.HasSource() || s.operators.manager.LoadAccount(name) != nil {
 			return nil, errNoAccount
 		}
-	case name == core.GlobalAccount || !opts.NoSystemAccount && name == opts.SystemAccount:
+	case name == core.GlobalAccount || (!opts.NoSystemAccount && name == opts.SystemAccount):
 	default:
 		found = nil
 	}

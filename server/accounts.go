@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
@@ -30,6 +31,30 @@ type compiledAccount struct {
 	exports        []*core.Export
 	streamImports  []*core.StreamImport
 	serviceImports []*core.ServiceImport
+}
+
+// accountPositions remembers where each account is in the options. A start or reload looks up every account, which would otherwise
+// take quadratic time. A position is checked before it is used, so the options may change at any time.
+type accountPositions struct {
+	byName atomic.Pointer[map[string]int]
+}
+
+// find returns the named account, or nil if there is none.
+func (p *accountPositions) find(accounts []*conf.Account, name string) *conf.Account {
+	if m := p.byName.Load(); m != nil {
+		if i := (*m)[name]; i < len(accounts) && accounts[i].Name == name {
+			return accounts[i]
+		}
+	}
+	if !slices.ContainsFunc(accounts, func(a *conf.Account) bool { return a.Name == name }) {
+		return nil
+	}
+	m := make(map[string]int, len(accounts))
+	for i, a := range accounts {
+		m[a.Name] = i
+	}
+	p.byName.Store(&m)
+	return accounts[m[name]]
 }
 
 // compileAccounts compiles the options for accounts and users. It creates accounts that do not exist yet, but does
@@ -74,7 +99,10 @@ func (s *Server) compileAccounts(opts *Options) (*compiledAccounts, error) {
 	if err := s.buildImports(st, opts.Accounts); err != nil {
 		return nil, err
 	}
-	return st, s.buildUsers(st.rules, opts)
+	if err := s.buildUsers(st.rules, opts); err != nil {
+		return nil, err
+	}
+	return st, s.buildLoopbackUser(st.rules, opts)
 }
 
 // buildAccount compiles an account's limits, tracing and subject mappings. The domains argument holds the mappings of

@@ -16,9 +16,9 @@ func (s *Server) newAuthenticator(opts *Options, trust *operator.Trust) (core.Au
 	asker, err := callout.NewRequester(callout.Config{
 		Broker: s.broker, SigningKey: s.id.signer, CurveKey: s.id.curveKey, Server: s.calloutServerID,
 		Timeout: func() time.Duration { return seconds(s.getOpts().AuthTimeout) },
-		OnRefused: func(acc *core.Account, c *core.Conn) {
+		OnRefused: func(acc *core.Account, c *core.Conn, reason string) {
 			if s.system != nil {
-				s.system.PublishCalloutRefusal(acc, c)
+				s.system.PublishCalloutRefusal(acc, c, reason)
 			}
 		},
 	})
@@ -31,8 +31,8 @@ func (s *Server) newAuthenticator(opts *Options, trust *operator.Trust) (core.Au
 		return s.callout, nil
 	}
 	s.initOperatorMode(opts, trust)
-	s.operators.manager.SetCalloutFunc(func(c *core.Conn, req *protocol.Connect, d operator.CalloutAccount) (*jwt.UserClaims, error) {
-		return asker.RequestUserClaims(c, req, callout.AuthService{Account: d.Account, Issuer: d.ID, XKey: d.XKey, UserClaims: d.UserClaims, MaySign: d.MaySign})
+	s.operators.manager.SetCalloutFunc(func(c *core.Conn, req *protocol.Connect, d operator.CalloutAccount, admit func(*jwt.UserClaims) (*core.Grant, error)) (*core.Grant, error) {
+		return asker.Authorize(c, req, callout.AuthService{Account: d.Account, Issuer: d.ID, XKey: d.XKey, UserClaims: d.UserClaims, MaySign: d.MaySign}, admit)
 	})
 	return s.operators.manager, nil
 }
@@ -45,6 +45,7 @@ func (s *Server) compileAuthCallout(opts *Options) *callout.Rules {
 	}
 	return &callout.Rules{
 		Issuer: b.Issuer, Account: s.broker.Account(b.Account), ExemptUsers: b.AuthUsers, XKey: b.XKey, AllowedAccounts: b.AllowedAccounts,
+		IsConfigured: func(account string) bool { return isConfiguredAccount(s.getOpts(), account) },
 	}
 }
 

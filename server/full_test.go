@@ -190,7 +190,7 @@ func (c *volumeCluster) awaitHealth(i, status int, text string) {
 		}
 		defer r.Body.Close()
 		body, err := io.ReadAll(r.Body)
-		if r.StatusCode != status || !strings.Contains(string(body), text) || text == "" && strings.Contains(string(body), "notices") {
+		if r.StatusCode != status || !strings.Contains(string(body), text) || (text == "" && strings.Contains(string(body), "notices")) {
 			return fmt.Errorf("%d %s", r.StatusCode, body)
 		}
 		return err

@@ -29,6 +29,8 @@ type httpServer struct {
 // The limits of the monitoring endpoint.
 const (
 	httpHeaderTimeout  = 5 * time.Second
+	httpReadTimeout    = 10 * time.Second // of a whole request; the server reads a body even if the handler does not
+	httpIdleTimeout    = 2 * time.Minute
 	httpWriteTimeout   = 30 * time.Second
 	httpStopTimeout    = 2 * time.Second
 	maxHTTPHeaderBytes = 16 << 10
@@ -65,8 +67,9 @@ func (s *Server) startMonitoring(opts *Options) error {
 	srv := &http.Server{
 		Handler:           s.monitor.Handler(opts.HTTPBasePath),
 		BaseContext:       func(net.Listener) context.Context { return serving },
-		ReadHeaderTimeout: httpHeaderTimeout, WriteTimeout: httpWriteTimeout, MaxHeaderBytes: maxHTTPHeaderBytes,
-		ErrorLog: log.New(debugWriter{s}, "", 0),
+		ReadHeaderTimeout: httpHeaderTimeout, ReadTimeout: httpReadTimeout, WriteTimeout: httpWriteTimeout, IdleTimeout: httpIdleTimeout,
+		MaxHeaderBytes: maxHTTPHeaderBytes,
+		ErrorLog:       log.New(debugWriter{s}, "", 0),
 	}
 	// Cancel the requests' contexts on shutdown, so that handlers that stream events return.
 	srv.RegisterOnShutdown(end)

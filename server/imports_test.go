@@ -5,10 +5,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"
-	"github.com/nats-io/nats.go"
 )
 
 // twoAccounts returns options in which APP imports the stream and the service
@@ -38,15 +40,7 @@ func connect(t *testing.T, s *server.Server, user string) *nats.Conn {
 	return nc
 }
 
-func must[T any](t *testing.T) func(T, error) T {
-	return func(v T, err error) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-}
+func must[T any](t *testing.T) func(T, error) T { return testutil.MustIn[T](t) }
 
 // A stream import delivers the exporting account's messages on the importing account's own subjects. Each such message
 // counts toward a subscription's auto-unsubscribe limit.

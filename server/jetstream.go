@@ -42,6 +42,9 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 		Restart: func() { s.broker.Go("restart JetStream", s.restartJetStream) }, ClockOffset: s.clockOffset,
 	}
 	o.FS, o.FreeBytes = findDisk(o.Dir)
+	if s.simulatedDisk != nil {
+		o.FS, o.FreeBytes, o.ReserveBytes = s.simulatedDisk, nil, 0
+	}
 	if s.isInSandbox() {
 		o.FS, o.ReserveBytes = vfs.NoSyncFS{}, 0
 	}
@@ -104,14 +107,10 @@ func (s *Server) jetStreamLimits(opts *Options, name string) *api.AccountLimits 
 	if l, ok := s.runtimeLimits.Load(name); ok {
 		return l.(*api.AccountLimits)
 	}
-	anyEnabled := false
-	for _, a := range opts.Accounts {
-		anyEnabled = anyEnabled || a.JetStream != nil
-		if a.Name == name && a.JetStream != nil {
-			return limitsFromConfig(a.JetStream)
-		}
+	if a := s.accountPositions.find(opts.Accounts, name); a != nil && a.JetStream != nil {
+		return limitsFromConfig(a.JetStream)
 	}
-	if !anyEnabled && name == core.GlobalAccount {
+	if name == core.GlobalAccount && !slices.ContainsFunc(opts.Accounts, func(a *conf.Account) bool { return a.JetStream != nil }) {
 		l := api.Unlimited
 		return &l
 	}
@@ -146,8 +145,8 @@ func (s *Server) enableJetStream(opts *Options) error {
 		names = append(names, a.Name)
 	}
 	for _, name := range e.EnabledAccounts() {
-		// Disable JetStream for an account that a reload has removed from the configuration.
-		if !slices.Contains(names, name) && s.jetStreamLimits(opts, name) == nil {
+		// Disable JetStream for an account that has lost it, even if a reload has removed the account from the configuration.
+		if s.jetStreamLimits(opts, name) == nil {
 			e.DisableAccount(name)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 // isJetStreamClustered reports whether this server runs clustered JetStream. It does if cluster_size is set, or if it
 // has routes or gateways and a configured server name, which stays the same across restarts.
 func isJetStreamClustered(opts *Options) bool {
-	return opts.JetStreamClusterSize > 0 || opts.ServerName != "" && (opts.Cluster.Port != 0 || opts.Gateway.Name != "")
+	return opts.JetStreamClusterSize > 0 || (opts.ServerName != "" && (opts.Cluster.Port != 0 || opts.Gateway.Name != ""))
 }
 
 // countJetStreamServers returns the expected number of servers with JetStream, including this server. As long as any of

@@ -2,57 +2,23 @@ package server
 
 import (
 	"io/fs"
-	"math"
 	"os"
-	"path"
 	"path/filepath"
 	"runtime/debug"
-	"strconv"
-	"strings"
+
+	"github.com/midge-nats/midge/internal/base/memlimit"
 )
 
-// defaultMemoryStore returns the default of max_memory_store: 75 % of the machine's memory, the container's limit or
-// GOMEMLIMIT, whichever is smallest.
+// defaultMemoryStore returns the default of max_memory_store: 75 % of the machine's memory or of GOMEMLIMIT, or what fits
+// into the container, whichever is smallest.
 func defaultMemoryStore() int64 {
-	return min(totalMemoryBytes(), cgroupMemoryLimit(os.DirFS("/")), debug.SetMemoryLimit(-1)) / 4 * 3
+	return min(min(totalMemoryBytes(), debug.SetMemoryLimit(-1))/4*3, memlimit.StorableBytes(memlimit.Container()))
 }
 
 // defaultFileStore returns the default of max_file_store: 75 % of the sum of the free disk space and the space that
 // streams already use. Including the used space keeps the default the same across restarts.
 func defaultFileStore(dir string) int64 {
 	return (freeDiskBytes(nearestExistingDir(dir)) + streamDiskUsage(dir)) / 4 * 3
-}
-
-// cgroupMemoryLimit returns the lowest memory limit among this process's cgroups and their ancestors. It supports cgroup
-// v1 and v2. Inside a container, the container's cgroup appears as the root.
-func cgroupMemoryLimit(root fs.FS) int64 {
-	least := int64(math.MaxInt64)
-	look := func(dir, group, name string) {
-		for group = path.Join("/", group); ; group = path.Dir(group) {
-			text, err := fs.ReadFile(root, path.Join(dir, group, name))
-			if n, perr := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && perr == nil && n > 0 {
-				least = min(least, n)
-			}
-			if group == "/" {
-				return
-			}
-		}
-	}
-	text, err := fs.ReadFile(root, "proc/self/cgroup")
-	if err != nil {
-		return least
-	}
-	for line := range strings.Lines(string(text)) {
-		f := strings.SplitN(strings.TrimSpace(line), ":", 3) // fields: hierarchy id, controllers, cgroup path
-		switch {
-		case len(f) < 3:
-		case f[1] == "":
-			look("sys/fs/cgroup", f[2], "memory.max")
-		case f[1] == "memory":
-			look("sys/fs/cgroup/memory", f[2], "memory.limit_in_bytes")
-		}
-	}
-	return least
 }
 
 // streamDiskUsage returns the disk space that midge's streams use under dir. Other files are not counted, because the

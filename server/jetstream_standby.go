@@ -138,7 +138,7 @@ func (m systemAdapter) Claim() *api.Claim {
 // SendLameDuck implements system.Server. It sends a lame duck notice to the client with the given id, and reports
 // whether that client is connected to this server.
 func (m systemAdapter) SendLameDuck(id uint64) bool {
-	return m.clients.SendLameDuck(id) || m.webSocket != nil && m.webSocket.clients.SendLameDuck(id)
+	return m.clients.SendLameDuck(id) || (m.webSocket != nil && m.webSocket.clients.SendLameDuck(id))
 }
 
 // ServerSeen implements system.Server. The argument c is the other server's claim to serve streams. If that server is

@@ -70,7 +70,7 @@ func (s *Server) isMemoryOnly(opts *Options) bool { return s.memoryOnly.Load() &
 // server gets a temporary directory. On a read-only file system, a standalone server runs without a directory. [E-3]
 func (s *Server) chooseStoreDir(opts *Options) error {
 	if hasStoreDir(opts) {
-		return nil
+		return checkStoreDirIsNoFile(opts.StoreDir)
 	}
 	dir := s.effectiveStoreDir(opts)
 	err := tryLockDir(dir)
@@ -89,6 +89,19 @@ func (s *Server) chooseStoreDir(opts *Options) error {
 		return newUnwritableError(dir, err)
 	}
 	return s.switchToTempStoreDir(opts)
+}
+
+// checkStoreDirIsNoFile returns an error if storeDir, or the nearest of its parents that exists, is not a directory. Every
+// read from the store would otherwise fail, and look like damage.
+func checkStoreDirIsNoFile(storeDir string) error {
+	name := filepath.Clean(storeDir)
+	for !exists(name) && name != filepath.Dir(name) {
+		name = filepath.Dir(name)
+	}
+	if info, err := os.Stat(name); err == nil && !info.IsDir() {
+		return fmt.Errorf("jetstream store_dir %q: %s is a file, not a directory", storeDir, name)
+	}
+	return nil
 }
 
 // switchToTempStoreDir replaces the JetStream engine, which must not be running, with one that uses a new temporary

@@ -57,7 +57,7 @@ func (s *Server) isLameDuck() bool {
 func (s *Server) connsToCloseInLameDuck() []*core.Conn {
 	var list []*core.Conn
 	s.broker.EachConn(func(c *core.Conn) bool {
-		if c.Kind().IsClient() || c.Kind().IsLeafnode() && !c.Kind().IsSpoke() {
+		if c.Kind().IsClient() || (c.Kind().IsLeafnode() && !c.Kind().IsSpoke()) {
 			list = append(list, c)
 		}
 		return true

@@ -221,7 +221,7 @@ func (s *Server) leafnodeVarz() monitor.LeafNodeOptsVarz {
 			TLSOCSPPeerVerify: r.TLSBlock.VerifiesOCSP(),
 		}
 		if r.TLSConfig != nil {
-			info.TLSTimeout = cmp.Or(r.TLSTimeout, conf.DefaultTLSTimeout)
+			info.TLSTimeout = cmp.Or(r.TLSTimeout, conf.DefaultLinkTLSTimeout)
 		}
 		for _, u := range r.URLs {
 			info.URLs = append(info.URLs, u.Host)

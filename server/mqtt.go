@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"
@@ -38,10 +40,13 @@ func (s *Server) newMQTTServer(opts *Options, next core.Authenticator) *mqttServ
 		return nil
 	}
 	return &mqttServer{Server: mqtt.NewServer(mqtt.Deps{
-		Broker: s.broker, ServerName: s.Name(),
+		Broker: s.broker, ServerName: s.Name(), Reauthorize: s.reauthorize,
 		Auth: &auth.ProxyAuthenticator{Next: mqttAuth{s, next}, TrustedKeys: func() []string { return s.getOpts().TrustedProxies }},
 		HasNATSServer: func() bool {
 			return slices.ContainsFunc(s.knownPeers(), func(p system.Peer) bool { return p.IsNATSServer })
+		},
+		PeersReadFilterLogs: func() bool {
+			return !slices.ContainsFunc(s.knownPeers(), func(p system.Peer) bool { return !p.ReadsFilterLogs })
 		},
 	}, s.mqttSettings(opts))}
 }
@@ -50,9 +55,9 @@ func (s *Server) newMQTTServer(opts *Options, next core.Authenticator) *mqttServ
 func (s *Server) mqttSettings(opts *Options) *mqtt.Settings {
 	o := &opts.MQTT
 	return &mqtt.Settings{
-		MaxPayload: int64(opts.MaxPayload), MaxControlLine: int(opts.MaxControlLine), MaxPending: opts.MaxPending,
+		MaxPayload: int64(opts.MaxPayload), MaxControlLine: int(opts.MaxControlLine), MaxPending: mqttMaxPending(opts),
 		MaxSubs: opts.MaxSubs, MaxSubTokens: int(opts.MaxSubTokens), WriteDeadline: opts.WriteDeadline, RetryWrites: opts.WriteTimeout == conf.WriteRetry,
-		AuthTimeout: seconds(cmp.Or(o.AuthTimeout, opts.AuthTimeout)), TLS: o.TLSConfig, TLSTimeout: seconds(o.TLSTimeout),
+		AuthTimeout: seconds(opts.MQTTConnectTimeout()), TLS: o.TLSConfig, TLSTimeout: seconds(o.TLSTimeout),
 		AckWait: cmp.Or(o.AckWait, conf.DefaultMQTTAckWait), MaxAckPending: int(cmp.Or(o.MaxAckPending, conf.DefaultMQTTMaxAckPending)),
 		RejectQoS2: o.RejectQoS2Publish, DowngradeQoS2: o.DowngradeQoS2Subs,
 		Persistence: !o.NoPersistence && (opts.JetStream || hasLinks(opts)), APIDomain: o.JSDomain, APITimeout: cmp.Or(o.APITimeout, conf.DefaultMQTTAPITimeout),
@@ -64,7 +69,7 @@ func (s *Server) mqttSettings(opts *Options) *mqtt.Settings {
 		},
 		StreamReplicas:  s.mqttStreamReplicas,
 		MemoryConsumers: o.MemoryStorage, InactiveThreshold: o.InactiveThreshold, MaxSessionExpiry: o.MaxSessionExpiry,
-		Cluster: cmp.Or(opts.Cluster.Name, s.Name()), IsSpoke: len(opts.LeafNode.Remotes) > 0,
+		Cluster: cmp.Or(opts.Cluster.Name, s.Name()), HasLinks: hasLinks(opts), IsSpoke: len(opts.LeafNode.Remotes) > 0,
 	}
 }
 
@@ -181,4 +186,11 @@ func (s *Server) MQTTURL() string {
 	}
 	opts := s.getOpts()
 	return mqttScheme(opts) + "://" + netx.JoinHostPort(localDialHost(opts.MQTT.Host), s.mqttPort())
+}
+
+// mqttMaxPending returns max_pending for MQTT clients. A memory limit lowers it, because it also bounds what a session holds
+// outside its outbound queue.
+func mqttMaxPending(opts *Options) int64 {
+	share := int64(memlimit.Cap(int(min(opts.MaxPending, math.MaxInt)), 16))
+	return min(opts.MaxPending, max(share, 4*int64(opts.MaxPayload)))
 }

@@ -11,12 +11,13 @@ func (m systemAdapter) FindMQTTSessions(q explain.Question, subjects []string) *
 	acc := m.broker.LookupAccount(q.Account)
 	// Looking up sessions may block on JetStream. Skip it if the query names no MQTT topic and the account has no session
 	// stream.
-	if m.mqtt == nil || acc == nil || q.Topic == "" && !m.mqtt.HasSessionStream(acc) {
+	if m.mqtt == nil || acc == nil || (q.Topic == "" && !m.mqtt.HasSessionStream(acc)) {
 		return nil
 	}
 	persistence, filters, err := m.mqtt.OfflineSubscriptions(acc, subjects)
 	sessions := &explain.MQTTSessions{Persistence: persistence, Err: err, StreamErr: m.mqtt.CheckStreams(acc)}
 	for _, f := range filters {
+		f.ClientID = m.broker.ShownName(f.ClientID, nil)
 		sessions.Offline = append(sessions.Offline, explain.Receiver{
 			Account: q.Account, Subject: f.Subject, Queue: f.Queue, Who: fmt.Sprintf("offline MQTT session %.256q", f.ClientID),
 			Refused: explain.MQTTNonDeliveryReason(f.Subject, f.Matched),

@@ -54,14 +54,35 @@ func expiringSession(id string, seconds uint32) harness.MQTTOptions {
 }
 
 //
-func TestMQTTSocketWithoutConnect(t *testing.T) {
-	runMQTTWithFakeClock(t, server.MQTTOpts{}, func(f mqttFixture) {
-		f.expectAfter(2*time.Second, func() {
-			if got, err := io.ReadAll(f.DialMQTTInMemory()); len(got) > 0 || err != nil {
-				f.t.Errorf("read %q, %v", got, err)
-			}
+func TestMQTTWaitsForConnect(t *testing.T) {
+	for name, c := range map[string]struct {
+		password        string
+		general, ofMQTT float64 // the configured timeouts
+		want            time.Duration
+	}{
+		"no authentication": {want: 30 * time.Second},
+		"authentication":    {password: "pw", want: 30 * time.Second},
+		"general timeout":   {general: 5, want: 5 * time.Second},
+		"timeout of MQTT":   {general: 2, ofMQTT: 50, want: 50 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := mqttFixture{harness.StartWithOptions(t, &server.Options{
+					DontListen: true, Authorization: c.password, AuthTimeout: c.general, MQTT: server.MQTTOpts{Host: "127.0.0.1", Port: -1, AuthTimeout: c.ofMQTT},
+				}), t}
+				slow := f.DialMQTTInMemory()
+				time.Sleep(c.want - time.Second)
+				if code := harness.NewDevice(t, slow, harness.MQTTOptions{User: "u", Password: c.password}).Connack.Code; code != 0 {
+					t.Errorf("CONNACK %d", code)
+				}
+				f.expectAfter(c.want, func() {
+					if got, err := io.ReadAll(f.DialMQTTInMemory()); len(got) > 0 || err != nil {
+						t.Errorf("read %q, %v", got, err)
+					}
+				})
+			})
 		})
-	})
+	}
 }
 
 //

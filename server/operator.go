@@ -235,7 +235,7 @@ func (s *Server) openResolver(r *conf.Resolver, tlsConfig *tls.Config) (store op
 	case "url":
 		timeout := r.Timeout
 		if timeout <= 0 {
-			timeout = operator.DefaultFetchTimeout
+			timeout = resolver.DefaultURLTimeout
 		}
 		u := resolver.NewURL(r.URL, timeout, tlsConfig)
 		s.operators.urlResolver = u

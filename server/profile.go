@@ -30,7 +30,7 @@ func (s *Server) startProfiling(opts *Options) error {
 	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	// There is no write timeout, because a profile runs for as long as the request specifies.
-	srv := &http.Server{Handler: mux, ReadHeaderTimeout: httpHeaderTimeout, MaxHeaderBytes: maxHTTPHeaderBytes}
+	srv := &http.Server{Handler: mux, ReadHeaderTimeout: httpHeaderTimeout, ReadTimeout: httpReadTimeout, MaxHeaderBytes: maxHTTPHeaderBytes}
 	s.mu.Lock()
 	s.profile = &httpServer{"http", opts.Host, l, srv}
 	s.mu.Unlock()

@@ -36,6 +36,7 @@ func defaultLinkCredentials(users []conf.LinkUser) (user, password string) {
 
 var (
 	errPasswordNoLongerValid = errors.New("its user and password are no longer accepted")
+	errAccountRemoved        = errors.New("its account has been removed")
 	errNoCertificate         = errors.New("it has no certificate, and TLS is required now")
 )
 
@@ -63,6 +64,32 @@ func (s *Server) closeUntrustedConns(old, next *Options) {
 		}
 		return true
 	})
+}
+
+// reauthorize returns the grant that the user of a closed client connection has now, or an error if the user may no longer
+// connect.
+func (s *Server) reauthorize(c *core.Conn) (*core.Grant, error) {
+	opts, g := s.getOpts(), c.Grant()
+	if !s.configLoadTime().Before(c.StartTime()) {
+		if err := s.checkCertificate(c, nil, opts); err != nil {
+			return nil, err
+		}
+	}
+	switch {
+	case hasOperators(opts):
+		return s.operators.manager.Reauthorize(c)
+	case !s.isOperatorGrant(g):
+		return s.callout.DenyAuthRequests(authRulesFor(c, opts, s.auth.Rules()).Reauthorize(c))
+	case !isConfiguredAccount(opts, g.Account.Name()):
+		return nil, errAccountRemoved
+	}
+	return s.callout.Reauthorize(c)
+}
+
+// isConfiguredAccount reports whether the options define an account. The broker also keeps those that a reload has removed.
+func isConfiguredAccount(opts *Options, name string) bool {
+	return name == core.GlobalAccount || name == opts.SystemAccount ||
+		slices.ContainsFunc(opts.Accounts, func(a *conf.Account) bool { return a.Name == name })
 }
 
 // verifyPeerCertOrClose reports whether the current options trust the peer's certificate, and closes c if they do not. It is

@@ -116,6 +116,7 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	s.options.Store(next)
 	s.optionsLoadedAt.Store(time.Now().UnixNano())
 	s.applyTracePolicy()
+	s.broker.SetLogins(configuredLogins(next))
 	if err := s.applyAccounts(st); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
@@ -142,7 +143,11 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 		s.mqtt.Apply(s.mqttSettings(next))
 	}
 	recheck := func(c *core.Conn, was, rules *auth.Rules) {
-		if s.isOperatorGrant(c.Grant()) {
+		if g := c.Grant(); s.isOperatorGrant(g) {
+			// Without an operator, the user comes from an auth callout, which is not asked again.
+			if !hasOperators(next) && !isConfiguredAccount(next, g.Account.Name()) {
+				s.closeUntrustedConn(c, errAccountRemoved)
+			}
 			return
 		}
 		if e := rules.CheckConnAfterReload(was, c, c.ConnectOptions()); e != nil {
@@ -226,9 +231,9 @@ func (s *Server) reconfigureLog(old, next *Options) {
 		s.logLevels = nil
 	}
 	s.mu.Unlock()
-	moved := old.LogFile != next.LogFile || old.Logtime != next.Logtime || old.LogtimeUTC != next.LogtimeUTC ||
-		old.LogJSON != next.LogJSON || old.Syslog != next.Syslog || old.RemoteSyslog != next.RemoteSyslog
-	if moved && !custom && !next.NoLog {
+	moved := old.LogFile != next.LogFile || old.Syslog != next.Syslog || old.RemoteSyslog != next.RemoteSyslog
+	reformatted := old.Logtime != next.Logtime || old.LogtimeUTC != next.LogtimeUTC || old.LogJSON != next.LogJSON
+	if (moved || reformatted) && !custom && !next.NoLog {
 		s.closeLog()
 		s.ConfigureLogger()
 	}

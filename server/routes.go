@@ -26,7 +26,7 @@ func (s *Server) newRoutes(opts *Options) (*route.Manager, error) {
 		Broker: s.broker, Info: newInfoFunc(s.fillRouteInfo), SystemAccount: s.systemAccount, ClientURLs: s.clientAddrs, WebSocketURLs: s.webSocketAddrs, LeafURLs: s.leafAddrs,
 		URLsChanged: s.onClusterPeersChanged, ClusterRenamed: s.onClusterRenamed, ServerJoined: s.onRouteConnected, ServerLeft: s.onRouteDisconnected, GatewayGossip: s.handleGatewayGossip,
 		AccountExists: func(account string) bool {
-			return s.operators != nil && nkeys.IsValidPublicAccountKey(account) || s.broker.LookupAccount(account) != nil
+			return (s.operators != nil && nkeys.IsValidPublicAccountKey(account)) || s.broker.LookupAccount(account) != nil
 		},
 		CheckStaple: s.newOCSPStapleVerifier(revocation.KindRouter), Trust: s.verifyPeerCertOrClose, TraceDomainChanged: s.logTraceDomainNotices,
 		Authorize: func(user, password string) bool {

@@ -1,16 +1,17 @@
 package server
 
 import (
+	"slices"
+
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/sandbox"
-	"github.com/midge-nats/midge/protocol"
 )
 
 // NewSandboxServer is like NewServer, but the server uses sb for fault injection, message recording and an adjustable
 // clock. It exists for package test and for "midge dev". Other modules cannot create a sandbox, and use package test
 // instead.
 func NewSandboxServer(opts *Options, sb *sandbox.Sandbox) (*Server, error) {
-	s, err := newServer(opts, sb.Clock.Offset)
+	s, err := newServer(opts, sb.Clock.Offset, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +31,7 @@ func (s *Server) kill() {
 	listeners := s.clientListenersLocked()
 	s.mu.Unlock()
 	s.closeListeners(listeners)
-	s.broker.CloseAll(protocol.ServerShutdown)
+	s.broker.AbortAll()
 	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
 		e.Node().DisableLeadershipTransfer()
 	}
@@ -48,7 +49,7 @@ func (s *Server) listLinks() (links []*core.Conn) {
 		}
 	}
 	if s.gateways != nil {
-		for _, c := range s.gateways.Outbound() {
+		for _, c := range slices.Concat(s.gateways.Outbound(), s.gateways.Inbound()) {
 			links = append(links, c.Core())
 		}
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"
 	"github.com/midge-nats/midge/jetstream"
+	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/leafnode"
 	"github.com/midge-nats/midge/route"
 )
@@ -51,10 +52,11 @@ type Server struct {
 	webSocket        *webSocketServer             // nil without a WebSocket listener
 	mqtt             *mqttServer                  // nil without an MQTT listener
 	monitor          *monitor.Monitor
-	system           *system.System   // nil without a system account
-	jwtLimits        sync.Map         // *core.Account -> *jwt.OperatorLimits, if the account's JWT enables JetStream
-	failedAccounts   sync.Map         // ids of accounts that failed to load, so that each is logged only once
-	runtimeLimits    sync.Map         // account name -> *api.AccountLimits, set by EnableJetStream
+	system           *system.System // nil without a system account
+	jwtLimits        sync.Map       // *core.Account -> *jwt.OperatorLimits, if the account's JWT enables JetStream
+	failedAccounts   sync.Map       // ids of accounts that failed to load, so that each is logged only once
+	runtimeLimits    sync.Map       // account name -> *api.AccountLimits, set by EnableJetStream
+	accountPositions accountPositions
 	routes           *route.Manager   // nil without a cluster
 	gateways         *gateway.Manager // nil without gateways
 	leafnodes        *leafnode.Manager
@@ -62,6 +64,7 @@ type Server struct {
 	startTime        time.Time
 	exporter         SpanExporter         // nil unless ExportSpans was called
 	clockOffset      func() time.Duration // how far the streams' time is ahead of real time; nil outside a sandbox
+	simulatedDisk    vfs.FS               // replaces the real disk; nil outside a simulation
 
 	callerOptions    *Options                         // the caller's options; the chosen ports are written back to them
 	options          atomic.Pointer[Options]          // immutable once stored; a reload swaps it
@@ -111,9 +114,9 @@ const (
 //
 // A client, cluster, gateway, leafnode or WebSocket port of -1 selects a free port. Once the server is ready, opts
 // contains the chosen ports. [E-2]
-func NewServer(opts *Options) (*Server, error) { return newServer(opts, nil) }
+func NewServer(opts *Options) (*Server, error) { return newServer(opts, nil, nil) }
 
-func newServer(opts *Options, clockOffset func() time.Duration) (*Server, error) {
+func newServer(opts *Options, clockOffset func() time.Duration, disk vfs.FS) (*Server, error) {
 	if c := &opts.Cluster; c.Port == 0 && c.ListenStr != "" {
 		if err := c.Listen(c.ListenStr); err != nil {
 			return nil, fmt.Errorf("cluster: %w", err)
@@ -134,7 +137,7 @@ func newServer(opts *Options, clockOffset func() time.Duration) (*Server, error)
 	s := &Server{
 		callerOptions: opts, id: id, log: logging.New(nil), goroutines: new(group.Group),
 		ready: make(chan struct{}), startDone: make(chan struct{}), stopping: make(chan struct{}), stopped: make(chan struct{}),
-		startTime: time.Now(), clockOffset: clockOffset,
+		startTime: time.Now(), clockOffset: clockOffset, simulatedDisk: disk,
 	}
 	own := *opts
 	s.options.Store(&own)

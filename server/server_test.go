@@ -69,7 +69,7 @@ func TestPlainPasswordsWarn(t *testing.T) {
 		"a list":   {server.Options{Users: []*server.User{{Username: "a", Password: hash}, {Username: "b", Password: "sesame"}}}, 1},
 	} {
 		c.opts.DontListen = true
-		if lines := startupWarnings(t, &c.opts); len(lines) != c.want || c.want == 1 && lines[0] != "WRN Plaintext passwords detected, use nkeys or bcrypt" {
+		if lines := startupWarnings(t, &c.opts); len(lines) != c.want || (c.want == 1 && lines[0] != "WRN Plaintext passwords detected, use nkeys or bcrypt") {
 			t.Errorf("%s: warned %q", name, lines)
 		}
 	}

@@ -166,7 +166,7 @@ func TestStartAfterShutdown(t *testing.T) {
 func TestOTLPWithoutExporterWarns(t *testing.T) {
 	for off, want := range map[bool]int{false: 1, true: 0} {
 		lines := startupWarnings(t, &server.Options{DontListen: true, OTLP: &conf.OTLP{Off: off}})
-		if len(lines) != want || want == 1 && !strings.Contains(lines[0], "No spans are exported") {
+		if len(lines) != want || (want == 1 && !strings.Contains(lines[0], "No spans are exported")) {
 			t.Errorf("off: %v, warnings: %q", off, lines)
 		}
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// webSocketHandshakeTimeout is the default timeout of the TLS handshake and of the WebSocket handshake.
+// webSocketHandshakeTimeout is the default timeout of the WebSocket handshake, which follows that of TLS.
 const webSocketHandshakeTimeout = 2 * time.Second
 
 // webSocketServer holds the WebSocket part of a server: its listener, and the clients that connect through it. The listener also
@@ -55,7 +55,7 @@ func (w *webSocketServer) apply(opts *Options) error {
 		return err
 	}
 	r := &websocket.AcceptOptions{
-		TLS: o.TLSConfig, TLSTimeout: cmp.Or(seconds(o.TLSTimeout), webSocketHandshakeTimeout),
+		TLS: o.TLSConfig, TLSTimeout: seconds(cmp.Or(o.TLSTimeout, conf.DefaultLinkTLSTimeout)),
 		Timeout: cmp.Or(o.HandshakeTimeout, webSocketHandshakeTimeout), SameOrigin: o.SameOrigin, Origins: origins,
 		MQTT: opts.MQTT.Port != 0, Compression: o.Compression, Headers: make(http.Header),
 		// A WebSocket message may be as large as max_pending, the most data that can be queued for one connection.
@@ -147,7 +147,7 @@ func (a *webSocketAuth) Authenticate(c *core.Conn, req *protocol.Connect) (*core
 		cookie(&said.Pass, in.opts.PassCookie)
 		cookie(&said.Token, in.opts.TokenCookie)
 	}
-	ours := in.opts.Username != "" || in.opts.Token != "" || in.opts.NoAuthUser != "" && auth.IsAnonymous(&said)
+	ours := in.opts.Username != "" || in.opts.Token != "" || (in.opts.NoAuthUser != "" && auth.IsAnonymous(&said))
 	if in.delegated && !ours {
 		return a.next.Authenticate(c, &said)
 	}
@@ -199,7 +199,9 @@ func (s *Server) serveWebSocket(nc net.Conn) {
 	wc, err := s.webSocket.acceptOptions.Load().Accept(nc)
 	close(shaken)
 	if err != nil {
-		s.log.Errorf("%s - websocket handshake error: %v", nc.RemoteAddr(), err)
+		if !netx.IsProbe(err) {
+			s.log.Errorf("%s - websocket handshake error: %v", nc.RemoteAddr(), err)
+		}
 		s.closeSocket(nc)
 		return
 	}

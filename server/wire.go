@@ -59,6 +59,7 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	s.broker.AddSubscriptionObserver(s.leafnodes)
 	s.broker.OnLimitsChanged(s.leafnodes.LimitsChanged)
 	s.applyTracePolicy()
+	s.broker.SetLogins(configuredLogins(opts))
 	events := connEventObservers{s.monitor}
 	if !opts.NoSystemAccount {
 		s.system = system.New(s.broker, s.broker.Account(opts.SystemAccount), s.monitor, systemAdapter{s}, s.ID())
@@ -129,12 +130,13 @@ func (s *Server) describeServer(opts *Options) *trace.Server {
 // clientSettings converts the options to the settings for client connections.
 func clientSettings(opts *Options, rules *auth.Rules) *client.Settings {
 	_, nkeyDefault := rules.NKeys[opts.NoAuthUser]
+	usesNKeys := len(rules.NKeys) > 0 || nkeyDefault || hasOperators(opts) || len(opts.TrustedProxies) > 0
 	return &client.Settings{
 		MaxPayload: int64(opts.MaxPayload), MaxControlLine: int(opts.MaxControlLine), MaxPending: opts.MaxPending,
 		MaxSubs: opts.MaxSubs, MaxSubTokens: int(opts.MaxSubTokens), WriteDeadline: opts.WriteDeadline, RetryWrites: opts.WriteTimeout == conf.WriteRetry,
 		PingInterval: opts.PingInterval, MaxPingsOut: opts.MaxPingsOut, NoEarlyPing: opts.DisableShortFirstPing,
 		NoHeaders: opts.NoHeaderSupport, AuthRequired: rules.RequiresAuth() || hasOperators(opts), HasNoAuthUser: rules.DefaultUser != nil || opts.DefaultSentinel != "", AllowAnonymous: rules.AllowAnonymous,
-		AuthTimeout: seconds(opts.AuthTimeout), SendNonce: len(rules.NKeys) > 0 || hasOperators(opts) || opts.AuthCallout != nil || nkeyDefault || opts.AlwaysEnableNonce || len(opts.TrustedProxies) > 0,
+		AuthTimeout: seconds(opts.AuthTimeout), SendNonce: usesNKeys || opts.AuthCallout != nil || opts.AlwaysEnableNonce,
 		TLS: opts.TLSConfig, TLSTimeout: seconds(opts.TLSTimeout), AllowNonTLS: opts.AllowNonTLS,
 		HandshakeFirst: opts.TLSHandshakeFirst, TLSFallback: opts.TLSHandshakeFirstFallback,
 		ProtocolLog: protocolLogSettings(opts), MaxTLSHandshakeRate: opts.TLSRateLimit,

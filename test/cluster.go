@@ -15,10 +15,11 @@ import (
 // Clusters can run in parallel.
 //
 // The methods are safe for concurrent use. If one cannot do its job, it calls Fatal on the test that created the Cluster.
+// A subtest therefore uses [Cluster.For].
 type Cluster struct {
 	t       testing.TB
 	system  *testbroker.System
-	logs    logTails
+	logs    *logTails
 	servers sync.Map // *testbroker.Node -> *Server, so that a test can compare servers with ==
 }
 
@@ -42,7 +43,7 @@ func NewSuperCluster(t testing.TB, clusters, serversEach int, options ...Option)
 	if clusters < 1 || serversEach < 1 {
 		t.Fatalf("midge: cannot start %d clusters of %d servers; both numbers must be at least 1", clusters, serversEach)
 	}
-	c := &Cluster{t: t}
+	c := &Cluster{t: t, logs: new(logTails)}
 	s := settings{t: t, Config: testbroker.Config{Clusters: clusters, Servers: serversEach, AcceptLeaves: true, Logger: c.logs.newLogger}}
 	for _, apply := range options {
 		c.check("apply an option", apply(&s))
@@ -54,14 +55,28 @@ func NewSuperCluster(t testing.TB, clusters, serversEach int, options ...Option)
 	}
 	t.Cleanup(func() {
 		t.Helper()
-		if t.Failed() {
-			t.Logf("%s", c.buildReport())
-		}
+		c.reportIfFailed()
 		if err := c.system.Close(); err != nil {
 			t.Errorf("midge: stop the servers: %v", err)
 		}
 	})
 	return c
+}
+
+// For returns the same cluster for use in the subtest t. Its methods, and those of its servers, fail t instead of the test
+// that started the cluster. If t fails, it prints the report, before the next subtest can reset the cluster. The servers
+// keep running when t ends.
+func (c *Cluster) For(t testing.TB) *Cluster {
+	shared := &Cluster{t: t, system: c.system, logs: c.logs}
+	t.Cleanup(shared.reportIfFailed)
+	return shared
+}
+
+func (c *Cluster) reportIfFailed() {
+	c.t.Helper()
+	if c.t.Failed() {
+		c.t.Logf("%s", c.buildReport())
+	}
 }
 
 // check ends the test if err is not nil.
@@ -106,7 +121,8 @@ func (c *Cluster) wrapNode(n *testbroker.Node) *Server {
 
 // AddLeaf starts a server with a leafnode connection to the first cluster, and returns when it is connected. The leaves
 // are named leaf1, leaf2 and so on, and each uses its name as its JetStream domain. The configure functions may change
-// the leaf's options, for example to add credentials to LeafNode.Remotes[0].
+// the leaf's options, for example to add credentials to LeafNode.Remotes[0]. If the cluster refuses the leaf, the test
+// fails at once.
 func (c *Cluster) AddLeaf(configure ...func(*server.Options)) *Server {
 	c.t.Helper()
 	n, err := c.system.AddLeaf(context.Background(), func(o *server.Options) {
@@ -119,7 +135,8 @@ func (c *Cluster) AddLeaf(configure ...func(*server.Options)) *Server {
 }
 
 // Reset restores the streams, injected faults, recorded messages and clock to their initial state. It also reconnects
-// isolated servers and starts stopped ones. Clients stay connected.
+// isolated servers, starts stopped ones and resumes stalled clients. Clients stay connected, but their consumers are deleted
+// with the streams. That ends each running Consume, Fetch and watcher, so start them after the reset.
 func (c *Cluster) Reset() {
 	c.t.Helper()
 	c.check("reset", c.system.Reset(context.Background()))
@@ -140,6 +157,15 @@ func (c *Cluster) StepDown(stream string) *Server {
 // DisconnectClient closes the connections with the given connection name (see nats.Name), and returns their number. An
 // empty name matches all connections. The clients may reconnect.
 func (c *Cluster) DisconnectClient(name string) int { return c.Account("").DisconnectClient(name) }
+
+// StallClient freezes the connections with the given connection name, and returns their number. They stay open, but nothing
+// is read from them or written to them until ResumeClient or Reset. An empty name matches all connections. A client that
+// gives up and reconnects has a new connection, which is not stalled.
+func (c *Cluster) StallClient(name string) int { return c.Account("").StallClient(name) }
+
+// ResumeClient ends the stall of the connections with the given name, and returns their number. Everything that was held
+// back in either direction then arrives.
+func (c *Cluster) ResumeClient(name string) int { return c.Account("").ResumeClient(name) }
 
 // Account restricts operations to one account. Use it if several accounts have a stream or a client of the same name.
 type Account struct {
@@ -171,4 +197,14 @@ func (a Account) StepDown(stream string) *Server {
 // DisconnectClient is like [Cluster.DisconnectClient].
 func (a Account) DisconnectClient(name string) int {
 	return a.cluster.system.DisconnectClients(a.name, name)
+}
+
+// StallClient is like [Cluster.StallClient].
+func (a Account) StallClient(name string) int {
+	return a.cluster.system.Sandbox.StallClients(a.name, name)
+}
+
+// ResumeClient is like [Cluster.ResumeClient].
+func (a Account) ResumeClient(name string) int {
+	return a.cluster.system.Sandbox.ResumeClients(a.name, name)
 }

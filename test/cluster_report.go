@@ -38,6 +38,7 @@ func (c *Cluster) buildReport() string {
 		formatSection("Messages that were not delivered, or lost their reply", undelivered) +
 		formatSection("Consumers with outstanding messages", c.listBacklogs()) +
 		formatSection("Injected faults", faults) +
+		formatSection("Stalled connections", c.system.Sandbox.DescribeStalledClients()) +
 		formatSection("Servers that are not running normally", states) +
 		c.logs.format()
 }

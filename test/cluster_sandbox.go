@@ -1,6 +1,6 @@
 package test
 
-// This file exposes fault injection, message recording and the adjustable clock. See docs/reference/fault-injection.md.
+// This file exposes fault injection, message recording and the adjustable clock. See docs/reference/dev.md.
 
 import (
 	"context"
@@ -17,9 +17,12 @@ import (
 //	Client      string        // only publishers with this connection name
 //	Probability float64       // the chance of a hit; 0 means always
 //	Count       int           // the number of hits after which the fault ends; 0 means never
-//	Delay       time.Duration // for the action Delay
+//	Delay       time.Duration // for the actions Delay and DelayDelivery
 //	ErrCode     int           // for the action Reject: a JetStream error code, such as 10077
 //	ID, Hits    int           // set in the results of Cluster.Inject and Cluster.Faults
+//
+// With the actions DropDelivery and DelayDelivery, a Fault selects deliveries to clients instead, including those of
+// consumers. Subject is then the subject that the receiver sees, and Account and Client are those of the receiver.
 type Fault = sandbox.Fault
 
 // Action is the effect of a [Fault] on a message.
@@ -34,6 +37,9 @@ const (
 	NoResponders = sandbox.NoResponders // the message is discarded, and a requester gets "no responders"
 	Reject       = sandbox.Reject       // the message is discarded, and a requester gets the error Fault.ErrCode
 	Disconnect   = sandbox.Disconnect   // the message is discarded, and its publisher is disconnected
+
+	DropDelivery  = sandbox.DropDelivery  // the message is lost on its way to one subscriber
+	DelayDelivery = sandbox.DelayDelivery // the message reaches one subscriber after Fault.Delay, in real time
 )
 
 type (
@@ -84,9 +90,16 @@ func (c *Cluster) ClearFaults() { c.system.Sandbox.Faults.Clear() }
 // Advance moves the streams' clock forward, which affects ack waits, backoff, TTLs, max age, duplicate windows, schedules
 // and pauses. It returns after all timers that became due have fired, in order. Connections, waiting pull requests and
 // elections still use real time.
+//
+// Before each step, Advance waits for the clients of consumers to respond to their deliveries and to pull again. It fails the
+// test if a worker stops responding or responds too late, and logs each silent client that it went on without.
 func (c *Cluster) Advance(d time.Duration) {
 	c.t.Helper()
-	c.check("advance the clock", c.system.Sandbox.Clock.Advance(context.Background(), d))
+	warnings, err := c.system.Sandbox.Clock.AdvanceWithWarnings(context.Background(), d)
+	for _, warning := range warnings {
+		c.t.Logf("midge: warning: %s", warning)
+	}
+	c.check("advance the clock", err)
 }
 
 // Now returns the time of the streams' clock.

@@ -12,17 +12,11 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test"
 	"github.com/midge-nats/midge/test/harness"
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 func expect[T comparable](t *testing.T, what string, got, want T) {
 	t.Helper()
@@ -32,9 +26,9 @@ func expect[T comparable](t *testing.T, what string, got, want T) {
 }
 
 func connect(t testing.TB, url string, options ...nats.Option) (*nats.Conn, nats.JetStreamContext) {
-	nc := must(nats.Connect(url, append(options, nats.Name("shop"), nats.NoReconnect(), nats.Timeout(time.Minute))...))
+	nc := testutil.Must(nats.Connect(url, append(options, nats.Name("shop"), nats.NoReconnect(), nats.Timeout(time.Minute))...))
 	t.Cleanup(nc.Close)
-	return nc, must(nc.JetStream(nats.MaxWait(time.Minute)))
+	return nc, testutil.Must(nc.JetStream(nats.MaxWait(time.Minute)))
 }
 
 // withOrders creates the stream ORDERS, whose messages expire after an hour.
@@ -55,14 +49,14 @@ func TestAdvanceAfterLeaderLoss(t *testing.T) {
 			t.Parallel()
 			c := test.NewCluster(t, 3, withOrders(t, 3))
 			_, js := connect(t, c.URL())
-			must(js.Publish("orders.new", nil, nats.RetryAttempts(100)))
+			testutil.Must(js.Publish("orders.new", nil, nats.RetryAttempts(100)))
 			old := c.StreamLeader("ORDERS")
 			operations[0](old)
 			expect(t, "state", old.State(), state)
 			c.Advance(time.Hour)
 			leader := c.StreamLeader("ORDERS")
 			expect(t, "the leader has changed", leader != old, true)
-			expect(t, "messages", must(leader.Embedded().Jsz(nil)).Messages, 0)
+			expect(t, "messages", testutil.Must(leader.Embedded().Jsz(nil)).Messages, 0)
 			operations[1](old)
 			expect(t, "state", old.State(), "running")
 			leader = c.StreamLeader("ORDERS")
@@ -83,12 +77,12 @@ func TestFaultsAndReset(t *testing.T) {
 	c.RemoveFault(c.Inject(test.Fault{Subject: ">", Action: test.Disconnect}).ID)
 	c.Inject(test.Fault{Subject: "orders.*", Action: test.Drop, Count: 1})
 	expect(t, "error", nc.Publish("orders.new", nil), nil)
-	must(js.Publish("orders.new", nil))
+	testutil.Must(js.Publish("orders.new", nil))
 	expect(t, "outcome", c.WaitForMessages("orders.*", 2)[0].Outcome, test.Dropped)
 	expect(t, "hits", c.Faults()[0].Hits, 1)
 	c.Reset()
 	expect(t, "faults and messages after the reset", len(c.Faults())+len(c.Messages(">")), 0)
-	expect(t, "first sequence after the reset", must(js.Publish("orders.new", nil)).Sequence, 1)
+	expect(t, "first sequence after the reset", testutil.Must(js.Publish("orders.new", nil)).Sequence, 1)
 	expect(t, "disconnected clients", c.DisconnectClient("shop"), 1)
 	harness.WaitUntil(t, "the client is disconnected", nc.IsClosed)
 }
@@ -135,7 +129,7 @@ func TestSuperClusterLeavesNothingBehind(t *testing.T) {
 		leaf, far := c.AddLeaf(), c.Servers()[3]
 		expect(t, "names", leaf.Name()+" "+far.Name()+" "+far.ClusterName(), "leaf1 s4 c2")
 		worker, _ := connect(t, far.URL())
-		must(worker.Subscribe("ping", func(m *nats.Msg) { _ = m.Respond(nil) }))
+		testutil.Must(worker.Subscribe("ping", func(m *nats.Msg) { _ = m.Respond(nil) }))
 		nc, _ := connect(t, leaf.URL())
 		harness.WaitUntil(t, "a request crosses the leafnode and the gateway", func() bool {
 			_, err := nc.Request("ping", nil, time.Second)
@@ -146,7 +140,7 @@ func TestSuperClusterLeavesNothingBehind(t *testing.T) {
 		c.WaitForMessages("held", 1)
 		far.LameDuck()
 	})
-	expect(t, "files", len(must(os.ReadDir(dir))), 0)
+	expect(t, "files", len(testutil.Must(os.ReadDir(dir))), 0)
 	harness.WaitUntil(t, "all goroutines have ended", func() bool { return runtime.NumGoroutine() <= before })
 }
 
@@ -188,12 +182,12 @@ func TestReport(t *testing.T) {
 	lose := func(f testing.TB) {
 		c := test.NewServer(f, withOrders(t, 1))
 		nc, js := connect(f, c.URL())
-		must(js.AddConsumer("ORDERS", &nats.ConsumerConfig{Durable: "billing", AckPolicy: nats.AckExplicitPolicy}))
+		testutil.Must(js.AddConsumer("ORDERS", &nats.ConsumerConfig{Durable: "billing", AckPolicy: nats.AckExplicitPolicy}))
 		c.Inject(test.Fault{Subject: "orders.*", Action: test.Drop, Count: 1})
 		for _, subject := range append([]string{"orders.lost"}, slices.Repeat([]string{"typo"}, 100)...) {
 			_ = nc.Publish(subject, nil) // a failure shows in the report
 		}
-		must(js.Publish("orders.kept", nil))
+		testutil.Must(js.Publish("orders.kept", nil))
 	}
 	expect(t, "output of a passing test", runFake(t, lose), "")
 	report := runFake(t, func(f testing.TB) {

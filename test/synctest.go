@@ -7,7 +7,8 @@ import (
 )
 
 // Synctest runs f in a bubble with a fake clock, like [synctest.Test], and makes that safe for nats.go clients. Inside
-// the bubble, start servers with DontListen and connect with nats.InProcessServer.
+// the bubble, start servers with DontListen and connect with nats.InProcessServer. [NewServer] and [NewCluster] need
+// sockets, and fail there.
 //
 // nats.go keeps the timers of Request, NextMsg and Flush in one pool for the whole process. A timer that is created
 // inside a bubble and reused outside it, or the reverse, hangs or crashes the test binary. Synctest empties the pool

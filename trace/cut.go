@@ -96,7 +96,7 @@ func truncateHeader(block string, space int) (cut string, omitted int) {
 		if !ok {
 			return b.String(), omitted
 		}
-		if i := slices.IndexFunc(needed, func(n string) bool { return n == name || n == TraceparentHeader && strings.EqualFold(n, name) }); i >= 0 {
+		if i := slices.IndexFunc(needed, func(n string) bool { return n == name || (n == TraceparentHeader && strings.EqualFold(n, name)) }); i >= 0 {
 			needed = slices.Delete(needed, i, i+1)
 		} else if scratch = appendString(appendString(scratch[:0], name), value); len(scratch)+len(":[],") <= space {
 			space -= len(scratch) + len(":[],")

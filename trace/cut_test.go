@@ -33,7 +33,7 @@ func TestCutKeepsLinksAndCounts(t *testing.T) {
 		if want := []string{NotDeliveredNoEcho, "S", "7.1", "7.2", "7.3"}; !slices.Equal(last, want) {
 			t.Fatalf("limit %d: the last events are %q", limit, last)
 		}
-		if len(m.Events)+m.OmittedEvents != r.Events() || m.OmittedEvents > 0 && len(text) < limit-300 {
+		if len(m.Events)+m.OmittedEvents != r.Events() || (m.OmittedEvents > 0 && len(text) < limit-300) {
 			t.Fatalf("limit %d: %d events in %d bytes, %d omitted", limit, len(m.Events), len(text), m.OmittedEvents)
 		}
 		if m.Hop() != "7" || m.Hops != 3 || m.OmittedHeaders != 1 || len(m.Request.Header["Small"]) != 1 {

@@ -90,7 +90,7 @@ func (h *Headers) NewExport(fromLink, adhoc bool) (e Export, announced, ok bool)
 		}
 		e.Span = SpanContext{TraceID: NewTraceID(), Flags: adhocFlags}
 	}
-	if !e.Span.Sampled() || c.found && !c.context.Sampled() {
+	if !e.Span.Sampled() || (c.found && !c.context.Sampled()) {
 		return Export{}, false, false
 	}
 	e.Span.SpanID = NewSpanID()

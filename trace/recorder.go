@@ -219,7 +219,7 @@ func (r *Recorder) Egress(e Egress) {
 	if e.Kind != Client {
 		e.Subscription, e.Queue = "", ""
 	}
-	if e.Account == r.ingress.Account || e.Kind != Client && e.Kind != Leaf {
+	if e.Account == r.ingress.Account || (e.Kind != Client && e.Kind != Leaf) {
 		e.Account = ""
 	}
 	r.addEvent(event{

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+
+	"github.com/midge-nats/midge/internal/pubsub/header"
 )
 
 // Redacted replaces the value of a header that the operator keeps out of traces. [D-12]
@@ -14,10 +16,10 @@ const Redacted = "[redacted]"
 var neverRedacted = []string{"Nats-Trace-*", "Midge-Trace-*", TraceparentHeader}
 
 // IsNeverRedacted reports whether the named header stays visible in traces even if it is listed for redaction. [D-12]
-func IsNeverRedacted(name string) bool { return matchesHeader(neverRedacted, name) }
+func IsNeverRedacted(name string) bool { return matchesHeader(neverRedacted, header.Name(name)) }
 
-// Redact hides the values of the named headers from the trace message. Names match in any case, and a name that ends
-// in * is a prefix. [D-12]
+// Redact hides the values of the named headers from the trace message. Names match in any case, also inside an
+// Nmqtt-Prop header, and a name that ends in * is a prefix. [D-12]
 func (h *Headers) Redact(names []string) {
 	if len(names) == 0 {
 		return
@@ -29,10 +31,7 @@ func (h *Headers) Redact(names []string) {
 		if !ok {
 			break
 		}
-		if isRedacted(names, name) {
-			value = Redacted
-		}
-		writeHeader(&block, name, value)
+		writeHeader(&block, name, redactValue(names, name, value))
 	}
 	h.block = block.String()
 }
@@ -52,16 +51,16 @@ func RedactMessage(text []byte, names []string) []byte {
 	if m.Request.Header == nil {
 		return text
 	}
-	var header map[string][]string
-	if json.Unmarshal(m.Request.Header, &header) != nil {
+	var headers map[string][]string
+	if json.Unmarshal(m.Request.Header, &headers) != nil {
 		return nil
 	}
-	for name, values := range header {
-		if isRedacted(names, name) {
-			header[name] = slices.Repeat([]string{Redacted}, len(values))
+	for name, values := range headers {
+		for i, value := range values {
+			values[i] = redactValue(names, name, value)
 		}
 	}
-	redacted, err := json.Marshal(header)
+	redacted, err := json.Marshal(headers)
 	if err != nil {
 		return nil
 	}
@@ -69,19 +68,33 @@ func RedactMessage(text []byte, names []string) []byte {
 	return bytes.ReplaceAll(text, m.Request.Header, redacted)
 }
 
-// isRedacted reports whether the patterns hide the value of the named header.
-func isRedacted(patterns []string, name string) bool {
+// redactValue returns the value that a trace shows for a header. A wrapped header keeps its encoded name.
+func redactValue(patterns []string, name, value string) string {
 	// The parser treats a line without a colon as part of the next header's name. Ignore such lines here, so that the
 	// next header is still redacted. [T-4]
 	name = strings.TrimSpace(name[strings.LastIndexByte(name, '\n')+1:])
+	if isRedacted(patterns, header.Name(name)) {
+		return Redacted
+	}
+	var buf [128]byte
+	if isRedacted(patterns, header.NameOf(buf[:], []byte(name), []byte(value))) {
+		if encodedName, _, ok := strings.Cut(value, "."); ok {
+			return encodedName + "." + Redacted
+		}
+		return Redacted
+	}
+	return value
+}
+
+func isRedacted(patterns []string, name header.Name) bool {
 	return matchesHeader(patterns, name) && !matchesHeader(neverRedacted, name)
 }
 
-func matchesHeader(patterns []string, name string) bool {
+func matchesHeader(patterns []string, name header.Name) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
 		if prefix, ok := strings.CutSuffix(pattern, "*"); ok {
-			return len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix)
+			return name.HasPrefix(prefix)
 		}
-		return strings.EqualFold(name, pattern)
+		return name.Is(pattern)
 	})
 }

@@ -71,7 +71,7 @@ func Wanted(hdr []byte, external bool) bool {
 		if at == 0 || hdr[at-1]|0x20 != 't' {
 			continue
 		}
-		if bytes.HasSuffix(hdr[:at], destBytes) || hasTraceparentSuffix(hdr[:at]) && startsWithSampledTraceparent(hdr[at+1:]) {
+		if bytes.HasSuffix(hdr[:at], destBytes) || (hasTraceparentSuffix(hdr[:at]) && startsWithSampledTraceparent(hdr[at+1:])) {
 			return true
 		}
 	}

@@ -144,7 +144,7 @@ func naiveScan(hdr string) (m map[string][]string, external, ok bool) {
 			parts := strings.Split(value, "-")
 			if len(parts) == 4 && len(parts[3]) == 2 {
 				n, err := strconv.ParseInt(parts[3], 16, 8)
-				parent = parent || err == nil && n&1 == 1
+				parent = parent || (err == nil && n&1 == 1)
 			}
 		}
 		m[key] = append(m[key], value)
@@ -172,7 +172,7 @@ func FuzzScan(f *testing.F) {
 		if !ok {
 			return
 		}
-		if !Wanted(hdr, true) || !external && !Wanted(hdr, false) {
+		if !Wanted(hdr, true) || (!external && !Wanted(hdr, false)) {
 			t.Fatalf("Wanted(%q) is false, but Scan activates", hdr)
 		}
 		first := func(k string) string {
@@ -266,10 +266,10 @@ func TestScanAgreesWithNaiveOnPieces(t *testing.T) {
 		}
 		h, ok := Scan([]byte(hdr))
 		_, external, want := naiveScan(hdr)
-		if ok != want || ok && h.External != external {
+		if ok != want || (ok && h.External != external) {
 			t.Fatalf("seed %d: Scan(%q) = %+v, %v; want %v", seed, hdr, h, ok, want)
 		}
-		if ok && (!Wanted([]byte(hdr), true) || !external && !Wanted([]byte(hdr), false)) {
+		if ok && (!Wanted([]byte(hdr), true) || (!external && !Wanted([]byte(hdr), false))) {
 			t.Fatalf("seed %d: Wanted(%q) is false, but Scan activates", seed, hdr)
 		}
 	}

@@ -37,7 +37,7 @@ func TestParseBoundsMemory(t *testing.T) {
 			runtime.ReadMemStats(&before)
 			m, err := ParseLimited(body, encoding, limit)
 			runtime.ReadMemStats(&after)
-			if allocated := after.TotalAlloc - before.TotalAlloc; (err == nil) != c.ok || allocated > 20*limit || c.ok && m.Memory() > 10*limit {
+			if allocated := after.TotalAlloc - before.TotalAlloc; (err == nil) != c.ok || allocated > 20*limit || (c.ok && m.Memory() > 10*limit) {
 				t.Errorf("%s as %q: %d bytes allocated, %v", name, encoding, allocated, err)
 			}
 		}

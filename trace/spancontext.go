@@ -39,10 +39,16 @@ func ParseTraceparent[T []byte | string](value T) (c SpanContext, ok bool) {
 		return SpanContext{}, false
 	}
 	var version, flags [1]byte
-	if !decodeHex(version[:], value[:2]) || version[0] == 0xff ||
-		!decodeHex(c.TraceID[:], value[3:35]) || c.TraceID == (TraceID{}) ||
-		!decodeHex(c.SpanID[:], value[36:52]) || c.SpanID == (SpanID{}) ||
-		!decodeHex(flags[:], value[53:size]) {
+	if !decodeHex(version[:], value[:2]) || version[0] == 0xff {
+		return SpanContext{}, false
+	}
+	if !decodeHex(c.TraceID[:], value[3:35]) || c.TraceID == (TraceID{}) {
+		return SpanContext{}, false
+	}
+	if !decodeHex(c.SpanID[:], value[36:52]) || c.SpanID == (SpanID{}) {
+		return SpanContext{}, false
+	}
+	if !decodeHex(flags[:], value[53:size]) {
 		return SpanContext{}, false
 	}
 	if len(value) > size && (version[0] == 0 || value[size] != '-') {
@@ -94,8 +100,8 @@ func (c *traceparentSelector) considerHeader(name, value string) {
 	if !ok {
 		return
 	}
-	better := offered.Sampled() && !c.context.Sampled() ||
-		offered.Sampled() == c.context.Sampled() && name < c.name
+	better := (offered.Sampled() && !c.context.Sampled()) ||
+		(offered.Sampled() == c.context.Sampled() && name < c.name)
 	if !c.found || better {
 		*c = traceparentSelector{context: offered, name: name, found: true}
 	}

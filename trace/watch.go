@@ -85,7 +85,7 @@ func (r *Recorder) Summarize() Summary {
 		if e.typ == jetStreamEvent {
 			s.Streams = append(s.Streams, e.name)
 			out := e.stream.outcomeOrDefault(at)
-			at, received = out.sinceIngress, out.Deferred || out.Error == "" && !out.NoInterest
+			at, received = out.sinceIngress, out.Deferred || (out.Error == "" && !out.NoInterest)
 			if out.Drop != "" && !slices.Contains(s.StreamDrops, out.Drop) {
 				s.StreamDrops = append(s.StreamDrops, out.Drop)
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/redact"
@@ -94,7 +95,7 @@ func (p *program) checkConfigFile(file string) error {
 	}
 	fmt.Fprint(p.stderr, e.text.String())
 	if e.numErrorsAndWarnings > 0 {
-		fmt.Fprintf(p.stderr, "%s: %s\n", file, formatCount(e.numErrorsAndWarnings, "problem"))
+		fmt.Fprintf(p.stderr, "%s: %s\n", file, display.Count(e.numErrorsAndWarnings, "problem"))
 		return silentExitError(1)
 	}
 	fmt.Fprintf(p.stdout, "%s: valid (%s)\n", file, report.Digest)
@@ -251,12 +252,4 @@ func remedyFor(text string) string {
 		}
 	}
 	return ""
-}
-
-// formatCount returns n followed by the noun in singular or plural, such as "1 server" or "3 servers".
-func formatCount(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }

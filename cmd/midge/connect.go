@@ -132,10 +132,41 @@ func systemUserAdvice(nc *nats.Conn) string {
 That is the account that the operator JWT or system_account names. If it is SYS and has the user sys:
   nsc generate creds --account SYS --name sys >sys.creds`
 	}
-	return `connect as a user of the system account, with --user and --password.
-That is the account that system_account names in the configuration, or $SYS if there is no such option.
+	return "connect as a user of the system account, with --user and --password.\n" + addSystemUserAdvice(nc)
+}
+
+// addSystemUserAdvice shows the lines that give the system account a user in the configuration of nc's server.
+func addSystemUserAdvice(nc *nats.Conn) string {
+	const advice = `The system account is the one that system_account names in the configuration, or $SYS if there is no such option.
 If it has no user, write in the accounts block, with the account's name for NAME:
   NAME { users: [ { user: admin, password: "a secret" } ] }`
+	if nc.AuthRequired() {
+		return advice + `
+If there is no accounts block, add this line and reload:
+  accounts { $SYS { users: [ { user: admin, password: "a secret" } ] } }
+If the authorization block has a single user and password, first rewrite it as a list; clients keep their credentials:
+  authorization { users: [ { user: USER, password: PASSWORD } ] }
+If it has a token, replace that with such a list; clients must then connect with the user and password.
+If the server has its user or token from flags, write such a list instead, and restart it without those flags.`
+	}
+	return advice + `
+If there is no accounts block, add this line and reload; other clients still need no credentials:
+  accounts { $SYS { users: [ { user: admin, password: "a secret" } ] } }
+If the server has no configuration file, put the line in one, and restart the server with -c FILE.
+With midge dev or --dev and no authentication, watches and explain need no user on the loopback address.`
+}
+
+// isAdmittedAsLoopbackUser reports whether the server admits a client with this name and without credentials to its system
+// account, as a development server does. Such a server has no users, so all its publishers are in the global account. It returns
+// an error if it cannot connect. [D-27]
+func (c *connectFlags) isAdmittedAsLoopbackUser(name string, timeout time.Duration) (bool, error) {
+	nc, err := c.connect(name, timeout)
+	if err != nil {
+		return false, err
+	}
+	defer nc.Close()
+	hasCredentials := c.userName() != "" || c.token != "" || c.tlsCert != ""
+	return nc.IsSystemAccount() && !nc.AuthRequired() && !hasCredentials, nil
 }
 
 // errConnectionLost returns the error for a connection that the command did not close itself.

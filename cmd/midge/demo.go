@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/spf13/cobra"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/server"
@@ -248,7 +249,7 @@ func (p *program) traceDemo(f *traceFlags, s *demoSystem, fault *demoFault) (pub
 		}
 		return p.trace(f, []string{fault.subject})
 	}
-	fmt.Fprintf(p.stdout, "A system of %s and %s:\n", formatCount(len(s.startOrder), "server"), formatCount(len(s.clients)+1, "receiver"))
+	fmt.Fprintf(p.stdout, "A system of %s and %s:\n", display.Count(len(s.startOrder), "server"), display.Count(len(s.clients)+1, "receiver"))
 	for _, c := range demoClients {
 		fmt.Fprintf(p.stdout, "    %v\n", c)
 	}

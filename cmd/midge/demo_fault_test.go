@@ -8,22 +8,23 @@ import (
 	"testing"
 )
 
-// failureReasonLines extracts from the demo's output the lines that explain why a message did not arrive. It removes or
-// normalizes the parts that vary between runs, such as times and client ids.
+// failureReasonLines extracts from the demo's output the lines that explain why a message did not arrive. It puts "..."
+// in place of the other lines, and normalizes the parts that vary between runs, such as times and client ids.
 func failureReasonLines(out string) string {
 	var b strings.Builder
 	_, out, _ = strings.Cut(out, "\nMessage on ")
 	trace, explanation, _ := strings.Cut(out, "\nEgress count: ")
 	for line := range strings.Lines(trace) {
 		if strings.HasPrefix(line, "--X") {
-			b.WriteString(line)
+			b.WriteString("...\n" + line)
 		}
 	}
+	b.WriteString("...\n")
 	if _, explanation, _ = strings.Cut(explanation, "\n\n"); strings.Contains(explanation, " of account ") {
 		explanation, _, _ = strings.Cut(explanation, "\n\n")
-		b.WriteString("\n" + explanation + "\n")
+		b.WriteString(explanation + "\n...\n")
 	}
-	text := regexp.MustCompile(`\[[^]]*s\] `).ReplaceAllString(b.String(), "")
+	text := regexp.MustCompile(`\[[^]]*s\] `).ReplaceAllString(b.String(), "[...] ")
 	return regexp.MustCompile(`(cid:|Client )\d+`).ReplaceAllString(text, "${1}15")
 }
 

@@ -195,7 +195,7 @@ func (d *devRunner) prepareTLS() (err error) {
 
 // configureServer applies the flags to the options of the server with the given index.
 func (d *devRunner) configureServer(index int, o *conf.Options) {
-	o.UI = true
+	o.UI, o.IsLocalClient = true, d.isLocalClient
 	d.setAddresses(index, o)
 	if d.tlsConfig != nil {
 		o.TLS, o.TLSConfig = true, d.tlsConfig.Clone()

@@ -29,6 +29,8 @@ type devAddresses struct {
 	servers                     int
 	host, advertise             string
 	port, httpPort, controlPort int
+
+	forwarder forward.Forwarder
 }
 
 func (a *devAddresses) registerAddressFlags(f *pflag.FlagSet) {
@@ -80,6 +82,14 @@ func nthPort(first, index int) int {
 // They are needed if a cluster listens on all interfaces, as in a container, and has no address to advertise to clients.
 func (a *devAddresses) usesForwarders() bool {
 	return a.servers > 1 && netx.IsWildcard(a.host) && a.advertise == ""
+}
+
+// isLocalClient reports whether the client at the other end of a server's connection has connected over loopback.
+func (a *devAddresses) isLocalClient(nc net.Conn) bool {
+	if a.usesForwarders() {
+		return isLoopback(a.forwarder.ClientAddr(nc))
+	}
+	return isLoopback(nc.RemoteAddr())
 }
 
 // setAddresses sets the listeners in the options of the server with the given index.
@@ -141,7 +151,7 @@ func (a *devAddresses) exposeOnPublicAddresses(ctx context.Context, sys *testbro
 		if err != nil {
 			return nil, err
 		}
-		goroutines.Go("forward", func() { forward.Serve(ctx, l, targets) })
+		goroutines.Go("forward", func() { a.forwarder.Serve(ctx, l, targets) })
 		return []string{prefix + a.publicAddress(l)}, nil
 	}
 	for i, n := range sys.Nodes() {

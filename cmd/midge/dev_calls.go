@@ -45,19 +45,26 @@ func newServerActionCall(action, short string) controlCall {
 	return controlCall{name: action, short: short, example: "s2", route: "POST /servers/{name}/" + action, params: []controlParam{{name: "name", arg: "SERVER"}}}
 }
 
+func newClientActionCall(action, short string) controlCall {
+	return controlCall{name: action, short: short, example: "worker", route: "POST /clients/" + action, params: []controlParam{
+		{name: "client", arg: "CLIENT", help: "`name` of the connections"}, devAccountParam,
+	}}
+}
+
 var (
 	devAccountParam = controlParam{name: "account", help: "only in the account with this `name`"}
 	devClientParam  = controlParam{name: "client", help: "only messages from connections with this `name`"}
 )
 
 var devCalls = []controlCall{
-	{name: "fault", short: "Inject a fault into messages that clients publish", example: "'orders.*' drop_reply --count 1", route: "POST /faults", params: []controlParam{
+	{name: "fault", short: "Inject a fault into messages that clients publish or receive", example: "'orders.*' drop_reply --count 1", route: "POST /faults", params: []controlParam{
 		{name: "subject", arg: "SUBJECT", help: "`subject` of the messages, wildcards allowed"},
-		{name: "action", arg: "ACTION", help: "`action`: drop, duplicate, delay, drop_reply, no_responders, reject or disconnect"},
-		devAccountParam, devClientParam,
+		{name: "action", arg: "ACTION", help: "`action`: drop, duplicate, delay, drop_reply, no_responders, reject, disconnect, drop_delivery or delay_delivery"},
+		devAccountParam,
+		{name: "client", help: "only messages from connections with this `name`, or deliveries to them"},
 		{name: "count", isNumber: true, help: "end the fault after this `number` of messages (default unlimited)"},
 		{name: "probability", isNumber: true, help: "`fraction` of the matching messages that are hit (default 1)"},
-		{name: "delay", help: "`duration` of the action delay"},
+		{name: "delay", help: "`duration` of the actions delay and delay_delivery"},
 		{name: "err_code", isNumber: true, help: "JetStream error `code` of the action reject"},
 	}},
 	{name: "faults", short: "List the faults with their hits", route: "GET /faults"},
@@ -70,9 +77,9 @@ var devCalls = []controlCall{
 	newServerActionCall("lame-duck", "Shut a server down through lame duck mode"),
 	newServerActionCall("isolate", "Cut a server off from the other servers; its clients stay connected"),
 	newServerActionCall("heal", "Reconnect an isolated server"),
-	{name: "disconnect", short: "Close the connections that have a name", example: "worker", route: "POST /clients/disconnect", params: []controlParam{
-		{name: "client", arg: "CLIENT", help: "`name` of the connections"}, devAccountParam,
-	}},
+	newClientActionCall("disconnect", "Close the connections that have a name"),
+	newClientActionCall("stall", "Freeze the connections that have a name; they stay open"),
+	newClientActionCall("resume", "End the stall of the connections that have a name"),
 	{name: "step-down", short: "Make a stream elect another leader", example: "ORDERS", route: "POST /streams/{name}/step-down",
 		params: []controlParam{{name: "name", arg: "STREAM"}, devAccountParam}},
 	{name: "clock", short: "Advance the streams' clock", example: "61m", route: "POST /clock",
@@ -83,7 +90,7 @@ var devCalls = []controlCall{
 		{name: "wait", help: "wait up to this `duration` for the messages"},
 		{name: "count", isNumber: true, help: "`number` of messages to wait for (default 1)"},
 	}},
-	{name: "reset", short: "Return servers, streams, faults, the record and the clock to their initial state", route: "POST /reset"},
+	{name: "reset", short: "Return servers, streams, faults, the record and the clock to their initial state; running consumers end", route: "POST /reset"},
 	{name: "openapi", short: "Print the OpenAPI description of the control API", route: "GET /openapi.json"},
 }
 

@@ -149,6 +149,10 @@ func TestDevCluster(t *testing.T) {
 	if revision, err := prices.Create("hat", nil); revision != 1 || nc.Stats().Reconnects != 0 {
 		t.Errorf("after the reset: revision %d, %v, %d reconnects", revision, err, nc.Stats().Reconnects)
 	}
+	d.call("fault a delay_delivery --delay 1s --client shop", `"action":"delay_delivery"`)
+	d.call("stall shop --account A", `"stalled":1`)
+	d.call("resume shop", `"resumed":1`)
+	d.call("resume shop", `"resumed":0`)
 	d.call("disconnect shop --account A", `"disconnected":1`)
 	d.call("openapi", `"/reset"`)
 	d.call("kill s4", "the servers are s1, s2, s3\nstatus 1")
@@ -233,7 +237,7 @@ func TestDevRefusesToStart(t *testing.T) {
 		"--advertise=a:1": "without a port",
 		"--sevrers=3":     "unknown flag",
 		"--config=" + writeTempFile(t, "a.conf", "\nnonsense: 1"):                  "a.conf:2",
-		"--streams=" + writeTempFile(t, "a.json", `{"name":"A","num_replicas":3}`): "a.json: create stream A: ",
+		"--streams=" + writeTempFile(t, "a.json", `{"name":"A","num_replicas":7}`): "a.json: line 1: create stream A: ",
 		"--streams=" + writeTempFile(t, "a.json", `{"name":"A","account":"X"}`):    `account "X"`,
 		"--streams=" + writeTempFile(t, "a.json", `{"name":"A","account":"$SYS"}`): "not enabled",
 	} {
@@ -254,4 +258,17 @@ func TestOrdinaryServerHasNoControlAPI(t *testing.T) {
 	d := &devProcess{t: t, ready: devReadyLine{Control: p.ready.Monitor}}
 	d.call("fault a drop", "status 1")
 	d.call("messages", "status 1")
+}
+
+// The response to an advance names a client that has not acknowledged its delivery. [B-4]
+func TestDevClockWarnsOfSilentClient(t *testing.T) {
+	t.Parallel()
+	streams := writeTempFile(t, "streams.json", `{"name":"JOBS","num_replicas":3,"consumers":[{"durable_name":"w","ack_policy":"explicit"}]}`)
+	d := newDevProcess(t, t.TempDir(), "--streams", streams).start()
+	nc := d.connect(nats.Name("worker"))
+	for _, subject := range []string{"JOBS", "$JS.API.CONSUMER.MSG.NEXT.JOBS.w"} {
+		_, err := nc.Request(subject, nil, processTimeout)
+		d.check(err)
+	}
+	d.call("clock 1s", `"warnings":["the clock went on without a response from client \"worker\" on s1`)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/trace/link"
 )
 
 // explainFlags are the flags of midge explain.
@@ -38,6 +39,9 @@ subscription or a limit, with its place in the configuration.
 
 With -c it reads a configuration; nothing is started. Otherwise it asks a running
 midge, which also knows who subscribes; that needs a user of the system account.
+On midge dev and with --dev, if there is no authentication, a client on loopback
+needs neither a user nor --account.
+
 Nothing is published. Exit status 1 if the message would not be delivered.
 
 With --topic, the publisher is an MQTT client. The result also shows the topic's subject,
@@ -65,7 +69,17 @@ whether the user may connect by MQTT, and whether the account keeps sessions.`,
 				return remedy.With(errors.New("--as and --account exclude each other"), "leave one of them out")
 			}
 			if f.question.User == "" && f.question.Account == "" {
-				return remedy.With(errors.New("the publisher is missing"), "name a user with --as, or an account with --account")
+				admitted := false
+				if f.config == "" {
+					if admitted, err = f.connect.isAdmittedAsLoopbackUser(explain.ClientName, f.timeout); err != nil {
+						return err
+					}
+				}
+				if !admitted {
+					return remedy.With(errors.New("the publisher is missing"),
+						"name a user with --as, or an account with --account; '$G' is that of users without an account")
+				}
+				f.question.Account = conf.GlobalAccount
 			}
 			if f.config != "" && c.Flags().Changed("server") {
 				return remedy.With(errors.New("-c and --server exclude each other"), "leave one of them out")
@@ -127,7 +141,7 @@ var errNotSystemUser = errors.New("--explain: the URL names no user of a midge s
 
 // explainFromServer connects to a server and requests the explanation from it.
 func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
-	nc, err := f.connect.connect("midge explain", f.timeout)
+	nc, err := f.connect.connect(explain.ClientName, f.timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +151,8 @@ func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
 	// service.
 	if f.forTrace && !nc.IsSystemAccount() {
 		return nil, remedy.With(errNotSystemUser,
-			"use --explain nats://USER:PASSWORD@HOST:PORT with such a user, or --explain FILE with the server's configuration")
+			"use --explain nats://USER:PASSWORD@HOST:PORT with such a user, or --explain FILE with the server's configuration\n%s",
+			addSystemUserAdvice(nc))
 	}
 	request, err := json.Marshal(f.question)
 	if err != nil {
@@ -203,15 +218,16 @@ func parseExplanation(data []byte) (*explain.Answer, error) {
 
 // errNoResponse returns the error for an EXPLAIN request on nc that got no response.
 func (f *explainFlags) errNoResponse(nc *nats.Conn) error {
-	err, flag := errors.New("the server does not respond"), "-c"
+	flag := "-c"
 	if f.forTrace {
 		flag = "--explain"
 	}
 	if !nc.IsSystemAccount() {
+		err := fmt.Errorf("server %q offers no explanations to this user", link.ShortName(nc.ConnectedServerName()))
 		return remedy.With(err, "%s\nOr use %s FILE to read a configuration instead.", systemUserAdvice(nc), flag)
 	}
 	if denied := nc.LastError(); errors.Is(denied, nats.ErrPermissionViolation) {
 		return remedy.With(denied, "the user must be allowed to publish to $SYS.REQ.SERVER.*.EXPLAIN, and to subscribe to its inbox")
 	}
-	return remedy.With(err, "is it midge? If not, use %s FILE to read a configuration instead", flag)
+	return remedy.With(errors.New("the server does not respond"), "is it midge? If not, use %s FILE to read a configuration instead", flag)
 }

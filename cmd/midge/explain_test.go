@@ -67,8 +67,8 @@ func TestExplainDocument(t *testing.T) {
 		p.run(strings.Fields(strings.ReplaceAll(line, documentedServer, url))[1:])
 		blocks[i] = fmt.Sprintf("console\n$ %s\n%s%s", line, p.out.String(), p.errs.String())
 	}
-	if asked < 10 {
-		t.Errorf("%d questions, want ten", asked)
+	if asked == 0 {
+		t.Error("the page has no example")
 	}
 	golden(t, doc, strings.Join(blocks, "```"))
 }

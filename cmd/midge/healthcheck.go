@@ -150,7 +150,7 @@ func (h *healthcheck) healthzURL() (string, error) {
 		s = "http://" + s
 	}
 	u, err := url.Parse(s)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 		return "", remedy.With(fmt.Errorf("invalid url %q", h.url), "it looks like http://127.0.0.1:8222/healthz")
 	}
 	if strings.Trim(u.Path, "/") == "" {

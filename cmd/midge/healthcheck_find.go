@@ -85,7 +85,7 @@ func localHealthzURL(o *conf.Options) string {
 // dialHost returns the address to dial in order to reach a local server with the given listen host. A wildcard address
 // becomes 127.0.0.1.
 func dialHost(host string) string {
-	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+	if ip := net.ParseIP(host); host == "" || (ip != nil && ip.IsUnspecified()) {
 		return "127.0.0.1"
 	}
 	return host

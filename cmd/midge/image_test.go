@@ -44,7 +44,7 @@ func TestImageConfiguration(t *testing.T) {
 			if err != nil || len(words) > 0 {
 				t.Fatal(words, err)
 			}
-			if err := p.addEnvAndImageFlags(values); (err != nil) != (c.want == nil) || err == nil && !maps.Equal(values, c.want) {
+			if err := p.addEnvAndImageFlags(values); (err != nil) != (c.want == nil) || (err == nil && !maps.Equal(values, c.want)) {
 				t.Errorf("%v, %v; want %v", values, err, c.want)
 			}
 		})

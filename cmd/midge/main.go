@@ -11,6 +11,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"github.com/midge-nats/midge/internal/base/memlimit"
 )
 
 // program holds the name, standard streams and environment of one invocation of midge. Tests substitute their own.
@@ -23,6 +25,7 @@ type program struct {
 }
 
 func main() {
+	memlimit.Apply()
 	p := &program{name: filepath.Base(os.Args[0]), stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, getenv: os.Getenv}
 	os.Exit(p.run(os.Args[1:]))
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/watcher"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/test/harness"
@@ -185,7 +186,7 @@ func TestWatchOfDevices(t *testing.T) {
 		if err := errors.Join(render.Text(&out, root, render.Options{}), tracepage.HTML(&out, &tracepage.Report{Root: root, Delivered: true})); err != nil {
 			t.Fatal(err)
 		}
-		return describeWatchedPath(&r, root) + "\n" + out.String()
+		return watcher.DescribePath(&r, root) + "\n" + out.String()
 	}
 	device, nc := harness.ConnectMQTT(t, srv, harness.MQTTOptions{ID: "sensor"}), harness.Connect(t, srv)
 	publish := func(topic string, retain bool) {

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
 	"strings"
 	"time"
@@ -26,6 +27,12 @@ func (v flagValues) override(o *conf.Options) error {
 // devSyncInterval is how often JetStream syncs to disk when the server runs with --dev. A power failure may then lose
 // the messages acknowledged since the last sync. nats-server takes the same risk by default. [J-62]
 const devSyncInterval = 2 * time.Minute
+
+// isLoopback reports whether a is a TCP address on the loopback interface.
+func isLoopback(a net.Addr) bool {
+	tcp, ok := a.(*net.TCPAddr)
+	return ok && tcp.IP.IsLoopback()
+}
 
 // overrideSimpleOptions applies the flags that set one option each.
 func (v flagValues) overrideSimpleOptions(o *conf.Options) {
@@ -57,6 +64,7 @@ func (v flagValues) overrideSimpleOptions(o *conf.Options) {
 	}
 	if b, ok := v.boolean("dev"); ok && b {
 		o.JetStream, o.UI = true, true
+		o.IsLocalClient = func(nc net.Conn) bool { return isLoopback(nc.RemoteAddr()) }
 		if !o.SyncAlways && o.SyncInterval == 0 {
 			o.SyncInterval = devSyncInterval
 		}

@@ -79,7 +79,7 @@ func documentedCommands(c *cobra.Command) (list []*cobra.Command) {
 
 func writeCommand(b *strings.Builder, c *cobra.Command, shared *pflag.FlagSet) {
 	use := c.UseLine()
-	if !c.Runnable() || c.Use == c.Name() && c.HasSubCommands() {
+	if !c.Runnable() || (c.Use == c.Name() && c.HasSubCommands()) {
 		var names []string
 		for _, sub := range c.Commands() {
 			names = append(names, sub.Name())

@@ -2,11 +2,9 @@ package main
 
 import (
 	"bufio"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -15,7 +13,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/cmd/midge/internal/rescue"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -70,30 +70,6 @@ This needs a user of the system account.`,
 	return c
 }
 
-// survivingReplica is a replica of a Raft group on a server that is still online, that is, one that responded to RAFTZ.
-type survivingReplica struct {
-	server, id string // the server's name and ID
-	*api.RaftGroup
-}
-
-// stuckGroup describes a Raft group that may have lost its majority. It lists the surviving replicas, and the servers
-// whose replicas are lost.
-type stuckGroup struct {
-	account, name  string             // the group's account, and its Raft group name
-	survivors      []survivingReplica // replicas that responded, most up-to-date first
-	missingServers []string           // members whose servers did not respond
-	sinceLastSeen  time.Duration      // time since the most recent contact with any of the missing servers
-	emptyServers   []string           // members whose servers responded but have no replica, as after the loss of a disk
-	onlineServers  map[string]bool    // names of all servers that responded; shared by all groups
-}
-
-func (g *stuckGroup) String() string {
-	if g.name == api.ListGroup {
-		return "the meta group"
-	}
-	return fmt.Sprintf("stream %s of account %s", cmp.Or(g.survivors[0].Stream, g.name), g.account)
-}
-
 // rescue implements `midge js rescue`, which lets Raft groups continue after they have lost their majority for good.
 func (p *program) rescue(f *rescueFlags, streams []string) error {
 	nc, err := f.connect.connect("midge js rescue", f.timeout)
@@ -105,18 +81,18 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 	if err != nil {
 		return err
 	}
-	if f.account != "" && !slices.ContainsFunc(groups, func(g *stuckGroup) bool { return g.account == f.account }) {
+	if f.account != "" && !slices.ContainsFunc(groups, func(g *rescue.Group) bool { return g.Account == f.account }) {
 		if f.account, err = f.resolveAccount(nc); err != nil {
 			return err
 		}
 	}
-	stuck, err := f.selectStuckGroups(groups, streams)
+	stuck, err := rescue.SelectStuck(groups, f.account, streams)
 	if err != nil {
 		return err
 	}
 	if len(stuck) == 0 {
-		if n := countLeaderless(groups); n > 0 {
-			return remedy.With(fmt.Errorf("%s without a leader, but their servers were there a moment ago", formatCount(n, "group")), "try again in five seconds")
+		if n := rescue.CountLeaderless(groups); n > 0 {
+			return remedy.With(fmt.Errorf("%s without a leader, but their servers were online a moment ago", display.Count(n, "group")), "try again in five seconds")
 		}
 		fmt.Fprintln(p.stdout, "Nothing needs to be rescued: everything has a leader.")
 		fmt.Fprintln(p.stdout, "Streams whose servers are all offline cannot be rescued, and are not checked.")
@@ -136,40 +112,20 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 			fmt.Fprintf(p.stdout, "%s: %v\n", g, err)
 			continue
 		}
-		fmt.Fprintf(p.stdout, "%s: %s leads\n", g, g.survivors[0].server)
+		fmt.Fprintf(p.stdout, "%s: %s leads\n", g, g.Survivors[0].Server)
 	}
 	if failed > 0 {
-		return remedy.With(fmt.Errorf("%s of %d could not be rescued", formatCount(failed, "group"), len(stuck)), "run the command again to retry those")
+		return remedy.With(fmt.Errorf("%s of %d could not be rescued", display.Count(failed, "group"), len(stuck)), "run the command again to retry those")
 	}
 	return nil
 }
 
 // queryReplicas requests the state of all Raft replicas from all servers, and returns the replicas organized by Raft
 // group.
-func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*stuckGroup, error) {
-	type key struct{ account, name string }
-	groups, online := make(map[key]*stuckGroup), make(map[string]bool)
-	err := gatherResponses(nc, "$SYS.REQ.SERVER.PING.RAFTZ", []byte(`{"all":true}`), f.timeout, f.maxResponseGap, func(data []byte) error {
-		var a struct {
-			Server struct{ Name, ID string } `json:"server"`
-			Data   api.Raftz                 `json:"data"`
-		}
-		if err := json.Unmarshal(data, &a); err != nil {
-			return fmt.Errorf("response from a server: %w", err)
-		}
-		online[a.Server.Name] = true
-		for account, list := range a.Data {
-			for name, x := range list {
-				k := key{account, name}
-				if groups[k] == nil {
-					groups[k] = &stuckGroup{account: account, name: name, onlineServers: online}
-				}
-				groups[k].survivors = append(groups[k].survivors, survivingReplica{a.Server.Name, a.Server.ID, x})
-			}
-		}
-		return nil
-	})
-	return slices.Collect(maps.Values(groups)), err
+func (f *rescueFlags) queryReplicas(nc *nats.Conn) ([]*rescue.Group, error) {
+	var survey rescue.Survey
+	err := gatherResponses(nc, "$SYS.REQ.SERVER.PING.RAFTZ", []byte(`{"all":true}`), f.timeout, f.maxResponseGap, survey.Add)
+	return survey.Groups(), err
 }
 
 // resolveAccount converts the value of --account to the ID under which RAFTZ lists the account's Raft groups. In
@@ -209,105 +165,28 @@ func findAccount(accounts []*api.AccountDetail, name string) (string, error) {
 		return ids[0], nil
 	}
 	slices.Sort(ids)
-	return "", remedy.With(fmt.Errorf("%s have the name %q", formatCount(len(ids), "account"), name), "use a public key: %s", strings.Join(ids, " or "))
-}
-
-// selectStuckGroups returns the groups that match the command line and cannot elect a leader on their own. It returns
-// an error if a stream named on the command line needs no rescue.
-func (f *rescueFlags) selectStuckGroups(groups []*stuckGroup, streams []string) (stuck []*stuckGroup, err error) {
-	found := make(map[string]bool)
-	for _, g := range groups {
-		stream := g.survivors[0].Stream
-		if f.account != "" && g.account != f.account || len(streams) > 0 && !slices.Contains(streams, stream) {
-			continue
-		}
-		found[stream] = true
-		if why := g.reasonToSkipRescue(); why == "" {
-			stuck = append(stuck, g)
-		} else if len(streams) > 0 {
-			return nil, remedy.With(fmt.Errorf("%s needs no rescue: %s", g, why), "nats stream info %s shows its replicas", stream)
-		}
-	}
-	for _, s := range streams {
-		if !found[s] {
-			return nil, remedy.With(fmt.Errorf("no server that responds has a replica of stream %q", s),
-				"midge js rescue --dry-run, without a name, shows all streams that wait; one with a single replica comes back with its server only")
-		}
-	}
-	slices.SortFunc(stuck, func(a, b *stuckGroup) int { // the meta group has no stream name, so it sorts first
-		return cmp.Or(cmp.Compare(a.survivors[0].Stream, b.survivors[0].Stream), cmp.Compare(a.account, b.account))
-	})
-	return stuck, nil
-}
-
-// countLeaderless returns the number of groups without a leader.
-func countLeaderless(groups []*stuckGroup) (n int) {
-	for _, g := range groups {
-		if !slices.ContainsFunc(g.survivors, func(c survivingReplica) bool { return c.Leader != "" }) {
-			n++
-		}
-	}
-	return n
-}
-
-// reasonToSkipRescue returns the reason why the group needs no rescue, or "" if it needs one. As a side effect, it sorts the
-// surviving replicas, most up-to-date first. If a rescue is needed, it also records in g which servers lack their replicas.
-func (g *stuckGroup) reasonToSkipRescue() (why string) {
-	slices.SortFunc(g.survivors, func(a, b survivingReplica) int {
-		whole := func(c survivingReplica) int {
-			if c.CatchingUp {
-				return 0
-			}
-			return 1
-		}
-		return cmp.Or(whole(b)-whole(a), cmp.Compare(b.LastTerm, a.LastTerm), cmp.Compare(b.LastIndex, a.LastIndex), cmp.Compare(a.server, b.server))
-	})
-	for _, c := range g.survivors {
-		if c.Leader != "" {
-			return "it has a leader"
-		}
-	}
-	best := g.survivors[0]
-	if !best.Stuck {
-		return fmt.Sprintf("enough of its %d replicas are online, or were a moment ago, to elect a leader", best.Size)
-	}
-	for id, peer := range best.Peers {
-		if slices.ContainsFunc(g.survivors, func(c survivingReplica) bool { return c.ID == id }) {
-			continue
-		}
-		if g.onlineServers[peer.Name] {
-			g.emptyServers = append(g.emptyServers, peer.Name)
-			continue
-		}
-		g.missingServers = append(g.missingServers, peer.Name)
-		if seen, err := time.ParseDuration(peer.LastSeen); err == nil && (g.sinceLastSeen == 0 || seen < g.sinceLastSeen) {
-			g.sinceLastSeen = seen
-		}
-	}
-	slices.Sort(g.missingServers)
-	slices.Sort(g.emptyServers)
-	return ""
+	return "", remedy.With(fmt.Errorf("%s have the name %q", display.Count(len(ids), "account"), name), "use a public key: %s", strings.Join(ids, " or "))
 }
 
 // printRescuePlan prints the rescue plan: the replica from which each group will continue, and which servers are
 // missing or have lost their data.
-func (p *program) printRescuePlan(stuck []*stuckGroup) {
+func (p *program) printRescuePlan(stuck []*rescue.Group) {
 	var missing, empty []string
 	for _, g := range stuck {
-		missing, empty = append(missing, g.missingServers...), append(empty, g.emptyServers...)
-		best := g.survivors[0]
-		fmt.Fprintf(p.stdout, "%s: %s continues from entry %d", g, best.server, best.LastIndex)
+		missing, empty = append(missing, g.MissingServers...), append(empty, g.EmptyServers...)
+		best := g.Survivors[0]
+		fmt.Fprintf(p.stdout, "%s: %s continues from entry %d", g, best.Server, best.LastIndex)
 		if best.LastIndex > best.Committed {
 			fmt.Fprintf(p.stdout, ", the last %d of which may never have been acknowledged", best.LastIndex-best.Committed)
 		}
-		for _, c := range g.survivors[1:] {
-			fmt.Fprintf(p.stdout, "; %s has %d", c.server, c.LastIndex)
+		for _, c := range g.Survivors[1:] {
+			fmt.Fprintf(p.stdout, "; %s has %d", c.Server, c.LastIndex)
 		}
-		if len(g.emptyServers) > 0 {
-			fmt.Fprintf(p.stdout, "; %s running, but without the data", joinNamesWithIsOrAre(g.emptyServers))
+		if len(g.EmptyServers) > 0 {
+			fmt.Fprintf(p.stdout, "; %s running, but without the data", joinNamesWithIsOrAre(g.EmptyServers))
 		}
-		if len(g.missingServers) > 0 {
-			fmt.Fprintf(p.stdout, "; %s missing, last heard %s ago", joinNamesWithIsOrAre(g.missingServers), g.sinceLastSeen.Round(time.Second))
+		if len(g.MissingServers) > 0 {
+			fmt.Fprintf(p.stdout, "; %s missing, last heard %s ago", joinNamesWithIsOrAre(g.MissingServers), g.SinceLastSeen.Round(time.Second))
 		}
 		fmt.Fprintln(p.stdout)
 	}
@@ -357,9 +236,9 @@ func (p *program) confirm(yes bool) error {
 
 // rescueGroup tells the most up-to-date surviving replica to continue without the other members, and waits until it
 // is the leader.
-func (f *rescueFlags) rescueGroup(nc *nats.Conn, g *stuckGroup) error {
-	best := g.survivors[0]
-	q, err := json.Marshal(api.RescueRequest{Account: g.account, Group: g.name})
+func (f *rescueFlags) rescueGroup(nc *nats.Conn, g *rescue.Group) error {
+	best := g.Survivors[0]
+	q, err := json.Marshal(api.RescueRequest{Account: g.Account, Group: g.Name})
 	if err != nil {
 		return err
 	}
@@ -370,15 +249,15 @@ func (f *rescueFlags) rescueGroup(nc *nats.Conn, g *stuckGroup) error {
 		Data api.Raftz `json:"data"`
 	}
 	ask := func(what string) error {
-		m, err := nc.Request("$SYS.REQ.SERVER."+best.id+"."+what, q, f.timeout)
+		m, err := nc.Request("$SYS.REQ.SERVER."+best.ServerID+"."+what, q, f.timeout)
 		if err != nil {
-			return fmt.Errorf("%s does not respond: %w", best.server, err)
+			return fmt.Errorf("%s does not respond: %w", best.Server, err)
 		}
 		if err := json.Unmarshal(m.Data, &response); err != nil {
-			return fmt.Errorf("response from %s: %w", best.server, err)
+			return fmt.Errorf("response from %s: %w", best.Server, err)
 		}
 		if response.Error != nil {
-			return fmt.Errorf("%s: %s", best.server, response.Error.Description)
+			return fmt.Errorf("%s: %s", best.Server, response.Error.Description)
 		}
 		return nil
 	}
@@ -389,9 +268,9 @@ func (f *rescueFlags) rescueGroup(nc *nats.Conn, g *stuckGroup) error {
 		if err := ask("RAFTZ"); err != nil {
 			return err
 		}
-		if x := response.Data[g.account][g.name]; x != nil && x.Leader != "" {
+		if x := response.Data[g.Account][g.Name]; x != nil && x.Leader != "" {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s is not the leader yet; see its log", best.server)
+	return fmt.Errorf("%s is not the leader yet; see its log", best.Server)
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
-	"github.com/midge-nats/midge/cmd/midge/internal/resident"
 	"github.com/midge-nats/midge/cmd/midge/internal/slack"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/group"
@@ -164,7 +163,6 @@ func (p *program) serve(values flagValues) int {
 	if srv.StartError() != nil {
 		return 1
 	}
-	resident.ReleaseExecutablePages()
 	h.notifySystemd(notifyReady)
 	if values.isTrue("ready-json") {
 		if err := writeReady(p.stdout, srv); err != nil {

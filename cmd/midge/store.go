@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/jetstream/natsstore"
@@ -121,7 +122,7 @@ func (p *program) eachStream(dir string, f *storeFlags, fn func(dir string, o fi
 	if locked {
 		fmt.Fprintln(p.stdout, "use --config with the server's configuration, which has the key")
 	}
-	fmt.Fprintf(p.stdout, "%s, %d with problems\n", formatCount(len(dirs), "stream"), bad)
+	fmt.Fprintf(p.stdout, "%s, %d with problems\n", display.Count(len(dirs), "stream"), bad)
 	if bad > 0 {
 		return silentExitError(1)
 	}
@@ -205,7 +206,7 @@ func (p *program) reportDamage(dir string, o file.Options) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes\n", r.Messages, formatCount(r.Segments, "segment"), r.Bytes)
+	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes\n", r.Messages, display.Count(r.Segments, "segment"), r.Bytes)
 	p.printTornTail(r.Torn)
 	for _, n := range r.Notes {
 		fmt.Fprintf(p.stdout, "  %s\n", n)

@@ -21,7 +21,7 @@ func findStores(dir string, visited map[string]bool) (stores []string, err error
 	}
 	visited[resolved] = true
 	isMsgs := filepath.Base(dir) == "msgs"
-	if metafile.HasSegments(vfs.OS{}, dir) || isMsgs && (isStreamDir(filepath.Dir(dir)) || isNATSServerMsgsDir(dir)) {
+	if metafile.HasSegments(vfs.OS{}, dir) || (isMsgs && (isStreamDir(filepath.Dir(dir)) || isNATSServerMsgsDir(dir))) {
 		if !isMsgs && filepath.Base(filepath.Dir(abs)) != "cluster" {
 			dir = resolved // a link may hide the names by which isReplicated recognizes a store
 		}
@@ -33,7 +33,7 @@ func findStores(dir string, visited map[string]bool) (stores []string, err error
 	}
 	for _, e := range entries {
 		child := filepath.Join(dir, e.Name())
-		if info, err := os.Stat(child); e.IsDir() || err == nil && info.IsDir() {
+		if info, err := os.Stat(child); e.IsDir() || (err == nil && info.IsDir()) {
 			below, err := findStores(child, visited)
 			if err != nil {
 				return nil, err

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/store/redo"
@@ -54,7 +55,7 @@ func (ls *redoLogs) eachStream(dir string, f *storeFlags, fn func(string, file.O
 		o.Redo, o.Dir = l.log, filepath.Join(storeDir, rel)
 		err = fn(dir, o)
 		if n := l.report.Unapplied[filepath.ToSlash(rel)]; n > 0 && err == nil {
-			return fmt.Errorf("%s of the redo log cannot be replayed: a segment is missing or damaged", formatCount(n, "record"))
+			return fmt.Errorf("%s of the redo log cannot be replayed: a segment is missing or damaged", display.Count(n, "record"))
 		}
 		return err
 	})
@@ -114,7 +115,7 @@ func (ls *redoLogs) open(storeDir string) (l *redoLog, err error) {
 
 func (ls *redoLogs) print(storeDir string, r redo.Report) {
 	out := ls.p.stdout
-	fmt.Fprintf(out, "%s\n  %s of %s\n", filepath.Join(storeDir, redo.FileName), formatCount(r.Records, "record"), formatCount(r.Streams, "stream"))
+	fmt.Fprintf(out, "%s\n  %s of %s\n", filepath.Join(storeDir, redo.FileName), display.Count(r.Records, "record"), display.Count(r.Streams, "stream"))
 	if r.Damaged {
 		fmt.Fprintf(out, "  %d bytes are damaged\n", r.UnreadableBytes)
 	} else if r.UnreadableBytes > 0 {

@@ -120,3 +120,22 @@ func TestUnwritableStore(t *testing.T) {
 		os.Chmod(filepath.Join(dir, locked), 0o777)
 	}
 }
+
+// A file in the place of the store directory, or of one of its parents, is called a file and nothing else.
+func TestStoreDirIsAFile(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, storeDir := range []string{file, filepath.Join(file, "below", "it")} {
+		for _, cluster := range [][]string{nil, {"-n", "N1", "--cluster_name", "C", "--cluster", "nats://127.0.0.1:-1"}} {
+			cmd := midgeCommand(t, nil, append(cluster, "-js", "-a", "127.0.0.1", "-p", "-1", "-sd", storeDir)...)
+			out, _ := cmd.CombinedOutput()
+			hasOtherComplaint := strings.Contains(string(out), "[WRN] JetStream") || strings.Contains(string(out), "[ERR]")
+			if cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), file+" is a file, not a directory") || hasOtherComplaint {
+				t.Errorf("%s: %s", storeDir, out)
+			}
+		}
+	}
+}

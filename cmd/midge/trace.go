@@ -62,7 +62,7 @@ client, so MQTT subscribers get it with QoS 0.`,
 			if hasTopic && len(args) > 1 {
 				return errSubjectAndTopic
 			}
-			if len(args) < 1 && !hasTopic || len(args) > 2 {
+			if (len(args) < 1 && !hasTopic) || len(args) > 2 {
 				return remedy.With(fmt.Errorf("trace takes a subject and at most one payload, got %d words", len(args)),
 					"quote a payload with spaces: midge trace orders.new '{\"n\": 1}'")
 			}
@@ -167,13 +167,13 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	if err := f.pages.check(); err != nil {
 		return published, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
-	defer cancel()
 	t, err := f.connectTracer(request)
 	if err != nil {
 		return published, err
 	}
 	defer t.Conn().Close()
+	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
+	defer cancel()
 	result, err := t.Trace(ctx)
 	if err != nil {
 		return published, p.explainWithoutTrace(f, request, err)

@@ -63,7 +63,7 @@ OTEL_EXPORTER_OTLP_ENDPOINT.`,
   midge trace -- export                  # traces a message to the subject "export"`,
 		Args: func(_ *cobra.Command, args []string) error { return f.checkArgs(args) },
 		RunE: func(c *cobra.Command, args []string) error {
-			if c.Flags().Changed("limit") && f.otlp.Limit == 0 || f.stream != "" && !c.Flags().Changed("limit") {
+			if (c.Flags().Changed("limit") && f.otlp.Limit == 0) || (f.stream != "" && !c.Flags().Changed("limit")) {
 				f.otlp.Limit = -1 // no limit: either --limit is 0, or --stream was given without --limit
 			}
 			if c.Flags().Changed("otlp-timeout") && f.otlp.Timeout == 0 {

@@ -37,7 +37,7 @@ func TestTraceFollows(t *testing.T) {
 	if status, _, errs = runTrace(t, url, "foo", "--deliver", "--follow", "300ms", "--html", page); status != 0 {
 		t.Errorf("status %d, stderr %s", status, errs)
 	}
-	if text, err := os.ReadFile(page); err != nil || !strings.Contains(string(text), `delivered to consumer</span> <bdi>c</bdi>`) || !strings.Contains(string(text), "became too old") {
+	if text, err := os.ReadFile(page); err != nil || !strings.Contains(string(text), `delivered to consumer</span> <bdi>c</bdi>`) || !strings.Contains(string(text), "expired and was removed") {
 		t.Errorf("the page does not say what became of the message, %v:\n%s", err, text)
 	}
 	if status, out, _ = runTrace(t, url, "foo", "--deliver", "--follow", "300ms", "--json"); status != 0 || strings.Count(out, `"js":{"type"`) != 2 {

@@ -89,12 +89,13 @@ func (r *recordedTrace) header() nats.Header {
 		if header == nil {
 			header = maps.Clone(n.Message.Request.Header) // nil if this hop sent no trace
 		}
-		stored = stored || r.Delivered && (n.Domain() != "" ||
-			slices.ContainsFunc(n.Message.Events, func(e trace.Event) bool { return e.Type == trace.JetStreamType && e.Error == "" }))
+		stored = stored || (r.Delivered && (n.Domain() != "" ||
+			slices.ContainsFunc(n.Message.Events, func(e trace.Event) bool { return e.Type == trace.JetStreamType && e.Error == "" })))
 	})
 	maps.DeleteFunc(header, func(name string, _ []string) bool {
-		return strings.HasPrefix(name, "Nats-Trace-") || strings.HasPrefix(name, "Midge-Trace-") || name == "Nats-Request-Info" ||
-			stored && (name == nats.MsgIdHdr || strings.HasPrefix(name, "Nats-Expected-Last-"))
+		isTraceHeader := strings.HasPrefix(name, "Nats-Trace-") || strings.HasPrefix(name, "Midge-Trace-")
+		isValidOnce := name == nats.MsgIdHdr || strings.HasPrefix(name, "Nats-Expected-Last-")
+		return isTraceHeader || name == "Nats-Request-Info" || (stored && isValidOnce)
 	})
 	return header
 }

@@ -16,20 +16,16 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
-	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/cmd/midge/internal/watcher"
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/otel/otlp"
+	"github.com/midge-nats/midge/internal/otel/spans"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/server"
 )
-
-// Limits on the results that wait to be printed. Further ones are dropped, and counted in the summary.
-const (
-	maxPendingResults     = 16 << 10
-	maxPendingResultBytes = 32 << 20
-)
-
-// watchDrainGap is how long the command waits for each further in-flight result after the watch has stopped.
-const watchDrainGap = 100 * time.Millisecond
 
 // watchFlags are the flags of midge trace watch.
 type watchFlags struct {
@@ -52,8 +48,11 @@ wildcards, on all midge servers of the system. Each message gets one line: who
 published it, who received it and how long that took, or why it was not delivered.
 A summary by path follows at the end.
 
-This needs a user of the system account. Subscribers and streams get the same bytes
-as without the watch, and payloads are never shown. The servers log who watches.`,
+This needs a user of the system account. On midge dev and with --dev, if there is no
+authentication, a client on loopback needs neither a user nor --account.
+
+Subscribers and streams get the same bytes as without the watch, and payloads are
+never shown. The servers log who watches.`,
 		Example: `  midge trace watch 'orders.>' --account APP --user admin --password secret
   midge trace watch 'orders.>' --account APP --for 1m --failed --html lost.html
   midge trace watch '>' --account APP --client checkout --slower 50ms --tree
@@ -137,6 +136,15 @@ func (f *watchFlags) request() (watch.Request, error) {
 
 // watch runs midge trace watch. [D-20] [D-23] [D-24]
 func (p *program) watch(f *watchFlags) error {
+	if f.spec.Account == "" {
+		admitted, err := f.connect.isAdmittedAsLoopbackUser(watch.ClientName, f.timeout)
+		if err != nil {
+			return err
+		}
+		if admitted {
+			f.spec.Account = conf.GlobalAccount
+		}
+	}
 	request, err := f.request()
 	if err != nil {
 		return err
@@ -145,24 +153,21 @@ func (p *program) watch(f *watchFlags) error {
 	if err != nil {
 		return err
 	}
-	defer out.close()
-	lease, err := f.connectWatch(request, &stderrLogger{p})
+	defer out.Close()
+	lease, err := watcher.Connect(request, watcher.Options{
+		Connect: func(options ...nats.Option) (*nats.Conn, error) {
+			return f.connect.connect(watch.ClientName, f.timeout, options...)
+		},
+		Timeout: f.timeout, Log: &stderrLogger{p}, SystemUserAdvice: systemUserAdvice,
+	})
 	if err != nil {
 		return err
 	}
-	defer lease.nc.Close()
-	results, err := lease.nc.SubscribeSync(watch.ResultPrefix + request.ID)
-	if err == nil {
-		err = results.SetPendingLimits(maxPendingResults, maxPendingResultBytes)
-	}
-	if err != nil {
-		return fmt.Errorf("subscribe to the results: %w", err)
-	}
+	defer lease.Close()
 	ctx, restoreSignals := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer restoreSignals()
 	context.AfterFunc(ctx, restoreSignals) // a second Ctrl-C ends the process at once
-	if err := lease.start(ctx); err != nil {
-		lease.stop()
+	if err := lease.Start(ctx); err != nil {
 		return err
 	}
 	until := "until Ctrl-C"
@@ -172,44 +177,35 @@ func (p *program) watch(f *watchFlags) error {
 		ctx, cancel = context.WithTimeout(ctx, f.duration)
 		defer cancel()
 	}
-	fmt.Fprintf(p.stderr, "Watching %s, on %s, %s\n", f.spec.Describe(), formatCount(lease.numWatching(), "server"), until)
-	err = showWatchResults(ctx, lease, results, out)
-	return cmp.Or(err, out.finish(lease.totals, lease.describeCaveats()))
+	fmt.Fprintf(p.stderr, "Watching %s, on %s, %s\n", f.spec.Describe(), display.Count(lease.NumWatching(), "server"), until)
+	err = lease.Receive(ctx, out)
+	return cmp.Or(err, out.Finish(lease))
 }
 
-// showWatchResults passes results to out until ctx ends or an error occurs, and then stops the watch.
-func showWatchResults(ctx context.Context, lease *watchLease, results *nats.Subscription, out *watchOutput) error {
-	ctx, stopLease := context.WithCancel(ctx)
-	receiving, stopReceiving := context.WithCancel(context.Background())
-	var leaseErr, outputErr error
-	var g group.Group
-	// The lease has its own goroutine, so that it is renewed and stopped on time even if the output blocks.
-	g.Go("watch lease", func() {
-		defer stopReceiving()
-		leaseErr = lease.keepAlive(ctx)
-		lease.stop()
-	})
-	for outputErr == nil {
-		if m, err := results.NextMsgWithContext(receiving); err == nil {
-			outputErr = out.add(m.Data)
-		} else if !errors.Is(err, nats.ErrSlowConsumer) {
-			<-receiving.Done() // the lease reports why the connection has failed
-			break
+// newWatchOutput checks the destinations that the flags name. The caller must close the result.
+func (p *program) newWatchOutput(f *watchFlags) (*watcher.Output, error) {
+	o := watcher.OutputOptions{Stdout: p.stdout, Stderr: p.stderr, Spec: f.spec, Tree: f.tree, JSON: f.json, HTMLFile: f.html}
+	if f.html != "" {
+		if err := checkOverwritable(f.html); err != nil {
+			return nil, err
 		}
 	}
-	stopLease()
-	g.Wait()
-	// Drain the queued results. Wait longer if the servers report having sent more results than have arrived.
-	for outputErr == nil {
-		wait := watchDrainGap
-		if out.summary.count < lease.totals.Reported {
-			wait = watchPeerTimeout
-		}
-		if m, err := results.NextMsg(wait); err == nil {
-			outputErr = out.add(m.Data)
-		} else if !errors.Is(err, nats.ErrSlowConsumer) {
-			break
-		}
+	if f.otlp == "" {
+		return watcher.NewOutput(o), nil
 	}
-	return cmp.Or(outputErr, leaseErr)
+	log := &stderrLogger{p}
+	settings, warnings, err := otlp.Resolve(&conf.OTLP{URL: f.otlp}, p.getenv)
+	for _, w := range warnings {
+		log.Warnf("%s", w)
+	}
+	if err != nil {
+		return nil, remedy.With(err, "--otlp takes the address of a collector, such as http://127.0.0.1:4318")
+	}
+	if settings == nil {
+		return nil, remedy.With(errors.New("OTEL_SDK_DISABLED switches the export off"), "unset it for this command")
+	}
+	o.Sender = otlp.NewSender(settings, otlp.Options{Version: server.Build(), Log: log})
+	o.CloseTimeout = exportCloseTimeout
+	o.Maker = &spans.Maker{Version: server.Build(), Service: settings.Service, Attributes: settings.Attributes}
+	return watcher.NewOutput(o), nil
 }

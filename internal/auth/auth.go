@@ -44,6 +44,8 @@ type Rules struct {
 	// MapTLS is set if the client's TLS certificate determines the user.
 	MapTLS        bool
 	GlobalAccount *core.Account
+	// LoopbackUser is nil, except on a development server without authentication.
+	LoopbackUser *LoopbackUser
 }
 
 // RequiresAuth reports whether any users are configured.
@@ -77,7 +79,10 @@ var (
 // Authenticate returns the grant for the credentials in a CONNECT.
 func (a *Authenticator) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	r := a.rules.Load()
-	if !r.RequiresAuth() || r.DefaultUser == nil && r.AllowAnonymous && r.isAnonymous(req) {
+	if r.LoopbackUser.admits(c, req) {
+		return r.LoopbackUser.Grant(), nil
+	}
+	if !r.RequiresAuth() || (r.DefaultUser == nil && r.AllowAnonymous && r.isAnonymous(req)) {
 		return &core.Grant{Account: r.GlobalAccount}, nil
 	}
 	u, err := r.identifyUser(c, req)
@@ -85,7 +90,9 @@ func (a *Authenticator) Authenticate(c *core.Conn, req *protocol.Connect) (*core
 		return nil, err
 	}
 	// With TLS mapping, the certificate selects the user, but an MQTT client must still send that user's password.
-	if r.MapTLS && c.MQTT() != nil && u.Name != "" && (u != r.DefaultUser || !r.isAnonymous(req)) && !secretMatches(u.Password, req.Pass) {
+	isMappedMQTTUser := r.MapTLS && c.MQTT() != nil && u.Name != ""
+	needsPassword := isMappedMQTTUser && (u != r.DefaultUser || !r.isAnonymous(req))
+	if needsPassword && !secretMatches(u.Password, req.Pass) {
 		return nil, errCredentials
 	}
 	if !u.allowsType(ConnectionType(c)) {
@@ -96,13 +103,13 @@ func (a *Authenticator) Authenticate(c *core.Conn, req *protocol.Connect) (*core
 
 // Grant returns the account, identity and permissions that a connection gets when it authenticates as u.
 func (u *User) Grant() *core.Grant {
-	return &core.Grant{Account: u.Account, User: u.Name, Permissions: u.Permissions, Authenticated: true, ProxyRequired: u.ProxyRequired}
+	return &core.Grant{Account: u.Account, User: u.Name, Permissions: u.Permissions, Authenticated: true, ProxyRequired: u.ProxyRequired, AuthData: u}
 }
 
 // identifyUser returns the user that the credentials in req identify. It tries the authentication methods in the order given
 // in client.md 10.
 func (r *Rules) identifyUser(c *core.Conn, req *protocol.Connect) (*User, error) {
-	if r.DefaultUser != nil && (r.isAnonymous(req) || req.NKey != "" && req.NKey == r.DefaultUser.Name) {
+	if r.DefaultUser != nil && (r.isAnonymous(req) || (req.NKey != "" && req.NKey == r.DefaultUser.Name)) {
 		return r.DefaultUser, nil
 	}
 	switch {
@@ -120,7 +127,7 @@ func (r *Rules) identifyUser(c *core.Conn, req *protocol.Connect) (*User, error)
 		if !secretMatches(r.Token, req.Token) {
 			return nil, errCredentials
 		}
-		return &User{Account: r.GlobalAccount, ProxyRequired: r.TokenProxyRequired}, nil
+		return &User{Password: r.Token, Account: r.GlobalAccount, ProxyRequired: r.TokenProxyRequired}, nil
 	case r.SingleUser != nil && r.MapTLS:
 		return r.UserByCertificate(c)
 	case r.SingleUser != nil:

@@ -13,8 +13,12 @@ import (
 // or $2y$, followed by a two-digit cost.
 func IsBcrypt(stored string) bool {
 	const prefix = "$2a$10$"
-	return len(stored) >= len(prefix) && stored[:2] == "$2" && strings.IndexByte("abxy", stored[2]) >= 0 &&
-		stored[3] == '$' && isDigit(stored[4]) && isDigit(stored[5]) && stored[6] == '$'
+	if len(stored) < len(prefix) {
+		return false
+	}
+	hasVersion := stored[:2] == "$2" && strings.IndexByte("abxy", stored[2]) >= 0 && stored[3] == '$'
+	hasCost := isDigit(stored[4]) && isDigit(stored[5]) && stored[6] == '$'
+	return hasVersion && hasCost
 }
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"reflect"
 
 	"github.com/midge-nats/midge/core"
@@ -21,6 +22,8 @@ var ErrCloseSilently = &protocol.Error{Close: true, Reason: protocol.Authenticat
 func (r *Rules) CheckConnAfterReload(oldRules *Rules, c *core.Conn, connect *protocol.Connect) *protocol.Error {
 	g := c.Grant()
 	switch {
+	case r.LoopbackUser.admits(c, connect) && oldRules.LoopbackUser != nil:
+		return nil
 	case !r.RequiresAuth():
 		if g.Account != r.GlobalAccount || g.User != "" {
 			return ErrCloseSilently
@@ -31,7 +34,7 @@ func (r *Rules) CheckConnAfterReload(oldRules *Rules, c *core.Conn, connect *pro
 	case !g.Authenticated:
 		return protocol.ErrAuthorization
 	case g.User == "":
-		if r.Token != oldRules.Token || r.TokenProxyRequired && !g.ProxyRequired {
+		if r.Token != oldRules.Token || (r.TokenProxyRequired && !g.ProxyRequired) {
 			return protocol.ErrAuthorization
 		}
 		return nil
@@ -46,6 +49,19 @@ func (r *Rules) CheckConnAfterReload(oldRules *Rules, c *core.Conn, connect *pro
 		return protocol.ErrAuthorization
 	}
 	return nil
+}
+
+// Reauthorize returns the grant that the user of c has under the rules r, or an error if a reload to r would close c. Unlike
+// CheckConnAfterReload, it is for a connection that may have missed any number of reloads.
+func (r *Rules) Reauthorize(c *core.Conn) (*core.Grant, error) {
+	g, admittedBy := c.Grant(), new(Rules)
+	if u, ok := g.AuthData.(*User); ok {
+		admittedBy.SingleUser, admittedBy.Token = u, u.Password
+	}
+	if r.CheckConnAfterReload(admittedBy, c, c.ConnectOptions()) != nil {
+		return nil, errCredentials
+	}
+	return cmp.Or(r.UpdatedGrant(g), g), nil
 }
 
 // findDefaultUser returns the user that a connection without credentials is admitted as: the default user, or else

@@ -28,6 +28,9 @@ var (
 // timeLayout is the layout of the timestamp in text lines. It always has six digits of microseconds. [C-14]
 const timeLayout = "2006/01/02 15:04:05.000000"
 
+// maxTextBytes limits the text of a line, which may quote a peer. It leaves space for the stack of a panic.
+const maxTextBytes = 8 << 10
+
 // Format configures how log lines are formatted.
 type Format struct {
 	// PID is the process id to log. It appears as the prefix "[pid] " in text lines, and as a field in JSON lines.
@@ -71,17 +74,23 @@ func (f *Format) appendLine(b []byte, now time.Time, lv level, format string, v 
 		b = append(b, "\x1b[0m"...)
 	}
 	b = append(b, "] "...)
-	b = appendText(b, format, v)
+	b = appendText(b, lv, format, v)
 	return append(b, '\n')
 }
 
 // appendText appends the formatted message to b. If there are no arguments, format is appended literally, because it
 // may be arbitrary text that contains a percent sign.
-func appendText(b []byte, format string, v []any) []byte {
+func appendText(b []byte, lv level, format string, v []any) []byte {
+	end := len(b) + maxTextBytes
 	if len(v) == 0 {
-		return append(b, format...)
+		b = append(b, format...)
+	} else {
+		b = fmt.Appendf(b, format, v...)
 	}
-	return fmt.Appendf(b, format, v...)
+	if len(b) > end && lv != levelTrace { // max_traced_msg_len applies to the protocol log
+		return append(b[:end], "..."...)
+	}
+	return b
 }
 
 // appendJSON appends the line to b as a JSON object with the keys time (RFC 3339), level, pid and msg.
@@ -101,7 +110,7 @@ func (f *Format) appendJSON(b []byte, now time.Time, lv level, format string, v 
 	}
 	b = append(b, `,"msg":`...)
 	// A string always encodes; invalid UTF-8 becomes the replacement character.
-	msg, err := json.Marshal(string(appendText(nil, format, v)))
+	msg, err := json.Marshal(string(appendText(nil, lv, format, v)))
 	if err != nil {
 		msg = []byte(`""`)
 	}

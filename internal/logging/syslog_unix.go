@@ -37,26 +37,38 @@ func (s *Syslog) Close() error {
 }
 
 // formatMessage formats a message for syslog.
-func formatMessage(format string, v []any) string {
-	return string(appendText(nil, format, v))
+func formatMessage(lv level, format string, v []any) string {
+	return string(appendText(nil, lv, format, v))
 }
 
 // The methods below ignore write errors: lines are lost while the daemon is unreachable, as is usual with syslog.
 
 // Noticef implements Logger.
-func (s *Syslog) Noticef(format string, v ...any) { _ = s.writer.Notice(formatMessage(format, v)) }
+func (s *Syslog) Noticef(format string, v ...any) {
+	_ = s.writer.Notice(formatMessage(levelInfo, format, v))
+}
 
 // Warnf implements Logger.
-func (s *Syslog) Warnf(format string, v ...any) { _ = s.writer.Warning(formatMessage(format, v)) }
+func (s *Syslog) Warnf(format string, v ...any) {
+	_ = s.writer.Warning(formatMessage(levelWarn, format, v))
+}
 
 // Fatalf implements Logger. It does not exit the process.
-func (s *Syslog) Fatalf(format string, v ...any) { _ = s.writer.Crit(formatMessage(format, v)) }
+func (s *Syslog) Fatalf(format string, v ...any) {
+	_ = s.writer.Crit(formatMessage(levelFatal, format, v))
+}
 
 // Errorf implements Logger.
-func (s *Syslog) Errorf(format string, v ...any) { _ = s.writer.Err(formatMessage(format, v)) }
+func (s *Syslog) Errorf(format string, v ...any) {
+	_ = s.writer.Err(formatMessage(levelError, format, v))
+}
 
 // Debugf implements Logger.
-func (s *Syslog) Debugf(format string, v ...any) { _ = s.writer.Debug(formatMessage(format, v)) }
+func (s *Syslog) Debugf(format string, v ...any) {
+	_ = s.writer.Debug(formatMessage(levelDebug, format, v))
+}
 
 // Tracef implements Logger.
-func (s *Syslog) Tracef(format string, v ...any) { _ = s.writer.Debug(formatMessage(format, v)) }
+func (s *Syslog) Tracef(format string, v ...any) {
+	_ = s.writer.Debug(formatMessage(levelTrace, format, v))
+}

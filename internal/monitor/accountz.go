@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // Accountz is the response of /accountz: the names of all accounts, or the details of one account. [M-1]
@@ -78,7 +77,7 @@ func (m *Monitor) AccountDetail(account string) (*AccountDetail, error) {
 // hasJetStream reports whether an account has JetStream.
 func (m *Monitor) hasJetStream(account string) bool {
 	st := m.Streams()
-	return st != nil && len(st.Jsz(api.JszOptions{Account: account}).Details) > 0
+	return st != nil && st.HasAccount(account)
 }
 
 // DataStats counts messages and bytes.
@@ -123,11 +122,9 @@ type Accstatz struct {
 // connections are included only if includeUnused is true.
 func (m *Monitor) Accstatz(names []string, includeUnused bool) *Accstatz {
 	z := &Accstatz{ID: m.Info().ServerID, Now: time.Now().UTC(), Accounts: []*AccountStat{}}
-	for acc := range m.Broker.Accounts() {
-		if len(names) > 0 && !slices.Contains(names, acc.Name()) {
-			continue
-		}
-		if s := AccountStatOf(acc); includeUnused || s.TotalConns > 0 {
+	for acc := range m.selectAccounts(names...) {
+		if clients, leafs := acc.ConnCount(); includeUnused || clients+leafs > 0 {
+			s := AccountStatOf(acc)
 			s.Dropped = m.countDropped(acc)
 			z.Accounts = append(z.Accounts, s)
 		}

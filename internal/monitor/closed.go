@@ -1,15 +1,50 @@
 package monitor
 
 import (
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/protocol"
 )
 
-// maxClosedConnSubs is the maximum number of subscriptions recorded for a closed connection. It bounds the memory used by
-// the list of closed connections.
-const maxClosedConnSubs = 20
+// The limits of the record of a closed connection. Its texts are truncated to redact.MaxNameBytes.
+const (
+	maxClosedConnSubs     = 20
+	maxClosedConnTags     = 16
+	maxClosedConnCerts    = 4
+	maxClosedConnJWTBytes = 4096
+)
+
+// truncate cuts everything in ci whose size the peer chose, because even a refused peer leaves a record.
+func (ci *connEntry) truncate() {
+	keep := func(texts ...*string) {
+		for _, text := range texts {
+			*text = strings.Clone(redact.Truncate(*text)) // even a short text may be part of a long one
+		}
+	}
+	keep(&ci.Name, &ci.AuthorizedUser, &ci.MQTTClient)
+	if len(ci.JWT) > maxClosedConnJWTBytes {
+		ci.JWT = ""
+	}
+	ci.SubsDetail = cloneAtMost(ci.SubsDetail, maxClosedConnSubs)
+	for i := range ci.SubsDetail {
+		s := &ci.SubsDetail[i]
+		keep(&s.Subject, &s.Queue, &s.Sid)
+	}
+	ci.Tags = cloneAtMost(ci.Tags, maxClosedConnTags)
+	for i := range ci.Tags {
+		keep(&ci.Tags[i])
+	}
+	ci.TLSPeerCerts = cloneAtMost(ci.TLSPeerCerts, maxClosedConnCerts)
+	for _, cert := range ci.TLSPeerCerts {
+		keep(&cert.Subject)
+	}
+}
+
+func cloneAtMost[S ~[]E, E any](list S, n int) S { return slices.Clone(list[:min(len(list), n)]) }
 
 // closedConnRing is a ring buffer of the most recently closed connections. [M-4]
 type closedConnRing struct {
@@ -39,14 +74,9 @@ func (l *closedConnRing) add(c *connEntry, reason protocol.CloseReason, maxLen i
 	l.next = (l.next + 1) % len(l.ring)
 }
 
-// all returns a copy of every entry, so that the caller can clear the fields that a request did not ask for.
+// all returns every entry. The caller must not change them.
 func (l *closedConnRing) all() []*connEntry {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	list := make([]*connEntry, len(l.ring))
-	for i, c := range l.ring {
-		copied := *c
-		list[i] = &copied
-	}
-	return list
+	return slices.Clone(l.ring)
 }

@@ -1,7 +1,6 @@
 package monitor
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -89,11 +88,11 @@ func newConnEntry(c *core.Conn) connEntry {
 		Pending: int(f.Pending), InMsgs: f.In.Msgs, InBytes: f.In.Bytes, OutMsgs: f.Out.Msgs, OutBytes: f.Out.Bytes,
 		Stalls: f.Stalls, NumSubs: uint32(c.SubscriptionCount()),
 	}}
-	if o := c.ConnectOptions(); o != nil {
-		ci.AuthorizedUser = o.ShownUser()
-	}
 	if g := c.Grant(); g != nil {
-		ci.Account, ci.AuthorizedUser = g.Account.Name(), cmp.Or(g.User, ci.AuthorizedUser)
+		ci.Account, ci.AuthorizedUser = g.Account.Name(), g.User
+	}
+	if ci.AuthorizedUser == "" {
+		ci.AuthorizedUser = c.ShownUser()
 	}
 	if m := c.MQTT(); m != nil {
 		ci.MQTTClient, ci.MQTTVersion = c.Name(), m.Version()
@@ -114,9 +113,7 @@ func (ci *connEntry) fillDetails(now time.Time, subs bool) {
 	if ci.rtt > 0 {
 		ci.RTT = ci.rtt.String()
 	}
-	if o := c.ConnectOptions(); o != nil {
-		ci.Lang, ci.Version = o.Lang, o.Version
-	}
+	ci.Lang, ci.Version = c.ShownSoftware()
 	measureRTT(c)
 	if g := c.Grant(); g != nil {
 		ci.NameTag = g.Account.DisplayName()

@@ -37,7 +37,7 @@ func (m *Monitor) Dropz(o DropzOptions) *Dropz {
 	last := m.Broker.DropExamples()
 	for acc := range m.Broker.Accounts() {
 		dropped := m.countDropped(acc)
-		if len(dropped) == 0 || o.Account != "" && o.Account != acc.Name() {
+		if len(dropped) == 0 || (o.Account != "" && o.Account != acc.Name()) {
 			continue
 		}
 		a := AccountDrops{Account: acc.Name(), Name: acc.DisplayName(), Dropped: dropped, Last: last[acc.Name()]}

@@ -134,7 +134,7 @@ func (m *Monitor) Gatewayz(o GatewayzOptions) *Gatewayz {
 // fillSubscriptions adds to each element of accounts the subjects that the remote cluster is interested in, if the options
 // request subscriptions.
 func (l *GatewayLink) fillSubscriptions(accounts []*AccountGatewayz, o *GatewayzOptions) {
-	if l.EachInterest == nil || !o.AccountSubscriptions && !o.AccountSubscriptionsDetail {
+	if l.EachInterest == nil || (!o.AccountSubscriptions && !o.AccountSubscriptionsDetail) {
 		return
 	}
 	l.EachInterest(func(account, subject, queue string) {

@@ -16,52 +16,73 @@ import (
 // selects the default: 200 on success, and 400 if the error is not nil.
 type pageFunc func(q *queryParser) (any, int, error)
 
-// Handler returns the HTTP handler that serves the monitoring pages under the given base path. [M-2]
-func (m *Monitor) Handler(base string) http.Handler {
-	pages := map[string]pageFunc{
-		"/varz": func(*queryParser) (any, int, error) { return m.Varz(), 0, nil },
-		"/connz": func(q *queryParser) (any, int, error) {
+// findPage returns the JSON page with the given path, or nil if there is none.
+func (m *Monitor) findPage(path string) pageFunc {
+	switch path {
+	case "/varz":
+		return func(*queryParser) (any, int, error) { return m.Varz(), 0, nil }
+	case "/connz":
+		return func(q *queryParser) (any, int, error) {
 			z, err := m.Connz(q.connzOptions())
 			return z, 0, q.firstError(err)
-		},
-		"/subsz":          m.subszPage,
-		"/subscriptionsz": m.subszPage,
-		"/accountz":       m.accountzPage,
-		"/accstatz":       func(q *queryParser) (any, int, error) { return m.Accstatz(nil, q.bool("unused")), 0, q.firstError(nil) },
-		"/dropz":          func(q *queryParser) (any, int, error) { return m.Dropz(DropzOptions{Account: q.text("acc")}), 0, nil },
-		"/routez":         func(q *queryParser) (any, int, error) { return m.Routez(q.linkOptions()), 0, q.firstError(nil) },
-		"/gatewayz":       func(q *queryParser) (any, int, error) { return m.Gatewayz(q.gatewayzOptions()), 0, q.firstError(nil) },
-		"/leafz":          func(q *queryParser) (any, int, error) { return m.Leafz(q.linkOptions()), 0, q.firstError(nil) },
-		"/jsz":            func(q *queryParser) (any, int, error) { return m.jszPage(q) },
-		"/ipqueuesz":      func(*queryParser) (any, int, error) { return struct{}{}, 0, nil },
-		"/raftz":          m.raftzPage,
-		"/healthz":        m.healthzPage,
+		}
+	case "/subsz", "/subscriptionsz":
+		return m.subszPage
+	case "/accountz":
+		return m.accountzPage
+	case "/accstatz":
+		return func(q *queryParser) (any, int, error) { return m.Accstatz(nil, q.bool("unused")), 0, q.firstError(nil) }
+	case "/dropz":
+		return func(q *queryParser) (any, int, error) { return m.Dropz(DropzOptions{Account: q.text("acc")}), 0, nil }
+	case "/routez":
+		return func(q *queryParser) (any, int, error) { return m.Routez(q.linkOptions()), 0, q.firstError(nil) }
+	case "/gatewayz":
+		return func(q *queryParser) (any, int, error) { return m.Gatewayz(q.gatewayzOptions()), 0, q.firstError(nil) }
+	case "/leafz":
+		return func(q *queryParser) (any, int, error) { return m.Leafz(q.linkOptions()), 0, q.firstError(nil) }
+	case "/jsz":
+		return m.jszPage
+	case "/ipqueuesz":
+		return func(*queryParser) (any, int, error) { return struct{}{}, 0, nil }
+	case "/raftz":
+		return m.raftzPage
+	case "/healthz":
+		return m.healthzPage
 	}
+	return nil
+}
+
+// Handler returns the HTTP handler that serves the monitoring pages under the given base path. [M-2]
+func (m *Monitor) Handler(base string) http.Handler {
 	base = strings.Trim(base, "/")
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		defer m.recoverHandlerPanic(w, r)
-		path, ok := cutBasePath(base, r.URL.Path)
-		if !ok {
-			http.NotFound(w, r)
-			return
-		}
-		m.mu.Lock()
-		further := m.extraPages[path]
-		m.mu.Unlock()
-		switch p, known := pages[path]; {
-		case known:
-			m.countRequest(path)
-			m.writePage(w, r, p, path == "/healthz")
-		case further != nil:
-			m.countRequest(path)
-			further.ServeHTTP(w, r)
-		case path == "/":
-			m.countRequest(path)
-			m.writeIndex(w)
-		default:
+		if path, ok := cutBasePath(base, r.URL.Path); ok {
+			m.ServePage(path, w, r)
+		} else {
 			http.NotFound(w, r)
 		}
 	})
+}
+
+// ServePage responds to r with the page that has the given path, such as "/varz", whatever the path of r is.
+func (m *Monitor) ServePage(path string, w http.ResponseWriter, r *http.Request) {
+	defer m.recoverHandlerPanic(w, r)
+	m.mu.Lock()
+	further := m.extraPages[path]
+	m.mu.Unlock()
+	switch p := m.findPage(path); {
+	case p != nil:
+		m.countRequest(path)
+		m.writePage(w, r, p, path == "/healthz")
+	case further != nil:
+		m.countRequest(path)
+		further.ServeHTTP(w, r)
+	case path == "/":
+		m.countRequest(path)
+		m.writeIndex(w)
+	default:
+		http.NotFound(w, r)
+	}
 }
 
 // recoverHandlerPanic, when deferred, sends an error response if the handler panics.
@@ -82,7 +103,7 @@ func (m *Monitor) recoverHandlerPanic(w http.ResponseWriter, r *http.Request) {
 // slash. The result begins with a slash.
 func cutBasePath(base, path string) (string, bool) {
 	rest, ok := strings.CutPrefix(strings.TrimPrefix(path, "/"), base)
-	if !ok || base != "" && rest != "" && rest[0] != '/' {
+	if !ok || (base != "" && rest != "" && rest[0] != '/') {
 		return "", false
 	}
 	return "/" + strings.TrimPrefix(rest, "/"), true

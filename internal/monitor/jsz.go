@@ -14,6 +14,10 @@ type JetStreamSource interface {
 	Varz() api.Varz
 	// Jsz returns the JetStream page, without the fields that all pages share.
 	Jsz(o api.JszOptions) *api.Jsz
+	// AccountJsz returns an account's entry in the JetStream page, or nil if the account has no JetStream.
+	AccountJsz(account string, o api.JszOptions) *api.AccountDetail
+	// HasAccount reports whether an account has JetStream.
+	HasAccount(account string) bool
 	// Health lists the problems of all streams. Non-empty arguments restrict it to one account, stream or consumer.
 	Health(account, stream, consumer string) []api.HealthProblem
 }
@@ -38,9 +42,10 @@ func (m *Monitor) AccountJsz(account string, o api.JszOptions) (*api.AccountDeta
 	if m.Broker.LookupAccount(account) == nil {
 		return nil, fmt.Errorf("account %q not found", account)
 	}
-	o.Account = account
-	if d := m.Jsz(o).Details; len(d) > 0 {
-		return d[0], nil
+	if st := m.Streams(); st != nil {
+		if d := st.AccountJsz(account, o); d != nil {
+			return d, nil
+		}
 	}
 	return nil, fmt.Errorf("account %q not jetstream enabled", account)
 }

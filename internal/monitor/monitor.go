@@ -2,7 +2,6 @@ package monitor
 
 import (
 	"net/http"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -113,9 +112,7 @@ func (m *Monitor) Closed(c *core.Conn, reason protocol.CloseReason) {
 	}
 	was := newConnEntry(c)
 	was.fillDetails(time.Now(), true)
-	if len(was.SubsDetail) > maxClosedConnSubs {
-		was.SubsDetail = slices.Clone(was.SubsDetail[:maxClosedConnSubs])
-	}
+	was.truncate()
 	m.closedConns.add(&was, reason, m.Options().MaxClosedClients)
 }
 

@@ -51,7 +51,7 @@ type LinkOptions struct {
 // or in detail if o.SubsDetail is set.
 func (m *Monitor) listSubscriptions(id uint64, o LinkOptions) (list []string, detail []SubDetail) {
 	c := m.Broker.Conn(id)
-	if c == nil || !o.Subs && !o.SubsDetail {
+	if c == nil || (!o.Subs && !o.SubsDetail) {
 		return nil, nil
 	}
 	for _, s := range c.Subscriptions() {

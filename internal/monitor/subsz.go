@@ -2,8 +2,11 @@ package monitor
 
 import (
 	"fmt"
+	"iter"
+	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
@@ -50,12 +53,12 @@ func (m *Monitor) Subsz(o SubszOptions) (*Subsz, error) {
 	}
 	o.Offset = max(o.Offset, 0)
 	z := &Subsz{ID: m.Info().ServerID, Now: time.Now().UTC(), SublistStats: new(SublistStats), Offset: o.Offset, Limit: o.Limit}
-	var list []SubDetail
+	var names []string
+	if o.Account != "" {
+		names = []string{o.Account}
+	}
 	accounts, fanout := 0, 0.0
-	for acc := range m.Broker.Accounts() {
-		if o.Account != "" && acc.Name() != o.Account {
-			continue
-		}
+	for acc := range m.selectAccounts(names...) {
 		accounts++
 		st := acc.Sublist().Stats()
 		z.NumSubs += uint32(st.Subscriptions)
@@ -64,22 +67,57 @@ func (m *Monitor) Subsz(o SubszOptions) (*Subsz, error) {
 		z.NumMatches += st.Matches
 		z.MaxFanout = max(z.MaxFanout, uint32(st.MaxFanout))
 		fanout += st.AvgFanout
-		if !o.Subscriptions {
-			continue
-		}
-		for s := range acc.Subscriptions() {
-			if o.Test == "" || subject.Matches(o.Test, s.Subject()) {
-				d := subDetail(s)
-				d.Account, d.AccountTag = acc.Name(), acc.DisplayName()
-				list = append(list, d)
-			}
+		if o.Subscriptions {
+			z.addSubscriptions(acc, o.Test)
 		}
 	}
 	if accounts > 0 {
 		z.AvgFanout = fanout / float64(accounts)
 	}
-	from := min(o.Offset, len(list))
-	z.Subs = list[from : from+min(o.Limit, len(list)-from)] // from+o.Limit may overflow
-	z.Total = len(list)
 	return z, nil
+}
+
+// selectAccounts iterates over the named accounts that exist, or over all accounts if there are no names.
+func (m *Monitor) selectAccounts(names ...string) iter.Seq[*core.Account] {
+	if len(names) == 0 {
+		return m.Broker.Accounts()
+	}
+	return func(yield func(*core.Account) bool) {
+		for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+			if acc := m.Broker.LookupAccount(name); acc != nil && !yield(acc) {
+				return
+			}
+		}
+	}
+}
+
+// addSubscriptions counts an account's subscriptions, and lists those that fall into the page. A test subject that is not
+// empty selects the subscriptions that match it.
+func (z *Subsz) addSubscriptions(acc *core.Account, test string) {
+	var subs []*core.Subscription
+	count := acc.SubscriptionCount()
+	if test != "" {
+		matching := acc.Sublist().MatchUncounted([]byte(test))
+		subs = append(subs, matching.Plain...)
+		for _, g := range matching.Queues {
+			subs = append(subs, g.Members...)
+		}
+		count = len(subs)
+	}
+	from := min(max(z.Offset-z.Total, 0), count)
+	to := from + min(z.Limit-len(z.Subs), count-from) // from+z.Limit may overflow
+	z.Total += count
+	if from == to {
+		return
+	}
+	if test == "" {
+		for _, s := range acc.Sublist().AtMost(to) {
+			subs = append(subs, s)
+		}
+	}
+	for _, s := range subs[min(from, len(subs)):min(to, len(subs))] { // some may have ended since they were counted
+		d := subDetail(s)
+		d.Account, d.AccountTag = acc.Name(), acc.DisplayName()
+		z.Subs = append(z.Subs, d)
+	}
 }

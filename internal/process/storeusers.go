@@ -127,7 +127,7 @@ func (s *natsServer) flag(names ...string) string {
 	for i, arg := range s.args[1:] {
 		name, value, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "=")
 		switch {
-		case !strings.HasPrefix(arg, "-") || name != names[0] && name != names[1]:
+		case !strings.HasPrefix(arg, "-") || (name != names[0] && name != names[1]):
 		case hasValue:
 			return value
 		case names[0] == "js" || i+2 == len(s.args):

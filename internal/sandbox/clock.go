@@ -41,44 +41,50 @@ func (c *Clock) reset() {
 	<-c.advancing
 }
 
-// Advance moves the streams' time forward by d. It pauses at each deadline of a stream's timer, until the work that is
-// due at that time has been committed. Concurrent calls run one after the other.
-//
-// If ctx ends or a limit is reached, the clock is not set back, and the error says how far it has advanced.
+// Advance is AdvanceWithWarnings without the warnings.
 func (c *Clock) Advance(ctx context.Context, d time.Duration) error {
+	_, err := c.AdvanceWithWarnings(ctx, d)
+	return err
+}
+
+// AdvanceWithWarnings moves the streams' time forward by d. It pauses at each deadline of a stream's timer, until the work
+// that is due at that time has been committed, and the clients have responded to the deliveries. Each warning names
+// somebody for whom it has stopped waiting. Concurrent calls run one after the other.
+//
+// If ctx ends, a limit is reached or a worker is too slow, the clock is not set back, and the error says how far it has
+// advanced.
+func (c *Clock) AdvanceWithWarnings(ctx context.Context, d time.Duration) (warnings []string, err error) {
 	select {
 	case c.advancing <- struct{}{}:
 		defer func() { <-c.advancing }()
 	case <-ctx.Done():
-		return ctx.Err()
+		return nil, ctx.Err()
 	}
 	start := c.Offset()
 	switch {
 	case d < 0:
-		return fmt.Errorf("%w: %v is negative, and the clock cannot go back", ErrInvalidAdvance, d)
+		return nil, fmt.Errorf("%w: %v is negative, and the clock cannot go back", ErrInvalidAdvance, d)
 	case d > maxOffset-start:
-		return fmt.Errorf("%w: all advances together may be at most 100 years", ErrInvalidAdvance)
+		return nil, fmt.Errorf("%w: all advances together may be at most 100 years", ErrInvalidAdvance)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, advanceTimeout,
 		fmt.Errorf("%w: the work that is due takes more than %v; advance in smaller parts", ErrInvalidAdvance, advanceTimeout))
 	defer cancel()
-	if err := c.stepThroughDeadlines(ctx, d); err != nil {
-		return fmt.Errorf("the clock stopped after %v of %v: %w", (c.Offset() - start).Round(time.Millisecond), d, err)
+	c.sandbox.workers.beginAdvance()
+	if err = c.stepThroughDeadlines(ctx, d); err != nil {
+		err = fmt.Errorf("the clock stopped after %v of %v: %w", (c.Offset() - start).Round(time.Millisecond), d, err)
 	}
-	return nil
+	return c.sandbox.workers.endAdvance(), err
 }
 
 // stepThroughDeadlines moves the clock from one deadline to the next, until it has advanced by the given duration.
 func (c *Clock) stepThroughDeadlines(ctx context.Context, left time.Duration) error {
-	// Before the clock moves, let the servers finish the publishes and acknowledgements that they have already received.
-	record := c.sandbox.Record
-	record.awaitOutcomes(ctx, record.find((*messageEntry).isInFlight))
 	r := newTimerRunner(c.sandbox)
 	for range c.maxSteps + 1 {
-		next := r.runDueTimers(ctx, c.Now().Add(left))
+		next, err := r.runDueTimers(ctx, left > 0)
 		switch {
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
+		case err != nil:
+			return err
 		case left == 0:
 			r.awaitFollowers(ctx)
 			return nil

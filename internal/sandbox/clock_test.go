@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/sandbox"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"
@@ -35,18 +36,18 @@ func (c *cluster) addSchedule(nc *nats.Conn, stream, pattern string) {
 	callAPI(c.t, nc, "STREAM.CREATE."+stream,
 		`{"name":"%s","subjects":["%[1]s.*"],"allow_msg_schedules":true,"republish":{"src":"%[1]s.out","dest":"fired"},"num_replicas":%d}`, stream, len(c.servers))
 	m := &nats.Msg{Subject: stream + ".schedule", Data: []byte(stream), Header: nats.Header{"Nats-Schedule": {pattern}, "Nats-Schedule-Target": {stream + ".out"}}}
-	must(must(nc.JetStream(nats.MaxWait(timeout))).PublishMsg(m, nats.RetryAttempts(100)))
+	testutil.Must(testutil.Must(nc.JetStream(nats.MaxWait(timeout))).PublishMsg(m, nats.RetryAttempts(100)))
 }
 
 func TestAdvanceFiresSchedulesInOrder(t *testing.T) {
 	c := startCluster(t, 1)
 	nc := c.connect(0, "app")
-	js, fired := must(nc.JetStream(nats.MaxWait(timeout))), subscribe(t, nc, "fired")
+	js, fired := testutil.Must(nc.JetStream(nats.MaxWait(timeout))), subscribe(t, nc, "fired")
 	c.addSchedule(nc, "a", "@every 10m")
 	c.addSchedule(nc, "b", "@every 27m")
 	c.addSchedule(nc, "c", "@at "+c.Clock.Now().Add(35*time.Minute).Format(time.RFC3339))
 	c.advance(61 * time.Minute)
-	state := must(js.StreamInfo("a")).State
+	state := testutil.Must(js.StreamInfo("a")).State
 	expect(t, "schedule and its messages", state.Msgs, 7)
 	expect(t, "time of the last message", state.LastTime.Sub(state.FirstTime).Round(time.Minute), time.Hour)
 	expect(t, "order", receive(t, fired, 9), "aabacaaba")
@@ -64,8 +65,8 @@ func TestAdvanceOverLeaderChangeAndRestart(t *testing.T) {
 		})
 		c.servers[leader].Shutdown()
 		c.advance(time.Hour)
-		js := must(c.connect((leader+1)%3, "app").JetStream(nats.MaxWait(timeout)))
-		expect(t, "messages", must(js.StreamInfo("a")).State.Msgs, 13+12*round)
+		js := testutil.Must(c.connect((leader+1)%3, "app").JetStream(nats.MaxWait(timeout)))
+		expect(t, "messages", testutil.Must(js.StreamInfo("a")).State.Msgs, 13+12*round)
 		c.start(leader)
 		harness.WaitUntil(t, "the server has caught up", func() bool { return c.servers[leader].JetStreamIsStreamCurrent("A", "a") })
 	}
@@ -75,20 +76,20 @@ func TestAdvanceExpiresOnAllReplicas(t *testing.T) {
 	c := startCluster(t, 3)
 	nc := c.connect(0, "app")
 	js := c.addStream(nc, nats.StreamConfig{MaxAge: 3 * time.Hour, Duplicates: time.Hour, AllowMsgTTL: true})
-	must(js.Publish("s.ttl", nil, nats.MsgTTL(time.Hour), nats.MsgId("id"), nats.RetryAttempts(100)))
+	testutil.Must(js.Publish("s.ttl", nil, nats.MsgTTL(time.Hour), nats.MsgId("id"), nats.RetryAttempts(100)))
 	c.advance(50 * time.Minute)
-	expect(t, "duplicate within the window", must(js.Publish("s.a", nil, nats.MsgId("id"))).Duplicate, true)
-	expect(t, "messages within the TTL", must(js.StreamInfo("S")).State.Msgs, 1)
+	expect(t, "duplicate within the window", testutil.Must(js.Publish("s.a", nil, nats.MsgId("id"))).Duplicate, true)
+	expect(t, "messages within the TTL", testutil.Must(js.StreamInfo("S")).State.Msgs, 1)
 	c.advance(10 * time.Minute)
-	expect(t, "messages after the TTL", must(js.StreamInfo("S")).State.Msgs, 0)
+	expect(t, "messages after the TTL", testutil.Must(js.StreamInfo("S")).State.Msgs, 0)
 	publish(t, nc, "s.a", strings.Repeat("x", 3000))
-	expect(t, "sequence after the window", must(js.Publish("s.a", nil, nats.MsgId("id"))).Sequence, 3002)
+	expect(t, "sequence after the window", testutil.Must(js.Publish("s.a", nil, nats.MsgId("id"))).Sequence, 3002)
 	began := time.Now()
 	c.advance(3 * time.Hour)
 	gaveUp := time.Since(began) >= sandbox.MaxFollowerWait // possible on an overloaded machine
 	for _, s := range c.servers {
-		harness.WaitUntil(t, "the follower catches up", func() bool { return !gaveUp || must(s.Jsz(nil)).Messages == 0 })
-		expect(t, "messages on "+s.Name(), must(s.Jsz(nil)).Messages, 0)
+		harness.WaitUntil(t, "the follower catches up", func() bool { return !gaveUp || testutil.Must(s.Jsz(nil)).Messages == 0 })
+		expect(t, "messages on "+s.Name(), testutil.Must(s.Jsz(nil)).Messages, 0)
 	}
 }
 
@@ -100,7 +101,7 @@ func TestAdvanceEndsPauseAndBackoff(t *testing.T) {
 	callAPI(t, nc, "CONSUMER.CREATE.S.C",
 		`{"stream_name":"S","config":{"durable_name":"C","deliver_subject":"out","ack_policy":"explicit","backoff":[%d,%d],"max_deliver":5,"pause_until":%q}}`,
 		time.Hour, 2*time.Hour, c.Clock.Now().Add(time.Hour).Format(time.RFC3339))
-	must(js.Publish("s.a", nil))
+	testutil.Must(js.Publish("s.a", nil))
 	for _, step := range []struct {
 		advance    time.Duration
 		deliveries int
@@ -118,25 +119,25 @@ func TestPullsAndInactivityKeepRealTime(t *testing.T) {
 	nc := c.connect(0, "app")
 	js, inbox := c.addStream(nc, nats.StreamConfig{}), subscribe(t, nc, "inbox")
 	for _, name := range []string{"waiting", "idle"} {
-		must(js.AddConsumer("S", &nats.ConsumerConfig{Name: name, AckPolicy: nats.AckExplicitPolicy, InactiveThreshold: time.Hour}))
+		testutil.Must(js.AddConsumer("S", &nats.ConsumerConfig{Name: name, AckPolicy: nats.AckExplicitPolicy, InactiveThreshold: time.Hour}))
 	}
 	check(t, nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.waiting", "inbox", fmt.Appendf(nil, `{"batch":1,"expires":%d,"idle_heartbeat":%d}`, time.Hour, 10*time.Minute)))
-	expect(t, "waiting pulls", must(js.ConsumerInfo("S", "waiting")).NumWaiting, 1)
+	expect(t, "waiting pulls", testutil.Must(js.ConsumerInfo("S", "waiting")).NumWaiting, 1)
 	c.advance(1000 * time.Hour)
-	short := must(nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.idle", []byte(`{"batch":1,"expires":1000000}`), timeout))
+	short := testutil.Must(nc.Request("$JS.API.CONSUMER.MSG.NEXT.S.idle", []byte(`{"batch":1,"expires":1000000}`), timeout))
 	expect(t, "status of a short pull", short.Header.Get("Status"), "408")
-	must(js.Publish("s.a", []byte("1")))
+	testutil.Must(js.Publish("s.a", []byte("1")))
 	expect(t, "first response to the waiting pull", receive(t, inbox, 1), "1")
 }
 
 func TestClockKeepsRunningAfterRestart(t *testing.T) {
 	c := startCluster(t, 1)
-	must(c.addStream(c.connect(0, "app"), nats.StreamConfig{MaxAge: time.Hour}).Publish("s.a", nil))
+	testutil.Must(c.addStream(c.connect(0, "app"), nats.StreamConfig{MaxAge: time.Hour}).Publish("s.a", nil))
 	c.servers[0].Shutdown()
 	c.advance(time.Hour - 200*time.Millisecond)
 	c.start(0)
 	harness.WaitUntil(t, "the message expires", func() bool {
-		info := must(c.servers[0].Jsz(nil))
+		info := testutil.Must(c.servers[0].Jsz(nil))
 		return info.Streams == 1 && info.Messages == 0
 	})
 }
@@ -162,13 +163,13 @@ func TestAdvanceLimits(t *testing.T) {
 func TestAdvanceFiresCronScheduleOncePerTime(t *testing.T) {
 	c := startCluster(t, 1)
 	nc := c.connect(0, "app")
-	js := must(nc.JetStream(nats.MaxWait(timeout)))
+	js := testutil.Must(nc.JetStream(nats.MaxWait(timeout)))
 	c.addSchedule(nc, "a", "@hourly")
 	c.advance(200 * time.Hour)
-	hour := must(js.GetMsg("a", 1)).Time.Truncate(time.Hour)
+	hour := testutil.Must(js.GetMsg("a", 1)).Time.Truncate(time.Hour)
 	for i := range uint64(199) {
 		hour = hour.Add(time.Hour)
-		if at := must(js.GetMsg("a", i+2)).Time; !at.Truncate(time.Hour).Equal(hour) {
+		if at := testutil.Must(js.GetMsg("a", i+2)).Time; !at.Truncate(time.Hour).Equal(hour) {
 			t.Fatalf("the message for %v has the time %v", hour, at)
 		}
 	}

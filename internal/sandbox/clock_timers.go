@@ -2,28 +2,31 @@ package sandbox
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream"
 )
 
-// Limits on the total real time that one call to Clock.UpdateTimelines spends waiting.
+// Limits on the total real time that one call to Clock.Advance spends waiting.
 const (
 	maxElectionWait = 10 * time.Second       // for streams to elect a leader
-	maxAckWait      = 500 * time.Millisecond // for clients to acknowledge recent deliveries
+	maxAckWait      = 500 * time.Millisecond // for acknowledgements from receivers that workers cannot follow
 	maxFollowerWait = 2 * time.Second        // for followers to apply their leaders' changes
 )
 
-// timerRunner runs the timers of all streams during one call to Clock.UpdateTimelines.
+// timerRunner runs the timers of all streams during one call to Clock.Advance.
 type timerRunner struct {
 	sandbox          *Sandbox
 	leadersConfirmed bool
+	responses        int // the clients' responses that the streams have seen; -1 at first
 	// The remaining parts of maxElectionWait and maxAckWait.
 	electionWait, ackWait time.Duration
 }
 
 func newTimerRunner(sb *Sandbox) *timerRunner {
-	return &timerRunner{sandbox: sb, electionWait: maxElectionWait, ackWait: maxAckWait}
+	return &timerRunner{sandbox: sb, responses: -1, electionWait: maxElectionWait, ackWait: maxAckWait}
 }
 
 // streamReplicas holds the states of the replicas of one stream on the running servers.
@@ -60,33 +63,83 @@ func (r *timerRunner) pollStreams(ctx context.Context) map[string]streamReplicas
 }
 
 // runDueTimers returns when all streams have done the work that is due. The result is the earliest remaining deadline,
-// or zero if there is none. end is the time at which the advance will end.
+// or zero if there is none.
 //
-// Only a leader has timers, so runDueTimers waits for elections. It also gives clients a moment to acknowledge recent
-// deliveries: otherwise the next step would end the ack wait of a message that a healthy worker has only just received.
-func (r *timerRunner) runDueTimers(ctx context.Context, end time.Time) time.Time {
+// Only a leader has timers, so runDueTimers waits for elections. If the clock is to move on, it also waits for the
+// consumers' clients: the next step would otherwise end the ack wait of a message that a healthy worker is handling.
+func (r *timerRunner) runDueTimers(ctx context.Context, movesOn bool) (time.Time, error) {
+	var status workerStatus
 	for {
-		var next time.Time
-		began, electing, awaitsAck := time.Now(), false, false
-		for _, s := range r.pollStreams(ctx) {
-			electing = electing || s.isElecting()
-			if s.leader == nil || s.leader.Next.IsZero() {
-				continue
-			}
-			awaitsAck = awaitsAck || s.leader.AwaitsAck && s.leader.Next.Before(end)
-			if next.IsZero() || s.leader.Next.Before(next) {
-				next = s.leader.Next
+		began := time.Now()
+		r.awaitReceivedMessages(ctx)
+		leaders, electing, next := summarizeStreams(r.pollStreams(ctx))
+		switch {
+		case ctx.Err() != nil && status.awaited != "":
+			return next, fmt.Errorf("%w; it was waiting for %s", context.Cause(ctx), status.awaited)
+		case ctx.Err() != nil:
+			return next, context.Cause(ctx)
+		case movesOn:
+			var err error
+			if status, err = r.checkWorkers(ctx, leaders); err != nil {
+				return next, err
 			}
 		}
 		switch {
-		case electing && r.electionWait > 0 && awaitNextPoll(ctx):
+		case electing != "" && r.electionWait > 0:
+			awaitNextPoll(ctx)
 			r.electionWait -= time.Since(began)
-		case awaitsAck && r.ackWait > 0 && awaitNextPoll(ctx):
+		case status.awaited != "":
+			awaitNextPoll(ctx)
+		case movesOn && r.responses != r.sandbox.workers.countResponses(): // the streams may not have seen the last one
+		case status.hasUntracked && r.ackWait > 0:
+			awaitNextPoll(ctx)
 			r.ackWait -= time.Since(began)
+		case electing != "":
+			r.sandbox.workers.warn(fmt.Sprintf("the clock went on while stream %q had no leader", electing))
+			return next, nil
 		default:
-			return next
+			return next, nil
 		}
 	}
+}
+
+// awaitReceivedMessages lets the servers finish the publishes and acknowledgements that they have already received. After
+// the first call, it does so only if a client has responded to a delivery.
+func (r *timerRunner) awaitReceivedMessages(ctx context.Context) {
+	if n := r.sandbox.workers.countResponses(); n != r.responses {
+		r.responses = n
+		r.sandbox.Record.awaitOutcomes(ctx, r.sandbox.Record.find((*messageEntry).isInFlight))
+	}
+}
+
+// checkWorkers is like workers.check, but first lets the deliveries that are still on a link reach their clients' servers.
+func (r *timerRunner) checkWorkers(ctx context.Context, leaders []*jetstream.ReplicaTimers) (workerStatus, error) {
+	hasUnacked := func(leader *jetstream.ReplicaTimers) bool {
+		return slices.ContainsFunc(leader.Consumers, func(o jetstream.Outstanding) bool { return len(o.Unacked) > 0 })
+	}
+	if slices.ContainsFunc(leaders, hasUnacked) {
+		ctx, cancel := context.WithTimeout(ctx, maxLinkWait)
+		defer cancel()
+		r.sandbox.flushAllLinks(ctx)
+	}
+	return r.sandbox.workers.check(leaders)
+}
+
+// summarizeStreams returns the leaders, the name of a stream that is electing one, and the earliest deadline.
+func summarizeStreams(streams map[string]streamReplicas) (leaders []*jetstream.ReplicaTimers, electing string, next time.Time) {
+	for _, s := range streams {
+		if s.isElecting() {
+			electing = s.followers[0].Stream
+		}
+		if s.leader == nil {
+			continue
+		}
+		leaders = append(leaders, s.leader)
+		if at := s.leader.Next; next.IsZero() || (!at.IsZero() && at.Before(next)) {
+			next = at
+		}
+	}
+	return leaders, electing, next
 }
 
 // awaitFollowers waits until the followers have applied the changes that their leaders have made so far, because

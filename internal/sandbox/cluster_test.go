@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/sandbox"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"
@@ -34,13 +35,6 @@ type cluster struct {
 	t       *testing.T
 	configs []string // file names
 	servers []*server.Server
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }
 
 func check(t *testing.T, err error) {
@@ -89,9 +83,9 @@ func (c *cluster) add(config string) {
 }
 
 func (c *cluster) start(i int) {
-	opts := must(server.ProcessConfigFile(c.configs[i]))
+	opts := testutil.Must(server.ProcessConfigFile(c.configs[i]))
 	opts.NoSigs = true
-	s := must(server.NewSandboxServer(opts, c.Sandbox))
+	s := testutil.Must(server.NewSandboxServer(opts, c.Sandbox))
 	c.servers[i] = s
 	s.Start()
 	c.t.Cleanup(s.Shutdown)
@@ -100,14 +94,14 @@ func (c *cluster) start(i int) {
 
 func (c *cluster) connect(i int, name string, opts ...nats.Option) *nats.Conn {
 	opts = append(opts, nats.Name(name), nats.NoReconnect(), nats.Timeout(timeout), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
-	nc := must(nats.Connect(c.servers[i].ClientURL(), opts...))
+	nc := testutil.Must(nats.Connect(c.servers[i].ClientURL(), opts...))
 	c.t.Cleanup(nc.Close)
 	return nc
 }
 
 // addStream creates the stream S for the subjects "s.>", with a replica on each server.
 func (c *cluster) addStream(nc *nats.Conn, cfg nats.StreamConfig) nats.JetStreamContext {
-	js := must(nc.JetStream(nats.MaxWait(timeout)))
+	js := testutil.Must(nc.JetStream(nats.MaxWait(timeout)))
 	cfg.Name, cfg.Subjects, cfg.Replicas = "S", []string{"s.>"}, len(c.servers)
 	harness.WaitUntil(c.t, "the stream is created", func() bool {
 		_, err := js.AddStream(&cfg)
@@ -116,13 +110,13 @@ func (c *cluster) addStream(nc *nats.Conn, cfg nats.StreamConfig) nats.JetStream
 	return js
 }
 
-func (c *cluster) inject(f sandbox.Fault) sandbox.Fault { return must(c.Faults.Add(f)) }
+func (c *cluster) inject(f sandbox.Fault) sandbox.Fault { return testutil.Must(c.Faults.Add(f)) }
 
 // recorded waits until the record has n messages with the subject, and knows their outcomes.
 func (c *cluster) recorded(subject string, n int) (list []sandbox.Message) {
 	c.t.Helper()
 	harness.WaitUntil(c.t, "the outcomes are known", func() bool {
-		list = must(c.Record.Messages(c.t.Context(), sandbox.Query{Subject: subject, Count: n, Wait: timeout}))
+		list = testutil.Must(c.Record.Messages(c.t.Context(), sandbox.Query{Subject: subject, Count: n, Wait: timeout}))
 		return !slices.ContainsFunc(list, func(m sandbox.Message) bool { return m.Outcome == sandbox.Pending || m.Outcome == sandbox.Unknown })
 	})
 	expect(c.t, "recorded messages", len(list), n)
@@ -131,7 +125,7 @@ func (c *cluster) recorded(subject string, n int) (list []sandbox.Message) {
 
 func subscribe(t *testing.T, nc *nats.Conn, subject string) *nats.Subscription {
 	t.Helper()
-	sub := must(nc.SubscribeSync(subject))
+	sub := testutil.Must(nc.SubscribeSync(subject))
 	check(t, nc.FlushTimeout(timeout))
 	return sub
 }

@@ -26,11 +26,19 @@ const (
 	NoResponders Action = "no_responders" // the message is discarded, and a requester gets "no responders"
 	Reject       Action = "reject"        // the message is discarded, and a requester gets the error Fault.ErrCode
 	Disconnect   Action = "disconnect"    // the message is discarded, and its publisher is disconnected
+
+	DropDelivery  Action = "drop_delivery"  // the message is lost on its way to one subscriber
+	DelayDelivery Action = "delay_delivery" // the message reaches one subscriber after Fault.Delay
 )
+
+// hitsDeliveries reports whether a fault with this action selects deliveries to clients, instead of their publishes. [B-6]
+func (a Action) hitsDeliveries() bool { return a == DropDelivery || a == DelayDelivery }
+
+func (a Action) delays() bool { return a == Delay || a == DelayDelivery }
 
 // Actions returns all actions.
 func Actions() []Action {
-	return []Action{Drop, Duplicate, Delay, DropReply, NoResponders, Reject, Disconnect}
+	return []Action{Drop, Duplicate, Delay, DropReply, NoResponders, Reject, Disconnect, DropDelivery, DelayDelivery}
 }
 
 // Limits of a fault.
@@ -39,7 +47,8 @@ const (
 	maxTextBytes = 1024 // subject, account and client
 )
 
-// Fault selects messages that clients publish, and says what happens to them.
+// Fault selects messages that clients publish, and says what happens to them. With the actions DropDelivery and
+// DelayDelivery it selects deliveries instead, and Subject, Account and Client are those that the receiver has.
 type Fault struct {
 	// ID is assigned when the fault is added.
 	ID int `json:"id"`
@@ -53,7 +62,7 @@ type Fault struct {
 	Probability float64 `json:"probability,omitempty"`
 	// Count is the number of hits after which the fault has no more effect. If it is 0, there is no limit.
 	Count int `json:"count,omitempty"`
-	// Delay is for the action Delay, and is measured in real time. In JSON it is a string such as "200ms".
+	// Delay is for the actions Delay and DelayDelivery, and is measured in real time. In JSON it is a string such as "200ms".
 	Delay time.Duration `json:"delay,omitempty"`
 	// ErrCode is for the action Reject. It is the err_code of a JetStream error, such as 10077.
 	ErrCode int `json:"err_code,omitempty"`
@@ -149,10 +158,10 @@ func (f *Fault) validateAction() error {
 	switch {
 	case !slices.Contains(Actions(), f.Action):
 		return fmt.Errorf("action must be one of %v, not %.64q", Actions(), f.Action)
-	case f.Action == Delay && (f.Delay <= 0 || f.Delay > maxDelay):
-		return fmt.Errorf(`the action delay needs a positive delay of at most %v, such as "200ms"`, maxDelay)
-	case f.Action != Delay && f.Delay != 0:
-		return fmt.Errorf("delay applies only to the action delay, not to %s", f.Action)
+	case f.Action.delays() && (f.Delay <= 0 || f.Delay > maxDelay):
+		return fmt.Errorf(`the action %s needs a positive delay of at most %v, such as "200ms"`, f.Action, maxDelay)
+	case !f.Action.delays() && f.Delay != 0:
+		return fmt.Errorf("delay applies only to the action delay or delay_delivery, not to %s", f.Action)
 	case f.Action == Reject && f.ErrCode == 0:
 		return errors.New("the action reject needs the err_code of a JetStream error, such as 10077")
 	case f.Action == Reject && api.LookupError(f.ErrCode) == nil:
@@ -169,11 +178,10 @@ func (f *Fault) compile() core.Fault {
 		Name: describeFault(f.ID, f.Action), ID: f.ID, Action: string(f.Action),
 		LoseAck: f.Action == DropReply, Delay: f.Delay, Duplicate: f.Action == Duplicate,
 		NoResponders: f.Action == NoResponders, Disconnect: f.Action == Disconnect,
-		Drop: slices.Contains([]Action{Drop, NoResponders, Reject, Disconnect}, f.Action),
+		Drop: slices.Contains([]Action{Drop, NoResponders, Reject, Disconnect, DropDelivery}, f.Action),
 	}
 	if f.Action == Reject {
-		const detail = "injected fault" // replaces the placeholders in the error's description
-		effect.Response = append(api.LookupError(f.ErrCode).With(detail, detail, detail).AppendJSON([]byte(`{"error":`)), '}')
+		effect.Response = append(injectedError(f.ErrCode).AppendJSON([]byte(`{"error":`)), '}')
 	}
 	return effect
 }

@@ -83,11 +83,12 @@ func (fs *Faults) reset() {
 	fs.list, fs.lastID = nil, 0
 }
 
-// faultCandidate describes a message that a fault may hit.
+// faultCandidate describes a message or a delivery that a fault may hit.
 type faultCandidate struct {
-	from       *core.Conn
-	subject    string // as published
-	wantsReply bool   // the publisher expects a response, or an MQTT acknowledgement
+	conn       *core.Conn // the publisher, or the receiver of a delivery
+	subject    string     // as published, or as the receiver sees it
+	isDelivery bool
+	wantsReply bool // the publisher expects a response, or an MQTT acknowledgement
 	traceOnly  bool
 }
 
@@ -111,9 +112,16 @@ func (fs *Faults) choose(m faultCandidate) *addedFault {
 
 // matches reports whether the fault could hit m.
 func (f *addedFault) matches(m faultCandidate) bool {
-	return (f.Count == 0 || f.Hits < f.Count) &&
-		(f.Account == "" || f.Account == m.from.Account().Name()) &&
-		(f.Client == "" || f.Client == m.from.Name()) &&
-		(f.Action != DropReply || m.wantsReply) &&
-		subject.Matches(m.subject, f.Subject)
+	isUsedUp := f.Count != 0 && f.Hits >= f.Count
+	switch {
+	case isUsedUp, f.Action.hitsDeliveries() != m.isDelivery:
+		return false
+	case f.Account != "" && f.Account != m.conn.Account().Name():
+		return false
+	case f.Client != "" && f.Client != m.conn.Name():
+		return false
+	case f.Action == DropReply && !m.wantsReply:
+		return false
+	}
+	return subject.Matches(m.subject, f.Subject)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/sandbox"
 	"github.com/midge-nats/midge/test/harness"
 	"github.com/midge-nats/midge/trace"
@@ -26,7 +27,7 @@ func TestDropAndDuplicate(t *testing.T) {
 	expect(t, "second removal", c.Faults.Remove(twice.ID), false)
 	publish(t, nc, "a.b", "56")
 	expect(t, "received", receive(t, sub, 6), "334456")
-	ledger := must(c.connect(0, "admin", nats.UserInfo("sys", "sys")).Request("$SYS.REQ.SERVER.PING.DROPZ", nil, timeout))
+	ledger := testutil.Must(c.connect(0, "admin", nats.UserInfo("sys", "sys")).Request("$SYS.REQ.SERVER.PING.DROPZ", nil, timeout))
 	if !strings.Contains(string(ledger.Data), `"injected_fault":2`) {
 		t.Errorf("the ledger lacks the two drops: %s", ledger.Data)
 	}
@@ -97,7 +98,7 @@ func TestDropReply(t *testing.T) {
 	check(t, nc.PublishRequest("a", "inbox", []byte("2")))
 	check(t, nc.FlushTimeout(timeout))
 	for range 2 {
-		m := must(service.NextMsg(timeout))
+		m := testutil.Must(service.NextMsg(timeout))
 		expect(t, "reply subject", m.Reply, "inbox")
 		check(t, m.Respond(m.Data))
 	}
@@ -110,8 +111,8 @@ func TestFaultsOnReplicatedStream(t *testing.T) {
 	c.addStream(c.connect(0, "admin"), nats.StreamConfig{})
 	for i := range c.servers {
 		nc := c.connect(i, "app")
-		js, inbox := must(nc.JetStream(nats.MaxWait(timeout))), subscribe(t, nc, nats.NewInbox())
-		first := must(js.Publish("s.first", nil, nats.RetryAttempts(100))).Sequence
+		js, inbox := testutil.Must(nc.JetStream(nats.MaxWait(timeout))), subscribe(t, nc, nats.NewInbox())
+		first := testutil.Must(js.Publish("s.first", nil, nats.RetryAttempts(100))).Sequence
 		c.Reset()
 		for _, f := range []sandbox.Fault{{Action: sandbox.NoResponders}, {Action: sandbox.Reject, ErrCode: 10077}, {Action: sandbox.DropReply}, {Action: sandbox.Duplicate}} {
 			f.Subject, f.Count = "s.a", 1
@@ -124,7 +125,7 @@ func TestFaultsOnReplicatedStream(t *testing.T) {
 			t.Fatalf("reject: got %v, want error 10077", err)
 		}
 		check(t, nc.PublishRequest("s.a", inbox.Subject, nil))
-		expect(t, "sequence after the lost acknowledgement", must(js.Publish("s.a", nil, nats.MsgId(inbox.Subject))).Sequence, first+2)
+		expect(t, "sequence after the lost acknowledgement", testutil.Must(js.Publish("s.a", nil, nats.MsgId(inbox.Subject))).Sequence, first+2)
 		n, _, err := inbox.Pending()
 		check(t, err)
 		expect(t, "acknowledgements despite drop_reply", n, 0)
@@ -163,7 +164,7 @@ func TestFaultsInTraces(t *testing.T) {
 		{"false", "", ""},
 	} {
 		check(t, nc.PublishMsg(&nats.Msg{Subject: "a", Header: nats.Header{trace.DestHeader: {"traces"}, trace.OnlyHeader: {want.only}}}))
-		in := must(trace.Parse([]byte(receive(t, traces, 1)), "")).Ingress()
+		in := testutil.Must(trace.Parse([]byte(receive(t, traces, 1)), "")).Ingress()
 		expect(t, "fault", in.Fault, want.fault)
 		expect(t, "error", in.Error, want.err)
 	}
@@ -207,7 +208,7 @@ func FuzzFault(f *testing.F) {
 	f.Add(`{"subject":"*","action":"reject","err_code":10071,"account":"A"}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		if fault, err := addJSON(text); err == nil {
-			expect(t, "fault", must(addJSON(string(must(json.Marshal(fault))))), fault)
+			expect(t, "fault", testutil.Must(addJSON(string(testutil.Must(json.Marshal(fault))))), fault)
 		}
 	})
 }

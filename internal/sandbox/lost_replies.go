@@ -83,7 +83,7 @@ func (l *lostReplies) shouldDropReply(c *core.Conn, subject []byte) bool {
 	}
 	key := replyKey{c.Account().Name(), string(subject)}
 	switch r := l.subjects[key]; {
-	case r == nil || r.requester != nil && r.requester != c:
+	case r == nil || (r.requester != nil && r.requester != c):
 		return false
 	case r.unanswered > 0:
 		r.unanswered--

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/sandbox"
 	"github.com/midge-nats/midge/test/harness"
 )
@@ -29,7 +30,7 @@ func (c *cluster) connectDevice(t *testing.T, o harness.MQTTOptions) device {
 	if o.Resume && o.Version == 5 {
 		o.Properties = []byte{0x11, 0, 1, 0, 0} // Session Expiry Interval
 	}
-	d := device{must(harness.DialMQTT(strings.TrimPrefix(c.servers[0].MQTTURL(), "mqtt://"), o)), t}
+	d := device{testutil.Must(harness.DialMQTT(strings.TrimPrefix(c.servers[0].MQTTURL(), "mqtt://"), o)), t}
 	t.Cleanup(func() { d.Close() })
 	expect(t, "CONNACK", d.Connack.Code, 0)
 	return d
@@ -74,6 +75,9 @@ func (d device) expectMessages(payloads string) {
 func TestFaultsOnDevices(t *testing.T) {
 	c := startMQTT(t)
 	for _, action := range sandbox.Actions() {
+		if action == sandbox.DropDelivery || action == sandbox.DelayDelivery {
+			continue // these leave the publisher alone
+		}
 		for _, v := range []struct {
 			qos        byte
 			persistent bool
@@ -103,7 +107,7 @@ func (c *cluster) testDeviceFault(action sandbox.Action, qos byte, o harness.MQT
 	case sandbox.Reject:
 		from.awaitAck(qos, 1, 0x97)
 	case sandbox.Disconnect:
-		expect(t, "DISCONNECT", must(from.Expect(harness.MQTTDisconnect)).Code, 0x98)
+		expect(t, "DISCONNECT", testutil.Must(from.Expect(harness.MQTTDisconnect)).Code, 0x98)
 		from = c.connectDevice(t, o)
 	case sandbox.DropReply:
 		if qos == 2 { // the retransmission is acknowledged, and is no duplicate

@@ -59,8 +59,8 @@ func (q *Query) validate() error {
 
 func (q *Query) matches(e *messageEntry) bool {
 	m := &e.msg
-	return (q.Account == "" || q.Account == m.Account) && (q.Client == "" || q.Client == m.Client) &&
-		(q.Subject == "" || subject.Matches(m.Subject, q.Subject))
+	matchesConn := (q.Account == "" || q.Account == m.Account) && (q.Client == "" || q.Client == m.Client)
+	return matchesConn && (q.Subject == "" || subject.Matches(m.Subject, q.Subject))
 }
 
 // Messages waits up to q.Wait for q.Count matching messages, and then returns all that match, oldest first. Finding fewer

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/sandbox"
 	"github.com/midge-nats/midge/server"
@@ -28,7 +29,7 @@ func TestRecordAcrossServers(t *testing.T) {
 		trace { sample: [{account: A, subject: a}] }`, gateway, leaf))
 	c.add(fmt.Sprintf(`leafnodes { remotes: [{url: "nats://a:a@127.0.0.1:%d", account: A}] }`, leaf))
 	samples := subscribe(t, c.connect(1, "admin", nats.UserInfo("sys", "sys")), watch.SampleSubject)
-	nc, sub := c.connect(2, "shop"), must(c.connect(0, "worker").QueueSubscribeSync("*", "q"))
+	nc, sub := c.connect(2, "shop"), testutil.Must(c.connect(0, "worker").QueueSubscribeSync("*", "q"))
 	harness.WaitUntil(t, "the subscription is known", func() bool {
 		publish(t, nc, "probe", "x")
 		n, _, _ := sub.Pending()
@@ -36,18 +37,18 @@ func TestRecordAcrossServers(t *testing.T) {
 	})
 	sent := &nats.Msg{Subject: "a", Data: []byte{0xff, 0}, Header: nats.Header{"k": {"1", "2: 3"}}}
 	check(t, nc.PublishMsg(sent))
-	got := must(sub.NextMsg(timeout))
+	got := testutil.Must(sub.NextMsg(timeout))
 	for got.Subject != "a" {
-		got = must(sub.NextMsg(timeout))
+		got = testutil.Must(sub.NextMsg(timeout))
 	}
 	expect(t, "the subscriber gets the message unchanged", got.Equal(sent), true)
 
 	var m sandbox.Message
-	check(t, json.Unmarshal(must(json.Marshal(c.recorded("a", 1)[0])), &m))
+	check(t, json.Unmarshal(testutil.Must(json.Marshal(c.recorded("a", 1)[0])), &m))
 	expect(t, "deliveries", len(m.Deliveries), 1)
 	want := sandbox.Message{
 		Seq: m.Seq, Time: m.Time, Server: "n2", Account: "A", Subject: "a", Headers: sent.Header, Data: sent.Data,
-		Client: "shop", ClientID: must(nc.GetClientID()), User: "a", Outcome: sandbox.Delivered,
+		Client: "shop", ClientID: testutil.Must(nc.GetClientID()), User: "a", Outcome: sandbox.Delivered,
 		Deliveries: []sandbox.Delivery{{Server: "n0", Client: "worker", ClientID: m.Deliveries[0].ClientID, Subscription: "*", Queue: "q"}},
 	}
 	if !reflect.DeepEqual(m, want) {
@@ -62,10 +63,10 @@ func TestUndelivered(t *testing.T) {
 	c := startCluster(t, 1)
 	nc := c.connect(0, "app")
 	js := c.addStream(nc, nats.StreamConfig{MaxMsgs: 1, Discard: nats.DiscardNew})
-	must(js.Publish("s.a", []byte("1")))
-	stored := must(js.GetMsg("S", 1))
+	testutil.Must(js.Publish("s.a", []byte("1")))
+	stored := testutil.Must(js.GetMsg("S", 1))
 	expect(t, "stored message", fmt.Sprintf("%s %d", stored.Data, len(stored.Header)), "1 0")
-	check(t, must(must(js.PullSubscribe("s.a", "C")).Fetch(1))[0].AckSync())
+	check(t, testutil.Must(testutil.Must(js.PullSubscribe("s.a", "C")).Fetch(1))[0].AckSync())
 	publish(t, nc, "s.a", "2")
 	publish(t, nc, "typo", "3")
 	publish(t, c.connect(0, "mute", nats.UserInfo("mute", "mute")), "s.a", "4")
@@ -83,7 +84,7 @@ func TestUndelivered(t *testing.T) {
 func TestOutcomeIsUnknownAfterLostLeader(t *testing.T) {
 	c := startCluster(t, 3)
 	js := c.addStream(c.connect(0, "setup"), nats.StreamConfig{})
-	name := must(js.StreamInfo("S")).Cluster.Leader
+	name := testutil.Must(js.StreamInfo("S")).Cluster.Leader
 	leader := slices.IndexFunc(c.servers, func(s *server.Server) bool { return s.Name() == name })
 	nc := c.connect(leader, "app")
 	c.servers[(leader+1)%3].Shutdown()
@@ -93,7 +94,7 @@ func TestOutcomeIsUnknownAfterLostLeader(t *testing.T) {
 	// The outcome is also unknown while the stream's report is overdue, so wait for the report.
 	var m sandbox.Message
 	harness.WaitUntil(t, "the leader gives up", func() bool {
-		m = must(c.Record.Messages(t.Context(), sandbox.Query{Subject: "s.a"}))[0]
+		m = testutil.Must(c.Record.Messages(t.Context(), sandbox.Query{Subject: "s.a"}))[0]
 		return len(m.Drops) > 0
 	})
 	expect(t, "drops", fmt.Sprint(m.Drops), "[stream_unconfirmed]")
@@ -130,7 +131,7 @@ func TestQuery(t *testing.T) {
 	list := harness.Receive(t, "the result", found)
 	expect(t, "matches", len(list), 2)
 	expect(t, "payloads", string(list[0].Data)+string(list[1].Data), "15")
-	expect(t, "matches after the wait", len(must(c.Record.Messages(t.Context(), sandbox.Query{Count: 9, Wait: time.Millisecond}))), 5)
+	expect(t, "matches after the wait", len(testutil.Must(c.Record.Messages(t.Context(), sandbox.Query{Count: 9, Wait: time.Millisecond}))), 5)
 	for _, q := range []sandbox.Query{{Subject: "a..b"}, {Count: -1}, {Count: 10_001}, {Wait: -1}, {Wait: time.Hour}} {
 		if _, err := c.Record.Messages(t.Context(), q); err == nil {
 			t.Errorf("%+v was accepted", q)

@@ -2,7 +2,7 @@
 // messages, and the streams' clock. All these servers run in one process.
 //
 // A server joins a sandbox only through server.NewSandboxServer. No option, configuration file or flag can put an
-// ordinary server into one. docs/reference/fault-injection.md describes the behavior for users.
+// ordinary server into one. docs/reference/dev.md describes the behavior for users.
 package sandbox
 
 import (
@@ -23,6 +23,8 @@ type Sandbox struct {
 	Record *MessageRecord
 	Clock  *Clock
 
+	workers workers
+
 	mu      sync.Mutex // guards the field below
 	servers []*Server
 }
@@ -35,7 +37,7 @@ type Server struct {
 	JetStream func() *jetstream.Engine
 	// Stopped is closed when the server has shut down.
 	Stopped <-chan struct{}
-	// Links returns the established routes, outbound gateways and leafnode connections.
+	// Links returns the established routes, gateways and leafnode connections.
 	Links func() []*core.Conn
 	// IsLameDuck reports whether the server is in lame duck mode.
 	IsLameDuck func() bool
@@ -45,14 +47,14 @@ type Server struct {
 
 // New returns a sandbox without servers. The seed determines which messages are hit by faults that have a probability.
 func New(seed uint64) *Sandbox {
-	sb := &Sandbox{Faults: &Faults{seed: seed}, Record: newMessageRecord()}
+	sb := &Sandbox{Faults: &Faults{seed: seed}, Record: newMessageRecord(), workers: workers{responseTimeout: baseResponseTimeout}}
 	sb.Clock = &Clock{sandbox: sb, maxSteps: maxAdvanceSteps, advancing: make(chan struct{}, 1)}
 	return sb
 }
 
 // Attach adds a server that has no connections yet. The server leaves the sandbox when it stops.
 func (sb *Sandbox) Attach(s *Server) {
-	s.Broker.SetSandbox(brokerHooks{sb, s.Name})
+	s.Broker.SetSandbox(brokerHooks{sb, s})
 	sb.mu.Lock()
 	defer sb.mu.Unlock()
 	sb.servers = append(slices.DeleteFunc(slices.Clone(sb.servers), (*Server).hasStopped), s)
@@ -83,20 +85,23 @@ func (sb *Sandbox) Reset() {
 	}
 	sb.Record.Clear()
 	sb.Clock.reset()
+	sb.workers.clear()
 }
 
-// brokerHooks connects the broker of the named server to the sandbox.
+// brokerHooks connects the broker of a server to the sandbox.
 type brokerHooks struct {
 	*Sandbox
-	server string
+	server *Server
 }
 
 // RecordMsg implements core.Sandbox.
 func (h brokerHooks) RecordMsg(c *core.Conn, m *core.Msg) uint64 {
+	// An advance that sees the response must find it in the record, to wait for its outcome.
+	defer h.workers.trackResponse(h.server, c, m)
 	if c.Name() == ControlClient {
 		return 0
 	}
-	return h.Record.add(newMessageEntry(h.server, c, m, h.Clock.Now()))
+	return h.Record.add(newMessageEntry(h.server.Name, c, m, h.Clock.Now()))
 }
 
 // ExpectReport implements core.Sandbox.
@@ -110,19 +115,23 @@ func (h brokerHooks) ExpectReport(id uint64, serverID string) bool {
 
 // Report implements core.Sandbox.
 func (h brokerHooks) Report(id uint64, handling core.MsgOutcome) {
-	h.Record.update(id, func(e *messageEntry) { e.addReport(h.server, handling) })
+	h.Record.update(id, func(e *messageEntry) { e.addReport(h.server.Name, handling) })
 }
 
 // ChooseFault implements core.Sandbox.
 func (h brokerHooks) ChooseFault(id uint64, c *core.Conn, m *core.Msg) *core.Fault {
-	f := h.Faults.choose(faultCandidate{from: c, subject: m.Trace.Subject(), wantsReply: len(m.Reply) > 0, traceOnly: m.Trace.Only()})
+	f := h.Faults.choose(faultCandidate{conn: c, subject: m.Trace.Subject(), wantsReply: len(m.Reply) > 0, traceOnly: m.Trace.Only()})
 	if id != 0 && len(m.Reply) > 0 {
 		h.Faults.lostReplies.trackRequest(c, m, f != nil && f.Action == DropReply)
 	}
 	if f == nil {
 		return nil
 	}
-	return &f.effect
+	effect := f.effect
+	if f.Action == Reject {
+		effect.Status = rejectionStatus(f.ErrCode, m.Trace.Subject(), string(m.Subject))
+	}
+	return &effect
 }
 
 // ChooseMQTTFault implements core.Sandbox.
@@ -130,7 +139,7 @@ func (h brokerHooks) ChooseMQTTFault(c *core.Conn, subject string, hasAck bool) 
 	if c.Name() == ControlClient {
 		return nil
 	}
-	if f := h.Faults.choose(faultCandidate{from: c, subject: subject, wantsReply: hasAck}); f != nil {
+	if f := h.Faults.choose(faultCandidate{conn: c, subject: subject, wantsReply: hasAck}); f != nil {
 		return &f.effect
 	}
 	return nil
@@ -139,11 +148,25 @@ func (h brokerHooks) ChooseMQTTFault(c *core.Conn, subject string, hasAck bool) 
 // RecordFault implements core.Sandbox.
 func (h brokerHooks) RecordFault(id uint64, f *core.Fault) {
 	h.Record.update(id, func(e *messageEntry) {
-		e.msg.Fault, e.msg.FaultID, e.sentAt = Action(f.Action), f.ID, e.sentAt.Add(f.Delay)
+		if e.msg.Fault == "" { // the first fault, if others hit the message's deliveries
+			e.msg.Fault, e.msg.FaultID, e.sentAt = Action(f.Action), f.ID, e.sentAt.Add(f.Delay)
+		}
 	})
 }
 
-// LosesReply implements core.Sandbox.
-func (h brokerHooks) LosesReply(c *core.Conn, subject []byte) bool {
-	return h.Faults.lostReplies.shouldDropReply(c, subject)
+// InterceptDelivery implements core.Sandbox.
+func (h brokerHooks) InterceptDelivery(c *core.Conn, subject []byte, m *core.Msg, isLate bool) (effect *core.Fault) {
+	switch {
+	case isLate:
+	case h.Faults.lostReplies.shouldDropReply(c, m.Subject):
+		effect = &core.Fault{Drop: true}
+	case c.Name() != ControlClient:
+		if f := h.Faults.choose(faultCandidate{conn: c, subject: string(subject), isDelivery: true}); f != nil {
+			effect = &f.effect
+		}
+	}
+	if c.MQTT() == nil {
+		h.workers.trackDelivery(h.server, c, m, effect != nil)
+	}
+	return effect
 }

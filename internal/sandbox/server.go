@@ -50,27 +50,72 @@ func (s *Server) Request(ctx context.Context, account, subject string, body []by
 	}
 }
 
-// DisconnectClients closes the client connections that have the given account and connection name, and returns their
-// number. An empty argument matches all connections.
-func (s *Server) DisconnectClients(account, name string) (closed int) {
+// Clients returns the open client connections that have the given account and connection name. An empty argument matches
+// all connections.
+func (s *Server) Clients(account, name string) (list []*core.Conn) {
 	s.Broker.EachConn(func(c *core.Conn) bool {
 		_, isClosed := c.Closed()
 		acc := c.Account()
-		if c.Kind().IsClient() && !isClosed && acc != nil && (account == "" || acc.Name() == account) && (name == "" || c.Name() == name) {
-			c.Close(protocol.Kicked)
-			closed++
+		if !c.Kind().IsClient() || isClosed || acc == nil {
+			return true
+		}
+		if (account == "" || acc.Name() == account) && (name == "" || c.Name() == name) {
+			list = append(list, c)
 		}
 		return true
 	})
-	return closed
+	return list
 }
 
-// FlushLinks waits until the other servers have processed what this server has sent to them, or until ctx ends.
-func (s *Server) FlushLinks(ctx context.Context) {
-	for _, c := range s.Links() {
-		select {
-		case <-c.Probe():
-		case <-ctx.Done():
+// describeClient identifies a client of this server in a text for users.
+func (s *Server) describeClient(c *core.Conn) string {
+	if c.Name() == "" {
+		return fmt.Sprintf("client %d on %s", c.ID(), s.Name)
+	}
+	return fmt.Sprintf("client %.64q on %s", c.Name(), s.Name)
+}
+
+// DisconnectClients closes the connections that Server.Clients selects on any server, and returns their number.
+func (sb *Sandbox) DisconnectClients(account, name string) int {
+	return sb.countClients(account, name, func(c *core.Conn) bool {
+		c.Close(protocol.Kicked)
+		return true
+	})
+}
+
+// StallClients stalls the connections that Server.Clients selects on any server, and returns how many were running.
+func (sb *Sandbox) StallClients(account, name string) int {
+	return sb.countClients(account, name, (*core.Conn).Stall)
+}
+
+// ResumeClients undoes StallClients, and returns how many connections were stalled.
+func (sb *Sandbox) ResumeClients(account, name string) int {
+	return sb.countClients(account, name, (*core.Conn).Resume)
+}
+
+// countClients calls apply for each selected connection, and returns how often it returned true. It selects them all
+// first, so that it does not hit a client again that has reconnected to the next server.
+func (sb *Sandbox) countClients(account, name string, apply func(*core.Conn) bool) (n int) {
+	var selected []*core.Conn
+	for _, s := range sb.listServers() {
+		selected = append(selected, s.Clients(account, name)...)
+	}
+	for _, c := range selected {
+		if apply(c) {
+			n++
 		}
 	}
+	return n
+}
+
+// DescribeStalledClients returns a line for each stalled connection.
+func (sb *Sandbox) DescribeStalledClients() (lines []string) {
+	for _, s := range sb.listServers() {
+		for _, c := range s.Clients("", "") {
+			if c.IsStalled() {
+				lines = append(lines, s.describeClient(c))
+			}
+		}
+	}
+	return lines
 }

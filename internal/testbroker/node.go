@@ -45,7 +45,8 @@ type serverInstance struct {
 	network       *network
 	ports         server.Ports
 	url           string
-	lameDuckLimit time.Duration // how long lame duck mode may last
+	lameDuckLimit time.Duration          // how long lame duck mode may last
+	refusal       atomic.Pointer[string] // see refusalLogger
 }
 
 // Server returns the server that was started last. It may have stopped.
@@ -114,9 +115,14 @@ func (n *Node) start() error {
 	}
 	in.Server = n.system.Sandbox.FindServer(in.server.ID())
 	c := &n.system.config
+	var log server.Logger = silentLogger{}
 	if c.Logger != nil {
-		in.server.SetLoggerV2(c.Logger(n.Name), o.Debug, o.Trace, o.TraceVerbose)
+		log = c.Logger(n.Name)
 	}
+	if n.IsLeaf {
+		log = refusalLogger{log, &in.refusal}
+	}
+	in.server.SetLoggerV2(log, o.Debug, o.Trace, o.TraceVerbose)
 	if c.Prepare != nil {
 		c.Prepare(in.server, o)
 	}
@@ -134,6 +140,7 @@ func (n *Node) start() error {
 }
 
 // Kill ends the server as a crash would: clients and other servers only see their connections close. The store stays.
+// [B-2]
 func (n *Node) Kill(ctx context.Context) error {
 	return n.system.runOperation(ctx, func(context.Context) error {
 		n.kill()
@@ -143,7 +150,6 @@ func (n *Node) Kill(ctx context.Context) error {
 
 func (n *Node) kill() {
 	if in := n.instance.Load(); in != nil {
-		in.network.setIsolated(true)
 		in.Kill()
 	}
 }

@@ -1,7 +1,9 @@
 package testbroker
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -14,12 +16,15 @@ const (
 	maxPollInterval = 100 * time.Millisecond
 )
 
-// poll calls check until it returns nil. If ctx ends first, the error includes the last error of check.
+// permanentError is the error of a condition that will not come true by waiting.
+type permanentError struct{ error }
+
+// poll calls check until it returns nil or a permanentError. If ctx ends first, the error includes the last error of check.
 func poll(ctx context.Context, check func() error) error {
 	for begin := time.Now(); ; {
 		err := check()
-		if err == nil {
-			return nil
+		if _, isPermanent := errors.AsType[permanentError](err); err == nil || isPermanent {
+			return err
 		}
 		if !awaitNextPoll(ctx, begin) {
 			return fmt.Errorf("%w: %w", err, ctx.Err())
@@ -41,6 +46,9 @@ func awaitNextPoll(ctx context.Context, begin time.Time) bool {
 // majority, it also waits until they have caught up with the meta leader. To save time, it triggers the redials and meta
 // group checks that would otherwise wait for a timer.
 func (sys *System) awaitReady(ctx context.Context) error {
+	for _, n := range sys.Nodes() {
+		n.instance.Load().refusal.Store(nil) // its cause may be gone
+	}
 	return poll(ctx, func() error {
 		linked := sys.filterNodes((*Node).isReachable)
 		// The round trips deliver pending subscriptions, and make the servers notice links that were just closed.
@@ -60,6 +68,10 @@ func (sys *System) awaitReady(ctx context.Context) error {
 		}
 		for _, n := range linked {
 			n.instance.Load().FlushLinks(ctx)
+			// A leaf counts as connected before the hub has checked its credentials.
+			if err := n.checkLinks(linked); err != nil {
+				return err
+			}
 		}
 		return nil
 	})
@@ -71,7 +83,7 @@ func (n *Node) checkLinks(linked []*Node) error {
 	if n.IsLeaf {
 		isHub := func(hub *Node) bool { return hub.index < n.system.config.Servers && hub.State() == Running }
 		if srv.NumLeafNodes() == 0 && slices.ContainsFunc(linked, isHub) {
-			return fmt.Errorf("server %s has no leafnode connection; if the cluster has users, the leaf needs credentials", n.Name)
+			return cmp.Or(n.checkRefusal(), fmt.Errorf("server %s has no leafnode connection", n.Name))
 		}
 		return nil
 	}

@@ -60,9 +60,10 @@ func hasSameErrCode(err error, kind *api.Error) bool {
 
 // Reset returns the system to its initial state. Afterwards, all servers are running and connected, and only the
 // configured streams and consumers exist, without messages. Faults and recorded messages are cleared, and the clock shows
-// real time. Clients stay connected, and leafnode servers are kept.
+// real time. Clients stay connected, stalled ones resume, and leafnode servers are kept.
 func (sys *System) Reset(ctx context.Context) error {
 	return sys.runOperation(ctx, func(ctx context.Context) error {
+		sys.Sandbox.ResumeClients("", "")
 		if err := sys.restoreNodes(ctx); err != nil {
 			return err
 		}
@@ -156,7 +157,7 @@ func (sys *System) createAssets(ctx context.Context) error {
 		var requests errgroup.Group
 		requests.SetLimit(maxParallelRequests)
 		for _, a := range sys.config.Assets {
-			if strings.HasPrefix(a.Subject, api.Prefix+"STREAM.") == streams {
+			if a.IsStream() == streams {
 				requests.Go(func() error { return sys.Nodes()[0].createAsset(ctx, a) })
 			}
 		}
@@ -174,7 +175,7 @@ func (sys *System) assignDefaultAccount() (err error) {
 	for i := range sys.config.Assets {
 		if a := &sys.config.Assets[i]; a.Account == "" {
 			if a.Account, err = sys.Nodes()[0].findDefaultAccount(); err != nil {
-				return fmt.Errorf("%v: %w", a, err)
+				return a.WrapError(err)
 			}
 		}
 	}
@@ -182,8 +183,12 @@ func (sys *System) assignDefaultAccount() (err error) {
 }
 
 func (n *Node) createAsset(ctx context.Context, a Asset) error {
-	if err := n.callAPI(ctx, a.Account, a.Subject, a.Body); err != nil {
-		return fmt.Errorf("%v: %w", a, err)
+	body := a.Body
+	if n.system.config.Servers == 1 {
+		body = a.BodyWithOneReplica()
+	}
+	if err := n.callAPI(ctx, a.Account, a.Subject, body); err != nil {
+		return a.WrapError(err)
 	}
 	return nil
 }
@@ -216,7 +221,7 @@ func (n *Node) findDefaultAccount() (string, error) {
 // stream in a cluster takes precedence over one on a leafnode server.
 func (sys *System) findStream(account, name string) (streamID, error) {
 	found := slices.DeleteFunc(slices.Collect(maps.Keys(sys.listStreams())), func(id streamID) bool {
-		return id.name != name || account != "" && id.account != account
+		return id.name != name || (account != "" && id.account != account)
 	})
 	if inClusters := slices.DeleteFunc(slices.Clone(found), func(id streamID) bool { return id.leaf != nil }); len(inClusters) > 0 {
 		found = inClusters
@@ -237,7 +242,7 @@ func (sys *System) findStream(account, name string) (streamID, error) {
 // server can lead only a stream that has no other replica.
 func (sys *System) listReplicas(id streamID) (total int, available []*Node) {
 	if id.leaf != nil || sys.numClusterServers() == 1 {
-		return 1, sys.filterNodes(func(n *Node) bool { return n == id.leaf || id.leaf == nil && !n.IsLeaf })
+		return 1, sys.filterNodes(func(n *Node) bool { return n == id.leaf || (id.leaf == nil && !n.IsLeaf) })
 	}
 	var members []string
 	for _, n := range sys.Nodes()[:sys.numClusterServers()] {
@@ -248,7 +253,7 @@ func (sys *System) listReplicas(id streamID) (total int, available []*Node) {
 		}
 	}
 	return len(members), sys.filterNodes(func(n *Node) bool {
-		return slices.Contains(members, n.Name) && (n.isReachable() || len(members) == 1 && n.State() != Stopped)
+		return slices.Contains(members, n.Name) && (n.isReachable() || (len(members) == 1 && n.State() != Stopped))
 	})
 }
 

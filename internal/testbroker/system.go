@@ -77,6 +77,10 @@ func Start(ctx context.Context, c Config) (*System, error) {
 	if c.Clusters < 0 || c.Servers < 0 || c.Servers > MaxServers/c.Clusters {
 		return nil, fmt.Errorf("the number of servers must be from 1 to %d", MaxServers)
 	}
+	if isInSynctestBubble() {
+		return nil, errors.New("a test cluster cannot run inside Synctest, because fake time stands still while a server waits on a socket; " +
+			"use Advance to move the streams' clock, or start a server with RunServer and DontListen")
+	}
 	dir, err := newTempDir()
 	if err != nil {
 		return nil, fmt.Errorf("temporary store: %w", err)
@@ -99,6 +103,13 @@ func Start(ctx context.Context, c Config) (*System, error) {
 		return nil, errors.Join(err, sys.Close())
 	}
 	return sys, nil
+}
+
+// isInSynctestBubble reports whether the calling goroutine has the fake clock of testing/synctest. That package has no
+// function for the question, but only the fake clock lacks a monotonic reading, which Round(0) strips. [B-7]
+func isInSynctestBubble() bool {
+	now := time.Now()
+	return now == now.Round(0) // Equal would ignore the monotonic reading
 }
 
 // runOperation calls operation while no other operation runs. The context that it passes also ends after
@@ -155,6 +166,12 @@ func (sys *System) Nodes() []*Node {
 	return slices.Clone(sys.nodes)
 }
 
+func (sys *System) setNodes(nodes []*Node) {
+	sys.mu.Lock()
+	defer sys.mu.Unlock()
+	sys.nodes = nodes
+}
+
 // filterNodes returns the nodes for which keep returns true.
 func (sys *System) filterNodes(keep func(*Node) bool) []*Node {
 	return slices.DeleteFunc(sys.Nodes(), func(n *Node) bool { return !keep(n) })
@@ -185,17 +202,15 @@ func (sys *System) AddLeaf(ctx context.Context, configure func(*conf.Options)) (
 		n.Name = fmt.Sprint("leaf", n.index-sys.numClusterServers()+1)
 		err := n.start()
 		if err == nil {
-			err = poll(ctx, func() error { return n.checkLinks(sys.filterNodes((*Node).isReachable)) })
+			sys.setNodes(append(sys.Nodes(), n))
+			err = sys.awaitReady(ctx)
 		}
 		if err != nil {
+			sys.setNodes(sys.Nodes()[:n.index])
 			n.kill()
 			n.ports.releaseAll()
-			return err
 		}
-		sys.mu.Lock()
-		sys.nodes = append(sys.nodes, n)
-		sys.mu.Unlock()
-		return sys.awaitReady(ctx)
+		return err
 	})
 	if err != nil {
 		return nil, err
@@ -208,11 +223,8 @@ func (sys *System) numClusterServers() int { return sys.config.Clusters * sys.co
 
 // DisconnectClients closes the client connections that have the given account and connection name, and returns their
 // number. An empty argument matches all connections.
-func (sys *System) DisconnectClients(account, name string) (closed int) {
-	for _, n := range sys.Nodes() {
-		closed += n.instance.Load().DisconnectClients(account, name)
-	}
-	return closed
+func (sys *System) DisconnectClients(account, name string) int {
+	return sys.Sandbox.DisconnectClients(account, name)
 }
 
 // CheckAccount returns an error if name is neither empty nor an account of any server.

@@ -100,7 +100,7 @@ func setConsumerDefaults(c *ConsumerConfig, env *ConsumerEnv) *Error {
 // setAckDefaults sets the defaults that depend on the ack policy and the backoff, and the defaults for max_waiting and
 // the priority timeout.
 func setAckDefaults(c *ConsumerConfig, pedantic bool) *Error {
-	if c.AckPolicy == AckFlowControl {
+	if c.AckPolicy == AckFlowControl && !pedantic {
 		c.FlowControl = c.FlowControl || c.Push()
 		if c.Push() {
 			setDefault(&c.Heartbeat, time.Second)
@@ -214,7 +214,7 @@ func checkFlowControlAckPolicy(c *ConsumerConfig, _ *ConsumerEnv) *Error {
 	case !c.FlowControl:
 		return ErrConsumerAckFCRequiresFC
 	case c.Heartbeat != time.Second:
-		return errInvalid("consumer with flow control ack policy requires an idle heartbeat of 1s")
+		return errInvalid("flow control ack policy heartbeat needs to be 1s")
 	case c.MaxAckPending <= 0:
 		return ErrConsumerAckFCRequiresMaxAckPending
 	case c.AckWait != 0 || len(c.BackOff) > 0:
@@ -406,7 +406,7 @@ const maxGroupNameLen = 16
 
 // isGroupNameByte reports whether a byte is allowed in the name of a priority group.
 func isGroupNameByte(c byte) bool {
-	return c|0x20 >= 'a' && c|0x20 <= 'z' || c >= '0' && c <= '9' || strings.IndexByte("/_=-", c) >= 0
+	return (c|0x20 >= 'a' && c|0x20 <= 'z') || (c >= '0' && c <= '9') || strings.IndexByte("/_=-", c) >= 0
 }
 
 // CheckGroup checks the name of a priority group.

@@ -127,7 +127,7 @@ func TestConsumerFlowControlAcks(t *testing.T) {
 	checkConsumerRows(t, "", []row{
 		{`{` + fc + `,"max_ack_pending":5}`, ``},
 		{`{"ack_policy":"flow_control","max_ack_pending":5}`, `400/10218 flow control ack policy requires a push based consumer`},
-		{`{` + fc + `,"max_ack_pending":5,"idle_heartbeat":2000000000}`, `500/10052 consumer with flow control ack policy requires an idle heartbeat of 1s`},
+		{`{` + fc + `,"max_ack_pending":5,"idle_heartbeat":2000000000}`, `500/10052 flow control ack policy heartbeat needs to be 1s`},
 		{`{` + fc + `}`, ``},
 		{`{` + fc + `,"max_ack_pending":-1}`, `400/10220 flow control ack policy requires max ack pending`},
 		{`{` + fc + `,"max_ack_pending":5,"ack_wait":1}`, `400/10221 flow control ack policy requires unset ack wait`},

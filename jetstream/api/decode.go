@@ -53,7 +53,7 @@ func wrongTypeError(e *json.UnmarshalTypeError) error {
 // [jetstream-api.md 1]
 func DecodeOptional(body []byte, into any, strict bool) *Error {
 	b := bytes.TrimLeft(body, " \t\r\n")
-	if len(b) == 0 || b[0] != '{' && b[0] != '[' {
+	if len(b) == 0 || (b[0] != '{' && b[0] != '[') {
 		return nil
 	}
 	return Decode(body, into, strict)
@@ -64,9 +64,9 @@ func Empty(body []byte) bool {
 	if len(body) == 0 {
 		return true
 	}
-	// JSON null is not an object, and leaves m nil.
-	var m map[string]json.RawMessage
-	return json.Unmarshal(body, &m) == nil && m != nil && len(m) == 0
+	const space = " \t\r\n"
+	rest, isObject := bytes.CutPrefix(bytes.TrimLeft(body, space), []byte("{"))
+	return isObject && string(bytes.Trim(rest, space)) == "}"
 }
 
 // CheckLevel returns an error if a request requires a higher API level than this server supports. The argument is the

@@ -108,7 +108,7 @@ func TestDecodeOptional(t *testing.T) {
 // As in nats-server, null is not an empty object.
 func TestEmpty(t *testing.T) {
 	for body, want := range map[string]bool{
-		"": true, "{}": true, "{ }": true, "{}  ": true,
+		"": true, "{}": true, "{ }": true, "{}  ": true, "\r\n{\t}\n": true, "{": false, "}": false, "{}}": false, "{\v}": false,
 		"null": false, " ": false, "[]": false, "x": false, "[1]": false, `{"x":1}`: false, "{} x": false,
 	} {
 		if Empty([]byte(body)) != want {
@@ -120,7 +120,7 @@ func TestEmpty(t *testing.T) {
 // [J-5]
 func TestCheckLevel(t *testing.T) {
 	for level, ok := range map[string]bool{"0": true, "5": true, "-1": true, "6": false, "99999999999999999999": false, "x": false, "": false, "2.5": false} {
-		if err := CheckLevel([]byte(level)); (err == nil) != ok || err != nil && formatError(err) != "412/10185 JetStream minimum api level required" {
+		if err := CheckLevel([]byte(level)); (err == nil) != ok || (err != nil && formatError(err) != "412/10185 JetStream minimum api level required") {
 			t.Errorf("%q: %v", level, err)
 		}
 	}

@@ -228,4 +228,5 @@ var (
 	ErrConsumerStreamIdentityMismatch             = defineError(400, 10225, "consumer's stream identity does not match: {msg}")
 	ErrStreamReconfigureInProgress                = defineError(400, 10226, "stream reconfiguration already in progress")
 	ErrMessageSourceHdrNotAllowed                 = defineError(400, 10227, "message stream source header is not allowed")
+	ErrSourceConsumerFlowControlStalled           = defineError(500, 10228, "stream source consumer stalled on flow control")
 )

@@ -91,7 +91,7 @@ type DesiredStatus struct {
 	Type        string `json:"type"`
 	Description string `json:"description"`
 	// Detail names each server whose state does not match the stream's assignment yet, and gives the reason.
-	// nats-server has no such field.
+	// A response has it only if the request has an ExtensionsHeader.
 	Detail string `json:"detail,omitempty"`
 }
 
@@ -116,7 +116,7 @@ type StreamInfo struct {
 	Cluster *ClusterInfo  `json:"cluster,omitempty"`
 	Mirror  *SourceInfo   `json:"mirror,omitempty"`
 	Sources []*SourceInfo `json:"sources,omitempty"`
-	Sync    *SyncInfo     `json:"sync,omitempty"`
+	Sync    *SyncInfo     `json:"sync,omitempty"` // only if the request has an ExtensionsHeader
 	Time    *time.Time    `json:"ts,omitempty"`
 
 	Alternates []StreamAlternate `json:"alternates,omitempty"`
@@ -227,6 +227,9 @@ type StoredMsg struct {
 type MsgGetResponse struct {
 	Response
 	Message *StoredMsg `json:"message,omitempty"`
+	// IsLastMatch is set if no later message matches MsgGetRequest.NextFor. A response has it only if the request has an
+	// ExtensionsHeader.
+	IsLastMatch bool `json:"is_last_match,omitempty"`
 }
 
 // MsgDeleteRequest is the body of a request to delete one message.
@@ -274,7 +277,8 @@ type ConsumerInfo struct {
 	PauseRemaining time.Duration        `json:"pause_remaining,omitempty"`
 	Time           time.Time            `json:"ts"`
 	PriorityGroups []PriorityGroupState `json:"priority_groups,omitempty"`
-	// Origin describes the consumer's stream, for a mirror or source that reads through this consumer.
+	// Origin describes the consumer's stream, for a mirror or source that reads through this consumer. A response has it
+	// only if the request has an ExtensionsHeader.
 	Origin *OriginInfo `json:"origin,omitempty"`
 }
 
@@ -397,9 +401,15 @@ func (q *MsgGetRequest) Selects() bool {
 
 // Conflicts reports whether the request has selectors that exclude each other. [jetstream-api.md 6.5, 7]
 func (q *MsgGetRequest) Conflicts() bool {
-	last, multi := q.LastFor != "", len(q.MultiLast) > 0
-	return q.Seq > 0 && (last || q.StartTime != nil) || q.StartTime != nil && last || last && (q.NextFor != "" || q.Batch > 0 || multi) ||
-		q.NextFor != "" && multi || q.UpToSeq > 0 && q.UpToTime != nil
+	last, next, multi := q.LastFor != "", q.NextFor != "", len(q.MultiLast) > 0
+	switch {
+	case q.Seq > 0 && q.StartTime != nil, q.UpToSeq > 0 && q.UpToTime != nil, next && multi:
+		return true
+	case last:
+		hasStart := q.Seq > 0 || q.StartTime != nil
+		return hasStart || next || multi || q.Batch > 0
+	}
+	return false
 }
 
 // NoItems sets the list to empty rather than null, as an error response requires. [J-6]

@@ -52,6 +52,9 @@ func checkMirror(c *StreamConfig, env *StreamEnv) *Error {
 				return ErrMirrorMaxMessageSizeTooBig
 			}
 			// A mirror serves direct gets on behalf of its origin stream if the origin allows direct gets.
+			if env.pedantic && c.MirrorDirect != o.AllowDirect {
+				return ErrPedantic.With("origin stream has direct get set, mirror has it disabled") // in either direction
+			}
 			c.MirrorDirect = o.AllowDirect
 		}
 		return nil
@@ -62,8 +65,9 @@ func checkMirror(c *StreamConfig, env *StreamEnv) *Error {
 // hasValidConsumer checks the settings of a mirror or source that reads from a durable consumer. The consumer name and
 // the deliver subject must be valid. A start position, a filter and transforms are not allowed.
 func (s *StreamSource) hasValidConsumer() bool {
-	return ValidName(s.Consumer.Name) && subject.ValidLiteral(s.Consumer.DeliverSubject) &&
-		s.OptStartSeq == 0 && s.OptStartTime == nil && s.FilterSubject == "" && len(s.SubjectTransforms) == 0
+	hasStart := s.OptStartSeq != 0 || s.OptStartTime != nil
+	hasFilter := s.FilterSubject != "" || len(s.SubjectTransforms) > 0
+	return ValidName(s.Consumer.Name) && subject.ValidLiteral(s.Consumer.DeliverSubject) && !hasStart && !hasFilter
 }
 
 // checkTransforms validates the subject transforms of a mirror or source. The last three parameters are the errors to

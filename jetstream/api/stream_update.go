@@ -136,7 +136,7 @@ func (c *StreamConfig) Shown() *StreamConfig {
 // Stamp records in the metadata the minimum API level that the consumer's features require.
 func (c *ConsumerConfig) Stamp() {
 	level := 0
-	if c.PauseUntil != nil && !c.PauseUntil.IsZero() || len(c.PriorityGroups) > 0 || c.PriorityPolicy != PriorityNone {
+	if (c.PauseUntil != nil && !c.PauseUntil.IsZero()) || len(c.PriorityGroups) > 0 || c.PriorityPolicy != PriorityNone {
 		level = 1
 	}
 	if c.AckPolicy == AckFlowControl {

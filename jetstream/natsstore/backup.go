@@ -197,7 +197,7 @@ func (b *tarReader) readConfig() error {
 func (b *tarReader) readBlockFile(file string) error {
 	name, suffix, _ := strings.Cut(file, ".")
 	number, err := strconv.ParseUint(name, 10, 64)
-	if err != nil || suffix != "blk" && suffix != "idx" {
+	if err != nil || (suffix != "blk" && suffix != "idx") {
 		// Ignore other index files, which are not needed.
 		return nil
 	}

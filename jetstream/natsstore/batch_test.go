@@ -70,7 +70,7 @@ func TestPartialBatchIsCompleted(t *testing.T) {
 		t.Errorf("%d blocks, notes %q", s.Blocks(), s.Notes)
 	}
 	for skip := range 3 {
-		if later, _ := readFrom(t, s, skip); later[7] != want[7] || skip < 2 && later[5] != want[5] || skip == 2 && len(later) != 2 {
+		if later, _ := readFrom(t, s, skip); later[7] != want[7] || (skip < 2 && later[5] != want[5]) || (skip == 2 && len(later) != 2) {
 			t.Errorf("from block %d on there is %v", skip, later)
 		}
 	}

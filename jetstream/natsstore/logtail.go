@@ -228,7 +228,7 @@ func (r *logReader) dropBatch(next *loggedMessage) {
 // blocks. A match reveals the stream sequence of m. alignWithStoredMessages uses that sequence to correct r.numRejected.
 func (r *logReader) alignWithStoredMessages(m *loggedMessage) bool {
 	i := slices.IndexFunc(r.lastRecords, func(end store.Record) bool {
-		same := end.Subject == nil || bytes.Equal(end.Subject, m.Subject) && bytes.Equal(end.Payload, m.Payload)
+		same := end.Subject == nil || (bytes.Equal(end.Subject, m.Subject) && bytes.Equal(end.Payload, m.Payload))
 		// All messages of an atomic batch have the same time, so compare the sequence too.
 		return same && end.Time == m.Time && m.number-r.numRejected >= end.Seq
 	})

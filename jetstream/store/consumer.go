@@ -40,6 +40,7 @@ type ConsumerState struct {
 	Redelivered map[uint64]uint64
 
 	pending    []Pending // sorted by StreamSeq; an entry whose ConsumerSeq is 0 has been acknowledged
+	storage    []Pending // empty; the start of the array in which pending moves on, if makeRoom has allocated that
 	numPending int       // number of entries in pending that are not acknowledged
 }
 
@@ -115,9 +116,23 @@ func (s *ConsumerState) Deliver(d Delivery, noAck bool) {
 	if i < len(s.pending) && s.pending[i].StreamSeq == d.StreamSeq {
 		s.pending[i] = p
 	} else {
+		if len(s.pending) == cap(s.pending) {
+			s.makeRoom()
+			i, _ = s.find(d.StreamSeq)
+		}
 		s.pending = slices.Insert(s.pending, i, p)
 	}
 	s.numPending++
+}
+
+// makeRoom drops the acknowledged entries, and moves the others to the start of an array that they fill at most half.
+func (s *ConsumerState) makeRoom() {
+	live := slices.DeleteFunc(s.pending, func(p Pending) bool { return p.ConsumerSeq == 0 })
+	if cap(s.storage) < max(2*len(live), 1) {
+		s.storage = make([]Pending, 0, max(2*len(live), cap(s.storage)+cap(s.storage)/2, 1))
+	}
+	s.pending = s.storage[:len(live)]
+	copy(s.pending, live)
 }
 
 // Ack applies an acknowledgement; see Consumer.Ack.
@@ -186,16 +201,13 @@ func (s *ConsumerState) advanceFloor() {
 		n++
 	}
 	if n == len(s.pending) {
-		s.pending = s.pending[:0]
+		s.pending = s.storage
 		s.AckFloor = s.Delivered
 		return
 	}
 	s.AckFloor.Stream = max(s.AckFloor.Stream, s.pending[n].StreamSeq-1)
 	s.AckFloor.Consumer = max(s.AckFloor.Consumer, s.pending[n].ConsumerSeq-1)
-	if n > 0 && (2*n >= len(s.pending) || n > 512) {
-		// Shift rather than reslice, so that the capacity is reused.
-		s.pending = s.pending[:copy(s.pending, s.pending[n:])]
-	}
+	s.pending = s.pending[n:]
 }
 
 // IsSourceCursor reports whether the named consumer state belongs to a mirror or source rather than to a real

@@ -145,3 +145,25 @@ func TestAckFloorWithSequenceGaps(t *testing.T) {
 		}
 	}
 }
+
+// An acknowledgement leaves the other pending messages in place, and one that never comes does not make the list grow.
+func TestPendingListFollowsPendingMessages(t *testing.T) {
+	const window = 10_000
+	for _, firstAcked := range []uint64{1, 2} {
+		var s ConsumerState
+		moves := 0
+		for seq := uint64(1); seq <= 20*window; seq++ {
+			s.Deliver(Delivery{ConsumerSeq: seq, StreamSeq: seq, Count: 1}, false)
+			newest := &s.pending[len(s.pending)-1]
+			if seq >= window+firstAcked {
+				s.Ack(seq-window, false)
+			}
+			if newest != &s.pending[len(s.pending)-1] {
+				moves++
+			}
+		}
+		if moves > 0 || cap(s.storage) > 4*window || s.NumPending() != window+int(firstAcked)-1 {
+			t.Errorf("%d pending messages have %d entries, which acknowledgements have moved %d times", s.NumPending(), cap(s.storage), moves)
+		}
+	}
+}

@@ -20,7 +20,7 @@ var (
 	ErrUnreadable = errors.New("message cannot be read at the moment")
 	// ErrReplicasUnavailable means that the message is damaged on this replica, and another replica that may have it
 	// does not respond. It wraps ErrLost.
-	ErrReplicasUnavailable = fmt.Errorf("%w, and other copies of it do not answer", ErrLost)
+	ErrReplicasUnavailable = fmt.Errorf("%w, and the other replicas do not respond", ErrLost)
 )
 
 // Errors that explain why the store refused a message. Their texts are the descriptions of JetStream API error 10077.
@@ -43,7 +43,7 @@ var (
 var (
 	// ErrFull means that the disk is full, or that the system has run out of another resource, such as file
 	// descriptors; the wrapped error says which. Nothing was changed, and the operation can be retried. [J-70]
-	ErrFull = errors.New("the system has run out of what storing takes")
+	ErrFull = errors.New("the system has run out of a resource that the store needs")
 	// ErrUncommitted means that the operation must wait until Raft has committed all proposed entries.
 	ErrUncommitted = errors.New("the stream has uncommitted changes")
 	// ErrAhead is the former name of ErrUncommitted.

@@ -12,7 +12,7 @@ type Expiry struct {
 type ExpiryHeap []Expiry
 
 func (h ExpiryHeap) less(i, j int) bool {
-	return h[i].Expires < h[j].Expires || h[i].Expires == h[j].Expires && h[i].Seq < h[j].Seq
+	return h[i].Expires < h[j].Expires || (h[i].Expires == h[j].Expires && h[i].Seq < h[j].Seq)
 }
 
 // Add adds a message.

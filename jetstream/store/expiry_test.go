@@ -21,7 +21,7 @@ func TestHeapSorts(t *testing.T) {
 	last := Expiry{}
 	for i, w := range want {
 		got := h.Pop()
-		if got.Expires != w || i > 0 && got.Expires == last.Expires && got.Seq < last.Seq {
+		if got.Expires != w || (i > 0 && got.Expires == last.Expires && got.Seq < last.Seq) {
 			t.Fatalf("entry %d is %+v after %+v, want expiry %d", i, got, last, w)
 		}
 		last = got

@@ -70,5 +70,5 @@ func (l *Limits) Exceeded(have Totals) bool {
 	if l.DiscardNew {
 		return false
 	}
-	return l.MaxMsgs > 0 && have.Messages > uint64(l.MaxMsgs) || l.MaxBytes > 0 && have.Bytes > uint64(l.MaxBytes)
+	return (l.MaxMsgs > 0 && have.Messages > uint64(l.MaxMsgs)) || (l.MaxBytes > 0 && have.Bytes > uint64(l.MaxBytes))
 }

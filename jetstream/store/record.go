@@ -21,6 +21,8 @@ const (
 	RollupNone Rollup = iota
 	RollupSubject
 	RollupAll
+	// RollupMatching is like RollupSubject, but the subject is a valid filter, and its wildcards match other subjects.
+	RollupMatching
 )
 
 // Record is one message.

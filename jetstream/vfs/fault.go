@@ -65,7 +65,7 @@ func FailNth(op Op, suffix string, nth int, sticky bool, err error) func(int, Op
 		mu.Lock()
 		defer mu.Unlock()
 		seen++
-		if seen == nth || sticky && seen > nth {
+		if seen == nth || (sticky && seen > nth) {
 			return err
 		}
 		return nil

@@ -150,7 +150,7 @@ func (n *memNode) crash(rng *rand.Rand) *memNode {
 		for at := 0; at < len(w.data); {
 			abs := w.off + int64(at)
 			end := min(len(w.data), at+int(sectorBytes-abs%sectorBytes))
-			if fate == 0 || fate == 1 && rng.IntN(2) == 0 {
+			if fate == 0 || (fate == 1 && rng.IntN(2) == 0) {
 				at = end
 				continue
 			}

@@ -1,5 +1,6 @@
 // Package bench_test measures a whole server through sockets and the public
-// client library. Compare runs with benchstat; the numbers of one run say little.
+// client library, for what the workloads of test/compare do not cover. Compare
+// runs with benchstat; the numbers of one run say little.
 //
 //	go test -run - -bench . -count 10 ./test/bench
 //	MIDGE_TEST_ONLY=binary MIDGE_TEST_BIN=/path/to/server go test -run - -bench . ./test/bench
@@ -12,7 +13,6 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -28,12 +28,6 @@ func window(sizeBytes int) int64 { return int64(max(64, min(4096, (4<<20)/max(si
 
 // wakeEvery is the number of messages that a counter receives between two wakeups of the goroutine that waits for it.
 const wakeEvery = 16
-
-// benchTimeout is the timeout of a request.
-const benchTimeout = 20 * time.Second
-
-// payloadSizes lists the payload sizes to benchmark, in bytes.
-var payloadSizes = []int{16, 128, 1024, 16 << 10}
 
 // counter counts the messages on a subject and signals when a number is reached.
 type counter struct {
@@ -121,75 +115,6 @@ func message(size int) *nats.Msg {
 	return m
 }
 
-func BenchmarkOneToOne(b *testing.B) {
-	for _, size := range payloadSizes {
-		b.Run(fmt.Sprintf("%dB", size), func(b *testing.B) {
-			srv := harness.StartForBenchmark(b, "")
-			c := subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "")
-			nc := harness.Connect(b, srv)
-			b.SetBytes(int64(size))
-			b.ResetTimer()
-			publish(b, nc, message(size), c, int64(b.N), 1)
-			reportMessageRate(b, int64(b.N))
-		})
-	}
-}
-
-// BenchmarkHeaders measures the throughput of messages with headers that the server only has to forward.
-func BenchmarkHeaders(b *testing.B) {
-	headers := map[string]nats.Header{
-		"plain":       {"Order": {"7"}, "Customer": {"4711"}},
-		"traceparent": {"traceparent": {"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"}},
-	}
-	for name, header := range headers {
-		b.Run(name, func(b *testing.B) {
-			srv := harness.StartForBenchmark(b, "")
-			c := subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "")
-			m := message(128)
-			m.Header = header
-			nc := harness.Connect(b, srv)
-			b.ResetTimer()
-			publish(b, nc, m, c, int64(b.N), 1)
-			reportMessageRate(b, int64(b.N))
-		})
-	}
-}
-
-// BenchmarkTraced measures the throughput when every message is traced, with and without Nats-Trace-Only.
-func BenchmarkTraced(b *testing.B) {
-	for _, only := range []string{"false", "true"} {
-		b.Run("only="+only, func(b *testing.B) {
-			srv := harness.StartForBenchmark(b, "")
-			harness.SkipIfOlderThan(b, srv, "2.11", "message tracing")
-			subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "")
-			traces := subscribeCounter(b, harness.Connect(b, srv), "trace", "")
-			m := message(128)
-			m.Header = nats.Header{"Nats-Trace-Dest": {"trace"}, "Nats-Trace-Only": {only}}
-			nc := harness.Connect(b, srv)
-			b.ResetTimer()
-			publish(b, nc, m, traces, int64(b.N), 1)
-			reportMessageRate(b, int64(b.N))
-		})
-	}
-}
-
-// One publisher, many subscribers.
-func BenchmarkFanOut(b *testing.B) {
-	for _, subscribers := range []int{10, 100} {
-		b.Run(fmt.Sprint(subscribers), func(b *testing.B) {
-			srv := harness.StartForBenchmark(b, "")
-			c := subscribeCounter(b, harness.Connect(b, srv), "bench.subject", "")
-			for range subscribers - 1 {
-				c.addSubscription(b, harness.Connect(b, srv), "bench.subject", "")
-			}
-			nc := harness.Connect(b, srv)
-			b.ResetTimer()
-			publish(b, nc, message(128), c, int64(b.N), int64(subscribers))
-			reportMessageRate(b, int64(b.N*subscribers))
-		})
-	}
-}
-
 // BenchmarkFanIn measures many publishers that send to one queue group, which has either one member or several.
 func BenchmarkFanIn(b *testing.B) {
 	for _, members := range []int{1, 4} {
@@ -225,39 +150,6 @@ func BenchmarkFanIn(b *testing.B) {
 			reportMessageRate(b, each*publishers)
 		})
 	}
-}
-
-// BenchmarkRequest measures the time per request: for one request at a time, for many concurrent requests, and for a
-// request without responders.
-func BenchmarkRequest(b *testing.B) {
-	srv := harness.StartForBenchmark(b, "")
-	harness.Respond(b, harness.Connect(b, srv), "bench.request", func(m *nats.Msg) []byte { return m.Data })
-	b.Run("alone", func(b *testing.B) {
-		nc := harness.Connect(b, srv)
-		for b.Loop() {
-			harness.Request(b, nc, "bench.request", "0123456789abcdef")
-		}
-	})
-	b.Run("parallel", func(b *testing.B) {
-		nc := harness.Connect(b, srv)
-		b.SetParallelism(16)
-		b.RunParallel(func(pb *testing.PB) {
-			for pb.Next() {
-				if _, err := nc.Request("bench.request", []byte("0123456789abcdef"), benchTimeout); err != nil {
-					b.Error(err)
-					return
-				}
-			}
-		})
-	})
-	b.Run("no responders", func(b *testing.B) {
-		nc := harness.Connect(b, srv)
-		for b.Loop() {
-			if _, err := nc.Request("bench.nobody", nil, benchTimeout); err != nats.ErrNoResponders {
-				b.Fatal(err)
-			}
-		}
-	})
 }
 
 // A client connects, subscribes and disconnects.

@@ -164,7 +164,7 @@ func TestProxyProtocolSkipsWebSocketAndInProcess(t *testing.T) {
 }
 
 // Clients are served behind a real load balancer, which sends both versions, extensions and
-// health checks of its own. [V-20]
+// health checks of its own. [V-20] [V-22]
 func TestBehindHAProxy(t *testing.T) {
 	for name, mode := range proxyTLSModes(t) {
 		t.Run(name, func(t *testing.T) {
@@ -178,9 +178,7 @@ func TestBehindHAProxy(t *testing.T) {
 					t.Errorf("with %s the address is %s, want %s", send, got, dialer.local)
 				}
 			}
-			if strings.Contains(srv.Log(), "PROXY") {
-				t.Errorf("the log complains:\n%s", srv.Log())
-			}
+			expectQuietLog(t, srv)
 		})
 	}
 }

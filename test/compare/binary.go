@@ -13,6 +13,9 @@ import (
 // midgePackage is the main package of a midge binary.
 const midgePackage = "github.com/midge-nats/midge/cmd/midge"
 
+// midgePrefix begins the version of a midge binary.
+const midgePrefix = "midge "
+
 // serverBinary is a server program to measure.
 type serverBinary struct {
 	name    string // chosen by the user
@@ -26,7 +29,7 @@ func (o *options) addBinary(arg string) error {
 	if !ok || name == "" || path == "" {
 		return errors.New("want NAME=PATH")
 	}
-	if name == limitName || slices.ContainsFunc(o.binaries, func(b serverBinary) bool { return b.name == name }) {
+	if name == limitName || name == mosquittoName || slices.ContainsFunc(o.binaries, func(b serverBinary) bool { return b.name == name }) {
 		return fmt.Errorf("the name %q is taken", name)
 	}
 	path, err := exec.LookPath(path)
@@ -46,7 +49,7 @@ func (o *options) addBinary(arg string) error {
 func queryVersion(path string) (string, error) {
 	prefix, args := "", []string{"--version"}
 	if info, err := buildinfo.ReadFile(path); err == nil && info.Path == midgePackage {
-		prefix, args = "midge ", []string{"version", "--build"}
+		prefix, args = midgePrefix, []string{"version", "--build"}
 	}
 	out, err := exec.Command(path, args...).Output()
 	if err != nil {
@@ -55,6 +58,8 @@ func queryVersion(path string) (string, error) {
 	line, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
 	return prefix + strings.Replace(line, ": v", " ", 1), nil
 }
+
+func (b serverBinary) isMidge() bool { return strings.HasPrefix(b.version, midgePrefix) }
 
 // hasSyncInterval reports whether the server supports the option sync_interval. Before 2.10 the interval is fixed at
 // two minutes.

@@ -51,6 +51,19 @@ func TestEveryWorkloadRuns(t *testing.T) {
 	running.Wait()
 }
 
+func TestMQTTWorkloadsRunOnMosquitto(t *testing.T) {
+	t.Parallel()
+	b, err := findMosquitto()
+	if err != nil {
+		t.Skip("Mosquitto:", err)
+	}
+	for _, w := range workloads {
+		if w.runsOnMosquitto() {
+			t.Run(w.name, func(t *testing.T) { checkWorkload(t, w, b) })
+		}
+	}
+}
+
 func checkWorkload(t *testing.T, w workload, b serverBinary) {
 	f, err := runWorkload(t.Context(), w, min(w.count, 2), b)
 	if err != nil {
@@ -60,8 +73,8 @@ func checkWorkload(t *testing.T, w workload, b serverBinary) {
 		t.Error("no figures")
 	}
 	for name, v := range f {
-		mayBeZero := name == memory || name == memoryPerItem || name == kernelShare || name == idleCoreShare
-		if math.IsNaN(v) || math.IsInf(v, 0) || v <= 0 && !mayBeZero {
+		mayBeZero := name == memory || name == anonymousMemory || name == memoryPerItem || name == kernelShare || name == idleCoreShare
+		if math.IsNaN(v) || math.IsInf(v, 0) || (v <= 0 && !mayBeZero) {
 			t.Errorf("%s is %v", name, v)
 		}
 	}
@@ -126,20 +139,27 @@ func TestOnlyWholeRunRewritesPages(t *testing.T) {
 		t.Fatalf("a partial or failed run wrote:\n%s\n%s", read(page), read(readme))
 	}
 
-	run(0, harness.Binary(t))
-	var results map[string]metricsByBinary
-	if err := json.Unmarshal([]byte(read(raw)), &results); err != nil || len(results) != 2 || len(results["kv-put"]["b"]) != 2 {
+	// Two partial runs make a whole one.
+	run(0, harness.Binary(t), "-run", "^p1s1-128$")
+	if stdout := run(0, harness.Binary(t), "-resume"); strings.Contains(stdout, "p1s1-128") || !strings.Contains(stdout, "kv-put") {
+		t.Errorf("stdout:\n%s", stdout)
+	}
+	var saved savedRun
+	if err := json.Unmarshal([]byte(read(raw)), &saved); err != nil || len(saved.Workloads) != 2 || len(saved.Workloads["kv-put"]["b"]) != 2 {
 		t.Fatalf("%v: %s", err, read(raw))
+	}
+	if status, _, stderr := invoke(t, "-bin", "a="+harness.Binary(t), "-json", raw, "-resume"); status != 1 || !strings.Contains(stderr, "has 2 rounds") {
+		t.Errorf("resuming with other settings: status %d, stderr:\n%s", status, stderr)
 	}
 	old, _ := parsePage(samplePage)
 	p, err := readPage(page)
 	if err != nil || len(p.rows) != len(old.rows) || p.before != old.before || p.after != old.after {
 		t.Fatalf("%v: the page has become:\n%s", err, read(page))
 	}
-	ratio := formatFactor(results["p1s1-128"].ratioToBaseline("a", "b", rate))
+	ratio := formatFactor(saved.Workloads["p1s1-128"].ratioToBaseline("a", "b", rate))
 	sockets, library := p.rows[0].figures, p.rows[2].figures
-	if sockets[ratioColumn] != ratio || sockets[clientCPUColumn] != "" || library[shareColumn] == "" ||
-		library[clientCPUColumn] == "" && runtime.GOOS == "linux" || !strings.Contains(p.caption, "2 rounds at scale 0.001") {
+	if sockets[ratioColumn] != ratio || sockets[clientCPUColumn] != "" || library[shareColumn] == "" || library[ownLatencyColumn] == "" ||
+		(library[clientCPUColumn] == "" && runtime.GOOS == "linux") || !strings.Contains(p.caption, "2 rounds at scale 0.001") {
 		t.Errorf("the page has become:\n%s", p)
 	}
 	if want := strings.Replace(sampleReadme, "444", ratio, 1); read(readme) != want {
@@ -180,6 +200,7 @@ func TestCommandLine(t *testing.T) {
 		{[]string{"-bin", midge, "-bin", midge}, 2, "is taken"},
 		{[]string{"-bin", midge, "-page", performancePage}, 2, "exactly two"},
 		{[]string{"-list", "route"}, 2, "unexpected argument"},
+		{[]string{"-resume"}, 2, "needs -json"},
 		{[]string{"-rounds", "0"}, 2, "at least 1"},
 		{[]string{"-scale", "NaN"}, 2, "-scale must"},
 		{[]string{"-run", "("}, 2, "missing closing"},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,7 @@ type benchEnv struct {
 	entryServer, exitServer *server // the servers of the publishers and of the subscribers
 	webSocketAddr           string
 	libraryConns            []*nats.Conn
+	devices                 sync.Map // has the net.Conn of each MQTT connection
 	closers                 []func()
 	probeCount              int // number of probe messages that awaitInterest has used
 }
@@ -106,16 +108,28 @@ func (e *benchEnv) measureTasks(n int, tasks ...func() error) (metricValues, err
 			f[kernelShare] = 100 * float64(after.kernelCPU-before.kernelCPU) / float64(used)
 		}
 	}
-	e.recordMemoryGrowth(f, memory, resourceUsage{}, 1<<20)
+	e.recordMemory(f, resourceUsage{})
 	return f, nil
 }
 
-// recordMemoryGrowth records in f[name] how much the servers' memory has grown, compared with the earlier measurement in before.
-// The value is in units of unitBytes.
-func (e *benchEnv) recordMemoryGrowth(f metricValues, name metric, before resourceUsage, unitBytes float64) {
-	if now := e.usage().memoryBytes; now > 0 {
-		f[name] = float64(now-before.memoryBytes) / unitBytes
+// measureOperations is like measureTasks for the tasks of newWorkerTasks. It also measures the latency of each call of work.
+func (e *benchEnv) measureOperations(workers, times int, work func(worker, i int) error) (metricValues, error) {
+	return e.measureOperationsOf(1, workers, times, work)
+}
+
+// measureOperationsOf is like measureOperations, for calls that each move the given number of messages.
+func (e *benchEnv) measureOperationsOf(messages, workers, times int, work func(worker, i int) error) (metricValues, error) {
+	latencies := make([]time.Duration, workers*times)
+	f, err := e.measureTasks(messages*workers*times, newWorkerTasks(workers, times, func(worker, i int) error {
+		began := time.Now()
+		err := work(worker, i)
+		latencies[worker*times+i] = time.Since(began)
+		return err
+	})...)
+	if err == nil {
+		f.addLatencies(latencies)
 	}
+	return f, err
 }
 
 // idle leaves the servers idle for a while.

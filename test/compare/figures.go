@@ -18,9 +18,9 @@ const (
 	cpu             metric = "cpu-µs"       // processor time per message
 	kernelShare     metric = "kernel-%"     // the kernel's share of that time
 	clientCPU       metric = "client-µs"    // processor time per message of a load generator that uses nats.go
-	memory          metric = "memory-MB"    // resident memory
-	anonymousMemory metric = "anon-MB"      // resident memory without the pages of the executable and other files
-	memoryPerItem   metric = "each-KB"      // resident memory per connection or subscription
+	memory          metric = "resident-MB"  // resident set size, as ps shows it
+	anonymousMemory metric = "anon-MB"      // allocated memory: the resident set without the pages of files
+	memoryPerItem   metric = "each-KB"      // allocated memory per connection or subscription
 	latency50       metric = "p50-µs"       // median
 	latency99       metric = "p99-µs"       // 99th percentile
 	latency999      metric = "p999-µs"      // 99.9th percentile

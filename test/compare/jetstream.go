@@ -107,7 +107,7 @@ func (e *benchEnv) createFilledStream(storage jetstream.StorageType, n int) (jet
 	if err != nil {
 		return nil, err
 	}
-	return s, c.publishToStream(n, 1024, len(payload))
+	return s, c.publishToStream(n, 1024, len(payload), nil)
 }
 
 // ackInbox is where a raw publisher gets its acknowledgements.
@@ -116,15 +116,24 @@ const ackInbox = "_INBOX.js"
 // dialPublisher returns a connection for publishToStream.
 func (e *benchEnv) dialPublisher() (*conn, error) { return e.dial(e.entryServer, ackInbox) }
 
-// publishToStream publishes n messages to the stream, with a limited number of acknowledgements outstanding.
-func (c *conn) publishToStream(n, outstanding, size int) error {
+// publishToStream publishes n messages to the stream, with a limited number of acknowledgements outstanding. Unless
+// latencies is nil, it stores there how long each acknowledgement took.
+func (c *conn) publishToStream(n, outstanding, size int, latencies []time.Duration) error {
 	data, sent := bytes.Repeat([]byte("x"), size), 0
+	began, now := time.Now(), time.Duration(0)
 	for acked := range n {
 		for ; sent < min(n, acked+outstanding); sent++ {
 			fmt.Fprintf(&c.queued, "PUB "+streamPrefix+"%d "+ackInbox+" %d\r\n%s\r\n", sent%streamSubjects, size, data)
+			if latencies != nil {
+				latencies[sent] = -now
+			}
 		}
 		if err := c.readAck(); err != nil {
 			return fmt.Errorf("after %d of %d acknowledgements: %w", acked, n, err)
+		}
+		if latencies != nil {
+			now = time.Since(began)
+			latencies[acked] += now
 		}
 	}
 	return nil

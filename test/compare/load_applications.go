@@ -86,10 +86,10 @@ func manyStreamsWorkload(most int) workloadFunc {
 			}
 		}
 		each := n / len(names)
-		return e.measureTasks(each*len(names), newWorkerTasks(len(names), each, func(stream, _ int) error {
+		return e.measureOperations(len(names), each, func(stream, _ int) error {
 			_, err := js.Publish(e.ctx, names[stream], payload)
 			return err
-		})...)
+		})
 	})
 }
 
@@ -172,7 +172,7 @@ func measureConsumerChurn(e *benchEnv, js jetstream.JetStream, n int) (metricVal
 		return nil, err
 	}
 	each := max(1, n/clientCount)
-	return e.measureTasks(each*clientCount, newWorkerTasks(clientCount, each, func(_, _ int) error {
+	return e.measureOperations(clientCount, each, func(_, _ int) error {
 		c, err := s.CreateConsumer(e.ctx, jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy, InactiveThreshold: stallTimeout})
 		if err != nil {
 			return err
@@ -183,7 +183,7 @@ func measureConsumerChurn(e *benchEnv, js jetstream.JetStream, n int) (metricVal
 			return err
 		}
 		return s.DeleteConsumer(e.ctx, c.CachedInfo().Name)
-	})...)
+	})
 }
 
 // measureKeyValuePut measures synchronous puts to a key-value bucket.
@@ -193,15 +193,14 @@ func measureKeyValuePut(e *benchEnv, js jetstream.JetStream, n int) (metricValue
 	if err != nil {
 		return nil, err
 	}
-	return e.measureTasks(n, newWorkerTasks(1, n, func(_, i int) error {
+	return e.measureOperations(1, n, func(_, i int) error {
 		_, err := kv.Put(e.ctx, fmt.Sprint("key.", i%keys), payload)
 		return err
-	})...)
+	})
 }
 
 // measureKeyValueGet reads the keys of a bucket out of order.
 func measureKeyValueGet(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
-	const stride = 7919 // a prime
 	keys, each := min(20_000, n), max(1, n/clientCount)
 	kv, err := js.CreateKeyValue(e.ctx, jetstream.KeyValueConfig{Bucket: "B"})
 	if err != nil {
@@ -210,10 +209,10 @@ func measureKeyValueGet(e *benchEnv, js jetstream.JetStream, n int) (metricValue
 	if err := e.publishAsync(js, keys, func(i int) string { return fmt.Sprint("$KV.B.k", i) }); err != nil {
 		return nil, err
 	}
-	return e.measureTasks(each*clientCount, newWorkerTasks(clientCount, each, func(reader, i int) error {
-		_, err := kv.Get(e.ctx, fmt.Sprint("k", (i%keys*stride+reader*keys/clientCount)%keys))
+	return e.measureOperations(clientCount, each, func(reader, i int) error {
+		_, err := kv.Get(e.ctx, fmt.Sprint("k", (i%keys*keyStride+reader*keys/clientCount)%keys))
 		return err
-	})...)
+	})
 }
 
 // measureObjectPutGet measures writing objects to an object store and reading them back. Its rate counts megabytes.
@@ -225,7 +224,7 @@ func measureObjectPutGet(e *benchEnv, js jetstream.JetStream, n int) (metricValu
 	megabytes := min(8, n)
 	data := make([]byte, megabytes<<20)
 	rand.Read(data)
-	return e.measureTasks(n/megabytes*megabytes, newWorkerTasks(1, n/megabytes, func(_, i int) error {
+	return e.measureOperationsOf(megabytes, 1, n/megabytes, func(_, i int) error {
 		name := fmt.Sprint("o", i)
 		if _, err := store.PutBytes(e.ctx, name, data); err != nil {
 			return err
@@ -243,5 +242,5 @@ func measureObjectPutGet(e *benchEnv, js jetstream.JetStream, n int) (metricValu
 			err = errors.New("an object came back changed")
 		}
 		return err
-	})...)
+	})
 }

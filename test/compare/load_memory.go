@@ -10,10 +10,26 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
+// recordMemory records how much the servers' allocated memory and resident size have grown since an earlier measurement. It
+// records nothing if the system does not report them.
+func (e *benchEnv) recordMemory(f metricValues, before resourceUsage) {
+	if now := e.usage(); now.memoryBytes > 0 {
+		f[anonymousMemory] = float64(now.anonymousBytes-before.anonymousBytes) / (1 << 20)
+		f[memory] = float64(now.memoryBytes-before.memoryBytes) / (1 << 20)
+	}
+}
+
+// recordMemoryPerItem records the memory that the servers have allocated for each of n items since an earlier measurement.
+func (e *benchEnv) recordMemoryPerItem(f metricValues, before resourceUsage, n int) {
+	if now := e.usage(); now.memoryBytes > 0 {
+		f[memoryPerItem] = float64(now.anonymousBytes-before.anonymousBytes) / float64(n) / 1024
+	}
+}
+
 // measureStartup measures a server that has only just started.
 func measureStartup(e *benchEnv, _ int) (metricValues, error) {
 	f := metricValues{startTime: milliseconds(e.entryServer.startupDuration)}
-	e.recordMemoryGrowth(f, memory, resourceUsage{}, 1<<20)
+	e.recordMemory(f, resourceUsage{})
 	return f, nil
 }
 
@@ -21,10 +37,7 @@ func measureStartup(e *benchEnv, _ int) (metricValues, error) {
 func measureMemoryAtRest(e *benchEnv, n int) (metricValues, error) {
 	f := metricValues{}
 	err := e.idle(time.Duration(n) * time.Millisecond)
-	e.recordMemoryGrowth(f, memory, resourceUsage{}, 1<<20)
-	if n := e.usage().anonymousBytes; n > 0 {
-		f[anonymousMemory] = float64(n) / (1 << 20)
-	}
+	e.recordMemory(f, resourceUsage{})
 	return f, err
 }
 
@@ -50,7 +63,7 @@ func measureIdleConnections(e *benchEnv, n int) (metricValues, error) {
 		return nil, err
 	}
 	err = e.idle(time.Duration(n) * restEach)
-	e.recordMemoryGrowth(f, memoryPerItem, before, float64(n)*1024)
+	e.recordMemoryPerItem(f, before, n)
 	return f, err
 }
 
@@ -67,7 +80,7 @@ func measureSubscriptions(e *benchEnv, n int) (metricValues, error) {
 	before := e.usage()
 	f, err := e.measureTasks(n, func() error { return c.send(lines.String()) })
 	if err == nil {
-		e.recordMemoryGrowth(f, memoryPerItem, before, float64(n)*1024)
+		e.recordMemoryPerItem(f, before, n)
 	}
 	return f, err
 }

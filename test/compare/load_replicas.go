@@ -16,10 +16,10 @@ import (
 
 // measureStreamCreation creates n replicated streams, one at a time.
 func measureStreamCreation(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
-	f, err := e.measureTasks(n, newWorkerTasks(1, n, func(_, i int) error {
+	f, err := e.measureOperations(1, n, func(_, i int) error {
 		_, err := js.CreateStream(e.ctx, jetstream.StreamConfig{Name: fmt.Sprint("R", i), Replicas: len(e.servers)})
 		return err
-	})...)
+	})
 	if err == nil {
 		f[creationTime] = 1000 / f[rate]
 		delete(f, rate)
@@ -49,7 +49,7 @@ func measureIdleStreams(e *benchEnv, n int) (metricValues, error) {
 	if before.cpu > 0 {
 		f[idleCoreShare] = 100 * float64(e.usage().cpu-before.cpu) / float64(time.Since(began))
 	}
-	e.recordMemoryGrowth(f, memory, empty, 1<<20)
+	e.recordMemory(f, empty)
 	return f, err
 }
 
@@ -103,7 +103,7 @@ func measureCatchUp(e *benchEnv, n int) (metricValues, error) {
 		return nil, err
 	}
 	followers[0].stop()
-	if err := c.publishToStream(n, 64, catchUpBytes); err != nil {
+	if err := c.publishToStream(n, 64, catchUpBytes, nil); err != nil {
 		return nil, err
 	}
 	usual, err := e.publishSteadily(js, func(sent int) bool { return sent < min(n, 5*catchUpRate) })

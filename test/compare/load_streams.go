@@ -21,7 +21,12 @@ func streamPublishWorkload(storage jetstream.StorageType, outstanding, size int)
 		if err != nil {
 			return nil, err
 		}
-		return e.measureTasks(n, func() error { return c.publishToStream(n, outstanding, size) })
+		latencies := make([]time.Duration, n)
+		f, err := e.measureTasks(n, func() error { return c.publishToStream(n, outstanding, size, latencies) })
+		if err == nil {
+			f.addLatencies(latencies)
+		}
+		return f, err
 	}
 }
 
@@ -95,14 +100,14 @@ func measureFilteredReads(e *benchEnv, n int) (metricValues, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e.measureTasks(consumers*each, newWorkerTasks(1, consumers, func(_, i int) error {
+	return e.measureOperationsOf(each, 1, consumers, func(_, i int) error {
 		filter := fmt.Sprint(streamPrefix, i*streamSubjects/consumers)
 		c, err := s.OrderedConsumer(e.ctx, jetstream.OrderedConsumerConfig{FilterSubjects: []string{filter}})
 		if err != nil {
 			return err
 		}
 		return fetch(c, each, func(jetstream.Msg) error { return nil })
-	})...)
+	})
 }
 
 // measureStreamRestart measures the time from stopping a server until the restarted server serves the stream's last message.
@@ -131,6 +136,6 @@ func measureStreamRestart(e *benchEnv, n int) (metricValues, error) {
 		return err
 	})
 	f := metricValues{startTime: milliseconds(time.Since(began))}
-	e.recordMemoryGrowth(f, memory, resourceUsage{}, 1<<20)
+	e.recordMemory(f, resourceUsage{})
 	return f, err
 }

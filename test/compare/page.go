@@ -15,8 +15,13 @@ const (
 	beginMarker = "<!-- begin: make bench-compare -->\n"
 	endMarker   = "<!-- end: make bench-compare -->\n"
 
-	tableHeader = "| | workload | midge | `nats-server` | ratio | CPU ratio | limit | share of limit | nats.go CPU |\n" +
-		"|---|---|--:|--:|--:|--:|--:|--:|--:|\n"
+	tableHeader = "| | workload | midge | `nats-server` | ratio | CPU ratio | limit | share of limit | nats.go CPU " +
+		"| midge p50 / p99 | `nats-server` p50 / p99 |\n" + headerRule
+	// The rows of MQTT workloads form a second table, which has as many columns.
+	mqttTableHeader = "| MQTT | workload | midge | `nats-server` | Mosquitto | midge CPU | `nats-server` CPU | Mosquitto CPU " +
+		"| midge p50 / p99 | `nats-server` p50 / p99 | Mosquitto p50 / p99 |\n" + headerRule
+	headerRule = "|---|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|\n"
+
 	pageColumns   = 2 + figureColumns
 	captionPrefix = "Measured on "
 )
@@ -30,14 +35,21 @@ const (
 	limitColumn
 	shareColumn
 	clientCPUColumn
+	ownLatencyColumn
+	referenceLatencyColumn
 	figureColumns
 )
 
-// headlines lists the metrics that a row can show. It shows the first that its workload measures.
-var headlines = []struct {
+// headline is the main figure of a row.
+type headline struct {
 	metric metric
 	unit   string
-}{{rate, "/s"}, {creationTime, " ms"}, {failoverTime, " ms"}, {latency50, " µs"}, {memory, " MB"}}
+}
+
+// headlines lists the metrics that a row can show. It shows the first that its workload measures.
+var headlines = []headline{
+	{rate, "/s"}, {creationTime, " ms"}, {failoverTime, " ms"}, {latency50, " µs"}, {memoryPerItem, " KB each"}, {startTime, " ms"}, {anonymousMemory, " MB"},
+}
 
 // quotedRatio matches a ratio that another page quotes from the table, such as "<!-- ratio req-1 -->1.6".
 var quotedRatio = regexp.MustCompile(`(<!-- ratio (\S+) -->)(?:\d+(?:\.\d+)?)?`)
@@ -54,6 +66,8 @@ type pageRow struct {
 	title, workload string
 	figures         [figureColumns]string
 }
+
+func (r *pageRow) isMQTT() bool { return strings.HasPrefix(r.workload, mqttPrefix) }
 
 func readPage(file string) (*resultsPage, error) {
 	text, err := os.ReadFile(file)
@@ -76,7 +90,7 @@ func parsePage(text string) (*resultsPage, error) {
 	}
 	table, caption, _ := strings.Cut(generated, "\n"+captionPrefix)
 	caption, remainder, _ := strings.Cut(caption, "\n\n")
-	rows, err := splitRows(strings.Replace(table, tableHeader, "", 1) + remainder)
+	rows, err := splitRows(strings.NewReplacer(tableHeader, "", mqttTableHeader, "").Replace(table) + remainder)
 	if err != nil {
 		return nil, err
 	}
@@ -114,28 +128,66 @@ func (p *resultsPage) has(workload string) bool {
 	return slices.ContainsFunc(p.rows, func(r pageRow) bool { return r.workload == workload })
 }
 
-// formatFigures returns the cells of a workload's row. A cell is empty if its figure was not measured.
-func formatFigures(r metricsByBinary, own, reference string) [figureColumns]string {
-	format := func(binary string, f metric, unit string) string {
-		if v, ok := r.median(binary, f); ok {
-			return formatValue(v) + unit
+// findHeadline returns the first of the headlines that a binary has, or the zero value.
+func (r metricsByBinary) findHeadline(binary string) headline {
+	for _, h := range headlines {
+		if _, ok := r.median(binary, h.metric); ok {
+			return h
 		}
+	}
+	return headline{}
+}
+
+// formatCell formats the median of a figure. It returns "" if the figure was not measured.
+func (r metricsByBinary) formatCell(binary string, f metric, unit string) string {
+	v, ok := r.median(binary, f)
+	if !ok {
 		return ""
 	}
-	for _, h := range headlines {
-		if _, ok := r.median(own, h.metric); ok {
-			return [...]string{
-				ownColumn:       format(own, h.metric, h.unit),
-				referenceColumn: format(reference, h.metric, h.unit),
-				ratioColumn:     formatFactor(r.ratioToBaseline(own, reference, h.metric)),
-				cpuRatioColumn:  formatFactor(r.ratioToBaseline(own, reference, cpu)),
-				limitColumn:     format(limitName, h.metric, h.unit),
-				shareColumn:     formatShare(r.ratioToBaseline(own, limitName, h.metric)),
-				clientCPUColumn: format(own, clientCPU, " µs"),
-			}
-		}
+	if resident, ok := r.median(binary, memory); ok && f == anonymousMemory {
+		unit += fmt.Sprintf(" (%s resident)", formatValue(resident))
 	}
-	return [figureColumns]string{}
+	return formatValue(v) + unit
+}
+
+// formatLatencies formats the median and the 99th percentile of a binary's latency, or returns "" if they were not measured.
+func (r metricsByBinary) formatLatencies(binary string) string {
+	p50, has50 := r.median(binary, latency50)
+	p99, has99 := r.median(binary, latency99)
+	switch {
+	case !has50 || !has99:
+		return ""
+	case p99 >= 10_000:
+		return fmt.Sprintf("%s / %s ms", formatValue(p50/1000), formatValue(p99/1000))
+	}
+	return fmt.Sprintf("%s / %s µs", formatValue(p50), formatValue(p99))
+}
+
+// formatFigures returns the cells of a workload's row. A cell is empty if its figure was not measured.
+func formatFigures(r metricsByBinary, own, reference string) [figureColumns]string {
+	h := r.findHeadline(own)
+	return [...]string{
+		ownColumn:              r.formatCell(own, h.metric, h.unit),
+		referenceColumn:        r.formatCell(reference, h.metric, h.unit),
+		ratioColumn:            formatFactor(r.ratioToBaseline(own, reference, h.metric)),
+		cpuRatioColumn:         formatFactor(r.ratioToBaseline(own, reference, cpu)),
+		limitColumn:            r.formatCell(limitName, h.metric, h.unit),
+		shareColumn:            formatShare(r.ratioToBaseline(own, limitName, h.metric)),
+		clientCPUColumn:        r.formatCell(own, clientCPU, " µs"),
+		ownLatencyColumn:       r.formatLatencies(own),
+		referenceLatencyColumn: r.formatLatencies(reference),
+	}
+}
+
+// formatMQTTFigures is like formatFigures, for the columns of mqttTableHeader.
+func formatMQTTFigures(r metricsByBinary, own, reference string) (cells [figureColumns]string) {
+	h, binaries := r.findHeadline(own), []string{own, reference, mosquittoName}
+	for i, b := range binaries {
+		cells[i] = r.formatCell(b, h.metric, h.unit)
+		cells[len(binaries)+i] = r.formatCell(b, cpu, " µs")
+		cells[2*len(binaries)+i] = r.formatLatencies(b)
+	}
+	return cells
 }
 
 // updateQuotedRatios replaces each quotedRatio in a text with the table's.
@@ -144,7 +196,7 @@ func (p *resultsPage) updateQuotedRatios(text string) (updated string, err error
 		match := quotedRatio.FindStringSubmatch(quote)
 		marker, workload := match[1], match[2]
 		for _, row := range p.rows {
-			if row.workload == workload && row.figures[ratioColumn] != "" {
+			if row.workload == workload && !row.isMQTT() && row.figures[ratioColumn] != "" {
 				return marker + row.figures[ratioColumn]
 			}
 		}
@@ -169,14 +221,20 @@ func formatFactor(x float64) string {
 
 // String returns the whole page.
 func (p *resultsPage) String() string {
-	var table strings.Builder
+	var table, mqttTable strings.Builder
 	for _, r := range p.rows {
+		to := &table
+		if r.isMQTT() {
+			if to = &mqttTable; to.Len() == 0 {
+				to.WriteString("\n" + mqttTableHeader)
+			}
+		}
 		if r.workload != "" {
 			r.workload = "`" + r.workload + "`"
 		}
-		writeRow(&table, append([]string{r.title, r.workload}, r.figures[:]...)...)
+		writeRow(to, append([]string{r.title, r.workload}, r.figures[:]...)...)
 	}
-	return p.before + beginMarker + "\n" + tableHeader + table.String() + "\n" + p.caption + "\n" + endMarker + p.after
+	return p.before + beginMarker + "\n" + tableHeader + table.String() + mqttTable.String() + "\n" + p.caption + "\n" + endMarker + p.after
 }
 
 func writeRow(b *strings.Builder, cells ...string) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"os"
 	"regexp"
 	"strings"
@@ -13,9 +14,9 @@ var samplePage = markdown(`# Before
 
 <!-- begin: make bench-compare -->
 
-` + tableHeader + `| to one subscriber | 'p1s1-128' | 4/s | 1/s | 444 | 6.0 | 8/s | 50% | 1 µs |
-| **a heading** | | | | | | | | |
-| never measured | 'kv-put' | | | | | | | |
+` + tableHeader + `| to one subscriber | 'p1s1-128' | 4/s | 1/s | 444 | 6.0 | 8/s | 50% | 1 µs | | |
+| **a heading** | | | | | | | | | | |
+| never measured | 'kv-put' | | | | | | | | | |
 
 Measured on 2020-01-01: a against b,
 on a small machine.
@@ -30,16 +31,54 @@ func markdown(s string) string { return strings.ReplaceAll(s, "'", "`") }
 
 func TestRowShowsHeadlineFigure(t *testing.T) {
 	for want, r := range map[string]metricsByBinary{
-		"300/s|100/s|3.0|2.0|1200/s|25%|7 µs": {
+		"300/s|100/s|3.0|2.0|1200/s|25%|7 µs||": {
 			"a": {{rate: 300, cpu: 1, clientCPU: 7, memory: 1}}, "b": {{rate: 100, cpu: 2, clientCPU: 9}}, limitName: {{rate: 1200}},
 		},
-		"40 µs|20 µs|0.50||10 µs|25%|": {"a": {{latency50: 40, memory: 1}}, "b": {{latency50: 20}}, limitName: {{latency50: 10}}},
-		"10 MB|15 MB|1.5||||":          {"a": {{memory: 10}}, "b": {{memory: 15}}},
-		"||||||":                       nil,
+		"40 µs|20 µs|0.50||10 µs|25%||40 / 90 µs|0.02 / 12 ms": {
+			"a": {{latency50: 40, latency99: 90, memory: 1}}, "b": {{latency50: 20, latency99: 12_000}}, limitName: {{latency50: 10}},
+		},
+		"10 MB (30 resident)|15 MB (20 resident)|1.5||||||": {
+			"a": {{anonymousMemory: 10, memory: 30}}, "b": {{anonymousMemory: 15, memory: 20}},
+		},
+		"||||||||": nil,
 	} {
 		if got := formatFigures(r, "a", "b"); strings.Join(got[:], "|") != want {
 			t.Errorf("got %q, want %s", got, want)
 		}
+	}
+}
+
+func TestMQTTRowShowsThreeServers(t *testing.T) {
+	r := metricsByBinary{"a": {{rate: 3, cpu: 4, latency50: 5, latency99: 6}}, "b": {{rate: 2, cpu: 7}}, mosquittoName: {{rate: 1, cpu: 8}}}
+	if got, want := formatMQTTFigures(r, "a", "b"), "3/s|2/s|1/s|4 µs|7 µs|8 µs|5 / 6 µs||"; strings.Join(got[:], "|") != want {
+		t.Errorf("got %q, want %s", got, want)
+	}
+}
+
+func TestWorkloadsBehindGetRows(t *testing.T) {
+	rounds := map[string]int{}
+	fake := func(name string, own metricValues) workload {
+		return workload{name: name, topology: func(*benchEnv) error { return nil }, load: func(e *benchEnv, _ int) (metricValues, error) {
+			if e.binary.name == "b" {
+				return metricValues{rate: 10, latency99: 10}, nil
+			}
+			rounds[name]++
+			return own, nil
+		}}
+	}
+	c := command{stdout: io.Discard, stderr: io.Discard}
+	c.rounds, c.binaries = 3, []serverBinary{{name: "a"}, {name: "b", version: "B 1"}}
+	results := map[string]metricsByBinary{}
+	err := c.findWorkloadsBehind(t.Context(), []workload{
+		fake("startup", metricValues{rate: 20, latency99: 10}), fake("idle", metricValues{rate: 5, latency99: 10}), fake("traced", metricValues{rate: 20, latency99: 11}),
+	}, results)
+	p := &resultsPage{}
+	p.addMissingRows(results)
+	if got := c.describeRowsBehind(p.rows, results); err != nil || got != markdown("Behind B 1 in: 'idle' (rate), 'traced' (p99-µs).\n") {
+		t.Errorf("%q, %v", got, err)
+	}
+	if len(p.rows) != 3 || p.rows[0].title != behindHeading || rounds["startup"] != 1 || len(results["idle"]["a"]) != c.rounds {
+		t.Errorf("rows %v after the rounds %v", p.rows, rounds)
 	}
 }
 

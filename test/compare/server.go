@@ -19,7 +19,8 @@ const stopTimeout = 5 * time.Second
 // server is a configured server, which can be started and stopped repeatedly.
 type server struct {
 	name        string
-	addr        string // address of the client listener
+	addr        string // address of the client listener; empty for Mosquitto
+	mqttAddr    string // only with MQTT
 	monitorAddr string // for HTTP; only in a cluster with JetStream
 	binary      string
 	basePath    string // the path of its configuration and its log, without the extension
@@ -81,11 +82,7 @@ func (s *server) start(ctx context.Context) (err error) {
 		if s.hasExited() {
 			return nil
 		}
-		c, err := dial(s.addr)
-		if err != nil {
-			return err
-		}
-		return c.Close()
+		return s.checkListening()
 	}); err != nil || s.hasExited() {
 		return errors.Join(fmt.Errorf("server %s did not start", s.name), err)
 	}

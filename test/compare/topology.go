@@ -39,32 +39,37 @@ func oneJetStreamServer(sync syncInterval) topology {
 	return func(e *benchEnv) error { return e.addSingleServer(e.jetStreamConfig("A", sync)) }
 }
 
-func (e *benchEnv) jetStreamConfig(server string, sync syncInterval) string {
+func (e *benchEnv) jetStreamConfig(server string, sync syncInterval, settings ...string) string {
 	if sync == syncPeriodically && !e.binary.hasSyncInterval() {
 		sync = syncDefault
 	}
-	return fmt.Sprintf("jetstream {\nstore_dir: %q\n%s\n}", filepath.Join(e.dir, server), sync)
+	return fmt.Sprintf("jetstream {\nstore_dir: %q\n%s\n}", filepath.Join(e.dir, server), strings.Join(append(settings, string(sync)), "\n"))
 }
 
 // jetStreamCluster is a cluster of three servers with JetStream.
 func jetStreamCluster(sync syncInterval) topology {
 	return func(e *benchEnv) error {
-		addrs, err := freeAddrs(6)
-		if err != nil {
+		return e.addCluster(func(_ int, name string) string { return e.jetStreamConfig(name, sync) })
+	}
+}
+
+// addCluster starts a cluster of three servers. configOf returns the rest of a server's configuration, which must enable JetStream.
+func (e *benchEnv) addCluster(configOf func(i int, name string) string) error {
+	addrs, err := freeAddrs(6)
+	if err != nil {
+		return err
+	}
+	routes, monitors := addrs[:3], addrs[3:]
+	for i, name := range []string{"A", "B", "C"} {
+		config := fmt.Sprintf("http: %s\ncluster { name: C, listen: %s, routes: [nats://%s] }\n%s",
+			monitors[i], routes[i], strings.Join(routes, ", nats://"), configOf(i, name))
+		if e.exitServer, err = e.addServer(name, config); err != nil {
 			return err
 		}
-		routes, monitors := addrs[:3], addrs[3:]
-		for i, name := range []string{"A", "B", "C"} {
-			config := fmt.Sprintf("http: %s\ncluster { name: C, listen: %s, routes: [nats://%s] }\n%s",
-				monitors[i], routes[i], strings.Join(routes, ", nats://"), e.jetStreamConfig(name, sync))
-			if e.exitServer, err = e.addServer(name, config); err != nil {
-				return err
-			}
-			e.exitServer.monitorAddr = monitors[i]
-		}
-		e.entryServer = e.servers[0]
-		return e.awaitMetaLeader()
+		e.exitServer.monitorAddr = monitors[i]
 	}
+	e.entryServer = e.servers[0]
+	return e.awaitMetaLeader()
 }
 
 // twoLinkedServers returns a topology of two linked servers with the configurations in and out. Publishers connect to the

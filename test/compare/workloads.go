@@ -21,7 +21,7 @@ type workloadFunc func(e *benchEnv, n int) (metricValues, error)
 // payload is the default message payload.
 var payload = bytes.Repeat([]byte("x"), 128)
 
-var workloads = []workload{
+var workloads = append([]workload{
 	{"startup", "exec to first PONG, and memory at that moment", 1, oneServer, measureStartup},
 	{"rest", "memory after a second without load", 1000, oneServer, measureMemoryAtRest},
 	{"js-rest", "as rest with a stream of 1,000 messages", 1000, oneJetStreamServer(syncDefault), measureMemoryWithStream},
@@ -94,6 +94,19 @@ var workloads = []workload{
 	{"consumer-churn", "create a consumer, fetch one message, delete it; 8 clients", 3_000, oneJetStreamServer(syncPeriodically), withJetStream(measureConsumerChurn)},
 	{"consumer-churn-r3", "as consumer-churn on a stream with three replicas", 1_500, jetStreamCluster(syncPeriodically), withJetStream(measureConsumerChurn)},
 	{"kv-get", "8 readers of a bucket with 20k keys", 100_000, oneJetStreamServer(syncPeriodically), withJetStream(measureKeyValueGet)},
+	{"kv-watch-all", "read all current values of a bucket with 400k keys", 400_000, oneJetStreamServer(syncPeriodically), watchAllWorkload()},
+	{"kv-keys", "list the keys of a bucket with 400k keys", 400_000, oneJetStreamServer(syncPeriodically), watchAllWorkload(jetstream.MetaOnly())},
+	{"kv-watch-device", "watch the keys of one device by wildcard, among 400k keys", 400_000, oneJetStreamServer(syncPeriodically), withGrownBucket(measureDeviceWatches)},
+	{"kv-purge", "8 clients purge keys of a bucket with 400k keys", 400_000, oneJetStreamServer(syncPeriodically), withGrownBucket(measureKeyPurges)},
+	{"expiry-markers", "store 300k keys that expire after a second and leave delete markers",
+		300_000, oneJetStreamServer(syncPeriodically), withJetStream(measureExpiryWithMarkers)},
+	{"schedules", "store schedules, each on a subject of its own", 100_000, oneJetStreamServer(syncPeriodically), withJetStream(measureSchedules)},
+	{"rollup-pending", "rollups beside 1,000 unacknowledged messages", 20_000, oneJetStreamServer(syncPeriodically), withJetStream(measureRollupsBesidePending)},
+	{"restart-pending", "restart with 100k unacknowledged messages: until the consumer reports them",
+		100_000, oneJetStreamServer(syncPeriodically), withJetStream(measureRestartWithPending)},
+	{"purge-large", "purge half of a stream by filter: the latency of a publisher meanwhile",
+		2_000_000, oneJetStreamServer(syncPeriodically), withJetStream(measureLargePurge)},
+	{"kv-overwrite", "overwrite random keys of a bucket with a million keys", 1_000_000, oneJetStreamServer(syncPeriodically), withGrownBucket(measureKeyOverwrites)},
 	{"object-mb", "put and get objects of 8 MB; the count is megabytes", 800, oneJetStreamServer(syncPeriodically), withJetStream(measureObjectPutGet)},
 	{"object-mb-r3", "as object-mb with three replicas", 64, jetStreamCluster(syncPeriodically), withJetStream(measureObjectPutGet)},
-}
+}, mqttWorkloads...)

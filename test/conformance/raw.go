@@ -142,7 +142,7 @@ func sortDeliveries(lines []any) {
 	sortAdjacentWithSameKey(lines, func(v any) string {
 		head, payload, ok := strings.Cut(fmt.Sprint(v), "|")
 		args := strings.Fields(head)
-		if !ok || len(args) < 4 || args[0] != "MSG" && args[0] != "HMSG" {
+		if !ok || len(args) < 4 || (args[0] != "MSG" && args[0] != "HMSG") {
 			return ""
 		}
 		return strings.Join(slices.Delete(args, 2, 3), " ") + "|" + payload // without the sid

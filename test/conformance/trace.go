@@ -155,7 +155,7 @@ func (n *normalizer) normalizeTraceEvent(t *trace, i int, event map[string]any) 
 			delete(event, key)
 		}
 	}
-	if (kind == "in") != (i == 0) || kind == "sm" && i != 1 {
+	if (kind == "in") != (i == 0) || (kind == "sm" && i != 1) {
 		t.misplacedEvents = append(t.misplacedEvents, fmt.Sprintf("event %d is %q", i, kind))
 	}
 }

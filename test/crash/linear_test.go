@@ -15,71 +15,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/dev/kvmodel"
 	"github.com/midge-nats/midge/test/harness"
 )
-
-// entry is the state of a key. A revision of 0 is unknown, because the writer got no response.
-type entry struct {
-	value    string // "" for none
-	revision uint64
-}
-
-// operation is a client's operation on a key.
-type operation struct {
-	key   string
-	write bool   // else a read
-	value string // written, "" to delete
-	last  uint64 // the revision that a write expects, 0 for any
-}
-
-// outcome is the result of an operation.
-type outcome struct {
-	entry
-	refused bool // the write's expectation was wrong
-	unknown bool // no response came
-}
-
-// bucketModel is the sequential model of a key-value bucket. Each key is checked separately.
-var bucketModel = porcupine.NondeterministicModel{
-	Partition: func(history []porcupine.Operation) (keys [][]porcupine.Operation) {
-		at := make(map[string]int)
-		for _, o := range history {
-			k := o.Input.(operation).key
-			if _, ok := at[k]; !ok {
-				at[k], keys = len(keys), append(keys, nil)
-			}
-			keys[at[k]] = append(keys[at[k]], o)
-		}
-		return keys
-	},
-	Init: func() []any { return []any{entry{}} },
-	Step: func(state, input, output any) []any {
-		return nextStates(state.(entry), input.(operation), output.(outcome))
-	},
-	DescribeOperation: func(input, output any) string { return fmt.Sprintf("%+v -> %+v", input, output) },
-}
-
-// nextStates returns the possible states of a key after an operation with an outcome, or none if that outcome is impossible.
-func nextStates(e entry, c operation, a outcome) []any {
-	fits := c.last == 0 || e.revision == 0 && e.value != "" || e.revision == c.last
-	switch {
-	case !c.write:
-		if a.value != e.value || a.value != "" && e.revision != 0 && e.revision != a.revision {
-			return nil
-		}
-		if a.value == "" {
-			return []any{e}
-		}
-		return []any{a.entry}
-	case a.unknown && fits:
-		return []any{e, entry{value: c.value}}
-	case a.unknown || a.refused && (e.revision != c.last || e.revision == 0):
-		return []any{e}
-	case a.refused || !fits || a.revision <= e.revision:
-		return nil
-	}
-	return []any{entry{c.value, a.revision}}
-}
 
 // A bucket is linearizable although its server is killed repeatedly: some sequential order of the clients' concurrent
 // puts, updates, deletes and gets explains every response. [J-60] [J-51]
@@ -158,15 +96,15 @@ type history struct {
 // checkLinearizable looks for an order of all operations that explains their responses.
 func (h *history) checkLinearizable(t *testing.T) {
 	t.Helper()
-	result, info := porcupine.CheckOperationsVerbose(bucketModel.ToModel(), h.all, time.Minute)
+	result, info := porcupine.CheckOperationsVerbose(kvmodel.Model.ToModel(), h.all, time.Minute)
 	t.Logf("%d operations on the bucket: %s", len(h.all), result)
 	switch {
 	case result == porcupine.Unknown:
 		t.Error("the search for an order took too long")
 	case result == porcupine.Illegal:
 		file := t.ArtifactDir() + "/history.html"
-		t.Errorf("no order explains the responses; see %s (%v)", file, porcupine.VisualizePath(bucketModel.ToModel(), info, file))
-	case !slices.ContainsFunc(h.all, func(o porcupine.Operation) bool { return o.Output.(outcome).refused }):
+		t.Errorf("no order explains the responses; see %s (%v)", file, porcupine.VisualizePath(kvmodel.Model.ToModel(), info, file))
+	case !slices.ContainsFunc(h.all, func(o porcupine.Operation) bool { return o.Output.(kvmodel.Outcome).Refused }):
 		t.Error("no write was refused: the clients did not meet")
 	}
 }
@@ -185,60 +123,60 @@ func (h *history) work(ctx context.Context, js jetstream.JetStream, kv jetstream
 	defer pace.Stop()
 	for i := 0; ctx.Err() == nil && !js.Conn().IsClosed(); i++ {
 		<-pace.C
-		c := operation{key: fmt.Sprintf("%c%d", 'a'+rng.IntN(3), time.Since(h.began)/keyRotationInterval)}
+		c := kvmodel.Operation{Key: fmt.Sprintf("%c%d", 'a'+rng.IntN(3), time.Since(h.began)/keyRotationInterval)}
 		switch rng.IntN(6) {
 		case 0, 1:
-			c.write, c.value = true, fmt.Sprintf("%d.%d.%d", client, i, rng.Uint32())
+			c.Write, c.Value = true, fmt.Sprintf("%d.%d.%d", client, i, rng.Uint32())
 		case 2, 3:
-			c.write, c.value, c.last = true, fmt.Sprintf("%d.%d.%d", client, i, rng.Uint32()), seen[c.key]
+			c.Write, c.Value, c.Last = true, fmt.Sprintf("%d.%d.%d", client, i, rng.Uint32()), seen[c.Key]
 		case 4:
-			c.write = rng.IntN(3) == 0
+			c.Write = rng.IntN(3) == 0
 		}
 		began := time.Since(h.began)
 		try, cancel := context.WithTimeout(ctx, 5*time.Second)
-		a := c.do(try, js, kv)
+		a := perform(try, js, kv, c)
 		cancel()
 		ended := time.Since(h.began)
-		if a.unknown && !c.write {
+		if a.Unknown && !c.Write {
 			continue
-		} else if a.unknown && !js.Conn().IsClosed() {
+		} else if a.Unknown && !js.Conn().IsClosed() {
 			ended = math.MaxInt64 // the write may still take effect at any later time
 		}
 		h.mu.Lock()
 		h.all = append(h.all, porcupine.Operation{ClientId: client, Input: c, Call: int64(began), Output: a, Return: int64(ended)})
 		h.mu.Unlock()
-		if a.revision > 0 {
-			seen[c.key] = a.revision
+		if a.Revision > 0 {
+			seen[c.Key] = a.Revision
 		}
 	}
 }
 
-// do performs the operation.
-func (c operation) do(ctx context.Context, js jetstream.JetStream, kv jetstream.KeyValue) (a outcome) {
+// perform performs an operation.
+func perform(ctx context.Context, js jetstream.JetStream, kv jetstream.KeyValue, c kvmodel.Operation) (a kvmodel.Outcome) {
 	var err error
 	switch {
-	case !c.write:
+	case !c.Write:
 		var e jetstream.KeyValueEntry
-		if e, err = kv.Get(ctx, c.key); err == nil {
-			return outcome{entry: entry{string(e.Value()), e.Revision()}}
+		if e, err = kv.Get(ctx, c.Key); err == nil {
+			return kvmodel.Outcome{Entry: kvmodel.Entry{Value: string(e.Value()), Revision: e.Revision()}}
 		}
 		if errors.Is(err, jetstream.ErrKeyNotFound) {
-			return outcome{}
+			return kvmodel.Outcome{}
 		}
-	case c.value == "": // like kv.Delete, which does not return the revision
-		m := nats.NewMsg("$KV.b." + c.key)
+	case c.Value == "": // like kv.Delete, which does not return the revision
+		m := nats.NewMsg("$KV.b." + c.Key)
 		m.Header.Set("KV-Operation", "DEL")
 		var ack *jetstream.PubAck
 		if ack, err = js.PublishMsg(ctx, m); err == nil {
-			return outcome{entry: entry{"", ack.Sequence}}
+			return kvmodel.Outcome{Entry: kvmodel.Entry{Revision: ack.Sequence}}
 		}
-	case c.last == 0:
-		a.revision, err = kv.Put(ctx, c.key, []byte(c.value))
+	case c.Last == 0:
+		a.Revision, err = kv.Put(ctx, c.Key, []byte(c.Value))
 	default:
-		a.revision, err = kv.Update(ctx, c.key, []byte(c.value), c.last)
+		a.Revision, err = kv.Update(ctx, c.Key, []byte(c.Value), c.Last)
 	}
 	var apiErr *jetstream.APIError
-	a.refused = errors.As(err, &apiErr) && apiErr.ErrorCode == jetstream.JSErrCodeStreamWrongLastSequence
-	a.unknown = err != nil && !a.refused
+	a.Refused = errors.As(err, &apiErr) && apiErr.ErrorCode == jetstream.JSErrCodeStreamWrongLastSequence
+	a.Unknown = err != nil && !a.Refused
 	return a
 }

@@ -215,7 +215,7 @@ func TestPortIsTaken(t *testing.T) {
 	} {
 		p := run(t, "port taken", "LOG="+c.log)
 		status, lines := p.awaitExit(t)
-		if status != c.status || c.says != "" && lines[len(lines)-1] != c.says {
+		if status != c.status || (c.says != "" && lines[len(lines)-1] != c.says) {
 			t.Errorf("log %q: status %d after %q", c.log, status, lines)
 		}
 		if told := strings.Contains(p.log.String()+strings.Join(lines, "\n"), "address already in use"); told != (c.log == "server's" || c.log == "own") {

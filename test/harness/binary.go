@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -73,10 +74,12 @@ func Binary(t testing.TB) string {
 // process is a Server that runs as a child process.
 type process struct {
 	cmd    *exec.Cmd
-	config string // its configuration file
+	config configFile
 	log    *logBuffer
 	ports  ports
 	done   chan struct{} // closed when the process has ended
+
+	isPaused atomic.Bool
 }
 
 // ports is the ports file that a server writes when it listens. [C-13]
@@ -98,9 +101,9 @@ func StartBinary(t testing.TB, config string) Server {
 func startProgram(t testing.TB, path, config string) Server {
 	t.Helper()
 	dir := t.TempDir()
-	p := &process{config: filepath.Join(dir, "server.conf"), log: &logBuffer{}, done: make(chan struct{})}
-	writeFile(t, p.config, addDefaultListeners(config))
-	p.cmd = exec.Command(path, "-c", p.config, "--ports_file_dir", dir)
+	p := &process{config: configFile{path: filepath.Join(dir, "server.conf")}, log: &logBuffer{}, done: make(chan struct{})}
+	p.config.write(t, config)
+	p.cmd = exec.Command(path, "-c", p.config.path, "--ports_file_dir", dir)
 	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
 	if err := p.cmd.Start(); err != nil {
 		t.Fatalf("start server: %v", err)
@@ -142,7 +145,7 @@ func (p *process) Log() string           { return p.log.String() }
 // Reload rewrites the configuration file and sends SIGHUP. [C-15]
 func (p *process) Reload(t testing.TB, config string) {
 	t.Helper()
-	writeFile(t, p.config, addDefaultListeners(config))
+	p.config.write(t, config)
 	p.signal(t, syscall.SIGHUP)
 }
 
@@ -251,7 +254,8 @@ func Kill(t testing.TB, srv Server) {
 	<-p.done
 }
 
-// Pause freezes a server with SIGSTOP until resume is called or the test ends.
+// Pause freezes a server with SIGSTOP until resume is called or the test ends. It returns once all threads have stopped: on a
+// loaded machine, they keep running for a while after the signal has been sent.
 func Pause(t testing.TB, srv Server) (resume func()) {
 	t.Helper()
 	p, ok := srv.(*process)
@@ -259,7 +263,22 @@ func Pause(t testing.TB, srv Server) (resume func()) {
 		t.Fatal("only the binary can be paused")
 	}
 	p.signal(t, syscall.SIGSTOP)
-	resume = sync.OnceFunc(func() { _ = p.cmd.Process.Signal(syscall.SIGCONT) }) // it may have been killed
+	if !p.isPaused.Swap(true) { // the kernel reports a stop only once
+		p.awaitStop()
+	}
+	resume = sync.OnceFunc(func() {
+		p.isPaused.Store(false)
+		_ = p.cmd.Process.Signal(syscall.SIGCONT) // it may have been killed
+	})
 	t.Cleanup(resume)
 	return resume
+}
+
+// awaitStop waits until the process has stopped or ended.
+func (p *process) awaitStop() {
+	for {
+		if _, err := syscall.Wait4(p.cmd.Process.Pid, nil, syscall.WUNTRACED, nil); !errors.Is(err, syscall.EINTR) {
+			return
+		}
+	}
 }

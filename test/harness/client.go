@@ -254,7 +254,7 @@ func AwaitCloseReason(t testing.TB, srv Server, name string, cid uint64) string 
 	var reason string
 	WaitUntil(t, "the connection is listed as closed", func() bool {
 		for _, c := range Connz(t, srv, "state=closed&limit=20000") {
-			if name != "" && c.Name == name || name == "" && c.CID == cid {
+			if (name != "" && c.Name == name) || (name == "" && c.CID == cid) {
 				reason = c.Reason
 				return true
 			}

@@ -13,6 +13,8 @@
 // Each test gets its own servers on free loopback ports. They are stopped when the test ends, and their logs are printed
 // if it fails. Instead of sleeping, tests wait for a message, for a connection to close, or for a condition with [WaitUntil].
 //
+// A [Bystander] shows that a feature's internal traffic is safe from a restricted user of the same account.
+//
 // Environment variables:
 //
 //	MIDGE_TEST_BIN       path of the server binary; by default it is built from cmd/midge.

@@ -19,7 +19,7 @@ import (
 // embedded is a server inside the test process.
 type embedded struct {
 	srv      *server.Server
-	config   string // its configuration file
+	config   configFile
 	log      *logBuffer
 	ports    server.Ports
 	stopOnce sync.Once
@@ -30,9 +30,9 @@ type embedded struct {
 // the binary does.
 func StartEmbedded(t testing.TB, config string) Server {
 	t.Helper()
-	e := &embedded{config: filepath.Join(t.TempDir(), "server.conf"), log: &logBuffer{}, done: make(chan struct{})}
-	writeFile(t, e.config, addDefaultListeners(config))
-	opts, _, err := conf.Load(e.config)
+	e := &embedded{config: configFile{path: filepath.Join(t.TempDir(), "server.conf")}, log: &logBuffer{}, done: make(chan struct{})}
+	e.config.write(t, config)
+	opts, _, err := conf.Load(e.config.path)
 	if err != nil {
 		t.Fatalf("configuration: %v", err)
 	}
@@ -84,7 +84,7 @@ func (e *embedded) Log() string           { return e.log.String() }
 // Reload rewrites the configuration file and has the server read it.
 func (e *embedded) Reload(t testing.TB, config string) {
 	t.Helper()
-	writeFile(t, e.config, addDefaultListeners(config))
+	e.config.write(t, config)
 	if err := e.srv.Reload(); err != nil {
 		t.Fatalf("reload: %v", err)
 	}

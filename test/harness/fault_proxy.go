@@ -22,12 +22,15 @@ type FaultProxy struct {
 
 	stallTriggers []string      // texts at which traffic stalls; see StallOnText
 	released      chan struct{} // nil while nothing is held
+
+	dropTrigger string        // see DropNextWithText
+	dropped     chan struct{} // nil unless a write is to be dropped
 }
 
 // NewFaultProxy starts a proxy to an address, which need not be listening yet.
 func NewFaultProxy(t testing.TB, to string) *FaultProxy {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", FreeAddr(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,6 +83,10 @@ func (l faultWriter) Write(b []byte) (int, error) {
 	l.cable.mu.Lock()
 	muted, delay := l.cable.muted, l.cable.delay
 	holdAt, released := l.cable.stallTriggers, l.cable.released
+	if l.cable.dropped != nil && bytes.Contains(b, []byte(l.cable.dropTrigger)) {
+		close(l.cable.dropped)
+		muted, l.cable.dropped = true, nil
+	}
 	l.cable.mu.Unlock()
 	if released != nil && slices.ContainsFunc(holdAt, func(text string) bool { return bytes.Contains(b, []byte(text)) }) {
 		<-released
@@ -125,6 +132,15 @@ func (c *FaultProxy) DropTraffic() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.muted = len(c.conns) > 0
+}
+
+// DropNextWithText drops the next write that contains text, and then closes the returned channel. The connection must be
+// idle otherwise, so that the write has whole messages.
+func (c *FaultProxy) DropNextWithText(text string) <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.dropTrigger, c.dropped = text, make(chan struct{})
+	return c.dropped
 }
 
 // CloseConns closes all current connections. The proxy still accepts new ones.

@@ -10,8 +10,16 @@ import (
 	"testing"
 )
 
-// LastRelease is the commit of the latest released midge.
-const LastRelease = "43d0fa8"
+// The commits of midge's releases.
+const (
+	// LastRelease is the latest release.
+	LastRelease = "e9111b00"
+	// ReleaseBeforeMQTT has no MQTT, watches or tracing domains, sends no stream positions, and records no requests in
+	// a stream's log.
+	ReleaseBeforeMQTT = "43d0fa8"
+	// FirstRelease has no replication: one server of a cluster serves all streams.
+	FirstRelease = "a1282a5"
+)
 
 // StartMidgeRelease is like StartBinary, but runs the midge release with the given commit. The binary is built from git
 // history on first use, and kept in the user's cache directory. If the commit is not available, the test is skipped or

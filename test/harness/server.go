@@ -87,6 +87,28 @@ var (
 	hasHTTP   = regexp.MustCompile(`(?m)^http:`)
 )
 
+// anyRoutePort matches the start of a cluster block from [Cluster.String] that leaves the choice of the port to the server.
+var anyRoutePort = regexp.MustCompile(`(?m)^(cluster \{ name: [^,]+, listen: )"127\.0\.0\.1:-1"`)
+
+// configFile is the configuration file of a server under test.
+type configFile struct {
+	path      string
+	routeAddr string // the reserved address of the route listener, once the server has needed one
+}
+
+// write writes config to the file, with the listeners that it leaves out. The route listener gets a reserved port. An
+// ephemeral one might have belonged to a stopped server of another test, whose peers would then join this cluster.
+func (f *configFile) write(t testing.TB, config string) {
+	t.Helper()
+	if anyRoutePort.MatchString(config) {
+		if f.routeAddr == "" {
+			f.routeAddr = FreeAddr(t)
+		}
+		config = anyRoutePort.ReplaceAllString(config, `${1}"`+f.routeAddr+`"`)
+	}
+	writeFile(t, f.path, addDefaultListeners(config))
+}
+
 // addDefaultListeners adds the listeners that a configuration leaves out.
 func addDefaultListeners(config string) string {
 	var b strings.Builder
@@ -114,7 +136,7 @@ func SkipIfOlderThan(t testing.TB, srv Server, version, feature string) {
 // olderThan compares versions by their first two numbers.
 func olderThan(have, want string) bool {
 	h, w := majorMinor(have), majorMinor(want)
-	return h[0] < w[0] || h[0] == w[0] && h[1] < w[1]
+	return h[0] < w[0] || (h[0] == w[0] && h[1] < w[1])
 }
 
 func majorMinor(version string) (n [2]int) {

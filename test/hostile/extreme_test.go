@@ -239,20 +239,20 @@ func (x *extremes) apiRequests() {
 		{"ACCOUNT.STREAM.MOVE.A.S", object{"server": "nobody"}, fieldsOf[api.MoveRequest]()}, {"ACCOUNT.STREAM.CANCEL_MOVE.A.S", nil, nil},
 		{"STREAM.LEADER.STEPDOWN.S", nowhere, step}, {"CONSUMER.LEADER.STEPDOWN.S.C", nowhere, step}, {"META.LEADER.STEPDOWN", nowhere, step},
 	}
-	for _, m := range findInSource(x.t, `(newSystemEndpoint\()?newEndpoint\("([^"]+)"`, "jetstream/*.go") {
-		pattern := strings.Split(m[2], ".")
+	for _, m := range findInSource(x.t, `(?:pattern: |Endpoint\()"([^"]+)"([^{}]*systemOnly)?`, "jetstream/endpoints.go") {
+		pattern := strings.Split(m[1], ".")
 		i := slices.IndexFunc(requests, func(c apiRequest) bool {
 			return slices.EqualFunc(pattern, strings.Split(c.subject, "."), func(p, s string) bool { return p == s || p == "*" || p == ">" })
 		})
 		if i < 0 {
-			x.t.Errorf("$JS.API.%s is not tried: add it to the requests of this test", m[2])
+			x.t.Errorf("$JS.API.%s is not tried: add it to the requests of this test", m[1])
 			continue
 		}
 		bodies := variants(x.rand, requests[i].valid, requests[i].fields)
-		if strings.Contains(m[2], "STEPDOWN") && len(x.servers) > 1 { // each may take an election
+		if strings.Contains(m[1], "STEPDOWN") && len(x.servers) > 1 { // each may take an election
 			bodies = bodies[:len(bodies)/4]
 		}
-		if m[1] == "" {
+		if m[2] == "" {
 			x.sendAll(x.app, api.Prefix+requests[i].subject, bodies, "$JS.API.STREAM.INFO.S")
 		} else {
 			x.sendAll(x.sys, api.Prefix+requests[i].subject, bodies, "$JS.API.INFO")
@@ -318,7 +318,7 @@ func (x *extremes) pages() {
 			}
 		}
 	}
-	for _, m := range findInSource(x.t, `"(/\w+)": `, "internal/monitor/http.go") {
+	for _, m := range findInSource(x.t, `"(/\w+)"[:,]`, "internal/monitor/http.go") {
 		for _, query := range queries {
 			if x.shouldSkipCase() {
 				continue

@@ -65,7 +65,7 @@ func walk(t reflect.Type, path []string) (list []field) {
 	for f := range t.Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		switch {
-		case name == "-" || !f.IsExported() && !f.Anonymous:
+		case name == "-" || (!f.IsExported() && !f.Anonymous):
 		case name == "" && f.Anonymous:
 			list = append(list, walk(f.Type, path)...)
 		case name == "":

@@ -51,7 +51,7 @@ func sameText(got, want string) bool {
 			return r
 		}, s)
 	}
-	return got == want || strings.HasPrefix(got, "-ERR '") && strings.Contains(clean(got), clean(want)[:24])
+	return got == want || (strings.HasPrefix(got, "-ERR '") && strings.Contains(clean(got), clean(want)[:24]))
 }
 
 // A bare CR or LF only ends a line. What follows is the next operation of the same client. [P-1]

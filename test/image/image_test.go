@@ -43,14 +43,20 @@ func start(t *testing.T, files map[string]string, args ...string) *container {
 		docker(t, "rm", "-f", "-v", c.id)
 	})
 	for path, text := range files {
-		local := filepath.Join(t.TempDir(), filepath.Base(path))
-		if err := os.WriteFile(local, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		docker(t, "cp", local, c.id+":"+path)
+		c.copyFile(t, path, text)
 	}
 	docker(t, "start", c.id)
 	return c
+}
+
+// copyFile writes a file in the container.
+func (c *container) copyFile(t *testing.T, path, text string) {
+	t.Helper()
+	local := filepath.Join(t.TempDir(), filepath.Base(path))
+	if err := os.WriteFile(local, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	docker(t, "cp", local, c.id+":"+path)
 }
 
 // docker runs a command of the client and returns its output.

@@ -106,7 +106,7 @@ func (p *pair) start() {
 	p.hub.ask("CREATE.COPY", fmt.Sprintf(`{"name":"COPY",`+kind+`}`, fromEdge))
 	p.until("the hub's stream has heard from its origin", func() bool {
 		i := p.hub.ask("INFO.COPY", "")
-		return i.Mirror.Active > 0 || len(i.Sources) > 0 && i.Sources[0].Active > 0
+		return i.Mirror.Active > 0 || (len(i.Sources) > 0 && i.Sources[0].Active > 0)
 	})
 }
 

@@ -87,7 +87,7 @@ func TestEmptiedServerDoesNotReportStreamAsEmpty(t *testing.T) {
 	s.stop(emptied)
 	s.dirs[emptied] = t.TempDir()
 	s.start(emptied)
-	s.awaitLog(emptied, "'A > S' has no leader, and this server has not got its data yet")
+	s.awaitLog(emptied, "'A > S' has no leader, and this server has no replica of it yet")
 	s.awaitLog(left, "or continue with one replica, which loses nothing (nats stream edit S --replicas 1), or delete the stream")
 	s.expectMessages("S", fillCount)
 	s.expectCode(s.conns[left], "STREAM.UPDATE.S", `{"name":"S","subjects":["S"],"num_replicas":1}`, 0)

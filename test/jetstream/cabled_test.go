@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -77,12 +76,7 @@ func startCabled(t *testing.T, more func(server int) string) *cabledCluster {
 		c.servers = append(c.servers, harness.StartEmbedded(t, config+cabledAccounts))
 	}
 	t.Cleanup(c.release) // before the servers stop
-	for _, srv := range c.servers[:coreOnly] {
-		harness.WaitUpTo(t, 2*timeout, "the server is healthy", func() bool {
-			code, _ := harness.Get(t, srv, "/healthz")
-			return code == http.StatusOK
-		})
-	}
+	harness.AwaitHealthy(t, c.servers[:coreOnly]...)
 	from := c.connect(coreOnly).Conn() // whose routes no health check covers
 	for i := range coreOnly {
 		to := c.connect(i).Conn()

@@ -100,7 +100,13 @@ func startCluster(t *testing.T, size, far int, more ...string) *jsCluster {
 func (s *jsCluster) start(i int) {
 	s.t.Helper()
 	s.servers[i] = nil
-	s.servers[i] = harness.StartEmbedded(s.t, s.config(i))
+	s.attach(i, harness.StartEmbedded(s.t, s.config(i)))
+}
+
+// attach makes srv the server with index i, and connects a client to it.
+func (s *jsCluster) attach(i int, srv harness.Server) {
+	s.t.Helper()
+	s.servers[i] = srv
 	nc, err := nats.Connect(s.servers[i].URL(), nats.UserInfo("a", "a"))
 	if err != nil {
 		s.t.Fatal(err)

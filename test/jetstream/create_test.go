@@ -90,7 +90,7 @@ func (c *cabledCluster) leadMeta(server int) {
 }
 
 // sendCreate sends the create of a stream S, and returns a function that waits for the response. It goes
-// through a server without JetStream, which does not repeat it.
+// through a server without JetStream, so any of the others may be its proxy.
 func (c *cabledCluster) sendCreate(config jetstream.StreamConfig) func() *apiResponse {
 	c.t.Helper()
 	nc := c.connect(coreOnly).Conn()
@@ -104,15 +104,17 @@ func (c *cabledCluster) sendCreate(config jetstream.StreamConfig) func() *apiRes
 	}
 }
 
-// A create is delayed on its way to the chosen server, and the client's next attempt is placed on another. Both
-// get the same stream. [JC-30]
+// A create is delayed on its way to the chosen server, and its repetition is placed on another. There is one stream, and no
+// response names another. The first create's proxy may give it up before the chosen server counts as offline. [JC-23] [JC-30]
 func TestCreateIsOvertakenByItsRepetition(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)
 	c.leadMeta(outsider)
 	c.stallReplication(0) // N1 is the first by name, and is chosen
 	config := jetstream.StreamConfig{Name: "S", Placement: onReplicas}
-	first := c.sendCreate(config)
+	nc := c.connect(outsider).Conn()
+	responses := harness.Subscribe(t, nc, nats.NewInbox())
+	check(t, nc.PublishRequest(api.Prefix+"STREAM.CREATE.S", responses.Subject, must[[]byte](t)(json.Marshal(config))))
 	var server string
 	retry(t, "the stream is created", func(ctx context.Context) error {
 		s, err := c.admin.CreateStream(ctx, config)
@@ -125,9 +127,23 @@ func TestCreateIsOvertakenByItsRepetition(t *testing.T) {
 		t.Fatal("the first create was not delayed")
 	}
 	c.release()
-	if a := first(); a.Error != nil || a.Cluster.Leader != server {
-		t.Errorf("the first create gets %+v on %+v, want the stream on %s", a.Error, a.Cluster, server)
+	// The proxy keeps a client's requests about a stream in order, so the first create has ended when this one has.
+	retry(t, "the stream is on "+server, func(ctx context.Context) error {
+		var a apiResponse
+		m, err := nc.RequestWithContext(ctx, api.Prefix+"STREAM.INFO.S", nil)
+		if err != nil || json.Unmarshal(m.Data, &a) != nil || a.Error != nil || a.Cluster.Leader != server {
+			return errors.Join(fmt.Errorf("stream info gets %+v on %+v", a.Error, a.Cluster), err)
+		}
+		return nil
+	})
+	if m, err := responses.NextMsg(0); err == nil {
+		var a apiResponse
+		check(t, json.Unmarshal(m.Data, &a))
+		if isSameStream := a.Error == nil && a.Cluster.Leader == server; !isSameStream && a.code() != 10008 {
+			t.Errorf("the first create gets %s, want the stream on %s", m.Data, server)
+		}
 	}
+	put(t, nc, "S", "stored")
 }
 
 // The meta leader commits a new stream's assignment, and its response comes too late. The server has given the
@@ -217,21 +233,31 @@ func TestRestartKeepsTheCommittedConfiguration(t *testing.T) {
 	}
 }
 
-// One of the two servers of a new stream has stopped responding, which is not known yet. The refusal is
-// temporary, and the next attempt is placed on the others. [JC-30]
+// One of the two servers of a new stream has stopped responding, which is not known yet. The stream is placed on the
+// others: by the proxy's next attempt if there is time for it, or else by the client's, after a temporary refusal. [JC-30]
 func TestCreateIsPlacedOnASilentServer(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)
 	c.leadMeta(outsider)
 	c.stallReplication(1) // N1 and N2 are the first by name, and are chosen
 	config := jetstream.StreamConfig{Name: "S", Replicas: 2, Placement: onReplicas}
-	if a := c.sendCreate(config)(); a.code() != 10008 {
+	var a apiResponse
+	m, err := c.admin.Conn().Request(api.Prefix+"STREAM.CREATE.S", must[[]byte](t)(json.Marshal(config)), 2*timeout)
+	check(t, err)
+	if check(t, json.Unmarshal(m.Data, &a)); a.Error != nil && a.code() != 10008 {
 		t.Fatalf("the create gets %+v", a.Error)
 	}
+	var placed *jetstream.ClusterInfo
 	retry(t, "the stream is created", func(ctx context.Context) error {
-		_, err := c.admin.CreateStream(ctx, config)
+		s, err := c.admin.CreateStream(ctx, config)
+		if err == nil {
+			placed = s.CachedInfo().Cluster
+		}
 		return err
 	})
+	if len(placed.Replicas) != 1 || placed.Leader == "N2" || placed.Replicas[0].Name == "N2" {
+		t.Errorf("the stream is on %+v, want N1 and N3", placed)
+	}
 	put(t, c.admin.Conn(), "S", "stored")
 }
 
@@ -253,8 +279,11 @@ func TestRepeatedCreateIsOvertakenByADeletion(t *testing.T) {
 	c.leadMeta(1)
 	harness.WaitUntil(t, "N1 has removed the stream", func() bool { return c.lastSeqOn(0, "S") == 0 })
 	c.release()
-	if a := repeated(); a.code() != 10008 {
+	if a := repeated(); a.code() != 10008 && a.code() != 10118 { // the latter if N1 has counted as offline before the deletion
 		t.Errorf("the delayed create gets %+v", a.Error)
+	}
+	if _, err := c.admin.Stream(t.Context(), "S"); !errors.Is(err, jetstream.ErrStreamNotFound) {
+		t.Errorf("stream info gets %v", err)
 	}
 }
 

@@ -44,11 +44,16 @@ func TestLateCreateDoesNotUndoADelete(t *testing.T) {
 	check(t, js.DeleteStream(t.Context(), "S"))
 	c.release()
 
-	if response := must[*nats.Msg](t)(late.NextMsg(timeout)).Data; !strings.Contains(string(response), `"error"`) {
-		t.Errorf("the late create gets the response %s", response)
-	}
+	// This request follows the late attempt over the same route.
+	retry(t, "the slow server responds", func(ctx context.Context) error { return errOf(js.Stream(ctx, "FIRST")) })
 	if _, err := js.Stream(t.Context(), "S"); !errors.Is(err, jetstream.ErrStreamNotFound) {
 		t.Errorf("info of the deleted stream: %v", err)
 	}
 	create(on("S", slow))
+	// The proxy sends no response if it gave up while its attempt was still under way.
+	if n, _, err := late.Pending(); err == nil && n > 0 {
+		if response := must[*nats.Msg](t)(late.NextMsg(timeout)).Data; !strings.Contains(string(response), `"error"`) {
+			t.Errorf("the late create gets the response %s", response)
+		}
+	}
 }

@@ -218,7 +218,7 @@ func TestRemovalBesideTheLastRelease(t *testing.T) {
 	s := startCluster(t, 3, 0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 3)
 	s.servers, s.clients, s.conns, s.dirs = append(s.servers, nil), append(s.clients, nil), append(s.conns, nil), append(s.dirs, t.TempDir())
-	s.servers[3] = harness.StartMidgeRelease(t, "43d0fa8", s.config(3))
+	s.servers[3] = harness.StartMidgeRelease(t, harness.LastRelease, s.config(3))
 	s.awaitMetaSize(4)
 	s.awaitHealth(3, "", http.StatusOK, "ok")
 	system := s.connectAsSystem(0)
@@ -233,7 +233,7 @@ func TestRemovalBesideTheLastRelease(t *testing.T) {
 	s.awaitPeers("S", 3, fmt.Sprint("N", follower+1))
 	s.servers[3].Stop(t)
 	s.servers[3], s.servers[follower] = nil, nil
-	s.servers[3] = harness.StartMidgeRelease(t, "43d0fa8", s.config(3))
+	s.servers[3] = harness.StartMidgeRelease(t, harness.LastRelease, s.config(3))
 	s.awaitHealth(3, "", http.StatusOK, "ok")
 	s.expectMessages("S", 3)
 	if n := s.readJsz(3).Streams; n != 1 {

@@ -124,7 +124,7 @@ func TestLostMetaGroupDeletesNothing(t *testing.T) {
 		srv := s.servers[i]
 		harness.WaitUntil(t, "the stream that is not listed is named, or gone", func() bool {
 			_, err := os.Stat(s.streamDir(i, "THREE"))
-			return err != nil || strings.Contains(srv.Log(), "'A > THREE' is offline: it is not in the list of streams")
+			return err != nil || strings.Contains(srv.Log(), "'A > THREE' is offline: it has no assignment in the meta group")
 		})
 		if n := s.countOnDisk(i, "THREE"); n != fillCount {
 			t.Fatalf("N%d has kept %d messages of %d", i+1, n, fillCount)

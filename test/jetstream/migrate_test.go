@@ -132,11 +132,11 @@ func compareInventories(t *testing.T, want, got map[string]streamInventory, kill
 				t.Errorf("%s: message %d is %.200q, want %.200q", name, seq, g.messages[seq], m)
 			}
 		}
-		if g.last < w.last || !killed && (g.last != w.last || len(g.messages) != len(w.messages)) {
+		if g.last < w.last || (!killed && (g.last != w.last || len(g.messages) != len(w.messages))) {
 			t.Errorf("%s: %d messages up to %d, want %d up to %d", name, len(g.messages), g.last, len(w.messages), w.last)
 		}
 		for c, position := range w.consumers {
-			if g.consumers[c] != position && !killed || g.consumers[c] == "" {
+			if (g.consumers[c] != position && !killed) || g.consumers[c] == "" {
 				t.Errorf("%s > %s: %q, want %q", name, c, g.consumers[c], position)
 			}
 		}

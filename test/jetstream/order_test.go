@@ -57,7 +57,7 @@ func summarizeMessage(m *nats.Msg) string {
 			Code int `json:"err_code"`
 		} `json:"error"`
 	}
-	if json.Unmarshal(m.Data, &a) != nil || a.Type == "" && a.Seq == 0 && a.Error.Code == 0 {
+	if json.Unmarshal(m.Data, &a) != nil || (a.Type == "" && a.Seq == 0 && a.Error.Code == 0) {
 		return string(m.Data)
 	}
 	a.Type = strings.TrimSuffix(a.Type[strings.LastIndexByte(a.Type, '.')+1:], "_response")

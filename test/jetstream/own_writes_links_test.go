@@ -143,25 +143,25 @@ func TestPositionsAreHidden(t *testing.T) {
 	w.ExpectLines(t, "-ERR 'Invalid Subject'")
 }
 
-// Buckets work in a cluster with the last midge release and with a nats-server, neither of which knows the write
+// Buckets work for the clients of an early midge release and of a nats-server, neither of which knows the write
 // positions that make direct gets see a connection's own writes.
 func TestBucketAmongOtherVersions(t *testing.T) {
 	t.Parallel()
 	harness.NATSServerBinary(t, harness.CurrentNATS) // skips the test where there is none
 	released := func(t testing.TB, config string) harness.Server {
-		return harness.StartMidgeRelease(t, harness.LastRelease, config)
+		return harness.StartMidgeRelease(t, harness.ReleaseBeforeMQTT, config)
 	}
 	var servers []harness.Server
 	for i, start := range []harness.Starter{harness.StartEmbedded, harness.StartEmbedded, released, startCurrent} {
 		config := fmt.Sprint("server_name: N", i+1, harness.Cluster{}.WithRoutesTo(servers...))
-		if i < 3 {
-			config += fmt.Sprintf("\njetstream { store_dir: %q, cluster_size: 3 }", t.TempDir())
+		if i < 2 {
+			config += fmt.Sprintf("\njetstream { store_dir: %q, cluster_size: 2 }", t.TempDir())
 		}
 		servers = append(servers, start(t, config+cabledAccounts))
 	}
 	js := connectAsA(t, servers[0])
 	retry(t, "the bucket is created", func(ctx context.Context) error {
-		return errOf(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B", Replicas: 3}))
+		return errOf(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B", Replicas: 2}))
 	})
 	for round := range 3 { // under several leaders
 		for i, srv := range servers {

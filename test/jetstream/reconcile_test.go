@@ -22,7 +22,7 @@ import (
 func (s *jsCluster) awaitDetail(nc *nats.Conn, name, want string) {
 	s.t.Helper()
 	s.await("stream info names "+want, func() error {
-		if a := s.request(nc, "STREAM.INFO."+name, ""); a.Cluster == nil || a.Cluster.Desired == nil || a.Cluster.Desired.Status.Detail != want {
+		if a := s.requestWithExtensions(nc, "STREAM.INFO."+name); a.Cluster == nil || a.Cluster.Desired == nil || a.Cluster.Desired.Status.Detail != want {
 			return fmt.Errorf("%+v, %v", a.Cluster, a.Error)
 		}
 		return nil

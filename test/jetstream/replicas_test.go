@@ -287,7 +287,15 @@ func TestDeliveriesBeforeAStepDown(t *testing.T) {
 			}
 			return nil
 		})
-		if m, err := c.Next(); err != nil || s.sequenceOf(m) != 2*round+2 {
+		// The stream info and the new leader's interest in pulls travel on different route connections.
+		var m jetstream.Msg
+		s.await("the consumer takes pulls", func() error {
+			if m, err = c.Next(); errors.Is(err, nats.ErrNoResponders) {
+				return err
+			}
+			return nil
+		})
+		if err != nil || s.sequenceOf(m) != 2*round+2 {
 			t.Fatalf("after the step-down of round %d comes %v, %v", round, m, err)
 		}
 	}

@@ -72,7 +72,7 @@ func (s *jsCluster) awaitPeers(name string, replicas int, not ...string) (server
 			}
 		}
 		unwanted := slices.ContainsFunc(servers, func(x string) bool { return x == "" || slices.Contains(not, x) })
-		if unwanted || len(servers) != replicas || len(c.Replicas) != replicas-1 || c.Desired != nil || replicas == 1 && c.Group != "" {
+		if unwanted || len(servers) != replicas || len(c.Replicas) != replicas-1 || c.Desired != nil || (replicas == 1 && c.Group != "") {
 			return errors.New(string(m.Data))
 		}
 		return nil

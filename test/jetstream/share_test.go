@@ -33,7 +33,7 @@ func TestWaitingPullsShare(t *testing.T) {
 		harness.WaitUntil(t, "all is delivered", func() bool { return must[*jetstream.ConsumerInfo](t)(c.Info(ctx)).NumAckPending == messages })
 		harness.Flush(t, nc)
 		for i, in := range inboxes {
-			if n, _, err := in.Pending(); err != nil || n != messages/clients && n != messages/clients+1 {
+			if n, _, err := in.Pending(); err != nil || (n != messages/clients && n != messages/clients+1) {
 				t.Errorf("client %d has %d of %d messages, %v", i, n, messages, err)
 			}
 		}

@@ -39,7 +39,7 @@ func TestImportsAtBothEnds(t *testing.T) {
 		harness.AwaitDelivery(t, below, app, "last")
 		harness.AwaitDelivery(t, harness.Connect(t, spoke, asShop), shop, "last")
 		for name, sub := range map[string]*nats.Subscription{"event": events, "request": sold} {
-			if n, _, err := sub.Pending(); err != nil || name == "event" && n != 1 || name == "request" && n != 0 {
+			if n, _, err := sub.Pending(); err != nil || (name == "event" && n != 1) || (name == "request" && n != 0) {
 				t.Errorf("%s: %d messages; %v", name, n, err)
 			}
 		}

@@ -33,7 +33,7 @@ func TestMonitoringPagesHaveLeafnodes(t *testing.T) {
 	harness.GetJSON(t, hub, "/connz?auth=1", &connections)
 	found := false
 	for _, c := range connections.Connections {
-		found = found || c.Kind == "Leafnode" && c.Account == "A" && c.Name == "EDGE" && c.Out > 0
+		found = found || (c.Kind == "Leafnode" && c.Account == "A" && c.Name == "EDGE" && c.Out > 0)
 	}
 	if !found || len(connections.Connections) != 2 {
 		t.Errorf("/connz of the hub has %+v, want the client and the leafnode EDGE", connections.Connections)

@@ -44,7 +44,7 @@ func TestExplainSeesBehindGateways(t *testing.T) {
 		"work.near": "of user app", "ask.nobody": `"no interest"`, "odrers.new": `"nearest":["orders.*"]`, "$JS.API.INFO": "the JetStream API",
 	} {
 		m := harness.Request(t, sys, "$SYS.REQ.SERVER."+sys.ConnectedServerId()+".EXPLAIN", fmt.Sprintf(`{"user":"app","subject":%q}`, subject))
-		if got := string(m.Data); !strings.Contains(got, want) || want != gateway && strings.Contains(got, gateway) {
+		if got := string(m.Data); !strings.Contains(got, want) || (want != gateway && strings.Contains(got, gateway)) {
 			t.Errorf("%s: want only %s, got %s", subject, want, got)
 		}
 	}

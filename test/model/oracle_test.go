@@ -15,7 +15,7 @@ func matches(subj, pattern string) bool {
 		switch {
 		case token == ">":
 			return len(s) > i
-		case i >= len(s) || token != "*" && token != s[i]:
+		case i >= len(s) || (token != "*" && token != s[i]):
 			return false
 		}
 	}
@@ -29,7 +29,7 @@ func covers(wide, narrow string) bool {
 		switch {
 		case token == ">":
 			return len(n) > i
-		case i >= len(n) || n[i] == ">" || token != "*" && token != n[i]:
+		case i >= len(n) || n[i] == ">" || (token != "*" && token != n[i]):
 			return false
 		}
 	}
@@ -51,7 +51,7 @@ type rules struct {
 // mayPublish ignores the permission to reply.
 func (r *rules) mayPublish(subj string) bool {
 	is := func(pattern string) bool { return matches(subj, pattern) }
-	if len(r.pubAllow) == 0 && r.responses > 0 || len(r.pubAllow) > 0 && !slices.ContainsFunc(r.pubAllow, is) {
+	if (len(r.pubAllow) == 0 && r.responses > 0) || (len(r.pubAllow) > 0 && !slices.ContainsFunc(r.pubAllow, is)) {
 		return false
 	}
 	return !slices.ContainsFunc(r.pubDeny, is)
@@ -59,7 +59,7 @@ func (r *rules) mayPublish(subj string) bool {
 
 // appliesToQueue reports whether a denial applies to a member of a queue group, or to a plain subscription.
 func (e entry) appliesToQueue(queue string) bool {
-	return e.queue == "" || queue != "" && matches(queue, e.queue)
+	return e.queue == "" || (queue != "" && matches(queue, e.queue))
 }
 
 func (r *rules) maySubscribe(pattern, queue string) bool {

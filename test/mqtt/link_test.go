@@ -18,7 +18,19 @@ import (
 // awaitInterest waits until the subscriptions that exist on the server to have reached the server from.
 func awaitInterest(t *testing.T, from, to harness.Server) {
 	t.Helper()
-	harness.AwaitDelivery(t, harness.Connect(t, from), harness.Connect(t, to), nats.NewInbox())
+	harness.AwaitDelivery(t, harness.Connect(t, from), harness.Connect(t, to), newProbeSubject())
+}
+
+// newProbeSubject returns a subject for the messages that probe for interest, some of which may arrive late. It begins with
+// "$", so that no device receives them through a wildcard.
+func newProbeSubject() string { return "$" + nats.NewInbox() }
+
+func TestProbesReachNoDevice(t *testing.T) {
+	srv := start(t, "", "")
+	d := connect(t, srv, clean5("d")).Subscribe("#", 0).Subscribe("+/+", 0)
+	awaitInterest(t, srv, srv)
+	d.Publish("end", "x", 0)
+	d.ExpectMessages("end x q0")
 }
 
 // roamingAckWait bounds the wait for an open message if a loaded machine makes the takeover of a session time out.
@@ -325,10 +337,10 @@ func TestOrderAfterALostDelivery(t *testing.T) {
 	awaitInterest(t, hub, leaf)
 	awaitInterest(t, leaf, hub)
 	pub.Publish("a", "3", 1)
-	if p, err := d.Receive(); err == nil {
-		t.Fatalf("got %s, want the end of the connection", p.Summary())
-	}
-	connect(t, leaf, persistent3("d")).ExpectMessages("a 2 q1", "a 3 q1")
+	check(t, "payloads", []string{d.Next().Payload, d.Next().Payload}, "[2 3]")
+	d.Subscribe("a", 1).Disconnect()
+	pub.Publish("a", "4", 1)
+	connect(t, leaf, persistent3("d")).ExpectMessages("a 4 q1")
 }
 
 //

@@ -15,6 +15,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -102,12 +103,7 @@ func natsMsg(subject, data string, headers ...string) *nats.Msg {
 	return m
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
+func must[T any](v T, err error) T { return testutil.Must(v, err) }
 
 // countReceived returns the number of unread messages that the server has sent to a subscription so far.
 func countReceived(nc *nats.Conn, sub *nats.Subscription) int {

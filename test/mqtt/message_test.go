@@ -90,13 +90,16 @@ func TestOrderBehindRetainedMessages(t *testing.T) {
 
 // [Q-27] [Q-28] [Q-35]
 func TestCleanSessionsStoreNothing(t *testing.T) {
-	srv := start(t, "", "")
+	srv := start(t, hubListener, "")
 	nc, d := harness.Connect(t, srv), connect(t, srv, clean3("d")).Subscribe("a", 2)
-	copies := harness.Subscribe(t, nc, "$MQTT.msgs.>")
+	peer := connectPeer(t, srv, "$MQTT.msgs.>")
 	d.Publish("a", "x", 2)
 	d.ExpectMessages("a x q2")
-	check(t, "headers", harness.Expect(t, copies, "$MQTT.msgs.a", "x").Header, "map[Midge-If-Wanted:[true] Nmqtt-Pub:[2]]")
-	checkJSON(t, must(nc.RequestMsg(natsMsg("$MQTT.msgs.a", "x", "Midge-If-Wanted", "true"), timeout)).Data, "seq=0")
+	sent := peer.next()
+	order := strings.Fields(sent[strings.LastIndexByte(sent, ':')+1:])
+	check(t, "copy", strings.NewReplacer(order[0], "N", order[3], "CLIENT", order[4], "EPOCH").Replace(sent),
+		"NATS/1.0\r\nNmqtt-Pub:2\r\nMidge-If-Wanted:true\r\nNats-Msg-Id:$MQTT.N\r\nMidge-Write-Order:N 0 _ CLIENT EPOCH\r\n\r\nx")
+	checkJSON(t, peer.store("$MQTT.msgs.a", "x", "Midge-If-Wanted:true"), "seq=0")
 	awaitStreamState(t, nc, "$MQTT_msgs", "last_seq", 0)
 	awaitStreamState(t, nc, "$MQTT_sess", "last_seq", 0)
 	awaitDrops(t, srv, "")
@@ -202,44 +205,57 @@ func retainInTurn(t *testing.T, srv harness.Server, count int, payload string) {
 	}
 }
 
-// Retained messages are read in batches, and few requests make the stream test all of its subjects. [Q-32]
+// Retained messages are read in batches, and few requests make the stream find all matches. [Q-32]
 func TestRetainedMessagesNeedFewRequests(t *testing.T) {
-	srv := start(t, "", "")
+	srv := start(t, hubListener+sharedAPI, "")
 	const count = 18_000
 	retainInTurn(t, srv, count, "x")
-	nc := harness.Connect(t, srv)
-	requests := harness.Subscribe(t, nc, "$JS.API.STREAM.MSG.GET.$MQTT_rmsgs")
+	peer := connectPeer(t, srv, "$JS.API.STREAM.MSG.GET.$MQTT_rmsgs")
 	d := connect(t, srv, clean3("d")).Subscribe("even/+", 0)
 	for i := 0; i < count; i += 2 {
 		d.ExpectMessages(fmt.Sprint("even/", i, " x q0 retained"))
 	}
 	d.ExpectNothing()
-	total, filtered := countReceived(nc, requests), 0
-	for range total {
-		if member(harness.Next(t, requests).Data, "next_by_subj") != ">" {
+	requests := peer.received()
+	total, filtered := len(requests), 0
+	for _, request := range requests {
+		if member([]byte(request), "next_by_subj") != ">" {
 			filtered++
 		}
 	}
-	if total > count/100 || filtered > 5 {
+	if total == 0 || total > count/100 || filtered > 5 {
 		t.Errorf("%d requests, of which %d have a filter", total, filtered)
 	}
 }
 
+// [Q-32] [J-151]
+func TestWildcardWithOneRetainedMessageNeedsOneRequest(t *testing.T) {
+	srv := start(t, hubListener+sharedAPI, "")
+	retainInTurn(t, srv, 3, "x")
+	peer := connectPeer(t, srv, "$JS.API.STREAM.MSG.GET.$MQTT_rmsgs")
+	d := connect(t, srv, clean3("d")).Subscribe("odd/+", 0)
+	d.ExpectMessages("odd/1 x q0 retained")
+	if requests := peer.received(); len(requests) != 1 {
+		t.Errorf("got the requests %q, want one", requests)
+	}
+	d.Subscribe("even/+", 0).ExpectMessages("even/0 x q0 retained", "even/2 x q0 retained")
+}
+
 // [Q-32]
 func TestRetainedBatchesResumeAfterFailure(t *testing.T) {
-	srv := start(t, "max_payload: 2KB, max_pending: 256KB", "max_ack_pending: 10")
+	srv := start(t, hubListener+sharedAPI+"max_payload: 2KB, max_pending: 256KB", "max_ack_pending: 10")
 	const count = 2000
 	retainInTurn(t, srv, count, strings.Repeat("x", 1000))
 	nc := harness.Connect(t, srv)
 	const config = `{"name":"$MQTT_rmsgs","subjects":["$MQTT.rmsgs.>"],"max_msgs_per_subject":1,"allow_direct":%v}`
 	callAPI(t, nc, "STREAM.UPDATE.$MQTT_rmsgs", fmt.Sprintf(config, false))
-	requests := harness.Subscribe(t, nc, "$JS.API.STREAM.MSG.GET.$MQTT_rmsgs")
+	peer := connectPeer(t, srv, "$JS.API.STREAM.MSG.GET.$MQTT_rmsgs")
 	d := connect(t, srv, clean3("d")).Subscribe("#", 1) // the replay pauses until the device acknowledges messages
 	callAPI(t, nc, "STREAM.UPDATE.$MQTT_rmsgs", fmt.Sprintf(config, true))
 	for range count {
 		d.Next()
 	}
-	if n := countReceived(nc, requests); n >= count*3/4 {
+	if n := len(peer.received()); n == 0 || n >= count*3/4 {
 		t.Errorf("%d of %d messages were read one by one", n, count)
 	}
 }

@@ -46,7 +46,7 @@ func TestSessionSurvivesRestart(t *testing.T) {
 // A leader change can make a consumer forget that it has delivered a message whose PUBREL is stored. The consumer then
 // accepts the acknowledgement of that message only after earlier ones have made room in max_ack_pending. [Q-29] [Q-38]
 func TestStoredPubrelOfAnUndeliveredMessage(t *testing.T) {
-	srv := start(t, "", "max_ack_pending: 1")
+	srv := start(t, hubListener, "max_ack_pending: 1")
 	nc, pub := harness.Connect(t, srv), connect(t, srv, clean3("pub"))
 	connect(t, srv, persistent5("dev-1")).Subscribe("a", 2).Disconnect()
 	consumer := member(loadStored(nc, "$MQTT_sess", "$MQTT.sess.3C3akiUI").Data, "cons.a.durable_name")
@@ -56,7 +56,7 @@ func TestStoredPubrelOfAnUndeliveredMessage(t *testing.T) {
 	pub.Publish("a", "earlier", 1)
 	pub.Publish("a", "received", 2)
 	pub.Publish("a", "later", 1)
-	must(nc.RequestMsg(natsMsg("$MQTT.out.pubrel.3C3akiUI", "", "Nmqtt-PubRel", "7", "Nmqtt-PubRel-For", fmt.Sprint(consumer, " 2")), timeout))
+	connectPeer(t, srv).store("$MQTT.out.pubrel.3C3akiUI", "", "Nmqtt-PubRel:7", fmt.Sprint("Nmqtt-PubRel-For:", consumer, " 2"))
 
 	// The PUBREL stays stored after PUBCOMP, or the second connection would get its message again.
 	var d *harness.Device
@@ -78,13 +78,13 @@ func TestStoredPubrelOfAnUndeliveredMessage(t *testing.T) {
 // A stream removes a stored PUBREL some time after PUBCOMP, so a quick reconnect may find it. Its repetition does not
 // disturb the deliveries that follow. [Q-38]
 func TestRepeatedPubrelOfACompletedDelivery(t *testing.T) {
-	srv := start(t, "", "")
+	srv := start(t, hubListener, "")
 	nc, pub := harness.Connect(t, srv), connect(t, srv, clean3("pub"))
 	connect(t, srv, persistent5("dev-1")).Subscribe("+", 2).Disconnect()
 	harness.WaitUntil(t, "the consumer has no subscriber", func() bool {
 		return member(callAPI(t, nc, "CONSUMER.INFO.$MQTT_out.$MQTT_PUBREL_3C3akiUI", ""), "push_bound") == nil
 	})
-	must(nc.RequestMsg(natsMsg("$MQTT.out.pubrel.3C3akiUI", "", "Nmqtt-PubRel", "40000"), timeout))
+	connectPeer(t, srv).store("$MQTT.out.pubrel.3C3akiUI", "", "Nmqtt-PubRel:40000")
 
 	d := connect(t, srv, persistent5("dev-1"))
 	for _, qos := range []byte{1, 2} {
@@ -158,10 +158,10 @@ func TestStoredFormat(t *testing.T) {
 
 // [Q-42]
 func TestHashCollision(t *testing.T) {
-	srv := start(t, "", "")
+	srv := start(t, hubListener, "")
 	connect(t, srv, persistent3("first"))
 	nc := harness.Connect(t, srv)
-	harness.Request(t, nc, "$MQTT.sess.3C3akiUI", `{"id":"other"}`)
+	connectPeer(t, srv).store("$MQTT.sess.3C3akiUI", `{"id":"other"}`)
 	expectConnack(t, srv, persistent3("dev-1"), 2, 0x85)
 	checkJSON(t, loadStored(nc, "$MQTT_sess", "$MQTT.sess.3C3akiUI").Data, "id=other")
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
 )
 
 // operator signs accounts, and serves their tokens to URL resolvers.
@@ -37,8 +39,8 @@ func (op *operator) ServeHTTP(res http.ResponseWriter, req *http.Request) {
 }
 
 func (w *world) newKey(create func() (nkeys.KeyPair, error)) (key nkeys.KeyPair, public string) {
-	key = must[nkeys.KeyPair](w.t)(create())
-	return key, must[string](w.t)(key.PublicKey())
+	key = testutil.MustIn[nkeys.KeyPair](w.t)(create())
+	return key, testutil.MustIn[string](w.t)(key.PublicKey())
 }
 
 func (w *world) startOperator() {
@@ -50,7 +52,7 @@ func (w *world) startOperator() {
 	w.signDevices()
 	claims := jwt.NewOperatorClaims(op.id)
 	claims.SystemAccount = w.hub.system.id
-	op.token = must[string](w.t)(claims.Encode(op.key))
+	op.token = testutil.MustIn[string](w.t)(claims.Encode(op.key))
 	web := httptest.NewServer(op)
 	w.t.Cleanup(web.Close)
 	op.url = web.URL
@@ -64,14 +66,14 @@ func (w *world) sign(acc *account) {
 	if acc.key == nil {
 		acc.key, acc.id = w.newKey(nkeys.CreateAccount)
 		user, public := w.newKey(nkeys.CreateUser)
-		token := must[string](w.t)(jwt.NewUserClaims(public).Encode(acc.key))
+		token := testutil.MustIn[string](w.t)(jwt.NewUserClaims(public).Encode(acc.key))
 		acc.credentials = filepath.Join(w.dir, acc.name+".creds")
-		if err := os.WriteFile(acc.credentials, must[[]byte](w.t)(jwt.FormatUserConfig(token, must[[]byte](w.t)(user.Seed()))), 0o600); err != nil {
+		if err := os.WriteFile(acc.credentials, testutil.MustIn[[]byte](w.t)(jwt.FormatUserConfig(token, testutil.MustIn[[]byte](w.t)(user.Seed()))), 0o600); err != nil {
 			w.t.Fatal(err)
 		}
 	} else {
 		// Tokens are ordered by their time of issue, which counts seconds.
-		issued := must[*jwt.AccountClaims](w.t)(jwt.DecodeAccountClaims(acc.token)).IssuedAt
+		issued := testutil.MustIn[*jwt.AccountClaims](w.t)(jwt.DecodeAccountClaims(acc.token)).IssuedAt
 		<-time.After(time.Until(time.Unix(issued+1, 0)))
 	}
 	claims := jwt.NewAccountClaims(acc.id)
@@ -86,7 +88,7 @@ func (w *world) sign(acc *account) {
 	if acc.tiers == nil && acc != w.hub.system {
 		claims.Limits.JetStreamLimits = limits
 	}
-	acc.token = must[string](w.t)(claims.Encode(w.operator.key))
+	acc.token = testutil.MustIn[string](w.t)(claims.Encode(w.operator.key))
 	w.operator.tokens.Store(acc.id, acc.token)
 }
 
@@ -316,7 +318,7 @@ func (w *world) deleteAccount(acc *account) {
 	if w.setup.accounts == fullResolver || w.setup.accounts == cacheResolver {
 		order := jwt.NewGenericClaims(w.operator.id)
 		order.Data["accounts"] = []string{acc.id}
-		token := must[string](w.t)(order.Encode(w.operator.key))
+		token := testutil.MustIn[string](w.t)(order.Encode(w.operator.key))
 		w.retryRequest(w.hub.system, nil, "delete "+acc.name, func(a attempt) error {
 			_, err := a.Conn().RequestWithContext(a.ctx, "$SYS.REQ.CLAIMS.DELETE", []byte(token))
 			return err

@@ -136,7 +136,7 @@ func (w *world) judgeObjects(s *stream) {
 				return err
 			}
 			data, err := store.GetString(a.ctx, name)
-			if errors.Is(err, jetstream.ErrObjectNotFound) || err == nil && data != want.data {
+			if errors.Is(err, jetstream.ErrObjectNotFound) || (err == nil && data != want.data) {
 				w.fail("%v has lost object %s: %d of %d bytes, %v", s, name, len(data), len(want.data), err)
 			}
 			return err

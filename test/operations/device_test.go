@@ -12,17 +12,22 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
 
 // devices is the model of the MQTT clients. They have an account of their own in the hub, whose streams the servers
 // create. A sensor publishes retained messages, and a collector with a persistent session fetches them at each judgment.
+// The plugs stay connected, and retain whether they are.
 type devices struct {
 	account  *account
 	rng      *rand.Rand // only for drawing their steps, so that the other steps of a seed do not depend on them
 	password string
 	waiting  map[string]bool // the topics of the acknowledged messages that the collector has not received
 	retained []string        // the topics of all acknowledged messages
+
+	plugs   []*plug
+	plugRNG *rand.Rand // like rng, for the steps of the plugs
 }
 
 // accountsToConfigure returns the accounts of a domain, including that of the devices.
@@ -39,29 +44,41 @@ func (w *world) signDevices() {
 	_, public := w.newKey(nkeys.CreateUser)
 	claims := jwt.NewUserClaims(public)
 	claims.BearerToken = true
-	w.devices.password = must[string](w.t)(claims.Encode(w.devices.account.key))
+	w.devices.password = testutil.MustIn[string](w.t)(claims.Encode(w.devices.account.key))
+}
+
+// dialDevice connects a device to one of the servers that are up. It returns that server even on error.
+func (w *world) dialDevice(servers []*server, o harness.MQTTOptions) (*harness.MQTTClient, *server, error) {
+	up := filter(servers, func(srv *server) bool { return srv.url != "" })
+	srv := up[rand.IntN(len(up))]
+	nc, err := net.DialTimeout("tcp", srv.mqttAddr, requestTimeout)
+	if err != nil {
+		return nil, srv, err
+	}
+	if w.authority != nil {
+		config := w.authority.ClientTLSConfig()
+		config.ServerName = "127.0.0.1"
+		nc = tls.Client(nc, config)
+	}
+	o.User, o.Password = w.devices.account.name, w.devices.password
+	c, err := harness.HandshakeMQTT(nc, o)
+	if err == nil && c.Connack.Code != 0 {
+		err = fmt.Errorf("CONNACK %d", c.Connack.Code)
+	}
+	if err != nil {
+		nc.Close()
+		return nil, srv, err
+	}
+	c.Timeout = requestTimeout
+	return c, srv, nil
 }
 
 // withDevice connects a device to one of the servers that are up, and calls f, until f succeeds.
 func (w *world) withDevice(servers []*server, id string, resume bool, f func(c *harness.MQTTClient) error) {
 	w.await(time.Now().Add(retryTimeout), "device "+id, func() error {
-		up := filter(servers, func(srv *server) bool { return srv.url != "" })
-		srv := up[rand.IntN(len(up))]
-		nc, err := net.DialTimeout("tcp", srv.mqttAddr, requestTimeout)
-		if err != nil {
-			return err
-		}
-		defer nc.Close()
-		if w.authority != nil {
-			config := w.authority.ClientTLSConfig()
-			config.ServerName = "127.0.0.1"
-			nc = tls.Client(nc, config)
-		}
-		c, err := harness.HandshakeMQTT(nc, harness.MQTTOptions{ID: id, Resume: resume, User: w.devices.account.name, Password: w.devices.password})
-		if err == nil && c.Connack.Code != 0 {
-			err = fmt.Errorf("CONNACK %d", c.Connack.Code)
-		} else if err == nil {
-			c.Timeout = requestTimeout
+		c, srv, err := w.dialDevice(servers, harness.MQTTOptions{ID: id, Resume: resume})
+		if err == nil {
+			defer c.Close()
 			err = f(c)
 		}
 		if err != nil {
@@ -77,6 +94,9 @@ func (w *world) startDevices() {
 		return c.Exchange(harness.MQTTPacket{Type: harness.MQTTSubscribe, ID: 1, Topic: "readings/+", QoS: 1}, harness.MQTTSuback)
 	})
 	w.publishReading(w.hub.servers[:w.setup.first])
+	for _, p := range w.devices.plugs {
+		w.publishFromPlug(p, 2, w.hub.servers[:w.setup.first])
+	}
 }
 
 func (w *world) publishReading(servers []*server) {
@@ -96,7 +116,7 @@ func (w *world) checkDeviceStreams() error {
 	}
 	ctx, cancel := context.WithTimeout(w.t.Context(), requestTimeout)
 	defer cancel()
-	for _, name := range []string{"$MQTT_sess", "$MQTT_msgs", "$MQTT_rmsgs"} {
+	for _, name := range []string{"$MQTT_sess", "$MQTT_msgs", "$MQTT_rmsgs", "$MQTT_qos2in"} {
 		var info streamInfo
 		if err := c.request(ctx, "STREAM.INFO."+name, nil, &info); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -110,6 +130,7 @@ func (w *world) checkDeviceStreams() error {
 
 // judgeDevices expects every acknowledged message in the collector's session, and as a retained message.
 func (w *world) judgeDevices() {
+	w.judgePlugs()
 	receive := func(c *harness.MQTTClient, topics map[string]bool) error {
 		for len(topics) > 0 {
 			m, err := c.Expect(harness.MQTTPublish)

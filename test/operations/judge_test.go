@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -229,7 +230,7 @@ const outlivedText = "' was deleted while this server was away, and has stored m
 func (w *world) checkFiles(srv *server) error {
 	root := filepath.Join(srv.storeDir(), "jetstream")
 	seen := map[string]bool{} // the streams with a directory that is not quarantined
-	for _, path := range must[[]string](w.t)(filepath.Glob(filepath.Join(root, "*", "*"))) {
+	for _, path := range testutil.MustIn[[]string](w.t)(filepath.Glob(filepath.Join(root, "*", "*"))) {
 		id, name := filepath.Base(filepath.Dir(path)), filepath.Base(path)
 		name, _, quarantined := strings.Cut(name, ".aside-")
 		name, _, _ = strings.Cut(name, ".")
@@ -237,7 +238,7 @@ func (w *world) checkFiles(srv *server) error {
 			return fmt.Errorf("%s is a second directory of its stream", strings.TrimPrefix(path, root))
 		}
 		seen[id+"/"+name] = seen[id+"/"+name] || !quarantined
-		if quarantined && strings.Contains(string(must[[]byte](w.t)(os.ReadFile(srv.logFile()))), "> "+name+outlivedText) {
+		if quarantined && strings.Contains(string(testutil.MustIn[[]byte](w.t)(os.ReadFile(srv.logFile()))), "> "+name+outlivedText) {
 			continue
 		}
 		if id != w.devices.account.id && !slices.ContainsFunc(w.streams, func(s *stream) bool { return s.account.id == id && s.name == name && (quarantined || s.mayBeOn(srv)) }) {
@@ -268,7 +269,7 @@ func (w *world) readAccount(srv *server, acc *account) (map[int]jetstream.Tier, 
 		tiers[n] = info.Tiers[fmt.Sprint("R", n)]
 	}
 	for _, tier := range tiers {
-		if got := max(tier.Limits.MaxStreams, 0); got != acc.maxStreams || got > 0 && tier.Limits.MaxStore != acc.maxBytes {
+		if got := max(tier.Limits.MaxStreams, 0); got != acc.maxStreams || (got > 0 && tier.Limits.MaxStore != acc.maxBytes) {
 			if w.setup.accounts == cacheResolver || w.setup.accounts == urlResolver {
 				w.pushTo(srv, acc) // these resolvers do not fetch an update that they have missed
 			}

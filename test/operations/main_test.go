@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -47,7 +48,7 @@ func TestOperator(t *testing.T) {
 	}
 	end := time.Now()
 	if text := os.Getenv("MIDGE_DURATION"); text != "" {
-		end = end.Add(must[time.Duration](t)(time.ParseDuration(text)))
+		end = end.Add(testutil.MustIn[time.Duration](t)(time.ParseDuration(text)))
 	}
 	for n := uint64(0); n < number(t, "MIDGE_SEEDS", 1) || time.Now().Before(end); n++ {
 		run(first+n, longRounds)
@@ -57,19 +58,9 @@ func TestOperator(t *testing.T) {
 // number returns the value of an environment variable, or otherwise if it is not set.
 func number(t *testing.T, variable string, otherwise uint64) uint64 {
 	if text := os.Getenv(variable); text != "" {
-		return must[uint64](t)(strconv.ParseUint(text, 10, 64))
+		return testutil.MustIn[uint64](t)(strconv.ParseUint(text, 10, 64))
 	}
 	return otherwise
-}
-
-func must[T any](t *testing.T) func(T, error) T {
-	return func(v T, err error) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
 }
 
 // play runs one seed. With MIDGE_PLAN it only prints what the seed draws.
@@ -120,6 +111,7 @@ func (w *world) draw(rounds int, do func(step)) {
 			if w.devices.rng.IntN(3) == 0 {
 				do(step{"a device publishes", func() { w.publishReading(w.hub.servers) }})
 			}
+			do(w.drawPlugStep())
 		}
 		do(step{fmt.Sprint("judge round ", round+1), w.judge})
 	}

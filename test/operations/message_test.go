@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
 )
 
 // publish sends a message and records its acknowledgement. The payload's beginning is its ID.
@@ -175,7 +177,7 @@ func (w *world) consume(s *stream, consumer string) {
 	if m.Reply == "" {
 		return
 	}
-	seq := must[*nats.MsgMetadata](w.t)(m.Metadata()).Sequence.Stream
+	seq := testutil.MustIn[*nats.MsgMetadata](w.t)(m.Metadata()).Sequence.Stream
 	if s.ledger.consumed[consumer][seq] || s.ledger.isGone(seq) {
 		w.fail("%s delivers message %d of %s, whose acknowledgement or removal was confirmed", consumer, seq, s.name)
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
 )
 
 // refusal is a way in which a valid request may fail for a while.
@@ -52,7 +54,7 @@ var refusals = []refusal{
 // findRefusal returns nil for an error that no valid request may get.
 func findRefusal(err error) *refusal {
 	for i, r := range refusals {
-		if r.code != 0 && r.code == code(err) || slices.ContainsFunc(r.errs, func(e error) bool { return errors.Is(err, e) }) {
+		if (r.code != 0 && r.code == code(err)) || slices.ContainsFunc(r.errs, func(e error) bool { return errors.Is(err, e) }) {
 			return &refusals[i]
 		}
 	}
@@ -61,7 +63,7 @@ func findRefusal(err error) *refusal {
 
 // The test accepts exactly the refusals that the docs name.
 func TestRefusalsAreDocumented(t *testing.T) {
-	_, section, _ := strings.Cut(string(must[[]byte](t)(os.ReadFile("../../docs/reference/clustering.md"))), "\n## Temporary refusals\n")
+	_, section, _ := strings.Cut(string(testutil.MustIn[[]byte](t)(os.ReadFile("../../docs/reference/clustering.md"))), "\n## Temporary refusals\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	var documented, accepted []string
 	for _, row := range regexp.MustCompile("(?m)^\\| `([^`]+)`").FindAllStringSubmatch(section, -1) {

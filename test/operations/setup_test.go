@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -90,7 +91,7 @@ func (w *world) addCluster(d *domain, name string, size int) {
 func (w *world) start() {
 	harness.Binary(w.t)
 	w.begin = time.Now()
-	w.dir = must[string](w.t)(os.MkdirTemp("", "midge-operations")) // it outlives a failed test
+	w.dir = testutil.MustIn[string](w.t)(os.MkdirTemp("", "midge-operations")) // it outlives a failed test
 	w.note("%v", w.setup)
 	if w.setup.tls {
 		w.authority = harness.NewAuthority(w.t)

@@ -25,7 +25,7 @@ func (tr *trouble) excuses(r *refusal, s *stream) bool {
 		return false
 	}
 	tooFew := tr.removed && len(filter(s.account.domain.candidates(s.placement), func(srv *server) bool { return srv != tr.server })) < s.replicas
-	return s.mayLoseQuorum || r.changing || r.placement && (tooFew || r.code == 10075)
+	return s.mayLoseQuorum || r.changing || (r.placement && (tooFew || r.code == 10075))
 }
 
 // drawVictim returns a server without which its meta group has a majority.

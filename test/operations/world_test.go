@@ -48,6 +48,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	w.drawSetup()
 	w.devices = devices{
 		account: &account{name: "DEVICES", id: "DEVICES", domain: w.hub}, rng: rand.New(rand.NewPCG(seed, 1)), password: "secret", waiting: map[string]bool{},
+		plugs: newPlugs(), plugRNG: rand.New(rand.NewPCG(seed, 2)),
 	}
 	return w
 }
@@ -138,6 +139,9 @@ func (w *world) finish(command string) {
 	w.stopLoad()
 	if w.t.Failed() {
 		w.savePages()
+	}
+	for _, p := range w.devices.plugs {
+		p.lose()
 	}
 	for _, srv := range w.servers {
 		w.disconnect(srv)

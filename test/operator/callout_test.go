@@ -139,7 +139,7 @@ func TestStaticCallout(t *testing.T) {
 				Reason string
 				Client struct{ User string }
 			}
-			if err := json.Unmarshal(harness.Next(t, events).Data, &event); err != nil || event.Reason != "Authentication Failure" || event.Client.User != "u" {
+			if err := json.Unmarshal(harness.Next(t, events).Data, &event); err != nil || !strings.HasSuffix(event.Reason, "bad password") || event.Client.User != "u" {
 				t.Errorf("the service's account hears %+v, %v", event, err)
 			}
 			expectRefused(t, srv, nats.UserInfo("auth", "wrong"))
@@ -268,6 +268,10 @@ func TestOperatorCallout(t *testing.T) {
 	if info.Data.Account != r.app.public || info.Data.Name != "placed" {
 		t.Errorf("info %+v", info)
 	}
+	events := harness.Subscribe(t, nc, calloutErrorSubject)
 	s.signer = &other
 	expectRefused(t, srv, sentinel)
+	if reason := nextReason(t, events); !strings.Contains(reason, "may not place users in account "+other.public) {
+		t.Errorf("the reason is %q", reason)
+	}
 }

@@ -36,7 +36,7 @@ func leafnode(t *testing.T, srv harness.Server, by key, with func(c *jwt.UserCla
 func expectLeafnodeClose(t *testing.T, w *harness.Wire, why string) {
 	t.Helper()
 	lines := slices.DeleteFunc(w.ReadUntilClosed(t), func(l string) bool { return l[0] == 'L' }) // interest
-	if why == "" && len(lines) > 0 || why != "" && !slices.Equal(lines, []string{"-ERR '" + why + "'"}) {
+	if (why == "" && len(lines) > 0) || (why != "" && !slices.Equal(lines, []string{"-ERR '" + why + "'"})) {
 		t.Errorf("the leafnode heard %q, want %q", lines, why)
 	}
 }

@@ -70,7 +70,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 8, what: "a replica without an assignment is deleted",
-		file: "jetstream/cluster_replicas.go", old: "return errNotAssigned", new: "return acc.discardStream(s)",
+		file: "jetstream/internal/reconcile/stored.go", old: "return RefuseUnassigned", new: "return DiscardStored",
 		pkg: "test/jetstream", test: "TestLostMetaGroupDeletesNothing", failurePattern: `has kept 0 messages`,
 	},
 	{
@@ -91,7 +91,7 @@ var defects = []defect{
 	},
 	{
 		invariant: 10, what: "a stream with one replica moves without its messages",
-		file: "jetstream/cluster_move.go", old: `entry.Group == "" && !slices.Equal(servers, a.Members)`, new: "false",
+		file: "jetstream/internal/catalog/assign.go", old: `rec.Group == "" && !slices.Equal(servers, rec.Members)`, new: "false",
 		pkg: "test/jetstream", test: "TestRemovedReplicasLeaveTheStreamWhole", failurePattern: `not on the disk of the server that has it`,
 	},
 	{
@@ -111,7 +111,8 @@ var defects = []defect{
 	},
 	{
 		invariant: 11, what: "streams propose nothing while the meta group has no leader",
-		file: "jetstream/internal/cluster/node.go", old: "return node.driver.call(f)", new: `if node.State().Leader == "" { return ErrNoLeader }; return node.driver.call(f)`,
+		file: "jetstream/internal/cluster/node.go", old: "return node.driver.callInBatch(p, f)",
+		new: `if node.State().Leader == "" { return ErrNoLeader }; return node.driver.callInBatch(p, f)`,
 		pkg: "test/jetstream", test: "TestPublishesNeedNoMetaLeader", failurePattern: `without a meta leader a publish gets the response`,
 	},
 	{
@@ -148,5 +149,10 @@ var defects = []defect{
 		invariant: 14, what: "a replica that fails ends all groups of its server",
 		file: "jetstream/internal/raft/entries.go", old: `g.stopLocally(fmt.Errorf("group %s, entry %d`, new: `g.host.failAllGroups(fmt.Errorf("group %s, entry %d`,
 		pkg: "jetstream/internal/raft", test: "TestFailedStateMachine", failurePattern: `it did not end alone`,
+	},
+	{
+		invariant: 15, what: "a leader ignores the requests in its log",
+		file: "jetstream/internal/stream/requests.go", old: "return s.requests.Check(t)", new: "return proxy.Fresh, 0",
+		pkg: "test/simulation", test: "TestLateAttemptHasNoEffect", failurePattern: `unexpected response|taken effect again`,
 	},
 }

@@ -43,7 +43,7 @@ var faults = []fault{
 	},
 	{
 		what:  "purging a deleted account leaves its files",
-		edits: []edit{{"jetstream/cluster_reconcile.go", "if files := p.findDeletedStreamDir(k, want); files != nil {", "if files := p.findDeletedStreamDir(k, want); false {"}},
+		edits: []edit{{"jetstream/internal/catalog/act.go", "if files := p.findDeletedStreamDir(k, want); files != nil {", "if files := p.findDeletedStreamDir(k, want); false {"}},
 		seed:  1113, stepsPattern: `delete account.*purged first false`, failurePattern: `files are left`,
 	},
 	{
@@ -58,7 +58,7 @@ var faults = []fault{
 	},
 	{
 		what:  "a stream that has lost one of two replicas cannot be shrunk",
-		edits: []edit{{"jetstream/cluster_responder.go", "&& r.isScaleDownToSurvivingReplica(rep, a)", "&& false"}},
+		edits: []edit{{"jetstream/cluster_executor.go", "&& r.isScaleDownToSurvivingReplica(rep, a)", "&& false"}},
 		seed:  11645, stepsPattern: `R2 file.*upper(.|\n)*east[23] is lost`, failurePattern: `STREAM.UPDATE.* fails .*10008`,
 	},
 	{

@@ -16,7 +16,7 @@ import (
 )
 
 // numInvariants is the number of invariants in docs/design/replication.md.
-const numInvariants = 14
+const numInvariants = 15
 
 // defect is a change of the code that breaks an invariant, and the test that has to notice.
 type defect struct {

@@ -1,8 +1,7 @@
 package revocation_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
+	"crypto"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -25,12 +24,15 @@ import (
 	"time"
 
 	"golang.org/x/crypto/ocsp"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
 )
 
 // authority is a root certificate, and one responder for all certificates below it.
 type authority struct {
 	*certificate
 	observer *certificate // for clients that cause no request
+	newKey   func() crypto.Signer
 	dir      string
 	url      string
 	serial   atomic.Int64
@@ -42,7 +44,7 @@ type certificate struct {
 	authority         *authority
 	parent            *certificate // nil for the root
 	cert              *x509.Certificate
-	key               *ecdsa.PrivateKey
+	key               crypto.Signer
 	chain             [][]byte // without the root
 	certFile, keyFile string
 
@@ -53,8 +55,10 @@ type certificate struct {
 // responseFunc handles a request about a certificate.
 type responseFunc func(c *certificate, w http.ResponseWriter, r *http.Request)
 
-func newAuthority(t *testing.T) *authority {
-	a := &authority{dir: t.TempDir()}
+func newAuthority(t *testing.T) *authority { return newAuthorityWithKeys(t, newECDSAKey) }
+
+func newAuthorityWithKeys(t *testing.T, newKey func() crypto.Signer) *authority {
+	a := &authority{dir: t.TempDir(), newKey: newKey}
 	responder := httptest.NewServer(a)
 	t.Cleanup(func() {
 		responder.CloseClientConnections()
@@ -92,7 +96,7 @@ func signsOCSP(c *x509.Certificate)   { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.
 func noResponder(c *x509.Certificate) { c.OCSPServer = nil }
 func noAddress(c *x509.Certificate)   { c.IPAddresses = nil }
 func mustStaple(c *x509.Certificate) {
-	c.ExtraExtensions = []pkix.Extension{{Id: asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 24}, Value: must(asn1.Marshal([]int{5}))}}
+	c.ExtraExtensions = []pkix.Extension{{Id: asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 24}, Value: testutil.Must(asn1.Marshal([]int{5}))}}
 }
 
 // issue returns a good certificate for the loopback address.
@@ -102,7 +106,7 @@ func (c *certificate) issue(name string, changes ...func(*x509.Certificate)) *ce
 
 func (a *authority) create(parent *certificate, name string, changes ...func(*x509.Certificate)) *certificate {
 	serial := a.serial.Add(1)
-	c := &certificate{authority: a, parent: parent, key: must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))}
+	c := &certificate{authority: a, parent: parent, key: a.newKey()}
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: name}, OCSPServer: []string{a.url},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
@@ -115,13 +119,13 @@ func (a *authority) create(parent *certificate, name string, changes ...func(*x5
 	if parent != nil {
 		issuer, key = parent.cert, parent.key
 	}
-	c.cert = must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, template, issuer, c.key.Public(), key))))
+	c.cert = testutil.Must(x509.ParseCertificate(testutil.Must(x509.CreateCertificate(rand.Reader, template, issuer, c.key.Public(), key))))
 	c.chain = [][]byte{c.cert.Raw}
 	if parent != nil && parent.parent != nil {
 		c.chain = append(c.chain, parent.chain...)
 	}
 	c.certFile = writePEM(filepath.Join(a.dir, fmt.Sprint(serial, ".pem")), "CERTIFICATE", c.chain...)
-	c.keyFile = writePEM(filepath.Join(a.dir, fmt.Sprint(serial, ".key")), "EC PRIVATE KEY", must(x509.MarshalECPrivateKey(c.key)))
+	c.keyFile = writePEM(filepath.Join(a.dir, fmt.Sprint(serial, ".key")), "PRIVATE KEY", testutil.Must(x509.MarshalPKCS8PrivateKey(c.key)))
 	a.issued.Store(serial, c)
 	return c.setResponse(good)
 }
@@ -131,7 +135,7 @@ func writePEM(file, kind string, blocks ...[]byte) string {
 	for _, b := range blocks {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: b})...)
 	}
-	return must(file, os.WriteFile(file, text, 0o600))
+	return testutil.Must(file, os.WriteFile(file, text, 0o600))
 }
 
 // setResponse changes what the responder sends for the certificate.
@@ -166,7 +170,7 @@ func (c *certificate) response(changes ...func(*draft)) []byte {
 	for _, change := range changes {
 		change(d)
 	}
-	return must(ocsp.CreateResponse(d.issuer.cert, d.signer.cert, d.Response, d.signer.key))
+	return testutil.Must(ocsp.CreateResponse(d.issuer.cert, d.signer.cert, d.Response, d.signer.key))
 }
 
 // respondWith returns a responseFunc that sends a good OCSP response, modified by changes.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -70,7 +71,7 @@ func TestEditedCacheIsNotBelieved(t *testing.T) {
 	})
 	srv.Stop(t)
 	for _, forged := range [][]byte{lost.response(signedBy(lost)), a.issue("valid").response()} {
-		must(0, os.WriteFile(file, bytes.Replace(saved, encode(nil, revocation), encode(nil, forged), 1), 0o600))
+		testutil.Must(0, os.WriteFile(file, bytes.Replace(saved, encode(nil, revocation), encode(nil, forged), 1), 0o600))
 		srv = harness.StartEmbedded(t, config)
 		expectAdmitted(t, srv, lost, false)
 		srv.Stop(t)
@@ -87,12 +88,12 @@ func TestForeignFilesAreLeftAlone(t *testing.T) {
 		warns       bool
 	}{{"cache.json", "", false}, {cacheFile, "", true}, {"file", "file/below", true}} {
 		dir, peer := t.TempDir(), a.issue("peer")
-		must(0, os.WriteFile(filepath.Join(dir, c.file), []byte(content), 0o600))
+		testutil.Must(0, os.WriteFile(filepath.Join(dir, c.file), []byte(content), 0o600))
 		srv := harness.StartEmbedded(t, cacheIn(filepath.Join(dir, c.store))+a.issue("server").block(verifyPeers))
 		expectAdmitted(t, srv, peer, true)
 		expectAdmitted(t, srv, peer.setResponse(down), true)
 		srv.Stop(t)
-		if got := must(os.ReadFile(filepath.Join(dir, c.file))); string(got) != content {
+		if got := testutil.Must(os.ReadFile(filepath.Join(dir, c.file))); string(got) != content {
 			t.Errorf("%s now holds %q", c.file, got)
 		}
 		if c.warns {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -63,7 +64,7 @@ func TestCheckOpensNothing(t *testing.T) {
 	if !valid || strings.Contains(outputs[1], "ocsp") {
 		t.Errorf("valid: %v, output %q", valid, outputs)
 	}
-	if files := must(filepath.Glob(filepath.Join(dir, "*"))); len(files) > 0 || own.requests.Load() > 0 {
+	if files := testutil.Must(filepath.Glob(filepath.Join(dir, "*"))); len(files) > 0 || own.requests.Load() > 0 {
 		t.Errorf("files %v, %d requests", files, own.requests.Load())
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -150,7 +151,7 @@ var oldInfo = map[string]string{
 func playOldServer(t *testing.T, k linkKind, port int, c *certificate, staple []byte) {
 	cfg := c.client()
 	cfg.Certificates[0].OCSPStaple = staple
-	l := must(tls.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port), cfg))
+	l := testutil.Must(tls.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port), cfg))
 	t.Cleanup(func() { _ = l.Close() })
 	go func() {
 		for nc, err := l.Accept(); err == nil; nc, err = l.Accept() {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"
 )
@@ -30,13 +31,6 @@ const (
 	noCache      = "ocsp_cache: false\n"
 	stapleAlways = "ocsp { mode: always }\n"
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 // peersWith is verifyPeers with more options.
 func peersWith(options string) string {
@@ -71,11 +65,11 @@ func expectLog(t *testing.T, srv harness.Server, text string) {
 // handshake starts TLS with a listener, after its INFO if it sends that first.
 func handshake(t *testing.T, addr string, infoFirst bool, cfg *tls.Config) *tls.Conn {
 	t.Helper()
-	nc := must(net.DialTimeout("tcp", addr, timeout))
+	nc := testutil.Must(net.DialTimeout("tcp", addr, timeout))
 	t.Cleanup(func() { _ = nc.Close() })
 	_ = nc.SetDeadline(time.Now().Add(timeout))
 	if infoFirst {
-		must(bufio.NewReader(nc).ReadString('\n'))
+		testutil.Must(bufio.NewReader(nc).ReadString('\n'))
 	}
 	tc := tls.Client(nc, cfg)
 	_ = tc.Handshake() // the caller sees a failure in the state, or when it reads
@@ -127,7 +121,7 @@ func embed(t *testing.T, config string) (*program, error) {
 
 func run(t *testing.T, config string) *program {
 	t.Helper()
-	p := must(embed(t, config))
+	p := testutil.Must(embed(t, config))
 	if p.Start(); p.StartError() != nil {
 		t.Fatal(p.StartError())
 	}

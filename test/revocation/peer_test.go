@@ -17,8 +17,10 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"golang.org/x/crypto/ocsp"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"
 )
@@ -69,6 +71,11 @@ func TestResponses(t *testing.T) {
 		"revoked":                 {revoked, invalid},
 		"unknown":                 {unknown, "-+-+"},
 		"status 503":              {down, unreachable},
+		"tryLater":                {sends(ocsp.TryLaterErrorResponse), unreachable},
+		"internalError":           {sends(ocsp.InternalErrorErrorResponse), unreachable},
+		"unauthorized":            {sends(ocsp.UnauthorizedErrorResponse), invalid},
+		"sigRequired":             {sends(ocsp.SigRequredErrorResponse), invalid},
+		"malformedRequest":        {sends(ocsp.MalformedRequestErrorResponse), invalid},
 		"no OCSP":                 {sends([]byte("<html>")), invalid},
 		"60 KB":                   {padded(60 << 10), valid},
 		"65 KB":                   {padded(65 << 10), invalid},
@@ -99,6 +106,19 @@ func TestResponses(t *testing.T) {
 		}
 	}
 	expectLog(t, servers[0], `redirect to scheme "https"`)
+}
+
+// A responder's tryLater does not undo a revocation that the server knows. [V-3]
+func TestOutageKeepsRevocation(t *testing.T) {
+	t.Parallel()
+	a := newAuthority(t)
+	srv := harness.StartEmbedded(t, cacheIn(t.TempDir())+a.issue("server").block(peersWith("allow_when_ca_unreachable: true")))
+	peer := a.issue("peer").setResponse(respondWith(isRevoked, justExpired))
+	expectAdmitted(t, srv, peer, false)
+	expectAdmitted(t, srv, peer.setResponse(sends(ocsp.TryLaterErrorResponse)), false)
+	if n := peer.requests.Load(); n != 2 {
+		t.Errorf("%d requests, want 2", n)
+	}
 }
 
 func postOnly(c *certificate, w http.ResponseWriter, r *http.Request) {
@@ -136,7 +156,7 @@ func TestChains(t *testing.T) {
 
 	again := *middle.cert // the same key and name, certified once more
 	again.SerialNumber, again.OCSPServer = big.NewInt(1000), nil
-	peer.chain = append(peer.chain, must(x509.CreateCertificate(nil, &again, a.cert, middle.key.Public(), a.key)))
+	peer.chain = append(peer.chain, testutil.Must(x509.CreateCertificate(nil, &again, a.cert, middle.key.Public(), a.key)))
 	expectAdmitted(t, srv, peer, true)
 
 	expectAdmitted(t, srv, a.issue("ldap", func(c *x509.Certificate) { c.OCSPServer = []string{"ldap://127.0.0.1/"} }).setResponse(revoked), true)
@@ -276,7 +296,7 @@ func TestEventsAndVarz(t *testing.T) {
 			} {
 				var e event
 				m := harness.Next(t, events)
-				must(0, json.Unmarshal(m.Data, &e))
+				testutil.Must(0, json.Unmarshal(m.Data, &e))
 				got := strings.Join([]string{strings.TrimPrefix(m.Subject, "$SYS.SERVER."+e.Server.ID+".OCSP.PEER."), e.Type, e.Kind, e.Link.Subject, e.Reason}, " ")
 				if got != want || e.ID == "" || e.Timestamp.IsZero() || e.Peer.Subject != "CN=peer" || e.Peer.Issuer != "CN=middle" ||
 					!bytes.Equal(e.Peer.Raw, peer.cert.Raw) || !bytes.Equal(e.Peer.Fingerprint, sum[:]) {
@@ -317,7 +337,7 @@ func TestReloadPeerCheck(t *testing.T) {
 		if err := p.reload(t, step.config); (err == nil) != step.applied {
 			t.Fatalf("reload: %v, with %s", err, step.config)
 		}
-		v := must(p.Varz(nil))
+		v := testutil.Must(p.Varz(nil))
 		if admits(p.ClientURL(), lost) == step.checked || admits(p.WebsocketURL(), lost) == step.checked ||
 			v.TLSOCSPPeerVerify != step.checked || v.Websocket.TLSOCSPPeerVerify != step.checked {
 			t.Errorf("checked is not %v after %s", step.checked, step.config)
@@ -347,7 +367,7 @@ func TestProgramWithCallbacks(t *testing.T) {
 		OCSPCacheConfig: &server.OCSPResponseCacheConfig{Type: conf.OCSPCacheNone},
 	}
 	s := harness.StartWithOptions(t, opts)
-	must(0, s.EnableJetStream(&server.JetStreamConfig{StoreDir: t.TempDir()}))
+	testutil.Must(0, s.EnableJetStream(&server.JetStreamConfig{StoreDir: t.TempDir()}))
 	defer s.Shutdown()
 	valid := a.issue("valid")
 	tc := handshake(t, s.Addr().String(), true, valid.client())

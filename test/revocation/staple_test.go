@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/crypto/ocsp"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"
 )
@@ -26,7 +27,7 @@ func stapleOf(t *testing.T, addr string, infoFirst bool, c *certificate) *ocsp.R
 	if len(tc.OCSPResponse()) == 0 {
 		return nil
 	}
-	return must(ocsp.ParseResponseForCert(tc.OCSPResponse(), c.cert, c.parent.cert))
+	return testutil.Must(ocsp.ParseResponseForCert(tc.OCSPResponse(), c.cert, c.parent.cert))
 }
 
 // Every listener staples, also after reloads with other certificates and modes. [V-11]
@@ -42,7 +43,7 @@ func TestEveryListenerStaples(t *testing.T) {
 	}
 	first, second := a.issue("first"), a.issue("middle", isCA).issue("second")
 	p := run(t, stapleAlways+config(first))
-	ports, host := p.PortsInfo(timeout), func(urls []string) string { return must(url.Parse(urls[0])).Host }
+	ports, host := p.PortsInfo(timeout), func(urls []string) string { return testutil.Must(url.Parse(urls[0])).Host }
 	expect := func(c *certificate, want bool) {
 		t.Helper()
 		for addr, infoFirst := range map[string]bool{
@@ -55,7 +56,7 @@ func TestEveryListenerStaples(t *testing.T) {
 		}
 	}
 	expect(first, true)
-	must(0, p.reload(t, stapleAlways+config(second)))
+	testutil.Must(0, p.reload(t, stapleAlways+config(second)))
 	expect(second, true)
 	for _, bad := range []responseFunc{revoked, unknown, down} {
 		if p.reload(t, stapleAlways+config(a.issue("bad").setResponse(bad))) == nil {
@@ -63,11 +64,11 @@ func TestEveryListenerStaples(t *testing.T) {
 		}
 	}
 	second.setResponse(down)
-	must(0, p.reload(t, stapleAlways+config(second)+"max_payload: 1000")) // needs no responder
+	testutil.Must(0, p.reload(t, stapleAlways+config(second)+"max_payload: 1000")) // needs no responder
 	expect(second, true)
-	must(0, p.reload(t, config(first)))
+	testutil.Must(0, p.reload(t, config(first)))
 	expect(first, false)
-	must(0, p.reload(t, stapleAlways+config(first)))
+	testutil.Must(0, p.reload(t, stapleAlways+config(first)))
 	expect(first, true)
 	if one, two := first.requests.Load(), second.requests.Load(); one != 2 || two != 1 {
 		t.Errorf("%d and %d requests, want 2 and 1", one, two)
@@ -137,7 +138,7 @@ func TestOwnCertificateIsRevoked(t *testing.T) {
 	t.Parallel()
 	own := newAuthority(t).issue("server", mustStaple).setResponse(shortLived)
 	command, auto := harness.StartBinary(t, stapleAlways+own.block("")), run(t, own.block(""))
-	embedded := must(embed(t, "ocsp { mode: must }\n"+own.block("")))
+	embedded := testutil.Must(embed(t, "ocsp { mode: must }\n"+own.block("")))
 	embedded.ConfigureLogger()
 	embedded.Start()
 	own.setResponse(revoked)
@@ -157,7 +158,7 @@ func TestOwnCertificateIsRevoked(t *testing.T) {
 		t.Errorf("reload to always: %v, running: %v", err, auto.Running())
 	}
 
-	again := must(embed(t, stapleAlways+own.block("")))
+	again := testutil.Must(embed(t, stapleAlways+own.block("")))
 	again.ConfigureLogger()
 	if again.Start(); !errors.Is(again.StartError(), server.ErrCertificateRevoked) || again.Running() {
 		t.Errorf("StartError: %v, running: %v", again.StartError(), again.Running())
@@ -170,11 +171,17 @@ func TestStartWithoutResponder(t *testing.T) {
 	own := newAuthority(t).issue("server", mustStaple)
 	stored := fmt.Sprintf("store_dir: %q\n", t.TempDir()) + stapleAlways + own.block("")
 	run(t, stored).Shutdown()
-	own.setResponse(down)
-	if stapleOf(t, run(t, stored).Addr().String(), true, own) == nil {
-		t.Error("the saved staple is not presented")
+	for name, outage := range map[string]responseFunc{
+		"status 503": down, "tryLater": sends(ocsp.TryLaterErrorResponse), "internalError": sends(ocsp.InternalErrorErrorResponse),
+	} {
+		own.setResponse(outage)
+		p := run(t, stored)
+		if stapleOf(t, p.Addr().String(), true, own) == nil {
+			t.Errorf("%s: the saved staple is not presented", name)
+		}
+		p.Shutdown()
 	}
-	p := must(embed(t, stapleAlways+own.block("")))
+	p := testutil.Must(embed(t, stapleAlways+own.block("")))
 	if p.Start(); p.StartError() == nil || !strings.Contains(p.StartError().Error(), "bad OCSP status update for certificate [CN=server]") {
 		t.Errorf("StartError: %v", p.StartError())
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -64,8 +65,8 @@ type keyPair struct {
 }
 
 func (c *canaries) key(create func() (nkeys.KeyPair, error)) keyPair {
-	pair := must(create())
-	k := keyPair{pair, must(pair.PublicKey()), string(must(pair.Seed()))}
+	pair := testutil.Must(create())
+	k := keyPair{pair, testutil.Must(pair.PublicKey()), string(testutil.Must(pair.Seed()))}
 	c.add("seed of "+k.public, k.seed[8:40])
 	return k
 }
@@ -77,16 +78,9 @@ func (c *canaries) bearer(name string, by keyPair, with func(*jwt.UserClaims)) s
 	if with != nil {
 		with(claims)
 	}
-	token := must(claims.Encode(by))
+	token := testutil.Must(claims.Encode(by))
 	c.add("bearer token "+name, token[strings.LastIndexByte(token, '.')+1:])
 	return token
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }
 
 func (c *canaries) file(text string) string {
@@ -159,7 +153,7 @@ func (c *canaries) awaitLog(srv harness.Server, texts ...string) {
 
 // watch records every message that a user can receive.
 func (c *canaries) watch(source string, nc *nats.Conn) *nats.Conn {
-	must(nc.Subscribe(">", func(m *nats.Msg) { c.record(source, fmt.Appendf(nil, "%s %v %s", m.Subject, m.Header, m.Data)) }))
+	testutil.Must(nc.Subscribe(">", func(m *nats.Msg) { c.record(source, fmt.Appendf(nil, "%s %v %s", m.Subject, m.Header, m.Data)) }))
 	harness.Flush(c.t, nc)
 	return nc
 }
@@ -180,17 +174,17 @@ func (c *canaries) readPages(srv harness.Server, accounts ...string) {
 		}
 		c.record("the pages", body)
 	}
-	events := must(http.Get(srv.MonitorURL() + "/ui/events"))
+	events := testutil.Must(http.Get(srv.MonitorURL() + "/ui/events"))
 	defer events.Body.Close()
-	c.record("the live page", must(bufio.NewReader(events.Body).ReadBytes('\n')))
+	c.record("the live page", testutil.Must(bufio.NewReader(events.Body).ReadBytes('\n')))
 }
 
 // submitLivePageForm records the live page's response to its form.
 func (c *canaries) submitLivePageForm(srv harness.Server, form url.Values) {
 	form.Set("subject", "work")
-	response := must(http.PostForm(srv.MonitorURL()+"/ui/where", form))
+	response := testutil.Must(http.PostForm(srv.MonitorURL()+"/ui/where", form))
 	defer response.Body.Close()
-	c.record("the live page", must(io.ReadAll(response.Body)))
+	c.record("the live page", testutil.Must(io.ReadAll(response.Body)))
 }
 
 // askSystem records the responses of the system's services. A watcher gets those of the other servers.
@@ -224,7 +218,7 @@ func (c *canaries) echoServer() string {
 
 // deadEnd returns an address at which every connection is closed at once.
 func (c *canaries) deadEnd() string {
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	l := testutil.Must(net.Listen("tcp", "127.0.0.1:0"))
 	c.t.Cleanup(func() { l.Close() })
 	go func() {
 		for nc, err := l.Accept(); err == nil; nc, err = l.Accept() {
@@ -245,7 +239,7 @@ func (c *canaries) sendBadLogins(bearer string, addrs ...string) {
 			`CONNECT{"pass":"<noblank>"}`, `CONNEKT {"pass":"<typo>"}`, `CONNECT {"pass":"<long>","name":"` + strings.Repeat(rand.Text(), 200) + `"}`,
 			"GET / HTTP/1.1\r\nCookie jwt=<cookie>\r\n",
 		} {
-			nc := must(net.Dial("tcp", addr))
+			nc := testutil.Must(net.Dial("tcp", addr))
 			_, _ = io.WriteString(nc, c.fill("%s\r\n", line)) // the server may close first
 			_ = nc.(*net.TCPConn).CloseWrite()
 			response, _ := io.ReadAll(nc) // it may end with a reset

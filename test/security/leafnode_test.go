@@ -157,3 +157,38 @@ func TestLeafnodesSpeakForTheirAccount(t *testing.T) {
 		}
 	}
 }
+
+// A user's deny rules hold for the result of a mapping. Its allow list need only name the subject that is sent. [L-14]
+func TestMappingsTakeNoLeafnodeToDeniedSubjects(t *testing.T) {
+	srv := harness.StartEmbedded(t, fmt.Sprintf(`leafnodes { listen: "127.0.0.1:-1" }
+		jetstream { domain: hub, store_dir: %q }
+		accounts { A { jetstream: true, mappings { "n.>": "priv.>", "m.>": "$MQTT.pub.priv.>", "o.>": "open.>" }, users: [
+			{user: all, password: pw}
+			{user: u, password: pw, permissions: {publish: {allow: ["*.x", "$JS.hub.API.>"], deny: ["priv.>", "$JS.API.STREAM.DELETE.>"]}}}
+		] } }`, t.TempDir()))
+	all := harness.Connect(t, srv, nats.UserInfo("all", "pw"))
+	harness.Request(t, all, "$JS.API.STREAM.CREATE.S", `{"name":"S"}`)
+	heard := harness.Subscribe(t, all, ">")
+	w := harness.OpenLeaf(t, srv)
+	w.Send(t, `CONNECT {"user":"u","pass":"pw","headers":true,"name":"x"}|`)
+	w.ExpectAlive(t)
+	w.Send(t, "LMSG n.x 0||LMSG m.x 0||LMSG $JS.hub.API.STREAM.DELETE.S deleted 0||LMSG o.x 2|ok|")
+	w.ExpectAlive(t)
+	for m := harness.Next(t, heard); m.Subject != "open.x"; m = harness.Next(t, heard) {
+		if !strings.HasPrefix(m.Subject, "$JS.EVENT.") {
+			t.Errorf("a message has reached %s", m.Subject)
+		}
+	}
+	info := harness.Subscribe(t, all, "info")
+	w.Send(t, "LMSG $JS.hub.API.STREAM.INFO.S info 0||")
+	if got := string(harness.Next(t, info).Data); !strings.Contains(got, `"config"`) {
+		t.Errorf("the response through the domain's mapping is %s", got)
+	}
+	var dropz struct {
+		Accounts []struct{ Dropped map[string]int }
+	}
+	harness.WaitUntil(t, "the messages are counted", func() bool {
+		harness.GetJSON(t, srv, "/dropz?acc=A", &dropz)
+		return len(dropz.Accounts) == 1 && dropz.Accounts[0].Dropped["publish_denied"] == 3
+	})
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -39,7 +40,7 @@ func (c *canaries) expectCommandFailure(want string, env []string, args ...strin
 // privateKey returns the files of a certificate, and the text of its key, which is a secret.
 func (c *canaries) privateKey() (certFile, key string) {
 	certFile, keyFile := harness.NewAuthority(c.t).Issue(c.t, "server", "")
-	key = string(must(os.ReadFile(keyFile)))
+	key = string(testutil.Must(os.ReadFile(keyFile)))
 	c.add("private key", strings.Split(key, "\n")[1])
 	return certFile, key
 }
@@ -88,10 +89,10 @@ func checkFaultyConfigurations(c *canaries) {
 func runFaultyCommands(c *canaries) {
 	srv := c.start("hub", c.fill(`authorization { users: [{user: app, password: <app>}] }`))
 	user, collector := c.key(nkeys.CreateUser), "http://"+c.echoServer()
-	creds := string(must(jwt.FormatUserConfig(c.bearer("creds", c.key(nkeys.CreateAccount), func(u *jwt.UserClaims) { u.Subject = user.public }), []byte(user.seed))))
+	creds := string(testutil.Must(jwt.FormatUserConfig(c.bearer("creds", c.key(nkeys.CreateAccount), func(u *jwt.UserClaims) { u.Subject = user.public }), []byte(user.seed))))
 	op := c.key(nkeys.CreateOperator)
 	resolver := func(url string) []string {
-		return []string{"-c", c.file(c.fill("listen: \"127.0.0.1:-1\"\noperator: %s\nresolver: 'URL(%s)'", must(jwt.NewOperatorClaims(op.public).Encode(op)), url))}
+		return []string{"-c", c.file(c.fill("listen: \"127.0.0.1:-1\"\noperator: %s\nresolver: 'URL(%s)'", testutil.Must(jwt.NewOperatorClaims(op.public).Encode(op)), url))}
 	}
 	export := []string{"trace", "export", "traces", "--server", srv.URL(), "--otlp", collector, "--headers"}
 	for _, tc := range []struct {
@@ -131,7 +132,7 @@ func runWithEnvironment(c *canaries) {
 		c.fill("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=ftp://o:<scheme>@a"), c.fill("OTEL_EXPORTER_OTLP_TRACES_HEADERS=Api-Key <blank>"),
 		c.fill("OTEL_EXPORTER_OTLP_HEADERS=Authorization: Basic <colon>=="),
 	}, "-DV", "-a", "127.0.0.1", "-p", "-1", "--profile", fmt.Sprint(port), "--user", "app", "--pass", c.secret("argument"))
-	log := must(cmd.StderrPipe())
+	log := testutil.Must(cmd.StderrPipe())
 	if err := cmd.Start(); err != nil {
 		c.t.Fatal(err)
 	}
@@ -150,8 +151,8 @@ func runWithEnvironment(c *canaries) {
 		}
 	}()
 	c.await("the log", "OTEL_EXPORTER_OTLP_HEADERS is ignored", "profiling port", "Server is ready")
-	page := must(http.Get(fmt.Sprintf("http://127.0.0.1:%d/debug/pprof/cmdline", port)))
+	page := testutil.Must(http.Get(fmt.Sprintf("http://127.0.0.1:%d/debug/pprof/cmdline", port)))
 	defer page.Body.Close()
-	c.record("the profiling port", must(io.ReadAll(page.Body)))
+	c.record("the profiling port", testutil.Must(io.ReadAll(page.Body)))
 	c.await("the profiling port", harness.Binary(c.t))
 }

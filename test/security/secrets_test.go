@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -80,14 +81,16 @@ func operatorMode(c *canaries) mode {
 	bearer := func(token string) nats.Option {
 		return nats.UserJWT(func() (string, error) { return token, nil }, func([]byte) ([]byte, error) { return nil, nil })
 	}
-	creds := func(token string, k keyPair) string { return string(must(jwt.FormatUserConfig(token, []byte(k.seed)))) }
+	creds := func(token string, k keyPair) string {
+		return string(testutil.Must(jwt.FormatUserConfig(token, []byte(k.seed))))
+	}
 	signer, leaf := c.key(nkeys.CreateUser), c.key(nkeys.CreateUser)
-	signed := must(jwt.NewUserClaims(signer.public).Encode(app))
+	signed := testutil.Must(jwt.NewUserClaims(signer.public).Encode(app))
 	leafCreds := creds(c.bearer("of the leafnode", app, func(u *jwt.UserClaims) { u.Subject = leaf.public }), leaf)
 	return mode{
 		config: fmt.Sprintf("operator: %s\nsystem_account: %s\nresolver: MEMORY\ndefault_sentinel: %s\nresolver_preload { %[2]s: %[4]s, %s: %s, %s: %s }",
-			must(jwt.NewOperatorClaims(op.public).Encode(op)), sys.public, c.bearer("sentinel", app, nil), must(jwt.NewAccountClaims(sys.public).Encode(op)),
-			app.public, must(appClaims.Encode(op)), svc.public, must(svcClaims.Encode(op))),
+			testutil.Must(jwt.NewOperatorClaims(op.public).Encode(op)), sys.public, c.bearer("sentinel", app, nil), testutil.Must(jwt.NewAccountClaims(sys.public).Encode(op)),
+			app.public, testutil.Must(appClaims.Encode(op)), svc.public, testutil.Must(svcClaims.Encode(op))),
 		account: app.public, sys: bearer(c.bearer("sys", sys, nil)), app: bearer(c.bearer("app", app, nil)), svc: bearer(c.bearer("svc", svc, nil)),
 		others: []nats.Option{bearer(scoped), nats.Name("sentinel"), nats.UserJWTAndSeed(signed, signer.seed)},
 		remote: fmt.Sprintf(`{url: "nats://%%s", credentials: %q}`, c.file(leafCreds)), form: url.Values{"credentials": {leafCreds}}, shown: signed,
@@ -143,7 +146,7 @@ func runSystem(c *canaries, m mode) {
 	for _, user := range append(m.others, m.app) {
 		nc := harness.Connect(t, hub, user)
 		traced := nats.Header{"traceparent": {"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"}}
-		must(nc.RequestMsg(&nats.Msg{Subject: "work", Header: traced}, time.Minute))
+		testutil.Must(nc.RequestMsg(&nats.Msg{Subject: "work", Header: traced}, time.Minute))
 		nc.Close()
 	}
 	c.await("the service's messages", "Nats-Request-Info", "service_latency", m.shown)
@@ -216,14 +219,14 @@ func runWithCallout(c *canaries) {
 		timeout: 20, users: [{user: auth, password: <auth>}], auth_callout { issuer: %s, auth_users: [auth] }
 	}`, issuer.public))
 	harness.Respond(c.t, harness.Connect(c.t, srv, nats.UserInfo("auth", c.secret("auth"))), "$SYS.REQ.USER.AUTH", func(m *nats.Msg) []byte {
-		request := must(jwt.DecodeAuthorizationRequestClaims(string(m.Data)))
+		request := testutil.Must(jwt.DecodeAuthorizationRequestClaims(string(m.Data)))
 		response := jwt.NewAuthorizationResponseClaims(request.UserNkey)
 		response.Audience, response.Error = request.Server.ID, "wrong password"
 		if request.ConnectOptions.Password == c.secret("app") {
 			response.Error = ""
 			response.Jwt = c.bearer("of the service", issuer, func(u *jwt.UserClaims) { u.Subject, u.Audience = request.UserNkey, "$G" })
 		}
-		return []byte(must(response.Encode(issuer)))
+		return []byte(testutil.Must(response.Encode(issuer)))
 	})
 	harness.Connect(c.t, srv, nats.UserInfo("app", c.secret("app")))
 	if nc, err := harness.Dial(srv, nats.UserInfo("app", c.secret("wrong"))); err == nil {

@@ -164,7 +164,7 @@ func TestImportsNotAuthorized(t *testing.T) {
 		`{service: {account: X, subject: "ev.B.a"}}`:                        false,
 	} {
 		_, _, err := conf.Parse(fmt.Sprintf(text, im), "test.conf")
-		if allowed != (err == nil) || err != nil && !strings.Contains(err.Error(), "import not authorized") {
+		if allowed != (err == nil) || (err != nil && !strings.Contains(err.Error(), "import not authorized")) {
 			t.Errorf("%s: %v", im, err)
 		}
 	}

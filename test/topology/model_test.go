@@ -42,7 +42,7 @@ func (r *reach) visit(n, from *node, how via, origin string) {
 	}
 	r.from[n] = from
 	for _, o := range r.world.running() {
-		if o == n || r.world.net.cuts[pairOf(o.ip, n.ip)] != 0 {
+		if o == n || r.world.net.IsCut(o.ip, n.ip) {
 			continue
 		}
 		switch {
@@ -99,7 +99,7 @@ func (w *world) gatewaysOut() (map[*node]map[string]*node, error) {
 			all[n][name] = w.nodes[i]
 		}
 		for _, o := range w.running() {
-			if o.gateways && o.cluster != n.cluster && w.net.cuts[pairOf(n.ip, o.ip)] == 0 && all[n][o.cluster] == nil {
+			if o.gateways && o.cluster != n.cluster && !w.net.IsCut(n.ip, o.ip) && all[n][o.cluster] == nil {
 				return nil, fmt.Errorf("%s has no gateway to %s, though %s can be reached", n.name, o.cluster, o.name)
 			}
 		}

@@ -3,7 +3,6 @@ package topology
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -12,16 +11,24 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/server"
 )
 
 // The servers of a cluster are behind one name, which each of them dials, and so do
 // another cluster and a leafnode. The name leads to the dialing server itself as well,
-// and to one that does not respond. [R-6] [R-50] [G-7] [L-21]
+// and to one that does not respond. The links also come up if the resolver has to wait
+// for a first or second name server that is down. [R-6] [R-50] [G-7] [L-21]
 func TestServersBehindOneName(t *testing.T) {
+	for _, delay := range []time.Duration{0, 1500 * time.Millisecond, 11 * time.Second} {
+		t.Run(fmt.Sprint("lookups take ", delay), func(t *testing.T) { connectBehindOneName(t, delay) })
+	}
+}
+
+func connectBehindOneName(t *testing.T, nameDelay time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		const name = "cluster.test"
-		w := &world{net: newNetwork()}
+		w := &world{net: simnet.New()}
 		at := func(port string) []*url.URL { return []*url.URL{{Scheme: "nats", Host: name + ":" + port}} }
 		ips := []string{"10.0.0.99"}
 		for _, s := range []string{"C1", "C2", "C3", "C4"} {
@@ -31,9 +38,10 @@ func TestServersBehindOneName(t *testing.T) {
 		}
 		far, leaf := w.add("D1", "D"), w.add("LEAF", "LEAF")
 		far.routed, far.gateways = true, true
-		w.net.names = map[string][]string{name: ips}
+		w.net.SetNames(map[string][]string{name: ips})
+		w.net.SetNameDelay(nameDelay)
 		for _, n := range w.nodes {
-			w.net.cut(pairOf(n.ip, ips[0]), silent)
+			w.net.Cut(simnet.PairOf(n.ip, ips[0]), simnet.Silent)
 			o := w.options(n)
 			switch n {
 			case far:
@@ -52,7 +60,7 @@ func TestServersBehindOneName(t *testing.T) {
 			n.srv = s
 			<-time.After(5 * time.Second) // the first of them is alone for a while
 		}
-		<-time.After(settleDuration)
+		<-time.After(settleDuration + 2*nameDelay)
 		synctest.Wait()
 		for _, n := range w.nodes {
 			var routes struct {
@@ -86,18 +94,45 @@ func TestServersBehindOneName(t *testing.T) {
 	})
 }
 
+// A server that is waiting for a name server stops at once.
+func TestShutdownEndsLookups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{net: simnet.New()}
+		w.net.SetNameDelay(time.Hour)
+		n := w.add("C1", "C")
+		n.routed, n.gateways = true, true
+		urls := []*url.URL{{Scheme: "nats", Host: "cluster.test:6222"}}
+		o := w.options(n)
+		o.Routes, o.Gateway.Gateways = urls, []*conf.RemoteGatewayOpts{{Name: "D", URLs: urls}}
+		o.LeafNode.Remotes = []*conf.RemoteLeafOpts{{LocalAccount: "A", URLs: urls}}
+		s, err := server.NewServer(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.SetLogger(n.log, true, false)
+		s.Start()
+		n.srv = s
+		<-time.After(5 * time.Second)
+		began := time.Now()
+		w.stop(n)
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the shutdown took %v", took)
+		}
+	})
+}
+
 // Some servers behind a host name accept connections but never send anything, as frozen servers do. They only briefly
 // delay another cluster or a new server in reaching the other servers behind that name. [G-7]
 func TestSilentServersAreSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{net: newNetwork()}
+		w := &world{net: simnet.New()}
 		first, second, far := w.add("C1", "C"), w.add("C2", "C"), w.add("D1", "D")
 		first.routed, second.routed, first.gateways, far.gateways = true, true, true, true
 		ips := []string{first.ip}
 		for i := range 8 {
 			ip := fmt.Sprintf("10.0.0.%d", 90+i)
 			for _, port := range []string{":6222", ":7222"} {
-				mute, err := host{w.net, ip}.Listen(ip + port)
+				mute, err := w.net.Host(ip).Listen(ip + port)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -105,7 +140,7 @@ func TestSilentServersAreSkipped(t *testing.T) {
 			}
 			ips = append(ips, ip)
 		}
-		w.net.names = map[string][]string{"cluster.test": ips}
+		w.net.SetNames(map[string][]string{"cluster.test": ips})
 		at := func(port string) []*url.URL { return []*url.URL{{Scheme: "nats", Host: "cluster.test:" + port}} }
 		for _, n := range w.nodes {
 			o := w.options(n)
@@ -147,15 +182,15 @@ func TestSilentServersAreSkipped(t *testing.T) {
 // connects the first server to itself.
 func TestServersBehindOneAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{net: newNetwork()}
+		w := &world{net: simnet.New()}
 		var ips []string
 		for _, s := range []string{"C1", "C2", "C3"} {
 			n := w.add(s, "C")
 			n.routed = true
 			ips = append(ips, n.ip)
 		}
-		w.net.names = map[string][]string{"cluster.test": {"10.0.0.99"}}
-		w.net.balanced = map[string][]string{"10.0.0.99": ips}
+		w.net.SetNames(map[string][]string{"cluster.test": {"10.0.0.99"}})
+		w.net.SetBalancers(map[string][]string{"10.0.0.99": ips})
 		for _, n := range w.nodes {
 			o := w.options(n)
 			o.Routes, o.Gateway.Gateways = []*url.URL{{Scheme: "nats", Host: "cluster.test:6222"}}, nil
@@ -197,13 +232,11 @@ func TestServersBehindOneAddress(t *testing.T) {
 // one after the other. Each is dialed again, at the current address.
 func TestServersThatSwapAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{net: newNetwork()}
+		w := &world{net: simnet.New()}
 		first, second := w.add("C1", "C"), w.add("C2", "C")
 		place := func(a, b *node) {
-			w.net.mu.Lock()
-			defer w.net.mu.Unlock()
-			w.net.balanced = map[string][]string{"10.1.0.1": {a.ip}, "10.1.0.2": {b.ip}}
-			w.net.names = map[string][]string{a.name: {"10.1.0.1"}, b.name: {"10.1.0.2"}}
+			w.net.SetBalancers(map[string][]string{"10.1.0.1": {a.ip}, "10.1.0.2": {b.ip}})
+			w.net.SetNames(map[string][]string{a.name: {"10.1.0.1"}, b.name: {"10.1.0.2"}})
 		}
 		place(first, second)
 		for _, n := range w.nodes {
@@ -241,12 +274,8 @@ func TestServersThatSwapAddresses(t *testing.T) {
 		}
 		check("at first")
 		place(second, first)
-		w.net.mu.Lock()
-		old := slices.Collect(maps.Keys(w.net.conns))
-		w.net.mu.Unlock()
-		for i, c := range old {
-			c.in.end()
-			c.out.end()
+		for i, c := range w.net.Conns() {
+			c.Reset()
 			check(fmt.Sprintf("after the end of connection %d", i+1))
 		}
 		for _, n := range w.running() {

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
@@ -74,7 +75,7 @@ func (w *world) runRounds() error {
 			}
 		}
 		if round == rounds-1 { // the last round checks a system without faults
-			for p := range maps.Clone(w.net.cuts) {
+			for _, p := range w.net.Cuts() {
 				w.heal(p)
 			}
 			for _, n := range w.nodes {
@@ -134,13 +135,13 @@ func (w *world) step() error {
 		}
 	case k < 19:
 		a, b := pick(w.rand, w.nodes), pick(w.rand, w.nodes)
-		if a != b && w.net.cuts[pairOf(a.ip, b.ip)] == 0 {
-			kind := reset + cutKind(w.rand.IntN(2))
+		if a != b && !w.net.IsCut(a.ip, b.ip) {
+			kind := simnet.Reset + simnet.CutKind(w.rand.IntN(2))
 			w.note("cut %s from %s, kind %d", a.name, b.name, kind)
-			w.net.cut(pairOf(a.ip, b.ip), kind)
+			w.net.Cut(simnet.PairOf(a.ip, b.ip), kind)
 		}
 	default:
-		for p := range w.net.cuts {
+		for _, p := range w.net.Cuts() {
 			w.heal(p)
 			break
 		}
@@ -148,9 +149,9 @@ func (w *world) step() error {
 	return nil
 }
 
-func (w *world) heal(p pair) {
-	w.note("heal %s and %s", p.a, p.b)
-	w.net.heal(p)
+func (w *world) heal(p simnet.Pair) {
+	w.note("heal %s and %s", p.A, p.B)
+	w.net.Heal(p)
 }
 
 func (w *world) anyClient() *client {
@@ -244,7 +245,7 @@ func (w *world) deliver(c *client, subj, payload string, r *reach) error {
 		return fmt.Errorf("the model says that it comes to %s twice", r.reachedTwice[0].name)
 	}
 	dest := ""
-	if len(w.net.cuts) == 0 { // trace messages are sure to return only if there is no partition
+	if len(w.net.Cuts()) == 0 { // trace messages are sure to return only if there is no partition
 		dest = "trace." + c.name
 		c.subscribe(dest, "")
 		synctest.Wait()

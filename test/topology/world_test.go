@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 )
@@ -39,7 +40,7 @@ type hub struct {
 // world is a topology and what happens to it.
 type world struct {
 	rand  *rand.Rand
-	net   *network
+	net   *simnet.Network
 	nodes []*node
 	names int // of clients so far
 	story []string
@@ -49,7 +50,7 @@ type world struct {
 // all joined by gateways, and up to three leafnodes below any of them or below
 // each other, alone or as a cluster of two.
 func newWorld(r *rand.Rand) *world {
-	w := &world{rand: r, net: newNetwork()}
+	w := &world{rand: r, net: simnet.New()}
 	clusters := 1 + r.IntN(3)
 	for c := range clusters {
 		size := 1 + r.IntN(3)
@@ -100,7 +101,7 @@ func address(n *node, port int, user string) *url.URL {
 
 // options returns a node's configuration.
 func (w *world) options(n *node) *server.Options {
-	o := &server.Options{ServerName: n.name, Host: n.ip, DontListen: true, Network: host{w.net, n.ip}, PingInterval: pingInterval}
+	o := &server.Options{ServerName: n.name, Host: n.ip, DontListen: true, Network: w.net.Host(n.ip), PingInterval: pingInterval}
 	o.Accounts, o.SystemAccount = append(o.Accounts, &conf.Account{Name: "SYS"}), "SYS"
 	for _, name := range accounts {
 		a := &conf.Account{Name: name}

@@ -41,7 +41,7 @@ func TestDomainBesideOtherServers(t *testing.T) {
 			return harness.StartNATSServer(t, harness.CurrentNATS, config)
 		},
 		"released": func(t testing.TB, config string) harness.Server {
-			return harness.StartMidgeRelease(t, harness.LastRelease, config)
+			return harness.StartMidgeRelease(t, harness.ReleaseBeforeMQTT, config)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

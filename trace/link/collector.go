@@ -99,7 +99,7 @@ func (c *Collector) subtreeComplete(m *trace.Message, hop string) bool {
 			continue
 		}
 		child := c.byHop[e.Hop]
-		if child == nil && e.Error == "" || child != nil && !c.subtreeComplete(child, e.Hop) {
+		if (child == nil && e.Error == "") || (child != nil && !c.subtreeComplete(child, e.Hop)) {
 			return false
 		}
 	}

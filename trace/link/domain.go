@@ -40,6 +40,6 @@ func (n *Node) TimeSpent() (spent time.Duration, known bool) {
 // LacksTraces reports whether the trace message of n, or of a server downstream of n, is missing. A gap (see
 // [Node.IsGap]) does not count as missing.
 func (n *Node) LacksTraces() (lacks bool) {
-	n.Walk(func(n *Node) { lacks = lacks || n.Missing && !n.IsGap() })
+	n.Walk(func(n *Node) { lacks = lacks || (n.Missing && !n.IsGap()) })
 	return lacks
 }

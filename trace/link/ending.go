@@ -49,7 +49,7 @@ func (n *Node) Ending() (ending Ending, name string) {
 		return InDomain, ""
 	case api != "":
 		return AtAPI, api
-	case strings.HasPrefix(subject, "$SYS.REQ.") || n.Message.Server.JetStream && isJetStreamService(subject):
+	case strings.HasPrefix(subject, "$SYS.REQ.") || (n.Message.Server.JetStream && isJetStreamService(subject)):
 		return MaybeService, ""
 	case in.Kind != trace.Client && n.Parent != nil:
 		return NoEnding, "" // other servers may have receivers

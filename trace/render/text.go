@@ -210,7 +210,7 @@ func (p *textWriter) writeEgress(n *link.Node, e *trace.Event, depth int) {
 	p.startLine(n, e, depth, mark, l.label)
 	p.writeName(e.Name)
 	child := n.Child(e)
-	if e.CID != 0 || child == nil && n.Domain() == "" {
+	if e.CID != 0 || (child == nil && n.Domain() == "") {
 		p.writeConnID(l, e.CID)
 	}
 	p.writeField("subject", e.Subscription)
@@ -245,7 +245,7 @@ func (p *textWriter) writeEndReason(n *link.Node, depth int) {
 	case link.NoInterest:
 		p.writeFailure(depth, "No active interest")
 	case link.InAccount:
-		p.WriteString(indent + "No egress seen beyond account " + strconv.Quote(name) + "\n")
+		p.WriteString(indent + "No egress seen beyond account " + strconv.Quote(name) + "; without allow_trace, a trace ends there\n")
 	case link.InDomain:
 		p.WriteString(indent + "No receiver is shown\n")
 	case link.AtAPI:

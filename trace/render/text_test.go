@@ -190,7 +190,7 @@ func FuzzText(f *testing.F) {
 			if err := write(&out); err != nil {
 				t.Fatal(err)
 			}
-			if i := strings.IndexFunc(out.String(), func(r rune) bool { return r < ' ' && r != '\n' || r == 0x7f || r == 0x9b }); i >= 0 {
+			if i := strings.IndexFunc(out.String(), func(r rune) bool { return (r < ' ' && r != '\n') || r == 0x7f || r == 0x9b }); i >= 0 {
 				t.Fatalf("control byte at %d of %q", i, out.String())
 			}
 		}

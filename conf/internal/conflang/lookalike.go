@@ -22,7 +22,7 @@ const spaceLookalikes = "\u0085\u00a0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\
 func (p *parser) rejectLookalikeChars(word string) {
 	if i := strings.IndexAny(word, spaceLookalikes); i >= 0 {
 		r, _ := utf8.DecodeRuneInString(word[i:])
-		p.fail("%+q has a no-break space or the like in it (%U), which separates nothing: type a blank, or put the text in quotes", p.redactWord(word), r)
+		p.fail("%+q has a no-break space or the like in it (%U), which is not a separator: type a space, or put the text in quotes", p.redactWord(word), r)
 	}
 	first, _ := utf8.DecodeRuneInString(word)
 	last, _ := utf8.DecodeLastRuneInString(word)
@@ -41,7 +41,7 @@ func (p *parser) checkLineEnd() {
 	}
 	rest := strings.TrimLeft(p.text[p.offset:], "\r")
 	if rest != "" && rest[0] != '\n' {
-		p.fail("The line ends in a carriage return alone, as on very old computers: save the file with LF or CRLF at the end of lines")
+		p.fail("The line ends in a carriage return (CR) alone: save the file with LF or CRLF line endings")
 	}
 }
 

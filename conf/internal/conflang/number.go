@@ -73,7 +73,7 @@ func isDate(w string) bool {
 		return false
 	}
 	for i := range len(form) {
-		if form[i] == '0' && (w[i] < '0' || w[i] > '9') || form[i] != '0' && w[i] != form[i] {
+		if (form[i] == '0' && (w[i] < '0' || w[i] > '9')) || (form[i] != '0' && w[i] != form[i]) {
 			return false
 		}
 	}

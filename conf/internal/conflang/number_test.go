@@ -25,7 +25,7 @@ func FuzzNumbers(f *testing.F) {
 	f.Fuzz(func(t *testing.T, w string) {
 		want := integerForm.FindStringSubmatch(w)
 		number, unit, ok := SplitInteger(w)
-		if ok != (want != nil) || ok && (number != want[1] || unit != strings.ToLower(want[2])) {
+		if ok != (want != nil) || (ok && (number != want[1] || unit != strings.ToLower(want[2]))) {
 			t.Errorf("integer(%q) = %q, %q, %v, want %q", w, number, unit, ok, want)
 		}
 		if got := floatPrefix(w); got != floatingForm.FindString(w) {

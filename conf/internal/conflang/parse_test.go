@@ -104,7 +104,7 @@ func TestParseErrors(t *testing.T) {
 		"d: 2006-13-02T15:04:05Z":       `1: 'Expected Zulu formatted DateTime, but got '2006-13-02T15:04:05Z''`,
 	} {
 		_, err := ParseText(text, "t.conf")
-		if got := fmt.Sprint(err); want != "" && got != "Parse error on line "+want || want == "" && err != nil {
+		if got := fmt.Sprint(err); (want != "" && got != "Parse error on line "+want) || (want == "" && err != nil) {
 			t.Errorf("%q gives %s\nwant Parse error on line %s", text, got, want)
 		}
 	}
@@ -118,13 +118,13 @@ func TestLookalikes(t *testing.T) {
 		"“port”: 1":                     `1: '“ is a typographic quote`,
 		"port\u00a04222":                `1: '"port\u00a04222" has a no-break space or the like in it (U+00A0)`,
 		"port: 42\u200b22":              `1: '"42\u200b22" has a no-break space or the like in it (U+200B)`,
-		"port: 4222\rmax_payload: 1":    `1: 'The line ends in a carriage return alone`,
-		"# a comment\rport: 4222\r":     `1: 'The line ends in a carriage return alone`,
+		"port: 4222\rmax_payload: 1":    `1: 'The line ends in a carriage return (CR) alone`,
+		"# a comment\rport: 4222\r":     `1: 'The line ends in a carriage return (CR) alone`,
 		"a: x’s\nb: \"“x\u00a0y”\"\r\n": "",
 		"a: 1\r\r\nb: 2\r\n":            "",
 	} {
 		_, err := ParseText(text, "t.conf")
-		if got := fmt.Sprint(err); want != "" && !strings.HasPrefix(got, "Parse error on line "+want) || want == "" && err != nil {
+		if got := fmt.Sprint(err); (want != "" && !strings.HasPrefix(got, "Parse error on line "+want)) || (want == "" && err != nil) {
 			t.Errorf("%q gives %s\nwant Parse error on line %s", text, got, want)
 		}
 	}

@@ -215,7 +215,7 @@ func (p *parser) parseUnquoted() any {
 		}
 		p.fail("Expected Zulu formatted DateTime, but got '%s'", p.redactWord(w))
 	}
-	if m := floatPrefix(w); m != "" && (m == w || !IsNumeric(w) && isLetter(w[len(m)])) {
+	if m := floatPrefix(w); m != "" && (m == w || (!IsNumeric(w) && isLetter(w[len(m)]))) {
 		// Consume only the number. The caller reports any remaining text of the word as an error.
 		p.offset = begin + len(m)
 		f, err := strconv.ParseFloat(m, 64)

@@ -11,12 +11,18 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
+// mqttClient is the peer of an MQTT client. The service gets its client ID as it was sent, even if that holds a secret.
+type mqttClient interface{ ClientID() string }
+
 // describeClient fills in the parts of an authorization request that describe the client. They include the client's
 // signature of the nonce, so that the service can verify keys that are not configured on the server.
 func describeClient(r *jwt.AuthorizationRequest, c *core.Conn, req *protocol.Connect) {
 	host, _ := c.RemoteHost()
 	r.ClientInformation = jwt.ClientInformation{
-		Host: host, ID: c.ID(), User: req.User, Name: req.Name, Kind: c.Kind().String(), Type: c.ClientType(), MQTT: c.MQTTClientID(),
+		Host: host, ID: c.ID(), User: req.User, Name: req.Name, Kind: c.Kind().String(), Type: c.ClientType(),
+	}
+	if device, ok := c.Peer().(mqttClient); ok {
+		r.ClientInformation.MQTT = device.ClientID()
 	}
 	if req.NKey != "" {
 		r.ClientInformation.User = req.NKey

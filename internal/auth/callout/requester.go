@@ -26,8 +26,8 @@ type Config struct {
 	// Timeout returns how long to wait for a response.
 	Timeout func() time.Duration
 	// OnRefused is called when a client is rejected because the request to the authorization service of acc failed or
-	// was denied.
-	OnRefused func(acc *core.Account, c *core.Conn)
+	// was denied, or because the user in the response is not acceptable.
+	OnRefused func(acc *core.Account, c *core.Conn, reason string)
 }
 
 // Requester sends requests to authorization services. It is safe for concurrent use.
@@ -106,17 +106,41 @@ const xkeyHeader = "Nats-Server-Xkey"
 // errNoService is returned when no authorization service is subscribed to the request subject.
 var errNoService = errors.New("no authorization service listens")
 
-// RequestUserClaims sends an authorization request for a client to the service t, and returns the user claims from the response. It
-// blocks the client's read loop while it waits.
+// maxReasonBytes limits the reason for a refusal in the log and in events.
+const maxReasonBytes = 1024
+
+// refusalError is the error text in the response of a service that refuses a client.
+type refusalError string
+
+func (e refusalError) Error() string { return "Auth callout service returned an error: " + string(e) }
+
+// Authorize sends an authorization request for a client to the service t, and passes the user claims from the response to
+// admit. It blocks the client's read loop while it waits. If either step fails, the reason is logged and reported to
+// Config.OnRefused, because the client is not told. [M-20]
 //
-// The JWT subject of the claims is a user nkey that was generated for this request. The caller must check who signed
-// the claims and what they allow.
-func (k *Requester) RequestUserClaims(c *core.Conn, req *protocol.Connect, t AuthService) (*jwt.UserClaims, error) {
+// The JWT subject of the claims is a user nkey that was generated for this request. admit must check who signed the claims
+// and what they allow.
+func (k *Requester) Authorize(c *core.Conn, req *protocol.Connect, t AuthService, admit func(*jwt.UserClaims) (*core.Grant, error)) (*core.Grant, error) {
+	var g *core.Grant
 	claims, err := k.requestUserClaims(c, req, t)
-	if err != nil {
-		k.OnRefused(t.Account, c)
+	if err == nil {
+		g, err = admit(claims)
 	}
-	return claims, err
+	if err == nil {
+		return g, nil
+	}
+	cause := err
+	if refusal, ok := errors.AsType[refusalError](err); ok {
+		cause = refusal
+	}
+	reason := k.Broker.ShownName(cause.Error(), req) // the service may quote the client's credentials
+	reason = strings.ToValidUTF8(strings.Clone(reason[:min(len(reason), maxReasonBytes)]), "")
+	k.Broker.Log().Warnf("%s - auth callout failed: %q", c, reason)
+	k.OnRefused(t.Account, c, reason)
+	if _, ok := errors.AsType[*protocol.Error](err); ok {
+		return nil, err // the client gets this one
+	}
+	return nil, errors.New("not authorized by the auth callout")
 }
 
 func (k *Requester) requestUserClaims(c *core.Conn, req *protocol.Connect, t AuthService) (*jwt.UserClaims, error) {
@@ -274,7 +298,7 @@ func (k *Requester) decodeResponse(response []byte, server *signer, t AuthServic
 	case !t.MaySign(r.Issuer, r.IssuerAccount):
 		return nil, errors.New("issuer is not the service's account")
 	case r.Error != "":
-		return nil, fmt.Errorf("refused: %q", r.Error)
+		return nil, refusalError(r.Error)
 	case vr.IsBlocking(true):
 		return nil, fmt.Errorf("not valid: %w", vr.Issues[0])
 	}

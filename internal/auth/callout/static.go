@@ -12,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/operator"
 	"github.com/midge-nats/midge/protocol"
+	"github.com/nats-io/jwt/v2"
 )
 
 // Rules are the compiled form of the auth_callout block of a configuration. They are immutable.
@@ -21,6 +22,9 @@ type Rules struct {
 	ExemptUsers     []string      // names or keys of users that the service does not check
 	XKey            string        // the service's public encryption key; "" to send requests unencrypted
 	AllowedAccounts []string      // accounts that users may be placed in; empty allows all
+
+	// IsConfigured reports whether the present configuration defines an account. The broker also has removed accounts.
+	IsConfigured func(account string) bool
 }
 
 // ConfigAuthenticator is the authenticator for a configuration file with an auth_callout block. It delegates all
@@ -54,26 +58,52 @@ func (s *ConfigAuthenticator) Authenticate(c *core.Conn, req *protocol.Connect) 
 		return g, err
 	case slices.Contains(r.ExemptUsers, req.User), slices.Contains(r.ExemptUsers, req.NKey):
 		return s.DenyAuthRequests(g, err)
-	case err == nil && (slices.Contains(r.ExemptUsers, g.User) || g.Account.Name() != core.GlobalAccount && !r.allowsAccount(g.Account.Name())):
+	case err == nil && (slices.Contains(r.ExemptUsers, g.User) || (g.Account.Name() != core.GlobalAccount && !r.allowsAccount(g.Account.Name()))):
 		return s.DenyAuthRequests(g, err)
 	}
-	claims, err := s.requester.RequestUserClaims(c, req, AuthService{Account: r.Account, Issuer: r.Issuer, XKey: r.XKey, MaySign: r.isIssuer})
-	if err != nil {
-		return nil, err
-	}
+	service := AuthService{Account: r.Account, Issuer: r.Issuer, XKey: r.XKey, MaySign: r.isIssuer}
+	return s.requester.Authorize(c, req, service, func(claims *jwt.UserClaims) (*core.Grant, error) { return s.admit(c, req, r, claims) })
+}
+
+// admit returns the grant for the user that the authorization service has responded with.
+func (s *ConfigAuthenticator) admit(c *core.Conn, req *protocol.Connect, r *Rules, claims *jwt.UserClaims) (*core.Grant, error) {
 	if !r.isIssuer(claims.Issuer, claims.IssuerAccount) {
 		return nil, errors.New("user JWT issuer is not known")
 	}
 	to := s.broker.LookupAccount(claims.Audience)
-	if to == nil || !r.allowsAccount(to.Name()) {
+	if to == nil || !r.IsConfigured(to.Name()) || !r.allowsAccount(to.Name()) {
 		return nil, fmt.Errorf("user JWT is for account %q, which is not there or not allowed", claims.Audience)
 	}
-	g, err = operator.AuthorizeCalloutUser(c, &operator.User{Claims: claims}, to, time.Now())
+	g, err := operator.AuthorizeCalloutUser(c, &operator.User{Claims: claims}, to, time.Now())
 	if err != nil {
 		return nil, err
 	}
-	g.User, g.UserName = cmp.Or(claims.Name, req.User, claims.Subject), ""
+	g.UserName = s.shownName(claims.Name, req)
+	g.User = cmp.Or(g.UserName, s.shownName(req.User, req), claims.Subject)
 	return s.DenyAuthRequests(g, nil)
+}
+
+// Reauthorize returns the grant of a closed connection that the service admitted, or an error if the user's claims have
+// expired or the present rules would refuse them. The service is not asked again, just as for an open connection.
+func (s *ConfigAuthenticator) Reauthorize(c *core.Conn) (*core.Grant, error) {
+	r, g := s.rules.Load(), c.Grant()
+	u, ok := g.AuthData.(*operator.User)
+	if !ok || r == nil || !r.isIssuer(u.Claims.Issuer, "") || !r.allowsAccount(g.Account.Name()) {
+		return nil, errors.New("auth_callout no longer accepts the user JWT")
+	}
+	if _, err := operator.AuthorizeCalloutUser(c, u, g.Account, time.Now()); err != nil {
+		return nil, err
+	}
+	return g, nil
+}
+
+// shownName returns name, or "" if it holds a secret. A service may accept a token as the user name, and name the user after
+// it. A placeholder would give different users the same name.
+func (s *ConfigAuthenticator) shownName(name string, req *protocol.Connect) string {
+	if s.broker.ShownName(name, req) != name {
+		return ""
+	}
+	return name
 }
 
 func (r *Rules) isIssuer(issuer, _ string) bool { return issuer == r.Issuer }

@@ -216,7 +216,7 @@ func (a *account) expiresAt() time.Time { return claimTime(a.claims.Expires) }
 // expired reports whether the claims have expired, or are not valid yet.
 func (a *account) expired(now time.Time) bool {
 	e := a.expiresAt()
-	return !e.IsZero() && !now.Before(e) || now.Before(claimTime(a.claims.NotBefore))
+	return (!e.IsZero() && !now.Before(e)) || now.Before(claimTime(a.claims.NotBefore))
 }
 
 // claimTime converts a JWT timestamp in Unix seconds to a time. The value 0 means that the timestamp is not set, and

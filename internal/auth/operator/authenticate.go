@@ -23,9 +23,9 @@ type CalloutAccount struct {
 	MaySign func(issuer, issuerAccount string) bool
 }
 
-// CalloutFunc is a function that requests a client's user claims from an authorization service. It verifies the signature
-// of the claims; the caller must check who signed them and what they allow.
-type CalloutFunc func(c *core.Conn, req *protocol.Connect, d CalloutAccount) (*jwt.UserClaims, error)
+// CalloutFunc is a function that requests a client's user claims from an authorization service, and returns what admit
+// makes of them. It verifies the signature of the claims; admit must check who signed them and what they allow.
+type CalloutFunc func(c *core.Conn, req *protocol.Connect, d CalloutAccount, admit func(*jwt.UserClaims) (*core.Grant, error)) (*core.Grant, error)
 
 // SetCalloutFunc sets the function that sends requests to the authorization services of accounts. It must be called
 // before the first connection is accepted.
@@ -45,7 +45,7 @@ func (m *Manager) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant
 	if err != nil {
 		return nil, err
 	}
-	a, g, err := m.admitUser(c, &User{Claims: claims, Token: token})
+	a, g, err := m.admitUser(c, &User{Claims: claims, Token: token, isSentinel: req.JWT == ""})
 	if err != nil {
 		return nil, err
 	}
@@ -90,11 +90,12 @@ func (m *Manager) authenticateByCallout(c *core.Conn, req *protocol.Connect, a *
 	if m.callout == nil {
 		return nil, errors.New("no authorization service can be asked")
 	}
-	ext := &a.claims.Authorization
-	claims, err := m.callout(c, req, CalloutAccount{Account: a.core, ID: a.id, XKey: ext.XKey, UserClaims: presented, MaySign: a.hasSigningKey})
-	if err != nil {
-		return nil, err
-	}
+	service := CalloutAccount{Account: a.core, ID: a.id, XKey: a.claims.Authorization.XKey, UserClaims: presented, MaySign: a.hasSigningKey}
+	return m.callout(c, req, service, func(claims *jwt.UserClaims) (*core.Grant, error) { return m.admitCalloutUser(c, a, claims) })
+}
+
+// admitCalloutUser returns the grant for the user that the authorization service of a has responded with.
+func (m *Manager) admitCalloutUser(c *core.Conn, a *account, claims *jwt.UserClaims) (*core.Grant, error) {
 	vr, err := validate(claims)
 	if err != nil {
 		return nil, err
@@ -103,7 +104,7 @@ func (m *Manager) authenticateByCallout(c *core.Conn, req *protocol.Connect, a *
 		return nil, fmt.Errorf("user of the authorization service is not valid: %s", joinIssues(vr))
 	}
 	target := accountOf(claims)
-	allowed := &ext.AllowedAccounts
+	allowed := &a.claims.Authorization.AllowedAccounts
 	if target != a.id && !allowed.Contains(target) && !allowed.Contains(jwt.AnyAccount) {
 		return nil, fmt.Errorf("authorization service may not place users in account %s", target)
 	}

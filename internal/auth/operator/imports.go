@@ -85,7 +85,7 @@ func (a *account) authorizeImport(importer string, im *jwt.Import, remote string
 		if x.claim.Type != im.Type || !subject.IsSubset(remote, x.core.Subject) {
 			continue
 		}
-		if e == nil || subject.IsMoreSpecific(x.core.Subject, e.core.Subject) || x.core.Subject == e.core.Subject && x.claim.TokenReq {
+		if e == nil || subject.IsMoreSpecific(x.core.Subject, e.core.Subject) || (x.core.Subject == e.core.Subject && x.claim.TokenReq) {
 			e = x
 		}
 	}

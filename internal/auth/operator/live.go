@@ -204,6 +204,31 @@ func (m *Manager) Opened(c *core.Conn) {
 	}
 }
 
+// Reauthorize returns the grant that the user of c has under the present claims of its account, or an error if the user may
+// no longer connect. It is for a closed connection, which account updates do not reach. An authorization service is not
+// asked again, just as for an open connection.
+func (m *Manager) Reauthorize(c *core.Conn) (*core.Grant, error) {
+	g := c.Grant()
+	u, ok := g.AuthData.(*User)
+	if !ok {
+		return g, nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	a := m.accounts[g.Account.Name()]
+	if a == nil || !m.accountMayConnect(a.id) {
+		return nil, errors.New("account is deleted or not pinned")
+	}
+	if u.isSentinel && u.Token != *m.sentinel.Load() {
+		return nil, errors.New("default_sentinel has changed")
+	}
+	next, e := a.recheckGrant(c, time.Now())
+	if e != nil {
+		return nil, errors.New(e.Reason.String())
+	}
+	return next, nil
+}
+
 // LeftAccount implements core.ConnObserver.
 func (m *Manager) LeftAccount(*core.Account) {}
 
@@ -280,8 +305,7 @@ func (m *Manager) SetSentinelJWT(token string) {
 	}
 	for _, a := range m.accounts {
 		for _, c := range jwtConns(a.core) {
-			said := c.ConnectOptions()
-			if u, ok := c.Grant().AuthData.(*User); ok && u.Token == old && (said == nil || said.JWT == "") {
+			if u, ok := c.Grant().AuthData.(*User); ok && u.isSentinel && u.Token == old {
 				c.Fail(protocol.ErrAuthorization)
 			}
 		}

@@ -132,7 +132,7 @@ func (m *Manager) loadAccountWithLogger(id string, warnf func(format string, v .
 	switch {
 	case err != nil && before == nil:
 		return nil, err
-	case err != nil || before != nil && before.token == token:
+	case err != nil || (before != nil && before.token == token):
 		return before, nil
 	}
 	found := m.fetchExporterTokens(ctx, map[string]parsedJWT{id: {token, claims}})

@@ -30,5 +30,5 @@ func traceViewOf(tags []string) (view trace.View, problems []error) {
 // resemblesTraceViewTag reports whether the lower-case tag begins with the words "trace" and "view", with any punctuation.
 func resemblesTraceViewTag(tag string) bool {
 	words := strings.FieldsFunc(tag, func(r rune) bool { return r < 'a' || r > 'z' })
-	return len(words) > 0 && words[0] == "traceview" || len(words) > 1 && words[0] == "trace" && words[1] == "view"
+	return (len(words) > 0 && words[0] == "traceview") || (len(words) > 1 && words[0] == "trace" && words[1] == "view")
 }

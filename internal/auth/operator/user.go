@@ -21,6 +21,7 @@ import (
 type User struct {
 	Claims     *jwt.UserClaims
 	Token      string   // the encoded JWT; empty if an authorization service issued the claims
+	isSentinel bool     // the client presented no JWT, so Token is the default sentinel
 	admittedBy *account // the version of the account against which the user was last checked
 }
 
@@ -82,7 +83,7 @@ func (a *account) authorizeUser(c *core.Conn, u *User, now time.Time) (*core.Gra
 	if err != nil {
 		return nil, err
 	}
-	if expires.IsZero() || !until.IsZero() && until.Before(expires) {
+	if expires.IsZero() || (!until.IsZero() && until.Before(expires)) {
 		expires = until
 	}
 	shown := &core.UserToken{Issuer: u.Claims.Issuer, Tags: u.Claims.Tags}
@@ -91,7 +92,7 @@ func (a *account) authorizeUser(c *core.Conn, u *User, now time.Time) (*core.Gra
 		shown.JWT = u.Token
 	}
 	return &core.Grant{
-		Account: a.core, User: u.Claims.Subject, UserName: u.Claims.Name, Permissions: p, Authenticated: true, AuthData: u, ProxyRequired: limits.ProxyRequired,
+		Account: a.core, User: u.Claims.Subject, UserName: c.Broker().ShownName(u.Claims.Name, c.ConnectOptions()), Permissions: p, Authenticated: true, AuthData: u, ProxyRequired: limits.ProxyRequired,
 		Token:   shown,
 		Limits:  core.UserLimits{Subscriptions: int(limits.Subs), PayloadBytes: limits.Payload},
 		Expires: expires,

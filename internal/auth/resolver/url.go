@@ -14,8 +14,13 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
+	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/base/redact"
 )
+
+// DefaultURLTimeout is the default timeout of a URL resolver's request. With TLS on a new connection, a request takes up to four round
+// trips.
+const DefaultURLTimeout = 5 * time.Second
 
 // URL is a resolver that fetches tokens from a web server. The URL of a token is the base URL followed by the
 // account's public key.
@@ -25,8 +30,8 @@ type URL struct {
 	client  atomic.Pointer[http.Client]
 }
 
-// NewURL returns a URL resolver whose requests have the given timeout. If the TLS configuration is nil, the system's
-// root certificates are used.
+// NewURL returns a URL resolver whose requests have the given timeout, apart from the lookup of the host name. If the TLS
+// configuration is nil, the system's root certificates are used.
 func NewURL(base string, timeout time.Duration, tls *tls.Config) *URL {
 	if !strings.HasSuffix(base, "/") {
 		base += "/"
@@ -39,7 +44,7 @@ func NewURL(base string, timeout time.Duration, tls *tls.Config) *URL {
 // SetTLS replaces the TLS configuration for later requests.
 func (u *URL) SetTLS(tls *tls.Config) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: tls, MaxIdleConnsPerHost: 4, IdleConnTimeout: 30 * time.Second}
-	if old := u.client.Swap(&http.Client{Timeout: u.timeout, Transport: transport}); old != nil {
+	if old := u.client.Swap(&http.Client{Transport: transport}); old != nil {
 		old.CloseIdleConnections()
 	}
 }
@@ -64,7 +69,9 @@ func (u *URL) Close() { u.client.Load().CloseIdleConnections() }
 // get fetches the token of the account with the given public key. Its errors do not show the credentials in the URL.
 func (u *URL) get(id string) (token string, err error) {
 	where := redact.URL(u.base + id)
-	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, u.base+id, nil)
+	ctx, cancel := netx.WithRequestTimeout(context.Background(), u.timeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.base+id, nil)
 	if err != nil {
 		return "", fmt.Errorf("could not fetch <%q>: not a valid URL", where)
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/crypto/ocsp"
 
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/netx"
 )
 
 // The limits that apply to a request to OCSP responders. [V-6]
@@ -25,8 +26,8 @@ const (
 	maxResponders    = 8
 )
 
-// errUnreachable is wrapped by the error for a request that got no OCSP response at all. The error for an invalid
-// response does not wrap it.
+// errUnreachable is wrapped by the error for a request that met an outage: it got no OCSP response at all, or one in
+// which the responder says that it is out of service. The error for an invalid response does not wrap it.
 var errUnreachable = errors.New("exhausted OCSP responders")
 
 // newClient returns the HTTP client for requests to OCSP responders. It keeps no idle connections, because requests are
@@ -60,7 +61,7 @@ func httpResponderURLs(list []string) (urls []string) {
 type statusQuery struct {
 	certWithIssuer
 	urls    []string      // responder URLs; never empty
-	timeout time.Duration // time limit for trying all the responders
+	timeout time.Duration // time limit for trying all the responders, apart from looking up their names
 }
 
 // fetchResult is the result of a request: a verified response or an error.
@@ -79,7 +80,7 @@ func (m *Manager) fetchStatus(q statusQuery) (*response, error) {
 	}
 	var requests group.Group
 	defer requests.Wait()
-	ctx, cancel := context.WithTimeout(m.ctx, q.timeout)
+	ctx, cancel := netx.WithRequestTimeout(m.ctx, q.timeout)
 	defer cancel()
 	outcomes := make(chan fetchResult, len(q.urls))
 	for started, failed := 0, 0; failed < len(q.urls); {
@@ -111,8 +112,8 @@ func (m *Manager) fetchStatus(q statusQuery) (*response, error) {
 func (m *Manager) queryResponder(ctx context.Context, responder string, request []byte, c certWithIssuer) fetchResult {
 	encoded := url.QueryEscape(base64.StdEncoding.EncodeToString(request))
 	status, body, err := m.doHTTPRequest(ctx, http.MethodGet, strings.TrimSuffix(responder, "/")+"/"+encoded, nil)
-	if status/100 == 4 && status != http.StatusTooManyRequests || status == http.StatusNotImplemented ||
-		bytes.Equal(body, ocsp.MalformedRequestErrorResponse) {
+	refused := status/100 == 4 && status != http.StatusTooManyRequests
+	if refused || status == http.StatusNotImplemented || bytes.Equal(body, ocsp.MalformedRequestErrorResponse) {
 		_, body, err = m.doHTTPRequest(ctx, http.MethodPost, responder, request)
 	}
 	if err != nil {
@@ -122,7 +123,17 @@ func (m *Manager) queryResponder(ctx context.Context, responder string, request 
 		return fetchResult{err: fmt.Errorf("the OCSP response is larger than %d bytes", maxResponseBytes)}
 	}
 	r, err := c.verify(body)
+	if isOutage(err) {
+		err = fmt.Errorf("%w: %w", errUnreachable, err)
+	}
 	return fetchResult{r, err}
+}
+
+// isOutage reports whether err is a responder's statement that it cannot answer at present. Its other errors say that
+// it will not answer this request, which waiting does not change. [RFC 6960 2.3]
+func isOutage(err error) bool {
+	e, ok := errors.AsType[ocsp.ResponseError](err)
+	return ok && (e.Status == ocsp.TryLater || e.Status == ocsp.InternalError)
 }
 
 // doHTTPRequest makes one HTTP request. It reads at most maxResponseBytes+1 bytes of the body, so that the caller can

@@ -117,7 +117,7 @@ func DialHandshakeTimeout(block *conf.TLS, timeout time.Duration) time.Duration 
 		return timeout
 	}
 	if timeout <= 0 {
-		timeout = secondsToDuration(conf.DefaultTLSTimeout)
+		timeout = secondsToDuration(conf.DefaultLinkTLSTimeout)
 	}
 	return timeout + p.timeout
 }

@@ -1,8 +1,6 @@
 package revocation
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"time"
 )
@@ -13,6 +11,8 @@ const (
 	// least as long as the peer's handshake timeout. Without a shorter wait, the peer could never connect while a
 	// responder hangs.
 	optionalResponseTimeout = 500 * time.Millisecond
+	// overdueGrace is how long after its timeout a request is waited for, so that it can report its own error.
+	overdueGrace = 100 * time.Millisecond
 	// maxTimedOutCerts limits the size of Manager.timedOutCerts, the set of certificates whose last request timed out.
 	maxTimedOutCerts = 100_000
 )
@@ -28,6 +28,9 @@ type inFlightRequest struct {
 	done    chan struct{} // closed when outcome is set
 	outcome fetchResult
 	isRetry bool // the previous request for this certificate timed out
+	// deadline is when the request's timeout ends. A slow name lookup makes the request go on beyond it, so that the
+	// response is in the cache when the peer connects again.
+	deadline time.Time
 }
 
 // statusLookup is the search for one certificate's status. The result comes from the cache or from a request in flight.
@@ -51,7 +54,7 @@ func (m *Manager) startStatusLookup(q statusQuery, w validityWindow) *statusLook
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if l.flight = m.flights[key]; l.flight == nil {
-		f := &inFlightRequest{done: make(chan struct{}), isRetry: m.timedOutCerts[key.cert]}
+		f := &inFlightRequest{done: make(chan struct{}), isRetry: m.timedOutCerts[key.cert], deadline: l.started.Add(q.timeout)}
 		l.flight, m.flights[key] = f, f
 		m.deps.Goroutines.Go("ocsp request", func() {
 			f.outcome = m.refreshStatus(q, w)
@@ -84,7 +87,7 @@ func (m *Manager) finishRequest(key requestKey, f *inFlightRequest) {
 	m.mu.Lock()
 	delete(m.flights, key)
 	delete(m.timedOutCerts, key.cert)
-	if errors.Is(f.outcome.err, context.DeadlineExceeded) {
+	if f.outcome.err != nil && !time.Now().Before(f.deadline) {
 		if len(m.timedOutCerts) >= maxTimedOutCerts {
 			clear(m.timedOutCerts)
 		}
@@ -100,17 +103,18 @@ func (l *statusLookup) wait(responseOptional bool) (*response, error) {
 	if l.flight == nil {
 		return l.cached, nil
 	}
+	limit := time.Until(l.flight.deadline) + overdueGrace
 	if responseOptional && l.flight.isRetry {
-		select {
-		case <-l.flight.done:
-		case <-time.After(time.Until(l.started.Add(optionalResponseTimeout))):
-		}
-		select {
-		case <-l.flight.done:
-		default:
-			return nil, fmt.Errorf("%w: still no response after a timeout", errUnreachable)
-		}
+		limit = min(limit, time.Until(l.started.Add(optionalResponseTimeout)))
 	}
-	<-l.flight.done
-	return l.flight.outcome.response, l.flight.outcome.err
+	select {
+	case <-l.flight.done:
+	case <-time.After(limit):
+	}
+	select {
+	case <-l.flight.done:
+		return l.flight.outcome.response, l.flight.outcome.err
+	default:
+		return nil, fmt.Errorf("%w: still no response after a timeout", errUnreachable)
+	}
 }

@@ -87,7 +87,7 @@ func (m *Manager) FetchNewStaples(p *OCSPPlan) error { return m.fetchStaples(p, 
 func (m *Manager) fetchStaples(p, old *OCSPPlan) error {
 	for key, s := range p.staples {
 		unchanged := old.staples[key] == s && old.mode == p.mode && old.stapleRequired == p.stapleRequired
-		if r := s.latest(); unchanged || r.isFresh(stapleWindow) && !r.revoked() {
+		if r := s.latest(); unchanged || (r.isFresh(stapleWindow) && !r.revoked()) {
 			continue
 		}
 		err := m.renewStaple(s)

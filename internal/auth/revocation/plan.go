@@ -109,10 +109,10 @@ func (m *Manager) Prepare(o *conf.Options) (*OCSPPlan, error) {
 	for _, e := range list {
 		h := &tlsHooks{
 			manager: m, plan: p, original: *e.config, kind: e.kind, peerPolicy: newPeerPolicy(e.block),
-			handshakeTimeout: secondsToDuration(cmp.Or(e.timeout, conf.DefaultTLSTimeout)), isStapledLink: e.isRouteOrGateway() && p.staplingKinds[e.kind],
+			handshakeTimeout: secondsToDuration(cmp.Or(e.timeout, conf.DefaultLinkTLSTimeout)), isStapledLink: e.isRouteOrGateway() && p.staplingKinds[e.kind],
 		}
 		p.checksPeers = p.checksPeers || h.peerPolicy != nil
-		if h.peerPolicy != nil || e.canStaple && p.staplingKinds[e.kind] {
+		if h.peerPolicy != nil || (e.canStaple && p.staplingKinds[e.kind]) {
 			*e.config = h.config()
 			p.originalConfigs[*e.config] = h.original
 		}
@@ -133,7 +133,7 @@ func (p *OCSPPlan) addStaples(e endpoint, old *OCSPPlan) error {
 	if !e.canStaple || p.mode == conf.OCSPModeNever {
 		return nil
 	}
-	if p.mode == conf.OCSPModeAlways && (cfg.GetCertificate != nil || cfg.GetConfigForClient != nil && len(cfg.Certificates) == 0) {
+	if p.mode == conf.OCSPModeAlways && (cfg.GetCertificate != nil || (cfg.GetConfigForClient != nil && len(cfg.Certificates) == 0)) {
 		return errors.New("certificates from a callback cannot be stapled: list them in Certificates")
 	}
 	for _, c := range cfg.Certificates {
@@ -141,7 +141,7 @@ func (p *OCSPPlan) addStaples(e endpoint, old *OCSPPlan) error {
 			continue
 		}
 		leaf, err := x509.ParseCertificate(c.Certificate[0])
-		if err != nil || p.mode != conf.OCSPModeAlways && !mustStaple(leaf) {
+		if err != nil || (p.mode != conf.OCSPModeAlways && !mustStaple(leaf)) {
 			// An invalid certificate is skipped here, because crypto/tls reports it.
 			continue
 		}

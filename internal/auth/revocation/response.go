@@ -1,14 +1,7 @@
 package revocation
 
 import (
-	"bytes"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/asn1"
-	"errors"
-	"fmt"
-	"math/big"
-	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -35,74 +28,21 @@ type validityWindow struct {
 
 // verify parses an OCSP response about the certificate and checks everything except its validity period. [V-3]
 func (c certWithIssuer) verify(raw []byte) (*response, error) {
-	// Pass no issuer, and check the signature below. If x/crypto/ocsp were given the issuer, it would accept any
-	// certificate from that issuer as the signer, and would reject a response in which an intermediate CA includes
-	// its own certificate.
-	parsed, err := ocsp.ParseResponseForCert(raw, c.cert, nil)
+	basic, err := decodeResponse(raw)
 	if err != nil {
 		return nil, err
 	}
-	r := &response{raw: raw, status: parsed.Status, thisUpdate: parsed.ThisUpdate, nextUpdate: parsed.NextUpdate}
-	if err := parsed.CheckSignatureFrom(c.issuer); err != nil {
-		// The issuer did not sign the response, so the signer must be the certificate that the response includes.
-		// x/crypto/ocsp has already checked the signature against that certificate.
-		r.delegatedSigner = parsed.Certificate
-		switch {
-		case r.delegatedSigner == nil:
-			return nil, fmt.Errorf("bad OCSP signature: %w", err)
-		case r.delegatedSigner.CheckSignatureFrom(c.issuer) != nil:
-			return nil, errors.New("bad OCSP signature: the signer is not from the certificate's issuer")
-		case !slices.Contains(r.delegatedSigner.ExtKeyUsage, x509.ExtKeyUsageOCSPSigning):
-			return nil, errors.New("bad OCSP signature: the signer lacks the OCSPSigning usage")
-		}
-	}
-	if err := c.checkIssuerHashes(parsed); err != nil {
+	signer, err := basic.findSigner(c.issuer)
+	if err != nil {
 		return nil, err
 	}
-	return r, nil
-}
-
-// responseCertIDs holds the fields of the ASN.1 structure ResponseData that are needed to identify the certificates in a
-// response. [RFC 6960 4.2.1]
-type responseCertIDs struct {
-	Version    int `asn1:"optional,default:0,explicit,tag:0"`
-	Responder  asn1.RawValue
-	ProducedAt asn1.RawValue
-	Responses  []struct {
-		ID struct {
-			Hash              pkix.AlgorithmIdentifier
-			NameHash, KeyHash []byte
-			Serial            *big.Int
-		}
-	}
-}
-
-// checkIssuerHashes checks that a response names the certificate's issuer. The check is needed because x/crypto/ocsp
-// compares only serial numbers, and one key may sign responses for several certificate authorities.
-func (c certWithIssuer) checkIssuerHashes(parsed *ocsp.Response) error {
-	der, err := ocsp.CreateRequest(c.cert, c.issuer, &ocsp.RequestOptions{Hash: parsed.IssuerHash})
+	single, err := basic.Data.findStatus(c)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	want, err := ocsp.ParseRequest(der)
-	if err != nil {
-		return err
-	}
-	var data responseCertIDs
-	if _, err := asn1.Unmarshal(parsed.TBSResponseData, &data); err != nil {
-		return err
-	}
-	for _, single := range data.Responses {
-		if id := single.ID; id.Serial.Cmp(want.SerialNumber) == 0 {
-			if bytes.Equal(id.NameHash, want.IssuerNameHash) && bytes.Equal(id.KeyHash, want.IssuerKeyHash) {
-				return nil
-			}
-			// Only the first entry with this serial number counts, because x/crypto/ocsp took the status from that
-			// entry.
-			break
-		}
-	}
-	return errors.New("the OCSP response is about a certificate of another issuer")
+	return &response{
+		raw: raw, status: single.Status.Tag, thisUpdate: single.ThisUpdate, nextUpdate: single.NextUpdate, delegatedSigner: signer,
+	}, nil
 }
 
 // expiresAt returns the time at which the response or its signer's certificate expires, whichever is earlier. It makes
@@ -122,7 +62,8 @@ func (r *response) expiresAt(w validityWindow) time.Time {
 func (r *response) isCurrent(w validityWindow) bool {
 	now := time.Now()
 	latest := now.Add(w.skew)
-	if latest.Before(r.thisUpdate) || r.delegatedSigner != nil && latest.Before(r.delegatedSigner.NotBefore) {
+	signerIsEarly := r.delegatedSigner != nil && latest.Before(r.delegatedSigner.NotBefore)
+	if latest.Before(r.thisUpdate) || signerIsEarly {
 		return false
 	}
 	return !now.Add(-w.skew).After(r.expiresAt(w))

@@ -31,7 +31,7 @@ func FuzzVerify(f *testing.F) {
 	}
 	c := certWithIssuer{&x509.Certificate{SerialNumber: big.NewInt(2)}, issuer}
 	for _, enclosed := range []*x509.Certificate{nil, issuer} {
-		seed, err := ocsp.CreateResponse(issuer, issuer, ocsp.Response{Status: ocsp.Revoked, SerialNumber: big.NewInt(2), Certificate: enclosed}, key)
+		seed, err := ocsp.CreateResponse(issuer, issuer, ocsp.Response{Status: ocsp.Revoked, RevokedAt: time.Now(), SerialNumber: big.NewInt(2), Certificate: enclosed}, key)
 		if r, verifyErr := c.verify(seed); err != nil || !r.revoked() {
 			f.Fatal(err, verifyErr)
 		}
@@ -41,6 +41,17 @@ func FuzzVerify(f *testing.F) {
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		if r, err := c.verify(raw); err == nil && !r.revoked() {
 			t.Errorf("accepted %+v", r)
+		}
+	})
+}
+
+// Any parameters of RSA-PSS are either refused or name a hash function that is linked in.
+func FuzzPSSParameters(f *testing.F) {
+	f.Add([]byte{0x30, 0})
+	f.Add([]byte{0x30, 5, 0xa2, 3, 2, 1, 32})
+	f.Fuzz(func(t *testing.T, der []byte) {
+		if o, err := decodePSSParameters(der); err == nil && (!o.Hash.Available() || o.SaltLength < 0) {
+			t.Errorf("accepted %+v", o)
 		}
 	})
 }

@@ -5,12 +5,16 @@ import (
 	"time"
 )
 
-// Handshake runs the TLS handshake with the given timeout.
+// Handshake runs the TLS handshake with the given timeout. If the peer hangs up before its hello, the error is
+// marked for [IsProbe].
 func Handshake(tc *tls.Conn, timeout time.Duration) error {
 	if err := tc.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
 	if err := tc.Handshake(); err != nil {
+		if tc.ConnectionState().Version == 0 {
+			return MarkProbe(err)
+		}
 		return err
 	}
 	return tc.SetDeadline(time.Time{})

@@ -12,13 +12,15 @@ import (
 // hostResolver is implemented by a Network that can resolve host names. If a Network does not implement it, the host
 // name is passed to the Network's Dial method unresolved.
 type hostResolver interface {
-	Lookup(host string, timeout time.Duration) (ips []string, err error)
+	Lookup(ctx context.Context, host string) (ips []string, err error)
 }
 
+// lookupTimeout limits the lookup of a host name. It is independent of the dial timeout, because a resolver waits five
+// seconds for a name server before it asks the next one, and by default asks each of up to three twice. [resolv.conf(5)]
+const lookupTimeout = 30 * time.Second
+
 // Lookup returns the addresses of a host name.
-func (Sockets) Lookup(host string, timeout time.Duration) (ips []string, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
+func (Sockets) Lookup(ctx context.Context, host string) (ips []string, err error) {
 	return net.DefaultResolver.LookupHost(ctx, host)
 }
 
@@ -49,9 +51,9 @@ var ErrOnlySelf = errors.New("all addresses are this server's own")
 
 // Dial resolves host and returns a connection to the first address that accepts one. The addresses are tried in
 // random order, except that the most recently dialed address is tried last. If all attempts fail, Dial returns the
-// error of the last attempt.
-func (d *Dialer) Dial(n Network, host string, port int, timeout time.Duration) (nc net.Conn, err error) {
-	if d.resolvedAddrs, err = ResolveAddresses(n, host, port, timeout); err != nil {
+// error of the last attempt. ctx can cut the lookup short; timeout applies to each address.
+func (d *Dialer) Dial(ctx context.Context, n Network, host string, port int, timeout time.Duration) (nc net.Conn, err error) {
+	if d.resolvedAddrs, err = ResolveAddresses(ctx, n, host, port); err != nil {
 		return nil, err
 	}
 	if !d.selfRetryAt.IsZero() && !time.Now().Before(d.selfRetryAt) && !slices.ContainsFunc(d.resolvedAddrs, func(a string) bool { return !slices.Contains(d.selfAddrs, a) }) {
@@ -87,12 +89,14 @@ func (d *Dialer) FallbackAddresses() []string {
 }
 
 // ResolveAddresses returns the addresses of a host, in random order.
-func ResolveAddresses(n Network, host string, port int, timeout time.Duration) ([]string, error) {
+func ResolveAddresses(ctx context.Context, n Network, host string, port int) ([]string, error) {
 	by, ok := n.(hostResolver)
 	if !ok || net.ParseIP(host) != nil {
 		return []string{JoinHostPort(host, port)}, nil
 	}
-	ips, err := by.Lookup(host, timeout)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	ips, err := by.Lookup(ctx, host)
 	if err != nil {
 		return nil, err
 	}

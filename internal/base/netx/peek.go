@@ -34,6 +34,9 @@ type peekedConn struct {
 // WritesTo returns the underlying socket. This wrapper does not change writes, so non-blocking writes can bypass it.
 func (p *peekedConn) WritesTo() net.Conn { return p.Conn }
 
+// NetConn returns the wrapped connection.
+func (p *peekedConn) NetConn() net.Conn { return p.Conn }
+
 // Read returns the peeked bytes first, and then reads from the socket.
 func (p *peekedConn) Read(b []byte) (int, error) {
 	if len(p.peeked) > 0 {

@@ -24,6 +24,13 @@ var proxyHeaders = map[string]string{
 	"PROXY TCP6 ::ffff:192.0.2.1 ::1 5000 4222\r\n":         "192.0.2.1:5000",
 	"PROXY UNKNOWN\r\n":                                     "",
 	"PROXY UNKNOWN ::1 ::1 1 2\r\n":                         "",
+	"PROXY TCP4 192.0.2.1 127.0.0.1 0 0\r\n":                "192.0.2.1:0",
+	"PROXY TCP4 192.0.2.1 127.0.0.1 05000 4222\r\n":         "error",
+	"PROXY TCP4 192.0.2.1 127.0.0.1 5000 04222\r\n":         "error",
+	"PROXY TCP4 192.0.2.1 127.0.0.1 00 4222\r\n":            "error",
+	"PROXY TCP4 192.0.2.1 127.0.0.1 +5000 4222\r\n":         "error",
+	"PROXY TCP4 192.0.2.1 127.0.0.1  4222\r\n":              "error",
+	"PROXY TCP4 192.0.02.1 127.0.0.1 5000 4222\r\n":         "error",
 	"PROXY UNKNOWN\n":                                       "error",
 	"PROXY \r\n":                                            "error",
 	"PROXY TCP4 ::1 ::1 5000 4222\r\n":                      "error",
@@ -36,13 +43,20 @@ var proxyHeaders = map[string]string{
 	v2Header: "192.0.2.1:5000",
 	proxyV2Prefix + "\x21\x11\x01\x0f" + v2Addresses + "\x04\x01\x00" + strings.Repeat("\x00", 256): "192.0.2.1:5000",
 	proxyV2Prefix + "\x21\x21\x00\x24" + strings.Repeat("\x20\x01", 16) + "\x13\x88\x10\x7e":        "[2001:2001:2001:2001:2001:2001:2001:2001]:5000",
-	proxyV2Prefix + "\x20\x00\x00\x00":               "",
-	proxyV2Prefix + "\x20\x11\x00\x0c" + v2Addresses: "",
-	proxyV2Prefix + "\x21\x00\x00\x00":               "",
-	proxyV2Prefix + "\x21\x12\x00\x0c" + v2Addresses: "error",
-	proxyV2Prefix + "\x21\x21\x00\x0c" + v2Addresses: "error",
-	proxyV2Prefix + "\x11\x11\x00\x0c" + v2Addresses: "error",
-	proxyV2Prefix + "\x21\x11\xff\xff":               "error",
+	proxyV2Prefix + "\x20\x00\x00\x00":                               "",
+	proxyV2Prefix + "\x20\x11\x00\x0c" + v2Addresses:                 "",
+	proxyV2Prefix + "\x21\x00\x00\x00":                               "",
+	proxyV2Prefix + "\x21\x12\x00\x0c" + v2Addresses:                 "",
+	proxyV2Prefix + "\x21\x10\x00\x0c" + v2Addresses:                 "",
+	proxyV2Prefix + "\x21\x22\x00\x24" + strings.Repeat("\x01", 36):  "",
+	proxyV2Prefix + "\x21\x32\x00\xd8" + strings.Repeat("\x00", 216): "",
+	proxyV2Prefix + "\x20\xff\x00\x00":                               "",
+	proxyV2Prefix + "\x21\x41\x00\x0c" + v2Addresses:                 "error",
+	proxyV2Prefix + "\x21\x13\x00\x0c" + v2Addresses:                 "error",
+	proxyV2Prefix + "\x22\x11\x00\x0c" + v2Addresses:                 "error",
+	proxyV2Prefix + "\x21\x21\x00\x0c" + v2Addresses:                 "error",
+	proxyV2Prefix + "\x11\x11\x00\x0c" + v2Addresses:                 "error",
+	proxyV2Prefix + "\x21\x11\xff\xff":                               "error",
 }
 
 // Headers are parsed however they are split, and end where they should. [V-20] [V-21]
@@ -55,7 +69,7 @@ func TestParseProxyHeader(t *testing.T) {
 			}
 			continue
 		}
-		if err != nil || n != len(header) || source.IsValid() != (want != "") || want != "" && source.String() != want {
+		if err != nil || n != len(header) || source.IsValid() != (want != "") || (want != "" && source.String() != want) {
 			t.Errorf("%q: %v, %d bytes, %v; want %q", header, source, n, err, want)
 		}
 		for i := range len(header) {

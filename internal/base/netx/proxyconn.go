@@ -17,6 +17,7 @@ type ProxyConn struct {
 	trusted    bool                        // the peer is allowed to send a PROXY header
 	source     atomic.Pointer[net.TCPAddr] // the header's source address; nil if there is none
 	headerDone atomic.Bool                 // the header has been read, or there is none
+	hasHeader  atomic.Bool                 // there was a header, with or without a source address
 	buffered   []byte                      // bytes read from the socket but not yet returned by Read
 }
 
@@ -40,6 +41,20 @@ func NewProxyConn(nc net.Conn, trustedNetworks []netip.Prefix) *ProxyConn {
 // HeaderDone reports whether the header has been read or is known to be absent, so that RemoteAddr will not change any
 // more.
 func (p *ProxyConn) HeaderDone() bool { return p.headerDone.Load() }
+
+// HasProxyHeader reports whether nc, or a connection that it wraps, began with a PROXY header.
+func HasProxyHeader(nc net.Conn) bool {
+	for {
+		switch c := nc.(type) {
+		case *ProxyConn:
+			return c.hasHeader.Load()
+		case layeredConn:
+			nc = c.NetConn()
+		default:
+			return false
+		}
+	}
+}
 
 // ReadHeader waits until the PROXY header has arrived, the first bytes show that there is no header, or the timeout
 // expires.
@@ -73,6 +88,7 @@ func (p *ProxyConn) readHeader() error {
 				p.source.Store(net.TCPAddrFromAddrPort(source))
 			}
 			p.consume(n)
+			p.hasHeader.Store(n > 0)
 			p.headerDone.Store(true)
 			return nil
 		case !errors.Is(err, errShortHeader):

@@ -28,11 +28,11 @@ const (
 	proxyLocal   = 0x20 // the proxy's own connection, such as a health check
 	proxyProxied = 0x21 // a connection on behalf of a client
 
-	// The second byte after the signature holds the address family and the transport.
-	proxyUnspecified = 0x00
-	proxyTCP4        = 0x11
-	proxyTCP6        = 0x21
-	proxyUnix        = 0x31
+	// The second byte after the signature holds the address family in its high four bits, and the transport in the low.
+	proxyTCP4         = 0x11
+	proxyTCP6         = 0x21
+	maxProxyFamily    = 3 // AF_UNIX
+	maxProxyTransport = 2 // SOCK_DGRAM
 )
 
 // errShortHeader means that the input ends before the header is complete.
@@ -82,8 +82,11 @@ func parseProxyV1(b []byte) (source netip.AddrPort, n int, err error) {
 func parseProxyAddress(family, host, port string) (netip.AddrPort, bool) {
 	addr, hostErr := netip.ParseAddr(host)
 	number, portErr := strconv.ParseUint(port, 10, 16)
-	fits := family == "TCP4" && addr.Is4() || family == "TCP6" && addr.Is6() && addr.Zone() == ""
-	return netip.AddrPortFrom(addr.Unmap(), uint16(number)), hostErr == nil && portErr == nil && fits
+	isTCP4, isTCP6 := family == "TCP4" && addr.Is4(), family == "TCP6" && addr.Is6() && addr.Zone() == ""
+	hostOK := hostErr == nil && (isTCP4 || isTCP6)
+	// A leading zero could be read as octal. ParseAddr refuses it in an address. [PROXY protocol 2.1]
+	portOK := portErr == nil && (port == "0" || port[0] != '0')
+	return netip.AddrPortFrom(addr.Unmap(), uint16(number)), hostOK && portOK
 }
 
 // parseProxyV2 parses a version 2 header, which is binary. It skips the extensions after the addresses.
@@ -101,10 +104,13 @@ func parseProxyV2(b []byte) (source netip.AddrPort, n int, err error) {
 		return source, 0, fmt.Errorf("version 2 header of %d bytes is longer than %d", n, maxProxyV2Bytes)
 	case len(b) < n:
 		return source, 0, errShortHeader
-	case command == proxyLocal, family == proxyUnspecified, family == proxyUnix:
+	case command == proxyLocal:
 		return source, n, nil
+	case family>>4 > maxProxyFamily, family&0x0f > maxProxyTransport:
+		return source, 0, fmt.Errorf("unknown address family or transport %#02x", family)
 	case family != proxyTCP4 && family != proxyTCP6:
-		return source, 0, fmt.Errorf("address family and transport %#02x are not TCP", family)
+		// What is valid but not implemented counts as UNSPEC. [PROXY protocol 2.2]
+		return source, n, nil
 	}
 	// The body has the source and destination addresses, of size bytes each, followed by the two ports.
 	size := 4

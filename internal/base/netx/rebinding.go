@@ -23,5 +23,5 @@ func IsRebindingSafeHost(host, ownName string) bool {
 	}
 	machine, err := os.Hostname()
 	return !strings.Contains(name, ".") || strings.HasSuffix(name, ".localhost") || strings.EqualFold(name, ownName) ||
-		err == nil && strings.EqualFold(name, machine)
+		(err == nil && strings.EqualFold(name, machine))
 }

@@ -44,3 +44,6 @@ func (q *Deque[T]) PushFront(v T) {
 	copy(q.list[1:], q.list)
 	q.list[0] = v
 }
+
+// Len returns the number of values in the queue.
+func (q *Deque[T]) Len() int { return len(q.list) - q.head }

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"unicode/utf8"
 )
 
 // The texts that replace a secret. urlPlaceholder is for secrets in URLs, and is the text that net/url uses.
@@ -29,17 +30,49 @@ var (
 	userinfoPattern = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`(://(?:[^\s":@]*:)?|[\s"'][^\s"':@/]+:)[^\s"]+@`)
 	})
-	credentialHeaderPattern = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`(?im)^((?:(?:proxy-)?authorization|(?:set-)?cookie|(?:x-)?api-key)[ \t]*:[ \t]*)[^\r\n]+`)
-	})
 )
 
 // Keys returns the text with JWTs, nkey seeds and PEM-encoded private keys replaced by Placeholder.
 func Keys(text string) string {
+	if !mayHaveKeys(text) {
+		return text
+	}
 	for _, p := range credentialPatterns() {
 		text = p.ReplaceAllString(text, "${1}"+Placeholder)
 	}
 	return text
+}
+
+// mayHaveKeys reports whether one of credentialPatterns may match. It spares ordinary names the cost of the patterns, in
+// time and in stack space.
+func mayHaveKeys(text string) bool {
+	const minSeedBytes = 50
+	run := 0
+	for i := 0; i < len(text) && run < minSeedBytes; i++ {
+		switch c := text[i]; {
+		case 'A' <= c && c <= 'Z', '2' <= c && c <= '7':
+			run++
+		default:
+			run = 0
+		}
+	}
+	return run == minSeedBytes || strings.Contains(text, "eyJ") || strings.Contains(text, "-----BEGIN ")
+}
+
+// MaxNameBytes is how much of a name that a peer has chosen is kept in logs, events and records.
+const MaxNameBytes = 256
+
+// Truncate returns the whole characters within the first MaxNameBytes of text. A shortened result is a copy, so that it
+// does not keep text in memory. Remove secrets first, because part of one may not be recognized.
+func Truncate(text string) string {
+	if len(text) <= MaxNameBytes {
+		return text
+	}
+	end := MaxNameBytes
+	for end > MaxNameBytes-utf8.UTFMax && !utf8.RuneStart(text[end]) {
+		end--
+	}
+	return strings.Clone(text[:end])
 }
 
 // Text hides the JWTs, nkey seeds and PEM-encoded private keys in a text, and the passwords and tokens in its URLs.
@@ -67,12 +100,6 @@ func replaceSecret(p *regexp.Regexp, text string, with func(secret string) strin
 		done = m[1]
 	}
 	return b.String() + text[done:]
-}
-
-// Headers returns a header block with the values of HTTP credential headers, such as Authorization and Cookie,
-// hidden.
-func Headers(block string) string {
-	return credentialHeaderPattern().ReplaceAllString(block, "${1}"+Placeholder)
 }
 
 // URL hides the password and the query string of a URL, even if the URL cannot be parsed. A user name without a

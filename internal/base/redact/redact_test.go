@@ -42,10 +42,12 @@ func TestText(t *testing.T) {
 	}
 }
 
-func TestHeaders(t *testing.T) {
-	got := Headers("NATS/1.0\r\nauthorization: Basic abc\r\nA: b\r\nCookie:c=d\r\n\r\n")
-	if want := "NATS/1.0\r\nauthorization: [REDACTED]\r\nA: b\r\nCookie:[REDACTED]\r\n\r\n"; got != want {
-		t.Errorf("got %q, want %q", got, want)
+func TestTruncate(t *testing.T) {
+	fits := strings.Repeat("x", MaxNameBytes)
+	for text, want := range map[string]string{"": "", fits: fits, fits + "y": fits, fits[1:] + "é": fits[1:]} {
+		if got := Truncate(text); got != want {
+			t.Errorf("%q became %q", text, got)
+		}
 	}
 }
 
@@ -84,7 +86,7 @@ func FuzzRedact(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		URL(Text(Headers(text)))
+		URL(Text(text))
 		got := Config(text)
 		if len(got) != len(text) {
 			t.Fatalf("%q became %q", text, got)

@@ -22,7 +22,7 @@ func TestFindsCrossBuildErrors(t *testing.T) {
 		{"windows", "amd64", "undefined: missing"},
 	} {
 		t.Setenv("GOOS", c.os)
-		if err := check(dir, c.arch, "."); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if err := check(dir, c.arch, "."); (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s/%s: got %v, want %q", c.os, c.arch, err, c.want)
 		}
 	}

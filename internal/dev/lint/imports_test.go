@@ -31,6 +31,7 @@ const (
 	highway    = "github.com/minio/highwayhash"
 	slimotlp   = "go.opentelemetry.io/proto/slim/otlp"
 	protobuf   = "google.golang.org/protobuf"
+	porcupine  = "github.com/anishathalye/porcupine"
 	raft       = "go.etcd.io/raft/v3"
 )
 
@@ -51,14 +52,15 @@ type layer struct {
 // missing from the graph, so add new packages here. It also fails for an allowed import that no package uses.
 var graph = []layer{
 	// Layer 1: utility packages.
-	{packages: helpers, mayImport: []string{"internal/base/redact", xsync}},
+	{packages: helpers, mayImport: []string{"internal/base/group", "internal/base/redact", xsync}},
 
 	// Layer 2: subjects, the wire protocol, the configuration and traces.
-	{packages: []string{"protocol", "internal/pubsub/subject", "internal/pubsub/topic", "mqtt/internal/packet"}},
+	{packages: []string{"protocol"}, mayImport: []string{"internal/pubsub/header"}},
+	{packages: []string{"internal/pubsub/header", "internal/pubsub/subject", "internal/pubsub/topic", "mqtt/internal/packet"}},
 	{packages: []string{"internal/pubsub/..."}, mayImport: []string{"internal/pubsub/...", "protocol", "trace", "trace/link"}},
 	{packages: []string{"conf/..."}, mayImport: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", "internal/pubsub/watch", "trace", jwt)},
 	{packages: []string{"internal/process"}, mayImport: []string{"conf", "internal/base/textfile"}},
-	{packages: []string{"trace/..."}, mayImport: []string{"trace/...", compress}}, // they work with trace messages from any server
+	{packages: []string{"trace/..."}, mayImport: []string{"trace/...", "internal/pubsub/header", compress}}, // they work with trace messages from any server
 
 	// Layer 3: Core NATS. It does not depend on the configuration, JSON, HTTP, or the packages client, route, gateway
 	// and leafnode.
@@ -82,24 +84,26 @@ var graph = []layer{
 	// Raft and the meta group know neither connections nor streams.
 	{packages: js("raft/..."), mayImport: join(js("raft/journal"), "jetstream/store/...", "jetstream/vfs", raft, protobuf)},
 	{packages: js("catchup", "clock"), mayImport: []string{"jetstream/store/..."}},
-	{packages: js("meta"), mayImport: join(js("catchup"), "jetstream/api", "jetstream/store/...")},
+	{packages: js("meta"), mayImport: join(js("catchup"), "internal/base/wake", "internal/pubsub/subject", "jetstream/api", "jetstream/store/...")},
 	{packages: js("reconcile"), mayImport: join(js("meta"), "jetstream/api")},
 	{packages: js("rpc"), mayImport: join(helpers, "core", "protocol", "jetstream/api")},
-	{packages: js("cluster"), mayImport: slices.Concat(helpers, js("meta", "raft/...", "rpc"), storagePackages, []string{"core"})},
+	{packages: js("proxy"), mayImport: join(js("rpc"), "core", "jetstream/store")},
+	{packages: js("cluster"), mayImport: slices.Concat(helpers, js("meta", "proxy", "raft/...", "rpc"), storagePackages, []string{"core"})},
 
 	// Consumers and sources access their stream through an interface, and a stream accesses its account through an
 	// interface.
 	{packages: js("events"), mayImport: []string{"core", "protocol", "trace", "internal/pubsub/drops", "jetstream/api", "jetstream/store", nuid}},
 	{packages: js("headers"), mayImport: []string{"protocol", "trace", "jetstream/api", "jetstream/store", cron}},
-	{packages: js("backup"), mayImport: []string{"core", "jetstream/api", "jetstream/store", "jetstream/natsstore", nuid, compress}},
+	{packages: js("inflow"), mayImport: []string{"core"}},
+	{packages: js("backup"), mayImport: join(js("inflow"), "core", "jetstream/api", "jetstream/store", "internal/base/memlimit", "internal/base/wake", "jetstream/natsstore", nuid, compress)},
 	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/pubsub/subject", nuid})},
 	{
 		packages:  js("source"),
-		mayImport: slices.Concat(helpers, js("clock", "consumer", "events", "headers"), []string{"core", "protocol", "internal/pubsub/subject", "jetstream/api", "jetstream/store", nuid}),
+		mayImport: slices.Concat(helpers, js("clock", "consumer", "events", "headers", "inflow"), []string{"core", "protocol", "internal/pubsub/subject", "jetstream/api", "jetstream/store", nuid}),
 	},
 	{
 		packages: js("stream"),
-		mayImport: slices.Concat(helpers, js("catchup", "clock", "consumer", "events", "headers", "rpc", "source"), storagePackages,
+		mayImport: slices.Concat(helpers, js("catchup", "clock", "consumer", "events", "headers", "proxy", "rpc", "source"), storagePackages,
 			[]string{"core", "protocol", "trace", "internal/pubsub/...", nuid}),
 	},
 	{packages: js("replica"), mayImport: slices.Concat(helpers, js("catchup", "raft", "rpc", "stream"), []string{"core", "jetstream/api", "jetstream/store/..."})},
@@ -108,9 +112,13 @@ var graph = []layer{
 		mayImport: slices.Concat(helpers, js("backup", "cluster", "consumer", "headers", "meta", "rpc", "source", "stream"), storagePackages,
 			[]string{"core", "protocol", "internal/process", "internal/pubsub/subject", "jetstream/natsstore"}),
 	},
+	{
+		packages:  js("catalog"),
+		mayImport: slices.Concat(helpers, js("cluster", "meta", "migrate", "raft", "reconcile", "replica", "rpc", "stream"), storagePackages, []string{"core"}),
+	},
 	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/...", "jetstream/...")},
 
-	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api"}},
+	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api", "jetstream/vfs"}},
 
 	{packages: []string{"internal/auth"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/access", nkeys, xcrypto)},
 	{packages: []string{"internal/auth/revocation"}, mayImport: join(helpers, "internal/logging", "conf", "protocol", xcrypto)},
@@ -158,6 +166,7 @@ var graph = []layer{
 	{packages: []string{"examples/..."}, mayImport: []string{natsgo}},
 
 	// Development tools, which are not linked into any released binary.
+	{packages: []string{"internal/dev/kvmodel"}, mayImport: []string{porcupine}},
 	{packages: []string{"internal/dev/..."}},
 }
 

@@ -17,6 +17,7 @@ var needRealTime = map[string]bool{
 	"test Cluster.buildReport":     true, // runs only after a test has failed; nothing tells whether clients have more to send
 	"test/conformance sleepMillis": true, // scenarios let a timeout pass in a server that is another process
 	"test/operations world.sign":   true, // JWTs are ordered by their time of issue, in whole seconds
+	"test/packetloss runFaults":    true, // the length of a fault decides which timers of the kernel and the servers fire
 }
 
 // A test waits for a condition. It may wait for a fixed time only on the fake clock of a synctest
@@ -154,7 +155,7 @@ func (d *declaration) scan(s source, decl ast.Node) {
 			}
 		case *ast.ExprStmt:
 			receive, ok := n.X.(*ast.UnaryExpr)
-			if !allowed[n] && (isCall(n.X, "time", "Sleep") || ok && isCall(receive.X, "time", "After")) {
+			if !allowed[n] && (isCall(n.X, "time", "Sleep") || (ok && isCall(receive.X, "time", "After"))) {
 				d.sleeps = append(d.sleeps, s.position(n))
 			}
 		}

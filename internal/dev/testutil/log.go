@@ -1,5 +1,5 @@
-// Package testutil provides helpers for the tests of several packages: a recording logger, and seeds for randomized
-// tests.
+// Package testutil provides helpers for the tests of several packages: a recording logger, seeds for randomized
+// tests, and checks of errors.
 package testutil
 
 import (

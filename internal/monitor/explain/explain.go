@@ -10,6 +10,9 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
+// ClientName is the connection name of midge explain. A development server recognizes it. [D-27]
+const ClientName = "midge explain"
+
 // Question describes the hypothetical message whose delivery is to be explained.
 type Question struct {
 	Subject string `json:"subject"`

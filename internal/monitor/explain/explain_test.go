@@ -32,6 +32,11 @@ accounts {
 
 func load(t *testing.T) *conf.Options {
 	t.Helper()
+	return loadText(t, config)
+}
+
+func loadText(t *testing.T, config string) *conf.Options {
+	t.Helper()
 	file := filepath.Join(t.TempDir(), "x.conf")
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
@@ -180,5 +185,21 @@ func TestStreamOnAnotherServer(t *testing.T) {
 	a, err := explain.New(new(conf.Options), nil, interest).Ask(explain.Question{Subject: "leaderless.new", Account: conf.GlobalAccount})
 	if err != nil || len(a.Steps) != 1 || !strings.Contains(a.Steps[0].Text, `stream "LEADERLESS"`) {
 		t.Errorf("got %+v, %v", a, err)
+	}
+}
+
+// A user of the system account does not lock other clients out of the global account.
+func TestClientsWithoutCredentialsMayReceive(t *testing.T) {
+	const systemUser = `accounts { $SYS { users: [ { user: admin, password: p } ] } }`
+	for config, want := range map[string]explain.Verdict{
+		"":         explain.IfSubscribed,
+		systemUser: explain.IfSubscribed,
+		`accounts { A { users: [ { user: a, password: p } ] } }`: explain.NotDelivered,
+		systemUser + "\nauthorization { timeout: 1 }":            explain.NotDelivered,
+	} {
+		a, err := explain.New(loadText(t, config), nil, nil).Ask(explain.Question{Subject: "x", Account: conf.GlobalAccount})
+		if err != nil || a.Verdict != want {
+			t.Errorf("%q: got %+v, %v; want %s", config, a, err, want)
+		}
 	}
 }

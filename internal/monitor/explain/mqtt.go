@@ -143,7 +143,7 @@ func (w *Model) describePersistence(acc *conf.Account, sessions *MQTTSessions) s
 	o := w.options
 	// The global account has JetStream unless the configuration enables it for specific accounts.
 	enabled := o.JetStream && (acc.JetStream != nil ||
-		acc.Name == conf.GlobalAccount && !slices.ContainsFunc(o.Accounts, func(a *conf.Account) bool { return a.JetStream != nil }))
+		(acc.Name == conf.GlobalAccount && !slices.ContainsFunc(o.Accounts, func(a *conf.Account) bool { return a.JetStream != nil })))
 	unknown := o.Cluster.Port != 0 || o.Gateway.Name != "" || o.LeafNode.Port != 0 || len(o.LeafNode.Remotes) > 0
 	if sessions != nil {
 		enabled, unknown = sessions.Persistence, sessions.Err != nil

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -265,7 +266,7 @@ func (k *deliveryWalk) followServiceImport(acc *conf.Account, im *conf.Import, s
 
 // addPotentialReceivers records as a receiver every user of the account who may subscribe to subj.
 func (k *deliveryWalk) addPotentialReceivers(account, subj string) {
-	if account == conf.GlobalAccount && !k.model.hasNATSUsers() {
+	if account == conf.GlobalAccount && k.model.admitsUnnamedClients() {
 		k.result.Receivers = append(k.result.Receivers, Receiver{Account: account, Subject: subj, Who: "any client"})
 	}
 	for _, u := range k.model.accountUsers(account) {
@@ -298,9 +299,18 @@ func (w *Model) citeDenyingPermission(r *Receiver, subj string) {
 	}
 }
 
-// hasNATSUsers reports whether any user is configured outside the mqtt block.
-func (w *Model) hasNATSUsers() bool {
-	return len(w.options.Users)+len(w.options.Nkeys) > 0 || w.options.Username != ""
+// admitsUnnamedClients reports whether NATS clients can enter the global account without being a configured user. Users of the
+// system account alone do not turn authentication on.
+func (w *Model) admitsUnnamedClients() bool {
+	o := w.options
+	listed := len(o.Users) + len(o.Nkeys)
+	if o.Username != "" || listed == 0 {
+		return o.Username == ""
+	}
+	if o.AuthorizationBlock || o.Authorization != "" || o.NoSystemAccount {
+		return false
+	}
+	return listed == len(w.accountUsers(cmp.Or(o.SystemAccount, conf.DefaultSystemAccount)))
 }
 
 // accountUsers returns the users of an account, sorted by name.

@@ -62,7 +62,7 @@ func (s *System) commandHandlers() map[string]handler {
 // Kick closes the client or leafnode connection with the given ID.
 func Kick(b *core.Broker, id uint64) error {
 	c := b.Conn(id)
-	if c == nil || !c.Kind().IsClient() && !c.Kind().IsLeafnode() {
+	if c == nil || (!c.Kind().IsClient() && !c.Kind().IsLeafnode()) {
 		return errors.New("no such client or leafnode id")
 	}
 	c.Close(protocol.Kicked)

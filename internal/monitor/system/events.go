@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/nats-io/nuid"
@@ -39,17 +40,17 @@ type ClientInfo struct {
 
 func clientInfo(c *core.Conn) *ClientInfo {
 	start := c.StartTime().UTC()
-	ci := &ClientInfo{Start: &start, ID: c.ID(), Name: c.Name(), Kind: c.Kind().String()}
+	ci := &ClientInfo{Start: &start, ID: c.ID(), Name: redact.Truncate(c.Name()), Kind: c.Kind().String()}
 	if c.Kind().IsClient() {
-		ci.ClientType, ci.ClientID = c.ClientType(), c.MQTTClientID()
+		ci.ClientType, ci.ClientID = c.ClientType(), redact.Truncate(c.MQTTClientID())
 	}
 	ci.Host, _ = c.RemoteHost()
-	if o := c.ConnectOptions(); o != nil {
+	ci.Lang, ci.Version = c.ShownSoftware()
+	if g := c.Grant(); g == nil {
 		// Do not include the JWT that the client sent in CONNECT. Even if this server rejected it, it may be a bearer
 		// token that is valid on another server or at a later time.
-		ci.Lang, ci.Version, ci.User = o.Lang, o.Version, o.ShownUser()
-	}
-	if g := c.Grant(); g != nil {
+		ci.User = c.ShownUser()
+	} else {
 		ci.Account, ci.User, ci.NameTag = g.Account.Name(), g.User, g.Account.DisplayName()
 		if t := g.Token; t != nil {
 			ci.JWT, ci.IssuerKey, ci.Tags = t.JWT, t.Issuer, t.Tags
@@ -71,9 +72,14 @@ func (s *System) Opened(c *core.Conn) {
 	if c.Kind().IsSpoke() {
 		return
 	}
-	s.publish("$SYS.ACCOUNT."+acc.Name()+".CONNECT", func() any {
+	subject := "$SYS.ACCOUNT." + acc.Name() + ".CONNECT"
+	if !s.hasInterest(subject) {
+		return
+	}
+	ci := clientInfo(c) // now, so that the queued event does not keep the connection in memory
+	s.publish(subject, func() any {
 		e := s.newEvent(typeConnect)
-		e["client"] = clientInfo(c)
+		e["client"] = ci
 		return e
 	})
 }
@@ -93,28 +99,32 @@ func (s *System) Closed(c *core.Conn, reason protocol.CloseReason) {
 		name = acc.Name()
 		s.publishConnCounts(acc)
 	}
-	tell := func() any { return s.disconnectEvent(c, reason) }
-	if reason == protocol.AuthenticationFailure {
-		s.publish("$SYS.SERVER."+s.id+".CLIENT.AUTH.ERR", tell)
+	publish := func(subject string) {
+		if s.hasInterest(subject) {
+			s.publish(subject, s.disconnectEvent(c, reason.String()))
+		}
 	}
-	if acc != nil || reason == protocol.AuthenticationFailure && c.Kind().IsClient() {
-		s.publish("$SYS.ACCOUNT."+name+".DISCONNECT", tell)
+	if reason == protocol.AuthenticationFailure {
+		publish("$SYS.SERVER." + s.id + ".CLIENT.AUTH.ERR")
+	}
+	if acc != nil || (reason == protocol.AuthenticationFailure && c.Kind().IsClient()) {
+		publish("$SYS.ACCOUNT." + name + ".DISCONNECT")
 	}
 }
 
-// PublishCalloutRefusal publishes an event saying that the auth callout service rejected a client. The event is published in acc,
+// PublishCalloutRefusal publishes an event saying why the auth callout rejected a client. The event is published in acc,
 // the service's account; all other events go to the system account. [M-8] [M-20]
-func (s *System) PublishCalloutRefusal(acc *core.Account, c *core.Conn) {
+func (s *System) PublishCalloutRefusal(acc *core.Account, c *core.Conn, reason string) {
 	const subject = "$SYS.ACCOUNT.CLIENT.AUTH.ERR"
 	if acc.HasInterest([]byte(subject)) {
-		s.jobs.Push(func(p *core.Publisher) {
-			s.sendEvent(p, acc, subject, s.disconnectEvent(c, protocol.AuthenticationFailure))
-		})
+		newBody := s.disconnectEvent(c, reason)
+		s.jobs.Push(func(p *core.Publisher) { s.sendEvent(p, acc, subject, newBody()) })
 	}
 }
 
-func (s *System) disconnectEvent(c *core.Conn, reason protocol.CloseReason) any {
-	e := s.newEvent(typeDisconnect)
+// disconnectEvent returns a function that builds the event for the end of c. The function may wait in a queue, so it does not
+// refer to c.
+func (s *System) disconnectEvent(c *core.Conn, reason string) func() any {
 	ci, f, now := clientInfo(c), c.Stats(), time.Now().UTC()
 	ci.Stop = &now
 	switch {
@@ -127,10 +137,13 @@ func (s *System) disconnectEvent(c *core.Conn, reason protocol.CloseReason) any 
 	if rtt := c.RTT(); rtt > 0 {
 		ci.RTT = &rtt
 	}
-	e["client"], e["reason"] = ci, reason.String()
-	e["sent"] = monitor.DataStats{Msgs: f.In.Msgs, Bytes: f.In.Bytes}
-	e["received"] = monitor.DataStats{Msgs: f.Out.Msgs, Bytes: f.Out.Bytes}
-	return e
+	return func() any {
+		e := s.newEvent(typeDisconnect)
+		e["client"], e["reason"] = ci, reason
+		e["sent"] = monitor.DataStats{Msgs: f.In.Msgs, Bytes: f.In.Bytes}
+		e["received"] = monitor.DataStats{Msgs: f.Out.Msgs, Bytes: f.Out.Bytes}
+		return e
+	}
 }
 
 // publishConnCounts publishes an account's connection count on two subjects: the event's legacy subject and its current

@@ -27,6 +27,8 @@ type Peer struct {
 	Domain        string // JetStream domain
 	HasJetStream  bool   // the server has JetStream enabled
 	IsNATSServer  bool   // the server has JetStream enabled and is not a midge server
+	// ReadsFilterLogs is set if the server can resume an MQTT session that logs the changes of its filters. [Q-42]
+	ReadsFilterLogs bool
 
 	id       string
 	lastSeen time.Time // when the server's latest statistics arrived
@@ -179,7 +181,8 @@ func (s *System) handleServerStatsz(p *core.Publisher, id, body string, apiUnrea
 		Statsz struct {
 			Start time.Time `json:"start"`
 		} `json:"statsz"`
-		Claim *api.Claim `json:"claim"`
+		Claim           *api.Claim `json:"claim"`
+		ReadsFilterLogs bool       `json:"mqtt_filter_log"`
 	}
 	if err := json.Unmarshal([]byte(body), &m); err != nil {
 		s.broker.Log().Debugf("Statistics of server %s: %v", id, err)
@@ -195,7 +198,11 @@ func (s *System) handleServerStatsz(p *core.Publisher, id, body string, apiUnrea
 	if natsServer {
 		m.Claim = &api.Claim{Since: m.Statsz.Start, Streams: true, Foreign: true}
 	}
-	if s.peers.update(id, Peer{Name: m.Server.Name, Cluster: m.Server.Cluster, Domain: m.Server.Domain, HasJetStream: m.Server.JetStream || m.Claim != nil, IsNATSServer: natsServer}) {
+	peer := Peer{
+		Name: m.Server.Name, Cluster: m.Server.Cluster, Domain: m.Server.Domain, HasJetStream: m.Server.JetStream || m.Claim != nil,
+		IsNATSServer: natsServer, ReadsFilterLogs: m.ReadsFilterLogs,
+	}
+	if s.peers.update(id, peer) {
 		s.sendStatsz(p)
 		s.publishAllConnCounts()
 		s.requestAllConnCounts(p)

@@ -39,7 +39,7 @@ func TestPeerDiscoveryAndShutdown(t *testing.T) {
 	} {
 		tell("$SYS.SERVER."+other.id+".STATSZ", other.body)
 		m := <-b.serverSeenCalls
-		if m.name != "one" || m.domain != "hub" || (m.claim == nil) != (other.claim == nil) || m.claim != nil && *m.claim != *other.claim {
+		if m.name != "one" || m.domain != "hub" || (m.claim == nil) != (other.claim == nil) || (m.claim != nil && *m.claim != *other.claim) {
 			t.Errorf("%s: heard %+v, %+v", other.body, m, m.claim)
 		}
 		if c, ok := b.next().decodeJSON(t)["claim"].(map[string]any); !ok || c["streams"] != true || c["since"] != "2026-01-02T03:04:05Z" {

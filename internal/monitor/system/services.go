@@ -113,7 +113,7 @@ func (s *System) matchesServerFilter(r *request) bool {
 		}
 		return strings.Contains(have, want)
 	}
-	if !fits(block.Name, f.Name) || !fits(block.Cluster, f.Cluster) || !fits(block.Host, f.Host) || f.Domain != "" && f.Domain != block.Domain {
+	if !fits(block.Name, f.Name) || !fits(block.Cluster, f.Cluster) || !fits(block.Host, f.Host) || (f.Domain != "" && f.Domain != block.Domain) {
 		return false
 	}
 	for _, t := range f.Tags {

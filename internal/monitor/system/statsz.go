@@ -112,11 +112,7 @@ func (s *System) statsz() *Statsz {
 		js.Config = &config
 		st.JetStream = &js
 	}
-	for acc := range s.broker.Accounts() {
-		if clients, leafs := acc.ConnCount(); clients+leafs > 0 {
-			st.ActiveAccounts++
-		}
-	}
+	st.ActiveAccounts = s.broker.NumActiveAccounts()
 	return st
 }
 
@@ -134,6 +130,9 @@ func (s *System) sendStatsz(p *core.Publisher) {
 	body := s.statszMsg()
 	if c := s.server.Claim(); c != nil && s.watchingServers.Load() {
 		body["claim"] = c
+	}
+	if s.watchingServers.Load() {
+		body["mqtt_filter_log"] = true // see Peer.ReadsFilterLogs
 	}
 	s.sendEvent(p, s.account, subject, body)
 }

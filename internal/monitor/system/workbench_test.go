@@ -183,7 +183,7 @@ func (b *bench) expectNoResponse(subject, payload string) {
 		b.listen(b.account, "_INBOX.test")
 	}
 	b.requestPublisher.PublishInternalWithIntent(core.IntentServer, b.account, []byte(subject), []byte("_INBOX.test"), nil, []byte(payload))
-	if got := b.request("$SYS.REQ.SERVER.NID.IDZ", "", ""); !strings.Contains(string(got.payload), `"id":"NID"`) || strings.Contains(string(got.payload), "server") && strings.Contains(string(got.payload), "data") {
+	if got := b.request("$SYS.REQ.SERVER.NID.IDZ", "", ""); !strings.Contains(string(got.payload), `"id":"NID"`) || (strings.Contains(string(got.payload), "server") && strings.Contains(string(got.payload), "data")) {
 		b.t.Errorf("%s %s got the response %s", subject, payload, got.payload)
 	}
 }

@@ -216,7 +216,7 @@ func (s *Sender) sendBatch(batch []queuedSpan) {
 		}
 		s.retry.scheduleRetry(a, time.Now())
 		s.outage.recordFailure(s.opts.Log, s.currentTarget, a)
-		if s.closeDeadline.Load() != nil || !s.opts.RetryForever && s.retry.notBefore.Sub(first) > retryTimeout {
+		if s.closeDeadline.Load() != nil || (!s.opts.RetryForever && s.retry.notBefore.Sub(first) > retryTimeout) {
 			s.recordOutcome(batch, Expired, 0)
 			return
 		}

@@ -215,7 +215,7 @@ func TestResponses(t *testing.T) {
 					t.Errorf("%d requests, want %d: %s", len(b.requestLog), c.tries, b.requests())
 				}
 				first, _, _ := strings.Cut(b.log.String(), "\n")
-				if c.log == "" && first != "" || !strings.Contains(first, c.log) {
+				if (c.log == "" && first != "") || !strings.Contains(first, c.log) {
 					t.Errorf("logs %q, want %q", b.log, c.log)
 				}
 			})

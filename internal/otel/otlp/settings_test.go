@@ -83,7 +83,7 @@ func TestResolve(t *testing.T) {
 				t.Errorf("\n got %s\nwant %s", got, c.want)
 			}
 			all := strings.Join(warnings, "\n")
-			if c.warns == "" && all != "" || !strings.Contains(all, c.warns) || len(warnings) > 1 {
+			if (c.warns == "" && all != "") || !strings.Contains(all, c.warns) || len(warnings) > 1 {
 				t.Errorf("warns %q, want %q", all, c.warns)
 			}
 			if strings.Contains(all, "secret") {

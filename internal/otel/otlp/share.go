@@ -33,6 +33,6 @@ func FitsAccountShare(queued, extra, free QueueUsage) bool {
 	after, left := queued.Plus(extra), free.Minus(extra)
 	// In a very small queue, an account's share could be too small for even one message. An account with nothing queued
 	// may therefore use all free slots.
-	counts := after.Count <= queueFactor*left.Count || queued.Count == 0 && left.Count >= 0
+	counts := after.Count <= queueFactor*left.Count || (queued.Count == 0 && left.Count >= 0)
 	return counts && after.Bytes <= queueFactor*left.Bytes
 }

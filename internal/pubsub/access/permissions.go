@@ -3,11 +3,11 @@
 package access
 
 import (
-	"bytes"
 	"fmt"
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -67,6 +67,7 @@ func NewPermissions(r Rules) (*Permissions, error) {
 	if p.subDeny, err = parseSubjectRules(r.SubscribeDeny); err != nil {
 		return nil, err
 	}
+	p.subDeny = append(p.subDeny, denyCarriers(p.subDeny)...)
 	var plain []string
 	for _, d := range p.subDeny {
 		if d.queue == "" {
@@ -89,6 +90,19 @@ func NewPermissions(r Rules) (*Permissions, error) {
 		p.responsesOnly = p.publishAllow == nil
 	}
 	return p, nil
+}
+
+// denyCarriers returns deny rules for the reserved subjects that carry a denied subject.
+func denyCarriers(denied []subjectRule) (rules []subjectRule) {
+	for e := range reserved.All() {
+		if !e.Carries {
+			continue
+		}
+		for _, d := range denied {
+			rules = append(rules, subjectRule{strings.TrimSuffix(e.Pattern, ">") + d.subject, d.queue})
+		}
+	}
+	return rules
 }
 
 // Rules returns the rules from which p was compiled.
@@ -116,19 +130,30 @@ func parseSubjectRules(entries []string) ([]subjectRule, error) {
 // MayPublish reports whether the allow and deny lists permit publishing to subj. It does not consider temporary
 // permissions to respond, which ReplyPermissions tracks.
 func (p *Permissions) MayPublish(subj []byte) bool {
-	if p == nil {
+	return p == nil || p.allowsPublish(subj, true)
+}
+
+// ListsAllow is like MayPublish, but ignores a subject that subj carries.
+func (p *Permissions) ListsAllow(subj []byte) bool { return p == nil || p.allowsPublish(subj, false) }
+
+func (p *Permissions) allowsPublish(subj []byte, checkCarried bool) bool {
+	if p.responsesOnly || (p.publishAllow != nil && !p.publishAllow.match(subj)) || p.publishDeny.match(subj) {
+		return false
+	}
+	return len(subj) == 0 || subj[0] != '$' || !checkCarried || p.allowsCarried(subj)
+}
+
+// allowsCarried applies the rules to the subject that the reserved subject subj carries, if any.
+func (p *Permissions) allowsCarried(subj []byte) bool {
+	switch carried, e := reserved.Carried(subj); {
+	case carried == nil:
 		return true
+	case e.DenyOnly:
+		return !p.publishDeny.match(carried)
+	default:
+		nested, _ := reserved.Carried(carried)
+		return nested == nil && reserved.Lookup(carried, false).Class < reserved.State && p.MayPublish(carried)
 	}
-	if p.responsesOnly || p.publishAllow != nil && !p.publishAllow.match(subj) {
-		return false
-	}
-	if p.publishDeny.match(subj) {
-		return false
-	}
-	// A message on $MQTT.pub.SUBJECT is also published on SUBJECT. So the user must be allowed to publish to SUBJECT too,
-	// and SUBJECT must not itself be under $MQTT.
-	inner, forMQTT := bytes.CutPrefix(subj, []byte(protocol.MQTTPublishPrefix))
-	return !forMQTT || !bytes.HasPrefix(inner, []byte(protocol.MQTTPrefix)) && p.MayPublish(inner)
 }
 
 // MayRespond reports whether the user has a response permission, which allows publishing to the reply subjects of
@@ -162,7 +187,7 @@ func (p *Permissions) CheckSubscription(subj, queue []byte) *protocol.Error {
 		return nil
 	}
 	s, q := string(subj), string(queue)
-	if len(p.subAllow) > 0 && !isAllowed(p.subAllow, s, q) || isDenied(p.subDeny, s, q) {
+	if (len(p.subAllow) > 0 && !isAllowed(p.subAllow, s, q)) || isDenied(p.subDeny, s, q) {
 		return protocol.SubscribeViolation(s, q)
 	}
 	return nil
@@ -211,7 +236,7 @@ func (p *Permissions) NeedsDeliveryCheck(subj, queue string) bool {
 		return false
 	}
 	for _, d := range p.subDeny {
-		if (d.queue == "" || queue != "" && subject.Matches(queue, d.queue)) && subject.Overlaps(subj, d.subject) {
+		if (d.queue == "" || (queue != "" && subject.Matches(queue, d.queue))) && subject.Overlaps(subj, d.subject) {
 			return true
 		}
 	}

@@ -26,7 +26,7 @@ const (
 	StreamLimits                     // the stream, account or server is out of space
 	StreamRefused                    // the stream rejected the message
 	StreamNoInterest                 // the stream has interest retention, and no consumer wants the message
-	TooManyRequests                  // too many requests are queued for a stream or the JetStream API
+	TooManyRequests                  // too many requests wait for a stream, the JetStream API or an imported service
 	MaxDeliveries                    // a consumer has reached its maximum number of delivery attempts
 	Expired                          // the message expired in a stream
 	SubjectTooLong                   // a mapping or transform made the subject too long
@@ -59,28 +59,28 @@ var reasonDescriptions = [reasonCount]string{
 	NoInterest:         "nobody subscribes to it",
 	PublishDenied:      "its sender may not publish it",
 	SubscriptionDenied: "a subscriber, or another server, may not receive it",
-	NoEcho:             "the subscriber sent it, and wants only those of others",
-	AutoUnsubscribe:    "the subscriber has had as many as it asked for",
+	NoEcho:             "the subscriber published it, and has echo turned off",
+	AutoUnsubscribe:    "the subscription has reached its auto-unsubscribe limit",
 	SubscriptionClosed: "the subscriber had just unsubscribed",
-	ClientClosed:       "the client left before it was written",
+	ClientClosed:       "the client disconnected before it was written",
 	SlowConsumer:       "the client or server reads too slowly",
 	LinkDown:           "the link to another server ended before it was written",
 	MaxPayload:         "it is larger than its sender may send",
 	Mapping:            "the weights of a mapping do not add up to 100 %",
 	ImportChain:        "it has passed through too many service imports",
 	UnknownAccount:     "another server sent it for an account that this one does not have",
-	TraceDenied:        "its sender may not publish to where it wants the trace",
-	NoTraceSupport:     "it is only to be traced, and the next server cannot",
+	TraceDenied:        "its sender may not publish to the trace destination",
+	NoTraceSupport:     "it is trace-only, and the next server does not support tracing",
 	Duplicate:          "the stream has a message with its Nats-Msg-Id",
 	StreamLimits:       "the stream, account or server has no space for it",
-	StreamRefused:      "the stream does not take it",
-	StreamNoInterest:   "no consumer of the stream wants it",
-	TooManyRequests:    "too many wait for the stream, or for the JetStream API",
-	MaxDeliveries:      "the consumer has delivered it as often as it may",
-	Expired:            "it became too old in the stream",
+	StreamRefused:      "the stream rejected it",
+	StreamNoInterest:   "no consumer of the stream has interest in it",
+	TooManyRequests:    "too many requests are pending for the stream, the JetStream API or an imported service",
+	MaxDeliveries:      "the consumer has reached max_deliver for it",
+	Expired:            "it expired in the stream",
 	SubjectTooLong:     "a mapping or transform has made its subject too long",
 	LinkLimit:          "its payload or control line is more than another server accepts",
-	StreamNoLeader:     "the stream of its subject has no leader, or its only server is away",
+	StreamNoLeader:     "the stream of its subject has no leader, or its only server is offline",
 	StreamUnconfirmed:  "the stream lost its leader or its disk failed during the commit, so the message may or may not be stored",
 	InjectedFault:      "an injected fault discarded it",
 	MQTTTopic:          "its subject is not a valid topic for an MQTT subscriber",

@@ -54,7 +54,7 @@ func TestMappingWeights(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got := outcomes(mappings(t, "", Mapping{"a", row.dests}), "a", total)
 			for subj, share := range row.want {
-				if share < 1 && !isNearExpectedShare(got[subj], total, share) || share == 1 && got[subj] != total {
+				if (share < 1 && !isNearExpectedShare(got[subj], total, share)) || (share == 1 && got[subj] != total) {
 					t.Errorf("%s got %d of %d, want a share of %v", subj, got[subj], total, share)
 				}
 			}

@@ -137,7 +137,7 @@ func TestNoAllocations(t *testing.T) {
 func naiveValid(s string) bool {
 	tokens := strings.Split(s, ".")
 	for i, token := range tokens {
-		if token == "" || strings.ContainsAny(token, " \t\r\n") || token == ">" && i+1 < len(tokens) {
+		if token == "" || strings.ContainsAny(token, " \t\r\n") || (token == ">" && i+1 < len(tokens)) {
 			return false
 		}
 	}
@@ -248,7 +248,7 @@ func TestSetsAgreeWithEnumeration(t *testing.T) {
 				t.Fatalf("Overlaps(%q, %q) = %v", a, b, got)
 			}
 			common, ok := Intersect(a, b)
-			if ok != overlap || ok && !slices.Equal(setOf(common), both) {
+			if ok != overlap || (ok && !slices.Equal(setOf(common), both)) {
 				t.Fatalf("Intersect(%q, %q) = %q, %v", a, b, common, ok)
 			}
 		}

@@ -19,7 +19,10 @@ func (s *Sublist[T]) Match(subj []byte) *Result[T] {
 	return r
 }
 
-// match is like Match, but does not update the statistics. recent may be nil.
+// MatchUncounted is like Match, but does not update the statistics.
+func (s *Sublist[T]) MatchUncounted(subj []byte) *Result[T] { return s.match(subj, nil) }
+
+// match is like MatchUncounted. recent may be nil.
 func (s *Sublist[T]) match(subj []byte, recent *recentMerge[T]) *Result[T] {
 	var buf [inlineLeaves]*leaf[T]
 	s.mu.RLock()

@@ -2,6 +2,7 @@ package sublist
 
 import (
 	"iter"
+	"math"
 	"sync/atomic"
 )
 
@@ -67,9 +68,12 @@ func (s *Sublist[T]) Stats() Stats {
 // All returns an iterator over all subscriptions, in no particular order. It takes a snapshot before yielding the
 // first subscription, so the loop body may modify the index. The snapshot needs memory for every subscription, so All
 // is meant for monitoring, reloads and setting up a connection to another server.
-func (s *Sublist[T]) All() iter.Seq2[Key, T] {
+func (s *Sublist[T]) All() iter.Seq2[Key, T] { return s.AtMost(math.MaxInt) }
+
+// AtMost is like All, but its snapshot ends after n subscriptions.
+func (s *Sublist[T]) AtMost(n int) iter.Seq2[Key, T] {
 	return func(yield func(Key, T) bool) {
-		for _, e := range s.snapshot() {
+		for _, e := range s.snapshot(n) {
 			if !yield(e.key, e.v) {
 				return
 			}
@@ -83,16 +87,21 @@ type entry[T comparable] struct {
 	v   T
 }
 
-func (s *Sublist[T]) snapshot() []entry[T] {
+// snapshot returns up to limit subscriptions. The functions that it calls stop when the slice has reached its capacity.
+func (s *Sublist[T]) snapshot(limit int) []entry[T] {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	all := make([]entry[T], 0, s.count)
+	all := make([]entry[T], 0, min(s.count, limit))
 	for subj, l := range s.literals {
-		all = l.snapshot(subj, all)
+		if all = l.snapshot(subj, all); len(all) == cap(all) {
+			return all
+		}
 	}
 	all = s.patterns.root.snapshot("", all)
 	for prefix, tree := range s.patterns.byPrefix {
-		all = tree.snapshot(prefix+".", all)
+		if all = tree.snapshot(prefix+".", all); len(all) == cap(all) {
+			break
+		}
 	}
 	return all
 }
@@ -116,7 +125,9 @@ func (n *node[T]) snapshot(path string, all []entry[T]) []entry[T] {
 		all = n.children.list[i].snapshot(path, all)
 	}
 	for _, c := range n.children.byName {
-		all = c.snapshot(path, all)
+		if all = c.snapshot(path, all); len(all) == cap(all) {
+			break
+		}
 	}
 	return all
 }
@@ -130,14 +141,15 @@ func (c *child[T]) snapshot(path string, all []entry[T]) []entry[T] {
 }
 
 func (l *leaf[T]) snapshot(subj string, all []entry[T]) []entry[T] {
-	for _, v := range l.plainSubscriptions() {
+	plain := l.plainSubscriptions()
+	for _, v := range plain[:min(len(plain), cap(all)-len(all))] {
 		all = append(all, entry[T]{Key{Subject: subj}, v})
 	}
 	if l.many == nil {
 		return all
 	}
 	for _, g := range l.many.groups {
-		for _, v := range g.members.list {
+		for _, v := range g.members.list[:min(len(g.members.list), cap(all)-len(all))] {
 			all = append(all, entry[T]{Key{subj, g.name}, v})
 		}
 	}

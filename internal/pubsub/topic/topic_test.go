@@ -23,7 +23,7 @@ func TestSubjectOfTopic(t *testing.T) {
 // An empty topic in the table stands for one that is not valid.
 func TestTopicOfForeignSubject(t *testing.T) {
 	for subj, want := range map[string]string{"a/b": "ab", "a///b": "a.b", "a/2": "a2", "/": "", "a.+": "", "#": "", "a\x00": "", "\xff": ""} {
-		if got := AppendFromSubject(nil, []byte(subj)); Valid(got) != (want != "") || want != "" && string(got) != want {
+		if got := AppendFromSubject(nil, []byte(subj)); Valid(got) != (want != "") || (want != "" && string(got) != want) {
 			t.Errorf("%q becomes %q, want %q", subj, got, want)
 		}
 	}

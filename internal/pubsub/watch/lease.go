@@ -28,6 +28,9 @@ const (
 // ResultPrefix begins the subject in the system account on which a watch's results are published. The watch's id follows.
 const ResultPrefix = "$SYS.TRACE.WATCH."
 
+// ClientName is the connection name of midge trace watch. A development server recognizes it. [D-27]
+const ClientName = "midge trace watch"
+
 // RequestSubject returns the subject on which a server accepts a Request from its own clients.
 func RequestSubject(serverID string) string { return "$SYS.REQ.SERVER." + serverID + ".WATCH" }
 

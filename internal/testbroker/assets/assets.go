@@ -25,15 +25,42 @@ type Request struct {
 	Subject string
 	Body    []byte
 	File    string // the file that the request comes from, if any
+
+	fileText      string
+	accountInFile string // Account may be replaced by the default
 }
 
-// String describes the request for an error message, as in "streams.json: create stream ORDERS".
-func (r Request) String() string {
-	text := strings.NewReplacer(createStreamPrefix, "create stream ", createConsumerPrefix, "create consumer ").Replace(r.Subject)
-	if r.File != "" {
-		return r.File + ": " + text
+// IsStream reports whether the request creates a stream, and not a consumer.
+func (r Request) IsStream() bool { return strings.HasPrefix(r.Subject, createStreamPrefix) }
+
+// WrapError adds the request and its place to the error with which it has failed, as in
+// "streams.json: line 3: create stream ORDERS: ...". [B-9]
+func (r Request) WrapError(err error) error {
+	what := strings.NewReplacer(createStreamPrefix, "create stream ", createConsumerPrefix, "create consumer ").Replace(r.Subject)
+	if r.File == "" {
+		return fmt.Errorf("%s: %w", what, err)
 	}
-	return text
+	return fmt.Errorf("%s: line %d: %s: %w", r.File, r.findRefusedLine(err), what, err)
+}
+
+// BodyWithOneReplica returns the body for a single server. An invalid number of replicas stays, for the server to refuse.
+func (r Request) BodyWithOneReplica() []byte { return lowerReplicas(r.Body) }
+
+// lowerReplicas sets num_replicas to 1 in a JSON object, and in its member "config".
+func lowerReplicas(text json.RawMessage) json.RawMessage {
+	var o object
+	if json.Unmarshal(text, &o) != nil {
+		return text
+	}
+	var replicas int
+	if json.Unmarshal(o["num_replicas"], &replicas) == nil && replicas > 1 && replicas <= api.MaxReplicas {
+		o["num_replicas"] = json.RawMessage("1")
+	}
+	if config := o["config"]; config != nil {
+		o["config"] = lowerReplicas(config)
+	}
+	lowered, _ := json.Marshal(o) // the values are valid JSON
+	return lowered
 }
 
 const (
@@ -66,45 +93,57 @@ func ReadFile(name string) ([]Request, error) {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	for i := range requests {
-		requests[i].File = name
+		r := &requests[i]
+		r.File, r.fileText, r.accountInFile = name, text, r.Account
 	}
 	return requests, nil
 }
 
 // parser collects the requests of one file.
-type parser struct {
-	streams, consumers []Request
-	current            json.RawMessage // the entry that is being converted, for the line number of an error
-}
+type parser struct{ streams, consumers []Request }
 
 // scope holds what an entry inherits from the object that contains it.
 type scope struct{ list, account, stream string }
 
+// parse is like convert, but its errors name a line.
 func parse(text string) ([]Request, error) {
 	if strings.TrimSpace(text) == "" {
 		return nil, errors.New("the file is empty")
 	}
-	lineAt := func(offset int) int { return 1 + strings.Count(text[:min(max(offset, 0), len(text))], "\n") }
+	requests, err := convert(text)
+	syntax, _ := errors.AsType[*json.SyntaxError](err)
+	switch {
+	case err == nil:
+		return requests, nil
+	case syntax != nil:
+		return nil, fmt.Errorf("line %d: not valid JSON: %w", lineAt(text, int(syntax.Offset)-1), err)
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return nil, fmt.Errorf("line %d: the file is cut off", lineAt(text, len(text)))
+	}
+	line := findLine(text, identifyingKeys, func(part string) bool {
+		_, partErr := convert(part)
+		return partErr != nil && partErr.Error() == err.Error()
+	})
+	return nil, fmt.Errorf("line %d: %w", line, err)
+}
+
+// convert returns the requests that the text of a file describes.
+func convert(text string) ([]Request, error) {
 	var p parser
 	for d := json.NewDecoder(strings.NewReader(text)); ; {
 		var value json.RawMessage
 		err := d.Decode(&value)
-		if errors.Is(err, io.EOF) {
+		switch {
+		case errors.Is(err, io.EOF):
 			return append(p.streams, p.consumers...), nil
-		}
-		if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-			return nil, fmt.Errorf("line %d: not valid JSON: %w", lineAt(int(syntax.Offset)-1), err)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("line %d: the file is cut off", lineAt(len(text)))
-		}
-		if value[0] == '[' {
+		case err != nil:
+		case value[0] == '[':
 			err = p.addList(value, scope{})
-		} else {
+		default:
 			err = p.addEntry(value, scope{})
 		}
 		if err != nil {
-			return nil, fmt.Errorf("line %d: %w", lineAt(strings.Index(text, string(p.current))), err)
+			return nil, err
 		}
 	}
 }
@@ -112,7 +151,6 @@ func parse(text string) ([]Request, error) {
 func (p *parser) addList(list json.RawMessage, in scope) error {
 	var entries []json.RawMessage
 	if list != nil && json.Unmarshal(list, &entries) != nil {
-		p.current = list
 		return fmt.Errorf("%q must be an array", in.list)
 	}
 	for _, entry := range entries {
@@ -125,10 +163,12 @@ func (p *parser) addList(list json.RawMessage, in scope) error {
 
 // addEntry converts one entry. Outside a named list, the entry's keys decide what it is.
 func (p *parser) addEntry(entry json.RawMessage, in scope) error {
-	p.current = entry
 	var o object
 	if json.Unmarshal(entry, &o) != nil {
 		return errors.New("an entry must be a JSON object")
+	}
+	if key := findRepeatedList(entry); key != "" {
+		return fmt.Errorf("%q appears twice in one object; join the two lists", key)
 	}
 	if err := o.popString("account", &in.account); err != nil {
 		return err
@@ -156,6 +196,18 @@ func (p *parser) addEntry(entry json.RawMessage, in scope) error {
 		}
 	}
 	return nil
+}
+
+// findRepeatedList returns the name of a list that a valid object has more than once, or "". Decoding would keep only the last.
+func findRepeatedList(entry json.RawMessage) string {
+	seen := map[string]bool{}
+	for _, c := range listChildren(child{text: string(entry)}, false) {
+		if seen[c.key] && slices.Contains(listNames, c.key) {
+			return c.key
+		}
+		seen[c.key] = true
+	}
+	return ""
 }
 
 func (p *parser) addStream(o object, in scope) error {

@@ -10,6 +10,8 @@ import (
 
 // files maps the text of a file to its requests as account:subject, or to a part of its error.
 var files = map[string]string{
+	"{\"streams\": [{\"name\": \"A\"}],\n\"streams\": [{\"name\": \"B\"}]}": `line 2: "streams" appears twice`,
+
 	`{"name":"A"}`: ":STREAM.CREATE.A",
 	"\ufeff{\"name\":\"A\"}\r\n{\"bucket\":\"b\"}\r\n":                            ":STREAM.CREATE.A :STREAM.CREATE.KV_b",
 	"\xff\xfe" + strings.Join(strings.Split(`{"name":"A"}`, ""), "\x00") + "\x00": ":STREAM.CREATE.A",
@@ -28,6 +30,14 @@ var files = map[string]string{
 	`[[]]`:                         "must be a JSON object",
 	`{"consumers":[{"name":"c"}]}`: `"stream_name"`,
 	`{"bucket":"b","history":65}`:  "between 1 and 64",
+
+	"{\"streams\":[{\"name\":\"A\"},{\n\"max_age\":\"1h\",\n\"name\":\"B\"}]}":   "line 2: stream: ",
+	"{\"name\":\"A\"}\n{\"name\":\"B\",\n\"retention\":\"some\"\n}":              "line 3: stream: ",
+	"{\"config\":{\"name\":\"A\",\"placement\":{\"tags\":[\"a\",\n1,\n\"b\"]}}}": "line 2: stream: ",
+	"{\n\"history\":65,\n\"bucket\":\"b\"}":                                      "line 2: bucket b: ",
+	"{\"subjects\":[\"a\"],\n\"name\":\"A.B\"\n}":                                "line 2: a stream needs",
+	"{\"name\":\"A\",\"consumers\":[{\"name\":\"c\",\n\"typo\":1\n}]}":           "line 2: consumer: ",
+	"{\"streams\":[{\"name\":\"A\",\"metadata\":{}},\n{}]}":                      "line 2: a stream needs",
 }
 
 func TestReadFile(t *testing.T) {
@@ -39,7 +49,7 @@ func TestReadFile(t *testing.T) {
 		for _, r := range requests {
 			got = append(got, r.Account+":"+strings.TrimPrefix(r.Subject, "$JS.API."))
 		}
-		if err == nil && strings.Join(got, " ") != want || err != nil && !strings.Contains(err.Error(), want) {
+		if (err == nil && strings.Join(got, " ") != want) || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%q: got %q, %v; want %s", text, got, err, want)
 		}
 	}

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"context"
 	"net"
 	"sync"
 	"time"
@@ -17,7 +18,8 @@ type Acceptor struct {
 	network netx.Network
 	host    string
 	port    int // as configured; -1 selects a free port
-	stop    chan struct{}
+	ctx     context.Context
+	stop    context.CancelFunc
 
 	mu       sync.Mutex // guards the field below
 	listener net.Listener
@@ -25,8 +27,12 @@ type Acceptor struct {
 
 // NewAcceptor returns an Acceptor for the given address. It does not listen until Open is called.
 func NewAcceptor(b *core.Broker, n netx.Network, host string, port int) *Acceptor {
-	return &Acceptor{broker: b, network: n, host: host, port: port, stop: make(chan struct{})}
+	ctx, stop := context.WithCancel(context.Background())
+	return &Acceptor{broker: b, network: n, host: host, port: port, ctx: ctx, stop: stop}
 }
+
+// Context returns a context that Stop cancels.
+func (a *Acceptor) Context() context.Context { return a.ctx }
 
 // Open starts listening on the configured address.
 func (a *Acceptor) Open() error {
@@ -65,7 +71,7 @@ func (a *Acceptor) Serve(kind string, serve func(net.Conn)) {
 // Stop closes the listener and interrupts all calls of SleepUnlessStopped. It leaves established connections open; the
 // broker closes those.
 func (a *Acceptor) Stop() {
-	close(a.stop)
+	a.stop()
 	if l := a.Listener(); l != nil {
 		if err := l.Close(); err != nil {
 			a.broker.Log().Debugf("Close listener at %s: %v", l.Addr(), err)
@@ -74,14 +80,7 @@ func (a *Acceptor) Stop() {
 }
 
 // Stopped reports whether Stop was called.
-func (a *Acceptor) Stopped() bool {
-	select {
-	case <-a.stop:
-		return true
-	default:
-		return false
-	}
-}
+func (a *Acceptor) Stopped() bool { return a.ctx.Err() != nil }
 
 // SleepUnlessStopped waits for d and returns true, or returns false as soon as Stop is called. A network that is a
 // netx.RedialRequester can shorten the wait.
@@ -97,7 +96,7 @@ func (a *Acceptor) SleepUnlessStopped(d time.Duration) bool {
 		return true
 	case <-timer.C:
 		return true
-	case <-a.stop:
+	case <-a.ctx.Done():
 		return false
 	}
 }

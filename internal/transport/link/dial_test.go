@@ -34,7 +34,7 @@ func TestKeepConnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		failed := errors.New("refused")
 		r := &fakeRemote{results: []error{failed, failed, failed, nil, failed, ErrNotCounted, failed, ErrUnwanted, nil}}
-		a := &Acceptor{stop: make(chan struct{})}
+		a := NewAcceptor(nil, nil, "", 0)
 		start := time.Now()
 		a.KeepConnected(r, func() FailureLogPolicy { return FailureLogPolicy{Connect: 3, Reconnect: 2} })
 		if r.attempts != 8 || !slices.Equal(r.reportedFailures, []int{1, 3, 1, 2}) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -36,7 +37,7 @@ func LogParseError(log core.Logger, c *core.Conn, err error, p *protocol.Parser)
 	if what == "" {
 		what = p.Verb + " Parse Error"
 	}
-	log.Errorf("%s - %s: '%s'", c, what, p.Arg)
+	log.Errorf("%s - %s: '%s'", c, what, redact.Truncate(redact.Keys(string(p.Arg))))
 }
 
 // LogSentError logs err if it is a protocol error whose text will be sent to the other server. It returns err unchanged.

@@ -17,6 +17,11 @@ const (
 	maxPongWait = 30 * time.Second
 	// ProbeStepTimeout is the timeout of each step of probing a server's ID, such as dialing or reading the INFO.
 	ProbeStepTimeout = time.Second
+	// ProbeTLSTimeout is the timeout of a probe's TLS handshake, which takes up to two round trips.
+	ProbeTLSTimeout = 2 * ProbeStepTimeout
+	// ProbeLookupTimeout limits the lookup of a host name for a probe. It lets the resolver turn to its second name
+	// server, but no further, because a failover waits for all of its probes.
+	ProbeLookupTimeout = 6 * time.Second
 	// maxCandidates is the maximum number of addresses that are tried in one search for a replacement server.
 	maxCandidates = 16
 )

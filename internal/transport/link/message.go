@@ -27,13 +27,17 @@ func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) er
 	m := pub.PushFrame()
 	m.Account, m.Subject = acc, p.Subject
 	m.SetReply(p.Reply)
-	marked := pub.DecodeQueueNames(m, p.Queues)
+	arrival := pub.DecodeQueueNames(m, p.Queues)
+	if arrival == core.ConsumedArrival {
+		pub.PopFrame()
+		return nil
+	}
 	m.Origin = p.Origin
 	m.Wire, m.SizeText = p.Wire, p.SizeText
 	if p.HdrLen > 0 {
 		m.HdrLen, m.HdrText = p.HdrLen, p.HdrText
 	}
-	if marked {
+	if arrival == core.MarkedArrival {
 		c.RecordIfWatchedUpstream(m)
 	}
 	if acc != nil && acc.MayBeWatched(m.Subject) {
@@ -59,7 +63,7 @@ func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) er
 // IsForbiddenTraceDest reports whether dest is forbidden as the destination for traces of messages in acc. Gateway reply
 // subjects are always forbidden, and Raft subjects are forbidden outside the system account. [T-15]
 func IsForbiddenTraceDest(dest string, acc, system *core.Account) bool {
-	return protocol.ForGateways(dest) || strings.HasPrefix(dest, protocol.GroupPrefix) && acc != system
+	return protocol.ForGateways(dest) || (strings.HasPrefix(dest, protocol.GroupPrefix) && acc != system)
 }
 
 // AccountCache looks up the account that a control line names. It caches the most recent account, because consecutive

@@ -43,5 +43,5 @@ func (r FailureLogPolicy) ShouldLog(failures int, connected bool) bool {
 	if connected {
 		every = r.Reconnect
 	}
-	return failures == 1 || every > 0 && failures%every == 0
+	return failures == 1 || (every > 0 && failures%every == 0)
 }

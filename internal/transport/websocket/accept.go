@@ -69,6 +69,9 @@ func (r *AcceptOptions) Accept(nc net.Conn) (*Conn, error) {
 		return nil, err
 	}
 	src := bufio.NewReaderSize(io.LimitReader(nc, maxHeaderBytes), readBufferBytes)
+	if _, err := src.Peek(1); err != nil {
+		return nil, fmt.Errorf("read request: %w", netx.MarkProbe(err))
+	}
 	req, err := http.ReadRequest(src)
 	if err != nil {
 		return nil, fmt.Errorf("read request: %w", redactParseError(err))

@@ -172,10 +172,15 @@ func (c *Conn) Close() error { return c.CloseWithReason(protocol.ClientClosed) }
 // CloseWithReason sends the reason to the peer, if that is possible without waiting, and
 // closes the connection.
 func (c *Conn) CloseWithReason(reason protocol.CloseReason) error {
+	c.SendCloseReason(reason)
+	return c.Conn.Close()
+}
+
+// SendCloseReason is like CloseWithReason, but leaves the underlying connection open.
+func (c *Conn) SendCloseReason(reason protocol.CloseReason) {
 	if code := closeCode(reason); code != 0 {
 		c.sendClose(code, reason.String())
 	}
-	return c.Conn.Close()
 }
 
 // sendClose sends the close frame, after which nothing more is sent. If a write is in progress, sendClose sends

@@ -54,7 +54,7 @@ var (
 // do not send the header.
 func (r *AcceptOptions) checkOrigin(req *http.Request) error {
 	text := req.Header.Get("Origin")
-	if text == "" || !r.SameOrigin && len(r.Origins) == 0 {
+	if text == "" || (!r.SameOrigin && len(r.Origins) == 0) {
 		return nil
 	}
 	u, err := url.ParseRequestURI(text)

@@ -41,7 +41,7 @@ func checkDrawing(boxes []Box, links []Link, d *Drawing, bothWays bool) string {
 			}
 		}
 		for _, f := range d.Frames {
-			if belongs := boxes[i].Group == f.Group; belongs && !inside(a, f.Rect) || !belongs && !areDisjoint(a, f.Rect) {
+			if belongs := boxes[i].Group == f.Group; (belongs && !inside(a, f.Rect)) || (!belongs && !areDisjoint(a, f.Rect)) {
 				return fmt.Sprintf("box %d of %q and the frame of %q: %v, %v", i, boxes[i].Group, f.Group, a, f.Rect)
 			}
 		}
@@ -65,7 +65,7 @@ func checkLink(l Link, way []Point, d *Drawing, bothWays bool) string {
 	touches := func(p Point, box int) bool {
 		b := d.Boxes[box]
 		above, beside := p.X > b.X && p.X < b.X+b.Width && (p.Y == b.Y || p.Y == b.Y+b.Height), p.Y > b.Y && p.Y < b.Y+b.Height && (p.X == b.X || p.X == b.X+b.Width)
-		return bothWays && (above || beside) || d.TopToBottom && above || !d.TopToBottom && beside
+		return (bothWays && (above || beside)) || (d.TopToBottom && above) || (!d.TopToBottom && beside)
 	}
 	begin, end := way[0], way[len(way)-1]
 	if (!touches(begin, l.From) || !touches(end, l.To)) && !(bothWays && touches(begin, l.To) && touches(end, l.From)) {

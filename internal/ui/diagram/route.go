@@ -48,7 +48,7 @@ func (r *router) routes(links []Link) [][]Point {
 func (r *router) orientForward(links []Link) []Link {
 	links = slices.Clone(links)
 	for i, l := range links {
-		if from, to := r.cells[l.From], r.cells[l.To]; from.along > to.along || from.along == to.along && from.across > to.across {
+		if from, to := r.cells[l.From], r.cells[l.To]; from.along > to.along || (from.along == to.along && from.across > to.across) {
 			links[i].From, links[i].To = l.To, l.From
 		}
 	}

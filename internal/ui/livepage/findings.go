@@ -99,7 +99,7 @@ func (f *findings) addUnintendedDrops(all []DropView, since time.Time) {
 			// includes them.
 			d.Last, d.Rate = slices.DeleteFunc(slices.Clone(d.Last), isWatchRequest), 0
 		}
-		if slices.Contains(intendedDrops, d.Reason) || d.Rate <= 0 && d.latest().Before(since) {
+		if slices.Contains(intendedDrops, d.Reason) || (d.Rate <= 0 && d.latest().Before(since)) {
 			continue
 		}
 		title := "Messages are dropped"

@@ -69,5 +69,6 @@ func isOwnOrigin(r *http.Request) bool {
 	}
 	scheme, host, _ := strings.Cut(origin, "://")
 	forwarded, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Host"), ",") // each further proxy appends a name
-	return host != "" && (strings.EqualFold(host, strings.TrimSpace(forwarded)) || strings.EqualFold(host, r.Host) && (r.TLS == nil || scheme == "https"))
+	isOwnHost := strings.EqualFold(host, r.Host) && (r.TLS == nil || scheme == "https")
+	return host != "" && (isOwnHost || strings.EqualFold(host, strings.TrimSpace(forwarded)))
 }

@@ -98,7 +98,7 @@ func (h *history) addLocked(group string, figures map[string]float64) {
 	}
 	series := h.groups[group]
 	for name, value := range figures {
-		if value == unknown || series[name] == nil && h.numSeries == maxSeries {
+		if value == unknown || (series[name] == nil && h.numSeries == maxSeries) {
 			continue
 		}
 		if series[name] == nil {

@@ -61,7 +61,7 @@ type streamReport struct {
 
 // isFromLeader reports whether r comes from the stream's leader or only server, and that server is still responding.
 func (r streamReport) isFromLeader() bool {
-	return r.server.silence == 0 && (r.Cluster.Leader == r.server.Name || r.Cluster.Leader == "" && len(r.Cluster.Replicas) == 0)
+	return r.server.silence == 0 && (r.Cluster.Leader == r.server.Name || (r.Cluster.Leader == "" && len(r.Cluster.Replicas) == 0))
 }
 
 // streamsOf returns the streams of all servers, those with the largest consumer backlog first.
@@ -172,7 +172,7 @@ func consumersOf(best streamReport, reports []streamReport) []ConsumerView {
 	byName := make(map[string]*consumer)
 	for _, r := range reports {
 		for i := range r.Consumers {
-			if c := &r.Consumers[i]; r == best && byName[c.Name] == nil || c.Cluster.Leader == r.server.Name && r.server.silence == 0 {
+			if c := &r.Consumers[i]; (r == best && byName[c.Name] == nil) || (c.Cluster.Leader == r.server.Name && r.server.silence == 0) {
 				byName[c.Name] = c
 			}
 		}

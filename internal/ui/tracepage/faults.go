@@ -20,13 +20,13 @@ type deliveryFailure struct {
 // faults maps the known error texts in trace events, from servers and streams, to their explanations. [T-31]
 var faults = map[string]deliveryFailure{
 	trace.NotDeliveredSubscriptionDenied:    {explain.ByPermission, "not permitted", explain.MayNotReceive},
-	trace.NotDeliveredPublishDenied:         {explain.ByPermission, "not permitted", "the connection to this server may not have the subject"},
-	trace.NotDeliveredNoEcho:                {"", "no echo", "it sent the message itself, and wants only those of others"},
+	trace.NotDeliveredPublishDenied:         {explain.ByPermission, "not permitted", "the permissions of the link to this server deny the subject"},
+	trace.NotDeliveredNoEcho:                {"", "no echo", "it published the message itself, and has echo turned off"},
 	trace.NotDeliveredSubscriptionClosed:    {"", "unsubscribed", "it had just unsubscribed"},
 	trace.NotDeliveredClientClosed:          {"", "gone", "it had left"},
-	trace.NotDeliveredAutoUnsubscribe:       {"", "has enough", "it has had as many messages as it asked for"},
+	trace.NotDeliveredAutoUnsubscribe:       {"", "has enough", "its subscription has reached its auto-unsubscribe limit"},
 	trace.NotDeliveredFastProducer:          {"", "too slow", "it reads too slowly"},
-	trace.NotDeliveredNoSupport:             {"", "cannot trace", "it cannot trace, and the message was only to be traced"},
+	trace.NotDeliveredNoSupport:             {"", "cannot trace", "it does not support tracing, and the message was trace-only"},
 	trace.NotDeliveredWouldExecute:          {"", "would execute", "it might execute the request, which was only to be traced"},
 	trace.NotDeliveredTooLarge:              {"", "too large", "the message is larger than its max_payload"},
 	trace.NotDeliveredControlLine:           {"", "too long", "subject, reply and queue groups do not fit into its control line"},
@@ -36,7 +36,7 @@ var faults = map[string]deliveryFailure{
 	"maximum bytes exceeded":                {"", "full", "the message does not fit into its max_bytes"},
 	"maximum messages per subject exceeded": {"", "full", "it has as many messages of this subject as its max_msgs_per_subject allows"},
 	trace.NotDeliveredInjectedFault:         {"", "injected fault", "a test has injected a fault that discards the message"},
-	trace.NoLeader:                          {"", "no leader", "it has no leader, or its only server is away"},
+	trace.NoLeader:                          {"", "no leader", "it has no leader, or its only server is offline"},
 	trace.CommitUnconfirmed:                 {"", "unconfirmed", trace.CommitUnconfirmed},
 	trace.MaxPayload:                        {explain.ByLimit, "too large", "the message is larger than its sender may send"},
 }

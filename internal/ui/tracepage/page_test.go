@@ -146,7 +146,7 @@ func TestFaultsAreExplained(t *testing.T) {
 		{"a stream refuses", report(t, message("S1", "", 0, ingressEvent(trace.Client), trace.Event{Type: trace.JetStreamType, Stream: "ORDERS", Error: "msgid is duplicate"})),
 			[]string{"not stored in stream ORDERS because msgid is duplicate"}},
 		{"an old server", report(t, message("S1", "", 0, ingressEvent(trace.Client), routeEgressEvent("old", "1", trace.NotDeliveredNoSupport), routeEgressEvent("older", "2", trace.DeliveredNoSupport))),
-			[]string{"not sent on to old by route because it cannot trace, and the message was only to be traced", "older in cluster C by route (it cannot trace: what it did is not known)"}},
+			[]string{"not sent on to old by route because it does not support tracing, and the message was trace-only", "older in cluster C by route (it cannot trace: what it did is not known)"}},
 		{"a trace is lost", report(t, message("S1", "", 0, ingressEvent(trace.Client), routeEgressEvent("S2", "1", ""))),
 			[]string{"S2 in cluster C by route (no trace came from it)", "No trace came from S2."}},
 	} {
@@ -325,7 +325,7 @@ func TestPageShowsWhatCameLater(t *testing.T) {
 	text := strings.Join(strings.Fields(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page.String(), " ")), " ")
 	for _, want := range []string{
 		"delivered to consumer &lt;b&gt; 7 of stream ORDERS on A 09:30:00.000", "delivered again to consumer &lt;b&gt; for the 2nd time 7 of stream ORDERS on A 09:31:00.000",
-		"not delivered again to consumer &lt;b&gt; which has had it as often as it may", "&lt;new&gt; by consumer",
+		"not delivered again to consumer &lt;b&gt; which has reached max_deliver for it", "&lt;new&gt; by consumer",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the page does not say %q:\n%s", want, text)

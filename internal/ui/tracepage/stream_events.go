@@ -51,13 +51,13 @@ func (l *StreamEvent) phrase() []phrasePart {
 	case "ack":
 		return makePhrase("acknowledged by consumer", l.Consumer)
 	case "nak":
-		return makePhrase("sent back by consumer", l.Consumer, "to be delivered again")
+		return makePhrase("negatively acknowledged by consumer", l.Consumer, "to be delivered again")
 	case "term":
-		return makePhrase("given up by consumer", l.Consumer)
+		return makePhrase("terminated by consumer", l.Consumer)
 	case "max_deliveries":
-		return makePhrase("not delivered again to consumer", l.Consumer, "which has had it as often as it may")
+		return makePhrase("not delivered again to consumer", l.Consumer, "which has reached max_deliver for it")
 	case "expire":
-		return makePhrase("became too old and was removed")
+		return makePhrase("expired and was removed")
 	case "delete":
 		return makePhrase("was deleted")
 	case "republish":

@@ -1,16 +1,18 @@
 package backup
 
 import (
-	"fmt"
+	"errors"
 	"sync/atomic"
+
+	"github.com/midge-nats/midge/internal/base/memlimit"
 )
 
-// PoolBytes is the maximum memory that all concurrent restores on a server may use together.
+// PoolBytes is the maximum memory that all concurrent restores on a server may use together. A memory limit lowers it.
 const PoolBytes = 1 << 30
 
 // ErrNoMemory means that the restores on this server would together use more than PoolBytes of memory.
-var ErrNoMemory = fmt.Errorf("the restores on this server need more than %d MiB of memory together: "+
-	"retry when the others have ended, or back up the stream without its consumers", PoolBytes>>20)
+var ErrNoMemory = errors.New("the restores on this server need more memory together than it has for them: " +
+	"retry when the others have ended, or back up the stream without its consumers")
 
 // MemoryPool tracks the memory that the restores on a server use. The zero value is an empty pool, and is safe for
 // concurrent use.
@@ -30,7 +32,7 @@ func (p *MemoryPool) NewReservation() *MemoryReservation { return &MemoryReserva
 func (s *MemoryReservation) Resize(bytes int64) error {
 	for {
 		used, more := s.pool.bytes.Load(), bytes-s.bytes
-		if more > PoolBytes-used {
+		if more > int64(memlimit.Cap(PoolBytes, 4))-used {
 			return ErrNoMemory
 		}
 		if more == 0 || s.pool.bytes.CompareAndSwap(used, used+more) {

@@ -120,7 +120,7 @@ func (rd *archiveReader) readEntries(r *bufio.Reader) error {
 		// The archived stream configuration is ignored in favor of the one in the restore request.
 		case e.name == legacyStreamEntry:
 			first = true
-		case e.name == stateEntryName || e.name == legacyStateEntry && first:
+		case e.name == stateEntryName || (e.name == legacyStateEntry && first):
 			err = rd.readState(e.payload)
 		case consumer:
 			err = rd.readConsumer(name, e.payload, first)

@@ -9,9 +9,10 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/internal/inflow"
 )
 
-// receiveTimeout is how long a restore waits for the client's next chunk.
+// receiveTimeout is how long a restore waits for the client's next chunk, unless that may still be arriving.
 const receiveTimeout = 5 * time.Second
 
 // maxQueuedChunks is the maximum number of received chunks that are queued for reading.
@@ -39,6 +40,8 @@ type Receiver struct {
 	quit    <-chan struct{}
 	chunks  chan chunk
 
+	client inflow.Watch
+
 	// Publisher sends the responses; set it before the first Read.
 	Publisher         *core.Publisher
 	unread            []byte // unread part of the current chunk
@@ -48,10 +51,12 @@ type Receiver struct {
 }
 
 // NewReceiver returns a Receiver that subscribes to a new, unique subject for the chunks of the named stream's
-// archive. The Receiver stops when quit is closed.
-func NewReceiver(acc *core.Account, stream string, quit <-chan struct{}) (rc *Receiver, err error) {
+// archive. The first chunk is expected on the connection from, which may be nil. The Receiver stops when quit is closed.
+func NewReceiver(acc *core.Account, stream string, from *core.Conn, quit <-chan struct{}) (rc *Receiver, err error) {
 	rc = &Receiver{account: acc, subject: "$JS.SNAPSHOT.RESTORE." + stream + "." + nuid.Next(), quit: quit, chunks: make(chan chunk, maxQueuedChunks)}
-	rc.sub, err = acc.AddHandler(rc.subject, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	rc.client.RecordArrival(from)
+	rc.sub, err = acc.AddHandler(rc.subject, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		rc.client.RecordArrival(p.Conn())
 		select {
 		case rc.chunks <- chunk{bytes.Clone(m.Reply), bytes.Clone(m.Payload())}:
 			return true
@@ -131,13 +136,19 @@ func (rc *Receiver) RejectRemainingChunks(body []byte) {
 func (rc *Receiver) nextChunk() (chunk, error) {
 	timeout := time.NewTimer(receiveTimeout)
 	defer timeout.Stop()
-	select {
-	case c := <-rc.chunks:
-		return c, nil
-	case <-timeout.C:
-		return chunk{}, errReceiveTimeout
-	case <-rc.quit:
-		return chunk{}, ErrStopped
+	defer rc.client.EndSilence()
+	for {
+		select {
+		case c := <-rc.chunks:
+			return c, nil
+		case <-timeout.C:
+			if !rc.client.IsBusy() && len(rc.chunks) == 0 {
+				return chunk{}, errReceiveTimeout
+			}
+			timeout.Reset(inflow.PollInterval)
+		case <-rc.quit:
+			return chunk{}, ErrStopped
+		}
 	}
 }
 

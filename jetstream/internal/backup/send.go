@@ -8,6 +8,8 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -20,7 +22,10 @@ const (
 	maxWindowBytes        = 32 << 20
 	interestTimeout       = 2 * time.Second        // how long to wait for a subscription to the deliver subject
 	wildcardInterestDelay = 250 * time.Millisecond // how long to wait for a literal subscription before a wildcard one will do
-	chunkAckTimeout       = 5 * time.Second
+	minAckTimeout         = 5 * time.Second
+	// minBytesPerSecond is the slowest progress that a backup waits for. Acknowledgements are the only sign of progress that a
+	// sender gets, so a large chunk needs a longer timeout.
+	minBytesPerSecond = 32 << 10
 )
 
 var (
@@ -36,6 +41,7 @@ type Sender struct {
 	stream         string
 	id             string // unique token in the reply subjects of the chunks
 	deliverSubject []byte
+	interest       *wake.Signal // notified when a subject gains subscribers
 	quit           <-chan struct{}
 	window         int           // maximum number of unacknowledged chunks
 	acks           chan struct{} // one element for each acknowledgement received
@@ -47,12 +53,13 @@ type Sender struct {
 	sentChunks    int    // number of full chunks sent
 }
 
-// NewSender returns a sender for a client's snapshot request. It stops when quit is closed.
-func NewSender(stream string, q *api.SnapshotRequest, quit <-chan struct{}) *Sender {
+// NewSender returns a sender for a client's snapshot request. interest must be notified when a subject gains subscribers. The
+// sender stops when quit is closed.
+func NewSender(stream string, q *api.SnapshotRequest, interest *wake.Signal, quit <-chan struct{}) *Sender {
 	chunk := clamp(q.ChunkSize, defaultChunkBytes, minChunkBytes, maxChunkBytes)
 	return &Sender{
-		stream: stream, id: nuid.Next(), deliverSubject: []byte(q.DeliverSubject), quit: quit,
-		window: max(clamp(q.WindowSize, defaultWindowBytes, minChunkBytes, maxWindowBytes)/chunk, 1),
+		stream: stream, id: nuid.Next(), deliverSubject: []byte(q.DeliverSubject), interest: interest, quit: quit,
+		window: max(clamp(q.WindowSize, defaultWindowBytes, minChunkBytes, memlimit.Cap(maxWindowBytes, 32))/chunk, 1),
 		acks:   make(chan struct{}, maxWindowBytes/minChunkBytes), buf: make([]byte, 0, chunk),
 	}
 }
@@ -114,24 +121,17 @@ func (sn *Sender) finalStatusHeader(err error) []byte {
 // has received the API response, but its wildcard subscription for all inboxes may match the subject before then. So
 // a wildcard match is accepted only after wildcardInterestDelay.
 func (sn *Sender) waitForInterest() error {
-	inbox := time.NewTimer(wildcardInterestDelay)
-	defer inbox.Stop()
-	deadline := time.NewTimer(interestTimeout)
-	defer deadline.Stop()
-	again := time.NewTicker(2 * time.Millisecond)
-	defer again.Stop()
-	for waited := false; !sn.hasLiteralSubscription() && !(waited && sn.account.HasInterest(sn.deliverSubject)); {
-		select {
-		case <-again.C:
-		case <-inbox.C:
-			waited = true
-		case <-deadline.C:
-			return errNoInterest
-		case <-sn.quit:
-			return errStreamGone
-		}
+	hasInterest := func() bool { return sn.account.HasInterest(sn.deliverSubject) }
+	if sn.interest.Await(wildcardInterestDelay, sn.quit, sn.hasLiteralSubscription) ||
+		sn.interest.Await(interestTimeout-wildcardInterestDelay, sn.quit, hasInterest) {
+		return nil
 	}
-	return nil
+	select {
+	case <-sn.quit:
+		return errStreamGone
+	default:
+		return errNoInterest
+	}
 }
 
 // hasLiteralSubscription reports whether the deliver subject has a subscription without wildcards.
@@ -162,7 +162,7 @@ func (sn *Sender) Write(b []byte) (int, error) {
 
 // sendChunk waits until fewer than sn.window chunks are unacknowledged, and then sends the full chunk in buf.
 func (sn *Sender) sendChunk() error {
-	timeout := time.NewTimer(chunkAckTimeout)
+	timeout := time.NewTimer(max(minAckTimeout, time.Duration(len(sn.buf))*time.Second/minBytesPerSecond))
 	defer timeout.Stop()
 	for sn.unackedChunks >= sn.window {
 		select {

@@ -207,7 +207,7 @@ func (s *server) damageRandomFile() {
 
 // isIntact reports whether no replica is damaged any more.
 func (w *world) isIntact() bool {
-	return w.damagedServer == nil || w.damagedServer.machine.repair(w.modelAt(w.lastCommittedIndex())) && !w.damagedServer.machine.failed
+	return w.damagedServer == nil || (w.damagedServer.machine.repair(w.modelAt(w.lastCommittedIndex())) && !w.damagedServer.machine.failed)
 }
 
 func (m *machine) Applied() uint64 { return m.store.State().Applied }

@@ -16,7 +16,7 @@
 //
 // The removed and messages phases read the sender's current store, so they also leave out messages that were removed
 // after the snapshot's index. In the end phase, the sender therefore reports how far it has applied its log: that index
-// plus senderIndexFlag takes the place of the next sequence. Earlier versions of midge send a sequence there, and ignore it.
+// plus senderIndexFlag takes the place of the next sequence.
 //
 // A response that is too large for one piece, for example because of a large message, is sent in several pieces.
 //

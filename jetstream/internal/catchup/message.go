@@ -25,8 +25,7 @@ type Request struct {
 	// leader when the replicas compared their ReplicaTotals.
 	Diverged bool `json:"wrong,omitempty"`
 
-	// Forwarding and Pulls are used during a change of leader (leader.go). Earlier versions ignore these fields,
-	// treat the request as one for sequence 0, and respond that they have no such message.
+	// Forwarding and Pulls are used during a change of leader (leader.go).
 	Forwarding *LeaderTransferMessage `json:"relay,omitempty"`
 	Pulls      *WaitingPulls          `json:"pulls,omitempty"`
 }

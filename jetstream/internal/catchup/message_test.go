@@ -37,7 +37,7 @@ func TestFetchAsksEveryReplica(t *testing.T) {
 		f := MessageFetcher{Servers: func() ([]string, error) { return c.servers, nil }, SendRequest: send}
 		for i, payload := range payloads {
 			var got store.Record
-			if err := f.Fetch(uint64(i+1), &got); !errors.Is(err, c.want) || err == nil && !bytes.Equal(got.Payload, payload) {
+			if err := f.Fetch(uint64(i+1), &got); !errors.Is(err, c.want) || (err == nil && !bytes.Equal(got.Payload, payload)) {
 				t.Errorf("message %d from %q: %d bytes and error %v, want %v", i+1, c.servers, len(got.Payload), err, c.want)
 			}
 		}

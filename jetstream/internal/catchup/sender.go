@@ -11,8 +11,9 @@ import (
 const (
 	// partBytes limits the total size of the messages in one response, unless a single message is larger.
 	partBytes = 128 << 10
-	// maxPieceBytes is the maximum size of one piece of a response, as returned by SnapshotSender.Snapshot.
-	maxPieceBytes = 1 << 20
+	// maxPieceBytes is the maximum size of one piece of a response, as returned by SnapshotSender.Snapshot. It leaves
+	// space in a Raft snapshot part for the prefix that a stream adds.
+	maxPieceBytes = 1<<20 - 16
 	// senderIndexFlag tells the sender's applied index from a sequence, which is always lower.
 	senderIndexFlag = 1 << 63
 )
@@ -40,9 +41,18 @@ func (q *snapshotRequest) encode() []byte {
 	return u(u(u([]byte{byte(q.phase)}, q.from), q.below), q.offset)
 }
 
+func parseSnapshotRequest(b []byte) (snapshotRequest, error) {
+	v := store.Varints{Rest: b}
+	q := snapshotRequest{snapshotPhase(v.Byte()), v.Uint(), v.Uint(), v.Uint()}
+	if v.Bad || len(v.Rest) > 0 || q.phase >= numPhases {
+		return q, errMalformedRequest
+	}
+	return q, nil
+}
+
 var (
 	errMalformedRequest = errors.New("malformed snapshot request")
-	errNoSnapshot       = errors.New("the state of the stream as of that change is not there any more")
+	errNoSnapshot       = errors.New("the stream's snapshot at that index is no longer available")
 )
 
 // SnapshotSender serves snapshots to replicas that are catching up. Its zero value is ready to use. Only the goroutine
@@ -65,10 +75,9 @@ func (s *SnapshotSender) Snapshot(from *file.Store, index uint64, request []byte
 		}
 		*s = SnapshotSender{snapshot: snapshot, index: index}
 	} else {
-		v := store.Varints{Rest: request}
-		q = snapshotRequest{snapshotPhase(v.Byte()), v.Uint(), v.Uint(), v.Uint()}
-		if v.Bad || len(v.Rest) > 0 || q.phase >= numPhases {
-			return nil, errMalformedRequest
+		var err error
+		if q, err = parseSnapshotRequest(request); err != nil {
+			return nil, err
 		}
 	}
 	if s.snapshot == nil || s.index != index {

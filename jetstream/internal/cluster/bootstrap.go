@@ -88,9 +88,12 @@ func countVoters(members []raft.Member) (n int) {
 
 // allAreVoters reports whether all the other servers are voting members.
 func allAreVoters(members []raft.Member, others []*Peer) bool {
-	return !slices.ContainsFunc(others, func(o *Peer) bool {
-		return !slices.ContainsFunc(members, func(m raft.Member) bool { return m.Server == o.Server && m.Role&raft.Voter != 0 })
-	})
+	return !slices.ContainsFunc(others, func(o *Peer) bool { return !isVoter(members, o.Server) })
+}
+
+// isVoter reports whether the named server is a voting member.
+func isVoter(members []raft.Member, server string) bool {
+	return slices.ContainsFunc(members, func(m raft.Member) bool { return m.Server == server && m.Role&raft.Voter != 0 })
 }
 
 // isMetaGroupAbandoned reports whether a server must leave its meta group because the group cannot make progress.
@@ -101,19 +104,22 @@ func allAreVoters(members []raft.Member, others []*Peer) bool {
 //
 //   - A majority is present, and none of its servers knows the group to be in use.
 //   - Most members of the group have moved to another meta group.
-//   - The group never had another member.
+//   - This server bootstrapped the group, and knows that it never had enough voters to be used.
 func isMetaGroupAbandoned(self *Peer, others []*Peer, members []raft.Member, hadLeader bool) bool {
-	if !self.MetaUsable && self.BootstrapServer == self.Server && self.NumVoters == 1 && slices.ContainsFunc(others, self.losesBootstrapRaceTo) {
+	if mayYieldToCompetingGroup(self, others, members) && slices.ContainsFunc(others, self.losesBootstrapRaceTo) {
 		return true
 	}
+	// A server that has just joined a working group does not count it as in use yet. It must not leave again because the
+	// servers of its former group have yet to follow.
+	isWorking := slices.ContainsFunc(others, func(o *Peer) bool { return o.MetaGroup == self.MetaGroup && o.MetaUsable && !o.Leaderless })
 	left, usable := 0, self.MetaUsable
 	for _, o := range others {
-		usable = usable || o.MetaUsable && o.MetaGroup == self.MetaGroup
+		usable = usable || (o.MetaUsable && o.MetaGroup == self.MetaGroup)
 		if o.MetaGroup != self.MetaGroup && o.MetaUsable {
-			if !self.MetaUsable {
+			if !self.MetaUsable && !isWorking {
 				return true
 			}
-			if slices.ContainsFunc(members, func(m raft.Member) bool { return m.Server == o.Server && m.Role&raft.Voter != 0 }) {
+			if isVoter(members, o.Server) {
 				left++
 			}
 		}
@@ -124,10 +130,23 @@ func isMetaGroupAbandoned(self *Peer, others []*Peer, members []raft.Member, had
 	return !hadLeader && 1+len(others) >= majority(self.ClusterSize)
 }
 
+// mayYieldToCompetingGroup reports whether this server has bootstrapped a meta group that cannot come into use without it.
+func mayYieldToCompetingGroup(self *Peer, others []*Peer, members []raft.Member) bool {
+	if self.MetaUsable || self.BootstrapServer != self.Server {
+		return false
+	}
+	// A learner may be about to become a voter, and could then elect a leader together with the other voters.
+	hasLearners := slices.ContainsFunc(others, func(o *Peer) bool { return o.MetaGroup == self.MetaGroup && !isVoter(members, o.Server) })
+	return self.NumVoters == 1 || (self.NumVoters > 1 && !hasLearners && self.NumVoters < majority(self.ClusterSize))
+}
+
 // losesBootstrapRaceTo reports whether peer must give up its new meta group in favor of a competing group that server o has
-// bootstrapped. It assumes that peer is still the only member of its group.
+// bootstrapped. The group with more voters wins, and among equals the one whose bootstrap server sorts first.
 func (peer *Peer) losesBootstrapRaceTo(o *Peer) bool {
-	return o.BootstrapServer == o.Server && o.MetaGroup != "" && o.MetaGroup != peer.MetaGroup && (o.NumVoters > 1 || o.NumVoters == 1 && o.Server < peer.Server)
+	if o.BootstrapServer != o.Server || o.MetaGroup == "" || o.MetaGroup == peer.MetaGroup {
+		return false
+	}
+	return o.NumVoters > peer.NumVoters || (o.NumVoters == peer.NumVoters && o.Server < peer.Server)
 }
 
 // mustJoinLargerMeta reports whether this server must leave its working meta group for a larger working one. Two such
@@ -140,7 +159,7 @@ func mustJoinLargerMeta(self *Peer, others []*Peer) bool {
 		if !o.MetaUsable || o.Leaderless || o.MetaGroup == "" || o.MetaGroup == self.MetaGroup {
 			return false
 		}
-		return o.NumVoters > self.NumVoters || o.NumVoters == self.NumVoters && o.MetaGroup < self.MetaGroup
+		return o.NumVoters > self.NumVoters || (o.NumVoters == self.NumVoters && o.MetaGroup < self.MetaGroup)
 	})
 }
 
@@ -150,8 +169,8 @@ const metaGroupPrefix = "list-"
 func isMetaGroup(group string) bool { return strings.HasPrefix(group, metaGroupPrefix) }
 
 const (
-	// metaPollInterval is how often AwaitMetaLeader checks the state of the meta group.
-	metaPollInterval = time.Second / 10
+	// assignmentGrace is how long AwaitMetaLeader leaves the named server to have its streams assigned.
+	assignmentGrace = 3 * time.Second
 	// metaTimeout is the longest time that AwaitMetaLeader waits when it is given a server name.
 	metaTimeout = time.Minute
 )
@@ -160,21 +179,21 @@ const (
 // online for a few seconds, so that the server's streams can be assigned. AwaitMetaLeader gives up after a timeout, but
 // still returns true. It returns false only if stop is closed.
 func (node *Node) AwaitMetaLeader(server string, stop <-chan struct{}) bool {
-	tick := time.NewTicker(metaPollInterval)
-	defer tick.Stop()
-	enough, timeout := 30, metaTimeout
+	timeout, grace := metaTimeout, assignmentGrace
 	if server == "" {
-		enough, timeout = 1, metaTimeout/6
+		timeout, grace = metaTimeout/6, 0
 	}
-	for begin, ready := time.Now(), 0; ready < enough && time.Since(begin) < timeout; {
+	isReady := func(st *State) bool { return st.Usable && st.Leader != "" && (server == "" || st.IsPresent(server)) }
+	if node.AwaitState(timeout, stop, isReady) && grace > 0 {
 		select {
-		case <-tick.C:
+		case <-time.After(grace):
 		case <-stop:
-			return false
-		}
-		if st := node.State(); st.Usable && st.Leader != "" && (server == "" || st.IsPresent(server)) {
-			ready++
 		}
 	}
-	return true
+	select {
+	case <-stop:
+		return false
+	default:
+		return true
+	}
 }

@@ -34,7 +34,7 @@ const (
 )
 
 // errStopped means that the groups of this server have stopped.
-var errStopped = errors.New("the groups of this server have ended")
+var errStopped = errors.New("the Raft groups of this server have stopped")
 
 // raftDriverOptions configure a driver.
 type raftDriverOptions struct {
@@ -46,12 +46,14 @@ type raftDriverOptions struct {
 	boot uint64
 	// unsynced allows entries to be acknowledged before they are synced.
 	unsynced bool
-	// peersUpToDate reports whether the other servers support this version's protocol level.
-	peersUpToDate func() bool
 	// join returns the state machine for a group that has added this server, or nil to refuse to join.
 	join func(group string) raft.StateMachine
 	// send sends a message to another server without blocking. It must not retain the slice.
 	send func(server string, message []byte)
+	// onServerSilent is called when nothing has arrived from another server for a while. It may be nil.
+	onServerSilent func(server string)
+	// onUnannouncedServer is called on the groups' goroutine for the first Raft message of a server that has not announced itself.
+	onUnannouncedServer func()
 	// tick is called on the groups' goroutine after each Raft tick.
 	tick func()
 	// afterWork is called on the groups' goroutine after each round of work, when the state of the groups may have
@@ -75,6 +77,7 @@ type raftDriver struct {
 	stop         chan struct{}
 	workers      group.Group
 	stalledSince atomic.Pointer[time.Time] // when the journal began to wait for disk space; nil if it is not waiting
+	ticksPaused  atomic.Bool               // see Node.PauseTicks
 
 	runMu sync.Mutex // held by the goroutine that runs the groups; guards all below
 
@@ -94,7 +97,8 @@ func newRaftDriver(opt raftDriverOptions) (*raftDriver, error) {
 	}
 	var err error
 	d.host, err = raft.Open(raft.Options{
-		Server: opt.server, Journal: opt.journal, Transport: d, Join: opt.join, Boot: opt.boot, Unsynced: opt.unsynced, PeersAreUpgraded: opt.peersUpToDate,
+		Server: opt.server, Journal: opt.journal, Transport: d, Join: opt.join, Boot: opt.boot, Unsynced: opt.unsynced,
+		OnServerSilent: opt.onServerSilent,
 	})
 	return d, err
 }
@@ -139,12 +143,32 @@ func (d *raftDriver) close() {
 
 // Send implements raft.Transport.
 func (d *raftDriver) Send(server string, frame []byte) {
-	m := d.flowControlFor(server).wrapFrame(d.message[:0], d.opt.server, d.runID, frame)
+	flow := d.flowControlFor(server)
+	if flow.admission == admissionRefused {
+		return
+	}
+	m := flow.wrapFrame(d.message[:0], d.opt.server, d.runID, frame)
 	if m == nil {
 		return
 	}
 	if d.opt.send(server, m); cap(m) <= raft.MaxReusedFrameBytes {
 		d.message = m
+	}
+}
+
+// SendBulk implements raft.Pacer.
+func (d *raftDriver) SendBulk(server string, frame []byte) {
+	d.Send(server, frame)
+	flow := d.flowControlFor(server)
+	flow.window.add(flow.sentBytes, len(frame), time.Now())
+}
+
+// Window implements raft.Pacer.
+func (d *raftDriver) Window(server string) raft.Window {
+	flow := d.flowControlFor(server)
+	size := flow.window.size()
+	return raft.Window{
+		Bytes: size, Free: size - flow.window.inFlightBytes, IsLong: flow.window.idleRoundTrip >= longRoundTrip, AcceptsFragments: flow.acceptsFragments,
 	}
 }
 
@@ -169,7 +193,11 @@ func (d *raftDriver) receive(message []byte, deferProcessing bool) error {
 		add = d.events.PushWithoutSignal
 	}
 	add(func() {
-		d.flowControlFor(h.server).applyHeader(&h, d.runID)
+		flow := d.flowControlFor(h.server)
+		flow.applyHeader(&h, d.runID)
+		if !d.checkAdmission(flow) {
+			return
+		}
 		if err := d.host.Receive(h.server, frame); err != nil {
 			d.opt.logf("JetStream cluster: %v", err)
 		}
@@ -230,7 +258,7 @@ func (d *raftDriver) loop() {
 		select {
 		case <-d.events.Ready():
 		case <-d.ticker.C:
-			ticks = true
+			ticks = !d.ticksPaused.Load()
 		case <-d.stop:
 			return
 		}

@@ -114,9 +114,9 @@ func (node *Node) describeGroup(st *raft.Status, stream string) *api.RaftGroup {
 // a stream's group or the meta group, by the name that Raftz reports. Rescue fails if the group could still elect a
 // leader.
 func (node *Node) Rescue(q api.RescueRequest) error {
-	err := fmt.Errorf("this server has no copy in group %q of account %q that is open", q.Group, q.Account)
+	err := fmt.Errorf("this server has no open replica in group %q of account %q", q.Group, q.Account)
 	ended := node.eachGroup(func(_ *raft.Group, l localGroup) {
-		if l.account != q.Account || l.stream != nil && !strings.HasSuffix(q.Group, l.stream.ID) {
+		if l.account != q.Account || (l.stream != nil && !strings.HasSuffix(q.Group, l.stream.ID)) {
 			return
 		}
 		name, _ := l.displayName()
@@ -124,7 +124,7 @@ func (node *Node) Rescue(q api.RescueRequest) error {
 			return
 		}
 		if l.stream == nil && !node.self.MetaUsable {
-			err = errors.New("the list of streams has never been in use")
+			err = errors.New("the meta group has never been in use")
 		} else if err = node.driver.host.Rescue(l.name); err == nil {
 			node.opt.Log.Warnf("JetStream cluster: rescue: this server continues alone with group %s of account %q: the other replicas are removed from it", name, l.account)
 		}

@@ -23,14 +23,14 @@ var (
 
 // Apply implements raft.StateMachine.
 func (sm *metaStateMachine) Apply(index uint64, entry []byte) error {
-	defer sm.node.metaApplied.Store(index)
+	defer sm.node.setMetaApplied(index)
 	return sm.StateMachine.Apply(index, entry)
 }
 
 // Committed implements raft.StateMachine.
 func (sm *metaStateMachine) Committed(index uint64) error {
 	err := sm.StateMachine.Committed(index)
-	sm.node.metaApplied.Store(index)
+	sm.node.setMetaApplied(index)
 	sm.node.completeMetaChangesThrough(index, err)
 	return err
 }
@@ -45,7 +45,7 @@ func (sm *metaStateMachine) Follow(leader string) {
 // InstallSnapshot implements raft.StateMachine.
 func (sm *metaStateMachine) InstallSnapshot(index uint64, part []byte, first bool) (nextRequest []byte, err error) {
 	if nextRequest, err = sm.StateMachine.InstallSnapshot(index, part, first); err == nil && nextRequest == nil {
-		sm.node.metaApplied.Store(index)
+		sm.node.setMetaApplied(index)
 	}
 	return nextRequest, err
 }

@@ -19,7 +19,7 @@ const startupTicks = 600
 // tick is called ten times a second.
 func (node *Node) tick() {
 	node.ticks++
-	if node.ticks%10 == 0 || node.ticks%2 == 0 && node.ticks < startupTicks && !node.self.MetaUsable {
+	if node.ticks%10 == 0 || (node.ticks%2 == 0 && node.ticks < startupTicks && !node.self.MetaUsable) {
 		node.isNewSecond = node.ticks%10 == 0
 		node.maintainMetaAndAnnounce()
 		node.isNewSecond = false
@@ -32,6 +32,10 @@ func (node *Node) MaintainMetaNow() {
 	node.driver.events.Push(node.maintainMetaAndAnnounce)
 	node.ContactNewMembers()
 }
+
+// PauseTicks stops or restarts the clock of the Raft groups. A simulation calls it to freeze a server: the ticks are lost,
+// so a leader wakes up in the belief that it still leads.
+func (node *Node) PauseTicks(isPaused bool) { node.driver.ticksPaused.Store(isPaused) }
 
 // ContactNewMembers makes new Raft groups send heartbeats to their joining members now, instead of on the next tick.
 func (node *Node) ContactNewMembers() { node.driver.events.Push(node.driver.host.ContactNewMembers) }
@@ -69,8 +73,11 @@ func (node *Node) bootstrapMetaIfChosen(others []*Peer) {
 	for _, o := range others {
 		if o.ClusterSize != node.self.ClusterSize && !o.SizeIsCounted && !node.self.SizeIsCounted && !node.sizeMismatchLogged[o.Server] {
 			node.sizeMismatchLogged[o.Server] = true
-			node.opt.Log.Errorf("JetStream cluster: server %q has cluster_size %d, this one %d: they form no cluster before that is the same", o.Server, o.ClusterSize, node.self.ClusterSize)
+			node.opt.Log.Errorf("JetStream cluster: server %q has cluster_size %d, this one %d: they form no meta group until the values match", o.Server, o.ClusterSize, node.self.ClusterSize)
 		}
+	}
+	if node.waitsForRefusedMeta() {
+		return
 	}
 	node.warnNotAddedToMeta(others)
 	node.self.BootstrapServer = chooseBootstrapServer(&node.self, others)
@@ -99,7 +106,7 @@ func (node *Node) maintainMeta(others []*Peer) {
 		node.leaderlessSeconds++
 		node.secondsSinceSync++
 	}
-	if node.group != nil && (node.group.IsLeader() || node.group.Leader() != "") {
+	if node.hasMetaLeader(others) {
 		node.leaderlessSeconds = 0
 	}
 	var members []raft.Member
@@ -139,14 +146,33 @@ func (node *Node) maintainMeta(others []*Peer) {
 	node.updateDesiredMetaMembers()
 }
 
+// hasMetaLeader reports whether this server's meta group has a leader. A learner never campaigns, so Raft lets it keep a
+// leader that has left the group. That leader's announcement shows that it is gone.
+func (node *Node) hasMetaLeader(others []*Peer) bool {
+	if node.group == nil {
+		return false
+	}
+	leader := node.group.Leader()
+	hasLeft := slices.ContainsFunc(others, func(o *Peer) bool { return o.Server == leader && o.MetaGroup != node.self.MetaGroup })
+	return node.group.IsLeader() || (leader != "" && !hasLeft)
+}
+
 // warnLeaderless logs which servers are missing while the meta group has no leader.
 func (node *Node) warnLeaderless(others []*Peer, members []raft.Member) {
+	if refused := node.listRefusedServers(); len(refused) > 0 {
+		node.opt.Log.Warnf("JetStream cluster: the meta group has no leader, and the servers %q are too old for it: %s", namesOf(refused), upgradeAdvice)
+		return
+	}
 	var missing []string
 	for _, m := range members {
 		present := slices.ContainsFunc(others, func(o *Peer) bool { return o.Server == m.Server })
-		if disk, known := node.driver.host.DiskIDOf(m.Server); m.Server != node.opt.Server && (!present || known && disk != m.Disk) {
+		if disk, known := node.driver.host.DiskIDOf(m.Server); m.Server != node.opt.Server && (!present || (known && disk != m.Disk)) {
 			missing = append(missing, m.Server)
 		}
+	}
+	if len(missing) == 0 && !node.self.MetaUsable {
+		// The group lost a race between bootstrap servers, and this server is about to leave it.
+		return
 	}
 	node.opt.Log.Warnf("JetStream cluster: the meta group has no leader: %d of its %d servers are offline or have lost their disks: %q: start them with their disks or, if those are lost for good, run midge js rescue", len(missing), len(members), missing)
 }

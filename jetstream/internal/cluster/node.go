@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
@@ -50,6 +51,9 @@ type Options struct {
 	OnLeftMeta func()
 	// OnBecameLeader is called on the groups' goroutine when this server becomes the meta leader. It may be nil.
 	OnBecameLeader func(*State)
+	// OnServerSilent is called on the groups' goroutine when another server has stopped responding, although its
+	// connections may be open. It must not block, and may be nil.
+	OnServerSilent func(server string)
 	// Join is called when a stream's group has added this server as a member. It returns a new state machine for the
 	// group, or nil to refuse to join. The field may be nil if there are no replicated streams.
 	Join func(group string) raft.StateMachine
@@ -69,11 +73,13 @@ type Node struct {
 	startedWithMeta  bool // whether Open found a meta group that is in use; immutable afterwards
 	state            atomic.Pointer[State]
 	transferDisabled atomic.Bool   // see DisableLeadershipTransfer
+	changed          wake.Signal   // notified when state, transferDisabled or metaApplied has changed
 	metaApplied      atomic.Uint64 // the index of the last committed entry that the meta state machine contains
 
 	// Owned by the groups' goroutine.
 	self               Peer
 	otherServers       peers
+	refusedServers     peers             // the servers that are too old to be members; see admitServer
 	meta               *metaStateMachine // nil without a meta group
 	group              *raft.Group       // the meta group; nil until this server has one
 	ticks              int               // Raft ticks since the node was opened
@@ -113,6 +119,9 @@ type State struct {
 	NameConflict error
 }
 
+// IsCurrent reports whether the meta group has a leader, and this server has caught up with it.
+func (s *State) IsCurrent() bool { return s.Usable && s.Leader != "" && s.CaughtUp }
+
 // pendingMetaChange is a change to the meta group's state that a caller waits for.
 type pendingMetaChange struct {
 	do     func(sm *meta.StateMachine) error // makes the change
@@ -133,8 +142,11 @@ const leaderlessTimeoutSeconds = 10
 // Open opens the node from its directory, or creates one that has no meta group yet.
 func Open(opt Options) (*Node, error) {
 	node := &Node{
-		opt: opt, otherServers: make(peers), sizeMismatchLogged: make(map[string]bool),
-		self: Peer{Server: opt.Server, ClusterSize: max(opt.ClusterSize, 1), SupportsCompare: true, SupportsForming: true, ProtocolLevel: protocolLevel},
+		opt: opt, otherServers: make(peers), refusedServers: make(peers), sizeMismatchLogged: make(map[string]bool),
+		self: Peer{
+			Server: opt.Server, ClusterSize: max(opt.ClusterSize, 1), SupportsCompare: true, SupportsForming: true, SupportsFragments: true,
+			ProtocolLevel: protocolLevel, HasProxy: true,
+		},
 	}
 	node.updateExpectedServers()
 	node.state.Store(&State{})
@@ -280,8 +292,9 @@ func (node *Node) openJournal() error {
 		node.journal = j
 		node.driver, err = newRaftDriver(raftDriverOptions{
 			publisher: node.opt.Publisher,
-			server:    node.opt.Server, journal: j, boot: o.FS.Boot(), unsynced: node.opt.Unsynced, peersUpToDate: func() bool { return node.State().allPeersSupportProtocol() },
+			server:    node.opt.Server, journal: j, boot: o.FS.Boot(), unsynced: node.opt.Unsynced,
 			join: node.joinGroup, send: node.opt.Send, tick: node.tick, afterWork: node.publishState, logf: node.opt.Log.Warnf,
+			onServerSilent: node.opt.OnServerSilent, onUnannouncedServer: node.announceSelf,
 		})
 		if err != nil {
 			return errors.Join(err, j.Close())
@@ -301,13 +314,16 @@ func (node *Node) openMeta(group string) (*metaStateMachine, error) {
 	if err != nil {
 		return nil, err
 	}
-	node.metaApplied.Store(sm.Applied())
+	node.setMetaApplied(sm.Applied())
 	return &metaStateMachine{StateMachine: sm, node: node}, nil
 }
 
 // DisableLeadershipTransfer tells the node that the server is about to stop and can no longer reach other servers. The
 // shutdown then does not wait for them to take over its leaderships.
-func (node *Node) DisableLeadershipTransfer() { node.transferDisabled.Store(true) }
+func (node *Node) DisableLeadershipTransfer() {
+	node.transferDisabled.Store(true)
+	node.changed.Notify()
+}
 
 // IsLeadershipTransferDisabled reports whether DisableLeadershipTransfer was called.
 func (node *Node) IsLeadershipTransferDisabled() bool { return node.transferDisabled.Load() }
@@ -322,16 +338,7 @@ func (node *Node) Close() error {
 			_ = node.group.TransferLeadership("")
 		}
 	})
-	deadline := time.After(time.Second)
-	for node.State().Leads && len(node.State().Members) > 1 && !node.IsLeadershipTransferDisabled() {
-		select {
-		case <-time.After(raft.TickInterval / 10):
-			_ = node.driver.call(func() {})
-			continue
-		case <-deadline:
-		}
-		break
-	}
+	node.AwaitState(time.Second, nil, func(st *State) bool { return !st.Leads || len(st.Members) <= 1 || node.IsLeadershipTransferDisabled() })
 	node.driver.close()
 	// Close the streams' groups. Otherwise a stream that this server leads would wait forever for the other replicas to
 	// commit its entries.
@@ -372,10 +379,21 @@ func (node *Node) HandleAnnouncement(message []byte) error {
 	}
 	if peer.Server != "" && peer.Server != node.opt.Server && !node.driver.isEventQueueFull() {
 		node.driver.events.Push(func() {
+			if !node.admitServer(peer) {
+				return
+			}
 			if node.otherServers.update(peer, time.Now()) {
 				// The peer has just started or reconnected. Respond right away, so that it need not wait up to a
 				// second for the next announcement.
 				node.announceSelf()
+			}
+			if node.otherServers[peer.Server] != nil {
+				node.driver.flowControlFor(peer.Server).acceptsFragments = peer.SupportsFragments
+			}
+			if peer.MetaGroup == "" && node.State().Leads {
+				// The peer is not healthy until it is a member, so add it now rather than on the next full second.
+				node.updateDesiredMetaMembers()
+				node.driver.host.ContactNewMembers()
 			}
 			node.stateIsStale = true
 		})
@@ -388,6 +406,7 @@ func (node *Node) HandleAnnouncement(message []byte) error {
 func (node *Node) MarkUnreachable(server string) {
 	node.driver.events.Push(func() {
 		delete(node.otherServers, server)
+		delete(node.refusedServers, server)
 		node.stateIsStale = true
 		node.driver.host.MarkUnreachable(server)
 	})
@@ -408,6 +427,12 @@ func (node *Node) Host() *raft.Host { return node.driver.host }
 
 // State returns the current view of the meta group.
 func (node *Node) State() *State { return node.state.Load() }
+
+// AwaitState waits until isDone returns true for the current State, and reports whether it has. It gives up after the timeout, or
+// when stop is closed. stop may be nil.
+func (node *Node) AwaitState(timeout time.Duration, stop <-chan struct{}, isDone func(st *State) bool) bool {
+	return node.changed.Await(timeout, stop, func() bool { return isDone(node.State()) })
+}
 
 // CommitMetaChange calls f to change the meta group's state, and returns when the change is committed. This server must
 // be the meta leader. f must change nothing if it returns an error, and must not block.
@@ -513,6 +538,10 @@ func (node *Node) joinGroup(group string) raft.StateMachine {
 // announceSelf broadcasts this server's announcement to the other servers.
 func (node *Node) announceSelf() {
 	node.self.Place, node.self.Leaderless = node.opt.Place(), node.group == nil || node.group.Leader() == ""
+	if node.self.Leaderless && len(node.listRefusedServers()) > 0 {
+		// The refused servers may be the majority. They see this server as online, and must place no streams on it.
+		node.self.Place.Draining = true
+	}
 	text, err := json.Marshal(&node.self)
 	if err != nil {
 		node.opt.Log.Errorf("JetStream cluster: %v", err)
@@ -528,7 +557,8 @@ func (node *Node) publishState() {
 	}
 	old := node.State()
 	caughtUp := node.group != nil && (old.CaughtUp || node.group.IsCurrent())
-	if !node.stateIsStale && caughtUp == old.CaughtUp && (node.group == nil || node.group.Leader() == old.Leader && (node.group.IsLeader() && old.Usable) == old.Leads) {
+	sameLeader := node.group == nil || (node.group.Leader() == old.Leader && (node.group.IsLeader() && old.Usable) == old.Leads)
+	if !node.stateIsStale && caughtUp == old.CaughtUp && sameLeader {
 		return
 	}
 	node.stateIsStale = false
@@ -540,9 +570,12 @@ func (node *Node) publishState() {
 		list, others := node.listMembers(), node.listAdmittedServers()
 		// During startup, delay use of the meta group until all present servers are voters: a group with only two of
 		// three servers could not survive the loss of one.
-		if !node.self.MetaUsable && (hasEnoughVoters(node.self.ClusterSize, list) || anyPeerReportsMetaUsable(&node.self, list, others)) && (node.ticks > startupTicks || allAreVoters(list, others)) {
+		mayBecomeUsable := !node.self.MetaUsable &&
+			(hasEnoughVoters(node.self.ClusterSize, list) || anyPeerReportsMetaUsable(&node.self, list, others))
+		if mayBecomeUsable && (node.ticks > startupTicks || allAreVoters(list, others)) {
 			node.self.MetaUsable = true
 			node.markMetaUsable()
+			node.driver.events.Push(node.announceSelf) // servers that are not members yet wait for this news
 		}
 		next.Usable = node.self.MetaUsable
 		next.Leads, next.Leader = next.Usable && node.group.IsLeader(), node.group.Leader()
@@ -561,10 +594,11 @@ func (node *Node) publishState() {
 	if next.Removed && !old.Removed {
 		node.opt.Log.Warnf("JetStream cluster: %s", AdviceForRemovedServer(node.opt.Server))
 	}
-	if next.Leads != old.Leads || next.Leads && (!maps.Equal(next.Memberships, old.Memberships) || !slices.Equal(next.Members, old.Members)) {
+	if next.Leads != old.Leads || (next.Leads && (!maps.Equal(next.Memberships, old.Memberships) || !slices.Equal(next.Members, old.Members))) {
 		node.driver.events.Push(node.updateDesiredMetaMembers)
 	}
 	node.state.Store(next)
+	node.changed.Notify()
 	if next.Leads && !old.Leads && node.opt.OnBecameLeader != nil {
 		node.opt.OnBecameLeader(next)
 	}

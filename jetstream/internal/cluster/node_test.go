@@ -34,6 +34,8 @@ type network struct {
 	mu             sync.Mutex // guards the fields below
 	connectedNodes map[string]*Node
 	partition      map[string]int
+	latency        func(link [2]string) time.Duration // draws the delay of a message; nil for none
+	lastDelivery   map[[2]string]chan struct{}        // by sender and receiver: closed once their latest message has arrived
 }
 
 // moveToPartition moves servers into a partition.
@@ -59,16 +61,34 @@ func (n *network) eachReachable(from string, f func(to string, node *Node)) {
 	defer n.mu.Unlock()
 	for to, node := range n.connectedNodes {
 		if to != from && node != nil && n.connectedNodes[from] != nil && n.partition[from] == n.partition[to] {
-			f(to, node)
+			n.deliver(from, to, func() { f(to, node) })
 		}
 	}
+}
+
+// deliver calls receive after the network's latency. The messages between two servers keep their order.
+func (n *network) deliver(from, to string, receive func()) {
+	if n.latency == nil {
+		receive()
+		return
+	}
+	link := [2]string{from, to}
+	previous, delivered := n.lastDelivery[link], make(chan struct{})
+	n.lastDelivery[link] = delivered
+	time.AfterFunc(n.latency(link), func() {
+		if previous != nil {
+			<-previous
+		}
+		receive()
+		close(delivered)
+	})
 }
 
 func newNetwork(t *testing.T, size int) *network {
 	return &network{
 		t: t, clusterSize: size, nodes: map[string]*Node{}, disks: map[string]*vfs.Mem{}, logs: map[string]*testutil.Log{},
 		committed: map[string]map[meta.Key]string{}, connectedNodes: map[string]*Node{}, partition: map[string]int{},
-		revertedServers: make(chan string, size),
+		revertedServers: make(chan string, size), lastDelivery: map[[2]string]chan struct{}{},
 	}
 }
 
@@ -86,11 +106,12 @@ func (n *network) start(names ...string) {
 			Place: func() PlacementInfo { return PlacementInfo{Cluster: "C"} },
 			Send: func(server string, m []byte) {
 				n.framesSent.Add(1)
+				m = slices.Clone(m)
 				n.eachReachable(name, func(to string, node *Node) {
 					if to != server {
 						return
 					}
-					if err := node.Receive(slices.Clone(m), false); err != nil {
+					if err := node.Receive(m, false); err != nil {
 						n.t.Error(err)
 					}
 				})
@@ -167,7 +188,7 @@ func (n *network) leader(names ...string) string {
 	leader := ""
 	for _, name := range names {
 		st := n.nodes[name].State()
-		if !st.Usable || st.Leader == "" || leader != "" && st.Leader != leader || st.Leads != (st.Leader == name) {
+		if !st.Usable || st.Leader == "" || (leader != "" && st.Leader != leader) || st.Leads != (st.Leader == name) {
 			n.t.Fatalf("%s knows of the meta group: %+v; log: %q", name, st, n.logs[name].Lines())
 		}
 		leader = st.Leader
@@ -382,7 +403,7 @@ func TestClusterSizeMismatchIsLogged(t *testing.T) {
 		n.clusterSize = 3
 		n.start("N2")
 		n.wait(5 * time.Second)
-		want := `JetStream cluster: server "N2" has cluster_size 3, this one 2: they form no cluster before that is the same`
+		want := `JetStream cluster: server "N2" has cluster_size 3, this one 2: they form no meta group until the values match`
 		if got := fmt.Sprint(n.logs["N1"].Lines()); n.nodes["N1"].State().Usable || !slices.Contains(n.logs["N1"].Lines(), "ERR "+want) {
 			t.Errorf("N1 says %s", got)
 		}

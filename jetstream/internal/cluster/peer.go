@@ -25,13 +25,17 @@ type Peer struct {
 	BootstrapServer string `json:"founder,omitempty"`
 	// Leaving is set when the server is shutting down cleanly.
 	Leaving bool `json:"leaving,omitempty"`
-	// SupportsCompare is set if the server can compare its replica with the leader's to detect divergence. Earlier
-	// versions cannot.
-	SupportsCompare bool `json:"compares,omitempty"`
-	// SupportsForming is set if the server supports meta.Record.Forming, which earlier versions ignore.
+	// SupportsForming is set if the server supports meta.Record.Forming. A server without it is too old to be a member
+	// of the meta group (admission.go).
 	SupportsForming bool `json:"confirms,omitempty"`
-	// ProtocolLevel is the version of midge's Raft protocol that the server supports.
-	ProtocolLevel int `json:"level,omitempty"`
+	// SupportsCompare and ProtocolLevel are only sent. Without them, release e9111b00 stops comparing replicas, and
+	// stops using read index requests.
+	SupportsCompare bool `json:"compares,omitempty"`
+	ProtocolLevel   int  `json:"level,omitempty"`
+	// SupportsFragments is set if the server accepts large Raft messages in fragments. Release e9111b00 does not.
+	SupportsFragments bool `json:"fragments,omitempty"`
+	// HasProxy is set if the server sends each API request to one executor. Release e9111b00 does not.
+	HasProxy bool `json:"proxy,omitempty"`
 	// Place describes the server's resources, for placing streams.
 	Place PlacementInfo `json:"place"`
 	// ReceivedAt is when the local server received this announcement.
@@ -47,6 +51,8 @@ type PlacementInfo struct {
 	Cluster         string   `json:"cluster,omitempty"`
 	Tags            []string `json:"tags,omitempty"`
 	UniqueTagPrefix string   `json:"unique_tag,omitempty"` // the server's unique_tag setting
+	MaxMemory       int64    `json:"max_memory,omitempty"` // the server's max_memory_store
+	MaxDisk         int64    `json:"max_file,omitempty"`   // the server's max_file_store
 	FreeMemory      int64    `json:"memory"`               // bytes that memory streams may still reserve
 	FreeDisk        int64    `json:"file"`                 // bytes that file streams may still reserve
 	Streams         int      `json:"streams"`              // how many streams the server holds

@@ -163,17 +163,6 @@ func (s *State) findPresentPeer(server string) *Peer {
 	return nil
 }
 
-// allPeersSupportProtocol reports whether all present servers support this version's protocol level for Raft groups.
-func (s *State) allPeersSupportProtocol() bool {
-	return len(s.Present) > 0 && !slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.ProtocolLevel < protocolLevel })
-}
-
-// SupportsReplicaComparison reports whether all present servers can compare a follower's replica with the leader's to
-// detect divergence.
-func (s *State) SupportsReplicaComparison() bool {
-	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.SupportsCompare })
-}
-
 // CheckPreferredLeader returns an error if this server, named ownName, cannot transfer leadership to preferredServer.
 // An empty preferredServer means no preference, which is always valid. [JC-41]
 func (s *State) CheckPreferredLeader(ownName, preferredServer string) *api.Error {
@@ -198,7 +187,7 @@ func (s *State) RespondsForLeaderlessStream(own string, members []string) bool {
 			return false
 		}
 	}
-	return slices.Contains(members, own) || s.Leads && !slices.ContainsFunc(members, s.IsPresent)
+	return slices.Contains(members, own) || (s.Leads && !slices.ContainsFunc(members, s.IsPresent))
 }
 
 // NextMemberToForwardTo returns the server to which this server should forward a request for a leaderless stream. That is the
@@ -219,7 +208,7 @@ func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
 		return err
 	}
 	for _, peer := range st.Present {
-		if peer.Server == own || peer.Place.Draining || preferred != "" && peer.Server != preferred {
+		if peer.Server == own || peer.Place.Draining || (preferred != "" && peer.Server != preferred) {
 			continue
 		}
 		if meta.MatchesPlacement(peer.Place.Cluster, peer.Place.Tags, &q.Placement.Placement) && node.TransferLeadership(peer.Server) == nil {
@@ -235,7 +224,12 @@ func (s *State) ChooseNextLeader(replicas []raft.Progress, q *api.StepDownReques
 	placement, lag := &q.Placement, uint64(0)
 	for _, c := range replicas {
 		i := slices.IndexFunc(s.Present, func(x Peer) bool { return x.Server == c.Server })
-		if i < 0 || s.Present[i].Place.Draining || c.Unreachable || c.IsLearner() || placement.Preferred != "" && placement.Preferred != c.Server || !meta.MatchesPlacement(s.Present[i].Place.Cluster, s.Present[i].Place.Tags, &placement.Placement) {
+		if i < 0 || c.Unreachable || c.IsLearner() {
+			continue
+		}
+		place := &s.Present[i].Place
+		prefersOther := placement.Preferred != "" && placement.Preferred != c.Server
+		if place.Draining || prefersOther || !meta.MatchesPlacement(place.Cluster, place.Tags, &placement.Placement) {
 			continue
 		}
 		if best == "" || c.Lag < lag {
@@ -270,7 +264,7 @@ func (p *Placer) replaceLeavingServers(st *State, a *meta.Assignment, isLeaving 
 // replaces each server that satisfies isLeaving or is not a candidate. It modifies the candidates slice.
 func (p *Placer) placeAmongCandidates(candidates []meta.Server, st *State, a *meta.Assignment, isLeaving func(server string) bool) ([]string, *api.Error) {
 	cluster := p.ClusterOf(st, a.Members)
-	candidates = slices.DeleteFunc(candidates, func(x meta.Server) bool { return isLeaving(x.Name) || cluster != "" && x.Cluster != cluster })
+	candidates = slices.DeleteFunc(candidates, func(x meta.Server) bool { return isLeaving(x.Name) || (cluster != "" && x.Cluster != cluster) })
 	stay := slices.DeleteFunc(slices.Clone(a.Members), isLeaving)
 	chosen, err := meta.Place(candidates, &meta.PlacementRequest{Config: a.StreamConfig, CurrentServers: stay, NeedsSpace: true})
 	if err != nil {
@@ -331,7 +325,7 @@ func (p *Placer) ChooseServersForMove(st *State, a *meta.Assignment, q *api.Move
 	}
 	stay := slices.DeleteFunc(slices.Clone(a.Members), func(server string) bool { return server == q.Server })
 	servers := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool {
-		return x.Name == q.Server || !slices.Contains(stay, x.Name) && !meta.MatchesPlacement("", x.Tags, &api.Placement{Tags: q.Tags})
+		return x.Name == q.Server || (!slices.Contains(stay, x.Name) && !meta.MatchesPlacement("", x.Tags, &api.Placement{Tags: q.Tags}))
 	})
 	return meta.Place(servers, &meta.PlacementRequest{Config: a.StreamConfig, Cluster: p.ClusterOf(st, a.Members), CurrentServers: stay, NeedsSpace: true})
 }
@@ -354,6 +348,6 @@ func (p *Placer) ClusterOf(st *State, servers []string) string {
 // peer ID.
 func NewServerMatcher(q *api.PeerRequest) func(server string) bool {
 	return func(server string) bool {
-		return server == q.Peer || PeerID(server) == q.Peer || q.ID != "" && PeerID(server) == q.ID
+		return server == q.Peer || PeerID(server) == q.Peer || (q.ID != "" && PeerID(server) == q.ID)
 	}
 }

@@ -136,7 +136,7 @@ func TestScalingUpNeedsAMajorityOnline(t *testing.T) {
 		var p Placer
 		p.ClusterOf(newState("", "", ""), nil) // the placer learns of the servers while they are online
 		got, err := p.ChooseServersForUpdate(newState(c.offline, "", ""), newAssignment(c.members), &api.StreamConfig{Replicas: 3}, "A")
-		if strings.Join(got, "") != c.want || c.want == "" && (err == nil || err.ErrCode != 10005) {
+		if strings.Join(got, "") != c.want || (c.want == "" && (err == nil || err.ErrCode != 10005)) {
 			t.Errorf("from %s while %s are offline: placed on %v, want %q: %v", c.members, c.offline, got, c.want, err)
 		}
 	}

@@ -78,3 +78,43 @@ func runBootstrap(t *testing.T, rng *rand.Rand) {
 		}
 	}
 }
+
+// Servers start at about the same time, and their messages are slow. They may then bootstrap several meta groups, of which
+// one must soon take in all servers.
+func TestRacingBootstraps(t *testing.T) {
+	from, to := testutil.SeedRange(20)
+	for seed := from; seed < to; seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { raceBootstraps(t, rand.New(rand.NewPCG(seed, 0))) })
+		})
+	}
+}
+
+func raceBootstraps(t *testing.T, rng *rand.Rand) {
+	size := 3 + rng.IntN(3)
+	n := newNetwork(t, size)
+	// Some routes are much slower than others, so that the servers see each other in different orders.
+	longest, latencies := 100<<rng.IntN(4), map[[2]string]time.Duration{}
+	for from := range size {
+		for to := range size {
+			if rng.IntN(3) == 0 {
+				latencies[[2]string{fmt.Sprint("N", from+1), fmt.Sprint("N", to+1)}] = time.Duration(rng.IntN(longest)) * time.Millisecond
+			}
+		}
+	}
+	n.latency = func(link [2]string) time.Duration { return latencies[link] }
+	defer n.wait(time.Second) // for the messages under way
+	defer n.stopAll()
+	var started []string
+	for _, i := range rng.Perm(size)[:majority(size)+rng.IntN(size-majority(size)+1)] {
+		name := fmt.Sprint("N", i+1)
+		started = append(started, name)
+		n.start(name)
+		n.wait(time.Duration(rng.IntN(longest/2)) * time.Millisecond)
+	}
+	n.wait(25 * time.Second)
+	leader := n.leader(started...)
+	if members := n.nodes[leader].State().Members; len(members) != len(started) {
+		t.Errorf("the members are %q, want %q", members, started)
+	}
+}

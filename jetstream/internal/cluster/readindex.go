@@ -37,15 +37,12 @@ func (node *Node) requestReadIndex(result chan error) {
 		result <- ErrNoLeader
 		return
 	}
-	switch id, err := node.group.ReadIndex(); {
-	case err != nil:
+	id, err := node.group.ReadIndex()
+	if err != nil {
 		result <- ErrNoLeader
-	// Some server runs an earlier version that does not support read index requests, so skip the check.
-	case id == 0:
-		result <- nil
-	default:
-		node.meta.reads = append(node.meta.reads, pendingReadIndex{id, result})
+		return
 	}
+	node.meta.reads = append(node.meta.reads, pendingReadIndex{id, result})
 }
 
 // ReadIndexConfirmed implements raft.ReadIndexer.

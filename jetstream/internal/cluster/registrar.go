@@ -5,10 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/longlock"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
@@ -40,10 +41,10 @@ type Registrar struct {
 	// BlockedByMigration reports whether a new stream must be refused because a stream with the same name is being migrated from
 	// a nats-server cluster.
 	BlockedByMigration func(k meta.Key, id string) bool
-	// CheckLimits returns an error if a new stream would exceed the account's limits.
+	// CheckLimits returns an error if a new or updated stream would exceed the account's limits.
 	CheckLimits func(account string, c *api.StreamConfig) *api.Error
 
-	assignMu sync.Mutex // held while the leader checks and assigns a stream
+	assignMu longlock.Mutex // held while the leader checks and assigns a stream
 
 	// Owned by the goroutine that calls Maintain.
 	lastMemberships Memberships
@@ -67,8 +68,8 @@ type unassignRequest struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
 	ID      string `json:"id"`
-	// Reply is the reply subject of the API request that the server is handling, or "" if there is none.
-	Reply string `json:"reply,omitempty"`
+	// Request identifies the API request that the server is handling, or is "" if there is none.
+	Request string `json:"reply,omitempty"`
 }
 
 // Leader returns the meta leader, and whether there is one.
@@ -101,10 +102,20 @@ var errOutdated = &api.Error{
 	Code: api.ErrClusterNotAvail.Code, ErrCode: api.ErrClusterNotAvail.ErrCode, Description: "the stream has changed meanwhile",
 }
 
-// Unassign marks a stream as deleted in the meta group, and returns once this server has applied the change. reply is
-// the reply subject of the API request that deletes the stream, or "" if there is none.
-func (r *Registrar) Unassign(account, name, id, reply string) *api.Error {
-	q := &unassignRequest{account, name, id, reply}
+// ErrInDoubt is the error for a change that the meta group may still commit. It is recognized by its address, and otherwise
+// equals api.ErrClusterNotAvail. [JC-24]
+var ErrInDoubt = new(*api.ErrClusterNotAvail)
+
+// errUnconfirmed is the error for a request that the meta leader has not responded to, or has proposed but not committed.
+// requestFromLeader does not return it.
+var errUnconfirmed = &api.Error{
+	Code: api.ErrClusterNotAvail.Code, ErrCode: api.ErrClusterNotAvail.ErrCode, Description: "the change is not confirmed",
+}
+
+// Unassign marks a stream as deleted in the meta group, and returns once this server has applied the change. request
+// identifies the API request that deletes the stream, or "" if there is none.
+func (r *Registrar) Unassign(account, name, id, request string) *api.Error {
+	q := &unassignRequest{account, name, id, request}
 	err := r.requestFromLeader(UnassignMethod, q, nil, func() *api.Error { return r.unassignStream(q) })
 	if err == nil {
 		r.Streams.AwaitDeleted(meta.Key{Account: account, Stream: name}, id)
@@ -116,9 +127,11 @@ func (r *Registrar) Unassign(account, name, id, reply string) *api.Error {
 // server is the meta leader, it calls handleLocally instead. It retries for up to ElectionTimeout while no leader is
 // available.
 func (r *Registrar) requestFromLeader(method string, q, resp any, handleLocally func() *api.Error) *api.Error {
-	for deadline := time.Now().Add(ElectionTimeout); ; <-time.After(raft.TickInterval / 10) {
+	unavailable := api.ErrClusterNotAvail
+	for deadline := time.Now().Add(ElectionTimeout); ; {
 		err := api.ErrClusterNotAvail
-		if leader, known := r.Leader(); known && leader == r.Server {
+		leader, known := r.Leader()
+		if known && leader == r.Server {
 			err = handleLocally()
 		} else if known {
 			err = r.requestFromServer(leader, method, q, resp)
@@ -128,9 +141,23 @@ func (r *Registrar) requestFromLeader(method string, q, resp any, handleLocally 
 		}
 		// During a change of leader, neither the old nor the new leader accepts changes, so retry. That is safe
 		// because the requests are idempotent.
-		if err == nil || err.ErrCode != api.ErrClusterNotAvail.ErrCode || time.Now().After(deadline) {
+		if err == nil || err.ErrCode != api.ErrClusterNotAvail.ErrCode {
 			return err
 		}
+		if isChange := method != AppliedMethod; isChange && *err == *errUnconfirmed {
+			unavailable = ErrInDoubt
+		}
+		if !time.Now().Before(deadline) {
+			return unavailable
+		}
+		wait := time.Until(deadline)
+		if known { // nothing tells when a leader that has refused accepts changes again
+			wait = raft.TickInterval / 10
+		}
+		r.Node.AwaitState(wait, nil, func(*State) bool {
+			now, isKnown := r.Leader()
+			return isKnown && (!known || now != leader)
+		})
 	}
 }
 
@@ -145,7 +172,7 @@ func (r *Registrar) requestFromServer(leader, method string, q, resp any) *api.E
 		return refused
 	} else if err != nil {
 		r.Log.Debugf("JetStream: %v", err)
-		return api.ErrClusterNotAvail
+		return errUnconfirmed
 	}
 	return nil
 }
@@ -176,11 +203,19 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 		}
 	}
 	if a := r.Streams.GetLive(q.Account, q.Stream); a != nil {
-		if a.ID != q.Record.ID || q.FoundOnDisk && (!slices.Equal(a.Members, q.Record.Members) || q.Record.Migrated != nil && a.BootstrapServer != q.Record.BootstrapServer) {
+		otherBootstrapServer := q.Record.Migrated != nil && a.BootstrapServer != q.Record.BootstrapServer
+		otherServers := otherBootstrapServer || !slices.Equal(a.Members, q.Record.Members)
+		if a.ID != q.Record.ID || (q.FoundOnDisk && otherServers) {
 			return api.ErrStreamNameExist
 		}
 		if !q.FoundOnDisk && q.Record.Revision != a.Revision {
 			return r.checkChangeAlreadyApplied(&q.Record, a.Record)
+		}
+		mayReserveMore := config.MaxBytes > a.StreamConfig.MaxBytes || config.Replicas != a.StreamConfig.Replicas
+		if mayReserveMore && !q.FoundOnDisk {
+			if err := r.CheckLimits(q.Account, config); err != nil {
+				return err
+			}
 		}
 		q.Record.Revision, q.Record.FoundOnDiskAt = a.Revision+1, a.FoundOnDiskAt
 	} else if r.BlockedByMigration(meta.Key{Account: q.Account, Stream: q.Stream}, q.Record.ID) {
@@ -199,7 +234,7 @@ func (r *Registrar) assignStream(q *assignRequest) *api.Error {
 		return api.ErrStreamSubjectOverlap
 	}
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	return r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error { return sm.Put(k, &q.Record) }))
+	return r.commitChange(func(sm *meta.StateMachine) error { return sm.Put(k, &q.Record) })
 }
 
 // assignRecreatedStream replaces the assignment of a memory stream whose data was lost with that of a new, empty
@@ -261,20 +296,36 @@ func (r *Registrar) assignRecoveredStream(q *assignRequest, older []*meta.Assign
 func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	r.assignMu.Lock()
 	defer r.assignMu.Unlock()
-	switch a := r.Streams.GetLive(q.Account, q.Stream); {
+	switch a := r.Streams.Get(q.Account, q.Stream); {
 	case !r.Node.State().Leads:
 		return api.ErrClusterNotAvail
-	case a != nil && a.ShowsStreamDeleted(q.ID) && q.Reply != "":
-		// A new stream has replaced the one with this ID. The client may mean the new stream, so do not report success.
+	case a == nil, q.Request != "" && a.DeletedBy == q.Request && a.ShowsStreamDeleted(q.ID) && !a.IsLive():
+		return nil
+	case q.Request != "" && a.ShowsStreamDeleted(q.ID) && (a.IsLive() || a.DeletedBy != ""):
+		// Another request has deleted the stream with this ID. The client may mean a new stream, so do not report success.
 		return errOutdated
-	case a == nil || a.ID != q.ID:
+	case !a.IsLive() || a.ID != q.ID:
 		return nil
 	}
-	// Mark the client's delete request as handled. This server may also receive that request directly, after the
+	// Mark a broadcast delete request as handled. This server may also receive that request directly, after the
 	// deletion. It must not respond with "not found" in that case.
-	r.Dedupe.Admit(rpc.RequestKey{Reply: q.Reply, Scope: q.Stream}, false, time.Time{})
+	r.Dedupe.Admit(rpc.RequestKey{Reply: q.Request, Scope: q.Stream}, false, time.Time{})
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
-	return r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error { return sm.Delete(k) }))
+	return r.commitChange(func(sm *meta.StateMachine) error { return sm.DeleteFor(k, q.Request) })
+}
+
+// commitChange commits a change in the meta group. It returns errUnconfirmed if the next leader may commit it instead.
+func (r *Registrar) commitChange(change func(sm *meta.StateMachine) error) *api.Error {
+	var isProposed atomic.Bool
+	err := r.toAPIError(r.Node.CommitMetaChange(func(sm *meta.StateMachine) error {
+		err := change(sm)
+		isProposed.Store(err == nil)
+		return err
+	}))
+	if err != nil && isProposed.Load() {
+		return errUnconfirmed
+	}
+	return err
 }
 
 func (r *Registrar) toAPIError(err error) *api.Error {

@@ -20,8 +20,13 @@ const applyTimeout = time.Second
 // MetaAppliedIndex returns the index of the last committed meta group entry that this server has applied.
 func (node *Node) MetaAppliedIndex() uint64 { return node.metaApplied.Load() }
 
+func (node *Node) setMetaApplied(index uint64) {
+	node.metaApplied.Store(index)
+	node.changed.Notify()
+}
+
 // AwaitMetaApplied waits until the given servers have applied the changes that were committed before the call. It skips
-// servers that are offline or run an earlier version. It fails only if there is no meta leader.
+// servers that are offline. It fails only if there is no meta leader.
 func (r *Registrar) AwaitMetaApplied(servers ...string) *api.Error {
 	var index uint64
 	err := r.requestFromLeader(AppliedMethod, struct{}{}, &index, func() *api.Error {
@@ -29,28 +34,29 @@ func (r *Registrar) AwaitMetaApplied(servers ...string) *api.Error {
 		index = r.Node.MetaAppliedIndex()
 		return r.toAPIError(err)
 	})
-	if err != nil && err.ErrCode != api.ErrBadRequest.ErrCode { // earlier versions respond with ErrBadRequest
+	if err != nil {
 		return err
 	}
-	deadline := time.Now().Add(applyTimeout)
-	timedOut := func() bool { return time.Now().After(deadline) }
 	r.RPC.CallAll(servers, func(server string) error {
-		for r.Node.State().IsPresent(server) && !timedOut() {
-			if applied, err := r.fetchMetaAppliedIndex(server, timedOut); err != nil || applied >= index {
-				return err
-			}
-			<-time.After(time.Millisecond)
+		if server != r.Server {
+			return r.awaitAppliedBy(server, index)
 		}
+		r.Node.changed.Await(applyTimeout, nil, func() bool { return r.Node.MetaAppliedIndex() >= index })
 		return nil
 	})
 	return nil
 }
 
-// fetchMetaAppliedIndex returns the Node.MetaAppliedIndex of this or another server.
-func (r *Registrar) fetchMetaAppliedIndex(server string, canceled func() bool) (index uint64, err error) {
-	if server == r.Server {
-		return r.Node.MetaAppliedIndex(), nil
+// awaitAppliedBy asks another server, at growing intervals, until it has applied the entry with the given index.
+func (r *Registrar) awaitAppliedBy(server string, index uint64) error {
+	deadline := time.Now().Add(applyTimeout)
+	timedOut := func() bool { return time.Now().After(deadline) }
+	for delay := time.Millisecond; r.Node.State().IsPresent(server) && !timedOut(); delay = min(2*delay, applyTimeout/20) {
+		var applied uint64
+		if err := r.RPC.Call(server, AppliedMethod, struct{}{}, &applied, timedOut); err != nil || applied >= index {
+			return err
+		}
+		<-time.After(delay)
 	}
-	err = r.RPC.Call(server, AppliedMethod, struct{}{}, &index, canceled)
-	return index, err
+	return nil
 }

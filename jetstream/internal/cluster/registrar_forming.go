@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"slices"
-
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 )
@@ -20,15 +18,6 @@ type resolveProvisionalRequest struct {
 	ID      string `json:"id"`
 	// Withdraw is set to delete the provisional assignment rather than confirm it.
 	Withdraw bool `json:"failed,omitempty"`
-}
-
-// SupportsProvisionalAssignment reports whether a new stream on these servers may get a provisional assignment
-// (meta.Record.Forming). An earlier version of midge would serve the stream without confirming the assignment. So the
-// result is false if any present server runs such a version. It is also false if one of the given servers is offline,
-// because its version is unknown.
-func (s *State) SupportsProvisionalAssignment(servers []string) bool {
-	return !slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.SupportsForming }) &&
-		!slices.ContainsFunc(servers, func(server string) bool { return !s.IsPresent(server) })
 }
 
 // ConfirmStreamCreated makes the provisional assignment of a new stream final, by clearing meta.Record.Forming. It
@@ -69,7 +58,7 @@ func (r *Registrar) resolveProvisionalAssignment(q *resolveProvisionalRequest) *
 		case q.Withdraw && (gone || !rec.Forming):
 			return nil
 		case q.Withdraw:
-			return sm.Delete(k)
+			return sm.Withdraw(k)
 		case gone:
 			refused = api.ErrStreamNotFound
 			return nil

@@ -8,7 +8,6 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
-	"github.com/midge-nats/midge/jetstream/internal/raft"
 )
 
 // reassignInterval is how often the meta leader looks for streams that are assigned to removed, renamed or unknown
@@ -28,10 +27,10 @@ func (r *Registrar) RemoveServer(matches func(server string) bool) *api.Error {
 	if err := r.membershipError(r.Node.RemoveServer(server)); err != nil {
 		return err
 	}
-	r.awaitState(func(st *State) bool { return st.Memberships[server].Removed })
+	r.Node.AwaitState(ElectionTimeout, nil, func(st *State) bool { return st.Memberships[server].Removed })
 	r.reassignAll()
 	// Wait until the server has lost its vote, because the caller may shut it down next.
-	r.awaitState(func(st *State) bool { return !slices.Contains(st.Members, server) })
+	r.Node.AwaitState(ElectionTimeout, nil, func(st *State) bool { return !slices.Contains(st.Members, server) })
 	return nil
 }
 
@@ -58,13 +57,6 @@ func (r *Registrar) membershipError(err error) *api.Error {
 		return api.ErrClusterNoPeers.With(err)
 	}
 	return r.toAPIError(err)
-}
-
-// awaitState waits until done returns true, for ElectionTimeout at most.
-func (r *Registrar) awaitState(done func(st *State) bool) {
-	for deadline := time.Now().Add(ElectionTimeout); !done(r.Node.State()) && time.Now().Before(deadline); {
-		<-time.After(raft.TickInterval / 10)
-	}
 }
 
 // Maintain moves assignments off removed, renamed and unknown servers, if this server leads the meta group.

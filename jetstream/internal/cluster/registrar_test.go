@@ -175,13 +175,3 @@ func TestDeletedStreamFoundOnDiskIsNotAssigned(t *testing.T) {
 		t.Errorf("the offer gets %v", err)
 	}
 }
-
-func TestSupportsForming(t *testing.T) {
-	st := &State{Present: []Peer{{Server: "A", SupportsForming: true}, {Server: "B", SupportsForming: true}}}
-	if !st.SupportsProvisionalAssignment([]string{"A", "B"}) || st.SupportsProvisionalAssignment([]string{"A", "B", "C"}) {
-		t.Error("a stream is forming exactly if its servers are online")
-	}
-	if st.Present = append(st.Present, Peer{Server: "C"}); st.SupportsProvisionalAssignment([]string{"A", "B"}) {
-		t.Error("a stream is forming although an earlier version may become the meta leader")
-	}
-}

@@ -56,7 +56,8 @@ func (ms Memberships) hasDiskID(disk uint64) bool { return ms.findByDiskID(disk)
 // the name of a removed or renamed member may be reused.
 func (ms Memberships) checkNameConflict(server string, disk uint64, hasStreams bool) error {
 	own, other := ms.findByDiskID(disk), ms[server]
-	if own.Server == "" || other.Server == "" || other.Disk == disk || !hasStreams && (other.Removed || other.RenamedTo != "") {
+	mayReuseName := !hasStreams && (other.Removed || other.RenamedTo != "")
+	if own.Server == "" || other.Server == "" || other.Disk == disk || mayReuseName {
 		return nil
 	}
 	return fmt.Errorf("this is the store of server %q, and %q is the name of another member of the cluster: set server_name back, or to a name that no member has", own.Server, server)

@@ -120,7 +120,7 @@ func (p *Placer) DescribeMove(st *State, a *meta.Assignment, statusType, statusT
 // count the entries to find the next page, so without it they would list other streams twice. It returns nil if the stream
 // has been deleted, or its creation is still in progress. [JC-49]
 func (p *Placer) DescribeMissingStream(st *State, a *meta.Assignment) *api.StreamInfo {
-	if a == nil || a.Forming && slices.ContainsFunc(a.Members, st.IsPresent) {
+	if a == nil || (a.Forming && slices.ContainsFunc(a.Members, st.IsPresent)) {
 		return nil
 	}
 	c := &api.ClusterInfo{Name: p.ClusterOf(st, a.Members), Replicas: st.AppendLostReplicas(nil, a)}

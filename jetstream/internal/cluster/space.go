@@ -3,12 +3,26 @@ package cluster
 import (
 	"slices"
 	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // IsDiskFull reports whether a server has announced that its disk is full.
 func (s *State) IsDiskFull(server string) bool {
 	peer := s.findPresentPeer(server)
 	return peer != nil && peer.Place.DiskFull
+}
+
+// Capacity returns a server's limit on one kind of storage, in bytes. It returns 0 if the server is offline, or announces no limit.
+func (s *State) Capacity(server string, kind api.Storage) int64 {
+	switch peer := s.findPresentPeer(server); {
+	case peer == nil:
+		return 0
+	case kind == api.MemoryStorage:
+		return max(peer.Place.MaxMemory, 0)
+	default:
+		return max(peer.Place.MaxDisk, 0)
+	}
 }
 
 // HasFullDisk reports whether any server has announced that its disk is full.

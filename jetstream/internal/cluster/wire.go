@@ -14,16 +14,16 @@ import (
 // The fields "run" and "their run" are the run IDs of the sender and the receiver; a server picks a new run ID each
 // time it starts. The field "sent" counts the bytes of all frames sent to the receiver, this frame included. The field
 // "received" counts the bytes of the receiver's frames that the sender has processed or that were lost. These counters
-// provide flow control, so that a slow server is not sent more than it can handle: a frame that does not fit into the
-// window is dropped, which the groups tolerate. Small frames are always sent, because they carry the acknowledgements
-// that open the window.
+// provide flow control, so that a slow server or link is not sent more than it can handle. The groups hold back bulk data
+// that does not fit into the window (window.go). Other frames are dropped beyond maxUnackedBytes, which the groups
+// tolerate. Small frames are always sent, because they carry the acknowledgements.
 const (
 	messageVersion     = 1
 	messageHeaderBytes = 2 + 4*8
 
-	// windowBytes is how many bytes may be in flight to a server.
-	windowBytes = 4 << 20
-	// smallFrameBytes is the size up to which a frame of Raft messages is sent even if the flow control window is full.
+	// maxUnackedBytes is how many bytes of all kinds may be in flight to a server.
+	maxUnackedBytes = 3 * maxWindowBytes
+	// smallFrameBytes is the size up to which a frame of Raft messages is sent even beyond maxUnackedBytes.
 	smallFrameBytes = 8 << 10
 )
 
@@ -35,13 +35,17 @@ type flowControl struct {
 	ackedBytes    uint64 // how many of the sent bytes were acknowledged
 	peerRunID     uint64 // the other server's run ID
 	receivedBytes uint64 // bytes from the other server since it started, including lost ones
+
+	window           window
+	acceptsFragments bool      // from the other server's latest announcement
+	admission        admission // likewise
 }
 
 // wrapFrame appends to b a message for the other server, consisting of a header and the given frame of Raft messages.
-// It returns nil if the flow control window is full.
+// It returns nil if too many bytes are in flight.
 func (w *flowControl) wrapFrame(b []byte, server string, run uint64, frame []byte) []byte {
 	size := uint64(len(frame))
-	if size > smallFrameBytes && w.sentBytes-w.ackedBytes > windowBytes {
+	if size > smallFrameBytes && w.sentBytes-w.ackedBytes > maxUnackedBytes {
 		return nil
 	}
 	w.sentBytes += size
@@ -80,8 +84,13 @@ func parseMessage(b []byte) (h flowControlHeader, frame []byte, err error) {
 // applyHeader updates the counters from a received header. runID identifies this run of the server; an acknowledgement
 // that is meant for an earlier run is ignored.
 func (w *flowControl) applyHeader(h *flowControlHeader, runID uint64) {
+	if h.run != w.peerRunID {
+		// The other server has restarted, so the frames in flight are lost, and it may be behind another link.
+		w.window = window{}
+	}
 	w.peerRunID, w.receivedBytes = h.run, h.sent
 	if h.theirRun == runID && h.received <= w.sentBytes {
 		w.ackedBytes = max(w.ackedBytes, h.received)
+		w.window.acknowledge(w.ackedBytes)
 	}
 }

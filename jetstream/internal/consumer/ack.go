@@ -143,7 +143,7 @@ func (c *Consumer) ack(t AckTokens) {
 			c.stream.TraceMessageAtSeq(events.Ack, seq, c.name, c.countDeliveries(seq))
 		}
 	}
-	if n := c.propose(StateChange{Kind: Ack, Seq: t.StreamSeq, Flag: all}); n == 0 || !pending && !all {
+	if n := c.propose(StateChange{Kind: Ack, Seq: t.StreamSeq, Flag: all}); n == 0 || (!pending && !all) {
 		c.handleAckForNonPending(t.StreamSeq)
 		return
 	}
@@ -169,7 +169,7 @@ func (c *Consumer) ack(t AckTokens) {
 // consumer's start sequence: it is kept for other consumers.
 func (c *Consumer) handleAckForNonPending(seq uint64) {
 	retention := c.stream.Config().Retention
-	if retention == api.LimitsRetention || retention == api.InterestRetention && seq < c.startSeq {
+	if retention == api.LimitsRetention || (retention == api.InterestRetention && seq < c.startSeq) {
 		return
 	}
 	if c.env.Messages.Load(seq, &c.record) != nil || !c.MatchesSubject(c.record.Subject) {

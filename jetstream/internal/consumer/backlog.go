@@ -34,7 +34,7 @@ func (c *Consumer) deferIfBacklogged() bool {
 		to = pull.reply
 	}
 	// A no_wait request cannot be deferred: it would end with the status that there are no messages.
-	if pull != nil && pull.NoWait || !c.env.Account.IsSoleSubscriberBacklogged(to) {
+	if (pull != nil && pull.NoWait) || !c.env.Account.IsSoleSubscriberBacklogged(to) {
 		c.backlog.bytesUntilCheck = backlogCheckBytes
 		return false
 	}

@@ -32,6 +32,7 @@ type Consumer struct {
 	nextSeq            uint64 // the stream sequence at which the search for the next message starts
 	lastPerSubjectSeqs lastSeqsPerSubject
 	pending            pendingCount // cached number of undelivered messages
+	lastRemovedSeq     uint64       // the message of the last UpdateAfterRemoval
 	closed             bool
 	stateInStore       bool // the state is in the stream's store even though mem_storage is set
 	// oldMetaMayExist is set while an old metadata file may remain to be removed. That happens when an update moves the
@@ -84,7 +85,7 @@ func (c *Consumer) ResetToStoredState() {
 
 // resumeFromState sets the consumer's in-memory position from its stored state.
 func (c *Consumer) resumeFromState() {
-	c.nextSeq, c.pending = c.NextSeq(), pendingCount{}
+	c.nextSeq, c.pending, c.lastRemovedSeq = c.NextSeq(), pendingCount{}, 0
 	c.loadLastPerSubjectSeqs()
 }
 

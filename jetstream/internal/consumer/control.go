@@ -60,7 +60,7 @@ func (c *Consumer) SetPause(until time.Time) error {
 	if !until.IsZero() {
 		next.PauseUntil = &until
 	}
-	changed := (c.cfg.PauseUntil == nil) != until.IsZero() || !until.IsZero() && !until.Equal(*c.cfg.PauseUntil)
+	changed := (c.cfg.PauseUntil == nil) != until.IsZero() || (!until.IsZero() && !until.Equal(*c.cfg.PauseUntil))
 	next.Stamp()
 	if err := c.saveConfig(&next); err != nil {
 		return err
@@ -90,7 +90,7 @@ func (c *Consumer) resetIdleTimer() {
 	}
 	// No idle timer is needed if the consumer has no inactive threshold, or is a push consumer with a subscriber. Stop
 	// any timer that is still running, for example from before an update removed the threshold.
-	if t <= 0 || c.cfg.Push() && c.push.hasInterest {
+	if t <= 0 || (c.cfg.Push() && c.push.hasInterest) {
 		c.env.Clock.StopTimer(&c.idleTimer)
 		return
 	}
@@ -213,7 +213,9 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	}
 	filtered := !slices.Equal(old.Filters(), next.Filters())
 	moved := old.DeliverSubject != next.DeliverSubject
-	if moved && c.push.hasInterest {
+	// A resumed MQTT session takes its consumer from a server that is frozen or cut off, and still subscribed.
+	isTakeover := c.stream.Config().Name == "$MQTT_msgs" && next.DeliverSubject == protocol.NextMQTTDeliverSubject(old.DeliverSubject)
+	if moved && c.push.hasInterest && !isTakeover {
 		return api.ErrConsumerNameExist
 	}
 	if err := c.saveConfig(next); err != nil {
@@ -233,16 +235,18 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 		c.push.init(c)
 		c.push.watchInterest()
 	}
+	if old.MaxDeliver != next.MaxDeliver {
+		c.redelivery.applyMaxDeliver(c)
+	}
 	if moved {
 		c.redelivery.queueAllPending(c)
 	}
-	// Recompute the redelivery times, because the update may have changed the ack wait.
-	c.redelivery.queueExpired(c, c.env.Clock.Now())
-	c.stream.RemoveUnneededMessages(filtersOrAll(old))
+	// The steps below visit every pending or stored message, so an update takes only those that its changes call for.
+	if filtered || moved || old.AckWait != next.AckWait || !slices.Equal(old.BackOff, next.BackOff) {
+		c.redelivery.queueExpired(c, c.env.Clock.Now())
+	}
 	if filtered {
-		// The RemoveUnneededMessages call above may have removed unacknowledged messages that only the old filters matched. Stop
-		// waiting for their acknowledgements.
-		c.dropRemovedFromPending(0)
+		c.stream.RemoveUnneededMessages(filtersOrAll(old))
 	}
 	c.resetIdleTimer()
 	c.stream.WakeConsumer(c)

@@ -34,7 +34,7 @@ func (c *Consumer) numPending() uint64 {
 	return c.pending.n
 }
 
-// decrementPendingCount decrements the cached pending count after a message was delivered for the first time.
+// decrementPendingCount decrements the cached pending count after an undelivered message was delivered or removed.
 func (c *Consumer) decrementPendingCount() {
 	if c.pending.known && c.pending.n > 0 {
 		c.pending.n--
@@ -148,7 +148,7 @@ func (c *Consumer) peekNextMessage() (uint64, error) {
 			c.nextSeq = c.lastPerSubjectEnd + 1
 			break
 		}
-		err := st.Load(seq, &c.record)
+		err := c.loadListedMessage(seq)
 		if !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrNotFound) {
 			// After a read error the message may still exist, so it stays in the list.
 			return seq, err
@@ -231,9 +231,11 @@ func (c *Consumer) deliveryHeaderAndPayload() (header, payload []byte) {
 		return h, c.record.Payload
 	}
 	if len(h) == 0 {
-		h = []byte(api.HeaderVersion + "\r\n\r\n")
+		c.headerBuf = append(c.headerBuf[:0], api.HeaderVersion+"\r\n"...)
+	} else {
+		c.headerBuf = append(c.headerBuf[:0], h[:len(h)-2]...)
 	}
-	c.headerBuf = append(append(c.headerBuf[:0], h[:len(h)-2]...), "Nats-Msg-Size: "...)
+	c.headerBuf = append(c.headerBuf, "Nats-Msg-Size: "...)
 	c.headerBuf = strconv.AppendInt(c.headerBuf, int64(len(c.record.Payload)), 10)
 	c.headerBuf = append(c.headerBuf, "\r\n\r\n"...)
 	return c.headerBuf, nil
@@ -262,29 +264,14 @@ func (c *Consumer) handleNoMoreMessages() {
 	c.pulls.endNoWaitPulls(c)
 }
 
-// InvalidatePendingCount invalidates the pending count after messages were removed.
-func (c *Consumer) InvalidatePendingCount() { c.pending.known = false }
-
-// UpdatePendingAfterAppend updates the cached number of undelivered messages after recs were appended to the stream. An append can
-// also remove messages, for example to enforce limits. If a removed message may have been undelivered, UpdatePendingAfterAppend
-// invalidates the cached number instead.
-//
-// prevLastSeq is the stream's last sequence before the append. numRemoved is how many messages the append removed.
-// mayHaveRemovedNew is true if the removed messages may include some of recs.
-func (c *Consumer) UpdatePendingAfterAppend(recs []store.Record, prevLastSeq, numRemoved uint64, mayHaveRemovedNew bool) {
+// UpdatePendingAfterAppend updates the cached number of undelivered messages after recs were appended to the stream. It
+// also counts those that the same append has removed, so UpdateAfterRemoval must follow for them.
+func (c *Consumer) UpdatePendingAfterAppend(recs []store.Record) {
 	if !c.pending.known {
 		return
 	}
-	if numRemoved > 0 && (mayHaveRemovedNew || c.nextSeq <= prevLastSeq) {
-		c.pending.known = false
-		return
-	}
-	if c.nextSeq <= c.lastPerSubjectEnd {
-		c.pending.known = false
-		return
-	}
 	for i := range recs {
-		if r := &recs[i]; r.Err == nil && r.Seq >= c.nextSeq && c.MatchesSubject(r.Subject) {
+		if r := &recs[i]; r.Err == nil && r.Seq >= c.nextSeq && r.Seq > c.lastPerSubjectEnd && c.MatchesSubject(r.Subject) {
 			c.pending.n++
 		}
 	}

@@ -5,11 +5,14 @@ import (
 	"sync"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/wake"
 )
 
 // InterestNotifier notifies push consumers when their deliver subjects gain or lose subscribers. All consumers of a
 // server share one InterestNotifier. Its zero value is ready to use.
 type InterestNotifier struct {
+	Changed wake.Signal // notified when any subject of any account gains or loses subscribers
+
 	mu      sync.RWMutex // guards watched
 	watched map[deliverSubject][]*Consumer
 }
@@ -48,6 +51,7 @@ func (i *InterestNotifier) SubscriptionChanged(s *core.Subscription) {
 // RemoteInterestChanged is called when another cluster gains or loses interest in a subject of an account. An empty
 // subject means that the interest in any subject may have changed.
 func (i *InterestNotifier) RemoteInterestChanged(account, subject string) {
+	i.Changed.Notify()
 	for _, c := range i.consumers(account, subject) {
 		c.stream.Enqueue(c.push.checkInterest)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store"
 )
 
 // lastSeqsPerSubject lists the sequence of the last message of each subject. A last_per_subject consumer delivers these
@@ -11,6 +12,9 @@ import (
 type lastSeqsPerSubject struct {
 	seqs       []uint64 // sorted; removedBit is set in the sequences of removed messages
 	numRemoved int      // number of entries in seqs that have removedBit set
+
+	// reader matches all subjects. Reading through a filter lets the store read ahead.
+	reader *store.Filter
 }
 
 // removedBit marks an entry of lastSeqsPerSubject.seqs whose message was removed from the stream.
@@ -42,6 +46,21 @@ func (l *lastSeqsPerSubject) dropBefore(next uint64) {
 		}
 		l.seqs = l.seqs[1:]
 	}
+	if len(l.seqs) == 0 {
+		*l = lastSeqsPerSubject{} // frees the list, which may have been long
+	}
+}
+
+// loadListedMessage loads a message of c.lastPerSubjectSeqs into c.record. It returns the errors of store.Stream.Load.
+func (c *Consumer) loadListedMessage(seq uint64) error {
+	l := &c.lastPerSubjectSeqs
+	if l.reader == nil {
+		l.reader = store.NewFilter()
+	}
+	if found, err := c.env.Messages.Next(l.reader, seq, &c.record); found <= seq {
+		return err
+	}
+	return store.ErrDeleted
 }
 
 // remove marks the sequences in [first, last] as removed, and reports whether any of them was in the list. Deleting the
@@ -67,13 +86,12 @@ func (c *Consumer) loadLastPerSubjectSeqs() {
 	}
 }
 
-// SkipDeletedMessages makes a last_per_subject consumer skip the messages that have been deleted from the stream.
-func (c *Consumer) SkipDeletedMessages() {
+// skipDeletedMessages makes a last_per_subject consumer skip the messages that have been deleted from the stream.
+func (c *Consumer) skipDeletedMessages() {
 	if len(c.lastPerSubjectSeqs.seqs) == 0 {
 		return
 	}
 	for r := range c.env.Messages.Deleted() {
 		c.lastPerSubjectSeqs.remove(r.First, r.Last)
 	}
-	c.InvalidatePendingCount()
 }

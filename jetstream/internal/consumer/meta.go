@@ -53,7 +53,7 @@ func (c *Consumer) saveInitialState(st *store.ConsumerState) error {
 // ClampReplicas lowers the consumer's num_replicas if it exceeds the stream's. Interest and work queue streams require
 // the two numbers to be equal, so on those streams it also raises a lower value. [JC-33]
 func (c *Consumer) ClampReplicas(stream *api.StreamConfig) error {
-	fits := c.cfg.Replicas == stream.Replicas || c.cfg.Replicas < stream.Replicas && stream.Retention == api.LimitsRetention
+	fits := c.cfg.Replicas == stream.Replicas || (c.cfg.Replicas < stream.Replicas && stream.Retention == api.LimitsRetention)
 	if c.cfg.Replicas == 0 || fits {
 		return nil
 	}
@@ -67,7 +67,7 @@ func (c *Consumer) ClampReplicas(stream *api.StreamConfig) error {
 // RemoveMeta removes the consumer's metadata file. It does nothing if the consumer is closed, because a new consumer
 // may be using the same name by then.
 func (c *Consumer) RemoveMeta() error {
-	if c.closed || !c.survivesRestart() && !c.savesMetaButNotState() {
+	if c.closed || (!c.survivesRestart() && !c.savesMetaButNotState()) {
 		return nil
 	}
 	if err := c.removeOldMetaFile(); err != nil {

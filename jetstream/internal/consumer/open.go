@@ -13,17 +13,16 @@ import (
 )
 
 // New creates a consumer.
-func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig) (*Consumer, error) {
+func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig, p Preparation) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: name, created: time.Now().UTC(), stateInStore: env.Replicated && cfg.MemoryStorage && !cfg.Direct}
-	c.startSeq = c.findStartSeq(cfg, &c.lastPerSubjectEnd)
 	if err := c.configureAndOpenState(cfg); err != nil {
 		return nil, err
 	}
+	c.findInitialPosition(p)
 	if err := c.saveInitialState(stateStartingAt(c.startSeq)); err != nil {
 		return nil, err
 	}
 	c.nextSeq = c.startSeq
-	c.loadLastPerSubjectSeqs()
 	return c, c.startTimersAndSubscribe()
 }
 
@@ -83,6 +82,9 @@ func (c *Consumer) startFromStoredState() error {
 	c.redelivery.resumeAckWaits(c)
 	return nil
 }
+
+// RedeliverPending makes the consumer deliver its unacknowledged messages again, in order and before any new one.
+func (c *Consumer) RedeliverPending() { c.redelivery.queueAllPending(c) }
 
 // startTimersAndSubscribe sets up the consumer's timers and subscriptions, and wakes it.
 func (c *Consumer) startTimersAndSubscribe() error {

@@ -66,8 +66,8 @@ func (q *pullQueue) priorityPolicyAllows(c *Consumer, p *waitingPull) bool {
 		if p.MinPending == 0 && p.MinAckPending == 0 {
 			return true
 		}
-		return p.MinPending > 0 && c.numPending() >= p.MinPending ||
-			p.MinAckPending > 0 && uint64(c.state.State().NumPending()) >= p.MinAckPending
+		return (p.MinPending > 0 && c.numPending() >= p.MinPending) ||
+			(p.MinAckPending > 0 && uint64(c.state.State().NumPending()) >= p.MinAckPending)
 	case api.PriorityPinned:
 		return q.pin.id == "" || p.PinID == q.pin.id
 	}
@@ -86,7 +86,7 @@ func (n *pinState) refreshTimeout(c *Consumer, p *waitingPull) {
 // no pin id, addPinHeader returns "" and the unchanged block.
 func (n *pinState) addPinHeader(c *Consumer, p *waitingPull, header []byte) (id string, marked []byte) {
 	// A pull request whose body is just a number has no group, and cannot become pinned.
-	if c.cfg.PriorityPolicy != api.PriorityPinned || n.id == "" && p.Group == "" {
+	if c.cfg.PriorityPolicy != api.PriorityPinned || (n.id == "" && p.Group == "") {
 		return "", header
 	}
 	if id = n.id; id == "" {

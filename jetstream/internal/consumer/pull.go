@@ -264,7 +264,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	}
 	// The request is complete. The client counts messages and bytes itself, so it needs a status message only if part
 	// of max_bytes is unused.
-	if p.msgsLeft == 0 || p.MaxBytes > 0 && p.bytesLeft == 0 {
+	if p.msgsLeft == 0 || (p.MaxBytes > 0 && p.bytesLeft == 0) {
 		q.remove(len(q.list) - 1)
 		if p.MaxBytes > 0 && p.bytesLeft > 0 {
 			c.endPullWithStatus(p, "409 Batch Completed")

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -29,16 +30,21 @@ type pushState struct {
 	rateUsedUntil int64
 
 	// Flow control.
-	windowBytes      int    // maximum bytes in flight without a flow control response
-	unconfirmedBytes int    // bytes sent that no flow control response has confirmed yet
-	flowReplySubject string // reply subject of the outstanding flow control request, or "" if there is none
-	flowRequestBytes int    // bytes that will count as confirmed when the flow control request gets its response
-	flowRequestSeq   uint64 // consumer sequence at which the latest flow control request was sent
+	flowRequestedAt  int64         // when the outstanding request was sent, in Unix nanoseconds
+	idleRoundTrip    time.Duration // the time that the fastest flow control response took; 0 before the first
+	windowBytes      int           // maximum bytes in flight without a flow control response
+	unconfirmedBytes int           // bytes sent that no flow control response has confirmed yet
+	flowReplySubject string        // reply subject of the outstanding flow control request, or "" if there is none
+	flowRequestBytes int           // bytes that will count as confirmed when the flow control request gets its response
+	flowRequestSeq   uint64        // consumer sequence at which the latest flow control request was sent
 }
 
 // init initializes p for the consumer c.
 func (p *pushState) init(c *Consumer) {
 	p.c, p.subject, p.windowBytes = c, []byte(c.cfg.DeliverSubject), initialWindowBytes
+	if p.isPaced() {
+		p.windowBytes = minPacedWindowBytes
+	}
 	p.heartbeatTimer.Fire = func(int64) { p.sendIdleHeartbeat() }
 	p.rateTimer.Fire = func(int64) { c.stream.WakeConsumer(c) }
 }
@@ -172,7 +178,7 @@ func (p *pushState) send(d delivery) bool {
 	if p.isRateLimited(size) {
 		return false
 	}
-	if !c.stream.Deliver(c.needsCommit(d), p.subject, reply, c.record.Subject, header, payload) {
+	if !c.stream.Push(c.needsCommit(d), p.subject, reply, c.record.Subject, header, payload) {
 		p.hasInterest = false
 		c.stream.Enqueue(p.checkInterest)
 		return false
@@ -192,7 +198,7 @@ func (p *pushState) send(d delivery) bool {
 // is due.
 func (p *pushState) addToFlowControlWindow(size int) {
 	p.unconfirmedBytes += size
-	if p.flowReplySubject == "" && (p.unconfirmedBytes > p.windowBytes/2 || p.flowResponsesAreAcks() && 2*p.c.state.State().NumPending() >= p.c.maxAckPending) {
+	if p.flowReplySubject == "" && (p.unconfirmedBytes > p.windowBytes/2 || (p.flowResponsesAreAcks() && 2*p.c.state.State().NumPending() >= p.c.maxAckPending)) {
 		p.sendFlowRequest()
 	}
 }
@@ -205,6 +211,7 @@ func (p *pushState) sendFlowRequest() {
 		id[i] = letters[rand.IntN(len(letters))]
 	}
 	p.flowReplySubject = api.FlowPrefix + p.c.ackAddress + "." + string(id[:])
+	p.flowRequestedAt = p.c.env.Clock.Real.Now()
 	p.flowRequestBytes, p.flowRequestSeq = p.unconfirmedBytes, p.c.state.State().Delivered.Consumer
 	p.c.stream.Send(p.subject, []byte(p.flowReplySubject), nil, []byte(api.HeaderVersion+" 100 FlowControl Request\r\n\r\n"), nil)
 }
@@ -219,7 +226,10 @@ func (c *Consumer) handleFlowResponse(m *Message) {
 		c.ackFromFlowResponse(m.Header)
 	}
 	p.flowReplySubject = ""
+	p.windowBytes = min(p.nextWindowBytes(), memlimit.Cap(maxWindowBytes, 128))
 	p.unconfirmedBytes = max(p.unconfirmedBytes-p.flowRequestBytes, 0)
-	p.windowBytes = min(2*p.windowBytes, maxWindowBytes)
+	if p.isWindowFull() {
+		p.sendFlowRequest() // the window has shrunk, so no delivery will send the next request
+	}
 	c.stream.WakeConsumer(c)
 }

@@ -17,11 +17,20 @@ type redeliveryState struct {
 	timer  clock.Timer
 	queue  []uint64            // stream sequences to redeliver, in order
 	queued map[uint64]struct{} // the sequences in queue, as a set
+
+	// The timer fires at the first of these deadlines. deadlines has those that the last scan of many pending messages has
+	// found, so that not each of them needs another scan; some may be obsolete. No other ack wait ends before scanAt,
+	// which is 0 if there is none.
+	deadlines store.ExpiryHeap
+	scanAt    int64
 }
+
+// minPendingForDeadlines is the number of pending messages from which a scan keeps their deadlines.
+const minPendingForDeadlines = 256
 
 // init initializes r for the consumer c.
 func (r *redeliveryState) init(c *Consumer) {
-	r.timer.Fire = func(now int64) { r.queueExpired(c, now) }
+	r.timer.Fire = func(now int64) { r.handleTimer(c, now) }
 	r.queued = make(map[uint64]struct{})
 }
 
@@ -53,8 +62,16 @@ func (c *Consumer) countDeliveries(seq uint64) uint64 {
 // startAckWait makes sure that the redelivery timer fires when the ack wait of delivery d ends.
 func (r *redeliveryState) startAckWait(c *Consumer, d delivery, now int64) {
 	if w := c.ackWait(d.count); w > 0 {
-		c.env.Clock.SetTimerIfEarlier(&r.timer, store.Later(now, w))
+		r.scheduleScan(c, store.Later(now, w))
 	}
+}
+
+// scheduleScan makes sure that the pending messages are scanned by the given time.
+func (r *redeliveryState) scheduleScan(c *Consumer, at int64) {
+	if r.scanAt == 0 || at < r.scanAt {
+		r.scanAt = at
+	}
+	c.env.Clock.SetTimerIfEarlier(&r.timer, at)
 }
 
 // postpone reschedules the redelivery of a pending message for the given time. It does so by shifting the stored
@@ -64,6 +81,12 @@ func (r *redeliveryState) postpone(c *Consumer, seq uint64, at int64) {
 	c.propose(StateChange{Kind: Deliver, Delivery: store.Delivery{
 		ConsumerSeq: c.state.State().Delivered.Consumer, StreamSeq: seq, Time: at - int64(c.ackWait(n)), Count: n,
 	}})
+	// Repeated postponements of one message must not fill the heap.
+	if n := len(r.deadlines); n == 0 || n > 2*c.state.State().NumPending() {
+		r.scheduleScan(c, at)
+		return
+	}
+	r.deadlines.Add(at, seq)
 	c.env.Clock.SetTimerIfEarlier(&r.timer, at)
 }
 
@@ -75,11 +98,30 @@ func (r *redeliveryState) dueAt(c *Consumer, p store.Pending) int64 {
 	return 0
 }
 
-// queueExpired queues for redelivery each message whose ack wait has ended. It then sets the timer to the earliest remaining
-// deadline.
+// handleTimer queues for redelivery each message whose ack wait has ended.
+func (r *redeliveryState) handleTimer(c *Consumer, now int64) {
+	if r.scanAt != 0 && r.scanAt <= now {
+		r.queueExpired(c, now)
+		return
+	}
+	var due []uint64
+	for len(r.deadlines) > 0 && r.deadlines[0].Expires <= now {
+		p, pending := c.state.State().GetPending(r.deadlines.Pop().Seq)
+		if _, queued := r.queued[p.StreamSeq]; pending && !queued && r.dueAt(c, p) <= now {
+			due = append(due, p.StreamSeq)
+		}
+	}
+	slices.Sort(due)
+	r.queueAndSetTimer(c, due)
+}
+
+// queueExpired scans the pending messages, and queues for redelivery each message whose ack wait has ended.
 func (r *redeliveryState) queueExpired(c *Consumer, now int64) {
 	var due []uint64
-	next := int64(0)
+	r.deadlines, r.scanAt = nil, 0
+	if n := c.state.State().NumPending(); n >= minPendingForDeadlines {
+		r.deadlines = make(store.ExpiryHeap, 0, n)
+	}
 	c.state.State().EachPending(func(p store.Pending) bool {
 		if _, ok := r.queued[p.StreamSeq]; ok {
 			return true
@@ -88,13 +130,26 @@ func (r *redeliveryState) queueExpired(c *Consumer, now int64) {
 		case at == 0:
 		case at <= now:
 			due = append(due, p.StreamSeq)
-		case next == 0 || at < next:
-			next = at
+		case r.deadlines != nil:
+			r.deadlines.Add(at, p.StreamSeq)
+		case r.scanAt == 0 || at < r.scanAt:
+			r.scanAt = at
 		}
 		return true
 	})
+	r.queueAndSetTimer(c, due)
+}
+
+// queueAndSetTimer queues the due messages for redelivery, and sets the timer to the earliest remaining deadline.
+func (r *redeliveryState) queueAndSetTimer(c *Consumer, due []uint64) {
 	for _, seq := range due {
 		r.queueOrGiveUp(c, seq)
+	}
+	next := r.scanAt
+	if len(r.deadlines) == 0 {
+		r.deadlines = nil
+	} else if first := r.deadlines[0].Expires; next == 0 || first < next {
+		next = first
 	}
 	if next > 0 {
 		c.env.Clock.SetTimer(&r.timer, next)
@@ -107,7 +162,7 @@ func (r *redeliveryState) queueExpired(c *Consumer, now int64) {
 // queueOrGiveUp queues a message for redelivery. If the message has reached max_deliver, it stops redelivering the
 // message instead.
 func (r *redeliveryState) queueOrGiveUp(c *Consumer, seq uint64) {
-	if limit := c.cfg.MaxDeliver; limit > 0 && c.countDeliveries(seq) >= uint64(limit) {
+	if c.hasReachedMaxDeliver(seq) {
 		c.stopRedelivery(seq)
 		return
 	}
@@ -116,6 +171,21 @@ func (r *redeliveryState) queueOrGiveUp(c *Consumer, seq uint64) {
 	}
 	r.queued[seq] = struct{}{}
 	r.queue = append(r.queue, seq)
+}
+
+// hasReachedMaxDeliver reports whether a pending message may not be delivered again.
+func (c *Consumer) hasReachedMaxDeliver(seq uint64) bool {
+	return c.cfg.MaxDeliver > 0 && c.countDeliveries(seq) >= uint64(c.cfg.MaxDeliver)
+}
+
+// applyMaxDeliver gives up on the queued messages that have reached max_deliver, which an update may have lowered. They stay
+// in the queue until loadNext finds that they are no longer pending.
+func (r *redeliveryState) applyMaxDeliver(c *Consumer) {
+	for _, seq := range r.queue {
+		if _, pending := c.state.State().GetPending(seq); pending && c.hasReachedMaxDeliver(seq) {
+			c.stopRedelivery(seq)
+		}
+	}
 }
 
 // stopRedelivery stops the redelivery of a message that has reached max_deliver.

@@ -2,16 +2,15 @@ package consumer
 
 import (
 	"errors"
-	"math"
 	"slices"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// UnackedSeqs returns, in ascending order, the sequences of the messages that are unacknowledged or have reached
+// unackedSeqs returns, in ascending order, the sequences of the messages that are unacknowledged or have reached
 // max_deliver. It returns only sequences that are lower than limit.
-func (c *Consumer) UnackedSeqs(limit uint64) (list []uint64) {
+func (c *Consumer) unackedSeqs(limit uint64) (list []uint64) {
 	st := c.state.State()
 	st.EachPending(func(w store.Pending) bool {
 		if w.StreamSeq >= limit {
@@ -34,64 +33,90 @@ func (c *Consumer) filtersAreSubsetOf(filter string) bool {
 	return !slices.ContainsFunc(filtersOrAll(c.cfg), func(f string) bool { return !subject.IsSubset(f, filter) })
 }
 
-// UpdateAfterPurge updates the consumer after the stream was purged. filter is the purge's subject filter, or "" if it had
-// none. firstMatchSeq is the first remaining sequence that matches the filter, and firstSeq is the stream's new first
-// sequence. [jetstream-api.md 6.3]
-func (c *Consumer) UpdateAfterPurge(filter string, firstMatchSeq, firstSeq uint64) {
-	c.InvalidatePendingCount()
-	c.SkipDeletedMessages()
-	switch {
-	case filter == "" || c.filtersAreSubsetOf(filter):
-		c.dropRemovedFromPending(firstMatchSeq)
-	case filtersOverlap(filtersOrAll(c.cfg), filter):
-		c.dropRemovedFromPending(firstSeq)
-	default:
-		c.dropRemovedFromPending(0)
-	}
-}
-
-// filtersOverlap reports whether any element of filters matches a subject that otherFilter also matches.
-func filtersOverlap(filters []string, otherFilter string) bool {
-	return slices.ContainsFunc(filters, func(f string) bool { return subject.Overlaps(f, otherFilter) })
-}
-
-// dropRemovedFromPending stops waiting for acknowledgements of messages that were removed from the stream. If no
-// message remains pending, it also advances the consumer to firstSeq. The caller must ensure that the stream has no
-// message for this consumer before firstSeq. A firstSeq of 0 leaves the consumer's position unchanged.
-func (c *Consumer) dropRemovedFromPending(firstSeq uint64) {
-	for _, seq := range c.UnackedSeqs(math.MaxUint64) {
-		if c.isRemoved(seq) {
-			c.propose(StateChange{Kind: Ack, Seq: seq})
-		}
-	}
+// AdvanceAfterPurge moves a consumer without pending messages past the messages that a purge or a rollup has removed. filter
+// is the purge's subject filter, or "" if it had none. firstSeq is the stream's new first sequence. findFirstMatch returns
+// the first remaining sequence that matches the filter, and is called only if that matters. [jetstream-api.md 6.3]
+func (c *Consumer) AdvanceAfterPurge(filter string, firstSeq uint64, findFirstMatch func() uint64) {
 	st := c.state.State()
-	if firstSeq > c.nextSeq && st.NumPending() == 0 && st.Delivered.Stream+1 < firstSeq {
-		n := st.Clone()
-		n.Delivered.Stream, n.AckFloor.Stream = firstSeq-1, firstSeq-1
-		n.AckFloor.Consumer = n.Delivered.Consumer
-		c.propose(StateChange{Kind: Reset, State: &n})
-		c.nextSeq = firstSeq
+	if st.NumPending() > 0 {
+		return
 	}
+	switch {
+	case filter == "":
+	case c.filtersAreSubsetOf(filter):
+		firstSeq = findFirstMatch()
+	case !c.FiltersOverlap(filter):
+		return
+	}
+	if firstSeq <= c.nextSeq || firstSeq <= st.Delivered.Stream+1 {
+		return
+	}
+	n := st.Clone()
+	n.Delivered.Stream, n.AckFloor.Stream = firstSeq-1, firstSeq-1
+	n.AckFloor.Consumer = n.Delivered.Consumer
+	c.propose(StateChange{Kind: Reset, State: &n})
+	c.nextSeq = firstSeq
 	c.stream.WakeConsumer(c)
 }
 
-// NeedsRemovalNotifications reports whether the consumer must be notified when an individual message is removed.
-func (c *Consumer) NeedsRemovalNotifications() bool {
-	st := c.state.State()
-	return st.NumPending() > 0 || len(st.Redelivered) > 0 || len(c.lastPerSubjectSeqs.seqs) > 0
+// FiltersOverlap reports whether one of the consumer's filters matches a subject that otherFilter also matches.
+func (c *Consumer) FiltersOverlap(otherFilter string) bool {
+	return slices.ContainsFunc(filtersOrAll(c.cfg), func(f string) bool { return subject.Overlaps(f, otherFilter) })
 }
 
-// UpdateAfterRemoval updates the consumer after a message was removed from the stream. The message may have been pending,
-// may have reached max_deliver, or may have been in the last_per_subject list.
-func (c *Consumer) UpdateAfterRemoval(seq uint64) {
-	if c.lastPerSubjectSeqs.remove(seq, seq) {
-		c.InvalidatePendingCount()
-	}
+// HasUnackedUpTo reports whether a message up to lastSeq may be unacknowledged or may have reached max_deliver.
+func (c *Consumer) HasUnackedUpTo(lastSeq uint64) bool {
 	st := c.state.State()
-	if _, pending := st.GetPending(seq); pending {
+	return (st.NumPending() > 0 && st.AckFloor.Stream < lastSeq) || len(st.Redelivered) > 0
+}
+
+// UpdateAfterRemoval updates the consumer after a message was removed from the stream. The message may have been undelivered,
+// may have been pending, or may have reached max_deliver. Repeating the previous call has no effect.
+func (c *Consumer) UpdateAfterRemoval(r store.Removal) {
+	if r.Seq == c.lastRemovedSeq {
+		return
+	}
+	c.lastRemovedSeq = r.Seq
+	switch {
+	case r.Seq < c.nextSeq:
+		c.forgetDelivery(r.Seq, r.Purged)
+	case r.Seq <= c.lastPerSubjectEnd:
+		if c.lastPerSubjectSeqs.remove(r.Seq, r.Seq) {
+			c.decrementPendingCount()
+		}
+	case len(r.Subject) == 0:
+		c.pending.known = false
+	case c.pending.known && c.MatchesSubject(r.Subject):
+		c.decrementPendingCount()
+	}
+}
+
+// UpdateAfterUnlistedRemovals is like UpdateAfterRemoval, but any message up to lastSeq may have been removed. firstSeq is
+// the stream's first sequence.
+func (c *Consumer) UpdateAfterUnlistedRemovals(firstSeq, lastSeq uint64, purged bool) {
+	c.pending.known = false
+	if lastSeq >= firstSeq {
+		c.skipDeletedMessages()
+	}
+	for _, seq := range c.unackedSeqs(lastSeq + 1) {
+		if seq < firstSeq || c.isRemoved(seq) {
+			c.forgetDelivery(seq, purged)
+		}
+	}
+}
+
+// forgetDelivery stops waiting for the acknowledgement of a removed message. It publishes an advisory unless the message
+// was purged.
+func (c *Consumer) forgetDelivery(seq uint64, purged bool) {
+	st := c.state.State()
+	_, pending := st.GetPending(seq)
+	_, gaveUp := st.Redelivered[seq]
+	switch {
+	case pending && !purged:
 		c.Terminate(seq, "Unacknowledged message was deleted")
-	} else if _, given := st.Redelivered[seq]; given {
+	case pending, gaveUp:
 		c.propose(StateChange{Kind: Ack, Seq: seq})
+		c.stream.WakeConsumer(c)
 	}
 }
 

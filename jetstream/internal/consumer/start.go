@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"math"
+	"slices"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -24,13 +25,43 @@ func (c *Consumer) findStartSeq(cfg *api.ConsumerConfig, lastPerSubjectEnd *uint
 		return c.env.Messages.SeqByTime(store.Nanos(*cfg.OptStartTime))
 	case api.DeliverLastPerSubject:
 		*lastPerSubjectEnd = last
-		if ones := c.findLastSeqPerSubject(store.NewFilter(cfg.Filters()...), last); len(ones) > 0 {
-			return ones[0]
-		}
-		// No message matches, so delivery begins with the first matching message that is stored later.
-		return max(last, first)
+		return lastPerSubjectStart(c.findLastSeqPerSubject(store.NewFilter(cfg.Filters()...), last), first, last)
 	}
 	return first
+}
+
+// findInitialPosition sets the start of a new consumer, whose configuration has been installed.
+func (c *Consumer) findInitialPosition(p Preparation) {
+	if p.Filter != nil && slices.Equal(p.Filter.Subjects(), c.filter.Subjects()) {
+		c.filter = p.Filter
+	}
+	if c.cfg.DeliverPolicy != api.DeliverLastPerSubject {
+		c.startSeq = c.findStartSeq(c.cfg, &c.lastPerSubjectEnd)
+		return
+	}
+	st := c.env.Messages.State()
+	// If each subject has one message, as in a bucket without history, every message is a last one and no list is needed.
+	if st.Messages == uint64(st.Subjects) && st.Lost.Count == 0 {
+		if seq, err := c.env.Messages.Next(c.filter, st.FirstSeq, &c.record); err == nil {
+			c.startSeq = seq
+			return
+		}
+	}
+	if c.lastPerSubjectEnd = st.LastSeq; p.LastSeq > 0 {
+		c.lastPerSubjectEnd = min(p.LastSeq, st.LastSeq) // a rollback may have lowered the last sequence
+	}
+	c.lastPerSubjectSeqs.seqs = c.findLastSeqPerSubject(c.filter, c.lastPerSubjectEnd)
+	c.startSeq = lastPerSubjectStart(c.lastPerSubjectSeqs.seqs, st.FirstSeq, c.lastPerSubjectEnd)
+}
+
+// lastPerSubjectStart returns the first sequence of a last_per_subject consumer. seqs lists the last message of each subject,
+// up to lastSeq.
+func lastPerSubjectStart(seqs []uint64, firstSeq, lastSeq uint64) uint64 {
+	if len(seqs) > 0 {
+		return seqs[0]
+	}
+	// No message matches, so delivery begins with the first matching message that is stored later.
+	return max(lastSeq, firstSeq, 1)
 }
 
 // lastMatchingSeq returns the sequence of the last message that matches f, or firstSeq if no message matches.

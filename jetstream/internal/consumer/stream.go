@@ -50,6 +50,9 @@ type Stream interface {
 	// nil, the receiver sees it as the message's subject. If needsCommit is true, the message is held back until the
 	// stream's Raft group has committed the delivery.
 	Deliver(needsCommit bool, dest, reply, shownSubject, header, payload []byte) bool
+	// Push is like Deliver, for a push consumer. Its subject is part of a configuration and not a requester's choice, so it
+	// may be under $MQTT.pub.
+	Push(needsCommit bool, dest, reply, shownSubject, header, payload []byte) bool
 	// PublishAdvisory publishes an advisory; see events.Publish.
 	PublishAdvisory(subj, typ string, body func(events.Advisory) any)
 	// TraceMessage reports a lifecycle event, such as a delivery, if the message is traced.

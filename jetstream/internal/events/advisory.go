@@ -1,6 +1,7 @@
 package events
 
 import (
+	"bytes"
 	"encoding/json"
 	"time"
 
@@ -55,10 +56,9 @@ type PinAdvisory struct {
 // BatchAbandonedAdvisory reports that a stream has abandoned a batch of published messages before the batch was committed.
 type BatchAbandonedAdvisory struct {
 	Advisory
-	Account string `json:"account,omitempty"`
-	Stream  string `json:"stream"`
-	Batch   string `json:"batch"`
-	Reason  string `json:"reason"`
+	Stream string `json:"stream"`
+	Batch  string `json:"batch"`
+	Reason string `json:"reason"`
 }
 
 // MessagesLostAdvisory reports that messages were lost to damage on disk.
@@ -86,6 +86,18 @@ type AuditAdvisory struct {
 	Subject  string          `json:"subject"`
 	Request  string          `json:"request,omitempty"`
 	Response string          `json:"response"`
+}
+
+// DescribeClient returns an advisory's description of a client, given the Nats-Request-Info header of its request. It omits
+// the user JWT, as nats-server does. [J-151]
+func DescribeClient(requestInfo json.RawMessage) json.RawMessage {
+	var members map[string]json.RawMessage
+	if !bytes.Contains(requestInfo, []byte(`"jwt"`)) || json.Unmarshal(requestInfo, &members) != nil {
+		return requestInfo
+	}
+	delete(members, "jwt")
+	text, _ := json.Marshal(members) // cannot fail: the values are valid JSON
+	return text
 }
 
 // StreamAdvisory describes an action on a stream.

@@ -81,7 +81,7 @@ type LifecyclePublisher struct {
 
 // MayBeLifecycleTraced reports whether a stored message with the header block hdr may have lifecycle events.
 func (r *LifecyclePublisher) MayBeLifecycleTraced(hdr []byte) bool {
-	return bytes.Contains(hdr, lifecycleHeaderPrefix) || r.isHiddenFromTraces() && trace.Wanted(hdr, true)
+	return bytes.Contains(hdr, lifecycleHeaderPrefix) || (r.isHiddenFromTraces() && trace.Wanted(hdr, true))
 }
 
 // isHiddenFromTraces reports whether the account's trace view hides what happens to its messages from ordinary users.

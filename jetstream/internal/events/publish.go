@@ -23,17 +23,8 @@ func Publish(p *core.Publisher, acc *core.Account, domain, subj, typ string, bui
 	if err != nil {
 		return err
 	}
-	p.PublishToUserSubject(acc, []byte(subj), nil, nil, nil, text)
+	p.PublishWithIntent(core.IntentConfigured, acc, []byte(subj), nil, nil, text)
 	return nil
-}
-
-// AdvisoryAccountName returns the account name to put in a batch advisory. It returns "" for the global account, as
-// nats-server does.
-func AdvisoryAccountName(acc *core.Account) string {
-	if acc.Name() == core.GlobalAccount {
-		return ""
-	}
-	return acc.Name()
 }
 
 // Publish publishes an election advisory in the stream's account and in the system account. eventName is LEADER_ELECTED

@@ -17,6 +17,9 @@ const (
 	FastPing          // store nothing, and ask for an acknowledgement
 )
 
+// defaultFlow replaces a flow that is not a positive number.
+const defaultFlow = 10
+
 // FastBatchReply is the parsed reply subject of a message in a fast batch:
 //
 //	<prefix>.<id>.<flow>.<gap>.<seq>.<op>.$FI
@@ -24,7 +27,7 @@ type FastBatchReply struct {
 	ID        string
 	Flow      uint64 // the most messages that the client allows between two acknowledgements
 	FailOnGap bool   // the gap mode is "fail": a missing message ends the batch
-	Seq       uint64 // the message's position in the batch, from 1
+	Seq       uint64 // the message's position in the batch, from 1; in a ping, that of the last message sent
 	Op        int    // the operation, such as FastStart or FastAppend
 }
 
@@ -36,9 +39,8 @@ func ParseFastBatchReply(reply []byte) (r FastBatchReply, ok bool) {
 	}
 	t = t[len(t)-5:]
 	r.ID = string(t[0])
-	var err error
-	if r.Flow, err = strconv.ParseUint(string(t[1]), 10, 32); err != nil {
-		return r, false
+	if r.Flow, _ = strconv.ParseUint(string(t[1]), 10, 32); r.Flow == 0 { // a flow that is too large reads as the maximum
+		r.Flow = defaultFlow
 	}
 	switch string(t[2]) {
 	case "fail":
@@ -47,11 +49,19 @@ func ParseFastBatchReply(reply []byte) (r FastBatchReply, ok bool) {
 	default:
 		return r, false
 	}
-	if r.Seq, err = strconv.ParseUint(string(t[3]), 10, 64); err != nil || r.Seq == 0 {
+	var err error
+	// The number must fit in the count of an api.PubAck.
+	if r.Seq, err = strconv.ParseUint(string(t[3]), 10, strconv.IntSize-1); err != nil || r.Seq == 0 {
 		return r, false
 	}
 	if r.Op, err = strconv.Atoi(string(t[4])); err != nil || r.Op < FastStart || r.Op > FastPing {
 		return r, false
 	}
-	return r, r.Op != FastStart || r.Seq == 1
+	switch r.Op {
+	case FastStart:
+		return r, r.Seq == 1
+	case FastAppend, FastEnd:
+		return r, r.Seq > 1
+	}
+	return r, true
 }

@@ -9,7 +9,7 @@ func FuzzFastReply(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, reply []byte) {
 		r, ok := ParseFastBatchReply(reply)
-		if ok && (r.Seq == 0 || r.Op < FastStart || r.Op > FastPing || r.Op == FastStart && r.Seq != 1 || r.Flow > 1<<32) {
+		if ok && (r.Seq == 0 || r.Op < FastStart || r.Op > FastPing || (r.Op == FastStart && r.Seq != 1) || r.Flow > 1<<32) {
 			t.Errorf("%q is read as %+v", reply, r)
 		}
 	})

@@ -8,5 +8,10 @@ import (
 
 // IsDeleteMarker reports whether a message is a delete marker for its subject.
 func IsDeleteMarker(header []byte) bool {
-	return protocol.HeaderValue(header, "Nats-Marker-Reason") != nil || bytes.Equal(protocol.HeaderValue(header, "KV-Operation"), []byte("PURGE"))
+	return IsServerMarker(header) || bytes.Equal(protocol.HeaderValue(header, "KV-Operation"), []byte("PURGE"))
+}
+
+// IsServerMarker reports whether a message is a delete marker of the kind that a server stores when a message expires.
+func IsServerMarker(header []byte) bool {
+	return protocol.HeaderValue(header, "Nats-Marker-Reason") != nil
 }

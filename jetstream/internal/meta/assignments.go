@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -15,8 +16,11 @@ type Assignments struct {
 	// Warn logs a warning. It is called when the stream configuration in an assignment cannot be decoded.
 	Warn func(format string, v ...any)
 
-	mu       sync.RWMutex // guards the field below
+	changed wake.Signal
+
+	mu       sync.RWMutex // guards the fields below
 	accounts map[string]map[string]*Assignment
+	configs  map[string]*ConfigIndex // of each account's live streams
 }
 
 // Assignment is a stream's record with its decoded configuration. It is immutable: a change creates a new Assignment.
@@ -32,7 +36,7 @@ type Assignment struct {
 // ShowsStreamDeleted reports whether the assignment shows that the stream with the given ID was deleted. A server may
 // remove a stream's data only if the result is true.
 func (a *Assignment) ShowsStreamDeleted(id string) bool {
-	return a.StreamConfig == nil && a.ID == id || a.ReplacedID != "" && a.ReplacedID == id || slices.Contains(a.DeletedIDs, id)
+	return (a.StreamConfig == nil && a.ID == id) || (a.ReplacedID != "" && a.ReplacedID == id) || slices.Contains(a.DeletedIDs, id)
 }
 
 // DeletionTime returns when the stream with the given ID was deleted. If the exact time is not known, it returns an
@@ -62,13 +66,14 @@ func (as *Assignments) Apply(k Key, rec *Record) {
 			as.Warn("JetStream: the assignment of '%s > %s' has no configuration: %v", k.Account, k.Stream, err)
 		}
 	}
+	defer as.changed.Notify()
 	as.mu.Lock()
 	defer as.mu.Unlock()
 	if as.accounts == nil {
-		as.accounts = make(map[string]map[string]*Assignment)
+		as.accounts, as.configs = make(map[string]map[string]*Assignment), make(map[string]*ConfigIndex)
 	}
 	if as.accounts[k.Account] == nil {
-		as.accounts[k.Account] = make(map[string]*Assignment)
+		as.accounts[k.Account], as.configs[k.Account] = make(map[string]*Assignment), new(ConfigIndex)
 	}
 	if old := as.accounts[k.Account][k.Stream]; old != nil && old.ID == rec.ID {
 		a.ReplacedID, a.replacedAt = old.ReplacedID, old.replacedAt
@@ -76,6 +81,7 @@ func (as *Assignments) Apply(k Key, rec *Record) {
 		a.ReplacedID, a.replacedAt = old.ID, old.Deleted
 	}
 	as.accounts[k.Account][k.Stream] = a
+	as.configs[k.Account].Set(k.Stream, a.StreamConfig)
 }
 
 // Get returns a stream's assignment, even if the stream was deleted, or nil if there is none.
@@ -114,15 +120,8 @@ func (as *Assignments) AwaitChanged(k Key, old *Assignment) {
 	as.await(func() bool { return as.Get(k.Account, k.Stream) != old })
 }
 
-// await polls until isDone returns true, for about a second at most.
-func (as *Assignments) await(isDone func() bool) {
-	for range 1000 {
-		if isDone() {
-			return
-		}
-		<-time.After(time.Millisecond)
-	}
-}
+// await waits until isDone returns true, for a second at most.
+func (as *Assignments) await(isDone func() bool) { as.changed.Await(time.Second, nil, isDone) }
 
 // Each calls f for each live stream of an account, in no particular order, until f returns false.
 func (as *Assignments) Each(account string, f func(name string, a *Assignment) bool) {
@@ -163,9 +162,10 @@ func (as *Assignments) IsServerMissingReplica(server string, isOpen func(k Key) 
 
 // Clear removes all assignments. It is called before the server joins another meta group.
 func (as *Assignments) Clear() {
+	defer as.changed.Notify()
 	as.mu.Lock()
 	defer as.mu.Unlock()
-	as.accounts = nil
+	as.accounts, as.configs = nil, nil
 }
 
 // DescribeMove describes a stream move in progress, in the form that the API reports. The result lists the servers that
@@ -183,9 +183,17 @@ func (a *Assignment) DescribeMove(peerID func(server string) string, typ, text s
 
 // HasSubjectOverlap reports whether another stream of an account has a subject in common with c.
 func (as *Assignments) HasSubjectOverlap(account string, c *api.StreamConfig) (yes bool) {
-	as.Each(account, func(name string, a *Assignment) bool {
-		yes = name != c.Name && a.StreamConfig.Overlap(c)
-		return !yes
-	})
+	as.ReadConfigs(account, func(x *ConfigIndex) { yes = x.OverlapsOtherStream(c) })
 	return yes
+}
+
+// ReadConfigs calls read with the index of an account's live streams. read must not keep the index or call a method of as.
+func (as *Assignments) ReadConfigs(account string, read func(x *ConfigIndex)) {
+	as.mu.RLock()
+	defer as.mu.RUnlock()
+	x := as.configs[account]
+	if x == nil {
+		x = new(ConfigIndex)
+	}
+	read(x)
 }

@@ -17,7 +17,7 @@ func appendDroppingOldest(list []string, name string) []string {
 	return append(slices.Clone(list[max(len(list)+1-maxRecordHistory, 0):]), name)
 }
 
-// inheritDeletionHistory returns a copy of rec whose DeletedIDs are carried over from old. The old argument is the
+// inheritDeletionHistory returns a copy of rec whose DeletedIDs and DeletedBy are carried over from old. The old argument is the
 // record that rec replaces, and may be nil.
 //
 // If old describes the same stream and its Forming flag is cleared, the flag is cleared in the copy too. This is needed
@@ -26,6 +26,9 @@ func (rec *Record) inheritDeletionHistory(old *Record) *Record {
 	next := *rec
 	if next.DeletedIDs = nil; old == nil {
 		return &next
+	}
+	if rec.Deleted.IsZero() {
+		next.DeletedBy = old.DeletedBy
 	}
 	next.Forming = rec.Forming && (old.Forming || old.ID != rec.ID)
 	next.DeletedIDs = slices.DeleteFunc(slices.Clone(old.DeletedIDs), func(id string) bool { return id == rec.ID })
@@ -44,7 +47,7 @@ func (rec *Record) MarkRaftGroupDissolved() {
 // IsReplicaObsolete reports whether the named server's replica in the given Raft group is obsolete. It is obsolete if
 // that group was dissolved and the stream continued on another server.
 func (rec *Record) IsReplicaObsolete(group, server string) bool {
-	kept := rec.BootstrapServer == server || rec.Group == "" && slices.Contains(rec.Members, server)
+	kept := rec.BootstrapServer == server || (rec.Group == "" && slices.Contains(rec.Members, server))
 	return !kept && group != rec.Group && slices.Contains(rec.DissolvedGroups, group)
 }
 

@@ -18,10 +18,11 @@ type Membership struct {
 	// Place holds the server's cluster, tags and limits as JSON, so that replicas can be assigned to the server while
 	// it is offline.
 	Place string `json:"place,omitempty"`
+	// HasProxy is set if the server last ran a version of midge that sends each API request to one executor.
+	HasProxy bool `json:"proxy,omitempty"`
 }
 
-// A Membership is stored in the form of a stream's tombstone, under a name that no real stream can have. Older versions
-// of midge therefore replicate the record, but otherwise ignore it.
+// A Membership is stored in the form of a stream's tombstone, under a name that no real stream can have.
 const (
 	membershipAccount = "$SERVERS" // the pseudo account under which Memberships are stored
 	membershipPrefix  = "server/"  // precedes the server name; real stream names contain no slash

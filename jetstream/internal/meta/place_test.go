@@ -77,7 +77,7 @@ func TestPlace(t *testing.T) {
 		if !slices.Equal(got, row.want) {
 			t.Errorf("%s: placed on %v, want %v", row.name, got, row.want)
 		}
-		if err != nil && (err.ErrCode != 10005 || err.Description != "no suitable peers for placement"+row.err) || err == nil && row.want == nil {
+		if (err != nil && (err.ErrCode != 10005 || err.Description != "no suitable peers for placement"+row.err)) || (err == nil && row.want == nil) {
 			t.Errorf("%s: refused with %v, want %q", row.name, err, row.err)
 		}
 	}

@@ -34,7 +34,7 @@ type placementFailure struct {
 // add records why one server was rejected. tag is used only if o is tagMissing or tagUnwanted.
 func (r *placementFailure) add(o rejectionReason, tag string) {
 	r.obstacles |= o
-	if o != tagMissing && o != tagUnwanted || slices.Contains(r.tags[o], tag) {
+	if (o != tagMissing && o != tagUnwanted) || slices.Contains(r.tags[o], tag) {
 		return
 	}
 	if r.tags == nil {

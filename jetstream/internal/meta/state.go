@@ -60,12 +60,18 @@ type Record struct {
 	FoundOnDiskAt time.Time `json:"found,omitzero"`
 	// Deleted is when the stream was deleted, or zero for a live stream.
 	Deleted time.Time `json:"deleted,omitzero"`
+	// Withdrawn is set if the stream was deleted while it was forming, by a server and not by a client.
+	Withdrawn bool `json:"withdrawn,omitempty"`
+	// DeletedBy identifies the API request that deleted the stream, or is "". A live stream has that of its predecessor.
+	DeletedBy string `json:"deleted_by,omitempty"`
 	// DeletedIDs are the IDs of the most recently deleted streams of the same name. StateMachine.Put fills them in.
 	DeletedIDs []string `json:"deletions,omitempty"`
 	// DissolvedGroups are the names of the stream's most recent Raft groups that were dissolved without losing data.
 	DissolvedGroups []string `json:"dissolved,omitempty"`
 	// Membership is set if this is the record of a server rather than a stream.
 	Membership *Membership `json:"membership,omitempty"`
+	// Requests is set in the one record that lists API requests; see StateMachine.PutRequests.
+	Requests json.RawMessage `json:"requests,omitempty"`
 	AssignPrecondition
 }
 
@@ -248,7 +254,18 @@ func (sm *StateMachine) stageRecord(k Key, rec *Record) error {
 
 // Delete replaces a stream's record with a tombstone, and removes the tombstones that are older than
 // tombstoneLifetime. Only the leader may call it.
-func (sm *StateMachine) Delete(k Key) error {
+func (sm *StateMachine) Delete(k Key) error { return sm.DeleteFor(k, "") }
+
+// DeleteFor is like Delete, and records which API request has deleted the stream.
+func (sm *StateMachine) DeleteFor(k Key, request string) error {
+	return sm.putTombstone(k, &Record{DeletedBy: request})
+}
+
+// Withdraw is like Delete, for a forming stream whose creation has failed.
+func (sm *StateMachine) Withdraw(k Key) error { return sm.putTombstone(k, &Record{Withdrawn: true}) }
+
+// putTombstone completes a tombstone, and stores it in place of a live stream's record.
+func (sm *StateMachine) putTombstone(k Key, t *Record) error {
 	rec := sm.Get(k)
 	if rec == nil {
 		return nil
@@ -262,7 +279,8 @@ func (sm *StateMachine) Delete(k Key) error {
 			delete(sm.records, old)
 		}
 	}
-	return sm.Put(k, &Record{ID: rec.ID, Members: rec.Members, Created: rec.Created, FoundOnDiskAt: rec.FoundOnDiskAt, Deleted: now})
+	t.ID, t.Members, t.Created, t.FoundOnDiskAt, t.Deleted = rec.ID, rec.Members, rec.Created, rec.FoundOnDiskAt, now
+	return sm.Put(k, t)
 }
 
 // DrainChangesAsLogEntry returns the changes made since the last call, encoded as the Raft log entry for index, or nil if there

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -21,11 +22,17 @@ func (rec *Record) IsSupersededBy(otherCreated time.Time) bool {
 // FindConflicts returns the streams of an account that have the same name as the configuration c, or a subject in
 // common with c.
 func (as *Assignments) FindConflicts(account string, c *api.StreamConfig) (list []*Assignment) {
-	as.Each(account, func(name string, a *Assignment) bool {
-		if name == c.Name || a.StreamConfig.Overlap(c) {
-			list = append(list, a)
+	as.ReadConfigs(account, func(x *ConfigIndex) {
+		names := []string{c.Name}
+		for _, subj := range c.Subjects {
+			names = slices.AppendSeq(names, x.subjects.Overlapping(subj))
 		}
-		return true
+		slices.Sort(names)
+		for _, name := range slices.Compact(names) {
+			if a := as.accounts[account][name]; a.IsLive() {
+				list = append(list, a)
+			}
+		}
 	})
 	return list
 }
@@ -37,7 +44,7 @@ func (as *Assignments) FindConflicts(account string, c *api.StreamConfig) (list 
 func (as *Assignments) FindSuperseded(account string, c *api.StreamConfig, created time.Time) (list []*Assignment, ok bool) {
 	list = as.FindConflicts(account, c)
 	for _, a := range list {
-		if !a.IsSupersededBy(created) || a.Group != "" && a.StreamConfig.Name != c.Name {
+		if !a.IsSupersededBy(created) || (a.Group != "" && a.StreamConfig.Name != c.Name) {
 			return nil, false
 		}
 	}

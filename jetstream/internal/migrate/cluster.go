@@ -87,7 +87,7 @@ func (imp *importer) recheckMigratedReplica(ref natsstore.Ref, changed bool) (re
 		return alone, err
 	}
 	meta, _, err := layout.ReadStreamFile(imp.FS, dir)
-	if err != nil || meta.Migrated == nil || imp.DryRun || !alone && !changed {
+	if err != nil || meta.Migrated == nil || imp.DryRun || (!alone && !changed) {
 		return false, err
 	}
 	if changed {

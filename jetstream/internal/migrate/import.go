@@ -218,7 +218,7 @@ func (imp *importer) showProgress(s *natsstore.Stream, percent int) {
 		return
 	}
 	imp.reportedPercent = percent
-	imp.Progress(fmt.Sprintf("taking over '%s > %s' from nats-server's files, stream %d of %d: %d %%", s.Account, s.Name, imp.streamNumber, imp.numStreams, percent))
+	imp.Progress(fmt.Sprintf("migrating '%s > %s' from nats-server's files, stream %d of %d: %d %%", s.Account, s.Name, imp.streamNumber, imp.numStreams, percent))
 }
 
 // importStream migrates one stream.

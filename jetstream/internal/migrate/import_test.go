@@ -260,14 +260,14 @@ func TestImportKeepsForeignFiles(t *testing.T) {
 		dir, disk := t.TempDir(), vfs.OS{}
 		account := path.Join(dir, "jetstream", "A")
 		for _, subdir := range c.dirs {
-			must(t, disk.MkdirAll(path.Join(account, subdir)))
+			testutil.Check(t, disk.MkdirAll(path.Join(account, subdir)))
 		}
 		for name, text := range c.files {
-			must(t, disk.MkdirAll(path.Dir(path.Join(account, name))))
-			must(t, os.WriteFile(path.Join(account, name), []byte(text), 0o600))
+			testutil.Check(t, disk.MkdirAll(path.Dir(path.Join(account, name))))
+			testutil.Check(t, os.WriteFile(path.Join(account, name), []byte(text), 0o600))
 		}
 		if c.begun {
-			must(t, metafile.Write(disk, path.Join(account, half), checkpointFile, []byte(`{"original":"another"}`)))
+			testutil.Check(t, metafile.Write(disk, path.Join(account, half), checkpointFile, []byte(`{"original":"another"}`)))
 		}
 		list, err := Import(Options{FS: disk, Dir: dir, Originals: ordersOriginals()})
 		if err != nil || len(list) != 1 || list[0].Done != c.taken {
@@ -408,7 +408,7 @@ func TestImportIgnoresEmptyUnknownSettings(t *testing.T) {
 func TestImportRefusesOverlappingSubjects(t *testing.T) {
 	first, disk := fstest.MapFS{}, vfs.NewMem()
 	samples.AddStream(first, "A", "WORDS", `{"name":"WORDS","subjects":["orders","words"],"storage":"file"}`)
-	must(t, importFrom(t, disk, first, Options{}).Err)
+	testutil.Check(t, importFrom(t, disk, first, Options{}).Err)
 	r := importFrom(t, disk, ordersOriginals(), Options{})
 	if r.Err == nil || !strings.Contains(r.Err.Error(), `"WORDS" has its subject "orders"`) || checkCopy(t, disk) {
 		t.Errorf("%+v", r)
@@ -439,9 +439,9 @@ func TestImportLeavesOutUnusableConsumers(t *testing.T) {
 		}
 	}
 	s, err := file.Open(file.Options{FS: disk, Dir: path.Join(ordersDir, layout.MsgsDir)})
-	must(t, err)
+	testutil.Check(t, err)
 	if names := s.Consumers(); !slices.Equal(names, []string{"good"}) {
 		t.Errorf("the consumers are %q", names)
 	}
-	must(t, s.Close())
+	testutil.Check(t, s.Close())
 }

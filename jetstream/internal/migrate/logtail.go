@@ -158,7 +158,7 @@ func (si *streamImport) matchesExpectedHeaders(m *store.Record, leaderChecked bo
 func (si *streamImport) exceedsDiscardNewLimits(m *store.Record, leaderChecked bool) bool {
 	cfg, st := si.config, si.store.State()
 	removes := cfg.Retention != api.LimitsRetention || cfg.AllowMsgTTL || cfg.MaxAge > 0 || cfg.MaxMsgsPerSubject > 0
-	if cfg.Discard != api.DiscardNew || leaderChecked && removes {
+	if cfg.Discard != api.DiscardNew || (leaderChecked && removes) {
 		return false
 	}
 	if limit := cfg.MaxMsgsPerSubject; limit > 0 && si.store.SubjectState(string(m.Subject)).Messages >= uint64(limit) {
@@ -166,5 +166,5 @@ func (si *streamImport) exceedsDiscardNewLimits(m *store.Record, leaderChecked b
 		return cfg.DiscardNewPerSubject
 	}
 	size := store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload))
-	return cfg.MaxMsgs > 0 && st.Messages >= uint64(cfg.MaxMsgs) || cfg.MaxBytes > 0 && st.Bytes+size > uint64(cfg.MaxBytes)
+	return (cfg.MaxMsgs > 0 && st.Messages >= uint64(cfg.MaxMsgs)) || (cfg.MaxBytes > 0 && st.Bytes+size > uint64(cfg.MaxBytes))
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/natsstore/samples"
@@ -110,10 +111,10 @@ func importAndDescribe(t *testing.T, disk vfs.FS, root fstest.MapFS) string {
 		t.Fatal(r.Err)
 	}
 	meta, _, err := layout.ReadStreamFile(disk, ordersDir)
-	must(t, err)
+	testutil.Check(t, err)
 	s, err := file.Open(file.Options{FS: disk, Dir: path.Join(ordersDir, layout.MsgsDir), Mirror: true})
-	must(t, err)
-	defer func() { must(t, s.Close()) }()
+	testutil.Check(t, err)
+	defer func() { testutil.Check(t, s.Close()) }()
 	var text strings.Builder
 	for seq := uint64(1); seq <= s.State().LastSeq; seq++ {
 		if rec := new(store.Record); s.Load(seq, rec) == nil {
@@ -126,7 +127,7 @@ func importAndDescribe(t *testing.T, disk vfs.FS, root fstest.MapFS) string {
 	}
 	for _, cfg := range meta.Config.Sources {
 		cursor, err := s.Consumer(source.CursorName(&api.StreamSource{Name: cfg.Name}))
-		must(t, err)
+		testutil.Check(t, err)
 		fmt.Fprint(&text, " sourced ", cursor.State().Delivered.Stream)
 	}
 	return text.String()

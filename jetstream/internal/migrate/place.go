@@ -109,7 +109,7 @@ func (imp *importer) findStreamDir(ref natsstore.Ref) (dir string, taken bool, e
 			continue
 		}
 		dir := path.Join(parent, name)
-		if names, err := imp.FS.List(dir); errors.Is(err, vfs.ErrNotExist) || err == nil && layout.IsEffectivelyEmpty(imp.FS, dir, names) {
+		if names, err := imp.FS.List(dir); errors.Is(err, vfs.ErrNotExist) || (err == nil && layout.IsEffectivelyEmpty(imp.FS, dir, names)) {
 			return dir, false, nil
 		}
 		var meta layout.StreamMeta

@@ -215,7 +215,7 @@ func (p *ClusterMigrator) reconcile(c *MigratedReplica) {
 	a := p.opt.Streams.Get(c.Account, c.Stream)
 	var err error
 	switch {
-	case a == nil || a.StreamConfig == nil && a.ID != c.ID:
+	case a == nil || (a.StreamConfig == nil && a.ID != c.ID):
 		return // no replica has been chosen yet
 	case a.StreamConfig == nil:
 		p.UntrackMigratedReplica(c)

@@ -43,7 +43,7 @@ func (p *ClusterMigrator) bootstrapReadyStreams(st *cluster.State) {
 		ids = append(ids, id)
 		why := c.bootstrapWaitReason()
 		if missing > 0 {
-			why = fmt.Sprintf("%d more servers of the former cluster have to be here", missing)
+			why = fmt.Sprintf("%d more servers of the former cluster have to be online", missing)
 		}
 		now[c.key()] = pendingBootstrap{c.ID, why}
 	}
@@ -137,7 +137,8 @@ func (p *ClusterMigrator) filterOutDeletedIDs(server string, ids []string) (map[
 func (p *ClusterMigrator) bootstrapStreams(streams map[string]*bootstrapReplicaChoice, assigned map[string]bool, newestServer string) {
 	begun := 0
 	for _, c := range streams {
-		if !assigned[c.ID] || c.reportsNeeded > 0 || begun == maxBootstraps || len(c.servers) < c.Replicas && time.Since(p.waitingSince) < gracePeriod {
+		awaitsReplicas := len(c.servers) < c.Replicas && time.Since(p.waitingSince) < gracePeriod
+		if !assigned[c.ID] || c.reportsNeeded > 0 || begun == maxBootstraps || awaitsReplicas {
 			continue
 		}
 		begun++

@@ -112,5 +112,5 @@ func (c *bootstrapReplicaChoice) bootstrapWaitReason() string {
 	if c.reportsNeeded == 0 {
 		return "it begins in a moment"
 	}
-	return fmt.Sprintf("it had %d copies, and %d more of them have to be here", c.Replicas, c.reportsNeeded)
+	return fmt.Sprintf("it had %d replicas, and %d more of them have to be online", c.Replicas, c.reportsNeeded)
 }

@@ -68,7 +68,7 @@ func (s *StartupMigrator) Run(stop, standBy <-chan struct{}) bool {
 	stopped := false
 	var left []api.HealthProblem
 	if err != nil {
-		text := fmt.Sprintf("taking over what a nats-server has stored: %v", err)
+		text := fmt.Sprintf("migrating the streams of a nats-server: %v", err)
 		log.Errorf("JetStream: %s", text)
 		left = append(left, api.HealthProblem{Type: "JETSTREAM", Text: text, Notice: true})
 	}
@@ -81,7 +81,7 @@ func (s *StartupMigrator) Run(stop, standBy <-chan struct{}) bool {
 		}
 		if r.Err != nil {
 			left = append(left, api.HealthProblem{
-				Type: "STREAM", Account: r.Account, Stream: r.Stream, Text: fmt.Sprintf("stream of a nats-server that is not taken over: %v", r.Err), Notice: true,
+				Type: "STREAM", Account: r.Account, Stream: r.Stream, Text: fmt.Sprintf("stream of a nats-server that is not migrated: %v", r.Err), Notice: true,
 			})
 		}
 		stopped = stopped || errors.Is(r.Err, errStopped)

@@ -20,7 +20,7 @@ import (
 func TestWritesToOriginalsAreReported(t *testing.T) {
 	root := ordersOriginals()
 	before, err := natsstore.Fingerprint(root, natsstore.Ref{Account: "A", Name: "ORDERS"})
-	must(t, err)
+	testutil.Check(t, err)
 	var log testutil.Log
 	s := NewStartupMigrator(core.New(new(group.Group), &log), Options{Originals: root})
 	taken := []Result{{Account: "A", Stream: "ORDERS", fingerprint: before}, {Account: "A", Stream: "REMOVED", fingerprint: before}}
@@ -44,7 +44,7 @@ func (lockedDir) Open(name string) (fs.File, error) {
 func TestDirectoryOfAnotherUserIsReported(t *testing.T) {
 	var log testutil.Log
 	disk := vfs.NewMem()
-	must(t, disk.MkdirAll("/data"))
+	testutil.Check(t, disk.MkdirAll("/data"))
 	s := NewStartupMigrator(core.New(new(group.Group), &log), Options{FS: disk, Dir: "/data", Originals: lockedDir{}})
 	if !s.Run(nil, nil) {
 		t.Error("the server does not start")
@@ -58,21 +58,14 @@ func TestDirectoryOfAnotherUserIsReported(t *testing.T) {
 // The errors of diskDir contain a file's full path, even for a file that is opened through fs.Sub.
 func TestErrorsNameTheWholePath(t *testing.T) {
 	dir := t.TempDir()
-	must(t, os.MkdirAll(filepath.Join(dir, "A", "streams"), 0o700))
+	testutil.Check(t, os.MkdirAll(filepath.Join(dir, "A", "streams"), 0o700))
 	streams, err := fs.Sub(diskDir{dir}, "A/streams")
-	must(t, err)
+	testutil.Check(t, err)
 	want := filepath.Join(dir, "A/streams/ORDERS")
 	if _, err := streams.Open("ORDERS"); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("open: %v, want %s", err, want)
 	}
 	if _, err := fs.Stat(streams, "ORDERS"); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("stat: %v, want %s", err, want)
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -20,7 +20,8 @@ import (
 const (
 	// maxCatchUps is the maximum number of groups on a server that fetch a snapshot at the same time.
 	maxCatchUps = 2
-	// snapshotTimeoutTicks is how long a replica waits for a requested part of a snapshot.
+	// snapshotTimeoutTicks is how long a replica waits for a requested part of a snapshot, or for the news that the part
+	// is waiting for the link.
 	snapshotTimeoutTicks = 20
 )
 
@@ -35,6 +36,8 @@ type catchUp struct {
 	fetching       bool
 	attempts       int                 // how many transfers this replica has started
 	sourceMemberID uint64              // the member that serves the snapshot
+	transferID     uint64              // the ID of the request for the first part
+	partsAhead     []*framePart        // the parts that have arrived before they were requested (readahead.go)
 	lastRequestID  uint64              // the ID of the last request for a part of the snapshot
 	lastResponseID uint64              // the ID of the last such request that got a response
 	nextRequest    []byte              // the state machine's request for the next part; nil for the first part
@@ -95,7 +98,9 @@ func (h *Host) startCatchUps() {
 // member.
 func (g *Group) chooseSnapshotSource() uint64 {
 	c := &g.catchUp
-	if c.fetching || !c.needed && c.deferredLeader == 0 || g.err != nil || g.recovery != nil && g.recovery.leader == 0 {
+	wantsSnapshot := c.needed || c.deferredLeader != 0
+	recoversWithoutLeader := g.recovery != nil && g.recovery.leader == 0
+	if c.fetching || !wantsSnapshot || g.err != nil || recoversWithoutLeader {
 		return etcdraft.None
 	}
 	from := g.node.BasicStatus().Lead
@@ -124,6 +129,7 @@ func (g *Group) requestSnapshot(p *peer, from uint64) {
 	}
 	c.fetching, c.installed, c.deferredLeader, c.sourceMemberID, c.nextRequest, c.position = true, false, 0, from, nil, journal.LogPosition{}
 	g.requestNextPart(p)
+	c.transferID, c.partsAhead = c.lastRequestID, nil
 }
 
 // findOtherSnapshotSource returns the peer and ID of another reachable voter that can serve a snapshot. If there is none, it
@@ -151,8 +157,10 @@ func (g *Group) requestNextPart(p *peer) {
 // snapshotRequest is a request for a part of a snapshot, as kept by the member that serves the snapshot.
 type snapshotRequest struct {
 	from         *peer
-	part         framePart // the request as it was received
-	deadlineTick int       // a leader with uncommitted entries retries the request until this tick
+	part         framePart  // the request as it was received
+	deadlineTick int        // a leader with uncommitted entries retries the request until this tick
+	readAhead    *readAhead // nil if no parts of the transfer are sent ahead
+	isPredicted  bool       // the request has not been received, but is expected
 }
 
 // sendSnapshot sends a part of a snapshot to a replica that is catching up. appliedAtRequest is the applied index at
@@ -203,10 +211,26 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 		return
 	}
 	g.snapshotSentAt, g.snapshotSentIndex = g.host.ticks, index
-	g.host.send(r.from, &framePart{
+	g.sendSnapshotPart(&r, &framePart{
 		kind: partSnapshot, group: g.name, to: x.from, from: g.id, number: x.number,
 		logPosition: journal.LogPosition{Index: index, Term: term}, members: g.membersAt(index), data: data,
 	})
+}
+
+// reportSnapshotQueued is called on each tick while a part of a snapshot for the member to is waiting for the link. It
+// keeps both ends from giving up on the transfer.
+func (g *Group) reportSnapshotQueued(p *peer, to uint64) {
+	h := g.host
+	if g.snapshotSentAt = h.ticks; g.err == nil && h.window(p).AcceptsFragments {
+		h.send(p, &framePart{kind: partSnapshotQueued, group: g.name, to: to, from: g.id})
+	}
+}
+
+// extendSnapshotTimeout handles the news that a part of a snapshot is waiting for the link at the member from.
+func (g *Group) extendSnapshotTimeout(from uint64) {
+	if c := &g.catchUp; from == c.sourceMemberID && c.lastResponseID != c.lastRequestID {
+		c.waitedTicks = 0
+	}
 }
 
 // receiveSnapshot handles a part of a snapshot that this replica has requested.
@@ -282,6 +306,7 @@ func (g *Group) installSnapshotPart(x *framePart, first bool) {
 		c.nextRequest = request
 		if p := g.findPeer(c.sourceMemberID); p != nil {
 			g.requestNextPart(p)
+			g.usePartAhead()
 		}
 		return
 	}
@@ -354,6 +379,9 @@ func (g *Group) tickCatchUp() {
 		if c.waitedTicks++; c.waitedTicks > snapshotTimeoutTicks {
 			c.fetching = false
 		}
+	}
+	if !c.fetching {
+		c.partsAhead = nil
 	}
 }
 

@@ -140,7 +140,7 @@ func (g *Group) matchIndex(id uint64) (index uint64) {
 // isCaughtUp reports whether a learner has nearly caught up and is receiving new entries as they are appended.
 func (g *Group) isCaughtUp(id uint64) (ok bool) {
 	g.node.WithProgress(func(other uint64, _ etcdraft.ProgressType, pr tracker.Progress) {
-		ok = ok || other == id && pr.State == tracker.StateReplicate && pr.Match+maxUncommittedEntries/4 >= g.lastIndex
+		ok = ok || (other == id && pr.State == tracker.StateReplicate && pr.Match+maxUncommittedEntries/4 >= g.lastIndex)
 	})
 	return ok
 }
@@ -264,7 +264,7 @@ func (g *Group) TransferLeadership(server string) error {
 	best := uint64(0)
 	for i := range g.members.list {
 		m := &g.members.list[i]
-		if m.ID == g.id || m.Role&Voter == 0 || !g.host.canReach(m) || server != "" && m.Server != server {
+		if m.ID == g.id || m.Role&Voter == 0 || !g.host.canReach(m) || (server != "" && m.Server != server) {
 			continue
 		}
 		if best == 0 || g.matchIndex(m.ID) > g.matchIndex(best) {

@@ -231,7 +231,7 @@ func (g *Group) applyEntry(e *pb.Entry) error {
 			return errors.New("it is not the leader's own")
 		}
 		g.uncommittedBytes -= g.uncommittedSizes[0]
-		g.uncommittedSizes = g.uncommittedSizes[1:]
+		g.uncommittedSizes = slices.Delete(g.uncommittedSizes, 0, 1)
 		g.stateMachineIndex = index
 		g.reportCommitTiming(index)
 		return g.stateMachine.Committed(index)
@@ -263,6 +263,7 @@ func (g *Group) send(m *pb.Message) {
 			g.delayedCommits = append(g.delayedCommits, m)
 			return
 		}
+		g.shrinkProbe(x)
 	} else {
 		g.sendDelayedCommits() // keeps the messages in order; a heartbeat gets here with each tick
 	}
@@ -296,12 +297,12 @@ func (g *Group) sendDelayedCommits() {
 // cases: followers serve reads; the message commits a membership change; or the leader is still probing the follower's
 // log for a matching entry.
 func (g *Group) mustSendCommitIndexNow(m *pb.Message) bool {
-	if r, ok := g.stateMachine.(FollowerReader); !ok || r.ServesReads() || g.unannouncedChangeIndex > 0 && m.GetCommit() >= g.unannouncedChangeIndex {
+	if r, ok := g.stateMachine.(FollowerReader); !ok || r.ServesReads() || (g.unannouncedChangeIndex > 0 && m.GetCommit() >= g.unannouncedChangeIndex) {
 		return true
 	}
 	follows := false
 	g.node.WithProgress(func(id uint64, _ etcdraft.ProgressType, pr tracker.Progress) {
-		follows = follows || id == m.GetTo() && pr.State == tracker.StateReplicate
+		follows = follows || (id == m.GetTo() && pr.State == tracker.StateReplicate)
 	})
 	return !follows
 }
@@ -311,7 +312,7 @@ func (g *Group) mustSendCommitIndexNow(m *pb.Message) bool {
 // instead.
 func (g *Group) CompactLog(index uint64) error {
 	index = min(index, g.applied, g.compactableIndex())
-	if g.err != nil || index <= g.log.LastCompacted().Index || g.recovery != nil && g.recovery.resetPending {
+	if g.err != nil || index <= g.log.LastCompacted().Index || (g.recovery != nil && g.recovery.resetPending) {
 		return g.err
 	}
 	g.saved.members = g.membersAt(index)

@@ -32,6 +32,9 @@ import (
 //	recovering: last term | last index | committed term | committed index | term | known 1
 //	log end: last term | last index | term, 0 if the sender does not lead | known 1
 //	verify position, position verified: disk 8 | run 8 | seq 8 (without group)
+//	fragment: id | offset | total | length, bytes (without group)
+//	snapshot ahead: as snapshot | length, request
+//	snapshot queued: nothing
 //
 // All input is checked against the limits below, and for anything that would make etcd/raft panic.
 const (
@@ -69,6 +72,9 @@ const (
 	partCheckMembership                           // asks whether the sender is still a member; no response means yes
 	partRecovering                                // the sender may have lost entries, and asks where the receiver's log ends
 	partLogEnd                                    // the response to partRecovering
+	partFragment                                  // a piece of a large part (fragment.go)
+	partSnapshotQueued                            // the requested part of a snapshot is waiting for the link
+	partSnapshotAhead                             // the response to a partSnapshotRequest that is expected (readahead.go)
 )
 
 // Flags of a message.
@@ -114,8 +120,15 @@ type framePart struct {
 	known            bool
 	number           uint64          // the number of a snapshot request; in partRecovering and partLogEnd, a term
 	members          members         // for partSnapshot
-	data             []byte          // for partSnapshotRequest and partSnapshot
+	data             []byte          // for partSnapshotRequest, partSnapshot and partFragment
+	request          []byte          // for partSnapshotAhead: the data of the expected request
+	fragment         fragment        // for partFragment
 	positionToVerify journalPosition // the position to verify, for partVerifyPosition and partPositionVerified
+}
+
+// isBulk reports whether x is of a kind that carries log entries or snapshot data.
+func (x *framePart) isBulk() bool {
+	return x.isAppend() || x.kind == partSnapshot || x.kind == partSnapshotAhead
 }
 
 func appendPart(b []byte, p *framePart) []byte {
@@ -123,6 +136,9 @@ func appendPart(b []byte, p *framePart) []byte {
 	b = append(b, byte(p.kind))
 	if p.kind == partVerifyPosition || p.kind == partPositionVerified {
 		return appendJournalPosition(b, p.positionToVerify)
+	}
+	if f := p.fragment; p.kind == partFragment {
+		return append(u(u(u(u(b, f.id), f.offset), f.total), uint64(len(p.data))), p.data...)
 	}
 	b = append(u(b, uint64(len(p.group))), p.group...)
 	b = u(u(b, p.to), p.from)
@@ -142,11 +158,14 @@ func appendPart(b []byte, p *framePart) []byte {
 		}
 	case partSnapshotRequest:
 		b = append(u(u(u(b, p.number), p.logPosition.Index), uint64(len(p.data))), p.data...)
-	case partSnapshot:
+	case partSnapshot, partSnapshotAhead:
 		b = u(u(u(b, p.number), p.logPosition.Index), p.logPosition.Term)
 		b = appendMembers(b, &p.members)
 		b = append(u(b, uint64(len(p.data))), p.data...)
-	case partRemoved, partDroppedByRescue, partCheckMembership, partVerifyPosition, partPositionVerified:
+		if p.kind == partSnapshotAhead {
+			b = append(u(b, uint64(len(p.request))), p.request...)
+		}
+	case partRemoved, partDroppedByRescue, partCheckMembership, partVerifyPosition, partPositionVerified, partFragment, partSnapshotQueued:
 	}
 	return b
 }
@@ -156,6 +175,11 @@ func readPart(v *store.Varints) (p framePart, err error) {
 	if p.kind == partVerifyPosition || p.kind == partPositionVerified {
 		p.positionToVerify = readJournalPosition(v)
 		return p, errIfMalformed(v, true)
+	}
+	if p.kind == partFragment {
+		f := fragment{id: v.Uint(), offset: v.Uint(), total: v.Uint()}
+		p.fragment, p.data = f, v.Bytes(v.Count(1))
+		return p, errIfMalformed(v, f.total <= maxFrameBytes && f.offset < f.total && uint64(len(p.data)) <= f.total-f.offset)
 	}
 	p.group = string(v.Bytes(v.Count(1)))
 	p.to, p.from = v.Uint(), v.Uint()
@@ -168,7 +192,7 @@ func readPart(v *store.Varints) (p framePart, err error) {
 		return p, err
 	case partQuiesce:
 		p.logPosition.Term, p.logPosition.Index = v.Uint(), v.Uint()
-	case partRemoved, partDroppedByRescue, partCheckMembership:
+	case partRemoved, partDroppedByRescue, partCheckMembership, partSnapshotQueued:
 	case partRecovering, partLogEnd:
 		p.logPosition = journal.LogPosition{Term: v.Uint(), Index: v.Uint()}
 		if p.kind == partRecovering {
@@ -178,12 +202,14 @@ func readPart(v *store.Varints) (p framePart, err error) {
 	case partSnapshotRequest:
 		p.number, p.logPosition.Index = v.Uint(), v.Uint()
 		p.data = v.Bytes(v.Count(1))
-	case partSnapshot:
+	case partSnapshot, partSnapshotAhead:
 		p.number, p.logPosition = v.Uint(), journal.LogPosition{Index: v.Uint(), Term: v.Uint()}
 		if p.members, err = readMembers(v); err != nil {
 			return p, err
 		}
-		p.data = v.Bytes(v.Count(1))
+		if p.data = v.Bytes(v.Count(1)); p.kind == partSnapshotAhead {
+			p.request = v.Bytes(v.Count(1))
+		}
 	default:
 		return p, errMalformedFrame
 	}
@@ -248,8 +274,12 @@ func readMessage(v *store.Varints, to, from uint64) (*pb.Message, error) {
 	kind, flags := pb.MessageType(v.Byte()), v.Byte()
 	term, logTerm, index, commit, hint := v.Uint(), v.Uint(), v.Uint(), v.Uint(), v.Uint()
 	n := v.Count(3)
-	if v.Bad || !peerMessageTypes[kind] || flags&^(flagReject|flagTransfer) != 0 || term == 0 || logTerm > term && kind == pb.MsgApp ||
-		n > 0 && kind != pb.MsgApp || n > maxEntriesPerMessage || index > math.MaxUint64/2 || commit > math.MaxUint64/2 || hint > math.MaxUint64/2 {
+	validHeader := peerMessageTypes[kind] && flags&^(flagReject|flagTransfer) == 0 && term != 0
+	validEntries := n == 0
+	if kind == pb.MsgApp {
+		validEntries = logTerm <= term && n <= maxEntriesPerMessage
+	}
+	if v.Bad || !validHeader || !validEntries || max(index, commit, hint) > math.MaxUint64/2 {
 		return nil, errMalformedFrame
 	}
 	// The fields of a pb.Message are pointers. One allocation holds the message and their values.
@@ -274,7 +304,8 @@ func readMessage(v *store.Varints, to, from uint64) (*pb.Message, error) {
 	for i := range n {
 		e := journal.Entry{LogPosition: journal.LogPosition{Index: index + 1 + uint64(i), Term: v.Uint()}, Kind: v.Byte()}
 		e.Data = v.Bytes(v.Count(1))
-		if e.Term < last || e.Term > term || e.Kind != byte(pb.EntryNormal) && e.Kind != byte(pb.EntryConfChangeV2) || len(e.Data) > maxEntryBytes {
+		knownKind := e.Kind == byte(pb.EntryNormal) || e.Kind == byte(pb.EntryConfChangeV2)
+		if e.Term < last || e.Term > term || !knownKind || len(e.Data) > maxEntryBytes {
 			return nil, errMalformedFrame
 		}
 		last = e.Term

@@ -24,6 +24,8 @@ func FuzzFrame(f *testing.F) {
 		{kind: partRecovering, group: "g", to: 1, from: 2, logPosition: at, committed: at, number: 3, known: true},
 		{kind: partLogEnd, group: "g", to: 1, from: 2, logPosition: at, number: 3},
 		{kind: partSnapshot, group: "g", to: 1, from: 2, number: 1, logPosition: at, members: m, data: []byte("state")},
+		{kind: partSnapshotAhead, group: "g", to: 1, from: 2, number: 1, logPosition: at, members: m, data: []byte("state"), request: []byte("ask")},
+		{kind: partSnapshotQueued, group: "g", to: 1, from: 2}, {kind: partFragment, fragment: fragment{id: 1, offset: 2, total: 9}, data: []byte("piece")},
 		{kind: partMessage, group: "g", to: 1, from: 2, message: app},
 	} {
 		f.Add(appendPart(nil, &p))

@@ -70,6 +70,8 @@ type Group struct {
 
 	timed []entryCommitTiming // the uncommitted entries that were passed to TrackCommitTiming, oldest first
 
+	probesThisTick map[uint64]int // by follower ID; see admitHeartbeatResponse
+
 	learnerSeenAt map[uint64]int // by learner ID: the tick at which its last message arrived
 
 	snapshotSentAt    int    // the tick when a replica was last sent a part of a snapshot
@@ -77,6 +79,8 @@ type Group struct {
 
 	campaignTicksLeft int    // remaining ticks during which campaignSoon tries to start an election
 	unknownSender     Member // the last sender that is not in this replica's membership yet
+
+	readAheads map[uint64]*readAhead // the transfers that this member serves, by the receiver's member ID
 
 	recovery         *logRecovery // nil unless this member is recovering
 	catchUp          catchUp
@@ -205,7 +209,7 @@ func (h *Host) RestartGroup(name string, stateMachine StateMachine) (*Group, err
 // joinGroup creates this server's member of a group that has just added this server. x must be the first message from
 // the group's leader. joinGroup returns nil for any other message, or if this server must not join.
 func (h *Host) joinGroup(p *peer, x *framePart) *Group {
-	if x.kind != partMessage || x.message.GetType() != pb.MsgApp && x.message.GetType() != pb.MsgHeartbeat {
+	if x.kind != partMessage || (x.message.GetType() != pb.MsgApp && x.message.GetType() != pb.MsgHeartbeat) {
 		return nil
 	}
 	l := h.opt.Journal.Log(x.group)
@@ -258,7 +262,7 @@ func (g *Group) start() error {
 	if g.saved.unusable {
 		g.stateMachineIndex = 0
 	}
-	g.catchUp.needed = g.saved.unusable || base.Index > 1 && g.stateMachineIndex < base.Index
+	g.catchUp.needed = g.saved.unusable || (base.Index > 1 && g.stateMachineIndex < base.Index)
 	g.callRaftRecoveringPanic(func() error {
 		node, err := etcdraft.NewRawNode(&etcdraft.Config{
 			ID: g.id, ElectionTick: electionTicks, HeartbeatTick: heartbeatTicks, Storage: storage{g}, Applied: base.Index,

@@ -70,7 +70,7 @@ func (w *world) deliverUntilIdle(t *testing.T) {
 		}
 		for n, s := range w.servers {
 			for from := range w.links {
-				busy = busy || s.host != nil && len(w.links[from][n]) > 0
+				busy = busy || (s.host != nil && len(w.links[from][n]) > 0)
 			}
 		}
 	}
@@ -316,7 +316,7 @@ func TestQuiescedGroupsAreSilent(t *testing.T) {
 			}
 			s.host.ProcessReadyGroups()
 			for to, frames := range w.links[n] {
-				if len(frames) > 1 || len(frames) == 1 && len(frames[0]) != frameHeaderBytes {
+				if len(frames) > 1 || (len(frames) == 1 && len(frames[0]) != frameHeaderBytes) {
 					t.Fatalf("%s sends %d frames to %s", s.name, len(frames), w.servers[to].name)
 				}
 				for _, frame := range frames {

@@ -31,7 +31,7 @@ const (
 	savePositionsTicks = 10 // how often the journal positions of other servers are persisted
 )
 
-// Options configure a Host. All are required.
+// Options configure a Host. All are required unless their comment says otherwise.
 type Options struct {
 	Server    string // the name of this server
 	Journal   *journal.Journal
@@ -44,14 +44,14 @@ type Options struct {
 	Boot uint64
 	// Unsynced allows entries to be acknowledged before they are synced. It requires journal.Options.Unsynced.
 	Unsynced bool
-	// PeersAreUpgraded reports whether the other servers support recovery (recovery.go) and read index requests
-	// (readindex.go). Earlier versions do not.
-	PeersAreUpgraded func() bool
+	// OnServerSilent is called when another server becomes unreachable because nothing arrives from it. It may be nil.
+	OnServerSilent func(server string)
 }
 
 // Host runs all groups of a server. See the package comment for how it is driven.
 type Host struct {
 	opt                  Options
+	pacer                Pacer             // opt.Transport, or nil if that is no Pacer
 	self                 journalPosition   // the current position of this server's journal
 	runs                 []serverRun       // this server's most recent runs, oldest first
 	peerPositions        []journalPosition // the last known journal positions of other servers, one per disk
@@ -77,6 +77,7 @@ type Host struct {
 	// lastSnapshotRequestID is the counter that numbers snapshot requests. It starts at a random value, so that a late response to
 	// a request from before a restart is not mistaken for the response to a new request.
 	lastSnapshotRequestID uint64
+	lastFragmentedID      uint64 // numbers the messages that are sent in fragments
 }
 
 // Batch is a set of journal writes, together with the messages that may be sent only after those writes are on disk.
@@ -112,6 +113,7 @@ func (b *Batch) CanWriteInline() bool {
 // records a new random ID for this run of the server, which lasts from startup to exit.
 func Open(opt Options) (*Host, error) {
 	h := &Host{opt: opt, nextBatch: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequestID: randomID() >> 32}
+	h.pacer, _ = opt.Transport.(Pacer)
 	if err := h.recordStartupInJournal(); err != nil {
 		return nil, fmt.Errorf("open groups: %w", err)
 	}
@@ -251,7 +253,11 @@ func (h *Host) Tick() {
 		if p.silentTicks++; p.silentTicks == unreachableTicks && !p.unreachable {
 			p.unreachable = true
 			h.handleServerLost(p)
+			if h.opt.OnServerSilent != nil {
+				h.opt.OnServerSilent(p.name)
+			}
 		}
+		h.tickBacklogs(p)
 		if !p.sentThisTick && len(p.outFrame) == 0 {
 			// An empty frame serves as a heartbeat between servers.
 			h.beginFrame(p)
@@ -272,10 +278,7 @@ func (h *Host) ContactNewMembers() {
 		return
 	}
 	for _, p := range h.peers {
-		if len(p.outFrame) == 0 {
-			h.beginFrame(p)
-		}
-		p.mustFlush = true
+		h.sendFrameSoon(p)
 	}
 	for _, g := range h.awake {
 		// An extra tick cannot cause an election, or the loss of a quorum, while the leader is the only voter.
@@ -297,7 +300,9 @@ func (h *Host) Receive(from string, frame []byte) error {
 	if h.err != nil {
 		return nil
 	}
-	if from == "" || from == h.opt.Server || len(from) > maxServerNameBytes || len(frame) < frameHeaderBytes || len(frame) > maxFrameBytes || frame[0] != frameVersion {
+	validSender := from != "" && from != h.opt.Server && len(from) <= maxServerNameBytes
+	validSize := len(frame) >= frameHeaderBytes && len(frame) <= maxFrameBytes
+	if !validSender || !validSize || frame[0] != frameVersion {
 		return fmt.Errorf("frame of %d bytes from %q: %w", len(frame), from, errMalformedFrame)
 	}
 	v := store.Varints{Rest: frame[1:]}
@@ -323,6 +328,10 @@ func (h *Host) Receive(from string, frame []byte) error {
 			h.send(p, &framePart{kind: partPositionVerified, positionToVerify: x.positionToVerify})
 		case x.kind == partPositionVerified:
 			h.acceptRestartedPeer(p, now, x.positionToVerify)
+		case accepted && x.kind == partFragment:
+			if err := h.receiveFragment(p, &x); err != nil {
+				return fmt.Errorf("fragments from %s: %w", from, err)
+			}
 		case accepted:
 			h.dispatch(p, &x)
 		}
@@ -335,7 +344,8 @@ func (h *Host) markPeerAlive(p *peer, now journalPosition) {
 	p.silentTicks = 0
 	if p.run != now.run {
 		// The server has restarted. Drop the unsent messages, which were meant for its previous process.
-		p.run, p.outFrame = now.run, nil
+		p.run, p.outFrame, p.outFrameHasBulk, p.inFragments = now.run, nil, false, inFragments{}
+		p.dropBacklogs()
 	}
 	before := p.disk
 	if p.disk = now.disk; before != 0 && before != now.disk {
@@ -380,17 +390,18 @@ func (h *Host) dispatch(p *peer, x *framePart) {
 // ProcessReadyGroups processes what earlier calls have queued: it applies committed entries and sends messages. It returns the next
 // batch to write. It returns nil if there is nothing to write, or if another batch is still being written.
 func (h *Host) ProcessReadyGroups() *Batch {
-	for len(h.dirty) > 0 {
-		g := h.dirty[0]
-		h.dirty = h.dirty[1:]
+	for i := 0; i < len(h.dirty); i++ { // processing a group may queue more
+		g := h.dirty[i]
 		g.dirty = false
 		if g.processReady(); g.leads && g.isAddingMembers() {
 			// Add members without waiting for a tick, because a client may be waiting for a new stream.
 			g.advanceMembership()
 		}
 	}
+	clear(h.dirty)
+	h.dirty = h.dirty[:0]
 	for _, p := range h.peers {
-		if p.mustFlush {
+		if h.drainBacklogs(p); p.mustFlush {
 			h.sendFrame(p)
 		}
 	}

@@ -21,7 +21,7 @@ func (g *Group) truncateToAcceptedEntries(m *pb.Message) bool {
 		return true
 	}
 	for i, e := range m.GetEntries() {
-		if term, known := g.log.Term(e.GetIndex()); known && term == e.GetTerm() || e.GetIndex() <= g.applied {
+		if term, known := g.log.Term(e.GetIndex()); (known && term == e.GetTerm()) || e.GetIndex() <= g.applied {
 			continue
 		}
 		if e.GetType() == pb.EntryNormal && len(e.GetData()) > 0 && !l.HasSpaceForEntry(e.GetData()) {

@@ -86,7 +86,9 @@ func readMembers(v *store.Varints) (m members, err error) {
 			x.Disk = binary.LittleEndian.Uint64(disk)
 		}
 		x.Role = Role(v.Byte())
-		if x.ID == 0 || x.ID > m.highestID || x.Server == "" || len(x.Server) > maxServerNameBytes || x.Role&^allRoles != 0 || m.find(x.ID) != nil {
+		validID := x.ID != 0 && x.ID <= m.highestID && m.find(x.ID) == nil
+		validServer := x.Server != "" && len(x.Server) <= maxServerNameBytes
+		if !validID || !validServer || x.Role&^allRoles != 0 {
 			return m, errMalformedMembers
 		}
 		m.list = append(m.list, x)

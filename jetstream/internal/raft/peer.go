@@ -28,7 +28,7 @@ import (
 
 // ErrJournalReverted means that the journal was reverted to an earlier state, for example from a backup, and must not be used
 // any more. Call journal.Quarantine and open a new journal, with which the server joins its groups as a new member.
-var ErrJournalReverted = errors.New("journal has less than other servers have heard of it")
+var ErrJournalReverted = errors.New("journal lacks entries that this server has acknowledged to others")
 
 const (
 	diskLogName          = "$disk"  // the log that stores this journal's disk ID and runs
@@ -57,6 +57,11 @@ type peer struct {
 	sentThisTick bool   // a frame was sent since the last tick
 	silentTicks  int    // ticks since the last frame from the server
 	unreachable  bool
+
+	outFrameHasBulk bool       // outFrame counts against the window
+	backlogs        []*backlog // in the order of their turns
+	outFragments    outFragments
+	inFragments     inFragments
 }
 
 // encodeIdentity encodes the journal's disk ID and this server's runs. Each number takes 8 bytes:
@@ -189,6 +194,23 @@ func (h *Host) send(p *peer, x *framePart) {
 
 // sendByNextTick queues a message for a server, but lets it wait until the next tick.
 func (h *Host) sendByNextTick(p *peer, x *framePart) {
+	if h.pacer != nil && x.isBulk() {
+		h.sendBulk(p, x)
+		return
+	}
+	h.appendToFrame(p, x)
+}
+
+// sendFrameSoon makes the next call of ProcessReadyGroups send a frame to a server, even an empty one.
+func (h *Host) sendFrameSoon(p *peer) {
+	if len(p.outFrame) == 0 {
+		h.beginFrame(p)
+	}
+	p.mustFlush = true
+}
+
+// appendToFrame adds a message to the outgoing frame for a server.
+func (h *Host) appendToFrame(p *peer, x *framePart) {
 	if len(p.outFrame) == 0 {
 		h.beginFrame(p)
 	}
@@ -211,7 +233,12 @@ func (h *Host) sendFrame(p *peer) {
 	}
 	binary.LittleEndian.PutUint64(p.outFrame[frameHeaderBytes-16:], h.self.seq)
 	binary.LittleEndian.PutUint64(p.outFrame[frameHeaderBytes-8:], p.disk+p.run)
-	h.opt.Transport.Send(p.name, p.outFrame)
+	if p.outFrameHasBulk {
+		p.outFrameHasBulk = false
+		h.pacer.SendBulk(p.name, p.outFrame)
+	} else {
+		h.opt.Transport.Send(p.name, p.outFrame)
+	}
 	if p.outFrame, p.sentThisTick, p.mustFlush = p.outFrame[:0], true, false; cap(p.outFrame) > MaxReusedFrameBytes {
 		p.outFrame = nil
 	}

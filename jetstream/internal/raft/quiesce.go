@@ -16,6 +16,7 @@ import (
 // tick advances the group's clock by a tenth of a second. It is not called while the group is quiesced.
 func (g *Group) tick() {
 	g.idleTicks++
+	g.probesThisTick = nil
 	switch {
 	case g.recovery != nil:
 		g.tickRecovery()
@@ -84,7 +85,11 @@ func (g *Group) tickTransfer() {
 // mayQuiesce reports whether the leader may quiesce the group: the group is idle, a majority is reachable, and every
 // reachable member has all entries.
 func (g *Group) mayQuiesce() bool {
-	if !g.leads || g.idleTicks < quiesceTicks || len(g.uncommittedSizes) > 0 || g.lastReadConfirmed < g.lastReadRequested || g.applied != g.lastIndex || g.members.isJoint() || g.transferTicksLeft != 0 {
+	if !g.leads || g.idleTicks < quiesceTicks {
+		return false
+	}
+	hasPendingWork := len(g.uncommittedSizes) > 0 || g.lastReadConfirmed < g.lastReadRequested || g.applied != g.lastIndex
+	if hasPendingWork || g.members.isJoint() || g.transferTicksLeft != 0 {
 		return false
 	}
 	equal, voters, living := true, 0, 0
@@ -132,8 +137,11 @@ func (g *Group) quiesce() {
 // applied all of the leader's entries.
 func (g *Group) quiesceWithLeader(x *framePart) {
 	st := g.node.BasicStatus()
-	if st.Lead == x.from && st.GetTerm() == x.logPosition.Term && st.GetCommit() == x.logPosition.Index && g.applied == x.logPosition.Index && g.log.LastPosition() == x.logPosition &&
-		!g.catchUp.needed && g.recovery == nil && !g.quiesced {
+	if st.Lead != x.from || st.GetTerm() != x.logPosition.Term {
+		return
+	}
+	hasAppliedAll := st.GetCommit() == x.logPosition.Index && g.applied == x.logPosition.Index && g.log.LastPosition() == x.logPosition
+	if hasAppliedAll && !g.catchUp.needed && g.recovery == nil && !g.quiesced {
 		g.quiesce()
 	}
 }
@@ -234,6 +242,7 @@ func (g *Group) receiveFramePart(p *peer, x *framePart) {
 	} else if g.leads && m.Role&Learner != 0 {
 		g.markLearnerSeen(m.ID)
 	}
+	// Handlers that keep the part get a copy, so that the frequent kinds need no allocation.
 	switch x.kind {
 	case partMessage:
 		if g.quiesced && x.message.GetType() == pb.MsgHeartbeatResp {
@@ -253,15 +262,19 @@ func (g *Group) receiveFramePart(p *peer, x *framePart) {
 		g.unquiesce()
 		g.serveLogEndRequest(p, x)
 	case partLogEnd:
-		g.receiveLogEnd(x)
+		g.receiveLogEnd(new(*x))
 	case partSnapshotRequest:
 		g.unquiesce()
-		g.sendSnapshot(snapshotRequest{from: p, part: *x, deadlineTick: g.host.ticks + snapshotTimeoutTicks}, g.applied)
+		g.handleSnapshotRequest(p, x)
 	case partSnapshot:
-		g.receiveSnapshot(x)
+		g.receiveSnapshot(new(*x))
+	case partSnapshotAhead:
+		g.receiveSnapshotAhead(new(*x))
+	case partSnapshotQueued:
+		g.extendSnapshotTimeout(x.from)
 	case partDroppedByRescue:
 		g.stopAfterRescueByPeer()
-	case partCheckMembership, partVerifyPosition, partPositionVerified:
+	case partCheckMembership, partVerifyPosition, partPositionVerified, partFragment:
 	}
 }
 
@@ -279,6 +292,10 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 	case pb.MsgSnap:
 		g.handleSnapshotOffer(p, m)
 		return
+	case pb.MsgHeartbeatResp:
+		if !g.admitHeartbeatResponse(m.GetFrom()) {
+			return
+		}
 	case pb.MsgTimeoutNow:
 		if g.catchUp.needed {
 			return

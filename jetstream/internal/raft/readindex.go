@@ -12,14 +12,10 @@ import (
 
 // ReadIndex asks the other members to confirm that this member is still the leader, and returns the number of the
 // request. If a majority confirms it, ReadIndexConfirmed is called on the state machine, which must be a ReadIndexer;
-// otherwise Follow is called. ReadIndex returns 0 if some servers run an earlier version that does not support read
-// index requests.
+// otherwise Follow is called.
 func (g *Group) ReadIndex() (request uint64, err error) {
 	if g.processReady(); !g.leads {
 		return 0, ErrNotLeader
-	}
-	if !g.host.opt.PeersAreUpgraded() {
-		return 0, nil
 	}
 	g.unquiesce()
 	g.lastReadRequested++

@@ -113,7 +113,7 @@ func (h *Host) RecordCleanShutdown() error {
 
 // mayAckBeforeSync reports whether the given entries may be acknowledged before they are synced.
 func (g *Group) mayAckBeforeSync(entries []*pb.Entry) bool {
-	if f, ok := g.stateMachine.(UnsyncedAcker); !ok || !g.host.opt.Unsynced || !f.AcksBeforeSync() || !g.host.opt.PeersAreUpgraded() {
+	if f, ok := g.stateMachine.(UnsyncedAcker); !ok || !g.host.opt.Unsynced || !f.AcksBeforeSync() {
 		return false
 	}
 	for _, e := range entries {
@@ -145,7 +145,7 @@ func (g *Group) lastPosition() journal.LogPosition {
 
 // isBehind reports whether a log that ends at position a is less up to date than a log that ends at position b.
 func isBehind(a, b journal.LogPosition) bool {
-	return a.Term < b.Term || a.Term == b.Term && a.Index < b.Index
+	return a.Term < b.Term || (a.Term == b.Term && a.Index < b.Index)
 }
 
 // tickRecovery advances a recovering member by one tick.

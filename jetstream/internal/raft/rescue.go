@@ -30,7 +30,7 @@ import (
 var ErrDroppedByRescue = fmt.Errorf("%w, which was rescued without this replica", ErrRemoved)
 
 // errRescuing is a group's error while its rescue entry is being written. It suspends the group until then.
-var errRescuing = errors.New("the group is about to go on alone")
+var errRescuing = errors.New("the group is being rescued")
 
 // rescueIDRange is the size of the range from which the new ID of a rescued member is chosen at random.
 const rescueIDRange = 1 << 20
@@ -40,7 +40,7 @@ const rescueIDRange = 1 << 20
 func (h *Host) Rescue(name string) error {
 	g := h.Group(name)
 	if g == nil || h.err != nil {
-		return errors.Join(fmt.Errorf("group %s has no copy on this server that is open", name), h.err)
+		return errors.Join(fmt.Errorf("group %s has no open replica on this server", name), h.err)
 	}
 	g.processReady()
 	if err := g.checkRescueAllowed(); err != nil {
@@ -50,7 +50,7 @@ func (h *Host) Rescue(name string) error {
 	// highestID, so leave a gap of maxMembers.
 	id := g.members.highestID + maxMembers + randomID()%rescueIDRange
 	if !validMemberID(id + rescueIDRange) {
-		return fmt.Errorf("group %s has no numbers left for members", name)
+		return fmt.Errorf("group %s has no member IDs left", name)
 	}
 	self := Member{ID: id, Server: h.opt.Server, Disk: h.self.disk, Role: Voter}
 	data, err := proto.Marshal(&pb.ConfChangeV2{Context: appendMembers(nil, &members{highestID: id, rescuedID: id, list: []Member{self}})})
@@ -76,7 +76,10 @@ func (h *Host) Rescue(name string) error {
 func (g *Group) OtherVoterIfLost() string {
 	voters := slices.DeleteFunc(slices.Clone(g.members.list), func(m Member) bool { return m.Role == Learner })
 	own := slices.IndexFunc(voters, func(m Member) bool { return m.ID == g.id })
-	if len(voters) != 2 || own < 0 || g.members.isJoint() || g.recovery != nil || g.checkRescueAllowed() != nil || g.mayHaveUnappliedAddVoter() {
+	if len(voters) != 2 || own < 0 || g.members.isJoint() {
+		return ""
+	}
+	if g.recovery != nil || g.checkRescueAllowed() != nil || g.mayHaveUnappliedAddVoter() {
 		return ""
 	}
 	return voters[1-own].Server
@@ -115,10 +118,10 @@ func (g *Group) checkRescueAllowed() error {
 		return errors.Join(fmt.Errorf("group %s needs no rescue: server %q leads it", g.name, server), g.err)
 	}
 	if g.catchUp.needed {
-		return fmt.Errorf("group %s: the copy on this server is not whole: it was about to get what it lacks", g.name)
+		return fmt.Errorf("group %s: the replica on this server is incomplete: it was waiting for a snapshot", g.name)
 	}
 	if !g.lacksMajority() {
-		return fmt.Errorf("group %s needs no rescue: enough of its servers are there, or were a moment ago, and will elect", g.name)
+		return fmt.Errorf("group %s needs no rescue: a majority of its servers is online, or was a moment ago, and will elect a leader", g.name)
 	}
 	return nil
 }
@@ -155,7 +158,7 @@ func (h *Host) isMemberLost(m *Member) bool {
 		return m.Disk != h.self.disk
 	}
 	p := h.peer(m.Server)
-	return p.disk != 0 && p.disk != m.Disk || p.silentTicks >= memberLostTicks
+	return (p.disk != 0 && p.disk != m.Disk) || p.silentTicks >= memberLostTicks
 }
 
 // reopenAfterReset reopens the group after a rescue or a reset of its log has been written.

@@ -45,6 +45,13 @@ type Replayer interface {
 	Replay(index uint64, entry []byte) error
 }
 
+// SnapshotPredictor is a state machine whose snapshots can be sent ahead of the requests for their parts (readahead.go).
+type SnapshotPredictor interface {
+	// NewSnapshotPredictor returns a function for one transfer, which is called with each request and the part that
+	// responds to it. The function returns the next request of the receiving replica, or nil if it cannot tell.
+	NewSnapshotPredictor() func(request, part []byte) []byte
+}
+
 // LeadershipTransferPreparer is a state machine that needs to propose pending changes before leadership is transferred.
 type LeadershipTransferPreparer interface {
 	// PrepareTransfer is called when leadership should move to another server. When the state machine is ready, it
@@ -97,4 +104,24 @@ var ErrPending = errors.New("the state machine returns the result later")
 type Transport interface {
 	// Send sends a frame without blocking, or drops it. It must not retain the slice after it returns.
 	Send(server string, frame []byte)
+}
+
+// Pacer is a Transport that limits the bulk data in flight to each server (backlog.go). Without this interface, bulk
+// data is sent at once.
+type Pacer interface {
+	// Window returns the current window for a server.
+	Window(server string) Window
+	// SendBulk is like Send, but counts the frame against the window until the server has acknowledged it. The server
+	// does that with any frame that it sends back.
+	SendBulk(server string, frame []byte)
+}
+
+// Window says how much bulk data may be sent to a server.
+type Window struct {
+	Bytes int // how many bytes may be in flight
+	Free  int // Bytes less the bytes in flight; may be negative
+	// IsLong is set if a round trip takes long enough that waiting for one wastes much of the link.
+	IsLong bool
+	// AcceptsFragments is set if the server knows the kinds of parts from partFragment on. Earlier versions do not.
+	AcceptsFragments bool
 }

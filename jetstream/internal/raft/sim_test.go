@@ -69,6 +69,7 @@ type world struct {
 	acksBeforeSync bool // entries are acknowledged before they are synced
 	faultsPaused   bool // no faults are injected, and no random proposals are made
 	slowMachines   bool // state machines sometimes return ErrPending
+	isPaced        bool // the servers have a pacedTransport
 	errs           []error
 	steps          int
 	log            []string
@@ -105,7 +106,7 @@ func (x simTransport) Send(to string, frame []byte) {
 	if i == x.from {
 		x.w.recordError(fmt.Errorf("%s sends to itself", to))
 	}
-	if x.w.partitioned[x.from][i] || !x.w.faultsPaused && x.w.rng.IntN(40) == 0 {
+	if x.w.partitioned[x.from][i] || (!x.w.faultsPaused && x.w.rng.IntN(40) == 0) {
 		return
 	}
 	x.w.links[x.from][i] = append(x.w.links[x.from][i], slices.Clone(frame))
@@ -162,8 +163,12 @@ func (w *world) start(n int) error {
 		}
 		return nil
 	}
+	transport := Transport(simTransport{w, n})
+	if w.isPaced {
+		transport = pacedTransport{simTransport{w, n}}
+	}
 	s.host, err = Open(Options{
-		Server: s.name, Journal: j, Transport: simTransport{w, n}, Join: join, Boot: s.disk.Boot(), Unsynced: w.acksBeforeSync, PeersAreUpgraded: func() bool { return true },
+		Server: s.name, Journal: j, Transport: transport, Join: join, Boot: s.disk.Boot(), Unsynced: w.acksBeforeSync,
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.name, err)
@@ -250,7 +255,7 @@ func (w *world) healthy() bool {
 			}
 			g := s.host.Group(groupName(i))
 			m := g.members.findByServerAndDiskID(name, s.host.self.disk)
-			if m == nil || m.Role != Voter || g.recovery != nil || len(g.members.list) != len(want) || g.catchUp.needed || list != nil && !slices.Equal(list, g.members.list) {
+			if m == nil || m.Role != Voter || g.recovery != nil || len(g.members.list) != len(want) || g.catchUp.needed || (list != nil && !slices.Equal(list, g.members.list)) {
 				return false
 			}
 			list = g.members.list
@@ -701,6 +706,10 @@ func simulate(seed uint64, steps int, plant defect, forgets bool) (*world, error
 	if err != nil {
 		return w, err
 	}
+	return w, w.run(steps)
+}
+
+func (w *world) run(steps int) error {
 	w.slowMachines = true
 	for n := 0; n < steps || !w.hasConverged(); n++ {
 		if w.faultsPaused && w.healthy() && n < steps {
@@ -710,20 +719,20 @@ func simulate(seed uint64, steps int, plant defect, forgets bool) (*world, error
 			w.faultsPaused, w.partitioned = true, [simServers][simServers]bool{}
 		}
 		if n > steps+300_000 {
-			return w, fmt.Errorf("does not settle:%s", w)
+			return fmt.Errorf("does not settle:%s", w)
 		}
 		if n%50 == 0 {
 			w.applyDesiredServers()
 		}
 		w.steps = n
 		if err := w.step(); err != nil {
-			return w, fmt.Errorf("step %d: %w", n, err)
+			return fmt.Errorf("step %d: %w", n, err)
 		}
 		if len(w.errs) > 0 {
-			return w, fmt.Errorf("step %d: %w", n, w.errs[0])
+			return fmt.Errorf("step %d: %w", n, w.errs[0])
 		}
 	}
-	return w, w.verify()
+	return w.verify()
 }
 
 // verify checks that everything acknowledged is in all replicas.

@@ -16,7 +16,7 @@ func TestTimedEntryNamesFirstMajority(t *testing.T) {
 			if !slices.Equal(majority, want) {
 				t.Errorf("N%d is slow: the majority is %v", slow+1, majority)
 			}
-			if written.IsZero() || slow == 0 && written.Before(committed) || slow > 0 && committed.Before(written) {
+			if written.IsZero() || (slow == 0 && written.Before(committed)) || (slow > 0 && committed.Before(written)) {
 				t.Errorf("N%d is slow: written at %v, committed at %v", slow+1, written, committed)
 			}
 		})

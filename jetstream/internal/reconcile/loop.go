@@ -33,6 +33,8 @@ type Result struct {
 	// Missing is set if the stream is not open on this server. NoAccount is set if the reason is that its account is
 	// not loaded or has no JetStream.
 	Missing, NoAccount bool
+	// RetryAt is when the next step is due, or zero if that is not known. The Loop then retries no later.
+	RetryAt time.Time
 }
 
 // Status is the last result of a stream that is out of sync.
@@ -177,8 +179,14 @@ func (l *Loop) scheduleRetryLocked(name string, a *accountReconcileState) {
 		return
 	}
 	a.delay = min(max(2*a.delay, minDelay), maxDelay)
+	delay := a.delay
+	for _, s := range a.outOfSync {
+		if left := time.Until(s.RetryAt); left > 0 {
+			delay = min(delay, left)
+		}
+	}
 	var timer *time.Timer
-	timer = time.AfterFunc(a.delay, func() {
+	timer = time.AfterFunc(delay, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if a.timer != timer {

@@ -12,6 +12,8 @@ import (
 // LocalState is the state that this server has locally for one stream name.
 type LocalState struct {
 	Server string // the name of this server
+	// Standalone is set if the server is not clustered.
+	Standalone bool
 	// MetaCurrent is set if the meta group has a leader and this server has caught up with it.
 	MetaCurrent bool
 	// AccountLoaded is set if the account is loaded and has JetStream. Otherwise none of its streams is open.
@@ -21,11 +23,15 @@ type LocalState struct {
 	ID string
 	// Replica is set if the open stream is replicated.
 	Replica *Replica
+	// Stored is set if a stream is on disk and not open, and its metadata can be read.
+	Stored *Stored
+	// Failed is set if the open stream has halted or its replica has failed, and it is due to be reopened.
+	Failed bool
+	// AwaitsRetry is set if the stream has halted or could not be reopened, and the next attempt is not due yet.
+	AwaitsRetry bool
 	// OfflineReason is the reason why a stream on disk is not open, and Cause classifies that reason.
 	OfflineReason string
 	Cause         OfflineCause
-	// OfflineID is the ID of the offline stream. It is set only if Cause is NameTaken.
-	OfflineID string
 	// Superseded is set if a newer stream has taken the name or the subjects of the stream that is open or offline on
 	// this server.
 	Superseded bool
@@ -60,7 +66,6 @@ type Replica struct {
 	DesiredServers  []string // the servers that were last passed to the group's SetDesiredServers
 	Removed         bool     // the replica was removed from its group
 	DroppedByRescue bool     // the group has continued without the replica, whose data may therefore differ
-	Failed          bool     // the replica has failed and is due to be reopened
 	Leads           bool
 	// NeverJoined is set if the replica is empty and has not been added to its Raft group yet.
 	NeverJoined bool
@@ -101,18 +106,25 @@ const (
 	ContinueAlone                       // continue without the lost member of a two-member group; no data is lost
 	Create                              // create an empty replica, which the group then adds as a member
 	Recreate                            // recreate an unreplicated memory stream that was lost when its server stopped
-	OpenOfflineStream                   // open an offline stream
-	Reopen                              // close and reopen a failed replica
+	OpenUnreplicated                    // open the stream on disk without a Raft group
+	OpenReplica                         // open the replica on disk, and restart its group
+	OpenAndBootstrap                    // open the unreplicated stream on disk as the first replica of a new group
+	DiscardStored                       // remove the replica on disk and its Raft log, because its stream or group has ended
+	QuarantineStored                    // quarantine the replica on disk, because its stream has another group
+	RefuseUnassigned                    // keep the replica on disk offline, with the cause Unassigned
+	RefuseNameTaken                     // keep the stream on disk offline, with the cause NameTaken
+	RefuseUnclustered                   // keep the replica on disk offline, because the server is standalone
+	CloseFailed                         // close a stream that has failed, so that it can be opened again
 	ReplaceReplica                      // quarantine the replica, and create a new one if the stream is assigned here
 	QuarantineOffline                   // quarantine the directory of an offline stream
 	QuarantineSuperseded                // quarantine a stream that a newer stream has replaced
 	QuarantineDeleted                   // quarantine a stream that kept storing messages after it was deleted
 	QuarantineIfDropped                 // quarantine a replica if the stream's leader confirms that it is no longer a member
 	QuarantineMigrated                  // quarantine a migrated replica, because another server's replica was chosen
-	Bootstrap                           // bootstrap the Raft group from the unreplicated stream
+	CloseForBootstrap                   // close the unreplicated stream, so that it can bootstrap its group
 	SetDesiredServers                   // tell the group which servers it should have
 	AssignMissingReplicas               // assign the missing replicas to other servers
-	Dissolve                            // dissolve the Raft group, and continue as an unreplicated stream
+	Dissolve                            // dissolve the Raft group and close the replica, so that it can continue unreplicated
 )
 
 // Step is the next action to take, with the reason for it.
@@ -135,6 +147,8 @@ func NextStep(want *meta.Assignment, have *LocalState) Step {
 		return Step{Wait, "it is empty and has no assignment, and is not served until there is a meta leader"}
 	case have.CreateAbandoned:
 		return Step{Unassign, "its create has failed, and it is still assigned"}
+	case have.Stored != nil && have.Stored.IsDue:
+		return nextStepForStoredStream(want, have)
 	case deleted && have.StoredAfterDeletion:
 		return Step{QuarantineDeleted, "it was deleted, and has stored messages since"}
 	case deleted && have.AccountLoaded:
@@ -143,32 +157,36 @@ func NextStep(want *meta.Assignment, have *LocalState) Step {
 		return Step{DeleteFiles, "it was deleted and its files are still here"}
 	case have.HasLeftoverFiles:
 		return Step{DeleteLeftoverFiles, "files of a deleted stream are still here"}
-	case have.Replica != nil && want != nil && want.ID == have.ID && want.IsReplicaObsolete(have.Replica.Group, have.Server):
+	case have.Replica != nil && isReplicaObsolete(want, have.ID, have.Replica.Group, have.Server):
 		return Step{DropReplica, "its replica was dropped and is still open"}
-	case have.Replica != nil && have.Replica.Failed:
-		return Step{Reopen, "its replica has failed"}
+	case have.Failed:
+		return Step{CloseFailed, "it has failed"}
 	case have.Superseded && have.MetaCurrent:
 		return Step{QuarantineSuperseded, "a newer stream has its name or subjects"}
 	case have.Superseded:
 		return Step{Wait, "a newer stream has its name or subjects, as far as is known without a meta leader"}
-	// The stream went offline for lack of an assignment, and now has one. Open it even if the assignment names other
-	// servers or records a deletion, because the code that opens a stream handles those cases too.
+	// The stream went offline for lack of an assignment, and now has one. That may name other servers or record a deletion.
 	case want != nil && have.Cause == Unassigned:
-		return Step{OpenOfflineStream, "it is offline: " + have.OfflineReason}
-	case want == nil || want.StreamConfig == nil:
+		return nextStepForStoredStream(want, have)
+	case have.AwaitsRetry && have.ID != "":
+		return Step{Wait, "it has halted after an internal error"}
+	case have.AwaitsRetry:
+		return Step{Wait, "it is offline: " + have.OfflineReason}
+	case !want.IsLive():
 		return Step{}
 	}
-	assigned := slices.Contains(want.Members, have.Server)
+	assigned, bootstraps := want.HasMember(have.Server), want.BootstrapServer == have.Server
+	// An unreplicated stream that moves to other servers must first bootstrap its group here.
+	isMovingAway := have.ID == want.ID && bootstraps && want.IsReplicated()
+	isStoredHere := have.Stored != nil && have.Stored.ID == want.ID
 	switch {
 	case have.Replica != nil:
 		return nextStepForReplica(want, have, assigned)
 	// The stream went offline because it was assigned to a former name of this server. It is now assigned to the
 	// current name.
-	case have.OfflineID == want.ID && want.BootstrapServer == have.Server:
-		return Step{OpenOfflineStream, "it is offline: " + have.OfflineReason}
-	case !assigned && (have.ID != want.ID || want.BootstrapServer != have.Server || want.Group == ""):
-		// The stream is not assigned to this server, so there is nothing to do. The exception is an unreplicated stream
-		// that is moving away from here: it skips this case, because this server must first bootstrap its group.
+	case have.Cause == NameTaken && isStoredHere && bootstraps:
+		return nextStepForStoredStream(want, have)
+	case !assigned && !isMovingAway:
 		return Step{}
 	case !have.AccountLoaded:
 		return Step{LoadAccount, "its account is unknown or has no JetStream"}
@@ -187,8 +205,8 @@ func nextStepForMissingStream(want *meta.Assignment, have *LocalState) Step {
 		return Step{QuarantineMigrated, "a replica of a nats-server cluster is in its place"}
 	// The stream may have been assigned to this server under the server's previous name, so try to open it again.
 	case have.Cause == NameTaken && want.Group == "":
-		return Step{OpenOfflineStream, "it is offline: " + have.OfflineReason}
-	case have.Cause == NameTaken && want.Group != "":
+		return nextStepForStoredStream(want, have)
+	case have.Cause == NameTaken:
 		return Step{QuarantineOffline, "another stream's directory is in its place"}
 	case have.OfflineReason != "":
 		return Step{Wait, "it is offline: " + have.OfflineReason}
@@ -212,7 +230,7 @@ func nextStepForUnreplicatedStream(want *meta.Assignment, have *LocalState) Step
 	case want.Group == "":
 		return Step{}
 	case want.BootstrapServer == have.Server:
-		return Step{Bootstrap, "its group does not exist yet"}
+		return Step{CloseForBootstrap, "its group does not exist yet"}
 	}
 	return Step{Wait, "it is open without a group, which another server bootstraps"}
 }
@@ -220,17 +238,18 @@ func nextStepForUnreplicatedStream(want *meta.Assignment, have *LocalState) Step
 // nextStepForReplica is NextStep for an open replica.
 func nextStepForReplica(want *meta.Assignment, have *LocalState, assigned bool) Step {
 	r := have.Replica
+	isAnotherStream := want.ID != have.ID && !r.Removed
 	switch {
 	// The name is now assigned to another stream, and this replica has no leader. That happens when the other replicas
 	// have lost their disks.
-	case want.ID != have.ID && r.Leaderless && have.MetaCurrent && !r.Removed:
+	case isAnotherStream && r.Leaderless && have.MetaCurrent:
 		return Step{ReplaceReplica, "another stream has taken its name"}
 	// The assignment no longer has a group, but the replica still does: finish dissolving the group.
 	case want.Group == "" && assigned:
 		return nextStepForLeader(want, have)
 	case r.Removed && !r.DroppedByRescue && !assigned:
 		return Step{Delete, "its replica was removed from the group and is still open"}
-	case want.Group == "" && want.ID != have.ID && !r.Removed:
+	case isAnotherStream && want.Group == "":
 		return Step{Wait, "another stream of its name is open"}
 	case r.DroppedByRescue || r.Group != want.Group:
 		return Step{ReplaceReplica, "its group has continued without the replica"}

@@ -38,10 +38,10 @@ func TestNext(t *testing.T) {
 		nothing     = LocalState{AccountLoaded: true}
 		open        = func(id string) LocalState { return LocalState{AccountLoaded: true, ID: id} }
 		offline     = func(c OfflineCause) LocalState {
-			return LocalState{AccountLoaded: true, OfflineReason: "why", Cause: c}
+			return LocalState{AccountLoaded: true, OfflineReason: "why", Cause: c, Stored: &Stored{ID: "id", Group: map[OfflineCause]string{Unassigned: "G"}[c]}}
 		}
 		taken = func(id string) LocalState {
-			return LocalState{AccountLoaded: true, OfflineReason: "why", Cause: NameTaken, OfflineID: id}
+			return LocalState{AccountLoaded: true, OfflineReason: "why", Cause: NameTaken, Stored: &Stored{ID: id}}
 		}
 		replica = func(id string, r Replica) LocalState { return LocalState{AccountLoaded: true, ID: id, Replica: &r} }
 	)
@@ -61,7 +61,7 @@ func TestNext(t *testing.T) {
 		{"its partner was removed", r3, replica("id", Replica{Group: "G", DesiredServers: all, PartnerRemoved: true}), ContinueAlone},
 		{"deleted", deleted, open("id"), Delete},
 		{"deleted, and written since", deleted, LocalState{AccountLoaded: true, ID: "id", StoredAfterDeletion: true}, QuarantineDeleted},
-		{"deleted, and failed", deleted, replica("id", Replica{Group: "G", Failed: true}), Delete},
+		{"deleted, and failed", deleted, LocalState{AccountLoaded: true, ID: "id", Failed: true, Replica: &Replica{Group: "G"}}, Delete},
 		{"deleted, and quarantined", deleted, LocalState{HasLeftoverFiles: true}, DeleteLeftoverFiles},
 		{"its group was dissolved", newAssignment("", 1, other, dissolved), replica("id", Replica{Group: "former"}), DropReplica},
 		{"and it has another one", newAssignment("G", 3, all, dissolved), replica("id", Replica{Group: "former"}), DropReplica},
@@ -81,16 +81,16 @@ func TestNext(t *testing.T) {
 		{"memory stream", newAssignment("", 1, here, inMemory), LocalState{AccountLoaded: true, MetaCurrent: true}, Recreate},
 		{"memory stream, old assignment", newAssignment("", 1, here, inMemory), nothing, Wait},
 		{"damaged", r3, offline(OtherCause), Wait},
-		{"offline before the assignment came", r3, offline(Unassigned), OpenOfflineStream},
+		{"offline before the assignment came", r3, offline(Unassigned), OpenReplica},
 		{"another stream's directory", r3, offline(NameTaken), QuarantineOffline},
-		{"unreplicated, and assigned to a former name before", r1, offline(NameTaken), OpenOfflineStream},
-		{"grows, and assigned to a former name before", newAssignment("G", 3, all, bootstraps), taken("id"), OpenOfflineStream},
-		{"moves away, and assigned to a former name before", newAssignment("G", 1, other, bootstraps), taken("id"), OpenOfflineStream},
+		{"unreplicated, and assigned to a former name before", r1, offline(NameTaken), OpenUnreplicated},
+		{"grows, and assigned to a former name before", newAssignment("G", 3, all, bootstraps), taken("id"), OpenAndBootstrap},
+		{"moves away, and assigned to a former name before", newAssignment("G", 1, other, bootstraps), taken("id"), OpenAndBootstrap},
 		{"another stream's directory on the bootstrap server", newAssignment("G", 3, all, bootstraps), taken("old"), QuarantineOffline},
 		{"a former copy on another server", r3, taken("id"), QuarantineOffline},
 		{"another stream's directory, assigned elsewhere", newAssignment("G", 3, others), offline(NameTaken), Done},
-		{"a stale replica, assigned elsewhere", newAssignment("", 1, other), offline(Unassigned), OpenOfflineStream},
-		{"a stale replica, deleted", deleted, offline(Unassigned), OpenOfflineStream},
+		{"a stale replica, assigned elsewhere", newAssignment("", 1, other), offline(Unassigned), QuarantineStored},
+		{"a stale replica, deleted", deleted, offline(Unassigned), DiscardStored},
 		{"no assignment yet", nil, offline(Unassigned), Done},
 		{"superseded", newAssignment("", 1, other), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "old", Superseded: true}, QuarantineSuperseded},
 		{"superseded by its subjects", nil, LocalState{AccountLoaded: true, MetaCurrent: true, OfflineReason: "why", Cause: NameTaken, Superseded: true}, QuarantineSuperseded},
@@ -99,15 +99,18 @@ func TestNext(t *testing.T) {
 		{"migrated and chosen", newAssignment("G", 3, all, bootstraps), LocalState{AccountLoaded: true, HasMigratedReplica: true}, Done},
 
 		{"unreplicated", r1, open("id"), Done},
-		{"grows", newAssignment("G", 3, all, bootstraps), open("id"), Bootstrap},
-		{"moves away", newAssignment("G", 1, other, bootstraps), open("id"), Bootstrap},
+		{"grows", newAssignment("G", 3, all, bootstraps), open("id"), CloseForBootstrap},
+		{"moves away", newAssignment("G", 1, other, bootstraps), open("id"), CloseForBootstrap},
 		{"only one server bootstraps", r3, open("id"), Wait},
 		{"another stream is open", newAssignment("G", 3, all, bootstraps), open("old"), Wait},
 
 		{"follower", r3, replica("id", Replica{Group: "G", DesiredServers: all}), Done},
 		{"leader", r3, replica("id", Replica{Group: "G", DesiredServers: all, Leads: true}), Done},
 		{"new members", r3, replica("id", Replica{Group: "G", DesiredServers: others}), SetDesiredServers},
-		{"failed", r3, replica("id", Replica{Group: "G", DesiredServers: all, Failed: true}), Reopen},
+		{"failed", r3, LocalState{AccountLoaded: true, ID: "id", Failed: true, Replica: &Replica{Group: "G"}}, CloseFailed},
+		{"just halted", nil, LocalState{AccountLoaded: true, ID: "id", AwaitsRetry: true}, Wait},
+		{"halted", nil, LocalState{AccountLoaded: true, ID: "id", Failed: true}, CloseFailed},
+		{"not reopened", nil, LocalState{AccountLoaded: true, OfflineReason: "why", AwaitsRetry: true}, Wait},
 		{"leaving, still a member", newAssignment("G", 3, others), replica("id", Replica{Group: "G", DesiredServers: others}), Wait},
 		{"leaving, never joined", newAssignment("G", 3, others), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: others, NeverJoined: true}}, DiscardEmptyReplica},
 		{"leaving, journal lost", newAssignment("G", 3, others), LocalState{AccountLoaded: true, MetaCurrent: true, ID: "id", Replica: &Replica{Group: "G", DesiredServers: others, LostRaftState: true}}, QuarantineIfDropped},

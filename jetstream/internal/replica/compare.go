@@ -31,8 +31,8 @@ const compareTimeout = 5 * time.Second
 // recordTotalsMismatch checks whether err is a stream.TotalsMismatch. If so, it records the mismatch and returns nil.
 // It returns any other error unchanged.
 func (rep *Replica) recordTotalsMismatch(err error) error {
-	var d *stream.TotalsMismatch
-	if !errors.As(err, &d) {
+	d, ok := errors.AsType[*stream.TotalsMismatch](err)
+	if !ok {
 		return err
 	}
 	leader := rep.Leadership().Leader
@@ -123,7 +123,7 @@ func (rep *Replica) warn(format string, v ...any) {
 // CompareTotalsWithFollowers makes the followers compare their totals (catchup.ReplicaTotals) with those of this
 // replica, to detect a replica that has diverged. It does nothing unless this replica leads.
 func (rep *Replica) CompareTotalsWithFollowers() {
-	if rep.Leadership().Leads && rep.opt.CanCompare() {
+	if rep.Leadership().Leads {
 		rep.Stream.RunBetweenTurns(false, rep.stateMachine.ProposeTotalsComparison)
 	}
 }

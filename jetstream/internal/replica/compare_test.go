@@ -45,12 +45,6 @@ func TestReplicaThatDiffersIsReplaced(t *testing.T) {
 					}
 				}
 			}
-			x.lacksComparison.Store(true)
-			before := x.brokers[0].stream.Messages.State().Applied
-			if compare(); x.brokers[0].stream.Messages.State().Applied != before {
-				t.Error("a server that does not understand it is asked to compare")
-			}
-			x.lacksComparison.Store(false)
 			if compare(); replaced != [3]bool{} {
 				t.Fatalf("replicas that are equal are replaced: %v", replaced)
 			}

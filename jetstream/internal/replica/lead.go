@@ -24,32 +24,31 @@ const (
 // happened: this replica leads, and the former leader has forwarded its own held publishes. It then queues the
 // forwarded publishes for the stream, followed by those held here.
 func (rep *Replica) runIncomingTransfer(r *leaderTransferState, from *catchup.LeaderTransferMessage) {
-	broker := rep.Stream.Env.Broker
-	// Publishes may already be in flight to this server, for other subscribers to the stream's subjects. The leader may
-	// have stored those publishes, so they must not be stored here. Wait for them to arrive, and then discard everything
-	// that the gate has held back.
-	broker.PingRoutesAndWait(routeTimeout)
-	_ = rep.Stream.Inspect(func() {
-		rep.gate.withLock(func() { r.held.takeAll() })
-		rep.subscribeAsIncomingLeader(r)
-	})
-	broker.PingRoutesAndWait(routeTimeout)
+	acc := rep.Stream.Env.Account
+	_ = rep.Stream.Inspect(func() { rep.subscribeAsIncomingLeader(r, from.Term+1) })
+	acc.PingRoutesAndHubsAndWait(routeTimeout)
 	if rep.sendTransferMessage(from.Leader, &catchup.LeaderTransferMessage{Step: catchup.StepReady, ID: r.id}) && rep.awaitForwardedPublishes(r) {
 		rep.awaitSignal(r.leaderDecided, time.After(forwardTimeout))
 	}
 	var t *duplicateFilter
+	var fences []core.Fence
 	rep.openPublishGate(r, func(held []catchup.PendingPublish) {
+		fences = rep.setFencesAfterTransfer(from.Leader)
 		// Drop all publishes if forwarding did not finish, or if this replica does not lead in the very next term.
-		// Another leader may then have stored them.
+		// Another leader may then have stored them, and also those that are still under way.
 		if r.step != catchup.StepLastPublishes || rep.streamTerm != from.Term+1 {
+			rep.raiseFences(fences)
+			rep.stateMachine.DropQueuedPublishes()
+			rep.fences.fencedTerm = 0
 			return
 		}
 		t = newDuplicateFilter(r.forwarded.list)
 		rep.gate.duplicates = append(rep.gate.duplicates, t)
 		rep.stateMachine.RequeuePublishes(append(r.forwarded.takeAll(), slices.DeleteFunc(held, func(p catchup.PendingPublish) bool { return t.consumeDuplicate(&p) })...))
 	})
-	broker.PingRoutesAndWait(duplicateTimeout)
+	acc.PingRoutesAndHubsAndWait(duplicateTimeout)
 	rep.awaitSignal(nil, time.After(duplicateMargin))
+	rep.raiseFences(fences) // they take the filter's place for a duplicate that comes even later
 	_ = rep.Stream.Inspect(func() {
 		rep.gate.withLock(func() {
 			rep.gate.duplicates = slices.DeleteFunc(rep.gate.duplicates, func(x *duplicateFilter) bool { return x == t })
@@ -75,12 +74,15 @@ func (rep *Replica) awaitForwardedPublishes(r *leaderTransferState) bool {
 	return step == catchup.StepLastPublishes
 }
 
-// subscribeAsIncomingLeader subscribes a successor to the stream's subjects, unless it is already the leader. It runs on the stream's
-// goroutine.
-func (rep *Replica) subscribeAsIncomingLeader(r *leaderTransferState) {
+// subscribeAsIncomingLeader subscribes the successor for the given term to the stream's subjects, unless it is already the leader. It
+// runs on the stream's goroutine.
+func (rep *Replica) subscribeAsIncomingLeader(r *leaderTransferState, term uint64) {
 	if rep.streamTerm != 0 {
 		return
 	}
+	// The leader may have stored what was sent until now.
+	rep.gate.withLock(func() { r.held.takeAll() })
+	rep.fenceForTerm(term)
 	for _, subject := range rep.Stream.Config().Subjects {
 		// An error can be ignored here, because it occurs again when the replica subscribes as the leader.
 		if sub, err := rep.Stream.Subscribe(subject); err == nil {

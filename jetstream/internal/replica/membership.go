@@ -112,6 +112,12 @@ func (rep *Replica) Progress() (list []raft.Progress) {
 	return list
 }
 
+// AwaitMembers waits until isDone returns true, which it calls after each change of the group's members. It gives up after the
+// timeout, or when stop is closed.
+func (rep *Replica) AwaitMembers(timeout time.Duration, stop <-chan struct{}, isDone func() bool) {
+	rep.changed.Await(timeout, stop, isDone)
+}
+
 // TimeAsOnlyMember returns how long this replica has been the only member of its group. The others argument must be the
 // result of Progress. The time is measured from the first call with an empty list.
 func (rep *Replica) TimeAsOnlyMember(others []raft.Progress) time.Duration {

@@ -102,7 +102,7 @@ func (rep *Replica) sendWaitingPullsIfDue() {
 	}
 	slices.SortFunc(now.ReplySubjects, bytes.Compare)
 	now.ReplySubjects = slices.CompactFunc(now.ReplySubjects, bytes.Equal)
-	if !slices.EqualFunc(now.ReplySubjects, p.reported.ReplySubjects, bytes.Equal) || len(now.ReplySubjects) > 0 && (now.Term != p.reported.Term || p.isResendDue()) {
+	if !slices.EqualFunc(now.ReplySubjects, p.reported.ReplySubjects, bytes.Equal) || (len(now.ReplySubjects) > 0 && (now.Term != p.reported.Term || p.isResendDue())) {
 		p.reported = now
 		if p.reportedAt.Store(nil); len(now.ReplySubjects) > 0 {
 			p.reportedAt.Store(new(time.Now()))

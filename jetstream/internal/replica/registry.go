@@ -115,8 +115,8 @@ func (r *Registry) PrepareShutdown() {
 		}
 	}
 	deadline := time.Now().Add(transferTimeout)
-	for slices.ContainsFunc(r.All(), (*Replica).delaysShutdown) && time.Now().Before(deadline) {
-		<-time.After(raft.TickInterval / 10)
+	for _, rep := range r.All() {
+		rep.changed.Await(time.Until(deadline), nil, func() bool { return !rep.delaysShutdown() })
 	}
 }
 

@@ -5,16 +5,15 @@ package replica
 import (
 	"cmp"
 	"errors"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store"
 )
 
 // GroupRunner gives access to the goroutine that runs this server's Raft groups (jetstream/internal/cluster).
@@ -38,8 +37,6 @@ type Options struct {
 	Groups GroupRunner
 	// SendRequest sends a request to the replica on another server, and waits for the response.
 	SendRequest func(server string, q *catchup.Request, a *catchup.Response) error
-	// CanCompare reports whether the other servers support comparing replicas.
-	CanCompare func() bool
 	// ConfirmCreated records in the meta group that a new stream has formed, which means that a second replica has
 	// joined its group. It reports whether that succeeded, and may block. It is nil if the stream is known to have
 	// formed.
@@ -64,7 +61,7 @@ type Replica struct {
 
 	opt             Options
 	elected         chan struct{} // signaled once this replica has been elected
-	beganServing    chan struct{} // signaled when this replica begins to serve as the leader
+	changed         wake.Signal   // notified when leadership or the members have changed, or an outgoing transfer has ended
 	stateMachine    *stream.StateMachine
 	leadership      atomic.Pointer[Leadership]
 	servingDeferred atomic.Bool // this replica leads its group, but the stream has not been told to serve yet
@@ -113,6 +110,7 @@ type Replica struct {
 	// streamTerm is the term in which the stream acts as the leader, or 0 while it follows. It is owned by the stream's
 	// goroutine, which learns of a change of leader later than the groups' goroutine does.
 	streamTerm uint64
+	fences     fenceState
 
 	pulls pullTracker
 	gate  publishGate
@@ -147,7 +145,6 @@ type Term struct {
 // New turns a stream into a replica of its Raft group. The stream must be open, but not started yet.
 func New(s *stream.Stream, opt Options) (*Replica, error) {
 	rep := &Replica{Stream: s, opt: opt, elected: make(chan struct{}, 1), transferSlot: make(chan struct{}, 1), results: make(map[string]*asyncCallResult)}
-	rep.beganServing = make(chan struct{}, 1)
 	rep.leadership.Store(&Leadership{Since: time.Now().UTC()})
 	rep.unsavedBytes.Store(1)
 	rep.enableRepairFromPeers()
@@ -172,27 +169,22 @@ func (rep *Replica) runOnRaftGoroutine(f func() error) error {
 
 // AwaitLeadership waits up to timeout for this server to lead and serve the stream, and reports whether it does.
 func (rep *Replica) AwaitLeadership(timeout time.Duration) bool {
-	deadline := time.Now().Add(timeout)
-	for !rep.Leadership().Leads && time.Now().Before(deadline) {
-		rep.ServeAsLeaderIfReady()
-		select {
-		case <-rep.beganServing:
-		case <-time.After(raft.TickInterval / 10): // to repeat a failed confirmation, or if another caller took the signal
-		}
-	}
-	return rep.Leadership().Leads
+	rep.ServeAsLeaderIfReady() // to repeat a confirmation that has failed
+	return rep.changed.Await(timeout, nil, func() bool { return rep.Leadership().Leads })
 }
 
-// NumConsumersIfFollower returns the number of names that ConsumerNamesIfFollower returns. It may be called on a nil Replica.
-func (rep *Replica) NumConsumersIfFollower() int { return len(rep.ConsumerNamesIfFollower()) }
-
-// ConsumerNamesIfFollower returns the names of the stream's consumers if this replica is a follower. It returns nil if the
-// replica leads or is nil.
-func (rep *Replica) ConsumerNamesIfFollower() []string {
+// NumConsumersIfFollower returns the number of the stream's consumers if this replica is a follower. It returns 0 if the replica
+// leads or is nil.
+func (rep *Replica) NumConsumersIfFollower() int {
 	if rep == nil || rep.Leadership().Leads {
-		return nil
+		return 0
 	}
-	return slices.DeleteFunc(slices.Clone(rep.Stream.Messages.Consumers()), store.IsSourceCursor)
+	return rep.Stream.Messages.NumConsumers()
+}
+
+// HasConsumerIfFollower reports whether this replica is a follower and has the named consumer. It may be called on a nil Replica.
+func (rep *Replica) HasConsumerIfFollower(name string) bool {
+	return rep != nil && !rep.Leadership().Leads && rep.Stream.Messages.HasConsumer(name)
 }
 
 // closeAfterFailure records that the replica has failed, so that FailedAt reports it, and closes the group on this

@@ -76,16 +76,15 @@ func newBroker(t *testing.T, disk vfs.FS, cfg *api.StreamConfig, responses chan<
 
 // trio is three servers with all their goroutines, and a stream that has a replica on each.
 type trio struct {
-	t               *testing.T
-	brokers         [3]*broker
-	replicas        [3]*Replica
-	disks           [3]*vfs.Mem
-	logs            [3]*testutil.Log
-	registries      [3]Registry
-	responses       chan string  // to publishers
-	lacksComparison atomic.Bool  // some servers do not support comparisons
-	dropsRequests   atomic.Bool  // replicas do not respond to each other's requests
-	published       atomic.Int64 // calls of publish
+	t             *testing.T
+	brokers       [3]*broker
+	replicas      [3]*Replica
+	disks         [3]*vfs.Mem
+	logs          [3]*testutil.Log
+	registries    [3]Registry
+	responses     chan string  // to publishers
+	dropsRequests atomic.Bool  // replicas do not respond to each other's requests
+	published     atomic.Int64 // calls of publish
 	// requestHook is a hook that is called with each request to another replica. If it returns false, the request is
 	// not delivered and the response is empty.
 	requestHook atomic.Pointer[func(server string, q *catchup.Request) bool]
@@ -155,7 +154,6 @@ func (x *trio) start(i int) {
 	}
 	rep, err := New(b.stream, Options{
 		Server: fmt.Sprint("N", i), Group: groupName, Groups: node, OnLead: func() {}, OnRemoved: func() {},
-		CanCompare: func() bool { return !x.lacksComparison.Load() },
 		SendRequest: func(server string, q *catchup.Request, a *catchup.Response) error {
 			if x.dropsRequests.Load() {
 				return rpc.ErrNoResponse

@@ -36,7 +36,7 @@ func (r *Registry) RunSaveLoop(stop <-chan struct{}) {
 		began := time.Now()
 		due := began.After(regular)
 		urgent := r.MustCompactSoon != nil && began.Sub(last) > diskFullSaveInterval && r.MustCompactSoon()
-		if !due && (began.Before(earliest) || r.unsavedBytes.Load() < earlySaveBytes && !urgent) {
+		if !due && (began.Before(earliest) || (r.unsavedBytes.Load() < earlySaveBytes && !urgent)) {
 			return
 		}
 		last = began

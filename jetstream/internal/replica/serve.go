@@ -26,7 +26,7 @@ func (rep *Replica) serveDirectGetsIfCurrent() {
 // has just stopped being the leader; it then does not have to be current. The method runs on the groups' goroutine.
 // [JC-46]
 func (rep *Replica) beginServingDirectGets(wasLeader bool) {
-	if rep.group == nil || rep.term != 0 || !wasLeader && !rep.group.IsCurrent() {
+	if rep.group == nil || rep.term != 0 || (!wasLeader && !rep.group.IsCurrent()) {
 		return
 	}
 	rep.servesDirect.Store(true)
@@ -45,7 +45,10 @@ func (rep *Replica) ServeAsLeaderIfReady() {
 }
 
 // MembersChanged implements raft.MembershipWatcher.
-func (rep *Replica) MembersChanged() { rep.ServeAsLeaderIfReady() }
+func (rep *Replica) MembersChanged() {
+	rep.ServeAsLeaderIfReady()
+	rep.changed.Notify()
+}
 
 func (rep *Replica) serveAsLeaderIfReady() {
 	if !rep.servingDeferred.Load() || rep.group == nil || rep.awaitsSecondReplica() || !rep.pollCreationConfirmed() {
@@ -56,19 +59,15 @@ func (rep *Replica) serveAsLeaderIfReady() {
 	rep.queueOnStreamGoroutine(false, func() error {
 		rep.streamTerm = term
 		defer rep.gate.signalLeaderDecided()
+		rep.fenceForTerm(term)
 		if err := rep.stateMachine.Lead(rep.takeSubscriptions()...); err != nil {
 			return err
 		}
-		if rep.opt.CanCompare() {
-			rep.stateMachine.ProposeTotalsComparison()
-		}
+		rep.stateMachine.ProposeTotalsComparison()
 		rep.endPreviousLeaderPulls(term)
 		rep.opt.OnLead()
 		rep.leadership.Store(&Leadership{Leader: rep.opt.Server, Leads: true, Since: time.Now().UTC(), LastTerm: Term{Number: term, Began: time.Now()}})
-		select {
-		case rep.beganServing <- struct{}{}:
-		default:
-		}
+		rep.changed.Notify()
 		return nil
 	})
 }

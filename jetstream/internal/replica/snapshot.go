@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 
 	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
 // This file takes and installs Raft snapshots on the stream's goroutine, without blocking the Raft groups.
@@ -27,7 +28,12 @@ func (rep *Replica) Snapshot(index uint64, request []byte) ([]byte, error) {
 	return rep.runOnStreamAsync("state", index, request, func() ([]byte, error) { return rep.stateMachine.Snapshot(index, request) })
 }
 
-var errSnapshotUnavailable = errors.New("the state of the stream as of that change is not there any more")
+// NewSnapshotPredictor implements raft.SnapshotPredictor.
+func (rep *Replica) NewSnapshotPredictor() func(request, part []byte) []byte {
+	return stream.NewSnapshotPredictor()
+}
+
+var errSnapshotUnavailable = errors.New("the stream's snapshot at that index is no longer available")
 
 // InstallSnapshot implements raft.StateMachine.
 func (rep *Replica) InstallSnapshot(index uint64, part []byte, first bool) ([]byte, error) {

@@ -23,6 +23,7 @@ var (
 	_ raft.UnsyncedAcker              = (*Replica)(nil)
 	_ raft.InitialStateHolder         = (*Replica)(nil)
 	_ raft.MembershipWatcher          = (*Replica)(nil)
+	_ raft.SnapshotPredictor          = (*Replica)(nil)
 	_ raft.SpaceLimiter               = (*Replica)(nil)
 )
 
@@ -110,8 +111,10 @@ func (rep *Replica) Follow(leader string) {
 			defer rep.gate.signalLeaderDecided()
 		}
 		rep.streamTerm = 0
+		rep.noteLeader(leader)
 		rep.hasFollowed.Store(true)
 		rep.leadership.Store(&Leadership{Leader: leader, Since: time.Now().UTC(), LastTerm: last})
+		rep.changed.Notify()
 		if leader == "" {
 			rep.Stream.Env.Account.SetHasLeaderlessStream(true) // JetStream's periodic maintenance clears the flag
 		}

@@ -16,7 +16,7 @@ import (
 //
 //  1. The leader holds publishes back instead of storing them, notifies its successor, and starts the
 //     Raft transfer.
-//  2. The successor subscribes and holds publishes back too. It reports to the leader when all servers
+//  2. The successor sets a fence (fence.go), subscribes and holds publishes back too. It reports to the leader when all servers
 //     know of its subscriptions.
 //  3. The former leader waits for publishes in flight, unsubscribes, and forwards its held publishes.
 //  4. The successor stores the forwarded publishes, and then its own held publishes, except for
@@ -80,6 +80,7 @@ func (rep *Replica) CancelTransfer() {
 // runOutgoingTransfer runs the outgoing leader's side of a leadership transfer. It sends one value on the result
 // channel: nil once the Raft transfer has started, or the error that prevented the start.
 func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
+	defer rep.changed.Notify()
 	defer rep.outgoingTransfers.Add(-1)
 	led := rep.Leadership()
 	select {
@@ -100,7 +101,7 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 		rep.runBetweenTurnsAndWait(func() { term = rep.closePublishGate(r) })
 	}
 	if term == 0 || !rep.sendTransferMessage(successor, &catchup.LeaderTransferMessage{Step: catchup.StepAnnounceTransfer, ID: r.id, Leader: rep.opt.Server, Term: term}) {
-		// Publishes cannot be forwarded, for example because the successor runs an earlier version. Transfer leadership
+		// Publishes cannot be forwarded, for example because the successor does not respond. Transfer leadership
 		// without forwarding them.
 		rep.resumeStoringPublishes(r, term)
 		// Inspect acts as a barrier: the publishes that were held back are stored before the transfer begins.
@@ -119,7 +120,7 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 		return
 	}
 	rep.awaitSignal(r.stepReceived, time.After(forwardTimeout))
-	rep.Stream.Env.Broker.PingRoutesAndWait(routeTimeout)
+	rep.Stream.Env.Account.PingRoutesAndHubsAndWait(routeTimeout)
 	rep.unsubscribe(r)
 	// Wait until the stream has drained its input queue, so that the publishes in it are forwarded too.
 	_ = rep.Stream.Inspect(func() {})
@@ -131,7 +132,8 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 func (rep *Replica) chooseSuccessor(server string) string {
 	var best raft.Progress
 	for _, c := range rep.Progress() {
-		if c.Role&raft.Voter != 0 && !c.Unreachable && (server == "" || c.Server == server) && (best.Server == "" || c.Lag < best.Lag) {
+		isCandidate := c.Role&raft.Voter != 0 && !c.Unreachable && (server == "" || c.Server == server)
+		if isCandidate && (best.Server == "" || c.Lag < best.Lag) {
 			best = c
 		}
 	}

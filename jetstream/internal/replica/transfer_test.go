@@ -94,9 +94,9 @@ func TestSlowForwardingLosesNothing(t *testing.T) {
 	})
 }
 
-// A successor that runs an earlier version does not support forwarding. The leader stores the publishes that it has
-// held back, and still transfers leadership. [JC-96]
-func TestTransferToAnEarlierVersion(t *testing.T) {
+// A successor refuses the forwarding. The leader stores the publishes that it has held back, and still transfers
+// leadership. [JC-96]
+func TestTransferWithoutForwarding(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.transferWith(func(catchup.LeaderTransferStep) bool {
 			x.send(0, "s.x", "", "held")

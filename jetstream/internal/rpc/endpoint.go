@@ -60,11 +60,12 @@ type Endpoint struct {
 	opt     Options
 	outbox  *queue.Queue[outgoingMessage]
 	inbox   chan *Request
-	subs    []*core.Subscription // accessed only by Open and Close
+	subs    []*core.Subscription // accessed only by Open, Listen and Close
 	stop    chan struct{}
 	workers group.Group
 
 	groupPublisher *core.Publisher // used by SendRaftMessage
+	subjects       channelSubjects
 
 	mu sync.Mutex // guards the fields below
 	// lastID is the ID of the last request. It starts at a random value, so that a late response to a request from
@@ -242,7 +243,7 @@ func (ep *Endpoint) Call(server, method string, req, resp any, canceled func() b
 			}
 			return json.Unmarshal(x.Body, resp)
 		case now := <-tick.C:
-			if now.After(deadline) || canceled != nil && canceled() {
+			if now.After(deadline) || (canceled != nil && canceled()) {
 				return fmt.Errorf("ask %q for %q: %w", server, method, ErrNoResponse)
 			}
 		}

@@ -28,6 +28,12 @@ func CallerOf(p *core.Publisher, m *core.Msg) Caller {
 // inbox of the reply subject.
 func CallerOfReply(reply []byte) Caller { return Caller{inbox: inboxOf(reply)} }
 
+// CallerOfPublisher returns a caller that stands for all senders behind a connection, or inside this server.
+func CallerOfPublisher(p *core.Publisher) Caller { return Caller{from: p} }
+
+// CallerNamed returns a caller that is identified by a name, which must contain a space.
+func CallerNamed(name string) Caller { return Caller{inbox: name} }
+
 func inboxOf(reply []byte) string { return string(reply[:max(bytes.LastIndexByte(reply, '.'), 0)]) }
 
 // Queue distributes requests to workers. The requests of one caller are handled in order of arrival, and the requests

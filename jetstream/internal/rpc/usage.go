@@ -13,7 +13,7 @@ import (
 
 // An account's limits apply to all servers together, so each server reports its accounts' storage usage to the other
 // servers. It reports changes every second, and sends a full report periodically for servers that have missed a
-// report. An account can therefore exceed a limit by the amount that it stores in one second. [JC-60]
+// report. [JC-60]
 
 const (
 	// fullReportRounds is the number of rounds between two full reports. A round is one call of RemoteUsage.PublishLocalUsage.
@@ -28,9 +28,10 @@ const (
 type StoredBytes [2]int64
 
 // ForStorage returns the bytes of one kind of storage.
-func (s StoredBytes) ForStorage(kind api.Storage) int64 { return s[storageIndex(kind)] }
+func (s StoredBytes) ForStorage(kind api.Storage) int64 { return s[StorageIndex(kind)] }
 
-func storageIndex(kind api.Storage) int {
+// StorageIndex returns the index of a kind of storage in StoredBytes.
+func StorageIndex(kind api.Storage) int {
 	if kind == api.MemoryStorage {
 		return 0
 	}
@@ -46,8 +47,13 @@ type UsageMeter struct {
 // Add records that a stream with configuration c has stored delta more bytes. A negative delta means that bytes were
 // freed.
 func (m *UsageMeter) Add(c *api.StreamConfig, delta int64) {
-	m.tiers[0][storageIndex(c.Storage)].Add(delta)
-	m.tiers[min(max(c.Replicas, 1), api.MaxReplicas)][storageIndex(c.Storage)].Add(delta)
+	m.AddToTier(0, c.Storage, delta)
+	m.AddToTier(min(max(c.Replicas, 1), api.MaxReplicas), c.Storage, delta)
+}
+
+// AddToTier adds delta to one tier only.
+func (m *UsageMeter) AddToTier(tier int, kind api.Storage, delta int64) {
+	m.tiers[tier][StorageIndex(kind)].Add(delta)
 }
 
 // BytesInTier returns the bytes stored on this server in a tier.
@@ -125,7 +131,7 @@ func (x *RemoteUsage) nextReport(here map[string]StoredBytes, online []string) *
 	})
 	x.mu.Unlock()
 	for account, now := range here {
-		if now != x.lastReport[account] || m.Full && now != (StoredBytes{}) {
+		if now != x.lastReport[account] || (m.Full && now != (StoredBytes{})) {
 			m.Usage[account] = now
 		}
 	}

@@ -47,11 +47,17 @@ func (src *Source) handleStatus(it *Message) {
 		src.respondToFlowControl(it.Reply)
 		return
 	}
-	if v := protocol.HeaderValue(it.Header, "Nats-Consumer-Stalled"); len(v) > 0 {
-		src.respondToFlowControl(v)
+	stalledOn := protocol.HeaderValue(it.Header, "Nats-Consumer-Stalled")
+	src.checkFlowControlStall(stalledOn)
+	if len(stalledOn) > 0 {
+		src.respondToFlowControl(stalledOn)
 	}
 	last, err := strconv.ParseUint(string(protocol.HeaderValue(it.Header, "Nats-Last-Consumer")), 10, 64)
-	if err == nil && (!src.awaitingFirstMessage && last != src.lastConsumerSeq || src.awaitingFirstMessage && last != 0) {
+	expected := src.lastConsumerSeq
+	if src.awaitingFirstMessage {
+		expected = 0
+	}
+	if err == nil && last != expected {
 		src.requestMissingMessages()
 		return
 	}
@@ -109,11 +115,11 @@ func (src *Source) handleMessage(it *Message) {
 	if !ok {
 		return
 	}
-	src.activeAt = src.env.Clock.Real.Now()
+	src.activeAt, src.stall = src.env.Clock.Real.Now(), stall{}
 	m := originMessage{consumerSeq: t.ConsumerSeq, streamSeq: t.StreamSeq, time: at, subject: it.Subject, header: it.Header, payload: it.Payload}
 	switch {
 	case !src.awaitingFirstMessage && t.ConsumerSeq == src.lastConsumerSeq+1:
-	case t.ConsumerSeq != 1 || !src.awaitingFirstMessage && !src.durable:
+	case t.ConsumerSeq != 1 || (!src.awaitingFirstMessage && !src.durable):
 		src.requestMissingMessages()
 		return
 	case src.durable && !src.acceptFirstGap && src.seq > 0 && t.StreamSeq > src.seq+1:
@@ -278,7 +284,11 @@ func (src *Source) serveDirectGetsIfReady() {
 	if src.config.FilterSubject != "" || len(src.config.SubjectTransforms) > 0 {
 		return
 	}
-	if !src.isMirror || !src.stream.Config().MirrorDirect || src.directGetSubs != nil || src.initialBacklog > 0 || src.lag() >= directGetLagLimit || src.config.External != nil {
+	if !src.isMirror || !src.stream.Config().MirrorDirect || src.directGetSubs != nil {
+		return
+	}
+	isBehind := src.initialBacklog > 0 || src.lag() >= directGetLagLimit
+	if isBehind || src.config.External != nil {
 		return
 	}
 	src.stream.RequireCommit()

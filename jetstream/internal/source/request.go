@@ -10,6 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/inflow"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -155,16 +156,17 @@ func (src *Source) isResetOfAutoCreatedConsumer(endpoint string) bool {
 // sendRequest publishes a request to the origin's API and reports whether any subscriber received it.
 func (src *Source) sendRequest(endpoint string, reply, body []byte) bool {
 	to := apiSubject(src.env.Account, apiPrefix(src.config), endpoint)
-	var header []byte
+	header := []byte(api.HeaderVersion + "\r\n" + api.ExtensionsHeader + ": true\r\n") // for originResponse.Origin
 	if !src.legacyOrigin {
-		header = []byte(api.HeaderVersion + "\r\n" + api.StreamIdentityHeader + ": ")
+		header = append(header, api.StreamIdentityHeader+": "...)
 		// A mirror does not state which stream identity it expects. It may continue with an origin that was restored from a
 		// backup, and such an origin has a new identity. See checkOriginResponse.
 		if !src.isMirror {
 			header = append(header, src.identity...)
 		}
-		header = append(header, "\r\n\r\n"...)
+		header = append(header, "\r\n"...)
 	}
+	header = append(header, "\r\n"...)
 	return src.stream.SendWithIntent(core.IntentSourcing, to, reply, header, body)
 }
 
@@ -202,7 +204,13 @@ func (src *Source) subscribeToDeliveries(subj string) {
 // subscribeAndForward subscribes to subj and passes each message to the stream's goroutine, tagged with id. Set
 // isResponse if subj is the reply subject of an API request.
 func (src *Source) subscribeAndForward(subj, id string, isResponse bool) (*core.Subscription, error) {
-	return src.env.Account.AddHandlerWithImports(subj, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+	return src.env.Account.AddHandlerWithImports(subj, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		// An API response may be published by the request's proxy on this server. It is all that shows the link before the first message.
+		link := p.SourceConn()
+		if link != nil && !link.Kind().IsLink() {
+			link = nil
+		}
+		src.link.RecordArrival(link)
 		shown := m.Subject
 		if len(m.DeliverSubject) > 0 {
 			shown = m.DeliverSubject
@@ -225,6 +233,10 @@ func (src *Source) checkOriginAlive() {
 		src.env.Clock.Real.SetTimer(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
 		return
 	}
+	if awaitsOrigin := src.originAlive || src.request.sub != nil; awaitsOrigin && src.link.IsBusy() {
+		src.env.Clock.Real.SetTimer(&src.retryTimer, now+int64(inflow.PollInterval))
+		return
+	}
 	if src.config.Consumer != nil && src.err == nil {
 		// A reset request for a consumer that does not exist gets no response, so report the silence as "not found".
 		src.err = api.ErrConsumerNotFound
@@ -244,6 +256,7 @@ func (src *Source) scheduleConsumerRetry() {
 // the timer that detects silence.
 func (src *Source) markOriginAlive() {
 	src.lastContact, src.originAlive, src.retryDelay, src.err = src.env.Clock.Real.Now(), true, minRetryDelay, nil
+	src.link.EndSilence()
 	src.env.Clock.Real.SetTimer(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
 }
 
@@ -300,6 +313,7 @@ func (src *Source) handleResponse(header, body []byte) {
 		r.Config.DeliverSubject = c.DeliverSubject
 	}
 	src.subscribeToDeliveries(r.Config.DeliverSubject)
+	src.checkDeliveryStall()
 	src.checkForPurges(r.NumPending)
 	src.serveDirectGetsIfReady()
 }

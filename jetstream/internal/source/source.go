@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"encoding/json"
 	"hash/fnv"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/inflow"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -60,6 +62,8 @@ type Source struct {
 
 	waiting    unstoredMessageQueue // received messages for which the stream has no space yet
 	purgeCheck purgeCheck
+	stall      stall
+	link       inflow.Watch // of the link to the origin; a new consumer would only send the same bytes again
 
 	// The progress and status, as reported in the stream info.
 	numPending     uint64               // number of origin messages after the last one received
@@ -270,7 +274,7 @@ func (src *Source) endSourcing() {
 // Info describes the progress of the mirror or source.
 func (src *Source) Info() *api.SourceInfo {
 	i := &api.SourceInfo{
-		Name: src.config.Name, External: src.config.External, Lag: src.lag(), Active: -1, Error: src.err,
+		Name: src.config.Name, External: src.config.External, Lag: src.lag(), Active: -1, Error: cmp.Or(src.err, src.stall.err),
 		FilterSubject: src.config.FilterSubject, SubjectTransforms: src.config.SubjectTransforms,
 	}
 	if !src.isMirror {

@@ -206,7 +206,8 @@ func (s *Stream) commitBatch(b *atomicBatch, p *incomingMessage) {
 		})
 	}
 	s.mustCommit = true
-	before, displaced, previous := s.Messages.State(), s.findSubjectLimitEvictions(recs), s.findPrevSeqsForRepublish(recs)
+	s.makeRoomFor(recs)
+	previous := s.findPrevSeqsForRepublish(recs)
 	if _, err := s.storeForWrite().Append(recs, true); err != nil {
 		s.refusePublish(p, &publishRefusal{err: api.ErrStreamStoreFailed.With(err), traceText: err.Error()})
 		return
@@ -221,11 +222,10 @@ func (s *Stream) commitBatch(b *atomicBatch, p *incomingMessage) {
 		}
 		s.setMessageTimers(r)
 	}
-	s.onMessagesAppended(before, recs)
-	s.notifyRemovedByAppend(before, recs, displaced)
+	s.onMessagesAppended(recs)
 	for i := range recs {
 		if s.lacksInterest(recs[i].Subject) {
-			s.removeMessage(recs[i].Seq)
+			s.removeUnneededMessage(recs[i].Seq)
 		}
 	}
 	last := &b.msgs[len(b.msgs)-1]
@@ -252,6 +252,12 @@ func (s *Stream) checkBatch(b *atomicBatch) *publishRefusal {
 			s.batchStaging.ids[string(id)] = true
 		}
 		if why := s.checkMessage(m); why != nil {
+			return why
+		}
+		if i > 0 && m.headers.ExpectedLastSeq != nil { // only the first message may have this condition
+			return &publishRefusal{err: api.ErrStreamWrongLastSequenceConstant}
+		}
+		if why := s.batchStaging.checkRollup(m); why != nil {
 			return why
 		}
 		if why := s.checkStorable(m); why != nil {
@@ -296,7 +302,7 @@ func (s *Stream) dropBatch(b *atomicBatch, reason string) {
 // publishBatchAbandonedAdvisory publishes the advisory for an abandoned batch.
 func (s *Stream) publishBatchAbandonedAdvisory(id, reason string) {
 	s.PublishAdvisory(events.AdvisoryPrefix+"STREAM.BATCH_ABANDONED."+s.Name, "advisory.v1.stream_batch_abandoned", func(ev events.Advisory) any {
-		return &events.BatchAbandonedAdvisory{Advisory: ev, Account: events.AdvisoryAccountName(s.Env.Account), Stream: s.Name, Batch: id, Reason: reason}
+		return &events.BatchAbandonedAdvisory{Advisory: ev, Stream: s.Name, Batch: id, Reason: reason}
 	})
 }
 

@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -28,6 +27,9 @@ type publishRefusal struct {
 // checkMessage runs all checks that are possible before a message is stored, in the same order as nats-server.
 // [J-22]
 func (s *Stream) checkMessage(p *incomingMessage) *publishRefusal {
+	if why := s.checkWriteOrder(p); why != nil {
+		return why
+	}
 	c := s.Config()
 	p.subject = s.transformSubject(p.subject)
 	if why := s.checkRecordSize(p, s.isReplicated()); why != nil {
@@ -41,7 +43,7 @@ func (s *Stream) checkMessage(p *incomingMessage) *publishRefusal {
 			return why
 		}
 	}
-	if why := checkSize(p, c); why != nil {
+	if why := s.checkSize(p, c); why != nil && !s.ignoresUnwanted(p) {
 		return why
 	}
 	if s.readOnlyErr.Load() != nil {
@@ -53,7 +55,7 @@ func (s *Stream) checkMessage(p *incomingMessage) *publishRefusal {
 // checkRecordSize refuses a message that is too large for the store or for the log of a replicated stream, or whose
 // subject is too long for a protocol control line.
 func (s *Stream) checkRecordSize(p *incomingMessage, replicated bool) *publishRefusal {
-	if n := len(p.subject) + len(p.header) + len(p.payload); n > store.MaxRecordBytes || n > maxMessageBytes && replicated {
+	if n := len(p.subject) + len(p.header) + len(p.payload); n > store.MaxRecordBytes || (n > maxMessageBytes && replicated) {
 		return &publishRefusal{err: api.ErrStreamStoreFailed.With(store.ErrTooLarge)}
 	}
 	if len(p.subject) > s.Env.Broker.MaxSubjectLen() {
@@ -63,11 +65,11 @@ func (s *Stream) checkRecordSize(p *incomingMessage, replicated bool) *publishRe
 }
 
 // checkSize refuses a message or a header that is larger than the stream allows.
-func checkSize(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
+func (s *Stream) checkSize(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
 	if exceedsMaxMsgSize(p, c) {
 		return &publishRefusal{err: api.ErrStreamMessageExceedsMaximum, traceText: "maximum payload exceeded"}
 	}
-	if len(p.header) > maxHeaderBytes {
+	if len(p.header) > maxHeaderBytes && !s.storesMQTTProperties() {
 		return &publishRefusal{err: api.ErrStreamHeaderExceedsMaximum}
 	}
 	return nil
@@ -194,13 +196,14 @@ func (s *Stream) checkExpectedHeaders(p *incomingMessage) *publishRefusal {
 	h := &p.headers
 	if h.ExpectedLastSubjectSeq != nil {
 		s.appendAcceptedMessages()
-		if s.batchStaging != nil && (s.batchStaging.subjects[string(p.subject)] || s.batchStaging.subjects[string(h.ExpectedLastSubjectSeqSubject)]) {
+		subj := p.subject
+		if h.ExpectedLastSubjectSeqSubject != nil {
+			subj = h.ExpectedLastSubjectSeqSubject
+		}
+		if s.batchStaging != nil && s.batchStaging.subjects[string(subj)] {
 			return &publishRefusal{err: api.ErrStreamWrongLastSequenceConstant}
 		}
-		want, last := parseExpectedSeq(h.ExpectedLastSubjectSeq), s.lastSeqFor(p.subject)
-		if h.ExpectedLastSubjectSeqSubject != nil {
-			last = s.lastSeqFor(h.ExpectedLastSubjectSeqSubject)
-		}
+		want, last := parseExpectedSeq(h.ExpectedLastSubjectSeq), s.lastSeqFor(subj)
 		if want != last {
 			return &publishRefusal{err: api.ErrStreamWrongLastSequence.With(last), traceText: fmt.Sprintf("last sequence by subject mismatch: %d vs %d", want, last)}
 		}
@@ -235,6 +238,7 @@ func parseExpectedSeq(value []byte) uint64 {
 // message.
 func (s *Stream) lastSeqFor(subj []byte) uint64 {
 	text := string(subj)
+	s.settleSubject(text)
 	if !subject.HasWildcard(text) {
 		return s.Messages.SubjectState(text).Last
 	}
@@ -251,31 +255,6 @@ func (s *Stream) lastSeqFor(subj []byte) uint64 {
 		last = max(last, sub.Last)
 	}
 	return last
-}
-
-var (
-	rollupSub             = []byte("sub")
-	rollupAll             = []byte("all")
-	errRollupNotPermitted = errors.New("rollup not permitted")
-)
-
-// checkRollup validates the rollup header and sets p.rollup. [J-28]
-func checkRollup(p *incomingMessage, c *api.StreamConfig) *publishRefusal {
-	v := p.headers.Rollup
-	switch {
-	case v == nil:
-		return nil
-	case !c.AllowRollup || c.DenyPurge:
-		return &publishRefusal{err: api.ErrStreamRollupFailed.With(errRollupNotPermitted), traceText: errRollupNotPermitted.Error()}
-	case bytes.EqualFold(v, rollupSub):
-		p.rollup = store.RollupSubject
-	case bytes.EqualFold(v, rollupAll):
-		p.rollup = store.RollupAll
-	default:
-		err := fmt.Errorf("rollup value invalid: %q", v)
-		return &publishRefusal{err: api.ErrStreamRollupFailed.With(err), traceText: err.Error()}
-	}
-	return nil
 }
 
 // formatErrorForTrace formats an API error for a message trace. [T-41]

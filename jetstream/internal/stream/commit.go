@@ -65,6 +65,8 @@ func (s *Stream) commit() (done bool) {
 
 // commitChanges commits the pending changes, either to the local store or through Raft.
 func (s *Stream) commitChanges() error {
+	s.writeStagedConsumers()
+	s.stageFastBatchProgress()
 	index, committed, err := s.log.Commit(s.index, s.hasStagedChanges, s.metadataChanges, s.nextTiming)
 	if errors.Is(err, errNotProposed) {
 		return err

@@ -18,9 +18,18 @@ import (
 
 // This file implements consumer.Stream and manages a stream's consumers.
 
-// AddConsumer creates a consumer. Call it on the stream's goroutine.
+// AddConsumer creates a consumer. Call it on the stream's goroutine. The write of the consumer's metadata may still fail at the
+// end of the turn; see StagedConsumer.
 func (s *Stream) AddConsumer(name string, cfg *api.ConsumerConfig) (*consumer.Consumer, error) {
-	c, err := consumer.New(s, &s.consumerEnv, name, cfg)
+	return s.AddPreparedConsumer(name, cfg, consumer.Preparation{})
+}
+
+// AddPreparedConsumer is like AddConsumer, but uses the result of PrepareConsumer.
+func (s *Stream) AddPreparedConsumer(name string, cfg *api.ConsumerConfig, p consumer.Preparation) (*consumer.Consumer, error) {
+	s.FinishRemovals()
+	s.consumerFiles.isAdding = true
+	c, err := consumer.New(s, &s.consumerEnv, name, cfg, p)
+	s.consumerFiles.isAdding = false
 	if err != nil {
 		return nil, err
 	}
@@ -30,11 +39,13 @@ func (s *Stream) AddConsumer(name string, cfg *api.ConsumerConfig) (*consumer.Co
 // registerConsumer adds a started consumer to the stream.
 func (s *Stream) registerConsumer(c *consumer.Consumer) error {
 	s.consumers[c.Name()] = c
+	s.removals.Enabled = true
+	s.inherited.add(c)
+	if !c.Config().Direct {
+		s.addVisibleConsumer(c)
+	}
 	if err := s.addFilters(c); err != nil {
 		return err
-	}
-	if !c.Config().Direct {
-		s.numVisibleConsumers.Add(1)
 	}
 	if c.Config().Sourcing {
 		s.numSourcing++
@@ -42,8 +53,11 @@ func (s *Stream) registerConsumer(c *consumer.Consumer) error {
 	return nil
 }
 
-// addFilters adds a consumer's filter subjects to the stream's index of consumers by subject.
+// addFilters adds a consumer's filter subjects to the stream's indexes of consumers by subject.
 func (s *Stream) addFilters(c *consumer.Consumer) error {
+	if s.Config().Retention == api.WorkQueueRetention { // which no update can change
+		s.workQueueFilters.Set(c.Name(), c.Filters())
+	}
 	for _, f := range c.Filters() {
 		if err := s.consumersByFilter.Insert(f, "", c); err != nil {
 			return err
@@ -58,11 +72,51 @@ func (s *Stream) removeFilters(c *consumer.Consumer, filters []string) {
 	}
 }
 
+// FindCompetingConsumer returns a consumer of a work queue that would get some of the same messages as one with the configuration
+// cfg, or nil if there is none. It ignores the consumers that feed a mirror or source.
+func (s *Stream) FindCompetingConsumer(cfg *api.ConsumerConfig) *consumer.Consumer {
+	filters := cfg.Filters()
+	if len(filters) == 0 {
+		filters = []string{">"}
+	}
+	for _, f := range filters {
+		for name := range s.workQueueFilters.Overlapping(f) {
+			if c := s.consumers[name]; !consumer.IsForMirrorOrSource(c.Config()) {
+				return c
+			}
+		}
+	}
+	return nil
+}
+
+func (s *Stream) findVisibleConsumer(name string) (at int, found bool) {
+	return slices.BinarySearchFunc(s.visibleConsumers, name, func(c *consumer.Consumer, name string) int { return cmp.Compare(c.Name(), name) })
+}
+
+func (s *Stream) addVisibleConsumer(c *consumer.Consumer) {
+	if at, found := s.findVisibleConsumer(c.Name()); found {
+		s.visibleConsumers[at] = c
+	} else {
+		s.visibleConsumers = slices.Insert(s.visibleConsumers, at, c)
+	}
+	s.numVisibleConsumers.Store(int64(len(s.visibleConsumers)))
+}
+
+func (s *Stream) removeVisibleConsumer(c *consumer.Consumer) {
+	if at, found := s.findVisibleConsumer(c.Name()); found {
+		s.visibleConsumers = slices.Delete(s.visibleConsumers, at, at+1)
+	}
+	s.numVisibleConsumers.Store(int64(len(s.visibleConsumers)))
+}
+
 // UpdateConsumer replaces the configuration of a consumer.
 func (s *Stream) UpdateConsumer(c *consumer.Consumer, next *api.ConsumerConfig) *api.Error {
 	old := c.Filters()
 	if err := c.Update(next); err != nil {
 		return err
+	}
+	if !slices.Equal(old, c.Filters()) {
+		s.inherited.add(c)
 	}
 	s.removeFilters(c, old)
 	if err := s.addFilters(c); err != nil {
@@ -79,10 +133,11 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleteState bool) {
 	}
 	delete(s.consumers, c.Name())
 	delete(s.awaitingCommit, c)
+	delete(s.inherited.lastSeqs, c)
+	s.removals.Enabled = len(s.consumers) > 0
 	s.removeFilters(c, c.Filters())
-	if !c.Config().Direct {
-		s.numVisibleConsumers.Add(-1)
-	}
+	s.workQueueFilters.Set(c.Name(), nil)
+	s.removeVisibleConsumer(c)
 	if c.Config().Sourcing {
 		s.numSourcing--
 	}
@@ -122,6 +177,8 @@ func (s *Stream) UndoAddConsumer(c *consumer.Consumer) error {
 // DeleteConsumers deletes all consumers of a stream that is being deleted.
 func (s *Stream) DeleteConsumers() {
 	s.deleting = true
+	// Removing the consumers from these one at a time would move the rest each time.
+	s.visibleConsumers, s.workQueueFilters = nil, subject.Index{}
 	for _, c := range s.SortedConsumers() {
 		c.PublishActionAdvisory("DELETED", "delete")
 		// The consumer's files are removed later, atomically with the stream's directory. [J-73]
@@ -173,6 +230,9 @@ func (s *Stream) WakeConsumerAfterCommit(c *consumer.Consumer) {
 
 // EnqueueForConsumer implements consumer.Stream.
 func (s *Stream) EnqueueForConsumer(c *consumer.Consumer, kind consumer.MessageKind, p *core.Publisher, m *core.Msg) bool {
+	if s.intake.IsLate(p, m) {
+		return false
+	}
 	it := inboxItem{kind: itemConsumer, consumer: c, messageKind: kind, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
 	return s.inbox.enqueue(it, p.DeferWorkForClient(s))
 }
@@ -180,36 +240,27 @@ func (s *Stream) EnqueueForConsumer(c *consumer.Consumer, kind consumer.MessageK
 // Enqueue implements consumer.Stream.
 func (s *Stream) Enqueue(fn func()) { s.inbox.push(inboxItem{kind: itemCall, call: fn}) }
 
-// onMessagesAppended updates the consumers' counts of pending messages after an append, and wakes the consumers.
-func (s *Stream) onMessagesAppended(before store.State, recs []store.Record) {
-	after := s.Messages.State()
-	stored := uint64(0)
-	for i := range recs {
-		if recs[i].Err == nil {
-			stored++
-		}
-	}
-	if stored == 0 {
+// onMessagesAppended updates and wakes the consumers after recs were passed to the store.
+func (s *Stream) onMessagesAppended(recs []store.Record) {
+	first := slices.IndexFunc(recs, func(r store.Record) bool { return r.Err == nil })
+	if first < 0 {
+		s.notifyRemoved() // an append that fails may have removed messages before it failed
 		return
 	}
-	removed := before.Messages + stored - after.Messages
 	s.countEvicted(recs)
-	limit := uint64(max(s.Config().MaxMsgsPerSubject, 0))
-	// The limits may have removed some of the new messages too. That is possible if more messages were removed than the
-	// stream had before, or if more were appended than the per-subject limit allows.
-	some := removed > before.Messages || limit > 0 && stored > limit
 	affected, early := s.consumers, false
-	if removed == 0 && s.hasManyConsumers() {
+	if s.hasManyConsumers() {
 		affected = s.findMatchingConsumers(recs)
 	}
 	for _, c := range affected {
-		c.UpdatePendingAfterAppend(recs, before.LastSeq, removed, some)
+		c.UpdatePendingAfterAppend(recs)
 		s.WakeConsumer(c)
-		early = early || c.NextSeq() > before.LastSeq+1
+		early = early || c.NextSeq() > recs[first].Seq
 	}
 	if early {
 		s.removeBeforeConsumerStart(recs)
 	}
+	s.notifyRemovedByAppend(recs)
 	s.setExpiryTimer()
 }
 
@@ -233,17 +284,6 @@ func (s *Stream) findMatchingConsumers(recs []store.Record) map[string]*consumer
 	return found
 }
 
-// onMessagesRemoved invalidates the consumers' counts of pending messages if messages were removed. The before argument
-// is the store's state before the removal.
-func (s *Stream) onMessagesRemoved(before store.State) {
-	if s.Messages.State().Messages == before.Messages {
-		return
-	}
-	for _, c := range s.consumers {
-		c.InvalidatePendingCount()
-	}
-}
-
 // EndPullsForShutdown ends all waiting pull requests with the status "409 Server Shutdown". [J-48]
 func (s *Stream) EndPullsForShutdown() {
 	s.logFailure(s.Inspect(func() {
@@ -263,10 +303,14 @@ func (s *Stream) UnusedConsumerName() string {
 	}
 }
 
-// VisibleConsumers returns the consumers that are visible to users: all but the direct consumers, which feed other
-// streams.
-func (s *Stream) VisibleConsumers() []*consumer.Consumer {
-	return slices.DeleteFunc(s.SortedConsumers(), func(c *consumer.Consumer) bool { return c.Config().Direct })
+// VisibleConsumers returns the consumers that are visible to users, sorted by name: all but the direct consumers, which feed
+// other streams.
+func (s *Stream) VisibleConsumers() []*consumer.Consumer { return slices.Clone(s.visibleConsumers) }
+
+// VisibleConsumersInPage returns up to size of VisibleConsumers from offset on, and describes them in page.
+func (s *Stream) VisibleConsumersInPage(page *api.Paged, offset, size int) []*consumer.Consumer {
+	from, to := page.Cut(len(s.visibleConsumers), offset, size)
+	return slices.Clone(s.visibleConsumers[from:to])
 }
 
 // Consumer returns the named consumer, or nil if there is none.

@@ -43,9 +43,10 @@ func (s *Stream) saveMsgIDs() {
 	s.savedIDsSeq.Store(s.lastSeq)
 }
 
-// writeMsgIDs encodes and encrypts message ids, and writes them to the stream's directory.
+// writeMsgIDs encodes and encrypts message ids and the records of API requests, and writes them to the stream's directory.
 func (s *Stream) writeMsgIDs(m *savedMsgIDs) error {
 	o := s.Env
+	m.Requests = s.requests.Records()
 	text, err := json.Marshal(m)
 	if err == nil {
 		text, err = format.Seal(o.Cipher, o.Key, text)
@@ -88,6 +89,7 @@ func (s *Stream) loadMsgIDs() (uint64, error) {
 		s.dedupe.add(r.ID, r.Seq, r.At)
 	}
 	s.dedupe.lastID = m.Last
+	s.requests.Add(m.Requests...)
 	return m.Seq, nil
 }
 

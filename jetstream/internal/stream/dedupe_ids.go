@@ -4,19 +4,34 @@ package stream
 
 import (
 	"cmp"
+	"math"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/midge-nats/midge/protocol"
+
+	"github.com/midge-nats/midge/jetstream/internal/proxy"
 )
 
 // msgIDs holds the message ids in a stream's duplicate window, so that no message is stored twice. [J-23]
 type msgIDs struct {
 	window time.Duration
 	ids    map[string]seqAndTime
-	// oldestFirst lists the ids in the order in which they expire. An element is stale, and is skipped, if its time
-	// differs from the time in the ids map.
+	writes idQueue // the ids of the servers' own writes to the streams of MQTT
+	others idQueue
+	lastID string // id of the message with the stream's last sequence, or "" if it has no id
+}
+
+// maxWriteIDs limits msgIDs.writes. In a cluster every MQTT message has such an id. It is needed only for seconds, and a
+// whole window of them could take gigabytes. [Q-68]
+const maxWriteIDs = 1 << 18
+
+// idQueue lists ids in the order in which they expire. An element is stale, and is skipped, if its time differs from the
+// time in msgIDs.ids.
+type idQueue struct {
 	oldestFirst []idAndTime
-	head        int    // index of the first entry of oldestFirst that has not expired
-	lastID      string // id of the message with the stream's last sequence, or "" if it has no id
+	head        int // index of the first entry of oldestFirst that has not expired
 }
 
 type seqAndTime struct {
@@ -38,7 +53,11 @@ func (d *msgIDs) add(id string, seq uint64, now int64) {
 		d.ids = make(map[string]seqAndTime)
 	}
 	d.ids[id] = seqAndTime{seq, now}
-	d.oldestFirst = append(d.oldestFirst, idAndTime{id, now})
+	q := &d.others
+	if strings.HasPrefix(id, protocol.WriteIDPrefix) {
+		q = &d.writes
+	}
+	q.oldestFirst = append(q.oldestFirst, idAndTime{id, now})
 }
 
 // addAll sorts rows by sequence and records their ids. It is used for ids that come from log entries or from another
@@ -83,17 +102,23 @@ func (d *msgIDs) findSeq(id []byte, now int64) (uint64, bool) {
 
 // expire forgets the ids that are older than the window.
 func (d *msgIDs) expire(now int64) {
-	for d.head < len(d.oldestFirst) && now-d.oldestFirst[d.head].at >= int64(d.window) {
-		a := d.oldestFirst[d.head]
-		d.oldestFirst[d.head] = idAndTime{}
-		d.head++
+	d.expireQueue(&d.others, now, math.MaxInt)
+	d.expireQueue(&d.writes, now, maxWriteIDs)
+}
+
+// expireQueue forgets the ids of q that are older than the window, and the oldest of those that exceed limit.
+func (d *msgIDs) expireQueue(q *idQueue, now int64, limit int) {
+	for q.head < len(q.oldestFirst) && (now-q.oldestFirst[q.head].at >= int64(d.window) || len(q.oldestFirst)-q.head > limit) {
+		a := q.oldestFirst[q.head]
+		q.oldestFirst[q.head] = idAndTime{}
+		q.head++
 		if s, ok := d.ids[a.id]; ok && s.at == a.at {
 			delete(d.ids, a.id)
 		}
 	}
-	if d.head > 1024 && d.head*2 > len(d.oldestFirst) {
-		d.oldestFirst = append(d.oldestFirst[:0], d.oldestFirst[d.head:]...)
-		d.head = 0
+	if q.head > 1024 && q.head*2 > len(q.oldestFirst) {
+		q.oldestFirst = append(q.oldestFirst[:0], q.oldestFirst[q.head:]...)
+		q.head = 0
 	}
 }
 
@@ -104,14 +129,16 @@ type msgIDRecord struct {
 	At  int64  `json:"at"` // Unix nanoseconds
 }
 
-// allRecords returns all ids, the oldest first.
+// allRecords returns all ids, the oldest of each queue first.
 func (d *msgIDs) allRecords() (list []msgIDRecord) {
-	// An id can be in d.oldestFirst twice with the same time, if it was rolled back and added again. List it only once.
+	// An id can be in a queue twice with the same time, if it was rolled back and added again. List it only once.
 	listed := make(map[string]bool, len(d.ids))
-	for _, a := range d.oldestFirst[d.head:] {
-		if known, ok := d.ids[a.id]; ok && known.at == a.at && !listed[a.id] {
-			listed[a.id] = true
-			list = append(list, msgIDRecord{a.id, known.seq, a.at})
+	for _, q := range []*idQueue{&d.others, &d.writes} {
+		for _, a := range q.oldestFirst[q.head:] {
+			if known, ok := d.ids[a.id]; ok && known.at == a.at && !listed[a.id] {
+				listed[a.id] = true
+				list = append(list, msgIDRecord{a.id, known.seq, a.at})
+			}
 		}
 	}
 	return list
@@ -133,4 +160,6 @@ type savedMsgIDs struct {
 	Seq  uint64        `json:"seq"`
 	Last string        `json:"last,omitempty"` // id of the message at Seq
 	IDs  []msgIDRecord `json:"ids,omitempty"`
+	// Requests are the API requests that a replicated stream's log has recorded.
+	Requests []proxy.Record `json:"requests,omitempty"`
 }

@@ -2,8 +2,6 @@ package stream
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -16,9 +14,6 @@ import (
 const DirectQueueGroup = "_sys_"
 
 const statusNotFound = "404 Message Not Found"
-
-// maxMultiLast is the maximum number of subjects that one multi_last request may match. [J-20]
-const maxMultiLast = 1024
 
 // DirectRequest is a direct get as a client has sent it.
 type DirectRequest struct {
@@ -57,12 +52,12 @@ func (g *DirectGet) Serve(p *core.Publisher) bool {
 		g.sendStatus(p, why)
 		return true
 	}
-	switch {
-	case len(q.MultiLast) > 0:
-		g.sendMultiLast(p, &q)
-	case q.Batch > 0:
-		g.sendBatch(p, &q)
-	default:
+	if g.Stream.isRemoving.Load() {
+		_ = g.Stream.AwaitCommitted() // waits for the long removal; the reads below handle a failure
+	}
+	if len(q.MultiLast) > 0 || q.Batch > 0 {
+		g.sendMany(p, &q)
+	} else {
 		g.sendOne(p, &q)
 	}
 	return true
@@ -107,7 +102,7 @@ func (g *DirectGet) RespondWithError(p *core.Publisher, err error) {
 func (g *DirectGet) RespondNoCurrentReplica(p *core.Publisher) {
 	if !g.refused {
 		g.refused = true
-		p.PublishToUserSubject(g.Stream.Env.Account, g.Reply, nil, nil, statusHeader("503 No Current Replica"), nil)
+		p.PublishForStream(g.Stream.outputIntent(), g.Stream.Env.Account, g.Reply, nil, nil, statusHeader("503 No Current Replica"), nil)
 	}
 }
 
@@ -122,7 +117,7 @@ func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
 		g.RespondNoCurrentReplica(p)
 		return
 	}
-	p.PublishToUserSubject(g.Stream.Env.Account, g.Reply, nil, nil, header, payload)
+	p.PublishForStream(g.Stream.outputIntent(), g.Stream.Env.Account, g.Reply, nil, nil, header, payload)
 }
 
 // sendOne sends one message.
@@ -152,128 +147,6 @@ func (g *DirectGet) send(p *core.Publisher, q *api.MsgGetRequest, rec *store.Rec
 		header = append(header[:len(header)-2], extraHeaders+"\r\n"...)
 	}
 	g.publish(p, header, rec.Payload)
-}
-
-// directByteBudget returns how many bytes may be sent in response to a request.
-func directByteBudget(q *api.MsgGetRequest) int {
-	if q.MaxBytes > 0 {
-		return q.MaxBytes
-	}
-	return defaultDirectBytes
-}
-
-// defaultDirectBytes limits the response to a request without max_bytes. It equals the amount of data that a server
-// buffers for a slow client.
-const defaultDirectBytes = 64 << 20
-
-// sendBatch responds to a batch request with consecutive matching messages, followed by an end-of-batch status.
-// [J-20]
-func (g *DirectGet) sendBatch(p *core.Publisher, q *api.MsgGetRequest) {
-	s, f := g.Stream, requestFilter(q)
-	var rec store.Record
-	last, left, budget := uint64(0), q.Batch, directByteBudget(q)
-	from := requestStartSeq(s.Messages, q)
-	var pending uint64 // computed only once, because the cost grows with the number of matching subjects
-	for left > 0 && budget > 0 {
-		seq, err := s.Messages.Next(f, from, &rec)
-		if errors.Is(err, store.ErrLost) {
-			from = seq + 1
-			continue
-		}
-		if g.failIfUnreadable(p, err) {
-			return
-		}
-		if err != nil {
-			break
-		}
-		if pending == 0 {
-			pending = s.Messages.NumPending(f, seq+1)
-		} else {
-			pending--
-		}
-		g.send(p, q, &rec, fmt.Sprintf("Nats-Num-Pending: %d\r\nNats-Last-Sequence: %d\r\n", pending, last))
-		last, from = seq, seq+1
-		left--
-		budget -= len(rec.Subject) + len(rec.Header) + len(rec.Payload)
-	}
-	if last == 0 {
-		g.sendStatus(p, statusNotFound)
-		return
-	}
-	g.sendStatus(p, fmt.Sprintf("204 EOB\r\nNats-Num-Pending: %d\r\nNats-Last-Sequence: %d", s.Messages.NumPending(f, from), last))
-}
-
-// failIfUnreadable ends a multi-message response with an error status if err is a temporary read failure,
-// and reports whether it did.
-func (g *DirectGet) failIfUnreadable(p *core.Publisher, err error) bool {
-	unreadable := errors.Is(store.ReadFailure(err), store.ErrUnreadable)
-	if unreadable {
-		g.sendStatus(p, "500 "+store.ErrUnreadable.Error())
-	}
-	return unreadable
-}
-
-// sendMultiLast responds to a multi_last request with the last message of each matching subject.
-func (g *DirectGet) sendMultiLast(p *core.Publisher, q *api.MsgGetRequest) {
-	s := g.Stream
-	upTo := q.UpToSeq
-	if q.UpToTime != nil {
-		upTo = s.Messages.SeqByTime(store.Nanos(*q.UpToTime))
-		if upTo <= max(s.Messages.State().FirstSeq, 1) {
-			g.sendStatus(p, "404 No Results")
-			return
-		}
-		upTo--
-	}
-	last := s.Messages.State().LastSeq
-	if upTo > last { // this replica has not reached upTo yet
-		g.sendStatus(p, "404 No Results")
-		return
-	}
-	if upTo == 0 {
-		upTo = last
-	}
-	seqs, ok := s.Messages.LastSeqs(store.NewFilter(q.MultiLast...), upTo, maxMultiLast)
-	if !ok {
-		g.sendStatus(p, "413 Too Many Results")
-		return
-	}
-	if len(seqs) == 0 {
-		g.sendStatus(p, "404 No Results")
-		return
-	}
-	for len(seqs) > 0 && seqs[0] < q.Seq {
-		seqs = seqs[1:]
-	}
-	if q.Batch > 0 && len(seqs) > q.Batch {
-		g.sendMessages(p, q, seqs, q.Batch, upTo)
-		return
-	}
-	g.sendMessages(p, q, seqs, len(seqs), upTo)
-}
-
-// sendMessages sends the messages at the first n sequences in seqs, and then an end-of-batch status. It sends fewer if
-// the response reaches its size limit.
-func (g *DirectGet) sendMessages(p *core.Publisher, q *api.MsgGetRequest, seqs []uint64, n int, upTo uint64) {
-	s := g.Stream
-	var rec store.Record
-	last, budget, sent := uint64(0), directByteBudget(q), 0
-	for i, seq := range seqs {
-		if sent >= n || budget <= 0 {
-			break
-		}
-		sent++
-		if err := s.Messages.Load(seq, &rec); g.failIfUnreadable(p, err) {
-			return
-		} else if err != nil {
-			// The message was removed in the meantime, or is damaged.
-			continue
-		}
-		g.send(p, q, &rec, fmt.Sprintf("Nats-Num-Pending: %d\r\nNats-Last-Sequence: %d\r\n", len(seqs)-i-1, last))
-		last = seq
-		budget -= len(rec.Subject) + len(rec.Header) + len(rec.Payload)
-	}
-	g.sendStatus(p, fmt.Sprintf("204 EOB\r\nNats-Num-Pending: %d\r\nNats-Last-Sequence: %d\r\nNats-UpTo-Sequence: %d", len(seqs)-sent, last, upTo))
 }
 
 // HaveSameMessages reports whether a mirror has exactly the messages of its origin, judging by the totals of both

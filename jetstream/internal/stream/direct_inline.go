@@ -37,8 +37,10 @@ var inlineReadPool = sync.Pool{New: func() any { return new(inlineReadBuffers) }
 // commit or the disk.
 func (s *Stream) TryServeLast(p *core.Publisher, m *core.Msg, subj []byte) bool {
 	start, installs, at := time.Since(s.constructedAt), s.SnapshotInstallCount(), m.MinReadPosition()
-	if m.Size() > 0 || m.Trace != nil || !subject.ValidLiteral(subj) || int64(start) < s.inlineReadsResumeAt.Load() ||
-		at != (core.StreamPosition{}) && !s.HasReached(at) {
+	if m.Size() > 0 || m.Trace != nil || !subject.ValidLiteral(subj) || int64(start) < s.inlineReadsResumeAt.Load() {
+		return false
+	}
+	if at != (core.StreamPosition{}) && !s.HasReached(at) {
 		return false
 	}
 	b := inlineReadPool.Get().(*inlineReadBuffers)

@@ -24,7 +24,8 @@
 // # The leader
 //
 // Consumers, schedules, open batches and timers exist only on the stream's leader. They are derived from the store,
-// so they can be discarded and rebuilt between any two turns, as in a restart. See lead.go.
+// so they can be discarded and rebuilt between any two turns, as in a restart. See lead.go. Only the progress of fast
+// batches comes from the log instead.
 //
 // # Replicas
 //
@@ -38,11 +39,11 @@
 //   - The stream and its turns: stream.go, env.go, inbox.go, commit.go, effect.go and send.go.
 //   - Opening, updating and stopping a stream: open.go, recover.go, restore.go, reconfigure.go,
 //     info.go and halt.go (after a panic).
-//   - Publishing: publish.go, check.go, space.go and dedupe*.go, with batch.go, fastbatch.go,
-//     counter.go, schedule.go and republish.go for the optional features.
+//   - Publishing: publish.go, check.go, space.go and dedupe*.go, with batch.go, fastbatch*.go,
+//     counter.go, rollup.go, schedule.go and republish.go for the optional features.
 //   - Before a publish reaches the inbox, on any server: subjectindex.go finds its stream, and
 //     throttle*.go slow down publishers that are faster than the stream.
-//   - Reading: direct.go serves direct gets, find.go selects a message, and position.go lets a client
+//   - Reading: direct*.go serve direct gets, find.go selects a message, and position.go lets a client
 //     read its own writes from a replica.
 //   - Removing: retention.go, expiry.go, erase.go and removed.go, which notifies the consumers.
 //   - Consumers, mirrors and sources: consumers.go and sources.go implement the interfaces that

@@ -27,7 +27,7 @@ func (s *Stream) countDropped(r drops.Reason, n int64, subject []byte) {
 
 // countRefused records a refused publish in the drop statistics. A nil error means that the message was a duplicate.
 func (s *Stream) countRefused(p *incomingMessage, why *api.Error) {
-	if !p.traceOnly {
+	if !p.traceOnly && !s.isRefusalOfRepeatedWrite(why) {
 		s.countDropped(events.DropReason(why), 1, p.subject)
 	}
 }

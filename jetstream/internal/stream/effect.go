@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -47,7 +48,10 @@ const (
 )
 
 // outgoingMessage is an outgoing message, held until the changes it depends on are committed.
-type outgoingMessage struct{ to, reply, deliverSubject, header, payload []byte }
+type outgoingMessage struct {
+	to, reply, deliverSubject, header, payload []byte
+	intent                                     core.PublishIntent
+}
 
 // turnAwaitingCommit is a processed batch of input (a turn) whose responses must wait until its Raft entry is
 // committed.
@@ -135,7 +139,7 @@ func (s *Stream) advanceCommitted(index uint64) {
 func (s *Stream) finishWaitingTurns() {
 	for len(s.waitingTurns) > 0 {
 		o := &s.waitingTurns[0]
-		if o.index > s.committed || o.index == s.committed && o.readIndex > s.confirmedReadIndex {
+		if o.index > s.committed || (o.index == s.committed && o.readIndex > s.confirmedReadIndex) {
 			return
 		}
 		for i := range o.effects {
@@ -166,11 +170,11 @@ func (s *Stream) runPostCommitEffect(e *postCommitEffect, err error) {
 		if subj, header, payload := s.republish.apply(s.Name, e.record, e.seq); s.Env.Broker.SubjectGrewTooLong(e.record.Subject, subj) {
 			s.countDropped(drops.SubjectTooLong, 1, e.record.Subject)
 		} else if subj != nil {
-			s.SendNow(subj, nil, nil, header, payload)
+			s.sendNowWithIntent(s.outputIntent().ForConfiguredSubject(), subj, nil, nil, header, payload)
 			s.reportRepublish(e.record, subj)
 		}
 	case e.kind == effectMessage:
-		s.SendNow(e.message.to, e.message.reply, e.message.deliverSubject, e.message.header, e.message.payload)
+		s.sendNowWithIntent(e.message.intent, e.message.to, e.message.reply, e.message.deliverSubject, e.message.header, e.message.payload)
 	case len(e.reply) == 0 || e.kind == effectNothing:
 	case e.kind == effectEmpty:
 		if s.Config().Retention == api.LimitsRetention {
@@ -203,7 +207,7 @@ func (s *Stream) handleCommitFailure(err error) {
 	last := min(s.Messages.State().LastSeq, s.lastCommittedSeq)
 	for i := range s.effects {
 		e := &s.effects[i]
-		undone := e.kind == effectStored || e.kind == effectDuplicate && (!full || e.seq > last)
+		undone := e.kind == effectStored || (e.kind == effectDuplicate && (!full || e.seq > last))
 		switch {
 		case undone && full:
 			s.Env.Host.RecordRefusedWrite(err)
@@ -222,6 +226,9 @@ func (s *Stream) handleCommitFailure(err error) {
 	}
 	clear(s.effects)
 	s.effects = s.effects[:0]
+	s.closeRolledBackFastBatches(last)
+	s.abandonRemovals(err)
+	s.clock.Real.SetTimerIfEarlier(&s.removalRetryTimer, s.clock.Real.Now()+int64(removalRetryDelay))
 	s.resetToStoredState(last)
 	for _, src := range s.sources {
 		src.ResetToStoredPosition()

@@ -7,14 +7,15 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
+	"github.com/midge-nats/midge/jetstream/internal/proxy"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // metadataChange is a record in a log entry that replicates state which is kept outside the stream's store. The store has the
 // messages and the positions of consumers. Metadata changes carry everything else: the configurations (kept in files beside
-// the store), the ids of messages that were not stored because no consumer was interested, and the IDs of executed API
-// requests. They are committed together with the changes of their turn.
+// the store), the ids of messages that were not stored because no consumer was interested, the IDs of executed API
+// requests, and the progress of fast batches. They are committed together with the changes of their turn.
 //
 // Each turn of the leader is one entry of the stream's log, in this format (fields marked 1 are one byte long):
 //
@@ -26,14 +27,18 @@ import (
 //	totals:        messages | bytes | first | last | subjects | consumers
 //
 // A request is encoded as a consumer with all three flags, the name requestRecordName, and the 8 bytes of its ID as the text.
-// Earlier versions read that as the removal of a consumer that does not exist, so they can be in the same group.
+// A server that does not know the record reads it as the removal of a consumer that does not exist. Likewise,
+// a fast batch is a removed short-lived consumer with flagFastBatch, the name fastBatchRecordName, and its progress as the text, and
+// an attempt is one with flagAttempt, the name attemptRecordName, and its proxy.Record as the text.
 type metadataChange struct {
-	Kind     metadataKind
-	Consumer layout.ConsumerRecord // for metadataConsumer
-	ID       msgIDRecord           // the Nats-Msg-Id to remember
-	Config   *api.StreamConfig     // for metadataConfig
-	Totals   catchup.ReplicaTotals // for metadataTotals
-	Request  RequestID             // for metadataRequest
+	Kind      metadataKind
+	Consumer  layout.ConsumerRecord // for metadataConsumer
+	ID        msgIDRecord           // the Nats-Msg-Id to remember
+	Config    *api.StreamConfig     // for metadataConfig
+	Totals    catchup.ReplicaTotals // for metadataTotals
+	Request   RequestID             // for metadataRequest
+	Attempt   *proxy.Record         // for metadataAttempt
+	FastBatch *fastBatchProgress    // for metadataFastBatch
 }
 
 // metadataKind identifies the kind of state that a metadataChange carries.
@@ -41,24 +46,31 @@ type metadataKind byte
 
 // The kinds of metadata change.
 const (
-	metadataConsumer metadataKind = 1 + iota // a consumer's configuration
-	metadataMsgID                            // the id of a message that was skipped for lack of interest
-	metadataConfig                           // the stream's configuration
-	metadataTotals                           // the leader's totals after this entry, for followers to compare
-	metadataRequest                          // an API request that the leader has executed; encoded as metadataConsumer
+	metadataConsumer  metadataKind = 1 + iota // a consumer's configuration
+	metadataMsgID                             // the id of a message that was skipped for lack of interest
+	metadataConfig                            // the stream's configuration
+	metadataTotals                            // the leader's totals after this entry, for followers to compare
+	metadataRequest                           // a broadcast API request that the leader has executed; encoded as metadataConsumer
+	metadataFastBatch                         // the progress of a fast batch; encoded as metadataConsumer
+	metadataAttempt                           // an API request from a proxy; encoded as metadataConsumer
 )
 
 const (
 	entryVersion = 1
 
 	// The flags of a consumer's metadata change.
-	flagShortLived = 1 // the consumer is short-lived, so its file is not synced
-	flagRemoved    = 2 // the consumer was deleted
-	flagRequest    = 4 // the record is about an API request instead of a consumer
+	flagShortLived = 1  // the consumer is short-lived, so its file is not synced
+	flagRemoved    = 2  // the consumer was deleted
+	flagRequest    = 4  // the record is about an API request instead of a consumer
+	flagFastBatch  = 8  // the record is about a fast batch instead of a consumer
+	flagAttempt    = 16 // the record is about a proxy's attempt instead of a consumer
 
-	// requestRecordName is not a valid consumer name, because it contains a dot.
-	requestRecordName = "api.request"
-	requestIDBytes    = 8
+	// These are not valid consumer names, because they contain a dot.
+	fastBatchRecordName = "fast.batch"
+	requestRecordName   = "api.request"
+	attemptRecordName   = "api.attempt"
+
+	requestIDBytes = 8
 )
 
 // errMalformedEntry is returned for a log entry that cannot be decoded.
@@ -78,6 +90,16 @@ func encodeEntry(metadata []metadataChange, changes []byte) ([]byte, error) {
 		if n.Kind == metadataRequest {
 			b = text(append(b, byte(metadataConsumer), flagShortLived|flagRemoved|flagRequest), requestRecordName)
 			b = binary.LittleEndian.AppendUint64(u(b, requestIDBytes), uint64(n.Request))
+			continue
+		}
+		if n.Kind == metadataFastBatch {
+			b = text(append(b, byte(metadataConsumer), flagShortLived|flagRemoved|flagFastBatch), fastBatchRecordName)
+			b = text(b, string(n.FastBatch.encode()))
+			continue
+		}
+		if n.Kind == metadataAttempt {
+			b = text(append(b, byte(metadataConsumer), flagShortLived|flagRemoved|flagAttempt), attemptRecordName)
+			b = text(b, string(n.Attempt.Encode()))
 			continue
 		}
 		b = append(b, byte(n.Kind))
@@ -120,6 +142,17 @@ func ParseEntry(b []byte) (metadata []metadataChange, changes []byte, err error)
 			flags, name, text := v.Byte(), v.Bytes(v.Count(1)), v.Bytes(v.Count(1))
 			if flags&flagRequest != 0 && len(text) == requestIDBytes {
 				n = metadataChange{Kind: metadataRequest, Request: RequestID(binary.LittleEndian.Uint64(text))}
+				break
+			}
+			if flags&flagFastBatch != 0 {
+				progress, ok := parseFastBatchProgress(text)
+				n, v.Bad = metadataChange{Kind: metadataFastBatch, FastBatch: &progress}, v.Bad || !ok
+				break
+			}
+			if flags&flagAttempt != 0 {
+				rec, err := proxy.ParseRecord(text)
+				n, v.Bad = metadataChange{Kind: metadataAttempt, Attempt: rec}, v.Bad || err != nil
+				n.Consumer.Passing = true // like a short-lived consumer, it is restored by StateMachine.Replay
 				break
 			}
 			n.Consumer = layout.ConsumerRecord{Name: string(name), Passing: flags&flagShortLived != 0}

@@ -18,6 +18,7 @@ func FuzzEntry(f *testing.F) {
 		{Kind: metadataMsgID, ID: msgIDRecord{ID: "id", Seq: 7, At: 1e18}},
 		{Kind: metadataConfig, Config: &api.StreamConfig{Name: "S"}},
 		{Kind: metadataRequest, Request: 1 << 63},
+		{Kind: metadataFastBatch, FastBatch: &fastBatchProgress{id: "b", lastBatchSeq: 300, ackedBatchSeq: 200, ackInterval: 100, lastStreamSeq: 9}},
 		{Kind: metadataTotals, Totals: catchup.ReplicaTotals{Messages: 1, Bytes: 2, FirstSeq: 3, LastSeq: 4, Subjects: 5, ConsumersChecksum: 6}},
 	}, []byte("changes"))
 	if err != nil {

@@ -26,6 +26,8 @@ type Env struct {
 	Host            Host
 	// OnHalt, if not nil, is called when a panic has stopped an unreplicated stream. It must not block.
 	OnHalt func(s *Stream)
+	// OnConfigChange, if not nil, is called after the result of s.Config has changed. It must not wait for the stream.
+	OnConfigChange func(s *Stream)
 }
 
 // Host is the interface through which a stream uses its account, for storage limits and direct gets.

@@ -25,9 +25,12 @@ func (s *Stream) expireMessages() {
 		s.clock.StopTimer(&s.expiryTimer)
 		return
 	}
+	if len(s.longRemovals) > 0 { // a message that is about to be removed must leave no marker
+		s.clock.SetTimer(&s.expiryTimer, s.clock.Now()+int64(minExpiryInterval))
+		return
+	}
 	s.appendAcceptedMessages()
 	due, next := s.Messages.Expired(s.clock.Now(), maxExpiredPerTurn, nil)
-	before := s.Messages.State()
 	switch {
 	case len(due) == maxExpiredPerTurn:
 		s.clock.SetTimer(&s.expiryTimer, s.clock.Now()+1)
@@ -36,42 +39,47 @@ func (s *Stream) expireMessages() {
 	default:
 		s.clock.StopTimer(&s.expiryTimer)
 	}
+	if len(due) == 0 {
+		return
+	}
+	// Expire messages only after the timer has been set above. Storing a delete marker may move the timer to an earlier
+	// time, which must not be overwritten.
+	var markerHeader []byte
+	if ttl := c.SubjectDeleteMarkerTTL; ttl > 0 {
+		markerHeader = fmt.Appendf(nil, api.HeaderVersion+"\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: %v\r\nNats-Rollup: sub\r\n\r\n", ttl)
+	}
+	reader := store.NewFilter() // reads ahead, because most messages expire in the order of their sequences
 	for _, seq := range due {
-		// Expire messages only after the timer has been set above. Storing a delete marker may move the timer to an
-		// earlier time, which must not be overwritten.
-		s.expireMessage(seq, c)
+		s.expireMessage(seq, reader, markerHeader)
 	}
-	if len(due) > 0 {
-		s.mustCommit = true
-		s.onMessagesRemoved(before)
-	}
+	s.mustCommit = true
+	s.notifyRemoved()
+	s.appendAcceptedMessages()
 }
 
-// expireMessage removes one expired message. If the stream uses delete markers and the message was the last on its
-// subject, expireMessage stores a marker.
-func (s *Stream) expireMessage(seq uint64, c *api.StreamConfig) {
-	marker := false
-	subj := ""
-	if c.SubjectDeleteMarkerTTL > 0 && s.Messages.Load(seq, &s.scratch) == nil {
-		subj = string(s.scratch.Subject)
-		marker = s.Messages.SubjectState(subj).Last == seq && !headers.IsDeleteMarker(s.scratch.Header)
+// expireMessage removes one expired message. If markerHeader is not nil and the message was the last on its subject,
+// expireMessage accepts a delete marker with that header.
+func (s *Stream) expireMessage(seq uint64, reader *store.Filter, markerHeader []byte) {
+	var sub store.SubjectState
+	if markerHeader != nil {
+		if at, err := s.Messages.Next(reader, seq, &s.scratch); err == nil && at == seq && !headers.IsDeleteMarker(s.scratch.Header) {
+			sub = s.Messages.SubjectState(string(s.scratch.Subject))
+		}
 	}
 	s.TraceMessageAtSeq(events.Expire, seq, "", 0)
 	s.removeMessage(seq)
-	s.notifyRemoved(seq)
-	if marker {
-		s.storeDeleteMarker(subj, c.SubjectDeleteMarkerTTL)
+	if sub.Last != seq {
+		return
 	}
-}
-
-// storeDeleteMarker stores a marker for a subject whose last message has expired.
-func (s *Stream) storeDeleteMarker(subj string, ttl time.Duration) {
-	header := fmt.Sprintf(api.HeaderVersion+"\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: %v\r\nNats-Rollup: sub\r\n\r\n", ttl)
-	s.mustCommit = true
-	s.recs = append(s.recs, store.Record{Time: s.nextTimestamp(), TTL: ttl, Subject: []byte(subj), Header: []byte(header), Rollup: store.RollupSubject})
+	s.recs = append(s.recs, store.Record{
+		Time: s.nextTimestamp(), TTL: s.Config().SubjectDeleteMarkerTTL, Subject: []byte(sub.Subject), Header: markerHeader, Rollup: store.RollupSubject,
+	})
 	s.pendingAcks = append(s.pendingAcks, pendingAck{})
 	s.lastSeq++
-	s.appendAcceptedMessages()
+	if sub.Messages > 1 {
+		// Roll up the older messages now, or one of them could expire as the subject's last and leave a second marker.
+		s.appendAcceptedMessages()
+	}
 }
 
 // setExpiryTimer makes sure that the expiry timer fires within max_age.

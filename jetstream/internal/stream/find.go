@@ -2,9 +2,13 @@ package stream
 
 import (
 	"errors"
+	"slices"
 
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // FindMessage finds the message that request q asks for and loads it into rec. A search for the next matching message
@@ -39,3 +43,30 @@ func requestStartSeq(messages store.Stream, q *api.MsgGetRequest) uint64 {
 	}
 	return max(q.Seq, 1)
 }
+
+// PrepareConsumer finds the subjects of a consumer that is about to be created and, if it has the deliver policy
+// last_per_subject, their last messages. The stream goes on storing messages meanwhile. cfg need not be valid. Do not call
+// PrepareConsumer on the stream's goroutine.
+func (s *Stream) PrepareConsumer(cfg *api.ConsumerConfig) (p consumer.Preparation) {
+	filters := cfg.Filters()
+	isInvalid := func(f string) bool { return !subject.Valid(f) }
+	st := s.Messages.State()
+	if st.Subjects <= subjects.StepSubjects || len(filters) > maxPreparedFilters || slices.ContainsFunc(filters, isInvalid) {
+		return p
+	}
+	p.Filter = store.NewFilter(filters...)
+	needsList := cfg.DeliverPolicy == api.DeliverLastPerSubject && st.Messages > uint64(st.Subjects)
+	if s.Messages.Prepare(p.Filter, 0) <= subjects.StepSubjects || !needsList {
+		return p
+	}
+	// The sequence is read in a turn, so that it includes the messages that were published before the request.
+	var lastSeq uint64
+	if s.Inspect(func() { lastSeq = s.Messages.State().LastSeq }) == nil {
+		p.LastSeq = lastSeq
+		s.Messages.Prepare(p.Filter, lastSeq)
+	}
+	return p
+}
+
+// maxPreparedFilters keeps PrepareConsumer from working for a list that validation then refuses as too long.
+const maxPreparedFilters = 10_000

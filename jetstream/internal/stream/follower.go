@@ -51,8 +51,9 @@ func (s *Stream) readConsumers() map[string]*layout.ConsumerMeta {
 	for _, dir := range []string{path.Join(s.Dir, layout.ShortLivedDir), path.Join(s.Dir, layout.ConsumersDir)} {
 		names, _ := metafile.List(s.Env.FS, dir)
 		for _, name := range names {
-			if meta, err := layout.ReadConsumer(s.Env.FS, dir, name); err == nil {
-				stored[meta.Name] = meta
+			metas, _ := layout.ReadConsumers(s.Env.FS, dir, name)
+			for i := range metas {
+				stored[metas[i].Name] = &metas[i]
 			}
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 )
@@ -63,7 +65,16 @@ const (
 	// maxInlineItems is the largest number of items that a client's goroutine processes itself, because that is cheaper
 	// than waking the stream's goroutine.
 	maxInlineItems = 8
+	// inboxItemBytes is the memory of an inboxItem, with the spare capacity of its slice.
+	inboxItemBytes = 256
+	// inboxChargeBytes is the unit in which an inbox is charged to inboxBudget. An inbox with less is never refused an item
+	// for the backlog of other streams, and does not touch the shared counter.
+	inboxChargeBytes = 128 << 10
 )
+
+// inboxBudget bounds all inboxes together in a process with a memory limit. An inbox may hold as many bytes of publishes
+// as are still free.
+var inboxBudget = memlimit.Budget{Divisor: 5}
 
 // inbox is a stream's input queue. Many goroutines add items, and the stream's goroutine takes all items at once.
 // Messages are copied into shared chunks of memory, which are reused after processing, so a publish allocates nothing.
@@ -74,6 +85,7 @@ type inbox struct {
 
 	throttleOnce sync.Once        // creates throttle, which most streams never need
 	throttle     *PublishThrottle // slows down the publishers on this server
+	progress     wake.Signal      // notified when items are taken, and when the inbox is closed
 
 	mu              sync.Mutex // guards the fields below
 	items           []inboxItem
@@ -81,6 +93,7 @@ type inbox struct {
 	freeChunks      [][]byte
 	takenChunkBytes int   // bytes at the start of the first chunk that belong to items already taken
 	queuedBytes     int   // total size of the queued items
+	chargedBytes    int64 // this inbox's part of inboxBudget
 	receivedBytes   int64 // bytes ever enqueued
 	peakChunks      int   // most chunks used by one batch since the last call of shrink
 	woken           bool  // the stream's goroutine has been woken for the queued items
@@ -99,7 +112,7 @@ func (b *inbox) push(it inboxItem) bool { return b.enqueue(it, false) }
 func (b *inbox) enqueue(it inboxItem, deferWake bool) bool {
 	n := it.size()
 	b.mu.Lock()
-	if b.closed || len(b.items)/inboxLimitFactor[it.kind] >= b.maxItems || (b.queuedBytes+n)/inboxLimitFactor[it.kind] > b.maxBytes {
+	if b.closed || !b.hasSpaceLocked(it.kind, n) {
 		b.mu.Unlock()
 		return false
 	}
@@ -113,6 +126,7 @@ func (b *inbox) enqueue(it inboxItem, deferWake bool) bool {
 	b.queuedBytes += n
 	b.receivedBytes += int64(n)
 	b.items = append(b.items, it)
+	b.chargeBudgetLocked()
 	wake := !b.woken && (!deferWake || len(b.items) > maxInlineItems)
 	b.woken = b.woken || wake
 	b.mu.Unlock()
@@ -120,6 +134,27 @@ func (b *inbox) enqueue(it inboxItem, deferWake bool) bool {
 		b.signal()
 	}
 	return true
+}
+
+// hasSpaceLocked reports whether an item of the given kind and size may be queued.
+func (b *inbox) hasSpaceLocked(kind inboxItemKind, size int) bool {
+	factor := inboxLimitFactor[kind]
+	if len(b.items)/factor >= b.maxItems || (b.queuedBytes+size)/factor > b.maxBytes {
+		return false
+	}
+	return b.chargedBytes == 0 || kind == itemCall || b.chargedBytes/int64(factor) <= inboxBudget.Free()
+}
+
+// chargeBudgetLocked brings the inbox's share of inboxBudget up to date.
+func (b *inbox) chargeBudgetLocked() {
+	size := 0
+	if !b.closed && memlimit.IsLimited() {
+		size = b.queuedBytes + len(b.items)*inboxItemBytes
+	}
+	if charge := int64(size - size%inboxChargeBytes); charge != b.chargedBytes {
+		inboxBudget.Add(charge - b.chargedBytes)
+		b.chargedBytes = charge
+	}
 }
 
 // backlog returns how far the stream is behind its publishers. The second result is false once the inbox is closed.
@@ -203,6 +238,8 @@ func (b *inbox) take(t turnInput, maxBytes int) turnInput {
 	b.recycleLocked(t.chunks)
 	items := b.items[:n:n]
 	b.items, b.queuedBytes, b.woken = b.items[n:], b.queuedBytes-size, true
+	b.chargeBudgetLocked()
+	b.progress.Notify()
 	b.signal()
 	return turnInput{items, b.takeFinishedChunksLocked(items)}
 }
@@ -243,6 +280,8 @@ func (b *inbox) takeLocked(t turnInput) turnInput {
 	items, chunks := b.items, b.chunks
 	b.items, b.chunks, b.queuedBytes, b.woken = t.items[:0], t.chunks[:0], 0, false
 	b.takenChunkBytes = 0
+	b.chargeBudgetLocked()
+	b.progress.Notify()
 	return turnInput{items, chunks}
 }
 
@@ -255,7 +294,7 @@ func (b *inbox) recycle(chunks [][]byte) {
 
 func (b *inbox) recycleLocked(chunks [][]byte) {
 	for _, c := range chunks {
-		if cap(c) <= chunkBytes && len(b.freeChunks) < maxFreeChunks {
+		if cap(c) <= chunkBytes && len(b.freeChunks)*chunkBytes < memlimit.Cap(maxFreeChunks*chunkBytes, 128) {
 			b.freeChunks = append(b.freeChunks, c[:0])
 		}
 	}
@@ -288,6 +327,8 @@ func (b *inbox) shrink(t turnInput) (turnInput, bool) {
 func (b *inbox) close() {
 	b.mu.Lock()
 	b.closed = true
+	b.chargeBudgetLocked()
 	b.mu.Unlock()
+	b.progress.Notify()
 	b.signal()
 }

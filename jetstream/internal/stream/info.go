@@ -3,13 +3,12 @@ package stream
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // Describe fills in the configuration and state for a stream info response. It first waits until the items that are
@@ -17,15 +16,35 @@ import (
 func (s *Stream) Describe(info *api.StreamInfo, q *api.StreamInfoRequest, page *api.Paged) *api.Error {
 	var state api.StreamState
 	var now time.Time
-	if err := s.Inspect(func() { state, now = s.APIState(q, page), s.clock.WallTime().UTC() }); err != nil {
+	var list *subjects.Page
+	isComplete := true
+	if q != nil && q.SubjectsFilter != "" && subject.Valid(q.SubjectsFilter) {
+		list = subjects.NewPage(q.SubjectsFilter, q.Offset, api.SubjectsPage)
+	}
+	if err := s.Inspect(func() {
+		if state, now = s.APIState(q), s.clock.WallTime().UTC(); list != nil {
+			isComplete = s.Messages.ReadSubjectPage(list)
+		}
+	}); err != nil {
 		return api.ErrStreamNotFound
+	}
+	// The rest of a long list of subjects is read while the stream goes on storing messages.
+	for !isComplete {
+		isComplete = s.Messages.ReadSubjectPage(list)
+	}
+	if list != nil && list.Total > 0 {
+		page.Cut(list.Total, q.Offset, api.SubjectsPage)
+		state.Subjects = make(map[string]uint64, len(list.Subjects))
+		for _, sub := range list.Subjects {
+			state.Subjects[sub.Subject] = sub.Messages
+		}
 	}
 	info.Config, info.Created, info.State, info.Time = s.Config().Shown(), &s.Created, &state, &now
 	return nil
 }
 
-// APIState returns the stream's state as the API reports it.
-func (s *Stream) APIState(q *api.StreamInfoRequest, page *api.Paged) api.StreamState {
+// APIState returns the stream's state as the API reports it, without the list of subjects.
+func (s *Stream) APIState(q *api.StreamInfoRequest) api.StreamState {
 	st := s.Messages.State()
 	out := api.StreamState{
 		Messages: st.Messages, Bytes: st.Bytes, FirstSeq: st.FirstSeq, LastSeq: st.LastSeq,
@@ -43,33 +62,16 @@ func (s *Stream) APIState(q *api.StreamInfoRequest, page *api.Paged) api.StreamS
 			for seq := d.First; seq <= d.Last && len(out.Deleted) < maxDeletedDetails; seq++ {
 				out.Deleted = append(out.Deleted, seq)
 			}
+			if len(out.Deleted) == maxDeletedDetails {
+				break
+			}
 		}
-	}
-	if q.SubjectsFilter != "" && subject.Valid(q.SubjectsFilter) {
-		out.Subjects = s.subjectCounts(q.SubjectsFilter, q.Offset, page)
 	}
 	return out
 }
 
 // maxDeletedDetails is the maximum number of deleted sequences in a stream info response.
 const maxDeletedDetails = 1 << 20
-
-// subjectCounts returns one page of subjects and how many messages each has.
-func (s *Stream) subjectCounts(filter string, offset int, page *api.Paged) map[string]uint64 {
-	all := slices.SortedFunc(s.Messages.Subjects(store.NewFilter(filter)), func(a, b store.SubjectState) int { return cmp.Compare(a.Subject, b.Subject) })
-	from, to := page.Cut(len(all), offset, api.SubjectsPage)
-	if from == to {
-		if len(all) == 0 {
-			*page = api.Paged{}
-		}
-		return nil
-	}
-	counts := make(map[string]uint64, to-from)
-	for _, sub := range all[from:to] {
-		counts[sub.Subject] = sub.Messages
-	}
-	return counts
-}
 
 // SyncLevel returns the durability that the stream's publish acknowledgements guarantee. [J-62]
 func (s *Stream) SyncLevel() file.SyncLevel { return s.Env.syncLevel(s.Config()) }
@@ -100,7 +102,7 @@ func (s *Stream) HealthProblems() []api.HealthProblem {
 	if lost := s.Messages.State().Lost; lost.Count > 0 {
 		what := "has lost %d messages to damage on disk"
 		if s.Replicated {
-			what = "has %d messages that are damaged on this server, and were not replaced from other copies yet"
+			what = "has %d messages that are damaged on this server, and have not been repaired from other replicas yet"
 		}
 		list = append(list, api.HealthProblem{
 			Type: "STREAM", Account: s.Env.Account.Name(), Stream: s.Name,

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
@@ -33,6 +34,11 @@ type leaderState struct {
 	expiryTimer         clock.Timer    // removes messages that exceed max_age or their TTL
 	scheduleReloadTimer clock.Timer    // retries loading the schedules after a read error
 
+	longRemovals      []*longRemoval // unfinished removals, oldest first; see removal_steps.go
+	removalRetryTimer clock.Timer    // finishes them after a failed commit
+
+	writeOrder writeOrder // only for the streams of MQTT
+
 	metadataChanges  []metadataChange     // pending changes to metadata, such as the configuration
 	effects          []postCommitEffect   // responses and other output that wait for the next commit
 	waitingTurns     []turnAwaitingCommit // processed batches whose Raft entries are not committed yet
@@ -49,10 +55,14 @@ type leaderState struct {
 	consumers         map[string]*consumer.Consumer
 	offlineReasons    map[string]string                    // why each offline consumer failed to open, by its file name
 	consumersByFilter *sublist.Sublist[*consumer.Consumer] // consumers by filter subject
+	workQueueFilters  subject.Index                        // the filters of a work queue's consumers, by consumer name
+	visibleConsumers  []*consumer.Consumer                 // all but the direct consumers, sorted by name
 	runnable          []*consumer.Consumer                 // consumers that may have messages to deliver
 	spareRunnable     []*consumer.Consumer                 // spare slice that is swapped with the runnable field
 	awaitingCommit    map[*consumer.Consumer]struct{}      // consumers whose next message is not committed yet
 	numSourcing       int                                  // number of consumers that feed mirrors or sources
+	removals          store.RemovalList                    // removed messages of which the consumers do not know yet
+	inherited         inheritedDeliveries                  // deliveries that consumersByFilter may not lead to
 	deletedConsumers  consumer.ApproximateNameSet          // deleted consumers whose state may still be on disk
 
 	sources            []*source.Source
@@ -81,9 +91,11 @@ func (s *Stream) IsLeader() bool { return s.consumers != nil }
 func (s *Stream) initLeaderState() {
 	s.leaderState = leaderState{consumers: make(map[string]*consumer.Consumer), offlineReasons: make(map[string]string), consumersByFilter: sublist.New[*consumer.Consumer]()}
 	s.lazyCommitTimer.Fire = func(int64) { s.mustCommit = true }
+	s.removalRetryTimer.Fire = func(int64) { s.retryRemovals() }
 	s.flushTimer.Fire = func(int64) { s.flushFileStore() }
 	s.expiryTimer.Fire = func(int64) { s.expireMessages() }
 	s.scheduleReloadTimer.Fire = func(int64) { s.appendAcceptedMessages(); s.schedulesChanged = true; s.reloadSchedules() }
+	s.Messages.SetRemovalList(&s.removals)
 	state := s.Messages.State()
 	s.hasStagedChanges = false
 	s.lastSeq, s.lastCommittedSeq = state.LastSeq, state.LastSeq
@@ -128,6 +140,7 @@ func (s *Stream) stopLeading(rollback func() error) error {
 		src.StopKeepingOriginConsumer()
 	}
 	s.closeBatches()
+	s.abandonRemovals(ErrNotLeader)
 	err := rollback()
 	s.hasStagedChanges, s.index = false, s.committed
 	s.rollBackMsgIDs(s.Messages.State().LastSeq)
@@ -150,7 +163,7 @@ func (s *Stream) runUnlessFailed(fn func() error) error {
 	}
 	// A failed leader must process no more requests. Setting mustCommit makes it wait for a commit that can never
 	// succeed.
-	s.mustCommit = s.mustCommit || s.broken != nil && s.IsLeader()
+	s.mustCommit = s.mustCommit || (s.broken != nil && s.IsLeader())
 	return s.broken
 }
 

@@ -81,6 +81,7 @@ func (s *Stream) Sync() { s.handleMaintenanceError(s.Messages.Sync()) }
 func (s *Stream) MaintainStore() {
 	s.releaseIdleMemory()
 	s.executed.expire()
+	s.requests.Expire()
 	more, err := s.Messages.Maintain(maxCompactBytesPerTick)
 	if s.handleMaintenanceError(err); more {
 		s.maintenance.pace.markActive()

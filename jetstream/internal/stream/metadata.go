@@ -9,8 +9,9 @@ import (
 )
 
 // writeMetadataFiles writes the consumer and configuration changes of a committed entry to their files. If the replica stops
-// before all are written, it writes them again after the restart.
+// before all are written, it writes them again after the restart. Fast batches and API requests are only remembered.
 func (s *Stream) writeMetadataFiles(metadata []metadataChange) error {
+	var longLived []layout.ConsumerRecord
 	for i := range metadata {
 		n := &metadata[i]
 		var err error
@@ -19,15 +20,22 @@ func (s *Stream) writeMetadataFiles(metadata []metadataChange) error {
 			if n.Consumer.Passing {
 				err = s.shortLived.Defer(n.Consumer) // StateMachine.Replay restores it after a crash
 			} else {
-				err = n.Consumer.Write(s.Env.FS, s.Dir)
+				longLived = append(longLived, n.Consumer)
 			}
 		case metadataConfig:
 			err, s.committedConfig = s.SaveConfig(n.Config), n.Config
+		case metadataFastBatch:
+			s.rememberFastBatch(n.FastBatch)
+		case metadataAttempt:
+			s.requests.Add(*n.Attempt)
 		case metadataMsgID:
 		}
 		if err != nil {
 			return fmt.Errorf("stream %s: %w", s.Name, err)
 		}
+	}
+	if err := s.consumerFiles.Write(s.Env.FS, s.Dir, longLived); err != nil {
+		return fmt.Errorf("stream %s: %w", s.Name, err)
 	}
 	return nil
 }
@@ -40,7 +48,7 @@ func (s *Stream) SaveConsumer(n layout.ConsumerRecord) error {
 		s.metadataChanges = append(s.metadataChanges, metadataChange{Kind: metadataConsumer, Consumer: n})
 		return nil
 	case !n.Passing:
-		return n.Write(s.Env.FS, s.Dir)
+		return s.saveLongLivedConsumer(n)
 	case n.Text != nil && s.consumers[n.Name] == nil:
 		return s.shortLived.Create(n)
 	}
@@ -60,7 +68,7 @@ func (s *Stream) EachStoredConsumer(f func(layout.ConsumerRecord)) error {
 // Without the sync, the new consumer could inherit the deleted consumer's state after a crash. A replicated stream
 // needs no sync, because it commits a consumer's metadata and state in one log entry.
 func (s *Stream) SyncIfConsumerNameReused(name string, found bool) (err error) {
-	if s.isReplicated() || !found && !s.deletedConsumers.MayHave(name) {
+	if s.isReplicated() || (!found && !s.deletedConsumers.MayHave(name)) {
 		return nil
 	}
 	s.mustCommit = true
@@ -79,6 +87,6 @@ func (s *Stream) SyncIfConsumerNameReused(name string, found bool) (err error) {
 func EntryNeedsSync(text []byte) bool {
 	metadata, _, _ := ParseEntry(text) // a malformed entry fails when it is applied
 	return slices.ContainsFunc(metadata, func(n metadataChange) bool {
-		return n.Kind == metadataConfig || n.Kind == metadataConsumer && !n.Consumer.Passing
+		return n.Kind == metadataConfig || (n.Kind == metadataConsumer && !n.Consumer.Passing)
 	})
 }

@@ -42,3 +42,14 @@ func (s *Stream) isNeededToFreeMQTTStorage(p *incomingMessage) bool {
 // be committed. Only MQTT's message stream does. Waiting would let newer messages overtake the redeliveries, but a resumed
 // MQTT session must get its messages in order. Losing a count is harmless, because MQTT clients never see it.
 func (s *Stream) redeliversInOrder() bool { return s.Name == "$MQTT_msgs" }
+
+// ignoresUnwanted reports whether p is an MQTT message that no session wants, so that its size does not matter.
+func (s *Stream) ignoresUnwanted(p *incomingMessage) bool {
+	return s.Name == "$MQTT_msgs" && string(protocol.HeaderValue(p.header, protocol.IfWantedHeader)) == "true" && s.lacksInterest(p.subject)
+}
+
+// storesMQTTProperties reports whether the stream's headers are the properties of MQTT messages, which only max_payload
+// limits.
+func (s *Stream) storesMQTTProperties() bool {
+	return s.Name == "$MQTT_msgs" || s.Name == "$MQTT_rmsgs" || s.Name == "$MQTT_qos2in"
+}

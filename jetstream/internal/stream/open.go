@@ -61,11 +61,13 @@ func (s *Stream) Open(cfg *api.StreamConfig) error {
 		return errors.Join(err, st.Close())
 	}
 	s.updateUsage()
+	s.Fence(core.ClusterScope)
+	s.Fence(core.GatewayScope)
 	return nil
 }
 
 // openStore opens the store.
-func (s *Stream) openStore(cfg *api.StreamConfig) (store.Stream, error) {
+func (s *Stream) openStore(cfg *api.StreamConfig) (store.IncrementalStream, error) {
 	if s.Dir == "" {
 		return memory.Open(layout.LimitsOf(cfg), cfg.FirstSeq), nil
 	}
@@ -115,7 +117,9 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 		f.SetCompress(cfg.Compression == api.S2Compression)
 	}
 	s.dedupe.window = cfg.Duplicates
-	s.config.Store(cfg)
+	if s.config.Swap(cfg) != cfg && s.Env.OnConfigChange != nil {
+		s.Env.OnConfigChange(s)
+	}
 	return nil
 }
 
@@ -145,11 +149,6 @@ func (s *Stream) Serve(existing ...*core.Subscription) error {
 	subs, err := s.Env.Host.SubscribeDirectGets(s, s.Name)
 	s.subs = append(s.subs, subs...)
 	return err
-}
-
-// Subscribe subscribes the stream's inbox to a subject.
-func (s *Stream) Subscribe(subj string) (*core.Subscription, error) {
-	return s.Env.Account.AddStreamHandler(s.Name, subj, s.receivePublish)
 }
 
 // StopServing marks the stream as stopping and ends its subscriptions.

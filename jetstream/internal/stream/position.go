@@ -43,5 +43,5 @@ func (s *Stream) respondToCommittedWrite(reply, body []byte) {
 	if s.Env.Clustered && s.Config().AllowDirect {
 		at = s.positionAt(s.committed)
 	}
-	s.publisher.PublishAck(core.IntentUserSubject, at, s.Env.Account, reply, nil, body)
+	s.publisher.PublishAck(s.outputIntent(), at, s.Env.Account, reply, nil, body)
 }

@@ -75,7 +75,7 @@ func (s *Stream) receivePublish(p *core.Publisher, _ *core.Subscription, m *core
 	countInboxOverflow(p, m)
 	if len(m.Reply) > 0 && !s.Config().NoAck {
 		body := (&api.PubAck{Error: api.ErrStreamTooManyRequests, Stream: s.quotedName}).AppendJSON(nil)
-		p.PublishToUserSubject(s.Env.Account, bytes.Clone(m.Reply), nil, nil, tooManyRequestsHeader, body)
+		p.PublishForStream(s.outputIntent(), s.Env.Account, bytes.Clone(m.Reply), nil, nil, tooManyRequestsHeader, body)
 	}
 	return true
 }
@@ -187,7 +187,7 @@ func (s *Stream) skipWithoutInterest(p *incomingMessage) {
 	s.countNoInterest(p)
 	s.mustCommit = true
 	switch p.rollup { // a rollup applies even though the message is not stored
-	case store.RollupSubject:
+	case store.RollupSubject, store.RollupMatching:
 		_, _ = s.Purge(store.Purge{Filter: string(p.subject)}) // the commit reports any error
 	case store.RollupAll:
 		_, _ = s.Purge(store.Purge{}) // the commit reports any error
@@ -238,7 +238,7 @@ func (s *Stream) storedHeader(p *incomingMessage) []byte {
 	}
 	h := &p.headers
 	if h.HasRequestInfo {
-		hdr = protocol.AppendWithoutHeader(nil, hdr, api.RequestInfoHeader)
+		hdr = protocol.AppendWithoutRequestInfo(nil, hdr)
 		if len(hdr) == len(api.HeaderVersion+"\r\n\r\n") {
 			// The publisher sent no headers: the block held only the request info header, which the server had added.
 			return nil
@@ -263,8 +263,8 @@ func (s *Stream) appendAcceptedMessages() {
 	}
 	recs, owners := s.recs[s.numAppended:], s.pendingAcks[s.numAppended:]
 	s.numAppended = len(s.recs)
-	before := s.Messages.State()
-	previous, displaced := s.findPrevSeqsForRepublish(recs), s.findSubjectLimitEvictions(recs)
+	s.makeRoomFor(recs)
+	previous := s.findPrevSeqsForRepublish(recs)
 	_, err := s.storeForWrite().Append(recs, false)
 	for i := range recs {
 		s.queueAppendResponse(&recs[i], &owners[i], err)
@@ -273,8 +273,7 @@ func (s *Stream) appendAcceptedMessages() {
 		}
 	}
 	s.lastSeq = s.Messages.State().LastSeq
-	s.onMessagesAppended(before, recs)
-	s.notifyRemovedByAppend(before, recs, displaced)
+	s.onMessagesAppended(recs)
 }
 
 // queueAppendResponse queues the acknowledgement for a record that was passed to the store, or the error response if

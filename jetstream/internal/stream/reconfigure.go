@@ -8,7 +8,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // Reconfigure applies a new configuration. Call it on the stream's goroutine.
@@ -26,14 +25,11 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 	for _, c := range s.consumers {
 		s.logFailure(c.ClampReplicas(next))
 	}
-	before := s.Messages.State()
-	if err := s.storeForWrite().SetLimits(layout.LimitsOf(next)); err != nil {
+	if err := s.updateLimits(old); err != nil {
 		return api.ErrStreamUpdate.With(err)
 	}
-	s.onMessagesRemoved(before)
-	s.notifyLimitsChanged()
 	if next.Retention == api.InterestRetention && old.Retention != next.Retention {
-		s.removeConsumed()
+		s.removeConsumedMessages()
 	}
 	s.expireMessages()
 	s.reconfigureBatches(next)
@@ -43,7 +39,8 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 // Resubscribe updates the subscriptions to match the configuration.
 func (s *Stream) Resubscribe() error {
 	old := s.TakeSubscriptions()
-	if err := s.Serve(old...); err != nil {
+	gained, err := s.subscribeToGainedSubjects(old)
+	if err = errors.Join(err, s.Serve(append(gained, old...)...)); err != nil {
 		return err
 	}
 	for _, sub := range old {
@@ -58,10 +55,13 @@ func (s *Stream) Resubscribe() error {
 // those consumers. A setting that a consumer leaves unset is not a violation, because the new limits would allow that
 // consumer to be created.
 func (s *Stream) checkConsumerLimits(l api.StreamConsumerLimits) *api.Error {
+	if l.MaxAckPending <= 0 && l.InactiveThreshold <= 0 {
+		return nil
+	}
 	var names []string
-	for _, c := range s.VisibleConsumers() {
+	for _, c := range s.visibleConsumers {
 		acks := l.MaxAckPending > 0 && c.Config().AckPolicy != api.AckNone && c.Config().MaxAckPending > l.MaxAckPending
-		if acks || l.InactiveThreshold > 0 && c.Config().InactiveThreshold > l.InactiveThreshold {
+		if acks || (l.InactiveThreshold > 0 && c.Config().InactiveThreshold > l.InactiveThreshold) {
 			names = append(names, c.Name())
 		}
 	}
@@ -77,8 +77,8 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 		return api.ErrStreamMsgDeleteFailed.With("stream store EOF")
 	}
 	s.TraceMessageAtSeq(events.Delete, seq, "", 0)
-	before := s.Messages.State()
 	found, err := s.storeForWrite().Remove(seq, erase)
+	s.notifyRemoved()
 	if err != nil && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrDeleted) {
 		return api.ErrStreamMsgDeleteFailed.With(err)
 	}
@@ -88,19 +88,5 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 	if erase && s.Replicated {
 		s.recordErasureAfterCommit()
 	}
-	s.onMessagesRemoved(before)
-	s.notifyRemoved(seq)
 	return nil
-}
-
-// Purge runs a purge request and returns the number of messages removed. Call it on the stream's goroutine.
-func (s *Stream) Purge(p store.Purge) (purged uint64, err error) {
-	purged, err = s.storeForWrite().Purge(p)
-	// If the purge's sequence is beyond the end of the stream, the next message gets that sequence, as on nats-server.
-	if p.Filter == "" && p.Seq > s.lastSeq+1 && s.Config().Mirror == nil {
-		s.skipTo(p.Seq)
-		s.lastSeq = p.Seq - 1
-	}
-	s.notifyPurged(&p)
-	return purged, err
 }

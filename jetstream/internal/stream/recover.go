@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,8 +20,9 @@ import (
 
 // ResumeAfterRecovery restarts expiry, schedules and delivery after recovery. Call it on the stream's goroutine.
 func (s *Stream) ResumeAfterRecovery() {
+	s.resumeRemovals()
 	if s.lostMemoryConsumers && s.Config().Retention == api.InterestRetention {
-		s.removeConsumed()
+		s.removeConsumedMessages()
 	}
 	s.expireMessages()
 	s.recoverSchedules()
@@ -64,24 +66,20 @@ func (s *Stream) RecoverConsumers() error {
 		return err
 	}
 	s.clock.UpdateTimelines()
-	for i, stored := range readConsumerFiles(fs, dir, names) {
-		n := names[i]
-		if err := s.recoverConsumer(stored); vfs.IsShortage(err) && s.isReplicated() {
-			// Fail instead of taking the consumer offline, so that another replica becomes the leader and serves it.
-			return err
-		} else if err != nil {
-			s.Env.Log.Errorf("JetStream consumer '%s > %s > %s' is offline: %v", s.Env.Account.Name(), s.Name, n, err)
-			s.offlineReasons[n] = err.Error()
-		}
+	if err := s.recoverLongLivedConsumers(dir, names); err != nil {
+		return err
 	}
-	s.offlineNames.Store(new(slices.Sorted(maps.Keys(s.offlineReasons))))
 	dir = path.Join(s.Dir, layout.ShortLivedDir)
 	if names, err = metafile.List(fs, dir); err != nil {
 		return err
 	}
 	for i, stored := range readConsumerFiles(fs, dir, names) {
 		n := names[i]
-		if err := s.recoverConsumer(stored); vfs.IsShortage(err) {
+		err := stored.err
+		if err == nil && len(stored.metas) > 0 {
+			err = s.recoverConsumer(&stored.metas[0])
+		}
+		if vfs.IsShortage(err) {
 			return err
 		} else if err != nil {
 			// The consumer is lost. If its state was in memory, ResumeAfterRecovery later removes the messages that
@@ -96,10 +94,66 @@ func (s *Stream) RecoverConsumers() error {
 	return nil
 }
 
-// consumerFile is the result of reading a consumer's metadata file.
+// recoverLongLivedConsumers opens the consumers in the named files of dir, and takes those offline that cannot be opened.
+func (s *Stream) recoverLongLivedConsumers(dir string, names []string) error {
+	failures := make(map[string]error) // by the name that the consumer's own file has, or would have
+	var sharedErr error
+	for i, stored := range readConsumerFiles(s.Env.FS, dir, names) {
+		isShared := layout.IsSharedFile(names[i])
+		switch {
+		case stored.err != nil && isShared:
+			sharedErr = errors.Join(sharedErr, stored.err)
+		case stored.err != nil:
+			failures[names[i]] = stored.err
+		}
+		for j := range stored.metas {
+			meta, name := &stored.metas[j], names[i]
+			if isShared {
+				name = layout.FileName(meta.Name)
+			}
+			if err := s.recoverConsumer(meta); err != nil {
+				failures[name] = err
+			}
+		}
+	}
+	if sharedErr != nil {
+		s.Env.Log.Errorf("JetStream stream '%s > %s': a file of consumers cannot be read: %v", s.Env.Account.Name(), s.Name, sharedErr)
+		for _, name := range s.listConsumersWithoutFile() {
+			failures[name] = cmp.Or(failures[name], sharedErr)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(failures)) {
+		err := failures[name]
+		if vfs.IsShortage(err) && s.isReplicated() {
+			// Fail instead of taking the consumer offline, so that another replica becomes the leader and serves it.
+			return err
+		}
+		s.Env.Log.Errorf("JetStream consumer '%s > %s > %s' is offline: %v", s.Env.Account.Name(), s.Name, name, err)
+		s.offlineReasons[name] = err.Error()
+	}
+	s.offlineNames.Store(new(slices.Sorted(maps.Keys(s.offlineReasons))))
+	return nil
+}
+
+// listConsumersWithoutFile returns the file names of the consumers that have a state in the store, but are neither open nor
+// short-lived. The consumers of a shared file that cannot be read are among them.
+func (s *Stream) listConsumersWithoutFile() (list []string) {
+	shortLived, _ := metafile.List(s.Env.FS, path.Join(s.Dir, layout.ShortLivedDir)) // RecoverConsumers reports the error
+	slices.Sort(shortLived)
+	for _, name := range s.Messages.Consumers() {
+		_, isShortLived := slices.BinarySearch(shortLived, layout.FileName(name))
+		// The states of sources and schedules have names that no consumer can have.
+		if api.ValidName(name) && s.consumers[name] == nil && !isShortLived {
+			list = append(list, layout.FileName(name))
+		}
+	}
+	return list
+}
+
+// consumerFile is the result of reading a metadata file of consumers.
 type consumerFile struct {
-	meta *layout.ConsumerMeta
-	err  error
+	metas []layout.ConsumerMeta
+	err   error
 }
 
 // minFilesPerReader is the number of files for which readConsumerFiles starts another goroutine.
@@ -112,7 +166,7 @@ func readConsumerFiles(fs vfs.FS, dir string, names []string) []consumerFile {
 	numReaders := min(1+len(names)/minFilesPerReader, runtime.GOMAXPROCS(0))
 	read := func(first int) {
 		for i := first; i < len(names); i += numReaders {
-			files[i].meta, files[i].err = layout.ReadConsumer(fs, dir, names[i])
+			files[i].metas, files[i].err = layout.ReadConsumers(fs, dir, names[i])
 		}
 	}
 	var readers group.Group
@@ -124,17 +178,18 @@ func readConsumerFiles(fs vfs.FS, dir string, names []string) []consumerFile {
 	return files
 }
 
-func (s *Stream) recoverConsumer(stored consumerFile) error {
-	meta := stored.meta
-	if stored.err != nil {
-		return stored.err
-	}
+func (s *Stream) recoverConsumer(meta *layout.ConsumerMeta) error {
 	if s.consumers[meta.Name] != nil {
 		return errors.New("it is in both directories, because an update was not finished")
 	}
 	c, err := consumer.Open(s, &s.consumerEnv, meta)
 	if err != nil {
 		return err
+	}
+	// Deliveries and acknowledgements may have been lost with the previous leader. A device would get those messages only
+	// after the ack wait, behind newer ones.
+	if s.isReplicated() && s.redeliversInOrder() {
+		c.RedeliverPending()
 	}
 	return s.registerConsumer(c)
 }

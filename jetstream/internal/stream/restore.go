@@ -3,6 +3,7 @@ package stream
 import (
 	"fmt"
 
+	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -26,8 +27,18 @@ func (s *Stream) BeginRestore() error {
 // header that names the origin of a sourced message.
 const addedHeaderBytes = 4 << 10
 
-// CheckRestoredSize returns an error if a message of a backup is too large to have been published.
+// memoryHost is an optional interface that a Host implements if it watches the memory of the process.
+type memoryHost interface {
+	// LacksMemory reports whether the stream must refuse messages for lack of memory.
+	LacksMemory(c *api.StreamConfig) bool
+}
+
+// CheckRestoredSize returns an error if a message of a backup is too large to have been published, or if the server has no
+// memory for it.
 func (s *Stream) CheckRestoredSize(rec *store.Record) error {
+	if host, ok := s.Env.Host.(memoryHost); ok && host.LacksMemory(s.Config()) {
+		return fmt.Errorf("%w: the container's memory is nearly full", api.ErrInsufficientResources)
+	}
 	p, c := incomingMessage{subject: rec.Subject, header: rec.Header, payload: rec.Payload}, s.Config()
 	if why := s.checkRecordSize(&p, c.Replicas > 1); why != nil {
 		return why.err
@@ -40,7 +51,7 @@ func (s *Stream) CheckRestoredSize(rec *store.Record) error {
 	if limit > 0 && size > limit {
 		return fmt.Errorf("%w: raise max_payload, which is %d", api.ErrStreamMessageExceedsMaximum, limit)
 	}
-	switch why := checkSize(&p, c); {
+	switch why := s.checkSize(&p, c); {
 	case why == nil:
 		return nil
 	case exceedsMaxMsgSize(&p, c):
@@ -65,7 +76,7 @@ func (s *Stream) StoreRestoredMessage(rec store.Record) error {
 		return fmt.Errorf("message %d: %w", rec.Seq, err)
 	}
 	s.updateUsage()
-	if s.restoredBytes += store.FileMsgBytes(len(rec.Subject), len(rec.Header), len(rec.Payload)); s.restoredBytes < restoreCommitBytes {
+	if s.restoredBytes += store.FileMsgBytes(len(rec.Subject), len(rec.Header), len(rec.Payload)); s.restoredBytes < uint64(memlimit.Cap(restoreCommitBytes, 64)) {
 		return nil
 	}
 	s.restoredBytes = 0

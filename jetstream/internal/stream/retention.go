@@ -51,7 +51,7 @@ func (s *Stream) RemoveMessageIfUnneeded(by *consumer.Consumer, seq uint64, subj
 			return
 		}
 	}
-	s.removeMessage(seq)
+	s.removeUnneededMessage(seq)
 }
 
 // removeBeforeConsumerStart removes newly appended messages from an interest stream if they precede the start sequence
@@ -62,7 +62,7 @@ func (s *Stream) removeBeforeConsumerStart(recs []store.Record) {
 	}
 	for i := range recs {
 		if r := &recs[i]; r.Err == nil && !s.isMessageNeeded(r.Seq, r.Subject) {
-			s.removeMessage(r.Seq)
+			s.removeUnneededMessage(r.Seq)
 		}
 	}
 }
@@ -93,41 +93,66 @@ func (s *Stream) anyConsumer(match func(c *consumer.Consumer) bool) bool {
 // RemoveUnneededMessages removes the messages that match filters and that no consumer needs. It is called after a consumer was
 // deleted or changed its filters. On a work queue it removes only messages that a consumer has already processed.
 func (s *Stream) RemoveUnneededMessages(filters []string) {
-	if s.Config().Retention == api.LimitsRetention || s.deleting {
-		return
-	}
-	queue := s.Config().Retention == api.WorkQueueRetention
-	s.removeUnneeded(store.NewFilter(filters...), func(seq uint64, subj []byte) bool {
-		return !s.isMessageNeeded(seq, subj) && (!queue || s.isConsumedFromWorkQueue(seq, subj))
-	})
+	s.startUnneededRemoval(removeUnneeded, filters)
 }
 
-// removeConsumed removes the messages that all interested consumers have finished with. It runs when a limits stream
+// removeConsumedMessages removes the messages that all interested consumers have finished with. It runs when a limits stream
 // becomes an interest stream, and when in-memory consumers were lost in a restart. Messages that match no consumer's
 // filters are kept for consumers that are created later. [J-12] [J-27]
-func (s *Stream) removeConsumed() {
-	s.removeUnneeded(nil, func(seq uint64, subj []byte) bool {
-		return s.anyConsumer(func(c *consumer.Consumer) bool { return c.MatchesSubject(subj) }) && !s.isMessageNeeded(seq, subj)
-	})
+func (s *Stream) removeConsumedMessages() { s.startUnneededRemoval(removeConsumed, []string{">"}) }
+
+// mayRemoveUnneeded reports whether the stream removes messages that no consumer needs.
+func (s *Stream) mayRemoveUnneeded() bool {
+	return s.Config().Retention != api.LimitsRetention && !s.deleting && !s.mustKeepAllMessages()
 }
 
-// removeUnneeded removes each message that matches f if unneeded returns true for it. A nil f matches all messages.
-func (s *Stream) removeUnneeded(f *store.Filter, unneeded func(seq uint64, subj []byte) bool) {
-	before := s.Messages.State()
-	if s.mustKeepAllMessages() || before.Messages == 0 {
+// startUnneededRemoval removes the messages of the given kind that match filters, in steps if many match.
+func (s *Stream) startUnneededRemoval(kind removalKind, filters []string) {
+	if !s.mayRemoveUnneeded() {
 		return
 	}
-	var rec store.Record
-	for seq := before.FirstSeq; seq <= before.LastSeq; seq++ {
-		at, err := s.Messages.Next(f, seq, &rec)
-		if err != nil && at == 0 { // no more messages, or a read error
-			break
+	st := s.Messages.State()
+	all := &longRemoval{kind: kind, endSeq: st.LastSeq + 1, matcher: store.NewFilter(filters...)}
+	isSmall := fitsInOneStep(st.Messages, &st) || fitsInOneStep(s.Messages.NumPending(all.matcher, 0), &st)
+	if !isSmall {
+		// A consumer without filters needs every message that it has yet to deliver.
+		for _, c := range s.consumers {
+			if len(c.Config().Filters()) == 0 {
+				all.endSeq = min(all.endSeq, c.NextSeq())
+			}
 		}
-		if seq = at; err == nil && unneeded(seq, rec.Subject) {
-			s.removeMessage(seq)
-		}
+		isSmall = fitsInOneStep(all.endSeq-min(all.endSeq, st.FirstSeq), &st)
 	}
-	s.onMessagesRemoved(before)
+	if isSmall {
+		for done := st.Messages == 0; !done; {
+			done = s.removeMatching(all)
+		}
+		s.notifyRemoved()
+		return
+	}
+	for _, filter := range filters {
+		s.startRemoval(&longRemoval{kind: kind, filter: filter, endSeq: all.endSeq})
+	}
+}
+
+// isUnneeded reports whether a removal of the given kind removes a message.
+func (s *Stream) isUnneeded(kind removalKind, seq uint64, subj []byte) bool {
+	if s.isMessageNeeded(seq, subj) {
+		return false
+	}
+	switch kind {
+	case removeUnneeded:
+		// On a work queue, an ordinary consumer must have finished with the message.
+		return s.Config().Retention != api.WorkQueueRetention || s.anyConsumerOfSubject(subj, func(c *consumer.Consumer) bool {
+			return !consumer.IsForMirrorOrSource(c.Config()) && c.IsDoneWithMessage(seq, subj)
+		})
+	case removeConsumed:
+		return s.anyConsumerOfSubject(subj, func(c *consumer.Consumer) bool { return c.MatchesSubject(subj) })
+	case removeSourced:
+		return s.anyConsumerOfSubject(subj, func(c *consumer.Consumer) bool { return c.IsDoneWithMessage(seq, subj) })
+	default:
+		return false
+	}
 }
 
 // AckSourcedRange treats the messages in the sequence range [from, to) as acknowledged by c, and removes those that no
@@ -136,7 +161,6 @@ func (s *Stream) removeUnneeded(f *store.Filter, unneeded func(seq uint64, subj 
 func (s *Stream) AckSourcedRange(c *consumer.Consumer, from, to uint64) {
 	var rec store.Record
 	filter := store.NewFilter(c.Config().Filters()...)
-	before := s.Messages.State()
 	for from < to {
 		seq, err := s.Messages.Next(filter, from, &rec)
 		if seq == 0 || seq >= to {
@@ -146,7 +170,6 @@ func (s *Stream) AckSourcedRange(c *consumer.Consumer, from, to uint64) {
 			s.RemoveMessageIfUnneeded(c, seq, rec.Subject)
 		}
 	}
-	s.onMessagesRemoved(before)
 }
 
 // removeMsgsKeptForSourcing removes the messages that were kept only for a deleted sourcing consumer. A sourcing
@@ -155,23 +178,12 @@ func (s *Stream) AckSourcedRange(c *consumer.Consumer, from, to uint64) {
 // Usually this method just calls RemoveUnneededMessages. The exception is a work queue with only sourcing consumers left. There, a
 // message is removed if no remaining consumer needs it and at least one has finished with it.
 func (s *Stream) removeMsgsKeptForSourcing(filters []string) {
-	list := s.SortedConsumers()
-	if s.Config().Retention != api.WorkQueueRetention || s.deleting || slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return !c.Config().Sourcing }) {
-		s.RemoveUnneededMessages(filters)
-		return
+	kind := removeUnneeded
+	if s.Config().Retention == api.WorkQueueRetention && s.numSourcing == len(s.consumers) {
+		kind = removeSourced
 	}
-	s.removeUnneeded(store.NewFilter(filters...), func(seq uint64, subj []byte) bool {
-		return !s.isMessageNeeded(seq, subj) && slices.ContainsFunc(list, func(c *consumer.Consumer) bool { return c.IsDoneWithMessage(seq, subj) })
-	})
+	s.startUnneededRemoval(kind, filters)
 }
 
 // hasSourcingConsumers reports whether the stream has sourcing consumers, which feed a mirror or source.
 func (s *Stream) hasSourcingConsumers() bool { return s.numSourcing > 0 }
-
-// isConsumedFromWorkQueue reports whether an ordinary consumer of a work queue has finished with a message. Consumers that feed a
-// mirror or source do not count.
-func (s *Stream) isConsumedFromWorkQueue(seq uint64, subj []byte) bool {
-	return slices.ContainsFunc(s.VisibleConsumers(), func(c *consumer.Consumer) bool {
-		return !c.Config().Sourcing && c.IsDoneWithMessage(seq, subj)
-	})
-}

@@ -3,7 +3,6 @@ package stream
 import (
 	"bytes"
 	"errors"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -131,13 +130,11 @@ func (s *Stream) updateSchedules(r *store.Record) {
 	}
 }
 
-// endSchedule removes a schedule after its last firing, or when a client cancels it.
+// endSchedule removes a schedule after its last firing, or when a client cancels it. It runs as part of an append,
+// which then notifies the consumers of the removal.
 func (s *Stream) endSchedule(subj string) {
 	s.stopSchedule(subj)
 	_, _ = s.storeForWrite().Purge(store.Purge{Filter: subj}) // the commit reports any error
-	for _, c := range s.consumers {
-		c.InvalidatePendingCount()
-	}
 }
 
 // stopSchedule stops the schedule on a subject, if there is one, and removes its stored firing time. It does not
@@ -243,6 +240,7 @@ func (s *Stream) fireSchedule(sc *schedule) {
 		s.setScheduleTimer(sc, sc.firesAt)
 		return
 	}
+	s.settleSubject(sc.subject)
 	if err := s.Messages.Load(sc.seq, &s.scratch); s.retryIfUnreadable(&sc.timer, err) {
 		return
 	} else if err != nil {
@@ -262,6 +260,7 @@ func (s *Stream) fireSchedule(sc *schedule) {
 		}
 	}
 	if h.ScheduleSource != nil {
+		s.settleSubject(string(h.ScheduleSource))
 		if err := s.Messages.LastFor(string(h.ScheduleSource), 0, &s.scratch); s.retryIfUnreadable(&sc.timer, err) {
 			return
 		} else if err == nil {
@@ -354,9 +353,14 @@ func (s *Stream) recoverSchedules() {
 		}
 	}
 	// Remove the stored firing times of schedules whose messages were removed.
+	inUse := make(map[string]bool)
+	for _, sc := range s.schedules {
+		if sc.state != nil {
+			inUse[sc.state.Name()] = true
+		}
+	}
 	for _, name := range kept {
-		belongs := func(sc *schedule) bool { return sc.state != nil && sc.state.Name() == name }
-		if strings.HasPrefix(name, scheduleStatePrefix) && !slices.ContainsFunc(slices.Collect(maps.Values(s.schedules)), belongs) {
+		if strings.HasPrefix(name, scheduleStatePrefix) && !inUse[name] {
 			s.removeStoredState(name)
 		}
 	}

@@ -27,9 +27,16 @@ func (s *Stream) SendWithIntent(intent core.PublishIntent, subj, reply, header, 
 	return s.publisher.PublishWithIntent(intent, s.Env.Account, subj, reply, header, payload)
 }
 
+// outputIntent returns the intent of the stream's responses; see core.IntentOfStream.
+func (s *Stream) outputIntent() core.PublishIntent { return core.IntentOfStream(s.Name) }
+
 // SendNow publishes a message on subj at once. If shownSubj is not nil, subscribers see it as the message's subject.
 func (s *Stream) SendNow(subj, reply, shownSubj, header, payload []byte) bool {
-	return s.publisher.PublishToUserSubject(s.Env.Account, subj, reply, shownSubj, header, payload)
+	return s.sendNowWithIntent(s.outputIntent(), subj, reply, shownSubj, header, payload)
+}
+
+func (s *Stream) sendNowWithIntent(intent core.PublishIntent, subj, reply, shownSubj, header, payload []byte) bool {
+	return s.publisher.PublishForStream(intent, s.Env.Account, subj, reply, shownSubj, header, payload)
 }
 
 // Send implements consumer.Stream. On a replicated stream, the message is sent after any output that is still waiting
@@ -38,25 +45,34 @@ func (s *Stream) Send(subj, reply, shownSubj, header, payload []byte) bool {
 	if !s.isReplicated() || len(s.effects)+len(s.waitingTurns) == 0 {
 		return s.SendNow(subj, reply, shownSubj, header, payload)
 	}
-	return s.sendAfterCommit(subj, reply, shownSubj, header, payload)
+	return s.sendAfterCommit(s.outputIntent(), subj, reply, shownSubj, header, payload)
 }
 
 // Deliver implements consumer.Stream. needsCommit is true for a delivery that counts against max_deliver. Such a
 // delivery is sent only after it is committed, so that a new leader cannot exceed max_deliver.
 func (s *Stream) Deliver(needsCommit bool, subj, reply, shownSubj, header, payload []byte) bool {
+	return s.deliverWithIntent(s.outputIntent(), needsCommit, subj, reply, shownSubj, header, payload)
+}
+
+// Push implements consumer.Stream.
+func (s *Stream) Push(needsCommit bool, subj, reply, shownSubj, header, payload []byte) bool {
+	return s.deliverWithIntent(s.outputIntent().ForConfiguredSubject(), needsCommit, subj, reply, shownSubj, header, payload)
+}
+
+func (s *Stream) deliverWithIntent(intent core.PublishIntent, needsCommit bool, subj, reply, shownSubj, header, payload []byte) bool {
 	if !needsCommit || !s.isReplicated() || s.redeliversInOrder() {
-		return s.SendNow(subj, reply, shownSubj, header, payload)
+		return s.sendNowWithIntent(intent, subj, reply, shownSubj, header, payload)
 	}
-	return s.sendAfterCommit(subj, reply, shownSubj, header, payload)
+	return s.sendAfterCommit(intent, subj, reply, shownSubj, header, payload)
 }
 
 // sendAfterCommit queues a message to be published after the stream's next commit. If the subject has no subscribers now, it
 // queues nothing and returns false.
-func (s *Stream) sendAfterCommit(subj, reply, shownSubj, header, payload []byte) bool {
+func (s *Stream) sendAfterCommit(intent core.PublishIntent, subj, reply, shownSubj, header, payload []byte) bool {
 	if !s.Env.Account.HasInterest(subj) {
 		return false
 	}
-	m := &outgoingMessage{bytes.Clone(subj), bytes.Clone(reply), bytes.Clone(shownSubj), bytes.Clone(header), bytes.Clone(payload)}
+	m := &outgoingMessage{bytes.Clone(subj), bytes.Clone(reply), bytes.Clone(shownSubj), bytes.Clone(header), bytes.Clone(payload), intent}
 	s.effects = append(s.effects, postCommitEffect{kind: effectMessage, message: m})
 	return true
 }

@@ -52,6 +52,30 @@ func (sm *StateMachine) Snapshot(index uint64, request []byte) (part []byte, err
 	return append([]byte{partStore}, part...), err
 }
 
+// NewSnapshotPredictor returns a function for one transfer of a snapshot. Given each request and the part that responds to
+// it, the function returns the request that InstallSnapshot will make next, or nil if it cannot tell.
+func NewSnapshotPredictor() func(request, part []byte) []byte {
+	var messages catchup.Predictor
+	return func(request, part []byte) []byte {
+		if part[0] == partMetadata {
+			next, _ := binary.Uvarint(part[1:])
+			return encodeRequestAfterMetadata(next)
+		}
+		if next := messages.PredictRequest(request[1:], part[1:]); next != nil {
+			return append([]byte{partStore}, next...)
+		}
+		return nil
+	}
+}
+
+// encodeRequestAfterMetadata returns the request for the metadata from the record next on, or for the store if next is 0.
+func encodeRequestAfterMetadata(next uint64) []byte {
+	if next > 0 {
+		return binary.AppendUvarint([]byte{partMetadata}, next)
+	}
+	return []byte{partStore}
+}
+
 // encodeMetadataPart encodes one snapshot part of configuration, consumer metadata and message ids, starting at sm.snapshotMetadata[from].
 func (sm *StateMachine) encodeMetadataPart(from int) ([]byte, error) {
 	text, next, err := encodeMetadataEntry(sm.snapshotMetadata, from)
@@ -67,6 +91,7 @@ func (s *Stream) snapshotMetadata() ([]metadataChange, error) {
 	if err != nil {
 		return nil, err
 	}
+	metadata = s.appendRequestRecords(metadata)
 	for _, r := range s.dedupe.allRecords() {
 		metadata = append(metadata, metadataChange{Kind: metadataMsgID, ID: r})
 	}
@@ -80,12 +105,13 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	if first {
 		s.unsubscribe()
 		sm.snapshotReceiver, sm.storePartBegun, sm.servesDirect = catchup.SnapshotReceiver{}, false, false
-		s.dedupe = msgIDs{window: s.dedupe.window}
+		s.dedupe, s.committedFastBatches = msgIDs{window: s.dedupe.window}, nil
 		if err = s.FileStore().BeginSnapshotInstall(); err == nil {
 			// Direct gets watch this counter to detect a snapshot installation during their read. Increment it here:
 			// BeginSnapshotInstall has reset the replica's position to 0, and nothing has been removed yet.
 			s.snapshotInstalls.Add(1)
 			s.shortLived.DiscardDeferred()
+			s.consumerFiles.Reset()
 			err = layout.ClearConsumers(s.Env.FS, s.Dir)
 		}
 		if err != nil {
@@ -139,10 +165,7 @@ func (sm *StateMachine) installMetadataPart(part []byte) (request []byte, err er
 			s.dedupe.add(n.ID.ID, n.ID.Seq, n.ID.At)
 		}
 	}
-	if next > 0 {
-		return binary.AppendUvarint([]byte{partMetadata}, next), nil
-	}
-	return []byte{partStore}, nil
+	return encodeRequestAfterMetadata(next), nil
 }
 
 // ExpectsMessages reports whether the next part for InstallSnapshot contains messages.

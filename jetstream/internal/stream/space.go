@@ -27,12 +27,65 @@ type claimingHost interface {
 	ReleaseClaim(c *api.StreamConfig, size int64)
 }
 
+// allowanceHost is an optional interface that a Host implements if its limits are shared with other servers. The streams
+// on one server may then grow by only an allowance before the host must ask the others. [JC-60]
+type allowanceHost interface {
+	// AddGrowth adds to the growth of the streams that this server leads.
+	AddGrowth(c *api.StreamConfig, by int64)
+	// HasAllowance reports whether a claim of size bytes can be decided without AwaitAllowance, which blocks.
+	HasAllowance(c *api.StreamConfig, size int64) bool
+	AwaitAllowance(c *api.StreamConfig, size int64)
+}
+
+// addUsage adds to the account's storage usage.
+func (s *Stream) addUsage(by int64) {
+	s.Env.Host.AddUsage(s.Config(), by)
+	if host, ok := s.Env.Host.(allowanceHost); ok && s.IsLeader() {
+		host.AddGrowth(s.Config(), by)
+	}
+}
+
+// StorageUsage returns the bytes that the stream has stored, and those that it has claimed besides. Any goroutine may call it.
+func (s *Stream) StorageUsage() (stored, claimed int64) {
+	claimed = s.uncountedBytes.Load() // first, because updateUsage releases the claims last
+	return s.usedBytes.Load(), claimed
+}
+
+// mayAwaitAllowance reports whether the queued input could make the stream wait for other servers.
+func (s *Stream) mayAwaitAllowance() bool {
+	host, ok := s.Env.Host.(allowanceHost)
+	if !ok || !s.IsLeader() {
+		return false
+	}
+	b, _ := s.inbox.backlog()
+	return b.Queued > 0 && !host.HasAllowance(s.Config(), b.Queued)
+}
+
+// ensureAllowance waits for the host's allowance if necessary. It returns false if the caller must first turn the stream's claims
+// into usage, because they may overstate it.
+func (s *Stream) ensureAllowance(size, spare int64) bool {
+	host, ok := s.Env.Host.(allowanceHost)
+	switch {
+	case !ok || host.HasAllowance(s.Config(), size):
+	case spare > 0:
+		return false
+	case !s.isTurnInline && s.uncountedBytes.Load() == 0:
+		// An inline turn may run on the route that must deliver the other servers' responses. An atomic batch waits only for
+		// its first message.
+		host.AwaitAllowance(s.Config(), size)
+	}
+	return true
+}
+
 // claimStorage claims size bytes until the next call of updateUsage. It returns an error if they do not fit on the disk,
 // or would leave less than spare bytes below a server or account limit. A negative spare allows exceeding the limits.
 func (s *Stream) claimStorage(size, spare int64) (why *api.Error) {
 	c, total := s.Config(), s.uncountedBytes.Load()+size
 	if space, ok := s.Env.Host.(diskSpaceHost); ok && space.LacksSpace(c, total+min(spare, 0)) {
 		return api.ErrInsufficientResources
+	}
+	if !s.ensureAllowance(size, spare) {
+		return api.ErrAccountResourcesExceeded
 	}
 	if host, ok := s.Env.Host.(claimingHost); ok {
 		why = host.ClaimStorage(c, size, spare)

@@ -135,8 +135,8 @@ func (sm *StateMachine) Apply(index uint64, text []byte) error {
 	return compareTotals(index, metadata, sm.stream.Messages)
 }
 
-// Replay restores message ids and short-lived consumers from a log entry that the replica applied before a restart. The log
-// may be their only source, because both are written to disk only when the replica is saved.
+// Replay restores message ids, records of API requests and short-lived consumers from a log entry that the replica applied before a
+// restart. The log may be their only source, because they are written to disk only when the replica is saved.
 func (sm *StateMachine) Replay(text []byte) error {
 	metadata, changes, err := ParseEntry(text)
 	var ids []msgIDRecord
@@ -147,8 +147,8 @@ func (sm *StateMachine) Replay(text []byte) error {
 	// If the entry erases a message, record that again for PopLastErasureLogIndex. The earlier record was lost in the
 	// restart, and the message's data may still be in the Raft log.
 	sm.stream.recordErasures(sm.Applied(), changes)
-	shortLived := slices.DeleteFunc(metadata, func(n metadataChange) bool { return !n.Consumer.Passing })
-	return errors.Join(err, sm.stream.writeMetadataFiles(shortLived))
+	unsaved := slices.DeleteFunc(metadata, func(n metadataChange) bool { return !n.Consumer.Passing && n.Kind != metadataAttempt })
+	return errors.Join(err, sm.stream.writeMetadataFiles(unsaved))
 }
 
 // Committed tells the leader that its entries up to the given index are committed. Raft may have refused an earlier
@@ -172,28 +172,17 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 	s := sm.stream
 	s.unsubscribe()
 	s.initLeaderState()
+	s.resumeFastBatches()
 	// Call Serve even if an earlier step fails. Serve takes ownership of the existing subscriptions, so that they are
 	// unsubscribed when the stream steps down.
-	failed := errors.Join(s.applyLimitsToStore(), s.RecoverConsumers(), s.Serve(existing...))
+	// A follower's store only repeats the leader's removals, so it still has the limits that it was opened with.
+	failed := errors.Join(s.setStoreLimits(layout.LimitsOf(s.Config())), s.RecoverConsumers(), s.Serve(existing...))
 	if err := s.runUnlessFailed(func() error { return failed }); err != nil {
 		return fmt.Errorf("lead stream %s: %w", s.Name, err)
 	}
 	s.ResumeAfterRecovery()
 	s.reconcileSources()
 	return nil
-}
-
-// applyLimitsToStore applies the limits of the current configuration to the store of a new leader. A follower's store
-// only repeats the leader's removals, so it still has the limits that it was opened with.
-func (s *Stream) applyLimitsToStore() error {
-	before := s.Messages.State().Messages
-	err := s.Messages.SetLimits(layout.LimitsOf(s.Config()))
-	// SetLimits removes messages if the previous leader had not enforced these limits yet. Such removals must be
-	// committed.
-	if s.Messages.State().Messages != before {
-		s.storeForWrite()
-	}
-	return err
 }
 
 // BeginLeadershipTransfer proposes all outstanding changes, including deliveries, and then calls transfer, which must start the
@@ -263,9 +252,10 @@ func (s *Stream) AwaitCommitted() error {
 	return s.RunAndAwaitCommit(func() {}, nil)
 }
 
-// isStoreCommitted reports whether Raft has committed all entries that the store has applied. Any goroutine may call it.
+// isStoreCommitted reports whether Raft has committed all entries that the store has applied, and no long removal is
+// half done. Any goroutine may call it.
 func (s *Stream) isStoreCommitted() bool {
-	return s.groupEvents == nil || s.Messages.State().Applied <= s.committedIndex.Load()
+	return !s.isRemoving.Load() && (s.groupEvents == nil || s.Messages.State().Applied <= s.committedIndex.Load())
 }
 
 // Follow rolls back the uncommitted changes, and makes this replica a follower.

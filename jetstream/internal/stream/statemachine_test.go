@@ -187,7 +187,7 @@ func (m *member) start() error {
 		return err
 	}
 	x := machine{m.sm, m}
-	m.host, err = raft.Open(raft.Options{Server: m.name, Journal: j, Transport: m, Join: func(string) raft.StateMachine { return x }, PeersAreUpgraded: func() bool { return true }})
+	m.host, err = raft.Open(raft.Options{Server: m.name, Journal: j, Transport: m, Join: func(string) raft.StateMachine { return x }})
 	if err != nil || len(m.host.SavedGroups()) == 0 {
 		return err
 	}

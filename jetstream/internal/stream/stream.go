@@ -9,11 +9,11 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/queue"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/proxy"
 	"github.com/midge-nats/midge/jetstream/internal/source"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
@@ -37,10 +37,10 @@ type Stream struct {
 	StoreIdentity uint64
 	constructedAt time.Time // has a monotonic clock reading, unlike Created
 	inbox         *inbox
-	quit          chan struct{} // closed to stop the stream's goroutine
-	done          chan struct{} // closed when the stream's goroutine has exited
-	Messages      store.Stream  // the store, which holds the messages and the consumers' states
-	log           entryLog      // commits changes, locally or through Raft; immutable once the store is open
+	quit          chan struct{}           // closed to stop the stream's goroutine
+	done          chan struct{}           // closed when the stream's goroutine has exited
+	Messages      store.IncrementalStream // the store, which holds the messages and the consumers' states
+	log           entryLog                // commits changes, locally or through Raft; immutable once the store is open
 	// groupEvents queues callbacks from the stream's Raft group. It is nil if the stream has no group. The field is
 	// immutable once the stream's goroutine runs.
 	groupEvents *queue.Queue[func()]
@@ -56,11 +56,13 @@ type Stream struct {
 	positionKey         atomic.Uint64                    // cached core.StreamKey of this stream; 0 until first use
 	snapshotInstalls    atomic.Uint32                    // number of snapshots that this replica has begun to install
 	stopping            atomic.Bool                      // set by StopServing, or after a panic
+	isRemoving          atomic.Bool                      // a long removal is unfinished; see removal_steps.go
 	sourceCount         atomic.Int64                     // number of running sources; a mirror counts as one
 	savedIDsSeq         atomic.Uint64                    // last sequence covered by the message ids saved on disk
 	inlineReadsResumeAt atomic.Int64                     // nanoseconds since constructedAt until which TryServeLast declines
 	shortLived          layout.ShortLivedFiles           // the metadata files of short-lived consumers
 	drain               drainRequest                     // lets maintenance suspend the leader until all its changes are committed
+	intake              core.Intake                      // refuses late copies of messages; see fence.go
 	maintenance         maintenanceState
 
 	busy sync.Mutex // held while the stream processes input; guards the fields below
@@ -69,20 +71,28 @@ type Stream struct {
 	// has been saved. It may be set before the stream's goroutine starts.
 	Group string
 
+	consumerFiles consumerFiles
+
 	publisher     *core.Publisher
 	sharedBatch   *core.Publisher // see SharedBatch
+	isTurnInline  bool            // the turn runs in Stream.Work
 	clock         clock.Clock
 	input         turnInput    // the inbox items that are being processed
 	timer         *time.Timer  // wakes the stream's goroutine at the clock's next deadline
 	timerDeadline int64        // when timer fires, in Unix nanoseconds; 0 if it is not set
 	scratch       store.Record // reusable buffer for loading a message
+	heldCalls     []func()     // calls from the inbox that wait for a long removal
 	ackBuf        []byte       // reusable buffer for publish acknowledgements
 
 	hasStagedChanges bool             // the store has staged changes that are not in the log yet
 	index            uint64           // log index of the latest changes
 	committed        uint64           // log index of the latest committed changes
 	dedupe           msgIDs           // message ids in the duplicate window, including those of removed messages
-	executed         executedRequests // API requests that other leaders have executed
+	executed         executedRequests // broadcast API requests that other leaders have executed
+	requests         proxy.Sessions   // the committed records of API requests
+
+	committedFastBatches map[string]*fastBatchProgress // the open fast batches as of the last committed entry, by id
+	changedFastBatches   []*fastBatch                  // on the leader, those that the next entry must describe
 
 	broken  error              // set when this replica fails to apply or commit an entry; see runUnlessFailed
 	haltErr error              // set after a panic in the stream; see halt.go
@@ -136,6 +146,7 @@ func (s *Stream) runTurns() {
 		s.runTurn()
 		s.runConsumerDeliveries(deliveryBudget)
 		s.commitDeliveries()
+		s.continueRemovals()
 		s.endTurn()
 	}
 	if s.haltErr != nil {
@@ -144,6 +155,7 @@ func (s *Stream) runTurns() {
 	// Process the items that were queued before the inbox was closed.
 	s.input = s.inbox.takeAll(s.reusableTurnInput())
 	s.runTurn()
+	s.drainRemovals()
 	if s.commit() {
 		s.finishPostCommitEffects()
 	}
@@ -195,7 +207,7 @@ func (s *Stream) endTurn() {
 		s.publisher.YieldBeforeFlush()
 	}
 	s.publisher.EndBatch()
-	if len(s.runnable) > 0 {
+	if len(s.runnable) > 0 || s.hasRemovalWork() {
 		s.inbox.signal()
 	}
 	if at := s.clock.NextWakeUp(); at != 0 && (s.timerDeadline == 0 || at < s.timerDeadline) {
@@ -207,7 +219,7 @@ func (s *Stream) endTurn() {
 
 // unlockTurn unlocks s.busy at the end of a turn.
 func (s *Stream) unlockTurn() {
-	s.sharedBatch = nil
+	s.sharedBatch, s.isTurnInline = nil, false
 	s.publisher.DelegateFlush(nil)
 	s.busy.Unlock()
 }
@@ -225,6 +237,7 @@ func (s *Stream) Work(p *core.Publisher) {
 		s.inbox.signal()
 		return
 	}
+	s.isTurnInline = true
 	if p.HasMoreWork() {
 		s.sharedBatch = p
 		s.publisher.DelegateFlush(p)
@@ -244,8 +257,11 @@ func (s *Stream) runInlineTurn() {
 		s.inbox.signal()
 		return
 	}
-	var ok bool
-	if s.input, ok = s.inbox.takeAllUnlessStreamWoken(s.reusableTurnInput()); !ok {
+	ok := !s.mayAwaitAllowance()
+	if ok {
+		s.input, ok = s.inbox.takeAllUnlessStreamWoken(s.reusableTurnInput())
+	}
+	if !ok {
 		s.endTurn()
 		s.inbox.signal()
 		return
@@ -294,13 +310,13 @@ func (s *Stream) mustDelayTurn() bool {
 		return false
 	}
 	draining := s.drain.isRequested()
-	if s.mustCommit = s.mustCommit || draining && s.hasStagedChanges; s.mustCommit || s.pause.isActive() {
+	if s.mustCommit = s.mustCommit || (draining && s.hasStagedChanges); s.mustCommit || s.pause.isActive() {
 		s.commitTurn()
 	}
 	if draining && !s.hasUncommittedChanges() {
 		s.drain.signalDone()
 	}
-	return s.mustCommit || draining || s.pause.isActive() || s.committed < s.index && s.FileStore().IsSegmentFull()
+	return s.mustCommit || draining || s.pause.isActive() || (s.committed < s.index && s.FileStore().IsSegmentFull())
 }
 
 // yieldToRaftEvents is called instead of processing input when a replicated stream has to wait for its Raft group. It
@@ -380,11 +396,7 @@ func (s *Stream) handleInboxItem(it *inboxItem) {
 			}
 			s.queueTraceOutcome(&incomingMessage{item: it}, o)
 		case !s.IsLeader():
-			// The publish is dropped, and the client retries.
-			if it.traced == nil || !it.traced.recorder.Only() {
-				s.countDropped(drops.StreamNoLeader, 1, it.subject)
-			}
-			s.queueTraceOutcome(&incomingMessage{item: it}, trace.Outcome{Error: ErrNotLeader.Error(), Drop: drops.StreamNoLeader.String()})
+			s.dropForLackOfLeader(it)
 		default:
 			s.processPublish(it)
 		}
@@ -399,7 +411,7 @@ func (s *Stream) handleInboxItem(it *inboxItem) {
 	case itemConsumer:
 		it.consumer.Handle(consumer.Message{Kind: it.messageKind, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
 	case itemCall:
-		it.call()
+		s.runOrHoldCall(it.call)
 	}
 }
 
@@ -409,7 +421,7 @@ func (s *Stream) runConsumerDeliveries(budget int) {
 	s.runnable = s.spareRunnable[:0]
 	for _, c := range list {
 		c.InRunQueue = false
-		if c.Deliver(budget) {
+		if !s.isWaitingForRemoval(c) && c.Deliver(budget) {
 			s.WakeConsumer(c)
 		}
 	}
@@ -458,7 +470,7 @@ func (s *Stream) releaseIdleMemory() {
 func (s *Stream) updateUsage() {
 	n := int64(s.Messages.State().Bytes)
 	if by := n - s.usedBytes.Swap(n); by != 0 {
-		s.Env.Host.AddUsage(s.Config(), by)
+		s.addUsage(by)
 	}
 	s.unusedClaimBytes = 0
 	s.releaseStorageClaims() // last, so that other streams never find the bytes in neither count
@@ -541,7 +553,7 @@ func (s *Stream) Stopping() <-chan struct{} { return s.quit }
 
 // ReleaseStorageUsage subtracts the stream's bytes from the account's usage.
 func (s *Stream) ReleaseStorageUsage() {
-	s.Env.Host.AddUsage(s.Config(), -s.usedBytes.Swap(0))
+	s.addUsage(-s.usedBytes.Swap(0))
 	s.releaseStorageClaims()
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/wake"
 )
 
 // InboxBacklog describes the inbox of a stream's leader. All sizes are in bytes.
@@ -27,7 +28,8 @@ const (
 	pollDivisor = 4
 
 	// stallTimeout is how long publishers wait for a stream that makes no progress.
-	stallTimeout        = 5 * time.Second
+	stallTimeout = 5 * time.Second
+	// backlogPollInterval is how often a leader on another server is asked for its backlog.
 	backlogPollInterval = 5 * time.Millisecond
 )
 
@@ -43,8 +45,7 @@ func (b *InboxBacklog) hasProcessedMostOf(n int64) bool {
 
 func (b *InboxBacklog) processedBytes() int64 { return b.Received - b.Queued }
 
-// ErrNoBacklog means that the backlog cannot be obtained and that retrying will not help: the stream has stopped, or
-// its leader runs a version that does not report a backlog.
+// ErrNoBacklog means that the backlog cannot be obtained and that retrying will not help, because the stream has stopped.
 var ErrNoBacklog = errors.New("the stream reports no backlog")
 
 // PublishThrottle limits how far the publishers of one server get ahead of one stream. It implements
@@ -54,6 +55,7 @@ type PublishThrottle struct {
 	broker       *core.Broker
 	window       int64 // the limit for unconfirmedBytes; publishers wait when it is reached
 	fetchBacklog func() (InboxBacklog, error)
+	progress     *wake.Signal // notified when the backlog shrinks or the stream stops; nil if the stream may be on another server
 
 	lastBacklog InboxBacklog // the latest backlog fetched; owned by the polling goroutine
 
@@ -123,7 +125,11 @@ func (t *PublishThrottle) pollBacklog() {
 // if the stream makes no progress, or has no leader, for stallTimeout.
 func (t *PublishThrottle) awaitCatchUp() bool {
 	var goal *InboxBacklog
-	for deadline := time.Now().Add(stallTimeout); time.Now().Before(deadline); <-time.After(backlogPollInterval) {
+	var progressed <-chan struct{}
+	for deadline := time.Now().Add(stallTimeout); time.Now().Before(deadline); awaitProgress(progressed, deadline) {
+		if t.progress != nil {
+			progressed = t.progress.Next()
+		}
 		b, err := t.fetchBacklog()
 		if errors.Is(err, ErrNoBacklog) {
 			return false
@@ -145,4 +151,16 @@ func (t *PublishThrottle) awaitCatchUp() bool {
 		}
 	}
 	return false
+}
+
+// awaitProgress waits until progressed is closed, or until the deadline. If progressed is nil, it waits for backlogPollInterval.
+func awaitProgress(progressed <-chan struct{}, deadline time.Time) {
+	wait := backlogPollInterval
+	if progressed != nil {
+		wait = time.Until(deadline)
+	}
+	select {
+	case <-progressed:
+	case <-time.After(wait):
+	}
 }

@@ -13,7 +13,10 @@ func (s *Stream) throttle(p *core.Publisher, size int) {
 	if b, _ := in.backlog(); b.IsBelowThrottleThreshold() {
 		return
 	}
-	in.throttleOnce.Do(func() { in.throttle = NewPublishThrottle(s.Env.Broker, in.maxBytes, s.InboxBacklog) })
+	in.throttleOnce.Do(func() {
+		in.throttle = NewPublishThrottle(s.Env.Broker, in.maxBytes, s.InboxBacklog)
+		in.throttle.progress = &in.progress
+	})
 	if in.throttle.Add(size) {
 		p.Throttle(in.throttle)
 	}

@@ -80,14 +80,44 @@ func TestServersShareASlowStream(t *testing.T) {
 	})
 }
 
+// A publisher on the stream's own server continues at the moment when the stream takes its input, or stops.
+func TestLocalThrottleEndsWithoutDelay(t *testing.T) {
+	for name, relieve := range map[string]func(in *inbox){
+		"all taken":  func(in *inbox) { in.takeAll(turnInput{}) },
+		"most taken": func(in *inbox) { in.take(turnInput{}, 31*publishBytes) },
+		"closed":     (*inbox).close,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := core.New(new(group.Group), nil)
+				s := &Stream{Env: &Env{Broker: b}, inbox: newInbox(1000, inboxLimit)}
+				for range 32 {
+					s.inbox.push(inboxItem{payload: make([]byte, publishBytes)})
+				}
+				s.throttle(b.NewPublisher(core.KindJetStream), 1)
+				s.inbox.throttle.Add(inboxLimit)
+				synctest.Wait()
+				if s.inbox.throttle.RetrySignal() == nil {
+					t.Fatal("the publisher does not wait for a stream that is behind")
+				}
+				relieve(s.inbox)
+				synctest.Wait()
+				if s.inbox.throttle.RetrySignal() != nil {
+					t.Error("the publisher still waits")
+				}
+			})
+		})
+	}
+}
+
 func TestThrottleGivesUpOnStalledStream(t *testing.T) {
 	for name, c := range map[string]struct {
 		err  error
 		most time.Duration
 	}{
-		"frozen stream":   {nil, stallTimeout},
-		"no leader":       {errors.New("no leader"), stallTimeout},
-		"earlier version": {ErrNoBacklog, 0},
+		"frozen stream":  {nil, stallTimeout},
+		"no leader":      {errors.New("no leader"), stallTimeout},
+		"stopped stream": {ErrNoBacklog, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

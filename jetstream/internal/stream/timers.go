@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
 )
 
 // TimerState is the state of a replica that has run its due timers.
@@ -15,8 +16,8 @@ type TimerState struct {
 	Leader bool
 	// Next is when the earliest timer fires, by the stream's clock, or zero if no timer is set.
 	Next time.Time
-	// AwaitsAck is set if a client is likely to acknowledge a delivery in a moment.
-	AwaitsAck bool
+	// Consumers holds the acknowledgements and pull requests that each consumer is waiting for.
+	Consumers []consumer.Outstanding
 	// Applied is the log index of the latest changes in the replica's store.
 	Applied uint64
 
@@ -68,7 +69,7 @@ func (s *Stream) fireTimersAndReport(confirmLeader bool, finished chan<- TimerSt
 		state.Next, state.expiring = clock.UnixTime(at), at == s.clock.Now()+1
 	}
 	for _, c := range s.consumers {
-		state.AwaitsAck = state.AwaitsAck || c.ExpectsAckSoon()
+		state.Consumers = append(state.Consumers, c.Outstanding())
 	}
 	s.AfterTurn(func(err error) {
 		if err != nil {

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -24,7 +25,7 @@ func TestEveryTraceIsFinished(t *testing.T) {
 		{"stored", "", ""},
 		{"refused", "", wrong},
 		{"begins a fast batch", "r.one.1.ok.1.0.$FI", ""},
-		{"asks how far the batch is", "r.one.1.ok.2.4.$FI", ""},
+		{"asks how far the batch is", "r.one.1.ok.1.4.$FI", ""},
 		{"refused in the batch", "r.one.1.ok.2.1.$FI", wrong},
 		{"ends the batch", "r.one.1.ok.3.3.$FI", ""},
 		{"of no batch", "r.one.1.ok.4.1.$FI", ""},
@@ -84,12 +85,21 @@ func TestTraceNamesDropReason(t *testing.T) {
 	}
 	const id = api.HeaderVersion + "\r\nNats-Msg-Id: 1\r\n\r\n"
 	expect(b.publishTraced("", id))
-	for _, reply := range []string{"", "r.one.1.ok.1.0.$FI", "r.two.1.fail.1.0.$FI"} {
-		expect(b.publishTraced(reply, id), drops.Duplicate)
-		expect(b.publishTraced(reply, ""), drops.StreamLimits)
-		expect(b.publishTraced(reply, api.HeaderVersion+"\r\nNats-Expected-Stream: T\r\n\r\n"), drops.StreamRefused)
-		expect(unwanted.publishTraced(reply, ""), drops.StreamNoInterest)
+	for _, mode := range []string{"", "ok", "fail"} {
+		batches := 0
+		reply := func() string { // none, or one that starts a new fast batch
+			if batches++; mode == "" {
+				return ""
+			}
+			return fmt.Sprintf("r.%s%d.1.%[1]s.1.0.$FI", mode, batches)
+		}
+		expect(b.publishTraced(reply(), id), drops.Duplicate)
+		expect(b.publishTraced(reply(), ""), drops.StreamLimits)
+		expect(b.publishTraced(reply(), api.HeaderVersion+"\r\nNats-Expected-Stream: T\r\n\r\n"), drops.StreamRefused)
+		expect(unwanted.publishTraced(reply(), ""), drops.StreamNoInterest)
 	}
+	b.publishTraced("r.back.1.ok.1.0.$FI", "")
+	expect(b.publishTraced("r.back.1.ok.1.0.$FI", ""), drops.StreamRefused)
 	b.stream.divert = func(catchup.PendingPublish, bool) bool { return true }
 	expect(b.publishTraced("", ""))
 	b.stream.inbox.maxBytes = 0

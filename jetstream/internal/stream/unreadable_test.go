@@ -11,7 +11,7 @@ import (
 
 // unreadableStore is a store whose reads fail.
 type unreadableStore struct {
-	store.Stream
+	store.IncrementalStream
 	t     *testing.T
 	reads int
 }
@@ -33,8 +33,8 @@ func TestRetentionGivesUpOnReadErrors(t *testing.T) {
 		defer b.stop()
 		b.send("s.1", "", "text")
 		messages := b.stream.Messages
-		b.stream.Messages = &unreadableStore{Stream: messages, t: t}
-		b.stream.removeUnneeded(nil, func(uint64, []byte) bool { return true })
+		b.stream.Messages = &unreadableStore{IncrementalStream: messages, t: t}
+		b.stream.RemoveUnneededMessages([]string{">"})
 		b.stream.Messages = messages
 		if n := messages.State().Messages; n != 1 {
 			t.Errorf("%d messages are left, want 1", n)

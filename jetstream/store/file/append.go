@@ -84,7 +84,9 @@ func (s *Store) checkAtomicLocked(recs []store.Record) error {
 		}
 		have.Messages++
 		have.Bytes += s.accountedSize(size, len(r.Header) > 0)
-		before[string(r.Subject)]++
+		if s.limits.DiscardNew { // no other limit needs the counts, which allocate
+			before[string(r.Subject)]++
+		}
 	}
 	return nil
 }
@@ -143,13 +145,21 @@ func (s *Store) appendLocked(r *store.Record) error {
 		return store.ErrSequence // r.Seq is too far above the segment's base; the next batch starts a new segment
 	}
 	off := s.encodeMessage(r)
-	s.addMessageLocked(s.active, r, off, int64(len(s.tail.buf))+s.tail.off-off, size)
+	if s.limits.MaxMsgsPerSubject == 1 && (r.Rollup == store.RollupNone || r.Rollup == store.RollupSubject) {
+		s.addReplacingLocked(r, off, s.active.end-off, size)
+	} else {
+		s.addMessageLocked(s.active, r, off, s.active.end-off, size)
+	}
+	s.removals.SetPurging(true)
 	switch r.Rollup {
 	case store.RollupSubject:
 		s.rollupSubjectLocked(r.Subject, r.Seq)
+	case store.RollupMatching:
+		s.purgeMatchingLocked(string(r.Subject), r.Seq)
 	case store.RollupAll:
 		s.dropBelowLocked(r.Seq)
 	}
+	s.removals.SetPurging(false)
 	s.enforceSubjectLimitLocked(r.Subject)
 	r.Evicted, r.EvictedSubject = s.enforceLimitsLocked()
 	return nil

@@ -156,7 +156,7 @@ func (c *checker) checkSegment(i int, g *segment) error {
 // must be called after g has been scanned.
 func (c *checker) endsBeforeCheckpoint(g *segment) bool {
 	at := c.s.checkpoint
-	return g.header.Last < at.segment || g.header.Last == at.segment && g.end < at.off
+	return g.header.Last < at.segment || (g.header.Last == at.segment && g.end < at.off)
 }
 
 // checkFrames counts the messages of a segment, and reports each damaged region with the sequences that were lost in it.

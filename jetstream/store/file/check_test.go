@@ -34,7 +34,7 @@ func TestCheckAndRepair(t *testing.T) {
 			opt.FS = d
 			var steps int
 			report, err := Check(opt, func(done, total int64) { steps++ })
-			if err != nil || report.Healthy() && report.Torn == nil || steps != report.Segments {
+			if err != nil || (report.Healthy() && report.Torn == nil) || steps != report.Segments {
 				t.Fatalf("byte %d: %+v, %v, %d steps", at, report, err, steps)
 			}
 			if report.Healthy() {

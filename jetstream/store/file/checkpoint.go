@@ -128,7 +128,7 @@ func (s *Store) writeCheckpoint() error {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
 	if err := metafile.ReplaceFile(s.opt.FS, s.path(format.CheckpointName), b, true); err != nil {
-		s.diskFull = s.diskFull || trash > 0 && vfs.IsNoSpace(err)
+		s.diskFull = s.diskFull || (trash > 0 && vfs.IsNoSpace(err))
 		return fmt.Errorf("checkpoint: %w", wrapResourceShortage(err))
 	}
 	s.diskFull = false
@@ -208,17 +208,24 @@ func decodeSegments(v *store.Varints) (table []*segment) {
 	return table
 }
 
-func (s *Store) decodeTables(v *store.Varints) {
-	for range v.Count(5) {
-		name := v.Bytes(int(min(v.Uint(), math.MaxUint16)))
-		messages, first := v.Uint(), v.Uint()
-		last := first + v.Uint()
-		stale := v.Uint() == 1
-		if v.Bad {
-			return
+func (s *Store) decodeSubjects(v *store.Varints) {
+	n := v.Count(5)
+	s.subjects.Load(n, func() {
+		for range n {
+			name := v.Bytes(int(min(v.Uint(), math.MaxUint16)))
+			messages, first := v.Uint(), v.Uint()
+			last := first + v.Uint()
+			stale := v.Uint() == 1
+			if v.Bad {
+				return
+			}
+			s.subjects.RestoreEntry(name, messages, first, last, stale)
 		}
-		s.subjects.RestoreEntry(name, messages, first, last, stale)
-	}
+	})
+}
+
+func (s *Store) decodeTables(v *store.Varints) {
+	s.decodeSubjects(v)
 	for range v.Count(2) {
 		s.ttls = append(s.ttls, store.Expiry{Expires: v.Int(), Seq: v.Uint()})
 	}
@@ -235,7 +242,7 @@ func (s *Store) decodeTables(v *store.Varints) {
 			v.Bad = true
 			return
 		}
-		s.consumers[name] = c
+		s.putConsumerLocked(c)
 	}
 	for range v.Count(2) {
 		name := string(v.Bytes(int(min(v.Uint(), math.MaxUint16))))
@@ -296,7 +303,7 @@ func (r *recoverer) matchSegmentsToFiles(table []*segment) error {
 		}
 		x, err := s.openIndex(g)
 		g.idx = x
-		if err != nil || !s.opt.Replicated && s.isFileTruncated(g) {
+		if err != nil || (!s.opt.Replicated && s.isFileTruncated(g)) {
 			again = append(again, g)
 		}
 	}

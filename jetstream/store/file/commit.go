@@ -179,6 +179,9 @@ func (s *Store) discardUnwrittenChanges(cause error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.undoCount.Add(1)
+	// The replay repeats old removals, and may run on another goroutine than the one that owns the list.
+	defer func(l *store.RemovalList) { s.removals = l }(s.removals)
+	s.removals = nil
 	before, limits := s.state, s.limits
 	s.recordUnsyncedRange()
 	s.closeAllFilesWhenUnused()
@@ -334,7 +337,7 @@ func (s *Store) overwriteMessage(e *erasure) error {
 		return err
 	}
 	n := format.FrameLen(head[:])
-	if n < format.MinMessageSize || !e.isRetry && !format.IsMessageWithSeq(head[:], e.void.Seq) {
+	if n < format.MinMessageSize || (!e.isRetry && !format.IsMessageWithSeq(head[:], e.void.Seq)) {
 		return nil // the frame is damaged or has already been erased
 	}
 	blank := e.seg.codec.ErasurePlaceholderFrame(n, e.off, &e.void)

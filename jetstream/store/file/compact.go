@@ -79,7 +79,8 @@ func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	for _, g := range s.obsoleteSegs {
 		waste += g.end
 	}
-	due := s.loggedSinceCheckpoint >= s.opt.CheckpointBytes || waste >= s.opt.CheckpointBytes/8 || s.diskFull || len(run) > 0 || s.isDiskFull() && s.hasGarbageLocked()
+	hasGrown := s.loggedSinceCheckpoint >= s.opt.CheckpointBytes || waste >= s.opt.CheckpointBytes/8
+	due := hasGrown || s.diskFull || len(run) > 0 || (s.isDiskFull() && s.hasGarbageLocked())
 	s.mu.RUnlock()
 	if !due {
 		return nil, nil
@@ -87,7 +88,7 @@ func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	// A checkpoint would include the uncommitted consumer changes. That is harmful only in a replicated stream, where
 	// they can be rolled back. A replicated stream therefore waits until it has no such changes. An unreplicated stream
 	// does not wait, because busy consumers would delay its checkpoint forever.
-	if s.batch.dirty || len(s.uncommitted) > 0 || s.opt.Replicated && len(s.changedConsumers) > 0 {
+	if s.batch.dirty || len(s.uncommitted) > 0 || (s.opt.Replicated && len(s.changedConsumers) > 0) {
 		return nil, store.ErrUncommitted
 	}
 	if err := s.sealActiveSegment(); err != nil {
@@ -130,7 +131,9 @@ func (s *Store) chooseSegmentsToCompactLocked(budget int64) []*segment {
 		for ; j < len(s.segs); j++ {
 			g := s.segs[j]
 			garbage, n := worth(g)
-			if g == s.active || g.damaged || g.idx == nil && len(g.positions) > 0 || 2*garbage < n && n > s.opt.SegmentBytes/4 {
+			lacksIndex := g.idx == nil && len(g.positions) > 0
+			isLargeAndMostlyLive := 2*garbage < n && n > s.opt.SegmentBytes/4
+			if g == s.active || g.damaged || lacksIndex || isLargeAndMostlyLive {
 				break
 			}
 			if j > i && g.base-s.segs[j-1].lastSeq > MaxGap {
@@ -138,10 +141,10 @@ func (s *Store) chooseSegmentsToCompactLocked(budget int64) []*segment {
 			}
 			live += g.liveBytes + g.overheadBytes
 			size += n
-			if live > budget || j > i && (live > s.opt.SegmentBytes || g.lastSeq >= s.segs[i].base+maxMergedSeqSpan) {
+			if live > budget || (j > i && (live > s.opt.SegmentBytes || g.lastSeq >= s.segs[i].base+maxMergedSeqSpan)) {
 				break
 			}
-			if j > i || 2*garbage >= n && garbage > 0 {
+			if j > i || (2*garbage >= n && garbage > 0) {
 				best = j - i + 1
 			}
 		}
@@ -224,9 +227,12 @@ func (s *Store) newCompaction(run []compactionInput) (*compaction, error) {
 	}
 	g := &segment{id: h.ID, base: h.Base, lastSeq: last.lastSeq, file: &cachedFile{Name: format.SegmentName(h.ID)}, header: h, codec: codec}
 	s.mu.RLock()
-	older := len(s.segs) > 0 && s.segs[0] != first
+	older, liveBytes := len(s.segs) > 0 && s.segs[0] != first, int64(0)
+	for _, e := range run {
+		liveBytes += e.seg.liveBytes
+	}
 	s.mu.RUnlock()
-	return &compaction{s: s, newSeg: g, hasOlderSegments: older}, nil
+	return &compaction{s: s, newSeg: g, hasOlderSegments: older, buf: make([]byte, 0, liveBytes+liveBytes/8)}, nil
 }
 
 // copySegment copies the frames of one segment that are still needed into the new segment. Unless c.repairing is set,

@@ -57,7 +57,7 @@ func (s *Store) Consumer(name string) (store.Consumer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := &consumer{s: s, name: name}
-	s.consumers[name] = c
+	s.putConsumerLocked(c)
 	s.finishFrame(c.state.AppendState(format.AppendConsumerName(s.beginFrame(format.KindSnapshot, 0), name)))
 	return c, nil
 }
@@ -76,9 +76,39 @@ func (s *Store) RemoveConsumer(name string) error {
 		return store.ErrConsumer
 	}
 	c.removed, c.stagedChanges = true, nil
-	delete(s.consumers, name)
+	s.deleteConsumerLocked(name)
 	s.finishFrame(format.AppendConsumerName(s.beginFrame(format.KindRemoveConsumer, 0), name))
 	return nil
+}
+
+// NumConsumers implements store.IncrementalStream.
+func (s *Store) NumConsumers() int {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return len(s.consumers) - s.numCursors
+}
+
+// HasConsumer implements store.IncrementalStream.
+func (s *Store) HasConsumer(name string) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.consumers[name] != nil && !store.IsSourceCursor(name)
+}
+
+// putConsumerLocked adds or replaces an element of s.consumers.
+func (s *Store) putConsumerLocked(c *consumer) {
+	if s.consumers[c.name] == nil && store.IsSourceCursor(c.name) {
+		s.numCursors++
+	}
+	s.consumers[c.name] = c
+}
+
+// deleteConsumerLocked removes an element of s.consumers, if it exists.
+func (s *Store) deleteConsumerLocked(name string) {
+	if s.consumers[name] != nil && store.IsSourceCursor(name) {
+		s.numCursors--
+	}
+	delete(s.consumers, name)
 }
 
 // stageChange calls fn, which changes the consumer's state, with the store's locks held. If the consumer was removed or
@@ -165,7 +195,7 @@ func (s *Store) replayConsumer(k format.Kind, b []byte) bool {
 	if k == format.KindConsumers {
 		for name := range s.consumers {
 			s.consumers[name].state = store.ConsumerState{}
-			delete(s.consumers, name)
+			s.deleteConsumerLocked(name)
 		}
 		return true
 	}
@@ -174,13 +204,13 @@ func (s *Store) replayConsumer(k format.Kind, b []byte) bool {
 		return false
 	}
 	if k == format.KindRemoveConsumer {
-		delete(s.consumers, name)
+		s.deleteConsumerLocked(name)
 		return len(rest) == 0
 	}
 	c := s.consumers[name]
 	if c == nil {
 		c = &consumer{s: s, name: name}
-		s.consumers[name] = c
+		s.putConsumerLocked(c)
 	}
 	if k == format.KindSnapshot {
 		rest, err := c.state.Decode(rest)

@@ -168,6 +168,14 @@ func TestKilledWhileErasingBeforeAPurge(t *testing.T) {
 	}
 }
 
+// The messages behind an index that a power failure has damaged are not listed as deleted. This seed damages one.
+func TestDamagedIndexHidesNoMessage(t *testing.T) {
+	cryptotest.SetGlobalRandom(t, 1798596707)
+	if _, err := killOnce(1798596707, SyncInterval); err != nil {
+		t.Error(err)
+	}
+}
+
 func killOnce(seed uint64, level SyncLevel) (torn int, err error) {
 	rng := rand.New(rand.NewPCG(seed, 17))
 	disk := vfs.NewMem()
@@ -185,7 +193,7 @@ func killOnce(seed uint64, level SyncLevel) (torn int, err error) {
 		dead := false
 		faults.Hook = func(n int, op vfs.Op, _ string) error {
 			switch {
-			case n < off || !dead && op != vfs.OpWrite && rng.IntN(8) > 0:
+			case n < off || (!dead && op != vfs.OpWrite && rng.IntN(8) > 0):
 				return nil
 			case !dead:
 				dead = true
@@ -370,7 +378,7 @@ func checkWeakSyncRecovery(wreck *vfs.Mem, o Options, payloads map[uint64]string
 	}
 	// A SyncAsync stream may skip sequences even after a kill, because recovery cannot tell whether messages were still
 	// in memory.
-	if got := s.State().LastSeq + 1; got < next || kill && got != next && o.Sync == SyncInterval {
+	if got := s.State().LastSeq + 1; got < next || (kill && got != next && o.Sync == SyncInterval) {
 		return fmt.Errorf("next sequence is %d, %d were acknowledged", got, next-1)
 	}
 	return s.Close()

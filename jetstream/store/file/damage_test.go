@@ -125,7 +125,7 @@ func checkDamagedStore(disk *vfs.Mem, opt Options, m *storetest.Model) (found bo
 		if errors.Is(err, store.ErrNotFound) {
 			break
 		}
-		if err != nil && !errors.Is(err, store.ErrLost) || seq < at {
+		if (err != nil && !errors.Is(err, store.ErrLost)) || seq < at {
 			return found, fmt.Errorf("next from %d: %d, %w", at, seq, err)
 		}
 		at = seq + 1

@@ -12,18 +12,18 @@ import (
 const minGarbageBytes = 32 << 10
 
 // isDiskFull reports whether the disk is short of space. REQUIRES: wmu.
-func (s *Store) isDiskFull() bool { return s.diskFull || s.opt.DiskFull != nil && s.opt.DiskFull() }
+func (s *Store) isDiskFull() bool { return s.diskFull || (s.opt.DiskFull != nil && s.opt.DiskFull()) }
 
 // hasGarbageLocked reports whether a checkpoint would free space, or let a compaction do so.
 func (s *Store) hasGarbageLocked() bool {
 	g := s.active
-	return len(s.obsoleteSegs) > 0 || g != nil && g.end-g.liveBytes >= max(g.liveBytes, minGarbageBytes)
+	return len(s.obsoleteSegs) > 0 || (g != nil && g.end-g.liveBytes >= max(g.liveBytes, minGarbageBytes))
 }
 
 // recordDiskFull sets s.diskFull if err reports a full disk, so that the next Maintain frees as much space as it can.
 // It returns err. REQUIRES: wmu.
 func (s *Store) recordDiskFull(err error) error {
-	s.diskFull = s.diskFull || err != nil && vfs.IsNoSpace(err)
+	s.diskFull = s.diskFull || (err != nil && vfs.IsNoSpace(err))
 	return err
 }
 

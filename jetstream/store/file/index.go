@@ -67,12 +67,20 @@ func (x *index) subjectRow(i int) (hash uint64, first, count int, err error) {
 	if err != nil {
 		return 0, 0, 0, err
 	}
-	r := format.ParseRow(p[off:])
+	return x.parseRow(p[off:])
+}
+
+// parseRow decodes the row with which b begins, and checks its range.
+func (x *index) parseRow(b []byte) (hash uint64, first, count int, err error) {
+	r := format.ParseRow(b)
 	if first, count = int(r.First), int(r.Count); first > x.Posts || count > x.Posts-first {
 		return 0, 0, 0, format.ErrIndex
 	}
 	return r.Hash, first, count, nil
 }
+
+// shouldScanFor reports whether reading all rows is cheaper than looking up the given number of subjects.
+func (x *index) shouldScanFor(numSubjects int) bool { return numSubjects > 16+x.Rows/8 }
 
 // findSubject returns the range of the posting list (the message positions) of the subject with the given hash. The
 // count is 0 if the segment has no message on that subject.
@@ -114,8 +122,9 @@ func (s *Store) openIndex(g *segment) (*index, error) {
 		return nil, fmt.Errorf("%w: %w", format.ErrIndex, err)
 	}
 	ih, err := format.DecodeIndexHeader(b)
-	if err == nil && (ih.Generation != g.header.Generation || ih.Stream != g.header.Stream || ih.Segment != g.id ||
-		ih.End != g.end || ih.Base != g.base) {
+	sameSegment := ih.Stream == g.header.Stream && ih.Segment == g.id
+	sameState := ih.Generation == g.header.Generation && ih.End == g.end && ih.Base == g.base
+	if err == nil && (!sameSegment || !sameState) {
 		err = fmt.Errorf("%w: belongs to another state of the segment", format.ErrIndex)
 	}
 	x := &index{cacheID: lastIndexCacheID.Add(1), file: h, files: s.files, cache: s.indexCache, IndexHeader: ih}

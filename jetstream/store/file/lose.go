@@ -56,7 +56,10 @@ func (s *Store) recordLossIfLastOnSubjectLocked(id subjects.ID, seq uint64) {
 // called when those messages would have been removed anyway, for example by a purge or by expiry.
 func (s *Store) stopReportingLostRangeLocked(first, last uint64) {
 	for _, r := range s.lost.Ranges {
-		s.batch.dismissedLost.Add(max(r.First, first), min(r.Last, last))
+		if from, to := max(r.First, first), min(r.Last, last); from <= to {
+			s.batch.dismissedLost.Add(from, to)
+			s.removals.AddUnlisted(to)
+		}
 	}
 	if s.batch.dismissedLost.Count == 0 {
 		return

@@ -1,7 +1,6 @@
 package file
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 	"sort"
@@ -24,11 +23,29 @@ type filterCursor struct {
 
 	seg            *segment          // the segment being read
 	matchPositions []format.Position // positions of the matching messages in seg
-	// numScanned is how many of seg's messages have been checked against the filter. If seg is the active segment and
-	// grows, checking resumes from there.
-	numScanned int
+	// matchPositions is complete from the sequence scannedFrom up to the index numScanned of seg's positions. If seg is the
+	// active segment and grows, checking resumes from there.
+	scannedFrom uint64
+	numScanned  int
+
+	// If all subjects match, the cursor reads the positions of seg directly. lastIndex is that of the last message found,
+	// whose sequence is lastSeq.
+	positions positionReader
+	lastIndex int
+	lastSeq   uint64
 
 	window readAhead // data read ahead from the segment's file
+}
+
+// cursorInSteps is like cursorFor, for a caller that does not hold mu. It finds the subjects of a new filter without holding
+// up the writer for long.
+func (s *Store) cursorInSteps(f *store.Filter) *filterCursor {
+	isNew := f != nil && f.Cache == nil
+	c := s.cursorFor(f)
+	if isNew {
+		c.match.MatchInSteps(&s.subjects, s.mu.RLocker())
+	}
+	return c
 }
 
 func (s *Store) cursorFor(f *store.Filter) *filterCursor {
@@ -46,7 +63,7 @@ func (s *Store) cursorFor(f *store.Filter) *filterCursor {
 // loadNextLocal is like Next, but reads only this server's files and never fetches a damaged message from another
 // replica.
 func (s *Store) loadNextLocal(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
-	c := s.cursorFor(f)
+	c := s.cursorInSteps(f)
 	for {
 		seq, at, err := s.locateNext(c, from, into)
 		g, off := at.seg, at.off
@@ -85,7 +102,7 @@ func (s *Store) locateNext(c *filterCursor, fromSeq uint64, into *store.Record) 
 	}
 	seq, at.seg, at.off, err = s.nextMatchLocked(c, fromSeq)
 	if i := s.lost.Search(fromSeq); i < len(s.lost.Ranges) && !s.opt.Replicated {
-		if l := max(s.lost.Ranges[i].First, fromSeq); err == nil && l < seq || errors.Is(err, store.ErrNotFound) {
+		if l := max(s.lost.Ranges[i].First, fromSeq); (err == nil && l < seq) || errors.Is(err, store.ErrNotFound) {
 			return l, at, store.ErrLost
 		}
 	}
@@ -125,12 +142,17 @@ func (s *Store) nextMatchLocked(c *filterCursor, fromSeq uint64) (uint64, *segme
 	last := s.nextSeq - 1
 	c.match.MatchNewSubjects(&s.subjects)
 	if !c.match.MatchesAllKnownSubjects() {
-		first, end := s.matchBoundsLocked(c.match)
-		fromSeq, last = max(fromSeq, first), min(last, end)
+		var isExact bool
+		if fromSeq, last, isExact = s.matchBoundsLocked(c.match, fromSeq); isExact {
+			if g, off, err := s.findLocked(fromSeq); err == nil {
+				return fromSeq, g, off, nil
+			}
+		}
 	}
 	if fromSeq > last || s.totals.Messages == 0 {
 		return 0, nil, 0, store.ErrNotFound
 	}
+	var skipper segmentSkipper
 	for i := s.findSegment(fromSeq); i < len(s.segs); i++ {
 		g := s.segs[i]
 		if g.numLive == 0 {
@@ -139,7 +161,10 @@ func (s *Store) nextMatchLocked(c *filterCursor, fromSeq uint64) (uint64, *segme
 		if g.base > last {
 			break
 		}
-		p, ok, err := s.nextInSegmentLocked(c, g, fromSeq)
+		if c.seg != g && s.needsIndexScanLocked(c.match, g) && skipper.canSkipLocked(s, c.match, g, fromSeq) {
+			continue
+		}
+		p, ok, err := s.nextInSegmentLocked(c, g, fromSeq, last)
 		if err != nil {
 			return 0, g, 0, err
 		}
@@ -150,34 +175,57 @@ func (s *Store) nextMatchLocked(c *filterCursor, fromSeq uint64) (uint64, *segme
 	return 0, nil, 0, store.ErrNotFound
 }
 
-// matchBoundsLocked returns a range of sequences that contains all messages on the matching subjects. If many subjects
-// match, it returns the whole stream, because examining each subject would cost more than it saves.
-func (s *Store) matchBoundsLocked(m *subjects.Matcher) (first, last uint64) {
+// matchBoundsLocked returns a range of sequences that contains all matching messages at or after from, and reports whether
+// first is known to be one of them. If many subjects match, it returns the rest of the stream, because examining each
+// subject for each message would cost more than it saves.
+func (s *Store) matchBoundsLocked(m *subjects.Matcher, from uint64) (first, last uint64, isExact bool) {
 	if m.MatchNewSubjects(&s.subjects) > 16 {
-		return 0, s.nextSeq - 1
+		return from, s.nextSeq - 1, false
 	}
 	first = s.nextSeq
 	for id := range m.Each {
-		if e := s.subjects.Entry(id); e.Messages > 0 {
-			first, last = min(first, e.First), max(last, e.Last)
+		e := s.subjects.Entry(id)
+		if e.Messages == 0 || e.Last < from {
+			continue
 		}
+		if next, exact := e.FirstFrom(from); next < first {
+			first, isExact = next, exact
+		}
+		last = max(last, e.Last)
 	}
-	return first, last
+	return first, last, isExact
 }
 
-// nextInSegmentLocked finds the first matching live message of one segment.
-func (s *Store) nextInSegmentLocked(c *filterCursor, g *segment, from uint64) (format.Position, bool, error) {
-	if c.match.MatchesAllKnownSubjects() {
-		k, err := g.searchPosition(from)
-		for n := g.numPositions(); err == nil && k < n; k++ {
-			var e format.Position
-			if e, err = g.positionAt(k); err == nil && !g.isRemoved(g.seqOf(e)) {
-				return e, true, nil
-			}
+// nextLiveInSegment finds the first live message of g whose sequence is at least from.
+func (c *filterCursor) nextLiveInSegment(g *segment, from uint64) (format.Position, bool, error) {
+	for from = g.skipRemoved(max(from, g.base)); from <= g.lastSeq; from = g.skipRemoved(c.lastSeq) {
+		var k int
+		var err error
+		if follows := c.lastSeq >= g.base && from-c.lastSeq < 64; follows {
+			k, err = c.positions.searchNear(g, from, c.lastIndex+1)
+		} else {
+			k, err = c.positions.search(g, from)
 		}
-		return 0, false, err
+		if err != nil || k == g.numPositions() {
+			return 0, false, err
+		}
+		p, err := c.positions.at(g, k)
+		if err != nil {
+			return 0, false, err
+		}
+		if c.lastIndex, c.lastSeq = k, g.seqOf(p); !g.isRemoved(c.lastSeq) {
+			return p, true, nil
+		}
 	}
-	if err := s.collectMatchesLocked(c, g); err != nil {
+	return 0, false, nil
+}
+
+// nextInSegmentLocked finds the first matching live message of one segment at or after from. No message after last matches.
+func (s *Store) nextInSegmentLocked(c *filterCursor, g *segment, from, last uint64) (format.Position, bool, error) {
+	if c.match.MatchesAllKnownSubjects() {
+		return c.nextLiveInSegment(g, from)
+	}
+	if err := s.collectMatchesLocked(c, g, from, last); err != nil {
 		return 0, false, err
 	}
 	k := 0
@@ -192,17 +240,21 @@ func (s *Store) nextInSegmentLocked(c *filterCursor, g *segment, from uint64) (f
 	return 0, false, nil
 }
 
-// collectMatchesLocked updates the cursor to list the positions of all matching messages in segment g. c.match must
-// be up to date.
-func (s *Store) collectMatchesLocked(c *filterCursor, g *segment) error {
-	if c.seg != g {
-		c.seg, c.numScanned, c.matchPositions = g, 0, c.matchPositions[:0]
+// collectMatchesLocked updates the cursor to list the positions of the matching messages of segment g, at least those with
+// sequences in [from, last]. c.match must be up to date.
+func (s *Store) collectMatchesLocked(c *filterCursor, g *segment, from, last uint64) error {
+	if from = max(from, g.base); c.seg != g || from < c.scannedFrom {
+		c.seg, c.scannedFrom, c.numScanned, c.matchPositions = g, 0, 0, c.matchPositions[:0]
+		if g.idx == nil {
+			c.scannedFrom = min(from, g.lastSeq+1)
+			c.numScanned, _ = g.searchPosition(from) // cannot fail without an index
+		}
 	}
 	if c.numScanned >= g.numPositions() {
 		return nil
 	}
 	if g.idx == nil {
-		for ; c.numScanned < len(g.subjectIDs); c.numScanned++ {
+		for end, _ := g.searchPosition(last + 1); c.numScanned < end; c.numScanned++ {
 			if c.match.HasID(g.subjectIDs[c.numScanned]) {
 				c.matchPositions = append(c.matchPositions, g.positions[c.numScanned])
 			}
@@ -214,7 +266,7 @@ func (s *Store) collectMatchesLocked(c *filterCursor, g *segment) error {
 		c.seg = nil
 		return err
 	}
-	c.numScanned = g.numPositions()
+	c.scannedFrom, c.numScanned = 0, g.numPositions()
 	return nil
 }
 
@@ -233,7 +285,7 @@ func (s *Store) collectIndexMatchesLocked(c *filterCursor, g *segment) error {
 		runs++
 		return nil
 	}
-	if c.match.MatchNewSubjects(&s.subjects) <= 16+g.idx.Rows/8 {
+	if !g.idx.shouldScanFor(c.match.MatchNewSubjects(&s.subjects)) {
 		for id := range c.match.Each {
 			e := s.subjects.Entry(id)
 			if e.Messages == 0 || e.First > g.lastSeq || e.Last < g.base {
@@ -267,7 +319,7 @@ func (s *Store) collectIndexMatchesLocked(c *filterCursor, g *segment) error {
 		}
 	}
 	if runs > 1 {
-		slices.SortFunc(c.matchPositions, func(a, b format.Position) int { return cmp.Compare(a, b) })
+		slices.Sort(c.matchPositions)
 	}
 	return nil
 }
@@ -370,19 +422,31 @@ func (s *Store) lastOfSubjectLocked(id subjects.ID, upTo uint64) (uint64, error)
 		if err != nil {
 			return 0, err
 		}
-		if count == 0 {
-			continue
-		}
-		k, err := searchPostings(g, first, count, upTo+1)
-		for k--; err == nil && k >= first; k-- {
-			var p format.Position
-			if p, err = g.idx.posting(k); err == nil && !g.isRemoved(g.seqOf(p)) {
-				return g.seqOf(p), nil
-			}
-		}
-		if err != nil {
-			return 0, err
+		if seq, err := lastInPostings(g, first, count, upTo); seq != 0 || err != nil {
+			return seq, err
 		}
 	}
 	return 0, store.ErrNotFound
+}
+
+// lastInPostings returns the sequence of a subject's last live message in g at or below upTo, or 0 if there is none. first
+// and count are as for searchPostings.
+func lastInPostings(g *segment, first, count int, upTo uint64) (uint64, error) {
+	end := first + count
+	if upTo < g.lastSeq {
+		var err error
+		if end, err = searchPostings(g, first, count, upTo+1); err != nil {
+			return 0, err
+		}
+	}
+	for k := end - 1; k >= first; k-- {
+		p, err := g.idx.posting(k)
+		if err != nil {
+			return 0, err
+		}
+		if seq := g.seqOf(p); !g.isRemoved(seq) {
+			return seq, nil
+		}
+	}
+	return 0, nil
 }

@@ -119,7 +119,7 @@ func (o *Options) setDefaults() error {
 	if o.FS == nil || o.Dir == "" {
 		return errors.New("file store: FS and Dir are required")
 	}
-	if o.Cipher > ChaCha || o.Cipher != NoCipher && len(o.Key) == 0 {
+	if o.Cipher > ChaCha || (o.Cipher != NoCipher && len(o.Key) == 0) {
 		return store.ErrKey
 	}
 	setDefault(&o.SegmentBytes, 8<<20)

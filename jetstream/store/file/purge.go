@@ -2,6 +2,7 @@ package file
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -20,30 +21,72 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.totals.Messages
-	below := s.nextSeq
-	if p.Seq > 0 {
-		below = min(p.Seq, s.nextSeq)
-	}
+	below := s.purgeBoundLocked(p)
 	all := p.Filter == "" || p.Filter == ">"
-	if p.Keep > 0 {
-		below = s.purgeBoundForKeepLocked(p.Filter, p.Keep)
-	}
 	s.beginBatch()
+	s.removals.SetPurging(true)
+	defer s.removals.SetPurging(false)
 	if all {
 		s.stopReportingLostRangeLocked(1, below-1)
 		s.dropBelowLocked(below)
 	} else {
-		s.finishFrame(format.AppendPurge(s.beginFrame(format.KindPurge, 0), below, []byte(p.Filter)))
-		for name, seq := range s.lostNewestBySubject {
-			if seq < below && subject.Matches(name, p.Filter) {
-				s.stopReportingLostRangeLocked(seq, seq)
-			}
-		}
-		for id := range subjects.NewMatcher([]string{p.Filter}).MatchingIDs(&s.subjects) {
-			s.purgeSubjectIDLocked(id, below)
-		}
+		s.purgeMatchingLocked(p.Filter, below)
 	}
 	return before - s.totals.Messages, s.checkWritable()
+}
+
+// PurgeBound implements store.Stream.
+func (s *Store) PurgeBound(p store.Purge) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.purgeBoundLocked(p)
+}
+
+func (s *Store) purgeBoundLocked(p store.Purge) uint64 {
+	switch {
+	case p.Keep > 0:
+		return s.purgeBoundForKeepLocked(p.Filter, p.Keep)
+	case p.Seq > 0:
+		return min(p.Seq, s.nextSeq)
+	}
+	return s.nextSeq
+}
+
+// purgeMatchingLocked removes the messages before the given sequence that match a filter, and stages a purge frame for them.
+func (s *Store) purgeMatchingLocked(filter string, below uint64) {
+	s.finishFrame(format.AppendPurge(s.beginFrame(format.KindPurge, 0), below, []byte(filter)))
+	for name, seq := range s.lostNewestBySubject {
+		if seq < below && subject.Matches(name, filter) {
+			s.stopReportingLostRangeLocked(seq, seq)
+		}
+	}
+	s.removeMatchingLocked(filter, below)
+}
+
+// minPurgeInOrder is the number of matching messages from which a purge removes them in the order of their sequences.
+const minPurgeInOrder = 4096
+
+// removeMatchingLocked removes the messages before the given sequence that match a filter. It does not log the removals.
+func (s *Store) removeMatchingLocked(filter string, below uint64) {
+	c, numMatching := &filterCursor{match: subjects.NewMatcher([]string{filter})}, uint64(0)
+	for id := range c.match.MatchingIDs(&s.subjects) {
+		numMatching += s.subjects.Entry(id).Messages
+	}
+	// One pass through the segments reads each part of them once, whereas the loop below returns to them for each subject.
+	for from := s.firstLiveSeq; numMatching >= minPurgeInOrder && subject.HasWildcard(filter); {
+		seq, _, _, err := s.nextMatchLocked(c, from)
+		if err != nil || seq >= below {
+			break
+		}
+		// Damaged messages are left to the loop below. The index may also have found another subject with the same hash.
+		if f, err := s.readMessageInfoLocked(seq); err == nil && f.subjectID != subjects.None && c.match.MatchesSubject(s.subjects.Name(f.subjectID)) {
+			s.listAndRemoveLocked(seq, &f)
+		}
+		from = seq + 1
+	}
+	for id := range c.match.MatchingIDs(&s.subjects) {
+		s.purgeSubjectIDLocked(id, below)
+	}
 }
 
 // purgeBoundForKeepLocked returns the sequence below which matching messages must be purged so that only the newest
@@ -62,8 +105,13 @@ func (s *Store) purgeBoundForKeepLocked(filter string, numToKeep uint64) uint64 
 	}
 	// Step over the oldest matching messages until only numToKeep are left.
 	c := s.cursorFor(f)
-	seq := s.firstLiveSeq
-	for range have - numToKeep {
+	seq, numToSkip := s.firstLiveSeq, have-numToKeep
+	if numToKeep < numToSkip || c.match.MatchesAllKnownSubjects() {
+		if g, surplus, ok := s.findSegmentOfNewestLocked(c, numToKeep); ok {
+			seq, numToSkip = max(seq, g.base), surplus
+		}
+	}
+	for range numToSkip {
 		at, g, _, err := s.nextMatchLocked(c, seq)
 		if errors.Is(err, format.ErrIndex) {
 			if err = s.reindexLocked(g); err == nil {
@@ -79,6 +127,22 @@ func (s *Store) purgeBoundForKeepLocked(filter string, numToKeep uint64) uint64 
 	return seq
 }
 
+// findSegmentOfNewestLocked returns the segment in which the newest n matching messages begin, and how many older matches
+// that segment has. It returns false if an index cannot be read.
+func (s *Store) findSegmentOfNewestLocked(c *filterCursor, n uint64) (g *segment, surplus uint64, ok bool) {
+	for _, g := range slices.Backward(s.segs) {
+		count, err := s.countInSegmentLocked(c, g, g.base, s.nextSeq-1)
+		if err != nil {
+			break
+		}
+		if count >= n {
+			return g, count - n, true
+		}
+		n -= count
+	}
+	return nil, 0, false
+}
+
 // rollupSubjectLocked performs a subject rollup: it removes the subject's messages before the given sequence, and
 // stages a purge frame for them.
 func (s *Store) rollupSubjectLocked(name []byte, below uint64) {
@@ -86,8 +150,13 @@ func (s *Store) rollupSubjectLocked(name []byte, below uint64) {
 	if !ok || s.subjects.Entry(id).Messages < 2 {
 		return // the subject has only the rollup message itself
 	}
-	s.finishFrame(format.AppendPurge(s.beginFrame(format.KindPurge, format.FlagLiteral), below, name))
+	s.stageRollupLocked(name, below)
 	s.purgeSubjectIDLocked(id, below)
+}
+
+// stageRollupLocked stages the purge frame of a subject rollup.
+func (s *Store) stageRollupLocked(name []byte, below uint64) {
+	s.finishFrame(format.AppendPurge(s.beginFrame(format.KindPurge, format.FlagLiteral), below, name))
 }
 
 // purgeSubjectIDLocked removes the messages of one subject before the given sequence. It does not log the removals.
@@ -113,7 +182,7 @@ func (s *Store) dropBelowLocked(below uint64) {
 	}
 	top := s.firstLiveSeq
 	for _, g := range s.segs {
-		if g == s.active || g.lastSeq >= below || g.numLive > 0 && !s.dropSegmentLocked(g) {
+		if g == s.active || g.lastSeq >= below || (g.numLive > 0 && !s.dropSegmentLocked(g)) {
 			break
 		}
 		top = max(top, g.lastSeq+1)
@@ -131,6 +200,7 @@ func (s *Store) dropBelowLocked(below uint64) {
 
 // dropAllLocked removes all messages without reading any of them.
 func (s *Store) dropAllLocked() {
+	s.removals.AddUnlisted(s.nextSeq - 1)
 	s.subjects.Reset()
 	s.ttls = nil
 	for _, g := range s.segs {
@@ -182,6 +252,7 @@ func (s *Store) dropSegmentLocked(g *segment) bool {
 			e.First, e.FirstStale = max(e.First, g.lastSeq+1), true
 		}
 	}
+	s.removals.AddUnlisted(g.lastSeq)
 	s.totals.Messages -= g.numLive
 	s.totals.Bytes -= g.accountedBytes
 	s.setHeaderCountLocked(g, 0)

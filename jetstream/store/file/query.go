@@ -34,14 +34,24 @@ func (s *Store) withIndexRetry(query func() error) error {
 
 // LastFor implements store.Stream.
 func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
+	var m *subjects.Matcher
+	if subject.HasWildcard(filter) {
+		m = subjects.NewMatcher([]string{filter})
+		m.MatchInSteps(&s.subjects, s.mu.RLocker())
+	}
 	for {
 		best := uint64(0)
-		err := s.withIndexRetry(func() error {
+		err := s.withIndexRetry(func() (err error) {
 			if best = s.lostNewestBySubject[filter]; upTo == 0 && s.lost.Has(best) {
 				return nil
 			}
 			best = 0
-			return s.eachSubjectLastSeqLocked(filter, upTo, func(seq uint64) { best = max(best, seq) })
+			if m != nil {
+				best, err = s.lastMatchingSeqLocked(m, upTo)
+			} else if id, ok := s.subjects.GetString(filter); ok {
+				best, err = s.lastSeqUpToLocked(id, upTo)
+			}
+			return err
 		})
 		if err != nil {
 			return err
@@ -55,69 +65,102 @@ func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
 	}
 }
 
-// eachSubjectLastSeqLocked calls yield with the last sequence of each matching subject.
-func (s *Store) eachSubjectLastSeqLocked(filter string, upTo uint64, yield func(uint64)) error {
-	if !subject.HasWildcard(filter) {
-		id, ok := s.subjects.GetString(filter)
-		if !ok {
-			return nil
-		}
-		return s.yieldSubjectLastSeqLocked(id, upTo, yield)
-	}
-	for id := range subjects.NewMatcher([]string{filter}).MatchingIDs(&s.subjects) {
-		if err := s.yieldSubjectLastSeqLocked(id, upTo, yield); err != nil {
-			return err
+// lastMatchingSeqLocked is like lastSeqUpToLocked, for all subjects that m matches.
+func (s *Store) lastMatchingSeqLocked(m *subjects.Matcher, upTo uint64) (last uint64, err error) {
+	m.MatchNewSubjects(&s.subjects)
+	if upTo == 0 && m.MatchesAllKnownSubjects() {
+		if _, _, err := s.findLocked(s.nextSeq - 1); err == nil {
+			return s.nextSeq - 1, nil
 		}
 	}
-	return nil
+	for id := range m.Each {
+		seq, err := s.lastSeqUpToLocked(id, upTo)
+		if err != nil {
+			return 0, err
+		}
+		last = max(last, seq)
+	}
+	return last, nil
 }
 
-// yieldSubjectLastSeqLocked calls yield with the subject's last sequence at or below upTo, if any. An upTo of 0 means no limit.
-func (s *Store) yieldSubjectLastSeqLocked(id subjects.ID, upTo uint64, yield func(uint64)) error {
+// lastSeqUpToLocked returns the subject's last sequence at or below upTo, or 0 if there is none. An upTo of 0 means no limit.
+func (s *Store) lastSeqUpToLocked(id subjects.ID, upTo uint64) (uint64, error) {
 	e := s.subjects.Entry(id)
 	switch {
-	case e.Messages == 0 || upTo > 0 && e.First > upTo:
-		return nil
+	case e.Messages == 0 || (upTo > 0 && e.First > upTo):
+		return 0, nil
 	case upTo == 0 || e.Last <= upTo:
-		yield(e.Last)
-		return nil
+		return e.Last, nil
 	}
 	seq, err := s.lastOfSubjectLocked(id, upTo)
-	if err == nil {
-		yield(seq)
-	}
 	if errors.Is(err, store.ErrNotFound) {
-		return nil
+		return 0, nil
 	}
-	return err
+	return seq, err
+}
+
+// Prepare implements store.Stream.
+func (s *Store) Prepare(f *store.Filter, lastSeqsUpTo uint64) int {
+	m := s.cursorFor(f).match
+	if lastSeqsUpTo > 0 {
+		m.PrepareLastSeqs(&s.subjects, s.mu.RLocker(), lastSeqsUpTo, s.lastSeqUpToLocked)
+	}
+	return m.MatchInSteps(&s.subjects, s.mu.RLocker())
+}
+
+// DropRemoved implements store.Stream.
+func (s *Store) DropRemoved(seqs []uint64) []uint64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.dropRemovedSeqsLocked(seqs)
+}
+
+// ReadSubjectPage implements store.Stream.
+func (s *Store) ReadSubjectPage(p *subjects.Page) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return p.ReadStep(&s.subjects)
 }
 
 // LastSeqs implements store.Stream.
 func (s *Store) LastSeqs(f *store.Filter, upTo uint64, limit int) ([]uint64, bool) {
-	c := s.cursorFor(f)
+	m := s.cursorInSteps(f).match
 	var seqs []uint64
-	err := s.withIndexRetry(func() error {
-		seqs = seqs[:0]
-		for id := range c.match.MatchingIDs(&s.subjects) {
-			if err := s.yieldSubjectLastSeqLocked(id, upTo, func(seq uint64) { seqs = append(seqs, seq) }); err != nil {
-				return err
-			}
-			if len(seqs) > limit {
-				return nil
-			}
+	var isPrepared bool
+	err := s.withIndexRetry(func() (err error) {
+		if seqs, isPrepared = m.TakeLastSeqs(&s.subjects, upTo); isPrepared {
+			seqs = s.dropRemovedSeqsLocked(seqs)
+			return nil
 		}
-		return nil
+		seqs, err = s.lastSeqsLocked(m, upTo, limit)
+		return err
 	})
 	if err != nil || len(seqs) > limit {
 		return nil, false
 	}
-	slices.Sort(seqs)
+	if !isPrepared {
+		seqs = subjects.SortSeqs(seqs)
+	}
 	return seqs, true
+}
+
+// HasLostLastMessage reports whether the last message of a subject that matches f was lost to damage. For such a subject,
+// LastSeqs returns an older sequence or none. Messages above upTo do not count, unless upTo is 0.
+func (s *Store) HasLostLastMessage(f *store.Filter, upTo uint64) bool {
+	match := s.cursorFor(f).match
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for name, seq := range s.lostNewestBySubject {
+		if (upTo == 0 || seq <= upTo) && s.lost.Has(seq) && match.MatchesSubject([]byte(name)) {
+			return true
+		}
+	}
+	return false
 }
 
 // NumPending implements store.Stream.
 func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
-	match := s.cursorFor(f).match
+	match := s.cursorInSteps(f).match
 	if err := s.withIndexRetry(func() (err error) {
 		n, err = s.numPendingLocked(&filterCursor{match: match}, from)
 		return err
@@ -129,25 +172,44 @@ func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 
 // numPendingLocked counts the matching messages whose sequence is at least fromSeq.
 func (s *Store) numPendingLocked(c *filterCursor, fromSeq uint64) (n uint64, err error) {
-	if fromSeq <= s.firstLiveSeq {
-		c.match.MatchNewSubjects(&s.subjects)
-		if c.match.MatchesAllKnownSubjects() {
+	numMatching, last := c.match.MatchNewSubjects(&s.subjects), s.nextSeq-1
+	switch isWhole := fromSeq <= s.firstLiveSeq; {
+	case fromSeq > last:
+		return 0, nil
+	case c.match.MatchesAllKnownSubjects():
+		if isWhole {
 			return s.totals.Messages, nil
 		}
-		for id := range c.match.Each {
-			n += s.subjects.Entry(id).Messages
+	case isWhole || uint64(numMatching)/4 <= last-fromSeq: // reading a subject's entry is cheaper than testing a message
+		if n, ok := s.countFromEntriesLocked(c.match, fromSeq); ok {
+			return n, nil
 		}
-		return n, nil
+		fromSeq, last, _ = s.matchBoundsLocked(c.match, fromSeq)
 	}
-	c.match.MatchNewSubjects(&s.subjects)
-	if !c.match.MatchesAllKnownSubjects() {
-		first, last := s.matchBoundsLocked(c.match)
-		if fromSeq = max(fromSeq, first); fromSeq > last {
-			return 0, nil
+	return s.countInSegmentsLocked(c, fromSeq, last)
+}
+
+// countInSegmentsLocked counts the matching messages at or after from. No message after last matches.
+func (s *Store) countInSegmentsLocked(c *filterCursor, from, last uint64) (n uint64, err error) {
+	first := s.findSegment(from)
+	end, numRows := first, 0
+	for ; end < len(s.segs) && s.segs[end].base <= last; end++ {
+		if g := s.segs[end]; s.needsIndexScanLocked(c.match, g) {
+			numRows += g.idx.Rows
 		}
 	}
-	for i := s.findSegment(fromSeq); i < len(s.segs); i++ {
-		k, err := s.countInSegmentLocked(c, s.segs[i], fromSeq)
+	var sorted []hashedSubject
+	merges := s.isWorthSortingLocked(c.match, numRows)
+	if merges {
+		sorted = s.sortedMatchesLocked(c.match, from)
+	}
+	for _, g := range s.segs[first:end] {
+		var k uint64
+		if merges && s.needsIndexScanLocked(c.match, g) {
+			k, err = g.countSubjectsFrom(sorted, from)
+		} else {
+			k, err = s.countInSegmentLocked(c, g, from, last)
+		}
 		if err != nil {
 			return 0, err
 		}
@@ -156,21 +218,40 @@ func (s *Store) numPendingLocked(c *filterCursor, fromSeq uint64) (n uint64, err
 	return n, nil
 }
 
+// countFromEntriesLocked counts the matching messages at or after from without reading any index. It fails if a subject
+// may have messages before that sequence and several after it.
+func (s *Store) countFromEntriesLocked(m *subjects.Matcher, from uint64) (n uint64, ok bool) {
+	for id := range m.Each {
+		e := s.subjects.Entry(id)
+		if from <= max(e.First, s.firstLiveSeq) {
+			n += e.Messages
+		} else if from <= e.Last {
+			if first, _ := e.FirstFrom(from); first != e.Last {
+				return 0, false
+			}
+			n++
+		}
+	}
+	return n, true
+}
+
 // countInSegmentLocked counts the matching messages of one segment.
-func (s *Store) countInSegmentLocked(c *filterCursor, g *segment, from uint64) (n uint64, err error) {
+func (s *Store) countInSegmentLocked(c *filterCursor, g *segment, from, last uint64) (n uint64, err error) {
 	if g.numLive == 0 {
 		return 0, nil
 	}
 	if c.match.MatchesAllKnownSubjects() {
 		return g.countLiveFrom(from)
 	}
-	for at := from; ; n++ {
-		p, ok, err := s.nextInSegmentLocked(c, g, at)
-		if err != nil || !ok {
-			return n, err
-		}
-		at = g.seqOf(p) + 1
+	if err := s.collectMatchesLocked(c, g, from, last); err != nil {
+		return 0, err
 	}
+	for _, p := range c.matchPositions {
+		if seq := g.seqOf(p); seq >= from && !g.isRemoved(seq) {
+			n++
+		}
+	}
+	return n, nil
 }
 
 // SubjectState implements store.Stream.
@@ -205,7 +286,7 @@ func (s *Store) subjectStateLocked(id subjects.ID, st *store.SubjectState) error
 // Subjects implements store.Stream.
 func (s *Store) Subjects(f *store.Filter) iter.Seq[store.SubjectState] {
 	return func(yield func(store.SubjectState) bool) {
-		c := s.cursorFor(f)
+		c := s.cursorInSteps(f)
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		for id := range c.match.MatchingIDs(&s.subjects) {
@@ -221,23 +302,28 @@ func (s *Store) Subjects(f *store.Filter) iter.Seq[store.SubjectState] {
 	}
 }
 
-// Deleted implements store.Stream.
+// Deleted implements store.Stream. If an index cannot be read or rebuilt, the ranges end there, because callers would drop the
+// live messages in a wrong one.
 func (s *Store) Deleted() iter.Seq[store.SeqRange] {
 	return func(yield func(store.SeqRange) bool) {
-		s.mu.RLock()
-		defer s.mu.RUnlock()
-		c := &filterCursor{match: subjects.NewMatcher(nil)}
-		at := s.firstLiveSeq
-		for at < s.nextSeq {
-			seq, _, _, err := s.nextMatchLocked(c, at)
-			if err != nil {
-				seq = s.nextSeq
+		var at uint64                       // a retry continues here
+		_ = s.withIndexRetry(func() error { // the next read of that index reports the error
+			c := &filterCursor{match: subjects.NewMatcher(nil)}
+			for at = max(at, s.firstLiveSeq); at < s.nextSeq; {
+				seq, g, _, err := s.nextMatchLocked(c, at)
+				if errors.Is(err, store.ErrNotFound) {
+					yield(store.SeqRange{First: at, Last: s.nextSeq - 1})
+					return nil
+				} else if err != nil {
+					return err
+				}
+				if seq > at && !yield(store.SeqRange{First: at, Last: seq - 1}) {
+					return nil
+				}
+				at = g.skipLive(seq + 1)
 			}
-			if seq > at && !yield(store.SeqRange{First: at, Last: seq - 1}) {
-				return
-			}
-			at = seq + 1
-		}
+			return nil
+		})
 	}
 }
 
@@ -371,7 +457,7 @@ func (s *Store) LoadLastLocally(subj []byte, into *store.Record) error {
 	if err != nil {
 		return err
 	}
-	if err = s.loadLocal(seq, into); errors.Is(err, store.ErrNotFound) || err == nil && string(into.Subject) != string(subj) {
+	if err = s.loadLocal(seq, into); errors.Is(err, store.ErrNotFound) || (err == nil && string(into.Subject) != string(subj)) {
 		return store.ErrDeleted // the message was rolled back in the meantime
 	}
 	return err

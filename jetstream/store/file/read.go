@@ -102,7 +102,7 @@ func (s *Store) handleReadError(g *segment, seq uint64, off int64, err error) er
 		}
 		// The file of a segment may be removed between looking a message up and reading it.
 		cur, _, werr := s.findLocked(seq)
-		if werr == nil && cur != g || werr != nil && !errors.Is(werr, format.ErrIndex) {
+		if (werr == nil && cur != g) || (werr != nil && !errors.Is(werr, format.ErrIndex)) {
 			return nil
 		}
 		return fmt.Errorf("read message %d: %w", seq, err)
@@ -178,8 +178,11 @@ func (s *Store) readFrame(g *segment, off int64, into *store.Record) (format.Fra
 	return b[:size], nil
 }
 
-// readAheadBytes is the size of a sequential reader's read-ahead window.
-const readAheadBytes = 64 << 10
+// The size of a sequential reader's read-ahead window. It starts small, because many readers want only a few messages.
+const (
+	minReadAheadBytes = 4 << 10
+	readAheadBytes    = 64 << 10
+)
 
 // readAhead is a buffered window of one segment's file, used by one sequential reader.
 type readAhead struct {
@@ -198,19 +201,19 @@ func (r *readAhead) frame(g *segment, off int64) format.Frame {
 }
 
 // isNear reports whether offset off of segment g is in the window or shortly after it, which indicates sequential
-// reading.
+// reading. Reading the same message again does not; a new consumer does that with its first message.
 func (r *readAhead) isNear(g *segment, off int64) bool {
-	return r.seg == g && off >= r.off && off < r.off+2*readAheadBytes
+	return r.seg == g && off > r.off && off < r.off+2*readAheadBytes
 }
 
 // refill fills the window from segment g, starting at offset off and reading no further than offset end. For the
 // active segment, the end argument must not lie beyond the data that has been written to the file.
 func (r *readAhead) refill(s *Store, g *segment, off, end int64) {
 	if cap(r.buf) < readAheadBytes {
-		r.buf = make([]byte, readAheadBytes)
+		r.buf = make([]byte, max(minReadAheadBytes, 4*cap(r.buf)))
 	}
 	r.seg, r.off = g, off
-	n := min(readAheadBytes, end-off)
+	n := min(int64(cap(r.buf)), end-off)
 	if n <= 0 {
 		r.buf = r.buf[:0]
 		return

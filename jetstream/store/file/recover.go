@@ -303,7 +303,7 @@ func (r *recoverer) replayAll() error {
 		if g.header.Last <= s.checkpoint.segment {
 			continue // readCheckpoint has already handled this segment
 		}
-		if s.opt.Replicated && (r.logShortened || g.header.Previous > last.segment && last.segment > 0) {
+		if s.opt.Replicated && (r.logShortened || (g.header.Previous > last.segment && last.segment > 0)) {
 			return r.quarantineFrom(i)
 		}
 		s.segs = append(s.segs, g)
@@ -397,7 +397,7 @@ func (r *recoverer) replaySegment(g *segment, end int64, known bool) error {
 			return err
 		}
 	}
-	endsAtGap := r.s.opt.Replicated || r.s.opt.EndAtGap && !known && g.syncLevel() != SyncAlways && !r.isSameBoot(g)
+	endsAtGap := r.s.opt.Replicated || (r.s.opt.EndAtGap && !known && g.syncLevel() != SyncAlways && !r.isSameBoot(g))
 	r.logShortened = endsAtGap && r.truncateLogAtDamage(g, &sc, name)
 	r.applyFrames(g, &sc, name)
 	r.syncReplayedSegment(g, f)

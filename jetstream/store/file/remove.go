@@ -239,12 +239,24 @@ func (s *Store) removeLocked(seq uint64, alreadyLogged bool) (messageInfo, error
 	if err != nil {
 		return f, err
 	}
-	s.removeFromStateLocked(seq, &f)
+	s.listAndRemoveLocked(seq, &f)
 	if !alreadyLogged {
 		s.beginBatch()
 		s.batch.removedSeqs = append(s.batch.removedSeqs, seq)
 	}
 	return f, nil
+}
+
+// listAndRemoveLocked removes one message from the in-memory state, and adds it to the stream's store.RemovalList.
+func (s *Store) listAndRemoveLocked(seq uint64, f *messageInfo) {
+	if s.removals.IsEnabled() {
+		var name []byte
+		if f.subjectID != subjects.None {
+			name = s.subjects.Name(f.subjectID)
+		}
+		s.removals.Add(seq, name)
+	}
+	s.removeFromStateLocked(seq, f)
 }
 
 // removeFirstMessageLocked removes the stream's first message. It returns the message's subject, or false if the stream
@@ -302,6 +314,19 @@ func (s *Store) trimSubjectLocked(id subjects.ID, maxMsgs uint64) {
 	}
 }
 
+// TrimSubjects implements store.Stream.
+func (s *Store) TrimSubjects(maxMsgs uint64, from uint32, budget int) (next uint32, more bool) {
+	s.wmu.Lock()
+	defer s.wmu.Unlock()
+	if err := s.ensureSpaceForNonMessageFrame(); err != nil {
+		_ = s.failBatch(err) // the next Commit returns it
+		return from, false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.subjects.Trim(maxMsgs, from, budget, s.trimSubjectLocked)
+}
+
 // Remove implements store.Stream.
 func (s *Store) Remove(seq uint64, secure bool) (bool, error) {
 	s.wmu.Lock()
@@ -357,8 +382,9 @@ func (s *Store) SetLimits(l store.Limits) error {
 	s.withLock(func() {
 		old := s.limits
 		s.limits = l
+		lowersSubjectLimit := l.MaxMsgsPerSubject > 0 && (old.MaxMsgsPerSubject <= 0 || l.MaxMsgsPerSubject < old.MaxMsgsPerSubject)
 		lower = s.limits.Exceeded(s.accountedTotalsLocked()) ||
-			l.MaxMsgsPerSubject > 0 && (old.MaxMsgsPerSubject <= 0 || l.MaxMsgsPerSubject < old.MaxMsgsPerSubject) && s.anySubjectOverLimitLocked(uint64(l.MaxMsgsPerSubject))
+			(lowersSubjectLimit && s.anySubjectOverLimitLocked(uint64(l.MaxMsgsPerSubject)))
 	})
 	if !lower || s.totals.Messages == 0 {
 		return nil
@@ -375,4 +401,11 @@ func (s *Store) SetLimits(l store.Limits) error {
 	}
 	s.enforceLimitsLocked()
 	return s.checkWritable()
+}
+
+// SetRemovalList implements store.Stream.
+func (s *Store) SetRemovalList(l *store.RemovalList) {
+	s.wmu.Lock()
+	defer s.wmu.Unlock()
+	s.removals = l
 }

@@ -34,7 +34,10 @@ func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, 
 			return seq, err
 		}
 		err = s.fetch(seq, into)
-		if m := s.cursorFor(f).match; err == nil && (m.MatchesAll() || m.MatchesSubject(into.Subject)) || err != nil && !errors.Is(err, store.ErrDeleted) {
+		m := s.cursorFor(f).match
+		isMatch := err == nil && (m.MatchesAll() || m.MatchesSubject(into.Subject))
+		hasFailed := err != nil && !errors.Is(err, store.ErrDeleted)
+		if isMatch || hasFailed {
 			return seq, err
 		}
 		from = seq + 1
@@ -51,7 +54,7 @@ func (s *Store) LoadCommitted(seq uint64, into *store.Record) error {
 	g, off, err := s.findLocked(seq)
 	uncommitted := err == nil && g == s.active && off >= s.writtenEnd
 	s.mu.RUnlock()
-	if uncommitted || errors.Is(err, store.ErrDeleted) && (len(s.uncommitted) > 0 || s.batch.dirty || s.checkWritable() != nil) {
+	if uncommitted || (errors.Is(err, store.ErrDeleted) && (len(s.uncommitted) > 0 || s.batch.dirty || s.checkWritable() != nil)) {
 		return store.ErrNotFound
 	}
 	return s.loadLocal(seq, into)

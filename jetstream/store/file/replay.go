@@ -248,7 +248,7 @@ func (r *recoverer) replayErase(v *format.ErasedMessage) {
 		return
 	}
 	g := s.segs[i]
-	if v.Seq < g.base || g.isRemoved(v.Seq) || g.numLive == 0 || s.lost.Has(v.Seq) && !s.opt.Replicated {
+	if v.Seq < g.base || g.isRemoved(v.Seq) || g.numLive == 0 || (s.lost.Has(v.Seq) && !s.opt.Replicated) {
 		return
 	}
 	off, err := g.messageOffset(v.Seq)
@@ -271,9 +271,7 @@ func (r *recoverer) replayPurge(below uint64, filter string, literal bool) {
 		}
 		return
 	}
-	for id := range subjects.NewMatcher([]string{filter}).MatchingIDs(&s.subjects) {
-		s.purgeSubjectIDLocked(id, below)
-	}
+	s.removeMatchingLocked(filter, below)
 }
 
 // replayLostRange replays a KindLost frame: it marks the sequences in [first, last] as lost. Their messages were found

@@ -104,7 +104,7 @@ func TestOutOfDescriptors(t *testing.T) {
 			disk := vfs.NewMem()
 			calls, out := 0, false
 			faults := &vfs.Faults{FS: disk, Hook: func(_ int, op vfs.Op, name string) error {
-				if op != vfs.OpOpen && op != vfs.OpCreate && op != vfs.OpList || !out {
+				if (op != vfs.OpOpen && op != vfs.OpCreate && op != vfs.OpList) || !out {
 					return nil
 				}
 				if calls++; calls > from && calls <= from+15 {

@@ -56,6 +56,8 @@ type Store struct {
 	scratchRecord store.Record       // buffer for decoding a message; requires mu locked exclusively, but not wmu
 	removalWindow readAhead          // read-ahead window for removing the oldest messages in order
 
+	removals *store.RemovalList // nil unless SetRemovalList was called
+
 	redo redoState
 
 	// seqAfterSkip is the first sequence after those that Open has skipped, or 0. It keeps the skip in force if the state is
@@ -114,6 +116,7 @@ type state struct {
 	lostNewestBySubject map[string]uint64 // maps a subject to the sequence of its newest message, if that message is lost
 
 	consumers        map[string]*consumer
+	numCursors       int         // the consumers for which store.IsSourceCursor is true
 	changedConsumers []*consumer // consumers changed since the last commit; may contain duplicates
 	// consumerSnapshotSeg is the number of the segment with the latest snapshot of all consumers; consumer frames in earlier
 	// segments are obsolete. loggedSinceSnapshot counts the bytes logged since that snapshot.
@@ -209,10 +212,10 @@ func openWithNextSeq(opt Options, nextSeq uint64) (*Store, error) {
 		_ = unlock() // report the first error instead
 		return nil, fmt.Errorf("open stream store %s: %w", opt.Dir, err)
 	}
-	// This file store holds a replica of a memory stream, so set the limits without enforcing them. The replica may
+	// If this file store holds a replica of a memory stream, set the limits without enforcing them. The replica may
 	// count the same messages as larger than the leader does (see accounting.go). Enforcing the limits could then
-	// remove messages that the leader keeps.
-	if opt.MemorySizes && opt.Replicated {
+	// remove messages that the leader keeps. The same holds while the leader enforces lowered limits in steps.
+	if opt.Replicated && (opt.MemorySizes || s.consumers[store.LimitsRemovalState] != nil) {
 		s.limits = opt.Limits
 	} else if err := s.SetLimits(opt.Limits); err != nil {
 		s.closeAllFilesWhenUnused()

@@ -79,7 +79,7 @@ func (s *Store) planSweep(w *SweepProgress) ([]compactionInput, error) {
 	if err := s.checkWritable(); err != nil {
 		return nil, err
 	}
-	if s.batch.dirty || len(s.uncommitted) > 0 || s.opt.Replicated && len(s.changedConsumers) > 0 || s.stageErr != nil {
+	if s.batch.dirty || len(s.uncommitted) > 0 || (s.opt.Replicated && len(s.changedConsumers) > 0) || s.stageErr != nil {
 		return nil, store.ErrUncommitted
 	}
 	s.mu.RLock()

@@ -20,7 +20,8 @@ type ConsumerRecord struct {
 	Text []byte
 }
 
-// Write writes the consumer's metadata file under the stream directory dir. If n.Text is nil, it removes the file.
+// Write writes the consumer's own metadata file under the stream directory dir. If n.Text is nil, it removes the file. A consumer
+// that may be in a shared file is written through ConsumerFiles.
 func (n *ConsumerRecord) Write(fs vfs.FS, dir string) error {
 	dirName, write := path.Join(dir, ConsumersDir), metafile.Write
 	if n.Passing {
@@ -45,32 +46,63 @@ func EachConsumer(fs vfs.FS, streamDir string, f func(n ConsumerRecord)) error {
 			return err
 		}
 		for _, name := range names {
-			meta, text, err := readConsumer(fs, dir, name)
+			records, err := readRecords(fs, dir, name)
 			if err != nil {
 				return fmt.Errorf("consumer %s: %w", name, err)
 			}
-			f(ConsumerRecord{Name: meta.Name, Passing: dirName == ShortLivedDir, Text: text})
+			for _, n := range records {
+				n.Passing = dirName == ShortLivedDir
+				f(n)
+			}
 		}
 	}
 	return nil
 }
 
-// ErrInMemory is returned by ReadConsumer for an in-memory consumer, whose state was lost when its server stopped.
+// ErrInMemory is returned by ReadConsumers for an in-memory consumer, whose state was lost when its server stopped.
 var ErrInMemory = errors.New("it was in memory")
 
-// ReadConsumer reads a consumer's metadata file. It returns ErrInMemory if the consumer's state did not survive the
-// restart, and another error if the file belongs to a different consumer.
-func ReadConsumer(fs vfs.FS, dirName, name string) (*ConsumerMeta, error) {
+// ReadConsumers reads a metadata file, which has one consumer unless it is shared. It returns ErrInMemory if the consumer's state
+// did not survive the restart, and another error if the file belongs to a different consumer.
+func ReadConsumers(fs vfs.FS, dirName, name string) ([]ConsumerMeta, error) {
+	if IsSharedFile(name) {
+		return readSharedConsumers(fs, dirName, name)
+	}
 	meta, _, err := readConsumer(fs, dirName, name)
 	switch {
 	case err != nil:
 		return nil, err
 	case meta.Config != nil && meta.Config.MemoryStorage && !meta.Stored && path.Base(dirName) == ShortLivedDir:
 		return nil, ErrInMemory
-	case meta.Config == nil || FileName(meta.Name) != name && DistinctFileName(meta.Name) != name:
-		return nil, errors.New("the configuration belongs to another consumer")
+	case meta.Config == nil || (FileName(meta.Name) != name && DistinctFileName(meta.Name) != name):
+		return nil, errOtherConsumer
 	}
-	return &meta, nil
+	return []ConsumerMeta{meta}, nil
+}
+
+var errOtherConsumer = errors.New("the configuration belongs to another consumer")
+
+func readSharedConsumers(fs vfs.FS, dirName, name string) ([]ConsumerMeta, error) {
+	records, err := readSharedFile(fs, dirName, name)
+	metas := make([]ConsumerMeta, len(records))
+	for i, n := range records {
+		if err := json.Unmarshal(n.Text, &metas[i]); err != nil {
+			return nil, err
+		}
+		if metas[i].Config == nil || metas[i].Name != n.Name {
+			return nil, errOtherConsumer
+		}
+	}
+	return metas, err
+}
+
+// readRecords returns the records in a metadata file.
+func readRecords(fs vfs.FS, dirName, name string) ([]ConsumerRecord, error) {
+	if IsSharedFile(name) {
+		return readSharedFile(fs, dirName, name)
+	}
+	meta, text, err := readConsumer(fs, dirName, name)
+	return []ConsumerRecord{{Name: meta.Name, Text: text}}, err
 }
 
 func readConsumer(fs vfs.FS, dirName, name string) (meta ConsumerMeta, text []byte, err error) {

@@ -25,7 +25,7 @@ import (
 //	                                  /restoring.meta   exists until a restore is complete
 //	                                  /deleted.meta     the configuration of a stream that is being deleted
 //	                                  /msgs/            the messages
-//	                                  /consumers/*.meta the consumers' configurations
+//	                                  /consumers/*.meta the consumers' configurations; see also shared.go
 //	                                  /passing/*.meta   the configurations of short-lived and in-memory consumers
 //
 // Other programs may keep their data here too; nats-server, for example, has its streams in <account>/streams/.
@@ -252,7 +252,7 @@ func FindFreeDir(fs vfs.FS, parent, stream string, inUse func(name string) bool)
 		}
 		dir := path.Join(parent, name)
 		names, err := fs.List(dir)
-		if errors.Is(err, vfs.ErrNotExist) || err == nil && IsEffectivelyEmpty(fs, dir, names) {
+		if errors.Is(err, vfs.ErrNotExist) || (err == nil && IsEffectivelyEmpty(fs, dir, names)) {
 			return dir, nil
 		}
 	}

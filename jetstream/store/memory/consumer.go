@@ -18,7 +18,7 @@ func (s *Store) Consumer(name string) (store.Consumer, error) {
 	c := s.consumers[name]
 	if c == nil {
 		c = &consumer{name: name}
-		s.consumers[name] = c
+		s.putConsumerLocked(c)
 	}
 	return c, nil
 }
@@ -30,8 +30,38 @@ func (s *Store) RemoveConsumer(name string) error {
 	if s.consumers[name] == nil {
 		return store.ErrConsumer
 	}
-	delete(s.consumers, name)
+	s.deleteConsumerLocked(name)
 	return nil
+}
+
+// NumConsumers implements store.IncrementalStream.
+func (s *Store) NumConsumers() int {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return len(s.consumers) - s.numCursors
+}
+
+// HasConsumer implements store.IncrementalStream.
+func (s *Store) HasConsumer(name string) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.consumers[name] != nil && !store.IsSourceCursor(name)
+}
+
+// putConsumerLocked adds or replaces an element of s.consumers.
+func (s *Store) putConsumerLocked(c *consumer) {
+	if s.consumers[c.name] == nil && store.IsSourceCursor(c.name) {
+		s.numCursors++
+	}
+	s.consumers[c.name] = c
+}
+
+// deleteConsumerLocked removes an element of s.consumers, if it exists.
+func (s *Store) deleteConsumerLocked(name string) {
+	if s.consumers[name] != nil && store.IsSourceCursor(name) {
+		s.numCursors--
+	}
+	delete(s.consumers, name)
 }
 
 // Name implements store.Consumer.

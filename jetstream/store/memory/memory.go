@@ -38,6 +38,8 @@ type Store struct {
 	ttls               store.ExpiryHeap
 	ageScanFrom        uint64 // sequence at which the search for messages older than max_age begins
 	consumers          map[string]*consumer
+	numCursors         int                // the consumers for which store.IsSourceCursor is true
+	removals           *store.RemovalList // nil unless SetRemovalList was called
 }
 
 // block holds the messages of messagesPerBlock consecutive sequences.
@@ -185,12 +187,18 @@ func (s *Store) append(r *store.Record) error {
 	if e := r.Expires(); e != 0 {
 		s.ttls.Add(e, r.Seq)
 	}
+	s.removals.SetPurging(true)
 	switch r.Rollup {
 	case store.RollupSubject:
 		s.purgeSubject(id, r.Seq)
+	case store.RollupMatching:
+		for matched := range subjects.NewMatcher([]string{string(r.Subject)}).MatchingIDs(&s.subjectTable) {
+			s.purgeSubject(matched, r.Seq)
+		}
 	case store.RollupAll:
 		s.removeBelow(r.Seq)
 	}
+	s.removals.SetPurging(false)
 	s.enforceSubjectLimit(id)
 	r.Evicted, r.EvictedSubject = s.enforceLimits()
 	return nil
@@ -202,6 +210,7 @@ func (s *Store) remove(seq uint64) bool {
 	if m == nil {
 		return false
 	}
+	s.removals.Add(seq, m.data[:m.subjectLen])
 	s.totals.Messages--
 	s.totals.Bytes -= m.size()
 	p := &s.seqsBySubject[m.subjectID]
@@ -284,12 +293,23 @@ func (s *Store) enforceLimits() (removed int, subject []byte) {
 }
 
 func (s *Store) enforceSubjectLimit(id subjects.ID) {
-	if s.limits.MaxMsgsPerSubject <= 0 {
-		return
+	if s.limits.MaxMsgsPerSubject > 0 {
+		s.trimSubject(id, uint64(s.limits.MaxMsgsPerSubject))
 	}
-	for s.subjectTable.Entry(id).Messages > uint64(s.limits.MaxMsgsPerSubject) {
+}
+
+// trimSubject removes the oldest messages of a subject until at most maxMsgs remain.
+func (s *Store) trimSubject(id subjects.ID, maxMsgs uint64) {
+	for s.subjectTable.Entry(id).Messages > maxMsgs {
 		s.remove(s.subjectTable.Entry(id).First)
 	}
+}
+
+// TrimSubjects implements store.Stream.
+func (s *Store) TrimSubjects(maxMsgs uint64, from uint32, budget int) (next uint32, more bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.subjectTable.Trim(maxMsgs, from, budget, s.trimSubject)
 }
 
 func (s *Store) purgeSubject(id subjects.ID, below uint64) {
@@ -333,55 +353,6 @@ func (s *Store) Remove(seq uint64, _ bool) (bool, error) {
 	return s.remove(seq), nil
 }
 
-// Purge implements store.Stream.
-func (s *Store) Purge(p store.Purge) (uint64, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed {
-		return 0, store.ErrClosed
-	}
-	before := s.totals.Messages
-	below := s.next
-	if p.Seq > 0 {
-		below = min(p.Seq, s.next)
-	}
-	all := p.Filter == "" || p.Filter == ">"
-	ids := slices.Collect(subjects.NewMatcher(filterAsList(p.Filter)).MatchingIDs(&s.subjectTable))
-	if p.Keep > 0 {
-		seqs := s.seqsOfSubjects(ids)
-		if uint64(len(seqs)) <= p.Keep {
-			return 0, nil
-		}
-		below = seqs[uint64(len(seqs))-p.Keep]
-	}
-	if all {
-		s.removeBelow(below)
-	} else {
-		for _, id := range ids {
-			s.purgeSubject(id, below)
-		}
-	}
-	return before - s.totals.Messages, nil
-}
-
-func filterAsList(filter string) []string {
-	if filter == "" {
-		return nil
-	}
-	return []string{filter}
-}
-
-// seqsOfSubjects returns the sequences of all messages on the given subjects, in ascending order.
-func (s *Store) seqsOfSubjects(ids []subjects.ID) (seqs []uint64) {
-	for _, id := range ids {
-		if int(id) < len(s.seqsBySubject) {
-			seqs = append(seqs, s.seqsBySubject[id].seqs[s.seqsBySubject[id].head:]...)
-		}
-	}
-	slices.Sort(seqs)
-	return seqs
-}
-
 // SetLimits implements store.Stream.
 func (s *Store) SetLimits(l store.Limits) error {
 	s.mu.Lock()
@@ -396,6 +367,9 @@ func (s *Store) SetLimits(l store.Limits) error {
 	s.enforceLimits()
 	return nil
 }
+
+// SetRemovalList implements store.Stream.
+func (s *Store) SetRemovalList(l *store.RemovalList) { s.removals = l }
 
 // Quick implements store.Stream.
 func (s *Store) Quick() bool { return true }

@@ -12,21 +12,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
-// filterCache is the state that this store caches in a store.Filter: the filter's compiled subject patterns.
-type filterCache struct{ match *subjects.Matcher }
-
-func matchForFilter(f *store.Filter) *subjects.Matcher {
-	if f == nil {
-		return subjects.NewMatcher(nil)
-	}
-	c, ok := f.Cache.(*filterCache)
-	if !ok {
-		c = &filterCache{match: subjects.NewMatcher(f.Subjects())}
-		f.Cache = c
-	}
-	return c.match
-}
-
 // Load implements store.Stream.
 func (s *Store) Load(seq uint64, into *store.Record) error {
 	s.mu.RLock()
@@ -45,68 +30,27 @@ func (s *Store) Load(seq uint64, into *store.Record) error {
 	return nil
 }
 
-// Next implements store.Stream. If the filter matches few subjects, Next searches the sequence list of each subject.
-// If it matches many, Next scans the messages in order, since a match is likely to be near.
-func (s *Store) Next(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if s.closed {
-		return 0, store.ErrClosed
-	}
-	seq := s.nextMatchingSeq(matchForFilter(f), from)
-	if seq == 0 {
-		return 0, store.ErrNotFound
-	}
-	s.fillRecord(s.messageAt(seq), seq, into)
-	return seq, nil
-}
-
-// nextMatchingSeq returns the sequence of the first message at or after fromSeq that matches m, or 0 if there is none.
-func (s *Store) nextMatchingSeq(m *subjects.Matcher, fromSeq uint64) uint64 {
-	fromSeq = max(fromSeq, s.firstLiveSeq)
-	if m.MatchesAll() {
-		if seq := s.firstLive(fromSeq); seq < s.next {
-			return seq
-		}
-		return 0
-	}
-	if m.MatchNewSubjects(&s.subjectTable) <= 64 {
-		best := uint64(0)
-		for id := range m.Each {
-			if int(id) >= len(s.seqsBySubject) || s.subjectTable.Entry(id).Last < fromSeq {
-				continue
-			}
-			p := &s.seqsBySubject[id]
-			if i, _ := slices.BinarySearch(p.seqs[p.head:], fromSeq); p.head+i < len(p.seqs) {
-				if seq := p.seqs[p.head+i]; best == 0 || seq < best {
-					best = seq
-				}
-			}
-		}
-		return best
-	}
-	for seq := s.firstLive(fromSeq); seq < s.next; seq = s.firstLive(seq + 1) {
-		if m.HasID(s.messageAt(seq).subjectID) {
-			return seq
-		}
-	}
-	return 0
-}
-
 // LastFor implements store.Stream.
 func (s *Store) LastFor(filter string, upTo uint64, into *store.Record) error {
+	var m *subjects.Matcher
+	if subject.HasWildcard(filter) {
+		m = subjects.NewMatcher([]string{filter})
+		m.MatchInSteps(&s.subjectTable, s.mu.RLocker())
+	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.closed {
 		return store.ErrClosed
 	}
 	best := uint64(0)
-	if !subject.HasWildcard(filter) {
+	if m == nil {
 		if id, ok := s.subjectTable.GetString(filter); ok {
 			best = s.lastUpTo(id, upTo)
 		}
+	} else if newest := s.messageAt(s.next - 1); upTo == 0 && newest != nil && m.MatchesSubject(newest.data[:newest.subjectLen]) {
+		best = s.next - 1
 	} else {
-		for id := range subjects.NewMatcher(filterAsList(filter)).MatchingIDs(&s.subjectTable) {
+		for id := range m.MatchingIDs(&s.subjectTable) {
 			best = max(best, s.lastUpTo(id, upTo))
 		}
 	}
@@ -122,10 +66,10 @@ func (s *Store) lastUpTo(id subjects.ID, upTo uint64) uint64 {
 	if int(id) >= len(s.seqsBySubject) || s.subjectTable.Entry(id).Messages == 0 {
 		return 0
 	}
-	p := &s.seqsBySubject[id]
-	if upTo == 0 {
-		return p.seqs[len(p.seqs)-1]
+	if last := s.subjectTable.Entry(id).Last; upTo == 0 || last <= upTo {
+		return last
 	}
+	p := &s.seqsBySubject[id]
 	if i, _ := slices.BinarySearch(p.seqs[p.head:], upTo+1); i > 0 {
 		return p.seqs[p.head+i-1]
 	}
@@ -134,10 +78,14 @@ func (s *Store) lastUpTo(id subjects.ID, upTo uint64) uint64 {
 
 // LastSeqs implements store.Stream.
 func (s *Store) LastSeqs(f *store.Filter, upTo uint64, limit int) ([]uint64, bool) {
+	m := s.cursorFor(f).match
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	var seqs []uint64
-	for id := range matchForFilter(f).MatchingIDs(&s.subjectTable) {
+	if seqs, ok := m.TakeLastSeqs(&s.subjectTable, upTo); ok && len(seqs) <= limit {
+		return s.dropRemovedSeqs(seqs), true
+	}
+	seqs := make([]uint64, 0, min(m.MatchNewSubjects(&s.subjectTable), limit))
+	for id := range m.Each {
 		if seq := s.lastUpTo(id, upTo); seq != 0 {
 			seqs = append(seqs, seq)
 		}
@@ -145,26 +93,46 @@ func (s *Store) LastSeqs(f *store.Filter, upTo uint64, limit int) ([]uint64, boo
 			return nil, false
 		}
 	}
-	slices.Sort(seqs)
-	return seqs, true
+	return subjects.SortSeqs(seqs), true
 }
 
-// NumPending implements store.Stream.
-func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
+// DropRemoved implements store.Stream.
+func (s *Store) DropRemoved(seqs []uint64) []uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if m := matchForFilter(f); !m.MatchesAll() || from > s.firstLiveSeq {
-		for id := range m.MatchingIDs(&s.subjectTable) {
-			if int(id) >= len(s.seqsBySubject) {
-				continue
+	return s.dropRemovedSeqs(seqs)
+}
+
+// dropRemovedSeqs deletes the sequences of removed messages from a sorted list.
+func (s *Store) dropRemovedSeqs(seqs []uint64) []uint64 {
+	kept := seqs[:0]
+	for len(seqs) > 0 {
+		number := seqs[0] / messagesPerBlock
+		for b := s.blocks[number]; len(seqs) > 0 && seqs[0]/messagesPerBlock == number; seqs = seqs[1:] {
+			if b != nil && (b.numLive == messagesPerBlock || b.msgs[seqs[0]%messagesPerBlock].data != nil) {
+				kept = append(kept, seqs[0])
 			}
-			p := &s.seqsBySubject[id]
-			i, _ := slices.BinarySearch(p.seqs[p.head:], from)
-			n += uint64(len(p.seqs) - p.head - i)
 		}
-		return n
 	}
-	return s.totals.Messages
+	return kept
+}
+
+// Prepare implements store.Stream.
+func (s *Store) Prepare(f *store.Filter, lastSeqsUpTo uint64) int {
+	m := s.cursorFor(f).match
+	if lastSeqsUpTo > 0 {
+		m.PrepareLastSeqs(&s.subjectTable, s.mu.RLocker(), lastSeqsUpTo, func(id subjects.ID, upTo uint64) (uint64, error) {
+			return s.lastUpTo(id, upTo), nil
+		})
+	}
+	return m.MatchInSteps(&s.subjectTable, s.mu.RLocker())
+}
+
+// ReadSubjectPage implements store.Stream.
+func (s *Store) ReadSubjectPage(p *subjects.Page) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return p.ReadStep(&s.subjectTable)
 }
 
 // SeqByTime implements store.Stream.
@@ -198,9 +166,10 @@ func (s *Store) SubjectState(name string) store.SubjectState {
 // Subjects implements store.Stream.
 func (s *Store) Subjects(f *store.Filter) iter.Seq[store.SubjectState] {
 	return func(yield func(store.SubjectState) bool) {
+		m := s.cursorFor(f).match
 		s.mu.RLock()
 		defer s.mu.RUnlock()
-		for id := range matchForFilter(f).MatchingIDs(&s.subjectTable) {
+		for id := range m.MatchingIDs(&s.subjectTable) {
 			e := s.subjectTable.Entry(id)
 			if e.Messages == 0 {
 				continue

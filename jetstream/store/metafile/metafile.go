@@ -74,7 +74,8 @@ func write(fs vfs.FS, dir, name string, data []byte, sync bool) error {
 		return fmt.Errorf("metadata %s: %w", name, unknown)
 	}
 	suffix := format.MetaSuffix
-	if curNotOurs || curErr == nil && (oldErr != nil || old.Generation < cur.Generation) && !oldNotOurs {
+	curIsNewest := curErr == nil && (oldErr != nil || old.Generation < cur.Generation)
+	if curNotOurs || (curIsNewest && !oldNotOurs) {
 		suffix = format.MetaOldSuffix
 	}
 	if curNotOurs && oldNotOurs {
@@ -107,10 +108,10 @@ func Read(fs vfs.FS, dir, name string) (Meta, error) {
 		return Meta{}, fmt.Errorf("metadata %s: %w: %w", name, store.ErrMeta, errors.Join(curErr, oldErr))
 	}
 	m := cur
-	if curErr != nil || oldErr == nil && old.Generation > cur.Generation {
+	if curErr != nil || (oldErr == nil && old.Generation > cur.Generation) {
 		m = old
 	}
-	m.Damaged = curErr != nil && !missing(curErr) || oldErr != nil && !missing(oldErr)
+	m.Damaged = (curErr != nil && !missing(curErr)) || (oldErr != nil && !missing(oldErr))
 	return m, nil
 }
 
@@ -185,7 +186,7 @@ func Rename(fs vfs.FS, dir, from, to string) error {
 	newest, newestErr := readGeneration(fs, path.Join(dir, from+format.MetaSuffix))
 	old, oldErr := readGeneration(fs, path.Join(dir, from+format.MetaOldSuffix))
 	suffix := format.MetaSuffix
-	if newestErr != nil && !errors.Is(oldErr, vfs.ErrNotExist) || oldErr == nil && old.Generation > newest.Generation {
+	if (newestErr != nil && !errors.Is(oldErr, vfs.ErrNotExist)) || (oldErr == nil && old.Generation > newest.Generation) {
 		suffix = format.MetaOldSuffix
 	}
 	err := fs.Rename(path.Join(dir, from+suffix), path.Join(dir, to+format.MetaSuffix))

@@ -24,7 +24,7 @@ func TestMetaSurvivesOneBitFlip(t *testing.T) {
 			d := disk.Clone()
 			d.Bytes(name)[at] ^= 1 << (at % 8)
 			m, err := Read(d, "x", "stream")
-			if err != nil || !m.Damaged || string(m.Data) != "second" && string(m.Data) != "third" {
+			if err != nil || !m.Damaged || (string(m.Data) != "second" && string(m.Data) != "third") {
 				t.Fatalf("%s, byte %d: %q, %v", name, at, m.Data, err)
 			}
 			if err := Write(d, "x", "stream", []byte("fourth")); err != nil {
@@ -76,7 +76,7 @@ func TestMetaCrash(t *testing.T) {
 			wreck = disk.Crash(rng)
 		}
 		m, rerr := Read(wreck, "x", "s")
-		if rerr != nil || string(m.Data) != "three" && (err == nil || string(m.Data) != "two") {
+		if rerr != nil || (string(m.Data) != "three" && (err == nil || string(m.Data) != "two")) {
 			t.Fatalf("seed %d, off at %d, write %v: %q, %v", seed, off, err, m.Data, rerr)
 		}
 	}

@@ -110,7 +110,7 @@ func trimLostPrefix(name string) string {
 // a file never took effect.
 func IsLeftoverTempFile(fs vfs.FS, dir, name string) bool {
 	whole, unfinished := strings.CutSuffix(name, format.TempSuffix)
-	if !unfinished || !strings.HasSuffix(whole, format.MetaSuffix) && !strings.HasSuffix(whole, format.MetaOldSuffix) {
+	if !unfinished || (!strings.HasSuffix(whole, format.MetaSuffix) && !strings.HasSuffix(whole, format.MetaOldSuffix)) {
 		return false
 	}
 	// A file that cannot be read is treated as another program's, so that it is left alone.

@@ -110,6 +110,8 @@ func (m *Model) Append(r *store.Record) error {
 	switch r.Rollup {
 	case store.RollupSubject:
 		m.deleteFunc(func(o *Message) bool { return o.Subject == x.Subject && o.Seq < x.Seq })
+	case store.RollupMatching:
+		m.deleteFunc(func(o *Message) bool { return subject.Matches(o.Subject, x.Subject) && o.Seq < x.Seq })
 	case store.RollupAll:
 		m.deleteFunc(func(o *Message) bool { return o.Seq < x.Seq })
 	}
@@ -175,7 +177,7 @@ func (m *Model) Purge(p store.Purge) uint64 {
 }
 
 // Check compares a store with the model, and returns an error that describes the first difference.
-func (m *Model) Check(s store.Stream) error {
+func (m *Model) Check(s store.IncrementalStream) error {
 	if err := m.checkState(s); err != nil {
 		return err
 	}
@@ -190,7 +192,7 @@ func (m *Model) Check(s store.Stream) error {
 	return m.checkConsumers(s)
 }
 
-func (m *Model) checkState(s store.Stream) error {
+func (m *Model) checkState(s store.IncrementalStream) error {
 	st, want := s.State(), m.Totals()
 	if st.Messages != want.Messages || st.Bytes != want.Bytes || st.LastSeq != m.Next-1 {
 		return fmt.Errorf("state has %d messages, %d bytes, last %d; want %d, %d, %d", st.Messages, st.Bytes, st.LastSeq,
@@ -230,7 +232,7 @@ func (m *Model) checkState(s store.Stream) error {
 	return nil
 }
 
-func (m *Model) checkLoads(s store.Stream) error {
+func (m *Model) checkLoads(s store.IncrementalStream) error {
 	have := map[uint64]*Message{}
 	for i := range m.Msgs {
 		have[m.Msgs[i].Seq] = &m.Msgs[i]
@@ -271,7 +273,7 @@ func (x *Message) checkEqual(r *store.Record) error {
 	return nil
 }
 
-func (m *Model) checkFilter(s store.Stream, filters []string) error {
+func (m *Model) checkFilter(s store.IncrementalStream, filters []string) error {
 	f := store.NewFilter(filters...)
 	list := m.Matching(filters...)
 	var r store.Record
@@ -306,7 +308,7 @@ func (m *Model) checkFilter(s store.Stream, filters []string) error {
 	return m.checkLast(s, filters[0], list)
 }
 
-func (m *Model) checkLast(s store.Stream, filter string, list []Message) error {
+func (m *Model) checkLast(s store.IncrementalStream, filter string, list []Message) error {
 	var r store.Record
 	for _, upTo := range []uint64{0, m.Next / 2} {
 		want := uint64(0)
@@ -316,19 +318,25 @@ func (m *Model) checkLast(s store.Stream, filter string, list []Message) error {
 			}
 		}
 		err := s.LastFor(filter, upTo, &r)
-		if want == 0 && err == nil || want != 0 && (err != nil || r.Seq != want) {
+		if (want == 0 && err == nil) || (want != 0 && (err != nil || r.Seq != want)) {
 			return fmt.Errorf("last up to %d is %d, %v; want %d", upTo, r.Seq, err, want)
 		}
 	}
 	return nil
 }
 
-func (m *Model) checkConsumers(s store.Stream) error {
+func (m *Model) checkConsumers(s store.IncrementalStream) error {
 	names := s.Consumers()
 	if want := slices.Sorted(maps.Keys(m.Consumers)); !slices.Equal(names, want) {
 		return fmt.Errorf("consumers are %q, want %q", names, want)
 	}
+	if want := len(slices.DeleteFunc(slices.Clone(names), store.IsSourceCursor)); s.NumConsumers() != want {
+		return fmt.Errorf("NumConsumers is %d, want %d of %q", s.NumConsumers(), want, names)
+	}
 	for _, name := range names {
+		if s.HasConsumer(name) == store.IsSourceCursor(name) {
+			return fmt.Errorf("HasConsumer(%q) is %t", name, s.HasConsumer(name))
+		}
 		c, err := s.Consumer(name)
 		if err != nil {
 			return err

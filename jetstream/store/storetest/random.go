@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 // Runner applies the same random operations to a store and to a model.
 type Runner struct {
 	Rand   *rand.Rand
-	Stream store.Stream
+	Stream store.IncrementalStream
 	Model  *Model
 	// Clock is the simulated time in Unix nanoseconds. It advances with each generated message.
 	Clock   int64
@@ -21,7 +22,7 @@ type Runner struct {
 }
 
 // NewRunner returns a Runner for the store s and the model m, which must both be empty.
-func NewRunner(seed uint64, s store.Stream, m *Model) *Runner {
+func NewRunner(seed uint64, s store.IncrementalStream, m *Model) *Runner {
 	return &Runner{Rand: rand.New(rand.NewPCG(seed, 7)), Stream: s, Model: m, Clock: 1_700_000_000_000_000_000}
 }
 
@@ -60,12 +61,49 @@ func (r *Runner) randomRecord() store.Record {
 		}
 	case 4:
 		rec.Seq = r.Model.Next + uint64(r.Rand.IntN(4))
+	case 5:
+		if r.Rand.IntN(3) == 0 {
+			rec.Rollup = store.RollupMatching
+			rec.SetBody([]byte("*"+r.randomSubject()[1:]), []byte(header), payload)
+		}
 	}
 	return rec
 }
 
 // Step performs one random operation, and returns an error if the results of the store and the model differ.
 func (r *Runner) Step() error {
+	before, nextSeq, removals := slices.Clone(r.Model.Msgs), r.Model.Next, &store.RemovalList{Enabled: true}
+	r.Stream.SetRemovalList(removals)
+	defer r.Stream.SetRemovalList(nil)
+	if err := r.runRandomOperation(); err != nil {
+		return err
+	}
+	// The list must have exactly the messages that the model has removed, apart from those that were appended just now.
+	listed := map[uint64]string{}
+	for m := range removals.All() {
+		if m.Seq < nextSeq {
+			listed[m.Seq] = string(m.Subject)
+		}
+	}
+	after := r.Model.Msgs
+	lastUnlisted, _ := removals.Unlisted()
+	for _, m := range before {
+		if len(after) > 0 && after[0].Seq == m.Seq {
+			after = after[1:]
+			continue
+		}
+		if listed[m.Seq] != m.Subject && m.Seq > lastUnlisted {
+			return fmt.Errorf("the removal of message %d on %s is listed with the subject %q", m.Seq, m.Subject, listed[m.Seq])
+		}
+		delete(listed, m.Seq)
+	}
+	if len(listed) > 0 {
+		return fmt.Errorf("listed as removed, but not removed: %v", listed)
+	}
+	return nil
+}
+
+func (r *Runner) runRandomOperation() error {
 	switch k := r.Rand.IntN(100); {
 	case k < 60:
 		return r.append()
@@ -190,6 +228,10 @@ func (r *Runner) setRandomLimits() error {
 	l.DiscardNew = r.Rand.IntN(4) == 0
 	l.DiscardNewPerSubject = l.DiscardNew && l.MaxMsgsPerSubject > 0 && r.Rand.IntN(2) == 0
 	r.Model.SetLimits(l)
+	// Trimming the subjects beforehand, in steps, must not change the result.
+	for from, more := uint32(0), l.MaxMsgsPerSubject > 0 && l.MaxMsgsPerSubject%2 == 0; more; {
+		from, more = r.Stream.TrimSubjects(uint64(l.MaxMsgsPerSubject), from, 3)
+	}
 	return r.Stream.SetLimits(l)
 }
 

@@ -11,7 +11,7 @@ import (
 
 // Open opens a store for one test. The place argument identifies where the store keeps its data: a second call with the
 // same place must reopen the same stream, unless Options.Volatile is set.
-type Open func(t testing.TB, place string, limits store.Limits, first uint64) store.Stream
+type Open func(t testing.TB, place string, limits store.Limits, first uint64) store.IncrementalStream
 
 // Options describes the store under test.
 type Options struct {
@@ -30,6 +30,7 @@ func Run(t *testing.T, o Options) {
 	t.Run("Expired", func(t *testing.T) { testExpired(t, o) })
 	t.Run("ByTime", func(t *testing.T) { testSeqByTime(t, o) })
 	t.Run("Errors", func(t *testing.T) { testReadErrors(t, o) })
+	t.Run("Devices", func(t *testing.T) { testDevices(t, o) })
 	t.Run("ManySubjects", func(t *testing.T) { testManySubjects(t, o) })
 }
 
@@ -92,7 +93,7 @@ func msg(subject, payload string, time int64) store.Record {
 	return r
 }
 
-func mustAppend(t testing.TB, s store.Stream, recs ...store.Record) {
+func mustAppend(t testing.TB, s store.IncrementalStream, recs ...store.Record) {
 	t.Helper()
 	n, err := s.Append(recs, false)
 	if err != nil || n != len(recs) {
@@ -127,7 +128,7 @@ func testEmpty(t *testing.T, o Options) {
 	closeStore(t, s)
 }
 
-func closeStore(t testing.TB, s store.Stream) {
+func closeStore(t testing.TB, s store.IncrementalStream) {
 	t.Helper()
 	if err := s.Close(); err != nil {
 		t.Fatalf("close: %v", err)
@@ -185,7 +186,7 @@ func testDiscardNew(t *testing.T, o Options) {
 		if _, err := s.Append(recs, false); err != nil {
 			t.Fatal(err)
 		}
-		if stored := recs[0].Err == nil; stored != (step.left > 0) || stored && s.State().Messages != step.left {
+		if stored := recs[0].Err == nil; stored != (step.left > 0) || (stored && s.State().Messages != step.left) {
 			t.Errorf("%s: %v, and %d messages; want %d", step.name, recs[0].Err, s.State().Messages, step.left)
 		}
 	}

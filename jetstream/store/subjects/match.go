@@ -4,19 +4,20 @@ import (
 	"iter"
 	"math/bits"
 	"slices"
+	"sort"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// Matcher is a set of subject filters, together with the IDs of the subjects in one Table that they match. Update tests
-// only the subjects that were added since its last call, and starts over after Table.Compact. A Match is not safe for
-// concurrent use.
+// Matcher is a set of subject filters, together with the IDs of the subjects in one Table that they match.
+// MatchNewSubjects considers only the subjects that were added since its last call, and starts over after Table.Compact.
+// A Matcher is not safe for concurrent use.
 type Matcher struct {
-	patterns    []string
-	numLiterals int // number of patterns without a wildcard; they come first in patterns
-	matchesAll  bool
+	literals   []string // the filters without a wildcard, sorted
+	wildcards  []string // the other filters
+	matchesAll bool
 
-	epoch       uint32 // the Table's epoch at the last MatchNewSubjects
+	epoch       uint64 // the Table's epoch at the last MatchNewSubjects
 	numTested   int    // all IDs below this value have been tested
 	numMatching int    // number of tested IDs that match
 
@@ -26,7 +27,24 @@ type Matcher struct {
 	storesIDs bool
 	ids       []ID
 	bits      []uint64
+
+	search   *search // the search in progress, or nil
+	scanEnd  int     // the IDs below this value are tested one by one, because a search for them was given up
+	prepared *lastSeqs
 }
+
+// search is a lookup of a Matcher's filters in the table's hash table and order.
+type search struct {
+	end       int      // the table's length when the search began; later subjects are left out
+	budget    int      // the remaining cost at which the search is given up
+	walk      walk     // the walk for wildcards[0]
+	wildcards []string // the filters that remain
+	found     []ID
+}
+
+// scanRatio is how many subjects can be tested one by one, with sequential memory accesses, for the cost that a search may
+// spend on one. A search that turns out to visit much of the table thus adds little to the scan that follows it.
+const scanRatio = 32
 
 // NewMatcher compiles subject filters, which must be valid. If there are no filters, every subject matches.
 func NewMatcher(patterns []string) *Matcher {
@@ -35,16 +53,13 @@ func NewMatcher(patterns []string) *Matcher {
 		if p == ">" || p == "" {
 			m.matchesAll = true
 		}
-		if !subject.HasWildcard(p) {
-			m.patterns = append(m.patterns, p)
-		}
-	}
-	m.numLiterals = len(m.patterns)
-	for _, p := range patterns {
 		if subject.HasWildcard(p) {
-			m.patterns = append(m.patterns, p)
+			m.wildcards = append(m.wildcards, p)
+		} else {
+			m.literals = append(m.literals, p)
 		}
 	}
+	slices.Sort(m.literals)
 	return m
 }
 
@@ -56,59 +71,100 @@ func (m *Matcher) MatchesSubject(name []byte) bool {
 	if m.matchesAll {
 		return true
 	}
-	for _, p := range m.patterns {
+	for _, p := range m.wildcards {
 		if subject.Matches(name, p) {
 			return true
 		}
 	}
-	return false
+	i := sort.Search(len(m.literals), func(i int) bool { return m.literals[i] >= string(name) })
+	return i < len(m.literals) && m.literals[i] == string(name)
 }
 
 // MatchesAllKnownSubjects reports whether the filters match all subjects that MatchNewSubjects has tested so far.
 func (m *Matcher) MatchesAllKnownSubjects() bool {
-	return m.matchesAll || !m.storesIDs && m.numTested > 0
+	return m.matchesAll || (!m.storesIDs && m.numTested > 0)
 }
 
-// MatchNewSubjects tests the subjects that were added to the table since the last call, and returns the total number of
-// matching IDs. The count may include subjects that have no messages.
+// MatchNewSubjects finds the matches among the subjects that were added to the table since the last call, and returns the
+// total number of matching IDs. The count may include subjects that have no messages.
 func (m *Matcher) MatchNewSubjects(t *Table) int {
-	if m.epoch != t.epoch || m.numTested > t.Len() {
-		m.epoch, m.numTested, m.numMatching, m.storesIDs, m.ids, m.bits = t.epoch, 0, 0, false, m.ids[:0], nil
-	}
-	switch {
-	case m.matchesAll:
-		m.numTested, m.numMatching = t.Len(), t.Len()
-	case m.numLiterals == len(m.patterns):
-		m.updateLiterals(t)
-	default:
-		for ; m.numTested < t.Len(); m.numTested++ {
-			id := ID(m.numTested)
-			matches := m.MatchesSubject(t.Name(id))
-			if !matches && !m.storesIDs {
-				m.switchToList(id)
-			}
-			if matches {
-				m.add(id)
-			}
-		}
+	for done := m.epoch == t.epoch && m.numTested == t.Len(); !done; {
+		done = m.matchSome(t)
 	}
 	return m.numMatching
 }
 
-// updateLiterals implements MatchNewSubjects for filters without wildcards. It looks up each filter in the table instead of
-// testing every subject.
-func (m *Matcher) updateLiterals(t *Table) {
-	m.storesIDs = true
-	if m.numTested < t.Len() && m.numMatching < len(m.patterns) {
-		for _, p := range m.patterns {
-			id, ok := t.GetString(p)
-			if at, known := slices.BinarySearch(m.ids, id); ok && !known {
-				m.ids = slices.Insert(m.ids, at, id)
-				m.numMatching++
-			}
+// matchSome does one step of MatchNewSubjects, and reports whether all subjects have been tested.
+func (m *Matcher) matchSome(t *Table) (done bool) {
+	if m.epoch != t.epoch {
+		*m = Matcher{literals: m.literals, wildcards: m.wildcards, matchesAll: m.matchesAll, epoch: t.epoch}
+	}
+	numNew := t.Len() - m.numTested
+	switch {
+	case m.search != nil:
+		m.continueSearch(t)
+	case m.matchesAll || (!m.storesIDs && slices.ContainsFunc(m.wildcards, t.isCoveredBy)):
+		m.numTested, m.numMatching = t.Len(), t.Len()
+	case m.numTested < m.scanEnd || numNew < max(len(m.literals), 2*scanRatio):
+		m.scanSome(t)
+	default:
+		m.beginSearch(t)
+		m.continueSearch(t)
+	}
+	return m.numTested == t.Len()
+}
+
+// scanSome tests the next subjects one by one.
+func (m *Matcher) scanSome(t *Table) {
+	for end := min(t.Len(), m.numTested+StepSubjects/max(1, len(m.wildcards))+1); m.numTested < end; m.numTested++ {
+		switch id := ID(m.numTested); {
+		case m.MatchesSubject(t.Name(id)):
+			m.add(id)
+		case !m.storesIDs:
+			m.switchToList(id)
 		}
 	}
-	m.numTested = t.Len()
+}
+
+// beginSearch starts a search for the untested subjects, and looks up the literal filters.
+func (m *Matcher) beginSearch(t *Table) {
+	m.search = &search{end: t.Len(), budget: (t.Len() - m.numTested) / scanRatio * len(m.wildcards), wildcards: m.wildcards}
+	for _, p := range m.literals {
+		if id, ok := t.GetString(p); ok {
+			m.noteFound(id)
+		}
+	}
+}
+
+func (m *Matcher) noteFound(id ID) {
+	if int(id) >= m.numTested && int(id) < m.search.end {
+		m.search.found = append(m.search.found, id)
+	}
+}
+
+// continueSearch does one step of the search. If that completes the search, it records the matches.
+func (m *Matcher) continueSearch(t *Table) {
+	s := m.search
+	for left := StepSubjects; len(s.wildcards) > 0; s.wildcards, s.walk.from = s.wildcards[1:], s.walk.from[:0] {
+		s.walk.pattern = s.wildcards[0]
+		cost, done := s.walk.advance(t, min(left, s.budget), m.noteFound)
+		left, s.budget = left-cost-seekCost, s.budget-cost
+		if !done {
+			if s.budget <= 0 {
+				m.search, m.scanEnd = nil, s.end
+			}
+			return
+		}
+	}
+	slices.Sort(s.found)
+	s.found = slices.Compact(s.found) // filters may overlap
+	if !m.storesIDs && len(s.found) < s.end-m.numTested {
+		m.switchToList(ID(m.numTested))
+	}
+	for _, id := range s.found {
+		m.add(id)
+	}
+	m.search, m.numTested = nil, s.end
 }
 
 // switchToList makes m store its matching IDs in a list; until now, every tested ID has matched and none was stored.
@@ -146,7 +202,7 @@ func (m *Matcher) setBit(id ID) {
 	m.bits[id>>6] |= 1 << (id & 63)
 }
 
-// HasID reports whether the subject with the given ID matches. Update must already have tested the ID.
+// HasID reports whether the subject with the given ID matches. MatchNewSubjects must already have tested the ID.
 func (m *Matcher) HasID(id ID) bool {
 	switch {
 	case m.matchesAll:
@@ -156,29 +212,36 @@ func (m *Matcher) HasID(id ID) bool {
 	case m.bits != nil:
 		return int(id>>6) < len(m.bits) && m.bits[id>>6]&(1<<(id&63)) != 0
 	}
+	if len(m.ids) == 0 || id < m.ids[0] || id > m.ids[len(m.ids)-1] {
+		return false
+	}
 	_, ok := slices.BinarySearch(m.ids, id)
 	return ok
 }
 
 // Each calls yield for each matching ID that MatchNewSubjects has found, in ascending order, until yield returns false.
-func (m *Matcher) Each(yield func(ID) bool) {
+func (m *Matcher) Each(yield func(ID) bool) { m.eachFrom(0, yield) }
+
+// eachFrom is like Each, but leaves out the IDs below first.
+func (m *Matcher) eachFrom(first ID, yield func(ID) bool) {
 	switch {
 	case !m.storesIDs:
-		for id := range ID(m.numTested) {
+		for id := first; int(id) < m.numTested; id++ {
 			if !yield(id) {
 				return
 			}
 		}
 	case m.bits != nil:
-		for i, word := range m.bits {
-			for ; word != 0; word &= word - 1 {
-				if !yield(ID(i<<6 + bits.TrailingZeros64(word))) {
+		for i := int(first >> 6); i < len(m.bits); i++ {
+			for word := m.bits[i]; word != 0; word &= word - 1 {
+				if id := ID(i<<6 + bits.TrailingZeros64(word)); id >= first && !yield(id) {
 					return
 				}
 			}
 		}
 	default:
-		for _, id := range m.ids {
+		skipped, _ := slices.BinarySearch(m.ids, first)
+		for _, id := range m.ids[skipped:] {
 			if !yield(id) {
 				return
 			}

@@ -1,15 +1,23 @@
 // Package subjects is the index of a stream by subject: a table of the subjects with their message counts
-// and sequences, and compiled filters over it. The memory store and the file store both use it.
+// and sequences, their order by name, and compiled filters over both.
+// The memory store and the file store both use it.
 //
 // Memory is proportional to the number of subjects, not of messages [J-75]. The names are in one byte slice and the
-// entries in one slice without pointers, so the garbage collector has nothing to scan, even with a million subjects.
-// The package takes no locks; a store guards its table with its own mutex.
+// entries in one slice without pointers, so the garbage collector has little to scan, even with a million subjects.
+// The package has no locks; a store guards its table with its own mutex.
 package subjects
 
 import (
 	"bytes"
 	"math/bits"
+	"slices"
+	"sync/atomic"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
+
+// lastEpoch is the highest Table.epoch so far.
+var lastEpoch atomic.Uint64
 
 // ID identifies a subject within one Table. IDs are assigned consecutively from 0, and remain valid until Compact.
 type ID uint32
@@ -33,6 +41,16 @@ type Entry struct {
 	FirstStale bool
 }
 
+// FirstFrom returns a lower bound on the subject's first sequence at or after seq, and reports whether a message has the
+// sequence returned. The subject's last sequence must be at least seq.
+func (e *Entry) FirstFrom(seq uint64) (first uint64, isExact bool) {
+	hasOnlyLast := e.Messages == 1 || seq == e.Last || (e.Messages == 2 && !e.FirstStale && e.First < seq)
+	if hasOnlyLast {
+		return e.Last, true
+	}
+	return max(e.First, seq), e.First >= seq && !e.FirstStale
+}
+
 // Table holds the subjects of one stream. The zero Table is empty.
 type Table struct {
 	// Seed makes the hashes specific to this stream, so that nobody can choose subjects that collide. It is
@@ -44,8 +62,15 @@ type Table struct {
 	// slots is an open-addressing hash table. Each slot holds an ID plus 1, or 0 if it is free. The length is a power
 	// of two, and at most 3/4 of the slots are in use.
 	slots   []uint32
-	numLive int    // number of subjects with at least one message
-	epoch   uint32 // incremented by Compact and Reset, which invalidate all IDs
+	numLive int // number of subjects with at least one message
+	// epoch identifies the numbering of the subjects. It is 0 in an empty table, and otherwise unique in the process,
+	// because a store that reloads its state replaces its table under the Matchers of its consumers.
+	epoch uint64
+
+	notes         []uint32 // indexed by ID, and possibly shorter than entries; see SetNote
+	order         order
+	isLoading     bool // new subjects are not added to order; see Load
+	hasEmptyToken bool // some subject has an empty token, and so matches no filter
 }
 
 // NumLive returns the number of subjects with at least one message.
@@ -53,6 +78,9 @@ func (t *Table) NumLive() int { return t.numLive }
 
 // Len returns the number of assigned IDs. Every valid ID is less than Len.
 func (t *Table) Len() int { return len(t.entries) }
+
+// Epoch returns a number that changes whenever the IDs become invalid.
+func (t *Table) Epoch() uint64 { return t.epoch }
 
 // Entry returns the entry of an ID. The pointer is valid until the next Intern.
 func (t *Table) Entry(id ID) *Entry { return &t.entries[id] }
@@ -101,12 +129,10 @@ func (t *Table) EachWithHash(hash uint64, yield func(ID) bool) {
 	}
 }
 
-// Intern returns the ID of a subject, and assigns the next ID if the subject is new. A new subject takes about 50
+// Intern returns the ID of a subject, and assigns the next ID if the subject is new. A new subject takes about 60
 // bytes of memory plus the length of its name.
 func (t *Table) Intern(name []byte) ID {
-	if 4*(len(t.entries)+1) > 3*len(t.slots) {
-		t.grow()
-	}
+	t.reserveSlots(len(t.entries) + 1)
 	hash := Hash(t.Seed, name)
 	id, slot := t.find(hash, name)
 	if id != None {
@@ -116,11 +142,44 @@ func (t *Table) Intern(name []byte) ID {
 	t.entries = append(t.entries, Entry{Hash: hash, nameOffset: uint32(len(t.names)), nameBytes: uint16(len(name))})
 	t.names = append(t.names, name...)
 	t.slots[slot] = uint32(id) + 1
+	if id == 0 {
+		t.epoch = lastEpoch.Add(1)
+	}
+	t.hasEmptyToken = t.hasEmptyToken || !subject.Matches(name, ">")
+	if !t.isLoading {
+		t.insertInOrder(id)
+	}
 	return id
 }
 
-func (t *Table) grow() {
-	t.slots = make([]uint32, max(64, 2*len(t.slots)))
+// Load calls restore, which adds about n subjects with RestoreEntry and must not use a Matcher. That is faster than adding
+// them outside of Load.
+func (t *Table) Load(n int, restore func()) {
+	t.beginLoad(n)
+	restore()
+	t.isLoading = false
+	t.rebuildOrder()
+}
+
+// beginLoad makes space for n more subjects, and stops maintaining t.order.
+func (t *Table) beginLoad(n int) {
+	t.isLoading = true
+	if n > 0 {
+		t.entries = slices.Grow(t.entries, n+n/16) // with some to spare, or the next new subject would copy them all
+		t.reserveSlots(len(t.entries) + n)
+	}
+}
+
+// reserveSlots makes the hash table large enough for n subjects.
+func (t *Table) reserveSlots(n int) {
+	if 4*n <= 3*len(t.slots) {
+		return
+	}
+	size := 64
+	for 4*n > 3*size {
+		size *= 2
+	}
+	t.slots = make([]uint32, size)
 	mask := len(t.slots) - 1
 	for id := range t.entries {
 		i := int(t.entries[id].Hash) & mask
@@ -138,6 +197,7 @@ func (t *Table) AddMessage(id ID, seq uint64) {
 		e.First, e.FirstStale = seq, false
 		t.numLive++
 	}
+	t.dropNote(id)
 	e.Messages++
 	e.Last = seq
 }
@@ -168,7 +228,8 @@ func (t *Table) NeedsCompaction() bool {
 // Compact removes the subjects that have no messages, and renumbers the rest. It returns a slice that maps each old
 // ID to its new ID, or to None if the subject was removed.
 func (t *Table) Compact() []ID {
-	next := Table{Seed: t.Seed, epoch: t.epoch + 1}
+	next := Table{Seed: t.Seed}
+	next.beginLoad(t.numLive)
 	ids := make([]ID, len(t.entries))
 	for id := range t.entries {
 		e := t.entries[id]
@@ -181,7 +242,14 @@ func (t *Table) Compact() []ID {
 		e.nameOffset, e.nameBytes = n.nameOffset, n.nameBytes
 		*n = e
 	}
-	next.numLive = t.numLive
+	for _, leaf := range t.order.leaves {
+		for _, k := range leaf.keys {
+			if id := ids[k.id()]; id != None {
+				next.appendInOrder(id)
+			}
+		}
+	}
+	next.numLive, next.isLoading = t.numLive, false
 	*t = next
 	return ids
 }
@@ -194,11 +262,12 @@ func (t *Table) RestoreEntry(name []byte, messages, first, last uint64, stale bo
 	if e.Messages == 0 && messages > 0 {
 		t.numLive++
 	}
+	t.dropNote(id)
 	e.Messages, e.First, e.Last, e.FirstStale = messages, first, last, stale
 }
 
 // Reset removes all subjects from the table.
-func (t *Table) Reset() { *t = Table{Seed: t.Seed, epoch: t.epoch + 1} }
+func (t *Table) Reset() { *t = Table{Seed: t.Seed} }
 
 // Hash returns the hash of a subject. Index files store these hashes, so the function is part of their format and
 // must never change.

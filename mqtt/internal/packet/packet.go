@@ -127,7 +127,7 @@ func (f *Frame) CheckFlags(v Version) *Error {
 	case PUBLISH:
 		ok = f.Flags&6 != 6 && (f.Flags&^FlagRetain != FlagDup || v == V31)
 	case PUBREL, SUBSCRIBE, UNSUBSCRIBE:
-		ok = f.Flags == 2 || v == V31 && f.Flags == 2|FlagDup
+		ok = f.Flags == 2 || (v == V31 && f.Flags == 2|FlagDup)
 	}
 	if ok {
 		return nil

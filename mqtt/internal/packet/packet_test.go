@@ -41,6 +41,11 @@ var cases = []struct {
 	{"CONNECT 3.1", 0, frame(0x10, "\x00\x06MQIsdp\x03\x02\x00\x00\x00\x01c"), Success},
 	{"CONNECT with everything", 0, frame(0x10, "\x00\x04MQTT\x05\xee\x00\x09\x03\x21\x00\x01\x00\x01c\x05\x18\x00\x00\x00\x01\x00\x01w\x00\x01x\x00\x01u\x00\x01p"), Success},
 	{"level 6", 0, frame(0x10, "\x00\x04MQTT\x06\x02\x00\x00\x00\x00"), UnsupportedVersion},
+	{"bridge", 0, frame(0x10, "\x00\x04MQTT\x84\x02\x00\x00\x00\x00"), Success},
+	{"bridge bit in MQTT 5", 0, frame(0x10, "\x00\x04MQTT\x85\x02\x00\x00\x00\x00\x00"), UnsupportedVersion},
+	{"data without a method", 0, frame(0x10, "\x00\x04MQTT\x05\x02\x00\x00\x04\x16\x00\x01x\x00\x00"), ProtocolError},
+	{"padded length of properties", V5, frame(0x30, "\x00\x01a\x80\x00"), MalformedPacket},
+	{"padded Subscription Identifier", V5, frame(0x82, "\x00\x01\x03\x0b\x81\x00\x00\x01a\x00"), MalformedPacket},
 	{"another protocol", 0, frame(0x10, "\x00\x04HTTP\x04\x02\x00\x00\x00\x00"), MalformedPacket},
 	{"reserved connect flag", 0, frame(0x10, "\x00\x04MQTT\x04\x03\x00\x00\x00\x00"), MalformedPacket},
 	{"NUL in the client ID", 0, frame(0x10, "\x00\x04MQTT\x04\x02\x00\x00\x00\x01\x00"), InvalidClientID},
@@ -66,7 +71,7 @@ var cases = []struct {
 //
 func TestParse(t *testing.T) {
 	for _, c := range cases {
-		if _, err := parse(c.version, c.input); err == nil && c.want != Success || err != nil && err.Code != c.want {
+		if _, err := parse(c.version, c.input); (err == nil && c.want != Success) || (err != nil && err.Code != c.want) {
 			t.Errorf("%s: got %+v, want %#x", c.name, err, c.want)
 		}
 	}

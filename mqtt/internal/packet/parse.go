@@ -5,6 +5,7 @@ package packet
 // Connect is a CONNECT packet.
 type Connect struct {
 	Version        Version
+	IsBridge       bool   // the client is another broker
 	CleanStart     bool   // called Clean Session before MQTT 5
 	KeepAlive      uint16 // seconds
 	Properties     Properties
@@ -24,12 +25,20 @@ const (
 	connectUser       = 0x80
 )
 
+// levelBridge is the bit of the protocol level with which Mosquitto and other brokers announce a bridge, before MQTT 5.
+const levelBridge = 0x80
+
 // ParseConnect parses the body of a CONNECT. Even on error, Version is set if the client named a supported one.
 func ParseConnect(body []byte) (c Connect, err *Error) {
 	r := reader{rest: body}
 	name, v := string(r.readBinary()), Version(r.readInt(1))
+	isBridge := v == levelBridge|V31 || v == levelBridge|V311
+	if isBridge {
+		v &^= levelBridge
+	}
 	r.require(name == "MQTT" || name == "MQIsdp", MalformedPacket, "the protocol name is not MQTT")
-	r.require(name == "MQTT" && (v == V311 || v == V5) || name == "MQIsdp" && v == V31, UnsupportedVersion, "unsupported protocol level")
+	isSupported := (name == "MQTT" && (v == V311 || v == V5)) || (name == "MQIsdp" && v == V31)
+	r.require(isSupported, UnsupportedVersion, "unsupported protocol level")
 	if r.err != nil {
 		return c, r.err
 	}
@@ -37,8 +46,11 @@ func ParseConnect(body []byte) (c Connect, err *Error) {
 	r.require(flags&connectReserved == 0 && flags&connectWillQoS != connectWillQoS, MalformedPacket, "invalid connect flags")
 	r.require(flags&connectWill != 0 || flags&(connectWillQoS|connectWillRetain) == 0, MalformedPacket, "will flags without a will")
 	r.require(v == V5 || flags&connectUser != 0 || flags&connectPassword == 0, MalformedPacket, "a password without a user name")
-	c = Connect{Version: v, CleanStart: flags&connectCleanStart != 0, KeepAlive: uint16(r.readInt(2))}
+	c = Connect{Version: v, IsBridge: isBridge, CleanStart: flags&connectCleanStart != 0, KeepAlive: uint16(r.readInt(2))}
 	c.Properties = r.readProperties(v, connectProperties)
+	_, hasMethod := c.Properties.Find(AuthMethod)
+	_, hasData := c.Properties.Find(AuthData)
+	r.require(hasMethod || !hasData, ProtocolError, "Authentication Data without an Authentication Method")
 	c.ClientID = r.readBinary()
 	r.require(ValidString(c.ClientID), InvalidClientID, "the client ID has NUL or invalid UTF-8")
 	if flags&connectWill != 0 {
@@ -135,7 +147,7 @@ func ParseSubscribe(v Version, f *Frame) (s Subscribe, err *Error) {
 		if f.Type == SUBSCRIBE {
 			o := byte(r.readInt(1))
 			x.QoS, x.NoLocal, x.RetainAsPublished, x.RetainHandling = o&3, o&4 != 0, o&8 != 0, o>>4&3
-			r.require(o <= 3 || v == V5 && o < 0x40, MalformedPacket, "reserved subscription options are set")
+			r.require(o <= 3 || (v == V5 && o < 0x40), MalformedPacket, "reserved subscription options are set")
 			r.require(x.QoS < 3 && x.RetainHandling < 3, ProtocolError, "invalid subscription options")
 		}
 		s.Filters = append(s.Filters, x)

@@ -39,6 +39,7 @@ func (r *reader) readVarint() (n uint32) {
 	for i := range 4 {
 		c := r.readInt(1)
 		if n |= c & 0x7f << (7 * i); c < 0x80 {
+			r.require(c != 0 || i == 0, MalformedPacket, "a variable byte integer is longer than necessary")
 			return n
 		}
 	}

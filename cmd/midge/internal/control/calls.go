@@ -5,7 +5,6 @@ import (
 	"context"
 	_ "embed" // for openapi.json
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -34,7 +33,9 @@ func Routes() []Route {
 		serverRoute("lame-duck", (*testbroker.Node).LameDuck),
 		serverRoute("isolate", (*testbroker.Node).Isolate),
 		serverRoute("heal", (*testbroker.Node).Heal),
-		{Pattern: "POST /clients/disconnect", HasBody: true, handle: (*API).disconnectClients},
+		clientRoute("disconnect", "disconnected", (*sandbox.Sandbox).DisconnectClients),
+		clientRoute("stall", "stalled", (*sandbox.Sandbox).StallClients),
+		clientRoute("resume", "resumed", (*sandbox.Sandbox).ResumeClients),
 		{Pattern: "POST /streams/{name}/step-down", HasBody: true, handle: (*API).stepDown},
 		{Pattern: "POST /clock", HasBody: true, handle: (*API).advanceClock},
 		{Pattern: "GET /messages", Query: []string{"subject", "account", "client", "wait", "count"}, handle: (*API).listMessages},
@@ -95,21 +96,25 @@ func serverRoute(action string, operation func(*testbroker.Node, context.Context
 	}}
 }
 
-func (a *API) disconnectClients(r *request) (any, error) {
-	var body struct {
-		Client  string `json:"client"`
-		Account string `json:"account"`
-	}
-	if err := r.decode(&body); err != nil {
-		return nil, err
-	}
-	if body.Client == "" {
-		return nil, errors.New("client is missing; it is the name of the connections to close")
-	}
-	if err := a.System.CheckAccount(body.Account); err != nil {
-		return nil, err
-	}
-	return jsonObject{"disconnected": a.System.DisconnectClients(body.Account, body.Client)}, nil
+// clientRoute returns the endpoint that applies an operation to the connections of one name. The response has their number
+// under the key result.
+func clientRoute(action, result string, operation func(sb *sandbox.Sandbox, account, name string) int) Route {
+	return Route{Pattern: "POST /clients/" + action, HasBody: true, handle: func(a *API, r *request) (any, error) {
+		var body struct {
+			Client  string `json:"client"`
+			Account string `json:"account"`
+		}
+		if err := r.decode(&body); err != nil {
+			return nil, err
+		}
+		if body.Client == "" {
+			return nil, fmt.Errorf("client is missing; it is the name of the connections to %s", action)
+		}
+		if err := a.System.CheckAccount(body.Account); err != nil {
+			return nil, err
+		}
+		return jsonObject{result: operation(a.System.Sandbox, body.Account, body.Client)}, nil
+	}}
 }
 
 func (a *API) stepDown(r *request) (any, error) {
@@ -138,8 +143,12 @@ func (a *API) advanceClock(r *request) (any, error) {
 		return nil, err
 	}
 	clock := a.System.Sandbox.Clock
-	err = clock.Advance(r.Context(), d)
-	return jsonObject{"now": clock.Now().UTC(), "offset": clock.Offset().String()}, err
+	warnings, err := clock.AdvanceWithWarnings(r.Context(), d)
+	response := jsonObject{"now": clock.Now().UTC(), "offset": clock.Offset().String()}
+	if len(warnings) > 0 {
+		response["warnings"] = warnings
+	}
+	return response, err
 }
 
 func (a *API) listMessages(r *request) (_ any, err error) {

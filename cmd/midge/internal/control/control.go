@@ -16,6 +16,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/base/textfile"
+	"github.com/midge-nats/midge/internal/sandbox"
 )
 
 // maxBodyBytes limits the body of a request.
@@ -73,7 +74,7 @@ func (a *API) Handler(ownName string) http.Handler {
 // header is foreign. Browsers send that header with each POST and DELETE. A page can send a GET without it, but can read
 // the response only through DNS rebinding, which the check of the Host header prevents.
 func rejectBrowserRequest(r *http.Request, ownName string) error {
-	if site := r.Header.Get("Sec-Fetch-Site"); r.Header.Get("Origin") != "" || site != "" && site != "none" {
+	if site := r.Header.Get("Sec-Fetch-Site"); r.Header.Get("Origin") != "" || (site != "" && site != "none") {
 		return errors.New("web pages may not use the control API")
 	}
 	// Containers reach their host by names such as host.docker.internal. The domain is reserved for private use.
@@ -144,7 +145,7 @@ func (r *request) decode(v any) error {
 
 // httpStatusOf returns the HTTP status for the error of a call.
 func httpStatusOf(err error) int {
-	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || errors.Is(err, sandbox.ErrSlowWorker) {
 		return http.StatusServiceUnavailable
 	}
 	return http.StatusBadRequest

@@ -98,7 +98,7 @@ func TestWebPagesAreRefused(t *testing.T) {
 			} else {
 				r.Header.Set(name, value)
 			}
-			if w := serve(h, r); allowed && w.Code != http.StatusOK || !allowed && w.Code != http.StatusForbidden {
+			if w := serve(h, r); (allowed && w.Code != http.StatusOK) || (!allowed && w.Code != http.StatusForbidden) {
 				t.Errorf("%s with %s: %d %s", line, header, w.Code, w.Body)
 			}
 		}

@@ -16,16 +16,33 @@ import (
 // acceptRetryDelay is the pause after an error of Accept, such as a lack of file descriptors.
 const acceptRetryDelay = 50 * time.Millisecond
 
+// Forwarder forwards connections, and knows where each has come from. The zero value is ready to use.
+type Forwarder struct {
+	clients sync.Map // the client's net.Addr, by the endpoints of the open connection to the target
+}
+
+// endpoints identifies a connection to a target. The source alone does not, because connections to different targets may
+// share it.
+type endpoints struct{ source, target string }
+
+// ClientAddr takes a connection that a target has accepted and read from, and returns the address of the client that f
+// forwards over it. It returns nil if that is not one of f's open connections.
+func (f *Forwarder) ClientAddr(accepted net.Conn) net.Addr {
+	client, _ := f.clients.Load(endpoints{accepted.RemoteAddr().String(), accepted.LocalAddr().String()})
+	addr, _ := client.(net.Addr)
+	return addr
+}
+
 // Serve forwards the connections that l accepts, trying the targets in order. When ctx is done, Serve closes l and all
 // connections, and returns.
-func Serve(ctx context.Context, l net.Listener, targets []string) {
+func (f *Forwarder) Serve(ctx context.Context, l net.Listener, targets []string) {
 	var conns sync.WaitGroup
 	defer conns.Wait()
 	context.AfterFunc(ctx, func() { _ = l.Close() })
 	for {
 		client, err := l.Accept()
 		if err == nil {
-			conns.Go(func() { forwardConn(ctx, client, targets) })
+			conns.Go(func() { f.forwardConn(ctx, client, targets) })
 			continue
 		}
 		select {
@@ -36,11 +53,14 @@ func Serve(ctx context.Context, l net.Listener, targets []string) {
 	}
 }
 
-func forwardConn(ctx context.Context, client net.Conn, targets []string) {
+func (f *Forwarder) forwardConn(ctx context.Context, client net.Conn, targets []string) {
 	defer client.Close()
 	for _, target := range targets {
 		if server, err := new(net.Dialer).DialContext(ctx, "tcp", target); err == nil {
+			key := endpoints{server.LocalAddr().String(), server.RemoteAddr().String()}
+			f.clients.Store(key, client.RemoteAddr())
 			copyBothWays(ctx, client, server.(*net.TCPConn))
+			f.clients.CompareAndDelete(key, client.RemoteAddr())
 			return
 		}
 	}

@@ -383,7 +383,9 @@ func (t *Tracer) errNoTrace() error {
 func checkTracingSupport(nc *nats.Conn) error {
 	v := nc.ConnectedServerVersion()
 	var major, minor int
-	if _, err := fmt.Sscanf(v, "%d.%d", &major, &minor); err != nil || major < 2 || major == 2 && minor < 11 || !nc.HeadersSupported() {
+	_, err := fmt.Sscanf(v, "%d.%d", &major, &minor)
+	isTooOld := major < 2 || (major == 2 && minor < 11)
+	if err != nil || isTooOld || !nc.HeadersSupported() {
 		return remedy.With(fmt.Errorf("server %q (version %q) has no message tracing", link.ShortName(nc.ConnectedServerName()), v),
 			"tracing needs version 2.11 or later, and headers; nothing was published")
 	}

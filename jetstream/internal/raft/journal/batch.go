@@ -70,7 +70,7 @@ func (j *Journal) TakeBatch() *Batch {
 	}
 	b := j.nextBatch
 	b.journal, b.sync = j, b.sync || !j.unsynced
-	j.nextBatch = Batch{}
+	j.nextBatch = Batch{writes: make([]stagedWrite, 0, min(len(b.writes), 64))} // the next batch is likely to be as large
 	return &b
 }
 

@@ -124,7 +124,7 @@ func (l *Log) Entries(first, last, maxBytes uint64) ([]Entry, error) {
 				continue
 			}
 			size += uint64(len(e.Data)) + entryOverheadBytes
-			if e.Index > last || len(list) > 0 && size > maxBytes {
+			if e.Index > last || (len(list) > 0 && size > maxBytes) {
 				return list, nil
 			}
 			list = append(list, e)

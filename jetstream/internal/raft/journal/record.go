@@ -91,7 +91,8 @@ func parseRecord(b []byte) (recordContent, error) {
 	c.state = v.Bytes(v.Count(1))
 	first := v.Uint()
 	n := v.Count(minEntryBytes)
-	if v.Bad || len(c.state) > maxStateBytes || n > 0 && (first == 0 || first > math.MaxUint64-uint64(n)) {
+	invalidIndexes := n > 0 && (first == 0 || first > math.MaxUint64-uint64(n))
+	if v.Bad || len(c.state) > maxStateBytes || invalidIndexes {
 		return recordContent{}, errMalformedRecord
 	}
 	if n > 0 {

@@ -131,8 +131,9 @@ func decodeHeaderCopy(b []byte) (h Header, err error) {
 		Created: int64(u(64)), End: int64(u(72)),
 		key: keyHint(b[80:128]), Boot: u(128), SegmentBytes: int64(u(136)),
 	}
-	if h.Cipher >= cipherEnd || h.ID == 0 || h.Last < h.ID || h.Base == 0 || h.Previous >= h.ID ||
-		h.End < 0 || h.PreviousEnd < 0 || h.SegmentBytes < 0 {
+	validIDs := h.ID != 0 && h.Previous < h.ID && h.ID <= h.Last
+	validSizes := h.End >= 0 && h.PreviousEnd >= 0 && h.SegmentBytes >= 0
+	if h.Cipher >= cipherEnd || h.Base == 0 || !validIDs || !validSizes {
 		return h, ErrHeader
 	}
 	return h, nil

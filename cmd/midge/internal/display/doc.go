@@ -1,0 +1,2 @@
+// Package display formats counts and untrusted names for a terminal.
+package display

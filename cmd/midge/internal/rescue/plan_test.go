@@ -1,0 +1,37 @@
+package rescue
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// A whole replica beats one that is catching up, a higher term beats a longer log, and the name breaks a tie.
+func TestMostCompleteReplicaSurvives(t *testing.T) {
+	for name, replicas := range map[string]map[string]api.RaftGroup{
+		"whole": {"best": {LastTerm: 1, LastIndex: 1}, "a": {LastTerm: 2, LastIndex: 9, CatchingUp: true}},
+		"term":  {"best": {LastTerm: 2, LastIndex: 5}, "a": {LastTerm: 1, LastIndex: 9}},
+		"index": {"best": {LastTerm: 2, LastIndex: 9}, "a": {LastTerm: 2, LastIndex: 5}},
+		"tie":   {"best": {}, "c": {}},
+	} {
+		var survey Survey
+		for server, state := range replicas {
+			state.Stuck = true
+			response, err := json.Marshal(map[string]any{"server": map[string]string{"name": server}, "data": api.Raftz{"APP": {"G": &state}}})
+			if err == nil {
+				err = survey.Add(response)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		stuck, err := SelectStuck(survey.Groups(), "", nil)
+		if err != nil || len(stuck) != 1 {
+			t.Fatalf("%s: %v, %v", name, stuck, err)
+		}
+		if got := stuck[0].Survivors[0].Server; got != "best" {
+			t.Errorf("%s: %s survives", name, got)
+		}
+	}
+}

@@ -1,0 +1,198 @@
+package watcher
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/otel/otlp"
+	"github.com/midge-nats/midge/internal/otel/spans"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/ui/tracepage"
+	"github.com/midge-nats/midge/trace/link"
+	"github.com/midge-nats/midge/trace/render"
+)
+
+const (
+	minColumnWidth = 14 // keeps the first lines aligned
+	maxColumnWidth = 32 // a longer subject or publisher does not widen its column
+)
+
+// OutputOptions say where the results of a watch go, and in which form.
+type OutputOptions struct {
+	Stdout, Stderr io.Writer
+	Spec           watch.Spec
+	Tree, JSON     bool   // the form of each result, instead of one line
+	HTMLFile       string // where to write the page, or ""
+
+	// Sender exports the spans that Maker makes of the results. It may be nil. CloseTimeout is for the last spans.
+	Sender       *otlp.Sender
+	Maker        *spans.Maker
+	CloseTimeout time.Duration
+}
+
+// Output prints and exports the results of a watch. [D-23]
+type Output struct {
+	opts    OutputOptions
+	summary summary
+
+	subjectWidth, publisherWidth int // the widest so far
+	numSpans                     int
+}
+
+// NewOutput returns an Output, which the caller must close.
+func NewOutput(opts OutputOptions) *Output {
+	return &Output{
+		opts: opts, summary: summary{keepExamples: opts.HTMLFile != ""}, subjectWidth: minColumnWidth, publisherWidth: minColumnWidth,
+	}
+}
+
+// Close sends the remaining spans. It may be called more than once.
+func (o *Output) Close() {
+	if o.opts.Sender != nil {
+		o.opts.Sender.Close(o.opts.CloseTimeout)
+	}
+}
+
+// add prints and counts one result. It ignores data that is not a result.
+func (o *Output) add(data []byte) error {
+	r := new(watch.Result)
+	if json.Unmarshal(data, r) != nil || r.Subject == "" {
+		return nil
+	}
+	root, _ := r.Tree()
+	path := DescribePath(r, root)
+	o.summary.add(path, r, len(data))
+	if o.opts.Sender != nil {
+		for _, made := range o.opts.Maker.SampledMessageSpans(root) {
+			o.numSpans += len(made.ScopeSpans[0].Spans)
+			o.opts.Sender.Add(made, nil)
+		}
+	}
+	if err := o.print(r, root, path); err != nil {
+		return fmt.Errorf("write the result: %w", err)
+	}
+	return nil
+}
+
+func (o *Output) print(r *watch.Result, root *link.Node, path string) error {
+	if o.opts.JSON {
+		return json.NewEncoder(o.opts.Stdout).Encode(r)
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "%s  %s  %s  %7s  %s\n", r.Time.Local().Format("15:04:05.000"), padColumn(display.Text(r.Subject), &o.subjectWidth),
+		padColumn(describePublisher(r, root), &o.publisherWidth), formatIfKnown(r.Duration, r.HasDuration()), path)
+	if o.opts.Tree && root != nil {
+		var tree strings.Builder
+		if err := render.Tree(&tree, root, render.Options{Timestamps: true}); err != nil {
+			return err
+		}
+		for line := range strings.Lines(tree.String()) {
+			b.WriteString("    " + line)
+		}
+		b.WriteByte('\n')
+	}
+	_, err := fmt.Fprint(o.opts.Stdout, b.String())
+	return err
+}
+
+// Finish prints the summary of a watch that has stopped, writes the page and sends the remaining spans.
+func (o *Output) Finish(l *Lease) error {
+	totals, caveats := l.totals, l.describeCaveats()
+	w := o.opts.Stdout
+	if o.opts.JSON {
+		w = o.opts.Stderr
+	}
+	if o.opts.Tree && o.summary.count > 0 {
+		fmt.Fprintln(w, render.Legend)
+	}
+	counts := o.summary.describeCounts(totals, &o.opts.Spec)
+	if _, err := fmt.Fprintf(w, "\n%s\n%s", strings.Join(append([]string{counts}, caveats...), "\n"), o.summary.formatTable()); err != nil {
+		return fmt.Errorf("write the summary: %w", err)
+	}
+	if o.opts.HTMLFile != "" {
+		if err := o.writePage(counts, caveats); err != nil {
+			return err
+		}
+		fmt.Fprintf(w, "\nPage: %s\n", o.opts.HTMLFile)
+	}
+	if o.opts.Sender != nil {
+		o.Close()
+		if sent := int(o.opts.Sender.SpanCount(otlp.Sent)); sent < o.numSpans {
+			return remedy.With(fmt.Errorf("the collector accepted %d of %s", sent, display.Count(o.numSpans, "span")),
+				"is a collector running there? If it cannot keep up, lower --rate")
+		}
+		fmt.Fprintf(w, "\nThe collector accepted %s\n", display.Count(o.numSpans, "span"))
+	}
+	return nil
+}
+
+// writePage writes the file that --html names.
+func (o *Output) writePage(counts string, caveats []string) error {
+	report := &tracepage.WatchReport{
+		Subject: o.opts.Spec.Subject, About: o.opts.Spec.Describe(), Counts: counts, Notes: slices.Concat(caveats, o.summary.explainDrops()),
+	}
+	for _, s := range o.summary.sortedPaths() {
+		path := tracepage.WatchPath{Text: s.text, Count: s.count, Mean: s.mean(), Max: s.longest, Failed: s.failed}
+		if r := s.example; r != nil {
+			if root, _ := r.Tree(); root != nil {
+				path.Example = &tracepage.Report{
+					Root: root, Subject: r.Subject, Size: root.Message.Request.Size, Delivered: true, Published: r.Time, InIframe: true,
+				}
+			}
+		}
+		report.Paths = append(report.Paths, path)
+	}
+	var b bytes.Buffer
+	if err := tracepage.WatchHTML(&b, report); err != nil {
+		return fmt.Errorf("write %q: %w", o.opts.HTMLFile, err)
+	}
+	return os.WriteFile(o.opts.HTMLFile, b.Bytes(), 0o644)
+}
+
+// describePublisher returns the connection name and the user of a message's publisher, if it has them.
+func describePublisher(r *watch.Result, root *link.Node) string {
+	name := r.Client
+	if name == "" && root != nil {
+		name = "cid:" + strconv.FormatUint(root.Message.Ingress().CID, 10)
+	}
+	if name = display.Name(cmp.Or(name, "client")); r.User != "" && r.User != r.Client {
+		name += " (" + display.Name(r.User) + ")"
+	}
+	return name
+}
+
+// padColumn pads text to the width of its column, after widening the column if necessary.
+func padColumn(text string, width *int) string {
+	if n := utf8.RuneCountInString(text); n <= maxColumnWidth {
+		*width = max(*width, n)
+	}
+	return fmt.Sprintf("%-*s", *width, text)
+}
+
+// formatIfKnown is like formatElapsed, but returns "-" if the duration is not known.
+func formatIfKnown(d time.Duration, known bool) string {
+	if !known {
+		return "-"
+	}
+	return formatElapsed(d)
+}
+
+// formatElapsed formats d with at most three significant digits.
+func formatElapsed(d time.Duration) string {
+	unit := time.Nanosecond
+	for d/unit >= 1000 {
+		unit *= 10
+	}
+	return d.Round(unit).String()
+}

@@ -1,0 +1,136 @@
+package watcher
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+// Limits that keep the path of a message with many receivers readable. --tree shows the rest.
+const (
+	maxPathBranches = 8 // for each server
+	maxPathRunes    = 1000
+)
+
+// watchEndReasons shortens the warnings with which a watch stops following a message. [D-22]
+var watchEndReasons = map[string]string{
+	trace.DeliveredNoWatch:     "it cannot watch",
+	trace.DeliveredOtherSystem: "another system",
+	trace.DeliveredWatchLimit:  "limit of the watch",
+}
+
+// DescribePath returns the servers, receivers and outcome of a message in one line, such as
+// "A → (B → billing, stream ORDERS)". Messages that took the same path get the same text. root may be nil. [D-23]
+func DescribePath(r *watch.Result, root *link.Node) string {
+	text := display.Name(r.Server)
+	incomplete := root == nil
+	if root != nil {
+		text = describeBranch(root)
+		root.Walk(func(n *link.Node) { incomplete = incomplete || n.Missing })
+	}
+	if cut := fmt.Sprintf("%.*s", maxPathRunes, text); cut != text {
+		text = cut + "…"
+	}
+	if incomplete && r.Receivers > 0 { // the count is known even if max_payload forced traces to be omitted
+		text += ", " + display.Count(r.Receivers, "receiver") + " in all"
+	}
+	if !r.Failed {
+		return text
+	}
+	reasons := failureReasons(r)
+	outcome := "NOT DELIVERED"
+	switch {
+	case r.IsOutcomeUnknown():
+		outcome = "UNCONFIRMED"
+	case r.Receivers > 0:
+		outcome = "PARTLY LOST"
+	}
+	if r.Missing > 0 {
+		reasons = append(reasons, "no report from "+display.Count(r.Missing, "server"))
+	}
+	return text + "  " + outcome + ": " + display.Text(cmp.Or(strings.Join(reasons, ", "), "no receiver"))
+}
+
+// failureReasons returns the drop reasons that explain why a message failed, sorted.
+func failureReasons(r *watch.Result) []string {
+	return slices.DeleteFunc(slices.Sorted(slices.Values(r.Drops)), func(name string) bool {
+		return r.Receivers+r.Missing > 0 && !drops.IsLoss(name)
+	})
+}
+
+// describeBranch describes the server n and everything that the message reached from there.
+func describeBranch(n *link.Node) string {
+	name := display.Name(n.Message.Server.Name)
+	if n.Missing {
+		name += " [no trace]"
+	}
+	counts := make(map[string]int)
+	for _, store := range n.Message.Ingress().MQTT.Stores() {
+		counts[store]++
+	}
+	for i := range n.Message.Events {
+		e := &n.Message.Events[i]
+		if child := n.Child(e); child != nil && child.Via == e {
+			counts[describeBranch(child)]++
+		} else if text := describeReceiver(e); text != "" {
+			counts[text]++
+		}
+	}
+	var branches []string
+	more := n.Message.OmittedEvents
+	for _, text := range slices.Sorted(maps.Keys(counts)) {
+		switch count := counts[text]; {
+		case len(branches) == maxPathBranches:
+			more += count
+		case count > 1:
+			branches = append(branches, fmt.Sprintf("%s ×%d", text, count))
+		default:
+			branches = append(branches, text)
+		}
+	}
+	if more > 0 {
+		branches = append(branches, fmt.Sprintf("%d more", more))
+	}
+	switch len(branches) {
+	case 0:
+		return name
+	case 1:
+		return name + " → " + branches[0]
+	}
+	return name + " → (" + strings.Join(branches, ", ") + ")"
+}
+
+// describeReceiver describes the stream, client or server at which a path ends, with the reason if it did not get the
+// message. It returns "" for events that have no receiver.
+func describeReceiver(e *trace.Event) string {
+	var text, note string
+	switch e.Type {
+	case trace.JetStreamType:
+		text, note = "stream "+display.Name(e.Stream), e.Error
+		if e.NoInterest {
+			note = drops.StreamNoInterest.String()
+		}
+	case trace.EgressType:
+		text = display.Name(cmp.Or(e.Name, e.Kind.String()))
+		if e.Queue != "" {
+			text += " in queue " + display.Name(e.Queue)
+		}
+		if trace.IsWarning(e.Error) {
+			note = "trace ends: " + cmp.Or(watchEndReasons[e.Error], e.Error)
+		} else if e.Error != "" {
+			note = drops.ReasonFromTrace(e.Error).String()
+		}
+	}
+	if note != "" {
+		text += " [" + display.Text(note) + "]"
+	}
+	return text
+}

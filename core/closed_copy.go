@@ -1,0 +1,19 @@
+package core
+
+// ClosedCopy returns a stand-in for the closed connection c, for a peer that has something left to publish in the name of
+// c's user. The copy has the identity, grant and limits of c. It has none of the subscriptions, buffers and caches, whose
+// size the client chose, and the broker does not list it.
+func (c *Conn) ClosedCopy(peer Peer) *Conn {
+	d := &Conn{id: c.id, peer: peer, broker: c.broker, startTime: c.startTime, nc: c.Transport()}
+	d.mqtt, _ = peer.(MQTTPeer)
+	d.kind.Store(c.kind.Load())
+	d.closeReason.Store(c.closeReason.Load())
+	d.grant.Store(c.grant.Load())
+	d.name.Store(c.name.Load())
+	d.connect.Store(c.connect.Load())
+	d.logPrefix.Store(c.logPrefix.Load())
+	d.SetInputLimits(c.maxPayload.Load(), int(c.maxControlLine.Load()))
+	d.outbound.flags = outClosed
+	d.publisher.init(c.broker, d, c.Kind())
+	return d
+}

@@ -1,0 +1,163 @@
+package core
+
+// This file decides what goes into a message's envelope on a link, and applies the envelope of a received message. It is on the
+// hot path of message handling.
+
+import (
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// envelopeFormat is the way in which the other server of a link is told what travels beside a message.
+type envelopeFormat = uint32
+
+const (
+	formatNone     envelopeFormat = iota // nats-server, which knows nothing of it
+	formatMarks                          // an older midge; see legacy_marks.go
+	formatEnvelope                       // see envelope.go
+)
+
+// SetPeerEnvelopeSupport sets what the other server of a link has announced: whether it understands the marks of earlier
+// releases, and whether it understands envelopes.
+func (c *Conn) SetPeerEnvelopeSupport(marks, envelopes bool) {
+	switch {
+	case envelopes:
+		c.envelopeFormat.Store(formatEnvelope)
+	case marks:
+		c.envelopeFormat.Store(formatMarks)
+	default:
+		c.envelopeFormat.Store(formatNone)
+	}
+}
+
+// SupportsEnvelopes reports whether the other server of a link understands envelopes.
+func (c *Conn) SupportsEnvelopes() bool { return c.envelopeFormat.Load() == formatEnvelope }
+
+// isReservedQueue reports whether another server could take a queue group's name for an envelope or a position. No
+// subscription may have such a name, because its subscriber could then make a server send a forged one.
+func isReservedQueue(name []byte) bool { return isEnvelope(name) || isPositionMark(name) }
+
+// prefixesWithoutIntent lists the subject prefixes of messages that are sent to other servers without their intent: inboxes,
+// responses to service imports, and deliveries to mirrors and sources. Most of the server's own messages use these
+// prefixes. The intent is not needed, because nobody maps these subjects to an API subject. API responses are the
+// exception: their intent also limits who receives them, so it is always sent.
+var prefixesWithoutIntent = [...]string{"_INBOX.", replyPrefix, "$JS.M.", "$JS.S."}
+
+// intentForLinks returns the intent with which other servers receive m.
+func (m *Msg) intentForLinks() PublishIntent {
+	switch m.intent {
+	case intentPeer, IntentServer:
+		return intentPeer
+	case IntentAPIResponse:
+		return m.intent
+	}
+	for _, prefix := range prefixesWithoutIntent {
+		if subject.HasPrefix(m.Subject, prefix) {
+			return intentPeer
+		}
+	}
+	return m.intent
+}
+
+// addEnvelope adds the envelope of m to the queue group names of t, unless it is empty. A position is not sent to leafnodes,
+// where the same stream name may refer to a different stream.
+func (t *linkTarget) addEnvelope(m *Msg) {
+	e := envelope{linkMetadata: linkMetadata{intent: m.intentForLinks(), isHandover: m.isHandover}, predatedFence: t.predatedFence}
+	if m.role != noPosition && !t.conn.Kind().IsLeafnode() {
+		e.role, e.position = m.role, m.position
+	}
+	if t.marks != nil {
+		e.traceMarks = *t.marks
+	} else if e.linkMetadata == (linkMetadata{}) && e.predatedFence == 0 {
+		return
+	}
+	t.addNamesFor(&e)
+}
+
+func (t *linkTarget) addNamesFor(e *envelope) {
+	if !t.conn.SupportsEnvelopes() {
+		t.addMarks(e)
+		return
+	}
+	t.addQueue("")
+	name := &t.queues[len(t.queues)-1]
+	*name = e.appendName(*name)
+}
+
+// bareEnvelopeSubject fills the subject's place when an envelope is sent without a message. Nothing is published to it.
+var bareEnvelopeSubject = []byte("envelope")
+
+// queueEnvelope queues an envelope without a message, if the other server understands envelopes. The caller calls flushQueued
+// afterwards.
+func (c *Conn) queueEnvelope(a *Account, e *envelope) {
+	if c.SupportsEnvelopes() {
+		line := protocol.LinkMsg{Account: a.nameBytes, Subject: bareEnvelopeSubject, Queues: [][]byte{e.appendName(nil)}, SizeText: []byte("0")}
+		c.queue(append(c.style(nil, &line), crlf...))
+	}
+}
+
+// handleBareEnvelope acts on an envelope that has arrived without a message. It returns false if e belongs to a message.
+func (c *Conn) handleBareEnvelope(e *envelope) bool {
+	switch {
+	case e.relayFence != 0:
+		c.relayFence(e.relayFence)
+	case e.pingGateways != 0 && c.Kind().IsRoute():
+		c.pingGatewaysFor(e.pingGateways)
+	case e.pingedGateways != 0 && c.Kind().IsRoute():
+		c.broker.gatewayPings.finish(e.pingedGateways)
+	default:
+		return false
+	}
+	return true
+}
+
+// readEnvelope returns the envelope among the queue group names of a message that has arrived on c.
+func (c *Conn) readEnvelope(names [][]byte) envelope {
+	if !c.SupportsEnvelopes() {
+		return decodeMarks(names)
+	}
+	for _, name := range names {
+		if isEnvelope(name) {
+			return decodeEnvelope(name)
+		}
+	}
+	return envelope{}
+}
+
+// DecodeQueueNames sets the queue group names that another server sent with m, and takes m's intent and stream position from
+// the envelope among them. m.Account and m.Subject must already be set.
+func (p *Publisher) DecodeQueueNames(m *Msg, names [][]byte) Arrival {
+	m.Queues, m.QueuesOnly, p.predatedFence = names, true, 0
+	if len(names) == 0 {
+		return PlainArrival
+	}
+	return p.applyEnvelope(m)
+}
+
+// Arrival says how a message from another server is to be handled.
+type Arrival uint8
+
+const (
+	// PlainArrival is a message to be published.
+	PlainArrival Arrival = iota
+	// MarkedArrival is a message with trace marks, which Conn.RecordIfWatchedUpstream must see first.
+	MarkedArrival
+	// ConsumedArrival was only an envelope, which has been acted on. There is nothing to publish.
+	ConsumedArrival
+)
+
+func (p *Publisher) applyEnvelope(m *Msg) Arrival {
+	e := p.conn.readEnvelope(m.Queues)
+	if p.conn.handleBareEnvelope(&e) {
+		return ConsumedArrival
+	}
+	m.intent, m.isHandover, p.predatedFence = e.intent, e.isHandover, e.predatedFence
+	if e.role != noPosition && !p.kind.IsLeafnode() {
+		m.role, m.position = e.role, e.position
+		p.RecordWrittenPosition(m)
+	}
+	if e.traceMarks != (traceMarks{}) {
+		return MarkedArrival
+	}
+	return PlainArrival
+}

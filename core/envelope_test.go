@@ -1,0 +1,158 @@
+package core
+
+import (
+	"bytes"
+	"encoding/base64"
+	"reflect"
+	"testing"
+
+	"github.com/midge-nats/midge/trace"
+)
+
+func newLink(kind Kind, format envelopeFormat) *Conn {
+	c := new(Conn)
+	c.kind.Store(uint32(kind))
+	c.envelopeFormat.Store(format)
+	c.publisher.init(nil, c, kind)
+	return c
+}
+
+// namesFor returns the queue group names that a link with the given format is sent for e.
+func namesFor(e envelope, format envelopeFormat) [][]byte {
+	target := linkTarget{conn: newLink(KindRoute, format)}
+	target.addNamesFor(&e)
+	return target.queues
+}
+
+var fullEnvelope = envelope{
+	linkMetadata: linkMetadata{intent: IntentSourcing, role: positionWritten},
+	position:     StreamPosition{1, 2, 3},
+	traceMarks: traceMarks{
+		domain:   &traceMark{view: trace.ViewOpaque, fromClient: true, inbox: "abc", id: 36, hop: "1.2", parent: "span"},
+		watch:    &traceMark{inbox: "def", id: 1, hop: "3"},
+		recordID: 35,
+	},
+}
+
+// Everything travels in one name, except to an older midge, which gets the marks that it knows. [P-31]
+func TestEnvelopeFormats(t *testing.T) {
+	for format, want := range map[envelopeFormat]string{
+		formatEnvelope: "$_M:AQEEAhlXAAAAAAAAAAEAAAAAAAAAAgAAAAAAAAADAxABASQDYWJjAzEuMgRzcGFuBAoAAAEDZGVmATMABQEj",
+		formatMarks:    "$_TRACE:R:z $_TRACE:W:full::def:1:3: $_TRACE:D:opaque:c:abc:10:1.2:span $_S $_@WAAAAAAAAAAEAAAAAAAAAAgAAAAAAAAAD",
+	} {
+		names := namesFor(fullEnvelope, format)
+		if got := string(bytes.Join(names, []byte(" "))); got != want {
+			t.Errorf("sent %s, want %s", got, want)
+		}
+		if got := newLink(KindRoute, format).readEnvelope(append(names, []byte("workers"))); !reflect.DeepEqual(got, fullEnvelope) {
+			t.Errorf("%s is read as %+v", want, got)
+		}
+	}
+	if got := newLink(KindRoute, formatEnvelope).readEnvelope(namesFor(fullEnvelope, formatMarks)); got != (envelope{}) {
+		t.Errorf("the names of real queue groups are read as %+v", got)
+	}
+	if names := namesFor(envelope{linkMetadata: fullEnvelope.linkMetadata}, formatNone); len(names) > 0 {
+		t.Errorf("nats-server is sent %q", names)
+	}
+}
+
+// Unknown fields are skipped, and no envelope gives a message more rights than the sender can name. [P-31]
+func TestUnusualEnvelopes(t *testing.T) {
+	for fields, want := range map[string]PublishIntent{
+		"\x63\x02ab\x01\x02\x03?":                        IntentFlowControl,
+		string([]byte{tagIntent, 1, byte(IntentServer)}): IntentUserSubject,
+		"\x01\x01\xff":                                   IntentUserSubject,
+		"\x01\x01\x07\x02\x7f":                           IntentUserSubject,
+		"\x01\x00\x02\x01W\x03\x01\x00":                  intentPeer,
+	} {
+		got := decodeEnvelope(base64.RawURLEncoding.AppendEncode([]byte(envelopePrefix), []byte(fields)))
+		if got != (envelope{linkMetadata: linkMetadata{intent: want}}) {
+			t.Errorf("%q is read as %+v, want only the intent %d", fields, got, want)
+		}
+	}
+}
+
+func TestSubscribersForgeNoEnvelope(t *testing.T) {
+	b := newBench(t)
+	name := namesFor(fullEnvelope, formatEnvelope)[0]
+	if err := b.join(KindClient, "A").Subscribe([]byte("a"), name, []byte("1")); err == nil {
+		t.Error("a client has joined the queue group")
+	}
+	acc := b.broker.Account("A")
+	if err := b.join(KindLeafHub, "A").AddInterest(acc, []byte("a"), name, nil, []byte("key"), 1); err != nil || acc.HasInterest([]byte("a")) {
+		t.Errorf("a leafnode has joined the queue group, or is refused with %v", err)
+	}
+}
+
+// A stream position crosses a route or gateway unchanged and without an allocation. It is neither sent to nor accepted
+// from a leafnode. [JC-83]
+func TestPositionOnLinks(t *testing.T) {
+	sent := &Msg{linkMetadata: linkMetadata{role: positionNeeded}, position: StreamPosition{StreamKey("A", []byte("S")), -1, LatestPosition}}
+	for _, format := range []envelopeFormat{formatMarks, formatEnvelope} {
+		for _, kind := range []Kind{KindRoute, KindGateway, KindLeafHub, KindLeafSpoke} {
+			route, target, got := &linkTarget{conn: newLink(KindRoute, format)}, &linkTarget{conn: newLink(kind, format)}, new(Msg)
+			allocs := testing.AllocsPerRun(10, func() {
+				route.queues, target.queues, got.linkMetadata = route.queues[:0], target.queues[:0], linkMetadata{}
+				route.addEnvelope(sent)
+				target.addEnvelope(sent)
+				target.conn.publisher.DecodeQueueNames(got, route.queues)
+				StreamKey("A", []byte("S"))
+			})
+			passes := !kind.IsLeafnode()
+			if (got.MinReadPosition() == sent.position) != passes || (len(target.queues) == 1) != passes || allocs != 0 {
+				t.Errorf("%v: sends %q, reads %v, %v allocations", kind, target.queues, got.MinReadPosition(), allocs)
+			}
+		}
+	}
+}
+
+// That a message has come by a route does not make it a server's. Only a server that cannot say so is believed. [P-32]
+func TestStateTrafficByRoute(t *testing.T) {
+	for _, c := range []struct {
+		format  envelopeFormat
+		intent  PublishIntent
+		reaches string // the initials of the subjects below
+	}{
+		{formatEnvelope, intentPeer, ""},
+		{formatEnvelope, IntentUserSubject, ""},
+		{formatEnvelope, IntentState, "mc"},
+		{formatEnvelope, intentStateResponse, "i"},
+		{formatMarks, intentPeer, "mc"},
+		{formatMarks, IntentUserSubject, "i"},
+		{formatNone, intentPeer, "mi"},
+	} {
+		b := newBench(t)
+		route, acc, got := b.join(KindRoute, "A"), b.broker.Account("A"), ""
+		route.envelopeFormat.Store(c.format)
+		for _, subj := range []string{"$MQTT.msgs.a", "$MQTT.connect._", "$MQTT.inbox.a"} {
+			if _, err := acc.AddHandler(subj, "", func(*Publisher, *Subscription, *Msg) bool { got += subj[6:7]; return true }); err != nil {
+				t.Fatal(err)
+			}
+			p := route.Publisher()
+			m := p.PushFrame()
+			m.Account, m.Subject = acc, []byte(subj)
+			m.SetContent(nil, nil)
+			p.DecodeQueueNames(m, namesFor(envelope{linkMetadata: linkMetadata{intent: c.intent}}, c.format))
+			p.Publish(m)
+			p.PopFrame()
+		}
+		if got != c.reaches {
+			t.Errorf("%+v reaches %q", c, got)
+		}
+	}
+}
+
+// Whatever a link sends, in either format, the result can be passed on in an envelope without a change.
+func FuzzEnvelope(f *testing.F) {
+	for _, format := range []envelopeFormat{formatMarks, formatEnvelope} {
+		f.Add(bytes.Join(namesFor(fullEnvelope, format), []byte(" ")))
+	}
+	f.Fuzz(func(t *testing.T, line []byte) {
+		for _, format := range []envelopeFormat{formatMarks, formatEnvelope} {
+			e := newLink(KindRoute, format).readEnvelope(bytes.Fields(line))
+			if again := decodeEnvelope(e.appendName(nil)); !reflect.DeepEqual(again, e) || e.intent == IntentServer {
+				t.Errorf("%+v became %+v", e, again)
+			}
+		}
+	})
+}

@@ -1,0 +1,17 @@
+package core
+
+// MarkServerSilent records that another server of the cluster has stopped responding, although its routes are open. Its
+// members of queue groups are then chosen only as a last resort. Each route is sent a PING, and loses the mark with its
+// next PONG. MarkServerSilent does not block.
+func (b *Broker) MarkServerSilent(server string) {
+	for key := range b.routes.Range {
+		if c := key.(*Conn); c.Name() == server && !c.ping.isSilent.Swap(true) {
+			c.Probe()
+		}
+	}
+}
+
+// isLastResort reports whether the queue group member s is chosen only if no other member is available.
+func (s *Subscription) isLastResort() bool {
+	return s.isBehindLeafnode() || (s.conn != nil && s.conn.ping.isSilent.Load())
+}

@@ -1,0 +1,49 @@
+package memlimit
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Container returns the memory limit of the process's container or systemd unit in bytes, or None.
+func Container() int64 { return cgroupMemoryLimit(os.DirFS("/")) }
+
+// unlimitedBytes is where limits end: cgroup v1 shows no limit as the largest multiple of the page size.
+const unlimitedBytes = 1 << 62
+
+// cgroupMemoryLimit returns the lowest memory limit among this process's cgroups and their ancestors. It supports cgroup
+// v1 and v2. Inside a container, the container's cgroup appears as the root.
+func cgroupMemoryLimit(root fs.FS) int64 {
+	isLimit := func(n int64) bool { return n > 0 && n < unlimitedBytes }
+	least := int64(None)
+	look := func(dir, group, name string) {
+		for group = path.Join("/", group); ; group = path.Dir(group) {
+			text, err := fs.ReadFile(root, path.Join(dir, group, name))
+			if n, perr := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && perr == nil && isLimit(n) {
+				least = min(least, n)
+			}
+			if group == "/" {
+				return
+			}
+		}
+	}
+	text, err := fs.ReadFile(root, "proc/self/cgroup")
+	if err != nil {
+		return least
+	}
+	for line := range strings.Lines(string(text)) {
+		f := strings.SplitN(strings.TrimSpace(line), ":", 3) // fields: hierarchy id, controllers, cgroup path
+		switch {
+		case len(f) < 3:
+		case f[1] == "":
+			look("sys/fs/cgroup", f[2], "memory.max")
+		case slices.Contains(strings.Split(f[1], ","), "memory"):
+			look("sys/fs/cgroup/"+f[1], f[2], "memory.limit_in_bytes")
+		}
+	}
+	return least
+}

@@ -1,0 +1,131 @@
+package catalog
+
+import (
+	"errors"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// fate is what happens to a stream when it is closed.
+type fate uint8
+
+const (
+	keepFiles    fate = iota // it can be opened again
+	shutDown                 // like keepFiles, but its mirror or sources keep their consumers at the origin
+	quarantine               // its directory is renamed, and a standalone server can open it
+	discardFiles             // its files are removed; its Raft log stays, because the group may still count this server as a member
+	discardAll               // its files and its Raft log are removed
+)
+
+// close closes a stream that Change.open has opened, whether or not it was started.
+func (ch *Change) close(s *stream.Stream, f fate) error {
+	wasStarted := ch.stop(s, f)
+	err := s.Messages.Close()
+	if s.Dir == "" || f == keepFiles || f == shutDown {
+		return err
+	}
+	if err != nil { // the store of a failed stream does not close cleanly, and that must not keep its files in place
+		ch.logf(ch.srv.log.Warnf, ": close: %v", err)
+	}
+	if f == quarantine {
+		return ch.quarantineStored(s.Config(), s.Created)
+	}
+	err = ch.c.discardDir(s.Dir)
+	if wasStarted {
+		ch.setAbsent()
+	}
+	return err
+}
+
+// stop does all that close does before it closes the store. It reports whether the stream had been started.
+func (ch *Change) stop(s *stream.Stream, f fate) (wasStarted bool) {
+	if rep := ch.c.Replica(s); rep != nil {
+		if err := rep.LeaveGroup(f == discardAll); err != nil {
+			ch.logf(ch.srv.log.Debugf, ": %v", err)
+		}
+		ch.cl.Replicas.Remove(rep)
+	}
+	if wasStarted = s == ch.stream || s == ch.running; wasStarted {
+		if f != shutDown {
+			s.StopSources()
+		}
+		s.StopServing()
+		if f != discardAll {
+			s.EndPullsForShutdown()
+		}
+		select {
+		case <-s.Stopping():
+		default:
+			s.Stop()
+		}
+	}
+	if f != shutDown {
+		for _, c := range s.SortedConsumers() {
+			c.Close() // or other servers would keep routing its pull requests to this server
+		}
+	}
+	s.ReleaseStorageUsage()
+	if !wasStarted {
+		return false
+	}
+	if ch.running, ch.stored = nil, nil; s.Dir == "" {
+		ch.setAbsent()
+	} else {
+		ch.setState(closed, s.Dir, nil, nil)
+	}
+	return true
+}
+
+// Delete deletes the open stream with its consumers and files. In a cluster, its assignment must have been deleted.
+func (ch *Change) Delete() error {
+	s := ch.stream
+	if rep := ch.c.Replica(s); rep == nil || rep.Leadership().Leads {
+		s.StopSources()
+		s.StopServing()
+		// The consumers are deleted to tell their clients. An error does not matter, because the files are removed anyway.
+		if rep == nil {
+			_ = s.Call(s.DeleteConsumers)
+		} else {
+			_ = s.DeleteReplicatedConsumers()
+		}
+	}
+	return ch.close(s, discardAll)
+}
+
+// discardStored removes the files of the stream in the entry's directory, which is not open.
+func (ch *Change) discardStored() error {
+	err := ch.c.discardDir(ch.dir)
+	if err == nil {
+		ch.setAbsent()
+	}
+	return err
+}
+
+// discardDir removes the files of a stream whose store is closed. A crash during the removal leaves either the whole stream, or
+// leftover files that are removed at the next startup.
+func (c *Catalog) discardDir(dir string) error {
+	if dir == "" {
+		return nil
+	}
+	return c.ignoreForeignFilesError(dir, layout.DiscardStream(c.env.FS, dir))
+}
+
+// quarantineStored quarantines the closed stream in the entry's directory. It clears the group name in the stream's metadata, so
+// that an operator can still open it with a standalone server.
+func (ch *Change) quarantineStored(cfg *api.StreamConfig, created time.Time) error {
+	return errors.Join(ch.saveMetadata(cfg, created), ch.quarantineDir())
+}
+
+// quarantineDir renames the entry's directory, so that the name can be used again.
+func (ch *Change) quarantineDir() error {
+	dir, err := layout.Quarantine(ch.c.env.FS, ch.dir)
+	if err != nil {
+		return err
+	}
+	ch.logf(ch.srv.log.Noticef, ": the previous files are quarantined in %s", dir)
+	ch.setAbsent()
+	return nil
+}

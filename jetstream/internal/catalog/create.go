@@ -1,0 +1,242 @@
+package catalog
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// A create writes the stream's directory first and its assignment second. In the other order, a crash in between would look like a
+// lost disk, and the server could not tell whether an empty stream may take the place of the missing one.
+//
+// If the server is killed in between, the directory has no assignment, and the stream is called unconfirmed. The client
+// may meanwhile have created the stream on another server, and any message acknowledged here would be lost. So an
+// unconfirmed stream is not served until the meta leader has accepted it.
+//
+// If the request for the assignment times out, there may be an assignment without a directory. Such a create is called
+// abandoned, and its assignment is withdrawn (deleted). The assignment of a replicated stream is also withdrawn if the
+// stream loses its bootstrap server or its majority while its Raft group is still forming.
+
+// Create creates, assigns and starts a stream. The entry must have none. In a cluster, servers lists the servers that get a
+// replica, and the meta leader checks the precondition. A replicated stream serves only after Catalog.AwaitFirstLeader. [J-63]
+func (ch *Change) Create(cfg *api.StreamConfig, servers []string, pre meta.AssignPrecondition) (*stream.Stream, *api.Error) {
+	s, err := ch.openNew(cfg, fromNothing)
+	if err != nil {
+		return nil, api.ErrStreamCreate.With(err)
+	}
+	rec := ch.newRecord(s, pre)
+	if s.Replicated {
+		rec.Members, rec.BootstrapServer, rec.Forming = servers, ch.srv.opt.Name, true
+		rec.Group, rec.StoreIdentity = "S-"+rec.ID, s.FileStore().Identity()
+	}
+	if refused := ch.assignNewStream(s, rec, nil); refused != nil {
+		// Remove the files, or the stream would be served after a restart.
+		if err := ch.close(s, discardFiles); err != nil {
+			ch.logf(ch.srv.log.Warnf, ": clean up after a failed create: %v", err)
+		}
+		return nil, refused
+	}
+	// The stream exists from here on. If it cannot be started, the reconciler opens it again.
+	ch.setState(closed, s.Dir, nil, nil)
+	ch.wasOpen = true
+	if s.Replicated {
+		err = ch.bootstrapAndSave(s, rec)
+	} else {
+		err = ch.serve(s, fromNothing)
+	}
+	switch {
+	case errors.Is(err, errNoResponse):
+		return nil, api.ErrClusterNotAvail
+	case err != nil:
+		return nil, api.ErrStreamCreate.With(err)
+	}
+	return s, nil
+}
+
+// openNew opens a new stream, in a new directory unless it is unreplicated and in memory.
+func (ch *Change) openNew(cfg *api.StreamConfig, from origin) (*stream.Stream, error) {
+	// A restored stream is scaled up afterwards.
+	sp := spec{config: cfg, created: time.Now().UTC(), origin: from, isReplica: cfg.Replicas > 1 && from == fromNothing}
+	// The new stream must be younger than a deleted one of the same name, whose server's clock may have been ahead. Direct gets
+	// compare creation times to tell which of the two is newer (see core.StreamPosition). [JC-83]
+	if old := ch.assignment(); old != nil && !sp.created.After(old.Created) {
+		sp.created = old.Created.Add(time.Nanosecond)
+	}
+	if cfg.Storage == api.FileStorage || cfg.Replicas > 1 {
+		err := ch.srv.opt.CheckSpace(cfg.Replicas > 1)
+		if err == nil {
+			sp.dir, err = ch.chooseDir()
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return ch.open(sp)
+}
+
+// newRecord returns the assignment of an unreplicated stream to this server.
+func (ch *Change) newRecord(s *stream.Stream, pre meta.AssignPrecondition) *meta.Record {
+	return &meta.Record{ID: StreamID(s), Members: []string{ch.srv.opt.Name}, Created: s.Created, AssignPrecondition: pre}
+}
+
+// assignNewStream records a new stream in the meta group, whose leader checks the account's limits again. If scaleTo lists more than
+// one server, the stream is then scaled up to those.
+func (ch *Change) assignNewStream(s *stream.Stream, rec *meta.Record, scaleTo []string) (err *api.Error) {
+	switch {
+	case ch.cl == nil:
+		return nil
+	case len(scaleTo) > 1:
+		from := &meta.PreviousPlacement{Members: rec.Members, Placement: s.Config().Placement}
+		err = ch.assignServers(s, rec, ch.assignment(), s.Config(), scaleTo, from)
+	default:
+		err = ch.cl.Registrar.Assign(ch.key.Account, rec, s.Config(), false)
+	}
+	// The meta group may have committed the assignment nevertheless. A lost memory stream needs it for the next attempt.
+	if err != nil && errors.Is(err, api.ErrClusterNotAvail) && rec.Recreates == "" {
+		ch.update(func() { ch.abandonedID = rec.ID })
+		ch.srv.Reconciler.Add(ch.key)
+	}
+	return err
+}
+
+// IsAbandonedCreate reports whether a is the live assignment of a stream whose creation this server has abandoned.
+func (c *Catalog) IsAbandonedCreate(a *meta.Assignment) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	e := c.entries[a.StreamConfig.Name]
+	return e != nil && e.abandonedID == a.ID
+}
+
+// withdrawAbandonedCreate deletes the assignment of a stream whose creation was abandoned. The stream was never served.
+func (ch *Change) withdrawAbandonedCreate(want *meta.Assignment) error {
+	if err := ch.cl.Registrar.Unassign(ch.key.Account, ch.name, want.ID, ""); err != nil {
+		return err
+	}
+	ch.update(func() { ch.abandonedID = "" })
+	return nil
+}
+
+// isUnconfirmed reports whether the stream on disk has no assignment, and has never had a message or a consumer.
+func (ch *Change) isUnconfirmed(want *meta.Assignment) bool {
+	if ch.cl == nil || !ch.cl.Node.HadMetaGroupAtStartup() {
+		return false
+	}
+	m := ch.stored
+	if m.Group != "" || m.Migrated != nil || want.Mentions(ch.storedID()) {
+		return false
+	}
+	isUsed := false
+	err := errors.Join(
+		ch.inspect(m.Config.Replicas > 1, func(s *stream.Stream) { isUsed = !neverHadMessages(s) }),
+		layout.EachConsumer(ch.c.env.FS, ch.dir, func(layout.ConsumerRecord) { isUsed = true }))
+	return err == nil && !isUsed
+}
+
+// confirmOrDiscard either assigns or discards an unconfirmed stream. It is not necessarily left over from a failed create: it may
+// have been created before the meta group existed. It is therefore assigned, unless it conflicts with another stream. This server
+// must have caught up with the meta group.
+func (ch *Change) confirmOrDiscard(want *meta.Assignment) error {
+	m, refused := ch.stored, api.ErrStreamNameExist
+	isNameFree := want == nil || (want.IsDeleted() && want.Deleted.Before(m.Created))
+	if want != nil && want.ID == ch.storedID() {
+		refused = nil
+	} else if isNameFree && m.Config.Replicas <= 1 {
+		rec := &meta.Record{ID: ch.storedID(), Members: []string{ch.srv.opt.Name}, Created: m.Created}
+		// The meta leader may know of a later deletion. The create has then been refused, and must not succeed now.
+		if rec.TombstoneID = new(""); want != nil {
+			rec.TombstoneID = &want.ID
+		}
+		if refused = ch.cl.Registrar.Assign(ch.key.Account, rec, m.Config, true); refused == nil {
+			ch.cl.Assignments.AwaitChanged(ch.key, want)
+		}
+	}
+	switch {
+	case refused == nil:
+		ch.setState(closed, ch.dir, nil, nil)
+		return nil
+	case refused.IsTaken():
+		ch.logf(ch.srv.log.Noticef, ": removing the empty directory of a create that did not finish")
+		return ch.discardStored()
+	}
+	return refused
+}
+
+// recreateMemoryStream creates an empty stream in place of a memory stream that was lost when this server stopped.
+// Otherwise the old assignment would reserve the name for a stream that does not exist.
+//
+// A stream with interest retention is deleted instead. Its consumers are lost too, so it would drop every message.
+func (ch *Change) recreateMemoryStream(a *meta.Assignment) error {
+	var err *api.Error
+	if a.StreamConfig.Retention == api.InterestRetention {
+		err = ch.cl.Registrar.Unassign(ch.key.Account, ch.name, a.ID, "")
+	} else {
+		_, err = ch.Create(a.StreamConfig, nil, meta.AssignPrecondition{Recreates: a.ID})
+	}
+	// Wait until this server sees the assignment change, so that the reconciler does not act on the old one again. Wait
+	// even after an error: the meta leader may have refused because another request has just changed the assignment.
+	ch.cl.Assignments.AwaitChanged(ch.key, a)
+	if err != nil && ch.assignment() == a {
+		return err
+	}
+	return nil
+}
+
+// createTimeout bounds the wait for the other replicas of a new stream when their servers are online but slow.
+const createTimeout = 15 * time.Second
+
+// AwaitFirstLeader waits until the Raft group of a new stream has formed and has a leader. It normally gives up after
+// rpc.Timeout. The limit is extended to createTimeout while a majority of the stream's servers is online and reports no
+// problem with creating a replica. After an error, the client may create the stream again.
+//
+// Call it after Change.End, because the reconciler may have to act on the stream meanwhile.
+func (c *Catalog) AwaitFirstLeader(rep *replica.Replica) *api.Error {
+	cl, k := c.srv.cluster.Load(), meta.Key{Account: c.account, Stream: rep.Stream.Name}
+	for began := time.Now(); !rep.AwaitLeadership(raft.TickInterval); {
+		a, st, id := c.Assignment(k.Stream), cl.Node.State(), StreamID(rep.Stream)
+		hasFormed := a != nil && a.ID == id && !a.Forming
+		switch {
+		case a != nil && a.ShowsStreamDeleted(id):
+			return api.ErrClusterNotAvail // the assignment was deleted; the client may create the stream again
+		case hasFormed && rep.Leadership().Leader != "":
+			return nil
+		case !c.srv.opt.IsRunning():
+			return api.ErrClusterNotAvail
+		case time.Since(began) < rpc.Timeout:
+			continue
+		case !a.IsLive() || time.Since(began) > createTimeout:
+			return api.ErrClusterNotAvail
+		}
+		able := slices.DeleteFunc(slices.Clone(a.Members), func(server string) bool { return st.MissingReplicaReason(server, k) != "" })
+		if 2*len(able) > len(a.Members) {
+			continue
+		}
+		// The client's next attempt is placed on other servers. If the deletion fails, the creation finishes when these return.
+		if away := slices.DeleteFunc(slices.Clone(a.Members), st.IsPresent); isForming(rep, a) && 2*len(away) >= len(a.Members) {
+			_ = c.withdrawHalfCreated(a, strings.Join(away, ", ")+" went offline")
+		}
+		return api.ErrClusterNotAvail
+	}
+	return nil
+}
+
+// withdrawHalfCreated deletes the assignment of a stream whose Raft group cannot form, for the given cause. It does nothing if the
+// stream's leader has meanwhile confirmed the creation.
+func (c *Catalog) withdrawHalfCreated(a *meta.Assignment, cause string) error {
+	cl, k := c.srv.cluster.Load(), meta.Key{Account: c.account, Stream: a.StreamConfig.Name}
+	if err := cl.Registrar.DeleteHalfCreatedStream(k, a.ID); err != nil {
+		return err
+	}
+	if cl.Assignments.AwaitChanged(k, a); c.Assignment(k.Stream).IsDeleted() {
+		c.srv.log.Noticef("JetStream stream '%s > %s' is withdrawn: %s before its create had finished", k.Account, k.Stream, cause)
+	}
+	return nil
+}

@@ -1,0 +1,228 @@
+package catalog
+
+import (
+	"errors"
+	"path"
+	"strings"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/replica"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+)
+
+// A replicated stream is open on every server that has a replica. The replicas form a Raft group
+// (jetstream/internal/replica), whose leader serves the stream.
+
+// joining is how a replica gets into its Raft group.
+type joining uint8
+
+const (
+	restart      joining = iota // the replica is from disk, and continues with the group's log if this server has one
+	bootstrap                   // the replica is the first member of a new group, unless the journal already has that group
+	asNewMember                 // the replica is empty, and waits to be added
+	asSameMember                // the replica is empty, and takes the place of this server's previous one
+)
+
+// joinGroup starts an open stream as a replica. It reports whether the journal already had the group. After an error the stream is
+// closed, and the files of an empty replica are removed so that they do not turn up as a second replica after a restart.
+func (ch *Change) joinGroup(s *stream.Stream, rec *meta.Record, how joining) (rep *replica.Replica, existed bool, err error) {
+	isEmpty, afterError := how == asNewMember || how == asSameMember, keepFiles
+	if isEmpty {
+		afterError = discardFiles
+	}
+	opt := ch.replicaOptions(rec)
+	opt.IsInitial = isEmpty && rec.Forming
+	c := ch.c
+	opt.OnLead = func() { c.onLead(s, rep) }
+	if rep, err = replica.New(s, opt); err == nil {
+		ch.cl.Replicas.Add(rep)
+		if how == asNewMember {
+			err = rep.AbandonMembership()
+		}
+	}
+	if err != nil {
+		return rep, false, errors.Join(err, ch.close(s, afterError))
+	}
+	ch.start(s)
+	ch.enter(s)
+	if how == asNewMember {
+		rep.JoinGroupIfAdded()
+	} else if existed, err = rep.RestartGroup(); err == nil && !existed && how == bootstrap {
+		err = rep.Bootstrap()
+	}
+	if err != nil {
+		return rep, false, errors.Join(err, ch.close(s, afterError))
+	}
+	if how != restart { // after a restart the assignment may be outdated, so the reconciler sets the servers
+		rep.SetDesiredServers(rec.Members)
+	}
+	return rep, existed, nil
+}
+
+func (ch *Change) replicaOptions(rec *meta.Record) replica.Options {
+	srv, cl, k := ch.srv, ch.cl, ch.key
+	opt := replica.Options{
+		Server: srv.opt.Name, Group: rec.Group, Groups: cl.Node, HasSpace: srv.opt.HasSpace,
+		SendRequest: replica.NewPeerRequester(cl.RPC, func(server string) bool { return cl.Node.State().IsPresent(server) }),
+		OnRemoved:   func() { srv.Reconciler.Add(k) },
+		IsFull:      func(server string) bool { return cl.Node.State().IsDiskFull(server) },
+	}
+	if rec.Forming {
+		opt.ConfirmCreated = func() bool { return cl.Registrar.ConfirmStreamCreated(k, rec.ID) == nil }
+	}
+	return opt
+}
+
+// errNoResponse means that a new Raft group was not on disk in time. The stream stays open, and begins to serve when it is.
+var errNoResponse = errors.New("the servers of its other replicas do not respond")
+
+// bootstrapAndSave bootstraps the Raft group of an open stream. It waits until the group is on disk, and then saves the group's name
+// in the stream's directory. If the server restarts before the name is saved, it bootstraps the group again. After any error other
+// than errNoResponse, the stream is closed.
+func (ch *Change) bootstrapAndSave(s *stream.Stream, rec *meta.Record) error {
+	rep, existed, err := ch.joinGroup(s, rec, bootstrap)
+	if err != nil {
+		return err
+	}
+	if !existed && !rep.AwaitBootstrapped(rpc.Timeout) {
+		return errNoResponse
+	}
+	if err = s.SaveRaftGroupName(rec.Group); err != nil {
+		return errors.Join(err, ch.close(s, keepFiles))
+	}
+	return nil
+}
+
+// openStoredReplica opens the stream on disk as a replica. The store's identity comes from the assignment, because a store that has
+// never had a message has none on disk.
+func (ch *Change) openStoredReplica(cfg *api.StreamConfig, a *meta.Assignment) (*stream.Stream, error) {
+	sp := ch.storedSpec()
+	sp.config, sp.isReplica, sp.group, sp.identity = cfg, true, ch.stored.Group, a.StoreIdentity
+	return ch.open(sp)
+}
+
+// openReplica opens the replica on disk, with the group's committed configuration. The assignment's may be stale, or from an
+// update that has failed.
+func (ch *Change) openReplica(a *meta.Assignment) error {
+	s, err := ch.openStoredReplica(ch.stored.Config, a)
+	if err == nil {
+		_, _, err = ch.joinGroup(s, a.Record, restart)
+	}
+	return err
+}
+
+// openAndBootstrap opens the unreplicated stream on disk as the first replica of the group that its assignment names.
+func (ch *Change) openAndBootstrap(a *meta.Assignment) error {
+	s, err := ch.openStoredReplica(a.StreamConfig, a)
+	// An empty store has taken a random identity if it was opened while this server did not know the assignment. The other
+	// replicas would refuse its changes.
+	if err == nil && s.FileStore().Identity() != a.StoreIdentity && neverHadMessages(s) {
+		if err = errors.Join(ch.close(s, keepFiles), metafile.RemoveMidgeFiles(ch.c.env.FS, path.Join(ch.dir, layout.MsgsDir))); err == nil {
+			s, err = ch.openStoredReplica(a.StreamConfig, a)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if err = ch.bootstrapAndSave(s, a.Record); errors.Is(err, errNoResponse) {
+		return nil
+	}
+	return err
+}
+
+func neverHadMessages(s *stream.Stream) bool {
+	return s.Messages.State().LastSeq < max(s.Config().FirstSeq, 1)
+}
+
+// closeForBootstrap closes an unreplicated stream that is about to get a Raft group.
+func (ch *Change) closeForBootstrap(s *stream.Stream) error {
+	var lost error
+	failed := s.Call(func() {
+		for _, c := range s.VisibleConsumers() {
+			lost = errors.Join(lost, c.MoveStateToStore())
+		}
+	})
+	if lost = errors.Join(lost, failed); lost != nil {
+		ch.logf(ch.srv.log.Warnf, ": keep the consumers that are in memory: %v", lost)
+	}
+	return ch.close(s, keepFiles)
+}
+
+// dissolveGroup dissolves the group of a stream whose only remaining replica is here, and closes the stream. The next step opens it
+// as an unreplicated stream.
+func (ch *Change) dissolveGroup(rep *replica.Replica, a *meta.Assignment) error {
+	// Sync the store first: an unreplicated stream does not replay the group's log after a crash.
+	if err := rep.Save(); err != nil {
+		return err
+	}
+	rec, s := *a.Record, rep.Stream
+	if rep.HasAllAckedMessages() && rec.Group != "" {
+		rec.MarkRaftGroupDissolved()
+	}
+	rec.Group, rec.StoreIdentity, rec.BootstrapServer = "", 0, ""
+	if err := ch.cl.Registrar.Assign(ch.key.Account, &rec, a.StreamConfig, false); err != nil {
+		return err
+	}
+	ch.cl.Assignments.AwaitUnreplicated(ch.key)
+	if err := errors.Join(s.SaveRaftGroupName(""), ch.close(s, keepFiles)); err != nil {
+		return err
+	}
+	ch.srv.removeGroupLog(rep.Group()) // the store has all data on disk
+	return nil
+}
+
+// createEmptyReplica creates a new, empty replica of a stream. Set isMember if this server is still a member of the stream's group.
+func (ch *Change) createEmptyReplica(a *meta.Assignment, isMember bool) error {
+	if err := ch.srv.opt.CheckSpace(true); err != nil {
+		return err
+	}
+	dir, err := ch.chooseDir()
+	if err != nil {
+		return err
+	}
+	s, err := ch.open(spec{config: a.StreamConfig, created: a.Created, dir: dir, origin: fromNothing, isReplica: true, group: a.Group, identity: a.StoreIdentity})
+	if err != nil {
+		return err
+	}
+	how := asNewMember
+	if isMember {
+		how = asSameMember
+	}
+	_, _, err = ch.joinGroup(s, a.Record, how)
+	return err
+}
+
+// replaceReplica quarantines a replica, and creates an empty replica in its place if the stream is assigned to this server.
+func (ch *Change) replaceReplica(rep *replica.Replica, want *meta.Assignment) error {
+	if err := ch.close(rep.Stream, quarantine); err != nil {
+		return err
+	}
+	if !want.IsReplicated() || !want.HasMember(ch.srv.opt.Name) {
+		return nil
+	}
+	return ch.createEmptyReplica(want, rep.HasDiverged())
+}
+
+// removeGroupLog removes a Raft group that is not open from the journal.
+func (srv *Server) removeGroupLog(group string) {
+	if cl := srv.cluster.Load(); cl != nil && group != "" {
+		_ = cl.Node.Call(func() { cl.Node.Host().RemoveGroupLog(group) }) // fails only during shutdown
+	}
+}
+
+// removeGroupLogsOf removes from the journal every Raft group that the deleted stream with the given ID has had.
+func (srv *Server) removeGroupLogsOf(id string) {
+	node := srv.cluster.Load().Node
+	_ = node.Call(func() { // fails only during shutdown
+		h := node.Host()
+		for _, group := range h.SavedGroups() {
+			if h.Group(group) == nil && (group == "S-"+id || strings.HasPrefix(group, "S-"+id+"-")) {
+				h.RemoveGroupLog(group)
+			}
+		}
+	})
+}

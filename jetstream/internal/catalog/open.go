@@ -1,0 +1,182 @@
+package catalog
+
+import (
+	"errors"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+)
+
+// A stream comes to life in two steps. Change.open opens its store. Then Change.serve or Change.joinGroup starts it, and enters it in
+// the catalog. Change.close undoes either.
+
+// spec describes the stream that Change.open opens.
+type spec struct {
+	config  *api.StreamConfig
+	created time.Time
+	dir     string // "" for a stream in memory
+	origin  origin
+
+	isReplica bool
+	group     string // the Raft group that its metadata names
+	identity  uint64 // for a replica's store that has none on disk yet; 0 picks a random one
+}
+
+// origin says where the contents of a stream's directory come from.
+type origin uint8
+
+const (
+	fromDisk    origin = iota // the directory exists
+	fromNothing               // the stream is new, and its configuration is saved first
+	fromCopy                  // the caller fills the stream, which is marked as incomplete so that it is removed after a crash
+)
+
+// storedSpec returns the spec of the stream in the entry's directory. Its metadata must have been read.
+func (ch *Change) storedSpec() spec {
+	return spec{config: ch.stored.Config, created: ch.stored.Created, dir: ch.dir}
+}
+
+var errStopped = errors.New("JetStream has stopped for the account")
+
+// open opens a stream's store. After an error nothing is open, and the directory of a new stream is removed.
+func (ch *Change) open(sp spec) (*stream.Stream, error) {
+	if ch.c.isStopped.Load() {
+		return nil, errStopped
+	}
+	s := stream.New(ch.c.env, sp.config, sp.created, sp.dir)
+	s.Replicated, s.Group, s.StoreIdentity = sp.isReplica, sp.group, sp.identity
+	var err error
+	switch {
+	case sp.origin == fromNothing:
+		err = s.SaveConfig(sp.config)
+	case sp.origin == fromCopy && sp.dir != "":
+		err = metafile.Write(ch.c.env.FS, sp.dir, layout.RestoringFile, nil)
+	}
+	if err == nil {
+		err = s.Open(sp.config)
+	}
+	if err == nil {
+		return s, nil
+	}
+	if sp.origin != fromDisk {
+		err = errors.Join(err, ch.c.discardDir(sp.dir))
+	}
+	return nil, err
+}
+
+// start starts the goroutine of an open stream.
+func (ch *Change) start(s *stream.Stream) {
+	ch.update(func() { ch.haltedAt = time.Time{} })
+	ch.running = s
+	s.Start()
+}
+
+// enter enters a started stream in the catalog, where requests find it.
+func (ch *Change) enter(s *stream.Stream) {
+	ch.setState(open, s.Dir, s, nil)
+	ch.update(func() { ch.abandonedID = "" })
+	ch.stored, ch.wasOpen = nil, true
+	ch.srv.allAssigned.Store(false)
+	ch.srv.opt.OnOpened()
+}
+
+// serve starts an unreplicated stream. If it cannot subscribe to its subjects, it is closed. It stays open after any other error.
+func (ch *Change) serve(s *stream.Stream, from origin) (err error) {
+	ch.start(s)
+	if from == fromDisk {
+		err = ch.serveUnlessWithheld(s)
+	} else {
+		err = s.Serve()
+	}
+	if err != nil {
+		return errors.Join(err, ch.close(s, keepFiles))
+	}
+	ch.enter(s)
+	if from != fromNothing {
+		err = s.Call(s.ResumeAfterRecovery)
+	}
+	if !ch.defersSources {
+		s.StartSources()
+	}
+	return err
+}
+
+// openUnreplicated opens and serves the stream in the entry's directory, without a Raft group.
+func (ch *Change) openUnreplicated() error {
+	sp := ch.storedSpec()
+	// The field Migrated makes a replica wait for the other migrated replicas, and a standalone server has none to wait for.
+	if ch.cl == nil && ch.stored.Migrated != nil {
+		if err := ch.saveMetadata(sp.config, sp.created); err != nil {
+			return err
+		}
+	}
+	s, err := ch.open(sp)
+	if err != nil {
+		return err
+	}
+	if err = s.RecoverConsumers(); err == nil {
+		err = ch.assignRecoveredStream(s)
+	}
+	if err != nil {
+		return errors.Join(err, ch.close(s, keepFiles))
+	}
+	if err = ch.serve(s, fromDisk); ch.stream != s {
+		return err
+	}
+	// At startup, thousands of streams may be opened before any of them is used, so do not keep their files open.
+	s.FileStore().CloseIdleFiles()
+	if ch.hasHalted && err == nil {
+		ch.hasHalted = false
+		ch.logf(ch.srv.log.Noticef, " is served again after an internal error")
+	}
+	return err
+}
+
+// inspect opens the store of the stream in the entry's directory for f, which must not change it. Closing the store writes
+// nothing either: an empty replica would otherwise keep a random identity in place of the one in its assignment.
+func (ch *Change) inspect(isReplica bool, f func(s *stream.Stream)) error {
+	sp := ch.storedSpec()
+	sp.isReplica = isReplica
+	s, err := ch.open(sp)
+	if err != nil {
+		return err
+	}
+	f(s)
+	s.FileStore().DisableWrites(errors.ErrUnsupported)
+	return ch.close(s, keepFiles)
+}
+
+// saveMetadata replaces the metadata of the closed stream in the entry's directory with one that names no Raft group and no migration.
+func (ch *Change) saveMetadata(cfg *api.StreamConfig, created time.Time) error {
+	ch.stored = nil
+	return layout.WriteStream(ch.c.env.FS, ch.dir, layout.StreamMeta{Name: cfg.Name, Created: created, Config: cfg}, "")
+}
+
+var errMemoryOnly = errors.New("the server has no directory that it can write to: use memory storage, or set store_dir")
+
+// chooseDir returns an unused directory for a new stream, and keeps other changes from choosing it. It also avoids collisions on
+// case-insensitive file systems.
+func (ch *Change) chooseDir() (string, error) {
+	if ch.srv.opt.MemoryOnly {
+		return "", errMemoryOnly
+	}
+	parent := ch.c.Dir()
+	return layout.FindFreeDir(ch.c.env.FS, parent, ch.name, func(name string) (inUse bool) {
+		isName := func(dir string) bool { return strings.EqualFold(name, path.Base(dir)) }
+		ch.update(func() {
+			for _, e := range ch.c.entries {
+				isOthers := e != ch.entry && isName(e.dir)
+				if inUse = isOthers || (e.restoring != nil && isName(e.restoring.Dir)); inUse {
+					return
+				}
+			}
+			ch.dir = path.Join(parent, name)
+		})
+		return inUse
+	})
+}

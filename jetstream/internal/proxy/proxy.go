@@ -1,0 +1,218 @@
+package proxy
+
+import (
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/internal/rpc"
+)
+
+// Client is the side of a request that faces the client. No method may block. The first three are called with the proxy's
+// lock held.
+type Client interface {
+	// View returns this server's view of the request's stream.
+	View() View
+	// GuessExecutor returns the server that is probably responsible for the request, or "".
+	GuessExecutor(v *View) string
+	// IsHopeless reports whether a request that no server has taken so far should fail now.
+	IsHopeless(v *View, waited time.Duration) bool
+	// Respond sends an executor's response to the client.
+	Respond(p *core.Publisher, r *Result)
+	// GiveUp responds to a request without an executor. v is the latest view.
+	GiveUp(p *core.Publisher, id ID, v *View)
+}
+
+// Options configure a Proxy. All are required.
+type Options struct {
+	Server string
+	Run    uint64
+	Limit  int // of open requests
+	// Send sends an attempt to a server, which may be this one, and reports whether there was a connection. It must not
+	// block. The publisher is that of the calling goroutine, and may be nil.
+	Send func(p *core.Publisher, server string, a *Attempt) bool
+	// Servers returns the names of the JetStream servers, whether they are online or not. IsPresent reports whether one is.
+	Servers   func() []string
+	IsPresent func(server string) bool
+}
+
+// Proxy sends requests to their executors until each has a result. It is safe for concurrent use.
+type Proxy struct {
+	opt Options
+
+	mu       sync.Mutex // guards the fields below, and all lanes and calls
+	lastSeq  uint64
+	floor    uint64           // no request below it is open
+	open     map[uint64]*call // by Seq
+	lanes    map[laneKey]*lane
+	contacts map[string]contact // by server name
+	leaders  map[string]string  // the last executor of each replicated stream, by Raft group
+	timer    *time.Timer        // calls tick; nil while no request is open
+	isClosed bool
+
+	// outbox holds what must be done in order, but without the lock. Only the goroutine that has set isFlushing does it.
+	outbox, spareOutbox []outgoing
+	isFlushing          bool
+}
+
+// contact is what the results of a server have shown.
+type contact struct {
+	run     uint64
+	heardAt time.Time
+}
+
+// outgoing is an attempt for a server, or else a call that is given up.
+type outgoing struct {
+	server  string
+	attempt *Attempt
+	givenUp *call
+	view    *View // the latest view of givenUp's stream
+}
+
+// laneKey identifies the requests that are kept in order.
+type laneKey struct {
+	caller        rpc.Caller
+	owner, stream string
+}
+
+// maxKnownLeaders limits the size of Proxy.leaders.
+const maxKnownLeaders = 100_000
+
+// New returns a proxy without open requests.
+func New(opt Options) *Proxy {
+	return &Proxy{
+		opt: opt, floor: 1, open: make(map[uint64]*call), lanes: make(map[laneKey]*lane), leaders: make(map[string]string),
+		contacts: map[string]contact{opt.Server: {run: opt.Run}},
+	}
+}
+
+// Submit takes charge of a request. If too many requests are open, it drops all of them, and returns their number. [J-128]
+func (x *Proxy) Submit(p *core.Publisher, q *Request, client Client) (dropped int) {
+	x.mu.Lock()
+	defer x.flushAndUnlock(p)
+	if x.isClosed {
+		return 0
+	}
+	if len(x.open) >= x.opt.Limit {
+		return 1 + x.dropAll()
+	}
+	key, now := laneKey{q.Caller, q.Owner, q.Stream}, time.Now()
+	l := x.lanes[key]
+	if l == nil {
+		l = &lane{proxy: x, key: key}
+		x.lanes[key] = l
+	}
+	x.lastSeq++
+	c := &call{Request: *q, client: client, lane: l, id: ID{x.opt.Run, x.lastSeq}, arrivedAt: now, view: client.View()}
+	x.open[c.id.Seq], l.calls = c, append(l.calls, c)
+	l.advance(now)
+	if x.timer == nil {
+		x.timer = time.AfterFunc(tickInterval, x.tick)
+	}
+	return 0
+}
+
+// HandleResult handles the reply to an attempt. It does not retain the header and body.
+func (x *Proxy) HandleResult(p *core.Publisher, r *Result) {
+	x.mu.Lock()
+	now := time.Now()
+	if r.Outcome == undelivered {
+		delete(x.contacts, r.From)
+	} else {
+		x.contacts[r.From] = contact{r.FromRun, now}
+	}
+	c := x.open[r.Seq]
+	if c == nil || r.Run != x.opt.Run {
+		x.mu.Unlock()
+		return
+	}
+	mustRespond := c.lane.handleResult(c, r, now)
+	c.lane.advance(now)
+	if mustRespond {
+		// Respond first, because the next attempts may be executed and responded to at once.
+		x.mu.Unlock()
+		c.client.Respond(p, r)
+		x.mu.Lock()
+	}
+	x.flushAndUnlock(p)
+}
+
+// Close drops all open requests, and ignores later ones.
+func (x *Proxy) Close() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.isClosed = true
+	x.dropAll()
+}
+
+func (x *Proxy) dropAll() (n int) {
+	n, x.floor = len(x.open), x.lastSeq+1
+	clear(x.open)
+	clear(x.lanes)
+	return n
+}
+
+// tick is the retry loop.
+func (x *Proxy) tick() {
+	x.mu.Lock()
+	defer x.flushAndUnlock(nil)
+	now := time.Now()
+	for _, l := range x.lanes {
+		l.advance(now)
+	}
+	if len(x.lanes) == 0 {
+		x.timer = nil
+		return
+	}
+	x.timer.Reset(tickInterval)
+}
+
+// closeCall forgets a request. Its attempts become void wherever the floor passes it.
+func (x *Proxy) closeCall(c *call) {
+	delete(x.open, c.id.Seq)
+	for x.floor <= x.lastSeq && x.open[x.floor] == nil {
+		x.floor++
+	}
+}
+
+// isReachable reports whether a server may be expected to reply.
+func (x *Proxy) isReachable(server string, now time.Time) bool {
+	return x.opt.IsPresent(server) || now.Sub(x.contacts[server].heardAt) < 2*busyCheckInterval
+}
+
+func (x *Proxy) rememberLeader(group, server string) {
+	if len(x.leaders) >= maxKnownLeaders {
+		clear(x.leaders)
+	}
+	x.leaders[group] = server
+}
+
+// flushAndUnlock empties the outbox, unless another goroutine is doing so, and releases the lock.
+func (x *Proxy) flushAndUnlock(p *core.Publisher) {
+	defer x.mu.Unlock()
+	if x.isFlushing {
+		return
+	}
+	x.isFlushing = true
+	defer func() { x.isFlushing = false }()
+	for len(x.outbox) > 0 {
+		batch := x.outbox
+		x.outbox, x.spareOutbox = x.spareOutbox, nil
+		x.sendUnlocked(p, batch)
+		clear(batch)
+		x.spareOutbox = batch[:0]
+	}
+}
+
+// sendUnlocked is called with the lock held, and releases it meanwhile.
+func (x *Proxy) sendUnlocked(p *core.Publisher, batch []outgoing) {
+	x.mu.Unlock()
+	defer x.mu.Lock()
+	for _, o := range batch {
+		if c := o.givenUp; c != nil {
+			c.client.GiveUp(p, c.id, o.view)
+		} else if !x.opt.Send(p, o.server, o.attempt) {
+			x.HandleResult(p, &Result{Ticket: o.attempt.Ticket, From: o.server, Outcome: undelivered})
+		}
+	}
+}

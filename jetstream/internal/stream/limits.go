@@ -1,0 +1,80 @@
+package stream
+
+import (
+	"slices"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// updateLimits applies the limits of a new configuration, in steps if they remove many messages.
+func (s *Stream) updateLimits(old *api.StreamConfig) error {
+	st, l := s.Messages.State(), layout.LimitsOf(s.Config())
+	lowersPerSubject := l.MaxMsgsPerSubject > 0 && (old.MaxMsgsPerSubject <= 0 || l.MaxMsgsPerSubject < old.MaxMsgsPerSubject)
+	trims := lowersPerSubject && !fitsInOneStep(st.Messages-min(st.Messages, uint64(st.Subjects)), &st)
+	if !trims && limitsOfNextStep(l, &st) == l {
+		defer s.notifyRemoved()
+		return s.storeForWrite().SetLimits(l)
+	}
+	s.startRemoval(&longRemoval{kind: removeOverLimit, filter: ">", trimsSubjects: trims})
+	if len(s.longRemovals) > 0 {
+		s.runRemovalStep() // so that no publish meets the old limits
+	}
+	return nil
+}
+
+// lowerLimits runs a step towards the limits of the configuration, and reports whether that was the last step. Like the
+// store, it enforces the per-subject limit first. It ignores disk errors, because the next commit reports them.
+func (s *Stream) lowerLimits(r *longRemoval) (done bool) {
+	l := layout.LimitsOf(s.Config())
+	// With discard_new_per_subject, the store needs the limit at once to refuse publishes.
+	if r.trimsSubjects && l.MaxMsgsPerSubject > 0 && !l.DiscardNewPerSubject {
+		meanwhile := l
+		if meanwhile.MaxMsgsPerSubject = 0; !l.DiscardNew {
+			meanwhile.MaxMsgs, meanwhile.MaxBytes = 0, 0
+		}
+		st := s.Messages.State()
+		_ = s.storeForWrite().SetLimits(meanwhile)
+		budget := max(int(countMessagesPerStep(&st))/2, 1) // the messages are not read in order
+		r.nextSubject, r.trimsSubjects = s.Messages.TrimSubjects(uint64(l.MaxMsgsPerSubject), r.nextSubject, budget)
+		if !r.trimsSubjects {
+			// Enforce the limit on the messages that were published meanwhile.
+			meanwhile.MaxMsgsPerSubject = l.MaxMsgsPerSubject
+			_ = s.Messages.SetLimits(meanwhile)
+		}
+		return false
+	}
+	st := s.Messages.State()
+	next := limitsOfNextStep(l, &st)
+	return s.storeForWrite().SetLimits(next) != nil || next == l
+}
+
+// limitsOfNextStep returns l, with MaxMsgs and MaxBytes raised so far that the store can enforce them in one step.
+func limitsOfNextStep(l store.Limits, st *store.State) store.Limits {
+	n := countMessagesPerStep(st)
+	if l.DiscardNew || st.Messages <= n {
+		return l
+	}
+	if l.MaxMsgs > 0 {
+		l.MaxMsgs = max(l.MaxMsgs, int64(st.Messages-n))
+	}
+	if l.MaxBytes > 0 {
+		l.MaxBytes = max(l.MaxBytes, int64(st.Bytes-n*(st.Bytes/st.Messages)))
+	}
+	return l
+}
+
+// setStoreLimits gives the store its limits at once, unless a long removal is lowering them. If that removes messages,
+// the next commit includes the removals.
+func (s *Stream) setStoreLimits(l store.Limits) error {
+	if slices.Contains(s.Messages.Consumers(), store.LimitsRemovalState) {
+		return nil
+	}
+	before := s.Messages.State().Messages
+	err := s.Messages.SetLimits(l)
+	if s.Messages.State().Messages != before {
+		s.storeForWrite()
+	}
+	return err
+}

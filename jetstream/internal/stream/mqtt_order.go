@@ -1,0 +1,139 @@
+package stream
+
+// This file keeps the writes of an MQTT client in order when its server sends them again. A server does not wait for one
+// write before it sends the next, so a write can be lost with a leader while its successor reaches the next leader. The
+// stream then refuses the successor, and the server repeats both.
+//
+// It also refuses the late writes of a connection once a later connection with the same client ID has written.
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// The sizes of each of the two generations of a recentMap.
+const (
+	maxSeenBlocks   = 32 << 10
+	maxClientEpochs = 64 << 10
+)
+
+// recentMap is a map that forgets the keys that were set longest ago.
+type recentMap[V any] struct{ recent, older map[uint64]V }
+
+// set sets a key. The map keeps at least the latest limit keys, and at most twice as many.
+func (m *recentMap[V]) set(key uint64, value V, limit int) {
+	if len(m.recent) >= limit {
+		clear(m.older) // reused, so that a busy stream does not grow a map over and over
+		m.recent, m.older = m.older, m.recent
+	}
+	if m.recent == nil {
+		m.recent = make(map[uint64]V)
+	}
+	m.recent[key] = value
+}
+
+// get returns the value of a key, or the zero value.
+func (m *recentMap[V]) get(key uint64) V {
+	if value, ok := m.recent[key]; ok {
+		return value
+	}
+	return m.older[key]
+}
+
+// writeOrder is what a leader knows of the writes that it has processed. It is not replicated.
+type writeOrder struct {
+	// seen has a bit for each write. A server numbers its writes in sequence, so they are kept in blocks of 64. Forgetting one only
+	// makes the writer repeat its writes.
+	seen   recentMap[uint64]
+	epochs recentMap[clientEpoch] // by the hash of the client ID; forgetting one lets late writes in until the client writes again
+}
+
+// clientEpoch is the highest epoch among the writes of a client ID.
+type clientEpoch struct {
+	epoch  uint64
+	seenAt time.Duration // when it was first seen, since processStart
+}
+
+// processStart is the origin of clientEpoch.seenAt. The stream's clock would not do, because it can be set.
+var processStart = time.Now()
+
+// admit records a write, or returns why it is refused. previous and epoch are 0 if the write has none.
+func (o *writeOrder) admit(number, previous, client, epoch uint64) *api.Error {
+	latest, isRecent := o.epochs.recent[client]
+	if !isRecent {
+		latest = o.epochs.older[client]
+	}
+	if epoch != 0 && epoch < latest.epoch {
+		e := *api.ErrStreamWrongLastSequence
+		e.Description = fmt.Sprintf(protocol.SupersededWriteFormat, latest.epoch, time.Since(processStart)-latest.seenAt)
+		return &e
+	}
+	if previous != 0 && o.seen.get(previous/64)&(1<<(previous%64)) == 0 {
+		return api.ErrStreamWrongLastSequenceConstant
+	}
+	o.seen.set(number/64, o.seen.get(number/64)|1<<(number%64), maxSeenBlocks)
+	switch {
+	case epoch > latest.epoch:
+		o.epochs.set(client, clientEpoch{epoch, time.Since(processStart)}, maxClientEpochs)
+	case epoch != 0 && !isRecent:
+		o.epochs.set(client, latest, maxClientEpochs)
+	}
+	return nil
+}
+
+// isMQTT reports whether the stream is one in which the servers keep the state of MQTT.
+func (s *Stream) isMQTT() bool { return strings.HasPrefix(s.Name, "$MQTT_") }
+
+// isRefusalOfRepeatedWrite reports whether a refusal, which is nil for a duplicate, is a step in repeating a write to a stream
+// of MQTT. No message is lost then.
+func (s *Stream) isRefusalOfRepeatedWrite(why *api.Error) bool {
+	return s.isMQTT() && (why == nil || why == api.ErrStreamWrongLastSequenceConstant || why.ErrCode == api.ErrStreamWrongLastSequence.ErrCode)
+}
+
+// checkWriteOrder refuses a write to a stream of MQTT if this leader has not processed its predecessor, or has processed a
+// write of a later connection. It also removes the header that numbers the write.
+func (s *Stream) checkWriteOrder(p *incomingMessage) *publishRefusal {
+	if len(p.header) == 0 || !s.isMQTT() {
+		return nil
+	}
+	value := protocol.HeaderValue(p.header, protocol.WriteOrderHeader)
+	if value == nil {
+		return nil
+	}
+	p.header = protocol.AppendWithoutHeader(make([]byte, 0, len(p.header)-len(value)), p.header, protocol.WriteOrderHeader)
+	number, rest := cutWriteNumber(value)
+	previous, rest := cutWriteNumber(rest)
+	domain, rest, _ := bytes.Cut(rest, []byte(" "))
+	if string(domain) != cmp.Or(s.Env.Domain, "_") { // the writer repeats nothing for the streams of other domains
+		return nil
+	}
+	client, rest := cutWriteNumber(rest)
+	epoch, _ := cutWriteNumber(rest)
+	if epoch >= 1<<protocol.EpochBits {
+		epoch = 0
+	}
+	if err := s.writeOrder.admit(number, previous, client, epoch); err != nil {
+		return &publishRefusal{err: err}
+	}
+	return nil
+}
+
+// cutWriteNumber returns the number that text begins with, or 0 if there is none, and the fields after it.
+func cutWriteNumber(text []byte) (number uint64, rest []byte) {
+	field, rest, _ := bytes.Cut(text, []byte(" "))
+	if len(field) == 0 { // ParseUint would allocate an error
+		return 0, rest
+	}
+	number, err := strconv.ParseUint(string(field), 36, 64)
+	if err != nil {
+		return 0, rest
+	}
+	return number, rest
+}

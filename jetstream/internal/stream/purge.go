@@ -1,0 +1,96 @@
+package stream
+
+import (
+	"cmp"
+
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// PurgeResult is the outcome of StartPurge.
+type PurgeResult struct {
+	stream *Stream
+	purged uint64
+	done   chan error // receives one value
+}
+
+// NumPurged returns how many messages the purge removes in all. A purge takes effect at one sequence, so the number is known
+// from its first step on.
+func (r *PurgeResult) NumPurged() uint64 { return r.purged }
+
+// Wait waits for the purge's last step, and returns the number of messages removed. Call it once, after the turn of
+// StartPurge was committed, and not on the stream's goroutine.
+func (r *PurgeResult) Wait() (purged uint64, err error) {
+	select {
+	case err = <-r.done:
+	case <-r.stream.done:
+		if len(r.done) == 0 {
+			return 0, ErrStreamGone
+		}
+		err = <-r.done
+	}
+	return r.purged, err
+}
+
+// StartPurge runs a purge request, in steps if it is large. Call it on the stream's goroutine.
+func (s *Stream) StartPurge(p store.Purge) *PurgeResult {
+	result := &PurgeResult{stream: s, done: make(chan error, 1)}
+	st := s.Messages.State()
+	filter := cmp.Or(p.Filter, ">")
+	matcher, numMatching := store.NewFilter(filter), st.Messages
+	if !fitsInOneStep(numMatching, &st) {
+		numMatching = s.Messages.NumPending(matcher, 0)
+	}
+	if !fitsInOneStep(numMatching, &st) {
+		endSeq := s.Messages.PurgeBound(p)
+		empties := filter == ">" && endSeq > st.LastSeq // which the store does without reading anything
+		if !empties && !fitsInOneStep(endSeq-min(endSeq, st.FirstSeq), &st) {
+			result.purged = numMatching - s.Messages.NumPending(matcher, endSeq)
+			s.startRemoval(&longRemoval{kind: removePurged, filter: filter, endSeq: endSeq, result: result})
+			return result
+		}
+	}
+	var err error
+	result.purged, err = s.Purge(p)
+	result.done <- err
+	return result
+}
+
+// Purge runs a purge in one step and returns the number of messages removed. Call it on the stream's goroutine.
+func (s *Stream) Purge(p store.Purge) (purged uint64, err error) {
+	purged, err = s.storeForWrite().Purge(p)
+	// If the purge's sequence is beyond the end of the stream, the next message gets that sequence, as on nats-server.
+	if p.Filter == "" && p.Seq > s.lastSeq+1 && s.Config().Mirror == nil {
+		s.skipTo(p.Seq)
+		s.lastSeq = p.Seq - 1
+	}
+	s.notifyPurged(p.Filter)
+	return purged, err
+}
+
+// purgeBefore removes the messages before endSeq that match filter, as a part of a long removal. It ignores disk errors,
+// because the next commit reports them.
+func (s *Stream) purgeBefore(endSeq uint64, filter string) {
+	if endSeq > 0 { // 0 would mean no bound
+		_, _ = s.storeForWrite().Purge(store.Purge{Filter: filter, Seq: endSeq})
+	}
+}
+
+// purgeOldest runs a step of a purge without a filter, and reports whether that was the last step. The step is larger than
+// others, because the store drops whole segments without reading their messages.
+func (s *Stream) purgeOldest(r *longRemoval) (done bool) {
+	const stepSeqs = 8 * stepMessages
+	r.nextSeq = min(max(r.nextSeq, s.Messages.State().FirstSeq)+stepSeqs, r.endSeq)
+	s.purgeBefore(r.nextSeq, "")
+	return r.nextSeq == r.endSeq
+}
+
+// finishPurge ends a purge after its last step.
+func (s *Stream) finishPurge(r *longRemoval) {
+	if r.skippedSome || s.Messages.State().Lost.Count > 0 {
+		s.purgeBefore(r.endSeq, r.filter) // only the store knows the subjects of damaged messages
+	}
+	s.notifyPurged(r.filter)
+	if result := r.result; result != nil {
+		s.AfterTurn(func(err error) { result.done <- err })
+	}
+}

@@ -1,0 +1,301 @@
+package stream
+
+import (
+	"errors"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// A purge, a lowered limit or the deletion of a consumer may remove millions of messages. Such a long removal goes in steps,
+// and the stream serves publishes and acknowledgements between them. It still takes effect as a whole:
+//
+//   - Its first step stores a description of the removal, and its last step deletes that. After a restart or a leader
+//     change, the stream finds the description and finishes the work. The steps are ordinary removals to the followers.
+//   - Until the last step, the stream holds back API requests, direct gets and expiry, and consumers deliver no message that
+//     may be about to go. So num_pending is exact. [JC-58]
+//   - A publish whose outcome depends on such messages waits until they are gone; see settleSubject and makeRoomFor.
+
+// The size of one step, which takes up to about 10 ms of CPU time.
+const (
+	stepMessages = 4096
+	stepBytes    = 8 << 20
+)
+
+// removalKind says which messages a long removal removes. The values are stored.
+type removalKind string
+
+const (
+	removePurged    removalKind = "purge"    // all that match the filter
+	removeOverLimit removalKind = "limits"   // those that the stream's limits do not allow
+	removeUnneeded  removalKind = "unneeded" // see RemoveUnneededMessages
+	removeConsumed  removalKind = "consumed" // see removeConsumedMessages
+	removeSourced   removalKind = "sourced"  // see removeMsgsKeptForSourcing
+)
+
+// longRemoval is a removal that may take several steps.
+type longRemoval struct {
+	kind   removalKind
+	filter string // ">" for all subjects
+	endSeq uint64 // messages from this sequence on are not affected, except by limits
+
+	matcher       *store.Filter
+	nextSeq       uint64 // where the next step begins
+	skippedSome   bool   // a message could not be read
+	trimsSubjects bool   // the per-subject limit has yet to be enforced, from nextSubject on
+	nextSubject   uint32
+	result        *PurgeResult // nil unless a request waits for the purge
+}
+
+// stateName returns the name of the internal consumer whose state describes the removal. Its delivered consumer
+// sequence is endSeq.
+func (r *longRemoval) stateName() string {
+	return store.RemovalStatePrefix + string(r.kind) + " " + r.filter
+}
+
+// hidesMessages reports whether consumers could want the messages that r removes.
+func (r *longRemoval) hidesMessages() bool {
+	return r.kind == removePurged || r.kind == removeOverLimit
+}
+
+// fitsInOneStep reports whether one step can remove n messages of the stream's average size.
+func fitsInOneStep(n uint64, st *store.State) bool { return n <= countMessagesPerStep(st) }
+
+// countMessagesPerStep returns how many messages of the stream's average size one step removes.
+func countMessagesPerStep(st *store.State) uint64 {
+	return min(max(stepBytes/(st.Bytes/max(st.Messages, 1)+1), 1), stepMessages)
+}
+
+// startRemoval stores the description of a long removal, and queues it. If the description cannot be stored, because
+// the filter is very long or the disk is full, it runs all steps at once.
+func (s *Stream) startRemoval(r *longRemoval) {
+	// The new removal covers an unfinished one with the same description.
+	s.longRemovals = slices.DeleteFunc(s.longRemovals, func(o *longRemoval) bool {
+		if o.kind != r.kind || o.filter != r.filter || o.result != nil {
+			return false
+		}
+		r.endSeq = max(r.endSeq, o.endSeq)
+		return true
+	})
+	state, err := s.storeForWrite().Consumer(r.stateName())
+	if err == nil {
+		s.Propose(state, consumer.StateChange{Kind: consumer.Reset, State: &store.ConsumerState{Delivered: store.SeqPair{Consumer: r.endSeq}}})
+	}
+	s.mustCommit = true
+	s.queueRemoval(r)
+	if err != nil {
+		s.FinishRemovals()
+	}
+}
+
+func (s *Stream) queueRemoval(r *longRemoval) {
+	r.matcher = store.NewFilter(r.filter)
+	s.longRemovals = append(s.longRemovals, r)
+	s.isRemoving.Store(true)
+}
+
+// resumeRemovals queues the long removals that the store describes.
+func (s *Stream) resumeRemovals() {
+	for _, name := range s.Messages.Consumers() {
+		rest, ok := strings.CutPrefix(name, store.RemovalStatePrefix)
+		kind, filter, _ := strings.Cut(rest, " ")
+		if !ok || !subject.Valid(filter) || slices.ContainsFunc(s.longRemovals, func(r *longRemoval) bool { return r.stateName() == name }) {
+			continue
+		}
+		if state, err := s.Messages.Consumer(name); err == nil {
+			s.queueRemoval(&longRemoval{kind: removalKind(kind), filter: filter, endSeq: state.State().Delivered.Consumer, trimsSubjects: true})
+		}
+	}
+}
+
+// hasRemovalWork reports whether continueRemovals has anything to do.
+func (s *Stream) hasRemovalWork() bool { return len(s.longRemovals) > 0 || len(s.heldCalls) > 0 }
+
+// continueRemovals runs the next step of a long removal. After the last step, it runs the calls that were held back.
+func (s *Stream) continueRemovals() {
+	if !s.hasRemovalWork() {
+		return
+	}
+	s.publisher.EndBatch()
+	runtime.Gosched() // on a single core, the connections run only if the stream yields
+	if len(s.longRemovals) > 0 {
+		s.runRemovalStep()
+	} else {
+		s.runHeldCalls()
+	}
+	s.commitTurn()
+}
+
+// runOrHoldCall runs a function from the inbox, or holds it back until the long removals have finished.
+func (s *Stream) runOrHoldCall(call func()) {
+	if s.hasRemovalWork() {
+		s.heldCalls = append(s.heldCalls, call)
+	} else {
+		call()
+	}
+}
+
+// runHeldCalls runs the calls that were held back, until one of them starts another long removal.
+func (s *Stream) runHeldCalls() {
+	s.clock.UpdateTimelines()
+	for len(s.heldCalls) > 0 && len(s.longRemovals) == 0 {
+		call := s.heldCalls[0]
+		if s.heldCalls = s.heldCalls[1:]; len(s.heldCalls) == 0 {
+			s.heldCalls = nil
+		}
+		call()
+		s.appendAcceptedMessages()
+	}
+}
+
+// drainRemovals finishes the long removals and the calls that wait for them, for a stream that stops.
+func (s *Stream) drainRemovals() {
+	for s.hasRemovalWork() {
+		s.FinishRemovals()
+		s.runHeldCalls()
+	}
+}
+
+// FinishRemovals runs all remaining steps of the long removals. A call that may have started one needs it before it reads the
+// stream. Call it on the stream's goroutine.
+func (s *Stream) FinishRemovals() {
+	for len(s.longRemovals) > 0 {
+		if r := s.longRemovals[0]; r.kind == removePurged {
+			s.purgeBefore(r.endSeq, r.filter) // this logs the filter instead of each message
+			r.nextSeq = r.endSeq
+		}
+		s.runRemovalStep()
+	}
+}
+
+// runRemovalStep runs one step of the oldest long removal.
+func (s *Stream) runRemovalStep() {
+	r := s.longRemovals[0]
+	var done bool
+	switch {
+	case r.kind == removeOverLimit:
+		done = s.lowerLimits(r)
+	case r.kind == removePurged && r.filter == ">":
+		done = s.purgeOldest(r)
+	default:
+		done = s.removeMatching(r)
+	}
+	s.notifyRemoved()
+	// Each step is an entry of its own, so that the followers work in steps too.
+	s.mustCommit = s.mustCommit || done || (s.hasStagedChanges && s.isReplicated())
+	if !done {
+		return
+	}
+	if r.kind == removePurged {
+		s.finishPurge(r)
+	}
+	s.removeStoredState(r.stateName())
+	s.longRemovals = slices.Delete(s.longRemovals, 0, 1)
+	s.isRemoving.Store(len(s.longRemovals) > 0)
+	if r.hidesMessages() {
+		for _, c := range s.consumers {
+			s.WakeConsumer(c)
+		}
+	}
+}
+
+// removeMatching runs a step that reads the messages that match r's filter in order, and removes those of r's kind. It
+// reports whether that was the last step.
+func (s *Stream) removeMatching(r *longRemoval) (done bool) {
+	if r.kind != removePurged && !s.mayRemoveUnneeded() {
+		return true
+	}
+	// A consumer whose filters have changed may still wait for an unneeded message. As after a purge, it sends no advisory.
+	s.removals.SetPurging(true)
+	defer s.removals.SetPurging(false)
+	for n, size, m := 0, 0, &s.scratch; n < stepMessages && size < stepBytes; n++ {
+		seq, err := s.Messages.Next(r.matcher, r.nextSeq, m)
+		r.skippedSome = r.skippedSome || (err != nil && !errors.Is(err, store.ErrNotFound))
+		if seq == 0 || seq >= r.endSeq {
+			return true
+		}
+		if r.nextSeq = seq + 1; err != nil {
+			continue
+		}
+		size += len(m.Header) + len(m.Payload)
+		if r.kind == removePurged || s.isUnneeded(r.kind, seq, m.Subject) {
+			s.removeMessage(seq)
+		}
+	}
+	return false
+}
+
+// isWaitingForRemoval reports whether c must not deliver, because its next message may be about to be removed.
+func (s *Stream) isWaitingForRemoval(c *consumer.Consumer) bool {
+	return slices.ContainsFunc(s.longRemovals, func(r *longRemoval) bool { return r.hidesMessages() && c.FiltersOverlap(r.filter) })
+}
+
+// settleSubject removes the messages on subj that a long removal has yet to reach. Call it before a decision that depends on
+// them. subj may contain wildcards.
+func (s *Stream) settleSubject(subj string) {
+	for _, r := range s.longRemovals {
+		switch {
+		case r.kind == removeOverLimit || !subject.Valid(subj) || !subject.Overlaps(subj, r.filter):
+		case r.kind == removePurged && subject.IsSubset(subj, r.filter):
+			s.purgeBefore(r.endSeq, subj)
+			s.notifyRemoved()
+		default:
+			s.FinishRemovals()
+			return
+		}
+	}
+}
+
+// makeRoomFor runs steps of the long removals until recs fit within the stream's limits. Otherwise the messages that are
+// about to be removed would cause the limits to remove others, or to refuse recs.
+func (s *Stream) makeRoomFor(recs []store.Record) {
+	frees := func(r *longRemoval) bool { return r.kind != removeOverLimit }
+	if len(s.longRemovals) == 0 {
+		return
+	}
+	size := uint64(0)
+	for i := range recs {
+		size += store.FileMsgBytes(len(recs[i].Subject), len(recs[i].Header), len(recs[i].Payload))
+	}
+	limits := store.Limits{MaxMsgs: s.Config().MaxMsgs, MaxBytes: s.Config().MaxBytes}
+	for slices.ContainsFunc(s.longRemovals, frees) {
+		if st := s.Messages.State(); !limits.Exceeded(store.Totals{Messages: st.Messages + uint64(len(recs)), Bytes: st.Bytes + size}) {
+			return
+		}
+		s.runRemovalStep()
+	}
+}
+
+// abandonRemovals forgets the long removals after their latest steps were rolled back. Their descriptions stay in the store.
+func (s *Stream) abandonRemovals(err error) {
+	for _, r := range s.longRemovals {
+		if r.result != nil {
+			r.result.done <- err
+		}
+	}
+	s.longRemovals = nil
+	s.isRemoving.Store(false)
+}
+
+// removalRetryDelay is how long after a failed commit the stream finishes the long removals that the store describes.
+const removalRetryDelay = time.Second
+
+// retryRemovals finishes the long removals after a failed commit. It does so in one commit, which a full disk needs to get
+// its space back.
+func (s *Stream) retryRemovals() {
+	if s.readOnlyErr.Load() != nil {
+		return
+	}
+	s.appendAcceptedMessages()
+	s.resumeRemovals()
+	s.FinishRemovals()
+	// A removal that has lost its description may have left the limits of one of its steps.
+	s.logFailure(s.setStoreLimits(layout.LimitsOf(s.Config())))
+	s.notifyRemoved()
+}

@@ -1,0 +1,417 @@
+package stream
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+const rollupHeader = "NATS/1.0\r\nNats-Rollup: sub\r\n\r\n"
+
+// newRemovalBench returns a stream on the subjects s.> that allows rollups and TTLs.
+func newRemovalBench(t *testing.T, cfg api.StreamConfig) *bench {
+	t.Helper()
+	cfg.Name, cfg.Subjects, cfg.Storage, cfg.AllowRollup, cfg.AllowMsgTTL = "S", []string{"s.>"}, api.FileStorage, true, true
+	if err := cfg.Prepare(&api.StreamEnv{Account: api.Unlimited, MaxPayload: 1 << 20}, false); err != nil {
+		t.Fatal(err)
+	}
+	b := newBench(t, &cfg)
+	b.watch = func(*core.Msg) {}
+	t.Cleanup(b.stop)
+	return b
+}
+
+// run runs one turn, in which the stream gets what the client sends in do.
+func (b *bench) run(do func()) { b.turn(action{do: func(*bench) { do() }}) }
+
+// fill publishes n messages.
+func (b *bench) fill(n int, header string, subject func(i int) string) {
+	for from := 0; from < n; from += 500 {
+		b.run(func() {
+			for i := from; i < min(from+500, n); i++ {
+				b.publish(subject(i), "", header, "x")
+			}
+		})
+	}
+}
+
+// addPushConsumer adds a consumer that delivers up to maxPending messages, which nobody acknowledges.
+func (b *bench) addPushConsumer(t *testing.T, cfg api.ConsumerConfig, maxPending int) *consumer.Consumer {
+	t.Helper()
+	cfg.AckPolicy, cfg.DeliverSubject, cfg.MaxAckPending, cfg.AckWait = api.AckExplicit, "push", maxPending, 1000*time.Hour
+	if err := cfg.Prepare(&api.ConsumerEnv{Stream: b.stream.Config()}, false); err != nil {
+		t.Fatal(err)
+	}
+	c, err := b.stream.AddConsumer(cfg.Durable, &cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.deliver()
+	return c
+}
+
+// readCounter is a store that counts reads and searches.
+type readCounter struct {
+	store.IncrementalStream
+	reads int
+}
+
+func (r *readCounter) Load(seq uint64, into *store.Record) error {
+	r.reads++
+	return r.IncrementalStream.Load(seq, into)
+}
+
+func (r *readCounter) Next(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
+	r.reads++
+	return r.IncrementalStream.Next(f, from, into)
+}
+
+func (r *readCounter) NumPending(f *store.Filter, from uint64) uint64 {
+	r.reads++
+	return r.IncrementalStream.NumPending(f, from)
+}
+
+// Removals read nothing on behalf of consumers, and allocate no more beside many pending messages or many consumers.
+func TestRemovalCostIgnoresPendingMessages(t *testing.T) {
+	const removals = 50
+	key := func(i int) string { return fmt.Sprint("s.key.", i%5) }
+	for name, c := range map[string]struct {
+		cfg    api.StreamConfig
+		remove func(b *bench)
+	}{
+		"rollup":            {remove: func(b *bench) { b.fill(removals, rollupHeader, key) }},
+		"per-subject limit": {api.StreamConfig{MaxMsgsPerSubject: 1}, func(b *bench) { b.fill(removals, "", key) }},
+		"limit":             {api.StreamConfig{MaxMsgs: 600}, func(b *bench) { b.fill(removals, "", key) }},
+		"expiry": {remove: func(b *bench) {
+			b.fill(removals, "NATS/1.0\r\nNats-TTL: 1\r\n\r\n", key)
+			<-time.After(2 * time.Second)
+			b.run(func() {})
+		}},
+		"delete": {remove: func(b *bench) {
+			b.fill(1, "", key)
+			_ = b.stream.DeleteMsg(b.stream.lastSeq, false) // the test checks that messages are removed
+		}},
+		"purge": {remove: func(b *bench) {
+			b.fill(removals, "", key)
+			b.stream.StartPurge(store.Purge{Filter: key(1)})
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			measure := func(consumers, pendingEach int) (allocs float64, reads int) {
+				synctest.Test(t, func(t *testing.T) {
+					b := newRemovalBench(t, c.cfg)
+					b.fill(200, "", func(i int) string { return fmt.Sprint("s.old.", i) })
+					b.fill(400, "", func(i int) string { return fmt.Sprintf("s.job.%d.%d", i%consumers, i) })
+					for i := range consumers {
+						b.addPushConsumer(t, api.ConsumerConfig{Durable: fmt.Sprint("C", i), FilterSubject: fmt.Sprintf("s.job.%d.*", i)}, pendingEach)
+					}
+					watcher := b.addPushConsumer(t, api.ConsumerConfig{Durable: "BEHIND", FilterSubject: "s.key.*"}, 1)
+					counter := &readCounter{IncrementalStream: b.stream.Messages}
+					b.stream.Messages, b.stream.consumerEnv.Messages = counter, counter
+					watcher.Backlog()
+					counter.reads = 0
+					allocs = testing.AllocsPerRun(2, func() { c.remove(b); watcher.Backlog() })
+					if st := counter.State(); st.Messages == st.LastSeq {
+						t.Error("no message was removed")
+					}
+					reads = counter.reads
+					if len(b.stream.runnable) > 1 && b.stream.hasManyConsumers() {
+						t.Errorf("%d consumers were woken", len(b.stream.runnable))
+					}
+				})
+				return allocs, reads
+			}
+			few, fewReads := measure(1, 1)
+			pending, pendingReads := measure(1, 400)
+			many, manyReads := measure(200, 2)
+			if max(fewReads, pendingReads, manyReads) > removals { // a few are examples for the statistics of drops
+				t.Errorf("%d reads, %d beside 400 pending messages, and %d beside 200 consumers", fewReads, pendingReads, manyReads)
+			}
+			// The lookup among many consumers allocates for each message.
+			if pending > few+10 || many > few+10+3*removals {
+				t.Errorf("%.0f allocations, but %.0f beside 400 pending messages, and %.0f beside 200 consumers", few, pending, many)
+			}
+		})
+	}
+}
+
+// Whatever removes messages, each consumer's counts are those that a new count gives, and nothing removed stays pending.
+func TestConsumersFollowRemovals(t *testing.T) {
+	from, to := testutil.SeedRange(20)
+	for seed := from; seed < to; seed++ {
+		synctest.Test(t, func(t *testing.T) {
+			rng := rand.New(rand.NewPCG(seed, 49))
+			b := newRemovalBench(t, api.StreamConfig{
+				MaxMsgs: int64(20 + rng.IntN(60)), MaxMsgsPerSubject: int64(rng.IntN(5)), SubjectDeleteMarkerTTL: time.Duration(rng.IntN(2)) * time.Second,
+			})
+			subj := func(int) string { return fmt.Sprintf("s.%d.%d", rng.IntN(3), rng.IntN(4)) }
+			filters := [][]string{{"s.>"}, {"s.0.*"}, {"s.1.1"}, {"s.*.2"}, {"s.2.*", "s.1.3"}}
+			b.fill(30, "", subj)
+			for i := range []int{6, 140}[seed%2] {
+				cfg := api.ConsumerConfig{Durable: fmt.Sprint("C", i), FilterSubjects: filters[i%len(filters)]}
+				if i%3 == 2 {
+					cfg.DeliverPolicy = api.DeliverLastPerSubject
+				}
+				b.addPushConsumer(t, cfg, 1+rng.IntN(8))
+			}
+			for step := range 60 {
+				s := b.stream
+				switch rng.IntN(8) {
+				case 0:
+					b.fill(1+rng.IntN(3), rollupHeader, subj)
+				case 1:
+					b.fill(1+rng.IntN(5), "NATS/1.0\r\nNats-TTL: 2\r\n\r\n", subj)
+				case 2:
+					_ = s.DeleteMsg(s.lastSeq-uint64(rng.IntN(20)), false) // the message may be gone already
+				case 3:
+					s.StartPurge(store.Purge{Filter: []string{"", "s.0.*", subj(0)}[rng.IntN(3)], Keep: uint64(rng.IntN(3) * 5)})
+				case 4:
+					c := s.Consumer(fmt.Sprint("C", rng.IntN(2)))
+					next := *c.Config()
+					next.FilterSubjects = filters[rng.IntN(len(filters))]
+					if err := s.UpdateConsumer(c, &next); err != nil {
+						t.Fatal(err)
+					}
+				default:
+					b.fill(1+rng.IntN(15), "", subj)
+				}
+				<-time.After(time.Second)
+				b.run(func() {})
+				if err := checkConsumerCounts(s); err != nil {
+					t.Fatalf("seed %d, step %d: %v", seed, step, err)
+				}
+				b.deliver()
+			}
+		})
+	}
+}
+
+func checkConsumerCounts(s *Stream) (err error) {
+	for _, c := range s.consumers {
+		c.State().EachPending(func(p store.Pending) bool {
+			if missing := s.Messages.Load(p.StreamSeq, &s.scratch); missing != nil {
+				err = fmt.Errorf("%s waits for message %d: %w", c.Name(), p.StreamSeq, missing)
+			}
+			return true
+		})
+		kept := c.Info().NumPending
+		if c.Config().DeliverPolicy == api.DeliverLastPerSubject {
+			continue // a new list could have older messages in the place of removed ones
+		}
+		if want := s.Messages.NumPending(store.NewFilter(c.Filters()...), c.NextSeq()); kept != want {
+			err = fmt.Errorf("%s has num_pending %d, want %d", c.Name(), kept, want)
+		}
+	}
+	return err
+}
+
+// longRemovalCase is a removal from a stream whose messages alternate between s.a.N and s.b.N, for N up to 9.
+type longRemovalCase struct {
+	cfg   api.StreamConfig
+	start func(t *testing.T, s *Stream) *PurgeResult
+	want  uint64 // the number of messages that are left
+	size  int    // the number of messages before, if not longRemovalSize
+}
+
+const longRemovalSize = 6 * stepMessages
+
+func purgeCase(p store.Purge, want uint64, size int) longRemovalCase {
+	return longRemovalCase{start: func(_ *testing.T, s *Stream) *PurgeResult { return s.StartPurge(p) }, want: want, size: size}
+}
+
+func limitCase(change func(c *api.StreamConfig), want uint64) longRemovalCase {
+	return longRemovalCase{want: want, start: func(t *testing.T, s *Stream) *PurgeResult {
+		next := *s.Config()
+		change(&next)
+		if !s.isReplicated() {
+			if err := s.SaveConfig(&next); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := s.Reconfigure(&next); err != nil {
+			t.Fatal(err)
+		}
+		return nil
+	}}
+}
+
+var longRemovalCases = map[string]longRemovalCase{
+	"filter":            purgeCase(store.Purge{Filter: "s.a.*"}, longRemovalSize/2, 0),
+	"filter and keep":   purgeCase(store.Purge{Filter: "s.a.*", Keep: 7}, longRemovalSize/2+7, 0),
+	"seq":               purgeCase(store.Purge{Seq: 18*stepMessages - 99}, 100, 18*stepMessages),
+	"max_msgs":          limitCase(func(c *api.StreamConfig) { c.MaxMsgs = 100 }, 100),
+	"max_bytes":         limitCase(func(c *api.StreamConfig) { c.MaxBytes = 100 * int64(store.FileMsgBytes(5, 0, 1)) }, 100),
+	"per-subject limit": limitCase(func(c *api.StreamConfig) { c.MaxMsgsPerSubject = 3 }, 60),
+	"interest": {cfg: api.StreamConfig{Retention: api.InterestRetention}, want: longRemovalSize / 2, start: func(t *testing.T, s *Stream) *PurgeResult {
+		if err := s.DeleteConsumer(s.Consumer("A")); err != nil {
+			t.Fatal(err)
+		}
+		return nil
+	}},
+}
+
+func alternatingSubject(i int) string { return fmt.Sprintf("s.%c.%d", 'a'+i%2, i/2%10) }
+
+// newFilledBench returns the stream of a longRemovalCase. Its consumers A and B have one pending message each.
+func newFilledBench(t *testing.T, c longRemovalCase) *bench {
+	t.Helper()
+	b := newRemovalBench(t, c.cfg)
+	b.addPushConsumer(t, api.ConsumerConfig{Durable: "A", FilterSubject: "s.a.*"}, 1)
+	b.addPushConsumer(t, api.ConsumerConfig{Durable: "B", FilterSubject: "s.b.*"}, 1)
+	b.fill(max(c.size, longRemovalSize), "", alternatingSubject)
+	b.deliver()
+	return b
+}
+
+// finishSteps runs the remaining steps of the long removals, and checks their size and the result.
+func (b *bench) finishSteps(t *testing.T, want uint64) {
+	t.Helper()
+	s := b.stream
+	for s.hasRemovalWork() {
+		before := s.Messages.State().Messages
+		s.continueRemovals()
+		if n := before - s.Messages.State().Messages; n > 8*stepMessages || (n > stepMessages && s.lastSeq <= longRemovalSize+2) {
+			t.Fatalf("one step has removed %d messages", n)
+		}
+	}
+	if err := errors.Join(b.commit(), checkConsumerCounts(s)); err != nil {
+		t.Fatal(err)
+	}
+	for _, replica := range append(b.replicas[:], s) {
+		if replica == nil {
+			continue
+		}
+		if got := replica.Messages.State().Messages; got != want {
+			t.Errorf("%d messages are left, want %d", got, want)
+		}
+		if names := replica.Messages.Consumers(); slices.ContainsFunc(names, store.IsSourceCursor) {
+			t.Errorf("the store still has %q", names)
+		}
+	}
+}
+
+// A long removal serves publishes between its steps, and a request sees the stream only after the last step.
+func TestLongRemovalGoesInSteps(t *testing.T) {
+	for name, c := range longRemovalCases {
+		t.Run(name, func(t *testing.T) {
+			b := newFilledBench(t, c)
+			s, want := b.stream, c.want
+			var result *PurgeResult
+			b.run(func() { b.call(func() { result = c.start(t, s) }) })
+			var recorded uint64 // with the request, for a later leader's response
+			if result != nil {
+				recorded = result.NumPurged()
+			}
+			s.continueRemovals()
+			acks, seen := 0, uint64(0)
+			b.watch = func(m *core.Msg) {
+				if strings.Contains(string(m.Payload()), `"seq"`) {
+					acks++
+				}
+			}
+			b.run(func() {
+				b.call(func() { seen = s.Messages.State().Messages })
+				b.publish("s.b.1", "_INBOX.1", "", "x")
+			})
+			if acks != 1 || seen != 0 || len(s.longRemovals) == 0 || s.isStoreCommitted() {
+				t.Fatalf("during %d removals, %d publishes were acknowledged and a request saw %d messages", len(s.longRemovals), acks, seen)
+			}
+			if s.Config().MaxMsgs <= 0 && s.Config().MaxBytes <= 0 && s.Config().MaxMsgsPerSubject <= 0 {
+				want++
+			}
+			if b.finishSteps(t, want); seen != want {
+				t.Errorf("the request saw %d messages, want %d", seen, want)
+			}
+			if result == nil {
+				return
+			}
+			if n, err := result.Wait(); err != nil || n != s.lastSeq-want || recorded != n {
+				t.Errorf("purged %d, recorded %d, %v; want %d", n, recorded, err, s.lastSeq-want)
+			}
+		})
+	}
+}
+
+// A long removal that has begun is finished after a crash, and by another leader.
+func TestLongRemovalIsResumed(t *testing.T) {
+	for name, c := range longRemovalCases {
+		begin := func(t *testing.T, b *bench) {
+			b.run(func() { b.call(func() { c.start(t, b.stream) }) })
+			b.stream.continueRemovals()
+			if err := b.commit(); err != nil || len(b.stream.longRemovals) == 0 {
+				t.Fatalf("%d removals are unfinished, %v", len(b.stream.longRemovals), err)
+			}
+		}
+		t.Run(name+"/crash", func(t *testing.T) {
+			b := newFilledBench(t, c)
+			begin(t, b)
+			b.stream.Sync()
+			after := newBenchOn(t, b.disk.FS.(*vfs.Mem).Crash(rand.New(rand.NewPCG(1, 2))), b.stream.Config())
+			defer after.stop()
+			if err := after.stream.RecoverConsumers(); err != nil {
+				t.Fatal(err)
+			}
+			after.stream.ResumeAfterRecovery()
+			after.finishSteps(t, c.want)
+		})
+		t.Run(name+"/leader", func(t *testing.T) {
+			b := newFilledBench(t, c)
+			b.replicate(t)
+			begin(t, b)
+			b.stream.continueRemovals() // this step is rolled back
+			if err := b.stepDownAndElect(true); err != nil {
+				t.Fatal(err)
+			}
+			b.finishSteps(t, c.want)
+		})
+	}
+}
+
+// To a publish between its steps, a purge has already happened.
+func TestPublishDuringPurge(t *testing.T) {
+	b := newFilledBench(t, longRemovalCase{cfg: api.StreamConfig{MaxMsgs: longRemovalSize}})
+	s := b.stream
+	b.run(func() { b.call(func() { s.StartPurge(store.Purge{Filter: "s.a.*"}) }) })
+	b.fill(1, "", alternatingSubject) // the full stream must not make room by removing the first message on s.b.0
+	b.fill(1, "NATS/1.0\r\nNats-Expected-Last-Subject-Sequence: 0\r\n\r\n", func(int) string { return "s.a.9" })
+	delivered := s.Consumer("A").State().Delivered
+	if b.deliver(); len(s.longRemovals) == 0 || s.Consumer("A").State().Delivered != delivered {
+		t.Errorf("during %d removals, the consumer went from %v to %v", len(s.longRemovals), delivered, s.Consumer("A").State().Delivered)
+	}
+	b.finishSteps(t, longRemovalSize/2+2)
+	if b.deliver(); s.Consumer("A").State().Delivered.Stream != longRemovalSize+1 || s.Messages.State().FirstSeq != 2 {
+		t.Errorf("the consumer is at %v, and the stream begins at %d", s.Consumer("A").State().Delivered, s.Messages.State().FirstSeq)
+	}
+}
+
+// A purge that a full disk interrupts fails, holds nothing back, and is finished once the disk has space.
+func TestFullDiskDuringPurge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newFilledBench(t, longRemovalCase{})
+		s := b.stream
+		var result *PurgeResult
+		b.run(func() { b.call(func() { result = s.StartPurge(store.Purge{Filter: "s.a.*"}) }) })
+		s.continueRemovals()
+		b.setDiskFull(true)
+		b.send("s.b.0", "", "refused")
+		if _, err := result.Wait(); !errors.Is(err, store.ErrFull) || s.hasRemovalWork() {
+			t.Fatalf("the purge has ended with %v, and %d removals are unfinished", err, len(s.longRemovals))
+		}
+		b.setDiskFull(false)
+		<-time.After(2 * removalRetryDelay)
+		b.run(func() {})
+		b.finishSteps(t, longRemovalSize/2)
+	})
+}

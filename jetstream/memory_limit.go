@@ -1,0 +1,41 @@
+package jetstream
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// memoryWarningInterval is the least time between two warnings that streams refuse messages for lack of memory.
+const memoryWarningInterval = time.Minute
+
+// spikeBytesPerSubject is the memory that a store needs for each subject while it copies its subject table, to grow it or to
+// write a checkpoint.
+const spikeBytesPerSubject = 96
+
+// memoryWarnedAt is the time of the last such warning, in Unix nanoseconds. All servers of a process share one heap.
+var memoryWarnedAt atomic.Int64
+
+// LacksMemory reports whether a stream must refuse messages so that the process stays within its container's limit.
+// Memory streams refuse first, which keeps file streams working. It implements stream.memoryHost.
+func (acc *account) LacksMemory(c *api.StreamConfig) bool {
+	if !memlimit.IsLimited() {
+		return false
+	}
+	var spikeBytes int64
+	if s := acc.stream(c.Name); s != nil {
+		spikeBytes = int64(s.Messages.State().Subjects) * spikeBytesPerSubject
+	}
+	isFull := memlimit.IsExhausted(spikeBytes) || (!isOnDisk(c) && memlimit.IsShort())
+	if !isFull {
+		return false
+	}
+	now, last := time.Now().UnixNano(), memoryWarnedAt.Load()
+	if now-last > int64(memoryWarningInterval) && memoryWarnedAt.CompareAndSwap(last, now) {
+		acc.engine.log.Warnf("JetStream stream '%s > %s' refuses messages, since the container's memory is nearly full: "+
+			"purge or delete streams, or raise the memory limit", acc.name, c.Name)
+	}
+	return true
+}

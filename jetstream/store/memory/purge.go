@@ -1,0 +1,95 @@
+package memory
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/subjects"
+)
+
+// Purge implements store.Stream.
+func (s *Store) Purge(p store.Purge) (uint64, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return 0, store.ErrClosed
+	}
+	before, below := s.totals.Messages, s.purgeBound(p)
+	s.removals.SetPurging(true)
+	defer s.removals.SetPurging(false)
+	switch all := p.Filter == "" || p.Filter == ">"; {
+	case all && below == s.next:
+		s.removeAll()
+	case all:
+		s.removeBelow(below)
+	default:
+		for id := range subjects.NewMatcher([]string{p.Filter}).MatchingIDs(&s.subjectTable) {
+			s.purgeSubject(id, below)
+		}
+	}
+	return before - s.totals.Messages, nil
+}
+
+// removeAll removes all messages without visiting them.
+func (s *Store) removeAll() {
+	s.removals.AddUnlisted(s.next - 1)
+	s.subjectTable.Reset()
+	s.blocks, s.seqsBySubject, s.ttls = map[uint64]*block{}, nil, nil
+	s.totals, s.firstLiveSeq = store.Totals{}, s.next
+}
+
+// PurgeBound implements store.Stream.
+func (s *Store) PurgeBound(p store.Purge) uint64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.purgeBound(p)
+}
+
+func (s *Store) purgeBound(p store.Purge) uint64 {
+	switch {
+	case p.Keep >= s.totals.Messages && p.Keep > 0:
+		return s.firstLiveSeq
+	case p.Keep > 0 && (p.Filter == "" || p.Filter == ">"):
+		return s.findNthNewest(p.Keep)
+	case p.Keep > 0:
+		return s.findNthNewestMatch(p.Filter, p.Keep)
+	case p.Seq > 0:
+		return min(p.Seq, s.next)
+	}
+	return s.next
+}
+
+// findNthNewest returns the sequence of the nth newest message, which must exist.
+func (s *Store) findNthNewest(n uint64) uint64 {
+	for _, number := range slices.Backward(slices.Sorted(maps.Keys(s.blocks))) {
+		have := uint64(s.blocks[number].numLive)
+		if have < n {
+			n -= have
+			continue
+		}
+		seq := s.firstLive(number * messagesPerBlock)
+		for range have - n {
+			seq = s.firstLive(seq + 1)
+		}
+		return seq
+	}
+	return s.firstLiveSeq
+}
+
+// findNthNewestMatch returns the sequence of the nth newest message that matches filter, or the first sequence if there
+// are fewer.
+func (s *Store) findNthNewestMatch(filter string, n uint64) uint64 {
+	var seqs []uint64
+	for id := range subjects.NewMatcher([]string{filter}).MatchingIDs(&s.subjectTable) {
+		if int(id) < len(s.seqsBySubject) {
+			live := s.seqsBySubject[id].seqs[s.seqsBySubject[id].head:]
+			seqs = append(seqs, live[len(live)-int(min(n, uint64(len(live)))):]...)
+		}
+	}
+	if uint64(len(seqs)) < n {
+		return s.firstLiveSeq
+	}
+	slices.Sort(seqs)
+	return seqs[uint64(len(seqs))-n]
+}

@@ -1,0 +1,83 @@
+package mqtt
+
+// This file keeps a subscription's messages in order, and free of duplicates, when deliveries or acknowledgements are lost
+// with the stream's leader or with a link.
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/mqtt/internal/packet"
+)
+
+var errDeliveryLost = packet.NewError(packet.UnspecifiedError, "a delivery was lost between servers: reconnect to receive the messages in order")
+
+// storedID identifies a stored message. The sequence alone does not, because a stream that has lost its latest messages
+// assigns their sequences again.
+type storedID struct {
+	seq  uint64
+	time uint64 // in Unix nanoseconds; 0 if it is unknown
+}
+
+// consumerProgress is what a connection knows of the deliveries of one consumer.
+type consumerProgress struct {
+	lastConsumerSeq uint64   // of the latest delivery, or 0 before the first
+	newest          storedID // the latest message in the stream's order that has been delivered
+	isRestarting    bool     // deliveries are ignored until restartConsumer has finished
+
+	// The messages that the client has acknowledged, in two generations that are sorted by sequence. The consumer
+	// delivers such a message again if the acknowledgement is lost or late.
+	finished, finishedEarlier []storedID
+	finishedSince             time.Time
+}
+
+func compareSeq(id storedID, seq uint64) int { return cmp.Compare(id.seq, seq) }
+
+// addFinished remembers an acknowledged message for at least AckWait, or until MaxAckPending others have followed.
+func (g *consumerProgress) addFinished(id storedID, set *Settings) {
+	if now := time.Now(); len(g.finished) >= set.MaxAckPending || now.Sub(g.finishedSince) > set.AckWait {
+		g.finished, g.finishedEarlier, g.finishedSince = nil, g.finished, now
+	}
+	i, _ := slices.BinarySearchFunc(g.finished, id.seq, compareSeq)
+	g.finished = slices.Insert(g.finished, i, id)
+}
+
+func (g *consumerProgress) isFinished(id storedID) bool {
+	has := func(list []storedID) bool {
+		i, found := slices.BinarySearchFunc(list, id.seq, compareSeq)
+		return found && (list[i].time == id.time || list[i].time == 0)
+	}
+	return has(g.finished) || has(g.finishedEarlier)
+}
+
+// isBehind reports whether a later message than id has been delivered.
+func (g *consumerProgress) isBehind(id storedID) bool {
+	return id.seq < g.newest.seq && id.time <= g.newest.time
+}
+
+// restartConsumer makes the consumer of s deliver all its unacknowledged messages again, in order, as for a resumed session.
+// A lost delivery would otherwise be repeated only after AckWait, behind newer messages.
+func (c *Conn) restartConsumer(s *subscription, name string) {
+	c.sessionMu.Lock()
+	defer c.sessionMu.Unlock()
+	if c.isClosing() || s.consumer != name {
+		return
+	}
+	a, config := c.account, c.session.Consumers[s.key()]
+	c.removeInternalSub(&s.binding)
+	info, err := a.messages.loadUnboundConsumer(name)
+	if err == nil && (info.PushBound || c.isClosing()) {
+		err = errDeliveryLost
+	}
+	if err == nil {
+		err = a.redirectConsumer(config, info)
+	}
+	if err != nil {
+		c.fail(errDeliveryLost)
+		return
+	}
+	c.withLockIfOpen(func(*core.Publisher) { s.progress.isRestarting, s.progress.lastConsumerSeq = false, 0 })
+	c.bindConsumer(s, config)
+}

@@ -1,0 +1,49 @@
+package mqtt
+
+// This file applies the permissions of a leafnode connection to the stored copies of messages, if the streams are behind
+// that connection. A subject that may not cross it is served as in an account without JetStream.
+
+import (
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
+)
+
+// errCopyDenied is the result of a write that the permissions keep on this server. isNoJetStream is true for it.
+var errCopyDenied = &apiError{Code: codeNotEnabled, Description: "the leafnode connection to the streams denies the subject"}
+
+// storedCopyAccess reports whether this server may store copies of the messages on subj, and whether it may read them.
+func (a *account) storedCopyAccess(subj []byte) (mayWrite, mayRead bool) {
+	domain := a.streamDomain.Load()
+	if domain == nil || !a.server.settings.Load().IsSpoke {
+		return true, true
+	}
+	return a.core.StoredCopyAccess(*domain, subj)
+}
+
+// mayReadCopy reports whether a stored message on subj may be sent to this server's clients.
+func (a *account) mayReadCopy(subj []byte) bool {
+	_, mayRead := a.storedCopyAccess(subj)
+	return mayRead
+}
+
+// getsStoredCopy reports whether m has a stored copy that can reach this server.
+func (c *Conn) getsStoredCopy(p *core.Publisher, to *core.Subscription, m *core.Msg) bool {
+	if !hasStoredCopy(p, to, m) {
+		return false
+	}
+	mayWrite, mayRead := c.account.storedCopyAccess(m.Subject)
+	return mayRead && (mayWrite || m.From.IsSpoke())
+}
+
+// mayWriteCopy reports whether this server may send a write with the given subject to the streams.
+func (a *account) mayWriteCopy(streamSubject []byte) bool {
+	subj, _ := reserved.Carried(streamSubject)
+	if subj == nil {
+		return true
+	}
+	mayWrite, _ := a.storedCopyAccess(subj)
+	if !mayWrite {
+		a.warnf("a message on %.128q is delivered but not stored: %v", subj, errCopyDenied)
+	}
+	return mayWrite
+}

@@ -1,0 +1,72 @@
+package server
+
+import (
+	"crypto/tls"
+	"net/url"
+	"slices"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/auth"
+	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+)
+
+// loopbackUserName is how the log and monitoring show the auth.LoopbackUser.
+const loopbackUserName = "loopback"
+
+// buildLoopbackUser sets r.LoopbackUser if the options ask for it and configure no authentication. [D-27]
+func (s *Server) buildLoopbackUser(r *auth.Rules, opts *Options) error {
+	if opts.IsLocalClient == nil || opts.NoSystemAccount || r.RequiresAuth() || authenticatesClients(opts) || authenticatesLeafnodes(opts) {
+		return nil
+	}
+	// The routes and gateways of a sandbox have a generated password, and lead only to the other servers of the sandbox.
+	if authenticatesServers(opts) && !s.isInSandbox() {
+		return nil
+	}
+	permissions, err := access.NewPermissions(access.Rules{
+		PublishAllow:   []string{watch.RequestSubject("*"), "$SYS.REQ.SERVER.*.EXPLAIN"},
+		SubscribeAllow: []string{watch.ResultPrefix + "*", "_INBOX.>"},
+	})
+	if err != nil {
+		return err
+	}
+	r.LoopbackUser = &auth.LoopbackUser{
+		User:        auth.User{Name: loopbackUserName, Account: s.broker.Account(opts.SystemAccount), Permissions: permissions},
+		ClientNames: []string{watch.ClientName, explain.ClientName},
+		IsLocal:     opts.IsLocalClient,
+	}
+	return nil
+}
+
+// authenticatesClients reports whether clients are authenticated in a way that auth.Rules.RequiresAuth does not cover.
+func authenticatesClients(o *Options) bool {
+	delegates := hasOperators(o) || o.AuthCallout != nil || len(o.TrustedProxies) > 0
+	listenerHasCredentials := o.Websocket.Username != "" || o.Websocket.Token != "" || o.MQTT.Username != "" || o.MQTT.Token != ""
+	return delegates || listenerHasCredentials ||
+		slices.ContainsFunc([]*tls.Config{o.TLSConfig, o.Websocket.TLSConfig, o.MQTT.TLSConfig}, requestsCertificate)
+}
+
+// authenticatesLeafnodes reports whether leafnode connections have credentials, in either direction.
+func authenticatesLeafnodes(o *Options) bool {
+	l := &o.LeafNode
+	return l.Username != "" || l.Nkey != "" || len(l.Users) > 0 || requestsCertificate(l.TLSConfig) ||
+		slices.ContainsFunc(l.Remotes, func(r *conf.RemoteLeafOpts) bool {
+			return r.Credentials != "" || r.Nkey != "" || r.TLSConfig != nil || haveCredentials(r.URLs)
+		})
+}
+
+// authenticatesServers reports whether routes or gateways have credentials. With TLS, they always verify certificates.
+func authenticatesServers(o *Options) bool {
+	routes := len(o.Cluster.Users()) > 0 || o.Cluster.TLSConfig != nil || haveCredentials(o.Routes)
+	inboundGateways := len(o.Gateway.Users()) > 0 || o.Gateway.TLSConfig != nil
+	return routes || inboundGateways || slices.ContainsFunc(o.Gateway.Gateways, func(g *conf.RemoteGatewayOpts) bool {
+		return g.TLSConfig != nil || haveCredentials(g.URLs)
+	})
+}
+
+func requestsCertificate(c *tls.Config) bool { return c != nil && c.ClientAuth != tls.NoClientCert }
+
+func haveCredentials(urls []*url.URL) bool {
+	return slices.ContainsFunc(urls, func(u *url.URL) bool { return u.User != nil })
+}

@@ -1,0 +1,19 @@
+package server
+
+import "github.com/midge-nats/midge/internal/sandbox"
+
+// NewSimulatedServer is like NewServer, but the server runs on a simulated machine. It exists for midge's own tests.
+// Other modules cannot create such a machine.
+func NewSimulatedServer(opts *Options, m *sandbox.Machine) (*Server, error) {
+	s, err := newServer(opts, nil, m.Disk)
+	if err != nil {
+		return nil, err
+	}
+	m.Kill = s.kill
+	m.PauseRaft = func(isPaused bool) {
+		if e := s.jetstream.Load(); e != nil && e.Node() != nil {
+			e.Node().PauseTicks(isPaused)
+		}
+	}
+	return s, nil
+}

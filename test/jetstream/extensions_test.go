@@ -1,0 +1,107 @@
+package jetstream_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// requestText returns the response to an API request, which asks for midge's own members if extensions is set.
+func (s *jsCluster) requestText(nc *nats.Conn, subject, body string, extensions bool) (text string) {
+	s.t.Helper()
+	request := &nats.Msg{Subject: api.Prefix + subject, Data: []byte(body)}
+	if extensions {
+		request.Header = nats.Header{api.ExtensionsHeader: {"true"}}
+	}
+	s.await("a response to "+subject, func() error {
+		m, err := nc.RequestMsg(request, clientTimeout)
+		if err == nil {
+			text = string(m.Data)
+		}
+		return err
+	})
+	return text
+}
+
+// requestWithExtensions is like request, but asks for midge's own members.
+func (s *jsCluster) requestWithExtensions(nc *nats.Conn, subject string) *apiResponse {
+	s.t.Helper()
+	a := new(apiResponse)
+	check(s.t, json.Unmarshal([]byte(s.requestText(nc, subject, "", true)), a))
+	return a
+}
+
+// While a stream lacks a replica, each response that describes it says why only on request, whichever server the client is
+// connected to and whichever responds. [J-151] [JC-14]
+func TestDetailIsSentOnRequest(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 3, 0)
+	s.stop(2)
+	const (
+		stream   = `{"name":"S","num_replicas":3}`
+		consumer = `{"stream_name":"S","config":{"durable_name":"C"}}`
+	)
+	s.await("a stream on two of three", func() error {
+		_, err := s.clients[0].CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 3})
+		return err
+	})
+	s.awaitDetail(s.conns[0], "S", "N3: the server is offline")
+	for _, c := range [][2]string{
+		{"STREAM.INFO.S", ""}, {"STREAM.LIST", ""}, {"STREAM.UPDATE.S", stream}, {"STREAM.CREATE.S", stream},
+		{"CONSUMER.CREATE.S.C", consumer}, {"CONSUMER.INFO.S.C", ""}, {"CONSUMER.LIST.S", ""}, {"CONSUMER.RESET.S.C", ""},
+	} {
+		for _, nc := range s.conns[:2] {
+			for _, asked := range []bool{false, true} {
+				text := s.requestText(nc, c[0], c[1], asked)
+				if !strings.Contains(text, `"desired":`) || strings.Contains(text, `"detail":`) != asked {
+					t.Errorf("%s, extensions %v: %s", c[0], asked, text)
+				}
+			}
+		}
+	}
+	if d := s.readJszStreams(s.servers[indexOf(s.request(s.conns[0], "STREAM.INFO.S", "").Cluster.Leader)])[0].Cluster.Desired; d == nil || d.Status.Detail == "" {
+		t.Errorf("/jsz has %+v", d)
+	}
+}
+
+func (s *jsCluster) readJszStreams(srv harness.Server) []*api.StreamDetail {
+	var page api.Jsz
+	harness.GetJSON(s.t, srv, "/jsz?acc=A&streams=true", &page)
+	return page.Details[0].Streams
+}
+
+// A server of a release that always sends midge's own members passes the header on to an upgraded server, and ignores it
+// itself. [J-151]
+func TestExtensionsBesideAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	s := &jsCluster{t: t, dirs: []string{t.TempDir(), t.TempDir()}, servers: make([]harness.Server, 2)}
+	s.servers[0] = harness.StartMidgeRelease(t, "e9111b00", s.config(0)+"server_tags: [OLD]")
+	s.servers[1] = harness.StartEmbedded(t, s.config(1)+"server_tags: [NEW]")
+	for _, srv := range s.servers {
+		s.conns = append(s.conns, harness.Connect(t, srv, nats.UserInfo("a", "a")))
+	}
+	for i, name := range []string{"NEW", "OLD"} { // each through the other server
+		s.await("the stream "+name, func() error {
+			if a := s.request(s.conns[i], "STREAM.CREATE."+name, fmt.Sprintf(`{"name":%[1]q,"placement":{"tags":[%[1]q]}}`, name)); a.Error != nil {
+				return a.Error
+			}
+			return nil
+		})
+	}
+	for _, nc := range s.conns {
+		for _, asked := range []bool{false, true} {
+			for name, want := range map[string]bool{"NEW": asked, "OLD": true} {
+				if text := s.requestText(nc, "STREAM.INFO."+name, "", asked); strings.Contains(text, `"sync":`) != want {
+					t.Errorf("%s, extensions %v: %s", name, asked, text)
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,301 @@
+// Package network tests whole JetStream servers on thin, long and silent links. The network, the disks and the clock are
+// simulated, so the tests can measure how well a link is used.
+package network
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/dev/simnet"
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/sandbox"
+	"github.com/midge-nats/midge/jetstream/vfs"
+	"github.com/midge-nats/midge/server"
+)
+
+const (
+	routePort      = 6222
+	requestTimeout = 5 * time.Second // as in nats.go's JetStream API
+	pollInterval   = 20 * time.Millisecond
+)
+
+// object is a JSON object.
+type object = map[string]any
+
+// cluster is a number of servers, which may also form several clusters. It must be used in a synctest bubble.
+type cluster struct {
+	t     *testing.T
+	net   *simnet.Network
+	nodes []*node
+}
+
+// node is a server, with a client in its process. Each server has its name as a tag.
+type node struct {
+	*cluster
+	name, ip, dir string
+	config        string // if not empty, replaces the usual options; see newSystem
+	disk          *vfs.Mem
+	received      atomic.Int64 // the bytes that the server has read from its routes
+	metaLeaders   atomic.Int64 // how often the server has logged that it found the meta leader
+
+	server  *server.Server // nil while it is stopped
+	machine sandbox.Machine
+	client  *nats.Conn
+}
+
+// newCluster starts a cluster of three servers.
+func newCluster(t *testing.T) *cluster { return newSystem(t, "", "", "") }
+
+// newSystem starts a server for each configuration. Server i is called n<i>, and has the address 10.0.0.<i>, from 1.
+func newSystem(t *testing.T, configs ...string) *cluster {
+	c := &cluster{t: t, net: simnet.New()}
+	for i, config := range configs {
+		name := fmt.Sprint("n", i+1)
+		c.nodes = append(c.nodes, &node{
+			cluster: c, name: name, ip: fmt.Sprint("10.0.0.", i+1), dir: filepath.Join(t.TempDir(), name), config: config, disk: vfs.NewMem(),
+		})
+	}
+	t.Cleanup(func() {
+		for _, n := range c.nodes {
+			n.stop()
+		}
+		time.Sleep(2 * time.Minute) // of fake time, in which the last goroutines end
+	})
+	var starting sync.WaitGroup
+	for _, n := range c.nodes {
+		starting.Go(n.start)
+	}
+	starting.Wait()
+	for _, n := range c.nodes {
+		c.await("a healthy "+n.name, time.Minute, func() bool { return n.getPage("/healthz").Code == http.StatusOK })
+	}
+	return c
+}
+
+func (n *node) options() (*server.Options, error) {
+	if n.config != "" {
+		o, _, err := conf.Parse(strings.ReplaceAll(n.config, "@IP", n.ip), n.name)
+		return o, err
+	}
+	unlimited := &conf.JetStreamLimits{
+		MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1,
+	}
+	app, sys := &conf.Account{Name: "APP", JetStream: unlimited}, &conf.Account{Name: "SYS"}
+	o := &server.Options{
+		Cluster: conf.ClusterOpts{Name: "C", Host: n.ip, Port: routePort}, MaxPayload: 4 << 20,
+		JetStream: true, JetStreamMaxMemory: 1 << 30, JetStreamMaxStore: 1 << 30,
+		Accounts: []*conf.Account{app, sys}, SystemAccount: sys.Name, Users: []*conf.User{{Username: "app", Password: "x", Account: app}},
+	}
+	for _, other := range n.nodes {
+		o.Routes = append(o.Routes, &url.URL{Scheme: "nats", Host: fmt.Sprintf("%s:%d", other.ip, routePort)})
+	}
+	return o, nil
+}
+
+func (n *node) start() {
+	o, err := n.options()
+	if err != nil {
+		n.t.Error(err)
+		return
+	}
+	o.ServerName, o.Tags, o.StoreDir = n.name, []string{n.name}, n.dir
+	o.Host, o.DontListen, o.Network = n.ip, true, countingHost{n.net.Host(n.ip), &n.received}
+	n.machine = sandbox.Machine{Disk: n.disk}
+	s, err := server.NewSimulatedServer(o, &n.machine)
+	if err != nil {
+		n.t.Error(err)
+		return
+	}
+	s.SetLogger(&testutil.Log{OnLine: func(line string) {
+		if strings.Contains(line, "is the meta leader") {
+			n.metaLeaders.Add(1)
+		}
+	}}, false, false)
+	s.Start()
+	n.server = s
+	if n.client, err = nats.Connect("", nats.InProcessServer(s), nats.UserInfo("app", "x"), nats.NoReconnect()); err != nil {
+		n.t.Error(err)
+	}
+}
+
+func (n *node) stop() {
+	if n.server != nil {
+		n.client.Close()
+		n.server.Shutdown()
+		n.server = nil
+	}
+}
+
+// limitLinks gives all links to and from the server a rate and a round trip.
+func (n *node) limitLinks(bytesPerSecond int, roundTrip time.Duration) {
+	shape := simnet.Shape{Delay: roundTrip / 2, BytesPerSecond: bytesPerSecond}
+	for _, other := range n.nodes {
+		n.net.Limit(n.ip, other.ip, shape)
+		n.net.Limit(other.ip, n.ip, shape)
+	}
+}
+
+// freeze stops the server's links and its Raft clock until thaw is called.
+func (n *node) freeze() (thaw func()) {
+	n.machine.PauseRaft(true)
+	end := n.net.Freeze(n.ip)
+	return func() {
+		end()
+		n.machine.PauseRaft(false)
+	}
+}
+
+func (n *node) getPage(path string) *httptest.ResponseRecorder {
+	page := httptest.NewRecorder()
+	n.server.MonitorHandler().ServeHTTP(page, httptest.NewRequestWithContext(n.t.Context(), http.MethodGet, path, nil))
+	return page
+}
+
+// countMessages returns the number of messages in all replicas on the server.
+func (n *node) countMessages() int {
+	var jsz struct{ Messages int }
+	if err := json.Unmarshal(n.getPage("/jsz").Body.Bytes(), &jsz); err != nil {
+		n.t.Fatal(err)
+	}
+	return jsz.Messages
+}
+
+// response has the fields of JetStream's responses that the tests look at.
+type response struct {
+	Error          *struct{ Description string }
+	Cluster        struct{ Leader string }
+	State          struct{ Messages, Bytes int }
+	DeliverSubject string `json:"deliver_subject"`
+}
+
+// request sends a request, and returns an error unless it succeeds in time.
+func (n *node) request(subject string, body []byte, timeout time.Duration) (r response, err error) {
+	// Conn.Request would take its timer from a pool, which may hold one of another synctest bubble.
+	ctx, cancel := context.WithTimeout(n.t.Context(), timeout)
+	defer cancel()
+	m, err := n.client.RequestWithContext(ctx, subject, body)
+	if err == nil && len(m.Data) > 0 {
+		err = json.Unmarshal(m.Data, &r)
+	}
+	if err == nil && r.Error != nil {
+		err = fmt.Errorf("%s: %s", subject, r.Error.Description)
+	}
+	return r, err
+}
+
+// callAPI sends a request to the JetStream API, which must succeed.
+func (n *node) callAPI(subject string, body object) response {
+	n.t.Helper()
+	var text []byte
+	if body != nil {
+		text, _ = json.Marshal(body)
+	}
+	r, err := n.request("$JS.API."+subject, text, requestTimeout)
+	if err != nil {
+		n.t.Fatalf("%s: %v", subject, err)
+	}
+	return r
+}
+
+// createStream creates a stream with three replicas, and makes this server its leader.
+func (n *node) createStream(name string, config object) {
+	n.t.Helper()
+	config["name"], config["num_replicas"] = name, 3
+	if n.callAPI("STREAM.CREATE."+name, config).Cluster.Leader == n.name {
+		return
+	}
+	n.takeLead(name)
+}
+
+// takeLead makes this server the leader of a stream.
+func (n *node) takeLead(name string) {
+	n.t.Helper()
+	time.Sleep(time.Second)
+	n.callAPI("STREAM.LEADER.STEPDOWN."+name, object{"placement": object{"preferred": n.name}})
+	n.await("the lead of "+name, time.Minute, func() bool {
+		r, err := n.request("$JS.API.STREAM.INFO."+name, nil, time.Second)
+		return err == nil && r.Cluster.Leader == n.name
+	})
+}
+
+// publish stores messages that cannot be compressed.
+func (n *node) publish(subject string, count, bytes int) {
+	n.t.Helper()
+	random, body := rand.NewChaCha8([32]byte{}), make([]byte, bytes)
+	for range count {
+		random.Read(body)
+		if _, err := n.request(subject, body, requestTimeout); err != nil {
+			n.t.Fatal(err)
+		}
+	}
+}
+
+func (c *cluster) await(what string, limit time.Duration, isDone func() bool) {
+	c.t.Helper()
+	for began := time.Now(); !isDone(); time.Sleep(pollInterval) {
+		if time.Since(began) > limit {
+			c.t.Fatalf("waited %v for %s", limit, what)
+		}
+	}
+}
+
+// countingHost counts the bytes that a server reads from the network.
+type countingHost struct {
+	*simnet.Host
+	received *atomic.Int64
+}
+
+func (h countingHost) Dial(addr string, timeout time.Duration) (net.Conn, error) {
+	c, err := h.Host.Dial(addr, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return countingConn{c, h.received}, nil
+}
+
+func (h countingHost) Listen(addr string) (net.Listener, error) {
+	l, err := h.Host.Listen(addr)
+	if err != nil {
+		return nil, err
+	}
+	return countingListener{l, h.received}, nil
+}
+
+type countingListener struct {
+	net.Listener
+	received *atomic.Int64
+}
+
+func (l countingListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return countingConn{c, l.received}, nil
+}
+
+type countingConn struct {
+	net.Conn
+	received *atomic.Int64
+}
+
+func (c countingConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.received.Add(int64(n))
+	return n, err
+}

@@ -1,0 +1,120 @@
+package simulation
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// failPowerOfCreator cuts the power of the first server that writes a file of the named stream, at its nth disk operation from
+// then on. victim returns that server's process, or nil if the power has not failed, and calls the failure off.
+func (w *world) failPowerOfCreator(stream string, nth int, power *rand.Rand) (victim func() *process) {
+	var creator atomic.Pointer[process]
+	var ops atomic.Int64
+	for _, m := range w.machines {
+		p := m.process.Load()
+		p.faults.SetHook(func(_ int, op vfs.Op, name string) error {
+			if strings.Contains(name, "/"+stream) {
+				creator.CompareAndSwap(nil, p)
+			}
+			if creator.Load() == p && ops.Add(1) == int64(nth) {
+				p.die(fmt.Sprintf("before %s of %s", op, name), power)
+			}
+			return nil
+		})
+	}
+	return func() *process {
+		for _, m := range w.machines {
+			m.process.Load().faults.SetHook(func(int, vfs.Op, string) error { return nil })
+		}
+		if p := creator.Load(); p != nil && p.isDead() {
+			return p
+		}
+		return nil
+	}
+}
+
+// Wherever the power fails on the server that is creating a replicated stream, the cluster becomes healthy, and the stream can be
+// created and used. The server returns before the others withdraw the stream, and may not know the assignment then.
+func TestPowerFailsDuringCreate(t *testing.T) {
+	const maxOps = 48
+	runScenario(t, func(r *round) {
+		failures := 0
+		for nth := 1; nth <= maxOps && !r.hasFailed(); nth++ {
+			r.names[0] = fmt.Sprintf("NEW%d_", nth)
+			power := rand.New(losesAllWrites{})
+			if nth%2 == 0 {
+				power = rand.New(rand.NewPCG(uint64(nth), 0))
+			}
+			victim := r.failPowerOfCreator(r.names[0], nth, power)
+			create := step{action: createStream, token: firstToken}
+			nc, m := r.machines[0].process.Load().app.Load(), r.newRequest(create)
+			if err := nc.PublishRequest(m.Subject, nc.NewInbox(), m.Data); err != nil {
+				r.fail("%v", err)
+			}
+			r.sleep(200 * time.Millisecond)
+			if p := victim(); p != nil {
+				failures++
+				r.restorePower(p)
+				p.newProcess(p.diskLeft).start()
+			}
+			r.awaitHealth()
+			r.mustSend(r.newRequest(create), 0)
+			r.mustSend(r.newRequest(step{action: publish, token: "m"}), 0)
+			r.awaitHealth()
+			r.mustSend(r.newRequest(step{action: deleteStream}), streamNotFound)
+		}
+		if failures < maxOps/4 {
+			r.fail("the power has failed only %d times", failures)
+		}
+		if strings.Contains(r.story.tellAll(), "local replica failed") {
+			r.fail("a replica has failed")
+		}
+	})
+}
+
+// The power fails on the server that is creating an unreplicated stream. Clients create the stream elsewhere, and delete it. The
+// directory that the first server finds when it returns must not bring the stream back. [JC-21]
+func TestInterruptedCreateStaysVoid(t *testing.T) {
+	const maxOps = 24
+	runScenario(t, func(r *round) {
+		failures := 0
+		for nth := 1; nth <= maxOps && !r.hasFailed(); nth++ {
+			name := fmt.Sprintf("NEW%d_", nth)
+			victim := r.failPowerOfCreator(name, nth, rand.New(rand.NewPCG(uint64(nth), 0)))
+			nc, create := r.machines[0].process.Load().app.Load(), apiRequest("STREAM.CREATE."+name, object{"name": name})
+			if err := nc.PublishRequest(create.Subject, nc.NewInbox(), create.Data); err != nil {
+				r.fail("%v", err)
+			}
+			r.sleep(3 * time.Second)
+			p := victim()
+			if p == nil {
+				continue
+			}
+			failures++
+			other := r.machines[0].process.Load()
+			if other == p {
+				other = r.machines[1].process.Load()
+			}
+			send := func(m *nats.Msg) response { return r.send(other.app.Load(), m) }
+			send(create)
+			send(apiRequest("STREAM.DELETE."+name, nil))
+			r.restorePower(p)
+			p.newProcess(p.diskLeft).start()
+			r.awaitHealth()
+			if resp := send(apiRequest("STREAM.INFO."+name, nil)); resp.Error.Code != streamNotFound {
+				r.fail("the deleted stream %s is back: %q", name, resp.problem)
+			}
+		}
+		if failures < maxOps/4 {
+			r.fail("the power has failed only %d times", failures)
+		}
+	})
+}

@@ -1,0 +1,203 @@
+package simulation
+
+import (
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/dev/simnet"
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/sandbox"
+	"github.com/midge-nats/midge/jetstream/vfs"
+	"github.com/midge-nats/midge/server"
+)
+
+const (
+	clientIP   = "10.0.1.1"
+	clientPort = ":4222"
+	routePort  = 6222
+)
+
+// machine is a host with a disk, on which one server process after the other runs.
+type machine struct {
+	world    *world
+	name, ip string
+	process  atomic.Pointer[process] // the latest, which may be dead
+	isTaken  atomic.Bool             // by a freeze, a kill or a power failure, which do not overlap on one machine
+}
+
+// process is one run of a server. A goroutine cannot be killed, so a dead process loses its network and works on a disk
+// that nobody reads any more, until it has shut down.
+type process struct {
+	*machine
+	server   *server.Server
+	controls sandbox.Machine
+	host     *simnet.Host
+	disk     *vfs.Mem
+	faults   *vfs.Faults
+
+	app, admin atomic.Pointer[nats.Conn] // nil until they are connected
+	ownWrites  revisions                 // that were acknowledged to app
+
+	dieOnce    sync.Once
+	dead       chan struct{}
+	diskLeft   *vfs.Mem // what the next process finds; set before dead is closed
+	endSilence func()   // nil unless the power has failed; set before dead is closed
+}
+
+func (m *machine) options(host conf.Network) *server.Options {
+	unlimited := &conf.JetStreamLimits{
+		MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1,
+	}
+	app, sys := &conf.Account{Name: "APP", JetStream: unlimited}, &conf.Account{Name: "SYS"}
+	o := &server.Options{
+		ServerName: m.name, Host: m.ip, DontListen: true, Network: host, Cluster: conf.ClusterOpts{Name: "C", Host: m.ip, Port: routePort},
+		JetStream: true, StoreDir: filepath.Join(m.world.dir, m.name), JetStreamMaxMemory: 1 << 30, JetStreamMaxStore: 1 << 30,
+		Accounts: []*conf.Account{app, sys}, SystemAccount: sys.Name,
+		Users: []*conf.User{{Username: "app", Password: "x", Account: app}, {Username: "admin", Password: "x", Account: sys}},
+	}
+	for _, other := range m.world.machines {
+		o.Routes = append(o.Routes, &url.URL{Scheme: "nats", Host: fmt.Sprintf("%s:%d", other.ip, routePort)})
+	}
+	return o
+}
+
+// newProcess prepares a server on a disk. Call start to run it.
+func (m *machine) newProcess(disk *vfs.Mem) *process {
+	p := &process{machine: m, host: m.world.net.Host(m.ip), disk: disk, faults: &vfs.Faults{FS: disk}, dead: make(chan struct{})}
+	p.controls.Disk = p.faults
+	var err error
+	if p.server, err = server.NewSimulatedServer(m.options(p.host), &p.controls); err != nil {
+		panic(err) // the options are the same for every seed
+	}
+	p.server.SetLogger(&testutil.Log{OnLine: func(line string) {
+		if !p.isDead() {
+			m.world.story.log(m.name, line)
+		}
+	}}, false, false)
+	m.process.Store(p)
+	return p
+}
+
+// start starts the server and connects its clients.
+func (p *process) start() {
+	w := p.world
+	p.server.Start()
+	if err := p.server.StartError(); err != nil {
+		if !p.isDead() {
+			w.fail("%s does not start: %v", p.name, err)
+		}
+		return
+	}
+	l, err := p.host.Listen(p.ip + clientPort)
+	if err != nil {
+		return // it was killed while it started
+	}
+	w.background.Go(func() { p.acceptClients(l) })
+	p.admin.Store(p.connect("admin"))
+	p.app.Store(p.connect("app"))
+}
+
+// acceptClients joins each connection of the simulated network to an in-process connection, so that the faults of the
+// machine hit its clients too.
+func (p *process) acceptClients(l net.Listener) {
+	for {
+		outer, err := l.Accept()
+		if err != nil {
+			return
+		}
+		inner, err := p.server.InProcessConn()
+		if err != nil {
+			outer.Close()
+			continue
+		}
+		for _, ends := range [][2]net.Conn{{outer, inner}, {inner, outer}} {
+			p.world.background.Go(func() {
+				io.Copy(ends[0], ends[1])
+				ends[0].Close()
+			})
+		}
+	}
+}
+
+// clientDialer implements nats.CustomDialer.
+type clientDialer struct{ host *simnet.Host }
+
+func (d clientDialer) Dial(_, addr string) (net.Conn, error) { return d.host.Dial(addr, time.Second) }
+
+// connect returns a connection that never reconnects, so that it sends nothing twice. It returns nil if the process has died.
+func (p *process) connect(user string) *nats.Conn {
+	nc, err := nats.Connect(p.ip+clientPort, nats.UserInfo(user, "x"), nats.NoReconnect(), nats.SetCustomDialer(clientDialer{p.world.net.Host(clientIP)}))
+	if err != nil {
+		if !p.isDead() {
+			p.world.fail("%s refuses a client: %v", p.name, err)
+		}
+		return nil
+	}
+	p.world.background.Go(func() {
+		<-p.dead
+		nc.Close()
+	})
+	return nc
+}
+
+// dieAtDiskOp makes the process die just before its nth disk operation from now. If power is not nil, the power fails
+// then, and power decides which unsynced writes survive.
+func (p *process) dieAtDiskOp(nth int, power *rand.Rand) {
+	fatal := p.faults.Calls() + nth
+	p.faults.SetHook(func(n int, op vfs.Op, name string) error {
+		if n >= fatal {
+			p.die(fmt.Sprintf("before %s of %s", op, filepath.Base(name)), power)
+		}
+		return nil
+	})
+}
+
+// die ends the process. It does not block, because the server may call it with a lock held.
+func (p *process) die(when string, power *rand.Rand) {
+	p.dieOnce.Do(func() {
+		w := p.world
+		w.story.note("%s dies %s", p.name, when)
+		// The network goes first, so that the process can acknowledge nothing that the disk's copy lacks.
+		if power == nil {
+			p.host.Kill()
+			p.diskLeft = p.disk.Kill()
+		} else {
+			p.endSilence = w.net.Freeze(p.ip) // nobody learns that the connections are gone
+			p.host.Kill()
+			p.diskLeft = p.disk.Crash(power)
+		}
+		close(p.dead)
+		w.background.Go(p.controls.Kill)
+	})
+}
+
+func (p *process) isDead() bool {
+	select {
+	case <-p.dead:
+		return true
+	default:
+		return false
+	}
+}
+
+// checkHealth returns an error unless the server's /healthz says that it is healthy.
+func (p *process) checkHealth() error {
+	page := httptest.NewRecorder()
+	p.server.MonitorHandler().ServeHTTP(page, httptest.NewRequest("GET", "/healthz", nil))
+	if page.Code != http.StatusOK {
+		return fmt.Errorf("%s is not healthy: %s", p.name, page.Body)
+	}
+	return nil
+}

@@ -1,0 +1,174 @@
+package simulation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/anishathalye/porcupine"
+)
+
+// The error codes that the models explain.
+const (
+	consumerNotFound  = 10014
+	streamNameInUse   = 10058
+	streamNotFound    = 10059
+	consumerExists    = 10148
+	messageNotFound   = 10037
+	wrongLastSequence = 10071
+)
+
+// request is the input of an operation on a stream.
+type request struct {
+	action action
+	token  string
+}
+
+func (r request) String() string { return strings.TrimSpace(string(r.action) + " " + r.token) }
+
+// result is the output of an operation on a stream. A change whose result is unknown never ends. It need not be modeled as
+// failing, because it can be ordered after everything else.
+type result struct {
+	isUnknown     bool
+	isDuringFault bool
+	code          int    // of the error, or 0
+	token         string // of the stream or consumer that the response describes
+	seq           uint64 // of a published message, or the last one of a stream
+	isDuplicate   bool
+	messages      string // their tokens, each followed by a space
+}
+
+func (r result) String() string {
+	s := strings.TrimSpace("ok " + r.token)
+	if r.seq > 0 {
+		s += fmt.Sprint(", sequence ", r.seq)
+	}
+	if r.isDuplicate {
+		s += ", duplicate"
+	}
+	return s
+}
+
+// life is what a stream name stands for.
+type life struct {
+	stream, consumer string // their tokens; "" if there is none
+	lastSeq          uint64
+}
+
+// lifeState is the state of the model of a stream's life.
+type lifeState struct {
+	life
+	// isForming means that the stream's create has no response, and nothing has been served. Such a stream may be withdrawn.
+	isForming bool
+	// mayHaveRemains means that a stream of this name was deleted during a fault. A deletion needs only the meta group, so
+	// servers that are cut off go on serving the old stream until they learn of it.
+	mayHaveRemains bool
+}
+
+// newLifeModel returns the model of the life of a stream and its consumer.
+func newLifeModel(initial life) porcupine.Model {
+	m := porcupine.NondeterministicModel{
+		Init: func() []any { return []any{lifeState{life: initial}} },
+		Step: func(state, input, output any) []any { return state.(lifeState).step(input.(request), output.(result)) },
+	}
+	return m.ToModel()
+}
+
+// step returns the states that a request with a result may lead to, or none if the result is impossible.
+func (s lifeState) step(r request, got result) (states []any) {
+	if s.isForming {
+		states = lifeState{mayHaveRemains: true}.step(r, got)
+	}
+	isAboutName := r.action == createStream || r.action == deleteStream
+	if s.mayHaveRemains && got.isDuringFault && !isAboutName {
+		states = append(states, s)
+	}
+	life, want := s.apply(r)
+	next := s
+	next.life = life
+	next.mayHaveRemains = s.mayHaveRemains || (r.action == deleteStream && got.isDuringFault)
+	want.isDuringFault = got.isDuringFault
+	switch {
+	case got.isUnknown:
+		next.isForming = next.stream != "" && (s.isForming || s.stream == "")
+	case got == want:
+		next.isForming = s.isForming && want.code == streamNameInUse
+	default:
+		return states
+	}
+	return append(states, next)
+}
+
+// apply returns the state after a request, and the request's result.
+func (l life) apply(r request) (life, result) {
+	switch {
+	case r.action == createStream && l.stream == "":
+		return life{stream: r.token}, result{token: r.token}
+	case r.action == createStream:
+		return l, result{code: streamNameInUse}
+	case l.stream == "":
+		return l, result{code: streamNotFound}
+	case r.action == deleteStream:
+		return life{}, result{}
+	case r.action == streamInfo:
+		return l, result{token: l.stream, seq: l.lastSeq}
+	case r.action == publish:
+		l.lastSeq++
+		return l, result{seq: l.lastSeq}
+	case r.action == createConsumer && l.consumer == "":
+		l.consumer = r.token
+		return l, result{token: r.token}
+	case r.action == createConsumer:
+		return l, result{code: consumerExists}
+	case l.consumer == "":
+		return l, result{code: consumerNotFound}
+	case r.action == deleteConsumer:
+		l.consumer = ""
+		return l, result{}
+	default:
+		return l, result{token: l.consumer}
+	}
+}
+
+// logModel is the model of a stream that only grows. Its state has the form of result.messages.
+var logModel = porcupine.Model{
+	Init: func() any { return "" },
+	Step: func(state, input, output any) (bool, any) {
+		messages, req, got := state.(string), input.(request), output.(result)
+		tokens := strings.Fields(messages)
+		got.isDuringFault = false // a fault excuses nothing here
+		switch req.action {
+		case streamInfo:
+			return got.code == 0 && got.seq == uint64(len(tokens)), messages
+		case readAll:
+			return got == result{messages: messages}, messages
+		}
+		if i := slices.Index(tokens, req.token); i >= 0 && req.action == publishWithID {
+			return got.isUnknown || got == result{seq: uint64(i + 1), isDuplicate: true}, messages
+		}
+		isNext := got.code == 0 && !got.isDuplicate && got.seq == uint64(len(tokens)+1)
+		return isNext, messages + req.token + " "
+	},
+}
+
+// resolvePublishes looks up the publishes without a response in what was read back at the end. It gives those that were
+// stored their sequence, and removes the others.
+func resolvePublishes(operations []porcupine.Operation) (resolved []porcupine.Operation) {
+	var stored []string
+	for _, o := range operations {
+		if o.Input.(request).action == readAll {
+			stored = strings.Fields(o.Output.(result).messages)
+		}
+	}
+	for _, o := range operations {
+		if o.Output.(result).isUnknown {
+			i := slices.Index(stored, o.Input.(request).token)
+			if i < 0 {
+				continue
+			}
+			o.Output = result{isUnknown: true, seq: uint64(i + 1)}
+		}
+		resolved = append(resolved, o)
+	}
+	return resolved
+}
