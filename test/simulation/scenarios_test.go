@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -59,6 +60,29 @@ func TestLatePublishIsStoredOnce(t *testing.T) {
 	}), (*world).runRounds)
 	for _, problem := range w.check() {
 		t.Error(problem)
+	}
+}
+
+// A leader announces a transfer and holds publishes. Its successor is elected, and stores them, before the announcement arrives.
+// [JC-120]
+func TestLateTransferAnnouncementStoresNothingTwice(t *testing.T) {
+	const stallAt, stallLasts = 2 * time.Second, 2900 * time.Millisecond // the leader waits 3 s for its successor
+	var steps []step
+	for at := stallAt; at < stallAt+stallLasts; at += 200 * time.Millisecond {
+		steps = append(steps, step{at: at, server: 1, stream: messageLog, action: publish, token: fmt.Sprint("m", at)})
+	}
+	for _, successor := range []int{1, 2} { // either may win the election
+		w := simulate(t, scriptedPlan(3, roundPlan{
+			faults: []fault{
+				{at: stallAt, lasts: stallLasts, kind: stallOneWay, peer: 1},
+				{at: stallAt, lasts: stallLasts, kind: stallOneWay, peer: 2},
+			},
+			moves: []move{{streams: allStreams, metaLeader: true}, {at: stallAt + time.Millisecond, to: successor, streams: allStreams}},
+			steps: steps,
+		}), (*world).runRounds)
+		for _, problem := range w.check() {
+			t.Error(problem)
+		}
 	}
 }
 

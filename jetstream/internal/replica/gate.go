@@ -26,6 +26,9 @@ type leaderTransferState struct {
 	leaderDecided    chan struct{} // signaled once this replica has begun or ceased to lead, or the transfer is canceled
 	stepReceived     chan struct{} // signaled when a protocol step arrives from the other replica
 
+	// termWhenAnnounced is the successor's streamTerm when the announcement arrived. It is owned by the stream's goroutine.
+	termWhenAnnounced uint64
+
 	held      publishBuffer              // the publishes that this replica has received and held back
 	forwarded publishBuffer              // on the successor: the publishes that the leader has forwarded
 	step      catchup.LeaderTransferStep // the last protocol step received from the other replica

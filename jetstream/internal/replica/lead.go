@@ -25,7 +25,11 @@ const (
 // forwarded publishes for the stream, followed by those held here.
 func (rep *Replica) runIncomingTransfer(r *leaderTransferState, from *catchup.LeaderTransferMessage) {
 	acc := rep.Stream.Env.Account
-	_ = rep.Stream.Inspect(func() { rep.subscribeAsIncomingLeader(r, from.Term+1) })
+	var ownTerm uint64
+	if rep.runBetweenTurnsAndWait(func() { ownTerm = r.termWhenAnnounced }); ownTerm != 0 {
+		rep.resumeStoringPublishes(r, ownTerm)
+		return
+	}
 	acc.PingRoutesAndHubsAndWait(routeTimeout)
 	if rep.sendTransferMessage(from.Leader, &catchup.LeaderTransferMessage{Step: catchup.StepReady, ID: r.id}) && rep.awaitForwardedPublishes(r) {
 		rep.awaitSignal(r.leaderDecided, time.After(forwardTimeout))
@@ -74,12 +78,17 @@ func (rep *Replica) awaitForwardedPublishes(r *leaderTransferState) bool {
 	return step == catchup.StepLastPublishes
 }
 
-// subscribeAsIncomingLeader subscribes the successor for the given term to the stream's subjects, unless it is already the leader. It
+// holdAsIncomingLeader subscribes the successor for the given term to the stream's subjects, and makes it hold publishes back. It
 // runs on the stream's goroutine.
-func (rep *Replica) subscribeAsIncomingLeader(r *leaderTransferState, term uint64) {
-	if rep.streamTerm != 0 {
+//
+// A replica that already acts as the leader takes no part in the transfer. If it was elected while the announcement was delayed,
+// it may have stored the publishes that will be forwarded. If it has yet to learn that it was deposed, it has no fence against
+// those that the announcing leader has stored.
+func (rep *Replica) holdAsIncomingLeader(r *leaderTransferState, term uint64) {
+	if r.termWhenAnnounced = rep.streamTerm; rep.streamTerm != 0 {
 		return
 	}
+	rep.stateMachine.SetPublishInterceptor(rep.gate.intercept)
 	// The leader may have stored what was sent until now.
 	rep.gate.withLock(func() { r.held.takeAll() })
 	rep.fenceForTerm(term)
@@ -116,7 +125,7 @@ func (rep *Replica) beginIncomingTransfer(from *catchup.LeaderTransferMessage) b
 	r := rep.newLeaderTransferState(from.ID, false)
 	rep.gate.withLock(func() { rep.gate.forwarding = r })
 	// Queue this first, so that the gate is installed before the stream learns that it leads.
-	rep.Stream.RunBetweenTurns(false, func() { rep.stateMachine.SetPublishInterceptor(rep.gate.intercept) })
+	rep.Stream.RunBetweenTurns(false, func() { rep.holdAsIncomingLeader(r, from.Term+1) })
 	rep.Stream.Env.Broker.Go("stream becomes leader", func() { rep.runIncomingTransfer(r, from) })
 	return true
 }
