@@ -29,9 +29,9 @@ func (s *Server) Serve(nc net.Conn) {
 		if errors.As(err, new(handshakeError)) {
 			reason = protocol.TLSHandshakeFailure
 			if !netx.IsProbe(err) {
-				s.broker.Log().Errorf("%s - TLS handshake error: %v", c.conn, err)
+				c.conn.LogHandshakeError("TLS", err)
 			}
-		} else if errors.As(err, new(netx.ProxyError)) {
+		} else if _, isClosed := c.conn.Closed(); !isClosed && errors.As(err, new(netx.ProxyError)) {
 			reason = protocol.ProtocolViolation
 			s.broker.Log().Warnf("Error reading PROXY protocol header from %s: %v", nc.RemoteAddr(), err)
 		}

@@ -110,6 +110,14 @@ func (c *Conn) AbortHandshake(reason protocol.CloseReason) {
 	c.teardown()
 }
 
+// LogHandshakeError logs the error of the named handshake. It logs nothing if this server has interrupted the handshake by
+// closing the connection, as it does in a shutdown. [V-22]
+func (c *Conn) LogHandshakeError(handshake string, err error) {
+	if _, isClosed := c.Closed(); !isClosed {
+		c.broker.log.Errorf("%s - %s handshake error: %v", c, handshake, err)
+	}
+}
+
 // ExcludeFromConnCount removes the connection from the broker's count of open connections, so that a connection that is being
 // refused does not count against max_connections. Call it on the goroutine that serves the connection.
 func (c *Conn) ExcludeFromConnCount() {

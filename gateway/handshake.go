@@ -50,7 +50,7 @@ func (m *Manager) serveDialed(nc net.Conn, r *remoteCluster, host string) *Conn 
 func (c *Conn) handshakeTLS(tc *tls.Conn, limit time.Duration) bool {
 	if err := netx.Handshake(tc, limit); err != nil {
 		if c.IsOutbound() || !netx.IsProbe(err) {
-			c.manager.deps.Broker.Log().Errorf("%s - TLS gateway handshake error: %v", c.conn, err)
+			c.conn.LogHandshakeError("TLS gateway", err)
 		}
 		c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 		return false

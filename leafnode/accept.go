@@ -29,7 +29,7 @@ func (m *Manager) Accept(nc net.Conn) {
 	c.conn.SetNonce(rand.Text()[:nonceBytes])
 	if err := c.sendInfoAndStartTLS(nc); err != nil {
 		if !netx.IsProbe(err) {
-			c.log().Errorf("%s - TLS leafnode handshake error: %v", c.conn, err)
+			c.conn.LogHandshakeError("TLS leafnode", err)
 		}
 		c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 		return

@@ -108,7 +108,7 @@ func (s *Server) Serve(nc net.Conn, overLimit bool) {
 		tc := tls.Server(nc, set.TLS)
 		if err := netx.Handshake(tc, set.TLSTimeout); err != nil {
 			if !netx.IsProbe(err) {
-				s.log.Errorf("%s - TLS handshake error: %v", c.conn, err)
+				c.conn.LogHandshakeError("TLS", err)
 			}
 			c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 			return

@@ -20,7 +20,7 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 		tc := tls.Server(nc, link.ServerTLS(m.settings().TLS, m.settings().knownURLs()))
 		if err := netx.Handshake(tc, m.settings().TLSTimeout); err != nil {
 			if !netx.IsProbe(err) {
-				m.deps.Broker.Log().Errorf("%s - TLS route handshake error: %v", c.conn, err)
+				c.conn.LogHandshakeError("TLS route", err)
 			}
 			c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 			return
@@ -52,7 +52,7 @@ func (m *Manager) serveDialed(nc net.Conn, t *dialTarget) *Conn {
 		}
 		tc := tls.Client(nc, cfg)
 		if err := netx.Handshake(tc, m.settings().TLSTimeout); err != nil {
-			m.deps.Broker.Log().Errorf("%s - TLS route handshake error: %v", c.conn, err)
+			c.conn.LogHandshakeError("TLS route", err)
 			c.conn.AbortHandshake(protocol.TLSHandshakeFailure)
 			return c
 		}

@@ -199,7 +199,7 @@ func (s *Server) serveWebSocket(nc net.Conn) {
 	wc, err := s.webSocket.acceptOptions.Load().Accept(nc)
 	close(shaken)
 	if err != nil {
-		if !netx.IsProbe(err) {
+		if !netx.IsProbe(err) && !errors.Is(err, net.ErrClosed) {
 			s.log.Errorf("%s - websocket handshake error: %v", nc.RemoteAddr(), err)
 		}
 		s.closeSocket(nc)

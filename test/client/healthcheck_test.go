@@ -57,11 +57,12 @@ func TestHealthCheckWithProxyHeader(t *testing.T) {
 	}
 }
 
-// A health check is no error on any listener, with TLS or without. A handshake that breaks off still is one. [V-22]
+// A health check is no error on any listener, with TLS or without, nor is a handshake that a shutdown interrupts. A handshake
+// that the peer breaks off still is one. [V-22]
 func TestHealthCheckOfEveryListener(t *testing.T) {
 	t.Parallel()
 	cert, key := harness.NewAuthority(t).Issue(t, "server", "")
-	secure := fmt.Sprintf("tls { cert_file: %q, key_file: %q }\n", cert, key)
+	secure := fmt.Sprintf("tls { cert_file: %q, key_file: %q, timeout: 600 }\n", cert, key)
 	for _, block := range []string{"", "cluster", "gateway", "leafnodes", "websocket", "mqtt"} {
 		for _, tls := range []string{"", secure} {
 			addr := harness.FreeAddr(t)
@@ -77,6 +78,13 @@ func TestHealthCheckOfEveryListener(t *testing.T) {
 				config = fmt.Sprintf("server_name: A, jetstream { store_dir: %q }, mqtt { %s}", t.TempDir(), config)
 			}
 			srv := harness.StartEmbedded(t, config)
+			if tls != "" {
+				silent, err := net.Dial("tcp", addr) // the shutdown interrupts its handshake
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(func() { silent.Close() })
+			}
 			probe(t, addr, "", true)
 			probe(t, addr, "", false)
 			expectQuietLog(t, srv)
