@@ -71,13 +71,14 @@ func TestLateTransferAnnouncementStoresNothingTwice(t *testing.T) {
 	for at := stallAt; at < stallAt+stallLasts; at += 200 * time.Millisecond {
 		steps = append(steps, step{at: at, server: 1, stream: messageLog, action: publish, token: fmt.Sprint("m", at)})
 	}
-	for _, successor := range []int{1, 2} { // either may win the election
+	// The stall must begin after the step-down is committed and before its announcement arrives, about 7 ms after the request.
+	for lead := 6 * time.Millisecond; lead < 9*time.Millisecond; lead += maxHealthyDelay / 4 {
 		w := simulate(t, scriptedPlan(3, roundPlan{
 			faults: []fault{
 				{at: stallAt, lasts: stallLasts, kind: stallOneWay, peer: 1},
 				{at: stallAt, lasts: stallLasts, kind: stallOneWay, peer: 2},
 			},
-			moves: []move{{streams: allStreams, metaLeader: true}, {at: stallAt + time.Millisecond, to: successor, streams: allStreams}},
+			moves: []move{{streams: allStreams, metaLeader: true}, {at: stallAt - lead, to: 1, streams: allStreams}},
 			steps: steps,
 		}), (*world).runRounds)
 		for _, problem := range w.check() {
