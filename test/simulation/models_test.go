@@ -53,6 +53,7 @@ func (r result) String() string {
 type life struct {
 	stream, consumer string // their tokens; "" if there is none
 	lastSeq          uint64
+	mayHaveGap       bool // lastSeq may be too low, until a response shows it
 }
 
 // lifeState is the state of the model of a stream's life.
@@ -83,7 +84,7 @@ func (s lifeState) step(r request, got result) (states []any) {
 	if s.mayHaveRemains && got.isDuringFault && !isAboutName {
 		states = append(states, s)
 	}
-	life, want := s.apply(r)
+	life, want := s.closeGap(r, got).apply(r)
 	next := s
 	next.life = life
 	next.mayHaveRemains = s.mayHaveRemains || (r.action == deleteStream && got.isDuringFault)
@@ -99,6 +100,18 @@ func (s lifeState) step(r request, got result) (states []any) {
 	return append(states, next)
 }
 
+// closeGap returns the state in which the sequences that a response reveals as skipped are used up.
+func (l life) closeGap(r request, got result) life {
+	if !l.mayHaveGap || got.seq == 0 {
+		return l
+	}
+	if r.action == publish {
+		got.seq--
+	}
+	l.lastSeq, l.mayHaveGap = max(l.lastSeq, got.seq), false
+	return l
+}
+
 // apply returns the state after a request, and the request's result.
 func (l life) apply(r request) (life, result) {
 	switch {
@@ -110,6 +123,9 @@ func (l life) apply(r request) (life, result) {
 		return l, result{code: streamNotFound}
 	case r.action == deleteStream:
 		return life{}, result{}
+	case r.action == skipSequences:
+		l.mayHaveGap = true
+		return l, result{}
 	case r.action == streamInfo:
 		return l, result{token: l.stream, seq: l.lastSeq}
 	case r.action == publish:
@@ -151,8 +167,11 @@ var logModel = porcupine.Model{
 	},
 }
 
+// gapToken stands for a sequence without a message.
+const gapToken = "(none)"
+
 // resolvePublishes looks up the publishes without a response in what was read back at the end. It gives those that were
-// stored their sequence, and removes the others.
+// stored their sequence, and removes the others. Where sequences may be skipped, each gap becomes such a publish.
 func resolvePublishes(operations []porcupine.Operation) (resolved []porcupine.Operation) {
 	var stored []string
 	for _, o := range operations {
@@ -160,7 +179,18 @@ func resolvePublishes(operations []porcupine.Operation) (resolved []porcupine.Op
 			stored = strings.Fields(o.Output.(result).messages)
 		}
 	}
+	maySkip := true
 	for _, o := range operations {
+		if o.Input.(request).action == skipSequences {
+			for i, token := range stored {
+				if token == gapToken && maySkip {
+					o.Input, o.Output = request{publish, gapToken}, result{isUnknown: true, seq: uint64(i + 1)}
+					resolved = append(resolved, o)
+				}
+			}
+			maySkip = false // the first such operation covers the later ones
+			continue
+		}
 		if o.Output.(result).isUnknown {
 			i := slices.Index(stored, o.Input.(request).token)
 			if i < 0 {

@@ -60,6 +60,8 @@ const (
 	deleteKey      action = "delete key"
 	getKey         action = "get"
 	getKeyDirectly action = "direct get"
+	// skipSequences is no client's action. A stream with one replica may do it after a power failure. [J-67]
+	skipSequences action = "may skip sequences"
 )
 
 // actions lists what clients do with each kind of stream. An action that is listed twice is chosen twice as often.

@@ -129,6 +129,18 @@ func (r *round) perform(s step) certainty {
 	})
 }
 
+// allowGapsAfter lets the streams with one replica skip sequences once, if f is a power failure. A torn write cannot be told from
+// an acknowledged one that was damaged later, so its sequences are not used again. [J-67]
+func (r *round) allowGapsAfter(f fault) {
+	for kind, h := range r.streams {
+		if f.kind == powerFailure && r.plan.replicas[kind] == 1 {
+			h.record(r.machines[f.server].name, request{action: skipSequences}, true, func() (any, certainty, string) {
+				return result{isUnknown: true}, unknown, "from now on"
+			})
+		}
+	}
+}
+
 // moveLeaders requests step-downs. Whether they succeed does not matter.
 func (r *round) moveLeaders(m move) {
 	via, to := r.machines[m.via].process.Load(), r.machines[m.to].name
@@ -166,7 +178,7 @@ func (r *round) readBack() {
 		last := r.mustSend(r.newRequest(step{stream: messageLog, action: streamInfo}), 0).State.LastSeq
 		for seq := range last {
 			m := r.mustSend(apiRequest("STREAM.MSG.GET."+r.names[messageLog], object{"seq": seq + 1}), messageNotFound).Message
-			out.messages += cmp.Or(tokenOf(m.Data), "(lost)") + " "
+			out.messages += cmp.Or(tokenOf(m.Data), gapToken) + " "
 		}
 		return out, definite, out.messages
 	})

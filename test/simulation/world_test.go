@@ -84,7 +84,10 @@ func (w *world) runRound(r *round) {
 		schedule(m.at, func() { r.moveLeaders(m) })
 	}
 	for _, f := range r.plan.faults {
-		schedule(f.at, func() { w.inject(f) })
+		schedule(f.at, func() {
+			r.allowGapsAfter(f)
+			w.inject(f)
+		})
 	}
 	events.Wait()
 	w.sleep(afterFaults)
