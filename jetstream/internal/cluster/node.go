@@ -122,13 +122,6 @@ type State struct {
 // IsCurrent reports whether the meta group has a leader, and this server has caught up with it.
 func (s *State) IsCurrent() bool { return s.Usable && s.Leader != "" && s.CaughtUp }
 
-// pendingMetaChange is a change to the meta group's state that a caller waits for.
-type pendingMetaChange struct {
-	do     func(sm *meta.StateMachine) error // makes the change
-	index  uint64                            // the log index, 0 until the change is proposed
-	result chan error
-}
-
 // ErrNoLeader means that the meta group has no leader, or that this server is not the leader.
 var ErrNoLeader = errors.New("this server is not the meta leader")
 
@@ -434,21 +427,6 @@ func (node *Node) AwaitState(timeout time.Duration, stop <-chan struct{}, isDone
 	return node.changed.Await(timeout, stop, func() bool { return isDone(node.State()) })
 }
 
-// CommitMetaChange calls f to change the meta group's state, and returns when the change is committed. This server must
-// be the meta leader. f must change nothing if it returns an error, and must not block.
-func (node *Node) CommitMetaChange(f func(sm *meta.StateMachine) error) error {
-	c := &pendingMetaChange{do: f, result: make(chan error, 1)}
-	if err := node.driver.call(func() { node.pendingChanges = append(node.pendingChanges, c); node.proposePendingChanges() }); err != nil {
-		return err
-	}
-	select {
-	case err := <-c.result:
-		return err
-	case <-node.driver.stop:
-		return errStopped
-	}
-}
-
 // TransferLeadership transfers the leadership of the meta group to another server.
 func (node *Node) TransferLeadership(server string) error {
 	err := ErrNoLeader
@@ -458,64 +436,6 @@ func (node *Node) TransferLeadership(server string) error {
 		}
 	})
 	return cmp.Or(ended, err)
-}
-
-// proposePendingChanges proposes the waiting changes that have not been proposed yet. It iterates over a clone of
-// node.pendingChanges, because the group may call completeMetaChangesThrough during a proposal. That call can remove any change from
-// the slice, including the one being proposed.
-func (node *Node) proposePendingChanges() {
-	for _, c := range slices.Clone(node.pendingChanges) {
-		if c.index != 0 {
-			continue
-		}
-		err := ErrNoLeader
-		if node.group != nil && node.self.MetaUsable && node.group.IsLeader() {
-			err = node.proposeChange(c)
-		}
-		if errors.Is(err, raft.ErrTooManyUncommitted) {
-			// Leave the remaining changes for later: this function runs again when earlier changes are committed.
-			return
-		}
-		if i := slices.Index(node.pendingChanges, c); i >= 0 && (err != nil || c.index == 0) {
-			c.result <- err
-			node.pendingChanges = slices.Delete(node.pendingChanges, i, i+1)
-		}
-	}
-}
-
-// proposeChange proposes a change and sets its index, which stays 0 if nothing changed.
-func (node *Node) proposeChange(c *pendingMetaChange) error {
-	var failed error
-	err := node.group.Propose(func(index uint64) (entry []byte) {
-		if failed = c.do(node.meta.StateMachine); failed != nil {
-			return nil
-		}
-		if entry, failed = node.meta.DrainChangesAsLogEntry(index); entry != nil {
-			c.index = index
-		}
-		return entry
-	})
-	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrTransferring) {
-		err = ErrNoLeader
-	}
-	return errors.Join(err, failed)
-}
-
-// completeMetaChangesThrough completes the changes that were proposed at or before the given log index. Their waiting callers
-// receive err.
-func (node *Node) completeMetaChangesThrough(index uint64, err error) {
-	node.pendingChanges = slices.DeleteFunc(node.pendingChanges, func(c *pendingMetaChange) bool {
-		if c.index == 0 || c.index > index {
-			return false
-		}
-		c.result <- err
-		return true
-	})
-	if len(node.pendingChanges) > 0 {
-		// Propose the remaining changes later. This function runs in a state machine callback, and such a callback must
-		// not call back into the Raft group.
-		node.driver.events.Push(node.proposePendingChanges)
-	}
 }
 
 // joinGroup returns the state machine for a group that has added this server, or nil if this server refuses to join.
