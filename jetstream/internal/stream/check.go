@@ -120,7 +120,7 @@ const maxClaimAheadBytes = 64 << 10
 func (s *Stream) checkSpace(p *incomingMessage) *api.Error {
 	size := int64(store.FileMsgBytes(len(p.subject), len(p.header), len(p.payload)))
 	if s.batchStaging != nil {
-		return s.claimStorage(size, 0) // an atomic batch is appended as a whole, and checkBatch has just updated the usage
+		return s.claimStorageAfterRollups(size) // an atomic batch is appended as a whole, and checkBatch has just updated the usage
 	}
 	if size <= s.unusedClaimBytes {
 		s.unusedClaimBytes -= size
@@ -134,7 +134,7 @@ func (s *Stream) checkSpace(p *incomingMessage) *api.Error {
 	// Space is short. Find out how much the accepted messages really take, and check again before refusing.
 	s.appendAcceptedMessages()
 	s.updateUsage() // the append may have evicted messages
-	why := s.claimStorage(size, 0)
+	why := s.claimStorageAfterRollups(size)
 	if why != nil && s.isNeededToFreeMQTTStorage(p) {
 		why = s.claimStorage(size, -mqttHeadroomBytes)
 	}
@@ -238,7 +238,7 @@ func parseExpectedSeq(value []byte) uint64 {
 // message.
 func (s *Stream) lastSeqFor(subj []byte) uint64 {
 	text := string(subj)
-	s.settleSubject(text)
+	s.settleLastMessage(text)
 	if !subject.HasWildcard(text) {
 		return s.Messages.SubjectState(text).Last
 	}

@@ -38,7 +38,7 @@ func (s *Stream) applyCounterIncrement(p *incomingMessage) *publishRefusal {
 // message. Each new message of the counter must copy that header. [ADR-49]
 func (s *Stream) readCounter(subj string) (value *big.Int, sources string, err *api.Error) {
 	s.appendAcceptedMessages()
-	s.settleSubject(subj)
+	s.settleLastMessage(subj)
 	switch missing := s.Messages.LastFor(subj, 0, &s.scratch); {
 	// The last message exists but cannot be read. Treating the counter as 0 would acknowledge a wrong value.
 	case store.ReadFailure(missing) != nil:

@@ -35,6 +35,7 @@ type leaderState struct {
 	scheduleReloadTimer clock.Timer    // retries loading the schedules after a read error
 
 	longRemovals      []*longRemoval // unfinished removals, oldest first; see removal_steps.go
+	newRollups        []*longRemoval // those that the store has left unfinished in the current append
 	removalRetryTimer clock.Timer    // finishes them after a failed commit
 
 	writeOrder writeOrder // only for the streams of MQTT
@@ -96,6 +97,7 @@ func (s *Stream) initLeaderState() {
 	s.expiryTimer.Fire = func(int64) { s.expireMessages() }
 	s.scheduleReloadTimer.Fire = func(int64) { s.appendAcceptedMessages(); s.schedulesChanged = true; s.reloadSchedules() }
 	s.Messages.SetRemovalList(&s.removals)
+	s.enableRollupSteps()
 	state := s.Messages.State()
 	s.hasStagedChanges = false
 	s.lastSeq, s.lastCommittedSeq = state.LastSeq, state.LastSeq

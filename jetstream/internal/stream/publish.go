@@ -332,6 +332,9 @@ func (s *Stream) findPrevSeqsForRepublish(recs []store.Record) []uint64 {
 		subj := string(recs[i].Subject)
 		last, ok := seen[subj]
 		if !ok {
+			if s.isRollingUp() {
+				s.settleLastMessage(subj)
+			}
 			last = s.Messages.SubjectState(subj).Last
 		}
 		list[i] = last

@@ -13,11 +13,12 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// A purge, a lowered limit or the deletion of a consumer may remove millions of messages. Such a long removal goes in steps,
-// and the stream serves publishes and acknowledgements between them. It still takes effect as a whole:
+// A purge, a rollup, a lowered limit or the deletion of a consumer may remove millions of messages. Such a long removal goes in
+// steps, and the stream serves publishes and acknowledgements between them. It still takes effect as a whole:
 //
 //   - Its first step stores a description of the removal, and its last step deletes that. After a restart or a leader
-//     change, the stream finds the description and finishes the work. The steps are ordinary removals to the followers.
+//     change, the stream finds the description and finishes the work. The steps are ordinary removals to the followers,
+//     except those of a rollup; see rollup.go.
 //   - Until the last step, the stream holds back API requests, direct gets and expiry, and consumers deliver no message that
 //     may be about to go. So num_pending is exact. [JC-58]
 //   - A publish whose outcome depends on such messages waits until they are gone; see settleSubject and makeRoomFor.
@@ -33,6 +34,7 @@ type removalKind string
 
 const (
 	removePurged    removalKind = "purge"    // all that match the filter
+	removeRolledUp  removalKind = "rollup"   // the same, for the rollup whose message is at endSeq
 	removeOverLimit removalKind = "limits"   // those that the stream's limits do not allow
 	removeUnneeded  removalKind = "unneeded" // see RemoveUnneededMessages
 	removeConsumed  removalKind = "consumed" // see removeConsumedMessages
@@ -50,6 +52,7 @@ type longRemoval struct {
 	skippedSome   bool   // a message could not be read
 	trimsSubjects bool   // the per-subject limit has yet to be enforced, from nextSubject on
 	nextSubject   uint32
+	isResumed     bool         // the removal was found in the store
 	result        *PurgeResult // nil unless a request waits for the purge
 }
 
@@ -61,7 +64,7 @@ func (r *longRemoval) stateName() string {
 
 // hidesMessages reports whether consumers could want the messages that r removes.
 func (r *longRemoval) hidesMessages() bool {
-	return r.kind == removePurged || r.kind == removeOverLimit
+	return r.kind == removePurged || r.kind == removeRolledUp || r.kind == removeOverLimit
 }
 
 // fitsInOneStep reports whether one step can remove n messages of the stream's average size.
@@ -80,7 +83,7 @@ func (s *Stream) startRemoval(r *longRemoval) {
 		if o.kind != r.kind || o.filter != r.filter || o.result != nil {
 			return false
 		}
-		r.endSeq = max(r.endSeq, o.endSeq)
+		r.endSeq, r.isResumed = max(r.endSeq, o.endSeq), o.isResumed
 		return true
 	})
 	state, err := s.storeForWrite().Consumer(r.stateName())
@@ -109,7 +112,8 @@ func (s *Stream) resumeRemovals() {
 			continue
 		}
 		if state, err := s.Messages.Consumer(name); err == nil {
-			s.queueRemoval(&longRemoval{kind: removalKind(kind), filter: filter, endSeq: state.State().Delivered.Consumer, trimsSubjects: true})
+			endSeq := state.State().Delivered.Consumer
+			s.queueRemoval(&longRemoval{kind: removalKind(kind), filter: filter, endSeq: endSeq, trimsSubjects: true, isResumed: true})
 		}
 	}
 }
@@ -181,6 +185,8 @@ func (s *Stream) runRemovalStep() {
 	switch {
 	case r.kind == removeOverLimit:
 		done = s.lowerLimits(r)
+	case r.kind == removeRolledUp:
+		done = s.continueRollup(r)
 	case r.kind == removePurged && r.filter == ">":
 		done = s.purgeOldest(r)
 	default:
@@ -197,7 +203,7 @@ func (s *Stream) runRemovalStep() {
 	}
 	s.removeStoredState(r.stateName())
 	s.longRemovals = slices.Delete(s.longRemovals, 0, 1)
-	s.isRemoving.Store(len(s.longRemovals) > 0)
+	s.isRemoving.Store(len(s.longRemovals) > 0 || len(s.newRollups) > 0)
 	if r.hidesMessages() {
 		for _, c := range s.consumers {
 			s.WakeConsumer(c)
@@ -242,13 +248,27 @@ func (s *Stream) settleSubject(subj string) {
 	for _, r := range s.longRemovals {
 		switch {
 		case r.kind == removeOverLimit || !subject.Valid(subj) || !subject.Overlaps(subj, r.filter):
-		case r.kind == removePurged && subject.IsSubset(subj, r.filter):
+		case (r.kind == removePurged || r.kind == removeRolledUp) && subject.IsSubset(subj, r.filter):
 			s.purgeBefore(r.endSeq, subj)
 			s.notifyRemoved()
 		default:
 			s.FinishRemovals()
 			return
 		}
+	}
+}
+
+// settleLastMessage is like settleSubject, for a decision that depends only on the last message on subj.
+func (s *Stream) settleLastMessage(subj string) {
+	if len(s.longRemovals) == 0 || !subject.Valid(subj) {
+		return
+	}
+	last := uint64(0)
+	if !subject.HasWildcard(subj) {
+		last = s.Messages.SubjectState(subj).Last
+	}
+	if slices.ContainsFunc(s.longRemovals, func(r *longRemoval) bool { return last < r.endSeq && subject.Overlaps(subj, r.filter) }) {
+		s.settleSubject(subj)
 	}
 }
 
@@ -279,7 +299,8 @@ func (s *Stream) abandonRemovals(err error) {
 			r.result.done <- err
 		}
 	}
-	s.longRemovals = nil
+	s.finishStoreRollups()
+	s.longRemovals, s.newRollups = nil, nil
 	s.isRemoving.Store(false)
 }
 

@@ -247,10 +247,19 @@ func limitCase(change func(c *api.StreamConfig), want uint64) longRemovalCase {
 	}}
 }
 
+func rollupCase(subj string, want uint64, size int) longRemovalCase {
+	return longRemovalCase{want: want, size: size, start: func(_ *testing.T, s *Stream) *PurgeResult {
+		s.processPublish(&inboxItem{kind: itemPublish, subject: []byte(subj), header: []byte(rollupHeader)})
+		return nil
+	}}
+}
+
 var longRemovalCases = map[string]longRemovalCase{
 	"filter":            purgeCase(store.Purge{Filter: "s.a.*"}, longRemovalSize/2, 0),
 	"filter and keep":   purgeCase(store.Purge{Filter: "s.a.*", Keep: 7}, longRemovalSize/2+7, 0),
 	"seq":               purgeCase(store.Purge{Seq: 18*stepMessages - 99}, 100, 18*stepMessages),
+	"rollup":            rollupCase("s.a.0", 19*(stepMessages+100)+1, 20*(stepMessages+100)),
+	"wildcard rollup":   rollupCase("s.a.*", longRemovalSize/2+1, 0),
 	"max_msgs":          limitCase(func(c *api.StreamConfig) { c.MaxMsgs = 100 }, 100),
 	"max_bytes":         limitCase(func(c *api.StreamConfig) { c.MaxBytes = 100 * int64(store.FileMsgBytes(5, 0, 1)) }, 100),
 	"per-subject limit": limitCase(func(c *api.StreamConfig) { c.MaxMsgsPerSubject = 3 }, 60),

@@ -82,6 +82,7 @@ func (s *Stream) removeUnneededMessage(seq uint64) {
 // through the stream's limits or through a rollup. A rollup is reported as a purge.
 func (s *Stream) notifyRemovedByAppend(recs []store.Record) {
 	s.notifyRemoved()
+	s.startNewRollups()
 	if len(s.consumers) == 0 {
 		return
 	}

@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
 // This file is on the hot path of message handling.
@@ -60,4 +62,67 @@ func (b *batchStaging) checkRollup(p *incomingMessage) *publishRefusal {
 		return nil
 	}
 	return &publishRefusal{err: api.ErrStreamRollupFailed.With(fmt.Errorf("batch rollup %s invalid", kind))}
+}
+
+// A large subject rollup in a file store is a long removal with a difference: the store logs all of it together with its
+// message, and only the leader's memory catches up in steps. So the followers and a restarted server have nothing left to
+// remove. They use the stored description only to bring the consumers up to date.
+
+// enableRollupSteps makes a file store leave large rollups unfinished.
+func (s *Stream) enableRollupSteps() {
+	f := s.FileStore()
+	if f == nil {
+		return
+	}
+	f.SetRollupSteps(file.RollupSteps{Messages: stepMessages, Bytes: stepBytes, OnUnfinished: func(filter string, seq uint64) {
+		s.isRemoving.Store(true)
+		s.newRollups = append(s.newRollups, &longRemoval{kind: removeRolledUp, filter: filter, endSeq: seq})
+	}})
+}
+
+// startNewRollups starts a long removal for each rollup that the last append has left unfinished.
+func (s *Stream) startNewRollups() {
+	for len(s.newRollups) > 0 {
+		r := s.newRollups[0]
+		s.newRollups = s.newRollups[1:]
+		s.startRemoval(r)
+	}
+}
+
+// isRollingUp reports whether a rollup is among the long removals.
+func (s *Stream) isRollingUp() bool {
+	return slices.ContainsFunc(s.longRemovals, func(r *longRemoval) bool { return r.kind == removeRolledUp })
+}
+
+// continueRollup runs a step of a rollup, and reports whether that was the last step.
+func (s *Stream) continueRollup(r *longRemoval) (done bool) {
+	if f := s.FileStore(); f != nil && !f.ContinueRollup(r.filter) {
+		return false
+	}
+	if r.isResumed {
+		s.removals.SetPurging(true)
+		s.removals.AddUnlisted(r.endSeq - 1)
+		s.removals.SetPurging(false)
+	}
+	s.notifyPurged(r.filter)
+	return true
+}
+
+// finishStoreRollups makes the store's memory agree with its log.
+func (s *Stream) finishStoreRollups() {
+	if f := s.FileStore(); f != nil {
+		f.FinishRollups()
+	}
+}
+
+// claimStorageAfterRollups is like claimStorage, but refuses only when no unfinished rollup has space left to free.
+func (s *Stream) claimStorageAfterRollups(size int64) *api.Error {
+	why := s.claimStorage(size, 0)
+	for why != nil && s.isRollingUp() {
+		s.runRemovalStep()
+		size += s.uncountedBytes.Load() // updateUsage releases the claims of an atomic batch's earlier messages
+		s.updateUsage()
+		why = s.claimStorage(size, 0)
+	}
+	return why
 }

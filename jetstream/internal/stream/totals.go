@@ -6,6 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
 // TotalsMismatch is the error for a replica that has diverged: it has applied the same entries as its leader, but its
@@ -22,11 +23,11 @@ func (d *TotalsMismatch) Error() string {
 
 // withTotals fills in the metadataTotals record in metadata, if there is one, with the message count, size and other totals of
 // store s. If the totals cannot be compared between replicas, it removes the record instead.
-func withTotals(metadata []metadataChange, s store.Stream) []metadataChange {
+func withTotals(metadata []metadataChange, s *file.Store) []metadataChange {
 	for i := range metadata {
 		if metadata[i].Kind == metadataTotals {
 			var ok bool
-			if metadata[i].Totals, ok = catchup.TotalsOf(s); !ok {
+			if metadata[i].Totals, ok = catchup.TotalsOf(s); !ok || s.HasUnfinishedRollup() {
 				return slices.Delete(slices.Clone(metadata), i, i+1)
 			}
 		}

@@ -54,12 +54,14 @@ func (s *Store) Append(recs []store.Record, atomic bool) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if atomic {
+		s.makeRoomLocked(recs)
 		if err := s.checkAtomicLocked(recs); err != nil {
 			return 0, err
 		}
 	}
 	stored := 0
 	for i := range recs {
+		s.makeRoomLocked(recs[i : i+1])
 		if recs[i].Err = s.appendLocked(&recs[i]); recs[i].Err != nil {
 			recs[i].Seq = 0
 			continue
@@ -144,22 +146,18 @@ func (s *Store) appendLocked(r *store.Record) error {
 	if r.Seq-s.active.base > math.MaxInt32 {
 		return store.ErrSequence // r.Seq is too far above the segment's base; the next batch starts a new segment
 	}
+	if r.Rollup == store.RollupAll {
+		s.dropAllForRollupLocked()
+	}
 	off := s.encodeMessage(r)
 	if s.limits.MaxMsgsPerSubject == 1 && (r.Rollup == store.RollupNone || r.Rollup == store.RollupSubject) {
 		s.addReplacingLocked(r, off, s.active.end-off, size)
 	} else {
 		s.addMessageLocked(s.active, r, off, s.active.end-off, size)
 	}
-	s.removals.SetPurging(true)
-	switch r.Rollup {
-	case store.RollupSubject:
-		s.rollupSubjectLocked(r.Subject, r.Seq)
-	case store.RollupMatching:
-		s.purgeMatchingLocked(string(r.Subject), r.Seq)
-	case store.RollupAll:
-		s.dropBelowLocked(r.Seq)
+	if r.Rollup != store.RollupNone {
+		s.rollupLocked(r)
 	}
-	s.removals.SetPurging(false)
 	s.enforceSubjectLimitLocked(r.Subject)
 	r.Evicted, r.EvictedSubject = s.enforceLimitsLocked()
 	return nil

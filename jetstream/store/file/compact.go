@@ -70,7 +70,7 @@ type compactionInput struct {
 func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if s.closed || s.writeErr != nil || s.brokenErr.Load() != nil || s.stageErr != nil {
+	if s.closed || s.writeErr != nil || s.brokenErr.Load() != nil || s.stageErr != nil || len(s.unfinishedRollups) > 0 {
 		return nil, nil
 	}
 	s.mu.RLock()

@@ -30,7 +30,8 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 		s.stopReportingLostRangeLocked(1, below-1)
 		s.dropBelowLocked(below)
 	} else {
-		s.purgeMatchingLocked(p.Filter, below)
+		s.stagePurgeLocked(p.Filter, below)
+		s.removeMatchingLocked(subjects.NewMatcher([]string{p.Filter}), below, subject.HasWildcard(p.Filter))
 	}
 	return before - s.totals.Messages, s.checkWritable()
 }
@@ -52,41 +53,64 @@ func (s *Store) purgeBoundLocked(p store.Purge) uint64 {
 	return s.nextSeq
 }
 
-// purgeMatchingLocked removes the messages before the given sequence that match a filter, and stages a purge frame for them.
-func (s *Store) purgeMatchingLocked(filter string, below uint64) {
+// stagePurgeLocked stages the purge frame for the messages before the given sequence that match a filter.
+func (s *Store) stagePurgeLocked(filter string, below uint64) {
 	s.finishFrame(format.AppendPurge(s.beginFrame(format.KindPurge, 0), below, []byte(filter)))
 	for name, seq := range s.lostNewestBySubject {
 		if seq < below && subject.Matches(name, filter) {
 			s.stopReportingLostRangeLocked(seq, seq)
 		}
 	}
-	s.removeMatchingLocked(filter, below)
 }
 
 // minPurgeInOrder is the number of matching messages from which a purge removes them in the order of their sequences.
 const minPurgeInOrder = 4096
 
-// removeMatchingLocked removes the messages before the given sequence that match a filter. It does not log the removals.
-func (s *Store) removeMatchingLocked(filter string, below uint64) {
-	c, numMatching := &filterCursor{match: subjects.NewMatcher([]string{filter})}, uint64(0)
-	for id := range c.match.MatchingIDs(&s.subjects) {
+// removeMatchingLocked removes the messages before the given sequence that m matches. It does not log the removals.
+func (s *Store) removeMatchingLocked(m *subjects.Matcher, below uint64, hasWildcard bool) {
+	numMatching := uint64(0)
+	for id := range m.MatchingIDs(&s.subjects) {
 		numMatching += s.subjects.Entry(id).Messages
 	}
-	// One pass through the segments reads each part of them once, whereas the loop below returns to them for each subject.
-	for from := s.firstLiveSeq; numMatching >= minPurgeInOrder && subject.HasWildcard(filter); {
-		seq, _, _, err := s.nextMatchLocked(c, from)
-		if err != nil || seq >= below {
-			break
-		}
-		// Damaged messages are left to the loop below. The index may also have found another subject with the same hash.
-		if f, err := s.readMessageInfoLocked(seq); err == nil && f.subjectID != subjects.None && c.match.MatchesSubject(s.subjects.Name(f.subjectID)) {
-			s.listAndRemoveLocked(seq, &f)
-		}
-		from = seq + 1
+	// One pass through the segments reads each part of them once, whereas a removal by subject returns to them for each subject.
+	if numMatching >= minPurgeInOrder && hasWildcard {
+		s.removeInOrderLocked(&orderedRemoval{cursor: filterCursor{match: m}, below: below}, s.totals.Messages)
 	}
-	for id := range c.match.MatchingIDs(&s.subjects) {
+	s.removeBySubjectLocked(m, below)
+}
+
+// removeBySubjectLocked is like removeMatchingLocked, but takes one subject after another. It also removes damaged messages.
+func (s *Store) removeBySubjectLocked(m *subjects.Matcher, below uint64) {
+	for id := range m.MatchingIDs(&s.subjects) {
 		s.purgeSubjectIDLocked(id, below)
 	}
+}
+
+// orderedRemoval is the progress of removing the matching messages in [from, below) in the order of their sequences.
+type orderedRemoval struct {
+	cursor      filterCursor
+	from, below uint64
+	skippedSome bool // a message or an index could not be read, so removeBySubjectLocked must follow
+}
+
+// removeInOrderLocked continues r for up to maxMessages messages, and reports whether r has reached its end. It does not log
+// the removals.
+func (s *Store) removeInOrderLocked(r *orderedRemoval, maxMessages uint64) (done bool) {
+	for range maxMessages {
+		seq, _, _, err := s.nextMatchLocked(&r.cursor, r.from)
+		if err != nil || seq >= r.below {
+			r.skippedSome = r.skippedSome || (err != nil && !errors.Is(err, store.ErrNotFound))
+			return true
+		}
+		// The index may have found another subject with the same hash.
+		if f, err := s.readMessageInfoLocked(seq); err != nil || f.subjectID == subjects.None {
+			r.skippedSome = true
+		} else if r.cursor.match.MatchesSubject(s.subjects.Name(f.subjectID)) {
+			s.listAndRemoveLocked(seq, &f)
+		}
+		r.from = seq + 1
+	}
+	return false
 }
 
 // purgeBoundForKeepLocked returns the sequence below which matching messages must be purged so that only the newest
@@ -141,17 +165,6 @@ func (s *Store) findSegmentOfNewestLocked(c *filterCursor, n uint64) (g *segment
 		n -= count
 	}
 	return nil, 0, false
-}
-
-// rollupSubjectLocked performs a subject rollup: it removes the subject's messages before the given sequence, and
-// stages a purge frame for them.
-func (s *Store) rollupSubjectLocked(name []byte, below uint64) {
-	id, ok := s.subjects.Get(name)
-	if !ok || s.subjects.Entry(id).Messages < 2 {
-		return // the subject has only the rollup message itself
-	}
-	s.stageRollupLocked(name, below)
-	s.purgeSubjectIDLocked(id, below)
 }
 
 // stageRollupLocked stages the purge frame of a subject rollup.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
@@ -271,7 +272,7 @@ func (r *recoverer) replayPurge(below uint64, filter string, literal bool) {
 		}
 		return
 	}
-	s.removeMatchingLocked(filter, below)
+	s.removeMatchingLocked(subjects.NewMatcher([]string{filter}), below, subject.HasWildcard(filter))
 }
 
 // replayLostRange replays a KindLost frame: it marks the sequences in [first, last] as lost. Their messages were found

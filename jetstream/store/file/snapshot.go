@@ -56,7 +56,7 @@ func (s *Store) checkCanSnapshot() error {
 	if err := s.checkWritable(); err != nil {
 		return err
 	}
-	if len(s.uncommitted) > 0 || s.batch.dirty || len(s.changedConsumers) > 0 {
+	if len(s.uncommitted) > 0 || s.batch.dirty || len(s.changedConsumers) > 0 || len(s.unfinishedRollups) > 0 {
 		return store.ErrUncommitted
 	}
 	if s.lost.Count > 0 {

@@ -56,7 +56,8 @@ type Store struct {
 	scratchRecord store.Record       // buffer for decoding a message; requires mu locked exclusively, but not wmu
 	removalWindow readAhead          // read-ahead window for removing the oldest messages in order
 
-	removals *store.RemovalList // nil unless SetRemovalList was called
+	removals    *store.RemovalList // nil unless SetRemovalList was called
+	rollupSteps RollupSteps        // zero unless SetRollupSteps was called
 
 	redo redoState
 
@@ -110,6 +111,8 @@ type state struct {
 	applied      uint64 // index of the last applied Raft entry
 
 	numWithHeaders uint64 // number of live messages with headers, in all segments
+
+	unfinishedRollups []*unfinishedRollup // oldest first; see rollup.go
 
 	lost                seqSet            // sequences of the messages that were lost to damage
 	lostBytes           uint64            // size of the lost messages on disk
@@ -339,6 +342,10 @@ func (s *Store) Close() error {
 
 // closeCleanly commits, seals the active segment and writes the checkpoint.
 func (s *Store) closeCleanly() error {
+	s.withLock(s.finishRollupsLocked)
+	if err := s.checkWritable(); err != nil {
+		return err
+	}
 	if err := s.commit(s.applied, s.opt.Sync); err != nil {
 		return err
 	}

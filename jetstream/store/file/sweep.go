@@ -79,7 +79,8 @@ func (s *Store) planSweep(w *SweepProgress) ([]compactionInput, error) {
 	if err := s.checkWritable(); err != nil {
 		return nil, err
 	}
-	if s.batch.dirty || len(s.uncommitted) > 0 || (s.opt.Replicated && len(s.changedConsumers) > 0) || s.stageErr != nil {
+	hasUncommitted := s.batch.dirty || len(s.uncommitted) > 0 || (s.opt.Replicated && len(s.changedConsumers) > 0)
+	if hasUncommitted || s.stageErr != nil || len(s.unfinishedRollups) > 0 {
 		return nil, store.ErrUncommitted
 	}
 	s.mu.RLock()

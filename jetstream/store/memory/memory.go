@@ -163,6 +163,10 @@ func (s *Store) append(r *store.Record) error {
 	if r.Seq == 0 {
 		r.Seq = s.next
 	}
+	if r.Rollup == store.RollupAll && s.totals.Messages >= minRemoveAll {
+		s.removals.SetPurging(true)
+		s.removeAll()
+	}
 	id := s.subjectTable.Intern(r.Subject)
 	s.subjectTable.AddMessage(id, r.Seq)
 	for int(id) >= len(s.seqsBySubject) {

@@ -31,6 +31,10 @@ func (s *Store) Purge(p store.Purge) (uint64, error) {
 	return before - s.totals.Messages, nil
 }
 
+// minRemoveAll is the number of messages from which a rollup of everything uses removeAll. Fewer are removed one by one, so
+// that the consumers need not search for them.
+const minRemoveAll = 4096
+
 // removeAll removes all messages without visiting them.
 func (s *Store) removeAll() {
 	s.removals.AddUnlisted(s.next - 1)

@@ -27,6 +27,7 @@ func Run(t *testing.T, o Options) {
 	t.Run("Empty", func(t *testing.T) { testEmpty(t, o) })
 	t.Run("Atomic", func(t *testing.T) { testAtomic(t, o) })
 	t.Run("DiscardNew", func(t *testing.T) { testDiscardNew(t, o) })
+	t.Run("LargeRollup", func(t *testing.T) { testLargeRollup(t, o) })
 	t.Run("Expired", func(t *testing.T) { testExpired(t, o) })
 	t.Run("ByTime", func(t *testing.T) { testSeqByTime(t, o) })
 	t.Run("Errors", func(t *testing.T) { testReadErrors(t, o) })
@@ -193,6 +194,21 @@ func testDiscardNew(t *testing.T, o Options) {
 	lower.DiscardNew, lower.MaxMsgs = false, 1
 	if err := s.SetLimits(lower); err != nil || s.State().Messages != 1 {
 		t.Errorf("discarding old ones leaves %d messages, %v", s.State().Messages, err)
+	}
+}
+
+// testLargeRollup checks a rollup of more messages than a store removes one by one.
+func testLargeRollup(t *testing.T, o Options) {
+	const n = 5000
+	s := o.Open(t, "rollup", store.Limits{}, 1)
+	defer closeStore(t, s)
+	mustAppend(t, s, slices.Repeat([]store.Record{msg("a", "1", 1), msg("b", "1", 1)}, n/2)...)
+	rollup := msg("b", "2", 2)
+	rollup.Rollup = store.RollupAll
+	mustAppend(t, s, rollup, msg("c", "3", 3))
+	st, want := s.State(), store.SubjectState{Subject: "b", Messages: 1, First: n + 1, Last: n + 1}
+	if st.Messages != 2 || st.Bytes != 2*o.Size(1, 0, 1) || st.FirstSeq != n+1 || st.Subjects != 2 || s.SubjectState("b") != want {
+		t.Errorf("the rollup leaves %+v and %+v", st, s.SubjectState("b"))
 	}
 }
 

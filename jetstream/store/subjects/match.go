@@ -89,13 +89,13 @@ func (m *Matcher) MatchesAllKnownSubjects() bool {
 // total number of matching IDs. The count may include subjects that have no messages.
 func (m *Matcher) MatchNewSubjects(t *Table) int {
 	for done := m.epoch == t.epoch && m.numTested == t.Len(); !done; {
-		done = m.matchSome(t)
+		done = m.MatchSome(t)
 	}
 	return m.numMatching
 }
 
-// matchSome does one step of MatchNewSubjects, and reports whether all subjects have been tested.
-func (m *Matcher) matchSome(t *Table) (done bool) {
+// MatchSome does one step of MatchNewSubjects, and reports whether all subjects have been tested.
+func (m *Matcher) MatchSome(t *Table) (done bool) {
 	if m.epoch != t.epoch {
 		*m = Matcher{literals: m.literals, wildcards: m.wildcards, matchesAll: m.matchesAll, epoch: t.epoch}
 	}

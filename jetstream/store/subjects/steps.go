@@ -26,7 +26,7 @@ func runSteps(lock sync.Locker, step func() (done bool)) {
 
 // MatchInSteps is like MatchNewSubjects, for a caller that does not hold the lock that guards t.
 func (m *Matcher) MatchInSteps(t *Table, lock sync.Locker) int {
-	runSteps(lock, func() bool { return m.matchSome(t) })
+	runSteps(lock, func() bool { return m.MatchSome(t) })
 	return m.numMatching
 }
 
