@@ -124,8 +124,9 @@ func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
 func (g *DirectGet) sendOne(p *core.Publisher, q *api.MsgGetRequest) {
 	var rec store.Record
 	err := FindMessage(g.Stream.Messages, q, &rec)
-	// Wait until the message is committed. If the commit fails, the message may have been rolled back, so read again.
-	if g.Stream.AwaitCommitted() != nil {
+	// Wait until the message is committed. If the commit fails, the message may have been rolled back, so read again. Do so too
+	// if a long removal has begun meanwhile.
+	if wasRemoving := g.Stream.isRemoving.Load(); g.Stream.AwaitCommitted() != nil || wasRemoving {
 		err = FindMessage(g.Stream.Messages, q, &rec)
 	}
 	if failure := store.ReadFailure(err); failure != nil {

@@ -84,8 +84,9 @@ func (s *Stream) readConsistentView(q *api.MsgGetRequest) (v view, err error) {
 	v = readView(s.Messages, q, f, &before, &view{})
 	after := s.Messages.State()
 	nothingRemoved := after.LastSeq-after.Messages == before.LastSeq-before.Messages
+	wasRemoving := s.isRemoving.Load() // the view may then have messages that a long removal had yet to reach
 	isCommitted := s.AwaitCommitted() == nil
-	if isCommitted && (v.isExact || nothingRemoved) {
+	if isCommitted && !wasRemoving && (v.isExact || nothingRemoved) {
 		return v, nil
 	}
 	earlier := v
