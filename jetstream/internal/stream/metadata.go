@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
@@ -83,10 +84,11 @@ func (s *Stream) SyncIfConsumerNameReused(name string, found bool) (err error) {
 	return err
 }
 
-// EntryNeedsSync reports whether applying a log entry waits for the disk, because it changes a metadata file that is synced.
+// EntryNeedsSync reports whether applying a log entry waits for the disk, because it changes a metadata file that is synced. It
+// also reports a purge by subject, such as a rollup: its entry is small, but a follower may have to read millions of messages.
 func EntryNeedsSync(text []byte) bool {
-	metadata, _, _ := ParseEntry(text) // a malformed entry fails when it is applied
-	return slices.ContainsFunc(metadata, func(n metadataChange) bool {
+	metadata, changes, _ := ParseEntry(text) // a malformed entry fails when it is applied
+	return format.HasPurges(changes) || slices.ContainsFunc(metadata, func(n metadataChange) bool {
 		return n.Kind == metadataConfig || (n.Kind == metadataConsumer && !n.Consumer.Passing)
 	})
 }

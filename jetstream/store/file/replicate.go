@@ -206,6 +206,10 @@ func (s *Store) Apply(applied uint64, changes []byte, onMessage func(m *store.Re
 	s.withLock(func() {
 		s.beginBatch()
 		s.recovering = true
+		// If none of the present messages will be left, as after a rollup of everything, none has to be read. An erasure needs its message.
+		if c.Floor >= s.nextSeq && s.totals.Messages >= minPurgeInOrder && !format.HasErasures(changes) {
+			s.dropAllLocked()
+		}
 		if ok = r.applyChanges(&v); ok {
 			r.replayCommit(&c)
 			s.finishBatchLocked(applied)

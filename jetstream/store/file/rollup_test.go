@@ -171,33 +171,46 @@ func TestRollupInStepsEqualsRollupAtOnce(t *testing.T) {
 	}
 }
 
-// A rollup of a large stream reads no message and no index, and a replay of the log has the same result.
+// A rollup of a large stream reads no message and no index, on the leader or on a follower. A replay of either log has the
+// same result.
 func TestLargeRollupOfEverythingReadsNothing(t *testing.T) {
-	mem := vfs.NewMem()
-	disk := &vfs.Faults{FS: mem}
-	s, err := Open(Options{FS: disk, Dir: "s", SegmentBytes: 64 << 10, TailBytes: 1024})
-	if err != nil {
-		t.Fatal(err)
+	a := &rollupTrial{t: t}
+	var disks [2]*vfs.Faults
+	var stores [2]*Store
+	for i := range stores {
+		disks[i] = &vfs.Faults{FS: vfs.NewMem()}
+		s, err := Open(Options{FS: disks[i], Dir: "s", Identity: 7, SegmentBytes: 64 << 10, TailBytes: 1024})
+		a.must(err)
+		defer s.Close()
+		putKeys(t, s, 2*minPurgeInOrder, func(i int) int { return i })
+		a.must(errors.Join(s.Begin(), s.Commit(0))) // starts a new segment if one is due, which reads an index
+		stores[i] = s
 	}
-	defer s.Close()
-	putKeys(t, s, 2*minPurgeInOrder, func(i int) int { return i })
 	reads := 0
-	disk.SetHook(func(_ int, op vfs.Op, _ string) error {
-		if op == vfs.OpRead {
-			reads++
-		}
-		return nil
-	})
-	appendAndCommit(t, s, []store.Record{{Time: 1, Subject: keyName(5), Rollup: store.RollupAll}, {Time: 1, Subject: keyName(6)}})
-	if st := s.State(); reads > 1 || st.Messages != 2 || st.Subjects != 2 { // State reads the first message
-		t.Errorf("after %d reads, the state is %+v", reads, st)
+	for _, disk := range disks {
+		disk.SetHook(func(_ int, op vfs.Op, _ string) error {
+			if op == vfs.OpRead {
+				reads++
+			}
+			return nil
+		})
 	}
-	replayed, err := Open(Options{FS: mem.Crash(rand.New(rand.NewPCG(1, 2))), Dir: "s"})
-	if err != nil {
-		t.Fatal(err)
+	leader, follower := stores[0], stores[1]
+	_, err := leader.Append([]store.Record{{Time: 1, Subject: keyName(5), Rollup: store.RollupAll}, {Time: 1, Subject: keyName(6)}}, false)
+	a.must(err)
+	changes, err := leader.Changes(1)
+	a.must(errors.Join(err, leader.WriteCommitted(1), follower.Apply(1, changes, func(*store.Record) {})))
+	if reads > 0 {
+		t.Errorf("%d reads", reads)
 	}
-	defer replayed.Close()
-	if got, want := describeContents(replayed), describeContents(s); got != want {
-		t.Errorf("the replay has\n%s\nwant\n%s", got, want)
+	if st := leader.State(); st.Messages != 2 || st.Subjects != 2 {
+		t.Errorf("the state is %+v", st)
+	}
+	a.unsplit = leader
+	a.compare("the follower", follower)
+	for _, disk := range disks {
+		replayed := a.open(disk.FS.(*vfs.Mem).Crash(rand.New(rand.NewPCG(1, 2))))
+		a.compare("the replay", replayed)
+		a.must(replayed.Close())
 	}
 }
