@@ -78,7 +78,6 @@ func newChecker(opt Options, progress Progress) (*checker, error) {
 	}
 	s := &Store{opt: opt, indexCache: newPageCache(0), files: newFileCache(readOnlyFS{opt.FS}, opt.Dir)}
 	s.opt.FS = readOnlyFS{opt.FS}
-	s.consumers = map[string]*consumer{}
 	r := &recoverer{s: s, report: &Recovery{}, files: map[uint64]*segment{}}
 	c := &checker{s: s, r: r, report: &CheckReport{}, progress: progress, unlock: unlock}
 	if err := r.readHeaders(); err != nil {

@@ -65,8 +65,8 @@ func (s *Store) encodeCheckpointLocked() []byte {
 	for _, e := range s.ttls {
 		b = u(v(b, e.Expires), e.Seq)
 	}
-	b = u(b, uint64(len(s.consumers)))
-	for name, c := range s.consumers {
+	b = u(b, uint64(s.consumers.Len()))
+	for name, c := range s.consumers.All() {
 		b = c.state.AppendState(format.AppendConsumerName(b, name))
 	}
 	b = u(b, uint64(len(s.lostNewestBySubject)))
@@ -242,7 +242,7 @@ func (s *Store) decodeTables(v *store.Varints) {
 			v.Bad = true
 			return
 		}
-		s.putConsumerLocked(c)
+		s.consumers.Put(name, c)
 	}
 	for range v.Count(2) {
 		name := string(v.Bytes(int(min(v.Uint(), math.MaxUint16))))

@@ -3,8 +3,6 @@ package file
 import (
 	"encoding/binary"
 	"errors"
-	"maps"
-	"slices"
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
@@ -48,7 +46,7 @@ func (s *Store) Consumer(name string) (store.Consumer, error) {
 	}
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
-	if c := s.consumers[name]; c != nil {
+	if c := s.consumers.Get(name); c != nil {
 		return c, nil
 	}
 	if err := s.ensureSpaceForFrame(batchReserveBytes); err != nil {
@@ -57,7 +55,7 @@ func (s *Store) Consumer(name string) (store.Consumer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := &consumer{s: s, name: name}
-	s.putConsumerLocked(c)
+	s.consumers.Put(name, c)
 	s.finishFrame(c.state.AppendState(format.AppendConsumerName(s.beginFrame(format.KindSnapshot, 0), name)))
 	return c, nil
 }
@@ -71,12 +69,12 @@ func (s *Store) RemoveConsumer(name string) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := s.consumers[name]
+	c := s.consumers.Get(name)
 	if c == nil {
 		return store.ErrConsumer
 	}
 	c.removed, c.stagedChanges = true, nil
-	s.deleteConsumerLocked(name)
+	s.consumers.Delete(name)
 	s.finishFrame(format.AppendConsumerName(s.beginFrame(format.KindRemoveConsumer, 0), name))
 	return nil
 }
@@ -85,30 +83,14 @@ func (s *Store) RemoveConsumer(name string) error {
 func (s *Store) NumConsumers() int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return len(s.consumers) - s.numCursors
+	return s.consumers.NumConsumers()
 }
 
 // HasConsumer implements store.IncrementalStream.
 func (s *Store) HasConsumer(name string) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.consumers[name] != nil && !store.IsSourceCursor(name)
-}
-
-// putConsumerLocked adds or replaces an element of s.consumers.
-func (s *Store) putConsumerLocked(c *consumer) {
-	if s.consumers[c.name] == nil && store.IsSourceCursor(c.name) {
-		s.numCursors++
-	}
-	s.consumers[c.name] = c
-}
-
-// deleteConsumerLocked removes an element of s.consumers, if it exists.
-func (s *Store) deleteConsumerLocked(name string) {
-	if s.consumers[name] != nil && store.IsSourceCursor(name) {
-		s.numCursors--
-	}
-	delete(s.consumers, name)
+	return s.consumers.HasConsumer(name)
 }
 
 // stageChange calls fn, which changes the consumer's state, with the store's locks held. If the consumer was removed or
@@ -173,15 +155,15 @@ func (s *Store) snapshotConsumers() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	size := int64(0)
-	for _, c := range s.consumers {
+	for _, c := range s.consumers.All() {
 		size += int64(40 + len(c.name) + 12*c.state.NumPending())
 	}
 	if s.consumerSnapshotSeg != 0 && 4*size > s.loggedSinceSnapshot {
 		return nil
 	}
 	s.finishFrame(s.beginFrame(format.KindConsumers, 0))
-	for _, name := range slices.Sorted(maps.Keys(s.consumers)) {
-		c := s.consumers[name]
+	for _, name := range s.consumers.SortedNames() {
+		c := s.consumers.Get(name)
 		s.finishFrame(c.state.AppendState(format.AppendConsumerName(s.beginFrame(format.KindSnapshot, 0), name)))
 		c.stagedChanges = c.stagedChanges[:0] // the snapshot includes these changes
 	}
@@ -193,9 +175,9 @@ func (s *Store) snapshotConsumers() error {
 // replayConsumer applies a consumer frame of kind k with the body b, and reports whether the body is valid.
 func (s *Store) replayConsumer(k format.Kind, b []byte) bool {
 	if k == format.KindConsumers {
-		for name := range s.consumers {
-			s.consumers[name].state = store.ConsumerState{}
-			s.deleteConsumerLocked(name)
+		for name, c := range s.consumers.All() {
+			c.state = store.ConsumerState{}
+			s.consumers.Delete(name)
 		}
 		return true
 	}
@@ -204,13 +186,13 @@ func (s *Store) replayConsumer(k format.Kind, b []byte) bool {
 		return false
 	}
 	if k == format.KindRemoveConsumer {
-		s.deleteConsumerLocked(name)
+		s.consumers.Delete(name)
 		return len(rest) == 0
 	}
-	c := s.consumers[name]
+	c := s.consumers.Get(name)
 	if c == nil {
 		c = &consumer{s: s, name: name}
-		s.putConsumerLocked(c)
+		s.consumers.Put(name, c)
 	}
 	if k == format.KindSnapshot {
 		rest, err := c.state.Decode(rest)

@@ -56,7 +56,7 @@ func (r *recoverer) discardLog() error {
 
 // resetState resets the state to that of a stream that was never used.
 func (s *Store) resetState() {
-	s.state = state{streamID: s.streamID, maxInvalidSegmentID: s.maxInvalidSegmentID, consumers: map[string]*consumer{}, nextSeq: s.opt.FirstSeq, firstLiveSeq: s.opt.FirstSeq}
+	s.state = state{streamID: s.streamID, maxInvalidSegmentID: s.maxInvalidSegmentID, nextSeq: s.opt.FirstSeq, firstLiveSeq: s.opt.FirstSeq}
 	s.subjects.Seed = s.streamID
 }
 

@@ -17,7 +17,6 @@ func FuzzState(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		v := &store.Varints{Rest: b}
 		s := &Store{}
-		s.consumers = map[string]*consumer{}
 		s.decodeTotals(v)
 		decodeSegments(v)
 		s.decodeTables(v)

@@ -3,9 +3,7 @@ package file
 import (
 	"errors"
 	"iter"
-	"maps"
 	"math"
-	"slices"
 	"sort"
 	"time"
 
@@ -405,7 +403,7 @@ func (s *Store) nextReadableLocked(seq uint64) (store.MessageExpiryInfo, bool) {
 func (s *Store) Consumers() []string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return slices.Sorted(maps.Keys(s.consumers))
+	return s.consumers.SortedNames()
 }
 
 // State implements store.Stream.

@@ -110,7 +110,7 @@ func (s *Store) loadState() error {
 // no sequences are skipped then.
 func (s *Store) reloadLocked(tornTailUnacked bool) error {
 	old := s.consumers
-	s.state = state{consumers: map[string]*consumer{}, limits: store.Limits{}, nextSeq: s.opt.FirstSeq, firstLiveSeq: s.opt.FirstSeq}
+	s.state = state{limits: store.Limits{}, nextSeq: s.opt.FirstSeq, firstLiveSeq: s.opt.FirstSeq}
 	s.batch, s.uncommitted = batch{}, nil
 	s.brokenErr.Store(nil)
 	s.removalWindow = readAhead{}
@@ -128,17 +128,17 @@ func (s *Store) reloadLocked(tornTailUnacked bool) error {
 	}
 	// Carry over the old consumer objects, so that the engine's handles stay valid for the consumers that still
 	// exist.
-	for name, c := range old {
+	for name, c := range old.All() {
 		c.stagedChanges = nil
-		n := s.consumers[name]
+		n := s.consumers.Get(name)
 		if n == nil {
 			c.state, c.removed = store.ConsumerState{}, true // the consumer was created by a batch that has been undone
 			continue
 		}
 		c.state = n.state
-		s.consumers[name] = c
+		s.consumers.Put(name, c)
 	}
-	for name, c := range s.consumers {
+	for name, c := range s.consumers.All() {
 		if !store.IsSourceCursor(name) {
 			c.state.Clamp(s.nextSeq - 1)
 		}

@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
@@ -45,8 +43,8 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 	defer s.mu.RUnlock()
 	x := &Snapshot{s: s, state: format.Commit{Applied: s.applied, Next: s.nextSeq, Floor: s.firstLiveSeq, Time: s.lastTime}}
 	x.consumers = format.AppendChange(nil, format.KindConsumers, 0, nil)
-	for _, name := range slices.Sorted(maps.Keys(s.consumers)) {
-		x.consumers = format.AppendChange(x.consumers, format.KindSnapshot, 0, s.consumers[name].state.AppendState(format.AppendConsumerName(nil, name)))
+	for _, name := range s.consumers.SortedNames() {
+		x.consumers = format.AppendChange(x.consumers, format.KindSnapshot, 0, s.consumers.Get(name).state.AppendState(format.AppendConsumerName(nil, name)))
 	}
 	return x, nil
 }

@@ -118,8 +118,7 @@ type state struct {
 	lostBytes           uint64            // size of the lost messages on disk
 	lostNewestBySubject map[string]uint64 // maps a subject to the sequence of its newest message, if that message is lost
 
-	consumers        map[string]*consumer
-	numCursors       int         // the consumers for which store.IsSourceCursor is true
+	consumers        store.ConsumerTable[consumer]
 	changedConsumers []*consumer // consumers changed since the last commit; may contain duplicates
 	// consumerSnapshotSeg is the number of the segment with the latest snapshot of all consumers; consumer frames in earlier
 	// segments are obsolete. loggedSinceSnapshot counts the bytes logged since that snapshot.
@@ -195,7 +194,6 @@ func openWithNextSeq(opt Options, nextSeq uint64) (*Store, error) {
 	}
 	s.seqAfterSkip, s.isNextSeqKnown = nextSeq, nextSeq > 0
 	s.compress.Store(opt.Compress)
-	s.state.consumers = map[string]*consumer{}
 	s.lastSync.Store(time.Now().UnixNano())
 	if opt.Redo != nil {
 		s.redo.writer, err = opt.Redo.NewWriter(opt.Dir, s.syncLoggedBatches)
@@ -218,7 +216,7 @@ func openWithNextSeq(opt Options, nextSeq uint64) (*Store, error) {
 	// If this file store holds a replica of a memory stream, set the limits without enforcing them. The replica may
 	// count the same messages as larger than the leader does (see accounting.go). Enforcing the limits could then
 	// remove messages that the leader keeps. The same holds while the leader enforces lowered limits in steps.
-	if opt.Replicated && (opt.MemorySizes || s.consumers[store.LimitsRemovalState] != nil) {
+	if opt.Replicated && (opt.MemorySizes || s.consumers.Get(store.LimitsRemovalState) != nil) {
 		s.limits = opt.Limits
 	} else if err := s.SetLimits(opt.Limits); err != nil {
 		s.closeAllFilesWhenUnused()

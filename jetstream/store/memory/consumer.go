@@ -15,10 +15,10 @@ func (s *Store) Consumer(name string) (store.Consumer, error) {
 	if s.closed {
 		return nil, store.ErrClosed
 	}
-	c := s.consumers[name]
+	c := s.consumers.Get(name)
 	if c == nil {
 		c = &consumer{name: name}
-		s.putConsumerLocked(c)
+		s.consumers.Put(name, c)
 	}
 	return c, nil
 }
@@ -27,10 +27,10 @@ func (s *Store) Consumer(name string) (store.Consumer, error) {
 func (s *Store) RemoveConsumer(name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.consumers[name] == nil {
+	if s.consumers.Get(name) == nil {
 		return store.ErrConsumer
 	}
-	s.deleteConsumerLocked(name)
+	s.consumers.Delete(name)
 	return nil
 }
 
@@ -38,30 +38,14 @@ func (s *Store) RemoveConsumer(name string) error {
 func (s *Store) NumConsumers() int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return len(s.consumers) - s.numCursors
+	return s.consumers.NumConsumers()
 }
 
 // HasConsumer implements store.IncrementalStream.
 func (s *Store) HasConsumer(name string) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.consumers[name] != nil && !store.IsSourceCursor(name)
-}
-
-// putConsumerLocked adds or replaces an element of s.consumers.
-func (s *Store) putConsumerLocked(c *consumer) {
-	if s.consumers[c.name] == nil && store.IsSourceCursor(c.name) {
-		s.numCursors++
-	}
-	s.consumers[c.name] = c
-}
-
-// deleteConsumerLocked removes an element of s.consumers, if it exists.
-func (s *Store) deleteConsumerLocked(name string) {
-	if s.consumers[name] != nil && store.IsSourceCursor(name) {
-		s.numCursors--
-	}
-	delete(s.consumers, name)
+	return s.consumers.HasConsumer(name)
 }
 
 // Name implements store.Consumer.

@@ -37,8 +37,7 @@ type Store struct {
 	everUsed           bool   // set once the stream has stored a message or skipped a sequence
 	ttls               store.ExpiryHeap
 	ageScanFrom        uint64 // sequence at which the search for messages older than max_age begins
-	consumers          map[string]*consumer
-	numCursors         int                // the consumers for which store.IsSourceCursor is true
+	consumers          store.ConsumerTable[consumer]
 	removals           *store.RemovalList // nil unless SetRemovalList was called
 }
 
@@ -69,7 +68,7 @@ func Open(limits store.Limits, firstSeq uint64) *Store {
 	firstSeq = max(firstSeq, 1)
 	return &Store{
 		limits: limits, configuredFirstSeq: firstSeq, next: firstSeq, firstLiveSeq: firstSeq,
-		blocks: map[uint64]*block{}, consumers: map[string]*consumer{},
+		blocks: map[uint64]*block{},
 	}
 }
 

@@ -2,7 +2,6 @@ package memory
 
 import (
 	"iter"
-	"maps"
 	"slices"
 	"sort"
 	"time"
@@ -214,7 +213,7 @@ func (s *Store) Expired(now int64, limit int, into []uint64) (due []uint64, next
 func (s *Store) Consumers() []string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return slices.Sorted(maps.Keys(s.consumers))
+	return s.consumers.SortedNames()
 }
 
 // State implements store.Stream.
