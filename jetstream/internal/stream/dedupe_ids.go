@@ -4,12 +4,8 @@ package stream
 
 import (
 	"cmp"
-	"math"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/midge-nats/midge/protocol"
 
 	"github.com/midge-nats/midge/jetstream/internal/proxy"
 )
@@ -17,22 +13,20 @@ import (
 // msgIDs holds the message ids in a stream's duplicate window, so that no message is stored twice. [J-23]
 type msgIDs struct {
 	window time.Duration
-	ids    map[string]seqAndTime
-	writes idQueue // the ids of the servers' own writes to the streams of MQTT
-	others idQueue
-	lastID string // id of the message with the stream's last sequence, or "" if it has no id
-}
+	lastID string   // id of the message with the stream's last sequence, or "" if it has no id
+	writes writeIDs // the ids that parseWriteID accepts; the fields below hold all others
 
-// maxWriteIDs limits msgIDs.writes. In a cluster every MQTT message has such an id. It is needed only for seconds, and a
-// whole window of them could take gigabytes. [Q-68]
-const maxWriteIDs = 1 << 18
-
-// idQueue lists ids in the order in which they expire. An element is stale, and is skipped, if its time differs from the
-// time in msgIDs.ids.
-type idQueue struct {
+	ids map[string]seqAndTime
+	// oldestFirst lists ids in the order in which they expire. An element is stale, and is skipped, if its time differs from the
+	// time in ids.
 	oldestFirst []idAndTime
 	head        int // index of the first entry of oldestFirst that has not expired
+
+	spareRows []msgIDRecord // empty; reusable memory for the argument of addAll
 }
+
+// maxSpareRows limits the capacity of msgIDs.spareRows.
+const maxSpareRows = 256
 
 type seqAndTime struct {
 	seq uint64
@@ -49,19 +43,19 @@ func (d *msgIDs) add(id string, seq uint64, now int64) {
 	if d.window <= 0 || id == "" {
 		return
 	}
+	if number := parseWriteID(id); number != 0 {
+		d.writes.add(number, seqAndTime{seq, now})
+		return
+	}
 	if d.ids == nil {
 		d.ids = make(map[string]seqAndTime)
 	}
 	d.ids[id] = seqAndTime{seq, now}
-	q := &d.others
-	if strings.HasPrefix(id, protocol.WriteIDPrefix) {
-		q = &d.writes
-	}
-	q.oldestFirst = append(q.oldestFirst, idAndTime{id, now})
+	d.oldestFirst = append(d.oldestFirst, idAndTime{id, now})
 }
 
 // addAll sorts rows by sequence and records their ids. It is used for ids that come from log entries or from another
-// stream, rather than directly from publishers.
+// stream, rather than directly from publishers. The caller must not use rows afterwards.
 func (d *msgIDs) addAll(rows []msgIDRecord) {
 	slices.SortStableFunc(rows, func(a, b msgIDRecord) int { return cmp.Compare(a.Seq, b.Seq) })
 	for _, r := range rows {
@@ -69,18 +63,26 @@ func (d *msgIDs) addAll(rows []msgIDRecord) {
 		d.add(r.ID, r.Seq, r.At)
 		d.lastID = r.ID
 	}
+	if clear(rows); cap(rows) <= maxSpareRows {
+		d.spareRows = rows[:0]
+	}
 }
 
 // setSeq replaces the provisional sequence of an id with the sequence that the store has assigned.
 func (d *msgIDs) setSeq(id string, seq uint64) {
-	if s, ok := d.ids[id]; ok {
+	if e := d.writes.find(parseWriteID(id)); e != nil {
+		e.seq = seq
+	} else if s, ok := d.ids[id]; ok {
 		s.seq = seq
 		d.ids[id] = s
 	}
 }
 
 // remove forgets an id because the store has refused its message.
-func (d *msgIDs) remove(id string) { delete(d.ids, id) }
+func (d *msgIDs) remove(id string) {
+	d.writes.remove(d.writes.find(parseWriteID(id)))
+	delete(d.ids, id)
+}
 
 // removeAfter forgets the ids of the messages after sequence seq, which were rolled back.
 func (d *msgIDs) removeAfter(seq uint64) {
@@ -89,11 +91,19 @@ func (d *msgIDs) removeAfter(seq uint64) {
 			delete(d.ids, id)
 		}
 	}
+	for e := range d.writes.all {
+		if e.seq == 0 || e.seq > seq {
+			d.writes.remove(e)
+		}
+	}
 }
 
 // findSeq returns the sequence of the message with the given id, and whether that id is in the duplicate window.
 func (d *msgIDs) findSeq(id []byte, now int64) (uint64, bool) {
 	s, ok := d.ids[string(id)]
+	if e := d.writes.find(parseWriteID(id)); e != nil {
+		s, ok = e.seqAndTime, true
+	}
 	if !ok || now-s.at >= int64(d.window) {
 		return 0, false
 	}
@@ -102,23 +112,18 @@ func (d *msgIDs) findSeq(id []byte, now int64) (uint64, bool) {
 
 // expire forgets the ids that are older than the window.
 func (d *msgIDs) expire(now int64) {
-	d.expireQueue(&d.others, now, math.MaxInt)
-	d.expireQueue(&d.writes, now, maxWriteIDs)
-}
-
-// expireQueue forgets the ids of q that are older than the window, and the oldest of those that exceed limit.
-func (d *msgIDs) expireQueue(q *idQueue, now int64, limit int) {
-	for q.head < len(q.oldestFirst) && (now-q.oldestFirst[q.head].at >= int64(d.window) || len(q.oldestFirst)-q.head > limit) {
-		a := q.oldestFirst[q.head]
-		q.oldestFirst[q.head] = idAndTime{}
-		q.head++
+	d.writes.expire(now, d.window)
+	for d.head < len(d.oldestFirst) && now-d.oldestFirst[d.head].at >= int64(d.window) {
+		a := d.oldestFirst[d.head]
+		d.oldestFirst[d.head] = idAndTime{}
+		d.head++
 		if s, ok := d.ids[a.id]; ok && s.at == a.at {
 			delete(d.ids, a.id)
 		}
 	}
-	if q.head > 1024 && q.head*2 > len(q.oldestFirst) {
-		q.oldestFirst = append(q.oldestFirst[:0], q.oldestFirst[q.head:]...)
-		q.head = 0
+	if d.head > 1024 && d.head*2 > len(d.oldestFirst) {
+		d.oldestFirst = append(d.oldestFirst[:0], d.oldestFirst[d.head:]...)
+		d.head = 0
 	}
 }
 
@@ -129,17 +134,18 @@ type msgIDRecord struct {
 	At  int64  `json:"at"` // Unix nanoseconds
 }
 
-// allRecords returns all ids, the oldest of each queue first.
+// allRecords returns all ids: first those of clients, then those of the servers' writes, each oldest first.
 func (d *msgIDs) allRecords() (list []msgIDRecord) {
-	// An id can be in a queue twice with the same time, if it was rolled back and added again. List it only once.
+	// An id can be in oldestFirst twice with the same time, if it was rolled back and added again. List it only once.
 	listed := make(map[string]bool, len(d.ids))
-	for _, q := range []*idQueue{&d.others, &d.writes} {
-		for _, a := range q.oldestFirst[q.head:] {
-			if known, ok := d.ids[a.id]; ok && known.at == a.at && !listed[a.id] {
-				listed[a.id] = true
-				list = append(list, msgIDRecord{a.id, known.seq, a.at})
-			}
+	for _, a := range d.oldestFirst[d.head:] {
+		if known, ok := d.ids[a.id]; ok && known.at == a.at && !listed[a.id] {
+			listed[a.id] = true
+			list = append(list, msgIDRecord{a.id, known.seq, a.at})
 		}
+	}
+	for e := range d.writes.all {
+		list = append(list, msgIDRecord{formatWriteID(e.number), e.seq, e.at})
 	}
 	return list
 }
@@ -149,6 +155,11 @@ func (d *msgIDs) findID(seq uint64) string {
 	for id, known := range d.ids {
 		if known.seq == seq {
 			return id
+		}
+	}
+	for e := range d.writes.all {
+		if e.seq == seq {
+			return formatWriteID(e.number)
 		}
 	}
 	return ""

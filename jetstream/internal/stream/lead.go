@@ -178,7 +178,7 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]metadataChange, error)
 		// the whole entry is applied again.
 		err = s.writeMetadataFiles(metadata)
 	}
-	var ids []msgIDRecord
+	ids := s.dedupe.spareRows
 	if err == nil && len(changes) > 0 {
 		err = s.FileStore().Apply(index, changes, func(m *store.Record) { ids = appendMsgID(ids, m) })
 	}
