@@ -107,7 +107,7 @@ func (s *Stream) checkWriteOrder(p *incomingMessage) *publishRefusal {
 	if value == nil {
 		return nil
 	}
-	p.header = protocol.AppendWithoutHeader(make([]byte, 0, len(p.header)-len(value)), p.header, protocol.WriteOrderHeader)
+	removeWriteOrderHeader(p, len(value))
 	number, rest := cutWriteNumber(value)
 	previous, rest := cutWriteNumber(rest)
 	domain, rest, _ := bytes.Cut(rest, []byte(" "))
@@ -123,6 +123,19 @@ func (s *Stream) checkWriteOrder(p *incomingMessage) *publishRefusal {
 		return &publishRefusal{err: err}
 	}
 	return nil
+}
+
+// removeWriteOrderHeader removes protocol.WriteOrderHeader, whose value has the given length. A server puts that header last. The
+// inbox's copy of the block can then simply end earlier, which overwrites only the header's name. A requeued publish has no such
+// copy: its sender may still read the block.
+func removeWriteOrderHeader(p *incomingMessage, valueLen int) {
+	const start, end = "\r\n" + protocol.WriteOrderHeader + ":", "\r\n\r\n"
+	before, after, _ := bytes.Cut(p.header, []byte(start))
+	if len(after) == valueLen+len(end) && p.item != nil && !p.item.requeued {
+		p.header = append(before, end...)
+	} else {
+		p.header = protocol.AppendWithoutHeader(nil, p.header, protocol.WriteOrderHeader)
+	}
 }
 
 // cutWriteNumber returns the number that text begins with, or 0 if there is none, and the fields after it.

@@ -67,3 +67,25 @@ func TestWriteOrderTellsNeighboringWritesApart(t *testing.T) {
 		}
 	}
 }
+
+// Only the header that numbers a write is removed, and a requeued publish's block is left as it is.
+func TestWriteOrderHeaderIsRemoved(t *testing.T) {
+	const start, order, id = "NATS/1.0\r\n", "Midge-Write-Order:1 0 _\r\n", "Nats-Msg-Id:a\r\n"
+	for _, lines := range []string{id + order, order + id, order + id + order, id + "Midge-Write-Order: 1 0 _\r\n"} {
+		for _, isRequeued := range []bool{false, true} {
+			block := start + lines + "\r\n"
+			it := &inboxItem{header: []byte(block), requeued: isRequeued}
+			p := &incomingMessage{header: it.header, item: it}
+			s := &Stream{Name: "$MQTT_msgs", Env: &Env{}}
+			if why := s.checkWriteOrder(p); why != nil || string(p.header) != start+id+"\r\n" {
+				t.Errorf("%q has become %q, with the refusal %v", block, p.header, why)
+			}
+			if s.writeOrder.admit(2, 1, 0, 0) != nil {
+				t.Errorf("the write in %q was not recorded", block)
+			}
+			if isRequeued && string(it.header) != block {
+				t.Errorf("the requeued %q was changed to %q", block, it.header)
+			}
+		}
+	}
+}
