@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -113,9 +114,9 @@ type deliverySource struct {
 	Seq      uint64 `json:"seq,omitempty"` // the message's stream sequence
 }
 
-// ackSubject returns the subject that acknowledges a message of the stream.
-func (s *stream) ackSubject(src deliverySource, consumerSeq uint64) []byte {
-	b := append(append(append(append(make([]byte, 0, 80), protocol.AckPrefix...), s.name...), '.'), src.Consumer...)
+// appendAckSubject appends the subject that acknowledges a message of the stream.
+func (s *stream) appendAckSubject(b []byte, src deliverySource, consumerSeq uint64) []byte {
+	b = append(append(append(append(b, protocol.AckPrefix...), s.name...), '.'), src.Consumer...)
 	b = strconv.AppendUint(append(b, ".1."...), src.Seq, 10)
 	return append(strconv.AppendUint(append(b, '.'), consumerSeq, 10), ".0.0"...)
 }
@@ -209,7 +210,7 @@ func (c *Conn) handleConsumerMsg(p *core.Publisher, s *subscription, consumer st
 	switch d := w.bySource[src]; {
 	case d != nil && !d.isUnconfirmed:
 	case d != nil, progress.isFinished(n.storedID):
-		w.acks = append(w.acks, c.account.messages.ackSubject(src, n.consumerSeq))
+		w.queueAck(c.account.messages, src, n.consumerSeq)
 	case isBehind && n.deliveries == 1: // from a former leader that was frozen; the present one repeats what is still due
 	default:
 		d = &delivery{sub: s, source: src, storedAt: n.time, consumerSeq: n.consumerSeq, dup: n.deliveries > 1 && !w.knowsOpen}
@@ -224,7 +225,10 @@ func (c *Conn) handleConsumerMsg(p *core.Publisher, s *subscription, consumer st
 // message.
 func (c *Conn) fillFromStoredMsgLocked(d *delivery, storedSubject, header, payload []byte) {
 	subj := bytes.TrimPrefix(storedSubject, []byte(c.account.messages.prefix))
-	d.message = decodeStoredMessage(subj, header, payload, max(parseQoS(protocol.HeaderValue(header, qosHeader)), 1))
+	buf := borrowScratch()
+	defer buf.release()
+	buf.bytes = slices.Grow(buf.bytes, len(header))
+	d.message = decodeStoredMessage(buf.bytes, subj, header, payload, max(parseQoS(protocol.HeaderValue(header, qosHeader)), 1))
 	if subject.Matches(subj, d.sub.subject) && c.applySubscriptionOptionsLocked(d) == "" {
 		d.message = d.clone()
 	} else {

@@ -35,10 +35,22 @@ type consumerProgress struct {
 
 func compareSeq(id storedID, seq uint64) int { return cmp.Compare(id.seq, seq) }
 
+// endsBefore reports whether all messages of a sorted list precede seq. That is the usual case, and needs no search.
+func endsBefore(list []storedID, seq uint64) bool {
+	return len(list) == 0 || list[len(list)-1].seq < seq
+}
+
 // addFinished remembers an acknowledged message for at least AckWait, or until MaxAckPending others have followed.
 func (g *consumerProgress) addFinished(id storedID, set *Settings) {
-	if now := time.Now(); len(g.finished) >= set.MaxAckPending || now.Sub(g.finishedSince) > set.AckWait {
-		g.finished, g.finishedEarlier, g.finishedSince = nil, g.finished, now
+	switch {
+	case time.Since(g.finishedSince) > set.AckWait:
+		g.finished, g.finishedEarlier, g.finishedSince = nil, g.finished, time.Now()
+	case len(g.finished) >= set.MaxAckPending: // the subscription is busy, so it will need the memory again
+		g.finished, g.finishedEarlier, g.finishedSince = g.finishedEarlier[:0], g.finished, time.Now()
+	}
+	if endsBefore(g.finished, id.seq) {
+		g.finished = append(g.finished, id)
+		return
 	}
 	i, _ := slices.BinarySearchFunc(g.finished, id.seq, compareSeq)
 	g.finished = slices.Insert(g.finished, i, id)
@@ -46,6 +58,9 @@ func (g *consumerProgress) addFinished(id storedID, set *Settings) {
 
 func (g *consumerProgress) isFinished(id storedID) bool {
 	has := func(list []storedID) bool {
+		if endsBefore(list, id.seq) {
+			return false
+		}
 		i, found := slices.BinarySearchFunc(list, id.seq, compareSeq)
 		return found && (list[i].time == id.time || list[i].time == 0)
 	}

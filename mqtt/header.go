@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -265,9 +266,10 @@ func finishHeaderForStorage(dst []byte, h headerBlock) []byte {
 	return append(dst, crlf...)
 }
 
-// decodeStoredHeader returns the header block that a message had before it was stored with the given headers.
-func decodeStoredHeader(stored headerBlock, qos byte) headerBlock {
-	dst := startHeaderBlock(make([]byte, 0, len(stored)), qos, false)
+// decodeStoredHeader returns the header block that a message had before it was stored with the given headers. The result
+// is in buf if it fits.
+func decodeStoredHeader(buf []byte, stored headerBlock, qos byte) headerBlock {
+	dst := startHeaderBlock(slices.Grow(buf[:0], len(stored)), qos, false)
 	for name, value := range stored.all {
 		switch {
 		case string(name) == propertyHeader:

@@ -28,7 +28,7 @@ func FuzzProperties(f *testing.F) {
 				t.Errorf("the stored form has %q", name)
 			}
 		}
-		for _, h := range []headerBlock{live, decodeStoredHeader(stored, 1)} {
+		for _, h := range []headerBlock{live, decodeStoredHeader(nil, stored, 1)} {
 			m := message{header: h}
 			if m.parseHeader(); m.qos != 1 || !bytes.Equal(appendHeaderProperties(nil, &m), props) {
 				t.Errorf("%q becomes %q, and comes back as %q with QoS %d", props, h, appendHeaderProperties(nil, &m), m.qos)

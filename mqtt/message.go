@@ -46,9 +46,10 @@ func parseQoS(text []byte) byte {
 	return 0
 }
 
-// decodeStoredMessage rebuilds the original message from the headers and payload that were stored in a stream.
-func decodeStoredMessage(subj []byte, stored headerBlock, payload []byte, qos byte) message {
-	m := message{subject: subj, header: decodeStoredHeader(stored, qos), payload: payload}
+// decodeStoredMessage rebuilds the original message from the headers and payload that were stored in a stream. Its header
+// block is in buf if it fits.
+func decodeStoredMessage(buf, subj []byte, stored headerBlock, payload []byte, qos byte) message {
+	m := message{subject: subj, header: decodeStoredHeader(buf, stored, qos), payload: payload}
 	m.parseHeader()
 	return m
 }

@@ -232,7 +232,7 @@ func (c *Conn) storeReleasedQoS2(h *releasedQoS2Message) {
 		return
 	}
 	a, p, header := c.account, c.conn.Publisher(), h.stored.Header
-	h.message = decodeStoredMessage(protocol.HeaderValue(header, subjectHeader), header, h.stored.Payload, 2)
+	h.message = decodeStoredMessage(nil, protocol.HeaderValue(header, subjectHeader), header, h.stored.Payload, 2)
 	flags, err := strconv.ParseUint(string(protocol.HeaderValue(header, qosHeader)), 16, 8)
 	if h.retain = err == nil && flags&packet.FlagRetain != 0; h.retain {
 		h.header = protocol.AppendWithHeader(nil, h.header, retainHeader, "1")

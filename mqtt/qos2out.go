@@ -25,8 +25,8 @@ const (
 	pubrelDeliverPrefix  = "$MQTT.deliver.pubrel."
 )
 
-func (c *Conn) pubrelAckSubject(seq uint64) []byte {
-	return c.account.pubrels.ackSubject(deliverySource{pubrelConsumerPrefix + c.hash, seq}, 0)
+func (c *Conn) queuePubrelAckLocked(seq uint64) {
+	c.window.queueAck(c.account.pubrels, deliverySource{pubrelConsumerPrefix + c.hash, seq}, 0)
 }
 
 func (c *Conn) storePubrel(p *core.Publisher, d *delivery) {
@@ -53,7 +53,7 @@ func (c *Conn) storePubrel(p *core.Publisher, d *delivery) {
 // client has unsubscribed, or the connection has closed. The timeout doubles with each attempt, up to AckWait.
 func (c *Conn) confirmAck(p *core.Publisher, d *delivery, timeout time.Duration) {
 	a := c.account
-	r := &request{subject: a.messages.ackSubject(d.source, d.consumerSeq), deadline: time.Now().Add(timeout)}
+	r := &request{subject: a.messages.appendAckSubject(nil, d.source, d.consumerSeq), deadline: time.Now().Add(timeout)}
 	r.done = func(p *core.Publisher, m *core.Msg, err error) {
 		if mustRetry := c.handleConfirmation(p, d, err == nil && m.HdrLen == 0); mustRetry {
 			time.AfterFunc(time.Until(r.deadline), func() {
@@ -122,7 +122,7 @@ func (c *Conn) bindPubrelConsumer() {
 		d := c.window.byID[parsePubrelID(m.Header())]
 		isStale := d == nil || (d.pubrelSeq != 0 && d.pubrelSeq != seq)
 		if !c.closed && seq != 0 && isStale {
-			c.window.acks = append(c.window.acks, c.pubrelAckSubject(seq))
+			c.queuePubrelAckLocked(seq)
 		}
 		return true
 	})

@@ -104,18 +104,21 @@ func (a *account) publishRequest(p *core.Publisher, r *request) bool {
 		a.finishRequest(p, r, nil, errCopyDenied)
 		return true
 	}
-	header := r.header
+	header, buf := r.header, borrowScratch()
+	defer buf.release()
 	if r.write != nil {
-		header = a.newAttemptHeader(r)
+		buf.bytes = a.appendAttemptHeader(buf.bytes, r)
+		header = buf.bytes
 	}
-	m := a.pushMsg(p, r.subject, header, r.payload)
+	m := a.pushMsg(p, r.subject, header, r.payload) // copies the header
 	if m == nil {
 		return false
 	}
 	defer p.PopFrame()
 	m.SetIntent(core.IntentState)
-	reply := append(append(append(make([]byte, 0, 40), inboxPrefix...), a.server.instance...), '.', 'a'+r.inboxShard, '.')
-	m.Reply = strconv.AppendUint(reply, r.id, 36)
+	reply := append(append(append(buf.bytes[:0], inboxPrefix...), a.server.instance...), '.', 'a'+r.inboxShard, '.')
+	buf.bytes = strconv.AppendUint(reply, r.id, 36)
+	m.Reply = buf.bytes
 	if r.leaderOf != "" {
 		m.RequireLeader(r.leaderOf)
 	}

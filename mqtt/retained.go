@@ -162,7 +162,7 @@ func (a *account) decodeRetained(stored *storedMsg) (m message, ok bool) {
 		return message{subject: subj, payload: old.Payload, qos: min(old.Flags>>1&3, 2)}, ok
 	}
 	flags, err := strconv.ParseInt(string(text), 16, 8)
-	return decodeStoredMessage(subj, stored.Header, stored.Payload, min(byte(flags)>>1&3, 2)), err == nil
+	return decodeStoredMessage(nil, subj, stored.Header, stored.Payload, min(byte(flags)>>1&3, 2)), err == nil
 }
 
 // readRetained appends the next retained messages to r.page. It reads the first message from the stream's leader,

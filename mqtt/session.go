@@ -200,7 +200,7 @@ func (c *Conn) restorePubrelsLocked(p *core.Publisher) (unconfirmed []*delivery)
 	}
 	for _, d := range c.session.storedPubrels {
 		if d.id == 0 || w.byID[d.id] != nil || len(w.byID) >= maxWindow {
-			w.acks = append(w.acks, c.pubrelAckSubject(d.pubrelSeq))
+			c.queuePubrelAckLocked(d.pubrelSeq)
 			continue
 		}
 		if s := byConsumer[d.source.Consumer]; s != nil {

@@ -118,7 +118,7 @@ func (a *account) storeRetained(p *core.Publisher, r *request, done func(p *core
 			a.deleteRetained(p, seq)
 		}
 		close(responded)
-		done(p, ignoreCodes(err, codeWrongLastMsgID)) // the publisher's next message has replaced this one; see newAttemptHeader
+		done(p, ignoreCodes(err, codeWrongLastMsgID)) // the publisher's next message has replaced this one; see appendAttemptHeader
 	})
 	a.lastRetain.Store(&responded)
 }

@@ -4,6 +4,7 @@ package mqtt
 //
 
 import (
+	"bytes"
 	"cmp"
 	"hash/crc32"
 	"maps"
@@ -73,19 +74,35 @@ type deliveryWindow struct {
 	loading         bool        // a goroutine reads the first waiting message from the stream
 	knowsOpen       bool        // the session's record listed all messages that earlier connections had sent
 	resendTimer     *time.Timer // nil unless the timer is running
-	acks            [][]byte    // ack subjects to publish to when Conn.mu is released
+	acks            *scratch    // ack subjects to publish to when Conn.mu is released, each followed by a space; may be nil
+
+	checksummed string // the consumer of the last stored message that got a packet identifier
+	checksum    uint16 // of that consumer's name
+}
+
+// queueAck queues the JetStream acknowledgement of a message of s for unlockAndSendAcks.
+func (w *deliveryWindow) queueAck(s *stream, src deliverySource, consumerSeq uint64) {
+	if w.acks == nil {
+		w.acks = borrowScratch()
+	}
+	w.acks.bytes = append(s.appendAckSubject(w.acks.bytes, src, consumerSeq), ' ')
 }
 
 // unlockAndSendAcks releases c.mu, and then publishes the JetStream acknowledgements that were queued while it was held.
 func (c *Conn) unlockAndSendAcks(p *core.Publisher) {
 	acks := c.window.acks
-	if acks != nil {
-		c.window.acks = nil
+	if acks == nil {
+		c.mu.Unlock()
+		return
 	}
+	c.window.acks = nil
 	c.mu.Unlock()
-	for _, subject := range acks {
+	for rest := acks.bytes; len(rest) > 0; {
+		var subject []byte
+		subject, rest, _ = bytes.Cut(rest, []byte(" "))
 		c.account.publish(p, subject, nil)
 	}
+	acks.release()
 }
 
 // withLockIfOpen calls f with c.mu held and a publisher, unless the connection has closed.
@@ -156,7 +173,10 @@ func (w *deliveryWindow) remove(d *delivery) {
 // recognize a duplicate of a QoS 2 message.
 func (w *deliveryWindow) assignID(d *delivery) {
 	if d.source.Seq != 0 {
-		d.id = uint16(d.source.Seq) + uint16(crc32.ChecksumIEEE([]byte(d.source.Consumer))) | (maxWindow + 1)
+		if name := d.source.Consumer; name != w.checksummed {
+			w.checksummed, w.checksum = name, uint16(crc32.ChecksumIEEE([]byte(name)))
+		}
+		d.id = uint16(d.source.Seq) + w.checksum | (maxWindow + 1)
 		for w.byID[d.id] != nil {
 			d.id = d.id + 1 | (maxWindow + 1)
 		}
@@ -254,9 +274,9 @@ func (c *Conn) finishDeliveryLocked(d *delivery) {
 		d.sub.progress.addFinished(storedID{d.source.Seq, d.storedAt}, c.server.settings.Load())
 	}
 	if d.pubrelSeq != 0 {
-		w.acks = append(w.acks, c.pubrelAckSubject(d.pubrelSeq))
+		c.queuePubrelAckLocked(d.pubrelSeq)
 	} else if d.source.Seq != 0 {
-		w.acks = append(w.acks, c.account.messages.ackSubject(d.source, d.consumerSeq))
+		w.queueAck(c.account.messages, d.source, d.consumerSeq)
 	}
 }
 

@@ -101,8 +101,8 @@ func (t *requestTable) removeWriteLocked(r *request, response *core.Msg) {
 	w.previous, w.next = nil, nil
 }
 
-// newAttemptHeader returns the header block for one attempt to send the write r.
-func (a *account) newAttemptHeader(r *request) []byte {
+// appendAttemptHeader appends the header block for one attempt to send the write r.
+func (a *account) appendAttemptHeader(h []byte, r *request) []byte {
 	t, w := &a.requests, r.write
 	var previous uint64
 	t.mu.Lock()
@@ -112,10 +112,9 @@ func (a *account) newAttemptHeader(r *request) []byte {
 	isOvertaken := w.isOvertaken
 	t.mu.Unlock()
 
-	const addedBytes = 128
 	var digits [16]byte
 	number := strconv.AppendUint(digits[:0], a.writeBase+r.id, 36)
-	h := append(make([]byte, 0, len(r.header)+addedBytes), r.header[:len(r.header)-len(crlf)]...)
+	h = append(h, r.header[:len(r.header)-len(crlf)]...)
 	if !w.hasID {
 		h = append(append(append(h, msgIDHeader+":"+protocol.WriteIDPrefix...), number...), crlf...)
 	}
