@@ -198,10 +198,16 @@ func appendHeader(dst []byte, name, value string) []byte {
 
 // nextLine returns the index just after the CRLF that ends the line starting at i, or 0 if the line has no CRLF.
 func nextLine(b []byte, i int) int {
-	if end := bytes.Index(b[i:], []byte(crlf)); end >= 0 {
-		return i + end + len(crlf)
+	// On lines of this length, bytes.IndexByte is much faster than bytes.Index.
+	for at := i; ; {
+		n := bytes.IndexByte(b[at:], '\n')
+		if n < 0 {
+			return 0
+		}
+		if at += n + 1; n > 0 && b[at-len(crlf)] == '\r' {
+			return at
+		}
 	}
-	return 0
 }
 
 func hasHeaderName(line []byte, name string) bool {

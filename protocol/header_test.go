@@ -25,6 +25,20 @@ func TestHeaderValue(t *testing.T) {
 	}
 }
 
+// Only CRLF ends a line, and only if both bytes are at or after the line's start.
+func TestNextLine(t *testing.T) {
+	const text = "\na\n\n\r\r\n\r\nb\rc\n\r\n\n\r"
+	for i := range len(text) + 1 {
+		want := 0
+		if n := bytes.Index([]byte(text[i:]), []byte(crlf)); n >= 0 {
+			want = i + n + len(crlf)
+		}
+		if got := nextLine([]byte(text), i); got != want {
+			t.Errorf("the line at %d ends at %d, want %d", i, got, want)
+		}
+	}
+}
+
 // [trace.md 2.4] AppendWithHeader removes every existing line with the given name, and adds the new line at the end of
 // the block.
 func TestAppendWithHeader(t *testing.T) {
