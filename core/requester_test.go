@@ -45,6 +45,33 @@ func TestOnlyTheAskingAccountSharesItsUsers(t *testing.T) {
 	}
 }
 
+// A client that alternates between imports is described once, and only to the services with which its account shares it. [A-10]
+func TestImportsShareTheRequestInfo(t *testing.T) {
+	b, descriptions := newBench(t), 0
+	b.broker.SetRequesterInfoFunc(func(*Conn, string) []byte { descriptions++; return []byte("{user}") })
+	var imports []*ServiceImport
+	for _, subj := range []string{"a", "b", "private"} {
+		im, err := NewServiceImport(b.broker.Account("EXP"), subj, "", subj != "private", &Export{Subject: subj, IsService: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		imports = append(imports, im)
+	}
+	if err := b.broker.Account("IMP").SetServiceImports(imports); err != nil {
+		t.Fatal(err)
+	}
+	svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
+	svc.sub("* 1")
+	for _, c := range [][2]string{{"a", "{user}"}, {"b", "{user}"}, {"a", "{user}"}, {"private", `{"acc":"IMP"}`}} {
+		if _, got := asker.sendRequest(svc, c[0], "inbox"); got != c[0]+" NATS/1.0|Nats-Request-Info: "+c[1]+"||ask" {
+			t.Errorf("the service got %q, want the requester %s", got, c[1])
+		}
+	}
+	if descriptions != 1 {
+		t.Errorf("the client was described %d times", descriptions)
+	}
+}
+
 // The mappings of the requester's account apply to a response. If a mapping discards the response, it is not delivered.
 // [A-15]
 func TestResponseIsMapped(t *testing.T) {

@@ -305,7 +305,10 @@ func (im *ServiceImport) copyContentWithRequestInfo(p *Publisher, n, m *Msg) (id
 // import in a chain applies. If the server itself sent the message, as it does with traces, there is no connection to
 // describe.
 func (im *ServiceImport) requesterInfo(p *Publisher, n *Msg) *requestInfoCache {
-	k := requestInfoKey{im: im, firstImport: n.firstImport, account: n.originalRequest.Account}
+	k := requestInfoKey{isShared: n.firstImport.Share, account: n.originalRequest.Account}
+	if im != n.firstImport {
+		k.service = im.importer.name
+	}
 	if p.conn != nil && n.originalRequest.From == p.kind {
 		k.conn, k.rtt = p.conn, p.conn.RTT()
 	}
@@ -326,25 +329,23 @@ type requestInfoCache struct {
 	block []byte // complete header block, for requests that have no other headers
 }
 
-// requestInfoKey is the set of inputs that determine a request info header.
+// requestInfoKey is the set of inputs that determine a request info header. The import is not among them, because a client
+// often alternates between imports, such as those of the JetStream API.
 type requestInfoKey struct {
-	im, firstImport *ServiceImport // the current import, and the first import of the chain
-	account         *Account       // the requester's account
-	conn            *Conn          // the requester; nil if the server itself sent the message
-	rtt             time.Duration
+	isShared bool     // the Share field of the first import of the chain
+	service  string   // the account that has forwarded the request, or "" at the first import
+	account  *Account // the requester's account
+	conn     *Conn    // the requester; nil if the server itself sent the message
+	rtt      time.Duration
 }
 
 func (k *requestInfoKey) encode(b *Broker) string {
-	service := ""
-	if k.im != k.firstImport {
-		service = k.im.importer.name
-	}
-	if k.firstImport.Share && b.requesterInfo != nil && k.conn != nil {
-		return string(b.requesterInfo(k.conn, service))
+	if k.isShared && b.requesterInfo != nil && k.conn != nil {
+		return string(b.requesterInfo(k.conn, k.service))
 	}
 	text := `{"acc":` + strconv.Quote(k.account.name)
-	if service != "" {
-		text += `,"svc":` + strconv.Quote(service)
+	if k.service != "" {
+		text += `,"svc":` + strconv.Quote(k.service)
 	}
 	if k.rtt > 0 {
 		text += `,"rtt":` + strconv.FormatInt(int64(k.rtt), 10)
