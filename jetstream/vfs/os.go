@@ -21,7 +21,7 @@ const (
 
 // Create implements FS.
 func (OS) Create(name string) (File, error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, fileMode)
+	f, err := openRegularFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL)
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (OS) Create(name string) (File, error) {
 
 // Open implements FS.
 func (OS) Open(name string) (File, error) {
-	f, err := os.OpenFile(name, os.O_RDWR, 0)
+	f, err := openRegularFile(name, os.O_RDWR)
 	if err != nil {
 		return nil, err
 	}
