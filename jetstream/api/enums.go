@@ -114,6 +114,12 @@ const (
 // decodeEnum decodes a JSON string that must be one of the allowed values. JSON null is an error, even if "" is
 // allowed.
 func decodeEnum[T ~string](b []byte, to *T, allowed ...T) error {
+	if n := len(b); n >= 2 && b[0] == '"' && b[n-1] == '"' { // only a value with escapes needs the decoder
+		if i := slices.IndexFunc(allowed, func(v T) bool { return string(v) == string(b[1:n-1]) }); i >= 0 {
+			*to = allowed[i]
+			return nil
+		}
+	}
 	var s *string
 	if err := json.Unmarshal(b, &s); err == nil && s != nil && slices.Contains(allowed, T(*s)) {
 		*to = T(*s)
