@@ -136,7 +136,9 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleteState bool) {
 	delete(s.inherited.lastSeqs, c)
 	s.removals.Enabled = len(s.consumers) > 0
 	s.removeFilters(c, c.Filters())
-	s.workQueueFilters.Set(c.Name(), nil)
+	if s.Config().Retention == api.WorkQueueRetention {
+		s.workQueueFilters.Set(c.Name(), nil)
+	}
 	s.removeVisibleConsumer(c)
 	if c.Config().Sourcing {
 		s.numSourcing--

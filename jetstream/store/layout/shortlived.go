@@ -21,30 +21,27 @@ type ShortLivedFiles struct {
 	FS        vfs.FS
 	StreamDir string
 
-	mu       sync.Mutex          // guards the fields below
-	created  map[string]struct{} // the consumers whose only file is the one that Create has written
-	deferred map[string][]byte   // unwritten ConsumerRecord.Text values, by consumer name
+	mu       sync.Mutex        // guards the fields below
+	created  map[string]string // the paths of the files that Create has written, for the consumers that have no other
+	deferred map[string][]byte // unwritten ConsumerRecord.Text values, by consumer name
 }
 
 func (f *ShortLivedFiles) dir() string { return path.Join(f.StreamDir, ShortLivedDir) }
-
-func (f *ShortLivedFiles) firstGenerationPath(consumer string) string {
-	return path.Join(f.StreamDir, ShortLivedDir, FileName(consumer)+format.MetaSuffix)
-}
 
 // Create writes the file of a new consumer. It needs no temporary file, because recovery removes an incomplete one.
 func (f *ShortLivedFiles) Create(n ConsumerRecord) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if metafile.CreateFile(f.FS, f.firstGenerationPath(n.Name), format.EncodeMeta(1, n.Text), false) != nil {
+	file := path.Join(f.StreamDir, ShortLivedDir, FileName(n.Name)+format.MetaSuffix)
+	if metafile.CreateFile(f.FS, file, format.EncodeMeta(1, n.Text), false) != nil {
 		// The directory may be missing, or the name taken on a file system that ignores letter case.
 		delete(f.created, n.Name)
 		return n.Write(f.FS, f.StreamDir)
 	}
 	if f.created == nil {
-		f.created = make(map[string]struct{})
+		f.created = make(map[string]string)
 	}
-	f.created[n.Name] = struct{}{}
+	f.created[n.Name] = file
 	return nil
 }
 
@@ -52,10 +49,10 @@ func (f *ShortLivedFiles) Create(n ConsumerRecord) error {
 func (f *ShortLivedFiles) Update(n ConsumerRecord, syncRemoval bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	_, hasOneFile := f.created[n.Name]
+	file, hasOneFile := f.created[n.Name]
 	delete(f.created, n.Name)
 	switch {
-	case !hasOneFile || n.Text != nil || f.FS.Remove(f.firstGenerationPath(n.Name)) != nil:
+	case !hasOneFile || n.Text != nil || f.FS.Remove(file) != nil:
 		return n.Write(f.FS, f.StreamDir)
 	case syncRemoval:
 		return f.FS.SyncDir(f.dir())
