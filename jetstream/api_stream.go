@@ -91,7 +91,7 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre 
 			return nil, false, api.ErrStreamNameExist
 		}
 		err = acc.checkCanAddStream(&q.StreamConfig, q.Pedantic)
-	} else if a := acc.assignment(q.Name); a != nil && a.ShowsStreamDeleted(streamID(s)) {
+	} else if a := acc.assignment(q.Name); a != nil && a.ShowsStreamDeleted(s.ID) {
 		err = api.ErrClusterNotAvail // the reconciler is about to remove s
 	} else {
 		err = q.Prepare(acc.streamValidationEnv(q.Replicas), q.Pedantic)

@@ -215,7 +215,7 @@ func decodeAndHandle[Q, A any](c *rpc.Request, handle func(q *Q) (A, *api.Error)
 // request.identify. On a standalone server unassignStream does nothing.
 func (acc *account) unassignStream(s *stream.Stream, request string) *api.Error {
 	if ce := acc.engine.cluster.Load(); ce != nil {
-		return ce.registrar.Unassign(acc.name, s.Name, streamID(s), request)
+		return ce.registrar.Unassign(acc.name, s.Name, s.ID, request)
 	}
 	return nil
 }

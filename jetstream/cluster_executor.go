@@ -149,7 +149,7 @@ func (ce *clusterEngine) isOpen(k meta.Key, v *proxy.View) bool {
 		return false
 	}
 	s := acc.stream(k.Stream)
-	return s != nil && streamID(s) == v.StreamID
+	return s != nil && s.ID == v.StreamID
 }
 
 // findReplica returns this server's replica in the Raft group of a view, or nil.
@@ -176,7 +176,7 @@ func (r *request) isAboutUnassignedLocalStream(v *proxy.View) bool {
 		return false
 	}
 	if s := acc.stream(k.Stream); s != nil {
-		id := streamID(s)
+		id := s.ID
 		return id != v.StreamID && id != v.PreviousID && acc.isStreamLeader(s)
 	}
 	return acc.offlineReason(k.Stream) != "" && !acc.catalog.MayBeServedElsewhere(k.Stream)
@@ -231,7 +231,7 @@ func (r *request) checkUnassignedStream(ce *clusterEngine, k meta.Key) *api.Erro
 	x := &r.execution
 	if x.rank > proxy.Responsible {
 		if s := r.account.stream(k.Stream); s != nil {
-			x.streamID = streamID(s)
+			x.streamID = s.ID
 		}
 		return nil
 	}

@@ -36,7 +36,7 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 		return c
 	}
 	who := rep.Leadership()
-	c.Group, c.SystemAccount, c.TrafficAccount, c.Leader = api.GroupName("S", s.Config(), s.Config().Replicas, streamID(s)), true, e.system.Name(), who.Leader
+	c.Group, c.SystemAccount, c.TrafficAccount, c.Leader = api.GroupName("S", s.Config(), s.Config().Replicas, s.ID), true, e.system.Name(), who.Leader
 	if who.Leads {
 		c.Since = &who.Since
 	}
@@ -82,6 +82,6 @@ func (acc *account) describeReplicas(rep *replica.Replica, includeLocal bool) []
 // lists as many replicas as its configuration specifies. [JC-50]
 func (acc *account) addClusterInfo(s *stream.Stream, i *api.ConsumerInfo) {
 	if acc.engine.clustered() && i != nil {
-		i.Cluster = acc.clusterInfo(s).OfConsumer(s.Config(), i.Config, streamID(s))
+		i.Cluster = acc.clusterInfo(s).OfConsumer(s.Config(), i.Config, s.ID)
 	}
 }

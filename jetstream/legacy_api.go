@@ -192,7 +192,7 @@ func (r *request) wasStreamRecreated(ce *clusterEngine) bool {
 		return false
 	}
 	s, a := r.account.stream(r.StreamName), ce.assignments.GetLive(r.account.name, r.StreamName)
-	return (s != nil && streamID(s) != r.HeldForStreamID) || (a != nil && a.ID != r.HeldForStreamID)
+	return (s != nil && s.ID != r.HeldForStreamID) || (a != nil && a.ID != r.HeldForStreamID)
 }
 
 // readmitBroadcastRead lets a read be executed again if it is retried long after its response.

@@ -226,7 +226,7 @@ func (r *request) gatherRoutingFacts(ce *clusterEngine) requestRoutingFacts {
 	switch {
 	case !a.IsReplicated():
 		if s != nil {
-			v.openStreamID = streamID(s)
+			v.openStreamID = s.ID
 		}
 		v.offline = acc.offlineReason(name) != "" && !acc.catalog.MayBeServedElsewhere(name)
 		if !a.IsLive() {

@@ -145,7 +145,7 @@ func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.Stream
 	}
 	for _, i := range consumers {
 		if acc.engine.clustered() {
-			i.Cluster = d.Cluster.OfConsumer(info.Config, i.Config, streamID(s))
+			i.Cluster = d.Cluster.OfConsumer(info.Config, i.Config, s.ID)
 		}
 		if d.Group != "" && i.Cluster.Group != "" {
 			d.ConsumerGroups = append(d.ConsumerGroups, api.ConsumerGroup{Name: i.Name, Group: i.Cluster.Group})

@@ -440,7 +440,7 @@ func (r *request) updateStats(err *api.Error) {
 func (r *request) findStream(i int) (*stream.Stream, *api.Error) {
 	name := r.tokens[i]
 	if s := r.account.stream(name); s != nil {
-		if err := r.checkIsIntended(streamID(s)); err != nil {
+		if err := r.checkIsIntended(s.ID); err != nil {
 			return nil, err
 		}
 		r.target = s
@@ -467,7 +467,7 @@ func (r *request) wasStreamClosedMidRequest() bool {
 // when the stream has moved, when its Raft group is being bootstrapped or dissolved, or when this server is stopping.
 func (acc *account) isClosedButAssigned(s *stream.Stream) bool {
 	a := acc.assignment(s.Name)
-	return s.IsStopped() && a.IsLive() && a.ID == streamID(s)
+	return s.IsStopped() && a.IsLive() && a.ID == s.ID
 }
 
 // accountInfo handles $JS.API.INFO. [J-59]

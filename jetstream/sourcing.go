@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/protocol"
@@ -15,13 +14,10 @@ import (
 // stream, the consumer is durable, and its flow control responses serve as acknowledgements. The origin therefore keeps
 // each message until the mirroring or sourcing stream has stored it. [ADR-60] [J-106]
 
-// streamID returns the ID that distinguishes a stream from others of the same name.
-func streamID(s *stream.Stream) string { return catalog.StreamID(s) }
-
 // checkStreamID adds the stream's ID to the response header. It returns an error if the request comes from a mirror
 // or source that has been reading an earlier stream of the same name.
 func (r *request) checkStreamID(s *stream.Stream) *api.Error {
-	own := streamID(s)
+	own := s.ID
 	if known := protocol.HeaderValue(r.header, api.StreamIdentityHeader); len(known) > 0 && string(known) != own {
 		return api.ErrConsumerStreamIdentityMismatch.With(own)
 	}

@@ -163,7 +163,7 @@ func (srv *Server) RequestMissingAssignments() {
 // a subject is taken, the stream goes offline.
 func (c *Catalog) requestAssignment(s *stream.Stream) {
 	a := c.Assignment(s.Name)
-	isOwn := a != nil && a.ID == StreamID(s)
+	isOwn := a != nil && a.ID == s.ID
 	if isOwn && (a.IsReplicated() || a.HasMember(c.srv.opt.Name)) {
 		return
 	}

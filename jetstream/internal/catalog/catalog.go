@@ -12,7 +12,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
-	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // Catalog holds the streams of one account on this server. It is safe for concurrent use.
@@ -47,11 +46,6 @@ func (srv *Server) NewCatalog(env *stream.Env, onLead func(s *stream.Stream, rep
 	c.withOfflineDirs = make(map[*entry]struct{})
 	c.Dir, env.OnHalt, env.OnConfigChange = sync.OnceValue(c.chooseAccountDir), c.recordHalt, c.recordConfigChange
 	return c
-}
-
-// StreamID returns the ID that distinguishes a stream from others of the same name.
-func StreamID(s *stream.Stream) string {
-	return layout.StreamID(s.Env.Account.Name(), s.Name, s.Created)
 }
 
 // Stream returns an open stream, or nil if there is none.

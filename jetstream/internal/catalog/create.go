@@ -85,7 +85,7 @@ func (ch *Change) openNew(cfg *api.StreamConfig, from origin) (*stream.Stream, e
 
 // newRecord returns the assignment of an unreplicated stream to this server.
 func (ch *Change) newRecord(s *stream.Stream, pre meta.AssignPrecondition) *meta.Record {
-	return &meta.Record{ID: StreamID(s), Members: []string{ch.srv.opt.Name}, Created: s.Created, AssignPrecondition: pre}
+	return &meta.Record{ID: s.ID, Members: []string{ch.srv.opt.Name}, Created: s.Created, AssignPrecondition: pre}
 }
 
 // assignNewStream records a new stream in the meta group, whose leader checks the account's limits again. If scaleTo lists more than
@@ -201,7 +201,7 @@ const createTimeout = 15 * time.Second
 func (c *Catalog) AwaitFirstLeader(rep *replica.Replica) *api.Error {
 	cl, k := c.srv.cluster.Load(), meta.Key{Account: c.account, Stream: rep.Stream.Name}
 	for began := time.Now(); !rep.AwaitLeadership(raft.TickInterval); {
-		a, st, id := c.Assignment(k.Stream), cl.Node.State(), StreamID(rep.Stream)
+		a, st, id := c.Assignment(k.Stream), cl.Node.State(), rep.Stream.ID
 		hasFormed := a != nil && a.ID == id && !a.Forming
 		switch {
 		case a != nil && a.ShowsStreamDeleted(id):

@@ -230,7 +230,7 @@ func (c *Catalog) AwaitRemoved(name, id string, timeout time.Duration, stop <-ch
 		}
 		c.mu.RUnlock()
 		if s != nil || dir == "" {
-			return s == nil || !isObsolete(StreamID(s))
+			return s == nil || !isObsolete(s.ID)
 		}
 		stored, ok := layout.ReadStoredStream(c.env.FS, dir, c.account)
 		return !isObsolete(stored.ID) && (ok || !isChanging)

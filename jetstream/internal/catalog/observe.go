@@ -97,7 +97,7 @@ func (ch *Change) observeStoredStream(want *meta.Assignment, have *reconcile.Loc
 
 func (ch *Change) observeOpenStream(want *meta.Assignment, have *reconcile.LocalState) {
 	s := ch.stream
-	have.ID = StreamID(s)
+	have.ID = s.ID
 	if want != nil && want.ID != have.ID {
 		have.Superseded = ch.cl.Assignments.IsSuperseded(ch.key.Account, s.Config(), s.Created)
 	}
@@ -137,7 +137,7 @@ func (c *Catalog) DescribeMembershipDiff(want *meta.Assignment, others []raft.Pr
 // result is always false for a mirror, because a mirror has no messages of its own. It is also false after an account
 // purge, because a purge must leave nothing behind.
 func (ch *Change) hasMessagesAfterDeletion(s *stream.Stream, want *meta.Assignment) bool {
-	id := StreamID(s)
+	id := s.ID
 	if want == nil || !want.ShowsStreamDeleted(id) {
 		return false
 	}

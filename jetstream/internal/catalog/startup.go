@@ -87,7 +87,7 @@ func (ch *Change) serveUnlessWithheld(s *stream.Stream) error {
 	if ch.isWithheld = ch.srv.phase.Load() == phaseWithholding; ch.isWithheld {
 		return nil
 	}
-	if a := ch.assignment(); a != nil && a.ShowsStreamDeleted(StreamID(s)) {
+	if a := ch.assignment(); a != nil && a.ShowsStreamDeleted(s.ID) {
 		return nil // the reconciler removes it
 	}
 	return s.Resubscribe()

@@ -21,6 +21,7 @@ import (
 func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream {
 	s := &Stream{
 		Env: env, Name: cfg.Name, quotedName: api.QuoteJSON(cfg.Name), Created: created, Dir: dir,
+		ID:    layout.StreamID(env.Account.Name(), cfg.Name, created),
 		inbox: newInbox(env.MaxBufferedMsgs, env.MaxBufferedBytes), quit: make(chan struct{}), done: make(chan struct{}),
 		publisher: env.Broker.NewPublisher(core.KindJetStream), timer: time.NewTimer(time.Hour), clock: clock.New(env.Wall),
 		shortLived: layout.ShortLivedFiles{FS: env.FS, StreamDir: dir}, constructedAt: time.Now(),

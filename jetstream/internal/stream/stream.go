@@ -31,7 +31,8 @@ type Stream struct {
 	quotedName []byte // Name as a JSON string
 	Dir        string // the stream's directory, or "" for a memory stream
 	Created    time.Time
-	Replicated bool // the stream is replicated, or about to be
+	ID         string // distinguishes the stream from others of the same name; see layout.StreamID
+	Replicated bool   // the stream is replicated, or about to be
 	// StoreIdentity is the id that a newly created store is given. It is the same on all replicas. If it is 0, the store
 	// generates an id.
 	StoreIdentity uint64
