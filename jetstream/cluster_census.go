@@ -205,7 +205,8 @@ func (ce *clusterEngine) listStreamSizes(account string, withClaims bool) (list 
 				bytes += claimed
 			}
 			rep := acc.replica(s)
-			list = append(list, streamSize{Account: acc.name, Stream: s.Name, ID: s.ID, Bytes: bytes, Leads: rep == nil || rep.Leadership().Leads})
+			leads := rep == nil || rep.Leadership().Leads
+			list = append(list, streamSize{Account: acc.name, Stream: s.Name, ID: s.ID, Bytes: bytes, Leads: leads})
 		}
 	}
 	return list

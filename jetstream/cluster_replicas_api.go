@@ -36,7 +36,8 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 		return c
 	}
 	who := rep.Leadership()
-	c.Group, c.SystemAccount, c.TrafficAccount, c.Leader = api.GroupName("S", s.Config(), s.Config().Replicas, s.ID), true, e.system.Name(), who.Leader
+	c.Group = api.GroupName("S", s.Config(), s.Config().Replicas, s.ID)
+	c.SystemAccount, c.TrafficAccount, c.Leader = true, e.system.Name(), who.Leader
 	if who.Leads {
 		c.Since = &who.Since
 	}

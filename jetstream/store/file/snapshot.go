@@ -44,7 +44,8 @@ func (s *Store) Snapshot() (*Snapshot, error) {
 	x := &Snapshot{s: s, state: format.Commit{Applied: s.applied, Next: s.nextSeq, Floor: s.firstLiveSeq, Time: s.lastTime}}
 	x.consumers = format.AppendChange(nil, format.KindConsumers, 0, nil)
 	for _, name := range s.consumers.SortedNames() {
-		x.consumers = format.AppendChange(x.consumers, format.KindSnapshot, 0, s.consumers.Get(name).state.AppendState(format.AppendConsumerName(nil, name)))
+		body := s.consumers.Get(name).state.AppendState(format.AppendConsumerName(nil, name))
+		x.consumers = format.AppendChange(x.consumers, format.KindSnapshot, 0, body)
 	}
 	return x, nil
 }
