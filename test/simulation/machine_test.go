@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -82,8 +83,12 @@ func (m *machine) newProcess(disk *vfs.Mem) *process {
 		panic(err) // the options are the same for every seed
 	}
 	p.server.SetLogger(&testutil.Log{OnLine: func(line string) {
-		if !p.isDead() {
-			m.world.story.log(m.name, line)
+		if p.isDead() {
+			return
+		}
+		m.world.story.log(m.name, line)
+		if strings.Contains(line, "the journal is quarantined") { // the other replicas would usually hide this
+			m.world.fail("%s gives up its journal, although no disk was damaged or reverted", m.name)
 		}
 	}}, false, false)
 	m.process.Store(p)

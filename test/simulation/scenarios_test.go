@@ -144,6 +144,34 @@ func TestServerThatIsBehindKeepsItsNewerReplica(t *testing.T) {
 	})
 }
 
+// The meta leader loses power while it deletes a replica. It returns without the group's log and without knowledge of the commit, and
+// hears from a stream leader that has missed the deletion.
+func TestInterruptedDeleteKeepsTheJournal(t *testing.T) {
+	for diskOp := 1; diskOp < 100; diskOp += 16 {
+		runScenario(t, func(r *round) {
+			m, streamLeader, third := r.machines[0], r.machines[1], r.machines[2]
+			r.moveLeaders(move{metaLeader: true})
+			r.moveLeaders(move{to: 1, streams: []streamKind{shortLived}})
+			r.sleep(time.Second)
+			r.mustSend(r.newRequest(step{action: publish, token: "m"}), 0)
+			r.sleep(100 * time.Millisecond)
+
+			endStall := r.net.Stall(m.ip, streamLeader.ip)
+			defer r.net.Stall(third.ip, streamLeader.ip)()
+			p := m.process.Load()
+			p.dieAtDiskOp(diskOp, rand.New(losesAllWrites{}))
+			streamLeader.process.Load().app.Load().PublishRequest(r.newRequest(step{action: deleteStream}).Subject, nats.NewInbox(), nil)
+			r.sleep(100 * time.Millisecond)
+			p.die("after the deletion", rand.New(losesAllWrites{}))
+			defer r.isolate(third)() // or it would tell the others of the deletion
+			r.restorePower(p)
+			endStall()
+			m.newProcess(p.diskLeft).start()
+			r.sleep(3 * time.Second)
+		})
+	}
+}
+
 // losesAllWrites is a source of randomness with which no unsynced write survives a power failure.
 type losesAllWrites struct{}
 

@@ -68,6 +68,7 @@ func (ch *Change) replicaOptions(rec *meta.Record) replica.Options {
 	opt := replica.Options{
 		Server: srv.opt.Name, Group: rec.Group, Groups: cl.Node, HasSpace: srv.opt.HasSpace,
 		SendRequest: replica.NewPeerRequester(cl.RPC, func(server string) bool { return cl.Node.State().IsPresent(server) }),
+		MayJoin:     func() bool { return srv.mayJoinGroup(k, rec) },
 		OnRemoved:   func() { srv.Reconciler.Add(k) },
 		IsFull:      func(server string) bool { return cl.Node.State().IsDiskFull(server) },
 	}
@@ -75,6 +76,20 @@ func (ch *Change) replicaOptions(rec *meta.Record) replica.Options {
 		opt.ConfirmCreated = func() bool { return cl.Registrar.ConfirmStreamCreated(k, rec.ID) == nil }
 	}
 	return opt
+}
+
+// mayJoinGroup reports whether the group of rec is known not to have ended. A server removes a group's log once it has applied the
+// stream's deletion, and a crash can make it forget that deletion until it has caught up with the meta group.
+func (srv *Server) mayJoinGroup(k meta.Key, rec *meta.Record) bool {
+	if srv.isBehindMetaGroup() {
+		return false
+	}
+	now := srv.assignment(k)
+	if now == nil {
+		return true
+	}
+	isReplaced := now.ID == rec.ID && now.Group != rec.Group
+	return !isReplaced && !now.ShowsStreamDeleted(rec.ID)
 }
 
 // errNoResponse means that a new Raft group was not on disk in time. The stream stays open, and begins to serve when it is.

@@ -67,10 +67,10 @@ func (r *Registry) FindByGroup(group string) *Replica {
 // HandleAddedToGroup is called when the named group has added this server as a member. It returns the group's replica, or nil if
 // there is none. It must be called on the groups' goroutine.
 func (r *Registry) HandleAddedToGroup(group string) raft.StateMachine {
-	// Refuse a replica that has just left its group. It would rejoin under its old member ID with an empty log, and the
-	// leader's next heartbeat would make this server conclude that its whole journal was rolled back.
+	// Refuse a replica that has just left its group, or may have done so before a restart. It would rejoin under its old member ID
+	// with an empty log, and the leader's next heartbeat would make this server conclude that its whole journal was rolled back.
 	rep := r.FindByGroup(group)
-	if rep == nil || rep.hasLeft {
+	if rep == nil || rep.hasLeft || !rep.opt.MayJoin() {
 		return nil // a nil interface, not a nil *Replica
 	}
 	rep.opt.Groups.Enqueue(rep.attachGroup)

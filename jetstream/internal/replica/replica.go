@@ -43,6 +43,8 @@ type Options struct {
 	ConfirmCreated func() bool
 	// IsInitial is set if both the stream and this replica have just been created, so that both begin empty.
 	IsInitial bool
+	// MayJoin reports whether the replica may join its group although the journal has no log of it. It must not block.
+	MayJoin func() bool
 	// OnLead is called when this server begins to lead the stream, on the stream's goroutine.
 	OnLead func()
 	// OnRemoved is called when this server is no longer a member of the group. It must not block.

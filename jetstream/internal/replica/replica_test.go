@@ -153,7 +153,8 @@ func (x *trio) start(i int) {
 		x.t.Fatal(err)
 	}
 	rep, err := New(b.stream, Options{
-		Server: fmt.Sprint("N", i), Group: groupName, Groups: node, OnLead: func() {}, OnRemoved: func() {},
+		MayJoin: func() bool { return true },
+		Server:  fmt.Sprint("N", i), Group: groupName, Groups: node, OnLead: func() {}, OnRemoved: func() {},
 		SendRequest: func(server string, q *catchup.Request, a *catchup.Response) error {
 			if x.dropsRequests.Load() {
 				return rpc.ErrNoResponse
