@@ -40,7 +40,7 @@ const maxInlineEntryBytes = 16 << 10
 // Apply implements raft.StateMachine.
 func (rep *Replica) Apply(index uint64, text []byte) error {
 	rep.addUnsavedBytes(len(text))
-	quick := len(text) <= maxInlineEntryBytes && !stream.EntryNeedsSync(text)
+	quick := len(text) <= maxInlineEntryBytes && !stream.IsEntrySlow(text)
 	if !rep.queueOnStreamGoroutine(quick, func() error { return rep.recordTotalsMismatch(rep.stateMachine.Apply(index, text)) }) {
 		// Fail immediately. Otherwise the next entry might be queued although this one was dropped.
 		return errStreamQueueFull

@@ -84,11 +84,21 @@ func (s *Stream) SyncIfConsumerNameReused(name string, found bool) (err error) {
 	return err
 }
 
-// EntryNeedsSync reports whether applying a log entry waits for the disk, because it changes a metadata file that is synced. It
-// also reports a purge by subject, such as a rollup: its entry is small, but a follower may have to read millions of messages.
+// EntryNeedsSync reports whether applying a log entry waits for the disk, because it changes a metadata file that is synced.
 func EntryNeedsSync(text []byte) bool {
-	metadata, changes, _ := ParseEntry(text) // a malformed entry fails when it is applied
-	return format.HasPurges(changes) || slices.ContainsFunc(metadata, func(n metadataChange) bool {
+	metadata, _, _ := ParseEntry(text) // a malformed entry fails when it is applied
+	return needsSync(metadata)
+}
+
+// IsEntrySlow reports whether applying a small log entry may take long: it needs a sync, or has a purge by subject, such as a
+// rollup, for which a follower may have to read millions of messages.
+func IsEntrySlow(text []byte) bool {
+	metadata, changes, _ := ParseEntry(text)
+	return needsSync(metadata) || format.HasPurges(changes)
+}
+
+func needsSync(metadata []metadataChange) bool {
+	return slices.ContainsFunc(metadata, func(n metadataChange) bool {
 		return n.Kind == metadataConfig || (n.Kind == metadataConsumer && !n.Consumer.Passing)
 	})
 }

@@ -41,7 +41,7 @@ func TestFollowerAppliesRollupAtOnce(t *testing.T) {
 	b := newRollupBench(t, api.StreamConfig{})
 	b.replicate(t)
 	b.send("s.a.0", rollupHeader, "x")
-	if !EntryNeedsSync(b.changes[len(b.changes)-1].bytes) {
+	if !IsEntrySlow(b.changes[len(b.changes)-1].bytes) {
 		t.Error("a follower would apply the rollup on the goroutine of all Raft groups")
 	}
 	if err := b.commit(); err != nil {
