@@ -98,6 +98,11 @@ func (h *history) check() error {
 	if h.prepare != nil {
 		operations = h.prepare(operations)
 	}
+	// Changes without a response can always be ordered last. Porcupine tries them first, which can take minutes.
+	answered := slices.DeleteFunc(slices.Clone(operations), func(o porcupine.Operation) bool { return o.Return == math.MaxInt64 })
+	if porcupine.CheckOperationsTimeout(h.model, answered, checkLimit) == porcupine.Ok {
+		return nil
+	}
 	result, info := porcupine.CheckOperationsVerbose(h.model, operations, checkLimit)
 	switch result {
 	case porcupine.Ok:
