@@ -20,6 +20,9 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // timeout is how long anything may take before a test gives up.
 const timeout = 20 * time.Second
 
+// testTimeout limits a context that lasts for a whole test. Thousands of round trips take minutes on a busy machine.
+const testTimeout = 5 * time.Minute
+
 // clientTimeout is how long NATS clients wait for a JetStream API response by default. A server may take three
 // seconds to refuse a request.
 const clientTimeout = 5 * time.Second
@@ -40,7 +43,7 @@ func everywhere(t *testing.T, scenario func(t *testing.T, srv harness.Server)) {
 // open connects, and returns a context for the test and the API of nats.go's jetstream package.
 func open(t *testing.T, srv harness.Server) (context.Context, jetstream.JetStream) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	js, err := jetstream.New(harness.Connect(t, srv))
 	check(t, err)

@@ -34,7 +34,7 @@ func TestListing(t *testing.T) {
 			RequestSent:      func(subj string, _ []byte) { pending[subj]++ },
 			ResponseReceived: func(subj string, _ []byte, _ nats.Header) { pending[subj]-- },
 		})))
-		ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
 		for _, name := range []string{"A", "B", "C"} {
 			s := must[jetstream.Stream](t)(js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".*"}}))

@@ -31,7 +31,7 @@ func startHubAndLeafDomains(t *testing.T) (hub, leaf *server.Server) {
 func TestDomains(t *testing.T) {
 	t.Parallel()
 	hub, leaf := startHubAndLeafDomains(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for _, c := range []struct {
 		from         *server.Server
@@ -64,7 +64,7 @@ func TestSourcingBetweenDomains(t *testing.T) {
 // mirrorAndSource creates a stream in the domain of one server, and a mirror and a sourcing stream of it on the other.
 func mirrorAndSource(t *testing.T, from, to *server.Server, domain string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	_, origin := client(t, from, "")
 	_, far := client(t, to, "")
@@ -121,7 +121,7 @@ system_account: SYS
 func TestSourcingBetweenAccounts(t *testing.T) {
 	t.Parallel()
 	s := node(t, "S", fmt.Sprintf("jetstream { store_dir: %q }\n%s", t.TempDir(), streamExportConfig))
-	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	as := func(user string) jetstream.JetStream {
 		return must[jetstream.JetStream](t)(jetstream.New(harness.ConnectTo(t, s.ClientURL(), nats.UserInfo(user, "pwd"))))

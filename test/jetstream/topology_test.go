@@ -115,7 +115,7 @@ func TestStreamsFromEverywhere(t *testing.T) {
 		t.Run(place.name, func(t *testing.T) {
 			t.Parallel()
 			old, js := client(t, place.server, place.domain)
-			ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
 			eventually(t, "the API is reached", func() (*jetstream.AccountInfo, error) {
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -250,7 +250,7 @@ func checkBucket(ctx context.Context, t *testing.T, js jetstream.JetStream, name
 func TestPushFollowsSubscriber(t *testing.T) {
 	t.Parallel()
 	w := newTopology(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	_, js := client(t, w.streams, "")
 	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
@@ -278,7 +278,7 @@ func TestPushFollowsSubscriber(t *testing.T) {
 func TestPushWaitsForItsReceiver(t *testing.T) {
 	t.Parallel()
 	w := newTopology(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*timeout)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	nc, js := client(t, w.streams, "")
 	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
