@@ -83,15 +83,15 @@ func TestSnapshotRoundTrip(t *testing.T) {
 }
 
 // A snapshot begins at the moment when its client subscribes. A wildcard may be the client's subscription for all inboxes, so it
-// counts only after a quarter of a second. [J-120]
+// counts only after two seconds, which a client on a slow link may need to subscribe. [J-120]
 func TestSnapshotWaitsForItsSubscriber(t *testing.T) {
 	for _, c := range []struct {
 		subject           string
 		subscribes, begin time.Duration
 	}{
 		{"to.chunks", time.Millisecond, time.Millisecond},
-		{"to.*", time.Millisecond, 250 * time.Millisecond},
-		{"to.*", 1001 * time.Millisecond, 1001 * time.Millisecond},
+		{"to.*", time.Millisecond, 2 * time.Second},
+		{"to.chunks", 1900 * time.Millisecond, 1900 * time.Millisecond},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b := startBench(t, vfs.NewMem(), nil)

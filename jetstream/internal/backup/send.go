@@ -15,14 +15,13 @@ import (
 
 // Chunk sizes, window sizes and timeouts for sending an archive.
 const (
-	defaultChunkBytes     = 128 << 10
-	minChunkBytes         = 1 << 10
-	maxChunkBytes         = 1 << 20
-	defaultWindowBytes    = 8 << 20
-	maxWindowBytes        = 32 << 20
-	interestTimeout       = 2 * time.Second        // how long to wait for a subscription to the deliver subject
-	wildcardInterestDelay = 250 * time.Millisecond // how long to wait for a literal subscription before a wildcard one will do
-	minAckTimeout         = 5 * time.Second
+	defaultChunkBytes  = 128 << 10
+	minChunkBytes      = 1 << 10
+	maxChunkBytes      = 1 << 20
+	defaultWindowBytes = 8 << 20
+	maxWindowBytes     = 32 << 20
+	interestTimeout    = 2 * time.Second // how long to wait for a subscription to the deliver subject
+	minAckTimeout      = 5 * time.Second
 	// minBytesPerSecond is the slowest progress that a backup waits for. Acknowledgements are the only sign of progress that a
 	// sender gets, so a large chunk needs a longer timeout.
 	minBytesPerSecond = 32 << 10
@@ -119,11 +118,9 @@ func (sn *Sender) finalStatusHeader(err error) []byte {
 
 // waitForInterest waits until the client has subscribed to the deliver subject. The client subscribes only after it
 // has received the API response, but its wildcard subscription for all inboxes may match the subject before then. So
-// a wildcard match is accepted only after wildcardInterestDelay.
+// a wildcard match is accepted only at the end of interestTimeout.
 func (sn *Sender) waitForInterest() error {
-	hasInterest := func() bool { return sn.account.HasInterest(sn.deliverSubject) }
-	if sn.interest.Await(wildcardInterestDelay, sn.quit, sn.hasLiteralSubscription) ||
-		sn.interest.Await(interestTimeout-wildcardInterestDelay, sn.quit, hasInterest) {
+	if sn.interest.Await(interestTimeout, sn.quit, sn.hasLiteralSubscription) || sn.account.HasInterest(sn.deliverSubject) {
 		return nil
 	}
 	select {
