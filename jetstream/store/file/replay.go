@@ -305,7 +305,6 @@ func (r *recoverer) replayCommit(c *format.Commit) {
 	if c.Time != 0 {
 		s.lastTime = c.Time
 	}
-	s.everUsed = true
 	s.batch.removedSeqs = s.batch.removedSeqs[:0]
 }
 

@@ -243,6 +243,28 @@ func TestHostileChanges(t *testing.T) {
 	}
 }
 
+// Commits without messages, such as those of consumers, leave a stream unused, also where they are replayed. [J-13]
+func TestUnusedStreamBeginsAtZero(t *testing.T) {
+	disk := vfs.NewMem()
+	s, err := Open(Options{FS: disk, Dir: "x", Identity: 7, Replicated: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	_, err = s.Consumer("C")
+	if err = errors.Join(err, s.Commit(5)); err != nil {
+		t.Fatal(err)
+	}
+	replayed, err := Open(Options{FS: disk.Kill(), Dir: "x", Identity: 7, Replicated: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer replayed.Close()
+	if st := replayed.State(); st.Applied != 5 || st.FirstSeq != 0 || st.LastSeq != 0 {
+		t.Errorf("after a replay, the state is %+v", st)
+	}
+}
+
 // After a rollback, State.FirstTime is the time of the new first message, not that of the rolled-back message with the
 // same sequence.
 func TestFirstTimeAfterRollback(t *testing.T) {
