@@ -156,7 +156,7 @@ func (acc *account) warnQuorumLost(rep *replica.Replica) {
 	default:
 		ways += "continue without them (midge js rescue " + name + " --account " + acc.name + ")"
 	}
-	if hasMetaLeader {
+	if hasMetaLeader && len(missing) > 0 { // otherwise an election may be all that the stream needs
 		ways += ", or delete the stream"
 	}
 	acc.engine.log.Warnf("JetStream stream '%s > %s' has no leader, and %s: %s", acc.name, name, cause, ways)
