@@ -36,7 +36,7 @@ func TestFlushIsABarrier(t *testing.T) {
 
 // A client measures its round trip, and so does the server.
 func TestRTT(t *testing.T) {
-	harness.OnBinaryAndEmbedded(t, "ping_interval: \"50ms\"", func(t *testing.T, srv harness.Server) {
+	harness.OnBinaryAndEmbedded(t, `ping_interval: "50ms", ping_max: 1000`, func(t *testing.T, srv harness.Server) {
 		nc := harness.Connect(t, srv)
 		if rtt, err := nc.RTT(); err != nil || rtt <= 0 {
 			t.Errorf("rtt %v (%v)", rtt, err)

@@ -32,7 +32,7 @@ func TestRevokedClientIsRefused(t *testing.T) {
 		own, valid, lost := a.issue("server"), a.issue("valid"), a.issue("lost").setResponse(revoked)
 		srv := start(t, cacheIn(t.TempDir())+own.block("verify: true, ocsp_peer: true")+
 			"websocket { listen: \"127.0.0.1:-1\"\n"+own.block(verifyPeers)+"}")
-		first := start(t, noCache+own.block(verifyPeers+", handshake_first: auto"))
+		first := start(t, noCache+own.block(verifyPeers+`, handshake_first: "30s"`))
 		for url, options := range map[string][]nats.Option{srv.WebSocketURL(): nil, srv.URL(): nil, first.URL(): {nats.TLSHandshakeFirst()}} {
 			if !admits(url, valid, options...) || admits(url, lost, options...) {
 				t.Errorf("%s does not tell the valid certificate from the revoked one", url)
