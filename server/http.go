@@ -31,7 +31,7 @@ const (
 	httpHeaderTimeout  = 5 * time.Second
 	httpReadTimeout    = 10 * time.Second // of a whole request; the server reads a body even if the handler does not
 	httpIdleTimeout    = 2 * time.Minute
-	httpWriteTimeout   = 30 * time.Second
+	httpStallTimeout   = 30 * time.Second // of a response that makes no progress; a large page may take any time to build and to send
 	httpStopTimeout    = 2 * time.Second
 	maxHTTPHeaderBytes = 16 << 10
 )
@@ -59,7 +59,14 @@ func (s *Server) startMonitoring(opts *Options) error {
 	if err != nil {
 		return fmt.Errorf("Can't start monitoring: can't listen to the monitor port: %w", err)
 	}
-	at := netx.JoinHostPort(host, l.Addr().(*net.TCPAddr).Port)
+	s.log.Noticef("Starting %s monitor on %s", scheme, netx.JoinHostPort(host, l.Addr().(*net.TCPAddr).Port))
+	s.serveMonitoring(l, scheme, host, opts)
+	return nil
+}
+
+// serveMonitoring serves the monitoring pages on l, until stopMonitoring is called.
+func (s *Server) serveMonitoring(l net.Listener, scheme, host string, opts *Options) {
+	l = netx.WithProgressTimeout(l, httpStallTimeout)
 	if scheme == "https" {
 		l = tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: s.monitoringTLSConfigFunc(opts.TLSConfig)})
 	}
@@ -67,7 +74,7 @@ func (s *Server) startMonitoring(opts *Options) error {
 	srv := &http.Server{
 		Handler:           s.monitor.Handler(opts.HTTPBasePath),
 		BaseContext:       func(net.Listener) context.Context { return serving },
-		ReadHeaderTimeout: httpHeaderTimeout, ReadTimeout: httpReadTimeout, WriteTimeout: httpWriteTimeout, IdleTimeout: httpIdleTimeout,
+		ReadHeaderTimeout: httpHeaderTimeout, ReadTimeout: httpReadTimeout, IdleTimeout: httpIdleTimeout,
 		MaxHeaderBytes: maxHTTPHeaderBytes,
 		ErrorLog:       log.New(debugWriter{s}, "", 0),
 	}
@@ -76,13 +83,11 @@ func (s *Server) startMonitoring(opts *Options) error {
 	s.mu.Lock()
 	s.http = &httpServer{scheme, host, l, srv}
 	s.mu.Unlock()
-	s.log.Noticef("Starting %s monitor on %s", scheme, at)
 	s.goroutines.Go("monitor", func() {
 		if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			s.log.Errorf("Monitoring: %v", err)
 		}
 	})
-	return nil
 }
 
 // debugWriter logs net/http's messages about connections, one line per write.
