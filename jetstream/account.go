@@ -57,7 +57,7 @@ func newAccount(e *Engine, ca *core.Account) *account {
 		Redo:            e.redo,
 		ConsumerCleaner: source.NewConsumerCleaner(ca, e.broker, layout.ConsumerDeletionsFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), AccountDir: func() string { return acc.catalog.Dir() }}),
 	}
-	acc.catalog = e.catalogs.NewCatalog(acc.streamEnv, acc.publishStreamElected)
+	acc.catalog = e.catalogs.NewCatalog(acc.streamEnv, acc.publishStreamElected, acc.markInUse)
 	return acc
 }
 

@@ -18,7 +18,9 @@ func (e *Engine) newCatalogServer() *catalog.Server {
 	o := &e.opts
 	return catalog.NewServer(catalog.Options{
 		Name: o.ServerName, FS: o.FS, Dir: o.Dir, MemoryOnly: o.MemoryOnly, Broker: e.broker,
-		Find: e.findCatalog, All: e.listCatalogs, LoadAccount: o.LoadAccount, WhileDisabled: e.runWhileDisabled, IsRunning: e.isStarted,
+		All:   func() []*catalog.Catalog { return catalogsOf(e.accountList()) },
+		InUse: func() []*catalog.Catalog { return catalogsOf(e.accountsInUse()) },
+		Find:  e.findCatalog, LoadAccount: o.LoadAccount, WhileDisabled: e.runWhileDisabled, IsRunning: e.isStarted,
 		CheckSpace: e.checkSpaceForStream, HasSpace: e.reserve.claimSpace, OnOpened: e.standby.policy.onStreamOpened,
 	})
 }
@@ -30,8 +32,8 @@ func (e *Engine) findCatalog(account string) *catalog.Catalog {
 	return nil
 }
 
-func (e *Engine) listCatalogs() (list []*catalog.Catalog) {
-	for _, acc := range e.accountList() {
+func catalogsOf(accounts []*account) (list []*catalog.Catalog) {
+	for _, acc := range accounts {
 		list = append(list, acc.catalog)
 	}
 	return list

@@ -150,7 +150,7 @@ func (ce *clusterEngine) localPlacementInfo() cluster.PlacementInfo {
 	p.MaxMemory, p.MaxDisk = c.MaxMemory, c.MaxStore
 	p.FreeMemory = c.MaxMemory - int64(max(st.ReservedMemory, st.Memory))
 	p.FreeDisk = c.MaxStore - int64(max(st.ReservedStorage, st.Storage))
-	for _, acc := range e.accountList() {
+	for _, acc := range e.accountsInUse() {
 		p.Streams += len(acc.catalog.Streams())
 	}
 	p.TooManyGroups = e.opts.Limits.MaxHAAssets > 0 && st.HAAssets > e.opts.Limits.MaxHAAssets
@@ -255,7 +255,7 @@ func (ce *clusterEngine) maintain() {
 			ce.engine.log.Errorf("JetStream cluster: subscribe to the API: %v", err)
 		}
 		stored := make(map[string]rpc.StoredBytes)
-		for _, acc := range ce.engine.accountList() {
+		for _, acc := range ce.engine.accountsInUse() {
 			acc.storedBytes.AddToReport(stored, acc.name, acc.accountingRules().Tiers)
 			acc.core.SetHasLeaderlessStream(ce.subjects.HasLeaderless(acc.name))
 			acc.maintainAllowance(ce)

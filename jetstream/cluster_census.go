@@ -195,10 +195,7 @@ func (ce *clusterEngine) serveCensus(q *censusRequest) ([]streamSize, *api.Error
 // listStreamSizes returns the sizes of this server's replicas in an account, or in all if the name is "". If withClaims is
 // set, the sizes include the messages that are accepted but not stored yet.
 func (ce *clusterEngine) listStreamSizes(account string, withClaims bool) (list []streamSize) {
-	for _, acc := range ce.engine.accountList() {
-		if account != "" && acc.name != account {
-			continue
-		}
+	for _, acc := range ce.engine.selectAccountsInUse(account) {
 		for _, s := range acc.catalog.Streams() {
 			bytes, claimed := s.StorageUsage()
 			if withClaims {
@@ -210,6 +207,17 @@ func (ce *clusterEngine) listStreamSizes(account string, withClaims bool) (list 
 		}
 	}
 	return list
+}
+
+// selectAccountsInUse returns the named account if it has JetStream, or all accounts in use if the name is "".
+func (e *Engine) selectAccountsInUse(name string) []*account {
+	if name == "" {
+		return e.accountsInUse()
+	}
+	if acc := e.account(name); acc != nil {
+		return []*account{acc}
+	}
+	return nil
 }
 
 // leaderSizes holds the size that each stream's leader has last told this server. The zero value is empty.

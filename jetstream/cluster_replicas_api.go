@@ -63,7 +63,7 @@ func (acc *account) isStreamLeader(s *stream.Stream) bool {
 
 // countLedStreams returns how many streams this server leads. Its unreplicated streams count too.
 func (e *Engine) countLedStreams() (n int) {
-	for _, acc := range e.accountList() {
+	for _, acc := range e.accountsInUse() {
 		for _, s := range acc.sortedStreams() {
 			if acc.isStreamLeader(s) {
 				n++

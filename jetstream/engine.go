@@ -70,6 +70,7 @@ type Engine struct {
 
 	mu        sync.RWMutex // guards the fields below
 	accounts  map[string]*account
+	inUse     map[string]*account // see accountsInUse
 	subs      []internalSub
 	unlockDir func() error
 	started   bool
@@ -99,7 +100,7 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 	e := &Engine{
 		broker: b, system: system, opts: opts, log: b.Log(), requests: rpc.NewQueue[*request](opts.MaxRequests),
 		reads:    rpc.NewQueue[*stream.DirectGet](maxQueuedDirectGets),
-		accounts: make(map[string]*account), stop: make(chan struct{}),
+		accounts: make(map[string]*account), inUse: make(map[string]*account), stop: make(chan struct{}),
 		migration: migrate.NewStartupMigrator(b, migrate.Options{
 			FS: opts.FS, Dir: opts.Dir, Originals: opts.MigrationSource, Free: opts.FreeBytes, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey,
 		}),
@@ -301,6 +302,7 @@ func (e *Engine) DisableAccount(name string) {
 	e.mu.Lock()
 	acc := e.accounts[name]
 	delete(e.accounts, name)
+	delete(e.inUse, name)
 	e.mu.Unlock()
 	if acc != nil {
 		acc.stop()
@@ -336,6 +338,24 @@ func (e *Engine) accountList() []*account {
 	return e.accountListLocked()
 }
 
+// accountsInUse is like accountList, but leaves out the accounts that have had no stream on any server, and no consumer to delete
+// at an origin, since they were enabled. Periodic work visits only these accounts, so that the others cost no CPU time.
+func (e *Engine) accountsInUse() []*account {
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	return slices.Collect(maps.Values(e.inUse))
+}
+
+// markInUse adds the account to accountsInUse, unless it has been disabled.
+func (acc *account) markInUse() {
+	e := acc.engine
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.accounts[acc.name] == acc {
+		e.inUse[acc.name] = acc
+	}
+}
+
 // wouldExceedCapacity reports whether the server lacks the space for another size bytes of storage type s.
 func (e *Engine) wouldExceedCapacity(s api.Storage, size int64) bool {
 	c := e.capacity.Load()
@@ -365,14 +385,14 @@ func (e *Engine) maintainStreams(tick int) {
 	e.reserve.maintain()
 	budget := stream.ScrubBytes
 	e.eachStream(func(s *stream.Stream) { budget -= s.RunMaintenance(tick, budget) })
-	for _, acc := range e.accountList() {
+	for _, acc := range e.accountsInUse() {
 		acc.streamEnv.ConsumerCleaner.DeleteUnused()
 	}
 }
 
 // eachStream calls fn for every stream that is not stopping, in no particular order.
 func (e *Engine) eachStream(fn func(*stream.Stream)) {
-	for _, acc := range e.accountList() {
+	for _, acc := range e.accountsInUse() {
 		for _, s := range acc.catalog.Streams() {
 			fn(s)
 		}

@@ -34,7 +34,7 @@ type ReplicaTimers struct {
 // after the result of Options.ClockOffset has grown. If confirmLeaders is set, a replica counts as the leader only after
 // a majority of its group has confirmed that.
 func (e *Engine) RunDueTimers(ctx context.Context, confirmLeaders bool) (list []*ReplicaTimers) {
-	for _, acc := range e.accountList() {
+	for _, acc := range e.accountsInUse() {
 		for _, s := range acc.catalog.Streams() {
 			// A new leader sets its timers before it announces its leadership, so read the leadership first.
 			leads := acc.isStreamLeader(s)

@@ -19,6 +19,7 @@ type dimension struct {
 	grow                func(s *system, n int)
 	accounts            func(n int) string // further accounts for the configuration
 	isInStreams         bool               // it grows inside the streams that the operations use
+	isFreeWhileIdle     bool               // no periodic work depends on it
 }
 
 var dimensions = []dimension{
@@ -28,7 +29,7 @@ var dimensions = []dimension{
 	{name: "consumers", quickSize: 50, soakSize: 500, grow: growConsumers, isInStreams: true},
 	{name: "pending", quickSize: 500, soakSize: 10_000, grow: growPending, isInStreams: true},
 	{name: "streams", quickSize: 30, soakSize: 200, grow: growStreams},
-	{name: "accounts", quickSize: 50, soakSize: 500, accounts: listAccounts},
+	{name: "accounts", quickSize: 50, soakSize: 500, accounts: listAccounts, isFreeWhileIdle: true},
 	{name: "subscriptions", quickSize: 1000, soakSize: 20_000, grow: growSubscriptions},
 	{name: "retained", quickSize: 500, soakSize: 10_000, grow: growRetained},
 	{name: "sessions", quickSize: 30, soakSize: 500, grow: growSessions},

@@ -112,7 +112,7 @@ func (m meter) measures(op operation, d dimension, replicas int) bool {
 		return false
 	case m.isQuick && (op.waits || op.needsBinary):
 		return false
-	case op.waits && !op.needsCluster && !d.isInStreams: // the wait would measure what the rest of the system does while idle
+	case op.waits && !op.needsCluster && !d.isInStreams && !d.isFreeWhileIdle: // the wait would measure the idle cost
 		return false
 	}
 	return regexp.MustCompile(*selected).MatchString(op.name)

@@ -152,7 +152,7 @@ func (srv *Server) RequestMissingAssignments() {
 	if st := srv.cluster.Load().Node.State(); !st.Usable || st.Leader == "" || srv.allAssigned.Swap(true) {
 		return
 	}
-	for _, c := range srv.opt.All() {
+	for _, c := range srv.opt.InUse() {
 		for _, s := range c.Streams() {
 			c.requestAssignment(s)
 		}

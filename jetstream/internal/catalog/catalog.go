@@ -21,6 +21,8 @@ type Catalog struct {
 	account string
 	env     *stream.Env
 	onLead  func(s *stream.Stream, rep *replica.Replica)
+	// markInUse calls the onUse function of NewCatalog, the first time only.
+	markInUse func()
 	// Dir returns the account's directory, which is the parent of the streams' directories.
 	Dir func() string
 
@@ -40,10 +42,11 @@ type Catalog struct {
 }
 
 // NewCatalog returns an empty catalog for the account of env, and sets the callbacks in env. onLead is called on a stream's goroutine
-// when this server begins to lead the stream.
-func (srv *Server) NewCatalog(env *stream.Env, onLead func(s *stream.Stream, rep *replica.Replica)) *Catalog {
+// when this server begins to lead the stream. onUse is called once, when the account first needs periodic work: before the first
+// Change, which in a cluster also follows the assignment of a stream to other servers, or if there are consumers to delete at origins.
+func (srv *Server) NewCatalog(env *stream.Env, onLead func(s *stream.Stream, rep *replica.Replica), onUse func()) *Catalog {
 	c := &Catalog{srv: srv, account: env.Account.Name(), env: env, onLead: onLead, entries: make(map[string]*entry), ignoredDirs: make(map[string]string)}
-	c.withOfflineDirs = make(map[*entry]struct{})
+	c.withOfflineDirs, c.markInUse = make(map[*entry]struct{}), sync.OnceFunc(onUse)
 	c.Dir, env.OnHalt, env.OnConfigChange = sync.OnceValue(c.chooseAccountDir), c.recordHalt, c.recordConfigChange
 	return c
 }
@@ -113,7 +116,9 @@ func (c *Catalog) ResumeSources() {
 			s.StartSources()
 		}
 	}
-	c.env.ConsumerCleaner.EnableDeletion()
+	if c.env.ConsumerCleaner.EnableDeletion() {
+		c.markInUse()
+	}
 }
 
 // Stop closes the streams, after their running changes have ended. No stream is opened afterwards.

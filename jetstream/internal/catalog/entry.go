@@ -109,6 +109,7 @@ const maxDeferrals = 3
 // begin is Begin without the wait for Load. The reconciler sets mayDefer, so that one stream does not delay the others. The result
 // is then nil if another change is running, and that change queues the stream for the reconciler when it ends.
 func (c *Catalog) begin(name string, mayDefer bool) *Change {
+	c.markInUse()
 	c.mu.Lock()
 	e := c.entries[name]
 	if e == nil {

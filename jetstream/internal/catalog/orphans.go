@@ -64,7 +64,7 @@ func (srv *Server) RecoverOrphans() {
 	if !st.IsCurrent() || st.Removed || slices.ContainsFunc(st.Members, func(server string) bool { return !st.IsPresent(server) }) {
 		return
 	}
-	for _, c := range srv.opt.All() {
+	for _, c := range srv.opt.InUse() {
 		for names := range slices.Chunk(c.listUnassignedReplicas(), orphansPerRequest) {
 			reports, err := srv.requestOrphanReports(st, &orphanRequest{c.account, names})
 			if err != nil {

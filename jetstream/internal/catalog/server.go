@@ -25,6 +25,8 @@ type Options struct {
 	// Find returns the catalog of an account, or nil if the account has no JetStream on this server. All returns all catalogs.
 	Find func(account string) *Catalog
 	All  func() []*Catalog
+	// InUse returns the catalogs that have called the onUse function of NewCatalog. The others have no streams.
+	InUse func() []*Catalog
 	// LoadAccount loads an account from the resolver.
 	LoadAccount func(account string)
 	// WhileDisabled calls f if the engine is running and the account has no JetStream. That stays so until f returns.

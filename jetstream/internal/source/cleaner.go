@@ -177,11 +177,13 @@ func (r *ConsumerCleaner) abandonDeletionLocked(i int, why string) {
 }
 
 // EnableDeletion enables DeleteUnused. It must be called only after all existing mirrors and sources have registered
-// their consumers, because an unregistered consumer appears to be unused.
-func (r *ConsumerCleaner) EnableDeletion() {
+// their consumers, because an unregistered consumer appears to be unused. It reports whether any deletions are pending.
+func (r *ConsumerCleaner) EnableDeletion() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.loadLocked()
 	r.deletionEnabled = true
+	return len(r.deletions) > 0
 }
 
 // DeleteUnused deletes the upstream consumers that no mirror or source uses any more. It does not block: each call
@@ -193,7 +195,6 @@ func (r *ConsumerCleaner) DeleteUnused() {
 	if !r.deletionEnabled {
 		return
 	}
-	r.loadLocked()
 	for i := len(r.deletions) - 1; i >= 0; i-- {
 		e := r.deletions[i]
 		if r.userCounts[e.key()] > 0 {
