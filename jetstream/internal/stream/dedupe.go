@@ -156,6 +156,7 @@ func (s *Stream) lastMsgID() (string, error) {
 func (s *Stream) resetToStoredState(last uint64) {
 	s.recs, s.pendingAcks, s.numAppended = s.recs[:0], s.pendingAcks[:0], 0
 	s.rollBackMsgIDs(last)
+	s.scheduleIndex.rollBack(last)
 	s.reloadSchedules()
 	for _, c := range s.consumers {
 		c.ResetToStoredState()

@@ -25,7 +25,7 @@
 //
 // Consumers, schedules, open batches and timers exist only on the stream's leader. They are derived from the store,
 // so they can be discarded and rebuilt between any two turns, as in a restart. See lead.go. Only the progress of fast
-// batches comes from the log instead.
+// batches comes from the log instead. To find the schedules quickly, every replica keeps a scheduleIndex.
 //
 // # Replicas
 //

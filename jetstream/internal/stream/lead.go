@@ -146,6 +146,7 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	err := rollback()
 	s.hasStagedChanges, s.index = false, s.committed
 	s.rollBackMsgIDs(s.Messages.State().LastSeq)
+	s.scheduleIndex.rollBack(s.lastSeq)
 	s.clock.StopAllTimers()
 	s.numVisibleConsumers.Store(0)
 	s.offlineNames.Store(nil)
@@ -180,7 +181,10 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]metadataChange, error)
 	}
 	ids := s.dedupe.spareRows
 	if err == nil && len(changes) > 0 {
-		err = s.FileStore().Apply(index, changes, func(m *store.Record) { ids = appendMsgID(ids, m) })
+		err = s.FileStore().Apply(index, changes, func(m *store.Record) {
+			ids = appendMsgID(ids, m)
+			s.scheduleIndex.add(m)
+		})
 	}
 	for _, n := range metadata {
 		if err == nil && n.Kind == metadataConfig {
@@ -194,6 +198,8 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]metadataChange, error)
 	}
 	s.dedupe.addAll(append(ids, noInterestMsgIDs(metadata)...))
 	s.recordErasures(index, changes)
+	s.ensureScheduleIndex()
+	s.maintainScheduleIndex(scheduleReadsPerEntry)
 	return metadata, nil
 }
 

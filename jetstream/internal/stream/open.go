@@ -118,6 +118,9 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 		f.SetCompress(cfg.Compression == api.S2Compression)
 	}
 	s.dedupe.window = cfg.Duplicates
+	if !cfg.AllowMsgSchedules {
+		s.scheduleIndex = nil
+	}
 	if s.config.Swap(cfg) != cfg && s.Env.OnConfigChange != nil {
 		s.Env.OnConfigChange(s)
 	}

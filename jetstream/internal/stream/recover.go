@@ -20,6 +20,7 @@ import (
 
 // ResumeAfterRecovery restarts expiry, schedules and delivery after recovery. Call it on the stream's goroutine.
 func (s *Stream) ResumeAfterRecovery() {
+	s.ensureScheduleIndex()
 	s.resumeRemovals()
 	if s.lostMemoryConsumers && s.Config().Retention == api.InterestRetention {
 		s.removeConsumedMessages()

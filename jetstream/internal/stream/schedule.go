@@ -122,6 +122,8 @@ func (s *Stream) updateSchedules(r *store.Record) {
 	var h headers.Publish
 	h.Parse(r.Header)
 	if h.Schedule != nil {
+		s.scheduleIndex.add(r)
+		s.maintainScheduleIndex(0)
 		s.addSchedule(subj, r.Seq, clock.UnixTime(r.Time), &h)
 		return
 	}
@@ -333,12 +335,8 @@ func (s *Stream) recoverSchedules() {
 	if !s.Config().AllowMsgSchedules {
 		return
 	}
-	var last []uint64
-	for sub := range s.Messages.Subjects(nil) {
-		last = append(last, sub.Last)
-	}
 	kept := s.Messages.Consumers()
-	for _, seq := range last {
+	for _, seq := range s.listScheduleCandidates() {
 		if err := s.Messages.Load(seq, &s.scratch); s.retryIfUnreadable(&s.scheduleReloadTimer, err) {
 			// Skip the cleanup below: until all schedules are loaded, it is not known which stored firing times are
 			// obsolete.
@@ -348,8 +346,11 @@ func (s *Stream) recoverSchedules() {
 		}
 		var h headers.Publish
 		h.Parse(s.scratch.Header)
-		if h.Schedule != nil {
-			s.addSchedule(string(s.scratch.Subject), seq, clock.UnixTime(s.scratch.Time), &h)
+		if h.Schedule == nil {
+			continue
+		}
+		if subj := string(s.scratch.Subject); s.Messages.SubjectState(subj).Last == seq {
+			s.addSchedule(subj, seq, clock.UnixTime(s.scratch.Time), &h)
 		}
 	}
 	// Remove the stored firing times of schedules whose messages were removed.

@@ -107,7 +107,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	if first {
 		s.unsubscribe()
 		sm.snapshotReceiver, sm.storePartBegun, sm.servesDirect = catchup.SnapshotReceiver{}, false, false
-		s.dedupe, s.committedFastBatches = msgIDs{window: s.dedupe.window}, nil
+		s.dedupe, s.committedFastBatches, s.scheduleIndex = msgIDs{window: s.dedupe.window}, nil, nil
 		if err = s.FileStore().BeginSnapshotInstall(); err == nil {
 			// Direct gets watch this counter to detect a snapshot installation during their read. Increment it here:
 			// BeginSnapshotInstall has reset the replica's position to 0, and nothing has been removed yet.

@@ -89,6 +89,7 @@ type Stream struct {
 	index            uint64           // log index of the latest changes
 	committed        uint64           // log index of the latest committed changes
 	dedupe           msgIDs           // message ids in the duplicate window, including those of removed messages
+	scheduleIndex    *scheduleIndex   // nil unless the stream is replicated and allows schedules; see ensureScheduleIndex
 	executed         executedRequests // broadcast API requests that other leaders have executed
 	requests         proxy.Sessions   // the committed records of API requests
 
