@@ -74,8 +74,14 @@ func (sm *StateMachine) Follow(string) {
 	if !sm.leads {
 		return
 	}
+	hadChanges := len(sm.staged) > 0 || len(sm.uncommitted) > 0
 	sm.leads, sm.staged, sm.uncommitted = false, nil, nil
-	sm.fatalErr = errors.Join(sm.fatalErr, sm.store.SetLimits(store.Limits{}), sm.store.Rollback(), sm.loadAll())
+	sm.fatalErr = errors.Join(sm.fatalErr, sm.store.SetLimits(store.Limits{}), sm.store.Rollback())
+	// Reloading holds up all Raft groups of this server, so skip it if the rollback has changed nothing. A deletion that failed
+	// may have removed old tombstones without staging a change.
+	if hadChanges || sm.store.State().Messages != uint64(len(sm.records)) {
+		sm.fatalErr = errors.Join(sm.fatalErr, sm.loadAll())
+	}
 }
 
 // Snapshot returns one part of a snapshot of the state. A replica needs a snapshot if its missing entries have been

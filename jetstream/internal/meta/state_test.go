@@ -198,6 +198,24 @@ func TestDeletedStreamsAreForgotten(t *testing.T) {
 	})
 }
 
+func TestLeaderWithoutUncommittedChangesStepsDownWithoutReadingRecords(t *testing.T) {
+	const numStreams = 1000
+	y := newTestGroup(t, 1)
+	leader := y.servers[0]
+	leader.Lead(1)
+	for i := range numStreams {
+		y.must(leader.Put(Key{"A", fmt.Sprint("S", i)}, &Record{ID: "1"}))
+	}
+	y.commit(leader)
+	allocs := testing.AllocsPerRun(5, func() {
+		leader.Lead(2)
+		leader.Follow("other")
+	})
+	if n := len(leader.liveIDs()); allocs >= numStreams || n != numStreams {
+		t.Errorf("a step-down makes %.0f allocations, and leaves %d of %d streams", allocs, n, numStreams)
+	}
+}
+
 // Only the leader may change the state, and a malformed entry does not crash a follower.
 func TestFollowerRefusesBadChanges(t *testing.T) {
 	y := newTestGroup(t, 2)
