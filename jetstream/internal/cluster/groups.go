@@ -26,19 +26,28 @@ type localGroup struct {
 	status  raft.Status
 }
 
-// eachGroup calls f for each group that is open on this server. f runs on the groups' goroutine.
-func (node *Node) eachGroup(f func(g *raft.Group, l localGroup)) error {
+// eachGroup calls f for each group of an account that is open on this server, or for those of all accounts if the name is "". f runs
+// on the groups' goroutine.
+func (node *Node) eachGroup(account string, f func(g *raft.Group, l localGroup)) error {
 	return node.driver.call(func() {
-		if node.group != nil {
+		if node.group != nil && (account == "" || account == node.opt.System) {
 			f(node.group, localGroup{account: node.opt.System, name: node.self.MetaGroup})
 		}
 		if node.meta == nil {
 			return
 		}
-		node.meta.Each(func(k meta.Key, st *meta.Record) {
+		visit := func(k meta.Key, st *meta.Record) {
 			if g := node.driver.host.Group(st.Group); g != nil {
 				f(g, localGroup{account: k.Account, name: st.Group, stream: st})
 			}
+		}
+		if account == "" {
+			node.meta.Each(visit)
+			return
+		}
+		node.opt.Assignments.Each(account, func(name string, a *meta.Assignment) bool {
+			visit(meta.Key{Account: account, Stream: name}, a.Record)
+			return true
 		})
 	})
 }
@@ -62,11 +71,9 @@ func (node *Node) Raftz(o api.RaftzOptions) api.Raftz {
 	}
 	var list []localGroup
 	// The error can be ignored: it means that the server is shutting down, and then no groups are reported.
-	_ = node.eachGroup(func(g *raft.Group, l localGroup) {
-		if o.Account == "" || o.Account == l.account {
-			l.status = g.Status()
-			list = append(list, l)
-		}
+	_ = node.eachGroup(o.Account, func(g *raft.Group, l localGroup) {
+		l.status = g.Status()
+		list = append(list, l)
 	})
 	z := make(api.Raftz)
 	for i := range list {
@@ -115,7 +122,7 @@ func (node *Node) describeGroup(st *raft.Status, stream string) *api.RaftGroup {
 // leader.
 func (node *Node) Rescue(q api.RescueRequest) error {
 	err := fmt.Errorf("this server has no open replica in group %q of account %q", q.Group, q.Account)
-	ended := node.eachGroup(func(_ *raft.Group, l localGroup) {
+	ended := node.eachGroup("", func(_ *raft.Group, l localGroup) {
 		if l.account != q.Account || (l.stream != nil && !strings.HasSuffix(q.Group, l.stream.ID)) {
 			return
 		}

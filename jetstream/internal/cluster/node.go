@@ -46,6 +46,8 @@ type Options struct {
 	// OnCommitted is called for each stream that was added, changed or deleted. It runs on the groups'
 	// goroutine and must not block.
 	OnCommitted func(k meta.Key, rec *meta.Record)
+	// Assignments has the changes that were passed to OnCommitted. Only Node.Raftz needs it.
+	Assignments *meta.Assignments
 	// OnLeftMeta is called on the groups' goroutine when this server leaves its meta group. The assignments that
 	// were reported so far are then no longer valid. It may be nil.
 	OnLeftMeta func()
