@@ -81,6 +81,7 @@ type Server struct {
 	publishers sync.Pool      // reusable *core.Publisher values for the server's own messages
 	unfinished sync.WaitGroup // counts connections until their will and session have been stored
 	willQuota  willQuota
+	toSweep    sync.Map // has the names of the accounts in which a stream of sessions has been seen; see InterestAdded
 
 	mu       sync.Mutex // guards the fields below
 	accounts map[*core.Account]*account
@@ -101,11 +102,11 @@ func NewServer(deps Deps, settings *Settings) *Server {
 // hashName returns the token that stands for a client ID or server name in the streams.
 func hashName(name string) string { return token.HashName(name, 8) }
 
-// Start starts the periodic removal of expired sessions.
+// Start starts the periodic removal of expired sessions. That relies on calls of SubscriptionChanged and InterestAdded.
 func (s *Server) Start() {
 	s.deps.Broker.Go("mqtt sessions", func() {
 		group.Every(time.Second, s.stopped, func() {
-			for _, a := range s.listAccounts() {
+			for _, a := range s.listAccountsToSweep() {
 				a.startSweepIfDue()
 			}
 		})

@@ -25,9 +25,12 @@ type streams struct {
 	pubrels  *stream // PUBRELs to persistent sessions, until their PUBCOMP
 }
 
+// sessionsPrefix begins the subjects of the stream of sessions, in every JetStream domain.
+const sessionsPrefix = "$MQTT.sess."
+
 func newStreams(a *account) streams {
 	const perSubject = "max_msgs_per_subject"
-	sessionPrefix := "$MQTT.sess."
+	sessionPrefix := sessionsPrefix
 	if a.domain != "" {
 		sessionPrefix += a.domain + "."
 	}

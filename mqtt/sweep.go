@@ -7,9 +7,11 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 )
@@ -30,6 +32,32 @@ type sessionSweeper struct {
 	candidates    map[string]*session // the sessions that may have to be removed, by client ID, without their filters
 	wasCutOff     bool                // the stream has been unreachable since the last sweep
 	legacyRemoved bool                // removeLegacyConsumers has succeeded
+}
+
+// SubscriptionChanged implements core.SubscriptionObserver.
+func (s *Server) SubscriptionChanged(sub *core.Subscription, delta int32) {
+	if delta > 0 {
+		s.InterestAdded(sub.Account().Name(), sub.Subject())
+	}
+}
+
+// InterestAdded tells the server of a new subscription in this cluster or another one. The sweeps of an account begin when a stream
+// of sessions has subscribed in it, so that the accounts that do not use MQTT cost no periodic work.
+func (s *Server) InterestAdded(account, subj string) {
+	if strings.HasPrefix(subj, sessionsPrefix) {
+		s.toSweep.Store(account, nil)
+	}
+}
+
+func (s *Server) listAccountsToSweep() (list []*account) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for name := range s.toSweep.Range {
+		if a := s.accounts[s.deps.Broker.LookupAccount(name.(string))]; a != nil {
+			list = append(list, a)
+		}
+	}
+	return list
 }
 
 func (a *account) startSweepIfDue() {

@@ -131,12 +131,15 @@ func (s *Server) sendToRoutes(line []byte) {
 	}
 }
 
-// onGatewayInterestChanged notifies the leafnode manager and JetStream that another cluster's interest in a subject has
+// onGatewayInterestChanged notifies the leafnode manager, JetStream and MQTT that another cluster's interest in a subject has
 // changed. The argument by is the change in the subscription count.
 func (s *Server) onGatewayInterestChanged(account string, i link.Interest, by int32) {
 	s.leafnodes.GatewayInterestChanged(account, i, by)
 	if e := s.jetstream.Load(); e != nil {
 		e.RemoteInterestChanged(account, i.Subject)
+	}
+	if s.mqtt != nil && by > 0 {
+		s.mqtt.InterestAdded(account, i.Subject)
 	}
 }
 

@@ -36,7 +36,9 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	if s.webSocket, err = s.newWebSocketServer(opts, setup.rules, authenticator); err != nil {
 		return err
 	}
-	s.mqtt = s.newMQTTServer(opts, authenticator)
+	if s.mqtt = s.newMQTTServer(opts, authenticator); s.mqtt != nil {
+		s.broker.AddSubscriptionObserver(s.mqtt)
+	}
 	s.monitor = monitor.New(monitor.Source{
 		Broker: s.broker, Started: s.startTime, Build: Build(), Options: s.getOpts, ConfigLoadTime: s.configLoadTime, ConfigDigest: s.configDigest,
 		Info: newInfoFunc(s.fillMonitoringInfo), SystemAccount: s.systemAccount, AccountJWT: s.accountJWT, HTTPPort: s.httpPort, IsReady: s.isReady,
