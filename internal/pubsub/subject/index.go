@@ -26,6 +26,19 @@ func compareEntries(a, b indexEntry) int {
 	return cmp.Or(strings.Compare(a.pattern, b.pattern), strings.Compare(a.owner, b.owner))
 }
 
+// NewIndex returns an index of the given owners, which must be distinct, and their patterns. It is faster than a call of Set for each.
+func NewIndex(owners iter.Seq2[string, []string]) *Index {
+	x := &Index{byOwner: make(map[string][]string)}
+	for owner, patterns := range owners {
+		for _, pattern := range slices.Compact(slices.Sorted(slices.Values(patterns))) {
+			x.byOwner[owner] = append(x.byOwner[owner], pattern)
+			x.entries = append(x.entries, indexEntry{pattern, owner})
+		}
+	}
+	slices.SortFunc(x.entries, compareEntries)
+	return x
+}
+
 // Set replaces the patterns of an owner, which must be valid. Without patterns, the owner is removed.
 func (x *Index) Set(owner string, patterns []string) {
 	patterns = slices.Compact(slices.Sorted(slices.Values(patterns)))

@@ -57,6 +57,8 @@ func (s *Stream) registerConsumer(c *consumer.Consumer) error {
 func (s *Stream) addFilters(c *consumer.Consumer) error {
 	if s.Config().Retention == api.WorkQueueRetention { // which no update can change
 		s.workQueueFilters.Set(c.Name(), c.Filters())
+	} else if s.purgeFilters != nil {
+		s.purgeFilters.Set(c.Name(), c.Filters())
 	}
 	for _, f := range c.Filters() {
 		if err := s.consumersByFilter.Insert(f, "", c); err != nil {
@@ -70,6 +72,27 @@ func (s *Stream) removeFilters(c *consumer.Consumer, filters []string) {
 	for _, f := range filters {
 		s.consumersByFilter.Remove(f, "", c)
 	}
+	if s.purgeFilters != nil {
+		s.purgeFilters.Set(c.Name(), nil)
+	}
+}
+
+// overlapIndex returns the index of the consumers' filters, by consumer name. Unless the stream is a work queue, the first call
+// builds it, because it makes adding a consumer dearer and few streams need it.
+func (s *Stream) overlapIndex() *subject.Index {
+	if s.Config().Retention == api.WorkQueueRetention {
+		return &s.workQueueFilters
+	}
+	if s.purgeFilters == nil {
+		s.purgeFilters = subject.NewIndex(func(yield func(string, []string) bool) {
+			for name, c := range s.consumers {
+				if !yield(name, c.Filters()) {
+					return
+				}
+			}
+		})
+	}
+	return s.purgeFilters
 }
 
 // FindCompetingConsumer returns a consumer of a work queue that would get some of the same messages as one with the configuration
@@ -180,7 +203,7 @@ func (s *Stream) UndoAddConsumer(c *consumer.Consumer) error {
 func (s *Stream) DeleteConsumers() {
 	s.deleting = true
 	// Removing the consumers from these one at a time would move the rest each time.
-	s.visibleConsumers, s.workQueueFilters = nil, subject.Index{}
+	s.visibleConsumers, s.workQueueFilters, s.purgeFilters = nil, subject.Index{}, nil
 	for _, c := range s.SortedConsumers() {
 		c.PublishActionAdvisory("DELETED", "delete")
 		// The consumer's files are removed later, atomically with the stream's directory. [J-73]

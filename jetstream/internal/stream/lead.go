@@ -57,6 +57,7 @@ type leaderState struct {
 	offlineReasons    map[string]string                    // why each offline consumer failed to open, by its file name
 	consumersByFilter *sublist.Sublist[*consumer.Consumer] // consumers by filter subject
 	workQueueFilters  subject.Index                        // the filters of a work queue's consumers, by consumer name
+	purgeFilters      *subject.Index                       // the same for other streams; nil until overlapIndex is called
 	visibleConsumers  []*consumer.Consumer                 // all but the direct consumers, sorted by name
 	runnable          []*consumer.Consumer                 // consumers that may have messages to deliver
 	spareRunnable     []*consumer.Consumer                 // spare slice that is swapped with the runnable field

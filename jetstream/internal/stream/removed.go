@@ -126,6 +126,12 @@ func (s *Stream) advanceConsumers(filter string, firstSeq uint64) {
 		}
 		return
 	}
+	if s.hasManyConsumers() && filter != ">" && subject.Valid(filter) {
+		for name := range s.overlapIndex().Overlapping(filter) {
+			s.consumers[name].AdvanceAfterPurge(filter, firstSeq, findFirstMatch)
+		}
+		return
+	}
 	for _, c := range s.consumers {
 		c.AdvanceAfterPurge(filter, firstSeq, findFirstMatch)
 	}
