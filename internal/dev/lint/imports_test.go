@@ -28,6 +28,7 @@ const (
 	xsys       = "golang.org/x/sys"
 	gobwas     = "github.com/gobwas"
 	prometheus = "github.com/prometheus/client_golang"
+	prommodel  = "github.com/prometheus/client_model"
 	highway    = "github.com/minio/highwayhash"
 	slimotlp   = "go.opentelemetry.io/proto/slim/otlp"
 	protobuf   = "google.golang.org/protobuf"
@@ -126,7 +127,7 @@ var graph = []layer{
 	{packages: []string{"internal/auth/..."}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/auth/...", nkeys, jwt, xsync)},
 
 	{packages: []string{"internal/monitor/explain"}, mayImport: []string{"conf", "trace", "internal/pubsub/subject", "internal/pubsub/topic"}},
-	{packages: []string{"internal/monitor/metrics"}, mayImport: []string{"internal/monitor", "jetstream/api", prometheus}},
+	{packages: []string{"internal/monitor/metrics"}, mayImport: []string{"internal/monitor", "jetstream/api", prometheus, prommodel}},
 	{ // The system account responds with the monitoring pages.
 		packages:  []string{"internal/monitor", "internal/monitor/system"},
 		mayImport: join(helpers, "core", "protocol", "trace", "conf", "internal/pubsub/...", "jetstream/api", "internal/monitor", "internal/monitor/explain", nuid, jwt),

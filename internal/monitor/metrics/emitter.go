@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 )
 
 // label is a Prometheus label: a name and a value.
@@ -16,7 +17,12 @@ type label struct {
 // metricEmitter builds the metrics of one scrape and sends them to Prometheus's channel.
 type metricEmitter struct {
 	out      chan<- prometheus.Metric
-	serverID string
+	serverID string                      // must not change after the first metric
+	descs    map[string]*prometheus.Desc // by the metric's name
+
+	// The labels of the previous metric. The metrics of one consumer, stream or connection follow each other and share them.
+	lastLabels []label
+	lastPairs  []*dto.LabelPair
 }
 
 // emitGauge emits one gauge. The label server_id is added to the given labels.
@@ -37,16 +43,48 @@ func (s *metricEmitter) emitExtra(f ExtraMetric) {
 }
 
 func (s *metricEmitter) emit(kind prometheus.ValueType, name string, value float64, labels ...label) {
-	names, values := []string{"server_id"}, []string{s.serverID}
-	for _, l := range labels {
-		names, values = append(names, l.name), append(values, string([]rune(l.value)))
+	desc := s.descs[name]
+	if desc == nil {
+		desc = prometheus.NewDesc(name, helpText(name), nil, nil)
+		s.descs[name] = desc
 	}
-	desc := prometheus.NewDesc(name, helpText(name), names, nil)
-	m, err := prometheus.NewConstMetric(desc, kind, value, values...)
-	if err != nil {
-		m = prometheus.NewInvalidMetric(desc, err)
+	if s.lastPairs == nil || !slices.Equal(labels, s.lastLabels) {
+		s.lastLabels = append(s.lastLabels[:0], labels...)
+		s.lastPairs = makeLabelPairs(appendLabels(labels, label{"server_id", s.serverID}))
 	}
-	s.out <- m
+	s.out <- &sample{desc: desc, kind: kind, value: value, labels: s.lastPairs}
+}
+
+// makeLabelPairs returns the labels sorted by name, with valid UTF-8 in their values.
+func makeLabelPairs(labels []label) []*dto.LabelPair {
+	pairs := make([]*dto.LabelPair, len(labels))
+	for i, l := range labels {
+		pairs[i] = &dto.LabelPair{Name: new(l.name), Value: new(string([]rune(l.value)))}
+	}
+	slices.SortFunc(pairs, func(a, b *dto.LabelPair) int { return strings.Compare(a.GetName(), b.GetName()) })
+	return pairs
+}
+
+// sample is a prometheus.Metric that can share its labels. prometheus.NewConstMetric copies them for each metric, which takes most
+// of the memory of a scrape. The description names no labels; the registry takes them from Write.
+type sample struct {
+	desc   *prometheus.Desc
+	kind   prometheus.ValueType
+	value  float64
+	labels []*dto.LabelPair
+}
+
+// Desc implements prometheus.Metric.
+func (m *sample) Desc() *prometheus.Desc { return m.desc }
+
+// Write implements prometheus.Metric.
+func (m *sample) Write(out *dto.Metric) error {
+	if out.Label = m.labels; m.kind == prometheus.CounterValue {
+		out.Counter = &dto.Counter{Value: &m.value}
+	} else {
+		out.Gauge = &dto.Gauge{Value: &m.value}
+	}
+	return nil
 }
 
 // emitGaugeUnlessZero emits a gauge unless value is 0. It is for fields that the monitoring pages omit when they are 0.

@@ -53,7 +53,7 @@ func (c *collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect sends the metrics of every page.
 func (c *collector) Collect(out chan<- prometheus.Metric) {
-	s := &metricEmitter{out: out}
+	s := &metricEmitter{out: out, descs: make(map[string]*prometheus.Desc)}
 	p, err := c.source()
 	if err == nil {
 		s.serverID = p.Varz.ID

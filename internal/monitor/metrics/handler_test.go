@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -136,5 +137,32 @@ func TestJetStreamLabelsNameTheMetaGroup(t *testing.T) {
 	s.Jsz.Meta = &api.MetaGroup{Name: "C", Leader: "two"}
 	if got, want := scrape(t, s, nil), `cluster="C",domain="hub",meta_leader="two"`; !strings.Contains(got, want) {
 		t.Errorf("no %s in\n%s", want, got)
+	}
+}
+
+// scraperWithConsumers returns a function that scrapes the constant pages with n further consumers.
+func scraperWithConsumers(t testing.TB, n int) func() {
+	s := snapshot(t)
+	stream := s.Jsz.Details[0].Streams[0]
+	for i := range n {
+		stream.Consumers = append(stream.Consumers, &api.ConsumerInfo{Name: fmt.Sprint("idle", i)})
+	}
+	h, r := Handler(func() (*monitor.Snapshot, error) { return s, nil }), httptest.NewRequest("GET", "/metrics", nil)
+	r.Header.Set("Accept-Encoding", "gzip")
+	return func() { h.ServeHTTP(httptest.NewRecorder(), r) }
+}
+
+func TestMetricsOfAConsumerShareTheirLabels(t *testing.T) {
+	const consumers, maxAllocsPerConsumer = 500, 250 // about 600 with labels for each of the eight metrics
+	if n := testing.AllocsPerRun(2, scraperWithConsumers(t, consumers)) / consumers; n > maxAllocsPerConsumer {
+		t.Errorf("a scrape makes %.0f allocations for each consumer", n)
+	}
+}
+
+func BenchmarkScrapeOf15000Consumers(b *testing.B) {
+	scrape := scraperWithConsumers(b, 15_000)
+	b.ReportAllocs()
+	for b.Loop() {
+		scrape()
 	}
 }
