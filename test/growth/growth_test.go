@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/midge-nats/midge/test/harness"
 )
@@ -86,7 +87,11 @@ func (m meter) checkDimension(t *testing.T, d dimension, size, replicas int) {
 		for _, isLastAttempt := range []bool{false, true} {
 			var failed []operation
 			for _, op := range ops {
-				c := m.compare(op, small, large)
+				compare := m.compare
+				if isLastAttempt && !m.isQuick {
+					compare = m.compareUndisturbed
+				}
+				c := compare(op, small, large)
 				report := fmt.Sprintf("%s: %.0f %s with %d %s, %.0f with %d; the work grows %.1f times, and the response %.1f times",
 					op.name, c.small, m.unit, size, d.name, c.large, growthFactor*size, c.large/c.small, c.responseGrowth)
 				switch {
@@ -125,6 +130,24 @@ type comparison struct {
 }
 
 func (c comparison) isTolerable() bool { return c.large <= tolerance*c.responseGrowth*c.small }
+
+// control is an operation that touches nothing. If it costs more on the large system, that is doing something else, such as collecting
+// the garbage of an earlier operation. A collection can outlast all rounds of a cheap operation.
+var control = op("PING", func(s *system) { s.check(s.nc.FlushTimeout(timeout)) })
+
+// compareUndisturbed is like compare, but repeats a failed comparison unless the control has passed both before and after it. Work
+// in the background that does not end fails the comparison too.
+func (m meter) compareUndisturbed(op operation, small, large *system) comparison {
+	for deadline := time.Now().Add(timeout); ; {
+		wasQuiet, isLate := m.compare(control, small, large).isTolerable(), time.Now().After(deadline)
+		if !wasQuiet && !isLate {
+			continue
+		}
+		if c := m.compare(op, small, large); c.isTolerable() || isLate || m.compare(control, small, large).isTolerable() {
+			return c
+		}
+	}
+}
 
 // compare measures an operation on the two systems in turn, so that a change of the machine's load affects both.
 func (m meter) compare(op operation, small, large *system) (c comparison) {
