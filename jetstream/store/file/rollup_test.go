@@ -41,6 +41,7 @@ type rollupTrial struct {
 	index                      uint64
 	filters                    []string // of the rollups that may be unfinished
 	numUnfinished              int
+	hasCrashed                 bool // which may have damaged an index
 }
 
 func (a *rollupTrial) must(err error) {
@@ -118,10 +119,13 @@ func (a *rollupTrial) step() {
 		a.must(errors.Join(err, steppedErr))
 	case k < 34 && len(a.filters) > 0:
 		before := a.stepped.State().Messages
-		if i := a.rng.IntN(len(a.filters)); a.stepped.ContinueRollup(a.filters[i]) {
+		i := a.rng.IntN(len(a.filters))
+		done := a.stepped.ContinueRollup(a.filters[i])
+		if done {
 			a.filters = slices.Delete(a.filters, i, i+1)
 		}
-		if n := before - a.stepped.State().Messages; n > 2 {
+		mayRemoveRest := done && a.hasCrashed // the last step removes what a damaged index has hidden
+		if n := before - a.stepped.State().Messages; n > 2 && !mayRemoveRest {
 			a.t.Fatalf("a step has removed %d messages", n)
 		}
 	case k == 37:
@@ -131,7 +135,7 @@ func (a *rollupTrial) step() {
 			a.must(err)
 		}
 	case k == 38:
-		a.disk = a.disk.Crash(a.rng)
+		a.disk, a.hasCrashed = a.disk.Crash(a.rng), true
 		a.openStepped()
 	case k == 39:
 		a.must(a.stepped.Close())
