@@ -139,8 +139,9 @@ func TestRemovalCostIgnoresPendingMessages(t *testing.T) {
 			if max(fewReads, pendingReads, manyReads) > removals { // a few are examples for the statistics of drops
 				t.Errorf("%d reads, %d beside 400 pending messages, and %d beside 200 consumers", fewReads, pendingReads, manyReads)
 			}
-			// The lookup among many consumers allocates for each message.
-			if pending > few+10 || many > few+10+3*removals {
+			// The lookup among many consumers allocates for each message. The race detector empties pools at random.
+			const noise = 50
+			if pending > few+noise || many > few+noise+3*removals {
 				t.Errorf("%.0f allocations, but %.0f beside 400 pending messages, and %.0f beside 200 consumers", few, pending, many)
 			}
 		})
