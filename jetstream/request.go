@@ -318,9 +318,9 @@ func (r *request) respondOnce(resp response, err *api.Error) {
 }
 
 // mayTakeEffectAfter reports whether an attempt that has failed with err may yet take effect, so that the client must not get
-// the error. A new stream's assignment does not count, because its server withdraws it. [JC-24]
+// the error. [JC-24]
 func (r *request) mayTakeEffectAfter(err *api.Error) bool {
-	return err == cluster.ErrInDoubt && r.execution.attempt != nil && r.endpoint.effect != createsStream
+	return err == cluster.ErrInDoubt && r.execution.attempt != nil
 }
 
 // respond sends the response, and publishes the audit advisory.

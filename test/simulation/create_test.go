@@ -118,3 +118,44 @@ func TestInterruptedCreateStaysVoid(t *testing.T) {
 		}
 	})
 }
+
+// watchForCreator calls f when the first server is about to write a file of the named stream. The result is that server's process.
+func (w *world) watchForCreator(stream string, f func(p *process)) *atomic.Pointer[process] {
+	creator := new(atomic.Pointer[process])
+	for _, m := range w.machines {
+		p := m.process.Load()
+		p.faults.SetHook(func(_ int, _ vfs.Op, name string) error {
+			if strings.Contains(name, "/"+stream) && creator.CompareAndSwap(nil, p) {
+				f(p)
+			}
+			return nil
+		})
+	}
+	return creator
+}
+
+// The server that creates an unreplicated stream does not hear that the assignment is committed, and is killed. When it returns, the
+// stream must not be assigned to it without a directory, which only an operator could remedy. [JC-24]
+func TestCreateInDoubtKeepsItsDirectory(t *testing.T) {
+	runScenario(t, func(r *round) {
+		const name = "DOUBT"
+		var ends []func()
+		creator := r.watchForCreator(name, func(p *process) {
+			for _, other := range r.machines {
+				ends = append(ends, r.net.Stall(other.ip, p.ip))
+			}
+		})
+		create := apiRequest("STREAM.CREATE."+name, object{"name": name})
+		if resp := r.send(r.machines[0].process.Load().app.Load(), create); resp.Error.Code != 0 {
+			r.fail("a create that may still take effect gets the error %s", resp.problem)
+		}
+		p := creator.Load()
+		p.die("while the assignment is in doubt", nil)
+		for _, end := range ends {
+			end()
+		}
+		p.newProcess(p.diskLeft).start()
+		r.awaitHealth()
+		r.mustSend(nats.NewMsg(name), 0)
+	})
+}

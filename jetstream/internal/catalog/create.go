@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
@@ -22,12 +23,14 @@ import (
 // may meanwhile have created the stream on another server, and any message acknowledged here would be lost. So an
 // unconfirmed stream is not served until the meta leader has accepted it.
 //
-// If the request for the assignment times out, there may be an assignment without a directory. Such a create is called
-// abandoned, and its assignment is withdrawn (deleted). The assignment of a replicated stream is also withdrawn if the
-// stream loses its bootstrap server or its majority while its Raft group is still forming.
+// If the request for the assignment times out, the meta group may still commit it. An unreplicated stream then keeps its
+// directory, and is unconfirmed too. Any other create, and a restore, is abandoned: its files are removed, and its assignment is
+// withdrawn (deleted) if it appears. The assignment of a replicated stream is also withdrawn if the stream loses its bootstrap
+// server or its majority while its Raft group is still forming.
 
 // Create creates, assigns and starts a stream. The entry must have none. In a cluster, servers lists the servers that get a
-// replica, and the meta leader checks the precondition. A replicated stream serves only after Catalog.AwaitFirstLeader. [J-63]
+// replica, and the meta leader checks the precondition. A replicated stream serves only after Catalog.AwaitFirstLeader.
+// After cluster.ErrInDoubt, the stream may yet come into being. [J-63]
 func (ch *Change) Create(cfg *api.StreamConfig, servers []string, pre meta.AssignPrecondition) (*stream.Stream, *api.Error) {
 	s, err := ch.openNew(cfg, fromNothing)
 	if err != nil {
@@ -38,12 +41,16 @@ func (ch *Change) Create(cfg *api.StreamConfig, servers []string, pre meta.Assig
 		rec.Members, rec.BootstrapServer, rec.Forming = servers, ch.srv.opt.Name, true
 		rec.Group, rec.StoreIdentity = "S-"+rec.ID, s.FileStore().Identity()
 	}
-	if refused := ch.assignNewStream(s, rec, nil); refused != nil {
+	switch refused := ch.assignNewStream(s, rec, nil); {
+	case refused == cluster.ErrInDoubt && s.Dir != "" && !s.Replicated:
+		ch.leaveUnconfirmed(s)
+		return nil, refused
+	case refused != nil:
 		// Remove the files, or the stream would be served after a restart.
 		if err := ch.close(s, discardFiles); err != nil {
 			ch.logf(ch.srv.log.Warnf, ": clean up after a failed create: %v", err)
 		}
-		return nil, refused
+		return nil, ch.abandonCreate(rec, refused)
 	}
 	// The stream exists from here on. If it cannot be started, the reconciler opens it again.
 	ch.setState(closed, s.Dir, nil, nil)
@@ -90,22 +97,35 @@ func (ch *Change) newRecord(s *stream.Stream, pre meta.AssignPrecondition) *meta
 
 // assignNewStream records a new stream in the meta group, whose leader checks the account's limits again. If scaleTo lists more than
 // one server, the stream is then scaled up to those.
-func (ch *Change) assignNewStream(s *stream.Stream, rec *meta.Record, scaleTo []string) (err *api.Error) {
+func (ch *Change) assignNewStream(s *stream.Stream, rec *meta.Record, scaleTo []string) *api.Error {
 	switch {
 	case ch.cl == nil:
 		return nil
 	case len(scaleTo) > 1:
 		from := &meta.PreviousPlacement{Members: rec.Members, Placement: s.Config().Placement}
-		err = ch.assignServers(s, rec, ch.assignment(), s.Config(), scaleTo, from)
-	default:
-		err = ch.cl.Registrar.Assign(ch.key.Account, rec, s.Config(), false)
+		return ch.assignServers(s, rec, ch.assignment(), s.Config(), scaleTo, from)
 	}
-	// The meta group may have committed the assignment nevertheless. A lost memory stream needs it for the next attempt.
-	if err != nil && errors.Is(err, api.ErrClusterNotAvail) && rec.Recreates == "" {
-		ch.update(func() { ch.abandonedID = rec.ID })
-		ch.srv.Reconciler.Add(ch.key)
+	return ch.cl.Registrar.Assign(ch.key.Account, rec, s.Config(), false)
+}
+
+// leaveUnconfirmed closes a new stream whose assignment is in doubt, and leaves its fate to the reconciler.
+func (ch *Change) leaveUnconfirmed(s *stream.Stream) {
+	if err := ch.close(s, keepFiles); err != nil {
+		ch.logf(ch.srv.log.Warnf, ": close: %v", err)
 	}
-	return err
+	ch.setState(unconfirmed, s.Dir, nil, nil)
+	ch.srv.Reconciler.Add(ch.key)
+}
+
+// abandonCreate has the assignment of a failed create withdrawn, in case the meta group has committed it nevertheless. It returns
+// the error for the client. A lost memory stream keeps its assignment, for the next attempt.
+func (ch *Change) abandonCreate(rec *meta.Record, cause *api.Error) *api.Error {
+	if !errors.Is(cause, api.ErrClusterNotAvail) || rec.Recreates != "" {
+		return cause
+	}
+	ch.update(func() { ch.abandonedID = rec.ID })
+	ch.srv.Reconciler.Add(ch.key)
+	return api.ErrClusterNotAvail
 }
 
 // IsAbandonedCreate reports whether a is the live assignment of a stream whose creation this server has abandoned.

@@ -39,11 +39,12 @@ func (ch *Change) FinishRestore(s *stream.Stream, servers []string) error {
 	if ch.state != absent { // the reconciler has opened a stream of this name during the upload
 		return api.ErrStreamNameExistRestoreFailed
 	}
-	if err := ch.assignNewStream(s, ch.newRecord(s, meta.AssignPrecondition{}), servers); err != nil {
+	rec := ch.newRecord(s, meta.AssignPrecondition{})
+	if err := ch.assignNewStream(s, rec, servers); err != nil {
 		if errors.Is(err, api.ErrStreamNameExist) {
 			return api.ErrStreamNameExistRestoreFailed
 		}
-		return err
+		return ch.abandonCreate(rec, err)
 	}
 	ch.update(func() { ch.restoring, ch.dir = nil, s.Dir })
 	return ch.saveAndServeCopy(s)
