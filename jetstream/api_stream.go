@@ -119,9 +119,18 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre 
 		return s, true, err
 	}
 	if !s.Config().Equal(&q.StreamConfig) {
-		return nil, false, api.ErrStreamNameExist
+		return nil, false, errNameInUse(acc.assignment(q.Name))
 	}
 	return s, false, nil
+}
+
+// errNameInUse returns the error for a create request that differs from the stream of its name. a is that stream's assignment, or
+// nil. A forming stream may yet be withdrawn, so the request must be tried again. [JC-21]
+func errNameInUse(a *meta.Assignment) *api.Error {
+	if a.IsLive() && a.Forming {
+		return api.ErrClusterNotAvail
+	}
+	return api.ErrStreamNameExist
 }
 
 // checkCanAddStream fills in the configuration defaults for a stream that is being created or restored. It returns an

@@ -94,7 +94,7 @@ func (r *request) forwardToAssignedStream(c *api.StreamConfig) *api.Error {
 	case a == nil || r.account.catalog.IsAbandonedCreate(a):
 		return api.ErrClusterNotAvail
 	case !a.StreamConfig.Equal(c):
-		return api.ErrStreamNameExist
+		return errNameInUse(a)
 	case !a.IsReplicated() && a.Members[0] == r.engine.opts.ServerName && c.Storage == api.FileStorage:
 		return errNotOnDisk
 	}

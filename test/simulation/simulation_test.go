@@ -58,10 +58,11 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// TestRaces runs seeds that found a race between goroutines of one server, which no script brings about.
+// TestRaces runs seeds that found a race between goroutines, which no script brings about.
 func TestRaces(t *testing.T) {
 	for race, seed := range map[string]uint64{
 		"a create finds a replica that two deletions have left behind": 10433,
+		"a create loses against a stream that is withdrawn later":      320827,
 	} {
 		for _, err := range simulate(t, newPlan(seed), (*world).runRounds).check() {
 			t.Errorf("%s (seed %d): %v", race, seed, err)
