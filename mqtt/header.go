@@ -245,6 +245,9 @@ func isStorageHeader(name []byte) bool {
 // finishHeaderForStorage appends the headers h to dst, the unfinished header block of a message to be stored, and ends the
 // block. The headers are written in such a way that the stream does not act on them and no trace is started.
 func finishHeaderForStorage(dst []byte, h headerBlock) []byte {
+	if h.isPlain() {
+		return append(dst, crlf...)
+	}
 	hasParent := false
 	for name, value := range h.all {
 		switch {

@@ -37,6 +37,9 @@ func (c *Conn) getsStoredCopy(p *core.Publisher, to *core.Subscription, m *core.
 
 // mayWriteCopy reports whether this server may send a write with the given subject to the streams.
 func (a *account) mayWriteCopy(streamSubject []byte) bool {
+	if !a.server.settings.Load().IsSpoke {
+		return true
+	}
 	subj, _ := reserved.Carried(streamSubject)
 	if subj == nil {
 		return true

@@ -44,8 +44,18 @@ type request struct {
 	isFinal func(m *core.Msg) bool
 	// done is called exactly once, with the final response or an error. It may publish on p, and must not block.
 	done func(p *core.Publisher, m *core.Msg, err error)
+	// copyOf takes the place of done for a message's copy for persistent sessions, which spares each message two closures.
+	copyOf *pendingAck
 
 	id uint64
+}
+
+func (r *request) finish(p *core.Publisher, m *core.Msg, err error) {
+	if r.copyOf != nil {
+		r.copyOf.handleCopyResponse(p, m, err)
+	} else {
+		r.done(p, m, err)
+	}
 }
 
 // requestTable holds the requests that await a response.
@@ -69,7 +79,7 @@ func (t *requestTable) find(id uint64) *request {
 func (a *account) sendRequest(p *core.Publisher, r *request) {
 	switch {
 	case !a.registerRequest(r):
-		r.done(p, nil, errOverloaded)
+		r.finish(p, nil, errOverloaded)
 	case (r.stream == nil || r.stream.ready.Load()) && a.publishRequest(p, r):
 	case r.stream == nil:
 		a.finishRequest(p, r, nil, errNoResponders)
@@ -149,11 +159,12 @@ func (a *account) publish(p *core.Publisher, subject, payload []byte) {
 }
 
 func (a *account) handleResponse(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-	if bytes.Contains(m.Subject, []byte("."+rollCallLane+".")) {
+	lastToken := bytes.LastIndexByte(m.Subject, '.') + 1
+	if bytes.HasSuffix(m.Subject[:lastToken], []byte("."+rollCallLane+".")) {
 		a.handleRollCallAnswer(m)
 		return true
 	}
-	id, err := strconv.ParseUint(string(m.Subject[bytes.LastIndexByte(m.Subject, '.')+1:]), 36, 64)
+	id, err := strconv.ParseUint(string(m.Subject[lastToken:]), 36, 64)
 	r := a.requests.find(id)
 	if err != nil || r == nil {
 		return true
@@ -177,7 +188,7 @@ func isPubAck(m *core.Msg) bool {
 	return bytes.HasPrefix(body, []byte(`{"stream"`)) || bytes.HasPrefix(body, []byte(`{"error"`))
 }
 
-// finishRequest removes r from the table and calls r.done, unless r has finished already.
+// finishRequest removes r from the table and calls r.finish, unless r has finished already.
 func (a *account) finishRequest(p *core.Publisher, r *request, m *core.Msg, err error) {
 	t := &a.requests
 	t.mu.Lock()
@@ -187,7 +198,7 @@ func (a *account) finishRequest(p *core.Publisher, r *request, m *core.Msg, err 
 	}
 	t.mu.Unlock()
 	if open {
-		r.done(p, m, err)
+		r.finish(p, m, err)
 	}
 }
 

@@ -64,16 +64,23 @@ func (a *account) storeForSessionsAndRetain(p *core.Publisher, m *message, ack *
 		}
 		ack.remaining.Add(1)
 		r := &request{stream: a.messages, subject: b, header: finishHeaderForStorage(h, m.header), payload: m.payload, deadline: a.requestDeadline()}
-		r.write = ack.newWrite(p)
-		r.write.hasID = msgID != ""
-		a.storeInStream(p, r, func(p *core.Publisher, seq uint64, err error) {
-			if errors.Is(err, errStreamNotCreated) { // without the stream there is no consumer, so no session misses the message
-				err = nil
-			}
-			ack.stored = seq != 0
-			ack.handleStoreResult(p, err)
-		})
+		r.isWrite, r.copyOf = true, ack
+		if a.server.settings.Load().HasLinks { // nothing is lost within a server
+			r.write = ack.newWrite(p)
+			r.write.hasID = msgID != ""
+		}
+		a.sendRequest(p, r)
 	}
+}
+
+// handleCopyResponse completes the write of a message's copy for persistent sessions.
+func (k *pendingAck) handleCopyResponse(p *core.Publisher, m *core.Msg, err error) {
+	seq, err := parseWriteResult(m, err)
+	if errors.Is(err, errStreamNotCreated) { // without the stream there is no consumer, so no session misses the message
+		err = nil
+	}
+	k.stored = seq != 0
+	k.handleStoreResult(p, err)
 }
 
 // newWrite returns the state for a write of the message that k acknowledges, which is being published on p.
@@ -159,18 +166,23 @@ func (a *account) storeInStream(p *core.Publisher, r *request, done func(p *core
 		r.write = nil // nothing is lost within a server
 	}
 	r.done = func(p *core.Publisher, m *core.Msg, err error) {
-		var seq uint64
-		if err == nil {
-			seq, err = parsePubAck(m.Payload())
-		}
-		if err != nil {
-			if _, _, isFenced := parseFenceRefusal(err); isFenced {
-				err = errSuperseded
-			}
-		}
+		seq, err := parseWriteResult(m, err)
 		done(p, seq, err)
 	}
 	a.sendRequest(p, r)
+}
+
+// parseWriteResult returns the sequence of a write that has ended with the response m, or with err.
+func parseWriteResult(m *core.Msg, err error) (seq uint64, _ error) {
+	if err == nil {
+		seq, err = parsePubAck(m.Payload())
+	}
+	if err != nil {
+		if _, _, isFenced := parseFenceRefusal(err); isFenced {
+			err = errSuperseded
+		}
+	}
+	return seq, err
 }
 
 // newSessionHeaderBlock begins the header block for a write of session state. It adds a header that keeps the streams of
