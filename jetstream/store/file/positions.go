@@ -140,6 +140,10 @@ func (g *segment) countLiveFrom(from uint64) (n uint64, err error) {
 	if count := uint64(g.numPositions() - first); from+count == g.lastSeq+1 { // without gaps, the bitmap is enough
 		return count - g.countRemovedFrom(from), nil
 	}
+	// A compaction leaves gaps, and marks them as removed. Only skipped sequences are neither live nor marked.
+	if from <= g.lastSeq && g.numLive+g.countRemovedFrom(g.base) == g.lastSeq+1-g.base {
+		return g.lastSeq + 1 - from - g.countRemovedFrom(from), nil
+	}
 	for i := first; i < g.numPositions(); i++ {
 		p, err := r.at(g, i)
 		if err != nil {
