@@ -113,6 +113,7 @@ type StateMachine struct {
 	sender      catchup.SnapshotSender
 	receiver    catchup.SnapshotReceiver
 	records     map[Key]*Record // including tombstones
+	expiredAt   time.Time       // when expireTombstones last read the records
 
 	leads       bool           // this server is the meta leader
 	staged      []recordChange // the leader's changes that are not proposed yet
@@ -271,16 +272,29 @@ func (sm *StateMachine) putTombstone(k Key, t *Record) error {
 		return nil
 	}
 	now := time.Now().UTC()
-	for old, o := range sm.records {
-		if !o.Deleted.IsZero() && now.Sub(o.Deleted) > tombstoneLifetime {
-			if _, err := sm.store.Remove(sm.store.SubjectState(old.subject()).Last, false); err != nil {
-				return fmt.Errorf("forget stream %s: %w", old.Stream, err)
-			}
-			delete(sm.records, old)
-		}
+	if err := sm.expireTombstones(now); err != nil {
+		return err
 	}
 	t.ID, t.Members, t.Created, t.FoundOnDiskAt, t.Deleted = rec.ID, rec.Members, rec.Created, rec.FoundOnDiskAt, now
 	return sm.Put(k, t)
+}
+
+// expireTombstones removes the tombstones that are older than tombstoneLifetime. It reads all records, so it does that at most
+// once an hour.
+func (sm *StateMachine) expireTombstones(now time.Time) error {
+	if now.Sub(sm.expiredAt) < time.Hour {
+		return nil
+	}
+	sm.expiredAt = now
+	for k, rec := range sm.records {
+		if !rec.Deleted.IsZero() && now.Sub(rec.Deleted) > tombstoneLifetime {
+			if _, err := sm.store.Remove(sm.store.SubjectState(k.subject()).Last, false); err != nil {
+				return fmt.Errorf("forget stream %s: %w", k.Stream, err)
+			}
+			delete(sm.records, k)
+		}
+	}
+	return nil
 }
 
 // DrainChangesAsLogEntry returns the changes made since the last call, encoded as the Raft log entry for index, or nil if there
