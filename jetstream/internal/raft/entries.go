@@ -176,6 +176,8 @@ func (g *Group) deliverDeferredReply(m *pb.Message) {
 func (g *Group) stepRaft(m *pb.Message) {
 	if m.GetType() == pb.MsgApp {
 		g.leaderCommit = m.GetCommit()
+	} else if m.GetType() == pb.MsgHeartbeat {
+		g.leaderCommit = max(g.leaderCommit, m.GetIndex()) // see send
 	}
 	g.callRaftRecoveringPanic(func() error {
 		// A message that etcd/raft refuses is treated as lost in transit.
@@ -254,6 +256,10 @@ func (g *Group) send(m *pb.Message) {
 	if m.GetType() == pb.MsgSnap {
 		first := g.log.LastCompacted().Index + 1
 		m = &pb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term, Index: &first}
+	}
+	if m.GetType() == pb.MsgHeartbeat && m.GetCommit() < g.applied {
+		// The heartbeat may be the first that a restarted follower hears. Its Index, which etcd/raft does not use, says that it is behind.
+		m.Index = new(g.applied)
 	}
 	x := &framePart{kind: partMessage, group: g.name, to: m.GetTo(), from: g.id, message: m}
 	if m.GetType() == pb.MsgApp {

@@ -40,8 +40,8 @@ type Group struct {
 	members           members            // the membership at the applied index
 	changes           []membershipChange // the applied membership changes that are still in the log
 	stateMachineIndex uint64             // the last index that the state machine contains; may be ahead of applied
-	// leaderCommit is the commit index in the leader's last MsgApp. It is kept here because etcd/raft caps its own
-	// commit index at the end of the local log.
+	// leaderCommit is the commit index that the leader has last reported. It is kept here because etcd/raft caps its own
+	// commit index, and that in a heartbeat, at the end of the follower's log.
 	leaderCommit    uint64
 	deferredApplies []*pb.Message // committed entries to apply once the snapshot is installed
 
@@ -110,15 +110,18 @@ func (g *Group) IsVoter() bool {
 	return m != nil && m.Role&Learner == 0
 }
 
-// IsCurrent reports whether this member has a leader and has applied every entry that it knows to be committed. A
-// follower takes the commit index from the leader's last MsgApp, because a heartbeat does not reveal how far behind the
-// follower is. [JC-91]
+// IsCurrent reports whether this member has a leader and has applied every entry that the leader has reported as committed.
+// That must include an entry of the leader's term, because until then the leader itself may not know all commits. [JC-91]
 func (g *Group) IsCurrent() bool {
 	if !g.leads && g.applied < max(g.leaderCommit, initialPosition.Index+1) {
 		return false
 	}
 	st := g.node.BasicStatus()
-	return g.err == nil && st.Lead != etcdraft.None && !g.catchUp.needed && g.recovery == nil && g.applied == st.GetCommit()
+	if g.err != nil || st.Lead == etcdraft.None || g.catchUp.needed || g.recovery != nil {
+		return false
+	}
+	appliedTerm, _ := g.log.Term(g.applied)
+	return g.applied == st.GetCommit() && appliedTerm == st.GetTerm()
 }
 
 // Progress describes the replication state of another member, as the leader sees it.
