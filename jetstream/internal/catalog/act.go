@@ -69,8 +69,10 @@ func (p *pass) reconcileStream(c *Catalog, name string, mayDefer bool) reconcile
 func (p *pass) takeSteps(k meta.Key, ch *Change) reconcile.Result {
 	var taken []reconcile.Action
 	for p.srv.opt.IsRunning() && (ch == nil || !ch.c.isStopped.Load()) {
+		wasMetaCurrent := p.srv.isMetaCurrent() // if this server catches up later, want may be outdated
 		want := p.srv.assignment(k)
 		have := p.observe(k, ch, want)
+		have.MetaCurrent = have.MetaCurrent && wasMetaCurrent
 		step := reconcile.NextStep(want, have)
 		r := reconcile.Result{State: reconcile.Waiting, Reason: step.Reason, Missing: have.ID == "", NoAccount: step.Action == reconcile.LoadAccount}
 		switch {
