@@ -301,8 +301,9 @@ func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 		return api.ErrClusterNotAvail
 	case a == nil, q.Request != "" && a.DeletedBy == q.Request && a.ShowsStreamDeleted(q.ID) && !a.IsLive():
 		return nil
-	case q.Request != "" && a.ShowsStreamDeleted(q.ID) && (a.IsLive() || a.DeletedBy != ""):
-		// Another request has deleted the stream with this ID. The client may mean a new stream, so do not report success.
+	case q.Request != "" && a.ShowsStreamDeleted(q.ID) && (a.IsLive() || a.DeletedBy != "" || a.Withdrawn):
+		// Another request has deleted the stream with this ID, or it was withdrawn and its create request is tried again. The
+		// client may mean a new stream, so do not report success.
 		return errOutdated
 	case !a.IsLive() || a.ID != q.ID:
 		return nil

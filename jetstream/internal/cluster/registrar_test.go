@@ -175,3 +175,20 @@ func TestDeletedStreamFoundOnDiskIsNotAssigned(t *testing.T) {
 		t.Errorf("the offer gets %v", err)
 	}
 }
+
+// The create request of a withdrawn stream is tried again. A delete request that comes too late for that stream must not succeed, or
+// the deleted stream would seem to return. [JC-21]
+func TestWithdrawnStreamIsNotDeletedByAClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, config := startRegistrar(t)
+		if err := r.Assign("APP", &meta.Record{ID: "1", Members: []string{"A"}, Created: time.Now(), Forming: true}, config, false); err != nil {
+			t.Fatal(err)
+		}
+		if err := r.DeleteHalfCreatedStream(meta.Key{Account: "APP", Stream: "S"}, "1"); err != nil {
+			t.Fatal(err)
+		}
+		if err := r.Unassign("APP", "S", "1", "inbox"); err != api.ErrClusterNotAvail {
+			t.Errorf("the delete request gets %v", err)
+		}
+	})
+}
