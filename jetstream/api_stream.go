@@ -48,7 +48,7 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err := r.engine.awaitMetaCatchUp(); err != nil {
 		return err
 	}
-	s, made, err := acc.findOrAddStream(&q, r.Servers, r.precondition())
+	s, made, err := r.findOrAddStream(&q)
 	if made && err != nil && errors.Is(err, api.ErrStreamNameExist) {
 		return r.forwardToAssignedStream(&q.StreamConfig)
 	}
@@ -77,7 +77,8 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 }
 
 // findOrAddStream returns the stream that a request describes, and whether it had to be created.
-func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre meta.AssignPrecondition) (s *stream.Stream, made bool, err *api.Error) {
+func (r *request) findOrAddStream(q *api.StreamRequest) (s *stream.Stream, made bool, err *api.Error) {
+	acc := r.account
 	ch := acc.catalog.Begin(q.Name)
 	defer ch.End()
 	if s = ch.Stream(); s == nil {
@@ -105,17 +106,21 @@ func (acc *account) findOrAddStream(q *api.StreamRequest, servers []string, pre 
 	q.Stamp()
 	// A new replicated stream needs a list of servers. None were chosen if the stream still existed when the request was
 	// routed, and has been deleted since. The client must then retry.
-	if s == nil && q.Replicas > 1 && len(servers) == 0 {
+	if s == nil && q.Replicas > 1 && len(r.Servers) == 0 {
 		return nil, false, api.ErrClusterNotAvail
 	}
 	if s == nil {
+		// The meta leader would refuse the stream. But after a crash, its directory would be taken for an unfinished create.
+		if r.isAttemptOutdated() {
+			return nil, false, errNotExecuted
+		}
 		if acc.catalog.OverlapsOtherStream(&q.StreamConfig) {
 			return nil, false, api.ErrStreamSubjectOverlap
 		}
 		if err := acc.reserveOnServer(ch, &q.StreamConfig, &api.StreamConfig{}); err != nil {
 			return nil, false, err
 		}
-		s, err = ch.Create(&q.StreamConfig, servers, pre)
+		s, err = ch.Create(&q.StreamConfig, r.Servers, r.precondition())
 		return s, true, err
 	}
 	if !s.Config().Equal(&q.StreamConfig) {

@@ -56,6 +56,13 @@ func (r *request) placeStreamAndForward(c *api.StreamConfig) (bool, *api.Error) 
 	return true, err
 }
 
+// isAttemptOutdated reports whether this server would no longer admit the request's attempt as it did. It may have been behind the
+// meta group then. [JC-21]
+func (r *request) isAttemptOutdated() bool {
+	x := &r.execution
+	return x.attempt != nil && r.rankAsExecutor(r.engine.cluster.Load()) != x.rank
+}
+
 // chooseServers returns the servers for a new stream, in the client's cluster if possible.
 func (r *request) chooseServers(ce *clusterEngine, c *api.StreamConfig) ([]string, *api.Error) {
 	near := cmp.Or(api.ReadCaller(r.clientInfo).Cluster, r.engine.opts.ClusterName)

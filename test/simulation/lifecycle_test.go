@@ -1,0 +1,50 @@
+package simulation
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// An attempt to create an unreplicated stream reaches its server after the stream was created elsewhere, and deleted. If that server
+// is killed before the meta leader has refused the stream, it must not find a directory that brings the stream back. [JC-21]
+func TestLateCreateLeavesNoDirectory(t *testing.T) {
+	runScenario(t, func(r *round) {
+		// The placement decides which server gets the attempt, so each is cut off in turn.
+		for i := 0; i < 9 && !r.hasFailed(); i++ {
+			name := fmt.Sprintf("LATE%d_", i)
+			p, proxy := r.machines[i%3].process.Load(), r.machines[(i+1)%3].process.Load()
+			third := r.machines[(i+2)%3]
+			r.send(proxy.admin.Load(), apiRequest("META.LEADER.STEPDOWN", object{"placement": object{"preferred": third.name}}))
+			r.sleep(time.Second)
+			endProxyStall := r.net.Stall(proxy.ip, p.ip)
+			ends := []func(){r.net.Stall(third.ip, p.ip), r.net.Stall(p.ip, third.ip), r.net.Stall(p.ip, proxy.ip)}
+			created := r.send(proxy.app.Load(), apiRequest("STREAM.CREATE."+name, object{"name": name}))
+			deleted := r.send(proxy.app.Load(), apiRequest("STREAM.DELETE."+name, nil))
+			p.faults.SetHook(func(_ int, op vfs.Op, file string) error {
+				if strings.Contains(file, name+"/msgs") {
+					p.die(fmt.Sprintf("before %s of %s", op, file), nil)
+				}
+				return nil
+			})
+			endProxyStall()
+			r.sleep(10 * time.Millisecond)
+			for _, end := range ends {
+				end()
+			}
+			r.sleep(3 * time.Second)
+			if p.isDead() {
+				p.newProcess(p.diskLeft).start()
+			}
+			r.awaitHealth()
+			r.sleep(time.Second)
+			info := r.send(proxy.app.Load(), apiRequest("STREAM.INFO."+name, nil))
+			if created.problem == "" && deleted.problem == "" && info.Error.Code != streamNotFound {
+				r.fail("the deleted stream %s is back: %q", name, info.problem)
+			}
+		}
+	})
+}
