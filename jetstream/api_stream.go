@@ -73,7 +73,10 @@ func createStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	}
 	// Include the sources, because clients compare the sources in the response with those in their request.
 	s.DescribeSources(&resp.StreamInfo)
-	return s.Describe(&resp.StreamInfo, nil, nil)
+	if s.Describe(&resp.StreamInfo, nil, nil) != nil {
+		return api.ErrClusterNotAvail // the stream has been closed or deleted since
+	}
+	return nil
 }
 
 // findOrAddStream returns the stream that a request describes, and whether it had to be created.

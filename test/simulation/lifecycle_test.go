@@ -48,3 +48,30 @@ func TestLateCreateLeavesNoDirectory(t *testing.T) {
 		}
 	})
 }
+
+// A stream is deleted before the response to its create request is complete. That request must not fail with "stream not found". The
+// stream is a mirror, whose response waits for the servers of its origin, and one of those is slow.
+func TestCreateOfAStreamThatIsDeletedAtOnce(t *testing.T) {
+	runScenario(t, func(r *round) {
+		const name = "BRIEF"
+		leader := r.machines[0].process.Load()
+		r.send(leader.admin.Load(), apiRequest("META.LEADER.STEPDOWN", object{"placement": object{"preferred": leader.name}}))
+		r.sleep(time.Second)
+		creator := r.watchForCreator(name, func(p *process) {
+			slow := r.machines[1]
+			if slow == p.machine {
+				slow = r.machines[2]
+			}
+			r.isolate(slow)
+		})
+		created := make(chan response)
+		go func() {
+			created <- r.send(leader.app.Load(), apiRequest("STREAM.CREATE."+name, object{"name": name, "mirror": object{"name": r.names[messageLog]}}))
+		}()
+		r.sleep(100 * time.Millisecond)
+		r.send(creator.Load().connect("app"), apiRequest("STREAM.DELETE."+name, nil))
+		if resp := <-created; resp.Error.Code == streamNotFound {
+			r.fail("the create request gets the error %s", resp.problem)
+		}
+	})
+}
