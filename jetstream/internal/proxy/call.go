@@ -119,6 +119,9 @@ func (c *call) mayAdopt(v *View, waited time.Duration) bool {
 		return v.StreamID == c.view.StreamID || v.follows(&c.view) || !c.isInDoubt()
 	case c.Kind == Create:
 		return isFresh && !c.isInDoubt()
+	case c.Kind == Delete && v.DeletedBy == c.id.String():
+		// Even an attempt whose view has no stream deletes one that its executor has just created.
+		return false
 	case c.view.IsLive && c.isInDoubt() && !c.isDeletedByOther(v):
 		return false
 	}

@@ -160,6 +160,18 @@ func TestProxy(t *testing.T) {
 			s.reply("A", 10, 1, Refused, "")
 			s.volunteer("B", 20, Responsible)
 		}, 1, []string{"given up"}},
+		"a delete does not follow its own deletion of a stream that the view lacked": {Delete, View{}, func(s *stage) {
+			s.setView(View{MetaIndex: 2, StreamID: "1", DeletedBy: ID{1, 1}.String()})
+			s.volunteer("B", 20, Responsible+1)
+			s.reply("B", 20, 2, Unavailable, "not found")
+			s.reply("A", 10, 1, Succeeded, "deleted")
+		}, 1, []string{"deleted"}},
+		"nor does it turn to that stream's successor": {Delete, View{}, func(s *stage) {
+			v := recreated
+			v.DeletedBy = ID{1, 1}.String()
+			s.setView(v)
+			s.volunteer("B", 20, Responsible+1)
+		}, 1, []string{"given up"}},
 		"a create that may have run does not follow a deletion": {Create, View{}, func(s *stage) {
 			s.setView(View{MetaIndex: 2, StreamID: "1"})
 			s.reply("A", 10, 1, Interrupted, "")
