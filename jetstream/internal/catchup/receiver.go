@@ -61,6 +61,9 @@ func (t *SnapshotReceiver) ExpectsMessages() bool { return t.request.phase == ph
 // had at that index. The last snapshot may have left out messages that only a later entry removes.
 func (t *SnapshotReceiver) MayLackMessagesAt(index uint64) bool { return index < t.senderIndex }
 
+// CompleteIndex returns the lowest index for which MayLackMessagesAt is false.
+func (t *SnapshotReceiver) CompleteIndex() uint64 { return t.senderIndex }
+
 // maxResponseBytes is the maximum size of a response with all its pieces. It is enough for the largest message, or
 // for the state of 100,000 consumers.
 const maxResponseBytes = 2 * store.MaxRecordBytes

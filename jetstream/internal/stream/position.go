@@ -10,7 +10,12 @@ func (s *Stream) Position() core.StreamPosition {
 	// Load committedIndex before the applied index. When a leader steps down, it rolls back its uncommitted changes and
 	// then raises committedIndex. Loading in the opposite order could count those changes as committed.
 	committed := s.committedIndex.Load()
-	return s.positionAt(min(committed, s.Messages.State().Applied))
+	index := min(committed, s.Messages.State().Applied)
+	if index < s.completeIndex.Load() {
+		// The snapshot may have left out a key's value, and the value that replaces it has not been applied yet.
+		index = 0
+	}
+	return s.positionAt(index)
 }
 
 func (s *Stream) positionAt(index uint64) core.StreamPosition {

@@ -3,6 +3,7 @@ package stream
 import (
 	"encoding/binary"
 	"errors"
+	"math"
 
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -112,6 +113,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 			// Direct gets watch this counter to detect a snapshot installation during their read. Increment it here:
 			// BeginSnapshotInstall has reset the replica's position to 0, and nothing has been removed yet.
 			s.snapshotInstalls.Add(1)
+			s.completeIndex.Store(math.MaxUint64)
 			s.shortLived.DiscardDeferred()
 			s.consumerFiles.Reset()
 			err = layout.ClearConsumers(s.Env.FS, s.Dir)
@@ -132,6 +134,7 @@ func (sm *StateMachine) InstallSnapshot(index uint64, part []byte, first bool) (
 	if err != nil || request != nil {
 		return append([]byte{partStore}, request...), err
 	}
+	s.completeIndex.Store(sm.snapshotReceiver.CompleteIndex())
 	if err := s.scheduleErasureSweep(); err != nil {
 		return nil, err
 	}

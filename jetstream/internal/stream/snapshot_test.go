@@ -150,3 +150,57 @@ func TestTotalsAfterASnapshot(t *testing.T) {
 		}
 	})
 }
+
+// A key is overwritten while a snapshot is sent, so the snapshot has none of its values. Until the receiver has the new one, it must
+// not serve the direct gets of the client that wrote the old one. [JC-83]
+func TestPositionAfterASnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		check := func(err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		cfg := &api.StreamConfig{Name: "S", Subjects: []string{"s"}, Storage: api.FileStorage, Replicas: 3, MaxMsgsPerSubject: 1}
+		if err := cfg.Prepare(&api.StreamEnv{Account: api.Unlimited, MaxPayload: 1 << 20}, false); err != nil {
+			t.Fatal(err)
+		}
+		group := new(recordingGroup)
+		newReplica := func() (*bench, *StateMachine) {
+			b := newBenchOn(t, vfs.NewMem(), cfg)
+			t.Cleanup(b.stop)
+			sm, err := b.stream.ConvertToReplica(group, func(err error) { t.Error(err) })
+			check(err)
+			return b, sm
+		}
+		b, leader := newReplica()
+		_, follower := newReplica()
+		check(leader.Lead())
+		put := func() {
+			b.turn(action{do: func(*bench) { b.publish("s", "_INBOX.a", "", "text") }})
+			check(leader.Committed(uint64(len(group.entries))))
+		}
+		put()
+		written := b.stream.Position()
+		written.Created = follower.stream.Created.UnixNano()
+
+		part, err := leader.Snapshot(written.Index, nil)
+		check(err)
+		put()
+		for first := true; ; first = false {
+			request, err := follower.InstallSnapshot(written.Index, part, first)
+			if check(err); request == nil {
+				break
+			}
+			part, err = leader.Snapshot(written.Index, request)
+			check(err)
+		}
+		if s := follower.stream; s.HasReached(written) && s.Messages.State().Messages == 0 {
+			t.Error("a replica without any value of the key has reached the position of its write")
+		}
+		check(follower.Apply(written.Index+1, group.entries[written.Index]))
+		if !follower.stream.HasReached(written) {
+			t.Error("a replica that has caught up has not reached the position")
+		}
+	})
+}

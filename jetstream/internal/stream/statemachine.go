@@ -172,6 +172,7 @@ func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 	s := sm.stream
 	s.unsubscribe()
 	s.initLeaderState()
+	s.completeIndex.Store(0) // a leader has applied all committed entries
 	s.resumeFastBatches()
 	// Call Serve even if an earlier step fails. Serve takes ownership of the existing subscriptions, so that they are
 	// unsubscribed when the stream steps down.

@@ -53,6 +53,7 @@ type Stream struct {
 	uncountedBytes      atomic.Int64                     // accepted bytes not yet in usedBytes; see claimStorage
 	numVisibleConsumers atomic.Int64                     // number of consumers that are visible to users
 	committedIndex      atomic.Uint64                    // last committed log index, for readers on other goroutines
+	completeIndex       atomic.Uint64                    // below this index, the last snapshot may have left out messages
 	offlineNames        atomic.Pointer[[]string]         // file names of offline consumers, for health checks; may be nil
 	positionKey         atomic.Uint64                    // cached core.StreamKey of this stream; 0 until first use
 	snapshotInstalls    atomic.Uint32                    // number of snapshots that this replica has begun to install
