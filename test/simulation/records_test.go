@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -16,23 +17,30 @@ import (
 
 // Only the two servers that restart have the request's record. A second execution would purge nothing, or find no consumer.
 func TestRecordSurvivesRestart(t *testing.T) {
-	for _, where := range []string{"log", "checkpoint"} {
+	for _, where := range []string{"log", "checkpoint", "checkpoint and power failure"} {
 		for _, name := range []string{"purge", "consumer delete"} {
 			t.Run(name+"/"+where, func(t *testing.T) {
 				runRequestScene(t, requestCases[name].prepare, func(c *requestScene) {
 					end := c.isolateFrom(c.proxy, c.leader, c.next)
 					c.sendAcrossLeaderChange(requestCases[name], func() {
 						seq := c.mustSend(newMessage("S", step{}), 0).Seq
-						if where == "checkpoint" {
+						if where != "log" {
 							// An erasure makes the replicas save themselves within a second.
 							c.mustSend(apiRequest("STREAM.MSG.DELETE.S", object{"seq": seq}), 0)
 						}
 						c.sleep(1300 * time.Millisecond)
-						for _, m := range []*machine{c.next, c.leader} {
-							c.net.ResetConns(simnet.PairOf(m.ip, c.proxy.ip)) // which loses the result
-							m.process.Load().die("before its result has arrived", nil)
+						var power *rand.Rand
+						if strings.HasSuffix(where, "power failure") {
+							power = rand.New(losesAllWrites{})
 						}
 						for _, m := range []*machine{c.next, c.leader} {
+							c.net.ResetConns(simnet.PairOf(m.ip, c.proxy.ip)) // which loses the result
+							m.process.Load().die("before its result has arrived", power)
+						}
+						for _, m := range []*machine{c.next, c.leader} {
+							if power != nil {
+								c.restorePower(m.process.Load())
+							}
 							m.newProcess(m.process.Load().diskLeft).start()
 						}
 						end()

@@ -54,6 +54,9 @@ func (s *Stream) writeMsgIDs(m *savedMsgIDs) error {
 	if err != nil {
 		return err
 	}
+	if s.Replicated { // its Raft log is truncated next, and no message holds the records of requests
+		return metafile.Write(o.FS, s.Dir, dedupeFileName, text)
+	}
 	return metafile.WriteUnsynced(o.FS, s.Dir, dedupeFileName, text)
 }
 
