@@ -126,10 +126,16 @@ func (r *request) findOrAddStream(q *api.StreamRequest) (s *stream.Stream, made 
 		s, err = ch.Create(&q.StreamConfig, r.Servers, r.precondition())
 		return s, true, err
 	}
-	if !s.Config().Equal(&q.StreamConfig) {
-		return nil, false, errNameInUse(acc.assignment(q.Name))
+	switch a := acc.assignment(q.Name); {
+	case s.Config().Equal(&q.StreamConfig):
+		return s, false, nil
+	case r.isAttemptOutdated():
+		return nil, false, errNotExecuted
+	case s.Replicated && !a.Mentions(s.ID): // this server has not applied the assignment yet, so the stream is forming
+		return nil, false, api.ErrClusterNotAvail
+	default:
+		return nil, false, errNameInUse(a)
 	}
-	return s, false, nil
 }
 
 // errNameInUse returns the error for a create request that differs from the stream of its name. a is that stream's assignment, or
@@ -394,6 +400,9 @@ func deleteStream(r *request, resp *api.SuccessResponse) *api.Error {
 	ch := acc.catalog.Begin(r.tokens[2])
 	defer ch.End()
 	s, err := r.findStream(2)
+	if x := &r.execution; err == api.ErrStreamNotFound && x.streamID != "" && x.attempt.MayRepeat {
+		return errNotExecuted // the tombstone tells the proxy whether an earlier attempt has deleted the stream
+	}
 	if err != nil {
 		return err
 	}
