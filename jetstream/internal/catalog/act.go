@@ -69,10 +69,11 @@ func (p *pass) reconcileStream(c *Catalog, name string, mayDefer bool) reconcile
 func (p *pass) takeSteps(k meta.Key, ch *Change) reconcile.Result {
 	var taken []reconcile.Action
 	for p.srv.opt.IsRunning() && (ch == nil || !ch.c.isStopped.Load()) {
-		wasMetaCurrent := p.srv.isMetaCurrent() // if this server catches up later, want may be outdated
 		want := p.srv.assignment(k)
 		have := p.observe(k, ch, want)
-		have.MetaCurrent = have.MetaCurrent && wasMetaCurrent
+		if p.srv.assignment(k) != want { // have may say that this server has caught up, which want does not reflect
+			continue
+		}
 		step := reconcile.NextStep(want, have)
 		r := reconcile.Result{State: reconcile.Waiting, Reason: step.Reason, Missing: have.ID == "", NoAccount: step.Action == reconcile.LoadAccount}
 		switch {
@@ -135,6 +136,10 @@ func (ch *Change) openIfClosed() {
 	}
 	want := ch.assignment()
 	have := ch.observe(want)
+	for want != ch.assignment() && ch.state == closed { // see takeSteps
+		want = ch.assignment()
+		have = ch.observe(want)
+	}
 	if ch.state == closed {
 		_ = ch.act(reconcile.NextStep(want, have).Action, want) // after an error the stream is offline, and that is logged
 	}
