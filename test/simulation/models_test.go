@@ -64,6 +64,8 @@ type lifeState struct {
 	// mayHaveRemains means that a stream of this name was deleted during a fault. A deletion needs only the meta group, so
 	// servers that are cut off go on serving the old stream until they learn of it.
 	mayHaveRemains bool
+	// strays counts the publishes that such a server may have acknowledged. The new stream may store them too, at any later time.
+	strays int
 }
 
 // newLifeModel returns the model of the life of a stream and its consumer.
@@ -82,12 +84,24 @@ func (s lifeState) step(r request, got result) (states []any) {
 	}
 	isAboutName := r.action == createStream || r.action == deleteStream
 	if s.mayHaveRemains && got.isDuringFault && !isAboutName {
-		states = append(states, s)
+		remains := s
+		if r.action == publish && !got.isUnknown {
+			remains.strays++
+		}
+		states = append(states, remains)
+	}
+	if s.strays > 0 && s.stream != "" && got.seq > s.lastSeq {
+		stored := s
+		stored.strays, stored.lastSeq = s.strays-1, s.lastSeq+1
+		states = append(states, stored.step(r, got)...)
 	}
 	life, want := s.closeGap(r, got).apply(r)
 	next := s
 	next.life = life
 	next.mayHaveRemains = s.mayHaveRemains || (r.action == deleteStream && got.isDuringFault)
+	if next.stream != s.stream {
+		next.strays = 0 // a new stream ignores what was sent before it
+	}
 	want.isDuringFault = got.isDuringFault
 	switch {
 	case got.isUnknown:

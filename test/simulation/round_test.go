@@ -158,9 +158,12 @@ func (r *round) moveLeaders(m move) {
 	}
 }
 
-// readBack ends each history with reads of all that its object holds.
+// readBack ends each history with reads of all that its object holds. It first checks that the log takes messages again.
 func (r *round) readBack() {
-	reads := []step{{stream: shortLived, action: streamInfo}, {stream: shortLived, action: consumerInfo}, {stream: withConsumer, action: consumerInfo}}
+	reads := []step{
+		{stream: messageLog, action: publishWithID, token: "last"},
+		{stream: shortLived, action: streamInfo}, {stream: shortLived, action: consumerInfo}, {stream: withConsumer, action: consumerInfo},
+	}
 	for _, key := range bucketKeys {
 		reads = append(reads, step{stream: bucket, action: getKey, key: key})
 	}
