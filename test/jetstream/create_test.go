@@ -147,10 +147,11 @@ func TestCreateIsOvertakenByItsRepetition(t *testing.T) {
 }
 
 // The meta leader commits a new stream's assignment, and its response comes too late. The server has given the
-// stream up, and withdraws the assignment, so that the name is free. [JC-30]
+// stream up, and withdraws the assignment, so that the name is free. An unreplicated stream on disk is completed instead; see
+// TestCreateInDoubtKeepsItsDirectory in test/simulation. [JC-30]
 func TestAssignmentOfAFailedCreateIsWithdrawn(t *testing.T) {
 	t.Parallel()
-	for _, replicas := range []int{1, 3} {
+	for replicas, storage := range map[int]jetstream.StorageType{1: jetstream.MemoryStorage, 3: jetstream.FileStorage} {
 		t.Run(fmt.Sprint("R", replicas), func(t *testing.T) {
 			t.Parallel()
 			c := startCabled(t, nil)
@@ -158,7 +159,7 @@ func TestAssignmentOfAFailedCreateIsWithdrawn(t *testing.T) {
 			for other := 1; other <= outsider; other++ { // N1 is the first by name, and is chosen
 				c.cables[[2]int{other, 0}].StallOnText(`"body":null`, `"strike"`) // stall the empty response, and for now the withdrawal
 			}
-			config := jetstream.StreamConfig{Name: "S", Replicas: replicas, Placement: onReplicas}
+			config := jetstream.StreamConfig{Name: "S", Replicas: replicas, Storage: storage, Placement: onReplicas}
 			response := c.sendCreate(config)
 			awaitNames := func(want int) {
 				t.Helper()

@@ -134,9 +134,14 @@ func (w *world) watchForCreator(stream string, f func(p *process)) *atomic.Point
 	return creator
 }
 
-// The server that creates an unreplicated stream does not hear that the assignment is committed, and is killed. When it returns, the
-// stream must not be assigned to it without a directory, which only an operator could remedy. [JC-24]
+// The server that creates an unreplicated stream does not hear that the assignment is committed. Whether or not it is then killed,
+// the stream must not be assigned to it without a directory, which only an operator could remedy. [JC-24]
 func TestCreateInDoubtKeepsItsDirectory(t *testing.T) {
+	t.Run("running", func(t *testing.T) { testCreateInDoubt(t, false) })
+	t.Run("killed", func(t *testing.T) { testCreateInDoubt(t, true) })
+}
+
+func testCreateInDoubt(t *testing.T, isKilled bool) {
 	runScenario(t, func(r *round) {
 		const name = "DOUBT"
 		var ends []func()
@@ -150,11 +155,15 @@ func TestCreateInDoubtKeepsItsDirectory(t *testing.T) {
 			r.fail("a create that may still take effect gets the error %s", resp.problem)
 		}
 		p := creator.Load()
-		p.die("while the assignment is in doubt", nil)
+		if isKilled {
+			p.die("while the assignment is in doubt", nil)
+		}
 		for _, end := range ends {
 			end()
 		}
-		p.newProcess(p.diskLeft).start()
+		if isKilled {
+			p.newProcess(p.diskLeft).start()
+		}
 		r.awaitHealth()
 		r.mustSend(nats.NewMsg(name), 0)
 	})

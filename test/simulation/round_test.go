@@ -160,6 +160,7 @@ func (r *round) moveLeaders(m move) {
 
 // readBack ends each history with reads of all that its object holds. It first checks that the log takes messages again.
 func (r *round) readBack() {
+	r.streams[messageLog].openChanges = 0 // makes room for the publish; all other operations have ended
 	reads := []step{
 		{stream: messageLog, action: publishWithID, token: "last"},
 		{stream: shortLived, action: streamInfo}, {stream: shortLived, action: consumerInfo}, {stream: withConsumer, action: consumerInfo},
