@@ -11,9 +11,9 @@ import (
 // idleDiskLimit is how long a kill waits for the disk operation at which it is due.
 const idleDiskLimit = 2 * time.Second
 
-// calmAfter is how long after a fault the servers may still disagree about their leaders. A lost route is dialed again
-// within two seconds.
-const calmAfter = 3 * time.Second
+// calmAfter is how long after a fault the servers may still disagree about their leaders. A dial that began during the
+// fault times out after three seconds, because the simulated network does not retransmit. The next one follows a second later.
+const calmAfter = 5 * time.Second
 
 // faultsInForce tracks when the cluster is free of faults.
 type faultsInForce struct {
