@@ -21,13 +21,13 @@ func (b *Broker) Drops() *drops.Ledger { return b.drops }
 
 // DropExamples returns examples of dropped messages, by account name and then by reason. Messages without an account
 // are listed under "".
-func (b *Broker) DropExamples() map[string]map[string][]drops.Example {
+func (b *Broker) DropExamples() map[string]map[string][]drops.Record {
 	return b.dropExamples.ByAccount()
 }
 
 // RecordDrops counts n dropped messages of the account, for callers that have no Publisher. The example argument is a function
 // that describes one of the messages. It is called only if the account's ledger needs a new example.
-func (a *Account) RecordDrops(r drops.Reason, n int64, example func() drops.Example) {
+func (a *Account) RecordDrops(r drops.Reason, n int64, example func() drops.Record) {
 	l := a.ensureDropLedger()
 	l.Add(r, n)
 	if now := time.Now(); l.WantsExample(r, now.UnixNano()) {
@@ -39,8 +39,8 @@ func (a *Account) RecordDrops(r drops.Reason, n int64, example func() drops.Exam
 
 // RecordConnDrop counts one dropped message with the given sender and receiver, either of which may be nil.
 func (a *Account) RecordConnDrop(r drops.Reason, subj string, from, to *Conn) {
-	a.RecordDrops(r, 1, func() drops.Example {
-		return drops.Example{Subject: subj, From: from.describeForDrop(), To: to.describeForDrop()}
+	a.RecordDrops(r, 1, func() drops.Record {
+		return drops.Record{Subject: subj, From: from.DescribeForDrop(), To: to.DescribeForDrop()}
 	})
 }
 
@@ -97,12 +97,12 @@ func (p *Publisher) pushPlaceholderMsg(acc *Account, subject []byte) *Msg {
 // does so only if l needs a new example of a drop with the reason r.
 func (p *Publisher) keepDropExample(l *drops.Ledger, subject []byte, r drops.Reason, to *Conn) {
 	if now := p.batchStartNanos(); l.WantsExample(r, now) {
-		l.KeepExample(r, &drops.Example{Time: time.Unix(0, now).UTC(), Subject: string(subject), From: p.conn.describeForDrop(), To: to.describeForDrop()})
+		l.KeepExample(r, &drops.Record{Time: time.Unix(0, now).UTC(), Subject: string(subject), From: p.conn.DescribeForDrop(), To: to.DescribeForDrop()})
 	}
 }
 
-// describeForDrop describes c as the sender or receiver in an example of a dropped message. It returns nil if c is nil.
-func (c *Conn) describeForDrop() *drops.Party {
+// DescribeForDrop describes c as the sender or receiver in an example of a dropped message. It returns nil if c is nil.
+func (c *Conn) DescribeForDrop() *drops.Party {
 	if c == nil {
 		return nil
 	}
@@ -192,6 +192,6 @@ func (c *Conn) countUnsentAsDropped(reason protocol.CloseReason) {
 	}
 	l.Add(why, lost)
 	if now := time.Now(); l.WantsExample(why, now.UnixNano()) {
-		l.KeepExample(why, &drops.Example{Time: now.UTC(), Messages: lost, To: c.describeForDrop()})
+		l.KeepExample(why, &drops.Record{Time: now.UTC(), Messages: lost, To: c.DescribeForDrop()})
 	}
 }

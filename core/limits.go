@@ -126,7 +126,7 @@ func (c *Conn) MayAnnounceInterest(acc *Account, i *protocol.Interest) bool {
 		return true
 	}
 	if i.Weight > 0 {
-		acc.RecordDrops(drops.LinkLimit, 1, func() drops.Example { return drops.Example{Subject: i.Subject, To: c.describeForDrop()} })
+		acc.RecordDrops(drops.LinkLimit, 1, func() drops.Record { return drops.Record{Subject: i.Subject, To: c.DescribeForDrop()} })
 		c.warnLinkLimit(acc, "subscription", i.Subject, trace.NotDeliveredControlLine)
 	}
 	return false

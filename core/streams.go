@@ -128,8 +128,8 @@ func (p *Publisher) dropNoStreamLeader(m *Msg, stream string) {
 	l := m.Account.ensureDropLedger()
 	l.Add(drops.StreamNoLeader, 1)
 	if now := p.batchStartNanos(); l.WantsExample(drops.StreamNoLeader, now) {
-		l.KeepExample(drops.StreamNoLeader, &drops.Example{
-			Time: time.Unix(0, now).UTC(), Subject: string(m.Subject), From: p.conn.describeForDrop(), To: &drops.Party{Kind: "Stream", Name: stream},
+		l.KeepExample(drops.StreamNoLeader, &drops.Record{
+			Time: time.Unix(0, now).UTC(), Subject: string(m.Subject), From: p.conn.DescribeForDrop(), To: &drops.Party{Kind: "Stream", Name: stream},
 		})
 	}
 }

@@ -23,7 +23,7 @@ type AccountDrops struct {
 	Name    string           `json:"name"`    // the account's display name
 	Dropped map[string]int64 `json:"dropped"` // message count by reason
 	// Last holds the most recently discarded messages for each reason, oldest first.
-	Last map[string][]drops.Example `json:"last"`
+	Last map[string][]drops.Record `json:"last"`
 }
 
 // DropzOptions are the parameters of /dropz.
@@ -69,13 +69,13 @@ func (m *Monitor) countDropped(acc *core.Account) map[string]int64 {
 }
 
 // mergeExamples merges the example messages of b into a, sorted by time within each reason, and returns the result.
-func mergeExamples(a, b map[string][]drops.Example) map[string][]drops.Example {
+func mergeExamples(a, b map[string][]drops.Record) map[string][]drops.Record {
 	if a == nil {
 		return b
 	}
 	for reason, list := range b {
 		a[reason] = append(a[reason], list...)
-		slices.SortStableFunc(a[reason], func(x, y drops.Example) int { return x.Time.Compare(y.Time) })
+		slices.SortStableFunc(a[reason], func(x, y drops.Record) int { return x.Time.Compare(y.Time) })
 	}
 	return a
 }

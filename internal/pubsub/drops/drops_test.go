@@ -51,7 +51,7 @@ func dropMessages(l *Ledger, r Reason, from time.Time, n int) {
 		at := from.Add(time.Duration(i) * time.Millisecond)
 		l.Add(r, 1)
 		if l.WantsExample(r, at.UnixNano()) {
-			l.KeepExample(r, &Example{Time: at, Subject: fmt.Sprint(i), From: &Party{Name: strings.Repeat("n", 1000)}})
+			l.KeepExample(r, &Record{Time: at, Subject: fmt.Sprint(i), From: &Party{Name: strings.Repeat("n", 1000)}})
 		}
 	}
 }
@@ -111,7 +111,7 @@ func TestExamplesAreBounded(t *testing.T) {
 func TestExampleTextsAreTruncated(t *testing.T) {
 	var e Examples
 	long := strings.Repeat("x", 4000)
-	NewLedger("A", &e).KeepExample(PublishDenied, &Example{Time: time.Unix(1000, 0), Subject: long, From: &Party{Name: long}, To: &Party{Name: long}})
+	NewLedger("A", &e).KeepExample(PublishDenied, &Record{Time: time.Unix(1000, 0), Subject: long, From: &Party{Name: long}, To: &Party{Name: long}})
 	if x := e.ByAccount()["A"]["publish_denied"][0]; len(x.Subject) != 128 || len(x.From.Name) != 64 || len(x.To.Name) != 64 {
 		t.Errorf("the example has %d, %d and %d bytes", len(x.Subject), len(x.From.Name), len(x.To.Name))
 	}

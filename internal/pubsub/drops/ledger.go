@@ -39,7 +39,7 @@ func (l *Ledger) WantsExample(r Reason, now int64) bool { return now >= l.nextEx
 const exampleInterval = int64(time.Second)
 
 // KeepExample stores x as an example of a message dropped for reason r. It does not count the message; Add does that.
-func (l *Ledger) KeepExample(r Reason, x *Example) {
+func (l *Ledger) KeepExample(r Reason, x *Record) {
 	x.account = l.account
 	x.truncate()
 	since := l.examples.add(r, x)

@@ -90,7 +90,7 @@ func (v *DropView) latest() time.Time {
 	return v.Last[0].Time
 }
 
-func exampleView(x *drops.Example, server string) DropExampleView {
+func exampleView(x *drops.Record, server string) DropExampleView {
 	v := DropExampleView{Time: x.Time, Subject: tracepage.SanitizeText(x.Subject), Messages: x.Messages, From: partyName(x.From), To: partyName(x.To), Server: serverName(server)}
 	if x.From != nil {
 		v.User = tracepage.SanitizeText(x.From.User)

@@ -190,10 +190,10 @@ type (
 
 // accountDrops holds one server's counts and recent examples of dropped messages for one account.
 type accountDrops struct {
-	ID      string                     `json:"acc"`
-	Account string                     `json:"name"`
-	Dropped map[string]int64           `json:"dropped"` // by reason
-	Last    map[string][]drops.Example `json:"last"`    // recent examples, by reason
+	ID      string                    `json:"acc"`
+	Account string                    `json:"name"`
+	Dropped map[string]int64          `json:"dropped"` // by reason
+	Last    map[string][]drops.Record `json:"last"`    // recent examples, by reason
 }
 
 // envelope is the outer object of each response. The payload of a STATSZ response is in Statsz, and that of all other

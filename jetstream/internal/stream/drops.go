@@ -16,8 +16,8 @@ func (s *Stream) countDropped(r drops.Reason, n int64, subject []byte) {
 	if s.Name == "$MQTT_sess" || s.Name == "$MQTT_qos2in" || s.Name == "$MQTT_out" {
 		return
 	}
-	s.Env.Account.RecordDrops(r, n, func() drops.Example {
-		x := drops.Example{Subject: string(subject), To: &drops.Party{Kind: "Stream", Name: s.Name}}
+	s.Env.Account.RecordDrops(r, n, func() drops.Record {
+		x := drops.Record{Subject: string(subject), To: &drops.Party{Kind: "Stream", Name: s.Name}}
 		if n > 1 {
 			x.Messages = n
 		}
@@ -79,16 +79,16 @@ func (s *Stream) countEvicted(recs []store.Record) {
 func (s *Stream) countUndeliverable(event string, seq uint64, consumer string) {
 	switch event {
 	case events.Expire:
-		s.Env.Account.RecordDrops(drops.Expired, 1, func() drops.Example { return s.buildDropExample(seq, "Stream", s.Name) })
+		s.Env.Account.RecordDrops(drops.Expired, 1, func() drops.Record { return s.buildDropExample(seq, "Stream", s.Name) })
 	case events.MaxDeliveries:
-		s.Env.Account.RecordDrops(drops.MaxDeliveries, 1, func() drops.Example { return s.buildDropExample(seq, "Consumer", s.Name+" > "+consumer) })
+		s.Env.Account.RecordDrops(drops.MaxDeliveries, 1, func() drops.Record { return s.buildDropExample(seq, "Consumer", s.Name+" > "+consumer) })
 	}
 }
 
 // buildDropExample describes the stored message at seq as an example for the drop statistics. The kind and name
 // arguments identify the stream or consumer that dropped it.
-func (s *Stream) buildDropExample(seq uint64, kind, name string) drops.Example {
-	x := drops.Example{To: &drops.Party{Kind: kind, Name: name}}
+func (s *Stream) buildDropExample(seq uint64, kind, name string) drops.Record {
+	x := drops.Record{To: &drops.Party{Kind: kind, Name: name}}
 	var m store.Record
 	if s.Messages.Load(seq, &m) == nil {
 		x.Subject = string(m.Subject)
