@@ -31,6 +31,7 @@ type account struct {
 	claimedBytes        rpc.UsageMeter // bytes of accepted messages that are not in storedBytes yet
 	pendingReplicaBytes rpc.UsageMeter // bytes that running restores will need for their replicas on other servers
 	allowance           allowance
+	permits             permits
 	apiTotal, apiErrors atomic.Uint64 // number of API requests, and of those that failed
 
 	restoreWorkers group.Group

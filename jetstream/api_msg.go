@@ -8,11 +8,15 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/protocol"
 )
 
 // getMsg handles STREAM.MSG.GET. [J-15]
 func getMsg(r *request, resp *api.MsgGetResponse) *api.Error {
 	r.skipAudit = true
+	if digest := protocol.HeaderValue(r.header, api.PermitDigestHeader); digest != nil {
+		return r.grantPermit(digest)
+	}
 	var q api.MsgGetRequest
 	if err := r.decodeRequired(&q); err != nil {
 		return err
