@@ -1,21 +1,14 @@
 package main
 
 import (
-	"cmp"
-	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nkeys"
 	"github.com/spf13/cobra"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/monitor/explain"
-	"github.com/midge-nats/midge/trace/link"
 )
 
 // explainFlags are the flags of midge explain.
@@ -99,135 +92,4 @@ whether the user may connect by MQTT, and whether the account keeps sessions.`,
 		panic(err) // fails only if the flag is not defined
 	}
 	return c
-}
-
-// explain runs midge explain.
-func (p *program) explain(f *explainFlags) error {
-	ask := f.explainFromServer
-	if f.config != "" {
-		ask = f.explainFromConfig
-	}
-	a, err := ask()
-	if err != nil {
-		return err
-	}
-	if f.json {
-		e := json.NewEncoder(p.stdout)
-		e.SetIndent("", "  ")
-		err = e.Encode(a)
-	} else {
-		_, err = a.WriteTo(p.stdout)
-	}
-	if err != nil {
-		return fmt.Errorf("write the result: %w", err)
-	}
-	if a.Verdict == explain.NotDelivered {
-		return silentExitError(1)
-	}
-	return nil
-}
-
-// explainFromConfig computes the explanation from a configuration file, without contacting a server.
-func (f *explainFlags) explainFromConfig() (*explain.Answer, error) {
-	o, _, err := conf.Load(f.config)
-	if err != nil {
-		return nil, remedy.With(fmt.Errorf("configuration %q: %w", f.config, err), "midge check -c %s explains the mistakes", f.config)
-	}
-	o.SetDefaults()
-	return explain.New(o, nil, nil).Ask(f.question)
-}
-
-var errNotSystemUser = errors.New("--explain: the URL names no user of a midge server's system account")
-
-// explainFromServer connects to a server and requests the explanation from it.
-func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
-	nc, err := f.connect.connect(explain.ClientName, f.timeout)
-	if err != nil {
-		return nil, err
-	}
-	defer nc.Close()
-	// For midge trace, do not send the request from outside the system account: with no responder, it would count as a
-	// dropped message in the account being traced. midge explain does send it, because the account may import the
-	// service.
-	if f.forTrace && !nc.IsSystemAccount() {
-		return nil, remedy.With(errNotSystemUser,
-			"use --explain nats://USER:PASSWORD@HOST:PORT with such a user, or --explain FILE with the server's configuration\n%s",
-			addSystemUserAdvice(nc))
-	}
-	request, err := json.Marshal(f.question)
-	if err != nil {
-		return nil, fmt.Errorf("encode the request: %w", err)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
-	defer cancel()
-	m, err := nc.RequestWithContext(ctx, "$SYS.REQ.SERVER."+nc.ConnectedServerId()+".EXPLAIN", request)
-	switch {
-	case errors.Is(err, nats.ErrNoResponders), errors.Is(err, context.DeadlineExceeded):
-		return nil, f.errNoResponse(nc)
-	case err != nil:
-		return nil, fmt.Errorf("ask the server: %w", err)
-	}
-	answer, err := parseExplanation(m.Data)
-	if err != nil && nc.Opts.UserJWT != nil && nkeys.IsValidPublicKey(cmp.Or(f.question.User, f.question.Account)) {
-		if other := f.explainFromAnyServer(nc, request); other != nil {
-			return other, nil
-		}
-	}
-	return answer, err
-}
-
-// explainFromAnyServer sends the request to all servers, and returns the first explanation, or nil if none arrives in
-// time. In operator mode, only the servers to which a user is connected know that user and its account.
-func (f *explainFlags) explainFromAnyServer(nc *nats.Conn, request []byte) *explain.Answer {
-	sub, err := nc.SubscribeSync(nc.NewInbox())
-	if err != nil || nc.PublishRequest("$SYS.REQ.SERVER.PING.EXPLAIN", sub.Subject, request) != nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
-	defer cancel()
-	for {
-		m, err := sub.NextMsgWithContext(ctx)
-		if err != nil {
-			return nil
-		}
-		if answer, err := parseExplanation(m.Data); err == nil {
-			return answer
-		}
-	}
-}
-
-// parseExplanation parses a server's response to an EXPLAIN request.
-func parseExplanation(data []byte) (*explain.Answer, error) {
-	var response struct {
-		Data  *explain.Answer `json:"data"`
-		Error *struct {
-			Description string `json:"description"`
-		} `json:"error"`
-	}
-	if err := json.Unmarshal(data, &response); err != nil {
-		return nil, fmt.Errorf("response from the server: %w", err)
-	}
-	switch {
-	case response.Error != nil:
-		return nil, errors.New(response.Error.Description)
-	case response.Data == nil:
-		return nil, errors.New("the server's response is empty")
-	}
-	return response.Data, nil
-}
-
-// errNoResponse returns the error for an EXPLAIN request on nc that got no response.
-func (f *explainFlags) errNoResponse(nc *nats.Conn) error {
-	flag := "-c"
-	if f.forTrace {
-		flag = "--explain"
-	}
-	if !nc.IsSystemAccount() {
-		err := fmt.Errorf("server %q offers no explanations to this user", link.ShortName(nc.ConnectedServerName()))
-		return remedy.With(err, "%s\nOr use %s FILE to read a configuration instead.", systemUserAdvice(nc), flag)
-	}
-	if denied := nc.LastError(); errors.Is(denied, nats.ErrPermissionViolation) {
-		return remedy.With(denied, "the user must be allowed to publish to $SYS.REQ.SERVER.*.EXPLAIN, and to subscribe to its inbox")
-	}
-	return remedy.With(errors.New("the server does not respond"), "is it midge? If not, use %s FILE to read a configuration instead", flag)
 }
