@@ -1,0 +1,57 @@
+package drops
+
+import "time"
+
+// FindRequest is the name, after $JS.API., of the request whose body is a Query and whose response is an Answer. [I-23]
+const FindRequest = "DROPS.FIND"
+
+// FindResponseType is the "type" of the response to FindRequest.
+const FindResponseType = "io.midge.api.v1.drops_find_response"
+
+// Query selects the records that match all of its fields that are set.
+type Query struct {
+	ID      string    `json:"id,omitempty"`
+	TraceID string    `json:"trace_id,omitempty"`
+	Subject string    `json:"subject,omitempty"` // may have wildcards
+	Stream  string    `json:"stream,omitempty"`
+	Seq     uint64    `json:"seq,omitempty"`
+	Since   time.Time `json:"since,omitzero"`
+	Until   time.Time `json:"until,omitzero"`
+	// Limit is the largest number of records to return. The newest are preferred.
+	Limit int `json:"limit,omitempty"`
+}
+
+// Entry is a record with what its place in a history says about it.
+type Entry struct {
+	Reason string `json:"reason"`
+	Record
+	Server string `json:"server,omitempty"` // the name of the server that dropped the message
+}
+
+// Answer is what the histories of several servers know about one account.
+type Answer struct {
+	// Drops holds the matching records, the newest first.
+	Drops []Entry `json:"drops"`
+	// More is set if further records match.
+	More bool `json:"more,omitempty"`
+	// Restricted is set if the asker's permissions hide some subjects or streams. It does not tell whether any record matched there.
+	Restricted bool `json:"restricted,omitempty"`
+	// Searched lists the servers that have answered, and Missing those that have not.
+	Searched []Coverage `json:"searched"`
+	Missing  []Gap      `json:"missing,omitempty"`
+}
+
+// Coverage says how complete one server's history of an account is.
+type Coverage struct {
+	Server string `json:"server,omitempty"`
+	// Since is when the history begins.
+	Since time.Time `json:"since"`
+	// LeftOut counts the account's dropped messages since then that have no record, because of the limits on rate and size.
+	LeftOut int64 `json:"left_out,omitempty"`
+}
+
+// Gap is a server whose history could not be searched, and with it the servers that are reached only through it.
+type Gap struct {
+	Server string `json:"server"`
+	Why    string `json:"why"`
+}
