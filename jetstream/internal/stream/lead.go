@@ -38,6 +38,8 @@ type leaderState struct {
 	newRollups        []*longRemoval // those that the store has left unfinished in the current append
 	removalRetryTimer clock.Timer    // finishes them after a failed commit
 
+	removalHistory removalHistory // why the latest messages were removed
+
 	writeOrder writeOrder // only for the streams of MQTT
 
 	metadataChanges  []metadataChange     // pending changes to metadata, such as the configuration
