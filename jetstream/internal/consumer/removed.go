@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -71,24 +72,44 @@ func (c *Consumer) HasUnackedUpTo(lastSeq uint64) bool {
 }
 
 // UpdateAfterRemoval updates the consumer after a message was removed from the stream. The message may have been undelivered,
-// may have been pending, or may have reached max_deliver. Repeating the previous call has no effect.
-func (c *Consumer) UpdateAfterRemoval(r store.Removal) {
+// may have been pending, or may have reached max_deliver. Repeating the previous call has no effect. The result is empty
+// unless the consumer had yet to handle the message. [I-33]
+func (c *Consumer) UpdateAfterRemoval(r store.Removal) api.UnhandledState {
 	if r.Seq == c.lastRemovedSeq {
-		return
+		return ""
 	}
 	c.lastRemovedSeq = r.Seq
 	switch {
 	case r.Seq < c.nextSeq:
-		c.forgetDelivery(r.Seq, r.Purged)
+		if c.forgetDelivery(r.Seq, r.Purged) {
+			return api.UnhandledUnacknowledged
+		}
 	case r.Seq <= c.lastPerSubjectEnd:
 		if c.lastPerSubjectSeqs.remove(r.Seq, r.Seq) {
 			c.decrementPendingCount()
+			return api.UnhandledWaiting
 		}
 	case len(r.Subject) == 0:
+		_, state := c.FirstWaitingSeq()
 		c.pending.known = false
-	case c.pending.known && c.MatchesSubject(r.Subject):
+		return state
+	case c.MatchesSubject(r.Subject):
 		c.decrementPendingCount()
+		return api.UnhandledWaiting
 	}
+	return ""
+}
+
+// FirstWaitingSeq returns the sequence from which messages may wait for their first delivery, and the state of such a message
+// whose subject is unknown. The state is empty if no message waits.
+func (c *Consumer) FirstWaitingSeq() (uint64, api.UnhandledState) {
+	switch {
+	case c.pending.known && c.pending.n == 0:
+		return 0, ""
+	case c.nextSeq > c.lastPerSubjectEnd && slices.Contains(filtersOrAll(c.cfg), ">"):
+		return c.nextSeq, api.UnhandledWaiting
+	}
+	return c.nextSeq, api.UnhandledIfMatching
 }
 
 // UpdateAfterUnlistedRemovals is like UpdateAfterRemoval, but any message up to lastSeq may have been removed. firstSeq is
@@ -106,8 +127,8 @@ func (c *Consumer) UpdateAfterUnlistedRemovals(firstSeq, lastSeq uint64, purged 
 }
 
 // forgetDelivery stops waiting for the acknowledgement of a removed message. It publishes an advisory unless the message
-// was purged.
-func (c *Consumer) forgetDelivery(seq uint64, purged bool) {
+// was purged, and reports whether the message was pending.
+func (c *Consumer) forgetDelivery(seq uint64, purged bool) bool {
 	st := c.state.State()
 	_, pending := st.GetPending(seq)
 	_, gaveUp := st.Redelivered[seq]
@@ -118,6 +139,7 @@ func (c *Consumer) forgetDelivery(seq uint64, purged bool) {
 		c.propose(StateChange{Kind: Ack, Seq: seq})
 		c.stream.WakeConsumer(c)
 	}
+	return pending
 }
 
 // NeedsMessage reports whether the stream must keep a message for this consumer. A message that matches the filters is

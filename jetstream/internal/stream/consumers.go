@@ -272,7 +272,6 @@ func (s *Stream) onMessagesAppended(recs []store.Record) {
 		s.notifyRemoved() // an append that fails may have removed messages before it failed
 		return
 	}
-	s.countEvicted(recs)
 	affected, early := s.consumers, false
 	if s.hasManyConsumers() {
 		affected = s.findMatchingConsumers(recs)
