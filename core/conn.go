@@ -63,6 +63,7 @@ type Conn struct {
 	receivedTraffic     atomicTraffic
 	name                atomic.Pointer[string]
 	connect             atomic.Pointer[protocol.Connect] // nil before CONNECT
+	identity            atomic.Pointer[ClientIdentity]   // nil until identify is called
 	logPrefix           atomic.Pointer[string]           // prefix of log lines
 
 	peerLimits       linkLimits

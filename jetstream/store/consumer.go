@@ -77,6 +77,16 @@ func (s *ConsumerState) GetPending(streamSeq uint64) (Pending, bool) {
 	return s.pending[i], true
 }
 
+// HasPendingBetween reports whether a message with a stream sequence from first to last is pending.
+func (s *ConsumerState) HasPendingBetween(first, last uint64) bool {
+	for i, _ := s.find(first); i < len(s.pending) && s.pending[i].StreamSeq <= last; i++ {
+		if s.pending[i].ConsumerSeq != 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // find returns the index in s.pending at which streamSeq is or would be inserted, and reports whether that message is
 // pending.
 func (s *ConsumerState) find(streamSeq uint64) (int, bool) {

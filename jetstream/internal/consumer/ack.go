@@ -243,26 +243,30 @@ func (c *Consumer) extendAckWait(t AckTokens) {
 // [jetstream-consumers.md 11]
 func (c *Consumer) handleTermAck(t AckTokens, reason string) {
 	if _, pending := c.state.State().GetPending(t.StreamSeq); !pending {
+		if e := c.outcomes.findEnding(t.StreamSeq); e == nil || e.kind == endedThenRepeated {
+			c.recordEnding(t.StreamSeq, t.Deliveries, endedByClient)
+		}
 		c.publishTerminatedAdvisory(t.StreamSeq, t.ConsumerSeq, c.countDeliveries(t.StreamSeq), reason)
 		// If the message had reached max_deliver, this removes the record of its deliveries.
 		c.propose(StateChange{Kind: Ack, Seq: t.StreamSeq})
 		c.handleAckForNonPending(t.StreamSeq)
 		return
 	}
-	c.Terminate(t.StreamSeq, reason)
+	c.terminate(t.StreamSeq, endedByClient, reason)
 	if c.acksAreCumulative() {
 		c.ack(t)
 	}
 }
 
-// Terminate stops the redelivery of a pending message that was not processed.
-func (c *Consumer) Terminate(seq uint64, reason string) {
+// terminate stops the redelivery of a pending message that was not processed.
+func (c *Consumer) terminate(seq uint64, kind endingKind, reason string) {
 	p, ok := c.state.State().GetPending(seq)
 	if !ok {
 		return
 	}
 	count := c.countDeliveries(seq)
 	wasStalled := c.isAtMaxAckPending()
+	c.recordEnding(seq, count, kind)
 	c.stream.TraceMessageAtSeq(events.Term, seq, c.name, count)
 	c.propose(StateChange{Kind: Ack, Seq: seq})
 	c.lastAckTime = time.Unix(0, c.env.Clock.Now())

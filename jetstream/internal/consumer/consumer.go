@@ -48,6 +48,10 @@ type Consumer struct {
 	replay     replayState
 	backlog    backlogState
 
+	// What the leader remembers in order to explain the consumer and its messages. [I-12]
+	outcomes outcomes
+	holders  holders
+
 	lastDeliveryTime, lastAckTime time.Time    // times of the last delivery and ack; zero if there was none
 	idleTimer                     clock.Timer  // deletes the consumer after its inactive threshold
 	lastUsed                      int64        // real time of last use, Unix nanoseconds
@@ -79,6 +83,8 @@ func (c *Consumer) NextSeq() uint64 { return max(c.state.State().Delivered.Strea
 // were rolled back are repeated.
 func (c *Consumer) ResetToStoredState() {
 	c.resumeFromState()
+	c.outcomes.beginTerm(c)
+	c.holders = holders{}
 	c.redelivery.resumeAckWaits(c)
 	c.stream.WakeConsumer(c)
 }

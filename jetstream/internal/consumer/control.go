@@ -192,6 +192,8 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 
 // restartDeliveryAt discards the consumer's delivery state, and makes seq the next sequence to deliver.
 func (c *Consumer) restartDeliveryAt(seq uint64) {
+	c.outcomes.recordReset(c.state.State(), seq)
+	c.holders = holders{}
 	c.resetToStartAt(seq)
 	c.push.unconfirmedBytes, c.push.flowReplySubject, c.push.flowRequestSeq = 0, "", 0
 	c.redelivery.stop(c)
@@ -227,6 +229,8 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	if filtered {
 		// Search again from the last delivery, because the new filters may match messages that the old filters
 		// skipped.
+		c.outcomes.skippedUpTo = max(c.outcomes.skippedUpTo, c.state.State().Delivered.Stream)
+		c.outcomes.missedUpTo = max(c.outcomes.missedUpTo, c.stream.LastSeq())
 		c.resumeFromState()
 	}
 	if moved || old.DeliverGroup != next.DeliverGroup {

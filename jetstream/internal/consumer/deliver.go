@@ -169,6 +169,7 @@ func (c *Consumer) peekNextMessage() (uint64, error) {
 
 // skipTo advances the consumer to the given sequence without delivering the messages before it.
 func (c *Consumer) skipTo(next uint64) {
+	c.outcomes.skippedUpTo = max(c.outcomes.skippedUpTo, next-1)
 	c.lastPerSubjectSeqs.dropBefore(next)
 	c.nextSeq = next
 	c.pending.known = false
@@ -201,6 +202,7 @@ func (c *Consumer) advancePastDelivery(d delivery) {
 	if d.count != 1 {
 		return
 	}
+	c.outcomes.recordAdvance(c.state.State(), d.seq)
 	c.nextSeq = d.seq + 1
 	c.lastPerSubjectSeqs.dropBefore(c.nextSeq)
 	c.decrementPendingCount()

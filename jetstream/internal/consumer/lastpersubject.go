@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -38,6 +39,28 @@ func (l *lastSeqsPerSubject) first() uint64 {
 	return l.seqs[0]
 }
 
+// search returns the index at which seq is, or would be.
+func (l *lastSeqsPerSubject) search(seq uint64) int {
+	at, _ := slices.BinarySearchFunc(l.seqs, seq, func(have, want uint64) int { return cmp.Compare(have&^removedBit, want) })
+	return at
+}
+
+// has reports whether the message at seq remains to be delivered.
+func (l *lastSeqsPerSubject) has(seq uint64) bool {
+	at := l.search(seq)
+	return at < len(l.seqs) && l.seqs[at] == seq
+}
+
+// countBefore returns how many messages remain to be delivered before seq.
+func (l *lastSeqsPerSubject) countBefore(seq uint64) (n uint64) {
+	for _, s := range l.seqs[:l.search(seq)] {
+		if s&removedBit == 0 {
+			n++
+		}
+	}
+	return n
+}
+
 // dropBefore removes all sequences below the given one from the list.
 func (l *lastSeqsPerSubject) dropBefore(next uint64) {
 	for len(l.seqs) > 0 && l.seqs[0]&^removedBit < next {
@@ -66,8 +89,7 @@ func (c *Consumer) loadListedMessage(seq uint64) error {
 // remove marks the sequences in [first, last] as removed, and reports whether any of them was in the list. Deleting the
 // entries instead would be slow: the list may be long, and new publishes may remove its messages one by one.
 func (l *lastSeqsPerSubject) remove(first, last uint64) (some bool) {
-	at, _ := slices.BinarySearchFunc(l.seqs, first, func(have, want uint64) int { return int(int64(have&^removedBit) - int64(want)) })
-	for ; at < len(l.seqs) && l.seqs[at]&^removedBit <= last; at++ {
+	for at := l.search(first); at < len(l.seqs) && l.seqs[at]&^removedBit <= last; at++ {
 		if l.seqs[at]&removedBit == 0 {
 			l.seqs[at] |= removedBit
 			l.numRemoved++

@@ -197,6 +197,7 @@ func (c *Consumer) stopRedelivery(seq uint64) {
 	if c.propose(StateChange{Kind: GiveUp, Seq: seq, Flag: remember}) == 0 {
 		return
 	}
+	c.recordEnding(seq, n, endedByMaxDeliver)
 	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER.MAX_DELIVERIES."+c.env.Stream+"."+c.name, "advisory.v1.max_deliver", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, StreamSeq: seq, Deliveries: n}
 	})
@@ -222,7 +223,7 @@ func (r *redeliveryState) loadNext(c *Consumer) (delivery, bool) {
 			return delivery{}, false
 		}
 		r.pop()
-		c.Terminate(seq, "")
+		c.terminate(seq, endedByRemoval, "")
 	}
 	return delivery{}, false
 }

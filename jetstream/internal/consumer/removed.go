@@ -52,6 +52,7 @@ func (c *Consumer) AdvanceAfterPurge(filter string, firstSeq uint64, findFirstMa
 	if firstSeq <= c.nextSeq || firstSeq <= st.Delivered.Stream+1 {
 		return
 	}
+	c.outcomes.recordAdvance(st, firstSeq)
 	n := st.Clone()
 	n.Delivered.Stream, n.AckFloor.Stream = firstSeq-1, firstSeq-1
 	n.AckFloor.Consumer = n.Delivered.Consumer
@@ -79,6 +80,9 @@ func (c *Consumer) UpdateAfterRemoval(r store.Removal) api.UnhandledState {
 		return ""
 	}
 	c.lastRemovedSeq = r.Seq
+	if r.Seq >= c.nextSeq {
+		c.outcomes.missedUpTo = max(c.outcomes.missedUpTo, r.Seq)
+	}
 	switch {
 	case r.Seq < c.nextSeq:
 		if c.forgetDelivery(r.Seq, r.Purged) {
@@ -116,6 +120,7 @@ func (c *Consumer) FirstWaitingSeq() (uint64, api.UnhandledState) {
 // the stream's first sequence.
 func (c *Consumer) UpdateAfterUnlistedRemovals(firstSeq, lastSeq uint64, purged bool) {
 	c.pending.known = false
+	c.outcomes.missedUpTo = max(c.outcomes.missedUpTo, lastSeq)
 	if lastSeq >= firstSeq {
 		c.skipDeletedMessages()
 	}
@@ -134,8 +139,11 @@ func (c *Consumer) forgetDelivery(seq uint64, purged bool) bool {
 	_, gaveUp := st.Redelivered[seq]
 	switch {
 	case pending && !purged:
-		c.Terminate(seq, "Unacknowledged message was deleted")
+		c.terminate(seq, endedByRemoval, "Unacknowledged message was deleted")
 	case pending, gaveUp:
+		if pending {
+			c.outcomes.abandoned.add(seq, seq, maxSkippedRanges)
+		}
 		c.propose(StateChange{Kind: Ack, Seq: seq})
 		c.stream.WakeConsumer(c)
 	}

@@ -1,0 +1,39 @@
+package core
+
+// This file is on the hot path of JetStream deliveries.
+
+import "github.com/midge-nats/midge/internal/base/redact"
+
+// ClientIdentity names a client for the users of its own account. It is immutable, and may outlive the connection. [I-10]
+type ClientIdentity struct {
+	Name, User, Server string
+	// ConnID is the id of the connection, or 0 if the client is on another server.
+	ConnID uint64
+
+	grantVersion uint64 // of the connection when the identity was made
+}
+
+// identify returns the identity of c. It returns the same pointer until the connection's grant changes.
+func (c *Conn) identify() *ClientIdentity {
+	version := c.grantVersion.Load()
+	if id := c.identity.Load(); id != nil && id.grantVersion == version {
+		return id
+	}
+	party := c.DescribeForDrop()
+	id := &ClientIdentity{Name: redact.Truncate(party.Name), User: redact.Truncate(party.User), Server: c.broker.serverName(), ConnID: c.id, grantVersion: version}
+	c.identity.Store(id)
+	return id
+}
+
+// serverName returns this server's name, or "" if it has no system account.
+func (b *Broker) serverName() string {
+	if s := b.server.Load(); s != nil {
+		return s.Name
+	}
+	return ""
+}
+
+// HasLeft reports whether the client was connected to the account's server, and is not any more.
+func (a *Account) HasLeft(id *ClientIdentity) bool {
+	return id != nil && id.ConnID != 0 && a.broker.Conn(id.ConnID) == nil
+}

@@ -1,0 +1,108 @@
+package api
+
+import "time"
+
+// Cause is the reason why a consumer is stuck, or CauseHealthy. [I-10]
+type Cause string
+
+// The causes. If several hold, the first is the root cause.
+const (
+	CauseNoLeader             Cause = "no_leader"
+	CausePaused               Cause = "paused"
+	CauseAckDenied            Cause = "ack_denied"
+	CauseDeliveryLost         Cause = "delivery_lost"
+	CausePullRefused          Cause = "pull_refused"
+	CauseNoClient             Cause = "no_client"
+	CauseAckLate              Cause = "ack_late"
+	CauseMaxAckPending        Cause = "max_ack_pending"
+	CauseFlowControl          Cause = "flow_control"
+	CauseRedelivering         Cause = "redelivering"
+	CauseFilterMatchesNothing Cause = "filter_matches_nothing"
+	CauseNotStarted           Cause = "not_started"
+	CauseFallingBehind        Cause = "falling_behind"
+	CauseHealthy              Cause = "healthy"
+)
+
+// Causes returns all causes, in their order.
+func Causes() []Cause {
+	return []Cause{
+		CauseNoLeader, CausePaused, CauseAckDenied, CauseDeliveryLost, CausePullRefused, CauseNoClient, CauseAckLate, CauseMaxAckPending,
+		CauseFlowControl, CauseRedelivering, CauseFilterMatchesNothing, CauseNotStarted, CauseFallingBehind, CauseHealthy,
+	}
+}
+
+// Diagnosis says whether a consumer, mirror or source is stuck, and why. Its sentences quote names that clients have chosen.
+type Diagnosis struct {
+	Cause  Cause   `json:"cause"`
+	Text   string  `json:"text"`
+	Remedy string  `json:"remedy"` // empty for CauseHealthy
+	Also   []Cause `json:"also"`   // the other causes that hold
+}
+
+// ConsumerSummary is the diagnosis of a consumer, with its backlog.
+type ConsumerSummary struct {
+	Stream   string `json:"stream"`
+	Consumer string `json:"consumer"`
+	Diagnosis
+	NumPending    uint64 `json:"num_pending"`     // messages that wait for their first delivery
+	NumAckPending int    `json:"num_ack_pending"` // delivered messages that are not acknowledged
+	// Unknown lists the causes that could not be checked, and UnknownReason says why. [I-12] [I-13]
+	Unknown       []Cause `json:"unknown,omitempty"`
+	UnknownReason string  `json:"unknown_reason,omitempty"`
+}
+
+// PendingMessage is a message that a consumer has delivered, and that is not acknowledged.
+type PendingMessage struct {
+	Seq            uint64          `json:"seq"`
+	Subject        string          `json:"subject,omitempty"`
+	ID             string          `json:"id,omitempty"` // its Nats-Msg-Id
+	Deliveries     uint64          `json:"deliveries"`
+	FirstDelivered *time.Time      `json:"first_delivered"` // nil if unknown
+	NextDelivery   *time.Time      `json:"next_delivery"`   // nil if the last delivery was the final one
+	Holder         *ClientIdentity `json:"holder,omitempty"`
+}
+
+// ConsumerExplanation is the diagnosis of a consumer, with its oldest unacknowledged messages.
+type ConsumerExplanation struct {
+	ConsumerSummary
+	Disclosure
+	Pending []PendingMessage `json:"pending"`
+	Time    time.Time        `json:"time"` // by the server's clock
+}
+
+// ConsumerExplainResponse is the response to CONSUMER.EXPLAIN.<stream>.<consumer>, whose request has no body.
+type ConsumerExplainResponse struct {
+	Response
+	*ConsumerExplanation
+}
+
+// IsRedacted reports whether subjects and ids are left out.
+func (r *ConsumerExplainResponse) IsRedacted() bool {
+	return r.ConsumerExplanation != nil && r.Redacted
+}
+
+// StreamExplainRequest is the body of STREAM.EXPLAIN.<stream>.
+type StreamExplainRequest struct {
+	// After is the Next of the previous page. Unlike an offset, it skips nothing if consumers are deleted meanwhile.
+	After string `json:"after,omitempty"`
+}
+
+// SourceSummary is the diagnosis of a stream's mirror or source.
+type SourceSummary struct {
+	Stream string `json:"stream"`
+	Origin string `json:"origin"`
+	Kind   string `json:"kind"` // "mirror" or "source"
+	Diagnosis
+	Lag uint64 `json:"lag"`
+}
+
+// StreamExplainResponse is one page of the diagnoses of a stream's sources and consumers, in this order.
+type StreamExplainResponse struct {
+	Response
+	Disclosure
+	// NoLeader is set if the stream has no leader. Its consumers are then unknown.
+	NoLeader  *Diagnosis        `json:"no_leader,omitempty"`
+	Sources   []SourceSummary   `json:"sources,omitempty"`
+	Consumers []ConsumerSummary `json:"consumers,omitempty"`
+	Next      string            `json:"next,omitempty"` // empty on the last page
+}

@@ -1,0 +1,46 @@
+package api
+
+import "time"
+
+// DeliveryState says what a consumer has done with one message. [I-21]
+type DeliveryState string
+
+// The states of a message for a consumer.
+const (
+	StateFiltered       DeliveryState = "filtered"       // the consumer's filter does not match it
+	StateBeforeStart    DeliveryState = "before_start"   // the consumer began after it, or was moved past it
+	StateWaiting        DeliveryState = "waiting"        // it has not been delivered
+	StateUnacknowledged DeliveryState = "unacknowledged" // it has been delivered, and awaits its acknowledgement
+	StateAcknowledged   DeliveryState = "acknowledged"
+	StateTerminated     DeliveryState = "terminated"
+	StateMaxDeliveries  DeliveryState = "max_deliveries" // the consumer has given it up
+	StateSettled        DeliveryState = "settled"        // the consumer is done with it, and the server no longer knows how
+)
+
+// ClientIdentity names a client of the asker's account.
+type ClientIdentity struct {
+	Name   string `json:"name,omitempty"`
+	User   string `json:"user,omitempty"`
+	Server string `json:"server,omitempty"`
+}
+
+// ConsumerMessageState is the state of one message for one consumer. Members that are unknown or do not apply are zero. [I-21]
+type ConsumerMessageState struct {
+	Name  string        `json:"name"`
+	State DeliveryState `json:"state"`
+	// Time is when the message was given up or terminated or, if it is unacknowledged, when it was first delivered.
+	Time       *time.Time `json:"time,omitempty"`
+	Deliveries uint64     `json:"deliveries,omitempty"`
+	// NextDelivery is when an unacknowledged message is due again.
+	NextDelivery *time.Time `json:"next_delivery,omitempty"`
+	// Holder is the client that got the last delivery.
+	Holder *ClientIdentity `json:"holder,omitempty"`
+	// Ahead is the number of messages that the consumer delivers before a waiting one.
+	Ahead uint64 `json:"ahead,omitempty"`
+	// Filters are the filter subjects that a filtered message does not match.
+	Filters []string `json:"filters,omitempty"`
+	// Missed is set if the stream removed the message before the consumer was done with it. The consumer will not deliver it.
+	Missed bool `json:"missed,omitempty"`
+	// Detail is a clause that qualifies the state, such as the reason why it is only StateSettled.
+	Detail string `json:"detail,omitempty"`
+}

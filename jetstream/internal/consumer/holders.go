@@ -1,0 +1,100 @@
+package consumer
+
+// The code in this file is on the hot path: it runs for every delivery.
+
+import (
+	"slices"
+	"sort"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// maxDeliveryRuns limits the runs of a consumer. Beyond it the newer deliveries are not recorded, because the oldest
+// unacknowledged messages are the ones that people ask about.
+const maxDeliveryRuns = 1024
+
+// deliveryRun describes consecutive messages that were first delivered at the same time, and last to the same client.
+type deliveryRun struct {
+	first, last    uint64               // stream sequences
+	firstDelivered int64                // in the stream's time; 0 if unknown
+	holder         *core.ClientIdentity // nil if unknown
+}
+
+// holders remembers who has a consumer's pending messages, and since when. [I-10]
+type holders struct {
+	runs        []deliveryRun // sorted and disjoint; the messages of some are no longer pending
+	numToIgnore int           // how many further runs are not recorded, because runs was found full
+}
+
+// RecordReceiver notes that the message at seq was sent to a client, which is nil if it is not known.
+func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdentity) {
+	h, now := &c.holders, c.env.Clock.Now()
+	n := len(h.runs)
+	switch {
+	case !isFirst || (n > 0 && seq <= h.runs[n-1].last):
+		h.setHolder(c.state.State(), seq, to)
+	case n > 0 && h.runs[n-1].holder == to && h.runs[n-1].firstDelivered == now && h.numToIgnore == 0:
+		h.runs[n-1].last = seq
+	case h.makeRoom(c.state.State(), 1):
+		h.runs = append(h.runs, deliveryRun{seq, seq, now, to})
+	}
+}
+
+// makeRoom reports whether n runs may be added. It drops the runs without pending messages before it lets the slice grow.
+func (h *holders) makeRoom(st *store.ConsumerState, n int) bool {
+	if h.numToIgnore > 0 {
+		h.numToIgnore--
+		return false
+	}
+	if len(h.runs)+n <= min(cap(h.runs), maxDeliveryRuns) {
+		return true
+	}
+	h.runs = slices.DeleteFunc(h.runs, func(r deliveryRun) bool { return !st.HasPendingBetween(r.first, r.last) })
+	if len(h.runs) > maxDeliveryRuns*3/4 {
+		h.numToIgnore = maxDeliveryRuns / 4 // so that not every delivery searches all runs
+		return false
+	}
+	h.runs = slices.Grow(h.runs, min(len(h.runs), maxDeliveryRuns-len(h.runs)-n)+n)
+	return true
+}
+
+// search returns the index of the run that has seq, or at which such a run belongs.
+func (h *holders) search(seq uint64) (i int, found bool) {
+	i = sort.Search(len(h.runs), func(i int) bool { return h.runs[i].last >= seq })
+	return i, i < len(h.runs) && h.runs[i].first <= seq
+}
+
+// find returns the run that has seq, or the zero value.
+func (h *holders) find(seq uint64) deliveryRun {
+	if i, found := h.search(seq); found {
+		return h.runs[i]
+	}
+	return deliveryRun{}
+}
+
+// setHolder changes the holder of one message, for which it splits the message's run.
+func (h *holders) setHolder(st *store.ConsumerState, seq uint64, to *core.ClientIdentity) {
+	if h.find(seq).holder == to {
+		return
+	}
+	hasRoom := h.makeRoom(st, 2)
+	i, found := h.search(seq)
+	switch {
+	case found && h.runs[i].first == h.runs[i].last:
+		h.runs[i].holder = to
+	case found && hasRoom:
+		old := h.runs[i]
+		h.runs[i] = deliveryRun{seq, seq, old.firstDelivered, to}
+		if seq < old.last {
+			h.runs = slices.Insert(h.runs, i+1, deliveryRun{seq + 1, old.last, old.firstDelivered, old.holder})
+		}
+		if old.first < seq {
+			h.runs = slices.Insert(h.runs, i, deliveryRun{old.first, seq - 1, old.firstDelivered, old.holder})
+		}
+	case found:
+		h.runs[i].holder = nil
+	case hasRoom:
+		h.runs = slices.Insert(h.runs, i, deliveryRun{seq, seq, 0, to})
+	}
+}

@@ -1,0 +1,140 @@
+package consumer
+
+import (
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/trace"
+)
+
+// StateOfMessage returns what the consumer has done with the message at seq. subj is the message's subject, or nil if the
+// message is gone. Call it on the stream's goroutine. [I-21]
+func (c *Consumer) StateOfMessage(seq uint64, subj []byte) api.ConsumerMessageState {
+	st := c.state.State()
+	s := api.ConsumerMessageState{Name: c.name}
+	p, isPending := st.GetPending(seq)
+	switch e := c.outcomes.findEnding(seq); {
+	case isPending:
+		m := c.describePending(p, false)
+		s.State, s.Deliveries, s.Time, s.NextDelivery, s.Holder = api.StateUnacknowledged, m.Deliveries, m.FirstDelivered, m.NextDelivery, m.Holder
+	case e != nil && seq <= st.Delivered.Stream:
+		c.describeEnding(&s, e)
+	case st.Redelivered[seq] > 0: // only giving up leaves the count of a message that is not pending
+		s.State, s.Deliveries = api.StateMaxDeliveries, st.Redelivered[seq]
+	case subj != nil && !c.MatchesSubject(subj):
+		s.State = api.StateFiltered
+	case seq < c.startSeq:
+		s.State = api.StateBeforeStart
+	case seq > st.Delivered.Stream || c.outcomes.passed.has(seq):
+		c.describeUndelivered(&s, seq, subj == nil)
+	default:
+		c.describeFinished(&s, seq, subj == nil)
+	}
+	if s.State == api.StateFiltered {
+		s.Filters = c.cfg.Filters()
+	}
+	return s
+}
+
+func (c *Consumer) describeEnding(s *api.ConsumerMessageState, e *ending) {
+	switch e.kind {
+	case endedThenRepeated:
+		s.State, s.Detail = api.StateSettled, "it was given up or terminated once, and then the consumer went back to it"
+		return
+	case endedByMaxDeliver:
+		s.State = api.StateMaxDeliveries
+	case endedByClient:
+		s.State = api.StateTerminated
+	case endedByRemoval:
+		s.State, s.Missed, s.Detail = api.StateTerminated, true, "it was removed while it was unacknowledged"
+	}
+	s.Time, s.Deliveries, s.Holder = new(clock.UnixTime(e.at)), e.deliveries, c.showClient(e.holder, false)
+}
+
+// describeUndelivered describes a message that the consumer has not delivered, and that matches its filter unless it is gone.
+func (c *Consumer) describeUndelivered(s *api.ConsumerMessageState, seq uint64, isGone bool) {
+	o, isPassed := &c.outcomes, seq <= c.state.State().Delivered.Stream
+	hasFilter := !slices.Contains(c.Filters(), ">")
+	mayBeSkipped := seq <= max(o.skippedUpTo, c.lastPerSubjectEnd)
+	switch {
+	case isGone && hasFilter && !mayBeSkipped && seq > o.missedUpTo:
+		s.State = api.StateFiltered
+	case isGone && (hasFilter || mayBeSkipped):
+		s.State, s.Detail = api.StateSettled, "it was never delivered, and whether it was meant for this consumer is unknown, because it is gone"
+	case isGone:
+		s.State, s.Missed, s.Detail = api.StateWaiting, true, "it was removed before it was delivered"
+	case seq <= c.lastPerSubjectEnd && (isPassed || !c.lastPerSubjectSeqs.has(seq)):
+		s.State, s.Detail = api.StateBeforeStart, "the consumer began with the last message of each subject"
+	case isPassed || seq < c.nextSeq:
+		s.State, s.Detail = api.StateBeforeStart, "the consumer was reset past it, had another filter then, or could not read it"
+	case seq <= c.lastPerSubjectEnd:
+		s.State, s.Ahead = api.StateWaiting, c.lastPerSubjectSeqs.countBefore(seq)
+	default:
+		all := c.numPending()
+		s.State, s.Ahead = api.StateWaiting, all-min(all, c.env.Messages.NumPending(c.filter, seq))
+	}
+}
+
+// describeFinished describes a message behind the consumer's position of which there is no record.
+func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isGone bool) {
+	o := &c.outcomes
+	isInherited := o.inherited.has(seq)
+	mayBePassed := !isInherited && o.passed.mayHave(seq) && (isGone || seq <= max(o.skippedUpTo, c.lastPerSubjectEnd))
+	s.State = api.StateSettled
+	switch {
+	case isGone && o.abandoned.has(seq):
+		s.State, s.Missed, s.Detail = api.StateUnacknowledged, true, "it was never acknowledged, and is gone"
+	case seq <= o.termStart && !isInherited:
+		s.Detail = "that was before the last restart or change of leader"
+	case o.abandoned.mayHave(seq):
+		s.Detail = "a reset or purge may have ended the wait for its acknowledgement"
+	case seq <= o.forgottenUpTo:
+		s.Detail = "too many messages were given up or terminated since"
+	case mayBePassed:
+		s.Detail = "the consumer may have passed over it"
+	case c.cfg.AckPolicy == api.AckNone:
+		s.State, s.Detail = api.StateAcknowledged, "by its delivery, because ack_policy is none"
+	default:
+		s.State = api.StateAcknowledged
+	}
+}
+
+// describePending describes an unacknowledged message, without its subject and id. See showClient for isOperator.
+func (c *Consumer) describePending(p store.Pending, isOperator bool) api.PendingMessage {
+	run, now := c.holders.find(p.StreamSeq), c.env.Clock.Now()
+	m := api.PendingMessage{Seq: p.StreamSeq, Deliveries: c.countDeliveries(p.StreamSeq), Holder: c.showClient(run.holder, isOperator)}
+	first := run.firstDelivered
+	if first == 0 && m.Deliveries == 1 && p.Time <= now {
+		first = p.Time
+	}
+	m.FirstDelivered = unixTimeOrNil(first)
+	if _, isQueued := c.redelivery.queued[p.StreamSeq]; isQueued {
+		m.NextDelivery = unixTimeOrNil(min(now, c.redelivery.dueAt(c, p)))
+	} else if !c.hasReachedMaxDeliver(p.StreamSeq) {
+		m.NextDelivery = unixTimeOrNil(c.redelivery.dueAt(c, p))
+	}
+	return m
+}
+
+func unixTimeOrNil(nanos int64) *time.Time {
+	if nanos == 0 {
+		return nil
+	}
+	return new(clock.UnixTime(nanos))
+}
+
+// showClient returns what an answer may say about a client. Only the server's operator sees into a tracing domain. [I-3]
+func (c *Consumer) showClient(id *core.ClientIdentity, isOperator bool) *api.ClientIdentity {
+	if id == nil || c.hidesTopology(isOperator) {
+		return nil
+	}
+	return &api.ClientIdentity{Name: id.Name, User: id.User, Server: id.Server}
+}
+
+func (c *Consumer) hidesTopology(isOperator bool) bool {
+	return !isOperator && c.env.Account.DefaultTraceView() != trace.ViewFull
+}

@@ -1,0 +1,127 @@
+package consumer
+
+import (
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// A consumer's stored state does not say why a message is no longer pending. The leader therefore remembers every other way
+// in which it gets past a message. A message is known to be acknowledged if all of those can be ruled out. [I-21]
+
+const (
+	// maxEndings is how many given-up or terminated messages a consumer remembers.
+	maxEndings = 1000
+	// maxInheritedRanges limits the ranges of the messages that were pending when the term began.
+	maxInheritedRanges = 4096
+	// maxSkippedRanges limits the ranges of the messages that a consumer has passed over, and of those that it has abandoned.
+	maxSkippedRanges = 32
+)
+
+// endingKind is how the deliveries of a message have ended without an acknowledgement.
+type endingKind uint8
+
+const (
+	endedByMaxDeliver endingKind = iota
+	endedByClient                // with +TERM
+	endedByRemoval               // the stream removed the message
+	endedThenRepeated            // one of the others, but a reset or a rollback has undone it
+)
+
+// ending describes a message that was given up or terminated.
+type ending struct {
+	seq, deliveries uint64
+	at              int64                // in the stream's time
+	holder          *core.ClientIdentity // nil if unknown
+	kind            endingKind
+}
+
+// outcomes is what the leader knows about the messages that a consumer has left behind.
+type outcomes struct {
+	endings       []ending // a ring
+	nextEnding    int      // where the next ending goes once the ring is full
+	forgottenUpTo uint64   // the highest sequence whose ending has left the ring
+
+	termStart uint64    // the last sequence that was delivered before the term began
+	inherited seqRanges // the messages that were pending then
+	passed    seqRanges // the sequences that the consumer has moved past without delivering them
+	abandoned seqRanges // pending messages that a purge or reset has dropped
+
+	skippedUpTo uint64 // up to here, a stored message may have been passed although it matches the filter
+	missedUpTo  uint64 // up to here, a message may have been removed while it waited
+}
+
+// beginTerm forgets which messages were acknowledged, because the consumer's state has just been loaded or rolled back.
+func (o *outcomes) beginTerm(c *Consumer) {
+	st, msgs := c.state.State(), c.env.Messages.State()
+	o.termStart, o.inherited = max(o.termStart, st.Delivered.Stream), seqRanges{}
+	st.EachPending(func(p store.Pending) bool {
+		o.inherited.add(p.StreamSeq, p.StreamSeq, maxInheritedRanges)
+		return true
+	})
+	o.passed.removeFrom(st.Delivered.Stream + 1)
+	o.markRepeated(func(seq uint64) bool {
+		_, isPending := st.GetPending(seq)
+		return isPending || seq > st.Delivered.Stream
+	})
+	if o.missedUpTo = max(o.missedUpTo, max(msgs.FirstSeq, 1)-1); msgs.Deleted > 0 {
+		o.missedUpTo = max(o.missedUpTo, msgs.LastSeq)
+	}
+}
+
+// recordAdvance is called before the consumer's position moves to nextSeq without a delivery of the messages in between.
+func (o *outcomes) recordAdvance(st *store.ConsumerState, nextSeq uint64) {
+	if nextSeq > st.Delivered.Stream+1 {
+		o.passed.add(st.Delivered.Stream+1, nextSeq-1, maxSkippedRanges)
+	}
+}
+
+// recordReset is called before the consumer's state st is replaced by one that starts at seq.
+func (o *outcomes) recordReset(st *store.ConsumerState, seq uint64) {
+	st.EachPending(func(p store.Pending) bool {
+		if p.StreamSeq < seq {
+			o.abandoned.add(p.StreamSeq, p.StreamSeq, maxSkippedRanges)
+		}
+		return p.StreamSeq < seq
+	})
+	if seq > st.Delivered.Stream+1 {
+		o.skippedUpTo = max(o.skippedUpTo, seq-1)
+	}
+	o.missedUpTo = max(o.missedUpTo, st.Delivered.Stream)
+	o.recordAdvance(st, seq)
+	o.passed.removeFrom(seq)
+	o.inherited.removeFrom(seq)
+	o.markRepeated(func(ended uint64) bool { return ended >= seq })
+}
+
+// markRepeated marks the endings of the messages that will be delivered again.
+func (o *outcomes) markRepeated(isRepeated func(seq uint64) bool) {
+	for i := range o.endings {
+		if e := &o.endings[i]; isRepeated(e.seq) {
+			e.kind = endedThenRepeated
+		}
+	}
+}
+
+// recordEnding remembers that a message is being given up or terminated.
+func (c *Consumer) recordEnding(seq, deliveries uint64, kind endingKind) {
+	o := &c.outcomes
+	e := ending{seq: seq, deliveries: deliveries, at: c.env.Clock.Now(), holder: c.holders.find(seq).holder, kind: kind}
+	if len(o.endings) < maxEndings {
+		o.endings = append(o.endings, e)
+		return
+	}
+	o.forgottenUpTo = max(o.forgottenUpTo, o.endings[o.nextEnding].seq)
+	o.endings[o.nextEnding], o.nextEnding = e, (o.nextEnding+1)%maxEndings
+}
+
+// findEnding returns the latest ending of a message, or nil.
+func (o *outcomes) findEnding(seq uint64) *ending {
+	for _, part := range [...][]ending{o.endings[:o.nextEnding], o.endings[o.nextEnding:]} {
+		for i := len(part) - 1; i >= 0; i-- {
+			if part[i].seq == seq {
+				return &part[i]
+			}
+		}
+	}
+	return nil
+}
