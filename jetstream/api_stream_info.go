@@ -67,7 +67,7 @@ func streamInfo(r *request, resp *api.StreamInfoResponse) *api.Error {
 	}
 	s.DescribeSources(&resp.StreamInfo)
 	resp.State.Consumers += r.account.replica(s).NumConsumersIfFollower()
-	resp.Sync = s.SyncInfo()
+	resp.Sync, resp.Investigations = s.SyncInfo(), true
 	resp.Cluster = r.account.clusterInfo(s)
 	resp.Domain, resp.Alternates = r.engine.opts.Domain, r.listAlternates(s.Name)
 	return nil

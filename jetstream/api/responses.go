@@ -120,6 +120,10 @@ type StreamInfo struct {
 	Time    *time.Time    `json:"ts,omitempty"`
 
 	Alternates []StreamAlternate `json:"alternates,omitempty"`
+
+	// Investigations is set if the stream's server serves the requests of midge explain and midge find. Only the response to
+	// a STREAM.INFO with an ExtensionsHeader has it.
+	Investigations bool `json:"investigations,omitempty"`
 }
 
 // StreamAlternate names a stream from which a client can read the same messages: the stream itself or one of its
