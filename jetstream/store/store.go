@@ -110,6 +110,8 @@ type IncrementalStream interface {
 	DropRemoved(seqs []uint64) []uint64
 	// ReadSubjectPage reads the next part of p, and reports whether p is complete.
 	ReadSubjectPage(p *subjects.Page) (done bool)
+	// NewReverseReader returns a reader of the messages that match f, which may be nil. Nothing else may use f afterwards.
+	NewReverseReader(f *Filter) ReverseReader
 	// NumConsumers returns the number of names in Consumers for which IsSourceCursor is false.
 	NumConsumers() int
 	// HasConsumer reports whether name is one of those that NumConsumers counts.

@@ -4,6 +4,7 @@ package storetest
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -294,6 +295,9 @@ func (m *Model) checkFilter(s store.IncrementalStream, filters []string) error {
 	if seq, err := s.Next(f, at, &r); err == nil {
 		return fmt.Errorf("next from %d is %d, want the end", at, seq)
 	}
+	if err := m.checkReverse(s.NewReverseReader(store.NewFilter(filters...)), list); err != nil {
+		return err
+	}
 	last := map[string]uint64{}
 	for _, x := range list {
 		last[x.Subject] = x.Seq
@@ -306,6 +310,31 @@ func (m *Model) checkFilter(s store.IncrementalStream, filters []string) error {
 		return nil
 	}
 	return m.checkLast(s, filters[0], list)
+}
+
+// checkReverse checks that a reader returns the messages of list, from the last to the first.
+func (m *Model) checkReverse(reader store.ReverseReader, list []Message) error {
+	var r store.Record
+	for upTo := m.Next; upTo > 0; {
+		seq, err := reader.Previous(upTo, &r)
+		if errors.Is(err, store.ErrNotFound) {
+			break
+		}
+		isSkip := errors.Is(err, store.ErrDeleted) || errors.Is(err, store.ErrLost)
+		if seq == 0 || seq > upTo || (!isSkip && (err != nil || len(list) == 0)) {
+			return fmt.Errorf("previous from %d is %d, %w; %d are left", upTo, seq, err, len(list))
+		}
+		if upTo = seq - 1; !isSkip {
+			if err := list[len(list)-1].checkEqual(&r); err != nil {
+				return fmt.Errorf("previous: %w", err)
+			}
+			list = list[:len(list)-1]
+		}
+	}
+	if len(list) > 0 {
+		return fmt.Errorf("reading backwards has missed message %d", list[len(list)-1].Seq)
+	}
+	return nil
 }
 
 func (m *Model) checkLast(s store.IncrementalStream, filter string, list []Message) error {
