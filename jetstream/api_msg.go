@@ -85,7 +85,11 @@ func deleteMsg(r *request, resp *api.SuccessResponse) *api.Error {
 	} else if c.DenyDelete {
 		return api.ErrStreamMsgDeleteFailed.With("message delete not permitted")
 	}
-	err = r.callAndRecord(s, api.ErrStreamMsgDeleteFailed, func() (uint64, *api.Error) { return 0, s.DeleteMsg(q.Seq, !q.NoErase) })
+	requester := r.describeRequester()
+	err = r.callAndRecord(s, api.ErrStreamMsgDeleteFailed, func() (_ uint64, failed *api.Error) {
+		s.AttributeRemovals(requester, func() { failed = s.DeleteMsg(q.Seq, !q.NoErase) })
+		return 0, failed
+	})
 	r.attachWritePosition(s)
 	resp.Success = err == nil
 	return err

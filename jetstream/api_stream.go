@@ -441,8 +441,9 @@ func purgeStream(r *request, resp *api.PurgeResponse) *api.Error {
 		return api.ErrBadRequest
 	}
 	var result *stream.PurgeResult
+	requester := r.describeRequester()
 	purge := func() (uint64, *api.Error) {
-		result = s.StartPurge(store.Purge{Filter: q.Filter, Seq: q.Seq, Keep: q.Keep})
+		s.AttributeRemovals(requester, func() { result = s.StartPurge(store.Purge{Filter: q.Filter, Seq: q.Seq, Keep: q.Keep}) })
 		return result.NumPurged(), nil
 	}
 	if err := r.callAndRecord(s, api.ErrStreamPurgeFailed, purge); err != nil {

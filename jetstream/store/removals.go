@@ -1,6 +1,9 @@
 package store
 
-import "iter"
+import (
+	"iter"
+	"slices"
+)
 
 // Removal describes a message that a store has removed.
 type Removal struct {
@@ -11,10 +14,30 @@ type Removal struct {
 	Purged bool
 }
 
-// A RemovalList lists at most this many messages, whose subjects have at most this many bytes in total.
+// RemovedMessage is a Removal with the details that RemovalList.KeepsDetails adds.
+type RemovedMessage struct {
+	Removal
+	Cause RemovalCause
+	// Header is the message's header block if a limit has removed the message, and the store had the block at hand.
+	Header []byte
+}
+
+// RemovedSpan is a set of removed messages that are not listed one by one. Each of its sequences had a message.
+type RemovedSpan struct {
+	SeqSpan
+	Cause RemovalCause
+}
+
+// MaxListedRemovals is how many messages a RemovalList lists, and how many spans it holds.
+const MaxListedRemovals = 8192
+
 const (
-	maxListedRemovals     = 8192
-	maxListedSubjectBytes = 1 << 20
+	// maxListedBytes limits the total size of the listed subjects, and that of the headers.
+	maxListedBytes = 1 << 20
+	// maxAddedRanges bounds the time that a store spends on describing a large purge of scattered messages.
+	maxAddedRanges = 8 * MaxListedRemovals
+	// maxListedWhenDropping is the number of messages up to which WantsEach is true.
+	maxListedWhenDropping = 1024
 )
 
 // RemovalList collects the messages that a store removes, so that the stream can update its consumers without a search
@@ -24,16 +47,25 @@ type RemovalList struct {
 	// Enabled makes the list collect removals. A stream without consumers has no use for them.
 	Enabled bool
 
-	entries  []removalEntry
-	subjects []byte // the subjects of the entries, concatenated
-	unlisted Removal
-	purging  bool
+	// KeepsDetails makes the list keep the causes and headers, and the spans of the messages that it does not list. Spans are kept
+	// even if Enabled is false. [I-22]
+	KeepsDetails bool
+
+	entries   []removalEntry
+	subjects  []byte // the subjects of the entries, concatenated
+	headers   []byte // likewise
+	spans     []RemovedSpan
+	numRanges int // calls of AddRange
+	unlisted  Removal
+	purging   bool
+	cause     RemovalCause
 }
 
 type removalEntry struct {
-	seq        uint64
-	subjectEnd uint32 // offset in RemovalList.subjects
-	purged     bool
+	seq                   uint64
+	subjectEnd, headerEnd uint32 // offsets in RemovalList.subjects and RemovalList.headers
+	purged                bool
+	cause                 RemovalCause
 }
 
 // IsEnabled reports whether the list collects removals.
@@ -46,17 +78,66 @@ func (l *RemovalList) SetPurging(on bool) {
 	}
 }
 
-// Add records the removal of one message. It copies subject.
-func (l *RemovalList) Add(seq uint64, subject []byte) {
-	switch {
-	case !l.IsEnabled():
-	case len(l.entries) == maxListedRemovals || len(l.subjects) > maxListedSubjectBytes:
-		l.AddUnlisted(seq)
-	default:
-		l.subjects = append(l.subjects, subject...)
-		l.entries = append(l.entries, removalEntry{seq, uint32(len(l.subjects)), l.purging})
+// IsKeepingDetails returns KeepsDetails.
+func (l *RemovalList) IsKeepingDetails() bool { return l != nil && l.KeepsDetails }
+
+// SetCause sets the cause of the removals that follow. Append, SetLimits and TrimSubjects call it themselves, so the stream must
+// call it anew before each Remove or Purge.
+func (l *RemovalList) SetCause(c RemovalCause) {
+	if l.IsKeepingDetails() {
+		l.cause = c
 	}
 }
+
+// Add records the removal of one message. It copies subject.
+func (l *RemovalList) Add(seq uint64, subject []byte) { l.AddWithHeader(seq, subject, nil) }
+
+// AddWithHeader is like Add, for a message whose header block is at hand.
+func (l *RemovalList) AddWithHeader(seq uint64, subject, header []byte) {
+	if !l.IsEnabled() || len(l.entries) == MaxListedRemovals || len(l.subjects) > maxListedBytes {
+		l.AddUnlisted(seq)
+		l.addSpan(SeqSpan{First: seq, Last: seq})
+		return
+	}
+	if l.cause.IsLimit() && len(l.headers)+len(header) <= maxListedBytes {
+		l.headers = append(l.headers, header...)
+	}
+	l.subjects = append(l.subjects, subject...)
+	l.entries = append(l.entries, removalEntry{seq, uint32(len(l.subjects)), uint32(len(l.headers)), l.purging, l.cause})
+}
+
+// WantsEach reports whether a store that drops n messages at once should call Add for each, if it can do so without reading them.
+// Otherwise it calls AddRange. In both cases it also calls AddUnlisted.
+func (l *RemovalList) WantsEach(n uint64) bool { return l.IsEnabled() && n <= maxListedWhenDropping }
+
+// AddRange records that each sequence from first to last had a message, which was removed. It reports whether the list takes
+// further ranges.
+func (l *RemovalList) AddRange(first, last uint64) bool {
+	if !l.IsKeepingDetails() || l.numRanges == maxAddedRanges {
+		return false
+	}
+	l.numRanges++
+	l.addSpan(SeqSpan{First: first, Last: last})
+	return true
+}
+
+// addSpan forgets the older half of the spans if there are too many.
+func (l *RemovalList) addSpan(seqs SeqSpan) {
+	if !l.IsKeepingDetails() {
+		return
+	}
+	n := len(l.spans)
+	if n > 0 && l.spans[n-1].Cause == l.cause && l.spans[n-1].Join(seqs) {
+		return
+	}
+	if n == MaxListedRemovals {
+		l.spans = slices.Delete(l.spans, 0, n/2)
+	}
+	l.spans = append(l.spans, RemovedSpan{seqs, l.cause})
+}
+
+// Spans returns the removed messages that are not listed, as far as they are known. The result is valid until Clear.
+func (l *RemovalList) Spans() []RemovedSpan { return l.spans }
 
 // AddUnlisted records that any message up to lastSeq may have been removed.
 func (l *RemovalList) AddUnlisted(lastSeq uint64) {
@@ -74,23 +155,38 @@ func (l *RemovalList) Unlisted() (lastSeq uint64, purged bool) {
 // All returns the listed removals in the order in which they happened.
 func (l *RemovalList) All() iter.Seq[Removal] {
 	return func(yield func(Removal) bool) {
-		start := uint32(0)
-		for _, e := range l.entries {
-			if !yield(Removal{e.seq, l.subjects[start:e.subjectEnd], e.purged}) {
+		for i := range l.Len() {
+			if !yield(l.At(i).Removal) {
 				return
 			}
-			start = e.subjectEnd
 		}
 	}
 }
 
-// Clear empties the list. It keeps the memory of a short list for reuse.
-func (l *RemovalList) Clear() {
-	const maxKeptEntries, maxKeptBytes = 512, 16 << 10
-	if cap(l.entries) > maxKeptEntries || cap(l.subjects) > maxKeptBytes {
-		l.entries, l.subjects = nil, nil
+// Len returns the number of listed removals.
+func (l *RemovalList) Len() int { return len(l.entries) }
+
+// At returns the ith listed removal. Its slices are valid until Clear.
+func (l *RemovalList) At(i int) RemovedMessage {
+	var previous removalEntry
+	if i > 0 {
+		previous = l.entries[i-1]
 	}
-	l.entries, l.subjects, l.unlisted = l.entries[:0], l.subjects[:0], Removal{}
+	e := &l.entries[i]
+	return RemovedMessage{Removal{e.seq, l.subjects[previous.subjectEnd:e.subjectEnd], e.purged}, e.cause, l.headers[previous.headerEnd:e.headerEnd]}
+}
+
+// Clear empties the list, and keeps its memory for reuse.
+func (l *RemovalList) Clear() {
+	l.entries, l.subjects, l.headers, l.spans = l.entries[:0], l.subjects[:0], l.headers[:0], l.spans[:0]
+	l.numRanges, l.unlisted = 0, Removal{}
+}
+
+// FreeMemory frees the memory of an empty list.
+func (l *RemovalList) FreeMemory() {
+	if len(l.entries)+len(l.spans) == 0 {
+		l.entries, l.subjects, l.headers, l.spans = nil, nil, nil, nil
+	}
 }
 
 // A stream that removes messages in steps describes that work in the state of an internal consumer, whose name begins

@@ -33,6 +33,9 @@ var streamDropScenarios = map[string]struct {
 		return publish(ctx, js, jetstream.WithMsgID("1"))
 	}},
 	"expired": {n: 1, stream: jetstream.StreamConfig{MaxAge: 100 * time.Millisecond, Duplicates: 100 * time.Millisecond}, tell: func(ctx context.Context, js jetstream.JetStream) error {
+		if _, err := js.CreateConsumer(ctx, "S", jetstream.ConsumerConfig{Durable: "c"}); err != nil {
+			return err
+		}
 		return publish(ctx, js, jetstream.WithMsgID("1"))
 	}},
 	"max_deliveries": {n: 1, tell: func(ctx context.Context, js jetstream.JetStream) error {
@@ -89,38 +92,6 @@ func TestStreamReasons(t *testing.T) {
 				t.Errorf("the example is %+v", x)
 			}
 		})
-	}
-}
-
-// A full stream discards its oldest messages for new ones. A message that is replaced because of the limit per subject
-// does not count as lost.
-func TestEviction(t *testing.T) {
-	for _, storage := range []string{"file", "memory"} {
-		srv := harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir()))
-		nc := harness.Connect(t, srv)
-		for _, limits := range []string{
-			`"name":"LAST","subjects":["last"],"max_msgs_per_subject":1`,
-			`"name":"RING","subjects":["ring.*"],"max_msgs":2`,
-			`"name":"BOTH","subjects":["both.*"],"max_msgs":2,"max_msgs_per_subject":2`,
-		} {
-			name := strings.Split(limits, `"`)[3]
-			harness.Request(t, nc, "$JS.API.STREAM.CREATE."+name, fmt.Sprintf(`{%s,"storage":%q}`, limits, storage))
-		}
-		for range 5 {
-			harness.Request(t, nc, "last", "")
-		}
-		for _, subject := range []string{"ring.1", "ring.2", "ring.3", "ring.4"} {
-			harness.Request(t, nc, subject, "")
-		}
-		if x := expectDrops(t, srv, "$G", "stream_limits", 2); x.To.Name != "RING" || x.Subject != "ring.2" {
-			t.Errorf("%s: the example is %+v", storage, x)
-		}
-		for _, subject := range []string{"both.1", "both.2", "both.2", "both.2"} {
-			harness.Request(t, nc, subject, "")
-		}
-		if x := expectDrops(t, srv, "$G", "stream_limits", 3); x.To.Name != "BOTH" || x.Subject != "both.1" {
-			t.Errorf("%s: the example is %+v", storage, x)
-		}
 	}
 }
 

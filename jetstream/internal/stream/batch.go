@@ -225,11 +225,14 @@ func (s *Stream) commitBatch(b *atomicBatch, p *incomingMessage) {
 	s.onMessagesAppended(recs)
 	for i := range recs {
 		if s.lacksInterest(recs[i].Subject) {
-			s.removeUnneededMessage(recs[i].Seq)
+			s.removeUnneededMessage(recs[i].Seq, store.CauseUnknown)
 		}
 	}
 	last := &b.msgs[len(b.msgs)-1]
 	ack := postCommitEffect{kind: effectStored, numPublishes: int32(len(b.msgs)), seq: s.lastSeq, batchID: b.id, batchSize: len(b.msgs), counterValue: last.counterValue}
+	if ack.record = &recs[len(recs)-1]; p.item != nil {
+		ack.sender = p.item.sender
+	}
 	s.queueReply(p, &ack, trace.Outcome{
 		Subject: string(last.subject), StreamDetail: trace.StreamDetail{Seq: s.lastSeq},
 	})

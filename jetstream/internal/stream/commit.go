@@ -24,8 +24,18 @@ func (s *Stream) storeForWrite() store.Stream {
 	return s.Messages
 }
 
-// removeMessage removes a message. It ignores disk errors, because the next commit reports them.
-func (s *Stream) removeMessage(seq uint64) { _, _ = s.storeForWrite().Remove(seq, false) }
+// storeForRemoval is like storeForWrite, for one call of Remove or Purge.
+func (s *Stream) storeForRemoval(cause store.RemovalCause) store.Stream {
+	s.removals.SetCause(cause)
+	return s.storeForWrite()
+}
+
+// removeMessage removes a message, and reports whether there was one. It ignores disk errors, because the next commit reports
+// them.
+func (s *Stream) removeMessage(seq uint64, cause store.RemovalCause) bool {
+	found, _ := s.storeForRemoval(cause).Remove(seq, false)
+	return found
+}
 
 // skipTo sets the sequence of the next message. It ignores disk errors, because the next commit reports them.
 func (s *Stream) skipTo(next uint64) { _ = s.storeForWrite().Skip(next) }

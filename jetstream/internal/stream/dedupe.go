@@ -162,6 +162,7 @@ func (s *Stream) lastMsgID() (string, error) {
 // argument is the last sequence that survived the rollback.
 func (s *Stream) resetToStoredState(last uint64) {
 	s.recs, s.pendingAcks, s.numAppended = s.recs[:0], s.pendingAcks[:0], 0
+	s.forgetRemovals()
 	s.rollBackMsgIDs(last)
 	s.scheduleIndex.rollBack(last)
 	s.reloadSchedules()

@@ -46,6 +46,7 @@
 //   - Reading: direct*.go serve direct gets, find.go selects a message, and position.go lets a client
 //     read its own writes from a replica.
 //   - Removing: retention.go, expiry.go, erase.go and removed.go, which notifies the consumers.
+//     removal_history.go remembers why messages are gone.
 //   - Consumers, mirrors and sources: consumers.go and sources.go implement the interfaces that
 //     packages consumer and source need; follower.go describes the consumers of a follower.
 //   - The log: log.go has its two implementations, entry.go the format of an entry, metadata.go stores
@@ -53,5 +54,5 @@
 //   - Replication: statemachine.go, snapshot.go, lead.go and divert.go (publishes during a leadership
 //     transfer). pause.go and drain.go stop a leader until all its turns are committed.
 //   - Background work: maintenance*.go and scrub.go.
-//   - Observability: trace.go and drops.go.
+//   - Observability: trace.go, drops.go and losses.go.
 package stream

@@ -1,99 +1,112 @@
 package stream
 
 import (
+	"fmt"
+
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
-	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// countDropped records in the account's drop statistics that the stream has discarded n messages. The subject argument
-// is the subject of one of them, or nil if it is not known.
-func (s *Stream) countDropped(r drops.Reason, n int64, subject []byte) {
+// droppedMessage is what the stream knows about a message that it drops. Any field may be zero. [I-30]
+type droppedMessage struct {
+	subject, header []byte
+	sender          *core.Conn
+	seq             uint64 // for a duplicate, the sequence of the original
+	consumer        string
+	detail          string
+}
+
+// countDropped records in the account's drop statistics that the stream has discarded n messages, of which m is one.
+func (s *Stream) countDropped(r drops.Reason, n int64, m *droppedMessage) {
 	// Count nothing for these MQTT streams. They routinely refuse conflicting and repeated writes, and such a refusal
 	// loses no message.
 	if s.Name == "$MQTT_sess" || s.Name == "$MQTT_qos2in" || s.Name == "$MQTT_out" {
 		return
 	}
-	s.Env.Account.RecordDrops(r, n, func() drops.Record {
-		x := drops.Record{Subject: string(subject), To: &drops.Party{Kind: "Stream", Name: s.Name}}
-		if n > 1 {
-			x.Messages = n
-		}
-		return x
-	})
+	s.Env.Account.RecordDrops(r, n, func() drops.Record { return s.describeDrop(n, m) })
 }
 
-// countRefused records a refused publish in the drop statistics. A nil error means that the message was a duplicate.
-func (s *Stream) countRefused(p *incomingMessage, why *api.Error) {
-	if !p.traceOnly && !s.isRefusalOfRepeatedWrite(why) {
-		s.countDropped(events.DropReason(why), 1, p.subject)
+// describeDrop returns the record of n dropped messages, of which m is one.
+func (s *Stream) describeDrop(n int64, m *droppedMessage) drops.Record {
+	x := drops.Record{
+		Subject: string(m.subject), From: s.describeSender(m.sender), To: &drops.Party{Kind: "Stream", Name: s.Name},
+		Stream: s.Name, Seq: m.seq, Consumer: m.consumer, Detail: m.detail,
 	}
+	x.SetIDs(m.header)
+	if n > 1 {
+		x.Messages = n
+	}
+	return x
 }
 
-// countNoInterest counts a message as dropped because no consumer of an interest stream is interested in it.
-func (s *Stream) countNoInterest(p *incomingMessage) {
-	s.countDropped(drops.StreamNoInterest, 1, p.subject)
+// describeSender returns nil for a client or leafnode of another account, whose message has come through an import. [I-3]
+func (s *Stream) describeSender(c *core.Conn) *drops.Party {
+	if c == nil || ((c.Kind().IsClient() || c.Kind().IsLeafnode()) && c.Account() != s.Env.Account) {
+		return nil
+	}
+	return c.DescribeForDrop()
+}
+
+// countDroppedPublish counts p as dropped. seq and detail may be zero.
+func (s *Stream) countDroppedPublish(r drops.Reason, p *incomingMessage, seq uint64, detail string) {
+	m := droppedMessage{subject: p.subject, header: p.header, seq: seq, detail: detail}
+	if p.item != nil {
+		m.sender = p.item.sender
+	}
+	s.countDropped(r, 1, &m)
+}
+
+// countRefused records a refused publish, or a duplicate, in the drop statistics.
+func (s *Stream) countRefused(p *incomingMessage, why *publishRefusal) {
+	switch {
+	case p.traceOnly || s.isRefusalOfRepeatedWrite(why.err):
+	case why.err == nil:
+		s.countDroppedPublish(drops.Duplicate, p, why.seq, "")
+	default:
+		s.countDroppedPublish(events.DropReason(why.err), p, 0, why.err.Description)
+	}
 }
 
 // countStoreRefusal records in the drop statistics that the store has refused a message. Mirrored and sourced messages
 // are not counted, because they are retried.
-func (s *Stream) countStoreRefusal(r *store.Record, o *pendingAck) {
-	if o.item == nil {
-		return
+func (s *Stream) countStoreRefusal(r *store.Record, o *pendingAck, detail string) {
+	if o.item != nil {
+		s.countDropped(events.StoreDropReason(r.Err), 1, &droppedMessage{subject: r.Subject, header: r.Header, sender: o.item.sender, detail: detail})
 	}
-	s.countDropped(events.StoreDropReason(r.Err), 1, r.Subject)
 }
 
 // recordFailedCommit records that the publishes which e would have acknowledged were not committed. They are counted in
-// the drop statistics, and a trace shows traceText as the stream's error.
+// the drop statistics, and a trace shows traceText as the stream's error. The record has no sequence, because another message
+// may get it.
 func (s *Stream) recordFailedCommit(e *postCommitEffect, traceText string, why drops.Reason) {
 	e.traced.fail(traceText, why)
 	if e.numPublishes == 0 {
 		return
 	}
-	var subject []byte
+	m := droppedMessage{sender: e.sender, detail: traceText}
 	if e.record != nil {
-		subject = e.record.Subject
+		m.subject, m.header = e.record.Subject, e.record.Header
 	}
-	s.countDropped(why, int64(e.numPublishes), subject)
+	s.countDropped(why, int64(e.numPublishes), &m)
 }
 
-// countEvicted records in the drop statistics the messages that the stream's limits removed to make space for recs. A
-// message that was replaced by a newer message on the same subject is not counted.
-func (s *Stream) countEvicted(recs []store.Record) {
-	n, subject := 0, []byte(nil)
-	for i := range recs {
-		if r := &recs[i]; r.Evicted > 0 {
-			n, subject = n+r.Evicted, r.EvictedSubject
+// countGivenUp counts the message at seq as dropped, because it has reached a consumer's max_deliver.
+func (s *Stream) countGivenUp(seq uint64, consumer string, deliveries uint64) {
+	s.Env.Account.RecordDrops(drops.MaxDeliveries, 1, func() drops.Record {
+		m := droppedMessage{seq: seq, consumer: consumer, detail: fmt.Sprintf("after %d deliveries", deliveries)}
+		if deliveries == 1 {
+			m.detail = "after 1 delivery"
 		}
-	}
-	if n > 0 {
-		s.countDropped(drops.StreamLimits, int64(n), subject)
-	}
-}
-
-// countUndeliverable counts a message as dropped if the lifecycle event says that it has expired or reached a consumer's
-// max_deliver. Other events, such as acknowledgements, are not losses and are ignored.
-func (s *Stream) countUndeliverable(event string, seq uint64, consumer string) {
-	switch event {
-	case events.Expire:
-		s.Env.Account.RecordDrops(drops.Expired, 1, func() drops.Record { return s.buildDropExample(seq, "Stream", s.Name) })
-	case events.MaxDeliveries:
-		s.Env.Account.RecordDrops(drops.MaxDeliveries, 1, func() drops.Record { return s.buildDropExample(seq, "Consumer", s.Name+" > "+consumer) })
-	}
-}
-
-// buildDropExample describes the stored message at seq as an example for the drop statistics. The kind and name
-// arguments identify the stream or consumer that dropped it.
-func (s *Stream) buildDropExample(seq uint64, kind, name string) drops.Record {
-	x := drops.Record{To: &drops.Party{Kind: kind, Name: name}}
-	var m store.Record
-	if s.Messages.Load(seq, &m) == nil {
-		x.Subject = string(m.Subject)
-	}
-	return x
+		var rec store.Record
+		if s.Messages.Load(seq, &rec) == nil {
+			m.subject, m.header = rec.Subject, rec.Header
+		}
+		x := s.describeDrop(1, &m)
+		x.To = &drops.Party{Kind: "Consumer", Name: s.Name + " > " + consumer}
+		return x
+	})
 }
 
 // countInboxOverflow counts a message that arrives while the stream's inbox is full.

@@ -27,9 +27,10 @@ type postCommitEffect struct {
 	batchID      string         // id of an atomic batch
 	batchSize    int            // number of messages in the batch
 	traced       *tracedPublish // nil unless the message is traced
+	sender       *core.Conn     // on which the message has arrived, if known
 
 	message *outgoingMessage // the message to send, for effectMessage
-	record  *store.Record    // the stored message, for effectRepublish and for the effectStored of a single publish
+	record  *store.Record    // the stored message, for effectRepublish and for the effectStored of a publish or batch
 	fn      func(err error)  // if not nil, called with the result of the commit
 }
 
@@ -168,7 +169,7 @@ func (s *Stream) runPostCommitEffect(e *postCommitEffect, err error) {
 	switch {
 	case e.kind == effectRepublish && s.republish != nil:
 		if subj, header, payload := s.republish.apply(s.Name, e.record, e.seq); s.Env.Broker.SubjectGrewTooLong(e.record.Subject, subj) {
-			s.countDropped(drops.SubjectTooLong, 1, e.record.Subject)
+			s.countDropped(drops.SubjectTooLong, 1, &droppedMessage{subject: e.record.Subject, header: e.record.Header, seq: e.record.Seq, detail: "republish"})
 		} else if subj != nil {
 			s.sendNowWithIntent(s.outputIntent().ForConfiguredSubject(), subj, nil, nil, header, payload)
 			s.reportRepublish(e.record, subj)

@@ -67,7 +67,7 @@ func (s *Stream) expireMessage(seq uint64, reader *store.Filter, markerHeader []
 		}
 	}
 	s.TraceMessageAtSeq(events.Expire, seq, "", 0)
-	s.removeMessage(seq)
+	s.removeMessage(seq, s.findExpiryCause(seq, reader))
 	if sub.Last != seq {
 		return
 	}
@@ -80,6 +80,20 @@ func (s *Stream) expireMessage(seq uint64, reader *store.Filter, markerHeader []
 		// Roll up the older messages now, or one of them could expire as the subject's last and leave a second marker.
 		s.appendAcceptedMessages()
 	}
+}
+
+// findExpiryCause returns which has ended first for an expired message: its TTL or the stream's max_age.
+func (s *Stream) findExpiryCause(seq uint64, reader *store.Filter) store.RemovalCause {
+	c := s.Config()
+	if c.MaxAge <= 0 {
+		return store.CauseTTL
+	}
+	if c.AllowMsgTTL {
+		if at, err := s.Messages.Next(reader, seq, &s.scratch); err == nil && at == seq && s.scratch.TTL > 0 && s.scratch.TTL <= c.MaxAge {
+			return store.CauseTTL
+		}
+	}
+	return store.CauseMaxAge
 }
 
 // setExpiryTimer makes sure that the expiry timer fires within max_age.

@@ -148,8 +148,9 @@ func (s *Stream) advanceFastBatch(p *incomingMessage, b *fastBatch, r *headers.F
 	s.respondWhenDurable(p, `{"type":"gap","last_seq":`+strconv.FormatUint(expected, 10)+`,"seq":`+strconv.FormatUint(next, 10)+`}`)
 	if r.FailOnGap || next < expected {
 		if r.Op != headers.FastPing && r.Op != headers.FastEnd {
-			s.countDropped(drops.StreamRefused, 1, p.subject)
-			s.queueTraceOutcome(p, trace.Outcome{Error: "message of a fast batch is out of order", Drop: drops.StreamRefused.String()})
+			const text = "message of a fast batch is out of order"
+			s.countDroppedPublish(drops.StreamRefused, p, 0, text)
+			s.queueTraceOutcome(p, trace.Outcome{Error: text, Drop: drops.StreamRefused.String()})
 		}
 		s.endFastBatch(p, b)
 		return false
@@ -181,7 +182,7 @@ func (s *Stream) storeFastMessage(p *incomingMessage, b *fastBatch, r *headers.F
 	case why == nil:
 		b.lastStreamSeq = seq
 	case why.err == nil: // a duplicate is no failure: the stream has the message
-		s.countRefused(p, nil)
+		s.countRefused(p, why)
 		s.queueTraceOutcome(p, why.outcome(why.traceText))
 	default:
 		s.refuseFastMessage(p, b, r, why)
@@ -210,7 +211,7 @@ func (s *Stream) advanceFastAck(b *fastBatch, r *headers.FastBatchReply) bool {
 // refuseFastMessage reports to the publisher that a message was not stored.
 func (s *Stream) refuseFastMessage(p *incomingMessage, b *fastBatch, r *headers.FastBatchReply, why *publishRefusal) {
 	if p.item != nil { // p.item is nil if the store refused the message; that drop is already counted
-		s.countRefused(p, why.err)
+		s.countRefused(p, why)
 	}
 	if r.FailOnGap && r.Seq == 1 {
 		s.closeFastBatch(b)

@@ -43,7 +43,7 @@ func (sm *StateMachine) DropQueuedPublishes() {
 // dropForLackOfLeader drops a publish that this replica must not store. The client retries.
 func (s *Stream) dropForLackOfLeader(it *inboxItem) {
 	if it.traced == nil || !it.traced.recorder.Only() {
-		s.countDropped(drops.StreamNoLeader, 1, it.subject)
+		s.countDropped(drops.StreamNoLeader, 1, &droppedMessage{subject: it.subject, header: it.header, sender: it.sender})
 	}
 	s.queueTraceOutcome(&incomingMessage{item: it}, trace.Outcome{Error: ErrNotLeader.Error(), Drop: drops.StreamNoLeader.String()})
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -34,6 +35,7 @@ type inboxItem struct {
 	isResponse bool
 
 	traced *tracedPublish // nil unless the item is a traced publish
+	sender *core.Conn     // on which a publish has arrived, if known; for the record of its drop
 }
 
 // size returns how many bytes the item occupies in the inbox's chunks.

@@ -38,7 +38,9 @@ type leaderState struct {
 	newRollups        []*longRemoval // those that the store has left unfinished in the current append
 	removalRetryTimer clock.Timer    // finishes them after a failed commit
 
-	removalHistory removalHistory // why the latest messages were removed
+	removalHistory   removalHistory        // why the latest messages were removed
+	removalRequester *api.RemovalRequester // see AttributeRemovals
+	unhandled        unhandledSet          // reusable; the consumers that had yet to handle the message of which they are being notified
 
 	writeOrder writeOrder // only for the streams of MQTT
 
@@ -99,6 +101,7 @@ func (s *Stream) initLeaderState() {
 	s.flushTimer.Fire = func(int64) { s.flushFileStore() }
 	s.expiryTimer.Fire = func(int64) { s.expireMessages() }
 	s.scheduleReloadTimer.Fire = func(int64) { s.appendAcceptedMessages(); s.schedulesChanged = true; s.reloadSchedules() }
+	s.removals.KeepsDetails = true
 	s.Messages.SetRemovalList(&s.removals)
 	s.enableRollupSteps()
 	state := s.Messages.State()

@@ -46,7 +46,7 @@ type pendingAck struct {
 // receivePublish is the subscription handler for the stream's subjects. It runs on the publisher's goroutine and only
 // copies the message into the inbox. [T-39]
 func (s *Stream) receivePublish(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-	it := inboxItem{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
+	it := inboxItem{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload(), sender: p.Conn()}
 	if m.HdrLen > 0 && protocol.IsMQTTHousekeeping(m.Subject) && !s.acceptsMQTTDomain(&it) {
 		return false
 	}
@@ -140,7 +140,7 @@ func (s *Stream) acceptOrRefuse(p *incomingMessage) {
 
 // refusePublish queues the response to a message that is not stored: an error, or the acknowledgement of a duplicate.
 func (s *Stream) refusePublish(p *incomingMessage, why *publishRefusal) {
-	s.countRefused(p, why.err)
+	s.countRefused(p, why)
 	e := postCommitEffect{kind: effectRefused, err: why.err, seq: why.seq}
 	text := why.traceText
 	if why.err == nil {
@@ -184,13 +184,13 @@ func (s *Stream) queueTraceOutcome(p *incomingMessage, o trace.Outcome) {
 // storing it. [J-27]
 func (s *Stream) skipWithoutInterest(p *incomingMessage) {
 	s.appendAcceptedMessages()
-	s.countNoInterest(p)
+	s.countDroppedPublish(drops.StreamNoInterest, p, s.lastSeq+1, "")
 	s.mustCommit = true
 	switch p.rollup { // a rollup applies even though the message is not stored
 	case store.RollupSubject, store.RollupMatching:
-		_, _ = s.Purge(store.Purge{Filter: string(p.subject)}) // the commit reports any error
+		_, _ = s.purge(store.Purge{Filter: string(p.subject)}, store.CauseRollup) // the commit reports any error
 	case store.RollupAll:
-		_, _ = s.Purge(store.Purge{}) // the commit reports any error
+		_, _ = s.purge(store.Purge{}, store.CauseRollup) // the commit reports any error
 	}
 	s.lastSeq++
 	s.skipTo(s.lastSeq + 1)
@@ -283,7 +283,8 @@ func (s *Stream) queueAppendResponse(r *store.Record, o *pendingAck, err error) 
 		r.Err = err
 	}
 	if r.Err != nil {
-		s.countStoreRefusal(r, o)
+		refusal := storeErrorToAPI(r.Err)
+		s.countStoreRefusal(r, o, refusal.Description)
 		if o.msgID != "" {
 			s.dedupe.remove(o.msgID)
 		}
@@ -291,7 +292,7 @@ func (s *Stream) queueAppendResponse(r *store.Record, o *pendingAck, err error) 
 			s.Env.Host.RecordRefusedWrite(r.Err)
 		}
 		p := incomingMessage{reply: o.reply, item: o.item}
-		s.queueReply(&p, &postCommitEffect{kind: effectRefused, err: storeErrorToAPI(r.Err)}, trace.Outcome{
+		s.queueReply(&p, &postCommitEffect{kind: effectRefused, err: refusal}, trace.Outcome{
 			Subject: string(r.Subject), Error: r.Err.Error(), Drop: events.StoreDropReason(r.Err).String(),
 		})
 		return
@@ -302,7 +303,7 @@ func (s *Stream) queueAppendResponse(r *store.Record, o *pendingAck, err error) 
 	}
 	e := postCommitEffect{kind: effectStored, seq: r.Seq, counterValue: o.counterValue}
 	if o.item != nil {
-		e.numPublishes, e.record = 1, r
+		e.numPublishes, e.record, e.sender = 1, r, o.item.sender
 	}
 	if o.item != nil && o.item.traced != nil {
 		e.traced = o.item.traced

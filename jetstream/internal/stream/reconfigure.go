@@ -77,7 +77,7 @@ func (s *Stream) DeleteMsg(seq uint64, erase bool) *api.Error {
 		return api.ErrStreamMsgDeleteFailed.With("stream store EOF")
 	}
 	s.TraceMessageAtSeq(events.Delete, seq, "", 0)
-	found, err := s.storeForWrite().Remove(seq, erase)
+	found, err := s.storeForRemoval(store.CauseDelete).Remove(seq, erase)
 	s.notifyRemoved()
 	if err != nil && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, store.ErrDeleted) {
 		return api.ErrStreamMsgDeleteFailed.With(err)

@@ -20,6 +20,7 @@ import (
 
 // ResumeAfterRecovery restarts expiry, schedules and delivery after recovery. Call it on the stream's goroutine.
 func (s *Stream) ResumeAfterRecovery() {
+	s.notifyRemoved() // a new leader has just enforced the limits
 	s.ensureScheduleIndex()
 	s.resumeRemovals()
 	if s.lostMemoryConsumers && s.Config().Retention == api.InterestRetention {

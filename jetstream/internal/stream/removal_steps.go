@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/layout"
@@ -54,6 +55,20 @@ type longRemoval struct {
 	nextSubject   uint32
 	isResumed     bool         // the removal was found in the store
 	result        *PurgeResult // nil unless a request waits for the purge
+
+	requester *api.RemovalRequester // who has asked for the purge; nil if it is resumed
+}
+
+// cause returns the cause of the removals that the stream makes for r. Those for limits are made by the store.
+func (r *longRemoval) cause() store.RemovalCause {
+	switch r.kind {
+	case removePurged:
+		return store.CausePurge
+	case removeRolledUp:
+		return store.CauseRollup
+	default:
+		return store.CauseAck
+	}
 }
 
 // stateName returns the name of the internal consumer whose state describes the removal. Its delivered consumer
@@ -171,7 +186,7 @@ func (s *Stream) drainRemovals() {
 func (s *Stream) FinishRemovals() {
 	for len(s.longRemovals) > 0 {
 		if r := s.longRemovals[0]; r.kind == removePurged {
-			s.purgeBefore(r.endSeq, r.filter) // this logs the filter instead of each message
+			s.purgeBefore(r, r.endSeq, r.filter) // this logs the filter instead of each message
 			r.nextSeq = r.endSeq
 		}
 		s.runRemovalStep()
@@ -192,7 +207,7 @@ func (s *Stream) runRemovalStep() {
 	default:
 		done = s.removeMatching(r)
 	}
-	s.notifyRemoved()
+	s.AttributeRemovals(r.requester, s.notifyRemoved)
 	// Each step is an entry of its own, so that the followers work in steps too.
 	s.mustCommit = s.mustCommit || done || (s.hasStagedChanges && s.isReplicated())
 	if !done {
@@ -231,7 +246,7 @@ func (s *Stream) removeMatching(r *longRemoval) (done bool) {
 		}
 		size += len(m.Header) + len(m.Payload)
 		if r.kind == removePurged || s.isUnneeded(r.kind, seq, m.Subject) {
-			s.removeMessage(seq)
+			s.removeMessage(seq, r.cause())
 		}
 	}
 	return false
@@ -249,8 +264,7 @@ func (s *Stream) settleSubject(subj string) {
 		switch {
 		case r.kind == removeOverLimit || !subject.Valid(subj) || !subject.Overlaps(subj, r.filter):
 		case (r.kind == removePurged || r.kind == removeRolledUp) && subject.IsSubset(subj, r.filter):
-			s.purgeBefore(r.endSeq, subj)
-			s.notifyRemoved()
+			s.purgeBefore(r, r.endSeq, subj)
 		default:
 			s.FinishRemovals()
 			return

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -45,6 +46,32 @@ func (u *unhandledSet) add(name string, state api.UnhandledState, seqs store.Seq
 	}
 	e := unhandledEntry{api.UnhandledConsumer{Name: name, State: state}, seqs}
 	u.entries, u.hash = append(u.entries, e), u.hash+maphash.Comparable(unhandledSeed, e)
+}
+
+// addPosition adds the ranges within bounds that c has yet to handle.
+func (u *unhandledSet) addPosition(c *consumer.Consumer, bounds store.SeqRange) {
+	if first, state := c.FirstWaitingSeq(); state != "" && first <= bounds.Last {
+		u.add(c.Name(), state, store.SeqRange{First: first, Last: bounds.Last})
+	}
+	var run store.SeqRange
+	for p := range c.State().EachPending {
+		if p.StreamSeq > bounds.Last || u.isIncomplete {
+			break
+		}
+		switch {
+		case p.StreamSeq < bounds.First:
+		case run.First == 0:
+			run = store.SeqRange{First: p.StreamSeq, Last: p.StreamSeq}
+		case p.StreamSeq == run.Last+1:
+			run.Last++
+		default:
+			u.add(c.Name(), api.UnhandledUnacknowledged, run)
+			run = store.SeqRange{First: p.StreamSeq, Last: p.StreamSeq}
+		}
+	}
+	if run.First != 0 {
+		u.add(c.Name(), api.UnhandledUnacknowledged, run)
+	}
 }
 
 // unhandledSets stores the sets of a removalLog in a ring, in which new sets overwrite the oldest. A consumer that is stuck makes

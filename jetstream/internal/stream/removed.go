@@ -2,8 +2,10 @@ package stream
 
 import (
 	"errors"
+	"math"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -14,17 +16,27 @@ import (
 // The store adds each removal to leaderState.removals. Code that changes the store must call notifyRemoved before a consumer
 // counts its messages again, or the consumer would subtract the removals from a count that lacks them already.
 
-// notifyRemoved tells the consumers about the messages that the store has removed since the last call.
+// notifyRemoved tells the consumers about the messages that the store has removed since the last call. It also records them in
+// the removalHistory, and counts those as dropped that a consumer has lost.
 func (s *Stream) notifyRemoved() {
-	for r := range s.removals.All() {
-		if s.hasManyConsumers() && subject.ValidLiteral(r.Subject) {
-			s.notifyMatchingConsumers(r)
-			continue
+	var losses lossBatch
+	for i := range s.removals.Len() {
+		m := s.removals.At(i)
+		s.unhandled.reset()
+		if s.hasManyConsumers() && subject.ValidLiteral(m.Subject) {
+			s.notifyMatchingConsumers(m.Removal)
+		} else {
+			for _, c := range s.consumers {
+				s.notifyConsumer(c, m.Removal)
+			}
 		}
-		for _, c := range s.consumers {
-			c.UpdateAfterRemoval(r)
-		}
+		s.removalHistory.add(m.Cause, store.SeqSpan{First: m.Seq, Last: m.Seq}, s.clock.Now(), s.removalRequester, &s.unhandled)
+		s.countIfLost(&losses, &m)
 	}
+	if spans := s.removals.Spans(); len(spans) > 0 {
+		s.recordRemovedSpans(spans, &losses)
+	}
+	s.flushLosses(&losses)
 	if lastSeq, purged := s.removals.Unlisted(); lastSeq > 0 {
 		firstSeq := s.Messages.State().FirstSeq
 		for _, c := range s.consumers {
@@ -34,10 +46,50 @@ func (s *Stream) notifyRemoved() {
 	s.removals.Clear()
 }
 
+// notifyConsumer passes a removal to c, and adds c to s.unhandled if it had yet to handle the message.
+func (s *Stream) notifyConsumer(c *consumer.Consumer, r store.Removal) {
+	if state := c.UpdateAfterRemoval(r); state != "" {
+		s.unhandled.add(c.Name(), state, store.SeqRange{Last: math.MaxUint64})
+	}
+}
+
+// recordRemovedSpans records the removals that the store has not listed one by one. Call it before the consumers learn of them.
+func (s *Stream) recordRemovedSpans(spans []store.RemovedSpan, losses *lossBatch) {
+	bounds := store.SeqRange{First: math.MaxUint64}
+	for i := range spans {
+		bounds = store.SeqRange{First: min(bounds.First, spans[i].First), Last: max(bounds.Last, spans[i].Last)}
+	}
+	s.unhandled.reset()
+	for _, c := range s.consumers {
+		s.unhandled.addPosition(c, bounds)
+	}
+	for i := range spans {
+		span := &spans[i]
+		s.removalHistory.add(span.Cause, span.SeqSpan, s.clock.Now(), s.removalRequester, &s.unhandled)
+		if !span.Cause.IsLimit() || len(s.unhandled.entries) == 0 {
+			continue
+		}
+		for seq := span.First; seq <= span.Last; seq++ {
+			if span.Contains(seq) {
+				s.countIfLost(losses, &store.RemovedMessage{Removal: store.Removal{Seq: seq}, Cause: span.Cause})
+			}
+		}
+	}
+}
+
+// AttributeRemovals calls remove, and records requester, which may be nil, for the purges and deletes that it starts. Call it on the
+// stream's goroutine. [I-22]
+func (s *Stream) AttributeRemovals(requester *api.RemovalRequester, remove func()) {
+	previous := s.removalRequester
+	s.removalRequester = requester
+	remove()
+	s.removalRequester = previous
+}
+
 // notifyMatchingConsumers passes a removal to the consumers that it may concern.
 func (s *Stream) notifyMatchingConsumers(r store.Removal) {
 	for _, c := range s.consumersByFilter.Match(r.Subject).Plain {
-		c.UpdateAfterRemoval(r)
+		s.notifyConsumer(c, r)
 	}
 	if r.Seq > s.inherited.lastSeq {
 		return
@@ -46,7 +98,7 @@ func (s *Stream) notifyMatchingConsumers(r store.Removal) {
 		if !c.HasUnackedUpTo(lastSeq) {
 			delete(s.inherited.lastSeqs, c)
 		} else if r.Seq <= lastSeq {
-			c.UpdateAfterRemoval(r)
+			s.notifyConsumer(c, r)
 		}
 	}
 }
@@ -70,12 +122,16 @@ func (d *inheritedDeliveries) add(c *consumer.Consumer) {
 	d.lastSeqs[c], d.lastSeq = lastSeq, max(d.lastSeq, lastSeq)
 }
 
-// removeUnneededMessage removes a message that no consumer needs, so that none has to be notified.
-func (s *Stream) removeUnneededMessage(seq uint64) {
-	enabled := s.removals.Enabled
-	s.removals.Enabled = false
-	s.removeMessage(seq)
-	s.removals.Enabled = enabled
+// removeUnneededMessage removes a message that no consumer needs, so that none has to be notified. The cause is
+// store.CauseUnknown if no consumer ever needed it, as for a message that is not stored for lack of interest.
+func (s *Stream) removeUnneededMessage(seq uint64, cause store.RemovalCause) {
+	l := &s.removals
+	enabled, keepsDetails := l.Enabled, l.KeepsDetails
+	l.Enabled, l.KeepsDetails = false, false
+	if s.removeMessage(seq, cause) {
+		s.removalHistory.add(cause, store.SeqSpan{First: seq, Last: seq}, s.clock.Now(), nil, nil)
+	}
+	l.Enabled, l.KeepsDetails = enabled, keepsDetails
 }
 
 // notifyRemovedByAppend tells the consumers which messages were removed when recs were appended. An append removes messages

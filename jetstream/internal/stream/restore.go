@@ -128,6 +128,7 @@ func (s *Stream) EndRestore(lastSeq uint64) error {
 	if err := s.storeForWrite().SetLimits(layout.LimitsOf(s.Config())); err != nil {
 		return err
 	}
+	s.forgetRemovals()
 	s.lastSeq = s.Messages.State().LastSeq
 	s.lastCommittedSeq = s.lastSeq
 	return nil

@@ -51,7 +51,7 @@ func (s *Stream) RemoveMessageIfUnneeded(by *consumer.Consumer, seq uint64, subj
 			return
 		}
 	}
-	s.removeUnneededMessage(seq)
+	s.removeUnneededMessage(seq, store.CauseAck)
 }
 
 // removeBeforeConsumerStart removes newly appended messages from an interest stream if they precede the start sequence
@@ -62,7 +62,7 @@ func (s *Stream) removeBeforeConsumerStart(recs []store.Record) {
 	}
 	for i := range recs {
 		if r := &recs[i]; r.Err == nil && !s.isMessageNeeded(r.Seq, r.Subject) {
-			s.removeUnneededMessage(r.Seq)
+			s.removeUnneededMessage(r.Seq, store.CauseUnknown)
 		}
 	}
 }

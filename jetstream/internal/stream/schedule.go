@@ -136,7 +136,7 @@ func (s *Stream) updateSchedules(r *store.Record) {
 // which then notifies the consumers of the removal.
 func (s *Stream) endSchedule(subj string) {
 	s.stopSchedule(subj)
-	_, _ = s.storeForWrite().Purge(store.Purge{Filter: subj}) // the commit reports any error
+	_, _ = s.storeForRemoval(store.CausePurge).Purge(store.Purge{Filter: subj}) // the commit reports any error
 }
 
 // stopSchedule stops the schedule on a subject, if there is one, and removes its stored firing time. It does not
@@ -288,7 +288,7 @@ func (s *Stream) fireSchedule(sc *schedule) {
 		s.acceptPublish(&p)
 		s.appendAcceptedMessages()
 	} else if !next.IsZero() {
-		s.countRefused(&p, why)
+		s.countRefused(&p, &publishRefusal{err: why})
 	}
 }
 

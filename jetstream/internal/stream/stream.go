@@ -359,11 +359,18 @@ func (s *Stream) runTurn() {
 			size = 0
 		}
 		s.handleInboxItem(it)
+		if len(s.recs)-s.numAppended >= maxAppendedAtOnce && s.removals.Enabled {
+			s.appendAcceptedMessages()
+		}
 	}
 	s.clock.FireDueTimers()
 	s.storeQueuedSourceMessages()
 	s.commitTurn()
 }
+
+// maxAppendedAtOnce keeps the messages that a full stream removes for one append within the store.RemovalList, so that their
+// subjects are known.
+const maxAppendedAtOnce = store.MaxListedRemovals / 2
 
 // maxCommitBytes is the approximate maximum size of one commit. The limit saves memory: a commit copies its messages,
 // and the inbox can grow very large if the disk is slow.
@@ -465,6 +472,7 @@ func (s *Stream) releaseIdleMemory() {
 	var quiet bool
 	if s.input, quiet = s.inbox.shrink(s.reusableTurnInput()); quiet && len(s.effects) == 0 {
 		s.recs, s.pendingAcks, s.effects, s.spareBuffers, s.scratch = nil, nil, nil, nil, store.Record{}
+		s.removals.FreeMemory()
 		s.publisher.EndBatchAndFreeBuffers()
 	}
 }

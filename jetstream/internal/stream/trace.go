@@ -98,7 +98,9 @@ func (s *Stream) lifecyclePublisher() *events.LifecyclePublisher {
 // TraceMessageAtSeq is like TraceMessage, but loads the message by its sequence. It reports the event after the stream's next
 // commit.
 func (s *Stream) TraceMessageAtSeq(typ string, seq uint64, consumer string, deliveries uint64) {
-	s.countUndeliverable(typ, seq, consumer)
+	if typ == events.MaxDeliveries {
+		s.countGivenUp(seq, consumer, deliveries)
+	}
 	if !s.Env.TraceLifecycle {
 		return
 	}

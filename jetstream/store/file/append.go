@@ -158,6 +158,7 @@ func (s *Store) appendLocked(r *store.Record) error {
 	if r.Rollup != store.RollupNone {
 		s.rollupLocked(r)
 	}
+	s.removals.SetCause(store.CauseMaxMsgsPerSubject)
 	s.enforceSubjectLimitLocked(r.Subject)
 	r.Evicted, r.EvictedSubject = s.enforceLimitsLocked()
 	return nil

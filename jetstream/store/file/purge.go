@@ -213,6 +213,9 @@ func (s *Store) dropBelowLocked(below uint64) {
 
 // dropAllLocked removes all messages without reading any of them.
 func (s *Store) dropAllLocked() {
+	for _, g := range s.segs {
+		s.listSegmentLocked(g, s.totals.Messages)
+	}
 	s.removals.AddUnlisted(s.nextSeq - 1)
 	s.subjects.Reset()
 	s.ttls = nil
@@ -265,6 +268,7 @@ func (s *Store) dropSegmentLocked(g *segment) bool {
 			e.First, e.FirstStale = max(e.First, g.lastSeq+1), true
 		}
 	}
+	s.listSegmentLocked(g, g.numLive)
 	s.removals.AddUnlisted(g.lastSeq)
 	s.totals.Messages -= g.numLive
 	s.totals.Bytes -= g.accountedBytes

@@ -22,7 +22,8 @@ type messageInfo struct {
 	time           int64
 	ttl            time.Duration
 
-	hasHeader bool // the message has headers; also false if that is unknown
+	hasHeader bool   // the message has headers; also false if that is unknown
+	header    []byte // nil if the message was not read; valid until the next use of Store.scratchRecord
 }
 
 // readMessageInfoLocked reads a live message and returns the information needed to remove it. It may read from disk
@@ -104,7 +105,7 @@ func (s *Store) messageInfoLocked(g *segment, frame format.Frame, off int64) (me
 	// Add the subject to the table if necessary, so that a rebuilt index can list it even if all its messages have
 	// been removed.
 	f.subjectID = s.subjects.Intern(m.Subject)
-	f.seq, f.time, f.ttl, f.hasHeader = m.Seq, m.Time, m.TTL, len(m.Header) > 0
+	f.seq, f.time, f.ttl, f.hasHeader, f.header = m.Seq, m.Time, m.TTL, len(m.Header) > 0, m.Header
 	f.accountedBytes = store.FileMsgBytes(len(m.Subject), len(m.Header), len(m.Payload))
 	return f, nil
 }
@@ -249,13 +250,11 @@ func (s *Store) removeLocked(seq uint64, alreadyLogged bool) (messageInfo, error
 
 // listAndRemoveLocked removes one message from the in-memory state, and adds it to the stream's store.RemovalList.
 func (s *Store) listAndRemoveLocked(seq uint64, f *messageInfo) {
+	var name []byte
 	if s.removals.IsEnabled() {
-		var name []byte
-		if f.subjectID != subjects.None {
-			name = s.subjects.Name(f.subjectID)
-		}
-		s.removals.Add(seq, name)
+		name = s.subjectName(f.subjectID)
 	}
+	s.removals.AddWithHeader(seq, name, f.header)
 	s.removeFromStateLocked(seq, f)
 }
 
@@ -280,6 +279,7 @@ func (s *Store) removeFirstMessageLocked() (subjects.ID, bool) {
 // messages and the subject of the last one.
 func (s *Store) enforceLimitsLocked() (removed int, subject []byte) {
 	for s.limits.Exceeded(s.accountedTotalsLocked()) {
+		s.removals.SetCause(s.limits.ExceededCause(s.accountedTotalsLocked()))
 		id, ok := s.removeFirstMessageLocked()
 		if !ok {
 			break
@@ -324,6 +324,7 @@ func (s *Store) TrimSubjects(maxMsgs uint64, from uint32, budget int) (next uint
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.removals.SetCause(store.CauseMaxMsgsPerSubject)
 	return s.subjects.Trim(maxMsgs, from, budget, s.trimSubjectLocked)
 }
 
@@ -395,6 +396,7 @@ func (s *Store) SetLimits(l store.Limits) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l.MaxMsgsPerSubject > 0 {
+		s.removals.SetCause(store.CauseMaxMsgsPerSubject)
 		for id := range subjects.ID(s.subjects.Len()) {
 			s.trimSubjectLocked(id, uint64(l.MaxMsgsPerSubject))
 		}

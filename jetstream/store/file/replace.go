@@ -38,6 +38,9 @@ func (s *Store) addReplacingLocked(r *store.Record, off, frameBytes int64, size 
 	s.addMessageLocked(s.active, r, off, frameBytes, size)
 	isRollup := r.Rollup == store.RollupSubject
 	s.removals.SetPurging(isRollup)
+	if s.removals.SetCause(store.CauseMaxMsgsPerSubject); isRollup {
+		s.removals.SetCause(store.CauseRollup)
+	}
 	switch {
 	case isKnown && isRollup:
 		s.stageRollupLocked(r.Subject, r.Seq)

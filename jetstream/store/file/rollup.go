@@ -80,6 +80,7 @@ func (s *Store) findUnfinishedRollupLocked(filter string) int {
 // runRollupStepLocked runs a step of the ith unfinished rollup, and reports whether that was its last.
 func (s *Store) runRollupStepLocked(i int) (done bool) {
 	r := s.unfinishedRollups[i]
+	s.removals.SetCause(store.CauseRollup)
 	s.removals.SetPurging(true)
 	defer s.removals.SetPurging(false)
 	if !r.cursor.match.MatchSome(&s.subjects) || !s.removeInOrderLocked(&r.orderedRemoval, s.countMessagesPerRollupStepLocked()) {
@@ -123,6 +124,7 @@ func (s *Store) dropAllForRollupLocked() {
 	if s.totals.Messages < minPurgeInOrder {
 		return
 	}
+	s.removals.SetCause(store.CauseRollup)
 	s.removals.SetPurging(true)
 	s.stopReportingLostRangeLocked(1, s.nextSeq-1)
 	s.dropAllLocked()
@@ -131,6 +133,7 @@ func (s *Store) dropAllForRollupLocked() {
 
 // rollupLocked performs the rollup of the message that was just added.
 func (s *Store) rollupLocked(r *store.Record) {
+	s.removals.SetCause(store.CauseRollup)
 	s.removals.SetPurging(true)
 	switch r.Rollup {
 	case store.RollupSubject:

@@ -163,6 +163,7 @@ func (s *Store) append(r *store.Record) error {
 		r.Seq = s.next
 	}
 	if r.Rollup == store.RollupAll && s.totals.Messages >= minRemoveAll {
+		s.removals.SetCause(store.CauseRollup)
 		s.removals.SetPurging(true)
 		s.removeAll()
 	}
@@ -190,6 +191,7 @@ func (s *Store) append(r *store.Record) error {
 	if e := r.Expires(); e != 0 {
 		s.ttls.Add(e, r.Seq)
 	}
+	s.removals.SetCause(store.CauseRollup)
 	s.removals.SetPurging(true)
 	switch r.Rollup {
 	case store.RollupSubject:
@@ -213,7 +215,7 @@ func (s *Store) remove(seq uint64) bool {
 	if m == nil {
 		return false
 	}
-	s.removals.Add(seq, m.data[:m.subjectLen])
+	s.removals.AddWithHeader(seq, m.data[:m.subjectLen], m.data[m.subjectLen:][:m.headerLen])
 	s.totals.Messages--
 	s.totals.Bytes -= m.size()
 	p := &s.seqsBySubject[m.subjectID]
@@ -284,6 +286,7 @@ func (s *Store) nextBlockStart(seq uint64) uint64 {
 // removed, and the subject of the last removed message.
 func (s *Store) enforceLimits() (removed int, subject []byte) {
 	for s.limits.Exceeded(s.totals) {
+		s.removals.SetCause(s.limits.ExceededCause(s.totals))
 		if m := s.messageAt(s.firstLiveSeq); m != nil {
 			subject = s.subjectTable.Name(m.subjectID)
 		}
@@ -303,6 +306,7 @@ func (s *Store) enforceSubjectLimit(id subjects.ID) {
 
 // trimSubject removes the oldest messages of a subject until at most maxMsgs remain.
 func (s *Store) trimSubject(id subjects.ID, maxMsgs uint64) {
+	s.removals.SetCause(store.CauseMaxMsgsPerSubject)
 	for s.subjectTable.Entry(id).Messages > maxMsgs {
 		s.remove(s.subjectTable.Entry(id).First)
 	}

@@ -37,10 +37,40 @@ const minRemoveAll = 4096
 
 // removeAll removes all messages without visiting them.
 func (s *Store) removeAll() {
+	s.listAll()
 	s.removals.AddUnlisted(s.next - 1)
 	s.subjectTable.Reset()
 	s.blocks, s.seqsBySubject, s.ttls = map[uint64]*block{}, nil, nil
 	s.totals, s.firstLiveSeq = store.Totals{}, s.next
+}
+
+// listAll adds all messages to the store.RemovalList.
+func (s *Store) listAll() {
+	if !s.removals.IsKeepingDetails() {
+		return
+	}
+	listsEach := s.removals.WantsEach(s.totals.Messages)
+	for _, number := range slices.Sorted(maps.Keys(s.blocks)) {
+		b, base := s.blocks[number], number*messagesPerBlock
+		for i := uint64(0); i < messagesPerBlock; i++ {
+			m, first := &b.msgs[i], i
+			switch {
+			case m.data == nil:
+				continue
+			case listsEach:
+				s.removals.Add(base+i, m.data[:m.subjectLen])
+				continue
+			case b.numLive == messagesPerBlock:
+				i = messagesPerBlock - 1
+			}
+			for i+1 < messagesPerBlock && b.msgs[i+1].data != nil {
+				i++
+			}
+			if !s.removals.AddRange(base+first, base+i) {
+				return
+			}
+		}
+	}
 }
 
 // PurgeBound implements store.Stream.

@@ -72,7 +72,7 @@ func (r *Runner) randomRecord() store.Record {
 
 // Step performs one random operation, and returns an error if the results of the store and the model differ.
 func (r *Runner) Step() error {
-	before, nextSeq, removals := slices.Clone(r.Model.Msgs), r.Model.Next, &store.RemovalList{Enabled: true}
+	before, nextSeq, removals := slices.Clone(r.Model.Msgs), r.Model.Next, &store.RemovalList{Enabled: r.Model.Next%4 != 0, KeepsDetails: true}
 	r.Stream.SetRemovalList(removals)
 	defer r.Stream.SetRemovalList(nil)
 	if err := r.runRandomOperation(); err != nil {
@@ -85,20 +85,32 @@ func (r *Runner) Step() error {
 			listed[m.Seq] = string(m.Subject)
 		}
 	}
+	// Those that it does not list must be in its spans.
+	inSpans := map[uint64]bool{}
+	for _, span := range removals.Spans() {
+		for seq := span.First; seq <= span.Last && seq < nextSeq; seq++ {
+			if span.Contains(seq) {
+				inSpans[seq] = true
+			}
+		}
+	}
 	after := r.Model.Msgs
-	lastUnlisted, _ := removals.Unlisted()
 	for _, m := range before {
 		if len(after) > 0 && after[0].Seq == m.Seq {
 			after = after[1:]
 			continue
 		}
-		if listed[m.Seq] != m.Subject && m.Seq > lastUnlisted {
-			return fmt.Errorf("the removal of message %d on %s is listed with the subject %q", m.Seq, m.Subject, listed[m.Seq])
+		if subj, isListed := listed[m.Seq]; isListed == inSpans[m.Seq] || (isListed && subj != m.Subject) {
+			return fmt.Errorf("the removal of message %d on %s is listed with the subject %q; in a span: %v", m.Seq, m.Subject, subj, inSpans[m.Seq])
+		}
+		if lastUnlisted, _ := removals.Unlisted(); removals.Enabled && inSpans[m.Seq] && m.Seq > lastUnlisted {
+			return fmt.Errorf("the removal of message %d is not listed, but only those up to %d may be", m.Seq, lastUnlisted)
 		}
 		delete(listed, m.Seq)
+		delete(inSpans, m.Seq)
 	}
-	if len(listed) > 0 {
-		return fmt.Errorf("listed as removed, but not removed: %v", listed)
+	if len(listed)+len(inSpans) > 0 {
+		return fmt.Errorf("listed as removed, but not removed: %v %v", listed, inSpans)
 	}
 	return nil
 }

@@ -1,0 +1,84 @@
+package stream
+
+// This file is on the hot path of message handling.
+//
+// Retention is no loss: a message that a limit removes counts as dropped only if a consumer had yet to handle it. Only the leader
+// has consumers, so a cluster counts it once. [I-33]
+
+import (
+	"strings"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// lossBatch holds lost messages that are not counted yet. Each loss gets a record of its own until the history of drops declines
+// one. The rest of the removal is then counted at once, so that a flood of evictions costs little.
+type lossBatch struct {
+	n          int64
+	last       store.RemovedMessage
+	consumer   string // has lost the last message
+	isDeclined bool
+}
+
+// countIfLost counts m as dropped if a limit has removed it, and a consumer in s.unhandled has thereby lost it.
+func (s *Stream) countIfLost(b *lossBatch, m *store.RemovedMessage) {
+	if !m.Cause.IsLimit() {
+		return
+	}
+	for i := range s.unhandled.entries {
+		e := &s.unhandled.entries[i]
+		if m.Seq < e.First || m.Seq > e.Last || e.State == api.UnhandledIfMatching ||
+			(m.Cause == store.CauseMaxMsgsPerSubject && s.needsOnlyLatestValues(e.Name)) {
+			continue
+		}
+		if m.Cause != b.last.Cause {
+			s.flushLosses(b)
+		}
+		b.n, b.last, b.consumer = b.n+1, *m, e.Name
+		if !b.isDeclined {
+			s.flushLosses(b)
+		}
+		return
+	}
+}
+
+// needsOnlyLatestValues reports whether the named consumer watches or copies a key-value bucket or the state of MQTT. Such a
+// consumer loses nothing if it gets a newer value in place of an older one.
+func (s *Stream) needsOnlyLatestValues(name string) bool {
+	if !strings.HasPrefix(s.Name, "KV_") && !strings.HasPrefix(s.Name, "$MQTT_") {
+		return false
+	}
+	c := s.consumers[name]
+	return c == nil || c.Config().AckPolicy == api.AckNone || consumer.IsForMirrorOrSource(c.Config())
+}
+
+// flushLosses counts the messages of b as dropped.
+func (s *Stream) flushLosses(b *lossBatch) {
+	if b.n == 0 {
+		return
+	}
+	m, reason := &b.last, drops.StreamLimits
+	if m.Cause == store.CauseMaxAge || m.Cause == store.CauseTTL {
+		reason = drops.Expired
+	}
+	b.isDeclined = true
+	s.Env.Account.RecordDrops(reason, b.n, func() drops.Record {
+		b.isDeclined = false
+		return s.describeDrop(b.n, &droppedMessage{
+			subject: m.Subject, header: s.loadRemovedHeader(m), seq: m.Seq, consumer: b.consumer, detail: string(apiRemovalCauses[m.Cause]),
+		})
+	})
+	b.n = 0
+}
+
+// loadRemovedHeader returns the header block of m, or nil if it has none or the store no longer has it.
+func (s *Stream) loadRemovedHeader(m *store.RemovedMessage) []byte {
+	var rec store.Record
+	if f := s.FileStore(); f != nil && len(m.Header) == 0 && m.Cause == store.CauseMaxMsgsPerSubject && f.LoadRemoved(m.Seq, &rec) == nil {
+		return rec.Header
+	}
+	return m.Header
+}
