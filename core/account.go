@@ -40,6 +40,8 @@ type Account struct {
 
 	hasLeaderlessStream atomic.Bool // see SetHasLeaderlessStream
 
+	notices accountNotices
+
 	exports       atomic.Pointer[[]*Export]
 	streamImports atomic.Pointer[[]*StreamImport]
 	responses     atomic.Pointer[responseTable] // created on the first request to an exported service

@@ -28,6 +28,8 @@ type Broker struct {
 	hiddenTraceWatch *Watch
 	sandbox          Sandbox // nil on an ordinary server
 
+	locateRule func(g *Grant, subject string, isPublish bool) string // see SetRuleLocator; may be nil
+
 	goroutines     *group.Group
 	processorCount int // GOMAXPROCS when the broker was created
 	nextID         atomic.Uint64

@@ -55,7 +55,11 @@ func (c *Conn) flushForClose(reason protocol.CloseReason) {
 		o := &c.outbound
 		o.mu.Lock()
 		o.flags |= outClosed
-		o.discardLocked()
+		if reason == protocol.SlowConsumerPendingBytes || reason == protocol.SlowConsumerWriteDeadline {
+			c.discardForSlowConsumerLocked(nil)
+		} else {
+			o.discardLocked()
+		}
 		o.mu.Unlock()
 	}
 	c.countUnsentAsDropped(reason)

@@ -138,6 +138,9 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	if sub.closed.Load() {
 		return trace.NotDeliveredSubscriptionClosed
 	}
+	if len(m.DeliverSubject) > 0 {
+		p.noteReceiver(sub, m)
+	}
 	reply := m.Reply
 	if IsGatewayReply(reply) {
 		reply = c.gatewayReplies.RecordAndTrimPrefix(reply)

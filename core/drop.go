@@ -61,6 +61,7 @@ func (p *Publisher) RecordDrop(m *Msg, r drops.Reason, to *Conn) {
 	if m.Trace != nil && m.Trace.Only() && r != drops.NoTraceSupport {
 		return
 	}
+	p.noticeDrop(m, r, to)
 	m.recordDrop(r, to)
 	p.dropCount++
 	l := p.broker.drops
@@ -146,6 +147,9 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	}
 	if (!m.From.IsClient() && !m.From.IsLink()) || isForwardedServerEvent(m.From, m.Account, m.Subject) || p.dropIfLeaderless(m) || m.IsTraceOnly() {
 		return
+	}
+	if subject.HasPrefix(m.Subject, ackPrefix) {
+		p.noticeDrop(m, drops.NoInterest, nil)
 	}
 	m.recordDrop(drops.NoInterest, nil)
 	p.dropCount++

@@ -30,6 +30,7 @@ const (
 	tagPredatedFence             // a fenceID as a uvarint
 	tagPingGateways              // a uvarint
 	tagPingedGateways            // a uvarint
+	tagNotice                    // see ConsumerNotice.encode
 )
 
 // envelope is what travels beside a message.
@@ -43,6 +44,7 @@ type envelope struct {
 	relayFence     fenceID // asks the receiver to relay this fence of the sender
 	pingGateways   uint64  // asks the receiver to ping its gateways, and to confirm that with this id
 	pingedGateways uint64  // the confirmation
+	notice         string  // an encoded ConsumerNotice
 }
 
 // isEnvelope reports whether a queue group name would be decoded as an envelope.
@@ -74,6 +76,9 @@ func (e *envelope) appendName(dst []byte) []byte {
 	}
 	b = appendNumber(appendNumber(b, tagRelayFence, uint64(e.relayFence)), tagPredatedFence, uint64(e.predatedFence))
 	b = appendNumber(appendNumber(b, tagPingGateways, e.pingGateways), tagPingedGateways, e.pingedGateways)
+	if e.notice != "" {
+		b = appendText(append(b, tagNotice), e.notice)
+	}
 	return base64.RawURLEncoding.AppendEncode(append(dst, envelopePrefix...), b)
 }
 
@@ -150,6 +155,8 @@ func decodeEnvelope(name []byte) (e envelope) {
 			e.pingGateways = decodeNumber(value)
 		case tag == tagPingedGateways:
 			e.pingedGateways = decodeNumber(value)
+		case tag == tagNotice:
+			e.notice = string(value)
 		}
 	}
 	return e

@@ -128,6 +128,9 @@ func (c *Conn) readEnvelope(names [][]byte) envelope {
 // the envelope among them. m.Account and m.Subject must already be set.
 func (p *Publisher) DecodeQueueNames(m *Msg, names [][]byte) Arrival {
 	m.Queues, m.QueuesOnly, p.predatedFence = names, true, 0
+	if len(m.DeliverSubject) > 0 {
+		p.noteDeliveryLink(m.Account)
+	}
 	if len(names) == 0 {
 		return PlainArrival
 	}
@@ -148,6 +151,10 @@ const (
 
 func (p *Publisher) applyEnvelope(m *Msg) Arrival {
 	e := p.conn.readEnvelope(m.Queues)
+	if e.notice != "" {
+		p.receiveNotice(m.Account, e.notice)
+		return ConsumedArrival
+	}
 	if p.conn.handleBareEnvelope(&e) {
 		return ConsumedArrival
 	}

@@ -209,6 +209,10 @@ func (c *Conn) writeAllLocked() error {
 			o.putBackLocked(b)
 			continue
 		}
+		if errors.Is(err, os.ErrDeadlineExceeded) && c.drainDeadline.Load() == 0 {
+			c.discardForSlowConsumerLocked(b[n:])
+			return err
+		}
 		if err != nil {
 			o.discardLocked()
 			o.flags |= outClosed

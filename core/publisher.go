@@ -60,6 +60,8 @@ type publishState struct {
 	lineScratch    []byte // reusable buffer for the control line of one delivery
 	replyScratch   []byte // reusable buffer for the reply subject of a JetStream delivery over a link
 
+	notices noticeState
+
 	work deferredWork // work to run at the end of the batch
 
 	uncounted *Msg       // the message of PublishAllowingNoInterest, until it turns out to have no receiver

@@ -61,6 +61,7 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	s.broker.AddSubscriptionObserver(s.leafnodes)
 	s.broker.OnLimitsChanged(s.leafnodes.LimitsChanged)
 	s.applyTracePolicy()
+	s.broker.SetRuleLocator((&ruleLocator{server: s}).locate)
 	s.broker.SetLogins(configuredLogins(opts))
 	events := connEventObservers{s.monitor}
 	if !opts.NoSystemAccount {

@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -32,6 +33,7 @@ func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdent
 	h, now := &c.holders, c.env.Clock.Now()
 	n := len(h.runs)
 	switch {
+	case c.cfg.AckPolicy == api.AckNone:
 	case !isFirst || (n > 0 && seq <= h.runs[n-1].last):
 		h.setHolder(c.state.State(), seq, to)
 	case n > 0 && h.runs[n-1].holder == to && h.runs[n-1].firstDelivered == now && h.numToIgnore == 0:

@@ -250,6 +250,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 		q.remove(i)
 		return
 	}
+	c.stream.ReportReceiver(c.needsCommit(d), c, d.seq, d.count == 1)
 	q.pin.pinClientIfNewID(c, p, id)
 	c.redelivery.dequeueDelivered(d.seq)
 	c.advancePastDelivery(d)

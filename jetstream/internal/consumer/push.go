@@ -183,6 +183,7 @@ func (p *pushState) send(d delivery) bool {
 		c.stream.Enqueue(p.checkInterest)
 		return false
 	}
+	c.stream.ReportReceiver(c.needsCommit(d), c, d.seq, d.count == 1)
 	c.redelivery.dequeueDelivered(d.seq)
 	c.advancePastDelivery(d)
 	c.recordDelivery(d, seq)

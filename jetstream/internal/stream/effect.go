@@ -52,6 +52,7 @@ const (
 type outgoingMessage struct {
 	to, reply, deliverSubject, header, payload []byte
 	intent                                     core.PublishIntent
+	delivery                                   heldDelivery
 }
 
 // turnAwaitingCommit is a processed batch of input (a turn) whose responses must wait until its Raft entry is
@@ -176,6 +177,7 @@ func (s *Stream) runPostCommitEffect(e *postCommitEffect, err error) {
 		}
 	case e.kind == effectMessage:
 		s.sendNowWithIntent(e.message.intent, e.message.to, e.message.reply, e.message.deliverSubject, e.message.header, e.message.payload)
+		s.reportReceiverOf(e.message.delivery)
 	case len(e.reply) == 0 || e.kind == effectNothing:
 	case e.kind == effectEmpty:
 		if s.Config().Retention == api.LimitsRetention {

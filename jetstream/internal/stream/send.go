@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 )
 
@@ -60,10 +61,42 @@ func (s *Stream) Push(needsCommit bool, subj, reply, shownSubj, header, payload 
 }
 
 func (s *Stream) deliverWithIntent(intent core.PublishIntent, needsCommit bool, subj, reply, shownSubj, header, payload []byte) bool {
-	if !needsCommit || !s.isReplicated() || s.redeliversInOrder() {
-		return s.sendNowWithIntent(intent, subj, reply, shownSubj, header, payload)
+	if s.holdsDelivery(needsCommit) {
+		return s.sendAfterCommit(intent, subj, reply, shownSubj, header, payload)
 	}
-	return s.sendAfterCommit(intent, subj, reply, shownSubj, header, payload)
+	if s.sendNowWithIntent(intent, subj, reply, shownSubj, header, payload) {
+		return true
+	}
+	s.reportReceiverOf(heldDelivery{})
+	return false
+}
+
+// holdsDelivery reports whether a delivery waits for the next commit.
+func (s *Stream) holdsDelivery(needsCommit bool) bool {
+	return needsCommit && s.isReplicated() && !s.redeliversInOrder()
+}
+
+// heldDelivery identifies the delivery that an outgoingMessage is. It is zero for other messages.
+type heldDelivery struct {
+	consumer *consumer.Consumer
+	seq      uint64
+	isFirst  bool
+}
+
+// ReportReceiver implements consumer.Stream.
+func (s *Stream) ReportReceiver(needsCommit bool, c *consumer.Consumer, seq uint64, isFirst bool) {
+	if d := (heldDelivery{c, seq, isFirst}); s.holdsDelivery(needsCommit) {
+		s.effects[len(s.effects)-1].message.delivery = d
+	} else {
+		s.reportReceiverOf(d)
+	}
+}
+
+// reportReceiverOf tells the consumer of d, if there is one, who has received the message that was published last.
+func (s *Stream) reportReceiverOf(d heldDelivery) {
+	if to := s.publisher.TakeReceiver(s.Env.Account); d.consumer != nil {
+		d.consumer.RecordReceiver(d.seq, d.isFirst, to)
+	}
 }
 
 // sendAfterCommit queues a message to be published after the stream's next commit. If the subject has no subscribers now, it
@@ -72,7 +105,7 @@ func (s *Stream) sendAfterCommit(intent core.PublishIntent, subj, reply, shownSu
 	if !s.Env.Account.HasInterest(subj) {
 		return false
 	}
-	m := &outgoingMessage{bytes.Clone(subj), bytes.Clone(reply), bytes.Clone(shownSubj), bytes.Clone(header), bytes.Clone(payload), intent}
+	m := &outgoingMessage{bytes.Clone(subj), bytes.Clone(reply), bytes.Clone(shownSubj), bytes.Clone(header), bytes.Clone(payload), intent, heldDelivery{}}
 	s.effects = append(s.effects, postCommitEffect{kind: effectMessage, message: m})
 	return true
 }

@@ -1,0 +1,149 @@
+package core
+
+// A consumer's leader cannot see what happens on the server of its client: that an acknowledgement is denied there, or a
+// delivery discarded. That server tells it with a notice. This file has the notice and its encoding, notice_sources.go the
+// occasions, and notice_route.go the way to the leader. [I-10]
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+)
+
+// NoticeKind is what a notice reports.
+type NoticeKind uint8
+
+// The kinds. Their numbers are sent to other servers, so a new one takes the next free number.
+const (
+	NoticeReceived        NoticeKind = iota // a client was given a delivery
+	NoticeDeliveryDropped                   // a delivery was dropped
+	NoticeAckDropped                        // an acknowledgement was dropped
+	NoticePullDenied                        // permissions refused a pull request
+	noticeKindCount
+)
+
+// ConsumerNotice tells a consumer what became of a message that it has sent, or that was meant for it.
+type ConsumerNotice struct {
+	Kind NoticeKind
+	// Subject is the subject of the pull request, or else the ack subject of the delivery. The latter has the message's
+	// timestamp, by which the leader recognizes a notice about a namesake of its consumer, or about an invented delivery.
+	Subject string
+	Reason  string // the name of a drops.Reason
+	// IsAtLink is set if a connection between servers has refused the message, rather than a client's.
+	IsAtLink bool
+	// IsForeign is set if the client is in another account than the consumer.
+	IsForeign bool
+
+	// These are empty if they are unknown, or if the consumer's account must not learn them. [I-3]
+	Client *ClientIdentity
+	Server string // on which it happened
+	Rule   string // the rule that denies the message: its file and line, or the name of a link's setting
+
+	hops uint8 // links crossed so far
+}
+
+const (
+	pullInfix = ".CONSUMER.MSG.NEXT."
+	// maxNoticeSubjectBytes leaves room for the longest names of a domain, a stream and a consumer.
+	maxNoticeSubjectBytes = 1024
+)
+
+// Names returns the names of the stream and the consumer that the notice is about.
+func (n *ConsumerNotice) Names() (stream, consumer string) {
+	names, _ := cutConsumerNames(n.Kind, []byte(n.Subject))
+	stream, consumer, _ = strings.Cut(string(names), ".")
+	return stream, consumer
+}
+
+// cutConsumerNames returns the part "<stream>.<consumer>" of a notice's subject and what follows the next dot, or nil if
+// the subject has not the form of its kind.
+func cutConsumerNames(kind NoticeKind, subj []byte) (names, rest []byte) {
+	if len(subj) > maxNoticeSubjectBytes {
+		return nil, nil
+	}
+	if kind == NoticePullDenied {
+		if _, names, _ = bytes.Cut(subj, []byte(pullInfix)); bytes.Count(names, []byte(".")) != 1 {
+			return nil, nil
+		}
+		return names, nil
+	}
+	names, isAck := cutPrefix(subj, ackPrefix)
+	switch dots := bytes.Count(subj, []byte(".")); {
+	case !isAck || dots < ackSubjectDots || dots == ackSubjectDots+1:
+		return nil, nil
+	case dots > ackSubjectDots: // the form with a domain and an account [J-110]
+		names = skipTokens(names, 2)
+	}
+	rest = skipTokens(names, 2)
+	return names[:len(names)-len(rest)-1], rest
+}
+
+// skipTokens returns s without its first n tokens. s must have more than n.
+func skipTokens(s []byte, n int) []byte {
+	for range n {
+		s = s[bytes.IndexByte(s, '.')+1:]
+	}
+	return s
+}
+
+// hideOrigin removes all that identifies a client or a server.
+func (n *ConsumerNotice) hideOrigin() { n.Client, n.Server, n.Rule = nil, "", "" }
+
+// The flags of an encoded notice.
+const (
+	noticeAtLink = 1 << iota
+	noticeForeign
+	noticeHasClient
+)
+
+// encode returns the value of the envelope's field. Texts are encoded as in the envelope.
+//
+//	+------+------+-------+---------+--------+--------+------+-------------+------+
+//	| kind | hops | flags | subject | reason | server | rule | client name | user |
+//	+------+------+-------+---------+--------+--------+------+-------------+------+
+//	  1      1      1       texts
+func (n *ConsumerNotice) encode() string {
+	b, client := []byte{byte(n.Kind), n.hops, 0}, n.Client
+	if n.IsAtLink {
+		b[2] |= noticeAtLink
+	}
+	if n.IsForeign {
+		b[2] |= noticeForeign
+	}
+	if client != nil {
+		b[2] |= noticeHasClient
+	} else {
+		client = new(ClientIdentity)
+	}
+	for _, text := range [...]string{n.Subject, n.Reason, n.Server, n.Rule, client.Name, client.User} {
+		b = appendText(b, text)
+	}
+	return string(b)
+}
+
+// decodeNotice returns nil if b is not a valid notice of a kind that this server knows.
+func decodeNotice(b []byte) *ConsumerNotice {
+	if len(b) < 3 || NoticeKind(b[0]) >= noticeKindCount {
+		return nil
+	}
+	n := &ConsumerNotice{Kind: NoticeKind(b[0]), hops: b[1], IsAtLink: b[2]&noticeAtLink != 0, IsForeign: b[2]&noticeForeign != 0}
+	subj, rest, ok := cutText(b[3:])
+	if names, _ := cutConsumerNames(n.Kind, subj); !ok || names == nil || !subject.ValidLiteral(subj) {
+		return nil
+	}
+	n.Subject = string(subj)
+	var client ClientIdentity
+	for _, field := range [...]*string{&n.Reason, &n.Server, &n.Rule, &client.Name, &client.User} {
+		var text []byte
+		if text, rest, ok = cutText(rest); !ok {
+			return nil
+		}
+		*field = redact.Truncate(string(text))
+	}
+	if client.Server = n.Server; b[2]&noticeHasClient != 0 {
+		n.Client = &client
+	}
+	return n
+}

@@ -1,0 +1,215 @@
+package core
+
+// This file takes a notice to its consumer; see notice.go.
+//
+// Between servers, a notice is an envelope without a message. So no client can send or receive one, and a server without
+// envelopes gets none. It cannot be an ordinary message either, because the permission or the missing import that it reports
+// would stop it too.
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
+)
+
+const (
+	// maxNoticeHops limits the links that a notice crosses.
+	maxNoticeHops = 8
+	// A server accepts one notice from a link in each incomingNoticeInterval, or a burst of them.
+	incomingNoticeInterval = time.Millisecond
+	incomingNoticeBurst    = 1000
+)
+
+// accountNotices is what an account keeps for notices.
+type accountNotices struct {
+	handler atomic.Pointer[func(n *ConsumerNotice)]
+	slots   atomic.Pointer[[noticeSlots]atomic.Int64] // when the last notices about drops were sent; nil before the first
+	// deliveryLinks is the set of routes and leafnodes (*Conn) on which JetStream deliveries have arrived. They are the way back
+	// to a consumer whose subscriptions are not announced to this server.
+	deliveryLinks sync.Map
+}
+
+// SetNoticeHandler sets the function that receives the notices about the account's consumers on this server. It must not block.
+func (a *Account) SetNoticeHandler(h func(n *ConsumerNotice)) { a.notices.handler.Store(&h) }
+
+// noteDeliveryLink records that a JetStream delivery for acc, which may be nil, has arrived on p's link. Hot path.
+func (p *Publisher) noteDeliveryLink(acc *Account) {
+	if acc == p.notices.deliveryAccount || acc == nil || p.kind.IsGateway() {
+		return
+	}
+	p.notices.deliveryAccount = acc
+	if _, isKnown := acc.notices.deliveryLinks.Load(p.conn); !isKnown {
+		acc.listDeliveryLinks()
+		acc.notices.deliveryLinks.Store(p.conn, nil)
+	}
+}
+
+// listDeliveryLinks returns the links in accountNotices.deliveryLinks, and removes those that have closed.
+func (a *Account) listDeliveryLinks() (links []*Conn) {
+	a.notices.deliveryLinks.Range(func(key, _ any) bool {
+		c := key.(*Conn)
+		if _, isClosed := c.Closed(); isClosed {
+			a.notices.deliveryLinks.Delete(c)
+		} else {
+			links = append(links, c)
+		}
+		return true
+	})
+	return links
+}
+
+// sendNotice starts n on its way. It uses another goroutine, because the caller is in the middle of a delivery.
+func (a *Account) sendNotice(n *ConsumerNotice) { a.relayNotice(n, nil) }
+
+// receiveNotice handles a notice for acc, which may be nil, that has arrived on p's link.
+func (p *Publisher) receiveNotice(acc *Account, encoded string) {
+	if acc == nil || !p.notices.incoming.take(p.batchStartNanos(), incomingNoticeInterval, incomingNoticeBurst) {
+		return
+	}
+	n := decodeNotice([]byte(encoded))
+	if n == nil || n.hops >= maxNoticeHops {
+		return
+	}
+	n.hops++
+	if p.kind.IsLeafnode() && n.Kind == NoticePullDenied {
+		n.Subject = acc.mapNoticeSubject(n.Subject)
+	}
+	acc.relayNotice(n, p.conn)
+}
+
+// relayNotice passes on a notice that has arrived on a link, or that this server has made if arrivedOn is nil.
+func (a *Account) relayNotice(n *ConsumerNotice, arrivedOn *Conn) {
+	a.broker.Go("consumer notice", func() {
+		r := noticeRouter{arrivedOn: arrivedOn, from: KindJetStream}
+		if arrivedOn != nil {
+			r.from = arrivedOn.Kind()
+		}
+		r.route(a, *n)
+	})
+}
+
+// mapNoticeSubject applies the account's mappings, such as that of a JetStream domain, to the subject of a pull request.
+func (a *Account) mapNoticeSubject(subj string) string {
+	m := Msg{Account: a, Subject: []byte(subj)}
+	m.applyMappings()
+	return string(m.Subject)
+}
+
+// noticeRouter finds the ways of one notice on this server.
+type noticeRouter struct {
+	arrivedOn *Conn
+	from      Kind
+	visited   []*Account
+}
+
+// route hands n to the consumer if it is on this server, and sends it over the links and imports that may lead there.
+func (r *noticeRouter) route(a *Account, n ConsumerNotice) {
+	if slices.Contains(r.visited, a) || a.IsSystem() {
+		return
+	}
+	r.visited = append(r.visited, a)
+	links, isLocal := r.findConsumer(a, &n)
+	if h := a.notices.handler.Load(); h != nil && isLocal {
+		(*h)(&n)
+	}
+	if len(links) == 0 && !isLocal && len(r.visited) == 1 && n.Kind != NoticeReceived && n.Kind != NoticePullDenied {
+		links = a.listDeliveryLinks()
+	}
+	outgoing := n
+	if r.arrivedOn == nil && a.DefaultTraceView() != trace.ViewFull {
+		outgoing.hideOrigin()
+	}
+	for _, c := range links {
+		if c != r.arrivedOn && (c.Kind().IsGateway() || mayDeliverBetweenKinds(r.from, c.Kind())) {
+			c.sendNotice(a, &outgoing)
+		}
+	}
+	// As with a request, only the first server of a cluster applies the imports.
+	if n.Kind != NoticeReceived && offeredToGateways&(1<<r.from) != 0 {
+		r.routeToExporters(a, n)
+	}
+}
+
+// routeToExporters routes n in the accounts from which a imports. Any import counts for a delivery and its acknowledgement,
+// because the fitting one may be the one that is missing.
+func (r *noticeRouter) routeToExporters(a *Account, n ConsumerNotice) {
+	n.IsForeign = true
+	n.hideOrigin()
+	for _, im := range a.ServiceImports() {
+		if n.Kind != NoticePullDenied {
+			r.route(im.From, n)
+			continue
+		}
+		request, mapped := Msg{Subject: []byte(n.Subject)}, Msg{Account: im.From}
+		if subject.Matches(n.Subject, im.Local) && im.mapRequestSubject(&mapped, &request) {
+			exported := n
+			exported.Subject = string(mapped.Subject)
+			r.route(im.From, exported)
+		}
+	}
+	if list := a.streamImports.Load(); list != nil && n.Kind != NoticePullDenied {
+		for _, im := range *list {
+			r.route(im.From, n)
+		}
+	}
+}
+
+// findConsumer returns the links that have announced the subscriptions of n's consumer, and whether this server has them.
+func (r *noticeRouter) findConsumer(a *Account, n *ConsumerNotice) (links []*Conn, isLocal bool) {
+	names, _ := cutConsumerNames(n.Kind, []byte(n.Subject))
+	pull, subjects := strings.TrimSuffix(apiPrefix, ".")+pullInfix+string(names), []string{n.Subject}
+	if n.Kind != NoticePullDenied {
+		subjects = append(subjects, pull) // a consumer without acknowledgements subscribes only to this
+	}
+	for _, subj := range subjects {
+		for _, s := range a.subs.MatchUncounted([]byte(subj)).Plain {
+			switch c := s.conn; {
+			case s.viaImport != nil || !strings.HasPrefix(s.subject, protocol.StreamPrefix) || (subj == pull && s.subject != pull):
+			case c == nil:
+				isLocal = isLocal || s.subject == pull
+			case c.Kind().IsLink() && !slices.Contains(links, c) && (subj != pull || c.MaySend([]byte(pull))):
+				links = append(links, c)
+			}
+		}
+	}
+	if a.broker.gateways != nil && !isLocal && offeredToGateways&(1<<r.from) != 0 {
+		links = a.appendInterestedGateways(links, subjects)
+	}
+	return links, isLocal
+}
+
+// appendInterestedGateways appends the gateways that a message on one of the subjects would be sent over.
+func (a *Account) appendInterestedGateways(links []*Conn, subjects []string) []*Conn {
+	p := a.broker.BorrowPublisher()
+	defer a.broker.ReturnPublisher(p)
+	for _, subj := range subjects {
+		a.broker.gateways.AddTargets(p, p.pushPlaceholderMsg(a, []byte(subj)), nil)
+		for i := range p.links {
+			if c := p.links[i].conn; !slices.Contains(links, c) {
+				links = append(links, c)
+			}
+		}
+		p.truncateLinkTargets(0)
+		p.PopFrame()
+	}
+	return links
+}
+
+// sendNotice sends n over the link c, unless the other server would not understand it, or the link is congested.
+func (c *Conn) sendNotice(a *Account, n *ConsumerNotice) {
+	e := envelope{notice: n.encode()}
+	line := protocol.LinkMsg{Account: a.nameBytes, Subject: bareEnvelopeSubject, Queues: [][]byte{e.appendName(nil)}, SizeText: []byte("0")}
+	c.outbound.mu.Lock()
+	isCongested := c.outbound.flags&outSlow != 0
+	c.outbound.mu.Unlock()
+	if !isCongested && c.unsendableReason(&line, 0) == "" {
+		c.queueEnvelope(a, &e)
+		c.flushQueued(true)
+	}
+}
