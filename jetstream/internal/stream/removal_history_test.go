@@ -123,3 +123,19 @@ func TestScatteredRemovalsDisplaceOnlyTheirCause(t *testing.T) {
 		t.Errorf("the last replacement is %+v", got)
 	}
 }
+
+// BenchmarkRemovalHistory measures what one removal costs, at a million removals a second.
+func BenchmarkRemovalHistory(b *testing.B) {
+	for name, seqAt := range map[string]func(i uint64) uint64{
+		"in order":     func(i uint64) uint64 { return i },
+		"out of order": func(i uint64) uint64 { return i&^1023 | i*397&1023 },
+		"scattered":    func(i uint64) uint64 { return i * 0x9E3779B97F4A7C15 >> 24 },
+	} {
+		b.Run(name, func(b *testing.B) {
+			var h removalHistory
+			for i := uint64(1); b.Loop(); i++ {
+				h.add(store.CauseAck, oneSeq(seqAt(i)), int64(i)*int64(time.Microsecond), nil, nil)
+			}
+		})
+	}
+}
