@@ -27,7 +27,7 @@ const (
 
 // intendedDrops lists the drop reasons that result from a client's request or from the configuration. They are not
 // reported as findings.
-var intendedDrops = []string{"no_echo", "auto_unsubscribe", "subscription_closed", "duplicate", "expired", "stream_no_interest"}
+var intendedDrops = []string{"no_echo", "auto_unsubscribe", "subscription_closed", "duplicate", "stream_no_interest"}
 
 type findings []Finding
 
