@@ -99,6 +99,8 @@ var traceSampleFields = optionDecoders[TraceSample]{
 	"rate":    intOption(func(s *TraceSample) *int { return &s.Rate }),
 	"failed":  boolOption(func(s *TraceSample) *bool { return &s.Failed }),
 	"slower":  durationOption(func(s *TraceSample) *time.Duration { return &s.Slower }),
+
+	"response_timeout": durationOption(func(s *TraceSample) *time.Duration { return &s.ResponseTimeout }),
 }
 
 // checkDuplicateTraceBlocks reports an error if a duplicate key in t overrides a trace block that sets view or redact. The

@@ -51,6 +51,8 @@ type TraceSample struct {
 	Rate    int           // maximum number of messages per second; 0 selects the default
 	Failed  bool          // only messages that reached nobody, or that were dropped for some receiver
 	Slower  time.Duration // only messages that took longer
+
+	ResponseTimeout time.Duration // how long a request may wait for its response; 0 selects the default
 }
 
 func checkTraceDomain(name string) error {
@@ -99,6 +101,8 @@ func (s TraceSample) check() error {
 		return errSampleRate
 	case s.Slower < 0:
 		return errors.New("slower cannot be negative")
+	case s.ResponseTimeout < 0 || s.ResponseTimeout > watch.MaxResponseTimeout:
+		return fmt.Errorf("response_timeout should be between 0 and %v", watch.MaxResponseTimeout)
 	}
 	return nil
 }

@@ -38,6 +38,8 @@ type Account struct {
 	slowConsumers atomic.Int64                 // connections closed as slow consumers
 	drops         atomic.Pointer[drops.Ledger] // nil until the first message is dropped
 
+	awaited atomic.Pointer[replyTable] // reply subjects of traced requests; nil if there are none
+
 	hasLeaderlessStream atomic.Bool // see SetHasLeaderlessStream
 
 	notices accountNotices

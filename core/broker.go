@@ -77,6 +77,7 @@ type Broker struct {
 	systemAccount               atomic.Pointer[Account]                    // nil if there is none
 	isSystemMember              atomic.Pointer[func(serverID string) bool] // see SetSharesSystemAccountFunc
 	domainReports, watchReports reportTable
+	requests                    followedRequests
 	delayed                     delayQueue
 }
 

@@ -18,6 +18,12 @@ const (
 	MaxReportTimeout = 30 * time.Second
 )
 
+// Limits on how long a server waits for the response to a traced or watched request. [I-41] [I-43]
+const (
+	DefaultResponseTimeout = 5 * time.Second
+	MaxResponseTimeout     = time.Hour
+)
+
 // SampleSubject is the subject in the system account for the results of standing watches, which are defined in the
 // configuration rather than started by a client. [D-26]
 const SampleSubject = "$SYS.TRACE.SAMPLE"
@@ -32,10 +38,14 @@ type Spec struct {
 	User   string `json:"user,omitempty"`
 	// Rate is the maximum number of results per second on each server.
 	Rate int `json:"rate"`
-	// Failed keeps only messages that reached nobody, or that were dropped on the way to some receiver.
+	// Failed keeps only messages that reached nobody or were dropped on the way to some receiver, and requests whose
+	// response was dropped or did not come in time.
 	Failed bool `json:"failed,omitempty"`
-	// Slower, if positive, keeps only messages whose delivery took longer than this duration.
+	// Slower, if positive, keeps only messages whose delivery took longer than this duration. For a request, that
+	// includes the responder's time and the way back.
 	Slower time.Duration `json:"slower,omitempty"`
+	// ResponseTimeout is how long a request may wait for its response. Zero means DefaultResponseTimeout. [I-41]
+	ResponseTimeout time.Duration `json:"response_timeout,omitempty"`
 }
 
 // Stats counts the messages that matched a watch on one server. Each message is in exactly one count.
@@ -43,5 +53,5 @@ type Stats struct {
 	Reported uint64 `json:"reported"`
 	Filtered uint64 `json:"filtered"` // discarded by Spec.Failed or Spec.Slower
 	Skipped  uint64 `json:"skipped"`  // left out because of Spec.Rate or a limit of the server
-	Pending  uint64 `json:"pending"`  // still waiting for a stream or for another server's report
+	Pending  uint64 `json:"pending"`  // still waiting for a stream, a response or another server's report
 }
