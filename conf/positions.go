@@ -2,6 +2,8 @@ package conf
 
 import (
 	"cmp"
+	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -15,6 +17,7 @@ var canonicalNames = map[string]string{
 	"ws": "websocket", "leaf": "leafnodes", "pass": "password", "username": "user", "first": "handshake_first", "immediate": "handshake_first",
 	"account_resolver": "resolver", "accounts_resolver": "resolver", "auth_hook": "auth_callout",
 	"permissions": "default_permissions", "default_permission": "default_permissions",
+	"deny_import": "deny_imports", "deny_export": "deny_exports",
 }
 
 // maxOptionPathDepth is how many levels of nested options have their positions recorded. No check looks up a path
@@ -31,5 +34,24 @@ func (p optionPositions) add(prefix string, t *tree, depth int) {
 		if below, ok := f.Node.Value.(*tree); ok && depth > 1 && path != "accounts" && path != "resolver_preload" {
 			p.add(path+".", below, depth-1)
 		}
+		if list, ok := f.Node.Value.([]*node); ok && path == remotesPath {
+			for i, n := range list {
+				if remote, ok := n.Value.(*tree); ok {
+					p.add(path+"."+strconv.Itoa(i)+".", remote, 1)
+				}
+			}
+		}
 	}
+}
+
+// remotesPath is the path of the list of leafnode remotes. The path of a remote ends in its index.
+const remotesPath = "leafnodes.remotes"
+
+// RemotePos returns where the configuration file sets an option of the leafnode remote r, such as "deny_exports". It returns
+// the zero Pos if the file does not.
+func (o *Options) RemotePos(r *RemoteLeafOpts, option string) Pos {
+	if r == nil {
+		return Pos{}
+	}
+	return o.positions[remotesPath+"."+strconv.Itoa(slices.IndexFunc(o.LeafNode.Remotes, r.Same))+"."+option]
 }

@@ -133,7 +133,7 @@ func (r *Recorder) appendEvent(dst []byte, e *event, start time.Time) []byte {
 	case egressEvent:
 		dst = appendEgress(dst, e, start)
 	}
-	return append(e.mqtt.appendJSONField(dst), '}')
+	return append(e.mqtt.appendJSONField(e.rule.appendJSONFields(dst)), '}')
 }
 
 func appendEgress(dst []byte, e *event, start time.Time) []byte {

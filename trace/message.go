@@ -112,6 +112,12 @@ type Event struct {
 
 	Error string `json:"error"`
 
+	// Rule describes the rule of a link that has stopped the message. For an egress it is the cause of Error. For an ingress it
+	// may be why the server knows no subscriber. StaysInDomain is set if the rule is no permission, but the border of a
+	// JetStream domain. Only midge sets them, if the message had the [DetailHeader].
+	Rule          string `json:"rule,omitempty"`
+	StaysInDomain bool   `json:"stays_in_domain,omitempty"`
+
 	// MQTT is set for the ingress or egress of an MQTT client.
 	MQTT *MQTT `json:"mqtt,omitempty"`
 }

@@ -78,6 +78,8 @@ type event struct {
 	name, hop, account  string
 	subject, queue      string // subject is the message's subject for an ingress, and the subscription's for an egress
 	from, to, errorText string // from and to are the subjects before and after a mapping, export or import
+
+	rule *linkRule // see SetLinkRule
 }
 
 // Recorder collects the events of one message on one server. [T-17]

@@ -127,7 +127,7 @@ func (c *chart) writeEgress(n *link.Node, serverNodeID string, e *trace.Event) {
 		if e.Queue != "" {
 			text += " queue " + e.Queue
 		}
-		c.writeLink(serverNodeID, to, arrow, text+mqttLabel(e.MQTT), e.Error)
+		c.writeLink(serverNodeID, to, arrow, text+mqttLabel(e.MQTT), describeEgressError(e))
 		return
 	}
 	text := e.Kind.String()

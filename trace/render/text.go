@@ -217,11 +217,23 @@ func (p *textWriter) writeEgress(n *link.Node, e *trace.Event, depth int) {
 	p.writeField("queue", e.Queue)
 	p.writeField("account", e.Account)
 	p.writeMQTT(e.MQTT)
-	p.writeField(severity, e.Error)
+	p.writeField(severity, describeEgressError(e))
+	if !e.StaysInDomain {
+		p.writeField("rule", e.Rule)
+	}
 	p.WriteByte('\n')
 	if child != nil {
 		p.writeNode(child, depth+1)
 	}
+}
+
+// describeEgressError returns the error of an egress. At the border of a JetStream domain the error speaks of a permission
+// where there is none, so the rule takes its place.
+func describeEgressError(e *trace.Event) string {
+	if e.StaysInDomain {
+		return "Not delivered because " + e.Rule
+	}
+	return e.Error
 }
 
 // writeMQTT writes the fields of an MQTT client's ingress or egress. m may be nil.
@@ -252,6 +264,9 @@ func (p *textWriter) writeEndReason(n *link.Node, depth int) {
 		p.WriteString(indent + "Request to the " + name + ", where the trace ends\n")
 	case link.MaybeService:
 		p.WriteString(indent + "Addressed to the server itself, where the trace ends\n")
+	}
+	if rule := n.Message.Ingress().Rule; rule != "" {
+		p.WriteString(indent + "Note: " + printable(rule) + "\n")
 	}
 }
 
