@@ -26,7 +26,8 @@ type Broker struct {
 	// hiddenTraceWatch publishes the full trace for the operator when an account's trace destination gets only a trace
 	// with the internal hops hidden. [D-11]
 	hiddenTraceWatch *Watch
-	sandbox          Sandbox // nil on an ordinary server
+	sandbox          Sandbox    // nil on an ordinary server
+	dropFinder       DropFinder // nil unless SetDropFinder was called
 
 	locateRule func(g *Grant, subject string, isPublish bool) string // see SetRuleLocator; may be nil
 
@@ -52,15 +53,15 @@ type Broker struct {
 
 	idlePublishers sync.Pool // see BorrowPublisher
 
-	traffic, clientTraffic    inOutTraffic            // traffic of all connections, and of clients only
-	subscriptions             atomic.Int64            // number of subscriptions in all accounts
-	activeAccounts            atomic.Int64            // number of accounts that have a client or a leafnode
-	slowConsumers             [kindCount]atomic.Int64 // number of connections closed as slow consumers, by kind
-	openConns                 [kindCount]atomic.Int64 // number of open connections, by kind
-	staleConns                [kindCount]atomic.Int64 // number of connections closed as stale, by kind
-	stalls                    atomic.Int64            // how often a slow receiver has stalled a publisher
-	drops                     *drops.Ledger           // dropped messages that belong to no account; the pointer never changes
-	dropExamples              drops.Examples
+	traffic, clientTraffic    inOutTraffic                  // traffic of all connections, and of clients only
+	subscriptions             atomic.Int64                  // number of subscriptions in all accounts
+	activeAccounts            atomic.Int64                  // number of accounts that have a client or a leafnode
+	slowConsumers             [kindCount]atomic.Int64       // number of connections closed as slow consumers, by kind
+	openConns                 [kindCount]atomic.Int64       // number of open connections, by kind
+	staleConns                [kindCount]atomic.Int64       // number of connections closed as stale, by kind
+	stalls                    atomic.Int64                  // how often a slow receiver has stalled a publisher
+	drops                     *drops.Ledger                 // dropped messages that belong to no account; the pointer never changes
+	history                   *drops.History                // the pointer never changes
 	noStall                   atomic.Bool                   // drop messages for slow consumers instead of stalling publishers
 	maxPayload, maxSubjectLen atomic.Int64                  // bytes; see SetSizeLimits
 	protocolLog               atomic.Pointer[ProtocolLog]   // nil: deliveries are not logged
@@ -84,7 +85,8 @@ type Broker struct {
 // New returns a broker that has only the global account. The broker starts its goroutines in g.
 func New(g *group.Group, log Logger) *Broker {
 	b := &Broker{goroutines: g, log: log, processorCount: runtime.GOMAXPROCS(0)}
-	b.drops = drops.NewLedger("", &b.dropExamples)
+	b.history = drops.NewHistory()
+	b.drops = drops.NewLedger("", b.history)
 	b.SetSizeLimits(defaultMaxPayload, 0)
 	b.SetTracePolicy(TracePolicy{})
 	b.initReports()

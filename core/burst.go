@@ -24,6 +24,8 @@ type publishBurst struct {
 	skipQueues  bool   // the sending server asked that no queue group receive the messages
 	account     *publisherAccountState
 	repeatCount uint64 // number of messages after the first
+	// isOnlyCounted is set if nobody receives the messages, and the history takes no more records of them.
+	isOnlyCounted bool
 
 	// result holds the subscriptions that match the subject. It is nil until the burst's second message arrives. The
 	// links that receive the burst are listed separately, in Publisher.links.
@@ -79,8 +81,12 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 		used += n
 		b.repeatCount++
 		b.account.stats.in.add(msg.Size)
-		if b.clientCount+len(p.links) > 0 {
+		switch {
+		case b.isOnlyCounted:
+		case b.clientCount+len(p.links) > 0:
 			p.addToBurst(msg)
+		default:
+			b.isOnlyCounted = !p.keepBurstRecord(msg.Wire[:msg.HdrLen])
 		}
 	}
 }

@@ -17,6 +17,9 @@ func (p *Publisher) findBurstReceivers() bool {
 		return false
 	}
 	r := p.match(b.account.acc, b.subject)
+	if b.hasHeaders && len(r.Plain) > 0 && b.account.acc.hasLeaderlessStream.Load() && p.missesLeader(b.account.acc, b.subject, r) {
+		return false // each message may have an id, which its record needs
+	}
 	if len(r.Queues) > 0 && !b.skipQueues {
 		return false
 	}

@@ -19,29 +19,53 @@ func (a *Account) Drops() *drops.Ledger { return a.drops.Load() }
 // link when it closed.
 func (b *Broker) Drops() *drops.Ledger { return b.drops }
 
-// DropExamples returns examples of dropped messages, by account name and then by reason. Messages without an account
-// are listed under "".
-func (b *Broker) DropExamples() map[string]map[string][]drops.Record {
-	return b.dropExamples.ByAccount()
+// History returns the records of all accounts' dropped messages. Those without an account are listed under "". [I-30]
+func (b *Broker) History() *drops.History { return b.history }
+
+// RecordDrops counts n dropped messages of the account, for callers that have no Publisher. It calls describe only if the
+// history takes a record of them. Where the subject is known beforehand, use RecordDropsOn.
+func (a *Account) RecordDrops(r drops.Reason, n int64, describe func() drops.Record) {
+	a.RecordDropsOn(nil, r, n, describe)
 }
 
-// RecordDrops counts n dropped messages of the account, for callers that have no Publisher. The example argument is a function
-// that describes one of the messages. It is called only if the account's ledger needs a new example.
-func (a *Account) RecordDrops(r drops.Reason, n int64, example func() drops.Record) {
-	l := a.ensureDropLedger()
-	l.Add(r, n)
-	if now := time.Now(); l.WantsExample(r, now.UnixNano()) {
-		x := example()
-		x.Time = now.UTC()
-		l.KeepExample(r, &x)
-	}
+// RecordDropsOn is like RecordDrops for messages on one subject, so that a flood on another subject does not displace their
+// record. [I-31]
+func (a *Account) RecordDropsOn(subj []byte, r drops.Reason, n int64, describe func() drops.Record) {
+	recordDrops(a.ensureDropLedger(), drops.Candidate{Reason: r, Subject: subj, HasHeader: true}, n, describe)
 }
 
 // RecordConnDrop counts one dropped message with the given sender and receiver, either of which may be nil.
 func (a *Account) RecordConnDrop(r drops.Reason, subj string, from, to *Conn) {
-	a.RecordDrops(r, 1, func() drops.Record {
-		return drops.Record{Subject: subj, From: from.DescribeForDrop(), To: to.DescribeForDrop()}
-	})
+	a.RecordConnDropWithHeader(r, []byte(subj), nil, from, to)
+}
+
+// RecordConnDropWithHeader is like RecordConnDrop, and takes the message's ids from its header block.
+func (a *Account) RecordConnDropWithHeader(r drops.Reason, subj, header []byte, from, to *Conn) {
+	c := drops.Candidate{Reason: r, Subject: subj, HasHeader: len(header) > 0, Sender: from.idOrZero()}
+	recordDrops(a.ensureDropLedger(), c, 1, func() drops.Record { return newDropRecord(subj, header, from, to) })
+}
+
+func recordDrops(l *drops.Ledger, c drops.Candidate, n int64, describe func() drops.Record) {
+	l.Add(c.Reason, n)
+	now := time.Now()
+	if ok, _ := l.Admit(c, now.UnixNano()); ok {
+		x := describe()
+		x.Time = now.UTC()
+		l.Keep(c.Reason, x)
+	}
+}
+
+func newDropRecord(subj, header []byte, from, to *Conn) drops.Record {
+	x := drops.Record{Subject: string(subj), From: from.DescribeForDrop(), To: to.DescribeForDrop()}
+	x.SetIDs(header)
+	return x
+}
+
+func (c *Conn) idOrZero() uint64 {
+	if c == nil {
+		return 0
+	}
+	return c.id
 }
 
 // ensureDropLedger returns the account's ledger of dropped messages. The ledger is created on first use, because most accounts
@@ -50,7 +74,7 @@ func (a *Account) ensureDropLedger() *drops.Ledger {
 	if l := a.drops.Load(); l != nil {
 		return l
 	}
-	a.drops.CompareAndSwap(nil, drops.NewLedger(a.name, &a.broker.dropExamples))
+	a.drops.CompareAndSwap(nil, drops.NewLedger(a.name, a.broker.history))
 	return a.drops.Load()
 }
 
@@ -69,12 +93,22 @@ func (p *Publisher) RecordDrop(m *Msg, r drops.Reason, to *Conn) {
 		l = m.Account.ensureDropLedger()
 	}
 	l.Add(r, 1)
-	p.keepDropExample(l, m.Subject, r, to)
+	header := m.Header()
+	if len(header) == 0 && m.originalRequest != nil { // an import has not yet copied the content
+		header = m.originalRequest.Header()
+	}
+	p.keepDropRecord(l, &droppedMsg{reason: r, subject: m.Subject, header: header, to: to})
 }
 
 // RecordTooLargeDrop counts the drop of a message that exceeds its sender's max_payload. It takes a subject instead of a Msg
 // because only the control line of such a message is read.
 func (p *Publisher) RecordTooLargeDrop(acc *Account, subject []byte) {
+	p.RecordTooLargeDropWithHeader(acc, subject, nil)
+}
+
+// RecordTooLargeDropWithHeader is like RecordTooLargeDrop, and takes the message's ids from as much of its header block as has
+// arrived with the control line.
+func (p *Publisher) RecordTooLargeDropWithHeader(acc *Account, subject, header []byte) {
 	m := p.pushPlaceholderMsg(acc, subject)
 	if acc != nil && acc.MayBeWatched(m.Subject) {
 		p.conn.RecordIfWatched(m)
@@ -82,6 +116,7 @@ func (p *Publisher) RecordTooLargeDrop(acc *Account, subject []byte) {
 	if m.Trace != nil {
 		m.Trace.Fail(trace.MaxPayload)
 	}
+	m.SetContent(header, nil)
 	p.RecordDrop(m, drops.MaxPayload, nil)
 	p.PopFrame()
 }
@@ -94,22 +129,41 @@ func (p *Publisher) pushPlaceholderMsg(acc *Account, subject []byte) *Msg {
 	return m
 }
 
-// keepDropExample stores the subject, sender and receiver of a dropped message in the ledger l, for diagnostics. It
-// does so only if l needs a new example of a drop with the reason r.
-func (p *Publisher) keepDropExample(l *drops.Ledger, subject []byte, r drops.Reason, to *Conn) {
-	if now := p.batchStartNanos(); l.WantsExample(r, now) {
-		l.KeepExample(r, &drops.Record{Time: time.Unix(0, now).UTC(), Subject: string(subject), From: p.conn.DescribeForDrop(), To: to.DescribeForDrop()})
-	}
+// droppedMsg is what the record of a dropped message is made from.
+type droppedMsg struct {
+	reason          drops.Reason
+	subject, header []byte
+	to              *Conn  // the intended receiver, or nil
+	stream          string // the stream that has missed the message, or ""
 }
 
-// DescribeForDrop describes c as the sender or receiver in an example of a dropped message. It returns nil if c is nil.
+// keepDropRecord adds a record of a message that p has dropped to the history, if the rate limits allow that. It then returns 0,
+// and otherwise the time before which they allow no such record, in Unix nanoseconds.
+func (p *Publisher) keepDropRecord(l *drops.Ledger, d *droppedMsg) (retryAt int64) {
+	now := p.batchStartNanos()
+	ok, retryAt := l.Admit(drops.Candidate{Reason: d.reason, Subject: d.subject, HasHeader: len(d.header) > 0, Sender: p.conn.idOrZero()}, now)
+	if !ok {
+		return retryAt
+	}
+	x := newDropRecord(d.subject, d.header, p.conn, d.to)
+	if x.Time = time.Unix(0, now).UTC(); d.stream != "" {
+		x.Stream, x.To = d.stream, &drops.Party{Kind: "Stream", Name: d.stream}
+	}
+	l.Keep(d.reason, x)
+	return 0
+}
+
+// DescribeForDrop describes c as the sender or receiver in the record of a dropped message. It returns nil if c is nil.
 func (c *Conn) DescribeForDrop() *drops.Party {
 	if c == nil {
 		return nil
 	}
 	party := &drops.Party{Kind: c.Kind().String(), ID: c.id, Name: c.Name()}
-	if g := c.Grant(); g != nil && c.Kind().IsClient() {
-		party.User = cmp.Or(g.UserName, g.User)
+	if g := c.Grant(); g != nil && g.Account != nil && isClientOrLeafnode(c.Kind()) {
+		party.Account = g.Account.name
+		if c.Kind().IsClient() {
+			party.User = cmp.Or(g.UserName, g.User)
+		}
 	}
 	return party
 }
@@ -153,9 +207,12 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	}
 	m.recordDrop(drops.NoInterest, nil)
 	p.dropCount++
-	st := &p.accountStateFor(m.Account).stats
-	if st.noInterest++; st.noInterest == 1 {
-		p.keepDropExample(m.Account.ensureDropLedger(), m.Subject, drops.NoInterest, nil)
+	st := p.accountStateFor(m.Account)
+	st.stats.noInterest++
+	// Asking the history for each message would slow a flood by a tenth, so its refusal is noted in the match cache. [I-31]
+	if !st.cache.IsLastSubjectMuted(len(m.Subject), m.HdrLen > 0, p.batchStartNanos()) {
+		retryAt := p.keepDropRecord(m.Account.ensureDropLedger(), &droppedMsg{reason: drops.NoInterest, subject: m.Subject, header: m.Header()})
+		st.cache.MuteLastSubject(m.Subject, m.HdrLen > 0, retryAt)
 	}
 }
 
@@ -194,8 +251,7 @@ func (c *Conn) countUnsentAsDropped(reason protocol.CloseReason) {
 	if acc := c.Account(); acc != nil {
 		l = acc.ensureDropLedger()
 	}
-	l.Add(why, lost)
-	if now := time.Now(); l.WantsExample(why, now.UnixNano()) {
-		l.KeepExample(why, &drops.Record{Time: now.UTC(), Messages: lost, To: c.DescribeForDrop()})
-	}
+	recordDrops(l, drops.Candidate{Reason: why, HasHeader: true}, lost, func() drops.Record {
+		return drops.Record{Messages: lost, To: c.DescribeForDrop()}
+	})
 }

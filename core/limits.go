@@ -45,6 +45,7 @@ type linkLimits struct {
 	lineBytes    atomic.Int64 // maximum length of a control line's arguments
 	payloadBytes atomic.Int64 // maximum size of header block plus payload; 0 means unlimited
 	knowsMQTT    atomic.Bool  // the server accepts internal MQTT messages that exceed payloadBytes
+	takesCalls   atomic.Bool  // the server understands a LinkCall
 }
 
 // SetPeerLimits records the limits of the server at the other end of the link. maxPayload is 0 if that server's

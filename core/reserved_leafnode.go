@@ -22,6 +22,10 @@ type LeafnodeAccess struct {
 	// IsWayToStreams is true if this server reaches the streams of the JetStream domain Domain through the connection.
 	IsWayToStreams bool
 	Domain         string
+	// SeparatesAPI is true if the permissions deny the JetStream API's subjects in order to keep two domains apart.
+	SeparatesAPI bool
+	// IsIsolated is true if the other server is not told the interest of other leafnodes.
+	IsIsolated bool
 }
 
 // SetLeafnodeAccess sets the access of a leafnode connection, which shares no state until then.

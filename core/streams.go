@@ -4,7 +4,6 @@ package core
 
 import (
 	"slices"
-	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
@@ -127,11 +126,20 @@ func (p *Publisher) dropNoStreamLeader(m *Msg, stream string) {
 	p.dropCount++
 	l := m.Account.ensureDropLedger()
 	l.Add(drops.StreamNoLeader, 1)
-	if now := p.batchStartNanos(); l.WantsExample(drops.StreamNoLeader, now) {
-		l.KeepExample(drops.StreamNoLeader, &drops.Record{
-			Time: time.Unix(0, now).UTC(), Subject: string(m.Subject), From: p.conn.DescribeForDrop(), To: &drops.Party{Kind: "Stream", Name: stream},
-		})
+	p.keepDropRecord(l, &droppedMsg{reason: drops.StreamNoLeader, subject: m.Subject, header: m.Header(), stream: stream})
+}
+
+// keepBurstRecord adds a record of a message of the current burst, which nobody receives, to the history. It returns false if
+// the history takes no more records of the burst. [I-30]
+func (p *Publisher) keepBurstRecord(header []byte) bool {
+	b, acc := &p.burst, p.burst.account.acc
+	d := droppedMsg{reason: drops.NoInterest, subject: b.subject, header: header, stream: p.findLeaderlessStream(p.kind, acc, b.subject)}
+	if d.stream != "" {
+		d.reason = drops.StreamNoLeader
+	} else if isForwardedServerEvent(p.kind, acc, b.subject) {
+		return false
 	}
+	return p.keepDropRecord(acc.ensureDropLedger(), &d) == 0
 }
 
 // countBurstAsDropped counts the messages of the current burst (consecutive messages to one subject) as dropped,
@@ -151,7 +159,13 @@ func (p *Publisher) countBurstAsDropped() {
 // they have missed the leader of their stream.
 func (p *Publisher) dropBurstIfLeaderNotReached() {
 	b, acc := &p.burst, p.burst.account.acc
-	if stream := p.lookupStream(p.kind, acc, b.subject); stream != nil && !p.mayReachLeader(stream, acc, b.subject, b.result) {
+	if p.missesLeader(acc, b.subject, b.result) {
 		acc.ensureDropLedger().Add(drops.StreamNoLeader, int64(b.repeatCount))
 	}
+}
+
+// missesLeader reports whether a clustered stream captures subject, and a message to the subscriptions in r cannot reach its leader.
+func (p *Publisher) missesLeader(acc *Account, subject []byte, r *sublist.Result[*Subscription]) bool {
+	stream := p.lookupStream(p.kind, acc, subject)
+	return stream != nil && !p.mayReachLeader(stream, acc, subject, r)
 }

@@ -4,6 +4,7 @@ package mqtt
 
 import (
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -29,7 +30,8 @@ type pendingAck struct {
 
 	stored      bool   // a persistent session wanted the message
 	retained    bool   // the message was sent to the stream of retained messages
-	unwanted    string // the message's subject if it had no subscriber
+	unwanted    []byte // the message's subject and header block if it had no subscriber
+	subjectLen  int    // of the subject in unwanted
 	trace       *trace.Recorder
 	traceDetail *trace.MQTT
 
@@ -112,7 +114,7 @@ func (k *pendingAck) complete(p *core.Publisher, e *packet.Error) {
 		if k.conn != nil {
 			from = k.conn.conn
 		}
-		k.account.core.RecordConnDrop(drops.NoInterest, k.unwanted, from, nil)
+		k.account.core.RecordConnDropWithHeader(drops.NoInterest, k.unwanted[:k.subjectLen], k.unwanted[k.subjectLen:], from, nil)
 	}
 	if k.trace != nil {
 		k.finishTrace(p, e)
@@ -125,7 +127,12 @@ func (k *pendingAck) complete(p *core.Publisher, e *packet.Error) {
 }
 
 // hasNoInterest reports whether the message had no subscriber, and was neither stored for a session nor retained.
-func (k *pendingAck) hasNoInterest() bool { return k.unwanted != "" && !k.stored && !k.retained }
+func (k *pendingAck) hasNoInterest() bool { return k.unwanted != nil && !k.stored && !k.retained }
+
+// setUnwanted records that m had no subscriber, with what its record in the history would need.
+func (k *pendingAck) setUnwanted(m *core.Msg) {
+	k.unwanted, k.subjectLen = slices.Concat(m.Subject, m.Header()), len(m.Subject)
+}
 
 // deferTraceUntilStored keeps the trace r open until the streams have responded. r.SetIngressMQTT must have been called.
 func (k *pendingAck) deferTraceUntilStored(r *trace.Recorder) {

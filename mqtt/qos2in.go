@@ -239,7 +239,7 @@ func (c *Conn) storeReleasedQoS2(h *releasedQoS2Message) {
 	}
 	if !c.mayRelease(h) {
 		c.server.log.Errorf("%s - Publish Violation - Subject %.256q", c.conn, h.subject)
-		a.core.RecordConnDrop(drops.PublishDenied, string(h.subject), c.conn, nil)
+		a.core.RecordConnDropWithHeader(drops.PublishDenied, h.subject, h.header, c.conn, nil)
 		return
 	}
 	h.ack = c.newAck(0, 0)
@@ -296,7 +296,7 @@ func (c *Conn) deliverReleasedQoS2(h *releasedQoS2Message) {
 		if c.embedCorrelationInReply(m); h.fault != nil {
 			e = c.publishWithFault(m, &h.message, ack, h.fault)
 		} else if p.PublishAllowingNoInterest(m) {
-			ack.unwanted = string(m.Subject)
+			ack.setUnwanted(m)
 		}
 	}
 	p.PopFrame()

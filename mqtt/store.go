@@ -35,7 +35,7 @@ func (a *account) storeAndDeliver(p *core.Publisher, m *core.Msg, in *message, a
 	// receives it live.
 	a.storeForSessionsAndRetain(p, in, ack, "")
 	if p.PublishAllowingNoInterest(m) {
-		ack.unwanted = string(m.Subject)
+		ack.setUnwanted(m)
 	}
 }
 

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -15,6 +16,8 @@ type Dropz struct {
 	ID       string         `json:"server_id"`
 	Now      time.Time      `json:"now"`
 	Accounts []AccountDrops `json:"accounts"`
+	// Found is the result of a search. Accounts is then empty.
+	Found *drops.Found `json:"found,omitempty"`
 }
 
 // AccountDrops reports the discarded messages of one account.
@@ -22,32 +25,108 @@ type AccountDrops struct {
 	Account string           `json:"acc"`
 	Name    string           `json:"name"`    // the account's display name
 	Dropped map[string]int64 `json:"dropped"` // message count by reason
-	// Last holds the most recently discarded messages for each reason, oldest first.
+	// Last holds a few records of each reason, oldest first; see drops.Last.
 	Last map[string][]drops.Record `json:"last"`
+	// LeftOut counts the discarded messages that the history lacks.
+	LeftOut drops.Omissions `json:"left_out,omitzero"`
 }
 
-// DropzOptions are the parameters of /dropz.
+// DropzOptions are the parameters of /dropz. Any but Account makes it a search of the history. [I-30] [I-34]
 type DropzOptions struct {
 	Account string `json:"acc"` // empty selects all accounts
+	drops.Query
+	// Watched selects the results of standing watches instead of drops.
+	Watched bool `json:"watched,omitempty"`
 }
 
-// Dropz returns the accounts with discarded messages.
-func (m *Monitor) Dropz(o DropzOptions) *Dropz {
+// IsSearch reports whether o asks for a search.
+func (o *DropzOptions) IsSearch() bool { return o.Watched || o.Query != drops.Query{} }
+
+// The limits of a search.
+const (
+	maxSearchTime  = time.Second
+	maxSearchBytes = 1 << 20
+	// searchHeadroom is the part of max_payload that is left for the rest of the response, in bytes.
+	searchHeadroom = 1 << 10
+)
+
+func (m *Monitor) dropzPage(q *queryParser) (any, int, error) {
+	o := DropzOptions{Account: q.text("acc"), Watched: q.bool("watched"), Query: drops.Query{
+		ID: q.text("id"), TraceID: q.text("trace_id"), Subject: q.text("subject"), Stream: q.text("stream"), Seq: uint64(max(q.int("seq"), 0)),
+		Since: q.time("since"), Until: q.time("until"), Limit: q.int("limit"),
+	}}
+	if q.err != nil {
+		return nil, 0, q.err
+	}
+	z, err := m.Dropz(o)
+	return z, 0, err
+}
+
+// time returns the named parameter, a time in the format of RFC 3339, or the zero time if it is absent.
+func (q *queryParser) time(name string) (t time.Time) {
+	if s := q.text(name); s != "" {
+		q.recordError("time", name, t.UnmarshalText([]byte(s)))
+	}
+	return t
+}
+
+// Dropz returns the accounts with discarded messages, or the result of a search. It fails if the options are invalid.
+func (m *Monitor) Dropz(o DropzOptions) (*Dropz, error) {
 	z := &Dropz{ID: m.Info().ServerID, Now: time.Now().UTC(), Accounts: []AccountDrops{}}
-	last := m.Broker.DropExamples()
+	var selected []string
+	var system string // the name of the system account, under which the drops without an account are shown
+	if acc := m.SystemAccount(); acc != nil {
+		system = acc.Name()
+	}
+	if o.Account != "" {
+		if selected = []string{o.Account}; o.Account == system {
+			selected = append(selected, "")
+		}
+	}
+	if o.IsSearch() {
+		if err := o.Normalize(); err != nil {
+			return nil, err
+		}
+		z.Found = m.searchHistory(drops.Search{Query: o.Query, Accounts: selected, Watched: o.Watched, Deadline: time.Now().Add(maxSearchTime)})
+		return z, nil
+	}
+	items := make(map[string][]*drops.Item)
+	for _, x := range m.Broker.History().Items(selected...) {
+		name := cmp.Or(x.Account, system)
+		items[name] = append(items[name], x)
+	}
 	for acc := range m.Broker.Accounts() {
-		dropped := m.countDropped(acc)
-		if len(dropped) == 0 || (o.Account != "" && o.Account != acc.Name()) {
+		if o.Account != "" && o.Account != acc.Name() {
 			continue
 		}
-		a := AccountDrops{Account: acc.Name(), Name: acc.DisplayName(), Dropped: dropped, Last: last[acc.Name()]}
-		if acc == m.SystemAccount() {
-			a.Last = mergeExamples(a.Last, last[""])
+		a := AccountDrops{Account: acc.Name(), Name: acc.DisplayName(), Dropped: m.countDropped(acc), Last: drops.Last(items[acc.Name()])}
+		if len(a.Dropped)+len(a.Last) == 0 {
+			continue
+		}
+		if a.Dropped == nil { // the records are from before a restart
+			a.Dropped = map[string]int64{}
+		}
+		if acc.Drops().AddOmissionsTo(&a.LeftOut); acc.Name() == system {
+			m.Broker.Drops().AddOmissionsTo(&a.LeftOut)
 		}
 		z.Accounts = append(z.Accounts, a)
 	}
 	slices.SortFunc(z.Accounts, func(a, b AccountDrops) int { return cmp.Compare(a.Account, b.Account) })
-	return z
+	return z, nil
+}
+
+// searchHistory returns as many of the matching items as fit into a message.
+func (m *Monitor) searchHistory(s drops.Search) *drops.Found {
+	f := m.Broker.History().Search(s)
+	room := min(int(m.Options().MaxPayload), maxSearchBytes) - searchHeadroom
+	for i, x := range f.Items {
+		text, err := json.Marshal(x)
+		if room -= len(text) + len(","); err != nil || room < 0 {
+			f.Items, f.More = f.Items[:i], true
+			break
+		}
+	}
+	return &f
 }
 
 // countDropped returns the number of an account's discarded messages by reason; the result may be nil if there are
@@ -66,16 +145,4 @@ func (m *Monitor) countDropped(acc *core.Account) map[string]int64 {
 		m.Broker.Drops().AddCountsTo(counts)
 	}
 	return counts
-}
-
-// mergeExamples merges the example messages of b into a, sorted by time within each reason, and returns the result.
-func mergeExamples(a, b map[string][]drops.Record) map[string][]drops.Record {
-	if a == nil {
-		return b
-	}
-	for reason, list := range b {
-		a[reason] = append(a[reason], list...)
-		slices.SortStableFunc(a[reason], func(x, y drops.Record) int { return x.Time.Compare(y.Time) })
-	}
-	return a
 }

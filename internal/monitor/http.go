@@ -33,7 +33,7 @@ func (m *Monitor) findPage(path string) pageFunc {
 	case "/accstatz":
 		return func(q *queryParser) (any, int, error) { return m.Accstatz(nil, q.bool("unused")), 0, q.firstError(nil) }
 	case "/dropz":
-		return func(q *queryParser) (any, int, error) { return m.Dropz(DropzOptions{Account: q.text("acc")}), 0, nil }
+		return m.dropzPage
 	case "/routez":
 		return func(q *queryParser) (any, int, error) { return m.Routez(q.linkOptions()), 0, q.firstError(nil) }
 	case "/gatewayz":

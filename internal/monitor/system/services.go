@@ -207,7 +207,7 @@ func (s *System) pageHandlers() map[string]handler {
 		"ROUTEZ":    withDecodedOptions(func(o monitor.LinkOptions) (any, error) { return m.Routez(o), nil }),
 		"GATEWAYZ":  withDecodedOptions(func(o monitor.GatewayzOptions) (any, error) { return m.Gatewayz(o), nil }),
 		"INTERESTZ": withDecodedOptions(func(struct{}) (any, error) { return m.Interestz(), nil }),
-		"DROPZ":     withDecodedOptions(func(o monitor.DropzOptions) (any, error) { return m.Dropz(o), nil }),
+		"DROPZ":     s.newDropzHandler(),
 		"LEAFZ":     withDecodedOptions(func(o monitor.LinkOptions) (any, error) { return m.Leafz(o), nil }),
 		"JSZ": withDecodedOptions(func(o api.JszOptions) (any, error) {
 			p := m.Jsz(o)

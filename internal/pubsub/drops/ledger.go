@@ -1,53 +1,38 @@
-// Package drops counts the messages that a server has discarded, by account and reason, and keeps a few of them as
-// examples.
-//
-// Counting takes no lock. Storing an example does take a lock, so only a few examples are stored, in a fixed amount
-// of space that all accounts share.
 package drops
 
 import (
+	"math/rand/v2"
 	"sync/atomic"
-	"time"
 )
 
 // Ledger counts the discarded messages of one account. It is safe for concurrent use.
 type Ledger struct {
 	// Immutable after construction.
-	account  string
-	examples *Examples
+	account string
+	history *History
+	salt    uint64 // keeps the account's keys in the limiter apart from those of others
 
-	counts        [reasonCount]atomic.Int64
-	nextExampleAt [reasonCount]atomic.Int64 // earliest time to store the next example, in Unix nanoseconds
+	counts [reasonCount]atomic.Int64
+	// These count messages: those that got a record, those whose record was then evicted, and those whose record the archive lacks.
+	recorded, evicted, unwritten atomic.Int64
+
+	records, newSubjects bucket // see Admit
 }
 
-// NewLedger returns a Ledger for the named account. The ledger stores its examples in the given Examples, which all
-// accounts share.
-func NewLedger(account string, all *Examples) *Ledger {
-	return &Ledger{account: account, examples: all}
+// NewLedger returns a Ledger for the named account, whose records go to h.
+func NewLedger(account string, h *History) *Ledger {
+	return &Ledger{account: account, history: h, salt: rand.Uint64()}
 }
 
 // Add counts n messages as dropped for reason r.
 func (l *Ledger) Add(r Reason, n int64) { l.counts[r].Add(n) }
 
-// WantsExample reports whether an example for reason r should be stored. The now argument is the current time in Unix
-// nanoseconds. The check is cheap, because it runs for every dropped message and, when many are dropped, almost always
-// returns false.
-func (l *Ledger) WantsExample(r Reason, now int64) bool { return now >= l.nextExampleAt[r].Load() }
-
-// exampleInterval limits the rate at which an account stores examples. Within this interval, the account stores at most one
-// example for NoInterest and at most maxExamplesPerAccount examples for each other reason.
-const exampleInterval = int64(time.Second)
-
-// KeepExample stores x as an example of a message dropped for reason r. It does not count the message; Add does that.
-func (l *Ledger) KeepExample(r Reason, x *Record) {
-	x.account = l.account
-	x.truncate()
-	since := l.examples.add(r, x)
-	// NoInterest is limited to one example per interval, because it can occur for every message that is published.
-	if r == NoInterest {
-		since = x.Time.UnixNano()
-	}
-	l.nextExampleAt[r].Store(since + exampleInterval)
+// Keep adds x to the history, once Admit has allowed that. It does not count the message; Add does.
+func (l *Ledger) Keep(r Reason, x Record) {
+	x.prepare(l.account)
+	item := &Item{Account: l.account, Entry: Entry{Reason: r.String(), Record: x}, ledger: l}
+	l.recorded.Add(item.messages())
+	l.history.add(item)
 }
 
 // AddCountsTo adds the ledger's nonzero drop counts to the given map, which is keyed by reason name.
@@ -57,4 +42,29 @@ func (l *Ledger) AddCountsTo(counts map[string]int64) {
 			counts[r.String()] += n
 		}
 	}
+}
+
+// Omissions counts an account's dropped messages that the history lacks. [I-31]
+type Omissions struct {
+	Skipped   int64 `json:"skipped,omitempty"`   // they got no record, because of the limits on the rate
+	Evicted   int64 `json:"evicted,omitempty"`   // their record has made room for others, and is not on disk either
+	Unwritten int64 `json:"unwritten,omitempty"` // their record is not on disk, because the disk was full, failing or too slow
+}
+
+// Total returns the sum of the counts. A record that is both unwritten and still in memory is part of it.
+func (o Omissions) Total() int64 { return o.Skipped + o.Evicted + o.Unwritten }
+
+// AddOmissionsTo adds the ledger's omissions to o. l may be nil.
+func (l *Ledger) AddOmissionsTo(o *Omissions) {
+	if l == nil {
+		return
+	}
+	var dropped int64
+	for r := range reasonCount {
+		dropped += l.counts[r].Load()
+	}
+	// A publisher adds to the counts only at the end of its batch, so the records may be ahead.
+	o.Skipped += max(dropped-l.recorded.Load(), 0)
+	o.Evicted += l.evicted.Load()
+	o.Unwritten += l.unwritten.Load()
 }

@@ -10,7 +10,7 @@ const FindResponseType = "io.midge.api.v1.drops_find_response"
 
 // Query selects the records that match all of its fields that are set.
 type Query struct {
-	ID      string    `json:"id,omitempty"`
+	ID      string    `json:"id,omitempty"` // an id, or its ShortID
 	TraceID string    `json:"trace_id,omitempty"`
 	Subject string    `json:"subject,omitempty"` // may have wildcards
 	Stream  string    `json:"stream,omitempty"`
@@ -23,9 +23,10 @@ type Query struct {
 
 // Entry is a record with what its place in a history says about it.
 type Entry struct {
-	Reason string `json:"reason"`
+	Reason string `json:"reason,omitempty"`
 	Record
 	Server string `json:"server,omitempty"` // the name of the server that dropped the message
+	Domain string `json:"domain,omitempty"` // that server's JetStream domain
 }
 
 // Answer is what the histories of several servers know about one account.

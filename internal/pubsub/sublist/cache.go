@@ -25,6 +25,8 @@ const (
 	sparseAdmissionOneIn = 32
 	// matchesPerStatsFlush is the number of matches after which a Cache adds its statistics to the Sublist's counters.
 	matchesPerStatsFlush = 64
+	// maxMuteNanos is the longest time for which a subject stays muted, even if the clock is set back.
+	maxMuteNanos = 1e9
 )
 
 // Cache caches the match results of one publisher for one account's Sublist. It takes no lock and must be used by one
@@ -63,6 +65,8 @@ type slot[T comparable] struct {
 	result  *Result[T]
 	subject []byte
 	tag     uint64 // see Cache.TagLastSubject
+	// mutedUntil is a time, whose lowest bit is set if it applies to messages with headers; see Cache.MuteLastSubject.
+	mutedUntil int64
 }
 
 // matchCounts holds match statistics that a Cache has not yet added to the Sublist's counters.
@@ -91,6 +95,22 @@ func (c *Cache[T]) TagLastSubject(tag uint64) {
 
 // LastSubjectHasTag reports whether tag is attached to the subject of the last Match.
 func (c *Cache[T]) LastSubjectHasTag(tag uint64) bool { return c.last != nil && c.last.tag == tag }
+
+// MuteLastSubject notes that the messages on subj, either those with headers or those without, need no attention before the
+// given time in Unix nanoseconds. It does nothing unless subj is the subject of the last Match, and is cached.
+func (c *Cache[T]) MuteLastSubject(subj []byte, hasHeader bool, until int64) {
+	if m := c.last; m != nil && string(m.subject) == string(subj) {
+		if m.mutedUntil = until &^ 1; hasHeader {
+			m.mutedUntil++
+		}
+	}
+}
+
+// IsLastSubjectMuted reports whether the subject of the last Match has the given length, and is muted at the time now.
+func (c *Cache[T]) IsLastSubjectMuted(length int, hasHeader bool, now int64) bool {
+	m := c.last
+	return m != nil && uint64(m.mutedUntil-now) < maxMuteNanos && (m.mutedUntil&1 != 0) == hasHeader && len(m.subject) == length
+}
 
 // lookup is the slow path of Match. It searches the table when the most recently used slot has no current result for
 // subj.
@@ -150,7 +170,7 @@ func (c *Cache[T]) handleMiss(set []slot[T], hash, version uint64, subj []byte) 
 	}
 	buffer := set[cacheWays-1].subject
 	copy(set[1:], set)
-	set[0] = slot[T]{hash, version, r, append(buffer[:0], subj...), 0}
+	set[0] = slot[T]{hash, version, r, append(buffer[:0], subj...), 0, 0}
 	c.last = &set[0]
 	return r
 }

@@ -1,0 +1,238 @@
+package drops
+
+// Hot path: Admit runs for dropped messages. It refuses a record without a lock and without an allocation.
+
+import (
+	"bytes"
+	"hash/maphash"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+)
+
+// Each rate is a bucket that holds the records of burstWindow. The constants give what one record takes of that time, in
+// nanoseconds. [I-31]
+const (
+	burstWindow = int64(5 * time.Second)
+
+	// A subject has one bucket for messages with headers, whose ids may differ, and one for the others, which all look alike.
+	headerCost = int64(time.Second / 1000)
+	plainCost  = int64(time.Second / 4)
+
+	// A subject without a bucket is new, and has to fit three others. Each is wider than the one before, so a flood of new
+	// subjects that fills one leaves room for other first tokens, and for other senders.
+	familyCost     = int64(time.Second / 500) // one sender's subjects with the same first token
+	senderCost     = int64(time.Second / 1000)
+	newSubjectCost = int64(time.Second / 5000) // all senders of an account
+
+	// A full bucket of an account or of the server refuses nothing, because that would hit the quiet too. Instead, a record
+	// costs its own buckets overloadCost, which only the busy cannot afford.
+	accountCost  = int64(time.Second / 2000)
+	serverCost   = int64(time.Second / 10_000)
+	overloadCost = int64(time.Second / 2)
+
+	// maxDebt is more than a bucket can be overfull. Beyond it, the clock was set back.
+	maxDebt = int64(time.Minute)
+)
+
+// bucket limits a rate. Its value is the time at which it will be empty again, in Unix nanoseconds.
+type bucket struct{ emptyAt atomic.Int64 }
+
+// fullUntil returns the time at which the bucket has room again, or 0 if it has room now. b may be nil.
+func (b *bucket) fullUntil(now int64) int64 {
+	if b == nil {
+		return 0
+	}
+	if until := b.emptyAt.Load() - burstWindow; until >= now && until-now < maxDebt {
+		return until + 1
+	}
+	return 0
+}
+
+// add puts a record into the bucket. The caller holds limiter.mu.
+func (b *bucket) add(now, cost int64) {
+	from := b.emptyAt.Load()
+	if from < now || from-now >= burstWindow+maxDebt {
+		from = now
+	}
+	b.emptyAt.Store(from + cost)
+}
+
+// tryAdd is like add, but returns false instead if the bucket is full.
+func (b *bucket) tryAdd(now, cost int64) bool {
+	if b.fullUntil(now) != 0 {
+		return false
+	}
+	b.add(now, cost)
+	return true
+}
+
+// The size of the limiter's table, which takes 96 KiB.
+const (
+	limiterSets = 1024
+	limiterWays = 8
+)
+
+// limiter holds the buckets of subjects and senders in a set-associative table. A new key replaces the emptiest bucket of
+// its set, so those of a flood stay.
+type limiter struct {
+	mu     sync.Mutex // held to change a tag or a bucket; reading needs no lock
+	server bucket
+	sets   [limiterSets]struct {
+		tags    [limiterWays]atomic.Uint32
+		buckets [limiterWays]bucket
+	}
+}
+
+func tagOf(key uint64) uint32 { return uint32(key>>32) | 1 }
+
+// find returns the bucket of a key, or nil.
+func (t *limiter) find(key uint64) *bucket {
+	set, tag := &t.sets[key%limiterSets], tagOf(key)
+	for i := range set.tags {
+		if set.tags[i].Load() == tag {
+			return &set.buckets[i]
+		}
+	}
+	return nil
+}
+
+// addLocked puts a record into the bucket of a key, which it creates if necessary.
+func (t *limiter) addLocked(key uint64, now, cost int64) {
+	b := t.find(key)
+	if b == nil {
+		set, emptiest := &t.sets[key%limiterSets], 0
+		for i := range set.buckets {
+			if set.buckets[i].emptyAt.Load() < set.buckets[emptiest].emptyAt.Load() {
+				emptiest = i
+			}
+		}
+		b = &set.buckets[emptiest]
+		b.emptyAt.Store(0)
+		set.tags[emptiest].Store(tagOf(key))
+	}
+	b.add(now, cost)
+}
+
+// Candidate is what the rate limits need to know of a dropped message.
+type Candidate struct {
+	Reason    Reason
+	Subject   []byte // nil if it is not known
+	HasHeader bool   // the message may have an id or a trace id
+	Sender    uint64 // the id of the sender's connection, or 0
+}
+
+var (
+	seed      = maphash.MakeSeed()
+	inboxHash = maphash.String(seed, inboxes)
+)
+
+// spread is an odd number with mixed bits. Multiplying by it turns small numbers into keys that differ everywhere.
+const spread = 0x9e3779b97f4a7c15
+
+// Admit reports whether the rate limits allow a record of c at the time now, in Unix nanoseconds. If so, the caller passes the
+// record to Keep. If not, they allow none of the same candidate before retryAt.
+func (l *Ledger) Admit(c Candidate, now int64) (ok bool, retryAt int64) {
+	t, lane, cost := l.history.ensureLimiter(), uint64(c.Reason)<<1, plainCost
+	if c.HasHeader {
+		lane, cost = lane|1, headerCost
+	}
+	salt := l.salt + lane*spread
+	key := inboxHash ^ salt
+	if !hasInboxPrefix(c.Subject) {
+		key = maphash.Bytes(seed, c.Subject) ^ salt
+	}
+	b := t.find(key)
+	if b == nil && hasInboxToken(c.Subject) {
+		key = inboxHash ^ salt
+		b = t.find(key)
+	}
+	if b == nil {
+		return l.admitNewSubject(t, &c, key, cost, now)
+	}
+	if retryAt = b.fullUntil(now); retryAt != 0 {
+		return false, retryAt
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	accountFloor, serverFloor := l.addToSharedLocked(t, now)
+	t.addLocked(key, now, max(cost, accountFloor, serverFloor))
+	return true, 0
+}
+
+// admitNewSubject is Admit for a subject that has no bucket yet.
+func (l *Ledger) admitNewSubject(t *limiter, c *Candidate, key uint64, cost, now int64) (ok bool, retryAt int64) {
+	sender := (l.salt ^ (c.Sender<<8 | uint64(c.Reason))) * spread
+	family := maphash.Bytes(seed, c.Subject[:bytes.IndexByte(c.Subject, '.')+1]) ^ sender
+	if retryAt = t.find(family).fullUntil(now); retryAt != 0 {
+		return false, retryAt
+	}
+	if retryAt = max(t.find(sender).fullUntil(now), l.newSubjects.fullUntil(now)); retryAt != 0 {
+		return false, retryAt
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	accountFloor, serverFloor := l.addToSharedLocked(t, now)
+	t.addLocked(key, now, cost)
+	t.addLocked(family, now, familyCost)
+	t.addLocked(sender, now, max(senderCost, accountFloor))
+	l.newSubjects.add(now, max(newSubjectCost, serverFloor))
+	return true, 0
+}
+
+// addToSharedLocked puts a record into the buckets of the account and of the server. Each result is overloadCost if that bucket
+// is full, and otherwise 0.
+func (l *Ledger) addToSharedLocked(t *limiter, now int64) (accountFloor, serverFloor int64) {
+	if !l.records.tryAdd(now, accountCost) {
+		return overloadCost, 0
+	}
+	if !t.server.tryAdd(now, serverCost) {
+		return 0, overloadCost
+	}
+	return 0, 0
+}
+
+// inboxes stands for all inboxes, which count as one subject. [I-31]
+const inboxes = "_INBOX.>"
+
+// groupOf returns the subject as which s counts.
+func groupOf(s string) string {
+	if b := []byte(s); hasInboxPrefix(b) || hasInboxToken(b) {
+		return inboxes
+	}
+	return s
+}
+
+// hasInboxPrefix reports whether s begins like a reply subject of a client, an import or a gateway. The customary inbox prefix
+// of a single user, such as _INBOX_alice, is among them.
+func hasInboxPrefix(s []byte) bool {
+	return len(s) > 0 && (s[0] == '_' || s[0] == '$') &&
+		(subject.HasPrefix(s, "_INBOX") || subject.HasPrefix(s, "_R_.") || subject.HasPrefix(s, "_GR_.") || subject.HasPrefix(s, "$GR."))
+}
+
+// nuidBytes is the length of the random token that client libraries append to an inbox prefix.
+const nuidBytes = 22
+
+// hasInboxToken reports whether s looks like an inbox with another prefix: its last token, or the one before, is a NUID.
+func hasInboxToken(s []byte) bool {
+	return len(s) > nuidBytes+1 && (endsInNUID(s) || endsInNUID(s[:max(bytes.LastIndexByte(s, '.'), 0)]))
+}
+
+func endsInNUID(s []byte) bool {
+	dot := len(s) - nuidBytes - 1
+	if dot < 1 || s[dot] != '.' {
+		return false
+	}
+	upper := 0
+	for _, c := range s[dot+1:] {
+		switch {
+		case 'A' <= c && c <= 'Z':
+			upper++
+		case ('a' > c || c > 'z') && ('0' > c || c > '9'):
+			return false
+		}
+	}
+	return upper > 3 // a NUID has nine on average, and a name in camel case seldom more than three
+}

@@ -1,0 +1,102 @@
+package drops
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+)
+
+// The number of records that a Query returns by default, and at most.
+const (
+	DefaultLimit = 100
+	MaxLimit     = 1000
+)
+
+// Normalize checks q, and brings its fields into the form that Matches and Search need.
+func (q *Query) Normalize() error {
+	switch {
+	case q.Subject != "" && (len(q.Subject) > MaxSubjectBytes || !subject.Valid(q.Subject)):
+		return fmt.Errorf("%.64q is not a valid subject", q.Subject)
+	case q.TraceID != "" && (len(q.TraceID) != 32 || strings.Trim(q.TraceID, "0123456789abcdefABCDEF") != ""):
+		return fmt.Errorf("a trace id has 32 hexadecimal digits, unlike %.64q", q.TraceID)
+	case len(q.Stream) > MaxSubjectBytes:
+		return errors.New("the name of the stream is too long")
+	case q.Seq != 0 && q.Stream == "":
+		return errors.New("a sequence needs a stream")
+	case q.Limit < 0:
+		return errors.New("the limit cannot be negative")
+	}
+	if isShortened := len(q.ID) <= maxIDBytes && strings.Contains(q.ID, digestMark); !isShortened {
+		q.ID = ShortID(q.ID)
+	}
+	q.TraceID, q.Limit = strings.ToLower(q.TraceID), min(cmp.Or(q.Limit, DefaultLimit), MaxLimit)
+	return nil
+}
+
+// Matches reports whether the normalized query q selects x.
+func (q *Query) Matches(x *Record) bool {
+	return (q.ID == "" || q.ID == x.ID) && (q.TraceID == "" || q.TraceID == x.TraceID) &&
+		(q.Stream == "" || q.Stream == x.Stream) && (q.Seq == 0 || q.Seq == x.Seq) &&
+		!x.Time.Before(q.Since) && (q.Until.IsZero() || !x.Time.After(q.Until)) &&
+		(q.Subject == "" || (x.Subject != "" && subject.Matches(x.Subject, q.Subject)))
+}
+
+// Search is a search of one server's history, in memory and on disk.
+type Search struct {
+	Query             // normalized
+	Accounts []string // none selects all
+	Watched  bool     // it is for the results of standing watches instead of drops
+	Deadline time.Time
+}
+
+func (s *Search) matches(x *Item) bool {
+	return s.Watched == (x.Result != nil) && (len(s.Accounts) == 0 || slices.Contains(s.Accounts, x.Account)) && s.Matches(&x.Record)
+}
+
+// Found is the result of a Search.
+type Found struct {
+	Items []*Item   `json:"items"`          // the newest first
+	More  bool      `json:"more,omitempty"` // further items match
+	Since time.Time `json:"since"`          // how far back the search has looked
+}
+
+// Search returns the newest items that match s. It may read the disk until the deadline.
+func (h *History) Search(s Search) Found {
+	h.mu.Lock()
+	archive, expiry := h.archive.archive, h.expiryLocked()
+	h.mu.Unlock()
+	if s.Since.Before(expiry) {
+		s.Since = expiry
+	}
+	f := Found{Items: []*Item{}, Since: h.started}
+	for _, x := range h.Items(s.Accounts...) {
+		if s.matches(x) {
+			f.Items = append(f.Items, x)
+		}
+	}
+	if archive != nil {
+		n := 0
+		f.Since = archive.Scan(&s, func(x *Item) bool {
+			if s.matches(x) {
+				f.Items, n = append(f.Items, x), n+1
+			}
+			return n <= s.Limit
+		})
+	}
+	if f.Since.Before(expiry) {
+		f.Since = expiry
+	}
+	slices.SortFunc(f.Items, compareNewestFirst)
+	f.Items = slices.CompactFunc(f.Items, func(a, b *Item) bool { return compareNewestFirst(a, b) == 0 }) // in memory and on disk
+	f.More, f.Items, f.Since = len(f.Items) > s.Limit, f.Items[:min(len(f.Items), s.Limit)], f.Since.UTC()
+	return f
+}
+
+func compareNewestFirst(a, b *Item) int {
+	return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.Serial, a.Serial))
+}
