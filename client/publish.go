@@ -28,6 +28,11 @@ func (c *Conn) publish(op protocol.Op, p *protocol.Parser) error {
 	if op == protocol.OpHPub && p.HdrLen > 0 {
 		m.HdrLen, m.HdrText = p.HdrLen, p.HdrText
 	}
+	if c.conn.ServeFindRequest(m) {
+		c.replyOK()
+		pub.PopFrame()
+		return nil
+	}
 	if acc.MayBeWatched(m.Subject) {
 		c.conn.RecordIfWatched(m)
 	}

@@ -33,8 +33,9 @@ var traceFields = optionDecoders[Options]{
 	"insiders": func(d *decoder, o *Options, f *field) {
 		o.MsgTrace.Insiders, o.MsgTrace.InsidersPos = d.validatedStringList(f, checkInsider), Pos(f.Pos)
 	},
-	"redact": decodeRedactedHeaders,
-	"sample": decodeTraceSamples,
+	"redact":  decodeRedactedHeaders,
+	"sample":  decodeTraceSamples,
+	"history": blockOption(&historyFields, func(o *Options) *HistoryOpts { return &o.MsgTrace.History }, unknownField),
 	"jetstream": func(d *decoder, o *Options, f *field) {
 		switch v := f.Node.Value.(type) {
 		case string:

@@ -40,6 +40,8 @@ type MsgTraceOpts struct {
 	Redact []string
 	// Sample lists the standing watches: rules that select messages for continuous tracing. [D-26]
 	Sample []TraceSample
+	// History configures the history of failures.
+	History HistoryOpts
 }
 
 // TraceSample selects messages that are traced for the OTLP export and the live page. [D-26]
@@ -124,6 +126,7 @@ func (o *Options) checkMsgTrace() error {
 	report("trace.sample", checkList(t.Sample, maxTraceSamples, func(s TraceSample) error {
 		return cmp.Or(s.check(), o.checkAccountReference(s.Account))
 	}))
+	report("trace.history", o.checkHistory())
 	for _, a := range o.Accounts {
 		report("accounts."+a.Name+".msg_trace", checkTraceView(a.TraceView))
 	}

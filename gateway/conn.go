@@ -96,6 +96,9 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 		return link.SilentCloseError(protocol.ProtocolViolation)
 	}
 	if c.IsOutbound() {
+		if op == protocol.OpMsg && c.conn.ReceiveCall(p) { // the response to a call returns on the connection that carried it
+			return nil
+		}
 		return c.handleInterest(op, p)
 	}
 	switch op {
@@ -151,6 +154,7 @@ func (c *Conn) setInfo(info *protocol.Info) {
 	c.conn.ConfigureAsLink(style, info.Headers, info.Proto >= trace.Level) // [G-34] [G-40]
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
 	c.conn.SetPeerEnvelopeSupport(info.Intents, info.Envelopes)
+	c.conn.SetPeerTakesCalls(info.Calls)
 	c.traceDomains.SetPeer(c.conn, info)
 }
 

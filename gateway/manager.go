@@ -126,6 +126,18 @@ func (m *Manager) Name() string { return m.settings().Name }
 // Outbound returns the outbound connections, on which messages are sent, ordered by round-trip time.
 func (m *Manager) Outbound() []*Conn { return *m.outbound.Load() }
 
+// UnreachableClusters returns the names of the known clusters to which there is no connection.
+func (m *Manager) UnreachableClusters() (names []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for name, r := range m.remotes {
+		if r.conn == nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // Inbound returns the inbound connections, on which messages are received, oldest first.
 func (m *Manager) Inbound() []*Conn {
 	m.mu.Lock()
@@ -242,7 +254,7 @@ func (m *Manager) info() *protocol.Info {
 		GitCommit: base.GitCommit, Headers: true, MaxPayload: base.MaxPayload, AuthRequired: m.settings().Username != "",
 		TLSRequired: m.settings().TLS != nil, TLSVerify: m.settings().TLS != nil, Gateway: m.settings().Name,
 		GatewayURLs: m.clusterURLs(), GatewayURL: m.URL(), GatewayNewReply: true, GatewayIOM: true, GatewayOrigin: true,
-		CanStaple: m.settings().TLS != nil, Intents: true, Envelopes: true, TraceControl: true, TraceDomain: base.TraceDomain,
+		CanStaple: m.settings().TLS != nil, Intents: true, Envelopes: true, Calls: true, TraceControl: true, TraceDomain: base.TraceDomain,
 	}
 	i.Host, i.Port = m.address()
 	i.MaxControlLine = protocol.AnnouncedControlLine(m.settings().MaxControlLine)

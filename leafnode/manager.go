@@ -188,7 +188,7 @@ func (m *Manager) ClusterRenamed() {
 // info returns the INFO of this server for spokes. [L-1]
 func (m *Manager) info() *protocol.Info {
 	i := m.deps.Info()
-	i.Intents, i.Envelopes, i.TraceControl, i.KnowsMQTT = true, true, true, true
+	i.Intents, i.Envelopes, i.TraceControl, i.KnowsMQTT, i.Calls = true, true, true, true, true
 	i.Proto, i.MaxControlLine = trace.Level, protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	i.Host, i.Port = netx.PublicAddress(m.settings().Host, m.settings().Advertise, m.Port())
 	i.Headers, i.AuthRequired, i.InfoOnConnect = true, true, true
@@ -209,4 +209,23 @@ func (m *Manager) info() *protocol.Info {
 		i.WSConnectURLs = m.deps.WebSocketURLs()
 	}
 	return i
+}
+
+// UnreachableHubs returns an address of each remote of the account that has no connection.
+func (m *Manager) UnreachableHubs(account string) (hosts []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, d := range m.dialers {
+		r, c := d.nextRemote.Load(), d.conn.Load()
+		if r == nil || r.Account != account || len(r.URLs) == 0 {
+			continue
+		}
+		if c != nil && c.conn.IsEstablished() {
+			if _, isClosed := c.conn.Closed(); !isClosed {
+				continue
+			}
+		}
+		hosts = append(hosts, r.URLs[0].Host)
+	}
+	return hosts
 }

@@ -39,6 +39,8 @@ func (c *Conn) updateStateAccess() {
 		SharesState:    isUnrestricted || usesOwnAPI || usesPeerAPI || (hasDialedHub && mayReadState(user, domains)),
 		IsWayToStreams: usesPeerAPI && (!own.JetStream || own.Domain != c.peerDomain),
 		Domain:         c.peerDomain,
+		SeparatesAPI:   slices.Contains(c.deniedByDomain, string(apiPrefix)+">"),
+		IsIsolated:     c.isolated,
 	})
 	if c.IsSpoke() {
 		c.warnIfStateAcksAreDenied(user, usesPeerAPI)

@@ -91,6 +91,8 @@ type LinkConnect struct {
 	// Envelopes is a midge extension for links. It shows that the sender sends and expects envelopes in place of those
 	// names, if the other server does too. [P-31]
 	Envelopes bool `json:"midge_envelopes,omitempty"`
+	// Calls is a midge extension. It shows that the dialing leafnode answers searches of its history of drops. [I-23]
+	Calls bool `json:"midge_calls,omitempty"`
 	// KnowsMQTT is a midge extension for leafnodes. It shows that the sender applies [MaxMQTTHousekeepingBytes].
 	KnowsMQTT bool `json:"midge_mqtt,omitempty"`
 	// TraceControl is a midge extension. It shows that the dialing leafnode supports watches. [D-22]

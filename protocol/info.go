@@ -58,6 +58,8 @@ type Info struct {
 	// Envelopes is a midge extension for links. It shows that the sender sends and expects envelopes in place of those
 	// names, if the other server does too. [P-31]
 	Envelopes bool `json:"midge_envelopes,omitempty"`
+	// Calls is a midge extension for links. It shows that the sender answers searches of its history of drops. [I-23]
+	Calls bool `json:"midge_calls,omitempty"`
 	// KnowsMQTT is a midge extension for leafnodes. It shows that the sender applies [MaxMQTTHousekeepingBytes].
 	KnowsMQTT bool `json:"midge_mqtt,omitempty"`
 	// TraceControl is a midge extension for links. It shows that the sender supports watches and tracing domains. [D-22]

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/url"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/netx"
@@ -37,6 +38,8 @@ type dialTarget struct {
 	// host name may also resolve to other servers.
 	address string
 	account string // the account that the connection is dedicated to; "" for the pool
+
+	isUnreachable atomic.Bool // the latest attempt to dial has failed
 
 	// Owned by the goroutine that dials the target.
 	manager        *Manager
@@ -119,6 +122,7 @@ func (t *dialTarget) Connect() error {
 		return link.ErrUnwanted
 	}
 	nc, err := m.dial(t)
+	t.isUnreachable.Store(err != nil && !errors.Is(err, netx.ErrOnlySelf))
 	switch {
 	case errors.Is(err, netx.ErrOnlySelf) && t.configured:
 		// Do not give up on a name that leads only to this server: it may resolve to other servers later.
@@ -133,6 +137,18 @@ func (t *dialTarget) Connect() error {
 		t.address, t.triedAddresses = t.lastConn.address, nil
 	}
 	return nil
+}
+
+// UnreachableRoutes returns the addresses of the configured routes at which the latest attempt has found no server.
+func (m *Manager) UnreachableRoutes() (hosts []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for host, t := range m.dialing {
+		if t.configured && t.serverID == "" && t.isUnreachable.Load() {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
 }
 
 // ReportFailure logs that a server could not be reached.

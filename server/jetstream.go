@@ -67,14 +67,19 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 	if o.MaxStore <= 0 {
 		o.MaxStore = defaultFileStore(o.Dir)
 	}
-	if opts.JetStreamKey != "" {
-		o.Cipher, o.Key = file.ChaCha, []byte(opts.JetStreamKey)
-		if opts.JetStreamCipher == "aes" {
-			o.Cipher = file.AESGCM
-		}
-		o.PreviousKey = []byte(opts.JetStreamOldKey)
-	}
+	o.Cipher, o.Key, o.PreviousKey = storeKeys(opts)
 	return jetstream.New(s.broker, s.broker.Account(opts.SystemAccount), o)
+}
+
+// storeKeys returns the cipher and the keys of all that the server stores. They are zero without encryption.
+func storeKeys(opts *Options) (_ file.Cipher, key, previousKey []byte) {
+	switch {
+	case opts.JetStreamKey == "":
+		return file.NoCipher, nil, nil
+	case opts.JetStreamCipher == "aes":
+		return file.AESGCM, []byte(opts.JetStreamKey), []byte(opts.JetStreamOldKey)
+	}
+	return file.ChaCha, []byte(opts.JetStreamKey), []byte(opts.JetStreamOldKey)
 }
 
 // findDisk returns the file system for a store directory, and a function that reports the free space in bytes. It is

@@ -120,6 +120,9 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	if err := s.applyAccounts(st); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
+	if err := s.applyHistoryLocked(next, false); err != nil {
+		s.log.Errorf("Reload: %v", err)
+	}
 	s.reloadJetStreamCapacity(next)
 	if err := s.enableJetStream(next); err != nil {
 		s.log.Errorf("Reload: %v", err)

@@ -19,6 +19,7 @@ import (
 	"github.com/midge-nats/midge/internal/auth/revocation"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/history"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"
@@ -95,6 +96,9 @@ type Server struct {
 	optionsLoadedAt    atomic.Int64             // when the current options were loaded, in Unix nanoseconds
 	loggedTraceNotices atomic.Pointer[[]string] // see logTraceDomainNotices
 
+	historyDisk     *history.Disk       // nil unless the history is kept on disk; guarded by reloadMu
+	historySettings historyDiskSettings // those of historyDisk; guarded by reloadMu
+
 	standingMu      sync.Mutex // guards the field below
 	standingWatches map[standingWatch]*core.Watch
 }
@@ -145,6 +149,7 @@ func newServer(opts *Options, clockOffset func() time.Duration, disk vfs.FS) (*S
 	if err := s.buildComponents(&own, trust); err != nil {
 		return nil, err
 	}
+	s.broker.SetDropFinder(s.newDropFinder())
 	return s, nil
 }
 
@@ -214,7 +219,7 @@ func (s *Server) start() error {
 	if err := writePidFile(opts.PidFile); err != nil {
 		return err
 	}
-	for _, start := range []func(*Options) error{s.startOCSP, s.startProfiling, s.startMonitoring} {
+	for _, start := range []func(*Options) error{s.startHistory, s.startOCSP, s.startProfiling, s.startMonitoring} {
 		if err := start(opts); err != nil {
 			return err
 		}

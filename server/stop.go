@@ -58,6 +58,7 @@ func (s *Server) Shutdown() {
 	hung := time.AfterFunc(stopWarnAfter, func() { s.log.Warnf("Shutdown still waits for: %v", s.goroutines) })
 	s.goroutines.Wait()
 	hung.Stop()
+	s.stopHistory()
 	s.stopSpanExport()
 	s.removePortsFile(s.getOpts().PortsFileDir)
 	s.removeEmptyStoreDir()

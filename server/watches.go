@@ -23,15 +23,19 @@ type standingWatch struct {
 // applyStandingWatches starts and stops watches to match the trace.sample option. Unchanged watches keep running, so they
 // miss no messages during a reload. exporting reports whether span export is enabled. [D-26]
 func (s *Server) applyStandingWatches(opts *Options, exporting bool) {
-	var export func(*watch.Result)
-	if e, ok := s.exporter.(watchExporter); ok && exporting {
-		export = func(r *watch.Result) { e.ExportWatched(r.Account, r.Traces) }
+	export := s.keepWatched
+	e, canExport := s.exporter.(watchExporter)
+	if exporting = exporting && canExport; exporting {
+		export = func(r *watch.Result) {
+			s.keepWatched(r)
+			e.ExportWatched(r.Account, r.Traces)
+		}
 	}
 	s.standingMu.Lock()
 	defer s.standingMu.Unlock()
 	next := make(map[standingWatch]*core.Watch)
 	for _, sample := range opts.MsgTrace.Sample {
-		key := standingWatch{watch.Spec(sample), export != nil}
+		key := standingWatch{watch.Spec(sample), exporting}
 		key.spec.Rate = cmp.Or(key.spec.Rate, watch.DefaultRate)
 		if next[key] = cmp.Or(next[key], s.standingWatches[key]); next[key] == nil {
 			next[key] = s.broker.StartWatch(core.WatchConfig{Spec: key.spec, Dest: watch.SampleSubject, Export: export})

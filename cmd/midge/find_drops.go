@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -22,13 +24,22 @@ func findDrops(ctx context.Context, c *jsclient.Client, q drops.Query) (*drops.A
 		api.Response
 		drops.Answer
 	}
+	id := q.ID
+	q.ID = drops.ShortID(id)
 	err := c.RequestSubject(ctx, api.Prefix+drops.FindRequest, q, &resp)
+	// The server also answers under a domain's prefix, for users who may use no other.
+	if prefixed := c.Subject(drops.FindRequest); errors.Is(err, nats.ErrPermissionViolation) && subject.Matches(prefixed, "$JS.*.API.>") {
+		err = c.RequestSubject(ctx, prefixed, q, &resp)
+	}
 	_, isRefused := errors.AsType[*api.Error](err)
 	switch {
 	case errors.Is(err, nats.ErrNoResponders), isRefused && resp.Type != drops.FindResponseType, err == nil && resp.Type != drops.FindResponseType:
 		return nil, errNoDropHistory
 	case err != nil:
 		return nil, fmt.Errorf("search the dropped messages: %w", err)
+	}
+	for i := range resp.Drops {
+		resp.Drops[i].ID = cmp.Or(id, resp.Drops[i].ID)
 	}
 	return &resp.Answer, nil
 }

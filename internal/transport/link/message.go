@@ -23,6 +23,9 @@ type Receiver interface {
 // Receive delivers a message from another server to this server's plain subscriptions, and to one member of each
 // queue group that the message lists. acc is nil if the account is unknown. [R-33] [R-34] [G-21] [G-22] [L-9]
 func Receive(c *core.Conn, acc *core.Account, p *protocol.Parser, r Receiver) error {
+	if c.ReceiveCall(p) {
+		return nil
+	}
 	pub := c.Publisher()
 	m := pub.PushFrame()
 	m.Account, m.Subject = acc, p.Subject

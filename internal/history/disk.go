@@ -1,0 +1,233 @@
+package history
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// The store holds batches. A batch is one message on batchSubject, whose payload has a line of JSON for each drops.Item. A
+// search can thus rule out a whole batch by looking for a few bytes in it.
+const (
+	batchSubject  = "history"
+	maxBatchBytes = 64 << 10
+)
+
+const (
+	// batchPause follows each write, so that the items of a busy server share batches.
+	batchPause = 20 * time.Millisecond
+	// upkeepInterval is how often the store is synced, and relieved of what is too old.
+	upkeepInterval = time.Second
+	// reopenPause is the time between two attempts to open a store that has failed.
+	reopenPause = 10 * time.Second
+	// restoreTime limits how long a start reads the newest items into memory.
+	restoreTime = 2 * time.Second
+	// minFreeBytes is the space that the history leaves on the disk. Streams need their reserve in order to remove messages.
+	minFreeBytes = 8 << 20
+	// maxScans limits the searches that read the disk at the same time.
+	maxScans = 2
+)
+
+// DiskOptions configure a Disk.
+type DiskOptions struct {
+	// Store has the file system, the directory and the keys. The Disk sets the other options.
+	Store    file.Options
+	MaxBytes int64
+	MaxAge   time.Duration // 0 for none
+	// FreeBytes returns the free space on the disk. It may be nil.
+	FreeBytes func(dir string) int64
+}
+
+// Disk keeps a history in a file store. A disk that is full, failing or slow costs only records, which are counted. [I-32]
+type Disk struct {
+	// Immutable after construction.
+	history    *drops.History
+	opts       DiskOptions
+	log        core.Logger
+	opened     time.Time
+	queued     chan struct{} // has an element while items wait
+	scans      chan struct{} // has an element for each scan
+	stop, done chan struct{}
+
+	store atomic.Pointer[file.Store] // nil while the store has failed; written by the Disk's goroutine
+
+	// Owned by the Disk's goroutine.
+	lastTime     int64 // of the latest batch, in Unix nanoseconds
+	unmaintained int64 // bytes written since the last upkeep
+	isUnsynced   bool
+	isFailing    bool
+	reopenAt     time.Time
+}
+
+// OpenDisk begins to keep h on disk, until Close. If restores is true, it first fills the memory of h from there. It fails only
+// if the directory cannot be made or is in use. With any other error the server is better off without its history than stopped.
+func OpenDisk(h *drops.History, opts DiskOptions, restores bool, log core.Logger) (*Disk, error) {
+	// A segment is freed only as a whole and after a checkpoint, so its size is how far the store can exceed MaxBytes.
+	o := &opts.Store
+	o.SegmentBytes = min(max(opts.MaxBytes/16, 1), 8<<20)
+	o.Limits, o.Sync, o.CheckpointBytes, o.TailBytes = store.Limits{MaxBytes: opts.MaxBytes}, file.SyncInterval, o.SegmentBytes, maxBatchBytes
+	d := &Disk{
+		history: h, opts: opts, log: log, opened: time.Now(),
+		queued: make(chan struct{}, 1), scans: make(chan struct{}, maxScans), stop: make(chan struct{}), done: make(chan struct{}),
+	}
+	if err := o.FS.MkdirAll(o.Dir); err != nil && !vfs.IsShortage(err) {
+		return nil, fmt.Errorf("make the directory of trace.history: %w", err)
+	}
+	if err := d.open(); errors.Is(err, vfs.ErrLocked) {
+		return nil, fmt.Errorf("open trace.history: %w: give each server its own store_dir", err)
+	} else if err != nil {
+		d.fail(err)
+	}
+	if restores {
+		h.Restore(d, time.Now().Add(restoreTime))
+	}
+	h.SetArchive(d)
+	return d, nil
+}
+
+// Close writes the items that wait, and closes the store. Run must have been started.
+func (d *Disk) Close() {
+	d.history.SetArchive(nil)
+	close(d.stop)
+	<-d.done
+}
+
+// Notify implements drops.Archive.
+func (d *Disk) Notify() {
+	select {
+	case d.queued <- struct{}{}:
+	default:
+	}
+}
+
+// Run writes the history's items until Close is called.
+func (d *Disk) Run() {
+	defer close(d.done)
+	upkeep := time.NewTicker(upkeepInterval)
+	defer upkeep.Stop()
+	for {
+		select {
+		case <-d.queued:
+			d.write(d.history.TakeQueued())
+			select {
+			case <-time.After(batchPause):
+			case <-d.stop:
+			}
+		case <-upkeep.C:
+			d.keepUp()
+		case <-d.stop:
+			d.write(d.history.TakeQueued())
+			if s := d.store.Swap(nil); s != nil {
+				d.fail(s.Close())
+			}
+			return
+		}
+	}
+}
+
+func (d *Disk) open() error {
+	d.reopenAt = time.Now().Add(reopenPause)
+	s, err := file.Open(d.opts.Store)
+	if err != nil {
+		return err
+	}
+	if state := s.State(); state.Messages > 0 {
+		d.lastTime = state.LastTime.UnixNano()
+	}
+	d.store.Store(s)
+	return nil
+}
+
+// write stores items in batches.
+func (d *Disk) write(items []*drops.Item) {
+	limit := int(min(d.opts.Store.SegmentBytes, maxBatchBytes))
+	var batch []byte
+	for len(items) > 0 {
+		n := 0
+		for batch = batch[:0]; n < len(items) && len(batch) < limit; n++ {
+			batch = append(append(batch, encode(items[n])...), '\n')
+		}
+		if !d.writeBatch(batch) {
+			drops.CountUnwritten(items...)
+			return
+		}
+		items = items[n:]
+		if d.unmaintained += int64(len(batch)); d.unmaintained >= d.opts.Store.SegmentBytes {
+			d.keepUp()
+		}
+	}
+}
+
+// writeBatch reports whether it has stored the batch.
+func (d *Disk) writeBatch(batch []byte) bool {
+	s := d.store.Load()
+	if s == nil {
+		return false
+	}
+	if d.opts.FreeBytes != nil && d.opts.FreeBytes(d.opts.Store.Dir) < minFreeBytes {
+		d.fail(fmt.Errorf("%w: the disk is nearly full", store.ErrFull))
+		return false
+	}
+	d.lastTime = max(d.lastTime, time.Now().UnixNano())
+	records := []store.Record{{Time: d.lastTime, Subject: []byte(batchSubject), Payload: batch}}
+	_, err := s.Append(records, false)
+	// Commit also after an error, because it is what undoes a failed change.
+	if err = errors.Join(err, records[0].Err, s.Commit(0)); err != nil {
+		d.fail(err)
+		return false
+	}
+	if d.isFailing {
+		d.log.Noticef("The history of failures is written to disk again")
+	}
+	d.isUnsynced, d.isFailing = true, false
+	return true
+}
+
+// keepUp removes what is too old, syncs the store and frees its space. It tries to reopen a store that has failed.
+func (d *Disk) keepUp() {
+	d.unmaintained = 0
+	s := d.store.Load()
+	if s == nil {
+		if time.Now().After(d.reopenAt) {
+			d.fail(d.open())
+		}
+		return
+	}
+	var err error
+	if state := s.State(); d.opts.MaxAge > 0 && state.Messages > 0 && time.Since(state.FirstTime) > d.opts.MaxAge {
+		_, err = s.Purge(store.Purge{Seq: s.SeqByTime(time.Now().Add(-d.opts.MaxAge).UnixNano())})
+		err, d.isUnsynced = errors.Join(err, s.Commit(0)), true
+	}
+	if err == nil && d.isUnsynced {
+		err, d.isUnsynced = s.Sync(), false
+	}
+	if err == nil {
+		_, err = s.Maintain(0)
+	}
+	d.fail(err)
+}
+
+// fail handles an error of the store, if there is one. It logs only the first of a series.
+func (d *Disk) fail(err error) {
+	if err == nil {
+		return
+	}
+	if !d.isFailing {
+		d.log.Errorf("The history of failures is kept in memory only, until %s can be written: %q", d.opts.Store.Dir, err.Error())
+	}
+	d.isFailing = true
+	if errors.Is(err, store.ErrFull) || errors.Is(err, store.ErrMaxBytes) || vfs.IsShortage(err) {
+		return // the store is intact, and can still be searched
+	}
+	if s := d.store.Swap(nil); s != nil {
+		_ = s.Close() // err is the one to report
+		d.reopenAt = time.Now().Add(reopenPause)
+	}
+}

@@ -1,0 +1,248 @@
+package history
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+)
+
+// Why a server's history was not searched. [I-1]
+const (
+	whyNoHistory   = "it keeps no history: it is a nats-server or an earlier midge"
+	whySilent      = "it did not answer in time"
+	whyClosed      = "its connection closed during the search"
+	whyUnreachable = "it cannot be reached"
+	whyDenied      = "the permissions of the leafnode connection do not allow $JS.API." + drops.FindRequest
+	whyBusy        = "it has too many searches in progress"
+	whyTooFar      = "it is too many links away"
+	whyTooLarge    = "the query or its answer exceeds the max_payload of the connection"
+	whyUnreadable  = "the query or its answer could not be read"
+	whyHidden      = "it shows nothing of its servers"
+)
+
+// openCall is a query that has been sent over some links.
+type openCall struct {
+	awaited map[*core.Conn]bool // guarded by Finder.mu
+	results chan callResult     // has room for all links
+}
+
+// callResult is the response from one link.
+type callResult struct {
+	link     *core.Conn
+	body     []byte
+	isClosed bool
+}
+
+// gather searches this server and those behind it, for a query that has arrived on the connection from.
+func (f *Finder) gather(from *core.Conn, q *query) *report {
+	start := time.Now()
+	acc := f.server.Broker.LookupAccount(q.Account) // nil if it has no clients here, but it may have records on disk
+	r := &report{View: f.server.Broker.TracePolicy().View}
+	if acc != nil {
+		r.View = acc.DefaultTraceView()
+	}
+	next := *q
+	// The asker's limit applies only after all filters. Otherwise Answer.More could reveal that hidden records match.
+	next.Time, next.Limit = q.Time*3/4, drops.MaxLimit
+	id, call, pending := f.send(f.findNextLinks(from, acc, q, r), &next, r)
+	defer f.endCall(id)
+	merge(&r.Inside, f.searchOwnHistory(acc, &next, start.Add(next.Time)))
+
+	timeout := time.NewTimer(time.Until(start.Add(q.Time)))
+	defer timeout.Stop()
+	for len(pending) > 0 {
+		select {
+		case result := <-call.results:
+			delete(pending, result.link)
+			f.addResult(r, &result, q)
+		case <-timeout.C:
+			if len(call.results) > 0 { // this server was slow, not the others
+				timeout.Reset(0)
+				continue
+			}
+			for c := range pending {
+				r.addGap(c, whySilent)
+			}
+			clear(pending)
+		}
+	}
+	// D-12 lets each server on the way redact.
+	own := newRedactingViewer(f.server.Broker.TracePolicy().Redact)
+	own.filter(&r.Inside, &q.Query)
+	own.filter(&r.Outside, &q.Query)
+	return r
+}
+
+// findNextLinks returns the links over which a query goes on, and adds the servers that should have one to the gaps of r. As with
+// messages, the first server of a cluster asks the others, and the first cluster asks the other clusters.
+func (f *Finder) findNextLinks(from *core.Conn, acc *core.Account, q *query, r *report) (links []*core.Conn) {
+	if !from.Kind().IsRoute() {
+		routes, unreachable := f.server.Routes()
+		departed := f.departures.list("", routes)
+		if r.Inside.Missing = append(r.Inside.Missing, departed...); len(unreachable) > len(departed) {
+			addUnreachable(&r.Inside, "the route to ", unreachable)
+		}
+		links = routes
+	}
+	if !from.Kind().IsRoute() && !from.Kind().IsGateway() {
+		gateways, unreachable := f.server.Gateways()
+		addUnreachable(&r.Inside, "the cluster ", unreachable)
+		links = append(links, gateways...)
+	}
+	addUnreachable(&r.Inside, "the hub at ", f.server.UnreachableHubs(q.Account))
+	if acc == nil {
+		return links
+	}
+	leafnodes := acc.EstablishedLeafnodes()
+	if !q.ViaLeafnode { // a leafnode has no business knowing of others that it might have been isolated from
+		r.Outside.Missing = append(r.Outside.Missing, f.departures.list(q.Account, leafnodes)...)
+	}
+	return append(links, slices.DeleteFunc(leafnodes, func(c *core.Conn) bool {
+		la, _ := c.LeafnodeAccess()
+		return c == from || (!c.Kind().IsSpoke() && (q.Isolated || (q.ViaLeafnode && la.IsIsolated)))
+	})...)
+}
+
+func addUnreachable(a *drops.Answer, what string, names []string) {
+	for _, name := range names {
+		a.Missing = append(a.Missing, drops.Gap{Server: what + name, Why: whyUnreachable})
+	}
+}
+
+// send sends a query over the links, and returns those that owe a result. It adds the others to the gaps of r.
+func (f *Finder) send(links []*core.Conn, q *query, r *report) (id uint64, call *openCall, pending map[*core.Conn]bool) {
+	id, call = f.beginCall(links)
+	forLeafnodes := query{Query: q.Query, QueryID: q.QueryID, Time: q.Time}
+	bodies := map[bool][]byte{false: encode(q), true: encode(&forLeafnodes)}
+	pending = make(map[*core.Conn]bool, len(links))
+	for _, c := range links {
+		la, _ := c.LeafnodeAccess()
+		_, isClosed := c.Closed()
+		switch {
+		case isClosed:
+			r.addGap(c, whyClosed)
+		case !c.PeerTakesCalls():
+			r.addGap(c, whyNoHistory)
+		case !f.newOwnViewer(c).mayAsk(la.Domain):
+			r.addGap(c, whyDenied)
+		case q.Time < minSearchTime:
+			r.addGap(c, whyTooFar)
+		case !c.SendCall(core.LinkCall{ID: id, Body: bodies[c.Kind().IsLeafnode()]}):
+			r.addGap(c, whyTooLarge)
+		default:
+			pending[c] = true
+			continue
+		}
+		f.forgetLink(call, c)
+	}
+	return id, call, pending
+}
+
+// searchOwnHistory returns this server's part of the answer. acc may be nil.
+func (f *Finder) searchOwnHistory(acc *core.Account, q *query, deadline time.Time) *drops.Answer {
+	b := f.server.Broker
+	found := b.History().Search(drops.Search{Query: q.Query, Accounts: []string{q.Account}, Deadline: deadline})
+	var omitted drops.Omissions
+	if acc != nil {
+		acc.Drops().AddOmissionsTo(&omitted)
+	}
+	a := &drops.Answer{More: found.More, Searched: []drops.Coverage{{Server: f.server.Name, Since: found.Since, LeftOut: omitted.Total()}}}
+	domain := f.server.Settings().JetStreamDomain
+	for _, x := range found.Items {
+		e := x.Entry
+		e.Server, e.Domain = f.server.Name, domain
+		if e.From != nil && e.From.Account != "" { // another account's client [I-3]
+			e.From = nil
+		}
+		if e.To != nil && e.To.Account != "" {
+			e.To = nil
+		}
+		if !isPrivate(e.Subject, acc != nil && acc.IsSystem()) {
+			a.Drops = append(a.Drops, e)
+		}
+	}
+	return a
+}
+
+// addResult adds the response from a link to r, as far as the link's permissions accept it.
+func (f *Finder) addResult(r *report, result *callResult, q *query) {
+	c := result.link
+	var got report
+	switch {
+	case result.isClosed:
+		got.Refusal = whyClosed
+	case len(result.body) == 0:
+		got.Refusal = whyTooLarge
+	case json.Unmarshal(result.body, &got) != nil:
+		got.Refusal = whyUnreadable
+	}
+	if got.Refusal != "" {
+		r.addGap(c, got.Refusal)
+		return
+	}
+	if c.IsInTraceDomain() {
+		r.View = max(r.View, got.View)
+		merge(&r.Inside, &got.Inside)
+	} else {
+		got.leaveDomain(c.Name(), false) // changes nothing, unless the two servers disagree about their domains
+	}
+	f.newOwnViewer(c).filter(&got.Outside, &q.Query)
+	merge(&r.Outside, &got.Outside)
+}
+
+func (f *Finder) beginCall(links []*core.Conn) (id uint64, call *openCall) {
+	call = &openCall{awaited: make(map[*core.Conn]bool, len(links)), results: make(chan callResult, len(links))}
+	for _, c := range links {
+		call.awaited[c] = true
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.lastCall++
+	f.calls[f.lastCall] = call
+	return f.lastCall, call
+}
+
+func (f *Finder) forgetLink(call *openCall, c *core.Conn) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(call.awaited, c)
+}
+
+func (f *Finder) endCall(id uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.calls, id)
+}
+
+// receiveResponse passes a response to the search that awaits it, if there is one.
+func (f *Finder) receiveResponse(c *core.Conn, response core.LinkCall) {
+	result := callResult{link: c}
+	if len(response.Body) <= maxAnswerBytes {
+		result.body = bytes.Clone(response.Body)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.calls[response.ID].deliverLocked(result)
+}
+
+// LinkClosed implements core.DropFinder.
+func (f *Finder) LinkClosed(c *core.Conn) {
+	f.departures.add(c)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, call := range f.calls {
+		call.deliverLocked(callResult{link: c, isClosed: true})
+	}
+}
+
+// deliverLocked takes the first result of each link. k may be nil.
+func (k *openCall) deliverLocked(result callResult) {
+	if k != nil && k.awaited[result.link] {
+		delete(k.awaited, result.link)
+		k.results <- result
+	}
+}

@@ -1,0 +1,151 @@
+package history
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// viewer is somebody to whom records are shown: a client, or the server on one side of a link. [I-3]
+type viewer struct {
+	// mayReceive reports whether the viewer could have received a message on the subject.
+	mayReceive func(subject []byte) bool
+	// requests decides which API requests the viewer may send, and domain is the JetStream domain in which they need no prefix.
+	requests *access.Permissions
+	domain   string
+
+	isRestricted bool // the viewer is a link with permissions
+	hidesID      bool
+}
+
+func newClientViewer(g *core.Grant, domain string) *viewer {
+	p := g.Permissions
+	return &viewer{
+		mayReceive: func(s []byte) bool { return p == nil || (p.MaySubscribe(string(s), "") && p.MayReceive(s, "")) },
+		requests:   p, domain: domain,
+	}
+}
+
+// newPeerViewer returns the viewer for the server behind the link c.
+func (f *Finder) newPeerViewer(c *core.Conn) *viewer {
+	la, outgoing := c.LeafnodeAccess()
+	return &viewer{
+		mayReceive: c.MaySend, requests: withoutDomainRule(la.Incoming, &la), domain: la.Domain, isRestricted: restrictsUsersSubjects(outgoing),
+	}
+}
+
+// newOwnViewer returns the viewer for this server, when it asks over the link c.
+func (f *Finder) newOwnViewer(c *core.Conn) *viewer {
+	la, outgoing := c.LeafnodeAccess()
+	v := &viewer{mayReceive: la.Incoming.MayPublish, domain: f.server.Settings().JetStreamDomain, isRestricted: restrictsUsersSubjects(la.Incoming)}
+	if c.Kind().IsLeafnode() { // a cluster shares its streams, whatever the permissions of its routes
+		var userDenies []string
+		if p := c.Grant().Permissions; p != nil && !c.Kind().IsSpoke() {
+			userDenies = slices.DeleteFunc(slices.Clone(p.Rules().SubscribeDeny), func(rule string) bool { return !subject.Valid(rule) })
+		}
+		v.requests = withoutDomainRule(outgoing, &la, userDenies...)
+	}
+	return v
+}
+
+// newRedactingViewer returns a viewer who sees all but the headers that the option redact lists. [D-12]
+func newRedactingViewer(redact []string) *viewer {
+	return &viewer{mayReceive: func([]byte) bool { return true }, hidesID: slices.ContainsFunc(redact, coversIDHeader)}
+}
+
+// withoutDomainRule returns the publish rules of a leafnode connection with further denied subjects, and without the rule that
+// only keeps two JetStream domains apart. A user's own rule of the same text stays.
+func withoutDomainRule(p *access.Permissions, la *core.LeafnodeAccess, denied ...string) *access.Permissions {
+	if p == nil {
+		return nil
+	}
+	r := p.Rules()
+	deny := slices.Concat(r.PublishDeny, denied)
+	if i := slices.Index(deny, api.Prefix+">"); i >= 0 && la.SeparatesAPI {
+		deny = slices.Delete(deny, i, i+1)
+	}
+	own, err := access.NewPermissions(access.Rules{PublishAllow: r.PublishAllow, PublishDeny: deny, Responses: r.Responses})
+	if err != nil {
+		return p
+	}
+	return own
+}
+
+// restrictsUsersSubjects reports whether a link's publish rules go beyond the servers' own subjects.
+func restrictsUsersSubjects(p *access.Permissions) bool {
+	return p != nil && (len(p.Rules().PublishAllow) > 0 ||
+		slices.ContainsFunc(p.Rules().PublishDeny, func(rule string) bool { return !strings.HasPrefix(rule, "$") }))
+}
+
+// apiSubject returns the subject of an API request to the given JetStream domain, or without one.
+func apiSubject(domain, name string) string {
+	if domain == "" {
+		return api.Prefix + name
+	}
+	return "$JS." + domain + ".API." + name
+}
+
+// denies reports whether a deny rule of p covers publishing to subj.
+func denies(p *access.Permissions, subj string) bool {
+	return p != nil && slices.ContainsFunc(p.Rules().PublishDeny, func(rule string) bool { return subject.Matches(subj, rule) })
+}
+
+// mayRequest reports whether the viewer may send the named request to a JetStream domain. The request has two subjects, with
+// and without the domain. Neither may be denied, and the one that leads there has to be allowed.
+func (v *viewer) mayRequest(domain, name string) bool {
+	plain, prefixed := apiSubject("", name), apiSubject(domain, name)
+	if denies(v.requests, plain) || denies(v.requests, prefixed) {
+		return false
+	}
+	return v.requests.MayPublish([]byte(prefixed)) || (domain == v.domain && v.requests.MayPublish([]byte(plain)))
+}
+
+// mayAsk reports whether the viewer may search a server of the given JetStream domain. Either subject will do.
+func (v *viewer) mayAsk(domain string) bool {
+	inDomain := viewer{requests: v.requests, domain: domain}
+	return inDomain.mayRequest(domain, drops.FindRequest)
+}
+
+// filter removes from a what the viewer may not see. A record then has to match q without the parts that were removed, because
+// a match would reveal them.
+func (v *viewer) filter(a *drops.Answer, q *drops.Query) {
+	kept := a.Drops[:0]
+	for _, e := range a.Drops {
+		stream := e.Stream
+		if stream == "" && e.To != nil && e.To.Kind == "Stream" {
+			stream = e.To.Name
+		}
+		// No permission can be checked against a truncated subject.
+		isHidden := len(e.Subject) >= drops.MaxSubjectBytes || (e.Subject != "" && !v.mayReceive([]byte(e.Subject)))
+		switch {
+		case stream == "" && isHidden:
+			continue
+		case stream != "" && (isHidden || !v.mayRequest(e.Domain, "STREAM.MSG.GET."+stream)):
+			e.Subject, e.ID, e.TraceID, e.Detail = "", "", "", "" // a stream's error may quote the others
+		case v.hidesID:
+			e.ID, e.Detail = "", ""
+		}
+		if q.Matches(&e.Record) {
+			kept = append(kept, e)
+		}
+	}
+	a.Drops, a.Restricted = kept, a.Restricted || v.isRestricted || (v.hidesID && q.ID != "")
+}
+
+// isPrivate reports whether only servers receive the messages on subj, so that no client may subscribe to it. [P-32]
+func isPrivate(subj string, inSystem bool) bool {
+	return reserved.MayBeListed(subj) && reserved.Lookup(core.TrimAllGatewayPrefixes([]byte(subj)), inSystem).PrivatePrefix(inSystem) != ""
+}
+
+// coversIDHeader reports whether an entry of the option redact covers Nats-Msg-Id. The traceparent is never redacted.
+func coversIDHeader(pattern string) bool {
+	name, isPrefix := strings.CutSuffix(strings.ToLower(pattern), "*")
+	id := strings.ToLower(drops.IDHeader)
+	return name == id || (isPrefix && strings.HasPrefix(id, name))
+}

@@ -1,0 +1,138 @@
+package server
+
+import (
+	"cmp"
+	"encoding/json"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/history"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/trace"
+)
+
+// historyDirName is the directory of trace.history in the store_dir.
+const historyDirName = "history"
+
+// maxWatchedResultBytes is the size to which the result of a standing watch is cut for the history.
+const maxWatchedResultBytes = 16 << 10
+
+// historyDiskSettings are the options with which the history's store is opened. They are zero if there is none.
+type historyDiskSettings struct {
+	dir, cipher, key, previousKey string
+	maxBytes                      int64
+	maxAge                        time.Duration
+}
+
+// newDropFinder returns the service that searches the histories of all servers. [I-23]
+func (s *Server) newDropFinder() *history.Finder {
+	return history.NewFinder(history.Server{
+		Broker: s.broker, Name: s.Name(), UnreachableHubs: s.leafnodes.UnreachableHubs,
+		Settings: func() history.Settings {
+			opts := s.getOpts()
+			return history.Settings{
+				JetStreamDomain: opts.JetStreamDomain, TraceDomain: cmp.Or(s.traceDomain(), s.ClusterName(), s.Name()), MaxPayload: int(opts.MaxPayload),
+			}
+		},
+		Routes: func() (links []*core.Conn, unreachable []string) {
+			if s.routes == nil {
+				return nil, nil
+			}
+			for _, c := range s.routes.Peers() {
+				links = append(links, c.Core())
+			}
+			return links, s.routes.UnreachableRoutes()
+		},
+		Gateways: func() (links []*core.Conn, unreachable []string) {
+			if s.gateways == nil {
+				return nil, nil
+			}
+			for _, c := range s.gateways.Outbound() {
+				links = append(links, c.Core())
+			}
+			return links, s.gateways.UnreachableClusters()
+		},
+	})
+}
+
+// startHistory applies trace.history at startup, and reads what the history holds on disk.
+func (s *Server) startHistory(opts *Options) error {
+	s.reloadMu.Lock()
+	defer s.reloadMu.Unlock()
+	return s.applyHistoryLocked(opts, true)
+}
+
+// applyHistoryLocked applies trace.history. The caller holds reloadMu. [I-31] [I-32]
+func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
+	o, h := opts.MsgTrace.History, s.broker.History()
+	h.SetLimits(int(cmp.Or(o.MaxMemory, drops.DefaultMaxBytes)), o.MaxAge)
+	var next historyDiskSettings
+	if o.IsOnDisk() && !s.isStopping() {
+		next = historyDiskSettings{
+			dir: filepath.Join(s.effectiveStoreDir(opts), historyDirName), cipher: opts.JetStreamCipher, key: opts.JetStreamKey, previousKey: opts.JetStreamOldKey,
+			maxBytes: cmp.Or(o.MaxBytes, conf.DefaultHistoryMaxBytes), maxAge: o.MaxAge,
+		}
+	}
+	if next == s.historySettings {
+		return nil
+	}
+	if s.closeHistoryLocked(); next.dir == "" {
+		return nil
+	}
+	disk := history.DiskOptions{Store: file.Options{Dir: next.dir}, MaxBytes: next.maxBytes, MaxAge: next.maxAge}
+	disk.Store.Cipher, disk.Store.Key, disk.Store.PreviousKey = storeKeys(opts)
+	if disk.Store.FS, disk.FreeBytes = findDisk(next.dir); s.simulatedDisk != nil {
+		disk.Store.FS, disk.FreeBytes = s.simulatedDisk, nil
+	}
+	d, err := history.OpenDisk(h, disk, isStarting, s.log)
+	if err != nil {
+		return err
+	}
+	go d.Run() // not among s.goroutines, which Shutdown waits for before it closes the history
+	s.historyDisk, s.historySettings = d, next
+	return nil
+}
+
+// stopHistory closes the history's store. It is called at shutdown, once no more messages can be dropped.
+func (s *Server) stopHistory() {
+	s.reloadMu.Lock()
+	defer s.reloadMu.Unlock()
+	s.closeHistoryLocked()
+}
+
+func (s *Server) closeHistoryLocked() {
+	if s.historyDisk != nil {
+		s.historyDisk.Close()
+	}
+	s.historyDisk, s.historySettings = nil, historyDiskSettings{}
+}
+
+// keepWatched adds the result of a standing watch to the history. [I-30]
+func (s *Server) keepWatched(r *watch.Result) {
+	result, err := r.Encode(maxWatchedResultBytes)
+	if err != nil {
+		s.log.Errorf("Encode the result of a watch: %v", err)
+		return
+	}
+	x := drops.Record{Time: r.Time.UTC(), Subject: r.Subject}
+	var first struct {
+		Request struct{ Header map[string][]string }
+	}
+	if len(r.Traces) > 0 && json.Unmarshal(r.Traces[0], &first) == nil {
+		for name, values := range first.Request.Header {
+			switch {
+			case len(values) == 0:
+			case name == drops.IDHeader:
+				x.ID = values[0]
+			case strings.EqualFold(name, trace.TraceparentHeader):
+				x.SetTraceparent(values[0])
+			}
+		}
+	}
+	s.broker.History().KeepWatched(r.Account, x, result)
+}
