@@ -63,6 +63,9 @@ func (c *Conn) flushForClose(reason protocol.CloseReason) {
 		o.mu.Unlock()
 	}
 	c.countUnsentAsDropped(reason)
+	if f := c.broker.dropFinder; f != nil && c.Kind().IsLink() {
+		f.LinkClosed(c)
+	}
 }
 
 func (c *Conn) closeSocket(reason protocol.CloseReason) {

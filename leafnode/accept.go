@@ -192,6 +192,7 @@ func (c *Conn) handleConnect(arg []byte) error {
 	payload := cmp.Or(connect.MaxPayload, c.conn.PeerMaxPayload())
 	c.conn.ConfigureAsLink(protocol.AppendLeafMsg, connect.Headers, connect.Protocol >= trace.Level)
 	c.conn.SetPeerEnvelopeSupport(connect.Intents, connect.Envelopes)
+	c.conn.SetPeerTakesCalls(connect.Calls)
 	c.conn.SetPeerAllowsMQTTOverhead(connect.KnowsMQTT)
 	c.conn.SetTracePeer(core.TracePeer{ServerID: connect.ServerID, Watches: connect.TraceControl})
 	c.setPeerLimits(connect.Version, payload, connect.MaxControlLine)

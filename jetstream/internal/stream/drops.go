@@ -25,7 +25,7 @@ func (s *Stream) countDropped(r drops.Reason, n int64, m *droppedMessage) {
 	if s.Name == "$MQTT_sess" || s.Name == "$MQTT_qos2in" || s.Name == "$MQTT_out" {
 		return
 	}
-	s.Env.Account.RecordDrops(r, n, func() drops.Record { return s.describeDrop(n, m) })
+	s.Env.Account.RecordDropsOn(m.subject, r, n, func() drops.Record { return s.describeDrop(n, m) })
 }
 
 // describeDrop returns the record of n dropped messages, of which m is one.

@@ -65,7 +65,7 @@ func (s *Stream) flushLosses(b *lossBatch) {
 		reason = drops.Expired
 	}
 	b.isDeclined = true
-	s.Env.Account.RecordDrops(reason, b.n, func() drops.Record {
+	s.Env.Account.RecordDropsOn(m.Subject, reason, b.n, func() drops.Record {
 		b.isDeclined = false
 		return s.describeDrop(b.n, &droppedMessage{
 			subject: m.Subject, header: s.loadRemovedHeader(m), seq: m.Seq, consumer: b.consumer, detail: string(apiRemovalCauses[m.Cause]),
