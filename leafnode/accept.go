@@ -254,6 +254,7 @@ func (c *Conn) setSpokePermissions(p *access.Permissions, connect *protocol.Link
 	if p != nil {
 		rules = p.Rules()
 	}
+	defer c.setAcceptedRules(rules, connect, both, outgoing) // last, because it marks the permissions as complete
 	allow, none := subscribeAllowAndDeny(rules)
 	sending := access.Rules{PublishAllow: allow, PublishDeny: slices.Concat(connect.DenyPub, both, outgoing, none)}
 	denied := rules.PublishDeny

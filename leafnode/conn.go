@@ -62,6 +62,7 @@ type Conn struct {
 	// permissions determines which interest is exchanged with the other server. receivePermissions determines which
 	// messages the other server may send to this server. Both may be read from any goroutine.
 	permissions, receivePermissions atomic.Pointer[access.Permissions]
+	rules                           atomic.Pointer[access.LinkRules] // the settings that the permissions come from
 
 	handshakeTimer atomic.Pointer[time.Timer] // closes the connection if the handshake takes too long
 

@@ -132,6 +132,7 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 		r.PublishAllow, r.PublishDeny = info.Export.Allow, info.Export.Deny
 	}
 	both, outgoing := c.subjectsDeniedByDomain(c.account, info.Domain, c.hubHasSeparateMetaGroup(info))
+	user := r
 	denied := slices.Concat(r.SubscribeDeny, c.remote.DenyImports)
 	r.SubscribeDeny = slices.Concat(denied, both)
 	r.PublishDeny = slices.Concat(r.PublishDeny, c.remote.DenyExports, both, outgoing)
@@ -150,11 +151,14 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 		return err
 	}
 	c.conn.SetSendPermissions(sending)
+	if !c.registered {
+		c.remoteAccount = info.RemoteAccount
+	}
+	c.setDialedRules(user, info, both, outgoing)
 	if c.registered {
 		return nil
 	}
 	c.stopHandshakeTimer()
-	c.remoteAccount = info.RemoteAccount
 	c.conn.SetRemoteAccount(c.remoteAccount)
 	return c.manager.register(c)
 }
