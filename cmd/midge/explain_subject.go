@@ -36,8 +36,11 @@ func (p *program) explain(f *explainFlags) error {
 	if err != nil {
 		return fmt.Errorf("write the result: %w", err)
 	}
-	if a.Verdict == explain.NotDelivered {
+	switch a.Verdict {
+	case explain.NotDelivered:
 		return silentExitError(1)
+	case explain.Unknown:
+		return silentExitError(2)
 	}
 	return nil
 }

@@ -56,10 +56,8 @@ func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*exp
 		return nil, replaceAdvice(err, "put a user of the system account into the URL: --explain nats://USER:PASSWORD@HOST:PORT")
 	case errors.Is(err, nats.ErrNoServers):
 		return nil, replaceAdvice(err, "is a server running there? Check the URL given with --explain")
-	case err == nil && s != nil && ask.config != "":
-		for _, name := range streamsThatAccepted(s) {
-			why.AddStream(name)
-		}
+	case err == nil && s != nil:
+		why.AgreeWith(s.Collector.Root())
 	}
 	return why, err
 }

@@ -22,8 +22,8 @@ func IsJetStreamRequest(subj string) bool {
 // running account has. A server adds such rules itself, for example the import of the JetStream API.
 func addBuiltinRules(configured, running *conf.Account) *conf.Account {
 	a := *configured
-	a.Imports, a.Mappings = slices.Clone(a.Imports), slices.Clone(a.Mappings)
-	imported, mapped := map[[2]string]bool{}, map[string]bool{}
+	a.Imports, a.Mappings = slices.Clone(a.Imports), slices.Clone(running.Mappings)
+	imported, mapped := map[[2]string]bool{}, map[string]*conf.Mapping{}
 	for _, im := range a.Imports {
 		imported[[2]string{im.Account, im.Service}] = true
 	}
@@ -32,27 +32,26 @@ func addBuiltinRules(configured, running *conf.Account) *conf.Account {
 			a.Imports = append(a.Imports, im)
 		}
 	}
-	for _, m := range a.Mappings {
-		mapped[m.Source] = true
+	// The first mapping that matches applies, so keep the server's order.
+	for _, m := range configured.Mappings {
+		mapped[m.Source] = m
 	}
-	for _, m := range running.Mappings {
-		if !mapped[m.Source] {
-			a.Mappings = append(a.Mappings, m)
+	for i, m := range a.Mappings {
+		if c := mapped[m.Source]; c != nil {
+			a.Mappings[i] = &conf.Mapping{Source: m.Source, Destinations: m.Destinations, Pos: c.Pos}
 		}
 	}
 	return &a
 }
 
-// AddStream records that the named stream accepts the message. It is for callers that know this from a trace, since a
-// configuration file does not list streams.
-func (a *Answer) AddStream(name string) {
-	a.addDelivery(fmt.Sprintf("stream %q listens on the subject", name))
+func describeListeningStream(name string) string {
+	return fmt.Sprintf("stream %q listens on the subject", name)
 }
 
 // addDelivery records a delivery to a receiver that is not a client, such as a stream, and sets the verdict to Delivered.
-// It does nothing if the message was stopped for a reason other than missing interest or a missing import.
+// It does nothing if the message was stopped before it reached the account's receivers.
 func (a *Answer) addDelivery(text string) {
-	if a.Rule == "" || a.Rule == ByInterest || a.Rule == ByImport {
+	if a.Rule == "" || a.Rule == ByInterest || a.Rule == ByImport || a.Rule == ByLink || a.Rule == ByDomain {
 		a.Steps = append(a.Steps, Step{Text: text})
 		a.Verdict, a.Rule, a.Because, a.Nearest = Delivered, "", nil, nil
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
@@ -20,16 +21,20 @@ type Question struct {
 	User    string `json:"user,omitempty"`    // publisher's name or nkey; that user's permissions apply
 	Account string `json:"account,omitempty"` // alternative to User; no publish permissions apply
 	Size    int64  `json:"size,omitempty"`    // bytes of header and payload
+	// Mapped says that Subject is already the result of the account's mappings, as in the record of a dropped message.
+	Mapped bool `json:"mapped,omitempty"`
 }
 
 // Verdict says whether the message would be delivered.
 type Verdict string
 
 // The possible verdicts. IfSubscribed is used when the subscriptions are unknown because there is no running server.
+// Unknown is used when the verdict depends on a server or stream that has not answered.
 const (
 	Delivered    Verdict = "delivered"
 	IfSubscribed Verdict = "delivered if subscribed"
 	NotDelivered Verdict = "not delivered"
+	Unknown      Verdict = "unknown"
 )
 
 // Rule is the kind of rule that prevents the delivery.
@@ -37,17 +42,20 @@ type Rule string
 
 // The rules, in the order in which they are applied.
 const (
-	ByLimit      Rule = "limit"          // the message exceeds max_payload
-	ByMapping    Rule = "mapping"        // a mapping discards the message
-	ByPermission Rule = "permission"     // publishing or receiving is not permitted
-	ByImport     Rule = "missing import" // another account exports the service, but it is not imported
-	ByLeader     Rule = "no leader"      // the stream for the subject has no leader
-	ByInterest   Rule = "no interest"    // nobody subscribes, or no subscriber may receive the message
+	ByLimit      Rule = "limit"            // the message exceeds max_payload
+	ByMapping    Rule = "mapping"          // a mapping discards the message
+	ByPermission Rule = "permission"       // publishing or receiving is not permitted
+	ByImport     Rule = "missing import"   // another account exports the service, but it is not imported
+	ByLink       Rule = "link"             // the rules of a route or leafnode connection keep it from another server
+	ByDomain     Rule = "JetStream domain" // a request does not name the JetStream domain behind a leafnode connection
+	ByStream     Rule = "stream"           // the stream for the subject would not store the message
+	ByLeader     Rule = "no leader"        // the stream for the subject has no leader
+	ByInterest   Rule = "no interest"      // nobody subscribes, or no subscriber may receive the message
 )
 
 // Texts that say why a message is not delivered. They are exported so that other packages can use the same words.
-const (
-	NobodySubscribes = "nobody subscribes to it"
+var (
+	NobodySubscribes = drops.Explain(drops.NoInterest.String())
 	MayNotReceive    = "its user may not receive this subject"
 )
 
@@ -65,9 +73,14 @@ type Receiver struct {
 	Who     string `json:"who"`               // description of the receiver, such as "user alice"
 	Refused string `json:"refused,omitempty"` // why the message is not delivered to this receiver
 	At      string `json:"at,omitempty"`      // position of the configuration entry that forbids delivery
+	Rule    Rule   `json:"rule,omitempty"`    // the kind of rule that forbids delivery
+	Unknown string `json:"unknown,omitempty"` // why it is unknown whether this receiver gets the message
+	Server  string `json:"server,omitempty"`  // the receiver's server, unless it is the one that was asked
+	IsLink  bool   `json:"link,omitempty"`    // the receiver is another server, whose own receivers are unknown
 
-	User   string `json:"-"`                // user name, if the receiver is a client
-	Stream string `json:"stream,omitempty"` // stream name, if the receiver is a stream
+	SeenSubject string `json:"-"`                // the message's subject in the receiver's account
+	User        string `json:"-"`                // user name, if the receiver is a client
+	Stream      string `json:"stream,omitempty"` // stream name, if the receiver is a stream
 
 	MQTT *MQTTReceiver `json:"mqtt,omitempty"` // set if the receiver is an MQTT client
 }
@@ -82,6 +95,9 @@ type Answer struct {
 	Receivers []Receiver `json:"receivers"`
 	Notes     []Step     `json:"notes,omitempty"`   // warnings, such as a missing import
 	Nearest   []string   `json:"nearest,omitempty"` // similar subjects with subscribers, in case of a typo
+	Unknown   []Step     `json:"unknown,omitempty"` // what the verdict does not cover, and why
+	// MoreReceivers counts the receivers that were left out to fit max_payload.
+	MoreReceivers int `json:"more_receivers,omitempty"`
 
 	// Subjects lists the subject that the message has in each account that it reaches.
 	Subjects []string `json:"-"`
@@ -91,23 +107,47 @@ type Answer struct {
 
 // Interest gives access to the subscriptions of a running server.
 type Interest interface {
-	// Receivers returns the subscribers that match a subject in an account.
-	Receivers(account, subject string) []Receiver
+	// Deliver returns what the server would do with a message in one account, apart from its service imports.
+	Deliver(m Message) Delivery
+	// LinkEnds returns the routes, and the leafnode connections of an account.
+	LinkEnds(account string) []*LinkEnd
 	// SubscribedSubjects returns the subjects of an account's subscriptions. They may contain wildcards.
 	SubscribedSubjects(account string) []string
-	// FindStream returns the name of the clustered stream that listens on a subject, or "" if there is none.
-	FindStream(account, subject string) string
-	// ConnectedUser returns the connected user with the given name or public key, or nil if there is none. If account is
-	// not empty, the user must belong to that account.
+	// ConnectedUser returns the user with the given name or public key who is or was lately connected, or nil if there is
+	// none. If account is not empty, the user must belong to that account.
 	ConnectedUser(account, name string) *ConnectedUser
 }
 
+// Message is the message in one account, after the mappings.
+type Message struct {
+	Account, Subject string
+	Imported         bool // a service import has brought it into the account
+	Mapped           bool // a mapping has matched it, which frees it from the queue groups that a leafnode has sent it for
+	Republished      bool // the server itself publishes it; see Delivery.Republished
+}
+
+// Delivery is what a running server does with a Message.
+type Delivery struct {
+	IsReserved  bool // the subject is reserved for other senders, so nobody gets it
+	Receivers   []Receiver
+	Links       []Link
+	Stream      ClusteredStream // without a name if there is none
+	Republished string          // the subject on which the MQTT service publishes the message again, or ""
+}
+
+// ClusteredStream is a stream of a cluster whose leader should get the message.
+type ClusteredStream struct {
+	Name   string `json:"name"`
+	Stores bool   `json:"stores,omitempty"` // false for an acknowledgement or a pull request
+}
+
 // ConnectedUser describes what a user may publish. Users that a JWT or an auth callout defines are not in the
-// configuration, so a server knows them only while they are connected.
+// configuration, so a server knows them only from their connections.
 type ConnectedUser struct {
 	Account     string
 	Permissions *conf.Permissions // nil allows everything
 	MaxPayload  int64             // bytes; zero or negative means unlimited
+	HasLeft     bool              // the user is no longer connected
 }
 
 // Model holds the accounts, users and limits that determine how messages are delivered.
@@ -115,6 +155,9 @@ type Model struct {
 	// FindMQTTSessions returns the persistent MQTT sessions in q.Account whose topic filters match any of the subjects.
 	// It may return nil if q.Topic is empty. The field is nil if there is no running server.
 	FindMQTTSessions func(q Question, subjects []string) *MQTTSessions
+	// Server is the name of the running server, and Servers are the others. Both are unset if there is no running server.
+	Server  string
+	Servers Servers
 
 	options    *conf.Options
 	accounts   map[string]*conf.Account
@@ -134,6 +177,7 @@ type user struct {
 	pos             conf.Pos
 	connectionTypes []string
 	isNkey          bool
+	hasLeft         bool  // known only from a connection that has ended
 	maxPayload      int64 // bytes; zero or negative means unlimited
 }
 
@@ -187,17 +231,27 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 	if !subject.ValidLiteral(q.Subject) {
 		return nil, fmt.Errorf("%q is not a subject to publish to", q.Subject)
 	}
+	if q.Size < 0 {
+		return nil, fmt.Errorf("the size is %d bytes, which is negative", q.Size)
+	}
 	u, err := w.findPublisher(&q)
 	if err != nil {
 		return nil, err
 	}
 	k := &deliveryWalk{model: w, user: u, result: &Answer{Question: q, Steps: []Step{}, Receivers: []Receiver{}, fromConfig: w.interest == nil}}
 	acc := w.accounts[q.Account]
+	if u != nil && u.hasLeft {
+		k.addUnknown(fmt.Sprintf("whether the permissions of user %s have changed is unknown: these are from its last connection", u.name))
+	}
 	if !k.checkMQTTPublish() {
 		return k.result, nil
 	}
 	if k.checkMaxPayload(acc) {
 		k.mapAndPublish(acc, q.Subject, nil)
+		if w.interest != nil {
+			k.followLinks()
+			k.addInboundNotes(w.interest.LinkEnds(acc.Name), q.Subject)
+		}
 		k.addMQTTSessions(acc)
 		k.setVerdict(acc)
 		k.addJetStreamSteps()
@@ -240,7 +294,7 @@ func (w *Model) findUser(account, name string) *user {
 		return u
 	}
 	if c := w.interest.ConnectedUser(account, name); c != nil {
-		return &user{name: name, account: c.Account, permissions: c.Permissions, maxPayload: c.MaxPayload}
+		return &user{name: name, account: c.Account, permissions: c.Permissions, maxPayload: c.MaxPayload, hasLeft: c.HasLeft}
 	}
 	return nil
 }

@@ -92,12 +92,24 @@ func TestConfiguration(t *testing.T) {
 // fakeInterest stands in for the subscriptions of a running server.
 type fakeInterest map[string]explain.Receiver // by "account subject"
 
-func (f fakeInterest) Receivers(account, subject string) (list []explain.Receiver) {
-	if r, ok := f[account+" "+subject]; ok {
-		list = append(list, r)
+func (f fakeInterest) Deliver(m explain.Message) (d explain.Delivery) {
+	if m.Subject == "leaderless.new" {
+		d.Stream = explain.ClusteredStream{Name: "LEADERLESS", Stores: true}
 	}
-	return list
+	r, ok := f[m.Account+" "+m.Subject]
+	if r.SeenSubject = m.Subject; r.Refused != "" {
+		r.Rule = explain.ByPermission
+	}
+	switch {
+	case r.IsLink:
+		d.Links = append(d.Links, explain.Link{End: new(explain.LinkEnd), Server: "far", Receiver: r, HasInterest: true})
+	case ok:
+		d.Receivers = append(d.Receivers, r)
+	}
+	return d
 }
+
+func (fakeInterest) LinkEnds(string) []*explain.LinkEnd { return nil }
 
 func (fakeInterest) ConnectedUser(_, _ string) *explain.ConnectedUser { return nil }
 
@@ -110,12 +122,11 @@ func (f fakeInterest) SubscribedSubjects(account string) (list []string) {
 	return list
 }
 
-// On a running server, the receivers are the actual subscribers. A request that has entered an account through a
-// service import is not forwarded by stream imports. [A-9]
+// On a running server, the receivers are the actual subscribers.
 func TestRunningServer(t *testing.T) {
 	w := explain.New(load(t), nil, fakeInterest{
 		"A plain": {Account: "A", Who: "x", Subject: "plain"}, "C far.1": {Account: "C", Who: "y", Subject: "far.*"},
-		"C far.2": {Account: "D", Who: "z", Subject: "far.*"}, "A shy": {Account: "A", Who: "x", Subject: "shy", Refused: "denied"},
+		"A shy": {Account: "A", Who: "x", Subject: "shy", Refused: "denied"},
 	})
 	for subject, want := range map[string]string{
 		"plain": "delivered A:x:plain", "a.1": "delivered C:y:far.*", "a.2": "not delivered no interest",
@@ -165,13 +176,6 @@ func TestUserPermissionsInExplanation(t *testing.T) {
 	}
 }
 
-func (fakeInterest) FindStream(_, subject string) string {
-	if subject == "leaderless.new" {
-		return "LEADERLESS"
-	}
-	return ""
-}
-
 func TestStreamWithoutLeader(t *testing.T) {
 	a, err := explain.New(new(conf.Options), nil, fakeInterest{}).Ask(explain.Question{Subject: "leaderless.new", Account: conf.GlobalAccount})
 	if err != nil || a.Verdict != explain.NotDelivered || a.Rule != explain.ByLeader || a.Because.Text != `stream "LEADERLESS" has its subject, but no leader` {
@@ -179,9 +183,9 @@ func TestStreamWithoutLeader(t *testing.T) {
 	}
 }
 
-// A stream whose leader is on another server is named, although the only local subscription is that of a route.
+// A stream whose leader is on a server that cannot be asked is named, although the only local subscription is that of a route.
 func TestStreamOnAnotherServer(t *testing.T) {
-	interest := fakeInterest{"$G leaderless.new": {Who: "Router 3"}}
+	interest := fakeInterest{"$G leaderless.new": {Who: "Router 3", IsLink: true}}
 	a, err := explain.New(new(conf.Options), nil, interest).Ask(explain.Question{Subject: "leaderless.new", Account: conf.GlobalAccount})
 	if err != nil || len(a.Steps) != 1 || !strings.Contains(a.Steps[0].Text, `stream "LEADERLESS"`) {
 		t.Errorf("got %+v, %v", a, err)

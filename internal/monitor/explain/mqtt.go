@@ -130,7 +130,7 @@ func (k *deliveryWalk) addMQTTSessions(acc *conf.Account) {
 			r.Refused = "a session stores nothing for a shared subscription"
 		case r.MQTT.QoS == 0:
 			r.Refused = "a session stores nothing for a subscription of QoS 0"
-		case a.Topic == "":
+		case a.Topic == "" && !k.isRepublished:
 			r.Refused = "a session stores a NATS client's message only if it is published under $MQTT.pub"
 		}
 		a.Receivers = append(a.Receivers, r)
@@ -161,13 +161,4 @@ func (w *Model) describePersistence(acc *conf.Account, sessions *MQTTSessions) s
 		return "has MQTT persistence only if another server provides JetStream for it"
 	}
 	return "has no MQTT persistence: JetStream is not enabled for it"
-}
-
-// ruleThatRefused returns the rule to report when all receivers were refused the message. That is ByInterest if all of them
-// were refused for MQTT-specific reasons, and ByPermission otherwise.
-func ruleThatRefused(refused []Receiver) Rule {
-	if slices.ContainsFunc(refused, func(r Receiver) bool { return r.MQTT == nil || strings.HasPrefix(r.Refused, MayNotReceive) }) {
-		return ByPermission
-	}
-	return ByInterest
 }

@@ -3,31 +3,39 @@ package explain
 import (
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 // WriteTo writes the explanation to w as human-readable text.
 func (a *Answer) WriteTo(w io.Writer) (int64, error) {
 	var b strings.Builder
+	printf := func(format string, v ...any) { b.WriteString(escape(fmt.Sprintf(format, v...)) + "\n") }
 	who := "account " + a.Account
 	if a.User != "" {
 		who = fmt.Sprintf("user %s of account %s", a.User, a.Account)
 	}
-	fmt.Fprintf(&b, "%s from %s: %s", a.Subject, who, a.Verdict)
+	verdict := string(a.Verdict)
 	if a.Rule != "" {
-		fmt.Fprintf(&b, " (%s)", a.Rule)
+		verdict += fmt.Sprintf(" (%s)", a.Rule)
 	}
-	b.WriteString("\n")
+	printf("%s from %s: %s", a.Subject, who, verdict)
 	line := func(mark string, s Step) {
-		fmt.Fprintf(&b, "  %s %s\n", mark, s.Text)
+		printf("  %s %s", mark, s.Text)
 		if s.At != "" {
-			fmt.Fprintf(&b, "    at %s\n", s.At)
+			printf("    at %s", s.At)
 		}
 	}
 	for _, s := range a.Steps {
 		line("-", s)
 	}
-	if a.Because != nil {
+	switch {
+	case a.Because == nil:
+	case a.Verdict == Unknown:
+		line("?", *a.Because)
+	default:
 		line("x", *a.Because)
 	}
 	for _, n := range a.Notes {
@@ -35,33 +43,80 @@ func (a *Answer) WriteTo(w io.Writer) (int64, error) {
 			line("!", n)
 		}
 	}
-	if len(a.Receivers) > 0 {
+	for _, s := range a.Unknown {
+		line("?", s)
+	}
+	if len(a.Receivers)+a.MoreReceivers > 0 {
 		head := "receivers:"
 		if a.fromConfig {
 			head = "may subscribe:"
 		}
-		fmt.Fprintf(&b, "  %s\n", head)
+		printf("  %s", head)
 	}
 	for _, r := range a.Receivers {
-		subscription := r.Subject
-		if r.MQTT != nil {
-			subscription = fmt.Sprintf("filter %q with QoS %d", r.MQTT.Filter, r.MQTT.QoS)
-		}
-		fmt.Fprintf(&b, "    %s of account %s, %s", r.Who, r.Account, subscription)
-		if r.Queue != "" {
-			fmt.Fprintf(&b, " in queue group %s", r.Queue)
-		}
-		if r.Refused != "" {
-			fmt.Fprintf(&b, ": not delivered, %s", r.Refused)
+		isReason := a.Because != nil && (r.Refused == a.Because.Text || r.Unknown == a.Because.Text)
+		switch receiver := r.describe() + r.describeSubscription(); {
+		case r.Unknown != "" && isReason:
+			printf("    %s: unknown", receiver)
+		case r.Unknown != "":
+			printf("    %s: %s", receiver, r.Unknown)
+		case r.Refused == "":
+			printf("    %s", receiver)
+		case isReason:
+			printf("    %s: not delivered", receiver)
+		default:
+			printf("    %s: not delivered, %s", receiver, r.Refused)
 			if r.At != "" {
-				fmt.Fprintf(&b, "\n      at %s", r.At)
+				printf("      at %s", r.At)
 			}
 		}
-		b.WriteString("\n")
+	}
+	if a.MoreReceivers > 0 {
+		printf("    and %d more", a.MoreReceivers)
 	}
 	if len(a.Nearest) > 0 {
-		fmt.Fprintf(&b, "  nearest subjects: %s\n", strings.Join(a.Nearest, ", "))
+		printf("  nearest subjects: %s", strings.Join(a.Nearest, ", "))
 	}
 	n, err := io.WriteString(w, b.String())
 	return int64(n), err
+}
+
+// describe returns who the receiver is and, if it is on another server, where.
+func (r *Receiver) describe() string {
+	if r.Server == "" {
+		return r.Who
+	}
+	return r.Who + " on " + nameServer(r.Server)
+}
+
+func (r *Receiver) describeSubscription() string {
+	subscription := r.Subject
+	if r.MQTT != nil {
+		subscription = fmt.Sprintf("filter %q with QoS %d", r.MQTT.Filter, r.MQTT.QoS)
+	}
+	text := fmt.Sprintf(" of account %s, %s", r.Account, subscription)
+	if r.Server != "" {
+		text = fmt.Sprintf(", account %s, %s", r.Account, subscription)
+	}
+	if r.Queue != "" {
+		text += " in queue group " + r.Queue
+	}
+	return text
+}
+
+// escape replaces the characters that a terminal could interpret. Clients choose subjects and names, and other servers
+// whole sentences.
+func escape(s string) string {
+	var b strings.Builder
+	for len(s) > 0 {
+		r, n := utf8.DecodeRuneInString(s)
+		if unicode.IsPrint(r) && r != utf8.RuneError {
+			b.WriteString(s[:n])
+		} else {
+			quoted := strconv.Quote(s[:n])
+			b.WriteString(quoted[1 : len(quoted)-1])
+		}
+		s = s[n:]
+	}
+	return b.String()
 }

@@ -5,27 +5,37 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/trace"
 )
 
 // deliveryWalk follows one message through mappings, permissions and imports, and records what happens to it.
 type deliveryWalk struct {
-	model             *Model
-	user              *user // the publisher; nil if only an account was named
-	result            *Answer
-	discardingMapping *Step // set if a mapping discards 100% of the messages
-	publishDenial     *Step // set if the user may not publish to the mapped subject
-	publishPermitted  bool  // publishing was permitted for at least one subject
+	model       *Model
+	user        *user    // the publisher; nil if only an account was named
+	arrivedOver *LinkEnd // set instead if the message comes from another server
+	result      *Answer
 
-	stream      string   // name of the stream that listens on the subject, if any
-	ownSubjects []string // the permitted subjects of the message in the publisher's account, after mapping
+	isMapped         bool  // a mapping of the first account has matched
+	isRepublished    bool  // the MQTT service has taken the message from under $MQTT.pub
+	publishDenial    *Step // set if the user may not publish to the mapped subject
+	publishPermitted bool  // publishing was permitted for at least one subject
+
+	stops       []Obstacle        // what stops the message where no receiver is to blame
+	streams     []ClusteredStream // the streams that should get the message
+	ownSubjects []string          // the permitted subjects of the message in the publisher's account, after mapping
+
+	links        []Link   // this server's links that the message could take
+	leavesSight  bool     // the message goes to a server that has not explained its part
+	servedQueues []string // the queue groups that it goes there for
+	unseen       []string // where rules could hide subscribers
 }
 
 // maxImportChain is the maximum length of a chain of service imports. The server has the same limit.
-const maxImportChain = 8
+const maxImportChain = 7
 
 func (k *deliveryWalk) addStep(at conf.Pos, format string, v ...any) {
 	k.result.Steps = append(k.result.Steps, Step{fmt.Sprintf(format, v...), at.String()})
@@ -59,85 +69,28 @@ func (k *deliveryWalk) checkMaxPayload(acc *conf.Account) bool {
 // the account's mapping, so subj must already be mapped. Permissions are not checked for a message that arrived through
 // a service import.
 func (k *deliveryWalk) publish(acc *conf.Account, subj string, importChain []*conf.Import) {
-	if len(importChain) > 0 || k.checkPublishPermission(subj) {
-		k.publishPermitted = true
-		k.deliverInAccount(acc, subj, importChain)
-	}
-}
-
-// checkPublishPermission reports whether the user may publish to a subject.
-func (k *deliveryWalk) checkPublishPermission(subj string) bool {
-	u := k.user
-	if u == nil || u.permissions == nil {
-		return true
-	}
-	p := u.permissions.Publish
-	if p == nil {
-		p = &conf.SubjectPermission{}
-	}
-	deny := func(at conf.Pos, format string, v ...any) bool {
-		text := fmt.Sprintf("user %s may not publish to %q: ", u.name, subj) + fmt.Sprintf(format, v...)
-		k.publishDenial = &Step{text, at.String()}
-		return false
-	}
-	covers := func(pattern string) bool { return subject.Matches(subj, pattern) }
-	if i := slices.IndexFunc(p.Deny, covers); i >= 0 {
-		return deny(firstValidPos(p.DenyPos, u.pos), "denied by %q", p.Deny[i])
-	}
-	i := slices.IndexFunc(p.Allow, covers)
 	switch {
-	case i >= 0:
-		k.addStep(firstValidPos(p.AllowPos, u.pos), "user %s may publish to %q: allowed by %q", u.name, subj, p.Allow[i])
-	case len(p.Allow) > 0:
-		return deny(firstValidPos(p.AllowPos, u.pos), "only to %s", quoteSubjects(p.Allow))
-	case u.permissions.Response != nil:
-		return deny(u.pos, "only respond to requests (allow_responses)")
-	}
-	return true
-}
-
-// mayPublish reports whether u may publish to subj, ignoring response permissions. A nil user may publish to any
-// subject.
-func (u *user) mayPublish(subj string) bool {
-	if u == nil || u.permissions == nil || u.permissions.Publish == nil {
-		return true
-	}
-	p := u.permissions.Publish
-	covers := func(pattern string) bool { return subject.Matches(subj, pattern) }
-	return !slices.ContainsFunc(p.Deny, covers) && (len(p.Allow) == 0 || slices.ContainsFunc(p.Allow, covers))
-}
-
-// firstValidPos returns the position a if it is set, and b otherwise.
-func firstValidPos(a, b conf.Pos) conf.Pos {
-	if a.Line > 0 {
-		return a
-	}
-	return b
-}
-
-// maxQuotedSubjects bounds how many subjects of a list are shown.
-const maxQuotedSubjects = 5
-
-func quoteSubjects(list []string) string {
-	var words []string
-	for i, s := range list {
-		if i == maxQuotedSubjects {
-			words = append(words, fmt.Sprintf("%d more", len(list)-i))
-			break
+	case len(importChain) > 0:
+	case k.arrivedOver != nil:
+		if !k.checkMappedArrival(subj) {
+			return
 		}
-		words = append(words, fmt.Sprintf("%q", s))
+	case !k.checkPublishPermission(acc, subj):
+		return
 	}
-	return strings.Join(words, ", ")
+	k.publishPermitted = true
+	k.deliverInAccount(acc, subj, importChain)
 }
 
 // mapAndPublish applies the account's mapping to the message, at most once, and delivers the result in that account.
 // importChain lists the service imports that the message has passed through.
 func (k *deliveryWalk) mapAndPublish(acc *conf.Account, subj string, importChain []*conf.Import) {
 	i := slices.IndexFunc(acc.Mappings, func(m *conf.Mapping) bool { return subject.Matches(subj, m.Source) })
-	if i < 0 {
+	if i < 0 || (k.result.Mapped && len(importChain) == 0) {
 		k.publish(acc, subj, importChain)
 		return
 	}
+	k.isMapped = k.isMapped || len(importChain) == 0
 	m := acc.Mappings[i]
 	rest, loses := 100, false
 	for _, d := range k.destsForLocalCluster(m.Destinations) {
@@ -162,9 +115,10 @@ func (k *deliveryWalk) mapAndPublish(acc *conf.Account, subj string, importChain
 	case rest <= 0:
 	case loses:
 		s := Step{fmt.Sprintf("account %s loses %d %% of the messages to %q: the weights of its mapping do not add up to 100", acc.Name, rest, subj), m.Pos.String()}
-		k.result.Notes = append(k.result.Notes, s)
 		if rest == 100 {
-			k.discardingMapping = &s
+			k.stops = append(k.stops, Obstacle{Rule: ByMapping, Step: s})
+		} else {
+			k.addNote(s)
 		}
 	default:
 		k.addStep(m.Pos, "account %s leaves %d %% of the messages on %q", acc.Name, rest, subj)
@@ -194,21 +148,13 @@ func (k *deliveryWalk) deliverInAccount(acc *conf.Account, subj string, importCh
 		k.ownSubjects = append(k.ownSubjects, subj)
 	}
 	for _, im := range acc.Imports {
-		if im.Service != "" && subject.Matches(subj, im.LocalSubject()) {
+		if im.Service != "" && (k.arrivedOver == nil || k.arrivedOver.Kind == trace.Leaf) && subject.Matches(subj, im.LocalSubject()) {
 			k.followServiceImport(acc, im, subj, importChain)
 		}
 	}
 	w := k.model
 	if w.interest != nil {
-		for _, r := range w.interest.Receivers(acc.Name, subj) {
-			if len(importChain) == 0 || r.Account == acc.Name { // stream imports do not forward requests
-				w.citeDenyingPermission(&r, subj)
-				k.result.Receivers = append(k.result.Receivers, r)
-			}
-		}
-		if name := w.interest.FindStream(acc.Name, subj); name != "" {
-			k.stream = name
-		}
+		k.addDelivery(acc, Message{Account: acc.Name, Subject: subj, Imported: len(importChain) > 0, Mapped: k.isMapped, Republished: k.isRepublished})
 		return
 	}
 	k.addPotentialReceivers(acc.Name, subj)
@@ -224,6 +170,29 @@ func (k *deliveryWalk) deliverInAccount(acc *conf.Account, subj string, importCh
 			k.addStep(im.Pos, "account %s imports the stream as %q", name, local)
 			k.addPotentialReceivers(name, local)
 		}
+	}
+}
+
+// addDelivery adds what a running server does with m.
+func (k *deliveryWalk) addDelivery(acc *conf.Account, m Message) {
+	d := k.model.interest.Deliver(m)
+	if d.IsReserved {
+		k.stops = append(k.stops, Obstacle{Rule: ByPermission, Step: Step{Text: describeReserved(m.Subject)}})
+	}
+	for _, r := range d.Receivers {
+		k.model.citeDenyingPermission(&r)
+		k.result.Receivers = append(k.result.Receivers, r)
+	}
+	for _, l := range d.Links {
+		k.addLink(l)
+	}
+	if d.Stream.Name != "" {
+		k.streams = append(k.streams, d.Stream)
+	}
+	if d.Republished != "" && !k.isRepublished {
+		k.addStep(conf.Pos{}, "the server publishes it on %q, as an MQTT client would", d.Republished)
+		k.isRepublished = true
+		k.deliverInAccount(acc, d.Republished, nil)
 	}
 }
 
@@ -246,7 +215,11 @@ func importedSubject(im *conf.Import, subj string) string {
 // followServiceImport follows a request through a service import.
 func (k *deliveryWalk) followServiceImport(acc *conf.Account, im *conf.Import, subj string, importChain []*conf.Import) {
 	from := k.model.accounts[im.Account]
-	if from == nil || slices.Contains(importChain, im) || len(importChain) >= maxImportChain {
+	if from == nil || slices.Contains(importChain, im) {
+		return
+	}
+	if len(importChain) >= maxImportChain {
+		k.stops = append(k.stops, Obstacle{Rule: ByLimit, Step: Step{drops.Explain(drops.ImportChain.String()), im.Pos.String()}})
 		return
 	}
 	remote := subj
@@ -274,29 +247,7 @@ func (k *deliveryWalk) addPotentialReceivers(account, subj string) {
 			k.result.Receivers = append(k.result.Receivers, Receiver{Account: account, Subject: subj, Who: "user " + u.name})
 		}
 	}
-}
-
-// citeDenyingPermission adds detail for a receiver that may not receive the message. It appends the subscribe permission that
-// forbids delivery to r.Refused, and sets r.At to that permission's position in the configuration. It does nothing if
-// no permission forbids the delivery.
-func (w *Model) citeDenyingPermission(r *Receiver, subj string) {
-	u := w.users[r.User]
-	if r.Refused != MayNotReceive || u == nil || u.permissions == nil || u.permissions.Subscribe == nil {
-		return
-	}
-	p := u.permissions.Subscribe
-	i := slices.IndexFunc(p.Deny, func(e string) bool {
-		pattern, queue, _ := strings.Cut(e, " ")
-		return subject.Matches(subj, pattern) && (queue == "" || subject.Matches(r.Queue, strings.TrimSpace(queue)))
-	})
-	switch {
-	case i >= 0:
-		r.Refused += fmt.Sprintf(": denied by %q", p.Deny[i])
-		r.At = firstValidPos(p.DenyPos, u.pos).String()
-	case len(p.Allow) > 0:
-		r.Refused += ": only " + quoteSubjects(p.Allow)
-		r.At = firstValidPos(p.AllowPos, u.pos).String()
-	}
+	k.addConfiguredLinks(account, subj)
 }
 
 // admitsUnnamedClients reports whether NATS clients can enter the global account without being a configured user. Users of the
@@ -310,7 +261,11 @@ func (w *Model) admitsUnnamedClients() bool {
 	if o.AuthorizationBlock || o.Authorization != "" || o.NoSystemAccount {
 		return false
 	}
-	return listed == len(w.accountUsers(cmp.Or(o.SystemAccount, conf.DefaultSystemAccount)))
+	return listed == len(w.accountUsers(w.systemAccount()))
+}
+
+func (w *Model) systemAccount() string {
+	return cmp.Or(w.options.SystemAccount, conf.DefaultSystemAccount)
 }
 
 // accountUsers returns the users of an account, sorted by name.
@@ -321,103 +276,4 @@ func (w *Model) accountUsers(account string) (list []*user) {
 		}
 	}
 	return list
-}
-
-// maySubscribe reports whether u may subscribe to subj, either with a plain subscription or in some queue group.
-func (u *user) maySubscribe(subj string) bool {
-	if u.permissions == nil || u.permissions.Subscribe == nil {
-		return true
-	}
-	p := u.permissions.Subscribe
-	if len(p.Allow) > 0 && !slices.ContainsFunc(p.Allow, func(e string) bool { return subject.Matches(subj, strings.Fields(e)[0]) }) {
-		return false
-	}
-	return !slices.ContainsFunc(p.Deny, func(e string) bool {
-		f := strings.Fields(e)
-		return len(f) == 1 && subject.Matches(subj, f[0])
-	})
-}
-
-// setVerdict derives the final verdict from the receivers and obstacles that the walk has found.
-func (k *deliveryWalk) setVerdict(acc *conf.Account) {
-	a := k.result
-	switch {
-	case k.publishDenial == nil:
-	case k.publishPermitted:
-		a.Notes = append(a.Notes, *k.publishDenial)
-	default:
-		a.Verdict, a.Rule, a.Because = NotDelivered, ByPermission, k.publishDenial
-		return
-	}
-	missing := k.missingImports(acc)
-	a.Notes = append(a.Notes, missing...)
-	got := slices.ContainsFunc(a.Receivers, func(r Receiver) bool { return r.Refused == "" })
-	switch {
-	case got && k.model.interest != nil:
-		a.Verdict = Delivered
-	case got:
-		a.Verdict = IfSubscribed
-	case k.discardingMapping != nil:
-		a.Verdict, a.Rule, a.Because = NotDelivered, ByMapping, k.discardingMapping
-	case len(a.Receivers) == 1:
-		r := &a.Receivers[0]
-		a.Verdict, a.Rule, a.Because = NotDelivered, ruleThatRefused(a.Receivers), &Step{r.Who + " subscribes to it, but " + r.Refused, r.At}
-	case len(a.Receivers) > 0:
-		k.refuse(ruleThatRefused(a.Receivers), conf.Pos{}, "nobody who subscribes may receive it")
-	case k.stream != "":
-		k.refuse(ByLeader, conf.Pos{}, "stream %q has its subject, but no leader", k.stream)
-	case len(missing) > 0:
-		a.Verdict, a.Rule, a.Because = NotDelivered, ByImport, &missing[0]
-	case k.model.interest == nil:
-		k.refuse(ByInterest, acc.Pos, "no user may subscribe to it")
-	default:
-		k.refuse(ByInterest, conf.Pos{}, NobodySubscribes)
-	}
-}
-
-// addJetStreamSteps adds the JetStream receivers that cannot be found among the local subscriptions. These are a stream
-// whose leader is on another server and, if there is no running server, the JetStream API.
-func (k *deliveryWalk) addJetStreamSteps() {
-	a := k.result
-	switch {
-	case k.stream != "":
-		if a.Verdict == Delivered && !slices.ContainsFunc(a.Receivers, func(r Receiver) bool { return r.Stream == k.stream }) {
-			a.AddStream(k.stream)
-		}
-	case !a.fromConfig || !k.model.jetStream:
-	case slices.ContainsFunc(a.Subjects, IsJetStreamRequest):
-		a.addDelivery("the request goes to " + JetStreamAPI)
-	case a.Rule == ByInterest:
-		a.Because.Text += "; only a running server knows whether a stream would store it"
-	}
-}
-
-// missingImports looks for services that other accounts export on the message's subject. It returns a note for each
-// such service that acc does not import.
-func (k *deliveryWalk) missingImports(acc *conf.Account) (list []Step) {
-	subj := k.result.Subject
-	for _, name := range slices.Sorted(maps.Keys(k.model.accounts)) {
-		other := k.model.accounts[name]
-		if other == acc || strings.HasPrefix(subj, "$") {
-			continue
-		}
-		for _, e := range other.Exports {
-			if e.Service == "" || !subject.Matches(subj, e.Service) || k.importsService(acc, name, subj) {
-				continue
-			}
-			text := fmt.Sprintf("account %s does not import the service %q that account %s exports", acc.Name, e.Service, name)
-			if e.Accounts != nil && !slices.Contains(e.Accounts, acc.Name) {
-				text += fmt.Sprintf(", and may not: it is for %s", strings.Join(e.Accounts, ", "))
-			}
-			list = append(list, Step{text, e.Pos.String()})
-		}
-	}
-	return list
-}
-
-// importsService reports whether acc imports a service that matches subj from the account named exporter.
-func (k *deliveryWalk) importsService(acc *conf.Account, exporter, subj string) bool {
-	return slices.ContainsFunc(acc.Imports, func(im *conf.Import) bool {
-		return im.Account == exporter && im.Service != "" && (subject.Matches(subj, im.Service) || subject.Matches(subj, im.LocalSubject()))
-	})
 }

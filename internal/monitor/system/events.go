@@ -93,6 +93,7 @@ func (s *System) Closed(c *core.Conn, reason protocol.CloseReason) {
 	if !c.Kind().IsClient() && !c.Kind().IsLeafnode() {
 		return
 	}
+	s.departedUsers.add(c.Grant())
 	acc := c.Account()
 	name := core.GlobalAccount
 	if acc != nil {

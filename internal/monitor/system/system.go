@@ -52,8 +52,10 @@ type System struct {
 	latencyHalves     partialLatencies     // latency measurements that wait for the part measured by another server
 	remoteConns       remoteConnTracker    // accounts' connection counts on other servers
 	subscriberCounts  pendingCountRequests // subscriber count requests that wait for other servers' responses
-	numSurveys        atomic.Uint64        // number of calls to NewSurvey; gives each Survey its own inbox
+	numSurveys        atomic.Uint64        // gives each Survey and explanation its own inbox
 	numExplaining     atomic.Int32         // EXPLAIN requests that are in progress on other goroutines
+	numVisits         atomic.Int32         // the same for the requests of other servers
+	departedUsers     departedUsers        // for EXPLAIN
 	leases            watchLeases          // the watches that clients have started
 
 	mu   sync.Mutex // guards the field below

@@ -1,0 +1,270 @@
+package explain
+
+// This file continues an explanation on the servers behind the links. [I-1]
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/midge-nats/midge/trace"
+)
+
+// Servers puts questions to the other servers of the system.
+type Servers interface {
+	// Ask sends a question, which id identifies, to the server with the given id. It returns an error if that server
+	// cannot be asked.
+	Ask(id int, serverID string, a Arrival) error
+	// Await returns the next reply. ok is false once the time is up.
+	Await() (r Reply, ok bool)
+}
+
+// Reply is a server's reply to a question.
+type Reply struct {
+	ID    int
+	Visit *Visit
+	Err   error // set in place of Visit if the server turns out not to know such questions
+}
+
+// Limits on the questions for one explanation.
+const (
+	// MaxQuestions applies once to the links that carry the message, and once to those that do not.
+	MaxQuestions = 256
+	maxHops      = 16
+)
+
+var (
+	errSilent      = errors.New("it did not answer in time")
+	errTooMany     = fmt.Errorf("an explanation asks at most %d servers, at most %d hops away", MaxQuestions, maxHops)
+	errNotInSystem = errors.New("there is no system account")
+)
+
+// hop is a link, with the answer of the server behind it.
+type hop struct {
+	Link
+	from    string // the name of the server that has the link
+	depth   int
+	carries bool   // the message gets this far and is sent over the link
+	visit   *Visit // nil if there is no answer
+	err     error  // why there is none
+	next    []*hop
+}
+
+// followLinks asks the servers behind the links that the walk has found, and adds what they do with the message.
+func (k *deliveryWalk) followLinks() {
+	q := &questioner{servers: k.model.Servers}
+	hops := q.askAll(&hop{carries: true, Link: Link{Server: k.model.Server}}, k.links)
+	for q.open > 0 {
+		r, ok := q.servers.Await()
+		if !ok {
+			break
+		}
+		id, v, err := r.ID, r.Visit, r.Err
+		if id < 0 || id >= len(q.asked) || !errors.Is(q.asked[id].err, errSilent) {
+			continue
+		}
+		h := q.asked[id]
+		q.open--
+		if h.err = err; err == nil && v.Error != "" {
+			h.err = unansweredError{v.Error}
+		} else if err == nil {
+			h.visit, h.carries = v, h.carries && v.Obstacle == nil
+			h.next = q.askAll(h, v.Links)
+		}
+	}
+	for _, h := range hops {
+		k.addHop(h, nil)
+	}
+	k.removeServedReceivers()
+}
+
+// unansweredError is the reason why a server that can be asked has not explained its part.
+type unansweredError struct{ text string }
+
+func (e unansweredError) Error() string { return e.text }
+
+// questioner asks servers, within the limits.
+type questioner struct {
+	servers     Servers
+	asked       []*hop // by the id of the question
+	open        int    // questions without an answer
+	numCarrying int    // questions about links that carry the message
+}
+
+// askAll asks the servers behind the links of the server that parent leads to.
+func (q *questioner) askAll(parent *hop, links []Link) (hops []*hop) {
+	for _, l := range links {
+		h := &hop{Link: l, from: parent.Server, depth: parent.depth + 1, carries: parent.carries && !l.Arrival.Unsent && l.Obstacle == nil}
+		h.err = q.ask(h)
+		hops = append(hops, h)
+	}
+	return hops
+}
+
+// ask returns errSilent if it has sent the question.
+func (q *questioner) ask(h *hop) error {
+	asked := q.numCarrying
+	if !h.carries {
+		asked = len(q.asked) - q.numCarrying
+	}
+	switch {
+	case h.Obstacle != nil && h.Obstacle.Rule == ByDomain:
+		return nil // whatever subscribes there serves another domain
+	case q.servers == nil:
+		return errNotInSystem
+	case asked >= MaxQuestions || h.depth > maxHops:
+		return errTooMany
+	}
+	if err := q.servers.Ask(len(q.asked), h.ServerID, h.Arrival); err != nil {
+		return err
+	}
+	q.asked = append(q.asked, h)
+	q.open++
+	if h.carries {
+		q.numCarrying++
+	}
+	return errSilent
+}
+
+// findObstacle returns what stops the message before the server behind h, given what has stopped it earlier. A rule is
+// preferred to mere lack of interest, of which a later rule may be the cause.
+func (h *hop) findObstacle(earlier *Obstacle) *Obstacle {
+	own := h.Obstacle
+	if v := h.visit; v != nil && v.Obstacle != nil && (own == nil || (own.IsPeers && !v.Obstacle.IsPeers)) {
+		own = v.Obstacle
+	}
+	switch {
+	case earlier != nil && (earlier.Rule != ByInterest || own == nil):
+		return earlier
+	case own == nil && h.Arrival.Unsent:
+		text := fmt.Sprintf("%s has not been told of its subscription; if that lasts, run midge interest-audit", nameServer(h.from))
+		return &Obstacle{Rule: ByInterest, Step: Step{Text: text}}
+	}
+	return own
+}
+
+// addHop adds the receivers behind a link. earlier is what has stopped the message before the link, or nil.
+func (k *deliveryWalk) addHop(h *hop, earlier *Obstacle) {
+	a, v, obstacle := k.result, h.visit, h.findObstacle(earlier)
+	if v == nil {
+		k.addUnvisitedHop(h, obstacle, obstacle != earlier)
+		return
+	}
+	first := len(a.Receivers)
+	if obstacle == nil {
+		k.addVisitSteps(h)
+	}
+	for _, r := range v.Receivers {
+		r.Server = h.Server
+		if obstacle != nil && (obstacle.Rule != ByInterest || r.Refused == "") {
+			r.refuse(obstacle)
+		}
+		a.Receivers = append(a.Receivers, r)
+	}
+	for _, next := range h.next {
+		k.addHop(next, obstacle)
+	}
+	found := a.Receivers[first:]
+	switch {
+	case obstacle == nil:
+		k.noteQueueLosses(h, found)
+	case obstacle == earlier || obstacle.Rule == ByInterest || len(found) > 0:
+	case h.HasInterest && earlier == nil:
+		k.addLinkReceiver(h).refuse(obstacle)
+	default:
+		k.addNote(obstacle.Step)
+	}
+}
+
+// addVisitSteps adds what a server that gets the message does with it, apart from its receivers.
+func (k *deliveryWalk) addVisitSteps(h *hop) {
+	a, v, server := k.result, h.visit, nameServer(h.Server)
+	onServer := func(s Step) Step { return Step{fmt.Sprintf("on %s, %s", server, s.Text), s.At} }
+	a.Steps = append(a.Steps, Step{Text: fmt.Sprintf("it goes from %s to %s over %s", nameServer(h.from), server, h.Receiver.Who)})
+	for _, s := range v.Steps {
+		a.Steps = append(a.Steps, onServer(s))
+	}
+	for _, s := range v.Notes {
+		k.addNote(onServer(s))
+	}
+	for _, o := range v.Stops {
+		o.Step = onServer(o.Step)
+		k.stops = append(k.stops, o)
+	}
+	k.streams = append(k.streams, v.Streams...)
+	if a.MoreReceivers += v.MoreReceivers; v.MoreLinks > 0 {
+		k.addLinkReceiver(h).Unknown = fmt.Sprintf("%s has %d more links than fit into its answer", server, v.MoreLinks)
+		k.leavesSight = true
+	}
+}
+
+// addUnvisitedHop adds a link whose server has not explained its part. isOwn is set if the obstacle belongs to this link.
+func (k *deliveryWalk) addUnvisitedHop(h *hop, obstacle *Obstacle, isOwn bool) {
+	server := nameServer(h.Server)
+	_, hasFailed := errors.AsType[unansweredError](h.err)
+	hasFailed = hasFailed || errors.Is(h.err, errSilent)
+	switch {
+	case obstacle == nil && hasFailed:
+		k.addLinkReceiver(h).Unknown = fmt.Sprintf("what %s does with it is unknown: %v", server, h.err)
+		k.leavesSight = true
+	case obstacle == nil:
+		// The server has subscribed and gets the message, which is all that a watch says of it too. [D-22]
+		k.addLinkReceiver(h)
+		k.addUnknown(fmt.Sprintf("%s has subscribed and gets it; its own receivers and rules are unknown: %v", server, h.err))
+		k.leavesSight = true
+	case h.HasInterest || (isOwn && obstacle.Rule != ByInterest):
+		k.addLinkReceiver(h).refuse(obstacle)
+	case obstacle.Rule == ByInterest && (hasFailed || h.Arrival.Kind == trace.Leaf):
+		k.unseen = append(k.unseen, fmt.Sprintf("whether a rule behind %s hides a subscription is unknown: %v", server, h.err))
+	}
+}
+
+// addLinkReceiver lists the link of h as a receiver, and returns the entry.
+func (k *deliveryWalk) addLinkReceiver(h *hop) *Receiver {
+	r := h.Receiver
+	if h.depth > 1 {
+		r.Server = h.from
+	}
+	k.result.Receivers = append(k.result.Receivers, r)
+	for _, name := range h.Arrival.Queues {
+		if h.carries {
+			k.servedQueues = append(k.servedQueues, name)
+		}
+	}
+	return &k.result.Receivers[len(k.result.Receivers)-1]
+}
+
+// noteQueueLosses notes the queue groups for which the server behind h may be chosen, although none of the receivers that
+// were found there gets the message.
+func (k *deliveryWalk) noteQueueLosses(h *hop, found []Receiver) {
+	for _, name := range h.Arrival.Queues {
+		if !slices.ContainsFunc(found, func(r Receiver) bool { return r.Refused == "" && (r.Queue == name || r.IsLink) }) {
+			k.addNote(Step{Text: fmt.Sprintf("queue group %s loses the message whenever %s is chosen for it", name, nameServer(h.Server))})
+		}
+	}
+}
+
+// removeServedReceivers lists each receiver once. It also removes the members of a queue group that were found only by
+// asking further, if the group gets the message elsewhere.
+func (k *deliveryWalk) removeServedReceivers() {
+	type key struct{ server, who, account, subject, queue string }
+	keyOf := func(r *Receiver) key { return key{r.Server, r.Who, r.Account, r.Subject, r.Queue} }
+	gets, served, listed := make(map[key]bool), make(map[string]bool), make(map[key]bool)
+	for _, name := range k.servedQueues {
+		served[name] = true
+	}
+	for i := range k.result.Receivers {
+		if r := &k.result.Receivers[i]; r.Refused == "" {
+			gets[keyOf(r)], served[r.Queue] = true, true
+		}
+	}
+	k.result.Receivers = slices.DeleteFunc(k.result.Receivers, func(r Receiver) bool {
+		id := keyOf(&r)
+		isPassedOver := r.Queue != "" && r.Rule == ByInterest && r.MQTT == nil && served[r.Queue]
+		if listed[id] || isPassedOver || (r.Refused != "" && gets[id]) {
+			return true
+		}
+		listed[id] = true
+		return false
+	})
+}

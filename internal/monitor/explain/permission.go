@@ -1,0 +1,140 @@
+package explain
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// describeReserved says that only servers may publish to subj.
+func describeReserved(subj string) string {
+	return fmt.Sprintf("%q is reserved for servers, whatever a user's permissions", subj)
+}
+
+// isReserved reports whether the publisher may not use subj in acc because it is a client. [P-20] [P-32]
+func (k *deliveryWalk) isReserved(acc *conf.Account, subj string) bool {
+	isSystem := acc.Name == k.model.systemAccount()
+	class := reserved.Lookup([]byte(subj), isSystem).Class
+	if class == reserved.State || class == reserved.StateFlowControl {
+		return k.isMapped || (k.user != nil && k.user.permissions != nil)
+	}
+	return class >= reserved.ServerEvent || protocol.ForGateways(subj) || (strings.HasPrefix(subj, protocol.GroupPrefix) && !isSystem)
+}
+
+// checkPublishPermission reports whether the user may publish to a subject.
+func (k *deliveryWalk) checkPublishPermission(acc *conf.Account, subj string) bool {
+	u := k.user
+	if k.isReserved(acc, subj) {
+		k.publishDenial = &Step{Text: describeReserved(subj)}
+		return false
+	}
+	if u == nil || u.permissions == nil {
+		return true
+	}
+	p := u.permissions.Publish
+	if p == nil {
+		p = &conf.SubjectPermission{}
+	}
+	deny := func(at conf.Pos, format string, v ...any) bool {
+		text := fmt.Sprintf("user %s may not publish to %q: ", u.name, subj) + fmt.Sprintf(format, v...)
+		if u.permissions.Response != nil && len(p.Allow)+len(p.Deny) > 0 {
+			k.addNote(Step{Text: fmt.Sprintf("user %s may still publish to it in response to a request (allow_responses)", u.name)})
+		}
+		k.publishDenial = &Step{text, at.String()}
+		return false
+	}
+	covers := func(pattern string) bool { return subject.Matches(subj, pattern) }
+	if i := slices.IndexFunc(p.Deny, covers); i >= 0 {
+		return deny(firstValidPos(p.DenyPos, u.pos), "denied by %q", p.Deny[i])
+	}
+	i := slices.IndexFunc(p.Allow, covers)
+	switch carried, _ := reserved.Carried([]byte(subj)); {
+	case carried != nil && (i >= 0 || len(p.Allow) == 0) && !u.mayPublish(subj):
+		return deny(firstValidPos(p.DenyPos, firstValidPos(p.AllowPos, u.pos)), "it stands for a message on %q, which is not permitted", carried)
+	case i >= 0:
+		k.addStep(firstValidPos(p.AllowPos, u.pos), "user %s may publish to %q: allowed by %q", u.name, subj, p.Allow[i])
+	case len(p.Allow) > 0:
+		return deny(firstValidPos(p.AllowPos, u.pos), "only to %s", quoteSubjects(p.Allow))
+	case u.permissions.Response != nil:
+		return deny(u.pos, "only respond to requests (allow_responses)")
+	}
+	return true
+}
+
+// mayPublish reports whether u may publish to subj, ignoring response permissions. A nil user may publish to any
+// subject.
+func (u *user) mayPublish(subj string) bool {
+	if u == nil || u.permissions == nil || u.permissions.Publish == nil {
+		return true
+	}
+	p := u.permissions.Publish
+	compiled, err := access.NewPermissions(access.Rules{PublishAllow: p.Allow, PublishDeny: p.Deny})
+	return err == nil && compiled.MayPublish([]byte(subj))
+}
+
+// firstValidPos returns the position a if it is set, and b otherwise.
+func firstValidPos(a, b conf.Pos) conf.Pos {
+	if a.Line > 0 {
+		return a
+	}
+	return b
+}
+
+// maxQuotedSubjects bounds how many subjects of a list are shown.
+const maxQuotedSubjects = 5
+
+func quoteSubjects(list []string) string {
+	var words []string
+	for i, s := range list {
+		if i == maxQuotedSubjects {
+			words = append(words, fmt.Sprintf("%d more", len(list)-i))
+			break
+		}
+		words = append(words, fmt.Sprintf("%q", s))
+	}
+	return strings.Join(words, ", ")
+}
+
+// citeDenyingPermission adds detail for a receiver that may not receive the message. It appends the subscribe permission that
+// forbids delivery to r.Refused, and sets r.At to that permission's position in the configuration. It does nothing if
+// no permission forbids the delivery.
+func (w *Model) citeDenyingPermission(r *Receiver) {
+	u, subj := w.users[r.User], r.SeenSubject
+	if r.Refused != MayNotReceive || u == nil || u.permissions == nil || u.permissions.Subscribe == nil {
+		return
+	}
+	p := u.permissions.Subscribe
+	i := slices.IndexFunc(p.Deny, func(e string) bool {
+		pattern, queue, _ := strings.Cut(e, " ")
+		return subject.Matches(subj, pattern) && (queue == "" || subject.Matches(r.Queue, strings.TrimSpace(queue)))
+	})
+	switch {
+	case i >= 0:
+		r.Refused += fmt.Sprintf(": denied by %q", p.Deny[i])
+		r.At = firstValidPos(p.DenyPos, u.pos).String()
+	case len(p.Allow) > 0:
+		r.Refused += ": only " + quoteSubjects(p.Allow)
+		r.At = firstValidPos(p.AllowPos, u.pos).String()
+	}
+}
+
+// maySubscribe reports whether u may subscribe to subj, either with a plain subscription or in some queue group.
+func (u *user) maySubscribe(subj string) bool {
+	if u.permissions == nil || u.permissions.Subscribe == nil {
+		return true
+	}
+	p := u.permissions.Subscribe
+	if len(p.Allow) > 0 && !slices.ContainsFunc(p.Allow, func(e string) bool { return subject.Matches(subj, strings.Fields(e)[0]) }) {
+		return false
+	}
+	return !slices.ContainsFunc(p.Deny, func(e string) bool {
+		f := strings.Fields(e)
+		return len(f) == 1 && subject.Matches(subj, f[0])
+	})
+}

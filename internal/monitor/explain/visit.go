@@ -1,0 +1,125 @@
+package explain
+
+// This file has a server's part in the explanation of another server. [I-1]
+
+import (
+	"fmt"
+
+	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/trace"
+)
+
+// Arrival describes a message as it arrives over a link.
+type Arrival struct {
+	Kind        trace.Kind `json:"kind"`
+	From        string     `json:"from"` // the sending server's id
+	FromAccount string     `json:"from_account"`
+	Account     string     `json:"account,omitempty"` // empty if the sender does not know the name
+	Subject     string     `json:"subject"`
+	Size        int64      `json:"size,omitempty"`
+	Origin      string     `json:"origin,omitempty"` // the leafnode cluster that the message came from
+	Queues      []string   `json:"queues,omitempty"` // the queue groups that it is sent for
+	// Unsent is set if the message would not be sent. The question is then who misses it.
+	Unsent bool `json:"unsent,omitempty"`
+	// ExportAt is the position of the export permission in the sender's cluster block.
+	ExportAt string `json:"export_at,omitempty"`
+}
+
+// Visit is what happens to an arriving message on one server.
+type Visit struct {
+	Error string `json:"error,omitempty"` // why the server cannot tell; the other fields are then empty
+	// Obstacle is the rule of the link that stops the message. The other fields say what would happen without it.
+	Obstacle  *Obstacle         `json:"obstacle,omitempty"`
+	Steps     []Step            `json:"steps,omitempty"`
+	Notes     []Step            `json:"notes,omitempty"`
+	Stops     []Obstacle        `json:"stops,omitempty"`
+	Streams   []ClusteredStream `json:"streams,omitempty"`
+	Receivers []Receiver        `json:"receivers,omitempty"`
+	Links     []Link            `json:"links,omitempty"`
+
+	// MoreReceivers and MoreLinks count what was left out to fit max_payload. MoreLinks counts only links with interest.
+	MoreReceivers int `json:"more_receivers,omitempty"`
+	MoreLinks     int `json:"more_links,omitempty"`
+}
+
+// Arrive explains what this server does with a message that arrives on the link end, in the named account.
+func (w *Model) Arrive(a Arrival, end *LinkEnd, account string) *Visit {
+	acc := w.accounts[account]
+	switch {
+	case !subject.ValidLiteral(a.Subject):
+		return &Visit{Error: fmt.Sprintf("%q is not a subject to publish to", a.Subject)}
+	case acc == nil:
+		return &Visit{}
+	}
+	k := &deliveryWalk{model: w, arrivedOver: end, result: &Answer{Question: Question{Subject: a.Subject, Account: account, Size: a.Size}}}
+	v := new(Visit)
+	rule := access.FindDenyingRule(end.Rules.Receive, a.Subject)
+	switch {
+	case end.Kind != trace.Leaf: // the server that first received the message has applied the mappings and imports
+		k.deliverInAccount(acc, a.Subject, nil)
+		if a.Unsent {
+			k.refuseHiddenSubscriptions(a)
+		} else {
+			rule = nil // a route takes every message
+		}
+	case end.Admits(a.Subject, false):
+		rule = nil
+		k.mapAndPublish(acc, a.Subject, nil)
+	default:
+		if rule == nil {
+			rule = &access.LinkRule{Option: access.LeafnodePublish}
+		}
+		k.mapAndPublish(acc, a.Subject, nil)
+	}
+	if rule != nil {
+		v.Obstacle = w.newObstacle(end, rule, a.Subject, true)
+	}
+	v.Steps, v.Notes, v.Stops, v.Streams, v.Receivers, v.Links = k.result.Steps, k.result.Notes, k.stops, k.streams, k.result.Receivers, k.links
+	return v
+}
+
+// checkMappedArrival reports whether a message from a leafnode may have subj as the result of a mapping. [L-14]
+func (k *deliveryWalk) checkMappedArrival(subj string) bool {
+	end := k.arrivedOver
+	if subj == k.result.Subject || end.Admits(subj, true) {
+		return true
+	}
+	rule := &access.LinkRule{Option: access.LeafnodePublish}
+	for _, r := range end.Rules.Receive {
+		if r.Option == access.LeafnodePublish {
+			rule.Deny = r.Deny
+		}
+	}
+	k.stops = append(k.stops, *k.model.newObstacle(end, rule, subj, true))
+	return false
+}
+
+// refuseHiddenSubscriptions marks the receivers whose subscriptions the sender does not know because of the permissions of
+// a cluster. [R-31]
+func (k *deliveryWalk) refuseHiddenSubscriptions(a Arrival) {
+	end := k.arrivedOver
+	find := func(pattern string) *Obstacle {
+		for i := range end.Rules.Receive {
+			if r := &end.Rules.Receive[i]; r.HidesSubscription(pattern) {
+				o := k.model.newObstacle(end, r, pattern, true)
+				if o.Text += fmt.Sprintf(", which hides the subscription to %q", pattern); r.IsPeers {
+					o.At, o.IsPeers = a.ExportAt, false
+				}
+				return o
+			}
+		}
+		return nil
+	}
+	for i := range k.result.Receivers {
+		r := &k.result.Receivers[i]
+		if o := find(r.Subject); o != nil {
+			r.refuse(o)
+		}
+	}
+	for i := range k.links {
+		if l := &k.links[i]; l.HasInterest && l.Obstacle == nil {
+			l.Obstacle = find(l.Receiver.Subject)
+		}
+	}
+}

@@ -1,0 +1,126 @@
+package system
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/monitor/explain"
+)
+
+// explainInbox receives the responses that one explanation waits for, on subjects that end in a number.
+type explainInbox struct {
+	system    *System
+	prefix    string
+	sub       *core.Subscription
+	responses chan numberedResponse
+}
+
+type numberedResponse struct {
+	number int
+	body   []byte
+}
+
+// newExplainInbox returns an inbox that holds up to capacity responses. The caller must close it.
+func (s *System) newExplainInbox(capacity int) (*explainInbox, error) {
+	in := &explainInbox{
+		system: s, prefix: "$SYS._INBOX." + s.ServerNameHash() + ".EXPLAIN." + strconv.FormatUint(s.numSurveys.Add(1), 10) + ".",
+		responses: make(chan numberedResponse, capacity),
+	}
+	var err error
+	in.sub, err = s.account.AddHandler(in.prefix+"*", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		n, err := strconv.Atoi(string(bytes.TrimPrefix(m.Subject, []byte(in.prefix))))
+		if err != nil {
+			return false
+		}
+		select {
+		case in.responses <- numberedResponse{n, bytes.Clone(m.Payload())}:
+		default: // more responses than questions
+		}
+		return true
+	})
+	if err != nil {
+		return nil, fmt.Errorf("subscribe to an inbox: %w", err)
+	}
+	return in, nil
+}
+
+func (in *explainInbox) subjectOf(number int) string { return in.prefix + strconv.Itoa(number) }
+
+// await returns the next response. It returns false at the deadline, or when the server stops.
+func (in *explainInbox) await(deadline time.Time) (r numberedResponse, ok bool) {
+	timer := time.NewTimer(time.Until(deadline))
+	defer timer.Stop()
+	select {
+	case r = <-in.responses:
+		return r, true
+	case <-timer.C:
+	case <-in.system.stop:
+	}
+	return r, false
+}
+
+func (in *explainInbox) close() { in.system.account.RemoveHandler(in.sub) }
+
+// The reasons why a server cannot be asked.
+var (
+	errOtherSystem  = errors.New("it does not share this server's system account, or is not midge")
+	errOlderRelease = errors.New("it runs an older release")
+)
+
+// otherServers implements explain.Servers through the system account.
+type otherServers struct {
+	system   *System
+	deadline time.Time
+	inbox    *explainInbox // nil until the first question
+}
+
+// Ask implements explain.Servers.
+func (o *otherServers) Ask(id int, serverID string, a explain.Arrival) error {
+	s, subject := o.system, []byte("$SYS.REQ.SERVER."+serverID+".EXPLAIN")
+	if !s.account.HasSubscription(subject, "") {
+		return errOtherSystem
+	}
+	body, err := json.Marshal(visitRequest{Arrival: &a, MaxBytes: s.maxExplanationBytes()})
+	if err != nil {
+		return fmt.Errorf("encode the question: %w", err)
+	}
+	if o.inbox == nil {
+		if o.inbox, err = s.newExplainInbox(2 * explain.MaxQuestions); err != nil {
+			return err
+		}
+	}
+	reply := []byte(o.inbox.subjectOf(id))
+	s.jobs.Push(func(p *core.Publisher) {
+		p.PublishInternalWithIntent(core.IntentServer, s.account, subject, reply, nil, body)
+	})
+	return nil
+}
+
+// Await implements explain.Servers.
+func (o *otherServers) Await() (a explain.Reply, ok bool) {
+	r, ok := o.inbox.await(o.deadline)
+	if !ok {
+		return a, false
+	}
+	var response struct {
+		Data *explain.Visit `json:"data"`
+	}
+	switch err := json.Unmarshal(r.body, &response); {
+	case err != nil:
+		return explain.Reply{ID: r.number, Visit: &explain.Visit{Error: "its answer is malformed"}}, true
+	case response.Data == nil:
+		return explain.Reply{ID: r.number, Err: errOlderRelease}, true
+	}
+	return explain.Reply{ID: r.number, Visit: response.Data}, true
+}
+
+func (o *otherServers) close() {
+	if o.inbox != nil {
+		o.inbox.close()
+	}
+}
