@@ -127,7 +127,7 @@ var graph = []layer{
 	{packages: []string{"internal/auth/resolver"}, mayImport: join(helpers, nkeys, jwt)},
 	{packages: []string{"internal/auth/..."}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/auth/...", nkeys, jwt, xsync)},
 
-	{packages: []string{"internal/monitor/explain"}, mayImport: []string{"conf", "trace", "internal/pubsub/subject", "internal/pubsub/topic"}},
+	{packages: []string{"internal/monitor/explain"}, mayImport: []string{"conf", "protocol", "trace", "trace/link", "internal/pubsub/..."}},
 	{packages: []string{"internal/monitor/metrics"}, mayImport: []string{"internal/monitor", "jetstream/api", prometheus, prommodel}},
 	{ // The system account responds with the monitoring pages.
 		packages:  []string{"internal/monitor", "internal/monitor/system"},

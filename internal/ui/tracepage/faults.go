@@ -47,6 +47,12 @@ func deliveryFailureOf(e *trace.Event) *deliveryFailure {
 	if e.Error == "" || trace.IsWarning(e.Error) || e.Error == link.Missing {
 		return nil
 	}
+	switch {
+	case e.StaysInDomain:
+		return &deliveryFailure{explain.ByDomain, "other domain", SanitizeText(e.Rule)}
+	case e.Rule != "":
+		return &deliveryFailure{explain.ByLink, "not permitted", SanitizeText(e.Rule)}
+	}
 	if f, ok := faults[e.Error]; ok {
 		return &f
 	}

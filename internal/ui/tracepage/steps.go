@@ -147,6 +147,9 @@ func (w *waterfall) addTraceEndRow(i int) {
 		s.Label, s.Phrase = "no receiver shown", makePhrase("account", name, "has no receiver, or does not show it (allow_trace)")
 	case link.NoInterest:
 		s.Fault = &deliveryFailure{explain.ByInterest, "no interest", explain.NobodySubscribes}
+		if rule := v.node.Message.Ingress().Rule; rule != "" {
+			s.Fault.Text = "no subscriber is known; " + SanitizeText(rule)
+		}
 	}
 	// Prefer the reason given by midge explain, which has more information than the trace.
 	if why := w.explanation; why != nil && why.Because != nil && (ending == link.NoInterest || ending == link.InAccount) {
