@@ -6,6 +6,7 @@ package stream
 // has consumers, so a cluster counts it once. [I-33]
 
 import (
+	"bytes"
 	"strings"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
@@ -14,13 +15,17 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
+// maxDeclinedLosses is how many records the history of drops may decline before the rest of a removal is counted at once.
+const maxDeclinedLosses = 32
+
 // lossBatch holds lost messages that are not counted yet. Each loss gets a record of its own until the history of drops declines
-// one. The rest of the removal is then counted at once, so that a flood of evictions costs little.
+// one. The losses that follow on its subject are then counted together, so that a flood of evictions costs little.
 type lossBatch struct {
-	n          int64
-	last       store.RemovedMessage
-	consumer   string // has lost the last message
-	isDeclined bool
+	n           int64
+	last        store.RemovedMessage
+	consumer    string // has lost the last message
+	isDeclined  bool   // the last attempt has made no record
+	numDeclined int
 }
 
 // countIfLost counts m as dropped if a limit has removed it, and a consumer in s.unhandled has thereby lost it.
@@ -34,8 +39,9 @@ func (s *Stream) countIfLost(b *lossBatch, m *store.RemovedMessage) {
 			(m.Cause == store.CauseMaxMsgsPerSubject && s.needsOnlyLatestValues(e.Name)) {
 			continue
 		}
-		if m.Cause != b.last.Cause {
+		if m.Cause != b.last.Cause || (b.numDeclined < maxDeclinedLosses && !bytes.Equal(m.Subject, b.last.Subject)) {
 			s.flushLosses(b)
+			b.isDeclined = false
 		}
 		b.n, b.last, b.consumer = b.n+1, *m, e.Name
 		if !b.isDeclined {
@@ -71,7 +77,9 @@ func (s *Stream) flushLosses(b *lossBatch) {
 			subject: m.Subject, header: s.loadRemovedHeader(m), seq: m.Seq, consumer: b.consumer, detail: string(apiRemovalCauses[m.Cause]),
 		})
 	})
-	b.n = 0
+	if b.n = 0; b.isDeclined {
+		b.numDeclined++
+	}
 }
 
 // loadRemovedHeader returns the header block of m, or nil if it has none or the store no longer has it.
