@@ -73,6 +73,9 @@ func (c *Consumer) State() *store.ConsumerState { return c.state.State() }
 // Filters returns the filter subjects, or ">" if there are none.
 func (c *Consumer) Filters() []string { return filtersOrAll(c.cfg) }
 
+// Created returns when the consumer was created.
+func (c *Consumer) Created() time.Time { return c.created }
+
 // Closed reports whether the consumer has been closed.
 func (c *Consumer) Closed() bool { return c.closed }
 
