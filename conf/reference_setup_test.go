@@ -66,6 +66,7 @@ var exampleTemplates = map[string]configTemplate{
 	"jetstream/max_file_store":   "jetstream { max_file_store: 1\n%s }",
 	"trace":                      "jetstream: true, trace { %s }",
 	"sample":                     "trace { sample: [{ account: OTHER, subject: other\n%s }] }",
+	"history":                    "store_dir: other, trace { history { %s } }",
 	"otlp-tls":                   "trace { otlp { tls { cert_file: other, key_file: other\n%s } } }",
 }
 
@@ -102,6 +103,7 @@ var defaultsElsewhere = map[string]string{
 	"batch-limits/max_inflight_total":            "jetstream/api.defaultMaxBatchesTotal",
 	"batch-limits/timeout":                       "jetstream/api.defaultBatchTimeout",
 	"websocket/handshake_timeout":                "server.webSocketHandshakeTimeout",
+	"history/max_memory":                         "internal/pubsub/drops.DefaultMaxBytes",
 	"otlp/url":                                   "internal/otel/otlp.defaultURL",
 	"otlp/timeout":                               "internal/otel/otlp.defaultTimeout",
 	"otlp/limit":                                 "internal/otel/otlp.defaultRateLimit",

@@ -16,8 +16,9 @@ import (
 // The store holds batches. A batch is one message on batchSubject, whose payload has a line of JSON for each drops.Item. A
 // search can thus rule out a whole batch by looking for a few bytes in it.
 const (
-	batchSubject  = "history"
-	maxBatchBytes = 64 << 10
+	batchSubject    = "history"
+	maxBatchBytes   = 64 << 10
+	maxSegmentBytes = 8 << 20
 )
 
 const (
@@ -69,10 +70,11 @@ type Disk struct {
 // OpenDisk begins to keep h on disk, until Close. If restores is true, it first fills the memory of h from there. It fails only
 // if the directory cannot be made or is in use. With any other error the server is better off without its history than stopped.
 func OpenDisk(h *drops.History, opts DiskOptions, restores bool, log core.Logger) (*Disk, error) {
-	// A segment is freed only as a whole and after a checkpoint, so its size is how far the store can exceed MaxBytes.
+	// A segment is freed only as a whole and after a checkpoint, and has an index of 16 KiB. The batches leave room for that.
 	o := &opts.Store
-	o.SegmentBytes = min(max(opts.MaxBytes/16, 1), 8<<20)
-	o.Limits, o.Sync, o.CheckpointBytes, o.TailBytes = store.Limits{MaxBytes: opts.MaxBytes}, file.SyncInterval, o.SegmentBytes, maxBatchBytes
+	o.SegmentBytes = min(max(opts.MaxBytes/8, maxBatchBytes), maxSegmentBytes)
+	o.Limits.MaxBytes = opts.MaxBytes - min(opts.MaxBytes/3, 4*maxSegmentBytes)
+	o.Sync, o.CheckpointBytes, o.TailBytes = file.SyncInterval, o.SegmentBytes, maxBatchBytes
 	d := &Disk{
 		history: h, opts: opts, log: log, opened: time.Now(),
 		queued: make(chan struct{}, 1), scans: make(chan struct{}, maxScans), stop: make(chan struct{}), done: make(chan struct{}),
@@ -147,7 +149,7 @@ func (d *Disk) open() error {
 
 // write stores items in batches.
 func (d *Disk) write(items []*drops.Item) {
-	limit := int(min(d.opts.Store.SegmentBytes, maxBatchBytes))
+	limit := int(min(d.opts.MaxBytes/32, maxBatchBytes))
 	var batch []byte
 	for len(items) > 0 {
 		n := 0

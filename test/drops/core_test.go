@@ -29,7 +29,7 @@ var baseConfig = harness.Cluster{}.String() + `
 
 // dropScenarios are scenarios that lose messages, by the drop reason.
 var dropScenarios = map[string]struct {
-	subject string // subject of the example message in /dropz
+	subject string // subject of the record in /dropz
 	from    string // its sender's name
 	to      string // the name of the intended receiver
 	n       int64  // how many, 0 for any number
@@ -110,7 +110,7 @@ func TestReasons(t *testing.T) {
 			s.tell(t, srv)
 			x := expectDrops(t, srv, "A", reason, s.n)
 			if x.Subject != s.subject || x.From.Name != s.from || x.To.Name != s.to {
-				t.Errorf("the example is %+v, want %q from %q to %q", x, s.subject, s.from, s.to)
+				t.Errorf("the record is %+v, want %q from %q to %q", x, s.subject, s.from, s.to)
 			}
 		})
 	}
@@ -146,7 +146,7 @@ func TestTooLargeFromLeafnode(t *testing.T) {
 	leaf.Send(t, "LMSG large 99999999|")
 	leaf.ReadUntilClosed(t)
 	if x := expectDrops(t, srv, "A", "max_payload", 1); x.Subject != "large" || x.From.Kind != "Leafnode" || x.From.Name != "x" {
-		t.Errorf("the example is %+v", x)
+		t.Errorf("the record is %+v", x)
 	}
 }
 
@@ -184,7 +184,7 @@ func TestMapping(t *testing.T) {
 	harness.Subscribe(t, nc, "beta")
 	harness.Publish(t, nc, "beta", "1")
 	if x := expectDrops(t, srv, "$G", "mapping", 1); x.Subject != "beta" {
-		t.Errorf("the example is %+v", x)
+		t.Errorf("the record is %+v", x)
 	}
 }
 
@@ -197,7 +197,7 @@ func TestUnknownAccount(t *testing.T) {
 		"RMSG NOBODY orders 1|x|")
 	w.ExpectAlive(t)
 	if x := expectDrops(t, srv, "SYS", "unknown_account", 1); x.Subject != "orders" || x.From.Kind != "Router" {
-		t.Errorf("the example is %+v", x)
+		t.Errorf("the record is %+v", x)
 	}
 }
 
@@ -216,7 +216,7 @@ func TestImportChain(t *testing.T) {
 	harness.Subscribe(t, connectAs(t, srv, "u9"), "ask")
 	harness.Publish(t, connectAs(t, srv, "u0"), "ask", "")
 	if x := expectDrops(t, srv, "A7", "import_chain", 1); x.Subject != "ask" || x.From.Name != "u0" {
-		t.Errorf("the example is %+v", x)
+		t.Errorf("the record is %+v", x)
 	}
 }
 

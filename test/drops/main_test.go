@@ -15,8 +15,8 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // party is the sender or the intended receiver of a message.
 type party struct{ Kind, Name string }
 
-// example is one discarded message.
-type example struct {
+// record is one discarded message.
+type record struct {
 	Subject  string
 	Messages int64
 	From, To party
@@ -26,7 +26,8 @@ type example struct {
 type ledger struct {
 	Account string `json:"acc"`
 	Dropped map[string]int64
-	Last    map[string][]example
+	Last    map[string][]record
+	LeftOut struct{ Skipped int64 } `json:"left_out"`
 }
 
 // dropz reads the ledger of an account; it is empty if there is none.
@@ -41,8 +42,8 @@ func dropz(t *testing.T, srv harness.Server, account string) ledger {
 }
 
 // expectDrops waits until an account has dropped n messages for the given reason, or any number if n is 0. It checks that
-// none was dropped for another reason, and returns the latest example.
-func expectDrops(t *testing.T, srv harness.Server, account, reason string, n int64) example {
+// none was dropped for another reason, and returns the latest record.
+func expectDrops(t *testing.T, srv harness.Server, account, reason string, n int64) record {
 	t.Helper()
 	var l ledger
 	harness.WaitUntil(t, "a message is discarded: "+reason, func() bool {
@@ -57,7 +58,7 @@ func expectDrops(t *testing.T, srv harness.Server, account, reason string, n int
 	}
 	last := l.Last[reason]
 	if len(last) == 0 {
-		t.Fatalf("no example of %s", reason)
+		t.Fatalf("no record of %s", reason)
 	}
 	return last[len(last)-1]
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// All pages and services report the same figures. Text from other parties appears only in examples, which the users of
+// All pages and services report the same figures. Text from other parties appears only in records, which the users of
 // an account do not see.
 func TestAllEndpointsReportSameDrops(t *testing.T) {
 	srv := harness.StartBinary(t, baseConfig)
@@ -20,7 +20,7 @@ func TestAllEndpointsReportSameDrops(t *testing.T) {
 	a, sys := connectAs(t, srv, "a"), connectAs(t, srv, "sys")
 
 	if x := expectDrops(t, srv, "A", "no_interest", 1); x.Subject != "no\"body{x=\\\"1\\\"}" || x.From.Name != "evil\"}\n1" {
-		t.Errorf("the example is %+v", x)
+		t.Errorf("the record is %+v", x)
 	}
 	var asked struct{ Data struct{ Accounts []ledger } }
 	harness.RequestJSON(t, sys, "$SYS.REQ.SERVER.PING.DROPZ", `{"acc":"A"}`, &asked)

@@ -1,0 +1,179 @@
+package history
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// fakeLogger counts errors.
+type fakeLogger struct {
+	core.Logger
+	errors atomic.Int32
+}
+
+func (l *fakeLogger) Errorf(string, ...any)  { l.errors.Add(1) }
+func (l *fakeLogger) Noticef(string, ...any) {}
+
+// diskBench is a history with little memory, on a simulated disk.
+type diskBench struct {
+	*Disk
+	fs     *vfs.Faults
+	ledger *drops.Ledger
+	log    fakeLogger
+}
+
+func newDiskBench(t *testing.T, fs vfs.FS, o DiskOptions) *diskBench {
+	h := drops.NewHistory()
+	h.SetLimits(16<<10, o.MaxAge)
+	b := &diskBench{fs: &vfs.Faults{FS: fs}, ledger: drops.NewLedger("A", h)}
+	o.Store.FS, o.Store.Dir = b.fs, "history"
+	var err error
+	if b.Disk, err = OpenDisk(h, o, true, &b.log); err != nil {
+		t.Fatal(err)
+	}
+	go b.Run()
+	return b
+}
+
+// keep adds n records, whose ids are the prefix and a number, and lets the disk take them.
+func (b *diskBench) keep(prefix string, n int) {
+	for i := range n {
+		b.ledger.Keep(drops.NoInterest, drops.Record{Time: time.Now(), Subject: "a.<b>.c", ID: fmt.Sprint(prefix, i)})
+	}
+	time.Sleep(2 * batchPause)
+	synctest.Wait()
+}
+
+func (b *diskBench) search(id string) drops.Found {
+	q := drops.Query{ID: id, Subject: "a.<b>.*", Limit: 10}
+	return b.history.Search(drops.Search{Query: q, Accounts: []string{"A"}, Deadline: time.Now().Add(time.Second)})
+}
+
+func (b *diskBench) unwritten() int64 {
+	var o drops.Omissions
+	b.ledger.AddOmissionsTo(&o)
+	return o.Unwritten
+}
+
+// A disk that is full, failing or stalled holds up neither a record nor a search. It is logged once, what it loses is counted,
+// and it is used again when it has recovered. [I-32]
+func TestDiskFaults(t *testing.T) {
+	for name, fault := range map[string]error{"full": vfs.ErrNoSpace, "failing": vfs.ErrIO, "stalled": nil} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := newDiskBench(t, vfs.NewMem(), DiskOptions{MaxBytes: 1 << 30})
+				defer b.Close()
+				b.keep("before", 100)
+				resume, n, wantErrors := make(chan struct{}), 1000, int32(1)
+				if fault == nil {
+					n, wantErrors = 10_000, 0
+				}
+				b.fs.SetHook(func(_ int, op vfs.Op, _ string) error {
+					if op != vfs.OpWrite && op != vfs.OpCreate {
+						return nil
+					}
+					if fault == nil {
+						<-resume
+					}
+					return fault
+				})
+				for i := range 5 {
+					b.keep(fmt.Sprint("during", i, "-"), n)
+					time.Sleep(reopenPause)
+				}
+				if len(b.search(fmt.Sprint("during4-", n-1)).Items) != 1 || b.unwritten() < 5000 || b.log.errors.Load() != wantErrors {
+					t.Errorf("%d unwritten, %d errors, or the memory lacks the newest", b.unwritten(), b.log.errors.Load())
+				}
+				b.fs.SetHook(nil)
+				close(resume)
+				time.Sleep(2 * reopenPause)
+				b.keep("after", 100)
+				if len(b.search("before0").Items) != 1 || len(b.search("after0").Items) != 1 {
+					t.Error("the disk has not recovered")
+				}
+			})
+		})
+	}
+}
+
+// The files stay near max_bytes, nothing outlasts max_age, and a search says how far back it reaches.
+func TestDiskLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const maxBytes = 1 << 20
+		b := newDiskBench(t, vfs.NewMem(), DiskOptions{MaxBytes: maxBytes, MaxAge: time.Minute})
+		defer b.Close()
+		start := time.Now()
+		for i := range 20 {
+			b.keep(fmt.Sprint(i, "-"), 500)
+		}
+		time.Sleep(2 * upkeepInterval)
+		if old := b.search("0-0"); len(old.Items) != 0 || !old.Since.After(start) || len(b.search("19-0").Items) != 1 {
+			t.Errorf("the oldest is %+v, or the newest is gone", old)
+		}
+		if size := dirBytes(t, b.fs); size > maxBytes || size < maxBytes/2 {
+			t.Errorf("the files take %d bytes", size)
+		}
+		time.Sleep(time.Minute)
+		if got := b.search(""); len(got.Items) != 0 || b.store.Load().State().Messages != 0 {
+			t.Errorf("after max_age: %+v", got)
+		}
+	})
+}
+
+func dirBytes(t *testing.T, fs vfs.FS) (sum int64) {
+	names, err := fs.List("history")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range names {
+		if f, err := fs.Open("history/" + name); err == nil {
+			size, _ := f.Size()
+			sum += size
+			f.Close()
+		}
+	}
+	return sum
+}
+
+// A wrong key costs the history on disk for as long as it is used, but neither the start nor the files.
+func TestDiskWithWrongKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := vfs.NewMem()
+		for i, key := range []string{"right", "wrong", "right"} {
+			b := newDiskBench(t, fs, DiskOptions{MaxBytes: 1 << 20, Store: file.Options{Cipher: file.ChaCha, Key: []byte(key)}})
+			b.keep(fmt.Sprint(i, "-"), 1)
+			if found := len(b.search("0-0").Items) == 1; found != (key == "right") || found == (b.log.errors.Load() == 1) {
+				t.Errorf("%s key: found %v, with %d errors", key, found, b.log.errors.Load())
+			}
+			b.Close()
+		}
+	})
+}
+
+// Whatever another server sends as a query or a report, the result can be encoded within a limit.
+func FuzzReport(f *testing.F) {
+	f.Add([]byte(`{"id":"x","subject":"a.>","view":1,"inside":{"drops":[{"subject":"a.b","id":"x","stream":"S","from":{"kind":"Client"}}],` +
+		`"searched":[{"server":"` + strings.Repeat("s", 600) + `"},{}]}}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		var q query
+		var r report
+		if decodeQuery(body, &q, &q.Query) != nil || json.Unmarshal(body, &r) != nil {
+			return
+		}
+		r.leaveDomain("domain", false)
+		newClientViewer(new(core.Grant), "").filter(&r.Outside, &q.Query)
+		if text := r.encodeWithin(512); len(text) > 512 && (len(r.Outside.Drops) > 0 || len(r.Outside.Searched)+len(r.Outside.Missing) > 2) {
+			t.Errorf("not shrunk: %s", text)
+		}
+	})
+}

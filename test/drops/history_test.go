@@ -1,0 +1,141 @@
+package drops_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/test/harness"
+)
+
+const traceID = "4bf92f3577b34da6a3ce929d0e0e4736"
+
+// newMsg returns a message with an id and a traceparent that is not sampled.
+func newMsg(subject, id string) *nats.Msg {
+	return &nats.Msg{Subject: subject, Header: nats.Header{"Nats-Msg-Id": {id}, "Traceparent": {"00-" + traceID + "-00f067aa0ba902b7-00"}}}
+}
+
+// searchDropz returns the result of a search with the given parameters of /dropz.
+func searchDropz(t *testing.T, srv harness.Server, parameters string) drops.Found {
+	t.Helper()
+	var page struct{ Found drops.Found }
+	harness.GetJSON(t, srv, "/dropz?"+parameters, &page)
+	return page.Found
+}
+
+// One message amid a flood is recorded and shown, and so is each id of a burst. [I-30] [I-31]
+func TestHistoryBesideFlood(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartEmbedded(t, baseConfig)
+	var ids strings.Builder
+	for i := range 1000 {
+		fmt.Fprintf(&ids, "HPUB orders.new 32 32|NATS/1.0|Nats-Msg-Id: o-%03d|||", i)
+	}
+	flood := strings.Repeat("PUB heartbeat 0||", 20_000) + strings.Repeat("PUB a 0||PUB b _INBOX.1 0||", 5000)
+	w := harness.OpenWire(t, srv)
+	w.Send(t, `CONNECT {"user":"a","pass":"a","name":"shop","headers":true,"verbose":false}|`+flood+"PUB ordres.new 0||"+ids.String()+flood)
+	w.ExpectAlive(t)
+
+	l := dropz(t, srv, "A")
+	if !slices.ContainsFunc(l.Last["no_interest"], func(x record) bool { return x.Subject == "ordres.new" }) {
+		t.Errorf("the last drops are %+v", l.Last)
+	}
+	if kept := l.Dropped["no_interest"] - l.LeftOut.Skipped; kept < 1001 || kept > 2000 {
+		t.Errorf("dropped %v, and left out %+v", l.Dropped, l.LeftOut)
+	}
+	a := connectAs(t, srv, "a")
+	for i := range 1000 {
+		id := fmt.Sprintf("o-%03d", i)
+		if got := find(t, a, drops.Query{ID: id}).Drops; len(got) != 1 || got[0].Subject != "orders.new" || got[0].From.Name != "shop" {
+			t.Fatalf("%s: %+v", id, got)
+		}
+	}
+	if got := find(t, a, drops.Query{Subject: "orders.*", Limit: 7}); len(got.Drops) != 7 || !got.More || got.Drops[0].ID != "o-999" || got.Searched[0].LeftOut == 0 {
+		t.Errorf("the newest seven are %+v", got)
+	}
+	if after := dropz(t, srv, "A"); after.Dropped["no_interest"] != l.Dropped["no_interest"] {
+		t.Errorf("the searches have left drops: %v", after.Dropped)
+	}
+}
+
+// The operator searches drops and the results of standing watches, by HTTP and in the system account. [I-30]
+func TestDropzSearch(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartEmbedded(t, baseConfig+`trace { sample: [{account: A, subject: "watched.>"}] }`)
+	a := connectAs(t, srv, "a")
+	harness.Subscribe(t, a, "watched.>")
+	harness.PublishMsg(t, a, newMsg("watched.1", "w"))
+	harness.PublishMsg(t, connectAs(t, srv, "few"), newMsg("secret", "s"))
+	harness.Publish(t, a, "other", "")
+	for _, parameters := range []string{"id=s", "trace_id=" + strings.ToUpper(traceID), "subject=secret&acc=A"} {
+		if got := searchDropz(t, srv, parameters).Items; len(got) != 1 || got[0].Reason != "publish_denied" || got[0].Account != "A" || got[0].From.User != "few" {
+			t.Errorf("%s finds %+v", parameters, got)
+		}
+	}
+	if got := searchDropz(t, srv, "limit=1"); len(got.Items) != 1 || !got.More || got.Items[0].Subject != "other" {
+		t.Errorf("the newest is %+v", got)
+	}
+	for _, parameters := range []string{"subject=a..b", "trace_id=1", "since=yesterday", "limit=-1", "seq=1"} {
+		if code, body := harness.Get(t, srv, "/dropz?"+parameters); code != http.StatusBadRequest {
+			t.Errorf("%s: status %d, %s", parameters, code, body)
+		}
+	}
+	sys := connectAs(t, srv, "sys")
+	var asked struct{ Data struct{ Found drops.Found } }
+	harness.WaitUntil(t, "the watch's result is kept", func() bool {
+		harness.RequestJSON(t, sys, "$SYS.REQ.SERVER.PING.DROPZ", `{"watched":true,"id":"w","trace_id":"`+traceID+`"}`, &asked)
+		return len(asked.Data.Found.Items) == 1
+	})
+	var result struct{ Receivers int }
+	if err := json.Unmarshal(asked.Data.Found.Items[0].Result, &result); err != nil || result.Receivers != 1 {
+		t.Errorf("the result is %s: %v", asked.Data.Found.Items[0].Result, err)
+	}
+	if got := find(t, a, drops.Query{ID: "w"}).Drops; len(got) != 0 {
+		t.Errorf("a user finds %+v", got)
+	}
+}
+
+// The history on disk is encrypted, holds more than the memory, and outlasts a reload and a restart. [I-32]
+func TestHistoryOnDisk(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	base := baseConfig + fmt.Sprintf("jetstream { store_dir: %q, key: secret }\n", dir)
+	config := base + "trace { history { max_age: 24h, max_bytes: 1GB, max_memory: 16KB } }"
+	srv := harness.StartEmbedded(t, base)
+	srv.Reload(t, config)
+	harness.AwaitLog(t, srv, "Reloaded server configuration")
+	a := connectAs(t, srv, "a")
+	for i := range 500 {
+		harness.PublishMsg(t, a, newMsg("orders.new", fmt.Sprint("order-", i)))
+	}
+	harness.WaitUntil(t, "all are found once", func() bool { return len(find(t, a, drops.Query{TraceID: traceID, Limit: 1000}).Drops) == 500 })
+	srv.Stop(t)
+	err := filepath.WalkDir(filepath.Join(dir, "history"), func(path string, e fs.DirEntry, err error) error {
+		if text, _ := os.ReadFile(path); bytes.Contains(text, []byte("order-")) {
+			t.Errorf("%s is not encrypted", path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	srv = harness.StartEmbedded(t, config)
+	got := find(t, connectAs(t, srv, "a"), drops.Query{ID: "order-0"})
+	if len(got.Drops) != 1 || got.Drops[0].From.User != "a" || got.Searched[0].Since.After(got.Drops[0].Time.Add(1e9)) {
+		t.Errorf("after a restart: %+v", got)
+	}
+	if last := dropz(t, srv, "A").Last["no_interest"]; len(last) != 5 {
+		t.Errorf("the last drops after a restart are %+v", last)
+	}
+}
