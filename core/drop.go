@@ -97,7 +97,7 @@ func (p *Publisher) RecordDrop(m *Msg, r drops.Reason, to *Conn) {
 	if len(header) == 0 && m.originalRequest != nil { // an import has not yet copied the content
 		header = m.originalRequest.Header()
 	}
-	p.keepDropRecord(l, &droppedMsg{reason: r, subject: m.Subject, header: header, to: to})
+	p.keepDropRecord(l, &droppedMsg{reason: r, account: m.Account, subject: m.Subject, header: header, to: to})
 }
 
 // RecordTooLargeDrop counts the drop of a message that exceeds its sender's max_payload. It takes a subject instead of a Msg
@@ -132,6 +132,7 @@ func (p *Publisher) pushPlaceholderMsg(acc *Account, subject []byte) *Msg {
 // droppedMsg is what the record of a dropped message is made from.
 type droppedMsg struct {
 	reason          drops.Reason
+	account         *Account // nil if no rule of a link can be the cause
 	subject, header []byte
 	to              *Conn  // the intended receiver, or nil
 	stream          string // the stream that has missed the message, or ""
@@ -149,6 +150,7 @@ func (p *Publisher) keepDropRecord(l *drops.Ledger, d *droppedMsg) (retryAt int6
 	if x.Time = time.Unix(0, now).UTC(); d.stream != "" {
 		x.Stream, x.To = d.stream, &drops.Party{Kind: "Stream", Name: d.stream}
 	}
+	x.Detail = p.describeLinkRule(d)
 	l.Keep(d.reason, x)
 	return 0
 }
@@ -178,7 +180,11 @@ func (p *Publisher) countRefusedDelivery(m *Msg, why string, to *Conn) {
 	// The server's own API requests are meant for one JetStream domain, and a denied copy is counted with its original.
 	isOwnRequest := m.From.IsInternalAccountClient() && m.Trace == nil && subject.HasPrefix(m.Subject, apiPrefix)
 	isDenied := r == drops.PublishDenied || why == trace.NotDeliveredSubscriptionDenied
-	if isDenied && to.Kind().IsLeafnode() && (isOwnRequest || m.intent == IntentState) {
+	if isDenied && m.Trace != nil && to.Kind().IsLink() {
+		m.traceSendRule(to)
+	}
+	// A request that succeeds in its own domain is refused here too, so it is left to dropNoInterest.
+	if isDenied && to.Kind().IsLeafnode() && (isOwnRequest || m.intent == IntentState || to.keepsInDomain(m.Subject)) {
 		return
 	}
 	if r == drops.ClientClosed && to.Kind().IsLink() {
@@ -199,7 +205,10 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 		}
 		return
 	}
-	if (!m.From.IsClient() && !m.From.IsLink()) || isForwardedServerEvent(m.From, m.Account, m.Subject) || p.dropIfLeaderless(m) || m.IsTraceOnly() {
+	if (!m.From.IsClient() && !m.From.IsLink()) || isForwardedServerEvent(m.From, m.Account, m.Subject) || p.dropIfLeaderless(m) {
+		return
+	}
+	if (m.Trace != nil || m.Subject[0] == '$') && (p.dropIfKeptByLeafnode(m) || m.IsTraceOnly()) {
 		return
 	}
 	if subject.HasPrefix(m.Subject, ackPrefix) {
@@ -211,7 +220,7 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	st.stats.noInterest++
 	// Asking the history for each message would slow a flood by a tenth, so its refusal is noted in the match cache. [I-31]
 	if !st.cache.IsLastSubjectMuted(len(m.Subject), m.HdrLen > 0, p.batchStartNanos()) {
-		retryAt := p.keepDropRecord(m.Account.ensureDropLedger(), &droppedMsg{reason: drops.NoInterest, subject: m.Subject, header: m.Header()})
+		retryAt := p.keepDropRecord(m.Account.ensureDropLedger(), &droppedMsg{reason: drops.NoInterest, account: m.Account, subject: m.Subject, header: m.Header()})
 		st.cache.MuteLastSubject(m.Subject, m.HdrLen > 0, retryAt)
 	}
 }

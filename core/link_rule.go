@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
 // RuledLink is the [Peer] of a link that has permissions.
@@ -52,6 +53,41 @@ func (c *Conn) keepsInDomain(subj []byte) bool {
 	}
 	rules := c.LinkRules()
 	return rules != nil && slices.ContainsFunc(rules.Send, func(r access.LinkRule) bool { return r.Option == access.JetStreamDomain && len(r.Deny) > 0 })
+}
+
+// dropIfKeptByLeafnode is called for a message without a receiver. If that is because it names no JetStream domain, it counts
+// the drop and returns true. Otherwise it names in the message's trace the rule that may hide its subscribers.
+func (p *Publisher) dropIfKeptByLeafnode(m *Msg) bool {
+	if c := p.findDomainBorder(m); c != nil {
+		p.RecordDrop(m, drops.JetStreamDomain, c)
+		return true
+	}
+	if m.Trace != nil && !m.crossedAccount {
+		m.Trace.SetLinkRule(0, m.Account.describeHidingRule(m.Subject, p.conn), false)
+	}
+	return false
+}
+
+// traceSendRule names, in the trace of m, the rule for which the link c has just refused it.
+func (m *Msg) traceSendRule(c *Conn) {
+	m.Trace.SetLinkRule(c.id, c.describeSendRule(m.Account, m.Subject), c.keepsInDomain(m.Subject))
+}
+
+// describeLinkRule returns the detail for the record of a drop: the rule of a link that has caused it, or "".
+func (p *Publisher) describeLinkRule(d *droppedMsg) string {
+	isDenied := d.reason == drops.PublishDenied || d.reason == drops.SubscriptionDenied || d.reason == drops.JetStreamDomain
+	switch {
+	case d.account == nil:
+	case d.reason == drops.NoInterest:
+		return d.account.describeHidingRule(d.subject, p.conn)
+	case isDenied && d.to != nil:
+		return d.to.describeSendRule(d.account, d.subject)
+	case isDenied && p.conn != nil && p.kind.IsLeafnode() && p.conn.Account() == d.account && p.conn.LinkRules() != nil:
+		if r := access.FindDenyingRule(p.conn.LinkRules().Receive, string(d.subject)); r != nil && r.Option != access.JetStreamDomain {
+			return r.Describe(string(d.subject))
+		}
+	}
+	return ""
 }
 
 // findDomainBorder returns a leafnode connection that has interest in m, and does not carry it because of JetStream domains. It

@@ -36,6 +36,7 @@ const (
 	InjectedFault                    // a test server discarded the message on purpose
 	MQTTTopic                        // the subject cannot be written as an MQTT topic
 	MQTTPacketSize                   // the message exceeds the Maximum Packet Size of an MQTT client
+	JetStreamDomain                  // a JetStream request names no domain, and is only served behind a leafnode connection
 	reasonCount
 )
 
@@ -48,7 +49,7 @@ var reasonNames = [reasonCount]string{
 	StreamLimits: "stream_limits", StreamRefused: "stream_refused", StreamNoInterest: "stream_no_interest", TooManyRequests: "too_many_requests",
 	MaxDeliveries: "max_deliveries", Expired: "expired", SubjectTooLong: "subject_too_long", LinkLimit: "link_limit",
 	StreamNoLeader: "stream_no_leader", StreamUnconfirmed: "stream_unconfirmed",
-	InjectedFault: "injected_fault", MQTTTopic: "mqtt_topic", MQTTPacketSize: "mqtt_packet_size",
+	InjectedFault: "injected_fault", MQTTTopic: "mqtt_topic", MQTTPacketSize: "mqtt_packet_size", JetStreamDomain: "jetstream_domain",
 }
 
 // String returns the reason's name, as shown in monitoring pages and metrics.
@@ -85,6 +86,7 @@ var reasonDescriptions = [reasonCount]string{
 	InjectedFault:      "an injected fault discarded it",
 	MQTTTopic:          "its subject is not a valid topic for an MQTT subscriber",
 	MQTTPacketSize:     "it is larger than an MQTT subscriber accepts",
+	JetStreamDomain:    "it names no JetStream domain, so it does not cross the leafnode connection that leads to JetStream",
 }
 
 // Explain returns the description of the reason with the given name, or "" if this version of midge has no such

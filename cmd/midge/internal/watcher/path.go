@@ -56,7 +56,23 @@ func DescribePath(r *watch.Result, root *link.Node) string {
 	if r.Missing > 0 {
 		reasons = append(reasons, "no report from "+display.Count(r.Missing, "server"))
 	}
-	return text + "  " + outcome + ": " + display.Text(cmp.Or(strings.Join(reasons, ", "), "no receiver"))
+	return text + "  " + outcome + ": " + display.Text(cmp.Or(strings.Join(reasons, ", "), "no receiver")) + describeLinkRule(r, root)
+}
+
+// describeLinkRule returns the first rule of a link that has stopped the message, as the end of a line. root may be nil.
+func describeLinkRule(r *watch.Result, root *link.Node) (text string) {
+	if root == nil {
+		return ""
+	}
+	root.Walk(func(n *link.Node) {
+		for i := range n.Message.Events {
+			e := &n.Message.Events[i]
+			if text == "" && e.Rule != "" && (!e.StaysInDomain || slices.Contains(r.Drops, drops.JetStreamDomain.String())) {
+				text = " (" + display.Text(e.Rule) + ")"
+			}
+		}
+	})
+	return text
 }
 
 // failureReasons returns the drop reasons that explain why a message failed, sorted.
@@ -125,6 +141,8 @@ func describeReceiver(e *trace.Event) string {
 		}
 		if trace.IsWarning(e.Error) {
 			note = "trace ends: " + cmp.Or(watchEndReasons[e.Error], e.Error)
+		} else if e.StaysInDomain {
+			note = drops.JetStreamDomain.String()
 		} else if e.Error != "" {
 			note = drops.ReasonFromTrace(e.Error).String()
 		}
