@@ -51,6 +51,8 @@ type Engine struct {
 	apiTotal, apiErrors atomic.Uint64
 	batches             stream.OpenBatches // counts the publish batches in progress
 	numInfoRequests     atomic.Int64       // read-only requests that are queued or running
+	// numContinuedSearches counts the running steps of searches that are not their first.
+	numContinuedSearches atomic.Int32
 
 	files    layout.SyncTrackingFS // the file system; opts.FS points to this field
 	reserve  *diskReserve          // disk space that is set aside for when the disk is full

@@ -1,0 +1,111 @@
+package api
+
+import "time"
+
+// FindPrefix, followed by a stream's name, is the name of the request that takes a FindRequest. [I-20]
+const FindPrefix = "STREAM.FIND."
+
+// FindRequest asks for one step of a search, from newer to older messages. A message must match all fields that are set.
+type FindRequest struct {
+	// Seq is the only field that selects messages without a permit; see PermitDigestHeader.
+	Seq     uint64      `json:"seq,omitempty"`
+	ID      string      `json:"id,omitempty"`       // the Nats-Msg-Id
+	TraceID string      `json:"trace_id,omitempty"` // of a traceparent header
+	Header  *FindHeader `json:"header,omitempty"`
+	Subject string      `json:"subject,omitempty"` // may have wildcards
+	Since   time.Time   `json:"since,omitzero"`
+	Until   time.Time   `json:"until,omitzero"`
+	// CopiesOf selects the messages that this stream has taken from another. A mirror needs no permit for that.
+	CopiesOf *FindOrigin `json:"copies_of,omitempty"`
+
+	// Before is the FindResponse.Next of the previous step.
+	Before uint64 `json:"before,omitempty"`
+	// ConsumersAfter skips the consumers up to this name; see FoundMessage.MoreConsumers.
+	ConsumersAfter string `json:"consumers_after,omitempty"`
+	// Limit and MaxBytes lower the server's limits on the number of messages and on the size of the response.
+	Limit    int `json:"limit,omitempty"`
+	MaxBytes int `json:"max_bytes,omitempty"`
+}
+
+// FindHeader is a header that a message must have. The case of the name does not matter.
+type FindHeader struct {
+	Name  string `json:"name"`
+	Value string `json:"value"`
+}
+
+// FindOrigin names messages of another stream of the account.
+type FindOrigin struct {
+	Stream   string   `json:"stream"`
+	StreamID string   `json:"stream_id"` // see FindResponse.StreamID
+	Seqs     []uint64 `json:"seqs"`
+}
+
+// FindResponse is the result of one step of a search.
+type FindResponse struct {
+	Response
+	Disclosure
+	// Refused is set if nothing was searched, because the request needs a permit and has none.
+	Refused bool `json:"refused,omitempty"`
+	// StreamID, Created and Domain distinguish the stream from others of the same name.
+	StreamID string    `json:"stream_id,omitempty"`
+	Created  time.Time `json:"created,omitzero"`
+	Domain   string    `json:"domain,omitempty"`
+
+	Messages []FoundMessage `json:"messages,omitempty"`
+	// Next is the FindRequest.Before of the next step, or 0 if the search is complete.
+	Next uint64 `json:"next,omitempty"`
+	// Searched counts the messages that this step has read, and BackTo is the time of the oldest of them.
+	Searched uint64    `json:"searched,omitempty"`
+	BackTo   time.Time `json:"back_to,omitzero"`
+	// Damaged counts the messages that this step could not read.
+	Damaged uint64 `json:"damaged,omitempty"`
+
+	// CopiedTo names the account's streams that mirror or source this one, if Messages is not empty. MoreCopies is set if not all
+	// names fit.
+	CopiedTo   []string `json:"copied_to,omitempty"`
+	MoreCopies bool     `json:"more_copies,omitempty"`
+}
+
+// The states of a FoundMessage. [I-22]
+const (
+	MessageStored  = "stored"
+	MessageRemoved = "removed"
+)
+
+// FoundMessage is what a stream knows about one of its messages. It never has the payload. [I-3] [I-21]
+type FoundMessage struct {
+	Stream string `json:"stream"`
+	Seq    uint64 `json:"seq"`
+	// Subject, ID and Time are left out if they are unknown, as for most removed messages. The first two need a permit.
+	Subject string    `json:"subject,omitempty"`
+	ID      string    `json:"id,omitempty"`
+	Time    time.Time `json:"time,omitzero"`
+	// Truncated is set if the end of Subject or ID was cut off, so that the response fits.
+	Truncated bool `json:"truncated,omitempty"`
+	// Damaged is set if the message is stored, but cannot be read.
+	Damaged bool        `json:"damaged,omitempty"`
+	CopyOf  *CopyOrigin `json:"copy_of,omitempty"`
+
+	State    string `json:"state"`
+	*Removal        // nil for a stored message; Unhandled is empty, because Consumers has it
+
+	// Consumers is sorted by name. If MoreConsumers is set, a request with Seq and ConsumersAfter gets the next ones.
+	Consumers     []ConsumerMessageState `json:"consumers"`
+	MoreConsumers bool                   `json:"more_consumers,omitempty"`
+}
+
+// IsInDomain reports whether the origin of a mirror or source is a stream of the same account in the given domain.
+func (s *StreamSource) IsInDomain(domain string) bool {
+	return s.External == nil || s.External.APIPrefix == "$JS."+domain+".API"
+}
+
+// CopyOrigin is the message from which a mirror or source has made a copy.
+type CopyOrigin struct {
+	Stream string `json:"stream"`
+	Seq    uint64 `json:"seq"`
+	// StreamID is the FindResponse.StreamID that the stream had, if that is known.
+	StreamID string `json:"stream_id,omitempty"`
+	Mirror   bool   `json:"mirror,omitempty"` // the copy is in a mirror, which keeps the sequence and the time
+	// External is set if the stream may be in another account or domain.
+	External bool `json:"external,omitempty"`
+}

@@ -1,0 +1,80 @@
+package jetstream
+
+import (
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+)
+
+// A search occupies an API worker, so it runs in steps, one for each request. [I-20]
+const (
+	// shortSearchStep is the duration of a search's first step, which is all that most streams need.
+	shortSearchStep = 2 * time.Millisecond
+	// longSearchStep is that of the later steps. Only maxLongSearchSteps run at once, and the others are short.
+	longSearchStep     = 50 * time.Millisecond
+	maxLongSearchSteps = apiWorkers / 4
+
+	// maxFindResponseBytes limits a response if max_payload is larger.
+	maxFindResponseBytes = 256 << 10
+	// findEnvelopeBytes is the space for the members of a response other than its two lists.
+	findEnvelopeBytes = 320
+)
+
+// findMessages handles STREAM.FIND.
+func findMessages(r *request, resp *api.FindResponse) *api.Error {
+	r.skipAudit = true
+	var q api.FindRequest
+	if err := r.decodeRequired(&q); err != nil {
+		return err
+	}
+	s, err := r.findStream(r.endpoint.streamToken)
+	if err != nil {
+		return err
+	}
+	limits := stream.SearchLimits{HasPermit: r.takePermit(), Duration: shortSearchStep, MaxBytes: maxFindResponseBytes}
+	if q.Before != 0 {
+		defer r.engine.numContinuedSearches.Add(-1)
+		if r.engine.numContinuedSearches.Add(1) <= maxLongSearchSteps {
+			limits.Duration = longSearchStep
+		}
+	}
+	for _, limit := range []int{int(r.engine.opts.MaxPayload), q.MaxBytes} {
+		if limit > 0 {
+			limits.MaxBytes = min(limits.MaxBytes, limit)
+		}
+	}
+	listBytes := limits.MaxBytes - findEnvelopeBytes - len(r.engine.opts.Domain)
+	limits.MaxBytes = listBytes - listBytes/8 // the rest is for the names of the copying streams
+	if err := s.Search(&q, limits, resp); err != nil {
+		return err
+	}
+	resp.StreamID, resp.Created, resp.Domain = s.ID, s.Created, r.engine.opts.Domain
+	if len(resp.Messages) > 0 && q.ConsumersAfter == "" {
+		r.listCopyingStreams(resp, listBytes-stream.JSONSize(resp.Messages))
+	}
+	return nil
+}
+
+// listCopyingStreams adds the account's streams that mirror or source the request's stream to resp, as far as they fit in maxBytes.
+func (r *request) listCopyingStreams(resp *api.FindResponse, maxBytes int) {
+	isOrigin := func(src *api.StreamSource) bool {
+		return src != nil && src.Name == r.streamName() && src.IsInDomain(r.engine.opts.Domain)
+	}
+	var names []string
+	r.account.catalog.EachConfig(func(cfg *api.StreamConfig) bool {
+		if isOrigin(cfg.Mirror) || slices.ContainsFunc(cfg.Sources, isOrigin) {
+			names = append(names, cfg.Name)
+		}
+		return true
+	})
+	slices.Sort(names)
+	for _, name := range names {
+		if maxBytes -= stream.JSONSize(name) + 1; maxBytes < 0 {
+			resp.MoreCopies = true
+			return
+		}
+		resp.CopiedTo = append(resp.CopiedTo, name)
+	}
+}

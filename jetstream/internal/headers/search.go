@@ -1,0 +1,71 @@
+package headers
+
+import (
+	"bytes"
+	"strconv"
+
+	"github.com/midge-nats/midge/trace"
+)
+
+// The functions in this file run for each message of a search, and do not allocate. [I-20]
+
+// MsgID returns the Nats-Msg-Id by which a stream recognizes duplicates, or nil.
+func MsgID(hdr []byte) []byte {
+	var h Publish
+	h.Parse(hdr)
+	return h.MsgID
+}
+
+// Has reports whether any line of a header block has the given name, in any case, and value.
+func Has(hdr, name, value []byte) bool {
+	return bytes.Contains(hdr, value) && hasValue(hdr, name, func(v []byte) bool { return bytes.Equal(v, value) })
+}
+
+var traceparentName = []byte(trace.TraceparentHeader)
+
+// HasTraceID reports whether a header block has a traceparent with the trace id given in hex digits.
+func HasTraceID(hdr, id []byte) bool {
+	return hasValue(hdr, traceparentName, func(v []byte) bool {
+		_, rest, _ := bytes.Cut(v, []byte("-")) // version-traceid-parentid-flags
+		return len(rest) > len(id) && rest[len(id)] == '-' && bytes.EqualFold(rest[:len(id)], id)
+	})
+}
+
+// hasValue reports whether isWanted accepts the trimmed value of any line with the given name, in any case.
+func hasValue(hdr, name []byte, isWanted func(value []byte) bool) bool {
+	_, rest, _ := bytes.Cut(hdr, crlf)
+	for len(rest) > 0 {
+		var line []byte
+		line, rest, _ = bytes.Cut(rest, crlf)
+		if n := len(name); len(line) > n && line[n] == ':' && bytes.EqualFold(line[:n], name) && isWanted(bytes.Trim(line[n+1:], " \t")) {
+			return true
+		}
+	}
+	return false
+}
+
+// Origin is the value of a Nats-Stream-Source header:
+//
+//	<stream> <seq> <filter> <dest> <original subject> <stream id>
+//
+// A message that a nats-server has stored may lack the last fields.
+type Origin struct {
+	Stream   []byte
+	Seq      uint64
+	StreamID []byte
+}
+
+// ParseOrigin returns the origin of a sourced message, which points into hdr.
+func ParseOrigin(hdr []byte) (o Origin, ok bool) {
+	var h Publish
+	h.Parse(hdr)
+	var fields [6][]byte
+	for i, rest := 0, h.Source; i < len(fields); i++ {
+		fields[i], rest, _ = bytes.Cut(rest, []byte(" "))
+	}
+	if len(fields[1]) == 0 {
+		return o, false
+	}
+	seq, err := strconv.ParseUint(string(fields[1]), 10, 64)
+	return Origin{Stream: fields[0], Seq: seq, StreamID: fields[5]}, err == nil
+}

@@ -1,0 +1,280 @@
+package stream
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// A search reads the store on its caller's goroutine, as a direct get does. It needs the stream's goroutine only for moments: to
+// learn the last committed sequence, and to ask the duplicate window and the consumers. [I-3] [I-20]
+
+const (
+	// maxFoundMessages limits the messages of one step.
+	maxFoundMessages = 256
+	// maxShownIDBytes and maxStreamIDBytes limit what a match keeps of a message's headers.
+	maxShownIDBytes  = 4096
+	maxStreamIDBytes = 64
+	// clockCheckBytes is how much a scan reads between two looks at the clock. Each read counts as at least readCostBytes.
+	clockCheckBytes = 256 << 10
+	readCostBytes   = 512
+)
+
+// SearchLimits say what one step of a search may do.
+type SearchLimits struct {
+	HasPermit bool          // subjects and headers may be matched and shown
+	Duration  time.Duration // of the scan
+	MaxBytes  int           // of the response's messages, as JSON
+}
+
+// search is one step of a search.
+type search struct {
+	*selector
+	stream   *Stream
+	limits   SearchLimits
+	response *api.FindResponse
+	matches  []match // the newest first
+}
+
+// match is a message that a search has selected.
+type match struct {
+	api.FoundMessage
+	subject  []byte // also without a permit; nil if unknown
+	searched uint64 // the messages that the step has read up to this one
+}
+
+// Search runs one step of a search on the stream's leader. Do not call it on the stream's goroutine.
+func (s *Stream) Search(q *api.FindRequest, limits SearchLimits, resp *api.FindResponse) *api.Error {
+	x, err := newSelector(q, s.Config())
+	if err != nil {
+		return &api.Error{Code: api.ErrBadRequest.Code, ErrCode: api.ErrBadRequest.ErrCode, Description: "bad request: " + err.Error()}
+	}
+	if resp.Redacted = !limits.HasPermit; resp.Redacted && x.readsContent() {
+		resp.Refused = true
+		return nil
+	}
+	step := &search{selector: x, stream: s, limits: limits, response: resp}
+	switch err := step.run(); {
+	case err == nil:
+		return nil
+	case errors.Is(err, ErrStreamGone), errors.Is(err, store.ErrClosed):
+		return api.ErrStreamNotFound
+	default:
+		return api.ErrStreamGeneralError.With(err)
+	}
+}
+
+func (x *search) run() error {
+	s := x.stream
+	var upTo, committed uint64
+	err := s.RunLinearizableRead(func() { upTo, committed = s.Messages.State().LastSeq, s.lastCommittedSeq })
+	if hasLostStream(err) {
+		return err
+	} else if err != nil {
+		upTo = committed // a stream whose disk fails can still be read
+	}
+	if before := x.request.Before; before != 0 {
+		upTo = min(upTo, before-1)
+	}
+	installs := s.SnapshotInstallCount()
+	if x.seqs != nil {
+		err = x.lookUp(upTo)
+	} else {
+		err = x.scan(upTo)
+	}
+	if err == nil && x.response.Next == 0 {
+		err = x.lookUpDuplicateWindow()
+	}
+	switch {
+	case installs != s.SnapshotInstallCount():
+		return ErrNotLeader
+	case err != nil, len(x.matches) == 0:
+		return err
+	}
+	if err := s.RunLinearizableRead(x.describeMatches); hasLostStream(err) {
+		return err
+	}
+	x.fillResponse()
+	return nil
+}
+
+func hasLostStream(err error) bool {
+	return errors.Is(err, ErrStreamGone) || errors.Is(err, ErrNotLeader)
+}
+
+// lookUp reads the selected sequences up to upTo.
+func (x *search) lookUp(upTo uint64) error {
+	var rec store.Record
+	s, deadline := x.stream, time.Now().Add(x.limits.Duration)
+	for i, seq := range slices.Backward(x.seqs) {
+		if seq > upTo || seq < max(s.Config().FirstSeq, 1) {
+			continue
+		}
+		switch err := s.Messages.Load(seq, &rec); {
+		case err == nil:
+			if x.countRead(&rec); x.selects(&rec) {
+				x.addRecord(&rec)
+			}
+		case errors.Is(err, store.ErrNotFound):
+		case !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrLost):
+			return err
+		case x.request.ID == "" && !x.needsMoreThanID():
+			x.addUnread(seq, err)
+		}
+		if i > 0 && (x.isFull() || time.Now().After(deadline)) {
+			x.response.Next = seq
+			break
+		}
+	}
+	return nil
+}
+
+// lookUpDuplicateWindow adds the message with the selected id if it is gone, and the stream still knows its sequence. That comes
+// last, because the message may be removed during the search.
+func (x *search) lookUpDuplicateWindow() error {
+	s, q := x.stream, x.request
+	if q.ID == "" || x.needsMoreThanID() {
+		return nil
+	}
+	var seq uint64
+	var at int64 // 0 if unknown
+	err := s.RunLinearizableRead(func() {
+		if found, ok := s.SeqOfMsgID(q.ID); ok {
+			seq, at = found, s.dedupe.ids[q.ID].at
+		}
+	})
+	if hasLostStream(err) {
+		return err
+	}
+	isExcluded := (q.Seq != 0 && q.Seq != seq) || (at != 0 && !x.matchesTime(at))
+	if seq == 0 || isExcluded || slices.ContainsFunc(x.matches, func(m match) bool { return m.Seq == seq }) {
+		return nil
+	}
+	if err := s.Messages.Load(seq, new(store.Record)); errors.Is(err, store.ErrDeleted) || errors.Is(err, store.ErrLost) {
+		m := x.addUnread(seq, err)
+		if m.setID([]byte(q.ID)); at != 0 {
+			m.Time = clock.UnixTime(at)
+		}
+	}
+	return nil
+}
+
+// scan reads the messages from upTo backwards, until it reaches a limit of the step.
+func (x *search) scan(upTo uint64) error {
+	messages, began := x.stream.Messages, time.Now()
+	state := messages.State()
+	first := max(state.FirstSeq, 1)
+	if !x.request.Since.IsZero() {
+		first = max(first, messages.SeqByTime(x.since))
+	}
+	if x.until < state.LastTime.UnixNano() && !state.LastTime.IsZero() {
+		upTo = min(upTo, max(messages.SeqByTime(x.until+1), 1)-1)
+	}
+	var filter *store.Filter
+	if x.request.Subject != "" {
+		filter = store.NewFilter(x.request.Subject)
+	}
+	reader := messages.NewReverseReader(filter)
+	// Each step finds the filter's subjects anew. If there are millions, a fixed duration would leave no time for messages.
+	deadline := time.Now().Add(max(x.limits.Duration, time.Since(began)))
+	next, err := x.readBackwards(reader, first, upTo, deadline)
+	x.response.Next = next
+	for _, seq := range state.Lost.Seqs {
+		if !x.stream.isReplicated() && seq <= upTo && seq >= next && (seq >= first || x.request.Since.IsZero()) {
+			x.response.Damaged++ // the reader no longer sees these
+		}
+	}
+	return err
+}
+
+// readBackwards tests the messages from upTo down to first. It returns the sequence below which to go on, or 0 at the end. It
+// allocates only for matches.
+func (x *search) readBackwards(reader store.ReverseReader, first, upTo uint64, deadline time.Time) (next uint64, err error) {
+	var rec store.Record
+	for unchecked := 0; upTo >= first; {
+		seq, err := reader.Previous(upTo, &rec)
+		switch {
+		case err == nil && seq >= first:
+			unchecked += readCostBytes + len(rec.Header) + len(rec.Payload)
+			if x.countRead(&rec); x.selects(&rec) {
+				x.addRecord(&rec)
+			}
+		case err == nil, errors.Is(err, store.ErrNotFound):
+			return 0, nil
+		case errors.Is(err, store.ErrLost):
+			x.response.Damaged++
+			fallthrough
+		case errors.Is(err, store.ErrDeleted):
+			unchecked = clockCheckBytes
+		default:
+			return 0, err
+		}
+		if seq <= first {
+			break
+		}
+		isLate := false
+		if unchecked >= clockCheckBytes {
+			unchecked, isLate = 0, !time.Now().Before(deadline)
+		}
+		if isLate || x.isFull() {
+			return seq, nil
+		}
+		upTo = seq - 1
+	}
+	return 0, nil
+}
+
+func (x *search) countRead(rec *store.Record) {
+	x.response.Searched++
+	x.response.BackTo = clock.UnixTime(rec.Time)
+}
+
+func (x *search) isFull() bool {
+	n, limit := len(x.matches), x.request.Limit
+	return n >= maxFoundMessages || (limit > 0 && n >= limit)
+}
+
+// addSeq adds a match of which only the sequence is known.
+func (x *search) addSeq(seq uint64) *match {
+	m := match{FoundMessage: api.FoundMessage{Stream: x.stream.Name, Seq: seq}, searched: x.response.Searched}
+	if origin := x.stream.Config().Mirror; origin != nil {
+		m.CopyOf = &api.CopyOrigin{Stream: origin.Name, Seq: seq, Mirror: true, External: !origin.IsInDomain(x.stream.Env.Domain)}
+	}
+	x.matches = append(x.matches, m)
+	return &x.matches[len(x.matches)-1]
+}
+
+// addUnread adds a match whose read has failed with store.ErrDeleted or store.ErrLost.
+func (x *search) addUnread(seq uint64, err error) *match {
+	m := x.addSeq(seq)
+	if m.State, m.Damaged = api.MessageRemoved, errors.Is(err, store.ErrLost); m.Damaged {
+		m.State = api.MessageStored
+	}
+	return m
+}
+
+func (m *match) setID(id []byte) {
+	m.ID, m.Truncated = string(id[:min(len(id), maxShownIDBytes)]), len(id) > maxShownIDBytes
+}
+
+func (x *search) addRecord(rec *store.Record) {
+	m := x.addSeq(rec.Seq)
+	m.State, m.Time, m.subject = api.MessageStored, clock.UnixTime(rec.Time), slices.Clone(rec.Subject)
+	if !x.limits.HasPermit {
+		return
+	}
+	m.Subject = string(rec.Subject)
+	m.setID(headers.MsgID(rec.Header))
+	o, ok := headers.ParseOrigin(rec.Header)
+	for _, src := range x.stream.Config().Sources {
+		if ok && src.Name == string(o.Stream) && (m.CopyOf == nil || !m.CopyOf.External) {
+			isExternal := !src.IsInDomain(x.stream.Env.Domain)
+			m.CopyOf = &api.CopyOrigin{Stream: src.Name, Seq: o.Seq, StreamID: string(o.StreamID[:min(len(o.StreamID), maxStreamIDBytes)]), External: isExternal}
+		}
+	}
+}

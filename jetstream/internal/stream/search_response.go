@@ -1,0 +1,135 @@
+package stream
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+)
+
+const (
+	// maxDescribeTime limits how long one step of a search asks consumers on the stream's goroutine. [I-3]
+	maxDescribeTime = time.Millisecond
+	// minConsumerStateBytes is a lower bound on the JSON of an api.ConsumerMessageState.
+	minConsumerStateBytes = 32
+)
+
+// describeMatches adds what the consumers have done with the matches, and what has removed them. If it runs out of time or space,
+// it leaves consumers to further requests, but describes at least one. Call it on the stream's goroutine. [I-21] [I-22]
+func (x *search) describeMatches() {
+	s, deadline := x.stream, time.Now().Add(maxDescribeTime)
+	first, isListed := s.findVisibleConsumer(x.request.ConsumersAfter)
+	if isListed {
+		first++
+	}
+	numDescribed := 0
+	for i := range x.matches {
+		m := &x.matches[i]
+		if m.subject != nil && len(s.Messages.DropRemoved([]uint64{m.Seq})) == 0 {
+			m.State, m.subject = api.MessageRemoved, nil
+		}
+		if m.State == api.MessageRemoved {
+			m.Removal = new(s.RemovalOf(m.Seq))
+		}
+		m.Consumers = []api.ConsumerMessageState{}
+		for _, c := range s.visibleConsumers[first:] {
+			m.MoreConsumers = numDescribed > 0 && (numDescribed*minConsumerStateBytes > x.limits.MaxBytes || time.Now().After(deadline))
+			if m.MoreConsumers {
+				break
+			}
+			m.Consumers, numDescribed = append(m.Consumers, x.describeConsumer(c, m)), numDescribed+1
+		}
+		if m.Removal != nil {
+			m.Unhandled, m.UnhandledIncomplete = nil, false
+		}
+	}
+}
+
+func (x *search) describeConsumer(c *consumer.Consumer, m *match) api.ConsumerMessageState {
+	state := c.StateOfMessage(m.Seq, m.subject)
+	if m.Removal != nil {
+		applyRemoval(&state, c, m)
+	}
+	if !x.limits.HasPermit {
+		state.Filters = nil
+	}
+	return state
+}
+
+// applyRemoval corrects a consumer's state for a removed message by the stream's record, which was made while the subject was known.
+func applyRemoval(state *api.ConsumerMessageState, c *consumer.Consumer, m *match) {
+	i := slices.IndexFunc(m.Unhandled, func(u api.UnhandledConsumer) bool { return u.Name == state.Name })
+	switch isRecorded := m.RemovedBy != api.RemovedByUnknown; {
+	case isRecorded && c.Created().After(m.RemovedAt):
+		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateBeforeStart, Detail: "the consumer was created after the removal"}
+	case state.Missed && state.State == api.StateTerminated:
+		state.State, state.Time = api.StateUnacknowledged, nil // not the client's decision
+	case state.Missed && state.State == api.StateWaiting && i < 0 && !m.UnhandledIncomplete:
+		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateSettled, Detail: "the consumer did not need it when it was removed"}
+	case state.Missed, i < 0, state.State == api.StateTerminated, state.State == api.StateMaxDeliveries:
+	case m.Unhandled[i].State == api.UnhandledWaiting:
+		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateWaiting, Missed: true, Detail: "it was removed before it was delivered"}
+	case m.Unhandled[i].State == api.UnhandledUnacknowledged:
+		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateUnacknowledged, Missed: true, Detail: "it was removed while it was unacknowledged"}
+	}
+}
+
+// fillResponse puts as many matches into the response as fit, and then as many of their consumers. The first match and its first
+// consumer are always included, so that each request makes progress.
+func (x *search) fillResponse() {
+	resp, room := x.response, x.limits.MaxBytes
+	for i := range x.matches {
+		m := x.matches[i].FoundMessage
+		keep := 0
+		if i == 0 {
+			keep = min(len(m.Consumers), 1)
+		}
+		m.Consumers, m.MoreConsumers = m.Consumers[:keep], true
+		if i == 0 {
+			shrinkToFit(&m, room)
+		}
+		size := JSONSize(&m) + 1
+		if i > 0 && size > room {
+			last := &x.matches[i-1]
+			resp.Next, resp.Searched, resp.BackTo = last.Seq, last.searched, last.Time
+			break
+		}
+		resp.Messages, room = append(resp.Messages, m), room-size
+	}
+	for i := range resp.Messages {
+		m, all := &resp.Messages[i], x.matches[i].Consumers
+		for n := len(m.Consumers); n < len(all) && room > 0; n++ {
+			if room -= JSONSize(&all[n]) + 1; room >= 0 {
+				m.Consumers = all[:n+1]
+			}
+		}
+		m.MoreConsumers = x.matches[i].MoreConsumers || len(m.Consumers) < len(all)
+	}
+}
+
+// shrinkToFit shortens the texts of a message with at most one consumer, until its JSON has no more than maxBytes.
+func shrinkToFit(m *api.FoundMessage, maxBytes int) {
+	for JSONSize(m) > maxBytes {
+		longer := &m.ID
+		if len(m.Subject) > len(m.ID) {
+			longer = &m.Subject
+		}
+		switch {
+		case len(m.Consumers) > 0 && JSONSize(m.Consumers[0].Filters) > max(len(*longer), len("null")):
+			m.Consumers[0].Filters = nil
+		case *longer != "":
+			*longer, m.Truncated = strings.ToValidUTF8((*longer)[:len(*longer)/2], ""), true
+		default:
+			return
+		}
+	}
+}
+
+// JSONSize returns the size of a part of a response, in bytes.
+func JSONSize(v any) int {
+	text, _ := json.Marshal(v) // responses can always be encoded
+	return len(text)
+}
