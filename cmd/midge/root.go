@@ -11,7 +11,7 @@ import (
 )
 
 // commandNames are the names of the subcommands, including the hidden ones that cobra uses for shell completion.
-var commandNames = []string{"check", "completion", "demo", "dev", "explain", "healthcheck", "help", "interest-audit", "js", "man", "store", "trace", "version",
+var commandNames = []string{"check", "completion", "demo", "dev", "explain", "find", "healthcheck", "help", "interest-audit", "js", "man", "store", "trace", "version",
 	cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd}
 
 func isCommand(word string) bool {
@@ -61,7 +61,7 @@ func (p *program) rootCommand() *cobra.Command {
 		return remedy.With(err, "%s --help shows all flags", c.CommandPath())
 	})
 	root.AddCommand(
-		p.checkCommand(), p.demoCommand(), p.devCommand(), p.explainCommand(), p.healthcheckCommand(), p.auditCommand(),
+		p.checkCommand(), p.demoCommand(), p.devCommand(), p.explainCommand(), p.findCommand(), p.healthcheckCommand(), p.auditCommand(),
 		p.storeCommand(), p.jsCommand(), p.traceCommand(), p.versionCommand(), p.manCommand(),
 	)
 	root.InitDefaultCompletionCmd()
@@ -107,11 +107,18 @@ func (p *program) runCommand(args []string) int {
 	root := p.rootCommand()
 	p.allowWatchAsSubject(root, args)
 	root.SetArgs(args)
-	if err := root.Execute(); err != nil {
-		return p.reportError(err)
+	c, err := root.ExecuteC()
+	if err == nil {
+		return 0
 	}
-	return 0
+	if _, ok := c.Annotations[investigatesAnnotation]; ok {
+		err = withExitStatus(err, exitNoAnswer)
+	}
+	return p.reportError(err)
 }
+
+// investigatesAnnotation marks a command that exits with exitNoAnswer after any error, also one in its flags. [I-2]
+const investigatesAnnotation = "investigates"
 
 func (p *program) versionCommand() *cobra.Command {
 	build := false

@@ -1,0 +1,221 @@
+package main
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/finder"
+	"github.com/midge-nats/midge/internal/logging"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// findProgressInterval is how often a running search reports its progress.
+const findProgressInterval = time.Second
+
+// findFlags are the flags of midge find.
+type findFlags struct {
+	connect   connectFlags
+	jetStream jetStreamFlags
+	query     finder.Query
+	json      bool
+	timeout   time.Duration
+
+	header, since, until string // parsed into query
+}
+
+func (p *program) findCommand() *cobra.Command {
+	f := &findFlags{}
+	c := &cobra.Command{
+		Use:   "find (--id ID | --stream S --seq N | --header K:V | --trace-id ID | --subject SUBJECT)",
+		Short: "Show what became of a message",
+		Long: `Show where a message is stored, what each consumer has done with it, and what has
+removed it, or why it never reached a stream. Copies in mirrors and sourcing
+streams are listed too. Nothing has to be switched on beforehand.
+
+The servers search all streams of the account, the newest messages first, and send
+no payload. A search by id, header, trace id or subject needs the permission to
+get the stream's messages.
+
+Exit status 1 if nothing is found, or if a message was dropped, given up or removed
+before a consumer had handled it; 2 if the question could not be asked.`,
+		Example: `  midge find --id o-4711
+  midge find --stream ORDERS --seq 17
+  midge find --header Customer:42 --subject 'orders.>' --since 2h
+  midge find --trace-id 4bf92f3577b34da6a3ce929d0e0e4736 --json | jq .messages`,
+		Annotations: map[string]string{investigatesAnnotation: ""},
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return remedy.With(errors.New("midge find takes no arguments"), "to search for a Nats-Msg-Id, use --id")
+			}
+			return nil
+		},
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := f.parseQuery(c.Flags(), time.Now()); err != nil {
+				return err
+			}
+			return p.find(f)
+		},
+	}
+	flags := c.Flags()
+	f.connect.register(flags, p.getenv)
+	f.jetStream.register(flags)
+	flags.StringVar(&f.query.ID, "id", "", "the message's Nats-Msg-Id")
+	flags.Uint64Var(&f.query.Seq, "seq", 0, "the message's `sequence` in --stream")
+	flags.StringVar(&f.header, "header", "", "a header of the message, as `name:value`")
+	flags.StringVar(&f.query.TraceID, "trace-id", "", "the trace `id` in the message's traceparent")
+	flags.StringVar(&f.query.Stream, "stream", "", "search only this `stream`, and its mirrors and sourcing streams")
+	flags.StringVar(&f.query.Subject, "subject", "", "search only messages on this `subject`, which may have wildcards")
+	flags.StringVar(&f.since, "since", "", "search no further back than this `time`, such as 2h, 14:00 or 2026-05-01T14:00:00Z")
+	flags.StringVar(&f.until, "until", "", "search no messages after this `time`")
+	flags.IntVar(&f.query.Limit, "limit", finder.DefaultLimit, "stop after this many `messages`")
+	flags.BoolVar(&f.json, "json", false, "print the result as JSON")
+	flags.DurationVar(&f.timeout, "timeout", 5*time.Second, "how long to wait for each response")
+	return c
+}
+
+// parseQuery checks the flags, and completes f.query.
+func (f *findFlags) parseQuery(flags *pflag.FlagSet, now time.Time) (err error) {
+	q := &f.query
+	for _, name := range []string{"id", "header", "trace-id", "stream", "subject", "since", "until"} {
+		if flag := flags.Lookup(name); flag.Changed && flag.Value.String() == "" {
+			return fmt.Errorf("--%s is empty", name)
+		}
+	}
+	if f.header != "" {
+		name, value, ok := strings.Cut(f.header, ":")
+		if q.Header = (&api.FindHeader{Name: strings.TrimSpace(name), Value: strings.TrimSpace(value)}); !ok || q.Header.Name == "" {
+			return remedy.With(fmt.Errorf("--header: %q is not a header", f.header), "write it as name:value, such as Customer:42")
+		}
+	}
+	if q.TraceID, err = parseTraceID(q.TraceID); err != nil {
+		return err
+	}
+	if q.Since, err = parseTimeFlag("since", f.since, now); err != nil {
+		return err
+	}
+	if q.Until, err = parseTimeFlag("until", f.until, now); err != nil {
+		return err
+	}
+	switch {
+	case flags.Changed("seq") && q.Seq == 0:
+		return errors.New("--seq must be at least 1")
+	case q.Seq != 0 && q.Stream == "":
+		return remedy.With(errors.New("--seq needs a stream"), "name it with --stream")
+	case q.Stream != "" && (!subject.ValidLiteral(q.Stream) || strings.ContainsAny(q.Stream, ".*>")):
+		return fmt.Errorf("--stream: %q is not the name of a stream", q.Stream)
+	case q.Subject != "" && !subject.Valid(q.Subject):
+		return fmt.Errorf("--subject: %q is not a subject", q.Subject)
+	case q.Limit < 1:
+		return fmt.Errorf("--limit must be at least 1, got %d", q.Limit)
+	case !q.Until.IsZero() && q.Until.Before(q.Since):
+		return remedy.With(errors.New("--until is earlier than --since"), "a duration counts back from now, as in --since 2h --until 1h")
+	case q.ID == "" && q.Seq == 0 && q.Header == nil && q.TraceID == "" && q.Subject == "":
+		return remedy.With(errors.New("no message is selected"), "use --id, --stream with --seq, --header, --trace-id or --subject")
+	}
+	return nil
+}
+
+// parseTraceID returns the trace id in text, which may also be a whole traceparent, or empty.
+func parseTraceID(text string) (string, error) {
+	id := strings.ToLower(text)
+	if fields := strings.Split(id, "-"); len(fields) == 4 {
+		id = fields[1]
+	}
+	if _, err := hex.DecodeString(id); text != "" && (err != nil || len(id) != 32) {
+		return "", remedy.With(fmt.Errorf("--trace-id: %q is not a trace id", text), "a trace id has 32 hex digits, and is the second field of a traceparent")
+	}
+	return id, nil
+}
+
+// parseTimeFlag parses a duration before now, a date, or the latest past occurrence of a time of day. It returns the zero time for "".
+func parseTimeFlag(name, text string, now time.Time) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	duration, unit := text, time.Duration(1)
+	if days, ok := strings.CutSuffix(text, "d"); ok {
+		duration, unit = days+"h", 24
+	}
+	if d, err := time.ParseDuration(duration); err == nil && d >= 0 && d*unit/unit == d {
+		return now.Add(-d * unit), nil
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateTime, "2006-01-02 15:04", time.DateOnly} {
+		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
+			return t, nil
+		}
+	}
+	for _, layout := range []string{time.TimeOnly, "15:04"} {
+		if t, err := time.Parse(layout, text); err == nil {
+			if t = time.Date(now.Year(), now.Month(), now.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), now.Location()); t.After(now) {
+				t = t.AddDate(0, 0, -1)
+			}
+			return t, nil
+		}
+	}
+	return time.Time{}, remedy.With(fmt.Errorf("--%s: %q is not a time", name, text),
+		"write a duration such as 90m or 2d, a time of day such as 14:00, or a date such as 2026-05-01T14:00:00Z")
+}
+
+// find runs a search, and prints its result. After an interrupt it prints what it has found so far.
+func (p *program) find(f *findFlags) error {
+	client, err := f.jetStream.connect(&f.connect, "midge find", f.timeout)
+	if err != nil {
+		return err
+	}
+	defer client.Conn().Close()
+	ctx, restoreSignals := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer restoreSignals()
+	result := p.runWithProgress(ctx, finder.New(findAPI{client}, f.query))
+	if u := result.Failure(); u != nil {
+		return explainFindFailure(u)
+	}
+	if f.json {
+		out := json.NewEncoder(p.stdout)
+		out.SetIndent("", "  ")
+		err = out.Encode(result)
+	} else {
+		_, err = fmt.Fprint(p.stdout, formatFindResult(result, &f.query, time.Now()))
+	}
+	if err == nil && (result.IsEmpty() || result.HasLoss()) {
+		return silentExitError(exitUnhealthy)
+	}
+	return err
+}
+
+// runWithProgress runs a search, and reports on stderr how far it has come if it takes long. [I-20]
+func (p *program) runWithProgress(ctx context.Context, search *finder.Search) *finder.Result {
+	file, _ := p.stderr.(*os.File)
+	format, end := "%s\n", ""
+	if file != nil && logging.IsTerminal(file) {
+		format, end = "\r\x1b[K%s", "\r\x1b[K"
+	}
+	done := make(chan *finder.Result, 1)
+	var g group.Group
+	defer g.Wait()
+	g.Go("find", func() { done <- search.Run(ctx) })
+	tick := time.NewTicker(findProgressInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case now := <-tick.C:
+			fmt.Fprintf(p.stderr, format, formatFindProgress(search.Progress(), now))
+		case result := <-done:
+			fmt.Fprint(p.stderr, end)
+			return result
+		}
+	}
+}

@@ -1,0 +1,90 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/finder"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// supportCheckDelay is how long the first step of a search may stay unanswered before the command asks whether the stream's
+// server can search at all. Asking each stream beforehand would double the time for an account with many.
+const supportCheckDelay = 300 * time.Millisecond
+
+// findAPI implements finder.API with a user's connection.
+type findAPI struct{ client *jsclient.Client }
+
+// StreamNames implements finder.API.
+func (a findAPI) StreamNames(ctx context.Context) (names []string, err error) {
+	for {
+		var page api.StreamNamesResponse
+		err := a.client.Request(ctx, "STREAM.NAMES", api.ListRequest{Offset: len(names)}, &page)
+		isMissing := errors.Is(err, nats.ErrNoResponders) || errors.Is(err, api.ErrNotEnabledForAccount) || errors.Is(err, api.ErrNotEnabled)
+		switch {
+		case isMissing && a.client.Subject("") == api.Prefix: // a domain or prefix without an API is a mistake
+			return nil, finder.ErrNoJetStream
+		case err != nil:
+			return nil, err
+		}
+		if names = append(names, page.Streams...); len(page.Streams) == 0 || len(names) >= page.Total {
+			return slices.Compact(slices.Sorted(slices.Values(names))), nil // a new stream may have shifted the pages
+		}
+	}
+}
+
+// Find implements finder.API.
+func (a findAPI) Find(ctx context.Context, stream string, q api.FindRequest) (*api.FindResponse, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	if q.Before == 0 {
+		defer time.AfterFunc(supportCheckDelay, func() {
+			if err := a.client.CheckSupport(ctx, stream); errors.Is(err, jsclient.ErrUnsupported) {
+				cancel(err)
+			}
+		}).Stop()
+	}
+	q.MaxBytes = int(a.client.Conn().MaxPayload())
+	resp, err := jsclient.RequestWithPermit[api.FindResponse](ctx, a.client, stream, api.FindPrefix+stream, q)
+	switch permitErr := a.client.PermitError(stream); {
+	case errors.Is(err, jsclient.ErrUnsupported):
+		return nil, jsclient.ErrUnsupported
+	case errors.Is(err, api.ErrClusterNotAvail):
+		return nil, fmt.Errorf("it has no leader: %w", err)
+	case err == nil && resp.Refused && permitErr != nil && !errors.Is(permitErr, nats.ErrPermissionViolation):
+		return nil, fmt.Errorf("a search by subject or header needs STREAM.MSG.GET, which does not reach the stream: %w", permitErr)
+	}
+	return resp, err
+}
+
+// FindDrops implements finder.API.
+func (a findAPI) FindDrops(ctx context.Context, q drops.Query) (*drops.Answer, error) {
+	return findDrops(ctx, a.client, q)
+}
+
+// explainFindFailure returns the error for a search that could search nothing.
+func explainFindFailure(u *finder.Unknown) error {
+	err := errors.New(describeUnknown(u))
+	switch {
+	case errors.Is(u.Err, finder.ErrNoPermit):
+		return remedy.With(err, "allow the user to publish to %s, or search with --stream and --seq", display.Text(api.Prefix+"STREAM.MSG.GET."+u.Stream))
+	case errors.Is(u.Err, nats.ErrPermissionViolation):
+		return remedy.With(err, "the user must be allowed to publish to $JS.API.STREAM.NAMES and $JS.API.STREAM.FIND.*, and to subscribe to its inbox")
+	case errors.Is(u.Err, jsclient.ErrUnsupported), errors.Is(u.Err, errNoDropHistory):
+		return remedy.With(err, "only a current midge can search")
+	case errors.Is(u.Err, api.ErrStreamNotFound):
+		return remedy.With(err, "leave out --stream to search all streams of the account")
+	case errors.Is(u.Err, nats.ErrNoResponders), errors.Is(u.Err, nats.ErrTimeout), errors.Is(u.Err, api.ErrNotEnabledForAccount):
+		return remedy.With(err, "check that the account has JetStream, and --js-domain or --js-api-prefix if its streams are elsewhere")
+	}
+	return err
+}

@@ -1,0 +1,341 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/finder"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+const (
+	// maxListedNames is how many filters or times one line of midge find lists.
+	maxListedNames = 5
+	// maxConsumerColumn is the width beyond which a consumer's name does not indent the states of the others.
+	maxConsumerColumn = 30
+)
+
+// findText builds the text output of midge find.
+type findText struct {
+	strings.Builder
+	result *finder.Result
+	query  *finder.Query
+	now    time.Time
+}
+
+func formatFindResult(r *finder.Result, q *finder.Query, now time.Time) string {
+	t := &findText{result: r, query: q, now: now}
+	duplicates := make(map[*finder.Message][]string)
+	var others []*drops.Entry
+	for i := range slices.Backward(r.Drops) {
+		if d := &r.Drops[i]; d.Reason == drops.Duplicate.String() && r.MessageOf(d) != nil {
+			duplicates[r.MessageOf(d)] = append(duplicates[r.MessageOf(d)], t.clock(d.Time))
+		} else {
+			others = append(others, d)
+		}
+	}
+	for _, m := range r.Messages {
+		t.writeMessage(m, duplicates[m])
+	}
+	for _, d := range slices.Backward(others) {
+		t.writeDrop(d)
+	}
+	if r.IsEmpty() {
+		t.WriteString("Nothing found.\n")
+	}
+	t.WriteString("\n")
+	t.writeCoverage()
+	t.writeUnknown()
+	return t.String()
+}
+
+// writeMessage writes a message and its consumers. duplicates has the times at which it was sent again.
+func (t *findText) writeMessage(m *finder.Message, duplicates []string) {
+	fmt.Fprintf(t, "%s %d  ", display.Text(m.Stream), m.Seq)
+	if m.Subject != "" {
+		t.WriteString(display.Text(m.Subject) + "  ")
+	}
+	if m.ID != "" && m.ID != t.query.ID {
+		t.WriteString("id " + display.Text(m.ID) + "  ")
+	}
+	var facts []string
+	if !m.Time.IsZero() {
+		facts = append(facts, "stored "+t.clockAndAge(m.Time))
+	}
+	if m.Damaged {
+		facts = append(facts, "damaged on disk")
+	}
+	if o := m.CopyOf; o != nil && o.External {
+		facts = append(facts, fmt.Sprintf("a copy of %s %d in another account or domain", display.Text(o.Stream), o.Seq))
+	} else if o != nil {
+		facts = append(facts, fmt.Sprintf("a copy of %s %d", display.Text(o.Stream), o.Seq))
+	}
+	if len(duplicates) > 0 {
+		facts = append(facts, "sent again at "+listFirst(duplicates)+", a duplicate")
+	}
+	if m.Removal != nil {
+		facts = append(facts, t.describeRemoval(m.Removal))
+	}
+	t.WriteString(strings.Join(facts, "; ") + "\n")
+	width := 0
+	for _, c := range m.Consumers {
+		width = max(width, min(utf8.RuneCountInString(display.Text(c.Name)), maxConsumerColumn))
+	}
+	for _, c := range m.Consumers {
+		fmt.Fprintf(t, "  %-*s   %s\n", width, display.Text(c.Name), t.describeState(&c))
+	}
+}
+
+var removalTexts = map[api.RemovalCause]string{
+	api.RemovedByAck: "removed, because no consumer needed it any more (acknowledged),", api.RemovedByPurge: "removed by a purge",
+	api.RemovedByDelete: "removed by a delete", api.RemovedByRollup: "removed by a rollup",
+}
+
+func (t *findText) describeRemoval(r *api.Removal) string {
+	if r.RemovedBy == api.RemovedByUnknown {
+		return "removed; the cause is unknown, because the stream's leader has no record of it"
+	}
+	text := cmp.Or(removalTexts[r.RemovedBy], "removed by "+display.Text(string(r.RemovedBy)))
+	if !r.RemovedAfter.IsZero() && t.clock(r.RemovedAfter) != t.clock(r.RemovedAt) {
+		text += " between " + t.clock(r.RemovedAfter) + " and " + t.clockAndAge(r.RemovedAt)
+	} else {
+		text += " at " + t.clockAndAge(r.RemovedAt)
+	}
+	if by := r.RequestedBy; by != nil && by.OtherAccount {
+		text += ", at the request of another account"
+	} else if by != nil {
+		text += ", at the request of " + describeParty(&drops.Party{Kind: by.Kind, Name: by.Name, User: by.User})
+	}
+	return text
+}
+
+func (t *findText) describeState(c *api.ConsumerMessageState) string {
+	at, deliveries := "", ""
+	if c.Time != nil {
+		at = " at " + t.clock(*c.Time)
+	}
+	if c.Deliveries == 1 {
+		deliveries = ", after 1 delivery"
+	} else if c.Deliveries > 1 {
+		deliveries = ", after " + formatThousands(c.Deliveries) + " deliveries"
+	}
+	if h := c.Holder; h != nil && deliveries != "" && cmp.Or(h.Name, h.User) != "" {
+		deliveries += " to " + display.Text(cmp.Or(h.Name, "user "+h.User))
+	}
+	text := display.Text(string(c.State))
+	switch c.State {
+	case api.StateFiltered:
+		text = strings.TrimSpace("does not match its filter " + listFirst(mapStrings(c.Filters, display.Text)))
+	case api.StateBeforeStart:
+		text = "lies before its start"
+	case api.StateWaiting:
+		if c.Ahead == 1 {
+			text += ", behind 1 other"
+		} else if c.Ahead > 1 {
+			text += ", behind " + formatThousands(c.Ahead) + " others"
+		} else if !c.Missed {
+			text += ", next in line"
+		}
+	case api.StateUnacknowledged:
+		if text += deliveries; c.NextDelivery != nil {
+			text += "; due again at " + t.clock(*c.NextDelivery)
+		}
+	case api.StateTerminated:
+		text += at + deliveries
+	case api.StateMaxDeliveries:
+		text = "given up" + at + deliveries
+	case api.StateSettled:
+		text = "settled, in a way that is no longer known"
+	}
+	if c.Detail != "" {
+		text += ": " + display.Text(c.Detail)
+	}
+	return text
+}
+
+func (t *findText) writeDrop(d *drops.Entry) {
+	fmt.Fprintf(t, "dropped %s", t.clockAndAge(d.Time))
+	if d.Subject != "" {
+		t.WriteString("  " + display.Text(d.Subject))
+	}
+	if d.ID != "" && d.ID != t.query.ID {
+		t.WriteString("  id " + display.Text(d.ID))
+	}
+	fmt.Fprintf(t, "  %s: %s\n", display.Text(d.Reason), cmp.Or(drops.Explain(d.Reason), "a reason that this version of midge does not know"))
+	var facts []string
+	if d.Detail != "" {
+		facts = append(facts, display.Text(d.Detail))
+	}
+	if d.From != nil {
+		facts = append(facts, "from "+describeParty(d.From))
+	}
+	if d.Seq != 0 {
+		facts = append(facts, fmt.Sprintf("message %s %d", display.Text(d.Stream), d.Seq))
+	}
+	if d.Consumer != "" {
+		facts = append(facts, "for consumer "+display.Text(d.Consumer))
+	} else if d.To != nil {
+		facts = append(facts, "to "+describeParty(d.To))
+	}
+	if d.Server != "" {
+		facts = append(facts, "on "+display.Name(d.Server))
+	}
+	if m := t.result.MessageOf(d); m != nil && d.Seq == 0 && !t.result.IsLoss(d) {
+		facts = append(facts, fmt.Sprintf("no loss, because it was stored as %s %d", display.Text(m.Stream), m.Seq))
+	}
+	if len(facts) > 0 {
+		t.WriteString("  " + strings.Join(facts, "; ") + "\n")
+	}
+}
+
+// describeParty returns a text such as `client mailer (user app)`.
+func describeParty(p *drops.Party) string {
+	text := display.Text(strings.ToLower(cmp.Or(p.Kind, "Client")))
+	if p.Name != "" {
+		text += " " + display.Name(p.Name)
+	} else if p.ID != 0 {
+		text += fmt.Sprint(" ", p.ID)
+	}
+	if p.User != "" {
+		text += " (user " + display.Text(p.User) + ")"
+	}
+	return text
+}
+
+// writeCoverage says how far back the search has looked. [I-20]
+func (t *findText) writeCoverage() {
+	r := t.result
+	var messages, damaged uint64
+	var oldest time.Time
+	for _, c := range r.Searched {
+		messages, damaged = messages+c.Messages, damaged+c.Damaged
+		if oldest.IsZero() || (!c.BackTo.IsZero() && c.BackTo.Before(oldest)) {
+			oldest = c.BackTo
+		}
+	}
+	fmt.Fprintf(t, "Searched %s.\n", t.describeExtent(messages, display.Count(len(r.Searched), "stream"), oldest))
+	if damaged > 0 {
+		fmt.Fprintf(t, "Not searched, because of damage on disk: %s.\n", display.Count(int(damaged), "message"))
+	}
+	if len(r.DropsSearched) > 0 {
+		var leftOut int64
+		for _, c := range r.DropsSearched {
+			leftOut += c.LeftOut
+		}
+		since := slices.MaxFunc(r.DropsSearched, func(a, b drops.Coverage) int { return a.Since.Compare(b.Since) }).Since
+		fmt.Fprintf(t, "Searched the drops back to %s", t.clockAndAge(since))
+		if leftOut > 0 {
+			fmt.Fprintf(t, "; %s of them had no record", formatThousands(uint64(leftOut)))
+		}
+		t.WriteString(".\n")
+	}
+	if r.More || r.MoreDrops {
+		fmt.Fprintf(t, "Stopped at --limit %d; older matches may exist.\n", t.query.Limit)
+	}
+	if r.IsEmpty() && t.query.Seq == 0 && len(r.Searched) > 0 {
+		t.WriteString("A message that was removed long ago is found only with --stream and --seq.\n")
+	}
+}
+
+func (t *findText) describeExtent(messages uint64, streams string, oldest time.Time) string {
+	text := formatThousands(messages) + " messages in " + streams
+	if messages == 1 {
+		text = "1 message in " + streams
+	}
+	if !oldest.IsZero() {
+		text += ", back to " + t.clockAndAge(oldest)
+	}
+	return text
+}
+
+// writeUnknown says what could not be searched or shown, and why. Streams with the same reason share a line. [I-1]
+func (t *findText) writeUnknown() {
+	r := t.result
+	for rest := r.Unknown; len(rest) > 0; {
+		u := rest[0]
+		isSame := func(o finder.Unknown) bool { return o.What == u.What && o.Reason == u.Reason }
+		var others []string
+		for _, o := range rest[1:] {
+			if isSame(o) {
+				others = append(others, display.Text(o.Stream))
+			}
+		}
+		if t.WriteString("Unknown: " + describeUnknown(&u)); len(others) > 0 {
+			t.WriteString("; the same for " + strings.Join(others, ", "))
+		}
+		t.WriteString("\n")
+		rest = slices.DeleteFunc(slices.Clone(rest), isSame)
+	}
+	if slices.ContainsFunc(r.Messages, func(m *finder.Message) bool { return m.Redacted }) {
+		t.WriteString("Subjects, ids and filters are left out where the user may not get the messages (STREAM.MSG.GET).\n")
+	}
+	if r.DropsRestricted {
+		t.WriteString("The user's permissions may hide drops.\n")
+	}
+}
+
+func describeUnknown(u *finder.Unknown) string {
+	what := map[string]string{
+		finder.UnknownStreams: "list the streams", finder.UnknownStream: "search stream ", finder.UnknownCopies: "look for copies in stream ",
+		finder.UnknownConsumers: "list all consumers of stream ", finder.UnknownDrops: "search all drops",
+	}[u.What]
+	return "cannot " + what + display.Text(u.Stream) + ": " + display.Text(u.Reason)
+}
+
+func formatFindProgress(p finder.Progress, now time.Time) string {
+	t := findText{now: now}
+	streams := fmt.Sprintf("%s (%d done)", display.Count(p.Streams, "stream"), p.StreamsDone)
+	return fmt.Sprintf("Searching: %s; %d found", t.describeExtent(p.Messages, streams, p.BackTo), p.Matches)
+}
+
+// clock returns the local time of day, with the date unless that is today's.
+func (t *findText) clock(at time.Time) string {
+	if at = at.In(t.now.Location()); at.Format(time.DateOnly) == t.now.Format(time.DateOnly) {
+		return at.Format(time.TimeOnly)
+	}
+	return at.Format(time.DateTime)
+}
+
+func (t *findText) clockAndAge(at time.Time) string {
+	age, unit, name := max(t.now.Sub(at), 0), time.Second, "s"
+	switch {
+	case age >= 48*time.Hour:
+		unit, name = 24*time.Hour, "d"
+	case age >= 2*time.Hour:
+		unit, name = time.Hour, "h"
+	case age >= 2*time.Minute:
+		unit, name = time.Minute, "m"
+	}
+	return fmt.Sprintf("%s (%d%s ago)", t.clock(at), age/unit, name)
+}
+
+// formatThousands returns n with commas, as in "1,204".
+func formatThousands(n uint64) string {
+	text := strconv.FormatUint(n, 10)
+	for i := len(text) - 3; i > 0; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
+
+// listFirst joins the first few texts, and counts the others.
+func listFirst(texts []string) string {
+	if n := len(texts) - maxListedNames; n > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(texts[:maxListedNames], ", "), n)
+	}
+	return strings.Join(texts, ", ")
+}
+
+func mapStrings(texts []string, f func(string) string) (mapped []string) {
+	for _, text := range texts {
+		mapped = append(mapped, f(text))
+	}
+	return mapped
+}

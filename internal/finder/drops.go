@@ -1,0 +1,119 @@
+package finder
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// maxDropQueries limits the ids for which the drops are looked up after a search, because each query goes to all servers.
+const maxDropQueries = 20
+
+// findDrops asks for the drops that the query selects. Records have no headers but the two ids. [I-23]
+func (s *Search) findDrops(ctx context.Context) {
+	q := s.query
+	ask := drops.Query{ID: q.ID, TraceID: q.TraceID, Subject: q.Subject, Since: q.Since, Until: q.Until, Limit: q.Limit}
+	if q.Seq != 0 {
+		ask.Stream, ask.Seq = q.Stream, q.Seq
+	}
+	if q.Header == nil {
+		s.askForDrops(ctx, ask)
+	}
+}
+
+// findDropsOfMessages asks for the drops with the ids of the found messages, unless findDrops has done so.
+func (s *Search) findDropsOfMessages(ctx context.Context) {
+	var ids []string
+	for _, m := range s.result.Messages {
+		if m.ID != "" && m.ID != s.query.ID && !m.Truncated && len(ids) <= maxDropQueries && !slices.Contains(ids, m.ID) {
+			ids = append(ids, m.ID)
+		}
+	}
+	if len(ids) > maxDropQueries {
+		ids = ids[:maxDropQueries]
+		s.addUnknown(Unknown{What: UnknownDrops, Err: fmt.Errorf("they were looked up only for the ids of the newest %d messages", maxDropQueries)})
+	}
+	forEach(ids, maxLongSteps, func(id string) {
+		s.askForDrops(ctx, drops.Query{ID: id, Since: s.query.Since, Until: s.query.Until, Limit: s.query.Limit})
+	})
+	s.result.Drops = slices.DeleteFunc(s.result.Drops, s.isAboutOtherStream)
+}
+
+// isAboutOtherStream reports whether a drop concerns a stream that the query excludes, or another stream of the same name. A
+// message that has reached no stream is never excluded.
+func (s *Search) isAboutOtherStream(d drops.Entry) bool {
+	if d.Stream == "" || s.query.Stream == "" {
+		return false
+	}
+	facts := s.streams[d.Stream]
+	if facts == nil {
+		return d.Stream != s.query.Stream
+	}
+	return s.query.Seq != 0 && !facts.isMeantBy(&d)
+}
+
+func (s *Search) askForDrops(ctx context.Context, q drops.Query) {
+	answer, err := s.api.FindDrops(ctx, q)
+	if err != nil {
+		s.addUnknown(Unknown{What: UnknownDrops, Err: err})
+		return
+	}
+	for _, gap := range answer.Missing {
+		s.addUnknown(Unknown{What: UnknownDrops, Err: fmt.Errorf("server %s: %s", gap.Server, gap.Why)})
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := &s.result
+	earlier := r.Drops
+	for _, d := range answer.Drops {
+		if !slices.ContainsFunc(earlier, func(e drops.Entry) bool { return isSameDrop(&d, &e) }) {
+			r.Drops = append(r.Drops, d)
+		}
+	}
+	r.DropsSearched, r.MoreDrops, r.DropsRestricted = answer.Searched, r.MoreDrops || answer.More, r.DropsRestricted || answer.Restricted
+	r.hasSearchedDrops = true
+}
+
+func isSameDrop(a, b *drops.Entry) bool {
+	return a.Time.Equal(b.Time) && a.Server == b.Server && a.Reason == b.Reason && a.ID == b.ID && a.Seq == b.Seq && a.Consumer == b.Consumer
+}
+
+// findRemovedByDrops adds the removed messages whose sequence a drop has recorded, and tells the others their subject and id.
+func (s *Search) findRemovedByDrops(ctx context.Context) {
+	known := make(map[position]drops.Entry)
+	for _, d := range s.result.Drops {
+		at, facts := position{d.Stream, d.Seq}, s.streams[d.Stream]
+		// A duplicate shares only its id with the original.
+		isOriginal := !isDuplicate(&d) || (s.query.ID != "" && known[at].Seq == 0)
+		if d.Seq != 0 && facts.isMeantBy(&d) && isOriginal {
+			known[at] = d
+		}
+	}
+	var missing []position
+	for at := range known {
+		if s.found[at] == nil && s.query.Seq == 0 {
+			missing = append(missing, at)
+		}
+	}
+	forEach(missing, maxLongSteps, func(at position) {
+		isRemoved := func(m *Message) bool { return m.State == api.MessageRemoved }
+		if _, err := s.runSteps(ctx, at.stream, api.FindRequest{Seq: at.seq}, isRemoved); err != nil {
+			s.addUnknown(Unknown{What: UnknownStream, Stream: at.stream, Err: err})
+		}
+	})
+	for at, d := range known {
+		if m := s.found[at]; m != nil && m.State == api.MessageRemoved && !m.Redacted {
+			if m.ID == "" {
+				m.ID = d.ID
+			}
+			if m.Subject == "" && !isDuplicate(&d) {
+				m.Subject = d.Subject
+			}
+		}
+	}
+}
+
+func isDuplicate(d *drops.Entry) bool { return d.Reason == drops.Duplicate.String() }

@@ -1,0 +1,155 @@
+package finder
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// Result is what a search has found. Its JSON is the output of midge find --json. [I-21]
+type Result struct {
+	// Messages has the newest first, each followed by its copies. Drops has the newest first.
+	Messages []*Message    `json:"messages"`
+	Drops    []drops.Entry `json:"drops"`
+	// More and MoreDrops are set if the limit has ended the search.
+	More      bool `json:"more,omitempty"`
+	MoreDrops bool `json:"more_drops,omitempty"`
+
+	// Searched and DropsSearched say how far back the search has looked.
+	Searched      []Coverage       `json:"searched"`
+	DropsSearched []drops.Coverage `json:"drops_searched,omitempty"`
+	// DropsRestricted is set if the user's permissions may hide drops.
+	DropsRestricted bool `json:"drops_restricted,omitempty"`
+	// Unknown lists what could not be searched. [I-1]
+	Unknown []Unknown `json:"unknown,omitempty"`
+
+	hasSearchedDrops bool
+}
+
+// Message is a message that is or was in a stream.
+type Message struct {
+	api.FoundMessage
+	// Redacted is set if the subject, the id and the consumers' filters are left out, because the user may not read the message.
+	Redacted bool `json:"redacted,omitempty"`
+
+	facts *streamFacts
+}
+
+// MarshalJSON implements json.Marshaler. A message that is known to have no id has an empty one.
+func (m *Message) MarshalJSON() ([]byte, error) {
+	type plain Message
+	out := struct {
+		*plain
+		ID *string `json:"id,omitempty"`
+	}{plain: (*plain)(m)}
+	if m.ID != "" || (m.State == api.MessageStored && m.Subject != "") {
+		out.ID = &m.ID
+	}
+	return json.Marshal(out)
+}
+
+// knownTime returns when the message was stored or, failing that, removed. It is zero if neither is known.
+func (m *Message) knownTime() time.Time {
+	if m.Time.IsZero() && m.Removal != nil {
+		return m.RemovedAt
+	}
+	return m.Time
+}
+
+// Coverage says how much of a stream was searched.
+type Coverage struct {
+	Stream   string    `json:"stream"`
+	Messages uint64    `json:"messages"`         // how many were read
+	BackTo   time.Time `json:"back_to,omitzero"` // the time of the oldest of them
+	Complete bool      `json:"complete"`         // no older message can match
+	Damaged  uint64    `json:"damaged,omitempty"`
+}
+
+// The values of Unknown.What.
+const (
+	UnknownStreams   = "streams"   // which streams the account has
+	UnknownStream    = "stream"    // the messages of a stream
+	UnknownCopies    = "copies"    // the copies in a stream
+	UnknownConsumers = "consumers" // some consumers of a stream
+	UnknownDrops     = "drops"
+)
+
+// Unknown is something that could not be searched.
+type Unknown struct {
+	What   string `json:"what"`
+	Stream string `json:"stream,omitempty"`
+	Reason string `json:"reason"` // the text of Err
+	Err    error  `json:"-"`
+}
+
+// finish sorts the lists.
+func (r *Result) finish() {
+	slices.SortStableFunc(r.Drops, func(a, b drops.Entry) int { return b.Time.Compare(a.Time) })
+	slices.SortFunc(r.Searched, func(a, b Coverage) int { return cmp.Compare(a.Stream, b.Stream) })
+	slices.SortStableFunc(r.Unknown, func(a, b Unknown) int { return cmp.Or(cmp.Compare(b.What, a.What), cmp.Compare(a.Stream, b.Stream)) })
+}
+
+// IsEmpty reports whether nothing was found.
+func (r *Result) IsEmpty() bool { return len(r.Messages) == 0 && len(r.Drops) == 0 }
+
+// Failure returns why the question could not be asked, or nil if it could. It could not if nothing was found, and none of the
+// streams that had to be searched was. Without any streams, the drops decide. [I-2]
+func (r *Result) Failure() *Unknown {
+	if !r.IsEmpty() || len(r.Searched) > 0 || len(r.Unknown) == 0 {
+		return nil
+	}
+	if u := &r.Unknown[0]; u.What != UnknownDrops || !r.hasSearchedDrops {
+		return u
+	}
+	return nil
+}
+
+// HasLoss reports whether a message was dropped, given up, or removed before a consumer had handled it. [I-23]
+func (r *Result) HasLoss() bool {
+	return slices.ContainsFunc(r.Messages, (*Message).IsLost) || slices.ContainsFunc(r.Drops, func(d drops.Entry) bool { return r.IsLoss(&d) })
+}
+
+// IsLost reports whether a consumer has given up the message, or can no longer get it.
+func (m *Message) IsLost() bool {
+	return m.Damaged || slices.ContainsFunc(m.Consumers, func(c api.ConsumerMessageState) bool {
+		return c.Missed || c.State == api.StateTerminated || c.State == api.StateMaxDeliveries
+	})
+}
+
+// IsLoss reports whether one of r.Drops means that its message is missing somewhere. A duplicate does not, and neither does a
+// failure that another publish or delivery of the same message has made up for.
+func (r *Result) IsLoss(d *drops.Entry) bool {
+	m := r.MessageOf(d)
+	switch {
+	case isDuplicate(d):
+		return false
+	case m == nil:
+		return true
+	case d.Consumer != "":
+		i := slices.IndexFunc(m.Consumers, func(c api.ConsumerMessageState) bool { return c.Name == d.Consumer })
+		return i < 0 || m.Consumers[i].State != api.StateAcknowledged
+	}
+	// A subscriber that has missed the message does not get it from the stream.
+	isForSubscriber := d.To != nil && d.To.Kind == "Client"
+	return isForSubscriber && drops.IsLoss(d.Reason)
+}
+
+// MessageOf returns the found message that one of r.Drops is about, or is another publish of. It returns nil if there is none.
+func (r *Result) MessageOf(d *drops.Entry) *Message {
+	i := slices.IndexFunc(r.Messages, func(m *Message) bool {
+		if d.Seq != 0 {
+			return m.Stream == d.Stream && m.Seq == d.Seq && m.facts.isMeantBy(d)
+		}
+		// The same id on another subject, or in another stream, is another message.
+		isSameWay := m.Stream == d.Stream || (d.Stream == "" && (m.Subject == d.Subject || m.Subject == ""))
+		return d.ID != "" && (m.ID == d.ID || drops.ShortID(m.ID) == d.ID) && isSameWay
+	})
+	if i < 0 {
+		return nil
+	}
+	return r.Messages[i]
+}
