@@ -120,6 +120,8 @@ var graph = []layer{
 	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/...", "jetstream/...")},
 
 	{packages: []string{"internal/history"}, mayImport: append([]string{"core", "trace", "internal/pubsub/..."}, storagePackages...)},
+	{packages: []string{"internal/finder"}, mayImport: []string{"internal/base/group", "internal/pubsub/drops", "jetstream/api"}},
+
 	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api", "jetstream/vfs"}},
 
 	{packages: []string{"internal/auth"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/access", nkeys, xcrypto)},
@@ -158,7 +160,7 @@ var graph = []layer{
 	{
 		packages: []string{"cmd/..."},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
-			"internal/sandbox", "internal/testbroker/...",
+			"internal/finder", "internal/sandbox", "internal/testbroker/...",
 			"cmd/midge/internal/...", "server/...", "conf", "trace/...", "jetstream", "jetstream/natsstore", "internal/process", "internal/pubsub/subject",
 			"internal/pubsub/drops", "internal/pubsub/watch", "internal/monitor/...", "internal/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, jwt, xsys, slimotlp,
 		}),
