@@ -53,6 +53,12 @@ func TestExplainUserWithJWT(t *testing.T) {
 	trace("--explain-creds", alice).AwaitOutput(t, "as a user of its system account")
 	trace("--explain", file).AwaitOutput(t, "defined by JWTs", "--explain-creds FILE")
 
+	// The traces have ended, and the server remembers the permissions of their user.
+	harness.WaitUntil(t, "the user has left", func() bool {
+		c := harness.StartCommand(t, "explain", "secret.a", "-s", srv.URL(), "--creds", admin, "--as", aliceKey)
+		return c.Wait(t) == 1 && strings.Contains(c.Stdout(), denied) && strings.Contains(c.Stdout(), "from its last connection")
+	})
+
 	harness.Connect(t, srv, nats.UserCredentials(alice))
 	explain := func(at harness.Server, args ...string) *harness.Command {
 		return harness.StartCommand(t, append([]string{"explain", "secret.a", "-s", at.URL(), "--creds", admin, "--timeout", "1m"}, args...)...)

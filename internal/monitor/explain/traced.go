@@ -76,8 +76,10 @@ func (t *traceOutcome) addServer(n *link.Node) {
 	}
 	for i := range n.Message.Events {
 		switch e := &n.Message.Events[i]; e.Type {
-		case trace.ServiceImportType, trace.StreamExportType: // without allow_trace, the trace ends there
-			t.isPartial = true
+		case trace.ServiceImportType, trace.StreamExportType:
+			// Without allow_trace, the trace ends at the import. Only a delivery in the other account shows that it goes on.
+			rest := n.Message.Events[i+1:]
+			t.isPartial = t.isPartial || len(rest) == 0 || rest[0].Type != trace.EgressType || rest[0].Kind != trace.Client || rest[0].Account != e.Account
 		case trace.JetStreamType:
 			t.addStream(e)
 		case trace.EgressType:

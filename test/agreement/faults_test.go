@@ -1,0 +1,92 @@
+package agreement
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/midge-nats/midge/internal/dev/simnet"
+	"github.com/midge-nats/midge/internal/monitor/explain"
+)
+
+// startCluster starts servers C1, C2 and so on, whose users have no permissions. They have JetStream unless domain is
+// empty. more is added to their configuration.
+func startCluster(t *testing.T, size int, domain, more string) *system {
+	s := &system{world: &world{Rand: rand.New(rand.NewPCG(0, 0))}, t: t, net: simnet.New()}
+	accounts := `accounts { SYS { users: [ { user: SYS, password: x } ] }, A { JETSTREAM
+		users: [ { user: A, password: x } ] } }` + "\n" + more + "\n"
+	for i := range size {
+		n := s.add(fmt.Sprint("C", i+1), accounts)
+		n.cluster, n.isRouted, n.domain = "C", true, domain
+	}
+	for _, n := range s.nodes {
+		s.startHost(n)
+	}
+	settle()
+	return s
+}
+
+func (s *system) explain(h *host, subject string) *explain.Answer {
+	var response struct{ Data *explain.Answer }
+	s.request(h, "SYS", "$SYS.REQ.SERVER."+h.srv.ID()+".EXPLAIN", fmt.Sprintf(`{"account":"A","subject":%q}`, subject), &response)
+	return response.Data
+}
+
+// A server that does not answer makes the verdict unknown, but only for a message that depends on it.
+func TestSilentServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startCluster(t, 3, "", "")
+		s.hosts[1].clients["A"].send("SUB second 2")
+		s.hosts[2].clients["A"].send("SUB third 2")
+		settle()
+		defer s.net.Stall(s.hosts[2].ip, s.hosts[0].ip)()
+		if a := s.explain(s.hosts[0], "third"); a.Verdict != explain.Unknown || !strings.Contains(a.Because.Text, `server "C3"`) {
+			t.Errorf("behind the stalled route: %+v", a)
+		}
+		if a := s.explain(s.hosts[0], "second"); a.Verdict != explain.Delivered || a.Receivers[0].Server != "C2" {
+			t.Errorf("beside the stalled route: %+v", a)
+		}
+	})
+}
+
+// Answers fit a small max_payload, and count the receivers that they leave out.
+func TestManyReceivers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const subscribers, maxPayload = 300, 2048
+		s := startCluster(t, 2, "", fmt.Sprint("max_payload: ", maxPayload))
+		for i := range subscribers {
+			connect(t, s.hosts[i%2].srv, "A", fmt.Sprint("sub", i)).send("SUB news 1")
+		}
+		settle()
+		a := s.explain(s.hosts[0], "news")
+		if a.Verdict != explain.Delivered || len(a.Receivers) == 0 || len(a.Receivers) > 20 || len(a.Receivers)+a.MoreReceivers != subscribers {
+			t.Errorf("got %+v", a)
+		}
+	})
+}
+
+// A replicated stream is found from every server, and reported once it has lost its leader.
+func TestReplicatedStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startCluster(t, 3, "hub", "")
+		settle()
+		var created struct{ Error any }
+		s.request(s.hosts[0], "A", "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["orders"],"storage":"memory","num_replicas":3}`, &created)
+		settle()
+		for _, h := range s.hosts {
+			if a := s.explain(h, "orders"); a.Verdict != explain.Delivered || len(a.Receivers) != 1 || a.Receivers[0].Stream != "S" {
+				t.Errorf("on %s, after %+v: %+v", h.name, created, a)
+			}
+		}
+		s.hosts[1].srv.Shutdown()
+		s.hosts[2].srv.Shutdown()
+		for range 6 {
+			settle()
+		}
+		if a := s.explain(s.hosts[0], "orders"); a.Rule != explain.ByLeader {
+			t.Errorf("without a majority: %+v", a)
+		}
+	})
+}
