@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -93,6 +94,8 @@ func (f *findFlags) parseQuery(flags *pflag.FlagSet, now time.Time) (err error) 
 	for _, name := range []string{"id", "header", "trace-id", "stream", "subject", "since", "until"} {
 		if flag := flags.Lookup(name); flag.Changed && flag.Value.String() == "" {
 			return fmt.Errorf("--%s is empty", name)
+		} else if !utf8.ValidString(flag.Value.String()) { // JSON would change it
+			return remedy.With(fmt.Errorf("--%s is not UTF-8", name), "select the message in another way, such as --stream with --seq")
 		}
 	}
 	if f.header != "" {
@@ -147,7 +150,7 @@ func parseTimeFlag(name, text string, now time.Time) (time.Time, error) {
 		return time.Time{}, nil
 	}
 	duration, unit := text, time.Duration(1)
-	if days, ok := strings.CutSuffix(text, "d"); ok {
+	if days, ok := strings.CutSuffix(text, "d"); ok && strings.Trim(days, "0123456789.") == "" {
 		duration, unit = days+"h", 24
 	}
 	if d, err := time.ParseDuration(duration); err == nil && d >= 0 && d*unit/unit == d {
@@ -180,8 +183,8 @@ func (p *program) find(f *findFlags) error {
 	ctx, restoreSignals := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer restoreSignals()
 	result := p.runWithProgress(ctx, finder.New(findAPI{client}, f.query))
-	if u := result.Failure(); u != nil {
-		return explainFindFailure(u)
+	if result.HasFailed() {
+		return explainFindFailure(result.Unknown)
 	}
 	if f.json {
 		out := json.NewEncoder(p.stdout)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -72,8 +73,8 @@ func (a findAPI) FindDrops(ctx context.Context, q drops.Query) (*drops.Answer, e
 }
 
 // explainFindFailure returns the error for a search that could search nothing.
-func explainFindFailure(u *finder.Unknown) error {
-	err := errors.New(describeUnknown(u))
+func explainFindFailure(unknown []finder.Unknown) error {
+	u, err := unknown[0], errors.New(strings.Join(describeUnknown(unknown), "\n  "))
 	switch {
 	case errors.Is(u.Err, finder.ErrNoPermit):
 		return remedy.With(err, "allow the user to publish to %s, or search with --stream and --seq", display.Text(api.Prefix+"STREAM.MSG.GET."+u.Stream))

@@ -35,9 +35,13 @@ func formatFindResult(r *finder.Result, q *finder.Query, now time.Time) string {
 	duplicates := make(map[*finder.Message][]string)
 	var others []*drops.Entry
 	for i := range slices.Backward(r.Drops) {
-		if d := &r.Drops[i]; d.Reason == drops.Duplicate.String() && r.MessageOf(d) != nil {
-			duplicates[r.MessageOf(d)] = append(duplicates[r.MessageOf(d)], t.clock(d.Time))
-		} else {
+		d := &r.Drops[i]
+		switch m := r.MessageOf(d); {
+		case m != nil && d.Reason == drops.Duplicate.String():
+			duplicates[m] = append(duplicates[m], t.clock(d.Time))
+		case m != nil && m.IsLostTo(d.Consumer) && (m.Removal != nil || d.Reason == drops.MaxDeliveries.String()):
+			// The consumer's line says the same.
+		default:
 			others = append(others, d)
 		}
 	}
@@ -255,23 +259,11 @@ func (t *findText) describeExtent(messages uint64, streams string, oldest time.T
 	return text
 }
 
-// writeUnknown says what could not be searched or shown, and why. Streams with the same reason share a line. [I-1]
+// writeUnknown says what could not be searched or shown, and why. [I-1]
 func (t *findText) writeUnknown() {
 	r := t.result
-	for rest := r.Unknown; len(rest) > 0; {
-		u := rest[0]
-		isSame := func(o finder.Unknown) bool { return o.What == u.What && o.Reason == u.Reason }
-		var others []string
-		for _, o := range rest[1:] {
-			if isSame(o) {
-				others = append(others, display.Text(o.Stream))
-			}
-		}
-		if t.WriteString("Unknown: " + describeUnknown(&u)); len(others) > 0 {
-			t.WriteString("; the same for " + strings.Join(others, ", "))
-		}
-		t.WriteString("\n")
-		rest = slices.DeleteFunc(slices.Clone(rest), isSame)
+	for _, line := range describeUnknown(r.Unknown) {
+		t.WriteString("Unknown: " + line + "\n")
 	}
 	if slices.ContainsFunc(r.Messages, func(m *finder.Message) bool { return m.Redacted }) {
 		t.WriteString("Subjects, ids and filters are left out where the user may not get the messages (STREAM.MSG.GET).\n")
@@ -281,12 +273,26 @@ func (t *findText) writeUnknown() {
 	}
 }
 
-func describeUnknown(u *finder.Unknown) string {
-	what := map[string]string{
-		finder.UnknownStreams: "list the streams", finder.UnknownStream: "search stream ", finder.UnknownCopies: "look for copies in stream ",
-		finder.UnknownConsumers: "list all consumers of stream ", finder.UnknownDrops: "search all drops",
-	}[u.What]
-	return "cannot " + what + display.Text(u.Stream) + ": " + display.Text(u.Reason)
+var unknownTexts = map[string]string{
+	finder.UnknownStreams: "list the streams", finder.UnknownStream: "search stream ", finder.UnknownCopies: "look for copies in stream ",
+	finder.UnknownConsumers: "list all consumers of stream ", finder.UnknownDrops: "search all drops",
+}
+
+// describeUnknown returns a line for each reason.
+func describeUnknown(list []finder.Unknown) (lines []string) {
+	var reasons []finder.Unknown
+	streams := make(map[finder.Unknown][]string)
+	for _, u := range list {
+		key := finder.Unknown{What: u.What, Reason: u.Reason}
+		if streams[key] == nil {
+			reasons = append(reasons, key)
+		}
+		streams[key] = append(streams[key], display.Text(u.Stream))
+	}
+	for _, u := range reasons {
+		lines = append(lines, "cannot "+unknownTexts[u.What]+strings.Join(streams[u], ", ")+": "+display.Text(u.Reason))
+	}
+	return lines
 }
 
 func formatFindProgress(p finder.Progress, now time.Time) string {

@@ -86,7 +86,7 @@ type Unknown struct {
 	Err    error  `json:"-"`
 }
 
-// finish sorts the lists.
+// finish sorts the lists. Unknown streams come before unknown drops.
 func (r *Result) finish() {
 	slices.SortStableFunc(r.Drops, func(a, b drops.Entry) int { return b.Time.Compare(a.Time) })
 	slices.SortFunc(r.Searched, func(a, b Coverage) int { return cmp.Compare(a.Stream, b.Stream) })
@@ -96,16 +96,13 @@ func (r *Result) finish() {
 // IsEmpty reports whether nothing was found.
 func (r *Result) IsEmpty() bool { return len(r.Messages) == 0 && len(r.Drops) == 0 }
 
-// Failure returns why the question could not be asked, or nil if it could. It could not if nothing was found, and none of the
-// streams that had to be searched was. Without any streams, the drops decide. [I-2]
-func (r *Result) Failure() *Unknown {
+// HasFailed reports whether the question could not be asked: nothing was found, and none of the streams that had to be searched
+// was. Without any streams, the drops decide. The first of r.Unknown is then the main reason. [I-2]
+func (r *Result) HasFailed() bool {
 	if !r.IsEmpty() || len(r.Searched) > 0 || len(r.Unknown) == 0 {
-		return nil
+		return false
 	}
-	if u := &r.Unknown[0]; u.What != UnknownDrops || !r.hasSearchedDrops {
-		return u
-	}
-	return nil
+	return r.Unknown[0].What != UnknownDrops || !r.hasSearchedDrops
 }
 
 // HasLoss reports whether a message was dropped, given up, or removed before a consumer had handled it. [I-23]
@@ -115,9 +112,16 @@ func (r *Result) HasLoss() bool {
 
 // IsLost reports whether a consumer has given up the message, or can no longer get it.
 func (m *Message) IsLost() bool {
-	return m.Damaged || slices.ContainsFunc(m.Consumers, func(c api.ConsumerMessageState) bool {
-		return c.Missed || c.State == api.StateTerminated || c.State == api.StateMaxDeliveries
-	})
+	return m.Damaged || slices.ContainsFunc(m.Consumers, hasLost)
+}
+
+// IsLostTo is like IsLost, for one consumer.
+func (m *Message) IsLostTo(consumer string) bool {
+	return slices.ContainsFunc(m.Consumers, func(c api.ConsumerMessageState) bool { return c.Name == consumer && hasLost(c) })
+}
+
+func hasLost(c api.ConsumerMessageState) bool {
+	return c.Missed || c.State == api.StateTerminated || c.State == api.StateMaxDeliveries
 }
 
 // IsLoss reports whether one of r.Drops means that its message is missing somewhere. A duplicate does not, and neither does a
@@ -127,7 +131,7 @@ func (r *Result) IsLoss(d *drops.Entry) bool {
 	switch {
 	case isDuplicate(d):
 		return false
-	case m == nil:
+	case m == nil, d.Reason == drops.StreamNoInterest.String() && m.State == api.MessageRemoved: // the latter has a sequence, but was never stored
 		return true
 	case d.Consumer != "":
 		i := slices.IndexFunc(m.Consumers, func(c api.ConsumerMessageState) bool { return c.Name == d.Consumer })

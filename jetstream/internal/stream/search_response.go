@@ -67,6 +67,8 @@ func applyRemoval(state *api.ConsumerMessageState, c *consumer.Consumer, m *matc
 		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateBeforeStart, Detail: "the consumer was created after the removal"}
 	case state.Missed && state.State == api.StateTerminated:
 		state.State, state.Time = api.StateUnacknowledged, nil // not the client's decision
+	case state.State == api.StateSettled && i < 0 && !m.UnhandledIncomplete && c.CouldOnlyFilterOut(m.Seq):
+		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateFiltered, Filters: c.Filters()}
 	case state.Missed && state.State == api.StateWaiting && i < 0 && !m.UnhandledIncomplete:
 		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateSettled, Detail: "the consumer did not need it when it was removed"}
 	case state.Missed, i < 0, state.State == api.StateTerminated, state.State == api.StateMaxDeliveries:

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/internal/finder"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+var findTestNow = time.Date(2026, 5, 1, 14, 40, 30, 0, time.UTC)
+
+func TestParseTimeFlag(t *testing.T) {
+	for text, want := range map[string]string{
+		"90m": "2026-05-01 13:10:30", "1.5d": "2026-04-30 02:40:30", "14:00": "2026-05-01 14:00:00", "15:00:01": "2026-04-30 15:00:01",
+		"2026-04-01": "2026-04-01 00:00:00", "2026-04-01 09:30": "2026-04-01 09:30:00", "2026-04-01T09:30:00+02:00": "2026-04-01 07:30:00",
+		"-1h": "", "d": "", "5": "", "2000000d": "", "1h2d": "", "25:00": "",
+	} {
+		got, err := parseTimeFlag("since", text, findTestNow)
+		if (err != nil) != (want == "") || (err == nil && got.UTC().Format(time.DateTime) != want) {
+			t.Errorf("%q is %v, %v; want %q", text, got, err, want)
+		}
+	}
+}
+
+// The text is that of the specification's example. [I-20]
+func TestFindText(t *testing.T) {
+	stored := time.Date(2026, 5, 1, 14, 2, 11, 0, time.UTC)
+	m := &finder.Message{FoundMessage: api.FoundMessage{
+		Stream: "ORDERS", Seq: 17, Subject: "orders.new", ID: "o-4711", Time: stored, State: api.MessageStored,
+		Consumers: []api.ConsumerMessageState{
+			{Name: "billing", State: api.StateMaxDeliveries, Time: new(stored.Add(449 * time.Second)), Deliveries: 5, Holder: &api.ClientIdentity{Name: "mailer"}},
+			{Name: "packing", State: api.StateAcknowledged},
+			{Name: "archive", State: api.StateWaiting, Ahead: 1204},
+			{Name: "returns", State: api.StateFiltered, Filters: []string{"orders.returned"}},
+		},
+	}}
+	r := &finder.Result{
+		Messages: []*finder.Message{m},
+		Drops:    []drops.Entry{{Reason: "duplicate", Record: drops.Record{Time: stored.Add(2 * time.Second), ID: "o-4711", Stream: "ORDERS"}}},
+		Searched: []finder.Coverage{{Stream: "ORDERS", Messages: 1_500_000, BackTo: stored.AddDate(0, 0, -3)}},
+		Unknown:  []finder.Unknown{{What: finder.UnknownStream, Stream: "A", Reason: "offline"}, {What: finder.UnknownStream, Stream: "B", Reason: "offline"}},
+	}
+	const want = `ORDERS 17  orders.new  stored 14:02:11 (38m ago); sent again at 14:02:13, a duplicate
+  billing   given up at 14:09:40, after 5 deliveries to mailer
+  packing   acknowledged
+  archive   waiting, behind 1,204 others
+  returns   does not match its filter orders.returned
+
+Searched 1,500,000 messages in 1 stream, back to 2026-04-28 14:02:11 (3d ago).
+Unknown: cannot search stream A, B: offline
+`
+	if got := formatFindResult(r, &finder.Query{ID: "o-4711"}, findTestNow); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+	progress := formatFindProgress(finder.Progress{Streams: 3, StreamsDone: 1, Messages: 2000, Matches: 1, BackTo: stored}, findTestNow)
+	if progress != "Searching: 2,000 messages in 3 streams (1 done), back to 14:02:11 (38m ago); 1 found" {
+		t.Error(progress)
+	}
+}
