@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// metric names something that is measured. Lower is better, except for rate.
+// metric names something that is measured. Lower is better, except for the rates.
 type metric string
 
 // Figures of processor time and memory are sums over all servers of a topology.
@@ -33,6 +33,9 @@ const (
 	syncTime        metric = "sync-µs"      // mean time of the disk's cheapest sync
 	catchUpTime     metric = "catch-up-ms"  // until a replica that returns is current
 	idleCoreShare   metric = "core-%"       // processor time while idle
+
+	publishRate      metric = "publish-rate" // acknowledged messages per second during a disturbance
+	usualPublishRate metric = "usual-rate"   // the same before it
 )
 
 // metricValues are the outcome of one round on one binary.
@@ -69,7 +72,7 @@ func (r metricsByBinary) ratioToBaseline(binary, baseline string, f metric) floa
 	switch {
 	case own <= 0 || other <= 0 || f == kernelShare:
 		return 0
-	case f == rate:
+	case f == rate, f == publishRate, f == usualPublishRate:
 		return own / other
 	}
 	return other / own

@@ -106,6 +106,8 @@ var workloads = append([]workload{
 		100_000, oneJetStreamServer(syncPeriodically), withJetStream(measureRestartWithPending)},
 	{"purge-large", "purge half of a stream by filter: the latency of a publisher meanwhile",
 		2_000_000, oneJetStreamServer(syncPeriodically), withJetStream(measureLargePurge)},
+	{"js-find", "search a stream for an id that it lacks; the publish rate without and beside a search",
+		2_000_000, oneJetStreamServer(syncPeriodically), withJetStream(measureFind)},
 	{"kv-overwrite", "overwrite random keys of a bucket with a million keys", 1_000_000, oneJetStreamServer(syncPeriodically), withGrownBucket(measureKeyOverwrites)},
 	{"object-mb", "put and get objects of 8 MB; the count is megabytes", 800, oneJetStreamServer(syncPeriodically), withJetStream(measureObjectPutGet)},
 	{"object-mb-r3", "as object-mb with three replicas", 64, jetStreamCluster(syncPeriodically), withJetStream(measureObjectPutGet)},
