@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -111,4 +112,4 @@ var workloads = append([]workload{
 	{"kv-overwrite", "overwrite random keys of a bucket with a million keys", 1_000_000, oneJetStreamServer(syncPeriodically), withGrownBucket(measureKeyOverwrites)},
 	{"object-mb", "put and get objects of 8 MB; the count is megabytes", 800, oneJetStreamServer(syncPeriodically), withJetStream(measureObjectPutGet)},
 	{"object-mb-r3", "as object-mb with three replicas", 64, jetStreamCluster(syncPeriodically), withJetStream(measureObjectPutGet)},
-}, mqttWorkloads...)
+}, slices.Concat(dropWorkloads, mqttWorkloads)...)

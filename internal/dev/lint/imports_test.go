@@ -119,7 +119,7 @@ var graph = []layer{
 	},
 	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/...", "jetstream/...")},
 
-	{packages: []string{"internal/history"}, mayImport: append([]string{"core", "trace", "internal/pubsub/..."}, storagePackages...)},
+	{packages: []string{"internal/history"}, mayImport: join(storagePackages, "core", "trace", "internal/base/group", "internal/pubsub/...")},
 	{packages: []string{"internal/finder"}, mayImport: []string{"internal/base/group", "internal/pubsub/drops", "jetstream/api"}},
 
 	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api", "jetstream/vfs"}},
