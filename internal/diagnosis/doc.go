@@ -1,0 +1,8 @@
+// Package diagnosis decides why a consumer is stuck, and puts that into words. [I-10]
+//
+// It is a pure function from Facts to a result. A stream's leader fills in all facts. The command fills in those that consumer
+// info and stream info have, if the server is not a midge that can explain. So both give the same verdict in the same words,
+// as do /metrics and the live page. [I-1] [I-13]
+//
+// causes.go has the conditions with their thresholds, and text.go the sentences. docs/reference/consumer-causes.md lists both.
+package diagnosis

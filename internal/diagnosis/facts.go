@@ -1,0 +1,145 @@
+package diagnosis
+
+import (
+	"math"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// Facts is what is known about one consumer. A zero time means that the event has not been seen.
+type Facts struct {
+	Stream, Consumer string
+	Config           *api.ConsumerConfig
+	Now              time.Time
+	// ResumedAt is when the leader took over the consumer after a restart or an election. It is zero if the leader has created it.
+	ResumedAt time.Time
+
+	StreamMessages, StreamLastSeq uint64
+	StartSeq                      uint64 // the first sequence that the consumer may deliver
+	HasDelivered                  bool   // it has delivered a message that its present filter matches
+	MatchesNothing                bool   // the filter matches no stored message; only looked up unless HasDelivered
+	NearestSubjects               []string
+
+	Waiting       uint64 // messages before their first delivery
+	Unacked       int
+	Due           int // those of Unacked that wait for a redelivery
+	MaxAckPending int // 0 if there is no limit
+	GivenUp       int // messages that have reached max_deliver, as far as they are remembered
+
+	IsPaused     bool
+	IsBound      bool // a push consumer's deliver subject has a subscriber
+	Pulls        int  // waiting pull requests
+	ArePullsHeld bool // the priority policy serves none of them
+	IsWorkedOn   bool // a client that may still be there has a message, whose ack wait has not ended
+
+	LastPull, LastDelivery, LastAck time.Time
+	LastAnswer                      time.Time // of any kind: ack, NAK, in progress or term
+	LastFirstDelivery               time.Time
+	LastNak, LastTimeout            time.Time
+
+	Repeated       int    // unacknowledged messages that have failed at least MinFailures times
+	MostDeliveries uint64 // of one of those; 0 if unknown
+
+	AckDrop, DeliveryDrop *Drop
+	LastUnreachablePull   time.Time // when a pull request arrived whose reply subject had no subscriber
+	Refusal               Refusal
+	Lateness              Lateness
+	FlowRequested         time.Time     // when the flow control request was sent that holds up deliveries
+	LastFlowResponseTime  time.Duration // how long the previous response took
+	Progress              []Sample      // oldest first; the last one is of this moment
+	LastArrival           time.Time     // of a message that matches the filter
+
+	// Unchecked lists the causes for which the facts are missing, and UncheckedReason says why.
+	Unchecked       []api.Cause
+	UncheckedReason string
+}
+
+// Drop is the latest report that a delivery, an acknowledgement or a pull request was dropped.
+type Drop struct {
+	At      time.Time
+	Seq     uint64
+	Subject string // for an acknowledgement or a pull request, what the client needs to publish to
+	Reason  string // as in the drop ledger
+	// IsOutstanding is set if the client has not answered for that message since, and it still waits or was given up.
+	IsOutstanding bool
+
+	IsAtLink  bool // a connection between servers has refused it
+	IsForeign bool // the client is in another account
+	Client    *api.ClientIdentity
+	Server    string
+	Rule      string
+}
+
+// Refusal describes the last pull request that was refused.
+type Refusal struct {
+	At       time.Time
+	Status   string // as the client got it; empty if Denial or MessageBytes is set
+	Denial   *Drop  // permissions have refused it
+	Accepted time.Time
+	// IsRecurring is set if refused and accepted requests alternate, as they do if only one of several clients is at fault.
+	IsRecurring            bool
+	MessageBytes, MaxBytes int // the next message was too large for it
+}
+
+// Lateness describes the acknowledgements that have arrived after their ack wait.
+type Lateness struct {
+	Count         int
+	At            time.Time     // of the last one
+	Took, AckWait time.Duration // of the last one
+	LastTimely    time.Time     // when a message was last acknowledged in time
+}
+
+// Sample counts the messages that have arrived for a consumer, and those that it has finished, since some earlier time.
+type Sample struct {
+	At                time.Time
+	Arrived, Finished int64
+}
+
+func (s Sample) lag() int64 { return s.Arrived - s.Finished }
+
+// since returns the age of an event, which is endless if it has not been seen.
+func (f *Facts) since(t time.Time) time.Duration {
+	if t.IsZero() {
+		return math.MaxInt64
+	}
+	return f.Now.Sub(t)
+}
+
+// idleFor returns how long no client has shown itself.
+func (f *Facts) idleFor() time.Duration {
+	return min(f.since(f.LastPull), f.since(f.LastDelivery), f.since(f.LastAnswer))
+}
+
+// FromInfo returns the facts that stream info and consumer info give. The caller may add those about the filter. [I-13]
+func FromInfo(stream *api.StreamState, i *api.ConsumerInfo) *Facts {
+	f := &Facts{
+		Stream: i.Stream, Consumer: i.Name, Config: i.Config, Now: i.Time,
+		StreamMessages: stream.Messages, StreamLastSeq: stream.LastSeq, StartSeq: i.Config.OptStartSeq, HasDelivered: i.Delivered.Consumer > 0,
+		Waiting: i.NumPending, Unacked: i.NumAckPending, MaxAckPending: max(i.Config.MaxAckPending, 0),
+		IsPaused: i.Paused, IsBound: i.PushBound, Pulls: i.NumWaiting,
+		Unchecked: []api.Cause{
+			api.CauseAckDenied, api.CauseDeliveryLost, api.CausePullRefused, api.CauseAckLate, api.CauseFlowControl, api.CauseFallingBehind,
+		},
+		UncheckedReason: "the stream's server is a nats-server or an earlier release of midge, and keeps no evidence of them",
+	}
+	if t := i.Delivered.Last; t != nil {
+		f.LastDelivery = *t
+	}
+	if t := i.AckFloor.Last; t != nil {
+		f.LastAck, f.LastAnswer = *t, *t
+	}
+	if f.IsWorkedOn = f.Unacked > 0 && min(f.since(f.LastDelivery), f.since(f.LastAck)) < i.Config.AckWait; !f.IsWorkedOn && f.Pulls == 0 {
+		f.Due = f.Unacked
+	}
+	if n := min(i.NumRedelivered, i.NumAckPending); n > 0 {
+		// Above the ack floor, each delivery beyond the number of sequences is a redelivery.
+		deliveries, messages := i.Delivered.Consumer-i.AckFloor.Consumer, i.Delivered.Stream-i.AckFloor.Stream
+		if deliveries >= messages+MinFailures*uint64(n) {
+			f.Repeated = n
+		} else {
+			f.Unchecked = append(f.Unchecked, api.CauseRedelivering)
+		}
+	}
+	return f
+}

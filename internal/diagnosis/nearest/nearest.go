@@ -1,0 +1,61 @@
+// Package nearest finds the subjects that a misspelled filter was probably meant to match. [I-10]
+package nearest
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/conf"
+)
+
+const (
+	maxResults = 3
+	// Only so many filters, and so many bytes of each filter and subject, are compared.
+	maxFilters       = 4
+	maxComparedBytes = 96
+)
+
+// Subjects returns the few subjects that come closest to matching one of the filters, the closest first.
+func Subjects(filters, subjects []string) []string {
+	type candidate struct {
+		subject string
+		cost    int
+	}
+	compare := func(a, b candidate) int {
+		return cmp.Or(cmp.Compare(a.cost, b.cost), cmp.Compare(a.subject, b.subject))
+	}
+	var best []candidate
+	for _, subj := range subjects {
+		c, short := candidate{subj, maxComparedBytes + 1}, clip(subj)
+		for _, f := range filters[:min(len(filters), maxFilters)] {
+			c.cost = min(c.cost, conf.Distance(clip(fillWildcards(clip(f), short)), short, c.cost))
+		}
+		if at, _ := slices.BinarySearchFunc(best, c, compare); at < maxResults {
+			best = slices.Insert(best, at, c)
+			best = best[:min(len(best), maxResults)]
+		}
+	}
+	var result []string
+	for _, c := range best {
+		result = append(result, c.subject)
+	}
+	return result
+}
+
+// clip also folds the case, because a subject that differs only in that is the nearest of all.
+func clip(s string) string { return strings.ToLower(s[:min(len(s), maxComparedBytes)]) }
+
+// fillWildcards replaces the wildcards of a filter by the tokens of a subject, so that they do not count as differences.
+func fillWildcards(filter, subj string) string {
+	tokens, have := strings.Split(filter, "."), strings.Split(subj, ".")
+	for i, t := range tokens[:min(len(tokens), len(have))] {
+		switch t {
+		case "*":
+			tokens[i] = have[i]
+		case ">":
+			tokens[i] = strings.Join(have[i:], ".")
+		}
+	}
+	return strings.Join(tokens, ".")
+}

@@ -1,0 +1,269 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// Each text continues "ORDERS > billing is stuck: ", and each remedy is a sentence of its own.
+
+func describePause(f *Facts) (text, remedy string) {
+	text = "it is paused"
+	if t := f.Config.PauseUntil; t != nil {
+		text += fmt.Sprintf(" until %s, for another %s", t.UTC().Format(time.RFC3339), formatDuration(t.Sub(f.Now)))
+	}
+	return text + ", and " + countWaiting(f.Waiting) + ".", fmt.Sprintf("Wait, or resume it: nats consumer resume %s %s", plain(f.Stream), plain(f.Consumer))
+}
+
+// describeBacklog returns a sentence with the numbers of unacknowledged and waiting messages.
+func describeBacklog(f *Facts) string {
+	behind := fmt.Sprintf("%s %s behind them", formatCount(f.Waiting), choose(f.Waiting == 1, "waits", "wait"))
+	switch {
+	case f.isAtMaxAckPending():
+		return fmt.Sprintf("%s of %s messages are unacknowledged (max_ack_pending), and %s.", formatCount(f.Unacked), formatCount(f.MaxAckPending), behind)
+	case f.Unacked > 0:
+		return fmt.Sprintf("%s %s unacknowledged, and %s.", countMessages(f.Unacked), choose(f.Unacked == 1, "is", "are"), countWaiting(f.Waiting))
+	case f.GivenUp > 0:
+		return fmt.Sprintf("%s %s given up (max_deliver), and %s.", countMessages(f.GivenUp), choose(f.GivenUp == 1, "was", "were"), countWaiting(f.Waiting))
+	}
+	return countWaiting(f.Waiting) + "."
+}
+
+func describeDeniedAck(f *Facts) (text, remedy string) {
+	d, subj := f.AckDrop, plain(f.AckDrop.Subject)
+	text = describeBacklog(f) + " " + nameClient(d) + " acknowledges them, but "
+	switch {
+	case d.IsAtLink:
+		return text + fmt.Sprintf("a link between servers does not carry %s%s.", subj, describePlace(d)),
+			fmt.Sprintf("Let %s cross the link: see deny_exports and deny_imports of the leafnode remote, and the permissions of its user.", subj)
+	case d.Reason != drops.NoInterest.String():
+		return text + fmt.Sprintf("may not publish to %s%s.", subj, describePlace(d)), fmt.Sprintf("Allow the client's user to publish to %s.", subj)
+	case d.IsForeign:
+		return text + fmt.Sprintf("%s has no way back from that account.", subj),
+			fmt.Sprintf("Export %s as a service and import it in the client's account, and let it cross any leafnode connection.", subj)
+	}
+	return text + fmt.Sprintf("%s has no way back from its server%s.", subj, describePlace(d)),
+		fmt.Sprintf("Let %s cross the links to the stream: see deny_imports and deny_exports of the leafnode remote, and the permissions of its user or of the cluster.", subj)
+}
+
+func describeLostDelivery(f *Facts) (text, remedy string) {
+	text = describeBacklog(f) + " "
+	if !f.hasDroppedDelivery() {
+		return text + "The deliveries cannot reach the client: its pull requests arrive, but no subscription to their reply subject does.",
+			"Allow the client to subscribe to its inbox, and let the inbox cross each leafnode connection (deny_imports, the permissions of its user)."
+	}
+	d := f.DeliveryDrop
+	text += fmt.Sprintf("The delivery of message %d was dropped %s ago: ", d.Seq, formatDuration(f.since(d.At)))
+	who := choose(d.IsAtLink, "a link between servers", lowerFirst(nameClient(d)))
+	switch d.Reason {
+	case drops.SlowConsumer.String():
+		return text + fmt.Sprintf("%s reads too slowly, and was closed as a slow consumer%s.", who, describePlace(d)),
+			"Ask for less at a time (batch, max_bytes, max_ack_pending, flow_control), make the client read faster, or raise max_pending."
+	case drops.LinkLimit.String():
+		return text + fmt.Sprintf("it is larger than a link between servers allows%s.", describePlace(d)),
+			"Raise max_payload on the servers between the stream and the client, or remove that message."
+	case drops.PublishDenied.String(), drops.SubscriptionDenied.String():
+		return text + fmt.Sprintf("it is denied to %s%s.", who, describePlace(d)),
+			"Allow the client, and each link on the way, to receive both the deliver subject or inbox and the subjects of the messages."
+	}
+	return text + cmp.Or(drops.Explain(d.Reason), plain(d.Reason)) + describePlace(d) + ".", "See the drops of that server: /dropz."
+}
+
+// refusalRemedies has, for a part of the status of a refused pull request, the setting that it conflicts with and the remedy.
+var refusalRemedies = []struct{ status, setting, remedy string }{
+	{"MaxWaiting", "max_waiting", "Raise the consumer's max_waiting, or let fewer pull requests wait at a time."},
+	{"MaxRequestBatch", "max_batch", "Pull smaller batches, or raise the consumer's max_batch."},
+	{"MaxRequestExpires", "max_expires", "Pull with a shorter expiry, or raise the consumer's max_expires."},
+	{"MaxRequestMaxBytes", "max_bytes", "Pull with a lower max_bytes, or raise the consumer's max_bytes."},
+	{"Priority", "priority group", "Pull with one of the consumer's priority_groups, and only with the options of its priority_policy."},
+	{"Pin-Id", "priority group", "Pull again without the old pin id."},
+	{"push based", "deliver_subject", "Subscribe to the consumer's deliver subject, or use a pull consumer."},
+}
+
+func describeRefusedPull(f *Facts) (text, remedy string) {
+	r := &f.Refusal
+	switch {
+	case !f.hasRefusedPull():
+		return fmt.Sprintf("%s, but its priority group serves none of the waiting pull requests.", countWaiting(f.Waiting+uint64(f.Due))),
+			"Start the client that has priority, unpin the pinned client, or lower min_pending and min_ack_pending of the pull requests."
+	case r.MessageBytes > 0:
+		return fmt.Sprintf("the next message has %d bytes, more than the max_bytes of its pull requests, %d.", r.MessageBytes, r.MaxBytes),
+			fmt.Sprintf("Pull with a max_bytes of %d or more.", r.MessageBytes)
+	case r.Denial != nil && r.Denial.IsAtLink:
+		return fmt.Sprintf("its pull requests are denied: a link between servers does not carry %s%s.", plain(r.Denial.Subject), describePlace(r.Denial)),
+			"Allow that subject in the permissions of the link."
+	case r.Denial != nil:
+		return fmt.Sprintf("its pull requests are denied: %s may not publish to %s%s.", lowerFirst(nameClient(r.Denial)), plain(r.Denial.Subject), describePlace(r.Denial)),
+			"Allow the client's user to publish to that subject."
+	}
+	text = fmt.Sprintf("its pull requests are refused, last %s ago, with %.120q", formatDuration(f.since(r.At)), r.Status)
+	for _, known := range refusalRemedies {
+		if strings.Contains(r.Status, known.status) {
+			return text + " (" + known.setting + ").", known.remedy
+		}
+	}
+	return text + ".", "Correct the client's pull requests."
+}
+
+func describeNoClient(f *Facts) (text, remedy string) {
+	text = countWaiting(f.Waiting+uint64(f.Due)) + ", and nobody "
+	if cfg := f.Config; cfg.Push() {
+		if text += "subscribes to the deliver subject " + plain(cfg.DeliverSubject); cfg.DeliverGroup != "" {
+			text += " in the queue group " + plain(cfg.DeliverGroup)
+		}
+		return text + ".", "Start the client. If it runs, check that it subscribes to exactly that subject and queue group, and that permissions, imports and links allow that."
+	}
+	switch idle := f.idleFor(); {
+	case idle < f.since(time.Time{}):
+		text += "has pulled for " + formatDuration(idle) + "."
+	case !f.ResumedAt.IsZero():
+		text += "has pulled since the last restart or change of leader, " + formatDuration(f.since(f.ResumedAt)) + " ago."
+	default:
+		text += "is pulling."
+	}
+	return text, "Start the client. If it runs, check that it pulls from this consumer, in this account and domain."
+}
+
+func describeLateAcks(f *Facts) (text, remedy string) {
+	l := &f.Lateness
+	return fmt.Sprintf("acknowledgements arrive %s after the delivery, but ack_wait is %s, so messages are handled twice (%d were late).",
+			formatDuration(l.Took), formatDuration(l.AckWait), l.Count),
+		fmt.Sprintf("Raise ack_wait above %s, fetch fewer messages at a time, or report progress (+WPI) while working on one.", formatDuration(l.Took))
+}
+
+func describeMaxAckPending(f *Facts) (text, remedy string) {
+	if text = describeBacklog(f); !f.LastAck.IsZero() {
+		text += fmt.Sprintf(" The last acknowledgement came %s ago.", formatDuration(f.since(f.LastAck)))
+	}
+	return text, "Make the client acknowledge or terminate each message, or raise max_ack_pending if it needs to hold more at a time."
+}
+
+func describeFlowControl(f *Facts) (text, remedy string) {
+	return fmt.Sprintf("it has waited %s for the answer to a flow control request, and %s.", formatDuration(f.since(f.FlowRequested)), countWaiting(f.Waiting)),
+		"Make the client read on and answer flow control requests, and check that permissions, imports and links let it publish to $JS.FC.>."
+}
+
+func describeRedeliveries(f *Facts) (text, remedy string) {
+	text = fmt.Sprintf("%s %s again and again", countMessages(f.Repeated), choose(f.Repeated == 1, "comes", "come"))
+	if f.MostDeliveries > 0 {
+		text += fmt.Sprintf(" (up to %s deliveries)", formatCount(f.MostDeliveries))
+	}
+	switch {
+	case f.LastNak.After(f.LastTimeout):
+		text += ", because the client refuses with NAK"
+	case !f.LastTimeout.IsZero():
+		text += ", because no acknowledgement arrives within the ack_wait of " + formatDuration(f.Config.AckWait)
+	}
+	return text + ".", "Find out why the client fails on these messages. Terminate those that it cannot handle (+TERM), or set max_deliver."
+}
+
+func describeFilter(f *Facts) (text, remedy string) {
+	filters := f.Config.Filters()
+	text = fmt.Sprintf("the stream has %s, and none matches the %s %s.", countMessages(f.StreamMessages), choose(len(filters) == 1, "filter", "filters"), listSome(filters))
+	if n := len(f.NearestSubjects); n > 0 {
+		text += fmt.Sprintf(" The nearest %s %s.", choose(n == 1, "subject is", "subjects are"), listSome(f.NearestSubjects))
+	}
+	return text, "Correct the consumer's filter, or the subject that the publishers use."
+}
+
+func describeStart(f *Facts) (text, remedy string) {
+	remedy = "Wait, or create the consumer again with an earlier start."
+	if f.startsAtLaterSeq() {
+		return fmt.Sprintf("it starts at sequence %d, and the stream has only reached %d.", f.StartSeq, f.StreamLastSeq), remedy
+	}
+	t := *f.Config.OptStartTime
+	return fmt.Sprintf("its start time is %s, in %s.", t.UTC().Format(time.RFC3339), formatDuration(t.Sub(f.Now))), remedy
+}
+
+func describeRates(f *Facts) (text, remedy string) {
+	arrived, finished := f.rates()
+	return fmt.Sprintf("it handles %s messages/s, while %s messages/s arrive for it, and %s.", formatRate(finished), formatRate(arrived), countWaiting(f.Waiting)),
+		"Add clients, or make them faster. Larger batches or a higher max_ack_pending may help."
+}
+
+func describeHealth(f *Facts) string {
+	switch {
+	case f.isForMQTT() && !f.IsBound:
+		return "its MQTT session is not connected, and " + countWaiting(f.Waiting+uint64(f.Unacked)) + "."
+	case f.Waiting == 0 && f.Unacked == 0 && f.GivenUp == 0:
+		return "no message waits or is unacknowledged."
+	}
+	return describeBacklog(f)
+}
+
+// nameClient returns the subject of a sentence about the client of a drop.
+func nameClient(d *Drop) string {
+	c := d.Client
+	switch {
+	case d.IsForeign:
+		return "The client, in another account,"
+	case c == nil:
+		return "The client"
+	}
+	text := "The client"
+	if c.Name != "" {
+		text += fmt.Sprintf(" %.64q", c.Name)
+	}
+	var details []string
+	if c.User != "" {
+		details = append(details, "user "+plain(c.User))
+	}
+	if c.Server != "" {
+		details = append(details, "on "+plain(c.Server))
+	}
+	if len(details) > 0 {
+		text += " (" + strings.Join(details, ", ") + ")"
+	}
+	return text
+}
+
+// describePlace returns a parenthesis with the rule of a drop, and with its server unless nameClient has that.
+func describePlace(d *Drop) string {
+	var details []string
+	if d.Rule != "" {
+		details = append(details, plain(d.Rule))
+	}
+	if d.Server != "" && (d.Client == nil || d.IsAtLink) {
+		details = append(details, "on "+plain(d.Server))
+	}
+	if len(details) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(details, ", ") + ")"
+}
+
+// Leaderless is what is known about a stream without a leader.
+type Leaderless struct {
+	Servers       int      // that have a replica; 0 if unknown
+	Missing       []string // those of them that are offline
+	HidesNames    bool     // a tracing domain hides the names of the servers [I-3]
+	OfflineReason string   // why a server that runs cannot open the stream
+}
+
+// Diagnose returns the diagnosis of the stream's consumers.
+func (l Leaderless) Diagnose() api.Diagnosis {
+	d := api.Diagnosis{Cause: api.CauseNoLeader, Also: []api.Cause{}, Remedy: "Start the missing servers, or reconnect them."}
+	names := ": " + listSome(l.Missing)
+	if l.HidesNames {
+		names = ""
+	}
+	switch n := len(l.Missing); {
+	case l.OfflineReason != "":
+		d.Text, d.Remedy = fmt.Sprintf("it is offline: %.200q.", l.OfflineReason), "See the log of the stream's server."
+	case n == 1 && l.Servers == 1:
+		d.Text, d.Remedy = "the stream is offline, because its only server is missing"+names+".", "Start that server, or reconnect it."
+	case n > 0:
+		d.Text = fmt.Sprintf("the stream has no leader, and %d of its %d servers %s missing%s.", n, l.Servers, choose(n == 1, "is", "are"), names)
+		d.Remedy += " If they are lost for good, see midge js rescue."
+	case l.Servers > 0:
+		d.Text, d.Remedy = "the stream has no leader, although none of its servers is known to be missing.", "Wait for the election. If that takes long, see the logs of the stream's servers."
+	default:
+		d.Text = "the stream has no leader or is offline; which servers are missing is unknown."
+	}
+	return d
+}
