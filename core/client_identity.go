@@ -2,7 +2,10 @@ package core
 
 // This file is on the hot path of JetStream deliveries.
 
-import "github.com/midge-nats/midge/internal/base/redact"
+import (
+	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/trace"
+)
 
 // ClientIdentity names a client for the users of its own account. It is immutable, and may outlive the connection. [I-10]
 type ClientIdentity struct {
@@ -37,3 +40,6 @@ func (b *Broker) serverName() string {
 func (a *Account) HasLeft(id *ClientIdentity) bool {
 	return id != nil && id.ConnID != 0 && a.broker.Conn(id.ConnID) == nil
 }
+
+// HidesTopology reports whether a tracing domain hides servers and their clients from the account's users. [I-3]
+func (a *Account) HidesTopology() bool { return a.DefaultTraceView() != trace.ViewFull }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
-	"github.com/midge-nats/midge/trace"
 )
 
 const (
@@ -122,7 +121,7 @@ func (r *noticeRouter) route(a *Account, n ConsumerNotice) {
 		links = a.listDeliveryLinks()
 	}
 	outgoing := n
-	if r.arrivedOn == nil && a.DefaultTraceView() != trace.ViewFull {
+	if r.arrivedOn == nil && a.HidesTopology() {
 		outgoing.hideOrigin()
 	}
 	for _, c := range links {

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/bufpool"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/trace"
 )
 
 const (
@@ -77,7 +77,7 @@ func (p *Publisher) noteReceiver(sub *Subscription, m *Msg) {
 	if names == nil || !budget.hasAny(now, interval) || sub.isEavesdropper() || m.crossedAccount || sub.conn.Account() != m.Account {
 		return
 	}
-	if m.Account.DefaultTraceView() == trace.ViewFull && !IsStateSubject(reply) && budget.take(now, interval, receiptBurst) {
+	if !m.Account.HidesTopology() && !IsStateSubject(reply) && budget.take(now, interval, receiptBurst) {
 		id := sub.conn.identify()
 		m.Account.sendNotice(&ConsumerNotice{Kind: NoticeReceived, Subject: string(reply), Client: id, Server: id.Server})
 	}
@@ -151,11 +151,28 @@ func (p *Publisher) describeRefusal(n *ConsumerNotice, m *Msg, isDenied bool, cl
 	switch locate := p.broker.locateRule; {
 	case !isDenied || refuser == nil:
 	case n.IsAtLink:
+		n.Rule = refuser.nameDenyingSetting(string(TrimGatewayPrefix(m.Subject)), refuser == to)
 	case locate != nil && n.Kind == NoticeDeliveryDropped:
 		n.Rule = locate(refuser.Grant(), string(m.DeliverSubject), false)
 	case locate != nil:
 		n.Rule = locate(refuser.Grant(), n.Subject, true)
 	}
+}
+
+// nameDenyingSetting returns the setting that keeps subj from being sent over the link c, or from being received, or "".
+func (c *Conn) nameDenyingSetting(subj string, isSent bool) string {
+	all := c.LinkRules()
+	if all == nil {
+		return ""
+	}
+	rules := all.Receive
+	if isSent {
+		rules = all.Send
+	}
+	if rule := access.FindDenyingRule(rules, subj); rule != nil {
+		return rule.Option.String()
+	}
+	return ""
 }
 
 // SetRuleLocator sets the function that returns the file and line of the rule which denies a user to publish to a subject, or

@@ -71,6 +71,7 @@ func (c *Consumer) handleAck(m *Message) {
 	if !ok {
 		return
 	}
+	c.recordAnswer(t.StreamSeq)
 	// The message counts as undelivered if the consumer has not delivered it since its creation or its last reset.
 	undelivered := t.StreamSeq > c.state.State().Delivered.Stream
 	switch p := m.Payload; {
@@ -125,6 +126,11 @@ func (c *Consumer) ack(t AckTokens) {
 	all := c.acksAreCumulative()
 	p, pending := c.state.State().GetPending(t.StreamSeq)
 	count := c.countDeliveries(t.StreamSeq)
+	if pending {
+		c.recordAckTime(t, p, count)
+	} else {
+		c.recordAckAfterEnding(t)
+	}
 	var released []uint64
 	if all && (c.env.TracesLifecycle || c.stream.Config().Retention != api.LimitsRetention) {
 		c.state.State().EachPending(func(w store.Pending) bool {
@@ -200,6 +206,7 @@ func (c *Consumer) nak(t AckTokens, arg []byte) {
 			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.ConsumerSeq, StreamSeq: t.StreamSeq, Deliveries: count,
 		}
 	})
+	c.evidence.lastNak = c.env.Clock.Now()
 	c.stream.TraceMessageAtSeq(events.Nak, t.StreamSeq, c.name, count)
 	if delay := nakDelay(arg); delay > 0 {
 		c.redelivery.removeFromQueue(t.StreamSeq)

@@ -49,6 +49,7 @@ type Consumer struct {
 	backlog    backlogState
 
 	// What the leader remembers in order to explain the consumer and its messages. [I-12]
+	evidence evidence
 	outcomes outcomes
 	holders  holders
 
@@ -87,7 +88,7 @@ func (c *Consumer) NextSeq() uint64 { return max(c.state.State().Delivered.Strea
 func (c *Consumer) ResetToStoredState() {
 	c.resumeFromState()
 	c.outcomes.beginTerm(c)
-	c.holders = holders{}
+	c.holders, c.evidence.samples = holders{}, nil
 	c.redelivery.resumeAckWaits(c)
 	c.stream.WakeConsumer(c)
 }

@@ -203,6 +203,8 @@ func (c *Consumer) advancePastDelivery(d delivery) {
 		return
 	}
 	c.outcomes.recordAdvance(c.state.State(), d.seq)
+	c.evidence.numDelivered++
+	c.evidence.lastFirstDelivery, c.evidence.hasDelivered = c.env.Clock.Now(), true
 	c.nextSeq = d.seq + 1
 	c.lastPerSubjectSeqs.dropBefore(c.nextSeq)
 	c.decrementPendingCount()
@@ -272,9 +274,13 @@ func (c *Consumer) UpdatePendingAfterAppend(recs []store.Record) {
 	if !c.pending.known {
 		return
 	}
+	before := c.pending.n
 	for i := range recs {
 		if r := &recs[i]; r.Err == nil && r.Seq >= c.nextSeq && r.Seq > c.lastPerSubjectEnd && c.MatchesSubject(r.Subject) {
 			c.pending.n++
 		}
+	}
+	if c.pending.n > before {
+		c.recordArrivals(c.pending.n - before)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
-	"github.com/midge-nats/midge/trace"
 )
 
 // StateOfMessage returns what the consumer has done with the message at seq. subj is the message's subject, or nil if the
@@ -136,5 +135,5 @@ func (c *Consumer) showClient(id *core.ClientIdentity, isOperator bool) *api.Cli
 }
 
 func (c *Consumer) hidesTopology(isOperator bool) bool {
-	return !isOperator && c.env.Account.DefaultTraceView() != trace.ViewFull
+	return !isOperator && c.env.Account.HidesTopology()
 }

@@ -75,6 +75,8 @@ func stateStartingAt(seq uint64) *store.ConsumerState {
 
 // startFromStoredState starts the consumer at the position in its state.
 func (c *Consumer) startFromStoredState() error {
+	deliveries := c.state.State().Delivered.Consumer
+	c.evidence = evidence{resumedAt: c.env.Clock.Now(), resumedDeliveries: deliveries, hasDelivered: deliveries > 0}
 	c.resumeFromState()
 	if err := c.startTimersAndSubscribe(); err != nil {
 		return err

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -39,6 +41,7 @@ type waitingPull struct {
 	msgsLeft       int   // messages still to deliver
 	bytesLeft      int   // bytes still allowed by MaxBytes
 	delivered      int   // messages delivered
+	arrived        int64 // Unix nanoseconds
 	expires        int64 // Unix nanoseconds, 0 for never
 	nextHeartbeat  int64 // time of the next heartbeat, or 0 if none is sent
 	seenByLastScan bool  // a call of EachLongWaitingPull has seen this request
@@ -91,13 +94,16 @@ func (c *Consumer) handlePull(m *Message) {
 		return
 	}
 	r, plain, err := parsePull(m.Payload)
+	c.evidence.lastPull = c.env.Clock.Now()
 	if why := c.pullErrorStatus(m, &r, plain, err); why != "" {
+		c.recordRefusal(diagnosis.Refusal{Status: redact.Truncate(why)})
 		c.sendStatus(m.Reply, why)
 		return
 	}
 	c.resetIdleTimer()
 	q, now := &c.pulls, c.env.Clock.Real.Now()
 	if why := c.noWaitErrorStatus(&r); why != "" {
+		c.recordAcceptedPull()
 		c.sendStatus(m.Reply, why)
 		return
 	}
@@ -105,15 +111,17 @@ func (c *Consumer) handlePull(m *Message) {
 		q.removeAbandoned(c)
 	}
 	if len(q.list) >= max(c.cfg.MaxWaiting, 1) {
-		if r.Heartbeat == 0 {
-			c.sendStatus(m.Reply, "409 Exceeded MaxWaiting")
+		const status = "409 Exceeded MaxWaiting"
+		if c.recordRefusal(diagnosis.Refusal{Status: status}); r.Heartbeat == 0 {
+			c.sendStatus(m.Reply, status)
 		}
 		return
 	}
+	c.recordAcceptedPull()
 	if r.Heartbeat > 0 {
 		r.Heartbeat = max(r.Heartbeat, minPullHeartbeat)
 	}
-	p := &waitingPull{pullRequest: r, reply: bytes.Clone(m.Reply), msgsLeft: r.Batch, bytesLeft: r.MaxBytes}
+	p := &waitingPull{pullRequest: r, reply: bytes.Clone(m.Reply), msgsLeft: r.Batch, bytesLeft: r.MaxBytes, arrived: now}
 	if r.Expires != 0 {
 		p.expires = store.Later(now, r.Expires)
 		c.env.Clock.Real.SetTimerIfEarlier(&q.expiryTimer, p.expires)
@@ -188,9 +196,9 @@ func (c *Consumer) sendStatus(to []byte, line string) {
 }
 
 // endPullWithStatus ends a pull request with a status message. The message tells the client how many of the requested messages
-// and bytes were not delivered.
-func (c *Consumer) endPullWithStatus(p *waitingPull, line string) {
-	c.stream.Send(p.reply, nil, nil, fmt.Appendf(nil, "%s %s\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d\r\n\r\n",
+// and bytes were not delivered. The result reports whether it had a receiver.
+func (c *Consumer) endPullWithStatus(p *waitingPull, line string) bool {
+	return c.stream.Send(p.reply, nil, nil, fmt.Appendf(nil, "%s %s\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d\r\n\r\n",
 		api.HeaderVersion, line, p.msgsLeft, max(p.bytesLeft, 0)), nil)
 }
 
@@ -241,12 +249,18 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	reply := c.ackSubject(d, seq, pending)
 	size := len(c.record.Subject) + len(reply) + len(header) + len(payload)
 	if p.MaxBytes > 0 && size > p.bytesLeft {
+		if p.delivered == 0 {
+			c.recordRefusal(diagnosis.Refusal{MessageBytes: size, MaxBytes: p.MaxBytes})
+		}
 		q.remove(i)
 		c.endPullWithStatus(p, "409 Message Size Exceeds MaxBytes")
 		return
 	}
 	if !c.stream.Deliver(c.needsCommit(d), p.reply, reply, c.record.Subject, header, payload) {
 		// The requester has unsubscribed, so the next pull request gets the message. [J-40]
+		if p.delivered == 0 && p.arrived == c.env.Clock.Real.Now() { // it has had no time for that
+			c.evidence.ensureTroubles().lastUnreachablePull = c.env.Clock.Now()
+		}
 		q.remove(i)
 		return
 	}
@@ -320,7 +334,9 @@ func (q *pullQueue) expire(c *Consumer, now int64) {
 		if p.expires > 0 && p.expires <= now {
 			q.remove(i)
 			c.lastUsed = now
-			c.endPullWithStatus(p, "408 Request Timeout")
+			if c.endPullWithStatus(p, "408 Request Timeout") {
+				c.evidence.lastPull = c.env.Clock.Now()
+			}
 			continue
 		}
 		if p.nextHeartbeat > 0 && p.nextHeartbeat <= now {

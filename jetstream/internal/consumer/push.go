@@ -226,6 +226,7 @@ func (c *Consumer) handleFlowResponse(m *Message) {
 	if c.cfg.AckPolicy == api.AckFlowControl {
 		c.ackFromFlowResponse(m.Header)
 	}
+	c.evidence.lastFlowResponseTime = time.Duration(c.env.Clock.Real.Now() - p.flowRequestedAt)
 	p.flowReplySubject = ""
 	p.windowBytes = min(p.nextWindowBytes(), memlimit.Cap(maxWindowBytes, 128))
 	p.unconfirmedBytes = max(p.unconfirmedBytes-p.flowRequestBytes, 0)

@@ -143,6 +143,10 @@ func (r *redeliveryState) queueExpired(c *Consumer, now int64) {
 // queueAndSetTimer queues the due messages for redelivery, and sets the timer to the earliest remaining deadline.
 func (r *redeliveryState) queueAndSetTimer(c *Consumer, due []uint64) {
 	for _, seq := range due {
+		// The end of a NAK's delay is no timeout, but looks like one.
+		if p, _ := c.state.State().GetPending(seq); c.evidence.lastNak < min(p.Time, c.lastDeliveryTime.UnixNano()) || c.evidence.lastNak == 0 {
+			c.evidence.lastTimeout = c.env.Clock.Now()
+		}
 		r.queueOrGiveUp(c, seq)
 	}
 	next := r.scanAt
