@@ -58,6 +58,7 @@ func newAccount(e *Engine, ca *core.Account) *account {
 		Redo:            e.redo,
 		ConsumerCleaner: source.NewConsumerCleaner(ca, e.broker, layout.ConsumerDeletionsFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), AccountDir: func() string { return acc.catalog.Dir() }}),
 	}
+	ca.SetNoticeHandler(func(n *core.ConsumerNotice) { e.receiveNotice(ca.Name(), n) })
 	acc.catalog = e.catalogs.NewCatalog(acc.streamEnv, acc.publishStreamElected, acc.markInUse)
 	return acc
 }

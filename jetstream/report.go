@@ -58,6 +58,12 @@ func (e *Engine) Jsz(o api.JszOptions) *api.Jsz {
 	if o.Raft {
 		p.StreamsLed, p.ConsumersLed = e.countLedStreams(), led
 	}
+	if o.Causes {
+		p.Causes = reportCauses(accounts)
+	}
+	if o.ExplainConsumer != "" {
+		p.Explanation = e.explainForOperator(o)
+	}
 	p.Total = len(accounts)
 	if o.Busiest > 0 {
 		addBusiestStreams(p, accounts, o.Busiest)

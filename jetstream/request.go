@@ -325,6 +325,9 @@ func (r *request) mayTakeEffectAfter(err *api.Error) bool {
 
 // respond sends the response, and publishes the audit advisory.
 func (r *request) respond(resp response, err *api.Error) {
+	if answer := r.explainLeaderless(err); answer != nil {
+		resp, err = answer, nil
+	}
 	r.responded = true
 	typ, header := api.TypeOf(r.endpoint.typ), r.responseHeader
 	if err != nil {

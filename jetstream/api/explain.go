@@ -70,7 +70,7 @@ type ConsumerExplanation struct {
 	Time    time.Time        `json:"time"` // by the server's clock
 }
 
-// ConsumerExplainResponse is the response to CONSUMER.EXPLAIN.<stream>.<consumer>, whose request has no body.
+// ConsumerExplainResponse is the response to STREAM.EXPLAIN.<stream>.<consumer>, whose request has no body.
 type ConsumerExplainResponse struct {
 	Response
 	*ConsumerExplanation
@@ -105,4 +105,25 @@ type StreamExplainResponse struct {
 	Sources   []SourceSummary   `json:"sources,omitempty"`
 	Consumers []ConsumerSummary `json:"consumers,omitempty"`
 	Next      string            `json:"next,omitempty"` // empty on the last page
+}
+
+// CauseReport has the causes of the consumers that one server leads. [I-14]
+type CauseReport struct {
+	Accounts []AccountCauses `json:"accounts,omitempty"`
+	// Stuck lists the consumers that are not healthy, in the order of their causes. NumUnlisted more had no room.
+	Stuck       []StuckConsumer `json:"stuck,omitempty"`
+	NumUnlisted int             `json:"unlisted,omitempty"`
+}
+
+// AccountCauses counts an account's consumers by their cause.
+type AccountCauses struct {
+	Name   string        `json:"name"`
+	ID     string        `json:"id"`
+	Counts map[Cause]int `json:"counts"`
+}
+
+// StuckConsumer is a consumer that is not healthy. If Consumer is empty, it stands for all those of a stream without a leader.
+type StuckConsumer struct {
+	Account string `json:"account"` // as in AccountCauses.ID
+	ConsumerSummary
 }

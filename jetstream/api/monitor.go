@@ -74,6 +74,12 @@ type JszOptions struct {
 	// Busiest, if positive, restricts the report to this many streams across all accounts: the streams whose
 	// consumers have the largest backlog. Servers that lack this option ignore it and report all streams.
 	Busiest int `json:"busiest"`
+
+	// Causes adds Jsz.Causes. ExplainStream and ExplainConsumer, with Account, add Jsz.Explanation. They are not options of the
+	// HTTP page. [I-14]
+	Causes          bool   `json:"causes,omitempty"`
+	ExplainStream   string `json:"explain_stream,omitempty"`
+	ExplainConsumer string `json:"explain_consumer,omitempty"`
 }
 
 // Jsz is the /jsz page.
@@ -96,6 +102,10 @@ type Jsz struct {
 	// LastSync is the earliest of the last sync times of all file streams. Every message that was acknowledged before
 	// this time is on stable storage. nats-server has no such field. [J-62]
 	LastSync *time.Time `json:"last_sync,omitempty"`
+
+	// These are set only if JszOptions asks for them, and Explanation only by the leader of the consumer's stream.
+	Causes      *CauseReport         `json:"causes,omitempty"`
+	Explanation *ConsumerExplanation `json:"explanation,omitempty"`
 }
 
 // Leads reports whether p names the given server as the meta leader. It also returns true if there is no meta group.

@@ -29,6 +29,18 @@ func (s *metricEmitter) emitJsz(z *api.Jsz) {
 	for _, a := range z.Details {
 		s.emitJetStreamAccount(a, labels)
 	}
+	if z.Causes != nil {
+		s.emitCauses(z.Causes)
+	}
+}
+
+// emitCauses emits every cause for each account that has consumers here, so that a series does not begin with its first alarm. [I-14]
+func (s *metricEmitter) emitCauses(report *api.CauseReport) {
+	for _, a := range report.Accounts {
+		for _, cause := range api.Causes() {
+			s.emitGauge("midge_consumers", float64(a.Counts[cause]), label{"account", a.Name}, label{"account_id", a.ID}, label{"cause", string(cause)})
+		}
+	}
 }
 
 func (s *metricEmitter) emitJetStreamAccount(a *api.AccountDetail, labels []label) {

@@ -1,0 +1,301 @@
+package jetstream
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/diagnosis/nearest"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// The limits of the requests that explain consumers. [I-3]
+const (
+	maxExplainedPending = 20  // unacknowledged messages in one response
+	maxExplainedText    = 256 // bytes of a message's subject or id
+	maxExplainBytes     = 512 << 10
+	// explainHeadBytes is set aside for the members of a page other than its entries.
+	explainHeadBytes   = 400
+	maxExplainPageTime = time.Second
+
+	// The nearest subjects are chosen from so many, for one consumer and for a page. On a page, only some consumers get them.
+	maxSubjectsForConsumer = 20_000
+	maxSubjectsForPage     = 2000
+	maxFiltersForPage      = 20
+)
+
+// The cursor of a page is one of these prefixes, followed by the number of sources and offline consumers that earlier pages
+// have had, or by the name of the last consumer.
+const (
+	headCursor     = "h:"
+	consumerCursor = "c:"
+)
+
+// receiveNotice passes a notice to its consumer. [I-12]
+func (e *Engine) receiveNotice(account string, n *core.ConsumerNotice) {
+	streamName, consumerName := n.Names()
+	if acc := e.account(account); acc != nil {
+		if s := acc.stream(streamName); s != nil {
+			s.EnqueueNotice(consumerName, n)
+		}
+	}
+}
+
+// findStreamToExplain is findStream for the requests of this file. A leader that has lost its majority may not have noticed yet.
+func (r *request) findStreamToExplain() (*stream.Stream, *api.Error) {
+	r.skipAudit = true // the advisory would repeat the response to users without a permit
+	s, err := r.findStream(r.endpoint.streamToken)
+	if err != nil {
+		return nil, err
+	}
+	if l := r.account.describeLeaderless(s.Name); l.Servers == s.Config().Replicas && lacksMajority(l.Servers, len(l.Missing)) {
+		return nil, api.ErrStreamOffline
+	}
+	return s, nil
+}
+
+// toExplainError returns the API's error for one of a stream.
+func toExplainError(err error) *api.Error {
+	if errors.Is(err, stream.ErrStreamGone) {
+		return api.ErrStreamNotFound
+	}
+	return errNotExecuted
+}
+
+// explainConsumer handles STREAM.EXPLAIN.<stream>.<consumer>. The subject is under STREAM because accounts import all of
+// that, also on servers of earlier releases, but only the known subjects under CONSUMER; see api.Imported. [I-10]
+func explainConsumer(r *request, resp *api.ConsumerExplainResponse) *api.Error {
+	if err := r.decodeOptional(new(struct{})); err != nil {
+		return err
+	}
+	s, err := r.findStreamToExplain()
+	if err != nil {
+		return err
+	}
+	x, err := buildExplanation(s, r.tokens[3], r.takePermit(), false)
+	if err != nil {
+		return err
+	}
+	for len(x.Pending) > 0 && measureJSON(x) > r.engine.explainBudget() {
+		x.Pending = x.Pending[:len(x.Pending)-1]
+	}
+	resp.ConsumerExplanation = x
+	return nil
+}
+
+// explainBudget returns how many bytes the entries of a response may have.
+func (e *Engine) explainBudget() int {
+	if limit := e.opts.MaxPayload; limit > 0 && limit < maxExplainBytes {
+		return int(limit) - explainHeadBytes
+	}
+	return maxExplainBytes - explainHeadBytes
+}
+
+func measureJSON(v any) int {
+	text, _ := json.Marshal(v) // an error shows when the response is encoded
+	return len(text) + len(",")
+}
+
+// buildExplanation explains one consumer. isOperator is set for the system account, which sees into tracing domains.
+func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator bool) (*api.ConsumerExplanation, *api.Error) {
+	x := &api.ConsumerExplanation{Disclosure: api.Disclosure{Redacted: !showsMessages}}
+	var facts *diagnosis.Facts
+	var err *api.Error
+	if failed := s.Inspect(func() {
+		switch c := s.Consumer(name); {
+		case !s.IsLeader():
+			err = errNotExecuted
+		case c != nil:
+			facts, x.Pending = c.Facts(isOperator), c.OldestPending(maxExplainedPending, isOperator)
+		case s.ConsumerOfflineReason(name) != "":
+			err = api.ErrConsumerOfflineReason.With(s.ConsumerOfflineReason(name))
+		default:
+			err = api.ErrConsumerNotFound
+		}
+	}); failed != nil {
+		return nil, toExplainError(failed)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if showsMessages {
+		addSubjectsAndIDs(s, x.Pending)
+		if facts.MatchesNothing {
+			facts.NearestSubjects = nearest.Subjects(facts.Config.Filters(), s.ListSomeSubjects(maxSubjectsForConsumer))
+		}
+	}
+	x.ConsumerSummary, x.Time = diagnosis.Diagnose(facts), facts.Now
+	return x, nil
+}
+
+// addSubjectsAndIDs reads the pending messages. It leaves out those that have been removed meanwhile, or cannot be read.
+func addSubjectsAndIDs(s *stream.Stream, pending []api.PendingMessage) {
+	clip := func(text []byte) string {
+		if len(text) > maxExplainedText {
+			return strings.ToValidUTF8(string(text[:maxExplainedText]), "") + "…"
+		}
+		return string(text)
+	}
+	var m store.Record
+	for i := range pending {
+		if p := &pending[i]; s.Messages.Load(p.Seq, &m) == nil {
+			p.Subject, p.ID = clip(m.Subject), clip(protocol.HeaderValue(m.Header, "Nats-Msg-Id"))
+		}
+	}
+}
+
+// explainPage fills in one page of STREAM.EXPLAIN.
+type explainPage struct {
+	stream    *stream.Stream
+	resp      *api.StreamExplainResponse
+	bytesLeft int
+	deadline  time.Time
+
+	subjects   []string // candidates for the nearest subjects; nil until they are needed
+	numFilters int      // for which the nearest subjects were searched
+}
+
+// explainStream handles STREAM.EXPLAIN.<stream>. [I-11]
+func explainStream(r *request, resp *api.StreamExplainResponse) *api.Error {
+	var q api.StreamExplainRequest
+	if err := r.decodeOptional(&q); err != nil {
+		return err
+	}
+	after, isPastHead := strings.CutPrefix(q.After, consumerCursor)
+	skip := 0
+	if q.After != "" && !isPastHead {
+		number, ok := strings.CutPrefix(q.After, headCursor)
+		n, err := strconv.Atoi(number)
+		if !ok || err != nil || n < 0 {
+			return api.ErrBadRequest
+		}
+		skip, after = n, ""
+	}
+	s, err := r.findStreamToExplain()
+	if err != nil {
+		return err
+	}
+	resp.Redacted = !r.takePermit()
+	p := &explainPage{stream: s, resp: resp, bytesLeft: r.engine.explainBudget(), deadline: time.Now().Add(maxExplainPageTime)}
+	if !isPastHead && !p.addHead(skip) {
+		return nil
+	}
+	if failed := s.EachConsumerFacts(after, false, func(f *diagnosis.Facts) bool {
+		if !p.addConsumer(f) {
+			resp.Next = consumerCursor + after
+			return false
+		}
+		after = f.Consumer
+		return true
+	}); failed != nil {
+		return toExplainError(failed)
+	}
+	return nil
+}
+
+// claim reports whether the page has room for an entry. An empty page always has.
+func (p *explainPage) claim(entry any) bool {
+	p.bytesLeft -= measureJSON(entry)
+	return len(p.resp.Sources)+len(p.resp.Consumers) == 0 || (p.bytesLeft >= 0 && time.Now().Before(p.deadline))
+}
+
+// addHead adds the sources and the offline consumers, except for the first few, and reports whether all had room.
+func (p *explainPage) addHead(skip int) bool {
+	s := p.stream
+	var info api.StreamInfo
+	s.DescribeSources(&info)
+	sources, offline := diagnosis.DiagnoseSources(s.Name, &info, time.Since(s.Created)), s.OfflineConsumers()
+	for i := skip; i < len(sources)+len(offline); i++ {
+		p.resp.Next = headCursor + strconv.Itoa(i)
+		if i < len(sources) {
+			if !p.claim(&sources[i]) {
+				return false
+			}
+			p.resp.Sources = append(p.resp.Sources, sources[i])
+			continue
+		}
+		c := summarizeOffline(s.Name, offline[i-len(sources)])
+		if !p.claim(&c) {
+			return false
+		}
+		p.resp.Consumers = append(p.resp.Consumers, c)
+	}
+	p.resp.Next = ""
+	return true
+}
+
+func summarizeOffline(streamName, consumerName string) api.ConsumerSummary {
+	d := diagnosis.Leaderless{OfflineReason: "the consumer could not be recovered"}.Diagnose()
+	return api.ConsumerSummary{Stream: streamName, Consumer: consumerName, Diagnosis: d}
+}
+
+func (p *explainPage) addConsumer(f *diagnosis.Facts) bool {
+	if f.MatchesNothing && !p.resp.Redacted && p.numFilters < maxFiltersForPage {
+		if p.numFilters++; p.subjects == nil {
+			p.subjects = p.stream.ListSomeSubjects(maxSubjectsForPage)
+		}
+		f.NearestSubjects = nearest.Subjects(f.Config.Filters(), p.subjects)
+	}
+	c := diagnosis.Diagnose(f)
+	if !p.claim(&c) {
+		return false
+	}
+	p.resp.Consumers = append(p.resp.Consumers, c)
+	return true
+}
+
+func lacksMajority(servers, missing int) bool { return missing > 0 && 2*(servers-missing) <= servers }
+
+// describeLeaderless returns which servers of a stream are missing. The result is zero if the meta group does not have the stream.
+func (acc *account) describeLeaderless(name string) (l diagnosis.Leaderless) {
+	ce, a := acc.engine.cluster.Load(), acc.assignment(name)
+	if ce == nil || !a.IsLive() {
+		return l
+	}
+	return diagnosis.Leaderless{Servers: len(a.Members), Missing: ce.listMissing(a.Members)}
+}
+
+// listMissing returns those of the servers that this one does not hear from, sorted by name.
+func (ce *clusterEngine) listMissing(servers []string) []string {
+	st := ce.node.State()
+	missing := slices.DeleteFunc(slices.Clone(servers), func(s string) bool { return s == ce.engine.opts.ServerName || st.IsPresent(s) })
+	slices.Sort(missing)
+	return missing
+}
+
+// explainsStream reports whether the lack of a leader is an answer to the request, rather than its failure.
+func (r *request) explainsStream() bool {
+	return r.endpoint.typ == "consumer_explain" || r.endpoint.typ == "stream_explain"
+}
+
+// explainLeaderless returns the response to a request for an explanation that has failed with err, or nil if the failure is not
+// due to a missing leader. Any server can give that response.
+func (r *request) explainLeaderless(err *api.Error) response {
+	if err == nil || !r.explainsStream() || r.account == nil {
+		return nil
+	}
+	l := r.account.describeLeaderless(r.streamName())
+	switch {
+	case errors.Is(err, api.ErrStreamOfflineReason), errors.Is(err, api.ErrConsumerOfflineReason):
+		l.OfflineReason = err.Description
+	case l.Servers == 0, !errors.Is(err, api.ErrStreamOffline) && !errors.Is(err, api.ErrClusterNotAvail):
+		return nil
+	}
+	r.skipAudit, l.HidesNames = true, r.account.core.HidesTopology()
+	d := l.Diagnose()
+	if r.endpoint.typ == "stream_explain" {
+		return &api.StreamExplainResponse{NoLeader: &d}
+	}
+	return &api.ConsumerExplainResponse{ConsumerExplanation: &api.ConsumerExplanation{
+		ConsumerSummary: api.ConsumerSummary{Stream: r.streamName(), Consumer: r.tokens[3], Diagnosis: d},
+		Pending:         []api.PendingMessage{}, Time: time.Now().UTC(),
+	}}
+}

@@ -1,0 +1,97 @@
+package jetstream
+
+import (
+	"slices"
+
+	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+)
+
+// maxReportedStuck limits the stuck consumers that one /jsz page lists.
+const maxReportedStuck = 200
+
+// reportCauses diagnoses the consumers of the streams that this server leads. [I-14]
+func reportCauses(accounts []*account) *api.CauseReport {
+	report := new(api.CauseReport)
+	for _, acc := range accounts {
+		counts := make(map[api.Cause]int)
+		add := func(c api.ConsumerSummary) {
+			if counts[c.Cause]++; c.Cause != api.CauseHealthy {
+				addStuck(report, api.StuckConsumer{Account: acc.name, ConsumerSummary: c})
+			}
+		}
+		for _, s := range acc.sortedStreams() {
+			if !acc.isStreamLeader(s) {
+				if d, n := acc.diagnoseFollower(s); n > 0 {
+					counts[api.CauseNoLeader] += n
+					addStuck(report, api.StuckConsumer{Account: acc.name, ConsumerSummary: api.ConsumerSummary{Stream: s.Name, Diagnosis: d}})
+				}
+				continue
+			}
+			for _, name := range s.OfflineConsumers() {
+				add(summarizeOffline(s.Name, name))
+			}
+			if s.NumVisibleConsumers() > 0 {
+				// The error can be ignored: the stream has another leader now, or is gone.
+				_ = s.EachConsumerFacts("", true, func(f *diagnosis.Facts) bool {
+					add(diagnosis.Diagnose(f))
+					return true
+				})
+			}
+		}
+		if len(counts) > 0 {
+			report.Accounts = append(report.Accounts, api.AccountCauses{Name: acc.core.DisplayName(), ID: acc.name, Counts: counts})
+		}
+	}
+	return report
+}
+
+// addStuck adds c to the report. If the list is full, c replaces a consumer whose cause comes later in the order.
+func addStuck(report *api.CauseReport, c api.StuckConsumer) {
+	order := api.Causes()
+	at, _ := slices.BinarySearchFunc(report.Stuck, slices.Index(order, c.Cause), func(have api.StuckConsumer, rank int) int {
+		if slices.Index(order, have.Cause) <= rank {
+			return -1
+		}
+		return 1
+	})
+	if at < maxReportedStuck {
+		report.Stuck = slices.Insert(report.Stuck, at, c)
+	}
+	if at == maxReportedStuck || len(report.Stuck) > maxReportedStuck {
+		report.Stuck, report.NumUnlisted = report.Stuck[:maxReportedStuck], report.NumUnlisted+1
+	}
+}
+
+// diagnoseFollower returns the number of consumers of a stream without a leader. It returns 0 if there is a leader, or if another
+// replica reports them, so that the sum over all servers is right.
+func (acc *account) diagnoseFollower(s *stream.Stream) (d api.Diagnosis, numConsumers int) {
+	rep, a := acc.replica(s), acc.assignment(s.Name)
+	if rep == nil || !a.IsLive() {
+		return d, 0
+	}
+	l := acc.describeLeaderless(s.Name)
+	if leader := rep.Leadership().Leader; leader != "" && !slices.Contains(l.Missing, leader) {
+		return d, 0
+	}
+	first := slices.IndexFunc(a.Members, func(server string) bool { return !slices.Contains(l.Missing, server) })
+	if first < 0 || a.Members[first] != acc.engine.opts.ServerName {
+		return d, 0
+	}
+	return l.Diagnose(), rep.NumConsumersIfFollower()
+}
+
+// explainForOperator explains one consumer with its pending messages. It returns nil unless this server leads its stream.
+func (e *Engine) explainForOperator(o api.JszOptions) *api.ConsumerExplanation {
+	acc := e.account(o.Account)
+	if acc == nil {
+		return nil
+	}
+	s := acc.stream(o.ExplainStream)
+	if s == nil {
+		return nil
+	}
+	x, _ := buildExplanation(s, o.ExplainConsumer, true, true) // each error means that the consumer is not served here
+	return x
+}
