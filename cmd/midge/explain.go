@@ -13,19 +13,20 @@ import (
 
 // explainFlags are the flags of midge explain.
 type explainFlags struct {
-	connect  connectFlags
-	question explain.Question
-	config   string // path of the configuration file; if empty, a running server is queried
-	json     bool
-	timeout  time.Duration
-	forTrace bool // the request comes from midge trace --explain, which has different flags
+	connect   connectFlags
+	question  explain.Question
+	consumers consumerFlags
+	config    string // path of the configuration file; if empty, a running server is queried
+	json      bool
+	timeout   time.Duration
+	forTrace  bool // the request comes from midge trace --explain, which has different flags
 }
 
 func (p *program) explainCommand() *cobra.Command {
 	f := &explainFlags{}
 	c := &cobra.Command{
-		Use:   "explain (SUBJECT | --topic TOPIC) (--as USER | --account A)",
-		Short: "Show whether a message would be delivered, and which rule decides",
+		Use:   "explain (SUBJECT | --topic TOPIC) (--as USER | --account A) | --stream S [--consumer C] | --all-streams",
+		Short: "Show whether a message would be delivered, or why a consumer is stuck",
 		Long: `Show whether a message that a user publishes to SUBJECT would be delivered, and to
 whom, or which rule prevents it: a permission, a missing import, a mapping, a missing
 subscription or a limit, with its place in the configuration.
@@ -38,12 +39,23 @@ needs neither a user nor --account.
 Nothing is published. Exit status 1 if the message would not be delivered.
 
 With --topic, the publisher is an MQTT client. The result also shows the topic's subject,
-whether the user may connect by MQTT, and whether the account keeps sessions.`,
+whether the user may connect by MQTT, and whether the account keeps sessions.
+
+With --stream and --consumer, it shows why that consumer is stuck, and its oldest
+unacknowledged messages. --stream alone prints one line for each consumer, mirror and
+source of the stream, and --all-streams for those of the account. That needs only a user
+of the stream's account. Exit status 0 if all are healthy, 1 if not, and 2 if the question
+could not be asked.`,
 		Example: `  midge explain orders.new --as alice -c midge.conf
   midge explain orders.new --as alice --server nats://10.0.0.5:4222 --user sys --password secret
   midge explain --topic home/kitchen/lamp --as device -c midge.conf
-  midge explain orders.new --account SHOP -c midge.conf --json | jq .because`,
+  midge explain orders.new --account SHOP -c midge.conf --json | jq .because
+  midge explain --stream ORDERS --consumer billing
+  midge explain --all-streams --js-domain hub`,
 		Args: func(c *cobra.Command, args []string) error {
+			if asksAboutConsumers(c) {
+				return toUsageError(c, f.consumers.check(c, args))
+			}
 			if !c.Flags().Changed("topic") {
 				return requireOneArgument(c, args)
 			}
@@ -52,7 +64,13 @@ whether the user may connect by MQTT, and whether the account keeps sessions.`,
 			}
 			return nil
 		},
+		PersistentPreRunE: func(c *cobra.Command, args []string) error {
+			return toUsageError(c, c.Root().PersistentPreRunE(c, args))
+		},
 		RunE: func(c *cobra.Command, args []string) error {
+			if asksAboutConsumers(c) {
+				return p.explainConsumers(f)
+			}
 			args, err := prependTopicSubject(c, f.question.Topic, args)
 			if err != nil {
 				return err
@@ -80,7 +98,9 @@ whether the user may connect by MQTT, and whether the account keeps sessions.`,
 			return p.explain(f)
 		},
 	}
+	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return toUsageError(c, c.Root().FlagErrorFunc()(c, err)) })
 	f.connect.register(c.Flags(), p.getenv)
+	f.consumers.register(c.Flags())
 	c.Flags().StringVar(&f.question.User, "as", "", "`user` who publishes, by name or key")
 	c.Flags().StringVar(&f.question.Account, "account", "", "`account` that publishes, without permissions of a user")
 	c.Flags().StringVar(&f.question.Topic, "topic", "", "MQTT `topic` to publish on, instead of SUBJECT")

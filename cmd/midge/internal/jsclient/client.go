@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -36,6 +37,8 @@ type Client struct {
 	nc      *nats.Conn
 	prefix  string // ends in a dot
 	timeout time.Duration
+
+	hasSeenUnsupported atomic.Bool // CheckSupport has returned ErrUnsupported
 
 	mu       sync.Mutex
 	calls    map[*call]struct{} // the requests that await a response

@@ -25,6 +25,7 @@ func (c *Client) StreamInfo(ctx context.Context, stream string) (*api.StreamInfo
 func (c *Client) CheckSupport(ctx context.Context, stream string) error {
 	info, err := c.StreamInfo(ctx, stream)
 	if err == nil && !info.Investigations {
+		c.hasSeenUnsupported.Store(true)
 		return ErrUnsupported
 	}
 	return err

@@ -1,0 +1,250 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/nats-io/nats.go"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// maxParallelStreams is how many streams --all-streams asks about at a time.
+const maxParallelStreams = 32
+
+// consumerFlags select the consumers that midge explain looks at. [I-10] [I-11]
+type consumerFlags struct {
+	jetStream        jetStreamFlags
+	stream, consumer string
+	allStreams       bool
+}
+
+// The flags that belong to only one of the two forms of midge explain.
+var (
+	consumerFlagNames = []string{"stream", "consumer", "all-streams", "js-domain", "js-api-prefix"}
+	subjectFlagNames  = []string{"as", "account", "topic", "size", "config"}
+)
+
+func (f *consumerFlags) register(flags *pflag.FlagSet) {
+	flags.StringVar(&f.stream, "stream", "", "`stream` whose consumers to explain, instead of SUBJECT")
+	flags.StringVar(&f.consumer, "consumer", "", "`consumer` of --stream to explain, with its unacknowledged messages")
+	flags.BoolVar(&f.allStreams, "all-streams", false, "explain the consumers of all streams of the account")
+	f.jetStream.register(flags)
+}
+
+// asksAboutConsumers reports whether the command line has the form of midge explain that is about consumers.
+func asksAboutConsumers(c *cobra.Command) bool {
+	return slices.ContainsFunc(consumerFlagNames, c.Flags().Changed)
+}
+
+// toUsageError gives err, which may be nil, the exit status of the command's form. The parser stops at a faulty flag, so an
+// error that names one of the form's flags counts too.
+func toUsageError(c *cobra.Command, err error) error {
+	if err == nil {
+		return nil
+	}
+	if asksAboutConsumers(c) || slices.ContainsFunc(consumerFlagNames, func(name string) bool { return strings.Contains(err.Error(), "--"+name) }) {
+		return withExitStatus(err, exitNoAnswer)
+	}
+	return err
+}
+
+// check returns an error if the flags and arguments do not make one question.
+func (f *consumerFlags) check(c *cobra.Command, args []string) error {
+	const example = "for example: midge explain --stream ORDERS --consumer billing"
+	if i := slices.IndexFunc(subjectFlagNames, c.Flags().Changed); i >= 0 {
+		return remedy.With(fmt.Errorf("--%s is for a subject, not for consumers", subjectFlagNames[i]), "connect as a user of the stream's account, with --user or --creds")
+	}
+	hasStream, hasConsumer := c.Flags().Changed("stream"), c.Flags().Changed("consumer")
+	switch {
+	case len(args) > 0:
+		return remedy.With(errors.New("a question about consumers takes no subject"), example)
+	case f.allStreams && (hasStream || hasConsumer):
+		return remedy.With(errors.New("--all-streams excludes --stream and --consumer"), "leave one of them out")
+	case !f.allStreams && !hasStream:
+		return remedy.With(errors.New("the stream is missing"), "name it with --stream, or use --all-streams")
+	case hasStream && !api.ValidName(f.stream):
+		return remedy.With(fmt.Errorf("--stream: %q is not the name of a stream", f.stream), example)
+	case hasConsumer && !api.ValidName(f.consumer):
+		return remedy.With(fmt.Errorf("--consumer: %q is not the name of a consumer", f.consumer), example)
+	}
+	return nil
+}
+
+// explainConsumers runs midge explain for consumers.
+func (p *program) explainConsumers(f *explainFlags) error {
+	isHealthy, err := p.askAboutConsumers(f)
+	if err != nil {
+		return withExitStatus(err, exitNoAnswer)
+	}
+	if !isHealthy {
+		return silentExitError(exitUnhealthy)
+	}
+	return nil
+}
+
+func (p *program) askAboutConsumers(f *explainFlags) (isHealthy bool, err error) {
+	ctx, q := context.Background(), &f.consumers
+	client, err := q.jetStream.connect(&f.connect, explain.ClientName, f.timeout)
+	if err != nil {
+		return false, err
+	}
+	defer client.Conn().Close()
+	if q.consumer != "" {
+		x, err := client.ExplainConsumer(ctx, q.stream, q.consumer)
+		if errors.Is(err, jsclient.ErrUnsupported) {
+			x, err = client.ExplainConsumerFromInfo(ctx, q.stream, q.consumer)
+		} else if errors.Is(err, nats.ErrTimeout) {
+			if offline, infoErr := client.ExplainConsumerFromInfo(ctx, q.stream, q.consumer); infoErr == nil && offline.Cause == api.CauseNoLeader {
+				x, err = offline, nil
+			}
+		}
+		if err != nil {
+			return false, q.addRemedy(ctx, client, err)
+		}
+		return x.Cause == api.CauseHealthy, p.printAnswer(f.json, x, func() string { return formatExplanation(x) })
+	}
+	list, err := q.listConsumers(ctx, client)
+	if err != nil {
+		return false, q.addRemedy(ctx, client, err)
+	}
+	if err := p.printAnswer(f.json, list, list.format); err != nil {
+		return false, err
+	}
+	if len(list.Errors) > 0 && list.isHealthy() {
+		return false, fmt.Errorf("%s could not be asked", display.Count(len(list.Errors), "stream"))
+	}
+	return list.isHealthy(), nil
+}
+
+func (p *program) printAnswer(asJSON bool, answer any, format func() string) (err error) {
+	if asJSON {
+		e := json.NewEncoder(p.stdout)
+		e.SetIndent("", "  ")
+		e.SetEscapeHTML(false)
+		err = e.Encode(answer)
+	} else {
+		_, err = fmt.Fprint(p.stdout, format())
+	}
+	if err != nil {
+		return fmt.Errorf("write the result: %w", err)
+	}
+	return nil
+}
+
+// consumerList is the answer about one stream or all. A stream without a leader is an entry of Consumers without a name.
+type consumerList struct {
+	Consumers []api.ConsumerSummary `json:"consumers"`
+	Sources   []api.SourceSummary   `json:"sources"`
+	Errors    []streamError         `json:"errors,omitempty"`
+	api.Disclosure
+}
+
+// streamError says why one of several streams could not be asked.
+type streamError struct {
+	Stream string `json:"stream"`
+	Error  string `json:"error"`
+}
+
+func (l *consumerList) isHealthy() bool {
+	return !slices.ContainsFunc(l.Consumers, func(c api.ConsumerSummary) bool { return c.Cause != api.CauseHealthy }) &&
+		!slices.ContainsFunc(l.Sources, func(s api.SourceSummary) bool { return s.Cause != api.CauseHealthy })
+}
+
+// listConsumers explains the consumers and sources of the selected streams, and puts the unhealthy ones first.
+func (f *consumerFlags) listConsumers(ctx context.Context, client *jsclient.Client) (*consumerList, error) {
+	names := []string{f.stream}
+	if f.allStreams {
+		var err error
+		if names, err = client.ListStreamNames(ctx); err != nil {
+			return nil, err
+		}
+	}
+	answers, errs := make([]*api.StreamExplainResponse, len(names)), make([]error, len(names))
+	var workers group.Group
+	var numTaken atomic.Int64
+	for range min(len(names), maxParallelStreams) {
+		workers.Go("explain", func() {
+			for i := int(numTaken.Add(1)) - 1; i < len(names); i = int(numTaken.Add(1)) - 1 {
+				answers[i], errs[i] = explainStream(ctx, client, names[i])
+			}
+		})
+	}
+	if workers.Wait(); len(names) > 0 && !slices.Contains(errs, nil) {
+		return nil, errs[0]
+	}
+	list := &consumerList{Consumers: []api.ConsumerSummary{}, Sources: []api.SourceSummary{}}
+	for i, a := range answers {
+		switch {
+		case errors.Is(errs[i], api.ErrStreamNotFound): // it was deleted meanwhile
+		case errs[i] != nil:
+			list.Errors = append(list.Errors, streamError{names[i], errs[i].Error()})
+		case a.NoLeader != nil:
+			list.Consumers = append(list.Consumers, api.ConsumerSummary{Stream: names[i], Diagnosis: *a.NoLeader})
+		default:
+			list.Consumers, list.Sources = append(list.Consumers, a.Consumers...), append(list.Sources, a.Sources...)
+			list.Redacted = list.Redacted || a.Redacted
+		}
+	}
+	order := api.Causes()
+	compare := func(a, b api.Cause) int { return cmp.Compare(slices.Index(order, a), slices.Index(order, b)) }
+	slices.SortFunc(list.Consumers, func(a, b api.ConsumerSummary) int {
+		return cmp.Or(compare(a.Cause, b.Cause), cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Consumer, b.Consumer))
+	})
+	slices.SortStableFunc(list.Sources, func(a, b api.SourceSummary) int { return compare(a.Cause, b.Cause) })
+	return list, nil
+}
+
+// explainStream asks the stream's server, or works out what it can from the infos if that server cannot answer. [I-13]
+func explainStream(ctx context.Context, client *jsclient.Client, name string) (*api.StreamExplainResponse, error) {
+	answer, err := client.ExplainStream(ctx, name)
+	if errors.Is(err, jsclient.ErrUnsupported) {
+		return client.ExplainStreamFromInfo(ctx, name)
+	}
+	if errors.Is(err, nats.ErrTimeout) {
+		if offline, infoErr := client.ExplainStreamFromInfo(ctx, name); infoErr == nil && offline.NoLeader != nil {
+			return offline, nil
+		}
+	}
+	return answer, err
+}
+
+// addRemedy says what the user can do about a failed request.
+func (f *consumerFlags) addRemedy(ctx context.Context, client *jsclient.Client, err error) error {
+	const elsewhere = "if the streams are in another domain or account, use --js-domain or --js-api-prefix"
+	switch {
+	case errors.Is(err, api.ErrStreamNotFound) && !f.allStreams:
+		err = fmt.Errorf("stream %q not found", f.stream)
+		names, _ := client.ListStreamNames(ctx) // without them there is only no suggestion
+		if name := closestMatch(f.stream, names); name != "" {
+			return remedy.With(err, "did you mean %q?", name)
+		}
+		return remedy.With(err, "midge explain --all-streams lists the account's consumers; %s", elsewhere)
+	case errors.Is(err, api.ErrConsumerNotFound):
+		return remedy.With(fmt.Errorf("consumer %q not found in stream %q", f.consumer, f.stream),
+			"midge explain --stream %s lists its consumers; one with an inactive_threshold is deleted when nobody uses it", display.Text(f.stream))
+	case errors.Is(err, nats.ErrPermissionViolation):
+		return remedy.With(err, "the user needs to publish to %s, %s and, for --all-streams, %s, and to subscribe to its inbox",
+			client.Subject("STREAM.EXPLAIN.<stream>.*"), client.Subject("STREAM.EXPLAIN.<stream>"), client.Subject("STREAM.NAMES"))
+	case errors.Is(err, nats.ErrNoResponders), errors.Is(err, api.ErrNotEnabledForAccount):
+		return remedy.With(err, "connect as a user of the stream's account; %s, and import the request's subject", elsewhere)
+	case errors.Is(err, api.ErrClusterNotAvail) && f.allStreams:
+		return remedy.With(err, "listing the streams needs a majority of the cluster's servers; --stream does not")
+	case errors.Is(err, nats.ErrTimeout):
+		return remedy.With(err, "try a longer --timeout, and check that permissions, imports and links carry the request; %s", elsewhere)
+	}
+	return err
+}

@@ -1,0 +1,166 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+const redactedNote = "Subjects and ids are left out, because the user may not read the stream's messages with STREAM.MSG.GET.\n"
+
+// formatExplanation returns the text about one consumer. [I-10]
+func formatExplanation(x *api.ConsumerExplanation) string {
+	var b strings.Builder
+	text, verdict := escapeSentence(x.Text), "is stuck"
+	switch x.Cause {
+	case api.CauseHealthy:
+		verdict = "is healthy"
+		if len(x.Unknown) > 0 {
+			verdict = "looks healthy"
+		}
+	case api.CauseFallingBehind:
+		verdict = "is falling behind"
+	case api.CauseAckDenied, api.CauseDeliveryLost: // their first sentence has only numbers
+		text = strings.Replace(text, ". ", ".\n", 1)
+	}
+	fmt.Fprintf(&b, "%s > %s %s: %s\n", display.Text(x.Stream), display.Text(x.Consumer), verdict, text)
+	if len(x.Pending) > 0 {
+		b.WriteString("\n")
+		writePendingTable(&b, x)
+	}
+	var notes strings.Builder
+	if x.Cause != api.CauseHealthy {
+		fmt.Fprintf(&notes, "Cause:  %s", escapeSentence(string(x.Cause)))
+		if len(x.Also) > 0 {
+			fmt.Fprintf(&notes, " (also %s)", joinCauses(x.Also))
+		}
+		fmt.Fprintf(&notes, "\nRemedy: %s\n", escapeSentence(x.Remedy))
+	}
+	if len(x.Unknown) > 0 {
+		fmt.Fprintf(&notes, "Could not check %s: %s.\n", joinCauses(x.Unknown), escapeSentence(x.UnknownReason))
+	}
+	if x.Redacted {
+		notes.WriteString(redactedNote)
+	}
+	if notes.Len() > 0 {
+		b.WriteString("\n" + notes.String())
+	}
+	return b.String()
+}
+
+func writePendingTable(b *strings.Builder, x *api.ConsumerExplanation) {
+	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "SEQ\tSUBJECT\tID\tDELIVERIES\tFIRST\tNEXT\tHELD BY")
+	for _, m := range x.Pending {
+		first, next, holder := "unknown", "never", "unknown"
+		if m.FirstDelivered != nil {
+			first = formatRoughly(x.Time.Sub(*m.FirstDelivered)) + " ago"
+		}
+		if m.NextDelivery != nil {
+			if next = "due"; m.NextDelivery.After(x.Time) {
+				next = "in " + formatRoughly(m.NextDelivery.Sub(x.Time))
+			}
+		}
+		if h := m.Holder; h != nil {
+			holder = display.Text(cmp.Or(h.Name, h.User, "a client without a name"))
+		}
+		fmt.Fprintf(w, "%d\t%s\t%s\t%d\t%s\t%s\t%s\n", m.Seq, display.Text(cmp.Or(m.Subject, "-")), display.Text(cmp.Or(m.ID, "-")), m.Deliveries, first, next, holder)
+	}
+	_ = w.Flush() // a strings.Builder does not fail
+	if n := x.NumAckPending - len(x.Pending); n > 0 {
+		fmt.Fprintf(b, "and %d more\n", n)
+	}
+}
+
+// format returns one line for each consumer and source, the unhealthy ones first. [I-11]
+func (l *consumerList) format() string {
+	type line struct {
+		name string
+		api.Diagnosis
+	}
+	var lines []line
+	for _, s := range l.Sources {
+		lines = append(lines, line{fmt.Sprintf("%s < %s (%s)", display.Text(s.Stream), display.Text(s.Origin), display.Text(s.Kind)), s.Diagnosis})
+	}
+	var unknown []api.Cause
+	var firstUnknown *api.ConsumerSummary
+	numUnknown := 0
+	for i, c := range l.Consumers {
+		name := display.Text(c.Stream)
+		if c.Consumer != "" {
+			name += " > " + display.Text(c.Consumer)
+		}
+		if lines = append(lines, line{name, c.Diagnosis}); len(c.Unknown) > 0 {
+			firstUnknown, numUnknown = cmp.Or(firstUnknown, &l.Consumers[i]), numUnknown+1
+			unknown = append(unknown, slices.DeleteFunc(slices.Clone(c.Unknown), func(c api.Cause) bool { return slices.Contains(unknown, c) })...)
+		}
+	}
+	var b strings.Builder
+	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	for _, isHealthy := range []bool{false, true} {
+		for _, x := range lines {
+			if (x.Cause == api.CauseHealthy) == isHealthy {
+				fmt.Fprintf(w, "%s\t%s\t%s\n", x.name, escapeSentence(string(x.Cause)), escapeSentence(x.Text))
+			}
+		}
+	}
+	_ = w.Flush() // a strings.Builder does not fail
+	for _, e := range l.Errors {
+		fmt.Fprintf(&b, "%s could not be asked: %s\n", display.Text(e.Stream), escapeSentence(e.Error))
+	}
+	if b.Len() == 0 {
+		b.WriteString("There are no consumers, mirrors or sources.\n")
+	}
+	if numUnknown > 0 {
+		fmt.Fprintf(&b, "\nFor %s, could not check %s: %s.\n", display.Count(numUnknown, "consumer"), joinCauses(unknown), escapeSentence(firstUnknown.UnknownReason))
+	}
+	if l.Redacted {
+		b.WriteString("\n" + redactedNote)
+	}
+	return b.String()
+}
+
+func joinCauses(causes []api.Cause) string {
+	var names []string
+	for _, c := range causes {
+		names = append(names, escapeSentence(string(c)))
+	}
+	return strings.Join(names, ", ")
+}
+
+// escapeSentence replaces the characters of a server's sentence that a terminal could interpret by their escapes.
+func escapeSentence(s string) string {
+	var b strings.Builder
+	for _, r := range s {
+		if unicode.IsPrint(r) {
+			b.WriteRune(r)
+		} else {
+			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
+		}
+	}
+	return b.String()
+}
+
+// formatRoughly returns a duration in its largest unit, such as 6m.
+func formatRoughly(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d >= 2*day:
+		return fmt.Sprintf("%dd", d/day)
+	case d >= 2*time.Hour:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	case d >= 2*time.Minute:
+		return fmt.Sprintf("%dm", d/time.Minute)
+	case d >= time.Second:
+		return fmt.Sprintf("%ds", d/time.Second)
+	}
+	return fmt.Sprintf("%dms", max(d, 0)/time.Millisecond)
+}

@@ -1,0 +1,150 @@
+package jsclient
+
+// This file explains the consumers of a server that cannot do so itself, from stream info and consumer info. [I-13]
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/diagnosis/nearest"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// maxFilterComparisons limits the subjects times the consumers for which the nearest subjects are searched.
+const maxFilterComparisons = 200_000
+
+// infoExplainer explains the consumers of one stream.
+type infoExplainer struct {
+	client *Client
+	stream string
+	info   *api.StreamInfoResponse
+
+	subjects       []string // nil until a filter needs them
+	hasAllSubjects bool
+	numComparisons int
+	isRedacted     bool
+}
+
+// newInfoExplainer returns a diagnosis instead if the stream has no leader.
+func (c *Client) newInfoExplainer(ctx context.Context, stream string) (*infoExplainer, *api.Diagnosis, error) {
+	info, err := c.StreamInfo(ctx, stream)
+	switch {
+	case errors.Is(err, api.ErrStreamOffline), errors.Is(err, api.ErrStreamOfflineReason), errors.Is(err, api.ErrClusterNotAvail):
+		return nil, new(diagnosis.Leaderless{}.Diagnose()), nil
+	case err != nil:
+		return nil, nil, err
+	case info.State == nil:
+		return nil, nil, errors.New("the stream's info has no state")
+	case info.Cluster == nil || info.Cluster.Leader != "":
+		return &infoExplainer{client: c, stream: stream, info: info}, nil, nil
+	}
+	l := diagnosis.Leaderless{Servers: len(info.Cluster.Replicas)}
+	if info.Config != nil {
+		l.Servers = max(l.Servers, info.Config.Replicas)
+	}
+	for _, r := range info.Cluster.Replicas {
+		if r != nil && r.Offline {
+			l.Missing = append(l.Missing, r.Name)
+		}
+	}
+	return nil, new(l.Diagnose()), nil
+}
+
+// ExplainConsumerFromInfo is ExplainConsumer for a server that does not support it. The result has no pending messages.
+func (c *Client) ExplainConsumerFromInfo(ctx context.Context, stream, consumer string) (*api.ConsumerExplanation, error) {
+	result := &api.ConsumerExplanation{Pending: []api.PendingMessage{}, Time: time.Now().UTC()}
+	x, noLeader, err := c.newInfoExplainer(ctx, stream)
+	if err != nil {
+		return nil, err
+	}
+	if noLeader != nil {
+		result.ConsumerSummary = api.ConsumerSummary{Stream: stream, Consumer: consumer, Diagnosis: *noLeader}
+		return result, nil
+	}
+	var resp api.ConsumerResponse
+	if err := c.Request(ctx, "CONSUMER.INFO."+stream+"."+consumer, nil, &resp); err != nil {
+		return nil, err
+	}
+	if resp.ConsumerInfo == nil || resp.Config == nil {
+		return nil, errors.New("the consumer's info has no configuration")
+	}
+	result.ConsumerSummary = x.diagnose(ctx, resp.ConsumerInfo)
+	result.Redacted = x.isRedacted
+	return result, nil
+}
+
+// ExplainStreamFromInfo is ExplainStream for a server that does not support it.
+func (c *Client) ExplainStreamFromInfo(ctx context.Context, stream string) (*api.StreamExplainResponse, error) {
+	x, noLeader, err := c.newInfoExplainer(ctx, stream)
+	if x == nil {
+		return &api.StreamExplainResponse{NoLeader: noLeader}, err
+	}
+	var age time.Duration
+	if x.info.Created != nil {
+		age = time.Since(*x.info.Created)
+	}
+	all := &api.StreamExplainResponse{Sources: diagnosis.DiagnoseSources(stream, &x.info.StreamInfo, age)}
+	for offset := 0; ; {
+		var page api.ConsumerListResponse
+		if err := c.Request(ctx, "CONSUMER.LIST."+stream, offsetRequest{offset}, &page); err != nil {
+			return nil, err
+		}
+		for _, i := range page.Consumers {
+			if i != nil && i.Config != nil {
+				all.Consumers = append(all.Consumers, x.diagnose(ctx, i))
+			}
+		}
+		for _, name := range page.Missing {
+			d := diagnosis.Leaderless{OfflineReason: "the consumer's leader does not respond"}.Diagnose()
+			all.Consumers = append(all.Consumers, api.ConsumerSummary{Stream: stream, Consumer: name, Diagnosis: d})
+		}
+		if offset += max(page.Limit, len(page.Consumers)); len(page.Consumers)+len(page.Missing) == 0 || offset >= page.Total || offset == 0 {
+			all.Redacted = x.isRedacted
+			return all, nil
+		}
+	}
+}
+
+func (x *infoExplainer) diagnose(ctx context.Context, i *api.ConsumerInfo) api.ConsumerSummary {
+	if i.Time.IsZero() { // nats-server 2.9
+		i.Time = time.Now()
+	}
+	f := diagnosis.FromInfo(x.info.State, i)
+	if f.MayMatchNothing() {
+		x.checkFilter(ctx, f)
+	}
+	return diagnosis.Diagnose(f)
+}
+
+// checkFilter compares the consumer's filters with the stream's subjects.
+func (x *infoExplainer) checkFilter(ctx context.Context, f *diagnosis.Facts) {
+	if x.subjects == nil {
+		var resp api.StreamInfoResponse
+		err := x.client.Request(ctx, "STREAM.INFO."+x.stream, map[string]string{"subjects_filter": ">"}, &resp)
+		if x.subjects = []string{}; err == nil && resp.State != nil {
+			x.subjects = slices.AppendSeq(x.subjects, maps.Keys(resp.State.Subjects))
+			x.hasAllSubjects = len(x.subjects) > 0 && len(x.subjects) >= resp.Total
+		}
+	}
+	filters := f.Config.Filters()
+	for _, filter := range filters {
+		if slices.ContainsFunc(x.subjects, func(s string) bool { return subject.Matches(s, filter) }) {
+			return
+		}
+	}
+	if f.MatchesNothing = x.hasAllSubjects; !f.MatchesNothing {
+		f.Unchecked = append(f.Unchecked, api.CauseFilterMatchesNothing)
+		return
+	}
+	if x.numComparisons += len(x.subjects); x.numComparisons > maxFilterComparisons {
+		return
+	}
+	if x.isRedacted = !x.client.MayReadMessages(ctx, x.stream); !x.isRedacted {
+		f.NearestSubjects = nearest.Subjects(filters, x.subjects)
+	}
+}
