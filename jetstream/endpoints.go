@@ -95,6 +95,8 @@ var endpoints = []endpoint{
 		pattern: "CONSUMER.INFO.*.*", typ: "consumer_info", handler: handle(consumerInfo), streamToken: 2,
 		isInfo: true, batches: true, offlineError: api.ErrConsumerOffline,
 	},
+	{pattern: "STREAM.EXPLAIN.*.*", typ: "consumer_explain", handler: handle(explainConsumer), streamToken: 2, isInfo: true},
+	{pattern: "STREAM.EXPLAIN.*", typ: "stream_explain", handler: handle(explainStream), streamToken: 2, isInfo: true},
 	{pattern: "CONSUMER.NAMES.*", typ: "consumer_names", handler: handle(consumerNames), streamToken: 2, isInfo: true},
 	{pattern: "CONSUMER.LIST.*", typ: "consumer_list", handler: handle(consumerList), streamToken: 2, isInfo: true},
 

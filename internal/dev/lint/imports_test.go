@@ -76,6 +76,8 @@ var graph = []layer{
 
 	// The storage packages deal with records, and do not depend on connections.
 	{packages: []string{"jetstream/api"}, mayImport: []string{"internal/pubsub/subject"}},
+	{packages: []string{"internal/diagnosis"}, mayImport: []string{"internal/pubsub/drops", "jetstream/api"}},
+	{packages: []string{"internal/diagnosis/nearest"}, mayImport: []string{"conf"}},
 	{packages: []string{"jetstream/vfs"}},
 	{packages: []string{"jetstream/store/file/format"}, mayImport: []string{"jetstream/store", compress, xcrypto}},
 	{packages: []string{"jetstream/store/layout"}, mayImport: join(helpers, "jetstream/api", "jetstream/store/...", "jetstream/vfs")},
@@ -97,7 +99,7 @@ var graph = []layer{
 	{packages: js("headers"), mayImport: []string{"protocol", "trace", "jetstream/api", "jetstream/store", cron}},
 	{packages: js("inflow"), mayImport: []string{"core"}},
 	{packages: js("backup"), mayImport: join(js("inflow"), "core", "jetstream/api", "jetstream/store", "internal/base/memlimit", "internal/base/wake", "jetstream/natsstore", nuid, compress)},
-	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/pubsub/subject", nuid})},
+	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/diagnosis", "internal/pubsub/drops", "internal/pubsub/subject", nuid})},
 	{
 		packages:  js("source"),
 		mayImport: slices.Concat(helpers, js("clock", "consumer", "events", "headers", "inflow"), []string{"core", "protocol", "internal/pubsub/subject", "jetstream/api", "jetstream/store", nuid}),
@@ -105,7 +107,7 @@ var graph = []layer{
 	{
 		packages: js("stream"),
 		mayImport: slices.Concat(helpers, js("catchup", "clock", "consumer", "events", "headers", "proxy", "rpc", "source"), storagePackages,
-			[]string{"core", "protocol", "trace", "internal/pubsub/...", nuid}),
+			[]string{"core", "protocol", "trace", "internal/diagnosis", "internal/pubsub/...", nuid}),
 	},
 	{packages: js("replica"), mayImport: slices.Concat(helpers, js("catchup", "raft", "rpc", "stream"), []string{"core", "jetstream/api", "jetstream/store/..."})},
 	{
@@ -117,7 +119,7 @@ var graph = []layer{
 		packages:  js("catalog"),
 		mayImport: slices.Concat(helpers, js("cluster", "meta", "migrate", "raft", "reconcile", "replica", "rpc", "stream"), storagePackages, []string{"core"}),
 	},
-	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/...", "jetstream/...")},
+	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/diagnosis/...", "internal/pubsub/...", "jetstream/...")},
 
 	{packages: []string{"internal/history"}, mayImport: join(storagePackages, "core", "trace", "internal/base/group", "internal/pubsub/...")},
 	{packages: []string{"internal/finder"}, mayImport: []string{"internal/base/group", "internal/pubsub/drops", "jetstream/api"}},
@@ -160,7 +162,7 @@ var graph = []layer{
 	{
 		packages: []string{"cmd/..."},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
-			"internal/finder", "internal/sandbox", "internal/testbroker/...",
+			"internal/finder", "internal/sandbox", "internal/diagnosis/...", "internal/testbroker/...",
 			"cmd/midge/internal/...", "server/...", "conf", "trace/...", "jetstream", "jetstream/natsstore", "internal/process", "internal/pubsub/subject",
 			"internal/pubsub/drops", "internal/pubsub/watch", "internal/monitor/...", "internal/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, jwt, xsys, slimotlp,
 		}),
