@@ -10,7 +10,8 @@ type publisherAccountState struct {
 	acc    *Account
 	cache  sublist.Cache[*Subscription]
 	stats  batchStats
-	active bool // whether this state is listed in Publisher.active
+	muted  mutedPrefix // see Publisher.dropNoInterest
+	active bool        // whether this state is listed in Publisher.active
 
 	gatewayCache any // see Publisher.GatewayCache
 }

@@ -138,13 +138,13 @@ type droppedMsg struct {
 	stream          string // the stream that has missed the message, or ""
 }
 
-// keepDropRecord adds a record of a message that p has dropped to the history, if the rate limits allow that. It then returns 0,
-// and otherwise the time before which they allow no such record, in Unix nanoseconds.
-func (p *Publisher) keepDropRecord(l *drops.Ledger, d *droppedMsg) (retryAt int64) {
+// keepDropRecord adds a record of a message that p has dropped to the history, if the rate limits allow that. It then returns the
+// zero Refusal.
+func (p *Publisher) keepDropRecord(l *drops.Ledger, d *droppedMsg) drops.Refusal {
 	now := p.batchStartNanos()
-	ok, retryAt := l.Admit(drops.Candidate{Reason: d.reason, Subject: d.subject, HasHeader: len(d.header) > 0, Sender: p.conn.idOrZero()}, now)
+	ok, refusal := l.Admit(drops.Candidate{Reason: d.reason, Subject: d.subject, HasHeader: len(d.header) > 0, Sender: p.conn.idOrZero()}, now)
 	if !ok {
-		return retryAt
+		return refusal
 	}
 	x := newDropRecord(d.subject, d.header, p.conn, d.to)
 	if x.Time = time.Unix(0, now).UTC(); d.stream != "" {
@@ -152,7 +152,7 @@ func (p *Publisher) keepDropRecord(l *drops.Ledger, d *droppedMsg) (retryAt int6
 	}
 	x.Detail = p.describeLinkRule(d)
 	l.Keep(d.reason, x)
-	return 0
+	return drops.Refusal{}
 }
 
 // DescribeForDrop describes c as the sender or receiver in the record of a dropped message. It returns nil if c is nil.
@@ -218,11 +218,29 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	p.dropCount++
 	st := p.accountStateFor(m.Account)
 	st.stats.noInterest++
-	// Asking the history for each message would slow a flood by a tenth, so its refusal is noted in the match cache. [I-31]
-	if !st.cache.IsLastSubjectMuted(len(m.Subject), m.HdrLen > 0, p.batchStartNanos()) {
-		retryAt := p.keepDropRecord(m.Account.ensureDropLedger(), &droppedMsg{reason: drops.NoInterest, account: m.Account, subject: m.Subject, header: m.Header()})
-		st.cache.MuteLastSubject(m.Subject, m.HdrLen > 0, retryAt)
+	// Asking the history for each message would slow a flood, so the publisher remembers what it has refused. [I-31]
+	hasHeader, now := m.HdrLen > 0, p.batchStartNanos()
+	if st.cache.IsLastSubjectMuted(len(m.Subject), hasHeader, now) || st.muted.covers(m.Subject, hasHeader, now) {
+		return
 	}
+	r := p.keepDropRecord(m.Account.ensureDropLedger(), &droppedMsg{reason: drops.NoInterest, account: m.Account, subject: m.Subject, header: m.Header()})
+	if r.PrefixBytes > 0 && r.PrefixBytes <= len(st.muted.prefix) {
+		st.muted.batch, st.muted.hasHeader, st.muted.length = now, hasHeader, uint8(copy(st.muted.prefix[:], m.Subject[:r.PrefixBytes]))
+	} else {
+		st.cache.MuteLastSubject(m.Subject, hasHeader, r.Until)
+	}
+}
+
+// mutedPrefix stands for the subjects of which the history takes no more records in one batch, such as all inboxes.
+type mutedPrefix struct {
+	batch     int64 // the result of Publisher.batchStartNanos
+	hasHeader bool
+	length    uint8
+	prefix    [22]byte
+}
+
+func (x *mutedPrefix) covers(subj []byte, hasHeader bool, batch int64) bool {
+	return x.batch == batch && x.hasHeader == hasHeader && len(subj) >= int(x.length) && string(subj[:x.length]) == string(x.prefix[:x.length])
 }
 
 // isForwardedServerEvent reports whether a message is an event, a watch result or a message about state that another

@@ -133,13 +133,13 @@ func (p *Publisher) dropNoStreamLeader(m *Msg, stream string) {
 // the history takes no more records of the burst. [I-30]
 func (p *Publisher) keepBurstRecord(header []byte) bool {
 	b, acc := &p.burst, p.burst.account.acc
-	d := droppedMsg{reason: drops.NoInterest, subject: b.subject, header: header, stream: p.findLeaderlessStream(p.kind, acc, b.subject)}
+	d := droppedMsg{reason: drops.NoInterest, account: acc, subject: b.subject, header: header, stream: p.findLeaderlessStream(p.kind, acc, b.subject)}
 	if d.stream != "" {
 		d.reason = drops.StreamNoLeader
 	} else if isForwardedServerEvent(p.kind, acc, b.subject) {
 		return false
 	}
-	return p.keepDropRecord(acc.ensureDropLedger(), &d) == 0
+	return p.keepDropRecord(acc.ensureDropLedger(), &d).Until == 0
 }
 
 // countBurstAsDropped counts the messages of the current burst (consecutive messages to one subject) as dropped,

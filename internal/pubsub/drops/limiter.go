@@ -132,16 +132,26 @@ var (
 // spread is an odd number with mixed bits. Multiplying by it turns small numbers into keys that differ everywhere.
 const spread = 0x9e3779b97f4a7c15
 
+// Refusal says for which further candidates of the same reason, sender and kind of message a caller need not ask. The zero Refusal
+// stands for none.
+type Refusal struct {
+	Until int64 // Unix nanoseconds
+	// PrefixBytes, if not 0, extends the refusal from the candidate's subject to those that begin with as many of its bytes.
+	PrefixBytes int
+}
+
 // Admit reports whether the rate limits allow a record of c at the time now, in Unix nanoseconds. If so, the caller passes the
-// record to Keep. If not, they allow none of the same candidate before retryAt.
-func (l *Ledger) Admit(c Candidate, now int64) (ok bool, retryAt int64) {
+// record to Keep.
+func (l *Ledger) Admit(c Candidate, now int64) (ok bool, _ Refusal) {
 	t, lane, cost := l.history.ensureLimiter(), uint64(c.Reason)<<1, plainCost
 	if c.HasHeader {
 		lane, cost = lane|1, headerCost
 	}
 	salt := l.salt + lane*spread
-	key := inboxHash ^ salt
-	if !hasInboxPrefix(c.Subject) {
+	key, prefixBytes := inboxHash^salt, 0
+	if hasInboxPrefix(c.Subject) {
+		prefixBytes = bytes.IndexByte(c.Subject, '.') + 1
+	} else {
 		key = maphash.Bytes(seed, c.Subject) ^ salt
 	}
 	b := t.find(key)
@@ -152,25 +162,26 @@ func (l *Ledger) Admit(c Candidate, now int64) (ok bool, retryAt int64) {
 	if b == nil {
 		return l.admitNewSubject(t, &c, key, cost, now)
 	}
-	if retryAt = b.fullUntil(now); retryAt != 0 {
-		return false, retryAt
+	if until := b.fullUntil(now); until != 0 {
+		return false, Refusal{until, prefixBytes}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	accountFloor, serverFloor := l.addToSharedLocked(t, now)
 	t.addLocked(key, now, max(cost, accountFloor, serverFloor))
-	return true, 0
+	return true, Refusal{}
 }
 
 // admitNewSubject is Admit for a subject that has no bucket yet.
-func (l *Ledger) admitNewSubject(t *limiter, c *Candidate, key uint64, cost, now int64) (ok bool, retryAt int64) {
+func (l *Ledger) admitNewSubject(t *limiter, c *Candidate, key uint64, cost, now int64) (ok bool, _ Refusal) {
 	sender := (l.salt ^ (c.Sender<<8 | uint64(c.Reason))) * spread
-	family := maphash.Bytes(seed, c.Subject[:bytes.IndexByte(c.Subject, '.')+1]) ^ sender
-	if retryAt = t.find(family).fullUntil(now); retryAt != 0 {
-		return false, retryAt
+	firstToken := c.Subject[:bytes.IndexByte(c.Subject, '.')+1] // empty for all subjects of one token
+	family := maphash.Bytes(seed, firstToken) ^ sender
+	if until := t.find(family).fullUntil(now); until != 0 {
+		return false, Refusal{until, len(firstToken)}
 	}
-	if retryAt = max(t.find(sender).fullUntil(now), l.newSubjects.fullUntil(now)); retryAt != 0 {
-		return false, retryAt
+	if until := max(t.find(sender).fullUntil(now), l.newSubjects.fullUntil(now)); until != 0 {
+		return false, Refusal{Until: until}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -179,7 +190,7 @@ func (l *Ledger) admitNewSubject(t *limiter, c *Candidate, key uint64, cost, now
 	t.addLocked(family, now, familyCost)
 	t.addLocked(sender, now, max(senderCost, accountFloor))
 	l.newSubjects.add(now, max(newSubjectCost, serverFloor))
-	return true, 0
+	return true, Refusal{}
 }
 
 // addToSharedLocked puts a record into the buckets of the account and of the server. Each result is overloadCost if that bucket
