@@ -93,7 +93,6 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 	if err != nil {
 		return err
 	}
-	go d.Run() // not among s.goroutines, which Shutdown waits for before it closes the history
 	s.historyDisk, s.historySettings = d, next
 	return nil
 }

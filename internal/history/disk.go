@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
@@ -56,6 +57,7 @@ type Disk struct {
 	queued     chan struct{} // has an element while items wait
 	scans      chan struct{} // has an element for each scan
 	stop, done chan struct{}
+	goroutines group.Group
 
 	store atomic.Pointer[file.Store] // nil while the store has failed; written by the Disk's goroutine
 
@@ -91,10 +93,11 @@ func OpenDisk(h *drops.History, opts DiskOptions, restores bool, log core.Logger
 		h.Restore(d, time.Now().Add(restoreTime))
 	}
 	h.SetArchive(d)
+	d.goroutines.Go("write history", d.run)
 	return d, nil
 }
 
-// Close writes the items that wait, and closes the store. Run must have been started.
+// Close writes the items that wait, and closes the store.
 func (d *Disk) Close() {
 	d.history.SetArchive(nil)
 	close(d.stop)
@@ -109,8 +112,8 @@ func (d *Disk) Notify() {
 	}
 }
 
-// Run writes the history's items until Close is called.
-func (d *Disk) Run() {
+// run writes the history's items until Close is called.
+func (d *Disk) run() {
 	defer close(d.done)
 	upkeep := time.NewTicker(upkeepInterval)
 	defer upkeep.Stop()

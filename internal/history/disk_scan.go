@@ -27,7 +27,7 @@ func (d *Disk) Scan(q *drops.Search, yield func(*drops.Item) bool) (since time.T
 	// The disk is read on another goroutine, so that one that hangs does not keep the search beyond its deadline.
 	steps, stop := make(chan scanStep, 16), make(chan struct{})
 	defer close(stop)
-	go func() {
+	d.goroutines.Go("scan history", func() {
 		defer func() { <-d.scans }()
 		defer close(steps)
 		d.readBatches(*q, func(step scanStep) bool {
@@ -38,7 +38,7 @@ func (d *Disk) Scan(q *drops.Search, yield func(*drops.Item) bool) (since time.T
 				return false
 			}
 		})
-	}()
+	})
 	for since = time.Now(); ; {
 		select {
 		case step, ok := <-steps:
@@ -88,12 +88,14 @@ func (d *Disk) readBatches(q drops.Search, report func(scanStep) bool) {
 			return
 		}
 	}
-	// If nothing was ever removed, the history also covers the quiet time before its first batch.
-	if state.FirstSeq <= 1 && (state.Messages == 0 || d.opened.Before(state.FirstTime)) {
-		report(scanStep{since: d.opened})
-	} else if state.Messages == 0 && d.opts.MaxAge > 0 {
-		report(scanStep{since: time.Now().Add(-d.opts.MaxAge)})
+	since := time.Now().Add(-d.opts.MaxAge)
+	if items := decodeBatch(batch.Payload, nil); len(items) > 0 {
+		since = items[len(items)-1].Time // of the oldest batch, which was written a little later
 	}
+	if state.FirstSeq <= 1 && (state.Messages == 0 || d.opened.Before(since)) {
+		since = d.opened // nothing was ever removed, so the history also covers the quiet time before its first item
+	}
+	report(scanStep{since: since})
 }
 
 // needlesOf returns texts that the JSON of each matching item contains.

@@ -41,7 +41,6 @@ func newDiskBench(t *testing.T, fs vfs.FS, o DiskOptions) *diskBench {
 	if b.Disk, err = OpenDisk(h, o, true, &b.log); err != nil {
 		t.Fatal(err)
 	}
-	go b.Run()
 	return b
 }
 
@@ -170,7 +169,7 @@ func FuzzReport(f *testing.F) {
 		if decodeQuery(body, &q, &q.Query) != nil || json.Unmarshal(body, &r) != nil {
 			return
 		}
-		r.leaveDomain("domain", false)
+		r.leaveDomain("domain", nil)
 		newClientViewer(new(core.Grant), "").filter(&r.Outside, &q.Query)
 		if text := r.encodeWithin(512); len(text) > 512 && (len(r.Outside.Drops) > 0 || len(r.Outside.Searched)+len(r.Outside.Missing) > 2) {
 			t.Errorf("not shrunk: %s", text)

@@ -135,7 +135,7 @@ func (f *Finder) answerClient(c *core.Conn, g *core.Grant, q *query, settings *S
 	if r.View = max(r.View, g.Account.DefaultTraceView()); c.WidestTraceView() < g.Account.DefaultTraceView() {
 		r.View = c.WidestTraceView() // an insider
 	}
-	r.leaveDomain(settings.TraceDomain, true)
+	r.leaveDomain(settings.TraceDomain, c.DescribeForDrop())
 	a := &r.Outside
 	newClientViewer(g, settings.JetStreamDomain).filter(a, &q.Query)
 	a.Restricted = a.Restricted || g.Permissions != nil
@@ -184,7 +184,7 @@ func (f *Finder) ServeLink(c *core.Conn, call core.LinkCall) {
 func (f *Finder) answerLink(c *core.Conn, q *query, v *viewer) *report {
 	r := f.gather(c, q)
 	if !c.IsInTraceDomain() {
-		r.leaveDomain(f.server.Settings().TraceDomain, false)
+		r.leaveDomain(f.server.Settings().TraceDomain, nil)
 	}
 	v.filter(&r.Inside, &q.Query)
 	v.filter(&r.Outside, &q.Query)

@@ -188,7 +188,7 @@ func (f *Finder) addResult(r *report, result *callResult, q *query) {
 		r.View = max(r.View, got.View)
 		merge(&r.Inside, &got.Inside)
 	} else {
-		got.leaveDomain(c.Name(), false) // changes nothing, unless the two servers disagree about their domains
+		got.leaveDomain(c.Name(), nil) // changes nothing, unless the two servers disagree about their domains
 	}
 	f.newOwnViewer(c).filter(&got.Outside, &q.Query)
 	merge(&r.Outside, &got.Outside)

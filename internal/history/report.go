@@ -31,16 +31,16 @@ func (r *report) addGap(c *core.Conn, why string) {
 	a.Missing = append(a.Missing, drops.Gap{Server: cmp.Or(c.Name(), "an unnamed server"), Why: why})
 }
 
-// leaveDomain moves Inside to Outside, without what the view hides. isForClient is true if the asker is a client of the domain.
+// leaveDomain moves Inside to Outside, without what the view hides. asker is nil unless the asker is a client of the domain.
 // [D-7] [D-10] [I-3]
-func (r *report) leaveDomain(domain string, isForClient bool) {
+func (r *report) leaveDomain(domain string, asker *drops.Party) {
 	inside := r.Inside
 	switch r.View {
 	case trace.ViewFull:
 	case trace.ViewOpaque:
 		for i := range inside.Drops {
 			e := &inside.Drops[i]
-			e.Server, e.Detail, e.From, e.To = domain, "", hideParty(e.From, isForClient), hideParty(e.To, false)
+			e.Server, e.Detail, e.From, e.To = domain, "", hideParty(e.From, asker), hideParty(e.To, nil)
 		}
 		if len(inside.Searched) > 0 {
 			inside.Searched = []drops.Coverage{combine(inside.Searched, domain)}
@@ -56,9 +56,12 @@ func (r *report) leaveDomain(domain string, isForClient bool) {
 }
 
 // hideParty returns what an opaque domain shows of p, which may be nil. Streams and consumers are the account's own, and
-// leafnodes are outside. A client is shown if showsClient is true, as in the ingress event of a trace.
-func hideParty(p *drops.Party, showsClient bool) *drops.Party {
-	if p == nil || p.Kind == core.KindRoute.String() || p.Kind == core.KindGateway.String() || (p.Kind == core.KindClient.String() && !showsClient) {
+// leafnodes are outside. A client is shown only to its own user, as in the ingress event of a trace.
+func hideParty(p, asker *drops.Party) *drops.Party {
+	if p == nil || p.Kind == core.KindRoute.String() || p.Kind == core.KindGateway.String() {
+		return nil
+	}
+	if p.Kind == core.KindClient.String() && (asker == nil || asker.User != p.User) {
 		return nil
 	}
 	return &drops.Party{Kind: p.Kind, Name: p.Name, User: p.User}

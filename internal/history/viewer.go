@@ -123,10 +123,11 @@ func (v *viewer) filter(a *drops.Answer, q *drops.Query) {
 		}
 		// No permission can be checked against a truncated subject.
 		isHidden := len(e.Subject) >= drops.MaxSubjectBytes || (e.Subject != "" && !v.mayReceive([]byte(e.Subject)))
+		isHidden = isHidden || (stream != "" && !v.mayRequest(e.Domain, "STREAM.MSG.GET."+stream))
 		switch {
-		case stream == "" && isHidden:
+		case isHidden && q.Stream == "": // the rest is of use only to somebody who asks by stream and sequence
 			continue
-		case stream != "" && (isHidden || !v.mayRequest(e.Domain, "STREAM.MSG.GET."+stream)):
+		case isHidden:
 			e.Subject, e.ID, e.TraceID, e.Detail = "", "", "", "" // a stream's error may quote the others
 		case v.hidesID:
 			e.ID, e.Detail = "", ""

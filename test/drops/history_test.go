@@ -132,10 +132,25 @@ func TestHistoryOnDisk(t *testing.T) {
 
 	srv = harness.StartEmbedded(t, config)
 	got := find(t, connectAs(t, srv, "a"), drops.Query{ID: "order-0"})
-	if len(got.Drops) != 1 || got.Drops[0].From.User != "a" || got.Searched[0].Since.After(got.Drops[0].Time.Add(1e9)) {
+	if len(got.Drops) != 1 || got.Drops[0].From.User != "a" || got.Searched[0].Since.After(got.Drops[0].Time) {
 		t.Errorf("after a restart: %+v", got)
 	}
 	if last := dropz(t, srv, "A").Last["no_interest"]; len(last) != 5 {
 		t.Errorf("the last drops after a restart are %+v", last)
+	}
+}
+
+// The record of a device's message has the id from its user properties. [I-30]
+func TestHistoryOfMQTT(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartEmbedded(t, fmt.Sprintf("server_name: S\njetstream { store_dir: %q }\nmqtt { listen: \"127.0.0.1:-1\" }", t.TempDir()))
+	d := harness.ConnectDevice(t, srv, harness.MQTTOptions{ID: "device", Version: 5})
+	for qos := range byte(3) {
+		id := fmt.Sprint("qos", qos)
+		d.Publish("to/nobody", "x", qos, harness.UserProperty.EncodeStrings("Nats-Msg-Id", id))
+		harness.WaitUntil(t, id+" has a record", func() bool {
+			got := searchDropz(t, srv, "id="+id).Items
+			return len(got) == 1 && got[0].Subject == "to.nobody" && got[0].From.Name == "device"
+		})
 	}
 }
