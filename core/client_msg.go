@@ -21,6 +21,9 @@ func (p *Publisher) ApplySubjectMappings(m *Msg) bool {
 	if !matched {
 		return true
 	}
+	if p.conn == nil || p.conn.mqtt == nil || lost { // an MQTT message may be mapped long before it is published
+		p.recordIfResponse(m)
+	}
 	if p.broker.SubjectGrewTooLong(m.Subject, to) {
 		p.RecordDrop(m, drops.SubjectTooLong, nil)
 		return false
@@ -66,7 +69,7 @@ func (p *Publisher) admitStateWrite(m *Msg) bool {
 
 // ReportDeniedSubject logs and traces that the client may not publish to the subject of m, and returns the error. [T-22]
 func (p *Publisher) ReportDeniedSubject(m *Msg) *protocol.Error {
-	if m.Trace != nil {
+	if p.recordDeniedResponse(m); m.Trace != nil {
 		m.Trace.Fail(trace.PublishDenied(string(m.Subject)))
 	}
 	p.broker.log.Errorf("%s - Publish Violation - Subject %q", p.conn, m.Subject)
@@ -75,7 +78,7 @@ func (p *Publisher) ReportDeniedSubject(m *Msg) *protocol.Error {
 
 // ReportDeniedReply is like ReportDeniedSubject, for the reply subject.
 func (p *Publisher) ReportDeniedReply(m *Msg) *protocol.Error {
-	if m.Trace != nil {
+	if p.recordIfResponse(m); m.Trace != nil {
 		m.Trace.Fail(trace.ReplyDenied(string(m.Reply)))
 	}
 	p.broker.log.Errorf("%s - Publish Violation - Reply %q", p.conn, m.Reply)

@@ -15,10 +15,17 @@ import (
 // delivers first to plain subscriptions, then to one member of each queue group, then once over each link that has
 // interest, and last to other clusters. [P-15] [T-18]
 func (p *Publisher) Publish(m *Msg) (delivered bool) {
+	if m.Account.mayAwaitResponse(m.Subject) {
+		if done, delivered := p.publishPossibleResponse(m); done {
+			return delivered
+		}
+	}
 	if c := p.conn; c != nil && m.From == p.kind {
-		if m.Trace != nil && p.broker.sandbox != nil {
-			if done, delivered := p.injectFault(m); done {
-				return delivered
+		if m.Trace != nil {
+			if p.openWatchedRequest(m); p.broker.sandbox != nil {
+				if done, delivered := p.injectFault(m); done {
+					return delivered
+				}
 			}
 		}
 		if t := c.requestTimes.Load(); t != nil {

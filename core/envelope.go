@@ -31,6 +31,8 @@ const (
 	tagPingGateways              // a uvarint
 	tagPingedGateways            // a uvarint
 	tagNotice                    // see ConsumerNotice.encode
+	tagRequest                   // a responseMark; once for each follower
+	tagResponse                  // likewise
 )
 
 // envelope is what travels beside a message.
@@ -79,6 +81,7 @@ func (e *envelope) appendName(dst []byte) []byte {
 	if e.notice != "" {
 		b = appendText(append(b, tagNotice), e.notice)
 	}
+	b = appendResponseMarks(appendResponseMarks(b, tagRequest, &e.request), tagResponse, &e.response)
 	return base64.RawURLEncoding.AppendEncode(append(dst, envelopePrefix...), b)
 }
 
@@ -155,6 +158,10 @@ func decodeEnvelope(name []byte) (e envelope) {
 			e.pingGateways = decodeNumber(value)
 		case tag == tagPingedGateways:
 			e.pingedGateways = decodeNumber(value)
+		case tag == tagRequest:
+			e.request = decodeResponseMark(e.request, value)
+		case tag == tagResponse:
+			e.response = decodeResponseMark(e.response, value)
 		case tag == tagNotice:
 			e.notice = string(value)
 		}

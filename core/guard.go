@@ -42,8 +42,8 @@ func withPanicRecovery(h MsgHandler, opts []HandlerOption) MsgHandler {
 		}
 		var err error
 		defer p.recoverToCheckpoint(p.checkpoint(), "the handler of", s.subject, &err)
-		if w := m.watchState(); w != nil {
-			return p.deliverWatchedToHandler(h, s, m, w)
+		if m.Trace != nil {
+			return p.deliverTracedToHandler(h, s, m)
 		}
 		return h(p, s, m)
 	}

@@ -61,6 +61,8 @@ type responseExtras struct {
 	reply        []byte              // the reply subject, if it is too long for responseEntry.reply
 	measurement  *LatencyMeasurement // nil unless the request's latency is measured
 	traceReturns *trace.Returns      // counts trace messages from other servers; nil in an entry for responses
+	minLifetime  time.Duration       // keeps the entry beyond the export's response threshold
+	awaited      *awaitedReply       // nil unless the requester's trace follows the response
 }
 
 // replySubject returns the requester's reply subject.
@@ -82,6 +84,9 @@ const minSlots = 16
 func (t *responseTable) addEntry(p *Publisher, im *ServiceImport, reply []byte, extras *responseExtras) token.Token {
 	now := p.now().Sub(t.created)
 	expires := now + im.Export.responseThreshold()
+	if extras != nil {
+		expires = max(expires, now+extras.minLifetime)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	weight := weighReply(reply)

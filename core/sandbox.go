@@ -62,9 +62,7 @@ func (b *Broker) SetSandbox(s Sandbox) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.sandbox = s
-	for acc := range b.Accounts() {
-		b.updateAccountWatchesLocked(acc)
-	}
+	b.updateAllWatchesLocked()
 }
 
 // Sandbox returns the broker's sandbox, or nil for an ordinary server.
@@ -106,15 +104,7 @@ func (p *Publisher) addSandboxMark(t *linkTarget, m *Msg, id uint64) bool {
 // forwardSandboxMsg sends a recorded message over a link. It returns "", or a trace.NotDelivered reason.
 func (p *Publisher) forwardSandboxMsg(t *linkTarget, m *Msg, s *watchedMsg) (failed string) {
 	marked := p.addSandboxMark(t, m, s.record.id)
-	switch {
-	case !s.isSandboxOnly():
-		failed = p.forwardWatchedMsg(t, m, s)
-	case m.Trace.Requested():
-		failed = p.forwardWithRequestedTrace(t, m)
-	default:
-		failed = p.sendToTarget(t, m)
-	}
-	switch {
+	switch failed = p.forwardWatchedMsg(t, m, s); {
 	case failed != "" && marked:
 		p.broker.sandbox.Report(s.record.id, MsgOutcome{})
 	case failed == "":
@@ -122,6 +112,3 @@ func (p *Publisher) forwardSandboxMsg(t *linkTarget, m *Msg, s *watchedMsg) (fai
 	}
 	return failed
 }
-
-// isSandboxOnly reports whether the message is traced only because the sandbox records it, and not for any watch.
-func (s *watchedMsg) isSandboxOnly() bool { return s.isEntryServer() && len(s.watches) == 0 }

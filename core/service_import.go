@@ -64,6 +64,7 @@ func (im *ServiceImport) equal(other *ServiceImport) bool {
 // SetServiceImports replaces the account's service imports. Unchanged imports keep their subscriptions, so none of
 // their requests is lost during the update.
 func (a *Account) SetServiceImports(list []*ServiceImport) error {
+	defer a.updateWatchAliases()
 	for _, im := range list {
 		if im.Export.AllowTrace {
 			// Create the response table now, because that subscribes to the subjects on which trace messages return. If
@@ -190,7 +191,8 @@ func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 	case !delivered:
 		measurement.finish(p.broker, LatencyNoResponders)
 	}
-	if returns != nil {
+	// The trace messages of a response come later, and nobody knows how many.
+	if returns != nil && (!delivered || m.followedRequests()[followerRequester] == nil) {
 		m.Trace.Forwarded(events, returns.Expect)
 		if returns.Seal() {
 			// No more trace messages are expected, so their entry can be removed. [T-46]
@@ -254,8 +256,8 @@ func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMea
 		return 0, true
 	}
 	var extras *responseExtras
-	if ms != nil {
-		extras = &responseExtras{measurement: ms}
+	if ms != nil || m.Trace != nil {
+		extras = &responseExtras{measurement: ms, awaited: awaitImportedResponse(n, m)}
 	}
 	t := im.From.responseTable()
 	id = t.addEntry(p, im, m.Reply, extras)
@@ -289,7 +291,11 @@ func (im *ServiceImport) copyContentWithRequestInfo(p *Publisher, n, m *Msg) (id
 		if dest != "" {
 			t := im.From.responseTable()
 			returns = trace.NewReturns()
-			id = t.addEntry(p, im, []byte(dest), &responseExtras{traceReturns: returns})
+			extras := &responseExtras{traceReturns: returns}
+			if f := m.followedRequests()[followerRequester]; f != nil {
+				extras.minLifetime = f.mark.timeout + traceReturnTime
+			}
+			id = t.addEntry(p, im, []byte(dest), extras)
 			n.traceDest = string(id.Append(t.prefix[:len(t.prefix):len(t.prefix)]))
 			hdr = protocol.AppendWithHeader(nil, hdr, trace.DestHeader, n.traceDest)
 		}

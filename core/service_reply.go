@@ -10,6 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/token"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -103,7 +104,17 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 			n.role, n.position = m.role, m.position
 			p.RecordWrittenPosition(n)
 		}
-		delivered = forward && copyResponse(n, m) && p.Publish(n)
+		switch {
+		case !forward || !copyResponse(n, m):
+		case extras != nil:
+			delivered = p.publishImportedResponse(n, m, extras.awaited)
+		case m.Trace != nil:
+			delivered = p.publishImportedResponse(n, m, nil)
+		default:
+			delivered = p.Publish(n)
+		}
+	} else {
+		m.recordResponseDetail(watch.DetailImportExpired)
 	}
 	p.popImportedMsg(n)
 	switch {

@@ -31,6 +31,9 @@ func (c *Conn) StartTrace(m *Msg, rules TraceOptions) (process bool) {
 	if !ok {
 		return true
 	}
+	if h.ResponseTimeout != "" { // a service that copies a request's headers must not have its own responses traced
+		m.ReplaceHeader(protocol.AppendWithoutHeader(nil, m.Header(), trace.ResponseHeader))
+	}
 	log := c.broker.Log()
 	switch {
 	case h.OriginAccount != "":
@@ -62,6 +65,7 @@ func (c *Conn) StartTrace(m *Msg, rules TraceOptions) (process bool) {
 		if (rules.MayTrace != nil && !rules.MayTrace(h.Dest)) || protocol.ForGateways(h.Dest) {
 			log.Errorf("%s - %s", c, trace.LogPublishViolation(h.Dest))
 			if !h.Only {
+				c.publisher.recordIfResponse(m)
 				c.publisher.RecordDrop(m, drops.TraceDenied, nil)
 			}
 			return false
@@ -93,6 +97,9 @@ func (c *Conn) attachTrace(m *Msg, h trace.Headers, size int) {
 		r.SetView(d.view)
 		r.SetState(d)
 	}
+	if !h.External {
+		c.followForRequester(m, r, h.ResponseTimeout)
+	}
 	if m.Trace != nil {
 		m.watchState().export = export
 		r.SetWatch(m.Trace)
@@ -114,12 +121,17 @@ func (c *Conn) TraceOversizedMsg(h trace.Headers, acc *Account, p *protocol.Pars
 // newRecorder begins the trace of a message that was received on this connection. acc is nil if the account is unknown.
 // The size argument is the message's size in bytes, including its headers.
 func (c *Conn) newRecorder(h trace.Headers, acc *Account, subj []byte, size int) *trace.Recorder {
-	in := trace.Ingress{Kind: c.Kind().TraceKind(), CID: c.id, Name: c.Name(), Subject: string(subj)}
-	if acc != nil {
+	in := c.newIngress()
+	if in.Subject = string(subj); acc != nil {
 		in.Account = acc.name
 	}
 	h.Redact(c.broker.tracePolicy.Load().Redact)
 	return trace.NewRecorder(h, in, size, time.Now())
+}
+
+// newIngress returns the part of an ingress event that identifies c.
+func (c *Conn) newIngress() trace.Ingress {
+	return trace.Ingress{Kind: c.Kind().TraceKind(), CID: c.id, Name: c.Name()}
 }
 
 // disableTrace sets the message's trace destination header to trace.DestDisabled, so that no server on the message's

@@ -53,6 +53,7 @@ func (im *StreamImport) remoteSubject(local string) (string, bool) {
 // SetStreamImports replaces the account's stream imports, and updates the existing subscriptions to match.
 func (a *Account) SetStreamImports(list []*StreamImport) {
 	a.streamImports.Store(&list)
+	a.updateWatchAliases()
 	for _, c := range a.Conns() {
 		c.rebuildShadowSubs()
 	}

@@ -106,9 +106,7 @@ func (p *Publisher) forwardWithOpaqueTrace(t *linkTarget, m *Msg, d *domainTrace
 		k.inbox, reports = d.reportInbox(p.broker, &p.broker.domainReports, r)
 		k.id = d.ID
 	}
-	if e := r.Export(); e != nil {
-		k.parent = (&trace.Announcement{SpanContext: e.Span, Position: trace.Origin}).String()
-	}
+	k.parent = announceSpan(r.Export())
 	if !p.addTraceMarks(t, m, traceMarks{domain: &k}) {
 		return p.sendUntraced(t, m)
 	}

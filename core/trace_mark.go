@@ -12,6 +12,9 @@ type traceMarks struct {
 	domain   *traceMark // the state of a tracing domain, or nil
 	watch    *traceMark // the state of a watch, or nil
 	recordID uint64     // the message's entry in the sandbox's record, or 0
+
+	// The state of each follower, if the message is a followed request or the response to one.
+	request, response [followerCount]*responseMark
 }
 
 // traceMark is the state that a tracing domain or a watch passes to the next server.
@@ -37,7 +40,10 @@ const markHeadroom = 128
 // space for them. A mark must not displace a queue group, or make the line too long to send.
 func (p *Publisher) addTraceMarks(t *linkTarget, m *Msg, more traceMarks) bool {
 	if old := t.marks; old != nil {
-		more = traceMarks{cmp.Or(more.domain, old.domain), cmp.Or(more.watch, old.watch), cmp.Or(more.recordID, old.recordID)}
+		more.domain, more.watch, more.recordID = cmp.Or(more.domain, old.domain), cmp.Or(more.watch, old.watch), cmp.Or(more.recordID, old.recordID)
+		for who := range followerCount {
+			more.request[who], more.response[who] = cmp.Or(more.request[who], old.request[who]), cmp.Or(more.response[who], old.response[who])
+		}
 	}
 	size := markHeadroom + len(m.Origin) + len(m.Account.name) + len(p.importedSubject(t.renamingImport, m.Subject)) +
 		max(len(m.Reply), len(t.reply)) + len(m.DeliverSubject)

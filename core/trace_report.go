@@ -91,6 +91,7 @@ func (b *Broker) SubscribeToTraceReports(acc *Account) (*Subscription, error) {
 		if r, err := tracereport.Decode(m.Payload()); err == nil {
 			b.domainReports.add(p, r, m.Size())
 			b.watchReports.add(p, r, m.Size())
+			b.requests.addReport(p, r)
 		}
 		return true
 	})
@@ -161,13 +162,12 @@ func (t *reportTable) expireOrExtendLocked(s *reportSet) {
 // add adds another server's report of the given size to its set, if the table has that set.
 func (t *reportTable) add(p *Publisher, r *tracereport.Report, size int) {
 	t.update(p, r.ID, func(s *reportSet) {
-		arrived, expected := s.arrived[r.Hop]
 		if t.bytes+size > t.maxBytes {
 			// The table is full. Discard the large trace message, but keep the rest of the report, which has the
 			// outcome.
 			size, r.TraceMessage = size-len(r.TraceMessage), nil
 		}
-		if arrived {
+		if s.arrived[r.Hop] {
 			return
 		}
 		if t.bytes+size > 2*t.maxBytes {
@@ -177,12 +177,7 @@ func (t *reportTable) add(p *Publisher, r *tracereport.Report, size int) {
 		if time.Since(s.opened) > t.timeout/3 {
 			t.lastLateReport = time.Now()
 		}
-		if expected {
-			s.outstanding--
-		}
-		s.arrived[r.Hop] = true
-		s.expectReportsFrom(r.Forwarded)
-		s.reports = append(s.reports, r)
+		s.addReport(r)
 		s.bytes += size
 		t.bytes += size
 	})
@@ -208,6 +203,16 @@ func (t *reportTable) update(p *Publisher, id uint64, change func(*reportSet)) {
 		}
 		s.assemble(p, s.reports, s.outstanding)
 	}
+}
+
+// addReport adds the first report for its hop id.
+func (s *reportSet) addReport(r *tracereport.Report) {
+	if _, expected := s.arrived[r.Hop]; expected {
+		s.outstanding--
+	}
+	s.arrived[r.Hop] = true
+	s.expectReportsFrom(r.Forwarded)
+	s.reports = append(s.reports, r)
 }
 
 // expectReportsFrom records that the servers with the given hop ids will report.

@@ -26,7 +26,9 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	if r.Only() {
 		failed = p.simulateDelivery(sub, m)
 	} else {
+		pending := awaitResponseFrom(sub, m)
 		failed = p.deliver(sub, m)
+		pending.settle(failed == "")
 	}
 	if failed == NoMatch {
 		return failed
@@ -37,11 +39,27 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	}
 	e.Subscription, e.Queue, e.Error = sub.subject, sub.queue, failed
 	r.Egress(e)
+	m.recordResponseDelivery(sub, e)
 	if failed == "" && r.Only() {
 		// nats-server's statistics count a trace-only delivery as a delivery. [T-54]
 		p.accountStateFor(m.Account).stats.out.add(m.Size())
 	}
 	return failed
+}
+
+// deliverTracedToHandler passes a traced message to the handler h of an internal subscription.
+func (p *Publisher) deliverTracedToHandler(h MsgHandler, sub *Subscription, m *Msg) (accepted bool) {
+	var pending pendingDelivery
+	if !sub.isServiceImport() {
+		pending = awaitResponseFrom(sub, m)
+	}
+	if s := m.watchState(); s != nil {
+		accepted = p.deliverWatchedToHandler(h, sub, m, s)
+	} else {
+		accepted = h(p, sub, m)
+	}
+	pending.settle(accepted)
+	return accepted
 }
 
 // newEgress returns the egress event of a delivery to c. The hop id is empty for a client. [T-27]
@@ -100,7 +118,8 @@ func (p *Publisher) publishTraces() {
 		p.initPublishState()
 	}
 	now := time.Now()
-	for i, r := range p.traces {
+	for i := 0; i < len(p.traces); i++ { // the list grows if a trace message is an awaited response
+		r := p.traces[i]
 		p.traces[i] = nil
 		watched, requested := r.Watch(), r.Requested()
 		if requested {
@@ -135,7 +154,12 @@ func (p *Publisher) publishTrace(server *trace.Server, r *trace.Recorder, now ti
 	} else {
 		acc = p.broker.LookupAccount(r.Account())
 	}
-	p.destScratch = append(p.destScratch[:0], r.Dest()...)
+	p.publishTraceTo(acc, r.Dest(), server, r, now)
+}
+
+// publishTraceTo publishes the trace message of r on dest in acc, which may be nil.
+func (p *Publisher) publishTraceTo(acc *Account, dest string, server *trace.Server, r *trace.Recorder, now time.Time) {
+	p.destScratch = append(p.destScratch[:0], dest...)
 	if acc == nil || (p.match(acc, p.destScratch).IsEmpty() && !acc.HasInterest(p.destScratch)) {
 		p.broker.NextEventSeq()
 		return

@@ -7,14 +7,31 @@ import (
 
 // sendTraced sends a traced or watched message over a link. It returns "", or a trace.NotDelivered reason.
 func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
+	p.markRequestForRequester(t, m)
 	switch s := m.watchState(); {
 	case s == nil:
 		return p.forwardWithRequestedTrace(t, m)
-	case s.record.id != 0:
-		return p.forwardSandboxMsg(t, m, s)
+	case s.responses != [followerCount]*responseTrace{}:
+		return p.forwardResponse(t, m, s)
 	default:
-		return p.forwardWatchedMsg(t, m, s)
+		return p.forwardTraced(t, m, s)
 	}
+}
+
+// forwardTraced is like sendTraced, for a message that has a watch's Recorder with the state s.
+func (p *Publisher) forwardTraced(t *linkTarget, m *Msg, s *watchedMsg) string {
+	if s.record.id != 0 {
+		return p.forwardSandboxMsg(t, m, s)
+	}
+	return p.forwardWatchedMsg(t, m, s)
+}
+
+// forwardUnwatched is like sendTraced, but leaves out what a watch needs.
+func (p *Publisher) forwardUnwatched(t *linkTarget, m *Msg) string {
+	if m.Trace.Requested() {
+		return p.forwardWithRequestedTrace(t, m)
+	}
+	return p.sendToTarget(t, m)
 }
 
 // forwardWithRequestedTrace is like sendTraced, for the trace that the message's own headers have requested.

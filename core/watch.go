@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync"
@@ -28,6 +29,11 @@ type Watch struct {
 	dest           []byte
 	prefix, suffix string // the subject before its first wildcard, and after its last
 	infix          string // the text after the token with the first wildcard, up to the next wildcard
+	// responseTimeout is how long a request waits for its response, or 0 if the watch does not follow responses.
+	responseTimeout time.Duration
+	// These are set in an alias, which only selects messages for the original watch; see watch_alias.go.
+	original *Watch
+	accepts  func(subj []byte) bool
 
 	// Guarded by mu.
 	mu          sync.Mutex
@@ -52,10 +58,11 @@ func newWatch(b *Broker, cfg WatchConfig) *Watch {
 // StartWatch starts a watch. cfg must be valid, but its account need not exist yet.
 func (b *Broker) StartWatch(cfg WatchConfig) *Watch {
 	w := newWatch(b, cfg)
+	w.responseTimeout = cmp.Or(cfg.ResponseTimeout, watch.DefaultResponseTimeout)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.watches = append(b.watches, w)
-	b.updateAccountWatchesLocked(b.LookupAccount(cfg.Account))
+	b.updateAllWatchesLocked()
 	return w
 }
 
@@ -65,15 +72,15 @@ func (w *Watch) Stop() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.watches = slices.DeleteFunc(b.watches, func(other *Watch) bool { return other == w })
-	b.updateAccountWatchesLocked(b.LookupAccount(w.config.Account))
+	b.updateAllWatchesLocked()
 }
 
-// updateAccountWatchesLocked updates the list of watches of acc, which may be nil.
+// updateAccountWatchesLocked updates the list of watches of acc.
 func (b *Broker) updateAccountWatchesLocked(acc *Account) {
-	if acc == nil {
-		return
+	var list []*Watch
+	for _, w := range b.watches {
+		list = w.appendWithAliases(list, acc)
 	}
-	list := slices.DeleteFunc(slices.Clone(b.watches), func(w *Watch) bool { return w.config.Account != acc.name })
 	b.watchVersion++
 	switch {
 	case b.sandbox != nil:
@@ -169,7 +176,7 @@ func (w *Watch) matches(c *Conn, subj []byte) bool {
 	if g.Account.IsSystem() && c.Kind().IsLeafnode() && subject.HasPrefix(subj, "$SYS.TRACE.") {
 		return false
 	}
-	return (cfg.User == "" || cfg.User == g.User || cfg.User == g.UserName) && subject.Matches(subj, cfg.Subject)
+	return (cfg.User == "" || cfg.User == g.User || cfg.User == g.UserName) && watchedSubject{cfg.Subject, w.accepts}.matches(subj)
 }
 
 // shouldTrace reports whether to trace a matching message. A watch with a filter (Spec.Failed or Spec.Slower) does
@@ -196,8 +203,7 @@ func (w *Watch) shouldPublish(r *watch.Result, partial bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.stats.Pending--
-	// A message whose duration is unknown may have been slow, so Spec.Slower keeps it.
-	isTooFast := w.config.Slower > 0 && r.Duration <= w.config.Slower && r.HasDuration()
+	isTooFast := w.config.Slower > 0 && !r.MayBeSlowerThan(w.config.Slower)
 	switch discard := (w.config.Failed && !r.Failed) || isTooFast; {
 	case discard && !partial:
 		w.stats.Filtered++
@@ -240,11 +246,13 @@ func (w *Watch) allowByRateLimitLocked(r *watch.Result) bool {
 // watches that match them. A traced message never starts a burst, so these watches have already skipped the burst's
 // first message. Skipping the rest in one step keeps a busy subject fast.
 func (p *Publisher) countBurstAsSkipped(watches []*Watch) {
+	var last *Watch
 	for _, w := range watches {
-		if w.matches(p.conn, p.burst.subject) {
-			w.mu.Lock()
-			w.stats.Skipped += p.burst.repeatCount
-			w.mu.Unlock()
+		if w.originalOrSelf() != last && w.matches(p.conn, p.burst.subject) {
+			last = w.originalOrSelf()
+			last.mu.Lock()
+			last.stats.Skipped += p.burst.repeatCount
+			last.mu.Unlock()
 		}
 	}
 }

@@ -35,11 +35,18 @@ type watchedMsg struct {
 	keptInDomain bool
 	record       recordedMsg // state for a test cluster's message record; see Sandbox
 
+	request   *followedRequest              // nil unless a watch awaits the response to the message
+	responses [followerCount]*responseTrace // the traces of the message as a response
+
 	// Only on the entry server.
-	watches []*Watch
-	result  watch.Result
-	partial bool // a limit has kept the watch from following the message over a link
+	watches   []*Watch
+	result    watch.Result
+	partial   bool // a limit has kept the watch from following the message over a link
+	isRequest bool // a watch wants to know the response
 }
+
+// isUnwatched reports whether no watch has selected the message. It is then recorded for the sandbox, or as a response.
+func (s *watchedMsg) isUnwatched() bool { return s.isEntryServer() && len(s.watches) == 0 }
 
 // watchState returns the state of the watch that follows m, or nil if there is none.
 func (m *Msg) watchState() *watchedMsg {
@@ -81,10 +88,11 @@ func (c *Conn) recordIfWatchedSlow(m *Msg, watches []*Watch) (selected bool) {
 	if selected = c.broker.sandbox != nil; selected {
 		c.startSandboxRecord(m)
 	}
+	var last *Watch // a watch and its aliases are neighbors
 	for _, w := range watches {
-		if (w.infix == "" || w.mayHaveInfix(m.Subject)) && w.mayMatch(m.Subject) && w.matches(c, m.Subject) {
-			selected = true
-			c.addWatch(m, w)
+		if (w.infix == "" || w.mayHaveInfix(m.Subject)) && w.mayMatch(m.Subject) && w.originalOrSelf() != last && w.matches(c, m.Subject) {
+			selected, last = true, w.originalOrSelf()
+			c.addWatch(m, last)
 		}
 	}
 	return selected
@@ -104,7 +112,7 @@ func (c *Conn) addWatch(m *Msg, w *Watch) {
 		c.attachWatchRecorder(m, s)
 	}
 	if len(s.watches) == 0 {
-		s.result = watch.Result{Account: m.Account.name, Subject: string(m.Subject), Client: c.Name()}
+		s.result = watch.Result{Account: m.Account.name, Subject: string(m.Subject), Client: c.Name(), Size: m.Size()}
 		if name := m.Account.DisplayName(); name != m.Account.name {
 			s.result.AccountName = name
 		}
@@ -113,6 +121,7 @@ func (c *Conn) addWatch(m *Msg, w *Watch) {
 		}
 	}
 	s.watches = append(s.watches, w)
+	s.followForWatch(m, w)
 }
 
 // hasTraceOnlyHeader reports whether the headers of m ask that it be traced but not delivered.
@@ -128,8 +137,15 @@ func (m *Msg) hasTraceOnlyHeader() bool {
 func (c *Conn) RecordIfWatchedUpstream(m *Msg) {
 	marks := c.readEnvelope(m.Queues).traceMarks
 	c.applyWatchMark(m, marks.watch)
+	if s, k := m.watchState(), marks.request[followerWatch]; s != nil && k != nil {
+		s.request = &followedRequest{follower: followerWatch, mark: k.forRequest(), recorder: m.Trace}
+		s.request.mark.inbox = s.inbox
+	}
 	if c.broker.sandbox != nil && marks.recordID != 0 {
 		c.recordSandboxedUpstream(m, marks.recordID)
+	}
+	for who, k := range marks.response {
+		c.applyResponseMark(m, follower(who), k)
 	}
 }
 
@@ -164,6 +180,9 @@ func (c *Conn) unwatchableLinkWarning() string {
 // forwardWatchedMsg sends a watched message over a link, with the same headers and payload as without the watch. It
 // returns "", or a trace.NotDelivered reason. [D-21]
 func (p *Publisher) forwardWatchedMsg(t *linkTarget, m *Msg, s *watchedMsg) (failed string) {
+	if s.isUnwatched() {
+		return p.forwardUnwatched(t, m)
+	}
 	r := m.Trace.Watch()
 	e := t.conn.newEgress(r.NextHop())
 	if e.Error = t.conn.unwatchableLinkWarning(); e.Error == "" {
@@ -171,14 +190,11 @@ func (p *Publisher) forwardWatchedMsg(t *linkTarget, m *Msg, s *watchedMsg) (fai
 		k := traceMark{inbox: inbox, id: s.ID, hop: e.Hop}
 		if !ok || !p.addTraceMarks(t, m, traceMarks{watch: &k}) {
 			e.Error, s.partial = trace.DeliveredWatchLimit, true
+		} else {
+			p.markRequest(t, m, m.followedRequests()[followerWatch])
 		}
 	}
-	if m.Trace.Requested() {
-		failed = p.forwardWithRequestedTrace(t, m)
-	} else {
-		failed = p.sendToTarget(t, m)
-	}
-	switch {
+	switch failed = p.forwardUnwatched(t, m); {
 	case failed != "":
 		e.Error = failed
 	case e.Error != "":
@@ -197,7 +213,9 @@ func (p *Publisher) deliverWatchedToHandler(h MsgHandler, sub *Subscription, m *
 	r := m.Trace.Watch()
 	before := r.Events()
 	accepted := h(p, sub, m)
-	s.handled = s.handled || (accepted && r.Events() == before)
+	if s.handled = s.handled || (accepted && r.Events() == before); accepted {
+		s.recordHandledResponse(sub, m)
+	}
 	return accepted
 }
 
@@ -210,6 +228,7 @@ func (m *Msg) recordDrop(why drops.Reason, to *Conn) {
 		s.keptInDomain = true
 	default:
 		s.Drops = appendDistinct(s.Drops, why.String())
+		s.recordResponseDrop(m, why, to)
 	}
 }
 
@@ -253,9 +272,12 @@ func (p *Publisher) finishWatchTrace(r *trace.Recorder) {
 			Events: r.ReceiverEvents(), Drops: s.Drops, WantStreams: s.WantStreams, Accepted: s.handled || s.record.leftSandbox, MQTT: r.IngressMQTT(),
 		})
 	}
-	if s.isSandboxOnly() {
+	if p.finishResponseTraces(s, r); s.isUnwatched() {
 		r.Free()
 		return
+	}
+	if f := s.request; f != nil {
+		s.FollowsResponse, s.Responder, s.IsPull = !f.isIncomplete, f.responder, f.isPull
 	}
 	// If this server has exported a span for the message, the trace message names that span, so that the watch does not
 	// export a duplicate. SetExport must not be called before delivery, because streams would then add a header to the
@@ -269,33 +291,24 @@ func (p *Publisher) finishWatchTrace(r *trace.Recorder) {
 	}
 	s.result.Time = summary.Start
 	s.awaitReports(p, &p.broker.watchReports, func(p *Publisher, reports []*tracereport.Report, missing int) {
-		defer r.Free()
 		if missing > 0 && s.set.overflowed {
 			// This server has discarded reports, which is no sign of a loss. The trace ends at their senders.
 			s.Receivers += missing
 			missing, s.partial, s.TraceEnds = 0, true, true
 		}
 		summarizeReports(&s.result, reports, missing)
-		s.watches = slices.DeleteFunc(s.watches, func(w *Watch) bool { return !w.shouldPublish(&s.result, s.partial) })
-		if len(s.watches) == 0 {
+		path := &watchedPath{result: s.result, recorder: r, reports: reports, partial: s.partial}
+		if !s.isRequest {
+			path.publish(p, s.watches, nil, nil)
+			r.Free()
 			return
 		}
-		s.result.Server, s.TraceMessage = p.broker.describeServer().Name, p.encodeWatchTrace(r)
-		addRedactedTraces(&s.result, reports)
-		p.publishWatchResult(&s.result, s.watches)
+		isPrompt := func(w *Watch) bool { return w.responseTimeout == 0 }
+		if i := slices.IndexFunc(s.watches, isPrompt); i >= 0 {
+			path.publish(p, []*Watch{s.watches[i]}, nil, nil)
+		}
+		s.awaitResponse(p, path, slices.DeleteFunc(s.watches, isPrompt))
 	})
-}
-
-// addRedactedTraces adds the servers' trace messages to result. A header that any of these servers redacts is redacted in
-// all trace messages. [D-12]
-func addRedactedTraces(result *watch.Result, reports []*tracereport.Report) {
-	var names []string
-	for _, r := range reports {
-		names = appendDistinct(names, r.Redact...)
-	}
-	for _, r := range reports {
-		result.AddTrace(trace.RedactMessage(r.TraceMessage, names))
-	}
 }
 
 // describeServer returns this server's description. A standing watch exports spans even without a system account.
@@ -320,55 +333,4 @@ func (p *Publisher) encodeWatchTrace(r *trace.Recorder) []byte {
 		}
 	}
 	return text
-}
-
-// summarizeReports combines the servers' reports about a message into result. missing is the number of servers that did
-// not report. [D-23]
-func summarizeReports(result *watch.Result, reports []*tracereport.Report, missing int) {
-	waited := time.Since(result.Time)
-	for _, r := range reports {
-		result.Receivers += r.Receivers
-		result.Drops = appendDistinct(result.Drops, r.Drops...)
-		// r.End was read from another server's clock, which may differ from ours. The true duration is at least r.Elapsed
-		// and at most waited, each of which was measured on a single clock.
-		result.Duration = max(result.Duration, r.Elapsed, min(r.End.Sub(result.Time), waited))
-	}
-	if result.Missing = missing; missing == 0 && failedToReachStream(reports) {
-		result.Drops = appendDistinct(result.Drops, drops.StreamNoLeader.String())
-	}
-	result.Failed = result.Receivers == 0 || missing > 0 || slices.ContainsFunc(result.Drops, drops.IsLoss)
-}
-
-// failedToReachStream reports whether the complete reports about a message prove that it did not reach a stream that captures
-// its subject.
-func failedToReachStream(reports []*tracereport.Report) bool {
-	for _, r := range reports {
-		for _, name := range r.WantStreams {
-			mayHaveReached := func(other *tracereport.Report) bool { return other.TraceEnds || slices.Contains(other.Streams, name) }
-			if !slices.ContainsFunc(reports, mayHaveReached) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// publishWatchResult passes a result to the given watches, once for each destination.
-func (p *Publisher) publishWatchResult(result *watch.Result, watches []*Watch) {
-	acc, exported := p.broker.systemAccount.Load(), false
-	for i, w := range watches {
-		if w.config.Export != nil && !exported {
-			w.config.Export(result)
-			exported = true
-		}
-		if acc == nil || !acc.HasInterest(w.dest) || slices.ContainsFunc(watches[:i], func(o *Watch) bool { return o.config.Dest == w.config.Dest }) {
-			continue
-		}
-		body, err := result.Encode(p.maxTraceBytes(acc, w.dest))
-		if err != nil {
-			p.broker.log.Errorf("Encode the result of a watch: %v", err)
-			return
-		}
-		p.PublishInternal(acc, w.dest, nil, nil, body)
-	}
 }

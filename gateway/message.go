@@ -12,8 +12,13 @@ import (
 // processing the message.
 func (c *Conn) StartTrace(m *core.Msg, p *protocol.Parser) (process bool) {
 	return c.conn.StartTrace(m, core.TraceOptions{Account: string(p.Account), MayTrace: func(dest string) bool {
-		return !link.IsForbiddenTraceDest(dest, m.Account, c.manager.deps.SystemAccount())
+		return c.AllowsTraceDest(m.Account, dest)
 	}})
+}
+
+// AllowsTraceDest reports whether the other cluster may have trace messages published on dest in acc.
+func (c *Conn) AllowsTraceDest(acc *core.Account, dest string) bool {
+	return !link.IsForbiddenTraceDest(dest, acc, c.manager.deps.SystemAccount())
 }
 
 // Admit accepts every message whose account exists on this server. If the account does not exist, Admit notifies the

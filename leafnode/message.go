@@ -126,9 +126,14 @@ func (c *Conn) isDeniedToUser(mapped []byte) bool {
 // mayTrace reports whether the other server may use dest as a trace destination. That server needs permission to
 // publish to dest. If dest is not allowed, mayTrace sends the server a permissions error. [T-14]
 func (c *Conn) mayTrace(dest string) bool {
-	if link.IsForbiddenTraceDest(dest, c.account, c.manager.deps.SystemAccount()) || !c.mayReceive([]byte(dest)) {
+	if !c.AllowsTraceDest(c.account, dest) {
 		c.conn.ReplyErr(protocol.PublishViolation(dest))
 		return false
 	}
 	return true
+}
+
+// AllowsTraceDest is like mayTrace, but sends no error.
+func (c *Conn) AllowsTraceDest(acc *core.Account, dest string) bool {
+	return !link.IsForbiddenTraceDest(dest, acc, c.manager.deps.SystemAccount()) && c.mayReceive([]byte(dest))
 }

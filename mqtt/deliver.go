@@ -150,6 +150,16 @@ func (c *Conn) responseTopicLocked(m *message) []byte {
 	return c.topicBuf
 }
 
+// ResponseSubject returns the subject of the Response Topic with which the client gets m, so that a watch can await the
+// response there. [I-41]
+func (c *Conn) ResponseSubject(m *core.Msg) []byte {
+	reply := core.TrimGatewayPrefix(m.Reply)
+	if named := protocol.HeaderValue(m.Header(), responseHeader); named != nil && !subject.HasPrefix(reply, protocol.ServiceReplyPrefix) {
+		return topic.AppendSubject(nil, appendUnescaped(nil, named))
+	}
+	return reply
+}
+
 // writePublishLocked queues the packet that encodePublishLocked has just encoded for d.
 func (c *Conn) writePublishLocked(p *core.Publisher, d *delivery, payload []byte) {
 	if c.version == packet.V5 && c.conn.Grant().Permissions.MayRespond() {

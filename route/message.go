@@ -27,8 +27,13 @@ func (c *Conn) accountOf(name []byte) *core.Account {
 // permissions must allow the trace destination. StartTrace reports whether to go on processing the message. [T-14]
 func (c *Conn) StartTrace(m *core.Msg, p *protocol.Parser) (process bool) {
 	return c.conn.StartTrace(m, core.TraceOptions{Account: string(p.Account) + c.dedicatedAccount, MayTrace: func(dest string) bool {
-		return !link.IsForbiddenTraceDest(dest, m.Account, c.manager.deps.SystemAccount()) && c.manager.settings().Import.MayPublish([]byte(dest))
+		return c.AllowsTraceDest(m.Account, dest)
 	}})
+}
+
+// AllowsTraceDest reports whether the other server may have trace messages published on dest in acc.
+func (c *Conn) AllowsTraceDest(acc *core.Account, dest string) bool {
+	return !link.IsForbiddenTraceDest(dest, acc, c.manager.deps.SystemAccount()) && c.manager.settings().Import.MayPublish([]byte(dest))
 }
 
 // Admit accepts every message whose account exists on this server.

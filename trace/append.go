@@ -32,6 +32,7 @@ func (r *Recorder) Append(dst []byte, s *Server, seq uint64, now time.Time) []by
 	if r.identifiesAsMidge(s) {
 		dst = append(dst, `,"midge":true`...)
 	}
+	dst = r.appendResponse(dst)
 	if r.export != nil {
 		dst = r.export.appendSpan(dst)
 	}

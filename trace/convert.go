@@ -16,7 +16,7 @@ func (r *Recorder) Message(s *Server) *Message {
 	for i := range r.events {
 		m.Events[i] = r.events[i].toEvent(r.start)
 	}
-	m.Events[0].Fault = r.fault
+	m.Events[0].Fault, m.AwaitsResponse, m.Response = r.fault, r.awaitsResponse, r.response
 	if r.export != nil {
 		m.Span = string(r.export.appendSpanContext(nil))
 	}

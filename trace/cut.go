@@ -24,6 +24,7 @@ const (
 func (r *Recorder) AppendCut(dst []byte, s *Server, seq uint64, now time.Time, limit int) ([]byte, bool) {
 	limit = min(limit, maxMessageBytes)
 	cut := &Recorder{headers: r.headers, size: r.size, start: r.start, hops: r.hops, export: r.export, fault: r.fault}
+	cut.response, cut.awaitsResponse = r.response, r.awaitsResponse
 	var headers int
 	cut.headers.block, headers = truncateHeader(r.headers.block, limit/headerSpaceDivisor)
 	scratch := cut.Append(nil, s, seq, now)

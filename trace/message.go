@@ -35,6 +35,12 @@ type Message struct {
 	// trace-only messages have no side effects. An opaque domain always gives that guarantee, but does not set the
 	// field. [trace.md 13]
 	Midge bool `json:"midge,omitempty"`
+
+	// AwaitsResponse is set if the traced message is a request with the [ResponseHeader], and this server will trace the
+	// response of any receiver that it has delivered the request to. [I-40]
+	AwaitsResponse bool `json:"awaits_response,omitempty"`
+	// Response is set if the traced message is the response to such a request.
+	Response *Response `json:"response,omitempty"`
 }
 
 // ServerInfo describes the server that published the trace message.

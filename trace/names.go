@@ -55,7 +55,7 @@ const (
 // receiving server will not send a trace message for it.
 func IsWarning(text string) bool {
 	switch text {
-	case DeliveredNoSupport, DeliveredUntraced, DeliveredNoWatch, DeliveredOtherSystem, DeliveredWatchLimit:
+	case DeliveredNoSupport, DeliveredUntraced, DeliveredNoWatch, DeliveredOtherSystem, DeliveredWatchLimit, DeliveredNoResponseTrace:
 		return true
 	}
 	return false

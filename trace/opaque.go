@@ -25,7 +25,7 @@ func (r *Recorder) Opaque() *Recorder {
 	if strings.HasPrefix(in.errorText, publishDeniedPrefix) {
 		in.errorText = PublishDenied(in.subject)
 	}
-	return &Recorder{headers: r.headers, ingress: r.ingress, size: r.size, start: r.start, events: []event{in}}
+	return &Recorder{headers: r.headers, ingress: r.ingress, size: r.size, start: r.start, events: []event{in}, awaitsResponse: r.awaitsResponse}
 }
 
 // AddOpaqueEgress adds an egress event from any server of the domain to a Recorder that Opaque returned. The event's

@@ -98,6 +98,10 @@ type Recorder struct {
 	fault   string       // see SetFault
 	state   any          // see SetState
 	refs    atomic.Int32 // reference count; see Hold and Release
+
+	response       *Response // nil unless the message is the response to a traced request
+	awaitsResponse bool
+	requestState   any // see SetRequestState
 }
 
 // recorderPool pools freed Recorders, so that their event slices are reused.
@@ -258,5 +262,6 @@ func (r *Recorder) Free() {
 	r.events = r.events[:0]
 	r.headers, r.ingress, r.hops, r.export = Headers{}, Ingress{}, 0, nil
 	r.watch, r.view, r.state, r.fault = nil, ViewFull, nil, ""
+	r.response, r.awaitsResponse, r.requestState = nil, false, nil
 	recorderPool.Put(r)
 }

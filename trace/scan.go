@@ -41,6 +41,9 @@ type Headers struct {
 	// FullView is set if the sender asks for [ViewFull]; see [ViewHeader].
 	FullView bool
 
+	// ResponseTimeout is the value of the [ResponseHeader].
+	ResponseTimeout string
+
 	// Parent, if not empty, overrides the value of the [ParentHeader]. Inside a tracing domain, servers send that value
 	// in the control line instead of a header, so Scan does not set this field. [D-9]
 	Parent string
@@ -257,6 +260,8 @@ func collectHeaders(block string, external bool) Headers {
 			first(&h.AcceptEncoding, value)
 		case ViewHeader:
 			h.FullView = value == ViewFull.String()
+		case ResponseHeader:
+			first(&h.ResponseTimeout, value)
 		case RoomHeader:
 			h.Room = true
 		case DetailHeader:

@@ -58,6 +58,7 @@ func (m *Message) Memory() int {
 	s := &m.Server
 	n := int(reflect.TypeFor[Message]().Size()) + cap(m.Events)*int(reflect.TypeFor[Event]().Size())
 	n += size(m.Span, s.Name, s.Host, s.ID, s.Cluster, s.Domain, s.Version) + size(s.Tags...) + len(s.Tags)*entry
+	n += m.Response.memoryBytes()
 	for key, value := range s.Metadata {
 		n += size(key, value) + entry
 	}

@@ -32,6 +32,8 @@ type Collector struct {
 	byHop    map[string]*trace.Message
 	unlinked []*trace.Message // messages that have no place in the tree
 	bytes    int              // approximate memory used by the messages
+
+	responses []*response // the responses to the traced message
 }
 
 // Add adds a trace message and reports whether it fits into the tree. The caller must not modify m afterwards. A
@@ -45,10 +47,17 @@ func (c *Collector) Add(m *trace.Message) bool {
 	if c.bytes+size > maxBytes {
 		return false
 	}
-	c.bytes += size
+	if c.bytes += size; m.Response != nil {
+		return c.addToResponse(m)
+	}
+	return c.place(m)
+}
+
+// place gives m its place in the tree, and reports whether it has one. A response may begin at any kind of connection.
+func (c *Collector) place(m *trace.Message) bool {
 	hop := m.Hop()
 	switch {
-	case hop == "" && c.root == nil && m.Ingress().Kind == trace.Client:
+	case hop == "" && c.root == nil && (m.Ingress().Kind == trace.Client || m.Response != nil):
 		c.root = m
 	case hop != "" && validHop(hop) && c.byHop[hop] == nil:
 		if c.byHop == nil {
@@ -76,6 +85,9 @@ func (c *Collector) Len() int {
 	n := len(c.byHop) + len(c.unlinked)
 	if c.root != nil {
 		n++
+	}
+	for _, r := range c.responses {
+		n += len(r.parts)
 	}
 	return n
 }

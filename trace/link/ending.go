@@ -23,7 +23,7 @@ const (
 // and empty otherwise.
 func (n *Node) Ending() (ending Ending, name string) {
 	in := n.Message.Ingress()
-	if in.Error != "" || len(in.MQTT.Stores()) > 0 {
+	if in.Error != "" || len(in.MQTT.Stores()) > 0 || len(n.Responses) > 0 || n.IsOnWayBack() {
 		return NoEnding, ""
 	}
 	subject, account, api := in.Subject, "", ""

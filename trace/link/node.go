@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/midge-nats/midge/trace"
@@ -21,6 +22,11 @@ type Node struct {
 	// Both are nil for the root.
 	Parent *Node
 	Via    *trace.Event
+
+	// Responses has the first server of each traced response to the message that began at this server. Such a node has no
+	// Parent, and its Request is this node. [I-40]
+	Responses []*Node
+	Request   *Node
 
 	// children holds all child nodes, keyed by hop id. reportedChildren lists, in hop id order, only the children
 	// for which a trace message arrived, either from the child itself or from one of its descendants.
@@ -62,8 +68,8 @@ func (n *Node) Walk(f func(*Node)) {
 // because the servers' clocks differ. The second result is false if either time is unknown.
 func (n *Node) Since(e *trace.Event) (time.Duration, bool) {
 	root := n
-	for root.Parent != nil {
-		root = root.Parent
+	for root.Parent != nil || root.Request != nil {
+		root = cmp.Or(root.Parent, root.Request)
 	}
 	return durationBetween(root.Message.Ingress().Time, e.Time)
 }

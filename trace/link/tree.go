@@ -48,6 +48,7 @@ func (c *Collector) Root() *Node {
 	}
 	root := nodes[""]
 	root.connectChildren()
+	c.attachResponses(root)
 	return root
 }
 

@@ -30,6 +30,14 @@ type Report struct {
 	WantStreams  []string      `json:"want_streams,omitempty"` // the streams that should handle the message on some server
 	TraceEnds    bool          `json:"trace_ends,omitempty"`   // the message went on to a server that will not report
 	TraceMessage []byte        `json:"-"`                      // not parsed on arrival, because a watch's filter discards most messages
+
+	// Set only for a watched request. [I-41]
+	FollowsResponse bool   `json:"follows_response,omitempty"` // the server would notice the response of each of its receivers
+	Responder       string `json:"responder,omitempty"`        // the first of those receivers
+	IsPull          bool   `json:"pull,omitempty"`             // a consumer has taken it as a pull request
+
+	// Response is set if the report is about a response. For a watch, ID is then that of the request.
+	Response *trace.Response `json:"response,omitempty"`
 }
 
 // DomainExit records that a message was forwarded to a server outside the tracing domain. [D-7]

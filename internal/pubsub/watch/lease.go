@@ -110,6 +110,8 @@ func (r *Request) Validate() error {
 		return fmt.Errorf("the rate must be from 1 to %d messages a second, not %d", MaxRate, r.Rate)
 	case r.Slower < 0:
 		return fmt.Errorf("slower must not be negative, but is %v", r.Slower)
+	case r.ResponseTimeout < 0 || r.ResponseTimeout > MaxResponseTimeout:
+		return fmt.Errorf("the response timeout must be positive and at most %v, but is %v", MaxResponseTimeout, r.ResponseTimeout)
 	}
 	return nil
 }

@@ -25,34 +25,57 @@ type Result struct {
 	Client string `json:"client,omitempty"`
 	User   string `json:"user,omitempty"`
 
+	// Size is the size of the message's header block and payload, in bytes.
+	Size int `json:"size,omitempty"`
+
 	// Receivers counts the subscriptions and streams that got the message, and the servers at which the trace ends.
 	Receivers int `json:"receivers"`
-	// Duration is the time from the ingress to the last event that was reported. See HasDuration.
+	// Duration is the time from the ingress to the last event that was reported, which for a request is one of its
+	// response. See HasDuration.
 	Duration time.Duration `json:"duration"`
 	// Drops lists the distinct reasons for which the message was dropped, by their drops.Reason names.
 	Drops []string `json:"drops,omitempty"`
 	// Missing counts the servers that were sent the message and did not report in time.
 	Missing int `json:"missing,omitempty"`
-	// Failed is set if the message reached nobody, was lost on the way to some receiver, or has an unknown outcome.
+	// Failed is set if the message reached nobody, was lost on the way to some receiver, or has an unknown outcome. It is
+	// also set for a request whose Response has failed.
 	Failed bool `json:"failed,omitempty"`
+	// Response is nil unless the message is a request. [I-41]
+	Response *Response `json:"response,omitempty"`
 
-	// Traces holds one trace message for each server, the entry server's first. Package trace/link joins them into a
-	// tree. Some may be left out to keep the result within max_payload.
+	// Traces holds one trace message for each server, the entry server's first, and then those of the response. Package
+	// trace/link joins them into a tree. Some may be left out to keep the result within max_payload.
 	Traces []json.RawMessage `json:"traces"`
 }
 
 // IsOutcomeUnknown reports whether the message's outcome is unknown: no receiver is known to have lost it, but a server
 // did not report, or a stream could not finish its commit.
 func (r *Result) IsOutcomeUnknown() bool {
+	if r.Response != nil && r.Response.Outcome == Dropped {
+		return false
+	}
 	unconfirmed := drops.StreamUnconfirmed.String()
 	isCertainLoss := func(reason string) bool { return reason != unconfirmed && drops.IsLoss(reason) }
 	return (r.Missing > 0 || slices.Contains(r.Drops, unconfirmed)) && !slices.ContainsFunc(r.Drops, isCertainLoss)
 }
 
-// HasDuration reports whether Duration covers the message's whole path. It does not if a server's report is missing, or
-// if a stream gave up waiting for its commit.
+// HasDuration reports whether Duration covers the message's whole path. It does not if a server's report is missing, if a
+// stream gave up waiting for its commit, or if no response to a request was seen.
 func (r *Result) HasDuration() bool {
-	return r.Missing == 0 && !slices.Contains(r.Drops, drops.StreamUnconfirmed.String())
+	return !r.isOverdue() && (r.Response == nil || r.Response.Outcome != Unknown)
+}
+
+// isOverdue reports whether the watch has given up waiting for some part of the message's path.
+func (r *Result) isOverdue() bool {
+	return r.Missing > 0 || slices.Contains(r.Drops, drops.StreamUnconfirmed.String()) || (r.Response != nil && r.Response.Outcome == Unanswered)
+}
+
+// MayBeSlowerThan reports whether the message took longer than d, or the watch has given up waiting for it.
+func (r *Result) MayBeSlowerThan(d time.Duration) bool { return r.Duration > d || r.isOverdue() }
+
+// HasRequestFailed reports whether Failed is set for a reason other than the message's response.
+func (r *Result) HasRequestFailed() bool {
+	return r.Failed && (!r.Response.HasFailed() || r.Receivers == 0 || r.Missing > 0 || slices.ContainsFunc(r.Drops, drops.IsLoss))
 }
 
 // AddTrace adds a server's trace message, unless it is empty or not valid JSON.
@@ -87,7 +110,7 @@ func (r *Result) Tree() (*link.Node, []*trace.Message) {
 		if err != nil {
 			continue // the tree shows the server as missing
 		}
-		if messages = append(messages, m); i == 0 {
+		if messages = append(messages, m); i == 0 && m.Response == nil {
 			c.AddRoot(m)
 		} else {
 			c.Add(m)

@@ -1,0 +1,131 @@
+package watch
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/trace"
+)
+
+// Outcome is what became of the response to a request. [I-40] [I-41]
+type Outcome string
+
+// The outcomes.
+const (
+	Delivered    Outcome = "delivered"     // the requester was given the response
+	Dropped      Outcome = "dropped"       // the response was lost on its way
+	NoResponders Outcome = "no_responders" // the request reached nobody
+	Unanswered   Outcome = "unanswered"    // no response came in time
+	Unknown      Outcome = "unknown"       // a watch could not follow the request or the response
+)
+
+// The values of Response.Detail.
+const (
+	DetailAllowResponses = "allow_responses"
+	DetailImportExpired  = "import_expired"
+	DetailUnderWay       = "under_way"
+	DetailLeftWatch      = "left_watch"
+	DetailNotFollowed    = "not_followed"
+	DetailNoReport       = "no_report"
+	DetailLimit          = "limit"
+)
+
+var detailTexts = map[string]string{
+	DetailAllowResponses: "the responder's allow_responses has expired or is used up",
+	DetailImportExpired:  "the import no longer awaited it: the export's response_threshold had passed, or it had had its response",
+	DetailUnderWay:       "it was sent, and had not arrived",
+	DetailLeftWatch:      "its path leaves the watch",
+	DetailNotFollowed:    "a server on its path does not follow responses, or has too many to follow",
+	DetailNoReport:       "a server on its path did not report",
+	DetailLimit:          "too many requests await their response",
+}
+
+// Response is the verdict on the response to a request. midge trace --request and watches both use it. [I-1]
+type Response struct {
+	Outcome Outcome `json:"outcome"`
+	// Reason is the name of the drops.Reason for which the response was dropped, or for which the request reached nobody.
+	Reason string `json:"reason,omitempty"`
+	// Detail narrows down Reason, or says why the outcome is unknown.
+	Detail string `json:"detail,omitempty"`
+	// Responder names who has responded or, without a response, who got the request first. It is empty if that is unknown.
+	Responder string `json:"responder,omitempty"`
+	// ServiceTime is the time from the request's delivery to the responder until its server had the response.
+	ServiceTime time.Duration `json:"service_time,omitempty"`
+	// Timeout is how long the response was awaited. It is set if the outcome is Unanswered.
+	Timeout time.Duration `json:"timeout,omitempty"`
+}
+
+// SummarizeResponse returns the verdict on a response, given what each server on its way did with it.
+func SummarizeResponse(parts []*trace.Response) *Response {
+	r := &Response{Outcome: Dropped}
+	var received, ends bool
+	for _, part := range parts {
+		if part.Responder != "" {
+			r.Responder, r.ServiceTime = part.Responder, part.ServiceTime
+		}
+		received, ends = received || part.Received, ends || part.Ends
+		r.Reason, r.Detail = ChooseReason(r.Reason, part.Drops...), cmp.Or(r.Detail, part.Detail)
+	}
+	switch {
+	case received:
+		r.Outcome, r.Reason, r.Detail = Delivered, "", ""
+	case ends:
+		r.Outcome, r.Reason, r.Detail = Unknown, "", DetailLeftWatch
+	default:
+		r.Reason = cmp.Or(r.Reason, drops.NoInterest.String())
+	}
+	return r
+}
+
+// ChooseReason returns the first of the drop reasons that is not empty, but prefers any other to no_interest.
+func ChooseReason(chosen string, more ...string) string {
+	for _, name := range more {
+		if chosen == "" || chosen == drops.NoInterest.String() {
+			chosen = cmp.Or(name, chosen)
+		}
+	}
+	return chosen
+}
+
+// HasFailed reports whether the requester is known to have got no response in time. r may be nil.
+func (r *Response) HasFailed() bool {
+	return r != nil && r.Outcome != Delivered && r.Outcome != Unknown
+}
+
+// Explain returns the meaning of the reason and the detail, or "" if there is nothing to add to the outcome.
+func (r *Response) Explain() string {
+	if r.Outcome == Dropped && r.Reason == drops.NoInterest.String() && r.Detail == "" {
+		return "the requester had gone, or its subscription is not known on the way back"
+	}
+	return cmp.Or(detailTexts[r.Detail], drops.Explain(r.Reason))
+}
+
+// Describe returns the verdict as a sentence. Names from the network are quoted and truncated.
+func (r *Response) Describe() string {
+	response, why := "The response", ""
+	if r.Responder != "" && r.ServiceTime > 0 {
+		response = fmt.Sprintf("%.200q responded after %v. The response", r.Responder, r.ServiceTime.Round(time.Microsecond))
+	}
+	if drops.Explain(r.Reason) != "" {
+		why = " (" + r.Reason + ")"
+	}
+	if text := r.Explain(); text != "" {
+		why += ": " + text
+	}
+	switch r.Outcome {
+	case Delivered:
+		return response + " was delivered."
+	case Dropped:
+		return response + " was dropped" + why + "."
+	case NoResponders:
+		return "The request reached no responder" + why + "."
+	case Unanswered:
+		if r.Responder != "" && r.ServiceTime == 0 {
+			return fmt.Sprintf("%.200q got the request, but no response came within %v.", r.Responder, r.Timeout)
+		}
+		return fmt.Sprintf("%s did not come within %v%s.", response, r.Timeout, why)
+	}
+	return "What became of the response is unknown" + why + "."
+}
