@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 
@@ -15,7 +16,16 @@ func (p *program) printTrace(r tracer.Request, s *tracer.Message) error {
 	if r.Deliver {
 		how = "to be delivered"
 	}
-	fmt.Fprintf(p.stdout, "Message on %q, %d bytes, %s\n\n", r.Subject, len(r.Payload), how)
+	if s.Response == nil {
+		fmt.Fprintf(p.stdout, "Message on %q, %d bytes, %s\n", r.Subject, len(r.Payload), how)
+	} else {
+		fmt.Fprintf(p.stdout, "Request on %q, %d bytes\n", r.Subject, len(r.Payload))
+		defer p.printResponse(s.Response)
+	}
+	if s.Collector.Root() == nil {
+		return nil
+	}
+	fmt.Fprintln(p.stdout)
 	err := render.Text(p.stdout, s.Collector.Root(), render.Options{Timestamps: true, Unlinked: len(s.Collector.Unlinked())})
 	if err != nil {
 		return fmt.Errorf("write trace: %w", err)
@@ -29,6 +39,12 @@ func (p *program) printTrace(r tracer.Request, s *tracer.Message) error {
 
 // printTraceMermaid prints the path of a message as a Mermaid diagram.
 func (p *program) printTraceMermaid(_ tracer.Request, s *tracer.Message) error {
+	if s.Response != nil {
+		fmt.Fprintln(p.stderr, s.Response.Text)
+	}
+	if s.Collector.Root() == nil {
+		return nil
+	}
 	if err := render.Mermaid(p.stdout, s.Collector.Root()); err != nil {
 		return fmt.Errorf("write trace: %w", err)
 	}
@@ -40,7 +56,8 @@ func (p *program) printTraceJSON(r tracer.Request, s *tracer.Message) error {
 	e := json.NewEncoder(p.stdout)
 	e.SetIndent("", "  ")
 	err := e.Encode(&recordedTrace{
-		Subject: r.Subject, Reply: r.Reply, Size: len(r.Payload), Delivered: r.Deliver, Complete: s.Collector.Complete(), Messages: s.Raw,
+		Subject: r.Subject, Reply: cmp.Or(s.Reply, r.Reply), Size: len(r.Payload), Delivered: r.Deliver, Complete: s.Collector.Complete(),
+		Response: s.Response, Messages: append([]json.RawMessage{}, s.Raw...),
 	})
 	if err != nil {
 		return fmt.Errorf("write traces: %w", err)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,9 @@ type traceFlags struct {
 	explain string        // value of --explain: the configuration file or server URL to get the rules from
 
 	explainCreds string // credentials file for the server that is asked for the rules
+
+	isRequest       bool // deliver the message as a request, and trace the response
+	responseTimeout time.Duration
 }
 
 func (p *program) traceCommand() *cobra.Command {
@@ -47,12 +51,17 @@ receives it and no stream stores it, unless --deliver is given. Other servers th
 midge execute requests to themselves, such as $JS.ACK, even then, so there such
 subjects are refused.
 
+--request delivers the message as a request, and also shows how long the responder
+took, and the way of the response back, or where it was dropped and why. The exit
+status is then 0 if the response was delivered, 1 if not, and 2 after an error.
+
 --topic converts an MQTT topic to its subject. The message is still that of a NATS
 client, so MQTT subscribers get it with QoS 0.`,
 		Example: `  midge trace orders.new
   midge trace orders.new '{"n":1}' --server nats://10.0.0.5:4222 --creds me.creds
   midge trace orders.new '{"n":1}' --deliver --header Nats-Msg-Id:42
   midge trace orders.new '{"n":1}' --deliver --follow 1m
+  midge trace --request prices.get '{"sku":7}'
   midge trace orders.new --html trace.html     # a page to look at, and to send to others
   midge trace orders.new --mermaid
   midge trace --topic home/kitchen/lamp
@@ -60,22 +69,26 @@ client, so MQTT subscribers get it with QoS 0.`,
 		Args: func(c *cobra.Command, args []string) error {
 			hasTopic := c.Flags().Changed("topic")
 			if hasTopic && len(args) > 1 {
-				return errSubjectAndTopic
+				return f.withRequestStatus(errSubjectAndTopic)
 			}
 			if (len(args) < 1 && !hasTopic) || len(args) > 2 {
-				return remedy.With(fmt.Errorf("trace takes a subject and at most one payload, got %d words", len(args)),
-					"quote a payload with spaces: midge trace orders.new '{\"n\": 1}'")
+				return f.withRequestStatus(remedy.With(fmt.Errorf("trace takes a subject and at most one payload, got %d words", len(args)),
+					"quote a payload with spaces: midge trace orders.new '{\"n\": 1}'"))
 			}
 			return nil
 		},
 		RunE: func(c *cobra.Command, args []string) error {
+			if c.Flags().Changed("response-timeout") && !f.isRequest {
+				return errTimeoutNeedsRequest
+			}
 			args, err := prependTopicSubject(c, f.topic, args)
 			if err == nil {
 				_, err = p.trace(f, args)
 			}
-			return err
+			return f.withRequestStatus(err)
 		},
 	}
+	f.registerRequestFlags(c)
 	f.register(c.Flags(), p.getenv)
 	f.pages.register(c.Flags())
 	c.Flags().BoolVar(&f.deliver, "deliver", false, "deliver the message too, instead of only tracing it")
@@ -105,6 +118,12 @@ func (f *traceFlags) register(flags *pflag.FlagSet, getenv func(string) string) 
 // request validates the arguments and flags, and builds the message to trace from them.
 func (f *traceFlags) request(args []string) (tracer.Request, error) {
 	r := tracer.Request{Subject: args[0], Reply: f.reply, Deliver: f.deliver, Compress: !f.json, Header: nats.Header{}}
+	if f.isRequest {
+		if err := checkResponseTimeout(f.responseTimeout); err != nil {
+			return r, err
+		}
+		r.Deliver, r.ResponseTimeout = true, f.responseTimeout
+	}
 	if len(args) > 1 {
 		r.Payload = []byte(args[1])
 	}
@@ -117,7 +136,7 @@ func (f *traceFlags) request(args []string) (tracer.Request, error) {
 	if r.Subject == "" {
 		return r, errors.New("the subject is empty")
 	}
-	if f.follow > 0 && !f.deliver {
+	if f.follow > 0 && !r.Deliver {
 		return r, errFollowNeedsDeliver
 	}
 	for _, h := range f.header {
@@ -172,9 +191,7 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 		return published, err
 	}
 	defer t.Conn().Close()
-	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
-	defer cancel()
-	result, err := t.Trace(ctx)
+	result, err := f.traceOnce(t)
 	if err != nil {
 		return published, p.explainWithoutTrace(f, request, err)
 	}
@@ -188,11 +205,27 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	if err := show(request, result); err != nil {
 		return result.Published, err
 	}
-	why, err := p.explainAndWriteFiles(f, request, result)
-	if err != nil || f.follow <= 0 {
-		return result.Published, err
+	if result.Collector.Root() == nil { // only the outcome of a request is known
+		if files := f.pages.outputFiles(); len(files) > 0 {
+			fmt.Fprintf(p.stderr, "Without a trace, there is nothing to write to %s\n", strings.Join(files, ", "))
+		}
+		return result.Published, exitForResponse(result.Response)
 	}
-	return result.Published, p.followStreamEvents(t, result, f, func() error { return f.pages.write(request, result, why) })
+	why, err := p.explainAndWriteFiles(f, request, result)
+	if err == nil && f.follow > 0 {
+		err = p.followStreamEvents(t, result, f, func() error { return f.pages.write(request, result, why) })
+	}
+	return result.Published, cmp.Or(err, exitForResponse(result.Response))
+}
+
+// traceOnce publishes the message and collects its traces.
+func (f *traceFlags) traceOnce(t *tracer.Tracer) (*tracer.Message, error) {
+	if f.isRequest {
+		return t.TraceRequest(f.timeout)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
+	defer cancel()
+	return t.Trace(ctx)
 }
 
 // explainAndWriteFiles prints the explanation requested with --explain, and writes the files requested with --html and --svg.

@@ -76,6 +76,9 @@ func (f *pageOutputFlags) write(r tracer.Request, s *tracer.Message, explanation
 		Root: s.Collector.Root(), Subject: r.Subject, Size: len(r.Payload), Delivered: r.Deliver, Published: s.Published,
 		ReturnTimes: s.RoundTrips, NumUnlinked: len(s.Collector.Unlinked()), Explanation: explanation, Build: server.Build(),
 	}
+	if s.Response != nil {
+		report.Response, report.Unseen = &s.Response.Response, s.Response.Unseen
+	}
 	for i := range s.Events {
 		report.StreamEvents = append(report.StreamEvents, toPageStreamEvent(&s.Events[i]))
 	}

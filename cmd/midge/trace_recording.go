@@ -29,6 +29,7 @@ type recordedTrace struct {
 	Size      int               `json:"size,omitempty"` // payload size in bytes
 	Delivered bool              `json:"delivered"`
 	Complete  bool              `json:"complete"`
+	Response  *tracer.Response  `json:"response,omitempty"` // only with --request
 	Messages  []json.RawMessage `json:"messages"`
 
 	root *link.Node // set by readRecordedTrace

@@ -29,14 +29,19 @@ import (
 
 // watchFlags are the flags of midge trace watch.
 type watchFlags struct {
-	connect    connectFlags
-	spec       watch.Spec
-	duration   time.Duration // value of --for; 0 means until interrupted
-	tree, json bool
-	html       string // file name
-	otlp       string // URL of a collector
-	timeout    time.Duration
+	connect     connectFlags
+	spec        watch.Spec
+	duration    time.Duration // value of --for; 0 means until interrupted
+	tree, json  bool
+	html        string // file name
+	otlp        string // URL of a collector
+	timeout     time.Duration
+	stopTimeout time.Duration // how long the end of the watch waits for pending messages
+	by          string        // what the summary groups by
 }
+
+// maxStopWait limits how long the end of a watch waits for the responses to open requests, unless --timeout is given.
+const maxStopWait = 10 * time.Second
 
 func (p *program) traceWatchCommand() *cobra.Command {
 	f := &watchFlags{}
@@ -46,7 +51,10 @@ func (p *program) traceWatchCommand() *cobra.Command {
 		Long: `Trace the messages that clients and leafnodes publish on SUBJECT, which may have
 wildcards, on all midge servers of the system. Each message gets one line: who
 published it, who received it and how long that took, or why it was not delivered.
-A summary by path follows at the end.
+A summary by path or by subject follows at the end.
+
+A request is followed until its first response is back. It has failed if the response
+was dropped, found its requester gone, or did not come within --response-timeout.
 
 This needs a user of the system account. On midge dev and with --dev, if there is no
 authentication, a client on loopback needs neither a user nor --account.
@@ -56,6 +64,7 @@ never shown. The servers log who watches.`,
 		Example: `  midge trace watch 'orders.>' --account APP --user admin --password secret
   midge trace watch 'orders.>' --account APP --for 1m --failed --html lost.html
   midge trace watch '>' --account APP --client checkout --slower 50ms --tree
+  midge trace watch 'prices.>' --account APP --for 1m --rate 1000 --by subject
   midge trace watch 'orders.>' --account APP --json | jq .drops
   midge trace -- watch                   # traces a message to the subject "watch"`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -65,8 +74,13 @@ never shown. The servers log who watches.`,
 			}
 			return nil
 		},
-		RunE: func(_ *cobra.Command, args []string) error {
-			f.spec.Subject = args[0]
+		RunE: func(c *cobra.Command, args []string) error {
+			if f.spec.Subject, f.stopTimeout = args[0], f.timeout; !c.Flags().Changed("timeout") {
+				f.stopTimeout = max(f.timeout, min(f.spec.ResponseTimeout, maxStopWait)+time.Second)
+			}
+			if err := checkResponseTimeout(f.spec.ResponseTimeout); err != nil {
+				return err
+			}
 			return p.watch(f)
 		},
 	}
@@ -76,8 +90,10 @@ never shown. The servers log who watches.`,
 	flags.StringVar(&f.spec.Client, "client", "", "only messages from connections of this `name`")
 	flags.StringVar(&f.spec.User, "client-user", "", "only messages from this `user`")
 	flags.IntVar(&f.spec.Rate, "rate", watch.DefaultRate, fmt.Sprintf("`number` of messages a second on each server, at most %d", watch.MaxRate))
-	flags.BoolVar(&f.spec.Failed, "failed", false, "only messages that reached nobody, or that some receiver lost")
-	flags.DurationVar(&f.spec.Slower, "slower", 0, "only messages that took longer than this `time`")
+	flags.BoolVar(&f.spec.Failed, "failed", false, "only messages that reached nobody or that some receiver lost, and requests without a response")
+	flags.DurationVar(&f.spec.Slower, "slower", 0, "only messages that took longer than this `time`; a request until its response")
+	flags.DurationVar(&f.spec.ResponseTimeout, "response-timeout", watch.DefaultResponseTimeout, "`time` after which a request without a response has failed")
+	flags.StringVar(&f.by, "by", "path", "`what` the summary groups by: path, or subject with bytes and percentiles")
 	flags.DurationVar(&f.duration, "for", 0, "end after this `time` (default: at Ctrl-C)")
 	flags.BoolVar(&f.tree, "tree", false, "show the whole path of each message")
 	flags.BoolVar(&f.json, "json", false, "print a line of JSON for each message, and the summary on standard error")
@@ -118,6 +134,9 @@ func (p *program) allowWatchAsSubject(root *cobra.Command, args []string) {
 func (f *watchFlags) request() (watch.Request, error) {
 	const idLength = 12 // 60 random bits
 	r := watch.Request{ID: rand.Text()[:idLength], Spec: f.spec}
+	if r.ResponseTimeout == watch.DefaultResponseTimeout {
+		r.ResponseTimeout = 0 // keeps the request within a small max_payload
+	}
 	switch {
 	case r.Account == "":
 		return r, remedy.With(errors.New("a watch needs the account of the publishers"),
@@ -125,6 +144,8 @@ func (f *watchFlags) request() (watch.Request, error) {
 				`To trace a message on the subject "watch" instead: midge trace -- watch PAYLOAD`)
 	case f.duration < 0:
 		return r, remedy.With(errors.New("--for must not be negative"), "for example: --for 1m")
+	case f.by != "path" && f.by != "subject":
+		return r, remedy.With(fmt.Errorf("the summary cannot be grouped by %q", f.by), "use --by path or --by subject")
 	case f.timeout <= 0:
 		return r, remedy.With(errors.New("--timeout must be positive"), "for example: --timeout 5s")
 	}
@@ -158,7 +179,7 @@ func (p *program) watch(f *watchFlags) error {
 		Connect: func(options ...nats.Option) (*nats.Conn, error) {
 			return f.connect.connect(watch.ClientName, f.timeout, options...)
 		},
-		Timeout: f.timeout, Log: &stderrLogger{p}, SystemUserAdvice: systemUserAdvice,
+		Timeout: f.timeout, StopTimeout: f.stopTimeout, Log: &stderrLogger{p}, SystemUserAdvice: systemUserAdvice,
 	})
 	if err != nil {
 		return err
@@ -184,7 +205,7 @@ func (p *program) watch(f *watchFlags) error {
 
 // newWatchOutput checks the destinations that the flags name. The caller must close the result.
 func (p *program) newWatchOutput(f *watchFlags) (*watcher.Output, error) {
-	o := watcher.OutputOptions{Stdout: p.stdout, Stderr: p.stderr, Spec: f.spec, Tree: f.tree, JSON: f.json, HTMLFile: f.html}
+	o := watcher.OutputOptions{Stdout: p.stdout, Stderr: p.stderr, Spec: f.spec, Tree: f.tree, JSON: f.json, HTMLFile: f.html, BySubject: f.by == "subject"}
 	if f.html != "" {
 		if err := checkOverwritable(f.html); err != nil {
 			return nil, err

@@ -72,6 +72,7 @@ func (c *chart) writeServer(n *link.Node) string {
 	for _, store := range m.Ingress().MQTT.Stores() {
 		c.writeEdge(me, c.writeShape("[(%s)]", store), "-->", "")
 	}
+	clients := make(map[uint64]string)
 	for i := range m.Events {
 		e := &m.Events[i]
 		switch e.Type {
@@ -79,10 +80,11 @@ func (c *chart) writeServer(n *link.Node) string {
 			c.writeLink(me, c.writeShape("[(%s)]", escapeLabel("stream "+e.Stream)), "-->", streamAction(e, c.traceOnly), e.Error)
 		case trace.EgressType:
 			if !isDeliveryInDomain(n, e) {
-				c.writeEgress(n, me, e)
+				clients[e.CID] = c.writeEgress(n, me, e)
 			}
 		}
 	}
+	c.writeResponses(n, me, clients)
 	return me
 }
 
@@ -106,6 +108,9 @@ func serverLabel(n *link.Node) string {
 	if in := m.Ingress(); in.Error != "" {
 		lines = append(lines, in.Error)
 	}
+	if text := describeUnshownDrops(n); text != "" {
+		lines = append(lines, text)
+	}
 	if m.OmittedEvents > 0 {
 		lines = append(lines, plural(m.OmittedEvents, "event", "events")+" left out")
 	}
@@ -115,7 +120,8 @@ func serverLabel(n *link.Node) string {
 	return strings.Join(lines, "<br/>")
 }
 
-func (c *chart) writeEgress(n *link.Node, serverNodeID string, e *trace.Event) {
+// writeEgress writes an egress and what lies behind it, and returns the name of the receiver's shape.
+func (c *chart) writeEgress(n *link.Node, serverNodeID string, e *trace.Event) string {
 	arrow, ok := mermaidArrows[e.Kind]
 	if !ok {
 		arrow = "-->"
@@ -128,7 +134,7 @@ func (c *chart) writeEgress(n *link.Node, serverNodeID string, e *trace.Event) {
 			text += " queue " + e.Queue
 		}
 		c.writeLink(serverNodeID, to, arrow, text+mqttLabel(e.MQTT), describeEgressError(e))
-		return
+		return to
 	}
 	text := e.Kind.String()
 	if !slices.ContainsFunc(strings.Split(e.Hop, "."), trace.LeftDomain) { // random hop ids are not worth showing
@@ -137,7 +143,9 @@ func (c *chart) writeEgress(n *link.Node, serverNodeID string, e *trace.Event) {
 	if d, ok := child.Travel(); ok && !child.Missing && !n.Missing {
 		text += ", " + formatDuration(d)
 	}
-	c.writeLink(serverNodeID, c.writeServer(child), arrow, text, e.Error)
+	to := c.writeServer(child)
+	c.writeLink(serverNodeID, to, arrow, text, e.Error)
+	return to
 }
 
 // writeLink writes the arrow for an egress or a stream event. The arrow is labeled with text, unless the failure

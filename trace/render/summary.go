@@ -33,7 +33,7 @@ type linkTiming struct {
 
 func computeTotals(root *link.Node) treeTotals {
 	t := treeTotals{egress: make(map[trace.Kind]int)}
-	root.Walk(func(n *link.Node) {
+	root.WalkWithResponses(func(n *link.Node) {
 		name := strconv.Quote(n.Name())
 		if n.Missing && !n.IsGap() {
 			t.missing = append(t.missing, name)
@@ -62,7 +62,7 @@ func (t *treeTotals) add(n *link.Node, e *trace.Event, server string) {
 		t.skewed = t.skewed || d < 0
 	}
 	switch {
-	case e.Type != trace.EgressType && e.Type != trace.JetStreamType:
+	case e.Type != trace.EgressType && e.Type != trace.JetStreamType, n.IsOnWayBack():
 	case e.Error != "" && !trace.IsWarning(e.Error):
 		t.errorCount++
 	case e.Type == trace.JetStreamType:

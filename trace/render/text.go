@@ -43,11 +43,17 @@ var kindStyles = map[trace.Kind]kindStyle{
 	trace.Leaf:    {"Leafnode", "lid", "~~>", "leafnodes"},
 }
 
+// responseSources labels the ingress of a response that does not come from a connection.
+var responseSources = map[trace.Kind]string{trace.System: "Service", trace.Account: "Account"}
+
 // styleOf returns the display style for k. Unexpected kinds get a generic style, because a hostile or future server
 // may send any value.
 func styleOf(k trace.Kind) kindStyle {
 	if l, ok := kindStyles[k]; ok {
 		return l
+	}
+	if label, ok := responseSources[k]; ok {
+		return kindStyle{label: label, arrow: "-->"}
 	}
 	return kindStyle{"Connection", "id", "-->", "other connections"}
 }
@@ -81,6 +87,7 @@ type textWriter struct {
 
 // writeNode writes the server n and all servers downstream of it.
 func (p *textWriter) writeNode(n *link.Node, depth int) {
+	defer p.writeResponses(n, depth)
 	switch {
 	case n.Domain() != "":
 		p.writeDomain(n, depth)
@@ -109,7 +116,7 @@ func (p *textWriter) writeIngress(n *link.Node, depth int) {
 	in, srv, l := n.Message.Ingress(), &n.Message.Server, styleOf(n.Message.Ingress().Kind)
 	p.startLine(n, in, depth, "", l.label)
 	p.writeName(in.Name)
-	if !n.Missing && n.Domain() == "" {
+	if !n.Missing && n.Domain() == "" && l.idLabel != "" {
 		p.writeConnID(l, in.CID)
 	}
 	if n.Domain() == "" && (in.Kind == trace.Client || in.Kind == trace.Gateway) {
@@ -264,6 +271,9 @@ func (p *textWriter) writeEndReason(n *link.Node, depth int) {
 		p.WriteString(indent + "Request to the " + name + ", where the trace ends\n")
 	case link.MaybeService:
 		p.WriteString(indent + "Addressed to the server itself, where the trace ends\n")
+	}
+	if text := describeUnshownDrops(n); text != "" {
+		p.writeFailure(depth, text)
 	}
 	if rule := n.Message.Ingress().Rule; rule != "" {
 		p.WriteString(indent + "Note: " + printable(rule) + "\n")

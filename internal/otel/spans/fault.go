@@ -79,5 +79,8 @@ func serverFault(m *trace.Message) fault {
 			return f
 		}
 	}
+	if r := m.Response; r != nil && !r.Received && !r.Ends && len(r.Drops) > 0 && countEgresses(m).forwards == 0 { // [I-42]
+		return fault{kind: r.Drops[0], text: "the response was dropped", isFailure: true}
+	}
 	return fault{}
 }

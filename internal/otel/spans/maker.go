@@ -41,7 +41,9 @@ const (
 	hopKey          = "messaging.nats.hop"
 	consumerKey     = "messaging.nats.consumer"
 	streamSeqKey    = "messaging.nats.stream_seq"
-	settledKey      = "messaging.nats.settled" // how a delivery ended, such as ack or timeout
+	settledKey      = "messaging.nats.settled"  // how a delivery ended, such as ack or timeout
+	responseKey     = "messaging.nats.response" // the message is the response to a traced request
+	serviceTimeKey  = "messaging.nats.service_time_ns"
 )
 
 // Span flags that say whether the parent span is in another process. They use the bits above the eight W3C trace
@@ -142,6 +144,9 @@ func (k *Maker) serverSpan(m *trace.Message, ids *IDs) *tracepb.Span {
 	a.addString(ingressKey, in.Kind.String())
 	k.addSender(&a, in)
 	k.addMQTT(&a, in.MQTT)
+	if a.addFlag(responseKey, m.Response != nil); m.Response != nil && m.Response.ServiceTime > 0 {
+		a.addInt(serviceTimeKey, int64(m.Response.ServiceTime))
+	}
 	counted := countEgresses(m)
 	a.addInt(deliveriesKey, counted.deliveries)
 	a.addInt(forwardsKey, counted.forwards)

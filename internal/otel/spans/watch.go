@@ -42,5 +42,8 @@ func (k *Maker) appendWatchSpans(list []*tracepb.ResourceSpans, n *link.Node, pa
 	for _, child := range n.Children() {
 		list = k.appendWatchSpans(list, child, parent)
 	}
+	for _, first := range n.Responses { // [I-42]
+		list = k.appendWatchSpans(list, first, parent)
+	}
 	return list
 }

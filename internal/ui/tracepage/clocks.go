@@ -34,12 +34,16 @@ type commonTimeline struct {
 // newCommonTimeline places the message's arrival at each server of the tree on the common timeline.
 func newCommonTimeline(root *link.Node, returned map[string]time.Duration) *commonTimeline {
 	c := &commonTimeline{start: root.Message.Ingress().Time, returnTimes: returned, arrivals: make(map[*link.Node]arrival)}
-	root.Walk(c.recordArrival) // Walk visits parents before their children
+	root.WalkWithResponses(c.recordArrival) // visits parents before their children
 	return c
 }
 
 // recordArrival records when the message reached a server.
 func (c *commonTimeline) recordArrival(n *link.Node) {
+	if n.Request != nil {
+		c.recordResponseArrival(n)
+		return
+	}
 	var a arrival
 	if n.Parent == nil {
 		a.timeKnown = !c.start.IsZero()
@@ -54,7 +58,7 @@ func (c *commonTimeline) recordArrival(n *link.Node) {
 	if in := n.Message.Ingress().Time; !n.Missing && !in.IsZero() && !c.start.IsZero() {
 		says := in.Sub(c.start)
 		back, came := c.returnTimes[n.Hop]
-		if says >= a.sentAt && says < maxDuration && (!came || says <= back) {
+		if says >= a.sentAt && says < maxDuration && (!came || says <= back || n.IsOnWayBack()) {
 			a.at, a.timeKnown = says, true
 		} else {
 			c.skewedServers = append(c.skewedServers, n)

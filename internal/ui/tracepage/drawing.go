@@ -126,6 +126,10 @@ func (a *drawingBuilder) drawVisit(i int) {
 	if v.node != nil {
 		id = v.node.Message.Server.ID
 	}
+	if v.startsResponse() { // each way back has cards of its own
+		clear(a.byID)
+		clear(a.byName)
+	}
 	box, ok := a.findCard(id, name)
 	if v.isOpaqueDomain() || v.isDomainWithoutTrace() {
 		box = a.addDomainCard(i)
@@ -238,6 +242,9 @@ func (a *drawingBuilder) buildFromLayout(d *diagram.Drawing) *drawing {
 		if v.via != nil {
 			h.Class = v.via.Kind.String()
 			h.Full += " by " + h.Class
+		}
+		if v.startsResponse() {
+			h.Full = "the response, " + h.Full
 		}
 		if v.fault != nil {
 			h.Class += " fault"

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -31,6 +32,10 @@ type Report struct {
 	Explanation  *explain.Answer // result of midge explain, or nil if it was not requested
 	Build        string          // midge's build version
 	InIframe     bool            // the page is shown in an iframe, not saved as a file
+
+	// Response is the verdict on the response to a request, or nil. Unseen says where its trace was blind.
+	Response *watch.Response
+	Unseen   []string
 }
 
 // errTooLarge returns the error for a message with too many servers or events to be shown.
@@ -44,7 +49,7 @@ func errTooLarge(servers, steps int) error {
 // checkSize returns an error if the trace has too many servers or events to be shown.
 func (r *Report) checkSize() error {
 	servers, steps := 0, 0
-	r.Root.Walk(func(n *link.Node) {
+	r.Root.WalkWithResponses(func(n *link.Node) {
 		servers++
 		steps += len(n.Message.Events)
 		for i := range n.Message.Events {

@@ -91,6 +91,7 @@ func newWaterfall(r *Report) *waterfall {
 		}
 	}
 	for i := range w.visits {
+		w.addResponderRow(i)
 		w.addArrivalRow(i)
 		w.addEventRows(i)
 	}
@@ -127,6 +128,7 @@ func (w *waterfall) addEventRows(i int) {
 	}
 	w.addMQTTStores(i)
 	w.addTraceEndRow(i)
+	w.addResponseDropRow(i)
 }
 
 // addTraceEndRow adds a step that explains why the trace ends at the ith server, unless one of the server's events already does.
@@ -224,7 +226,7 @@ func (w *waterfall) timeText(v *serverVisit, at time.Duration) string {
 	if at > v.at {
 		return "+ " + formatDuration(at-v.at)
 	}
-	if back, ok := w.returnTimes[v.node.Hop]; ok {
+	if back, ok := w.returnTimes[v.node.Hop]; ok && !v.isOnWayBack {
 		return "within " + formatDuration(back)
 	}
 	return "?"

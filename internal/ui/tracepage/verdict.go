@@ -21,12 +21,13 @@ type verdict struct {
 	At    string // position of the responsible rule in the configuration file
 }
 
-// buildVerdict returns the verdict: how many clients and streams received the message, or why none did.
-func (w *waterfall) buildVerdict(r *Report) verdict {
+// buildDeliveryVerdict says how many clients and streams received the message, or why none did.
+func (w *waterfall) buildDeliveryVerdict(r *Report) verdict {
 	clients, streams, lost, unconfirmed := 0, 0, 0, 0
 	var others []string // receivers that cannot be counted
 	for _, s := range w.steps {
 		switch {
+		case w.visits[s.Visit].isOnWayBack:
 		case s.Fault != nil && s.Fault.Text == trace.CommitUnconfirmed:
 			unconfirmed++
 		case s.Fault != nil:
@@ -78,7 +79,7 @@ func (w *waterfall) undeliveredVerdict(r *Report) verdict {
 	}
 	for _, s := range w.steps {
 		switch {
-		case s.Fault == nil:
+		case s.Fault == nil || w.visits[s.Visit].isOnWayBack:
 		// Include the step's phrase, because it names the receiver that did not get the message.
 		case s.Fault.Rule == "" && !s.Arrival && len(s.Phrase) > 0:
 			return verdict{Class: "bad", Text: capitalize(plainText(s.Phrase)) + ": " + s.Fault.Text + "."}
@@ -157,8 +158,11 @@ func (w *waterfall) notes(r *Report) (notes []string) {
 		notes = append(notes, fmt.Sprintf("The clocks of %s differ, so the time between them is unknown. Shown instead are %s",
 			joinWithAnd(append(abbreviateNames(names), SanitizeText(r.Root.Name()))), instead))
 	}
+	for _, text := range r.Unseen {
+		notes = append(notes, SanitizeText(text))
+	}
 	var missing []string
-	r.Root.Walk(func(n *link.Node) {
+	r.Root.WalkWithResponses(func(n *link.Node) {
 		if n.Missing && !n.IsGap() {
 			missing = append(missing, SanitizeText(n.Name()))
 		}

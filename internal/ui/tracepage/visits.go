@@ -15,12 +15,13 @@ type serverVisit struct {
 	previousVisit int          // index of the previous visit; -1 at the first server
 	depth         int          // number of hops from the first server
 	arrival
-	fault   *deliveryFailure // why the message did not reach the server, or nil
-	cluster string           // "" for a server that is not in a cluster
+	fault       *deliveryFailure // why the message did not reach the server, or nil
+	cluster     string           // "" for a server that is not in a cluster
+	isOnWayBack bool             // it is the response that arrives
 }
 
 // collectVisits returns all visits of the message in depth-first order, so each visit comes after the visit that forwarded
-// the message to it.
+// the message to it. Those of responses come last.
 func collectVisits(root *link.Node, c *commonTimeline) []serverVisit {
 	var all []serverVisit
 	var add func(n *link.Node, from, depth int)
@@ -46,6 +47,17 @@ func collectVisits(root *link.Node, c *commonTimeline) []serverVisit {
 		}
 	}
 	add(root, -1, 0)
+	there := len(all)
+	for i := range there {
+		if n := all[i].node; n != nil {
+			for _, first := range n.Responses {
+				add(first, i, 0)
+			}
+		}
+	}
+	for i := there; i < len(all); i++ {
+		all[i].isOnWayBack = true
+	}
 	return all
 }
 

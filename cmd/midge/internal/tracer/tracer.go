@@ -38,6 +38,8 @@ type Request struct {
 	Header         nats.Header
 	Deliver        bool // deliver the message as well as tracing it
 	Compress       bool // let servers compress their traces
+	// ResponseTimeout is how long TraceRequest waits for the response. It is 0 for any other use.
+	ResponseTimeout time.Duration
 }
 
 // Message is a message that the Tracer published, together with the traces received for it.
@@ -48,6 +50,13 @@ type Message struct {
 	RoundTrips map[string]time.Duration // time from the publish until each server's trace arrived, by hop ID
 	Raw        []json.RawMessage        // the JSON of each trace; compressed traces are left out
 	Events     []StreamEvent            // events that occurred after a stream stored the message
+
+	// Set by TraceRequest.
+	Reply    string // the reply subject
+	Response *Response
+
+	reply     *nats.Msg // the first message on the reply subject
+	replyTime time.Duration
 }
 
 // pathSignature returns a string that describes the shape of the message's tree and marks the servers whose trace is
@@ -75,7 +84,8 @@ type Tracer struct {
 	// The following fields need no lock, because only one method runs at a time.
 	sent           []*Message          // all messages sent so far, including probes
 	byDest         map[string]*Message // the messages in sent, by trace destination
-	omitViewHeader bool                // the connected server does not know trace.ViewHeader, and would pass it to subscribers
+	awaiting       *Message            // the request whose response is awaited, or nil
+	omitViewHeader bool                // the connected server does not know midge's headers, and would pass them to subscribers
 	permissionErr  error               // permission violation caused by the publish; reported if no trace arrives
 }
 
@@ -112,32 +122,15 @@ func NewWithInbox(nc *nats.Conn, request Request, asyncErrors <-chan error, subs
 // has a trace from every server that it reached. If the message is to be delivered or has a reply subject, Trace then
 // sends the real message. Otherwise it returns the complete probe as the result.
 func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
-	if t.request.HasSideEffects() && !t.request.Deliver {
-		if err := t.checkServerIsMidge(ctx); err != nil {
-			return nil, err
-		}
+	probe, err := t.prepare(ctx)
+	if err != nil {
+		return nil, err
 	}
-	if t.request.HasSideEffects() && t.request.Deliver {
-		// Wait for a fixed time instead of sending probes, because some servers would execute the request once for each
-		// probe.
-		if err := t.receiveUntil(ctx, propagationDelay, func() bool { return false }); err != nil {
-			return nil, err
-		}
-	} else {
-		probe, err := t.sendProbes(ctx)
-		if err != nil {
-			return nil, err
-		}
-		// Send the real message even if no probe got a response. A tracing domain that hides its servers may send its
-		// trace late, or not at all. [D-5] [D-10]
-		root, isResult := probe.Collector.Root(), !t.request.Deliver && t.request.Reply == ""
-		switch {
-		case root == nil && (isResult || t.permissionErr != nil):
+	if !t.request.Deliver && t.request.Reply == "" {
+		if probe.Collector.Root() == nil {
 			return nil, t.errNoTrace()
-		case isResult:
-			return probe, nil
 		}
-		t.omitViewHeader = root != nil && mayIgnoreTraceOnlyFlag(root)
+		return probe, nil
 	}
 	final, err := t.send(t.request.Deliver, t.request.Reply)
 	if err != nil {
@@ -150,6 +143,34 @@ func (t *Tracer) Trace(ctx context.Context) (*Message, error) {
 		return nil, t.errNoTrace()
 	}
 	return final, nil
+}
+
+// prepare waits until the servers on the message's path know the inbox. It returns the best probe, or nil if it sent none.
+func (t *Tracer) prepare(ctx context.Context) (*Message, error) {
+	if t.request.HasSideEffects() {
+		if t.request.Deliver {
+			// Wait for a fixed time instead of sending probes, because some servers would execute the request once for
+			// each probe.
+			return nil, t.receiveUntil(ctx, propagationDelay, func() bool { return false })
+		}
+		if err := t.checkServerIsMidge(ctx); err != nil {
+			return nil, err
+		}
+	}
+	probe, err := t.sendProbes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// The real message is sent even if no probe got a response. A tracing domain that hides its servers may send its
+	// trace late, or not at all. [D-5] [D-10]
+	root := probe.Collector.Root()
+	if root == nil && t.permissionErr != nil {
+		return nil, t.errNoTrace()
+	}
+	if t.request.Deliver || t.request.Reply != "" {
+		t.omitViewHeader = root != nil && mayIgnoreTraceOnlyFlag(root)
+	}
+	return probe, nil
 }
 
 // TraceRepeatedly sends count trace-only messages, one per interval, and returns them when all their traces have
@@ -282,6 +303,9 @@ func (t *Tracer) sendRequest(r *Request, deliver bool, reply string) (*Message, 
 	if !t.omitViewHeader && m.Header[trace.ViewHeader] == nil {
 		m.Header.Set(trace.ViewHeader, trace.ViewFull.String()) // [D-2]
 	}
+	if deliver && r.ResponseTimeout > 0 && !t.omitViewHeader {
+		m.Header.Set(trace.ResponseHeader, r.ResponseTimeout.String())
+	}
 	if !deliver {
 		m.Header.Set(trace.OnlyHeader, "true")
 		m.Header.Set(trace.RoomHeader, "true")
@@ -333,6 +357,7 @@ func (t *Tracer) receiveUntil(ctx context.Context, d time.Duration, done func() 
 func (t *Tracer) addTrace(m *nats.Msg) {
 	s := t.byDest[m.Subject]
 	if s == nil {
+		t.addResponse(m)
 		return
 	}
 	if event, ok := parseStreamEvent(m.Data); ok {
@@ -341,13 +366,12 @@ func (t *Tracer) addTrace(m *nats.Msg) {
 	}
 	encoding := m.Header.Get(trace.ContentEncodingHeader)
 	parsed, err := trace.Parse(m.Data, encoding)
-	if err != nil {
+	if err != nil || t.isEcho(parsed) || !s.Collector.Add(parsed) {
 		return
 	}
-	if !s.Collector.Add(parsed) {
-		return
+	if parsed.Response == nil {
+		s.RoundTrips[parsed.Hop()] = time.Since(s.Published)
 	}
-	s.RoundTrips[parsed.Hop()] = time.Since(s.Published)
 	if encoding == "" || encoding == "identity" {
 		s.Raw = append(s.Raw, m.Data)
 	}

@@ -38,7 +38,9 @@ type Options struct {
 	Connect func(...nats.Option) (*nats.Conn, error)
 	// Timeout is for responses from the connected server.
 	Timeout time.Duration
-	Log     Logger
+	// StopTimeout is how long the end of the watch waits for pending messages, if that is longer than Timeout.
+	StopTimeout time.Duration
+	Log         Logger
 	// SystemUserAdvice explains how to connect as a user of the system account.
 	SystemUserAdvice func(*nats.Conn) string
 }
@@ -240,7 +242,18 @@ func (l *Lease) stop() {
 	l.request.Stop = true
 	l.sendLeaseRequest() // always send it: a server may be watching although its response has not arrived yet
 	// After an error, the leases expire by themselves, and the summary says that final counts are missing.
-	_ = l.resendRequestUntil(context.Background(), l.opts.Timeout, func() bool { return l.NumWatching() == 0 || !l.nc.IsConnected() })
+	hasEnded := func() bool { return l.NumWatching() == 0 || !l.nc.IsConnected() }
+	patience := min(time.Second, l.opts.Timeout)
+	err := l.resendRequestUntil(context.Background(), patience, hasEnded)
+	if err != nil || hasEnded() {
+		return
+	}
+	timeout := l.opts.Timeout
+	if l.totals.Pending > 0 {
+		timeout = max(timeout, l.opts.StopTimeout)
+		l.opts.Log.Noticef("Waiting up to %v for the outcome of %s", timeout, display.Count(int(l.totals.Pending), "message"))
+	}
+	_ = l.resendRequestUntil(context.Background(), timeout-patience, hasEnded)
 }
 
 // NumWatching returns the number of servers on which the watch runs.

@@ -34,6 +34,7 @@ type OutputOptions struct {
 	Spec           watch.Spec
 	Tree, JSON     bool   // the form of each result, instead of one line
 	HTMLFile       string // where to write the page, or ""
+	BySubject      bool   // the summary is grouped by subject instead of by path
 
 	// Sender exports the spans that Maker makes of the results. It may be nil. CloseTimeout is for the last spans.
 	Sender       *otlp.Sender
@@ -52,9 +53,13 @@ type Output struct {
 
 // NewOutput returns an Output, which the caller must close.
 func NewOutput(opts OutputOptions) *Output {
-	return &Output{
+	o := &Output{
 		opts: opts, summary: summary{keepExamples: opts.HTMLFile != ""}, subjectWidth: minColumnWidth, publisherWidth: minColumnWidth,
 	}
+	if opts.BySubject {
+		o.summary.subjects = make(subjectSummaries)
+	}
+	return o
 }
 
 // Close sends the remaining spans. It may be called more than once.
@@ -71,6 +76,9 @@ func (o *Output) add(data []byte) error {
 		return nil
 	}
 	root, _ := r.Tree()
+	if r.Size == 0 && root != nil { // the result of an older server
+		r.Size = root.Message.Request.Size
+	}
 	path := DescribePath(r, root)
 	o.summary.add(path, r, len(data))
 	if o.opts.Sender != nil {
@@ -91,7 +99,7 @@ func (o *Output) print(r *watch.Result, root *link.Node, path string) error {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s  %s  %s  %7s  %s\n", r.Time.Local().Format("15:04:05.000"), padColumn(display.Text(r.Subject), &o.subjectWidth),
-		padColumn(describePublisher(r, root), &o.publisherWidth), formatIfKnown(r.Duration, r.HasDuration()), path)
+		padColumn(o.describePublisher(r, root), &o.publisherWidth), formatIfKnown(r.Duration, r.HasDuration()), path)
 	if o.opts.Tree && root != nil {
 		var tree strings.Builder
 		if err := render.Tree(&tree, root, render.Options{Timestamps: true}); err != nil {
@@ -148,6 +156,7 @@ func (o *Output) writePage(counts string, caveats []string) error {
 			if root, _ := r.Tree(); root != nil {
 				path.Example = &tracepage.Report{
 					Root: root, Subject: r.Subject, Size: root.Message.Request.Size, Delivered: true, Published: r.Time, InIframe: true,
+					Response: r.Response,
 				}
 			}
 		}
@@ -160,14 +169,18 @@ func (o *Output) writePage(counts string, caveats []string) error {
 	return os.WriteFile(o.opts.HTMLFile, b.Bytes(), 0o644)
 }
 
-// describePublisher returns the connection name and the user of a message's publisher, if it has them.
-func describePublisher(r *watch.Result, root *link.Node) string {
+// describePublisher returns the connection name and the user of a message's publisher, if it has them. It adds the
+// account if the message came through an import.
+func (o *Output) describePublisher(r *watch.Result, root *link.Node) string {
 	name := r.Client
 	if name == "" && root != nil {
 		name = "cid:" + strconv.FormatUint(root.Message.Ingress().CID, 10)
 	}
 	if name = display.Name(cmp.Or(name, "client")); r.User != "" && r.User != r.Client {
 		name += " (" + display.Name(r.User) + ")"
+	}
+	if r.Account != o.opts.Spec.Account && o.opts.Spec.Account != "" {
+		name += " in " + display.Name(cmp.Or(r.AccountName, r.Account))
 	}
 	return name
 }

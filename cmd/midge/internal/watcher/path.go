@@ -42,8 +42,51 @@ func DescribePath(r *watch.Result, root *link.Node) string {
 	if incomplete && r.Receivers > 0 { // the count is known even if max_payload forced traces to be omitted
 		text += ", " + display.Count(r.Receivers, "receiver") + " in all"
 	}
-	if !r.Failed {
-		return text
+	return text + describeFailure(r, root) + describeResponse(r, root)
+}
+
+// describeResponse returns the end of the line of a request whose response is not known to have been delivered. [I-41]
+func describeResponse(r *watch.Result, root *link.Node) string {
+	switch v := r.Response; {
+	case v == nil || v.Outcome == watch.Delivered || v.Outcome == watch.NoResponders || (v.Outcome == watch.Unknown && r.Missing > 0):
+		return ""
+	case v.Outcome == watch.Unanswered:
+		return fmt.Sprintf("  NO RESPONSE: unanswered after %v", v.Timeout)
+	case v.Outcome != watch.Dropped:
+		return "  response unknown: " + labelResponse(v)
+	}
+	where, rule := "", ""
+	if root != nil {
+		root.WalkWithResponses(func(n *link.Node) {
+			if part := n.Message.Response; part != nil && where == "" && slices.Contains(part.Drops, r.Response.Reason) {
+				where, rule = " at "+display.Name(n.Message.Server.Name), describeLinkRule(r, n)
+			}
+		})
+	}
+	return "  NO RESPONSE: dropped" + where + ": " + labelResponse(r.Response) + rule
+}
+
+// labelResponse returns the reason and the detail of a verdict.
+func labelResponse(v *watch.Response) string {
+	if v.Reason != "" && v.Detail != "" {
+		return display.Text(v.Reason + " (" + v.Detail + ")")
+	}
+	return display.Text(v.Reason + v.Detail)
+}
+
+// explainResponse returns the summary's line about the label of a response, or "" if it needs none.
+func explainResponse(r *watch.Result) string {
+	v := r.Response
+	if v == nil || (v.Outcome != watch.Dropped && (v.Outcome != watch.Unknown || r.Missing > 0)) || v.Explain() == "" {
+		return ""
+	}
+	return labelResponse(v) + ", of a response: " + v.Explain()
+}
+
+// describeFailure returns the end of the line of a message that has failed on its own way.
+func describeFailure(r *watch.Result, root *link.Node) string {
+	if !r.HasRequestFailed() {
+		return ""
 	}
 	reasons := failureReasons(r)
 	outcome := "NOT DELIVERED"
@@ -56,7 +99,7 @@ func DescribePath(r *watch.Result, root *link.Node) string {
 	if r.Missing > 0 {
 		reasons = append(reasons, "no report from "+display.Count(r.Missing, "server"))
 	}
-	return text + "  " + outcome + ": " + display.Text(cmp.Or(strings.Join(reasons, ", "), "no receiver")) + describeLinkRule(r, root)
+	return "  " + outcome + ": " + display.Text(cmp.Or(strings.Join(reasons, ", "), "no receiver")) + describeLinkRule(r, root)
 }
 
 // describeLinkRule returns the first rule of a link that has stopped the message, as the end of a line. root may be nil.

@@ -27,6 +27,8 @@ type summary struct {
 	count, numFailed  uint64
 	delivered, failed map[string]*pathSummary // by the path's text
 	reasons           []string                // the known drop reasons that explain failures
+	responseNotes     []string                // the meaning of the verdicts on responses
+	subjects          subjectSummaries        // nil unless the summary is by subject
 }
 
 // pathSummary describes the messages that took one path.
@@ -45,6 +47,12 @@ func (s *pathSummary) mean() time.Duration { return s.total / time.Duration(max(
 func (s *summary) add(path string, r *watch.Result, size int) {
 	if s.count++; s.count == 1 {
 		s.delivered, s.failed = make(map[string]*pathSummary), make(map[string]*pathSummary)
+	}
+	if s.subjects != nil {
+		s.subjects.add(r)
+	}
+	if note := explainResponse(r); note != "" && !slices.Contains(s.responseNotes, note) {
+		s.responseNotes = append(s.responseNotes, note)
 	}
 	paths, overflow := s.delivered, "other paths"
 	if r.Failed {
@@ -108,16 +116,20 @@ func (s *summary) describeCounts(totals watch.Stats, spec *watch.Spec) string {
 	return text
 }
 
-// formatTable returns a line for each path, followed by the meaning of the drop reasons in them.
+// formatTable returns a line for each path or subject, followed by the meaning of the drop reasons in them.
 func (s *summary) formatTable() string {
 	if s.count == 0 {
 		return ""
 	}
 	const row = "%8v  %7s  %7s  %s\n"
 	var b strings.Builder
-	fmt.Fprintf(&b, row, "MESSAGES", "MEAN", "MAX", "PATH")
-	for _, p := range s.sortedPaths() {
-		fmt.Fprintf(&b, row, p.count, formatIfKnown(p.mean(), p.numTimed > 0), formatIfKnown(p.longest, p.numTimed > 0), p.text)
+	if s.subjects != nil {
+		b.WriteString(s.subjects.formatTable())
+	} else {
+		fmt.Fprintf(&b, row, "MESSAGES", "MEAN", "MAX", "PATH")
+		for _, p := range s.sortedPaths() {
+			fmt.Fprintf(&b, row, p.count, formatIfKnown(p.mean(), p.numTimed > 0), formatIfKnown(p.longest, p.numTimed > 0), p.text)
+		}
 	}
 	if notes := s.explainDrops(); len(notes) > 0 {
 		b.WriteString("\n" + strings.Join(notes, "\n") + "\n")
@@ -130,5 +142,5 @@ func (s *summary) explainDrops() (lines []string) {
 	for _, name := range slices.Sorted(slices.Values(s.reasons)) {
 		lines = append(lines, name+": "+drops.Explain(name))
 	}
-	return lines
+	return append(lines, slices.Sorted(slices.Values(s.responseNotes))...)
 }

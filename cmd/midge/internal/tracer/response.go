@@ -1,0 +1,281 @@
+package tracer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+// wayBackTimeout is how long the traces of a response may come after the response. Nothing announces whether any will.
+const wayBackTimeout = 2 * time.Second
+
+// Response is what became of the response to a traced request. [I-40]
+type Response struct {
+	watch.Response
+	// RoundTrip is the time from the publish until the response arrived.
+	RoundTrip time.Duration `json:"round_trip,omitempty"`
+	// Text is the verdict as a sentence.
+	Text string `json:"text"`
+	// Unseen has a sentence for each place where the trace could not follow the request or the response. [I-1]
+	Unseen []string `json:"unseen,omitempty"`
+}
+
+// TraceRequest delivers the message as a request, and returns it with its Response and the traces of both. The timeout
+// is for the traces. Unlike Trace, it succeeds without any trace, because the requester knows whether it got a response.
+func (t *Tracer) TraceRequest(timeout time.Duration) (*Message, error) {
+	if err := t.subscribeToReply(timeout); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	probe, err := t.prepare(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s, err := t.send(true, t.request.Reply)
+	if err != nil {
+		return nil, err
+	}
+	t.awaiting = s
+	isSettled := func() bool { return s.reply != nil || s.findDroppedResponse() != nil || s.hasReachedNobody() }
+	if err := t.receiveUntil(context.Background(), t.request.ResponseTimeout, isSettled); err != nil {
+		return nil, err
+	}
+	if s.reply == nil && isSettled() && t.nc.FlushTimeout(timeout) == nil { // a response in hand overrules the traces
+		for pending := len(t.traces); pending > 0; pending-- {
+			t.addTrace(<-t.traces)
+		}
+	}
+	dropped := s.findDroppedResponse()
+	t.awaiting = nil
+	if probe != nil && probe.Collector.Root() == nil {
+		timeout = min(timeout, wayBackTimeout)
+	}
+	if err := t.receiveUntil(context.Background(), timeout-time.Since(s.Published), s.Collector.Complete); err != nil {
+		return nil, err
+	}
+	if root := s.Collector.Root(); root != nil && root.Message.AwaitsResponse && s.reply != nil && !isNoResponders(s.reply) {
+		if err := t.receiveUntil(context.Background(), min(timeout, wayBackTimeout), s.hasWayBack); err != nil {
+			return nil, err
+		}
+	}
+	if s.reply == nil && s.Collector.Root() == nil && t.permissionErr != nil {
+		return nil, t.errNoTrace()
+	}
+	s.Reply, s.Response = t.request.Reply, s.judgeResponse(dropped, t.request.ResponseTimeout)
+	return s, nil
+}
+
+// subscribeToReply makes the response arrive among the traces.
+func (t *Tracer) subscribeToReply(timeout time.Duration) error {
+	if t.request.Reply == "" {
+		t.request.Reply = t.inbox + ".response"
+		return nil
+	}
+	_, err := t.nc.ChanSubscribe(t.request.Reply, t.traces)
+	if err = cmp.Or(err, t.nc.FlushTimeout(timeout)); err == nil {
+		err = t.nc.LastError()
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), t.inbox):
+		return t.addAdvice(err)
+	}
+	return remedy.With(fmt.Errorf("subscribe to the reply subject %q: %w", t.request.Reply, err), "the user must be allowed to subscribe to the subject in --reply")
+}
+
+// addResponse records m if it is the first message on the reply subject.
+func (t *Tracer) addResponse(m *nats.Msg) {
+	if s := t.awaiting; s != nil && s.reply == nil && m.Subject == t.request.Reply {
+		s.reply, s.replyTime = m, time.Since(s.Published)
+	}
+}
+
+// isEcho reports whether m traces a response as a message of its own, because the responder has copied the request's headers.
+func (t *Tracer) isEcho(m *trace.Message) bool {
+	subject := m.Ingress().Subject
+	isReply := subject == t.request.Reply || strings.HasPrefix(subject, "_R_.") || strings.HasPrefix(subject, "_GR_.")
+	return t.request.ResponseTimeout > 0 && m.Response == nil && isReply && subject != t.request.Subject
+}
+
+func isNoResponders(m *nats.Msg) bool { return len(m.Data) == 0 && m.Header.Get("Status") == "503" }
+
+// findDroppedResponse returns the verdict on the first response whose traces show that it was dropped, or nil.
+func (s *Message) findDroppedResponse() (dropped *watch.Response) {
+	s.Collector.EachResponse(func(parts []*trace.Response, complete bool) {
+		if r := watch.SummarizeResponse(parts); complete && dropped == nil && r.Outcome == watch.Dropped {
+			dropped = r
+		}
+	})
+	return dropped
+}
+
+// hasWayBack reports whether all traces of a delivered response have arrived.
+func (s *Message) hasWayBack() (has bool) {
+	s.Collector.EachResponse(func(parts []*trace.Response, complete bool) {
+		has = has || (complete && watch.SummarizeResponse(parts).Outcome == watch.Delivered)
+	})
+	return has
+}
+
+// hasReachedNobody reports whether the traces prove that the request has no receiver. The status "no responders" comes only if
+// the first server knows that.
+func (s *Message) hasReachedNobody() bool {
+	if !s.Collector.Complete() {
+		return false
+	}
+	root := s.Collector.Root()
+	nobody := true
+	root.Walk(func(n *link.Node) { nobody = nobody && !mayHaveReceiver(n) })
+	return nobody || root.Message.Ingress().Error != ""
+}
+
+// mayHaveReceiver reports whether the server n has delivered the message, or may have without showing it.
+func mayHaveReceiver(n *link.Node) bool {
+	if n.Missing || n.Domain() != "" || n.Message.OmittedEvents > 0 {
+		return true
+	}
+	for i := range n.Message.Events {
+		e := &n.Message.Events[i]
+		switch subject := cmp.Or(e.To, e.Subject); {
+		case strings.HasPrefix(subject, "$"): // a service of the server leaves no event
+		case e.Type == trace.InType, e.Type == trace.MappingType:
+			continue
+		case e.Type == trace.EgressType && !trace.IsWarning(e.Error) && (e.Error != "" || e.Kind != trace.Client):
+			continue
+		}
+		return true
+	}
+	return false
+}
+
+// judgeResponse returns the verdict. dropped is that on a response that was dropped in time, or nil.
+func (s *Message) judgeResponse(dropped *watch.Response, timeout time.Duration) *Response {
+	r, root := new(Response), s.Collector.Root()
+	switch {
+	case s.reply != nil && !isNoResponders(s.reply):
+		r.Outcome, r.RoundTrip = watch.Delivered, s.replyTime
+		r.Responder, r.ServiceTime = s.findResponder()
+	case dropped != nil:
+		r.Response = *dropped
+	case s.reply != nil || s.hasReachedNobody():
+		r.Outcome, r.Reason = watch.NoResponders, findDropReason(root)
+	default:
+		r.Outcome, r.Timeout = watch.Unanswered, timeout
+		if r.Responder, r.ServiceTime = s.findResponder(); r.Responder != "" {
+			r.Detail = watch.DetailUnderWay
+		} else {
+			r.Responder = findReceiver(root)
+		}
+	}
+	if r.Text = r.Describe(); r.Outcome == watch.Unanswered || (r.Outcome == watch.Delivered && r.Responder == "") {
+		r.Unseen = describeUnseen(root)
+	}
+	if r.Outcome == watch.Delivered && !s.hasWayBack() && len(r.Unseen) == 0 {
+		r.Unseen = []string{"The way back is not traced to its end: traces are missing, or the response came from a connection that did not get the request."}
+	}
+	return r
+}
+
+// findResponder returns who has sent the response that was delivered, or else any response that was not dropped.
+func (s *Message) findResponder() (name string, serviceTime time.Duration) {
+	s.Collector.EachResponse(func(parts []*trace.Response, complete bool) {
+		r := watch.SummarizeResponse(parts)
+		if r.Responder != "" && (r.Outcome == watch.Delivered || (name == "" && (!complete || r.Outcome != watch.Dropped))) {
+			name, serviceTime = r.Responder, r.ServiceTime
+		}
+	})
+	return name, serviceTime
+}
+
+// findReceiver returns the name of the first client or stream that got the request, or "". root may be nil.
+func findReceiver(root *link.Node) (name string) {
+	eachEvent(root, func(e *trace.Event) {
+		switch {
+		case name != "" || e.Error != "":
+		case e.Type == trace.JetStreamType:
+			name = "stream " + e.Stream
+		case e.Type == trace.EgressType && e.Kind == trace.Client:
+			name = cmp.Or(e.Name, fmt.Sprint("cid:", e.CID))
+		}
+	})
+	return name
+}
+
+// findDropReason returns why a request has reached nobody, or "" if the trace does not show that. root may be nil.
+func findDropReason(root *link.Node) (reason string) {
+	eachEvent(root, func(e *trace.Event) {
+		switch {
+		case e.Error == "" || e.Error == link.Missing || trace.IsWarning(e.Error):
+		case e.StaysInDomain:
+			reason = watch.ChooseReason(reason, drops.JetStreamDomain.String())
+		case e.Error == trace.NoLeader:
+			reason = watch.ChooseReason(reason, drops.StreamNoLeader.String())
+		case e.Error == trace.MaxPayload:
+			reason = watch.ChooseReason(reason, drops.MaxPayload.String())
+		case e.Type == trace.InType && e.Error != trace.NotDeliveredInjectedFault:
+			reason = watch.ChooseReason(reason, drops.PublishDenied.String())
+		case e.Type != trace.JetStreamType:
+			reason = watch.ChooseReason(reason, drops.ReasonFromTrace(e.Error).String())
+		}
+	})
+	if root != nil && root.Domain() == "" && !root.Missing {
+		if ending, _ := root.Ending(); ending != link.InAccount {
+			reason = cmp.Or(reason, drops.NoInterest.String())
+		}
+	}
+	return reason
+}
+
+func eachEvent(root *link.Node, f func(*trace.Event)) {
+	if root == nil {
+		return
+	}
+	root.Walk(func(n *link.Node) {
+		for i := range n.Message.Events {
+			f(&n.Message.Events[i])
+		}
+	})
+}
+
+// describeUnseen names the places on the request's path where a response may have been sent without a trace. root may be nil.
+func describeUnseen(root *link.Node) (lines []string) {
+	if root == nil {
+		return []string{"No trace came back: the server has no system account, or its trace view is none."}
+	}
+	add := func(format, name string) { lines = append(lines, fmt.Sprintf(format, link.ShortName(name))) }
+	root.Walk(func(n *link.Node) {
+		switch ending, account := n.Ending(); {
+		case n.IsGap():
+			lines = append(lines, "The request crossed a tracing domain that shows no trace.")
+		case n.Missing:
+			add("No trace came from server %.200q.", n.Name())
+		case !n.Message.AwaitsResponse && mayHaveReceiver(n):
+			add("Server %.200q does not trace this response: it, or a server before it, is no current midge, or has reached a limit, or the request crossed a stream import.", n.Name())
+		case ending == link.InDomain:
+			add("The opaque domain %.200q shows no receiver.", n.Name())
+		case ending == link.InAccount:
+			add("The trace ends at account %.200q, unless its export has allow_trace.", account)
+		case len(n.Responses) > 0 && n.Responses[0].Message.Ingress().Kind == trace.Account:
+			add("The way through account %.200q is not shown, unless its export has allow_trace.", n.Responses[0].Message.Ingress().Name)
+		}
+	})
+	eachEvent(root, func(e *trace.Event) {
+		if trace.IsWarning(e.Error) {
+			add("Server %.200q was sent the request without a trace.", e.Name)
+		}
+	})
+	return lines
+}

@@ -1,0 +1,60 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+)
+
+// registerRequestFlags adds the flags with which midge trace follows a response. [I-40]
+func (f *traceFlags) registerRequestFlags(c *cobra.Command) {
+	c.Flags().BoolVar(&f.isRequest, "request", false, "deliver the message as a request, and trace its response too")
+	c.Flags().DurationVar(&f.responseTimeout, "response-timeout", watch.DefaultResponseTimeout, "with --request, how long to wait for the response")
+	c.SetFlagErrorFunc(func(failed *cobra.Command, err error) error {
+		return f.withRequestStatus(c.Parent().FlagErrorFunc()(failed, err))
+	})
+}
+
+// checkResponseTimeout validates --response-timeout.
+func checkResponseTimeout(timeout time.Duration) error {
+	if timeout <= 0 || timeout > watch.MaxResponseTimeout {
+		return remedy.With(fmt.Errorf("--response-timeout must be positive and at most %v, but is %v", watch.MaxResponseTimeout, timeout),
+			"for example: --response-timeout 30s")
+	}
+	return nil
+}
+
+var errTimeoutNeedsRequest = remedy.With(errors.New("--response-timeout is for a request"), "add --request")
+
+// withRequestStatus gives an error of midge trace --request the status of a question that could not be asked. [I-2]
+func (f *traceFlags) withRequestStatus(err error) error {
+	if _, isVerdict := errors.AsType[silentExitError](err); err == nil || isVerdict || !f.isRequest {
+		return err
+	}
+	return withExitStatus(err, exitNoAnswer)
+}
+
+// printResponse prints the verdict on the response, and what the trace could not see.
+func (p *program) printResponse(r *tracer.Response) {
+	fmt.Fprintf(p.stdout, "\nOutcome: %s\n%s\n", r.Outcome, r.Text)
+	if r.RoundTrip > 0 {
+		fmt.Fprintf(p.stdout, "Round trip: %v\n", r.RoundTrip.Round(time.Microsecond))
+	}
+	for _, line := range r.Unseen {
+		fmt.Fprintf(p.stdout, "Unknown: %s\n", line)
+	}
+}
+
+// exitForResponse returns the error that sets the exit status for a response, which may be nil.
+func exitForResponse(r *tracer.Response) error {
+	if r != nil && r.Outcome != watch.Delivered {
+		return silentExitError(exitUnhealthy)
+	}
+	return nil
+}

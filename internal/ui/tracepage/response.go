@@ -1,0 +1,97 @@
+package tracepage
+
+import (
+	"strings"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+// This file shows the way back of the response to a request. [I-40]
+
+// recordResponseArrival records when a response reached its first server, which had delivered the request.
+func (c *commonTimeline) recordResponseArrival(n *link.Node) {
+	delivered := c.arrivals[n.Request]
+	a := arrival{at: delivered.at + sinceArrival(n.Request, n.Message.Ingress()), timeKnown: delivered.timeKnown && !n.Missing}
+	if a.sentAt = a.at; n.Message.Response != nil {
+		a.sentAt = min(max(a.at-n.Message.Response.ServiceTime, delivered.at), a.at)
+	}
+	c.arrivals[n] = a
+}
+
+// startsResponse reports whether the visit is that of a response to its first server.
+func (v *serverVisit) startsResponse() bool { return v.node != nil && v.node.Request != nil }
+
+// addResponderRow adds the step for the time that the responder took, if a response begins with the ith visit.
+func (w *waterfall) addResponderRow(i int) {
+	v := &w.visits[i]
+	if !v.startsResponse() || v.node.Missing {
+		return
+	}
+	r, in := v.node.Message.Response, v.node.Message.Ingress()
+	took := formatDuration(min(max(r.ServiceTime, 0), maxDuration))
+	s := waterfallRow{Visit: i, Depth: v.depth, Icon: "quiet", Label: "response after " + took, At: w.timeText(v, v.at)}
+	switch s.Bars = []bar{w.bar("responder", v.sentAt, v.at)}; {
+	case r.Responder != "":
+		s.Phrase = makePhrase("", r.Responder, "responded after "+took)
+	case in.Kind == trace.Account:
+		s.Phrase = makePhrase("the response came out of account", in.Name, "after "+took)
+	default:
+		s.Phrase = makePhrase("the response came back from", link.ShortName(in.Name), "after "+took)
+	}
+	w.steps = append(w.steps, s)
+}
+
+// addResponseDropRow adds the step for a response that the server of the ith visit has dropped without an event.
+func (w *waterfall) addResponseDropRow(i int) {
+	v := &w.visits[i]
+	if reasons := v.node.UnshownDrops(); len(reasons) > 0 {
+		short := SanitizeText(strings.Join(reasons, ", "))
+		fault := &deliveryFailure{Short: short, Text: short}
+		if drops.Explain(reasons[0]) != "" {
+			fault.Text = watch.SummarizeResponse([]*trace.Response{v.node.Message.Response}).Explain()
+		}
+		w.steps = append(w.steps, waterfallRow{
+			Visit: i, Depth: v.depth + 1, Icon: "fault", Label: "goes nowhere", Phrase: makePhrase("the response went no further"), Fault: fault,
+		})
+	}
+}
+
+// judgeResponse returns the verdict on the response, from the traces if the report has none. It returns nil if the message
+// is not known to be a request.
+func (r *Report) judgeResponse() *watch.Response {
+	if r.Response != nil {
+		return r.Response
+	}
+	var parts []*trace.Response
+	r.Root.Walk(func(n *link.Node) {
+		if len(parts) == 0 && len(n.Responses) > 0 && !n.Responses[0].LacksTraces() {
+			n.Responses[0].Walk(func(n *link.Node) {
+				if n.Message.Response != nil {
+					parts = append(parts, n.Message.Response)
+				}
+			})
+		}
+	})
+	if len(parts) == 0 {
+		return nil
+	}
+	return watch.SummarizeResponse(parts)
+}
+
+// buildVerdict returns the verdict on the message, and on its response if it is a request.
+func (w *waterfall) buildVerdict(r *Report) verdict {
+	v, response := w.buildDeliveryVerdict(r), r.judgeResponse()
+	switch {
+	case response == nil || (response.Outcome == watch.NoResponders && v.Class == "bad"):
+		return v
+	case response.HasFailed():
+		v.Class = "bad"
+	case response.Outcome == watch.Unknown && v.Class == "good":
+		v.Class = "partly"
+	}
+	v.Text += " " + SanitizeText(response.Describe())
+	return v
+}
