@@ -29,14 +29,15 @@ func (p *program) explainCommand() *cobra.Command {
 		Short: "Show whether a message would be delivered, or why a consumer is stuck",
 		Long: `Show whether a message that a user publishes to SUBJECT would be delivered, and to
 whom, or which rule prevents it: a permission, a missing import, a mapping, a missing
-subscription or a limit, with its place in the configuration.
+subscription, a limit, the rule of a link or a stream, with its place in the configuration.
 
 With -c it reads a configuration; nothing is started. Otherwise it asks a running
 midge, which also knows who subscribes; that needs a user of the system account.
 On midge dev and with --dev, if there is no authentication, a client on loopback
 needs neither a user nor --account.
 
-Nothing is published. Exit status 1 if the message would not be delivered.
+Nothing is published. Exit status 1 if the message would not be delivered, and 2 if
+that is unknown because a server or stream did not answer.
 
 With --topic, the publisher is an MQTT client. The result also shows the topic's subject,
 whether the user may connect by MQTT, and whether the account keeps sessions.

@@ -27,10 +27,14 @@ func (n *Node) Ending() (ending Ending, name string) {
 		return NoEnding, ""
 	}
 	subject, account, api := in.Subject, "", ""
+	staysInDomain := false
 	for i := range n.Message.Events {
 		switch e := &n.Message.Events[i]; e.Type {
 		case trace.EgressType, trace.JetStreamType:
-			return NoEnding, ""
+			// The border of a JetStream domain also stops the requests that this server answers.
+			if staysInDomain = e.StaysInDomain; !staysInDomain {
+				return NoEnding, ""
+			}
 		case trace.MappingType:
 			subject = e.To
 		case trace.StreamExportType:
@@ -49,6 +53,8 @@ func (n *Node) Ending() (ending Ending, name string) {
 		return InDomain, ""
 	case api != "":
 		return AtAPI, api
+	case staysInDomain:
+		return NoEnding, ""
 	case strings.HasPrefix(subject, "$SYS.REQ.") || (n.Message.Server.JetStream && isJetStreamService(subject)):
 		return MaybeService, ""
 	case in.Kind != trace.Client && n.Parent != nil:
