@@ -207,3 +207,20 @@ func TestClientsWithoutCredentialsMayReceive(t *testing.T) {
 		}
 	}
 }
+
+// The record of a dropped message has the subject after the mapping, which must not be mapped again.
+func TestMappedSubject(t *testing.T) {
+	a, err := explain.New(load(t), nil, nil).Ask(explain.Question{Subject: "in.x", User: "a", Mapped: true})
+	if want := "delivered if subscribed A:user a:in.x"; err != nil || summarizeAnswer(a) != want {
+		t.Errorf("got %+v, %v; want %s", a, err, want)
+	}
+}
+
+// Clients and other servers choose parts of the text, which must not reach a terminal as control codes.
+func TestTextIsEscaped(t *testing.T) {
+	a := &explain.Answer{Verdict: explain.Delivered, Receivers: []explain.Receiver{{Who: "a\x1b[2J\nb", Subject: "\xff"}}}
+	var b strings.Builder
+	if _, err := a.WriteTo(&b); err != nil || !strings.Contains(b.String(), `a\x1b[2J\nb of account , \xff`) {
+		t.Errorf("got %q, %v", b.String(), err)
+	}
+}
