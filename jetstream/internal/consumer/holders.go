@@ -26,6 +26,7 @@ type deliveryRun struct {
 type holders struct {
 	runs        []deliveryRun // sorted and disjoint; the messages of some are no longer pending
 	numToIgnore int           // how many further runs are not recorded, because runs was found full
+	hasGap      bool          // a delivery after the last run was not recorded, so that run must not grow
 }
 
 // RecordReceiver notes that the message at seq was sent to a client, which is nil if it is not known.
@@ -36,10 +37,13 @@ func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdent
 	case c.cfg.AckPolicy == api.AckNone:
 	case !isFirst || (n > 0 && seq <= h.runs[n-1].last):
 		h.setHolder(c.state.State(), seq, to)
-	case n > 0 && h.runs[n-1].holder == to && h.runs[n-1].firstDelivered == now && h.numToIgnore == 0:
+	case n > 0 && h.runs[n-1].holder == to && h.runs[n-1].firstDelivered == now && !h.hasGap:
 		h.runs[n-1].last = seq
 	case h.makeRoom(c.state.State(), 1):
 		h.runs = append(h.runs, deliveryRun{seq, seq, now, to})
+		h.hasGap = false
+	default:
+		h.hasGap = true
 	}
 }
 
@@ -97,6 +101,7 @@ func (h *holders) setHolder(st *store.ConsumerState, seq uint64, to *core.Client
 	case found:
 		h.runs[i].holder = nil
 	case hasRoom:
+		h.hasGap = h.hasGap || i == len(h.runs)
 		h.runs = slices.Insert(h.runs, i, deliveryRun{seq, seq, 0, to})
 	}
 }
