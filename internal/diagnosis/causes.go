@@ -97,7 +97,10 @@ func (f *Facts) hasDroppedDelivery() bool {
 	if d == nil || (d.Reason == drops.SlowConsumer.String() && f.hasRecoveredFrom(d)) {
 		return false
 	}
-	return (d.IsOutstanding && f.isRemembered(d)) || (f.Config.AckPolicy == api.AckNone && f.since(d.At) < briefDropMemory)
+	if f.Config.AckPolicy == api.AckNone && f.LastDelivery.After(d.At) && !d.IsOutstanding {
+		return f.since(d.At) < briefDropMemory
+	}
+	return (d.IsOutstanding || f.Config.AckPolicy == api.AckNone) && f.isRemembered(d)
 }
 
 func (f *Facts) hasUnreachablePull() bool {
