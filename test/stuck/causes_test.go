@@ -1,0 +1,364 @@
+package stuck_test
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// causeTests bring about each cause but no_leader, and most of them end it again. [I-10]
+var causeTests = map[string]func(s *fixture){
+	"paused": func(s *fixture) {
+		s.consume(`,"pause_until":"2100-01-01T00:00:00Z"`)
+		s.publish("new", 2, 1)
+		if x := s.explain(api.CausePaused, "2100-01-01", "2 messages wait"); !slices.Equal(x.Also, []api.Cause{api.CauseNoClient}) {
+			s.Errorf("also: %v", x.Also)
+		}
+	},
+	"ack_denied": func(s *fixture) {
+		s.consume(`,"max_ack_pending":3`)
+		s.publish("new", 5, 1)
+		nc := connect(s.T, s.server, "noack")
+		msgs := s.fetch(nc, 3)
+		s.answer(nc, "+ACK", msgs...)
+		x := s.expect(api.CauseAckDenied, "3 of 3 messages are unacknowledged (max_ack_pending), and 2 wait behind them",
+			`"noack-client" (user noack, on n`, "may not publish to $JS.ACK."+s.name+".c.> (", ".conf:11)")
+		if len(x.Pending) != 3 || !slices.Contains(x.Also, api.CauseMaxAckPending) {
+			s.Fatalf("%+v", x)
+		}
+		p := x.Pending[0]
+		if p.Seq != 1 || p.Subject != s.name+".new" || p.ID != "o-1" || p.Deliveries != 1 || p.Holder == nil || p.Holder.User != "noack" ||
+			p.NextDelivery.Sub(*p.FirstDelivered) != 30*time.Second {
+			s.Errorf("pending: %+v", p)
+		}
+		text, _ := s.run("--stream", s.name, "--consumer", "c")
+		s.Log(text)
+		expectPhrases(s.T, text, s.name+" > c is stuck: 3 of 3", "them.\nThe client", "HELD BY", "o-3", "noack-client\n")
+		s.answer(s.admin, "+ACK", msgs...)
+		s.fetch(s.admin, 2)
+		s.expect(api.CauseHealthy)
+	},
+	"invented_ack": func(s *fixture) {
+		s.consume("")
+		s.publish("new", 1, 1)
+		s.fetch(connect(s.T, s.server, "app"), 1)
+		harness.Publish(s, connect(s.T, s.server, "noack"), "$JS.ACK."+s.name+".c.1.1.1.12345.0", "")
+		s.explain(api.CauseHealthy)
+	},
+	"delivery_denied": func(s *fixture) {
+		s.consume("")
+		s.publish("secret", 1, 1)
+		nc := connect(s.T, s.server, "picky")
+		harness.Subscribe(s, nc, "box"+s.name+".*")
+		s.pullTo(nc, "box"+s.name+".1", "1")
+		s.await("the drop is known", func(x *api.ConsumerExplanation) bool { return strings.Contains(x.Text, "picky") })
+		s.explain(api.CauseDeliveryLost, "message 1", `denied to the client "picky-client"`, ".conf:15)")
+	},
+	"inbox_denied": func(s *fixture) {
+		s.consume("")
+		s.publish("new", 1, 1)
+		s.pullTo(connect(s.T, s.server, "noinbox"), nats.NewInbox(), "1")
+		s.expect(api.CauseDeliveryLost, "reply subject")
+		s.answer(s.admin, "+ACK", s.fetch(s.admin, 1)...)
+		s.expect(api.CauseHealthy)
+	},
+	"slow_consumer": func(s *fixture) {
+		s.consume("")
+		s.publish("new", 24, 512<<10)
+		raw, err := net.Dial("tcp", s.server.Addr())
+		if err != nil {
+			s.Fatal(err)
+		}
+		defer raw.Close()
+		const pull = `{"batch":24,"no_wait":true}`
+		fmt.Fprintf(raw, "CONNECT {\"user\":\"app\",\"pass\":\"app\",\"name\":\"sleepy\",\"headers\":true}\r\nSUB slow%s 1\r\nPUB %s%s.c slow%[1]s %[4]d\r\n%s\r\n",
+			s.name, api.Prefix+api.PullPrefix, s.name, len(pull), pull)
+		s.await("the drop is known", func(x *api.ConsumerExplanation) bool { return strings.Contains(x.Text, "sleepy") })
+		s.explain(api.CauseDeliveryLost, "slow consumer")
+	},
+	"max_batch": func(s *fixture) {
+		s.consume(`,"max_batch":2`)
+		s.publish("new", 1, 1)
+		nc := connect(s.T, s.server, "app")
+		harness.Next(s, s.pull(nc, "5"))
+		s.explain(api.CausePullRefused, "max_batch", "MaxRequestBatch of 2")
+		s.fetch(nc, 1)
+		s.explain(api.CauseHealthy)
+	},
+	"max_waiting": func(s *fixture) {
+		s.consume(`,"max_waiting":1`)
+		nc := connect(s.T, s.server, "app")
+		s.pull(nc, "1")
+		harness.Next(s, s.pull(nc, "1"))
+		s.explain(api.CausePullRefused, "max_waiting")
+	},
+	"priority_group": func(s *fixture) {
+		s.consume(`,"priority_groups":["a"],"priority_policy":"overflow"`)
+		harness.Next(s, s.pull(connect(s.T, s.server, "app"), `{"batch":1,"group":"b"}`))
+		s.explain(api.CausePullRefused, "priority group")
+	},
+	"max_bytes": func(s *fixture) {
+		s.consume("")
+		s.publish("new", 1, 2000)
+		harness.Next(s, s.pull(connect(s.T, s.server, "app"), `{"batch":1,"max_bytes":500}`))
+		s.explain(api.CausePullRefused, "max_bytes", "500")
+	},
+	"pull_denied": func(s *fixture) {
+		s.consume("")
+		s.publish("new", 1, 1)
+		s.pull(connect(s.T, s.server, "nopull"), "1")
+		s.expect(api.CausePullRefused, `"nopull-client"`, "CONSUMER.MSG.NEXT."+s.name+".c (")
+	},
+	"no_client": func(s *fixture) {
+		s.consume("")
+		s.explain(api.CauseHealthy)
+		s.publish("new", 3, 1)
+		s.explain(api.CauseNoClient, "3 messages wait")
+		nc := connect(s.T, s.server, "app")
+		held := s.fetch(nc, 1)
+		s.explain(api.CauseHealthy)
+		s.answer(nc, "+ACK", held...)
+		s.expect(api.CauseNoClient, "2 messages wait", "nobody has pulled for")
+	},
+	"no_subscriber": func(s *fixture) {
+		s.consume(`,"deliver_subject":"to.STREAM","deliver_group":"workers"`)
+		s.publish("new", 8, 1)
+		s.explain(api.CauseNoClient, "to."+s.name, "workers")
+		sub := harness.QueueSubscribe(s, connect(s.T, s.server, "app"), "to."+s.name, "workers")
+		harness.Next(s, sub)
+		s.await("the holder is known", func(x *api.ConsumerExplanation) bool { return len(x.Pending) == 8 && x.Pending[7].Holder != nil })
+		if h := s.explain(api.CauseHealthy).Pending[7].Holder; h.Name != "app-client" || h.Server == "" {
+			s.Errorf("holder: %+v", h)
+		}
+	},
+	"ack_late": func(s *fixture) {
+		s.consume(`,"ack_wait":200000000`)
+		s.publish("new", 3, 1)
+		nc := connect(s.T, s.server, "app")
+		first := s.fetch(nc, 3)
+		s.fetch(nc, 3) // the redeliveries
+		s.answer(nc, "+ACK", first...)
+		s.expect(api.CauseAckLate, "acknowledgements arrive ", "ack_wait is 200ms")
+		s.consume(`,"ack_wait":60000000000`)
+		s.explain(api.CauseHealthy)
+	},
+	"max_ack_pending": func(s *fixture) {
+		s.consume(`,"max_ack_pending":2,"max_deliver":5`)
+		s.publish("new", 3, 1)
+		nc := connect(s.T, s.server, "app")
+		msgs := s.fetch(nc, 2)
+		s.explain(api.CauseMaxAckPending, "2 of 2 messages", "1 waits")
+		s.answer(nc, "+ACK", msgs[0])
+		s.expect(api.CauseHealthy)
+	},
+	"flow_control": func(s *fixture) {
+		s.publish("new", 12, 256<<10)
+		nc := connect(s.T, s.server, "app")
+		sub := harness.Subscribe(s, nc, "to."+s.name)
+		s.consume(`,"deliver_subject":"to.STREAM","flow_control":true,"idle_heartbeat":60000000000,"ack_policy":"none"`)
+		s.expect(api.CauseFlowControl, "flow control request")
+		m := harness.Next(s, sub)
+		for len(m.Data) > 0 {
+			m = harness.Next(s, sub)
+		}
+		s.answer(nc, "", m)
+		s.expect(api.CauseHealthy)
+	},
+	"nak": func(s *fixture) {
+		s.consume("")
+		s.publish("new", 1, 1)
+		nc := connect(s.T, s.server, "app")
+		s.answer(nc, "-NAK", s.fetch(nc, 1)...)
+		second := s.fetch(nc, 1)
+		s.explain(api.CauseHealthy)
+		s.answer(nc, "-NAK", second...)
+		third := s.fetch(nc, 1)
+		if x := s.explain(api.CauseRedelivering, "3 deliveries", "NAK"); x.Pending[0].Deliveries != 3 || x.Pending[0].FirstDelivered == nil {
+			s.Errorf("pending: %+v", x.Pending)
+		}
+		s.answer(nc, "+TERM", third...)
+		s.expect(api.CauseHealthy)
+	},
+	"timeout": func(s *fixture) {
+		s.consume(`,"ack_wait":100000000`)
+		s.publish("new", 1, 1)
+		s.pull(connect(s.T, s.server, "app"), "10000")
+		s.expect(api.CauseRedelivering, "ack_wait of 100ms")
+	},
+	"filter": func(s *fixture) {
+		s.consume(`,"filter_subject":"STREAM.craeted"`)
+		s.explain(api.CauseHealthy)
+		for _, token := range []string{"shipped", "created", "returned", "cancelled.by.customer"} {
+			s.publish(token, 1, 1)
+		}
+		s.explain(api.CauseFilterMatchesNothing, "nearest subjects are "+s.name+".created, ")
+		s.consume(`,"filter_subject":"STREAM.created"`)
+		s.explain(api.CauseNoClient)
+	},
+	"start_seq": func(s *fixture) {
+		s.publish("new", 1, 1)
+		s.consume(`,"deliver_policy":"by_start_sequence","opt_start_seq":500`)
+		s.explain(api.CauseNotStarted, "500")
+	},
+	"start_time": func(s *fixture) {
+		s.consume(`,"deliver_policy":"by_start_time","opt_start_time":"2100-01-01T00:00:00Z"`)
+		s.explain(api.CauseNotStarted, "2100-01-01")
+	},
+	"falling_behind": func(s *fixture) {
+		s.consume("")
+		nc := connect(s.T, s.server, "app")
+		var text string
+		s.await("it falls behind", func(x *api.ConsumerExplanation) bool {
+			s.publish("new", 4, 1)
+			s.answer(nc, "+ACK", s.fetch(nc, 1)...)
+			text = x.Text
+			return x.Cause == api.CauseFallingBehind
+		})
+		if s.Log(text); strings.Count(text, "messages/s") != 2 {
+			s.Errorf("want two rates: %s", text)
+		}
+		s.await("it no longer does", func(x *api.ConsumerExplanation) bool {
+			s.answer(nc, "+ACK", s.fetch(nc, 1)...)
+			s.publish("new", 1, 1)
+			return x.Cause == api.CauseHealthy
+		})
+	},
+}
+
+// smallBuffers lets a client become a slow consumer soon.
+const smallBuffers = "max_pending: 4MB"
+
+func TestCausesOnOneServer(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartBinary(t, serverConfig(t, "n0", accounts+smallBuffers))
+	for name, test := range causeTests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(newFixture(t, connect(t, srv, "app"), srv, ""))
+		})
+	}
+}
+
+// The clients are on another server than the stream's leader.
+func TestCausesOnThreeServers(t *testing.T) {
+	t.Parallel()
+	servers := startThree(t, accounts+smallBuffers)
+	for name, test := range causeTests {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newFixture(t, connect(t, servers[0], "app"), nil, `,"num_replicas":3`)
+			s.server = servers[(int(s.leader[1]-'0')+1)%3]
+			s.admin = connect(t, s.server, "app")
+			test(s)
+		})
+	}
+}
+
+func TestWorkingConsumersRaiseNoAlarm(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartBinary(t, serverConfig(t, "n0", accounts))
+	nc := connect(t, srv, "app")
+	s := newFixture(t, nc, srv, `,"retention":"workqueue"`)
+	s.consume(`,"filter_subject":"STREAM.new","max_ack_pending":1`)
+	s.publish("other", 1, 1)
+	s.publish("new", 20, 1)
+	for i := range 20 {
+		began := time.Now()
+		msgs := s.fetch(nc, 1)
+		if x := s.ask(); i > 0 && x.Cause != api.CauseHealthy && time.Since(began) < 400*time.Millisecond {
+			t.Fatalf("a busy consumer at its limit: %+v", x)
+		}
+		s.answer(nc, "+ACK", msgs...)
+	}
+	harness.Next(t, s.pull(nc, `{"batch":1,"expires":1000000}`))
+
+	js, err := nc.JetStream()
+	if err != nil {
+		t.Fatal(err)
+	}
+	kv, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "B"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := kv.Put("key", nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := kv.Watch("absent"); err != nil {
+		t.Fatal(err)
+	}
+	s.request("STREAM.CREATE.COPY", `{"name":"COPY","mirror":{"name":"KV_B"}}`, new(api.StreamCreateResponse))
+	if _, err := js.SubscribeSync("$KV.B.>", nats.OrderedConsumer()); err != nil {
+		t.Fatal(err)
+	}
+	if out, status := s.run("--all-streams"); status != 0 || strings.Count(out, " healthy ") != 4 || !strings.Contains(out, "COPY < KV_B (mirror)") {
+		t.Errorf("status %d:\n%s", status, out)
+	}
+}
+
+func TestMissingServersAreNamed(t *testing.T) {
+	t.Parallel()
+	servers := startThree(t, accounts)
+	single := newFixture(t, connect(t, servers[0], "app"), nil, "")
+	single.consume("")
+	down := int(single.leader[1] - '0')
+	single.server = servers[(down+1)%3]
+	single.admin = connect(t, single.server, "app")
+	t.Run("replicated", func(t *testing.T) {
+		s := newFixture(t, single.admin, single.server, `,"num_replicas":3`)
+		s.consume("")
+		s.publish("new", 1, 1)
+		harness.Kill(t, servers[down])
+		single.T = t
+		single.expect(api.CauseNoLeader, "only server is missing: "+single.leader)
+
+		harness.Kill(t, servers[(down+2)%3])
+		s.await("both are missed", func(x *api.ConsumerExplanation) bool { return strings.Contains(x.Text, "2 of its 3") })
+		s.explain(api.CauseNoLeader, single.leader, fmt.Sprint("n", (down+2)%3))
+		single.explain(api.CauseNoLeader, single.leader)
+		if out, status := s.run("--stream", s.name); status != 1 || !strings.Contains(out, "no_leader") {
+			t.Errorf("status %d: %s", status, out)
+		}
+		harness.WaitUntil(t, "the metrics count it", func() bool { return metric(t, s.server, api.CauseNoLeader) == "1" })
+	})
+}
+
+// [I-12]
+func TestEvidenceIsUnknownAfterAnElection(t *testing.T) {
+	t.Parallel()
+	servers := startThree(t, accounts)
+	s := newFixture(t, connect(t, servers[0], "app"), servers[0], `,"num_replicas":3`)
+	s.consume(`,"max_deliver":5,"ack_wait":600000000000`)
+	s.publish("new", 1, 1)
+	nc := connect(t, s.server, "noack")
+	msgs := s.fetch(nc, 1)
+	s.answer(nc, "+ACK", msgs...)
+	s.awaitCause(api.CauseAckDenied)
+
+	s.request("STREAM.LEADER.STEPDOWN."+s.name, "", new(api.SuccessResponse))
+	if x := s.expect(api.CauseHealthy); !slices.Contains(x.Unknown, api.CauseAckDenied) || len(x.Pending) != 1 || x.Pending[0].Holder != nil {
+		t.Errorf("%+v", x)
+	}
+	s.await("it occurs again", func(x *api.ConsumerExplanation) bool {
+		s.answer(nc, "+ACK", msgs...)
+		return x.Cause == api.CauseAckDenied && !slices.Contains(x.Unknown, api.CauseAckDenied)
+	})
+}
+
+// metric returns the number of SHOP's consumers with a cause, or "".
+func metric(t *testing.T, srv harness.Server, cause api.Cause) string {
+	_, page := harness.Get(t, srv, "/metrics")
+	for line := range strings.Lines(string(page)) {
+		if strings.HasPrefix(line, fmt.Sprintf(`midge_consumers{account="SHOP",account_id="SHOP",cause=%q`, cause)) {
+			return strings.Fields(line)[1]
+		}
+	}
+	return ""
+}
