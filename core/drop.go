@@ -208,7 +208,7 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	if (!m.From.IsClient() && !m.From.IsLink()) || isForwardedServerEvent(m.From, m.Account, m.Subject) || p.dropIfLeaderless(m) {
 		return
 	}
-	if (m.Trace != nil || m.Subject[0] == '$') && (p.dropIfKeptByLeafnode(m) || m.IsTraceOnly()) {
+	if (m.Trace != nil || subject.HasPrefix(m.Subject, "$")) && (p.dropIfKeptByLeafnode(m) || m.IsTraceOnly()) {
 		return
 	}
 	if subject.HasPrefix(m.Subject, ackPrefix) {
