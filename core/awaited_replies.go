@@ -185,14 +185,14 @@ func (t *followedRequests) removeLocked(e *awaitedReply) {
 	}
 }
 
-// takeAwaited removes and returns the oldest entry for subj that wanted accepts, or nil. wanted is called with the lock held.
-// Nobody changes an entry that has been taken.
-func (a *Account) takeAwaited(subj []byte, wanted func(*awaitedReply) bool) *awaitedReply {
+// takeAwaited removes and returns the follower's oldest entry for subj that wanted accepts, or nil. wanted is called with the
+// lock held. Nobody changes an entry that has been taken.
+func (a *Account) takeAwaited(subj []byte, who follower, wanted func(*awaitedReply) bool) *awaitedReply {
 	t := &a.broker.requests
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range a.listAwaitedLocked(subj) {
-		if wanted(e) {
+		if e.follower == who && wanted(e) {
 			t.removeLocked(e)
 			return e
 		}

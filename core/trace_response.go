@@ -67,8 +67,8 @@ func (p *Publisher) publishAndFinishTrace(m *Msg) (delivered bool) {
 
 // recordIfResponse starts a trace of m for each follower that awaits it, and reports whether it has started one.
 //
-// For a watch, any message on the reply subject is the response, because a service may respond on another connection. The
-// requester learns only of a message from one who got its request.
+// The response belongs to the oldest request that its sender got. Failing that, a watch takes any message on the reply subject,
+// because a service may respond on another connection. The requester must not learn of such a message.
 func (p *Publisher) recordIfResponse(m *Msg) (started bool) {
 	if m.Account == nil || !m.Account.mayAwaitResponse(m.Subject) || p.isCurrentMsgTraceOnly() {
 		return false
@@ -81,15 +81,15 @@ func (p *Publisher) recordIfResponse(m *Msg) (started bool) {
 		sender = p.conn.id
 	}
 	for who, t := range m.responseTraces() {
-		e := m.Account.takeAwaited(m.Subject, func(e *awaitedReply) bool {
-			switch {
-			case e.follower != follower(who):
-				return false
-			case t != nil:
+		e := m.Account.takeAwaited(m.Subject, follower(who), func(e *awaitedReply) bool {
+			if t != nil {
 				return e.mark.request == t.mark.request
 			}
-			return e.follower == followerWatch || e.findResponderLocked(sender) != nil
+			return e.findResponderLocked(sender) != nil
 		})
+		if e == nil && t == nil && follower(who) == followerWatch {
+			e = m.Account.takeAwaited(m.Subject, followerWatch, func(*awaitedReply) bool { return true })
+		}
 		if e == nil {
 			continue
 		}
@@ -143,7 +143,7 @@ func (c *Conn) applyResponseMark(m *Msg, who follower, mark *responseMark) {
 	if peer, ok := c.peer.(traceReceiver); who == followerRequester && (!ok || !c.isValidTraceDest(k.dest) || !peer.AllowsTraceDest(m.Account, k.dest)) {
 		return
 	}
-	e := m.Account.takeAwaited(m.Subject, func(e *awaitedReply) bool { return e.follower == who && e.mark.request == k.request })
+	e := m.Account.takeAwaited(m.Subject, who, func(e *awaitedReply) bool { return e.mark.request == k.request })
 	switch {
 	case who == followerWatch:
 	case !c.isInTraceDomain(): // the response enters the domain, and has the view that its request had here [D-4]

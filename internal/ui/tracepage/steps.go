@@ -52,6 +52,7 @@ type waterfallRow struct {
 	Bars    []bar
 
 	endsUnseen         bool // the trace ends here without showing whether anybody got the message
+	isOnWayBack        bool // the step is one of the response
 	isMQTTStore        bool // the stream is one of the MQTT stores, which Label names
 	noInterest         bool // a stream did not store the message because no consumer wants it
 	storeResultPending bool // the trace was sent before the stream had decided whether to store the message
@@ -94,6 +95,9 @@ func newWaterfall(r *Report) *waterfall {
 		w.addResponderRow(i)
 		w.addArrivalRow(i)
 		w.addEventRows(i)
+	}
+	for i := range w.steps {
+		w.steps[i].isOnWayBack = w.visits[w.steps[i].Visit].isOnWayBack
 	}
 	return w
 }

@@ -27,7 +27,7 @@ func (w *waterfall) buildDeliveryVerdict(r *Report) verdict {
 	var others []string // receivers that cannot be counted
 	for _, s := range w.steps {
 		switch {
-		case w.visits[s.Visit].isOnWayBack:
+		case s.isOnWayBack:
 		case s.Fault != nil && s.Fault.Text == trace.CommitUnconfirmed:
 			unconfirmed++
 		case s.Fault != nil:
@@ -79,7 +79,7 @@ func (w *waterfall) undeliveredVerdict(r *Report) verdict {
 	}
 	for _, s := range w.steps {
 		switch {
-		case s.Fault == nil || w.visits[s.Visit].isOnWayBack:
+		case s.Fault == nil || s.isOnWayBack:
 		// Include the step's phrase, because it names the receiver that did not get the message.
 		case s.Fault.Rule == "" && !s.Arrival && len(s.Phrase) > 0:
 			return verdict{Class: "bad", Text: capitalize(plainText(s.Phrase)) + ": " + s.Fault.Text + "."}

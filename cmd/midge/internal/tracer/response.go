@@ -96,9 +96,10 @@ func (t *Tracer) subscribeToReply(timeout time.Duration) error {
 	return remedy.With(fmt.Errorf("subscribe to the reply subject %q: %w", t.request.Reply, err), "the user must be allowed to subscribe to the subject in --reply")
 }
 
-// addResponse records m if it is the first message on the reply subject.
+// addResponse records m if it is the first message on the reply subject. The response to a pull request shows the subject
+// under which it was stored instead.
 func (t *Tracer) addResponse(m *nats.Msg) {
-	if s := t.awaiting; s != nil && s.reply == nil && m.Subject == t.request.Reply {
+	if s := t.awaiting; s != nil && s.reply == nil && (m.Subject == t.request.Reply || !strings.HasPrefix(m.Subject, t.inbox)) {
 		s.reply, s.replyTime = m, time.Since(s.Published)
 	}
 }
