@@ -62,7 +62,7 @@ func (w *waterfall) addResponseDropRow(i int) {
 // judgeResponse returns the verdict on the response, from the traces if the report has none. It returns nil if the message
 // is not known to be a request.
 func (r *Report) judgeResponse() *watch.Response {
-	if r.Response != nil {
+	if r.Response != nil || r.Root == nil {
 		return r.Response
 	}
 	var parts []*trace.Response
