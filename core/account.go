@@ -118,6 +118,7 @@ func (a *Account) DisplayName() string {
 // SetMappings replaces the account's subject mappings; nil removes them. The source subjects of the mappings are
 // announced to leafnodes as interest, so that the leafnodes forward the messages that this server has to map. [L-24]
 func (a *Account) SetMappings(m *subject.Mappings) {
+	defer a.updateWatchAliases()
 	a.interestMu.Lock()
 	defer a.interestMu.Unlock()
 	before := a.mappingSources

@@ -75,7 +75,7 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 	b := &p.burst
 	for {
 		n := msg.Repeat(buf[used:], b.prefix, b.hasHeaders)
-		if n == 0 || (b.hasHeaders && p.headerPreventsBurst(msg.Wire[:msg.HdrLen])) || (b.result == nil && !p.findBurstReceivers()) {
+		if n == 0 || (b.hasHeaders && p.headerPreventsBurst(msg.Wire[:msg.HdrLen])) || (b.result == nil && !p.prepareBurst()) {
 			return used
 		}
 		used += n
@@ -89,6 +89,12 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 			b.isOnlyCounted = !p.keepBurstRecord(msg.Wire[:msg.HdrLen])
 		}
 	}
+}
+
+// prepareBurst reports whether the messages of the burst can be delivered together. They cannot if they are responses to
+// traced requests that share a reply subject.
+func (p *Publisher) prepareBurst() bool {
+	return !p.burst.account.acc.awaitsResponseOn(p.burst.subject) && p.findBurstReceivers()
 }
 
 // headerPreventsBurst reports whether a message has to be processed individually because of its headers: they ask for

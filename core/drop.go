@@ -113,7 +113,7 @@ func (p *Publisher) RecordTooLargeDropWithHeader(acc *Account, subject, header [
 	if acc != nil && acc.MayBeWatched(m.Subject) {
 		p.conn.RecordIfWatched(m)
 	}
-	if m.Trace != nil {
+	if p.recordIfResponse(m); m.Trace != nil {
 		m.Trace.Fail(trace.MaxPayload)
 	}
 	m.SetContent(header, nil)

@@ -69,6 +69,9 @@ func decodeSample(body []byte) *tracedMessage {
 			m.view.Text += " A copy was dropped: " + drops.Explain(reason) + "."
 		}
 	}
+	if v := r.Response; v != nil && (v.Outcome == watch.Unanswered || v.Outcome == watch.Unknown) { // no trace shows these
+		m.view.Text += " " + tracepage.SanitizeText(v.Describe())
+	}
 	m.view.Lost = r.Failed
 	return m
 }
