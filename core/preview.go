@@ -37,6 +37,7 @@ type Target struct {
 	// For a link: whether the other server has announced interest, and the queue groups that it may be chosen for.
 	HasInterest bool
 	Queues      []string
+	IsIfChosen  bool // the link has no plain subscription, so it gets the message only if a queue group chooses it
 }
 
 // previewer holds the state of Preview.Targets.
@@ -129,7 +130,7 @@ func (w *previewer) offer(sub *Subscription) (accepted bool) {
 		}
 		t.HasInterest, t.Refused = true, w.refusalOfLink(c, t.Subject, sub.queue)
 		if t.Refused == "" && sub.queue != "" {
-			t.Queues = []string{sub.queue}
+			t.Queues, t.IsIfChosen = []string{sub.queue}, true
 		}
 		w.addLink(t)
 		return t.Refused == ""
@@ -189,6 +190,7 @@ func (w *previewer) addLink(t Target) {
 		w.targets[i] = t
 	default:
 		w.targets[i].Queues = appendDistinct(w.targets[i].Queues, t.Queues...)
+		w.targets[i].IsIfChosen = w.targets[i].IsIfChosen && t.IsIfChosen
 	}
 }
 

@@ -325,6 +325,11 @@ func (m *message) check() bool {
 	return len(m.problems) == 0
 }
 
+// dependsOnQueueChoice reports whether the explanation says that plain subscribers get the message only by chance.
+func (m *message) dependsOnQueueChoice() bool {
+	return slices.ContainsFunc(m.explained.Notes, func(s explain.Step) bool { return strings.Contains(s.Text, "only when a queue group chooses") })
+}
+
 // mayLoseQueueMessage reports whether the outcome depends on the member that a queue group chooses.
 func (m *message) mayLoseQueueMessage(isLeaving bool) bool {
 	return isLeaving || slices.ContainsFunc(m.explained.Notes, func(s explain.Step) bool { return strings.Contains(s.Text, "queue group q loses") })
@@ -343,7 +348,7 @@ func (m *message) checkReceivers(promised map[string]bool, isLeaving bool) {
 	}
 	isQueueServed := slices.ContainsFunc(slices.Collect(maps.Keys(m.received)), m.isQueueMember)
 	for name := range promised {
-		if !m.received[name] && (!m.isQueueMember(name) || (!isQueueServed && !m.mayLoseQueueMessage(isLeaving))) {
+		if !m.received[name] && !m.dependsOnQueueChoice() && (!m.isQueueMember(name) || (!isQueueServed && !m.mayLoseQueueMessage(isLeaving))) {
 			m.failf("%s has not received it", name)
 		}
 	}
@@ -371,12 +376,12 @@ func (m *message) checkTrace(promised map[string]bool, isLeaving bool) {
 		}
 	})
 	for name := range traced {
-		if (!promised[name] && !isLeaving) || (!m.received[name] && !m.isQueueMember(name)) {
+		if (!promised[name] && !isLeaving) || (!m.received[name] && !m.isQueueMember(name) && !m.dependsOnQueueChoice()) {
 			m.failf("only the trace has %s", name)
 		}
 	}
 	for name := range m.received {
-		if isComplete && !traced[name] && !m.isQueueMember(name) {
+		if isComplete && !traced[name] && !m.isQueueMember(name) && !m.dependsOnQueueChoice() {
 			m.failf("the trace lacks %s", name)
 		}
 	}

@@ -235,8 +235,12 @@ func (k *deliveryWalk) addLinkReceiver(h *hop) *Receiver {
 }
 
 // noteQueueLosses notes the queue groups for which the server behind h may be chosen, although none of the receivers that
-// were found there gets the message.
+// were found there gets the message. It also notes if plain subscribers depend on that choice, because a rule hides them.
 func (k *deliveryWalk) noteQueueLosses(h *hop, found []Receiver) {
+	if h.IsIfChosen && slices.ContainsFunc(found, func(r Receiver) bool { return r.Refused == "" && r.Queue == "" }) {
+		k.addNote(Step{Text: fmt.Sprintf("the receivers behind %s get it only when a queue group chooses that server: %s knows no other subscription there",
+			nameServer(h.Server), nameServer(h.from))})
+	}
 	for _, name := range h.Arrival.Queues {
 		if !slices.ContainsFunc(found, func(r Receiver) bool { return r.Refused == "" && (r.Queue == name || r.IsLink) }) {
 			k.addNote(Step{Text: fmt.Sprintf("queue group %s loses the message whenever %s is chosen for it", name, nameServer(h.Server))})

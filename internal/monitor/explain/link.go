@@ -33,6 +33,8 @@ type Link struct {
 	// Receiver describes the link. It is listed if the receivers behind the link are unknown.
 	Receiver    Receiver `json:"receiver"`
 	HasInterest bool     `json:"has_interest,omitempty"`
+	// IsIfChosen is set if the link gets the message only when a queue group chooses it.
+	IsIfChosen bool `json:"if_chosen,omitempty"`
 	// Refusal is the trace.NotDelivered reason for which the server would not send the message in spite of interest.
 	Refusal  string    `json:"-"`
 	Obstacle *Obstacle `json:"obstacle,omitempty"`
