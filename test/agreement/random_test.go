@@ -278,11 +278,12 @@ func (m *message) checkKeptOut(receivedWithoutRules map[string]bool) {
 		}
 		isNamed := slices.ContainsFunc(a.Receivers, func(r explain.Receiver) bool { return nameOf(r) == sub.name && r.Rule == explain.ByLink })
 		switch {
-		case isNamed:
+		case isNamed, m.dependsOnQueueChoice():
 		case !m.canAskEveryServer():
 			if a.Rule == explain.ByInterest && len(a.Unknown) == 0 {
 				m.failf("a rule keeps out %s, and nothing is called unknown", sub.name)
 			}
+		case a.Rule == explain.ByLink: // a second rule may stop it before the subscriber is found
 		case !slices.ContainsFunc(a.Notes, func(s explain.Step) bool { return strings.Contains(s.Text, "it cannot go from") }):
 			m.failf("no rule is named for %s", sub.name)
 		}

@@ -203,6 +203,7 @@ func (k *deliveryWalk) addUnvisitedHop(h *hop, obstacle *Obstacle, isOwn bool) {
 	server := nameServer(h.Server)
 	_, hasFailed := errors.AsType[unansweredError](h.err)
 	hasFailed = hasFailed || errors.Is(h.err, errSilent)
+	mayHide := hasFailed || (h.err != nil && h.Arrival.Kind == trace.Leaf) // the rules of a route are known at both ends
 	switch {
 	case obstacle == nil && hasFailed:
 		k.addLinkReceiver(h).Unknown = fmt.Sprintf("what %s does with it is unknown: %v", server, h.err)
@@ -212,9 +213,9 @@ func (k *deliveryWalk) addUnvisitedHop(h *hop, obstacle *Obstacle, isOwn bool) {
 		k.addLinkReceiver(h)
 		k.addUnknown(fmt.Sprintf("%s has subscribed and gets it; its own receivers and rules are unknown: %v", server, h.err))
 		k.leavesSight = true
-	case h.HasInterest || (isOwn && obstacle.Rule != ByInterest):
+	case h.HasInterest || ((isOwn || mayHide) && obstacle.Rule != ByInterest):
 		k.addLinkReceiver(h).refuse(obstacle)
-	case obstacle.Rule == ByInterest && (hasFailed || h.Arrival.Kind == trace.Leaf):
+	case mayHide:
 		k.unseen = append(k.unseen, fmt.Sprintf("whether a rule behind %s hides a subscription is unknown: %v", server, h.err))
 	}
 }
