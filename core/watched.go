@@ -30,10 +30,7 @@ type watchedMsg struct {
 	traceReporter
 	handled bool          // a service of this server, such as the JetStream API, has accepted the message
 	export  *trace.Export // this server's span, if it exports the message regardless of the watch
-	// keptInDomain is set if a leafnode connection refused to carry the message into another JetStream domain. That
-	// happens to successful requests too, so it counts as a drop only if the message had no other receiver.
-	keptInDomain bool
-	record       recordedMsg // state for a test cluster's message record; see Sandbox
+	record  recordedMsg   // state for a test cluster's message record; see Sandbox
 
 	request   *followedRequest              // nil unless a watch awaits the response to the message
 	responses [followerCount]*responseTrace // the traces of the message as a response
@@ -222,11 +219,7 @@ func (p *Publisher) deliverWatchedToHandler(h MsgHandler, sub *Subscription, m *
 // recordDrop records the reason why m was dropped, if m is watched. The last argument is the intended receiver, or
 // nil.
 func (m *Msg) recordDrop(why drops.Reason, to *Conn) {
-	switch s := m.watchState(); {
-	case s == nil:
-	case why == drops.PublishDenied && to != nil && to.Kind().IsLeafnode() && staysInJetStreamDomain(m.Subject):
-		s.keptInDomain = true
-	default:
+	if s := m.watchState(); s != nil {
 		s.Drops = appendDistinct(s.Drops, why.String())
 		s.recordResponseDrop(m, why, to)
 	}
@@ -238,11 +231,6 @@ func (m *Msg) recordExpectedStream(name string) {
 	if s := m.watchState(); s != nil && (m.From.IsClient() || !s.isEntryServer()) {
 		s.WantStreams = appendDistinct(s.WantStreams, name)
 	}
-}
-
-// staysInJetStreamDomain reports whether leafnode connections deny subj in order to keep JetStream domains apart.
-func staysInJetStreamDomain(subj []byte) bool {
-	return subject.HasPrefix(subj, apiPrefix) || subject.HasPrefix(subj, "$KV.") || subject.HasPrefix(subj, "$OBJ.")
 }
 
 func appendDistinct(list []string, more ...string) []string {
@@ -261,9 +249,6 @@ func (p *Publisher) finishWatchTrace(r *trace.Recorder) {
 	s, summary := r.State().(*watchedMsg), r.Summarize()
 	if s.Receivers += summary.Receivers; s.handled {
 		s.Receivers++
-	}
-	if s.keptInDomain && s.Receivers == 0 && len(s.Forwarded) == 0 && !s.record.forwarded {
-		s.Drops = appendDistinct(s.Drops, drops.PublishDenied.String())
 	}
 	s.End, s.Elapsed, s.Drops = summary.End, summary.End.Sub(summary.Start), appendDistinct(s.Drops, summary.StreamDrops...)
 	s.Streams, s.Redact = summary.Streams, p.broker.tracePolicy.Load().Redact
