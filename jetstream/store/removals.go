@@ -38,6 +38,8 @@ const (
 	maxAddedRanges = 8 * MaxListedRemovals
 	// maxListedWhenDropping is the number of messages up to which WantsEach is true.
 	maxListedWhenDropping = 1024
+	// maxVisitsWhenDropping limits that number times the number of consumers, because each message may concern each consumer.
+	maxVisitsWhenDropping = 128 * maxListedWhenDropping
 )
 
 // RemovalList collects the messages that a store removes, so that the stream can update its consumers without a search
@@ -46,6 +48,8 @@ const (
 type RemovalList struct {
 	// Enabled makes the list collect removals. A stream without consumers has no use for them.
 	Enabled bool
+	// NumConsumers is how many consumers the stream tells about each listed removal, at most.
+	NumConsumers int
 
 	// KeepsDetails makes the list keep the causes and headers, and the spans of the messages that it does not list. Spans are kept
 	// even if Enabled is false. [I-22]
@@ -108,7 +112,9 @@ func (l *RemovalList) AddWithHeader(seq uint64, subject, header []byte) {
 
 // WantsEach reports whether a store that drops n messages at once should call Add for each, if it can do so without reading them.
 // Otherwise it calls AddRange. In both cases it also calls AddUnlisted.
-func (l *RemovalList) WantsEach(n uint64) bool { return l.IsEnabled() && n <= maxListedWhenDropping }
+func (l *RemovalList) WantsEach(n uint64) bool {
+	return l.IsEnabled() && n <= maxListedWhenDropping && n*uint64(l.NumConsumers) <= maxVisitsWhenDropping
+}
 
 // AddRange records that each sequence from first to last had a message, which was removed. It reports whether the list takes
 // further ranges.

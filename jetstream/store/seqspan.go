@@ -30,6 +30,13 @@ func (s *SeqSpan) Join(o SeqSpan) bool {
 	return true
 }
 
+// EndAt removes the sequences above last, which must not be below First.
+func (s *SeqSpan) EndAt(last uint64) {
+	if last < s.Last {
+		s.Last, s.members = last, s.members&(^uint64(0)>>(63-last%64))
+	}
+}
+
 // bitsInBlock returns the sequences of a span that lies within one block, in the form of the field members.
 func (s *SeqSpan) bitsInBlock() uint64 {
 	if s.members != 0 {
