@@ -163,6 +163,7 @@ func (s *Stream) lastMsgID() (string, error) {
 func (s *Stream) resetToStoredState(last uint64) {
 	s.recs, s.pendingAcks, s.numAppended = s.recs[:0], s.pendingAcks[:0], 0
 	s.forgetRemovals()
+	s.losses.rollBack(last)
 	s.rollBackMsgIDs(last)
 	s.scheduleIndex.rollBack(last)
 	s.reloadSchedules()

@@ -38,7 +38,8 @@ type leaderState struct {
 	newRollups        []*longRemoval // those that the store has left unfinished in the current append
 	removalRetryTimer clock.Timer    // finishes them after a failed commit
 
-	removalHistory   removalHistory        // why the latest messages were removed
+	removalHistory   removalHistory // why the latest messages were removed
+	losses           lossMarks
 	removalRequester *api.RemovalRequester // see AttributeRemovals
 	unhandled        unhandledSet          // reusable; the consumers that had yet to handle the message of which they are being notified
 

@@ -28,9 +28,20 @@ type lossBatch struct {
 	numDeclined int
 }
 
+// lossMarks keeps a message from being counted twice when a failed commit brings it back and a limit removes it again. Two
+// sequences suffice for the limits that remove the oldest messages.
+type lossMarks struct{ countedUpTo, undoneUpTo uint64 }
+
+// rollBack is called when the stream returns to a state whose last sequence is lastSeq.
+func (l *lossMarks) rollBack(lastSeq uint64) {
+	l.countedUpTo = min(l.countedUpTo, lastSeq)
+	l.undoneUpTo = l.countedUpTo
+}
+
 // countIfLost counts m as dropped if a limit has removed it, and a consumer in s.unhandled has thereby lost it.
 func (s *Stream) countIfLost(b *lossBatch, m *store.RemovedMessage) {
-	if !m.Cause.IsLimit() {
+	isOldest := m.Cause != store.CauseMaxMsgsPerSubject && m.Cause != store.CauseTTL
+	if !m.Cause.IsLimit() || (isOldest && m.Seq <= s.losses.undoneUpTo) {
 		return
 	}
 	for i := range s.unhandled.entries {
@@ -43,7 +54,9 @@ func (s *Stream) countIfLost(b *lossBatch, m *store.RemovedMessage) {
 			s.flushLosses(b)
 			b.isDeclined = false
 		}
-		b.n, b.last, b.consumer = b.n+1, *m, e.Name
+		if b.n, b.last, b.consumer = b.n+1, *m, e.Name; isOldest {
+			s.losses.countedUpTo = max(s.losses.countedUpTo, m.Seq)
+		}
 		if !b.isDeclined {
 			s.flushLosses(b)
 		}
