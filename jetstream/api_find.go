@@ -6,6 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/protocol"
 )
 
 // A search occupies an API worker, so it runs in steps, one for each request. [I-20]
@@ -55,6 +56,12 @@ func findMessages(r *request, resp *api.FindResponse) *api.Error {
 		r.listCopyingStreams(resp, listBytes-stream.JSONSize(resp.Messages))
 	}
 	return nil
+}
+
+// investigatesMessages reports whether the request is a search, or asks for a permit. Whoever sends it would rather learn at once
+// that most of the stream's servers are missing than wait for them.
+func (r *request) investigatesMessages() bool {
+	return r.endpoint.typ == "stream_find" || (r.endpoint.typ == "stream_msg_get" && protocol.HeaderValue(r.header, api.PermitDigestHeader) != nil)
 }
 
 // listCopyingStreams adds the account's streams that mirror or source the request's stream to resp, as far as they fit in maxBytes.

@@ -88,7 +88,7 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 		at, facts := position{d.Stream, d.Seq}, s.streams[d.Stream]
 		// A duplicate shares only its id with the original.
 		isOriginal := !isDuplicate(&d) || (s.query.ID != "" && known[at].Seq == 0)
-		if d.Seq != 0 && facts.isMeantBy(&d) && isOriginal {
+		if d.Seq != 0 && facts.isMeantBy(&d) && isOriginal && (!IsDelivery(&d) || known[at].Seq == 0) {
 			known[at] = d
 		}
 	}
@@ -109,7 +109,7 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 			if m.ID == "" {
 				m.ID = d.ID
 			}
-			if m.Subject == "" && !isDuplicate(&d) {
+			if m.Subject == "" && !isDuplicate(&d) && !IsDelivery(&d) {
 				m.Subject = d.Subject
 			}
 		}
@@ -117,3 +117,9 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 }
 
 func isDuplicate(d *drops.Entry) bool { return d.Reason == drops.Duplicate.String() }
+
+// IsDelivery reports whether a drop is that of a consumer's delivery on its way to a client. Its subject is then the client's inbox
+// or the deliver subject.
+func IsDelivery(d *drops.Entry) bool {
+	return d.Consumer != "" && (d.To == nil || d.To.Kind != "Stream")
+}

@@ -281,5 +281,6 @@ func (s *Search) readMoreConsumers(ctx context.Context, m *Message) {
 		}
 		next := &resp.Messages[0]
 		m.Consumers, m.MoreConsumers = append(m.Consumers, next.Consumers...), next.MoreConsumers
+		m.ConsumersRedacted = m.ConsumersRedacted || next.ConsumersRedacted
 	}
 }

@@ -83,8 +83,10 @@ type FoundMessage struct {
 	// Truncated is set if the end of Subject or ID was cut off, so that the response fits.
 	Truncated bool `json:"truncated,omitempty"`
 	// Damaged is set if the message is stored, but cannot be read.
-	Damaged bool        `json:"damaged,omitempty"`
-	CopyOf  *CopyOrigin `json:"copy_of,omitempty"`
+	Damaged bool `json:"damaged,omitempty"`
+	// Unverified is set if the message cannot be read, so that it may lie outside the request's Subject, Since and Until.
+	Unverified bool        `json:"unverified,omitempty"`
+	CopyOf     *CopyOrigin `json:"copy_of,omitempty"`
 
 	State    string `json:"state"`
 	*Removal        // nil for a stored message; Unhandled is empty, because Consumers has it
@@ -92,6 +94,8 @@ type FoundMessage struct {
 	// Consumers is sorted by name. If MoreConsumers is set, a request with Seq and ConsumersAfter gets the next ones.
 	Consumers     []ConsumerMessageState `json:"consumers"`
 	MoreConsumers bool                   `json:"more_consumers,omitempty"`
+	// ConsumersRedacted is set if consumers with a filter are left out, because the request had no permit. [I-3]
+	ConsumersRedacted bool `json:"consumers_redacted,omitempty"`
 }
 
 // IsInDomain reports whether the origin of a mirror or source is a stream of the same account in the given domain.
