@@ -41,6 +41,10 @@ type ConsumerMessageState struct {
 	Filters []string `json:"filters,omitempty"`
 	// Missed is set if the stream removed the message before the consumer was done with it. The consumer will not deliver it.
 	Missed bool `json:"missed,omitempty"`
+	// Uncertain qualifies Missed: the message's subject is no longer known, so it may not have been meant for the consumer.
+	Uncertain bool `json:"uncertain,omitempty"`
+	// Implied is set if a message counts as acknowledged even if no client has received it, because the ack policy is none or all.
+	Implied bool `json:"implied,omitempty"`
 	// Detail is a clause that qualifies the state, such as the reason why it is only StateSettled.
 	Detail string `json:"detail,omitempty"`
 }

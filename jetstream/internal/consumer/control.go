@@ -192,7 +192,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 
 // restartDeliveryAt discards the consumer's delivery state, and makes seq the next sequence to deliver.
 func (c *Consumer) restartDeliveryAt(seq uint64) {
-	c.outcomes.recordReset(c.state.State(), seq)
+	c.recordReset(seq)
 	c.holders = holders{}
 	c.evidence.samples, c.evidence.troubles, c.evidence.resumedDeliveries = nil, nil, 0
 	c.resetToStartAt(seq)

@@ -202,7 +202,7 @@ func (c *Consumer) advancePastDelivery(d delivery) {
 	if d.count != 1 {
 		return
 	}
-	c.outcomes.recordAdvance(c.state.State(), d.seq)
+	c.recordAdvance(d.seq)
 	c.evidence.numDelivered++
 	c.evidence.lastFirstDelivery, c.evidence.hasDelivered = c.env.Clock.Now(), true
 	c.nextSeq = d.seq + 1

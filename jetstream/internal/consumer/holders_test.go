@@ -18,7 +18,7 @@ func newBareConsumer() *Consumer {
 
 func (c *Consumer) deliverBare(seq uint64, to *core.ClientIdentity) {
 	c.RecordReceiver(seq, true, to)
-	c.outcomes.recordAdvance(c.State(), seq)
+	c.recordAdvance(seq)
 	c.state.Deliver(store.Delivery{ConsumerSeq: seq, StreamSeq: seq, Count: 1}, false)
 }
 

@@ -62,10 +62,8 @@ func (c *Consumer) describeUndelivered(s *api.ConsumerMessageState, seq uint64, 
 	switch {
 	case isGone && hasFilter && !mayBeSkipped && seq > o.missedUpTo:
 		s.State = api.StateFiltered
-	case isGone && (hasFilter || mayBeSkipped):
-		s.State, s.Detail = api.StateSettled, "it was never delivered, and whether it was meant for this consumer is unknown, because it is gone"
 	case isGone:
-		s.State, s.Missed, s.Detail = api.StateWaiting, true, "it was removed before it was delivered"
+		*s = c.DescribeMissed(mayBeSkipped || !c.MatchesAllSubjects())
 	case seq <= c.lastPerSubjectEnd && (isPassed || !c.lastPerSubjectSeqs.has(seq)):
 		s.State, s.Detail = api.StateBeforeStart, "the consumer began with the last message of each subject"
 	case isPassed || seq < c.nextSeq:
@@ -96,9 +94,9 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 	case mayBePassed:
 		s.Detail = "the consumer may have passed over it"
 	case c.cfg.AckPolicy == api.AckNone:
-		s.State, s.Detail = api.StateAcknowledged, "by its delivery, because ack_policy is none"
+		s.State, s.Implied, s.Detail = api.StateAcknowledged, true, "by its delivery, because ack_policy is none"
 	default:
-		s.State = api.StateAcknowledged
+		s.State, s.Implied = api.StateAcknowledged, c.cfg.AckPolicy == api.AckAll
 	}
 }
 

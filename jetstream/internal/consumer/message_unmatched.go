@@ -1,6 +1,42 @@
 package consumer
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+var anySubject = []string{">"}
+
+// StoredSubjects returns filters that cover the subjects under which a stream stores messages. Do not change the result.
+func StoredSubjects(cfg *api.StreamConfig) []string {
+	if len(cfg.Subjects) == 0 || len(cfg.Sources) > 0 || cfg.SubjectTransform != nil {
+		return anySubject
+	}
+	return cfg.Subjects
+}
+
+// MatchesAllSubjects reports whether the consumer's filters cover the stream's StoredSubjects.
+func (c *Consumer) MatchesAllSubjects() bool {
+	filters := filtersOrAll(c.cfg)
+	for _, stored := range StoredSubjects(c.stream.Config()) {
+		if !slices.ContainsFunc(filters, func(f string) bool { return subject.IsSubset(stored, f) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// DescribeMissed returns the state of a message that was removed before the consumer had delivered it. isUncertain means that it
+// may not have been meant for the consumer. [I-1]
+func (c *Consumer) DescribeMissed(isUncertain bool) api.ConsumerMessageState {
+	s := api.ConsumerMessageState{Name: c.name, State: api.StateWaiting, Missed: true, Uncertain: isUncertain, Detail: "it was removed before it was delivered"}
+	if isUncertain {
+		s.Detail += "; whether it was meant for this consumer is unknown, because its subject is gone"
+	}
+	return s
+}
 
 // CouldOnlyFilterOut reports whether the consumer has never delivered the message at seq, and only its filter can have kept it from
 // waiting for the message. [I-21]

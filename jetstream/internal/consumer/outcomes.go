@@ -13,8 +13,12 @@ const (
 	maxEndings = 1000
 	// maxInheritedRanges limits the ranges of the messages that were pending when the term began.
 	maxInheritedRanges = 4096
-	// maxSkippedRanges limits the ranges of the messages that a consumer has passed over, and of those that it has abandoned.
+	// maxSkippedRanges limits the ranges of the messages that a consumer has abandoned.
 	maxSkippedRanges = 32
+	// A filter makes a consumer pass over messages all the time. It keeps its share of maxPassedRangesPerStream, between
+	// maxSkippedRanges and maxPassedRanges. A range takes 24 bytes.
+	maxPassedRanges          = 4096
+	maxPassedRangesPerStream = 16 * maxPassedRanges
 )
 
 // endingKind is how the deliveries of a message have ended without an acknowledgement.
@@ -69,14 +73,16 @@ func (o *outcomes) beginTerm(c *Consumer) {
 }
 
 // recordAdvance is called before the consumer's position moves to nextSeq without a delivery of the messages in between.
-func (o *outcomes) recordAdvance(st *store.ConsumerState, nextSeq uint64) {
-	if nextSeq > st.Delivered.Stream+1 {
-		o.passed.add(st.Delivered.Stream+1, nextSeq-1, maxSkippedRanges)
+func (c *Consumer) recordAdvance(nextSeq uint64) {
+	if first := c.state.State().Delivered.Stream + 1; nextSeq > first {
+		share := maxPassedRangesPerStream / max(c.env.NumConsumers, 1)
+		c.outcomes.passed.add(first, nextSeq-1, min(max(share, maxSkippedRanges), maxPassedRanges))
 	}
 }
 
-// recordReset is called before the consumer's state st is replaced by one that starts at seq.
-func (o *outcomes) recordReset(st *store.ConsumerState, seq uint64) {
+// recordReset is called before the consumer's state is replaced by one that starts at seq.
+func (c *Consumer) recordReset(seq uint64) {
+	o, st := &c.outcomes, c.state.State()
 	st.EachPending(func(p store.Pending) bool {
 		if p.StreamSeq < seq {
 			o.abandoned.add(p.StreamSeq, p.StreamSeq, maxSkippedRanges)
@@ -87,7 +93,7 @@ func (o *outcomes) recordReset(st *store.ConsumerState, seq uint64) {
 		o.skippedUpTo = max(o.skippedUpTo, seq-1)
 	}
 	o.missedUpTo = max(o.missedUpTo, st.Delivered.Stream)
-	o.recordAdvance(st, seq)
+	c.recordAdvance(seq)
 	o.passed.removeFrom(seq)
 	o.inherited.removeFrom(seq)
 	o.markRepeated(func(ended uint64) bool { return ended >= seq })

@@ -52,7 +52,7 @@ func (c *Consumer) AdvanceAfterPurge(filter string, firstSeq uint64, findFirstMa
 	if firstSeq <= c.nextSeq || firstSeq <= st.Delivered.Stream+1 {
 		return
 	}
-	c.outcomes.recordAdvance(st, firstSeq)
+	c.recordAdvance(firstSeq)
 	n := st.Clone()
 	n.Delivered.Stream, n.AckFloor.Stream = firstSeq-1, firstSeq-1
 	n.AckFloor.Consumer = n.Delivered.Consumer
@@ -110,7 +110,8 @@ func (c *Consumer) FirstWaitingSeq() (uint64, api.UnhandledState) {
 	switch {
 	case c.pending.known && c.pending.n == 0:
 		return 0, ""
-	case c.nextSeq > c.lastPerSubjectEnd && slices.Contains(filtersOrAll(c.cfg), ">"):
+	case c.nextSeq <= c.lastPerSubjectEnd:
+	case c.MatchesAllSubjects(), c.pending.known && c.nextSeq+c.pending.n == c.env.Messages.State().LastSeq+1: // each sequence waits
 		return c.nextSeq, api.UnhandledWaiting
 	}
 	return c.nextSeq, api.UnhandledIfMatching

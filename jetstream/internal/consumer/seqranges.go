@@ -8,18 +8,15 @@ import (
 
 // seqRanges is a set of stream sequences in bounded memory. When it is full, it forgets the ranges that were added first.
 type seqRanges struct {
-	ranges        []store.SeqRange
+	ranges        []store.SeqSpan
 	forgottenUpTo uint64 // a sequence up to this one may have been added, even if no range has it
 }
 
 // add adds the sequences from first to last, and keeps at most limit ranges. It is on the hot path of filtered consumers.
 func (s *seqRanges) add(first, last uint64, limit int) {
-	n := len(s.ranges)
+	n, added := len(s.ranges), store.SeqSpan{First: first, Last: last}
 	switch {
-	case first > last:
-		return
-	case n > 0 && s.ranges[n-1].Last+1 == first:
-		s.ranges[n-1].Last = last
+	case first > last, n > 0 && s.ranges[n-1].Join(added):
 		return
 	case n >= limit:
 		// Forgetting half of the ranges at once spreads the cost of moving the others.
@@ -28,12 +25,12 @@ func (s *seqRanges) add(first, last uint64, limit int) {
 		}
 		s.ranges = slices.Delete(s.ranges, 0, n/2)
 	}
-	s.ranges = append(s.ranges, store.SeqRange{First: first, Last: last})
+	s.ranges = append(s.ranges, added)
 }
 
 // has reports whether seq is known to be in the set.
 func (s *seqRanges) has(seq uint64) bool {
-	return slices.ContainsFunc(s.ranges, func(r store.SeqRange) bool { return r.First <= seq && seq <= r.Last })
+	return slices.ContainsFunc(s.ranges, func(r store.SeqSpan) bool { return r.Contains(seq) })
 }
 
 // mayHave reports whether seq is in the set, or may have been.
@@ -41,8 +38,8 @@ func (s *seqRanges) mayHave(seq uint64) bool { return seq <= s.forgottenUpTo || 
 
 // removeFrom removes seq and all higher sequences.
 func (s *seqRanges) removeFrom(seq uint64) {
-	s.ranges = slices.DeleteFunc(s.ranges, func(r store.SeqRange) bool { return r.First >= seq })
+	s.ranges = slices.DeleteFunc(s.ranges, func(r store.SeqSpan) bool { return r.First >= seq })
 	for i := range s.ranges {
-		s.ranges[i].Last = min(s.ranges[i].Last, seq-1)
+		s.ranges[i].EndAt(seq - 1)
 	}
 }

@@ -90,6 +90,7 @@ type Env struct {
 	Dir             string            // the stream's directory, or "" for a memory stream
 	Replicated      bool              // the stream is replicated
 	Interest        *InterestNotifier // watches the deliver subjects of push consumers for subscribers
+	NumConsumers    int               // how many consumers share the Env
 	TracesLifecycle bool              // lifecycle tracing is on; see events.LifecyclePublisher
 
 	Domain          string // the JetStream domain, or ""

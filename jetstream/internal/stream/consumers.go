@@ -39,7 +39,7 @@ func (s *Stream) AddPreparedConsumer(name string, cfg *api.ConsumerConfig, p con
 // registerConsumer adds a started consumer to the stream.
 func (s *Stream) registerConsumer(c *consumer.Consumer) error {
 	s.consumers[c.Name()] = c
-	s.removals.Enabled = true
+	s.updateConsumerCount()
 	s.inherited.add(c)
 	if !c.Config().Direct {
 		s.addVisibleConsumer(c)
@@ -51,6 +51,12 @@ func (s *Stream) registerConsumer(c *consumer.Consumer) error {
 		s.numSourcing++
 	}
 	return nil
+}
+
+// updateConsumerCount passes the number of consumers to the parts whose work or memory it limits.
+func (s *Stream) updateConsumerCount() {
+	n := len(s.consumers)
+	s.removals.Enabled, s.removals.NumConsumers, s.consumerEnv.NumConsumers = n > 0, n, n
 }
 
 // addFilters adds a consumer's filter subjects to the stream's indexes of consumers by subject.
@@ -157,7 +163,7 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleteState bool) {
 	delete(s.consumers, c.Name())
 	delete(s.awaitingCommit, c)
 	delete(s.inherited.lastSeqs, c)
-	s.removals.Enabled = len(s.consumers) > 0
+	s.updateConsumerCount()
 	s.removeFilters(c, c.Filters())
 	if s.Config().Retention == api.WorkQueueRetention {
 		s.workQueueFilters.Set(c.Name(), nil)
