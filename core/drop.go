@@ -4,6 +4,8 @@ package core
 
 import (
 	"cmp"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
@@ -97,7 +99,7 @@ func (p *Publisher) RecordDrop(m *Msg, r drops.Reason, to *Conn) {
 	if len(header) == 0 && m.originalRequest != nil { // an import has not yet copied the content
 		header = m.originalRequest.Header()
 	}
-	p.keepDropRecord(l, &droppedMsg{reason: r, account: m.Account, subject: m.Subject, header: header, to: to})
+	p.keepDropRecord(l, &droppedMsg{reason: r, account: m.Account, subject: m.Subject, header: header, to: to, ackSubject: m.ownAckSubject()})
 }
 
 // RecordTooLargeDrop counts the drop of a message that exceeds its sender's max_payload. It takes a subject instead of a Msg
@@ -136,6 +138,27 @@ type droppedMsg struct {
 	subject, header []byte
 	to              *Conn  // the intended receiver, or nil
 	stream          string // the stream that has missed the message, or ""
+	ackSubject      []byte // if a consumer of the account has sent the message
+}
+
+// ownAckSubject returns the reply subject of m if a consumer of m's account has sent m, and otherwise nil.
+func (m *Msg) ownAckSubject() []byte {
+	if len(m.DeliverSubject) == 0 || m.crossedAccount {
+		return nil
+	}
+	return m.Reply
+}
+
+// locateDelivery sets the stream, consumer and sequence of x from the ack subject of a delivery. The stream decides who may see
+// the message's ids. [I-3] [I-30]
+func locateDelivery(x *drops.Record, ackSubject []byte) {
+	names, numbers := cutConsumerNames(NoticeDeliveryDropped, TrimGatewayPrefix(ackSubject))
+	if names == nil {
+		return
+	}
+	x.Stream, x.Consumer, _ = strings.Cut(string(names), ".")
+	seq, _, _ := strings.Cut(string(skipTokens(numbers, 1)), ".") // after the number of deliveries
+	x.Seq, _ = strconv.ParseUint(seq, 10, 64)                     // 0 means unknown
 }
 
 // keepDropRecord adds a record of a message that p has dropped to the history, if the rate limits allow that. It then returns the
@@ -150,6 +173,7 @@ func (p *Publisher) keepDropRecord(l *drops.Ledger, d *droppedMsg) drops.Refusal
 	if x.Time = time.Unix(0, now).UTC(); d.stream != "" {
 		x.Stream, x.To = d.stream, &drops.Party{Kind: "Stream", Name: d.stream}
 	}
+	locateDelivery(&x, d.ackSubject)
 	x.Detail = p.describeLinkRule(d)
 	l.Keep(d.reason, x)
 	return drops.Refusal{}
@@ -223,7 +247,7 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	if st.cache.IsLastSubjectMuted(len(m.Subject), hasHeader, now) || st.muted.covers(m.Subject, hasHeader, now) {
 		return
 	}
-	r := p.keepDropRecord(m.Account.ensureDropLedger(), &droppedMsg{reason: drops.NoInterest, account: m.Account, subject: m.Subject, header: m.Header()})
+	r := p.keepDropRecord(m.Account.ensureDropLedger(), &droppedMsg{reason: drops.NoInterest, account: m.Account, subject: m.Subject, header: m.Header(), ackSubject: m.ownAckSubject()})
 	if r.PrefixBytes > 0 && r.PrefixBytes <= len(st.muted.prefix) {
 		st.muted.batch, st.muted.hasHeader, st.muted.length = now, hasHeader, uint8(copy(st.muted.prefix[:], m.Subject[:r.PrefixBytes]))
 	} else {

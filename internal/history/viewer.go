@@ -129,6 +129,9 @@ func (v *viewer) filter(a *drops.Answer, q *drops.Query) {
 			continue
 		case isHidden:
 			e.Subject, e.ID, e.TraceID, e.Detail = "", "", "", "" // a stream's error may quote the others
+			if e.Consumer != "" {                                 // its filter tells the subject, and a delivery's receiver tells the consumer
+				e.Consumer, e.To = "", &drops.Party{Kind: "Stream", Name: stream}
+			}
 		case v.hidesID:
 			e.ID, e.Detail = "", ""
 		}
