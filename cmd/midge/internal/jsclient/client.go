@@ -3,6 +3,7 @@
 package jsclient
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -19,7 +20,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// maxPermitWait limits the wait for a permit, because a link that denies the request may drop it silently.
+// maxPermitWait limits the first wait for a permit, because a link that denies the request may drop it silently.
 const maxPermitWait = 2 * time.Second
 
 // Response is a pointer to one of the response types of package api.
@@ -89,38 +90,52 @@ func RequestWithPermit[T any, P interface {
 	if err != nil {
 		return nil, err
 	}
-	// A permit is lost if the stream's leader changes between the two requests, so a second try is worthwhile.
-	for isLastTry := false; ; isLastTry = true {
+	// A permit is late on a busy server, and lost if the stream's leader changes, so a second try is worthwhile.
+	for isLastTry, wait := false, maxPermitWait; ; isLastTry = true {
 		nonce, resp := rand.Text(), P(new(T))
-		isGranted := c.requestPermit(ctx, stream, api.PermitDigest(nonce, name, body))
+		permitErr := c.requestPermit(ctx, stream, api.PermitDigest(nonce, name, body), wait)
+		began := time.Now()
 		err := c.send(ctx, &nats.Msg{Subject: c.Subject(name), Header: nats.Header{api.PermitNonceHeader: {nonce}}, Data: body}, c.timeout, resp)
-		if err != nil || !isGranted || !resp.IsRedacted() || isLastTry {
+		if err != nil || !resp.IsRedacted() || c.PermitError(stream) != nil {
 			return resp, err
 		}
+		if isLastTry {
+			c.setPermitError(stream, permitErr) // the stream answers other requests, so this one has no way there
+			return resp, nil
+		}
+		wait += 2 * time.Since(began)
 	}
 }
 
-// PermitError returns the error with which the request for a permit did not reach the stream, or nil.
+// PermitError returns the error with which the requests for a permit do not reach the stream, or nil.
 func (c *Client) PermitError(stream string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.noPermit[stream]
 }
 
-// requestPermit reports whether the stream has granted a permit. It does not ask again after a request has not arrived,
-// because the server logs each permission violation.
-func (c *Client) requestPermit(ctx context.Context, stream, digest string) bool {
-	if c.PermitError(stream) != nil {
-		return false
+// setPermitError ends the requests for the stream's permits, unless err is nil.
+func (c *Client) setPermitError(stream string, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.noPermit[stream] = cmp.Or(c.noPermit[stream], err)
+}
+
+// requestPermit returns nil if the request has reached the stream's server, whatever that has answered. It does not ask again
+// after a permission violation, because the server logs each.
+func (c *Client) requestPermit(ctx context.Context, stream, digest string, wait time.Duration) error {
+	if err := c.PermitError(stream); err != nil {
+		return err
 	}
 	m := &nats.Msg{Subject: c.Subject("STREAM.MSG.GET." + stream), Header: nats.Header{api.PermitDigestHeader: {digest}}}
-	err := c.send(ctx, m, min(c.timeout, maxPermitWait), new(api.MsgGetResponse))
-	if _, hasArrived := errors.AsType[*api.Error](err); err != nil && !hasArrived {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.noPermit[stream] = err
+	err := c.send(ctx, m, min(c.timeout, wait), new(api.MsgGetResponse))
+	if _, hasArrived := errors.AsType[*api.Error](err); hasArrived {
+		return nil
 	}
-	return err == nil
+	if errors.Is(err, nats.ErrPermissionViolation) {
+		c.setPermitError(stream, err)
+	}
+	return err
 }
 
 // encode returns the body of a request, which is empty if req is nil.

@@ -93,8 +93,7 @@ func (c *Client) ExplainStream(ctx context.Context, stream string) (*api.StreamE
 
 // MayReadMessages reports whether the user's STREAM.MSG.GET reaches a stream, on a server of any kind. [I-3]
 func (c *Client) MayReadMessages(ctx context.Context, stream string) bool {
-	c.requestPermit(ctx, stream, api.PermitDigest("", "", nil))
-	return c.PermitError(stream) == nil
+	return c.requestPermit(ctx, stream, api.PermitDigest("", "", nil), maxPermitWait) == nil
 }
 
 // ListStreamNames returns the sorted names of the account's streams.
