@@ -165,7 +165,7 @@ func (r proxiedRequest) GuessExecutor(v *proxy.View) string {
 func (r proxiedRequest) IsHopeless(v *proxy.View, waited time.Duration) bool {
 	st := r.cluster.node.State()
 	switch {
-	case r.explainsStream() && lacksMajority(len(v.Servers), len(r.cluster.listMissing(v.Servers))):
+	case (r.explainsStream() || r.investigatesMessages()) && lacksMajority(len(v.Servers), len(r.cluster.listMissing(v.Servers))):
 		return waited >= standInDelay // this server can say which are missing [I-10]
 	case slices.ContainsFunc(v.Servers, st.IsPresent):
 		return false

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -26,14 +27,15 @@ func findDrops(ctx context.Context, c *jsclient.Client, q drops.Query) (*drops.A
 	}
 	id := q.ID
 	q.ID = drops.ShortID(id)
-	err := c.RequestSubject(ctx, api.Prefix+drops.FindRequest, q, &resp)
+	err := requestDrops(ctx, c, api.Prefix+drops.FindRequest, q, &resp)
 	// The server also answers under a domain's prefix, for users who may use no other.
 	if prefixed := c.Subject(drops.FindRequest); errors.Is(err, nats.ErrPermissionViolation) && subject.Matches(prefixed, "$JS.*.API.>") {
-		err = c.RequestSubject(ctx, prefixed, q, &resp)
+		err = requestDrops(ctx, c, prefixed, q, &resp)
 	}
 	_, isRefused := errors.AsType[*api.Error](err)
 	switch {
-	case errors.Is(err, nats.ErrNoResponders), isRefused && resp.Type != drops.FindResponseType, err == nil && resp.Type != drops.FindResponseType:
+	case errors.Is(err, nats.ErrNoResponders), errors.Is(err, errNoDropHistory),
+		isRefused && resp.Type != drops.FindResponseType, err == nil && resp.Type != drops.FindResponseType:
 		return nil, errNoDropHistory
 	case err != nil:
 		return nil, fmt.Errorf("search the dropped messages: %w", err)
@@ -42,4 +44,31 @@ func findDrops(ctx context.Context, c *jsclient.Client, q drops.Query) (*drops.A
 		resp.Drops[i].ID = cmp.Or(id, resp.Drops[i].ID)
 	}
 	return &resp.Answer, nil
+}
+
+// requestDrops is like c.RequestSubject. It fails with errNoDropHistory long before a server that ignores the request lets it time out.
+func requestDrops(ctx context.Context, c *jsclient.Client, subj string, q drops.Query, resp jsclient.Response) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer time.AfterFunc(supportCheckDelay, func() {
+		if ignoresDropRequests(c.Conn(), subj) {
+			cancel(errNoDropHistory)
+		}
+	}).Stop()
+	return c.RequestSubject(ctx, subj, q, resp)
+}
+
+// ignoresDropRequests reports whether the user's server is known not to serve subj. One that does refuses a malformed request before
+// it reads the next PING.
+func ignoresDropRequests(nc *nats.Conn, subj string) bool {
+	sub, err := nc.SubscribeSync(nc.NewInbox() + ".probe")
+	if err != nil {
+		return false
+	}
+	defer func() { _ = sub.Unsubscribe() }() // it fails only if the subscription has ended
+	if nc.PublishRequest(subj, sub.Subject, []byte("[")) != nil || nc.Flush() != nil {
+		return false
+	}
+	n, _, err := sub.Pending()
+	return err == nil && n == 0 && !errors.Is(nc.LastError(), nats.ErrMaxSubscriptionsExceeded)
 }
