@@ -52,7 +52,8 @@ no payload. A search by id, header, trace id or subject needs the permission to
 get the stream's messages.
 
 Exit status 1 if nothing is found, or if a message was dropped, given up or removed
-before a consumer had handled it; 2 if the question could not be asked.`,
+before a consumer had handled it; 2 if the question could not be asked, or if
+nothing is found and a stream could not be searched.`,
 		Example: `  midge find --id o-4711
   midge find --stream ORDERS --seq 17
   midge find --header Customer:42 --subject 'orders.>' --since 2h
@@ -182,8 +183,8 @@ func (p *program) find(f *findFlags) error {
 	defer client.Conn().Close()
 	ctx, restoreSignals := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer restoreSignals()
-	result := p.runWithProgress(ctx, finder.New(findAPI{client}, f.query))
-	if result.HasFailed() {
+	result := p.runWithProgress(ctx, finder.New(&findAPI{client: client}, f.query))
+	if result.HasFailed() && len(result.Searched) == 0 {
 		return explainFindFailure(result.Unknown)
 	}
 	if f.json {
@@ -193,10 +194,15 @@ func (p *program) find(f *findFlags) error {
 	} else {
 		_, err = fmt.Fprint(p.stdout, formatFindResult(result, &f.query, time.Now()))
 	}
-	if err == nil && (result.IsEmpty() || result.HasLoss()) {
+	switch {
+	case err != nil:
+		return err
+	case result.HasFailed():
+		return explainFindFailure(result.Unknown)
+	case result.IsEmpty(), result.HasLoss():
 		return silentExitError(exitUnhealthy)
 	}
-	return err
+	return nil
 }
 
 // runWithProgress runs a search, and reports on stderr how far it has come if it takes long. [I-20]

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -23,10 +24,13 @@ import (
 const supportCheckDelay = 300 * time.Millisecond
 
 // findAPI implements finder.API with a user's connection.
-type findAPI struct{ client *jsclient.Client }
+type findAPI struct {
+	client             *jsclient.Client
+	hasSeenUnsupported atomic.Bool // further streams are then checked at once
+}
 
 // StreamNames implements finder.API.
-func (a findAPI) StreamNames(ctx context.Context) (names []string, err error) {
+func (a *findAPI) StreamNames(ctx context.Context) (names []string, err error) {
 	for {
 		var page api.StreamNamesResponse
 		err := a.client.Request(ctx, "STREAM.NAMES", api.ListRequest{Offset: len(names)}, &page)
@@ -44,12 +48,17 @@ func (a findAPI) StreamNames(ctx context.Context) (names []string, err error) {
 }
 
 // Find implements finder.API.
-func (a findAPI) Find(ctx context.Context, stream string, q api.FindRequest) (*api.FindResponse, error) {
+func (a *findAPI) Find(ctx context.Context, stream string, q api.FindRequest) (*api.FindResponse, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if q.Before == 0 {
-		defer time.AfterFunc(supportCheckDelay, func() {
+		delay := supportCheckDelay
+		if a.hasSeenUnsupported.Load() {
+			delay = 0
+		}
+		defer time.AfterFunc(delay, func() {
 			if err := a.client.CheckSupport(ctx, stream); errors.Is(err, jsclient.ErrUnsupported) {
+				a.hasSeenUnsupported.Store(true)
 				cancel(err)
 			}
 		}).Stop()
@@ -68,11 +77,11 @@ func (a findAPI) Find(ctx context.Context, stream string, q api.FindRequest) (*a
 }
 
 // FindDrops implements finder.API.
-func (a findAPI) FindDrops(ctx context.Context, q drops.Query) (*drops.Answer, error) {
+func (a *findAPI) FindDrops(ctx context.Context, q drops.Query) (*drops.Answer, error) {
 	return findDrops(ctx, a.client, q)
 }
 
-// explainFindFailure returns the error for a search that could search nothing.
+// explainFindFailure returns the error for a search that has failed; see finder.Result.HasFailed.
 func explainFindFailure(unknown []finder.Unknown) error {
 	u, err := unknown[0], errors.New(strings.Join(describeUnknown(unknown), "\n  "))
 	switch {

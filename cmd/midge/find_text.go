@@ -51,7 +51,9 @@ func formatFindResult(r *finder.Result, q *finder.Query, now time.Time) string {
 	for _, d := range slices.Backward(others) {
 		t.writeDrop(d)
 	}
-	if r.IsEmpty() {
+	if r.HasFailed() {
+		t.WriteString("Nothing found in the streams that could be searched.\n")
+	} else if r.IsEmpty() {
 		t.WriteString("Nothing found.\n")
 	}
 	t.WriteString("\n")
@@ -87,6 +89,9 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []string) {
 	if m.Removal != nil {
 		facts = append(facts, t.describeRemoval(m.Removal))
 	}
+	if m.Unverified {
+		facts = append(facts, "whether it matches --subject, --since and --until is unknown")
+	}
 	t.WriteString(strings.Join(facts, "; ") + "\n")
 	width := 0
 	for _, c := range m.Consumers {
@@ -94,6 +99,9 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []string) {
 	}
 	for _, c := range m.Consumers {
 		fmt.Fprintf(t, "  %-*s   %s\n", width, display.Text(c.Name), t.describeState(&c))
+	}
+	if m.ConsumersRedacted {
+		t.WriteString("  Consumers with a filter are left out, because their states would tell the subject.\n")
 	}
 }
 
@@ -144,7 +152,7 @@ func (t *findText) describeState(c *api.ConsumerMessageState) string {
 			text += ", behind 1 other"
 		} else if c.Ahead > 1 {
 			text += ", behind " + formatThousands(c.Ahead) + " others"
-		} else if !c.Missed {
+		} else if c.Detail == "" {
 			text += ", next in line"
 		}
 	case api.StateUnacknowledged:
@@ -185,7 +193,8 @@ func (t *findText) writeDrop(d *drops.Entry) {
 	}
 	if d.Consumer != "" {
 		facts = append(facts, "for consumer "+display.Text(d.Consumer))
-	} else if d.To != nil {
+	}
+	if d.To != nil && (d.Consumer == "" || finder.IsDelivery(d)) {
 		facts = append(facts, "to "+describeParty(d.To))
 	}
 	if d.Server != "" {
@@ -193,6 +202,8 @@ func (t *findText) writeDrop(d *drops.Entry) {
 	}
 	if m := t.result.MessageOf(d); m != nil && d.Seq == 0 && !t.result.IsLoss(d) {
 		facts = append(facts, fmt.Sprintf("no loss, because it was stored as %s %d", display.Text(m.Stream), m.Seq))
+	} else if finder.IsDelivery(d) && !t.result.IsLoss(d) {
+		facts = append(facts, "no loss, because another delivery was acknowledged")
 	}
 	if len(facts) > 0 {
 		t.WriteString("  " + strings.Join(facts, "; ") + "\n")
@@ -290,7 +301,7 @@ func describeUnknown(list []finder.Unknown) (lines []string) {
 		streams[key] = append(streams[key], display.Text(u.Stream))
 	}
 	for _, u := range reasons {
-		lines = append(lines, "cannot "+unknownTexts[u.What]+strings.Join(streams[u], ", ")+": "+display.Text(u.Reason))
+		lines = append(lines, "cannot "+unknownTexts[u.What]+listFirst(streams[u])+": "+display.Text(u.Reason))
 	}
 	return lines
 }

@@ -96,13 +96,13 @@ func (r *Result) finish() {
 // IsEmpty reports whether nothing was found.
 func (r *Result) IsEmpty() bool { return len(r.Messages) == 0 && len(r.Drops) == 0 }
 
-// HasFailed reports whether the question could not be asked: nothing was found, and none of the streams that had to be searched
-// was. Without any streams, the drops decide. The first of r.Unknown is then the main reason. [I-2]
+// HasFailed reports whether the question could not be asked: nothing was found, and a stream that may have the message was not
+// searched. Without any streams, the drops decide. The first of r.Unknown is then the main reason. [I-2]
 func (r *Result) HasFailed() bool {
-	if !r.IsEmpty() || len(r.Searched) > 0 || len(r.Unknown) == 0 {
+	if !r.IsEmpty() || len(r.Unknown) == 0 {
 		return false
 	}
-	return r.Unknown[0].What != UnknownDrops || !r.hasSearchedDrops
+	return r.Unknown[0].What != UnknownDrops || (len(r.Searched) == 0 && !r.hasSearchedDrops)
 }
 
 // HasLoss reports whether a message was dropped, given up, or removed before a consumer had handled it. [I-23]
@@ -135,7 +135,9 @@ func (r *Result) IsLoss(d *drops.Entry) bool {
 		return true
 	case d.Consumer != "":
 		i := slices.IndexFunc(m.Consumers, func(c api.ConsumerMessageState) bool { return c.Name == d.Consumer })
-		return i < 0 || m.Consumers[i].State != api.StateAcknowledged
+		return i < 0 || m.Consumers[i].State != api.StateAcknowledged || m.Consumers[i].Implied
+	case m.Redacted && d.Seq != 0: // the record does not name its consumer
+		return drops.IsLoss(d.Reason)
 	}
 	// A subscriber that has missed the message does not get it from the stream.
 	isForSubscriber := d.To != nil && d.To.Kind == "Client"

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -35,6 +36,7 @@ func TestFindRevealsNothingWithoutMsgGet(t *testing.T) {
 		s.createStream(t, jetstream.StreamConfig{Name: "OPEN"})
 		createConsumer(t, secret, jetstream.ConsumerConfig{Durable: "c", FilterSubject: "SECRET.hidden"})
 		createConsumer(t, secret, jetstream.ConsumerConfig{Durable: "d", FilterSubject: "SECRET.hidden.not"})
+		createConsumer(t, secret, jetstream.ConsumerConfig{Durable: "all", FilterSubject: "SECRET.>"})
 		s.publish(t, "SECRET.hidden", "hidden", "traceparent", "00-"+traceID+"-00f067aa0ba902b7-00")
 		s.publish(t, "SECRET.hidden", "hidden")
 		s.publish(t, "OPEN.a", "hidden")
@@ -45,6 +47,10 @@ func TestFindRevealsNothingWithoutMsgGet(t *testing.T) {
 				t.Errorf("the output reveals a subject or header:\n%s", text)
 			}
 		}
+		bySeq := as("blind", "--stream", "SECRET", "--seq", "1")
+		s.find(t, 0, bySeq...).expect(t, "SECRET:1").expectStates(t, map[string]string{"all": "waiting"})
+		expectText(t, s.run(t, 0, bySeq...).Stdout(), "Consumers with a filter are left out")
+		expectText(t, s.run(t, 2, as("blind", "--id", "absent")...).Stdout(), "Nothing found in the streams that could be searched", "SECRET")
 		a := s.find(t, 0, as("blind", "--id", "hidden")...)
 		if a.expect(t, "OPEN:1"); len(a.Drops) != 0 || len(a.Unknown) != 1 || a.Unknown[0].Stream != "SECRET" {
 			t.Errorf("%+v", a)
@@ -114,7 +120,7 @@ func TestBadQuestions(t *testing.T) {
 	}
 }
 
-// Servers that cannot search are named as the reason. [I-2]
+// Servers that cannot search are named as the reason, long before the timeout. [I-2]
 func TestOtherServers(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]harness.Starter{
@@ -128,7 +134,53 @@ func TestOtherServers(t *testing.T) {
 			s := &system{servers: []harness.Server{start(t, fmt.Sprintf("jetstream { store_dir: %q }\n%s", t.TempDir(), accounts))}}
 			s.js = s.connect(t, "app")
 			s.createStream(t, jetstream.StreamConfig{Name: "S"})
-			expectText(t, s.run(t, 2, "--id", "x", "--timeout", "2s").Stderr(), "nats-server")
+			expectText(t, s.runQuickly(t, 2, "--id", "x").Stderr(), "stream S: its server is a nats-server", "no history of drops")
+			expectText(t, s.runQuickly(t, 2, "--stream", "S", "--seq", "1").Stderr(), "nats-server")
 		})
 	}
+}
+
+// The command finds messages and drops in another cluster. [I-2] [I-23]
+func TestThroughGateway(t *testing.T) {
+	t.Parallel()
+	addrs, s := []string{harness.FreeAddr(t), harness.FreeAddr(t)}, &system{}
+	for i, addr := range addrs {
+		s.servers = append(s.servers, harness.StartEmbedded(t, accounts+fmt.Sprintf(`server_name: N%[1]d, jetstream { store_dir: %[2]q, cluster_size: 2 }
+			cluster { name: C%[1]d, listen: "127.0.0.1:-1" }
+			gateway { name: C%[1]d, listen: %[3]q, gateways: [{ name: C%[4]d, url: "nats://%[5]s" }] }`, i, t.TempDir(), addr, 1-i, addrs[1-i])))
+	}
+	harness.AwaitHealthy(t, s.servers...)
+	s.js = s.connect(t, "app")
+	stream := s.createStream(t, jetstream.StreamConfig{Name: "SECRET", Replicas: 1, Placement: &jetstream.Placement{Cluster: "C0"}})
+	s.publish(t, "SECRET.a", "stored")
+	check(t, next(t, createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "c"})).DoubleAck(t.Context()))
+	m := s.find(t, 0, "--id", "stored").expect(t, "SECRET:1")
+	if m.expectStates(t, map[string]string{"c": "acknowledged"}); m.Subject != "SECRET.a" {
+		t.Errorf("%+v", m)
+	}
+	s.run(t, 2, as("blind", "--id", "stored")...)
+	publishCore(t, s.connect(t, "blind").Conn(), "denied.a", "dropped")
+	if a := s.find(t, 1, "--id", "dropped"); len(a.Drops) != 1 || len(a.Unknown) != 0 {
+		t.Errorf("%+v", a)
+	}
+}
+
+// A request for a permit that gets no answer does not keep the stream from being searched. [I-2]
+func TestLostPermit(t *testing.T) {
+	t.Parallel()
+	s := &system{servers: []harness.Server{harness.StartEmbedded(t, "authorization { user: app, password: app }")}}
+	nc := s.connect(t, "app").Conn()
+	var numAsked atomic.Int32
+	must[*nats.Subscription](t)(nc.Subscribe("$JS.API.STREAM.MSG.GET.S", func(m *nats.Msg) {
+		if numAsked.Add(1) > 1 {
+			_ = m.Respond([]byte("{}")) // the command fails if this does
+		}
+	}))
+	harness.Respond(t, nc, "$JS.API.STREAM.FIND.S", func(*nats.Msg) []byte {
+		if numAsked.Load() < 2 {
+			return []byte(`{"redacted":true,"refused":true}`)
+		}
+		return []byte(`{"messages":[{"stream":"S","seq":1,"state":"stored"}]}`)
+	})
+	s.find(t, 0, "--stream", "S", "--id", "x").expect(t, "S:1")
 }

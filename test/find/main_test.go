@@ -30,6 +30,7 @@ const accounts = `
 			users: [
 				{ user: app, password: app }
 				{ user: blind, password: blind, permissions: { publish: { deny: ["$JS.API.STREAM.MSG.GET.SECRET", "denied.>"] } } }
+				{ user: deaf, password: deaf, permissions: { subscribe: { deny: "push.denied.>" } } }
 				{ user: barred, password: barred, permissions: { publish: { deny: "$JS.API.>" } } }
 			]
 		}
@@ -156,6 +157,9 @@ type answer struct {
 		Reason, Subject string
 		Time            time.Time
 		From            struct{ Name, User string }
+
+		ID, Stream, Consumer string
+		Seq                  uint64
 	}
 	More     bool
 	Searched []struct {
@@ -172,7 +176,11 @@ type message struct {
 	RemovedBy                  string                      `json:"removed_by"`
 	RemovedAt                  time.Time                   `json:"removed_at"`
 	RequestedBy                struct{ Name, User string } `json:"requested_by"`
-	Consumers                  []struct{ Name, State string }
+	Unverified                 bool
+	Consumers                  []struct {
+		Name, State       string
+		Missed, Uncertain bool
+	}
 }
 
 // positions returns the stream and sequence of each message, as in "A:1 B:7".
@@ -224,6 +232,17 @@ func (s *system) run(t *testing.T, status int, args ...string) *harness.Command 
 	}
 	if harness.HasCanary(c.Stdout() + c.Stderr()) {
 		t.Error("the output has a payload")
+	}
+	return c
+}
+
+// runQuickly is like run, and fails if the command waits for its timeout.
+func (s *system) runQuickly(t *testing.T, status int, args ...string) *harness.Command {
+	t.Helper()
+	began := time.Now()
+	c := s.run(t, status, args...)
+	if took := time.Since(began); took > timeout/6 {
+		t.Errorf("%v took %v", args, took)
 	}
 	return c
 }

@@ -110,6 +110,11 @@ func TestCopies(t *testing.T) {
 		s.find(t, 0, "--stream", "ORDERS", "--seq", "3").expect(t, "ORDERS:3 ALL:5 BACKUP:5 RETURNS:3")
 		expectText(t, s.run(t, 0, "--id", "o-2").Stdout(), "ALL 4  all.new", "a copy of ORDERS 2")
 
+		// Whether a mirror with a filter has a copy tells the subject. [I-3]
+		if resp := ask(t, s.js.Conn(), "RETURNS", `{"copies_of":{"stream":"ORDERS","seqs":[1]}}`); !resp.Refused {
+			t.Errorf("without a permit: %+v", resp)
+		}
+
 		// The copies of an earlier stream of the same name are other messages.
 		check(t, s.js.DeleteStream(t.Context(), "ORDERS"))
 		s.createStream(t, jetstream.StreamConfig{Name: "ORDERS"})
@@ -225,5 +230,11 @@ func TestOfflineStream(t *testing.T) {
 	if a.expect(t, "SAFE:1"); len(a.Unknown) == 0 || a.Unknown[0].Stream != "LONE" || !strings.Contains(a.Unknown[0].Reason, "offline") {
 		t.Errorf("unknown: %+v", a.Unknown)
 	}
+	if a = s.find(t, 2, "--id", "y"); len(a.Searched) != 1 || len(a.Unknown) == 0 {
+		t.Errorf("%+v", a)
+	}
 	expectText(t, s.run(t, 2, "--stream", "LONE", "--seq", "1").Stderr(), "LONE", "offline")
+
+	s.servers[0].Stop(t) // which leaves SAFE without a majority
+	expectText(t, s.runQuickly(t, 2, "--stream", "SAFE", "--id", "x").Stderr(), "SAFE", "no leader")
 }

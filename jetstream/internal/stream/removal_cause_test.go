@@ -299,3 +299,39 @@ func TestEvictionAllocs(t *testing.T) {
 		})
 	}
 }
+
+// A purge does not pass each of its messages to each of many consumers.
+func TestPurgeListsFewerMessagesForManyConsumers(t *testing.T) {
+	onBothStores(t, api.StreamConfig{}, func(t *testing.T, b *bench) {
+		b.fill(1000, "", alternate)
+		for i := range 200 {
+			b.addPushConsumer(t, api.ConsumerConfig{Durable: fmt.Sprint("C", i)}, 1)
+		}
+		b.callAndFinish(func() {
+			_, err := b.stream.storeForRemoval(store.CausePurge).Purge(store.Purge{})
+			if n := b.stream.removals.Len(); err != nil || n > 0 {
+				t.Errorf("%d removals are listed: %v", n, err)
+			}
+			b.stream.notifyPurged("")
+		})
+		if got := b.stream.RemovalOf(500); got.RemovedBy != api.RemovedByPurge || len(got.Unhandled) == 0 {
+			t.Errorf("the removal is %+v", got)
+		}
+	})
+}
+
+// A message that a failed commit has brought back is counted once. [I-33]
+func TestFailedCommitCountsEvictionOnce(t *testing.T) {
+	b := newRemovalBench(t, api.StreamConfig{MaxMsgs: 2})
+	b.fill(2, "", alternate)
+	b.addPushConsumer(t, api.ConsumerConfig{Durable: "C"}, 1)
+	b.setDiskFull(true)
+	b.send("s.0", "", "refused")
+	b.setDiskFull(false)
+	b.send("s.0", "", "evicts the first")
+	b.send("s.0", "", "evicts the second")
+	if first := b.stream.Messages.State().FirstSeq; first != 3 {
+		t.Fatalf("the first sequence is %d", first)
+	}
+	b.expectDropped(t, drops.StreamLimits, 3)
+}

@@ -123,8 +123,8 @@ func (x *search) lookUp(upTo uint64) error {
 		case errors.Is(err, store.ErrNotFound):
 		case !errors.Is(err, store.ErrDeleted) && !errors.Is(err, store.ErrLost):
 			return err
-		case x.request.ID == "" && !x.needsMoreThanID():
-			x.addUnread(seq, err)
+		case x.request.ID == "" && !x.needsMoreThanID() && x.mayMatchSubject:
+			x.addUnread(seq, 0, err)
 		}
 		if i > 0 && (x.isFull() || time.Now().After(deadline)) {
 			x.response.Next = seq
@@ -138,7 +138,7 @@ func (x *search) lookUp(upTo uint64) error {
 // last, because the message may be removed during the search.
 func (x *search) lookUpDuplicateWindow() error {
 	s, q := x.stream, x.request
-	if q.ID == "" || x.needsMoreThanID() {
+	if q.ID == "" || x.needsMoreThanID() || !x.mayMatchSubject {
 		return nil
 	}
 	var seq uint64
@@ -156,10 +156,7 @@ func (x *search) lookUpDuplicateWindow() error {
 		return nil
 	}
 	if err := s.Messages.Load(seq, new(store.Record)); errors.Is(err, store.ErrDeleted) || errors.Is(err, store.ErrLost) {
-		m := x.addUnread(seq, err)
-		if m.setID([]byte(q.ID)); at != 0 {
-			m.Time = clock.UnixTime(at)
-		}
+		x.addUnread(seq, at, err).setID([]byte(q.ID))
 	}
 	return nil
 }
@@ -249,9 +246,15 @@ func (x *search) addSeq(seq uint64) *match {
 	return &x.matches[len(x.matches)-1]
 }
 
-// addUnread adds a match whose read has failed with store.ErrDeleted or store.ErrLost.
-func (x *search) addUnread(seq uint64, err error) *match {
-	m := x.addSeq(seq)
+// addUnread adds a match whose read has failed with store.ErrDeleted or store.ErrLost. storedAt is in Unix nanoseconds, or 0 if
+// it is unknown.
+func (x *search) addUnread(seq uint64, storedAt int64, err error) *match {
+	m, q := x.addSeq(seq), x.request
+	if storedAt != 0 {
+		m.Time = clock.UnixTime(storedAt)
+	}
+	selectsByTime := q.CopiesOf == nil && !(q.Since.IsZero() && q.Until.IsZero()) // for copies, the time only shortens the search
+	m.Unverified = !x.mustMatchSubject || (selectsByTime && storedAt == 0)
 	if m.State, m.Damaged = api.MessageRemoved, errors.Is(err, store.ErrLost); m.Damaged {
 		m.State = api.MessageStored
 	}

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -28,6 +30,10 @@ type selector struct {
 	seqs []uint64
 	// originSeqs lists the sequences in the origin of which a source's copies are wanted, in ascending order, or is nil.
 	originSeqs []uint64
+
+	// The stream's configuration tells whether the request's subject can match a message that cannot be read, and whether it must.
+	mayMatchSubject, mustMatchSubject bool
+	isInFilteredMirror                bool
 }
 
 // newSelector checks a request to a stream with the given configuration.
@@ -47,7 +53,7 @@ func newSelector(q *api.FindRequest, cfg *api.StreamConfig) (*selector, error) {
 			return nil, fmt.Errorf("copies_of needs 1 to %d sequences, and excludes seq", maxOriginSeqs)
 		}
 		if seqs := slices.Compact(slices.Sorted(slices.Values(o.Seqs))); cfg.Mirror != nil && cfg.Mirror.Name == o.Stream {
-			x.seqs = seqs
+			x.seqs, x.isInFilteredMirror = seqs, cfg.Mirror.FilterSubject != "" || len(cfg.Mirror.SubjectTransforms) > 0
 		} else if slices.ContainsFunc(cfg.Sources, func(src *api.StreamSource) bool { return src.Name == o.Stream }) {
 			x.originSeqs = seqs
 		} else {
@@ -66,12 +72,15 @@ func newSelector(q *api.FindRequest, cfg *api.StreamConfig) (*selector, error) {
 	case x.seqs == nil && !x.readsContent():
 		return nil, errors.New("one of seq, id, trace_id, header, subject and copies_of is required")
 	}
+	filter, stored := cmp.Or(q.Subject, ">"), consumer.StoredSubjects(cfg)
+	x.mayMatchSubject = slices.ContainsFunc(stored, func(s string) bool { return subject.Overlaps(s, filter) })
+	x.mustMatchSubject = !slices.ContainsFunc(stored, func(s string) bool { return !subject.IsSubset(s, filter) })
 	return x, nil
 }
 
 // readsContent reports whether a match tells something about a message's subject or headers. [I-3]
 func (x *selector) readsContent() bool {
-	return x.request.ID != "" || x.needsMoreThanID() || x.request.Subject != ""
+	return x.request.ID != "" || x.needsMoreThanID() || x.request.Subject != "" || x.isInFilteredMirror
 }
 
 // needsMoreThanID reports whether a match depends on a header other than Nats-Msg-Id.
@@ -81,6 +90,11 @@ func (x *selector) needsMoreThanID() bool {
 
 func (x *selector) matchesTime(unixNano int64) bool {
 	return x.since <= unixNano && unixNano <= x.until
+}
+
+// isRemovedBeforeSince reports whether a message was already gone when the selected time began.
+func (x *selector) isRemovedBeforeSince(r *api.Removal) bool {
+	return !r.RemovedAt.IsZero() && r.RemovedAt.Before(x.request.Since)
 }
 
 // selects reports whether a message is selected, apart from its sequence. It does not allocate for one that is not.

@@ -33,6 +33,9 @@ func (x *search) describeMatches() {
 		}
 		if m.State == api.MessageRemoved {
 			m.Removal = new(s.RemovalOf(m.Seq))
+			if by := m.RequestedBy; by != nil && !by.OtherAccount && s.Env.Account.HidesTopology() {
+				m.RequestedBy = nil // [I-3]
+			}
 		}
 		m.Consumers = []api.ConsumerMessageState{}
 		for _, c := range s.visibleConsumers[first:] {
@@ -40,18 +43,26 @@ func (x *search) describeMatches() {
 			if m.MoreConsumers {
 				break
 			}
+			if !x.limits.HasPermit && !c.MatchesAllSubjects() {
+				m.ConsumersRedacted = true // each state says whether the subject matches the filter [I-3]
+				continue
+			}
 			m.Consumers, numDescribed = append(m.Consumers, x.describeConsumer(c, m)), numDescribed+1
 		}
 		if m.Removal != nil {
 			m.Unhandled, m.UnhandledIncomplete = nil, false
 		}
 	}
+	x.matches = slices.DeleteFunc(x.matches, func(m match) bool { return m.Removal != nil && x.isRemovedBeforeSince(m.Removal) })
 }
 
 func (x *search) describeConsumer(c *consumer.Consumer, m *match) api.ConsumerMessageState {
 	state := c.StateOfMessage(m.Seq, m.subject)
 	if m.Removal != nil {
 		applyRemoval(&state, c, m)
+		if state.Missed && m.RemovedBy == api.RemovedByMaxMsgsPerSubject && x.stream.needsOnlyLatestValues(state.Name) { // as in countIfLost
+			state.Missed, state.Uncertain, state.Detail = false, false, "a newer value has replaced it, which is no loss for this consumer"
+		}
 	}
 	if !x.limits.HasPermit {
 		state.Filters = nil
@@ -62,20 +73,21 @@ func (x *search) describeConsumer(c *consumer.Consumer, m *match) api.ConsumerMe
 // applyRemoval corrects a consumer's state for a removed message by the stream's record, which was made while the subject was known.
 func applyRemoval(state *api.ConsumerMessageState, c *consumer.Consumer, m *match) {
 	i := slices.IndexFunc(m.Unhandled, func(u api.UnhandledConsumer) bool { return u.Name == state.Name })
+	wasUnneeded := state.Missed && state.State == api.StateWaiting && i < 0 && !m.UnhandledIncomplete
 	switch isRecorded := m.RemovedBy != api.RemovedByUnknown; {
 	case isRecorded && c.Created().After(m.RemovedAt):
 		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateBeforeStart, Detail: "the consumer was created after the removal"}
 	case state.Missed && state.State == api.StateTerminated:
 		state.State, state.Time = api.StateUnacknowledged, nil // not the client's decision
-	case state.State == api.StateSettled && i < 0 && !m.UnhandledIncomplete && c.CouldOnlyFilterOut(m.Seq):
+	case wasUnneeded && state.Uncertain && c.CouldOnlyFilterOut(m.Seq):
 		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateFiltered, Filters: c.Filters()}
-	case state.Missed && state.State == api.StateWaiting && i < 0 && !m.UnhandledIncomplete:
+	case wasUnneeded:
 		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateSettled, Detail: "the consumer did not need it when it was removed"}
-	case state.Missed, i < 0, state.State == api.StateTerminated, state.State == api.StateMaxDeliveries:
-	case m.Unhandled[i].State == api.UnhandledWaiting:
-		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateWaiting, Missed: true, Detail: "it was removed before it was delivered"}
+	case state.Missed && !state.Uncertain, i < 0, state.State == api.StateTerminated, state.State == api.StateMaxDeliveries:
 	case m.Unhandled[i].State == api.UnhandledUnacknowledged:
 		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateUnacknowledged, Missed: true, Detail: "it was removed while it was unacknowledged"}
+	default:
+		*state = c.DescribeMissed(m.Unhandled[i].State == api.UnhandledIfMatching)
 	}
 }
 
