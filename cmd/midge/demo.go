@@ -155,6 +155,8 @@ subscribers, one member of a queue group and an MQTT device.`,
 		Example: `  midge demo
   midge demo --html trace.html     # the same as a diagram
   midge demo --fault denied        # why does this message not arrive?
+  midge demo --fault stuck         # why has this consumer stopped?
+  midge demo --fault response      # why does this request time out?
   midge demo --opaque              # a hub that hides its inside
   midge demo --keep     # leave it running, to try midge trace on it
   midge demo --otlp http://127.0.0.1:4318     # show the trace in Jaeger, Tempo, ...`,
@@ -162,7 +164,7 @@ subscribers, one member of a queue group and an MQTT device.`,
 		RunE: func(*cobra.Command, []string) error { return p.demo(f) },
 	}
 	f.pages.register(c.Flags())
-	c.Flags().StringVar(&f.fault, "fault", "", "show a message that does not arrive, and why; `name` is one of "+strings.Join(faultNames(), ", "))
+	c.Flags().StringVar(&f.fault, "fault", "", "show something that goes wrong, and why; `name` is one of "+strings.Join(faultNames(), ", "))
 	c.Flags().BoolVar(&f.keepRunning, "keep", false, "leave the system running until Ctrl-C")
 	c.Flags().StringVar(&f.otlp, "otlp", "", "send the trace to the OpenTelemetry collector at this `url` too")
 	c.Flags().BoolVar(&f.opaque, "opaque", false, "hide the clusters in a tracing domain, and trace as an outsider and as an insider")
@@ -183,6 +185,9 @@ func (p *program) demo(d *demoFlags) error {
 		if fault, err = findFault(d.fault); err != nil {
 			return err
 		}
+		if err := fault.checkPages(&d.pages); err != nil {
+			return fmt.Errorf("demo: %w", err)
+		}
 	}
 	if d.otlp != "" {
 		if span, err = p.newDemoSpan(d.otlp); err != nil {
@@ -190,7 +195,7 @@ func (p *program) demo(d *demoFlags) error {
 		}
 		f.header = append(f.header, span.traceparentHeader())
 	}
-	s, err := startDemo(d.servers(), demoClients, d.otlp)
+	s, err := startDemo(d.servers(fault), demoClients, d.otlp)
 	if s != nil {
 		defer s.stop()
 	}
@@ -204,9 +209,14 @@ func (p *program) demo(d *demoFlags) error {
 		return fmt.Errorf("demo: MQTT device: %w", err)
 	}
 	var published time.Time
-	if d.opaque {
+	template, user, commands := "trace SUBJECT", "shop", []string{"trace orders.new"}
+	switch {
+	case d.opaque:
 		err = p.traceOpaqueDemo(f, s)
-	} else {
+	case fault != nil && fault.investigation != nil:
+		template, user, commands = fault.investigation.template, fault.user, fault.investigation.commands
+		err = p.investigateDemo(s, fault, d.pages)
+	default:
 		published, err = p.traceDemo(f, s, fault)
 	}
 	if err != nil {
@@ -217,7 +227,7 @@ func (p *program) demo(d *demoFlags) error {
 			return err
 		}
 	}
-	fmt.Fprintf(p.stdout, "\nThe same with your own system:  midge trace SUBJECT --server nats://HOST:4222\n")
+	fmt.Fprintf(p.stdout, "\nThe same with your own system:  midge %s --server nats://HOST:4222\n", template)
 	if d.hasBackgroundTraffic() {
 		stop, err := s.startTraffic()
 		defer stop()
@@ -226,13 +236,21 @@ func (p *program) demo(d *demoFlags) error {
 		}
 	}
 	if d.keepRunning {
-		fmt.Fprintf(p.stdout, "\nRunning until Ctrl-C. Look at it:\n  http://%v/ui/\nTry:\n  midge trace orders.new --server %s --user shop --password demo\n",
-			s.startOrder[0].MonitorAddr(), s.startOrder[0].ClientURL())
-		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-		defer stop()
-		<-ctx.Done()
+		p.keepDemoRunning(s, user, commands)
 	}
 	return nil
+}
+
+// keepDemoRunning prints the address of the live page and the commands that user can try, and waits for Ctrl-C.
+func (p *program) keepDemoRunning(s *demoSystem, user string, commands []string) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	text := fmt.Sprintf("\nRunning until Ctrl-C. Look at it:\n  http://%v/ui/\nTry:\n", s.startOrder[0].MonitorAddr())
+	for _, command := range commands {
+		text += fmt.Sprintf("  midge %s %s\n", command, s.formatConnectFlags(user))
+	}
+	fmt.Fprint(p.stdout, text)
+	<-ctx.Done()
 }
 
 // traceDemo prints a description of the demo system and traces the demo message. If fault is not nil, it prints the
@@ -280,7 +298,7 @@ func startDemo(servers []demoServer, clients []demoClient, otlp string) (*demoSy
 			return s, fmt.Errorf("server %q: %w", d.name, err)
 		}
 	}
-	if err := s.waitForLinks(); err != nil {
+	if err := waitForDemo("the servers did not find each other in time", s.allLinksUp); err != nil {
 		return s, err
 	}
 	for _, c := range clients {
@@ -291,26 +309,27 @@ func startDemo(servers []demoServer, clients []demoClient, otlp string) (*demoSy
 	return s, s.addStream(demoStream)
 }
 
-// waitForLinks waits until the servers have found each other: every clustered server has a route, and every
-// server of EAST and WEST has a gateway to the other cluster.
-func (s *demoSystem) waitForLinks() error {
+// waitForDemo waits until isReady returns true. After demoTimeout it returns an error with the given text.
+func waitForDemo(failure string, isReady func() bool) error {
 	limit := time.NewTimer(demoTimeout)
 	defer limit.Stop()
 	look := time.NewTicker(demoPollInterval)
 	defer look.Stop()
-	for !s.allLinksUp() {
+	for !isReady() {
 		select {
 		case <-look.C:
 		case <-limit.C:
-			return errors.New("the servers did not find each other in time")
+			return errors.New(failure)
 		}
 	}
 	return nil
 }
 
-// demoPollInterval is how often waitForLinks checks whether the demo servers are connected to each other.
+// demoPollInterval is how often waitForDemo checks its condition.
 const demoPollInterval = 5 * time.Millisecond
 
+// allLinksUp reports whether the servers have found each other: every clustered server has a route, and every
+// server of EAST and WEST has a gateway to the other cluster.
 func (s *demoSystem) allLinksUp() bool {
 	for _, srv := range s.startOrder {
 		routes, gateways, leafs := 2, 1, 0

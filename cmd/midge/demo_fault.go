@@ -19,6 +19,7 @@ type demoFault struct {
 	user, subject string                  // the publishing user and the message's subject
 	client        demoClient              // the subscriber that expects the message
 	stream        *jetstream.StreamConfig // if not nil, the intended receiver is this stream rather than a subscriber
+	investigation *demoInvestigation      // if not nil, it takes the place of subject, client and stream, and user runs its commands
 }
 
 // demoFaults are the faults that the demo can show, in the order of docs/tutorial/faults.md.
@@ -44,6 +45,8 @@ var demoFaults = []demoFault{
 		user: "billing", subject: "receipts.new",
 		stream: &jetstream.StreamConfig{Name: "RECEIPTS", Subjects: []string{"receipts.*"}, MaxMsgs: 1, Discard: jetstream.DiscardNew},
 	},
+	stuckFault,
+	responseFault,
 }
 
 // faultNames returns the names that --fault takes.
@@ -65,6 +68,9 @@ func findFault(name string) (*demoFault, error) {
 
 // prepare adds the fault's intended receiver, a client or a stream, to the demo system.
 func (f *demoFault) prepare(s *demoSystem) error {
+	if f.investigation != nil {
+		return f.investigation.prepare(s)
+	}
 	if f.stream == nil {
 		return s.connect(f.client)
 	}
@@ -75,14 +81,16 @@ func (f *demoFault) prepare(s *demoSystem) error {
 // printScenario prints a description of the fault scenario, followed by the configuration that all servers share.
 func (f *demoFault) printScenario(w io.Writer) {
 	fmt.Fprintf(w, "%s\n\n", f.story)
-	fmt.Fprintf(w, "User %q publishes to %q.\n", f.user, f.subject)
-	if f.stream != nil {
-		fmt.Fprintf(w, "Stream %q keeps %q, one message at most, and has one.\n", f.stream.Name, f.stream.Subjects[0])
-	} else {
-		fmt.Fprintf(w, "%v.\n", f.client)
+	switch publisher := fmt.Sprintf("User %q publishes to %q.", f.user, f.subject); {
+	case f.investigation != nil:
+		fmt.Fprintf(w, "%s\nUser %q runs the commands.\n", f.investigation.setting, f.user)
+	case f.stream != nil:
+		fmt.Fprintf(w, "%s\nStream %q keeps %q, one message at most, and has one.\n", publisher, f.stream.Name, f.stream.Subjects[0])
+	default:
+		fmt.Fprintf(w, "%s\n%v.\n", publisher, f.client)
 	}
 	fmt.Fprintf(w, "\nAll servers have these lines in %s:\n\n", demoConfigName)
-	for i, line := range strings.Split(strings.TrimSpace(demoAccounts), "\n") {
+	for i, line := range strings.Split(strings.TrimSpace(f.withAddedUser(demoAccounts)), "\n") {
 		fmt.Fprintf(w, "%4d  %s\n", i+1, line)
 	}
 	fmt.Fprintln(w)

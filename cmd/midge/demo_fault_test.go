@@ -28,7 +28,24 @@ func failureReasonLines(out string) string {
 	return regexp.MustCompile(`(cid:|Client )\d+`).ReplaceAllString(text, "${1}15")
 }
 
-// Each fault in docs/tutorial/faults.md produces the output shown there, and its HTML page also gives the reason.
+// demoVariables matches what differs between two runs of an investigation: inboxes, times, client ids and the padding of tables.
+var demoVariables = regexp.MustCompile(`_INBOX\.\w+|\d\d:\d\d:\d\d|\b\d[\d.]*[nµm]?s\b|cid:\d+| +`)
+
+// checkShownLines checks that out has the lines of a page's example in their order. "..." stands for any lines.
+func checkShownLines(t *testing.T, shown, out string) {
+	t.Helper()
+	rest := "\n" + demoVariables.ReplaceAllString(out, "")
+	for part := range strings.SplitSeq(shown, "...\n") {
+		_, after, ok := strings.Cut(rest, "\n"+demoVariables.ReplaceAllString(part, ""))
+		if !ok {
+			t.Errorf("the page shows\n%s\nbut the output is\n%s", part, out)
+			return
+		}
+		rest = "\n" + after
+	}
+}
+
+// Each fault in docs/tutorial/faults.md produces the output shown there, and the HTML page of its trace also gives the reason.
 func TestFaultsDocument(t *testing.T) {
 	const doc = "../../docs/tutorial/faults.md"
 	text, err := os.ReadFile(doc)
@@ -41,28 +58,55 @@ func TestFaultsDocument(t *testing.T) {
 		"import":   "account SHOP does not import the service &#34;refunds.*&#34; that account BILLING exports",
 		"receiver": "&#34;reader&#34; of user visitor subscribes to it, but its user may not receive this subject: denied by &#34;news.staff&#34;",
 		"full":     "Not stored in stream RECEIPTS: it has as many messages as its max_msgs allows.",
+		"response": "The response was dropped (publish_denied)",
 	}
 	blocks := strings.Split(string(text), "```")
 	for i := 1; i < len(blocks); i += 2 {
-		line, _, _ := strings.Cut(strings.TrimPrefix(blocks[i], "console\n$ "), "\n")
+		line, shown, _ := strings.Cut(strings.TrimPrefix(blocks[i], "console\n$ "), "\n")
 		words := strings.Fields(line)
-		fault, page := words[len(words)-1], filepath.Join(t.TempDir(), "trace.html")
-		p := newTestProgram(nil)
-		if status := p.run(append(words[1:], "--html", page)); status != 0 {
+		name, page := words[len(words)-1], filepath.Join(t.TempDir(), "trace.html")
+		fault, err := findFault(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		hasTrace := fault.investigation == nil || fault.investigation.hasTrace
+		if hasTrace {
+			words = append(words, "--html", page)
+		}
+		// The demo must not use the settings that the user has for other servers.
+		p := newTestProgram(map[string]string{"NATS_CONTEXT": "missing", "NATS_CA": "missing.pem", "NATS_TIMEOUT": "1ns"})
+		if status := p.run(words[1:]); status != 0 || p.errs.Len() > 0 {
 			t.Fatalf("%s: status %d, %s", line, status, p.errs.String())
 		}
-		blocks[i] = "console\n$ " + line + "\n" + failureReasonLines(p.out.String())
-		if data, err := os.ReadFile(page); err != nil || reasons[fault] == "" || !strings.Contains(string(data), reasons[fault]) {
-			t.Errorf("the page of %s does not say %q: %v", fault, reasons[fault], err)
+		if fault.investigation != nil {
+			checkShownLines(t, shown, p.out.String())
+		} else {
+			blocks[i] = "console\n$ " + line + "\n" + failureReasonLines(p.out.String())
 		}
-		delete(reasons, fault)
+		if data, err := os.ReadFile(page); hasTrace && (reasons[name] == "" || !strings.Contains(string(data), reasons[name])) {
+			t.Errorf("the page of %s does not say %q: %v", name, reasons[name], err)
+		}
+		delete(reasons, name)
 	}
 	if len(reasons) > 0 || len(demoFaults) != len(blocks)/2 {
 		t.Errorf("not documented: %v", reasons)
 	}
 	golden(t, doc, strings.Join(blocks, "```"))
-	p := newTestProgram(nil)
-	if status := p.run([]string{"demo", "--fault", "deneid"}); status != 1 || !strings.Contains(p.errs.String(), "it has denied, typo, import, receiver, full") {
-		t.Errorf("a fault that is none: status %d, %s", status, p.errs.String())
+}
+
+// Flags that do not go with a fault are refused before the demo prints anything.
+func TestDemoRefusesFaultFlags(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for flags, want := range map[string]string{
+		"deneid":                         "it has denied, typo, import, receiver, full, stuck, response",
+		"stuck --html a.html":            "--fault stuck has none",
+		"stuck --svg a.svg":              "use --keep",
+		"stuck --opaque":                 "[fault opaque] were all set",
+		"response --html missing/a.html": "missing",
+	} {
+		p := newTestProgram(nil)
+		if status := p.run(strings.Fields("demo --fault " + flags)); status != 1 || !strings.Contains(p.errs.String(), want) || p.out.Len() > 0 {
+			t.Errorf("--fault %s: status %d, want 1 and %q in\n%s%s", flags, status, want, p.errs.String(), p.out.String())
+		}
 	}
 }

@@ -47,11 +47,14 @@ func (d *demoFlags) hasBackgroundTraffic() bool { return d.keepRunning && d.faul
 
 // servers returns the servers to start. If the demo has background traffic, all servers of the cluster EAST run
 // JetStream, the account SHOP has its messages sampled for tracing, and the account BILLING has a trace destination. With
-// --opaque, the clusters form one tracing domain.
-func (d *demoFlags) servers() (list []demoServer) {
+// --opaque, the clusters form one tracing domain. fault may be nil.
+func (d *demoFlags) servers(fault *demoFault) (list []demoServer) {
 	for _, s := range demoServers {
 		list = append(list, demoServer{s.name, func(running map[string]*server.Server) string {
 			config, traceOptions := s.config(running), ""
+			if fault != nil {
+				config = fault.withAddedUser(config)
+			}
 			if d.opaque && s.name == "EDGE" {
 				config = withoutDemoImports(config)
 			} else if d.opaque {
@@ -85,7 +88,7 @@ func (s *demoSystem) startTraffic() (stop func(), err error) {
 	if err := t.startStreamTraffic(); err != nil {
 		return stop, fmt.Errorf("streams: %w", err)
 	}
-	nc, err := t.connect("EAST-3", "shop", "dashboard", nats.InProcessServer(&stallingConn{server: s.servers["EAST-3"], done: done}))
+	nc, err := s.connectQuietly("EAST-3", "shop", "dashboard", nats.InProcessServer(&stallingConn{server: s.servers["EAST-3"], done: done}))
 	if err != nil {
 		return stop, err
 	}
@@ -103,14 +106,14 @@ func (s *demoSystem) startTraffic() (stop func(), err error) {
 	return stop, nil
 }
 
-// connect connects a client that ignores asynchronous errors, since one publisher is meant to be refused.
-func (t *demoTraffic) connect(server, user, name string, options ...nats.Option) (*nats.Conn, error) {
-	nc, err := nats.Connect(t.system.servers[server].ClientURL(), append(options, nats.Name(name), nats.UserInfo(user, "demo"),
+// connectQuietly connects a client that ignores asynchronous errors, since some of the demo's clients are meant to be refused.
+func (s *demoSystem) connectQuietly(server, user, name string, options ...nats.Option) (*nats.Conn, error) {
+	nc, err := nats.Connect(s.servers[server].ClientURL(), append(options, nats.Name(name), nats.UserInfo(user, "demo"),
 		nats.Timeout(demoTimeout), nats.NoReconnect(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))...)
 	if err != nil {
 		return nil, fmt.Errorf("client %q: %w", name, err)
 	}
-	t.system.clients = append(t.system.clients, nc)
+	s.clients = append(s.clients, nc)
 	return nc, nil
 }
 
@@ -130,7 +133,7 @@ func (t *demoTraffic) runPeriodically(interval time.Duration, work func()) {
 
 // startPublisher publishes at a rate that rises and falls once in each period.
 func (t *demoTraffic) startPublisher(p demoPublisher, period time.Duration) error {
-	nc, err := t.connect(p.server, p.user, p.name)
+	nc, err := t.system.connectQuietly(p.server, p.user, p.name)
 	if err != nil {
 		return err
 	}
@@ -149,7 +152,7 @@ func (t *demoTraffic) startPublisher(p demoPublisher, period time.Duration) erro
 
 // startStreamTraffic adds a replicated stream with two consumers: one that keeps up, and one that works in batches.
 func (t *demoTraffic) startStreamTraffic() error {
-	nc, err := t.connect("EAST-1", "billing", "bookkeeper")
+	nc, err := t.system.connectQuietly("EAST-1", "billing", "bookkeeper")
 	if err != nil {
 		return err
 	}
