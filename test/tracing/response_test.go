@@ -429,7 +429,9 @@ func TestResponseBesideOtherServers(t *testing.T) {
 		"last release": func(t testing.TB, config string) harness.Server {
 			return harness.StartMidgeRelease(t, harness.LastRelease, config)
 		},
-		"nats-server": func(t testing.TB, config string) harness.Server { return harness.StartNATSServer(t, "v2.15.3", config) },
+		"nats-server": func(t testing.TB, config string) harness.Server {
+			return harness.StartNATSServer(t, harness.CurrentNATS, config)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
