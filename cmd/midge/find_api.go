@@ -76,9 +76,17 @@ func (a *findAPI) Find(ctx context.Context, stream string, q api.FindRequest) (*
 	return resp, err
 }
 
-// FindDrops implements finder.API.
+// FindDrops implements finder.API. It leaves out the search's own refused requests, which a wide --subject matches.
 func (a *findAPI) FindDrops(ctx context.Context, q drops.Query) (*drops.Answer, error) {
-	return findDrops(ctx, a.client, q)
+	answer, err := findDrops(ctx, a.client, q)
+	if err != nil {
+		return nil, err
+	}
+	nc := a.client.Conn()
+	if id, err := nc.GetClientID(); err == nil {
+		answer.Drops = slices.DeleteFunc(answer.Drops, func(d drops.Entry) bool { return d.From != nil && d.From.ID == id && d.From.Name == nc.Opts.Name })
+	}
+	return answer, nil
 }
 
 // explainFindFailure returns the error for a search that has failed; see finder.Result.HasFailed.
