@@ -1,0 +1,16 @@
+package diagnosis
+
+import "github.com/midge-nats/midge/jetstream/api"
+
+// Verdict returns the words between a consumer's name and the text of its diagnosis, such as "is stuck".
+func Verdict(s *api.ConsumerSummary) string {
+	switch {
+	case s.Cause == api.CauseFallingBehind:
+		return "is falling behind"
+	case s.Cause != api.CauseHealthy:
+		return "is stuck"
+	case len(s.Unknown) > 0:
+		return "looks healthy"
+	}
+	return "is healthy"
+}
