@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
@@ -21,23 +22,56 @@ const (
 type streamBacklog struct {
 	account         *account
 	stream          *stream.Stream
-	outstandingMsgs uint64 // messages not yet delivered or not yet acknowledged
+	outstandingMsgs uint64          // messages not yet delivered or not yet acknowledged
+	stuck           map[string]bool // the names of its consumers in the page's list of stuck ones
+}
+
+// groupStuck returns the names of the stuck consumers by account and stream. report may be nil.
+func groupStuck(report *api.CauseReport) map[[2]string]map[string]bool {
+	stuck := make(map[[2]string]map[string]bool)
+	if report == nil {
+		return stuck
+	}
+	for i := range report.Stuck {
+		c := &report.Stuck[i]
+		key := [2]string{c.Account, c.Stream}
+		if stuck[key] == nil {
+			stuck[key] = make(map[string]bool)
+		}
+		stuck[key][c.Consumer] = true
+	}
+	return stuck
+}
+
+// trueFirst compares two conditions for sorting.
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
 }
 
 // addBusiestStreams adds the streams with the largest backlogs to a /jsz page. The other streams are left out, because there
-// may be thousands of them and the page is polled every few seconds.
+// may be thousands of them and the page is polled every few seconds. A stuck consumer comes first even without a backlog,
+// as with a misspelled filter, and so does its stream. [I-14]
 func addBusiestStreams(p *api.Jsz, accounts []*account, limit int) {
 	var all []streamBacklog
+	stuck := groupStuck(p.Causes)
 	for _, acc := range accounts {
 		for _, s := range acc.sortedStreams() {
-			b := streamBacklog{account: acc, stream: s}
+			b := streamBacklog{account: acc, stream: s, stuck: stuck[[2]string{acc.name, s.Name}]}
 			if s.Messages.State().Messages > 0 && s.Inspect(func() { b.outstandingMsgs = s.ConsumerBacklog() }) != nil {
 				continue // the stream was closed meanwhile
 			}
 			all = append(all, b)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b streamBacklog) int { return cmp.Compare(b.outstandingMsgs, a.outstandingMsgs) })
+	slices.SortStableFunc(all, func(a, b streamBacklog) int {
+		return cmp.Or(trueFirst(a.stuck != nil, b.stuck != nil), cmp.Compare(b.outstandingMsgs, a.outstandingMsgs))
+	})
 	details := make(map[*account]*api.AccountDetail)
 	all = all[:min(limit, len(all))]
 	for _, b := range all {
@@ -46,26 +80,34 @@ func addBusiestStreams(p *api.Jsz, accounts []*account, limit int) {
 			d = b.account.jszDetail(api.JszOptions{})
 			details[b.account], p.Details = d, append(p.Details, d)
 		}
-		if sd := b.describe(min(maxBusiestConsumers, max(minBusiestConsumers, busiestConsumersBudget/len(all)))); sd != nil {
+		if sd := b.describe(min(maxBusiestConsumers, max(minBusiestConsumers, busiestConsumersBudget/len(all))), p.Causes != nil); sd != nil {
 			d.Streams = append(d.Streams, sd)
 		}
 	}
 }
 
 // describe returns the details of the stream and its busiest consumers, or nil if the stream was closed.
-func (b *streamBacklog) describe(maxConsumers int) *api.StreamDetail {
+func (b *streamBacklog) describe(maxConsumers int, addsCauses bool) *api.StreamDetail {
 	d := b.account.streamDetail(b.stream, api.JszOptions{})
+	var facts []*diagnosis.Facts
 	if d == nil || b.stream.Inspect(func() {
 		list := b.stream.VisibleConsumers()
-		slices.SortStableFunc(list, func(x, y *consumer.Consumer) int { return cmp.Compare(y.Backlog(), x.Backlog()) })
+		slices.SortStableFunc(list, func(x, y *consumer.Consumer) int {
+			return cmp.Or(trueFirst(b.stuck[x.Name()], b.stuck[y.Name()]), cmp.Compare(y.Backlog(), x.Backlog()))
+		})
 		for _, c := range list[:min(maxConsumers, len(list))] {
 			i := c.Info()
 			i.Config = nil
-			d.Consumers = append(d.Consumers, i)
+			if d.Consumers = append(d.Consumers, i); addsCauses {
+				facts = append(facts, c.Facts(true))
+			}
 		}
 	}) != nil {
 		return nil
 	}
-	d.Waiting = &b.outstandingMsgs
+	d.Waiting, d.Causes = &b.outstandingMsgs, make(map[string]api.Cause)
+	for _, f := range facts {
+		d.Causes[f.Consumer] = diagnosis.Diagnose(f).Cause
+	}
 	return d
 }

@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -19,16 +20,8 @@ const redactedNote = "Subjects and ids are left out, because the user may not re
 // formatExplanation returns the text about one consumer. [I-10]
 func formatExplanation(x *api.ConsumerExplanation) string {
 	var b strings.Builder
-	text, verdict := escapeSentence(x.Text), "is stuck"
-	switch x.Cause {
-	case api.CauseHealthy:
-		verdict = "is healthy"
-		if len(x.Unknown) > 0 {
-			verdict = "looks healthy"
-		}
-	case api.CauseFallingBehind:
-		verdict = "is falling behind"
-	case api.CauseAckDenied, api.CauseDeliveryLost: // their first sentence has only numbers
+	text, verdict := escapeSentence(x.Text), diagnosis.Verdict(&x.ConsumerSummary)
+	if x.Cause == api.CauseAckDenied || x.Cause == api.CauseDeliveryLost { // their first sentence has only numbers
 		text = strings.Replace(text, ". ", ".\n", 1)
 	}
 	fmt.Fprintf(&b, "%s > %s %s: %s\n", display.Text(x.Stream), display.Text(x.Consumer), verdict, text)

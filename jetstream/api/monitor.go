@@ -164,6 +164,9 @@ type StreamDetail struct {
 	// Waiting is the number of undelivered or unacknowledged messages, summed over all consumers of the stream. It is
 	// set only with the Busiest option, in which case Consumers lists only a few of the consumers.
 	Waiting *uint64 `json:"waiting,omitempty"`
+	// Causes has the cause of each of Consumers, by its name. It is set only with both the Busiest and the Causes option, which
+	// together put the stuck consumers and their streams first. [I-14]
+	Causes map[string]Cause `json:"causes,omitempty"`
 }
 
 // ConsumerGroup pairs a consumer's name with the name of its Raft group.

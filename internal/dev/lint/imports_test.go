@@ -140,7 +140,11 @@ var graph = []layer{
 
 	// The OpenTelemetry exporter and the web UI do not depend on package server.
 	{packages: []string{"internal/otel/..."}, mayImport: join(helpers, "conf", "trace", "trace/link", "internal/otel/...", compress, slimotlp, protobuf)},
-	{packages: []string{"internal/ui/..."}, mayImport: join(helpers, "trace/...", "internal/ui/...", "internal/monitor/explain", "internal/pubsub/drops", "internal/pubsub/watch")},
+	{
+		packages: []string{"internal/ui/..."},
+		mayImport: join(helpers, "trace/...", "internal/ui/...", "internal/diagnosis", "internal/monitor/explain", "internal/pubsub/drops", "internal/pubsub/subject",
+			"internal/pubsub/watch", "jetstream/api"),
+	},
 
 	// Layer 5: the embedding API, which must not pull in heavy dependencies (see TestServerStaysLight).
 	{packages: []string{"server/otel"}, mayImport: join(helpers, "server", "trace", "internal/otel/spans", "internal/otel/otlp", "internal/pubsub/watch")},
