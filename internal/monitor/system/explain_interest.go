@@ -213,7 +213,7 @@ func (b *brokerInterest) SubscribedSubjects(account string) (list []string) {
 		return nil
 	}
 	for sub := range acc.Subscriptions() {
-		if sub.Conn() != nil && len(list) < maxPatterns {
+		if _, stream := sub.Stream(); (sub.Conn() != nil || stream != "") && len(list) < maxPatterns {
 			list = append(list, sub.Subject())
 		}
 	}
