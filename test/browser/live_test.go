@@ -57,7 +57,7 @@ func TestLivePage(t *testing.T) {
 	b.request("Emulation.setScrollbarsHidden", map[string]any{"hidden": true}, nil)
 	for name, look := range map[string]func(*testing.T, *browser){
 		"demo": checkDemo, "traces": checkLiveTraces, "many servers": checkManyServers, "many clients": checkManyClients,
-		"faults": checkDemoFaults, "nginx": checkBehindNginx, "outage": checkOutage,
+		"faults": checkDemoFaults, "nginx": checkBehindNginx, "outage": checkOutage, "investigation": checkInvestigation,
 	} {
 		t.Run(name, func(sub *testing.T) {
 			b.t, b.problems = sub, nil
@@ -129,23 +129,26 @@ func checkDemo(t *testing.T, b *browser) {
 // to a dropped message, and the button next to it leads to the reason.
 func checkDemoFaults(t *testing.T, b *browser) {
 	for fault, want := range map[string]string{
-		"denied":   `password: Not delivered (permission): user apprentice may not publish to "orders.v2.new": denied by "orders.>".`,
-		"typo":     "password: Not delivered (no interest): nobody subscribes to it.\nSimilar subjects that somebody subscribes to: payment.*",
-		"import":   `password: Not delivered (missing import): account SHOP does not import the service "refunds.*" that account BILLING exports.`,
-		"receiver": `password: Not delivered (permission): Client 15 "reader" of user visitor subscribes to it, but its user may not receive this subject: denied by "news.staff".`,
-		"full":     "user: Not stored in stream RECEIPTS: it has as many messages as its max_msgs allows.",
+		"denied":   `user apprentice may not publish to "orders.v2.new": denied by "orders.>".`,
+		"typo":     "Similar subjects that somebody subscribes to: payment.*",
+		"import":   `account SHOP does not import the service "refunds.*" that account BILLING exports.`,
+		"receiver": `its user may not receive this subject: denied by "news.staff".`,
+		"full":     "Stream RECEIPTS refuses messages on this subject",
 	} {
 		b.openLive(startDemo(t, fault), "", screens[0])
 		b.click(`#findings [href$="drops"]`)
 		b.click("#drops .button")
-		b.await(`document.activeElement.closest("#where")`)
-		focus := eval[string](b, "document.activeElement.name")
-		if focus == "user" {
-			b.fill("#where", "user", "billing")
-		}
-		b.fill("#where", "password", "demo")
-		if got := focus + ": " + b.explain(); !strings.HasPrefix(got, want) {
+		b.await(`one("#then .verdict.bad")`)
+		if got := eval[string](b, `document.querySelector("main").innerText`); !strings.Contains(got, want) {
 			t.Errorf("%s: the page says %q, want %q", fault, got, want)
+		}
+		if fault == "typo" {
+			b.click(`main [href*="explain"]`)
+			b.await(`document.activeElement.name === "password"`)
+			b.fill("#where", "password", "demo")
+			if got := b.explain(); !strings.Contains(got, want) {
+				t.Errorf("the trace says %q, want %q", got, want)
+			}
 		}
 	}
 }

@@ -170,6 +170,7 @@ func (l *pollLoop) run() {
 		l.mu.Unlock()
 		pace.addResponseSizes(&in)
 		v := l.state.update(&in, time.Now())
+		pace.setNumConsumers(l.state.mostConsumers())
 		v.Traces, v.SkippedTraces = l.traces.view(), l.traces.numSkipped()
 		if err != nil {
 			v.Notes = append(v.Notes, err.Error())

@@ -4,7 +4,8 @@
 // It polls the monitoring endpoints of all servers through the system account, so it works with any NATS server. It
 // polls only while the page is open in a browser, and one poll serves all browsers. The responses are combined into a
 // [View], which browsers receive as server-sent events. The figures of each view are also kept for ten minutes, for
-// the charts. The directory assets holds what runs in the browser; page.js is its entry point.
+// the charts. A search, the reason for a drop and one consumer's state are looked up on demand; see lookup.go.
+// The directory assets holds what runs in the browser; page.js is its entry point.
 //
 // Like the monitoring endpoints, the page has no login. It is read-only, and requestGuard protects it against
 // cross-site requests. Names and subjects are untrusted text: this package sanitizes them, and the page's script

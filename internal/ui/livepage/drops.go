@@ -29,13 +29,17 @@ type DropExampleView struct {
 	User     string    `json:"user"`     // the sender's user name, or "" if unknown
 	To       string    `json:"to"`       // the intended receiver, or "" if unknown
 	Server   string    `json:"server"`
+	ID       string    `json:"id"`  // its Nats-Msg-Id, or ""
+	Key      string    `json:"key"` // identifies its record in the page's URLs
+
+	record *record
 }
 
 // dropsOf sums the dropped messages of all servers by account and reason. The entry with the most recent drop comes
 // first.
 func dropsOf(all []*server) []DropView {
 	type key struct{ account, reason string }
-	sums := make(map[key]*DropView)
+	sums, records := make(map[key]*DropView), make(map[*DropView][]*record)
 	for _, s := range all {
 		previous := make(map[key]int64)
 		for _, l := range s.dropz.previous.Accounts {
@@ -55,21 +59,42 @@ func dropsOf(all []*server) []DropView {
 					v.Rate = addRates(v.Rate, s.dropz.rate(previous[key{l.ID, reason}], n))
 				}
 				for _, x := range l.Last[reason] {
-					v.Last = append(v.Last, exampleView(&x, s.Name))
+					item := drops.Item{Account: l.ID, Entry: drops.Entry{Reason: reason, Record: x}}
+					records[v] = append(records[v], &record{item, s.serverIdentity, len(x.Subject) >= polledSubjectBytes})
 				}
 			}
 		}
 	}
 	list := make([]DropView, 0, len(sums))
 	for _, v := range sums {
-		slices.SortStableFunc(v.Last, func(a, b DropExampleView) int { return b.Time.Compare(a.Time) })
-		v.Last = v.Last[:min(len(v.Last), maxShownExamples)]
+		for _, x := range chooseExamples(records[v]) {
+			v.Last = append(v.Last, exampleView(x))
+		}
 		list = append(list, *v)
 	}
 	slices.SortFunc(list, func(a, b DropView) int {
 		return cmp.Or(b.latest().Compare(a.latest()), compareNames(a.Account, b.Account), cmp.Compare(a.Reason, b.Reason))
 	})
 	return list
+}
+
+// chooseExamples returns the records to show, the newest first. It repeats a subject only to have minShownExamples, so that a
+// frequent drop does not hide a rare one.
+func chooseExamples(all []*record) (chosen []*record) {
+	const minShownExamples = 3
+	newestFirst := func(a, b *record) int { return b.Time.Compare(a.Time) }
+	slices.SortStableFunc(all, newestFirst)
+	var repeats []*record
+	for _, x := range all {
+		if slices.ContainsFunc(chosen, func(o *record) bool { return o.Subject == x.Subject }) {
+			repeats = append(repeats, x)
+		} else if chosen = append(chosen, x); len(chosen) == maxShownExamples {
+			break
+		}
+	}
+	chosen = append(chosen, repeats[:min(len(repeats), max(0, minShownExamples-len(chosen)))]...)
+	slices.SortStableFunc(chosen, newestFirst)
+	return chosen
 }
 
 // total returns the number of messages that a server has dropped.
@@ -90,8 +115,14 @@ func (v *DropView) latest() time.Time {
 	return v.Last[0].Time
 }
 
-func exampleView(x *drops.Record, server string) DropExampleView {
-	v := DropExampleView{Time: x.Time, Subject: tracepage.SanitizeText(x.Subject), Messages: x.Messages, From: partyName(x.From), To: partyName(x.To), Server: serverName(server)}
+func exampleView(x *record) DropExampleView {
+	v := DropExampleView{
+		Time: x.Time, Subject: tracepage.SanitizeText(x.Subject), Messages: x.Messages, From: partyName(x.From), To: partyName(x.To),
+		Server: serverName(x.server.Name), ID: tracepage.SanitizeText(x.ID), Key: x.key(), record: x,
+	}
+	if x.Consumer != "" {
+		v.To = tracepage.SanitizeText(x.Stream + " > " + x.Consumer)
+	}
 	if x.From != nil {
 		v.User = tracepage.SanitizeText(x.From.User)
 	}

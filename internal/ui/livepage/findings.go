@@ -16,7 +16,7 @@ type Finding struct {
 	Critical bool   `json:"critical"` // something is down or was cut off, rather than slow or refused
 	Title    string `json:"title"`
 	Detail   string `json:"detail"`
-	Address  string `json:"address"` // address of the view with the details, such as "servers/EAST-1"
+	Address  string `json:"address"` // of the view with the details, as addressOf returns it
 }
 
 const (
@@ -25,14 +25,16 @@ const (
 	minBacklogGrowth = 100         // messages
 )
 
-// intendedDrops lists the drop reasons that result from a client's request or from the configuration. They are not
-// reported as findings.
-var intendedDrops = []string{"no_echo", "auto_unsubscribe", "subscription_closed", "duplicate", "stream_no_interest"}
+// isUnintended reports whether drops for the named reason need attention. Beyond the losses, these are the messages that nobody
+// subscribes to, which often have a misspelled subject.
+func isUnintended(reason string) bool {
+	return drops.IsLoss(reason) || reason == drops.NoInterest.String()
+}
 
 type findings []Finding
 
-func (f *findings) add(critical bool, address, title, detail string) {
-	*f = append(*f, Finding{critical, title, detail, address})
+func (f *findings) add(critical bool, path, title, detail string) {
+	*f = append(*f, Finding{critical, title, detail, addressOf(path)})
 }
 
 // findingsOf returns the findings for a view, with the critical ones first.
@@ -64,11 +66,12 @@ func findingsOf(v *View, h *history) []Finding {
 				fmt.Sprintf("%d KB pending between %s and %s", l.Pending>>10, v.Servers[l.From].Name, v.Servers[l.To].Name))
 		}
 	}
+	f.addStuckConsumers(v)
 	backlogs := h.pointsAfter("streams", since)
 	for _, s := range v.Streams {
 		if growth := growthSinceLastDecrease(backlogs[s.Key]); growth >= minBacklogGrowth && len(s.Consumers) > 0 {
-			f.add(false, "streams/"+s.Key, "The backlog of "+s.Name+" is growing",
-				fmt.Sprintf("Consumer %q is %d messages behind", s.Consumers[0].Name, s.Consumers[0].backlog()))
+			c := slices.MaxFunc(s.Consumers, func(a, b ConsumerView) int { return cmp.Compare(a.backlog(), b.backlog()) })
+			f.add(false, "streams/"+s.Key, "The backlog of "+s.Name+" is growing", fmt.Sprintf("Consumer %q is %d messages behind", c.Name, c.backlog()))
 		}
 	}
 	f.addUnintendedDrops(v.Drops, time.UnixMilli(since))
@@ -99,7 +102,7 @@ func (f *findings) addUnintendedDrops(all []DropView, since time.Time) {
 			// includes them.
 			d.Last, d.Rate = slices.DeleteFunc(slices.Clone(d.Last), isWatchRequest), 0
 		}
-		if slices.Contains(intendedDrops, d.Reason) || (d.Rate <= 0 && d.latest().Before(since)) {
+		if !isUnintended(d.Reason) || (d.Rate <= 0 && d.latest().Before(since)) {
 			continue
 		}
 		title := "Messages are dropped"

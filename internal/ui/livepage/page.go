@@ -52,12 +52,16 @@ const sendTimeout = 10 * time.Second
 // listens on.
 func Handlers(host string, s System) map[string]http.Handler {
 	h := &viewBroadcaster{system: s}
+	lookups, searches := make(lookupSlots, maxConcurrentLookups), make(lookupSlots, maxConcurrentSearches)
 	handlers := map[string]http.Handler{
-		"/ui":         &requestGuard{host: host, next: http.HandlerFunc(redirectWithSlash)},
-		"/ui/events":  &requestGuard{host: host, next: http.HandlerFunc(h.serveEvents)},
-		"/ui/history": &requestGuard{host: host, next: http.HandlerFunc(h.serveHistory)},
-		"/ui/trace":   &requestGuard{host: host, next: http.HandlerFunc(h.serveTrace)},
-		"/ui/where":   &requestGuard{host: host, postOnly: true, next: newTraceFormHandler(s.Trace)},
+		"/ui":          &requestGuard{host: host, next: http.HandlerFunc(redirectWithSlash)},
+		"/ui/events":   &requestGuard{host: host, next: http.HandlerFunc(h.serveEvents)},
+		"/ui/history":  &requestGuard{host: host, next: http.HandlerFunc(h.serveHistory)},
+		"/ui/trace":    &requestGuard{host: host, next: h.serveTrace(lookups)},
+		"/ui/search":   &requestGuard{host: host, next: serveLookup(searches, h.lookUpSearch)},
+		"/ui/drop":     &requestGuard{host: host, next: serveLookup(lookups, h.lookUpDrop)},
+		"/ui/consumer": &requestGuard{host: host, next: serveLookup(lookups, h.lookUpConsumer)},
+		"/ui/where":    &requestGuard{host: host, postOnly: true, next: newTraceFormHandler(s.Trace)},
 	}
 	files, _ := assets.ReadDir("assets") // the directory is embedded, so it exists
 	for _, file := range files {

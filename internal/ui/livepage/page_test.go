@@ -215,7 +215,9 @@ func TestAllListenersShareOneView(t *testing.T) {
 	if len(v.Slow) != 1 || v.Slow[0] != (SlowClientView{"east-1", "<b>report</b>", 900}) {
 		t.Errorf("slow clients %+v", v.Slow)
 	}
-	if len(v.Streams) != 1 || v.Streams[0].Waiting != 7 || v.Streams[0].Consumers[0] != (ConsumerView{"packer", 5, 2, 0}) {
+	if len(v.Streams) != 1 || v.Streams[0].Waiting != 7 || v.Streams[0].Consumers[0] != (ConsumerView{
+		Name: "packer", Pending: 5, Unacked: 2, Cause: causeUnknown, Address: "consumers/SHOP/ORDERS/packer",
+	}) {
 		t.Errorf("streams %+v", v.Streams)
 	}
 	if len(v.Drops) != 2 || v.Drops[0].Messages != 5 || v.Drops[0].Text != "nobody subscribes to it" || v.Drops[1].Reason != "of_2030" {

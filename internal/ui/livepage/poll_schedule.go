@@ -9,6 +9,12 @@ const maxResponseRate = 128 << 10
 // expensiveEndpointInterval is the polling interval for the endpoints that are expensive for the servers to compute.
 const expensiveEndpointInterval = 3 * defaultInterval
 
+// A server diagnoses all its consumers for each poll of JSZ, so that interval grows with their number, up to a limit.
+const (
+	intervalPerConsumer = 1500 * time.Microsecond
+	maxJszInterval      = 20 * time.Second // a chart takes a longer one for a gap
+)
+
 // endpointPoll holds the request options and the polling state for one monitoring endpoint.
 type endpointPoll struct {
 	options     any
@@ -27,7 +33,7 @@ func newPollSchedule() pollSchedule {
 		"STATSZ": {options: options{}}, "ROUTEZ": {options: options{}}, "GATEWAYZ": {options: options{}}, "LEAFZ": {options: options{}}, "DROPZ": {options: options{}},
 		"CONNZ": {options: options{"sort": "pending", "limit": clientsPerServer, "auth": true}, minInterval: expensiveEndpointInterval},
 		// With the "busiest" option, midge reports only the busiest streams. Other NATS servers report all streams.
-		"JSZ": {options: options{"accounts": true, "streams": true, "consumer": true, "busiest": maxShownStreams}, minInterval: expensiveEndpointInterval},
+		"JSZ": {options: options{"accounts": true, "streams": true, "consumer": true, "busiest": maxShownStreams, "causes": true}, minInterval: expensiveEndpointInterval},
 	}
 }
 
@@ -46,6 +52,12 @@ func (p pollSchedule) takeDueRequests(now time.Time) map[string]any {
 		}
 	}
 	return pages
+}
+
+// setNumConsumers adapts the interval of JSZ to the largest number of consumers on one server.
+func (p pollSchedule) setNumConsumers(n int) {
+	const most = int(maxJszInterval / intervalPerConsumer)
+	p["JSZ"].minInterval = max(expensiveEndpointInterval, time.Duration(min(n, most))*intervalPerConsumer)
 }
 
 // addResponseSizes adds the sizes of the responses in the inbox to the byte counts of their endpoints.

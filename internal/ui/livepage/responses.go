@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // Size limits for a single response, and for all responses queued between two views. Responses over a limit are
@@ -129,6 +130,7 @@ type conn struct {
 
 // account is an account and its streams, as JSZ reports them.
 type account struct {
+	ID      string   `json:"id"`
 	Name    string   `json:"name"`
 	Streams []stream `json:"stream_detail"`
 }
@@ -140,9 +142,10 @@ type stream struct {
 		Bytes     uint64 `json:"bytes"`
 		Consumers int    `json:"consumer_count"`
 	} `json:"state"`
-	Cluster   raftGroup  `json:"cluster"`
-	Consumers []consumer `json:"consumer_detail"`
-	Waiting   *uint64    `json:"waiting"` // backlog of all consumers; set only with the "busiest" option
+	Cluster   raftGroup            `json:"cluster"`
+	Consumers []consumer           `json:"consumer_detail"`
+	Waiting   *uint64              `json:"waiting"` // backlog of all consumers; set only with the "busiest" option
+	Causes    map[string]api.Cause `json:"causes"`  // of Consumers, by name; only a midge that leads the stream reports them
 }
 
 // raftGroup names the servers of a stream or consumer.
@@ -180,8 +183,10 @@ type (
 		Conns []conn `json:"connections"`
 	}
 	jsz struct {
-		Accounts []account `json:"account_details"`
-		Streams  int       `json:"streams"` // total over all accounts, including streams omitted from Accounts
+		Accounts  []account        `json:"account_details"`
+		Streams   int              `json:"streams"` // total over all accounts, including streams omitted from Accounts
+		Consumers int              `json:"consumers"`
+		Causes    *api.CauseReport `json:"causes"` // nil for a nats-server or an earlier midge
 	}
 	dropz struct {
 		Accounts []accountDrops `json:"accounts"`
@@ -194,6 +199,7 @@ type accountDrops struct {
 	Account string                    `json:"name"`
 	Dropped map[string]int64          `json:"dropped"` // by reason
 	Last    map[string][]drops.Record `json:"last"`    // recent examples, by reason
+	LeftOut drops.Omissions           `json:"left_out"`
 }
 
 // envelope is the outer object of each response. The payload of a STATSZ response is in Statsz, and that of all other
@@ -202,6 +208,9 @@ type envelope struct {
 	Server serverIdentity  `json:"server"`
 	Statsz *serverStats    `json:"statsz"`
 	Data   json.RawMessage `json:"data"`
+	Error  *struct {
+		Description string `json:"description"`
+	} `json:"error"`
 }
 
 // unknown is the value of a rate that cannot be computed yet.

@@ -53,7 +53,7 @@ func decodeSample(body []byte) *tracedMessage {
 	if root == nil {
 		return nil
 	}
-	m := &tracedMessage{sample: root, account: cmp.Or(r.AccountName, r.Account), traceparent: traceparentOf(root.Message)}
+	m := &tracedMessage{sample: root, response: r.Response, account: cmp.Or(r.AccountName, r.Account), traceparent: traceparentOf(root.Message)}
 	for _, p := range parts {
 		removeHeaders(p)
 		m.bytes += p.Memory()
@@ -69,8 +69,8 @@ func decodeSample(body []byte) *tracedMessage {
 			m.view.Text += " A copy was dropped: " + drops.Explain(reason) + "."
 		}
 	}
-	if v := r.Response; v != nil && (v.Outcome == watch.Unanswered || v.Outcome == watch.Unknown) { // no trace shows these
-		m.view.Text += " " + tracepage.SanitizeText(v.Describe())
+	if v := r.Response; v.HasFailed() && v.Outcome != watch.NoResponders {
+		m.view.Errors = append(m.view.Errors, tracepage.SanitizeText("response "+string(v.Outcome)))
 	}
 	m.view.Lost = r.Failed
 	return m

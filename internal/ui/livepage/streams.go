@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/ui/tracepage"
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // StreamView is one stream.
@@ -21,7 +22,10 @@ type StreamView struct {
 	Consumers []ConsumerView `json:"consumers"`
 	More      int            `json:"more"` // number of consumers omitted from Consumers
 
-	reportedAt time.Time
+	id            consumerName // without a consumer
+	reportedAt    time.Time
+	reportsCauses bool                 // its server diagnoses consumers
+	noLeader      *api.ConsumerSummary // the diagnosis of all its consumers if it has no leader, or nil
 }
 
 // ReplicaView is one replica of a stream.
@@ -43,12 +47,17 @@ const (
 // toleratedLag is the lag at which a replica counts as behind. The replicas of a busy stream always lack a few entries.
 const toleratedLag = 100
 
-// ConsumerView is the backlog of one consumer.
+// ConsumerView is the backlog and the cause of one consumer.
 type ConsumerView struct {
-	Name        string `json:"name"`
-	Pending     uint64 `json:"pending"` // messages not yet delivered
-	Unacked     int    `json:"unacked"`
-	Redelivered int    `json:"redelivered"`
+	Name        string    `json:"name"`
+	Pending     uint64    `json:"pending"` // messages not yet delivered
+	Unacked     int       `json:"unacked"`
+	Redelivered int       `json:"redelivered"` // -1 if unknown
+	Cause       api.Cause `json:"cause"`       // or causeUnknown
+	Text        string    `json:"text"`        // why it is stuck, or ""
+	Address     string    `json:"address"`     // of its view
+
+	rawName, remedy string // not sanitized
 }
 
 func (c *ConsumerView) backlog() uint64 { return c.Pending + uint64(max(0, c.Unacked)) }
@@ -56,7 +65,9 @@ func (c *ConsumerView) backlog() uint64 { return c.Pending + uint64(max(0, c.Una
 // streamReport is what one server says about a stream.
 type streamReport struct {
 	*stream
-	server *server
+	server    *server
+	accountID string
+	stuck     []*api.ConsumerSummary // the stream's consumers that are not healthy
 }
 
 // isFromLeader reports whether r comes from the stream's leader or only server, and that server is still responding.
@@ -64,16 +75,17 @@ func (r streamReport) isFromLeader() bool {
 	return r.server.silence == 0 && (r.Cluster.Leader == r.server.Name || (r.Cluster.Leader == "" && len(r.Cluster.Replicas) == 0))
 }
 
-// streamsOf returns the streams of all servers, those with the largest consumer backlog first.
+// streamsOf returns the streams of all servers, first those with a stuck consumer, and then those with the largest backlog.
 func streamsOf(all []*server) []StreamView {
 	type key struct{ account, name, system string }
 	reports, silent := make(map[key][]streamReport), make(map[string]bool)
 	for _, s := range all {
 		silent[s.Name] = s.silence > 0
+		stuck := s.stuckByStream()
 		for _, a := range s.jsz.latest.Accounts {
 			for i := range a.Streams {
 				k := key{a.Name, a.Streams[i].Name, s.clusterOrServerName()}
-				reports[k] = append(reports[k], streamReport{&a.Streams[i], s})
+				reports[k] = append(reports[k], streamReport{&a.Streams[i], s, cmp.Or(a.ID, a.Name), stuck[consumerName{account: a.ID, stream: k.name}]})
 			}
 		}
 	}
@@ -85,20 +97,35 @@ func streamsOf(all []*server) []StreamView {
 	for k, of := range reports {
 		v := mergeReports(of, silent)
 		v.Account = tracepage.SanitizeText(k.account)
+		v.id = consumerName{account: of[0].accountID, stream: k.name, system: k.system}
+		n := consumerName{account: v.id.account, stream: k.name}
 		if v.Key = v.Account + "/" + v.Name; namesakes[key{k.account, k.name, ""}] > 1 {
 			v.Key += "/" + tracepage.SanitizeText(k.system)
+			n.system = k.system
+		}
+		for i := range v.Consumers {
+			n.consumer = v.Consumers[i].rawName
+			v.Consumers[i].Address = n.address()
 		}
 		list = append(list, v)
 	}
 	slices.SortFunc(list, func(a, b StreamView) int {
-		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), compareNames(a.Key, b.Key))
+		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(b.Waiting, a.Waiting), compareNames(a.Key, b.Key))
 	})
 	return list
 }
 
+// rank is 0 for a stream with a stuck consumer, and otherwise 1.
+func (s *StreamView) rank() int {
+	if s.noLeader != nil || (len(s.Consumers) > 0 && s.Consumers[0].isStuck()) {
+		return 0
+	}
+	return 1
+}
+
 // clusterOrServerName returns a name for the JetStream system that s belongs to: its cluster name, or else its own name. It
 // distinguishes unrelated streams with the same name, which are common on leafnodes that run their own JetStream.
-func (s *server) clusterOrServerName() string { return cmp.Or(s.Cluster, s.Name) }
+func (s *serverIdentity) clusterOrServerName() string { return cmp.Or(s.Cluster, s.Name) }
 
 // mergeReports builds a stream's view from its leader's report, or from the latest report if no leader responds. The
 // silent map says, for each known server, whether the server has stopped responding.
@@ -115,6 +142,7 @@ func mergeReports(reports []streamReport, silent map[string]bool) StreamView {
 	v := StreamView{
 		Name: tracepage.SanitizeText(best.Name), Messages: best.State.Messages, Bytes: best.State.Bytes,
 		Consumers: consumersOf(best, reports), Replicas: best.replicas(silent), reportedAt: best.server.jsz.at,
+		reportsCauses: best.server.jsz.latest.Causes != nil, noLeader: findNoLeader(best, reports),
 	}
 	for _, r := range v.Replicas {
 		if r.State == replicaLeader {
@@ -128,6 +156,9 @@ func mergeReports(reports []streamReport, silent map[string]bool) StreamView {
 		v.Waiting = *best.Waiting
 	}
 	shown := min(len(v.Consumers), maxShownConsumers)
+	for shown < len(v.Consumers) && v.Consumers[shown].isStuck() {
+		shown++
+	}
 	v.Consumers, v.More = v.Consumers[:shown], max(len(v.Consumers), best.State.Consumers)-shown
 	return v
 }
@@ -166,24 +197,24 @@ func (r streamReport) replicas(silent map[string]bool) []ReplicaView {
 	return list
 }
 
-// consumersOf returns a stream's consumers, those with the largest backlog first. best is the report that mergeReports
-// chose. On nats-server each consumer has its own leader, whose report takes precedence over best.
+// consumersOf returns a stream's consumers: the stuck ones, and then those with the largest backlog. best is the report that
+// mergeReports chose. On nats-server each consumer has its own leader, whose report takes precedence over best.
 func consumersOf(best streamReport, reports []streamReport) []ConsumerView {
-	byName := make(map[string]*consumer)
+	byName := make(map[string]*ConsumerView)
 	for _, r := range reports {
 		for i := range r.Consumers {
-			if c := &r.Consumers[i]; (r == best && byName[c.Name] == nil) || (c.Cluster.Leader == r.server.Name && r.server.silence == 0) {
-				byName[c.Name] = c
+			if c := &r.Consumers[i]; (r.stream == best.stream && byName[c.Name] == nil) || (c.Cluster.Leader == r.server.Name && r.server.silence == 0) {
+				byName[c.Name] = &ConsumerView{Name: tracepage.SanitizeText(c.Name), Pending: c.Pending, Unacked: c.AckPending, Redelivered: c.Redelivered, Cause: causeUnknown}
 			}
 		}
 	}
+	addCauses(byName, best, reports)
 	list := make([]ConsumerView, 0, len(byName))
-	for _, c := range byName {
-		list = append(list, ConsumerView{tracepage.SanitizeText(c.Name), c.Pending, c.AckPending, c.Redelivered})
+	for name, c := range byName {
+		c.rawName = name
+		list = append(list, *c)
 	}
-	slices.SortFunc(list, func(a, b ConsumerView) int {
-		return cmp.Or(cmp.Compare(b.backlog(), a.backlog()), compareNames(a.Name, b.Name))
-	})
+	slices.SortFunc(list, compareConsumers)
 	return list
 }
 

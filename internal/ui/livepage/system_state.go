@@ -2,6 +2,7 @@ package livepage
 
 import (
 	"encoding/json"
+	"sync/atomic"
 	"time"
 )
 
@@ -28,12 +29,14 @@ type server struct {
 }
 
 // systemState holds the latest state of all servers in the system. Only the polling loop may access its fields, with the
-// exception of the history field.
+// exception of history, recentDrops and snapshot.
 type systemState struct {
 	servers      map[string]*server // by ID
 	pollingSince time.Time          // when the page was last opened
 	lastUpdate   time.Time
 	history      history
+	recentDrops  recentDrops
+	snapshot     atomic.Pointer[snapshot]
 }
 
 func newSystemState() *systemState { return &systemState{servers: make(map[string]*server)} }
@@ -41,6 +44,16 @@ func newSystemState() *systemState { return &systemState{servers: make(map[strin
 // pollInterval returns the time between two polls of a system of this size.
 func (k *systemState) pollInterval() time.Duration {
 	return min(maxInterval, defaultInterval*time.Duration(1+len(k.servers)/serversPerIntervalStep))
+}
+
+// mostConsumers returns the largest number of consumers that one server has to diagnose for a poll.
+func (k *systemState) mostConsumers() (most int) {
+	for _, s := range k.servers {
+		if s.jsz.latest.Causes != nil {
+			most = max(most, s.jsz.latest.Consumers)
+		}
+	}
+	return most
 }
 
 // update applies the responses in the inbox, and returns the new view, whose figures it also adds to the history.
@@ -56,6 +69,7 @@ func (k *systemState) update(in *responseInbox, now time.Time) *View {
 	k.history.record(v, k.lastUpdate)
 	v.Findings = findingsOf(v, &k.history)
 	k.lastUpdate = now
+	k.snapshot.Store(k.takeSnapshot(v))
 	return v
 }
 

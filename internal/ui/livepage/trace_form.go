@@ -51,7 +51,7 @@ func (f *traceFormHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	select {
 	case f.slots <- struct{}{}:
 	default:
-		writeIframePage(w, &page, errors.New("too many requests at the same time: try again in a moment"))
+		writeIframePage(w, &page, errTooManyLookups)
 		return
 	}
 	release := func() { <-f.slots }

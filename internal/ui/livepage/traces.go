@@ -2,6 +2,7 @@ package livepage
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"net/http"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
@@ -75,7 +77,8 @@ type tracePart struct {
 // tracedMessage is one traced message, with the traces that the servers have sent for it.
 type tracedMessage struct {
 	id                   int64
-	sample               *link.Node // the whole tree if a watch reported the message; parts and collector are then unused
+	sample               *link.Node      // the whole tree if a watch reported the message; parts and collector are then unused
+	response             *watch.Response // the watch's verdict on the response, if the message is a request
 	account, traceparent string
 	parts                map[string]*trace.Message // by hop, "" for the first server
 	collector            link.Collector            // links the parts into a tree
@@ -274,7 +277,7 @@ func (m *tracedMessage) report() *tracepage.Report {
 	}
 	in := root.Message.Ingress()
 	return &tracepage.Report{
-		Root: root, Subject: in.Subject, Size: root.Message.Request.Size, Delivered: true, Published: in.Time, InIframe: true,
+		Root: root, Subject: in.Subject, Size: root.Message.Request.Size, Delivered: true, Published: in.Time, InIframe: true, Response: m.response,
 	}
 }
 
@@ -291,12 +294,31 @@ func (t *traceStore) writePage(page *bytes.Buffer, id string) error {
 	return tracepage.HTML(page, t.messages[i].report())
 }
 
-// serveTrace serves the trace page of one traced message, which the live page shows in an iframe.
-func (h *viewBroadcaster) serveTrace(w http.ResponseWriter, r *http.Request) {
-	var page bytes.Buffer
-	err := errTraceEvicted
-	if kept := h.collected.Load(); kept != nil {
-		err = kept.traces.writePage(&page, r.URL.Query().Get("id"))
+// serveTrace returns the handler for the trace page of one message, which the live page shows in an iframe. The parameter "id"
+// selects a message of the list, and "kept" one in a server's history.
+func (h *viewBroadcaster) serveTrace(slots lookupSlots) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var page bytes.Buffer
+		err, query := errTraceEvicted, r.URL.Query()
+		if query.Has("kept") {
+			err = slots.run(r, func() error { return h.writeKeptTrace(r.Context(), &page, query.Get("kept")) })
+		} else if kept := h.collected.Load(); kept != nil {
+			err = kept.traces.writePage(&page, query.Get("id"))
+		}
+		writeIframePage(w, &page, err)
 	}
-	writeIframePage(w, &page, err)
+}
+
+// writeKeptTrace renders the trace page for the result of a standing watch that a server's history has under the given key.
+func (h *viewBroadcaster) writeKeptTrace(ctx context.Context, page *bytes.Buffer, key string) error {
+	x, err := h.findRecord(ctx, h.latestSnapshot(), key, true)
+	if err != nil {
+		return err
+	}
+	if x != nil {
+		if m := decodeSample(x.Result); m != nil {
+			return tracepage.HTML(page, m.report())
+		}
+	}
+	return errTraceEvicted
 }

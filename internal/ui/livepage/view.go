@@ -19,8 +19,8 @@ const (
 	maxShownDrops       = 100
 	maxShownClients     = 300
 	clientsPerServer    = 50 // the clients with the most pending bytes are shown
-	maxShownConsumers   = 20 // per stream; those furthest behind are shown
-	maxShownExamples    = 3  // dropped messages per account and reason; the newest are shown
+	maxShownConsumers   = 20 // per stream, unless more are stuck; those furthest behind are shown
+	maxShownExamples    = 5  // dropped messages per account and reason; the newest of each subject come first
 )
 
 // View is the content of the page at one moment. All untrusted strings in it have been sanitized with
@@ -33,7 +33,8 @@ type View struct {
 	Servers       []ServerView     `json:"servers"`
 	Links         []LinkView       `json:"links"`
 	Streams       []StreamView     `json:"streams"`
-	Slow          []SlowClientView `json:"slow"` // clients with pending outbound data
+	NumStuck      int              `json:"stuck"` // consumers that are not healthy, including those that Streams leaves out
+	Slow          []SlowClientView `json:"slow"`  // clients with pending outbound data
 	Drops         []DropView       `json:"drops"`
 	Traces        []TraceView      `json:"traces"`
 	Notes         []string         `json:"notes"` // remarks, such as that a list is not complete
@@ -83,7 +84,7 @@ func (k *systemState) view(now time.Time) *View {
 	slices.SortFunc(all, func(a, b *server) int {
 		return cmp.Or(compareNames(a.cluster(), b.cluster()), compareNames(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
-	v := &View{Time: now.UnixMilli(), Servers: []ServerView{}, Streams: streamsOf(all), Clients: clientsOf(all), Drops: dropsOf(all), Notes: []string{}}
+	v := &View{Time: now.UnixMilli(), Servers: []ServerView{}, Streams: streamsOf(all), Clients: clientsOf(all), Drops: dropsOf(all), NumStuck: countStuck(all), Notes: []string{}}
 	v.Slow = slowClients(v.Clients)
 	shown := all[:min(len(all), maxShownServers)]
 	for _, s := range shown {
@@ -93,9 +94,15 @@ func (k *systemState) view(now time.Time) *View {
 	v.Notes = truncateList(v.Notes, &v.Links, maxShownLinks, "links")
 	if len(v.Streams) > maxShownStreams || slices.ContainsFunc(all, (*server).isStreamListTruncated) {
 		v.Streams = v.Streams[:min(len(v.Streams), maxShownStreams)]
-		v.Notes = append(v.Notes, fmt.Sprintf("The %d streams with the largest backlogs are shown.", len(v.Streams)))
+		v.Notes = append(v.Notes, fmt.Sprintf("%d streams are shown: those with stuck consumers, and those with the largest backlogs.", len(v.Streams)))
 	}
 	v.Notes = truncateList(v.Notes, &v.Drops, maxShownDrops, "accounts and reasons with lost messages")
+	for i := range v.Drops {
+		for j := range v.Drops[i].Last {
+			x := &v.Drops[i].Last[j]
+			k.recentDrops.add(x.Key, x.record)
+		}
+	}
 	if len(all) > len(shown) {
 		v.Notes = append(v.Notes, fmt.Sprintf("%d of %d servers are shown.", len(shown), len(all)))
 	}

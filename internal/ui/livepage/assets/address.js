@@ -7,6 +7,12 @@ export function address(path, filters) {
   return "#/" + path.split("/").map(encodeURIComponent).join("/") + (query && "?" + query);
 }
 
+/**
+ * Returns the URL of an address that the server has made, which is percent-encoded already.
+ * @param {string} encoded
+ */
+export const served = encoded => "#/" + encoded;
+
 export function currentAddress() {
   let [, path = "", query = ""] = /^#\/?([^?]*)\??(.*)/.exec(location.hash) ?? [];
   try {

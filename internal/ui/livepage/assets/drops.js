@@ -1,26 +1,36 @@
-// The Drops view: messages that were not delivered, by account and reason.
+// The Drops view: messages that were not delivered, by account and reason, or one of them.
 import { address } from "./address.js";
 import { chart, maxLines } from "./chart.js";
 import { html } from "./dom.js";
-import { clock, compareNames, count, plural } from "./format.js";
+import { compareNames, count, dateAndClock, plural } from "./format.js";
+import { why } from "./why.js";
 import { allows, choice, contains, filters, heading, name, numbers, panel, search, serverLink, small, table } from "./widgets.js";
 
 /** @param {import("./types.js").DropExample} m */
-const example = m => html("div", { class: "example" },
+export const example = m => html("div", { class: "example" },
   html("span", {},
     m.messages > 0 && plural(m.messages, "message") + (m.subject && ", such as "), m.subject && html("code", {}, name(m.subject)),
-    small(clock(m.time), m.from && [" from ", name(m.from)], m.user && m.user !== m.from && [" as ", name(m.user)], m.to && [" to ", name(m.to)], " on ", serverLink(m.server))),
-  // The subject is unknown for messages that were lost when a connection closed, so they get no link to the Explain
-  // view.
-  m.subject && html("a", { class: "button", href: address("explain", { subject: m.subject, user: m.user }), "aria-label": `Why was ${m.subject} not delivered?` }, "Why?"));
+    small(dateAndClock(m.time), m.id && [" id ", name(m.id)], m.from && [" from ", name(m.from)], m.user && m.user !== m.from && [" as ", name(m.user)],
+      m.to && [" to ", name(m.to)], " on ", serverLink(m.server))),
+  html("a", { class: "button", href: address("drops/" + m.key), "aria-label": `Why was ${m.subject || "this"} dropped?` }, "Why?"));
+
+/**
+ * The drops that the list shows. They are not updated while somebody is about to click on one.
+ * @type {import("./types.js").Drop[]}
+ */
+let listed = [];
 
 /** @type {import("./types.js").View} */
 export const drops = {
   title: "Drops",
-  history: () => "drops",
+  history: item => item ? "" : "drops",
+  lookup: item => item ? { url: "drop?" + new URLSearchParams({ key: item }) } : undefined,
   render(context) {
-    const { system, query } = context;
-    const shown = system.drops.filter(d => contains(query.get("q"), d.reason, d.text, ...d.last.flatMap(m => [m.subject, m.from, m.to])) && allows(query.get("account"), d.account));
+    const { system, item, query } = context;
+    if (item) return why(context.answer);
+    const isAiming = document.querySelector("#drops :focus-visible") || matchMedia("(hover: hover)").matches && document.querySelector("#drops .examples:hover");
+    if (!isAiming) listed = system.drops;
+    const shown = listed.filter(d => contains(query.get("q"), d.reason, d.text, ...d.last.flatMap(m => [m.subject, m.id, m.from, m.to])) && allows(query.get("account"), d.account));
     const reasons = [...new Set(shown.map(d => d.reason))].slice(0, maxLines).sort();
     shown.sort((a, b) => b.messages - a.messages || compareNames(a.account + a.reason, b.account + b.reason));
     return [

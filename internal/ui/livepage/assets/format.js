@@ -38,5 +38,20 @@ export function duration(ms) {
 /** @param {string | number} time */
 export const clock = time => new Date(time).toTimeString().slice(0, 8);
 
+/**
+ * Is like clock, with the date unless that is today's.
+ * @param {string | number} time
+ */
+export function dateAndClock(time) {
+  const date = new Date(time);
+  return (date.toDateString() === new Date().toDateString() ? "" : date.toLocaleDateString("sv") + " ") + clock(time);
+}
+
+/**
+ * Replaces invisible characters in text from the page's address, as the server does in all that it sends.
+ * @param {string} text
+ */
+export const printable = text => text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, "\ufffd");
+
 /** Compares names so that n2 comes before n10. */
 export const compareNames = new Intl.Collator("en", { numeric: true }).compare;

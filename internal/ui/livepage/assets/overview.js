@@ -1,5 +1,5 @@
 // The Overview: what needs attention, the drawing, the traffic, and the list of servers.
-import { address } from "./address.js";
+import { served } from "./address.js";
 import { trafficCharts } from "./chart.js";
 import { html } from "./dom.js";
 import { drawings, legend } from "./drawing.js";
@@ -9,10 +9,10 @@ import { badge, empty, panel, sentence, small } from "./widgets.js";
 /** @param {import("./types.js").Finding[]} findings */
 function attention(findings) {
   if (findings.length === 0) {
-    return panel("Needs attention", badge("good", "nothing"), empty("All servers respond, nobody is falling behind, and no message was lost in the last minute."));
+    return panel("Needs attention", badge("good", "nothing"), empty("All servers respond, nobody is stuck or falling behind, and no message was lost in the last minute."));
   }
   return panel("Needs attention", badge(findings[0].critical ? "bad" : "warning", String(findings.length)),
-    html("ol", { id: "findings" }, findings.map(f => html("li", {}, html("a", { href: address(f.address) },
+    html("ol", { id: "findings" }, findings.map(f => html("li", {}, html("a", { href: served(f.address) },
       html("i", { class: f.critical ? "dot bad" : "dot warning", role: "img", "aria-label": f.critical ? "critical" : "warning" }),
       html("span", {}, sentence(f.title), small(sentence(f.detail))))))));
 }

@@ -2,19 +2,22 @@
 import { address, currentAddress, withFilter } from "./address.js";
 import { moveCursor } from "./chart.js";
 import { clients } from "./clients.js";
+import { consumers } from "./consumers.js";
 import { byID, html, isField, patch } from "./dom.js";
 import { drops } from "./drops.js";
 import { explain } from "./explain.js";
-import { plural } from "./format.js";
+import { plural, printable } from "./format.js";
 import { fetchHistory, seriesOf } from "./history.js";
 import { links } from "./links.js";
+import { answerTo, fetchAnswer, forgetAnswer } from "./lookup.js";
 import { overview } from "./overview.js";
+import { search } from "./search.js";
 import { servers } from "./servers.js";
 import { streams } from "./streams.js";
 import { traces } from "./traces.js";
 import { empty, notFound } from "./widgets.js";
 
-const views = new Map(Object.entries({ overview, traces, drops, streams, clients, explain, servers, links }));
+const views = new Map(Object.entries({ overview, traces, drops, streams, consumers, clients, explain, search, servers, links }));
 const reconnectMillis = 5000;
 
 /** @type {import("./types.js").System | undefined} */
@@ -23,19 +26,33 @@ let system;
 /** @type {EventSource | undefined} */
 let events;
 
-function render() {
+const searchField = /** @type {HTMLInputElement} */ (byID("search").firstElementChild);
+
+/** Returns the current view, the lookup that it needs, and the group of series that its charts need. */
+function currentView() {
   const { name, item, query } = currentAddress(), view = views.get(name);
-  document.title = [item, view?.title, "midge"].filter(Boolean).join(" · ");
+  const lookup = system && view?.lookup?.(item, query, system), answer = answerTo(lookup);
+  return { view, lookup, answer, group: view?.history?.(item, answer) ?? "" };
+}
+
+function render() {
+  const { name, item, query } = currentAddress(), { view, answer, group } = currentView();
+  document.title = printable([name === "search" ? query.get("q") : item, view?.title, "midge"].filter(Boolean).join(" · "));
   for (const tab of document.querySelectorAll("nav a")) tab.ariaCurrent = tab.getAttribute("href") === address(view?.tab ?? name) ? "page" : null;
   const content = !view ? notFound("view", name) : !system ? empty("Asking the servers…") :
-    view.render({ system, item, query, series: seriesOf(view.history?.(item) ?? "") });
+    view.render({ system, item, query, answer, series: seriesOf(group) });
   patch(byID("view"), html("main", {}, html("div", { id: "view-" + name, class: "stack" }, content),
     html("ul", { id: "notes" }, system?.notes.map(note => html("li", {}, note)))));
 }
 
-/** Fetches the latest data for the current view's charts, and then renders the view. */
+/** Fetches the latest data for the current view, and renders it. */
 async function refresh() {
-  const { name, item } = currentAddress(), group = views.get(name)?.history?.(item);
+  const { lookup } = currentView();
+  if (lookup) {
+    render(); // a lookup can take seconds
+    await fetchAnswer(lookup);
+  }
+  const { group } = currentView();
   if (group) await fetchHistory(group);
   render();
 }
@@ -74,7 +91,19 @@ function listen() {
   };
 }
 
+function showSearchText() {
+  const { name, query } = currentAddress();
+  searchField.value = name === "search" ? query.get("q") ?? "" : "";
+}
+
+byID("search").addEventListener("submit", event => {
+  event.preventDefault();
+  forgetAnswer(); // the same text is searched again
+  location.hash = address("search", { q: searchField.value.trim() });
+  refresh();
+});
 addEventListener("hashchange", ({ oldURL, newURL }) => {
+  showSearchText();
   render();
   if (oldURL.split("?")[0] !== newURL.split("?")[0]) enterView();
   refresh();
@@ -86,5 +115,6 @@ document.addEventListener("input", ({ target }) => {
 });
 document.addEventListener("pointermove", event => moveCursor(event) && render());
 document.addEventListener("visibilitychange", listen);
+showSearchText();
 render();
 listen();

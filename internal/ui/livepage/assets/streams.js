@@ -1,9 +1,10 @@
 // The Streams view: the list of streams, or one stream with its replicas and consumers.
 import { address } from "./address.js";
 import { chart, maxLines, sparkline } from "./chart.js";
+import { causeBadge, isStuck } from "./consumers.js";
 import { html } from "./dom.js";
 import { bytes, compareNames, count, plural } from "./format.js";
-import { allows, badge, choice, contains, facts, filters, heading, linkTo, name, notFound, numbers, panel, row, search, serverLink, small, table } from "./widgets.js";
+import { allows, badge, choice, contains, facts, filters, heading, linkTo, name, notFound, numbers, panel, row, search, servedLink, serverLink, small, table } from "./widgets.js";
 
 /** @typedef {import("./types.js").Context} Context */
 /** @typedef {import("./types.js").Stream} Stream */
@@ -21,9 +22,26 @@ const replicaBadge = r => html("a", { class: "badge " + replicaTones[r.state], h
  */
 const firstLines = lines => lines.slice(0, maxLines).sort((a, b) => compareNames(a.series, b.series));
 
+/** @param {Stream} s */
+function stuckBadge(s) {
+  const n = s.consumers.filter(isStuck).length;
+  return n > 0 && badge("warning", `${count(n)}${n === s.consumers.length && s.more > 0 ? "+" : ""} stuck`);
+}
+
+/** @param {Stream[]} streams @param {number} total the number of stuck consumers in the system */
+function stuckConsumers(streams, total) {
+  const stuck = streams.flatMap(stream => stream.consumers.filter(isStuck).map(c => ({ ...c, stream })));
+  return stuck.length > 0 && html("div", { class: "capped" }, panel("Stuck consumers", total > stuck.length && `${count(stuck.length)} of ${count(total)}`, table("stuck", stuck, "", [
+    { title: "Consumer", kind: "full", cell: c => [servedLink(c.address, c.name), small(name(c.stream.name), " in ", name(c.stream.account))] },
+    { title: "Cause", kind: "full prose", cell: c => [causeBadge(c.cause), small(c.text)] },
+    numbers("Undelivered", c => c.pending, count),
+    numbers("Ack pending", c => c.unacked, count),
+  ])));
+}
+
 /** @param {Stream[]} streams @param {string} ifEmpty @param {...import("./widgets.js").Column<Stream>} more */
 export const streamTable = (streams, ifEmpty, ...more) => table("streams", streams, ifEmpty, [
-  { title: "Stream", kind: "full", cell: s => [linkTo("streams/" + s.key, s.name), " ", !s.server && badge("bad", "no leader"), small(name(s.account))] },
+  { title: "Stream", kind: "full", cell: s => [linkTo("streams/" + s.key, s.name), " ", !s.server && badge("bad", "no leader"), s.server && stuckBadge(s), small(name(s.account))] },
   { title: "Replicas", kind: "full", cell: s => html("div", { class: "badges" }, s.replicas.map(replicaBadge)) },
   numbers("Messages", s => s.messages, count),
   numbers("Size", s => s.bytes, bytes, "extra"),
@@ -39,7 +57,8 @@ function list(context) {
   return [
     heading("Streams", "The backlog is what consumers have yet to receive or acknowledge.",
       filters(search("q", "Stream or consumer"), choice("account", { "": "All accounts" }, system.streams.map(s => s.account)))),
-    shown.length > 0 && chart(context, "Largest backlogs", "messages", firstLines(shown.map(s => ({ series: s.key, label: s.name })))),
+    stuckConsumers(shown, system.stuck),
+    shown.length > 0 && chart(context, "Largest backlogs", "messages", firstLines([...shown].sort((a, b) => b.waiting - a.waiting).map(s => ({ series: s.key, label: s.name })))),
     panel(plural(shown.length, "stream"), "", streamTable(shown, system.streams.length ? "No stream matches the filter." : "There are no streams.",
       { title: "Over time", kind: "extra trend", cell: s => sparkline(context, s.key) })),
   ];
@@ -49,16 +68,18 @@ function list(context) {
 function detail(context) {
   const s = context.system.streams.find(stream => stream.key === context.item);
   if (!s) return notFound("stream", context.item);
+  const byBacklog = [...s.consumers].sort((a, b) => b.pending + b.unacked - a.pending - a.unacked);
   return [
     heading(name(s.name), ["Stream of account ", name(s.account)]),
     facts({
       Leader: s.server ? serverLink(s.server) : badge("bad", "none"), Replicas: count(s.replicas.length), Messages: count(s.messages), Size: bytes(s.bytes),
       Consumers: count(s.consumers.length + s.more), Backlog: count(s.waiting),
     }),
-    row(s.consumers.length > 0 && chart(context, "Backlog by consumer", "messages", firstLines(s.consumers.map(c => ({ series: "consumer/" + c.name, label: c.name })))),
+    row(s.consumers.length > 0 && chart(context, "Backlog by consumer", "messages", firstLines(byBacklog.map(c => ({ series: "consumer/" + c.name, label: c.name })))),
       chart(context, "Stored", "messages", [{ series: "messages", label: s.name }])),
     panel("Consumers", s.more > 0 && `and ${count(s.more)} more`, table("consumers", s.consumers, s.more ? "No server reports them." : "This stream has no consumers.", [
-      { title: "Consumer", kind: "full", cell: c => name(c.name) },
+      { title: "Consumer", kind: "full", cell: c => servedLink(c.address, c.name) },
+      { title: "Cause", kind: "full prose", cell: c => [causeBadge(c.cause), c.text && small(c.text)] },
       numbers("Undelivered", c => c.pending, count),
       numbers("Ack pending", c => c.unacked, count),
       numbers("Redelivered", c => c.redelivered, count),

@@ -33,6 +33,9 @@ const howToGetTraces = () => [
   html("code", {}, 'trace { sample: [ {account: APP, subject: "orders.>", rate: 1} ] }'),
 ];
 
+/** @param {Trace} t */
+export const outcome = t => html("span", { class: t.lost && "failed" }, sentence(t.text.replace(/ It took .*? in all\./, "")));
+
 /** @param {Trace[]} shown @param {import("./types.js").Context} context */
 function traceTable(shown, { item, query }) {
   const longest = Math.max(0.001, ...shown.map(t => t.duration));
@@ -44,7 +47,7 @@ function traceTable(shown, { item, query }) {
     { title: "Publisher", kind: "extra", cell: t => name(t.client) },
     { title: "Entered at", cell: t => serverLink(t.server) },
     numbers("Duration", t => t.duration, ms => [duration(ms), svg("svg", { class: "meter", "aria-hidden": "true" }, svg("rect", { width: `${Math.max(3, 100 * ms / longest)}%`, height: "100%", rx: 2 }))]),
-    { title: "Outcome", kind: "full", cell: t => html("span", { class: t.lost && "failed" }, sentence(t.text.replace(/ It took .*? in all\./, ""))) },
+    { title: "Outcome", kind: "full", cell: outcome },
   ]);
 }
 

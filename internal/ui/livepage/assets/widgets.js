@@ -1,7 +1,7 @@
 // User interface components that several views share.
-import { address, currentAddress, withFilter } from "./address.js";
+import { address, currentAddress, served, withFilter } from "./address.js";
 import { html } from "./dom.js";
-import { compareNames } from "./format.js";
+import { compareNames, printable } from "./format.js";
 
 /** @typedef {import("./types.js").Content} Content */
 
@@ -19,6 +19,9 @@ export const sentence = text => text.split(/( )/).map(word => /[-/]|.{24}/.test(
 
 /** @param {string} path @param {string} text */
 export const linkTo = (path, text) => html("a", { href: address(path) }, name(text));
+
+/** @param {string} encoded an address that the server has made @param {string} text */
+export const servedLink = (encoded, text) => encoded ? html("a", { href: served(encoded) }, name(text)) : name(text);
 
 /** @param {string} server */
 export const serverLink = server => linkTo("servers/" + server, server);
@@ -50,9 +53,28 @@ export const row = (...panels) => html("div", { class: "row" }, ...panels);
 export const facts = values => html("dl", { class: "panel facts" },
   Object.entries(values).map(([label, value]) => html("div", {}, html("dt", {}, label), html("dd", {}, value))));
 
+/** @param {string} tone @param {string} text */
+export const verdict = (tone, text) => html("p", { class: "verdict " + tone }, text);
+
+/**
+ * Lists labelled sentences or names, and leaves out the empty ones.
+ * @param {Record<string, Content>} values by label
+ */
+export const entries = values => html("dl", { class: "entries" },
+  Object.entries(values).map(([label, value]) => value ? html("div", {}, html("dt", {}, label), html("dd", {}, value)) : undefined));
+
+/** @param {string} text a command for a terminal; a click selects all of it */
+export const command = text => html("code", { class: "command" }, text);
+
+/**
+ * Shows that a lookup is under way, or has failed.
+ * @param {import("./types.js").Answer} answer
+ */
+export const unanswered = answer => answer.error ? html("section", { class: "panel" }, verdict("bad", answer.error)) : empty("Asking the servers…");
+
 /** @param {string} kind @param {string} item */
 export const notFound = (kind, item) =>
-  [heading("Not found", [`The page knows no ${kind} `, name(item), ". Go to the ", linkTo("overview", "overview"), "."])];
+  [heading("Not found", [`The page knows no ${kind} `, name(printable(item)), ". Go to the ", linkTo("overview", "overview"), "."])];
 
 /**
  * @template T

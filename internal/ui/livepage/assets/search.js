@@ -1,0 +1,64 @@
+// The Search view: the drops and watched messages that all servers have for an id, a trace id or a subject.
+import { withFilter } from "./address.js";
+import { html } from "./dom.js";
+import { example } from "./drops.js";
+import { count, dateAndClock, duration, plural, printable } from "./format.js";
+import { outcome } from "./traces.js";
+import { command, entries, heading, name, panel, serverLink, small, table, traceFrame, unanswered, verdict } from "./widgets.js";
+
+/** @typedef {import("./types.js").SearchResult} SearchResult */
+
+/** @param {SearchResult} r */
+const coverage = r => `Searched ${plural(r.searched, "server")}` + (r.since ? `, back to ${dateAndClock(r.since)}.` : ".") +
+  (r.leftOut > 0 ? ` ${count(r.leftOut)} of all their drops have no record, because of the history's limits.` : "");
+
+/** @param {SearchResult} r */
+const gaps = r => r.missing.length > 0 && html("section", { id: "missing", class: "panel" },
+  verdict("warning", `${plural(r.missing.length, "server")} could not be searched.`),
+  html("ul", { class: "statements" }, r.missing.map(gap => html("li", {}, serverLink(gap.server), ": ", gap.why))));
+
+/** @param {SearchResult} r */
+const foundDrops = r => html("div", { class: "capped" }, panel(plural(r.drops.length, "drop"), r.moreDrops && "The newest; there are more",
+  table("found", r.drops, "No drop matches. An id must be given in full; a subject may have wildcards.", [
+    { title: "Reason", kind: "full", cell: d => [html("strong", {}, name(d.reason)), small(d.text)] },
+    { title: "Account", cell: d => name(d.account || "–") },
+    { title: "Message", kind: "full examples", cell: example },
+  ])));
+
+/** @param {SearchResult} r @param {string | null} open the key of the trace that is open */
+const foundTraces = (r, open) => r.traces.length > 0 && html("div", { class: "capped" },
+  panel(plural(r.traces.length, "watched message"), r.moreTraces && "The newest; there are more", table("watched", r.traces, "", [
+    { title: "Subject", kind: "full", cell: t => html("a", { class: "trace", href: withFilter("trace", t.key === open ? "" : t.key), "aria-current": t.key === open && "true" },
+      html("i", { class: t.lost ? "dot bad" : "dot good" }), name(t.subject)) },
+    { title: "Time", cell: t => dateAndClock(t.time) },
+    { title: "Account", kind: "extra", cell: t => name(t.account) },
+    { title: "Entered at", cell: t => serverLink(t.server) },
+    { title: "Duration", kind: "number", cell: t => duration(t.duration) },
+    { title: "Outcome", kind: "full", cell: outcome },
+  ])));
+
+/** @type {import("./types.js").View} */
+export const search = {
+  title: "Search",
+  lookup(_, query, system) {
+    const q = query.get("q")?.trim();
+    // The fragment repeats the search when a server appears, as the slower ones do after the page has been opened.
+    return q ? { url: `search?${new URLSearchParams({ q })}#${system.servers.length}` } : undefined;
+  },
+  render({ query, answer }) {
+    const q = query.get("q")?.trim(), open = query.get("trace"), r = /** @type {SearchResult | undefined} */ (answer.data);
+    if (!q) return heading("Search", "Enter a Nats-Msg-Id, a trace id or a subject in the field above.");
+    if (!r) return [heading(["Search for ", name(printable(q))], "\u00a0"), unanswered(answer)];
+    return [
+      heading(["Search for ", name(printable(q))], coverage(r)),
+      gaps(r),
+      foundDrops(r),
+      foundTraces(r, open),
+      open ? traceFrame({ id: "waterfall", title: "The path of the message", src: "trace?" + new URLSearchParams({ kept: open }), "data-keep": open }) : undefined,
+      panel("Stored messages", "", entries({
+        "Not searched": "This page has no login, so it does not read streams. A user of the account can see where the message is stored, and what each consumer has done with it.",
+        "In a terminal": r.commands.map(command),
+      })),
+    ];
+  },
+};

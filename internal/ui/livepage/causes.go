@@ -1,0 +1,144 @@
+package livepage
+
+// This file adds the causes that the streams' leaders report to the consumers of the view. [I-14]
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/ui/tracepage"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// causeUnknown is the cause of a consumer whose server does not report one.
+const causeUnknown api.Cause = "unknown"
+
+// maxStuckFindings limits the stuck consumers among the findings, so that they do not crowd out the others.
+const maxStuckFindings = 10
+
+func (c *ConsumerView) isStuck() bool { return c.Cause != api.CauseHealthy && c.Cause != causeUnknown }
+
+// rank orders consumers by their cause. It is the same for all that are not stuck.
+func (c *ConsumerView) rank() int {
+	if !c.isStuck() {
+		return len(causeOrder)
+	}
+	return slices.Index(causeOrder, c.Cause)
+}
+
+var causeOrder = api.Causes()
+
+func compareConsumers(a, b ConsumerView) int {
+	return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(b.backlog(), a.backlog()), compareNames(a.Name, b.Name))
+}
+
+// stuckByStream returns the stuck consumers that s reports, by account and stream.
+func (s *server) stuckByStream() map[consumerName][]*api.ConsumerSummary {
+	report := s.jsz.latest.Causes
+	if report == nil || s.silence > 0 {
+		return nil
+	}
+	stuck := make(map[consumerName][]*api.ConsumerSummary)
+	for i := range report.Stuck {
+		c := &report.Stuck[i]
+		stream := consumerName{account: c.Account, stream: c.Stream}
+		stuck[stream] = append(stuck[stream], &c.ConsumerSummary)
+	}
+	return stuck
+}
+
+// addCauses sets the causes of a stream's consumers, which are keyed by name, and adds the stuck ones that are missing. best is
+// the report that mergeReports chose.
+func addCauses(consumers map[string]*ConsumerView, best streamReport, reports []streamReport) {
+	if s := findNoLeader(best, reports); s != nil {
+		for _, c := range consumers {
+			c.setDiagnosis(s)
+		}
+	}
+	if !best.isFromLeader() {
+		return
+	}
+	for name, cause := range best.Causes {
+		if c := consumers[name]; c != nil {
+			c.Cause = sanitizeCause(cause)
+		}
+	}
+	for _, s := range best.stuck {
+		if s.Consumer == "" {
+			continue
+		}
+		if consumers[s.Consumer] == nil {
+			consumers[s.Consumer] = &ConsumerView{Name: tracepage.SanitizeText(s.Consumer), Pending: s.NumPending, Unacked: s.NumAckPending, Redelivered: unknown}
+		}
+		consumers[s.Consumer].setDiagnosis(s)
+	}
+}
+
+// findNoLeader returns the diagnosis that a replica reports for a stream without a leader, or nil.
+func findNoLeader(best streamReport, reports []streamReport) *api.ConsumerSummary {
+	for _, r := range reports {
+		if i := slices.IndexFunc(r.stuck, func(c *api.ConsumerSummary) bool { return c.Consumer == "" }); i >= 0 && !best.isFromLeader() {
+			return r.stuck[i]
+		}
+	}
+	return nil
+}
+
+func (c *ConsumerView) setDiagnosis(s *api.ConsumerSummary) {
+	c.Cause, c.Text, c.remedy = sanitizeCause(s.Cause), tracepage.SanitizeText(s.Text), s.Remedy
+}
+
+func sanitizeCause(c api.Cause) api.Cause { return api.Cause(tracepage.SanitizeText(string(c))) }
+
+// countStuck returns the number of consumers that are not healthy, including those that the servers have not listed.
+func countStuck(all []*server) (n int) {
+	for _, s := range all {
+		if report := s.jsz.latest.Causes; report != nil && s.silence == 0 {
+			for _, a := range report.Accounts {
+				for cause, count := range a.Counts {
+					if cause != api.CauseHealthy {
+						n += count
+					}
+				}
+			}
+		}
+	}
+	return n
+}
+
+// addStuckConsumers adds the stuck consumers, in the order of their causes. A stream without a leader is a finding already.
+func (f *findings) addStuckConsumers(v *View) {
+	type entry struct {
+		*ConsumerView
+		stream *StreamView
+	}
+	var stuck []entry
+	numOthers := v.NumStuck
+	for i := range v.Streams {
+		s := &v.Streams[i]
+		if s.Server == "" {
+			numOthers -= len(s.Consumers) + s.More
+			continue
+		}
+		for j := range s.Consumers {
+			if c := &s.Consumers[j]; c.isStuck() {
+				stuck = append(stuck, entry{c, s})
+			}
+		}
+	}
+	slices.SortStableFunc(stuck, func(a, b entry) int { return cmp.Compare(a.rank(), b.rank()) })
+	shown := min(len(stuck), maxStuckFindings)
+	for _, c := range stuck[:shown] {
+		verdict := diagnosis.Verdict(&api.ConsumerSummary{Diagnosis: api.Diagnosis{Cause: c.Cause}})
+		detail := string(c.Cause)
+		if c.Text != "" {
+			detail += ": " + c.Text
+		}
+		*f = append(*f, Finding{Title: fmt.Sprintf("%s > %s %s", c.stream.Name, c.Name, verdict), Detail: detail, Address: c.Address})
+	}
+	if numOthers = max(numOthers, len(stuck)) - shown; numOthers > 0 {
+		f.add(false, "streams", plural(numOthers, "more consumer is", "more consumers are")+" stuck", "midge explain --all-streams lists all of an account")
+	}
+}

@@ -1,0 +1,151 @@
+package livepage
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/ui/tracepage"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// ConsumerDetail is the content of one consumer's view. Its words are those of midge explain. [I-1] [I-14]
+type ConsumerDetail struct {
+	Account   string `json:"account"`
+	Stream    string `json:"stream"`
+	StreamKey string `json:"streamKey"` // "" if the page does not list the stream
+	Name      string `json:"name"`
+	Server    string `json:"server"` // the one that has explained the consumer, or ""
+
+	Cause     api.Cause   `json:"cause"`
+	Verdict   string      `json:"verdict"` // a sentence
+	Remedy    string      `json:"remedy"`
+	Also      []api.Cause `json:"also"`
+	Unchecked string      `json:"unchecked"` // a sentence about the causes that could not be checked, or ""
+	Command   string      `json:"command"`   // asks the same in a terminal
+
+	Waiting int64         `json:"waiting"` // messages not yet delivered, or -1 if unknown
+	Unacked int           `json:"unacked"` // -1 if unknown
+	Pending []PendingView `json:"pending"` // the oldest unacknowledged messages
+	Time    time.Time     `json:"time"`    // by the clock of the times in Pending
+}
+
+// PendingView is a message that a consumer has delivered, and that is not acknowledged.
+type PendingView struct {
+	Seq        uint64     `json:"seq,string"` // a number could be too large for JavaScript
+	Subject    string     `json:"subject"`
+	ID         *Link      `json:"id,omitempty"`
+	Deliveries uint64     `json:"deliveries"`
+	First      *time.Time `json:"first,omitempty"` // nil if unknown
+	Next       *time.Time `json:"next,omitempty"`  // nil after the final delivery
+	Holder     string     `json:"holder"`          // the client's name
+	User       string     `json:"user"`
+	Server     string     `json:"server"`
+}
+
+// lookUpConsumer serves /ui/consumer?of=ACCOUNT/STREAM/CONSUMER&in=SYSTEM.
+func (h *viewBroadcaster) lookUpConsumer(ctx context.Context, query url.Values) (*ConsumerDetail, error) {
+	n, ok := parseConsumerName(query.Get("of"), query.Get("in"))
+	if !ok {
+		return nil, badLookupError{errors.New("the address of a consumer has the form #/consumers/ACCOUNT/STREAM/CONSUMER")}
+	}
+	return h.explainConsumer(ctx, h.latestSnapshot(), n)
+}
+
+// explainConsumer asks the leader of the consumer's stream. If none explains it, the result has what the poll knows.
+func (h *viewBroadcaster) explainConsumer(ctx context.Context, now *snapshot, n consumerName) (*ConsumerDetail, error) {
+	d := &ConsumerDetail{
+		Account: now.accountName(n.account), Stream: tracepage.SanitizeText(n.stream), Name: tracepage.SanitizeText(n.consumer),
+		Cause: causeUnknown, Also: []api.Cause{}, Waiting: unknown, Unacked: unknown, Pending: []PendingView{},
+		Command: "midge explain --stream " + quoteForShell(n.stream) + " --consumer " + quoteForShell(n.consumer),
+	}
+	var explanations []*api.ConsumerExplanation
+	options := map[string]string{"account": n.account, "explain_stream": n.stream, "explain_consumer": n.consumer}
+	systems := make(map[string]bool)
+	_, err := h.ask(ctx, inquiry{"JSZ", []any{options}, askTimeout, now.respondingServers("JSZ")}, func(e *envelope) {
+		var page struct{ Explanation *api.ConsumerExplanation }
+		system := e.Server.clusterOrServerName()
+		if json.Unmarshal(e.Data, &page) == nil && page.Explanation != nil && (n.system == "" || n.system == system) {
+			explanations, systems[system], d.Server = append(explanations, page.Explanation), true, serverName(e.Server.Name)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	stream := now.findStream(n)
+	switch {
+	case len(systems) > 1:
+		d.Server, d.Verdict = "", "Several JetStream systems have a consumer of this name. Open it from its stream."
+		return d, nil
+	case len(explanations) > 0:
+		d.setExplanation(explanations[0])
+	default:
+		d.setPolled(stream)
+	}
+	if stream != nil {
+		d.StreamKey = stream.Key
+	}
+	return d, nil
+}
+
+func (d *ConsumerDetail) setExplanation(x *api.ConsumerExplanation) {
+	d.setDiagnosis(&x.ConsumerSummary)
+	d.Waiting, d.Unacked, d.Time = int64(x.NumPending), x.NumAckPending, x.Time
+	for _, m := range x.Pending {
+		p := PendingView{
+			Seq: m.Seq, Subject: tracepage.SanitizeText(m.Subject), ID: searchLink(m.ID), Deliveries: m.Deliveries, First: m.FirstDelivered, Next: m.NextDelivery,
+		}
+		if c := m.Holder; c != nil {
+			p.Holder, p.User, p.Server = tracepage.SanitizeText(c.Name), tracepage.SanitizeText(c.User), serverName(c.Server)
+		}
+		d.Pending = append(d.Pending, p)
+	}
+}
+
+func (d *ConsumerDetail) setDiagnosis(s *api.ConsumerSummary) {
+	d.Cause, d.Remedy = sanitizeCause(s.Cause), tracepage.SanitizeText(s.Remedy)
+	d.Verdict = fmt.Sprintf("%s > %s %s: %s", d.Stream, d.Name, diagnosis.Verdict(s), tracepage.SanitizeText(s.Text))
+	for _, c := range s.Also {
+		d.Also = append(d.Also, sanitizeCause(c))
+	}
+	var names []string
+	for _, c := range s.Unknown {
+		names = append(names, string(c))
+	}
+	if len(names) > 0 {
+		d.Unchecked = tracepage.SanitizeText(fmt.Sprintf("Could not check %s: %s.", strings.Join(names, ", "), s.UnknownReason))
+	}
+}
+
+// setPolled says why no server has explained the consumer. stream is nil if the page does not list it.
+func (d *ConsumerDetail) setPolled(stream *StreamView) {
+	if stream == nil {
+		d.Verdict = "No server reports this consumer. It does not exist, its stream has no leader, or its server cannot explain consumers."
+		return
+	}
+	var polled ConsumerView
+	if i := slices.IndexFunc(stream.Consumers, func(c ConsumerView) bool { return c.Name == d.Name }); i >= 0 {
+		polled = stream.Consumers[i]
+		d.Waiting, d.Unacked = int64(polled.Pending), polled.Unacked
+	}
+	switch {
+	case polled.Cause == api.CauseNoLeader: // also that of a consumer that could not be recovered
+		d.setDiagnosis(&api.ConsumerSummary{Diagnosis: api.Diagnosis{Cause: polled.Cause, Text: polled.Text, Remedy: polled.remedy}})
+	case stream.noLeader != nil:
+		d.setDiagnosis(stream.noLeader)
+	case stream.Server == "":
+		d.Verdict = "The cause is unknown: no leader of its stream responds."
+	case !stream.reportsCauses:
+		d.Verdict = fmt.Sprintf("The cause is unknown: %s is a nats-server or an earlier release of midge, and keeps no evidence. "+
+			"The command below checks what consumer info and stream info allow.", stream.Server)
+	default:
+		d.Waiting, d.Unacked = unknown, unknown
+		d.Verdict = fmt.Sprintf("%s does not report this consumer. It does not exist, or the stream's leader is changing.", stream.Server)
+	}
+}

@@ -1,0 +1,136 @@
+package livepage
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+	"unicode"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// Stuck consumers come first, however small their backlog. A server that reports no causes has unknown ones. [I-14]
+func TestCausesOfConsumers(t *testing.T) {
+	var stuck []string
+	for i := range 30 {
+		stuck = append(stuck, fmt.Sprintf(`{"account": "K", "stream": "S", "consumer": "c%d\u202e", "cause": "filter_matches_nothing", "text": "no match"}`, i))
+	}
+	v := newPoller().poll(
+		`a JSZ {"account_details": [{"name": "A", "id": "K", "stream_detail": [{"name": "S", "causes": {"busy": "healthy"}, "consumer_detail": [{"name": "busy", "num_pending": 9}]},
+			{"name": "T", "causes": {"busy": "healthy"}, "consumer_detail": [{"name": "busy", "num_pending": 50}]}]}],
+			"causes": {"accounts": [{"counts": {"healthy": 2, "filter_matches_nothing": 35}}], "stuck": [`+strings.Join(stuck, ",")+`]}}`,
+		`old JSZ {"account_details": [{"name": "A", "stream_detail": [{"name": "U", "consumer_detail": [{"name": "c", "num_pending": 99}]}]}]}`)
+	var got []string
+	for _, s := range v.Streams {
+		got = append(got, fmt.Sprint(s.Name, " ", len(s.Consumers), " ", s.Consumers[0].Cause))
+	}
+	if want := []string{"S 30 filter_matches_nothing", "U 1 unknown", "T 1 healthy"}; !slices.Equal(got, want) {
+		t.Errorf("streams %q, want %q", got, want)
+	}
+	first := Finding{Title: "S > c0\ufffd is stuck", Detail: "filter_matches_nothing: no match", Address: "consumers/K/S/c0%E2%80%AE"}
+	if f := v.Findings; len(f) != maxStuckFindings+1 || f[0] != first || f[maxStuckFindings].Title != "25 more consumers are stuck" {
+		t.Errorf("findings %+v", f)
+	}
+}
+
+// Each reason has a verdict and a remedy, and no text of a record reaches the page unsanitized.
+func TestEachReasonIsExplained(t *testing.T) {
+	const nasty = "<b>\x1b[2J\u202e\n'"
+	for r := drops.NoInterest; r <= drops.JetStreamDomain; r++ {
+		party := &drops.Party{Kind: nasty, Name: nasty, User: nasty, Account: nasty}
+		x := &record{server: serverIdentity{Name: nasty}}
+		x.Account, x.Reason = nasty, r.String()
+		for _, x.Record = range []drops.Record{{}, {Subject: nasty, From: party, To: party, ID: nasty, Detail: nasty}, {Stream: nasty, Seq: 1, Consumer: nasty, Detail: nasty}} {
+			d := explainRecord(&snapshot{}, x)
+			if !strings.Contains(d.Verdict, drops.Explain(x.Reason)) || d.Remedy == "" {
+				t.Errorf("%v has the verdict %q and the remedy %q", r, d.Verdict, d.Remedy)
+			}
+			text, err := json.Marshal(d)
+			if err != nil || strings.Contains(string(text), `\u001b`) || strings.ContainsFunc(string(text), func(r rune) bool { return !unicode.IsPrint(r) }) {
+				t.Errorf("%v: %v, %q", r, err, text)
+			}
+		}
+	}
+}
+
+func TestParseConsumerSubject(t *testing.T) {
+	for subj, want := range map[string]string{
+		"$JS.ACK.S.c.1.17.3.1700.0": "S c 17", "$JS.ACK.hub.HASH.S.c.1.17.3.1700.0": "S c 17", "$JS.hub.API.CONSUMER.MSG.NEXT.S.c": "S c 0",
+		"$JS.ACK.S.c": "  0", "a.b.1.2.3.4.5": "  0", "$JS.ACK.S.c.1.x.3.1700.0": "  0", "": "  0",
+	} {
+		if n, seq := parseConsumerSubject(subj); fmt.Sprint(n.stream, " ", n.consumer, " ", seq) != want {
+			t.Errorf("%q gives %+v and %d, want %q", subj, n, seq, want)
+		}
+	}
+}
+
+func TestSearchCommands(t *testing.T) {
+	const id = "4bf92f3577b34da6a3ce929d0e0e4736"
+	for text, want := range map[string]string{
+		"o-4711": "--id o-4711", "orders.>": "--subject 'orders.>'", "a.b": "--id a.b; --subject a.b", id: "--trace-id " + id + "; --id " + id,
+		"00-" + id + "-b7ad6b7169203331-01": "--trace-id " + id, "it's $(x)": `--id 'it'\''s $(x)'`, "a\x1b'": `--id $'a\x1b\x27'`,
+	} {
+		if _, commands, err := parseSearch(text); err != nil || strings.ReplaceAll(strings.Join(commands, "; "), "midge find ", "") != want {
+			t.Errorf("%q gives %q, %v, want %q", text, commands, err, want)
+		}
+	}
+}
+
+func FuzzParseLookups(f *testing.F) {
+	for _, seed := range []string{"$JS.ACK.S.c.1.17.3.1700.0", "a/b/c/d", "17-ab", "orders.>"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		parseConsumerSubject(text)
+		_, _ = timeOfKey(text) // must only not panic
+		if _, commands, err := parseSearch(text); err == nil && (len(commands) == 0 || strings.ContainsFunc(commands[0], unicode.IsControl)) {
+			t.Errorf("the commands are %q", commands)
+		}
+		if n, ok := parseConsumerName(text, ""); ok {
+			if path, err := url.PathUnescape(n.address()); err != nil || path != "consumers/"+text {
+				t.Errorf("the address is %q", n.address())
+			}
+		}
+	})
+}
+
+// A nats-server and an earlier midge are named as not searched, their consumers are unknown, and the drops that the latter has
+// shown are still explained. [I-1]
+func TestLookupsWithOlderServers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const examples = `{"accounts": [{"acc": "A", "name": "A", "dropped": {"max_payload": 1}, "last": {"max_payload": [{"time": "2026-12-20T09:30:01Z", "subject": "big"}]}}]}`
+		p := newPoller()
+		var v *View
+		for range 2 {
+			v = p.poll("new DROPZ {}", "old DROPZ "+examples, `nats JSZ {"account_details": [{"name": "A", "stream_detail": [{"name": "S", "consumer_detail": [{"name": "c", "num_pending": 7}]}]}]}`)
+		}
+		system := &fakeSystem{closed: make(chan struct{}, 3), responses: map[string][]string{"DROPZ": {
+			`{"server": {"id": "new", "name": "new"}, "data": {"found": {"items": [null, {"acc": "A", "reason": "no_interest", "id": "x"}]}}}`,
+			`{"server": {"id": "old", "name": "old"}, "data": ` + examples + `}`,
+		}}}
+		h := &viewBroadcaster{system: System{StartSurvey: system.startSurvey}}
+		h.collected.Store(&collectedData{state: p.systemState})
+		began := time.Now()
+		r, err := h.lookUpSearch(t.Context(), url.Values{"q": {"x"}})
+		if err != nil || r.Searched != 1 || len(r.Drops) != 1 || len(r.Missing) != 2 || time.Since(began) > 0 ||
+			!strings.Contains(r.Missing[0].Why, "nats-server") || !strings.Contains(r.Missing[1].Why, "earlier release") {
+			t.Errorf("the search gives %+v, %v", r, err)
+		}
+		if d, err := h.lookUpDrop(t.Context(), url.Values{"key": {v.Drops[0].Last[0].Key}}); err != nil || d.Subject != "big" || d.Server != "old" {
+			t.Errorf("the drop is %+v, %v", d, err)
+		}
+		if c, err := h.lookUpConsumer(t.Context(), url.Values{"of": {"A/S/c"}}); err != nil || c.Cause == api.CauseHealthy || c.Waiting != 7 || !strings.Contains(c.Verdict, "nats-server") {
+			t.Errorf("the consumer is %+v, %v", c, err)
+		}
+		time.Sleep(lateResponseTime)
+		if synctest.Wait(); system.openSurveys != 0 {
+			t.Errorf("%d surveys stay open", system.openSurveys)
+		}
+	})
+}

@@ -1,0 +1,137 @@
+package livepage
+
+// This file gives each record of the servers' histories an address, and finds the record again. [I-34]
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"iter"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+)
+
+const (
+	// maxRecentDrops is the number of drops after which recentDrops begins to forget.
+	maxRecentDrops = 1000
+	// polledSubjectBytes is the length to which DROPZ truncates the subjects of its examples.
+	polledSubjectBytes = 128
+	// keyedSubjectBytes is how much of a subject the key of a record covers. It ends before the truncated character.
+	keyedSubjectBytes = polledSubjectBytes - 8
+)
+
+// record is a drop or the result of a standing watch, with the server that keeps it.
+type record struct {
+	drops.Item
+	server         serverIdentity
+	mayBeTruncated bool // the subject
+}
+
+// key returns the record's time and a hash of its content. It is the same in a poll and in a search, and after a restart.
+func (x *record) key() string {
+	h := fnv.New64a()
+	fmt.Fprintf(h, "%q %q %q %q %d %q", x.Reason, x.Subject[:min(len(x.Subject), keyedSubjectBytes)], x.ID, x.Stream, x.Seq, x.Consumer)
+	for _, p := range [...]*drops.Party{x.From, x.To} {
+		if p != nil {
+			fmt.Fprintf(h, " %d %q", p.ID, p.Name)
+		}
+	}
+	return fmt.Sprintf("%d-%x", x.Time.UnixNano(), h.Sum64())
+}
+
+var errBadKey = badLookupError{errors.New("this is not the address of a record")}
+
+// timeOfKey returns the time of the record with the given key.
+func timeOfKey(key string) (time.Time, error) {
+	digits, _, found := strings.Cut(key, "-")
+	nanos, err := strconv.ParseInt(digits, 10, 64)
+	if !found || err != nil {
+		return time.Time{}, errBadKey
+	}
+	return time.Unix(0, nanos).UTC(), nil
+}
+
+// recentDrops keeps the drops that the page has shown lately. So they can be explained even if a flood has evicted them from
+// the history, if their server has gone, or if it is an earlier release that cannot be searched.
+type recentDrops struct {
+	mu           sync.Mutex // guards the fields below
+	newer, older map[string]*record
+}
+
+func (r *recentDrops) add(key string, x *record) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.newer == nil || len(r.newer) == maxRecentDrops {
+		r.newer, r.older = make(map[string]*record), r.newer
+	}
+	r.newer[key] = x
+}
+
+// find returns nil if the drop is not kept.
+func (r *recentDrops) find(key string) *record {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if x := r.newer[key]; x != nil {
+		return x
+	}
+	return r.older[key]
+}
+
+// historyRequest is the body of a DROPZ request that searches the history.
+type historyRequest struct {
+	drops.Query
+	Watched bool `json:"watched,omitempty"`
+}
+
+// decodeFound returns the result of a search of one server's history, or the reason why there is none.
+func (e *envelope) decodeFound() (*drops.Found, error) {
+	var page struct{ Found *drops.Found }
+	switch {
+	case e.Error != nil:
+		return nil, errors.New(e.Error.Description)
+	case json.Unmarshal(e.Data, &page) != nil || page.Found == nil:
+		return nil, errors.New("it is an earlier release of midge, which keeps no history")
+	}
+	return page.Found, nil
+}
+
+// findRecord returns the record with the given key, or nil if no server has it.
+func (h *viewBroadcaster) findRecord(ctx context.Context, now *snapshot, key string, isWatched bool) (found *record, err error) {
+	at, err := timeOfKey(key)
+	if err != nil {
+		return nil, err
+	}
+	if kept := h.collected.Load(); kept != nil && !isWatched {
+		if found = kept.state.recentDrops.find(key); found != nil && !found.mayBeTruncated {
+			return found, nil
+		}
+	}
+	request := historyRequest{drops.Query{Since: at, Until: at, Limit: drops.MaxLimit}, isWatched}
+	_, err = h.ask(ctx, inquiry{"DROPZ", []any{request}, askTimeout, now.respondingServers("DROPZ")}, func(e *envelope) {
+		if f, err := e.decodeFound(); err == nil {
+			for x := range recordsOf(f, &e.Server) {
+				if x.key() == key {
+					found = x
+				}
+			}
+		}
+	})
+	return found, err
+}
+
+// recordsOf returns the records that the server s has found.
+func recordsOf(f *drops.Found, s *serverIdentity) iter.Seq[*record] {
+	return func(yield func(*record) bool) {
+		for _, x := range f.Items {
+			if x != nil && !yield(&record{Item: *x, server: *s}) {
+				return
+			}
+		}
+	}
+}

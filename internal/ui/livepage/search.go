@@ -1,0 +1,202 @@
+package livepage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/ui/tracepage"
+	"github.com/midge-nats/midge/trace"
+)
+
+// The limits of a search.
+const (
+	maxSearchBytes = drops.MaxSubjectBytes
+	maxFoundDrops  = 100
+	maxFoundTraces = 20 // each has up to 16 KB
+)
+
+// SearchResult is what the histories of all servers have for an id, a trace id or a subject. It has no stored messages,
+// because the page has no login, and the system account may not read the streams of other accounts. [I-3] [I-34]
+type SearchResult struct {
+	Drops      []FoundDrop  `json:"drops"`  // the newest first
+	Traces     []FoundTrace `json:"traces"` // the results of standing watches, the newest first
+	MoreDrops  bool         `json:"moreDrops"`
+	MoreTraces bool         `json:"moreTraces"`
+	Commands   []string     `json:"commands"` // they search the streams
+
+	Searched int         `json:"searched"`       // the number of servers
+	Since    time.Time   `json:"since,omitzero"` // how far back all of their histories reach
+	LeftOut  int64       `json:"leftOut"`        // the dropped messages that have no record
+	Missing  []drops.Gap `json:"missing"`        // the servers that were not searched
+}
+
+// FoundDrop is a drop that a search has found.
+type FoundDrop struct {
+	DropExampleView
+	Account string `json:"account"`
+	Reason  string `json:"reason"`
+	Text    string `json:"text"`
+	IsLoss  bool   `json:"loss"`
+}
+
+// FoundTrace is the result of a standing watch that a search has found.
+type FoundTrace struct {
+	TraceView
+	Key string `json:"key"` // for /ui/trace?kept=KEY
+}
+
+// parseSearch returns a query for each thing that text can be, and the commands that search the streams for it.
+func parseSearch(text string) (queries []drops.Query, commands []string, err error) {
+	switch {
+	case text == "":
+		return nil, nil, badLookupError{errors.New("enter an id, a trace id or a subject")}
+	case len(text) > maxSearchBytes:
+		return nil, nil, badLookupError{fmt.Errorf("a search has %d bytes at most", maxSearchBytes)}
+	}
+	add := func(q drops.Query, flag, value string, isLikely bool) {
+		if check := q; check.Normalize() == nil {
+			if queries = append(queries, q); isLikely {
+				commands = append(commands, "midge find "+flag+" "+quoteForShell(value))
+			}
+		}
+	}
+	traceID := text
+	if c, ok := trace.ParseTraceparent(text); ok {
+		traceID = c.TraceID.String()
+	}
+	add(drops.Query{TraceID: traceID}, "--trace-id", traceID, true)
+	isPattern := subject.Valid(text) && !subject.ValidLiteral(text)
+	add(drops.Query{ID: text}, "--id", text, !isPattern && traceID == text)
+	add(drops.Query{Subject: text}, "--subject", text, isPattern || strings.Contains(text, "."))
+	return queries, commands, nil
+}
+
+// search is a search in progress.
+type search struct {
+	result         SearchResult
+	drops, watched foundRecords
+	failures       map[serverIdentity]string // why a server has not searched
+}
+
+// foundRecords holds the newest of the records that several queries have found.
+type foundRecords struct {
+	limit   int
+	list    []*record
+	hasMore bool
+}
+
+func (f *foundRecords) add(x *record) {
+	at, isKnown := slices.BinarySearchFunc(f.list, x, func(a, b *record) int {
+		return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(a.server.ID, b.server.ID), cmp.Compare(b.Serial, a.Serial))
+	})
+	if isKnown {
+		return
+	}
+	if f.list = slices.Insert(f.list, at, x); len(f.list) > f.limit {
+		f.list, f.hasMore = f.list[:f.limit], true
+	}
+}
+
+// lookUpSearch serves /ui/search?q=TEXT.
+func (h *viewBroadcaster) lookUpSearch(ctx context.Context, query url.Values) (*SearchResult, error) {
+	queries, commands, err := parseSearch(strings.TrimSpace(query.Get("q")))
+	if err != nil {
+		return nil, err
+	}
+	now := h.latestSnapshot()
+	s := &search{
+		result: SearchResult{Drops: []FoundDrop{}, Traces: []FoundTrace{}, Commands: commands, LeftOut: now.numLeftOut, Missing: []drops.Gap{}},
+		drops:  foundRecords{limit: maxFoundDrops}, watched: foundRecords{limit: maxFoundTraces}, failures: make(map[serverIdentity]string),
+	}
+	var requests []any
+	for _, q := range queries {
+		q.Limit = maxFoundDrops
+		requests = append(requests, historyRequest{q, false})
+		q.Limit = maxFoundTraces
+		requests = append(requests, historyRequest{q, true})
+	}
+	counts, err := h.ask(ctx, inquiry{"DROPZ", requests, askTimeout, now.respondingServers("DROPZ")}, s.addResponse)
+	if err != nil {
+		return nil, err
+	}
+	s.addCoverage(now, counts, len(requests))
+	kept := h.collected.Load()
+	for _, x := range s.drops.list {
+		if kept != nil {
+			kept.state.recentDrops.add(x.key(), x)
+		}
+		s.result.Drops = append(s.result.Drops, now.viewFoundDrop(x))
+	}
+	for _, x := range s.watched.list {
+		if m := decodeSample(x.Result); m != nil {
+			s.result.Traces = append(s.result.Traces, FoundTrace{*m.view, x.key()})
+		}
+	}
+	s.result.MoreDrops, s.result.MoreTraces = s.drops.hasMore, s.watched.hasMore
+	return &s.result, nil
+}
+
+func (s *search) addResponse(e *envelope) {
+	f, err := e.decodeFound()
+	if err != nil {
+		s.failures[e.Server] = err.Error()
+		return
+	}
+	if f.Since.After(s.result.Since) {
+		s.result.Since = f.Since
+	}
+	into := &s.drops
+	for x := range recordsOf(f, &e.Server) {
+		if x.Result != nil {
+			into = &s.watched
+		}
+		into.add(x)
+	}
+	into.hasMore = into.hasMore || f.More
+}
+
+// addCoverage says which servers were not searched, and why. counts has the number of responses by server ID. [I-1]
+func (s *search) addCoverage(now *snapshot, counts map[string]int, numRequests int) {
+	missing := make(map[string]string)
+	for _, stream := range now.streams {
+		for _, r := range stream.Replicas {
+			if r.State == replicaOffline {
+				missing[r.Server] = "it is offline"
+			}
+		}
+	}
+	for _, name := range now.outside {
+		missing[name] = "it is a leafnode that does not share the system account"
+	}
+	for _, known := range now.servers {
+		switch name := serverName(known.Name); {
+		case counts[known.ID] >= numRequests:
+			delete(missing, name)
+		case known.lacksDropz && !known.isSilent:
+			missing[name] = "it is a nats-server, which keeps no history"
+		default:
+			missing[name] = "it has not responded"
+		}
+	}
+	for server, why := range s.failures {
+		missing[serverName(server.Name)] = tracepage.SanitizeText(why)
+		delete(counts, server.ID)
+	}
+	for _, n := range counts {
+		if n >= numRequests {
+			s.result.Searched++
+		}
+	}
+	for _, name := range slices.SortedFunc(maps.Keys(missing), compareNames) {
+		s.result.Missing = append(s.result.Missing, drops.Gap{Server: name, Why: missing[name]})
+	}
+}
