@@ -94,7 +94,8 @@ func (s *Stream) recordFailedCommit(e *postCommitEffect, traceText string, why d
 
 // countGivenUp counts the message at seq as dropped, because it has reached a consumer's max_deliver.
 func (s *Stream) countGivenUp(seq uint64, consumer string, deliveries uint64) {
-	s.Env.Account.RecordDrops(drops.MaxDeliveries, 1, func() drops.Record {
+	// The message's subject is not known before it is loaded, so each consumer has its own rate. [I-31]
+	s.Env.Account.RecordDropsOn([]byte(s.Name+"."+consumer), drops.MaxDeliveries, 1, func() drops.Record {
 		m := droppedMessage{seq: seq, consumer: consumer, detail: fmt.Sprintf("after %d deliveries", deliveries)}
 		if deliveries == 1 {
 			m.detail = "after 1 delivery"
