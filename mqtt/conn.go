@@ -178,8 +178,10 @@ func (c *Conn) checkSize(f *packet.Frame, size int) *packet.Error {
 	case c.account != nil && size > c.maxInputSize():
 		if f.Type == packet.PUBLISH {
 			var pub packet.Publish
-			_ = pub.Parse(c.version, f) // the packet is incomplete, but its topic has usually arrived
-			c.dropTooLarge(pub.Topic)
+			if pub.Parse(c.version, f) != nil { // the packet is incomplete, but its topic and properties have usually arrived
+				pub.Properties = nil
+			}
+			c.dropTooLarge(&pub)
 		}
 		return errTooLarge
 	}

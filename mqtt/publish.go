@@ -28,7 +28,7 @@ func (c *Conn) handlePublish(f *packet.Frame) *packet.Error {
 	case e != nil:
 		return e
 	case c.exceedsMaxPayload(len(m.header) + len(m.payload)):
-		c.dropTooLarge(pub.Topic)
+		c.dropTooLarge(&pub)
 		return errTooLarge
 	case m.retain && !c.canRetain && c.version == packet.V5:
 		return errRetainUnavailable
@@ -110,8 +110,10 @@ func (c *Conn) exceedsMaxPayload(size int) bool {
 	return most > 0 && int64(size) > most
 }
 
-func (c *Conn) dropTooLarge(name []byte) {
-	c.conn.Publisher().RecordTooLargeDrop(c.account.core, topic.AppendSubject(nil, name))
+// dropTooLarge counts pub as dropped. It may be incomplete.
+func (c *Conn) dropTooLarge(pub *packet.Publish) {
+	h := append(appendPropertyHeaders(startHeaderBlock(nil, pub.QoS, pub.Retain), pub.Properties), crlf...)
+	c.conn.Publisher().RecordTooLargeDropWithHeader(c.account.core, topic.AppendSubject(nil, pub.Topic), h)
 }
 
 // publish publishes a message as the connection's user. If ack is not nil, it is completed when the message has been

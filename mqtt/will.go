@@ -206,13 +206,14 @@ func (c *Conn) publishWill() {
 	var m message
 	e := c.convertPublish(c.will, &m)
 	if e == nil && c.exceedsMaxPayload(len(m.header)+len(m.payload)-c.noLocalHeaderSize()) {
-		c.dropTooLarge(c.will.Topic)
+		c.dropTooLarge(c.will)
 		e = errTooLarge
 	}
 	if e != nil { // a limit has been lowered since CONNECT
 		c.server.log.Errorf("%s - MQTT: the will is not published: %s", c.conn, e.Text)
 		return
 	}
+	w.header = bytes.Clone(m.header)
 	ack := c.newAck(0, 0)
 	ack.will = w
 	c.publish(&m, ack)

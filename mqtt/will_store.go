@@ -28,6 +28,7 @@ type willPublication struct {
 	// Immutable after awaitClearance.
 	author     *core.Conn // stands in for the closed connection
 	subject    []byte     // after mappings
+	header     []byte     // for the ids in the record of a drop
 	isResponse bool       // only allow_responses permits the subject
 
 	isUnauthorized atomic.Bool // the user has lost the right to the will; may be set from any goroutine
@@ -86,7 +87,7 @@ func (w *willPublication) hasLostRight() bool {
 	}
 	if !w.isUnauthorized.Swap(true) {
 		s.log.Noticef(unauthorizedWillFormat, w.author, err)
-		w.account.core.RecordConnDrop(drops.PublishDenied, string(w.subject), w.author, nil)
+		w.account.core.RecordConnDropWithHeader(drops.PublishDenied, w.subject, w.header, w.author, nil)
 	}
 	return true
 }
