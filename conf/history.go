@@ -44,8 +44,8 @@ func (o *Options) checkHistory() error {
 		return fmt.Errorf("max_bytes should be at least 16KB, got %d", h.MaxBytes)
 	case h.MaxMemory != 0 && (h.MaxMemory < minHistoryBytes || h.MaxMemory > maxHistoryMemory):
 		return fmt.Errorf("max_memory should be between 16KB and 256MB, got %d", h.MaxMemory)
-	case h.IsOnDisk() && (o.StoreDir == "" || o.StoreDirIsDefault):
-		return errors.New("max_age and max_bytes keep the history on disk, which needs a directory: set store_dir or -sd")
+	case h.IsOnDisk() && o.StoreDir == "" && !o.JetStream:
+		return errors.New("max_age and max_bytes keep the history on disk, which needs a directory: set store_dir or -sd, or enable JetStream")
 	}
 	return nil
 }

@@ -12,7 +12,8 @@ func TestHistoryOptions(t *testing.T) {
 	for text, want := range map[string]string{
 		`trace { history { max_memory: 8MB } }`:                      "",
 		`store_dir: d, trace { history { max_age: 24h } }`:           "",
-		`jetstream: true, trace { history { max_bytes: 1GB } }`:      "set store_dir",
+		`jetstream: true, trace { history { max_bytes: 1GB } }`:      "",
+		`trace { history { max_bytes: 1GB } }`:                       "set store_dir",
 		`store_dir: d, trace { history { max_bytes: 100 } }`:         "at least 16KB",
 		`store_dir: d, trace { history { max_age: "-1h" } }`:         "negative",
 		`trace { history { max_memory: 1GB } }`:                      "between 16KB and 256MB",

@@ -3,6 +3,8 @@ package server
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
+	"maps"
 	"path/filepath"
 	"strings"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -60,10 +63,18 @@ func (s *Server) newDropFinder() *history.Finder {
 	})
 }
 
-// startHistory applies trace.history at startup, and reads what the history holds on disk.
+// startHistory applies trace.history at startup, and reads what the history holds on disk. It follows chooseStoreDir.
 func (s *Server) startHistory(opts *Options) error {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
+	err := s.applyHistoryLocked(opts, true)
+	if hasStoreDir(opts) || !errors.Is(err, vfs.ErrLocked) {
+		return err
+	}
+	// Another server has taken the default directory since chooseStoreDir found it free.
+	if err := s.switchToTempStoreDir(opts); err != nil {
+		return err
+	}
 	return s.applyHistoryLocked(opts, true)
 }
 
@@ -73,6 +84,9 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 	h.SetLimits(int(cmp.Or(o.MaxMemory, drops.DefaultMaxBytes)), o.MaxAge)
 	var next historyDiskSettings
 	if o.IsOnDisk() && !s.isStopping() {
+		if s.isMemoryOnly(opts) {
+			return errors.New("trace.history needs a directory, and the default one cannot be made: set store_dir or -sd")
+		}
 		next = historyDiskSettings{
 			dir: filepath.Join(s.effectiveStoreDir(opts), historyDirName), cipher: opts.JetStreamCipher, key: opts.JetStreamKey, previousKey: opts.JetStreamOldKey,
 			maxBytes: cmp.Or(o.MaxBytes, conf.DefaultHistoryMaxBytes), maxAge: o.MaxAge,
@@ -88,6 +102,9 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 	disk.Store.Cipher, disk.Store.Key, disk.Store.PreviousKey = storeKeys(opts)
 	if disk.Store.FS, disk.FreeBytes = findDisk(next.dir); s.simulatedDisk != nil {
 		disk.Store.FS, disk.FreeBytes = s.simulatedDisk, nil
+	}
+	if s.isInSandbox() {
+		disk.Store.FS = vfs.NoSyncFS{}
 	}
 	d, err := history.OpenDisk(h, disk, isStarting, s.log)
 	if err != nil {
@@ -113,17 +130,14 @@ func (s *Server) closeHistoryLocked() {
 
 // keepWatched adds the result of a standing watch to the history. [I-30]
 func (s *Server) keepWatched(r *watch.Result) {
-	result, err := r.Encode(maxWatchedResultBytes)
-	if err != nil {
-		s.log.Errorf("Encode the result of a watch: %v", err)
-		return
-	}
-	x := drops.Record{Time: r.Time.UTC(), Subject: r.Subject}
-	var first struct {
-		Request struct{ Header map[string][]string }
-	}
-	if len(r.Traces) > 0 && json.Unmarshal(r.Traces[0], &first) == nil {
-		for name, values := range first.Request.Header {
+	x, kept := drops.Record{Time: r.Time.UTC(), Subject: r.Subject}, *r
+	kept.Traces = make([]json.RawMessage, 0, len(r.Traces))
+	for i, text := range r.Traces {
+		text, header := removeUsersHeaders(text)
+		if kept.AddTrace(text); i > 0 {
+			continue
+		}
+		for name, values := range header {
 			switch {
 			case len(values) == 0:
 			case name == drops.IDHeader:
@@ -133,5 +147,33 @@ func (s *Server) keepWatched(r *watch.Result) {
 			}
 		}
 	}
+	result, err := kept.Encode(maxWatchedResultBytes)
+	if err != nil {
+		s.log.Errorf("Encode the result of a watch: %v", err)
+		return
+	}
 	s.broker.History().KeepWatched(r.Account, x, result)
+}
+
+// removeUsersHeaders returns a trace message with only the headers that identify its message and its hop, and those headers. The
+// others may hold secrets, and the monitoring port needs no login. It returns nil if text is no trace message.
+func removeUsersHeaders(text []byte) (_ []byte, header map[string][]string) {
+	var message, request map[string]json.RawMessage
+	if json.Unmarshal(text, &message) != nil || json.Unmarshal(message["request"], &request) != nil {
+		return nil, nil
+	}
+	if request["header"] == nil {
+		return text, nil
+	}
+	if json.Unmarshal(request["header"], &header) != nil {
+		return nil, nil
+	}
+	maps.DeleteFunc(header, func(name string, _ []string) bool {
+		return name != drops.IDHeader && name != trace.HopHeader && !strings.EqualFold(name, trace.TraceparentHeader)
+	})
+	// What was decoded from JSON can be encoded.
+	request["header"], _ = json.Marshal(header)
+	message["request"], _ = json.Marshal(request)
+	text, _ = json.Marshal(message)
+	return text, header
 }

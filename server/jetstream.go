@@ -295,7 +295,10 @@ func (s *Server) toggleJetStream(old, next *Options) error {
 // startJetStreamAtRuntime starts a newly created engine while the server is already running. If it fails, JetStream is
 // left disabled.
 func (s *Server) startJetStreamAtRuntime(opts *Options) error {
-	wait, err := s.resumeJetStreamOrStandby(opts)
+	wait, err := false, s.chooseStoreDir(opts)
+	if err == nil {
+		wait, err = s.resumeJetStreamOrStandby(opts)
+	}
 	if err == nil && wait {
 		err = s.startJetStreamUnlessStandby(opts)
 	}

@@ -35,13 +35,7 @@ func dialsOtherServers(opts *Options) bool {
 // other servers, it returns wait = true, and the caller must call startJetStreamUnlessStandby once the links are
 // started.
 func (s *Server) resumeJetStreamOrStandby(opts *Options) (wait bool, err error) {
-	if s.jetstream.Load() == nil {
-		return false, nil
-	}
-	if err := s.chooseStoreDir(opts); err != nil {
-		return false, err
-	}
-	e := s.jetstream.Load() // chooseStoreDir may have replaced the engine, and a reload may have removed it
+	e := s.jetstream.Load()
 	if e == nil {
 		return false, nil
 	}

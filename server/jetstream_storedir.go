@@ -65,10 +65,13 @@ func hasStoreDir(opts *Options) bool { return opts.StoreDir != "" && !opts.Store
 // isMemoryOnly reports whether JetStream runs without a store directory.
 func (s *Server) isMemoryOnly(opts *Options) bool { return s.memoryOnly.Load() && !hasStoreDir(opts) }
 
-// chooseStoreDir chooses a store directory if none is configured. It prefers the default directory, which may contain
+// chooseStoreDir chooses JetStream's directory if none is configured. It prefers the default directory, which may contain
 // streams from an earlier run. If another server is using that directory, as happens when tests run in parallel, the
 // server gets a temporary directory. On a read-only file system, a standalone server runs without a directory. [E-3]
 func (s *Server) chooseStoreDir(opts *Options) error {
+	if s.jetstream.Load() == nil {
+		return nil
+	}
 	if hasStoreDir(opts) {
 		return checkStoreDirIsNoFile(opts.StoreDir)
 	}

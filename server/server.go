@@ -219,7 +219,7 @@ func (s *Server) start() error {
 	if err := writePidFile(opts.PidFile); err != nil {
 		return err
 	}
-	for _, start := range []func(*Options) error{s.startHistory, s.startOCSP, s.startProfiling, s.startMonitoring} {
+	for _, start := range []func(*Options) error{s.startOCSP, s.startProfiling, s.startMonitoring} {
 		if err := start(opts); err != nil {
 			return err
 		}
@@ -232,6 +232,12 @@ func (s *Server) start() error {
 	}
 	// Open the account resolver before JetStream starts, because the accounts of stored streams must be loaded.
 	if err := s.startOperatorMode(); err != nil {
+		return err
+	}
+	if err := s.chooseStoreDir(opts); err != nil {
+		return err
+	}
+	if err := s.startHistory(opts); err != nil {
 		return err
 	}
 	wait, err := s.resumeJetStreamOrStandby(opts)

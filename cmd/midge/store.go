@@ -105,8 +105,11 @@ func (p *program) eachStream(dir string, f *storeFlags, fn func(dir string, o fi
 	if len(dirs) == 0 && !isInStoreDir(dir) {
 		return remedy.With(fmt.Errorf("no streams in %s", dir), "name the store_dir of a server, or a directory in it")
 	}
-	bad, locked := 0, false
+	streams, bad, locked, isHistoryBad := 0, 0, false, false
 	for _, d := range dirs {
+		if !isHistoryDir(d) {
+			streams++
+		}
 		o, err := p.storeOptions(d, f)
 		if err != nil {
 			return err
@@ -114,7 +117,11 @@ func (p *program) eachStream(dir string, f *storeFlags, fn func(dir string, o fi
 		if err := fn(d, o); errors.Is(err, vfs.ErrLocked) {
 			return remedy.With(err, "stop the server first")
 		} else if err != nil {
-			bad++
+			if isHistoryDir(d) {
+				isHistoryBad = true
+			} else {
+				bad++
+			}
 			locked = locked || errors.Is(err, store.ErrKey) || errors.Is(err, natsstore.ErrKey)
 			fmt.Fprintf(p.stdout, "  %v\n", err)
 		}
@@ -122,8 +129,11 @@ func (p *program) eachStream(dir string, f *storeFlags, fn func(dir string, o fi
 	if locked {
 		fmt.Fprintln(p.stdout, "use --config with the server's configuration, which has the key")
 	}
-	fmt.Fprintf(p.stdout, "%s, %d with problems\n", display.Count(len(dirs), "stream"), bad)
-	if bad > 0 {
+	fmt.Fprintf(p.stdout, "%s, %d with problems\n", display.Count(streams, "stream"), bad)
+	if isHistoryBad {
+		fmt.Fprintln(p.stdout, "the history of failures has problems")
+	}
+	if bad > 0 || isHistoryBad {
 		return silentExitError(1)
 	}
 	return nil

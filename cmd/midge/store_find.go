@@ -44,6 +44,9 @@ func findStores(dir string, visited map[string]bool) (stores []string, err error
 	return stores, nil
 }
 
+// isHistoryDir reports whether a result of findStores holds the history of failures. A stream's messages are in "msgs".
+func isHistoryDir(dir string) bool { return filepath.Base(dir) == "history" }
+
 // isInStoreDir reports whether a server has used dir as its store_dir, or as the directory of its accounts or of one account.
 // Such a directory may well have no streams. Any other directory without streams is probably a mistake, such as a volume that is
 // not mounted.

@@ -255,3 +255,15 @@ func TestRepairSkipsNothingAfterCleanShutdown(t *testing.T) {
 		}
 	}
 }
+
+// The history of failures is checked, but it is no stream.
+func TestStoreCheckWithHistory(t *testing.T) {
+	dir := fillStore(t)
+	if err := os.CopyFS(filepath.Join(dir, "history"), os.DirFS(filepath.Join(dir, "jetstream", "$G", "S", "msgs"))); err != nil {
+		t.Fatal(err)
+	}
+	p := newTestProgram(nil)
+	if status := p.run([]string{"store", "check", dir}); status != 0 || !strings.HasSuffix(p.out.String(), "\n1 stream, 0 with problems\n") {
+		t.Errorf("status %d\n%s%s", status, p.out.String(), p.errs.String())
+	}
+}
