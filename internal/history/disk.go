@@ -15,9 +15,10 @@ import (
 )
 
 // The store holds batches. A batch is one message on batchSubject, whose payload has a line of JSON for each drops.Item. A
-// search can thus rule out a whole batch by looking for a few bytes in it.
+// search can thus rule out a whole batch by looking for a few bytes in it. The batches of a sample are on sampleSubject.
 const (
 	batchSubject    = "history"
+	sampleSubject   = "sample"
 	maxBatchBytes   = 64 << 10
 	maxSegmentBytes = 8 << 20
 )
@@ -33,7 +34,7 @@ const (
 	restoreTime = 2 * time.Second
 	// minFreeBytes is the space that the history leaves on the disk. Streams need their reserve in order to remove messages.
 	minFreeBytes = 8 << 20
-	// maxScans limits the searches that read the disk at the same time.
+	// maxScans limits the searches that read the disk at the same time. An account has one at most.
 	maxScans = 2
 )
 
@@ -55,15 +56,19 @@ type Disk struct {
 	log        core.Logger
 	opened     time.Time
 	queued     chan struct{} // has an element while items wait
-	scans      chan struct{} // has an element for each scan
+	scans      scanSlots
 	stop, done chan struct{}
 	goroutines group.Group
 
-	store atomic.Pointer[file.Store] // nil while the store has failed; written by the Disk's goroutine
+	store           atomic.Pointer[file.Store] // nil while the store has failed; written by the Disk's goroutine
+	hasLoggedDamage atomic.Bool
 
 	// Owned by the Disk's goroutine.
-	lastTime     int64 // of the latest batch, in Unix nanoseconds
-	unmaintained int64 // bytes written since the last upkeep
+	lastTime     int64           // of the latest batch, in Unix nanoseconds
+	unmaintained int64           // bytes written since the last upkeep
+	unsampled    int64           // bytes written since the last sample
+	sampled      map[uint64]bool // the serials of the items in the last sample
+	rescued      []*drops.Item   // those of them whose own batch is gone
 	isUnsynced   bool
 	isFailing    bool
 	reopenAt     time.Time
@@ -79,7 +84,8 @@ func OpenDisk(h *drops.History, opts DiskOptions, restores bool, log core.Logger
 	o.Sync, o.CheckpointBytes, o.TailBytes = file.SyncInterval, o.SegmentBytes, maxBatchBytes
 	d := &Disk{
 		history: h, opts: opts, log: log, opened: time.Now(),
-		queued: make(chan struct{}, 1), scans: make(chan struct{}, maxScans), stop: make(chan struct{}), done: make(chan struct{}),
+		queued: make(chan struct{}, 1), scans: scanSlots{all: make(chan struct{}, maxScans), byAccount: make(map[string]chan struct{})},
+		stop: make(chan struct{}), done: make(chan struct{}),
 	}
 	if err := o.FS.MkdirAll(o.Dir); err != nil && !vfs.IsShortage(err) {
 		return nil, fmt.Errorf("make the directory of trace.history: %w", err)
@@ -126,9 +132,11 @@ func (d *Disk) run() {
 			case <-d.stop:
 			}
 		case <-upkeep.C:
+			d.write(d.history.TakeTallies(false))
 			d.keepUp()
 		case <-d.stop:
 			d.write(d.history.TakeQueued())
+			d.write(d.history.TakeTallies(false))
 			if s := d.store.Swap(nil); s != nil {
 				d.fail(s.Close())
 			}
@@ -144,7 +152,7 @@ func (d *Disk) open() error {
 		return err
 	}
 	if state := s.State(); state.Messages > 0 {
-		d.lastTime = state.LastTime.UnixNano()
+		d.lastTime, d.unsampled = state.LastTime.UnixNano(), int64(state.Bytes) // how old its last sample is, is not known
 	}
 	d.store.Store(s)
 	return nil
@@ -152,26 +160,29 @@ func (d *Disk) open() error {
 
 // write stores items in batches.
 func (d *Disk) write(items []*drops.Item) {
-	limit := int(min(d.opts.MaxBytes/32, maxBatchBytes))
 	var batch []byte
 	for len(items) > 0 {
 		n := 0
-		for batch = batch[:0]; n < len(items) && len(batch) < limit; n++ {
+		for batch = batch[:0]; n < len(items) && len(batch) < d.batchBytes(); n++ {
 			batch = append(append(batch, encode(items[n])...), '\n')
 		}
-		if !d.writeBatch(batch) {
+		if !d.writeBatch(batchSubject, batch) {
 			drops.CountUnwritten(items...)
 			return
 		}
 		items = items[n:]
-		if d.unmaintained += int64(len(batch)); d.unmaintained >= d.opts.Store.SegmentBytes {
+		d.sampleIfDue(len(batch))
+		if d.unmaintained >= d.opts.Store.SegmentBytes {
 			d.keepUp()
 		}
 	}
 }
 
+// batchBytes returns the size at which a batch takes no further item.
+func (d *Disk) batchBytes() int { return int(min(d.opts.MaxBytes/32, maxBatchBytes)) }
+
 // writeBatch reports whether it has stored the batch.
-func (d *Disk) writeBatch(batch []byte) bool {
+func (d *Disk) writeBatch(subject string, batch []byte) bool {
 	s := d.store.Load()
 	if s == nil {
 		return false
@@ -181,8 +192,11 @@ func (d *Disk) writeBatch(batch []byte) bool {
 		return false
 	}
 	d.lastTime = max(d.lastTime, time.Now().UnixNano())
-	records := []store.Record{{Time: d.lastTime, Subject: []byte(batchSubject), Payload: batch}}
-	_, err := s.Append(records, false)
+	records := []store.Record{{Time: d.lastTime, Subject: []byte(subject), Payload: batch}}
+	err := d.makeRoom(s, len(batch))
+	if err == nil {
+		_, err = s.Append(records, false)
+	}
 	// Commit also after an error, because it is what undoes a failed change.
 	if err = errors.Join(err, records[0].Err, s.Commit(0)); err != nil {
 		d.fail(err)
@@ -191,7 +205,7 @@ func (d *Disk) writeBatch(batch []byte) bool {
 	if d.isFailing {
 		d.log.Noticef("The history of failures is written to disk again")
 	}
-	d.isUnsynced, d.isFailing = true, false
+	d.isUnsynced, d.isFailing, d.unmaintained = true, false, d.unmaintained+int64(len(batch))
 	return true
 }
 

@@ -3,6 +3,7 @@ package history
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -154,6 +156,9 @@ func TestDiskWithWrongKey(t *testing.T) {
 			if found := len(b.search("0-0").Items) == 1; found != (key == "right") || found == (b.log.errors.Load() == 1) {
 				t.Errorf("%s key: found %v, with %d errors", key, found, b.log.errors.Load())
 			}
+			if got := b.search("").Incomplete; (got == whyDiskFailed) != (key == "wrong") {
+				t.Errorf("%s key: the search is incomplete because %q", key, got)
+			}
 			b.Close()
 		}
 	})
@@ -169,10 +174,84 @@ func FuzzReport(f *testing.F) {
 		if decodeQuery(body, &q, &q.Query) != nil || json.Unmarshal(body, &r) != nil {
 			return
 		}
-		r.leaveDomain("domain", nil)
-		newClientViewer(new(core.Grant), "").filter(&r.Outside, &q.Query)
+		v := newClientViewer(nil, "")
+		if q.Asker != nil {
+			v.requests, _ = access.NewPermissions(q.Asker.Rules)
+		}
+		r.leaveDomain("domain", nil, v)
+		v.filter(&r.Outside, &q.Query)
 		if text := r.encodeWithin(512); len(text) > 512 && (len(r.Outside.Drops) > 0 || len(r.Outside.Searched)+len(r.Outside.Missing) > 2) {
 			t.Errorf("not shrunk: %s", text)
+		}
+	})
+}
+
+func (b *diskBench) omissions(account string) (o drops.Omissions) {
+	b.history.AddOmissionsTo(&o, account, nil)
+	return o
+}
+
+// A flood takes the disk neither from another account nor from a rare subject. What it displaces is counted, and a restart forgets
+// none of that. [I-31] [I-32]
+func TestDiskIsFair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const flood, skipped = 15_000, 7
+		fs, o := vfs.NewMem(), DiskOptions{MaxBytes: 256 << 10}
+		b := newDiskBench(t, fs, o)
+		drops.NewLedger("B", b.history).Keep(drops.NoInterest, drops.Record{Time: time.Now(), Subject: "b"})
+		b.ledger.Keep(drops.NoInterest, drops.Record{Time: time.Now(), Subject: "a.<b>.rare", ID: "rare"})
+		for i := range flood / 500 {
+			b.keep(fmt.Sprint(i, "-"), 500)
+		}
+		b.ledger.Add(drops.NoInterest, 1+flood+skipped)
+		b.Close()
+		b = newDiskBench(t, fs, o)
+		defer b.Close()
+		if len(b.history.Items("B")) != 1 || len(b.search("rare").Items) != 1 {
+			t.Error("the flood has displaced the others")
+		}
+		all := b.history.Search(drops.Search{Query: drops.Query{Limit: flood}, Accounts: []string{"A"}, Deadline: time.Now().Add(time.Second)})
+		got := b.omissions("A")
+		// An earlier sample may still have some that count as evicted.
+		if sum := int(got.Evicted) + len(all.Items); sum < 1+flood || sum > flood+100 || got.Skipped != skipped || b.omissions("B").Total() != 0 {
+			t.Errorf("%d records are left, and the omissions are %+v and %+v", len(all.Items), got, b.omissions("B"))
+		}
+		if newest := b.search(""); !newest.More || newest.Items[0].ID != "29-499" || !newest.Since.Equal(all.Since) {
+			t.Errorf("the newest are %+v", newest)
+		}
+	})
+}
+
+// A search says so if it has not read all of the disk, and one account's searches leave the disk to others. [I-1]
+func TestDiskReportsGaps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newDiskBench(t, vfs.NewMem(), DiskOptions{MaxBytes: 1 << 20})
+		defer b.Close()
+		for i := range 20 {
+			b.keep(fmt.Sprint(i, "-"), 100)
+		}
+		release := b.scans.acquire("busy", nil)
+		if got := b.Scan(&drops.Search{Accounts: []string{"busy"}, Deadline: time.Now().Add(time.Second)}, nil); got.Incomplete != whyDiskBusy {
+			t.Errorf("while the account scans: %+v", got)
+		}
+		defer release()
+		if got := b.search("0-0"); len(got.Items) != 1 || got.Incomplete != "" {
+			t.Errorf("an intact disk: %+v", got)
+		}
+
+		names, _ := b.fs.List("history")
+		f, err := b.fs.Open("history/" + slices.Min(slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, ".seg") })))
+		if err == nil {
+			defer f.Close()
+			_, err = f.WriteAt([]byte("damage"), 40<<10)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if got := b.search("0-0"); len(got.Items) != 1 || got.Incomplete != whyDiskDamaged || b.log.errors.Load() != 1 {
+				t.Errorf("a damaged disk: %+v, with %d errors", got, b.log.errors.Load())
+			}
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -78,6 +79,15 @@ type query struct {
 	// ViaLeafnode is set if the query has entered the cluster from a leafnode, and Isolated if that one may not reach other leafnodes.
 	ViaLeafnode bool `json:"via_leafnode,omitempty"`
 	Isolated    bool `json:"isolated,omitempty"`
+	// Asker lets each server leave out what the client may not see before it applies the limit. It is nil for a client without
+	// permissions, and is not sent to a hub's leafnodes. The client's own server filters the answer in any case. [I-3]
+	Asker *asker `json:"asker,omitempty"`
+}
+
+// asker describes the client that has sent a query.
+type asker struct {
+	Rules  access.Rules `json:"rules"`
+	Domain string       `json:"domain,omitempty"` // the JetStream domain of its server
 }
 
 // response is the response to a client.
@@ -131,13 +141,17 @@ func encodeResponse(r response) []byte {
 
 // answerClient returns what the client c, whose grant is g, may know.
 func (f *Finder) answerClient(c *core.Conn, g *core.Grant, q *query, settings *Settings) *drops.Answer {
-	r := f.gather(c, q)
+	v := newClientViewer(g.Permissions, settings.JetStreamDomain)
+	if g.Permissions != nil {
+		q.Asker = &asker{Rules: g.Permissions.Rules(), Domain: settings.JetStreamDomain}
+	}
+	r := f.gather(c, q, v)
 	if r.View = max(r.View, g.Account.DefaultTraceView()); c.WidestTraceView() < g.Account.DefaultTraceView() {
 		r.View = c.WidestTraceView() // an insider
 	}
-	r.leaveDomain(settings.TraceDomain, c.DescribeForDrop())
+	r.leaveDomain(settings.TraceDomain, c.DescribeForDrop(), v)
 	a := &r.Outside
-	newClientViewer(g, settings.JetStreamDomain).filter(a, &q.Query)
+	v.filter(a, &q.Query)
 	a.Restricted = a.Restricted || g.Permissions != nil
 	keepNewest(a, q.Limit)
 	removeAnsweredGaps(a)
@@ -182,9 +196,15 @@ func (f *Finder) ServeLink(c *core.Conn, call core.LinkCall) {
 
 // answerLink returns what the server behind c, for which v stands, may know.
 func (f *Finder) answerLink(c *core.Conn, q *query, v *viewer) *report {
-	r := f.gather(c, q)
+	viewers := []*viewer{v}
+	if q.Asker != nil {
+		if p, err := access.NewPermissions(q.Asker.Rules); err == nil {
+			viewers = append(viewers, newClientViewer(p, q.Asker.Domain))
+		}
+	}
+	r := f.gather(c, q, viewers...)
 	if !c.IsInTraceDomain() {
-		r.leaveDomain(f.server.Settings().TraceDomain, nil)
+		r.leaveDomain(f.server.Settings().TraceDomain, nil, v)
 	}
 	v.filter(&r.Inside, &q.Query)
 	v.filter(&r.Outside, &q.Query)

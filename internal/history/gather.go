@@ -37,8 +37,9 @@ type callResult struct {
 	isClosed bool
 }
 
-// gather searches this server and those behind it, for a query that has arrived on the connection from.
-func (f *Finder) gather(from *core.Conn, q *query) *report {
+// gather searches this server and those behind it, for a query that has arrived on the connection from. Records that one of
+// the viewers may not see do not count towards a limit.
+func (f *Finder) gather(from *core.Conn, q *query, viewers ...*viewer) *report {
 	start := time.Now()
 	acc := f.server.Broker.LookupAccount(q.Account) // nil if it has no clients here, but it may have records on disk
 	r := &report{View: f.server.Broker.TracePolicy().View}
@@ -46,11 +47,12 @@ func (f *Finder) gather(from *core.Conn, q *query) *report {
 		r.View = acc.DefaultTraceView()
 	}
 	next := *q
-	// The asker's limit applies only after all filters. Otherwise Answer.More could reveal that hidden records match.
+	// The asker's limit applies last, because a link on the way back may hide further records.
 	next.Time, next.Limit = q.Time*3/4, drops.MaxLimit
 	id, call, pending := f.send(f.findNextLinks(from, acc, q, r), &next, r)
 	defer f.endCall(id)
-	merge(&r.Inside, f.searchOwnHistory(acc, &next, start.Add(next.Time)))
+	own := newRedactingViewer(f.server.Broker.TracePolicy().Redact) // D-12 lets each server on the way redact
+	merge(&r.Inside, f.searchOwnHistory(acc, &next, append(viewers, own), start.Add(next.Time)))
 
 	timeout := time.NewTimer(time.Until(start.Add(q.Time)))
 	defer timeout.Stop()
@@ -58,7 +60,7 @@ func (f *Finder) gather(from *core.Conn, q *query) *report {
 		select {
 		case result := <-call.results:
 			delete(pending, result.link)
-			f.addResult(r, &result, q)
+			f.addResult(r, &result, q, viewers)
 		case <-timeout.C:
 			if len(call.results) > 0 { // this server was slow, not the others
 				timeout.Reset(0)
@@ -70,8 +72,6 @@ func (f *Finder) gather(from *core.Conn, q *query) *report {
 			clear(pending)
 		}
 	}
-	// D-12 lets each server on the way redact.
-	own := newRedactingViewer(f.server.Broker.TracePolicy().Redact)
 	own.filter(&r.Inside, &q.Query)
 	own.filter(&r.Outside, &q.Query)
 	return r
@@ -116,8 +116,6 @@ func addUnreachable(a *drops.Answer, what string, names []string) {
 // send sends a query over the links, and returns those that owe a result. It adds the others to the gaps of r.
 func (f *Finder) send(links []*core.Conn, q *query, r *report) (id uint64, call *openCall, pending map[*core.Conn]bool) {
 	id, call = f.beginCall(links)
-	forLeafnodes := query{Query: q.Query, QueryID: q.QueryID, Time: q.Time}
-	bodies := map[bool][]byte{false: encode(q), true: encode(&forLeafnodes)}
 	pending = make(map[*core.Conn]bool, len(links))
 	for _, c := range links {
 		la, _ := c.LeafnodeAccess()
@@ -131,7 +129,7 @@ func (f *Finder) send(links []*core.Conn, q *query, r *report) (id uint64, call 
 			r.addGap(c, whyDenied)
 		case q.Time < minSearchTime:
 			r.addGap(c, whyTooFar)
-		case !c.SendCall(core.LinkCall{ID: id, Body: bodies[c.Kind().IsLeafnode()]}):
+		case !sendQuery(c, id, *q):
 			r.addGap(c, whyTooLarge)
 		default:
 			pending[c] = true
@@ -142,16 +140,38 @@ func (f *Finder) send(links []*core.Conn, q *query, r *report) (id uint64, call 
 	return id, call, pending
 }
 
-// searchOwnHistory returns this server's part of the answer. acc may be nil.
-func (f *Finder) searchOwnHistory(acc *core.Account, q *query, deadline time.Time) *drops.Answer {
-	b := f.server.Broker
-	found := b.History().Search(drops.Search{Query: q.Query, Accounts: []string{q.Account}, Deadline: deadline})
-	var omitted drops.Omissions
-	if acc != nil {
-		acc.Drops().AddOmissionsTo(&omitted)
+// sendQuery sends as much of q as the server behind c may know, and reports whether that fits the link's max_payload.
+func sendQuery(c *core.Conn, id uint64, q query) bool {
+	if c.Kind().IsLeafnode() {
+		if q.Account, q.ViaLeafnode, q.Isolated = "", false, false; !c.Kind().IsSpoke() {
+			q.Asker = nil
+		}
 	}
+	if body := encode(&q); len(body) <= maxQueryBytes && c.SendCall(core.LinkCall{ID: id, Body: body}) {
+		return true
+	}
+	hadAsker := q.Asker != nil
+	q.Asker = nil
+	return hadAsker && sendQuery(c, id, q)
+}
+
+// searchOwnHistory returns this server's part of the answer. acc may be nil.
+func (f *Finder) searchOwnHistory(acc *core.Account, q *query, viewers []*viewer, deadline time.Time) *drops.Answer {
+	h, domain := f.server.Broker.History(), f.server.Settings().JetStreamDomain
+	found := h.Search(drops.Search{Query: q.Query, Accounts: []string{q.Account}, Deadline: deadline, IsVisible: func(e drops.Entry) bool {
+		e.Domain = domain
+		return !isPrivate(e.Subject, acc != nil && acc.IsSystem()) && !slices.ContainsFunc(viewers, func(v *viewer) bool { return !v.admit(&e, &q.Query) })
+	}})
+	var ledger *drops.Ledger
+	if acc != nil {
+		ledger = acc.Drops()
+	}
+	var omitted drops.Omissions
+	h.AddOmissionsTo(&omitted, q.Account, ledger)
 	a := &drops.Answer{More: found.More, Searched: []drops.Coverage{{Server: f.server.Name, Since: found.Since, LeftOut: omitted.Total()}}}
-	domain := f.server.Settings().JetStreamDomain
+	if found.Incomplete != "" {
+		a.Missing = []drops.Gap{{Server: "the disk of " + f.server.Name, Why: found.Incomplete}}
+	}
 	for _, x := range found.Items {
 		e := x.Entry
 		e.Server, e.Domain = f.server.Name, domain
@@ -161,15 +181,13 @@ func (f *Finder) searchOwnHistory(acc *core.Account, q *query, deadline time.Tim
 		if e.To != nil && e.To.Account != "" {
 			e.To = nil
 		}
-		if !isPrivate(e.Subject, acc != nil && acc.IsSystem()) {
-			a.Drops = append(a.Drops, e)
-		}
+		a.Drops = append(a.Drops, e)
 	}
 	return a
 }
 
-// addResult adds the response from a link to r, as far as the link's permissions accept it.
-func (f *Finder) addResult(r *report, result *callResult, q *query) {
+// addResult adds the response from a link to r, as far as the link's permissions accept it and the viewers may see it.
+func (f *Finder) addResult(r *report, result *callResult, q *query, viewers []*viewer) {
 	c := result.link
 	var got report
 	switch {
@@ -184,13 +202,18 @@ func (f *Finder) addResult(r *report, result *callResult, q *query) {
 		r.addGap(c, got.Refusal)
 		return
 	}
+	own := f.newOwnViewer(c)
 	if c.IsInTraceDomain() {
 		r.View = max(r.View, got.View)
-		merge(&r.Inside, &got.Inside)
 	} else {
-		got.leaveDomain(c.Name(), nil) // changes nothing, unless the two servers disagree about their domains
+		got.leaveDomain(c.Name(), nil, own) // changes nothing, unless the two servers disagree about their domains
 	}
-	f.newOwnViewer(c).filter(&got.Outside, &q.Query)
+	own.filter(&got.Outside, &q.Query)
+	for _, v := range viewers { // before the merge, which applies a limit
+		v.filter(&got.Inside, &q.Query)
+		v.filter(&got.Outside, &q.Query)
+	}
+	merge(&r.Inside, &got.Inside)
 	merge(&r.Outside, &got.Outside)
 }
 

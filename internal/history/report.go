@@ -31,15 +31,20 @@ func (r *report) addGap(c *core.Conn, why string) {
 	a.Missing = append(a.Missing, drops.Gap{Server: cmp.Or(c.Name(), "an unnamed server"), Why: why})
 }
 
-// leaveDomain moves Inside to Outside, without what the view hides. asker is nil unless the asker is a client of the domain.
-// [D-7] [D-10] [I-3]
-func (r *report) leaveDomain(domain string, asker *drops.Party) {
+// leaveDomain moves Inside to Outside, without what the view hides. v stands for the asker, and asker is nil unless that is a
+// client of the domain. [D-7] [D-10] [I-3]
+func (r *report) leaveDomain(domain string, asker *drops.Party, v *viewer) {
 	inside := r.Inside
 	switch r.View {
 	case trace.ViewFull:
 	case trace.ViewOpaque:
+		// The domain names a stream or consumer only to those whom the JetStream API would tell it.
+		removeHidden(&inside, v.mayReadStream)
 		for i := range inside.Drops {
 			e := &inside.Drops[i]
+			if e.Consumer != "" && !v.mayRequest(e.Domain, "CONSUMER.INFO."+e.Stream+"."+e.Consumer) {
+				e.Consumer, e.To = "", nil
+			}
 			e.Server, e.Detail, e.From, e.To = domain, "", hideParty(e.From, asker), hideParty(e.To, nil)
 		}
 		if len(inside.Searched) > 0 {
@@ -55,8 +60,8 @@ func (r *report) leaveDomain(domain string, asker *drops.Party) {
 	r.Inside, r.View = drops.Answer{}, trace.ViewFull
 }
 
-// hideParty returns what an opaque domain shows of p, which may be nil. Streams and consumers are the account's own, and
-// leafnodes are outside. A client is shown only to its own user, as in the ingress event of a trace.
+// hideParty returns what an opaque domain shows of p, which may be nil. Leafnodes are outside.
+// A client is shown only to its own user, as in the ingress event of a trace.
 func hideParty(p, asker *drops.Party) *drops.Party {
 	if p == nil || p.Kind == core.KindRoute.String() || p.Kind == core.KindGateway.String() {
 		return nil

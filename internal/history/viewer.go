@@ -24,8 +24,7 @@ type viewer struct {
 	hidesID      bool
 }
 
-func newClientViewer(g *core.Grant, domain string) *viewer {
-	p := g.Permissions
+func newClientViewer(p *access.Permissions, domain string) *viewer {
 	return &viewer{
 		mayReceive: func(s []byte) bool { return p == nil || (p.MaySubscribe(string(s), "") && p.MayReceive(s, "")) },
 		requests:   p, domain: domain,
@@ -112,34 +111,56 @@ func (v *viewer) mayAsk(domain string) bool {
 	return inDomain.mayRequest(domain, drops.FindRequest)
 }
 
-// filter removes from a what the viewer may not see. A record then has to match q without the parts that were removed, because
-// a match would reveal them.
+// filter removes from a what the viewer may not see.
 func (v *viewer) filter(a *drops.Answer, q *drops.Query) {
+	removeHidden(a, func(e *drops.Entry) bool { return v.admit(e, q) })
+	a.Restricted = a.Restricted || v.isRestricted || (v.hidesID && q.ID != "")
+}
+
+// removeHidden keeps the records of a for which admit, which may change them, returns true. If it removes one, the further
+// records may all be hidden too, and More would reveal them.
+func removeHidden(a *drops.Answer, admit func(*drops.Entry) bool) {
 	kept := a.Drops[:0]
 	for _, e := range a.Drops {
-		stream := e.Stream
-		if stream == "" && e.To != nil && e.To.Kind == "Stream" {
-			stream = e.To.Name
-		}
-		// No permission can be checked against a truncated subject.
-		isHidden := len(e.Subject) >= drops.MaxSubjectBytes || (e.Subject != "" && !v.mayReceive([]byte(e.Subject)))
-		isHidden = isHidden || (stream != "" && !v.mayRequest(e.Domain, "STREAM.MSG.GET."+stream))
-		switch {
-		case isHidden && q.Stream == "": // the rest is of use only to somebody who asks by stream and sequence
-			continue
-		case isHidden:
-			e.Subject, e.ID, e.TraceID, e.Detail = "", "", "", "" // a stream's error may quote the others
-			if e.Consumer != "" {                                 // its filter tells the subject, and a delivery's receiver tells the consumer
-				e.Consumer, e.To = "", &drops.Party{Kind: "Stream", Name: stream}
-			}
-		case v.hidesID:
-			e.ID, e.Detail = "", ""
-		}
-		if q.Matches(&e.Record) {
+		if admit(&e) {
 			kept = append(kept, e)
 		}
 	}
-	a.Drops, a.Restricted = kept, a.Restricted || v.isRestricted || (v.hidesID && q.ID != "")
+	a.Drops, a.More = kept, a.More && len(kept) == len(a.Drops)
+}
+
+// admit removes from e what the viewer may not see, and reports whether to show the rest. That has to match q by itself, because a
+// match would reveal the parts that were removed.
+func (v *viewer) admit(e *drops.Entry, q *drops.Query) bool {
+	switch isHidden := !v.maySeeSubject(e.Subject) || !v.maySeeSubject(e.StoredSubject) || !v.mayReadStream(e); {
+	case isHidden && q.Stream == "": // the rest is of use only to somebody who asks by stream and sequence
+		return false
+	case isHidden:
+		e.Subject, e.StoredSubject, e.ID, e.TraceID, e.Detail = "", "", "", "", "" // a stream's error may quote the others
+		// A consumer's filter tells the subject, and a delivery's receiver tells the consumer.
+		if e.Consumer != "" {
+			e.Consumer, e.To = "", &drops.Party{Kind: "Stream", Name: e.Stream}
+		}
+	case v.hidesID:
+		e.ID, e.Detail = "", ""
+	}
+	return q.Matches(&e.Record)
+}
+
+// maySeeSubject reports whether the viewer could have received a message on s, and on the subject that s carries. No permission
+// can be checked against a truncated subject.
+func (v *viewer) maySeeSubject(s string) bool {
+	carried, _ := reserved.Carried([]byte(s))
+	return s == "" || (len(s) < drops.MaxSubjectBytes && v.mayReceive([]byte(s)) && (len(carried) == 0 || v.mayReceive(carried)))
+}
+
+// mayReadStream reports whether e is about no stream, or about one whose messages the viewer may get.
+func (v *viewer) mayReadStream(e *drops.Entry) bool {
+	stream := e.Stream
+	if stream == "" && e.To != nil && e.To.Kind == "Stream" {
+		stream = e.To.Name
+	}
+	return stream == "" || v.mayRequest(e.Domain, "STREAM.MSG.GET."+stream)
 }
 
 // isPrivate reports whether only servers receive the messages on subj, so that no client may subscribe to it. [P-32]

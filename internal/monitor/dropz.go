@@ -106,8 +106,8 @@ func (m *Monitor) Dropz(o DropzOptions) (*Dropz, error) {
 		if a.Dropped == nil { // the records are from before a restart
 			a.Dropped = map[string]int64{}
 		}
-		if acc.Drops().AddOmissionsTo(&a.LeftOut); acc.Name() == system {
-			m.Broker.Drops().AddOmissionsTo(&a.LeftOut)
+		if m.Broker.History().AddOmissionsTo(&a.LeftOut, acc.Name(), acc.Drops()); acc.Name() == system {
+			m.Broker.History().AddOmissionsTo(&a.LeftOut, "", m.Broker.Drops())
 		}
 		z.Accounts = append(z.Accounts, a)
 	}

@@ -14,8 +14,16 @@ type Archive interface {
 	// Notify tells the archive that items are queued. It is called under a lock, and must not block.
 	Notify()
 	// Scan passes the items that may match s to yield, the newest first, until yield returns false or the deadline of s has come.
-	// It returns the time since which it has seen all that the archive was given.
-	Scan(s *Search, yield func(*Item) bool) (since time.Time)
+	// Between them come the copies from earlier results of History.FairestFirst, which may be older.
+	Scan(s *Search, yield func(x *Item, isCopy bool) bool) Reach
+}
+
+// Reach says how much of a history a search has covered.
+type Reach struct {
+	// Since is when the history begins, or how far back the search has come if its time has run out.
+	Since time.Time `json:"since"`
+	// Incomplete says why a part of the disk was not searched. [I-1]
+	Incomplete string `json:"incomplete,omitempty"`
 }
 
 // archiveQueue holds the items that the archive has yet to take.
@@ -65,18 +73,56 @@ func CountUnwritten(items ...*Item) {
 	}
 }
 
-// Restore fills the memory of an empty history with the newest items of a.
+// FairestFirst returns the items in memory, ordered so that any number of the first ones are a fair choice: the accounts take
+// turns, in each the subjects, and each subject begins with its newest. [I-31]
+func (h *History) FairestFirst() []*Item {
+	type turnKey struct {
+		account, subject string
+		isWatched        bool
+	}
+	items := h.Items()
+	slices.SortFunc(items, compareNewestFirst)
+	takeTurns := func(keyOf func(*Item) turnKey) {
+		counts, turns := make(map[turnKey]int), [][]*Item{}
+		for _, x := range items {
+			key := keyOf(x)
+			turn := counts[key]
+			if counts[key]++; turn == len(turns) {
+				turns = append(turns, nil)
+			}
+			turns[turn] = append(turns[turn], x)
+		}
+		items = slices.Concat(turns...)
+	}
+	takeTurns(func(x *Item) turnKey { return turnKey{x.Account, groupOf(x.Subject), x.Result != nil} })
+	takeTurns(func(x *Item) turnKey { return turnKey{account: x.Account} })
+	return items
+}
+
+// Restore fills the memory with the newest items of a, back to its latest copies at least, and takes the tallies from them.
 func (h *History) Restore(a Archive, deadline time.Time) {
 	h.mu.Lock()
-	room := h.maxBytes
+	room, expiry := h.maxBytes, h.expiryLocked()
 	h.mu.Unlock()
 	var items []*Item
-	a.Scan(&Search{Deadline: deadline}, func(x *Item) bool {
-		items, room = append(items, x), room-x.size()
-		return room > 0
+	tallies, hasCopies := make(map[string]Omissions), false
+	a.Scan(&Search{Query: Query{Since: expiry}, Deadline: deadline}, func(x *Item, isCopy bool) bool {
+		if x.LeftOut == nil {
+			items, room = append(items, x), room-x.size()
+		} else if _, isKnown := tallies[x.Account]; !isKnown {
+			tallies[x.Account] = *x.LeftOut
+		}
+		hasCopies = hasCopies || isCopy
+		return room > 0 || isCopy || !hasCopies
 	})
+	items = sortAndCompact(items)
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	for account, o := range tallies {
+		t := h.tallyLocked(account)
+		t.other.add(o)
+		t.saved = o
+	}
 	for _, x := range slices.Backward(items) {
 		h.serial = max(h.serial, x.Serial)
 		h.insertLocked(x, groupOf(x.Subject))

@@ -31,6 +31,8 @@ type Item struct {
 	Entry
 	// Result is the watch.Result of a standing watch, and nil for a drop.
 	Result json.RawMessage `json:"result,omitempty"`
+	// LeftOut is set if the item is only a tally of its account's omissions, which takes them through a restart.
+	LeftOut *Omissions `json:"left_out,omitempty"`
 
 	ledger   *Ledger // nil for a watch's result, and for an item from before a restart
 	next     *Item   // the subject's next item; set once, under History.mu
@@ -41,7 +43,7 @@ type Item struct {
 func (x *Item) messages() int64 { return max(x.Messages, 1) }
 
 func (x *Item) size() int {
-	n := itemBytes + len(x.Subject) + len(x.ID) + len(x.TraceID) + len(x.Stream) + len(x.Consumer) + len(x.Detail) + len(x.Result)
+	n := itemBytes + len(x.Subject) + len(x.StoredSubject) + len(x.ID) + len(x.TraceID) + len(x.Stream) + len(x.Consumer) + len(x.Detail) + len(x.Result)
 	for _, p := range [...]*Party{x.From, x.To} {
 		if p != nil {
 			n += partyBytes + len(p.Name) + len(p.User)
@@ -65,6 +67,7 @@ type History struct {
 	subjects        map[subjectKey]*subjectItems // one map for all accounts, because maps do not shrink
 	fullest         ranking[*accountItems]
 	archive         archiveQueue
+	tallies         map[string]*tally // by account
 }
 
 // accountItems holds the subjects of one account.
@@ -100,7 +103,7 @@ func (s *subjectItems) outranks(o *subjectItems) bool {
 func NewHistory() *History {
 	return &History{
 		started: time.Now(), maxBytes: DefaultMaxBytes,
-		accounts: make(map[string]*accountItems), subjects: make(map[subjectKey]*subjectItems),
+		accounts: make(map[string]*accountItems), subjects: make(map[subjectKey]*subjectItems), tallies: make(map[string]*tally),
 	}
 }
 
@@ -131,6 +134,9 @@ func (h *History) add(x *Item) {
 	defer h.mu.Unlock()
 	h.serial++
 	x.Serial = h.serial
+	if x.ledger != nil {
+		h.tallyLocked(x.Account).follow(x.ledger)
+	}
 	h.archive.push(x)
 	h.insertLocked(x, group)
 }

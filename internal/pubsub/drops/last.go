@@ -28,7 +28,7 @@ func Last(items []*Item) map[string][]Record {
 	for reason, list := range byReason {
 		for _, x := range slices.Backward(chooseLast(list)) {
 			r := x.Record
-			r.Subject = truncate(r.Subject, maxLastSubjectBytes)
+			r.Subject, r.StoredSubject = truncate(r.Subject, maxLastSubjectBytes), truncate(r.StoredSubject, maxLastSubjectBytes)
 			last[reason] = append(last[reason], r)
 		}
 	}

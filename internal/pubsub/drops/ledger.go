@@ -54,6 +54,10 @@ type Omissions struct {
 // Total returns the sum of the counts. A record that is both unwritten and still in memory is part of it.
 func (o Omissions) Total() int64 { return o.Skipped + o.Evicted + o.Unwritten }
 
+func (o *Omissions) add(p Omissions) {
+	o.Skipped, o.Evicted, o.Unwritten = o.Skipped+p.Skipped, o.Evicted+p.Evicted, o.Unwritten+p.Unwritten
+}
+
 // AddOmissionsTo adds the ledger's omissions to o. l may be nil.
 func (l *Ledger) AddOmissionsTo(o *Omissions) {
 	if l == nil {

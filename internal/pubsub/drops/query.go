@@ -47,7 +47,8 @@ type Coverage struct {
 	Server string `json:"server,omitempty"`
 	// Since is when the history begins.
 	Since time.Time `json:"since"`
-	// LeftOut counts the account's dropped messages since then that have no record, because of the limits on rate and size.
+	// LeftOut counts the account's dropped messages that have no record, because of the limits on rate and size. Some may
+	// be from before Since.
 	LeftOut int64 `json:"left_out,omitempty"`
 }
 

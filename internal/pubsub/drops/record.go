@@ -29,6 +29,8 @@ type Record struct {
 	Time time.Time `json:"time"`
 	// Subject is empty for messages that were lost because their connection closed.
 	Subject string `json:"subject,omitempty"`
+	// StoredSubject is set for a consumer's delivery. It is the message's subject in its stream, and Subject is where it was sent.
+	StoredSubject string `json:"stored_subject,omitempty"`
 	// Messages is the number of messages that were lost together, or 0 for a single message.
 	Messages int64 `json:"messages,omitempty"`
 	// From is the sender, To the intended receiver, as far as they are known.
@@ -92,6 +94,7 @@ type Party struct {
 // prepare shortens the texts of a record of the given account. It copies the parties, which the caller may share.
 func (x *Record) prepare(account string) {
 	x.Subject, x.Detail, x.ID = truncate(x.Subject, MaxSubjectBytes), truncate(x.Detail, maxDetailBytes), ShortID(x.ID)
+	x.StoredSubject = truncate(x.StoredSubject, MaxSubjectBytes)
 	x.From, x.To = x.From.copyFor(account), x.To.copyFor(account)
 }
 

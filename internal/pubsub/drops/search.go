@@ -43,8 +43,10 @@ func (q *Query) Matches(x *Record) bool {
 	return (q.ID == "" || q.ID == x.ID) && (q.TraceID == "" || q.TraceID == x.TraceID) &&
 		(q.Stream == "" || q.Stream == x.Stream) && (q.Seq == 0 || q.Seq == x.Seq) &&
 		!x.Time.Before(q.Since) && (q.Until.IsZero() || !x.Time.After(q.Until)) &&
-		(q.Subject == "" || (x.Subject != "" && subject.Matches(x.Subject, q.Subject)))
+		(q.Subject == "" || q.matchesSubject(x.Subject) || q.matchesSubject(x.StoredSubject))
 }
+
+func (q *Query) matchesSubject(s string) bool { return s != "" && subject.Matches(s, q.Subject) }
 
 // Search is a search of one server's history, in memory and on disk.
 type Search struct {
@@ -52,17 +54,20 @@ type Search struct {
 	Accounts []string // none selects all
 	Watched  bool     // it is for the results of standing watches instead of drops
 	Deadline time.Time
+	// IsVisible, if not nil, decides which matching records count. It applies before the limit. [I-3]
+	IsVisible func(Entry) bool
 }
 
 func (s *Search) matches(x *Item) bool {
-	return s.Watched == (x.Result != nil) && (len(s.Accounts) == 0 || slices.Contains(s.Accounts, x.Account)) && s.Matches(&x.Record)
+	return x.LeftOut == nil && s.Watched == (x.Result != nil) && (len(s.Accounts) == 0 || slices.Contains(s.Accounts, x.Account)) &&
+		s.Matches(&x.Record) && (s.IsVisible == nil || s.IsVisible(x.Entry))
 }
 
 // Found is the result of a Search.
 type Found struct {
-	Items []*Item   `json:"items"`          // the newest first
-	More  bool      `json:"more,omitempty"` // further items match
-	Since time.Time `json:"since"`          // how far back the search has looked
+	Items []*Item `json:"items"`          // the newest first
+	More  bool    `json:"more,omitempty"` // further items match
+	Reach
 }
 
 // Search returns the newest items that match s. It may read the disk until the deadline.
@@ -73,17 +78,21 @@ func (h *History) Search(s Search) Found {
 	if s.Since.Before(expiry) {
 		s.Since = expiry
 	}
-	f := Found{Items: []*Item{}, Since: h.started}
+	f := Found{Items: []*Item{}, Reach: Reach{Since: h.started}}
 	for _, x := range h.Items(s.Accounts...) {
 		if s.matches(x) {
 			f.Items = append(f.Items, x)
 		}
 	}
 	if archive != nil {
-		n := 0
-		f.Since = archive.Scan(&s, func(x *Item) bool {
-			if s.matches(x) {
+		n, copied := 0, make(map[[2]int64]bool)
+		f.Reach = archive.Scan(&s, func(x *Item, isCopy bool) bool {
+			switch key := [2]int64{x.Time.UnixNano(), int64(x.Serial)}; {
+			case !s.matches(x):
+			case !isCopy:
 				f.Items, n = append(f.Items, x), n+1
+			case !copied[key]: // newer items may follow, so it does not count
+				f.Items, copied[key] = append(f.Items, x), true
 			}
 			return n <= s.Limit
 		})
@@ -91,10 +100,15 @@ func (h *History) Search(s Search) Found {
 	if f.Since.Before(expiry) {
 		f.Since = expiry
 	}
-	slices.SortFunc(f.Items, compareNewestFirst)
-	f.Items = slices.CompactFunc(f.Items, func(a, b *Item) bool { return compareNewestFirst(a, b) == 0 }) // in memory and on disk
+	f.Items = sortAndCompact(f.Items)
 	f.More, f.Items, f.Since = len(f.Items) > s.Limit, f.Items[:min(len(f.Items), s.Limit)], f.Since.UTC()
 	return f
+}
+
+// sortAndCompact returns the items with the newest first. One that was in memory and on disk, or there twice, is returned once.
+func sortAndCompact(items []*Item) []*Item {
+	slices.SortFunc(items, compareNewestFirst)
+	return slices.CompactFunc(items, func(a, b *Item) bool { return compareNewestFirst(a, b) == 0 })
 }
 
 func compareNewestFirst(a, b *Item) int {
