@@ -16,13 +16,17 @@ type publisherAccountState struct {
 	gatewayCache any // see Publisher.GatewayCache
 }
 
-// accountStateFor returns the publisher's state for acc, and marks that state as used in the current batch.
+// accountStateFor returns the publisher's state for acc, and marks that state as used in the current batch. It is too large to
+// be inlined, so the functions that each message passes repeat it. [I-31]
 func (p *Publisher) accountStateFor(acc *Account) *publisherAccountState {
-	if l := p.currentAccount; l != nil && l.acc == acc {
+	if l := p.currentAccount; l.isFor(acc) {
 		return l
 	}
 	return p.switchAccount(acc)
 }
+
+// isFor reports whether l, which may be nil, is the state for acc.
+func (l *publisherAccountState) isFor(acc *Account) bool { return l != nil && l.acc == acc }
 
 // switchAccount makes acc the publisher's current account and returns its state, creating the state if necessary.
 func (p *Publisher) switchAccount(acc *Account) *publisherAccountState {
@@ -50,7 +54,11 @@ func (p *Publisher) match(acc *Account, subject []byte) *sublist.Result[*Subscri
 	if len(subject) > 0 && subject[0] == replyPrefix[0] {
 		subject = acc.responseLookupSubject(subject)
 	}
-	return p.accountStateFor(acc).cache.Match(acc.subs, subject)
+	st := p.currentAccount
+	if !st.isFor(acc) {
+		st = p.switchAccount(acc)
+	}
+	return st.cache.Match(acc.subs, subject)
 }
 
 // GatewayCache returns a pointer to a cache that the [Gateways] implementation keeps for this publisher and acc. The

@@ -60,8 +60,12 @@ func (p *Publisher) StartBurst(m *Msg, linePrefix []byte) {
 	if linePrefix == nil || len(m.Queues) > 0 || m.Trace != nil || m.Account.Mappings() != nil {
 		return
 	}
+	st := p.currentAccount
+	if !st.isFor(m.Account) {
+		st = p.switchAccount(m.Account)
+	}
 	b := &p.burst
-	b.prefix, b.subject, b.origin, b.account = linePrefix, m.Subject, m.Origin, p.accountStateFor(m.Account)
+	b.prefix, b.subject, b.origin, b.account = linePrefix, m.Subject, m.Origin, st
 	b.hasHeaders, b.skipQueues = m.HdrLen > 0, m.QueuesOnly
 }
 

@@ -99,7 +99,7 @@ func (p *Publisher) RecordDrop(m *Msg, r drops.Reason, to *Conn) {
 	if len(header) == 0 && m.originalRequest != nil { // an import has not yet copied the content
 		header = m.originalRequest.Header()
 	}
-	p.keepDropRecord(l, &droppedMsg{reason: r, account: m.Account, subject: m.Subject, header: header, to: to, ackSubject: m.ownAckSubject()})
+	p.keepDropRecord(l, &droppedMsg{reason: r, account: m.Account, subject: m.Subject, header: header, to: to, delivery: m.asDelivery()})
 }
 
 // RecordTooLargeDrop counts the drop of a message that exceeds its sender's max_payload. It takes a subject instead of a Msg
@@ -138,22 +138,26 @@ type droppedMsg struct {
 	subject, header []byte
 	to              *Conn  // the intended receiver, or nil
 	stream          string // the stream that has missed the message, or ""
-	ackSubject      []byte // if a consumer of the account has sent the message
+	delivery        *Msg   // the message, if a consumer has sent it
 }
 
-// ownAckSubject returns the reply subject of m if a consumer of m's account has sent m, and otherwise nil.
-func (m *Msg) ownAckSubject() []byte {
-	if len(m.DeliverSubject) == 0 || m.crossedAccount {
+// asDelivery returns m if a consumer has sent it, and otherwise nil.
+func (m *Msg) asDelivery() *Msg {
+	if len(m.DeliverSubject) == 0 {
 		return nil
 	}
-	return m.Reply
+	return m
 }
 
-// locateDelivery sets the stream, consumer and sequence of x from the ack subject of a delivery. The stream decides who may see
-// the message's ids. [I-3] [I-30]
-func locateDelivery(x *drops.Record, ackSubject []byte) {
-	names, numbers := cutConsumerNames(NoticeDeliveryDropped, TrimGatewayPrefix(ackSubject))
+// locateDelivery sets the stored subject of x from the delivery m, and the stream, consumer and sequence from its ack subject,
+// unless they are another account's. The subject and the stream decide who may see the message's ids. [I-3] [I-30]
+func locateDelivery(x *drops.Record, m *Msg) {
+	if x.StoredSubject = string(m.DeliverSubject); m.crossedAccount {
+		return
+	}
+	names, numbers := cutConsumerNames(NoticeDeliveryDropped, TrimGatewayPrefix(m.Reply))
 	if names == nil {
+		x.ID, x.TraceID = "", "" // the stream is not known, so its permissions cannot be checked
 		return
 	}
 	x.Stream, x.Consumer, _ = strings.Cut(string(names), ".")
@@ -173,7 +177,9 @@ func (p *Publisher) keepDropRecord(l *drops.Ledger, d *droppedMsg) drops.Refusal
 	if x.Time = time.Unix(0, now).UTC(); d.stream != "" {
 		x.Stream, x.To = d.stream, &drops.Party{Kind: "Stream", Name: d.stream}
 	}
-	locateDelivery(&x, d.ackSubject)
+	if d.delivery != nil {
+		locateDelivery(&x, d.delivery)
+	}
 	x.Detail = p.describeLinkRule(d)
 	l.Keep(d.reason, x)
 	return drops.Refusal{}
@@ -223,33 +229,55 @@ func (p *Publisher) countRefusedDelivery(m *Msg, why string, to *Conn) {
 // dropNoInterest counts a message that has no receiver. It is called only if the message was not counted as dropped for
 // another reason. The server's own messages, such as events, are not counted.
 func (p *Publisher) dropNoInterest(m *Msg) {
+	// A client's ordinary message needs none of the checks, and a refused one no call at all. [I-31]
+	isOrdinary := m.Trace == nil && m.From.IsClient() && p.uncounted != m && !subject.HasPrefix(m.Subject, "$") && p.broker.streams.Load() == nil
+	if !isOrdinary && !p.reportNoInterest(m) {
+		return
+	}
+	p.dropCount++
+	st := p.currentAccount
+	if !st.isFor(m.Account) {
+		st = p.switchAccount(m.Account)
+	}
+	st.stats.noInterest++
+	// Asking the history for each message would slow a flood, so the publisher remembers what it has refused.
+	if c := p.conn; c != nil {
+		hasHeader, now := m.HdrLen > 0, c.lastRead.Load()
+		if st.cache.IsLastSubjectMuted(len(m.Subject), hasHeader, now) || st.muted.covers(m.Subject, hasHeader, now) {
+			return
+		}
+	}
+	p.keepNoInterestRecord(m, st)
+}
+
+// reportNoInterest reports whether m, which has no receiver, counts as dropped for that reason. If so, it tells the watch and the
+// consumer that m concerns.
+func (p *Publisher) reportNoInterest(m *Msg) bool {
 	if p.uncounted == m {
 		if !p.dropIfLeaderless(m) {
 			p.uncounted = nil
 		}
-		return
+		return false
 	}
 	if (!m.From.IsClient() && !m.From.IsLink()) || isForwardedServerEvent(m.From, m.Account, m.Subject) || p.dropIfLeaderless(m) {
-		return
+		return false
 	}
 	if (m.Trace != nil || subject.HasPrefix(m.Subject, "$")) && (p.dropIfKeptByLeafnode(m) || m.IsTraceOnly()) {
-		return
+		return false
 	}
 	if subject.HasPrefix(m.Subject, ackPrefix) {
 		p.noticeDrop(m, drops.NoInterest, nil)
 	}
 	m.recordDrop(drops.NoInterest, nil)
-	p.dropCount++
-	st := p.accountStateFor(m.Account)
-	st.stats.noInterest++
-	// Asking the history for each message would slow a flood, so the publisher remembers what it has refused. [I-31]
-	hasHeader, now := m.HdrLen > 0, p.batchStartNanos()
-	if st.cache.IsLastSubjectMuted(len(m.Subject), hasHeader, now) || st.muted.covers(m.Subject, hasHeader, now) {
-		return
-	}
-	r := p.keepDropRecord(m.Account.ensureDropLedger(), &droppedMsg{reason: drops.NoInterest, account: m.Account, subject: m.Subject, header: m.Header(), ackSubject: m.ownAckSubject()})
+	return true
+}
+
+// keepNoInterestRecord offers m to the history, and notes a refusal in st.
+func (p *Publisher) keepNoInterestRecord(m *Msg, st *publisherAccountState) {
+	d := droppedMsg{reason: drops.NoInterest, account: m.Account, subject: m.Subject, header: m.Header(), delivery: m.asDelivery()}
+	r, hasHeader := p.keepDropRecord(m.Account.ensureDropLedger(), &d), m.HdrLen > 0
 	if r.PrefixBytes > 0 && r.PrefixBytes <= len(st.muted.prefix) {
-		st.muted.batch, st.muted.hasHeader, st.muted.length = now, hasHeader, uint8(copy(st.muted.prefix[:], m.Subject[:r.PrefixBytes]))
+		st.muted.batch, st.muted.hasHeader, st.muted.length = p.batchStartNanos(), hasHeader, uint8(copy(st.muted.prefix[:], m.Subject[:r.PrefixBytes]))
 	} else {
 		st.cache.MuteLastSubject(m.Subject, hasHeader, r.Until)
 	}

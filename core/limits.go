@@ -127,7 +127,7 @@ func (c *Conn) MayAnnounceInterest(acc *Account, i *protocol.Interest) bool {
 		return true
 	}
 	if i.Weight > 0 {
-		acc.RecordDrops(drops.LinkLimit, 1, func() drops.Record { return drops.Record{Subject: i.Subject, To: c.DescribeForDrop()} })
+		acc.RecordDropsOn([]byte(i.Subject), drops.LinkLimit, 1, func() drops.Record { return drops.Record{Subject: i.Subject, To: c.DescribeForDrop()} })
 		c.warnLinkLimit(acc, "subscription", i.Subject, trace.NotDeliveredControlLine)
 	}
 	return false
