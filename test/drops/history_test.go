@@ -74,7 +74,9 @@ func TestDropzSearch(t *testing.T) {
 	srv := harness.StartEmbedded(t, baseConfig+`trace { sample: [{account: A, subject: "watched.>"}] }`)
 	a := connectAs(t, srv, "a")
 	harness.Subscribe(t, a, "watched.>")
-	harness.PublishMsg(t, a, newMsg("watched.1", "w"))
+	watched := newMsg("watched.1", "w")
+	watched.Header.Set("Authorization", "Bearer sesame")
+	harness.PublishMsg(t, a, watched)
 	harness.PublishMsg(t, connectAs(t, srv, "few"), newMsg("secret", "s"))
 	harness.Publish(t, a, "other", "")
 	for _, parameters := range []string{"id=s", "trace_id=" + strings.ToUpper(traceID), "subject=secret&acc=A"} {
@@ -99,6 +101,9 @@ func TestDropzSearch(t *testing.T) {
 	var result struct{ Receivers int }
 	if err := json.Unmarshal(asked.Data.Found.Items[0].Result, &result); err != nil || result.Receivers != 1 {
 		t.Errorf("the result is %s: %v", asked.Data.Found.Items[0].Result, err)
+	}
+	if _, page := harness.Get(t, srv, "/dropz?watched=true"); strings.Contains(string(page), "sesame") || !strings.Contains(string(page), `"events"`) {
+		t.Errorf("the monitoring port shows a header, or no trace: %s", page)
 	}
 	if got := find(t, a, drops.Query{ID: "w"}).Drops; len(got) != 0 {
 		t.Errorf("a user finds %+v", got)
@@ -143,7 +148,7 @@ func TestHistoryOnDisk(t *testing.T) {
 // The record of a device's message has the id from its user properties. [I-30]
 func TestHistoryOfMQTT(t *testing.T) {
 	t.Parallel()
-	srv := harness.StartEmbedded(t, fmt.Sprintf("server_name: S\njetstream { store_dir: %q }\nmqtt { listen: \"127.0.0.1:-1\" }", t.TempDir()))
+	srv := harness.StartEmbedded(t, fmt.Sprintf("server_name: S\nmax_payload: 4096\njetstream { store_dir: %q }\nmqtt { listen: \"127.0.0.1:-1\" }", t.TempDir()))
 	d := harness.ConnectDevice(t, srv, harness.MQTTOptions{ID: "device", Version: 5})
 	for qos := range byte(3) {
 		id := fmt.Sprint("qos", qos)
@@ -152,5 +157,49 @@ func TestHistoryOfMQTT(t *testing.T) {
 			got := searchDropz(t, srv, "id="+id).Items
 			return len(got) == 1 && got[0].Subject == "to.nobody" && got[0].From.Name == "device"
 		})
+	}
+	id := harness.UserProperty.EncodeStrings("Nats-Msg-Id", "large")
+	d.MustSend(harness.MQTTPacket{Type: harness.MQTTPublish, Topic: "too/large", Payload: strings.Repeat("x", 5000), Properties: id})
+	harness.WaitUntil(t, "the oversized packet has a record", func() bool { return len(searchDropz(t, srv, "id=large").Items) == 1 })
+}
+
+// A consumer that gives up a flood of messages leaves room for the record of another. [I-31]
+func TestHistoryOfGivenUpMessages(t *testing.T) {
+	t.Parallel()
+	const flood = 8000
+	srv := harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir()))
+	nc := harness.Connect(t, srv)
+	for stream, n := range map[string]int{"BUSY": flood, "QUIET": 20} {
+		harness.Request(t, nc, "$JS.API.STREAM.CREATE."+stream, fmt.Sprintf(`{"name":%q,"storage":"memory"}`, stream))
+		for range n - 1 {
+			if err := nc.Publish(stream, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		harness.Request(t, nc, stream, "")
+	}
+	if _, err := nc.Subscribe("deliver", func(*nats.Msg) {}); err != nil {
+		t.Fatal(err)
+	}
+	giveUp := func(stream string, total int64) {
+		harness.Request(t, nc, "$JS.API.CONSUMER.CREATE."+stream+".c", fmt.Sprintf(
+			`{"stream_name":%q,"config":{"name":"c","deliver_subject":"deliver","ack_policy":"explicit","ack_wait":1000000,"max_deliver":1,"max_ack_pending":-1}}`, stream))
+		harness.WaitUntil(t, "all are given up", func() bool { return dropz(t, srv, "$G").Dropped["max_deliveries"] >= total })
+	}
+	giveUp("BUSY", flood)
+	giveUp("QUIET", flood+20)
+	harness.WaitUntil(t, "the quiet stream has its records", func() bool { return len(find(t, nc, drops.Query{Stream: "QUIET"}).Drops) >= 10 })
+}
+
+// Without a store_dir, the history is where the streams are, also for a second server that finds the default one in use. [I-32]
+func TestHistoryInDefaultStoreDir(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	const config = "jetstream: enabled, trace { history { max_age: 24h, max_bytes: 1GB } }"
+	first, second := harness.StartEmbedded(t, config), harness.StartEmbedded(t, config)
+	harness.PublishMsg(t, harness.Connect(t, first), newMsg("first", "x"))
+	harness.PublishMsg(t, harness.Connect(t, second), newMsg("second", "x"))
+	first.Stop(t)
+	if got := searchDropz(t, harness.StartEmbedded(t, config), "id=x").Items; len(got) != 1 || got[0].Subject != "first" {
+		t.Errorf("after a restart: %+v", got)
 	}
 }
