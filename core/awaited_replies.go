@@ -9,6 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/midge-nats/midge/internal/base/token"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 // maxFollowerBytes limits the memory of the requests whose responses are followed. Watches have a limit of their own, so that
@@ -21,6 +24,9 @@ const (
 	responderBytes    = 64
 	// replyBuckets is the size of the filter of a replyTable.
 	replyBuckets = 2048
+	// maxAwaitedPerRequester limits the entries of one connection's traces, so that it cannot use up its account's share. A
+	// request has one entry, and one more for each import.
+	maxAwaitedPerRequester = 64
 )
 
 // followedRequests is a server's state for the requests whose responses it traces.
@@ -28,6 +34,8 @@ type followedRequests struct {
 	mu     sync.Mutex // guards the fields below, all replyTables, and what they hold
 	quotas [followerCount]accountQuota
 	open   map[uint64]*openRequest // by request id
+	// byRequester has the entries of followerRequester, by responseMark.receiver.
+	byRequester map[uint64][]*awaitedReply
 }
 
 // accountQuota shares memory between accounts. An account may use as much as is still free, so a single one gets half, and
@@ -65,13 +73,15 @@ type awaitedReply struct {
 	follower  follower
 	mark      responseMark // the state with which the response's trace begins
 	account   *Account
-	subject   string
+	subject   string // empty if the entry is kept in an import's slot, and not in a replyTable
 	created   time.Time
 	open      *openRequest // set on the entry server of a watched request
 	requester uint64       // there, the id of the requester's connection
 
 	// Guarded by followedRequests.mu.
-	responders []responder
+	responders []responder    // see also replyTable.mu
+	traceTable *responseTable // has the slot traceSlot, through which trace messages return from an import; may be nil
+	traceSlot  token.Token
 	bytes      int
 	timer      *time.Timer
 	isTaken    bool // the response has come, or is no longer awaited
@@ -81,15 +91,54 @@ type awaitedReply struct {
 type responder struct {
 	conn  uint64 // the id of a client or link; 0 for a part of this server
 	name  string
-	since time.Time // when it got the request
+	since time.Time     // when it got the request
+	sends serverMsgKind // for a part of this server, what it may respond with besides a plainServerMsg
 }
 
-// findResponderLocked returns the responder with the given connection id, or nil.
-func (e *awaitedReply) findResponderLocked(conn uint64) *responder {
-	if i := slices.IndexFunc(e.responders, func(r responder) bool { return r.conn == conn }); i >= 0 {
-		return &e.responders[i]
+// serverMsgKind tells apart the messages that no connection has sent, because the parts of a server have no ids.
+type serverMsgKind uint8
+
+const (
+	plainServerMsg   serverMsgKind = iota // an acknowledgement, an API response or a status
+	consumerDelivery                      // also the response to a pull request
+	storedMsgCopy                         // a republished message, or the response to a direct get
+	importedResponse
+)
+
+// msgSource is where a possible response comes from.
+type msgSource struct {
+	conn uint64 // as in responder
+	kind serverMsgKind
+}
+
+func classifyServerMsg(m *Msg) serverMsgKind {
+	switch {
+	case m.crossedAccount:
+		return importedResponse
+	case len(m.DeliverSubject) > 0:
+		return consumerDelivery
+	case m.HdrLen > 0 && !subject.HasPrefix(m.Header(), "NATS/1.0 "):
+		return storedMsgCopy
+	}
+	return plainServerMsg
+}
+
+// findResponderLocked returns the responder that a message from the given source may be from, or nil.
+func (e *awaitedReply) findResponderLocked(from msgSource) *responder {
+	for i := range e.responders {
+		if r := &e.responders[i]; r.conn == from.conn && (from.kind == plainServerMsg || from.kind == r.sends) {
+			return r
+		}
 	}
 	return nil
+}
+
+// setRespondersLocked replaces the responders of an entry that is in its account's table.
+func (e *awaitedReply) setRespondersLocked(list []responder) {
+	table := e.account.awaited.Load()
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	e.responders = list
 }
 
 // replyTable holds an account's awaited reply subjects. The account has one only while it has such subjects.
@@ -98,6 +147,9 @@ type replyTable struct {
 	byFirstByte [256]atomic.Int32
 	byHash      [replyBuckets]atomic.Int32
 
+	// mu lets a message that is no response find that out without the lock that all accounts share. Changing bySubject, or the
+	// responders of its entries, needs followedRequests.mu and then mu. Reading needs either.
+	mu        sync.RWMutex
 	bySubject map[string][]*awaitedReply // the oldest first, because a requester may use one reply subject many times
 }
 
@@ -117,14 +169,20 @@ func (t *replyTable) mayHave(subj []byte) bool {
 	return len(subj) > 0 && t.byFirstByte[subj[0]].Load() > 0 && t.byHash[maphash.Bytes(replySeed, subj)%replyBuckets].Load() > 0
 }
 
-// awaitsResponseOn is like mayAwaitResponse, but exact.
-func (a *Account) awaitsResponseOn(subj []byte) bool {
-	if !a.mayAwaitResponse(subj) {
+// awaitsResponseFrom reports whether a message on subj from the given source would be traced as a response.
+func (a *Account) awaitsResponseFrom(subj []byte, from msgSource) bool {
+	t := a.awaited.Load()
+	if t == nil || !t.mayHave(subj) {
 		return false
 	}
-	a.broker.requests.mu.Lock()
-	defer a.broker.requests.mu.Unlock()
-	return len(a.listAwaitedLocked(subj)) > 0
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for _, e := range t.bySubject[string(TrimGatewayPrefix(subj))] {
+		if e.follower == followerWatch || e.findResponderLocked(from) != nil {
+			return true
+		}
+	}
+	return false
 }
 
 func (a *Account) listAwaitedLocked(subj []byte) []*awaitedReply {
@@ -139,29 +197,53 @@ func (t *replyTable) count(subj string, delta int32) {
 	t.byHash[maphash.String(replySeed, subj)%replyBuckets].Add(delta)
 }
 
-// maxRequestsPerReply limits the open requests that share one reply subject, because each response searches them.
-const maxRequestsPerReply = 1024
+// maxRequestsPerReply limits the open requests that share one reply subject, because each message on it searches them. A
+// watch's entry ends the search, but any user can add entries that others' messages pass over.
+var maxRequestsPerReply = [followerCount]int{followerWatch: 1024, followerRequester: 16}
 
 // addLocked remembers e until its timeout. It returns false if a limit does not allow that.
 func (t *followedRequests) addLocked(e *awaitedReply) bool {
-	acc, table := e.account, e.account.awaited.Load()
 	e.bytes = awaitedReplyBytes + len(e.subject) + len(e.mark.dest)
-	if (table != nil && len(table.bySubject[e.subject]) >= maxRequestsPerReply) || !t.reserveLocked(e.follower, acc, e.bytes) {
+	isForRequester := e.follower == followerRequester
+	if len(e.account.listAwaitedLocked([]byte(e.subject))) >= maxRequestsPerReply[e.follower] ||
+		(isForRequester && len(t.byRequester[e.mark.receiver]) >= maxAwaitedPerRequester) || !t.reserveLocked(e.follower, e.account, e.bytes) {
 		return false
 	}
+	if isForRequester {
+		if t.byRequester == nil {
+			t.byRequester = make(map[uint64][]*awaitedReply)
+		}
+		t.byRequester[e.mark.receiver] = append(t.byRequester[e.mark.receiver], e)
+	}
+	if e.subject != "" {
+		e.enterTableLocked()
+	}
+	e.timer = time.AfterFunc(e.mark.timeout, func() { t.remove(e) })
+	return true
+}
+
+func (e *awaitedReply) enterTableLocked() {
+	table := e.account.awaited.Load()
 	if table == nil {
 		table = replyTables.Get().(*replyTable)
+		e.account.awaited.Store(table)
+	}
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	if table.bySubject == nil {
 		table.bySubject = make(map[string][]*awaitedReply)
-		acc.awaited.Store(table)
 	}
 	table.bySubject[e.subject] = append(table.bySubject[e.subject], e)
 	table.count(e.subject, 1)
-	e.timer = time.AfterFunc(e.mark.timeout, func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.removeLocked(e)
-	})
-	return true
+}
+
+// remove forgets e, and reports whether it was still awaited.
+func (t *followedRequests) remove(e *awaitedReply) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	wasAwaited := !e.isTaken
+	t.removeLocked(e)
+	return wasAwaited
 }
 
 // removeLocked forgets e, unless that has happened already.
@@ -172,16 +254,42 @@ func (t *followedRequests) removeLocked(e *awaitedReply) {
 	e.isTaken = true
 	e.timer.Stop()
 	t.releaseLocked(e.follower, e.account, e.bytes)
-	table := e.account.awaited.Load()
-	table.count(e.subject, -1)
-	if rest := slices.DeleteFunc(table.bySubject[e.subject], func(other *awaitedReply) bool { return other == e }); len(rest) > 0 {
-		table.bySubject[e.subject] = rest
-		return
+	if e.follower == followerRequester {
+		deleteAwaited(t.byRequester, e.mark.receiver, e)
 	}
-	if delete(table.bySubject, e.subject); len(table.bySubject) == 0 {
+	if e.traceTable != nil {
+		e.traceTable.expireWithin(e.traceSlot, traceReturnTime)
+	}
+	if e.subject != "" {
+		e.leaveTableLocked()
+	}
+}
+
+func (e *awaitedReply) leaveTableLocked() {
+	table := e.account.awaited.Load()
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	table.count(e.subject, -1)
+	if deleteAwaited(table.bySubject, e.subject, e); len(table.bySubject) == 0 {
 		e.account.awaited.Store(nil)
 		table.bySubject = nil
 		replyTables.Put(table)
+	}
+}
+
+func deleteAwaited[K comparable](lists map[K][]*awaitedReply, key K, e *awaitedReply) {
+	if lists[key] = slices.DeleteFunc(lists[key], func(other *awaitedReply) bool { return other == e }); len(lists[key]) == 0 {
+		delete(lists, key)
+	}
+}
+
+// forgetRequester removes the entries of the traces that the closed connection c has asked for.
+func (t *followedRequests) forgetRequester(c *Conn) {
+	id := c.hashIdentity()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for len(t.byRequester[id]) > 0 {
+		t.removeLocked(t.byRequester[id][0])
 	}
 }
 
@@ -199,3 +307,5 @@ func (a *Account) takeAwaited(subj []byte, who follower, wanted func(*awaitedRep
 	}
 	return nil
 }
+
+func (a *Account) awaitsResponseOn(subj []byte) bool { return a.awaitsResponseFrom(subj, msgSource{}) }

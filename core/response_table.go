@@ -197,6 +197,18 @@ func (t *responseTable) remove(id token.Token) (measured *LatencyMeasurement) {
 	return measured
 }
 
+// expireWithin shortens the life of an entry, if it is still there.
+func (t *responseTable) expireWithin(id token.Token, d time.Duration) {
+	now := time.Since(t.created)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if r := t.findLocked(id); r != nil {
+		if r.expires = min(r.expires, now+d); r.expires < t.timerDue {
+			t.setTimerLocked(now, r.expires)
+		}
+	}
+}
+
 // measuredRequestsOf returns the reply subjects of the requester's pending requests whose latency is measured, keyed by
 // token. It omits a request if nobody was subscribed to its reply subject when it was sent.
 func (t *responseTable) measuredRequestsOf(requester *Account) map[token.Token][]byte {

@@ -170,8 +170,12 @@ func (im *ServiceImport) traceRequest(n, m *Msg) bool {
 // that route its responses and traces back. It drops the request if the table refuses an entry.
 func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 	measurement := im.startLatencyMeasurement(p, n, m)
-	response, hasEntries := im.mapReplySubject(p, n, m, measurement)
-	traced, returns := im.copyContentWithRequestInfo(p, n, m)
+	var awaited *awaitedReply
+	if m.Trace != nil {
+		awaited = awaitImportedResponse(n, m)
+	}
+	response, hasEntries := im.mapReplySubject(p, n, m, measurement, awaited)
+	traced, returns := im.copyContentWithRequestInfo(p, n, m, awaited)
 	events := 0
 	if returns != nil {
 		events = m.Trace.Events()
@@ -191,8 +195,11 @@ func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 	case !delivered:
 		measurement.finish(p.broker, LatencyNoResponders)
 	}
+	if awaited != nil && !delivered {
+		p.broker.requests.remove(awaited)
+	}
 	// The trace messages of a response come later, and nobody knows how many.
-	if returns != nil && (!delivered || m.followedRequests()[followerRequester] == nil) {
+	if returns != nil && (!delivered || awaited == nil) {
 		m.Trace.Forwarded(events, returns.Expect)
 		if returns.Seal() {
 			// No more trace messages are expected, so their entry can be removed. [T-46]
@@ -247,7 +254,7 @@ func (im *ServiceImport) mapRequestSubject(n, m *Msg) bool {
 // mapReplySubject gives the request n a generated reply subject in the exporting account, and returns that subject's token.
 // Responses to that subject are forwarded to the requester. If m has no reply subject, or if it has a JetStream ack
 // subject, n keeps the reply subject of m and the token is 0. ok is false if the response table has refused the entry.
-func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMeasurement) (id token.Token, ok bool) {
+func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMeasurement, awaited *awaitedReply) (id token.Token, ok bool) {
 	switch {
 	case len(m.Reply) == 0:
 		return 0, true
@@ -256,8 +263,8 @@ func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMea
 		return 0, true
 	}
 	var extras *responseExtras
-	if ms != nil || m.Trace != nil {
-		extras = &responseExtras{measurement: ms, awaited: awaitImportedResponse(n, m)}
+	if ms != nil || awaited != nil {
+		extras = &responseExtras{measurement: ms, awaited: awaited}
 	}
 	t := im.From.responseTable()
 	id = t.addEntry(p, im, m.Reply, extras)
@@ -275,7 +282,7 @@ func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMea
 // If m is traced but the export does not allow tracing, n is not traced. If the export allows tracing, n gets a
 // generated trace destination, and a new response table entry forwards the trace messages that arrive there to m's
 // trace destination. copyContentWithRequestInfo then returns that entry's token and its counter of trace messages. [T-43] [T-44]
-func (im *ServiceImport) copyContentWithRequestInfo(p *Publisher, n, m *Msg) (id token.Token, returns *trace.Returns) {
+func (im *ServiceImport) copyContentWithRequestInfo(p *Publisher, n, m *Msg, awaited *awaitedReply) (id token.Token, returns *trace.Returns) {
 	info := im.requesterInfo(p, n)
 	hdr := info.block
 	if m.HdrLen > 0 {
@@ -292,10 +299,12 @@ func (im *ServiceImport) copyContentWithRequestInfo(p *Publisher, n, m *Msg) (id
 			t := im.From.responseTable()
 			returns = trace.NewReturns()
 			extras := &responseExtras{traceReturns: returns}
-			if f := m.followedRequests()[followerRequester]; f != nil {
-				extras.minLifetime = f.mark.timeout + traceReturnTime
+			if awaited != nil {
+				extras.minLifetime = awaited.mark.timeout + traceReturnTime
 			}
-			id = t.addEntry(p, im, []byte(dest), extras)
+			if id = t.addEntry(p, im, []byte(dest), extras); awaited != nil {
+				awaited.holdTraceSlot(t, id)
+			}
 			n.traceDest = string(id.Append(t.prefix[:len(t.prefix):len(t.prefix)]))
 			hdr = protocol.AppendWithHeader(nil, hdr, trace.DestHeader, n.traceDest)
 		}

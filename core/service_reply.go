@@ -96,20 +96,24 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 		}
 		n.subject, n.Subject, n.Reply, n.DeliverSubject = reply, reply, m.Reply, m.DeliverSubject
 		forward := isTrace || isForServer || n.applyMappings()
+		why := drops.Mapping
 		if forward && p.broker.SubjectGrewTooLong(reply, n.Subject) {
-			forward = false
-			p.RecordDrop(n, drops.SubjectTooLong, nil)
+			forward, why = false, drops.SubjectTooLong
 		}
 		if forward && m.role == positionWritten {
 			n.role, n.position = m.role, m.position
 			p.RecordWrittenPosition(n)
 		}
+		var awaited *awaitedReply
+		if extras != nil {
+			awaited = extras.awaited
+		}
 		switch {
-		case !forward || !copyResponse(n, m):
-		case extras != nil:
-			delivered = p.publishImportedResponse(n, m, extras.awaited)
-		case m.Trace != nil:
-			delivered = p.publishImportedResponse(n, m, nil)
+		case !copyResponse(n, m):
+		case !forward:
+			p.dropImportedResponse(n, m, awaited, why)
+		case awaited != nil || m.Trace != nil:
+			delivered = p.publishImportedResponse(n, m, awaited)
 		default:
 			delivered = p.Publish(n)
 		}

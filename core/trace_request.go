@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/internal/base/token"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/protocol"
@@ -67,29 +68,42 @@ const fastBatchSuffix = ".$FI"
 // pull request, which waits for as long as there are no messages.
 func (m *Msg) expectsResponse() bool {
 	reply := TrimGatewayPrefix(m.Reply)
-	isPull := bytes.Contains(m.Subject, []byte(pullInfix)) || (subject.HasPrefix(m.Subject, ackPrefix) && subject.HasPrefix(m.Payload(), "+NXT"))
 	isForServer := subject.HasPrefix(reply, protocol.StreamPrefix) || IsStateSubject(reply)
-	return len(reply) > 0 && !isPull && !isForServer && !bytes.HasSuffix(reply, []byte(fastBatchSuffix))
+	return len(reply) > 0 && !m.isPullRequest() && !isForServer && !bytes.HasSuffix(reply, []byte(fastBatchSuffix))
+}
+
+func (m *Msg) isPullRequest() bool {
+	return bytes.Contains(m.Subject, []byte(pullInfix)) || (subject.HasPrefix(m.Subject, ackPrefix) && subject.HasPrefix(m.Payload(), "+NXT"))
 }
 
 // followForRequester decides whether the requester's trace r of m, which was received on c, continues with the response.
 // timeout is the value of trace.ResponseHeader. Only a client that will receive the response may ask for that, because
-// it could otherwise name another's subject as its reply subject. The next servers rely on that check, and so take the
-// request from the envelope, which no client can send.
+// it could otherwise name another's subject as its reply subject. The next servers take the request from the envelope, which
+// no client can send, and add the check of their leafnode connection.
 func (c *Conn) followForRequester(m *Msg, r *trace.Recorder, timeout string) {
 	if len(m.Reply) == 0 || r.Only() || r.Dest() == "" {
 		return
 	}
 	var k *responseMark
 	if c.Kind().IsLink() {
-		k = c.readEnvelope(m.Queues).request[followerRequester]
+		if c.mayFollowReply(m.Reply) {
+			k = c.readEnvelope(m.Queues).request[followerRequester]
+		}
 	} else if d, err := time.ParseDuration(timeout); err == nil && d > 0 && c.findSubscription(m.Account, m.Reply) != nil {
-		k = &responseMark{request: rand.Uint64(), timeout: min(d, watch.MaxResponseTimeout), receiver: c.hashIdentity()}
+		k = &responseMark{request: rand.Uint64(), timeout: d, receiver: c.hashIdentity()}
 	}
 	if k != nil {
+		k.timeout = min(k.timeout, watch.MaxTracedResponseTimeout)
 		r.SetRequestState(&followedRequest{follower: followerRequester, mark: k.forRequest(), recorder: r})
 		r.SetAwaitsResponse(true)
 	}
+}
+
+// mayFollowReply reports whether a requester behind the link c may learn of a message on reply. What a leafnode connection does not
+// carry stays hidden. Inboxes are the exception, because a denied inbox is a common fault, and nobody can guess another's.
+func (c *Conn) mayFollowReply(reply []byte) bool {
+	reply = TrimGatewayPrefix(reply)
+	return !c.Kind().IsLeafnode() || subject.HasPrefix(reply, "_INBOX") || subject.HasPrefix(reply, replyPrefix) || c.MaySend(reply)
 }
 
 // findSubscription returns a subscription by which c would receive a message on subj, or nil.
@@ -112,7 +126,7 @@ func (c *Conn) findSubscription(acc *Account, subj []byte) *Subscription {
 // hashIdentity returns a number by which this server recognizes c, and that nobody can compute for another connection.
 func (c *Conn) hashIdentity() uint64 { return maphash.Comparable(replySeed, c) }
 
-// hashSubject returns a hash of the subscription's subject that is the same on all servers, and not 0.
+// hashSubject returns a hash of the subscription's subject that is the same on all servers, and odd.
 func (s *Subscription) hashSubject() uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(s.originalOrSelf().subject))
@@ -165,7 +179,7 @@ func (f *followedRequest) awaitResponse(m *Msg, acc *Account, reply []byte, by *
 		return nil
 	}
 	e.bytes += responderBytes + len(by.name)
-	e.responders = append(e.responders, *by)
+	e.setRespondersLocked(append(e.responders, *by))
 	return e
 }
 
@@ -195,8 +209,13 @@ func awaitResponseFrom(sub *Subscription, m *Msg) (d pendingDelivery) {
 		return d
 	}
 	by, acc := responder{name: sub.describeResponder(m), since: time.Now()}, sub.originalOrSelf().acc
-	if d.name = by.name; sub.conn != nil {
+	switch d.name = by.name; {
+	case sub.conn != nil:
 		by.conn = sub.conn.id
+	case m.isPullRequest():
+		by.sends = consumerDelivery
+	case subject.HasPrefix(m.Subject, protocol.StreamPrefix):
+		by.sends = storedMsgCopy
 	}
 	if f := d.requests[followerWatch]; f != nil {
 		reply := m.Reply
@@ -228,7 +247,7 @@ func (d *pendingDelivery) settle(accepted bool) {
 			t := &e.account.broker.requests
 			t.mu.Lock()
 			if !e.isTaken {
-				e.responders = e.responders[:len(e.responders)-1]
+				e.setRespondersLocked(e.responders[:len(e.responders)-1])
 			}
 			t.mu.Unlock()
 		}
@@ -261,16 +280,19 @@ func describeService(subj []byte) string {
 // isServiceImport reports whether the handler of s passes its messages on to another account.
 func (s *Subscription) isServiceImport() bool { return s.private && s.servesUsers }
 
-// markRequestForRequester tells the next server to follow the response to m for its requester. It also remembers the link,
-// so that a response whose responder's server cannot trace it is traced from here on.
+// markRequestForRequester tells the next server to follow the response to m for its requester. A server that cannot do
+// that counts as a responder itself, so that the response is traced from here on. No other link does, because a message that it
+// has not marked is from somebody who did not get the request.
 func (p *Publisher) markRequestForRequester(t *linkTarget, m *Msg) {
 	switch f := m.followedRequests()[followerRequester]; {
 	case f == nil:
 	case t.imported:
 		f.giveUp()
+	case t.conn.SupportsEnvelopes():
+		f.awaitResponse(m, m.Account, m.Reply, nil)
+		p.markRequest(t, m, f)
 	default:
 		f.awaitResponse(m, m.Account, m.Reply, &responder{conn: t.conn.id, since: time.Now()})
-		p.markRequest(t, m, f)
 	}
 }
 
@@ -287,7 +309,8 @@ func (p *Publisher) markRequest(t *linkTarget, m *Msg, f *followedRequest) {
 const traceReturnTime = 10 * time.Second
 
 // awaitImportedResponse returns the entry with which the requester's trace follows a response out of the exporting account,
-// or nil if the requester does not follow it. n is the copy of the request m there. The entry is kept in the import's slot.
+// or nil if the requester does not follow it or a limit has been reached. n is the copy of the request m there. The entry is kept
+// in the import's slot.
 func awaitImportedResponse(n, m *Msg) *awaitedReply {
 	f := m.followedRequests()[followerRequester]
 	if f == nil {
@@ -297,5 +320,20 @@ func awaitImportedResponse(n, m *Msg) *awaitedReply {
 	if n.Account.IsSystem() {
 		e.responders = []responder{{name: describeService(n.Subject), since: e.created}}
 	}
+	t := &m.Account.broker.requests
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.addLocked(e) {
+		f.giveUp()
+		return nil
+	}
 	return e
+}
+
+// holdTraceSlot ties the life of the slot id, through which trace messages return from an import, to that of e.
+func (e *awaitedReply) holdTraceSlot(table *responseTable, id token.Token) {
+	t := &e.account.broker.requests
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e.traceTable, e.traceSlot = table, id
 }

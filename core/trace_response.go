@@ -73,28 +73,42 @@ func (p *Publisher) recordIfResponse(m *Msg) (started bool) {
 	if m.Account == nil || !m.Account.mayAwaitResponse(m.Subject) || p.isCurrentMsgTraceOnly() {
 		return false
 	}
-	var sender uint64 // 0 for a part of this server
-	if m.From.IsClient() || m.From.IsLink() {
-		if p.conn == nil {
-			return false
-		}
-		sender = p.conn.id
+	var from msgSource
+	switch {
+	case !m.From.IsClient() && !m.From.IsLink():
+		from.kind = classifyServerMsg(m)
+	case p.conn == nil:
+		return false
+	default:
+		from.conn = p.conn.id
 	}
-	for who, t := range m.responseTraces() {
+	traces := m.responseTraces()
+	if traces == [followerCount]*responseTrace{} && !m.Account.awaitsResponseFrom(m.Subject, from) {
+		return false
+	}
+	for who, t := range traces {
 		e := m.Account.takeAwaited(m.Subject, follower(who), func(e *awaitedReply) bool {
 			if t != nil {
 				return e.mark.request == t.mark.request
 			}
-			return e.findResponderLocked(sender) != nil
+			return e.findResponderLocked(from) != nil
 		})
-		if e == nil && t == nil && follower(who) == followerWatch {
+		switch {
+		case e != nil || follower(who) != followerWatch:
+		case t == nil:
 			e = m.Account.takeAwaited(m.Subject, followerWatch, func(*awaitedReply) bool { return true })
+		case t.inbox == p.broker.reportInbox && t.requester == 0:
+			// The responder's server has named an earlier request with this reply subject, which somebody else has answered.
+			if e = m.Account.takeAwaited(m.Subject, followerWatch, func(e *awaitedReply) bool { return e.open != nil }); e != nil {
+				t.recorder.Free()
+				t = nil
+			}
 		}
 		if e == nil {
 			continue
 		}
 		if t == nil {
-			t, started = p.startResponse(m, e, sender), true
+			t, started = p.startResponse(m, e, from), true
 		}
 		t.noteArrival(e)
 	}
@@ -102,13 +116,20 @@ func (p *Publisher) recordIfResponse(m *Msg) (started bool) {
 }
 
 // startResponse starts the trace of the response m for the entry e, which has been taken.
-func (p *Publisher) startResponse(m *Msg, e *awaitedReply, sender uint64) *responseTrace {
-	by := cmp.Or(e.findResponderLocked(sender), &responder{since: e.created})
-	in, name := trace.Ingress{Kind: trace.System, Name: cmp.Or(by.name, "server")}, ""
-	if sender == 0 {
-		name = in.Name
-	} else if in = p.conn.newIngress(); m.From.IsClient() {
-		name = p.conn.describeResponder()
+func (p *Publisher) startResponse(m *Msg, e *awaitedReply, from msgSource) *responseTrace {
+	by := cmp.Or(e.findResponderLocked(from), &responder{since: e.created})
+	var in trace.Ingress
+	var name string
+	switch {
+	case from.kind == importedResponse: // no server has seen who sent it in the exporting account
+		in = trace.Ingress{Kind: trace.Account, Name: p.nameExporter()}
+	case from.conn == 0:
+		name = cmp.Or(by.name, "server")
+		in = trace.Ingress{Kind: trace.System, Name: name}
+	default:
+		if in = p.conn.newIngress(); m.From.IsClient() {
+			name = p.conn.describeResponder()
+		}
 	}
 	k := e.mark
 	k.response = rand.Uint64()
@@ -221,8 +242,22 @@ func (b *Broker) admitResponseSpan(acc *Account, parent string, isAdmitted bool)
 
 // recordDeniedResponse traces m, which its client may not publish, if it is an awaited response.
 func (p *Publisher) recordDeniedResponse(m *Msg) {
-	if p.recordIfResponse(m) && p.conn.Grant().Permissions.MayRespond() {
+	if p.recordIfResponse(m); m.responseTraces() == [followerCount]*responseTrace{} {
+		return
+	}
+	g := p.conn.Grant()
+	if g.Permissions.MayRespond() {
 		m.recordResponseDetail(watch.DetailAllowResponses)
+	}
+	// allow_trace shows an importer the exporter's connections, but not its users and configuration.
+	isForImporter := subject.HasPrefix(TrimGatewayPrefix(m.Subject), replyPrefix)
+	for _, t := range m.responseTraces() {
+		if t == nil || (t.follower == followerRequester && isForImporter) {
+			continue
+		}
+		if t.outcome.User = p.conn.identify().User; p.broker.locateRule != nil {
+			t.outcome.Rule = p.broker.locateRule(g, string(m.Subject), true)
+		}
 	}
 }
 
@@ -239,6 +274,10 @@ func (m *Msg) recordResponseDetail(detail string) {
 func (s *watchedMsg) recordResponseDrop(m *Msg, why drops.Reason, to *Conn) {
 	for _, t := range s.responses {
 		if !t.sees(m) || (to != nil && !to.Kind().IsLink()) {
+			continue
+		}
+		// Only the entry server can rule out a link: elsewhere, the rule that stops the response may also hide the requester.
+		if to != nil && t.requester != 0 && !t.mayLeadToRequester(to, m) {
 			continue
 		}
 		if t.outcome.Drops = appendDistinct(t.outcome.Drops, why.String()); to != nil {
@@ -268,63 +307,11 @@ func (m *Msg) recordResponseDelivery(sub *Subscription, e trace.Egress) {
 	}
 }
 
-// isRequester reports whether the response is meant for sub. A watch goes by the subscription's subject, which stays the
-// same when the requester reconnects.
-func (t *responseTrace) isRequester(sub *Subscription) bool {
-	if t.follower == followerRequester {
-		return sub.conn != nil && t.mark.receiver == sub.conn.hashIdentity()
-	}
-	return t.mark.receiver == 0 || t.mark.receiver == sub.hashSubject()
-}
-
 // recordHandledResponse records that the handler of sub, such as a stream, has accepted m.
 func (s *watchedMsg) recordHandledResponse(sub *Subscription, m *Msg) {
 	if t := s.responses[followerWatch]; t != nil && !subject.HasPrefix(m.Subject, replyPrefix) && t.isRequester(sub) {
 		t.outcome.Received = true
 	}
-}
-
-// publishImportedResponse publishes n, the copy of the response m for the importing account. e is the entry of the
-// requester's trace in the import's slot, or nil. If that trace did not enter the exporting account, it resumes here.
-func (p *Publisher) publishImportedResponse(n, m *Msg, e *awaitedReply) (delivered bool) {
-	traces := m.responseTraces()
-	for _, t := range traces {
-		switch {
-		case !t.sees(m):
-			continue
-		case t.follower == followerWatch:
-		case e == nil || e.mark.request != t.mark.request:
-			t.outcome.Ends = true
-			continue
-		default:
-			t.account, t.mark.dest, t.mark.view = n.Account, e.mark.dest, max(t.mark.view, e.mark.view)
-			t.recorder.SetView(t.mark.view)
-		}
-		t.recorder.ServiceImport(n.Account.name, string(m.Subject), string(n.Subject))
-	}
-	if e == nil || !e.takeFromSlot() || traces[followerRequester] != nil {
-		return p.Publish(n)
-	}
-	k, hadRecorder := e.mark, n.Trace != nil
-	k.response = rand.Uint64()
-	t := p.attachResponseTrace(n, followerRequester, k, trace.Ingress{Kind: trace.Account, Name: m.Account.name}, true)
-	if t.outcome.ServiceTime = max(time.Since(e.created), 1); len(e.responders) > 0 {
-		t.outcome.Responder = e.responders[0].name
-	}
-	if hadRecorder {
-		return p.Publish(n)
-	}
-	return p.publishAndFinishTrace(n)
-}
-
-// takeFromSlot reports whether this is the first response for an entry in an import's slot, and in time.
-func (e *awaitedReply) takeFromSlot() bool {
-	t := &e.account.broker.requests
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	isFirst := !e.isTaken
-	e.isTaken = true
-	return isFirst && time.Since(e.created) <= e.mark.timeout
 }
 
 // forwardResponse sends a traced response over a link. It returns "", or a trace.NotDelivered reason.
@@ -342,7 +329,7 @@ func (p *Publisher) forwardResponse(link *linkTarget, m *Msg, s *watchedMsg) (fa
 	failed = p.forwardTraced(link, m, s)
 	for who, e := range egresses {
 		if e != nil {
-			s.responses[who].recordForward(link.conn, *e, failed)
+			s.responses[who].recordForward(link.conn, m, *e, failed)
 		}
 	}
 	return failed
@@ -361,7 +348,9 @@ func (t *responseTrace) markForLink(p *Publisher, link *linkTarget, m *Msg) *tra
 	switch {
 	case t.follower == followerWatch:
 		e.Hop, e.Error = t.recorder.NextHop(), c.unwatchableLinkWarning()
-		k.inbox, k.hop, k.position = t.inbox, e.Hop, e.Hop
+		if k.inbox, k.hop, k.position = t.inbox, e.Hop, e.Hop; c.id == t.requester {
+			k.receiver = anyReceiver
+		}
 	case t.staysHidden(c):
 		t.innerHops++
 		e.Hop = strings.TrimPrefix(t.Hop+"."+strconv.Itoa(t.innerHops), ".")
@@ -389,14 +378,14 @@ func (t *responseTrace) markForLink(p *Publisher, link *linkTarget, m *Msg) *tra
 }
 
 // recordForward records the egress e from markForLink. failed is "", or the reason why the link c has refused the response.
-func (t *responseTrace) recordForward(c *Conn, e trace.Egress, failed string) {
+func (t *responseTrace) recordForward(c *Conn, m *Msg, e trace.Egress, failed string) {
 	switch {
 	case failed != "":
 		e.Error = failed
 	case e.Error != "" && c.id == t.requester: // the requester is a leafnode outside the watch
 		t.outcome.Received = true
 	case e.Error != "":
-		t.outcome.Ends = true
+		t.outcome.Ends = t.outcome.Ends || t.mayLeadToRequester(c, m)
 	case t.follower == followerWatch || t.staysHidden(c):
 		t.Forwarded = append(t.Forwarded, e.Hop)
 	}

@@ -35,6 +35,8 @@ type Watch struct {
 	original *Watch
 	accepts  func(subj []byte) bool
 
+	hasEnded bool // guarded by followedRequests.mu; see End
+
 	// Guarded by mu.
 	mu          sync.Mutex
 	windowEnd   time.Time // end of the second in which results are counted against the rate
@@ -66,7 +68,13 @@ func (b *Broker) StartWatch(cfg WatchConfig) *Watch {
 	return w
 }
 
-// Stop ends the watch. Results may still be published for messages that were matched earlier.
+// End is like Stop, and also forgets the watch's requests that await their response. They stay pending in its Stats. [I-43]
+func (w *Watch) End() {
+	w.Stop()
+	w.broker.requests.forgetWatch(w)
+}
+
+// Stop makes the watch match no more messages. Results may still be published for messages that were matched earlier.
 func (w *Watch) Stop() {
 	b := w.broker
 	b.mu.Lock()

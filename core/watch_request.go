@@ -65,11 +65,7 @@ func (p *Publisher) openWatchedRequest(m *Msg) {
 		return
 	}
 	f, t := s.request, &p.broker.requests
-	if f.requester = p.conn.id; p.kind.IsClient() {
-		if sub := p.conn.findSubscription(m.Account, m.Reply); sub != nil {
-			f.mark.receiver = sub.hashSubject()
-		}
-	}
+	f.requester, f.mark.receiver = p.conn.id, p.conn.identifyReceiver(m)
 	q := &openRequest{request: f, account: m.Account, opened: time.Now(), bytes: reportBytes + f.recorder.Memory()}
 	t.mu.Lock()
 	if t.reserveLocked(followerWatch, q.account, q.bytes) {
@@ -137,8 +133,20 @@ func (q *openRequest) start(path *watchedPath, watches []*Watch) bool {
 	if !t.reserveLocked(followerWatch, q.account, size) {
 		return false
 	}
-	q.bytes, q.path, q.watches = q.bytes+size, path, watches
+	q.bytes, q.path, q.watches = q.bytes+size, path, slices.DeleteFunc(watches, func(w *Watch) bool { return w.hasEnded })
 	return true
+}
+
+// forgetWatch gives up the results that w still awaits, and the requests that no other watch wants.
+func (t *followedRequests) forgetWatch(w *Watch) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	w.hasEnded = true
+	for _, q := range t.open {
+		if q.watches = slices.DeleteFunc(q.watches, func(other *Watch) bool { return other == w }); q.path != nil && len(q.watches) == 0 {
+			q.closeLocked()
+		}
+	}
 }
 
 // closeLocked forgets the request.
@@ -313,7 +321,10 @@ func (q *openRequest) judgeTimeoutLocked(timeout time.Duration) (v requestVerdic
 	for _, set := range q.responses {
 		if sent := set.summarize(); set != q.first && len(set.reports) > 0 {
 			v.reports, r.Detail = slices.Clone(set.reports), watch.DetailUnderWay
-			if r.Responder, r.ServiceTime = cmp.Or(sent.Responder, r.Responder), sent.ServiceTime; sent.Outcome == watch.Unknown {
+			if sent.ServiceTime > 0 {
+				r.Responder, r.ServiceTime = sent.Responder, sent.ServiceTime
+			}
+			if sent.Outcome == watch.Unknown {
 				unknown = watch.DetailLeftWatch
 			}
 		}

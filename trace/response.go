@@ -31,6 +31,10 @@ type Response struct {
 	Drops []string `json:"drops,omitempty"`
 	// Detail narrows down a reason in Drops. It is "allow_responses", "import_expired" or empty.
 	Detail string `json:"detail,omitempty"`
+	// User is the responder's user, and Rule the file and line of its permission, if that has denied the response. Either may be
+	// unknown. The requester is told neither across an import, nor by a domain that hides its servers.
+	User string `json:"user,omitempty"`
+	Rule string `json:"rule,omitempty"`
 	// Ends is set if the response went on to where the trace cannot follow it.
 	Ends bool `json:"ends,omitempty"`
 }
@@ -70,11 +74,11 @@ func (r *Recorder) appendResponse(dst []byte) []byte {
 
 // memoryBytes returns the approximate number of bytes of memory that r uses. r may be nil.
 func (r *Response) memoryBytes() int {
-	const structBytes, entryBytes = 128, 16
+	const structBytes, entryBytes = 160, 16
 	if r == nil {
 		return 0
 	}
-	n := structBytes + len(r.ID) + len(r.RequestHop) + len(r.Responder) + len(r.Detail)
+	n := structBytes + len(r.ID) + len(r.RequestHop) + len(r.Responder) + len(r.Detail) + len(r.User) + len(r.Rule)
 	for _, name := range r.Drops {
 		n += entryBytes + len(name)
 	}

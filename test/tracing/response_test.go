@@ -51,6 +51,7 @@ type tracedRequest struct {
 	Response struct {
 		watch.Response
 		Unseen []string
+		Remedy string
 	}
 	Messages []trace.Message
 	raw      string
@@ -195,7 +196,28 @@ func TestResponseOnOneServer(t *testing.T) {
 	if closed.expect(t, "delivered", "A"); strings.Contains(closed.raw, "billing") || len(closed.Response.Unseen) != 1 {
 		t.Errorf("an import without allow_trace shows %s", closed.raw)
 	}
-	expectWatched(t, w, "orders.closed.ok", "delivered billing", false)
+	if expectWatched(t, w, "orders.closed.ok", "delivered billing", false); closed.Response.ServiceTime == 0 {
+		t.Error("the verdict through an import has no service_time")
+	}
+
+	t.Run("next step", func(t *testing.T) {
+		harness.Subscribe(t, app, "orders.silent")
+		for args, want := range map[string][]string{
+			"denied":                          {`its user "muted" may not publish`, `Next: Add allow_responses: true to the permissions of user "muted" at "`, `publish to "_INBOX.>"`},
+			"late":                            {`Next: Raise expires or max in the allow_responses of user "hasty" at "`},
+			"open.denied":                     {`Next: Add allow_responses: true to the permissions of the responder's user, or let it publish to "_R_.>"`},
+			"brief":                           {"Next: Raise response_threshold"},
+			"nobody":                          {"Outcome: no_responders\n", "Next: Start the service"},
+			"silent --response-timeout 100ms": {"Next: Look in the log of the service"},
+			"forbidden --user limited":        {"Outcome: publish_denied for the request, so no_responders\nThe request was dropped", `Next: Allow "orders.forbidden"`},
+		} {
+			words := strings.Fields(args)
+			run := runRequest(t, srv, "orders."+words[0], words[1:]...)
+			if run.AwaitOutput(t, want...); run.Wait(t) != 1 || strings.Contains(run.Stdout(), "othermuted") {
+				t.Errorf("%s: %s", args, run.Stdout())
+			}
+		}
+	})
 
 	t.Run("without headers", func(t *testing.T) {
 		wire := harness.OpenWire(t, srv)
@@ -373,13 +395,13 @@ func TestResponseStoppedByLinkRule(t *testing.T) {
 	t.Parallel()
 	hub := startWatchServer(t, "HUB", responseAccounts+`leafnodes { listen: "127.0.0.1:-1" }`)
 	leaf := startWatchServer(t, "L", responseAccounts+fmt.Sprintf(`leafnodes { remotes: [
-		{url: "nats://app:x@%[1]s", account: APP, deny_exports: "answers.>"}, {url: "nats://admin:x@%[1]s", account: SYS} ] }`, hub.LeafAddr()))
+		{url: "nats://app:x@%[1]s", account: APP, deny_exports: "_INBOX.lost.>"}, {url: "nats://admin:x@%[1]s", account: SYS} ] }`, hub.LeafAddr()))
 	serve(t, watchClient(t, leaf, "app", "edge"), "orders.edge", "", 0)
 	awaitInterest(t, watchClient(t, hub, "app", ""), "orders.edge")
 	awaitWatchSystem(t, hub, leaf)
 	w := startWatch(t, hub, "--failed")
-	run := runRequest(t, hub, "orders.edge", "--reply", "answers.1")
-	run.AwaitOutput(t, "Outcome: dropped", "deny_exports")
+	run := runRequest(t, hub, "orders.edge", "--reply", "_INBOX.lost.1")
+	run.AwaitOutput(t, "Outcome: dropped", "deny_exports", "Next: ")
 	w.AwaitOutput(t, "HUB → L → edge  NO RESPONSE: dropped at L: ", "deny_exports")
 }
 
@@ -411,7 +433,7 @@ func TestResponseInTracingDomain(t *testing.T) {
 			}
 			for subject, want := range map[string][2]string{"orders.inside": inside, "orders.denied": denied} {
 				r := traceRequest(t, leaf, subject, quick...)
-				if r.expect(t, want[0], want[1]); strings.Contains(r.raw, "INNER") {
+				if r.expect(t, want[0], want[1]); strings.Contains(r.raw, "INNER") || strings.Contains(r.raw, "muted") {
 					t.Errorf("%s reveals the inside: %s", subject, r.raw)
 				}
 			}

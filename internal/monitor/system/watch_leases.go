@@ -88,7 +88,7 @@ func (s *System) leaseStatus(l *watchLease) *watch.Status {
 
 // endLease ends a watch, logs and announces the end, and returns the watch's final status.
 func (s *System) endLease(p *core.Publisher, l *watchLease, reason string) *watch.Status {
-	l.watch.Stop()
+	l.watch.End()
 	delete(s.leases.byID, l.request.ID)
 	status := s.leaseStatus(l)
 	if status.Ended = reason; l.stopping {

@@ -51,7 +51,11 @@ type Response struct {
 	Detail string `json:"detail,omitempty"`
 	// Responder names who has responded or, without a response, who got the request first. It is empty if that is unknown.
 	Responder string `json:"responder,omitempty"`
-	// ServiceTime is the time from the request's delivery to the responder until its server had the response.
+	// User and Rule are those of trace.Response.
+	User string `json:"user,omitempty"`
+	Rule string `json:"rule,omitempty"`
+	// ServiceTime is the time from the request's delivery to the responder until its server had the response. Without a
+	// Responder, it is measured at the import or link from which the response was first seen to come.
 	ServiceTime time.Duration `json:"service_time,omitempty"`
 	// Timeout is how long the response was awaited. It is set if the outcome is Unanswered.
 	Timeout time.Duration `json:"timeout,omitempty"`
@@ -62,9 +66,10 @@ func SummarizeResponse(parts []*trace.Response) *Response {
 	r := &Response{Outcome: Dropped}
 	var received, ends bool
 	for _, part := range parts {
-		if part.Responder != "" {
-			r.Responder, r.ServiceTime = part.Responder, part.ServiceTime
+		if part.Responder != "" || r.ServiceTime == 0 {
+			r.Responder, r.ServiceTime = cmp.Or(part.Responder, r.Responder), part.ServiceTime
 		}
+		r.User, r.Rule = cmp.Or(r.User, part.User), cmp.Or(r.Rule, part.Rule)
 		received, ends = received || part.Received, ends || part.Ends
 		r.Reason, r.Detail = ChooseReason(r.Reason, part.Drops...), cmp.Or(r.Detail, part.Detail)
 	}
@@ -99,7 +104,19 @@ func (r *Response) Explain() string {
 	if r.Outcome == Dropped && r.Reason == drops.NoInterest.String() && r.Detail == "" {
 		return "the requester had gone, or its subscription is not known on the way back"
 	}
-	return cmp.Or(detailTexts[r.Detail], drops.Explain(r.Reason))
+	text := cmp.Or(detailTexts[r.Detail], drops.Explain(r.Reason))
+	switch {
+	case r.User != "" && r.Detail == DetailAllowResponses:
+		text = fmt.Sprintf("the allow_responses of its user %.200q has expired or is used up", r.User)
+	case r.User != "":
+		text = fmt.Sprintf("its user %.200q may not publish to the reply subject", r.User)
+	}
+	return text
+}
+
+// IsRequestDropped reports whether the request reached nobody for another reason than that nobody subscribes.
+func (r *Response) IsRequestDropped() bool {
+	return r.Outcome == NoResponders && r.Reason != drops.NoInterest.String() && drops.Explain(r.Reason) != ""
 }
 
 // Describe returns the verdict as a sentence. Names from the network are quoted and truncated.
@@ -120,6 +137,9 @@ func (r *Response) Describe() string {
 	case Dropped:
 		return response + " was dropped" + why + "."
 	case NoResponders:
+		if r.IsRequestDropped() {
+			return "The request was dropped" + why + ". So it reached no responder."
+		}
 		return "The request reached no responder" + why + "."
 	case Unanswered:
 		if r.Responder != "" && r.ServiceTime == 0 {
