@@ -40,14 +40,21 @@ func (f *traceFlags) withRequestStatus(err error) error {
 	return withExitStatus(err, exitNoAnswer)
 }
 
-// printResponse prints the verdict on the response, and what the trace could not see.
+// printResponse prints the verdict on the response, what the trace could not see, and the next step.
 func (p *program) printResponse(r *tracer.Response) {
-	fmt.Fprintf(p.stdout, "\nOutcome: %s\n%s\n", r.Outcome, r.Text)
+	outcome := string(r.Outcome)
+	if r.IsRequestDropped() {
+		outcome = fmt.Sprintf("%s for the request, so %s", r.Reason, r.Outcome)
+	}
+	fmt.Fprintf(p.stdout, "\nOutcome: %s\n%s\n", outcome, r.Text)
 	if r.RoundTrip > 0 {
 		fmt.Fprintf(p.stdout, "Round trip: %v\n", r.RoundTrip.Round(time.Microsecond))
 	}
 	for _, line := range r.Unseen {
 		fmt.Fprintf(p.stdout, "Unknown: %s\n", line)
+	}
+	if r.Remedy != "" {
+		fmt.Fprintf(p.stdout, "Next: %s\n", r.Remedy)
 	}
 }
 

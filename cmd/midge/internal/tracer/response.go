@@ -29,6 +29,8 @@ type Response struct {
 	Text string `json:"text"`
 	// Unseen has a sentence for each place where the trace could not follow the request or the response. [I-1]
 	Unseen []string `json:"unseen,omitempty"`
+	// Remedy is the next step. It is empty if the response was delivered.
+	Remedy string `json:"remedy,omitempty"`
 }
 
 // TraceRequest delivers the message as a request, and returns it with its Response and the traces of both. The timeout
@@ -74,6 +76,7 @@ func (t *Tracer) TraceRequest(timeout time.Duration) (*Message, error) {
 		return nil, t.errNoTrace()
 	}
 	s.Reply, s.Response = t.request.Reply, s.judgeResponse(dropped, t.request.ResponseTimeout)
+	s.Response.Remedy = s.chooseRemedy(t.request.Subject)
 	return s, nil
 }
 
@@ -175,7 +178,7 @@ func (s *Message) judgeResponse(dropped *watch.Response, timeout time.Duration) 
 		r.Outcome, r.Reason = watch.NoResponders, findDropReason(root)
 	default:
 		r.Outcome, r.Timeout = watch.Unanswered, timeout
-		if r.Responder, r.ServiceTime = s.findResponder(); r.Responder != "" {
+		if r.Responder, r.ServiceTime = s.findResponder(); r.ServiceTime > 0 {
 			r.Detail = watch.DetailUnderWay
 		} else {
 			r.Responder = findReceiver(root)
@@ -183,6 +186,9 @@ func (s *Message) judgeResponse(dropped *watch.Response, timeout time.Duration) 
 	}
 	if r.Text = r.Describe(); r.Outcome == watch.Unanswered || (r.Outcome == watch.Delivered && r.Responder == "") {
 		r.Unseen = describeUnseen(root)
+	}
+	if r.Outcome == watch.Unanswered && timeout > watch.MaxTracedResponseTimeout {
+		r.Unseen = append(r.Unseen, fmt.Sprintf("The servers trace no response that comes after more than %v.", watch.MaxTracedResponseTimeout))
 	}
 	if r.Outcome == watch.Delivered && !s.hasWayBack() && len(r.Unseen) == 0 {
 		r.Unseen = []string{"The way back is not traced to its end: traces are missing, or the response came from a connection that did not get the request."}
@@ -194,7 +200,7 @@ func (s *Message) judgeResponse(dropped *watch.Response, timeout time.Duration) 
 func (s *Message) findResponder() (name string, serviceTime time.Duration) {
 	s.Collector.EachResponse(func(parts []*trace.Response, complete bool) {
 		r := watch.SummarizeResponse(parts)
-		if r.Responder != "" && (r.Outcome == watch.Delivered || (name == "" && (!complete || r.Outcome != watch.Dropped))) {
+		if r.ServiceTime > 0 && (r.Outcome == watch.Delivered || (serviceTime == 0 && (!complete || r.Outcome != watch.Dropped))) {
 			name, serviceTime = r.Responder, r.ServiceTime
 		}
 	})
@@ -264,7 +270,8 @@ func describeUnseen(root *link.Node) (lines []string) {
 		case n.Missing:
 			add("No trace came from server %.200q.", n.Name())
 		case !n.Message.AwaitsResponse && mayHaveReceiver(n):
-			add("Server %.200q does not trace this response: it, or a server before it, is no current midge, or has reached a limit, or the request crossed a stream import.", n.Name())
+			add("Server %.200q does not trace this response: it, or a server before it, is no current midge, or has reached a limit; or the request crossed a stream import, "+
+				"or a leafnode connection that denies the reply subject.", n.Name())
 		case ending == link.InDomain:
 			add("The opaque domain %.200q shows no receiver.", n.Name())
 		case ending == link.InAccount:

@@ -1,0 +1,105 @@
+package tracer
+
+// This file names the next step after a request that got no response. Text from the network is quoted and truncated.
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+const (
+	remedyForGoneRequester = "Check that each route and leafnode connection on the way back allows the reply subject, and that the requester still subscribes to it."
+	remedyForLinkRule      = "Allow the reply subject in the permissions of the route or leafnode connection that has stopped it, or of the requester's user."
+)
+
+// responseRemedies has the next step by the detail, or else by the reason, of a dropped response.
+var responseRemedies = map[string]string{
+	watch.DetailImportExpired:         "Raise response_threshold in the export, or set its response_type to stream if the service responds more than once.",
+	drops.NoInterest.String():         remedyForGoneRequester,
+	drops.SubscriptionClosed.String(): remedyForGoneRequester,
+	drops.ClientClosed.String():       remedyForGoneRequester,
+	drops.AutoUnsubscribe.String():    remedyForGoneRequester,
+	drops.SubscriptionDenied.String(): remedyForLinkRule,
+	drops.MaxPayload.String():         "Raise max_payload for the responder's server, account or user, or make the response smaller.",
+	drops.LinkLimit.String():          "Give the servers on the way back the same max_payload and max_control_line, or make the response smaller.",
+	drops.Mapping.String():            "Keep the reply subject out of the account's mappings, or make their weights add up to 100 %.",
+	drops.SubjectTooLong.String():     "Keep the reply subject out of the account's mappings, or shorten it.",
+	drops.SlowConsumer.String():       "Find the connection that reads too slowly in the log of the server that dropped the response.",
+	drops.LinkDown.String():           "Check the connections of the server that dropped the response, in its log or on its monitoring port.",
+	drops.TraceDenied.String():        "Make the responder stop copying the request's Nats-Trace-Dest header, or let its user publish to that subject.",
+	drops.InjectedFault.String():      "Remove the injected fault.",
+}
+
+// chooseRemedy returns the next step for s.Response, or "" if none is needed. subject is that of the request.
+func (s *Message) chooseRemedy(subject string) string {
+	r, explain := s.Response, fmt.Sprintf("midge explain %q", subject)
+	switch isDenied := r.Reason == drops.PublishDenied.String(); {
+	case r.Outcome == watch.Delivered:
+		return ""
+	case r.Outcome == watch.Dropped && isDenied:
+		return s.chooseRemedyForDenial()
+	case r.Outcome == watch.Dropped:
+		return cmp.Or(responseRemedies[r.Detail], responseRemedies[r.Reason], "Look for the drop on /dropz of the server that dropped the response.")
+	case r.IsRequestDropped() && isDenied:
+		return fmt.Sprintf("Allow %q in the publish permission that has stopped it. %s names the rule.", subject, explain)
+	case r.IsRequestDropped():
+		return explain + " shows what stops the request."
+	case r.Outcome == watch.NoResponders:
+		return "Start the service, or check its subject and account. " + explain + " shows where the request can go."
+	case r.Detail == watch.DetailUnderWay:
+		return "Raise --response-timeout, and check the connections between the servers on the way back."
+	case len(r.Unseen) > 0:
+		return "Raise --response-timeout if the service is slow. To see more of the way back, run midge trace watch as a user of the system account."
+	}
+	return "Look in the log of the service: no server saw it respond. If it is only slow, raise --response-timeout."
+}
+
+func (s *Message) chooseRemedyForDenial() string {
+	r, user := s.Response, "the responder's user"
+	if r.User != "" {
+		user = fmt.Sprintf("user %.200q", r.User)
+	}
+	if r.Rule != "" {
+		user += fmt.Sprintf(" at %.200q", r.Rule)
+	}
+	switch in, isAtLink := s.findDenial(); {
+	case r.Detail == watch.DetailAllowResponses:
+		return fmt.Sprintf("Raise expires or max in the allow_responses of %s.", user)
+	case in != nil:
+		inboxes := in.Subject
+		if first, _, ok := strings.Cut(inboxes, "."); ok {
+			inboxes = first + ".>"
+		}
+		return fmt.Sprintf("Add allow_responses: true to the permissions of %s, or let it publish to %.200q.", user, inboxes)
+	case isAtLink:
+		return remedyForLinkRule
+	}
+	return "Ask the operator of the tracing domain to add allow_responses to the responder's user, or to allow the reply subject on its links."
+}
+
+// findDenial returns the ingress at which a client's response was refused, or nil. isAtLink tells whether a link has refused one.
+func (s *Message) findDenial() (in *trace.Event, isAtLink bool) {
+	root := s.Collector.Root()
+	if root == nil {
+		return nil, false
+	}
+	root.WalkWithResponses(func(n *link.Node) {
+		for i := range n.Message.Events {
+			switch e := &n.Message.Events[i]; {
+			case !n.IsOnWayBack() || e.Error == "" || trace.IsWarning(e.Error):
+			case e.Type == trace.InType && e.Kind == trace.Client:
+				in = e
+			default:
+				isAtLink = true
+			}
+		}
+		isAtLink = isAtLink || (n.Domain() == "" && len(n.UnshownDrops()) > 0)
+	})
+	return in, isAtLink
+}
