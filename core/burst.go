@@ -98,7 +98,7 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 // prepareBurst reports whether the messages of the burst can be delivered together. They cannot if they are responses to
 // traced requests that share a reply subject.
 func (p *Publisher) prepareBurst() bool {
-	return !p.burst.account.acc.awaitsResponseOn(p.burst.subject) && p.findBurstReceivers()
+	return !p.burst.account.acc.awaitsResponseFrom(p.burst.subject, msgSource{conn: p.conn.idOrZero()}) && p.findBurstReceivers()
 }
 
 // headerPreventsBurst reports whether a message has to be processed individually because of its headers: they ask for

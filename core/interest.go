@@ -196,6 +196,7 @@ func (s *Subscription) remove() {
 // removeAllSubscriptions removes the subscriptions of a closed connection from their accounts. They stay in c.subs, so
 // that monitoring can show which subscriptions the connection had. [M-4]
 func (c *Conn) removeAllSubscriptions() {
+	c.broker.requests.forgetRequester(c) // a response is followed only for its subscriber
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.subs {

@@ -43,7 +43,7 @@ func (s *Server) applyStandingWatches(opts *Options, exporting bool) {
 	}
 	for key, w := range s.standingWatches {
 		if next[key] == nil {
-			w.Stop()
+			w.End()
 		}
 	}
 	s.standingWatches = next
