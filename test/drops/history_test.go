@@ -163,13 +163,13 @@ func TestHistoryOfMQTT(t *testing.T) {
 	harness.WaitUntil(t, "the oversized packet has a record", func() bool { return len(searchDropz(t, srv, "id=large").Items) == 1 })
 }
 
-// A consumer that gives up a flood of messages leaves room for the record of another. [I-31]
+// A consumer that gives up a flood of messages leaves room for the records of another. [I-31]
 func TestHistoryOfGivenUpMessages(t *testing.T) {
 	t.Parallel()
-	const flood = 8000
+	const flood, quiet = 6000, 2000 // a bucket holds 5,000
 	srv := harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir()))
 	nc := harness.Connect(t, srv)
-	for stream, n := range map[string]int{"BUSY": flood, "QUIET": 20} {
+	for stream, n := range map[string]int{"BUSY": flood, "QUIET": quiet} {
 		harness.Request(t, nc, "$JS.API.STREAM.CREATE."+stream, fmt.Sprintf(`{"name":%q,"storage":"memory"}`, stream))
 		for range n - 1 {
 			if err := nc.Publish(stream, nil); err != nil {
@@ -187,8 +187,8 @@ func TestHistoryOfGivenUpMessages(t *testing.T) {
 		harness.WaitUntil(t, "all are given up", func() bool { return dropz(t, srv, "$G").Dropped["max_deliveries"] >= total })
 	}
 	giveUp("BUSY", flood)
-	giveUp("QUIET", flood+20)
-	harness.WaitUntil(t, "the quiet stream has its records", func() bool { return len(find(t, nc, drops.Query{Stream: "QUIET"}).Drops) >= 10 })
+	giveUp("QUIET", flood+quiet)
+	harness.WaitUntil(t, "the quiet stream has its records", func() bool { return find(t, nc, drops.Query{Stream: "QUIET", Limit: drops.MaxLimit}).More })
 }
 
 // Without a store_dir, the history is where the streams are, also for a second server that finds the default one in use. [I-32]
