@@ -307,5 +307,3 @@ func (a *Account) takeAwaited(subj []byte, who follower, wanted func(*awaitedRep
 	}
 	return nil
 }
-
-func (a *Account) awaitsResponseOn(subj []byte) bool { return a.awaitsResponseFrom(subj, msgSource{}) }

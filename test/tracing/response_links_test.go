@@ -48,25 +48,27 @@ func TestResponseTraceRevealsNothingBehindLinks(t *testing.T) {
 		reply           string
 		isFromVictim    bool
 	}{{hub, peer, "public.news", false}, {leaf, hub, "secret.news", true}} {
-		spy, victim := watchClient(t, c.spyOn, "app", "spy"), watchClient(t, c.victimOn, "app", "victim")
-		requests, traces := harness.Subscribe(t, victim, "to."+c.reply), harness.Subscribe(t, spy, "traces."+c.reply)
-		harness.Subscribe(t, spy, c.reply)
-		awaitSubscription(t, spy, victim)
-		awaitSubscription(t, victim, spy)
-		harness.PublishMsg(t, spy, &nats.Msg{Subject: requests.Subject, Reply: c.reply, Header: nats.Header{trace.DestHeader: {traces.Subject}, trace.ResponseHeader: {"1m"}}})
-		harness.Next(t, requests)
-		harness.Next(t, traces)
-		harness.Next(t, traces)
-		publisher := victim
-		if !c.isFromVictim {
-			publisher = watchClient(t, c.victimOn, "app", "stranger")
-		}
-		harness.Publish(t, publisher, c.reply, "")
-		for range 2 { // a trace would follow the batch of its message
-			harness.Flush(t, publisher)
-			awaitSubscription(t, publisher, spy)
-		}
-		harness.ExpectNothing(t, spy, traces)
+		t.Run(c.reply, func(t *testing.T) {
+			spy, victim := watchClient(t, c.spyOn, "app", "spy"), watchClient(t, c.victimOn, "app", "victim")
+			requests, traces := harness.Subscribe(t, victim, "to."+c.reply), harness.Subscribe(t, spy, "traces."+c.reply)
+			harness.Subscribe(t, spy, c.reply)
+			awaitSubscription(t, spy, victim)
+			awaitSubscription(t, victim, spy)
+			harness.PublishMsg(t, spy, &nats.Msg{Subject: requests.Subject, Reply: c.reply, Header: nats.Header{trace.DestHeader: {traces.Subject}, trace.ResponseHeader: {"1m"}}})
+			harness.Next(t, requests)
+			harness.Next(t, traces)
+			harness.Next(t, traces)
+			publisher := victim
+			if !c.isFromVictim {
+				publisher = watchClient(t, c.victimOn, "app", "stranger")
+			}
+			harness.Publish(t, publisher, c.reply, "")
+			for range 2 { // a trace would follow the batch of its message
+				harness.Flush(t, publisher)
+				awaitSubscription(t, publisher, spy)
+			}
+			harness.ExpectNothing(t, spy, traces)
+		})
 	}
 }
 
