@@ -124,6 +124,7 @@ func (f *Finder) ServeClient(c *core.Conn, reply, body []byte) {
 	started := f.start(q.Account, func(p *core.Publisher) {
 		settings := f.server.Settings()
 		a := f.answerClient(c, g, &q, &settings)
+		a.Account = q.Account
 		limit := min(settings.MaxPayload, maxAnswerBytes)
 		for len(encodeResponse(response{Answer: a})) > limit && shrink(a) {
 		}

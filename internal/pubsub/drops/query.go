@@ -31,6 +31,8 @@ type Entry struct {
 
 // Answer is what the histories of several servers know about one account.
 type Answer struct {
+	// Account is the name of the account on the asker's server. Only the answer to a client has it.
+	Account string `json:"account,omitempty"`
 	// Drops holds the matching records, the newest first.
 	Drops []Entry `json:"drops"`
 	// More is set if further records match.

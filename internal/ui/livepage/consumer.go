@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -63,7 +64,7 @@ func (h *viewBroadcaster) explainConsumer(ctx context.Context, now *snapshot, n 
 	d := &ConsumerDetail{
 		Account: now.accountName(n.account), Stream: tracepage.SanitizeText(n.stream), Name: tracepage.SanitizeText(n.consumer),
 		Cause: causeUnknown, Also: []api.Cause{}, Waiting: unknown, Unacked: unknown, Pending: []PendingView{},
-		Command: "midge explain --stream " + quoteForShell(n.stream) + " --consumer " + quoteForShell(n.consumer),
+		Command: "midge explain --stream " + shell.Quote(n.stream) + " --consumer " + shell.Quote(n.consumer),
 	}
 	var explanations []*api.ConsumerExplanation
 	options := map[string]string{"account": n.account, "explain_stream": n.stream, "explain_consumer": n.consumer}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
@@ -65,7 +66,7 @@ func parseSearch(text string) (queries []drops.Query, commands []string, err err
 	add := func(q drops.Query, flag, value string, isLikely bool) {
 		if check := q; check.Normalize() == nil {
 			if queries = append(queries, q); isLikely {
-				commands = append(commands, "midge find "+flag+" "+quoteForShell(value))
+				commands = append(commands, "midge find "+flag+" "+shell.Quote(value))
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
@@ -89,11 +90,11 @@ func explainRecord(now *snapshot, x *record) *DropDetail {
 	}
 	switch {
 	case d.Seq != 0:
-		d.Command = fmt.Sprintf("midge find --stream %s --seq %d", quoteForShell(n.stream), d.Seq)
+		d.Command = fmt.Sprintf("midge find --stream %s --seq %d", shell.Quote(n.stream), d.Seq)
 	case x.ID != "" && drops.ShortID(x.ID) == x.ID: // a shortened id finds no stored message
-		d.Command = "midge find --id " + quoteForShell(x.ID)
+		d.Command = "midge find --id " + shell.Quote(x.ID)
 	case x.TraceID != "":
-		d.Command = "midge find --trace-id " + quoteForShell(x.TraceID)
+		d.Command = "midge find --trace-id " + shell.Quote(x.TraceID)
 	}
 	if x.isFromOwnClient() && subject.ValidLiteral(x.Subject) && !x.mayBeTruncated && !strings.HasPrefix(x.Subject, "$") && !x.isResponse() {
 		d.Explain = "explain?" + url.Values{"subject": {d.Subject}, "user": {d.User}}.Encode()
@@ -102,7 +103,7 @@ func explainRecord(now *snapshot, x *record) *DropDetail {
 }
 
 func (now *snapshot) viewFoundDrop(x *record) FoundDrop {
-	return FoundDrop{exampleView(x), now.accountName(x.Account), tracepage.SanitizeText(x.Reason), drops.Explain(x.Reason), isUnintended(x.Reason)}
+	return FoundDrop{exampleView(x), now.accountName(x.Account), tracepage.SanitizeText(x.Reason), drops.Explain(x.Reason), isUnintended(x.Reason) || x.IsOtherMessage()}
 }
 
 func (x *record) is(reasons ...drops.Reason) bool {

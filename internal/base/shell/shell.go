@@ -1,4 +1,5 @@
-package livepage
+// Package shell writes the words of commands that midge suggests.
+package shell
 
 import (
 	"fmt"
@@ -7,9 +8,9 @@ import (
 	"unicode/utf8"
 )
 
-// quoteForShell returns s as one word of a shell command, in printable characters. People paste the page's commands into a
+// Quote returns s as one word of a shell command, in printable characters. People paste suggested commands into a
 // terminal, and strangers choose the names in them.
-func quoteForShell(s string) string {
+func Quote(s string) string {
 	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:/@"
 	switch {
 	case s != "" && strings.Trim(s, plain) == "":
