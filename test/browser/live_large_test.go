@@ -79,10 +79,9 @@ func checkManyServers(t *testing.T, b *browser) {
 		b.await(`document.title === "Overview · midge"`)
 		name := fmt.Sprintf("%dx%d-%d", c.clusters, c.servers, len(c.name))
 		b.checkLayout(name)
-		// Messages that were dropped together with a connection have no recorded subject, so the page must not offer
-		// the "Why" button for them.
+		// Messages that were dropped together with a connection have no recorded subject, but they have a record to explain.
 		b.click(`nav [href$="drops"]`)
-		b.await(`/^50 messages\s.* to report on /.test(text(".example")) && !one(".example .button")`)
+		b.await(`/^50 messages\s.* to report on /.test(text(".example")) && one(".example .button")`)
 		b.openLive(srv.URL+"/ui/", "", liveScreens[2])
 		b.click("#servers a")
 		b.await(fmt.Sprintf(`text("h1").startsWith(%q) && one("#links")`, c.name+"A-1"))

@@ -11,7 +11,7 @@ const expensiveEndpointInterval = 3 * defaultInterval
 
 // A server diagnoses all its consumers for each poll of JSZ, so that interval grows with their number, up to a limit.
 const (
-	intervalPerConsumer = 1500 * time.Microsecond
+	intervalPerConsumer = 2 * time.Millisecond
 	maxJszInterval      = 20 * time.Second // a chart takes a longer one for a gap
 )
 
