@@ -46,7 +46,7 @@ func (r *redeliveryState) resumeAckWaits(c *Consumer) {
 // ackWait returns how long the consumer waits for an acknowledgement after the nth delivery of a message.
 func (c *Consumer) ackWait(n uint64) time.Duration {
 	if b := c.cfg.BackOff; len(b) > 0 {
-		return b[min(int(max(n, 1))-1, len(b)-1)]
+		return b[min(max(n, 1), uint64(len(b)))-1] // n may come from a client
 	}
 	return c.cfg.AckWait
 }
