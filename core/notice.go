@@ -21,6 +21,7 @@ const (
 	NoticeDeliveryDropped                   // a delivery was dropped
 	NoticeAckDropped                        // an acknowledgement was dropped
 	NoticePullDenied                        // permissions refused a pull request
+	NoticeUnreported                        // a delivery went to a server that sends no notices
 	noticeKindCount
 )
 
@@ -31,6 +32,8 @@ type ConsumerNotice struct {
 	// timestamp, by which the leader recognizes a notice about a namesake of its consumer, or about an invented delivery.
 	Subject string
 	Reason  string // the name of a drops.Reason
+	// Inbox is the subject that a delivery was received on. It is empty for a queue group, where the next one may go to another client.
+	Inbox string
 	// IsAtLink is set if a connection between servers has refused the message, rather than a client's.
 	IsAtLink bool
 	// IsForeign is set if the client is in another account than the consumer.
@@ -100,9 +103,9 @@ const (
 
 // encode returns the value of the envelope's field. Texts are encoded as in the envelope.
 //
-//	+------+------+-------+---------+--------+--------+------+-------------+------+
-//	| kind | hops | flags | subject | reason | server | rule | client name | user |
-//	+------+------+-------+---------+--------+--------+------+-------------+------+
+//	+------+------+-------+---------+--------+--------+------+-------------+------+-------+
+//	| kind | hops | flags | subject | reason | server | rule | client name | user | inbox |
+//	+------+------+-------+---------+--------+--------+------+-------------+------+-------+
 //	  1      1      1       texts
 func (n *ConsumerNotice) encode() string {
 	b, client := []byte{byte(n.Kind), n.hops, 0}, n.Client
@@ -117,7 +120,7 @@ func (n *ConsumerNotice) encode() string {
 	} else {
 		client = new(ClientIdentity)
 	}
-	for _, text := range [...]string{n.Subject, n.Reason, n.Server, n.Rule, client.Name, client.User} {
+	for _, text := range [...]string{n.Subject, n.Reason, n.Server, n.Rule, client.Name, client.User, n.Inbox} {
 		b = appendText(b, text)
 	}
 	return string(b)
@@ -135,7 +138,7 @@ func decodeNotice(b []byte) *ConsumerNotice {
 	}
 	n.Subject = string(subj)
 	var client ClientIdentity
-	for _, field := range [...]*string{&n.Reason, &n.Server, &n.Rule, &client.Name, &client.User} {
+	for _, field := range [...]*string{&n.Reason, &n.Server, &n.Rule, &client.Name, &client.User, &n.Inbox} {
 		var text []byte
 		if text, rest, ok = cutText(rest); !ok {
 			return nil

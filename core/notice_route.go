@@ -28,10 +28,14 @@ const (
 // accountNotices is what an account keeps for notices.
 type accountNotices struct {
 	handler atomic.Pointer[func(n *ConsumerNotice)]
-	slots   atomic.Pointer[[noticeSlots]atomic.Int64] // when the last notices about drops were sent; nil before the first
 	// deliveryLinks is the set of routes and leafnodes (*Conn) on which JetStream deliveries have arrived. They are the way back
 	// to a consumer whose subscriptions are not announced to this server.
 	deliveryLinks sync.Map
+
+	mu                           sync.Mutex
+	quietUntil                   map[uint64]int64 // by the hash of a kind and a consumer, when the next notice is due; see claimNotice
+	dropBudget, unreportedBudget noticeBudget
+	denials                      []*DeniedSubscription // oldest first
 }
 
 // SetNoticeHandler sets the function that receives the notices about the account's consumers on this server. It must not block.
@@ -113,11 +117,12 @@ func (r *noticeRouter) route(a *Account, n ConsumerNotice) {
 		return
 	}
 	r.visited = append(r.visited, a)
-	links, isLocal := r.findConsumer(a, &n)
+	links, isLocal, isOwn := r.findConsumer(a, &n)
 	if h := a.notices.handler.Load(); h != nil && isLocal {
 		(*h)(&n)
 	}
-	if len(links) == 0 && !isLocal && len(r.visited) == 1 && n.Kind != NoticeReceived && n.Kind != NoticePullDenied {
+	isGuess := len(links) == 0 && !isLocal && len(r.visited) == 1 && n.Kind != NoticeReceived && n.Kind != NoticePullDenied
+	if isGuess {
 		links = a.listDeliveryLinks()
 	}
 	outgoing := n
@@ -125,14 +130,35 @@ func (r *noticeRouter) route(a *Account, n ConsumerNotice) {
 		outgoing.hideOrigin()
 	}
 	for _, c := range links {
-		if c != r.arrivedOn && (c.Kind().IsGateway() || mayDeliverBetweenKinds(r.from, c.Kind())) {
+		switch {
+		case c == r.arrivedOn || (!c.Kind().IsGateway() && !mayDeliverBetweenKinds(r.from, c.Kind())):
+		case isGuess && c.Kind().IsLeafnode() && !c.Kind().IsSpoke():
+			r.sendGuessToLeafnode(c, a, outgoing)
+		default:
 			c.sendNotice(a, &outgoing)
 		}
 	}
 	// As with a request, only the first server of a cluster applies the imports.
-	if n.Kind != NoticeReceived && offeredToGateways&(1<<r.from) != 0 {
+	if !isOwn && n.Kind != NoticeReceived && offeredToGateways&(1<<r.from) != 0 {
 		r.routeToExporters(a, n)
 	}
+}
+
+// sendGuessToLeafnode sends n to a leafnode that may have nothing to do with the consumer. So n keeps only what that leafnode knows
+// anyway, the name of this server, and the name of a link's setting. [I-3]
+func (r *noticeRouter) sendGuessToLeafnode(c *Conn, a *Account, n ConsumerNotice) {
+	if r.from.IsLeafnode() {
+		from, _ := r.arrivedOn.LeafnodeAccess()
+		if to, _ := c.LeafnodeAccess(); from.IsIsolated || to.IsIsolated {
+			return
+		}
+	}
+	if r.arrivedOn != nil {
+		n.hideOrigin()
+	} else if n.Client = nil; !n.IsAtLink {
+		n.Rule = ""
+	}
+	c.sendNotice(a, &n)
 }
 
 // routeToExporters routes n in the accounts from which a imports. Any import counts for a delivery and its acknowledgement,
@@ -160,7 +186,8 @@ func (r *noticeRouter) routeToExporters(a *Account, n ConsumerNotice) {
 }
 
 // findConsumer returns the links that have announced the subscriptions of n's consumer, and whether this server has them.
-func (r *noticeRouter) findConsumer(a *Account, n *ConsumerNotice) (links []*Conn, isLocal bool) {
+// isOwn is set if the consumer is known to be one of a, here or elsewhere.
+func (r *noticeRouter) findConsumer(a *Account, n *ConsumerNotice) (links []*Conn, isLocal, isOwn bool) {
 	names, _ := cutConsumerNames(n.Kind, []byte(n.Subject))
 	pull, subjects := strings.TrimSuffix(apiPrefix, ".")+pullInfix+string(names), []string{n.Subject}
 	if n.Kind != NoticePullDenied {
@@ -171,16 +198,21 @@ func (r *noticeRouter) findConsumer(a *Account, n *ConsumerNotice) (links []*Con
 			switch c := s.conn; {
 			case s.viaImport != nil || !strings.HasPrefix(s.subject, protocol.StreamPrefix) || (subj == pull && s.subject != pull):
 			case c == nil:
-				isLocal = isLocal || s.subject == pull
-			case c.Kind().IsLink() && !slices.Contains(links, c) && (subj != pull || c.MaySend([]byte(pull))):
-				links = append(links, c)
+				isLocal = isLocal || (s.subject == pull && !s.isServiceImport())
+			case n.IsForeign && c.Kind().IsLeafnode() && !strings.Contains(s.subject, "."+string(names)): // it merely listens
+			case c.Kind().IsLink() && (subj != pull || c.MaySend([]byte(pull))):
+				// Leafnodes announce their imports like consumers.
+				if isOwn = isOwn || (s.subject == pull && c.Kind().IsRoute()); !slices.Contains(links, c) {
+					links = append(links, c)
+				}
 			}
 		}
 	}
 	if a.broker.gateways != nil && !isLocal && offeredToGateways&(1<<r.from) != 0 {
 		links = a.appendInterestedGateways(links, subjects)
+		isOwn = isOwn || a.broker.gateways.HasSubscription(a, []byte(pull), "")
 	}
-	return links, isLocal
+	return links, isLocal, isOwn || isLocal
 }
 
 // appendInterestedGateways appends the gateways that a message on one of the subjects would be sent over.
@@ -202,6 +234,9 @@ func (a *Account) appendInterestedGateways(links []*Conn, subjects []string) []*
 
 // sendNotice sends n over the link c, unless the other server would not understand it, or the link is congested.
 func (c *Conn) sendNotice(a *Account, n *ConsumerNotice) {
+	if !c.PeerTakesCalls() { // it may know envelopes, and would publish this one as a message
+		return
+	}
 	e := envelope{notice: n.encode()}
 	line := protocol.LinkMsg{Account: a.nameBytes, Subject: bareEnvelopeSubject, Queues: [][]byte{e.appendName(nil)}, SizeText: []byte("0")}
 	c.outbound.mu.Lock()

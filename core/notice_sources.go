@@ -3,31 +3,35 @@ package core
 // This file decides when a consumer gets a notice; see notice.go. It is on the hot path of drops and of JetStream deliveries.
 
 import (
-	"bytes"
 	"hash/maphash"
-	"sync/atomic"
+	"maps"
+	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/base/bufpool"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/protocol"
 )
 
 const (
 	// noticeInterval is the least time between two notices of one kind about the drops of one consumer.
 	noticeInterval = 250 * time.Millisecond
-	// noticeSlots limits an account's notices about drops in each noticeInterval.
-	noticeSlots = 256
+	// UnreportedInterval is that time for NoticeUnreported.
+	UnreportedInterval = 2 * time.Second
+	// An account sends one notice about drops in each accountNoticeInterval, or a burst of them, and as many of NoticeUnreported.
+	accountNoticeInterval = 2 * time.Millisecond
+	accountNoticeBurst    = 500
+	// maxQuietConsumers is well above the number of consumers that these limits let be within their interval.
+	maxQuietConsumers = 4096
 
 	// A server says who has received the deliveries from a link for only a few of them. Redeliveries have a budget of their
-	// own, because they are the ones that people ask about.
+	// own, because they are the ones that people ask about, and so has the first delivery to a subscription, which speaks for the rest.
 	receiptBurst              = 32
 	receiptInterval           = 500 * time.Millisecond
 	redeliveryReceiptInterval = 50 * time.Millisecond
-
-	// maxConsumersOfSlowClient limits the consumers that are told about one slow client.
-	maxConsumersOfSlowClient = 64
+	firstReceiptBurst         = 256
+	firstReceiptInterval      = 20 * time.Millisecond
 )
 
 // noticeBudget allows an event every so often, and saves up for a burst. It is the time, in Unix nanoseconds, up to which it
@@ -49,10 +53,14 @@ func (b *noticeBudget) take(now int64, interval time.Duration, burst int64) bool
 // noticeState is what a publisher keeps for notices.
 type noticeState struct {
 	receiver *Subscription // that a stream's last delivery has reached; see TakeReceiver
+	// The hash of the last subject that noteLinkDelivery has looked at, and when it did.
+	unreportedInbox uint64
+	unreportedAt    int64
 
 	// Only for the publisher of a link.
-	deliveryAccount                        *Account // of the last delivery that has arrived
-	receipts, redeliveryReceipts, incoming noticeBudget
+	deliveryAccount                                       *Account      // of the last delivery that has arrived
+	lastSubscription                                      *Subscription // that got it
+	receipts, redeliveryReceipts, firstReceipts, incoming noticeBudget
 }
 
 // noteReceiver is called for each JetStream delivery m that is about to be queued for a client's subscription.
@@ -65,26 +73,79 @@ func (p *Publisher) noteReceiver(sub *Subscription, m *Msg) {
 		return
 	}
 	now := p.batchStartNanos()
-	if !m.From.IsLink() || (!s.receipts.hasAny(now, receiptInterval) && !s.redeliveryReceipts.hasAny(now, redeliveryReceiptInterval)) {
+	if !m.From.IsLink() {
+		return
+	}
+	isFirst := sub != s.lastSubscription && s.firstReceipts.hasAny(now, firstReceiptInterval) && sub.isUnused()
+	if s.lastSubscription = sub; !isFirst && !s.receipts.hasAny(now, receiptInterval) && !s.redeliveryReceipts.hasAny(now, redeliveryReceiptInterval) {
 		return
 	}
 	reply := TrimGatewayPrefix(m.Reply)
 	names, numbers := cutConsumerNames(NoticeReceived, reply)
-	budget, interval := &s.redeliveryReceipts, redeliveryReceiptInterval
-	if subject.HasPrefix(numbers, "1.") {
+	budget, interval, burst := &s.redeliveryReceipts, redeliveryReceiptInterval, int64(receiptBurst)
+	if isFirst {
+		budget, interval, burst = &s.firstReceipts, firstReceiptInterval, firstReceiptBurst
+	} else if subject.HasPrefix(numbers, "1.") {
 		budget, interval = &s.receipts, receiptInterval
 	}
 	if names == nil || !budget.hasAny(now, interval) || sub.isEavesdropper() || m.crossedAccount || sub.conn.Account() != m.Account {
 		return
 	}
-	if !m.Account.HidesTopology() && !IsStateSubject(reply) && budget.take(now, interval, receiptBurst) {
+	if !m.Account.HidesTopology() && !IsStateSubject(reply) && budget.take(now, interval, burst) {
 		id := sub.conn.identify()
-		m.Account.sendNotice(&ConsumerNotice{Kind: NoticeReceived, Subject: string(reply), Client: id, Server: id.Server})
+		n := &ConsumerNotice{Kind: NoticeReceived, Subject: string(reply), Client: id, Server: id.Server}
+		if sub.queue == "" && len(m.Subject) <= maxNoticeSubjectBytes {
+			n.Inbox = string(m.Subject)
+		}
+		m.Account.sendNotice(n)
+	}
+}
+
+// isUnused reports whether the client's subscription s has had no message yet.
+func (s *Subscription) isUnused() bool {
+	s.conn.outbound.mu.Lock()
+	defer s.conn.outbound.mu.Unlock()
+	return s.originalOrSelf().delivered == 0
+}
+
+// noteLinkDelivery is called for each JetStream delivery m that is about to be sent over the link c. If the other server sends no
+// notices, the consumer must not take their absence for good news. [I-1]
+func (p *Publisher) noteLinkDelivery(c *Conn, m *Msg) {
+	if c.PeerTakesCalls() || m.intent.isAboutState() {
+		return
+	}
+	s, inbox, now := &p.notices, maphash.Bytes(noticeSeed, m.Subject), p.batchStartNanos()
+	if inbox == s.unreportedInbox && now-s.unreportedAt < int64(noticeInterval) {
+		return
+	}
+	s.unreportedInbox, s.unreportedAt = inbox, now
+	reply := TrimGatewayPrefix(m.Reply)
+	if names, _ := cutConsumerNames(NoticeUnreported, reply); names != nil && m.Account.claimNotice(NoticeUnreported, names, now) {
+		m.Account.sendNotice(&ConsumerNotice{Kind: NoticeUnreported, Subject: string(reply)})
+	}
+}
+
+// noticeIfOnlyOverheard sends a notice if only listeners have received a client's acknowledgement m, which is therefore not
+// counted as dropped. subs are the plain subscriptions that match it.
+func (p *Publisher) noticeIfOnlyOverheard(m *Msg, subs []*Subscription) {
+	for _, s := range subs {
+		switch c := s.conn; {
+		case c == nil: // the consumer, or an import
+			return
+		case s.viaImport != nil || !c.Kind().IsLink() || !strings.HasPrefix(s.subject, protocol.StreamPrefix):
+		case c.Kind().IsLeafnode() || strings.Count(s.subject, ".") >= ackSubjectDots: // routes announce no imports
+			return
+		}
+	}
+	if g := p.broker.gateways; !m.IsTraceOnly() && (g == nil || !g.HasInterest(m.Account, m.Subject)) {
+		p.noticeDrop(m, drops.NoInterest, nil)
 	}
 }
 
 // isEavesdropper reports whether s is too wide to be the subscription of a consumer's own client.
-func (s *Subscription) isEavesdropper() bool { return s.subject == ">" || s.subject == "_INBOX.>" }
+func (s *Subscription) isEavesdropper() bool {
+	return s.subject == ">" || s.subject == "_INBOX.>" || s.subject == "_INBOX.*" || s.subject == "_INBOX.*.*"
+}
 
 // TakeReceiver returns the client of acc on this server that has received the delivery which p has just published, or nil.
 // Call it after each delivery.
@@ -126,7 +187,7 @@ func (p *Publisher) noticeDrop(m *Msg, r drops.Reason, to *Conn) {
 		}
 	}
 	names, _ := cutConsumerNames(kind, subj)
-	if names == nil || (to != nil && kind == NoticeAckDropped && p.isBystander(m, to)) || !m.Account.claimNoticeSlot(kind, names, p.batchStartNanos()) {
+	if names == nil || (to != nil && kind == NoticeAckDropped && p.isBystander(m, to)) || !m.Account.claimNotice(kind, names, p.batchStartNanos()) {
 		return
 	}
 	n := &ConsumerNotice{Kind: kind, Subject: string(subj), Reason: r.String(), Server: p.broker.serverName()}
@@ -207,70 +268,23 @@ func (p *Publisher) isBystander(m *Msg, c *Conn) bool {
 
 var noticeSeed = maphash.MakeSeed()
 
-// claimNoticeSlot reports whether a notice about a consumer is due. Consumers whose names have the same hash share their slot.
-func (a *Account) claimNoticeSlot(kind NoticeKind, names []byte, now int64) bool {
-	slots := a.notices.slots.Load()
-	if slots == nil {
-		a.notices.slots.CompareAndSwap(nil, new([noticeSlots]atomic.Int64))
-		slots = a.notices.slots.Load()
+// claimNotice reports whether a notice about a consumer is due.
+func (a *Account) claimNotice(kind NoticeKind, names []byte, now int64) bool {
+	n, key := &a.notices, maphash.Bytes(noticeSeed, names)+uint64(kind)
+	interval, budget := noticeInterval, &n.dropBudget
+	if kind == NoticeUnreported {
+		interval, budget = UnreportedInterval, &n.unreportedBudget
 	}
-	slot := &slots[(maphash.Bytes(noticeSeed, names)+uint64(kind))%noticeSlots]
-	last := slot.Load()
-	return time.Duration(now-last).Abs() >= noticeInterval && slot.CompareAndSwap(last, now)
-}
-
-// discardForSlowConsumerLocked is like Outbound.discardLocked, but first tells the consumers whose deliveries are in the queue.
-// Searching the queue afterwards spares each delivery the work of keeping track. unwritten is the block that was being
-// written, or nil. The outbound lock is released meanwhile.
-func (c *Conn) discardForSlowConsumerLocked(unwritten []byte) {
-	o := &c.outbound
-	o.flags |= outClosed
-	var blocks [][]byte
-	taken := o.takenMsgs // a write in progress still needs the current value
-	for b := o.popBlockLocked(); b != nil; b = o.popBlockLocked() {
-		blocks = append(blocks, b)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if now < n.quietUntil[key] || !budget.take(now, accountNoticeInterval, accountNoticeBurst) {
+		return false
 	}
-	o.takenMsgs = taken
-	o.discardLocked()
-	o.mu.Unlock()
-	defer o.mu.Lock()
-	told := make(map[string]bool)
-	c.noticeUnsentDeliveries(unwritten, told)
-	for _, b := range blocks {
-		c.noticeUnsentDeliveries(b, told)
-		bufpool.Put(b)
+	if n.quietUntil == nil {
+		n.quietUntil = make(map[uint64]int64)
+	} else if len(n.quietUntil) >= maxQuietConsumers {
+		maps.DeleteFunc(n.quietUntil, func(_ uint64, until int64) bool { return until <= now })
 	}
-}
-
-// noticeUnsentDeliveries sends a notice for the first delivery of each consumer in a block of the outbound queue, unless the
-// consumer is in told. It ignores routes and gateways, whose queues have the messages of many accounts.
-func (c *Conn) noticeUnsentDeliveries(block []byte, told map[string]bool) {
-	acc := c.Account()
-	if acc == nil || (!c.Kind().IsClient() && !c.Kind().IsLeafnode()) {
-		return
-	}
-	for len(told) < maxConsumersOfSlowClient {
-		at := bytes.Index(block, []byte(ackPrefix))
-		if at < 0 {
-			return
-		}
-		reply := block[at:min(len(block), at+maxNoticeSubjectBytes)]
-		if end := bytes.IndexAny(reply, " \r\n"); end >= 0 {
-			reply = reply[:end]
-		}
-		block = block[at+len(reply):]
-		if end := indexDeliverSeparator(reply); end >= 0 {
-			reply = reply[:end]
-		}
-		names, _ := cutConsumerNames(NoticeDeliveryDropped, reply)
-		if names == nil || told[string(names)] {
-			continue
-		}
-		told[string(names)] = true
-		n := &ConsumerNotice{Kind: NoticeDeliveryDropped, Subject: string(reply), Reason: drops.SlowConsumer.String(), Server: c.broker.serverName()}
-		if n.IsAtLink = c.Kind().IsLink(); !n.IsAtLink {
-			n.Client = c.identify()
-		}
-		acc.sendNotice(n)
-	}
+	n.quietUntil[key] = now + int64(interval)
+	return true
 }

@@ -1,9 +1,14 @@
 package core
 
 import (
+	"fmt"
 	"reflect"
+	"strings"
+	"sync"
 	"testing"
 	"time"
+
+	"github.com/midge-nats/midge/protocol"
 )
 
 func FuzzNotice(f *testing.F) {
@@ -11,9 +16,11 @@ func FuzzNotice(f *testing.F) {
 	f.Add([]byte((&ConsumerNotice{Kind: NoticeAckDropped, Subject: "$JS.ACK.S.c.1.2.3.4.5", Reason: "publish_denied", Client: client, Server: "hub"}).encode()))
 	f.Add([]byte((&ConsumerNotice{Kind: NoticeReceived, Subject: "$JS.ACK._.hash.S.c.1.2.3.4.5", IsAtLink: true}).encode()))
 	f.Add([]byte((&ConsumerNotice{Kind: NoticePullDenied, Subject: "$JS.API.CONSUMER.MSG.NEXT.S.c", IsForeign: true, hops: 2}).encode()))
+	f.Add([]byte("MSG a 1 $JS.ACK.S.c.1.2.3.4.5 2\r\nhi\r\nLMSG a + b c 9"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for kind := range noticeKindCount {
 			cutConsumerNames(kind, b)
+			appendUnsentDeliveries(nil, b, kind == 0)
 		}
 		n := decodeNotice(b)
 		if n == nil {
@@ -32,11 +39,22 @@ func FuzzNotice(f *testing.F) {
 func TestNoticesAreRateLimited(t *testing.T) {
 	acc, now := new(Account), time.Now().UnixNano()
 	names := []byte("S.c")
-	if !acc.claimNoticeSlot(NoticeAckDropped, names, now) || !acc.claimNoticeSlot(NoticeDeliveryDropped, names, now) {
+	if !acc.claimNotice(NoticeAckDropped, names, now) || !acc.claimNotice(NoticeDeliveryDropped, names, now) {
 		t.Error("the first notice of a kind is held back")
 	}
-	if acc.claimNoticeSlot(NoticeAckDropped, names, now+int64(noticeInterval)-1) || !acc.claimNoticeSlot(NoticeAckDropped, names, now+int64(noticeInterval)) {
+	if acc.claimNotice(NoticeAckDropped, names, now+int64(noticeInterval)-1) || !acc.claimNotice(NoticeAckDropped, names, now+int64(noticeInterval)) {
 		t.Error("the next one does not wait for exactly one interval")
+	}
+	others := 0
+	for i := range 2 * accountNoticeBurst {
+		if acc.claimNotice(NoticeAckDropped, fmt.Appendf(nil, "S.c%d", i), now+int64(time.Hour)) {
+			others++
+		} else if i < accountNoticeBurst {
+			t.Fatalf("consumer %d is held back by the others", i)
+		}
+	}
+	if others != accountNoticeBurst {
+		t.Errorf("an account has sent %d notices at once", others)
 	}
 	var budget noticeBudget
 	taken := 0
@@ -45,5 +63,99 @@ func TestNoticesAreRateLimited(t *testing.T) {
 	}
 	if taken != receiptBurst || !budget.take(now+int64(receiptInterval), receiptInterval, receiptBurst) {
 		t.Errorf("a burst has %d notices, or the budget does not recover", taken)
+	}
+}
+
+const testAckSubject = "$JS.ACK.S.c.1.2.3.4.5"
+
+// addConsumer subscribes like the consumer of testAckSubject, and returns a function that counts the notices it has had.
+func (b *bench) addConsumer(acc *Account) (countNotices func() int) {
+	if _, err := acc.AddHandler("$JS.API.CONSUMER.MSG.NEXT.S.c", "", func(*Publisher, *Subscription, *Msg) bool { return true }); err != nil {
+		b.t.Fatal(err)
+	}
+	var mu sync.Mutex
+	n := 0
+	acc.SetNoticeHandler(func(*ConsumerNotice) {
+		mu.Lock()
+		defer mu.Unlock()
+		n++
+	})
+	return func() int {
+		b.awaitWrites()
+		return n
+	}
+}
+
+// joinLeafnode returns a leafnode connection, and a function that returns what was sent over it.
+func (b *bench) joinLeafnode(account string, takesCalls bool) (*benchConn, func() string) {
+	c := b.join(KindLeafHub, account)
+	c.style = func(dst []byte, m *protocol.LinkMsg) []byte {
+		n := decodeNotice([]byte(decodeEnvelope(m.Queues[0]).notice))
+		return fmt.Appendf(dst, "%s %v %q\n", n.Subject, n.Client, n.Rule)
+	}
+	c.SetPeerEnvelopeSupport(true, true)
+	c.SetPeerTakesCalls(takesCalls)
+	return c, func() string {
+		b.awaitWrites()
+		return string(c.sock.take())
+	}
+}
+
+// [I-3]
+func TestNoticesGoOnlyWhereTheirConsumerMayBe(t *testing.T) {
+	b := newBench(t)
+	own, exporter := b.broker.Account("OWN"), b.broker.Account("EXP")
+	im, err := NewServiceImport(exporter, "help", "", false, &Export{Subject: "help", IsService: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := own.SetServiceImports([]*ServiceImport{im}); err != nil {
+		t.Fatal(err)
+	}
+	listener, sentToListener := b.joinLeafnode("EXP", true)
+	listener.sub("$JS.> 1")
+	earlier, sentToEarlier := b.joinLeafnode("OWN", true)
+	old, sentToOld := b.joinLeafnode("OWN", false)
+	own.notices.deliveryLinks.Store(earlier.Conn, nil)
+	own.notices.deliveryLinks.Store(old.Conn, nil)
+	notice := &ConsumerNotice{Kind: NoticeAckDropped, Subject: testAckSubject, Client: &ClientIdentity{Name: "hush"}, Rule: "hush.conf:1"}
+	countNamesake := b.addConsumer(exporter)
+
+	own.sendNotice(notice)
+	if sent := sentToEarlier(); !strings.Contains(sent, testAckSubject) || strings.Contains(sent, "hush") {
+		t.Errorf("a leafnode that may have the consumer gets %q", sent)
+	}
+	if sent := sentToListener() + sentToOld(); sent != "" || countNamesake() != 1 {
+		t.Errorf("other leafnodes get %q, and the exporter %d notices", sent, countNamesake())
+	}
+	countOwn := b.addConsumer(own)
+	if own.sendNotice(notice); countOwn() != 1 || countNamesake() != 1 {
+		t.Errorf("the account's own consumer has %d notices, and its namesake %d", countOwn(), countNamesake())
+	}
+}
+
+func TestOnlyDeliveriesInASlowClientsQueueCount(t *testing.T) {
+	const line = "MSG a 1 " + testAckSubject + " 0\r\n\r\n"
+	for block, want := range map[string]int{
+		line:                      1,
+		"of a payload\r\n" + line: 1,
+		"HMSG a 1 " + testAckSubject + " 2 2\r\n\r\n\r\n":    1,
+		"MSG a 2 " + testAckSubject + " 0\r\n\r\n":           0, // to a wide subscription
+		"MSG " + testAckSubject + " 1 0\r\n\r\n":             0,
+		fmt.Sprintf("MSG a 1 %d\r\n%s\r\n", len(line), line): 0,
+	} {
+		b := newBench(t)
+		c := b.join(KindClient, "A")
+		c.sub("a 1")
+		c.sub("> 2")
+		count := b.addConsumer(c.Account())
+		if c.noticeUnsentDeliveries(c.Account(), appendUnsentDeliveries(nil, []byte(block), false)); count() != want {
+			t.Errorf("%q gives %d notices, want %d", block, count(), want)
+		}
+	}
+	for _, block := range []string{"LMSG a " + testAckSubject + "@b 0\r\n\r\n", "LMSG a + " + testAckSubject + "@b q 0\r\n\r\n"} {
+		if got := appendUnsentDeliveries(nil, []byte(block), true); len(got) != 1 || got[0].ackSubject != testAckSubject {
+			t.Errorf("%q has %v", block, got)
+		}
 	}
 }

@@ -268,6 +268,7 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 		reply = t.reply
 	}
 	if len(m.DeliverSubject) > 0 {
+		p.noteLinkDelivery(c, m)
 		reply = p.joinReplyAndDeliverSubject(reply, m.DeliverSubject)
 	}
 	if p.isRelayingFence() {
