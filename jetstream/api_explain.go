@@ -279,7 +279,12 @@ func (r *request) explainsStream() bool {
 // explainLeaderless returns the response to a request for an explanation that has failed with err, or nil if the failure is not
 // due to a missing leader. Any server can give that response.
 func (r *request) explainLeaderless(err *api.Error) response {
-	if err == nil || !r.explainsStream() || r.account == nil {
+	switch {
+	case err == nil || r.account == nil:
+		return nil
+	case r.endpoint.typ == "stream_names":
+		return r.listStaleNames(err)
+	case !r.explainsStream():
 		return nil
 	}
 	l := r.account.describeLeaderless(r.streamName())
@@ -298,4 +303,13 @@ func (r *request) explainLeaderless(err *api.Error) response {
 		ConsumerSummary: api.ConsumerSummary{Stream: r.streamName(), Consumer: r.tokens[3], Diagnosis: d},
 		Pending:         []api.PendingMessage{}, Time: time.Now().UTC(),
 	}}
+}
+
+// listStaleNames is explainLeaderless for STREAM.NAMES, if the client has asked for that.
+func (r *request) listStaleNames(err *api.Error) response {
+	resp := &api.StreamNamesResponse{Stale: true}
+	if !errors.Is(err, api.ErrClusterNotAvail) || protocol.HeaderValue(r.header, api.AllowStaleHeader) == nil || streamNames(r, resp) != nil {
+		return nil
+	}
+	return resp
 }

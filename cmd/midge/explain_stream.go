@@ -127,6 +127,9 @@ func (p *program) askAboutConsumers(f *explainFlags) (isHealthy bool, err error)
 	if len(list.Errors) > 0 && list.isHealthy() {
 		return false, fmt.Errorf("%s could not be asked", display.Count(len(list.Errors), "stream"))
 	}
+	if list.Stale && list.isHealthy() {
+		return false, remedy.With(errors.New("the list of streams may be incomplete"), "start a majority of the cluster's servers")
+	}
 	return list.isHealthy(), nil
 }
 
@@ -150,6 +153,7 @@ type consumerList struct {
 	Consumers []api.ConsumerSummary `json:"consumers"`
 	Sources   []api.SourceSummary   `json:"sources"`
 	Errors    []streamError         `json:"errors,omitempty"`
+	Stale     bool                  `json:"stale,omitempty"` // streams may be missing, because there is no meta leader
 	api.Disclosure
 }
 
@@ -166,10 +170,10 @@ func (l *consumerList) isHealthy() bool {
 
 // listConsumers explains the consumers and sources of the selected streams, and puts the unhealthy ones first.
 func (f *consumerFlags) listConsumers(ctx context.Context, client *jsclient.Client) (*consumerList, error) {
-	names := []string{f.stream}
+	names, isStale := []string{f.stream}, false
 	if f.allStreams {
 		var err error
-		if names, err = client.ListStreamNames(ctx); err != nil {
+		if names, isStale, err = client.ListStreamNames(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -186,7 +190,7 @@ func (f *consumerFlags) listConsumers(ctx context.Context, client *jsclient.Clie
 	if workers.Wait(); len(names) > 0 && !slices.Contains(errs, nil) {
 		return nil, errs[0]
 	}
-	list := &consumerList{Consumers: []api.ConsumerSummary{}, Sources: []api.SourceSummary{}}
+	list := &consumerList{Consumers: []api.ConsumerSummary{}, Sources: []api.SourceSummary{}, Stale: isStale}
 	for i, a := range answers {
 		switch {
 		case errors.Is(errs[i], api.ErrStreamNotFound): // it was deleted meanwhile
@@ -228,7 +232,7 @@ func (f *consumerFlags) addRemedy(ctx context.Context, client *jsclient.Client, 
 	switch {
 	case errors.Is(err, api.ErrStreamNotFound) && !f.allStreams:
 		err = fmt.Errorf("stream %q not found", f.stream)
-		names, _ := client.ListStreamNames(ctx) // without them there is only no suggestion
+		names, _, _ := client.ListStreamNames(ctx) // without them there is only no suggestion
 		if name := closestMatch(f.stream, names); name != "" {
 			return remedy.With(err, "did you mean %q?", name)
 		}

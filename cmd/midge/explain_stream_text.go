@@ -115,6 +115,9 @@ func (l *consumerList) format() string {
 	if numUnknown > 0 {
 		fmt.Fprintf(&b, "\nFor %s, could not check %s: %s.\n", display.Count(numUnknown, "consumer"), joinCauses(unknown), escapeSentence(firstUnknown.UnknownReason))
 	}
+	if l.Stale {
+		b.WriteString("\nThe cluster has no meta leader, so the newest streams may be missing.\n")
+	}
 	if l.Redacted {
 		b.WriteString("\n" + redactedNote)
 	}

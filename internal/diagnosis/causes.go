@@ -21,6 +21,8 @@ const (
 	RecurrenceWindow = 2 * time.Second
 	// clientPatience is how long a consumer's clients may be away between two pull requests.
 	clientPatience = 5 * time.Second
+	// reconnectPatience replaces it if the last client has closed its connection.
+	reconnectPatience = time.Second
 	// stallTime is how long a consumer must have made no progress before a limit counts as holding it up.
 	stallTime = 500 * time.Millisecond
 	// minLateAcks is the number of late acknowledgements from which they count, and lateMemory for how long at least.
@@ -28,11 +30,10 @@ const (
 	lateMemory  = 30 * time.Second
 	// MinFailures is the number of failed deliveries from which a message counts as coming again and again.
 	MinFailures = 2
-	// SampleInterval is the least time between two samples of Facts.Progress, and MaxSamples their number.
-	SampleInterval = 500 * time.Millisecond
-	MaxSamples     = 8
-	// minBacklog is the number of messages from which a consumer can be falling behind.
-	minBacklog = 5
+	// minGivenUp is the number of given-up messages from which the fault is not that of one message, and GivenUpMemory how long
+	// they count if no other is acknowledged.
+	minGivenUp    = 2
+	GivenUpMemory = time.Minute
 )
 
 // rules has the causes of a consumer whose stream has a leader, in the order of precedence.
@@ -49,7 +50,7 @@ var rules = []struct {
 	{api.CauseAckLate, func(f *Facts) bool { return f.Lateness.Count >= minLateAcks && f.Lateness.IsCurrent(f.Now) }, describeLateAcks},
 	{api.CauseMaxAckPending, (*Facts).isHeldByMaxAckPending, describeMaxAckPending},
 	{api.CauseFlowControl, (*Facts).isHeldByFlowControl, describeFlowControl},
-	{api.CauseRedelivering, func(f *Facts) bool { return f.Repeated > 0 }, describeRedeliveries},
+	{api.CauseRedelivering, func(f *Facts) bool { return f.Repeated > 0 || f.GivenUpInARow >= minGivenUp }, describeRedeliveries},
 	{api.CauseFilterMatchesNothing, (*Facts).hasUselessFilter, describeFilter},
 	{api.CauseNotStarted, func(f *Facts) bool { return f.startsAtLaterSeq() || f.startsAtLaterTime() }, describeStart},
 	{api.CauseFallingBehind, (*Facts).isFallingBehind, describeRates},
@@ -126,7 +127,20 @@ func (f *Facts) hasRefusedPull() bool {
 }
 
 func (f *Facts) hasHeldPulls() bool {
-	return f.ArePullsHeld && f.hasWork() && !f.IsWorkedOn && min(f.since(f.LastDelivery), f.since(f.LastAnswer)) >= clientPatience
+	return f.ArePullsHeld && f.hasWork() && f.isTooLongForClient(min(f.since(f.LastDelivery), f.since(f.LastAnswer)))
+}
+
+// isTooLongForClient reports whether a client that is still there would have shown itself within the given time.
+func (f *Facts) isTooLongForClient(silence time.Duration) bool {
+	switch {
+	case f.IsWorkedOn:
+		return false
+	case f.MayBeWorkedOn: // at the limit, a client that is still there has no reason to pull
+		return !f.isHeldByMaxAckPending() && silence >= clientPatience && silence/2 >= f.LastHandlingTime
+	case f.HasClientLeft && f.Pulls == 0:
+		return silence >= reconnectPatience
+	}
+	return silence >= clientPatience
 }
 
 // isForMQTT reports whether the consumer belongs to an MQTT session, whose messages are meant to wait while the device is away.
@@ -139,7 +153,7 @@ func (f *Facts) hasNoClient() bool {
 	case f.Config.Push():
 		return !f.IsBound
 	}
-	return f.Pulls == 0 && !f.IsWorkedOn && f.idleFor() >= clientPatience
+	return f.Pulls == 0 && f.isTooLongForClient(f.idleFor())
 }
 
 // IsCurrent reports whether the late acknowledgements still describe the consumer.
@@ -174,41 +188,22 @@ func (f *Facts) hasUselessFilter() bool {
 	return f.MatchesNothing && !isWatcher && !f.isForMQTT()
 }
 
-// MayMatchNothing reports whether it is worth looking up Facts.MatchesNothing. A filter that has matched before is right, and its
-// messages have only been consumed or have expired.
+// MayMatchNothing reports whether it is worth looking up Facts.MatchesNothing. Where consuming removes messages, a filter that has
+// matched before is right.
 func (f *Facts) MayMatchNothing() bool {
-	return len(f.Config.Filters()) > 0 && f.StreamMessages > 0 && f.Waiting == 0 && !f.HasDelivered
+	return f.isFilterIdle() && !(f.RemovesConsumed && f.HasDelivered)
+}
+
+// TrustsFilter reports whether only earlier deliveries speak for the filter. That leaves the question open if the filter may have
+// been another one then.
+func (f *Facts) TrustsFilter() bool { return f.isFilterIdle() && f.RemovesConsumed && f.HasDelivered }
+
+func (f *Facts) isFilterIdle() bool {
+	return len(f.Config.Filters()) > 0 && f.StreamMessages > 0 && f.Waiting == 0 && f.Unacked == 0
 }
 
 func (f *Facts) startsAtLaterSeq() bool { return f.StartSeq > f.StreamLastSeq+1 }
 
 func (f *Facts) startsAtLaterTime() bool {
 	return f.Config.OptStartTime != nil && f.Config.OptStartTime.After(f.Now) && !f.HasDelivered
-}
-
-// isFallingBehind asks for a lag that has grown over a second or more, and still grows. A burst that is being worked off has not.
-func (f *Facts) isFallingBehind() bool {
-	n := len(f.Progress)
-	if n < 3 || f.Waiting+uint64(f.Unacked) < minBacklog {
-		return false
-	}
-	first, last := f.Progress[0], f.Progress[n-1]
-	span := last.At.Sub(first.At)
-	if span < 2*SampleInterval || f.since(f.LastArrival) > max(3*SampleInterval, 2*f.Progress[n-2].At.Sub(f.Progress[n-3].At)) {
-		return false
-	}
-	if slices.ContainsFunc(f.Progress[1:], func(s Sample) bool { return s.lag() < first.lag() }) {
-		return false
-	}
-	middle := f.Progress[(n-1)/2]
-	isGrowing := middle.lag() > first.lag() && last.lag() > middle.lag()
-	arrived, finished := f.rates()
-	return isGrowing && finished > 0 && finished < 0.9*arrived && float64(f.Waiting)+float64(f.Unacked) > finished/2
-}
-
-// rates returns how many messages a second have arrived and were finished.
-func (f *Facts) rates() (arrived, finished float64) {
-	first, last := f.Progress[0], f.Progress[len(f.Progress)-1]
-	seconds := last.At.Sub(first.At).Seconds()
-	return float64(last.Arrived-first.Arrived) / seconds, float64(last.Finished-first.Finished) / seconds
 }

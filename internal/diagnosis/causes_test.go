@@ -1,6 +1,8 @@
 package diagnosis
 
 import (
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,14 +13,6 @@ import (
 var now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func ago(d time.Duration) time.Time { return now.Add(-d) }
-
-// progress returns samples that are half a second apart, from pairs of arrived and finished messages.
-func progress(counts ...int64) (list []Sample) {
-	for i := 0; i < len(counts); i += 2 {
-		list = append(list, Sample{ago(time.Duration(len(counts)-i-2) / 2 * SampleInterval), counts[i], counts[i+1]})
-	}
-	return list
-}
 
 // Evidence ages, and the ordinary life of a consumer raises no alarm. test/stuck brings about each cause. [I-10]
 func TestThresholds(t *testing.T) {
@@ -58,12 +52,15 @@ func TestThresholds(t *testing.T) {
 			f.IsBound, f.FlowRequested, f.LastFlowResponseTime = true, ago(3*time.Second), 2*time.Second
 		}, api.CauseHealthy},
 		{"waiting for the next message", func(f *Facts) { f.StartSeq, f.StreamLastSeq = 8, 7 }, api.CauseHealthy},
-		{"a growing lag", func(f *Facts) { f.Progress = progress(0, 0, 50, 10, 100, 20, 150, 30) }, api.CauseFallingBehind},
-		{"a burst that is worked off", func(f *Facts) { f.Progress = progress(0, 0, 1000, 100, 1001, 200, 1002, 300) }, api.CauseHealthy},
-		{"a burst after keeping up", func(f *Facts) { f.Progress = progress(0, 0, 10, 10, 20, 20, 1000, 30) }, api.CauseHealthy},
-		{"the publishers have stopped", func(f *Facts) {
-			f.Progress, f.LastArrival = progress(0, 0, 50, 10, 100, 20, 150, 30), ago(2*time.Second)
+		{"a long job on another server", func(f *Facts) {
+			f.Pulls, f.Unacked, f.MayBeWorkedOn, f.LastPull, f.LastHandlingTime = 0, 1, true, ago(15*time.Second), 10*time.Second
 		}, api.CauseHealthy},
+		{"silence on another server", func(f *Facts) { f.Pulls, f.Unacked, f.MayBeWorkedOn, f.LastPull = 0, 1, true, ago(6*time.Second) }, api.CauseNoClient},
+		{"silence at the limit", func(f *Facts) { f.Pulls, f.Unacked, f.MayBeWorkedOn, f.LastPull = 0, 10, true, ago(6*time.Second) }, api.CauseMaxAckPending},
+		{"between two pulls", func(f *Facts) { f.Pulls, f.LastPull = 0, ago(2*time.Second) }, api.CauseHealthy},
+		{"the client has left", func(f *Facts) { f.Pulls, f.LastPull, f.HasClientLeft = 0, ago(2*time.Second), true }, api.CauseNoClient},
+		{"one message was given up", func(f *Facts) { f.GivenUpInARow = 1 }, api.CauseHealthy},
+		{"all are", func(f *Facts) { f.GivenUpInARow = 2 }, api.CauseRedelivering},
 	} {
 		f := &Facts{
 			Stream: "S", Config: &api.ConsumerConfig{AckPolicy: api.AckExplicit, AckWait: 30 * time.Second}, Now: now,
@@ -93,5 +90,41 @@ func TestStrangersTextIsQuoted(t *testing.T) {
 	s := Diagnose(&Facts{Config: new(api.ConsumerConfig), Now: now, AckDrop: d})
 	if s.Cause != api.CauseAckDenied || strings.ContainsAny(s.Text+s.Remedy, "\x1b\n") {
 		t.Errorf("%+v", s)
+	}
+}
+
+// People would copy the full stop along with the subject.
+func TestNoFullStopFollowsASubject(t *testing.T) {
+	stop := regexp.MustCompile(`(SUBJ|>)\.( |$)`)
+	check := func(d api.Diagnosis) {
+		if stop.MatchString(d.Text) || stop.MatchString(d.Remedy) {
+			t.Errorf("%s\n%s", d.Text, d.Remedy)
+		}
+	}
+	for _, d := range []Drop{{}, {IsAtLink: true}, {Reason: "no_interest"}, {Reason: "no_interest", IsForeign: true}, {Rule: "a.conf:1"}} {
+		for _, nearest := range [][]string{nil, {"SUBJ"}} {
+			d.At, d.Subject = now, "SUBJ"
+			f := &Facts{
+				Config: &api.ConsumerConfig{DeliverSubject: "SUBJ", FilterSubject: "SUBJ"}, Now: now, StartSeq: 9, NearestSubjects: nearest,
+				AckDrop: &d, Refusal: Refusal{At: now, Denial: &d}, Progress: Progress{{}, {At: 1}},
+			}
+			for _, r := range rules {
+				text, remedy := r.describe(f)
+				check(api.Diagnosis{Text: text, Remedy: remedy})
+			}
+		}
+	}
+	check(diagnoseSource("S", "mirror", &api.SourceInfo{Active: time.Hour}, time.Hour).Diagnosis)
+}
+
+// [I-13]
+func TestEarlierDeliveriesExcuseAFilterOnlyWhereConsumingRemoves(t *testing.T) {
+	for retention, isLookedUp := range map[api.Retention]bool{api.LimitsRetention: true, api.WorkQueueRetention: false} {
+		i := &api.ConsumerInfo{Config: &api.ConsumerConfig{FilterSubject: "a"}}
+		i.Delivered.Consumer = 1
+		f := FromInfo(&api.StreamInfo{Config: &api.StreamConfig{Retention: retention}, State: &api.StreamState{Messages: 1}}, i)
+		if f.MayMatchNothing() != isLookedUp || slices.Contains(Diagnose(f).Unknown, api.CauseFilterMatchesNothing) == isLookedUp {
+			t.Errorf("%v: %+v", retention, Diagnose(f))
+		}
 	}
 }

@@ -17,8 +17,9 @@ type Facts struct {
 
 	StreamMessages, StreamLastSeq uint64
 	StartSeq                      uint64 // the first sequence that the consumer may deliver
-	HasDelivered                  bool   // it has delivered a message that its present filter matches
-	MatchesNothing                bool   // the filter matches no stored message; only looked up unless HasDelivered
+	RemovesConsumed               bool   // the stream has interest or work queue retention
+	HasDelivered                  bool   // with its present filter, as far as is known
+	MatchesNothing                bool   // the filter matches no stored message; see MayMatchNothing
 	NearestSubjects               []string
 
 	Waiting       uint64 // messages before their first delivery
@@ -26,12 +27,21 @@ type Facts struct {
 	Due           int // those of Unacked that wait for a redelivery
 	MaxAckPending int // 0 if there is no limit
 	GivenUp       int // messages that have reached max_deliver, as far as they are remembered
+	GivenUpInARow int // those of them that have failed MinFailures times, within GivenUpMemory and since the last acknowledgement
 
 	IsPaused     bool
 	IsBound      bool // a push consumer's deliver subject has a subscriber
 	Pulls        int  // waiting pull requests
 	ArePullsHeld bool // the priority policy serves none of them
-	IsWorkedOn   bool // a client that may still be there has a message, whose ack wait has not ended
+
+	// A connected client has a message, which it has not refused and whose ack wait has not ended. For MayBeWorkedOn, it is unknown
+	// whether that client is still connected.
+	IsWorkedOn, MayBeWorkedOn bool
+	HasClientLeft             bool          // the client of the last delivery has disconnected, and no other has pulled since
+	LastHandlingTime          time.Duration // from the delivery to the last acknowledgement
+	// Why the deliver subject, or the inbox of the last pull request, may have no subscriber.
+	DeniedSubscription *Drop
+	HidingRule         string // a sentence about a link's setting
 
 	LastPull, LastDelivery, LastAck time.Time
 	LastAnswer                      time.Time // of any kind: ack, NAK, in progress or term
@@ -47,7 +57,7 @@ type Facts struct {
 	Lateness              Lateness
 	FlowRequested         time.Time     // when the flow control request was sent that holds up deliveries
 	LastFlowResponseTime  time.Duration // how long the previous response took
-	Progress              []Sample      // oldest first; the last one is of this moment
+	Progress              Progress      // see Progress.EndingWith
 	LastArrival           time.Time     // of a message that matches the filter
 
 	// Unchecked lists the causes for which the facts are missing, and UncheckedReason says why.
@@ -90,14 +100,6 @@ type Lateness struct {
 	LastTimely    time.Time     // when a message was last acknowledged in time
 }
 
-// Sample counts the messages that have arrived for a consumer, and those that it has finished, since some earlier time.
-type Sample struct {
-	At                time.Time
-	Arrived, Finished int64
-}
-
-func (s Sample) lag() int64 { return s.Arrived - s.Finished }
-
 // since returns the age of an event, which is endless if it has not been seen.
 func (f *Facts) since(t time.Time) time.Duration {
 	if t.IsZero() {
@@ -112,12 +114,14 @@ func (f *Facts) idleFor() time.Duration {
 }
 
 // FromInfo returns the facts that stream info and consumer info give. The caller may add those about the filter. [I-13]
-func FromInfo(stream *api.StreamState, i *api.ConsumerInfo) *Facts {
+func FromInfo(info *api.StreamInfo, i *api.ConsumerInfo) *Facts {
+	stream := info.State
 	f := &Facts{
 		Stream: i.Stream, Consumer: i.Name, Config: i.Config, Now: i.Time,
 		StreamMessages: stream.Messages, StreamLastSeq: stream.LastSeq, StartSeq: i.Config.OptStartSeq, HasDelivered: i.Delivered.Consumer > 0,
 		Waiting: i.NumPending, Unacked: i.NumAckPending, MaxAckPending: max(i.Config.MaxAckPending, 0),
-		IsPaused: i.Paused, IsBound: i.PushBound, Pulls: i.NumWaiting,
+		RemovesConsumed: info.Config != nil && info.Config.Retention != api.LimitsRetention,
+		IsPaused:        i.Paused, IsBound: i.PushBound, Pulls: i.NumWaiting,
 		Unchecked: []api.Cause{
 			api.CauseAckDenied, api.CauseDeliveryLost, api.CausePullRefused, api.CauseAckLate, api.CauseFlowControl, api.CauseFallingBehind,
 		},
@@ -129,7 +133,10 @@ func FromInfo(stream *api.StreamState, i *api.ConsumerInfo) *Facts {
 	if t := i.AckFloor.Last; t != nil {
 		f.LastAck, f.LastAnswer = *t, *t
 	}
-	if f.IsWorkedOn = f.Unacked > 0 && min(f.since(f.LastDelivery), f.since(f.LastAck)) < i.Config.AckWait; !f.IsWorkedOn && f.Pulls == 0 {
+	if f.TrustsFilter() {
+		f.Unchecked = append(f.Unchecked, api.CauseFilterMatchesNothing)
+	}
+	if f.MayBeWorkedOn = f.Unacked > 0 && min(f.since(f.LastDelivery), f.since(f.LastAck)) < i.Config.AckWait; !f.MayBeWorkedOn && f.Pulls == 0 {
 		f.Due = f.Unacked
 	}
 	if n := min(i.NumRedelivered, i.NumAckPending); n > 0 {

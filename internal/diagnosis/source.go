@@ -30,7 +30,7 @@ func DiagnoseSources(stream string, info *api.StreamInfo, age time.Duration) (li
 func diagnoseSource(stream, kind string, i *api.SourceInfo, age time.Duration) api.SourceSummary {
 	s := api.SourceSummary{Stream: stream, Origin: i.Name, Kind: kind, Lag: i.Lag}
 	s.Also = []api.Cause{}
-	s.Remedy = "Check that the origin exists and has a leader, and that imports, permissions and links carry its API, the deliver subject and $JS.FC.>."
+	s.Remedy = "Check that the origin exists and has a leader, and that imports, permissions and links carry its API, $JS.FC.> and the deliver subject."
 	switch {
 	case i.Error != nil:
 		s.Cause, s.Text = api.CauseDeliveryLost, fmt.Sprintf("it gets no messages from its origin: %.200q.", i.Error.Description)

@@ -10,7 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// Each text continues "ORDERS > billing is stuck: ", and each remedy is a sentence of its own.
+// Each text continues "ORDERS > billing is stuck: ", and each remedy is a sentence of its own. No full stop directly follows a
+// subject, because people would copy it along.
 
 func describePause(f *Facts) (text, remedy string) {
 	text = "it is paused"
@@ -39,10 +40,10 @@ func describeDeniedAck(f *Facts) (text, remedy string) {
 	text = describeBacklog(f) + " " + nameClient(d) + " acknowledges them, but "
 	switch {
 	case d.IsAtLink:
-		return text + fmt.Sprintf("a link between servers does not carry %s%s.", subj, describePlace(d)),
+		return text + fmt.Sprintf("a link between servers does not carry %s%s", subj, endAfterSubject(d)),
 			fmt.Sprintf("Let %s cross the link: see deny_exports and deny_imports of the leafnode remote, and the permissions of its user.", subj)
 	case d.Reason != drops.NoInterest.String():
-		return text + fmt.Sprintf("may not publish to %s%s.", subj, describePlace(d)), fmt.Sprintf("Allow the client's user to publish to %s.", subj)
+		return text + fmt.Sprintf("may not publish to %s%s", subj, endAfterSubject(d)), fmt.Sprintf("Allow %s in the publish permissions of the client's user.", subj)
 	case d.IsForeign:
 		return text + fmt.Sprintf("%s has no way back from that account.", subj),
 			fmt.Sprintf("Export %s as a service and import it in the client's account, and let it cross any leafnode connection.", subj)
@@ -54,7 +55,7 @@ func describeDeniedAck(f *Facts) (text, remedy string) {
 func describeLostDelivery(f *Facts) (text, remedy string) {
 	text = describeBacklog(f) + " "
 	if !f.hasDroppedDelivery() {
-		return text + "The deliveries cannot reach the client: its pull requests arrive, but no subscription to their reply subject does.",
+		return text + "The deliveries cannot reach the client: its pull requests arrive, but no subscription to their reply subject does." + describeMissingSubscriber(f),
 			"Allow the client to subscribe to its inbox, and let the inbox cross each leafnode connection (deny_imports, the permissions of its user)."
 	}
 	d := f.DeliveryDrop
@@ -95,10 +96,10 @@ func describeRefusedPull(f *Facts) (text, remedy string) {
 		return fmt.Sprintf("the next message has %d bytes, more than the max_bytes of its pull requests, %d.", r.MessageBytes, r.MaxBytes),
 			fmt.Sprintf("Pull with a max_bytes of %d or more.", r.MessageBytes)
 	case r.Denial != nil && r.Denial.IsAtLink:
-		return fmt.Sprintf("its pull requests are denied: a link between servers does not carry %s%s.", plain(r.Denial.Subject), describePlace(r.Denial)),
+		return fmt.Sprintf("its pull requests are denied: a link between servers does not carry %s%s", plain(r.Denial.Subject), endAfterSubject(r.Denial)),
 			"Allow that subject in the permissions of the link."
 	case r.Denial != nil:
-		return fmt.Sprintf("its pull requests are denied: %s may not publish to %s%s.", lowerFirst(nameClient(r.Denial)), plain(r.Denial.Subject), describePlace(r.Denial)),
+		return fmt.Sprintf("its pull requests are denied: %s may not publish to %s%s", lowerFirst(nameClient(r.Denial)), plain(r.Denial.Subject), endAfterSubject(r.Denial)),
 			"Allow the client's user to publish to that subject."
 	}
 	text = fmt.Sprintf("its pull requests are refused, last %s ago, with %.120q", formatDuration(f.since(r.At)), r.Status)
@@ -113,10 +114,13 @@ func describeRefusedPull(f *Facts) (text, remedy string) {
 func describeNoClient(f *Facts) (text, remedy string) {
 	text = countWaiting(f.Waiting+uint64(f.Due)) + ", and nobody "
 	if cfg := f.Config; cfg.Push() {
-		if text += "subscribes to the deliver subject " + plain(cfg.DeliverSubject); cfg.DeliverGroup != "" {
-			text += " in the queue group " + plain(cfg.DeliverGroup)
+		if text += "subscribes to " + plain(cfg.DeliverSubject) + " (its deliver subject)"; cfg.DeliverGroup != "" {
+			text += fmt.Sprintf(" in the queue group %.160q", cfg.DeliverGroup)
 		}
-		return text + ".", "Start the client. If it runs, check that it subscribes to exactly that subject and queue group, and that permissions, imports and links allow that."
+		if text += "." + describeMissingSubscriber(f); f.DeniedSubscription != nil {
+			return text, "Allow the deliver subject in the subscribe permissions of the client's user, and let the client subscribe again."
+		}
+		return text, "Start the client. If it runs, check that it subscribes to exactly that subject and queue group, and that permissions, imports and links allow that."
 	}
 	switch idle := f.idleFor(); {
 	case idle < f.since(time.Time{}):
@@ -126,7 +130,21 @@ func describeNoClient(f *Facts) (text, remedy string) {
 	default:
 		text += "is pulling."
 	}
+	if f.MayBeWorkedOn {
+		text += " Whether a client still works on the unacknowledged messages is unknown."
+	}
 	return text, "Start the client. If it runs, check that it pulls from this consumer, in this account and domain."
+}
+
+// describeMissingSubscriber returns a space and a sentence about why the deliver subject or inbox has no subscriber, or "".
+func describeMissingSubscriber(f *Facts) string {
+	if d := f.DeniedSubscription; d != nil {
+		return fmt.Sprintf(" %s has tried, but may not subscribe to it%s.", nameClient(d), describePlace(d))
+	}
+	if f.HidingRule != "" {
+		return " But " + f.HidingRule + "."
+	}
+	return ""
 }
 
 func describeLateAcks(f *Facts) (text, remedy string) {
@@ -145,11 +163,17 @@ func describeMaxAckPending(f *Facts) (text, remedy string) {
 
 func describeFlowControl(f *Facts) (text, remedy string) {
 	return fmt.Sprintf("it has waited %s for the answer to a flow control request, and %s.", formatDuration(f.since(f.FlowRequested)), countWaiting(f.Waiting)),
-		"Make the client read on and answer flow control requests, and check that permissions, imports and links let it publish to $JS.FC.>."
+		"Make the client read on and answer flow control requests, and check that permissions, imports and links let $JS.FC.> through."
 }
 
 func describeRedeliveries(f *Facts) (text, remedy string) {
 	text = fmt.Sprintf("%s %s again and again", countMessages(f.Repeated), choose(f.Repeated == 1, "comes", "come"))
+	remedy = "Find out why the client fails on these messages."
+	if f.Repeated == 0 {
+		text = countMessages(f.GivenUpInARow) + " in a row came again and again until max_deliver"
+	} else if f.Config.MaxDeliver <= 0 {
+		remedy += " Terminate those that it cannot handle (+TERM), or set max_deliver."
+	}
 	if f.MostDeliveries > 0 {
 		text += fmt.Sprintf(" (up to %s deliveries)", formatCount(f.MostDeliveries))
 	}
@@ -159,14 +183,17 @@ func describeRedeliveries(f *Facts) (text, remedy string) {
 	case !f.LastTimeout.IsZero():
 		text += ", because no acknowledgement arrives within the ack_wait of " + formatDuration(f.Config.AckWait)
 	}
-	return text + ".", "Find out why the client fails on these messages. Terminate those that it cannot handle (+TERM), or set max_deliver."
+	return text + ".", remedy
 }
 
 func describeFilter(f *Facts) (text, remedy string) {
 	filters := f.Config.Filters()
-	text = fmt.Sprintf("the stream has %s, and none matches the %s %s.", countMessages(f.StreamMessages), choose(len(filters) == 1, "filter", "filters"), listSome(filters))
+	text = fmt.Sprintf("the stream has %s, and none matches the %s %s", countMessages(f.StreamMessages), choose(len(filters) == 1, "filter", "filters"), listSome(filters))
 	if n := len(f.NearestSubjects); n > 0 {
-		text += fmt.Sprintf(" The nearest %s %s.", choose(n == 1, "subject is", "subjects are"), listSome(f.NearestSubjects))
+		text += fmt.Sprintf(" (the nearest %s %s).", choose(n == 1, "subject is", "subjects are"), listSome(f.NearestSubjects))
+	}
+	if f.HasDelivered {
+		return text, "It has delivered messages before. Check whether its filter or the publishers' subject has changed, or whether its messages have only expired."
 	}
 	return text, "Correct the consumer's filter, or the subject that the publishers use."
 }
@@ -181,7 +208,7 @@ func describeStart(f *Facts) (text, remedy string) {
 }
 
 func describeRates(f *Facts) (text, remedy string) {
-	arrived, finished := f.rates()
+	arrived, finished := f.Progress.rates()
 	return fmt.Sprintf("it handles %s messages/s, while %s messages/s arrive for it, and %s.", formatRate(finished), formatRate(arrived), countWaiting(f.Waiting)),
 		"Add clients, or make them faster. Larger batches or a higher max_ack_pending may help."
 }
@@ -235,6 +262,14 @@ func describePlace(d *Drop) string {
 		return ""
 	}
 	return " (" + strings.Join(details, ", ") + ")"
+}
+
+// endAfterSubject returns the end of a sentence whose last word is the subject of a drop.
+func endAfterSubject(d *Drop) string {
+	if place := describePlace(d); place != "" {
+		return place + "."
+	}
+	return ""
 }
 
 // Leaderless is what is known about a stream without a leader.

@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"encoding/json"
+	"time"
+)
 
 // Cause is the reason why a consumer is stuck, or CauseHealthy. [I-10]
 type Cause string
@@ -59,7 +62,19 @@ type PendingMessage struct {
 	Deliveries     uint64          `json:"deliveries"`
 	FirstDelivered *time.Time      `json:"first_delivered"` // nil if unknown
 	NextDelivery   *time.Time      `json:"next_delivery"`   // nil if the last delivery was the final one
-	Holder         *ClientIdentity `json:"holder,omitempty"`
+	Holder         *ClientIdentity `json:"holder"`          // nil if unknown
+}
+
+// MarshalJSON gives a message without a Nats-Msg-Id an empty id, to tell it from one whose subject and id are left out.
+func (m PendingMessage) MarshalJSON() ([]byte, error) {
+	type plain PendingMessage
+	if m.Subject == "" {
+		return json.Marshal(plain(m))
+	}
+	return json.Marshal(struct {
+		plain
+		ID string `json:"id"`
+	}{plain(m), m.ID})
 }
 
 // ConsumerExplanation is the diagnosis of a consumer, with its oldest unacknowledged messages.
@@ -80,6 +95,10 @@ type ConsumerExplainResponse struct {
 func (r *ConsumerExplainResponse) IsRedacted() bool {
 	return r.ConsumerExplanation != nil && r.Redacted
 }
+
+// AllowStaleHeader lets any server answer a STREAM.NAMES with what it knows, if the cluster has no meta leader. Its value does not
+// matter. [I-11]
+const AllowStaleHeader = "Midge-Allow-Stale"
 
 // StreamExplainRequest is the body of STREAM.EXPLAIN.<stream>.
 type StreamExplainRequest struct {

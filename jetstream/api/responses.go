@@ -172,6 +172,7 @@ type StreamNamesResponse struct {
 	Response
 	Paged
 	Streams []string `json:"streams"`
+	Stale   bool     `json:"stale,omitempty"` // the names may be outdated; see AllowStaleHeader
 }
 
 // StreamListResponse is one page of stream infos. It also names the streams that are missing or offline.

@@ -70,6 +70,99 @@ var causeTests = map[string]func(s *fixture){
 		s.answer(s.admin, "+ACK", s.fetch(s.admin, 1)...)
 		s.expect(api.CauseHealthy)
 	},
+	"inbox_denied_before_any_message": func(s *fixture) {
+		s.consume("")
+		nc := connect(s.T, s.server, "noinbox")
+		s.pullTo(nc, nats.NewInbox(), "1")
+		harness.Flush(s, nc)
+		s.publish("new", 1, 1)
+		s.expect(api.CauseDeliveryLost, "reply subject")
+	},
+	"stop_after_a_pull": func(s *fixture) {
+		s.consume("")
+		s.publish("new", 1, 1)
+		raw, err := net.Dial("tcp", s.server.Addr())
+		if err != nil {
+			s.Fatal(err)
+		}
+		defer raw.Close()
+		fmt.Fprintf(raw, "CONNECT {\"user\":\"app\",\"pass\":\"app\"}\r\nSUB gone%s 1\r\nPUB %s%[1]s.c gone%[1]s 0\r\n\r\nUNSUB 1\r\n", s.name, api.Prefix+api.PullPrefix)
+		s.await("the pull has arrived", func(x *api.ConsumerExplanation) bool { return !strings.Contains(x.Text, "is pulling") })
+		if x := s.ask(); x.Cause == api.CauseDeliveryLost {
+			s.Errorf("%+v", x)
+		}
+	},
+	"client_gone": func(s *fixture) {
+		s.consume(`,"ack_wait":3600000000000`)
+		s.publish("new", 2, 1)
+		nc := connect(s.T, s.server, "app")
+		s.fetch(nc, 1)
+		nc.Close()
+		s.expect(api.CauseNoClient, "1 message waits")
+	},
+	"delayed_nak": func(s *fixture) {
+		s.consume("")
+		s.publish("new", 2, 1)
+		s.answer(s.admin, "-NAK 1h", s.fetch(s.admin, 1)...)
+		s.expect(api.CauseNoClient, "1 message waits")
+	},
+	"absurd_ack": func(s *fixture) {
+		s.consume(`,"backoff":[60000000000],"max_deliver":5`)
+		s.publish("new", 1, 1)
+		s.fetch(s.admin, 1)
+		harness.Request(s, s.admin, "$JS.ACK."+s.name+".c.18446744073709551615.1.1.0.0", "")
+		s.explain(api.CauseHealthy, "no message waits or")
+	},
+	"holder_after_many_messages": func(s *fixture) {
+		s.consume("")
+		s.publish("new", 40, 1) // more than a link has receipts for at once
+		harness.Request(s, s.admin, s.name+".without-id", "")
+		nc := connect(s.T, s.server, "app")
+		sub := s.pull(nc, "40")
+		for range 40 {
+			s.answer(nc, "+ACK", harness.Next(s, sub))
+		}
+		s.pullTo(nc, sub.Subject, "1")
+		s.await("the holder is known", func(x *api.ConsumerExplanation) bool {
+			return len(x.Pending) == 1 && x.Pending[0].Seq == 41 && x.Pending[0].Holder != nil
+		})
+		out, _ := s.run("--stream", s.name, "--consumer", "c", "--json")
+		expectPhrases(s.T, out, `"id": ""`, `"name": "app-client"`)
+	},
+	"late_after_a_prompt_ack": func(s *fixture) {
+		s.consume(`,"ack_wait":500000000`)
+		s.publish("new", 2, 1)
+		first := s.fetch(s.admin, 2)
+		s.answer(s.admin, "+ACK", s.fetch(s.admin, 2)...)
+		s.answer(s.admin, "+ACK", first...)
+		s.expect(api.CauseAckLate, "ack_wait is 500ms")
+	},
+	"all_given_up": func(s *fixture) {
+		s.consume(`,"max_deliver":2`)
+		s.publish("new", 3, 1)
+		s.answer(s.admin, "-NAK", s.fetch(s.admin, 3)...)
+		s.answer(s.admin, "-NAK", s.fetch(s.admin, 3)...)
+		s.expect(api.CauseRedelivering, "3 messages in a row", "NAK")
+		s.publish("new", 1, 1)
+		s.answer(s.admin, "+ACK", s.fetch(s.admin, 1)...)
+		s.expect(api.CauseHealthy)
+	},
+	"limit_raised": func(s *fixture) {
+		s.consume(`,"max_batch":2`)
+		harness.Next(s, s.pull(s.admin, "5"))
+		s.explain(api.CausePullRefused)
+		s.consume(`,"max_batch":5`)
+		s.explain(api.CauseHealthy)
+	},
+	"subject_renamed": func(s *fixture) {
+		s.consume(`,"filter_subject":"STREAM.old"`)
+		s.publish("old", 1, 1)
+		s.answer(s.admin, "+ACK", s.fetch(s.admin, 1)...)
+		s.publish("new", 1, 1)
+		s.explain(api.CauseHealthy)
+		s.request("STREAM.PURGE."+s.name, `{"keep":1}`, new(api.SuccessResponse))
+		s.expect(api.CauseFilterMatchesNothing, s.name+".new")
+	},
 	"slow_consumer": func(s *fixture) {
 		s.consume("")
 		s.publish("new", 24, 512<<10)
@@ -326,8 +419,26 @@ func TestMissingServersAreNamed(t *testing.T) {
 		if out, status := s.run("--stream", s.name); status != 1 || !strings.Contains(out, "no_leader") {
 			t.Errorf("status %d: %s", status, out)
 		}
+		if out, status := s.run("--all-streams"); status != 1 || strings.Count(out, " no_leader ") != 3 || !strings.Contains(out, "no meta leader") {
+			t.Errorf("status %d: %s", status, out)
+		}
 		harness.WaitUntil(t, "the metrics count it", func() bool { return metric(t, s.server, api.CauseNoLeader) == "1" })
 	})
+}
+
+func TestDeniedSubscriptionsAreNamed(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartBinary(t, serverConfig(t, "n0", accounts))
+	s := newFixture(t, connect(t, srv, "app"), srv, "")
+	s.publish("new", 1, 1)
+	s.consume(`,"deliver_subject":"to.STREAM"`)
+	harness.Subscribe(t, connect(t, srv, "nopush"), "to."+s.name)
+	s.explain(api.CauseNoClient, `"nopush-client"`, "may not subscribe", ".conf:16)")
+
+	s.request("CONSUMER.DELETE."+s.name+".c", "", new(api.SuccessResponse))
+	s.consume("")
+	s.pull(connect(t, srv, "noinbox"), "1")
+	s.expect(api.CauseDeliveryLost, `"noinbox-client"`, ".conf:14)")
 }
 
 // [I-12]

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -92,6 +93,15 @@ func TestAcrossALeafnode(t *testing.T) {
 		s.pull(nc, "1")
 		s.expect(api.CauseDeliveryLost, "larger than a link")
 	})
+	t.Run("push_subject_denied", func(t *testing.T) {
+		s := onHub(t, startLeaf(t, "g", "app", `deny_imports: "to.>"`, ""))
+		s.consume(`,"deliver_subject":"to.STREAM"`)
+		nc := connect(t, s.server, "app")
+		harness.Subscribe(t, nc, "to."+s.name)
+		s.awaitConsumer(nc)
+		s.publish("new", 1, 1)
+		s.expect(api.CauseNoClient, "deny_imports of the leafnode remote")
+	})
 	t.Run("stream_on_the_leaf", func(t *testing.T) {
 		leaf := startLeaf(t, "f", "app", `deny_imports: "$JS.ACK.>"`, "")
 		s := newFixture(t, connect(t, leaf, "app"), hub, "")
@@ -113,6 +123,40 @@ func TestAcrossAGateway(t *testing.T) {
 	newFixture(t, admin, west, "").holdAndAck(connect(t, west, "noack"), "(user noack, on west)")
 }
 
+// [I-1]
+func TestServersThatSendNoNoticesMakeCausesUnknown(t *testing.T) {
+	t.Parallel()
+	const listen = `leafnodes { listen: "127.0.0.1:-1" }`
+	hub := harness.StartBinary(t, domainConfig(t, "hub")+accounts+listen)
+	remote := func(to harness.Server, rest string) string {
+		return fmt.Sprintf("%s\nleafnodes { %s remotes: [{url: \"nats://app:app@%s\", account: SHOP}] }", accounts, rest, to.LeafAddr())
+	}
+	middle := harness.StartBinary(t, remote(hub, `listen: "127.0.0.1:-1",`))
+	for name, start := range map[string]func(t *testing.T) harness.Server{
+		"current":        func(*testing.T) harness.Server { return middle },
+		"release":        func(t *testing.T) harness.Server { return harness.StartMidgeRelease(t, "e9111b00", remote(hub, "")) },
+		"nats_two_links": func(t *testing.T) harness.Server { return harness.StartNATSServer(t, "2.15", remote(middle, "")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newFixture(t, connect(t, hub, "app"), hub, "")
+			s.prefix = "$JS.hub.API."
+			s.consume("")
+			s.publish("new", 1, 1)
+			nc := connect(t, start(t), "app")
+			s.awaitConsumer(nc)
+			s.fetch(nc, 1)
+			s.await("the leader has heard of the delivery", func(x *api.ConsumerExplanation) bool { return x.Pending[0].Holder != nil || x.Unknown != nil })
+			want := []api.Cause{api.CauseAckDenied, api.CauseDeliveryLost}
+			if name == "current" {
+				want = nil
+			}
+			if x := s.ask(); !slices.Equal(x.Unknown, want) {
+				t.Errorf("%+v", x)
+			}
+		})
+	}
+}
+
 // [I-3]
 func TestMissingImportNamesNoForeignClient(t *testing.T) {
 	t.Parallel()
@@ -123,6 +167,10 @@ func TestMissingImportNamesNoForeignClient(t *testing.T) {
 	s := newFixture(t, connect(t, servers[0], "app"), nil, "")
 	s.server = servers[(int(s.leader[1]-'0')+1)%3]
 	s.prefix, s.flags = "JS.SHOP.API.", []string{"--user", "guest", "--password", "guest", "--js-api-prefix", "JS.SHOP.API"}
+	for _, srv := range servers { // listeners must not mask it
+		harness.Subscribe(t, connect(t, srv, "guest"), "$JS.ACK.>")
+		harness.Subscribe(t, connect(t, srv, "guest"), ">")
+	}
 	x := s.holdAndAck(connect(t, s.server, "guest"), "in another account", "no way back")
 	if p := x.Pending[0]; p.Holder != nil || p.ID != "o-1" || strings.Contains(x.Text, "guest") {
 		t.Errorf("%+v", x)

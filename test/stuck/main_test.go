@@ -29,6 +29,7 @@ accounts {
     {user: noget, password: noget, permissions: {publish: {deny: "$JS.API.STREAM.MSG.GET.>"}}}
     {user: noinbox, password: noinbox, permissions: {subscribe: {deny: "_INBOX.>"}}}
     {user: picky, password: picky, permissions: {subscribe: {deny: "*.secret"}}}
+    {user: nopush, password: nopush, permissions: {subscribe: {deny: "to.>"}}}
   ] }
 }
 system_account: SYS

@@ -209,6 +209,7 @@ func (c *Consumer) nak(t AckTokens, arg []byte) {
 	c.evidence.lastNak = c.env.Clock.Now()
 	c.stream.TraceMessageAtSeq(events.Nak, t.StreamSeq, c.name, count)
 	if delay := nakDelay(arg); delay > 0 {
+		c.recordDelayedNak(t.StreamSeq)
 		c.redelivery.removeFromQueue(t.StreamSeq)
 		c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+min(int64(delay), math.MaxInt64-c.env.Clock.Now()))
 		return

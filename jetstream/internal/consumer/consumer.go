@@ -88,7 +88,7 @@ func (c *Consumer) NextSeq() uint64 { return max(c.state.State().Delivered.Strea
 func (c *Consumer) ResetToStoredState() {
 	c.resumeFromState()
 	c.outcomes.beginTerm(c)
-	c.holders, c.evidence.samples = holders{}, nil
+	c.holders, c.evidence.progress = holders{inboxes: c.holders.inboxes}, nil
 	c.redelivery.resumeAckWaits(c)
 	c.stream.WakeConsumer(c)
 }

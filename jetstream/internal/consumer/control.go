@@ -194,7 +194,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 func (c *Consumer) restartDeliveryAt(seq uint64) {
 	c.recordReset(seq)
 	c.holders = holders{}
-	c.evidence.samples, c.evidence.troubles, c.evidence.resumedDeliveries = nil, nil, 0
+	c.evidence.progress, c.evidence.troubles, c.evidence.resumedDeliveries = nil, nil, 0
 	c.resetToStartAt(seq)
 	c.push.unconfirmedBytes, c.push.flowReplySubject, c.push.flowRequestSeq = 0, "", 0
 	c.redelivery.stop(c)
@@ -227,7 +227,7 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 	if err := c.configure(next); err != nil {
 		return api.ErrConsumerCreate.With(err)
 	}
-	c.evidence.recordUpdate(filtered, old.AckWait != next.AckWait || !slices.Equal(old.BackOff, next.BackOff))
+	c.evidence.recordUpdate(old, next)
 	if filtered {
 		// Search again from the last delivery, because the new filters may match messages that the old filters
 		// skipped.

@@ -274,13 +274,14 @@ func (c *Consumer) UpdatePendingAfterAppend(recs []store.Record) {
 	if !c.pending.known {
 		return
 	}
-	before := c.pending.n
+	n := uint64(0)
 	for i := range recs {
 		if r := &recs[i]; r.Err == nil && r.Seq >= c.nextSeq && r.Seq > c.lastPerSubjectEnd && c.MatchesSubject(r.Subject) {
-			c.pending.n++
+			n++
 		}
 	}
-	if c.pending.n > before {
-		c.recordArrivals(c.pending.n - before)
+	if n > 0 {
+		c.recordArrivals(n)
+		c.pending.n += n
 	}
 }

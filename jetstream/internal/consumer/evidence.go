@@ -25,24 +25,25 @@ type evidence struct {
 
 	lastPull, lastAnswer, lastFirstDelivery int64
 	lastNak, lastTimeout, lastArrival       int64
-	lastFlowResponseTime                    time.Duration
-	hasDelivered                            bool // with its present filter
+	lastFlowResponseTime, lastHandlingTime  time.Duration
+	lastUnreported                          int64 // when a delivery was last said to have gone to a server that sends no notices
+	hasDelivered                            bool  // with its present filter
 
 	numArrived, numDelivered int64 // messages that have matched the filter, and first deliveries
-	samples                  []sample
+	progress                 diagnosis.Progress
 
 	troubles *troubles // nil until something goes wrong
 }
-
-// sample is a diagnosis.Sample in less memory.
-type sample struct{ at, arrived, finished int64 }
 
 // troubles has the latest failure of each kind.
 type troubles struct {
 	ackDrop, deliveryDrop, pullDenial *drop
 	lastUnreachablePull               int64
+	unreachableInbox                  string
 	refusal                           diagnosis.Refusal
 	lateness                          diagnosis.Lateness
+	repeats                           []ackedRepeat     // oldest first
+	delayed                           map[uint64]uint64 // by sequence, the number of the delivery that was refused with a delay
 }
 
 // drop is a notice that the consumer has accepted.
@@ -62,31 +63,16 @@ func (e *evidence) ensureTroubles() *troubles {
 // now returns the stream's time.
 func (c *Consumer) now() time.Time { return clock.UnixTime(c.env.Clock.Now()) }
 
-// recordArrivals counts new messages that match the filter. Sampling the progress here needs no timer, and an idle consumer
-// has no samples.
+// recordArrivals counts n new messages that match the filter, and that are not yet in c.pending.
 func (c *Consumer) recordArrivals(n uint64) {
-	e, now := &c.evidence, c.env.Clock.Now()
-	if k := len(e.samples); k == 0 || now-e.samples[k-1].at >= int64(diagnosis.SampleInterval) {
-		e.addSample(c.takeSample())
-	}
+	e, s := &c.evidence, c.takeSample()
+	e.progress.RecordArrival(s, c.pending.n == 0 && s.Finished == e.numDelivered)
 	e.numArrived += int64(n)
-	e.lastArrival = now
+	e.lastArrival = s.At
 }
 
-func (c *Consumer) takeSample() sample {
-	return sample{c.env.Clock.Now(), c.evidence.numArrived, c.evidence.numDelivered - int64(c.state.State().NumPending())}
-}
-
-func (e *evidence) addSample(s sample) {
-	switch k := len(e.samples); {
-	case k > 0 && s.arrived-s.finished <= 0:
-		e.samples = e.samples[:0] // the consumer has caught up, so earlier times say nothing
-	case k == diagnosis.MaxSamples && e.samples[0].finished < s.finished && e.samples[1].finished == s.finished:
-		e.samples = slices.Delete(e.samples, 1, 2) // keep the last progress of a very slow consumer in view
-	case k == diagnosis.MaxSamples:
-		e.samples = slices.Delete(e.samples, 0, 1)
-	}
-	e.samples = append(e.samples, s)
+func (c *Consumer) takeSample() diagnosis.Sample {
+	return diagnosis.Sample{At: c.env.Clock.Now(), Arrived: c.evidence.numArrived, Finished: c.evidence.numDelivered - int64(c.state.State().NumPending())}
 }
 
 // recordAnswer is called for each acknowledgement of any kind. It shows that the message and its answer have got through.
@@ -96,6 +82,7 @@ func (c *Consumer) recordAnswer(seq uint64) {
 	if t == nil {
 		return
 	}
+	delete(t.delayed, seq)
 	if t.ackDrop != nil && t.ackDrop.seq == seq {
 		t.ackDrop = nil
 	}
@@ -104,44 +91,28 @@ func (c *Consumer) recordAnswer(seq uint64) {
 	}
 }
 
-// recordAckTime checks whether the acknowledgement t of the pending message p, which has had count deliveries, is late.
-func (c *Consumer) recordAckTime(t AckTokens, p store.Pending, count uint64) {
-	took, wait := time.Duration(c.env.Clock.Now()-p.Time), c.ackWait(t.Deliveries)
-	switch {
-	case t.Deliveries == 0 || wait <= 0: // a flow control response
-		return
-	case t.Deliveries < count:
-		// The time of an earlier delivery is known only if it was the first. It is a lower bound otherwise.
-		if first := c.holders.find(p.StreamSeq).firstDelivered; t.Deliveries == 1 && first != 0 {
-			took = time.Duration(c.env.Clock.Now() - first)
-		} else {
-			took += wait
-		}
+// recordDelayedNak notes that no client works on a message, although it is not due.
+func (c *Consumer) recordDelayedNak(seq uint64) {
+	t := c.evidence.ensureTroubles()
+	if t.delayed == nil || len(t.delayed) >= maxInspectedPending {
+		t.delayed = make(map[uint64]uint64)
 	}
-	if took > wait {
-		c.recordLateAck(took, wait)
-	} else if c.evidence.troubles != nil && count == 1 {
-		c.evidence.troubles.lateness.LastTimely = c.now()
-	}
+	t.delayed[seq] = c.countDeliveries(seq)
 }
 
-// recordAckAfterEnding is called for the acknowledgement of a message that is not pending. It is late if the message was given up.
-func (c *Consumer) recordAckAfterEnding(t AckTokens) {
-	if c.cfg.MaxDeliver <= 0 {
-		return
-	}
-	if e := c.outcomes.findEnding(t.StreamSeq); e != nil && e.kind == endedByMaxDeliver && c.evidence.lastTimeout >= e.at {
-		wait := c.ackWait(e.deliveries)
-		c.recordLateAck(wait+time.Duration(c.env.Clock.Now()-e.at), wait)
-	}
+// isDelayedByNak reports whether the last of the deliveries of a pending message was refused with a delay.
+func (e *evidence) isDelayedByNak(seq, deliveries uint64) bool {
+	return e.troubles != nil && e.troubles.delayed[seq] == deliveries
 }
 
-func (c *Consumer) recordLateAck(took, wait time.Duration) {
-	l, now := &c.evidence.ensureTroubles().lateness, c.now()
-	if !l.IsCurrent(now) {
-		l.Count = 0
+// recordPullInbox notes whether the reply subject of a pull request had a subscriber when the request arrived.
+func (c *Consumer) recordPullInbox(reply []byte, hasSubscriber bool) {
+	if !hasSubscriber {
+		t := c.evidence.ensureTroubles()
+		t.lastUnreachablePull, t.unreachableInbox = c.env.Clock.Now(), string(reply)
+	} else if t := c.evidence.troubles; t != nil {
+		t.lastUnreachablePull, t.unreachableInbox = 0, ""
 	}
-	l.Count, l.At, l.Took, l.AckWait = l.Count+1, now, took, wait
 }
 
 // recordRefusal notes a refused pull request, of which r describes the reason.
@@ -161,22 +132,38 @@ func (c *Consumer) recordAcceptedPull() {
 }
 
 // recordUpdate forgets the evidence that an update of the configuration may have made obsolete.
-func (e *evidence) recordUpdate(hasNewFilter, hasNewAckWait bool) {
-	if hasNewFilter {
-		e.hasDelivered, e.samples = false, nil
+func (e *evidence) recordUpdate(old, next *api.ConsumerConfig) {
+	if !slices.Equal(old.Filters(), next.Filters()) {
+		e.hasDelivered, e.progress = false, nil
 	}
-	if hasNewAckWait && e.troubles != nil {
-		e.troubles.lateness = diagnosis.Lateness{}
+	t := e.troubles
+	if t == nil {
+		return
+	}
+	if old.AckWait != next.AckWait || !slices.Equal(old.BackOff, next.BackOff) {
+		t.lateness, t.repeats = diagnosis.Lateness{}, nil
+	}
+	hasSameLimits := old.MaxWaiting == next.MaxWaiting && old.MaxRequestBatch == next.MaxRequestBatch &&
+		old.MaxRequestExpires == next.MaxRequestExpires && old.MaxRequestMaxBytes == next.MaxRequestMaxBytes
+	hasSameGroups := old.PriorityPolicy == next.PriorityPolicy && slices.Equal(old.PriorityGroups, next.PriorityGroups)
+	if t.refusal.Status != "" && (!hasSameLimits || !hasSameGroups) {
+		t.refusal = diagnosis.Refusal{}
 	}
 }
 
 // HandleNotice takes a report of a client's server about this consumer. Call it on the stream's goroutine.
 func (c *Consumer) HandleNotice(n *core.ConsumerNotice) {
 	d := &drop{ConsumerNotice: n, at: c.env.Clock.Now()}
-	if n.Kind == core.NoticePullDenied {
+	switch {
+	case n.Kind == core.NoticePullDenied:
 		c.recordRefusal(diagnosis.Refusal{})
 		c.evidence.troubles.pullDenial = d
 		return
+	case n.Kind == core.NoticeUnreported: // it needs no proof, because it only makes the answer more careful
+		c.evidence.lastUnreported = d.at
+		return
+	case n.Kind == core.NoticeReceived && n.Inbox != "" && n.Client != nil && !n.IsForeign:
+		c.nameInbox(n.Inbox, n.Client)
 	}
 	t, ok := ParseAck([]byte(n.Subject))
 	if d.seq = t.StreamSeq; !ok || !c.isOutstanding(d.seq) || !c.isOwnAckSubject(n.Subject, d.seq) {

@@ -26,25 +26,29 @@ func (c *Consumer) Facts(isOperator bool) *diagnosis.Facts {
 		IsPaused: c.Paused(), IsBound: c.push.hasInterest, Pulls: c.pulls.len(), ArePullsHeld: c.pulls.areHeldByPriority(c),
 		LastPull: timeOrZero(e.lastPull), LastDelivery: c.lastDeliveryTime, LastAck: c.lastAckTime, LastAnswer: timeOrZero(e.lastAnswer),
 		LastFirstDelivery: timeOrZero(e.lastFirstDelivery), LastNak: timeOrZero(e.lastNak), LastTimeout: timeOrZero(e.lastTimeout),
-		LastArrival: timeOrZero(e.lastArrival), LastFlowResponseTime: e.lastFlowResponseTime,
+		LastArrival: timeOrZero(e.lastArrival), LastFlowResponseTime: e.lastFlowResponseTime, LastHandlingTime: e.lastHandlingTime,
+		RemovesConsumed: c.stream.Config().Retention != api.LimitsRetention, Progress: e.progress.EndingWith(c.takeSample()),
 	}
-	f.MatchesNothing = f.MayMatchNothing() && c.env.Messages.NumPending(c.filter, msgs.FirstSeq) == 0
+	f.HasClientLeft = c.env.Account.HasLeft(c.holders.last) && !f.LastPull.After(f.LastDelivery)
+	// This spares most consumers that have caught up the count of their messages.
+	isLastDeliveryStored := e.hasDelivered && e.lastFirstDelivery != 0 && st.Delivered.Stream >= msgs.FirstSeq && msgs.Deleted == 0
+	f.MatchesNothing = f.MayMatchNothing() && !isLastDeliveryStored && c.env.Messages.NumPending(c.filter, msgs.FirstSeq) == 0
 	if p := &c.push; p.flowReplySubject != "" && p.isWindowFull() {
 		f.FlowRequested = f.Now.Add(time.Duration(p.flowRequestedAt - c.env.Clock.Real.Now()))
 	}
-	if len(e.samples) > 1 {
-		for _, s := range append(e.samples[:len(e.samples):len(e.samples)], c.takeSample()) {
-			f.Progress = append(f.Progress, diagnosis.Sample{At: clock.UnixTime(s.at), Arrived: s.arrived, Finished: s.finished})
-		}
-	}
 	for i := range c.outcomes.endings {
-		if c.outcomes.endings[i].kind == endedByMaxDeliver {
-			f.GivenUp++
+		if end := &c.outcomes.endings[i]; end.kind == endedByMaxDeliver {
+			at := clock.UnixTime(end.at)
+			if f.GivenUp++; end.deliveries >= diagnosis.MinFailures && at.After(f.LastAck) && f.Now.Sub(at) < diagnosis.GivenUpMemory {
+				f.GivenUpInARow++
+			}
 		}
 	}
 	c.addPendingFacts(f)
 	c.addTroubles(f, isOperator)
-	c.addUnchecked(f)
+	c.addMissingSubscriber(f, isOperator)
+	c.addLostEvidence(f)
+	c.addUnreported(f)
 	return f
 }
 
@@ -74,8 +78,12 @@ func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
 		if _, isQueued := c.redelivery.queued[p.StreamSeq]; isQueued {
 			f.Due++
 			failures++
-		} else if !f.IsWorkedOn {
-			f.IsWorkedOn = !c.env.Account.HasLeft(c.holders.find(p.StreamSeq).holder)
+		} else if !f.IsWorkedOn && !c.evidence.isDelayedByNak(p.StreamSeq, deliveries) {
+			if holder := c.holders.find(p.StreamSeq).holder; holder == nil || holder.ConnID == 0 {
+				f.MayBeWorkedOn = true
+			} else {
+				f.IsWorkedOn = !c.env.Account.HasLeft(holder)
+			}
 		}
 		if failures >= diagnosis.MinFailures {
 			f.Repeated, f.MostDeliveries = f.Repeated+1, max(f.MostDeliveries, deliveries)
@@ -95,6 +103,24 @@ func (c *Consumer) addTroubles(f *diagnosis.Facts, isOperator bool) {
 	}
 	f.Refusal, f.Lateness, f.LastUnreachablePull = t.refusal, t.lateness, timeOrZero(t.lastUnreachablePull)
 	f.AckDrop, f.DeliveryDrop, f.Refusal.Denial = c.describeDrop(t.ackDrop, isOperator), c.describeDrop(t.deliveryDrop, isOperator), c.describeDrop(t.pullDenial, isOperator)
+}
+
+// addMissingSubscriber adds the rule for which the deliver subject, or the inbox of the last pull request, may have no subscriber.
+func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, isOperator bool) {
+	var subj string
+	if t := c.evidence.troubles; c.cfg.Push() && !f.IsBound {
+		subj = c.cfg.DeliverSubject
+	} else if t != nil {
+		subj = t.unreachableInbox
+	}
+	if subj == "" || (f.Waiting == 0 && f.Due == 0) || c.hidesTopology(isOperator) {
+		return
+	}
+	if d := c.env.Account.FindDeniedSubscription(subj); d != nil {
+		f.DeniedSubscription = &diagnosis.Drop{Client: c.showClient(d.Client, isOperator), Rule: d.Rule}
+	} else {
+		f.HidingRule = c.env.Account.DescribeHidingRule(subj)
+	}
 }
 
 // describeDrop returns nil if d is nil.
@@ -122,12 +148,26 @@ func (c *Consumer) describeDrop(d *drop, isOperator bool) *diagnosis.Drop {
 	return out
 }
 
-// addUnchecked lists the causes that may have held before this term, and of which nothing has been seen since. [I-12]
-func (c *Consumer) addUnchecked(f *diagnosis.Facts) {
+// addUnreported lists the causes that only the client's server sees, if the latest deliveries have passed one that does not tell. [I-1]
+func (c *Consumer) addUnreported(f *diagnosis.Facts) {
+	at := c.evidence.lastUnreported
+	if at == 0 || f.LastDelivery.Sub(clock.UnixTime(at)) > 2*core.UnreportedInterval {
+		return
+	}
+	if f.Unchecked = append(f.Unchecked, api.CauseDeliveryLost); c.cfg.AckPolicy != api.AckNone {
+		f.Unchecked = append(f.Unchecked, api.CauseAckDenied)
+	}
+	if f.UncheckedReason != "" {
+		f.UncheckedReason += "; and "
+	}
+	f.UncheckedReason += "the deliveries pass a nats-server or an earlier release of midge, which does not report what it drops"
+}
+
+// addLostEvidence lists the causes that may have held before this term, and of which nothing has been seen since. [I-12]
+func (c *Consumer) addLostEvidence(f *diagnosis.Facts) {
 	if f.ResumedAt.IsZero() {
 		return
 	}
-	f.UncheckedReason = "their evidence was lost in a restart or change of leader, " + f.Now.Sub(f.ResumedAt).Round(time.Second).String() + " ago"
 	switch {
 	case c.cfg.AckPolicy != api.AckNone && f.LastAck.IsZero():
 		f.Unchecked = append(f.Unchecked, api.CauseAckDenied, api.CauseDeliveryLost, api.CauseAckLate)
@@ -137,8 +177,14 @@ func (c *Consumer) addUnchecked(f *diagnosis.Facts) {
 	if !c.cfg.Push() && f.LastPull.IsZero() {
 		f.Unchecked = append(f.Unchecked, api.CausePullRefused)
 	}
-	if f.Waiting > 0 && f.Now.Sub(f.ResumedAt) < diagnosis.MaxSamples*diagnosis.SampleInterval {
+	if f.Waiting > 0 && f.Now.Sub(f.ResumedAt) < diagnosis.ProgressWindow {
 		f.Unchecked = append(f.Unchecked, api.CauseFallingBehind)
+	}
+	if f.TrustsFilter() && f.LastFirstDelivery.IsZero() {
+		f.Unchecked = append(f.Unchecked, api.CauseFilterMatchesNothing)
+	}
+	if len(f.Unchecked) > 0 {
+		f.UncheckedReason = "their evidence was lost in a restart or change of leader, " + f.Now.Sub(f.ResumedAt).Round(time.Second).String() + " ago"
 	}
 }
 

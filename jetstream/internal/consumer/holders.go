@@ -19,20 +19,23 @@ const maxDeliveryRuns = 1024
 type deliveryRun struct {
 	first, last    uint64               // stream sequences
 	firstDelivered int64                // in the stream's time; 0 if unknown
-	holder         *core.ClientIdentity // nil if unknown
+	holder         *core.ClientIdentity // see isNamed
 }
 
 // holders remembers who has a consumer's pending messages, and since when. [I-10]
 type holders struct {
-	runs        []deliveryRun // sorted and disjoint; the messages of some are no longer pending
-	numToIgnore int           // how many further runs are not recorded, because runs was found full
-	hasGap      bool          // a delivery after the last run was not recorded, so that run must not grow
+	runs        []deliveryRun        // sorted and disjoint; the messages of some are no longer pending
+	numToIgnore int                  // how many further runs are not recorded, because runs was found full
+	inboxes     []*inbox             // the most recently used one last
+	last        *core.ClientIdentity // who got the last delivery
+	hasGap      bool                 // a delivery after the last run was not recorded, so that run must not grow
 }
 
 // RecordReceiver notes that the message at seq was sent to a client, which is nil if it is not known.
 func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdentity) {
 	h, now := &c.holders, c.env.Clock.Now()
 	n := len(h.runs)
+	h.last = to
 	switch {
 	case c.cfg.AckPolicy == api.AckNone:
 	case !isFirst || (n > 0 && seq <= h.runs[n-1].last):

@@ -126,7 +126,7 @@ func unixTimeOrNil(nanos int64) *time.Time {
 
 // showClient returns what an answer may say about a client. Only the server's operator sees into a tracing domain. [I-3]
 func (c *Consumer) showClient(id *core.ClientIdentity, isOperator bool) *api.ClientIdentity {
-	if id == nil || c.hidesTopology(isOperator) {
+	if !isNamed(id) || c.hidesTopology(isOperator) {
 		return nil
 	}
 	return &api.ClientIdentity{Name: id.Name, User: id.User, Server: id.Server}

@@ -114,9 +114,10 @@ type MessageKind uint8
 
 // The kinds of messages.
 const (
-	ackMessage  MessageKind = iota // an acknowledgement, on the ack subject of a delivery
-	pullMessage                    // a request for messages
-	flowMessage                    // the response to a flow control request
+	ackMessage             MessageKind = iota // an acknowledgement, on the ack subject of a delivery
+	pullMessage                               // a request for messages
+	unreachablePullMessage                    // one whose reply subject had no subscriber when it arrived
+	flowMessage                               // the response to a flow control request
 )
 
 // Message is an acknowledgement, pull request or flow control response that a client has sent to a consumer. Its slices
@@ -134,6 +135,10 @@ func (c *Consumer) subscribe() error {
 	}
 	listen := func(subj string, kind MessageKind) error {
 		sub, err := c.env.Account.AddHandler(subj, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			// Only here can a client without a subscription be told from one that unsubscribes right after its request.
+			if kind == pullMessage && len(m.Reply) > 0 && !c.env.Account.HasInterest(m.Reply) {
+				return c.stream.EnqueueForConsumer(c, unreachablePullMessage, p, m)
+			}
 			return c.stream.EnqueueForConsumer(c, kind, p, m)
 		}, core.WithBatchedInterest)
 		if err == nil {
@@ -160,7 +165,8 @@ func (c *Consumer) Handle(m Message) {
 	case c.closed:
 	case m.Kind == ackMessage:
 		c.handleAck(&m)
-	case m.Kind == pullMessage:
+	case m.Kind == pullMessage, m.Kind == unreachablePullMessage:
+		c.recordPullInbox(m.Reply, m.Kind == pullMessage)
 		c.handlePull(&m)
 	case m.Kind == flowMessage:
 		c.handleFlowResponse(&m)

@@ -38,14 +38,14 @@ const minPullHeartbeat = 10 * time.Millisecond
 type waitingPull struct {
 	pullRequest
 	reply          []byte
-	msgsLeft       int   // messages still to deliver
-	bytesLeft      int   // bytes still allowed by MaxBytes
-	delivered      int   // messages delivered
-	arrived        int64 // Unix nanoseconds
-	expires        int64 // Unix nanoseconds, 0 for never
-	nextHeartbeat  int64 // time of the next heartbeat, or 0 if none is sent
-	seenByLastScan bool  // a call of EachLongWaitingPull has seen this request
-	isBacklogged   bool  // the requester must first read what is queued for it; see backlog.go
+	inbox          *inbox // of reply; nil before the first delivery
+	msgsLeft       int    // messages still to deliver
+	bytesLeft      int    // bytes still allowed by MaxBytes
+	delivered      int    // messages delivered
+	expires        int64  // Unix nanoseconds, 0 for never
+	nextHeartbeat  int64  // time of the next heartbeat, or 0 if none is sent
+	seenByLastScan bool   // a call of EachLongWaitingPull has seen this request
+	isBacklogged   bool   // the requester must first read what is queued for it; see backlog.go
 }
 
 // pullQueue is the queue of a consumer's waiting pull requests, in the order in which they are served.
@@ -121,7 +121,7 @@ func (c *Consumer) handlePull(m *Message) {
 	if r.Heartbeat > 0 {
 		r.Heartbeat = max(r.Heartbeat, minPullHeartbeat)
 	}
-	p := &waitingPull{pullRequest: r, reply: bytes.Clone(m.Reply), msgsLeft: r.Batch, bytesLeft: r.MaxBytes, arrived: now}
+	p := &waitingPull{pullRequest: r, reply: bytes.Clone(m.Reply), msgsLeft: r.Batch, bytesLeft: r.MaxBytes}
 	if r.Expires != 0 {
 		p.expires = store.Later(now, r.Expires)
 		c.env.Clock.Real.SetTimerIfEarlier(&q.expiryTimer, p.expires)
@@ -258,13 +258,13 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	}
 	if !c.stream.Deliver(c.needsCommit(d), p.reply, reply, c.record.Subject, header, payload) {
 		// The requester has unsubscribed, so the next pull request gets the message. [J-40]
-		if p.delivered == 0 && p.arrived == c.env.Clock.Real.Now() { // it has had no time for that
-			c.evidence.ensureTroubles().lastUnreachablePull = c.env.Clock.Now()
-		}
 		q.remove(i)
 		return
 	}
-	c.stream.ReportReceiver(c.needsCommit(d), c, d.seq, d.count == 1)
+	if p.inbox == nil {
+		p.inbox = c.holders.ensureInbox(p.reply)
+	}
+	c.stream.ReportReceiver(c.needsCommit(d), c, d.seq, d.count == 1, p.inbox.client)
 	q.pin.pinClientIfNewID(c, p, id)
 	c.redelivery.dequeueDelivered(d.seq)
 	c.advancePastDelivery(d)

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/memlimit"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
@@ -20,6 +21,7 @@ const (
 type pushState struct {
 	c              *Consumer
 	subject        []byte
+	inbox          *inbox      // of subject; nil before the first delivery to a subscriber
 	hasInterest    bool        // the deliver subject has a subscriber
 	isBacklogged   bool        // the subscriber must first read what is queued for it; see backlog.go
 	unwatch        func()      // stops watching the deliver subject's subscriptions; may be nil
@@ -81,7 +83,7 @@ func (p *pushState) checkInterest() {
 	}
 	p.hasInterest = bound
 	if bound {
-		p.unconfirmedBytes, p.flowReplySubject = 0, ""
+		p.unconfirmedBytes, p.flowReplySubject, p.inbox = 0, "", nil
 		p.armHeartbeat()
 		c.stream.WakeConsumer(c)
 	}
@@ -183,7 +185,11 @@ func (p *pushState) send(d delivery) bool {
 		c.stream.Enqueue(p.checkInterest)
 		return false
 	}
-	c.stream.ReportReceiver(c.needsCommit(d), c, d.seq, d.count == 1)
+	if p.inbox == nil { // the subscriber is new
+		p.inbox = c.holders.ensureInbox(p.subject)
+		p.inbox.client = new(core.ClientIdentity)
+	}
+	c.stream.ReportReceiver(c.needsCommit(d), c, d.seq, d.count == 1, p.inbox.client)
 	c.redelivery.dequeueDelivered(d.seq)
 	c.advancePastDelivery(d)
 	c.recordDelivery(d, seq)

@@ -54,8 +54,9 @@ type Stream interface {
 	// may be under $MQTT.pub.
 	Push(needsCommit bool, dest, reply, shownSubject, header, payload []byte) bool
 	// ReportReceiver must directly follow a successful Deliver or Push, with the same needsCommit. It calls
-	// Consumer.RecordReceiver with the other arguments once the message has been sent.
-	ReportReceiver(needsCommit bool, c *Consumer, seq uint64, isFirst bool)
+	// Consumer.RecordReceiver with the other arguments once the message has been sent. standIn is the receiver unless a client
+	// of this server is.
+	ReportReceiver(needsCommit bool, c *Consumer, seq uint64, isFirst bool, standIn *core.ClientIdentity)
 	// PublishAdvisory publishes an advisory; see events.Publish.
 	PublishAdvisory(subj, typ string, body func(events.Advisory) any)
 	// TraceMessage reports a lifecycle event, such as a delivery, if the message is traced.

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -81,11 +82,12 @@ type heldDelivery struct {
 	consumer *consumer.Consumer
 	seq      uint64
 	isFirst  bool
+	standIn  *core.ClientIdentity
 }
 
 // ReportReceiver implements consumer.Stream.
-func (s *Stream) ReportReceiver(needsCommit bool, c *consumer.Consumer, seq uint64, isFirst bool) {
-	if d := (heldDelivery{c, seq, isFirst}); s.holdsDelivery(needsCommit) {
+func (s *Stream) ReportReceiver(needsCommit bool, c *consumer.Consumer, seq uint64, isFirst bool, standIn *core.ClientIdentity) {
+	if d := (heldDelivery{c, seq, isFirst, standIn}); s.holdsDelivery(needsCommit) {
 		s.effects[len(s.effects)-1].message.delivery = d
 	} else {
 		s.reportReceiverOf(d)
@@ -95,7 +97,7 @@ func (s *Stream) ReportReceiver(needsCommit bool, c *consumer.Consumer, seq uint
 // reportReceiverOf tells the consumer of d, if there is one, who has received the message that was published last.
 func (s *Stream) reportReceiverOf(d heldDelivery) {
 	if to := s.publisher.TakeReceiver(s.Env.Account); d.consumer != nil {
-		d.consumer.RecordReceiver(d.seq, d.isFirst, to)
+		d.consumer.RecordReceiver(d.seq, d.isFirst, cmp.Or(to, d.standIn))
 	}
 }
 

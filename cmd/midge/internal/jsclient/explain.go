@@ -96,16 +96,23 @@ func (c *Client) MayReadMessages(ctx context.Context, stream string) bool {
 	return c.requestPermit(ctx, stream, api.PermitDigest("", "", nil), maxPermitWait) == nil
 }
 
-// ListStreamNames returns the sorted names of the account's streams.
-func (c *Client) ListStreamNames(ctx context.Context) (names []string, err error) {
+// ListStreamNames returns the sorted names of the account's streams. isStale is set if the cluster has no meta leader, so that
+// they are those that one server has last heard of.
+func (c *Client) ListStreamNames(ctx context.Context) (names []string, isStale bool, err error) {
 	for {
-		var page api.StreamNamesResponse
-		if err := c.Request(ctx, "STREAM.NAMES", offsetRequest{len(names)}, &page); err != nil {
-			return nil, err
+		body, err := encode(offsetRequest{len(names)})
+		if err != nil {
+			return nil, false, err
 		}
+		m := &nats.Msg{Subject: c.Subject("STREAM.NAMES"), Header: nats.Header{api.AllowStaleHeader: {"true"}}, Data: body}
+		var page api.StreamNamesResponse
+		if err := c.send(ctx, m, c.timeout, &page); err != nil {
+			return nil, false, err
+		}
+		isStale = isStale || page.Stale
 		if names = append(names, page.Streams...); len(page.Streams) == 0 || len(names) >= page.Total {
 			slices.Sort(names)
-			return slices.Compact(names), nil
+			return slices.Compact(names), isStale, nil
 		}
 	}
 }

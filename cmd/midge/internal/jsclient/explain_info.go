@@ -114,7 +114,7 @@ func (x *infoExplainer) diagnose(ctx context.Context, i *api.ConsumerInfo) api.C
 	if i.Time.IsZero() { // nats-server 2.9
 		i.Time = time.Now()
 	}
-	f := diagnosis.FromInfo(x.info.State, i)
+	f := diagnosis.FromInfo(&x.info.StreamInfo, i)
 	if f.MayMatchNothing() {
 		x.checkFilter(ctx, f)
 	}

@@ -1,0 +1,128 @@
+package diagnosis
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// workload is publishers and a worker, which fetches a batch, handles its messages one by one, and may then rest.
+type workload struct {
+	rate     float64       // messages that arrive in a second
+	burst    int           // how many of them at a time
+	backlog  int           // messages from before the consumer
+	batch    int           // the most that the worker fetches
+	capacity float64       // messages that it handles in a second while it works
+	period   time.Duration // the least time from one fetch to the next
+}
+
+// simulate runs w for a while, and returns how often each cause was the answer from the given time on.
+func (w workload) simulate(r *rand.Rand, from time.Duration) (causes map[api.Cause]int, total int) {
+	const tick, ticksPerQuestion, length = 2 * time.Millisecond, 23, 25 * time.Second
+	jitter := func(d time.Duration) time.Duration { return time.Duration(float64(d) * (0.95 + r.Float64()/10)) }
+	each := func(n int, perSecond float64) time.Duration {
+		return jitter(time.Duration(float64(n) / perSecond * 1e9))
+	}
+	f := &Facts{Config: &api.ConsumerConfig{AckPolicy: api.AckExplicit, AckWait: time.Minute}, Waiting: uint64(w.backlog), LastPull: now}
+	var progress Progress
+	var counts Sample
+	var nextArrival, nextAck time.Duration
+	nextFetch := time.Duration(r.Float64() * float64(w.period))
+	causes = make(map[api.Cause]int)
+	for t := time.Duration(0); t < length; t += tick {
+		f.Now, counts.At = now.Add(t), int64(t)
+		for ; nextArrival <= t; nextArrival += each(w.burst, w.rate) {
+			progress.RecordArrival(counts, f.Waiting == 0 && f.Unacked == 0)
+			counts.Arrived, f.Waiting, f.LastArrival = counts.Arrived+int64(w.burst), f.Waiting+uint64(w.burst), f.Now
+		}
+		for ; f.Unacked > 0 && nextAck <= t; nextAck += each(1, w.capacity) {
+			counts.Finished, f.Unacked, f.LastAck, f.LastAnswer = counts.Finished+1, f.Unacked-1, f.Now, f.Now
+		}
+		if f.Unacked == 0 && nextFetch <= t {
+			f.Unacked = min(w.batch, int(f.Waiting))
+			f.Waiting, f.LastPull, f.LastDelivery = f.Waiting-uint64(f.Unacked), f.Now, f.Now
+			nextFetch, nextAck = t+jitter(w.period), t+each(1, w.capacity)
+		}
+		if t >= from && t/tick%ticksPerQuestion == 0 {
+			f.Progress, f.IsWorkedOn = progress.EndingWith(counts), f.Unacked > 0
+			causes[Diagnose(f).Cause]++
+			total++
+		}
+	}
+	return causes, total
+}
+
+func newRand(t *testing.T) (r *rand.Rand, between func(low, high float64) float64) {
+	const seed = 1
+	t.Log("seed", seed)
+	r = rand.New(rand.NewPCG(seed, 0))
+	return r, func(low, high float64) float64 { return low + r.Float64()*(high-low) }
+}
+
+// [I-10]
+func TestWorkersThatKeepUpAreHealthyAtEveryMoment(t *testing.T) {
+	r, between := newRand(t)
+	for i := range 400 {
+		w := workload{rate: between(2, 400), burst: 1, batch: 1 << 20}
+		switch i % 4 {
+		case 0: // it takes everything now and then, at once
+			w.capacity, w.period = w.rate*between(20, 500), time.Duration(between(0.2, 4.5)*1e9)
+		case 1: // or needs a good part of the time for that
+			w.capacity, w.period = w.rate*between(2, 20), time.Duration(between(0.2, 4.5)*1e9)
+		case 2: // it works off an old backlog
+			w.capacity, w.batch, w.backlog = w.rate*between(1.5, 4), 100, r.IntN(5000)
+		case 3: // the messages come in bursts
+			w.capacity, w.batch, w.burst = w.rate*between(1.5, 4), 100, 1+int(w.rate*between(0.1, 5))
+		}
+		if causes, total := w.simulate(r, 0); causes[api.CauseHealthy] != total {
+			t.Errorf("%+v: %v", w, causes)
+		}
+	}
+}
+
+// [I-10]
+func TestSlowWorkersFallBehind(t *testing.T) {
+	r, between := newRand(t)
+	for i := range 200 {
+		w, from := workload{rate: between(20, 400), burst: 1, batch: 1 + r.IntN(500)}, 2*time.Second
+		switch w.capacity = w.rate * between(0.15, 0.8); i % 4 {
+		case 1:
+			w.backlog = r.IntN(100_000)
+		case 2: // it takes a part of the messages at once
+			w.period, w.capacity, from = time.Duration(between(0.1, 1.5)*1e9), w.rate*100, 10*time.Second
+			w.batch = 1 + int(w.rate*w.period.Seconds()*between(0.1, 0.5))
+		case 3: // it needs seconds for each
+			w.capacity, w.batch, from = between(0.15, 1), 1, 15*time.Second
+		}
+		if causes, total := w.simulate(r, from); causes[api.CauseFallingBehind] < total*95/100 {
+			t.Errorf("%+v: %v", w, causes)
+		}
+	}
+}
+
+func TestOnlyALagThatStillGrowsCounts(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		counts []int64 // pairs of arrived and finished messages, half a second apart
+		silent time.Duration
+		want   bool
+	}{
+		{"a growing lag", []int64{0, 0, 50, 10, 100, 20, 150, 30}, 0, true},
+		{"after an older backlog", []int64{0, 1000, 50, 1010, 100, 1020, 150, 1030}, 0, true},
+		{"a burst that is worked off", []int64{0, 0, 1000, 100, 1001, 200, 1002, 300}, 0, false},
+		{"a burst after keeping up", []int64{0, 0, 10, 10, 20, 20, 1000, 30}, 0, false},
+		{"the publishers have stopped", []int64{0, 0, 50, 10, 100, 20, 150, 30}, 2 * time.Second, false},
+	} {
+		var p Progress
+		var s Sample
+		for i := 0; i < len(c.counts); i += 2 {
+			s = Sample{At: int64(i/2) * int64(sampleInterval), Arrived: c.counts[i], Finished: c.counts[i+1]}
+			p.RecordArrival(s, false)
+		}
+		if f := (Facts{Now: now, Waiting: 100, LastArrival: ago(c.silent), Progress: p.EndingWith(s)}); f.isFallingBehind() != c.want {
+			t.Errorf("%s: want %v", c.name, c.want)
+		}
+	}
+}

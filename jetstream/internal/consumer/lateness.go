@@ -1,0 +1,92 @@
+package consumer
+
+// This file recognizes acknowledgements that arrive after their ack wait. It is on the hot path. [I-10]
+
+import (
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// maxAckedRepeats limits the messages with several deliveries that a consumer remembers after their acknowledgement.
+const maxAckedRepeats = 64
+
+// deliveryTimes describes the deliveries of one message.
+type deliveryTimes struct {
+	count       uint64
+	first, last int64 // in the stream's time; first is 0 if unknown
+}
+
+// ackedRepeat is an acknowledged message whose other deliveries may yet be acknowledged too.
+type ackedRepeat struct {
+	deliveryTimes
+	seq   uint64
+	acked uint64 // has bit n%64 set if delivery n was acknowledged
+}
+
+// recordAckTime checks whether the acknowledgement t of the pending message p, which has had count deliveries, is late.
+func (c *Consumer) recordAckTime(t AckTokens, p store.Pending, count uint64) {
+	if t.Deliveries == 0 { // a flow control response
+		return
+	}
+	times := deliveryTimes{count: count, last: p.Time}
+	if count > 1 {
+		times.first = c.holders.find(p.StreamSeq).firstDelivered
+		repeats := &c.evidence.ensureTroubles().repeats
+		if len(*repeats) == maxAckedRepeats {
+			*repeats = slices.Delete(*repeats, 0, 1)
+		}
+		*repeats = append(*repeats, ackedRepeat{times, p.StreamSeq, 1 << (t.Deliveries % 64)})
+	}
+	if !c.recordIfLate(t.Deliveries, times) && count == 1 && c.evidence.troubles != nil {
+		c.evidence.troubles.lateness.LastTimely = c.now()
+	}
+}
+
+// recordIfLate takes the acknowledgement of the nth delivery of a message, and reports whether it is late.
+func (c *Consumer) recordIfLate(n uint64, times deliveryTimes) bool {
+	took, wait := time.Duration(c.env.Clock.Now()-times.last), c.ackWait(n)
+	switch {
+	case n >= times.count:
+	case n == 1 && times.first != 0:
+		took = time.Duration(c.env.Clock.Now() - times.first)
+	default:
+		took += wait // a lower bound, because the time of that delivery is not known
+	}
+	c.evidence.lastHandlingTime = took
+	if wait <= 0 || took <= wait {
+		return false
+	}
+	c.recordLateAck(took, wait)
+	return true
+}
+
+// recordAckAfterEnding is called for the acknowledgement of a message that is not pending. It can be late if another delivery of
+// the message was acknowledged first, or if the message was given up.
+func (c *Consumer) recordAckAfterEnding(t AckTokens) {
+	if troubles := c.evidence.troubles; troubles != nil && t.Deliveries > 0 {
+		if i := slices.IndexFunc(troubles.repeats, func(r ackedRepeat) bool { return r.seq == t.StreamSeq }); i >= 0 {
+			if r, bit := &troubles.repeats[i], uint64(1)<<(t.Deliveries%64); r.acked&bit == 0 && t.Deliveries <= r.count {
+				r.acked |= bit
+				c.recordIfLate(t.Deliveries, r.deliveryTimes)
+			}
+			return
+		}
+	}
+	if c.cfg.MaxDeliver <= 0 {
+		return
+	}
+	if e := c.outcomes.findEnding(t.StreamSeq); e != nil && e.kind == endedByMaxDeliver && c.evidence.lastTimeout >= e.at {
+		wait := c.ackWait(e.deliveries)
+		c.recordLateAck(wait+time.Duration(c.env.Clock.Now()-e.at), wait)
+	}
+}
+
+func (c *Consumer) recordLateAck(took, wait time.Duration) {
+	l, now := &c.evidence.ensureTroubles().lateness, c.now()
+	if !l.IsCurrent(now) {
+		l.Count = 0
+	}
+	l.Count, l.At, l.Took, l.AckWait = l.Count+1, now, took, wait
+}
