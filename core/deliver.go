@@ -6,6 +6,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/reserved"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -89,6 +90,9 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 		p.dropNoInterest(m)
 	} else if m.Trace != nil || m.Account.hasLeaderlessStream.Load() {
 		p.dropIfLeaderNotReached(m, r)
+	}
+	if subject.HasPrefix(m.Subject, ackPrefix) && delivered && p.dropCount == dropped && m.From.IsClient() {
+		p.noticeIfOnlyOverheard(m, r.Plain)
 	}
 	return delivered
 }
