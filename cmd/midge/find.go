@@ -185,20 +185,20 @@ func (p *program) find(f *findFlags) error {
 	defer restoreSignals()
 	result := p.runWithProgress(ctx, finder.New(&findAPI{client: client}, f.query))
 	if result.HasFailed() && len(result.Searched) == 0 {
-		return explainFindFailure(result.Unknown)
+		return explainFindFailure(result)
 	}
 	if f.json {
 		out := json.NewEncoder(p.stdout)
 		out.SetIndent("", "  ")
 		err = out.Encode(result)
 	} else {
-		_, err = fmt.Fprint(p.stdout, formatFindResult(result, &f.query, time.Now()))
+		_, err = fmt.Fprint(p.stdout, formatFindResult(result, &f.query, f.jetStream.apiPrefix != "", time.Now()))
 	}
 	switch {
 	case err != nil:
 		return err
 	case result.HasFailed():
-		return explainFindFailure(result.Unknown)
+		return explainFindFailure(result)
 	case result.IsEmpty(), result.HasLoss():
 		return silentExitError(exitUnhealthy)
 	}

@@ -90,8 +90,8 @@ func (a *findAPI) FindDrops(ctx context.Context, q drops.Query) (*drops.Answer, 
 }
 
 // explainFindFailure returns the error for a search that has failed; see finder.Result.HasFailed.
-func explainFindFailure(unknown []finder.Unknown) error {
-	u, err := unknown[0], errors.New(strings.Join(describeUnknown(unknown), "\n  "))
+func explainFindFailure(r *finder.Result) error {
+	u, err := r.Unknown[0], errors.New(strings.Join(describeUnknown(r), "\n  "))
 	switch {
 	case errors.Is(u.Err, finder.ErrNoPermit):
 		return remedy.With(err, "allow the user to publish to %s, or search with --stream and --seq", display.Text(api.Prefix+"STREAM.MSG.GET."+u.Stream))

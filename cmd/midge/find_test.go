@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -38,7 +39,7 @@ func TestFindText(t *testing.T) {
 	}}
 	r := &finder.Result{
 		Messages: []*finder.Message{m},
-		Drops:    []drops.Entry{{Reason: "duplicate", Record: drops.Record{Time: stored.Add(2 * time.Second), ID: "o-4711", Stream: "ORDERS"}}},
+		Drops:    []drops.Entry{{Reason: "duplicate", Record: drops.Record{Time: stored.Add(2 * time.Second), ID: "o-4711", Stream: "ORDERS", Detail: drops.DuplicateSame}}},
 		Searched: []finder.Coverage{{Stream: "ORDERS", Messages: 1_500_000, BackTo: stored.AddDate(0, 0, -3)}},
 		Unknown:  []finder.Unknown{{What: finder.UnknownStream, Stream: "A", Reason: "offline"}, {What: finder.UnknownStream, Stream: "B", Reason: "offline"}},
 	}
@@ -50,12 +51,48 @@ func TestFindText(t *testing.T) {
 
 Searched 1,500,000 messages in 1 stream, back to 2026-04-28 14:02:11 (3d ago).
 Unknown: cannot search stream A, B: offline
+Remedy: Find out why the client does not acknowledge the message, or raise max_deliver. The consumer does not deliver it again.
 `
-	if got := formatFindResult(r, &finder.Query{ID: "o-4711"}, findTestNow); got != want {
+	if got := formatFindResult(r, &finder.Query{ID: "o-4711"}, false, findTestNow); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 	progress := formatFindProgress(finder.Progress{Streams: 3, StreamsDone: 1, Messages: 2000, Matches: 1, BackTo: stored}, findTestNow)
 	if progress != "Searching: 2,000 messages in 3 streams (1 done), back to 14:02:11 (38m ago); 1 found" {
 		t.Error(progress)
+	}
+}
+
+// No closing line claims what another one denies. [I-1]
+func TestFindTextOfPartialSearch(t *testing.T) {
+	r := &finder.Result{
+		Searched: []finder.Coverage{{Stream: "A", Messages: 5}}, DropsSearched: []drops.Coverage{{Since: findTestNow}},
+		Unknown: []finder.Unknown{
+			{What: finder.UnknownStream, Stream: "A", Reason: "timeout"}, {What: finder.UnknownStream, Stream: "B", Reason: "timeout"},
+			{What: finder.UnknownDrops, Reason: "server n2: away"},
+		},
+	}
+	const want = `Nothing found in the streams that could be searched.
+
+Searched 5 messages in 1 stream.
+Searched a part of the drops, back to 14:40:30 (0s ago).
+A message that was removed long ago is found only with --stream and --seq.
+Unknown: cannot search the rest of stream A: timeout
+Unknown: cannot search stream B: timeout
+Unknown: cannot search the rest of the drops: server n2: away
+`
+	if got := formatFindResult(r, &finder.Query{ID: "x"}, false, findTestNow); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+}
+
+// The suggested command can be pasted into a shell, whoever has chosen the subject.
+func TestFindSuggestsQuotedCommand(t *testing.T) {
+	for subject, want := range map[string]string{
+		"a.$(b)": "'a.$(b)' --account A", "a.\x1b": `$'a.\x1b' --account A`, "-c": "--account A -- -c", "": "SUBJECT --account A",
+	} {
+		r := &finder.Result{Account: "A", Messages: []*finder.Message{{FoundMessage: api.FoundMessage{Subject: subject}}}}
+		if got := formatFindResult(r, &finder.Query{}, false, findTestNow); !strings.HasSuffix(got, "  midge explain "+want+"\n") {
+			t.Errorf("%q:\n%s", subject, got)
+		}
 	}
 }

@@ -28,17 +28,19 @@ type findText struct {
 	result *finder.Result
 	query  *finder.Query
 	now    time.Time
+	// isImported is set if the streams are those of another account.
+	isImported bool
 }
 
-func formatFindResult(r *finder.Result, q *finder.Query, now time.Time) string {
-	t := &findText{result: r, query: q, now: now}
-	duplicates := make(map[*finder.Message][]string)
+func formatFindResult(r *finder.Result, q *finder.Query, isImported bool, now time.Time) string {
+	t := &findText{result: r, query: q, now: now, isImported: isImported}
+	duplicates := make(map[*finder.Message][]*drops.Entry)
 	var others []*drops.Entry
 	for i := range slices.Backward(r.Drops) {
 		d := &r.Drops[i]
 		switch m := r.MessageOf(d); {
-		case m != nil && d.Reason == drops.Duplicate.String():
-			duplicates[m] = append(duplicates[m], t.clock(d.Time))
+		case m != nil && d.Reason == drops.Duplicate.String() && !d.IsOtherMessage():
+			duplicates[m] = append(duplicates[m], d)
 		case m != nil && m.IsLostTo(d.Consumer) && (m.Removal != nil || d.Reason == drops.MaxDeliveries.String()):
 			// The consumer's line says the same.
 		default:
@@ -59,11 +61,13 @@ func formatFindResult(r *finder.Result, q *finder.Query, now time.Time) string {
 	t.WriteString("\n")
 	t.writeCoverage()
 	t.writeUnknown()
+	t.writeRemedies(others)
+	t.writeNextStep()
 	return t.String()
 }
 
-// writeMessage writes a message and its consumers. duplicates has the times at which it was sent again.
-func (t *findText) writeMessage(m *finder.Message, duplicates []string) {
+// writeMessage writes a message and its consumers. duplicates has its retries, the oldest first.
+func (t *findText) writeMessage(m *finder.Message, duplicates []*drops.Entry) {
 	fmt.Fprintf(t, "%s %d  ", display.Text(m.Stream), m.Seq)
 	if m.Subject != "" {
 		t.WriteString(display.Text(m.Subject) + "  ")
@@ -84,7 +88,7 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []string) {
 		facts = append(facts, fmt.Sprintf("a copy of %s %d", display.Text(o.Stream), o.Seq))
 	}
 	if len(duplicates) > 0 {
-		facts = append(facts, "sent again at "+listFirst(duplicates)+", a duplicate")
+		facts = append(facts, t.describeRetries(duplicates))
 	}
 	if m.Removal != nil {
 		facts = append(facts, t.describeRemoval(m.Removal))
@@ -98,11 +102,31 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []string) {
 		width = max(width, min(utf8.RuneCountInString(display.Text(c.Name)), maxConsumerColumn))
 	}
 	for _, c := range m.Consumers {
-		fmt.Fprintf(t, "  %-*s   %s\n", width, display.Text(c.Name), t.describeState(&c))
+		fmt.Fprintf(t, "  %-*s   %s\n", width, display.Text(c.Name), t.describeState(m, &c))
 	}
 	if m.ConsumersRedacted {
 		t.WriteString("  Consumers with a filter are left out, because their states would tell the subject.\n")
 	}
+	if i := slices.IndexFunc(duplicates, func(d *drops.Entry) bool { return d.Detail != drops.DuplicateSame }); i >= 0 {
+		fmt.Fprintf(t, "  Whether the duplicate of %s was a retry or another message is unknown: %s.\n",
+			t.clock(duplicates[i].Time), display.Text(cmp.Or(duplicates[i].Detail, "its record does not say")))
+	}
+}
+
+// describeRetries says when a message was sent again, and by whom.
+func (t *findText) describeRetries(duplicates []*drops.Entry) string {
+	var times, senders []string
+	for _, d := range duplicates {
+		times = append(times, t.clock(d.Time))
+		if d.From != nil && !slices.Contains(senders, describeSender(d.From)) {
+			senders = append(senders, describeSender(d.From))
+		}
+	}
+	text := "sent again at " + listFirst(times) + ", a duplicate"
+	if len(senders) > 0 {
+		text += ", " + listFirst(senders)
+	}
+	return text
 }
 
 var removalTexts = map[api.RemovalCause]string{
@@ -120,6 +144,12 @@ func (t *findText) describeRemoval(r *api.Removal) string {
 	} else {
 		text += " at " + t.clockAndAge(r.RemovedAt)
 	}
+	switch {
+	case r.Limit > 0 && r.RemovedBy == api.RemovedByMaxAge:
+		text += "; the limit is " + time.Duration(r.Limit).String()
+	case r.Limit > 0:
+		text += "; the limit is " + formatThousands(uint64(r.Limit))
+	}
 	if by := r.RequestedBy; by != nil && by.OtherAccount {
 		text += ", at the request of another account"
 	} else if by != nil {
@@ -128,7 +158,7 @@ func (t *findText) describeRemoval(r *api.Removal) string {
 	return text
 }
 
-func (t *findText) describeState(c *api.ConsumerMessageState) string {
+func (t *findText) describeState(m *finder.Message, c *api.ConsumerMessageState) string {
 	at, deliveries := "", ""
 	if c.Time != nil {
 		at = " at " + t.clock(*c.Time)
@@ -148,11 +178,18 @@ func (t *findText) describeState(c *api.ConsumerMessageState) string {
 	case api.StateBeforeStart:
 		text = "lies before its start"
 	case api.StateWaiting:
-		if c.Ahead == 1 {
+		switch {
+		case c.Uncertain:
+			text = "perhaps lost"
+		case c.Missed:
+			text = "lost"
+		case m.Removal != nil || m.Damaged:
+			text = "not delivered"
+		case c.Ahead == 1:
 			text += ", behind 1 other"
-		} else if c.Ahead > 1 {
+		case c.Ahead > 1:
 			text += ", behind " + formatThousands(c.Ahead) + " others"
-		} else if c.Detail == "" {
+		case c.Detail == "":
 			text += ", next in line"
 		}
 	case api.StateUnacknowledged:
@@ -180,21 +217,28 @@ func (t *findText) writeDrop(d *drops.Entry) {
 	if d.ID != "" && d.ID != t.query.ID {
 		t.WriteString("  id " + display.Text(d.ID))
 	}
-	fmt.Fprintf(t, "  %s: %s\n", display.Text(d.Reason), cmp.Or(drops.Explain(d.Reason), "a reason that this version of midge does not know"))
+	why := cmp.Or(drops.Explain(d.Reason), "a reason that this version of midge does not know")
+	if d.IsOtherMessage() {
+		why = "ANOTHER message with the same id was discarded, and is lost"
+	}
+	fmt.Fprintf(t, "  %s: %s\n", display.Text(d.Reason), why)
 	var facts []string
 	if d.Detail != "" {
 		facts = append(facts, display.Text(d.Detail))
 	}
 	if d.From != nil {
-		facts = append(facts, "from "+describeParty(d.From))
+		facts = append(facts, describeSender(d.From))
 	}
-	if d.Seq != 0 {
+	isDuplicate := d.Reason == drops.Duplicate.String()
+	if d.Seq != 0 && isDuplicate {
+		facts = append(facts, fmt.Sprintf("the original is %s %d", display.Text(d.Stream), d.Seq))
+	} else if d.Seq != 0 {
 		facts = append(facts, fmt.Sprintf("message %s %d", display.Text(d.Stream), d.Seq))
 	}
 	if d.Consumer != "" {
 		facts = append(facts, "for consumer "+display.Text(d.Consumer))
 	}
-	if d.To != nil && (d.Consumer == "" || finder.IsDelivery(d)) {
+	if d.To != nil && !isDuplicate && (d.Consumer == "" || finder.IsDelivery(d)) {
 		facts = append(facts, "to "+describeParty(d.To))
 	}
 	if d.Server != "" {
@@ -210,6 +254,14 @@ func (t *findText) writeDrop(d *drops.Entry) {
 	}
 }
 
+// describeSender names the sender in a record. If that is a link, the publisher is behind it.
+func describeSender(p *drops.Party) string {
+	if p.Kind == "Router" || p.Kind == "Gateway" || p.Kind == "Leafnode" {
+		return "from a publisher behind " + describeParty(p)
+	}
+	return "from " + describeParty(p)
+}
+
 // describeParty returns a text such as `client mailer (user app)`.
 func describeParty(p *drops.Party) string {
 	text := display.Text(strings.ToLower(cmp.Or(p.Kind, "Client")))
@@ -222,88 +274,6 @@ func describeParty(p *drops.Party) string {
 		text += " (user " + display.Text(p.User) + ")"
 	}
 	return text
-}
-
-// writeCoverage says how far back the search has looked. [I-20]
-func (t *findText) writeCoverage() {
-	r := t.result
-	var messages, damaged uint64
-	var oldest time.Time
-	for _, c := range r.Searched {
-		messages, damaged = messages+c.Messages, damaged+c.Damaged
-		if oldest.IsZero() || (!c.BackTo.IsZero() && c.BackTo.Before(oldest)) {
-			oldest = c.BackTo
-		}
-	}
-	fmt.Fprintf(t, "Searched %s.\n", t.describeExtent(messages, display.Count(len(r.Searched), "stream"), oldest))
-	if damaged > 0 {
-		fmt.Fprintf(t, "Not searched, because of damage on disk: %s.\n", display.Count(int(damaged), "message"))
-	}
-	if len(r.DropsSearched) > 0 {
-		var leftOut int64
-		for _, c := range r.DropsSearched {
-			leftOut += c.LeftOut
-		}
-		since := slices.MaxFunc(r.DropsSearched, func(a, b drops.Coverage) int { return a.Since.Compare(b.Since) }).Since
-		fmt.Fprintf(t, "Searched the drops back to %s", t.clockAndAge(since))
-		if leftOut > 0 {
-			fmt.Fprintf(t, "; %s of them had no record", formatThousands(uint64(leftOut)))
-		}
-		t.WriteString(".\n")
-	}
-	if r.More || r.MoreDrops {
-		fmt.Fprintf(t, "Stopped at --limit %d; older matches may exist.\n", t.query.Limit)
-	}
-	if r.IsEmpty() && t.query.Seq == 0 && len(r.Searched) > 0 {
-		t.WriteString("A message that was removed long ago is found only with --stream and --seq.\n")
-	}
-}
-
-func (t *findText) describeExtent(messages uint64, streams string, oldest time.Time) string {
-	text := formatThousands(messages) + " messages in " + streams
-	if messages == 1 {
-		text = "1 message in " + streams
-	}
-	if !oldest.IsZero() {
-		text += ", back to " + t.clockAndAge(oldest)
-	}
-	return text
-}
-
-// writeUnknown says what could not be searched or shown, and why. [I-1]
-func (t *findText) writeUnknown() {
-	r := t.result
-	for _, line := range describeUnknown(r.Unknown) {
-		t.WriteString("Unknown: " + line + "\n")
-	}
-	if slices.ContainsFunc(r.Messages, func(m *finder.Message) bool { return m.Redacted }) {
-		t.WriteString("Subjects, ids and filters are left out where the user may not get the messages (STREAM.MSG.GET).\n")
-	}
-	if r.DropsRestricted {
-		t.WriteString("The user's permissions may hide drops.\n")
-	}
-}
-
-var unknownTexts = map[string]string{
-	finder.UnknownStreams: "list the streams", finder.UnknownStream: "search stream ", finder.UnknownCopies: "look for copies in stream ",
-	finder.UnknownConsumers: "list all consumers of stream ", finder.UnknownDrops: "search all drops",
-}
-
-// describeUnknown returns a line for each reason.
-func describeUnknown(list []finder.Unknown) (lines []string) {
-	var reasons []finder.Unknown
-	streams := make(map[finder.Unknown][]string)
-	for _, u := range list {
-		key := finder.Unknown{What: u.What, Reason: u.Reason}
-		if streams[key] == nil {
-			reasons = append(reasons, key)
-		}
-		streams[key] = append(streams[key], display.Text(u.Stream))
-	}
-	for _, u := range reasons {
-		lines = append(lines, "cannot "+unknownTexts[u.What]+listFirst(streams[u])+": "+display.Text(u.Reason))
-	}
-	return lines
 }
 
 func formatFindProgress(p finder.Progress, now time.Time) string {

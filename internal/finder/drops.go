@@ -34,7 +34,7 @@ func (s *Search) findDropsOfMessages(ctx context.Context) {
 	}
 	if len(ids) > maxDropQueries {
 		ids = ids[:maxDropQueries]
-		s.addUnknown(Unknown{What: UnknownDrops, Err: fmt.Errorf("they were looked up only for the ids of the newest %d messages", maxDropQueries)})
+		s.addUnknown(Unknown{What: UnknownDrops, Err: fmt.Errorf("only the ids of the newest %d messages are looked up; narrow the search", maxDropQueries)})
 	}
 	forEach(ids, maxLongSteps, func(id string) {
 		s.askForDrops(ctx, drops.Query{ID: id, Since: s.query.Since, Until: s.query.Until, Limit: s.query.Limit})
@@ -74,7 +74,7 @@ func (s *Search) askForDrops(ctx context.Context, q drops.Query) {
 		}
 	}
 	r.DropsSearched, r.MoreDrops, r.DropsRestricted = answer.Searched, r.MoreDrops || answer.More, r.DropsRestricted || answer.Restricted
-	r.hasSearchedDrops = true
+	r.Account, r.hasSearchedDrops = answer.Account, true
 }
 
 func isSameDrop(a, b *drops.Entry) bool {

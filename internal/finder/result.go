@@ -27,6 +27,9 @@ type Result struct {
 	// Unknown lists what could not be searched. [I-1]
 	Unknown []Unknown `json:"unknown,omitempty"`
 
+	// Account is the name of the user's account, if the server has told it.
+	Account string `json:"account,omitempty"`
+
 	hasSearchedDrops bool
 }
 
@@ -124,13 +127,13 @@ func hasLost(c api.ConsumerMessageState) bool {
 	return c.Missed || c.State == api.StateTerminated || c.State == api.StateMaxDeliveries
 }
 
-// IsLoss reports whether one of r.Drops means that its message is missing somewhere. A duplicate does not, and neither does a
-// failure that another publish or delivery of the same message has made up for.
+// IsLoss reports whether one of r.Drops means that its message is missing somewhere. A duplicate does only if it is known to be
+// another message. A failure that another publish or delivery of the same message has made up for does not.
 func (r *Result) IsLoss(d *drops.Entry) bool {
 	m := r.MessageOf(d)
 	switch {
 	case isDuplicate(d):
-		return false
+		return d.IsOtherMessage()
 	case m == nil, d.Reason == drops.StreamNoInterest.String() && m.State == api.MessageRemoved: // the latter has a sequence, but was never stored
 		return true
 	case d.Consumer != "":

@@ -30,6 +30,8 @@ type Removal struct {
 	// the two, which are at most a second or a sixteenth of their age apart.
 	RemovedAt    time.Time `json:"removed_at,omitzero"`
 	RemovedAfter time.Time `json:"removed_after,omitzero"`
+	// Limit is the present value of the stream's limit that RemovedBy names, in nanoseconds for max_age. It is 0 if there is none.
+	Limit int64 `json:"limit,omitempty"`
 	// RequestedBy is who asked for the purge or delete, if that is known.
 	RequestedBy *RemovalRequester `json:"requested_by,omitempty"`
 	// Unhandled lists the consumers that had yet to handle the message, sorted by name. A consumer that was created after the

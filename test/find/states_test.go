@@ -1,6 +1,7 @@
 package find_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -39,7 +40,7 @@ func TestConsumerStates(t *testing.T) {
 		s.find(t, 1, "--stream", "ORDERS", "--seq", "1").expect(t, "ORDERS:1").expectStates(t, want)
 		s.publish(t, "ORDERS.new", "o-2")
 		s.publish(t, "ORDERS.new", "o-1")
-		expectText(t, s.run(t, 1, "--id", "o-1").Stdout(), "ORDERS 1  ORDERS.new  stored ", "; sent again at ", ", a duplicate\n",
+		expectText(t, s.run(t, 1, "--id", "o-1").Stdout(), "ORDERS 1  ORDERS.new  stored ", "; sent again at ", ", a duplicate, from ",
 			"  billing   given up at ", "after 2 deliveries", "  packing   acknowledged\n", "  returns   does not match its filter ORDERS.returned\n", "back to ")
 		expectText(t, s.run(t, 0, "--id", "o-2").Stdout(), "  archive   waiting, behind 1 other\n")
 
@@ -114,6 +115,12 @@ func TestRemovalCauses(t *testing.T) {
 				if m, err := stream.Consumer(t.Context(), "idle"); cause == "purge" && err == nil {
 					s.publish(t, cause+".a", "")
 					check(t, next(t, m).DoubleAck(t.Context()))
+				}
+				text := s.run(t, 1, "--id", "id-"+cause).Stdout()
+				limit := map[string]string{"max_age": "200ms", "max_msgs": "1", "max_bytes": "130", "max_msgs_per_subject": "1"}[cause]
+				if expectText(t, text, "  idle    lost: it was removed"); strings.Contains(text, "waiting") || strings.Count(text, "\nRemedy: ") != 1 ||
+					strings.Contains(text, "; the limit is "+limit+"\n") != (limit != "") {
+					t.Errorf("want no waiting consumer, one remedy and the limit %q in:\n%s", limit, text)
 				}
 				for _, args := range [][]string{{"--stream", cause, "--seq", "1"}, {"--id", "id-" + cause}} {
 					m := s.find(t, 1, args...).expect(t, cause+":1")

@@ -12,6 +12,7 @@ import (
 // droppedMessage is what the stream knows about a message that it drops. Any field may be zero. [I-30]
 type droppedMessage struct {
 	subject, header []byte
+	payload         []byte // only compared, for a duplicate
 	sender          *core.Conn
 	seq             uint64 // for a duplicate, the sequence of the original
 	consumer        string
@@ -25,7 +26,13 @@ func (s *Stream) countDropped(r drops.Reason, n int64, m *droppedMessage) {
 	if s.Name == "$MQTT_sess" || s.Name == "$MQTT_qos2in" || s.Name == "$MQTT_out" {
 		return
 	}
-	s.Env.Account.RecordDropsOn(m.subject, r, n, func() drops.Record { return s.describeDrop(n, m) })
+	s.Env.Account.RecordDropsOn(m.subject, r, n, func() drops.Record {
+		x := s.describeDrop(n, m)
+		if r == drops.Duplicate {
+			x.Detail = s.compareWithOriginal(m)
+		}
+		return x
+	})
 }
 
 // describeDrop returns the record of n dropped messages, of which m is one.
@@ -51,7 +58,7 @@ func (s *Stream) describeSender(c *core.Conn) *drops.Party {
 
 // countDroppedPublish counts p as dropped. seq and detail may be zero.
 func (s *Stream) countDroppedPublish(r drops.Reason, p *incomingMessage, seq uint64, detail string) {
-	m := droppedMessage{subject: p.subject, header: p.header, seq: seq, detail: detail}
+	m := droppedMessage{subject: p.subject, header: p.header, payload: p.payload, seq: seq, detail: detail}
 	if p.item != nil {
 		m.sender = p.item.sender
 	}

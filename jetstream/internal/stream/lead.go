@@ -40,6 +40,7 @@ type leaderState struct {
 
 	removalHistory   removalHistory // why the latest messages were removed
 	losses           lossMarks
+	comparisons      comparisonBudget
 	removalRequester *api.RemovalRequester // see AttributeRemovals
 	unhandled        unhandledSet          // reusable; the consumers that had yet to handle the message of which they are being notified
 

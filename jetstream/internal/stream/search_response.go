@@ -33,6 +33,7 @@ func (x *search) describeMatches() {
 		}
 		if m.State == api.MessageRemoved {
 			m.Removal = new(s.RemovalOf(m.Seq))
+			m.Limit = limitOf(s.Config(), m.RemovedBy)
 			if by := m.RequestedBy; by != nil && !by.OtherAccount && s.Env.Account.HidesTopology() {
 				m.RequestedBy = nil // [I-3]
 			}
@@ -54,6 +55,21 @@ func (x *search) describeMatches() {
 		}
 	}
 	x.matches = slices.DeleteFunc(x.matches, func(m match) bool { return m.Removal != nil && x.isRemovedBeforeSince(m.Removal) })
+}
+
+// limitOf returns the value for api.Removal.Limit.
+func limitOf(c *api.StreamConfig, cause api.RemovalCause) int64 {
+	switch cause {
+	case api.RemovedByMaxAge:
+		return int64(c.MaxAge)
+	case api.RemovedByMaxMsgs:
+		return max(c.MaxMsgs, 0)
+	case api.RemovedByMaxBytes:
+		return max(c.MaxBytes, 0)
+	case api.RemovedByMaxMsgsPerSubject:
+		return max(c.MaxMsgsPerSubject, 0)
+	}
+	return 0
 }
 
 func (x *search) describeConsumer(c *consumer.Consumer, m *match) api.ConsumerMessageState {
