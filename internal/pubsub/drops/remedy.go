@@ -44,7 +44,7 @@ func Remedy(reason string, x *Record) string {
 	case isRemoval:
 		return "Let the consumer catch up sooner, or raise the limit. With discard: new, a full stream refuses messages instead of removing them."
 	case reason == PublishDenied.String() && strings.HasPrefix(x.Subject, "$JS.ACK."):
-		return "Allow the client's user, and each link on the way, to publish to the consumer's subjects under $JS.ACK. Until then, its messages stay unacknowledged."
+		return "Allow the client's user, and each link on the way, to publish to the $JS.ACK subjects of the consumer. Until then, its messages stay unacknowledged."
 	case x.IsOtherMessage():
 		return "Publish the discarded message again with a new Nats-Msg-Id. Make the ids unique among all publishers, and check \"duplicate\" in the stream's acknowledgement."
 	case x.Detail == DuplicateSame:
