@@ -143,6 +143,9 @@ func (a *Account) describeHidingRule(subj []byte, from *Conn) string {
 	return ""
 }
 
+// HasSeveralLeafnodes reports whether the account has more than one leafnode connection.
+func (a *Account) HasSeveralLeafnodes() bool { return len(a.someLeafnodes(2)) > 1 }
+
 // someLeafnodes is like Leafnodes, but returns at most n.
 func (a *Account) someLeafnodes(n int) (list []*Conn) {
 	a.connMu.Lock()

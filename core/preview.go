@@ -252,11 +252,25 @@ func (w *previewer) addLinkWithoutInterest(sub *Subscription) {
 	}
 }
 
-// IsOfflineStream reports whether s stands in for a stream that is offline, and refuses its messages.
-func (s *Subscription) IsOfflineStream() bool {
-	_, name := s.Stream()
-	return s.servesUsers && !s.private && name == ""
+// AddOfflineStreamHandler is like AddStreamHandler, for a handler that refuses the messages of a stream that is offline. It gets
+// nothing from stream imports.
+func (a *Account) AddOfflineStreamHandler(stream, subject string, h MsgHandler) (*Subscription, error) {
+	s, err := a.AddHandler(subject, "", h, StreamHandlerOptions(stream, subject)...)
+	if err == nil {
+		s.isOfflineStream.Store(true)
+	}
+	return s, err
 }
+
+// TraceStreamRefusal records in the trace of m, if it has one, that the named stream has refused it.
+func (m *Msg) TraceStreamRefusal(stream, reason string) {
+	if m.Trace != nil {
+		m.Trace.JetStream(stream).Complete(trace.Outcome{Error: reason})
+	}
+}
+
+// IsOfflineStream reports whether s comes from AddOfflineStreamHandler.
+func (s *Subscription) IsOfflineStream() bool { return s.isOfflineStream.Load() }
 
 // ProbeStream asks the stream behind t whether it would store a message of the given size in bytes. The stream checks a
 // trace-only message that nobody else gets, and publishes the trace on dest in the account acc. ProbeStream reports whether

@@ -32,6 +32,7 @@ type Subscription struct {
 	// message has to be checked. It is always true for a client in a sandbox. [P-19]
 	needsDeliveryCheck atomic.Bool
 	closed             atomic.Bool
+	isOfflineStream    atomic.Bool // see AddOfflineStreamHandler
 	// weight is the number of queue group members that a remote queue subscription represents. It is 1 for all other
 	// subscriptions.
 	weight atomic.Int32

@@ -108,7 +108,8 @@ func (ch *Change) refusePublishes() {
 		return
 	}
 	c, name, account := ch.c, ch.name, ch.c.env.Account
-	body := api.ErrStreamOfflineReason.With(ch.why.Error()).AppendJSON([]byte(`{"error":`))
+	refusal := api.ErrStreamOfflineReason.With(ch.why.Error())
+	body := refusal.AppendJSON([]byte(`{"error":`))
 	body = fmt.Appendf(body, `,"stream":%s,"seq":0}`, api.QuoteJSON(name))
 	for _, subj := range layout.SalvageSubjects(c.env.FS, ch.dir) {
 		own := &api.StreamConfig{Name: name, Subjects: []string{subj}}
@@ -118,7 +119,7 @@ func (ch *Change) refusePublishes() {
 		if c.OverlapsOtherStream(own) {
 			continue // damage to the files may have turned the subject into another stream's
 		}
-		sub, err := account.AddHandler(subj, "", func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
+		sub, err := account.AddOfflineStreamHandler(name, subj, func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
 			if c.OverlapsOtherStream(own) { // another stream has taken the subject
 				c.env.Broker.Go("jetstream offline", func() { account.RemoveHandler(sub) })
 				return false
@@ -126,11 +127,12 @@ func (ch *Change) refusePublishes() {
 			if c.OfflineError(name) == nil || c.MayBeServedElsewhere(name) {
 				return false
 			}
-			if len(m.Reply) > 0 {
+			m.TraceStreamRefusal(name, refusal.Description)
+			if len(m.Reply) > 0 && (m.Trace == nil || !m.Trace.Only()) {
 				p.PublishForStream(core.IntentOfStream(name), account, bytes.Clone(m.Reply), nil, nil, nil, body)
 			}
 			return true
-		}, core.StreamHandlerOptions(name, subj)...)
+		})
 		if err != nil {
 			ch.logf(c.srv.log.Errorf, ": refuse publishers of %q: %v", subj, err)
 			continue
