@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
@@ -86,30 +87,43 @@ func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
 		return nil, fmt.Errorf("ask the server: %w", err)
 	}
 	answer, err := parseExplanation(m.Data)
-	if err != nil && nc.Opts.UserJWT != nil && nkeys.IsValidPublicKey(cmp.Or(f.question.User, f.question.Account)) {
-		if other := f.explainFromAnyServer(nc, request); other != nil {
-			return other, nil
+	isUnknownHere := err != nil && nc.Opts.UserJWT != nil && nkeys.IsValidPublicKey(cmp.Or(f.question.User, f.question.Account))
+	if isUnknownHere || (err == nil && !answer.UserLeft.IsZero()) {
+		if best := f.explainFromAnyServer(nc, request, answer); best != nil {
+			return best, nil
 		}
 	}
 	return answer, err
 }
 
-// explainFromAnyServer sends the request to all servers, and returns the first explanation, or nil if none arrives in
-// time. In operator mode, only the servers to which a user is connected know that user and its account.
-func (f *explainFlags) explainFromAnyServer(nc *nats.Conn, request []byte) *explain.Answer {
+// connectedUserWait is how long a server to which the user is connected has to answer, once another one has answered from a
+// connection that has ended.
+const connectedUserWait = time.Second
+
+// explainFromAnyServer sends the request to all servers. In operator mode, only the servers to which a user is or was connected
+// know that user and its account. It returns the first explanation from a server that the user is connected to, or else the
+// one from the connection that has ended last, or nil. best is the explanation at hand, or nil.
+func (f *explainFlags) explainFromAnyServer(nc *nats.Conn, request []byte, best *explain.Answer) *explain.Answer {
 	sub, err := nc.SubscribeSync(nc.NewInbox())
 	if err != nil || nc.PublishRequest("$SYS.REQ.SERVER.PING.EXPLAIN", sub.Subject, request) != nil {
-		return nil
+		return best
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), f.timeout)
-	defer cancel()
+	deadline := time.Now().Add(f.timeout)
 	for {
-		m, err := sub.NextMsgWithContext(ctx)
-		if err != nil {
-			return nil
+		wait := time.Until(deadline)
+		if best != nil {
+			wait = min(wait, connectedUserWait)
 		}
-		if answer, err := parseExplanation(m.Data); err == nil {
+		m, err := sub.NextMsg(wait)
+		if err != nil {
+			return best
+		}
+		switch answer, err := parseExplanation(m.Data); {
+		case err != nil:
+		case answer.UserLeft.IsZero():
 			return answer
+		case best == nil || answer.UserLeft.After(best.UserLeft):
+			best = answer
 		}
 	}
 }

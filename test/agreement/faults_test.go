@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/monitor/explain"
@@ -47,6 +48,13 @@ func TestSilentServer(t *testing.T) {
 		}
 		if a := s.explain(s.hosts[0], "second"); a.Verdict != explain.Delivered || a.Receivers[0].Server != "C2" {
 			t.Errorf("beside the stalled route: %+v", a)
+		}
+		for subject, most := range map[string]time.Duration{"second": time.Second / 2, "nobody": 2 * time.Second} {
+			h, start := s.hosts[0], time.Now()
+			h.clients["SYS"].publish("$SYS.REQ.SERVER."+h.srv.ID()+".EXPLAIN", h.inbox(), fmt.Sprintf(`{"account":"A","subject":%q}`, subject))
+			if <-time.After(most); len(h.clients["SYS"].take()) != 1 {
+				t.Errorf("%s: no answer after %v", subject, time.Since(start))
+			}
 		}
 	})
 }

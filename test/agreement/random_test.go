@@ -13,13 +13,9 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
-	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/monitor/explain"
-	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 	"github.com/midge-nats/midge/trace/render"
@@ -29,8 +25,6 @@ const (
 	seedsInCI = 20
 	messages  = 25 // for each seed
 
-	// settleDuration is long enough for all links to be made, and for gateways to exchange their interest.
-	settleDuration = 5 * time.Second
 )
 
 func TestRandomSystems(t *testing.T) {
@@ -47,9 +41,14 @@ func TestRandomSystems(t *testing.T) {
 				}
 			})
 			synctest.Test(t, func(t *testing.T) {
-				s := startSystem(t, newWorld(seed, false))
+				// Every other system gets the rules of its links from a reload.
+				s := startSystem(t, newWorld(seed, seed%2 == 1))
+				if s.isOpen {
+					s.reload(newWorld(seed, false).nodes)
+				}
 				for i := range messages {
 					m := s.sendMessage()
+					m.checkBlame(open[i].explained)
 					if m.checkKeptOut(open[i].received); !m.check() {
 						t.Fatalf("%s\n%s", m, strings.Join(s.story, "\n"))
 					}
@@ -57,125 +56,6 @@ func TestRandomSystems(t *testing.T) {
 			})
 		})
 	}
-}
-
-// system is a running world.
-type system struct {
-	*world
-	t           *testing.T
-	net         *simnet.Network
-	hosts       []*host
-	subscribers []*subscriber
-	streams     []*stream
-	story       []string
-}
-
-// host is a running server, with its publishers.
-type host struct {
-	*node
-	srv     *server.Server
-	model   *explain.Model     // of the configuration file alone
-	clients map[string]*client // by user; those without permissions subscribe to their inbox
-}
-
-func (h *host) inbox() string { return "_INBOX." + h.name }
-
-type subscriber struct {
-	*client
-	host  *host
-	queue string
-}
-
-type stream struct {
-	name, account string
-	host          *host
-	lastSeq       uint64
-}
-
-func settle() {
-	<-time.After(settleDuration)
-	synctest.Wait()
-}
-
-func startSystem(t *testing.T, w *world) *system {
-	s := &system{world: w, t: t, net: simnet.New()}
-	for _, n := range w.nodes {
-		s.startHost(n)
-	}
-	settle()
-	for i := range 2 + w.IntN(3*len(s.hosts)) {
-		h, user := s.hosts[w.IntN(len(s.hosts))], w.one("A", "A", "B")+w.one("", "1", "2")
-		sub := &subscriber{client: connect(t, h.srv, user, fmt.Sprint("sub", i)), host: h, queue: w.one("", "", "q")}
-		pattern := w.one(patterns...)
-		sub.send("SUB %s %s 1", pattern, sub.queue)
-		s.subscribers = append(s.subscribers, sub)
-		s.story = append(s.story, fmt.Sprintf("%s of user %s on %s subscribes to %s %s", sub.name, user, h.name, pattern, sub.queue))
-	}
-	for _, h := range s.hosts {
-		if h.domain != "" {
-			s.addStream(h)
-		}
-	}
-	settle()
-	return s
-}
-
-func (s *system) startHost(n *node) {
-	text := s.config(n, s.t.TempDir())
-	s.story = append(s.story, "----- "+n.name+".conf\n"+text)
-	load := func() *conf.Options {
-		o, _, err := conf.Parse(text, n.name+".conf")
-		if err != nil {
-			s.t.Fatalf("%v in\n%s", err, text)
-		}
-		return o
-	}
-	file, o := load(), load()
-	file.SetDefaults()
-	o.Host, o.DontListen, o.Network, o.NoLog, o.NoSigs = n.ip, true, s.net.Host(n.ip), true, true
-	srv, err := server.NewServer(o)
-	if err != nil {
-		s.t.Fatalf("%v in\n%s", err, text)
-	}
-	srv.Start()
-	s.t.Cleanup(srv.Shutdown)
-	h := &host{node: n, srv: srv, model: explain.New(file, nil, nil), clients: make(map[string]*client)}
-	for _, user := range []string{"SYS", "A", "A1", "A2", "B", "B1", "B2"} {
-		h.clients[user] = connect(s.t, srv, user, user)
-	}
-	for _, user := range []string{"SYS", "A", "B"} {
-		h.clients[user].send("SUB %s 1", h.inbox())
-	}
-	s.hosts = append(s.hosts, h)
-}
-
-// request sends a request as a user without permissions, and decodes the response.
-func (s *system) request(h *host, user, subject, body string, into any) {
-	c := h.clients[user]
-	c.take()
-	c.publish(subject, h.inbox(), body)
-	synctest.Wait()
-	got := c.take()
-	if len(got) == 0 {
-		settle()
-		got = c.take()
-	}
-	if len(got) != 1 || json.Unmarshal([]byte(got[0]), into) != nil {
-		s.t.Fatalf("%s on %s: got %q\n%s", subject, h.name, got, strings.Join(s.story, "\n"))
-	}
-}
-
-// addStream creates a stream that stores messages, or refuses them sooner or later.
-func (s *system) addStream(h *host) {
-	st := &stream{name: "S" + h.name, account: s.one(accounts...), host: h}
-	limit := s.one(`"max_msgs":-1`, `"max_msgs":1,"discard":"new"`, `"max_msg_size":1`, `"max_msgs":-1,"retention":"interest"`)
-	config := fmt.Sprintf(`{"name":%q,"subjects":[%q],"storage":"memory",%s}`, st.name, s.one("a.x", "a.*", "b.*", "c.>"), limit)
-	var response struct{ Error any }
-	if s.request(h, st.account, "$JS.API.STREAM.CREATE."+st.name, config, &response); response.Error != nil {
-		s.t.Fatalf("stream %s: %v", config, response.Error)
-	}
-	s.streams = append(s.streams, st)
-	s.story = append(s.story, fmt.Sprintf("account %s on %s has the stream %s", st.account, h.name, config))
 }
 
 // message is what the tools have said about one message, and what has become of it. Receivers are the names of subscribers
@@ -211,17 +91,7 @@ func (s *system) sendMessage() *message {
 	}
 	m.explained = response.Data
 
-	h.clients[account].take()
-	h.clients[q.User].publish(q.Subject, "", payload,
-		trace.DestHeader+": "+h.inbox(), trace.OnlyHeader+": true", trace.RoomHeader+": true", trace.DetailHeader+": true")
-	synctest.Wait()
-	for _, text := range h.clients[account].take() {
-		parsed, err := trace.Parse([]byte(text), "")
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		m.traces.Add(parsed)
-	}
+	m.traces = s.traceOnly(h, q.User, q.Subject, "")
 
 	h.clients[q.User].publish(q.Subject, "", payload)
 	synctest.Wait()
@@ -286,6 +156,26 @@ func (m *message) checkKeptOut(receivedWithoutRules map[string]bool) {
 		case a.Rule == explain.ByLink: // a second rule may stop it before the subscriber is found
 		case !slices.ContainsFunc(a.Notes, func(s explain.Step) bool { return strings.Contains(s.Text, "it cannot go from") }):
 			m.failf("no rule is named for %s", sub.name)
+		}
+	}
+}
+
+// checkBlame checks that the rule of a link does not take the blame for a message that has no receiver without it either.
+func (m *message) checkBlame(withoutRules *explain.Answer) {
+	a := m.explained
+	if a.Rule != explain.ByLink || withoutRules.Verdict != explain.NotDelivered || len(withoutRules.Receivers) > 0 {
+		return
+	}
+	if withoutRules.Rule == explain.ByImport {
+		m.failf("a link is blamed for a missing import")
+	}
+	isOwnAllowList := func(r explain.Receiver) bool {
+		return r.Refused == a.Because.Text && r.Server == "" && r.Account == a.Account && strings.Contains(r.Refused, "leafnode's user") &&
+			strings.Contains(r.Refused, "allows only")
+	}
+	if root := m.traces.Root(); root != nil && slices.ContainsFunc(a.Receivers, isOwnAllowList) {
+		if ending, _ := root.Ending(); ending == link.NoInterest && root.Message.Ingress().Rule == "" {
+			m.failf("an allow list is blamed that the trace does not name")
 		}
 	}
 }

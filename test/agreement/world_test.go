@@ -24,6 +24,7 @@ type node struct {
 	name, ip, cluster string
 	isRouted          bool
 	hasGateways       bool
+	isIsolating       bool   // isolate_leafnode_interest
 	hub               *node  // nil unless the server is a leafnode
 	remotes           string // of a leafnode
 	system            int    // servers with the same number share the system account
@@ -73,7 +74,7 @@ func newWorld(seed uint64, isOpen bool) *world {
 		hub := w.nodes[w.IntN(len(w.nodes))]
 		n := w.add(fmt.Sprintf("L%d", i+1), w.drawAccounts())
 		n.hub, n.system, n.remotes = hub, i+1, w.drawRemote(hub)
-		if w.chance(80) {
+		if w.chance(70) {
 			n.system = hub.system
 			n.remotes += fmt.Sprintf("\n{ url: \"nats-leaf://SYS:x@%s:7422\", account: SYS, ignore_discovered_servers: true }", hub.ip)
 		}
@@ -97,12 +98,21 @@ func (w *world) add(name, accounts string) *node {
 
 func (w *world) drawRemote(hub *node) string {
 	text := fmt.Sprintf(`{ url: "nats-leaf://%sleaf:x@%s:7422", account: %s, ignore_discovered_servers: true`, w.one("A", "A", "B"), hub.ip, w.one("A", "A", "B"))
-	for _, option := range []string{"deny_exports", "deny_imports"} {
-		if w.chance(40) {
-			text += w.linkRule(fmt.Sprintf("\n%s: [%q]", option, w.one(patterns...)))
-		}
+	var exports string
+	if w.chance(40) {
+		exports = w.linkRule(fmt.Sprintf("\ndeny_exports: [%q]", w.one(patterns...)))
 	}
-	return text + " }"
+	if w.chance(40) {
+		text += w.linkRule(fmt.Sprintf("\ndeny_imports: [%q]", w.one(patterns...)))
+	}
+	if w.chance(25) {
+		text += w.linkRule("\n" + w.one("request_isolation", "request_isolation", "isolate") + ": true")
+	}
+	if w.chance(15) {
+		// The other server is not told of deny_exports, and a hub closes the link over a subscription that it denies.
+		return text + "\nhub: true }"
+	}
+	return text + exports + " }"
 }
 
 // drawPermission returns a deny list, an allow list or both.
@@ -142,7 +152,7 @@ func (w *world) drawUser(name string) string {
 	return fmt.Sprintf("{ user: %s, password: x, permissions: { %s } }", name, strings.Join(rules, ", "))
 }
 
-// drawAccounts returns an accounts block. B may import a stream of A, and A a service of B.
+// drawAccounts returns an accounts block. B may import a stream of A, and A a service of B, unless it has forgotten to.
 func (w *world) drawAccounts() string {
 	body := make(map[string][]string)
 	var exportsOfA, importsOfB string
@@ -153,7 +163,9 @@ func (w *world) drawAccounts() string {
 	body["A"], body["B"] = []string{exportsOfA}, []string{importsOfB}
 	if w.chance(50) {
 		body["B"] = append(body["B"], `exports: [ { service: "b.*", allow_trace: true } ]`)
-		body["A"] = append(body["A"], fmt.Sprintf(`imports: [ { service: { account: B, subject: "b.*" }, to: %q } ]`, w.one("b.*", "c.*")))
+		if w.chance(70) {
+			body["A"] = append(body["A"], fmt.Sprintf(`imports: [ { service: { account: B, subject: "b.*" }, to: %q } ]`, w.one("b.*", "c.*")))
+		}
 	}
 	text := "accounts {\nSYS { users: [ { user: SYS, password: x } ] }\n"
 	for _, name := range accounts {
@@ -171,7 +183,8 @@ func (w *world) drawAccounts() string {
 
 // config returns the configuration file of a server.
 func (w *world) config(n *node, storeDir string) string {
-	text := fmt.Sprintf("server_name: %s\nsystem_account: SYS\nleafnodes { listen: \"%s:7422\", compression: off, remotes: [\n%s\n] }\n", n.name, n.ip, n.remotes)
+	text := fmt.Sprintf("server_name: %s\nsystem_account: SYS\nleafnodes { listen: \"%s:7422\", compression: off, isolate: %t, remotes: [\n%s\n] }\n",
+		n.name, n.ip, n.isIsolating, n.remotes)
 	if n.domain == "" {
 		text += strings.ReplaceAll(n.accounts, "JETSTREAM", "")
 	} else {

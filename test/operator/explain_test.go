@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
@@ -80,4 +81,50 @@ func TestExplainUserWithJWT(t *testing.T) {
 			t.Errorf("the page does not say %q:\n%s", want, page)
 		}
 	}
+}
+
+// A server's memory of a user who has left gives way to a newer JWT on another server, and to a revocation.
+func TestExplainUserWhoHasLeft(t *testing.T) {
+	t.Parallel()
+	r := newRealm(t)
+	admin, _ := writeCredentials(t, r.system, func(*jwt.UserClaims) {})
+	config := func() string {
+		return r.config(t, fmt.Sprintf("{ type: full, dir: %q }", t.TempDir()), r.app.public, r.account(t, r.app, "APP", nil))
+	}
+	first := harness.StartBinary(t, config()+`cluster { name: C, listen: "127.0.0.1:-1" }`)
+	second := harness.StartBinary(t, config()+fmt.Sprintf(`cluster { name: C, listen: "127.0.0.1:-1", routes: ["nats://%s"] }`, first.ClusterAddr()))
+	sys := harness.Connect(t, second, nats.UserCredentials(admin))
+	harness.AwaitDelivery(t, harness.Connect(t, first, nats.UserCredentials(admin)), sys, "probe")
+
+	alice := newKey(t, nkeys.CreateUser)
+	connect := func(srv harness.Server, denied string) *nats.Conn {
+		claims := jwt.NewUserClaims(alice.public)
+		claims.Pub.Deny.Add(denied)
+		token := encode(t, claims, r.app)
+		return harness.Connect(t, srv, nats.UserJWT(func() (string, error) { return token, nil }, alice.Sign), nats.NoReconnect())
+	}
+	awaitAnswer := func(srv harness.Server, text string) {
+		id := harness.Connect(t, srv, nats.UserCredentials(admin)).ConnectedServerId()
+		harness.WaitUntil(t, "the answer has "+text, func() bool {
+			m, err := sys.Request("$SYS.REQ.SERVER."+id+".EXPLAIN", fmt.Appendf(nil, `{"subject":"a.b","user":%q}`, alice.public), time.Minute)
+			return err == nil && strings.Contains(string(m.Data), text)
+		})
+	}
+	expectNewRule := func() {
+		harness.WaitUntil(t, "the newer JWT is explained", func() bool {
+			c := harness.StartCommand(t, "explain", "a.b", "-s", first.URL(), "--creds", admin, "--as", alice.public, "--timeout", "1m")
+			return c.Wait(t) == 1 && strings.Contains(c.Stdout(), `denied by "*.b"`)
+		})
+	}
+	connect(first, "a.*").Close()
+	awaitAnswer(first, "from its last connection")
+	nc := connect(second, "*.b")
+	expectNewRule()
+	nc.Close()
+	awaitAnswer(second, "from its last connection")
+	expectNewRule()
+
+	connect(second, "*.b")
+	push(t, sys, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Revoke(alice.public) }))
+	awaitAnswer(second, "no user with the public key")
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
@@ -83,6 +84,8 @@ type Receiver struct {
 	Stream      string `json:"stream,omitempty"` // stream name, if the receiver is a stream
 
 	MQTT *MQTTReceiver `json:"mqtt,omitempty"` // set if the receiver is an MQTT client
+
+	isGuess bool // a link without interest, behind which a rule may hide subscribers
 }
 
 // Answer says whether and to whom the message is delivered, and why.
@@ -98,6 +101,10 @@ type Answer struct {
 	Unknown   []Step     `json:"unknown,omitempty"` // what the verdict does not cover, and why
 	// MoreReceivers counts the receivers that were left out to fit max_payload.
 	MoreReceivers int `json:"more_receivers,omitempty"`
+	// WeightedMapping is a mapping on the way that does not treat every message alike.
+	WeightedMapping *Step `json:"weighted_mapping,omitempty"`
+	// UserLeft is when the user has disconnected, if the permissions are those of its last connection to this server.
+	UserLeft time.Time `json:"user_left,omitzero"`
 
 	// Subjects lists the subject that the message has in each account that it reaches.
 	Subjects []string `json:"-"`
@@ -147,7 +154,7 @@ type ConnectedUser struct {
 	Account     string
 	Permissions *conf.Permissions // nil allows everything
 	MaxPayload  int64             // bytes; zero or negative means unlimited
-	HasLeft     bool              // the user is no longer connected
+	Left        time.Time         // when the user has disconnected; zero while it is connected
 }
 
 // Model holds the accounts, users and limits that determine how messages are delivered.
@@ -177,8 +184,8 @@ type user struct {
 	pos             conf.Pos
 	connectionTypes []string
 	isNkey          bool
-	hasLeft         bool  // known only from a connection that has ended
-	maxPayload      int64 // bytes; zero or negative means unlimited
+	left            time.Time // set if the user is known only from a connection that has ended
+	maxPayload      int64     // bytes; zero or negative means unlimited
 }
 
 // New returns a Model for the configuration o. The running and interest arguments provide the accounts and
@@ -240,8 +247,9 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 	}
 	k := &deliveryWalk{model: w, user: u, result: &Answer{Question: q, Steps: []Step{}, Receivers: []Receiver{}, fromConfig: w.interest == nil}}
 	acc := w.accounts[q.Account]
-	if u != nil && u.hasLeft {
-		k.addUnknown(fmt.Sprintf("whether the permissions of user %s have changed is unknown: these are from its last connection", u.name))
+	if u != nil && !u.left.IsZero() {
+		k.result.UserLeft = u.left
+		k.addUnknown(fmt.Sprintf("whether user %s has been revoked or has other permissions is unknown: these are from its last connection", u.name))
 	}
 	if !k.checkMQTTPublish() {
 		return k.result, nil
@@ -256,12 +264,11 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 		k.setVerdict(acc)
 		k.addJetStreamSteps()
 	}
-	switch k.result.Rule {
 	// The subject may be a typo, so suggest similar subjects.
-	case ByPermission, ByImport, ByInterest:
+	if rule := k.result.Rule; rule == ByPermission || rule == ByImport || rule == ByInterest || k.blamesGuess {
 		k.result.Nearest = w.similarSubjects(acc, u, q.Subject)
 	}
-	if hint := TopicHint(q.Subject); hint != "" && q.Topic == "" && k.result.Rule == ByInterest {
+	if hint := TopicHint(q.Subject); hint != "" && q.Topic == "" && (k.result.Rule == ByInterest || k.blamesGuess) {
 		k.result.Notes = append(k.result.Notes, Step{Text: hint})
 	}
 	k.result.Notes = append(k.result.Notes, w.traceViewNotes(acc, q.User)...)
@@ -294,7 +301,7 @@ func (w *Model) findUser(account, name string) *user {
 		return u
 	}
 	if c := w.interest.ConnectedUser(account, name); c != nil {
-		return &user{name: name, account: c.Account, permissions: c.Permissions, maxPayload: c.MaxPayload, hasLeft: c.HasLeft}
+		return &user{name: name, account: c.Account, permissions: c.Permissions, maxPayload: c.MaxPayload, left: c.Left}
 	}
 	return nil
 }

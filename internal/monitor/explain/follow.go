@@ -3,9 +3,11 @@ package explain
 // This file continues an explanation on the servers behind the links. [I-1]
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/midge-nats/midge/trace"
 )
@@ -15,8 +17,8 @@ type Servers interface {
 	// Ask sends a question, which id identifies, to the server with the given id. It returns an error if that server
 	// cannot be asked.
 	Ask(id int, serverID string, a Arrival) error
-	// Await returns the next reply. ok is false once the time is up.
-	Await() (r Reply, ok bool)
+	// Await returns the next reply. ok is false if none arrives within patience, or once the time for all replies is up.
+	Await(patience time.Duration) (r Reply, ok bool)
 }
 
 // Reply is a server's reply to a question.
@@ -31,6 +33,16 @@ const (
 	// MaxQuestions applies once to the links that carry the message, and once to those that do not.
 	MaxQuestions = 256
 	maxHops      = 16
+)
+
+// How long an explanation waits for the next reply. One stalled server must not hold up the answers that do not depend on it.
+const (
+	// MaxWait is for servers that decide the verdict. It is also the limit for all replies together.
+	MaxWait = 3 * time.Second
+	// detailWait is for servers that can only add receivers to a delivery, or the reason to a failure.
+	detailWait = 1500 * time.Millisecond
+	// asideWait is for servers that do not get a message which is delivered elsewhere.
+	asideWait = 250 * time.Millisecond
 )
 
 var (
@@ -48,14 +60,16 @@ type hop struct {
 	visit   *Visit // nil if there is no answer
 	err     error  // why there is none
 	next    []*hop
+	// isolation hides the subscriptions of the leafnodes of the server behind the link from an earlier server.
+	isolation *Obstacle
 }
 
 // followLinks asks the servers behind the links that the walk has found, and adds what they do with the message.
 func (k *deliveryWalk) followLinks() {
-	q := &questioner{servers: k.model.Servers}
+	q := &questioner{servers: k.model.Servers, isDelivered: slices.ContainsFunc(k.result.Receivers, Receiver.getsMessage)}
 	hops := q.askAll(&hop{carries: true, Link: Link{Server: k.model.Server}}, k.links)
 	for q.open > 0 {
-		r, ok := q.servers.Await()
+		r, ok := q.servers.Await(q.choosePatience())
 		if !ok {
 			break
 		}
@@ -69,6 +83,8 @@ func (k *deliveryWalk) followLinks() {
 			h.err = unansweredError{v.Error}
 		} else if err == nil {
 			h.visit, h.carries = v, h.carries && v.Obstacle == nil
+			h.isolation = cmp.Or(h.isolation, v.Isolation)
+			q.isDelivered = q.isDelivered || (h.carries && slices.ContainsFunc(v.Receivers, Receiver.getsMessage))
 			h.next = q.askAll(h, v.Links)
 		}
 	}
@@ -89,13 +105,33 @@ type questioner struct {
 	asked       []*hop // by the id of the question
 	open        int    // questions without an answer
 	numCarrying int    // questions about links that carry the message
+	isDelivered bool   // a receiver is known to get the message
+}
+
+// choosePatience returns how long the next reply is worth waiting for.
+func (q *questioner) choosePatience() time.Duration {
+	awaitsCarrier := slices.ContainsFunc(q.asked, func(h *hop) bool { return h.carries && errors.Is(h.err, errSilent) })
+	switch {
+	case awaitsCarrier && !q.isDelivered:
+		return MaxWait
+	case awaitsCarrier || !q.isDelivered:
+		return detailWait
+	}
+	return asideWait
 }
 
 // askAll asks the servers behind the links of the server that parent leads to.
 func (q *questioner) askAll(parent *hop, links []Link) (hops []*hop) {
 	for _, l := range links {
 		h := &hop{Link: l, from: parent.Server, depth: parent.depth + 1, carries: parent.carries && !l.Arrival.Unsent && l.Obstacle == nil}
+		switch {
+		case l.Arrival.Kind == trace.Route: // a route says which subscriptions come from leafnodes, and a gateway does not
+			h.isolation = parent.isolation
+		case l.Arrival.Kind == trace.Leaf && l.HasInterest:
+			h.Obstacle = cmp.Or(h.Obstacle, parent.isolation)
+		}
 		h.err = q.ask(h)
+		q.isDelivered = q.isDelivered || (h.carries && h.err != nil && !errors.Is(h.err, errSilent))
 		hops = append(hops, h)
 	}
 	return hops
@@ -191,6 +227,10 @@ func (k *deliveryWalk) addVisitSteps(h *hop) {
 		o.Step = onServer(o.Step)
 		k.stops = append(k.stops, o)
 	}
+	if v.WeightedMapping != nil && a.WeightedMapping == nil {
+		s := onServer(*v.WeightedMapping)
+		a.WeightedMapping = &s
+	}
 	k.streams = append(k.streams, v.Streams...)
 	if a.MoreReceivers += v.MoreReceivers; v.MoreLinks > 0 {
 		k.addLinkReceiver(h).Unknown = fmt.Sprintf("%s has %d more links than fit into its answer", server, v.MoreLinks)
@@ -213,8 +253,14 @@ func (k *deliveryWalk) addUnvisitedHop(h *hop, obstacle *Obstacle, isOwn bool) {
 		k.addLinkReceiver(h)
 		k.addUnknown(fmt.Sprintf("%s has subscribed and gets it; its own receivers and rules are unknown: %v", server, h.err))
 		k.leavesSight = true
-	case h.HasInterest || ((isOwn || mayHide) && obstacle.Rule != ByInterest):
+	case h.HasInterest:
 		k.addLinkReceiver(h).refuse(obstacle)
+	case (isOwn || mayHide) && obstacle.IsRoutine:
+		k.unseen = append(k.unseen, fmt.Sprintf("whether anybody subscribes on %s is unknown: %s", server, obstacle.Text))
+	case (isOwn || mayHide) && obstacle.Rule != ByInterest:
+		r := k.addLinkReceiver(h)
+		r.refuse(obstacle)
+		r.isGuess = obstacle.Rule != ByDomain // the other domain is known to have JetStream
 	case mayHide:
 		k.unseen = append(k.unseen, fmt.Sprintf("whether a rule behind %s hides a subscription is unknown: %v", server, h.err))
 	}

@@ -23,6 +23,10 @@ type LinkEnd struct {
 	Remote *conf.RemoteLeafOpts // the remote that this server has dialed, if any
 	// Admits reports whether a message from a leafnode connection may have the subject, as sent or after a mapping.
 	Admits func(subject string, isMapped bool) bool
+
+	IsSpoke     bool // the other server is the hub
+	IsIsolated  bool // the other server is not told of the subscriptions of leafnodes
+	IsOneOfMany bool // the account has further leafnode connections
 }
 
 // Link is a way to another server that a message takes, or would take if that server had announced interest.
@@ -47,6 +51,9 @@ type Obstacle struct {
 	Step
 	// IsPeers is set if the rule is configured at the other end of a link, where its position is known.
 	IsPeers bool `json:"is_peers,omitempty"`
+	// IsRoutine is set for the allow list of one leafnode among several. Most subjects are not meant for most of them, so it
+	// explains nothing unless a subscriber is known behind it.
+	IsRoutine bool `json:"is_routine,omitempty"`
 }
 
 // nameServer returns the words for a server in a sentence.
@@ -63,6 +70,12 @@ func (k *deliveryWalk) addLink(l Link) {
 	l.Arrival.Size, l.Arrival.Unsent = k.result.Size, !l.HasInterest || l.Refusal != ""
 	if p := w.options.Cluster.Permissions; l.End.Kind == trace.Route && p != nil && p.Subscribe != nil {
 		l.Arrival.ExportAt = firstValidPos(p.Subscribe.AllowPos, p.Subscribe.DenyPos).String()
+	}
+	if r := l.End.Remote; r != nil && r.RequestIsolation {
+		l.Arrival.IsolationAt = w.options.RemotePos(r, "request_isolation").String()
+	}
+	if r := l.End.Remote; r != nil && r.Hub {
+		l.Arrival.HubAt = w.options.RemotePos(r, "hub").String()
 	}
 	switch rule := findSendRule(l.End.Rules.Send, subj); {
 	case !l.Arrival.Unsent:
@@ -123,6 +136,7 @@ func (w *Model) newObstacle(end *LinkEnd, r *access.LinkRule, subj string, isInb
 		o.Text += fmt.Sprintf(" denies %q", entry)
 	case len(r.Allow) > 0:
 		o.Text += " allows only " + quoteSubjects(r.Allow)
+		o.IsRoutine = end.IsOneOfMany && !isInbound
 	default:
 		o.Text += " denies the subject"
 	}
@@ -130,6 +144,21 @@ func (w *Model) newObstacle(end *LinkEnd, r *access.LinkRule, subj string, isInb
 		o.At = w.findLinkRule(end, r.Option, entry != "").String()
 	}
 	return o
+}
+
+// newIsolationObstacle names the option for which the sender of a is not told of the subscriptions of leafnodes.
+func (w *Model) newIsolationObstacle(end *LinkEnd, a Arrival) *Obstacle {
+	self, peer := nameServer(w.Server), nameServer(end.Peer)
+	option, at := "isolate_leafnode_interest on "+self, ""
+	switch {
+	case end.Remote != nil:
+		option = "isolate_leafnode_interest of the leafnode remote on " + self
+		at = firstValidPos(w.options.RemotePos(end.Remote, "isolate"), w.options.RemotePos(end.Remote, "isolate_leafnode_interest")).String()
+	case a.IsolationAt != "" || !w.options.LeafNode.Isolate:
+		option, at = "request_isolation of the leafnode remote on "+peer, a.IsolationAt
+	}
+	text := fmt.Sprintf("it cannot go from %s to %s: %s hides the subscriptions of other leafnodes", peer, self, option)
+	return &Obstacle{Rule: ByLink, Step: Step{text, at}}
 }
 
 // findLinkRule returns the position of an option of this server, or of its deny or allow list.

@@ -39,10 +39,28 @@ func (a *Answer) AgreeWith(root *link.Node) {
 		a.Verdict, a.Rule, a.Because, a.Nearest = Delivered, "", nil, nil
 	case t.isDelivered || t.isPartial:
 	case isStopped && (a.Rule != ByInterest || len(t.failures) == 0):
+	case len(t.failures) == 0 && a.WeightedMapping != nil:
+		a.blameWeightedMapping()
 	default:
 		a.stop(a.chooseFailure(t.failures))
 		a.Receivers = slices.DeleteFunc(a.Receivers, func(r Receiver) bool { return r.Refused == "" && !a.fromConfig })
 		a.Unknown, a.Nearest = nil, nil
+	}
+}
+
+// blameWeightedMapping accounts for a trace that shows neither a receiver nor a failure, as that of a message does which a
+// mapping has lost. Unless the explanation has found a receiver, the cause may as well be that nobody subscribes.
+func (a *Answer) blameWeightedMapping() {
+	if a.Verdict != Delivered {
+		return
+	}
+	o := Obstacle{Rule: ByMapping, Step: *a.WeightedMapping}
+	o.Text += ", so only some messages reach a receiver, and the traced one has not"
+	a.stop(o)
+	for i := range a.Receivers {
+		if r := &a.Receivers[i]; r.Refused == "" {
+			r.refuse(&o)
+		}
 	}
 }
 

@@ -26,6 +26,8 @@ func (k *deliveryWalk) addUnknown(text string) {
 	}
 }
 
+func (r Receiver) getsMessage() bool { return r.Refused == "" && r.Unknown == "" }
+
 // refuse records that the obstacle keeps the message from r.
 func (r *Receiver) refuse(o *Obstacle) {
 	r.Refused, r.Rule, r.At, r.Unknown = o.Text, o.Rule, o.At, ""
@@ -47,12 +49,13 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 	}
 	missing := k.missingImports(acc)
 	a.Notes = append(a.Notes, missing...)
-	got := slices.ContainsFunc(a.Receivers, func(r Receiver) bool { return r.Refused == "" && r.Unknown == "" })
+	got := slices.ContainsFunc(a.Receivers, Receiver.getsMessage)
 	k.checkClusteredStreams(got)
 	for _, o := range k.stops {
 		k.addNote(o.Step)
 	}
 	undecided := slices.IndexFunc(a.Receivers, func(r Receiver) bool { return r.Unknown != "" })
+	known := slices.DeleteFunc(slices.Clone(a.Receivers), func(r Receiver) bool { return r.isGuess })
 	switch {
 	case got && k.model.interest != nil:
 		a.Verdict = Delivered
@@ -62,10 +65,13 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 		a.Verdict, a.Because = Unknown, &Step{Text: a.Receivers[undecided].Unknown}
 	case len(k.stops) > 0:
 		a.stop(k.stops[0])
-	case len(a.Receivers) > 0:
-		a.stop(summarizeRefusals(a.Receivers))
+	case len(known) > 0:
+		a.stop(summarizeRefusals(known))
 	case len(missing) > 0:
 		a.stop(Obstacle{Rule: ByImport, Step: missing[0]})
+	case len(a.Receivers) > 0:
+		a.stop(summarizeRefusals(a.Receivers))
+		k.blamesGuess = true
 	case k.model.interest == nil:
 		k.refuse(ByInterest, acc.Pos, "no user may subscribe to it")
 	default:

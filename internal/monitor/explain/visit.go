@@ -24,6 +24,10 @@ type Arrival struct {
 	Unsent bool `json:"unsent,omitempty"`
 	// ExportAt is the position of the export permission in the sender's cluster block.
 	ExportAt string `json:"export_at,omitempty"`
+	// IsolationAt is the position of request_isolation in the sender's leafnode remote.
+	IsolationAt string `json:"isolation_at,omitempty"`
+	// HubAt is the position of the option hub in that remote.
+	HubAt string `json:"hub_at,omitempty"`
 }
 
 // Visit is what happens to an arriving message on one server.
@@ -37,6 +41,10 @@ type Visit struct {
 	Streams   []ClusteredStream `json:"streams,omitempty"`
 	Receivers []Receiver        `json:"receivers,omitempty"`
 	Links     []Link            `json:"links,omitempty"`
+
+	// Isolation is set if the sender is not told of the subscriptions of leafnodes, and has therefore not sent the message.
+	Isolation       *Obstacle `json:"isolation,omitempty"`
+	WeightedMapping *Step     `json:"weighted_mapping,omitempty"` // see Answer
 
 	// MoreReceivers and MoreLinks count what was left out to fit max_payload. MoreLinks counts only links with interest.
 	MoreReceivers int `json:"more_receivers,omitempty"`
@@ -75,8 +83,26 @@ func (w *Model) Arrive(a Arrival, end *LinkEnd, account string) *Visit {
 	if rule != nil {
 		v.Obstacle = w.newObstacle(end, rule, a.Subject, true)
 	}
+	if a.Unsent && end.IsIsolated {
+		v.Isolation = w.newIsolationObstacle(end, a)
+	}
+	if a.Unsent && end.IsSpoke {
+		k.refuseGateways(a)
+	}
+	v.WeightedMapping = k.result.WeightedMapping
 	v.Steps, v.Notes, v.Stops, v.Streams, v.Receivers, v.Links = k.result.Steps, k.result.Notes, k.stops, k.streams, k.result.Receivers, k.links
 	return v
+}
+
+// refuseGateways marks the gateways of a spoke, whose interest it does not announce to its hub. [L-11]
+func (k *deliveryWalk) refuseGateways(a Arrival) {
+	text := fmt.Sprintf("it cannot go from %s to %s: a leafnode does not tell its hub of the subscriptions behind its gateways",
+		nameServer(k.arrivedOver.Peer), nameServer(k.model.Server))
+	for i := range k.links {
+		if l := &k.links[i]; l.Arrival.Kind == trace.Gateway && l.HasInterest && l.Obstacle == nil {
+			l.Obstacle = &Obstacle{Rule: ByLink, Step: Step{text, a.HubAt}}
+		}
+	}
 }
 
 // checkMappedArrival reports whether a message from a leafnode may have subj as the result of a mapping. [L-14]

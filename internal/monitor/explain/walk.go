@@ -32,6 +32,7 @@ type deliveryWalk struct {
 	leavesSight  bool     // the message goes to a server that has not explained its part
 	servedQueues []string // the queue groups that it goes there for
 	unseen       []string // where rules could hide subscribers
+	blamesGuess  bool     // the verdict names the rule of a link behind which no subscriber is known
 }
 
 // maxImportChain is the maximum length of a chain of service imports. The server has the same limit.
@@ -105,6 +106,9 @@ func (k *deliveryWalk) mapAndPublish(acc *conf.Account, subj string, importChain
 		share := ""
 		if d.Weight < 100 {
 			share = fmt.Sprintf(" for %d %% of the messages", d.Weight)
+		}
+		if d.Weight > 0 && d.Weight < 100 && k.result.WeightedMapping == nil {
+			k.result.WeightedMapping = &Step{fmt.Sprintf("account %s maps %q by weight", acc.Name, subj), m.Pos.String()}
 		}
 		k.addStep(m.Pos, "account %s maps %q to %q%s", acc.Name, subj, to, share)
 		if d.Weight > 0 {

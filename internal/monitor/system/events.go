@@ -93,7 +93,7 @@ func (s *System) Closed(c *core.Conn, reason protocol.CloseReason) {
 	if !c.Kind().IsClient() && !c.Kind().IsLeafnode() {
 		return
 	}
-	s.departedUsers.add(c.Grant())
+	s.departedUsers.add(c.Grant(), reason)
 	acc := c.Account()
 	name := core.GlobalAccount
 	if acc != nil {

@@ -15,10 +15,10 @@ const (
 	maxConcurrentExplains = 16
 	maxConcurrentVisits   = 128 // the requests of other servers
 
-	// explainTimeout bounds the wait for other servers and streams. visitTimeout is shorter, so that a server whose stream
-	// is busy can still say so.
-	explainTimeout = 3 * time.Second
-	visitTimeout   = 2 * time.Second
+	// probeTimeout bounds the wait for one stream, and allProbesTimeout that for all streams of this server. They are shorter
+	// than the waits for other servers, so that a server whose stream is busy can still say so.
+	probeTimeout     = time.Second
+	allProbesTimeout = 1250 * time.Millisecond
 
 	// responseOverheadBytes is the room that a response leaves for the "server" block.
 	responseOverheadBytes = 512
@@ -99,10 +99,9 @@ func (s *System) respondLater(r *request, running *atomic.Int32, limit int32, wo
 // Explain reports whether and to whom the message that q describes would be delivered, if it were published on this server.
 // It waits for other servers and for streams.
 func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
-	deadline := time.Now().Add(explainTimeout)
-	servers := &otherServers{system: s, deadline: deadline}
+	servers := &otherServers{system: s}
 	defer servers.close()
-	model := s.newModel(&brokerInterest{system: s, deadline: deadline, preview: core.Preview{From: core.KindClient, Size: clampSize(q.Size)}})
+	model := s.newModel(&brokerInterest{system: s, preview: core.Preview{From: core.KindClient, Size: clampSize(q.Size)}})
 	model.FindMQTTSessions, model.Servers = s.server.FindMQTTSessions, servers
 	return model.Ask(q)
 }
@@ -118,7 +117,7 @@ func (s *System) visit(a explain.Arrival, maxBytes int) *explain.Visit {
 	if l, ok := c.Peer().(core.LeafnodeLink); ok {
 		v.Leafnode, v.Origin, account = c, l.PeerCluster(), c.Account().Name()
 	}
-	visit := s.newModel(&brokerInterest{system: s, deadline: time.Now().Add(visitTimeout), preview: v}).Arrive(a, newLinkEnd(c), account)
+	visit := s.newModel(&brokerInterest{system: s, preview: v, isUnsent: a.Unsent}).Arrive(a, newLinkEnd(c), account)
 	visit.Fit(maxBytes)
 	return visit
 }

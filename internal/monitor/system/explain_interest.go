@@ -17,7 +17,8 @@ import (
 type brokerInterest struct {
 	system   *System
 	preview  core.Preview // how the message has arrived
-	deadline time.Time    // for the answers of streams
+	isUnsent bool         // the message would not be sent to this server
+	deadline time.Time    // for the answers of streams; counts from the first question
 }
 
 // Deliver implements explain.Interest.
@@ -107,9 +108,17 @@ func (b *brokerInterest) addInternalReceiver(d *explain.Delivery, t *core.Target
 	switch pattern := t.Sub.Subject(); {
 	case stream != "":
 		r.Stream, r.Who = stream, fmt.Sprintf("stream %q", stream)
-		r.Refused, r.Unknown = b.probeStream(t, stream)
+		r.Refused, r.Unknown = b.askStream(t, stream)
 	case t.Sub.IsOfflineStream():
+		e, isTaken := b.probeStream(t, 0)
+		if !isTaken { // the stream is served after all, or another one has the subject
+			return
+		}
 		r.Who, r.Refused = "a stream", "it is offline"
+		if e != nil {
+			r.Stream, r.Who = e.Stream, fmt.Sprintf("stream %q", e.Stream)
+			r.Refused, _ = explain.DescribeStreamOutcome(e)
+		}
 	case strings.HasPrefix(pattern, protocol.MQTTPublishPrefix):
 		d.Republished = strings.TrimPrefix(t.Subject, protocol.MQTTPublishPrefix)
 		return
@@ -124,26 +133,47 @@ func (b *brokerInterest) addInternalReceiver(d *explain.Delivery, t *core.Target
 	d.Receivers = append(d.Receivers, r)
 }
 
-// probeStream returns why the stream behind t would not store the message, or why that is unknown.
-func (b *brokerInterest) probeStream(t *core.Target, name string) (refusal, unknown string) {
-	unknown = fmt.Sprintf("whether stream %q would store it is unknown: it did not answer in time", name)
+// askStream returns why the stream behind t would not store the message, or why that is unknown.
+func (b *brokerInterest) askStream(t *core.Target, name string) (refusal, unknown string) {
+	if b.isUnsent {
+		return "", "" // the sender knows what stops the message
+	}
+	size := b.preview.Size
+	if most := int(b.system.monitor.Options().MaxPayload); most > 0 {
+		size = min(size, most) // another server has named the size
+	}
+	switch e, isTaken := b.probeStream(t, size); {
+	case !isTaken:
+		return "it is closing", ""
+	case e != nil:
+		return explain.DescribeStreamOutcome(e)
+	}
+	return "", fmt.Sprintf("whether stream %q would store it is unknown: it did not answer in time", name)
+}
+
+// probeStream returns the event of the stream behind t for a message of the given size in bytes, or nil if it does not answer in
+// time. isTaken is false if its subscription has declined the message.
+func (b *brokerInterest) probeStream(t *core.Target, size int) (e *trace.Event, isTaken bool) {
 	inbox, err := b.system.newExplainInbox(1)
 	if err != nil {
-		return "", unknown
+		return nil, true
 	}
 	defer inbox.close()
-	if !t.ProbeStream(b.preview.Size, b.system.account, inbox.subjectOf(0)) {
-		return "it is closing", ""
+	if !t.ProbeStream(size, b.system.account, inbox.subjectOf(0)) {
+		return nil, false
 	}
-	r, ok := inbox.await(b.deadline)
+	if b.deadline.IsZero() {
+		b.deadline = time.Now().Add(allProbesTimeout)
+	}
+	r, ok := inbox.await(min(probeTimeout, time.Until(b.deadline)))
 	if !ok {
-		return "", unknown
+		return nil, true
 	}
 	m, err := trace.Parse(r.body, "")
 	if err != nil || len(m.Events) < 2 {
-		return "", unknown
+		return nil, true
 	}
-	return explain.DescribeStreamOutcome(&m.Events[1])
+	return &m.Events[1], true
 }
 
 // describeLink describes the link of t, and the message v as it would arrive at the other end.
@@ -185,6 +215,8 @@ func newLinkEnd(c *core.Conn) *explain.LinkEnd {
 		config, _ := l.RemoteConfig()
 		end.Remote, _ = config.(*conf.RemoteLeafOpts)
 		end.Admits, end.User = l.WouldAdmit, c.Grant().User
+		access, _ := c.LeafnodeAccess()
+		end.IsSpoke, end.IsIsolated, end.IsOneOfMany = c.Kind().IsSpoke(), access.IsIsolated, c.Account().HasSeveralLeafnodes()
 	}
 	return end
 }

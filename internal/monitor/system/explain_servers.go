@@ -51,9 +51,9 @@ func (s *System) newExplainInbox(capacity int) (*explainInbox, error) {
 
 func (in *explainInbox) subjectOf(number int) string { return in.prefix + strconv.Itoa(number) }
 
-// await returns the next response. It returns false at the deadline, or when the server stops.
-func (in *explainInbox) await(deadline time.Time) (r numberedResponse, ok bool) {
-	timer := time.NewTimer(time.Until(deadline))
+// await returns the next response. It returns false after the timeout, or when the server stops.
+func (in *explainInbox) await(timeout time.Duration) (r numberedResponse, ok bool) {
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case r = <-in.responses:
@@ -61,7 +61,12 @@ func (in *explainInbox) await(deadline time.Time) (r numberedResponse, ok bool) 
 	case <-timer.C:
 	case <-in.system.stop:
 	}
-	return r, false
+	select {
+	case r = <-in.responses: // it was there as well
+		return r, true
+	default:
+		return r, false
+	}
 }
 
 func (in *explainInbox) close() { in.system.account.RemoveHandler(in.sub) }
@@ -75,7 +80,7 @@ var (
 // otherServers implements explain.Servers through the system account.
 type otherServers struct {
 	system   *System
-	deadline time.Time
+	deadline time.Time     // counts from the first question
 	inbox    *explainInbox // nil until the first question
 }
 
@@ -93,6 +98,7 @@ func (o *otherServers) Ask(id int, serverID string, a explain.Arrival) error {
 		if o.inbox, err = s.newExplainInbox(2 * explain.MaxQuestions); err != nil {
 			return err
 		}
+		o.deadline = time.Now().Add(explain.MaxWait)
 	}
 	reply := []byte(o.inbox.subjectOf(id))
 	s.jobs.Push(func(p *core.Publisher) {
@@ -102,8 +108,8 @@ func (o *otherServers) Ask(id int, serverID string, a explain.Arrival) error {
 }
 
 // Await implements explain.Servers.
-func (o *otherServers) Await() (a explain.Reply, ok bool) {
-	r, ok := o.inbox.await(o.deadline)
+func (o *otherServers) Await(patience time.Duration) (a explain.Reply, ok bool) {
+	r, ok := o.inbox.await(min(patience, time.Until(o.deadline)))
 	if !ok {
 		return a, false
 	}

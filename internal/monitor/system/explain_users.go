@@ -3,10 +3,12 @@ package system
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/protocol"
 )
 
 // maxDepartedUsers is the number of users whose permissions a server remembers after they have disconnected.
@@ -15,35 +17,43 @@ const maxDepartedUsers = 256
 // departedUsers remembers the users with a JWT who have disconnected last. The record of a dropped message outlasts its
 // sender's connection, and is still to be explained. [I-34]
 type departedUsers struct {
-	mu     sync.Mutex
-	grants []*core.Grant // one for each user, the oldest first; guarded by mu
+	mu    sync.Mutex
+	users []departedUser // the oldest first; guarded by mu
 }
 
-// add remembers the user of a connection that has closed. g may be nil.
-func (d *departedUsers) add(g *core.Grant) {
+type departedUser struct {
+	grant *core.Grant
+	left  time.Time
+}
+
+// add remembers the user of a connection that has closed, or forgets it if its JWT is no longer valid. g may be nil.
+func (d *departedUsers) add(g *core.Grant, reason protocol.CloseReason) {
 	if g == nil || g.Token == nil || g.Account == nil {
 		return
 	}
-	kept := &core.Grant{Account: g.Account, User: g.User, UserName: g.UserName, Permissions: g.Permissions, Limits: g.Limits}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.grants = slices.DeleteFunc(d.grants, func(o *core.Grant) bool { return o.Account == g.Account && o.User == g.User })
-	if len(d.grants) == maxDepartedUsers {
-		d.grants = slices.Delete(d.grants, 0, 1)
+	d.users = slices.DeleteFunc(d.users, func(u departedUser) bool { return u.grant.Account == g.Account && u.grant.User == g.User })
+	if reason == protocol.CredentialsRevoked || reason == protocol.AuthenticationExpired {
+		return
 	}
-	d.grants = append(d.grants, kept)
+	if len(d.users) == maxDepartedUsers {
+		d.users = slices.Delete(d.users, 0, 1)
+	}
+	kept := &core.Grant{Account: g.Account, User: g.User, UserName: g.UserName, Permissions: g.Permissions, Limits: g.Limits, Expires: g.Expires}
+	d.users = append(d.users, departedUser{kept, time.Now().UTC()})
 }
 
-// find returns the latest grant that matches, or nil.
-func (d *departedUsers) find(matches func(*core.Grant) bool) *core.Grant {
+// find returns the latest grant that matches and has not expired, or nil, and when its user has disconnected.
+func (d *departedUsers) find(matches func(*core.Grant) bool) (_ *core.Grant, left time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, g := range slices.Backward(d.grants) {
-		if matches(g) {
-			return g
+	for _, u := range slices.Backward(d.users) {
+		if g := u.grant; matches(g) && (g.Expires.IsZero() || time.Now().Before(g.Expires)) {
+			return g, u.left
 		}
 	}
-	return nil
+	return nil, left
 }
 
 // ConnectedUser implements explain.Interest. One key can have several JWTs, so it uses the user's newest connection. Within an
@@ -63,13 +73,13 @@ func (b *brokerInterest) ConnectedUser(account, name string) *explain.ConnectedU
 		}
 		return true
 	})
-	hasLeft := newest == nil
-	if hasLeft {
-		if newest = b.system.departedUsers.find(matches); newest == nil {
+	var left time.Time
+	if newest == nil {
+		if newest, left = b.system.departedUsers.find(matches); newest == nil {
 			return nil
 		}
 	}
-	u := &explain.ConnectedUser{Account: newest.Account.Name(), MaxPayload: newest.Limits.PayloadBytes, HasLeft: hasLeft}
+	u := &explain.ConnectedUser{Account: newest.Account.Name(), MaxPayload: newest.Limits.PayloadBytes, Left: left}
 	if newest.Permissions != nil {
 		r := newest.Permissions.Rules()
 		u.Permissions = &conf.Permissions{Publish: &conf.SubjectPermission{Allow: r.PublishAllow, Deny: r.PublishDeny}}

@@ -1,0 +1,170 @@
+package agreement
+
+// This file checks that the right cause is named where another one is close at hand.
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/midge-nats/midge/internal/dev/simnet"
+	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/trace"
+)
+
+// startStar starts a hub and its leafnodes. Their account A connects as a user who may subscribe only to "edge.>".
+func startStar(t *testing.T, leafnodes int, sharesSystem, isIsolated bool) *system {
+	s := &system{world: &world{Rand: rand.New(rand.NewPCG(0, 0))}, t: t, net: simnet.New()}
+	const accounts = `accounts { SYS { users: [ { user: SYS, password: x } ] }, B { exports: [ { service: "stock.level" } ] }
+		A { users: [ { user: A, password: x }, { user: Aleaf, password: x, permissions: { subscribe: "edge.>" } } ] } }` + "\n"
+	hub := s.add("hub", accounts)
+	hub.isIsolating = isIsolated
+	for i := range leafnodes {
+		n := s.add(fmt.Sprint("L", i+1), accounts)
+		n.hub, n.remotes = hub, fmt.Sprintf(`{ url: "nats-leaf://Aleaf:x@%s:7422", account: A }`, hub.ip)
+		if sharesSystem {
+			n.remotes += fmt.Sprintf(`, { url: "nats-leaf://SYS:x@%s:7422", account: SYS }`, hub.ip)
+		}
+	}
+	for _, n := range s.nodes {
+		s.startHost(n)
+	}
+	settle()
+	return s
+}
+
+// The allow list of a leafnode that cannot be asked hides neither a missing import nor a typo.
+func TestAllowListsOfLeafnodes(t *testing.T) {
+	for leafnodes, ruleOfTypo := range map[int]explain.Rule{1: explain.ByLink, 2: explain.ByInterest} {
+		synctest.Test(t, func(t *testing.T) {
+			s := startStar(t, leafnodes, false, false)
+			hub := s.hosts[0]
+			hub.clients["A"].send("SUB orders.new 2")
+			settle()
+			if a := s.explain(hub, "stock.level"); a.Rule != explain.ByImport {
+				t.Errorf("%d leafnodes, a missing import: %+v", leafnodes, a)
+			}
+			if a := s.explain(hub, "orders.nwe"); a.Rule != ruleOfTypo || !slices.Contains(a.Nearest, "orders.new") {
+				t.Errorf("%d leafnodes, a typo: %+v", leafnodes, a)
+			}
+		})
+	}
+}
+
+// A hub that isolates its leafnodes also keeps them from asking each other.
+func TestIsolatingHub(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startStar(t, 2, true, true)
+		s.hosts[2].clients["A"].send("SUB edge.news 2")
+		settle()
+		if a := s.explain(s.hosts[1], "edge.news"); a.Rule != explain.ByLink || !strings.Contains(a.Because.Text, `isolate_leafnode_interest on server "hub"`) {
+			t.Errorf("with a subscriber: %+v, because %v", a, a.Because)
+		}
+		if a := s.explain(s.hosts[1], "edge.other"); a.Rule != explain.ByInterest {
+			t.Errorf("without one: %+v", a)
+		}
+	})
+}
+
+// A traced message that a weighted mapping keeps from the subscriber does not show that nobody subscribes.
+func TestWeightedMapping(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &system{world: new(world), t: t, net: simnet.New()}
+		s.startHost(s.add("C1", `accounts { SYS { users: [ { user: SYS, password: x } ] }, A { users: [ { user: A, password: x } ]
+			mappings { lossy: [ { destination: lossy, weight: 1% } ], split: [ { destination: lossy, weight: 1% } ] } } }`+"\n"))
+		h := s.hosts[0]
+		connect(t, h.srv, "A", "sub").send("SUB lossy 1")
+		settle()
+		for _, subject := range []string{"lossy", "split"} {
+			traces := s.traceOnly(h, "A", subject, "")
+			for slices.ContainsFunc(traces.Root().Message.Events, func(e trace.Event) bool { return e.Type == trace.EgressType }) {
+				traces = s.traceOnly(h, "A", subject, "")
+			}
+			a := s.explain(h, subject)
+			if a.AgreeWith(traces.Root()); a.Rule != explain.ByMapping || a.Because.At == "" || len(a.Receivers) != 1 {
+				t.Errorf("%s: %+v", subject, a)
+			}
+			a, err := h.model.Ask(explain.Question{Subject: subject, Account: "A"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if a.AgreeWith(traces.Root()); a.Verdict != explain.IfSubscribed {
+				t.Errorf("%s, from the file: %+v", subject, a)
+			}
+		}
+	})
+}
+
+// The explanation and the trace name a stream that is offline, also that of a bucket.
+func TestOfflineStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &system{world: new(world), t: t, net: simnet.New()}
+		n := s.add("C1", `accounts { SYS { users: [ { user: SYS, password: x } ] }, A { JETSTREAM, users: [ { user: A, password: x } ] } }`+"\n")
+		n.domain = "hub"
+		s.startHost(n)
+		h, subjects := s.hosts[0], map[string]string{"S": "orders.", "KV_b": "$KV.b."}
+		settle()
+		for name, prefix := range subjects {
+			s.request(h, "A", "$JS.API.STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":["%s>"]}`, name, prefix), new(any))
+		}
+		h.srv.Shutdown()
+		damaged := 0
+		err := filepath.WalkDir(h.storeDir, func(path string, _ os.DirEntry, err error) error {
+			if err != nil || !strings.HasPrefix(filepath.Base(path), "stream.meta") {
+				return err
+			}
+			text, err := os.ReadFile(path)
+			if damaged++; err != nil {
+				return err
+			}
+			return os.WriteFile(path, []byte(strings.ReplaceAll(string(text), "retention", "RETENTION")), 0o600)
+		})
+		if err != nil || damaged == 0 {
+			t.Fatalf("damaged %d files: %v", damaged, err)
+		}
+		s.startServer(h)
+		settle()
+		for name, prefix := range subjects {
+			fromFile, err := h.model.Ask(explain.Question{Subject: prefix + "x", Account: "A"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			traces := s.traceOnly(h, "A", prefix+"x", h.inbox()) // a response would not parse as a trace
+			fromFile.AgreeWith(traces.Root())
+			for _, a := range []*explain.Answer{s.explain(h, prefix+"x"), fromFile} {
+				if a.Rule != explain.ByStream || !strings.Contains(a.Because.Text, "offline") || !strings.Contains(a.Because.Text, `"`+name+`"`) {
+					t.Errorf("%s: %+v, because %v", name, a, a.Because)
+				}
+			}
+		}
+	})
+}
+
+// Another server's question does not make a stream check more than max_payload, or a message that is not sent.
+func TestSizeInQuestionOfServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startCluster(t, 2, "hub", "max_payload: 4096")
+		settle()
+		s.request(s.hosts[0], "A", "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["large"],"storage":"memory","max_msg_size":5000}`, new(any))
+		s.request(s.hosts[0], "A", "$JS.API.STREAM.CREATE.T", `{"name":"T","subjects":["small"],"storage":"memory","max_msg_size":1}`, new(any))
+		settle()
+		for subject, isUnsent := range map[string]bool{"large": false, "small": true} {
+			var found []explain.Receiver
+			for i, h := range s.hosts {
+				var response struct{ Data explain.Visit }
+				body := fmt.Sprintf(`{"arrival":{"kind":%d,"from":%q,"from_account":"A","subject":%q,"size":10000,"unsent":%t}}`,
+					trace.Route, s.hosts[1-i].srv.ID(), subject, isUnsent)
+				s.request(h, "SYS", "$SYS.REQ.SERVER."+h.srv.ID()+".EXPLAIN", body, &response)
+				found = append(found, response.Data.Receivers...)
+			}
+			if len(found) != 1 || found[0].Refused != "" {
+				t.Errorf("%s: %+v", subject, found)
+			}
+		}
+	})
+}
