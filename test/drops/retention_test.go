@@ -16,6 +16,9 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
+// retryDetail is the detail of a duplicate that equals its original.
+const retryDetail = "it has the subject and payload of the original"
+
 const streamTraceID = "4bf92f3577b34da6a3ce929d0e0e4736"
 
 // streamRecord is the record of a stream's drop.
@@ -180,7 +183,7 @@ var streamRecordCases = map[string]struct {
 	}, "max_deliveries", streamRecord{Seq: 1, Consumer: "billing", Detail: "after 2 deliveries"}},
 	"duplicate": {jetstream.StreamConfig{}, func(s *streamScene) {
 		s.publish("job.1", "z", "a", "b", "a")
-	}, "duplicate", streamRecord{Seq: 2, From: shop}},
+	}, "duplicate", streamRecord{Seq: 2, Detail: retryDetail, From: shop}},
 	"refused": {jetstream.StreamConfig{}, func(s *streamScene) {
 		s.must(requireRefusal(s.tryPublish("job.1", "a", jetstream.WithExpectLastSequence(7))))
 	}, "stream_refused", streamRecord{Detail: "wrong last sequence: 0", From: shop}},
@@ -195,11 +198,11 @@ var streamRecordCases = map[string]struct {
 	"imported": {jetstream.StreamConfig{}, func(s *streamScene) {
 		s.connect(s.leader, "stranger")
 		s.publish("job.1", "a", "a")
-	}, "duplicate", streamRecord{Seq: 1}},
+	}, "duplicate", streamRecord{Seq: 1, Detail: retryDetail}},
 	"routed": {jetstream.StreamConfig{}, func(s *streamScene) {
 		s.connect((s.leader+1)%len(s.servers), s.account)
 		s.publish("job.1", "a", "a")
-	}, "duplicate", streamRecord{Seq: 1, From: shop}},
+	}, "duplicate", streamRecord{Seq: 1, Detail: retryDetail, From: shop}},
 }
 
 // startStreamServers starts servers N0, N1 and so on, with an account for each of streamRecordCases.
