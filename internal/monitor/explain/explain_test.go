@@ -89,6 +89,28 @@ func TestConfiguration(t *testing.T) {
 	}
 }
 
+// An account that imports neighboring subjects, but not the message's, gets a note.
+func TestMissedStreamImport(t *testing.T) {
+	w := explain.New(load(t), nil, nil)
+	for subject, want := range map[string]string{
+		"news.1.2.3": `account B does not get it: it imports "news.*.*" from A, but not "news.1.2.3"`,
+		"news.1.2":   "",
+		"plain":      "",
+	} {
+		a, err := w.Ask(explain.Question{Subject: subject, User: "a"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := ""
+		for _, note := range a.Notes {
+			got += note.Text
+		}
+		if got != want {
+			t.Errorf("%s: the notes are %q, want %q", subject, got, want)
+		}
+	}
+}
+
 // fakeInterest stands in for the subscriptions of a running server.
 type fakeInterest map[string]explain.Receiver // by "account subject"
 

@@ -3,7 +3,9 @@ package explain
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/midge-nats/midge/conf"
@@ -15,6 +17,9 @@ const (
 	maxSuggestions = 3
 	maxCandidates  = 100_000
 )
+
+// maxNearImports is how many imports of one account a note lists.
+const maxNearImports = 8
 
 // suggestName returns a "did you mean" hint with the candidate that is most similar to name, or "" if none is similar.
 func suggestName(name string, candidates []string) string {
@@ -60,6 +65,41 @@ func (w *Model) similarSubjects(acc *conf.Account, u *user, subj string) []strin
 		}
 	}
 	return names
+}
+
+// missedStreamImports returns a note for each account that imports streams from acc on subjects that begin like the message's,
+// but none that has the message. Such a message looks delivered in its own account, and is missed in the other.
+func (k *deliveryWalk) missedStreamImports(acc *conf.Account) (notes []Step) {
+	if len(k.ownSubjects) != 1 { // a mapping has dropped or split the message
+		return nil
+	}
+	subj := k.ownSubjects[0]
+	first, _, _ := strings.Cut(subj, ".")
+	for _, name := range slices.Sorted(maps.Keys(k.model.accounts)) {
+		var near []string
+		var at conf.Pos
+		isImported := false
+		for _, im := range k.model.accounts[name].Imports {
+			if im.Stream == "" || im.Account != acc.Name {
+				continue
+			}
+			isImported = isImported || subject.Matches(subj, im.Stream)
+			if strings.HasPrefix(im.Stream, first+".") {
+				near, at = append(near, strconv.Quote(im.Stream)), im.Pos
+			}
+		}
+		if isImported || len(near) == 0 {
+			continue
+		}
+		if len(near) > maxNearImports {
+			near = append(near[:maxNearImports], "…")
+		}
+		text := fmt.Sprintf("account %s does not get it: it imports %s from %s, but not %q", name, strings.Join(near, ", "), acc.Name, subj)
+		if notes = append(notes, Step{text, at.String()}); len(notes) == maxSuggestions {
+			break
+		}
+	}
+	return notes
 }
 
 func (w *Model) candidateSubjects(acc *conf.Account) (list []string) {

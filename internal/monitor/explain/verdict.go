@@ -48,7 +48,7 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 		return
 	}
 	missing := k.missingImports(acc)
-	a.Notes = append(a.Notes, missing...)
+	a.Notes = slices.Concat(a.Notes, missing, k.missedStreamImports(acc))
 	got := slices.ContainsFunc(a.Receivers, Receiver.getsMessage)
 	k.checkClusteredStreams(got)
 	for _, o := range k.stops {
