@@ -189,13 +189,14 @@ func ruleSubjectForQueue(rule, queue string) (subj string, ok bool) {
 // checkInterestPermission checks an interest announced by the other server against that server's permissions. A forbidden
 // interest yields an error that closes the connection, unless the other server could have announced it in good faith;
 // it is then only ignored. That applies to a wildcard subject, which a server announces if it merely overlaps an
-// allowed subject. It also applies if only a queue group rule is violated, because INFO does not carry such rules.
+// allowed subject. It also applies if only a queue group rule is violated, because INFO does not carry such rules, and on
+// a hub that has dialed, because the other server is not told of deny_exports.
 func (c *Conn) checkInterestPermission(subj, queue string) (ignored bool, err error) {
 	may := c.permissions.Load()
 	switch {
 	case c.IsSpoke() || isServerSubject(subj) || maySubscribe(may, subj, queue):
 		return false, nil
-	case subject.HasWildcard(subj) || (queue != "" && maySubscribe(may, subj, "")):
+	case subject.HasWildcard(subj) || c.remote != nil || (queue != "" && maySubscribe(may, subj, "")):
 		c.log().Debugf("%s - Interest in %q, queue %q, is not permitted", c.conn, subj, queue)
 		return true, nil
 	}

@@ -109,8 +109,7 @@ func (w *world) drawRemote(hub *node) string {
 		text += w.linkRule("\n" + w.one("request_isolation", "request_isolation", "isolate") + ": true")
 	}
 	if w.chance(15) {
-		// The other server is not told of deny_exports, and a hub closes the link over a subscription that it denies.
-		return text + "\nhub: true }"
+		text += "\nhub: true"
 	}
 	return text + exports + " }"
 }
