@@ -33,7 +33,8 @@ type responseTrace struct {
 	account     *Account // where the response is now, and mark.dest belongs
 	requester   uint64   // the id of the requester's connection, if this is the entry server of a watch
 	isForwarded bool
-	innerHops   int // number of hop ids issued for servers inside the tracing domain
+	gotRequest  bool // the response is from a receiver of the request on this server
+	innerHops   int  // number of hop ids issued for servers inside the tracing domain
 }
 
 // responseTraces returns the traces of m as a response, indexed by follower.
@@ -117,7 +118,8 @@ func (p *Publisher) recordIfResponse(m *Msg) (started bool) {
 
 // startResponse starts the trace of the response m for the entry e, which has been taken.
 func (p *Publisher) startResponse(m *Msg, e *awaitedReply, from msgSource) *responseTrace {
-	by := cmp.Or(e.findResponderLocked(from), &responder{since: e.created})
+	receiver := e.findResponderLocked(from)
+	by := cmp.Or(receiver, &responder{since: e.created})
 	var in trace.Ingress
 	var name string
 	switch {
@@ -135,6 +137,7 @@ func (p *Publisher) startResponse(m *Msg, e *awaitedReply, from msgSource) *resp
 	k.response = rand.Uint64()
 	t := p.attachResponseTrace(m, e.follower, k, in, true)
 	t.outcome.Responder, t.outcome.ServiceTime = name, max(time.Since(by.since), 1)
+	t.gotRequest = receiver != nil
 	return t
 }
 
@@ -257,6 +260,14 @@ func (p *Publisher) recordDeniedResponse(m *Msg) {
 		}
 		if t.outcome.User = p.conn.identify().User; p.broker.locateRule != nil {
 			t.outcome.Rule = p.broker.locateRule(g, string(m.Subject), true)
+		}
+		if !g.Permissions.MayRespond() || !t.gotRequest {
+			continue
+		}
+		if limits := g.Permissions.Responses(); limits.Expires > 0 && t.outcome.ServiceTime > limits.Expires {
+			t.outcome.ExpiredAfter = limits.Expires
+		} else {
+			t.outcome.UsedUpAfter = max(limits.Max, 0)
 		}
 	}
 }

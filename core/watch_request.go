@@ -20,6 +20,8 @@ const (
 	maxReportsPerResponse  = 1024
 	// reportBytes is the estimated memory of a report without its trace message.
 	reportBytes = 512
+	// maxReportedReplyBytes is the longest reply subject in a result, which has to fit max_payload.
+	maxReportedReplyBytes = 256
 )
 
 // openRequest is a watched request that awaits its response. Watches with different timeouts may share it.
@@ -331,6 +333,8 @@ func (q *openRequest) judgeTimeoutLocked(timeout time.Duration) (v requestVerdic
 	}
 	if v.response = r; unknown != "" {
 		r.Outcome, r.Detail, r.Timeout = watch.Unknown, unknown, 0
+	} else if awaited := q.request.awaited; len(awaited) > 0 && len(awaited[0].subject) <= maxReportedReplyBytes {
+		r.Reply = awaited[0].subject
 	}
 	return v
 }

@@ -35,6 +35,10 @@ type Response struct {
 	// unknown. The requester is told neither across an import, nor by a domain that hides its servers.
 	User string `json:"user,omitempty"`
 	Rule string `json:"rule,omitempty"`
+	// ExpiredAfter or UsedUpAfter is the limit of allow_responses that has denied the response: its expires, or its max. They are
+	// hidden like User.
+	ExpiredAfter time.Duration `json:"expired_after,omitempty"`
+	UsedUpAfter  int           `json:"used_up_after,omitempty"`
 	// Ends is set if the response went on to where the trace cannot follow it.
 	Ends bool `json:"ends,omitempty"`
 }
@@ -74,7 +78,7 @@ func (r *Recorder) appendResponse(dst []byte) []byte {
 
 // memoryBytes returns the approximate number of bytes of memory that r uses. r may be nil.
 func (r *Response) memoryBytes() int {
-	const structBytes, entryBytes = 160, 16
+	const structBytes, entryBytes = 176, 16
 	if r == nil {
 		return 0
 	}

@@ -3,10 +3,12 @@ package watch
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
 )
 
 // Outcome is what became of the response to a request. [I-40] [I-41]
@@ -51,14 +53,37 @@ type Response struct {
 	Detail string `json:"detail,omitempty"`
 	// Responder names who has responded or, without a response, who got the request first. It is empty if that is unknown.
 	Responder string `json:"responder,omitempty"`
-	// User and Rule are those of trace.Response.
-	User string `json:"user,omitempty"`
-	Rule string `json:"rule,omitempty"`
+	// User, Rule, ExpiredAfter and UsedUpAfter are those of trace.Response.
+	User         string        `json:"user,omitempty"`
+	Rule         string        `json:"rule,omitempty"`
+	ExpiredAfter time.Duration `json:"expired_after,omitempty"`
+	UsedUpAfter  int           `json:"used_up_after,omitempty"`
+	// LinkRule is the rule of a route or leafnode connection that has denied the response. See SetLinkRule.
+	LinkRule string `json:"link_rule,omitempty"`
 	// ServiceTime is the time from the request's delivery to the responder until its server had the response. Without a
 	// Responder, it is measured at the import or link from which the response was first seen to come.
 	ServiceTime time.Duration `json:"service_time,omitempty"`
 	// Timeout is how long the response was awaited. It is set if the outcome is Unanswered.
 	Timeout time.Duration `json:"timeout,omitempty"`
+	// Reply is the reply subject of a watched request that is Unanswered.
+	Reply string `json:"reply,omitempty"`
+	// Stray is the drop of a message on Reply that no server took for the response, as in another account. The command that
+	// watches looks it up.
+	Stray *drops.Item `json:"stray,omitempty"`
+}
+
+// SetLinkRule sets LinkRule from the traces of a denied response. r and root may be nil.
+func (r *Response) SetLinkRule(root *link.Node) {
+	if r == nil || root == nil || r.Outcome != Dropped || (r.Reason != drops.PublishDenied.String() && r.Reason != drops.SubscriptionDenied.String()) {
+		return
+	}
+	root.WalkWithResponses(func(n *link.Node) {
+		if part := n.Message.Response; part != nil && slices.Contains(part.Drops, r.Reason) {
+			for i := range n.Message.Events {
+				r.LinkRule = cmp.Or(r.LinkRule, n.Message.Events[i].Rule)
+			}
+		}
+	})
 }
 
 // SummarizeResponse returns the verdict on a response, given what each server on its way did with it.
@@ -70,6 +95,7 @@ func SummarizeResponse(parts []*trace.Response) *Response {
 			r.Responder, r.ServiceTime = cmp.Or(part.Responder, r.Responder), part.ServiceTime
 		}
 		r.User, r.Rule = cmp.Or(r.User, part.User), cmp.Or(r.Rule, part.Rule)
+		r.ExpiredAfter, r.UsedUpAfter = cmp.Or(r.ExpiredAfter, part.ExpiredAfter), cmp.Or(r.UsedUpAfter, part.UsedUpAfter)
 		received, ends = received || part.Received, ends || part.Ends
 		r.Reason, r.Detail = ChooseReason(r.Reason, part.Drops...), cmp.Or(r.Detail, part.Detail)
 	}
@@ -105,9 +131,19 @@ func (r *Response) Explain() string {
 		return "the requester had gone, or its subscription is not known on the way back"
 	}
 	text := cmp.Or(detailTexts[r.Detail], drops.Explain(r.Reason))
+	permission := "the responder's allow_responses"
+	if r.User != "" {
+		permission = fmt.Sprintf("the allow_responses of its user %.200q", r.User)
+	}
 	switch {
-	case r.User != "" && r.Detail == DetailAllowResponses:
-		text = fmt.Sprintf("the allow_responses of its user %.200q has expired or is used up", r.User)
+	case r.ExpiredAfter > 0:
+		text = fmt.Sprintf("%s had expired (expires: %v)", permission, r.ExpiredAfter)
+	case r.UsedUpAfter > 0:
+		text = fmt.Sprintf("%s was used up (max: %d)", permission, r.UsedUpAfter)
+	case r.Detail == DetailAllowResponses:
+		text = permission + " has expired or is used up"
+	case r.LinkRule != "":
+		text = fmt.Sprintf("a link does not carry the reply subject: %.200q", r.LinkRule)
 	case r.User != "":
 		text = fmt.Sprintf("its user %.200q may not publish to the reply subject", r.User)
 	}
@@ -119,11 +155,22 @@ func (r *Response) IsRequestDropped() bool {
 	return r.Outcome == NoResponders && r.Reason != drops.NoInterest.String() && drops.Explain(r.Reason) != ""
 }
 
+// roundAsInTree rounds d as package trace/render does, whose tree shows the same duration.
+func roundAsInTree(d time.Duration) time.Duration {
+	switch {
+	case d >= time.Second:
+		return d.Round(time.Millisecond)
+	case d >= time.Millisecond:
+		return d.Round(time.Microsecond)
+	}
+	return d
+}
+
 // Describe returns the verdict as a sentence. Names from the network are quoted and truncated.
 func (r *Response) Describe() string {
 	response, why := "The response", ""
 	if r.Responder != "" && r.ServiceTime > 0 {
-		response = fmt.Sprintf("%.200q responded after %v. The response", r.Responder, r.ServiceTime.Round(time.Microsecond))
+		response = fmt.Sprintf("%.200q responded after %v. The response", r.Responder, roundAsInTree(r.ServiceTime))
 	}
 	if drops.Explain(r.Reason) != "" {
 		why = " (" + r.Reason + ")"
