@@ -30,7 +30,8 @@ func (p *program) printTrace(r tracer.Request, s *tracer.Message) error {
 	if err != nil {
 		return fmt.Errorf("write trace: %w", err)
 	}
-	if s.Collector.Root().LacksTraces() {
+	// The verdict on a request names the missing traces itself, and has better advice.
+	if s.Collector.Root().LacksTraces() && (s.Response == nil || len(s.Response.Unseen) == 0) {
 		fmt.Fprint(p.stdout, "\nThe trace is not complete: no response came from the servers marked as missing. They may not know\n"+
 			"this client's subscription yet, the response was lost, or they keep traces private.\nTry a longer --timeout.\n")
 	}

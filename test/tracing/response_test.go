@@ -204,7 +204,7 @@ func TestResponseOnOneServer(t *testing.T) {
 		harness.Subscribe(t, app, "orders.silent")
 		for args, want := range map[string][]string{
 			"denied":                          {`its user "muted" may not publish`, `Next: Add allow_responses: true to the permissions of user "muted" at "`, `publish to "_INBOX.>"`},
-			"late":                            {`Next: Raise expires or max in the allow_responses of user "hasty" at "`},
+			"late":                            {`Next: Raise expires in the allow_responses of user "hasty" at "`},
 			"open.denied":                     {`Next: Add allow_responses: true to the permissions of the responder's user, or let it publish to "_R_.>"`},
 			"brief":                           {"Next: Raise response_threshold"},
 			"nobody":                          {"Outcome: no_responders\n", "Next: Start the service"},

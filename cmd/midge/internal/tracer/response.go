@@ -45,6 +45,7 @@ func (t *Tracer) TraceRequest(timeout time.Duration) (*Message, error) {
 	if err != nil {
 		return nil, err
 	}
+	t.trySpareInbox(ctx, probe)
 	s, err := t.send(true, t.request.Reply)
 	if err != nil {
 		return nil, err
@@ -174,6 +175,7 @@ func (s *Message) judgeResponse(dropped *watch.Response, timeout time.Duration) 
 		r.Responder, r.ServiceTime = s.findResponder()
 	case dropped != nil:
 		r.Response = *dropped
+		r.SetLinkRule(root)
 	case s.reply != nil || s.hasReachedNobody():
 		r.Outcome, r.Reason = watch.NoResponders, findDropReason(root)
 	default:

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/trace"
@@ -42,6 +43,8 @@ func (s *Message) chooseRemedy(subject string) string {
 	switch isDenied := r.Reason == drops.PublishDenied.String(); {
 	case r.Outcome == watch.Delivered:
 		return ""
+	case r.LinkRule != "":
+		return fmt.Sprintf("Allow the reply subject in that rule. This request had %.200q.", s.Reply)
 	case r.Outcome == watch.Dropped && isDenied:
 		return s.chooseRemedyForDenial()
 	case r.Outcome == watch.Dropped:
@@ -54,10 +57,27 @@ func (s *Message) chooseRemedy(subject string) string {
 		return "Start the service, or check its subject and account. " + explain + " shows where the request can go."
 	case r.Detail == watch.DetailUnderWay:
 		return "Raise --response-timeout, and check the connections between the servers on the way back."
-	case len(r.Unseen) > 0:
-		return "Raise --response-timeout if the service is slow. To see more of the way back, run midge trace watch as a user of the system account."
 	}
-	return "Look in the log of the service: no server saw it respond. If it is only slow, raise --response-timeout."
+	root := s.Collector.Root()
+	command := "as a user of the system account, run: " + formatWatchCommand(subject, root)
+	if silent := findSilentLeafnode(root); silent != nil {
+		return fmt.Sprintf("Neither a trace nor the response came back from %.200q. Most likely the leafnode connection denies the reply subject: "+
+			"check deny_exports and deny_imports of the remote, and the permissions of its user. To see the rule, %s", link.ShortName(silent.Name()), command)
+	}
+	if len(r.Unseen) > 0 {
+		return "Raise --response-timeout if the service is slow. To see more of the way back, " + command
+	}
+	return "Look in the log of the service: no server saw it respond on the connection that got the request. If it is only slow, raise --response-timeout. " +
+		"It may also respond on a connection in another account. To see that, " + command
+}
+
+// formatWatchCommand returns the command that watches the failed requests on a subject. root may be nil.
+func formatWatchCommand(subject string, root *link.Node) string {
+	command := "midge trace watch " + shell.Quote(subject)
+	if root != nil && root.Message.Ingress().Account != "" {
+		command += " --account " + shell.Quote(root.Message.Ingress().Account)
+	}
+	return command + " --failed"
 }
 
 func (s *Message) chooseRemedyForDenial() string {
@@ -69,6 +89,10 @@ func (s *Message) chooseRemedyForDenial() string {
 		user += fmt.Sprintf(" at %.200q", r.Rule)
 	}
 	switch in, isAtLink := s.findDenial(); {
+	case r.ExpiredAfter > 0:
+		return fmt.Sprintf("Raise expires in the allow_responses of %s, or make the service respond within %v.", user, r.ExpiredAfter)
+	case r.UsedUpAfter > 0:
+		return fmt.Sprintf("Raise max in the allow_responses of %s, or give each request a reply subject of its own.", user)
 	case r.Detail == watch.DetailAllowResponses:
 		return fmt.Sprintf("Raise expires or max in the allow_responses of %s.", user)
 	case in != nil:
