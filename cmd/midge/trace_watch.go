@@ -38,6 +38,7 @@ type watchFlags struct {
 	timeout     time.Duration
 	stopTimeout time.Duration // how long the end of the watch waits for pending messages
 	by          string        // what the summary groups by
+	hasAccount  bool          // --account is given, even if empty
 }
 
 // maxStopWait limits how long the end of a watch waits for the responses to open requests, unless --timeout is given.
@@ -46,7 +47,7 @@ const maxStopWait = 10 * time.Second
 func (p *program) traceWatchCommand() *cobra.Command {
 	f := &watchFlags{}
 	c := &cobra.Command{
-		Use:   "watch SUBJECT --account ACCOUNT",
+		Use:   "watch SUBJECT [--account ACCOUNT]",
 		Short: "Show where real messages go, without changing their publishers",
 		Long: `Trace the messages that clients and leafnodes publish on SUBJECT, which may have
 wildcards, on all midge servers of the system. Each message gets one line: who
@@ -58,6 +59,9 @@ was dropped, found its requester gone, or did not come within --response-timeout
 
 This needs a user of the system account. On midge dev and with --dev, if there is no
 authentication, a client on loopback needs neither a user nor --account.
+
+Without --account, it watches the only account that has a subscriber or stream for
+SUBJECT, or the only one with clients. If there are several, it lists them.
 
 Subscribers and streams get the same bytes as without the watch, and payloads are
 never shown. The servers log who watches.`,
@@ -81,6 +85,7 @@ never shown. The servers log who watches.`,
 			if err := checkResponseTimeout(f.spec.ResponseTimeout); err != nil {
 				return err
 			}
+			f.hasAccount = c.Flags().Changed("account")
 			return p.watch(f)
 		},
 	}
@@ -158,12 +163,9 @@ func (f *watchFlags) request() (watch.Request, error) {
 // watch runs midge trace watch. [D-20] [D-23] [D-24]
 func (p *program) watch(f *watchFlags) error {
 	if f.spec.Account == "" {
-		admitted, err := f.connect.isAdmittedAsLoopbackUser(watch.ClientName, f.timeout)
-		if err != nil {
+		var err error
+		if f.spec.Account, err = p.chooseWatchAccount(f); err != nil {
 			return err
-		}
-		if admitted {
-			f.spec.Account = conf.GlobalAccount
 		}
 	}
 	request, err := f.request()

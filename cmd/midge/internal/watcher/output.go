@@ -46,6 +46,7 @@ type OutputOptions struct {
 type Output struct {
 	opts    OutputOptions
 	summary summary
+	strays  *strayFinder // set by Lease.Receive
 
 	subjectWidth, publisherWidth int // the widest so far
 	numSpans                     int
@@ -78,6 +79,9 @@ func (o *Output) add(data []byte) error {
 	root, _ := r.Tree()
 	if r.Size == 0 && root != nil { // the result of an older server
 		r.Size = root.Message.Request.Size
+	}
+	if r.Response.SetLinkRule(root); o.strays != nil {
+		o.strays.addStray(r)
 	}
 	path := DescribePath(r, root)
 	o.summary.add(path, r, len(data))

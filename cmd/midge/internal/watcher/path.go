@@ -36,6 +36,9 @@ func DescribePath(r *watch.Result, root *link.Node) string {
 		text = describeBranch(root)
 		root.Walk(func(n *link.Node) { incomplete = incomplete || n.Missing })
 	}
+	if !incomplete && r.Receivers == 1 && strings.HasPrefix(r.Subject, "$JS.") && !showsReceiver(root) {
+		text += " → JetStream" // it takes acknowledgements and requests without an event
+	}
 	if cut := fmt.Sprintf("%.*s", maxPathRunes, text); cut != text {
 		text = cut + "…"
 	}
@@ -45,13 +48,24 @@ func DescribePath(r *watch.Result, root *link.Node) string {
 	return text + describeFailure(r, root) + describeResponse(r, root)
 }
 
+// showsReceiver reports whether the path has an end other than a server that has reported.
+func showsReceiver(root *link.Node) (shows bool) {
+	root.Walk(func(n *link.Node) {
+		for i := range n.Message.Events {
+			e := &n.Message.Events[i]
+			shows = shows || (n.Child(e) == nil && describeReceiver(e) != "")
+		}
+	})
+	return shows
+}
+
 // describeResponse returns the end of the line of a request whose response is not known to have been delivered. [I-41]
 func describeResponse(r *watch.Result, root *link.Node) string {
 	switch v := r.Response; {
 	case v == nil || v.Outcome == watch.Delivered || v.Outcome == watch.NoResponders || (v.Outcome == watch.Unknown && r.Missing > 0):
 		return ""
 	case v.Outcome == watch.Unanswered:
-		return fmt.Sprintf("  NO RESPONSE: unanswered after %v", v.Timeout)
+		return fmt.Sprintf("  NO RESPONSE: unanswered after %v", v.Timeout) + describeStray(v.Stray)
 	case v.Outcome != watch.Dropped:
 		return "  response unknown: " + labelResponse(v)
 	}

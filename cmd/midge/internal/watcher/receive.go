@@ -22,6 +22,9 @@ const watchDrainGap = 100 * time.Millisecond
 
 // Receive passes results to out until ctx ends or an error occurs, and then stops the watch.
 func (l *Lease) Receive(ctx context.Context, out *Output) error {
+	strays := &strayFinder{connect: l.opts.Connect, numServers: l.NumWatching()}
+	defer strays.close()
+	out.strays = strays
 	ctx, stopLease := context.WithCancel(ctx)
 	receiving, stopReceiving := context.WithCancel(context.Background())
 	var leaseErr, outputErr error

@@ -1,0 +1,98 @@
+package watcher
+
+// A service that responds on a connection in another account looks like one that does not respond. The servers' histories have
+// the drop of such a message. [I-41]
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+)
+
+// The output waits for a lookup. So after maxLookups, or after they have taken maxLookupTime, there are none for lookupPause.
+const (
+	maxLookups    = 20
+	maxLookupTime = time.Second
+	lookupPause   = 5 * time.Second
+)
+
+// strayFinder looks up the reply subjects of unanswered requests, as far as it can. It has a connection of its own, so that a
+// missing permission or a limit does not end the watch.
+type strayFinder struct {
+	connect    func(...nats.Option) (*nats.Conn, error)
+	numServers int
+
+	nc         *nats.Conn // nil until the first lookup
+	numLookups int        // since the last pause
+	timeSpent  time.Duration
+	lastLookup time.Time
+}
+
+func (f *strayFinder) close() {
+	if f.nc != nil {
+		f.nc.Close()
+	}
+}
+
+// addStray sets r.Response.Stray if r is an unanswered request, and a message on its reply subject has been dropped since.
+func (f *strayFinder) addStray(r *watch.Result) {
+	v := r.Response
+	if v == nil || v.Outcome != watch.Unanswered || v.Detail != "" || !subject.ValidLiteral(v.Reply) {
+		return
+	}
+	start := time.Now()
+	if start.Sub(f.lastLookup) >= lookupPause {
+		f.numLookups, f.timeSpent = 0, 0
+	}
+	if f.numLookups >= maxLookups || f.timeSpent >= maxLookupTime || (f.nc != nil && errors.Is(f.nc.LastError(), nats.ErrPermissionViolation)) {
+		return
+	}
+	v.Stray = f.findDrop(drops.Query{Subject: v.Reply, Since: r.Time, Limit: 1})
+	f.numLookups, f.timeSpent, f.lastLookup = f.numLookups+1, f.timeSpent+time.Since(start), time.Now()
+}
+
+// findDrop returns a drop of any server and account that matches q, or nil.
+func (f *strayFinder) findDrop(q drops.Query) (found *drops.Item) {
+	if f.nc == nil || f.nc.IsClosed() {
+		nc, err := f.connect(IgnoreErrors())
+		if err != nil {
+			return nil
+		}
+		f.nc = nc
+	}
+	awaited := f.numServers
+	survey(f.nc, "$SYS.REQ.SERVER.PING.DROPZ", q, maxLookupTime, func(server string, z *struct{ Found drops.Found }) bool {
+		if items := z.Found.Items; len(items) > 0 && items[0] != nil {
+			found = items[0]
+			found.Server = server
+		}
+		awaited--
+		return found == nil && awaited > 0
+	})
+	return found
+}
+
+// describeStray returns the end of the line of an unanswered request. x may be nil.
+func describeStray(x *drops.Item) string {
+	if x == nil {
+		return ""
+	}
+	text := fmt.Sprintf("; a message on the reply subject was dropped in account %s at %s (%s)", display.Text(x.Account), display.Name(x.Server), display.Text(x.Reason))
+	if from := x.From; from != nil {
+		if text += ", from " + display.Text(strings.ToLower(from.Kind)); from.Name != "" {
+			text += " " + display.Name(from.Name)
+		}
+		if from.User != "" {
+			text += " (" + display.Name(from.User) + ")"
+		}
+	}
+	return text
+}

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/cmd/midge/internal/watcher"
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/shell"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+)
+
+// maxListedAccounts limits the accounts that an error offers for a watch.
+const maxListedAccounts = 20
+
+// chooseWatchAccount returns the account for a watch without --account, or "" if the servers suggest none.
+func (p *program) chooseWatchAccount(f *watchFlags) (string, error) {
+	admitted, err := f.connect.isAdmittedAsLoopbackUser(watch.ClientName, f.timeout)
+	switch {
+	case err != nil:
+		return "", err
+	case admitted:
+		return conf.GlobalAccount, nil
+	case f.hasAccount || !subject.Valid(f.spec.Subject): // an empty value is probably a variable that was not set
+		return "", nil
+	}
+	nc, err := f.connect.connect(watch.ClientName, f.timeout, watcher.IgnoreErrors())
+	if err != nil {
+		return "", err
+	}
+	defer nc.Close()
+	accounts, has := watcher.FindAccounts(nc, f.spec.Subject, f.timeout)
+	switch len(accounts) {
+	case 0:
+		return "", nil
+	case 1:
+		fmt.Fprintf(p.stderr, "Only account %s has %s. To watch another, add --account NAME.\n", display.Text(cmp.Or(accounts[0].Name, accounts[0].ID)), has)
+		return accounts[0].ID, nil
+	}
+	lines := []string{"add --account NAME for the account of the publishers:"}
+	for _, a := range accounts[:min(len(accounts), maxListedAccounts)] {
+		line := fmt.Sprintf("  midge trace watch %s --account %s", shell.Quote(f.spec.Subject), shell.Quote(a.ID))
+		if a.Name != "" && a.Name != a.ID {
+			line += "  # " + display.Text(a.Name)
+		}
+		lines = append(lines, line)
+	}
+	if more := len(accounts) - maxListedAccounts; more > 0 {
+		lines = append(lines, fmt.Sprintf("  and %d more", more))
+	}
+	return "", remedy.With(fmt.Errorf("a watch needs the account of the publishers, and %d accounts have %s", len(accounts), has), "%s", strings.Join(lines, "\n"))
+}
