@@ -13,19 +13,19 @@ const maxReportedStuck = 200
 
 // reportCauses diagnoses the consumers of the streams that this server leads. [I-14]
 func reportCauses(accounts []*account) *api.CauseReport {
-	report := new(api.CauseReport)
+	report, stuck := new(api.CauseReport), stuckList{byCause: make(map[api.Cause][]api.StuckConsumer)}
 	for _, acc := range accounts {
 		counts := make(map[api.Cause]int)
 		add := func(c api.ConsumerSummary) {
 			if counts[c.Cause]++; c.Cause != api.CauseHealthy {
-				addStuck(report, api.StuckConsumer{Account: acc.name, ConsumerSummary: c})
+				stuck.add(api.StuckConsumer{Account: acc.name, ConsumerSummary: c})
 			}
 		}
 		for _, s := range acc.sortedStreams() {
 			if !acc.isStreamLeader(s) {
 				if d, n := acc.diagnoseFollower(s); n > 0 {
 					counts[api.CauseNoLeader] += n
-					addStuck(report, api.StuckConsumer{Account: acc.name, ConsumerSummary: api.ConsumerSummary{Stream: s.Name, Diagnosis: d}})
+					stuck.add(api.StuckConsumer{Account: acc.name, ConsumerSummary: api.ConsumerSummary{Stream: s.Name, Diagnosis: d}})
 				}
 				continue
 			}
@@ -44,24 +44,39 @@ func reportCauses(accounts []*account) *api.CauseReport {
 			report.Accounts = append(report.Accounts, api.AccountCauses{Name: acc.core.DisplayName(), ID: acc.name, Counts: counts})
 		}
 	}
+	report.Stuck = stuck.takeInTurn()
+	report.NumUnlisted = stuck.total - len(report.Stuck)
 	return report
 }
 
-// addStuck adds c to the report. If the list is full, c replaces a consumer whose cause comes later in the order.
-func addStuck(report *api.CauseReport, c api.StuckConsumer) {
-	order := api.Causes()
-	at, _ := slices.BinarySearchFunc(report.Stuck, slices.Index(order, c.Cause), func(have api.StuckConsumer, rank int) int {
-		if slices.Index(order, have.Cause) <= rank {
-			return -1
+// stuckList collects the candidates for the list of stuck consumers.
+type stuckList struct {
+	byCause map[api.Cause][]api.StuckConsumer
+	total   int
+}
+
+func (l *stuckList) add(c api.StuckConsumer) {
+	if l.total++; len(l.byCause[c.Cause]) < maxReportedStuck {
+		l.byCause[c.Cause] = append(l.byCause[c.Cause], c)
+	}
+}
+
+// takeInTurn returns at most maxReportedStuck consumers, in the order of their causes. It takes them from all causes in turn, so
+// that a frequent cause does not hide a rare one.
+func (l *stuckList) takeInTurn() (list []api.StuckConsumer) {
+	causes, shares, room := api.Causes(), make(map[api.Cause]int), maxReportedStuck
+	for turn := range maxReportedStuck {
+		for _, cause := range causes {
+			if room > 0 && turn < len(l.byCause[cause]) {
+				shares[cause]++
+				room--
+			}
 		}
-		return 1
-	})
-	if at < maxReportedStuck {
-		report.Stuck = slices.Insert(report.Stuck, at, c)
 	}
-	if at == maxReportedStuck || len(report.Stuck) > maxReportedStuck {
-		report.Stuck, report.NumUnlisted = report.Stuck[:maxReportedStuck], report.NumUnlisted+1
+	for _, cause := range causes {
+		list = append(list, l.byCause[cause][:shares[cause]]...)
 	}
+	return list
 }
 
 // diagnoseFollower returns the number of consumers of a stream without a leader. It returns 0 if there is a leader, or if another
