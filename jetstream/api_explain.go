@@ -30,6 +30,9 @@ const (
 	maxSubjectsForConsumer = 20_000
 	maxSubjectsForPage     = 2000
 	maxFiltersForPage      = 20
+	// For a filter that has stopped matching, they are chosen from the newest messages, within these limits.
+	maxNewestMessages = 256
+	maxNewestBytes    = 8 << 20
 )
 
 // The cursor of a page is one of these prefixes, followed by the number of sources and offline consumers that earlier pages
@@ -106,7 +109,7 @@ func measureJSON(v any) int {
 
 // buildExplanation explains one consumer. isOperator is set for the system account, which sees into tracing domains.
 func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator bool) (*api.ConsumerExplanation, *api.Error) {
-	x := &api.ConsumerExplanation{Disclosure: api.Disclosure{Redacted: !showsMessages}}
+	x := new(api.ConsumerExplanation)
 	var facts *diagnosis.Facts
 	var err *api.Error
 	if failed := s.Inspect(func() {
@@ -115,6 +118,9 @@ func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator b
 			err = errNotExecuted
 		case c != nil:
 			facts, x.Pending = c.Facts(isOperator), c.OldestPending(maxExplainedPending, isOperator)
+			if facts.IsFilterIdle() {
+				facts.Unmatched = c.CountUnmatched()
+			}
 		case s.ConsumerOfflineReason(name) != "":
 			err = api.ErrConsumerOfflineReason.With(s.ConsumerOfflineReason(name))
 		default:
@@ -127,17 +133,33 @@ func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator b
 		return nil, err
 	}
 	if showsMessages {
-		addSubjectsAndIDs(s, x.Pending)
-		if facts.MatchesNothing {
-			facts.NearestSubjects = nearest.Subjects(facts.Config.Filters(), s.ListSomeSubjects(maxSubjectsForConsumer))
+		for i := range x.Pending {
+			p := &x.Pending[i]
+			p.Subject, p.ID = readSubjectAndID(s, p.Seq)
 		}
+		addMessageFacts(s, facts)
 	}
 	x.ConsumerSummary, x.Time = diagnosis.Diagnose(facts), facts.Now
+	// Clients ask for a permit only if something is left out.
+	x.Redacted = !showsMessages && (len(x.Pending) > 0 || facts.NamesMessages(x.Cause))
 	return x, nil
 }
 
-// addSubjectsAndIDs reads the pending messages. It leaves out those that have been removed meanwhile, or cannot be read.
-func addSubjectsAndIDs(s *stream.Stream, pending []api.PendingMessage) {
+// addMessageFacts adds the facts that only an asker with a permit may learn. [I-3]
+func addMessageFacts(s *stream.Stream, f *diagnosis.Facts) {
+	for _, m := range []*diagnosis.Message{&f.MostRepeated, &f.Refusal.Message} {
+		m.Subject, m.ID = readSubjectAndID(s, m.Seq)
+	}
+	switch {
+	case f.MatchesNothing:
+		f.NearestSubjects = nearest.Subjects(f.Config.Filters(), s.ListSomeSubjects(maxSubjectsForConsumer))
+	case f.Unmatched > 0:
+		f.NearestSubjects = nearest.Subjects(f.Config.Filters(), s.ListNewestSubjects(f.StreamLastSeq, min(f.Unmatched, maxNewestMessages), maxNewestBytes))
+	}
+}
+
+// readSubjectAndID returns empty strings if seq is 0, or if the message has been removed meanwhile or cannot be read.
+func readSubjectAndID(s *stream.Stream, seq uint64) (subject, id string) {
 	clip := func(text []byte) string {
 		if len(text) > maxExplainedText {
 			return strings.ToValidUTF8(string(text[:maxExplainedText]), "") + "…"
@@ -145,11 +167,10 @@ func addSubjectsAndIDs(s *stream.Stream, pending []api.PendingMessage) {
 		return string(text)
 	}
 	var m store.Record
-	for i := range pending {
-		if p := &pending[i]; s.Messages.Load(p.Seq, &m) == nil {
-			p.Subject, p.ID = clip(m.Subject), clip(protocol.HeaderValue(m.Header, "Nats-Msg-Id"))
-		}
+	if seq == 0 || s.Messages.Load(seq, &m) != nil {
+		return "", ""
 	}
+	return clip(m.Subject), clip(protocol.HeaderValue(m.Header, "Nats-Msg-Id"))
 }
 
 // explainPage fills in one page of STREAM.EXPLAIN.

@@ -15,6 +15,9 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
+// maxPendingRows keeps the diagnosis and its remedy on one screen. The JSON may have more messages.
+const maxPendingRows = 10
+
 const redactedNote = "Subjects and ids are left out, because the user may not read the stream's messages with STREAM.MSG.GET.\n"
 
 // formatExplanation returns the text about one consumer. [I-10]
@@ -52,7 +55,8 @@ func formatExplanation(x *api.ConsumerExplanation) string {
 func writePendingTable(b *strings.Builder, x *api.ConsumerExplanation) {
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "SEQ\tSUBJECT\tID\tDELIVERIES\tFIRST\tNEXT\tHELD BY")
-	for _, m := range x.Pending {
+	rows := x.Pending[:min(len(x.Pending), maxPendingRows)]
+	for _, m := range rows {
 		first, next, holder := "unknown", "never", "unknown"
 		if m.FirstDelivered != nil {
 			first = formatRoughly(x.Time.Sub(*m.FirstDelivered)) + " ago"
@@ -68,7 +72,7 @@ func writePendingTable(b *strings.Builder, x *api.ConsumerExplanation) {
 		fmt.Fprintf(w, "%d\t%s\t%s\t%d\t%s\t%s\t%s\n", m.Seq, display.Text(cmp.Or(m.Subject, "-")), display.Text(cmp.Or(m.ID, "-")), m.Deliveries, first, next, holder)
 	}
 	_ = w.Flush() // a strings.Builder does not fail
-	if n := x.NumAckPending - len(x.Pending); n > 0 {
+	if n := x.NumAckPending - len(rows); n > 0 {
 		fmt.Fprintf(b, "and %d more\n", n)
 	}
 }

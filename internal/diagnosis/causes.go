@@ -50,7 +50,7 @@ var rules = []struct {
 	{api.CauseAckLate, func(f *Facts) bool { return f.Lateness.Count >= minLateAcks && f.Lateness.IsCurrent(f.Now) }, describeLateAcks},
 	{api.CauseMaxAckPending, (*Facts).isHeldByMaxAckPending, describeMaxAckPending},
 	{api.CauseFlowControl, (*Facts).isHeldByFlowControl, describeFlowControl},
-	{api.CauseRedelivering, func(f *Facts) bool { return f.Repeated > 0 || f.GivenUpInARow >= minGivenUp }, describeRedeliveries},
+	{api.CauseRedelivering, (*Facts).isRedelivering, describeRedeliveries},
 	{api.CauseFilterMatchesNothing, (*Facts).hasUselessFilter, describeFilter},
 	{api.CauseNotStarted, func(f *Facts) bool { return f.startsAtLaterSeq() || f.startsAtLaterTime() }, describeStart},
 	{api.CauseFallingBehind, (*Facts).isFallingBehind, describeRates},
@@ -75,6 +75,12 @@ func Diagnose(f *Facts) api.ConsumerSummary {
 		s.Cause, s.Text = api.CauseHealthy, describeHealth(f)
 	}
 	return s
+}
+
+// NamesMessages reports whether the text for a cause can have subjects or ids, other than those of unacknowledged messages. [I-3]
+func (f *Facts) NamesMessages(cause api.Cause) bool {
+	return cause == api.CauseFilterMatchesNothing || (cause == api.CauseHealthy && f.Unmatched > 0) ||
+		(cause == api.CausePullRefused && f.Refusal.Message.Seq > 0)
 }
 
 func (f *Facts) areAcksDenied() bool {
@@ -181,6 +187,8 @@ func (f *Facts) isHeldByFlowControl() bool {
 	return !f.FlowRequested.IsZero() && f.IsBound && f.hasWork() && f.since(f.FlowRequested) >= stallTime+4*f.LastFlowResponseTime
 }
 
+func (f *Facts) isRedelivering() bool { return f.Repeated > 0 || f.GivenUpInARow >= minGivenUp }
+
 // hasUselessFilter ignores those who wait for a key, an object or a topic that does not exist yet.
 func (f *Facts) hasUselessFilter() bool {
 	isBucket := strings.HasPrefix(f.Stream, "KV_") || strings.HasPrefix(f.Stream, "OBJ_")
@@ -191,14 +199,15 @@ func (f *Facts) hasUselessFilter() bool {
 // MayMatchNothing reports whether it is worth looking up Facts.MatchesNothing. Where consuming removes messages, a filter that has
 // matched before is right.
 func (f *Facts) MayMatchNothing() bool {
-	return f.isFilterIdle() && !(f.RemovesConsumed && f.HasDelivered)
+	return f.IsFilterIdle() && !(f.RemovesConsumed && f.HasDelivered)
 }
 
 // TrustsFilter reports whether only earlier deliveries speak for the filter. That leaves the question open if the filter may have
 // been another one then.
-func (f *Facts) TrustsFilter() bool { return f.isFilterIdle() && f.RemovesConsumed && f.HasDelivered }
+func (f *Facts) TrustsFilter() bool { return f.IsFilterIdle() && f.RemovesConsumed && f.HasDelivered }
 
-func (f *Facts) isFilterIdle() bool {
+// IsFilterIdle reports whether the stream has messages, and a consumer with a filter has nothing to do.
+func (f *Facts) IsFilterIdle() bool {
 	return len(f.Config.Filters()) > 0 && f.StreamMessages > 0 && f.Waiting == 0 && f.Unacked == 0
 }
 

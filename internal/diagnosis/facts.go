@@ -20,6 +20,7 @@ type Facts struct {
 	RemovesConsumed               bool   // the stream has interest or work queue retention
 	HasDelivered                  bool   // with its present filter, as far as is known
 	MatchesNothing                bool   // the filter matches no stored message; see MayMatchNothing
+	Unmatched                     uint64 // the newest stored messages, if an idle consumer's filter matches none of them
 	NearestSubjects               []string
 
 	Waiting       uint64 // messages before their first delivery
@@ -48,8 +49,9 @@ type Facts struct {
 	LastFirstDelivery               time.Time
 	LastNak, LastTimeout            time.Time
 
-	Repeated       int    // unacknowledged messages that have failed at least MinFailures times
-	MostDeliveries uint64 // of one of those; 0 if unknown
+	Repeated       int     // unacknowledged messages that have failed at least MinFailures times
+	MostRepeated   Message // the oldest of those with the most deliveries
+	MostDeliveries uint64  // of MostRepeated; 0 if unknown
 
 	AckDrop, DeliveryDrop *Drop
 	LastUnreachablePull   time.Time // when a pull request arrived whose reply subject had no subscriber
@@ -63,6 +65,12 @@ type Facts struct {
 	// Unchecked lists the causes for which the facts are missing, and UncheckedReason says why.
 	Unchecked       []api.Cause
 	UncheckedReason string
+}
+
+// Message names a stored message. Seq is 0 if it is unknown. Subject and ID are empty unless the asker may see them. [I-3]
+type Message struct {
+	Seq         uint64
+	Subject, ID string
 }
 
 // Drop is the latest report that a delivery, an acknowledgement or a pull request was dropped.
@@ -89,7 +97,8 @@ type Refusal struct {
 	Accepted time.Time
 	// IsRecurring is set if refused and accepted requests alternate, as they do if only one of several clients is at fault.
 	IsRecurring            bool
-	MessageBytes, MaxBytes int // the next message was too large for it
+	MessageBytes, MaxBytes int     // the next message was too large for it
+	Message                Message // that message
 }
 
 // Lateness describes the acknowledgements that have arrived after their ack wait.

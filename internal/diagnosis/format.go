@@ -46,6 +46,8 @@ func choose(condition bool, yes, no string) string {
 
 func lowerFirst(s string) string { return strings.ToLower(s[:1]) + s[1:] }
 
+func upperFirst(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
+
 // formatCount writes n, which is not negative, with commas between the thousands.
 func formatCount[N int | uint64](n N) string {
 	s := strconv.FormatUint(uint64(n), 10)

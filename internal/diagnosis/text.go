@@ -93,8 +93,8 @@ func describeRefusedPull(f *Facts) (text, remedy string) {
 		return fmt.Sprintf("%s, but its priority group serves none of the waiting pull requests.", countWaiting(f.Waiting+uint64(f.Due))),
 			"Start the client that has priority, unpin the pinned client, or lower min_pending and min_ack_pending of the pull requests."
 	case r.MessageBytes > 0:
-		return fmt.Sprintf("the next message has %d bytes, more than the max_bytes of its pull requests, %d.", r.MessageBytes, r.MaxBytes),
-			fmt.Sprintf("Pull with a max_bytes of %d or more.", r.MessageBytes)
+		return fmt.Sprintf("the next message, %s, has %d bytes, more than the max_bytes of its pull requests, %d.", nameMessage(r.Message), r.MessageBytes, r.MaxBytes),
+			fmt.Sprintf("Pull without max_bytes, or with one well above the largest message that max_msg_size and max_payload allow. This one needs %d.", r.MessageBytes)
 	case r.Denial != nil && r.Denial.IsAtLink:
 		return fmt.Sprintf("its pull requests are denied: a link between servers does not carry %s%s", plain(r.Denial.Subject), endAfterSubject(r.Denial)),
 			"Allow that subject in the permissions of the link."
@@ -158,6 +158,10 @@ func describeMaxAckPending(f *Facts) (text, remedy string) {
 	if text = describeBacklog(f); !f.LastAck.IsZero() {
 		text += fmt.Sprintf(" The last acknowledgement came %s ago.", formatDuration(f.since(f.LastAck)))
 	}
+	if f.isRedelivering() { // a higher limit would only put off the stall
+		failure, remedy := describeRedeliveries(f)
+		return text + " " + upperFirst(failure), remedy
+	}
 	return text, "Make the client acknowledge or terminate each message, or raise max_ack_pending if it needs to hold more at a time."
 }
 
@@ -167,15 +171,20 @@ func describeFlowControl(f *Facts) (text, remedy string) {
 }
 
 func describeRedeliveries(f *Facts) (text, remedy string) {
-	text = fmt.Sprintf("%s %s again and again", countMessages(f.Repeated), choose(f.Repeated == 1, "comes", "come"))
-	remedy = "Find out why the client fails on these messages."
-	if f.Repeated == 0 {
+	which := "these messages"
+	switch m := f.MostRepeated; {
+	case f.Repeated == 0:
 		text = countMessages(f.GivenUpInARow) + " in a row came again and again until max_deliver"
-	} else if f.Config.MaxDeliver <= 0 {
-		remedy += " Terminate those that it cannot handle (+TERM), or set max_deliver."
+	case m.Seq == 0:
+		text = fmt.Sprintf("%s %s again and again", countMessages(f.Repeated), choose(f.Repeated == 1, "comes", "come"))
+	case f.Repeated == 1:
+		which = fmt.Sprintf("message %d", m.Seq)
+		text = fmt.Sprintf("message %s comes again and again, with %s deliveries so far", nameMessage(m), formatCount(f.MostDeliveries))
+	default:
+		text = fmt.Sprintf("%s come again and again, such as message %s with %s deliveries", countMessages(f.Repeated), nameMessage(m), formatCount(f.MostDeliveries))
 	}
-	if f.MostDeliveries > 0 {
-		text += fmt.Sprintf(" (up to %s deliveries)", formatCount(f.MostDeliveries))
+	if remedy = "Find out why the client fails on " + which + "."; f.Repeated > 0 {
+		remedy += " Let it terminate what it cannot handle (+TERM), or " + choose(f.Config.MaxDeliver > 0, "lower", "set") + " max_deliver."
 	}
 	switch {
 	case f.LastNak.After(f.LastTimeout):
@@ -189,13 +198,20 @@ func describeRedeliveries(f *Facts) (text, remedy string) {
 func describeFilter(f *Facts) (text, remedy string) {
 	filters := f.Config.Filters()
 	text = fmt.Sprintf("the stream has %s, and none matches the %s %s", countMessages(f.StreamMessages), choose(len(filters) == 1, "filter", "filters"), listSome(filters))
-	if n := len(f.NearestSubjects); n > 0 {
-		text += fmt.Sprintf(" (the nearest %s %s).", choose(n == 1, "subject is", "subjects are"), listSome(f.NearestSubjects))
-	}
+	text += describeNearest(f)
 	if f.HasDelivered {
 		return text, "It has delivered messages before. Check whether its filter or the publishers' subject has changed, or whether its messages have only expired."
 	}
 	return text, "Correct the consumer's filter, or the subject that the publishers use."
+}
+
+// describeNearest returns the end of a sentence that names the nearest subjects, or "".
+func describeNearest(f *Facts) string {
+	n := len(f.NearestSubjects)
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (the nearest %s %s).", choose(n == 1, "subject is", "subjects are"), listSome(f.NearestSubjects))
 }
 
 func describeStart(f *Facts) (text, remedy string) {
@@ -217,10 +233,45 @@ func describeHealth(f *Facts) string {
 	switch {
 	case f.isForMQTT() && !f.IsBound:
 		return "its MQTT session is not connected, and " + countWaiting(f.Waiting+uint64(f.Unacked)) + "."
-	case f.Waiting == 0 && f.Unacked == 0 && f.GivenUp == 0:
-		return "no message waits or is unacknowledged."
+	case f.Waiting > 0 || f.Unacked > 0:
+		return describeBacklog(f)
+	case f.GivenUp > 0:
+		return describeBacklog(f) + " " + describeIdleness(f)
 	}
-	return describeBacklog(f)
+	return "no message waits or is unacknowledged. " + describeIdleness(f)
+}
+
+// describeIdleness returns the sentences by which people can tell a quiet subject from a filter that no longer matches.
+func describeIdleness(f *Facts) string {
+	var text string
+	switch {
+	case !f.LastDelivery.IsZero():
+		text = "it last delivered " + formatDuration(f.since(f.LastDelivery)) + " ago."
+	case !f.ResumedAt.IsZero():
+		text = "it has not delivered since the last restart or change of leader, " + formatDuration(f.since(f.ResumedAt)) + " ago."
+	case f.HasDelivered:
+		text = "the time of its last delivery is unknown."
+	default:
+		text = "it has not delivered yet."
+	}
+	if filters := f.Config.Filters(); len(filters) > 0 {
+		text = fmt.Sprintf("its %s %s and %s", choose(len(filters) == 1, "filter is", "filters are"), listSome(filters), text)
+	}
+	if n := f.Unmatched; n > 0 {
+		text += " The stream's newest " + choose(n == 1, "message does", countMessages(n)+" do") + " not match" + cmp.Or(describeNearest(f), ".")
+	}
+	return upperFirst(text)
+}
+
+// nameMessage returns the sequence of a message, followed by a parenthesis with what else may be shown.
+func nameMessage(m Message) string {
+	switch {
+	case m.Subject == "":
+		return fmt.Sprint(m.Seq)
+	case m.ID == "":
+		return fmt.Sprintf("%d (%s)", m.Seq, plain(m.Subject))
+	}
+	return fmt.Sprintf("%d (%s, id %s)", m.Seq, plain(m.Subject), plain(m.ID))
 }
 
 // nameClient returns the subject of a sentence about the client of a drop.

@@ -158,8 +158,14 @@ var causeTests = map[string]func(s *fixture){
 		s.consume(`,"filter_subject":"STREAM.old"`)
 		s.publish("old", 1, 1)
 		s.answer(s.admin, "+ACK", s.fetch(s.admin, 1)...)
-		s.publish("new", 1, 1)
-		s.explain(api.CauseHealthy)
+		s.await("it is idle", func(x *api.ConsumerExplanation) bool { return x.NumAckPending == 0 })
+		if x := s.explain(api.CauseHealthy, "Its filter is "+s.name+".old and it last delivered "); strings.Contains(x.Text, "not match") {
+			s.Error(x.Text)
+		}
+		s.publish("new", 3, 1)
+		s.explain(api.CauseHealthy, "newest 3 messages do not match (the nearest subject is "+s.name+".new)")
+		s.request("STREAM.MSG.DELETE."+s.name, `{"seq":3}`, new(api.SuccessResponse))
+		expectPhrases(s.T, s.ask().Text, "newest 2 messages do not match.") // no subjects without a permit
 		s.request("STREAM.PURGE."+s.name, `{"keep":1}`, new(api.SuccessResponse))
 		s.expect(api.CauseFilterMatchesNothing, s.name+".new")
 	},
@@ -202,7 +208,9 @@ var causeTests = map[string]func(s *fixture){
 		s.consume("")
 		s.publish("new", 1, 2000)
 		harness.Next(s, s.pull(connect(s.T, s.server, "app"), `{"batch":1,"max_bytes":500}`))
-		s.explain(api.CausePullRefused, "max_bytes", "500")
+		x := s.explain(api.CausePullRefused, "the next message, 1 ("+s.name+".new, id o-1), has", "max_bytes", "500")
+		expectPhrases(s.T, x.Remedy, "max_msg_size")
+		expectPhrases(s.T, s.ask().Text, "the next message, 1, has") // no subject or id without a permit
 	},
 	"pull_denied": func(s *fixture) {
 		s.consume("")
@@ -251,6 +259,31 @@ var causeTests = map[string]func(s *fixture){
 		s.explain(api.CauseMaxAckPending, "2 of 2 messages", "1 waits")
 		s.answer(nc, "+ACK", msgs[0])
 		s.expect(api.CauseHealthy)
+	},
+	"failing_message_at_the_limit": func(s *fixture) {
+		s.consume(`,"max_ack_pending":1`)
+		s.publish("new", 3, 1)
+		s.answer(s.admin, "+ACK", s.fetch(s.admin, 1)...)
+		for range 2 {
+			s.answer(s.admin, "-NAK", s.fetch(s.admin, 1)...)
+		}
+		s.fetch(s.admin, 1)
+		x := s.expect(api.CauseMaxAckPending, "Message 2 ("+s.name+".new, id o-2) comes again", "3 deliveries", "NAK")
+		if expectPhrases(s.T, x.Remedy, "message 2", "+TERM"); strings.Contains(x.Remedy, "max_ack_pending") || !slices.Contains(x.Also, api.CauseRedelivering) {
+			s.Errorf("%+v", x)
+		}
+		expectPhrases(s.T, s.ask().Text, "Message 2 comes again") // no subject or id without a permit
+	},
+	"many_pending": func(s *fixture) {
+		s.consume(`,"max_ack_pending":25`)
+		s.publish("new", 26, 1)
+		s.fetch(s.admin, 25)
+		if x := s.explain(api.CauseMaxAckPending); len(x.Pending) != 20 {
+			s.Errorf("the JSON has %d pending messages", len(x.Pending))
+		}
+		if text, _ := s.run("--stream", s.name, "--consumer", "c"); strings.Count(text, " o-") != 10 || !strings.Contains(text, "\nand 15 more\n") {
+			s.Error(text)
+		}
 	},
 	"flow_control": func(s *fixture) {
 		s.publish("new", 12, 256<<10)

@@ -52,6 +52,16 @@ func (c *Consumer) Facts(isOperator bool) *diagnosis.Facts {
 	return f
 }
 
+// CountUnmatched returns the number of stored messages after the consumer's position, or 0 if its filter matches one of them. It is
+// not part of Facts, because it costs too much for each consumer of a list. Call it on the stream's goroutine.
+func (c *Consumer) CountUnmatched() uint64 {
+	from := c.state.State().Delivered.Stream + 1
+	if c.env.Messages.NumPending(c.filter, from) > 0 {
+		return 0
+	}
+	return c.env.Messages.NumPending(nil, from)
+}
+
 func timeOrZero(nanos int64) time.Time {
 	if nanos == 0 {
 		return time.Time{}
@@ -86,7 +96,9 @@ func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
 			}
 		}
 		if failures >= diagnosis.MinFailures {
-			f.Repeated, f.MostDeliveries = f.Repeated+1, max(f.MostDeliveries, deliveries)
+			if f.Repeated++; deliveries > f.MostDeliveries {
+				f.MostRepeated.Seq, f.MostDeliveries = p.StreamSeq, deliveries
+			}
 		}
 		inspected++
 		return inspected < maxInspectedPending

@@ -250,7 +250,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	size := len(c.record.Subject) + len(reply) + len(header) + len(payload)
 	if p.MaxBytes > 0 && size > p.bytesLeft {
 		if p.delivered == 0 {
-			c.recordRefusal(diagnosis.Refusal{MessageBytes: size, MaxBytes: p.MaxBytes})
+			c.recordRefusal(diagnosis.Refusal{MessageBytes: size, MaxBytes: p.MaxBytes, Message: diagnosis.Message{Seq: d.seq}})
 		}
 		q.remove(i)
 		c.endPullWithStatus(p, "409 Message Size Exceeds MaxBytes")

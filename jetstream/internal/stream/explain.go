@@ -6,6 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
@@ -69,6 +70,19 @@ func (s *Stream) ListSomeSubjects(limit int) (list []string) {
 		list = append(list, c.Subject)
 	}
 	return list
+}
+
+// ListNewestSubjects returns the distinct subjects of the messages at the n sequences that end with lastSeq. It reads from the newest
+// on, and stops after maxBytes. Call it on another goroutine than the stream's.
+func (s *Stream) ListNewestSubjects(lastSeq, n uint64, maxBytes int) (list []string) {
+	var m store.Record
+	for i := uint64(0); i < min(n, lastSeq) && maxBytes > 0; i++ {
+		if s.Messages.Load(lastSeq-i, &m) == nil {
+			list, maxBytes = append(list, string(m.Subject)), maxBytes-len(m.Header)-len(m.Payload)
+		}
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
 }
 
 // EnqueueNotice passes a notice to the named consumer, if this server leads the stream. Any goroutine may call it.

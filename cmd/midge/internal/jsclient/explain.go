@@ -48,10 +48,8 @@ func (c *Client) ExplainConsumer(ctx context.Context, stream, consumer string) (
 	name, resp := "STREAM.EXPLAIN."+stream+"."+consumer, new(api.ConsumerExplainResponse)
 	err := c.requestIfSupported(ctx, stream, name, nil, resp)
 	// Asking for a permit is a permission violation for some users, so it is done only if there is something to show.
-	if err == nil && resp.IsRedacted() && (len(resp.Pending) > 0 || resp.Cause == api.CauseFilterMatchesNothing) {
+	if err == nil && resp.IsRedacted() {
 		resp, err = RequestWithPermit[api.ConsumerExplainResponse](ctx, c, stream, name, nil)
-	} else if err == nil && resp.ConsumerExplanation != nil {
-		resp.Redacted = false // nothing was left out
 	}
 	if err != nil {
 		return nil, err
