@@ -306,7 +306,7 @@ func TestCreateFollowsADeletionOnARenamedServer(t *testing.T) {
 	obstacle := filepath.Join(s.streamDir(0, "S"), layout.DeletedFile+".meta") // delays the removal
 	check(t, os.MkdirAll(filepath.Join(obstacle, "x"), 0o700))
 	s.servers[0] = harness.StartEmbedded(t, s.configAs(0, "renamed")+"server_tags: [first]")
-	s.awaitLog(0, "files of a deleted stream are still here")
+	s.awaitLog(0, "rename metadata") // whether or not the server has opened the stream before it learns of the deletion
 	var a *apiResponse
 	harness.WaitUpTo(t, 2*timeout, "the stream is placed", func() bool {
 		a = s.request(s.conns[1], "STREAM.CREATE.S", string(must[[]byte](t)(json.Marshal(config))))

@@ -61,6 +61,7 @@ func crashOnce(seed uint64) error {
 			if wreck == nil {
 				wreck = disk.Crash(rng)
 			}
+			runner.ReadsMayFail = true
 			return errPowerLoss
 		}
 		committed, pending, err := runUntilCrash(crashOptions(seed, faults), runner, model)
@@ -70,7 +71,7 @@ func crashOnce(seed uint64) error {
 		if wreck == nil {
 			wreck = disk.Crash(rng)
 		}
-		disk = wreck
+		disk, runner.ReadsMayFail = wreck, false
 		model, _, err = recoverAndMatchModel(crashOptions(seed, disk), committed, pending)
 		if err != nil {
 			return fmt.Errorf("life %d, power off at call %d: %w", life, off, err)
@@ -181,6 +182,7 @@ func killOnce(seed uint64, level SyncLevel) (torn int, err error) {
 	disk := vfs.NewMem()
 	model := storetest.NewModel(1, store.FileMsgBytes)
 	runner := storetest.NewRunner(seed, nil, model)
+	runner.ReadsMayFail = true
 	options := func(fs vfs.FS) Options {
 		o := crashOptions(seed, fs)
 		o.Sync, o.SegmentBytes = level, 32<<10 // several pages

@@ -35,6 +35,7 @@ func failCall(seed uint64, n int, cause error) error {
 		return nil // Open failed, so nothing was acknowledged
 	}
 	runner := storetest.NewRunner(seed, s, model)
+	runner.ReadsMayFail = true
 	committed := model.Clone()
 	for range 50 {
 		err := runner.Step()

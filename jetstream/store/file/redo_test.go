@@ -103,6 +103,7 @@ func commitText(s *Store, text string) error {
 func crashWithRedoLog(seed uint64) error {
 	rng, disk := rand.New(rand.NewPCG(seed, 12)), vfs.NewMem()
 	runner := storetest.NewRunner(seed, nil, storetest.NewModel(1, store.FileMsgBytes))
+	runner.ReadsMayFail = true
 	for life := range 3 {
 		fs, cut := cutPowerAtCall(disk, 50+rng.IntN(250), rng)
 		o := crashOptions(seed, fs)

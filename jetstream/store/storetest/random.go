@@ -17,7 +17,10 @@ type Runner struct {
 	Stream store.IncrementalStream
 	Model  *Model
 	// Clock is the simulated time in Unix nanoseconds. It advances with each generated message.
-	Clock   int64
+	Clock int64
+	// ReadsMayFail tolerates removals that are in no span, because a store cannot list what it cannot read.
+	ReadsMayFail bool
+
 	applied uint64 // applied index of the last Commit
 }
 
@@ -100,7 +103,11 @@ func (r *Runner) Step() error {
 			after = after[1:]
 			continue
 		}
-		if subj, isListed := listed[m.Seq]; isListed == inSpans[m.Seq] || (isListed && subj != m.Subject) {
+		subj, isListed := listed[m.Seq]
+		if r.ReadsMayFail && !isListed {
+			inSpans[m.Seq] = true
+		}
+		if isListed == inSpans[m.Seq] || (isListed && subj != m.Subject) {
 			return fmt.Errorf("the removal of message %d on %s is listed with the subject %q; in a span: %v", m.Seq, m.Subject, subj, inSpans[m.Seq])
 		}
 		if lastUnlisted, _ := removals.Unlisted(); removals.Enabled && inSpans[m.Seq] && m.Seq > lastUnlisted {
