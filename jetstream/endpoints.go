@@ -90,7 +90,7 @@ var endpoints = []endpoint{
 	{pattern: "STREAM.LIST", typ: "stream_list", handler: handle(streamList), isInfo: true},
 	{pattern: "STREAM.INFO.*", typ: "stream_info", handler: handle(streamInfo), streamToken: 2, isInfo: true, servedByFollower: true},
 	{pattern: "STREAM.MSG.GET.*", typ: "stream_msg_get", handler: handle(getMsg), streamToken: 3, batches: true},
-	{pattern: api.FindPrefix + "*", typ: "stream_find", handler: handle(findMessages), streamToken: 2, isInfo: true},
+	{pattern: "STREAM.FIND.*", typ: "stream_find", handler: handle(findMessages), streamToken: 2, isInfo: true},
 	{
 		pattern: "CONSUMER.INFO.*.*", typ: "consumer_info", handler: handle(consumerInfo), streamToken: 2,
 		isInfo: true, batches: true, offlineError: api.ErrConsumerOffline,

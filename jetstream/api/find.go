@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// FindPrefix, followed by a stream's name, is the name of the request that takes a FindRequest. [I-20]
+// FindPrefix plus the name of a stream is the name of the request that takes a FindRequest. [I-20]
 const FindPrefix = "STREAM.FIND."
 
 // FindRequest asks for one step of a search, from newer to older messages. A message must match all fields that are set.

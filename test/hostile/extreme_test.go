@@ -227,6 +227,8 @@ func (x *extremes) apiRequests() {
 		{"STREAM.NAMES", object{}, list}, {"STREAM.LIST", object{}, list}, {"CONSUMER.NAMES.S", object{}, list}, {"CONSUMER.LIST.S", object{}, list},
 		{"STREAM.INFO.S", object{"subjects_filter": ">"}, fieldsOf[api.StreamInfoRequest]()},
 		{"STREAM.MSG.GET.S", object{"seq": 1}, fieldsOf[api.MsgGetRequest]()},
+		{"STREAM.FIND.S", object{"seq": 1}, fieldsOf[api.FindRequest]()},
+		{"STREAM.EXPLAIN.S", object{}, fieldsOf[api.StreamExplainRequest]()}, {"STREAM.EXPLAIN.S.C", nil, nil},
 		{"STREAM.SNAPSHOT.S", object{"deliver_subject": x.app.inbox + "snapshot"}, fieldsOf[api.SnapshotRequest]()},
 		{"STREAM.RESTORE.R", object{"config": object{"name": "R"}}, fieldsOf[api.RestoreRequest]()},
 		{"CONSUMER.PAUSE.S.C", object{}, fieldsOf[api.PauseRequest]()},
