@@ -113,8 +113,10 @@ func (f *findings) addStuckConsumers(v *View) {
 	type entry struct {
 		*ConsumerView
 		stream *StreamView
+		turn   int // how many earlier entries have the same cause
 	}
 	var stuck []entry
+	numByCause := make(map[api.Cause]int)
 	numOthers := v.NumStuck
 	for i := range v.Streams {
 		s := &v.Streams[i]
@@ -124,12 +126,15 @@ func (f *findings) addStuckConsumers(v *View) {
 		}
 		for j := range s.Consumers {
 			if c := &s.Consumers[j]; c.isStuck() {
-				stuck = append(stuck, entry{c, s})
+				stuck = append(stuck, entry{c, s, numByCause[c.Cause]})
+				numByCause[c.Cause]++
 			}
 		}
 	}
-	slices.SortStableFunc(stuck, func(a, b entry) int { return cmp.Compare(a.rank(), b.rank()) })
+	// Take from all causes in turn, so that a frequent cause does not hide a rare one.
+	slices.SortFunc(stuck, func(a, b entry) int { return cmp.Or(cmp.Compare(a.turn, b.turn), cmp.Compare(a.rank(), b.rank())) })
 	shown := min(len(stuck), maxStuckFindings)
+	slices.SortStableFunc(stuck[:shown], func(a, b entry) int { return cmp.Compare(a.rank(), b.rank()) })
 	for _, c := range stuck[:shown] {
 		verdict := diagnosis.Verdict(&api.ConsumerSummary{Diagnosis: api.Diagnosis{Cause: c.Cause}})
 		detail := string(c.Cause)

@@ -39,6 +39,16 @@ func TestCausesOfConsumers(t *testing.T) {
 	}
 }
 
+func TestFindingsIncludeARareCause(t *testing.T) {
+	consumers := slices.Repeat([]ConsumerView{{Name: "idle", Cause: "no_client"}}, 2*maxStuckFindings)
+	consumers = append(consumers, ConsumerView{Name: "typo", Cause: "filter_matches_nothing"})
+	var f findings
+	f.addStuckConsumers(&View{Streams: []StreamView{{Name: "S", Server: "a", Consumers: consumers}}})
+	if len(f) != maxStuckFindings+1 || f[maxStuckFindings-1].Title != "S > typo is stuck" {
+		t.Errorf("findings %+v", f)
+	}
+}
+
 // Each reason has a verdict and a remedy, and no text of a record reaches the page unsanitized.
 func TestEachReasonIsExplained(t *testing.T) {
 	const nasty = "<b>\x1b[2J\u202e\n'"
