@@ -48,6 +48,10 @@ func describeListeningStream(name string) string {
 	return fmt.Sprintf("stream %q listens on the subject", name)
 }
 
+// AddStream records that the named stream accepts the message. It is for programs that know this from a trace, since a
+// configuration file does not list streams. It is part of the released API, through server.Server.Explain.
+func (a *Answer) AddStream(name string) { a.addDelivery(describeListeningStream(name)) }
+
 // addDelivery records a delivery to a receiver that is not a client, such as a stream, and sets the verdict to Delivered.
 // It does nothing if the message was stopped before it reached the account's receivers.
 func (a *Answer) addDelivery(text string) {
