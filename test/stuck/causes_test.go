@@ -452,6 +452,11 @@ func TestMissingServersAreNamed(t *testing.T) {
 		if out, status := s.run("--stream", s.name); status != 1 || !strings.Contains(out, "no_leader") {
 			t.Errorf("status %d: %s", status, out)
 		}
+		// A meta leader that has lost its majority answers until it notices that, which may be after the stream has.
+		harness.WaitUntil(t, "the meta group has no leader", func() bool {
+			m, err := s.admin.RequestMsg(&nats.Msg{Subject: api.Prefix + "STREAM.NAMES", Header: nats.Header{api.AllowStaleHeader: {"true"}}}, time.Second)
+			return err == nil && strings.Contains(string(m.Data), `"stale":true`)
+		})
 		if out, status := s.run("--all-streams"); status != 1 || strings.Count(out, " no_leader ") != 3 || !strings.Contains(out, "no meta leader") {
 			t.Errorf("status %d: %s", status, out)
 		}
