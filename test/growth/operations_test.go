@@ -179,6 +179,7 @@ func readOperations() []operation {
 		apiOp("STREAM.MSG.GET.LOG", "next of a filter", object{"seq": 2, "next_by_subj": "LOG.few.*"}),
 		apiOp("STREAM.MSG.GET.LOG", "next of a wide filter", object{"seq": 2, "next_by_subj": "LOG.>"}),
 		op("STREAM.MSG.GET.LOG by time", func(s *system) { s.api("STREAM.MSG.GET.LOG", object{"start_time": s.grownAt}) }),
+		apiOp("STREAM.FIND.LOG", "by sequence", object{"seq": 1}),
 		direct("last of a subject", 1, object{"last_by_subj": "LOG.few.first"}),
 		direct("batch", 3, object{"seq": 1, "batch": 2, "next_by_subj": "LOG.>"}),
 		direct("batch of a filter", 3, object{"seq": 1, "batch": 2, "next_by_subj": "LOG.few.*"}),
@@ -282,6 +283,8 @@ func consumerOperations() []operation {
 		apiOp("CONSUMER.LIST.LOG", "", nil),
 		apiOp("CONSUMER.INFO.LOG.worker", "", nil),
 		apiOp("CONSUMER.INFO.INTEREST.holder", "", nil),
+		apiOp("STREAM.EXPLAIN.LOG", "", nil),
+		apiOp("STREAM.EXPLAIN.LOG.worker", "", nil),
 		op("CONSUMER.PAUSE.LOG.worker", func(s *system) {
 			s.api("CONSUMER.PAUSE.LOG.worker", object{"pause_until": time.Now().Add(time.Hour)})
 			s.api("CONSUMER.PAUSE.LOG.worker", nil)
