@@ -62,3 +62,14 @@ func (a *Account) FindDeniedSubscription(subj string) *DeniedSubscription {
 func (a *Account) DescribeHidingRule(subj string) string {
 	return a.describeHidingRule([]byte(subj), nil)
 }
+
+// ListQueueGroups returns the sorted names of the queue groups that subscribe to exactly subj, other than those behind gateways.
+func (a *Account) ListQueueGroups(subj string) (names []string) {
+	for _, g := range a.subs.Match([]byte(subj)).Queues {
+		if slices.ContainsFunc(g.Members, func(s *Subscription) bool { return s.subject == subj }) {
+			names = append(names, g.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}

@@ -334,3 +334,28 @@ func (r *request) listStaleNames(err *api.Error) response {
 	}
 	return resp
 }
+
+// addOfflineNames adds the offline streams to the sorted names of STREAM.NAMES, if the client has asked for all that is known.
+func (r *request) addOfflineNames(names []string) []string {
+	if protocol.HeaderValue(r.header, api.AllowStaleHeader) == nil {
+		return names
+	}
+	names = slices.Concat(names, r.account.listOfflineStreams())
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// listOfflineStreams returns the sorted names of the streams that a single server cannot open. In a cluster it returns nil,
+// because the meta group knows the streams, and other servers may serve them.
+func (acc *account) listOfflineStreams() (names []string) {
+	if acc.engine.cluster.Load() != nil {
+		return nil
+	}
+	for name := range acc.catalog.OfflineStreams() {
+		if api.ValidName(name) && acc.catalog.OfflineError(name) != nil { // not a further directory of a stream that is served
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}

@@ -22,6 +22,7 @@ func streamNames(r *request, resp *api.StreamNamesResponse) *api.Error {
 	if err != nil {
 		return err
 	}
+	all = r.addOfflineNames(all)
 	from, to := resp.Cut(len(all), offset, api.NamesPage)
 	// For an empty page the list stays nil, so that it is encoded as null. [J-6]
 	if from < to {

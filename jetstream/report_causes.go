@@ -21,6 +21,9 @@ func reportCauses(accounts []*account) *api.CauseReport {
 				stuck.add(api.StuckConsumer{Account: acc.name, ConsumerSummary: c})
 			}
 		}
+		for _, name := range acc.listOfflineStreams() { // each counts once, because its consumers are unknown
+			add(api.ConsumerSummary{Stream: name, Diagnosis: diagnosis.Leaderless{OfflineReason: "the stream could not be opened"}.Diagnose()})
+		}
 		for _, s := range acc.sortedStreams() {
 			if !acc.isStreamLeader(s) {
 				if d, n := acc.diagnoseFollower(s); n > 0 {

@@ -115,7 +115,7 @@ func (p *program) askAboutConsumers(f *explainFlags) (isHealthy bool, err error)
 		if err != nil {
 			return false, q.addRemedy(ctx, client, err)
 		}
-		return x.Cause == api.CauseHealthy, p.printAnswer(f.json, x, func() string { return formatExplanation(x) })
+		return x.Cause == api.CauseHealthy, p.printAnswer(f.json, x, func() string { return formatExplanation(x, client.PermitError(q.stream)) })
 	}
 	list, err := q.listConsumers(ctx, client)
 	if err != nil {
@@ -155,6 +155,8 @@ type consumerList struct {
 	Errors    []streamError         `json:"errors,omitempty"`
 	Stale     bool                  `json:"stale,omitempty"` // streams may be missing, because there is no meta leader
 	api.Disclosure
+
+	permitErr error // why Redacted is set, if that is known
 }
 
 // streamError says why one of several streams could not be asked.
@@ -200,7 +202,7 @@ func (f *consumerFlags) listConsumers(ctx context.Context, client *jsclient.Clie
 			list.Consumers = append(list.Consumers, api.ConsumerSummary{Stream: names[i], Diagnosis: *a.NoLeader})
 		default:
 			list.Consumers, list.Sources = append(list.Consumers, a.Consumers...), append(list.Sources, a.Sources...)
-			list.Redacted = list.Redacted || a.Redacted
+			list.Redacted, list.permitErr = list.Redacted || a.Redacted, cmp.Or(list.permitErr, client.PermitError(names[i]))
 		}
 	}
 	order := api.Causes()
@@ -238,7 +240,18 @@ func (f *consumerFlags) addRemedy(ctx context.Context, client *jsclient.Client, 
 		}
 		return remedy.With(err, "midge explain --all-streams lists the account's consumers; %s", elsewhere)
 	case errors.Is(err, api.ErrConsumerNotFound):
-		return remedy.With(fmt.Errorf("consumer %q not found in stream %q", f.consumer, f.stream),
+		var deletion string // what the leader remembers, from the colon on
+		if e, ok := errors.AsType[*api.Error](err); ok && strings.HasPrefix(e.Description, api.ErrConsumerNotFound.Description+": ") {
+			deletion = escapeSentence(strings.TrimPrefix(e.Description, api.ErrConsumerNotFound.Description))
+		}
+		err = fmt.Errorf("consumer %q not found in stream %q%s", f.consumer, f.stream, deletion)
+		switch {
+		case strings.Contains(deletion, "inactive_threshold"):
+			return remedy.With(err, "create it again, with a longer inactive_threshold or, if it is durable, with none")
+		case deletion != "":
+			return remedy.With(err, "create it again; a subscriber of $JS.EVENT.ADVISORY.API sees who sends such requests")
+		}
+		return remedy.With(err,
 			"midge explain --stream %s lists its consumers; one with an inactive_threshold is deleted when nobody uses it", display.Text(f.stream))
 	case errors.Is(err, nats.ErrPermissionViolation):
 		return remedy.With(err, "the user needs to publish to %s, %s and, for --all-streams, %s, and to subscribe to its inbox",

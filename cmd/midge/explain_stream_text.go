@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -9,6 +10,8 @@ import (
 	"text/tabwriter"
 	"time"
 	"unicode"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/internal/diagnosis"
@@ -18,10 +21,16 @@ import (
 // maxPendingRows keeps the diagnosis and its remedy on one screen. The JSON may have more messages.
 const maxPendingRows = 10
 
-const redactedNote = "Subjects and ids are left out, because the user may not read the stream's messages with STREAM.MSG.GET.\n"
+// formatRedaction says why subjects and ids are left out. permitErr is the error of the request for a permit, if there was one.
+func formatRedaction(permitErr error) string {
+	if errors.Is(permitErr, nats.ErrMaxPayload) {
+		return "Subjects and ids are left out, because the request for them exceeds max_payload. Raise that of the account or user.\n"
+	}
+	return "Subjects and ids are left out, because the user may not read the stream's messages with STREAM.MSG.GET.\n"
+}
 
 // formatExplanation returns the text about one consumer. [I-10]
-func formatExplanation(x *api.ConsumerExplanation) string {
+func formatExplanation(x *api.ConsumerExplanation, permitErr error) string {
 	var b strings.Builder
 	text, verdict := escapeSentence(x.Text), diagnosis.Verdict(&x.ConsumerSummary)
 	if x.Cause == api.CauseAckDenied || x.Cause == api.CauseDeliveryLost { // their first sentence has only numbers
@@ -44,7 +53,7 @@ func formatExplanation(x *api.ConsumerExplanation) string {
 		fmt.Fprintf(&notes, "Could not check %s: %s.\n", joinCauses(x.Unknown), escapeSentence(x.UnknownReason))
 	}
 	if x.Redacted {
-		notes.WriteString(redactedNote)
+		notes.WriteString(formatRedaction(permitErr))
 	}
 	if notes.Len() > 0 {
 		b.WriteString("\n" + notes.String())
@@ -123,7 +132,7 @@ func (l *consumerList) format() string {
 		b.WriteString("\nThe cluster has no meta leader, so the newest streams may be missing.\n")
 	}
 	if l.Redacted {
-		b.WriteString("\n" + redactedNote)
+		b.WriteString("\n" + formatRedaction(l.permitErr))
 	}
 	return b.String()
 }

@@ -72,7 +72,7 @@ func Diagnose(f *Facts) api.ConsumerSummary {
 		}
 	}
 	if s.Cause == "" {
-		s.Cause, s.Text = api.CauseHealthy, describeHealth(f)
+		s.Cause, s.Text = api.CauseHealthy, describeHealth(f)+describeReceivers(f)
 	}
 	return s
 }

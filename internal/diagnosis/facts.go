@@ -42,7 +42,10 @@ type Facts struct {
 	LastHandlingTime          time.Duration // from the delivery to the last acknowledgement
 	// Why the deliver subject, or the inbox of the last pull request, may have no subscriber.
 	DeniedSubscription *Drop
-	HidingRule         string // a sentence about a link's setting
+	HidingRule         string   // a sentence about a link's setting
+	OtherGroups        []string // the queue groups that subscribe to the deliver subject, but are not the consumer's
+
+	Receivers []api.ClientIdentity // of the recent deliveries, one for each name
 
 	LastPull, LastDelivery, LastAck time.Time
 	LastAnswer                      time.Time // of any kind: ack, NAK, in progress or term

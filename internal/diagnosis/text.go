@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -117,8 +118,15 @@ func describeNoClient(f *Facts) (text, remedy string) {
 		if text += "subscribes to " + plain(cfg.DeliverSubject) + " (its deliver subject)"; cfg.DeliverGroup != "" {
 			text += fmt.Sprintf(" in the queue group %.160q", cfg.DeliverGroup)
 		}
-		if text += "." + describeMissingSubscriber(f); f.DeniedSubscription != nil {
+		text += "."
+		if n := len(f.OtherGroups); n > 0 {
+			text += fmt.Sprintf(" The queue %s %s %s to it.", choose(n == 1, "group", "groups"), listSome(f.OtherGroups), choose(n == 1, "subscribes", "subscribe"))
+		}
+		if text += describeMissingSubscriber(f); f.DeniedSubscription != nil {
 			return text, "Allow the deliver subject in the subscribe permissions of the client's user, and let the client subscribe again."
+		}
+		if len(f.OtherGroups) > 0 {
+			return text, "If those are its clients, make their queue group and the consumer's deliver_group the same. Otherwise start its client."
 		}
 		return text, "Start the client. If it runs, check that it subscribes to exactly that subject and queue group, and that permissions, imports and links allow that."
 	}
@@ -241,6 +249,19 @@ func describeHealth(f *Facts) string {
 	return "no message waits or is unacknowledged. " + describeIdleness(f)
 }
 
+// describeReceivers returns a space and a sentence by which people can notice that two applications share a consumer, or "".
+func describeReceivers(f *Facts) string {
+	if len(f.Receivers) < 2 {
+		return ""
+	}
+	var names []string
+	for _, c := range f.Receivers {
+		names = append(names, fmt.Sprintf("%.64q", c.Name)+choose(c.User == "", "", " (user "+plain(c.User)+")"))
+	}
+	slices.Sort(names)
+	return " Its recent deliveries were divided among clients with different names: " + strings.Join(names, ", ") + "."
+}
+
 // describeIdleness returns the sentences by which people can tell a quiet subject from a filter that no longer matches.
 func describeIdleness(f *Facts) string {
 	var text string
@@ -321,6 +342,15 @@ func endAfterSubject(d *Drop) string {
 		return place + "."
 	}
 	return ""
+}
+
+// DescribeDeletion says when and why a consumer was deleted. inactiveThreshold is 0 if a request has deleted it.
+func DescribeDeletion(at, now time.Time, inactiveThreshold time.Duration) string {
+	text := fmt.Sprintf("it was deleted %s ago, at %s, ", formatDuration(now.Sub(at)), at.UTC().Format(time.RFC3339))
+	if inactiveThreshold == 0 {
+		return text + "by a client's request"
+	}
+	return text + fmt.Sprintf("because nobody had used it for its inactive_threshold of %s", inactiveThreshold)
 }
 
 // Leaderless is what is known about a stream without a leader.

@@ -96,8 +96,8 @@ func (r *ConsumerExplainResponse) IsRedacted() bool {
 	return r.ConsumerExplanation != nil && r.Redacted
 }
 
-// AllowStaleHeader lets any server answer a STREAM.NAMES with what it knows, if the cluster has no meta leader. Its value does not
-// matter. [I-11]
+// AllowStaleHeader lets any server answer a STREAM.NAMES with what it knows, if the cluster has no meta leader. A single server
+// adds its offline streams. The value does not matter. [I-11]
 const AllowStaleHeader = "Midge-Allow-Stale"
 
 // StreamExplainRequest is the body of STREAM.EXPLAIN.<stream>.

@@ -55,6 +55,7 @@ type Consumer struct {
 
 	lastDeliveryTime, lastAckTime time.Time    // times of the last delivery and ack; zero if there was none
 	idleTimer                     clock.Timer  // deletes the consumer after its inactive threshold
+	hasExpired                    bool         // idleTimer is deleting the consumer
 	lastUsed                      int64        // real time of last use, Unix nanoseconds
 	pauseTimer                    clock.Timer  // ends a pause
 	readRetryTimer                clock.Timer  // retries delivery after a failed read

@@ -127,11 +127,16 @@ func (c *Consumer) deleteIfIdle() {
 			return
 		}
 	}
+	c.hasExpired = true
 	if err := c.stream.DeleteConsumer(c); err != nil {
+		c.hasExpired = false
 		c.env.Log.Warnf("JetStream consumer '%s > %s > %s' is unused and cannot be deleted: %v", c.env.Account.Name(), c.env.Stream, c.name, err)
 		c.env.Clock.Real.SetTimer(&c.idleTimer, store.Later(c.env.Clock.Real.Now(), deleteRetryDelay))
 	}
 }
+
+// HasExpired reports whether the consumer is being deleted because its inactive threshold has passed.
+func (c *Consumer) HasExpired() bool { return c.hasExpired }
 
 // ackFromFlowResponse acknowledges all messages up to the sequence in a flow control response.
 // [J-106]

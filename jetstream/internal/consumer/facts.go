@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -47,6 +48,7 @@ func (c *Consumer) Facts(isOperator bool) *diagnosis.Facts {
 	c.addPendingFacts(f)
 	c.addTroubles(f, isOperator)
 	c.addMissingSubscriber(f, isOperator)
+	c.addReceivers(f, isOperator)
 	c.addLostEvidence(f)
 	c.addUnreported(f)
 	return f
@@ -117,6 +119,21 @@ func (c *Consumer) addTroubles(f *diagnosis.Facts, isOperator bool) {
 	f.AckDrop, f.DeliveryDrop, f.Refusal.Denial = c.describeDrop(t.ackDrop, isOperator), c.describeDrop(t.deliveryDrop, isOperator), c.describeDrop(t.pullDenial, isOperator)
 }
 
+// addReceivers adds the clients of the recent deliveries, unless there has only been one.
+func (c *Consumer) addReceivers(f *diagnosis.Facts, isOperator bool) {
+	list := &c.holders.receivers
+	if list[1].client == nil {
+		return
+	}
+	for _, r := range list {
+		id := c.showClient(r.client, isOperator)
+		if id != nil && id.Name != "" && time.Duration(list[0].at-r.at) < receiverMemory &&
+			!slices.ContainsFunc(f.Receivers, func(other api.ClientIdentity) bool { return other.Name == id.Name }) {
+			f.Receivers = append(f.Receivers, *id)
+		}
+	}
+}
+
 // addMissingSubscriber adds the rule for which the deliver subject, or the inbox of the last pull request, may have no subscriber.
 func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, isOperator bool) {
 	var subj string
@@ -127,6 +144,9 @@ func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, isOperator bool) {
 	}
 	if subj == "" || (f.Waiting == 0 && f.Due == 0) || c.hidesTopology(isOperator) {
 		return
+	}
+	if c.cfg.Push() {
+		f.OtherGroups = slices.DeleteFunc(c.env.Account.ListQueueGroups(subj), func(name string) bool { return name == c.cfg.DeliverGroup })
 	}
 	if d := c.env.Account.FindDeniedSubscription(subj); d != nil {
 		f.DeniedSubscription = &diagnosis.Drop{Client: c.showClient(d.Client, isOperator), Rule: d.Rule}

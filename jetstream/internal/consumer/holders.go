@@ -5,6 +5,7 @@ package consumer
 import (
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -22,6 +23,19 @@ type deliveryRun struct {
 	holder         *core.ClientIdentity // see isNamed
 }
 
+// maxReceivers is how many of the clients that it has last delivered to a consumer remembers. They count as recent for
+// receiverMemory before the last delivery.
+const (
+	maxReceivers   = 4
+	receiverMemory = 10 * time.Minute
+)
+
+// receiver is a client, with the stream's time of the last delivery to it.
+type receiver struct {
+	client *core.ClientIdentity // see isNamed
+	at     int64
+}
+
 // holders remembers who has a consumer's pending messages, and since when. [I-10]
 type holders struct {
 	runs        []deliveryRun        // sorted and disjoint; the messages of some are no longer pending
@@ -29,13 +43,17 @@ type holders struct {
 	inboxes     []*inbox             // the most recently used one last
 	last        *core.ClientIdentity // who got the last delivery
 	hasGap      bool                 // a delivery after the last run was not recorded, so that run must not grow
+
+	receivers [maxReceivers]receiver // the latest first
 }
 
 // RecordReceiver notes that the message at seq was sent to a client, which is nil if it is not known.
 func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdentity) {
 	h, now := &c.holders, c.env.Clock.Now()
 	n := len(h.runs)
-	h.last = to
+	if h.last = to; to != nil {
+		h.addReceiver(to, now)
+	}
 	switch {
 	case c.cfg.AckPolicy == api.AckNone:
 	case !isFirst || (n > 0 && seq <= h.runs[n-1].last):
@@ -48,6 +66,20 @@ func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdent
 	default:
 		h.hasGap = true
 	}
+}
+
+// addReceiver makes a client the first of the receivers. Clients of one name share a place, so that they do not push out another.
+func (h *holders) addReceiver(to *core.ClientIdentity, now int64) {
+	i := 0
+	for ; i < maxReceivers-1; i++ {
+		if old := h.receivers[i].client; old == to || old == nil || (to.Name != "" && old.Name == to.Name) {
+			break
+		}
+	}
+	for ; i > 0; i-- {
+		h.receivers[i] = h.receivers[i-1]
+	}
+	h.receivers[0] = receiver{to, now}
 }
 
 // makeRoom reports whether n runs may be added. It drops the runs without pending messages before it lets the slice grow.
