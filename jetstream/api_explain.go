@@ -124,7 +124,7 @@ func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator b
 		case s.ConsumerOfflineReason(name) != "":
 			err = api.ErrConsumerOfflineReason.With(s.ConsumerOfflineReason(name))
 		default:
-			err = api.ErrConsumerNotFound
+			err = explainMissingConsumer(s, name)
 		}
 	}); failed != nil {
 		return nil, toExplainError(failed)
@@ -143,6 +143,18 @@ func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator b
 	// Clients ask for a permit only if something is left out.
 	x.Redacted = !showsMessages && (len(x.Pending) > 0 || facts.NamesMessages(x.Cause))
 	return x, nil
+}
+
+// explainMissingConsumer returns ErrConsumerNotFound, with when and why the consumer was deleted if the leader remembers that. Call
+// it on the stream's goroutine.
+func explainMissingConsumer(s *stream.Stream, name string) *api.Error {
+	d := s.FindDeletion(name)
+	if d.At.IsZero() {
+		return api.ErrConsumerNotFound
+	}
+	err := *api.ErrConsumerNotFound
+	err.Description += ": " + diagnosis.DescribeDeletion(d.At, time.Now(), d.InactiveThreshold)
+	return &err
 }
 
 // addMessageFacts adds the facts that only an asker with a permit may learn. [I-3]

@@ -87,9 +87,33 @@ func TestHints(t *testing.T) {
 				test(s)
 			})
 		}
+		run("deletion", checkDeletionIsExplained)
 		run("receivers", checkReceiversAreNamed)
 		run("groups", checkOtherQueueGroupsAreNamed)
 	}
+}
+
+func checkDeletionIsExplained(s *fixture) {
+	ask := "--stream " + s.name + " --consumer "
+	s.consume(`,"inactive_threshold":50000000`)
+	harness.WaitUntil(s, "the consumer is deleted", func() bool {
+		var names api.ConsumerNamesResponse
+		s.request("CONSUMER.NAMES."+s.name, "", &names)
+		return names.Total == 0
+	})
+	for i := range 40 { // more of each kind than are remembered
+		name, key := fmt.Sprint("churn", i), []string{"name", "durable_name"}[i%2]
+		s.request("CONSUMER.CREATE."+s.name+"."+name, fmt.Sprintf(`{"stream_name":%q,"config":{%q:%q}}`, s.name, key, name), new(api.ConsumerResponse))
+		s.request("CONSUMER.DELETE."+s.name+"."+name, "", new(api.SuccessResponse))
+	}
+	s.expectOutput(ask+"c", 2, "not found in", "it was deleted", "inactive_threshold of 50ms")
+	s.expectOutput(ask+"churn38", 2, "by a client's request")
+	if out := s.expectOutput(ask+"churn0", 2, "not found in"); strings.Contains(out, "was deleted") {
+		s.Errorf("the list has no limit: %s", out)
+	}
+	s.consume("")
+	s.request("CONSUMER.DELETE."+s.name+".c", "", new(api.SuccessResponse))
+	s.expectOutput(ask+"c", 2, "by a client's request")
 }
 
 func checkReceiversAreNamed(s *fixture) {

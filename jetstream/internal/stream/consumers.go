@@ -193,6 +193,7 @@ func (s *Stream) DeleteConsumer(c *consumer.Consumer) error {
 		return err
 	}
 	c.PublishActionAdvisory("DELETED", "delete")
+	s.recordDeletion(c)
 	s.RemoveConsumer(c, true)
 	return nil
 }

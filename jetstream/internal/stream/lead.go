@@ -30,6 +30,7 @@ type leaderState struct {
 	mustCommit          bool           // the current batch of input needs a commit
 	pause               snapshotPause  // suspends processing while a follower waits for a snapshot
 	lazyCommitTimer     clock.Timer    // triggers a delayed commit of changes that no response waits for
+	deletionLog         *deletionLog   // nil until a consumer is deleted
 	flushTimer          clock.Timer    // flushes a stream with asynchronous persistence
 	expiryTimer         clock.Timer    // removes messages that exceed max_age or their TTL
 	scheduleReloadTimer clock.Timer    // retries loading the schedules after a read error
