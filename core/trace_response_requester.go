@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
 )
 
 // The values of a watch's responseMark.receiver that are no result of Subscription.hashSubject.
@@ -31,6 +32,20 @@ func (c *Conn) identifyReceiver(m *Msg) uint64 {
 		return subs[i].hashSubject() // the response is meant for a third party
 	}
 	return receiverBehindLink
+}
+
+// judgeRequester returns watch.Response.Requester for a response that has found no interest on reply, which may be empty.
+func (q *openRequest) judgeRequester(reply string) string {
+	c := q.account.broker.Conn(q.request.requester)
+	// The reply subject of an import is not the requester's own, and an MQTT session may receive through a consumer.
+	if c == nil || !c.Kind().IsClient() || c.mqtt != nil || c.Account() != q.account || reply == "" || strings.HasPrefix(reply, replyPrefix) ||
+		c.findSubscription(q.account, []byte(reply)) != nil {
+		return ""
+	}
+	if g := c.grant.Load(); g != nil && !g.Permissions.MaySubscribe(reply, "") {
+		return watch.RequesterDenied
+	}
+	return watch.RequesterNotSubscribed
 }
 
 // isRequester reports whether the response is meant for sub. A watch goes by the subscription's subject, which stays the

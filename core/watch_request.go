@@ -250,6 +250,9 @@ func (q *openRequest) update(p *Publisher, change func()) {
 			p.initPublishState()
 		}
 		for _, v := range due {
+			if v.response.HasFoundNoInterest() {
+				v.response.Requester = q.judgeRequester(v.response.Reply)
+			}
 			path.publish(p, v.watches, v.response, v.reports)
 		}
 	}
@@ -302,7 +305,18 @@ func (q *openRequest) judgeFirstResponseLocked() requestVerdict {
 	if r.Outcome == watch.Dropped && q.first.outstanding > 0 {
 		r.Outcome, r.Reason, r.Detail = watch.Unknown, "", watch.DetailNoReport
 	}
+	if r.HasFoundNoInterest() {
+		r.Reply = q.reportReplyLocked()
+	}
 	return requestVerdict{response: r, reports: slices.Clone(q.first.reports)}
+}
+
+// reportReplyLocked returns the request's reply subject, or "" if it is unknown or too long for a result.
+func (q *openRequest) reportReplyLocked() string {
+	if awaited := q.request.awaited; len(awaited) > 0 && len(awaited[0].subject) <= maxReportedReplyBytes {
+		return awaited[0].subject
+	}
+	return ""
 }
 
 // judgeTimeoutLocked returns the verdict on a request that has had no response in time. It has failed only if the servers
@@ -333,8 +347,8 @@ func (q *openRequest) judgeTimeoutLocked(timeout time.Duration) (v requestVerdic
 	}
 	if v.response = r; unknown != "" {
 		r.Outcome, r.Detail, r.Timeout = watch.Unknown, unknown, 0
-	} else if awaited := q.request.awaited; len(awaited) > 0 && len(awaited[0].subject) <= maxReportedReplyBytes {
-		r.Reply = awaited[0].subject
+	} else {
+		r.Reply = q.reportReplyLocked()
 	}
 	return v
 }

@@ -34,6 +34,18 @@ const (
 	DetailLimit          = "limit"
 )
 
+// The values of Response.Requester.
+const (
+	RequesterNotSubscribed = "not_subscribed"
+	RequesterDenied        = "subscribe_denied"
+)
+
+var requesterTexts = map[string]string{
+	RequesterNotSubscribed: "the requester is connected, but has no subscription for the reply subject. It has stopped waiting, or its subscription was never made or was refused",
+	RequesterDenied: "the requester has no subscription for the reply subject, because its permissions deny that. " +
+		"Allow its user to subscribe to it, or give the client the inbox prefix that its permissions expect",
+}
+
 var detailTexts = map[string]string{
 	DetailAllowResponses: "the responder's allow_responses has expired or is used up",
 	DetailImportExpired:  "the import no longer awaited it: the export's response_threshold had passed, or it had had its response",
@@ -65,8 +77,11 @@ type Response struct {
 	ServiceTime time.Duration `json:"service_time,omitempty"`
 	// Timeout is how long the response was awaited. It is set if the outcome is Unanswered.
 	Timeout time.Duration `json:"timeout,omitempty"`
-	// Reply is the reply subject of a watched request that is Unanswered.
+	// Reply is the reply subject of a watched request that is Unanswered, or whose response has found no interest.
 	Reply string `json:"reply,omitempty"`
+	// Requester is set if a watched response has found no interest, and the requester is a client that is still connected and has no
+	// subscription for the reply subject.
+	Requester string `json:"requester,omitempty"`
 	// Stray is the drop of a message on Reply that no server took for the response, as in another account. The command that
 	// watches looks it up.
 	Stray *drops.Item `json:"stray,omitempty"`
@@ -125,10 +140,15 @@ func (r *Response) HasFailed() bool {
 	return r != nil && r.Outcome != Delivered && r.Outcome != Unknown
 }
 
+// HasFoundNoInterest reports whether the response was dropped because a server knew no subscriber of the reply subject.
+func (r *Response) HasFoundNoInterest() bool {
+	return r.Outcome == Dropped && r.Reason == drops.NoInterest.String() && r.Detail == ""
+}
+
 // Explain returns the meaning of the reason and the detail, or "" if there is nothing to add to the outcome.
 func (r *Response) Explain() string {
-	if r.Outcome == Dropped && r.Reason == drops.NoInterest.String() && r.Detail == "" {
-		return "the requester had gone, or its subscription is not known on the way back"
+	if r.HasFoundNoInterest() {
+		return cmp.Or(requesterTexts[r.Requester], "the requester had gone, or its subscription is not known on the way back")
 	}
 	text := cmp.Or(detailTexts[r.Detail], drops.Explain(r.Reason))
 	permission := "the responder's allow_responses"

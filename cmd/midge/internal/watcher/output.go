@@ -103,7 +103,7 @@ func (o *Output) print(r *watch.Result, root *link.Node, path string) error {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s  %s  %s  %7s  %s\n", r.Time.Local().Format("15:04:05.000"), padColumn(display.Text(r.Subject), &o.subjectWidth),
-		padColumn(o.describePublisher(r, root), &o.publisherWidth), formatIfKnown(r.Duration, r.HasDuration()), path)
+		padColumn(o.describePublisher(r, root), &o.publisherWidth), formatIfKnown(r.Duration, r.HasDuration()), path+describeReply(r.Response))
 	if o.opts.Tree && root != nil {
 		var tree strings.Builder
 		if err := render.Tree(&tree, root, render.Options{Timestamps: true}); err != nil {

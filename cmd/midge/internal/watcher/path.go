@@ -27,6 +27,12 @@ var watchEndReasons = map[string]string{
 	trace.DeliveredWatchLimit:  "limit of the watch",
 }
 
+// requesterLabels shortens the values of watch.Response.Requester.
+var requesterLabels = map[string]string{
+	watch.RequesterNotSubscribed: "the requester has no subscription",
+	watch.RequesterDenied:        "the requester may not subscribe",
+}
+
 // DescribePath returns the servers, receivers and outcome of a message in one line, such as
 // "A → (B → billing, stream ORDERS)". Messages that took the same path get the same text. root may be nil. [D-23]
 func DescribePath(r *watch.Result, root *link.Node) string {
@@ -82,10 +88,19 @@ func describeResponse(r *watch.Result, root *link.Node) string {
 
 // labelResponse returns the reason and the detail of a verdict.
 func labelResponse(v *watch.Response) string {
-	if v.Reason != "" && v.Detail != "" {
-		return display.Text(v.Reason + " (" + v.Detail + ")")
+	if detail := cmp.Or(v.Detail, requesterLabels[v.Requester]); v.Reason != "" && detail != "" {
+		return display.Text(v.Reason + " (" + detail + ")")
 	}
 	return display.Text(v.Reason + v.Detail)
+}
+
+// describeReply returns the reply subject of a dropped response, as the end of a line. It is no part of the path, because it
+// differs for each request. v may be nil.
+func describeReply(v *watch.Response) string {
+	if v == nil || v.Outcome != watch.Dropped || v.Reply == "" {
+		return ""
+	}
+	return "; reply subject " + display.Text(v.Reply)
 }
 
 // explainResponse returns the summary's line about the label of a response, or "" if it needs none.
