@@ -77,6 +77,8 @@ type awaitedReply struct {
 	created   time.Time
 	open      *openRequest // set on the entry server of a watched request
 	requester uint64       // there, the id of the requester's connection
+	// isSingleton is set in an import's slot if the export allows only one response.
+	isSingleton bool
 
 	// Guarded by followedRequests.mu.
 	responders []responder    // see also replyTable.mu

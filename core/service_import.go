@@ -172,7 +172,7 @@ func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 	measurement := im.startLatencyMeasurement(p, n, m)
 	var awaited *awaitedReply
 	if m.Trace != nil {
-		awaited = awaitImportedResponse(n, m)
+		awaited = im.awaitImportedResponse(n, m)
 	}
 	response, hasEntries := im.mapReplySubject(p, n, m, measurement, awaited)
 	traced, returns := im.copyContentWithRequestInfo(p, n, m, awaited)

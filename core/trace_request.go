@@ -311,12 +311,13 @@ const traceReturnTime = 10 * time.Second
 // awaitImportedResponse returns the entry with which the requester's trace follows a response out of the exporting account,
 // or nil if the requester does not follow it or a limit has been reached. n is the copy of the request m there. The entry is kept
 // in the import's slot.
-func awaitImportedResponse(n, m *Msg) *awaitedReply {
+func (im *ServiceImport) awaitImportedResponse(n, m *Msg) *awaitedReply {
 	f := m.followedRequests()[followerRequester]
 	if f == nil {
 		return nil
 	}
 	e := f.newAwaitedReply(m, m.Account, nil)
+	e.isSingleton = im.Export.Response == ResponseSingle
 	if n.Account.IsSystem() {
 		e.responders = []responder{{name: describeService(n.Subject), since: e.created}}
 	}

@@ -45,6 +45,7 @@ func (p *Publisher) traceImportedResponse(n, m *Msg, e *awaitedReply) {
 		default:
 			t.account, t.mark.dest, t.mark.view = n.Account, e.mark.dest, max(t.mark.view, e.mark.view)
 			t.recorder.SetView(t.mark.view)
+			t.outcome.Singleton = t.outcome.Singleton || e.isSingleton
 		}
 		t.recorder.ServiceImport(n.Account.name, string(m.Subject), string(n.Subject))
 	}
@@ -54,6 +55,7 @@ func (p *Publisher) traceImportedResponse(n, m *Msg, e *awaitedReply) {
 	k := e.mark
 	k.response = rand.Uint64()
 	t := p.attachResponseTrace(n, followerRequester, k, trace.Ingress{Kind: trace.Account, Name: m.Account.name}, true)
+	t.outcome.Singleton = e.isSingleton
 	if t.outcome.ServiceTime = max(time.Since(e.created), 1); len(e.responders) > 0 {
 		t.outcome.Responder = e.responders[0].name
 	}

@@ -41,6 +41,8 @@ type Response struct {
 	UsedUpAfter  int           `json:"used_up_after,omitempty"`
 	// Ends is set if the response went on to where the trace cannot follow it.
 	Ends bool `json:"ends,omitempty"`
+	// Singleton is set if the response has crossed a service import that passes no further response to the request.
+	Singleton bool `json:"singleton,omitempty"`
 }
 
 // SetResponse marks the trace as that of a response. The caller may modify *response until the trace message is written.

@@ -56,6 +56,9 @@ func (p *program) printResponse(r *tracer.Response) {
 	if r.Remedy != "" {
 		fmt.Fprintf(p.stdout, "Next: %s\n", r.Remedy)
 	}
+	for _, line := range r.Hints {
+		fmt.Fprintln(p.stdout, line)
+	}
 }
 
 // exitForResponse returns the error that sets the exit status for a response, which may be nil.

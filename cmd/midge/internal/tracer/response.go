@@ -31,6 +31,8 @@ type Response struct {
 	Unseen []string `json:"unseen,omitempty"`
 	// Remedy is the next step. It is empty if the response was delivered.
 	Remedy string `json:"remedy,omitempty"`
+	// Hints has a sentence for each way in which other requests may fail although this response was delivered.
+	Hints []string `json:"hints,omitempty"`
 }
 
 // TraceRequest delivers the message as a request, and returns it with its Response and the traces of both. The timeout
@@ -78,6 +80,9 @@ func (t *Tracer) TraceRequest(timeout time.Duration) (*Message, error) {
 	}
 	s.Reply, s.Response = t.request.Reply, s.judgeResponse(dropped, t.request.ResponseTimeout)
 	s.Response.Remedy = s.chooseRemedy(t.request.Subject)
+	if s.Response.Outcome == watch.Delivered {
+		s.Response.Hints = s.listHints(t.request.Subject)
+	}
 	return s, nil
 }
 
@@ -192,7 +197,9 @@ func (s *Message) judgeResponse(dropped *watch.Response, timeout time.Duration) 
 	if r.Outcome == watch.Unanswered && timeout > watch.MaxTracedResponseTimeout {
 		r.Unseen = append(r.Unseen, fmt.Sprintf("The servers trace no response that comes after more than %v.", watch.MaxTracedResponseTimeout))
 	}
-	if r.Outcome == watch.Delivered && !s.hasWayBack() && len(r.Unseen) == 0 {
+	if refusal := s.describeRefusal(); refusal != "" {
+		r.Text = refusal
+	} else if r.Outcome == watch.Delivered && !s.hasWayBack() && len(r.Unseen) == 0 {
 		r.Unseen = []string{"The way back is not traced to its end: traces are missing, or the response came from a connection that did not get the request."}
 	}
 	return r

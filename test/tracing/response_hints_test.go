@@ -1,0 +1,65 @@
+package tracing_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// [I-41]
+func TestResponseToRequesterWithoutSubscription(t *testing.T) {
+	t.Parallel()
+	accounts := strings.Replace(responseAccounts, "{ user: insider, password: x }", `{ user: mobile, password: x, permissions: { subscribe: "_INBOX_mobile.>" } }`, 1)
+	srv := startWatchServer(t, "A", accounts)
+	serve(t, watchClient(t, srv, "app", "svc"), "orders.rate", "", 0)
+	serve(t, watchClient(t, srv, "other", "billing"), "closed.rate", "", 0)
+	mobile, w := watchClient(t, srv, "mobile", "mobile"), startWatch(t, srv, "--rate", "1000", "--response-timeout", "20s")
+	for _, c := range [][3]string{
+		{"orders.rate", "_INBOX.a", "may not subscribe"},
+		{"orders.rate", "_INBOX.b", "may not subscribe"},
+		{"orders.closed.rate", "_INBOX.c", "may not subscribe"},
+		{"orders.rate", "_INBOX_mobile.d", "has no subscription"},
+	} {
+		harness.PublishMsg(t, mobile, &nats.Msg{Subject: c[0], Reply: c[1]})
+		w.AwaitOutput(t, "dropped at A: no_interest (the requester "+c[2]+"); reply subject "+c[1]+"\n")
+	}
+	w.Interrupt(t)
+	w.AwaitOutput(t, "the inbox prefix that its permissions expect", "the requester is connected, but has no subscription")
+	if w.Wait(t); strings.Count(w.Stdout(), "_INBOX.a") != 1 {
+		t.Errorf("the summary's paths have reply subjects:\n%s", w.Stdout())
+	}
+}
+
+// [I-40]
+func TestResponseDeliveredWithHints(t *testing.T) {
+	t.Parallel()
+	accounts := strings.Replace(responseAccounts, `{ service: "brief", allow_trace: true, response_threshold: "1ms" }`, `{ service: "brief", response_type: stream }`, 1)
+	srv := startWatchServer(t, "A", accounts+watchStore(t))
+	app, other := watchClient(t, srv, "app", "svc"), watchClient(t, srv, "other", "billing")
+	addWatchStream(t, app, &nats.StreamConfig{Name: "FULL", Subjects: []string{"orders.full"}, MaxBytes: 1, Discard: nats.DiscardNew})
+	addWatchStream(t, app, &nats.StreamConfig{Name: "FREE", Subjects: []string{"orders.free"}})
+	app.Subscribe("orders.error", func(m *nats.Msg) { m.Respond([]byte(`{"error":{"description":"no"}}`)) })
+	harness.Flush(t, app)
+	for _, subject := range []string{"closed.ok", "open.ok", "brief"} {
+		serve(t, other, subject, "", 0)
+	}
+	for _, c := range []struct{ subject, want, unwanted string }{
+		{"orders.closed.ok", "response_type is singleton", "refused"},
+		{"orders.open.ok", "response_type is singleton", "refused"},
+		{"orders.brief", "unless the export has response_type: stream", "singleton"},
+		{"orders.full", `Stream "FULL" refused the request: "`, "Unknown:"},
+		{"orders.free", "The response was delivered.", "response_type"},
+		{"orders.error", "The response was delivered.", "refused"},
+		{"$JS.API.INFO", "The response was delivered.", "response_type"},
+	} {
+		run := runRequest(t, srv, c.subject)
+		status, out := run.Wait(t), run.Stdout()
+		if status != 0 || !strings.Contains(out, "Outcome: delivered\n") || !strings.Contains(out, c.want) || strings.Contains(out, c.unwanted) ||
+			!strings.HasSuffix(strings.ReplaceAll(out, "'", ""), "midge trace watch "+c.subject+" --account APP --failed --for 10s\n") {
+			t.Errorf("%s: exit status %d:\n%s", c.subject, status, out)
+		}
+	}
+}
