@@ -46,9 +46,9 @@ func dropz(t *testing.T, srv harness.Server, account string) ledger {
 func expectDrops(t *testing.T, srv harness.Server, account, reason string, n int64) record {
 	t.Helper()
 	var l ledger
-	harness.WaitUntil(t, "a message is discarded: "+reason, func() bool {
+	harness.WaitUntil(t, "a drop is counted and recorded: "+reason, func() bool {
 		l = dropz(t, srv, account)
-		return l.Dropped[reason] > 0 && l.Dropped[reason] >= n
+		return l.Dropped[reason] >= max(n, 1) && len(l.Last[reason]) > 0 // the count and the record appear in either order
 	})
 	if n == 0 {
 		n = l.Dropped[reason]
@@ -57,9 +57,6 @@ func expectDrops(t *testing.T, srv harness.Server, account, reason string, n int
 		t.Errorf("account %s has lost %v, want %v", account, l.Dropped, want)
 	}
 	last := l.Last[reason]
-	if len(last) == 0 {
-		t.Fatalf("no record of %s", reason)
-	}
 	return last[len(last)-1]
 }
 

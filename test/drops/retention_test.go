@@ -253,7 +253,10 @@ func TestStreamDropRecords(t *testing.T) {
 						}
 						wantCounts[c.reason], want = 1, []streamRecord{x}
 					}
-					harness.WaitUntil(t, "the drop is recorded", func() bool { _, got := s.readDrops(); return len(got) >= len(want) })
+					harness.WaitUntil(t, "the drop is recorded", func() bool {
+						counts, got := s.readDrops()
+						return len(counts) >= len(wantCounts) && len(got) >= len(want)
+					})
 					if counts, got := s.readDrops(); !maps.Equal(counts, wantCounts) || !slices.Equal(got, want) {
 						t.Errorf("dropped %v with the records %+v, want %v with %+v", counts, got, wantCounts, want)
 					}
