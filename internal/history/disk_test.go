@@ -255,3 +255,32 @@ func TestDiskReportsGaps(t *testing.T) {
 		}
 	})
 }
+
+// A disk that is switched on again gets the records of the time without it, and no record twice. [I-32]
+func TestDiskTakesRecordsFromMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, o := vfs.NewMem(), DiskOptions{MaxBytes: 1 << 30}
+		b := newDiskBench(t, fs, o)
+		b.keep("before", 1)
+		b.Close()
+		b.keep("between", 2)
+		reopened, err := OpenDisk(b.history, b.opts, false, &b.log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		reopened.Close()
+		newDiskBench(t, fs, o).Close()
+
+		b = newDiskBench(t, fs, o)
+		defer b.Close()
+		b.keep("after", 1)
+		var ids []string
+		b.Scan(&drops.Search{Deadline: time.Now().Add(time.Second)}, func(x *drops.Item, _ bool) bool {
+			ids = append(ids, x.ID)
+			return true
+		})
+		if want := []string{"after0", "between1", "between0", "before0"}; !slices.Equal(ids, want) {
+			t.Errorf("the disk has %q, want %q", ids, want)
+		}
+	})
+}

@@ -48,11 +48,26 @@ func (q *archiveQueue) push(x *Item) {
 	q.archive.Notify()
 }
 
-// SetArchive sets the archive that gets all further items; nil removes it. The items that are queued stay so.
+// SetArchive sets the archive that gets all further items, and those in memory that no archive was given; nil removes it. The
+// items that are queued stay so.
 func (h *History) SetArchive(a Archive) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.archive.archive = a
+	if h.archive.archive = a; a == nil {
+		return
+	}
+	var items []*Item
+	for _, s := range h.subjects {
+		for x := s.oldest; x != nil; x = x.next {
+			if !x.isQueued {
+				items = append(items, x)
+			}
+		}
+	}
+	slices.SortFunc(items, compareNewestFirst)
+	for _, x := range slices.Backward(items) {
+		h.archive.push(x)
+	}
 }
 
 // TakeQueued returns the items that wait for the archive, the oldest first.
@@ -124,7 +139,7 @@ func (h *History) Restore(a Archive, deadline time.Time) {
 		t.saved = o
 	}
 	for _, x := range slices.Backward(items) {
-		h.serial = max(h.serial, x.Serial)
+		h.serial, x.isQueued = max(h.serial, x.Serial), true
 		h.insertLocked(x, groupOf(x.Subject))
 	}
 }
