@@ -30,21 +30,16 @@ type findAPI struct {
 }
 
 // StreamNames implements finder.API.
-func (a *findAPI) StreamNames(ctx context.Context) (names []string, err error) {
-	for {
-		var page api.StreamNamesResponse
-		err := a.client.Request(ctx, "STREAM.NAMES", api.ListRequest{Offset: len(names)}, &page)
-		isMissing := errors.Is(err, nats.ErrNoResponders) || errors.Is(err, api.ErrNotEnabledForAccount) || errors.Is(err, api.ErrNotEnabled)
-		switch {
-		case isMissing && a.client.Subject("") == api.Prefix: // a domain or prefix without an API is a mistake
-			return nil, finder.ErrNoJetStream
-		case err != nil:
-			return nil, err
-		}
-		if names = append(names, page.Streams...); len(page.Streams) == 0 || len(names) >= page.Total {
-			return slices.Compact(slices.Sorted(slices.Values(names))), nil // a new stream may have shifted the pages
-		}
+func (a *findAPI) StreamNames(ctx context.Context) ([]string, error) {
+	names, isStale, err := a.client.ListStreamNames(ctx)
+	isMissing := errors.Is(err, nats.ErrNoResponders) || errors.Is(err, api.ErrNotEnabledForAccount) || errors.Is(err, api.ErrNotEnabled)
+	switch {
+	case isMissing && a.client.Subject("") == api.Prefix: // a domain or prefix without an API is a mistake
+		return nil, finder.ErrNoJetStream
+	case isStale:
+		return names, errors.New("the cluster has no meta leader, so some may be missing")
 	}
+	return names, err
 }
 
 // Find implements finder.API.
@@ -99,6 +94,8 @@ func explainFindFailure(r *finder.Result) error {
 		return remedy.With(err, "the user must be allowed to publish to $JS.API.STREAM.NAMES and $JS.API.STREAM.FIND.*, and to subscribe to its inbox")
 	case errors.Is(u.Err, jsclient.ErrUnsupported), errors.Is(u.Err, errNoDropHistory):
 		return remedy.With(err, "only a current midge can search")
+	case errors.Is(u.Err, nats.ErrMaxPayload):
+		return remedy.With(err, "the request does not fit; raise max_payload of the server, the account or the user")
 	case errors.Is(u.Err, api.ErrStreamNotFound):
 		return remedy.With(err, "leave out --stream to search all streams of the account")
 	case errors.Is(u.Err, nats.ErrNoResponders), errors.Is(u.Err, nats.ErrTimeout), errors.Is(u.Err, api.ErrNotEnabledForAccount):

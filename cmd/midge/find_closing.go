@@ -79,6 +79,17 @@ func (t *findText) writeUnknown() {
 	if r.DropsRestricted {
 		t.WriteString("The user's permissions may hide drops.\n")
 	}
+	if slices.ContainsFunc(r.Messages, hasImpliedAck) {
+		t.WriteString("With ack_policy all or none, a message counts as acknowledged even if the client never got it or failed on it. " +
+			"Only ack_policy explicit rules that out.\n")
+	}
+	if r.HasNoJetStream && r.IsEmpty() {
+		t.WriteString("The account has no JetStream here. If its streams are elsewhere, add --js-domain or --js-api-prefix.\n")
+	}
+}
+
+func hasImpliedAck(m *finder.Message) bool {
+	return slices.ContainsFunc(m.Consumers, func(c api.ConsumerMessageState) bool { return c.Implied })
 }
 
 var unknownTexts = map[string]string{

@@ -96,3 +96,29 @@ func TestFindSuggestsQuotedCommand(t *testing.T) {
 		}
 	}
 }
+
+// The text says what an answer leaves open. [I-1]
+func TestFindTextOfUncertainAnswers(t *testing.T) {
+	type states = []api.ConsumerMessageState
+	const noMatch = "No consumer's filter matches"
+	filtered := api.ConsumerMessageState{State: api.StateFiltered}
+	for _, c := range []struct {
+		message api.FoundMessage
+		text    string
+		want    bool
+	}{
+		{api.FoundMessage{Consumers: states{{State: api.StateSettled}}}, "a loss cannot be ruled out", true},
+		{api.FoundMessage{Consumers: states{{State: api.StateAcknowledged}}}, "ack_policy", false},
+		{api.FoundMessage{Truncated: true}, "left out, to fit max_payload", true},
+		{api.FoundMessage{}, "max_payload", false},
+		{api.FoundMessage{}, noMatch, false},
+		{api.FoundMessage{Consumers: states{filtered, filtered}}, noMatch, true},
+		{api.FoundMessage{Consumers: states{filtered, {State: api.StateWaiting}}}, noMatch, false},
+		{api.FoundMessage{Consumers: states{filtered}, MoreConsumers: true}, noMatch, false},
+	} {
+		r := &finder.Result{Messages: []*finder.Message{{FoundMessage: c.message}}}
+		if got := formatFindResult(r, &finder.Query{}, false, findTestNow); strings.Contains(got, c.text) != c.want {
+			t.Errorf("%q should appear: %v, in:\n%s", c.text, c.want, got)
+		}
+	}
+}

@@ -107,6 +107,12 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []*drops.Entry) {
 	if m.ConsumersRedacted {
 		t.WriteString("  Consumers with a filter are left out, because their states would tell the subject.\n")
 	}
+	if m.MatchesNoConsumer() {
+		t.WriteString("  No consumer's filter matches this message, so none of them delivers it.\n")
+	}
+	if m.Truncated {
+		t.WriteString("  Its subject or id is cut off or left out, to fit max_payload or the limit on an id's length.\n")
+	}
 	if i := slices.IndexFunc(duplicates, func(d *drops.Entry) bool { return d.Detail != drops.DuplicateSame }); i >= 0 {
 		fmt.Fprintf(t, "  Whether the duplicate of %s was a retry or another message is unknown: %s.\n",
 			t.clock(duplicates[i].Time), display.Text(cmp.Or(duplicates[i].Detail, "its record does not say")))
@@ -201,7 +207,11 @@ func (t *findText) describeState(m *finder.Message, c *api.ConsumerMessageState)
 	case api.StateMaxDeliveries:
 		text = "given up" + at + deliveries
 	case api.StateSettled:
-		text = "settled, in a way that is no longer known"
+		text = "settled in an unknown way, so a loss cannot be ruled out"
+	case api.StateAcknowledged:
+		if c.Implied && c.Detail == "" {
+			text += ", perhaps only by the acknowledgement of a later message, because ack_policy is all"
+		}
 	}
 	if c.Detail != "" {
 		text += ": " + display.Text(c.Detail)
@@ -220,6 +230,8 @@ func (t *findText) writeDrop(d *drops.Entry) {
 	why := cmp.Or(drops.Explain(d.Reason), "a reason that this version of midge does not know")
 	if d.IsOtherMessage() {
 		why = "ANOTHER message with the same id was discarded, and is lost"
+	} else if d.IsTooLarge() {
+		why = "it is larger than the stream allows"
 	}
 	fmt.Fprintf(t, "  %s: %s\n", display.Text(d.Reason), why)
 	var facts []string

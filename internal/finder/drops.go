@@ -2,6 +2,7 @@ package finder
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -62,7 +63,7 @@ func (s *Search) askForDrops(ctx context.Context, q drops.Query) {
 		return
 	}
 	for _, gap := range answer.Missing {
-		s.addUnknown(Unknown{What: UnknownDrops, Err: fmt.Errorf("server %s: %s", gap.Server, gap.Why)})
+		s.addUnknown(Unknown{What: UnknownDrops, Err: errors.New(gap.Describe())})
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

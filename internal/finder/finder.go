@@ -27,7 +27,7 @@ const (
 
 // API sends the requests of a search as one user. It must be safe for concurrent use.
 type API interface {
-	// StreamNames returns the names of the account's streams.
+	// StreamNames returns the names of the account's streams, also of those that are offline. With an error, it may return some.
 	StreamNames(ctx context.Context) ([]string, error)
 	// Find sends one step of a search to a stream, with a permit if the user gets one.
 	Find(ctx context.Context, stream string, q api.FindRequest) (*api.FindResponse, error)
@@ -157,7 +157,9 @@ func (s *Search) listStreams(ctx context.Context) []string {
 	names := []string{s.query.Stream}
 	if s.query.Stream == "" {
 		var err error
-		if names, err = s.api.StreamNames(ctx); err != nil && !errors.Is(err, ErrNoJetStream) {
+		if names, err = s.api.StreamNames(ctx); errors.Is(err, ErrNoJetStream) {
+			s.result.HasNoJetStream = true
+		} else if err != nil {
 			s.addUnknown(Unknown{What: UnknownStreams, Err: err})
 		}
 	}

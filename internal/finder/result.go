@@ -29,6 +29,8 @@ type Result struct {
 
 	// Account is the name of the user's account, if the server has told it.
 	Account string `json:"account,omitempty"`
+	// HasNoJetStream is set if the account has no JetStream on the user's server. It may have streams in another domain.
+	HasNoJetStream bool `json:"-"`
 
 	hasSearchedDrops bool
 }
@@ -116,6 +118,12 @@ func (r *Result) HasLoss() bool {
 // IsLost reports whether a consumer has given up the message, or can no longer get it.
 func (m *Message) IsLost() bool {
 	return m.Damaged || slices.ContainsFunc(m.Consumers, hasLost)
+}
+
+// MatchesNoConsumer reports whether the stream has consumers, and the filters of all are known to exclude the message.
+func (m *Message) MatchesNoConsumer() bool {
+	mayMatch := func(c api.ConsumerMessageState) bool { return c.State != api.StateFiltered }
+	return len(m.Consumers) > 0 && !m.MoreConsumers && !m.ConsumersRedacted && !slices.ContainsFunc(m.Consumers, mayMatch)
 }
 
 // IsLostTo is like IsLost, for one consumer.

@@ -1,10 +1,15 @@
 package find_test
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
 )
 
 // A duplicate is a loss if it is another message, and not if it is a retry. [I-1] [I-23]
@@ -60,5 +65,68 @@ func TestNextCommand(t *testing.T) {
 	check(t, s.js.Conn().Flush())
 	if text := s.run(t, 1, "--id", "lost").Stdout(); !strings.Contains(text, "Remedy: Check the spelling") || strings.Contains(text, "midge explain") {
 		t.Errorf("want a remedy instead of a command in:\n%s", text)
+	}
+}
+
+// The text names the setting that has kept a message from its client. [I-1]
+func TestCausesInConfiguration(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	stream := s.createStream(t, jetstream.StreamConfig{Name: "S", MaxMsgSize: 200})
+	all := createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "all", FilterSubject: "S.a", AckPolicy: jetstream.AckAllPolicy})
+	none := createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "none", FilterSubject: "S.b", AckPolicy: jetstream.AckNonePolicy})
+	s.publish(t, "S.a", "skipped")
+	s.publish(t, "S.a", "later")
+	s.publish(t, "S.b", "sent")
+	s.publish(t, "S.c", "unmatched")
+	next(t, all)
+	check(t, next(t, all).DoubleAck(t.Context()))
+	next(t, none)
+	const meaning = "counts as acknowledged even if the client never got it"
+	expectText(t, s.run(t, 0, "--id", "skipped").Stdout(), "perhaps only by the acknowledgement of a later message, because ack_policy is all", meaning)
+	expectText(t, s.run(t, 0, "--id", "sent").Stdout(), "by its delivery, because ack_policy is none", meaning)
+	expectText(t, s.run(t, 0, "--id", "unmatched").Stdout(), "No consumer's filter matches this message")
+
+	if _, err := s.js.Publish(t.Context(), "S.a", make([]byte, 300), jetstream.WithMsgID("large")); err == nil {
+		t.Fatal("the stream has taken the large message")
+	}
+	expectText(t, s.run(t, 1, "--id", "large").Stdout(),
+		"stream_limits: it is larger than the stream allows", "max_msg_size is 200, and it has 332 bytes", "Remedy: Raise the stream's max_msg_size")
+}
+
+func TestWithoutJetStream(t *testing.T) {
+	t.Parallel()
+	s := &system{servers: []harness.Server{harness.StartEmbedded(t, "authorization { user: app, password: app }")}}
+	expectText(t, s.run(t, 1, "--id", "x").Stdout(), "no JetStream here", "--js-domain")
+}
+
+func TestRequestExceedsMaxPayload(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "max_payload: 1024")
+	s.createStream(t, jetstream.StreamConfig{Name: "S"})
+	expectText(t, s.run(t, 2, "--header", "A:"+strings.Repeat("x", 1024)).Stderr(), "raise max_payload")
+}
+
+// A stream that a single server could not open is named, although the usual list of names lacks it. [I-1]
+func TestUnopenedStream(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	config := fmt.Sprintf("jetstream { store_dir: %q }\n%s", dir, accounts)
+	s := &system{servers: []harness.Server{harness.StartEmbedded(t, config)}}
+	s.js = s.connect(t, "app")
+	for _, name := range []string{"BROKEN", "WELL"} {
+		s.createStream(t, jetstream.StreamConfig{Name: name})
+		s.publish(t, name+".a", name)
+	}
+	s.servers[0].Stop(t)
+	files := must[[]string](t)(filepath.Glob(filepath.Join(dir, "jetstream", "SHOP", "BROKEN", "*.meta")))
+	for _, name := range files {
+		check(t, os.WriteFile(name, []byte("junk"), 0o600))
+	}
+	s.servers[0] = harness.StartEmbedded(t, config)
+	expectText(t, s.run(t, 2, "--id", "BROKEN").Stdout(), "Unknown: cannot search stream BROKEN: ", "offline")
+	a := s.find(t, 0, "--id", "WELL")
+	if a.expect(t, "WELL:1"); len(a.Unknown) != 1 || a.Unknown[0].Stream != "BROKEN" {
+		t.Errorf("%+v", a)
 	}
 }

@@ -42,3 +42,11 @@ func TestReasonsOfTraces(t *testing.T) {
 		}
 	}
 }
+
+func TestDescribeGap(t *testing.T) {
+	for server, want := range map[string]string{"n1": "server n1: away", "the disk of n1": "the disk of n1: away"} {
+		if got := (Gap{Server: server, Why: "away"}).Describe(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

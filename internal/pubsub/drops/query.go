@@ -1,6 +1,9 @@
 package drops
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // FindRequest is the name, after $JS.API., of the request whose body is a Query and whose response is an Answer. [I-23]
 const FindRequest = "DROPS.FIND"
@@ -58,4 +61,12 @@ type Coverage struct {
 type Gap struct {
 	Server string `json:"server"`
 	Why    string `json:"why"`
+}
+
+// Describe returns the gap in words. Server is either a name, or words such as "the cluster east".
+func (g Gap) Describe() string {
+	if strings.Contains(g.Server, " ") {
+		return g.Server + ": " + g.Why
+	}
+	return "server " + g.Server + ": " + g.Why
 }

@@ -45,6 +45,8 @@ func Remedy(reason string, x *Record) string {
 		return "Let the consumer catch up sooner, or raise the limit. With discard: new, a full stream refuses messages instead of removing them."
 	case reason == PublishDenied.String() && strings.HasPrefix(x.Subject, "$JS.ACK."):
 		return "Allow the client's user, and each link on the way, to publish to the $JS.ACK subjects of the consumer. Until then, its messages stay unacknowledged."
+	case x.IsTooLarge():
+		return "Raise the stream's max_msg_size or make the message smaller, and publish it again. A publisher that waits for its acknowledgement gets the error."
 	case x.IsOtherMessage():
 		return "Publish the discarded message again with a new Nats-Msg-Id. Make the ids unique among all publishers, and check \"duplicate\" in the stream's acknowledgement."
 	case x.Detail == DuplicateSame:

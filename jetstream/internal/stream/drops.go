@@ -5,6 +5,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -12,11 +13,12 @@ import (
 // droppedMessage is what the stream knows about a message that it drops. Any field may be zero. [I-30]
 type droppedMessage struct {
 	subject, header []byte
-	payload         []byte // only compared, for a duplicate
+	payload         []byte // only compared or measured
 	sender          *core.Conn
 	seq             uint64 // for a duplicate, the sequence of the original
 	consumer        string
 	detail          string
+	isTooLarge      bool // for max_msg_size
 }
 
 // countDropped records in the account's drop statistics that the stream has discarded n messages, of which m is one.
@@ -30,6 +32,8 @@ func (s *Stream) countDropped(r drops.Reason, n int64, m *droppedMessage) {
 		x := s.describeDrop(n, m)
 		if r == drops.Duplicate {
 			x.Detail = s.compareWithOriginal(m)
+		} else if m.isTooLarge {
+			x.Detail = drops.DescribeTooLarge(len(m.header)+len(m.payload), int(s.Config().MaxMsgSize))
 		}
 		return x
 	})
@@ -59,6 +63,7 @@ func (s *Stream) describeSender(c *core.Conn) *drops.Party {
 // countDroppedPublish counts p as dropped. seq and detail may be zero.
 func (s *Stream) countDroppedPublish(r drops.Reason, p *incomingMessage, seq uint64, detail string) {
 	m := droppedMessage{subject: p.subject, header: p.header, payload: p.payload, seq: seq, detail: detail}
+	m.isTooLarge = detail == api.ErrStreamMessageExceedsMaximum.Description && exceedsMaxMsgSize(p, s.Config())
 	if p.item != nil {
 		m.sender = p.item.sender
 	}
