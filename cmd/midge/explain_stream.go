@@ -228,7 +228,7 @@ func explainStream(ctx context.Context, client *jsclient.Client, name string) (*
 	return answer, err
 }
 
-// addRemedy says what the user can do about a failed request.
+// addRemedy adds what the user can do about a failed request.
 func (f *consumerFlags) addRemedy(ctx context.Context, client *jsclient.Client, err error) error {
 	const elsewhere = "if the streams are in another domain or account, use --js-domain or --js-api-prefix"
 	switch {

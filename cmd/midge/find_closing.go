@@ -67,7 +67,7 @@ func (t *findText) describeExtent(messages uint64, streams string, oldest time.T
 	return text
 }
 
-// writeUnknown says what could not be searched or shown, and why. [I-1]
+// writeUnknown writes what could not be searched or shown, and why. [I-1]
 func (t *findText) writeUnknown() {
 	r := t.result
 	for _, line := range describeUnknown(r) {

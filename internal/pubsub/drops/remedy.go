@@ -2,7 +2,7 @@ package drops
 
 import "strings"
 
-// remedies says what to do about each reason for a drop.
+// remedies holds what to do about each reason for a drop.
 var remedies = map[Reason]string{
 	NoInterest:         "Check the spelling of the subject, and that the subscriber runs, in this account or behind an import. To keep messages for an absent subscriber, use a stream.",
 	PublishDenied:      "Allow the subject in the publish permissions of the sender's user, or in the rules of the link that it has to cross.",

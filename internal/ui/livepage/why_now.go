@@ -107,7 +107,7 @@ func (s *statements) sayStill(step *explain.Step) {
 	s.say(step.At, "This still holds: %s.", step.Text)
 }
 
-// judgeSender says whether the sender's permissions still deny the subject.
+// judgeSender adds whether the sender's permissions still deny the subject.
 func (s *statements) judgeSender(x *record, a *explain.Answer) {
 	switch {
 	case a.Account != x.Account:
