@@ -1,6 +1,7 @@
 package leafnode
 
 import (
+	"context"
 	"slices"
 
 	"github.com/midge-nats/midge/core"
@@ -15,15 +16,19 @@ func (m *Manager) Apply(next *Settings) {
 	m.currentSettings.Store(next)
 	before := m.dialers
 	m.dialers = nil
+	var added []*Remote
 	for _, r := range next.Remotes {
 		i := slices.IndexFunc(before, func(d *dialer) bool { return d.nextRemote.Load().IsSameConnection(r) })
 		if i < 0 {
-			m.startDialerLocked(r)
+			added = append(added, r)
 			continue
 		}
 		before[i].nextRemote.Store(r)
 		m.dialers = append(m.dialers, before[i])
 		before = slices.Delete(before, i, i+1)
+	}
+	for _, r := range added {
+		m.startDialerLocked(r, before...)
 	}
 	m.mu.Unlock()
 	for _, d := range before {
@@ -46,14 +51,32 @@ func (c *Conn) Regrant(g *core.Grant) {
 	c.updateLimits()
 }
 
-// startDialerLocked starts a dialer that keeps the remote r connected.
-func (m *Manager) startDialerLocked(r *Remote) {
+// startDialerLocked starts a dialer that keeps the remote r connected. The caller must stop the replaced dialers.
+func (m *Manager) startDialerLocked(r *Remote, replaced ...*dialer) {
 	if m.Stopped() {
 		return
 	}
 	d := m.newDialer(r)
 	m.dialers = append(m.dialers, d)
-	m.deps.Broker.Go("dial leafnode", d.run)
+	m.deps.Broker.Go("dial leafnode", func() {
+		d.awaitReplaced(replaced)
+		d.run()
+	})
+}
+
+// awaitReplaced waits until the connections of the replaced dialers have ended, but no longer than before a reconnect. The
+// other server's interest is otherwise announced back to it on the new connection, which looks like a loop. [L-8]
+func (d *dialer) awaitReplaced(replaced []*dialer) {
+	ctx, cancel := context.WithTimeout(d.manager.Context(), d.pause)
+	defer cancel()
+	for _, old := range replaced {
+		if ended := old.connEnded.Load(); ended != nil {
+			select {
+			case <-*ended:
+			case <-ctx.Done():
+			}
+		}
+	}
 }
 
 // stop closes the connection to the hub and stops the dialer from reconnecting.

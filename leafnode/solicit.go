@@ -33,6 +33,8 @@ type dialer struct {
 	nextRemote atomic.Pointer[Remote] // settings for the next attempt; nil once a reload removes the remote
 	conn       atomic.Pointer[Conn]   // the most recent connection
 
+	connEnded atomic.Pointer[chan struct{}] // closed when conn has ended, and its subscriptions are removed
+
 	knownURLs        atomic.Pointer[[]*url.URL] // a copy of the urls field that the failover goroutine may read
 	preferredAddress atomic.Pointer[string]     // the address that link.Failover has chosen for the next attempt
 
@@ -175,6 +177,9 @@ func (d *dialer) connect() (*Conn, error) {
 	}
 	c := d.manager.newConn(nc, d.remote)
 	c.dialer, c.account = d, acc
+	ended := make(chan struct{})
+	defer close(ended)
+	d.connEnded.Store(&ended)
 	if d.conn.Store(c); d.nextRemote.Load() == nil {
 		c.conn.Close(protocol.ClientClosed)
 	}
