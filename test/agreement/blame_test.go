@@ -71,6 +71,51 @@ func TestIsolatingHub(t *testing.T) {
 	})
 }
 
+// startSpokeOfTwoHubs starts two hubs, and a spoke that dials both.
+func startSpokeOfTwoHubs(t *testing.T) *system {
+	s := &system{world: new(world), t: t, net: simnet.New()}
+	const accounts = `accounts { SYS { users: [ { user: SYS, password: x } ] }, A { users: [ { user: A, password: x } ] } }` + "\n"
+	east, west, spoke := s.add("east", accounts), s.add("west", accounts), s.add("spoke", accounts)
+	spoke.remotes = fmt.Sprintf(`{ url: "nats-leaf://A:x@%[1]s:7422", account: A }, { url: "nats-leaf://SYS:x@%[1]s:7422", account: SYS }
+		{ url: "nats-leaf://A:x@%s:7422", account: A }`, east.ip, west.ip)
+	for _, n := range s.nodes {
+		s.startHost(n)
+	}
+	settle()
+	return s
+}
+
+// A spoke does not announce the interest of one hub to another. [L-11]
+func TestSpokeOfTwoHubs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startSpokeOfTwoHubs(t)
+		s.hosts[1].clients["A"].send("SUB news 2")
+		settle()
+		if a := s.explain(s.hosts[0], "news"); a.Rule != explain.ByLink || !strings.Contains(a.Because.Text, "behind another hub") || a.Because.At == "" {
+			t.Errorf("%+v, because %v", a, a.Because)
+		}
+	})
+}
+
+// When a reload changes a remote, the new connection must not carry the interest of the old one back, which looks like a
+// loop. Whether it would depends on the order of two goroutines, so the test reloads often. [L-8]
+func TestChangedRemoteIsNoLoop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &system{world: new(world), t: t, net: simnet.New()}
+		const accounts = `accounts { SYS { users: [ { user: SYS, password: x } ] }, A { users: [ { user: A, password: x } ] } }` + "\n"
+		acceptor, dialer := s.add("acceptor", accounts), s.add("dialer", accounts)
+		s.startHost(acceptor)
+		s.startHost(dialer)
+		for i := range 30 {
+			dialer.remotes = fmt.Sprintf(`{ url: "nats-leaf://A:x@%s:7422", account: A, hub: true, deny_imports: ["x.%d"] }`, acceptor.ip, i)
+			s.reload(s.nodes)
+			if n := s.hosts[0].srv.NumLeafNodes(); n != 1 {
+				t.Fatalf("%d leafnode connections after reload %d", n, i+1)
+			}
+		}
+	})
+}
+
 // A traced message that a weighted mapping keeps from the subscriber does not show that nobody subscribes.
 func TestWeightedMapping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -62,6 +62,8 @@ type hop struct {
 	next    []*hop
 	// isolation hides the subscriptions of the leafnodes of the server behind the link from an earlier server.
 	isolation *Obstacle
+	// queueIsolation has kept the message from being sent for the queue groups behind the link.
+	queueIsolation *Obstacle
 }
 
 // followLinks asks the servers behind the links that the walk has found, and adds what they do with the message.
@@ -129,6 +131,8 @@ func (q *questioner) askAll(parent *hop, links []Link) (hops []*hop) {
 			h.isolation = parent.isolation
 		case l.Arrival.Kind == trace.Leaf && l.HasInterest:
 			h.Obstacle = cmp.Or(h.Obstacle, parent.isolation)
+		case l.Arrival.Kind == trace.Leaf && parent.visit != nil:
+			h.queueIsolation = parent.visit.QueueIsolation
 		}
 		h.err = q.ask(h)
 		q.isDelivered = q.isDelivered || (h.carries && h.err != nil && !errors.Is(h.err, errSilent))
@@ -172,6 +176,8 @@ func (h *hop) findObstacle(earlier *Obstacle) *Obstacle {
 	switch {
 	case earlier != nil && (earlier.Rule != ByInterest || own == nil):
 		return earlier
+	case own == nil && h.queueIsolation != nil && h.visit != nil && slices.ContainsFunc(h.visit.Receivers, func(r Receiver) bool { return r.Queue != "" }):
+		return h.queueIsolation
 	case own == nil && h.Arrival.Unsent:
 		text := fmt.Sprintf("%s has not been told of its subscription; if that lasts, run midge interest-audit", nameServer(h.from))
 		return &Obstacle{Rule: ByInterest, Step: Step{Text: text}}

@@ -3,6 +3,7 @@ package explain
 // This file has a server's part in the explanation of another server. [I-1]
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/midge-nats/midge/internal/pubsub/access"
@@ -43,7 +44,9 @@ type Visit struct {
 	Links     []Link            `json:"links,omitempty"`
 
 	// Isolation is set if the sender is not told of the subscriptions of leafnodes, and has therefore not sent the message.
-	Isolation       *Obstacle `json:"isolation,omitempty"`
+	Isolation *Obstacle `json:"isolation,omitempty"`
+	// QueueIsolation is set instead if the sender has sent the message, though not for the queue groups of leafnodes.
+	QueueIsolation  *Obstacle `json:"queue_isolation,omitempty"`
 	WeightedMapping *Step     `json:"weighted_mapping,omitempty"` // see Answer
 
 	// MoreReceivers and MoreLinks count what was left out to fit max_payload. MoreLinks counts only links with interest.
@@ -85,22 +88,30 @@ func (w *Model) Arrive(a Arrival, end *LinkEnd, account string) *Visit {
 	}
 	if a.Unsent && end.IsIsolated {
 		v.Isolation = w.newIsolationObstacle(end, a)
+	} else if end.IsIsolated {
+		v.QueueIsolation = w.newIsolationObstacle(end, a)
 	}
 	if a.Unsent && end.IsSpoke {
-		k.refuseGateways(a)
+		k.refuseUnannouncedLinks(a)
 	}
 	v.WeightedMapping = k.result.WeightedMapping
 	v.Steps, v.Notes, v.Stops, v.Streams, v.Receivers, v.Links = k.result.Steps, k.result.Notes, k.stops, k.streams, k.result.Receivers, k.links
 	return v
 }
 
-// refuseGateways marks the gateways of a spoke, whose interest it does not announce to its hub. [L-11]
-func (k *deliveryWalk) refuseGateways(a Arrival) {
-	text := fmt.Sprintf("it cannot go from %s to %s: a leafnode does not tell its hub of the subscriptions behind its gateways",
-		nameServer(k.arrivedOver.Peer), nameServer(k.model.Server))
+// refuseUnannouncedLinks marks the gateways and the other hubs of a spoke, whose interest it does not announce to its hub. [L-11]
+func (k *deliveryWalk) refuseUnannouncedLinks(a Arrival) {
+	end, o := k.arrivedOver, k.model.options
+	at := cmp.Or(a.HubAt, firstValidPos(o.RemotePos(end.Remote, "url"), o.RemotePos(end.Remote, "urls")).String())
 	for i := range k.links {
-		if l := &k.links[i]; l.Arrival.Kind == trace.Gateway && l.HasInterest && l.Obstacle == nil {
-			l.Obstacle = &Obstacle{Rule: ByLink, Step: Step{text, a.HubAt}}
+		l, behind := &k.links[i], "its gateways"
+		if l.End.IsSpoke {
+			behind = "another hub"
+		}
+		if (l.Arrival.Kind == trace.Gateway || l.End.IsSpoke) && l.HasInterest && l.Obstacle == nil {
+			text := fmt.Sprintf("it cannot go from %s to %s: a leafnode does not tell its hub of the subscriptions behind %s",
+				nameServer(end.Peer), nameServer(k.model.Server), behind)
+			l.Obstacle = &Obstacle{Rule: ByLink, Step: Step{text, at}}
 		}
 	}
 }
