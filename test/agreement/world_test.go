@@ -81,7 +81,7 @@ func newWorld(seed uint64, isOpen bool) *world {
 		switch {
 		case w.chance(40):
 			n.domain = strings.ToLower(n.name)
-		case w.chance(30):
+		case w.chance(30) && !strings.Contains(n.remotes, "hub: true"): // a spoke with two connections to one cluster is a loop
 			n.cluster, n.isRouted = n.name, true
 			twin := w.add(n.name+"b", n.accounts)
 			twin.cluster, twin.isRouted, twin.hub, twin.system, twin.remotes = n.cluster, true, hub, n.system, n.remotes
