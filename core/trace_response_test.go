@@ -99,7 +99,10 @@ func TestAwaitedResponsesAreBounded(t *testing.T) {
 			b.client.receiveRequest("svc", fmt.Sprint("in.", i), "")
 		}
 		other.receiveRequest("svc", "in.0", "")
-		if used := b.broker.requests.quotas[followerWatch].used; used > maxFollowerBytes[followerWatch] {
+		b.broker.requests.mu.Lock()
+		used := b.broker.requests.quotas[followerWatch].used
+		b.broker.requests.mu.Unlock()
+		if used > maxFollowerBytes[followerWatch] {
 			t.Errorf("%d bytes are in use", used)
 		}
 		counts := make(map[string]int)
