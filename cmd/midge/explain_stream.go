@@ -18,6 +18,7 @@ import (
 	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -113,13 +114,13 @@ func (p *program) askAboutConsumers(f *explainFlags) (isHealthy bool, err error)
 			}
 		}
 		if err != nil {
-			return false, q.addRemedy(ctx, client, err)
+			return false, q.addRemedy(ctx, client, f.connect.repeatFlags(), err)
 		}
 		return x.Cause == api.CauseHealthy, p.printAnswer(f.json, x, func() string { return formatExplanation(x, client.PermitError(q.stream)) })
 	}
 	list, err := q.listConsumers(ctx, client)
 	if err != nil {
-		return false, q.addRemedy(ctx, client, err)
+		return false, q.addRemedy(ctx, client, f.connect.repeatFlags(), err)
 	}
 	if err := p.printAnswer(f.json, list, list.format); err != nil {
 		return false, err
@@ -228,8 +229,8 @@ func explainStream(ctx context.Context, client *jsclient.Client, name string) (*
 	return answer, err
 }
 
-// addRemedy adds what the user can do about a failed request.
-func (f *consumerFlags) addRemedy(ctx context.Context, client *jsclient.Client, err error) error {
+// addRemedy adds what the user can do about a failed request. connection has the flags for a suggested command.
+func (f *consumerFlags) addRemedy(ctx context.Context, client *jsclient.Client, connection string, err error) error {
 	const elsewhere = "if the streams are in another domain or account, use --js-domain or --js-api-prefix"
 	switch {
 	case errors.Is(err, api.ErrStreamNotFound) && !f.allStreams:
@@ -238,7 +239,7 @@ func (f *consumerFlags) addRemedy(ctx context.Context, client *jsclient.Client, 
 		if name := closestMatch(f.stream, names); name != "" {
 			return remedy.With(err, "did you mean %q?", name)
 		}
-		return remedy.With(err, "midge explain --all-streams lists the account's consumers; %s", elsewhere)
+		return remedy.With(err, "%s. To list the account's consumers:\n  midge explain --all-streams%s", elsewhere, connection)
 	case errors.Is(err, api.ErrConsumerNotFound):
 		var deletion string // what the leader remembers, from the colon on
 		if e, ok := errors.AsType[*api.Error](err); ok && strings.HasPrefix(e.Description, api.ErrConsumerNotFound.Description+": ") {
@@ -252,7 +253,8 @@ func (f *consumerFlags) addRemedy(ctx context.Context, client *jsclient.Client, 
 			return remedy.With(err, "create it again; a subscriber of $JS.EVENT.ADVISORY.API sees who sends such requests")
 		}
 		return remedy.With(err,
-			"midge explain --stream %s lists its consumers; one with an inactive_threshold is deleted when nobody uses it", display.Text(f.stream))
+			"a consumer with an inactive_threshold is deleted when nobody uses it. To list the stream's consumers:\n  midge explain --stream %s%s",
+			shell.Quote(f.stream), connection)
 	case errors.Is(err, nats.ErrPermissionViolation):
 		return remedy.With(err, "the user needs to publish to %s, %s and, for --all-streams, %s, and to subscribe to its inbox",
 			client.Subject("STREAM.EXPLAIN.<stream>.*"), client.Subject("STREAM.EXPLAIN.<stream>"), client.Subject("STREAM.NAMES"))

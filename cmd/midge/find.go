@@ -192,7 +192,7 @@ func (p *program) find(f *findFlags) error {
 		out.SetIndent("", "  ")
 		err = out.Encode(result)
 	} else {
-		_, err = fmt.Fprint(p.stdout, formatFindResult(result, &f.query, f.jetStream.apiPrefix != "", time.Now()))
+		_, err = fmt.Fprint(p.stdout, formatFindResult(result, &f.query, f.jetStream.apiPrefix != "", f.connect.repeatServerFlags(), time.Now()))
 	}
 	switch {
 	case err != nil:

@@ -198,9 +198,9 @@ func (t *findText) writeExplainCommand(purpose, subj string) {
 	if t.isImported { // the message was published in the exporting account
 		account = ""
 	}
-	words := shell.Quote(subj) + " --account " + shell.Quote(cmp.Or(account, "ACCOUNT"))
+	words := shell.Quote(subj) + " --account " + shell.Quote(cmp.Or(account, "ACCOUNT")) + t.serverFlags
 	if strings.HasPrefix(subj, "-") { // it must not be taken for a flag
-		words = "--account " + shell.Quote(cmp.Or(account, "ACCOUNT")) + " -- " + shell.Quote(subj)
+		words = "--account " + shell.Quote(cmp.Or(account, "ACCOUNT")) + t.serverFlags + " -- " + shell.Quote(subj)
 	}
 	fmt.Fprintf(t, "%s, run as a system user:\n  midge explain %s\n", purpose, words)
 }

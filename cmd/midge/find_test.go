@@ -53,7 +53,7 @@ Searched 1,500,000 messages in 1 stream, back to 2026-04-28 14:02:11 (3d ago).
 Unknown: cannot search stream A, B: offline
 Remedy: Find out why the client does not acknowledge the message, or raise max_deliver. The consumer does not deliver it again.
 `
-	if got := formatFindResult(r, &finder.Query{ID: "o-4711"}, false, findTestNow); got != want {
+	if got := formatFindResult(r, &finder.Query{ID: "o-4711"}, false, "", findTestNow); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 	progress := formatFindProgress(finder.Progress{Streams: 3, StreamsDone: 1, Messages: 2000, Matches: 1, BackTo: stored}, findTestNow)
@@ -80,7 +80,7 @@ Unknown: cannot search the rest of stream A: timeout
 Unknown: cannot search stream B: timeout
 Unknown: cannot search the rest of the drops: server n2: away
 `
-	if got := formatFindResult(r, &finder.Query{ID: "x"}, false, findTestNow); got != want {
+	if got := formatFindResult(r, &finder.Query{ID: "x"}, false, "", findTestNow); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 }
@@ -91,7 +91,7 @@ func TestFindSuggestsQuotedCommand(t *testing.T) {
 		"a.$(b)": "'a.$(b)' --account A", "a.\x1b": `$'a.\x1b' --account A`, "-c": "--account A -- -c", "": "SUBJECT --account A",
 	} {
 		r := &finder.Result{Account: "A", Messages: []*finder.Message{{FoundMessage: api.FoundMessage{Subject: subject}}}}
-		if got := formatFindResult(r, &finder.Query{}, false, findTestNow); !strings.HasSuffix(got, "  midge explain "+want+"\n") {
+		if got := formatFindResult(r, &finder.Query{}, false, "", findTestNow); !strings.HasSuffix(got, "  midge explain "+want+"\n") {
 			t.Errorf("%q:\n%s", subject, got)
 		}
 	}
@@ -117,7 +117,7 @@ func TestFindTextOfUncertainAnswers(t *testing.T) {
 		{api.FoundMessage{Consumers: states{filtered}, MoreConsumers: true}, noMatch, false},
 	} {
 		r := &finder.Result{Messages: []*finder.Message{{FoundMessage: c.message}}}
-		if got := formatFindResult(r, &finder.Query{}, false, findTestNow); strings.Contains(got, c.text) != c.want {
+		if got := formatFindResult(r, &finder.Query{}, false, "", findTestNow); strings.Contains(got, c.text) != c.want {
 			t.Errorf("%q should appear: %v, in:\n%s", c.text, c.want, got)
 		}
 	}

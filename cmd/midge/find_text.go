@@ -30,10 +30,12 @@ type findText struct {
 	now    time.Time
 	// isImported is set if the streams are those of another account.
 	isImported bool
+	// serverFlags are for a suggested command; see connectFlags.repeatServerFlags.
+	serverFlags string
 }
 
-func formatFindResult(r *finder.Result, q *finder.Query, isImported bool, now time.Time) string {
-	t := &findText{result: r, query: q, now: now, isImported: isImported}
+func formatFindResult(r *finder.Result, q *finder.Query, isImported bool, serverFlags string, now time.Time) string {
+	t := &findText{result: r, query: q, now: now, isImported: isImported, serverFlags: serverFlags}
 	duplicates := make(map[*finder.Message][]*drops.Entry)
 	var others []*drops.Entry
 	for i := range slices.Backward(r.Drops) {

@@ -118,6 +118,7 @@ func (f *traceFlags) register(flags *pflag.FlagSet, getenv func(string) string) 
 // request validates the arguments and flags, and builds the message to trace from them.
 func (f *traceFlags) request(args []string) (tracer.Request, error) {
 	r := tracer.Request{Subject: args[0], Reply: f.reply, Deliver: f.deliver, Compress: !f.json, Header: nats.Header{}}
+	r.ServerFlags = f.connect.repeatServerFlags()
 	if f.isRequest {
 		if err := checkResponseTimeout(f.responseTimeout); err != nil {
 			return r, err

@@ -43,7 +43,7 @@ func (p *program) chooseWatchAccount(f *watchFlags) (string, error) {
 	}
 	lines := []string{"add --account NAME for the account of the publishers:"}
 	for _, a := range accounts[:min(len(accounts), maxListedAccounts)] {
-		line := fmt.Sprintf("  midge trace watch %s --account %s", shell.Quote(f.spec.Subject), shell.Quote(a.ID))
+		line := fmt.Sprintf("  midge trace watch %s --account %s%s", shell.Quote(f.spec.Subject), shell.Quote(a.ID), f.connect.repeatFlags())
 		if a.Name != "" && a.Name != a.ID {
 			line += "  # " + display.Text(a.Name)
 		}

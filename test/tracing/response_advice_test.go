@@ -26,7 +26,7 @@ func TestResponseBehindDeniedInboxes(t *testing.T) {
 	}
 
 	narrow := runRequest(t, hub, "orders.edge", "--user", "narrow", "--timeout", "2s", "--response-timeout", "100ms")
-	narrow.AwaitOutput(t, "Outcome: unanswered", "check deny_exports", "midge trace watch orders.edge --account APP --failed\n")
+	narrow.AwaitOutput(t, "Outcome: unanswered", "check deny_exports", "midge trace watch orders.edge --account APP --failed --server "+hub.URL()+"\n")
 	if narrow.Wait(t) != 1 || strings.Contains(narrow.Stdout(), "timeout") {
 		t.Errorf("a user without a spare inbox gets:\n%s", narrow.Stdout())
 	}

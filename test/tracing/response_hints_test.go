@@ -58,7 +58,7 @@ func TestResponseDeliveredWithHints(t *testing.T) {
 		run := runRequest(t, srv, c.subject)
 		status, out := run.Wait(t), run.Stdout()
 		if status != 0 || !strings.Contains(out, "Outcome: delivered\n") || !strings.Contains(out, c.want) || strings.Contains(out, c.unwanted) ||
-			!strings.HasSuffix(strings.ReplaceAll(out, "'", ""), "midge trace watch "+c.subject+" --account APP --failed --for 10s\n") {
+			!strings.HasSuffix(strings.ReplaceAll(out, "'", ""), "midge trace watch "+c.subject+" --account APP --failed --for 10s --server "+srv.URL()+"\n") {
 			t.Errorf("%s: exit status %d:\n%s", c.subject, status, out)
 		}
 	}

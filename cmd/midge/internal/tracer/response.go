@@ -79,9 +79,9 @@ func (t *Tracer) TraceRequest(timeout time.Duration) (*Message, error) {
 		return nil, t.errNoTrace()
 	}
 	s.Reply, s.Response = t.request.Reply, s.judgeResponse(dropped, t.request.ResponseTimeout)
-	s.Response.Remedy = s.chooseRemedy(t.request.Subject)
+	s.Response.Remedy = s.chooseRemedy(&t.request)
 	if s.Response.Outcome == watch.Delivered {
-		s.Response.Hints = s.listHints(t.request.Subject)
+		s.Response.Hints = s.listHints(&t.request)
 	}
 	return s, nil
 }

@@ -29,13 +29,13 @@ func (s *Message) describeRefusal() (text string) {
 	return text
 }
 
-// listHints returns Response.Hints. subject is that of the request.
-func (s *Message) listHints(subject string) (hints []string) {
+// listHints returns Response.Hints.
+func (s *Message) listHints(request *Request) (hints []string) {
 	if hint := s.describeResponseType(); hint != "" {
 		hints = append(hints, hint)
 	}
 	return append(hints, "If the application's own requests still fail, run as a user of the system account: "+
-		formatWatchCommand(subject, s.Collector.Root())+" --for 10s")
+		s.formatCommand("trace watch", request, " --failed --for 10s"))
 }
 
 // describeResponseType says that further responses do not pass a service import, or returns "" if the request has crossed none.

@@ -37,9 +37,9 @@ var responseRemedies = map[string]string{
 	drops.InjectedFault.String():      "Remove the injected fault.",
 }
 
-// chooseRemedy returns the next step for s.Response, or "" if none is needed. subject is that of the request.
-func (s *Message) chooseRemedy(subject string) string {
-	r, explain := s.Response, fmt.Sprintf("midge explain %q", subject)
+// chooseRemedy returns the next step for s.Response, or "" if none is needed.
+func (s *Message) chooseRemedy(request *Request) string {
+	r, explain := s.Response, "as a user of the system account, run: "+s.formatCommand("explain", request, "")
 	switch isDenied := r.Reason == drops.PublishDenied.String(); {
 	case r.Outcome == watch.Delivered:
 		return ""
@@ -50,16 +50,16 @@ func (s *Message) chooseRemedy(subject string) string {
 	case r.Outcome == watch.Dropped:
 		return cmp.Or(responseRemedies[r.Detail], responseRemedies[r.Reason], "Look for the drop on /dropz of the server that dropped the response.")
 	case r.IsRequestDropped() && isDenied:
-		return fmt.Sprintf("Allow %q in the publish permission that has stopped it. %s names the rule.", subject, explain)
+		return fmt.Sprintf("Allow %q in the publish permission that has stopped it. To see the rule, %s", request.Subject, explain)
 	case r.IsRequestDropped():
-		return explain + " shows what stops the request."
+		return "To see what stops the request, " + explain
 	case r.Outcome == watch.NoResponders:
-		return "Start the service, or check its subject and account. " + explain + " shows where the request can go."
+		return "Start the service, or check its subject and account. To see where the request can go, " + explain
 	case r.Detail == watch.DetailUnderWay:
 		return "Raise --response-timeout, and check the connections between the servers on the way back."
 	}
 	root := s.Collector.Root()
-	command := "as a user of the system account, run: " + formatWatchCommand(subject, root)
+	command := "as a user of the system account, run: " + s.formatCommand("trace watch", request, " --failed")
 	if silent := findSilentLeafnode(root); silent != nil {
 		return fmt.Sprintf("Neither a trace nor the response came back from %.200q. Most likely the leafnode connection denies the reply subject: "+
 			"check deny_exports and deny_imports of the remote, and the permissions of its user. To see the rule, %s", link.ShortName(silent.Name()), command)
@@ -71,13 +71,13 @@ func (s *Message) chooseRemedy(subject string) string {
 		"It may also respond on a connection in another account. To see that, " + command
 }
 
-// formatWatchCommand returns the command that watches the failed requests on a subject. root may be nil.
-func formatWatchCommand(subject string, root *link.Node) string {
-	command := "midge trace watch " + shell.Quote(subject)
-	if root != nil && root.Message.Ingress().Account != "" {
+// formatCommand returns a command of midge about the request's subject and account.
+func (s *Message) formatCommand(name string, request *Request, flags string) string {
+	command := "midge " + name + " " + shell.Quote(request.Subject)
+	if root := s.Collector.Root(); root != nil && root.Message.Ingress().Account != "" {
 		command += " --account " + shell.Quote(root.Message.Ingress().Account)
 	}
-	return command + " --failed"
+	return command + flags + request.ServerFlags
 }
 
 func (s *Message) chooseRemedyForDenial() string {

@@ -40,6 +40,8 @@ type Request struct {
 	Compress       bool // let servers compress their traces
 	// ResponseTimeout is how long TraceRequest waits for the response. It is 0 for any other use.
 	ResponseTimeout time.Duration
+	// ServerFlags is appended to the commands that a remedy or hint suggests.
+	ServerFlags string
 }
 
 // Message is a message that the Tracer published, together with the traces received for it.
