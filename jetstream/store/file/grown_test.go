@@ -131,6 +131,34 @@ func TestQueriesAboutManySubjects(t *testing.T) {
 	}
 }
 
+// A count from the middle of a backlog runs on the stream's goroutine, so it must not read the position of each message. [I-3]
+func TestCountOfFewSubjectsSkipsPositions(t *testing.T) {
+	const n, from, removed = 200_000, 1001, 150_001
+	disk := &vfs.Faults{FS: vfs.NewMem()}
+	s, err := Open(Options{FS: disk, Dir: "s", Sync: SyncInterval, SegmentBytes: 2 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	putKeys(t, s, n, func(i int) int { return i % 4 })
+	if _, err := s.Remove(removed, false); err != nil {
+		t.Fatal(err)
+	}
+	for more := true; more; {
+		if more, err = s.Maintain(0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.indexCache.Clear()
+	before := disk.Calls()
+	got, want := s.NumPending(store.NewFilter("$KV.B.dev.*.a"), from), uint64(n-from+1)/2-1
+	if calls, maxCalls := disk.Calls()-before, 5*len(s.segs); got != want || calls > maxCalls {
+		t.Errorf("%d messages with %d file operations, want %d with up to %d", got, calls, want, maxCalls)
+	}
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestOverwritesReadNothing(t *testing.T) {
 	const keys = 5000
 	disk := &vfs.Faults{FS: vfs.NewMem()}

@@ -80,26 +80,36 @@ func (s *Store) sortedMatchesLocked(m *subjects.Matcher, from uint64) []hashedSu
 
 // countSubjectsFrom counts the live messages at or after from whose subjects are in a sorted list. g must have an index.
 func (g *segment) countSubjectsFrom(list []hashedSubject, from uint64) (n uint64, err error) {
-	var postings positionReader
-	countsAll := from <= g.base && len(g.removedBits) == 0
-	err = g.idx.eachSubjectOf(list, func(_ subjects.ID, first, count int) error {
-		if countsAll {
-			n += uint64(count)
-			return nil
-		}
-		for k := first; k < first+count; k++ {
-			number, off := g.idx.LocatePosting(k)
-			page, err := postings.readPage(g.idx, number)
-			if err != nil {
-				return err
-			}
-			if seq := g.seqOf(format.ParsePosition(page[off:])); seq >= from && !g.isRemoved(seq) {
-				n++
-			}
-		}
+	c := postingCounter{seg: g, from: from}
+	err = g.idx.eachSubjectOf(list, func(_ subjects.ID, first, count int) error { return c.add(first, count) })
+	return c.n, err
+}
+
+// postingCounter counts the live messages at or after from in parts of a sealed segment's posting list.
+type postingCounter struct {
+	seg      *segment
+	from, n  uint64
+	postings positionReader
+}
+
+// add counts the postings of one subject. It reads them only if some may not count.
+func (c *postingCounter) add(first, count int) error {
+	g := c.seg
+	if c.from <= g.base && len(g.removedBits) == 0 {
+		c.n += uint64(count)
 		return nil
-	})
-	return n, err
+	}
+	for k := first; k < first+count; k++ {
+		number, off := g.idx.LocatePosting(k)
+		page, err := c.postings.readPage(g.idx, number)
+		if err != nil {
+			return err
+		}
+		if seq := g.seqOf(format.ParsePosition(page[off:])); seq >= c.from && !g.isRemoved(seq) {
+			c.n++
+		}
+	}
+	return nil
 }
 
 // segmentSkipper speeds up one search for the next matching message, once that has scanned several indexes in vain. The zero

@@ -270,11 +270,10 @@ func (s *Store) collectMatchesLocked(c *filterCursor, g *segment, from, last uin
 	return nil
 }
 
-// collectIndexMatchesLocked collects the positions of the matching messages from a sealed segment's index. If few subjects
-// match, it looks up each of them; otherwise it scans all subjects in the index.
+// collectIndexMatchesLocked collects the positions of the matching messages from a sealed segment's index.
 func (s *Store) collectIndexMatchesLocked(c *filterCursor, g *segment) error {
 	runs := 0
-	add := func(first, count int) error {
+	err := s.eachMatchingSubjectLocked(c.match, g, func(first, count int) error {
 		for k := first; k < first+count; k++ {
 			p, err := g.idx.posting(k)
 			if err != nil {
@@ -284,42 +283,48 @@ func (s *Store) collectIndexMatchesLocked(c *filterCursor, g *segment) error {
 		}
 		runs++
 		return nil
+	})
+	if err == nil && runs > 1 {
+		slices.Sort(c.matchPositions)
 	}
-	if !g.idx.shouldScanFor(c.match.MatchNewSubjects(&s.subjects)) {
-		for id := range c.match.Each {
+	return err
+}
+
+// eachMatchingSubjectLocked calls visit with the range of the posting list of each subject in a sealed segment that m matches.
+// If few subjects match, it looks up each of them; otherwise it scans all subjects in the index.
+func (s *Store) eachMatchingSubjectLocked(m *subjects.Matcher, g *segment, visit func(first, count int) error) error {
+	if !g.idx.shouldScanFor(m.MatchNewSubjects(&s.subjects)) {
+		for id := range m.Each {
 			e := s.subjects.Entry(id)
 			if e.Messages == 0 || e.First > g.lastSeq || e.Last < g.base {
 				continue
 			}
 			first, count, err := g.idx.findSubject(e.Hash)
 			if err == nil && count > 0 {
-				err = add(first, count)
+				err = visit(first, count)
 			}
 			if err != nil {
 				return err
 			}
 		}
-	} else {
-		for i := range g.idx.Rows {
-			hash, first, count, err := g.idx.subjectRow(i)
-			if err != nil {
-				return err
-			}
-			hit := false
-			s.subjects.EachWithHash(hash, func(id subjects.ID) bool {
-				hit = c.match.HasID(id)
-				return !hit
-			})
-			if !hit {
-				continue
-			}
-			if err := add(first, count); err != nil {
-				return err
-			}
-		}
+		return nil
 	}
-	if runs > 1 {
-		slices.Sort(c.matchPositions)
+	for i := range g.idx.Rows {
+		hash, first, count, err := g.idx.subjectRow(i)
+		if err != nil {
+			return err
+		}
+		hit := false
+		s.subjects.EachWithHash(hash, func(id subjects.ID) bool {
+			hit = m.HasID(id)
+			return !hit
+		})
+		if !hit {
+			continue
+		}
+		if err := visit(first, count); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -241,6 +241,11 @@ func (s *Store) countInSegmentLocked(c *filterCursor, g *segment, from, last uin
 	if c.match.MatchesAllKnownSubjects() {
 		return g.countLiveFrom(from)
 	}
+	if g.idx != nil {
+		counter := postingCounter{seg: g, from: from}
+		err = s.eachMatchingSubjectLocked(c.match, g, counter.add)
+		return counter.n, err
+	}
 	if err := s.collectMatchesLocked(c, g, from, last); err != nil {
 		return 0, err
 	}
