@@ -1,6 +1,6 @@
 package store
 
-// RemovalCause says why a message is removed. [I-22]
+// RemovalCause is the reason why a message is removed. [I-22]
 type RemovalCause uint8
 
 // The causes of a removal. A store chooses the first four itself. For Remove and Purge, the caller does; see
@@ -27,7 +27,7 @@ func (c RemovalCause) IsLimit() bool {
 	return c == CauseMaxMsgs || c == CauseMaxBytes || c == CauseMaxMsgsPerSubject || c == CauseMaxAge || c == CauseTTL
 }
 
-// ExceededCause returns the limit for which Exceeded is true.
+// ExceededCause returns which limit have exceeds. Call it only if Exceeded is true.
 func (l *Limits) ExceededCause(have Totals) RemovalCause {
 	if l.MaxMsgs > 0 && have.Messages > uint64(l.MaxMsgs) {
 		return CauseMaxMsgs

@@ -1,9 +1,6 @@
 package store
 
-import (
-	"iter"
-	"slices"
-)
+import "slices"
 
 // Removal describes a message that a store has removed.
 type Removal struct {
@@ -82,7 +79,7 @@ func (l *RemovalList) SetPurging(on bool) {
 	}
 }
 
-// IsKeepingDetails returns KeepsDetails.
+// IsKeepingDetails reports whether the list keeps causes, headers and spans. l may be nil.
 func (l *RemovalList) IsKeepingDetails() bool { return l != nil && l.KeepsDetails }
 
 // SetCause sets the cause of the removals that follow. Append, SetLimits and TrimSubjects call it themselves, so the stream must
@@ -127,7 +124,7 @@ func (l *RemovalList) AddRange(first, last uint64) bool {
 	return true
 }
 
-// addSpan forgets the older half of the spans if there are too many.
+// addSpan records removals that are not listed. If there are too many spans, it forgets the older half.
 func (l *RemovalList) addSpan(seqs SeqSpan) {
 	if !l.IsKeepingDetails() {
 		return
@@ -158,21 +155,10 @@ func (l *RemovalList) Unlisted() (lastSeq uint64, purged bool) {
 	return l.unlisted.Seq, l.unlisted.Purged
 }
 
-// All returns the listed removals in the order in which they happened.
-func (l *RemovalList) All() iter.Seq[Removal] {
-	return func(yield func(Removal) bool) {
-		for i := range l.Len() {
-			if !yield(l.At(i).Removal) {
-				return
-			}
-		}
-	}
-}
-
 // Len returns the number of listed removals.
 func (l *RemovalList) Len() int { return len(l.entries) }
 
-// At returns the ith listed removal. Its slices are valid until Clear.
+// At returns the ith listed removal, in the order in which they happened. Its slices are valid until Clear.
 func (l *RemovalList) At(i int) RemovedMessage {
 	var previous removalEntry
 	if i > 0 {

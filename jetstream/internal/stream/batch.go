@@ -230,7 +230,8 @@ func (s *Stream) commitBatch(b *atomicBatch, p *incomingMessage) {
 	}
 	last := &b.msgs[len(b.msgs)-1]
 	ack := postCommitEffect{kind: effectStored, numPublishes: int32(len(b.msgs)), seq: s.lastSeq, batchID: b.id, batchSize: len(b.msgs), counterValue: last.counterValue}
-	if ack.record = &recs[len(recs)-1]; p.item != nil {
+	ack.record = &recs[len(recs)-1]
+	if p.item != nil {
 		ack.sender = p.item.sender
 	}
 	s.queueReply(p, &ack, trace.Outcome{

@@ -22,10 +22,6 @@ func (s *Stream) findDuplicate(id []byte) (uint64, bool) {
 	return s.dedupe.findSeq(id, s.clock.Now())
 }
 
-// SeqOfMsgID returns the sequence of the message with the given Nats-Msg-Id, if the id is in the duplicate window. The message may
-// have been removed since, or not have been stored for lack of interest. Call it on the stream's goroutine.
-func (s *Stream) SeqOfMsgID(id string) (seq uint64, ok bool) { return s.findDuplicate([]byte(id)) }
-
 const (
 	dedupeFileName = "dedupe"
 	// dedupeSaveInterval is the number of new messages after which the message ids are saved to disk again.

@@ -25,7 +25,7 @@ const (
 	readCostBytes   = 512
 )
 
-// SearchLimits say what one step of a search may do.
+// SearchLimits restrict one step of a search.
 type SearchLimits struct {
 	HasPermit bool          // subjects and headers may be matched and shown
 	Duration  time.Duration // of the scan
@@ -134,8 +134,8 @@ func (x *search) lookUp(upTo uint64) error {
 	return nil
 }
 
-// lookUpDuplicateWindow adds the message with the selected id if it is gone, and the stream still knows its sequence. That comes
-// last, because the message may be removed during the search.
+// lookUpDuplicateWindow adds the message with the selected id if it is gone, but the id is still in the duplicate window. It runs
+// after the scan, because the message may be removed during the search.
 func (x *search) lookUpDuplicateWindow() error {
 	s, q := x.stream, x.request
 	if q.ID == "" || x.needsMoreThanID() || !x.mayMatchSubject {
@@ -144,7 +144,7 @@ func (x *search) lookUpDuplicateWindow() error {
 	var seq uint64
 	var at int64 // 0 if unknown
 	err := s.RunLinearizableRead(func() {
-		if found, ok := s.SeqOfMsgID(q.ID); ok {
+		if found, ok := s.findDuplicate(x.id); ok {
 			seq, at = found, s.dedupe.ids[q.ID].at
 		}
 	})

@@ -31,7 +31,8 @@ type selector struct {
 	// originSeqs lists the sequences in the origin of which a source's copies are wanted, in ascending order, or is nil.
 	originSeqs []uint64
 
-	// The stream's configuration tells whether the request's subject can match a message that cannot be read, and whether it must.
+	// For a message that cannot be read, only the stream's subjects are known. mayMatchSubject is set if the request's subject
+	// overlaps them, and mustMatchSubject if it covers them.
 	mayMatchSubject, mustMatchSubject bool
 	isInFilteredMirror                bool
 }

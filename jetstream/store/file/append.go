@@ -160,7 +160,7 @@ func (s *Store) appendLocked(r *store.Record) error {
 	}
 	s.removals.SetCause(store.CauseMaxMsgsPerSubject)
 	s.enforceSubjectLimitLocked(r.Subject)
-	r.Evicted, r.EvictedSubject = s.enforceLimitsLocked()
+	s.enforceLimitsLocked()
 	return nil
 }
 

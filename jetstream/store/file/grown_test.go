@@ -186,11 +186,14 @@ func TestOverwritesReadNothing(t *testing.T) {
 	s.SetRemovalList(&removals)
 	for _, rollup := range []store.Rollup{store.RollupSubject, store.RollupSubject, store.RollupNone} {
 		name := keyName(keys / 2)
-		want := []store.Removal{{Seq: s.SubjectState(string(name)).Last, Subject: name, Purged: rollup == store.RollupSubject}}
+		want := store.Removal{Seq: s.SubjectState(string(name)).Last, Subject: name, Purged: rollup == store.RollupSubject}
 		reads = 0
 		removals.Clear()
 		appendAndCommit(t, s, []store.Record{{Time: 1, Subject: name, Payload: make([]byte, 128), Rollup: rollup}})
-		if got := slices.Collect(removals.All()); reads > 0 || !reflect.DeepEqual(got, want) {
+		if removals.Len() != 1 {
+			t.Fatalf("rollup %d has removed %d messages, want 1", rollup, removals.Len())
+		}
+		if got := removals.At(0).Removal; reads > 0 || !reflect.DeepEqual(got, want) {
 			t.Errorf("rollup %d has removed %v with %d reads, want %v with none", rollup, got, reads, want)
 		}
 	}

@@ -34,8 +34,8 @@ func TestLargePurgeRemovesInOrder(t *testing.T) {
 		t.Fatalf("purged %d, %v", purged, err)
 	}
 	var seqs []uint64
-	for r := range removals.All() {
-		seqs = append(seqs, r.Seq)
+	for i := range removals.Len() {
+		seqs = append(seqs, removals.At(i).Seq)
 	}
 	if len(seqs) != n/2-keep || !slices.IsSorted(seqs) {
 		t.Errorf("%d removals are listed, in order: %v", len(seqs), slices.IsSorted(seqs))

@@ -38,8 +38,10 @@ func (s *Store) addReplacingLocked(r *store.Record, off, frameBytes int64, size 
 	s.addMessageLocked(s.active, r, off, frameBytes, size)
 	isRollup := r.Rollup == store.RollupSubject
 	s.removals.SetPurging(isRollup)
-	if s.removals.SetCause(store.CauseMaxMsgsPerSubject); isRollup {
+	if isRollup {
 		s.removals.SetCause(store.CauseRollup)
+	} else {
+		s.removals.SetCause(store.CauseMaxMsgsPerSubject)
 	}
 	switch {
 	case isKnown && isRollup:

@@ -83,7 +83,8 @@ func (r *Runner) Step() error {
 	}
 	// The list must have exactly the messages that the model has removed, apart from those that were appended just now.
 	listed := map[uint64]string{}
-	for m := range removals.All() {
+	for i := range removals.Len() {
+		m := removals.At(i)
 		if m.Seq < nextSeq {
 			listed[m.Seq] = string(m.Subject)
 		}
