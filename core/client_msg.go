@@ -32,6 +32,9 @@ func (p *Publisher) ApplySubjectMappings(m *Msg) bool {
 		m.Trace.Mapping(string(to))
 	}
 	if lost {
+		if m.Trace != nil {
+			m.Trace.DropByMapping()
+		}
 		p.RecordDrop(m, drops.Mapping, nil)
 		return false
 	}

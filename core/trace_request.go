@@ -191,9 +191,10 @@ func (f *followedRequest) giveUp() {
 
 // pendingDelivery is what awaitResponseFrom has remembered of a receiver that has yet to accept the request.
 type pendingDelivery struct {
-	requests [followerCount]*followedRequest
-	awaited  [followerCount]*awaitedReply
-	name     string
+	requests  [followerCount]*followedRequest
+	awaited   [followerCount]*awaitedReply
+	name      string
+	responder *trace.Responder // for the egress; may be nil
 }
 
 // mqttResponder is an MQTTPeer that may be told to respond on another subject than a request's reply subject.
@@ -232,6 +233,10 @@ func awaitResponseFrom(sub *Subscription, m *Msg) (d pendingDelivery) {
 		f.giveUp()
 	default:
 		d.awaited[followerRequester] = f.awaitResponse(m, acc, m.Reply, &by)
+		// allow_trace shows an importer the exporter's connections, but not their limits and load.
+		if c := sub.conn; c != nil && !subject.HasPrefix(TrimGatewayPrefix(m.Reply), replyPrefix) {
+			d.responder = &trace.Responder{MaxPayload: max(c.MaxPayload(), 0), Pending: int64(c.Stats().Pending)}
+		}
 	}
 	return d
 }

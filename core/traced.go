@@ -23,10 +23,11 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 		}
 	}
 	var failed string
+	var pending pendingDelivery
 	if r.Only() {
 		failed = p.simulateDelivery(sub, m)
 	} else {
-		pending := awaitResponseFrom(sub, m)
+		pending = awaitResponseFrom(sub, m)
 		failed = p.deliver(sub, m)
 		pending.settle(failed == "")
 	}
@@ -37,7 +38,7 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 	if c.mqtt != nil {
 		e.MQTT = c.mqtt.DescribeDelivery(sub, p.deliverySubject(sub, m), m)
 	}
-	e.Subscription, e.Queue, e.Error = sub.subject, sub.queue, failed
+	e.Subscription, e.Queue, e.Error, e.Responder = sub.subject, sub.queue, failed, pending.responder
 	r.Egress(e)
 	m.recordResponseDelivery(sub, e)
 	if failed == "" && r.Only() {

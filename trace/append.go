@@ -120,6 +120,9 @@ func (r *Recorder) appendEvent(dst []byte, e *event, start time.Time) []byte {
 	case mappingEvent:
 		dst = appendEventTime(append(dst, `{"type":"sm","ts":"`...), start.Add(e.sinceIngress))
 		dst = appendString(append(dst, `,"to":`...), e.to)
+		if e.isDropped {
+			dst = append(dst, `,"dropped":true`...)
+		}
 	case streamExportEvent:
 		dst = appendEventTime(append(dst, `{"type":"se","ts":"`...), start.Add(e.sinceIngress))
 		dst = appendString(append(dst, `,"acc":`...), e.account)
@@ -144,7 +147,7 @@ func appendEgress(dst []byte, e *event, start time.Time) []byte {
 	dst = appendStringIfSet(dst, `,"acc":`, e.account)
 	dst = appendStringIfSet(dst, `,"sub":`, e.subject)
 	dst = appendStringIfSet(dst, `,"queue":`, e.queue)
-	return appendStringIfSet(dst, `,"error":`, e.errorText)
+	return e.responder.appendJSONField(appendStringIfSet(dst, `,"error":`, e.errorText))
 }
 
 // appendConn appends the JSON members that identify the connection of an ingress or egress event.

@@ -96,6 +96,9 @@ type Event struct {
 	From    string `json:"from"` // set for service imports
 	To      string `json:"to"`   // set for mappings, stream exports and service imports
 
+	// Dropped is set for a mapping whose weights have dropped the message, if that had the [DetailHeader].
+	Dropped bool `json:"dropped,omitempty"`
+
 	// Subject is the subject of the message as received. It is set for an ingress.
 	Subject string `json:"subj"`
 
@@ -126,6 +129,9 @@ type Event struct {
 
 	// MQTT is set for the ingress or egress of an MQTT client.
 	MQTT *MQTT `json:"mqtt,omitempty"`
+
+	// Responder is set for the egress of a request with the [ResponseHeader] to a client, unless it has crossed an import.
+	Responder Responder `json:"responder,omitzero"`
 }
 
 // maxMessageBytes limits the size of a trace message, including its size after decompression. Otherwise a few bytes

@@ -51,6 +51,9 @@ type Egress struct {
 
 	// MQTT is nil unless the receiver is an MQTT client.
 	MQTT *MQTT
+
+	// Responder is nil unless the receiver is a client whose response the requester follows.
+	Responder *Responder
 }
 
 // eventType is the type of a recorded event. It determines which fields of the event struct are used.
@@ -69,11 +72,13 @@ const (
 // its events in a single slice.
 type event struct {
 	typ          eventType
+	isDropped    bool // see DropByMapping
 	connKind     Kind
 	cid          uint64
 	sinceIngress time.Duration   // time since the ingress
 	stream       *JetStreamEvent // the stream's decision; set only for a JetStream event
 	mqtt         *MQTT           // set only for the ingress or egress of an MQTT client
+	responder    *Responder      // see Egress.Responder
 
 	name, hop, account  string
 	subject, queue      string // subject is the message's subject for an ingress, and the subscription's for an egress
@@ -162,6 +167,14 @@ func (r *Recorder) Mapping(to string) {
 	r.addEvent(event{typ: mappingEvent, to: to})
 }
 
+// DropByMapping records that the weights of the mapping, which must be the last event, have dropped the message. Only a trace with
+// the [DetailHeader] shows that.
+func (r *Recorder) DropByMapping() {
+	if r.events[len(r.events)-1].isDropped = r.headers.Detail; r.watch != nil && r.watch != r {
+		r.watch.DropByMapping()
+	}
+}
+
 // StreamExport records that the message crosses into the account of an importing subscriber. The "to" argument is the
 // subject in that account. The event must precede the egress of that subscription. [T-49]
 func (r *Recorder) StreamExport(account, to string) {
@@ -230,7 +243,7 @@ func (r *Recorder) Egress(e Egress) {
 	}
 	r.addEvent(event{
 		typ: egressEvent, connKind: e.Kind, cid: e.CID, name: e.Name, hop: e.Hop,
-		account: e.Account, subject: e.Subscription, queue: e.Queue, errorText: e.Error, mqtt: e.MQTT,
+		account: e.Account, subject: e.Subscription, queue: e.Queue, errorText: e.Error, mqtt: e.MQTT, responder: e.Responder,
 	})
 }
 

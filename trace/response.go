@@ -45,6 +45,23 @@ type Response struct {
 	Singleton bool `json:"singleton,omitempty"`
 }
 
+// Responder is what a server knows of a client to which it gives a request, and what may keep that client from responding. [I-40]
+type Responder struct {
+	// MaxPayload is the size in bytes of the largest message that the client may send. It is 0 if there is no limit.
+	MaxPayload int64 `json:"max_payload,omitempty"`
+	// Pending is the number of bytes that the server had yet to write to the client before the request.
+	Pending int64 `json:"pending,omitempty"`
+}
+
+// appendJSONField appends the JSON member "responder" with a leading comma, unless r is nil.
+func (r *Responder) appendJSONField(dst []byte) []byte {
+	if r == nil {
+		return dst
+	}
+	text, _ := json.Marshal(r) // none of its fields can fail
+	return append(append(dst, `,"responder":`...), text...)
+}
+
 // SetResponse marks the trace as that of a response. The caller may modify *response until the trace message is written.
 func (r *Recorder) SetResponse(response *Response) { r.response = response }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -49,6 +50,9 @@ func (p *program) printResponse(r *tracer.Response) {
 	fmt.Fprintf(p.stdout, "\nOutcome: %s\n%s\n", outcome, r.Text)
 	if r.RoundTrip > 0 {
 		fmt.Fprintf(p.stdout, "Round trip: %v\n", r.RoundTrip.Round(time.Microsecond))
+	}
+	if len(r.PossibleCauses) > 0 {
+		fmt.Fprintf(p.stdout, "Possible causes:\n  %s\n", strings.Join(r.PossibleCauses, "\n  "))
 	}
 	for _, line := range r.Unseen {
 		fmt.Fprintf(p.stdout, "Unknown: %s\n", line)

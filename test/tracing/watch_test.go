@@ -133,7 +133,7 @@ func TestWatchOutput(t *testing.T) {
 	for _, p := range paths {
 		harness.PublishMsg(t, pub, &nats.Msg{Subject: "orders." + p[0], Data: []byte(payload), Header: nats.Header{"Authorization": {secret}}})
 		lines.AwaitOutput(t, "orders."+p[0])
-		if want := `(?m)^\d\d:\d\d:\d\d\.\d{3}  orders\.` + p[0] + ` +web \(shop\) +[\d.]+.?s  ` + regexp.QuoteMeta(p[1]); !regexp.MustCompile(want).MatchString(lines.Stdout()) {
+		if want := `(?m)^\d\d:\d\d:\d\d\.\d{3}[ ^] orders\.` + p[0] + ` +web \(shop\) +[\d.]+.?s  ` + regexp.QuoteMeta(p[1]); !regexp.MustCompile(want).MatchString(lines.Stdout()) {
 			t.Errorf("no line matches %s", want)
 		}
 	}

@@ -262,7 +262,11 @@ func (p *textWriter) writeEndReason(n *link.Node, depth int) {
 	indent := strings.Repeat("    ", depth+1)
 	switch ending, name := n.Ending(); ending {
 	case link.NoInterest:
-		p.writeFailure(depth, "No active interest")
+		if n.Message.Events[len(n.Message.Events)-1].Dropped {
+			p.writeFailure(depth, "Dropped by the weights of the mapping")
+		} else {
+			p.writeFailure(depth, "No active interest")
+		}
 	case link.InAccount:
 		p.WriteString(indent + "No egress seen beyond account " + strconv.Quote(name) + "; without allow_trace, a trace ends there\n")
 	case link.InDomain:

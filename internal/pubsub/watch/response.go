@@ -27,6 +27,7 @@ const (
 const (
 	DetailAllowResponses = "allow_responses"
 	DetailImportExpired  = "import_expired"
+	DetailStreamImport   = "stream_import"
 	DetailUnderWay       = "under_way"
 	DetailLeftWatch      = "left_watch"
 	DetailNotFollowed    = "not_followed"
@@ -49,11 +50,13 @@ var requesterTexts = map[string]string{
 var detailTexts = map[string]string{
 	DetailAllowResponses: "the responder's allow_responses has expired or is used up",
 	DetailImportExpired:  "the import no longer awaited it: the export's response_threshold had passed, or it had had its response",
-	DetailUnderWay:       "it was sent, and had not arrived",
-	DetailLeftWatch:      "its path leaves the watch",
-	DetailNotFollowed:    "a server on its path does not follow responses, or has too many to follow",
-	DetailNoReport:       "a server on its path did not report",
-	DetailLimit:          "too many requests await their response",
+	DetailStreamImport: "the request came through a stream import, which has no way back: the reply subject has no subscriber in the responder's account. " +
+		"Export and import the subject as a service",
+	DetailUnderWay:    "it was sent, and had not arrived",
+	DetailLeftWatch:   "its path leaves the watch",
+	DetailNotFollowed: "a server on its path does not follow responses, or has too many to follow",
+	DetailNoReport:    "a server on its path did not report",
+	DetailLimit:       "too many requests await their response",
 }
 
 // Response is the verdict on the response to a request. midge trace --request and watches both use it. [I-1]
@@ -70,7 +73,7 @@ type Response struct {
 	Rule         string        `json:"rule,omitempty"`
 	ExpiredAfter time.Duration `json:"expired_after,omitempty"`
 	UsedUpAfter  int           `json:"used_up_after,omitempty"`
-	// LinkRule is the rule of a route or leafnode connection that has denied the response. See SetLinkRule.
+	// LinkRule is the rule of a route or leafnode connection that has denied the response. See AddCause.
 	LinkRule string `json:"link_rule,omitempty"`
 	// ServiceTime is the time from the request's delivery to the responder until its server had the response. Without a
 	// Responder, it is measured at the import or link from which the response was first seen to come.
@@ -87,11 +90,44 @@ type Response struct {
 	Stray *drops.Item `json:"stray,omitempty"`
 }
 
-// SetLinkRule sets LinkRule from the traces of a denied response. r and root may be nil.
-func (r *Response) SetLinkRule(root *link.Node) {
-	if r == nil || root == nil || r.Outcome != Dropped || (r.Reason != drops.PublishDenied.String() && r.Reason != drops.SubscriptionDenied.String()) {
-		return
+// AddCause adds what only the traces tell of a dropped response: LinkRule, or DetailStreamImport. r and root may be nil.
+func (r *Response) AddCause(root *link.Node) {
+	switch {
+	case r == nil || root == nil || r.Outcome != Dropped:
+	case r.Reason == drops.PublishDenied.String(), r.Reason == drops.SubscriptionDenied.String():
+		r.setLinkRule(root)
+	case r.HasFoundNoInterest() && r.Requester == "" && isFromStreamImporter(root):
+		r.Detail = DetailStreamImport
 	}
+}
+
+// isFromStreamImporter reports whether a response is from a client that got the request through a stream import.
+func isFromStreamImporter(root *link.Node) (is bool) {
+	root.Walk(func(n *link.Node) {
+		for _, first := range n.Responses {
+			for i := range n.Message.Events {
+				e := &n.Message.Events[i]
+				is = is || (e.Type == trace.EgressType && e.CID == first.Message.Ingress().CID && FindStreamImporter(n, e) != "")
+			}
+		}
+	})
+	return is
+}
+
+// FindStreamImporter returns the account into which a stream import has taken a message on its way to the egress e of the server
+// n, or "" if none has.
+func FindStreamImporter(n *link.Node, e *trace.Event) string {
+	for ; n != nil && e != nil; n, e = n.Parent, n.Via {
+		// An egress names its account if that is another than the ingress's. A watch has no event for an import to a leafnode.
+		isService := func(x trace.Event) bool { return x.Type == trace.ServiceImportType && x.Account == e.Account }
+		if e.Account != "" && !slices.ContainsFunc(n.Message.Events, isService) {
+			return e.Account
+		}
+	}
+	return ""
+}
+
+func (r *Response) setLinkRule(root *link.Node) {
 	root.WalkWithResponses(func(n *link.Node) {
 		if part := n.Message.Response; part != nil && slices.Contains(part.Drops, r.Reason) {
 			for i := range n.Message.Events {

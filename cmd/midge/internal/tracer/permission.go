@@ -44,11 +44,20 @@ func (t *Tracer) addAdvice(err error) error {
 	} else if e.Subscribe {
 		verbs, line, flag = "publish and subscribe", line+fmt.Sprintf(", subscribe: [ ..., %q ]", e.Pattern), "--allow-pubsub"
 	}
-	return remedy.With(e, `traces are sent to the user's inbox, so the user must be allowed to %s to %q.
+	var about string
+	switch {
+	case t.request.ResponseTimeout == 0:
+	case e.Subscribe:
+		about = "this user cannot get responses on that inbox, so an application that uses one like it times out.\n" +
+			"If the application has its own inbox prefix, give that in --inbox-prefix.\nAlso, "
+	default:
+		about = "only this command needs that permission, not the application's requests; midge trace watch works without it.\nHere, "
+	}
+	return remedy.With(e, `%straces are sent to the user's inbox, so the user must be allowed to %s to %q.
 Add it to the subjects that are allowed (or remove the deny entry that covers it), and reload the server:
   permissions: { %s }
 In operator mode: nsc edit user NAME %s '%s'
-To use other or fewer subjects, give their prefix, such as --inbox-prefix _INBOX.trace`, verbs, e.Pattern, line, flag, e.Pattern)
+To use other or fewer subjects, give their prefix, such as --inbox-prefix _INBOX.trace`, about, verbs, e.Pattern, line, flag, e.Pattern)
 }
 
 // refusalTimeout limits the wait for the server's remaining errors, after it has refused the inbox subscription.

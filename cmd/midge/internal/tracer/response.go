@@ -29,9 +29,11 @@ type Response struct {
 	Text string `json:"text"`
 	// Unseen has a sentence for each place where the trace could not follow the request or the response. [I-1]
 	Unseen []string `json:"unseen,omitempty"`
+	// PossibleCauses has a sentence for each reason why the receivers may have sent no response. No server knows which one holds.
+	PossibleCauses []string `json:"possible_causes,omitempty"`
 	// Remedy is the next step. It is empty if the response was delivered.
 	Remedy string `json:"remedy,omitempty"`
-	// Hints has a sentence for each way in which other requests may fail although this response was delivered.
+	// Hints has a sentence for each way in which other requests may fare differently from this one.
 	Hints []string `json:"hints,omitempty"`
 }
 
@@ -80,9 +82,7 @@ func (t *Tracer) TraceRequest(timeout time.Duration) (*Message, error) {
 	}
 	s.Reply, s.Response = t.request.Reply, s.judgeResponse(dropped, t.request.ResponseTimeout)
 	s.Response.Remedy = s.chooseRemedy(&t.request)
-	if s.Response.Outcome == watch.Delivered {
-		s.Response.Hints = s.listHints(&t.request)
-	}
+	s.Response.Hints = s.listHints(&t.request)
 	return s, nil
 }
 
@@ -180,7 +180,7 @@ func (s *Message) judgeResponse(dropped *watch.Response, timeout time.Duration) 
 		r.Responder, r.ServiceTime = s.findResponder()
 	case dropped != nil:
 		r.Response = *dropped
-		r.SetLinkRule(root)
+		r.AddCause(root)
 	case s.reply != nil || s.hasReachedNobody():
 		r.Outcome, r.Reason = watch.NoResponders, findDropReason(root)
 	default:
@@ -197,12 +197,35 @@ func (s *Message) judgeResponse(dropped *watch.Response, timeout time.Duration) 
 	if r.Outcome == watch.Unanswered && timeout > watch.MaxTracedResponseTimeout {
 		r.Unseen = append(r.Unseen, fmt.Sprintf("The servers trace no response that comes after more than %v.", watch.MaxTracedResponseTimeout))
 	}
-	if refusal := s.describeRefusal(); refusal != "" {
+	switch refusal := s.describeRefusal(); {
+	case refusal != "":
 		r.Text = refusal
-	} else if r.Outcome == watch.Delivered && !s.hasWayBack() && len(r.Unseen) == 0 {
-		r.Unseen = []string{"The way back is not traced to its end: traces are missing, or the response came from a connection that did not get the request."}
+	case r.Outcome == watch.Delivered:
+		if r.Text += s.describeServiceError() + s.describeAcknowledgement(); !s.hasWayBack() && len(r.Unseen) == 0 {
+			r.Unseen = []string{"The way back is not traced to its end: traces are missing, or the response came from a connection that did not get the request."}
+		}
+	case r.Outcome == watch.NoResponders:
+		r.Text += describeDeadEnd(root)
+	case r.Outcome == watch.Unanswered && r.Detail == "":
+		r.explainSilence(findReceivers(root))
 	}
 	return r
+}
+
+// explainSilence adds to the verdict on a request of whose response no server has told.
+func (r *Response) explainSilence(got receivers) {
+	switch {
+	case got.areAllImporters():
+		r.Text += " " + got.describeStreamImport()
+		r.Unseen = []string{"Whether a response was sent: the way back is not traced across a stream import."}
+	case got.importer != "":
+		r.Unseen = append(r.Unseen, got.describeStreamImport())
+	case len(r.Unseen) == 0 && len(got.clients) == 1:
+		r.Text += " It sent no response to its server."
+	case len(r.Unseen) == 0 && len(got.clients) > 1:
+		r.Text += fmt.Sprintf(" None of the %d subscribers that got it sent a response to its server.", len(got.clients))
+	}
+	r.PossibleCauses = got.listSilenceCauses()
 }
 
 // findResponder returns who has sent the response that was delivered, or else any response that was not dropped.
@@ -224,7 +247,7 @@ func findReceiver(root *link.Node) (name string) {
 		case e.Type == trace.JetStreamType:
 			name = "stream " + e.Stream
 		case e.Type == trace.EgressType && e.Kind == trace.Client:
-			name = cmp.Or(e.Name, fmt.Sprint("cid:", e.CID))
+			name = nameClient(e)
 		}
 	})
 	return name
@@ -234,6 +257,8 @@ func findReceiver(root *link.Node) (name string) {
 func findDropReason(root *link.Node) (reason string) {
 	eachEvent(root, func(e *trace.Event) {
 		switch {
+		case e.Dropped:
+			reason = watch.ChooseReason(reason, drops.Mapping.String())
 		case e.Error == "" || e.Error == link.Missing || trace.IsWarning(e.Error):
 		case e.StaysInDomain:
 			reason = watch.ChooseReason(reason, drops.JetStreamDomain.String())

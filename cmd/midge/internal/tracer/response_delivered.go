@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -29,10 +31,56 @@ func (s *Message) describeRefusal() (text string) {
 	return text
 }
 
+// describeServiceError returns a sentence to append to the verdict if the response reports an error, or else "". [ADR-32]
+func (s *Message) describeServiceError() string {
+	if text := s.reply.Header.Get("Nats-Service-Error"); text != "" {
+		return fmt.Sprintf(" It is an error of the service: %.300q, code %.20q.", text, s.reply.Header.Get("Nats-Service-Error-Code"))
+	}
+	return ""
+}
+
+// describeAcknowledgement returns a sentence to append to the verdict if the response is a stream's acknowledgement, or else "".
+func (s *Message) describeAcknowledgement() string {
+	var ack struct{ Stream string }
+	isFrom := func(e *trace.Event) bool { return e.Stream == ack.Stream }
+	if json.Unmarshal(s.reply.Data, &ack) != nil || !slices.ContainsFunc(findReceivers(s.Collector.Root()).streams, isFrom) {
+		return ""
+	}
+	return " It is the acknowledgement of a stream that listens on the subject, not the response of a service."
+}
+
+// describeLateness says that a requester would have stopped waiting before the round trip ended, or returns "".
+func describeLateness(roundTrip time.Duration) string {
+	for _, usual := range []time.Duration{5 * time.Second, 2 * time.Second, time.Second} {
+		if roundTrip > usual {
+			return fmt.Sprintf("The response is slow: a requester with the common timeout of %v has given up by then. Raise its timeout, or speed up the service.", usual)
+		}
+	}
+	return ""
+}
+
+// describeMapping says that a mapping may send other requests elsewhere, or returns "" if none has applied.
+func (s *Message) describeMapping() (text string) {
+	eachEvent(s.Collector.Root(), func(e *trace.Event) {
+		if e.Type == trace.MappingType && !strings.HasPrefix(e.To, "$") {
+			text = fmt.Sprintf("A mapping sent the request to %.200q. If it has weights, other requests go elsewhere or are dropped.", e.To)
+		}
+	})
+	return text
+}
+
 // listHints returns Response.Hints.
-func (s *Message) listHints(request *Request) (hints []string) {
-	if hint := s.describeResponseType(); hint != "" {
-		hints = append(hints, hint)
+func (s *Message) listHints(request *Request) []string {
+	got := findReceivers(s.Collector.Root())
+	var hints []string
+	switch s.Response.Outcome {
+	case watch.Delivered:
+		hints = []string{describeLateness(s.Response.RoundTrip), got.describeRivals(), s.describeMapping(), s.describeResponseType()}
+	case watch.Dropped: // another receiver's response may still arrive
+		hints = []string{got.describeRivals()}
+	}
+	if hints = slices.DeleteFunc(hints, func(hint string) bool { return hint == "" }); s.Response.Outcome != watch.Delivered {
+		return hints
 	}
 	return append(hints, "If the application's own requests still fail, run as a user of the system account: "+
 		s.formatCommand("trace watch", request, " --failed --for 10s"))

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
@@ -13,6 +14,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
+
+// patientTimeout is the least --response-timeout that is suggested to tell a slow service from a silent one.
+const patientTimeout = 30 * time.Second
 
 const (
 	remedyForGoneRequester = "Check that each route and leafnode connection on the way back allows the reply subject, and that the requester still subscribes to it."
@@ -54,21 +58,31 @@ func (s *Message) chooseRemedy(request *Request) string {
 	case r.IsRequestDropped():
 		return "To see what stops the request, " + explain
 	case r.Outcome == watch.NoResponders:
-		return "Start the service, or check its subject and account. To see where the request can go, " + explain
+		return "Start the service, or check its subject, account and permissions. To see where the request can go, " + explain
 	case r.Detail == watch.DetailUnderWay:
 		return "Raise --response-timeout, and check the connections between the servers on the way back."
 	}
 	root := s.Collector.Root()
+	switch got := findReceivers(root); {
+	case len(got.streams) > 0 && len(got.clients) == 0 && len(r.Unseen) == 0:
+		return fmt.Sprintf("Look at no_ack in the configuration of stream %.200q. If a service is to respond instead, start it.", got.streams[0].Stream)
+	case got.areAllImporters():
+		return fmt.Sprintf("Replace the stream export and import: let account %.200q export the subject as a service, and the requester's account import it.",
+			got.importer)
+	}
 	command := "as a user of the system account, run: " + s.formatCommand("trace watch", request, " --failed")
 	if silent := findSilentLeafnode(root); silent != nil {
 		return fmt.Sprintf("Neither a trace nor the response came back from %.200q. Most likely the leafnode connection denies the reply subject: "+
 			"check deny_exports and deny_imports of the remote, and the permissions of its user. To see the rule, %s", link.ShortName(silent.Name()), command)
 	}
-	if len(r.Unseen) > 0 {
-		return "Raise --response-timeout if the service is slow. To see more of the way back, " + command
+	wait := "Look in the log of the service."
+	if longer := min(max(2*r.Timeout, patientTimeout), watch.MaxTracedResponseTimeout); longer > r.Timeout {
+		wait = fmt.Sprintf("Look in the log of the service, and repeat with --response-timeout %v to see whether it is only slow.", longer)
 	}
-	return "Look in the log of the service: no server saw it respond on the connection that got the request. If it is only slow, raise --response-timeout. " +
-		"It may also respond on a connection in another account. To see that, " + command
+	if len(r.Unseen) > 0 {
+		return wait + " To see more of the way back, " + command
+	}
+	return wait + " To see a response in another account, " + command
 }
 
 // formatCommand returns a command of midge about the request's subject and account.

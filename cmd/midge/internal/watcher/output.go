@@ -28,6 +28,12 @@ const (
 	maxColumnWidth = 32 // a longer subject or publisher does not widen its column
 )
 
+// earlierMark follows the time of a message that was published before one that has already been printed.
+const earlierMark = "^"
+
+// unseenNote is for a watch that no message has matched. [D-20]
+const unseenNote = "A watch sees what clients and leafnodes publish. For what a stream republishes or a consumer delivers, watch the stream's own subject."
+
 // OutputOptions say where the results of a watch go, and in which form.
 type OutputOptions struct {
 	Stdout, Stderr io.Writer
@@ -50,6 +56,8 @@ type Output struct {
 
 	subjectWidth, publisherWidth int // the widest so far
 	numSpans                     int
+	latest                       time.Time // the latest time that a line has shown
+	hasEarlierLine               bool      // a line has had the earlierMark
 }
 
 // NewOutput returns an Output, which the caller must close.
@@ -80,7 +88,7 @@ func (o *Output) add(data []byte) error {
 	if r.Size == 0 && root != nil { // the result of an older server
 		r.Size = root.Message.Request.Size
 	}
-	if r.Response.SetLinkRule(root); o.strays != nil {
+	if r.Response.AddCause(root); o.strays != nil {
 		o.strays.addStray(r)
 	}
 	path := DescribePath(r, root)
@@ -102,8 +110,9 @@ func (o *Output) print(r *watch.Result, root *link.Node, path string) error {
 		return json.NewEncoder(o.opts.Stdout).Encode(r)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s  %s  %s  %7s  %s\n", r.Time.Local().Format("15:04:05.000"), padColumn(display.Text(r.Subject), &o.subjectWidth),
-		padColumn(o.describePublisher(r, root), &o.publisherWidth), formatIfKnown(r.Duration, r.HasDuration()), path+describeReply(r.Response))
+	fmt.Fprintf(&b, "%s %s  %s  %7s  %s\n", o.formatTime(r.Time), padColumn(display.Text(r.Subject), &o.subjectWidth),
+		padColumn(o.describePublisher(r, root), &o.publisherWidth), formatIfKnown(r.Duration, r.HasDuration()),
+		path+describeMapping(r, root)+describeReply(r.Response))
 	if o.opts.Tree && root != nil {
 		var tree strings.Builder
 		if err := render.Tree(&tree, root, render.Options{Timestamps: true}); err != nil {
@@ -118,6 +127,21 @@ func (o *Output) print(r *watch.Result, root *link.Node, path string) error {
 	return err
 }
 
+// formatTime returns the first column of a line. It marks a time that is out of order, and explains the first such mark. Sorting
+// the lines instead would hold each one back for as long as a request may wait for its response.
+func (o *Output) formatTime(t time.Time) string {
+	text := t.Local().Format("15:04:05.000")
+	if t = t.Truncate(time.Millisecond); !t.Before(o.latest) {
+		o.latest = t
+		return text + " "
+	}
+	if !o.hasEarlierLine {
+		o.hasEarlierLine = true
+		fmt.Fprintln(o.opts.Stderr, earlierMark+" marks a message that was published before one above it: a line appears when its outcome is known.")
+	}
+	return text + earlierMark
+}
+
 // Finish prints the summary of a watch that has stopped, writes the page and sends the remaining spans.
 func (o *Output) Finish(l *Lease) error {
 	totals, caveats := l.totals, l.describeCaveats()
@@ -127,6 +151,9 @@ func (o *Output) Finish(l *Lease) error {
 	}
 	if o.opts.Tree && o.summary.count > 0 {
 		fmt.Fprintln(w, render.Legend)
+	}
+	if o.summary.count == 0 && totals == (watch.Stats{}) {
+		caveats = append(caveats, unseenNote)
 	}
 	counts := o.summary.describeCounts(totals, &o.opts.Spec)
 	if _, err := fmt.Fprintf(w, "\n%s\n%s", strings.Join(append([]string{counts}, caveats...), "\n"), o.summary.formatTable()); err != nil {

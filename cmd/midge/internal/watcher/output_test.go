@@ -2,6 +2,7 @@ package watcher
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -55,6 +56,24 @@ func TestWatchShowsNoTimeoutAsDuration(t *testing.T) {
 	}
 }
 
+// A request's line waits for its response, while later messages are printed.
+func TestWatchMarksLinesOutOfOrder(t *testing.T) {
+	var lines, notes strings.Builder
+	o := NewOutput(OutputOptions{Stdout: &lines, Stderr: &notes})
+	for _, seconds := range []string{"05.0009", "05.0001", "01", "02", "06"} {
+		if err := o.add([]byte(`{"subject":"a","time":"2026-01-01T00:00:` + seconds + `Z"}`)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	marks := ""
+	for line := range strings.Lines(lines.String()) {
+		marks += string(line[len("15:04:05.000")])
+	}
+	if marks != "  ^^ " || strings.Count(notes.String(), "^ marks") != 1 {
+		t.Errorf("lines:\n%snotes:\n%s", &lines, &notes)
+	}
+}
+
 // A server whose lease has expired in between counts from zero again.
 func TestWatchTotalsSpanLeases(t *testing.T) {
 	var l Lease
@@ -73,7 +92,7 @@ func FuzzWatchOutput(f *testing.F) {
 	f.Add(`{"subject":"a","duration":9223372036854775807,"traces":[{"events":[{"type":"in"},{"type":"eg","kind":1,"hop":"1","name":"\n"},{"type":"js","error":"\n"}]}]}`)
 	f.Fuzz(func(t *testing.T, result string) {
 		var b strings.Builder
-		o := NewOutput(OutputOptions{Stdout: &b})
+		o := NewOutput(OutputOptions{Stdout: &b, Stderr: io.Discard})
 		if err := o.add([]byte(result)); err != nil || strings.ContainsAny(strings.TrimSuffix(b.String(), "\n"), "\r\n\x1b") {
 			t.Errorf("%q, %v", b.String(), err)
 		}

@@ -131,6 +131,19 @@ func describeFailure(r *watch.Result, root *link.Node) string {
 	return "  " + outcome + ": " + display.Text(cmp.Or(strings.Join(reasons, ", "), "no receiver")) + describeLinkRule(r, root)
 }
 
+// describeMapping returns the subject to which the first server has mapped a message that reached nobody, as the end of a
+// line. It is no part of the path, because it may differ for each message. root may be nil.
+func describeMapping(r *watch.Result, root *link.Node) string {
+	if root != nil && r.Receivers+r.Missing == 0 {
+		for i := range root.Message.Events {
+			if e := &root.Message.Events[i]; e.Type == trace.MappingType && e.To != r.Subject {
+				return "; mapped to " + display.Text(e.To)
+			}
+		}
+	}
+	return ""
+}
+
 // describeLinkRule returns the first rule of a link that has stopped the message, as the end of a line. root may be nil.
 func describeLinkRule(r *watch.Result, root *link.Node) (text string) {
 	if root == nil {

@@ -1,0 +1,138 @@
+package tracer
+
+// This file says what the receivers of a request tell about a missing or wrong response. Text from the network is quoted and
+// truncated.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/trace"
+	"github.com/midge-nats/midge/trace/link"
+)
+
+// minBacklogBytes is the backlog from which a client counts as reading slowly. Less may be a part of one write.
+const minBacklogBytes = 256 << 10
+
+// receivers is who got a request, as far as its traces show.
+type receivers struct {
+	clients []*trace.Event // without those behind a stream import
+	streams []*trace.Event
+	// importer is an account that got the request through a stream import, or "".
+	importer string
+	// mayHaveMore is set if the traces may hide another receiver that is not behind a stream import.
+	mayHaveMore bool
+}
+
+// findReceivers returns the receivers of a request. root may be nil.
+func findReceivers(root *link.Node) (r receivers) {
+	if root == nil {
+		return receivers{mayHaveMore: true}
+	}
+	root.Walk(func(n *link.Node) {
+		if watch.FindStreamImporter(n.Parent, n.Via) != "" {
+			return
+		}
+		r.mayHaveMore = r.mayHaveMore || n.Missing || n.Domain() != "" || n.Message.OmittedEvents > 0
+		for i := range n.Message.Events {
+			switch e := &n.Message.Events[i]; {
+			case e.Type == trace.StreamExportType:
+				r.importer = cmp.Or(r.importer, e.Account)
+			case e.Type == trace.ServiceImportType:
+				r.mayHaveMore = true
+			case e.Type == trace.JetStreamType && e.Error == "":
+				r.streams = append(r.streams, e)
+			case e.Type != trace.EgressType || (e.Error != "" && !trace.IsWarning(e.Error)):
+			case watch.FindStreamImporter(n, e) != "":
+				r.importer = cmp.Or(r.importer, e.Account)
+			case e.Kind == trace.Client:
+				r.clients = append(r.clients, e)
+			case e.Error != "":
+				r.mayHaveMore = true
+			}
+		}
+	})
+	return r
+}
+
+// areAllImporters reports whether the request has reached nobody but through stream imports.
+func (r *receivers) areAllImporters() bool {
+	return r.importer != "" && !r.mayHaveMore && len(r.clients)+len(r.streams) == 0
+}
+
+// describeStreamImport says why a receiver behind a stream import cannot respond.
+func (r *receivers) describeStreamImport() string {
+	return fmt.Sprintf("The request went to account %.200q through a stream import, which has no way back: "+
+		"a response stays in that account, unless the reply subject is imported too.", r.importer)
+}
+
+// listSilenceCauses returns Response.PossibleCauses, for receivers whose servers have had no response from them.
+func (r *receivers) listSilenceCauses() (causes []string) {
+	for _, e := range r.streams {
+		causes = append(causes, fmt.Sprintf("Stream %.200q has no_ack set, or has yet to acknowledge the message.", e.Stream))
+	}
+	if len(r.clients) == 0 {
+		return causes
+	}
+	if i := slices.IndexFunc(r.clients, func(e *trace.Event) bool { return e.Responder.Pending >= minBacklogBytes }); i >= 0 {
+		causes = append(causes, fmt.Sprintf("%.200q reads too slowly, or not at all: its server had yet to write %d bytes to it before the request.",
+			nameClient(r.clients[i]), r.clients[i].Responder.Pending))
+	}
+	first := r.clients[0]
+	if !slices.ContainsFunc(r.clients, func(e *trace.Event) bool { return e.Queue != "" || subject.ValidLiteral(e.Subscription) }) {
+		causes = append(causes, fmt.Sprintf(`The service is not running, and %.200q only listens to %.200q. Any subscriber prevents "no responders".`,
+			nameClient(first), first.Subscription))
+	}
+	if i := slices.IndexFunc(r.clients, func(e *trace.Event) bool { return e.Queue != "" }); i >= 0 {
+		causes = append(causes, fmt.Sprintf("Only this member of queue group %.200q is stuck. Another request may go to another member.", r.clients[i].Queue))
+	}
+	limit := "its max_payload"
+	if bytes := first.Responder.MaxPayload; bytes > 0 && !slices.ContainsFunc(r.clients, func(e *trace.Event) bool { return e.Responder.MaxPayload != bytes }) {
+		limit += fmt.Sprintf(" of %d bytes", bytes)
+	}
+	return append(causes,
+		"The service is slow, or its handler failed or returned without responding.",
+		"The response was larger than "+limit+", so the service's client library refused to send it.",
+		"The service responded on another connection, in another account.")
+}
+
+// describeRivals says that the first response need not be the one that the application wants, or returns "" if the request had a
+// single receiver.
+func (r *receivers) describeRivals() string {
+	if len(r.clients) > 0 && len(r.streams) > 0 {
+		return fmt.Sprintf("Both stream %.200q and %.200q got the request. A requester takes the first response, which may be the stream's acknowledgement. "+
+			"If the stream is only to record requests, set its no_ack.", r.streams[0].Stream, nameClient(r.clients[0]))
+	}
+	if len(r.clients) < 2 {
+		return ""
+	}
+	const maxNames = 3
+	var names []string
+	for _, e := range r.clients[:min(len(r.clients), maxNames)] {
+		names = append(names, fmt.Sprintf("%.200q", nameClient(e)))
+	}
+	if len(r.clients) > maxNames {
+		names = append(names, "…")
+	}
+	return fmt.Sprintf("%d subscribers got the request (%s). A requester takes the first response that arrives; if only one is to respond, use one queue group.",
+		len(r.clients), strings.Join(names, ", "))
+}
+
+func nameClient(e *trace.Event) string { return cmp.Or(e.Name, fmt.Sprint("cid:", e.CID)) }
+
+// describeDeadEnd says where a request that reached nobody was last seen, or returns "" if that is where it was sent. root may be nil.
+func describeDeadEnd(root *link.Node) (text string) {
+	eachEvent(root, func(e *trace.Event) {
+		switch {
+		case e.Type == trace.MappingType && e.To != root.Message.Ingress().Subject:
+			text = fmt.Sprintf(" A mapping changed its subject to %.200q.", e.To)
+		case e.Type == trace.ServiceImportType && !strings.HasPrefix(e.To, "$"):
+			text = fmt.Sprintf(" An import took it to account %.200q, as %.200q.", e.Account, e.To)
+		}
+	})
+	return text
+}
