@@ -24,7 +24,8 @@ func (p *Publisher) findBurstReceivers() bool {
 		return false
 	}
 	class := classifyBurstReceivers(r)
-	if class == needsOneByOne {
+	// Only Publish finds out whether a message that a leafnode connection keeps in its JetStream domain counts as dropped.
+	if class == needsOneByOne || (class == hasLinks && leadsToDomainBorder(r, b.subject)) {
 		return false
 	}
 	b.result, b.clientCount = r, len(r.Plain)
@@ -32,6 +33,16 @@ func (p *Publisher) findBurstReceivers() bool {
 		p.findBurstLinks()
 	}
 	return true
+}
+
+// leadsToDomainBorder reports whether a leafnode connection in r keeps subj in its JetStream domain. r has no internal subscriptions.
+func leadsToDomainBorder(r *sublist.Result[*Subscription], subj []byte) bool {
+	for _, sub := range r.Plain {
+		if sub.conn.keepsInDomain(subj) {
+			return true
+		}
+	}
+	return false
 }
 
 // These classes describe the subscriptions that match a subject, and decide whether a burst can be delivered to them as

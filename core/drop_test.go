@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -99,5 +100,33 @@ func TestServerEventsAreNotCountedAsDrops(t *testing.T) {
 	p.EndBatch()
 	if acc.Drops() != nil {
 		t.Errorf("lost %v", dropCounts(acc))
+	}
+}
+
+// domainBorderPeer is the Peer of a leafnode connection to another JetStream domain.
+type domainBorderPeer struct{ *fakePeer }
+
+func (domainBorderPeer) LinkRules() *access.LinkRules {
+	return &access.LinkRules{Send: []access.LinkRule{{Option: access.JetStreamDomain, Deny: []string{"$KV.>"}}}}
+}
+
+// [L-23]
+func TestEachMessageOfABurstCountsAtADomainBorder(t *testing.T) {
+	b := newBench(t)
+	leaf, client := b.join(KindLeafHub, "A"), b.join(KindClient, "A")
+	leaf.Conn.peer = domainBorderPeer{leaf.peer}
+	leaf.SetSendPermissions(b.grant("A", access.Rules{PublishDeny: []string{"$KV.>"}}).Permissions)
+	leaf.sub("$KV.> 1")
+	const prefix, line = "PUB $KV.b.k ", "PUB $KV.b.k 0\r\n\r\n"
+	p, parser := client.Publisher(), &protocol.Parser{MaxPayload: 1024}
+	for input := []byte(strings.Repeat(line, 5)); len(input) > 0; {
+		client.pubInBatch("$KV.b.k", "", "")
+		p.StartBurst(&Msg{Account: client.Account(), Subject: []byte("$KV.b.k")}, []byte(prefix))
+		input = input[len(line):]
+		input = input[p.extendBurst(parser, input):]
+		p.EndBatch()
+	}
+	if got := dropCounts(client.Account()); len(got) != 1 || got["jetstream_domain"] != 5 {
+		t.Errorf("got %v, want 5 for jetstream_domain", got)
 	}
 }
