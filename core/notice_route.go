@@ -20,6 +20,8 @@ import (
 const (
 	// maxNoticeHops limits the links that a notice crosses.
 	maxNoticeHops = 8
+	// maxNoticeAccounts limits the accounts of one server in which a notice looks for its consumer.
+	maxNoticeAccounts = 128
 	// A server accepts one notice from a link in each incomingNoticeInterval, or a burst of them.
 	incomingNoticeInterval = time.Millisecond
 	incomingNoticeBurst    = 1000
@@ -93,7 +95,10 @@ func (a *Account) relayNotice(n *ConsumerNotice, arrivedOn *Conn) {
 		if arrivedOn != nil {
 			r.from = arrivedOn.Kind()
 		}
-		r.route(a, *n)
+		r.enqueue(a, *n)
+		for i := 0; i < len(r.queue); i++ { // route adds to the queue
+			r.route(r.queue[i].account, r.queue[i].notice)
+		}
 	})
 }
 
@@ -108,20 +113,32 @@ func (a *Account) mapNoticeSubject(subj string) string {
 type noticeRouter struct {
 	arrivedOn *Conn
 	from      Kind
-	visited   []*Account
+	queue     []noticeInAccount // where the notice starts, and then the exporters, the nearest first
 }
+
+// noticeInAccount is a notice in the form in which one account gets it.
+type noticeInAccount struct {
+	account *Account
+	notice  ConsumerNotice
+}
+
+// enqueue adds a to the accounts in which n is routed, unless it is among them or there are too many.
+func (r *noticeRouter) enqueue(a *Account, n ConsumerNotice) {
+	if len(r.queue) < maxNoticeAccounts && !a.IsSystem() && !slices.ContainsFunc(r.queue, func(x noticeInAccount) bool { return x.account == a }) {
+		r.queue = append(r.queue, noticeInAccount{a, n})
+	}
+}
+
+// startsIn reports whether a is the account in which the notice was made or has arrived.
+func (r *noticeRouter) startsIn(a *Account) bool { return r.queue[0].account == a }
 
 // route hands n to the consumer if it is on this server, and sends it over the links and imports that may lead there.
 func (r *noticeRouter) route(a *Account, n ConsumerNotice) {
-	if slices.Contains(r.visited, a) || a.IsSystem() {
-		return
-	}
-	r.visited = append(r.visited, a)
 	links, isLocal, isOwn := r.findConsumer(a, &n)
 	if h := a.notices.handler.Load(); h != nil && isLocal {
 		(*h)(&n)
 	}
-	isGuess := len(links) == 0 && !isLocal && len(r.visited) == 1 && n.Kind != NoticeReceived && n.Kind != NoticePullDenied
+	isGuess := len(links) == 0 && !isLocal && r.startsIn(a) && n.Kind != NoticeReceived && n.Kind != NoticePullDenied
 	if isGuess {
 		links = a.listDeliveryLinks()
 	}
@@ -139,13 +156,13 @@ func (r *noticeRouter) route(a *Account, n ConsumerNotice) {
 		}
 	}
 	// As with a request, only the first server of a cluster applies the imports.
-	if !isOwn && n.Kind != NoticeReceived && offeredToGateways&(1<<r.from) != 0 {
-		r.routeToExporters(a, n)
+	if !isOwn && n.Kind != NoticeReceived && offeredToGateways&(1<<r.from) != 0 && len(r.queue) < maxNoticeAccounts {
+		r.enqueueExporters(a, n)
 	}
 }
 
-// sendGuessToLeafnode sends n to a leafnode that may have nothing to do with the consumer. So n keeps only what that leafnode knows
-// anyway, the name of this server, and the name of a link's setting. [I-3]
+// sendGuessToLeafnode sends n to a leafnode that may have nothing to do with the consumer. It therefore removes the client, and
+// any rule other than the name of a link's setting. A notice that this server has only relayed also loses its server and rule. [I-3]
 func (r *noticeRouter) sendGuessToLeafnode(c *Conn, a *Account, n ConsumerNotice) {
 	if r.from.IsLeafnode() {
 		from, _ := r.arrivedOn.LeafnodeAccess()
@@ -161,26 +178,27 @@ func (r *noticeRouter) sendGuessToLeafnode(c *Conn, a *Account, n ConsumerNotice
 	c.sendNotice(a, &n)
 }
 
-// routeToExporters routes n in the accounts from which a imports. Any import counts for a delivery and its acknowledgement,
+// enqueueExporters passes n on to the accounts from which a imports. Any import counts for a delivery and its acknowledgement,
 // because the fitting one may be the one that is missing.
-func (r *noticeRouter) routeToExporters(a *Account, n ConsumerNotice) {
+func (r *noticeRouter) enqueueExporters(a *Account, n ConsumerNotice) {
 	n.IsForeign = true
 	n.hideOrigin()
 	for _, im := range a.ServiceImports() {
 		if n.Kind != NoticePullDenied {
-			r.route(im.From, n)
+			r.enqueue(im.From, n)
 			continue
 		}
 		request, mapped := Msg{Subject: []byte(n.Subject)}, Msg{Account: im.From}
 		if subject.Matches(n.Subject, im.Local) && im.mapRequestSubject(&mapped, &request) {
 			exported := n
 			exported.Subject = string(mapped.Subject)
-			r.route(im.From, exported)
+			r.enqueue(im.From, exported)
 		}
 	}
-	if list := a.streamImports.Load(); list != nil && n.Kind != NoticePullDenied {
-		for _, im := range *list {
-			r.route(im.From, n)
+	// A stream import delivers only to the importer's own subscribers, so it cannot be the start of a chain.
+	if r.startsIn(a) && n.Kind != NoticePullDenied {
+		for _, im := range a.StreamImports() {
+			r.enqueue(im.From, n)
 		}
 	}
 }

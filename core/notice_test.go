@@ -159,3 +159,61 @@ func TestOnlyDeliveriesInASlowClientsQueueCount(t *testing.T) {
 		}
 	}
 }
+
+// importServices makes a import a service from each of the exporters, on the subject "help." and the exporter's name.
+func (b *bench) importServices(a *Account, exporters ...*Account) {
+	var list []*ServiceImport
+	for _, from := range exporters {
+		im, err := NewServiceImport(from, "help", "help."+from.name, false, &Export{Subject: "help", IsService: true})
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		list = append(list, im)
+	}
+	if err := a.SetServiceImports(list); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// importEvents makes a import the subject "events" from each of the exporters.
+func (b *bench) importEvents(a *Account, exporters ...*Account) {
+	var list []*StreamImport
+	for _, from := range exporters {
+		im, err := NewStreamImport(from, "events", "", false)
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		list = append(list, im)
+	}
+	a.SetStreamImports(list)
+}
+
+// One client must not keep a server busy with the accounts of all other tenants.
+func TestNoticesReachFewAccounts(t *testing.T) {
+	b := newBench(t)
+	own, hub, direct := b.broker.Account("OWN"), b.broker.Account("HUB"), b.broker.Account("DIRECT")
+	var tenants []*Account
+	var counters []func() int
+	for i := range 300 {
+		tenants = append(tenants, b.broker.Account(fmt.Sprint("T", i)))
+		counters = append(counters, b.addConsumer(tenants[i]))
+	}
+	countDirect := b.addConsumer(direct)
+	sendAndCount := func() (n int) {
+		own.sendNotice(&ConsumerNotice{Kind: NoticeAckDropped, Subject: testAckSubject})
+		for _, count := range counters {
+			n += count()
+		}
+		return n
+	}
+	b.importServices(own, hub)
+	b.importEvents(own, direct)
+	b.importEvents(hub, tenants...)
+	if n := sendAndCount(); n != 0 || countDirect() != 1 {
+		t.Errorf("%d accounts whose deliveries cannot reach the client have had the notice, and the exporter %d times", n, countDirect())
+	}
+	b.importServices(hub, tenants...)
+	if n := sendAndCount(); n == 0 || n >= len(tenants) || countDirect() != 2 {
+		t.Errorf("%d accounts behind a second import have had the notice, and the exporter %d of 2", n, countDirect())
+	}
+}
