@@ -16,7 +16,7 @@ func (b *Broker) Account(name string) *Account {
 		return a
 	}
 	a := newAccount(b, name)
-	b.updateAccountWatchesLocked(a)
+	b.updateAccountWatchesLocked(a, exporterSubjects{})
 	b.accounts.Store(name, a)
 	return a
 }

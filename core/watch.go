@@ -36,6 +36,8 @@ type Watch struct {
 	accepts  func(subj []byte) bool
 
 	hasEnded bool // guarded by followedRequests.mu; see End
+	// streamSources has the exporters' subjects that the watched account imports as the watched subject. Guarded by Broker.mu.
+	streamSources map[*Account][]watchedSubject
 
 	// Guarded by mu.
 	mu          sync.Mutex
@@ -84,10 +86,10 @@ func (w *Watch) Stop() {
 }
 
 // updateAccountWatchesLocked updates the list of watches of acc.
-func (b *Broker) updateAccountWatchesLocked(acc *Account) {
+func (b *Broker) updateAccountWatchesLocked(acc *Account, known exporterSubjects) {
 	var list []*Watch
 	for _, w := range b.watches {
-		list = w.appendWithAliases(list, acc)
+		list = w.appendWithAliases(list, acc, known)
 	}
 	b.watchVersion++
 	switch {

@@ -28,13 +28,33 @@ func (s watchedSubject) matches(subj []byte) bool {
 	return subject.Matches(subj, s.pattern) && (s.accepts == nil || s.accepts(subj))
 }
 
+// exporterSubjects caches the results of listSubjects for exporters during one update, because thousands of accounts may import
+// from the same one.
+type exporterSubjects map[exporterKey][]watchedSubject
+
+type exporterKey struct {
+	watch    *Watch
+	exporter *Account
+	imports  int
+}
+
+func (known exporterSubjects) list(w *Watch, exporter *Account, imports int) []watchedSubject {
+	key := exporterKey{w, exporter, imports}
+	list, ok := known[key]
+	if !ok {
+		list = w.listSubjects(exporter, imports, known)
+		known[key] = list
+	}
+	return list
+}
+
 // appendWithAliases appends the watch to list if it is one of acc, and its aliases in acc.
-func (w *Watch) appendWithAliases(list []*Watch, acc *Account) []*Watch {
+func (w *Watch) appendWithAliases(list []*Watch, acc *Account, known exporterSubjects) []*Watch {
 	isOwn := acc.name == w.config.Account
 	if isOwn {
 		list = append(list, w)
 	}
-	subjects := w.listSubjects(acc, maxAliasImports)
+	subjects := w.listSubjects(acc, maxAliasImports, known)
 	for _, s := range subjects[:min(len(subjects), maxAliases)] {
 		if !isOwn || !subject.IsSubset(s.pattern, w.config.Subject) {
 			config := w.config
@@ -57,15 +77,10 @@ func (w *Watch) originalOrSelf() *Watch {
 
 // listSubjects returns the subjects of acc that lead to the watched subject, through at most the given number of service
 // imports. Requests to the server's own services are watched in the account of their client.
-func (w *Watch) listSubjects(acc *Account, imports int) (list []watchedSubject) {
-	if watched := w.broker.LookupAccount(w.config.Account); acc.name == w.config.Account {
-		list = append(list, watchedSubject{pattern: w.config.Subject})
-	} else if watched != nil {
-		for _, im := range watched.StreamImports() {
-			if remote, ok := im.remoteSubject(w.config.Subject); ok && im.From == acc {
-				list = append(list, watchedSubject{pattern: remote})
-			}
-		}
+func (w *Watch) listSubjects(acc *Account, imports int, known exporterSubjects) []watchedSubject {
+	list := slices.Clone(w.streamSources[acc])
+	if acc.name == w.config.Account {
+		list = []watchedSubject{{pattern: w.config.Subject}}
 	}
 	for _, s := range list {
 		if !subject.HasPrefix([]byte(s.pattern), protocol.MQTTPrefix) {
@@ -74,7 +89,7 @@ func (w *Watch) listSubjects(acc *Account, imports int) (list []watchedSubject) 
 	}
 	for _, im := range acc.ServiceImports() {
 		if imports > 0 && !im.From.IsSystem() {
-			list = appendSources(list, im.Local, im.Subject, im.toRemote, w.listSubjects(im.From, imports-1))
+			list = appendSources(list, im.Local, im.Subject, im.toRemote, known.list(w, im.From, imports-1))
 		}
 	}
 	mapped := slices.Clone(list)
@@ -86,6 +101,19 @@ func (w *Watch) listSubjects(acc *Account, imports int) (list []watchedSubject) 
 		}
 	}
 	return list
+}
+
+// findStreamSources returns the value for w.streamSources.
+func (w *Watch) findStreamSources() map[*Account][]watchedSubject {
+	sources := make(map[*Account][]watchedSubject)
+	if watched := w.broker.LookupAccount(w.config.Account); watched != nil {
+		for _, im := range watched.StreamImports() {
+			if remote, ok := im.remoteSubject(w.config.Subject); ok {
+				sources[im.From] = append(sources[im.From], watchedSubject{pattern: remote})
+			}
+		}
+	}
+	return sources
 }
 
 // variableTokens matches the destination of a mapping from its first token that depends on the message.
@@ -116,13 +144,34 @@ func (a *Account) updateWatchAliases() {
 	defer b.mu.Unlock()
 	if slices.ContainsFunc(b.watches, func(w *Watch) bool { return w.config.Account == a.name }) {
 		b.updateAllWatchesLocked()
-	} else if len(b.watches) > 0 {
-		b.updateAccountWatchesLocked(a)
+		return
+	}
+	if len(b.watches) == 0 {
+		return
+	}
+	before := a.listWatches()
+	b.updateAccountWatchesLocked(a, exporterSubjects{})
+	// The aliases of the accounts that import a's services are derived from those of a.
+	isSame := func(x, y *Watch) bool { return x.original == y.original && x.config.Subject == y.config.Subject }
+	if !slices.EqualFunc(before, a.listWatches(), isSame) && slices.ContainsFunc(a.Exports(), func(e *Export) bool { return e.IsService }) {
+		b.updateAllWatchesLocked()
 	}
 }
 
+// listWatches returns the account's watches and aliases.
+func (a *Account) listWatches() []*Watch {
+	if set := a.watches.Load(); set != nil {
+		return set.list
+	}
+	return nil
+}
+
 func (b *Broker) updateAllWatchesLocked() {
+	for _, w := range b.watches {
+		w.streamSources = w.findStreamSources()
+	}
+	known := exporterSubjects{}
 	for acc := range b.Accounts() {
-		b.updateAccountWatchesLocked(acc)
+		b.updateAccountWatchesLocked(acc, known)
 	}
 }

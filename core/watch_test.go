@@ -3,6 +3,7 @@ package core
 import (
 	"bytes"
 	"slices"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -137,5 +138,46 @@ func TestWatchSkipsStoredCopies(t *testing.T) {
 	var result watch.Result
 	if b.takePublished(&result); result.Subject != "a" {
 		t.Errorf("the watch shows %q", result.Subject)
+	}
+}
+
+// A reload may set up the imports of a chain in any order. [D-20]
+func TestWatchFollowsChangesInAChainOfImports(t *testing.T) {
+	b := newBench(t)
+	first, second, last := b.broker.Account("FIRST"), b.broker.Account("SECOND"), b.broker.Account("LAST")
+	b.broker.StartWatch(WatchConfig{Spec: watch.Spec{Account: "LAST", Subject: "help", Rate: 1}})
+	export := &Export{Subject: "help.LAST", IsService: true}
+	second.SetExports([]*Export{export})
+	im, err := NewServiceImport(second, "help.LAST", "", false, export)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := first.SetServiceImports([]*ServiceImport{im}); err != nil {
+		t.Fatal(err)
+	}
+	if b.importServices(second, last); !first.MayBeWatched([]byte("help.LAST")) {
+		t.Error("the watch misses the requests that the new import leads to it")
+	}
+	if b.importServices(second); first.MayBeWatched([]byte("help.LAST")) {
+		t.Error("the watch selects requests that no longer lead to it")
+	}
+}
+
+// With a hub that imports from all of its tenants, as they do from it, the work must not grow with the square of their number.
+func TestStartingAWatchVisitsEachImportOnce(t *testing.T) {
+	b := newBench(t)
+	hub := b.broker.Account("HUB")
+	var tenants []*Account
+	for i := range 100 {
+		tenants = append(tenants, b.broker.Account("T"+strconv.Itoa(i)))
+		b.importServices(tenants[i], hub)
+	}
+	b.importServices(hub, tenants...)
+	b.importEvents(hub, tenants...)
+	allocs := testing.AllocsPerRun(1, func() {
+		b.broker.StartWatch(WatchConfig{Spec: watch.Spec{Account: "HUB", Subject: "events", Rate: 1}}).Stop()
+	})
+	if most := 100 * len(tenants); int(allocs) > most {
+		t.Errorf("%v allocations, want at most %d", allocs, most)
 	}
 }
