@@ -44,6 +44,7 @@ func (q *archiveQueue) push(x *Item) {
 	}
 	// Queue a copy without the link, through which a stalled disk would keep all later items in memory.
 	unlinked := *x
+	unlinked.next = nil
 	q.items, q.bytes = append(q.items, &unlinked), q.bytes+x.size()
 	q.archive.Notify()
 }

@@ -214,3 +214,20 @@ func FuzzSetIDs(f *testing.F) {
 		}
 	})
 }
+
+// idleArchive never takes the queued items.
+type idleArchive struct{ Archive }
+
+func (idleArchive) Notify() {}
+
+// The queue's size counts only its own items, so they must not keep others in memory. [I-32]
+func TestQueuedItemsHaveNoLinks(t *testing.T) {
+	h := NewHistory()
+	l := NewLedger("A", h)
+	drop(l, 1, "a", "1", 0)
+	drop(l, 1, "a", "2", time.Second)
+	h.SetArchive(idleArchive{})
+	if items := h.TakeQueued(); len(items) != 2 || items[0].next != nil {
+		t.Errorf("got %+v, want two items without links", items)
+	}
+}
