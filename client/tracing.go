@@ -53,7 +53,7 @@ func (c *Conn) HandleParseError(err error, p *protocol.Parser) {
 	acc := c.conn.Account()
 	h, traced := trace.Scan(p.Wire)
 	if !h.Only { // a trace-only message was never meant to be delivered
-		c.conn.Publisher().RecordTooLargeDropWithHeader(acc, p.Subject, p.Wire)
+		c.conn.Publisher().RecordTooLargeDrop(acc, p.Subject, p.Wire)
 	}
 	if !traced || h.OriginAccount != "" || !trace.Wanted(p.Wire, acc.Tracing() != nil) {
 		return

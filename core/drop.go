@@ -24,25 +24,15 @@ func (b *Broker) Drops() *drops.Ledger { return b.drops }
 // History returns the records of all accounts' dropped messages. Those without an account are listed under "". [I-30]
 func (b *Broker) History() *drops.History { return b.history }
 
-// RecordDrops counts n dropped messages of the account, for callers that have no Publisher. It calls describe only if the
-// history takes a record of them. Where the subject is known beforehand, use RecordDropsOn.
-func (a *Account) RecordDrops(r drops.Reason, n int64, describe func() drops.Record) {
-	a.RecordDropsOn(nil, r, n, describe)
-}
-
-// RecordDropsOn is like RecordDrops for messages on one subject, so that a flood on another subject does not displace their
-// record. [I-31]
+// RecordDropsOn counts n dropped messages of the account, for callers that have no Publisher. It calls describe only if the
+// history takes a record of them. subj selects the rate limit, and is nil if it is not known. [I-31]
 func (a *Account) RecordDropsOn(subj []byte, r drops.Reason, n int64, describe func() drops.Record) {
 	recordDrops(a.ensureDropLedger(), drops.Candidate{Reason: r, Subject: subj, HasHeader: true}, n, describe)
 }
 
-// RecordConnDrop counts one dropped message with the given sender and receiver, either of which may be nil.
-func (a *Account) RecordConnDrop(r drops.Reason, subj string, from, to *Conn) {
-	a.RecordConnDropWithHeader(r, []byte(subj), nil, from, to)
-}
-
-// RecordConnDropWithHeader is like RecordConnDrop, and takes the message's ids from its header block.
-func (a *Account) RecordConnDropWithHeader(r drops.Reason, subj, header []byte, from, to *Conn) {
+// RecordConnDrop counts one dropped message with the given sender and receiver, either of which may be nil. It takes the
+// message's ids from its header block.
+func (a *Account) RecordConnDrop(r drops.Reason, subj, header []byte, from, to *Conn) {
 	c := drops.Candidate{Reason: r, Subject: subj, HasHeader: len(header) > 0, Sender: from.idOrZero()}
 	recordDrops(a.ensureDropLedger(), c, 1, func() drops.Record { return newDropRecord(subj, header, from, to) })
 }
@@ -103,14 +93,8 @@ func (p *Publisher) RecordDrop(m *Msg, r drops.Reason, to *Conn) {
 }
 
 // RecordTooLargeDrop counts the drop of a message that exceeds its sender's max_payload. It takes a subject instead of a Msg
-// because only the control line of such a message is read.
-func (p *Publisher) RecordTooLargeDrop(acc *Account, subject []byte) {
-	p.RecordTooLargeDropWithHeader(acc, subject, nil)
-}
-
-// RecordTooLargeDropWithHeader is like RecordTooLargeDrop, and takes the message's ids from as much of its header block as has
-// arrived with the control line.
-func (p *Publisher) RecordTooLargeDropWithHeader(acc *Account, subject, header []byte) {
+// because only the control line of such a message is read. header is the part of the header block that has arrived with it.
+func (p *Publisher) RecordTooLargeDrop(acc *Account, subject, header []byte) {
 	m := p.pushPlaceholderMsg(acc, subject)
 	if acc != nil && acc.MayBeWatched(m.Subject) {
 		p.conn.RecordIfWatched(m)
@@ -229,7 +213,7 @@ func (p *Publisher) countRefusedDelivery(m *Msg, why string, to *Conn) {
 // dropNoInterest counts a message that has no receiver. It is called only if the message was not counted as dropped for
 // another reason. The server's own messages, such as events, are not counted.
 func (p *Publisher) dropNoInterest(m *Msg) {
-	// A client's ordinary message needs none of the checks, and a refused one no call at all. [I-31]
+	// Publishing to nobody has to stay fast, so a client's ordinary message skips the checks of reportNoInterest. [I-31]
 	isOrdinary := m.Trace == nil && m.From.IsClient() && p.uncounted != m && !subject.HasPrefix(m.Subject, "$") && p.broker.streams.Load() == nil
 	if !isOrdinary && !p.reportNoInterest(m) {
 		return

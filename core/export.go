@@ -2,7 +2,7 @@ package core
 
 import "time"
 
-// ResponseType says whether a service sends one response to a request, or several.
+// ResponseType is the way in which a service answers a request: with one response, or with several.
 type ResponseType uint8
 
 // The response types. With ResponseStream and ResponseChunked, an empty message ends the series of responses.

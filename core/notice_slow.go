@@ -23,12 +23,7 @@ type unsentDelivery struct{ names, ackSubject, sid string }
 func (c *Conn) discardForSlowConsumerLocked(unwritten []byte) {
 	o := &c.outbound
 	o.flags |= outClosed
-	var blocks [][]byte
-	taken := o.takenMsgs // a write in progress still needs the current value
-	for b := o.popBlockLocked(); b != nil; b = o.popBlockLocked() {
-		blocks = append(blocks, b)
-	}
-	o.takenMsgs = taken
+	blocks := o.popAllBlocksLocked()
 	o.discardLocked()
 	o.mu.Unlock()
 	defer o.mu.Lock()

@@ -174,18 +174,26 @@ func (o *Outbound) wakePublishersLocked() {
 	}
 }
 
-// discardLocked discards all queued data.
-func (o *Outbound) discardLocked() {
+// popAllBlocksLocked removes and returns the queued blocks, which will not be written.
+func (o *Outbound) popAllBlocksLocked() (blocks [][]byte) {
 	// popBlockLocked changes takenMsgs, but a write in progress still needs the current value.
 	taken := o.takenMsgs
 	for b := o.popBlockLocked(); b != nil; b = o.popBlockLocked() {
+		blocks = append(blocks, b)
+	}
+	o.takenMsgs = taken
+	return blocks
+}
+
+// discardLocked discards all queued data.
+func (o *Outbound) discardLocked() {
+	for _, b := range o.popAllBlocksLocked() {
 		bufpool.Put(b)
 	}
 	if o.tail != nil {
 		bufpool.Put(o.tail)
 		o.tail = nil
 	}
-	o.takenMsgs = taken
 	o.pendingBytes = 0
 	o.refundBudgetLocked()
 	o.wakePublishersLocked()

@@ -26,7 +26,7 @@ func (e *Engine) enqueueRequest(p *core.Publisher, who rpc.Caller, r *request) b
 
 // reportDroppedRequests reports that n requests were dropped when one with the given subject arrived.
 func (e *Engine) reportDroppedRequests(subject string, n int) {
-	e.system.RecordDrops(drops.TooManyRequests, int64(n), func() drops.Record { return drops.Record{Subject: subject, Messages: int64(n)} })
+	e.system.RecordDropsOn(nil, drops.TooManyRequests, int64(n), func() drops.Record { return drops.Record{Subject: subject, Messages: int64(n)} })
 	e.log.Warnf("JetStream API queue limit reached: %d requests are dropped", n)
 	p := e.broker.BorrowPublisher()
 	defer e.broker.ReturnPublisher(p)

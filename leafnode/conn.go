@@ -149,7 +149,7 @@ func (c *Conn) HandleParseError(err error, p *protocol.Parser) {
 		return
 	}
 	if h, _ := trace.Scan(p.Wire); !h.Only {
-		c.conn.Publisher().RecordTooLargeDropWithHeader(c.account, p.Subject, p.Wire)
+		c.conn.Publisher().RecordTooLargeDrop(c.account, p.Subject, p.Wire)
 	}
 }
 

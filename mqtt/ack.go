@@ -114,7 +114,7 @@ func (k *pendingAck) complete(p *core.Publisher, e *packet.Error) {
 		if k.conn != nil {
 			from = k.conn.conn
 		}
-		k.account.core.RecordConnDropWithHeader(drops.NoInterest, k.unwanted[:k.subjectLen], k.unwanted[k.subjectLen:], from, nil)
+		k.account.core.RecordConnDrop(drops.NoInterest, k.unwanted[:k.subjectLen], k.unwanted[k.subjectLen:], from, nil)
 	}
 	if k.trace != nil {
 		k.finishTrace(p, e)

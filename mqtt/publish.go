@@ -113,7 +113,7 @@ func (c *Conn) exceedsMaxPayload(size int) bool {
 // dropTooLarge counts pub as dropped. It may be incomplete.
 func (c *Conn) dropTooLarge(pub *packet.Publish) {
 	h := append(appendPropertyHeaders(startHeaderBlock(nil, pub.QoS, pub.Retain), pub.Properties), crlf...)
-	c.conn.Publisher().RecordTooLargeDropWithHeader(c.account.core, topic.AppendSubject(nil, pub.Topic), h)
+	c.conn.Publisher().RecordTooLargeDrop(c.account.core, topic.AppendSubject(nil, pub.Topic), h)
 }
 
 // publish publishes a message as the connection's user. If ack is not nil, it is completed when the message has been

@@ -239,7 +239,7 @@ func (c *Conn) storeReleasedQoS2(h *releasedQoS2Message) {
 	}
 	if !c.mayRelease(h) {
 		c.server.log.Errorf("%s - Publish Violation - Subject %.256q", c.conn, h.subject)
-		a.core.RecordConnDropWithHeader(drops.PublishDenied, h.subject, h.header, c.conn, nil)
+		a.core.RecordConnDrop(drops.PublishDenied, h.subject, h.header, c.conn, nil)
 		return
 	}
 	h.ack = c.newAck(0, 0)

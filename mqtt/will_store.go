@@ -87,7 +87,7 @@ func (w *willPublication) hasLostRight() bool {
 	}
 	if !w.isUnauthorized.Swap(true) {
 		s.log.Noticef(unauthorizedWillFormat, w.author, err)
-		w.account.core.RecordConnDropWithHeader(drops.PublishDenied, w.subject, w.header, w.author, nil)
+		w.account.core.RecordConnDrop(drops.PublishDenied, w.subject, w.header, w.author, nil)
 	}
 	return true
 }

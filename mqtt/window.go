@@ -264,7 +264,7 @@ func (c *Conn) sendLocked(p *core.Publisher, d *delivery) {
 }
 
 func (c *Conn) dropDelivery(d *delivery, why drops.Reason) {
-	c.account.core.RecordConnDropWithHeader(why, d.subject, d.header, nil, c.conn)
+	c.account.core.RecordConnDrop(why, d.subject, d.header, nil, c.conn)
 }
 
 // finishDeliveryLocked removes d from the window, and queues the JetStream ack for its stored PUBREL or message, if any.
