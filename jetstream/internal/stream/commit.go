@@ -65,6 +65,7 @@ func (s *Stream) commit() (done bool) {
 	if err != nil {
 		s.handleCommitFailure(err)
 	}
+	s.losses.commit()
 	s.schedulesChanged = false
 	if s.Config().PersistMode == api.AsyncPersist {
 		s.clock.Real.SetTimerIfEarlier(&s.flushTimer, s.clock.Real.Now()+int64(flushDelay))

@@ -28,20 +28,51 @@ type lossBatch struct {
 	numDeclined int
 }
 
-// lossMarks keeps a message from being counted twice when a failed commit brings it back and a limit removes it again. Two
-// sequences suffice for the limits that remove the oldest messages.
-type lossMarks struct{ countedUpTo, undoneUpTo uint64 }
+// maxMarkedLosses limits each list of lossMarks. It is more than can expire in one turn.
+const maxMarkedLosses = 2 * maxExpiredPerTurn
+
+// lossMarks keeps a message from being counted twice when a failed commit brings it back and a limit removes it again.
+type lossMarks struct {
+	// Two sequences suffice for the limits that remove the oldest messages.
+	countedUpTo, undoneUpTo uint64
+	// The other limits remove any message. uncommitted has those counted since the last commit, and undone those that are back.
+	uncommitted []uint64
+	undone      map[uint64]bool
+}
+
+// mark notes the loss of a message, and reports whether it is yet to be counted.
+func (l *lossMarks) mark(seq uint64, cause store.RemovalCause) (isNew bool) {
+	if cause != store.CauseMaxMsgsPerSubject && cause != store.CauseTTL {
+		l.countedUpTo = max(l.countedUpTo, seq)
+		return seq > l.undoneUpTo && !l.undone[seq]
+	}
+	if len(l.uncommitted) < maxMarkedLosses {
+		l.uncommitted = append(l.uncommitted, seq)
+	}
+	return !l.undone[seq]
+}
+
+// commit is called when the removals so far are committed.
+func (l *lossMarks) commit() { l.uncommitted = l.uncommitted[:0] }
 
 // rollBack is called when the stream returns to a state whose last sequence is lastSeq.
 func (l *lossMarks) rollBack(lastSeq uint64) {
 	l.countedUpTo = min(l.countedUpTo, lastSeq)
 	l.undoneUpTo = l.countedUpTo
+	if l.undone == nil || len(l.undone) > maxMarkedLosses {
+		l.undone = make(map[uint64]bool)
+	}
+	for _, seq := range l.uncommitted {
+		if seq <= lastSeq { // a later sequence goes to another message
+			l.undone[seq] = true
+		}
+	}
+	l.uncommitted = l.uncommitted[:0]
 }
 
 // countIfLost counts m as dropped if a limit has removed it, and a consumer in s.unhandled has thereby lost it.
 func (s *Stream) countIfLost(b *lossBatch, m *store.RemovedMessage) {
-	isOldest := m.Cause != store.CauseMaxMsgsPerSubject && m.Cause != store.CauseTTL
-	if !m.Cause.IsLimit() || (isOldest && m.Seq <= s.losses.undoneUpTo) {
+	if !m.Cause.IsLimit() {
 		return
 	}
 	for i := range s.unhandled.entries {
@@ -50,14 +81,14 @@ func (s *Stream) countIfLost(b *lossBatch, m *store.RemovedMessage) {
 			(m.Cause == store.CauseMaxMsgsPerSubject && s.needsOnlyLatestValues(e.Name)) {
 			continue
 		}
+		if !s.losses.mark(m.Seq, m.Cause) {
+			return
+		}
 		if m.Cause != b.last.Cause || (b.numDeclined < maxDeclinedLosses && !bytes.Equal(m.Subject, b.last.Subject)) {
 			s.flushLosses(b)
 			b.isDeclined = false
 		}
-		if b.n, b.last, b.consumer = b.n+1, *m, e.Name; isOldest {
-			s.losses.countedUpTo = max(s.losses.countedUpTo, m.Seq)
-		}
-		if !b.isDeclined {
+		if b.n, b.last, b.consumer = b.n+1, *m, e.Name; !b.isDeclined {
 			s.flushLosses(b)
 		}
 		return

@@ -335,3 +335,33 @@ func TestFailedCommitCountsEvictionOnce(t *testing.T) {
 	}
 	b.expectDropped(t, drops.StreamLimits, 3)
 }
+
+// The same holds for the limits that do not remove the oldest message. [I-33]
+func TestFailedCommitCountsScatteredLossOnce(t *testing.T) {
+	t.Run("max_msgs_per_subject", func(t *testing.T) {
+		b := newRemovalBench(t, api.StreamConfig{MaxMsgsPerSubject: 1})
+		b.fill(2, "", alternate)
+		b.addPushConsumer(t, api.ConsumerConfig{Durable: "C"}, 1)
+		b.setDiskFull(true)
+		b.send("s.1", "", "refused")
+		b.setDiskFull(false)
+		b.send("s.1", "", "replaces the second")
+		b.send("s.0", "", "replaces the first")
+		b.expectDropped(t, drops.StreamLimits, 3)
+	})
+	t.Run("ttl", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			b := newRemovalBench(t, api.StreamConfig{})
+			b.fill(2, "NATS/1.0\r\nNats-TTL: 1\r\n\r\n", alternate)
+			b.addPushConsumer(t, api.ConsumerConfig{Durable: "C"}, 1)
+			for _, isFull := range []bool{true, true, false} {
+				b.setDiskFull(isFull)
+				b.passTime(2 * time.Second)
+			}
+			if n := b.stream.Messages.State().Messages; n != 0 {
+				t.Fatalf("%d messages are left", n)
+			}
+			b.expectDropped(t, drops.Expired, 2)
+		})
+	})
+}
