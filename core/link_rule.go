@@ -73,7 +73,7 @@ func (m *Msg) traceSendRule(c *Conn) {
 	m.Trace.SetLinkRule(c.id, c.describeSendRule(m.Account, m.Subject), c.keepsInDomain(m.Subject))
 }
 
-// describeLinkRule returns the detail for the record of a drop: the rule of a link that has caused it, or "".
+// describeLinkRule returns the detail for the record of a drop: the rule of a link or user that has caused it, or "".
 func (p *Publisher) describeLinkRule(d *droppedMsg) string {
 	isDenied := d.reason == drops.PublishDenied || d.reason == drops.SubscriptionDenied || d.reason == drops.JetStreamDomain
 	switch {
@@ -85,6 +85,13 @@ func (p *Publisher) describeLinkRule(d *droppedMsg) string {
 	case isDenied && p.conn != nil && p.kind.IsLeafnode() && p.conn.Account() == d.account && p.conn.LinkRules() != nil:
 		if r := access.FindDenyingRule(p.conn.LinkRules().Receive, string(d.subject)); r != nil && r.Option != access.JetStreamDomain {
 			return r.Describe(string(d.subject))
+		}
+	case d.reason == drops.PublishDenied && p.conn != nil && p.kind.IsClient() && p.broker.locateRule != nil:
+		// A reserved subject is denied whatever the permissions say.
+		if g := p.conn.Grant(); g != nil && g.Account == d.account && !g.Permissions.MayPublish(d.subject) {
+			if at := p.broker.locateRule(g, string(d.subject), true); at != "" {
+				return "the user's publish permissions do not allow it (" + at + ")"
+			}
 		}
 	}
 	return ""

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"fmt"
 	"path"
 	"sync"
 	"sync/atomic"
@@ -121,11 +122,46 @@ func (acc *account) checkStorageWithRemoteUsage(c *api.StreamConfig, size int64,
 	}
 	// Read the claims first: a stream adds to the stored bytes before it releases its claim.
 	size += acc.claimedBytes.BytesInTier(tier).ForStorage(c.Storage)
-	stored := (acc.storedBytes.BytesInTier(tier).ForStorage(c.Storage) + elsewhere(tier)) / int64(max(tier, 1))
-	if stored+size > l.Bytes(c.Storage) {
+	if acc.usedBytes(tier, c.Storage, elsewhere(tier))+size > l.Bytes(c.Storage) {
 		return api.ErrAccountResourcesExceeded
 	}
 	return nil
+}
+
+// usedBytes returns the stored bytes that count against the limit of a tier, given those on other servers.
+func (acc *account) usedBytes(tier int, kind api.Storage, elsewhere int64) int64 {
+	return (acc.storedBytes.BytesInTier(tier).ForStorage(kind) + elsewhere) / int64(max(tier, 1))
+}
+
+// DescribeStorageLimit implements stream.limitNamingHost. It leaves out the server's usage, which is also that of other
+// accounts. [I-3]
+func (acc *account) DescribeStorageLimit(c *api.StreamConfig, size int64, err *api.Error) string {
+	e, capacity := acc.engine, acc.engine.capacity.Load()
+	ofAccount, ofServer, serverLimit := "max_store", "max_file_store", capacity.MaxStore
+	if !isOnDisk(c) {
+		ofAccount, ofServer, serverLimit = "max_memory", "max_memory_store", capacity.MaxMemory
+	}
+	switch l, tier := acc.limitsOf(c.Replicas); {
+	case err == api.ErrAccountResourcesExceeded && l.Bytes(c.Storage) >= 0:
+		if tier > 0 {
+			ofAccount += " in tier " + api.TierName(tier)
+		}
+		text := fmt.Sprintf("the account's %s is %d bytes, of which %d are used", ofAccount, l.Bytes(c.Storage), acc.usedBytes(tier, c.Storage, acc.remoteStoredBytes(tier, c.Storage)))
+		if tier == 0 && c.Replicas > 1 {
+			return fmt.Sprintf("%s; the message takes %d on each of %d replicas", text, size, c.Replicas)
+		}
+		return fmt.Sprintf("%s; the message takes %d", text, size)
+	case err == api.ErrAccountResourcesExceeded:
+	case acc.LacksMemory(c):
+		return "the memory of the server's container is nearly full"
+	case isOnDisk(c) && acc.IsDiskFull():
+		return "the server's disk is full"
+	case isOnDisk(c) && acc.replicasLackSpace(c):
+		return "the disks of too many replicas are full"
+	case e.wouldExceedCapacity(c.Storage, size):
+		return fmt.Sprintf("the server's %s of %d bytes is used up", ofServer, serverLimit)
+	}
+	return ""
 }
 
 // stop stops the account's streams and closes their stores. Engine.Stop and Engine.DisableAccount may both call it; every

@@ -186,11 +186,11 @@ var streamRecordCases = map[string]struct {
 	}, "duplicate", streamRecord{Seq: 2, Detail: retryDetail, From: shop}},
 	"refused": {jetstream.StreamConfig{}, func(s *streamScene) {
 		s.must(requireRefusal(s.tryPublish("job.1", "a", jetstream.WithExpectLastSequence(7))))
-	}, "stream_refused", streamRecord{Detail: "wrong last sequence: 0", From: shop}},
+	}, "stream_refused", streamRecord{Detail: `wrong last sequence: 0: its Nats-Expected-Last-Sequence is "7"`, From: shop}},
 	"full": {jetstream.StreamConfig{MaxMsgs: 1, Discard: jetstream.DiscardNew}, func(s *streamScene) {
 		s.publish("job.1", "z")
 		s.must(requireRefusal(s.tryPublish("job.1", "a")))
-	}, "stream_limits", streamRecord{Detail: "maximum messages exceeded", From: shop}},
+	}, "stream_limits", streamRecord{Detail: "maximum messages exceeded: the stream's max_msgs is 1, and discard is new", From: shop}},
 	"unwanted": {jetstream.StreamConfig{Retention: jetstream.InterestPolicy}, func(s *streamScene) {
 		s.publish("job.1", "a")
 	}, "stream_no_interest", streamRecord{Seq: 1, From: shop}},

@@ -18,7 +18,7 @@ type droppedMessage struct {
 	seq             uint64 // for a duplicate, the sequence of the original
 	consumer        string
 	detail          string
-	isTooLarge      bool // for max_msg_size
+	refusal         *api.Error // what the publisher gets; it replaces detail
 }
 
 // countDropped records in the account's drop statistics that the stream has discarded n messages, of which m is one.
@@ -32,8 +32,8 @@ func (s *Stream) countDropped(r drops.Reason, n int64, m *droppedMessage) {
 		x := s.describeDrop(n, m)
 		if r == drops.Duplicate {
 			x.Detail = s.compareWithOriginal(m)
-		} else if m.isTooLarge {
-			x.Detail = drops.DescribeTooLarge(len(m.header)+len(m.payload), int(s.Config().MaxMsgSize))
+		} else if m.refusal != nil {
+			x.Detail = s.describeRefusal(m)
 		}
 		return x
 	})
@@ -60,10 +60,9 @@ func (s *Stream) describeSender(c *core.Conn) *drops.Party {
 	return c.DescribeForDrop()
 }
 
-// countDroppedPublish counts p as dropped. seq and detail may be zero.
-func (s *Stream) countDroppedPublish(r drops.Reason, p *incomingMessage, seq uint64, detail string) {
-	m := droppedMessage{subject: p.subject, header: p.header, payload: p.payload, seq: seq, detail: detail}
-	m.isTooLarge = detail == api.ErrStreamMessageExceedsMaximum.Description && exceedsMaxMsgSize(p, s.Config())
+// countDroppedPublish counts p as dropped. m has what is known besides the message itself.
+func (s *Stream) countDroppedPublish(r drops.Reason, p *incomingMessage, m droppedMessage) {
+	m.subject, m.header, m.payload = p.subject, p.header, p.payload
 	if p.item != nil {
 		m.sender = p.item.sender
 	}
@@ -75,17 +74,19 @@ func (s *Stream) countRefused(p *incomingMessage, why *publishRefusal) {
 	switch {
 	case p.traceOnly || s.isRefusalOfRepeatedWrite(why.err):
 	case why.err == nil:
-		s.countDroppedPublish(drops.Duplicate, p, why.seq, "")
+		s.countDroppedPublish(drops.Duplicate, p, droppedMessage{seq: why.seq})
 	default:
-		s.countDroppedPublish(events.DropReason(why.err), p, 0, why.err.Description)
+		s.countDroppedPublish(events.DropReason(why.err), p, droppedMessage{refusal: why.err})
 	}
 }
 
 // countStoreRefusal records in the drop statistics that the store has refused a message. Mirrored and sourced messages
 // are not counted, because they are retried.
-func (s *Stream) countStoreRefusal(r *store.Record, o *pendingAck, detail string) {
+func (s *Stream) countStoreRefusal(r *store.Record, o *pendingAck, refusal *api.Error) {
 	if o.item != nil {
-		s.countDropped(events.StoreDropReason(r.Err), 1, &droppedMessage{subject: r.Subject, header: r.Header, sender: o.item.sender, detail: detail})
+		s.countDropped(events.StoreDropReason(r.Err), 1, &droppedMessage{
+			subject: r.Subject, header: r.Header, payload: r.Payload, sender: o.item.sender, refusal: refusal,
+		})
 	}
 }
 
@@ -98,6 +99,9 @@ func (s *Stream) recordFailedCommit(e *postCommitEffect, traceText string, why d
 		return
 	}
 	m := droppedMessage{sender: e.sender, detail: traceText}
+	if why == drops.StreamLimits {
+		m.detail += ": the server's disk is full"
+	}
 	if e.record != nil {
 		m.subject, m.header = e.record.Subject, e.record.Header
 	}

@@ -149,7 +149,7 @@ func (s *Stream) advanceFastBatch(p *incomingMessage, b *fastBatch, r *headers.F
 	if r.FailOnGap || next < expected {
 		if r.Op != headers.FastPing && r.Op != headers.FastEnd {
 			const text = "message of a fast batch is out of order"
-			s.countDroppedPublish(drops.StreamRefused, p, 0, text)
+			s.countDroppedPublish(drops.StreamRefused, p, droppedMessage{detail: text})
 			s.queueTraceOutcome(p, trace.Outcome{Error: text, Drop: drops.StreamRefused.String()})
 		}
 		s.endFastBatch(p, b)

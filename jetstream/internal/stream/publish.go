@@ -184,7 +184,7 @@ func (s *Stream) queueTraceOutcome(p *incomingMessage, o trace.Outcome) {
 // storing it. [J-27]
 func (s *Stream) skipWithoutInterest(p *incomingMessage) {
 	s.appendAcceptedMessages()
-	s.countDroppedPublish(drops.StreamNoInterest, p, s.lastSeq+1, "")
+	s.countDroppedPublish(drops.StreamNoInterest, p, droppedMessage{seq: s.lastSeq + 1})
 	s.mustCommit = true
 	switch p.rollup { // a rollup applies even though the message is not stored
 	case store.RollupSubject, store.RollupMatching:
@@ -284,7 +284,7 @@ func (s *Stream) queueAppendResponse(r *store.Record, o *pendingAck, err error) 
 	}
 	if r.Err != nil {
 		refusal := storeErrorToAPI(r.Err)
-		s.countStoreRefusal(r, o, refusal.Description)
+		s.countStoreRefusal(r, o, refusal)
 		if o.msgID != "" {
 			s.dedupe.remove(o.msgID)
 		}

@@ -37,6 +37,12 @@ type allowanceHost interface {
 	AwaitAllowance(c *api.StreamConfig, size int64)
 }
 
+// limitNamingHost is an optional interface that a Host implements if it can name its limits.
+type limitNamingHost interface {
+	// DescribeStorageLimit returns a clause about the limit for which size bytes were just refused with err, or "".
+	DescribeStorageLimit(c *api.StreamConfig, size int64, err *api.Error) string
+}
+
 // addUsage adds to the account's storage usage.
 func (s *Stream) addUsage(by int64) {
 	s.Env.Host.AddUsage(s.Config(), by)

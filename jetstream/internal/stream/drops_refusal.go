@@ -1,0 +1,74 @@
+package stream
+
+import (
+	"fmt"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// The error that a publisher gets has the words of nats-server, which name no setting. The record of the drop adds it. [I-1] [I-30]
+
+// featureSettings has the setting that turns on a feature, by the error for its use.
+var featureSettings = map[*api.Error]string{
+	api.ErrMessageTTLDisabled: "allow_msg_ttl", api.ErrMessageIncrDisabled: "allow_msg_counter", api.ErrAtomicPublishDisabled: "allow_atomic",
+	api.ErrMessageSchedulesDisabled: "allow_msg_schedules", api.ErrBatchPublishDisabled: "allow_batched",
+}
+
+// describeRefusal returns the detail for the record of m, which the stream has just refused.
+func (s *Stream) describeRefusal(m *droppedMessage) string {
+	if size, limit := len(m.header)+len(m.payload), int(s.Config().MaxMsgSize); m.refusal == api.ErrStreamMessageExceedsMaximum && limit >= 0 && size > limit {
+		return drops.DescribeTooLarge(size, limit)
+	}
+	if cause := s.findRefusingSetting(m); cause != "" {
+		return m.refusal.Description + ": " + cause
+	}
+	return m.refusal.Description
+}
+
+// findRefusingSetting returns a clause about the setting or header behind m.refusal, or "" if the error says all that is known.
+func (s *Stream) findRefusingSetting(m *droppedMessage) string {
+	c, err := s.Config(), m.refusal
+	if name := featureSettings[err]; name != "" {
+		return "the stream's " + name + " is false"
+	}
+	switch {
+	case err == api.ErrInsufficientResources && s.readOnlyErr.Load() != nil:
+		return "the stream is read only after a failure of its disk; see the server's log"
+	case err == api.ErrInsufficientResources, err == api.ErrAccountResourcesExceeded:
+		if host, ok := s.Env.Host.(limitNamingHost); ok {
+			return host.DescribeStorageLimit(c, int64(store.FileMsgBytes(len(m.subject), len(m.header), len(m.payload))), err)
+		}
+	case err == api.ErrStreamNotMatch:
+		return "its Nats-Expected-Stream is not " + s.Name
+	case err.Is(api.ErrStreamWrongLastSequence):
+		return describeExpectedSeq(m.header)
+	case err.Is(api.ErrStreamWrongLastMsgID):
+		return "its Nats-Expected-Last-Msg-Id is another"
+	case err.Is(api.ErrStreamRollupFailed) && !c.AllowRollup:
+		return "the stream's allow_rollup_hdrs is false"
+	case err.Description == store.ErrMaxMsgs.Error():
+		return fmt.Sprintf("the stream's max_msgs is %d, and discard is new", c.MaxMsgs)
+	case err.Description == store.ErrMaxMsgsPerSubject.Error():
+		return fmt.Sprintf("the stream's max_msgs_per_subject is %d, and discard_new_per_subject is true", c.MaxMsgsPerSubject)
+	case err.Description == store.ErrMaxBytes.Error():
+		return fmt.Sprintf("the stream's max_bytes is %d, of which %d are used, and discard is %s", c.MaxBytes, s.Messages.State().Bytes, c.Discard)
+	}
+	return ""
+}
+
+// describeExpectedSeq says which last sequence a header block expects.
+func describeExpectedSeq(header []byte) string {
+	var h headers.Publish
+	switch h.Parse(header); {
+	case h.ExpectedLastSeq != nil && h.ExpectedLastSubjectSeq != nil:
+		return fmt.Sprintf("its Nats-Expected-Last-Sequence is %.20q, and its Nats-Expected-Last-Subject-Sequence %.20q", h.ExpectedLastSeq, h.ExpectedLastSubjectSeq)
+	case h.ExpectedLastSeq != nil:
+		return fmt.Sprintf("its Nats-Expected-Last-Sequence is %.20q", h.ExpectedLastSeq)
+	case h.ExpectedLastSubjectSeq != nil:
+		return fmt.Sprintf("its Nats-Expected-Last-Subject-Sequence is %.20q", h.ExpectedLastSubjectSeq)
+	}
+	return ""
+}
