@@ -183,7 +183,7 @@ func (p *program) find(f *findFlags) error {
 	defer client.Conn().Close()
 	ctx, restoreSignals := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer restoreSignals()
-	result := p.runWithProgress(ctx, finder.New(&findAPI{client: client}, f.query))
+	result := p.runWithProgress(ctx, finder.New(&findAPI{Client: client}, f.query))
 	if result.HasFailed() && len(result.Searched) == 0 {
 		return explainFindFailure(result)
 	}

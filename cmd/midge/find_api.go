@@ -25,16 +25,16 @@ const supportCheckDelay = 300 * time.Millisecond
 
 // findAPI implements finder.API with a user's connection.
 type findAPI struct {
-	client             *jsclient.Client
+	*jsclient.Client
 	hasSeenUnsupported atomic.Bool // further streams are then checked at once
 }
 
 // StreamNames implements finder.API.
 func (a *findAPI) StreamNames(ctx context.Context) ([]string, error) {
-	names, isStale, err := a.client.ListStreamNames(ctx)
+	names, isStale, err := a.ListStreamNames(ctx)
 	isMissing := errors.Is(err, nats.ErrNoResponders) || errors.Is(err, api.ErrNotEnabledForAccount) || errors.Is(err, api.ErrNotEnabled)
 	switch {
-	case isMissing && a.client.Subject("") == api.Prefix: // a domain or prefix without an API is a mistake
+	case isMissing && a.Subject("") == api.Prefix: // a domain or prefix without an API is a mistake
 		return nil, finder.ErrNoJetStream
 	case isStale:
 		return names, errors.New("the cluster has no meta leader, so some may be missing")
@@ -52,15 +52,15 @@ func (a *findAPI) Find(ctx context.Context, stream string, q api.FindRequest) (*
 			delay = 0
 		}
 		defer time.AfterFunc(delay, func() {
-			if err := a.client.CheckSupport(ctx, stream); errors.Is(err, jsclient.ErrUnsupported) {
+			if err := a.CheckSupport(ctx, stream); errors.Is(err, jsclient.ErrUnsupported) {
 				a.hasSeenUnsupported.Store(true)
 				cancel(err)
 			}
 		}).Stop()
 	}
-	q.MaxBytes = int(a.client.Conn().MaxPayload())
-	resp, err := jsclient.RequestWithPermit[api.FindResponse](ctx, a.client, stream, api.FindPrefix+stream, q)
-	switch permitErr := a.client.PermitError(stream); {
+	q.MaxBytes = int(a.Conn().MaxPayload())
+	resp, err := jsclient.RequestWithPermit[api.FindResponse](ctx, a.Client, stream, api.FindPrefix+stream, q)
+	switch permitErr := a.PermitError(stream); {
 	case errors.Is(err, jsclient.ErrUnsupported):
 		return nil, jsclient.ErrUnsupported
 	case errors.Is(err, api.ErrClusterNotAvail):
@@ -73,15 +73,29 @@ func (a *findAPI) Find(ctx context.Context, stream string, q api.FindRequest) (*
 
 // FindDrops implements finder.API. It leaves out the search's own refused requests, which a wide --subject matches.
 func (a *findAPI) FindDrops(ctx context.Context, q drops.Query) (*drops.Answer, error) {
-	answer, err := findDrops(ctx, a.client, q)
+	answer, err := findDrops(ctx, a.Client, q)
 	if err != nil {
 		return nil, err
 	}
-	nc := a.client.Conn()
+	nc := a.Conn()
 	if id, err := nc.GetClientID(); err == nil {
 		answer.Drops = slices.DeleteFunc(answer.Drops, func(d drops.Entry) bool { return d.From != nil && d.From.ID == id && d.From.Name == nc.Opts.Name })
 	}
 	return answer, nil
+}
+
+// ListStreams implements finder.API.
+func (a *findAPI) ListStreams(ctx context.Context) (streams []*api.StreamInfo, isComplete bool) {
+	for {
+		var page api.StreamListResponse
+		if a.Request(ctx, "STREAM.LIST", api.ListRequest{Offset: len(streams)}, &page) != nil {
+			return streams, false
+		}
+		streams = append(streams, page.Streams...)
+		if lacksSome := len(page.Missing)+len(page.Offline) > 0; lacksSome || len(page.Streams) == 0 || len(streams) >= page.Total {
+			return streams, !lacksSome
+		}
+	}
 }
 
 // explainFindFailure returns the error for a search that has failed; see finder.Result.HasFailed.

@@ -51,8 +51,12 @@ func (t *findText) writeCoverage() {
 	if r.More || r.MoreDrops {
 		fmt.Fprintf(t, "Stopped at --limit %d; older matches may exist.\n", t.query.Limit)
 	}
-	if r.IsEmpty() && t.query.Seq == 0 && len(r.Searched) > 0 {
+	switch {
+	case !r.IsEmpty() || t.query.Seq != 0 || len(r.Searched) == 0:
+	case t.query.ID != "":
 		t.WriteString("A message that was removed long ago is found only with --stream and --seq.\n")
+	default:
+		t.WriteString("A removed message may be found only with --stream and --seq, or for a while with --id.\n")
 	}
 }
 
@@ -77,11 +81,14 @@ func (t *findText) writeUnknown() {
 		t.WriteString("Subjects, ids and filters are left out where the user may not get the messages (STREAM.MSG.GET).\n")
 	}
 	if r.DropsRestricted {
-		t.WriteString("The user's permissions may hide drops.\n")
+		t.WriteString("Permissions may hide drops: the user's, or those of a link. To see behind a link, connect to the publisher's server.\n")
 	}
 	if slices.ContainsFunc(r.Messages, hasImpliedAck) {
 		t.WriteString("With ack_policy all or none, a message counts as acknowledged even if the client never got it or failed on it. " +
 			"Only ack_policy explicit rules that out.\n")
+	}
+	if slices.ContainsFunc(r.Messages, hasSettledConsumer) {
+		t.WriteString("A settled message was acknowledged, terminated or given up. The exit status counts only losses that are known.\n")
 	}
 	if r.HasNoJetStream && r.IsEmpty() {
 		t.WriteString("The account has no JetStream here. If its streams are elsewhere, add --js-domain or --js-api-prefix.\n")
@@ -90,6 +97,10 @@ func (t *findText) writeUnknown() {
 
 func hasImpliedAck(m *finder.Message) bool {
 	return slices.ContainsFunc(m.Consumers, func(c api.ConsumerMessageState) bool { return c.Implied })
+}
+
+func hasSettledConsumer(m *finder.Message) bool {
+	return slices.ContainsFunc(m.Consumers, func(c api.ConsumerMessageState) bool { return c.State == api.StateSettled })
 }
 
 var unknownTexts = map[string]string{
@@ -130,6 +141,9 @@ func (t *findText) writeRemedies(listed []*drops.Entry) {
 			t.WriteString("Remedy: " + text + "\n")
 		}
 	}
+	for _, d := range t.explained {
+		add(escapeSentence(d.Remedy))
+	}
 	for _, m := range t.result.Messages {
 		if m.Damaged {
 			add("Check the disk of the stream's server, and publish the message again or restore the stream from a backup.")
@@ -149,6 +163,8 @@ func (t *findText) writeRemedies(listed []*drops.Entry) {
 func remedyForConsumer(m *finder.Message, c *api.ConsumerMessageState) string {
 	x := &drops.Record{Consumer: c.Name}
 	switch {
+	case c.LastFailure == api.FailedByNak:
+		return "Find out why the client refuses the message, or raise max_deliver. The consumer does not deliver it again."
 	case c.State == api.StateMaxDeliveries:
 		return drops.Remedy(drops.MaxDeliveries.String(), x)
 	case c.State == api.StateTerminated:
@@ -174,12 +190,12 @@ func remedyForConsumer(m *finder.Message, c *api.ConsumerMessageState) string {
 func (t *findText) writeNextStep() {
 	r := t.result
 	switch {
-	case r.HasLoss() || r.HasFailed():
+	case r.HasLoss() || r.HasFailed() || len(r.Stuck) > 0:
 	case r.IsEmpty():
 		if t.query.Header != nil {
 			t.WriteString("A message that never reached a stream is found only with --id, --trace-id or --subject.\n")
 		}
-		t.writeExplainCommand("To see where a message on its subject would go", t.query.Subject)
+		t.writeExplainCommand("Other accounts and plain subscribers are out of sight here. To see where a message on its subject would go", t.query.Subject)
 	default:
 		var subj string
 		if i := slices.IndexFunc(r.Messages, func(m *finder.Message) bool { return m.Subject != "" && !m.Truncated }); i >= 0 {

@@ -32,6 +32,9 @@ type findText struct {
 	isImported bool
 	// serverFlags are for a suggested command; see connectFlags.repeatServerFlags.
 	serverFlags string
+	// explained has the diagnoses that were written, for their remedies.
+	explained []*api.Diagnosis
+	mentioned []string // see isFirstMention
 }
 
 func formatFindResult(r *finder.Result, q *finder.Query, isImported bool, serverFlags string, now time.Time) string {
@@ -59,6 +62,7 @@ func formatFindResult(r *finder.Result, q *finder.Query, isImported bool, server
 		t.WriteString("Nothing found in the streams that could be searched.\n")
 	} else if r.IsEmpty() {
 		t.WriteString("Nothing found.\n")
+		t.writeIndented(t.describeSubjectHint(q.Subject, time.Time{}))
 	}
 	t.WriteString("\n")
 	t.writeCoverage()
@@ -78,7 +82,7 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []*drops.Entry) {
 		t.WriteString("id " + display.Text(m.ID) + "  ")
 	}
 	var facts []string
-	if !m.Time.IsZero() {
+	if !m.Time.IsZero() && !t.wasNeverStored(m) {
 		facts = append(facts, "stored "+t.clockAndAge(m.Time))
 	}
 	if m.Damaged {
@@ -92,7 +96,9 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []*drops.Entry) {
 	if len(duplicates) > 0 {
 		facts = append(facts, t.describeRetries(duplicates))
 	}
-	if m.Removal != nil {
+	if t.wasNeverStored(m) {
+		facts = append(facts, "acknowledged to its publisher, but not stored: the stream has interest retention, and no consumer wanted it")
+	} else if m.Removal != nil {
 		facts = append(facts, t.describeRemoval(m.Removal))
 	}
 	if m.Unverified {
@@ -105,6 +111,11 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []*drops.Entry) {
 	}
 	for _, c := range m.Consumers {
 		fmt.Fprintf(t, "  %-*s   %s\n", width, display.Text(c.Name), t.describeState(m, &c))
+		t.writeConsumerCause(m, &c, width+5)
+	}
+	t.writeLackOfConsumers(m)
+	for i := range m.MissingCopies {
+		t.writeMissingCopy(&m.MissingCopies[i])
 	}
 	if m.ConsumersRedacted {
 		t.WriteString("  Consumers with a filter are left out, because their states would tell the subject.\n")
@@ -119,6 +130,13 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []*drops.Entry) {
 		fmt.Fprintf(t, "  Whether the duplicate of %s was a retry or another message is unknown: %s.\n",
 			t.clock(duplicates[i].Time), display.Text(cmp.Or(duplicates[i].Detail, "its record does not say")))
 	}
+}
+
+// wasNeverStored reports whether a drop shows that m only got a sequence.
+func (t *findText) wasNeverStored(m *finder.Message) bool {
+	return m.Removal != nil && slices.ContainsFunc(t.result.Drops, func(d drops.Entry) bool {
+		return d.Reason == drops.StreamNoInterest.String() && t.result.MessageOf(&d) == m
+	})
 }
 
 // describeRetries says when a message was sent again, and by whom.
@@ -205,7 +223,9 @@ func (t *findText) describeState(m *finder.Message, c *api.ConsumerMessageState)
 			text += "; due again at " + t.clock(*c.NextDelivery)
 		}
 	case api.StateTerminated:
-		text += at + deliveries
+		if text += at + deliveries; c.Reason != "" {
+			text += ", with the reason " + strconv.Quote(c.Reason)
+		}
 	case api.StateMaxDeliveries:
 		text = "given up" + at + deliveries
 	case api.StateSettled:
@@ -213,6 +233,9 @@ func (t *findText) describeState(m *finder.Message, c *api.ConsumerMessageState)
 	case api.StateAcknowledged:
 		if c.Implied && c.Detail == "" {
 			text += ", perhaps only by the acknowledgement of a later message, because ack_policy is all"
+		}
+		if h := c.Holder; h != nil && cmp.Or(h.Name, h.User) != "" {
+			text += "; it was delivered to " + describeParty(&drops.Party{Name: h.Name, User: h.User})
 		}
 	}
 	if c.Detail != "" {
@@ -263,13 +286,17 @@ func (t *findText) writeDrop(d *drops.Entry) {
 	} else if finder.IsDelivery(d) && !t.result.IsLoss(d) {
 		facts = append(facts, "no loss, because another delivery was acknowledged")
 	}
-	if len(facts) > 0 {
-		t.WriteString("  " + strings.Join(facts, "; ") + "\n")
+	t.writeIndented(strings.Join(facts, "; "))
+	if d.Reason == drops.NoInterest.String() && t.isFirstMention("subject "+d.Subject) {
+		t.writeIndented(t.describeSubjectHint(d.Subject, d.Time))
 	}
 }
 
 // describeSender names the sender in a record. If that is a link, the publisher is behind it.
 func describeSender(p *drops.Party) string {
+	if p.Kind == "Router" && p.Name != "" { // a route does not say which connection a message came from
+		return "from a publisher on or behind server " + display.Name(p.Name)
+	}
 	if p.Kind == "Router" || p.Kind == "Gateway" || p.Kind == "Leafnode" {
 		return "from a publisher behind " + describeParty(p)
 	}

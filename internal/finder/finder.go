@@ -33,6 +33,13 @@ type API interface {
 	Find(ctx context.Context, stream string, q api.FindRequest) (*api.FindResponse, error)
 	// FindDrops searches the account's dropped messages.
 	FindDrops(ctx context.Context, q drops.Query) (*drops.Answer, error)
+
+	// ExplainConsumer and ExplainStream send the requests of midge explain.
+	ExplainConsumer(ctx context.Context, stream, consumer string) (*api.ConsumerExplanation, error)
+	ExplainStream(ctx context.Context, stream string) (*api.StreamExplainResponse, error)
+	// StreamInfo returns the info of one stream, and ListStreams as many of the account's as it can get.
+	StreamInfo(ctx context.Context, stream string) (*api.StreamInfoResponse, error)
+	ListStreams(ctx context.Context) (streams []*api.StreamInfo, isComplete bool)
 }
 
 // ErrNoJetStream is what the error of API.StreamNames wraps if the account is known to have no streams.
@@ -131,6 +138,7 @@ func (s *Search) Run(ctx context.Context) *Result {
 	forEach(s.result.Messages, maxLongSteps, func(m *Message) { s.readMoreConsumers(ctx, m) })
 	s.findDropsOfMessages(ctx)
 	s.result.finish()
+	s.findCauses(ctx)
 	return &s.result
 }
 

@@ -19,10 +19,15 @@ type Result struct {
 	More      bool `json:"more,omitempty"`
 	MoreDrops bool `json:"more_drops,omitempty"`
 
+	// Stuck has the consumers that are not healthy, among those that have yet to handle one of Messages or have given it up.
+	Stuck []api.ConsumerSummary `json:"stuck,omitempty"`
+	// SubjectHints is about the subjects of drops that nobody subscribed to, or about the query's if nothing was found.
+	SubjectHints []SubjectHint `json:"subject_hints,omitempty"`
+
 	// Searched and DropsSearched say how far back the search has looked.
 	Searched      []Coverage       `json:"searched"`
 	DropsSearched []drops.Coverage `json:"drops_searched,omitempty"`
-	// DropsRestricted is set if the user's permissions may hide drops.
+	// DropsRestricted is set if the permissions of the user or of a link may hide drops.
 	DropsRestricted bool `json:"drops_restricted,omitempty"`
 	// Unknown lists what could not be searched. [I-1]
 	Unknown []Unknown `json:"unknown,omitempty"`
@@ -40,6 +45,8 @@ type Message struct {
 	api.FoundMessage
 	// Redacted is set if the subject, the id and the consumers' filters are left out, because the user may not read the message.
 	Redacted bool `json:"redacted,omitempty"`
+	// MissingCopies is sorted by stream.
+	MissingCopies []MissingCopy `json:"missing_copies,omitempty"`
 
 	facts *streamFacts
 }

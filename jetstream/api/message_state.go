@@ -17,6 +17,12 @@ const (
 	StateSettled        DeliveryState = "settled"        // the consumer is done with it, and the server no longer knows how
 )
 
+// The values of ConsumerMessageState.LastFailure.
+const (
+	FailedByNak     = "nak"
+	FailedByTimeout = "timeout"
+)
+
 // ClientIdentity names a client of the asker's account.
 type ClientIdentity struct {
 	Name   string `json:"name,omitempty"`
@@ -33,8 +39,12 @@ type ConsumerMessageState struct {
 	Deliveries uint64     `json:"deliveries,omitempty"`
 	// NextDelivery is when an unacknowledged message is due again.
 	NextDelivery *time.Time `json:"next_delivery,omitempty"`
-	// Holder is the client that got the last delivery.
+	// Holder is the client that got the last delivery. For an acknowledged message, it is set only if the consumer has several.
 	Holder *ClientIdentity `json:"holder,omitempty"`
+	// LastFailure is how the last delivery of a given-up message has failed: FailedByNak or FailedByTimeout.
+	LastFailure string `json:"last_failure,omitempty"`
+	// Reason is the beginning of the text with which the client has terminated the message. It needs a permit.
+	Reason string `json:"reason,omitempty"`
 	// Ahead is the number of messages that the consumer delivers before a waiting one.
 	Ahead uint64 `json:"ahead,omitempty"`
 	// Filters are the filter subjects that a filtered message does not match.

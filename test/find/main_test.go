@@ -32,6 +32,7 @@ const accounts = `
 				{ user: blind, password: blind, permissions: { publish: { deny: ["$JS.API.STREAM.MSG.GET.SECRET", "denied.>"] } } }
 				{ user: deaf, password: deaf, permissions: { subscribe: { deny: "push.denied.>" } } }
 				{ user: barred, password: barred, permissions: { publish: { deny: "$JS.API.>" } } }
+				{ user: searcher, password: searcher, permissions: { publish: { deny: ["$JS.API.STREAM.EXPLAIN.>", "$JS.API.STREAM.LIST"] } } }
 			]
 		}
 		PARTNER { imports: [{ service: { account: SHOP, subject: "$JS.API.>" }, to: "JS.SHOP.API.>" }], users: [{ user: partner, password: partner }] }

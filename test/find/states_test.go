@@ -118,9 +118,10 @@ func TestRemovalCauses(t *testing.T) {
 				}
 				text := s.run(t, 1, "--id", "id-"+cause).Stdout()
 				limit := map[string]string{"max_age": "200ms", "max_msgs": "1", "max_bytes": "130", "max_msgs_per_subject": "1"}[cause]
-				if expectText(t, text, "  idle    lost: it was removed"); strings.Contains(text, "waiting") || strings.Count(text, "\nRemedy: ") != 1 ||
+				numRemedies := strings.Count(text, "\nRemedy: ") - strings.Count(text, "The consumer is stuck")
+				if expectText(t, text, "  idle    lost: it was removed"); strings.Contains(text, "waiting") || numRemedies != 1 ||
 					strings.Contains(text, "; the limit is "+limit+"\n") != (limit != "") {
-					t.Errorf("want no waiting consumer, one remedy and the limit %q in:\n%s", limit, text)
+					t.Errorf("want no waiting consumer, one remedy for the loss and the limit %q in:\n%s", limit, text)
 				}
 				for _, args := range [][]string{{"--stream", cause, "--seq", "1"}, {"--id", "id-" + cause}} {
 					m := s.find(t, 1, args...).expect(t, cause+":1")

@@ -27,7 +27,7 @@ func TestDuplicates(t *testing.T) {
 
 		sender := "from client mailer (user app)"
 		if len(s.servers) > 1 && stream.CachedInfo().Cluster.Leader != "N0" {
-			sender = "from a publisher behind router N0"
+			sender = "from a publisher on or behind server N0"
 		}
 		text := s.run(t, 0, "--id", "retry").Stdout()
 		if expectText(t, text, "; sent again at ", ", a duplicate, "+sender+"\n"); strings.Contains(text, "unknown") {

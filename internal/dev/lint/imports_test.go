@@ -122,7 +122,7 @@ var graph = []layer{
 	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/diagnosis/...", "internal/pubsub/...", "jetstream/...")},
 
 	{packages: []string{"internal/history"}, mayImport: join(storagePackages, "core", "trace", "internal/base/group", "internal/pubsub/...")},
-	{packages: []string{"internal/finder"}, mayImport: []string{"internal/base/group", "internal/pubsub/drops", "jetstream/api"}},
+	{packages: []string{"internal/finder"}, mayImport: []string{"internal/base/group", "internal/diagnosis/nearest", "internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api"}},
 
 	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api", "jetstream/vfs"}},
 

@@ -1,4 +1,4 @@
-// Package nearest finds the subjects that a misspelled filter was probably meant to match. [I-10]
+// Package nearest finds the subjects that a misspelled filter was probably meant to match, and the reverse. [I-10]
 package nearest
 
 import (
@@ -41,6 +41,21 @@ func Subjects(filters, subjects []string) []string {
 		result = append(result, c.subject)
 	}
 	return result
+}
+
+// Filter returns the filter that a misspelled subject was probably meant to match, or "" if none is close. A filter is close if
+// few of its letters differ, or if its first token is the subject's.
+func Filter(filters []string, subj string) (best string) {
+	short, bestCost := clip(subj), maxComparedBytes+1
+	first, _, _ := strings.Cut(short, ".")
+	for _, f := range filters {
+		cost := conf.Distance(clip(fillWildcards(clip(f), short)), short, bestCost)
+		sharesToken := strings.HasPrefix(clip(f)+".", first+".") && !strings.HasPrefix(first, "$") // all buckets share $KV
+		if cost < bestCost && (sharesToken || cost <= len(strings.TrimRight(clip(f), ".*>"))/3) {
+			best, bestCost = f, cost
+		}
+	}
+	return best
 }
 
 // clip also folds the case, because a subject that differs only in that is the nearest of all.

@@ -214,7 +214,7 @@ func (c *Consumer) nak(t AckTokens, arg []byte) {
 		c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+min(int64(delay), math.MaxInt64-c.env.Clock.Now()))
 		return
 	}
-	c.redelivery.queueOrGiveUp(c, t.StreamSeq)
+	c.redelivery.queueOrGiveUp(c, t.StreamSeq, failedByNak)
 	c.stream.WakeConsumer(c)
 }
 
@@ -252,7 +252,7 @@ func (c *Consumer) extendAckWait(t AckTokens) {
 func (c *Consumer) handleTermAck(t AckTokens, reason string) {
 	if _, pending := c.state.State().GetPending(t.StreamSeq); !pending {
 		if e := c.outcomes.findEnding(t.StreamSeq); e == nil || e.kind == endedThenRepeated {
-			c.recordEnding(t.StreamSeq, t.Deliveries, endedByClient)
+			c.recordEnding(ending{seq: t.StreamSeq, deliveries: t.Deliveries, kind: endedByClient, reason: clipReason(reason)})
 		}
 		c.publishTerminatedAdvisory(t.StreamSeq, t.ConsumerSeq, c.countDeliveries(t.StreamSeq), reason)
 		// If the message had reached max_deliver, this removes the record of its deliveries.
@@ -274,7 +274,7 @@ func (c *Consumer) terminate(seq uint64, kind endingKind, reason string) {
 	}
 	count := c.countDeliveries(seq)
 	wasStalled := c.isAtMaxAckPending()
-	c.recordEnding(seq, count, kind)
+	c.recordEnding(ending{seq: seq, deliveries: count, kind: kind, reason: clipReason(reason)})
 	c.stream.TraceMessageAtSeq(events.Term, seq, c.name, count)
 	c.propose(StateChange{Kind: Ack, Seq: seq})
 	c.lastAckTime = time.Unix(0, c.env.Clock.Now())

@@ -44,6 +44,7 @@ type troubles struct {
 	lateness                          diagnosis.Lateness
 	repeats                           []ackedRepeat     // oldest first
 	delayed                           map[uint64]uint64 // by sequence, the number of the delivery that was refused with a delay
+	delayedForgottenUpTo              uint64            // up to this sequence, delayed may be incomplete
 }
 
 // drop is a notice that the consumer has accepted.
@@ -94,7 +95,10 @@ func (c *Consumer) recordAnswer(seq uint64) {
 // recordDelayedNak notes that no client works on a message, although it is not due.
 func (c *Consumer) recordDelayedNak(seq uint64) {
 	t := c.evidence.ensureTroubles()
-	if t.delayed == nil || len(t.delayed) >= maxInspectedPending {
+	if len(t.delayed) >= maxInspectedPending {
+		t.delayed, t.delayedForgottenUpTo = nil, c.state.State().Delivered.Stream
+	}
+	if t.delayed == nil {
 		t.delayed = make(map[uint64]uint64)
 	}
 	t.delayed[seq] = c.countDeliveries(seq)
@@ -103,6 +107,17 @@ func (c *Consumer) recordDelayedNak(seq uint64) {
 // isDelayedByNak reports whether the last of the deliveries of a pending message was refused with a delay.
 func (e *evidence) isDelayedByNak(seq, deliveries uint64) bool {
 	return e.troubles != nil && e.troubles.delayed[seq] == deliveries
+}
+
+// findFailureOfDue returns why a pending message has become due. The stored state does not tell the delay of a NAK from an ack wait.
+func (c *Consumer) findFailureOfDue(seq uint64) failure {
+	switch t := c.evidence.troubles; {
+	case c.evidence.isDelayedByNak(seq, c.countDeliveries(seq)):
+		return failedByNak
+	case c.outcomes.inherited.mayHave(seq), t != nil && seq <= t.delayedForgottenUpTo:
+		return failedSomehow
+	}
+	return failedByTimeout
 }
 
 // recordPullInbox notes whether the reply subject of a pull request had a subscriber when the request arrived.

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -27,7 +28,10 @@ func (c *Consumer) StateOfMessage(seq uint64, subj []byte) api.ConsumerMessageSt
 	case subj != nil && !c.MatchesSubject(subj):
 		s.State = api.StateFiltered
 	case seq < c.startSeq:
-		s.State = api.StateBeforeStart
+		s.State, s.Detail = api.StateBeforeStart, fmt.Sprintf("it starts at sequence %d", c.startSeq)
+		if c.cfg.DeliverPolicy != api.DeliverAll {
+			s.Detail += fmt.Sprintf(", and its deliver_policy is %s", c.cfg.DeliverPolicy)
+		}
 	case seq > st.Delivered.Stream || c.outcomes.passed.has(seq):
 		c.describeUndelivered(&s, seq, subj == nil)
 	default:
@@ -45,9 +49,13 @@ func (c *Consumer) describeEnding(s *api.ConsumerMessageState, e *ending) {
 		s.State, s.Detail = api.StateSettled, "it was given up or terminated once, and then the consumer went back to it"
 		return
 	case endedByMaxDeliver:
-		s.State = api.StateMaxDeliveries
+		if s.State = api.StateMaxDeliveries; e.failure == failedByNak {
+			s.LastFailure, s.Detail = api.FailedByNak, "the client refused the last one with NAK"
+		} else if e.failure == failedByTimeout {
+			s.LastFailure, s.Detail = api.FailedByTimeout, "no acknowledgement of the last one arrived in time; the ack wait is "+c.ackWait(e.deliveries).String()
+		}
 	case endedByClient:
-		s.State = api.StateTerminated
+		s.State, s.Reason = api.StateTerminated, e.reason
 	case endedByRemoval:
 		s.State, s.Missed, s.Detail = api.StateTerminated, true, "it was removed while it was unacknowledged"
 	}
@@ -97,6 +105,9 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 		s.State, s.Implied, s.Detail = api.StateAcknowledged, true, "by its delivery, because ack_policy is none"
 	default:
 		s.State, s.Implied = api.StateAcknowledged, c.cfg.AckPolicy == api.AckAll
+		if c.holders.receivers[1].client != nil {
+			s.Holder = c.showClient(c.holders.find(seq).holder, false)
+		}
 	}
 }
 

@@ -1,6 +1,8 @@
 package consumer
 
 import (
+	"strings"
+
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -11,6 +13,8 @@ import (
 const (
 	// maxEndings is how many given-up or terminated messages a consumer remembers.
 	maxEndings = 1000
+	// maxReasonBytes is how much of the reason for a termination it remembers.
+	maxReasonBytes = 100
 	// maxInheritedRanges limits the ranges of the messages that were pending when the term began.
 	maxInheritedRanges = 4096
 	// maxSkippedRanges limits the ranges of the messages that a consumer has abandoned.
@@ -37,6 +41,25 @@ type ending struct {
 	at              int64                // in the stream's time
 	holder          *core.ClientIdentity // nil if unknown
 	kind            endingKind
+	failure         failure // for endedByMaxDeliver
+	reason          string  // for endedByClient; see clipReason
+}
+
+// failure is how a delivery has failed.
+type failure uint8
+
+const (
+	failedSomehow failure = iota
+	failedByNak
+	failedByTimeout
+)
+
+// clipReason returns what an ending keeps of the text after +TERM.
+func clipReason(text string) string {
+	if len(text) > maxReasonBytes {
+		return strings.ToValidUTF8(text[:maxReasonBytes], "") + "…"
+	}
+	return text
 }
 
 // outcomes is what the leader knows about the messages that a consumer has left behind.
@@ -108,10 +131,10 @@ func (o *outcomes) markRepeated(isRepeated func(seq uint64) bool) {
 	}
 }
 
-// recordEnding remembers that a message is being given up or terminated.
-func (c *Consumer) recordEnding(seq, deliveries uint64, kind endingKind) {
+// recordEnding remembers that a message is being given up or terminated. It sets the time and the holder of e.
+func (c *Consumer) recordEnding(e ending) {
 	o := &c.outcomes
-	e := ending{seq: seq, deliveries: deliveries, at: c.env.Clock.Now(), holder: c.holders.find(seq).holder, kind: kind}
+	e.at, e.holder = c.env.Clock.Now(), c.holders.find(e.seq).holder
 	if len(o.endings) < maxEndings {
 		o.endings = append(o.endings, e)
 		return

@@ -147,7 +147,7 @@ func (r *redeliveryState) queueAndSetTimer(c *Consumer, due []uint64) {
 		if p, _ := c.state.State().GetPending(seq); c.evidence.lastNak < min(p.Time, c.lastDeliveryTime.UnixNano()) || c.evidence.lastNak == 0 {
 			c.evidence.lastTimeout = c.env.Clock.Now()
 		}
-		r.queueOrGiveUp(c, seq)
+		r.queueOrGiveUp(c, seq, c.findFailureOfDue(seq))
 	}
 	next := r.scanAt
 	if len(r.deadlines) == 0 {
@@ -165,9 +165,9 @@ func (r *redeliveryState) queueAndSetTimer(c *Consumer, due []uint64) {
 
 // queueOrGiveUp queues a message for redelivery. If the message has reached max_deliver, it stops redelivering the
 // message instead.
-func (r *redeliveryState) queueOrGiveUp(c *Consumer, seq uint64) {
+func (r *redeliveryState) queueOrGiveUp(c *Consumer, seq uint64, how failure) {
 	if c.hasReachedMaxDeliver(seq) {
-		c.stopRedelivery(seq)
+		c.stopRedelivery(seq, how)
 		return
 	}
 	if _, ok := r.queued[seq]; ok {
@@ -187,13 +187,13 @@ func (c *Consumer) hasReachedMaxDeliver(seq uint64) bool {
 func (r *redeliveryState) applyMaxDeliver(c *Consumer) {
 	for _, seq := range r.queue {
 		if _, pending := c.state.State().GetPending(seq); pending && c.hasReachedMaxDeliver(seq) {
-			c.stopRedelivery(seq)
+			c.stopRedelivery(seq, failedSomehow)
 		}
 	}
 }
 
 // stopRedelivery stops the redelivery of a message that has reached max_deliver.
-func (c *Consumer) stopRedelivery(seq uint64) {
+func (c *Consumer) stopRedelivery(seq uint64, how failure) {
 	n := c.countDeliveries(seq)
 	// Decide whether to keep the message's delivery count. Interest and work queue streams need it even after a single
 	// delivery: the count marks the message as still needed, so the stream keeps it for dead-letter handlers.
@@ -201,7 +201,7 @@ func (c *Consumer) stopRedelivery(seq uint64) {
 	if c.propose(StateChange{Kind: GiveUp, Seq: seq, Flag: remember}) == 0 {
 		return
 	}
-	c.recordEnding(seq, n, endedByMaxDeliver)
+	c.recordEnding(ending{seq: seq, deliveries: n, kind: endedByMaxDeliver, failure: how})
 	c.stream.PublishAdvisory(events.AdvisoryPrefix+"CONSUMER.MAX_DELIVERIES."+c.env.Stream+"."+c.name, "advisory.v1.max_deliver", func(ev events.Advisory) any {
 		return &events.ConsumerAdvisory{Advisory: ev, Stream: c.env.Stream, Consumer: c.name, StreamSeq: seq, Deliveries: n}
 	})
@@ -275,7 +275,7 @@ func (r *redeliveryState) queueAllPending(c *Consumer) {
 		return true
 	})
 	for _, seq := range seqs {
-		r.queueOrGiveUp(c, seq)
+		r.queueOrGiveUp(c, seq, failedSomehow)
 	}
 	c.stream.WakeConsumer(c)
 }

@@ -81,7 +81,7 @@ func (x *search) describeConsumer(c *consumer.Consumer, m *match) api.ConsumerMe
 		}
 	}
 	if !x.limits.HasPermit {
-		state.Filters = nil
+		state.Filters, state.Reason = nil, ""
 	}
 	return state
 }
@@ -150,6 +150,8 @@ func shrinkToFit(m *api.FoundMessage, maxBytes int) {
 		switch {
 		case len(m.Consumers) > 0 && JSONSize(m.Consumers[0].Filters) > max(len(*longer), len("null")):
 			m.Consumers[0].Filters = nil
+		case len(m.Consumers) > 0 && m.Consumers[0].Reason != "":
+			m.Consumers[0].Reason = ""
 		case *longer != "":
 			*longer, m.Truncated = strings.ToValidUTF8((*longer)[:len(*longer)/2], ""), true
 		default:

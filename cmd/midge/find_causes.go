@@ -1,0 +1,104 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/finder"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// This file has the lines of midge find that give the cause of a state.
+
+// writeConsumerCause writes what midge explain says about a consumer that is not healthy, once for all its messages. [I-1]
+func (t *findText) writeConsumerCause(m *finder.Message, c *api.ConsumerMessageState, indent int) {
+	s := t.result.StuckConsumer(m.Stream, c.Name)
+	if s == nil || !finder.NeedsCause(c) || slices.Contains(t.explained, &s.Diagnosis) {
+		return
+	}
+	t.explained = append(t.explained, &s.Diagnosis)
+	fmt.Fprintf(t, "%*sThe consumer %s (%s): %s\n", indent, "", diagnosis.Verdict(s), display.Text(string(s.Cause)), escapeSentence(s.Text))
+}
+
+// writeLackOfConsumers points out a message that looks well only because no consumer is listed against it.
+func (t *findText) writeLackOfConsumers(m *finder.Message) {
+	mayHaveHad := func(c api.ConsumerMessageState) bool {
+		return c.State != api.StateFiltered && c.State != api.StateBeforeStart
+	}
+	isBucket := strings.HasPrefix(m.Stream, "KV_") || strings.HasPrefix(m.Stream, "OBJ_")
+	switch {
+	case m.MoreConsumers || m.ConsumersRedacted || slices.ContainsFunc(m.Consumers, mayHaveHad):
+	case m.Removal != nil && m.RemovedBy == api.RemovedByAck:
+		t.writeIndented("None of the present consumers has handled it. Deleting a consumer, or changing its filter, removes what only it needed.")
+	case m.State == api.MessageStored && len(m.Consumers) == 0 && m.CopyOf == nil && !isBucket && t.isFirstMention("consumers of "+m.Stream):
+		t.writeIndented("The stream has no consumer.")
+	}
+}
+
+// isFirstMention reports whether this is the first call for a topic, so that a line that holds for many messages is written once.
+func (t *findText) isFirstMention(topic string) bool {
+	if slices.Contains(t.mentioned, topic) {
+		return false
+	}
+	t.mentioned = append(t.mentioned, topic)
+	return true
+}
+
+func (t *findText) writeMissingCopy(c *finder.MissingCopy) {
+	fmt.Fprintf(t, "  Stream %s has no copy", display.Text(c.Stream))
+	switch {
+	case len(c.Filters) > 0:
+		fmt.Fprintf(t, ": the message does not match its filter %s.\n", listFirst(mapStrings(c.Filters, display.Text)))
+	case c.BeforeStart:
+		t.WriteString(": the message lies before its opt_start_seq or opt_start_time.\n")
+	case c.Source != nil:
+		t.explained = append(t.explained, c.Source)
+		t.WriteString(": " + escapeSentence(c.Source.Text) + "\n")
+	default:
+		t.WriteString(". It may not have taken one yet, or have removed it.\n")
+	}
+}
+
+// describeSubjectHint returns a sentence about the stream that a subject was meant for, or "". droppedAt is zero if nothing was
+// found on the subject.
+func (t *findText) describeSubjectHint(subj string, droppedAt time.Time) string {
+	i := slices.IndexFunc(t.result.SubjectHints, func(h finder.SubjectHint) bool { return h.Subject == subj })
+	if i < 0 {
+		return ""
+	}
+	h := &t.result.SubjectHints[i]
+	stream, filter := "stream "+display.Text(h.Stream), display.Text(h.StreamSubject)
+	if t.isImported {
+		stream += " of the other account"
+	}
+	var caveat string
+	if droppedAt.IsZero() { // a record has the subject after the mapping
+		caveat = " If a mapping changes it, search for the result."
+	}
+	switch {
+	case h.Stream == "":
+		return "No stream has this subject." + caveat
+	case !h.Matches:
+		return fmt.Sprintf("No stream has this subject; the nearest is %s, of %s.%s", filter, stream, caveat)
+	case droppedAt.IsZero() && h.StoredAs != "":
+		return fmt.Sprintf("The subject_transform of %s stores this subject as %s. Search for that.", stream, display.Text(h.StoredAs))
+	case droppedAt.IsZero():
+		return ""
+	case h.Created.After(droppedAt):
+		return fmt.Sprintf("It matches %s of %s, which was created later, at %s.", filter, stream, t.clock(h.Created))
+	case t.isImported:
+		return fmt.Sprintf("It matches %s of %s, but was dropped in this account.", filter, stream)
+	}
+	return fmt.Sprintf("It matches %s of %s now. The stream may have got that subject later, or been out of reach.", filter, stream)
+}
+
+// writeIndented writes a line below a message or drop, unless text is empty.
+func (t *findText) writeIndented(text string) {
+	if text != "" {
+		t.WriteString("  " + text + "\n")
+	}
+}
