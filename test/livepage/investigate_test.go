@@ -2,6 +2,7 @@ package livepage_test
 
 import (
 	"fmt"
+	"html"
 	"net/http"
 	"slices"
 	"strings"
@@ -24,7 +25,7 @@ const accounts = `
 		SYS { users: [ {user: sys, password: p} ] }
 		SHOP { jetstream: enabled, mappings: {"lossy": [ {destination: "lossy", weight: 1%} ]}, users: [
 			{user: app, password: p}
-			{user: noack, password: p, permissions: {publish: {deny: ["$JS.ACK.>", "secret"]}, subscribe: {deny: "news.staff"}}}
+			{user: noack, password: p, permissions: {publish: {deny: ["$JS.ACK.>", "secret"]}, subscribe: {deny: ["news.staff", "staff.mail", "PUSH.new"]}}}
 		] }
 	}
 	trace { sample: [ {account: SHOP, subject: "price.>"} ] }
@@ -110,6 +111,34 @@ func TestInvestigateCluster(t *testing.T) {
 		addStream(t, jetstream.StreamConfig{Name: "FULL", MaxMsgs: 1, Discard: jetstream.DiscardNew}, jetstream.ConsumerConfig{Durable: "c"}, 1)
 		harness.Publish(t, app, "FULL.more", "")
 		expectWhy(t, p.why(t, "FULL.more", "stream_limits"), "maximum messages exceeded", "Stream FULL refuses")
+	})
+	t.Run("too large", func(t *testing.T) {
+		addStream(t, jetstream.StreamConfig{Name: "TINY", MaxMsgSize: 1}, jetstream.ConsumerConfig{Durable: "c"}, 0)
+		harness.Publish(t, app, "TINY.big", "12")
+		expectWhy(t, p.why(t, "TINY.big", "stream_limits"), "(stream_limits): it is larger than the stream allows.", "")
+		p.awaitFinding(t, "Drops on TINY.big", "SHOP: it is larger than the stream allows")
+	})
+	t.Run("another message with the same id", func(t *testing.T) {
+		addStream(t, jetstream.StreamConfig{Name: "TWICE"}, jetstream.ConsumerConfig{Durable: "c"}, 1)
+		for _, subject := range []string{"TWICE.other", "TWICE.new"} { // the latter is a retry
+			_, err := js.Publish(t.Context(), subject, nil, jetstream.WithMsgID("TWICE-1"))
+			check(t, err)
+		}
+		const lost = "ANOTHER message with the same id was discarded, and is lost"
+		expectWhy(t, p.why(t, "TWICE.other", "duplicate"), lost, "")
+		p.awaitFinding(t, "Drops on TWICE.other", "SHOP: "+lost)
+	})
+	t.Run("denied delivery", func(t *testing.T) {
+		harness.Subscribe(t, mailer, "staff.*")
+		addStream(t, jetstream.StreamConfig{Name: "PUSH"}, jetstream.ConsumerConfig{Durable: "other"}, 1)
+		harness.Subscribe(t, app, "staff.mail") // lets the consumer deliver
+		_, err := js.CreatePushConsumer(t.Context(), "PUSH", jetstream.ConsumerConfig{Durable: "c", DeliverSubject: "staff.mail"})
+		check(t, err)
+		d := p.why(t, "PUSH.new", "subscription_denied")
+		expectWhy(t, d, "delivery of message 1 (PUSH.new) by consumer c of stream PUSH.", "PUSH > c ")
+		if expectWhy(t, d, "meant for client mailer (user noack)", ""); d.Stored != "PUSH.new" || !strings.Contains(d.To, "mailer") {
+			t.Errorf("the drop is %+v", d)
+		}
 	})
 	t.Run("no interest", func(t *testing.T) {
 		harness.Subscribe(t, app, "payment.*")
@@ -198,6 +227,75 @@ func TestWhyAtLeafnode(t *testing.T) {
 		t.Fatalf("the search gives %+v", r)
 	}
 	expectWhy(t, p.why(t, "secret", r.Drops[0].Reason), "deny_exports", "deny_exports")
+}
+
+// The page gives the reasons for a missing response that midge trace watch gives. [I-1] [I-41]
+func TestWhyNoResponse(t *testing.T) {
+	t.Parallel()
+	const config = `
+		system_account: SYS
+		accounts { SYS { users: [ {user: sys, password: p} ] }, SHOP { users: [ {user: app, password: p} ] }, BI { users: [ {user: bi, password: p} ] } }
+	`
+	hub := harness.StartBinary(t, config+`server_name: hub, ui: true, leafnodes { listen: "127.0.0.1:-1" }
+		trace { sample: [ {account: SHOP, subject: "price.>", response_timeout: 1s} ] }`)
+	edge := harness.StartBinary(t, config+fmt.Sprintf(`server_name: edge, leafnodes { remotes: [
+		{url: "nats://app:p@%[1]s", account: SHOP, deny_exports: "lost"}, {url: "nats://sys:p@%[1]s", account: SYS} ] }`, hub.LeafAddr()))
+	asker, service := harness.Connect(t, hub, nats.UserInfo("app", "p")), harness.Connect(t, edge, nats.UserInfo("app", "p"))
+	wrong := harness.Connect(t, edge, nats.UserInfo("bi", "p"), nats.Name("reports"))
+	for subject, nc := range map[string]*nats.Conn{"price.denied": service, "price.stray": wrong} {
+		_, err := service.Subscribe(subject, func(m *nats.Msg) { nc.Publish(m.Reply, nil) })
+		check(t, err)
+	}
+	harness.Subscribe(t, asker, "*") // the rule would hide a subscription to the reply subject itself
+	harness.AwaitDelivery(t, asker, service, "a.b")
+	p := openPage(t, hub, 2)
+	p.await(t, "the system account reaches the leafnode", func(v *livepage.View) bool {
+		return !slices.ContainsFunc(v.Servers, func(s livepage.ServerView) bool { return s.Outside })
+	})
+	harness.PublishMsg(t, asker, &nats.Msg{Subject: "price.denied", Reply: "lost"})
+	harness.PublishMsg(t, asker, &nats.Msg{Subject: "price.stray", Reply: "_INBOX.stray"})
+	p.await(t, "both requests are listed", func(v *livepage.View) bool { return len(v.Traces) == 2 })
+	for _, m := range p.view.Load().Traces {
+		want := `A message on the reply subject was dropped in account "BI" at "edge" (no_interest), from "reports", as user "bi".`
+		if m.Subject == "price.denied" {
+			if want = "a link does not carry the reply subject"; !strings.Contains(m.Text, want) || !strings.Contains(m.Text, "deny_exports") {
+				t.Errorf("the list says %q", m.Text)
+			}
+		}
+		found := p.search(t, m.Subject).Traces
+		if len(found) != 1 {
+			t.Fatalf("the search for %s finds %+v", m.Subject, found)
+		}
+		for _, query := range []string{fmt.Sprint("id=", m.ID), "kept=" + found[0].Key} {
+			if _, body := harness.Get(t, hub, "/ui/trace?"+query); !strings.Contains(html.UnescapeString(string(body)), want) {
+				t.Errorf("the page of %s (%s) does not say %q", m.Subject, query, want)
+			}
+		}
+	}
+}
+
+// A watched message that the weights of a mapping have dropped does not lack subscribers. [I-1]
+func TestTraceOfMappingDrop(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartBinary(t, fmt.Sprintf("ui: true\njetstream { store_dir: %q }", t.TempDir())+strings.Replace(accounts, "price.>", "lossy", 1))
+	p, nc := openPage(t, srv, 1), harness.Connect(t, srv, nats.UserInfo("app", "p"))
+	harness.Subscribe(t, nc, "lossy")
+	for range 10 {
+		harness.Publish(t, nc, "lossy", "")
+	}
+	p.await(t, "a trace names the mapping", func(v *livepage.View) bool {
+		return slices.ContainsFunc(v.Traces, func(m livepage.TraceView) bool { return m.Lost && strings.Contains(m.Text, "the weights of a mapping") })
+	})
+}
+
+// The page has no login, so it must not name a sender by its token.
+func TestWhyShowsNoToken(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartBinary(t, "ui: true\nauthorization { token: canary }")
+	harness.Publish(t, harness.Connect(t, srv, nats.Token("canary")), "nobody", "")
+	if d := openPage(t, srv, 1).why(t, "nobody", "no_interest"); strings.Contains(fmt.Sprint(d), "canary") {
+		t.Errorf("the drop is %+v", d)
+	}
 }
 
 // In operator mode, the page shows names in place of keys, and explains the drop of a user who has disconnected.

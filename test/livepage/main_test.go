@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -55,6 +56,13 @@ func (p *page) await(t *testing.T, what string, holds func(*livepage.View) bool)
 	harness.WaitUntil(t, what, func() bool {
 		v := p.view.Load()
 		return v != nil && holds(v)
+	})
+}
+
+func (p *page) awaitFinding(t *testing.T, title, detail string) {
+	t.Helper()
+	p.await(t, "a finding says "+detail, func(v *livepage.View) bool {
+		return slices.ContainsFunc(v.Findings, func(f livepage.Finding) bool { return f.Title == title && f.Detail == detail })
 	})
 }
 

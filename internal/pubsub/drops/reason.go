@@ -1,6 +1,10 @@
 package drops
 
-import "github.com/midge-nats/midge/trace"
+import (
+	"cmp"
+
+	"github.com/midge-nats/midge/trace"
+)
 
 // Reason is why a message was discarded.
 type Reason uint8
@@ -23,7 +27,7 @@ const (
 	TraceDenied                      // the sender may not publish to the subject that its Nats-Trace-Dest header names
 	NoTraceSupport                   // the message is trace-only, and the next server does not support tracing
 	Duplicate                        // the stream already has a message with the same Nats-Msg-Id
-	StreamLimits                     // the stream, account or server is out of space
+	StreamLimits                     // a limit of the stream, account or server has refused or removed the message
 	StreamRefused                    // the stream rejected the message
 	StreamNoInterest                 // the stream has interest retention, and no consumer wants the message
 	TooManyRequests                  // too many requests wait for a stream, the JetStream API or an imported service
@@ -73,7 +77,7 @@ var reasonDescriptions = [reasonCount]string{
 	TraceDenied:        "its sender may not publish to the trace destination",
 	NoTraceSupport:     "it is trace-only, and the next server does not support tracing",
 	Duplicate:          "the stream has a message with its Nats-Msg-Id",
-	StreamLimits:       "the stream, account or server has no space for it",
+	StreamLimits:       "it exceeds the limits or the free space of the stream, account or server",
 	StreamRefused:      "the stream rejected it",
 	StreamNoInterest:   "no consumer of the stream has interest in it",
 	TooManyRequests:    "too many requests are pending for the stream, the JetStream API or an imported service",
@@ -98,6 +102,19 @@ func Explain(name string) string {
 		}
 	}
 	return ""
+}
+
+// Explain returns the description of e's reason, as far as its record narrows that down. [I-1]
+func (e *Entry) Explain() string {
+	switch {
+	case e.IsOtherMessage():
+		return "ANOTHER message with the same id was discarded, and is lost"
+	case e.IsTooLarge():
+		return "it is larger than the stream allows"
+	case e.Reason == StreamLimits.String() && e.Consumer != "":
+		return "a limit of the stream removed it before a consumer had handled it"
+	}
+	return cmp.Or(Explain(e.Reason), "a reason that this version of midge does not know")
 }
 
 // IsLoss reports whether the named reason means that a receiver missed a message that it wanted. The other reasons only

@@ -68,6 +68,11 @@ func (x *Record) SetTraceparent(value string) {
 	}
 }
 
+// LooksLikeResponse reports whether the subject is an inbox with one of the customary prefixes, and no consumer has sent to it.
+func (x *Record) LooksLikeResponse() bool {
+	return x.StoredSubject == "" && x.Consumer == "" && hasInboxPrefix([]byte(x.Subject))
+}
+
 // digestMark separates the beginning of a shortened id from the digest of the whole id.
 const digestMark = "...sha256:"
 

@@ -38,13 +38,20 @@ var remedies = map[Reason]string{
 
 // Remedy returns what to do about x, which was dropped for the named reason, or "" if this version has no such reason. [I-1]
 func Remedy(reason string, x *Record) string {
-	switch isRemoval := reason == StreamLimits.String() && x.Consumer != ""; {
+	isRemoval, hasNoInterest := reason == StreamLimits.String() && x.Consumer != "", reason == NoInterest.String()
+	switch {
 	case isRemoval && x.Detail == "max_msgs_per_subject":
 		return "Later messages on the same subject have replaced it. Raise max_msgs_per_subject, give each message a subject of its own, or let the consumer catch up sooner."
 	case isRemoval:
 		return "Let the consumer catch up sooner, or raise the limit. With discard: new, a full stream refuses messages instead of removing them."
 	case reason == PublishDenied.String() && strings.HasPrefix(x.Subject, "$JS.ACK."):
 		return "Allow the client's user, and each link on the way, to publish to the $JS.ACK subjects of the consumer. Until then, its messages stay unacknowledged."
+	case hasNoInterest && x.StoredSubject != "":
+		return "Check that the consumer's client runs, and that permissions, imports and links let it receive on the subject of the delivery."
+	case hasNoInterest && (strings.HasPrefix(x.Subject, "$JS.ACK.") || strings.Contains(x.Subject, ".API.CONSUMER.MSG.NEXT.")):
+		return "Check that the consumer exists, and that imports and links carry the subject to its stream."
+	case hasNoInterest && x.LooksLikeResponse():
+		return "Raise the requester's timeout, or respond sooner. midge trace --request shows the time that the responder takes, and the way back."
 	case x.IsTooLarge():
 		return "Raise the stream's max_msg_size or make the message smaller, and publish it again. A publisher that waits for its acknowledgement gets the error."
 	case x.IsOtherMessage():

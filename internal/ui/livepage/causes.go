@@ -108,6 +108,34 @@ func countStuck(all []*server) (n int) {
 	return n
 }
 
+// findUnlistedStreams returns a finding for each stream without a leader that no server lists, as when it could not be opened.
+func findUnlistedStreams(all []*server, listed []StreamView) (f findings) {
+	isListed := make(map[consumerName]bool, len(listed))
+	for i := range listed {
+		isListed[listed[i].id] = true
+	}
+	for _, s := range all {
+		report := s.jsz.latest.Causes
+		if report == nil || s.silence > 0 {
+			continue
+		}
+		for i := range report.Stuck {
+			c := &report.Stuck[i]
+			id := consumerName{account: c.Account, stream: c.Stream, system: s.clusterOrServerName()}
+			if c.Consumer != "" || isListed[id] {
+				continue
+			}
+			isListed[id] = true
+			account := c.Account
+			if j := slices.IndexFunc(report.Accounts, func(a api.AccountCauses) bool { return a.ID == c.Account }); j >= 0 {
+				account = report.Accounts[j].Name
+			}
+			f.add(true, "servers/"+serverName(s.Name), "Stream "+tracepage.SanitizeText(c.Stream)+" has no leader", tracepage.SanitizeText(account+": "+c.Text))
+		}
+	}
+	return f
+}
+
 // addStuckConsumers adds the stuck consumers, in the order of their causes. A stream without a leader is a finding already.
 func (f *findings) addStuckConsumers(v *View) {
 	type entry struct {
@@ -117,11 +145,13 @@ func (f *findings) addStuckConsumers(v *View) {
 	}
 	var stuck []entry
 	numByCause := make(map[api.Cause]int)
-	numOthers := v.NumStuck
+	numOthers := v.NumStuck - len(v.unlistedStreams)
 	for i := range v.Streams {
 		s := &v.Streams[i]
 		if s.Server == "" {
-			numOthers -= len(s.Consumers) + s.More
+			if s.noLeader != nil { // otherwise no server has counted them
+				numOthers -= len(s.Consumers) + s.More
+			}
 			continue
 		}
 		for j := range s.Consumers {

@@ -68,10 +68,11 @@ func (h *viewBroadcaster) explainConsumer(ctx context.Context, now *snapshot, n 
 	}
 	var explanations []*api.ConsumerExplanation
 	options := map[string]string{"account": n.account, "explain_stream": n.stream, "explain_consumer": n.consumer}
-	systems := make(map[string]bool)
+	systems, responded := make(map[string]bool), make(map[string]bool)
 	_, err := h.ask(ctx, inquiry{"JSZ", []any{options}, askTimeout, now.respondingServers("JSZ")}, func(e *envelope) {
 		var page struct{ Explanation *api.ConsumerExplanation }
 		system := e.Server.clusterOrServerName()
+		responded[serverName(e.Server.Name)] = e.Error == nil
 		if json.Unmarshal(e.Data, &page) == nil && page.Explanation != nil && (n.system == "" || n.system == system) {
 			explanations, systems[system], d.Server = append(explanations, page.Explanation), true, serverName(e.Server.Name)
 		}
@@ -85,9 +86,9 @@ func (h *viewBroadcaster) explainConsumer(ctx context.Context, now *snapshot, n 
 		d.Server, d.Verdict = "", "Several JetStream systems have a consumer of this name. Open it from its stream."
 		return d, nil
 	case len(explanations) > 0:
-		d.setExplanation(explanations[0])
+		d.setExplanation(explanations[len(explanations)-1]) // that of d.Server
 	default:
-		d.setPolled(stream)
+		d.setPolled(stream, responded)
 	}
 	if stream != nil {
 		d.StreamKey = stream.Key
@@ -101,6 +102,9 @@ func (d *ConsumerDetail) setExplanation(x *api.ConsumerExplanation) {
 	for _, m := range x.Pending {
 		p := PendingView{
 			Seq: m.Seq, Subject: tracepage.SanitizeText(m.Subject), ID: searchLink(m.ID), Deliveries: m.Deliveries, First: m.FirstDelivered, Next: m.NextDelivery,
+		}
+		if strings.HasSuffix(m.ID, "…") { // the server has shortened it, so a search would find nothing
+			p.ID.Address = ""
 		}
 		if c := m.Holder; c != nil {
 			p.Holder, p.User, p.Server = tracepage.SanitizeText(c.Name), tracepage.SanitizeText(c.User), serverName(c.Server)
@@ -124,10 +128,12 @@ func (d *ConsumerDetail) setDiagnosis(s *api.ConsumerSummary) {
 	}
 }
 
-// setPolled says why no server has explained the consumer. stream is nil if the page does not list it.
-func (d *ConsumerDetail) setPolled(stream *StreamView) {
+// setPolled says why no server has explained the consumer. stream is nil if the page does not list it. responded has
+// the names of the servers that have looked for the consumer.
+func (d *ConsumerDetail) setPolled(stream *StreamView, responded map[string]bool) {
 	if stream == nil {
-		d.Verdict = "No server reports this consumer. It does not exist, its stream has no leader, or its server cannot explain consumers."
+		d.Verdict = "No server reports this consumer in account " + d.Account +
+			". It does not exist there, its stream has no leader, or its server does not respond or cannot explain consumers."
 		return
 	}
 	var polled ConsumerView
@@ -145,6 +151,8 @@ func (d *ConsumerDetail) setPolled(stream *StreamView) {
 	case !stream.reportsCauses:
 		d.Verdict = fmt.Sprintf("The cause is unknown: %s is a nats-server or an earlier release of midge, and keeps no evidence. "+
 			"The command below checks what consumer info and stream info allow.", stream.Server)
+	case !responded[stream.Server]:
+		d.Verdict = fmt.Sprintf("The cause is unknown: %s, which leads its stream, has not responded.", stream.Server)
 	default:
 		d.Waiting, d.Unacked = unknown, unknown
 		d.Verdict = fmt.Sprintf("%s does not report this consumer. It does not exist, or the stream's leader is changing.", stream.Server)

@@ -29,8 +29,9 @@ type DropExampleView struct {
 	User     string    `json:"user"`     // the sender's user name, or "" if unknown
 	To       string    `json:"to"`       // the intended receiver, or "" if unknown
 	Server   string    `json:"server"`
-	ID       string    `json:"id"`  // its Nats-Msg-Id, or ""
-	Key      string    `json:"key"` // identifies its record in the page's URLs
+	ID       string    `json:"id"`     // its Nats-Msg-Id, or ""
+	Stored   string    `json:"stored"` // the subject in the stream if it is a consumer's delivery, or ""
+	Key      string    `json:"key"`    // identifies its record in the page's URLs
 
 	record *record
 }
@@ -60,7 +61,7 @@ func dropsOf(all []*server) []DropView {
 				}
 				for _, x := range l.Last[reason] {
 					item := drops.Item{Account: l.ID, Entry: drops.Entry{Reason: reason, Record: x}}
-					records[v] = append(records[v], &record{item, s.serverIdentity, len(x.Subject) >= polledSubjectBytes})
+					records[v] = append(records[v], &record{item, s.serverIdentity, max(len(x.Subject), len(x.StoredSubject)) >= polledSubjectBytes})
 				}
 			}
 		}
@@ -118,9 +119,9 @@ func (v *DropView) latest() time.Time {
 func exampleView(x *record) DropExampleView {
 	v := DropExampleView{
 		Time: x.Time, Subject: tracepage.SanitizeText(x.Subject), Messages: x.Messages, From: partyName(x.From), To: partyName(x.To),
-		Server: serverName(x.server.Name), ID: tracepage.SanitizeText(x.ID), Key: x.key(), record: x,
+		Server: serverName(x.server.Name), ID: tracepage.SanitizeText(x.ID), Stored: tracepage.SanitizeText(x.StoredSubject), Key: x.key(), record: x,
 	}
-	if x.Consumer != "" {
+	if x.Consumer != "" && (x.StoredSubject == "" || x.To == nil) {
 		v.To = tracepage.SanitizeText(x.Stream + " > " + x.Consumer)
 	}
 	if x.From != nil {

@@ -48,6 +48,7 @@ func findingsOf(v *View, h *history) []Finding {
 	for i := range v.Streams {
 		f.addReplicaProblems(&v.Streams[i])
 	}
+	f = append(f, v.unlistedStreams...)
 	for _, s := range v.Servers {
 		slow := 0
 		for _, p := range h.pointsAfter("server/"+s.Name, since)["slow"] {
@@ -102,14 +103,19 @@ func (f *findings) addUnintendedDrops(all []DropView, since time.Time) {
 			// includes them.
 			d.Last, d.Rate = slices.DeleteFunc(slices.Clone(d.Last), isWatchRequest), 0
 		}
-		if !isUnintended(d.Reason) || (d.Rate <= 0 && d.latest().Before(since)) {
+		if d.Reason == drops.Duplicate.String() { // only one that is no retry is lost
+			d.Last, d.Rate = slices.DeleteFunc(slices.Clone(d.Last), func(x DropExampleView) bool { return !x.record.IsOtherMessage() }), 0
+		} else if !isUnintended(d.Reason) {
 			continue
 		}
-		title := "Messages are dropped"
-		if len(d.Last) > 0 && d.Last[0].Subject != "" {
-			title = "Drops on " + d.Last[0].Subject
+		if d.Rate <= 0 && d.latest().Before(since) {
+			continue
 		}
-		f.add(false, "drops", title, d.Account+": "+cmp.Or(d.Text, d.Reason))
+		title, text := "Messages are dropped", cmp.Or(d.Text, d.Reason)
+		if len(d.Last) > 0 && d.Last[0].Subject != "" {
+			title, text = "Drops on "+cmp.Or(d.Last[0].Stored, d.Last[0].Subject), d.Last[0].record.Explain()
+		}
+		f.add(false, "drops", title, d.Account+": "+text)
 	}
 }
 

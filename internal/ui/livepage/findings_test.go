@@ -46,7 +46,7 @@ func TestStreamsAndFindings(t *testing.T) {
 // A watch request to an older server needs no attention, and does not hide other requests without responders.
 func TestUnansweredWatchRequestIsNoFinding(t *testing.T) {
 	now := time.Now()
-	examples := []DropExampleView{{Time: now, Subject: "$SYS.REQ.SERVER.N1.WATCH"}, {Time: now, Subject: "orders"}}
+	examples := []DropExampleView{{Time: now, Subject: "$SYS.REQ.SERVER.N1.WATCH"}, {Time: now, Subject: "orders", record: new(record)}}
 	var f findings
 	f.addUnintendedDrops([]DropView{{Reason: "no_interest", Rate: 1, Last: examples[:1]}, {Reason: "no_interest", Rate: 1, Last: examples}}, now.Add(-time.Minute))
 	if len(f) != 1 || f[0].Title != "Drops on orders" {

@@ -49,6 +49,34 @@ func TestFindingsIncludeARareCause(t *testing.T) {
 	}
 }
 
+// A stream that could not be opened is named. The consumers on a silent server do not lessen the number of the stuck ones. [I-14]
+func TestFindingsOfStreamsWithoutLeader(t *testing.T) {
+	p := newPoller()
+	p.poll(`gone JSZ {"causes": {}, "account_details": [{"name": "A", "id": "K", "stream_detail": [{"name": "BIG", "state": {"consumer_count": 10000}}]}]}`)
+	var v *View
+	for range findingSpan / defaultInterval {
+		v = p.poll(`a JSZ {"causes": {"accounts": [{"name": "A", "id": "K", "counts": {"no_leader": 1, "no_client": 500}}],
+			"stuck": [{"account": "K", "stream": "BROKEN", "cause": "no_leader", "text": "it is offline."}]}}`)
+	}
+	var got []string
+	for _, f := range v.Findings {
+		got = append(got, f.Title)
+	}
+	want := []string{"Server gone does not respond", "Stream BIG has no leader", "Stream BROKEN has no leader", "500 more consumers are stuck"}
+	if !slices.Equal(got, want) || v.Findings[2].Detail != "A: it is offline." {
+		t.Errorf("findings %+v, want %q", v.Findings, want)
+	}
+}
+
+// A failed commit has no subject, like the messages of a closed connection, but another story.
+func TestFailedCommitIsNoClosedConnection(t *testing.T) {
+	x := new(record)
+	x.Reason, x.Stream, x.Messages = drops.StreamUnconfirmed.String(), "S", 3
+	if story := x.tellStory(); !slices.Equal(story, []string{"It is one of 3 messages that were dropped together."}) {
+		t.Errorf("the story is %q", story)
+	}
+}
+
 // Each reason has a verdict and a remedy, and no text of a record reaches the page unsanitized.
 func TestEachReasonIsExplained(t *testing.T) {
 	const nasty = "<b>\x1b[2J\u202e\n'"
@@ -56,9 +84,9 @@ func TestEachReasonIsExplained(t *testing.T) {
 		party := &drops.Party{Kind: nasty, Name: nasty, User: nasty, Account: nasty}
 		x := &record{server: serverIdentity{Name: nasty}}
 		x.Account, x.Reason = nasty, r.String()
-		for _, x.Record = range []drops.Record{{}, {Subject: nasty, From: party, To: party, ID: nasty, Detail: nasty}, {Stream: nasty, Seq: 1, Consumer: nasty, Detail: nasty}} {
+		for _, x.Record = range []drops.Record{{}, {Subject: nasty, From: party, To: party, ID: nasty, Detail: nasty}, {Stream: nasty, Seq: 1, Consumer: nasty, Detail: nasty}, {StoredSubject: nasty}} {
 			d := explainRecord(&snapshot{}, x)
-			if !strings.Contains(d.Verdict, drops.Explain(x.Reason)) || d.Remedy == "" {
+			if !strings.Contains(d.Verdict, x.Explain()) || d.Remedy == "" {
 				t.Errorf("%v has the verdict %q and the remedy %q", r, d.Verdict, d.Remedy)
 			}
 			text, err := json.Marshal(d)
@@ -141,6 +169,27 @@ func TestLookupsWithOlderServers(t *testing.T) {
 		time.Sleep(lateResponseTime)
 		if synctest.Wait(); system.openSurveys != 0 {
 			t.Errorf("%d surveys stay open", system.openSurveys)
+		}
+	})
+}
+
+// What a server could not search, or has not answered, is unknown rather than absent. [I-1]
+func TestLookupsThatAreCutShort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPoller()
+		p.poll(`a DROPZ {"accounts": [{"acc": "A", "left_out": {"skipped": 1, "evicted": 2, "unwritten": 4}}]}`,
+			`a JSZ {"causes": {}, "account_details": [{"name": "A", "id": "A", "stream_detail": [{"name": "S", "consumer_detail": [{"name": "c"}]}]}]}`)
+		system := &fakeSystem{closed: make(chan struct{}, 2), responses: map[string][]string{
+			"DROPZ": {`{"server": {"id": "a", "name": "a"}, "data": {"found": {"items": [], "incomplete": "it cannot be opened"}}}`},
+		}}
+		h := &viewBroadcaster{system: System{StartSurvey: system.startSurvey}}
+		h.collected.Store(&collectedData{state: p.systemState})
+		want := []drops.Gap{{Server: "a", Why: "its disk was not searched in full: it cannot be opened"}}
+		if r, err := h.lookUpSearch(t.Context(), url.Values{"q": {"x"}}); err != nil || r.Searched != 1 || r.LeftOut != 7 || !slices.Equal(r.Missing, want) {
+			t.Errorf("the search gives %+v, %v", r, err)
+		}
+		if c, err := h.lookUpConsumer(t.Context(), url.Values{"of": {"A/S/c"}}); err != nil || !strings.Contains(c.Verdict, "a, which leads its stream, has not responded") {
+			t.Errorf("the consumer is %+v, %v", c, err)
 		}
 	})
 }

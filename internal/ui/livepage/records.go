@@ -30,13 +30,13 @@ const (
 type record struct {
 	drops.Item
 	server         serverIdentity
-	mayBeTruncated bool // the subject
+	mayBeTruncated bool // the subject or the stored subject
 }
 
 // key returns the record's time and a hash of its content. It is the same in a poll and in a search, and after a restart.
 func (x *record) key() string {
 	h := fnv.New64a()
-	fmt.Fprintf(h, "%q %q %q %q %d %q", x.Reason, x.Subject[:min(len(x.Subject), keyedSubjectBytes)], x.ID, x.Stream, x.Seq, x.Consumer)
+	fmt.Fprintf(h, "%q %q %q %q %d %q %q", x.Reason, x.Subject[:min(len(x.Subject), keyedSubjectBytes)], x.ID, x.Stream, x.Seq, x.Consumer, x.Detail)
 	for _, p := range [...]*drops.Party{x.From, x.To} {
 		if p != nil {
 			fmt.Fprintf(h, " %d %q", p.ID, p.Name)
@@ -112,17 +112,24 @@ func (h *viewBroadcaster) findRecord(ctx context.Context, now *snapshot, key str
 			return found, nil
 		}
 	}
-	request := historyRequest{drops.Query{Since: at, Until: at, Limit: drops.MaxLimit}, isWatched}
-	_, err = h.ask(ctx, inquiry{"DROPZ", []any{request}, askTimeout, now.respondingServers("DROPZ")}, func(e *envelope) {
-		if f, err := e.decodeFound(); err == nil {
-			for x := range recordsOf(f, &e.Server) {
-				if x.key() == key {
-					found = x
-				}
-			}
+	err = h.searchHistories(ctx, now, historyRequest{drops.Query{Since: at, Until: at, Limit: drops.MaxLimit}, isWatched}, func(x *record) {
+		if x.key() == key {
+			found = x
 		}
 	})
 	return found, err
+}
+
+// searchHistories calls accept with each record that the servers find in time.
+func (h *viewBroadcaster) searchHistories(ctx context.Context, now *snapshot, request historyRequest, accept func(*record)) error {
+	_, err := h.ask(ctx, inquiry{"DROPZ", []any{request}, askTimeout, now.respondingServers("DROPZ")}, func(e *envelope) {
+		if f, err := e.decodeFound(); err == nil {
+			for x := range recordsOf(f, &e.Server) {
+				accept(x)
+			}
+		}
+	})
+	return err
 }
 
 // recordsOf returns the records that the server s has found.

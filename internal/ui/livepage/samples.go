@@ -53,7 +53,8 @@ func decodeSample(body []byte) *tracedMessage {
 	if root == nil {
 		return nil
 	}
-	m := &tracedMessage{sample: root, response: r.Response, account: cmp.Or(r.AccountName, r.Account), traceparent: traceparentOf(root.Message)}
+	r.Response.AddCause(root)
+	m := &tracedMessage{sample: root, response: r.Response, strayQuery: r.StrayQuery(), account: cmp.Or(r.AccountName, r.Account), traceparent: traceparentOf(root.Message)}
 	for _, p := range parts {
 		removeHeaders(p)
 		m.bytes += p.Memory()

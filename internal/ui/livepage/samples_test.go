@@ -32,7 +32,7 @@ func TestFailedSampleOutlastsBusyWatch(t *testing.T) {
 		t.Errorf("%d traces, %d skipped, the oldest is %+v", len(views), all.numSkipped(), oldest)
 	}
 	var page bytes.Buffer
-	if err := all.writePage(&page, fmt.Sprint(oldest.ID)); err != nil || !strings.Contains(page.String(), "packer") || strings.Contains(page.String(), "Secret") {
+	if err := all.writePage(&page, all.findMessage(fmt.Sprint(oldest.ID))); err != nil || !strings.Contains(page.String(), "packer") || strings.Contains(page.String(), "Secret") {
 		t.Errorf("%v, the page is\n%s", err, &page)
 	}
 }

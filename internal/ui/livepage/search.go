@@ -37,7 +37,7 @@ type SearchResult struct {
 	Searched int         `json:"searched"`       // the number of servers
 	Since    time.Time   `json:"since,omitzero"` // how far back all of their histories reach
 	LeftOut  int64       `json:"leftOut"`        // the dropped messages that have no record
-	Missing  []drops.Gap `json:"missing"`        // the servers that were not searched
+	Missing  []drops.Gap `json:"missing"`        // the servers that were not searched, or only in part
 }
 
 // FoundDrop is a drop that a search has found.
@@ -86,6 +86,7 @@ type search struct {
 	result         SearchResult
 	drops, watched foundRecords
 	failures       map[serverIdentity]string // why a server has not searched
+	incomplete     map[serverIdentity]string // why it has not searched all of its disk
 }
 
 // foundRecords holds the newest of the records that several queries have found.
@@ -116,7 +117,8 @@ func (h *viewBroadcaster) lookUpSearch(ctx context.Context, query url.Values) (*
 	now := h.latestSnapshot()
 	s := &search{
 		result: SearchResult{Drops: []FoundDrop{}, Traces: []FoundTrace{}, Commands: commands, LeftOut: now.numLeftOut, Missing: []drops.Gap{}},
-		drops:  foundRecords{limit: maxFoundDrops}, watched: foundRecords{limit: maxFoundTraces}, failures: make(map[serverIdentity]string),
+		drops:  foundRecords{limit: maxFoundDrops}, watched: foundRecords{limit: maxFoundTraces},
+		failures: make(map[serverIdentity]string), incomplete: make(map[serverIdentity]string),
 	}
 	var requests []any
 	for _, q := range queries {
@@ -151,6 +153,9 @@ func (s *search) addResponse(e *envelope) {
 	if err != nil {
 		s.failures[e.Server] = err.Error()
 		return
+	}
+	if f.Incomplete != "" {
+		s.incomplete[e.Server] = cmp.Or(s.incomplete[e.Server], f.Incomplete)
 	}
 	if f.Since.After(s.result.Since) {
 		s.result.Since = f.Since
@@ -187,6 +192,9 @@ func (s *search) addCoverage(now *snapshot, counts map[string]int, numRequests i
 		default:
 			missing[name] = "it has not responded"
 		}
+	}
+	for server, why := range s.incomplete {
+		missing[serverName(server.Name)] = "its disk was not searched in full: " + tracepage.SanitizeText(why)
 	}
 	for server, why := range s.failures {
 		missing[serverName(server.Name)] = tracepage.SanitizeText(why)

@@ -34,7 +34,7 @@ func (k *systemState) takeSnapshot(v *View) *snapshot {
 		}
 		for _, a := range s.dropz.latest.Accounts {
 			now.accountNames[a.ID] = a.Account
-			now.numLeftOut += a.LeftOut.Skipped + a.LeftOut.Evicted
+			now.numLeftOut += a.LeftOut.Total()
 		}
 	}
 	for _, s := range v.Servers {

@@ -1,16 +1,12 @@
 package livepage
 
 import (
-	"bytes"
-	"context"
-	"errors"
-	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/trace"
@@ -79,6 +75,7 @@ type tracedMessage struct {
 	id                   int64
 	sample               *link.Node      // the whole tree if a watch reported the message; parts and collector are then unused
 	response             *watch.Response // the watch's verdict on the response, if the message is a request
+	strayQuery           *drops.Query    // set if that request is unanswered
 	account, traceparent string
 	parts                map[string]*trace.Message // by hop, "" for the first server
 	collector            link.Collector            // links the parts into a tree
@@ -279,46 +276,4 @@ func (m *tracedMessage) report() *tracepage.Report {
 	return &tracepage.Report{
 		Root: root, Subject: in.Subject, Size: root.Message.Request.Size, Delivered: true, Published: in.Time, InIframe: true, Response: m.response,
 	}
-}
-
-var errTraceEvicted = errors.New("this trace is no longer available: newer ones have replaced it")
-
-// writePage renders the trace page for the traced message with the given ID.
-func (t *traceStore) writePage(page *bytes.Buffer, id string) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	i := slices.IndexFunc(t.messages, func(m *tracedMessage) bool { return strconv.FormatInt(m.id, 10) == id })
-	if i < 0 || t.messages[i].view == nil {
-		return errTraceEvicted
-	}
-	return tracepage.HTML(page, t.messages[i].report())
-}
-
-// serveTrace returns the handler for the trace page of one message, which the live page shows in an iframe. The parameter "id"
-// selects a message of the list, and "kept" one in a server's history.
-func (h *viewBroadcaster) serveTrace(slots lookupSlots) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		var page bytes.Buffer
-		err, query := errTraceEvicted, r.URL.Query()
-		if query.Has("kept") {
-			err = slots.run(r, func() error { return h.writeKeptTrace(r.Context(), &page, query.Get("kept")) })
-		} else if kept := h.collected.Load(); kept != nil {
-			err = kept.traces.writePage(&page, query.Get("id"))
-		}
-		writeIframePage(w, &page, err)
-	}
-}
-
-// writeKeptTrace renders the trace page for the result of a standing watch that a server's history has under the given key.
-func (h *viewBroadcaster) writeKeptTrace(ctx context.Context, page *bytes.Buffer, key string) error {
-	x, err := h.findRecord(ctx, h.latestSnapshot(), key, true)
-	if err != nil {
-		return err
-	}
-	if x != nil {
-		if m := decodeSample(x.Result); m != nil {
-			return tracepage.HTML(page, m.report())
-		}
-	}
-	return errTraceEvicted
 }

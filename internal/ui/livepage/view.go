@@ -39,6 +39,8 @@ type View struct {
 	Traces        []TraceView      `json:"traces"`
 	Notes         []string         `json:"notes"` // remarks, such as that a list is not complete
 	Drawings      []*Drawing       `json:"drawings"`
+
+	unlistedStreams []Finding // see findUnlistedStreams
 }
 
 // ServerView is one server.
@@ -85,7 +87,7 @@ func (k *systemState) view(now time.Time) *View {
 		return cmp.Or(compareNames(a.cluster(), b.cluster()), compareNames(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
 	v := &View{Time: now.UnixMilli(), Servers: []ServerView{}, Streams: streamsOf(all), Clients: clientsOf(all), Drops: dropsOf(all), NumStuck: countStuck(all), Notes: []string{}}
-	v.Slow = slowClients(v.Clients)
+	v.Slow, v.unlistedStreams = slowClients(v.Clients), findUnlistedStreams(all, v.Streams)
 	shown := all[:min(len(all), maxShownServers)]
 	for _, s := range shown {
 		v.Servers = append(v.Servers, s.view())

@@ -17,7 +17,7 @@ import (
 // DropDetail explains one drop. All but Now comes from its record, so it stays true whatever has changed since. [I-34]
 type DropDetail struct {
 	FoundDrop
-	IsGone bool `json:"gone"` // no server has the record; the other fields are then zero
+	IsGone bool `json:"gone"` // no server has found the record; the other fields are then zero
 
 	Verdict     string   `json:"verdict"`
 	Story       []string `json:"story"` // sentences that say who has lost what
@@ -64,14 +64,14 @@ func (h *viewBroadcaster) lookUpDrop(ctx context.Context, query url.Values) (*Dr
 // explainRecord returns the explanation of a drop, without the statements about the present.
 func explainRecord(now *snapshot, x *record) *DropDetail {
 	d := &DropDetail{
-		FoundDrop: now.viewFoundDrop(x), Story: []string{}, Remedy: x.remedy(), Seq: x.Seq, Now: []Statement{},
+		FoundDrop: now.viewFoundDrop(x), Story: []string{}, Remedy: drops.Remedy(x.Reason, &x.Record), Seq: x.Seq, Now: []Statement{},
 		IDSearch: searchLink(x.ID), TraceSearch: searchLink(x.TraceID),
 	}
 	verb := "Dropped"
 	if x.Reason == drops.StreamUnconfirmed.String() {
 		verb = "Not confirmed"
 	}
-	d.Verdict = fmt.Sprintf("%s (%s): %s.", verb, d.Reason, cmp.Or(d.Text, "a reason that this version of midge does not know"))
+	d.Verdict = fmt.Sprintf("%s (%s): %s.", verb, d.Reason, d.Text)
 	for _, sentence := range x.tellStory() {
 		d.Story = append(d.Story, tracepage.SanitizeText(sentence))
 	}
@@ -96,14 +96,14 @@ func explainRecord(now *snapshot, x *record) *DropDetail {
 	case x.TraceID != "":
 		d.Command = "midge find --trace-id " + shell.Quote(x.TraceID)
 	}
-	if x.isFromOwnClient() && subject.ValidLiteral(x.Subject) && !x.mayBeTruncated && !strings.HasPrefix(x.Subject, "$") && !x.isResponse() {
+	if x.isFromOwnClient() && subject.ValidLiteral(x.Subject) && !x.mayBeTruncated && !strings.HasPrefix(x.Subject, "$") && !x.LooksLikeResponse() {
 		d.Explain = "explain?" + url.Values{"subject": {d.Subject}, "user": {d.User}}.Encode()
 	}
 	return d
 }
 
 func (now *snapshot) viewFoundDrop(x *record) FoundDrop {
-	return FoundDrop{exampleView(x), now.accountName(x.Account), tracepage.SanitizeText(x.Reason), drops.Explain(x.Reason), isUnintended(x.Reason) || x.IsOtherMessage()}
+	return FoundDrop{exampleView(x), now.accountName(x.Account), tracepage.SanitizeText(x.Reason), x.Explain(), isUnintended(x.Reason) || x.IsOtherMessage()}
 }
 
 func (x *record) is(reasons ...drops.Reason) bool {
@@ -118,11 +118,6 @@ func (x *record) is(reasons ...drops.Reason) bool {
 // isFromOwnClient reports whether the sender is a client of the record's account, so that no import or link lies between them.
 func (x *record) isFromOwnClient() bool {
 	return x.From != nil && x.From.Kind == "Client" && x.From.Account == ""
-}
-
-// isResponse reports whether the subject is an inbox with one of the customary prefixes.
-func (x *record) isResponse() bool {
-	return strings.HasPrefix(x.Subject, "_INBOX") || strings.HasPrefix(x.Subject, "_R_.") || strings.HasPrefix(x.Subject, "_GR_.")
 }
 
 // concernedConsumer returns the stream and the consumer that the drop concerns. Either may be empty.
@@ -173,13 +168,17 @@ func (x *record) tellStory() (story []string) {
 		detail = ""
 	case x.is(drops.Duplicate) && x.Seq != 0:
 		say("Stream %s had stored the original as %s.", x.Stream, message)
+	case x.StoredSubject != "" && x.Consumer != "":
+		say("It is the delivery of message %d (%s) by consumer %s of stream %s.", x.Seq, x.StoredSubject, x.Consumer, x.Stream)
+	case x.StoredSubject != "":
+		say("It is the delivery of a stored message (%s) by a consumer.", x.StoredSubject)
 	case acked != 0:
 		say("It is the acknowledgement of message %d for consumer %s of stream %s.", acked, n.consumer, n.stream)
 	case n.consumer != "":
 		say("It is a pull request for consumer %s of stream %s.", n.consumer, n.stream)
-	case x.is(drops.NoInterest) && x.isResponse():
+	case x.is(drops.NoInterest) && x.LooksLikeResponse():
 		say("It looks like a response: the requester had gone, or its subscription is not known on the way back.")
-	case x.Subject == "" && x.Messages > 0:
+	case x.Subject == "" && x.Messages > 0 && x.Stream == "":
 		say("%s still queued when the connection closed. Their subjects are unknown.", plural(int(x.Messages), "message was", "messages were"))
 	case x.Messages > 1:
 		say("It is one of %d messages that were dropped together.", x.Messages)
@@ -187,7 +186,7 @@ func (x *record) tellStory() (story []string) {
 	if x.From != nil {
 		say("It came from %s.", describeParty(x.From))
 	}
-	if x.To != nil && x.Consumer == "" && !x.is(drops.Duplicate) {
+	if x.To != nil && (x.Consumer == "" || x.StoredSubject != "") && !x.is(drops.Duplicate) {
 		say("It was meant for %s.", describeParty(x.To))
 	}
 	if detail != "" {

@@ -30,7 +30,7 @@ func (h *viewBroadcaster) askAboutRule(ctx context.Context, now *snapshot, x *re
 	q := explain.Question{Subject: x.Subject, Account: x.Account, Mapped: !x.is(drops.Mapping)}
 	var judge func(*record, *explain.Answer)
 	switch isAtSender := x.is(drops.PublishDenied) && x.To == nil; {
-	case !subject.ValidLiteral(x.Subject) || x.mayBeTruncated || x.Account == "" || x.Consumer != "":
+	case !subject.ValidLiteral(x.Subject) || x.mayBeTruncated || x.Account == "" || x.Consumer != "" || x.StoredSubject != "":
 	case isAtSender && x.isFromOwnClient() && x.From.User != "":
 		q.User, judge = x.From.User, s.judgeSender
 	case isAtSender && x.Detail == "":
@@ -38,7 +38,7 @@ func (h *viewBroadcaster) askAboutRule(ctx context.Context, now *snapshot, x *re
 	case isAtSender: // the record has the rule of the link that it came from
 	case x.is(drops.PublishDenied, drops.SubscriptionDenied, drops.JetStreamDomain):
 		judge = s.judgeReceivers
-	case x.is(drops.NoInterest) && !x.isResponse():
+	case x.is(drops.NoInterest) && !x.LooksLikeResponse():
 		judge = s.judgeInterest
 	case x.is(drops.Mapping, drops.ImportChain):
 		judge = s.listSteps
@@ -51,7 +51,7 @@ func (h *viewBroadcaster) askAboutRule(ctx context.Context, now *snapshot, x *re
 	if a, err := h.askToExplain(ctx, now, &x.server, q); err != nil {
 		s.say("", "Whether this still holds is unknown: %v.", err)
 	} else {
-		if strings.HasPrefix(x.Subject, "$JS.") || x.isResponse() {
+		if strings.HasPrefix(x.Subject, "$JS.") || x.LooksLikeResponse() {
 			a.Nearest = nil // nobody has typed such a subject
 		}
 		judge(x, a)

@@ -1,6 +1,7 @@
 package tracepage
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
@@ -51,7 +52,11 @@ func (w *waterfall) addResponseDropRow(i int) {
 		short := SanitizeText(strings.Join(reasons, ", "))
 		fault := &deliveryFailure{Short: short, Text: short}
 		if drops.Explain(reasons[0]) != "" {
-			fault.Text = watch.SummarizeResponse([]*trace.Response{v.node.Message.Response}).Explain()
+			response := w.response // it may know more than this server, such as the rule of a link
+			if response == nil || response.Outcome != watch.Dropped || !slices.Contains(reasons, response.Reason) {
+				response = watch.SummarizeResponse([]*trace.Response{v.node.Message.Response})
+			}
+			fault.Text = SanitizeText(response.Explain())
 		}
 		w.steps = append(w.steps, waterfallRow{
 			Visit: i, Depth: v.depth + 1, Icon: "fault", Label: "goes nowhere", Phrase: makePhrase("the response went no further"), Fault: fault,
@@ -78,12 +83,14 @@ func (r *Report) judgeResponse() *watch.Response {
 	if len(parts) == 0 {
 		return nil
 	}
-	return watch.SummarizeResponse(parts)
+	response := watch.SummarizeResponse(parts)
+	response.AddCause(r.Root)
+	return response
 }
 
 // buildVerdict returns the verdict on the message, and on its response if it is a request.
 func (w *waterfall) buildVerdict(r *Report) verdict {
-	v, response := w.buildDeliveryVerdict(r), r.judgeResponse()
+	v, response := w.buildDeliveryVerdict(r), w.response
 	switch {
 	case response == nil || (response.Outcome == watch.NoResponders && v.Class == "bad"):
 		return v
@@ -92,6 +99,6 @@ func (w *waterfall) buildVerdict(r *Report) verdict {
 	case response.Outcome == watch.Unknown && v.Class == "good":
 		v.Class = "partly"
 	}
-	v.Text += " " + SanitizeText(response.Describe())
+	v.Text += " " + SanitizeText(response.Describe()) + SanitizeText(response.DescribeStray())
 	return v
 }

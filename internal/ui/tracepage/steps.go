@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -77,12 +79,13 @@ type waterfall struct {
 	end         time.Duration // time of the last event
 	traceOnly   bool
 	explanation *explain.Answer
+	response    *watch.Response // nil unless the message is a request
 	steps       []waterfallRow
 }
 
 func newWaterfall(r *Report) *waterfall {
 	w := &waterfall{commonTimeline: newCommonTimeline(r.Root, r.ReturnTimes), traceOnly: !r.Delivered, explanation: r.Explanation}
-	w.visits = collectVisits(r.Root, w.commonTimeline)
+	w.visits, w.response = collectVisits(r.Root, w.commonTimeline), r.judgeResponse()
 	for _, v := range w.visits {
 		w.end = max(w.end, v.at)
 		if v.node != nil {
@@ -155,6 +158,9 @@ func (w *waterfall) addTraceEndRow(i int) {
 		s.Fault = &deliveryFailure{explain.ByInterest, "no interest", explain.NobodySubscribes}
 		if rule := v.node.Message.Ingress().Rule; rule != "" {
 			s.Fault.Text = "no subscriber is known; " + SanitizeText(rule)
+		}
+		if slices.ContainsFunc(v.node.Message.Events, func(e trace.Event) bool { return e.Dropped }) {
+			s.Fault = &deliveryFailure{explain.ByMapping, "mapping", drops.Explain(drops.Mapping.String())}
 		}
 	}
 	// Prefer the reason given by midge explain, which has more information than the trace.

@@ -1,8 +1,5 @@
 package watcher
 
-// A service that responds on a connection in another account looks like one that does not respond. The servers' histories have
-// the drop of such a message. [I-41]
-
 import (
 	"errors"
 	"fmt"
@@ -13,7 +10,6 @@ import (
 
 	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
-	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 )
 
@@ -44,8 +40,8 @@ func (f *strayFinder) close() {
 
 // addStray sets r.Response.Stray if r is an unanswered request, and a message on its reply subject has been dropped since.
 func (f *strayFinder) addStray(r *watch.Result) {
-	v := r.Response
-	if v == nil || v.Outcome != watch.Unanswered || v.Detail != "" || !subject.ValidLiteral(v.Reply) {
+	q := r.StrayQuery()
+	if q == nil {
 		return
 	}
 	start := time.Now()
@@ -55,7 +51,7 @@ func (f *strayFinder) addStray(r *watch.Result) {
 	if f.numLookups >= maxLookups || f.timeSpent >= maxLookupTime || (f.nc != nil && errors.Is(f.nc.LastError(), nats.ErrPermissionViolation)) {
 		return
 	}
-	v.Stray = f.findDrop(drops.Query{Subject: v.Reply, Since: r.Time, Limit: 1})
+	r.Response.Stray = f.findDrop(*q)
 	f.numLookups, f.timeSpent, f.lastLookup = f.numLookups+1, f.timeSpent+time.Since(start), time.Now()
 }
 

@@ -10,7 +10,7 @@ import { allows, choice, contains, filters, heading, name, numbers, panel, searc
 export const example = m => html("div", { class: "example" },
   html("span", {},
     m.messages > 0 && plural(m.messages, "message") + (m.subject && ", such as "), m.subject && html("code", {}, name(m.subject)),
-    small(dateAndClock(m.time), m.id && [" id ", name(m.id)], m.from && [" from ", name(m.from)], m.user && m.user !== m.from && [" as ", name(m.user)],
+    small(dateAndClock(m.time), m.stored && [" delivery of ", name(m.stored)], m.id && [" id ", name(m.id)], m.from && [" from ", name(m.from)], m.user && m.user !== m.from && [" as ", name(m.user)],
       m.to && [" to ", name(m.to)], " on ", serverLink(m.server))),
   html("a", { class: "button", href: address("drops/" + m.key), "aria-label": `Why was ${m.subject || "this"} dropped?` }, "Why?"));
 
@@ -30,7 +30,7 @@ export const drops = {
     if (item) return why(context.answer);
     const isAiming = document.querySelector("#drops :focus-visible") || matchMedia("(hover: hover)").matches && document.querySelector("#drops .examples:hover");
     if (!isAiming) listed = system.drops;
-    const shown = listed.filter(d => contains(query.get("q"), d.reason, d.text, ...d.last.flatMap(m => [m.subject, m.id, m.from, m.to])) && allows(query.get("account"), d.account));
+    const shown = listed.filter(d => contains(query.get("q"), d.reason, d.text, ...d.last.flatMap(m => [m.subject, m.stored, m.id, m.from, m.to])) && allows(query.get("account"), d.account));
     const reasons = [...new Set(shown.map(d => d.reason))].slice(0, maxLines).sort();
     shown.sort((a, b) => b.messages - a.messages || compareNames(a.account + a.reason, b.account + b.reason));
     return [

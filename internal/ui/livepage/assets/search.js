@@ -10,11 +10,11 @@ import { command, entries, heading, name, panel, serverLink, small, table, trace
 
 /** @param {SearchResult} r */
 const coverage = r => `Searched ${plural(r.searched, "server")}` + (r.since ? `, back to ${dateAndClock(r.since)}.` : ".") +
-  (r.leftOut > 0 ? ` ${count(r.leftOut)} of all their drops have no record, because of the history's limits.` : "");
+  (r.leftOut > 0 ? ` ${count(r.leftOut)} of all their drops may have no record, because of the history's limits.` : "");
 
 /** @param {SearchResult} r */
 const gaps = r => r.missing.length > 0 && html("section", { id: "missing", class: "panel" },
-  verdict("warning", `${plural(r.missing.length, "server")} could not be searched.`),
+  verdict("warning", `${plural(r.missing.length, "server")} could not be searched, or only in part.`),
   html("ul", { class: "statements" }, r.missing.map(gap => html("li", {}, serverLink(gap.server), ": ", gap.why))));
 
 /** @param {SearchResult} r */

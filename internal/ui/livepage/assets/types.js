@@ -13,7 +13,7 @@ export {};
  *   waiting: number, consumers: Consumer[], more: number}} Stream
  * @typedef {{server: string, id: number, name: string, account: string, user: string, ip: string, library: string,
  *   subscriptions: number, in: number, out: number, rtt: number, pending: number, behind: boolean}} Client
- * @typedef {{time: string, subject: string, messages: number, from: string, user: string, to: string, server: string, id: string,
+ * @typedef {{time: string, subject: string, stored: string, messages: number, from: string, user: string, to: string, server: string, id: string,
  *   key: string}} DropExample
  * @typedef {{account: string, reason: string, text: string, messages: number, rate: number, last: DropExample[]}} Drop
  * @typedef {{id: number, time: string, account: string, subject: string, server: string, text: string, lost: boolean,

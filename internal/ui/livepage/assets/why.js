@@ -9,11 +9,11 @@ export function why(answer) {
   const d = /** @type {import("./types.js").DropDetail | undefined} */ (answer.data);
   if (!d) return unanswered(answer);
   if (d.gone) {
-    return heading("Not found", ["No server has the record of this drop: newer ones have replaced it, or its server has restarted or does not respond. See the latest ",
+    return heading("Not found", ["No server has found the record of this drop: newer ones have replaced it, or its server has restarted, does not respond or could not search its disk. See the latest ",
       linkTo("drops", "drops"), "."]);
   }
   return [
-    heading(d.subject ? name(d.subject) : "Queued messages", ["A drop at ", dateAndClock(d.time), " on ", serverLink(d.server), d.account && " in account ", name(d.account)]),
+    heading(d.subject ? name(d.subject) : "Unknown subject", ["A drop at ", dateAndClock(d.time), " on ", serverLink(d.server), d.account && " in account ", name(d.account)]),
     html("section", { id: "then", class: "panel" }, verdict(d.loss ? "bad" : "plain", d.verdict), entries({
       "What happened": d.story.join(" "),
       Remedy: d.remedy,
