@@ -96,7 +96,7 @@ func TestWatchFindsAccount(t *testing.T) {
 	}
 	for _, subject := range []string{"both.x", "nobody.listens"} {
 		c := watch(subject)
-		if c.AwaitOutput(t, "2 accounts have", subject+" --account APP\n", subject+" --account OTHER\n"); c.Wait(t) != 1 {
+		if c.AwaitOutput(t, "2 accounts have", subject+" --account APP --server", subject+" --account OTHER --server"); c.Wait(t) != 1 {
 			t.Errorf("%s: the exit status is not 1", subject)
 		}
 	}

@@ -133,6 +133,38 @@ func TestRequestToDeadEnd(t *testing.T) {
 	w.AwaitOutput(t, "NOT DELIVERED: no_interest; mapped to orders.v2\n", "NOT DELIVERED: mapping\n")
 }
 
+// The second command names the subscriber that a request was meant for. [I-1]
+func TestExplainFindsSubscriberElsewhere(t *testing.T) {
+	t.Parallel()
+	srv := startWatchServer(t, "A", `
+		accounts {
+			SYS { users: [ { user: admin, password: x } ] }
+			APP {
+				users: [ { user: app, password: x }, { user: limited, password: x, permissions: { subscribe: { deny: "secret" } } } ]
+				imports: [ { stream: { account: OTHER, subject: "oneway" } }, { service: { account: OTHER, subject: "renamed" }, to: "new.name" } ]
+			}
+			OTHER { users: [ { user: other, password: x } ], exports: [ { stream: "oneway" }, { service: "renamed" } ] }
+		}`)
+	other, limited := watchClient(t, srv, "other", "billing"), watchClient(t, srv, "limited", "svc")
+	for _, subject := range []string{"oneway", "renamed", "private.*", ">"} {
+		harness.Subscribe(t, other, subject)
+	}
+	limited.SubscribeSync("secret")
+	harness.Flush(t, limited)
+	for subject, want := range map[string]string{
+		"oneway":    "in account OTHER; the stream import carries messages only from OTHER to APP",
+		"renamed":   `in account OTHER; account APP imports that service as "new.name"`,
+		"private.x": `"billing" subscribes to "private.*", but in account OTHER`,
+		"secret":    `client "svc" of user limited tried to subscribe to it`,
+		"nobody":    "nobody subscribes to it",
+	} {
+		run := harness.StartCommand(t, "explain", subject, "--account", "APP", "--server", srv.URL(), "--user", "admin", "--password", "x")
+		if status := run.Wait(t); status != 1 || !strings.Contains(run.Stdout(), want) || strings.Contains(run.Stdout(), "OTHER") != strings.Contains(want, "OTHER") {
+			t.Errorf("%s: exit status %d:\n%s", subject, status, run.Stdout())
+		}
+	}
+}
+
 // A watch that has seen nothing says what it cannot see. [D-20]
 func TestWatchOfRepublishedSubject(t *testing.T) {
 	t.Parallel()

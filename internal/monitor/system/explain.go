@@ -103,7 +103,11 @@ func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
 	defer servers.close()
 	model := s.newModel(&brokerInterest{system: s, preview: core.Preview{From: core.KindClient, Size: clampSize(q.Size)}})
 	model.FindMQTTSessions, model.Servers = s.server.FindMQTTSessions, servers
-	return model.Ask(q)
+	answer, err := model.Ask(q)
+	if err == nil {
+		s.noteMissingSubscriber(model, answer)
+	}
+	return answer, err
 }
 
 // visit explains what this server does with a message that arrives from another one.
