@@ -235,7 +235,7 @@ func awaitResponseFrom(sub *Subscription, m *Msg) (d pendingDelivery) {
 		d.awaited[followerRequester] = f.awaitResponse(m, acc, m.Reply, &by)
 		// allow_trace shows an importer the exporter's connections, but not their limits and load.
 		if c := sub.conn; c != nil && !subject.HasPrefix(TrimGatewayPrefix(m.Reply), replyPrefix) {
-			d.responder = &trace.Responder{MaxPayload: max(c.MaxPayload(), 0), Pending: int64(c.Stats().Pending)}
+			d.responder = &trace.Responder{MaxPayload: max(c.MaxPayload(), 0), Pending: c.Stats().Pending}
 		}
 	}
 	return d
