@@ -271,8 +271,10 @@ func deleteConsumer(r *request, resp *api.SuccessResponse) *api.Error {
 	if !api.Empty(r.payload) {
 		return api.ErrNotEmptyRequest
 	}
+	requester := r.describeRequester()
 	return r.withConsumer(func(s *stream.Stream, c *consumer.Consumer) *api.Error {
-		if err := s.DeleteConsumer(c); err != nil {
+		var err error
+		if s.AttributeRemovals(requester, func() { err = s.DeleteConsumer(c) }); err != nil {
 			return api.ErrStreamGeneralError.With(err)
 		}
 		resp.Success = true

@@ -90,8 +90,25 @@ func explainConsumer(r *request, resp *api.ConsumerExplainResponse) *api.Error {
 	for len(x.Pending) > 0 && measureJSON(x) > r.engine.explainBudget() {
 		x.Pending = x.Pending[:len(x.Pending)-1]
 	}
+	x.Notes = trimNotes(x.Notes, r.engine.explainBudget()-measureJSON(x)+measureJSON(x.Notes))
 	resp.ConsumerExplanation = x
 	return nil
+}
+
+// trimNotes returns as many notes as have room in so many bytes, the problems first.
+func trimNotes(notes []api.Note, room int) []api.Note {
+	slices.SortStableFunc(notes, func(a, b api.Note) int {
+		if a.Problem == b.Problem {
+			return 0
+		} else if a.Problem {
+			return -1
+		}
+		return 1
+	})
+	for len(notes) > 0 && measureJSON(notes) > room {
+		notes = notes[:len(notes)-1]
+	}
+	return notes
 }
 
 // explainBudget returns how many bytes the entries of a response may have.
@@ -111,14 +128,15 @@ func measureJSON(v any) int {
 func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator bool) (*api.ConsumerExplanation, *api.Error) {
 	x := new(api.ConsumerExplanation)
 	var facts *diagnosis.Facts
+	var streamFacts *diagnosis.StreamFacts
 	var err *api.Error
 	if failed := s.Inspect(func() {
 		switch c := s.Consumer(name); {
 		case !s.IsLeader():
 			err = errNotExecuted
 		case c != nil:
-			facts, x.Pending = c.Facts(isOperator), c.OldestPending(maxExplainedPending, isOperator)
-			if facts.IsFilterIdle() {
+			facts, x.Pending = s.ConsumerFacts(c, isOperator), c.OldestPending(maxExplainedPending, isOperator)
+			if streamFacts = s.Facts(isOperator); facts.IsFilterIdle() {
 				facts.Unmatched = c.CountUnmatched()
 			}
 		case s.ConsumerOfflineReason(name) != "":
@@ -140,20 +158,21 @@ func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator b
 		addMessageFacts(s, facts)
 	}
 	x.ConsumerSummary, x.Time = diagnosis.Diagnose(facts), facts.Now
+	x.Notes = append(x.Notes, diagnosis.NoteStream(streamFacts, showsMessages)...)
 	// Clients ask for a permit only if something is left out.
-	x.Redacted = !showsMessages && (len(x.Pending) > 0 || facts.NamesMessages(x.Cause))
+	x.Redacted = !showsMessages && (len(x.Pending) > 0 || facts.NamesMessages(x.Cause) || api.HasRedaction(x.Notes))
 	return x, nil
 }
 
 // explainMissingConsumer returns ErrConsumerNotFound, with when and why the consumer was deleted if the leader remembers that. Call
 // it on the stream's goroutine.
 func explainMissingConsumer(s *stream.Stream, name string) *api.Error {
-	d := s.FindDeletion(name)
-	if d.At.IsZero() {
+	deletion := s.DescribeDeletion(name)
+	if deletion == "" {
 		return api.ErrConsumerNotFound
 	}
 	err := *api.ErrConsumerNotFound
-	err.Description += ": " + diagnosis.DescribeDeletion(d.At, time.Now(), d.InactiveThreshold)
+	err.Description += ": " + deletion
 	return &err
 }
 
@@ -187,10 +206,10 @@ func readSubjectAndID(s *stream.Stream, seq uint64) (subject, id string) {
 
 // explainPage fills in one page of STREAM.EXPLAIN.
 type explainPage struct {
-	stream    *stream.Stream
-	resp      *api.StreamExplainResponse
-	bytesLeft int
-	deadline  time.Time
+	stream            *stream.Stream
+	resp              *api.StreamExplainResponse
+	budget, bytesLeft int
+	deadline          time.Time
 
 	subjects   []string // candidates for the nearest subjects; nil until they are needed
 	numFilters int      // for which the nearest subjects were searched
@@ -217,8 +236,8 @@ func explainStream(r *request, resp *api.StreamExplainResponse) *api.Error {
 		return err
 	}
 	resp.Redacted = !r.takePermit()
-	p := &explainPage{stream: s, resp: resp, bytesLeft: r.engine.explainBudget(), deadline: time.Now().Add(maxExplainPageTime)}
-	if !isPastHead && !p.addHead(skip) {
+	p := &explainPage{stream: s, resp: resp, budget: r.engine.explainBudget(), bytesLeft: r.engine.explainBudget(), deadline: time.Now().Add(maxExplainPageTime)}
+	if !isPastHead && !p.addHead(skip, q.After == "") {
 		return nil
 	}
 	if failed := s.EachConsumerFacts(after, false, func(f *diagnosis.Facts) bool {
@@ -237,15 +256,23 @@ func explainStream(r *request, resp *api.StreamExplainResponse) *api.Error {
 // claim reports whether the page has room for an entry. An empty page always has.
 func (p *explainPage) claim(entry any) bool {
 	p.bytesLeft -= measureJSON(entry)
-	return len(p.resp.Sources)+len(p.resp.Consumers) == 0 || (p.bytesLeft >= 0 && time.Now().Before(p.deadline))
+	return len(p.resp.Notes)+len(p.resp.Sources)+len(p.resp.Consumers) == 0 || (p.bytesLeft >= 0 && time.Now().Before(p.deadline))
 }
 
-// addHead adds the sources and the offline consumers, except for the first few, and reports whether all had room.
-func (p *explainPage) addHead(skip int) bool {
+// addHead adds the sources and the offline consumers, except for the first few, and reports whether all had room. The first
+// page also gets the notes about the stream.
+func (p *explainPage) addHead(skip int, isFirst bool) bool {
 	s := p.stream
-	var info api.StreamInfo
-	s.DescribeSources(&info)
-	sources, offline := diagnosis.DiagnoseSources(s.Name, &info, time.Since(s.Created)), s.OfflineConsumers()
+	var facts *diagnosis.StreamFacts
+	var sourceFacts []diagnosis.SourceFacts
+	if s.Inspect(func() { facts, sourceFacts = s.Facts(false), s.SourceFacts() }) != nil {
+		return true // the consumers' turn reports the error
+	}
+	if isFirst {
+		p.resp.Notes = trimNotes(diagnosis.NoteStream(facts, !p.resp.Redacted), p.bytesLeft)
+		p.bytesLeft -= measureJSON(p.resp.Notes)
+	}
+	sources, offline := diagnosis.DiagnoseSources(s.Name, sourceFacts, time.Since(s.Created)), s.OfflineConsumers()
 	for i := skip; i < len(sources)+len(offline); i++ {
 		p.resp.Next = headCursor + strconv.Itoa(i)
 		if i < len(sources) {
@@ -278,6 +305,9 @@ func (p *explainPage) addConsumer(f *diagnosis.Facts) bool {
 		f.NearestSubjects = nearest.Subjects(f.Config.Filters(), p.subjects)
 	}
 	c := diagnosis.Diagnose(f)
+	if len(c.Notes) > 0 {
+		c.Notes = trimNotes(c.Notes, p.budget-measureJSON(&c)+measureJSON(c.Notes))
+	}
 	if !p.claim(&c) {
 		return false
 	}

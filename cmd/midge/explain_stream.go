@@ -116,7 +116,7 @@ func (p *program) askAboutConsumers(f *explainFlags) (isHealthy bool, err error)
 		if err != nil {
 			return false, q.addRemedy(ctx, client, f.connect.repeatFlags(), err)
 		}
-		return x.Cause == api.CauseHealthy, p.printAnswer(f.json, x, func() string { return formatExplanation(x, client.PermitError(q.stream)) })
+		return x.IsWell(), p.printAnswer(f.json, x, func() string { return formatExplanation(x, f.connect.repeatFlags(), client.PermitError(q.stream)) })
 	}
 	list, err := q.listConsumers(ctx, client)
 	if err != nil {
@@ -153,11 +153,18 @@ func (p *program) printAnswer(asJSON bool, answer any, format func() string) (er
 type consumerList struct {
 	Consumers []api.ConsumerSummary `json:"consumers"`
 	Sources   []api.SourceSummary   `json:"sources"`
+	Streams   []streamNotes         `json:"streams,omitempty"`
 	Errors    []streamError         `json:"errors,omitempty"`
 	Stale     bool                  `json:"stale,omitempty"` // streams may be missing, because there is no meta leader
 	api.Disclosure
 
 	permitErr error // why Redacted is set, if that is known
+}
+
+// streamNotes has the notes about a stream itself.
+type streamNotes struct {
+	Stream string     `json:"stream"`
+	Notes  []api.Note `json:"notes"`
 }
 
 // streamError says why one of several streams could not be asked.
@@ -167,8 +174,9 @@ type streamError struct {
 }
 
 func (l *consumerList) isHealthy() bool {
-	return !slices.ContainsFunc(l.Consumers, func(c api.ConsumerSummary) bool { return c.Cause != api.CauseHealthy }) &&
-		!slices.ContainsFunc(l.Sources, func(s api.SourceSummary) bool { return s.Cause != api.CauseHealthy })
+	return !slices.ContainsFunc(l.Consumers, func(c api.ConsumerSummary) bool { return !c.IsWell() }) &&
+		!slices.ContainsFunc(l.Sources, func(s api.SourceSummary) bool { return !s.IsWell() }) &&
+		!slices.ContainsFunc(l.Streams, func(s streamNotes) bool { return api.HasProblem(s.Notes) })
 }
 
 // listConsumers explains the consumers and sources of the selected streams, and puts the unhealthy ones first.
@@ -203,6 +211,9 @@ func (f *consumerFlags) listConsumers(ctx context.Context, client *jsclient.Clie
 			list.Consumers = append(list.Consumers, api.ConsumerSummary{Stream: names[i], Diagnosis: *a.NoLeader})
 		default:
 			list.Consumers, list.Sources = append(list.Consumers, a.Consumers...), append(list.Sources, a.Sources...)
+			if len(a.Notes) > 0 {
+				list.Streams = append(list.Streams, streamNotes{names[i], a.Notes})
+			}
 			list.Redacted, list.permitErr = list.Redacted || a.Redacted, cmp.Or(list.permitErr, client.PermitError(names[i]))
 		}
 	}
@@ -250,7 +261,7 @@ func (f *consumerFlags) addRemedy(ctx context.Context, client *jsclient.Client, 
 		case strings.Contains(deletion, "inactive_threshold"):
 			return remedy.With(err, "create it again, with a longer inactive_threshold or, if it is durable, with none")
 		case deletion != "":
-			return remedy.With(err, "create it again; a subscriber of $JS.EVENT.ADVISORY.API sees who sends such requests")
+			return remedy.With(err, "create it again; some clients delete a consumer that they have created on unsubscribe or drain")
 		}
 		return remedy.With(err,
 			"a consumer with an inactive_threshold is deleted when nobody uses it. To list the stream's consumers:\n  midge explain --stream %s%s",

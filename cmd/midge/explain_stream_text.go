@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -29,8 +31,8 @@ func formatRedaction(permitErr error) string {
 	return "Subjects and ids are left out, because the user may not read the stream's messages with STREAM.MSG.GET.\n"
 }
 
-// formatExplanation returns the text about one consumer. [I-10]
-func formatExplanation(x *api.ConsumerExplanation, permitErr error) string {
+// formatExplanation returns the text about one consumer. connection has the flags for a suggested command. [I-10]
+func formatExplanation(x *api.ConsumerExplanation, connection string, permitErr error) string {
 	var b strings.Builder
 	text, verdict := escapeSentence(x.Text), diagnosis.Verdict(&x.ConsumerSummary)
 	if x.Cause == api.CauseAckDenied || x.Cause == api.CauseDeliveryLost { // their first sentence has only numbers
@@ -49,6 +51,9 @@ func formatExplanation(x *api.ConsumerExplanation, permitErr error) string {
 		}
 		fmt.Fprintf(&notes, "\nRemedy: %s\n", escapeSentence(x.Remedy))
 	}
+	for _, n := range x.Notes {
+		writeNote(&notes, &n, x.Stream, connection)
+	}
 	if len(x.Unknown) > 0 {
 		fmt.Fprintf(&notes, "Could not check %s: %s.\n", joinCauses(x.Unknown), escapeSentence(x.UnknownReason))
 	}
@@ -59,6 +64,22 @@ func formatExplanation(x *api.ConsumerExplanation, permitErr error) string {
 		b.WriteString("\n" + notes.String())
 	}
 	return b.String()
+}
+
+// writeNote writes a note, and below it what to do. [I-15]
+func writeNote(b *strings.Builder, n *api.Note, stream, connection string) {
+	label := "Note:   "
+	if n.Problem {
+		label = "Problem: "
+	}
+	indent := strings.Repeat(" ", len(label))
+	b.WriteString(label + escapeSentence(n.Text) + "\n")
+	if n.Remedy != "" {
+		b.WriteString(indent + escapeSentence(n.Remedy) + "\n")
+	}
+	if n.Seq > 0 {
+		fmt.Fprintf(b, "%sFor the last one: midge find --stream %s --seq %d%s\n", indent, shell.Quote(stream), n.Seq, connection)
+	}
 }
 
 func writePendingTable(b *strings.Builder, x *api.ConsumerExplanation) {
@@ -86,15 +107,19 @@ func writePendingTable(b *strings.Builder, x *api.ConsumerExplanation) {
 	}
 }
 
-// format returns one line for each consumer and source, the unhealthy ones first. [I-11]
+// format returns one line for each consumer and source, the unhealthy ones first, and one for each note. [I-11]
 func (l *consumerList) format() string {
 	type line struct {
 		name string
 		api.Diagnosis
+		hasRemedies bool
 	}
 	var lines []line
+	for _, s := range l.Streams {
+		lines = append(lines, line{display.Text(s.Stream), api.Diagnosis{Notes: s.Notes}, true})
+	}
 	for _, s := range l.Sources {
-		lines = append(lines, line{fmt.Sprintf("%s < %s (%s)", display.Text(s.Stream), display.Text(s.Origin), display.Text(s.Kind)), s.Diagnosis})
+		lines = append(lines, line{fmt.Sprintf("%s < %s (%s)", display.Text(s.Stream), display.Text(s.Origin), display.Text(s.Kind)), s.Diagnosis, true})
 	}
 	var unknown []api.Cause
 	var firstUnknown *api.ConsumerSummary
@@ -104,7 +129,7 @@ func (l *consumerList) format() string {
 		if c.Consumer != "" {
 			name += " > " + display.Text(c.Consumer)
 		}
-		if lines = append(lines, line{name, c.Diagnosis}); len(c.Unknown) > 0 {
+		if lines = append(lines, line{name, c.Diagnosis, false}); len(c.Unknown) > 0 {
 			firstUnknown, numUnknown = cmp.Or(firstUnknown, &l.Consumers[i]), numUnknown+1
 			unknown = append(unknown, slices.DeleteFunc(slices.Clone(c.Unknown), func(c api.Cause) bool { return slices.Contains(unknown, c) })...)
 		}
@@ -113,8 +138,8 @@ func (l *consumerList) format() string {
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	for _, isHealthy := range []bool{false, true} {
 		for _, x := range lines {
-			if (x.Cause == api.CauseHealthy) == isHealthy {
-				fmt.Fprintf(w, "%s\t%s\t%s\n", x.name, escapeSentence(string(x.Cause)), escapeSentence(x.Text))
+			if ((x.Cause == "" || x.Cause == api.CauseHealthy) && !api.HasProblem(x.Notes)) == isHealthy {
+				writeRows(w, x.name, &x.Diagnosis, x.hasRemedies)
 			}
 		}
 	}
@@ -122,7 +147,7 @@ func (l *consumerList) format() string {
 	for _, e := range l.Errors {
 		fmt.Fprintf(&b, "%s could not be asked: %s\n", display.Text(e.Stream), escapeSentence(e.Error))
 	}
-	if b.Len() == 0 {
+	if len(l.Consumers)+len(l.Sources)+len(l.Errors) == 0 {
 		b.WriteString("There are no consumers, mirrors or sources.\n")
 	}
 	if numUnknown > 0 {
@@ -135,6 +160,26 @@ func (l *consumerList) format() string {
 		b.WriteString("\n" + formatRedaction(l.permitErr))
 	}
 	return b.String()
+}
+
+// writeRows writes the rows of a list about a consumer or source, or about a stream if d has no cause. A consumer's remedies are
+// left to --consumer; the others have no such form.
+func writeRows(w io.Writer, name string, d *api.Diagnosis, hasRemedies bool) {
+	write := func(label, text, remedy string) {
+		if fmt.Fprintf(w, "%s\t%s\t%s\n", name, escapeSentence(label), escapeSentence(text)); hasRemedies && remedy != "" {
+			fmt.Fprintf(w, "\t\t%s\n", escapeSentence(remedy))
+		}
+	}
+	if d.Cause != "" {
+		write(string(d.Cause), d.Text, d.Remedy)
+	}
+	for _, n := range d.Notes {
+		if n.Problem {
+			write("problem", n.Text, n.Remedy)
+		} else {
+			write("note", n.Text, n.Remedy)
+		}
+	}
 }
 
 func joinCauses(causes []api.Cause) string {

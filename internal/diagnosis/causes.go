@@ -72,8 +72,9 @@ func Diagnose(f *Facts) api.ConsumerSummary {
 		}
 	}
 	if s.Cause == "" {
-		s.Cause, s.Text = api.CauseHealthy, describeHealth(f)+describeReceivers(f)
+		s.Cause, s.Text = api.CauseHealthy, describeHealth(f)+describeSettings(f)+describeReceivers(f)
 	}
+	s.Notes = listNotes(f, s.Cause)
 	return s
 }
 

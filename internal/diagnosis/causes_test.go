@@ -114,7 +114,7 @@ func TestNoFullStopFollowsASubject(t *testing.T) {
 			}
 		}
 	}
-	check(diagnoseSource("S", "mirror", &api.SourceInfo{Active: time.Hour}, time.Hour).Diagnosis)
+	check(diagnoseSource("S", &SourceFacts{SourceInfo: &api.SourceInfo{Active: time.Hour}}, time.Hour).Diagnosis)
 }
 
 // [I-13]

@@ -15,6 +15,8 @@ type Facts struct {
 	// ResumedAt is when the leader took over the consumer after a restart or an election. It is zero if the leader has created it.
 	ResumedAt time.Time
 
+	StreamConfig                  *api.StreamConfig // nil if unknown
+	StreamFirstSeq                uint64
 	StreamMessages, StreamLastSeq uint64
 	StartSeq                      uint64 // the first sequence that the consumer may deliver
 	RemovesConsumed               bool   // the stream has interest or work queue retention
@@ -64,6 +66,17 @@ type Facts struct {
 	LastFlowResponseTime  time.Duration // how long the previous response took
 	Progress              Progress      // see Progress.EndingWith
 	LastArrival           time.Time     // of a message that matches the filter
+
+	// For the notes.
+	Predecessor               Deletion
+	Reset                     Reset
+	GivenUpLately, Terminated Endings // within RareMemory
+	Losses                    []Loss
+	Hold                      Hold
+	Delayed                   int       // unacknowledged messages that wait for the delay of a NAK
+	Standby                   int       // waiting pull requests that the priority policy does not serve
+	ReplayDue                 time.Time // when replay_policy original last let a message wait until
+	IsRateLimited             bool
 
 	// Unchecked lists the causes for which the facts are missing, and UncheckedReason says why.
 	Unchecked       []api.Cause
@@ -129,7 +142,7 @@ func (f *Facts) idleFor() time.Duration {
 func FromInfo(info *api.StreamInfo, i *api.ConsumerInfo) *Facts {
 	stream := info.State
 	f := &Facts{
-		Stream: i.Stream, Consumer: i.Name, Config: i.Config, Now: i.Time,
+		Stream: i.Stream, Consumer: i.Name, Config: i.Config, Now: i.Time, StreamConfig: info.Config, StreamFirstSeq: stream.FirstSeq,
 		StreamMessages: stream.Messages, StreamLastSeq: stream.LastSeq, StartSeq: i.Config.OptStartSeq, HasDelivered: i.Delivered.Consumer > 0,
 		Waiting: i.NumPending, Unacked: i.NumAckPending, MaxAckPending: max(i.Config.MaxAckPending, 0),
 		RemovesConsumed: info.Config != nil && info.Config.Retention != api.LimitsRetention,

@@ -15,9 +15,14 @@ const (
 )
 
 // plain shortens text that a stranger has chosen, and quotes it if it has characters that a terminal could interpret.
-func plain(s string) string {
-	if utf8.RuneCountInString(s) > maxPlainRunes {
-		s = fmt.Sprintf("%.*s…", maxPlainRunes, s)
+func plain(s string) string { return shorten(s, maxPlainRunes) }
+
+// plainSentence is plain for a sentence that may quote a stranger.
+func plainSentence(s string) string { return shorten(s, 2*maxPlainRunes) }
+
+func shorten(s string, maxRunes int) string {
+	if utf8.RuneCountInString(s) > maxRunes {
+		s = fmt.Sprintf("%.*s…", maxRunes, s)
 	}
 	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return strconv.Quote(s)

@@ -1,7 +1,10 @@
 package diagnosis
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -14,39 +17,105 @@ const (
 	setupTime = 2 * time.Second
 )
 
-// DiagnoseSources returns the diagnoses of a stream's mirror or sources. age is the time since the stream was created. [I-11]
-func DiagnoseSources(stream string, info *api.StreamInfo, age time.Duration) (list []api.SourceSummary) {
+// SourceFacts is what is known about a mirror or source.
+type SourceFacts struct {
+	*api.SourceInfo
+	IsMirror bool
+	Config   *api.StreamSource // nil if unknown
+	IsEmpty  bool              // it is known never to have had a message
+	Blockage string            // why the stream cannot store its next message, or ""
+}
+
+// SourcesFromInfo returns the facts that stream info gives. [I-13]
+func SourcesFromInfo(info *api.StreamInfo) (list []SourceFacts) {
+	isEmpty := info.State != nil && info.State.LastSeq == 0
 	if info.Mirror != nil {
-		list = append(list, diagnoseSource(stream, "mirror", info.Mirror, age))
+		list = append(list, SourceFacts{SourceInfo: info.Mirror, IsMirror: true, IsEmpty: isEmpty})
 	}
 	for _, i := range info.Sources {
 		if i != nil {
-			list = append(list, diagnoseSource(stream, "source", i, age))
+			list = append(list, SourceFacts{SourceInfo: i, IsEmpty: isEmpty})
 		}
 	}
 	return list
 }
 
-func diagnoseSource(stream, kind string, i *api.SourceInfo, age time.Duration) api.SourceSummary {
-	s := api.SourceSummary{Stream: stream, Origin: i.Name, Kind: kind, Lag: i.Lag}
+// DiagnoseSources returns the diagnoses of a stream's mirror or sources. age is the time since the stream was created. [I-11]
+func DiagnoseSources(stream string, sources []SourceFacts, age time.Duration) (list []api.SourceSummary) {
+	for i := range sources {
+		list = append(list, diagnoseSource(stream, &sources[i], age))
+	}
+	return list
+}
+
+func diagnoseSource(stream string, f *SourceFacts, age time.Duration) api.SourceSummary {
+	s := api.SourceSummary{Stream: stream, Origin: f.Name, Kind: choose(f.IsMirror, "mirror", "source"), Lag: f.Lag}
 	s.Also = []api.Cause{}
 	s.Remedy = "Check that the origin exists and has a leader, and that imports, permissions and links carry its API, $JS.FC.> and the deliver subject."
 	switch {
-	case i.Error != nil:
-		s.Cause, s.Text = api.CauseDeliveryLost, fmt.Sprintf("it gets no messages from its origin: %.200q.", i.Error.Description)
-		if i.Error.ErrCode == api.ErrSourceConsumerFlowControlStalled.ErrCode {
+	case f.Error != nil && errors.Is(f.Error, api.ErrStreamNotFound):
+		s.Cause, s.Text = api.CauseDeliveryLost, fmt.Sprintf("it gets no messages from its origin: %.200q %s.", f.Error.Description, describeOriginAPI(f))
+		s.Remedy = "Correct the origin's name, or create that stream. If it is in another domain or account, name its API in external."
+	case f.Error != nil:
+		s.Cause, s.Text = api.CauseDeliveryLost, fmt.Sprintf("it gets no messages from its origin: %.200q.", f.Error.Description)
+		if f.Error.ErrCode == api.ErrSourceConsumerFlowControlStalled.ErrCode {
 			s.Cause = api.CauseFlowControl
 		}
-	case i.Active > originPatience:
-		s.Cause, s.Text = api.CauseNoLeader, fmt.Sprintf("its origin has been silent for %s.", formatDuration(i.Active))
-	case i.Active < 0 && age > setupTime:
-		s.Cause, s.Text = api.CauseNoLeader, "its origin has not answered."
-	case i.Active < 0:
+	case f.Active > originPatience:
+		s.Cause, s.Text = api.CauseNoLeader, fmt.Sprintf("its origin has been silent for %s.", formatDuration(f.Active))
+	case f.Active < 0 && age > setupTime:
+		if s.Cause, s.Text = api.CauseNoLeader, "its origin has not answered "+describeOriginAPI(f)+"."; f.External != nil {
+			s.Remedy = "Check the domain or API prefix in external, that the link to it is up, and that imports and permissions carry that API."
+		}
+	case f.Active < 0:
 		s.Cause, s.Text, s.Remedy = api.CauseHealthy, "it is being set up.", ""
-	case i.Lag > 0:
-		s.Cause, s.Text, s.Remedy = api.CauseHealthy, fmt.Sprintf("it is %s behind its origin.", countMessages(i.Lag)), ""
+	case f.Lag > 0:
+		s.Cause, s.Text, s.Remedy = api.CauseHealthy, fmt.Sprintf("it is %s behind its origin.", countMessages(f.Lag)), ""
 	default:
-		s.Cause, s.Text, s.Remedy = api.CauseHealthy, "it has all messages of its origin.", ""
+		s.Cause, s.Text, s.Remedy = api.CauseHealthy, describeSelection(f), ""
+	}
+	if f.Blockage != "" {
+		s.Notes = []api.Note{{
+			Kind: api.NoteBlocked, Problem: true, Text: "the stream cannot store the next message from its origin: " + plainSentence(f.Blockage) + ".",
+			Remedy: "Raise that limit, or remove messages. The later messages wait in the origin, as long as its own limits keep them.",
+		}}
 	}
 	return s
+}
+
+// describeOriginAPI returns a parenthesis that says where the origin is looked for.
+func describeOriginAPI(f *SourceFacts) string {
+	if x := f.External; x != nil && x.APIPrefix != "" {
+		return "(asked at " + plain(x.APIPrefix) + ")"
+	}
+	return "(asked in this account and domain)"
+}
+
+// describeSelection says which messages of its origin a mirror or source has, once it has caught up.
+func describeSelection(f *SourceFacts) string {
+	var filters, limits []string
+	for _, t := range f.SubjectTransforms {
+		filters = append(filters, cmp.Or(t.Source, ">"))
+	}
+	if f.FilterSubject != "" {
+		filters = append(filters, f.FilterSubject)
+	}
+	if len(filters) > 0 {
+		limits = append(limits, choose(len(filters) == 1, "filter ", "filters ")+listSome(filters))
+	}
+	if c := f.Config; c != nil && c.OptStartSeq > 0 {
+		limits = append(limits, fmt.Sprint("opt_start_seq ", c.OptStartSeq))
+	} else if c != nil && c.OptStartTime != nil {
+		limits = append(limits, "opt_start_time "+c.OptStartTime.UTC().Format(time.RFC3339))
+	}
+	switch selection := " (" + strings.Join(limits, "; ") + ")."; {
+	case len(limits) == 0 && f.IsEmpty:
+		return "it has all messages of its origin, which has none."
+	case len(limits) == 0:
+		return "it has all messages of its origin."
+	case f.IsEmpty:
+		return "it has no messages, because its origin has none that it selects" + selection
+	default:
+		return "it has all messages of its origin that it selects" + selection
+	}
 }

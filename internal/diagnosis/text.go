@@ -170,6 +170,10 @@ func describeMaxAckPending(f *Facts) (text, remedy string) {
 		failure, remedy := describeRedeliveries(f)
 		return text + " " + upperFirst(failure), remedy
 	}
+	if f.isHeldUp(0) && (f.Hold.IsKnown || f.since(f.Hold.Since) >= longHold) && (f.Hold.Count > f.Unacked/2 || !f.Hold.IsKnown) {
+		hold, remedy := describeHold(f)
+		return text + " " + upperFirst(hold), remedy + " Raise max_ack_pending only if clients need to hold more at a time."
+	}
 	return text, "Make the client acknowledge or terminate each message, or raise max_ack_pending if it needs to hold more at a time."
 }
 
@@ -247,6 +251,20 @@ func describeHealth(f *Facts) string {
 		return describeBacklog(f) + " " + describeIdleness(f)
 	}
 	return "no message waits or is unacknowledged. " + describeIdleness(f)
+}
+
+// describeSettings returns a space and a sentence for each setting that keeps messages, or a part of them, from a healthy consumer.
+func describeSettings(f *Facts) (text string) {
+	if s := f.StreamConfig; s != nil && f.StreamLastSeq == 0 && len(s.Subjects) > 0 {
+		text += " The stream has never had a message (it listens on " + listSome(s.Subjects) + ")."
+	}
+	if p := f.Config.DeliverPolicy; p != api.DeliverAll && f.StreamMessages > 0 && f.StartSeq > f.StreamFirstSeq && f.Predecessor.At.IsZero() {
+		text += fmt.Sprintf(" It skips the messages before sequence %d (deliver_policy %s).", f.StartSeq, p)
+	}
+	if f.Config.HeadersOnly {
+		text += " It delivers no payloads (headers_only)."
+	}
+	return text
 }
 
 // describeReceivers returns a space and a sentence by which people can notice that two applications share a consumer, or "".
@@ -342,15 +360,6 @@ func endAfterSubject(d *Drop) string {
 		return place + "."
 	}
 	return ""
-}
-
-// DescribeDeletion says when and why a consumer was deleted. inactiveThreshold is 0 if a request has deleted it.
-func DescribeDeletion(at, now time.Time, inactiveThreshold time.Duration) string {
-	text := fmt.Sprintf("it was deleted %s ago, at %s, ", formatDuration(now.Sub(at)), at.UTC().Format(time.RFC3339))
-	if inactiveThreshold == 0 {
-		return text + "by a client's request"
-	}
-	return text + fmt.Sprintf("because nobody had used it for its inactive_threshold of %s", inactiveThreshold)
 }
 
 // Leaderless is what is known about a stream without a leader.

@@ -9,6 +9,8 @@ func Verdict(s *api.ConsumerSummary) string {
 		return "is falling behind"
 	case s.Cause != api.CauseHealthy:
 		return "is stuck"
+	case !s.IsWell():
+		return "is not stuck"
 	case len(s.Unknown) > 0:
 		return "looks healthy"
 	}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"slices"
 	"time"
 )
 
@@ -40,6 +41,53 @@ type Diagnosis struct {
 	Text   string  `json:"text"`
 	Remedy string  `json:"remedy"` // empty for CauseHealthy
 	Also   []Cause `json:"also"`   // the other causes that hold
+	Notes  []Note  `json:"notes,omitempty"`
+}
+
+// IsWell reports whether the cause is CauseHealthy, and no note is a problem.
+func (d *Diagnosis) IsWell() bool { return d.Cause == CauseHealthy && !HasProblem(d.Notes) }
+
+// NoteKind says what a Note is about. Later versions may add kinds.
+type NoteKind string
+
+// The kinds of notes about a consumer, about a stream, and about a mirror or source.
+const (
+	NoteFilter     NoteKind = "filter"
+	NoteRemoved    NoteKind = "removed"
+	NoteGivenUp    NoteKind = "given_up"
+	NoteTerminated NoteKind = "terminated"
+	NoteRecreated  NoteKind = "recreated"
+	NoteReset      NoteKind = "reset"
+	NoteHeld       NoteKind = "held"
+	NoteTimedOut   NoteKind = "timed_out"
+	NotePaced      NoteKind = "paced"
+
+	NoteRefused    NoteKind = "refused"
+	NoteDuplicates NoteKind = "duplicates"
+	NoteNoInterest NoteKind = "no_interest"
+	NoteUnclaimed  NoteKind = "unclaimed"
+
+	NoteBlocked NoteKind = "blocked"
+)
+
+// Note is something besides the cause that may explain missing, repeated or late messages. [I-15]
+type Note struct {
+	Kind    NoteKind `json:"kind"`
+	Problem bool     `json:"problem"` // messages are being lost or kept out at present
+	Text    string   `json:"text"`
+	Remedy  string   `json:"remedy,omitempty"`
+	Seq     uint64   `json:"seq,omitempty"` // of the last message that was lost
+	Disclosure
+}
+
+// HasProblem reports whether one of the notes is a problem.
+func HasProblem(notes []Note) bool {
+	return slices.ContainsFunc(notes, func(n Note) bool { return n.Problem })
+}
+
+// HasRedaction reports whether one of the notes would say more to an asker with a permit.
+func HasRedaction(notes []Note) bool {
+	return slices.ContainsFunc(notes, func(n Note) bool { return n.Redacted })
 }
 
 // ConsumerSummary is the diagnosis of a consumer, with its backlog.
@@ -121,6 +169,7 @@ type StreamExplainResponse struct {
 	Disclosure
 	// NoLeader is set if the stream has no leader. Its consumers are then unknown.
 	NoLeader  *Diagnosis        `json:"no_leader,omitempty"`
+	Notes     []Note            `json:"notes,omitempty"` // about the stream itself; only on the first page
 	Sources   []SourceSummary   `json:"sources,omitempty"`
 	Consumers []ConsumerSummary `json:"consumers,omitempty"`
 	Next      string            `json:"next,omitempty"` // empty on the last page

@@ -107,13 +107,13 @@ func checkDeletionIsExplained(s *fixture) {
 		s.request("CONSUMER.DELETE."+s.name+"."+name, "", new(api.SuccessResponse))
 	}
 	s.expectOutput(ask+"c", 2, "not found in", "it was deleted", "inactive_threshold of 50ms")
-	s.expectOutput(ask+"churn38", 2, "by a client's request")
+	s.expectOutput(ask+"churn38", 2, `at the request of the client "app-client" (user app)`)
 	if out := s.expectOutput(ask+"churn0", 2, "not found in"); strings.Contains(out, "was deleted") {
 		s.Errorf("the list has no limit: %s", out)
 	}
 	s.consume("")
 	s.request("CONSUMER.DELETE."+s.name+".c", "", new(api.SuccessResponse))
-	s.expectOutput(ask+"c", 2, "by a client's request")
+	s.expectOutput(ask+"c", 2, `at the request of the client "app-client" (user app)`)
 }
 
 func checkReceiversAreNamed(s *fixture) {

@@ -207,7 +207,7 @@ func (s *fixture) explain(cause api.Cause, phrases ...string) *api.ConsumerExpla
 		s.Fatalf("%v: %s", err, out)
 	}
 	isHealthy := cause == api.CauseHealthy
-	if x.Cause != cause || (status == 0) != isHealthy || status > 1 || (x.Remedy == "") != isHealthy || x.Pending == nil || x.Also == nil {
+	if x.Cause != cause || (status == 0) != x.IsWell() || status > 1 || (x.Remedy == "") != isHealthy || x.Pending == nil || x.Also == nil {
 		s.Fatalf("want %s, got status %d and %s", cause, status, out)
 	}
 	s.Log(x.Text)

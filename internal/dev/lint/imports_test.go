@@ -76,7 +76,7 @@ var graph = []layer{
 
 	// The storage packages deal with records, and do not depend on connections.
 	{packages: []string{"jetstream/api"}, mayImport: []string{"internal/pubsub/subject"}},
-	{packages: []string{"internal/diagnosis"}, mayImport: []string{"internal/pubsub/drops", "jetstream/api"}},
+	{packages: []string{"internal/diagnosis"}, mayImport: []string{"internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api"}},
 	{packages: []string{"internal/diagnosis/nearest"}, mayImport: []string{"conf"}},
 	{packages: []string{"jetstream/vfs"}},
 	{packages: []string{"jetstream/store/file/format"}, mayImport: []string{"jetstream/store", compress, xcrypto}},

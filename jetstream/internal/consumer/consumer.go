@@ -49,9 +49,10 @@ type Consumer struct {
 	backlog    backlogState
 
 	// What the leader remembers in order to explain the consumer and its messages. [I-12]
-	evidence evidence
-	outcomes outcomes
-	holders  holders
+	evidence  evidence
+	outcomes  outcomes
+	holders   holders
+	incidents *incidents // nil until there is one
 
 	lastDeliveryTime, lastAckTime time.Time    // times of the last delivery and ack; zero if there was none
 	idleTimer                     clock.Timer  // deletes the consumer after its inactive threshold

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -187,6 +188,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 			return 0, api.ErrConsumerStoreFailed.With(err)
 		}
 	}
+	c.ensureIncidents().reset = diagnosis.Reset{At: c.now(), From: st.AckFloor.Stream + 1, To: seq}
 	c.restartDeliveryAt(seq)
 	if c.stream.Config().Retention == api.InterestRetention {
 		// Remove the messages that the reset has skipped, unless other consumers need them.

@@ -22,6 +22,7 @@ func (c *Consumer) Facts(isOperator bool) *diagnosis.Facts {
 	e, st, msgs := &c.evidence, c.state.State(), c.env.Messages.State()
 	f := &diagnosis.Facts{
 		Stream: c.env.Stream, Consumer: c.name, Config: c.cfg, Now: c.now(), ResumedAt: timeOrZero(e.resumedAt),
+		StreamConfig: c.stream.Config(), StreamFirstSeq: msgs.FirstSeq,
 		StreamMessages: msgs.Messages, StreamLastSeq: msgs.LastSeq, StartSeq: c.startSeq, HasDelivered: e.hasDelivered,
 		Waiting: c.numPending(), Unacked: st.NumPending(), MaxAckPending: max(c.maxAckPending, 0),
 		IsPaused: c.Paused(), IsBound: c.push.hasInterest, Pulls: c.pulls.len(), ArePullsHeld: c.pulls.areHeldByPriority(c),
@@ -49,6 +50,7 @@ func (c *Consumer) Facts(isOperator bool) *diagnosis.Facts {
 	c.addTroubles(f, isOperator)
 	c.addMissingSubscriber(f, isOperator)
 	c.addReceivers(f, isOperator)
+	c.addIncidents(f, isOperator)
 	c.addLostEvidence(f)
 	c.addUnreported(f)
 	return f

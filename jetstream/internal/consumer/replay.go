@@ -12,6 +12,7 @@ type replayState struct {
 	prevMsgTime  int64  // timestamp of the previous message, in Unix nanoseconds
 	prevSentAt   int64  // when the previous message was delivered, in Unix nanoseconds
 	isRecordHeld bool   // the message in Consumer.record is not due yet
+	dueAt        int64  // until when a message was last held, in Unix nanoseconds
 	timer        clock.Timer
 }
 
@@ -34,7 +35,7 @@ func (r *replayState) isDue(c *Consumer) bool {
 	if r.prevMsgTime != 0 {
 		if at := r.prevSentAt + c.record.Time - r.prevMsgTime; at > now {
 			c.env.Clock.SetTimer(&r.timer, at)
-			r.isRecordHeld = true
+			r.isRecordHeld, r.dueAt = true, at
 			return false
 		}
 	}

@@ -291,6 +291,9 @@ func (src *Source) lag() uint64 {
 	return src.numPending + src.lastConsumerSeq - src.lastStored.Consumer
 }
 
+// IsBlocked reports whether messages have arrived that the local stream cannot store yet.
+func (src *Source) IsBlocked() bool { return src.waiting.hasMessages() }
+
 // IsMirror reports whether the stream is a mirror of the origin.
 func (src *Source) IsMirror() bool { return src.isMirror }
 

@@ -4,25 +4,23 @@ package stream
 
 import (
 	"slices"
-	"time"
 
+	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 )
 
 // maxDeletions is the length of each list of a deletionLog.
 const maxDeletions = 16
 
-// Deletion describes the end of a consumer.
-type Deletion struct {
-	At                time.Time
-	InactiveThreshold time.Duration // that has passed; 0 if a request has deleted the consumer
-
+type deletion struct {
+	diagnosis.Deletion
 	name string
 }
 
 // deletionLog has the latest deletions, oldest first. The lists are separate so that the frequent kinds do not push out the rare.
 type deletionLog struct {
-	ephemeral, requested, inactive []Deletion
+	ephemeral, requested, inactive []deletion
 }
 
 // recordDeletion remembers that c is deleted.
@@ -34,7 +32,12 @@ func (s *Stream) recordDeletion(c *consumer.Consumer) {
 	if s.deletionLog == nil {
 		s.deletionLog = new(deletionLog)
 	}
-	d, list := Deletion{At: time.Now(), name: c.Name()}, &s.deletionLog.requested
+	now, list := clock.UnixTime(s.clock.Now()), &s.deletionLog.requested
+	d := deletion{diagnosis.Deletion{At: now, By: s.removalRequester, Count: 1, First: now}, c.Name()}
+	d.AckFloor.Stream, d.AckFloor.Consumer = c.State().AckFloor.Stream, c.State().AckFloor.Consumer
+	if previous := s.findDeletion(d.name, true); now.Sub(previous.At) < diagnosis.RareMemory {
+		d.Count, d.First = previous.Count+1, previous.First
+	}
 	if c.HasExpired() {
 		d.InactiveThreshold, list = cfg.InactiveThreshold, &s.deletionLog.inactive
 	}
@@ -43,7 +46,7 @@ func (s *Stream) recordDeletion(c *consumer.Consumer) {
 	}
 	// An earlier consumer of the name must not stand in for this one when that is forgotten.
 	for _, l := range s.deletionLog.lists() {
-		*l = slices.DeleteFunc(*l, func(old Deletion) bool { return old.name == d.name })
+		*l = slices.DeleteFunc(*l, func(old deletion) bool { return old.name == d.name })
 	}
 	if len(*list) == maxDeletions {
 		*list = slices.Delete(*list, 0, 1)
@@ -51,19 +54,31 @@ func (s *Stream) recordDeletion(c *consumer.Consumer) {
 	*list = append(*list, d)
 }
 
-func (l *deletionLog) lists() [3]*[]Deletion {
-	return [3]*[]Deletion{&l.ephemeral, &l.requested, &l.inactive}
+func (l *deletionLog) lists() [3]*[]deletion {
+	return [3]*[]deletion{&l.ephemeral, &l.requested, &l.inactive}
 }
 
-// FindDeletion returns the last deletion of the named consumer in this term, or the zero value if none is remembered. Call it on
-// the stream's goroutine.
-func (s *Stream) FindDeletion(name string) Deletion {
+// DescribeDeletion says when and why the named consumer was last deleted, or returns "" if that is not remembered. Call it on the
+// stream's goroutine.
+func (s *Stream) DescribeDeletion(name string) string {
+	if d := s.findDeletion(name, false); !d.At.IsZero() {
+		return diagnosis.DescribeDeletion(&d, clock.UnixTime(s.clock.Now()))
+	}
+	return ""
+}
+
+// findDeletion returns the last deletion of the named consumer in this term, or the zero value if none is remembered.
+func (s *Stream) findDeletion(name string, isOperator bool) diagnosis.Deletion {
 	if s.deletionLog != nil {
 		for _, l := range s.deletionLog.lists() {
-			if i := slices.IndexFunc(*l, func(d Deletion) bool { return d.name == name }); i >= 0 {
-				return (*l)[i]
+			if i := slices.IndexFunc(*l, func(d deletion) bool { return d.name == name }); i >= 0 {
+				d := (*l)[i].Deletion
+				if s.hidesClients(isOperator) {
+					d.By = nil
+				}
+				return d
 			}
 		}
 	}
-	return Deletion{}
+	return diagnosis.Deletion{}
 }

@@ -28,6 +28,7 @@ func (s *Stream) countDropped(r drops.Reason, n int64, m *droppedMessage) {
 	if s.Name == "$MQTT_sess" || s.Name == "$MQTT_qos2in" || s.Name == "$MQTT_out" {
 		return
 	}
+	tally := s.tallyRefusal(r, m.refusal, n)
 	s.Env.Account.RecordDropsOn(m.subject, r, n, func() drops.Record {
 		x := s.describeDrop(n, m)
 		if r == drops.Duplicate {
@@ -35,6 +36,7 @@ func (s *Stream) countDropped(r drops.Reason, n int64, m *droppedMessage) {
 		} else if m.refusal != nil {
 			x.Detail = s.describeRefusal(m)
 		}
+		keepExample(tally, &x)
 		return x
 	})
 }

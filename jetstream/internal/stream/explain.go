@@ -2,16 +2,23 @@ package stream
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
 )
 
 // factsStepTime is how long one step of EachConsumerFacts may keep the stream from its messages. [I-3]
 const factsStepTime = time.Millisecond
+
+// maxClaimFilters is up to how many filters a work queue looks for the messages that none of them matches.
+const maxClaimFilters = 64
 
 // EachConsumerFacts calls yield with the facts of each visible consumer whose name sorts after the given one, until yield returns
 // false. It gathers them in steps, between which the stream works, and calls yield on the caller's goroutine. It returns
@@ -47,9 +54,73 @@ func (s *Stream) gatherFacts(after string, isOperator bool) (step []*diagnosis.F
 	}
 	began := time.Now()
 	for ; at < len(s.visibleConsumers) && (len(step) == 0 || time.Since(began) < factsStepTime); at++ {
-		step = append(step, s.visibleConsumers[at].Facts(isOperator))
+		step = append(step, s.ConsumerFacts(s.visibleConsumers[at], isOperator))
 	}
 	return step, at == len(s.visibleConsumers)
+}
+
+// ConsumerFacts returns what is known about c. See Consumer.Facts. Call it on the stream's goroutine.
+func (s *Stream) ConsumerFacts(c *consumer.Consumer, isOperator bool) *diagnosis.Facts {
+	f := c.Facts(isOperator)
+	f.Predecessor = s.findDeletion(c.Name(), isOperator)
+	if s.needsOnlyLatestValues(c.Name()) {
+		f.Losses = slices.DeleteFunc(f.Losses, func(l diagnosis.Loss) bool {
+			return l.Cause == api.RemovedByMaxMsgsPerSubject || l.Cause == api.RemovedByRollup
+		})
+	}
+	return f
+}
+
+// Facts returns what is known about the stream itself. Call it on the stream's goroutine. [I-15]
+func (s *Stream) Facts(isOperator bool) *diagnosis.StreamFacts {
+	f := &diagnosis.StreamFacts{Now: clock.UnixTime(s.clock.Now()), LastSeq: s.Messages.State().LastSeq}
+	if strings.HasPrefix(s.Name, "$MQTT_") { // their refusals are part of the protocol
+		return f
+	}
+	f.Refusals, f.Unclaimed = slices.Clone(s.refusals), s.countUnclaimed()
+	if s.hidesClients(isOperator) {
+		for i := range f.Refusals {
+			f.Refusals[i].Example.From = nil
+		}
+	}
+	return f
+}
+
+// hidesClients reports whether a tracing domain hides the account's clients from the asker. [I-3]
+func (s *Stream) hidesClients(isOperator bool) bool {
+	return !isOperator && s.Env.Account.HidesTopology()
+}
+
+// countUnclaimed returns how many messages of a work queue with consumers match none of their filters, or 0 if that is too costly.
+func (s *Stream) countUnclaimed() uint64 {
+	if s.Config().Retention != api.WorkQueueRetention || len(s.consumers) == 0 || len(s.consumers) > maxClaimFilters || len(s.offlineReasons) > 0 {
+		return 0
+	}
+	var filters []string
+	for _, c := range s.consumers {
+		filters = append(filters, c.Filters()...)
+	}
+	if len(filters) > maxClaimFilters || s.hasSourcingConsumers() || slices.Contains(filters, ">") { // only those of sourcing overlap
+		return 0
+	}
+	st := s.Messages.State()
+	return st.Messages - min(st.Messages, s.Messages.NumPending(store.NewFilter(filters...), st.FirstSeq))
+}
+
+// SourceFacts returns what is known about the mirror or the sources. Call it on the stream's goroutine.
+func (s *Stream) SourceFacts() (list []diagnosis.SourceFacts) {
+	st := s.Messages.State()
+	for _, src := range s.sources {
+		f := diagnosis.SourceFacts{SourceInfo: src.Info(), IsMirror: src.IsMirror(), Config: src.Config()}
+		if f.IsEmpty = f.Seq == 0; f.IsMirror {
+			f.IsEmpty = st.Messages == 0 && st.LastSeq == 0
+		}
+		if src.IsBlocked() {
+			f.Blockage = s.sourceBlockage
+		}
+		list = append(list, f)
+	}
+	return list
 }
 
 // OfflineConsumers returns the sorted file names of the consumers that could not be opened. Any goroutine may call it.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
@@ -20,20 +21,22 @@ import (
 // leaderState is the state that only a stream's leader has, apart from its subscriptions. All of it is derived from the
 // store, so it can be discarded and rebuilt at each leader change.
 type leaderState struct {
-	recs                []store.Record // the publishes accepted from the current batch of input
-	pendingAcks         []pendingAck   // element i has what is needed to acknowledge recs[i]
-	numAppended         int            // number of leading elements of recs that are already in the store
-	unusedClaimBytes    int64          // the part of Stream.uncountedBytes that was claimed for messages still to come
-	restoredBytes       uint64         // bytes that a restore has stored since its last commit
-	lastSeq             uint64         // the stream's last sequence, including the messages in recs
-	lastTime            int64          // timestamp of the last message, in Unix nanoseconds
-	mustCommit          bool           // the current batch of input needs a commit
-	pause               snapshotPause  // suspends processing while a follower waits for a snapshot
-	lazyCommitTimer     clock.Timer    // triggers a delayed commit of changes that no response waits for
-	deletionLog         *deletionLog   // nil until a consumer is deleted
-	flushTimer          clock.Timer    // flushes a stream with asynchronous persistence
-	expiryTimer         clock.Timer    // removes messages that exceed max_age or their TTL
-	scheduleReloadTimer clock.Timer    // retries loading the schedules after a read error
+	recs                []store.Record             // the publishes accepted from the current batch of input
+	pendingAcks         []pendingAck               // element i has what is needed to acknowledge recs[i]
+	numAppended         int                        // number of leading elements of recs that are already in the store
+	unusedClaimBytes    int64                      // the part of Stream.uncountedBytes that was claimed for messages still to come
+	restoredBytes       uint64                     // bytes that a restore has stored since its last commit
+	lastSeq             uint64                     // the stream's last sequence, including the messages in recs
+	lastTime            int64                      // timestamp of the last message, in Unix nanoseconds
+	mustCommit          bool                       // the current batch of input needs a commit
+	pause               snapshotPause              // suspends processing while a follower waits for a snapshot
+	lazyCommitTimer     clock.Timer                // triggers a delayed commit of changes that no response waits for
+	deletionLog         *deletionLog               // nil until a consumer is deleted
+	refusals            []diagnosis.PublishRefusal // see refusals.go
+	sourceBlockage      string                     // why a message from an origin was last not stored
+	flushTimer          clock.Timer                // flushes a stream with asynchronous persistence
+	expiryTimer         clock.Timer                // removes messages that exceed max_age or their TTL
+	scheduleReloadTimer clock.Timer                // retries loading the schedules after a read error
 
 	longRemovals      []*longRemoval // unfinished removals, oldest first; see removal_steps.go
 	newRollups        []*longRemoval // those that the store has left unfinished in the current append

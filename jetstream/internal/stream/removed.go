@@ -24,10 +24,10 @@ func (s *Stream) notifyRemoved() {
 		m := s.removals.At(i)
 		s.unhandled.reset()
 		if s.hasManyConsumers() && subject.ValidLiteral(m.Subject) {
-			s.notifyMatchingConsumers(m.Removal)
+			s.notifyMatchingConsumers(&m)
 		} else {
 			for _, c := range s.consumers {
-				s.notifyConsumer(c, m.Removal)
+				s.notifyConsumer(c, &m)
 			}
 		}
 		s.removalHistory.add(m.Cause, store.SeqSpan{First: m.Seq, Last: m.Seq}, s.clock.Now(), s.removalRequester, &s.unhandled)
@@ -47,10 +47,36 @@ func (s *Stream) notifyRemoved() {
 }
 
 // notifyConsumer passes a removal to c, and adds c to s.unhandled if it had yet to handle the message.
-func (s *Stream) notifyConsumer(c *consumer.Consumer, r store.Removal) {
-	if state := c.UpdateAfterRemoval(r); state != "" {
+func (s *Stream) notifyConsumer(c *consumer.Consumer, r *store.RemovedMessage) {
+	if state := c.UpdateAfterRemoval(r.Removal); state != "" {
 		s.unhandled.add(c.Name(), state, store.SeqRange{Last: math.MaxUint64})
+		s.recordLoss(c, r.Cause, r.Seq, 1, state)
 	}
+}
+
+// recordLoss tells c, for its notes, that n messages up to lastSeq, which it had yet to handle, were removed. [I-15]
+func (s *Stream) recordLoss(c *consumer.Consumer, cause store.RemovalCause, lastSeq, n uint64, state api.UnhandledState) {
+	switch {
+	case cause == store.CauseUnknown, cause == store.CauseAck, n == 0:
+	case state == api.UnhandledIfMatching, lastSeq <= s.losses.undoneUpTo: // a failed commit may have brought back a counted one
+		c.RecordLoss(apiRemovalCauses[cause], lastSeq, 0, n)
+	default:
+		c.RecordLoss(apiRemovalCauses[cause], lastSeq, n, 0)
+	}
+}
+
+// countWithin returns how many sequences of a span are within bounds, and the last of them.
+func countWithin(span *store.SeqSpan, bounds store.SeqRange) (lastSeq, n uint64) {
+	first, last := max(span.First, bounds.First), min(span.Last, bounds.Last)
+	if first <= last && last-first >= 64 { // only shorter spans have holes
+		return last, last - first + 1
+	}
+	for seq := first; seq <= last; seq++ {
+		if span.Contains(seq) {
+			lastSeq, n = seq, n+1
+		}
+	}
+	return lastSeq, n
 }
 
 // recordRemovedSpans records the removals that the store has not listed one by one. Call it before the consumers learn of them.
@@ -66,6 +92,10 @@ func (s *Stream) recordRemovedSpans(spans []store.RemovedSpan, losses *lossBatch
 	for i := range spans {
 		span := &spans[i]
 		s.removalHistory.add(span.Cause, span.SeqSpan, s.clock.Now(), s.removalRequester, &s.unhandled)
+		for _, e := range s.unhandled.entries {
+			lastSeq, n := countWithin(&span.SeqSpan, e.SeqRange)
+			s.recordLoss(s.consumers[e.Name], span.Cause, lastSeq, n, e.State)
+		}
 		if !span.Cause.IsLimit() || len(s.unhandled.entries) == 0 {
 			continue
 		}
@@ -87,7 +117,7 @@ func (s *Stream) AttributeRemovals(requester *api.RemovalRequester, remove func(
 }
 
 // notifyMatchingConsumers passes a removal to the consumers that it may concern.
-func (s *Stream) notifyMatchingConsumers(r store.Removal) {
+func (s *Stream) notifyMatchingConsumers(r *store.RemovedMessage) {
 	for _, c := range s.consumersByFilter.Match(r.Subject).Plain {
 		s.notifyConsumer(c, r)
 	}

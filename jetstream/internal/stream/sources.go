@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
@@ -120,14 +121,20 @@ func (s *Stream) prepareToStoreSourced(p *incomingMessage) bool {
 	}
 	// The result is ignored: if the stream does not allow rollups, the message is stored as an ordinary message.
 	checkRollup(p, c)
+	m := droppedMessage{subject: p.subject, header: p.header, payload: p.payload, refusal: api.ErrInsufficientResources}
+	if c.Sealed {
+		m.refusal = api.ErrStreamSealed
+	}
 	if s.readOnlyErr.Load() != nil || c.Sealed {
+		s.sourceBlockage = s.describeRefusal(&m)
 		return false
 	}
 	why := api.ErrStreamMessageExceedsMaximum
 	if !exceedsMaxMsgSize(p, c) {
 		why = s.checkSpace(p)
 	}
-	if why != nil {
+	if m.refusal = why; why != nil {
+		s.sourceBlockage = s.describeRefusal(&m)
 		s.warnOfBlockedSource(why.Description)
 	}
 	return why == nil
@@ -150,11 +157,12 @@ func (s *Stream) warnOfBlockedSource(why string) {
 // accepted it.
 func (s *Stream) appendSourcedMessage() bool {
 	s.appendAcceptedMessages()
-	err := s.recs[len(s.recs)-1].Err
-	if err != nil {
-		s.warnOfBlockedSource(err.Error())
+	r := &s.recs[len(s.recs)-1]
+	if r.Err != nil {
+		s.sourceBlockage = s.describeRefusal(&droppedMessage{subject: r.Subject, header: r.Header, payload: r.Payload, refusal: storeErrorToAPI(r.Err)})
+		s.warnOfBlockedSource(r.Err.Error())
 	}
-	return err == nil
+	return r.Err == nil
 }
 
 // storeQueuedSourceMessages stores mirrored and sourced messages that were waiting for space.
@@ -193,6 +201,7 @@ func (s *Stream) StoreSourced(from source.MessageOrigin, subj, header, payload [
 	accepted := true
 	switch {
 	case p.headers.MsgID != nil && s.dedupe.window > 0 && s.isDuplicate(p.headers.MsgID):
+		s.tallyRefusal(drops.Duplicate, nil, 1)
 		accepted = false
 	case s.Config().AllowMsgCounter:
 		if accepted = s.addSourcedCounter(from, &p); accepted {

@@ -72,7 +72,7 @@ func (c *Client) ExplainStream(ctx context.Context, stream string) (*api.StreamE
 		var err error
 		if !usesPermit {
 			err = c.requestIfSupported(ctx, stream, name, q, page)
-			usesPermit = err == nil && slices.ContainsFunc(page.Consumers, needsSubjects)
+			usesPermit = err == nil && (slices.ContainsFunc(page.Consumers, needsSubjects) || api.HasRedaction(page.Notes))
 		}
 		if usesPermit {
 			page, err = RequestWithPermit[api.StreamExplainResponse](ctx, c, stream, name, q)
@@ -81,6 +81,7 @@ func (c *Client) ExplainStream(ctx context.Context, stream string) (*api.StreamE
 			return nil, err
 		}
 		all.Sources, all.Consumers = append(all.Sources, page.Sources...), append(all.Consumers, page.Consumers...)
+		all.Notes = append(all.Notes, page.Notes...)
 		all.NoLeader, all.Redacted = page.NoLeader, all.Redacted || (usesPermit && page.Redacted)
 		if page.Next == "" || page.Next == q.After {
 			return all, nil

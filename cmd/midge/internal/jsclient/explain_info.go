@@ -88,7 +88,7 @@ func (c *Client) ExplainStreamFromInfo(ctx context.Context, stream string) (*api
 	if x.info.Created != nil {
 		age = time.Since(*x.info.Created)
 	}
-	all := &api.StreamExplainResponse{Sources: diagnosis.DiagnoseSources(stream, &x.info.StreamInfo, age)}
+	all := &api.StreamExplainResponse{Sources: diagnosis.DiagnoseSources(stream, diagnosis.SourcesFromInfo(&x.info.StreamInfo), age)}
 	for offset := 0; ; {
 		var page api.ConsumerListResponse
 		if err := c.Request(ctx, "CONSUMER.LIST."+stream, offsetRequest{offset}, &page); err != nil {

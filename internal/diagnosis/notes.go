@@ -1,0 +1,315 @@
+package diagnosis
+
+// A note says what the leader knows besides the cause, and what may explain a symptom although the consumer is not stuck. It is a
+// problem only while messages are being lost or kept out, so that the exit status recovers with the system. [I-15]
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+const (
+	// RareMemory is how long the events are noted that people notice late, such as a lost message. RoutineMemory is for those that
+	// a working system has now and then.
+	RareMemory    = 24 * time.Hour
+	RoutineMemory = time.Hour
+	// lossPatience is how long after a loss the consumer counts as losing messages, if it has not caught up.
+	lossPatience = time.Minute
+	// longHold is how long a client may hold a message in silence before that is noted.
+	longHold = time.Minute
+	// longAckWait is the remaining ack wait from which it is worth saying that messages wait for it.
+	longAckWait = 5 * time.Second
+)
+
+// Deletion describes the last end of a consumer of some name.
+type Deletion struct {
+	At                time.Time
+	InactiveThreshold time.Duration         // that has passed; 0 if a request has deleted the consumer
+	By                *api.RemovalRequester // nil if unknown or hidden
+	AckFloor          api.SequenceInfo
+	// Count is the number of such deletions since First.
+	Count int
+	First time.Time
+}
+
+// Reset describes the last request that has moved a consumer.
+type Reset struct {
+	At       time.Time
+	From, To uint64 // the first sequence that was not acknowledged, and the one that came next
+}
+
+// Endings describes the messages that a consumer has given up, or that its clients have terminated.
+type Endings struct {
+	Count      int
+	IsPartial  bool      // earlier ones are forgotten
+	At         time.Time // of the last one, as is the rest
+	Seq        uint64
+	Deliveries uint64
+	Client     *api.ClientIdentity
+}
+
+// Loss describes the messages that were removed for one cause before a consumer had handled them.
+type Loss struct {
+	Cause api.RemovalCause
+	// Count is certain. Possible more were removed in bulk, and may not have matched its filter.
+	Count, Possible uint64
+	At              time.Time // of the last one
+	Seq             uint64
+}
+
+// Hold describes the unacknowledged messages that one client has, together with the oldest.
+type Hold struct {
+	Count      int
+	Seq        uint64    // of the oldest
+	Since, Due time.Time // when its ack wait began, and when it ends
+	Client     *api.ClientIdentity
+	IsKnown    bool // it is known that one client has them, although its name may be hidden
+	HasLeft    bool
+}
+
+// listNotes returns the notes about a consumer with the given cause.
+func listNotes(f *Facts, cause api.Cause) (notes []api.Note) {
+	if f.isForMQTT() {
+		return nil
+	}
+	add := func(n api.Note) {
+		if n.Text != "" {
+			notes = append(notes, n)
+		}
+	}
+	add(noteFilter(f))
+	for i := range f.Losses {
+		add(noteLoss(f, &f.Losses[i]))
+	}
+	add(noteGivenUp(f))
+	add(noteTerminated(f))
+	if !f.Config.Sourcing { // a mirror or source does both by itself
+		add(noteRecreation(f))
+		add(noteReset(f))
+	}
+	if cause == api.CauseHealthy || cause == api.CauseFallingBehind {
+		add(noteHold(f))
+		add(noteRedelivery(f))
+		add(notePace(f))
+	}
+	return notes
+}
+
+func (f *Facts) ago(t time.Time) string { return formatDuration(f.since(t)) + " ago" }
+
+// noteFilter is for a filter that the stream's configuration defeats. It names subjects only if no message has them, or if the
+// asker may see those of the messages. [I-3]
+func noteFilter(f *Facts) api.Note {
+	s, filters := f.StreamConfig, f.Config.Filters()
+	if s == nil || len(filters) == 0 || s.Mirror != nil || len(s.Sources) > 0 || (f.StreamMessages > 0 && len(f.NearestSubjects) == 0) {
+		return api.Note{}
+	}
+	overlaps := func(subjects ...string) bool {
+		return slices.ContainsFunc(filters, func(a string) bool {
+			return slices.ContainsFunc(subjects, func(b string) bool { return subject.Overlaps(a, b) })
+		})
+	}
+	n := api.Note{Kind: api.NoteFilter}
+	switch t := s.SubjectTransform; {
+	case t != nil && f.MatchesNothing && overlaps(cmp.Or(t.Source, ">")):
+		n.Text = fmt.Sprintf("the stream stores %s as %s (subject_transform), and a filter sees only the stored subject.", plain(cmp.Or(t.Source, ">")), plain(t.Destination))
+		n.Remedy = "Filter by the transformed subject."
+	case t == nil && f.StreamMessages == 0 && !overlaps(s.Subjects...):
+		n.Text = fmt.Sprintf("its filter (%s) matches none of the stream's subjects (%s), so it can get no message.", listSome(filters), listSome(s.Subjects))
+		n.Remedy, n.Problem = "Correct the consumer's filter, or add the subject to the stream.", true
+	}
+	return n
+}
+
+func noteLoss(f *Facts, l *Loss) api.Note {
+	if f.since(l.At) >= RareMemory {
+		return api.Note{}
+	}
+	n, count := api.Note{Kind: api.NoteRemoved, Seq: l.Seq}, countMessages(l.Count)
+	if l.Possible > 0 {
+		count = "up to " + countMessages(l.Count+l.Possible)
+	}
+	remover, reason := "the stream's "+string(l.Cause), drops.StreamLimits
+	switch l.Cause {
+	case api.RemovedByTTL:
+		remover, reason = "their time to live", drops.Expired
+	case api.RemovedByMaxAge:
+		reason = drops.Expired
+	case api.RemovedByPurge, api.RemovedByDelete, api.RemovedByRollup:
+		n.Text = fmt.Sprintf("a %s removed %s that it had not handled, last %s.", l.Cause, count, f.ago(l.At))
+		return n
+	}
+	n.Text = fmt.Sprintf("%s removed %s that it had not handled, last %s.", remover, count, f.ago(l.At))
+	n.Remedy = drops.Remedy(reason.String(), &drops.Record{Consumer: f.Consumer, Detail: string(l.Cause)})
+	n.Problem = l.Count > 0 && f.since(l.At) < lossPatience && f.Waiting > 0
+	return n
+}
+
+// describe returns the end of a sentence about the endings.
+func (e *Endings) describe(f *Facts) string {
+	text := fmt.Sprintf("%s%s, last message %d, %s", choose(e.IsPartial, "at least ", ""), countMessages(e.Count), e.Seq, f.ago(e.At))
+	if e.Count == 1 && !e.IsPartial {
+		text = fmt.Sprintf("message %d, %s", e.Seq, f.ago(e.At))
+	}
+	if text += fmt.Sprintf(", after %s %s", formatCount(e.Deliveries), choose(e.Deliveries == 1, "delivery", "deliveries")); e.Client != nil {
+		text += " to " + lowerFirst(nameClient(&Drop{Client: e.Client}))
+	}
+	return text
+}
+
+func noteGivenUp(f *Facts) api.Note {
+	e := &f.GivenUpLately
+	if e.Count == 0 {
+		return api.Note{}
+	}
+	return api.Note{
+		Kind: api.NoteGivenUp, Seq: e.Seq, Text: "max_deliver made it give up " + e.describe(f) + ".",
+		Remedy: drops.Remedy(drops.MaxDeliveries.String(), new(drops.Record)),
+	}
+}
+
+func noteTerminated(f *Facts) api.Note {
+	e := &f.Terminated
+	if e.Count == 0 {
+		return api.Note{}
+	}
+	return api.Note{Kind: api.NoteTerminated, Seq: e.Seq, Text: "a client terminated " + e.describe(f) + "."}
+}
+
+func noteRecreation(f *Facts) api.Note {
+	d := &f.Predecessor
+	if f.since(d.At) >= RareMemory {
+		return api.Note{}
+	}
+	n := api.Note{Kind: api.NoteRecreated, Text: "it was deleted " + f.ago(d.At) + ", " + describeDeleter(d) + ", and created again"}
+	if d.Count > 1 {
+		n.Text += fmt.Sprintf(", %s times in the last %s", formatCount(d.Count), formatDuration(f.since(d.First)))
+	}
+	n.Text += fmt.Sprintf(". It started at sequence %d (deliver_policy %s)", f.StartSeq, f.Config.DeliverPolicy)
+	switch {
+	case f.StreamConfig != nil && f.StreamConfig.Retention == api.InterestRetention:
+		n.Text += ". With interest retention, the stream has kept nothing for it while it was gone."
+	case f.StartSeq <= d.AckFloor.Stream && d.AckFloor.Consumer > 0 && !f.RemovesConsumed:
+		n.Text += fmt.Sprintf(", but had already reached %d, so it repeats messages.", d.AckFloor.Stream)
+	case f.StartSeq > max(d.AckFloor.Stream+1, f.StreamFirstSeq):
+		n.Text += fmt.Sprintf(", but had only reached %d, so it skips the messages between.", d.AckFloor.Stream)
+	default:
+		n.Text += "."
+		return n
+	}
+	n.Remedy = "A deleted consumer loses its position. Let the application create or update it without deleting it; some clients delete it on unsubscribe or drain."
+	if d.InactiveThreshold > 0 {
+		n.Remedy = "A deleted consumer loses its position. Make it durable, without an inactive_threshold or with a longer one."
+	}
+	return n
+}
+
+// DescribeDeletion says when and why a consumer was deleted.
+func DescribeDeletion(d *Deletion, now time.Time) string {
+	return fmt.Sprintf("it was deleted %s ago, at %s, %s", formatDuration(now.Sub(d.At)), d.At.UTC().Format(time.RFC3339), describeDeleter(d))
+}
+
+func describeDeleter(d *Deletion) string {
+	switch by := d.By; {
+	case d.InactiveThreshold > 0:
+		return fmt.Sprintf("because nobody had used it for its inactive_threshold of %s", d.InactiveThreshold)
+	case by != nil && by.OtherAccount:
+		return "at the request of another account"
+	case by != nil && by.Kind == "Leafnode":
+		return fmt.Sprintf("at the request of a client behind the leafnode %.64q", by.Name)
+	case by != nil && by.Name+by.User != "":
+		return "at the request of " + lowerFirst(nameClient(&Drop{Client: &api.ClientIdentity{Name: by.Name, User: by.User}}))
+	}
+	return "by a client's request"
+}
+
+func noteReset(f *Facts) api.Note {
+	r := &f.Reset
+	if f.since(r.At) >= RareMemory {
+		return api.Note{}
+	}
+	text := fmt.Sprintf("a request reset it from sequence %d to %d, %s", r.From, r.To, f.ago(r.At))
+	return api.Note{Kind: api.NoteReset, Text: text + choose(r.To > r.From, ", so it skips the messages between.", ", so messages may come again.")}
+}
+
+// isHeldUp reports whether the oldest unacknowledged message waits for the end of a long ack wait, with a client that shows no
+// sign of working on it for the given time.
+func (f *Facts) isHeldUp(patience time.Duration) bool {
+	h := &f.Hold
+	return h.Count > 0 && h.Due.Sub(f.Now) >= longAckWait && (h.HasLeft || f.since(h.Since) >= patience)
+}
+
+func describeHold(f *Facts) (text, remedy string) {
+	h := &f.Hold
+	due := fmt.Sprintf("is delivered again only in %s (%s).", formatDuration(h.Due.Sub(f.Now)), describeAckWait(f))
+	if !h.IsKnown {
+		return fmt.Sprintf("message %d has had no answer for %s, and %s", h.Seq, formatDuration(f.since(h.Since)), due),
+			"Check whether a client hangs. Lower ack_wait, so that another gets its messages sooner, and report progress (+WPI) during long work."
+	}
+	text = lowerFirst(nameClient(&Drop{Client: h.Client})) + choose(h.HasLeft, " has disconnected with ", " holds ")
+	if h.Count == f.Unacked && h.Count > 1 {
+		text += "all " + formatCount(h.Count) + " unacknowledged messages"
+	} else {
+		text += countMessages(h.Count)
+	}
+	text += fmt.Sprintf(". Message %d has had no answer for %s, and %s", h.Seq, formatDuration(f.since(h.Since)), due)
+	return text, choose(h.HasLeft, "Let clients NAK what they hold before they stop.", "Check whether that client hangs, or fails to acknowledge; a restart does not free its messages.") +
+		" Lower ack_wait, so that another client gets them sooner, and fetch fewer at a time."
+}
+
+func describeAckWait(f *Facts) string {
+	if b := f.Config.BackOff; len(b) > 0 {
+		var steps []string
+		for _, d := range b {
+			steps = append(steps, d.String())
+		}
+		return "backoff " + listSome(steps)
+	}
+	return "ack_wait " + f.Config.AckWait.String()
+}
+
+func noteHold(f *Facts) api.Note {
+	if !f.isHeldUp(longHold) {
+		return api.Note{}
+	}
+	n := api.Note{Kind: api.NoteHeld}
+	n.Text, n.Remedy = describeHold(f)
+	return n
+}
+
+func noteRedelivery(f *Facts) api.Note {
+	if f.since(f.LastTimeout) >= RoutineMemory || f.GivenUpLately.Count > 0 {
+		return api.Note{}
+	}
+	return api.Note{
+		Kind: api.NoteTimedOut, Text: fmt.Sprintf("a message was not acknowledged in time (%s), last %s, so a client may get it twice.", describeAckWait(f), f.ago(f.LastTimeout)),
+	}
+}
+
+// notePace names what holds back messages on purpose.
+func notePace(f *Facts) api.Note {
+	var clauses []string
+	if f.Waiting > 0 && f.ReplayDue.After(f.Now) {
+		clauses = append(clauses, "replay_policy original holds the next message back for another "+formatDuration(f.ReplayDue.Sub(f.Now)))
+	}
+	if f.hasWork() && f.IsRateLimited {
+		clauses = append(clauses, fmt.Sprintf("its rate_limit_bps holds deliveries to %s bits a second", formatCount(f.Config.RateLimit)))
+	}
+	if f.Delayed > 0 {
+		clauses = append(clauses, countWaiting(uint64(f.Delayed))+" for the delay that a client has asked for with NAK")
+	}
+	if f.Standby > 0 {
+		clauses = append(clauses, fmt.Sprintf("its priority_policy %s passes over %s of the waiting pull requests", f.Config.PriorityPolicy, formatCount(f.Standby)))
+	}
+	if len(clauses) == 0 {
+		return api.Note{}
+	}
+	return api.Note{Kind: api.NotePaced, Text: strings.Join(clauses, "; ") + "."}
+}

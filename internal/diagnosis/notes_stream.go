@@ -1,0 +1,90 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// refusalPatience is how long a refusal is a problem if no later publish shows whether the stream has room again.
+const refusalPatience = 5 * time.Minute
+
+// StreamFacts is what is known about a stream itself.
+type StreamFacts struct {
+	Now      time.Time
+	LastSeq  uint64
+	Refusals []PublishRefusal
+	// Unclaimed counts the messages of a work queue that match the filter of none of its consumers.
+	Unclaimed uint64
+}
+
+// PublishRefusal describes the publishes that a stream has not stored for one reason.
+type PublishRefusal struct {
+	Reason      drops.Reason
+	Error       *api.Error // that the last publisher got; nil if there was none
+	Count       uint64
+	First, Last time.Time
+	LastSeq     uint64       // the stream's, at the last refusal
+	Example     drops.Record // the latest record of the history; its Detail and From are used
+}
+
+// NoteStream returns the notes about a stream. showsMessages is set if the asker may see the headers of its messages. [I-3] [I-15]
+func NoteStream(f *StreamFacts, showsMessages bool) (notes []api.Note) {
+	for i := range f.Refusals {
+		if r := &f.Refusals[i]; f.Now.Sub(r.Last) < RoutineMemory {
+			notes = append(notes, noteRefusal(f, r, showsMessages))
+		}
+	}
+	if n := f.Unclaimed; n > 0 {
+		notes = append(notes, api.Note{
+			Kind: api.NoteUnclaimed, Text: fmt.Sprintf("the stream is a work queue, and has %s that no consumer's filter matches.", countMessages(n)),
+			Remedy: "Add a consumer for their subjects, or widen a filter.",
+		})
+	}
+	return notes
+}
+
+func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note {
+	n, x := api.Note{Kind: api.NoteRefused, Remedy: drops.Remedy(r.Reason.String(), &r.Example)}, &r.Example
+	when := formatDuration(f.Now.Sub(r.Last)) + " ago"
+	if r.Count > 1 {
+		when = fmt.Sprintf("in the last %s, last %s", formatDuration(f.Now.Sub(r.First)), when)
+	}
+	verb, why := "refused", x.Detail
+	switch {
+	case r.Reason == drops.Duplicate:
+		n.Kind, verb, why = api.NoteDuplicates, "discarded", "the Nats-Msg-Id had occurred within the duplicate_window"
+		if x.IsOtherMessage() {
+			why += ". At least one was no retry: " + x.Detail
+		} else if x.Detail == drops.DuplicateSame {
+			n.Remedy = ""
+		}
+	case r.Reason == drops.StreamNoInterest:
+		n.Kind, verb, why = api.NoteNoInterest, "discarded", "it has interest retention, and no consumer's filter matched"
+	case r.Error != nil:
+		why = cmp.Or(why, r.Error.Description)
+	}
+	if at := strings.IndexAny(why, `:"`); at > 0 && r.Reason == drops.StreamRefused && !showsMessages { // headers may follow
+		why, n.Redacted = strings.TrimSpace(why[:at]), true
+	}
+	n.Text = fmt.Sprintf("the stream %s %s %s: %s.", verb, countMessages(r.Count), when, plainSentence(why))
+	if from := x.From; from != nil && from.Kind == "Client" && from.Name+from.User != "" {
+		n.Text += " " + nameClient(&Drop{Client: &api.ClientIdentity{Name: from.Name, User: from.User}}) + choose(r.Count == 1, " sent it.", " sent one of them.")
+	}
+	// Other refusals are due to the message, and a publisher may well expect them.
+	isDueToStream := (r.Reason == drops.StreamLimits && !x.IsTooLarge()) || r.Error == api.ErrStreamSealed
+	if n.Problem = isDueToStream && r.LastSeq == f.LastSeq && f.Now.Sub(r.Last) < refusalPatience; n.Problem {
+		n.Text += " It has stored nothing since."
+	}
+	switch r.Error {
+	case api.ErrStreamSealed:
+		n.Remedy = "A sealed stream cannot be opened again. Publish to another stream."
+	case api.ErrAccountResourcesExceeded, api.ErrInsufficientResources: // discard: old does not help
+		n.Remedy = "Raise that limit, or free storage: purge or delete streams, or give them a max_bytes or max_age."
+	}
+	return n
+}

@@ -1,0 +1,98 @@
+package consumer
+
+// This file has the evidence for the notes about a consumer. [I-15]
+
+import (
+	"slices"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// incidents is what has moved a consumer past messages, or back to them, in this term.
+type incidents struct {
+	losses []diagnosis.Loss // one for each cause
+	reset  diagnosis.Reset
+}
+
+func (c *Consumer) ensureIncidents() *incidents {
+	if c.incidents == nil {
+		c.incidents = new(incidents)
+	}
+	return c.incidents
+}
+
+// RecordLoss notes that messages up to seq were removed before the consumer had handled them. See diagnosis.Loss for the counts.
+func (c *Consumer) RecordLoss(cause api.RemovalCause, seq, count, possible uint64) {
+	in, now := c.ensureIncidents(), c.now()
+	i := 0
+	for i < len(in.losses) && in.losses[i].Cause != cause {
+		i++
+	}
+	if i == len(in.losses) {
+		in.losses = append(in.losses, diagnosis.Loss{})
+	}
+	l := &in.losses[i]
+	if l.Cause == "" || now.Unix()-l.At.Unix() > int64(diagnosis.RareMemory.Seconds()) {
+		*l = diagnosis.Loss{Cause: cause}
+	}
+	l.Count, l.Possible, l.At, l.Seq = l.Count+count, l.Possible+possible, now, seq
+}
+
+// addIncidents adds the facts that only notes need.
+func (c *Consumer) addIncidents(f *diagnosis.Facts, isOperator bool) {
+	if in := c.incidents; in != nil {
+		f.Losses, f.Reset = slices.Clone(in.losses), in.reset
+	}
+	f.GivenUpLately, f.Terminated = c.describeEndings(endedByMaxDeliver, isOperator), c.describeEndings(endedByClient, isOperator)
+	f.ReplayDue = timeOrZero(c.replay.dueAt)
+	f.IsRateLimited = c.cfg.RateLimit > 0 && c.push.rateUsedUntil > c.env.Clock.Real.Now()
+	for _, p := range c.pulls.list {
+		if !c.pulls.priorityPolicyAllows(c, p) {
+			f.Standby++
+		}
+	}
+	c.addHold(f, isOperator)
+}
+
+func (c *Consumer) describeEndings(kind endingKind, isOperator bool) (d diagnosis.Endings) {
+	o, since := &c.outcomes, c.env.Clock.Now()-int64(diagnosis.RareMemory)
+	var last *ending
+	for i := range o.endings {
+		if e := &o.endings[(o.nextEnding+i)%len(o.endings)]; e.kind == kind && e.at > since {
+			d.Count, last = d.Count+1, e
+		}
+	}
+	if last != nil {
+		d.At, d.Seq, d.Deliveries, d.Client = clock.UnixTime(last.at), last.seq, last.deliveries, c.showClient(last.holder, isOperator)
+		d.IsPartial = o.forgottenUpTo > 0 && o.endings[o.nextEnding].at > since
+	}
+	return d
+}
+
+// addHold adds who has the oldest message that is with a client, and how many wait for the delay of a NAK instead.
+func (c *Consumer) addHold(f *diagnosis.Facts, isOperator bool) {
+	h, inspected := &f.Hold, 0
+	var holder *core.ClientIdentity
+	c.state.State().EachPending(func(p store.Pending) bool {
+		_, isQueued := c.redelivery.queued[p.StreamSeq]
+		switch other := c.holders.find(p.StreamSeq).holder; {
+		case isQueued:
+		case c.evidence.isDelayedByNak(p.StreamSeq, c.countDeliveries(p.StreamSeq)):
+			f.Delayed++
+		case h.Count == 0 && p.Time <= c.env.Clock.Now() && !c.hasReachedMaxDeliver(p.StreamSeq):
+			holder = other
+			*h = diagnosis.Hold{
+				Count: 1, Seq: p.StreamSeq, Since: clock.UnixTime(p.Time), Due: timeOrZero(c.redelivery.dueAt(c, p)),
+				Client: c.showClient(holder, isOperator), IsKnown: isNamed(holder), HasLeft: c.env.Account.HasLeft(holder),
+			}
+		case h.IsKnown && other != nil && *other == *holder:
+			h.Count++
+		}
+		inspected++
+		return inspected < maxInspectedPending
+	})
+}
