@@ -28,8 +28,9 @@ type ConsumerDetail struct {
 	Verdict   string      `json:"verdict"` // a sentence
 	Remedy    string      `json:"remedy"`
 	Also      []api.Cause `json:"also"`
-	Unchecked string      `json:"unchecked"` // a sentence about the causes that could not be checked, or ""
-	Command   string      `json:"command"`   // asks the same in a terminal
+	Notes     []string    `json:"notes,omitempty"` // each with its remedy [I-15]
+	Unchecked string      `json:"unchecked"`       // a sentence about the causes that could not be checked, or ""
+	Command   string      `json:"command"`         // asks the same in a terminal
 
 	Waiting int64         `json:"waiting"` // messages not yet delivered, or -1 if unknown
 	Unacked int           `json:"unacked"` // -1 if unknown
@@ -118,6 +119,9 @@ func (d *ConsumerDetail) setDiagnosis(s *api.ConsumerSummary) {
 	d.Verdict = fmt.Sprintf("%s > %s %s: %s", d.Stream, d.Name, diagnosis.Verdict(s), tracepage.SanitizeText(s.Text))
 	for _, c := range s.Also {
 		d.Also = append(d.Also, sanitizeCause(c))
+	}
+	for _, n := range s.Notes {
+		d.Notes = append(d.Notes, tracepage.SanitizeText(strings.TrimSpace(n.Text+" "+n.Remedy)))
 	}
 	var names []string
 	for _, c := range s.Unknown {

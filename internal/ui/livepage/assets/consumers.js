@@ -50,7 +50,8 @@ export const consumers = {
       heading([name(c.name), " ", causeBadge(c.cause)],
         ["Consumer of stream ", c.streamKey ? linkTo("streams/" + c.streamKey, c.stream) : name(c.stream), " in account ", name(c.account)]),
       html("section", { id: "diagnosis", class: "panel" }, verdict(toneOf(c.cause), c.verdict), entries({
-        Remedy: c.remedy, Also: c.also.length > 0 && html("div", { class: "badges" }, c.also.map(causeBadge)), Unknown: c.unchecked, "In a terminal": command(c.command),
+        Remedy: c.remedy, Also: c.also.length > 0 && html("div", { class: "badges" }, c.also.map(causeBadge)),
+        Notes: c.notes ? html("div", {}, c.notes.map(note => html("p", {}, note))) : "", Unknown: c.unchecked, "In a terminal": command(c.command),
       })),
       c.waiting >= 0 && facts({ Undelivered: count(c.waiting), "Ack pending": count(c.unacked), Leader: c.server ? serverLink(c.server) : "–" }),
       c.server && panel("Pending messages", c.unacked > c.pending.length && `The oldest ${c.pending.length} of ${count(c.unacked)}`, pendingTable(c)),
