@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// RareMemory is how long the events are noted that people notice late, such as a lost message. RoutineMemory is for those that
-	// a working system has now and then.
-	RareMemory    = 24 * time.Hour
+	// RareMemory is how long the events are noted that people notice late, such as a lost message.
+	RareMemory = 24 * time.Hour
+	// RoutineMemory is RareMemory for the events that a working system has now and then.
 	RoutineMemory = time.Hour
 	// lossPatience is how long after a loss the consumer counts as losing messages, if it has not caught up.
 	lossPatience = time.Minute
