@@ -26,7 +26,7 @@ const (
 const (
 	// batchPause follows each write, so that the items of a busy server share batches.
 	batchPause = 20 * time.Millisecond
-	// upkeepInterval is how often the store is synced, and relieved of what is too old.
+	// upkeepInterval is how often the store is synced, and batches older than MaxAge are removed.
 	upkeepInterval = time.Second
 	// reopenPause is the time between two attempts to open a store that has failed.
 	reopenPause = 10 * time.Second
@@ -75,7 +75,7 @@ type Disk struct {
 }
 
 // OpenDisk begins to keep h on disk, until Close. If restores is true, it first fills the memory of h from there. It fails only
-// if the directory cannot be made or is in use. With any other error the server is better off without its history than stopped.
+// if the directory cannot be made or is in use. Any other error is logged, and the history stays in memory for now.
 func OpenDisk(h *drops.History, opts DiskOptions, restores bool, log core.Logger) (*Disk, error) {
 	// A segment is freed only as a whole and after a checkpoint, and has an index of 16 KiB. The batches leave room for that.
 	o := &opts.Store
@@ -152,7 +152,7 @@ func (d *Disk) open() error {
 		return err
 	}
 	if state := s.State(); state.Messages > 0 {
-		d.lastTime, d.unsampled = state.LastTime.UnixNano(), int64(state.Bytes) // how old its last sample is, is not known
+		d.lastTime, d.unsampled = state.LastTime.UnixNano(), int64(state.Bytes) // the age of the last sample is unknown, so assume the worst
 	}
 	d.store.Store(s)
 	return nil

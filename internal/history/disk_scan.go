@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/file"
 )
 
-// maxWriteDelay is how much younger than its items a batch is assumed to be at most, when a search skips the newest batches.
+// maxWriteDelay is the longest time that an item is assumed to wait for its batch. A search with Until skips the batches after that.
 const maxWriteDelay = 10 * time.Minute
 
 // Why a part of the disk was not searched. [I-1]
@@ -51,7 +51,7 @@ func (d *Disk) Scan(q *drops.Search, yield func(x *drops.Item, isCopy bool) bool
 			}
 		})
 	})
-	// A scan that ends by itself or by yield tells when the history begins. How far it has read would tell the time of a match.
+	// Unless the scan times out, reach.Since is the beginning of the history. The time at which it stopped would reveal that of a match.
 	var reach drops.Reach
 	for reached := time.Now(); ; {
 		select {

@@ -129,15 +129,15 @@ func removeHidden(a *drops.Answer, admit func(*drops.Entry) bool) {
 	a.Drops, a.More = kept, a.More && len(kept) == len(a.Drops)
 }
 
-// admit removes from e what the viewer may not see, and reports whether to show the rest. That has to match q by itself, because a
-// match would reveal the parts that were removed.
+// admit removes from e what the viewer may not see, and reports whether to show the rest. The rest must still match q, or its
+// presence in the answer would reveal the removed parts.
 func (v *viewer) admit(e *drops.Entry, q *drops.Query) bool {
 	switch isHidden := !v.maySeeSubject(e.Subject) || !v.maySeeSubject(e.StoredSubject) || !v.mayReadStream(e); {
 	case isHidden && q.Stream == "": // the rest is of use only to somebody who asks by stream and sequence
 		return false
 	case isHidden:
 		e.Subject, e.StoredSubject, e.ID, e.TraceID, e.Detail = "", "", "", "", "" // a stream's error may quote the others
-		// A consumer's filter tells the subject, and a delivery's receiver tells the consumer.
+		// A consumer's filter would reveal the subject, and a delivery's receiver the consumer.
 		if e.Consumer != "" {
 			e.Consumer, e.To = "", &drops.Party{Kind: "Stream", Name: e.Stream}
 		}
