@@ -19,7 +19,10 @@ func StoredSubjects(cfg *api.StreamConfig) []string {
 
 // MatchesAllSubjects reports whether the consumer's filters cover the stream's StoredSubjects.
 func (c *Consumer) MatchesAllSubjects() bool {
-	filters := filtersOrAll(c.cfg)
+	filters := c.cfg.Filters()
+	if len(filters) == 0 {
+		return true
+	}
 	for _, stored := range StoredSubjects(c.stream.Config()) {
 		if !slices.ContainsFunc(filters, func(f string) bool { return subject.IsSubset(stored, f) }) {
 			return false
@@ -38,8 +41,8 @@ func (c *Consumer) DescribeMissed(isUncertain bool) api.ConsumerMessageState {
 	return s
 }
 
-// CouldOnlyFilterOut reports whether the consumer has never delivered the message at seq, and only its filter can have kept it from
-// waiting for the message. [I-21]
+// CouldOnlyFilterOut reports whether the consumer has never delivered the message at seq, and its filter is the only possible
+// reason why it did not need the message. [I-21]
 func (c *Consumer) CouldOnlyFilterOut(seq uint64) bool {
 	o := &c.outcomes
 	isUndelivered := seq > c.state.State().Delivered.Stream || o.passed.has(seq)
