@@ -21,10 +21,7 @@ const (
 // it leaves consumers to further requests, but describes at least one. Call it on the stream's goroutine. [I-21] [I-22]
 func (x *search) describeMatches() {
 	s, deadline := x.stream, time.Now().Add(maxDescribeTime)
-	first, isListed := s.findVisibleConsumer(x.request.ConsumersAfter)
-	if isListed {
-		first++
-	}
+	consumers, isRedacted := x.listConsumers()
 	numDescribed := 0
 	for i := range x.matches {
 		m := &x.matches[i]
@@ -38,15 +35,11 @@ func (x *search) describeMatches() {
 				m.RequestedBy = nil // [I-3]
 			}
 		}
-		m.Consumers = []api.ConsumerMessageState{}
-		for _, c := range s.visibleConsumers[first:] {
+		m.Consumers, m.ConsumersRedacted = []api.ConsumerMessageState{}, isRedacted
+		for _, c := range consumers {
 			m.MoreConsumers = numDescribed > 0 && (numDescribed*minConsumerStateBytes > x.limits.MaxBytes || time.Now().After(deadline))
 			if m.MoreConsumers {
 				break
-			}
-			if !x.limits.HasPermit && !c.MatchesAllSubjects() {
-				m.ConsumersRedacted = true // each state says whether the subject matches the filter [I-3]
-				continue
 			}
 			m.Consumers, numDescribed = append(m.Consumers, x.describeConsumer(c, m)), numDescribed+1
 		}
@@ -55,6 +48,21 @@ func (x *search) describeMatches() {
 		}
 	}
 	x.matches = slices.DeleteFunc(x.matches, func(m match) bool { return m.Removal != nil && x.isRemovedBeforeSince(m.Removal) })
+}
+
+// listConsumers returns the consumers to describe, and reports whether it has left some out. Without a permit it leaves out those
+// with a filter, because their states would reveal whether the subject matches. [I-3]
+func (x *search) listConsumers() (list []*consumer.Consumer, isRedacted bool) {
+	first, isListed := x.stream.findVisibleConsumer(x.request.ConsumersAfter)
+	if isListed {
+		first++
+	}
+	all := x.stream.visibleConsumers[first:]
+	if x.limits.HasPermit {
+		return all, false
+	}
+	list = slices.DeleteFunc(slices.Clone(all), func(c *consumer.Consumer) bool { return !c.MatchesAllSubjects() })
+	return list, len(list) < len(all)
 }
 
 // limitOf returns the value for api.Removal.Limit.

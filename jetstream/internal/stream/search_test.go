@@ -50,3 +50,28 @@ func TestScanAllocatesNothingPerMessage(t *testing.T) {
 		}
 	}
 }
+
+// Without a permit, the consumers with a filter are left out. A step passes over them once, and not once for each match. [I-3]
+func TestHiddenConsumersAreSkippedOnce(t *testing.T) {
+	b := newRemovalBench(t, api.StreamConfig{})
+	for i := range 2000 {
+		b.addPushConsumer(t, api.ConsumerConfig{Durable: fmt.Sprint("C", i), FilterSubject: fmt.Sprint("s.", i)}, 1)
+	}
+	// The best of several runs does not depend on the machine's load.
+	measure := func(numMatches int) time.Duration {
+		best := time.Hour
+		for range 10 {
+			x := &search{selector: &selector{request: new(api.FindRequest)}, stream: b.stream, matches: make([]match, numMatches)}
+			began := time.Now()
+			x.describeMatches()
+			best = min(best, time.Since(began))
+			if m := x.matches[numMatches-1]; !m.ConsumersRedacted || m.MoreConsumers || len(m.Consumers) > 0 {
+				t.Fatalf("the last match is %+v", m.FoundMessage)
+			}
+		}
+		return best
+	}
+	if one, all := measure(1), measure(maxFoundMessages); all > one*maxFoundMessages/8 {
+		t.Errorf("%d matches take %v, and one takes %v", maxFoundMessages, all, one)
+	}
+}
