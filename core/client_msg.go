@@ -43,6 +43,11 @@ func (p *Publisher) ApplySubjectMappings(m *Msg) bool {
 	return true
 }
 
+// isMapped reports whether the subject of m is the result of a mapping or of an import's transform.
+func (m *Msg) isMapped() bool {
+	return len(m.subject) > 0 && len(m.Subject) > 0 && &m.subject[0] == &m.Subject[0]
+}
+
 // CheckClientMsg returns an error if the client may not publish m, because of its subject or its reply subject.
 func (p *Publisher) CheckClientMsg(m *Msg) *protocol.Error {
 	if (m.Account.IsReservedSubject(m.Subject) && !p.admitStateWrite(m)) || !p.MayPublish(m.Subject) {
@@ -59,8 +64,7 @@ func (p *Publisher) CheckClientMsg(m *Msg) *protocol.Error {
 // through the JetStream API. Tools that load or repair the state rely on it. Acknowledgements and flow control count as
 // writes. [P-32]
 func (p *Publisher) admitStateWrite(m *Msg) bool {
-	isMapped := len(m.subject) > 0 && &m.subject[0] == &m.Subject[0]
-	if p.conn.grant.Load().Permissions != nil || isMapped || IsGatewayReply(m.Subject) {
+	if p.conn.grant.Load().Permissions != nil || m.isMapped() || IsGatewayReply(m.Subject) {
 		return false
 	}
 	if class := m.Account.classifySubject(m.Subject); class != reserved.State && class != reserved.StateFlowControl {

@@ -123,6 +123,7 @@ type droppedMsg struct {
 	to              *Conn  // the intended receiver, or nil
 	stream          string // the stream that has missed the message, or ""
 	delivery        *Msg   // the message, if a consumer has sent it
+	isMapped        bool   // a mapping of the account has replaced the publisher's subject
 }
 
 // asDelivery returns m if a consumer has sent it, and otherwise nil.
@@ -164,7 +165,9 @@ func (p *Publisher) keepDropRecord(l *drops.Ledger, d *droppedMsg) drops.Refusal
 	if d.delivery != nil {
 		locateDelivery(&x, d.delivery)
 	}
-	x.Detail = p.describeLinkRule(d)
+	if x.Detail = p.describeLinkRule(d); x.Detail == "" && d.isMapped {
+		x.Detail = "a mapping has given it this subject" // the original is not named, because a reader may not be allowed to see it [I-3]
+	}
 	l.Keep(d.reason, x)
 	return drops.Refusal{}
 }
@@ -259,6 +262,7 @@ func (p *Publisher) reportNoInterest(m *Msg) bool {
 // keepNoInterestRecord offers m to the history, and notes a refusal in st.
 func (p *Publisher) keepNoInterestRecord(m *Msg, st *publisherAccountState) {
 	d := droppedMsg{reason: drops.NoInterest, account: m.Account, subject: m.Subject, header: m.Header(), delivery: m.asDelivery()}
+	d.isMapped = m.isMapped() && !m.crossedAccount
 	r, hasHeader := p.keepDropRecord(m.Account.ensureDropLedger(), &d), m.HdrLen > 0
 	if r.PrefixBytes > 0 && r.PrefixBytes <= len(st.muted.prefix) {
 		st.muted.batch, st.muted.hasHeader, st.muted.length = p.batchStartNanos(), hasHeader, uint8(copy(st.muted.prefix[:], m.Subject[:r.PrefixBytes]))

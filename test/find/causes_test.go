@@ -73,8 +73,9 @@ func TestRefusalNamesQuota(t *testing.T) {
 	s.publishRefused(t, "FILE.a", "account", 10000)
 	s.publishRefused(t, "MEMORY.a", "server", 30000)
 	used := must[*jetstream.StreamInfo](t)(stream.Info(t.Context())).State.Bytes
-	s.expectCause(t, 1, "account", fmt.Sprintf("the account's max_store is 10000 bytes, of which %d are used; the message takes 10", used))
-	s.expectCause(t, 1, "server", "the server's max_memory_store of 20000 bytes is used up")
+	s.expectCause(t, 1, "account", fmt.Sprintf("the account's max_store is 10000 bytes, of which %d are used; the message takes 10", used),
+		"Remedy: Raise the limit of the account or the server")
+	s.expectCause(t, 1, "server", "the server's max_memory_store of 20000 bytes is used up", "Remedy: Raise the limit of the account or the server")
 }
 
 // The line of a consumer says how it has failed on the message. [I-21]
@@ -214,4 +215,17 @@ func TestMessageWithoutConsumer(t *testing.T) {
 	s.publish(t, "I.a", "released")
 	check(t, stream.DeleteConsumer(t.Context(), "C"))
 	s.expectCause(t, 0, "released", "None of the present consumers has handled it")
+}
+
+func TestMappedSubject(t *testing.T) {
+	t.Parallel()
+	s := &system{servers: []harness.Server{harness.StartEmbedded(t, "authorization { user: app, password: app }\nmappings { old: new }")}}
+	nc := s.connect(t, "app").Conn()
+	publishCore(t, nc, "old", "mapped")
+	publishCore(t, nc, "other", "plain")
+	check(t, nc.Flush())
+	s.expectCause(t, 1, "mapped", "  new  no_interest", "a mapping has given it this subject")
+	if text := s.expectCause(t, 1, "plain"); strings.Contains(text, "mapping") {
+		t.Errorf("no mapping applies in:\n%s", text)
+	}
 }

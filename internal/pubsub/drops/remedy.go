@@ -54,6 +54,8 @@ func Remedy(reason string, x *Record) string {
 		return "Raise the requester's timeout, or respond sooner. midge trace --request shows the time that the responder takes, and the way back."
 	case x.IsTooLarge():
 		return "Raise the stream's max_msg_size or make the message smaller, and publish it again. A publisher that waits for its acknowledgement gets the error."
+	case reason == StreamLimits.String() && x.exceedsSharedLimit():
+		return "Raise the limit of the account or the server, or purge or delete streams. Give each stream a max_bytes, so that it makes room before the shared limit is reached."
 	case x.IsOtherMessage():
 		return "Publish the discarded message again with a new Nats-Msg-Id. Make the ids unique among all publishers, and check \"duplicate\" in the stream's acknowledgement."
 	case x.Detail == DuplicateSame:

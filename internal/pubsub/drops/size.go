@@ -15,3 +15,9 @@ func DescribeTooLarge(size, limit int) string {
 
 // IsTooLarge reports whether a stream has refused the message because of its max_msg_size.
 func (x *Record) IsTooLarge() bool { return strings.HasPrefix(x.Detail, tooLargeDetail) }
+
+// exceedsSharedLimit reports whether a stream has refused the message for lack of the space that it shares with others. The detail
+// then begins with one of these errors of the JetStream API.
+func (x *Record) exceedsSharedLimit() bool {
+	return strings.HasPrefix(x.Detail, "resource limits exceeded for account") || strings.HasPrefix(x.Detail, "insufficient resources: the server's max_")
+}
