@@ -3,13 +3,11 @@ package server
 import (
 	"fmt"
 	"path/filepath"
-	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/monitor/explain"
 )
 
 // ruleLocator finds the permission that has stopped a consumer's client in the configuration. [I-10]
@@ -39,22 +37,11 @@ func (l *ruleLocator) locate(g *core.Grant, subj string, isPublish bool) string 
 	if u.permissions == nil {
 		return ""
 	}
-	rules, pos := u.permissions.Subscribe, u.pos
+	rules := u.permissions.Subscribe
 	if isPublish {
 		rules = u.permissions.Publish
 	}
-	if rules != nil {
-		at := rules.AllowPos
-		if slices.ContainsFunc(rules.Deny, func(entry string) bool {
-			pattern, _, _ := strings.Cut(entry, " ")
-			return subject.Matches(subj, pattern)
-		}) {
-			at = rules.DenyPos
-		}
-		if at.Line > 0 {
-			pos = at
-		}
-	}
+	_, pos := explain.LocateDenial(rules, subj, "", u.pos)
 	if pos.Line == 0 || pos.File == "" {
 		return ""
 	}

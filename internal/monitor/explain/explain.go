@@ -26,7 +26,7 @@ type Question struct {
 	Mapped bool `json:"mapped,omitempty"`
 }
 
-// Verdict says whether the message would be delivered.
+// Verdict reports whether the message would be delivered.
 type Verdict string
 
 // The possible verdicts. IfSubscribed is used when the subscriptions are unknown because there is no running server.
@@ -88,7 +88,7 @@ type Receiver struct {
 	isGuess bool // a link without interest, behind which a rule may hide subscribers
 }
 
-// Answer says whether and to whom the message is delivered, and why.
+// Answer reports whether and to whom the message is delivered, and why.
 type Answer struct {
 	Question
 	Verdict   Verdict    `json:"verdict"`

@@ -49,22 +49,42 @@ func (k *deliveryWalk) checkPublishPermission(acc *conf.Account, subj string) bo
 		k.publishDenial = &Step{text, at.String()}
 		return false
 	}
-	covers := func(pattern string) bool { return subject.Matches(subj, pattern) }
-	if i := slices.IndexFunc(p.Deny, covers); i >= 0 {
-		return deny(firstValidPos(p.DenyPos, u.pos), "denied by %q", p.Deny[i])
-	}
-	i := slices.IndexFunc(p.Allow, covers)
+	entry, at := LocateDenial(p, subj, "", u.pos)
+	i := slices.IndexFunc(p.Allow, func(pattern string) bool { return subject.Matches(subj, pattern) })
 	switch carried, _ := reserved.Carried([]byte(subj)); {
+	case entry != "":
+		return deny(at, "denied by %q", entry)
 	case carried != nil && (i >= 0 || len(p.Allow) == 0) && !u.mayPublish(subj):
-		return deny(firstValidPos(p.DenyPos, firstValidPos(p.AllowPos, u.pos)), "it stands for a message on %q, which is not permitted", carried)
+		return deny(at, "it stands for a message on %q, which is not permitted", carried)
 	case i >= 0:
 		k.addStep(firstValidPos(p.AllowPos, u.pos), "user %s may publish to %q: allowed by %q", u.name, subj, p.Allow[i])
 	case len(p.Allow) > 0:
-		return deny(firstValidPos(p.AllowPos, u.pos), "only to %s", quoteSubjects(p.Allow))
+		return deny(at, "only to %s", quoteSubjects(p.Allow))
 	case u.permissions.Response != nil:
 		return deny(u.pos, "only respond to requests (allow_responses)")
 	}
 	return true
+}
+
+// LocateDenial takes a user's permission p, which may be nil, and a subject that the user is denied. It returns the entry of
+// the deny list that covers subj, or "", and the position of the list that is to blame, or else userPos. queue is the
+// subscriber's queue group, or "" if it has none or that is unknown.
+func LocateDenial(p *conf.SubjectPermission, subj, queue string, userPos conf.Pos) (entry string, at conf.Pos) {
+	if p == nil {
+		return "", userPos
+	}
+	covers := func(e string) bool {
+		pattern, group, _ := strings.Cut(e, " ")
+		return subject.Matches(subj, pattern) && (group == "" || (queue != "" && subject.Matches(queue, strings.TrimSpace(group))))
+	}
+	if i := slices.IndexFunc(p.Deny, covers); i >= 0 {
+		return p.Deny[i], firstValidPos(p.DenyPos, userPos)
+	}
+	at = p.AllowPos
+	if len(p.Allow) == 0 || slices.ContainsFunc(p.Allow, covers) {
+		at = firstValidPos(p.DenyPos, at) // it denies a queue group, or the subject that subj carries
+	}
+	return "", firstValidPos(at, userPos)
 }
 
 // mayPublish reports whether u may publish to subj, ignoring response permissions. A nil user may publish to any
@@ -105,22 +125,16 @@ func quoteSubjects(list []string) string {
 // forbids delivery to r.Refused, and sets r.At to that permission's position in the configuration. It does nothing if
 // no permission forbids the delivery.
 func (w *Model) citeDenyingPermission(r *Receiver) {
-	u, subj := w.users[r.User], r.SeenSubject
+	u := w.users[r.User]
 	if r.Refused != MayNotReceive || u == nil || u.permissions == nil || u.permissions.Subscribe == nil {
 		return
 	}
 	p := u.permissions.Subscribe
-	i := slices.IndexFunc(p.Deny, func(e string) bool {
-		pattern, queue, _ := strings.Cut(e, " ")
-		return subject.Matches(subj, pattern) && (queue == "" || subject.Matches(r.Queue, strings.TrimSpace(queue)))
-	})
-	switch {
-	case i >= 0:
-		r.Refused += fmt.Sprintf(": denied by %q", p.Deny[i])
-		r.At = firstValidPos(p.DenyPos, u.pos).String()
+	switch entry, at := LocateDenial(p, r.SeenSubject, r.Queue, u.pos); {
+	case entry != "":
+		r.Refused, r.At = r.Refused+fmt.Sprintf(": denied by %q", entry), at.String()
 	case len(p.Allow) > 0:
-		r.Refused += ": only " + quoteSubjects(p.Allow)
-		r.At = firstValidPos(p.AllowPos, u.pos).String()
+		r.Refused, r.At = r.Refused+": only "+quoteSubjects(p.Allow), at.String()
 	}
 }
 

@@ -82,7 +82,7 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 	}
 }
 
-// checkClusteredStreams looks at the streams that should get the message and are not among the receivers. got says whether
+// checkClusteredStreams looks at the streams that should get the message and are not among the receivers. got reports whether
 // anybody else gets it.
 func (k *deliveryWalk) checkClusteredStreams(got bool) {
 	a := k.result
