@@ -38,6 +38,8 @@ type Target struct {
 	HasInterest bool
 	Queues      []string
 	IsIfChosen  bool // the link has no plain subscription, so it gets the message only if a queue group chooses it
+	// IsBarred is set for the link to a hub if the message comes from a route, and therefore never takes it. [L-11]
+	IsBarred bool
 }
 
 // previewer holds the state of Preview.Targets.
@@ -125,20 +127,35 @@ func (w *previewer) offer(sub *Subscription) (accepted bool) {
 	switch {
 	case c == nil:
 	case c.Kind().IsLink():
-		if !w.p.mayForward(sub, m) || (m.intent != intentPeer && c.Kind().IsLeafnode() && c.mustWithholdFromLeafnode(m)) {
+		if !w.checkForward(sub, &t) || (m.intent != intentPeer && c.Kind().IsLeafnode() && c.mustWithholdFromLeafnode(m)) {
 			return false
 		}
 		t.HasInterest, t.Refused = true, w.refusalOfLink(c, t.Subject, sub.queue)
-		if t.Refused == "" && sub.queue != "" {
+		accepted = t.Refused == "" && !t.IsBarred
+		if accepted && sub.queue != "" {
 			t.Queues, t.IsIfChosen = []string{sub.queue}, true
 		}
 		w.addLink(t)
-		return t.Refused == ""
+		return accepted
 	case sub.needsDeliveryCheck.Load() && !c.mayReceive([]byte(t.Subject), sub.queue):
 		t.Refused = trace.NotDeliveredSubscriptionDenied
 	}
 	w.targets = append(w.targets, t)
 	return t.Refused == ""
+}
+
+// checkForward reports whether t, the target for the subscription of a link, is to be listed. It sets t.IsBarred.
+func (w *previewer) checkForward(sub *Subscription, t *Target) bool {
+	m, from := w.m, w.m.From
+	if w.p.mayForward(sub, m) {
+		return true
+	}
+	if from.IsRoute() && sub.conn.Kind().IsSpoke() {
+		m.From = KindClient
+		t.IsBarred = w.p.mayForward(sub, m)
+		m.From = from
+	}
+	return t.IsBarred
 }
 
 func (w *previewer) newTarget(sub *Subscription) Target {
@@ -245,8 +262,7 @@ func (w *previewer) addLinkWithoutInterest(sub *Subscription) {
 	if l, ok := c.peer.(LeafnodeLink); ok {
 		sub.originalOrSelf().origin = l.PeerCluster()
 	}
-	if w.p.mayForward(sub, w.m) {
-		t := w.newTarget(sub)
+	if t := w.newTarget(sub); w.checkForward(sub, &t) {
 		t.Sub = nil
 		w.addLink(t)
 	}

@@ -143,7 +143,7 @@ func (m *message) canAskEveryServer() bool {
 func (m *message) checkKeptOut(receivedWithoutRules map[string]bool) {
 	a := m.explained
 	for _, sub := range m.subscribers {
-		if !receivedWithoutRules[sub.name] || m.received[sub.name] || (sub.queue != "" && a.Verdict == explain.Delivered) {
+		if !receivedWithoutRules[sub.name] || m.received[sub.name] || (sub.queue != "" && m.mayServeQueue()) {
 			continue
 		}
 		isNamed := slices.ContainsFunc(a.Receivers, func(r explain.Receiver) bool { return nameOf(r) == sub.name && r.Rule == explain.ByLink })
@@ -158,6 +158,12 @@ func (m *message) checkKeptOut(receivedWithoutRules map[string]bool) {
 			m.failf("no rule is named for %s", sub.name)
 		}
 	}
+}
+
+// mayServeQueue reports whether the explanation has a member of the queue group, or a server that cannot be asked, among those
+// who get the message.
+func (m *message) mayServeQueue() bool {
+	return slices.ContainsFunc(m.explained.Receivers, func(r explain.Receiver) bool { return r.Refused == "" && (r.Queue != "" || r.IsLink) })
 }
 
 // checkBlame checks that the rule of a link does not take the blame for a message that has no receiver without it either.

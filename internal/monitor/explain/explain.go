@@ -85,7 +85,7 @@ type Receiver struct {
 
 	MQTT *MQTTReceiver `json:"mqtt,omitempty"` // set if the receiver is an MQTT client
 
-	isGuess bool // a link without interest, behind which a rule may hide subscribers
+	isGuess bool // a link that a rule closes, behind which no subscriber is known
 }
 
 // Answer reports whether and to whom the message is delivered, and why.
@@ -138,6 +138,7 @@ type Delivery struct {
 	IsReserved  bool // the subject is reserved for other senders, so nobody gets it
 	Receivers   []Receiver
 	Links       []Link
+	OtherQueues []string        // see Visit
 	Stream      ClusteredStream // without a name if there is none
 	Republished string          // the subject on which the MQTT service publishes the message again, or ""
 }

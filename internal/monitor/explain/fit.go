@@ -28,7 +28,7 @@ func (v *Visit) Fit(maxBytes int) {
 			v.MoreReceivers += halveReceivers(&v.Receivers)
 		case slices.ContainsFunc(v.Links, func(l Link) bool { return isUnsent(l) && l.Obstacle == nil }):
 			v.Links = slices.DeleteFunc(v.Links, func(l Link) bool { return isUnsent(l) && l.Obstacle == nil })
-		case halve(&v.Notes)+halve(&v.Steps) > 0:
+		case halve(&v.Notes)+halve(&v.Steps)+halve(&v.OtherQueues) > 0:
 		case len(v.Links) > 0:
 			for _, l := range v.Links[len(v.Links)/2:] {
 				if !isUnsent(l) {

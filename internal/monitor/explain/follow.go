@@ -60,39 +60,22 @@ type hop struct {
 	visit   *Visit // nil if there is no answer
 	err     error  // why there is none
 	next    []*hop
+	beside  []Link // all links of the server that has this one
 	// isolation hides the subscriptions of the leafnodes of the server behind the link from an earlier server.
 	isolation *Obstacle
-	// queueIsolation has kept the message from being sent for the queue groups behind the link.
-	queueIsolation *Obstacle
+	// isForQueues is set if the question is only about the queue groups that the message is not sent for; see queue.go.
+	isForQueues bool
 }
 
 // followLinks asks the servers behind the links that the walk has found, and adds what they do with the message.
 func (k *deliveryWalk) followLinks() {
 	q := &questioner{servers: k.model.Servers, isDelivered: slices.ContainsFunc(k.result.Receivers, Receiver.getsMessage)}
 	hops := q.askAll(&hop{carries: true, Link: Link{Server: k.model.Server}}, k.links)
-	for q.open > 0 {
-		r, ok := q.servers.Await(q.choosePatience())
-		if !ok {
-			break
-		}
-		id, v, err := r.ID, r.Visit, r.Err
-		if id < 0 || id >= len(q.asked) || !errors.Is(q.asked[id].err, errSilent) {
-			continue
-		}
-		h := q.asked[id]
-		q.open--
-		if h.err = err; err == nil && v.Error != "" {
-			h.err = unansweredError{v.Error}
-		} else if err == nil {
-			h.visit, h.carries = v, h.carries && v.Obstacle == nil
-			h.isolation = cmp.Or(h.isolation, v.Isolation)
-			q.isDelivered = q.isDelivered || (h.carries && slices.ContainsFunc(v.Receivers, Receiver.getsMessage))
-			h.next = q.askAll(h, v.Links)
-		}
-	}
+	q.awaitAll()
 	for _, h := range hops {
 		k.addHop(h, nil)
 	}
+	k.addMissedQueueMembers(q)
 	k.removeServedReceivers()
 }
 
@@ -110,6 +93,33 @@ type questioner struct {
 	isDelivered bool   // a receiver is known to get the message
 }
 
+// awaitAll takes the replies to the open questions, and asks the servers that they lead to.
+func (q *questioner) awaitAll() {
+	for q.open > 0 {
+		r, ok := q.servers.Await(q.choosePatience())
+		if !ok {
+			break
+		}
+		id, v, err := r.ID, r.Visit, r.Err
+		if id < 0 || id >= len(q.asked) || !errors.Is(q.asked[id].err, errSilent) {
+			continue
+		}
+		h := q.asked[id]
+		q.open--
+		if h.err = err; err == nil && v.Error != "" {
+			h.err = unansweredError{v.Error}
+		} else if err == nil {
+			h.visit, h.carries = v, h.carries && v.Obstacle == nil
+			h.isolation = cmp.Or(h.isolation, v.Isolation)
+			if o := h.Obstacle; h.IsBarred && o != nil && !o.IsPeers {
+				o.At = cmp.Or(o.At, v.HubAt)
+			}
+			q.isDelivered = q.isDelivered || (h.carries && slices.ContainsFunc(v.Receivers, Receiver.getsMessage))
+			h.next = q.askAll(h, v.Links)
+		}
+	}
+}
+
 // choosePatience returns how long the next reply is worth waiting for.
 func (q *questioner) choosePatience() time.Duration {
 	awaitsCarrier := slices.ContainsFunc(q.asked, func(h *hop) bool { return h.carries && errors.Is(h.err, errSilent) })
@@ -125,14 +135,19 @@ func (q *questioner) choosePatience() time.Duration {
 // askAll asks the servers behind the links of the server that parent leads to.
 func (q *questioner) askAll(parent *hop, links []Link) (hops []*hop) {
 	for _, l := range links {
-		h := &hop{Link: l, from: parent.Server, depth: parent.depth + 1, carries: parent.carries && !l.Arrival.Unsent && l.Obstacle == nil}
+		if l.IsBarred && slices.ContainsFunc(parent.beside, func(own Link) bool { return own.Hub == l.Hub }) {
+			continue // the server before the route has its own connection to that hub, as it should
+		}
+		if parent.isForQueues && !l.HasInterest {
+			continue
+		}
+		h := &hop{Link: l, beside: links, from: parent.Server, depth: parent.depth + 1, isForQueues: parent.isForQueues}
+		h.carries = parent.carries && !l.Arrival.Unsent && l.Obstacle == nil
 		switch {
 		case l.Arrival.Kind == trace.Route: // a route says which subscriptions come from leafnodes, and a gateway does not
 			h.isolation = parent.isolation
 		case l.Arrival.Kind == trace.Leaf && l.HasInterest:
 			h.Obstacle = cmp.Or(h.Obstacle, parent.isolation)
-		case l.Arrival.Kind == trace.Leaf && parent.visit != nil:
-			h.queueIsolation = parent.visit.QueueIsolation
 		}
 		h.err = q.ask(h)
 		q.isDelivered = q.isDelivered || (h.carries && h.err != nil && !errors.Is(h.err, errSilent))
@@ -176,8 +191,6 @@ func (h *hop) findObstacle(earlier *Obstacle) *Obstacle {
 	switch {
 	case earlier != nil && (earlier.Rule != ByInterest || own == nil):
 		return earlier
-	case own == nil && h.queueIsolation != nil && h.visit != nil && slices.ContainsFunc(h.visit.Receivers, func(r Receiver) bool { return r.Queue != "" }):
-		return h.queueIsolation
 	case own == nil && h.Arrival.Unsent:
 		text := fmt.Sprintf("%s has not been told of its subscription; if that lasts, run midge interest-audit", nameServer(h.from))
 		return &Obstacle{Rule: ByInterest, Step: Step{Text: text}}
@@ -197,10 +210,7 @@ func (k *deliveryWalk) addHop(h *hop, earlier *Obstacle) {
 		k.addVisitSteps(h)
 	}
 	for _, r := range v.Receivers {
-		r.Server = h.Server
-		if obstacle != nil && (obstacle.Rule != ByInterest || r.Refused == "") {
-			r.refuse(obstacle)
-		}
+		r.placeBehind(h, obstacle)
 		a.Receivers = append(a.Receivers, r)
 	}
 	for _, next := range h.next {
@@ -212,9 +222,20 @@ func (k *deliveryWalk) addHop(h *hop, earlier *Obstacle) {
 		k.noteQueueLosses(h, found)
 	case obstacle == earlier || obstacle.Rule == ByInterest || len(found) > 0:
 	case h.HasInterest && earlier == nil:
-		k.addLinkReceiver(h).refuse(obstacle)
+		// The interest is that of an import or a mapping with nobody behind it, so any other cause is the better one.
+		r := k.addLinkReceiver(h)
+		r.refuse(obstacle)
+		r.isGuess = true
 	default:
 		k.addNote(obstacle.Step)
+	}
+}
+
+// placeBehind records that r is on the server behind h. o is what stops the message before that server, or nil.
+func (r *Receiver) placeBehind(h *hop, o *Obstacle) {
+	r.Server = h.Server
+	if o != nil && (o.Rule != ByInterest || r.Refused == "") {
+		r.refuse(o)
 	}
 }
 
@@ -301,24 +322,25 @@ func (k *deliveryWalk) noteQueueLosses(h *hop, found []Receiver) {
 	}
 }
 
+// receiverKey identifies a receiver that may be found on several ways.
+type receiverKey struct{ server, who, account, subject, queue string }
+
+func (r *Receiver) key() receiverKey {
+	return receiverKey{r.Server, r.Who, r.Account, r.Subject, r.Queue}
+}
+
 // removeServedReceivers lists each receiver once. It also removes the members of a queue group that were found only by
 // asking further, if the group gets the message elsewhere.
 func (k *deliveryWalk) removeServedReceivers() {
-	type key struct{ server, who, account, subject, queue string }
-	keyOf := func(r *Receiver) key { return key{r.Server, r.Who, r.Account, r.Subject, r.Queue} }
-	gets, served, listed := make(map[key]bool), make(map[string]bool), make(map[key]bool)
-	for _, name := range k.servedQueues {
-		served[name] = true
-	}
+	gets, served, listed := make(map[receiverKey]bool), k.findServedQueues(), make(map[receiverKey]bool)
 	for i := range k.result.Receivers {
 		if r := &k.result.Receivers[i]; r.Refused == "" {
-			gets[keyOf(r)], served[r.Queue] = true, true
+			gets[r.key()] = true
 		}
 	}
 	k.result.Receivers = slices.DeleteFunc(k.result.Receivers, func(r Receiver) bool {
-		id := keyOf(&r)
-		isPassedOver := r.Queue != "" && r.Rule == ByInterest && r.MQTT == nil && served[r.Queue]
-		if listed[id] || isPassedOver || (r.Refused != "" && gets[id]) {
+		id := r.key()
+		if listed[id] || (r.isPassedOver() && served[r.Queue]) || (r.Refused != "" && gets[id]) {
 			return true
 		}
 		listed[id] = true

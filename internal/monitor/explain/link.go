@@ -39,10 +39,16 @@ type Link struct {
 	HasInterest bool     `json:"has_interest,omitempty"`
 	// IsIfChosen is set if the link gets the message only when a queue group chooses it.
 	IsIfChosen bool `json:"if_chosen,omitempty"`
+	// Hub is set for a link to a hub. It is the same on all servers of a cluster that connect one account to one hub cluster.
+	Hub string `json:"hub,omitempty"`
+	// IsBarred is set if the message comes from a route, and is therefore not sent to that hub. [L-11]
+	IsBarred bool `json:"barred,omitempty"`
 	// Refusal is the trace.NotDelivered reason for which the server would not send the message in spite of interest.
 	Refusal  string    `json:"-"`
 	Obstacle *Obstacle `json:"obstacle,omitempty"`
-	Arrival  Arrival   `json:"arrival"`
+	// QueueObstacle is a rule that denies the subject to a queue group, on a link that carries the message.
+	QueueObstacle *Obstacle `json:"queue_obstacle,omitempty"`
+	Arrival       Arrival   `json:"arrival"`
 }
 
 // Obstacle is a rule that stops a message on one of its ways.
@@ -51,8 +57,8 @@ type Obstacle struct {
 	Step
 	// IsPeers is set if the rule is configured at the other end of a link, where its position is known.
 	IsPeers bool `json:"is_peers,omitempty"`
-	// IsRoutine is set for the allow list of one leafnode among several. Most subjects are not meant for most of them, so it
-	// explains nothing unless a subscriber is known behind it.
+	// IsRoutine is set for a rule that stops most subjects, such as the allow list of one leafnode among several. It explains
+	// nothing unless a subscriber is known behind it.
 	IsRoutine bool `json:"is_routine,omitempty"`
 }
 
@@ -67,7 +73,7 @@ func nameServer(name string) string {
 // addLink records a link that the message could take, with the rule that keeps it from doing so.
 func (k *deliveryWalk) addLink(l Link) {
 	w, subj := k.model, l.Arrival.Subject
-	l.Arrival.Size, l.Arrival.Unsent = k.result.Size, !l.HasInterest || l.Refusal != ""
+	l.Arrival.Size, l.Arrival.Unsent = k.result.Size, !l.HasInterest || l.Refusal != "" || l.IsBarred
 	if p := w.options.Cluster.Permissions; l.End.Kind == trace.Route && p != nil && p.Subscribe != nil {
 		l.Arrival.ExportAt = firstValidPos(p.Subscribe.AllowPos, p.Subscribe.DenyPos).String()
 	}
@@ -79,10 +85,13 @@ func (k *deliveryWalk) addLink(l Link) {
 	}
 	switch rule := findSendRule(l.End.Rules.Send, subj); {
 	case !l.Arrival.Unsent:
+		if rule != nil {
+			l.QueueObstacle = w.newObstacle(l.End, rule, subj, false)
+		}
 	case l.Refusal == trace.NotDeliveredTooLarge:
 		text := fmt.Sprintf("it cannot go from %s to %s: %s", nameServer(w.Server), nameServer(l.Server), drops.Explain(drops.LinkLimit.String()))
 		l.Obstacle = &Obstacle{Rule: ByLimit, Step: Step{Text: text}}
-	case rule == nil && l.HasInterest:
+	case rule == nil && l.Refusal != "":
 		l.Obstacle = &Obstacle{Rule: ByLink, Step: Step{Text: "the permissions of the link to " + nameServer(l.Server) + " deny the subject"}}
 	case rule == nil:
 	case rule.Option != access.JetStreamDomain || l.HasInterest || (rule.PeerHasJetStream && !rule.HasJetStream):
@@ -93,7 +102,17 @@ func (k *deliveryWalk) addLink(l Link) {
 	default:
 		return
 	}
+	if l.IsBarred && l.Obstacle == nil {
+		text := fmt.Sprintf("it cannot go from %s to %s: a leafnode does not pass messages from its routes to its hub, "+
+			"so %s needs its own connection to the hub", nameServer(w.Server), nameServer(l.Server), nameServer(k.arrivedOver.Peer))
+		l.Obstacle = &Obstacle{Rule: ByLink, Step: Step{text, w.locateRemote(l.End.Remote)}, IsRoutine: true}
+	}
 	k.links = append(k.links, l)
+}
+
+// locateRemote returns the position of a leafnode remote, or "" if r is nil.
+func (w *Model) locateRemote(r *conf.RemoteLeafOpts) string {
+	return firstValidPos(w.options.RemotePos(r, "url"), w.options.RemotePos(r, "urls")).String()
 }
 
 // findSendRule returns the rule that denies subj, or else one that denies it to a queue group, or nil.

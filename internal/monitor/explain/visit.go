@@ -45,9 +45,11 @@ type Visit struct {
 
 	// Isolation is set if the sender is not told of the subscriptions of leafnodes, and has therefore not sent the message.
 	Isolation *Obstacle `json:"isolation,omitempty"`
-	// QueueIsolation is set instead if the sender has sent the message, though not for the queue groups of leafnodes.
-	QueueIsolation  *Obstacle `json:"queue_isolation,omitempty"`
-	WeightedMapping *Step     `json:"weighted_mapping,omitempty"` // see Answer
+	// OtherQueues are the queue groups that this server knows for the subject, and that the message is not sent for.
+	OtherQueues     []string `json:"other_queues,omitempty"`
+	WeightedMapping *Step    `json:"weighted_mapping,omitempty"` // see Answer
+	// HubAt is the position of the option hub in this server's remote for the link.
+	HubAt string `json:"hub_at,omitempty"`
 
 	// MoreReceivers and MoreLinks count what was left out to fit max_payload. MoreLinks counts only links with interest.
 	MoreReceivers int `json:"more_receivers,omitempty"`
@@ -83,26 +85,31 @@ func (w *Model) Arrive(a Arrival, end *LinkEnd, account string) *Visit {
 		}
 		k.mapAndPublish(acc, a.Subject, nil)
 	}
+	if k.deniedSubject != "" && !k.publishPermitted { // the mapping lets no message pass
+		v.Obstacle, k.stops = k.newMappedObstacle(k.deniedSubject), nil
+		k.deliverInAccount(acc, k.deniedSubject, nil)
+	}
 	if rule != nil {
 		v.Obstacle = w.newObstacle(end, rule, a.Subject, true)
 	}
+	if end.Remote != nil && end.Remote.Hub {
+		v.HubAt = w.options.RemotePos(end.Remote, "hub").String()
+	}
 	if a.Unsent && end.IsIsolated {
 		v.Isolation = w.newIsolationObstacle(end, a)
-	} else if end.IsIsolated {
-		v.QueueIsolation = w.newIsolationObstacle(end, a)
 	}
 	if a.Unsent && end.IsSpoke {
 		k.refuseUnannouncedLinks(a)
 	}
-	v.WeightedMapping = k.result.WeightedMapping
+	v.WeightedMapping, v.OtherQueues = k.result.WeightedMapping, k.otherQueues
 	v.Steps, v.Notes, v.Stops, v.Streams, v.Receivers, v.Links = k.result.Steps, k.result.Notes, k.stops, k.streams, k.result.Receivers, k.links
 	return v
 }
 
 // refuseUnannouncedLinks marks the gateways and the other hubs of a spoke, whose interest it does not announce to its hub. [L-11]
 func (k *deliveryWalk) refuseUnannouncedLinks(a Arrival) {
-	end, o := k.arrivedOver, k.model.options
-	at := cmp.Or(a.HubAt, firstValidPos(o.RemotePos(end.Remote, "url"), o.RemotePos(end.Remote, "urls")).String())
+	end := k.arrivedOver
+	at := cmp.Or(a.HubAt, k.model.locateRemote(end.Remote))
 	for i := range k.links {
 		l, behind := &k.links[i], "its gateways"
 		if l.End.IsSpoke {
@@ -118,18 +125,24 @@ func (k *deliveryWalk) refuseUnannouncedLinks(a Arrival) {
 
 // checkMappedArrival reports whether a message from a leafnode may have subj as the result of a mapping. [L-14]
 func (k *deliveryWalk) checkMappedArrival(subj string) bool {
-	end := k.arrivedOver
-	if subj == k.result.Subject || end.Admits(subj, true) {
+	if subj == k.result.Subject || k.arrivedOver.Admits(subj, true) {
 		return true
 	}
-	rule := &access.LinkRule{Option: access.LeafnodePublish}
+	k.stops, k.deniedSubject = append(k.stops, *k.newMappedObstacle(subj)), subj
+	return false
+}
+
+// newMappedObstacle describes how the permission of a leafnode's user denies subj as the result of a mapping.
+func (k *deliveryWalk) newMappedObstacle(subj string) *Obstacle {
+	end, rule := k.arrivedOver, &access.LinkRule{Option: access.LeafnodePublish}
 	for _, r := range end.Rules.Receive {
 		if r.Option == access.LeafnodePublish {
 			rule.Deny = r.Deny
 		}
 	}
-	k.stops = append(k.stops, *k.model.newObstacle(end, rule, subj, true))
-	return false
+	o := k.model.newObstacle(end, rule, subj, true)
+	o.Text += fmt.Sprintf(", and account %s there maps %q to %q", k.result.Account, k.result.Subject, subj)
+	return o
 }
 
 // refuseHiddenSubscriptions marks the receivers whose subscriptions the sender does not know because of the permissions of

@@ -19,13 +19,15 @@ type deliveryWalk struct {
 	arrivedOver *LinkEnd // set instead if the message comes from another server
 	result      *Answer
 
-	isMapped         bool  // a mapping of the first account has matched
-	isRepublished    bool  // the MQTT service has taken the message from under $MQTT.pub
-	publishDenial    *Step // set if the user may not publish to the mapped subject
-	publishPermitted bool  // publishing was permitted for at least one subject
+	isMapped         bool   // a mapping of the first account has matched
+	isRepublished    bool   // the MQTT service has taken the message from under $MQTT.pub
+	publishDenial    *Step  // set if the user may not publish to the mapped subject
+	publishPermitted bool   // publishing was permitted for at least one subject
+	deniedSubject    string // a result of the mapping that a message from a leafnode may not have
 
 	stops       []Obstacle        // what stops the message where no receiver is to blame
 	streams     []ClusteredStream // the streams that should get the message
+	otherQueues []string          // see Visit
 	ownSubjects []string          // the permitted subjects of the message in the publisher's account, after mapping
 
 	links        []Link   // this server's links that the message could take
@@ -190,6 +192,7 @@ func (k *deliveryWalk) addDelivery(acc *conf.Account, m Message) {
 	for _, l := range d.Links {
 		k.addLink(l)
 	}
+	k.otherQueues = append(k.otherQueues, d.OtherQueues...)
 	if d.Stream.Name != "" {
 		k.streams = append(k.streams, d.Stream)
 	}

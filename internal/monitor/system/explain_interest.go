@@ -1,6 +1,7 @@
 package system
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -57,10 +58,26 @@ func (b *brokerInterest) Deliver(m explain.Message) (d explain.Delivery) {
 			d.Receivers = append(d.Receivers, describeClient(t))
 		}
 	}
+	if v.QueuesOnly {
+		d.OtherQueues = listOtherQueues(v)
+	}
 	if v.From.IsClient() || v.From.IsLeafnode() { // the server that first received the message has looked for its stream
 		d.Stream = explain.ClusteredStream{Name: broker.FindStream(acc, []byte(m.Subject)), Stores: broker.FindStoringStream(acc, []byte(m.Subject)) != ""}
 	}
 	return d
+}
+
+// listOtherQueues returns the queue groups that would get the message v if it were not limited to v.Queues.
+func listOtherQueues(v core.Preview) (names []string) {
+	v.QueuesOnly = false
+	targets, _ := v.Targets() // the caller has seen that it is permitted
+	for _, t := range targets {
+		if names = append(names, t.Queues...); t.Sub != nil {
+			names = append(names, t.Sub.Queue())
+		}
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" || slices.Contains(v.Queues, name) })
 }
 
 func newReceiver(t *core.Target, who string) explain.Receiver {
@@ -181,7 +198,7 @@ func (b *brokerInterest) describeLink(v *core.Preview, t *core.Target) explain.L
 	c := t.Conn
 	l := explain.Link{
 		End: newLinkEnd(c), ServerID: c.PeerServerID(), Server: c.Name(), Receiver: newReceiver(t, describeConn(c)),
-		HasInterest: t.HasInterest, IsIfChosen: t.IsIfChosen, Refusal: t.Refused,
+		HasInterest: t.HasInterest, IsIfChosen: t.IsIfChosen, IsBarred: t.IsBarred, Refusal: t.Refused,
 		Arrival: explain.Arrival{Kind: c.Kind().TraceKind(), From: b.system.id, FromAccount: t.Account.Name(), Subject: t.Subject, Queues: t.Queues},
 	}
 	l.Receiver.IsLink = true
@@ -191,6 +208,9 @@ func (b *brokerInterest) describeLink(v *core.Preview, t *core.Target) explain.L
 	switch peer := c.Peer().(type) {
 	case core.LeafnodeLink:
 		l.Arrival.Account = peer.PeerAccount()
+		if l.End.IsSpoke {
+			l.Hub = t.Account.Name() + " " + cmp.Or(peer.PeerCluster(), l.ServerID)
+		}
 	case core.OutboundLink:
 		l.Receiver.Who = fmt.Sprintf("Gateway %q", peer.DialedCluster())
 		// A nats-server may be sent everything until it objects, which is no sign of a subscriber.
