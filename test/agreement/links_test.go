@@ -150,13 +150,15 @@ func TestQueueGroupBehindCarryingLink(t *testing.T) {
 	t.Run("route", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSystem(t)
-			first, second := s.addServer("C1", "", ""), s.addServer("C2", "", "")
+			first, second, leaf := s.addServer("C1", "", ""), s.addServer("C2", "", ""), s.addServer("leaf", "", "")
+			leaf.dial(first, `deny_exports: ["work.a"]`)
 			joinCluster("C", first, second)
 			second.permissions = `permissions { import: { allow: ["work.a", ` + alwaysAllowed + `] } }`
 			s.startAll()
 			s.subscribe(second, "work.* q")
 			s.subscribe(second, "work.a")
 			s.checkMissed(first, "work.a", explain.ByLink, `hides the subscription to "work.*"`)
+			s.checkMissed(leaf, "work.a", explain.ByLink, "deny_exports")
 		})
 	})
 	t.Run("isolation", func(t *testing.T) {

@@ -63,6 +63,8 @@ type hop struct {
 	beside  []Link // all links of the server that has this one
 	// isolation hides the subscriptions of the leafnodes of the server behind the link from an earlier server.
 	isolation *Obstacle
+	// stoppedBy is what stops the message before the server behind the link. addHop sets it.
+	stoppedBy *Obstacle
 	// isForQueues is set if the question is only about the queue groups that the message is not sent for; see queue.go.
 	isForQueues bool
 }
@@ -201,7 +203,7 @@ func (h *hop) findObstacle(earlier *Obstacle) *Obstacle {
 // addHop adds the receivers behind a link. earlier is what has stopped the message before the link, or nil.
 func (k *deliveryWalk) addHop(h *hop, earlier *Obstacle) {
 	a, v, obstacle := k.result, h.visit, h.findObstacle(earlier)
-	if v == nil {
+	if h.stoppedBy = obstacle; v == nil {
 		k.addUnvisitedHop(h, obstacle, obstacle != earlier)
 		return
 	}

@@ -25,21 +25,23 @@ func (k *deliveryWalk) findServedQueues() map[string]bool {
 	return served
 }
 
-// addMissedQueueMembers adds the members of the groups that nobody serves. A server that gets the message and knows such a
-// group is asked again, as if it did not get the message, because that question finds the rules that hide subscriptions.
+// addMissedQueueMembers adds the members of the groups that nobody serves. A server that knows such a group, and is sent
+// the message for others, is asked again as if it were sent nothing. That question finds the rules that hide subscriptions.
 func (k *deliveryWalk) addMissedQueueMembers(q *questioner) {
 	served := k.findServedQueues()
 	chosen := make(map[string]string) // by group, the last server that the message is sent to for it
 	var again []*hop
 	for _, h := range slices.Clone(q.asked) {
-		if !h.carries || h.visit == nil {
+		if h.visit == nil {
 			continue
 		}
 		for _, name := range h.Arrival.Queues {
-			chosen[name] = h.Server
+			if h.carries {
+				chosen[name] = h.Server
+			}
 		}
 		if slices.ContainsFunc(h.visit.OtherQueues, func(name string) bool { return !served[name] }) {
-			second := &hop{Link: h.Link, beside: h.beside, from: h.from, depth: h.depth, isForQueues: true}
+			second := &hop{Link: h.Link, beside: h.beside, from: h.from, depth: h.depth, isolation: h.isolation, stoppedBy: h.stoppedBy, isForQueues: true}
 			second.Obstacle, second.Arrival.Unsent = h.QueueObstacle, true
 			second.err = q.ask(second)
 			again = append(again, second)
@@ -49,7 +51,7 @@ func (k *deliveryWalk) addMissedQueueMembers(q *questioner) {
 		q.awaitAll()
 	}
 	for _, h := range again {
-		k.addQueueMembers(h, nil, func(name string) bool { return !served[name] && !slices.Contains(h.Arrival.Queues, name) })
+		k.addQueueMembers(h, h.stoppedBy, func(name string) bool { return !served[name] && !slices.Contains(h.Arrival.Queues, name) })
 	}
 	for i := range k.result.Receivers {
 		if r := &k.result.Receivers[i]; r.isPassedOver() && chosen[r.Queue] != "" {
