@@ -252,13 +252,7 @@ func (t *findText) writeDrop(d *drops.Entry) {
 	if d.ID != "" && d.ID != t.query.ID {
 		t.WriteString("  id " + display.Text(d.ID))
 	}
-	why := cmp.Or(drops.Explain(d.Reason), "a reason that this version of midge does not know")
-	if d.IsOtherMessage() {
-		why = "ANOTHER message with the same id was discarded, and is lost"
-	} else if d.IsTooLarge() {
-		why = "it is larger than the stream allows"
-	}
-	fmt.Fprintf(t, "  %s: %s\n", display.Text(d.Reason), why)
+	fmt.Fprintf(t, "  %s: %s\n", display.Text(d.Reason), d.Explain())
 	var facts []string
 	if d.Detail != "" {
 		facts = append(facts, display.Text(d.Detail))
