@@ -96,6 +96,11 @@ func TestInvestigateCluster(t *testing.T) {
 		_, err = c.FetchNoWait(1)
 		check(t, err)
 		expectWhy(t, p.why(t, "JOBS-1", "max_deliveries"), "Consumer worker of stream JOBS gave up message 1 after 1 delivery.", "JOBS > worker ")
+		if notes := p.consumer(t, "SHOP/JOBS/worker").Notes; !slices.ContainsFunc(notes, func(n livepage.NoteView) bool {
+			return strings.HasPrefix(n.Text, "max_deliver made it give up message 1") && n.Remedy != "" && n.Command == "midge find --stream JOBS --seq 1"
+		}) {
+			t.Errorf("the notes are %+v", notes)
+		}
 	})
 	t.Run("removed by limits", func(t *testing.T) {
 		addStream(t, jetstream.StreamConfig{Name: "SMALL", MaxMsgs: 1}, jetstream.ConsumerConfig{Durable: "late"}, 2)

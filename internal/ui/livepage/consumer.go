@@ -28,14 +28,22 @@ type ConsumerDetail struct {
 	Verdict   string      `json:"verdict"` // a sentence
 	Remedy    string      `json:"remedy"`
 	Also      []api.Cause `json:"also"`
-	Notes     []string    `json:"notes,omitempty"` // each with its remedy [I-15]
-	Unchecked string      `json:"unchecked"`       // a sentence about the causes that could not be checked, or ""
-	Command   string      `json:"command"`         // asks the same in a terminal
+	Notes     []NoteView  `json:"notes,omitempty"`
+	Unchecked string      `json:"unchecked"` // a sentence about the causes that could not be checked, or ""
+	Command   string      `json:"command"`   // asks the same in a terminal
 
 	Waiting int64         `json:"waiting"` // messages not yet delivered, or -1 if unknown
 	Unacked int           `json:"unacked"` // -1 if unknown
 	Pending []PendingView `json:"pending"` // the oldest unacknowledged messages
 	Time    time.Time     `json:"time"`    // by the clock of the times in Pending
+}
+
+// NoteView is something besides the cause that may explain missing, repeated or late messages. [I-15]
+type NoteView struct {
+	IsProblem bool   `json:"problem"`
+	Text      string `json:"text"`
+	Remedy    string `json:"remedy"`
+	Command   string `json:"command"` // shows the last message that was lost, or ""
 }
 
 // PendingView is a message that a consumer has delivered, and that is not acknowledged.
@@ -121,7 +129,11 @@ func (d *ConsumerDetail) setDiagnosis(s *api.ConsumerSummary) {
 		d.Also = append(d.Also, sanitizeCause(c))
 	}
 	for _, n := range s.Notes {
-		d.Notes = append(d.Notes, tracepage.SanitizeText(strings.TrimSpace(n.Text+" "+n.Remedy)))
+		note := NoteView{IsProblem: n.Problem, Text: tracepage.SanitizeText(n.Text), Remedy: tracepage.SanitizeText(n.Remedy)}
+		if n.Seq > 0 {
+			note.Command = fmt.Sprintf("midge find --stream %s --seq %d", shell.Quote(s.Stream), n.Seq)
+		}
+		d.Notes = append(d.Notes, note)
 	}
 	var names []string
 	for _, c := range s.Unknown {

@@ -17,6 +17,9 @@ const toneOf = cause => cause === "healthy" ? "good" : cause === "unknown" ? "pl
 /** @param {string} cause */
 export const causeBadge = cause => badge(toneOf(cause), cause);
 
+/** @param {import("./types.js").Note} n */
+const note = n => entries({ [n.problem ? "Problem" : "Note"]: n.text, Remedy: n.remedy, "The last one": n.command && command(n.command) });
+
 /** @param {ConsumerDetail} c */
 function pendingTable(c) {
   /** @param {string} time */
@@ -49,10 +52,11 @@ export const consumers = {
     return [
       heading([name(c.name), " ", causeBadge(c.cause)],
         ["Consumer of stream ", c.streamKey ? linkTo("streams/" + c.streamKey, c.stream) : name(c.stream), " in account ", name(c.account)]),
-      html("section", { id: "diagnosis", class: "panel" }, verdict(toneOf(c.cause), c.verdict), entries({
+      html("section", { id: "diagnosis", class: "panel" }, verdict(c.cause === "healthy" && c.notes?.some(n => n.problem) ? "warning" : toneOf(c.cause), c.verdict), entries({
         Remedy: c.remedy, Also: c.also.length > 0 && html("div", { class: "badges" }, c.also.map(causeBadge)),
-        Notes: c.notes ? html("div", {}, c.notes.map(note => html("p", {}, note))) : "", Unknown: c.unchecked, "In a terminal": command(c.command),
+        Unknown: c.unchecked, "In a terminal": command(c.command),
       })),
+      c.notes && html("section", { id: "consumer-notes", class: "panel" }, c.notes.map(note)),
       c.waiting >= 0 && facts({ Undelivered: count(c.waiting), "Ack pending": count(c.unacked), Leader: c.server ? serverLink(c.server) : "–" }),
       c.server && panel("Pending messages", c.unacked > c.pending.length && `The oldest ${c.pending.length} of ${count(c.unacked)}`, pendingTable(c)),
       context.series.has(series) && chart(context, "Backlog", "messages", [{ series, label: c.name }]),

@@ -30,8 +30,9 @@ export {};
  * The answers to lookups.
  * @typedef {{seq: string, subject: string, id?: PageLink, deliveries: number, first?: string, next?: string, holder: string, user: string,
  *   server: string}} Pending
+ * @typedef {{problem: boolean, text: string, remedy: string, command: string}} Note
  * @typedef {{account: string, stream: string, streamKey: string, name: string, server: string, cause: string, verdict: string, remedy: string,
- *   also: string[], notes?: string[], unchecked: string, command: string, waiting: number, unacked: number, pending: Pending[], time: string}} ConsumerDetail
+ *   also: string[], notes?: Note[], unchecked: string, command: string, waiting: number, unacked: number, pending: Pending[], time: string}} ConsumerDetail
  * @typedef {DropExample & {account: string, reason: string, text: string, loss: boolean}} FoundDrop
  * @typedef {{text: string, address: string}} PageLink
  * @typedef {FoundDrop & {gone: boolean, verdict: string, story: string[], remedy: string, idSearch?: PageLink, traceSearch?: PageLink,
