@@ -64,9 +64,11 @@ func (s *Server) newDropFinder() *history.Finder {
 }
 
 // startHistory applies trace.history at startup, and reads what the history holds on disk. It follows chooseStoreDir.
-func (s *Server) startHistory(opts *Options) error {
+func (s *Server) startHistory() error {
 	s.reloadMu.Lock()
 	defer s.reloadMu.Unlock()
+	s.hasHistoryStarted = true
+	opts := s.getOpts() // a reload may have replaced those that Start began with
 	err := s.applyHistoryLocked(opts, true)
 	if hasStoreDir(opts) || !errors.Is(err, vfs.ErrLocked) {
 		return err
@@ -76,6 +78,15 @@ func (s *Server) startHistory(opts *Options) error {
 		return err
 	}
 	return s.applyHistoryLocked(opts, true)
+}
+
+// reloadHistoryLocked applies trace.history at a reload. Before startHistory, the directory is not chosen yet, and opening the
+// store would keep its records from being restored. The caller holds reloadMu.
+func (s *Server) reloadHistoryLocked(opts *Options) error {
+	if !s.hasHistoryStarted {
+		return nil
+	}
+	return s.applyHistoryLocked(opts, false)
 }
 
 // applyHistoryLocked applies trace.history. The caller holds reloadMu. [I-31] [I-32]

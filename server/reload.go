@@ -120,7 +120,7 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	if err := s.applyAccounts(st); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
-	if err := s.applyHistoryLocked(next, false); err != nil {
+	if err := s.reloadHistoryLocked(next); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
 	s.reloadJetStreamCapacity(next)

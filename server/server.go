@@ -96,8 +96,9 @@ type Server struct {
 	optionsLoadedAt    atomic.Int64             // when the current options were loaded, in Unix nanoseconds
 	loggedTraceNotices atomic.Pointer[[]string] // see logTraceDomainNotices
 
-	historyDisk     *history.Disk       // nil unless the history is kept on disk; guarded by reloadMu
-	historySettings historyDiskSettings // those of historyDisk; guarded by reloadMu
+	hasHistoryStarted bool                // guarded by reloadMu
+	historyDisk       *history.Disk       // nil unless the history is kept on disk; guarded by reloadMu
+	historySettings   historyDiskSettings // those of historyDisk; guarded by reloadMu
 
 	standingMu      sync.Mutex // guards the field below
 	standingWatches map[standingWatch]*core.Watch
@@ -237,7 +238,7 @@ func (s *Server) start() error {
 	if err := s.chooseStoreDir(opts); err != nil {
 		return err
 	}
-	if err := s.startHistory(opts); err != nil {
+	if err := s.startHistory(); err != nil {
 		return err
 	}
 	wait, err := s.resumeJetStreamOrStandby(opts)

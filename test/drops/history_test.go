@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"io/fs"
 	"net/http"
 	"os"
@@ -11,10 +12,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -142,6 +146,40 @@ func TestHistoryOnDisk(t *testing.T) {
 	}
 	if last := dropz(t, srv, "A").Last["no_interest"]; len(last) != 5 {
 		t.Errorf("the last drops after a restart are %+v", last)
+	}
+}
+
+// A reload that precedes the start leaves the history on disk for the start to read. [I-32]
+func TestHistoryAfterReloadBeforeStart(t *testing.T) {
+	t.Parallel()
+	config := baseConfig + fmt.Sprintf(`http: "127.0.0.1:-1", store_dir: %q, trace { history { max_age: 24h } }`, t.TempDir())
+	first := harness.StartEmbedded(t, config)
+	a := connectAs(t, first, "a")
+	harness.PublishMsg(t, a, newMsg("orders.new", "o-1"))
+	first.Stop(t)
+
+	opts, _, err := conf.Parse(config, "server.conf")
+	if err != nil {
+		t.Fatal(err)
+	}
+	srv, err := server.NewServer(opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(srv.Shutdown)
+	if err := srv.ReloadOptions(opts); err != nil {
+		t.Fatal(err)
+	}
+	if srv.Start(); !srv.ReadyForConnections(time.Minute) {
+		t.Fatal(srv.StartError())
+	}
+	resp, err := http.Get("http://" + srv.MonitorAddr().String() + "/dropz?acc=A")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if page, _ := io.ReadAll(resp.Body); !bytes.Contains(page, []byte("orders.new")) {
+		t.Errorf("the drop is not among the last ones: %s", page)
 	}
 }
 
