@@ -44,6 +44,11 @@ type Record struct {
 	Rollup Rollup
 	// Err is set by Append to the reason why it refused this record.
 	Err error
+	// Evicted is the number of messages that Append removed to make space for this message, and EvictedSubject is the
+	// subject of the last of them. Evicted does not count messages that were replaced through a rollup or the
+	// per-subject limit.
+	Evicted        int
+	EvictedSubject []byte
 
 	buf []byte // reusable storage for Subject, Header and Payload; see Bytes
 }

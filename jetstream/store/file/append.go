@@ -160,7 +160,7 @@ func (s *Store) appendLocked(r *store.Record) error {
 	}
 	s.removals.SetCause(store.CauseMaxMsgsPerSubject)
 	s.enforceSubjectLimitLocked(r.Subject)
-	s.enforceLimitsLocked()
+	r.Evicted, r.EvictedSubject = s.enforceLimitsLocked()
 	return nil
 }
 

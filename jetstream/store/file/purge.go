@@ -205,7 +205,7 @@ func (s *Store) dropBelowLocked(below uint64) {
 	}
 	for s.totals.Messages > 0 && s.firstLiveSeq < below {
 		at := s.firstLiveSeq
-		if !s.removeFirstMessageLocked() || s.firstLiveSeq == at {
+		if _, ok := s.removeFirstMessageLocked(); !ok || s.firstLiveSeq == at {
 			return
 		}
 	}

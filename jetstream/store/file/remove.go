@@ -258,28 +258,37 @@ func (s *Store) listAndRemoveLocked(seq uint64, f *messageInfo) {
 	s.removeFromStateLocked(seq, f)
 }
 
-// removeFirstMessageLocked removes the stream's first message. It returns false if the stream is empty or the store has failed.
-// The removal needs no log record of its own, because each commit records the stream's first sequence.
-func (s *Store) removeFirstMessageLocked() bool {
+// removeFirstMessageLocked removes the stream's first message. It returns the message's subject, or false if the stream
+// is empty. The removal needs no log record of its own, because each commit records the stream's first sequence.
+func (s *Store) removeFirstMessageLocked() (subjects.ID, bool) {
 	if s.totals.Messages == 0 {
-		return false
+		return subjects.None, false
 	}
 	if s.active != nil { // there is no active segment during recovery
 		s.beginBatch()
 		s.stopReportingLostRangeLocked(1, s.firstLiveSeq)
 	}
-	_, err := s.removeLocked(s.firstLiveSeq, true)
-	return err == nil || errors.Is(err, store.ErrLost)
+	f, err := s.removeLocked(s.firstLiveSeq, true)
+	if err != nil {
+		return subjects.None, errors.Is(err, store.ErrLost)
+	}
+	return f.subjectID, true
 }
 
-// enforceLimitsLocked removes the oldest messages until the stream is within its limits.
-func (s *Store) enforceLimitsLocked() {
+// enforceLimitsLocked removes the oldest messages until the stream is within its limits. It returns the number of removed
+// messages and the subject of the last one.
+func (s *Store) enforceLimitsLocked() (removed int, subject []byte) {
 	for s.limits.Exceeded(s.accountedTotalsLocked()) {
 		s.removals.SetCause(s.limits.ExceededCause(s.accountedTotalsLocked()))
-		if !s.removeFirstMessageLocked() {
-			return
+		id, ok := s.removeFirstMessageLocked()
+		if !ok {
+			break
+		}
+		if removed++; id != subjects.None {
+			subject = s.subjects.Name(id)
 		}
 	}
+	return removed, subject
 }
 
 // enforceSubjectLimitLocked removes the oldest messages of a subject until the subject is within MaxMsgsPerSubject.

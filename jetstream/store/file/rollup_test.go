@@ -94,8 +94,8 @@ func (a *rollupTrial) append() {
 		a.t.Fatalf("the append returns %v, want %v", err, wantErr)
 	}
 	for i, r := range recs {
-		if w := want[i]; r.Seq != w.Seq || !errors.Is(r.Err, w.Err) {
-			a.t.Fatalf("sequence %d, %v; want %d, %v", r.Seq, r.Err, w.Seq, w.Err)
+		if w := want[i]; r.Seq != w.Seq || !errors.Is(r.Err, w.Err) || r.Evicted != w.Evicted {
+			a.t.Fatalf("sequence %d, %v, %d evicted; want %d, %v, %d", r.Seq, r.Err, r.Evicted, w.Seq, w.Err, w.Evicted)
 		}
 	}
 }

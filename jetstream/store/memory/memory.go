@@ -205,7 +205,7 @@ func (s *Store) append(r *store.Record) error {
 	}
 	s.removals.SetPurging(false)
 	s.enforceSubjectLimit(id)
-	s.enforceLimits()
+	r.Evicted, r.EvictedSubject = s.enforceLimits()
 	return nil
 }
 
@@ -282,14 +282,20 @@ func (s *Store) nextBlockStart(seq uint64) uint64 {
 	return best
 }
 
-// enforceLimits removes the oldest messages until the stream is within its limits.
-func (s *Store) enforceLimits() {
+// enforceLimits removes the oldest messages until the stream is within its limits. It returns the number of messages
+// removed, and the subject of the last removed message.
+func (s *Store) enforceLimits() (removed int, subject []byte) {
 	for s.limits.Exceeded(s.totals) {
 		s.removals.SetCause(s.limits.ExceededCause(s.totals))
-		if !s.remove(s.firstLiveSeq) {
-			return
+		if m := s.messageAt(s.firstLiveSeq); m != nil {
+			subject = s.subjectTable.Name(m.subjectID)
 		}
+		if !s.remove(s.firstLiveSeq) {
+			break
+		}
+		removed++
 	}
+	return removed, subject
 }
 
 func (s *Store) enforceSubjectLimit(id subjects.ID) {
