@@ -18,7 +18,7 @@ func newSystem(t *testing.T) *system { return &system{world: new(world), t: t, n
 // addServer adds a server. settings belong to its account A, and permissions to the user as which leafnodes connect. Its
 // account B exports a service.
 func (s *system) addServer(name, settings, permissions string) *node {
-	return s.add(name, fmt.Sprintf(`accounts { SYS { users: [ { user: SYS, password: x } ] }, B { exports: [ { service: "stock" } ] }
+	return s.add(name, fmt.Sprintf(`accounts { SYS { users: [ { user: SYS, password: x } ] }, B { exports: [ { service: "stock.*" } ] }
 		A { users: [ { user: A, password: x }, { user: Aleaf, password: x, permissions: { %s } } ]
 		%s } }`+"\n", permissions, settings))
 }
@@ -73,15 +73,15 @@ func (s *system) checkMissed(n *node, subject string, rule explain.Rule, reason 
 // The interest of an import or a mapping is no subscriber, so the rule before it does not hide a missing import.
 func TestNobodyBehindRule(t *testing.T) {
 	for name, c := range map[string]struct{ settings, permissions, remote string }{
-		"import":  {`imports: [ { service: { account: B, subject: "stock" }, to: "stock" } ]`, "", `deny_exports: ["stock"]`},
-		"mapping": {`mappings: { stock: secret }`, `publish: { deny: secret }`, ""},
+		"import":  {`imports: [ { service: { account: B, subject: "stock.*" } } ]`, "", `deny_exports: ["stock.a"]`},
+		"mapping": {`mappings: { "stock.a": secret }`, `publish: { deny: secret }`, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSystem(t)
 			hub, leaf := s.addServer("hub", c.settings, c.permissions), s.addServer("leaf", "", "")
 			leaf.dial(hub, c.remote)
 			s.startAll()
-			if a := s.explain(s.hostOf(leaf), "stock"); a.Rule != explain.ByImport {
+			if a := s.explain(s.hostOf(leaf), "stock.a"); a.Rule != explain.ByImport {
 				t.Errorf("%s: %+v, because %v", name, a, a.Because)
 			}
 		})
@@ -92,11 +92,11 @@ func TestNobodyBehindRule(t *testing.T) {
 func TestDeniedAfterMapping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSystem(t)
-		hub, leaf := s.addServer("hub", `mappings: { stock: secret }`, `publish: { deny: secret }`), s.addServer("leaf", "", "")
+		hub, leaf := s.addServer("hub", `mappings: { "stock.a": secret }`, `publish: { deny: secret }`), s.addServer("leaf", "", "")
 		leaf.dial(hub, "")
 		s.startAll()
 		s.subscribe(hub, "secret")
-		if a := s.checkMissed(leaf, "stock", explain.ByLink, `maps "stock" to "secret"`); a.Rule != explain.ByLink {
+		if a := s.checkMissed(leaf, "stock.a", explain.ByLink, `maps "stock.a" to "secret"`); a.Rule != explain.ByLink {
 			t.Errorf("%+v", a)
 		}
 	})
