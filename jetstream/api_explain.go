@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"encoding/json"
 	"errors"
 	"slices"
 	"strconv"
@@ -119,10 +118,7 @@ func (e *Engine) explainBudget() int {
 	return maxExplainBytes - explainHeadBytes
 }
 
-func measureJSON(v any) int {
-	text, _ := json.Marshal(v) // an error shows when the response is encoded
-	return len(text) + len(",")
-}
+func measureJSON(v any) int { return stream.JSONSize(v) + len(",") }
 
 // buildExplanation explains one consumer. isOperator is set for the system account, which sees into tracing domains.
 func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator bool) (*api.ConsumerExplanation, *api.Error) {

@@ -35,7 +35,7 @@ func Causes() []Cause {
 	}
 }
 
-// Diagnosis says whether a consumer, mirror or source is stuck, and why. Its sentences quote names that clients have chosen.
+// Diagnosis is the verdict on a consumer, mirror or source, with its cause. Its sentences quote names that clients have chosen.
 type Diagnosis struct {
 	Cause  Cause   `json:"cause"`
 	Text   string  `json:"text"`
