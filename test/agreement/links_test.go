@@ -189,3 +189,24 @@ func TestQueueGroupPrefersLosingServer(t *testing.T) {
 		s.checkMissed(near, "work", explain.ByInterest, `the message for queue group q goes to server "leaf"`)
 	})
 }
+
+// A route that would carry the message for a queue group hides the subscription for which it would cross the gateway.
+func TestHiddenBehindGatewayAndRoute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystem(t)
+		near, first := s.addServer("C1", "", ""), s.addServer("D1", "", "")
+		near.cluster, near.hasGateways, first.hasGateways = "C", true, true
+		second := s.addServer("D2", "", "")
+		joinCluster("D", first, second)
+		second.hasGateways, first.permissions = true, `permissions { export: { allow: ["work.a", `+alwaysAllowed+`] } }`
+		s.startHost(near)
+		s.startHost(first)
+		settle() // the gateway of C1 leads to D1
+		s.startHost(second)
+		settle()
+		s.subscribe(second, "work.*")
+		s.subscribe(second, "work.a q")
+		s.subscribe(near, "work.a q")
+		s.checkMissed(near, "work.a", explain.ByLink, `hides the subscription to "work.*"`)
+	})
+}

@@ -144,7 +144,9 @@ func (q *questioner) askAll(parent *hop, links []Link) (hops []*hop) {
 			continue
 		}
 		h := &hop{Link: l, beside: links, from: parent.Server, depth: parent.depth + 1, isForQueues: parent.isForQueues}
-		h.carries = parent.carries && !l.Arrival.Unsent && l.Obstacle == nil
+		// A link that would carry the message for one subscription may hide another, for which it would have come this far.
+		h.Arrival.Unsent = l.Arrival.Unsent || !parent.carries
+		h.carries = !h.Arrival.Unsent && l.Obstacle == nil
 		switch {
 		case l.Arrival.Kind == trace.Route: // a route says which subscriptions come from leafnodes, and a gateway does not
 			h.isolation = parent.isolation
