@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/url"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -40,10 +42,11 @@ type connectFlags struct {
 	getenv func(string) string
 
 	// Set by connect.
-	loaded     *natsContext // nil if no context is used
-	jwtAccount string       // the account's public key, if the user has a JWT
-	jwtUser    string       // the user's public key, if the user has a JWT
-	publicKey  string       // the user's public key, if the user has a seed
+	loaded     *natsContext    // nil if no context is used
+	claims     *jwt.UserClaims // nil unless the user has a JWT
+	jwtAccount string          // the account's public key, if the user has a JWT
+	jwtUser    string          // the user's public key, if the user has a JWT
+	publicKey  string          // the user's public key, if the user has a seed
 }
 
 // register adds the connection flags to a command. Their defaults come from environment variables. Some of these
@@ -280,18 +283,21 @@ func (c *connectFlags) addAdvice(err error, certRequested bool) error {
 		failed = remedy.With(failed, "context %q is in use; choose another with --context, or none with --no-context", c.context)
 	}
 	var dial *net.OpError
+	refusal := c.adviseOnRefusal(err, time.Now())
 	switch {
 	case certRequested && isTransportError(err) && c.tlsCert == "":
 		return remedy.With(failed, "the server requires a client certificate: add --tlscert FILE and --tlskey FILE")
 	case certRequested && isTransportError(err):
 		return remedy.With(failed, "the server did not accept the client certificate %q; the server's log says why", c.tlsCert)
 	case certRequested && errors.Is(err, nats.ErrAuthorization):
-		return remedy.With(failed, "give the user's credentials: --user and --password, --token, --creds or --nkey;\n"+
-			"if the server has verify_and_map, the certificate in --tlscert must name one of its users")
+		return remedy.With(failed, "%s;\nif the server has verify_and_map, the certificate in --tlscert must name one of its users", refusal)
+	case errors.Is(err, io.EOF), errors.As(err, &dial) && (dial.Op == "write" || dial.Op == "read" && !dial.Timeout()): // the server's error was lost
+		return remedy.With(failed, "the connection was closed at once. If the server is full, close some connections or raise its max_connections;\n"+
+			"otherwise check that this is the port for clients")
 	case errors.Is(err, nats.ErrNoServers), errors.As(err, &dial):
 		return remedy.With(failed, "is a server running there? Name another one with --server, such as --server nats://10.0.0.5:4222")
-	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired):
-		return remedy.With(failed, "give the user's credentials: --user and --password, --token, --creds or --nkey")
+	case refusal != "":
+		return remedy.With(failed, "%s", refusal)
 	case errors.Is(err, nats.ErrSecureConnRequired):
 		return remedy.With(failed, "the server requires TLS: add --tls, and --tlscacert FILE if its certificate is signed by your own authority")
 	case errors.Is(err, nats.ErrSecureConnWanted):

@@ -84,3 +84,21 @@ func TestExplainOutsideSystemAccount(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceFitsTheRefusal(t *testing.T) {
+	t.Parallel()
+	s, _ := startWithDevFlag(t, false, "authorization { user: app, password: pw }")
+	full, _ := startWithDevFlag(t, false, "max_connections: 1")
+	harness.ConnectTo(t, full.ClientURL())
+	for flags, want := range map[string]string{
+		s.ClientURL(): giveCredentialsAdvice,
+		s.ClientURL() + " --user app --password wrong": "the password is wrong",
+		s.ClientURL() + " --password pw":               "add --user",
+		s.ClientURL() + " --user app":                  "did not accept the token",
+		full.ClientURL():                               "raise its max_connections",
+	} {
+		if out := runCommand("find --id 1 --timeout 1m --no-context -s " + flags); !strings.Contains(out, want) {
+			t.Errorf("with %s: got %q, want %q", flags, out, want)
+		}
+	}
+}

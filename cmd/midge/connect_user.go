@@ -35,7 +35,7 @@ func (c *connectFlags) userOptions() (o []nats.Option, err error) {
 	switch {
 	case token != "":
 		if claims, err := jwt.DecodeUserClaims(token); err == nil { // the server will reject an invalid JWT
-			c.jwtUser, c.jwtAccount = claims.Subject, cmp.Or(claims.IssuerAccount, claims.Issuer)
+			c.claims, c.jwtUser, c.jwtAccount = claims, claims.Subject, cmp.Or(claims.IssuerAccount, claims.Issuer)
 		}
 		o = append(o, nats.UserJWT(func() (string, error) { return token, nil }, sign))
 	case keys != nil:
