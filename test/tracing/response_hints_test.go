@@ -46,19 +46,29 @@ func TestResponseDeliveredWithHints(t *testing.T) {
 	for _, subject := range []string{"closed.ok", "open.ok", "brief"} {
 		serve(t, other, subject, "", 0)
 	}
-	for _, c := range []struct{ subject, want, unwanted string }{
-		{"orders.closed.ok", "response_type is singleton", "refused"},
-		{"orders.open.ok", "response_type is singleton", "refused"},
-		{"orders.brief", "unless the export has response_type: stream", "singleton"},
-		{"orders.full", `Stream "FULL" refused the request: "`, "Unknown:"},
-		{"orders.free", "The response was delivered.", "response_type"},
-		{"orders.error", "The response was delivered.", "refused"},
-		{"$JS.API.INFO", "The response was delivered.", "response_type"},
+	addWatchStream(t, app, &nats.StreamConfig{Name: "RIVAL", Subjects: []string{"orders.rival"}})
+	serve(t, app, "orders.rival", "", 0)
+	for _, c := range []struct {
+		subject, want, unwanted string
+		suggestsWatch           bool
+	}{
+		{"orders.closed.ok", `An import leads to the service "closed.ok" of account "OTHER"; one response can come back.`, "response_type", true},
+		{"orders.closed.ok", `Egress count: receivers in account "OTHER"` + "\n", "refused", true},
+		{"orders.open.ok", "Egress count: 1 client\n", "response_type", true},
+		{"orders.brief", `An import leads to the service "brief" of account "OTHER".`, "one response", true},
+		{"orders.full", `Stream "FULL" refused the request: "`, "Unknown:", false},
+		{"orders.free", "The response was delivered.", "An import", false},
+		{"orders.rival", "Narrow the stream's subjects", "An import", false},
+		{"orders.error", "The response was delivered.", "refused", true},
+		{"$JS.API.INFO", "The response was delivered.", "An import", true},
 	} {
 		run := runRequest(t, srv, c.subject)
 		status, out := run.Wait(t), run.Stdout()
+		suggests := func(command, flags string) bool {
+			return strings.Contains(strings.ReplaceAll(out, "'", ""), command+c.subject+" --account APP"+flags+" --server "+srv.URL()+"\n")
+		}
 		if status != 0 || !strings.Contains(out, "Outcome: delivered\n") || !strings.Contains(out, c.want) || strings.Contains(out, c.unwanted) ||
-			!strings.HasSuffix(strings.ReplaceAll(out, "'", ""), "midge trace watch "+c.subject+" --account APP --failed --for 10s --server "+srv.URL()+"\n") {
+			!suggests("midge explain ", "") || suggests("midge trace watch ", " --failed --for 10s") != c.suggestsWatch {
 			t.Errorf("%s: exit status %d:\n%s", c.subject, status, out)
 		}
 	}

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ type treeTotals struct {
 	egress        map[trace.Kind]int // number of successful egresses, by kind of connection
 	otherEgresses int                // egresses to connections of an unexpected kind
 	domains       int                // number of opaque domains with receivers inside
+	accounts      []string           // accounts that have responded without showing their receivers, quoted
 	errorCount    int                // number of failed egresses and JetStream events
 	streams       []string           // streams that received the message, each as "<stream>" on "<server>"
 	mqttStores    []string           // names of the MQTT stores that took the message
@@ -45,6 +47,9 @@ func computeTotals(root *link.Node) treeTotals {
 			t.truncations = append(t.truncations, name+" left out "+plural(omitted, "header", "headers"))
 		}
 		t.mqttStores = append(t.mqttStores, n.Message.Ingress().MQTT.Stores()...)
+		if in := n.Message.Ingress(); in.Kind == trace.Account && !slices.Contains(t.accounts, strconv.Quote(in.Name)) {
+			t.accounts = append(t.accounts, strconv.Quote(in.Name))
+		}
 		for i := range n.Message.Events {
 			t.add(n, &n.Message.Events[i], name)
 		}
@@ -151,6 +156,9 @@ func (t *treeTotals) formatEgressCounts() string {
 	list = append(list, t.mqttStores...)
 	if t.domains > 0 {
 		list = append(list, "receivers in "+plural(t.domains, "opaque domain", "opaque domains"))
+	}
+	for _, name := range t.accounts {
+		list = append(list, "receivers in account "+name)
 	}
 	if t.errorCount > 0 {
 		list = append(list, plural(t.errorCount, "error", "errors"))

@@ -72,36 +72,43 @@ func (s *Message) describeMapping() (text string) {
 // listHints returns Response.Hints.
 func (s *Message) listHints(request *Request) []string {
 	got := findReceivers(s.Collector.Root())
+	rivals := got.describeRivals()
 	var hints []string
 	switch s.Response.Outcome {
 	case watch.Delivered:
-		hints = []string{describeLateness(s.Response.RoundTrip), got.describeRivals(), s.describeMapping(), s.describeResponseType()}
+		const asSystem = ", run as a user of the system account: "
+		hints = []string{
+			describeLateness(s.Response.RoundTrip), rivals, s.describeMapping(), s.describeImport(),
+			"If the response is wrong, to see who gets the request and why" + asSystem + s.formatCommand("explain", request, ""),
+		}
+		// A watch counts any response as a success, so it cannot show what is already suspect here. [I-41]
+		if rivals+s.describeRefusal()+s.describeServiceError()+s.describeAcknowledgement() == "" {
+			hints = append(hints, "If other requests get no response"+asSystem+s.formatCommand("trace watch", request, " --failed --for 10s"))
+		}
 	case watch.Dropped: // another receiver's response may still arrive
-		hints = []string{got.describeRivals()}
+		hints = []string{rivals}
 	}
-	if hints = slices.DeleteFunc(hints, func(hint string) bool { return hint == "" }); s.Response.Outcome != watch.Delivered {
-		return hints
-	}
-	return append(hints, "If the application's own requests still fail, run as a user of the system account: "+
-		s.formatCommand("trace watch", request, " --failed --for 10s"))
+	return slices.DeleteFunc(hints, func(hint string) bool { return hint == "" })
 }
 
-// describeResponseType says that further responses do not pass a service import, or returns "" if the request has crossed none.
-func (s *Message) describeResponseType() string {
-	var isImported, isSingleton bool
+// describeImport names the service to which an import has taken the request, or returns "" if the request has crossed none.
+func (s *Message) describeImport() string {
+	var services []string
 	eachEvent(s.Collector.Root(), func(e *trace.Event) {
-		// The servers' own services, such as the JetStream API, have no export that a user could change.
-		isImported = isImported || (e.Type == trace.ServiceImportType && !strings.HasPrefix(e.To, "$"))
+		// The servers' own services, such as the JetStream API, have no import that a user could change.
+		if e.Type == trace.ServiceImportType && !strings.HasPrefix(e.To, "$") {
+			services = append(services, fmt.Sprintf("the service %.200q of account %.200q", e.To, e.Account))
+		}
 	})
-	s.Collector.EachResponse(func(parts []*trace.Response, _ bool) {
-		isSingleton = isSingleton || slices.ContainsFunc(parts, func(part *trace.Response) bool { return part.Singleton })
-	})
-	switch {
-	case !isImported:
+	if len(services) == 0 {
 		return ""
-	case isSingleton:
-		return "Only the first response passes the service import, because the export's response_type is singleton. " +
-			"If the service sends more, set response_type: stream in the export."
 	}
-	return "The request crossed a service import. Only the first response passes it, unless the export has response_type: stream."
+	var limit string
+	s.Collector.EachResponse(func(parts []*trace.Response, _ bool) {
+		if slices.ContainsFunc(parts, func(part *trace.Response) bool { return part.Singleton }) {
+			limit = "; one response can come back"
+		}
+	})
+	const maxServices = 8
+	return "An import leads to " + strings.Join(services[:min(len(services), maxServices)], ", another to ") + limit + "."
 }
