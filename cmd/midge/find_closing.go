@@ -28,7 +28,14 @@ func (t *findText) writeCoverage() {
 			oldest = c.BackTo
 		}
 	}
-	fmt.Fprintf(t, "Searched %s.\n", t.describeExtent(messages, display.Count(len(r.Searched), "stream"), oldest))
+	switch streams := display.Count(len(r.Searched), "stream"); {
+	case t.query.Seq != 0 && len(r.Searched) > 0:
+		fmt.Fprintf(t, "Looked up sequence %d in stream %s.\n", t.query.Seq, display.Text(t.query.Stream))
+	case messages == 0 && len(r.Searched) > 0 && !r.IsEmpty() && !slices.ContainsFunc(r.Messages, isStored): // what was found is from the records of removals and drops
+		fmt.Fprintf(t, "Searched %s, and found no stored message.\n", streams)
+	default:
+		fmt.Fprintf(t, "Searched %s.\n", t.describeExtent(messages, streams, oldest))
+	}
 	if damaged > 0 {
 		fmt.Fprintf(t, "Not searched, because of damage on disk: %s.\n", display.Count(int(damaged), "message"))
 	}
@@ -94,6 +101,8 @@ func (t *findText) writeUnknown() {
 		t.WriteString("The account has no JetStream here. If its streams are elsewhere, add --js-domain or --js-api-prefix.\n")
 	}
 }
+
+func isStored(m *finder.Message) bool { return m.Removal == nil }
 
 func hasImpliedAck(m *finder.Message) bool {
 	return slices.ContainsFunc(m.Consumers, func(c api.ConsumerMessageState) bool { return c.Implied })

@@ -62,6 +62,19 @@ Remedy: Find out why the client does not acknowledge the message, or raise max_d
 	}
 }
 
+// What is known of a message that is not stored does not come with a count of 0 messages.
+func TestFindTextWithoutStoredMessages(t *testing.T) {
+	r := &finder.Result{Searched: []finder.Coverage{{Stream: "A"}}, Drops: []drops.Entry{{Reason: "stream_no_interest"}}}
+	for want, q := range map[string]*finder.Query{
+		"Looked up sequence 7 in stream A.\n":               {Stream: "A", Seq: 7},
+		"Searched 1 stream, and found no stored message.\n": {ID: "x"},
+	} {
+		if got := formatFindResult(r, q, false, "", findTestNow); !strings.Contains(got, want) || strings.Contains(got, "0 messages") {
+			t.Errorf("got:\n%s\nwant: %s", got, want)
+		}
+	}
+}
+
 // No closing line claims what another one denies. [I-1]
 func TestFindTextOfPartialSearch(t *testing.T) {
 	r := &finder.Result{
