@@ -125,6 +125,7 @@ func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator b
 	x := new(api.ConsumerExplanation)
 	var facts *diagnosis.Facts
 	var streamFacts *diagnosis.StreamFacts
+	var sourceFacts []diagnosis.SourceFacts
 	var err *api.Error
 	if failed := s.Inspect(func() {
 		switch c := s.Consumer(name); {
@@ -132,7 +133,7 @@ func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator b
 			err = errNotExecuted
 		case c != nil:
 			facts, x.Pending = s.ConsumerFacts(c, isOperator), c.OldestPending(maxExplainedPending, isOperator)
-			if streamFacts = s.Facts(isOperator); facts.IsFilterIdle() {
+			if streamFacts, sourceFacts = s.Facts(isOperator), s.SourceFacts(); facts.IsFilterIdle() {
 				facts.Unmatched = c.CountUnmatched()
 			}
 		case s.ConsumerOfflineReason(name) != "":
@@ -154,7 +155,7 @@ func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator b
 		addMessageFacts(s, facts)
 	}
 	x.ConsumerSummary, x.Time = diagnosis.Diagnose(facts), facts.Now
-	x.Notes = append(x.Notes, diagnosis.NoteStream(streamFacts, showsMessages)...)
+	x.Notes = slices.Concat(x.Notes, diagnosis.NoteSources(diagnoseSources(s, sourceFacts, isOperator)), diagnosis.NoteStream(streamFacts, showsMessages))
 	// Clients ask for a permit only if something is left out.
 	x.Redacted = !showsMessages && (len(x.Pending) > 0 || facts.NamesMessages(x.Cause) || api.HasRedaction(x.Notes))
 	return x, nil
@@ -268,7 +269,7 @@ func (p *explainPage) addHead(skip int, isFirst bool) bool {
 		p.resp.Notes = trimNotes(diagnosis.NoteStream(facts, !p.resp.Redacted), p.bytesLeft)
 		p.bytesLeft -= measureJSON(p.resp.Notes)
 	}
-	sources, offline := diagnosis.DiagnoseSources(s.Name, sourceFacts, time.Since(s.Created)), s.OfflineConsumers()
+	sources, offline := diagnoseSources(s, sourceFacts, false), s.OfflineConsumers()
 	for i := skip; i < len(sources)+len(offline); i++ {
 		p.resp.Next = headCursor + strconv.Itoa(i)
 		if i < len(sources) {

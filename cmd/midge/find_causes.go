@@ -63,6 +63,20 @@ func (t *findText) writeMissingCopy(c *finder.MissingCopy) {
 	}
 }
 
+// writeStalledSources writes what midge explain says about the mirrors and sources that may have kept a message out. [I-1]
+func (t *findText) writeStalledSources() {
+	stalled := t.result.Stalled
+	for i := range min(len(stalled), maxListedNames) {
+		for _, n := range diagnosis.NoteSources(stalled[i : i+1]) {
+			t.writeIndented(display.Text(stalled[i].Stream) + ": " + escapeSentence(n.Text))
+			t.explained = append(t.explained, &api.Diagnosis{Remedy: n.Remedy})
+		}
+	}
+	if n := len(stalled) - maxListedNames; n > 0 {
+		t.writeIndented(fmt.Sprintf("And %d more; see midge explain --all-streams.", n))
+	}
+}
+
 // describeSubjectHint returns a sentence about the stream that a subject was meant for, or "". droppedAt is zero if nothing was
 // found on the subject.
 func (t *findText) describeSubjectHint(subj string, droppedAt time.Time) string {

@@ -63,6 +63,7 @@ func formatFindResult(r *finder.Result, q *finder.Query, isImported bool, server
 	} else if r.IsEmpty() {
 		t.WriteString("Nothing found.\n")
 		t.writeIndented(t.describeSubjectHint(q.Subject, time.Time{}))
+		t.writeStalledSources()
 	}
 	t.WriteString("\n")
 	t.writeCoverage()

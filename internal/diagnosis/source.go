@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -24,6 +23,8 @@ type SourceFacts struct {
 	Config   *api.StreamSource // nil if unknown
 	IsEmpty  bool              // it is known never to have had a message
 	Blockage string            // why the stream cannot store its next message, or ""
+	Reach    Reach
+	Way      Way
 }
 
 // SourcesFromInfo returns the facts that stream info gives. [I-13]
@@ -51,22 +52,13 @@ func DiagnoseSources(stream string, sources []SourceFacts, age time.Duration) (l
 func diagnoseSource(stream string, f *SourceFacts, age time.Duration) api.SourceSummary {
 	s := api.SourceSummary{Stream: stream, Origin: f.Name, Kind: choose(f.IsMirror, "mirror", "source"), Lag: f.Lag}
 	s.Also = []api.Cause{}
-	s.Remedy = "Check that the origin exists and has a leader, and that imports, permissions and links carry its API, $JS.FC.> and the deliver subject."
-	switch {
-	case f.Error != nil && errors.Is(f.Error, api.ErrStreamNotFound):
-		s.Cause, s.Text = api.CauseDeliveryLost, fmt.Sprintf("it gets no messages from its origin: %.200q %s.", f.Error.Description, describeOriginAPI(f))
-		s.Remedy = "Correct the origin's name, or create that stream. If it is in another domain or account, name its API in external."
+	switch isNew := f.Active < 0 && age <= setupTime; {
+	case f.isOutOfReach() && !isNew: // an error would be from before
+		s.Cause, s.Text, s.Remedy = describeSilence(f)
 	case f.Error != nil:
-		s.Cause, s.Text = api.CauseDeliveryLost, fmt.Sprintf("it gets no messages from its origin: %.200q.", f.Error.Description)
-		if f.Error.ErrCode == api.ErrSourceConsumerFlowControlStalled.ErrCode {
-			s.Cause = api.CauseFlowControl
-		}
-	case f.Active > originPatience:
-		s.Cause, s.Text = api.CauseNoLeader, fmt.Sprintf("its origin has been silent for %s.", formatDuration(f.Active))
-	case f.Active < 0 && age > setupTime:
-		if s.Cause, s.Text = api.CauseNoLeader, "its origin has not answered "+describeOriginAPI(f)+"."; f.External != nil {
-			s.Remedy = "Check the domain or API prefix in external, that the link to it is up, and that imports and permissions carry that API."
-		}
+		s.Cause, s.Text, s.Remedy = describeOriginError(f)
+	case f.Active > originPatience, f.Active < 0 && !isNew:
+		s.Cause, s.Text, s.Remedy = describeSilence(f)
 	case f.Active < 0:
 		s.Cause, s.Text, s.Remedy = api.CauseHealthy, "it is being set up.", ""
 	case f.Lag > 0:
@@ -81,14 +73,6 @@ func diagnoseSource(stream string, f *SourceFacts, age time.Duration) api.Source
 		}}
 	}
 	return s
-}
-
-// describeOriginAPI returns a parenthesis that says where the origin is looked for.
-func describeOriginAPI(f *SourceFacts) string {
-	if x := f.External; x != nil && x.APIPrefix != "" {
-		return "(asked at " + plain(x.APIPrefix) + ")"
-	}
-	return "(asked in this account and domain)"
 }
 
 // describeSelection says which messages of its origin a mirror or source has, once it has caught up.

@@ -53,6 +53,7 @@ func (s *Search) findCauses(ctx context.Context) {
 	var g group.Group
 	g.Go("find stuck consumers", func() { s.findStuckConsumers(ctx) })
 	g.Go("find missing copies", func() { s.findMissingCopies(ctx) })
+	g.Go("find stalled sources", func() { s.findStalledSources(ctx) })
 	s.findSubjectHints(ctx)
 	g.Wait()
 }
@@ -118,6 +119,36 @@ func (s *Search) findMissingCopies(ctx context.Context) {
 			slices.SortFunc(m.MissingCopies, func(a, b MissingCopy) int { return cmp.Compare(a.Stream, b.Stream) })
 		}
 	})
+}
+
+// findStalledSources looks for the reason why a message that was not found may still be in an origin.
+func (s *Search) findStalledSources(ctx context.Context) {
+	if !s.result.IsEmpty() || len(s.result.Searched) == 0 {
+		return
+	}
+	var names []string
+	add := func(info *api.StreamInfo) {
+		if info != nil && info.Config != nil && (info.Config.Mirror != nil || len(info.Config.Sources) > 0) && len(names) < maxCauseQuestions &&
+			slices.ContainsFunc(s.result.Searched, func(c Coverage) bool { return c.Stream == info.Config.Name }) {
+			names = append(names, info.Config.Name)
+		}
+	}
+	if len(s.result.Searched) > 1 {
+		streams, _ := s.api.ListStreams(ctx) // a part is better than none
+		for _, info := range streams {
+			add(info)
+		}
+	} else if info, err := s.api.StreamInfo(ctx, s.result.Searched[0].Stream); err == nil {
+		add(&info.StreamInfo)
+	}
+	forEach(names, maxLongSteps, func(name string) {
+		if x, err := s.api.ExplainStream(ctx, name); err == nil {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.result.Stalled = append(s.result.Stalled, slices.DeleteFunc(x.Sources, func(src api.SourceSummary) bool { return src.IsWell() })...)
+		}
+	})
+	slices.SortStableFunc(s.result.Stalled, func(a, b api.SourceSummary) int { return cmp.Compare(a.Stream, b.Stream) })
 }
 
 // explainMissingCopy says why a stream with the given origins, and their diagnoses, has no copy of m.

@@ -21,6 +21,8 @@ type Result struct {
 
 	// Stuck has the consumers that are not healthy, among those that have yet to handle one of Messages or have given it up.
 	Stuck []api.ConsumerSummary `json:"stuck,omitempty"`
+	// Stalled has the mirrors and sources of the searched streams through which no messages arrive, if nothing was found.
+	Stalled []api.SourceSummary `json:"stalled,omitempty"`
 	// SubjectHints is about the subjects of drops that nobody subscribed to, or about the query's if nothing was found.
 	SubjectHints []SubjectHint `json:"subject_hints,omitempty"`
 

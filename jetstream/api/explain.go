@@ -68,6 +68,7 @@ const (
 	NoteUnclaimed  NoteKind = "unclaimed"
 
 	NoteBlocked NoteKind = "blocked"
+	NoteStalled NoteKind = "stalled"
 )
 
 // Note is something besides the cause that may explain missing, repeated or late messages. [I-15]

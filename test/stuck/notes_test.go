@@ -197,6 +197,12 @@ func TestNotes(t *testing.T) {
 			s.consume(`,"deliver_policy":"new","headers_only":true`)
 			s.explain(api.CauseHealthy, "before sequence 3 (deliver_policy new)", "headers_only")
 		}},
+		"late": {`,"retention":"interest"`, func(s *fixture) {
+			s.publish("new", 1, 1)
+			s.consume("")
+			s.command = "find"
+			s.expectOutput("--stream "+s.name+" --seq 1", 1, "the consumer was created at ", "the message was gone by then")
+		}},
 		"sources": {"", checkSources},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -31,6 +31,12 @@ func (c *Consumer) StateOfMessage(seq uint64, subj []byte) api.ConsumerMessageSt
 		s.State, s.Detail = api.StateBeforeStart, fmt.Sprintf("it starts at sequence %d", c.startSeq)
 		if c.cfg.DeliverPolicy != api.DeliverAll {
 			s.Detail += fmt.Sprintf(", and its deliver_policy is %s", c.cfg.DeliverPolicy)
+		} else if c.incidents == nil || c.incidents.reset.At.IsZero() {
+			// Only a reset could move the start, and one of an earlier term is forgotten.
+			s.Detail = fmt.Sprintf("the consumer was created at %s, and the message was gone by then", c.created.UTC().Format(time.RFC3339))
+			if c.evidence.resumedAt != 0 {
+				s.Detail += ", unless a reset has skipped it"
+			}
 		}
 	case seq > st.Delivered.Stream || c.outcomes.passed.has(seq):
 		c.describeUndelivered(&s, seq, subj == nil)

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/inflow"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -135,6 +136,9 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 		if src.sendRequest(endpoint, []byte(reply), body) {
 			// Assume that the request creates a durable consumer, until the response shows otherwise.
 			src.durableMayExist = true
+			if src.reach == diagnosis.ReachNoResponders {
+				src.reach = diagnosis.ReachUnknown
+			}
 			return
 		}
 		if src.resetHadNoResponders = src.isResetOfAutoCreatedConsumer(endpoint); src.resetHadNoResponders {
@@ -142,6 +146,7 @@ func (src *Source) sendConsumerRequest(endpoint string, body []byte) {
 			return
 		}
 		// The request had no responders, so retry soon.
+		src.reach = diagnosis.ReachNoResponders
 		src.env.Clock.Real.SetTimer(&src.retryTimer, src.env.Clock.Real.Now()+int64(minRetryDelay))
 	})
 }
@@ -237,6 +242,9 @@ func (src *Source) checkOriginAlive() {
 		src.env.Clock.Real.SetTimer(&src.retryTimer, now+int64(inflow.PollInterval))
 		return
 	}
+	if src.request.sub != nil && src.reach == diagnosis.ReachUnknown {
+		src.reach = diagnosis.ReachUnanswered
+	}
 	if src.config.Consumer != nil && src.err == nil {
 		// A reset request for a consumer that does not exist gets no response, so report the silence as "not found".
 		src.err = api.ErrConsumerNotFound
@@ -256,6 +264,7 @@ func (src *Source) scheduleConsumerRetry() {
 // the timer that detects silence.
 func (src *Source) markOriginAlive() {
 	src.lastContact, src.originAlive, src.retryDelay, src.err = src.env.Clock.Real.Now(), true, minRetryDelay, nil
+	src.reach = diagnosis.ReachUnknown
 	src.link.EndSilence()
 	src.env.Clock.Real.SetTimer(&src.retryTimer, src.lastContact+int64(originSilenceTimeout))
 }
@@ -280,6 +289,7 @@ func (src *Source) handleResponse(header, body []byte) {
 		return
 	}
 	src.stopAwaitingResponse()
+	src.reach = diagnosis.ReachUnknown
 	identity := string(protocol.HeaderValue(header, api.StreamIdentityHeader))
 	if r.Error == nil {
 		r.Error = src.checkOriginResponse(identity, &r)

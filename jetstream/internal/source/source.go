@@ -10,6 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/token"
+	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
@@ -70,6 +71,7 @@ type Source struct {
 	initialBacklog uint64               // how many of the messages pending at the consumer's creation are not stored yet
 	lastContact    int64                // when the origin last sent anything, in Unix nanoseconds; 0 if never
 	err            *api.Error           // why sourcing currently fails, or nil
+	reach          diagnosis.Reach      // of the last request for a consumer
 	directGetSubs  []*core.Subscription // subscriptions through which a mirror serves direct gets for its origin
 }
 
@@ -290,6 +292,9 @@ func (src *Source) Info() *api.SourceInfo {
 func (src *Source) lag() uint64 {
 	return src.numPending + src.lastConsumerSeq - src.lastStored.Consumer
 }
+
+// Reach returns what has become of the latest request to the origin. [I-11]
+func (src *Source) Reach() diagnosis.Reach { return src.reach }
 
 // IsBlocked reports whether messages have arrived that the local stream cannot store yet.
 func (src *Source) IsBlocked() bool { return src.waiting.hasMessages() }

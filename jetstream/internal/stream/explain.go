@@ -111,7 +111,7 @@ func (s *Stream) countUnclaimed() uint64 {
 func (s *Stream) SourceFacts() (list []diagnosis.SourceFacts) {
 	st := s.Messages.State()
 	for _, src := range s.sources {
-		f := diagnosis.SourceFacts{SourceInfo: src.Info(), IsMirror: src.IsMirror(), Config: src.Config()}
+		f := diagnosis.SourceFacts{SourceInfo: src.Info(), IsMirror: src.IsMirror(), Config: src.Config(), Reach: src.Reach()}
 		if f.IsEmpty = f.Seq == 0; f.IsMirror {
 			f.IsEmpty = st.Messages == 0 && st.LastSeq == 0
 		}

@@ -74,6 +74,7 @@ func (c *Client) ExplainConsumerFromInfo(ctx context.Context, stream, consumer s
 		return nil, errors.New("the consumer's info has no configuration")
 	}
 	result.ConsumerSummary = x.diagnose(ctx, resp.ConsumerInfo)
+	result.Notes = append(result.Notes, diagnosis.NoteSources(x.diagnoseSources())...)
 	result.Redacted = x.isRedacted
 	return result, nil
 }
@@ -84,11 +85,7 @@ func (c *Client) ExplainStreamFromInfo(ctx context.Context, stream string) (*api
 	if x == nil {
 		return &api.StreamExplainResponse{NoLeader: noLeader}, err
 	}
-	var age time.Duration
-	if x.info.Created != nil {
-		age = time.Since(*x.info.Created)
-	}
-	all := &api.StreamExplainResponse{Sources: diagnosis.DiagnoseSources(stream, diagnosis.SourcesFromInfo(&x.info.StreamInfo), age)}
+	all := &api.StreamExplainResponse{Sources: x.diagnoseSources()}
 	for offset := 0; ; {
 		var page api.ConsumerListResponse
 		if err := c.Request(ctx, "CONSUMER.LIST."+stream, offsetRequest{offset}, &page); err != nil {
@@ -108,6 +105,14 @@ func (c *Client) ExplainStreamFromInfo(ctx context.Context, stream string) (*api
 			return all, nil
 		}
 	}
+}
+
+func (x *infoExplainer) diagnoseSources() []api.SourceSummary {
+	var age time.Duration
+	if x.info.Created != nil {
+		age = time.Since(*x.info.Created)
+	}
+	return diagnosis.DiagnoseSources(x.stream, diagnosis.SourcesFromInfo(&x.info.StreamInfo), age)
 }
 
 func (x *infoExplainer) diagnose(ctx context.Context, i *api.ConsumerInfo) api.ConsumerSummary {
