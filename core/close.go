@@ -110,6 +110,21 @@ func (c *Conn) Closed() (protocol.CloseReason, bool) {
 	return protocol.CloseReason(r - 1), true
 }
 
+// SetCloseDetail records the error that ends a link, which says more than the close reason. The first text counts. [I-24]
+func (c *Conn) SetCloseDetail(text string) {
+	if c.Kind().IsLink() && text != "" {
+		c.closeDetail.CompareAndSwap(nil, new(text))
+	}
+}
+
+// CloseDetail returns the text of SetCloseDetail, or "".
+func (c *Conn) CloseDetail() string {
+	if text := c.closeDetail.Load(); text != nil {
+		return *text
+	}
+	return ""
+}
+
 // AbortHandshake closes and cleans up a connection whose handshake failed. Call it instead of Serve, on the goroutine that
 // would have called Serve.
 func (c *Conn) AbortHandshake(reason protocol.CloseReason) {
@@ -121,6 +136,7 @@ func (c *Conn) AbortHandshake(reason protocol.CloseReason) {
 // closing the connection, as it does in a shutdown. [V-22]
 func (c *Conn) LogHandshakeError(handshake string, err error) {
 	if _, isClosed := c.Closed(); !isClosed {
+		c.SetCloseDetail(err.Error())
 		c.broker.log.Errorf("%s - %s handshake error: %v", c, handshake, err)
 	}
 }

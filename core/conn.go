@@ -40,8 +40,9 @@ type Conn struct {
 	linger *lingeringSocket // nil unless the socket lingers; owned by the goroutine that closes the connection
 
 	// Safe to read from any goroutine.
-	kind                atomic.Uint32 // holds a Kind; atomic because BecomeSpoke changes it
-	closeReason         atomic.Uint32 // close reason + 1; 0 while open
+	kind                atomic.Uint32          // holds a Kind; atomic because BecomeSpoke changes it
+	closeReason         atomic.Uint32          // close reason + 1; 0 while open
+	closeDetail         atomic.Pointer[string] // see SetCloseDetail
 	grant               atomic.Pointer[Grant]
 	grantVersion        atomic.Uint64                      // incremented whenever grant is replaced
 	writeDeadline       atomic.Int64                       // nanoseconds; 0 means none

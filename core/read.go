@@ -107,6 +107,7 @@ func (c *Conn) closeWithError(err error) {
 	reason := protocol.ProtocolViolation
 	if e, ok := errors.AsType[*protocol.Error](err); ok {
 		c.ReplyErr(e)
+		c.SetCloseDetail(e.Text)
 		reason = e.Reason
 	}
 	c.publisher.EndBatch()
@@ -119,6 +120,7 @@ func (c *Conn) closeAfterReadError(err error) {
 	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe) || errors.Is(err, os.ErrDeadlineExceeded) {
 		reason = protocol.ClientClosed
 	} else {
+		c.SetCloseDetail(err.Error())
 		c.broker.log.Debugf("%s - read error: %v", c, err)
 	}
 	c.closeFromReadLoop(reason)

@@ -89,6 +89,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 		return link.LogSentError(c.manager.deps.Broker.Log(), c.conn, c.handleInfo(p.Arg))
 	case protocol.OpErr:
 		c.manager.deps.Broker.Log().Errorf("%s - Gateway Error '%s'", c.conn, p.Arg)
+		link.RecordPeerError(c.conn, string(p.Arg))
 		return protocol.ErrClientError
 	}
 	if !c.registered.Load() && op != protocol.OpOK {
@@ -139,6 +140,9 @@ func (c *Conn) Regrant(*core.Grant) {}
 func (c *Conn) Closed(reason protocol.CloseReason) {
 	c.stopAuthTimer()
 	c.manager.deps.Broker.Log().Noticef("%s - Gateway connection closed: %s", c.conn, reason)
+	if !c.IsOutbound() && !c.registered.Load() {
+		c.manager.RecordRefusal(c.conn)
+	}
 	c.manager.unregister(c)
 }
 

@@ -126,16 +126,16 @@ func (m *Manager) Name() string { return m.settings().Name }
 // Outbound returns the outbound connections, on which messages are sent, ordered by round-trip time.
 func (m *Manager) Outbound() []*Conn { return *m.outbound.Load() }
 
-// UnreachableClusters returns the names of the known clusters to which there is no connection.
-func (m *Manager) UnreachableClusters() (names []string) {
+// UnreachableClusters returns the known clusters to which there is no connection.
+func (m *Manager) UnreachableClusters() (list []link.Outage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, r := range m.remotes {
 		if r.conn == nil {
-			names = append(names, name)
+			list = append(list, link.NewOutage(name, r.failure.Load()))
 		}
 	}
-	return names
+	return list
 }
 
 // Inbound returns the inbound connections, on which messages are received, oldest first.

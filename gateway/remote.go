@@ -22,7 +22,8 @@ type remoteCluster struct {
 	hash    string  // identifies the cluster in mapped reply subjects
 	config  *Remote // nil unless configured
 
-	preferredAddress atomic.Pointer[string] // the address to dial first in the next attempt; set by link.Failover
+	preferredAddress atomic.Pointer[string]       // the address to dial first in the next attempt; set by link.Failover
+	failure          atomic.Pointer[link.Failure] // how the latest attempt has ended
 
 	// Guarded by the manager's mu.
 	learnedAddresses map[string]bool // addresses that other servers have announced for the cluster
@@ -163,23 +164,33 @@ func (m *Manager) dialEachAddress(r *remoteCluster) bool {
 	if first := r.preferredAddress.Swap(nil); first != nil {
 		addresses = slices.Insert(addresses, 0, *first)
 	}
+	hasAnswer := false // a server's refusal says more than an address without a server
+	noteDialError := func(err error) {
+		m.deps.Broker.Log().Debugf("Gateway %q: %v", r.name, err)
+		if !hasAnswer {
+			r.failure.Store(link.NewDialFailure(err))
+		}
+	}
 	for _, addr := range addresses {
 		host, port, err := netx.SplitHostPort(addr, defaultPort)
 		if err != nil {
+			noteDialError(err)
 			continue
 		}
 		found, err := netx.ResolveAddresses(m.Context(), m.settings().Network, host, port)
 		if err != nil {
-			m.deps.Broker.Log().Debugf("Gateway %q: %v", r.name, err)
+			noteDialError(err)
 		}
 		// A host name may resolve to several addresses, some of which may be wrong, so try each of them.
 		for _, at := range found {
 			nc, err := m.settings().Network.Dial(at, dialTimeout)
 			if err != nil {
-				m.deps.Broker.Log().Debugf("Gateway %q: %v", r.name, err)
+				noteDialError(err)
 				continue
 			}
-			if c := m.serveDialed(nc, r, host); c.registered.Load() {
+			c := m.serveDialed(nc, r, host)
+			r.failure.Store(link.NewCloseFailure(c.conn, c.registered.Load()))
+			if hasAnswer = true; c.registered.Load() {
 				return true
 			}
 		}

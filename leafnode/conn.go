@@ -161,6 +161,9 @@ func (c *Conn) Closed(reason protocol.CloseReason) {
 		name = " - Remote: " + strings.Trim(strconv.Quote(redact.Truncate(n)), `"`) // a refused peer has a name too
 	}
 	c.log().Noticef("%s - Leafnode connection closed: %s%s", c.conn, reason, name)
+	if c.remote == nil && !c.conn.IsEstablished() {
+		c.manager.RecordRefusal(c.conn)
+	}
 	c.manager.unregister(c)
 }
 
@@ -169,6 +172,9 @@ func (c *Conn) Closed(reason protocol.CloseReason) {
 func (c *Conn) handleErr(text string) {
 	text = strings.Trim(text, "'")
 	c.log().Errorf("%s - Leafnode Error '%s'", c.conn, text)
+	if !strings.Contains(text, "Permissions Violation") { // the connection survives that
+		link.RecordPeerError(c.conn, text)
+	}
 	switch {
 	case strings.Contains(text, "Loop detected"), strings.Contains(text, errSameCluster.Text):
 		c.retryAfter = misconfigurationPause

@@ -211,8 +211,8 @@ func (m *Manager) info() *protocol.Info {
 	return i
 }
 
-// UnreachableHubs returns an address of each remote of the account that has no connection.
-func (m *Manager) UnreachableHubs(account string) (hosts []string) {
+// UnreachableHubs returns the remotes of the account that have no connection, each by its first address.
+func (m *Manager) UnreachableHubs(account string) (list []link.Outage) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, d := range m.dialers {
@@ -225,7 +225,7 @@ func (m *Manager) UnreachableHubs(account string) (hosts []string) {
 				continue
 			}
 		}
-		hosts = append(hosts, r.URLs[0].Host)
+		list = append(list, link.NewOutage(r.URLs[0].Host, d.failure.Load()))
 	}
-	return hosts
+	return list
 }

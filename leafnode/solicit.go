@@ -30,8 +30,9 @@ const (
 // dialer maintains the connection to one hub, and reconnects when it is lost.
 type dialer struct {
 	manager    *Manager
-	nextRemote atomic.Pointer[Remote] // settings for the next attempt; nil once a reload removes the remote
-	conn       atomic.Pointer[Conn]   // the most recent connection
+	nextRemote atomic.Pointer[Remote]       // settings for the next attempt; nil once a reload removes the remote
+	conn       atomic.Pointer[Conn]         // the most recent connection
+	failure    atomic.Pointer[link.Failure] // how the latest attempt has ended
 
 	connEnded atomic.Pointer[chan struct{}] // closed when conn has ended, and its subscriptions are removed
 
@@ -162,20 +163,29 @@ func hostPort(u *url.URL) string {
 
 // connect makes one connection and serves it until it ends. It returns an error if no connection could be
 // established.
-func (d *dialer) connect() (*Conn, error) {
+func (d *dialer) connect() (_ *Conn, err error) {
 	if d.remote = d.nextRemote.Load(); d.remote == nil {
 		return nil, link.ErrUnwanted
 	}
 	u := d.nextURL()
 	acc, err := d.manager.deps.Account(d.remote.Account)
 	if err != nil {
-		return nil, fmt.Errorf("local account %q: %w", d.remote.Account, err)
+		err = fmt.Errorf("local account %q: %w", d.remote.Account, err)
+		d.failure.Store(link.NewAccountFailure(err))
+		return nil, err
 	}
 	nc, err := d.dial(d.manager.Context(), u)
 	if err != nil {
+		d.failure.Store(link.NewDialFailure(err))
 		return nil, err
 	}
 	c := d.manager.newConn(nc, d.remote)
+	defer func() {
+		if err != nil {
+			c.conn.SetCloseDetail(err.Error())
+		}
+		d.failure.Store(link.NewCloseFailure(c.conn, c.registered))
+	}()
 	c.dialer, c.account = d, acc
 	ended := make(chan struct{})
 	defer close(ended)

@@ -132,6 +132,7 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 		return link.LogSentError(c.manager.deps.Broker.Log(), c.conn, c.handleInfo(p.Arg))
 	case protocol.OpErr:
 		c.manager.deps.Broker.Log().Errorf("%s - Route Error '%s'", c.conn, p.Arg)
+		link.RecordPeerError(c.conn, string(p.Arg))
 		c.unauthorized = bytes.Contains(p.Arg, []byte(protocol.ErrAuthorization.Text))
 		c.dedicationRefused.Store(c.dedicatedAccount != "" && !c.unauthorized)
 		return protocol.ErrClientError
@@ -163,6 +164,9 @@ func (c *Conn) Regrant(*core.Grant) {}
 func (c *Conn) Closed(reason protocol.CloseReason) {
 	c.stopAuthTimer()
 	c.manager.deps.Broker.Log().Noticef("%s - Router connection closed: %s", c.conn, reason)
+	if c.url == nil && !c.open.Load() {
+		c.manager.RecordRefusal(c.conn)
+	}
 	c.manager.unregister(c)
 }
 

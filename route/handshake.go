@@ -3,6 +3,7 @@ package route
 import (
 	"cmp"
 	"crypto/tls"
+	"fmt"
 	"net"
 	"net/url"
 	"time"
@@ -45,6 +46,7 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 // the other server's INFO has arrived.
 func (m *Manager) serveDialed(nc net.Conn, t *dialTarget) *Conn {
 	c := m.newConn(nc, t)
+	t.conn.Store(c)
 	if m.settings().TLS != nil {
 		cfg := m.settings().TLS.Clone()
 		if cfg.ServerName == "" {
@@ -148,6 +150,7 @@ func (c *Conn) handleInfo(arg []byte) error {
 		// The address now leads to a different server than the one this connection was dialed for.
 		return link.SilentCloseError(protocol.DuplicateRoute)
 	case c.manager.hasOtherClusterName(info):
+		c.conn.SetCloseDetail(fmt.Sprintf("%.64q here, %.64q on server %.64q", c.settings.Name, info.Cluster, info.ServerName))
 		return link.SilentCloseError(protocol.ClusterNameConflict)
 	case c.url == nil && info.ServerName == own.ServerName:
 		c.manager.deps.Broker.Log().Errorf("%s - Remote server has a duplicate name: %q", c.conn, info.ServerName)

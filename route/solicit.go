@@ -2,6 +2,7 @@ package route
 
 import (
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/url"
@@ -39,7 +40,8 @@ type dialTarget struct {
 	address string
 	account string // the account that the connection is dedicated to; "" for the pool
 
-	isUnreachable atomic.Bool // the latest attempt to dial has failed
+	conn    atomic.Pointer[Conn]        // the latest connection
+	failure atomic.Pointer[dialFailure] // nil until an attempt has ended, and if the address leads to this server itself
 
 	// Owned by the goroutine that dials the target.
 	manager        *Manager
@@ -48,6 +50,12 @@ type dialTarget struct {
 	lastConn       *Conn    // the connection of the latest attempt; nil if dialing failed
 	triedAddresses []string // addresses tried since the last success
 	nameConflicts  int      // number of attempts that ended in a cluster name conflict
+}
+
+// dialFailure is how the latest attempt to dial a target has ended.
+type dialFailure struct {
+	*link.Failure
+	serverID string // the id of the server that has answered, or ""
 }
 
 // solicit starts a goroutine that dials a target until a route is established, and dials again whenever the route is
@@ -122,33 +130,56 @@ func (t *dialTarget) Connect() error {
 		return link.ErrUnwanted
 	}
 	nc, err := m.dial(t)
-	t.isUnreachable.Store(err != nil && !errors.Is(err, netx.ErrOnlySelf))
 	switch {
 	case errors.Is(err, netx.ErrOnlySelf) && t.configured:
+		t.failure.Store(nil)
 		// Do not give up on a name that leads only to this server: it may resolve to other servers later.
 		m.deps.Broker.Log().Debugf("Route %s: %v", t.url.Host, err)
 		return link.ErrNotCounted
 	case err != nil:
+		t.failure.Store(&dialFailure{Failure: link.NewDialFailure(err)})
 		return err
 	}
 	m.dialOtherAddresses(t)
 	t.lastConn = m.serveDialed(nc, t)
+	t.failure.Store(t.lastConn.describeFailure())
 	if t.serverID != "" && t.lastConn.registered {
 		t.address, t.triedAddresses = t.lastConn.address, nil
 	}
 	return nil
 }
 
-// UnreachableRoutes returns the addresses of the configured routes at which the latest attempt has found no server.
-func (m *Manager) UnreachableRoutes() (hosts []string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for host, t := range m.dialing {
-		if t.configured && t.serverID == "" && t.isUnreachable.Load() {
-			hosts = append(hosts, host)
+// describeFailure returns how a dialed connection has ended, or nil if it has led to this server itself.
+func (c *Conn) describeFailure() *dialFailure {
+	if c.isRouteToSelf() {
+		return nil
+	}
+	f := &dialFailure{link.NewCloseFailure(c.conn, c.registered), c.authRequiredBy}
+	if info := c.info.Load(); info != nil {
+		if f.serverID = info.ServerID; info.ServerName == c.manager.deps.Info().ServerName {
+			f.Failure = link.NewServerNameFailure(info.ServerName)
 		}
 	}
-	return hosts
+	return f
+}
+
+// UnreachableRoutes returns the configured routes whose latest attempt has failed, unless the other server has dialed this one instead.
+func (m *Manager) UnreachableRoutes() (list []link.Outage) {
+	m.mu.Lock()
+	targets := maps.Clone(m.dialing)
+	maps.DeleteFunc(targets, func(_ string, t *dialTarget) bool { return !t.configured || m.settings().findRoute(t.url) == nil })
+	m.mu.Unlock()
+	for host, t := range targets {
+		if c := t.conn.Load(); c != nil && c.open.Load() {
+			if _, isClosed := c.conn.Closed(); !isClosed {
+				continue
+			}
+		}
+		if f := t.failure.Load(); f != nil && !m.hasRouteTo(f.serverID) {
+			list = append(list, link.NewOutage(host, f.Failure))
+		}
+	}
+	return list
 }
 
 // ReportFailure logs that a server could not be reached.

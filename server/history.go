@@ -35,30 +35,31 @@ type historyDiskSettings struct {
 // newDropFinder returns the service that searches the histories of all servers. [I-23]
 func (s *Server) newDropFinder() *history.Finder {
 	return history.NewFinder(history.Server{
-		Broker: s.broker, Name: s.Name(), UnreachableHubs: s.leafnodes.UnreachableHubs,
+		Broker: s.broker, Name: s.Name(),
+		UnreachableHubs: func(account string) []drops.Gap { return listGaps("the hub at ", s.leafnodes.UnreachableHubs(account)) },
 		Settings: func() history.Settings {
 			opts := s.getOpts()
 			return history.Settings{
 				JetStreamDomain: opts.JetStreamDomain, TraceDomain: cmp.Or(s.traceDomain(), s.ClusterName(), s.Name()), MaxPayload: int(opts.MaxPayload),
 			}
 		},
-		Routes: func() (links []*core.Conn, unreachable []string) {
+		Routes: func() (links []*core.Conn, unreachable []drops.Gap) {
 			if s.routes == nil {
 				return nil, nil
 			}
 			for _, c := range s.routes.Peers() {
 				links = append(links, c.Core())
 			}
-			return links, s.routes.UnreachableRoutes()
+			return links, listGaps("the route to ", s.routes.UnreachableRoutes())
 		},
-		Gateways: func() (links []*core.Conn, unreachable []string) {
+		Gateways: func() (links []*core.Conn, unreachable []drops.Gap) {
 			if s.gateways == nil {
 				return nil, nil
 			}
 			for _, c := range s.gateways.Outbound() {
 				links = append(links, c.Core())
 			}
-			return links, s.gateways.UnreachableClusters()
+			return links, listGaps("the cluster ", s.gateways.UnreachableClusters())
 		},
 	})
 }

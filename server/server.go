@@ -61,6 +61,7 @@ type Server struct {
 	routes           *route.Manager   // nil without a cluster
 	gateways         *gateway.Manager // nil without gateways
 	leafnodes        *leafnode.Manager
+	dropFinder       *history.Finder
 	revocation       *revocation.Manager // OCSP stapling and checks
 	startTime        time.Time
 	exporter         SpanExporter         // nil unless ExportSpans was called
@@ -150,7 +151,8 @@ func newServer(opts *Options, clockOffset func() time.Duration, disk vfs.FS) (*S
 	if err := s.buildComponents(&own, trust); err != nil {
 		return nil, err
 	}
-	s.broker.SetDropFinder(s.newDropFinder())
+	s.dropFinder = s.newDropFinder()
+	s.broker.SetDropFinder(s.dropFinder)
 	return s, nil
 }
 

@@ -196,6 +196,10 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	if err != nil {
 		return published, p.explainWithoutTrace(f, request, err)
 	}
+	outages := describeOutages(t.Conn(), &request, result)
+	if r := result.Response; r != nil && len(outages) > 0 {
+		r.Remedy = strings.Join(outages, "\n")
+	}
 	show := p.printTrace
 	switch {
 	case f.json:
@@ -205,6 +209,9 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	}
 	if err := show(request, result); err != nil {
 		return result.Published, err
+	}
+	if len(outages) > 0 && result.Response == nil && !f.json && !f.mermaid {
+		fmt.Fprintf(p.stdout, "\n%s\n", strings.Join(outages, "\n"))
 	}
 	if result.Collector.Root() == nil { // only the outcome of a request is known
 		if files := f.pages.outputFiles(); len(files) > 0 {

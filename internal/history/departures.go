@@ -2,11 +2,13 @@ package history
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/protocol"
 )
 
 const (
@@ -32,6 +34,9 @@ func (d *departures) add(c *core.Conn) {
 	if c.Kind().IsGateway() || c.Kind().IsSpoke() || !c.IsEstablished() || c.Name() == "" {
 		return
 	}
+	if c.Kind().IsRoute() && strings.Contains(c.CloseDetail(), protocol.ErrAuthorization.Text) {
+		return // the dialing end takes a route for established before its credentials are refused
+	}
 	x := departure{server: c.Name(), time: time.Now()}
 	if c.Kind().IsLeafnode() {
 		x.account = c.Account().Name()
@@ -54,6 +59,18 @@ func (d *departures) list(account string, links []*core.Conn) (gaps []drops.Gap)
 		}
 		if x.account == account && time.Since(x.time) < departureAge && !slices.ContainsFunc(links, isBack) {
 			gaps = append(gaps, drops.Gap{Server: x.server, Why: "it disconnected at " + x.time.UTC().Format(time.RFC3339)})
+		}
+	}
+	return gaps
+}
+
+// ListDepartures returns the servers of the cluster, and the leafnodes of the accounts, that have lately disconnected and are not back.
+func (f *Finder) ListDepartures(accounts []string) []drops.Gap {
+	routes, _ := f.server.Routes()
+	gaps := f.departures.list("", routes)
+	for _, name := range accounts {
+		if acc := f.server.Broker.LookupAccount(name); acc != nil {
+			gaps = append(gaps, f.departures.list(name, acc.EstablishedLeafnodes())...)
 		}
 	}
 	return gaps

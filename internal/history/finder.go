@@ -37,12 +37,12 @@ type Server struct {
 	Name   string
 	// Settings returns the current settings.
 	Settings func() Settings
-	// Routes returns one connection to each other server of the cluster, and the configured addresses that cannot be reached.
-	Routes func() (links []*core.Conn, unreachable []string)
-	// Gateways returns the connection to each other cluster, and the names of the clusters without one.
-	Gateways func() (links []*core.Conn, unreachable []string)
-	// UnreachableHubs returns an address of each leafnode remote of the account that has no connection.
-	UnreachableHubs func(account string) []string
+	// Routes returns one connection to each other server of the cluster, and the configured routes that are down.
+	Routes func() (links []*core.Conn, unreachable []drops.Gap)
+	// Gateways returns the connection to each other cluster, and the clusters without one.
+	Gateways func() (links []*core.Conn, unreachable []drops.Gap)
+	// UnreachableHubs returns the leafnode remotes of the account that have no connection.
+	UnreachableHubs func(account string) []drops.Gap
 }
 
 // Settings are the options of a server that a reload can change.

@@ -12,16 +12,15 @@ import (
 
 // Why a server's history was not searched. [I-1]
 const (
-	whyNoHistory   = "it keeps no history: it is a nats-server or an earlier midge"
-	whySilent      = "it did not answer in time"
-	whyClosed      = "its connection closed during the search"
-	whyUnreachable = "it cannot be reached"
-	whyDenied      = "the permissions of the leafnode connection do not allow $JS.API." + drops.FindRequest
-	whyBusy        = "it has too many searches in progress"
-	whyTooFar      = "it is too many links away"
-	whyTooLarge    = "the query or its answer exceeds the max_payload of the connection"
-	whyUnreadable  = "the query or its answer could not be read"
-	whyHidden      = "it shows nothing of its servers"
+	whyNoHistory  = "it keeps no history: it is a nats-server or an earlier midge"
+	whySilent     = "it did not answer in time"
+	whyClosed     = "its connection closed during the search"
+	whyDenied     = "the permissions of the leafnode connection do not allow $JS.API." + drops.FindRequest
+	whyBusy       = "it has too many searches in progress"
+	whyTooFar     = "it is too many links away"
+	whyTooLarge   = "the query or its answer exceeds the max_payload of the connection"
+	whyUnreadable = "the query or its answer could not be read"
+	whyHidden     = "it shows nothing of its servers"
 )
 
 // openCall is a query that has been sent over some links.
@@ -83,17 +82,21 @@ func (f *Finder) findNextLinks(from *core.Conn, acc *core.Account, q *query, r *
 	if !from.Kind().IsRoute() {
 		routes, unreachable := f.server.Routes()
 		departed := f.departures.list("", routes)
-		if r.Inside.Missing = append(r.Inside.Missing, departed...); len(unreachable) > len(departed) {
-			addUnreachable(&r.Inside, "the route to ", unreachable)
+		for i := range departed {
+			departed[i].IsLinkDown = len(unreachable) > 0 // it stands for a configured route
 		}
+		if len(unreachable) <= len(departed) { // the servers are listed by name, so their addresses are needed only for a refusal
+			unreachable = slices.DeleteFunc(unreachable, func(g drops.Gap) bool { return g.Why == drops.WhyUnreachable || g.Why == drops.WhyLinkClosed })
+		}
+		r.Inside.Missing = slices.Concat(r.Inside.Missing, departed, unreachable)
 		links = routes
 	}
 	if !from.Kind().IsRoute() && !from.Kind().IsGateway() {
 		gateways, unreachable := f.server.Gateways()
-		addUnreachable(&r.Inside, "the cluster ", unreachable)
+		r.Inside.Missing = append(r.Inside.Missing, unreachable...)
 		links = append(links, gateways...)
 	}
-	addUnreachable(&r.Inside, "the hub at ", f.server.UnreachableHubs(q.Account))
+	r.Inside.Missing = append(r.Inside.Missing, f.server.UnreachableHubs(q.Account)...)
 	if acc == nil {
 		return links
 	}
@@ -105,12 +108,6 @@ func (f *Finder) findNextLinks(from *core.Conn, acc *core.Account, q *query, r *
 		la, _ := c.LeafnodeAccess()
 		return c == from || (!c.Kind().IsSpoke() && (q.Isolated || (q.ViaLeafnode && la.IsIsolated)))
 	})...)
-}
-
-func addUnreachable(a *drops.Answer, what string, names []string) {
-	for _, name := range names {
-		a.Missing = append(a.Missing, drops.Gap{Server: what + name, Why: whyUnreachable})
-	}
 }
 
 // send sends a query over the links, and returns those that owe a result. It adds the others to the gaps of r.

@@ -24,6 +24,7 @@ func (v *Visit) Fit(maxBytes int) {
 	isUnsent := func(l Link) bool { return l.Arrival.Unsent }
 	for exceeds(v, maxBytes) {
 		switch {
+		case halve(&v.Outages) > 0:
 		case len(v.Receivers) > 1 && len(v.Receivers) >= len(v.Links):
 			v.MoreReceivers += halveReceivers(&v.Receivers)
 		case slices.ContainsFunc(v.Links, func(l Link) bool { return isUnsent(l) && l.Obstacle == nil }):

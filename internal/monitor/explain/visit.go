@@ -42,6 +42,7 @@ type Visit struct {
 	Streams   []ClusteredStream `json:"streams,omitempty"`
 	Receivers []Receiver        `json:"receivers,omitempty"`
 	Links     []Link            `json:"links,omitempty"`
+	Outages   []Outage          `json:"outages,omitempty"`
 
 	// Isolation is set if the sender is not told of the subscriptions of leafnodes, and has therefore not sent the message.
 	Isolation *Obstacle `json:"isolation,omitempty"`

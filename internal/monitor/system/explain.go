@@ -101,11 +101,15 @@ func (s *System) respondLater(r *request, running *atomic.Int32, limit int32, wo
 func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
 	servers := &otherServers{system: s}
 	defer servers.close()
-	model := s.newModel(&brokerInterest{system: s, preview: core.Preview{From: core.KindClient, Size: clampSize(q.Size)}})
+	interest := &brokerInterest{system: s, preview: core.Preview{From: core.KindClient, Size: clampSize(q.Size)}}
+	model := s.newModel(interest)
 	model.FindMQTTSessions, model.Servers = s.server.FindMQTTSessions, servers
 	answer, err := model.Ask(q)
 	if err == nil {
 		s.noteMissingSubscriber(model, answer)
+	}
+	if err == nil && len(interest.accounts) > 0 { // otherwise the message stops before any link
+		answer.NoteOutages(append(s.server.ListOutages(interest.accounts), servers.outages...))
 	}
 	return answer, err
 }
@@ -121,7 +125,11 @@ func (s *System) visit(a explain.Arrival, maxBytes int) *explain.Visit {
 	if l, ok := c.Peer().(core.LeafnodeLink); ok {
 		v.Leafnode, v.Origin, account = c, l.PeerCluster(), c.Account().Name()
 	}
-	visit := s.newModel(&brokerInterest{system: s, preview: v, isUnsent: a.Unsent}).Arrive(a, newLinkEnd(c), account)
+	interest := &brokerInterest{system: s, preview: v, isUnsent: a.Unsent}
+	visit := s.newModel(interest).Arrive(a, newLinkEnd(c), account)
+	if visit.Error == "" {
+		visit.Outages = s.server.ListOutages(interest.accounts)
+	}
 	visit.Fit(maxBytes)
 	return visit
 }

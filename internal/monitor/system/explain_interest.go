@@ -20,6 +20,7 @@ type brokerInterest struct {
 	preview  core.Preview // how the message has arrived
 	isUnsent bool         // the message would not be sent to this server
 	deadline time.Time    // for the answers of streams; counts from the first question
+	accounts []string     // those that the message has reached
 }
 
 // Deliver implements explain.Interest.
@@ -28,6 +29,9 @@ func (b *brokerInterest) Deliver(m explain.Message) (d explain.Delivery) {
 	acc := broker.LookupAccount(m.Account)
 	if acc == nil {
 		return d
+	}
+	if !slices.Contains(b.accounts, m.Account) {
+		b.accounts = append(b.accounts, m.Account)
 	}
 	v := b.preview
 	if m.Republished {

@@ -80,8 +80,9 @@ var (
 // otherServers implements explain.Servers through the system account.
 type otherServers struct {
 	system   *System
-	deadline time.Time     // counts from the first question
-	inbox    *explainInbox // nil until the first question
+	deadline time.Time        // counts from the first question
+	inbox    *explainInbox    // nil until the first question
+	outages  []explain.Outage // of the servers that have answered
 }
 
 // Ask implements explain.Servers.
@@ -122,6 +123,7 @@ func (o *otherServers) Await(patience time.Duration) (a explain.Reply, ok bool) 
 	case response.Data == nil:
 		return explain.Reply{ID: r.number, Err: errOlderRelease}, true
 	}
+	o.outages = append(o.outages, response.Data.Outages...)
 	return explain.Reply{ID: r.number, Visit: response.Data}, true
 }
 

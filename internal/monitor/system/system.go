@@ -31,6 +31,8 @@ type Server interface {
 	ServerSeen(name, domain string, c *api.Claim)
 	// FindMQTTSessions returns the persistent MQTT sessions that match the subjects; see explain.Model. It may block.
 	FindMQTTSessions(q explain.Question, subjects []string) *explain.MQTTSessions
+	// ListOutages returns the routes and gateways that are down, and the leafnode connections of the accounts.
+	ListOutages(accounts []string) []explain.Outage
 }
 
 // System publishes a server's system events and serves its system requests.

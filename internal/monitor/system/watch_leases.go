@@ -55,6 +55,9 @@ func (s *System) applyWatchRequest(p *core.Publisher, r *watchRequest) (*watch.S
 	}
 	l.expires, l.reply = time.Now().Add(watch.LeaseDuration), r.Reply
 	status := s.leaseStatus(l)
+	if r.ListPeers {
+		status.Outages = s.listOutagesForWatch(l.request.Account)
+	}
 	if !status.HasAccount && r.ListPeers { // ListPeers marks the first request; renewals skip this linear search
 		for acc := range s.broker.Accounts() {
 			if acc.DisplayName() == l.request.Account {
@@ -63,6 +66,19 @@ func (s *System) applyWatchRequest(p *core.Publisher, r *watchRequest) (*watch.S
 		}
 	}
 	return status, nil
+}
+
+// maxWatchOutages limits Status.Outages.
+const maxWatchOutages = 8
+
+// listOutagesForWatch describes the configured links that are down. A server that was never reached is not among the peers. [I-24]
+func (s *System) listOutagesForWatch(account string) (texts []string) {
+	for _, o := range s.server.ListOutages([]string{account}) {
+		if o.IsConfigured && len(texts) < maxWatchOutages {
+			texts = append(texts, o.Text)
+		}
+	}
+	return texts
 }
 
 func (s *System) startLease(p *core.Publisher, r *watchRequest) *watchLease {

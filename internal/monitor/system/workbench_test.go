@@ -80,6 +80,9 @@ func (b *bench) ServerSeen(name, domain string, c *api.Claim) {
 	b.serverSeenCalls <- serverSeenCall{name, domain, c}
 }
 
+// ListOutages implements system.Server.
+func (*bench) ListOutages([]string) []explain.Outage { return nil }
+
 // FindMQTTSessions implements system.Server.
 func (*bench) FindMQTTSessions(explain.Question, []string) *explain.MQTTSessions { return nil }
 

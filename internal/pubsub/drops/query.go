@@ -57,10 +57,18 @@ type Coverage struct {
 	LeftOut int64 `json:"left_out,omitempty"`
 }
 
+// The values of Gap.Why for a link that is down because the other server is gone, and not because one refuses the other.
+const (
+	WhyUnreachable = "it cannot be reached"
+	WhyLinkClosed  = "the connection has closed"
+)
+
 // Gap is a server whose history could not be searched, and with it the servers that are reached only through it.
 type Gap struct {
 	Server string `json:"server"`
 	Why    string `json:"why"`
+	// IsLinkDown is set if a server dials this one and has no connection to it, so that no message gets there either. [I-24]
+	IsLinkDown bool `json:"link_down,omitempty"`
 }
 
 // Describe returns the gap in words. Server is either a name, or words such as "the cluster east".

@@ -70,6 +70,8 @@ type Status struct {
 	AccountKey string `json:"account_key,omitempty"`
 	// Peers lists the other servers of the system, so that the client knows whose responses to wait for.
 	Peers []Peer `json:"peers,omitempty"`
+	// Outages describes the configured links that are down, in the response to the first request. Each continues "Server X". [I-24]
+	Outages []string `json:"outages,omitempty"`
 }
 
 // Peer is another server of the system.

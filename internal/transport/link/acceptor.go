@@ -21,8 +21,9 @@ type Acceptor struct {
 	ctx     context.Context
 	stop    context.CancelFunc
 
-	mu       sync.Mutex // guards the field below
+	mu       sync.Mutex // guards the fields below
 	listener net.Listener
+	refusals []refusal // the oldest first
 }
 
 // NewAcceptor returns an Acceptor for the given address. It does not listen until Open is called.

@@ -85,6 +85,11 @@ func (s *Message) chooseRemedy(request *Request) string {
 	return wait + " To see a response in another account, " + command
 }
 
+// FormatExplainCommand returns the command that explains the request's subject.
+func (s *Message) FormatExplainCommand(request *Request) string {
+	return s.formatCommand("explain", request, "")
+}
+
 // formatCommand returns a command of midge about the request's subject and account.
 func (s *Message) formatCommand(name string, request *Request, flags string) string {
 	command := "midge " + name + " " + shell.Quote(request.Subject)

@@ -64,6 +64,7 @@ type Lease struct {
 
 	running bool                         // Start has succeeded
 	peers   []watch.Peer                 // the other servers that were known at the start
+	outages []string                     // the links that were reported as down
 	servers map[string]*serverWatchState // by server id
 	totals  watch.Stats                  // the sum over all servers, including those that have left
 

@@ -64,6 +64,18 @@ func (l *Lease) reportAbsentPeers() {
 	}
 }
 
+// reportOutages warns about a server's links that are down, unless another server has reported the same.
+func (l *Lease) reportOutages(server string, outages []string) {
+	for _, text := range outages {
+		if len(l.outages) < maxOutageWarnings && !slices.Contains(l.outages, text) {
+			l.outages = append(l.outages, text)
+			l.opts.Log.Warnf("Server %q %s. Messages behind that link may not be shown", server, display.Text(text))
+		}
+	}
+}
+
+const maxOutageWarnings = 16
+
 // reportSilentServers warns about the servers that have stopped responding to renewals.
 func (l *Lease) reportSilentServers() {
 	for _, s := range l.servers {
@@ -106,6 +118,7 @@ func (l *Lease) updateServer(r *watchResponse, afterStop bool) {
 	}
 	if !afterStop {
 		l.reportJoinOrLeave(s, r)
+		l.reportOutages(s.name, r.Data.Outages)
 	}
 	hasLease := !r.Data.Started.IsZero()
 	s.refusal, s.lastSeen, s.watching = r.Error.Description, time.Now(), hasLease && r.Data.Ended == ""

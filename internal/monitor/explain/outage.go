@@ -1,0 +1,55 @@
+package explain
+
+// This file names the links that are down, behind which no server can be asked. [I-24]
+
+import (
+	"fmt"
+	"slices"
+)
+
+// maxOutages limits the outages that one answer names.
+const maxOutages = 8
+
+// Outage is a route, gateway or leafnode connection that a server lacks.
+type Outage struct {
+	Server string `json:"server"`
+	Text   string `json:"text"` // continues a sentence that begins with the server
+	Remedy string `json:"remedy"`
+	// IsConfigured is set if the server keeps dialing the other. Otherwise it has lately refused or lost the other, which may be meant.
+	IsConfigured bool `json:"configured,omitempty"`
+}
+
+// NoteOutages adds notes for the outages of the servers that were asked.
+func (a *Answer) NoteOutages(outages []Outage) {
+	var texts []string
+	first, servers := make(map[string]Outage), make(map[string][]string) // by text: all servers of a cluster lack the one that is down
+	for _, o := range outages {
+		if (a.Verdict == Delivered && !o.IsConfigured) || slices.Contains(servers[o.Text], o.Server) {
+			continue
+		}
+		if servers[o.Text] == nil {
+			texts, first[o.Text] = append(texts, o.Text), o
+		}
+		servers[o.Text] = append(servers[o.Text], o.Server)
+	}
+	if len(texts) == 0 {
+		return
+	}
+	var notes, remedies []Step
+	for _, text := range texts[:min(len(texts), maxOutages)] {
+		o := first[text]
+		who := nameServer(o.Server)
+		if n := len(servers[text]) - 1; n > 0 {
+			who += fmt.Sprintf(", like %d more,", n)
+		}
+		notes = append(notes, Step{Text: who + " " + text})
+		if remedy := (Step{Text: "remedy: " + o.Remedy}); !slices.Contains(remedies, remedy) {
+			remedies = append(remedies, remedy)
+		}
+	}
+	if len(texts) > maxOutages {
+		notes = append(notes, Step{Text: fmt.Sprintf("further links that are down: %d", len(texts)-maxOutages)})
+	}
+	a.Notes = slices.Concat(notes, remedies, a.Notes)
+	a.Unknown = append(a.Unknown, Step{Text: "who subscribes behind a link that is down is unknown"})
+}
