@@ -8,7 +8,6 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
-	"github.com/midge-nats/midge/protocol"
 )
 
 const (
@@ -34,7 +33,7 @@ func (d *departures) add(c *core.Conn) {
 	if c.Kind().IsGateway() || c.Kind().IsSpoke() || !c.IsEstablished() || c.Name() == "" {
 		return
 	}
-	if c.Kind().IsRoute() && strings.Contains(c.CloseDetail(), protocol.ErrAuthorization.Text) {
+	if c.Kind().IsRoute() && strings.Contains(c.CloseDetail(), "Authorization Violation") {
 		return // the dialing end takes a route for established before its credentials are refused
 	}
 	x := departure{server: c.Name(), time: time.Now()}
