@@ -48,12 +48,12 @@ var rules = []struct {
 	{api.CausePullRefused, func(f *Facts) bool { return f.hasRefusedPull() || f.hasHeldPulls() }, describeRefusedPull},
 	{api.CauseNoClient, (*Facts).hasNoClient, describeNoClient},
 	{api.CauseAckLate, func(f *Facts) bool { return f.Lateness.Count >= minLateAcks && f.Lateness.IsCurrent(f.Now) }, describeLateAcks},
-	{api.CauseMaxAckPending, (*Facts).isHeldByMaxAckPending, describeMaxAckPending},
+	{api.CauseMaxAckPending, (*Facts).isHeldByMaxAckPending, describeFullWindow},
 	{api.CauseFlowControl, (*Facts).isHeldByFlowControl, describeFlowControl},
 	{api.CauseRedelivering, (*Facts).isRedelivering, describeRedeliveries},
 	{api.CauseFilterMatchesNothing, (*Facts).hasUselessFilter, describeFilter},
 	{api.CauseNotStarted, func(f *Facts) bool { return f.startsAtLaterSeq() || f.startsAtLaterTime() }, describeStart},
-	{api.CauseFallingBehind, (*Facts).isFallingBehind, describeRates},
+	{api.CauseFallingBehind, (*Facts).isFallingBehind, describeFallingBehind},
 }
 
 // Diagnose returns the causes that hold for a consumer.

@@ -97,7 +97,7 @@ func listNotes(f *Facts, cause api.Cause) (notes []api.Note) {
 	if cause == api.CauseHealthy || cause == api.CauseFallingBehind {
 		add(noteHold(f))
 		add(noteRedelivery(f))
-		add(notePace(f))
+		add(notePace(f, cause))
 	}
 	return notes
 }
@@ -293,14 +293,15 @@ func noteRedelivery(f *Facts) api.Note {
 	}
 }
 
-// notePace names what holds back messages on purpose.
-func notePace(f *Facts) api.Note {
+// notePace names what holds back messages on purpose, unless the text of the cause does.
+func notePace(f *Facts, cause api.Cause) api.Note {
 	var clauses []string
-	if f.Waiting > 0 && f.ReplayDue.After(f.Now) {
-		clauses = append(clauses, "replay_policy original holds the next message back for another "+formatDuration(f.ReplayDue.Sub(f.Now)))
+	var remedy string
+	if cause != api.CauseFallingBehind && f.isHeldByReplay() {
+		clauses, remedy = append(clauses, "replay_policy original holds the next message back for another "+formatDuration(f.ReplayDue.Sub(f.Now))), replayRemedy
 	}
-	if f.hasWork() && f.IsRateLimited {
-		clauses = append(clauses, fmt.Sprintf("its rate_limit_bps holds deliveries to %s bits a second", formatCount(f.Config.RateLimit)))
+	if cause != api.CauseFallingBehind && f.isHeldByRateLimit() {
+		clauses, remedy = append(clauses, describeRateLimit(f.Config)), rateLimitRemedy
 	}
 	if f.Delayed > 0 {
 		clauses = append(clauses, countWaiting(uint64(f.Delayed))+" for the delay that a client has asked for with NAK")
@@ -311,5 +312,5 @@ func notePace(f *Facts) api.Note {
 	if len(clauses) == 0 {
 		return api.Note{}
 	}
-	return api.Note{Kind: api.NotePaced, Text: strings.Join(clauses, "; ") + "."}
+	return api.Note{Kind: api.NotePaced, Text: strings.Join(clauses, "; ") + ".", Remedy: remedy}
 }

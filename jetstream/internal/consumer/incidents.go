@@ -4,6 +4,7 @@ package consumer
 
 import (
 	"slices"
+	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/diagnosis"
@@ -49,7 +50,7 @@ func (c *Consumer) addIncidents(f *diagnosis.Facts, isOperator bool) {
 	}
 	f.GivenUpLately, f.Terminated = c.describeEndings(endedByMaxDeliver, isOperator), c.describeEndings(endedByClient, isOperator)
 	f.ReplayDue = timeOrZero(c.replay.dueAt)
-	f.IsRateLimited = c.cfg.RateLimit > 0 && c.push.rateUsedUntil > c.env.Clock.Real.Now()
+	f.IsRateLimited = c.cfg.RateLimit > 0 && c.push.rateHeldUntil > c.env.Clock.Real.Now()-int64(time.Second)
 	for _, p := range c.pulls.list {
 		if !c.pulls.priorityPolicyAllows(c, p) {
 			f.Standby++

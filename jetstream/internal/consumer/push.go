@@ -30,6 +30,7 @@ type pushState struct {
 	// rateUsedUntil is the time, in Unix nanoseconds, up to which earlier deliveries have used up the rate limit. Each
 	// delivery moves it forward by the time that its bytes take to send at that rate.
 	rateUsedUntil int64
+	rateHeldUntil int64 // until when the rate limit has last held a message back [I-10]
 
 	// Flow control.
 	flowRequestedAt  int64         // when the outstanding request was sent, in Unix nanoseconds
@@ -146,6 +147,7 @@ func (p *pushState) isRateLimited(size int) bool {
 	done := max(p.rateUsedUntil, now) + p.nanosToSendAtRateLimit(int64(size))
 	if at := done - p.nanosToSendAtRateLimit(p.burstBytes()); p.rateUsedUntil > now && at > now {
 		p.c.env.Clock.Real.SetTimerIfEarlier(&p.rateTimer, at)
+		p.rateHeldUntil = at
 		return true
 	}
 	p.rateUsedUntil = done
