@@ -13,18 +13,27 @@ type ClientIdentity struct {
 	// ConnID is the id of the connection, or 0 if the client is on another server.
 	ConnID uint64
 
-	grantVersion uint64 // of the connection when the identity was made
+	grantVersion uint64      // of the connection when the identity was made
+	fate         *clientFate // nil if the client is on another server
 }
 
 // identify returns the identity of c. It returns the same pointer until the connection's grant changes.
 func (c *Conn) identify() *ClientIdentity {
 	version := c.grantVersion.Load()
-	if id := c.identity.Load(); id != nil && id.grantVersion == version {
-		return id
+	old := c.identity.Load()
+	if old != nil && old.grantVersion == version {
+		return old
 	}
 	party := c.DescribeForDrop()
 	id := &ClientIdentity{Name: redact.Truncate(party.Name), User: redact.Truncate(party.User), Server: c.broker.serverName(), ConnID: c.id, grantVersion: version}
-	c.identity.Store(id)
+	if old != nil {
+		id.fate = old.fate
+	} else {
+		id.fate = new(clientFate)
+	}
+	if !c.identity.CompareAndSwap(old, id) {
+		return c.identity.Load()
+	}
 	return id
 }
 

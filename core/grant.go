@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -89,8 +90,10 @@ func (c *Conn) Admit(g *Grant) error {
 	// Set the grant even if the account is full, so that monitoring can show which user was refused.
 	c.setGrant(g)
 	if !g.Account.addConn(c) {
+		g.Account.RecordRefusal(c, c.DescribeForDrop().User, drops.ClosedAccountFull)
 		return protocol.ErrMaxAccountConnections
 	}
+	g.Account.forgetRefusal(c)
 	c.NotifyOpened()
 	return nil
 }

@@ -198,6 +198,7 @@ func (s *Subscription) remove() {
 // that monitoring can show which subscriptions the connection had. [M-4]
 func (c *Conn) removeAllSubscriptions() {
 	c.broker.requests.forgetRequester(c) // a response is followed only for its subscriber
+	c.recordDeparture()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.subs {

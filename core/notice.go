@@ -22,8 +22,13 @@ const (
 	NoticeAckDropped                        // an acknowledgement was dropped
 	NoticePullDenied                        // permissions refused a pull request
 	NoticeUnreported                        // a delivery went to a server that sends no notices
+	NoticeDeparted                          // the connection of a client that was given a delivery has ended
 	noticeKindCount
 )
+
+// isAboutReceiver reports whether the notice names a client that deliveries reach. It goes only where the consumer is known to
+// be, and never into another account. [I-3]
+func (k NoticeKind) isAboutReceiver() bool { return k == NoticeReceived || k == NoticeDeparted }
 
 // ConsumerNotice tells a consumer what became of a message that it has sent, or that was meant for it.
 type ConsumerNotice struct {
@@ -31,7 +36,7 @@ type ConsumerNotice struct {
 	// Subject is the subject of the pull request, or else the ack subject of the delivery. The latter has the message's
 	// timestamp, by which the leader recognizes a notice about a namesake of its consumer, or about an invented delivery.
 	Subject string
-	Reason  string // the name of a drops.Reason
+	Reason  string // the name of a drops.Reason, or for NoticeDeparted a drops.Closing
 	// Inbox is the subject that a delivery was received on. It is empty for a queue group, where the next one may go to another client.
 	Inbox string
 	// IsAtLink is set if a connection between servers has refused the message, rather than a client's.

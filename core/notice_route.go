@@ -38,6 +38,7 @@ type accountNotices struct {
 	quietUntil                   map[uint64]int64 // by the hash of a kind and a consumer, when the next notice is due; see claimNotice
 	dropBudget, unreportedBudget noticeBudget
 	denials                      []*DeniedSubscription // oldest first
+	departures                   []*Departure          // oldest first
 }
 
 // SetNoticeHandler sets the function that receives the notices about the account's consumers on this server. It must not block.
@@ -138,7 +139,7 @@ func (r *noticeRouter) route(a *Account, n ConsumerNotice) {
 	if h := a.notices.handler.Load(); h != nil && isLocal {
 		(*h)(&n)
 	}
-	isGuess := len(links) == 0 && !isLocal && r.startsIn(a) && n.Kind != NoticeReceived && n.Kind != NoticePullDenied
+	isGuess := len(links) == 0 && !isLocal && r.startsIn(a) && !n.Kind.isAboutReceiver() && n.Kind != NoticePullDenied
 	if isGuess {
 		links = a.listDeliveryLinks()
 	}
@@ -156,7 +157,7 @@ func (r *noticeRouter) route(a *Account, n ConsumerNotice) {
 		}
 	}
 	// As with a request, only the first server of a cluster applies the imports.
-	if !isOwn && n.Kind != NoticeReceived && offeredToGateways&(1<<r.from) != 0 && len(r.queue) < maxNoticeAccounts {
+	if !isOwn && !n.Kind.isAboutReceiver() && offeredToGateways&(1<<r.from) != 0 && len(r.queue) < maxNoticeAccounts {
 		r.enqueueExporters(a, n)
 	}
 }

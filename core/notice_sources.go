@@ -97,6 +97,7 @@ func (p *Publisher) noteReceiver(sub *Subscription, m *Msg) {
 		if sub.queue == "" && len(m.Subject) <= maxNoticeSubjectBytes {
 			n.Inbox = string(m.Subject)
 		}
+		id.fate.addConsumer(names, n.Subject)
 		m.Account.sendNotice(n)
 	}
 }

@@ -46,6 +46,9 @@ type Facts struct {
 	DeniedSubscription *Drop
 	HidingRule         string   // a sentence about a link's setting
 	OtherGroups        []string // the queue groups that subscribe to the deliver subject, but are not the consumer's
+	// What has become of the last client, and of its attempts to connect again. Suspect is any other client of the account that
+	// the server has closed or refused.
+	Departure, RefusedClient, Suspect *Departure
 
 	Receivers []api.ClientIdentity // of the recent deliveries, one for each name
 

@@ -112,7 +112,8 @@ func describeRefusedPull(f *Facts) (text, remedy string) {
 	return text + ".", "Correct the client's pull requests."
 }
 
-func describeNoClient(f *Facts) (text, remedy string) {
+// describeAbsence says for how long, or on which subject, a client has been missing.
+func describeAbsence(f *Facts) (text, remedy string) {
 	text = countWaiting(f.Waiting+uint64(f.Due)) + ", and nobody "
 	if cfg := f.Config; cfg.Push() {
 		if text += "subscribes to " + plain(cfg.DeliverSubject) + " (its deliver subject)"; cfg.DeliverGroup != "" {

@@ -34,6 +34,14 @@ func (m *Manager) SetCalloutFunc(d CalloutFunc) { m.callout = d }
 // Authenticate admits a client if its user JWT is signed by an account of a trusted operator and the client has
 // signed the nonce with the user's key. It blocks while the account's JWT is fetched.
 func (m *Manager) Authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
+	g, err := m.authenticate(c, req)
+	if err != nil {
+		m.recordRefusal(c, req)
+	}
+	return g, err
+}
+
+func (m *Manager) authenticate(c *core.Conn, req *protocol.Connect) (*core.Grant, error) {
 	token := req.JWT
 	if token == "" {
 		token = *m.sentinel.Load()

@@ -38,6 +38,7 @@ type evidence struct {
 // troubles has the latest failure of each kind.
 type troubles struct {
 	ackDrop, deliveryDrop, pullDenial *drop
+	remoteDeparture                   *core.Departure // of a client of another server
 	lastUnreachablePull               int64
 	unreachableInbox                  string
 	refusal                           diagnosis.Refusal
@@ -176,6 +177,9 @@ func (c *Consumer) HandleNotice(n *core.ConsumerNotice) {
 		return
 	case n.Kind == core.NoticeUnreported: // it needs no proof, because it only makes the answer more careful
 		c.evidence.lastUnreported = d.at
+		return
+	case n.Kind == core.NoticeDeparted:
+		c.recordRemoteDeparture(n)
 		return
 	case n.Kind == core.NoticeReceived && n.Inbox != "" && n.Client != nil && !n.IsForeign:
 		c.nameInbox(n.Inbox, n.Client)

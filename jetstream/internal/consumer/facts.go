@@ -49,6 +49,7 @@ func (c *Consumer) Facts(isOperator bool) *diagnosis.Facts {
 	c.addPendingFacts(f)
 	c.addTroubles(f, isOperator)
 	c.addMissingSubscriber(f, isOperator)
+	c.addDeparture(f, isOperator)
 	c.addReceivers(f, isOperator)
 	c.addIncidents(f, isOperator)
 	c.addLostEvidence(f)

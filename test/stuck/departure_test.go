@@ -1,0 +1,97 @@
+package stuck_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// kick has the server close the connection nc.
+func kick(t *testing.T, srv harness.Server, nc *nats.Conn) {
+	body := fmt.Sprintf(`{"cid":%d}`, must(nc.GetClientID()))
+	if _, err := connect(t, srv, "sys").Request("$SYS.REQ.SERVER."+nc.ConnectedServerId()+".KICK", []byte(body), time.Minute); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The answer says how the last client has gone, on whichever server it was. [I-10]
+func TestDepartureOfClientIsExplained(t *testing.T) {
+	t.Parallel()
+	servers := startThree(t, accounts)
+	for _, kind := range []string{"pull", "push", "queue"} {
+		for _, isRemote := range []bool{false, true} {
+			t.Run(fmt.Sprint(kind, "_", isRemote), func(t *testing.T) {
+				t.Parallel()
+				s := newFixture(t, connect(t, servers[0], "app"), servers[0], "")
+				i := slices.IndexFunc([]string{"n0", "n1", "n2"}, func(name string) bool { return (name != s.leader) == isRemote })
+				nc := harness.Connect(t, servers[i], nats.UserInfo("app", "app"), nats.Name(s.name), nats.NoReconnect())
+				s.publish("new", 1, 1)
+				switch kind {
+				case "pull":
+					s.consume(`,"ack_policy":"none"`)
+					s.awaitConsumer(nc)
+					harness.AwaitDelivery(t, s.admin, nc, "probe."+s.name)
+					s.fetch(nc, 1)
+				case "push":
+					s.consume(`,"ack_policy":"none","deliver_subject":"to.STREAM"`)
+					s.awaitConsumer(nc)
+					harness.Next(t, harness.Subscribe(t, nc, "to."+s.name))
+				case "queue":
+					s.consume(`,"ack_policy":"none","deliver_subject":"to.STREAM","deliver_group":"q"`)
+					s.awaitConsumer(nc)
+					harness.Next(t, must(nc.QueueSubscribeSync("to."+s.name, "q")))
+				}
+				kick(t, servers[i], nc)
+				s.await("the client is gone", func(x *api.ConsumerExplanation) bool {
+					s.publish("new", 1, 1)
+					return x.Cause == api.CauseNoClient && strings.Contains(x.Text, "Its last client")
+				})
+				x := s.explain(api.CauseNoClient, fmt.Sprintf("%q (user app, on n%d) was disconnected by the server", s.name, i), "an operator kicked it")
+				expectPhrases(t, x.Remedy, "why it was kicked")
+			})
+		}
+	}
+}
+
+func TestDeparturesOnOneServer(t *testing.T) {
+	t.Parallel()
+	config := serverConfig(t, "n0", accounts)
+	srv := harness.StartBinary(t, config)
+	s := newFixture(t, connect(t, srv, "app"), srv, "")
+	s.consume(`,"ack_policy":"none","deliver_subject":"to.STREAM"`)
+	leave := func(user string, end func(*nats.Conn), want string) {
+		t.Helper()
+		nc := harness.Connect(t, srv, nats.UserInfo(user, user), nats.Name("worker"), nats.NoReconnect())
+		sub := harness.Subscribe(t, nc, "to."+s.name)
+		s.publish("new", 1, 1)
+		harness.Next(t, sub)
+		end(nc)
+		s.await(want, func(x *api.ConsumerExplanation) bool {
+			s.publish("new", 1, 1)
+			return strings.Contains(x.Text, `Its last client "worker" (user `+user+", on n0) ") && strings.Contains(x.Text, want)
+		})
+		c := harness.StartCommand(t, "explain", "to."+s.name, "--account", "SHOP", "-s", srv.URL(), "--user", "sys", "--password", "sys")
+		c.Wait(t)
+		expectPhrases(t, c.Stdout(), `client "worker" of user "`+user+`" subscribed to it`, want)
+	}
+
+	// A client of another account is no suspect. [I-3]
+	other := harness.Connect(t, srv, nats.UserInfo("sys", "sys"), nats.Name("stranger"), nats.NoReconnect())
+	harness.Subscribe(t, other, "to."+s.name)
+	kick(t, srv, other)
+	s.publish("new", 1, 1)
+	if x := s.expect(api.CauseNoClient); strings.Contains(x.Text, "stranger") {
+		t.Error(x.Text)
+	}
+	leave("app", (*nats.Conn).Close, "closed its connection")
+	leave("noack", func(*nats.Conn) {
+		srv.Reload(t, strings.Replace(config, "password: noack", "password: changed", 1))
+	}, "does not admit its credentials")
+}
