@@ -291,7 +291,7 @@ func (c *connectFlags) addAdvice(err error, certRequested bool) error {
 		return remedy.With(failed, "the server did not accept the client certificate %q; the server's log says why", c.tlsCert)
 	case certRequested && errors.Is(err, nats.ErrAuthorization):
 		return remedy.With(failed, "%s;\nif the server has verify_and_map, the certificate in --tlscert must name one of its users", refusal)
-	case errors.Is(err, io.EOF), errors.As(err, &dial) && (dial.Op == "write" || dial.Op == "read" && !dial.Timeout()): // the server's error was lost
+	case errors.Is(err, io.EOF), errors.As(err, &dial) && (dial.Op == "write" || (dial.Op == "read" && !dial.Timeout())): // the server's error was lost
 		return remedy.With(failed, "the connection was closed at once. If the server is full, close some connections or raise its max_connections;\n"+
 			"otherwise check that this is the port for clients")
 	case errors.Is(err, nats.ErrNoServers), errors.As(err, &dial):

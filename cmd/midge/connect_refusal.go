@@ -12,8 +12,6 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
-
-	"github.com/midge-nats/midge/protocol"
 )
 
 const (
@@ -26,14 +24,12 @@ const (
 // any other error.
 func (c *connectFlags) adviseOnRefusal(err error, now time.Time) string {
 	// While it connects, nats.go returns most errors of a server as mere text.
-	is := func(e *protocol.Error) bool {
-		return strings.Contains(strings.ToLower(err.Error()), strings.ToLower(e.Text))
-	}
+	text := strings.ToLower(err.Error())
 	switch {
-	case is(protocol.ErrMaxAccountConnections), errors.Is(err, nats.ErrMaxAccountConnectionsExceeded):
+	case strings.Contains(text, nats.MAX_ACCOUNT_CONNECTIONS_ERR):
 		return "the user's account has as many connections as it may have, so its other clients cannot connect either;\n" +
 			"close some, or raise the limit: max_connections in the account's limits, or conn in its JWT"
-	case is(protocol.ErrMaxConnections), errors.Is(err, nats.ErrMaxConnectionsExceeded):
+	case strings.Contains(text, nats.MAX_CONNECTIONS_ERR):
 		return "the server has as many connections as it may have, so other clients cannot connect either;\n" +
 			"close some, raise its max_connections, or name another server with --server"
 	case errors.Is(err, nats.ErrAccountAuthExpired):
