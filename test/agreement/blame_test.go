@@ -145,6 +145,62 @@ func TestWeightedMapping(t *testing.T) {
 	})
 }
 
+// The verdict says which part of the messages a weighted mapping keeps from every receiver, on whichever server those are.
+func TestLostShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const accounts = `accounts { SYS { users: [ { user: SYS, password: x } ] }
+			A { users: [ { user: A, password: x }, { user: A1, password: x, permissions: { publish: { deny: "got.denied" } } } ]
+				imports: [ { service: { account: B, subject: "svc.*" } } ]
+				mappings {
+					split: [ { destination: got.a, weight: 75% }, { destination: trial, weight: 25% } ]
+					both: [ { destination: got.a, weight: 75% }, { destination: got.b, weight: 25% } ]
+					rest: [ { destination: got.a, weight: 10% } ]
+					got.lossy: [ { destination: got.lossy, weight: 60% } ]
+					denied: [ { destination: got.a, weight: 70% }, { destination: got.denied, weight: 30% } ]
+					nested: [ { destination: got.a, weight: 50% }, { destination: svc.half, weight: 50% } ]
+					linked: [ { destination: far, weight: 80% }, { destination: trial, weight: 20% } ]
+					none: [ { destination: x, weight: 50% }, { destination: y, weight: 50% } ] } }
+			B { users: [ { user: B, password: x } ], exports: [ { service: "svc.*" } ]
+				mappings { svc.half: [ { destination: up, weight: 60% }, { destination: down, weight: 40% } ] } } }` + "\n"
+		s := &system{world: new(world), t: t, net: simnet.New()}
+		hub, edge := s.add("hub", accounts), s.add("edge", `accounts { SYS { users: [ { user: SYS, password: x } ] }, A { users: [ { user: A, password: x } ] } }`+"\n")
+		edge.hub, edge.remotes = hub, fmt.Sprintf(`{ url: "nats-leaf://A:x@%s:7422", account: A }, { url: "nats-leaf://SYS:x@%[1]s:7422", account: SYS }`, hub.ip)
+		s.startHost(hub)
+		s.startHost(edge)
+		connect(t, s.hosts[0].srv, "A", "sub").send("SUB got.* 1")
+		connect(t, s.hosts[1].srv, "A", "far").send("SUB far 1")
+		connect(t, s.hosts[0].srv, "B", "service").send("SUB up 1")
+		settle()
+		for _, c := range []struct{ subject, verdict, note string }{
+			{"split", "delivered, but 25 % of the messages are lost (mapping)", `nobody gets the 25 % that the mapping of account A puts on "trial"`},
+			{"both", "delivered", ""},
+			{"rest", "delivered, but 90 % of the messages are lost (mapping)", `puts on "rest"`},
+			{"got.lossy", "delivered, but 40 % of the messages are lost (mapping)", "do not add up to 100"},
+			{"nested", "delivered, but 20 % of the messages are lost (mapping)", `the 40 % that the mapping of account B puts on "down"`},
+			{"linked", "delivered, but 20 % of the messages are lost (mapping)", `puts on "trial"`},
+			{"none", "not delivered (no interest)", ""},
+		} {
+			for i, h := range s.hosts {
+				if i > 0 && c.subject == "linked" { // a message does not return to the leafnode that has sent it
+					continue
+				}
+				var b strings.Builder
+				s.explain(h, c.subject).WriteTo(&b)
+				first, rest, _ := strings.Cut(b.String(), "\n")
+				if !strings.HasSuffix(first, ": "+c.verdict) || !strings.Contains(rest, c.note) || (c.note == "" && strings.Contains(rest, "nobody gets")) {
+					t.Errorf("on server %d:\n%s", i+1, &b)
+				}
+			}
+		}
+		// A file does not say who subscribes, or which streams exist.
+		for subject, want := range map[string]int{"split": 0, "got.lossy": 40, "denied": 30} {
+			if a, err := s.hosts[0].model.Ask(explain.Question{Subject: subject, User: "A1"}); err != nil || a.LostPercent != want {
+				t.Errorf("%s, from the file: %+v, %v", subject, a, err)
+			}
+		}
+	})
+}
+
 // The explanation and the trace name a stream that is offline, also that of a bucket.
 func TestOfflineStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

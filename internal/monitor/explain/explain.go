@@ -103,6 +103,9 @@ type Answer struct {
 	MoreReceivers int `json:"more_receivers,omitempty"`
 	// WeightedMapping is a mapping on the way that does not treat every message alike.
 	WeightedMapping *Step `json:"weighted_mapping,omitempty"`
+	// LostPercent is the part of the messages, from 1 to 99, that weighted mappings keep from every receiver. It is 0 if they all
+	// fare alike, as far as is known. The verdict is on the others.
+	LostPercent int `json:"lost_percent,omitempty"`
 	// UserLeft is when the user has disconnected, if the permissions are those of its last connection to this server.
 	UserLeft time.Time `json:"user_left,omitzero"`
 
@@ -264,6 +267,9 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 		k.addMQTTSessions(acc)
 		k.setVerdict(acc)
 		k.addJetStreamSteps()
+		if k.result.Verdict != NotDelivered {
+			k.noteLoss()
+		}
 	}
 	// The subject may be a typo, so suggest similar subjects.
 	if rule := k.result.Rule; rule == ByPermission || rule == ByImport || rule == ByInterest || k.blamesGuess {

@@ -75,7 +75,9 @@ func (k *deliveryWalk) followLinks() {
 	hops := q.askAll(&hop{carries: true, Link: Link{Server: k.model.Server}}, k.links)
 	q.awaitAll()
 	for _, h := range hops {
+		first := len(k.result.Receivers)
 		k.addHop(h, nil)
+		h.share.addHopResult(h, k.result.Receivers[first:])
 	}
 	k.addMissedQueueMembers(q)
 	k.removeServedReceivers()

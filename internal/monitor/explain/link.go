@@ -49,6 +49,8 @@ type Link struct {
 	// QueueObstacle is a rule that denies the subject to a queue group, on a link that carries the message.
 	QueueObstacle *Obstacle `json:"queue_obstacle,omitempty"`
 	Arrival       Arrival   `json:"arrival"`
+
+	share *share // the messages that take the link; nil for the link of another server
 }
 
 // Obstacle is a rule that stops a message on one of its ways.

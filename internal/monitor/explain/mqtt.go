@@ -133,7 +133,7 @@ func (k *deliveryWalk) addMQTTSessions(acc *conf.Account) {
 		case a.Topic == "" && !k.isRepublished:
 			r.Refused = "a session stores a NATS client's message only if it is published under $MQTT.pub"
 		}
-		a.Receivers = append(a.Receivers, r)
+		a.Receivers, k.isStoredForSession = append(a.Receivers, r), k.isStoredForSession || r.mayGetMessage()
 	}
 }
 

@@ -21,6 +21,9 @@ func (a *Answer) WriteTo(w io.Writer) (int64, error) {
 	if a.Rule != "" {
 		verdict += fmt.Sprintf(" (%s)", a.Rule)
 	}
+	if a.LostPercent > 0 && a.Verdict != NotDelivered {
+		verdict += fmt.Sprintf(", but %d %% of the messages are lost (%s)", a.LostPercent, ByMapping)
+	}
 	printf("%s from %s: %s", a.Subject, who, verdict)
 	line := func(mark string, s Step) {
 		printf("  %s %s", mark, s.Text)

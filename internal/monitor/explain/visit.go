@@ -49,6 +49,7 @@ type Visit struct {
 	// OtherQueues are the queue groups that this server knows for the subject, and that the message is not sent for.
 	OtherQueues     []string `json:"other_queues,omitempty"`
 	WeightedMapping *Step    `json:"weighted_mapping,omitempty"` // see Answer
+	LostPercent     int      `json:"lost_percent,omitempty"`     // see Answer
 	// HubAt is the position of the option hub in this server's remote for the link.
 	HubAt string `json:"hub_at,omitempty"`
 
@@ -102,7 +103,8 @@ func (w *Model) Arrive(a Arrival, end *LinkEnd, account string) *Visit {
 	if a.Unsent && end.IsSpoke {
 		k.refuseUnannouncedLinks(a)
 	}
-	v.WeightedMapping, v.OtherQueues = k.result.WeightedMapping, k.otherQueues
+	k.noteLoss()
+	v.WeightedMapping, v.LostPercent, v.OtherQueues = k.result.WeightedMapping, k.result.LostPercent, k.otherQueues
 	v.Steps, v.Notes, v.Stops, v.Streams, v.Receivers, v.Links = k.result.Steps, k.result.Notes, k.stops, k.streams, k.result.Receivers, k.links
 	return v
 }

@@ -30,6 +30,10 @@ type deliveryWalk struct {
 	otherQueues []string          // see Visit
 	ownSubjects []string          // the permitted subjects of the message in the publisher's account, after mapping
 
+	allMessages        share
+	share              *share // see currentShare
+	isStoredForSession bool   // an MQTT session without a connection gets the message
+
 	links        []Link   // this server's links that the message could take
 	leavesSight  bool     // the message goes to a server that has not explained its part
 	servedQueues []string // the queue groups that it goes there for
@@ -96,6 +100,7 @@ func (k *deliveryWalk) mapAndPublish(acc *conf.Account, subj string, importChain
 	k.isMapped = k.isMapped || len(importChain) == 0
 	m := acc.Mappings[i]
 	rest, loses := 100, false
+	var shares []*share
 	for _, d := range k.destsForLocalCluster(m.Destinations) {
 		t, err := subject.NewTransform(m.Source, d.Subject)
 		if err != nil {
@@ -105,21 +110,22 @@ func (k *deliveryWalk) mapAndPublish(acc *conf.Account, subj string, importChain
 		rest -= int(d.Weight)
 		loses = loses || d.Subject == m.Source
 		to, _ := t.Apply(subj)
-		share := ""
+		part := ""
 		if d.Weight < 100 {
-			share = fmt.Sprintf(" for %d %% of the messages", d.Weight)
+			part = fmt.Sprintf(" for %d %% of the messages", d.Weight)
 		}
 		if d.Weight > 0 && d.Weight < 100 && k.result.WeightedMapping == nil {
 			k.result.WeightedMapping = &Step{fmt.Sprintf("account %s maps %q by weight", acc.Name, subj), m.Pos.String()}
 		}
-		k.addStep(m.Pos, "account %s maps %q to %q%s", acc.Name, subj, to, share)
+		k.addStep(m.Pos, "account %s maps %q to %q%s", acc.Name, subj, to, part)
 		if d.Weight > 0 {
-			k.publish(acc, to, importChain)
+			shares = append(shares, k.publishShare(acc, m, int(d.Weight), to, importChain))
 		}
 	}
 	switch {
 	case rest <= 0:
 	case loses:
+		shares = append(shares, &share{percent: rest})
 		s := Step{fmt.Sprintf("account %s loses %d %% of the messages to %q: the weights of its mapping do not add up to 100", acc.Name, rest, subj), m.Pos.String()}
 		if rest == 100 {
 			k.stops = append(k.stops, Obstacle{Rule: ByMapping, Step: s})
@@ -128,8 +134,10 @@ func (k *deliveryWalk) mapAndPublish(acc *conf.Account, subj string, importChain
 		}
 	default:
 		k.addStep(m.Pos, "account %s leaves %d %% of the messages on %q", acc.Name, rest, subj)
-		k.publish(acc, subj, importChain)
+		shares = append(shares, k.publishShare(acc, m, rest, subj, importChain))
 	}
+	outer := k.currentShare()
+	outer.mappings = append(outer.mappings, shares)
 }
 
 // destsForLocalCluster returns the destinations that apply in this cluster.
@@ -149,7 +157,7 @@ func (k *deliveryWalk) destsForLocalCluster(dests []conf.MapDest) (list []conf.M
 
 // deliverInAccount finds the receivers of the message in one account, and follows the account's service imports.
 func (k *deliveryWalk) deliverInAccount(acc *conf.Account, subj string, importChain []*conf.Import) {
-	k.result.Subjects = append(k.result.Subjects, subj)
+	k.result.Subjects, k.currentShare().isPublished = append(k.result.Subjects, subj), true
 	if len(importChain) == 0 {
 		k.ownSubjects = append(k.ownSubjects, subj)
 	}
@@ -189,7 +197,12 @@ func (k *deliveryWalk) addDelivery(acc *conf.Account, m Message) {
 		k.model.citeDenyingPermission(&r)
 		k.result.Receivers = append(k.result.Receivers, r)
 	}
+	s := k.currentShare()
+	// Only the server that was asked follows the links. For the others, a server with interest counts as a receiver.
+	s.isReceived = s.isReceived || slices.ContainsFunc(d.Receivers, Receiver.mayGetMessage) ||
+		(k.arrivedOver != nil && slices.ContainsFunc(d.Links, func(l Link) bool { return l.HasInterest }))
 	for _, l := range d.Links {
+		l.share = s
 		k.addLink(l)
 	}
 	k.otherQueues = append(k.otherQueues, d.OtherQueues...)
