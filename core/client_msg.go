@@ -39,9 +39,12 @@ func (p *Publisher) ApplySubjectMappings(m *Msg) bool {
 		return false
 	}
 	m.subject = append(m.subject[:0], to...)
-	m.Subject = m.subject
+	m.SetMappedSubject(m.subject)
 	return true
 }
+
+// SetMappedSubject gives m the subject that a mapping of its account has produced. The record of a drop names the old one too.
+func (m *Msg) SetMappedSubject(to []byte) { m.unmapped, m.Subject = m.Subject, to }
 
 // isMapped reports whether the subject of m is the result of a mapping or of an import's transform.
 func (m *Msg) isMapped() bool {

@@ -89,7 +89,7 @@ func (p *Publisher) RecordDrop(m *Msg, r drops.Reason, to *Conn) {
 	if len(header) == 0 && m.originalRequest != nil { // an import has not yet copied the content
 		header = m.originalRequest.Header()
 	}
-	p.keepDropRecord(l, &droppedMsg{reason: r, account: m.Account, subject: m.Subject, header: header, to: to, delivery: m.asDelivery()})
+	p.keepDropRecord(l, &droppedMsg{reason: r, account: m.Account, subject: m.Subject, header: header, to: to, delivery: m.asDelivery(), unmapped: m.unmapped})
 }
 
 // RecordTooLargeDrop counts the drop of a message that exceeds its sender's max_payload. It takes a subject instead of a Msg
@@ -123,7 +123,8 @@ type droppedMsg struct {
 	to              *Conn  // the intended receiver, or nil
 	stream          string // the stream that has missed the message, or ""
 	delivery        *Msg   // the message, if a consumer has sent it
-	isMapped        bool   // a mapping of the account has replaced the publisher's subject
+	unmapped        []byte // the subject before a mapping of the account, or nil
+	isImported      bool   // a service import has brought the message into the account
 }
 
 // asDelivery returns m if a consumer has sent it, and otherwise nil.
@@ -165,8 +166,13 @@ func (p *Publisher) keepDropRecord(l *drops.Ledger, d *droppedMsg) drops.Refusal
 	if d.delivery != nil {
 		locateDelivery(&x, d.delivery)
 	}
-	if x.Detail = p.describeLinkRule(d); x.Detail == "" && d.isMapped {
-		x.Detail = "a mapping has given it this subject" // the original is not named, because a reader may not be allowed to see it [I-3]
+	x.Detail, x.Imported = p.describeLinkRule(d), d.isImported
+	if d.account != nil && len(d.unmapped) > 0 && string(d.unmapped) != string(d.subject) {
+		if source, weight := d.account.Mappings().FindRule(d.unmapped, d.subject); source != "" {
+			x.Mapping = &drops.Renaming{Subject: string(d.unmapped), Source: source, Weight: weight}
+		} else { // a reload has just removed it
+			x.Mapping = new(drops.Renaming)
+		}
 	}
 	l.Keep(d.reason, x)
 	return drops.Refusal{}
@@ -262,7 +268,7 @@ func (p *Publisher) reportNoInterest(m *Msg) bool {
 // keepNoInterestRecord offers m to the history, and notes a refusal in st.
 func (p *Publisher) keepNoInterestRecord(m *Msg, st *publisherAccountState) {
 	d := droppedMsg{reason: drops.NoInterest, account: m.Account, subject: m.Subject, header: m.Header(), delivery: m.asDelivery()}
-	d.isMapped = m.isMapped() && !m.crossedAccount
+	d.unmapped, d.isImported = m.unmapped, m.originalRequest != nil && !subject.HasPrefix(m.Subject, "$") // not the servers' own imports
 	r, hasHeader := p.keepDropRecord(m.Account.ensureDropLedger(), &d), m.HdrLen > 0
 	if r.PrefixBytes > 0 && r.PrefixBytes <= len(st.muted.prefix) {
 		st.muted.batch, st.muted.hasHeader, st.muted.length = p.batchStartNanos(), hasHeader, uint8(copy(st.muted.prefix[:], m.Subject[:r.PrefixBytes]))

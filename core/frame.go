@@ -20,7 +20,7 @@ func (p *Publisher) PushFrame() *Msg {
 	m.Reply, m.DeliverSubject, m.HdrText, m.Queues, m.Origin = nil, nil, nil, nil, nil
 	m.HdrLen, m.QueuesOnly, m.From, m.ToGateways, m.Trace = 0, false, p.kind, false, nil
 	m.importedBy, m.firstImport, m.originalRequest, m.traceDest, m.crossedAccount = nil, nil, nil, "", false
-	m.linkMetadata, m.matched.length = linkMetadata{}, 0
+	m.linkMetadata, m.matched.length, m.unmapped = linkMetadata{}, 0, nil
 	return m
 }
 
@@ -33,7 +33,7 @@ func (p *Publisher) PushFrameCopy(m *Msg) *Msg {
 	}
 	memory := n.msgBuffers
 	*n = *m
-	n.matched.length = 0
+	n.matched.length, n.unmapped = 0, nil
 	n.msgBuffers = memory
 	return n
 }

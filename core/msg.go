@@ -45,6 +45,7 @@ type Msg struct {
 	// of imports, and firstImport is the first of them.
 	importedBy, firstImport *ServiceImport
 	originalRequest         *Msg   // the original request, before any service import forwarded it
+	unmapped                []byte // the subject before a mapping of the account, or nil
 	traceDest               string // if not empty, replaces the trace destination in Trace
 	crossedAccount          bool   // the message has crossed an account boundary, so stream imports skip it
 

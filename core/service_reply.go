@@ -146,7 +146,7 @@ func (m *Msg) applyMappings() bool {
 	}
 	to, matched, lost := maps.Map(nil, m.Subject)
 	if matched && !lost {
-		m.Subject = to
+		m.SetMappedSubject(to)
 	}
 	return !lost
 }

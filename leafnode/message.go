@@ -112,7 +112,8 @@ func (c *Conn) applyMappings(m *core.Msg) (why drops.Reason, lost bool) {
 		}
 		m.AddMQTTImportedHeader()
 	}
-	m.Subject, m.QueuesOnly = to, m.IsHandover()
+	m.SetMappedSubject(to)
+	m.QueuesOnly = m.IsHandover()
 	return why, false
 }
 

@@ -195,10 +195,13 @@ func remedyForConsumer(m *finder.Message, c *api.ConsumerMessageState) string {
 	return "Publish the message again if the consumer needs it, and check that the stream's limits leave the consumer enough time."
 }
 
-// writeNextStep suggests a command if the result explains no missing message. [I-1]
+// writeNextStep suggests a command if the result explains no missing message, or leads to a mapping. [I-1]
 func (t *findText) writeNextStep() {
 	r := t.result
+	mapped := slices.IndexFunc(r.Drops, func(d drops.Entry) bool { return d.OriginalSubject() != "" && r.IsLoss(&d) })
 	switch {
+	case mapped >= 0:
+		t.writeExplainCommand("To see the mapping and its place in the configuration", r.Drops[mapped].OriginalSubject())
 	case r.HasLoss() || r.HasFailed() || len(r.Stuck) > 0:
 	case r.IsEmpty():
 		if t.query.Header != nil {

@@ -254,6 +254,7 @@ func (t *findText) writeDrop(d *drops.Entry) {
 		t.WriteString("  id " + display.Text(d.ID))
 	}
 	fmt.Fprintf(t, "  %s: %s\n", display.Text(d.Reason), d.Explain())
+	t.writeIndented(escapeSentence(d.DescribeRenaming()))
 	var facts []string
 	if d.Detail != "" {
 		facts = append(facts, display.Text(d.Detail))

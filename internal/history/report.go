@@ -46,6 +46,7 @@ func (r *report) leaveDomain(domain string, asker *drops.Party, v *viewer) {
 				e.Consumer, e.To = "", nil
 			}
 			e.Server, e.Detail, e.From, e.To = domain, "", hideParty(e.From, asker), hideParty(e.To, nil)
+			e.Mapping, e.Imported = nil, false
 		}
 		if len(inside.Searched) > 0 {
 			inside.Searched = []drops.Coverage{combine(inside.Searched, domain)}

@@ -137,12 +137,16 @@ func (v *viewer) admit(e *drops.Entry, q *drops.Query) bool {
 		return false
 	case isHidden:
 		e.Subject, e.StoredSubject, e.ID, e.TraceID, e.Detail = "", "", "", "", "" // a stream's error may quote the others
+		e.Mapping = nil
 		// A consumer's filter would reveal the subject, and a delivery's receiver the consumer.
 		if e.Consumer != "" {
 			e.Consumer, e.To = "", &drops.Party{Kind: "Stream", Name: e.Stream}
 		}
 	case v.hidesID:
 		e.ID, e.Detail = "", ""
+	}
+	if !v.maySeeSubject(e.OriginalSubject()) {
+		e.Mapping = new(drops.Renaming)
 	}
 	return q.Matches(&e.Record)
 }

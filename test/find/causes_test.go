@@ -217,15 +217,43 @@ func TestMessageWithoutConsumer(t *testing.T) {
 	s.expectCause(t, 0, "released", "None of the present consumers has handled it")
 }
 
+// A drop names the subject before a mapping, but only to those who may see it. [I-3]
 func TestMappedSubject(t *testing.T) {
 	t.Parallel()
-	s := &system{servers: []harness.Server{harness.StartEmbedded(t, "authorization { user: app, password: app }\nmappings { old: new }")}}
-	nc := s.connect(t, "app").Conn()
-	publishCore(t, nc, "old", "mapped")
-	publishCore(t, nc, "other", "plain")
-	check(t, nc.Flush())
-	s.expectCause(t, 1, "mapped", "  new  no_interest", "a mapping has given it this subject")
-	if text := s.expectCause(t, 1, "plain"); strings.Contains(text, "mapping") {
-		t.Errorf("no mapping applies in:\n%s", text)
+	s := &system{servers: []harness.Server{harness.StartEmbedded(t, `accounts {
+		APP {
+			users: [ { user: app, password: app }, { user: deaf, password: deaf, permissions: { subscribe: { deny: "old.>" } } } ]
+			mappings { "old.*": new, split: [ { destination: left, weight: 75% }, { destination: right, weight: 25% } ], same: same, "svc.b": moved }
+			exports: [ { service: "svc.*" } ]
+		}
+		WEB { users: [ { user: web, password: web } ], imports: [ { service: { account: APP, subject: "svc.*" }, to: "private.*" } ] } }`)}}
+	nc, web := s.connect(t, "app").Conn(), s.connect(t, "web").Conn()
+	for _, subject := range []string{"old.1", "other", "split", "same"} {
+		publishCore(t, nc, subject, strings.ReplaceAll(subject, "old.1", "mapped"))
 	}
+	publishCore(t, web, "private.a", "imported")
+	publishCore(t, web, "private.b", "both")
+	check(t, nc.Flush())
+	check(t, web.Flush())
+	const remedy = "Remedy: Correct or remove the mapping"
+	s.expectCause(t, 1, "mapped", "  new  no_interest", `it was sent to "old.1", and the mapping of "old.*" has given it this subject`, remedy,
+		"midge explain old.1 --account APP")
+	text := s.expectCause(t, 1, "split", remedy)
+	expectText(t, text, map[bool]string{true: "gives 75 % of", false: "gives 25 % of"}[strings.Contains(text, "  left  ")])
+	expectText(t, s.run(t, 1, "--subject", "old.1").Stdout(), "  new  id mapped")
+	for _, id := range []string{"other", "same"} {
+		if text := s.expectCause(t, 1, id); strings.Contains(text, "mapping") {
+			t.Errorf("no mapping has changed the subject in:\n%s", text)
+		}
+	}
+	text = s.expectCause(t, 1, "imported", "a service import has brought it", "Remedy: Check that the service runs") +
+		s.expectCause(t, 1, "both", `here it was sent to "svc.b"`, remedy)
+	if strings.Contains(text, "private") {
+		t.Errorf("the other account's subject is in:\n%s", text)
+	}
+	text = s.run(t, 1, as("deaf", "--id", "mapped")...).Stdout()
+	if expectText(t, text, "a mapping has given it this subject", remedy); strings.Contains(text, "old.") {
+		t.Errorf("the hidden subject is in:\n%s", text)
+	}
+	expectText(t, s.run(t, 1, as("deaf", "--subject", "old.1")...).Stdout(), "Nothing found")
 }

@@ -13,10 +13,11 @@ const DefaultMaxBytes = 4 << 20
 
 // The memory that the parts of a History take besides their texts, in bytes, including their share of maps and heaps.
 const (
-	itemBytes    = 320
-	partyBytes   = 80
-	subjectBytes = 176
-	accountBytes = 160
+	itemBytes     = 336
+	renamingBytes = 48
+	partyBytes    = 80
+	subjectBytes  = 176
+	accountBytes  = 160
 )
 
 // weightBytes is the size for which an item counts once more when subjects are compared. They are not compared by bytes: of a
@@ -44,6 +45,9 @@ func (x *Item) messages() int64 { return max(x.Messages, 1) }
 
 func (x *Item) size() int {
 	n := itemBytes + len(x.Subject) + len(x.StoredSubject) + len(x.ID) + len(x.TraceID) + len(x.Stream) + len(x.Consumer) + len(x.Detail) + len(x.Result)
+	if r := x.Mapping; r != nil {
+		n += renamingBytes + len(r.Subject) + len(r.Source)
+	}
 	for _, p := range [...]*Party{x.From, x.To} {
 		if p != nil {
 			n += partyBytes + len(p.Name) + len(p.User)

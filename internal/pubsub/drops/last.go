@@ -29,6 +29,7 @@ func Last(items []*Item) map[string][]Record {
 		for _, x := range slices.Backward(chooseLast(list)) {
 			r := x.Record
 			r.Subject, r.StoredSubject = truncate(r.Subject, maxLastSubjectBytes), truncate(r.StoredSubject, maxLastSubjectBytes)
+			r.Mapping = r.Mapping.truncate(maxLastSubjectBytes)
 			last[reason] = append(last[reason], r)
 		}
 	}

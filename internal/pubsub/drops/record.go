@@ -31,6 +31,11 @@ type Record struct {
 	Subject string `json:"subject,omitempty"`
 	// StoredSubject is set for a consumer's delivery. It is the message's subject in its stream, and Subject is where it was sent.
 	StoredSubject string `json:"stored_subject,omitempty"`
+	// Mapping is set if a mapping of the account has given the message its Subject.
+	Mapping *Renaming `json:"mapping,omitempty"`
+	// Imported is set if a service import has brought the message into the account. The subject that it had before is another
+	// account's, and is not recorded. [I-3]
+	Imported bool `json:"imported,omitempty"`
 	// Messages is the number of messages that were lost together, or 0 for a single message.
 	Messages int64 `json:"messages,omitempty"`
 	// From is the sender, To the intended receiver, as far as they are known.
@@ -100,6 +105,7 @@ type Party struct {
 func (x *Record) prepare(account string) {
 	x.Subject, x.Detail, x.ID = truncate(x.Subject, MaxSubjectBytes), truncate(x.Detail, maxDetailBytes), ShortID(x.ID)
 	x.StoredSubject = truncate(x.StoredSubject, MaxSubjectBytes)
+	x.Mapping = x.Mapping.truncate(MaxSubjectBytes)
 	x.From, x.To = x.From.copyFor(account), x.To.copyFor(account)
 }
 

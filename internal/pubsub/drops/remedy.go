@@ -52,6 +52,10 @@ func Remedy(reason string, x *Record) string {
 		return "Check that the consumer exists, and that imports and links carry the subject to its stream."
 	case hasNoInterest && x.LooksLikeResponse():
 		return "Raise the requester's timeout, or respond sooner. midge trace --request shows the time that the responder takes, and the way back."
+	case hasNoInterest && x.Mapping != nil:
+		return "Correct or remove the mapping, or give its destination a subscriber or a stream. Then publish the message again."
+	case hasNoInterest && x.Imported:
+		return "Check that the service runs in this account, and that the other account's import leads to the subject on which it listens."
 	case x.IsTooLarge():
 		return "Raise the stream's max_msg_size or make the message smaller, and publish it again. A publisher that waits for its acknowledgement gets the error."
 	case reason == StreamLimits.String() && x.exceedsSharedLimit():

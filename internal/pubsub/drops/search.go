@@ -43,7 +43,7 @@ func (q *Query) Matches(x *Record) bool {
 	return (q.ID == "" || q.ID == x.ID) && (q.TraceID == "" || q.TraceID == x.TraceID) &&
 		(q.Stream == "" || q.Stream == x.Stream) && (q.Seq == 0 || q.Seq == x.Seq) &&
 		!x.Time.Before(q.Since) && (q.Until.IsZero() || !x.Time.After(q.Until)) &&
-		(q.Subject == "" || q.matchesSubject(x.Subject) || q.matchesSubject(x.StoredSubject))
+		(q.Subject == "" || q.matchesSubject(x.Subject) || q.matchesSubject(x.StoredSubject) || q.matchesSubject(x.OriginalSubject()))
 }
 
 func (q *Query) matchesSubject(s string) bool { return s != "" && subject.Matches(s, q.Subject) }

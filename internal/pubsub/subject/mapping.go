@@ -129,6 +129,26 @@ func (m *Mappings) Map(dst, subj []byte) (to []byte, matched, lost bool) {
 	return subj, true, r.dropsRemainder
 }
 
+// FindRule returns the source of the mapping that applies to subj, or "", and the percentage of the messages that it maps to the
+// given result. m may be nil.
+func (m *Mappings) FindRule(subj, result []byte) (source string, percent int) {
+	if m == nil {
+		return "", 0
+	}
+	r := m.find(subj)
+	if r == nil {
+		return "", 0
+	}
+	before := 0
+	for _, d := range r.dests {
+		if string(d.transform.Append(nil, subj)) == string(result) {
+			percent += d.cumulativePercent - before
+		}
+		before = d.cumulativePercent
+	}
+	return r.source, percent
+}
+
 func (m *Mappings) find(subj []byte) *mappingRule {
 	at, found := m.literals[string(subj)]
 	for _, i := range m.patterns {

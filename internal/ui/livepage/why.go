@@ -183,6 +183,9 @@ func (x *record) tellStory() (story []string) {
 	case x.Messages > 1:
 		say("It is one of %d messages that were dropped together.", x.Messages)
 	}
+	if text := x.DescribeRenaming(); text != "" {
+		say("%s%s.", strings.ToUpper(text[:1]), text[1:])
+	}
 	if x.From != nil {
 		say("It came from %s.", describeParty(x.From))
 	}
