@@ -383,6 +383,7 @@ func (l Leaderless) Diagnose() api.Diagnosis {
 		d.Text, d.Remedy = fmt.Sprintf("it is offline: %.200q.", l.OfflineReason), "See the log of the stream's server."
 	case n == 1 && l.Servers == 1:
 		d.Text, d.Remedy = "the stream is offline, because its only server is missing"+names+".", "Start that server, or reconnect it."
+		d.Remedy += " Until then the stream stores nothing. With num_replicas 3, a stream stays available when one server is lost."
 	case n > 0:
 		d.Text = fmt.Sprintf("the stream has no leader, and %d of its %d servers %s missing%s.", n, l.Servers, choose(n == 1, "is", "are"), names)
 		d.Remedy += " If they are lost for good, see midge js rescue."
