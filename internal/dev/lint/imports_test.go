@@ -102,7 +102,7 @@ var graph = []layer{
 	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/diagnosis", "internal/pubsub/drops", "internal/pubsub/subject", nuid})},
 	{
 		packages:  js("source"),
-		mayImport: slices.Concat(helpers, js("clock", "consumer", "events", "headers", "inflow"), []string{"core", "protocol", "internal/pubsub/subject", "jetstream/api", "jetstream/store", nuid}),
+		mayImport: slices.Concat(helpers, js("clock", "consumer", "events", "headers", "inflow"), []string{"core", "protocol", "internal/diagnosis", "internal/pubsub/subject", "jetstream/api", "jetstream/store", nuid}),
 	},
 	{
 		packages: js("stream"),
