@@ -38,6 +38,8 @@ type Target struct {
 	HasInterest bool
 	Queues      []string
 	IsIfChosen  bool // the link has no plain subscription, so it gets the message only if a queue group chooses it
+	// Patterns are the subjects of a link's matching subscriptions.
+	Patterns []string
 	// IsBarred is set for the link to a hub if the message comes from a route, and therefore never takes it. [L-11]
 	IsBarred bool
 }
@@ -131,7 +133,7 @@ func (w *previewer) offer(sub *Subscription) (accepted bool) {
 			return false
 		}
 		t.HasInterest, t.Refused = true, w.refusalOfLink(c, t.Subject, sub.queue)
-		accepted = t.Refused == "" && !t.IsBarred
+		t.Patterns, accepted = []string{sub.Subject()}, t.Refused == "" && !t.IsBarred
 		if accepted && sub.queue != "" {
 			t.Queues, t.IsIfChosen = []string{sub.queue}, true
 		}
@@ -206,6 +208,7 @@ func (w *previewer) addLink(t Target) {
 	case w.targets[i].Refused != "":
 		w.targets[i] = t
 	default:
+		w.targets[i].Patterns = appendDistinct(w.targets[i].Patterns, t.Patterns...)
 		w.targets[i].Queues = appendDistinct(w.targets[i].Queues, t.Queues...)
 		w.targets[i].IsIfChosen = w.targets[i].IsIfChosen && t.IsIfChosen
 	}

@@ -210,3 +210,18 @@ func TestHiddenBehindGatewayAndRoute(t *testing.T) {
 		s.checkMissed(near, "work.a", explain.ByLink, `hides the subscription to "work.*"`)
 	})
 }
+
+// A route hides one of a leafnode's subscriptions, and not the one that is found first.
+func TestHiddenBehindRouteAndLeafnode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystem(t)
+		first, second, leaf := s.addServer("C1", "", ""), s.addServer("C2", "", ""), s.addServer("leaf", "", "")
+		joinCluster("C", first, second)
+		first.permissions = `permissions { export: { allow: ["work.a", ` + alwaysAllowed + `] } }`
+		leaf.dial(second, "")
+		s.startAll()
+		s.subscribe(leaf, "work.* q")
+		s.subscribe(leaf, "work.a")
+		s.checkMissed(first, "work.a", explain.ByLink, `hides the subscription to "work.*"`)
+	})
+}

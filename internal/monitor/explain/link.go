@@ -37,6 +37,8 @@ type Link struct {
 	// Receiver describes the link. It is listed if the receivers behind the link are unknown.
 	Receiver    Receiver `json:"receiver"`
 	HasInterest bool     `json:"has_interest,omitempty"`
+	// Patterns are the subjects of the link's matching subscriptions. A gateway has none.
+	Patterns []string `json:"-"`
 	// IsIfChosen is set if the link gets the message only when a queue group chooses it.
 	IsIfChosen bool `json:"if_chosen,omitempty"`
 	// Hub is set for a link to a hub. It is the same on all servers of a cluster that connect one account to one hub cluster.

@@ -171,8 +171,11 @@ func (k *deliveryWalk) refuseHiddenSubscriptions(a Arrival) {
 		}
 	}
 	for i := range k.links {
-		if l := &k.links[i]; l.HasInterest && l.Obstacle == nil {
-			l.Obstacle = find(l.Receiver.Subject)
+		l := &k.links[i]
+		for _, pattern := range l.Patterns {
+			if l.Obstacle == nil {
+				l.Obstacle = find(pattern)
+			}
 		}
 	}
 }

@@ -202,7 +202,7 @@ func (b *brokerInterest) describeLink(v *core.Preview, t *core.Target) explain.L
 	c := t.Conn
 	l := explain.Link{
 		End: newLinkEnd(c), ServerID: c.PeerServerID(), Server: c.Name(), Receiver: newReceiver(t, describeConn(c)),
-		HasInterest: t.HasInterest, IsIfChosen: t.IsIfChosen, IsBarred: t.IsBarred, Refusal: t.Refused,
+		HasInterest: t.HasInterest, IsIfChosen: t.IsIfChosen, IsBarred: t.IsBarred, Patterns: t.Patterns, Refusal: t.Refused,
 		Arrival: explain.Arrival{Kind: c.Kind().TraceKind(), From: b.system.id, FromAccount: t.Account.Name(), Subject: t.Subject, Queues: t.Queues},
 	}
 	l.Receiver.IsLink = true
