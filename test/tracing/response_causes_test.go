@@ -177,3 +177,20 @@ func TestWatchOfRepublishedSubject(t *testing.T) {
 	w.Interrupt(t)
 	w.AwaitOutput(t, "0 messages shown", "For what a stream republishes")
 }
+
+// A watch shows that requesters share a reply subject, and says nothing of the kind about an inbox. [I-41]
+func TestWatchOfSharedReplySubject(t *testing.T) {
+	t.Parallel()
+	srv := startWatchServer(t, "A", responseAccounts)
+	one, two := watchClient(t, srv, "app", "one"), watchClient(t, srv, "app", "two")
+	serve(t, watchClient(t, srv, "app", "service"), "orders.new", "", 0)
+	harness.Subscribe(t, one, "replies")
+	harness.Subscribe(t, two, "replies")
+	w := startWatch(t, srv)
+	if _, err := one.Request("orders.new", nil, time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	w.AwaitOutput(t, "A → service\n")
+	harness.PublishMsg(t, two, &nats.Msg{Subject: "orders.new", Reply: "replies"})
+	w.AwaitOutput(t, "A → service  response to 2 clients")
+}

@@ -51,7 +51,7 @@ func DescribePath(r *watch.Result, root *link.Node) string {
 	if incomplete && r.Receivers > 0 { // the count is known even if max_payload forced traces to be omitted
 		text += ", " + display.Count(r.Receivers, "receiver") + " in all"
 	}
-	return text + describeFailure(r, root) + describeResponse(r, root)
+	return text + describeFailure(r, root) + describeResponse(r, root) + describeSharedReply(root)
 }
 
 // showsReceiver reports whether the path has an end other than a server that has reported.
@@ -84,6 +84,30 @@ func describeResponse(r *watch.Result, root *link.Node) string {
 		})
 	}
 	return "  NO RESPONSE: dropped" + where + ": " + labelResponse(r.Response) + rule
+}
+
+// describeSharedReply returns the end of the line of a request whose response went to several clients, as it does if requesters
+// share a reply subject. root may be nil.
+func describeSharedReply(root *link.Node) string {
+	if root == nil {
+		return ""
+	}
+	type client struct {
+		server string
+		cid    uint64
+	}
+	clients := make(map[client]bool)
+	root.WalkWithResponses(func(n *link.Node) {
+		for i := range n.Message.Events {
+			if e := &n.Message.Events[i]; e.Type == trace.EgressType && e.Kind == trace.Client && e.Error == "" && n.IsOnWayBack() {
+				clients[client{n.Message.Server.Name, e.CID}] = true
+			}
+		}
+	})
+	if len(clients) < 2 {
+		return ""
+	}
+	return fmt.Sprintf("  response to %d clients, which all subscribe to the reply subject", len(clients))
 }
 
 // labelResponse returns the reason and the detail of a verdict.
