@@ -380,6 +380,10 @@ func TestCausesOnThreeServers(t *testing.T) {
 	for name, test := range causeTests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			servers := servers
+			if name == "no_subscriber" { // a queue group's holders are named within a route's budget, which the other tests spend
+				servers = startThree(t, accounts+smallBuffers)
+			}
 			s := newFixture(t, connect(t, servers[0], "app"), nil, `,"num_replicas":3`)
 			s.server = servers[(int(s.leader[1]-'0')+1)%3]
 			s.admin = connect(t, s.server, "app")
