@@ -52,6 +52,7 @@ func newAccount(e *Engine, ca *core.Account) *account {
 	acc.streamEnv = &stream.Env{
 		Options: stream.Options{
 			FS: o.FS, Wall: o.WallClock, ClockOffset: o.ClockOffset, SyncAlways: o.SyncAlways, Cipher: o.Cipher, Key: o.Key, PreviousKey: o.PreviousKey, Domain: o.Domain,
+			Started:   e.startedAt,
 			Clustered: e.isClusterConfigured(), FullAckSubjects: o.FullAckSubjects, TraceLifecycle: o.TraceLifecycle, MaxPayload: o.MaxPayload, MaxBufferedMsgs: o.MaxBufferedMsgs, MaxBufferedBytes: o.MaxBufferedBytes,
 			Limits: stream.BatchLimits{MaxBatchInflightPerStream: o.Limits.MaxBatchInflightPerStream, MaxBatchInflightTotal: o.Limits.MaxBatchInflightTotal, MaxBatchSize: o.Limits.MaxBatchSize, MaxBatchTimeout: o.Limits.MaxBatchTimeout},
 		},

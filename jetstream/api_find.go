@@ -20,7 +20,7 @@ const (
 	// maxFindResponseBytes limits a response if max_payload is larger.
 	maxFindResponseBytes = 256 << 10
 	// findEnvelopeBytes is the space for the members of a response other than its two lists.
-	findEnvelopeBytes = 320
+	findEnvelopeBytes = 390
 )
 
 // findMessages handles STREAM.FIND.
@@ -52,6 +52,7 @@ func findMessages(r *request, resp *api.FindResponse) *api.Error {
 		return err
 	}
 	resp.StreamID, resp.Created, resp.Domain = s.ID, s.Created, r.engine.opts.Domain
+	resp.InMemory, resp.ServerStarted = s.Config().Storage == api.MemoryStorage, s.SoleServerStart()
 	if len(resp.Messages) > 0 && q.ConsumersAfter == "" {
 		r.listCopyingStreams(resp, listBytes-stream.JSONSize(resp.Messages))
 	}

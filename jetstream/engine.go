@@ -28,12 +28,13 @@ import (
 // Engine is one server's JetStream.
 type Engine struct {
 	// Immutable after construction.
-	broker   *core.Broker
-	system   *core.Account
-	opts     Options
-	log      core.Logger
-	requests *rpc.Queue[*request]
-	reads    *rpc.Queue[*stream.DirectGet]
+	broker    *core.Broker
+	system    *core.Account
+	opts      Options
+	log       core.Logger
+	startedAt time.Time
+	requests  *rpc.Queue[*request]
+	reads     *rpc.Queue[*stream.DirectGet]
 
 	migration *migrate.StartupMigrator // migrates the streams that a nats-server has stored
 
@@ -102,7 +103,7 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 	e := &Engine{
 		broker: b, system: system, opts: opts, log: b.Log(), requests: rpc.NewQueue[*request](opts.MaxRequests),
 		reads:    rpc.NewQueue[*stream.DirectGet](maxQueuedDirectGets),
-		accounts: make(map[string]*account), inUse: make(map[string]*account), stop: make(chan struct{}),
+		accounts: make(map[string]*account), inUse: make(map[string]*account), stop: make(chan struct{}), startedAt: time.Now().UTC(),
 		migration: migrate.NewStartupMigrator(b, migrate.Options{
 			FS: opts.FS, Dir: opts.Dir, Originals: opts.MigrationSource, Free: opts.FreeBytes, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey,
 		}),

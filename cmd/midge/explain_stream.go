@@ -269,6 +269,10 @@ func (f *consumerFlags) addRemedy(ctx context.Context, client *jsclient.Client, 
 	case errors.Is(err, nats.ErrPermissionViolation):
 		return remedy.With(err, "the user needs to publish to %s, %s and, for --all-streams, %s, and to subscribe to its inbox",
 			client.Subject("STREAM.EXPLAIN.<stream>.*"), client.Subject("STREAM.EXPLAIN.<stream>"), client.Subject("STREAM.NAMES"))
+	case errors.Is(err, nats.ErrNoResponders) && f.jetStream.apiPrefix != "" && f.allStreams:
+		return f.jetStream.adviseImport(err, "STREAM.NAMES", "STREAM.EXPLAIN.*")
+	case errors.Is(err, nats.ErrNoResponders) && f.jetStream.apiPrefix != "":
+		return f.jetStream.adviseImport(err, strings.TrimSuffix("STREAM.EXPLAIN."+f.stream+"."+f.consumer, "."))
 	case errors.Is(err, nats.ErrNoResponders), errors.Is(err, api.ErrNotEnabledForAccount):
 		return remedy.With(err, "connect as a user of the stream's account; %s, and import the request's subject", elsewhere)
 	case errors.Is(err, api.ErrClusterNotAvail) && f.allStreams:

@@ -203,18 +203,18 @@ func escapeSentence(s string) string {
 	return b.String()
 }
 
-// formatRoughly returns a duration in its largest unit, such as 6m.
+// formatRoughly rounds a duration to its largest unit, such as 6m.
 func formatRoughly(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
 	case d >= 2*day:
-		return fmt.Sprintf("%dd", d/day)
+		return fmt.Sprintf("%dd", d.Round(day)/day)
 	case d >= 2*time.Hour:
-		return fmt.Sprintf("%dh", d/time.Hour)
+		return fmt.Sprintf("%dh", d.Round(time.Hour)/time.Hour)
 	case d >= 2*time.Minute:
-		return fmt.Sprintf("%dm", d/time.Minute)
+		return fmt.Sprintf("%dm", d.Round(time.Minute)/time.Minute)
 	case d >= time.Second:
-		return fmt.Sprintf("%ds", d/time.Second)
+		return fmt.Sprintf("%ds", d.Round(time.Second)/time.Second)
 	}
 	return fmt.Sprintf("%dms", max(d, 0)/time.Millisecond)
 }

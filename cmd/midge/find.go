@@ -185,7 +185,7 @@ func (p *program) find(f *findFlags) error {
 	defer restoreSignals()
 	result := p.runWithProgress(ctx, finder.New(&findAPI{Client: client}, f.query))
 	if result.HasFailed() && len(result.Searched) == 0 {
-		return explainFindFailure(result)
+		return explainFindFailure(result, &f.jetStream)
 	}
 	if f.json {
 		out := json.NewEncoder(p.stdout)
@@ -198,7 +198,7 @@ func (p *program) find(f *findFlags) error {
 	case err != nil:
 		return err
 	case result.HasFailed():
-		return explainFindFailure(result)
+		return explainFindFailure(result, &f.jetStream)
 	case result.IsEmpty(), result.HasLoss():
 		return silentExitError(exitUnhealthy)
 	}

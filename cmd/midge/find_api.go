@@ -99,7 +99,7 @@ func (a *findAPI) ListStreams(ctx context.Context) (streams []*api.StreamInfo, i
 }
 
 // explainFindFailure returns the error for a search that has failed; see finder.Result.HasFailed.
-func explainFindFailure(r *finder.Result) error {
+func explainFindFailure(r *finder.Result, js *jetStreamFlags) error {
 	u, err := r.Unknown[0], errors.New(strings.Join(describeUnknown(r), "\n  "))
 	switch {
 	case errors.Is(u.Err, finder.ErrNoPermit):
@@ -112,6 +112,10 @@ func explainFindFailure(r *finder.Result) error {
 		return remedy.With(err, "the request does not fit; raise max_payload of the server, the account or the user")
 	case errors.Is(u.Err, api.ErrStreamNotFound):
 		return remedy.With(err, "leave out --stream to search all streams of the account")
+	case errors.Is(u.Err, nats.ErrNoResponders) && js.apiPrefix != "" && u.What == finder.UnknownStreams:
+		return js.adviseImport(err, "STREAM.NAMES", api.FindPrefix+"*", "STREAM.MSG.GET.*")
+	case errors.Is(u.Err, nats.ErrNoResponders) && js.apiPrefix != "" && u.What == finder.UnknownStream:
+		return js.adviseImport(err, api.FindPrefix+u.Stream, "STREAM.MSG.GET."+u.Stream)
 	case errors.Is(u.Err, nats.ErrNoResponders), errors.Is(u.Err, nats.ErrTimeout), errors.Is(u.Err, api.ErrNotEnabledForAccount):
 		return remedy.With(err, "check that the account has JetStream, and --js-domain or --js-api-prefix if its streams are elsewhere")
 	}

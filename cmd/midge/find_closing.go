@@ -104,6 +104,10 @@ func (t *findText) writeUnknown() {
 
 func isStored(m *finder.Message) bool { return m.Removal == nil }
 
+func isRolledUp(m *finder.Message) bool {
+	return m.Removal != nil && m.RemovedBy == api.RemovedByRollup
+}
+
 func hasImpliedAck(m *finder.Message) bool {
 	return slices.ContainsFunc(m.Consumers, func(c api.ConsumerMessageState) bool { return c.Implied })
 }
@@ -157,6 +161,9 @@ func (t *findText) writeRemedies(listed []*drops.Entry) {
 		if m.Damaged {
 			add("Check the disk of the stream's server, and publish the message again or restore the stream from a backup.")
 		}
+		if isRolledUp(m) {
+			add(remedyForRollup(m.Rollup))
+		}
 		for i := range m.Consumers {
 			add(remedyForConsumer(m, &m.Consumers[i]))
 		}
@@ -188,11 +195,20 @@ func remedyForConsumer(m *finder.Message, c *api.ConsumerMessageState) string {
 		x.Detail = string(m.RemovedBy)
 		return drops.Remedy(drops.StreamLimits.String(), x)
 	case api.RemovedByRollup:
-		return "If each message counts, publish without Nats-Rollup, or turn off the stream's allow_rollup_hdrs."
+		return remedyForRollup(m.Rollup)
 	case api.RemovedByPurge, api.RemovedByDelete:
 		return "Publish the message again. Purge or delete only what the consumers have handled; deny_purge and deny_delete forbid both."
 	}
 	return "Publish the message again if the consumer needs it, and check that the stream's limits leave the consumer enough time."
+}
+
+// remedyForRollup accepts nil.
+func remedyForRollup(r *api.RollupMessage) string {
+	const text = "If each message counts, publish without Nats-Rollup, or turn off the stream's allow_rollup_hdrs."
+	if r != nil && r.Scope == "all" {
+		return "To replace only the messages on one subject, publish with Nats-Rollup: sub. " + text
+	}
+	return text
 }
 
 // writeNextStep suggests a command if the result explains no missing message, or leads to a mapping. [I-1]
@@ -202,7 +218,7 @@ func (t *findText) writeNextStep() {
 	switch {
 	case mapped >= 0:
 		t.writeExplainCommand("To see the mapping and its place in the configuration", r.Drops[mapped].OriginalSubject())
-	case r.HasLoss() || r.HasFailed() || len(r.Stuck) > 0:
+	case r.HasLoss() || r.HasFailed() || len(r.Stuck) > 0 || slices.ContainsFunc(r.Messages, isRolledUp):
 	case r.IsEmpty():
 		if t.query.Header != nil {
 			t.WriteString("A message that never reached a stream is found only with --id, --trace-id or --subject.\n")
@@ -212,6 +228,8 @@ func (t *findText) writeNextStep() {
 		var subj string
 		if i := slices.IndexFunc(r.Messages, func(m *finder.Message) bool { return m.Subject != "" && !m.Truncated }); i >= 0 {
 			subj = r.Messages[i].Subject
+		} else if len(r.Drops) > 0 {
+			subj = r.Drops[0].Subject
 		}
 		t.writeExplainCommand("Other accounts and plain subscribers are out of sight here. To see who gets the subject", cmp.Or(subj, t.query.Subject))
 	}

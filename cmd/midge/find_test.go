@@ -135,3 +135,17 @@ func TestFindTextOfUncertainAnswers(t *testing.T) {
 		}
 	}
 }
+
+func TestFindNamesOnlyYoungAndMemoryStreams(t *testing.T) {
+	old := findTestNow.Add(-100 * time.Hour)
+	r := &finder.Result{Searched: []finder.Coverage{
+		{Stream: "OLD", Created: old, ServerStarted: findTestNow},
+		{Stream: "MEMORY", Created: old, InMemory: true, ServerStarted: findTestNow},
+		{Stream: "YOUNG", Created: findTestNow, ServerStarted: old},
+	}}
+	got := formatFindResult(r, &finder.Query{ID: "x"}, false, "", findTestNow)
+	if strings.Contains(got, "OLD") || strings.Contains(got, "just after") ||
+		!strings.Contains(got, "Stream YOUNG was created") || !strings.Contains(got, "(4d ago), and its server started at ") {
+		t.Error(got)
+	}
+}

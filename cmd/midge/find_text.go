@@ -67,6 +67,7 @@ func formatFindResult(r *finder.Result, q *finder.Query, isImported bool, server
 	}
 	t.WriteString("\n")
 	t.writeCoverage()
+	t.writeStreamAges()
 	t.writeUnknown()
 	t.writeRemedies(others)
 	t.writeNextStep()
@@ -106,6 +107,9 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []*drops.Entry) {
 		facts = append(facts, "whether it matches --subject, --since and --until is unknown")
 	}
 	t.WriteString(strings.Join(facts, "; ") + "\n")
+	if m.Removal != nil && m.Rollup != nil {
+		t.writeIndented(describeRollup(m.Stream, m.Rollup))
+	}
 	width := 0
 	for _, c := range m.Consumers {
 		width = max(width, min(utf8.RuneCountInString(display.Text(c.Name)), maxConsumerColumn))
@@ -183,6 +187,23 @@ func (t *findText) describeRemoval(r *api.Removal) string {
 		text += ", at the request of " + describeParty(&drops.Party{Kind: by.Kind, Name: by.Name, User: by.User})
 	}
 	return text
+}
+
+func describeRollup(stream string, r *api.RollupMessage) string {
+	text := fmt.Sprintf("The rollup was %s %d", display.Text(stream), r.Seq)
+	if r.ID != "" {
+		text += ", id " + display.Text(r.ID)
+	}
+	if r.Subject != "" {
+		text += ", on " + display.Text(r.Subject)
+	}
+	switch r.Scope {
+	case "all":
+		return text + ". Its header Nats-Rollup: all removed the earlier messages on all subjects."
+	case "sub":
+		return text + ". Its header Nats-Rollup: sub removed the earlier messages on its subject."
+	}
+	return text + "."
 }
 
 func (t *findText) describeState(m *finder.Message, c *api.ConsumerMessageState) string {

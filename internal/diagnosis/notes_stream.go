@@ -13,6 +13,9 @@ import (
 // refusalPatience is how long a refusal is a problem if no later publish shows whether the stream has room again.
 const refusalPatience = 5 * time.Minute
 
+// StartupWindow is how soon after the start of its server a stream must be created for the start to be a likely reason.
+const StartupWindow = time.Minute
+
 // StreamFacts is what is known about a stream itself.
 type StreamFacts struct {
 	Now      time.Time
@@ -20,6 +23,8 @@ type StreamFacts struct {
 	Refusals []PublishRefusal
 	// Unclaimed counts the messages of a work queue that match the filter of none of its consumers.
 	Unclaimed uint64
+	// MemorySince is when the server started, if the messages are only in its memory. Created is then set too.
+	MemorySince, Created time.Time
 }
 
 // PublishRefusal describes the publishes that a stream has not stored for one reason.
@@ -44,6 +49,15 @@ func NoteStream(f *StreamFacts, showsMessages bool) (notes []api.Note) {
 			Kind: api.NoteUnclaimed, Text: fmt.Sprintf("the stream is a work queue, and has %s that no consumer's filter matches.", countMessages(n)),
 			Remedy: "Add a consumer for their subjects, or widen a filter.",
 		})
+	}
+	if age := f.Now.Sub(f.MemorySince); !f.MemorySince.IsZero() && age < RoutineMemory && f.Created.Sub(f.MemorySince) < StartupWindow {
+		text := fmt.Sprintf("the stream has memory storage, and its server started %s ago.", formatDuration(age))
+		if f.Created.After(f.MemorySince) {
+			text += " It was created just after that. If it existed before, its messages are gone, and its sequences began again."
+		} else {
+			text += " A restart empties such a stream."
+		}
+		notes = append(notes, api.Note{Kind: api.NoteMemory, Text: text, Remedy: "To keep messages across a restart, use file storage."})
 	}
 	return notes
 }

@@ -81,6 +81,11 @@ type Coverage struct {
 	BackTo   time.Time `json:"back_to,omitzero"` // the time of the oldest of them
 	Complete bool      `json:"complete"`         // no older message can match
 	Damaged  uint64    `json:"damaged,omitempty"`
+
+	// These show whether the stream may have replaced one that had the message; see api.FindResponse.
+	Created       time.Time `json:"created,omitzero"`
+	InMemory      bool      `json:"in_memory,omitempty"`
+	ServerStarted time.Time `json:"server_started,omitzero"`
 }
 
 // The values of Unknown.What.

@@ -66,6 +66,7 @@ const (
 	NoteDuplicates NoteKind = "duplicates"
 	NoteNoInterest NoteKind = "no_interest"
 	NoteUnclaimed  NoteKind = "unclaimed"
+	NoteMemory     NoteKind = "memory"
 
 	NoteBlocked NoteKind = "blocked"
 	NoteStalled NoteKind = "stalled"

@@ -50,6 +50,9 @@ type FindResponse struct {
 	StreamID string    `json:"stream_id,omitempty"`
 	Created  time.Time `json:"created,omitzero"`
 	Domain   string    `json:"domain,omitempty"`
+	// InMemory is set for memory storage. ServerStarted is when the stream's server started, if it has only one.
+	InMemory      bool      `json:"in_memory,omitempty"`
+	ServerStarted time.Time `json:"server_started,omitzero"`
 
 	Messages []FoundMessage `json:"messages,omitempty"`
 	// Next is the FindRequest.Before of the next step, or 0 if the search is complete.

@@ -34,11 +34,22 @@ type Removal struct {
 	Limit int64 `json:"limit,omitempty"`
 	// RequestedBy is who asked for the purge or delete, if that is known.
 	RequestedBy *RemovalRequester `json:"requested_by,omitempty"`
+	// Rollup is the message whose Nats-Rollup header has caused the removal, if that is known.
+	Rollup *RollupMessage `json:"rollup,omitempty"`
 	// Unhandled lists the consumers that had yet to handle the message, sorted by name. A consumer that was created after the
 	// removal is another one, even if it has the same name.
 	Unhandled []UnhandledConsumer `json:"unhandled,omitempty"`
 	// UnhandledIncomplete is set if the same may be true of consumers that are not listed.
 	UnhandledIncomplete bool `json:"unhandled_incomplete,omitempty"`
+}
+
+// RollupMessage is a message that has replaced earlier ones. Only Seq is set once it is gone itself.
+type RollupMessage struct {
+	Seq   uint64 `json:"seq"`
+	Scope string `json:"scope,omitempty"` // "all" or "sub"
+	// Subject and ID need a permit. [I-3]
+	Subject string `json:"subject,omitempty"`
+	ID      string `json:"id,omitempty"`
 }
 
 // RemovalRequester is the connection that has asked for a purge or delete.

@@ -184,3 +184,19 @@ func TestLostPermit(t *testing.T) {
 	})
 	s.find(t, 0, "--stream", "S", "--id", "x").expect(t, "S:1")
 }
+
+// If a request under --js-api-prefix has no responders, the remedy names what to export and import.
+func TestMissingImportOfRequest(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	for request, args := range map[string][]string{
+		"STREAM.FIND.S":      {"find", "--stream", "S", "--seq", "1"},
+		"STREAM.EXPLAIN.S.c": {"explain", "--stream", "S", "--consumer", "c"},
+	} {
+		c := harness.StartCommand(t, append(args, as("partner", "-s", s.servers[0].URL(), "--js-api-prefix", "other.API")...)...)
+		if status := c.Wait(t); status != 2 {
+			t.Errorf("%v: exit status %d", args, status)
+		}
+		expectText(t, c.Stderr(), "export the service $JS.API."+request, "import that as other.API."+request)
+	}
+}

@@ -127,3 +127,44 @@ func TestTracingDomainHidesRequester(t *testing.T) {
 		t.Errorf("%+v", m)
 	}
 }
+
+// The message that has rolled another up is named, and its subject and id only with a permit. [I-3] [I-22]
+func TestRollupIsNamed(t *testing.T) {
+	onOneAndThree(t, func(t *testing.T, s *system) {
+		for name, scope := range map[string]string{"SECRET": "all", "ONE": "sub"} {
+			s.createStream(t, jetstream.StreamConfig{Name: name, AllowRollup: true})
+			s.publish(t, name+".a", "")
+			s.publish(t, name+".b", "")
+			s.publish(t, name+".a", "snapshot", "Nats-Rollup", scope)
+			text := s.run(t, 0, "--stream", name, "--seq", "1").Stdout()
+			expectText(t, text, "The rollup was "+name+" 3, id snapshot, on "+name+".a. Its header Nats-Rollup: "+scope, "allow_rollup_hdrs")
+			if strings.Contains(text, "SUBJECT") || strings.Contains(text, "publish with Nats-Rollup: sub") != (scope == "all") {
+				t.Errorf("wrong advice:\n%s", text)
+			}
+		}
+		expectText(t, s.run(t, 0, as("blind", "--stream", "SECRET", "--seq", "1")...).Stdout(), "The rollup was SECRET 3. Its header Nats-Rollup: all")
+	})
+}
+
+// A stream that was created again knows nothing of its earlier messages, so the output gives its age. [I-1]
+func TestRecreatedStream(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	config := jetstream.StreamConfig{Name: "M", Storage: jetstream.MemoryStorage}
+	s.createStream(t, config)
+	s.publish(t, "M.a", "old")
+	check(t, s.js.DeleteStream(t.Context(), "M"))
+	s.createStream(t, config)
+	s.publish(t, "M.a", "new")
+	want := []string{"Stream M was created at ", "just after its server started; it has memory storage", "its sequences began again"}
+	expectText(t, s.run(t, 1, "--id", "old").Stdout(), want...)
+	expectText(t, s.run(t, 0, "--stream", "M", "--seq", "1").Stdout(), want...)
+	if text := s.run(t, 0, "--id", "new").Stdout(); strings.Contains(text, "was created") {
+		t.Errorf("the age of the stream is beside the point:\n%s", text)
+	}
+	c := harness.StartCommand(t, "explain", "--stream", "M", "-s", s.servers[0].URL(), "--user", "app", "--password", "app")
+	if status := c.Wait(t); status != 0 {
+		t.Errorf("exit status %d", status)
+	}
+	expectText(t, c.Stdout(), "has memory storage, and its server started", "It was created just after that")
+}

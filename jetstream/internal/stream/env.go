@@ -66,6 +66,8 @@ type Options struct {
 	Clustered bool
 	// Domain is the JetStream domain, or "" if there is none.
 	Domain string
+	// Started is when the server started.
+	Started time.Time
 	// FullAckSubjects puts the domain and account into acknowledgement subjects.
 	FullAckSubjects bool
 	// TraceLifecycle enables lifecycle tracing, which reports what happens to a traced message after it is stored, such

@@ -78,12 +78,23 @@ func (s *Stream) Facts(isOperator bool) *diagnosis.StreamFacts {
 		return f
 	}
 	f.Refusals, f.Unclaimed = slices.Clone(s.refusals), s.countUnclaimed()
+	if s.Config().Storage == api.MemoryStorage {
+		f.Created, f.MemorySince = s.Created, s.SoleServerStart()
+	}
 	if s.hidesClients(isOperator) {
 		for i := range f.Refusals {
 			f.Refusals[i].Example.From = nil
 		}
 	}
 	return f
+}
+
+// SoleServerStart returns when the stream's server started, or the zero time if the stream has several.
+func (s *Stream) SoleServerStart() time.Time {
+	if s.Config().Replicas > 1 {
+		return time.Time{}
+	}
+	return s.Env.Started
 }
 
 // hidesClients reports whether a tracing domain hides the account's clients from the asker. [I-3]

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxRemovedRanges is how many ranges a stream remembers for each cause. A range takes 64 bytes.
+	// maxRemovedRanges is how many ranges a stream remembers for each cause. A range takes 72 bytes.
 	maxRemovedRanges = 1024
 	// minCompactedRanges is the number of ranges from which they are merged before their list grows.
 	minCompactedRanges = 64
@@ -49,6 +49,8 @@ func (s *Stream) forgetRemovals() {
 // key-value bucket do not displace the record of a purge. The zero value is empty.
 type removalHistory struct {
 	logs [store.NumRemovalCauses]*removalLog // nil until a message is removed for the cause
+	// rollupSeq is the message to which add attributes a rollup, or 0.
+	rollupSeq uint64
 }
 
 // removalLog holds the latest removals of one cause. A range contains only sequences that were removed at its time and for that
@@ -65,6 +67,7 @@ type removedRange struct {
 	earliest, latest int64                 // Unix nanoseconds
 	requester        *api.RemovalRequester // nil if there is none, or if it is unknown
 	unhandled        unhandledRef
+	rollupSeq        uint64 // the message that has rolled up all of them; 0 if there are several, or if it is unknown
 }
 
 // add records that the messages of seqs were removed at now, in Unix nanoseconds. unhandled may be nil.
@@ -79,6 +82,8 @@ func (h *removalHistory) add(cause store.RemovalCause, seqs store.SeqSpan, now i
 	r := removedRange{SeqSpan: seqs, earliest: now, latest: now, unhandled: l.unhandled.intern(unhandled)}
 	if requester != nil && (cause == store.CausePurge || cause == store.CauseDelete) {
 		r.requester = l.internRequester(requester)
+	} else if cause == store.CauseRollup {
+		r.rollupSeq = h.rollupSeq
 	}
 	for i := len(l.ranges) - 1; i >= max(len(l.ranges)-numOpenRanges, 0); i-- {
 		if l.ranges[i].join(&r, now) {
@@ -107,6 +112,9 @@ func (r *removedRange) join(o *removedRange, now int64) bool {
 		return false
 	}
 	r.earliest, r.latest = earliest, latest
+	if r.rollupSeq != o.rollupSeq { // a range for each rollup would soon displace the older ones
+		r.rollupSeq = 0
+	}
 	return true
 }
 
@@ -156,6 +164,9 @@ func (h *removalHistory) find(seq uint64) api.Removal {
 			found := api.Removal{RemovedBy: apiRemovalCauses[cause], RemovedAt: clock.UnixTime(r.latest), RequestedBy: r.requester}
 			if r.earliest != r.latest {
 				found.RemovedAfter = clock.UnixTime(r.earliest)
+			}
+			if r.rollupSeq != 0 {
+				found.Rollup = &api.RollupMessage{Seq: r.rollupSeq}
 			}
 			found.Unhandled, found.UnhandledIncomplete = l.unhandled.list(r.unhandled, seq)
 			return found

@@ -167,7 +167,11 @@ func (s *Stream) removeUnneededMessage(seq uint64, cause store.RemovalCause) {
 // notifyRemovedByAppend tells the consumers which messages were removed when recs were appended. An append removes messages
 // through the stream's limits or through a rollup. A rollup is reported as a purge.
 func (s *Stream) notifyRemovedByAppend(recs []store.Record) {
+	if s.Config().AllowRollup && !s.isRollingUp() { // the append may also have finished an earlier rollup
+		s.removalHistory.rollupSeq = findSoleRollup(recs)
+	}
 	s.notifyRemoved()
+	s.removalHistory.rollupSeq = 0
 	s.startNewRollups()
 	if len(s.consumers) == 0 {
 		return
@@ -187,6 +191,19 @@ func (s *Stream) notifyRemovedByAppend(recs []store.Record) {
 			s.advanceConsumers(string(r.Subject), firstSeq)
 		}
 	}
+}
+
+// findSoleRollup returns the sequence of the rollup among the appended recs, or 0 unless there is exactly one.
+func findSoleRollup(recs []store.Record) (seq uint64) {
+	for i := range recs {
+		if r := &recs[i]; r.Err == nil && r.Rollup != store.RollupNone {
+			if seq != 0 {
+				return 0
+			}
+			seq = r.Seq
+		}
+	}
+	return seq
 }
 
 // notifyPurged tells the consumers about a purge. They advance to the first remaining message, even if the purge

@@ -8,6 +8,8 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/headers"
+	"github.com/midge-nats/midge/jetstream/store"
 )
 
 const (
@@ -121,6 +123,9 @@ func (x *search) fillResponse() {
 	resp, room := x.response, x.limits.MaxBytes
 	for i := range x.matches {
 		m := x.matches[i].FoundMessage
+		if m.Removal != nil && m.Rollup != nil {
+			x.describeRollup(m.Rollup)
+		}
 		keep := 0
 		if i == 0 {
 			keep = min(len(m.Consumers), 1)
@@ -148,6 +153,20 @@ func (x *search) fillResponse() {
 	}
 }
 
+// describeRollup completes r from its message, if that is still stored. [I-3] [I-22]
+func (x *search) describeRollup(r *api.RollupMessage) {
+	var rec store.Record
+	if x.stream.Messages.Load(r.Seq, &rec) != nil {
+		return
+	}
+	var h headers.Publish
+	h.Parse(rec.Header)
+	r.Scope = strings.ToLower(string(h.Rollup))
+	if id := headers.MsgID(rec.Header); x.limits.HasPermit && len(id) <= maxShownIDBytes {
+		r.Subject, r.ID = string(rec.Subject), string(id)
+	}
+}
+
 // shrinkToFit shortens the texts of a message with at most one consumer, until its JSON has no more than maxBytes.
 func shrinkToFit(m *api.FoundMessage, maxBytes int) {
 	for JSONSize(m) > maxBytes {
@@ -156,6 +175,8 @@ func shrinkToFit(m *api.FoundMessage, maxBytes int) {
 			longer = &m.Subject
 		}
 		switch {
+		case m.Removal != nil && m.Rollup != nil && m.Rollup.Subject != "":
+			m.Rollup.Subject, m.Rollup.ID = "", ""
 		case len(m.Consumers) > 0 && JSONSize(m.Consumers[0].Filters) > max(len(*longer), len("null")):
 			m.Consumers[0].Filters = nil
 		case len(m.Consumers) > 0 && m.Consumers[0].Reason != "":
