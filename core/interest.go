@@ -145,10 +145,11 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	g := c.grant.Load()
 	if e := g.Permissions.CheckSubscription(subject, queue); e != nil {
 		c.broker.log.Errorf("%s - Subscription Violation - %s", c, describeSubscription(subject, queue, sid))
-		c.recordDeniedSubscription(g, string(subject))
+		c.recordDeniedSubscription(g, string(subject), 0)
 		return e
 	}
 	if c.maxSubs > 0 && len(c.subs) >= c.maxSubs {
+		c.recordDeniedSubscription(g, string(subject), c.maxSubs)
 		return protocol.ErrMaxSubscriptions
 	}
 	if isReservedQueue(queue) {

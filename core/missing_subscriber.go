@@ -17,23 +17,36 @@ const (
 	deniedSubscriptionMemory = time.Minute
 )
 
-// DeniedSubscription is a subscription that a client's permissions have refused. It is immutable.
+// DeniedSubscription is a subscription that a client's permissions or its limit on subscriptions have refused. It is immutable.
 type DeniedSubscription struct {
 	Client *ClientIdentity
 	Rule   string // its file and line, or ""
+	// Limit is the number of subscriptions that the client may have, or 0 if its permissions have refused this one.
+	Limit int
+	// LimitOwner says whose limit that is: "user", "account" or "server".
+	LimitOwner string
 
 	subject string
 	at      time.Time
 }
 
-// recordDeniedSubscription remembers that the grant g has kept c from subscribing to subj.
-func (c *Conn) recordDeniedSubscription(g *Grant, subj string) {
-	if !c.Kind().IsClient() || g.Account == nil || len(subj) > maxNoticeSubjectBytes || strings.HasSuffix(subj, ">") {
+// recordDeniedSubscription remembers that limit, or the permissions of g if it is 0, have kept c from subscribing to subj.
+func (c *Conn) recordDeniedSubscription(g *Grant, subj string, limit int) {
+	if !c.Kind().IsClient() || g.Account == nil || len(subj) > maxNoticeSubjectBytes || subj == ">" || (limit == 0 && strings.HasSuffix(subj, ">")) {
 		return
 	}
-	d := &DeniedSubscription{Client: c.identify(), subject: subj, at: time.Now()}
-	if locate := c.broker.locateRule; locate != nil {
-		d.Rule = locate(g, subj, false)
+	d := &DeniedSubscription{Client: c.identify(), Limit: limit, subject: subj, at: time.Now()}
+	switch {
+	case limit == 0:
+		if locate := c.broker.locateRule; locate != nil {
+			d.Rule = locate(g, subj, false)
+		}
+	case limit == g.Limits.Subscriptions:
+		d.LimitOwner = "user"
+	case limit == g.Account.Limits().Subscriptions:
+		d.LimitOwner = "account"
+	default:
+		d.LimitOwner = "server"
 	}
 	n := &g.Account.notices
 	n.mu.Lock()

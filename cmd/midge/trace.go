@@ -196,9 +196,11 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	if err != nil {
 		return published, p.explainWithoutTrace(f, request, err)
 	}
-	outages := describeOutages(t.Conn(), &request, result)
+	outages, hasUnusedLeafnode := describeOutages(t.Conn(), &request, result)
 	if r := result.Response; r != nil && len(outages) > 0 {
 		r.Remedy = strings.Join(outages, "\n")
+	} else if r != nil && hasUnusedLeafnode {
+		r.Remedy = unusedLeafnodeRemedy + r.Remedy
 	}
 	show := p.printTrace
 	switch {

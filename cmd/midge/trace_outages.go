@@ -20,21 +20,25 @@ const (
 	maxOutageLines = 5
 )
 
+const unusedLeafnodeRemedy = "This server has a leafnode connection, but it has no interest in the subject. " +
+	"If the service is behind it, the connection may be bound to the wrong account. "
+
 // describeOutages returns lines about the links that are down, if a message has found no subscriber. The search for drops names
 // them to an ordinary user, as far as its permissions and the tracing domains allow. [I-24]
-func describeOutages(nc *nats.Conn, r *tracer.Request, s *tracer.Message) (lines []string) {
+// hasUnusedLeafnode reports whether the message has stayed on a server where its account has a leafnode connection.
+func describeOutages(nc *nats.Conn, r *tracer.Request, s *tracer.Message) (lines []string, hasUnusedLeafnode bool) {
 	root := s.Collector.Root()
 	if root == nil || !root.Message.Midge {
-		return nil
+		return nil, false
 	}
 	if ending, _ := root.Ending(); ending != link.NoInterest {
-		return nil
+		return nil, false
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), outageTimeout)
 	defer cancel()
 	answer, err := findDrops(ctx, jsclient.New(nc, api.Prefix, outageTimeout), drops.Query{Since: s.Published, Limit: 1})
 	if err != nil {
-		return nil // midge explain names them too
+		return nil, false // midge explain names them too
 	}
 	for _, gap := range answer.Missing {
 		if gap.IsLinkDown && len(lines) < maxOutageLines {
@@ -42,8 +46,8 @@ func describeOutages(nc *nats.Conn, r *tracer.Request, s *tracer.Message) (lines
 		}
 	}
 	if len(lines) == 0 {
-		return nil
+		return nil, answer.HasLeafnode && len(root.Children()) == 0
 	}
 	lines = append([]string{"Bring up the links that are down, if the subscriber is behind one:"}, lines...)
-	return append(lines, "For the error and its remedy, as a user of the system account, run: "+s.FormatExplainCommand(r))
+	return append(lines, "For the error and its remedy, as a user of the system account, run: "+s.FormatExplainCommand(r)), false
 }

@@ -44,6 +44,7 @@ type Facts struct {
 	LastHandlingTime          time.Duration // from the delivery to the last acknowledgement
 	// Why the deliver subject, or the inbox of the last pull request, may have no subscriber.
 	DeniedSubscription *Drop
+	SubscriptionLimit  int      // the limit that has refused DeniedSubscription, or 0 if permissions have
 	HidingRule         string   // a sentence about a link's setting
 	OtherGroups        []string // the queue groups that subscribe to the deliver subject, but are not the consumer's
 	// What has become of the last client, and of its attempts to connect again. Suspect is any other client of the account that

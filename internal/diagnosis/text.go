@@ -57,7 +57,8 @@ func describeLostDelivery(f *Facts) (text, remedy string) {
 	text = describeBacklog(f) + " "
 	if !f.hasDroppedDelivery() {
 		return text + "The deliveries cannot reach the client: its pull requests arrive, but no subscription to their reply subject does." + describeMissingSubscriber(f),
-			"Allow the client to subscribe to its inbox, and let the inbox cross each leafnode connection (deny_imports, the permissions of its user)."
+			choose(f.SubscriptionLimit > 0, raiseSubscriptionLimit,
+				"Allow the client to subscribe to its inbox, and let the inbox cross each leafnode connection (deny_imports, the permissions of its user).")
 	}
 	d := f.DeliveryDrop
 	text += fmt.Sprintf("The delivery of message %d was dropped %s ago: ", d.Seq, formatDuration(f.since(d.At)))
@@ -124,7 +125,8 @@ func describeAbsence(f *Facts) (text, remedy string) {
 			text += fmt.Sprintf(" The queue %s %s %s to it.", choose(n == 1, "group", "groups"), listSome(f.OtherGroups), choose(n == 1, "subscribes", "subscribe"))
 		}
 		if text += describeMissingSubscriber(f); f.DeniedSubscription != nil {
-			return text, "Allow the deliver subject in the subscribe permissions of the client's user, and let the client subscribe again."
+			return text, choose(f.SubscriptionLimit > 0, raiseSubscriptionLimit,
+				"Allow the deliver subject in the subscribe permissions of the client's user, and let the client subscribe again.")
 		}
 		if len(f.OtherGroups) > 0 {
 			return text, "If those are its clients, make their queue group and the consumer's deliver_group the same. Otherwise start its client."
@@ -145,9 +147,14 @@ func describeAbsence(f *Facts) (text, remedy string) {
 	return text, "Start the client. If it runs, check that it pulls from this consumer, in this account and domain."
 }
 
+const raiseSubscriptionLimit = "Raise the limit on subscriptions or use fewer, and let the client subscribe again."
+
 // describeMissingSubscriber returns a space and a sentence about why the deliver subject or inbox has no subscriber, or "".
 func describeMissingSubscriber(f *Facts) string {
 	if d := f.DeniedSubscription; d != nil {
+		if f.SubscriptionLimit > 0 {
+			return fmt.Sprintf(" %s has tried, but had reached its limit on subscriptions, %d.", nameClient(d), f.SubscriptionLimit)
+		}
 		return fmt.Sprintf(" %s has tried, but may not subscribe to it%s.", nameClient(d), describePlace(d))
 	}
 	if f.HidingRule != "" {

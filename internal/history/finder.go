@@ -154,6 +154,7 @@ func (f *Finder) answerClient(c *core.Conn, g *core.Grant, q *query, settings *S
 	a := &r.Outside
 	v.filter(a, &q.Query)
 	a.Restricted = a.Restricted || g.Permissions != nil
+	a.HasLeafnode = !g.Account.HidesTopology() && len(g.Account.EstablishedLeafnodes()) > 0
 	keepNewest(a, q.Limit)
 	removeAnsweredGaps(a)
 	for i := range a.Drops {

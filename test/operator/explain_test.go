@@ -128,3 +128,17 @@ func TestExplainUserWhoHasLeft(t *testing.T) {
 	push(t, sys, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) { c.Revoke(alice.public) }))
 	awaitAnswer(second, "no user with the public key")
 }
+
+// [I-1]
+func TestExplainNamesSubscriptionLimitOfUser(t *testing.T) {
+	t.Parallel()
+	r := newRealm(t)
+	admin, _ := writeCredentials(t, r.system, func(*jwt.UserClaims) {})
+	user, _ := writeCredentials(t, r.app, func(c *jwt.UserClaims) { c.Name, c.Limits.Subs = "profiles", 1 })
+	srv := harness.StartEmbedded(t, r.config(t, "MEMORY", r.app.public, r.account(t, r.app, "APP", nil)))
+	nc := harness.Connect(t, srv, nats.UserCredentials(user), nats.Name("svc"))
+	harness.Subscribe(t, nc, "profile.get")
+	harness.Subscribe(t, nc, "profile.preferences")
+	harness.StartCommand(t, "explain", "profile.preferences", "--account", r.app.public, "-s", srv.URL(), "--creds", admin).
+		AwaitOutput(t, `client "svc" of user profiles`, "its user's limit on subscriptions, 1 per connection. Raise subs in the user's JWT")
+}

@@ -483,6 +483,20 @@ func TestDeniedSubscriptionsAreNamed(t *testing.T) {
 	s.expect(api.CauseDeliveryLost, `"noinbox-client"`, ".conf:14)")
 }
 
+func TestSubscriptionLimitIsNamed(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartBinary(t, serverConfig(t, "n0", accounts+"max_subscriptions: 20"))
+	s := newFixture(t, connect(t, srv, "app"), srv, "")
+	s.publish("new", 1, 1)
+	s.consume(`,"deliver_subject":"to.STREAM"`)
+	full := connect(t, srv, "noack")
+	for range 20 {
+		harness.Subscribe(t, full, "other")
+	}
+	harness.Subscribe(t, full, "to."+s.name)
+	s.explain(api.CauseNoClient, `"noack-client"`, "its limit on subscriptions, 20")
+}
+
 // [I-12]
 func TestEvidenceIsUnknownAfterAnElection(t *testing.T) {
 	t.Parallel()

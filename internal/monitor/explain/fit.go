@@ -25,6 +25,8 @@ func (v *Visit) Fit(maxBytes int) {
 	for exceeds(v, maxBytes) {
 		switch {
 		case halve(&v.Outages) > 0:
+		case v.Denial != nil:
+			v.Denial = nil
 		case len(v.Receivers) > 1 && len(v.Receivers) >= len(v.Links):
 			v.MoreReceivers += halveReceivers(&v.Receivers)
 		case slices.ContainsFunc(v.Links, func(l Link) bool { return isUnsent(l) && l.Obstacle == nil }):

@@ -207,6 +207,9 @@ func (h *hop) findObstacle(earlier *Obstacle) *Obstacle {
 // addHop adds the receivers behind a link. earlier is what has stopped the message before the link, or nil.
 func (k *deliveryWalk) addHop(h *hop, earlier *Obstacle) {
 	a, v, obstacle := k.result, h.visit, h.findObstacle(earlier)
+	if h.Hub != "" && !h.HasInterest && h.Obstacle == nil {
+		k.silentHubs = append(k.silentHubs, h)
+	}
 	if h.stoppedBy = obstacle; v == nil {
 		k.addUnvisitedHop(h, obstacle, obstacle != earlier)
 		return

@@ -76,6 +76,7 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 		k.refuse(ByInterest, acc.Pos, "no user may subscribe to it")
 	default:
 		k.refuse(ByInterest, conf.Pos{}, "%s", NobodySubscribes)
+		k.noteSilentHubs()
 		for _, text := range k.unseen {
 			k.addUnknown(text)
 		}

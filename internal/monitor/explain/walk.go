@@ -38,6 +38,7 @@ type deliveryWalk struct {
 	leavesSight  bool     // the message goes to a server that has not explained its part
 	servedQueues []string // the queue groups that it goes there for
 	unseen       []string // where rules could hide subscribers
+	silentHubs   []*hop   // the links to hubs that have no interest, although no rule is known to hide it
 	blamesGuess  bool     // the verdict names the rule of a link behind which no subscriber is known
 }
 

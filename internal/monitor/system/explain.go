@@ -106,9 +106,12 @@ func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
 	model.FindMQTTSessions, model.Servers = s.server.FindMQTTSessions, servers
 	answer, err := model.Ask(q)
 	if err == nil {
-		s.noteMissingSubscriber(model, answer)
+		s.noteMissingSubscriber(model, answer, servers.denials)
 	}
 	if err == nil && len(interest.accounts) > 0 { // otherwise the message stops before any link
+		if answer.Account != s.account.Name() {
+			answer.NoteBindings(s.listBindings(), interest.accounts)
+		}
 		answer.NoteOutages(append(s.server.ListOutages(interest.accounts), servers.outages...))
 	}
 	return answer, err
@@ -129,6 +132,7 @@ func (s *System) visit(a explain.Arrival, maxBytes int) *explain.Visit {
 	visit := s.newModel(interest).Arrive(a, newLinkEnd(c), account)
 	if visit.Error == "" {
 		visit.Outages = s.server.ListOutages(interest.accounts)
+		visit.Denial = s.findDenial(account, a.Subject)
 	}
 	visit.Fit(maxBytes)
 	return visit

@@ -13,12 +13,16 @@ import (
 	"github.com/midge-nats/midge/internal/monitor/explain"
 )
 
-// maxOtherAccounts limits the accounts whose subscribers are looked at for one explanation.
-const maxOtherAccounts = 100
+const (
+	// maxOtherAccounts limits the accounts whose subscribers are looked at for one explanation.
+	maxOtherAccounts = 100
+	// maxOtherDenials limits the refused subscriptions of other servers that an explanation names.
+	maxOtherDenials = 3
+)
 
 // noteMissingSubscriber adds to an answer without receivers what this server knows of refused subscriptions, and of subscribers
-// that have left or are in other accounts.
-func (s *System) noteMissingSubscriber(model *explain.Model, a *explain.Answer) {
+// that have left or are in other accounts. denials are the subscriptions that other servers have refused.
+func (s *System) noteMissingSubscriber(model *explain.Model, a *explain.Answer, denials []explain.Step) {
 	if a.Rule != explain.ByInterest || len(a.Receivers) > 0 || strings.HasPrefix(a.Subject, "$") {
 		return
 	}
@@ -27,13 +31,62 @@ func (s *System) noteMissingSubscriber(model *explain.Model, a *explain.Answer) 
 		return
 	}
 	if d := own.FindDeniedSubscription(a.Subject); d != nil {
-		text := fmt.Sprintf("client %q of user %s tried to subscribe to it, and was refused by its permissions", d.Client.Name, d.Client.User)
-		a.Notes = append(a.Notes, explain.Step{Text: text, At: d.Rule})
+		a.Notes = append(a.Notes, describeDeniedSubscription(d))
 	}
+	a.Notes = append(a.Notes, denials[:min(len(denials), maxOtherDenials)]...)
 	a.Notes = append(a.Notes, describeDepartedSubscriber(own, a.Subject)...)
 	if slices.Equal(a.Subjects, []string{a.Subject}) { // otherwise a mapping or an import has decided where the message belongs
 		model.NoteOtherAccounts(a, s.findSubscribersOutside(own, a.Subject))
 	}
+}
+
+// subscriptionLimitOptions names the setting for each value of core.DeniedSubscription.LimitOwner.
+var subscriptionLimitOptions = map[string]string{
+	"user":    "subs in the user's JWT or in the scope of its signing key",
+	"account": "max_subscriptions in the account's limits, or subs in its JWT",
+	"server":  "max_subscriptions in the server's configuration",
+}
+
+func describeDeniedSubscription(d *core.DeniedSubscription) explain.Step {
+	text := fmt.Sprintf("client %q", d.Client.Name)
+	if d.Client.User != "" {
+		text += " of user " + d.Client.User
+	}
+	text += " tried to subscribe to it, and was refused by "
+	if d.Limit == 0 {
+		return explain.Step{Text: text + "its permissions", At: d.Rule}
+	}
+	return explain.Step{Text: text + fmt.Sprintf("its %s's limit on subscriptions, %d per connection. Raise %s, and restart the client",
+		d.LimitOwner, d.Limit, subscriptionLimitOptions[d.LimitOwner])}
+}
+
+// findDenial returns the note for another server about a subscription to subj that this one has refused, or nil.
+func (s *System) findDenial(account, subj string) *explain.Step {
+	acc := s.broker.LookupAccount(account)
+	if acc == nil {
+		return nil
+	}
+	d := acc.FindDeniedSubscription(subj)
+	if d == nil {
+		return nil
+	}
+	note := describeDeniedSubscription(d)
+	note.Text = fmt.Sprintf("on server %q, %s", d.Client.Server, note.Text)
+	return &note
+}
+
+// listBindings returns the leafnode connections of this server, other than those of the system account.
+func (s *System) listBindings() (list []explain.Binding) {
+	s.broker.EachConn(func(c *core.Conn) bool {
+		if !c.Kind().IsLeafnode() || c.LinkRules() == nil || c.Account().IsSystem() {
+			return true
+		}
+		if l, ok := c.Peer().(core.LeafnodeLink); ok {
+			list = append(list, explain.Binding{Peer: c.Name(), PeerAccount: l.PeerAccount(), Account: c.Account().Name(), User: c.Grant().User})
+		}
+		return true
+	})
+	return list
 }
 
 // describeDepartedSubscriber says how the last subscriber of subj has left this server, and whether it is refused since.

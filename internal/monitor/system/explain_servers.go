@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -83,6 +84,7 @@ type otherServers struct {
 	deadline time.Time        // counts from the first question
 	inbox    *explainInbox    // nil until the first question
 	outages  []explain.Outage // of the servers that have answered
+	denials  []explain.Step   // the subscriptions that those have refused
 }
 
 // Ask implements explain.Servers.
@@ -124,6 +126,9 @@ func (o *otherServers) Await(patience time.Duration) (a explain.Reply, ok bool) 
 		return explain.Reply{ID: r.number, Err: errOlderRelease}, true
 	}
 	o.outages = append(o.outages, response.Data.Outages...)
+	if d := response.Data.Denial; d != nil && !slices.Contains(o.denials, *d) {
+		o.denials = append(o.denials, *d)
+	}
 	return explain.Reply{ID: r.number, Visit: response.Data}, true
 }
 

@@ -153,6 +153,7 @@ func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, isOperator bool) {
 	}
 	if d := c.env.Account.FindDeniedSubscription(subj); d != nil {
 		f.DeniedSubscription = &diagnosis.Drop{Client: c.showClient(d.Client, isOperator), Rule: d.Rule}
+		f.SubscriptionLimit = d.Limit
 	} else {
 		f.HidingRule = c.env.Account.DescribeHidingRule(subj)
 	}
