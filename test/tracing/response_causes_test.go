@@ -194,3 +194,19 @@ func TestWatchOfSharedReplySubject(t *testing.T) {
 	harness.PublishMsg(t, two, &nats.Msg{Subject: "orders.new", Reply: "replies"})
 	w.AwaitOutput(t, "A → service  response to 2 clients")
 }
+
+// A watch shows that a stream has answered in place of a service, but not that it has acknowledged a plain publish. [I-41]
+func TestWatchOfCapturedRequest(t *testing.T) {
+	t.Parallel()
+	srv := startWatchServer(t, "A", responseAccounts+watchStore(t))
+	app := watchClient(t, srv, "app", "svc")
+	addWatchStream(t, app, &nats.StreamConfig{Name: "AUDIT", Subjects: []string{"orders.>"}})
+	harness.Subscribe(t, app, "orders.lookup")
+	w := startWatch(t, srv)
+	for _, subject := range []string{"orders.new", "orders.lookup"} {
+		if _, err := app.Request(subject, nil, time.Minute); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.AwaitOutput(t, "A → stream AUDIT\n", "(stream AUDIT, svc)  first response: the stream's acknowledgement")
+}

@@ -105,7 +105,7 @@ func (r *receivers) listSilenceCauses() (causes []string) {
 func (r *receivers) describeRivals() string {
 	if len(r.clients) > 0 && len(r.streams) > 0 {
 		return fmt.Sprintf("Both stream %.200q and %.200q got the request. A requester takes the first response, which may be the stream's acknowledgement. "+
-			"Narrow the stream's subjects, or set its no_ack if it is to record requests.", r.streams[0].Stream, nameClient(r.clients[0]))
+			"If it discards that, it times out. Narrow the stream's subjects, or set its no_ack if it is to record requests.", r.streams[0].Stream, nameClient(r.clients[0]))
 	}
 	if len(r.clients) < 2 {
 		return ""

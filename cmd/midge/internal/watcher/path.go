@@ -51,7 +51,7 @@ func DescribePath(r *watch.Result, root *link.Node) string {
 	if incomplete && r.Receivers > 0 { // the count is known even if max_payload forced traces to be omitted
 		text += ", " + display.Count(r.Receivers, "receiver") + " in all"
 	}
-	return text + describeFailure(r, root) + describeResponse(r, root) + describeSharedReply(root)
+	return text + describeFailure(r, root) + describeResponse(r, root) + describeRivalStream(r, root) + describeSharedReply(root)
 }
 
 // showsReceiver reports whether the path has an end other than a server that has reported.
@@ -86,6 +86,30 @@ func describeResponse(r *watch.Result, root *link.Node) string {
 	return "  NO RESPONSE: dropped" + where + ": " + labelResponse(r.Response) + rule
 }
 
+// describeRivalStream returns the end of the line of a request whose first response was a stream's acknowledgement, although a
+// client got the request too. root may be nil.
+func describeRivalStream(r *watch.Result, root *link.Node) string {
+	if root == nil || r.Response == nil || r.Response.Outcome != watch.Delivered {
+		return ""
+	}
+	var isFromStream, hasClient bool
+	root.Walk(func(n *link.Node) {
+		for i := range n.Message.Events {
+			e := &n.Message.Events[i]
+			isFromStream = isFromStream || (e.Type == trace.JetStreamType && r.Response.Responder == "stream "+e.Stream)
+			hasClient = hasClient || isDeliveryToClient(e)
+		}
+	})
+	if !isFromStream || !hasClient {
+		return ""
+	}
+	return "  first response: the stream's acknowledgement"
+}
+
+func isDeliveryToClient(e *trace.Event) bool {
+	return e.Type == trace.EgressType && e.Kind == trace.Client && e.Error == ""
+}
+
 // describeSharedReply returns the end of the line of a request whose response went to several clients, as it does if requesters
 // share a reply subject. root may be nil.
 func describeSharedReply(root *link.Node) string {
@@ -99,7 +123,7 @@ func describeSharedReply(root *link.Node) string {
 	clients := make(map[client]bool)
 	root.WalkWithResponses(func(n *link.Node) {
 		for i := range n.Message.Events {
-			if e := &n.Message.Events[i]; e.Type == trace.EgressType && e.Kind == trace.Client && e.Error == "" && n.IsOnWayBack() {
+			if e := &n.Message.Events[i]; isDeliveryToClient(e) && n.IsOnWayBack() {
 				clients[client{n.Message.Server.Name, e.CID}] = true
 			}
 		}
