@@ -43,11 +43,10 @@ type Removal struct {
 	UnhandledIncomplete bool `json:"unhandled_incomplete,omitempty"`
 }
 
-// RollupMessage is a message that has replaced earlier ones. Only Seq is set once it is gone itself.
+// RollupMessage is a message that has replaced earlier ones. Only Seq is set once it is gone itself, or without a permit. [I-3]
 type RollupMessage struct {
-	Seq   uint64 `json:"seq"`
-	Scope string `json:"scope,omitempty"` // "all" or "sub"
-	// Subject and ID need a permit. [I-3]
+	Seq     uint64 `json:"seq"`
+	Scope   string `json:"scope,omitempty"` // "all" or "sub"
 	Subject string `json:"subject,omitempty"`
 	ID      string `json:"id,omitempty"`
 }

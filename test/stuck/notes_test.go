@@ -112,6 +112,16 @@ func TestNotes(t *testing.T) {
 			s.publish("new", 1, 1)
 			s.handle(1)
 			s.expectNote(api.NoteUnclaimed, 0, "2 messages that no consumer's filter matches")
+			// Matching more subjects would hold up the publishers. [I-3]
+			for i := range 10_000 {
+				if err := s.admin.Publish(fmt.Sprint(s.name, ".old-", i), nil); err != nil {
+					s.Fatal(err)
+				}
+			}
+			s.publish("old", 1, 1)
+			if notes := s.explain(api.CauseHealthy).Notes; len(notes) > 0 {
+				s.Errorf("with 10,001 subjects: %+v", notes)
+			}
 		}},
 		"ended": {"", func(s *fixture) {
 			s.consume(`,"max_deliver":1`)

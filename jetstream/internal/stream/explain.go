@@ -17,8 +17,12 @@ import (
 // factsStepTime is how long one step of EachConsumerFacts may keep the stream from its messages. [I-3]
 const factsStepTime = time.Millisecond
 
-// maxClaimFilters is up to how many filters a work queue looks for the messages that none of them matches.
-const maxClaimFilters = 64
+// A work queue looks for the messages that no filter matches only up to these numbers, because it matches each subject on the
+// stream's goroutine. [I-3]
+const (
+	maxClaimFilters  = 64
+	maxClaimSubjects = 10_000
+)
 
 // EachConsumerFacts calls yield with the facts of each visible consumer whose name sorts after the given one, until yield returns
 // false. It gathers them in steps, between which the stream works, and calls yield on the caller's goroutine. It returns
@@ -115,6 +119,9 @@ func (s *Stream) countUnclaimed() uint64 {
 		return 0
 	}
 	st := s.Messages.State()
+	if st.Subjects > maxClaimSubjects {
+		return 0
+	}
 	return st.Messages - min(st.Messages, s.Messages.NumPending(store.NewFilter(filters...), st.FirstSeq))
 }
 

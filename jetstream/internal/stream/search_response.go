@@ -153,16 +153,16 @@ func (x *search) fillResponse() {
 	}
 }
 
-// describeRollup completes r from its message, if that is still stored. [I-3] [I-22]
+// describeRollup completes r from its message, if that is still stored and the asker may read it. [I-3] [I-22]
 func (x *search) describeRollup(r *api.RollupMessage) {
 	var rec store.Record
-	if x.stream.Messages.Load(r.Seq, &rec) != nil {
+	if !x.limits.HasPermit || x.stream.Messages.Load(r.Seq, &rec) != nil {
 		return
 	}
 	var h headers.Publish
 	h.Parse(rec.Header)
 	r.Scope = strings.ToLower(string(h.Rollup))
-	if id := headers.MsgID(rec.Header); x.limits.HasPermit && len(id) <= maxShownIDBytes {
+	if id := headers.MsgID(rec.Header); len(id) <= maxShownIDBytes {
 		r.Subject, r.ID = string(rec.Subject), string(id)
 	}
 }
