@@ -201,10 +201,10 @@ func (r *tour) visitMoves() {
 }
 
 func (r *tour) moveMetaLeaderToFirstServer() {
-	r.requestUntil(r.system, "META.LEADER.STEPDOWN", `{"placement":{"preferred":"N0"}}`, func(a *tourResponse) bool {
-		return bytes.Contains(a.Error, []byte("already leader"))
-	})
+	r.requestUntil(r.system, "META.LEADER.STEPDOWN", `{"placement":{"preferred":"N0"}}`, isAlreadyLeader)
 }
+
+func isAlreadyLeader(a *tourResponse) bool { return bytes.Contains(a.Error, []byte("already leader")) }
 
 func (r *tour) visitServers() {
 	r.record(r.system, "server evacuate", "SERVER.EVACUATE", `{"peer":"N3"}`)
@@ -217,6 +217,8 @@ func (r *tour) visitServers() {
 // loseQuorum leaves the first server alone with its replicas.
 func (r *tour) loseQuorum() {
 	r.requestUntil(r.app, "STREAM.CREATE.LAST", `{"name":"LAST","num_replicas":3}`, succeeded)
+	// A follower counts as current before it has applied the consumer's creation, so the survivor must be the leader.
+	r.requestUntil(r.app, "STREAM.LEADER.STEPDOWN.LAST", `{"placement":{"preferred":"N0"}}`, isAlreadyLeader)
 	r.requestUntil(r.app, "CONSUMER.CREATE.LAST.C", `{"stream_name":"LAST","config":{"durable_name":"C"}}`, succeeded)
 	r.awaitSettled("STREAM.INFO.LAST", 3)
 	r.awaitSettled("CONSUMER.INFO.LAST.C", 3)
