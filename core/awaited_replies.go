@@ -5,6 +5,7 @@ package core
 
 import (
 	"hash/maphash"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -45,10 +46,10 @@ type accountQuota struct {
 	byAccount map[*Account]int
 }
 
-// reserveLocked counts n bytes for acc, unless that would exceed its share. It reports whether it did.
+// reserveLocked counts n bytes for acc, unless that would exceed its share or the server is shutting down. It reports whether it did.
 func (t *followedRequests) reserveLocked(who follower, acc *Account, n int) bool {
 	q := &t.quotas[who]
-	if q.byAccount[acc]+n > maxFollowerBytes[who]-q.used-n {
+	if q.byAccount[acc]+n > maxFollowerBytes[who]-q.used-n || acc.broker.closeAllReason.Load() != 0 {
 		return false
 	}
 	if q.byAccount == nil {
@@ -292,6 +293,26 @@ func (t *followedRequests) forgetRequester(c *Conn) {
 	defer t.mu.Unlock()
 	for len(t.byRequester[id]) > 0 {
 		t.removeLocked(t.byRequester[id][0])
+	}
+}
+
+// forgetAll forgets all requests without a result, and stops their timers.
+func (t *followedRequests) forgetAll() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, q := range t.open {
+		q.closeLocked()
+	}
+	entries := slices.Concat(slices.Collect(maps.Values(t.byRequester))...)
+	for acc := range t.quotas[followerWatch].byAccount {
+		if table := acc.awaited.Load(); table != nil {
+			for _, list := range table.bySubject {
+				entries = append(entries, list...)
+			}
+		}
+	}
+	for _, e := range entries {
+		t.removeLocked(e)
 	}
 }
 

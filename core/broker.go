@@ -174,6 +174,10 @@ func (b *Broker) CloseAll(reason protocol.CloseReason) {
 		return true
 	})
 	b.DiscardDelayed()
+	// A running timer would keep the server in memory.
+	b.domainReports.forgetAll()
+	b.watchReports.forgetAll()
+	b.requests.forgetAll()
 	for acc := range b.Accounts() {
 		if t := acc.responses.Load(); t != nil {
 			t.stop()

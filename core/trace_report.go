@@ -127,12 +127,12 @@ type reportSet struct {
 	bytes       int
 }
 
-// addReportSet adds a reportSet for a message whose trace occupies size bytes. It returns nil if the table is full, or if
-// there is no system account in which reports could arrive.
+// addReportSet adds a reportSet for a message whose trace occupies size bytes. It returns nil if the table is full, if
+// there is no system account in which reports could arrive, or if the server is shutting down.
 func (t *reportTable) addReportSet(b *Broker, size int) *reportSet {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.bytes+size > t.maxBytes || b.systemAccount.Load() == nil {
+	if t.bytes+size > t.maxBytes || b.systemAccount.Load() == nil || b.closeAllReason.Load() != 0 {
 		return nil
 	}
 	if t.sets == nil {
@@ -147,6 +147,16 @@ func (t *reportTable) addReportSet(b *Broker, size int) *reportSet {
 	t.sets[s.id] = s
 	t.bytes += size
 	return s
+}
+
+// forgetAll forgets all sets without assembling them, and stops their timers.
+func (t *reportTable) forgetAll() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, s := range t.sets {
+		s.timer.Stop()
+	}
+	t.sets, t.bytes = nil, 0
 }
 
 // expireOrExtendLocked handles the timeout of s. If late reports are still arriving, the servers are working through a

@@ -10,6 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/pubsub/tracereport"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -163,6 +164,30 @@ func FuzzResponseMark(f *testing.F) {
 		e := envelope{traceMarks: traceMarks{response: decodeResponseMark([followerCount]*responseMark{}, value)}}
 		if got := decodeEnvelope(e.appendName(nil)); !reflect.DeepEqual(got, e) {
 			t.Errorf("%+v became %+v", e, got)
+		}
+	})
+}
+
+// A running timer would keep an embedded server in memory, for up to an hour after its shutdown. [I-43]
+func TestShutdownForgetsOpenRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newEntryBench(t)
+		b.broker.SetTracePolicy(TracePolicy{})
+		b.join(KindClient, "A").sub("svc 1")
+		b.client.sub("in.* 1")
+		b.watchRequests("A", "out", time.Hour)
+		b.client.receiveRequest("svc", "in.1", "")
+		b.client.receiveRequest("svc", "in.2", "NATS/1.0\r\nNats-Trace-Dest: out\r\nMidge-Trace-Response: 5m\r\n\r\n")
+		b.client.receiveRequest("far", "in.3", "") // awaits the report of another server
+		fromLink := &awaitedReply{follower: followerWatch, mark: responseMark{timeout: time.Hour}, account: b.client.Account(), subject: "in.5"}
+		b.broker.requests.mu.Lock()
+		b.broker.requests.addLocked(fromLink) // of a request that entered at another server
+		b.broker.requests.mu.Unlock()
+		b.broker.CloseAll(protocol.ServerShutdown)
+		b.client.receiveRequest("far", "in.4", "") // was read before the connection closed
+		b.expectNothingAwaited()
+		if n := len(b.broker.watchReports.sets); n > 0 {
+			t.Errorf("%d messages await reports", n)
 		}
 	})
 }
