@@ -108,6 +108,9 @@ type IncrementalStream interface {
 	// DropRemoved deletes the sequences of removed messages from seqs, which must be sorted and must all have had a message.
 	// It returns the shortened slice, and reads no messages.
 	DropRemoved(seqs []uint64) []uint64
+	// CountDifference returns the number of messages that match f minus the number that match g. It fails unless the two share so
+	// many subjects that this takes less time than NumPending would for f.
+	CountDifference(f, g *Filter) (n int64, ok bool)
 	// ReadSubjectPage reads the next part of p, and reports whether p is complete.
 	ReadSubjectPage(p *subjects.Page) (done bool)
 	// NewReverseReader returns a reader of the messages that match f, which may be nil. Nothing else may use f afterwards.

@@ -168,6 +168,14 @@ func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 	return n
 }
 
+// CountDifference implements store.IncrementalStream.
+func (s *Store) CountDifference(f, g *store.Filter) (n int64, ok bool) {
+	m, other := s.cursorInSteps(f).match, s.cursorInSteps(g).match
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return m.CountDifference(other, &s.subjects)
+}
+
 // numPendingLocked counts the matching messages whose sequence is at least fromSeq.
 func (s *Store) numPendingLocked(c *filterCursor, fromSeq uint64) (n uint64, err error) {
 	numMatching, last := c.match.MatchNewSubjects(&s.subjects), s.nextSeq-1

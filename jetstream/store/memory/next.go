@@ -133,6 +133,14 @@ func siftDown(heap []upcomingMessage, i int) {
 	}
 }
 
+// CountDifference implements store.IncrementalStream.
+func (s *Store) CountDifference(f, g *store.Filter) (n int64, ok bool) {
+	m, other := s.cursorFor(f).match, s.cursorFor(g).match
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return m.CountDifference(other, &s.subjectTable)
+}
+
 // NumPending implements store.Stream. It visits the matching subjects or the remaining messages, whichever are fewer.
 func (s *Store) NumPending(f *store.Filter, from uint64) (n uint64) {
 	m := s.cursorFor(f).match

@@ -255,6 +255,45 @@ func (m *Matcher) MatchingIDs(t *Table) iter.Seq[ID] {
 	return m.Each
 }
 
+// CountDifference returns the number of messages in t that m matches minus the number that other matches. It visits only the
+// subjects that one of the two matches, and fails if those are more than half as many as m matches.
+func (m *Matcher) CountDifference(other *Matcher, t *Table) (n int64, ok bool) {
+	numMatching := m.MatchNewSubjects(t)
+	if other.MatchNewSubjects(t); !m.storesIDs || !other.storesIDs {
+		return 0, m.storesIDs == other.storesIDs
+	}
+	if m.bits == nil || other.bits == nil { // few subjects match
+		return 0, false
+	}
+	numWords, numDiffering := max(len(m.bits), len(other.bits)), 0
+	for i := range numWords {
+		numDiffering += bits.OnesCount64(m.word(i) ^ other.word(i))
+	}
+	if numDiffering > numMatching/2 {
+		return 0, false
+	}
+	for i := range numWords {
+		own := m.word(i)
+		for differing := own ^ other.word(i); differing != 0; differing &= differing - 1 {
+			bit := bits.TrailingZeros64(differing)
+			if count := int64(t.entries[i<<6+bit].Messages); own&(1<<bit) != 0 {
+				n += count
+			} else {
+				n -= count
+			}
+		}
+	}
+	return n, true
+}
+
+// word returns the ith word of the bitmap, which ends after the last matching ID.
+func (m *Matcher) word(i int) uint64 {
+	if i < len(m.bits) {
+		return m.bits[i]
+	}
+	return 0
+}
+
 // GetString is like Get, but takes a string. It does not allocate for subjects of up to 256 bytes.
 func (t *Table) GetString(name string) (ID, bool) {
 	var buf [256]byte

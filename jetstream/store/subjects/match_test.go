@@ -45,3 +45,39 @@ func TestMatchOfAnySize(t *testing.T) {
 		}
 	}
 }
+
+// The difference of two counts is exact whenever it is given, and it is given for filters that share most subjects.
+func TestCountDifference(t *testing.T) {
+	seed := rand.Uint64()
+	r := rand.New(rand.NewPCG(seed, 0))
+	sets := [][]string{nil, {"*.*"}, {"0.*"}, {"0.*", "*.7"}, {"0.*", "1.8", "x.>"}, {"0.*", "1.*"}, {"1.*"}, {"*.7"}, {"x"}}
+	var table Table
+	matchers := make([]*Matcher, len(sets))
+	for i := range sets {
+		matchers[i] = NewMatcher(sets[i])
+	}
+	count := func(m *Matcher) (n int64) {
+		for id := range ID(table.Len()) {
+			if m.MatchesSubject(table.Name(id)) {
+				n += int64(table.Entry(id).Messages)
+			}
+		}
+		return n
+	}
+	for round := range 20 {
+		for i, m := range matchers {
+			for j, other := range matchers {
+				n, ok := m.CountDifference(other, &table)
+				if want := count(m) - count(other); ok && n != want {
+					t.Fatalf("seed %d, round %d: %q minus %q is %d, want %d", seed, round, sets[i], sets[j], n, want)
+				}
+				if isAlike := i >= 2 && i <= 4 && j >= 2 && j <= 4; isAlike && round > 5 && !ok {
+					t.Fatalf("seed %d, round %d: %q minus %q is not given", seed, round, sets[i], sets[j])
+				}
+			}
+		}
+		for range 200 {
+			table.Entry(table.Intern(fmt.Appendf(nil, "%d.%d", r.IntN(3), r.IntN(2000)))).Messages = r.Uint64N(5)
+		}
+	}
+}
