@@ -50,11 +50,13 @@ type diskReserve struct {
 	opt      diskReserveOptions
 	filePath string
 
-	depleted     atomic.Bool           // a write ran out of space, and the file has not been refilled yet
-	fileBytes    atomic.Int64          // current size of the file, in bytes; written only while mu is held
-	writtenBytes atomic.Int64          // bytes written through the file system that wrapFS returns
-	lastRefusal  atomic.Pointer[error] // why the latest message was refused; nil if none was refused since the last update
-	space        diskSpace
+	depleted     atomic.Bool  // a write ran out of space, and the file has not been refilled yet
+	fileBytes    atomic.Int64 // current size of the file, in bytes; written only while mu is held
+	writtenBytes atomic.Int64 // bytes written through the file system that wrapFS returns
+	// allocatedBytes is the part of writtenBytes that has taken new space. It leaves out writes over preallocated zeros.
+	allocatedBytes atomic.Int64
+	lastRefusal    atomic.Pointer[error] // why the latest message was refused; nil if none was refused since the last update
+	space          diskSpace
 
 	mu         sync.Mutex // held while the file is changed; guards the fields below
 	size       int64      // diskReserveOptions.Size, or 0 if the file at filePath was not created by midge

@@ -1,6 +1,10 @@
 package jetstream
 
-import "github.com/midge-nats/midge/jetstream/vfs"
+import (
+	"sync/atomic"
+
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
 
 // wrapFS returns a file system whose operations draw on the reserve when they run out of space.
 func (r *diskReserve) wrapFS() vfs.FS { return &reserveFS{r.opt.FS, r} }
@@ -37,7 +41,7 @@ func (d *reserveFS) wrap(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &reserveFSFile{f, d.reserve}, nil
+	return &reserveFSFile{File: f, reserve: d.reserve}, nil
 }
 
 // Rename implements vfs.FS.
@@ -53,7 +57,8 @@ func (d *reserveFS) MkdirAll(name string) error {
 // reserveFSFile is any file that was opened through a reserveFS. Its writes draw on the reserve when the disk is full.
 type reserveFSFile struct {
 	vfs.File
-	reserve *diskReserve
+	reserve    *diskReserve
+	writtenEnd atomic.Int64 // the highest offset that a write has reached
 }
 
 // WriteAt implements vfs.File.
@@ -65,6 +70,9 @@ func (f *reserveFSFile) WriteAt(p []byte, off int64) (int, error) {
 		n += more
 	}
 	f.reserve.writtenBytes.Add(int64(n))
+	if known, end := f.writtenEnd.Load(), off+int64(n); end > known && f.writtenEnd.CompareAndSwap(known, end) {
+		f.reserve.allocatedBytes.Add(end - max(off, known))
+	}
 	return n, err
 }
 

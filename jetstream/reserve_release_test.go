@@ -65,3 +65,27 @@ func TestHeadroom(t *testing.T) {
 		t.Error("want space for 5 MB twice, and no more")
 	}
 }
+
+// The journal preallocates, and so writes an entry's place twice. The space for the entry's copy in its store stays claimed. [J-70]
+func TestClaimOutlastsTheJournalsWrites(t *testing.T) {
+	const entryBytes = 1 << 20
+	mem := vfs.NewMem()
+	must(t, mem.MkdirAll("data"))
+	free := int64(9 * entryBytes)
+	r := newDiskReserve(diskReserveOptions{
+		FS: mem, Dir: "data", Log: new(testutil.Log), FreeBytes: func() int64 { return free }, UsedBytes: func() int64 { return 0 },
+	})
+	journal, err := r.wrapFS().Create("data/journal")
+	must(t, err)
+	var numAccepted int64
+	for ; r.claimSpace(entryBytes); numAccepted++ {
+		for range 2 {
+			_, err := journal.WriteAt(make([]byte, entryBytes), numAccepted*entryBytes)
+			must(t, err)
+		}
+		free -= entryBytes
+	}
+	if numAccepted != 4 {
+		t.Errorf("%d entries are accepted, and 4 fit twice", numAccepted)
+	}
+}

@@ -30,10 +30,10 @@ type diskSpace struct {
 	spareBytes atomic.Int64
 	nextCheck  atomic.Int64 // value of diskReserve.writtenBytes at which the next check is due
 
-	mu                     sync.Mutex // held during a check; guards the fields below
-	claimedBytes           int64      // bytes that claimSpace has set aside for writes that have not happened yet
-	writtenAtLastReduction int64      // diskReserve.writtenBytes at the time when claimSpace last reduced claimedBytes
-	fullSecondsLeft        int        // seconds for which the disk still counts as full; see markFullFor
+	mu              sync.Mutex // held during a check; guards the fields below
+	claimedBytes    int64      // bytes that claimSpace has set aside for writes that have not happened yet
+	lastAllocated   int64      // diskReserve.allocatedBytes at the time when claimSpace last reduced claimedBytes
+	fullSecondsLeft int        // seconds for which the disk still counts as full; see markFullFor
 }
 
 // isFull reports whether the server has to refuse new messages.
@@ -59,8 +59,8 @@ func (r *diskReserve) hasSpaceFor(size int64) bool {
 func (r *diskReserve) claimSpace(size int) bool {
 	s, need := &r.space, 2*int64(size)
 	s.mu.Lock()
-	written := r.writtenBytes.Load()
-	s.claimedBytes, s.writtenAtLastReduction = max(s.claimedBytes-(written-s.writtenAtLastReduction), 0), written
+	allocated := r.allocatedBytes.Load()
+	s.claimedBytes, s.lastAllocated = max(s.claimedBytes-(allocated-s.lastAllocated), 0), allocated
 	promised := s.claimedBytes + need
 	s.mu.Unlock()
 	r.checkSpaceIfDue(promised)
