@@ -14,7 +14,7 @@ const (
 	// maxPieceBytes is the maximum size of one piece of a response, as returned by SnapshotSender.Snapshot. It leaves
 	// space in a Raft snapshot part for the prefix that a stream adds.
 	maxPieceBytes = 1<<20 - 16
-	// senderIndexFlag tells the sender's applied index from a sequence, which is always lower.
+	// senderIndexFlag marks the sender's applied index, which takes the place of the next sequence in the end phase.
 	senderIndexFlag = 1 << 63
 )
 

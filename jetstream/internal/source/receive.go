@@ -137,10 +137,13 @@ func (src *Source) handleMessage(it *Message) {
 	}
 }
 
+// maxOriginSeq is above the sequences that a stream can reach. A mirror takes over its origin's sequences, and must have some left.
+const maxOriginSeq = api.MaxSeq + 1<<62
+
 // parseDelivery parses the ack subject of a delivered message, in either of its two formats. It returns the
 // sequences, the message's timestamp and the number of pending messages.
 func parseDelivery(reply []byte) (t consumer.AckTokens, at int64, pending uint64, ok bool) {
-	if t, ok = consumer.ParseAck(reply); !ok {
+	if t, ok = consumer.ParseAck(reply); !ok || t.StreamSeq > maxOriginSeq {
 		return t, 0, 0, false
 	}
 	parts := bytes.Split(reply, []byte("."))

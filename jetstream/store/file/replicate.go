@@ -183,6 +183,10 @@ func (s *Store) rollback() error {
 	return s.markFailed(fmt.Errorf("of %d committed changes, %d can be read back", committed, s.applied))
 }
 
+// maxAppliedSeq keeps the arithmetic on a leader's sequences from overflowing. No stream grows to it, because none may start
+// or continue above 2^63 + 2^62.
+const maxAppliedSeq = math.MaxUint64 - 1<<61
+
 // Apply applies and commits a batch that another server has encoded with Changes. The store must have no staged or
 // uncommitted changes. If Apply fails, the store is unchanged.
 //
@@ -196,7 +200,7 @@ func (s *Store) Apply(applied uint64, changes []byte, onMessage func(m *store.Re
 	}
 	v := store.Varints{Rest: changes}
 	stream, c, ok := format.ReadChangesHeader(&v)
-	if c.Applied = applied; !ok || stream != s.streamID || c.Next < s.nextSeq || c.Next > math.MaxInt64 || c.Floor > c.Next {
+	if c.Applied = applied; !ok || stream != s.streamID || c.Next < s.nextSeq || c.Next > maxAppliedSeq || c.Floor > c.Next {
 		return format.ErrInvalidChanges
 	}
 	if err := s.prepareForChanges(c.Next, int64(len(changes))); err != nil {
