@@ -47,8 +47,22 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 	r.engine.publishAdvisory(r.publisher, r.account.core, events.AdvisoryPrefix+"STREAM.SNAPSHOT_CREATE."+s.Name, "advisory.v1.snapshot_create", func(ev events.Advisory) any {
 		return &events.SnapshotAdvisory{Advisory: ev, Stream: s.Name, State: resp.State, Client: events.DescribeClient(r.clientInfo)}
 	})
-	r.afterResponse = func() { r.engine.broker.Go("jetstream snapshot", sn.run) }
+	r.afterResponse = func() {
+		r.engine.broker.Go("jetstream snapshot", func() {
+			r.awaitResponseAtProxy()
+			sn.run()
+		})
+	}
 	return nil
+}
+
+// awaitResponseAtProxy waits until a proxy on another server has passed the response on. The response takes the system
+// account's route, so a window of chunks could overtake it, and hold it up for longer than the client waits. [J-120]
+func (r *request) awaitResponseAtProxy() {
+	e := r.engine
+	if a := r.execution.attempt; a != nil && a.From != e.opts.ServerName && e.opts.AwaitInterest != nil {
+		e.opts.AwaitInterest(e.system) // a round trip on that route
+	}
 }
 
 // copyConsumerForBackup returns a copy of a consumer's configuration and state, for the archive. Call it on the stream's

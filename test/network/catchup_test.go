@@ -2,6 +2,7 @@ package network
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -224,6 +225,21 @@ func TestBackupAndRestoreOverAThinLink(t *testing.T) {
 			}
 		}
 		x.check(far, x.count)
+	})
+}
+
+// The response crosses the system account's route, and the chunks cross another. Behind a window of chunks, the response would
+// come after the client's timeout. [J-120]
+func TestBackupResponsePrecedesItsChunks(t *testing.T) {
+	runTransfers(t, []transfer{{100_000, 200 * time.Millisecond, 100, 30_000}}, func(c *cluster, x transfer) {
+		near, far := c.nodes[0], c.nodes[2]
+		near.callAPI("STREAM.CREATE.S", object{"name": "S", "placement": object{"tags": []string{near.name}}})
+		near.publish("S", x.count, x.messageBytes)
+		far.limitLinks(x.bytesPerSecond, x.roundTrip)
+		near.slowWrite.Store(new("stream_snapshot_response"))
+		if got := len(slices.Concat(far.backUp("S", object{})...)); got < x.count*x.messageBytes {
+			c.t.Errorf("the archive has only %d bytes", got)
+		}
 	})
 }
 

@@ -3,6 +3,7 @@
 package network
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -50,10 +51,13 @@ type node struct {
 	name, ip, dir string
 	config        string // if not empty, replaces the usual options; see newSystem
 	disk          *vfs.Mem
-	received      atomic.Int64 // the bytes that the server has read from its routes
-	metaLeaders   atomic.Int64 // how often the server has logged that it found the meta leader
+	received      atomic.Int64           // the bytes that the server has read from its routes
+	metaLeaders   atomic.Int64           // how often the server has logged that it found the meta leader
+	slowWrite     atomic.Pointer[string] // the server is late with each write that contains this text
+	log           testutil.Log           // of all runs of the server, with the time of each line
 
 	server  *server.Server // nil while it is stopped
+	host    *simnet.Host
 	machine sandbox.Machine
 	client  *nats.Conn
 }
@@ -71,6 +75,9 @@ func newSystem(t *testing.T, configs ...string) *cluster {
 		})
 	}
 	t.Cleanup(func() {
+		if t.Failed() {
+			c.logState()
+		}
 		for _, n := range c.nodes {
 			n.stop()
 		}
@@ -85,6 +92,16 @@ func newSystem(t *testing.T, configs ...string) *cluster {
 		c.await("a healthy "+n.name, time.Minute, func() bool { return n.getPage("/healthz").Code == http.StatusOK })
 	}
 	return c
+}
+
+// logState adds each server's log and Raft groups to the output of a failed test, which may be hard to repeat.
+func (c *cluster) logState() {
+	for _, n := range c.nodes {
+		c.t.Logf("log of %s:\n%s", n.name, &n.log)
+		if n.server != nil {
+			c.t.Logf("groups of %s: %s %s", n.name, n.getPage("/raftz?acc=APP").Body, n.getPage("/jsz?streams=1").Body)
+		}
+	}
 }
 
 func (n *node) options() (*server.Options, error) {
@@ -114,7 +131,8 @@ func (n *node) start() {
 		return
 	}
 	o.ServerName, o.Tags, o.StoreDir = n.name, []string{n.name}, n.dir
-	o.Host, o.DontListen, o.Network = n.ip, true, countingHost{n.net.Host(n.ip), &n.received}
+	n.host = n.net.Host(n.ip)
+	o.Host, o.DontListen, o.Network = n.ip, true, observedHost{n.host, n}
 	n.machine = sandbox.Machine{Disk: n.disk}
 	s, err := server.NewSimulatedServer(o, &n.machine)
 	if err != nil {
@@ -122,6 +140,7 @@ func (n *node) start() {
 		return
 	}
 	s.SetLogger(&testutil.Log{OnLine: func(line string) {
+		n.log.Noticef("%s %s", time.Now().Format("04:05.000"), line)
 		if strings.Contains(line, "is the meta leader") {
 			n.metaLeaders.Add(1)
 		}
@@ -139,6 +158,14 @@ func (n *node) stop() {
 		n.server.Shutdown()
 		n.server = nil
 	}
+}
+
+// kill ends the server as SIGKILL would. The network goes first, so that the server acknowledges nothing that its disk lacks.
+func (n *node) kill() {
+	n.host.Kill()
+	disk := n.disk.Kill()
+	n.stop()
+	n.disk = disk
 }
 
 // limitLinks gives all links to and from the server a rate and a round trip.
@@ -177,8 +204,14 @@ func (n *node) countMessages() int {
 
 // response has the fields of JetStream's responses that the tests look at.
 type response struct {
-	Error          *struct{ Description string }
-	Cluster        struct{ Leader string }
+	Error   *struct{ Description string }
+	Cluster struct {
+		Leader   string
+		Replicas []struct {
+			Name    string
+			Current bool
+		}
+	}
 	State          struct{ Messages, Bytes int }
 	DeliverSubject string `json:"deliver_subject"`
 }
@@ -254,48 +287,56 @@ func (c *cluster) await(what string, limit time.Duration, isDone func() bool) {
 	}
 }
 
-// countingHost counts the bytes that a server reads from the network.
-type countingHost struct {
+// observedHost counts the bytes that a server reads from the network, and delays its slow writes.
+type observedHost struct {
 	*simnet.Host
-	received *atomic.Int64
+	node *node
 }
 
-func (h countingHost) Dial(addr string, timeout time.Duration) (net.Conn, error) {
+func (h observedHost) Dial(addr string, timeout time.Duration) (net.Conn, error) {
 	c, err := h.Host.Dial(addr, timeout)
 	if err != nil {
 		return nil, err
 	}
-	return countingConn{c, h.received}, nil
+	return observedConn{c, h.node}, nil
 }
 
-func (h countingHost) Listen(addr string) (net.Listener, error) {
+func (h observedHost) Listen(addr string) (net.Listener, error) {
 	l, err := h.Host.Listen(addr)
 	if err != nil {
 		return nil, err
 	}
-	return countingListener{l, h.received}, nil
+	return observedListener{l, h.node}, nil
 }
 
-type countingListener struct {
+type observedListener struct {
 	net.Listener
-	received *atomic.Int64
+	node *node
 }
 
-func (l countingListener) Accept() (net.Conn, error) {
+func (l observedListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return countingConn{c, l.received}, nil
+	return observedConn{c, l.node}, nil
 }
 
-type countingConn struct {
+type observedConn struct {
 	net.Conn
-	received *atomic.Int64
+	node *node
 }
 
-func (c countingConn) Read(b []byte) (int, error) {
+func (c observedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	c.received.Add(int64(n))
+	c.node.received.Add(int64(n))
 	return n, err
+}
+
+// Write holds up one connection, as if its goroutine had to wait for a processor, so that the others can overtake it.
+func (c observedConn) Write(b []byte) (int, error) {
+	if text := c.node.slowWrite.Load(); text != nil && bytes.Contains(b, []byte(*text)) {
+		time.Sleep(time.Millisecond)
+	}
+	return c.Conn.Write(b)
 }
