@@ -301,6 +301,10 @@ func (r *request) awaitInterest() {
 // isFromOtherCluster reports whether the response will cross a gateway. Only such a request waits for the gateways, which may
 // be slow. [JC-121]
 func (r *request) isFromOtherCluster() bool {
+	// The response to an attempt goes to the proxy. Interest in its reply subject may not have arrived here yet.
+	if a := r.execution.attempt; a != nil && a.From != r.engine.opts.ServerName && !r.engine.broker.HasRouteTo(a.From) {
+		return true
+	}
 	return r.engine.system.IsReachedByGateway([]byte(r.reply))
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // The response to a create and the interest in the new subjects take different links to another cluster. Here the response
-// takes the faster one. [JC-121]
+// takes the faster one. The interest in the response is late too, so it does not show where the client is. [JC-121]
 func TestNewSubjectsAreKnownAcrossAGateway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSupercluster(t)
@@ -19,6 +19,9 @@ func TestNewSubjectsAreKnownAcrossAGateway(t *testing.T) {
 				var ends []func()
 				for _, n := range c.nodes[:3] {
 					ends = append(ends, c.net.Limit(n.ip, client.ip, simnet.Shape{Delay: 50 * time.Millisecond}))
+				}
+				for _, n := range c.nodes[3:] {
+					ends = append(ends, c.net.Limit(client.ip, n.ip, simnet.Shape{Delay: 20 * time.Millisecond}))
 				}
 				name := fmt.Sprint(leader.name, client.name)
 				client.callAPI("STREAM.CREATE."+name, object{"name": name, "placement": object{"tags": []string{leader.name}}})
