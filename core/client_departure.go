@@ -3,6 +3,7 @@ package core
 // This file remembers why clients have gone, or cannot come back, for those who miss a consumer's client or a subscriber. [I-10]
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"sync"
@@ -99,40 +100,35 @@ func (c *Conn) recordDeparture() {
 	}
 }
 
+var closings = map[protocol.CloseReason]drops.Closing{
+	protocol.ClientClosed:                  drops.ClosedByClient,
+	protocol.ReadError:                     drops.ClosedBroken,
+	protocol.WriteError:                    drops.ClosedBroken,
+	protocol.CredentialsRevoked:            drops.ClosedRevoked,
+	protocol.AuthenticationFailure:         drops.ClosedUnauthorized,
+	protocol.MaxAccountConnectionsExceeded: drops.ClosedAccountFull,
+	protocol.SlowConsumerPendingBytes:      drops.ClosedSlow,
+	protocol.SlowConsumerWriteDeadline:     drops.ClosedSlow,
+	protocol.StaleConnection:               drops.ClosedStale,
+	protocol.MaxPayloadExceeded:            drops.ClosedMaxPayload,
+	protocol.MaxSubscriptionsExceeded:      drops.ClosedMaxSubscriptions,
+	protocol.ProtocolViolation:             drops.ClosedProtocol,
+	protocol.MaxControlLineExceeded:        drops.ClosedProtocol,
+	protocol.MessageHeaderViolation:        drops.ClosedProtocol,
+	protocol.Kicked:                        drops.ClosedKicked,
+	protocol.ServerShutdown:                drops.ClosedShutdown,
+	protocol.AuthenticationExpired:         drops.ClosedUserExpired,
+}
+
 func (c *Conn) classifyClosing() drops.Closing {
-	switch reason, _ := c.Closed(); reason {
-	case protocol.ClientClosed:
-		return drops.ClosedByClient
-	case protocol.ReadError, protocol.WriteError:
-		return drops.ClosedBroken
-	case protocol.AuthenticationExpired:
+	reason, _ := c.Closed()
+	if reason == protocol.AuthenticationExpired {
 		// The timer may fire early by the wall clock.
 		if expires := c.Grant().Expires; expires.IsZero() || time.Until(expires) > time.Second {
 			return drops.ClosedAccountExpired
 		}
-		return drops.ClosedUserExpired
-	case protocol.CredentialsRevoked:
-		return drops.ClosedRevoked
-	case protocol.AuthenticationFailure:
-		return drops.ClosedUnauthorized
-	case protocol.MaxAccountConnectionsExceeded:
-		return drops.ClosedAccountFull
-	case protocol.SlowConsumerPendingBytes, protocol.SlowConsumerWriteDeadline:
-		return drops.ClosedSlow
-	case protocol.StaleConnection:
-		return drops.ClosedStale
-	case protocol.MaxPayloadExceeded:
-		return drops.ClosedMaxPayload
-	case protocol.MaxSubscriptionsExceeded:
-		return drops.ClosedMaxSubscriptions
-	case protocol.ProtocolViolation, protocol.MaxControlLineExceeded, protocol.MessageHeaderViolation:
-		return drops.ClosedProtocol
-	case protocol.Kicked:
-		return drops.ClosedKicked
-	case protocol.ServerShutdown:
-		return drops.ClosedShutdown
 	}
-	return drops.ClosedOther
+	return cmp.Or(closings[reason], drops.ClosedOther)
 }
 
 // RecordRefusal remembers that the client c was not let in. It must have proved that it is the named user of a, so that

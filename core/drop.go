@@ -122,6 +122,7 @@ type droppedMsg struct {
 	subject, header []byte
 	to              *Conn  // the intended receiver, or nil
 	stream          string // the stream that has missed the message, or ""
+	detail          string // the stream's error, or ""
 	delivery        *Msg   // the message, if a consumer has sent it
 	unmapped        []byte // the subject before a mapping of the account, or nil
 	isImported      bool   // a service import has brought the message into the account
@@ -166,7 +167,7 @@ func (p *Publisher) keepDropRecord(l *drops.Ledger, d *droppedMsg) drops.Refusal
 	if d.delivery != nil {
 		locateDelivery(&x, d.delivery)
 	}
-	x.Detail, x.Imported = p.describeLinkRule(d), d.isImported
+	x.Detail, x.Imported = cmp.Or(d.detail, p.describeLinkRule(d)), d.isImported
 	if d.account != nil && len(d.unmapped) > 0 && string(d.unmapped) != string(d.subject) {
 		if source, weight := d.account.Mappings().FindRule(d.unmapped, d.subject); source != "" {
 			x.Mapping = &drops.Renaming{Subject: string(d.unmapped), Source: source, Weight: weight}

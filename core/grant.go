@@ -33,6 +33,8 @@ type UserToken struct {
 	JWT    string // empty for a bearer token, or if an auth callout service issued the user
 	Issuer string // the account's public key, or one of its signing keys
 	Tags   []string
+	// Rule names the JWT that has the permissions, such as drops.RuleInScope. It is empty if an auth callout service issued the user.
+	Rule string
 }
 
 // UserLimits are a user's limits for each connection. Zero or a negative number means unlimited.

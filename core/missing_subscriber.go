@@ -1,6 +1,6 @@
 package core
 
-// This file says why a consumer's deliver subject or inbox may have no subscriber. [I-10]
+// This file records why a consumer's deliver subject or inbox may have no subscriber. [I-10]
 
 import (
 	"slices"
@@ -17,14 +17,17 @@ const (
 	deniedSubscriptionMemory = time.Minute
 )
 
-// DeniedSubscription is a subscription that a client's permissions or its limit on subscriptions have refused. It is immutable.
+// DeniedSubscription is a subscription that a client's permissions or its limit on subscriptions have refused, or the limit of a
+// leafnode connection. It is immutable.
 type DeniedSubscription struct {
 	Client *ClientIdentity
-	Rule   string // its file and line, or ""
+	Rule   string // its file and line or its JWT, or ""
 	// Limit is the number of subscriptions that the client may have, or 0 if its permissions have refused this one.
 	Limit int
-	// LimitOwner says whose limit that is: "user", "account" or "server".
+	// LimitOwner is whose limit that is: "user", "account" or "server".
 	LimitOwner string
+	// IsLeafnode is set if Client is a leafnode connection. Its name is then that of the other server.
+	IsLeafnode bool
 
 	subject string
 	at      time.Time
@@ -32,10 +35,14 @@ type DeniedSubscription struct {
 
 // recordDeniedSubscription remembers that limit, or the permissions of g if it is 0, have kept c from subscribing to subj.
 func (c *Conn) recordDeniedSubscription(g *Grant, subj string, limit int) {
-	if !c.Kind().IsClient() || g.Account == nil || len(subj) > maxNoticeSubjectBytes || subj == ">" || (limit == 0 && strings.HasSuffix(subj, ">")) {
+	isLeafnode := c.Kind().IsLeafnode() && limit > 0
+	if !c.Kind().IsClient() && !isLeafnode {
 		return
 	}
-	d := &DeniedSubscription{Client: c.identify(), Limit: limit, subject: subj, at: time.Now()}
+	if g.Account == nil || len(subj) > maxNoticeSubjectBytes || subj == ">" || (limit == 0 && strings.HasSuffix(subj, ">")) {
+		return
+	}
+	d := &DeniedSubscription{Client: c.identify(), Limit: limit, IsLeafnode: isLeafnode, subject: subj, at: time.Now()}
 	switch {
 	case limit == 0:
 		if locate := c.broker.locateRule; locate != nil {
@@ -58,7 +65,20 @@ func (c *Conn) recordDeniedSubscription(g *Grant, subj string, limit int) {
 	n.denials = append(n.denials, d)
 }
 
-// FindDeniedSubscription returns the latest refused subscription of a client of this server that would match subj, or nil.
+// RecordDeniedInterest remembers that limit has kept the leafnode connection c from subscribing to subj.
+func (c *Conn) RecordDeniedInterest(subj string, limit int) {
+	c.recordDeniedSubscription(c.Grant(), subj, limit)
+}
+
+// ForgetDeniedInterest is called when the leafnode connection c has subscribed to subj. Such a connection outlives its subscribers.
+func (c *Conn) ForgetDeniedInterest(subj string) {
+	n := &c.Account().notices
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.denials = slices.DeleteFunc(n.denials, func(d *DeniedSubscription) bool { return d.Client.ConnID == c.id && d.subject == subj })
+}
+
+// FindDeniedSubscription returns the latest subscription that this server has refused and that would match subj, or nil.
 func (a *Account) FindDeniedSubscription(subj string) *DeniedSubscription {
 	a.notices.mu.Lock()
 	denials := slices.Clone(a.notices.denials)
@@ -71,7 +91,7 @@ func (a *Account) FindDeniedSubscription(subj string) *DeniedSubscription {
 	return nil
 }
 
-// DescribeHidingRule says which rule of this server's leafnode connections may hide the subscribers of subj, or returns "".
+// DescribeHidingRule returns the rule of this server's leafnode connections that may hide the subscribers of subj, or "".
 func (a *Account) DescribeHidingRule(subj string) string {
 	return a.describeHidingRule([]byte(subj), nil)
 }

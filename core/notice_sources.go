@@ -237,8 +237,8 @@ func (c *Conn) nameDenyingSetting(subj string, isSent bool) string {
 	return ""
 }
 
-// SetRuleLocator sets the function that returns the file and line of the rule which denies a user to publish to a subject, or
-// to receive it. It returns "" if that is unknown, and must not block. Call SetRuleLocator before the first connection is created.
+// SetRuleLocator sets the function that returns the file and line, or the JWT, of the rule which denies a user to publish to a
+// subject, or to receive it. It returns "" if that is unknown, and must not block. Call it before the first connection is created.
 func (b *Broker) SetRuleLocator(locate func(g *Grant, subject string, isPublish bool) string) {
 	b.locateRule = locate
 }

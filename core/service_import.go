@@ -57,7 +57,8 @@ func NewServiceImport(exporter *Account, subj, localSubj string, share bool, exp
 
 // equal reports whether two imports have the same configuration.
 func (im *ServiceImport) equal(other *ServiceImport) bool {
-	return im.From == other.From && im.Subject == other.Subject && im.Local == other.Local &&
+	// Local does not show the order of the wildcards.
+	return im.From == other.From && im.Subject == other.Subject && im.Local == other.Local && reflect.DeepEqual(im.toRemote, other.toRemote) &&
 		im.Share == other.Share && reflect.DeepEqual(im.Export, other.Export)
 }
 

@@ -116,17 +116,28 @@ func (p *Publisher) mayReachLeader(stream *StreamInfo, acc *Account, subject []b
 
 // dropNoStreamLeader counts and traces m as dropped because the named stream has no leader.
 func (p *Publisher) dropNoStreamLeader(m *Msg, stream string) {
+	p.dropAtStream(m, trace.NoLeader, droppedMsg{reason: drops.StreamNoLeader, stream: stream})
+}
+
+// RecordStreamRefusal counts and traces m as dropped because the named stream has refused it with the given error.
+func (p *Publisher) RecordStreamRefusal(m *Msg, stream, errorText string) {
+	p.dropAtStream(m, errorText, droppedMsg{reason: drops.StreamRefused, stream: stream, detail: errorText})
+}
+
+// dropAtStream counts and traces m as dropped. d has what is known besides the message itself.
+func (p *Publisher) dropAtStream(m *Msg, traceError string, d droppedMsg) {
 	if r := m.Trace; r != nil {
-		r.JetStream(stream).Complete(trace.Outcome{Error: trace.NoLeader, Drop: drops.StreamNoLeader.String()})
+		r.JetStream(d.stream).Complete(trace.Outcome{Error: traceError, Drop: d.reason.String()})
 		if r.Only() {
 			return
 		}
 	}
-	m.recordDrop(drops.StreamNoLeader, nil)
+	m.recordDrop(d.reason, nil)
 	p.dropCount++
 	l := m.Account.ensureDropLedger()
-	l.Add(drops.StreamNoLeader, 1)
-	p.keepDropRecord(l, &droppedMsg{reason: drops.StreamNoLeader, subject: m.Subject, header: m.Header(), stream: stream})
+	l.Add(d.reason, 1)
+	d.subject, d.header = m.Subject, m.Header()
+	p.keepDropRecord(l, &d)
 }
 
 // keepBurstRecord adds a record of a message of the current burst, which nobody receives, to the history. It returns false if

@@ -201,6 +201,15 @@ func (p *Publisher) PublishForStream(intent PublishIntent, acc *Account, subject
 	return p.publishInternal(p.kind, intent, acc, subject, reply, deliver, header, payload)
 }
 
+// RespondForStream sends a stream's response to the message that p is delivering to the stream's handler. The stream is the sender,
+// not p: a message from a route or gateway is not sent back over one, nor that of a client without echo to itself.
+func (p *Publisher) RespondForStream(intent PublishIntent, acc *Account, reply, header, payload []byte) {
+	responder := p.broker.BorrowPublisher()
+	responder.DelegateFlush(p)
+	responder.PublishForStream(intent, acc, reply, nil, nil, header, payload)
+	p.broker.ReturnPublisher(responder)
+}
+
 func (p *Publisher) publishInternal(from Kind, intent PublishIntent, acc *Account, subject, reply, deliver, header, payload []byte) bool {
 	m := p.PushFrame()
 	if m == nil {

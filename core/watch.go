@@ -32,8 +32,9 @@ type Watch struct {
 	// responseTimeout is how long a request waits for its response, or 0 if the watch does not follow responses.
 	responseTimeout time.Duration
 	// These are set in an alias, which only selects messages for the original watch; see watch_alias.go.
-	original *Watch
-	accepts  func(subj []byte) bool
+	original   *Watch
+	accepts    func(subj []byte) bool
+	derivation string
 
 	hasEnded bool // guarded by followedRequests.mu; see End
 	// streamSources has the exporters' subjects that the watched account imports as the watched subject. Guarded by Broker.mu.
@@ -186,7 +187,7 @@ func (w *Watch) matches(c *Conn, subj []byte) bool {
 	if g.Account.IsSystem() && c.Kind().IsLeafnode() && subject.HasPrefix(subj, "$SYS.TRACE.") {
 		return false
 	}
-	return (cfg.User == "" || cfg.User == g.User || cfg.User == g.UserName) && watchedSubject{cfg.Subject, w.accepts}.matches(subj)
+	return (cfg.User == "" || cfg.User == g.User || cfg.User == g.UserName) && watchedSubject{pattern: cfg.Subject, accepts: w.accepts}.matches(subj)
 }
 
 // shouldTrace reports whether to trace a matching message. A watch with a filter (Spec.Failed or Spec.Slower) does

@@ -22,6 +22,8 @@ const (
 type watchedSubject struct {
 	pattern string
 	accepts func(subj []byte) bool // narrows down the pattern; nil if it is exact
+	// derivation has the transforms and the pattern that accepts applies, because functions cannot be compared.
+	derivation string
 }
 
 func (s watchedSubject) matches(subj []byte) bool {
@@ -60,7 +62,7 @@ func (w *Watch) appendWithAliases(list []*Watch, acc *Account, known exporterSub
 			config := w.config
 			config.Subject = s.pattern
 			alias := newWatch(w.broker, config)
-			alias.original, alias.accepts = w, s.accepts
+			alias.original, alias.accepts, alias.derivation = w, s.accepts, s.derivation
 			list = append(list, alias)
 		}
 	}
@@ -126,12 +128,12 @@ func appendSources(list []watchedSubject, source, dest string, t *subject.Transf
 		switch common, ok := subject.Intersect(dest, target.pattern); {
 		case !ok || len(list) >= maxAliases:
 		case t == nil:
-			list = append(list, watchedSubject{common, target.accepts})
+			list = append(list, watchedSubject{common, target.accepts, target.derivation})
 		default:
 			list = append(list, watchedSubject{source, func(subj []byte) bool {
 				var buf [128]byte
 				return target.matches(t.Append(buf[:0], subj))
-			}})
+			}, t.Destination() + " " + target.pattern + " " + target.derivation})
 		}
 	}
 	return list
@@ -152,7 +154,9 @@ func (a *Account) updateWatchAliases() {
 	before := a.listWatches()
 	b.updateAccountWatchesLocked(a, exporterSubjects{})
 	// The aliases of the accounts that import a's services are derived from those of a.
-	isSame := func(x, y *Watch) bool { return x.original == y.original && x.config.Subject == y.config.Subject }
+	isSame := func(x, y *Watch) bool {
+		return x.original == y.original && x.config.Subject == y.config.Subject && x.derivation == y.derivation
+	}
 	if !slices.EqualFunc(before, a.listWatches(), isSame) && slices.ContainsFunc(a.Exports(), func(e *Export) bool { return e.IsService }) {
 		b.updateAllWatchesLocked()
 	}

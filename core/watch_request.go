@@ -96,6 +96,9 @@ func (s *watchedMsg) awaitResponse(p *Publisher, path *watchedPath, watches []*W
 		return
 	}
 	if !isSettled {
+		if p.broker.closeAllReason.Load() != 0 { // the shutdown forgets q, and is no limit
+			return
+		}
 		response, path.partial = &watch.Response{Outcome: watch.Unknown, Detail: watch.DetailLimit}, true
 	}
 	if q != nil {

@@ -49,6 +49,7 @@ type Conn struct {
 	compressionNegotiated bool                  // compression has been negotiated
 	peerConnect           *protocol.LinkConnect // the other server's CONNECT; nil if this server dialed
 	retryAfter            time.Duration         // pause before the hub is dialed again; 0 for the default
+	subsLimitLogged       time.Time             // when a subscription beyond the limit was last logged
 	infoCorrector         requestInfoCorrector  // corrects the account in the request info header of received messages
 	// mappedPermissions is used for a second check after subject mappings have been applied. It denies the subjects
 	// that the configuration forbids the other server to send, but not the subjects that are denied only because the

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
@@ -223,8 +224,18 @@ func (c *Conn) addInterest(p *protocol.Parser) error {
 	}
 	c.detectPeerJetStream(p.Subject)
 	if c.exceedsSubscriptionLimit(c.conn.SubscriptionCount() + 1) {
+		if time.Since(c.subsLimitLogged) >= time.Minute {
+			c.subsLimitLogged = time.Now()
+			c.log().Errorf("%s - %v: interest in %.256q is refused by the limit of the leafnode's user or account", c.conn, protocol.ErrMaxSubscriptions, subj)
+		}
+		if !isServerSubject(subj) {
+			c.conn.RecordDeniedInterest(subj, c.subscriptionLimit())
+		}
 		c.conn.ReplyErr(protocol.ErrMaxSubscriptions)
 		return nil
+	}
+	if !c.subsLimitLogged.IsZero() {
+		c.conn.ForgetDeniedInterest(subj)
 	}
 	if err := c.conn.AddInterest(c.account, p.Subject, p.Queue, []byte(c.cluster), p.Key, p.Weight); err != nil {
 		c.log().Debugf("%s - Interest in %q: %v", c.conn, p.Subject, err)

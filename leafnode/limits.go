@@ -40,9 +40,18 @@ func (c *Conn) payloadLimit() int64 {
 // exceedsSubscriptionLimit reports whether n subscriptions are more than the account or the user may have on one
 // connection. The server's max_subscriptions applies only to clients.
 func (c *Conn) exceedsSubscriptionLimit(n int) bool {
+	limit := c.subscriptionLimit()
+	return limit >= 0 && n > limit
+}
+
+// subscriptionLimit returns the lower of the account's and the user's limits on subscriptions. It is negative if neither has one.
+func (c *Conn) subscriptionLimit() int {
 	g := c.conn.Grant()
 	account, user := g.Account.Limits().Subscriptions, g.Limits.Subscriptions
-	return (account >= 0 && n > account) || (user > 0 && n > user)
+	if user > 0 && (account < 0 || user < account) {
+		return user
+	}
+	return account
 }
 
 // LimitsChanged applies the new limits of acc to its leafnode connections.

@@ -220,11 +220,11 @@ func compilePermissions(p *conf.Permissions) (*access.Permissions, error) {
 // applyAccounts applies the compiled options to the running accounts and users.
 func (s *Server) applyAccounts(st *compiledAccounts) error {
 	for _, a := range st.accounts {
+		a.account.SetExports(a.exports) // first, because only an exporter passes changes on to the watches of other accounts
 		a.account.SetMappings(a.mappings)
 		a.account.SetTraceView(a.traceView)
 		a.account.SetTracing(a.tracing)
 		a.account.SetLimits(a.limits)
-		a.account.SetExports(a.exports)
 		a.account.SetStreamImports(a.streamImports)
 		services, err := s.withSystemServices(a.account, a.serviceImports)
 		if err != nil {

@@ -30,8 +30,11 @@ type configuredUser struct {
 // locate implements the function of core.Broker.SetRuleLocator. It leaves out the file's directory, because ordinary users
 // read the result.
 func (l *ruleLocator) locate(g *core.Grant, subj string, isPublish bool) string {
-	if g == nil || g.Token != nil {
+	if g == nil {
 		return ""
+	}
+	if g.Token != nil {
+		return g.Token.Rule
 	}
 	u := l.currentIndex().users[g.User]
 	if u.permissions == nil {

@@ -13,7 +13,7 @@ const ResponseHeader = "Midge-Trace-Response"
 const DeliveredNoResponseTrace = "Message delivered but remote does not trace responses so the trace ends here"
 
 // Response marks a trace message as being about the response to a traced request, and has the outcome on that server. Each
-// response has a tree of its own, whose hop ids start anew. [I-40]
+// response has a tree of its own, whose hop ids start over. [I-40]
 type Response struct {
 	// ID tells apart the responses to one request.
 	ID string `json:"id"`

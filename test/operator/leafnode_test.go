@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -98,6 +99,11 @@ func TestLimitsReachLeafnodes(t *testing.T) {
 		if lines := limited.ExpectAlive(t); slices.Contains(lines, "-ERR 'maximum subscriptions exceeded'") != want {
 			t.Errorf("subscription %d with a limit of 2: got %q", i+1, lines)
 		}
+	}
+	limited.Send(t, "LS+ s3|")
+	limited.ExpectAlive(t)
+	if log := srv.Log(); !strings.Contains(log, `interest in "s2" is refused`) || strings.Contains(log, `"s3" is refused`) {
+		t.Errorf("want only the first refusal in the log:\n%s", log)
 	}
 	expectPayloadLimit(limited, 50)
 

@@ -2,6 +2,7 @@ package tracing_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"testing"
 
 	"github.com/midge-nats/midge/internal/pubsub/watch"
@@ -34,4 +35,53 @@ func TestWatchFromConfiguration(t *testing.T) {
 	expect("a", "b")
 	srv.Reload(t, "server_name: A"+watchAccounts+sample(""))
 	expect()
+}
+
+// A watch of LAST selects the requests of FIRST by what MIDDLE makes of them, also after a reload has changed that. [D-20]
+func TestWatchFollowsReloadInTheMiddleOfAChain(t *testing.T) {
+	t.Parallel()
+	// MIDDLE comes last, because applying a watched account updates all aliases.
+	config := func(first, middle string) string {
+		return fmt.Sprintf(`
+		accounts {
+			SYS { users: [{user: admin, password: x}] }
+			LAST { users: [{user: service, password: x}], exports: [{service: "last.>"}] }
+			FIRST { users: [{user: app, password: x}], %s }
+			MIDDLE { %s }
+		}
+		system_account: SYS
+		trace { sample: [{account: LAST, subject: "last.a.b"}, {account: FIRST, subject: end}] }`, first, middle)
+	}
+	const (
+		first    = `imports: [{service: {account: MIDDLE, subject: "in.*.*"}}]`
+		exports  = `exports: [{service: "in.*.*"}], `
+		mapping  = `imports: [{service: {account: LAST, subject: "last.>"}}], mappings: {"in.*.*": "last.%s"}`
+		renaming = `imports: [{service: {account: LAST, subject: "last.*.*"}, to: "in.%s"}]`
+	)
+	straight, swapped := fmt.Sprintf(mapping, "$1.$2"), fmt.Sprintf(mapping, "$2.$1")
+	for name, before := range map[string]struct{ first, middle, after string }{
+		"mapping":    {first, exports + straight, swapped},
+		"import":     {first, exports + fmt.Sprintf(renaming, "$1.$2"), fmt.Sprintf(renaming, "$2.$1")},
+		"new export": {"", straight, swapped},
+	} {
+		t.Run(name, func(t *testing.T) {
+			srv := harness.StartEmbedded(t, config(before.first, before.middle))
+			results := harness.Subscribe(t, watchClient(t, srv, "admin", ""), watch.SampleSubject)
+			srv.Reload(t, config(first, exports+before.after))
+			pub := watchClient(t, srv, "app", "")
+			requests := harness.Subscribe(t, watchClient(t, srv, "service", ""), "last.a.b")
+			for _, subject := range []string{"in.a.b", "in.b.a", "end"} {
+				harness.Publish(t, pub, subject, subject)
+			}
+			if got := string(harness.Next(t, requests).Data); got != "in.b.a" {
+				t.Errorf("the service got the request on %s", got)
+			}
+			for _, want := range []string{"in.b.a", "end"} {
+				var r watch.Result
+				if err := json.Unmarshal(harness.Next(t, results).Data, &r); err != nil || r.Subject != want {
+					t.Fatalf("a result on %q, want %q: %v", r.Subject, want, err)
+				}
+			}
+		})
+	}
 }

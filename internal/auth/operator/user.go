@@ -12,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/resolver"
 	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 )
@@ -86,7 +87,7 @@ func (a *account) authorizeUser(c *core.Conn, u *User, now time.Time) (*core.Gra
 	if expires.IsZero() || (!until.IsZero() && until.Before(expires)) {
 		expires = until
 	}
-	shown := &core.UserToken{Issuer: u.Claims.Issuer, Tags: u.Claims.Tags}
+	shown := &core.UserToken{Issuer: u.Claims.Issuer, Tags: u.Claims.Tags, Rule: a.locatePermissions(u, limits)}
 	// Do not expose a bearer token in the grant, because anyone who can read it can connect with it.
 	if !limits.BearerToken && !u.Claims.BearerToken {
 		shown.JWT = u.Token
@@ -142,6 +143,19 @@ func (a *account) permissionsOf(c *jwt.UserClaims) (*jwt.UserPermissionLimits, e
 	var err error
 	limits.Permissions, err = (&permissionTemplate{user: c, account: a.claims}).expandPermissions(&us.Template.Permissions)
 	return &limits, err
+}
+
+// locatePermissions returns the value of core.UserToken.Rule. l is the result of permissionsOf.
+func (a *account) locatePermissions(u *User, l *jwt.UserPermissionLimits) string {
+	switch {
+	case u.Token == "":
+		return ""
+	case hasNoRules(convertPermissions(&l.Permissions)):
+		return drops.RuleInAccountDefaults
+	case l != &u.Claims.UserPermissionLimits:
+		return drops.RuleInScope
+	}
+	return drops.RuleInUserJWT
 }
 
 // compilePermissions compiles a user's permissions, or the account's default permissions if the user has none. If the

@@ -66,5 +66,5 @@ func (c Closing) Describe(isRefusal bool, when string) string {
 	return "was disconnected by the server " + when + ": " + why
 }
 
-// Remedy says what to do about c, or returns "" if the client merely needs to be started.
+// Remedy returns what to do about c, or "" if the client merely needs to be started.
 func (c Closing) Remedy() string { return closingTexts[c].remedy }

@@ -71,6 +71,8 @@ type Gap struct {
 	Why    string `json:"why"`
 	// IsLinkDown is set if a server dials this one and has no connection to it, so that no message gets there either. [I-24]
 	IsLinkDown bool `json:"link_down,omitempty"`
+	// Behind is set if that link is beyond a leafnode connection. It names the server at the far end of the last such connection.
+	Behind string `json:"behind,omitempty"`
 }
 
 // Describe returns the gap in words. Server is either a name, or words such as "the cluster east".

@@ -109,6 +109,8 @@ func (e *Entry) Explain() string {
 	switch {
 	case e.IsOtherMessage():
 		return "ANOTHER message with the same id was discarded, and is lost"
+	case e.IsAskedForAgain():
+		return "a mirror or source had stopped listening for this delivery, and asks for it again"
 	case e.IsTooLarge():
 		return "it is larger than the stream allows"
 	case e.Reason == StreamLimits.String() && e.Consumer != "":

@@ -1,6 +1,9 @@
 package drops
 
-import "strings"
+import (
+	"cmp"
+	"strings"
+)
 
 // remedies holds what to do about each reason for a drop.
 var remedies = map[Reason]string{
@@ -12,7 +15,7 @@ var remedies = map[Reason]string{
 	SubscriptionClosed: "If the subscriber wants the messages that are under way, drain the subscription instead of unsubscribing.",
 	ClientClosed:       "Drain the connection before closing it. If the client did not close it, /connz?state=closed says why it ended.",
 	SlowConsumer:       "Make the receiver read faster, share its work in a queue group, or raise max_pending and write_deadline.",
-	LinkDown:           "The server's log says why the link ended. To survive the loss of a link, publish to a stream and wait for its acknowledgement.",
+	LinkDown:           "midge explain names the links that are down, and why. To survive the loss of a link, publish to a stream and wait for its acknowledgement.",
 	MaxPayload:         "Send a smaller message, or raise max_payload of the server, the account or the user.",
 	Mapping:            "If the loss is not intended, make the weights of the mapping add up to 100 %. If an import is on the way, check that its transform fits the subject.",
 	ImportChain:        "Look for service imports that lead in a circle, or shorten the chain.",
@@ -36,6 +39,22 @@ var remedies = map[Reason]string{
 	JetStreamDomain:    "Give the client the JetStream domain, or set default_js_domain for its account.",
 }
 
+// LinkRuleRemedy is the remedy for a message that a rule of a route or leafnode connection has stopped.
+const LinkRuleRemedy = "If the message is meant to cross the link, remove or narrow the entry that denies its subject, or add the subject to the allow list."
+
+// TooLargeRemedy is the remedy for a message that exceeds its stream's max_msg_size.
+const TooLargeRemedy = "Raise the stream's max_msg_size or make the message smaller, and publish it again. A publisher that waits for its acknowledgement gets the error."
+
+// Remedy returns what to do about a drop of which only the reason is known.
+func (r Reason) Remedy() string { return remedies[r] }
+
+// isDeniedAtLink reports whether a rule of a link has stopped the message, rather than a client's permissions.
+func (x *Record) isDeniedAtLink(reason string) bool {
+	refuser := cmp.Or(x.To, x.From)
+	isDenied := reason == PublishDenied.String() || (reason == SubscriptionDenied.String() && x.To != nil)
+	return isDenied && refuser != nil && (refuser.Kind == "Leafnode" || refuser.Kind == "Router")
+}
+
 // Remedy returns what to do about x, which was dropped for the named reason, or "" if this version has no such reason. [I-1]
 func Remedy(reason string, x *Record) string {
 	isRemoval, hasNoInterest := reason == StreamLimits.String() && x.Consumer != "", reason == NoInterest.String()
@@ -46,6 +65,8 @@ func Remedy(reason string, x *Record) string {
 		return "Let the consumer catch up sooner, or raise the limit. With discard: new, a full stream refuses messages instead of removing them."
 	case reason == PublishDenied.String() && strings.HasPrefix(x.Subject, "$JS.ACK."):
 		return "Allow the client's user, and each link on the way, to publish to the $JS.ACK subjects of the consumer. Until then, its messages stay unacknowledged."
+	case x.isDeniedAtLink(reason):
+		return LinkRuleRemedy
 	case hasNoInterest && x.StoredSubject != "":
 		return "Check that the consumer's client runs, and that permissions, imports and links let it receive on the subject of the delivery."
 	case hasNoInterest && (strings.HasPrefix(x.Subject, "$JS.ACK.") || strings.Contains(x.Subject, ".API.CONSUMER.MSG.NEXT.")):
@@ -57,7 +78,7 @@ func Remedy(reason string, x *Record) string {
 	case hasNoInterest && x.Imported:
 		return "Check that the service runs in this account, and that the other account's import leads to the subject on which it listens."
 	case x.IsTooLarge():
-		return "Raise the stream's max_msg_size or make the message smaller, and publish it again. A publisher that waits for its acknowledgement gets the error."
+		return TooLargeRemedy
 	case reason == StreamLimits.String() && x.exceedsSharedLimit():
 		return "Raise the limit of the account or the server, or purge or delete streams. Give each stream a max_bytes, so that it makes room before the shared limit is reached."
 	case x.IsOtherMessage():
