@@ -281,13 +281,6 @@ func (a *Account) AddOfflineStreamHandler(stream, subject string, h MsgHandler) 
 	return s, err
 }
 
-// TraceStreamRefusal records in the trace of m, if it has one, that the named stream has refused it.
-func (m *Msg) TraceStreamRefusal(stream, reason string) {
-	if m.Trace != nil {
-		m.Trace.JetStream(stream).Complete(trace.Outcome{Error: reason})
-	}
-}
-
 // IsOfflineStream reports whether s comes from AddOfflineStreamHandler.
 func (s *Subscription) IsOfflineStream() bool { return s.isOfflineStream.Load() }
 

@@ -437,7 +437,7 @@ func purgeStream(r *request, resp *api.PurgeResponse) *api.Error {
 		return api.ErrStreamSealed
 	case c.DenyPurge:
 		return api.ErrStreamPurgeFailed.With("stream purge not permitted")
-	case q.Seq > api.MaxSeq, q.Filter != "" && !subject.Valid(q.Filter):
+	case q.Seq > max(api.MaxSeq, s.Messages.State().LastSeq+1), q.Filter != "" && !subject.Valid(q.Filter):
 		return api.ErrBadRequest
 	}
 	var result *stream.PurgeResult

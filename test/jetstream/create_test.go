@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -303,8 +304,7 @@ func TestCreateFollowsADeletionOnARenamedServer(t *testing.T) {
 	})
 	s.servers[0].Stop(t)
 	retry(t, "the stream is deleted", func(ctx context.Context) error { return deleteIfExists(ctx, s.clients[1], "S") })
-	obstacle := filepath.Join(s.streamDir(0, "S"), layout.DeletedFile+".meta") // delays the removal
-	check(t, os.MkdirAll(filepath.Join(obstacle, "x"), 0o700))
+	obstructRemoval(t, s.streamDir(0, "S"))
 	s.servers[0] = harness.StartEmbedded(t, s.configAs(0, "renamed")+"server_tags: [first]")
 	s.awaitLog(0, "rename metadata") // whether or not the server has opened the stream before it learns of the deletion
 	var a *apiResponse
@@ -315,6 +315,78 @@ func TestCreateFollowsADeletionOnARenamedServer(t *testing.T) {
 	if a.code() != 10008 {
 		t.Errorf("the create gets %+v", a.Error)
 	}
+}
+
+// obstructRemoval makes the first step of the removal of a stream's directory fail, until the returned function is called.
+func obstructRemoval(t *testing.T, dir string) (end func()) {
+	obstacle := filepath.Join(dir, layout.DeletedFile+".meta")
+	check(t, os.MkdirAll(filepath.Join(obstacle, "x"), 0o700))
+	return func() { check(t, os.RemoveAll(obstacle)) }
+}
+
+// The files of an open stream cannot be removed. Its name stays taken until they are, or else a restart would find two streams of
+// that name and serve neither. [J-14] [JC-49]
+func TestCreateFollowsAFailedRemoval(t *testing.T) {
+	t.Parallel()
+	for _, replicas := range []int{1, 2} {
+		t.Run(fmt.Sprint("R", replicas), func(t *testing.T) {
+			t.Parallel()
+			s := startCluster(t, 2, 0)
+			config := jetstream.StreamConfig{Name: "S", Replicas: replicas}
+			s.create(config, 3)
+			s.leaderOf("S", replicas) // waits for all replicas
+			homes := s.findReplicas(s.clients[0], "S")
+			var ends []func()
+			for _, i := range homes {
+				ends = append(ends, obstructRemoval(t, s.streamDir(i, "S")))
+			}
+			s.request(s.conns[0], "STREAM.DELETE.S", "") // deletes the assignment, and may report the failure
+			a := s.request(s.conns[0], "STREAM.CREATE.S", string(must[[]byte](t)(json.Marshal(config))))
+			isElsewhere := a.Error == nil && !slices.Contains(homes, s.findReplicas(s.clients[0], "S")[0])
+			if a.code() != 10008 && !isElsewhere {
+				t.Errorf("the create gets %+v", a.Error)
+			}
+			for _, end := range ends {
+				end()
+			}
+			s.await("the stream is created", func() error { _, err := s.clients[0].CreateStream(t.Context(), config); return err })
+			put(t, s.conns[0], "S", "new")
+			for i := range s.servers {
+				s.stop(i)
+			}
+			clear(s.servers)
+			s.start(0)
+			s.start(1)
+			s.await("the new stream is served", func() error {
+				info, err := s.describe(s.clients[0], "S")
+				if err == nil && info.State.Msgs != 1 {
+					t.Errorf("the stream has %d messages, want 1", info.State.Msgs)
+				}
+				return err
+			})
+		})
+	}
+}
+
+// The files of a standalone server's stream cannot be removed. The stream stays, and the error and the log say so. [J-14]
+func TestFailedRemovalOnAStandaloneServer(t *testing.T) {
+	t.Parallel()
+	s := &jsCluster{t: t, dirs: []string{t.TempDir()}, servers: make([]harness.Server, 1), clients: make([]jetstream.JetStream, 1), conns: make([]*nats.Conn, 1)}
+	s.attach(0, harness.StartEmbedded(t, fmt.Sprintf("jetstream { store_dir: %q }\naccounts { A { jetstream: enabled, users: [{user: a, password: a}] } }", s.dirs[0])))
+	js := s.clients[0]
+	must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))
+	put(t, s.conns[0], "S", "kept")
+	end := obstructRemoval(t, s.streamDir(0, "S"))
+	if err := js.DeleteStream(t.Context(), "S"); err == nil || !strings.Contains(err.Error(), "the stream stays") {
+		t.Errorf("the delete gets %v", err)
+	}
+	s.awaitLog(0, "delete: the stream stays")
+	harness.WaitUntil(t, "the stream has its message", func() bool {
+		stream, err := js.Stream(t.Context(), "S")
+		return err == nil && stream.CachedInfo().State.Msgs == 1
+	})
+	end()
+	check(t, js.DeleteStream(t.Context(), "S"))
 }
 
 // deleteIfExists deletes a stream, unless an earlier attempt has.

@@ -41,12 +41,19 @@ func TestMigrationOfDevices(t *testing.T) {
 			}
 			exchange(c, packet{Type: harness.MQTTPingreq}, harness.MQTTPingresp)
 		}
-		device, pub, clean := resume("device"), resume("publisher"), harness.ConnectMQTT(t, srv, harness.MQTTOptions{ID: "clean"})
+
+		// A crash leaves a clean session and its consumer in the store. No clean session may be connected during the shutdown
+		// below: nats-server 2.15 may or may not remove it then, and when it does, it sometimes empties $MQTT_msgs too.
+		clean := harness.ConnectMQTT(t, srv, harness.MQTTOptions{ID: "clean"})
+		exchange(clean, packet{Type: harness.MQTTSubscribe, Topic: "c", QoS: 1}, harness.MQTTSuback)
+		harness.Kill(t, srv)
+		srv = start(t, config)
+
+		device, pub := resume("device"), resume("publisher")
 		publish := func(topic, payload string, retain bool) {
 			exchange(pub, packet{Type: harness.MQTTPublish, Topic: topic, Payload: payload, QoS: 1, Retain: retain}, harness.MQTTPuback)
 		}
 		exchange(device, packet{Type: harness.MQTTSubscribe, Topic: "a/#", QoS: 1}, harness.MQTTSuback)
-		exchange(clean, packet{Type: harness.MQTTSubscribe, Topic: "c", QoS: 1}, harness.MQTTSuback)
 		publish("a/1", "unacknowledged", false)
 		expect(device, "a/1 unacknowledged q1")
 		_ = device.Close()
@@ -54,13 +61,13 @@ func TestMigrationOfDevices(t *testing.T) {
 		for _, m := range [][2]string{{"r/1", "old"}, {"r/1", "new"}, {"r/2", "gone"}, {"r/2", ""}} {
 			publish(m[0], m[1], true)
 		}
-		consumers, releasedID := 2, uint16(0)
+		sessions, consumers, releasedID := uint64(2), 2, uint16(0) // without the clean session
 		if hasQoS2 {
 			exact := resume("exact")
 			exchange(exact, packet{Type: harness.MQTTSubscribe, Topic: "e", QoS: 2}, harness.MQTTSuback)
 			exchange(pub, packet{Type: harness.MQTTPublish, Topic: "e", Payload: "received", QoS: 2}, harness.MQTTPubrec)
 			exchange(pub, packet{Type: harness.MQTTPubrel}, harness.MQTTPubcomp)
-			consumers, releasedID = 3, must[packet](t)(exact.Expect(harness.MQTTPublish)).ID
+			sessions, consumers, releasedID = 3, 3, must[packet](t)(exact.Expect(harness.MQTTPublish)).ID
 			exchange(exact, packet{Type: harness.MQTTPubrec, ID: releasedID}, harness.MQTTPubrel)
 			exchange(pub, packet{Type: harness.MQTTPublish, ID: 77, Topic: "e", Payload: "held", QoS: 2}, harness.MQTTPubrec)
 		}
@@ -68,6 +75,9 @@ func TestMigrationOfDevices(t *testing.T) {
 		harness.WaitUntil(t, "nats-server has caught up", func() bool {
 			return countMessages(ctx, t, js, "$MQTT_msgs") == 2 && countMessages(ctx, t, js, "$MQTT_rmsgs") == 1
 		})
+		if n := countMessages(ctx, t, js, "$MQTT_sess"); n != sessions+1 {
+			t.Fatalf("nats-server has %d sessions, want %d and the clean one", n, sessions)
+		}
 		srv.Stop(t)
 
 		srv = harness.StartBinary(t, config)
@@ -97,5 +107,7 @@ func TestMigrationOfDevices(t *testing.T) {
 				return len(list.Consumers) == want
 			})
 		}
+		ctx, js = open(t, srv)
+		harness.WaitUntil(t, "the clean session is removed", func() bool { return countMessages(ctx, t, js, "$MQTT_sess") == sessions })
 	})
 }

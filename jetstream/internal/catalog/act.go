@@ -212,7 +212,7 @@ func (ch *Change) actOnAssignment(action reconcile.Action, want *meta.Assignment
 		ch.logf(ch.srv.log.Noticef, ": the server of its other replica was removed, and this one continues")
 		return rep.BecomeOnlyMember()
 	case reconcile.Create:
-		return ch.createEmptyReplica(want, false)
+		return ch.createEmptyReplica(want, refill)
 	case reconcile.Recreate:
 		return ch.recreateMemoryStream(want)
 	case reconcile.ReplaceReplica:

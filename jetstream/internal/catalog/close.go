@@ -2,6 +2,8 @@ package catalog
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -33,11 +35,10 @@ func (ch *Change) close(s *stream.Stream, f fate) error {
 	if f == quarantine {
 		return ch.quarantineStored(s.Config(), s.Created)
 	}
-	err = ch.c.discardDir(s.Dir)
 	if wasStarted {
-		ch.setAbsent()
+		return ch.discardStored()
 	}
-	return err
+	return ch.c.discardDir(s.Dir)
 }
 
 // stop does all that close does before it closes the store. It reports whether the stream had been started.
@@ -92,13 +93,25 @@ func (ch *Change) Delete() error {
 			_ = s.DeleteReplicatedConsumers()
 		}
 	}
-	return ch.close(s, discardAll)
+	err := ch.close(s, discardAll)
+	switch {
+	case err == nil || ch.state == absent:
+	case ch.cl == nil:
+		err = fmt.Errorf("the stream stays, without its consumers in memory, because its files cannot be removed: %w", err)
+	default:
+		err = fmt.Errorf("server %s cannot remove the stream's files yet, and keeps trying: %w", ch.srv.opt.Name, err)
+	}
+	if err != nil && !ch.isReconciler { // the reconciler logs its own failures
+		ch.logf(ch.srv.log.Errorf, ": delete: %v", err)
+	}
+	return err
 }
 
 // discardStored removes the files of the stream in the entry's directory, which is not open.
 func (ch *Change) discardStored() error {
 	err := ch.c.discardDir(ch.dir)
-	if err == nil {
+	// A stream that may still be on disk keeps its name. Otherwise the next startup could find two streams of that name.
+	if err == nil || slices.Contains([]layout.DirKind{layout.HoldsLeftovers, layout.HoldsNothing}, layout.ClassifyDir(ch.c.env.FS, ch.dir)) {
 		ch.setAbsent()
 	}
 	return err

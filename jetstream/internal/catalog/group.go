@@ -4,6 +4,7 @@ import (
 	"errors"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
@@ -21,16 +22,16 @@ import (
 type joining uint8
 
 const (
-	restart      joining = iota // the replica is from disk, and continues with the group's log if this server has one
-	bootstrap                   // the replica is the first member of a new group, unless the journal already has that group
-	asNewMember                 // the replica is empty, and waits to be added
-	asSameMember                // the replica is empty, and takes the place of this server's previous one
+	restart     joining = iota // the replica is from disk, and continues with the group's log if this server has one
+	bootstrap                  // the replica is the first member of a new group, unless the journal already has that group
+	refill                     // the replica is empty; it continues as this server's member if there is one, or waits to be added
+	asNewMember                // the replica is empty and waits to be added, because a rescue has dropped this server's member
 )
 
 // joinGroup starts an open stream as a replica. It reports whether the journal already had the group. After an error the stream is
 // closed, and the files of an empty replica are removed so that they do not turn up as a second replica after a restart.
 func (ch *Change) joinGroup(s *stream.Stream, rec *meta.Record, how joining) (rep *replica.Replica, existed bool, err error) {
-	isEmpty, afterError := how == asNewMember || how == asSameMember, keepFiles
+	isEmpty, afterError := how == refill || how == asNewMember, keepFiles
 	if isEmpty {
 		afterError = discardFiles
 	}
@@ -49,10 +50,12 @@ func (ch *Change) joinGroup(s *stream.Stream, rec *meta.Record, how joining) (re
 	}
 	ch.start(s)
 	ch.enter(s)
-	if how == asNewMember {
-		rep.JoinGroupIfAdded()
-	} else if existed, err = rep.RestartGroup(); err == nil && !existed && how == bootstrap {
+	switch existed, err = rep.RestartGroup(); {
+	case err != nil || existed:
+	case how == bootstrap:
 		err = rep.Bootstrap()
+	case isEmpty:
+		rep.JoinGroupIfAdded()
 	}
 	if err != nil {
 		return rep, false, errors.Join(err, ch.close(s, afterError))
@@ -67,10 +70,11 @@ func (ch *Change) replicaOptions(rec *meta.Record) replica.Options {
 	srv, cl, k := ch.srv, ch.cl, ch.key
 	opt := replica.Options{
 		Server: srv.opt.Name, Group: rec.Group, Groups: cl.Node, HasSpace: srv.opt.HasSpace,
-		SendRequest: replica.NewPeerRequester(cl.RPC, func(server string) bool { return cl.Node.State().IsPresent(server) }),
-		MayJoin:     func() bool { return srv.mayJoinGroup(k, rec) },
-		OnRemoved:   func() { srv.Reconciler.Add(k) },
-		IsFull:      func(server string) bool { return cl.Node.State().IsDiskFull(server) },
+		SendRequest:  replica.NewPeerRequester(cl.RPC, func(server string) bool { return cl.Node.State().IsPresent(server) }),
+		MayJoin:      func() bool { return srv.mayJoinGroup(k, rec) },
+		OnRemoved:    func() { srv.Reconciler.Add(k) },
+		IsFull:       func(server string) bool { return cl.Node.State().IsDiskFull(server) },
+		LacksReplica: func(server string) bool { return cl.Node.State().ReportsMissingReplica(server, k) },
 	}
 	if rec.Forming {
 		opt.ConfirmCreated = func() bool { return cl.Registrar.ConfirmStreamCreated(k, rec.ID) == nil }
@@ -190,12 +194,18 @@ func (ch *Change) dissolveGroup(rep *replica.Replica, a *meta.Assignment) error 
 	return nil
 }
 
-// createEmptyReplica creates a new, empty replica of a stream. Set isMember if this server is still a member of the stream's group.
-func (ch *Change) createEmptyReplica(a *meta.Assignment, isMember bool) error {
+// createEmptyReplica creates a new, empty replica of a stream.
+//
+// A server must keep its membership unless the group has dropped it. The group would not learn that the member is gone, and so
+// would never add the server again.
+func (ch *Change) createEmptyReplica(a *meta.Assignment, how joining) error {
 	if err := ch.srv.opt.CheckSpace(true); err != nil {
 		return err
 	}
 	dir, err := ch.chooseDir()
+	if err == nil && how == refill {
+		err = ch.requireSnapshotIfMember(a.Group)
+	}
 	if err != nil {
 		return err
 	}
@@ -203,12 +213,24 @@ func (ch *Change) createEmptyReplica(a *meta.Assignment, isMember bool) error {
 	if err != nil {
 		return err
 	}
-	how := asNewMember
-	if isMember {
-		how = asSameMember
-	}
 	_, _, err = ch.joinGroup(s, a.Record, how)
 	return err
+}
+
+// requireSnapshotIfMember prepares this server's member of a group, if there is one, for an empty replica.
+func (ch *Change) requireSnapshotIfMember(group string) (err error) {
+	node, isMember, durable := ch.cl.Node, false, make(chan struct{})
+	ended := node.Call(func() { isMember, err = node.Host().RequireSnapshot(group, func() { close(durable) }) })
+	if !isMember {
+		return errors.Join(ended, err)
+	}
+	select {
+	case <-durable:
+		ch.logf(ch.srv.log.Warnf, ": this server has lost its replica, and fetches it from the other servers")
+		return nil
+	case <-time.After(rpc.Timeout):
+		return errors.New("the Raft journal was not written in time")
+	}
 }
 
 // replaceReplica quarantines a replica, and creates an empty replica in its place if the stream is assigned to this server.
@@ -219,7 +241,10 @@ func (ch *Change) replaceReplica(rep *replica.Replica, want *meta.Assignment) er
 	if !want.IsReplicated() || !want.HasMember(ch.srv.opt.Name) {
 		return nil
 	}
-	return ch.createEmptyReplica(want, rep.HasDiverged())
+	if rep.DroppedByRescue() && !rep.HasDiverged() {
+		return ch.createEmptyReplica(want, asNewMember)
+	}
+	return ch.createEmptyReplica(want, refill)
 }
 
 // removeGroupLog removes a Raft group that is not open from the journal.

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
@@ -102,6 +104,15 @@ func (c *Catalog) MayBeServedElsewhere(name string) bool {
 	return errors.Is(c.OfflineError(name), errNotAssigned) && (c.srv.isBehindMetaGroup() || c.Assignment(name).IsLive())
 }
 
+// mayBeStoredElsewhere reports whether the stream that is assigned under the name listens on subj, and has replicas on other servers.
+// A refusal could then contradict their acknowledgement, and make the publisher store its message twice. Even a subscription would
+// make it time out while that stream has no leader.
+func (c *Catalog) mayBeStoredElsewhere(name, subj string) bool {
+	a := c.Assignment(name)
+	return a.IsLive() && slices.ContainsFunc(a.Members, func(server string) bool { return server != c.srv.opt.Name }) &&
+		slices.ContainsFunc(a.StreamConfig.Subjects, func(other string) bool { return subject.Overlaps(subj, other) })
+}
+
 // refusePublishes subscribes to the subjects of an offline stream, and replies to publishers with an error.
 func (ch *Change) refusePublishes() {
 	if ch.state != offline || len(ch.refusals) > 0 || ch.c.isStopped.Load() {
@@ -111,25 +122,27 @@ func (ch *Change) refusePublishes() {
 	refusal := api.ErrStreamOfflineReason.With(ch.why.Error())
 	body := refusal.AppendJSON([]byte(`{"error":`))
 	body = fmt.Appendf(body, `,"stream":%s,"seq":0}`, api.QuoteJSON(name))
-	for _, subj := range layout.SalvageSubjects(c.env.FS, ch.dir) {
+	for _, subj := range ch.listOfflineSubjects() {
 		own := &api.StreamConfig{Name: name, Subjects: []string{subj}}
 		if errors.Is(ch.why, errStreamConflict) {
 			own.Name = "" // the name may belong to a different stream on another server, whose subjects count too
 		}
-		if c.OverlapsOtherStream(own) {
+		isTaken := func() bool { return c.OverlapsOtherStream(own) || c.mayBeStoredElsewhere(name, subj) }
+		if isTaken() {
 			continue // damage to the files may have turned the subject into another stream's
 		}
 		sub, err := account.AddOfflineStreamHandler(name, subj, func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
-			if c.OverlapsOtherStream(own) { // another stream has taken the subject
+			if isTaken() {
 				c.env.Broker.Go("jetstream offline", func() { account.RemoveHandler(sub) })
 				return false
 			}
-			if c.OfflineError(name) == nil || c.MayBeServedElsewhere(name) {
+			// A server that is starting does not know yet whether another stream took the subject while it was away.
+			if c.OfflineError(name) == nil || c.MayBeServedElsewhere(name) || c.srv.IsStarting() {
 				return false
 			}
-			m.TraceStreamRefusal(name, refusal.Description)
+			p.RecordStreamRefusal(m, name, refusal.Description)
 			if len(m.Reply) > 0 && (m.Trace == nil || !m.Trace.Only()) {
-				p.PublishForStream(core.IntentOfStream(name), account, bytes.Clone(m.Reply), nil, nil, nil, body)
+				p.RespondForStream(core.IntentOfStream(name), account, bytes.Clone(m.Reply), nil, body)
 			}
 			return true
 		})
@@ -139,6 +152,15 @@ func (ch *Change) refusePublishes() {
 		}
 		ch.refusals = append(ch.refusals, sub)
 	}
+}
+
+// listOfflineSubjects returns the subjects of the offline stream, as far as its damaged metadata or else its assignment tells them.
+func (ch *Change) listOfflineSubjects() []string {
+	subjects := layout.SalvageSubjects(ch.c.env.FS, ch.dir)
+	if a := ch.assignment(); len(subjects) == 0 && a.IsLive() && a.HasMember(ch.srv.opt.Name) {
+		return a.StreamConfig.Subjects
+	}
+	return subjects
 }
 
 func (ch *Change) stopRefusingPublishes() {

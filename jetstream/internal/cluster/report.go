@@ -108,6 +108,11 @@ func (s *State) MissingReplicaReason(server string, k meta.Key) string {
 	return ""
 }
 
+// ReportsMissingReplica reports whether the named server is online, and says that it lacks its replica of a stream.
+func (s *State) ReportsMissingReplica(server string, k meta.Key) bool {
+	return s.IsPresent(server) && s.MissingReplicaReason(server, k) != ""
+}
+
 // DescribeMove describes, for an API response, the servers that a stream is moving to. statusType and statusText say what
 // the move is waiting for. [JC-14]
 func (p *Placer) DescribeMove(st *State, a *meta.Assignment, statusType, statusText string) *api.Desired {

@@ -48,6 +48,52 @@ type catchUp struct {
 	installed bool
 }
 
+// RequireSnapshot records that the named group, which is not open, has lost its state machine on this server. It reports
+// whether the server is a member. The member keeps its log and its vote, but needs a snapshot: the log alone may not restore
+// the state, because the state machine may have had data when the group was bootstrapped.
+//
+// For a member, onDurable is called once the record is on disk. Only then may an empty state machine be created, or a crash
+// could leave one that passes for complete.
+func (h *Host) RequireSnapshot(name string, onDurable func()) (isMember bool, err error) {
+	if !h.HasSavedGroup(name) || h.Group(name) != nil {
+		return false, nil
+	}
+	l := h.opt.Journal.Log(name)
+	s, err := parsePersistentState(l.State())
+	if err == nil {
+		s.unusable = true
+		l.SetState(appendPersistentState(nil, &s))
+		err = l.Append(nil)
+	}
+	if err != nil {
+		return false, fmt.Errorf("reset group %s: %w", name, err)
+	}
+	h.nextBatch.afterWrite = append(h.nextBatch.afterWrite, onDurable)
+	return true, nil
+}
+
+// recordSnapshotNeed records what a follower's response to a heartbeat says about its state machine. A follower whose log is
+// complete may still need a snapshot. Meanwhile it does not count as current, and the group does not quiesce: without
+// heartbeats, the follower would forget the leader, which may be its only source.
+func (g *Group) recordSnapshotNeed(follower uint64, isNeeded bool) {
+	if !isNeeded {
+		delete(g.needsSnapshot, follower)
+		return
+	}
+	if g.needsSnapshot == nil {
+		g.needsSnapshot = make(map[uint64]bool)
+	}
+	g.needsSnapshot[follower] = true
+}
+
+// usableIndex returns the index up to which a member's state machine can be brought without a snapshot, as far as this leader knows.
+func (g *Group) usableIndex(id uint64) uint64 {
+	if g.needsSnapshot[id] {
+		return 0
+	}
+	return g.matchIndex(id)
+}
+
 // handleSnapshotOffer handles the leader's message that its log no longer has the entries this replica needs.
 func (g *Group) handleSnapshotOffer(p *peer, m *pb.Message) {
 	if m.GetTerm() < g.node.BasicStatus().GetTerm() {
@@ -110,9 +156,12 @@ func (g *Group) chooseSnapshotSource() uint64 {
 		return etcdraft.None
 	}
 	// If there is no leader, try the members in rotation. Any member can serve the snapshot, or respond that this
-	// member was removed.
-	if n := len(g.members.list); from == etcdraft.None && n > 0 {
-		from = g.members.list[g.host.ticks%n].ID
+	// member was removed. The last unknown sender has a turn too, because the membership here may be old.
+	if n := len(g.members.list); from == etcdraft.None {
+		from = g.unknownSender.ID
+		if turn := g.host.ticks % (n + 1); turn < n {
+			from = g.members.list[turn].ID
+		}
 	}
 	if from == g.id || g.findPeer(from) == nil {
 		return etcdraft.None
@@ -265,7 +314,7 @@ func (g *Group) receiveSnapshot(x *framePart) {
 	// restart from a partial snapshot.
 	g.saved.unusable = true
 	g.writePersistentState()
-	g.host.nextBatch.installs = append(g.host.nextBatch.installs, func() { g.installSnapshotPart(x, first) })
+	g.host.nextBatch.afterWrite = append(g.host.nextBatch.afterWrite, func() { g.installSnapshotPart(x, first) })
 }
 
 // writePersistentState queues g.saved for the next batch of the journal.

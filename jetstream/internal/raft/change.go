@@ -267,7 +267,7 @@ func (g *Group) TransferLeadership(server string) error {
 		if m.ID == g.id || m.Role&Voter == 0 || !g.host.canReach(m) || (server != "" && m.Server != server) {
 			continue
 		}
-		if best == 0 || g.matchIndex(m.ID) > g.matchIndex(best) {
+		if best == 0 || g.usableIndex(m.ID) > g.usableIndex(best) {
 			best = m.ID
 		}
 	}

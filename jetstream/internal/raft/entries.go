@@ -110,7 +110,7 @@ func (g *Group) reportLeaderChange() {
 	}
 	if g.leads || leader != g.leader {
 		g.leads, g.leader, g.leaderSince, g.uncommittedSizes, g.uncommittedBytes, g.successor, g.transferTicksLeft = false, leader, g.host.ticks, nil, 0, 0, 0
-		g.lastReadConfirmed, g.timed = g.lastReadRequested, nil
+		g.lastReadConfirmed, g.timed, g.needsSnapshot = g.lastReadRequested, nil, nil
 		// Another leader may have overwritten the proposed membership change.
 		g.proposedChangeIndex = 0
 		g.stateMachine.Follow(leader)
@@ -260,6 +260,9 @@ func (g *Group) send(m *pb.Message) {
 	if m.GetType() == pb.MsgHeartbeat && m.GetCommit() < g.applied {
 		// The heartbeat may be the first that a restarted follower hears. Its Index, which etcd/raft does not use, says that it is behind.
 		m.Index = new(g.applied)
+	}
+	if m.GetType() == pb.MsgHeartbeatResp && g.catchUp.needed {
+		m.Reject = new(true) // unused by etcd/raft; see recordSnapshotNeed
 	}
 	x := &framePart{kind: partMessage, group: g.name, to: m.GetTo(), from: g.id, message: m}
 	if m.GetType() == pb.MsgApp {

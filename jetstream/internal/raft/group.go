@@ -72,6 +72,8 @@ type Group struct {
 
 	probesThisTick map[uint64]int // by follower ID; see admitHeartbeatResponse
 
+	needsSnapshot map[uint64]bool // by follower ID; see recordSnapshotNeed
+
 	learnerSeenAt map[uint64]int // by learner ID: the tick at which its last message arrived
 
 	snapshotSentAt    int    // the tick when a replica was last sent a part of a snapshot
@@ -127,7 +129,7 @@ func (g *Group) IsCurrent() bool {
 // Progress describes the replication state of another member, as the leader sees it.
 type Progress struct {
 	Member
-	// Lag is the number of entries that the member has not acknowledged.
+	// Lag is the number of entries that the member has not acknowledged, or of all entries if it needs a snapshot.
 	Lag uint64
 	// SilentFor is an upper bound on the time since the member's server was last heard from.
 	SilentFor time.Duration
@@ -147,7 +149,7 @@ func (g *Group) Progress() (list []Progress) {
 		}
 		c := Progress{Member: *m, Unreachable: !g.host.canReach(m)}
 		if g.leads {
-			c.Lag = g.lastIndex - min(g.matchIndex(m.ID), g.lastIndex)
+			c.Lag = g.lastIndex - min(g.usableIndex(m.ID), g.lastIndex)
 		}
 		if m.Server != g.host.opt.Server {
 			c.SilentFor = time.Duration(g.host.peer(m.Server).silentTicks+1) * TickInterval

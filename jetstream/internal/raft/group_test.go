@@ -617,3 +617,29 @@ func TestJoinWithoutSnapshot(t *testing.T) {
 		}
 	}
 }
+
+// The need for a snapshot is reported as durable only once a power failure can no longer lose it.
+func TestRequiredSnapshotSurvivesAPowerFailure(t *testing.T) {
+	w := newCluster(t)
+	w.tickUntil(t, "quiesced", w.hasConverged)
+	w.deliverUntilIdle(t)
+	s, name, isDurable := w.leader(0), groupName(0), false
+	s.host.CloseGroup(name)
+	if isMember, err := s.host.RequireSnapshot(name, func() { isDurable = true }); !isMember || err != nil {
+		t.Fatal(isMember, err)
+	}
+	b := s.host.ProcessReadyGroups()
+	if isDurable {
+		t.Fatal("the record is called durable before it is written")
+	}
+	if s.host.FinishWrite(b, b.Write()); !isDurable {
+		t.Fatal("the written record is not called durable")
+	}
+	j, err := journal.Open(w.journalOptions(s.disk.Crash(w.rng)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if state, err := parsePersistentState(j.Log(name).State()); err != nil || !state.unusable {
+		t.Errorf("after the power failure the state is %+v, %v", state, err)
+	}
+}

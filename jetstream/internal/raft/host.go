@@ -87,7 +87,7 @@ type Batch struct {
 	replies []deferredReply // the messages to send once the batch is written
 	// groupsToReopen lists the groups whose logs this batch resets. They are reopened once the batch is written.
 	groupsToReopen []*Group
-	installs       []func() // each installs a snapshot part once the batch is written
+	afterWrite     []func() // called once the batch is written
 }
 
 // deferredReply is a group's message that may be sent only after a batch is written.
@@ -197,11 +197,14 @@ func (h *Host) findGroup(name string) (int, bool) {
 // SavedGroups returns the sorted names of the groups that can be restarted from the journal. It omits groups from which
 // this server was removed.
 func (h *Host) SavedGroups() []string {
-	names := slices.DeleteFunc(h.opt.Journal.LogNames(), func(name string) bool {
-		return !validGroupName(name) || h.WasRemovedFrom(name)
-	})
+	names := slices.DeleteFunc(h.opt.Journal.LogNames(), func(name string) bool { return !h.HasSavedGroup(name) })
 	slices.Sort(names)
 	return names
+}
+
+// HasSavedGroup reports whether SavedGroups includes the named group.
+func (h *Host) HasSavedGroup(name string) bool {
+	return validGroupName(name) && h.opt.Journal.Log(name) != nil && !h.WasRemovedFrom(name)
 }
 
 // WasRemovedFrom reports whether the journal records that this server was removed from the named group.
@@ -448,7 +451,7 @@ func (h *Host) FinishWrite(b *Batch, err error) {
 			g.reopenAfterReset()
 		}
 	}
-	for _, install := range b.installs {
-		install()
+	for _, f := range b.afterWrite {
+		f()
 	}
 }

@@ -101,7 +101,7 @@ func (g *Group) mayQuiesce() bool {
 			return
 		}
 		// A reachable learner keeps the group awake, because it has yet to be promoted.
-		equal = equal && pr.Match == g.lastIndex && kind == etcdraft.ProgressTypePeer
+		equal = equal && pr.Match == g.lastIndex && kind == etcdraft.ProgressTypePeer && !g.needsSnapshot[id]
 		if kind == etcdraft.ProgressTypePeer {
 			living++
 		}
@@ -245,7 +245,7 @@ func (g *Group) receiveFramePart(p *peer, x *framePart) {
 	// Handlers that keep the part get a copy, so that the frequent kinds need no allocation.
 	switch x.kind {
 	case partMessage:
-		if g.quiesced && x.message.GetType() == pb.MsgHeartbeatResp {
+		if g.quiesced && x.message.GetType() == pb.MsgHeartbeatResp && !x.message.GetReject() {
 			// This is a late response to a heartbeat from before the group quiesced, and must not wake the group.
 			return
 		}
@@ -293,6 +293,7 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 		g.handleSnapshotOffer(p, m)
 		return
 	case pb.MsgHeartbeatResp:
+		g.recordSnapshotNeed(m.GetFrom(), m.GetReject())
 		if !g.admitHeartbeatResponse(m.GetFrom()) {
 			return
 		}

@@ -242,7 +242,8 @@ func (g *Group) stopAfterRescueByPeer() {
 }
 
 // AbandonMembership records that this server has permanently discarded its state machine for the named group. The group
-// may then add the server again, as a new member with a new state machine.
+// may then add the server again, as a new member with a new state machine. The group is not informed, so it must have
+// dropped the member already.
 func (h *Host) AbandonMembership(name string) error {
 	l := h.opt.Journal.Log(name)
 	if l == nil || h.Group(name) != nil || !validGroupName(name) {

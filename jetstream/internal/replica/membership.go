@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/internal/raft"
@@ -36,7 +35,7 @@ func (rep *Replica) RestartGroup() (found bool, err error) {
 		h := rep.opt.Groups.Host()
 		// The group may be open already, if its leader has added this replica in the meantime.
 		rep.group = h.Group(rep.opt.Group)
-		if found = rep.group != nil || slices.Contains(h.SavedGroups(), rep.opt.Group); found && rep.group == nil {
+		if found = rep.group != nil || h.HasSavedGroup(rep.opt.Group); found && rep.group == nil {
 			rep.group, err = h.RestartGroup(rep.opt.Group, rep)
 		}
 		// The server may have stopped after the group removed this replica, and before its files were deleted.

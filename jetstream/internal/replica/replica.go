@@ -53,6 +53,8 @@ type Options struct {
 	// another server's disk is known to be full.
 	HasSpace func(size int) bool
 	IsFull   func(server string) bool
+	// LacksReplica reports whether another server is known not to have its replica open.
+	LacksReplica func(server string) bool
 }
 
 // Replica connects a stream on this server to its Raft group. The methods of raft.StateMachine are called on the

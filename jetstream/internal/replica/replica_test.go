@@ -153,8 +153,8 @@ func (x *trio) start(i int) {
 		x.t.Fatal(err)
 	}
 	rep, err := New(b.stream, Options{
-		MayJoin: func() bool { return true },
-		Server:  fmt.Sprint("N", i), Group: groupName, Groups: node, OnLead: func() {}, OnRemoved: func() {},
+		MayJoin: func() bool { return true }, LacksReplica: func(string) bool { return false },
+		Server: fmt.Sprint("N", i), Group: groupName, Groups: node, OnLead: func() {}, OnRemoved: func() {},
 		SendRequest: func(server string, q *catchup.Request, a *catchup.Response) error {
 			if x.dropsRequests.Load() {
 				return rpc.ErrNoResponse

@@ -105,8 +105,11 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 		// without forwarding them.
 		rep.resumeStoringPublishes(r, term)
 		// Inspect acts as a barrier: the publishes that were held back are stored before the transfer begins.
-		_ = rep.Stream.Inspect(func() {})
-		result <- rep.startRaftTransfer(server)
+		if _ = rep.Stream.Inspect(func() {}); successor == "" {
+			result <- errNoSuccessor
+		} else {
+			result <- rep.startRaftTransfer(server)
+		}
 		return
 	}
 	err := rep.startRaftTransfer(successor)
@@ -127,11 +130,23 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 	rep.forwardHeldPublishes(successor, r.id, rep.openPublishGate(r, nil))
 }
 
+var errNoSuccessor = errors.New("no other replica can lead")
+
+// ListSuccessors is like Progress, but a member whose replica is not open counts as unreachable. A transfer to it would stop
+// the stream until it times out. [JC-41]
+func (rep *Replica) ListSuccessors() []raft.Progress {
+	list := rep.Progress()
+	for i := range list {
+		list[i].Unreachable = list[i].Unreachable || rep.opt.LacksReplica(list[i].Server)
+	}
+	return list
+}
+
 // chooseSuccessor returns the server of the reachable voter with the longest log, or "" if there is none. If server
 // is not empty, only that server is considered.
 func (rep *Replica) chooseSuccessor(server string) string {
 	var best raft.Progress
-	for _, c := range rep.Progress() {
+	for _, c := range rep.ListSuccessors() {
 		isCandidate := c.Role&raft.Voter != 0 && !c.Unreachable && (server == "" || c.Server == server)
 		if isCandidate && (best.Server == "" || c.Lag < best.Lag) {
 			best = c
