@@ -147,11 +147,13 @@ func (acc *account) DescribeStorageLimit(c *api.StreamConfig, size int64, err *a
 		if tier > 0 {
 			ofAccount += " in tier " + api.TierName(tier)
 		}
-		text := fmt.Sprintf("the account's %s is %d bytes, of which %d are used", ofAccount, l.Bytes(c.Storage), acc.usedBytes(tier, c.Storage, acc.remoteStoredBytes(tier, c.Storage)))
-		if tier == 0 && c.Replicas > 1 {
-			return fmt.Sprintf("%s; the message takes %d on each of %d replicas", text, size, c.Replicas)
+		// Either count refuses a message; see CheckStorageLimits.
+		used := max(acc.usedBytes(tier, c.Storage, acc.remoteStoredBytes(tier, c.Storage)), acc.allowance.usedBytes(tier, c.Storage))
+		copies := 1
+		if tier == 0 {
+			copies = replicasOf(c)
 		}
-		return fmt.Sprintf("%s; the message takes %d", text, size)
+		return fmt.Sprintf("the account's %s is %s", ofAccount, describeQuota(l.Bytes(c.Storage), used, size, copies))
 	case err == api.ErrAccountResourcesExceeded:
 	case acc.LacksMemory(c):
 		return "the memory of the server's container is nearly full"
@@ -163,6 +165,20 @@ func (acc *account) DescribeStorageLimit(c *api.StreamConfig, size int64, err *a
 		return fmt.Sprintf("the server's %s of %d bytes is used up", ofServer, serverLimit)
 	}
 	return ""
+}
+
+// describeQuota describes a limit that has refused copies of size bytes. It leaves out a usage by which they would fit: claims
+// have then caused the refusal, or space was freed since. [I-1]
+func describeQuota(limit, used, size int64, copies int) string {
+	usage := fmt.Sprintf("of which %d are used", used)
+	if used+size*int64(copies) <= limit {
+		usage = "and stored and pending messages left too little of it"
+	}
+	text := fmt.Sprintf("%d bytes, %s; the message takes %d", limit, usage, size)
+	if copies > 1 {
+		text += fmt.Sprintf(" on each of %d replicas", copies)
+	}
+	return text
 }
 
 // stop stops the account's streams and closes their stores. Engine.Stop and Engine.DisableAccount may both call it; every

@@ -41,6 +41,15 @@ func (a *allowance) add(tier int, kind api.Storage, by int64) {
 	addAboveZero(&a.spent[tier][rpc.StorageIndex(kind)], by)
 }
 
+// usedBytes returns the usage of an account's tier according to the last census and the growth since, or 0 before the first census.
+func (a *allowance) usedBytes(tier int, kind api.Storage) int64 {
+	last := a.last.Load()
+	if last == nil {
+		return 0
+	}
+	return last.byTier.BytesInTier(tier).ForStorage(kind) + a.growth[min(tier, api.MaxReplicas)][rpc.StorageIndex(kind)].Load()
+}
+
 func addAboveZero(n *atomic.Int64, by int64) {
 	for old := n.Load(); !n.CompareAndSwap(old, max(old+by, 0)); {
 		old = n.Load()

@@ -29,7 +29,8 @@ func TestTiersOfReplicatedStreams(t *testing.T) {
 			fmt.Sprintf("server_name: N%d, jetstream { store_dir: %q, cluster_size: 3 }", i, t.TempDir())
 	})[2]
 	asApp, _ := user(t, r.app, nil)
-	js, err := harness.Connect(t, srv, asApp).JetStream(nats.MaxWait(2 * time.Second))
+	nc := harness.Connect(t, srv, asApp)
+	js, err := nc.JetStream(nats.MaxWait(2 * time.Second))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,6 +51,12 @@ func TestTiersOfReplicatedStreams(t *testing.T) {
 	expect("a large message with two replicas", err, "<nil>")
 	_, err = js.Publish("THREE", make([]byte, 6000))
 	expect("a small one with three", err, "<nil>")
+	// The other servers have yet to report their replicas, and the record of a refusal counts them anyway. [I-1]
+	_, err = js.Publish("THREE", make([]byte, 5000))
+	expect("another right after it", err, "resource limits exceeded for account")
+	if found := harness.Request(t, nc, "$JS.API.DROPS.FIND", `{"subject":"THREE"}`).Data; !strings.Contains(string(found), "tier R3 is 10000 bytes, of which 60") {
+		t.Errorf("the record lacks the usage: %s", found)
+	}
 	_, err = js.AddConsumer("THREE", &nats.ConsumerConfig{Durable: "A"})
 	expect("the first consumer", err, "<nil>")
 	_, err = js.AddConsumer("THREE", &nats.ConsumerConfig{Durable: "B"})
