@@ -23,22 +23,29 @@ type streamBacklog struct {
 	account         *account
 	stream          *stream.Stream
 	outstandingMsgs uint64          // messages not yet delivered or not yet acknowledged
-	stuck           map[string]bool // the names of its consumers in the page's list of stuck ones
+	stuck           map[string]bool // see groupStuck
 }
 
-// groupStuck returns the names of the stuck consumers by account and stream. report may be nil.
+// groupStuck returns the names of the consumers that are stuck or have a problem, by account and stream. The empty name stands
+// for the stream itself. report may be nil.
 func groupStuck(report *api.CauseReport) map[[2]string]map[string]bool {
 	stuck := make(map[[2]string]map[string]bool)
 	if report == nil {
 		return stuck
 	}
-	for i := range report.Stuck {
-		c := &report.Stuck[i]
-		key := [2]string{c.Account, c.Stream}
+	add := func(account, streamName, consumerName string) {
+		key := [2]string{account, streamName}
 		if stuck[key] == nil {
 			stuck[key] = make(map[string]bool)
 		}
-		stuck[key][c.Consumer] = true
+		stuck[key][consumerName] = true
+	}
+	for i := range report.Stuck {
+		c := &report.Stuck[i]
+		add(c.Account, c.Stream, c.Consumer)
+	}
+	for _, p := range report.Problems {
+		add(p.Account, p.Stream, p.Consumer)
 	}
 	return stuck
 }

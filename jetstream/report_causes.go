@@ -8,17 +8,35 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// maxReportedStuck limits the stuck consumers that one /jsz page lists.
-const maxReportedStuck = 200
+// The limits of one /jsz page.
+const (
+	maxReportedStuck    = 200 // consumers
+	maxReportedProblems = 20  // of each kind, so that a frequent kind does not hide a rare one
+)
 
 // reportCauses diagnoses the consumers of the streams that this server leads. [I-14]
-func reportCauses(accounts []*account) *api.CauseReport {
+func reportCauses(accounts []*account, addsProblems bool) *api.CauseReport {
 	report, stuck := new(api.CauseReport), stuckList{byCause: make(map[api.Cause][]api.StuckConsumer)}
+	numByKind := make(map[api.NoteKind]int)
 	for _, acc := range accounts {
 		counts := make(map[api.Cause]int)
+		addProblems := func(streamName, consumerName string, notes []api.Note) {
+			for _, n := range notes {
+				if !n.Problem {
+					continue
+				}
+				if numByKind[n.Kind]++; numByKind[n.Kind] > maxReportedProblems {
+					report.NumUnlistedProblems++
+					continue
+				}
+				report.Problems = append(report.Problems, api.ProblemNote{Account: acc.name, Stream: streamName, Consumer: consumerName, Note: n})
+			}
+		}
 		add := func(c api.ConsumerSummary) {
 			if counts[c.Cause]++; c.Cause != api.CauseHealthy {
 				stuck.add(api.StuckConsumer{Account: acc.name, ConsumerSummary: c})
+			} else if addsProblems {
+				addProblems(c.Stream, c.Consumer, c.Notes)
 			}
 		}
 		for _, name := range acc.listOfflineStreams() { // each counts once, because its consumers are unknown
@@ -31,6 +49,9 @@ func reportCauses(accounts []*account) *api.CauseReport {
 					stuck.add(api.StuckConsumer{Account: acc.name, ConsumerSummary: api.ConsumerSummary{Stream: s.Name, Diagnosis: d}})
 				}
 				continue
+			}
+			if addsProblems {
+				addProblems(s.Name, "", noteIntake(s))
 			}
 			for _, name := range s.OfflineConsumers() {
 				add(summarizeOffline(s.Name, name))
@@ -50,6 +71,16 @@ func reportCauses(accounts []*account) *api.CauseReport {
 	report.Stuck = stuck.takeInTurn()
 	report.NumUnlisted = stuck.total - len(report.Stuck)
 	return report
+}
+
+// noteIntake returns the notes about what keeps messages out of a stream. No other note about a stream can be a problem. [I-15]
+func noteIntake(s *stream.Stream) []api.Note {
+	var facts *diagnosis.StreamFacts
+	var sources []diagnosis.SourceFacts
+	if s.Inspect(func() { facts, sources = s.RefusalFacts(true), s.SourceFacts() }) != nil {
+		return nil // the stream was closed meanwhile
+	}
+	return append(diagnosis.NoteSources(diagnoseSources(s, sources, true)), diagnosis.NoteStream(facts, true)...)
 }
 
 // stuckList collects the candidates for the list of stuck consumers.

@@ -19,10 +19,10 @@ const (
 	refusalMemory = time.Minute
 	// RecurrenceWindow is how long refusals count although other pull requests are accepted between them.
 	RecurrenceWindow = 2 * time.Second
-	// clientPatience is how long a consumer's clients may be away between two pull requests.
-	clientPatience = 5 * time.Second
-	// reconnectPatience replaces it if the last client has closed its connection.
-	reconnectPatience = time.Second
+	// maxClientSilence is how long a consumer's clients may be away between two pull requests.
+	maxClientSilence = 5 * time.Second
+	// maxReconnectTime replaces it if the last client has closed its connection.
+	maxReconnectTime = time.Second
 	// stallTime is how long a consumer must have made no progress before a limit counts as holding it up.
 	stallTime = 500 * time.Millisecond
 	// minLateAcks is the number of late acknowledgements from which they count, and lateMemory for how long at least.
@@ -143,11 +143,11 @@ func (f *Facts) isTooLongForClient(silence time.Duration) bool {
 	case f.IsWorkedOn:
 		return false
 	case f.MayBeWorkedOn: // at the limit, a client that is still there has no reason to pull
-		return !f.isHeldByMaxAckPending() && silence >= clientPatience && silence/2 >= f.LastHandlingTime
+		return !f.isHeldByMaxAckPending() && silence >= maxClientSilence && silence/2 >= f.LastHandlingTime
 	case f.HasClientLeft && f.Pulls == 0:
-		return silence >= reconnectPatience
+		return silence >= maxReconnectTime
 	}
-	return silence >= clientPatience
+	return silence >= maxClientSilence
 }
 
 // isForMQTT reports whether the consumer belongs to an MQTT session, whose messages are meant to wait while the device is away.

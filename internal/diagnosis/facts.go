@@ -45,6 +45,7 @@ type Facts struct {
 	// Why the deliver subject, or the inbox of the last pull request, may have no subscriber.
 	DeniedSubscription *Drop
 	SubscriptionLimit  int      // the limit that has refused DeniedSubscription, or 0 if permissions have
+	IsLeafnodeDenied   bool     // DeniedSubscription is that of a leafnode connection, which is not named
 	HidingRule         string   // a sentence about a link's setting
 	OtherGroups        []string // the queue groups that subscribe to the deliver subject, but are not the consumer's
 	// What has become of the last client, and of its attempts to connect again. Suspect is any other client of the account that

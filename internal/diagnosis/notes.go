@@ -1,6 +1,6 @@
 package diagnosis
 
-// A note says what the leader knows besides the cause, and what may explain a symptom although the consumer is not stuck. It is a
+// A note has what the leader knows besides the cause, and what may explain a symptom although the consumer is not stuck. It is a
 // problem only while messages are being lost or kept out, so that the exit status recovers with the system. [I-15]
 
 import (
@@ -20,8 +20,8 @@ const (
 	RareMemory = 24 * time.Hour
 	// RoutineMemory is RareMemory for the events that a working system has now and then.
 	RoutineMemory = time.Hour
-	// lossPatience is how long after a loss the consumer counts as losing messages, if it has not caught up.
-	lossPatience = time.Minute
+	// lossProblemAge is how long after a loss the consumer counts as losing messages, if it has not caught up.
+	lossProblemAge = time.Minute
 	// longHold is how long a client may hold a message in silence before that is noted.
 	longHold = time.Minute
 	// longAckWait is the remaining ack wait from which it is worth saying that messages wait for it.
@@ -148,7 +148,7 @@ func noteLoss(f *Facts, l *Loss) api.Note {
 	}
 	n.Text = fmt.Sprintf("%s removed %s that it had not handled, last %s.", remover, count, f.ago(l.At))
 	n.Remedy = drops.Remedy(reason.String(), &drops.Record{Consumer: f.Consumer, Detail: string(l.Cause)})
-	n.Problem = l.Count > 0 && f.since(l.At) < lossPatience && f.Waiting > 0
+	n.Problem = l.Count > 0 && f.since(l.At) < lossProblemAge && f.Waiting > 0
 	return n
 }
 
@@ -188,7 +188,7 @@ func noteRecreation(f *Facts) api.Note {
 	if f.since(d.At) >= RareMemory {
 		return api.Note{}
 	}
-	n := api.Note{Kind: api.NoteRecreated, Text: "it was deleted " + f.ago(d.At) + ", " + describeDeleter(d) + ", and created again"}
+	n := api.Note{Kind: api.NoteRecreated, Text: "the consumer was deleted " + f.ago(d.At) + ", " + describeDeleter(d) + ", and created again"}
 	if d.Count > 1 {
 		n.Text += fmt.Sprintf(", %s times in the last %s", formatCount(d.Count), formatDuration(f.since(d.First)))
 	}
@@ -211,7 +211,7 @@ func noteRecreation(f *Facts) api.Note {
 	return n
 }
 
-// DescribeDeletion says when and why a consumer was deleted.
+// DescribeDeletion returns when and why a consumer was deleted.
 func DescribeDeletion(d *Deletion, now time.Time) string {
 	return fmt.Sprintf("it was deleted %s ago, at %s, %s", formatDuration(now.Sub(d.At)), d.At.UTC().Format(time.RFC3339), describeDeleter(d))
 }
@@ -239,11 +239,11 @@ func noteReset(f *Facts) api.Note {
 	return api.Note{Kind: api.NoteReset, Text: text + choose(r.To > r.From, ", so it skips the messages between.", ", so messages may come again.")}
 }
 
-// isHeldUp reports whether the oldest unacknowledged message waits for the end of a long ack wait, with a client that shows no
-// sign of working on it for the given time.
-func (f *Facts) isHeldUp(patience time.Duration) bool {
+// awaitsLongAckWait reports whether the oldest unacknowledged message waits for the end of a long ack wait, with a client that
+// shows no sign of working on it for the given time.
+func (f *Facts) awaitsLongAckWait(silence time.Duration) bool {
 	h := &f.Hold
-	return h.Count > 0 && h.Due.Sub(f.Now) >= longAckWait && (h.HasLeft || f.since(h.Since) >= patience)
+	return h.Count > 0 && h.Due.Sub(f.Now) >= longAckWait && (h.HasLeft || f.since(h.Since) >= silence)
 }
 
 func describeHold(f *Facts) (text, remedy string) {
@@ -276,7 +276,7 @@ func describeAckWait(f *Facts) string {
 }
 
 func noteHold(f *Facts) api.Note {
-	if !f.isHeldUp(longHold) {
+	if !f.awaitsLongAckWait(longHold) {
 		return api.Note{}
 	}
 	n := api.Note{Kind: api.NoteHeld}
@@ -289,7 +289,7 @@ func noteRedelivery(f *Facts) api.Note {
 		return api.Note{}
 	}
 	return api.Note{
-		Kind: api.NoteTimedOut, Text: fmt.Sprintf("a message was not acknowledged in time (%s), last %s, so a client may get it twice.", describeAckWait(f), f.ago(f.LastTimeout)),
+		Kind: api.NoteTimedOut, Text: fmt.Sprintf("at least one message was not acknowledged in time (%s), last %s, so a client may get it twice.", describeAckWait(f), f.ago(f.LastTimeout)),
 	}
 }
 

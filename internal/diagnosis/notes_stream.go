@@ -10,8 +10,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// refusalPatience is how long a refusal is a problem if no later publish shows whether the stream has room again.
-const refusalPatience = 5 * time.Minute
+// refusalProblemAge is how long a refusal is a problem if no later publish shows whether the stream has room again.
+const refusalProblemAge = 5 * time.Minute
 
 // StartupWindow is how soon after the start of its server a stream must be created for the start to be a likely reason.
 const StartupWindow = time.Minute
@@ -91,8 +91,8 @@ func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note
 	}
 	// Other refusals are due to the message, and a publisher may well expect them.
 	isDueToStream := (r.Reason == drops.StreamLimits && !x.IsTooLarge()) || r.Error == api.ErrStreamSealed
-	if n.Problem = isDueToStream && r.LastSeq == f.LastSeq && f.Now.Sub(r.Last) < refusalPatience; n.Problem {
-		n.Text += " It has stored nothing since."
+	if n.Problem = isDueToStream && r.LastSeq == f.LastSeq && f.Now.Sub(r.Last) < refusalProblemAge; n.Problem {
+		n.Text += " The stream has stored nothing since."
 	}
 	switch r.Error {
 	case api.ErrStreamSealed:

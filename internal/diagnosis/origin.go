@@ -136,7 +136,7 @@ func describeOriginError(f *SourceFacts) (cause api.Cause, text, remedy string) 
 	switch is := func(err *api.Error) bool { return errors.Is(f.Error, err) }; {
 	case is(api.ErrStreamNotFound) && f.Active >= 0:
 		text += " The origin was there " + formatDuration(f.Active) + " ago."
-		remedy = "If the origin was deleted, restore it or create it again." + choose(f.IsMirror, " A mirror cannot follow a stream that begins anew, so create the mirror again too.", "")
+		remedy = "If the origin was deleted, restore it or create it again." + choose(f.IsMirror, " A mirror cannot follow a stream whose sequences start over, so create the mirror again too.", "")
 	case is(api.ErrStreamNotFound):
 		remedy = "Correct the origin's name, or create that stream. If it is in another domain or account, name its API in external."
 	case is(api.ErrConsumerStreamIdentityMismatch):

@@ -122,6 +122,6 @@ func (f *Facts) isFallingBehind() bool {
 	margin := minShortfall / 2 * float64(last.Arrived-first.Arrived)
 	isGrowing := float64(later-earlier) > margin && float64(last.lag()-later) > margin/2
 	// A worker that takes all messages now and then leaves, at its best, no more than arrive while it rests.
-	isFarBehind := backlog-float64(last.lag()-earlier) > arrived*min(p.longestRest(), clientPatience).Seconds()
+	isFarBehind := backlog-float64(last.lag()-earlier) > arrived*min(p.longestRest(), maxClientSilence).Seconds()
 	return isGrowing && finished > 0 && finished < (1-minShortfall)*arrived && backlog > finished/2 && (isFarBehind || p.losesSteadily(middle, arrived))
 }

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// originPatience is how long an origin may be silent. It sends a heartbeat every second.
-	originPatience = 10 * time.Second
+	// maxOriginSilence is how long an origin may be silent. It sends a heartbeat every second.
+	maxOriginSilence = 10 * time.Second
 	// setupTime is how long a new stream may take to reach its origins.
 	setupTime = 2 * time.Second
 )
@@ -19,12 +19,13 @@ const (
 // SourceFacts is what is known about a mirror or source.
 type SourceFacts struct {
 	*api.SourceInfo
-	IsMirror bool
-	Config   *api.StreamSource // nil if unknown
-	IsEmpty  bool              // it is known never to have had a message
-	Blockage string            // why the stream cannot store its next message, or ""
-	Reach    Reach
-	Way      Way
+	IsMirror  bool
+	Config    *api.StreamSource // nil if unknown
+	IsEmpty   bool              // it is known never to have had a message
+	Blockage  string            // why the stream cannot store its next message, or ""
+	BlockedBy *api.Error        // the refusal behind Blockage, or nil
+	Reach     Reach
+	Way       Way
 }
 
 // SourcesFromInfo returns the facts that stream info gives. [I-13]
@@ -57,7 +58,7 @@ func diagnoseSource(stream string, f *SourceFacts, age time.Duration) api.Source
 		s.Cause, s.Text, s.Remedy = describeSilence(f)
 	case f.Error != nil:
 		s.Cause, s.Text, s.Remedy = describeOriginError(f)
-	case f.Active > originPatience, f.Active < 0 && !isNew:
+	case f.Active > maxOriginSilence, f.Active < 0 && !isNew:
 		s.Cause, s.Text, s.Remedy = describeSilence(f)
 	case f.Active < 0:
 		s.Cause, s.Text, s.Remedy = api.CauseHealthy, "it is being set up.", ""
@@ -69,10 +70,20 @@ func diagnoseSource(stream string, f *SourceFacts, age time.Duration) api.Source
 	if f.Blockage != "" {
 		s.Notes = []api.Note{{
 			Kind: api.NoteBlocked, Problem: true, Text: "the stream cannot store the next message from its origin: " + plainSentence(f.Blockage) + ".",
-			Remedy: "Raise that limit, or remove messages. The later messages wait in the origin, as long as its own limits keep them.",
+			Remedy: remedyForBlockage(f.BlockedBy) + " The later messages wait in the origin, as long as its own limits keep them.",
 		}}
 	}
 	return s
+}
+
+func remedyForBlockage(refusal *api.Error) string {
+	switch refusal {
+	case api.ErrStreamSealed:
+		return "A sealed stream cannot be opened again. Copy the origin to another stream."
+	case api.ErrStreamMessageExceedsMaximum:
+		return "Raise the stream's max_msg_size."
+	}
+	return "Raise that limit, or remove messages."
 }
 
 // describeSelection says which messages of its origin a mirror or source has, once it has caught up.

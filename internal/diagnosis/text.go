@@ -44,7 +44,7 @@ func describeDeniedAck(f *Facts) (text, remedy string) {
 		return text + fmt.Sprintf("a link between servers does not carry %s%s", subj, endAfterSubject(d)),
 			fmt.Sprintf("Let %s cross the link: see deny_exports and deny_imports of the leafnode remote, and the permissions of its user.", subj)
 	case d.Reason != drops.NoInterest.String():
-		return text + fmt.Sprintf("may not publish to %s%s", subj, endAfterSubject(d)), fmt.Sprintf("Allow %s in the publish permissions of the client's user.", subj)
+		return text + fmt.Sprintf("may not publish to %s%s", subj, endAfterSubject(d)), allowPublishing(d)
 	case d.IsForeign:
 		return text + fmt.Sprintf("%s has no way back from that account.", subj),
 			fmt.Sprintf("Export %s as a service and import it in the client's account, and let it cross any leafnode connection.", subj)
@@ -102,7 +102,7 @@ func describeRefusedPull(f *Facts) (text, remedy string) {
 			"Allow that subject in the permissions of the link."
 	case r.Denial != nil:
 		return fmt.Sprintf("its pull requests are denied: %s may not publish to %s%s", lowerFirst(nameClient(r.Denial)), plain(r.Denial.Subject), endAfterSubject(r.Denial)),
-			"Allow the client's user to publish to that subject."
+			allowPublishing(r.Denial)
 	}
 	text = fmt.Sprintf("its pull requests are refused, last %s ago, with %.120q", formatDuration(f.since(r.At)), r.Status)
 	for _, known := range refusalRemedies {
@@ -113,7 +113,7 @@ func describeRefusedPull(f *Facts) (text, remedy string) {
 	return text + ".", "Correct the client's pull requests."
 }
 
-// describeAbsence says for how long, or on which subject, a client has been missing.
+// describeAbsence returns for how long, or on which subject, a client has been missing.
 func describeAbsence(f *Facts) (text, remedy string) {
 	text = countWaiting(f.Waiting+uint64(f.Due)) + ", and nobody "
 	if cfg := f.Config; cfg.Push() {
@@ -152,6 +152,9 @@ const raiseSubscriptionLimit = "Raise the limit on subscriptions or use fewer, a
 // describeMissingSubscriber returns a space and a sentence about why the deliver subject or inbox has no subscriber, or "".
 func describeMissingSubscriber(f *Facts) string {
 	if d := f.DeniedSubscription; d != nil {
+		if f.IsLeafnodeDenied {
+			return fmt.Sprintf(" A leafnode connection has tried, but had reached its limit on subscriptions, %d.", f.SubscriptionLimit)
+		}
 		if f.SubscriptionLimit > 0 {
 			return fmt.Sprintf(" %s has tried, but had reached its limit on subscriptions, %d.", nameClient(d), f.SubscriptionLimit)
 		}
@@ -178,7 +181,7 @@ func describeMaxAckPending(f *Facts) (text, remedy string) {
 		failure, remedy := describeRedeliveries(f)
 		return text + " " + upperFirst(failure), remedy
 	}
-	if f.isHeldUp(0) && (f.Hold.IsKnown || f.since(f.Hold.Since) >= longHold) && (f.Hold.Count > f.Unacked/2 || !f.Hold.IsKnown) {
+	if f.awaitsLongAckWait(0) && (f.Hold.IsKnown || f.since(f.Hold.Since) >= longHold) && (f.Hold.Count > f.Unacked/2 || !f.Hold.IsKnown) {
 		hold, remedy := describeHold(f)
 		return text + " " + upperFirst(hold), remedy + " Raise max_ack_pending only if clients need to hold more at a time."
 	}

@@ -7,6 +7,8 @@ func Verdict(s *api.ConsumerSummary) string {
 	switch {
 	case s.Cause == api.CauseFallingBehind:
 		return "is falling behind"
+	case s.Cause == api.CauseAckLate: // late acknowledgements count, so it makes progress
+		return "is repeating messages"
 	case s.Cause != api.CauseHealthy:
 		return "is stuck"
 	case !s.IsWell():

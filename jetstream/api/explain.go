@@ -47,7 +47,7 @@ type Diagnosis struct {
 // IsWell reports whether the cause is CauseHealthy, and no note is a problem.
 func (d *Diagnosis) IsWell() bool { return d.Cause == CauseHealthy && !HasProblem(d.Notes) }
 
-// NoteKind says what a Note is about. Later versions may add kinds.
+// NoteKind is the topic of a Note. Later versions may add kinds.
 type NoteKind string
 
 // The kinds of notes about a consumer, about a stream, and about a mirror or source.
@@ -183,6 +183,17 @@ type CauseReport struct {
 	// Stuck lists the consumers that are not healthy, in the order of their causes. NumUnlisted more had no room.
 	Stuck       []StuckConsumer `json:"stuck,omitempty"`
 	NumUnlisted int             `json:"unlisted,omitempty"`
+	// Problems lists the notes that are problems, except those of stuck consumers. NumUnlistedProblems more had no room.
+	Problems            []ProblemNote `json:"problems,omitempty"`
+	NumUnlistedProblems int           `json:"unlisted_problems,omitempty"`
+}
+
+// ProblemNote is a note that is a problem. If Consumer is empty, it is about the stream, or about its mirror or sources.
+type ProblemNote struct {
+	Account  string `json:"account"` // as in AccountCauses.ID
+	Stream   string `json:"stream"`
+	Consumer string `json:"consumer,omitempty"`
+	Note
 }
 
 // AccountCauses counts an account's consumers by their cause.

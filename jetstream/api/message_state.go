@@ -47,7 +47,10 @@ type ConsumerMessageState struct {
 	Reason string `json:"reason,omitempty"`
 	// Ahead is the number of messages that the consumer delivers before a waiting one.
 	Ahead uint64 `json:"ahead,omitempty"`
-	// Filters are the filter subjects that a filtered message does not match.
+	// AheadAtMost is set if Ahead is only an upper bound, because counting would hold up the stream.
+	AheadAtMost bool `json:"ahead_at_most,omitempty"`
+	// Filters are the filter subjects that a filtered message does not match. With Uncertain, they are set if they alone decide
+	// whether the message was meant for the consumer.
 	Filters []string `json:"filters,omitempty"`
 	// Missed is set if the stream removed the message before the consumer was done with it. The consumer will not deliver it.
 	Missed bool `json:"missed,omitempty"`
@@ -55,6 +58,9 @@ type ConsumerMessageState struct {
 	Uncertain bool `json:"uncertain,omitempty"`
 	// Implied is set if a message counts as acknowledged even if no client has received it, because the ack policy is none or all.
 	Implied bool `json:"implied,omitempty"`
+	// Started is set for a settled message, unless the consumer is known to have gone back to it. It is when the consumer was
+	// created or, as far as the leader knows, last reset. An earlier record of a drop does not tell how the message was settled.
+	Started *time.Time `json:"started,omitempty"`
 	// Detail is a clause that qualifies the state, such as the reason why it is only StateSettled.
 	Detail string `json:"detail,omitempty"`
 }

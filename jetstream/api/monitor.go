@@ -80,6 +80,8 @@ type JszOptions struct {
 	Causes          bool   `json:"causes,omitempty"`
 	ExplainStream   string `json:"explain_stream,omitempty"`
 	ExplainConsumer string `json:"explain_consumer,omitempty"`
+	// Problems, with Causes, adds CauseReport.Problems. [I-15]
+	Problems bool `json:"problems,omitempty"`
 }
 
 // Jsz is the /jsz page.

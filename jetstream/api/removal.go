@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// RemovalCause says what has removed a message from its stream. [I-22]
+// RemovalCause is the reason why a message was removed from its stream. [I-22]
 type RemovalCause string
 
 // The causes of a removal.

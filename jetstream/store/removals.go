@@ -83,7 +83,7 @@ func (l *RemovalList) SetPurging(on bool) {
 func (l *RemovalList) IsKeepingDetails() bool { return l != nil && l.KeepsDetails }
 
 // SetCause sets the cause of the removals that follow. Append, SetLimits and TrimSubjects call it themselves, so the stream must
-// call it anew before each Remove or Purge.
+// call it again before each Remove or Purge.
 func (l *RemovalList) SetCause(c RemovalCause) {
 	if l.IsKeepingDetails() {
 		l.cause = c

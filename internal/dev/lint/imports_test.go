@@ -116,8 +116,9 @@ var graph = []layer{
 			[]string{"core", "protocol", "internal/process", "internal/pubsub/subject", "jetstream/natsstore"}),
 	},
 	{
-		packages:  js("catalog"),
-		mayImport: slices.Concat(helpers, js("cluster", "meta", "migrate", "raft", "reconcile", "replica", "rpc", "stream"), storagePackages, []string{"core"}),
+		packages: js("catalog"),
+		mayImport: slices.Concat(helpers, js("cluster", "meta", "migrate", "raft", "reconcile", "replica", "rpc", "stream"), storagePackages,
+			[]string{"core", "internal/pubsub/subject"}),
 	},
 	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/diagnosis/...", "internal/pubsub/...", "jetstream/...")},
 

@@ -25,6 +25,7 @@ type Consumer struct {
 	cfg           *api.ConsumerConfig
 	state         store.Consumer
 	filter        *store.Filter
+	recountKeys   []string // see listRecountKeys
 	subs          []*core.Subscription
 	samplePercent int // percent of acknowledgements published as metrics
 	maxAckPending int // maximum number of unacknowledged deliveries, or 0 for no limit
@@ -122,7 +123,8 @@ func (c *Consumer) configure(cfg *api.ConsumerConfig) error {
 		// A consumer with unlimited max_ack_pending is still subject to the server's or account's limit.
 		c.maxAckPending = c.env.MaxAckPending()
 	}
-	c.filter = store.NewFilter(cfg.Filters()...)
+	c.withdrawCount()
+	c.filter, c.recountKeys = store.NewFilter(cfg.Filters()...), listRecountKeys(cfg.Filters())
 	c.pending = pendingCount{}
 	return nil
 }

@@ -17,21 +17,29 @@ import (
 // pendingCount caches the number of messages that have yet to be delivered for the first time. n is valid only if
 // known is true.
 type pendingCount struct {
-	known bool
-	n     uint64
+	known       bool
+	wasOutdated bool // removals that the store has not listed have made the count unknown
+	n           uint64
 }
 
 // numPending returns the number of messages not yet delivered. [J-36]
 func (c *Consumer) numPending() uint64 {
 	if !c.pending.known {
-		from := c.nextSeq
-		n := uint64(0)
-		if c.lastPerSubjectEnd > 0 && c.nextSeq <= c.lastPerSubjectEnd {
-			n, from = c.lastPerSubjectSeqs.countFrom(c.env.Messages.State().FirstSeq), c.lastPerSubjectEnd+1
-		}
-		c.pending = pendingCount{true, n + c.env.Messages.NumPending(c.filter, from)}
+		c.pending = pendingCount{known: true, n: c.countPending()}
 	}
 	return c.pending.n
+}
+
+// countPending is like numPending, but ignores the cached count.
+func (c *Consumer) countPending() uint64 {
+	switch msgs := c.env.Messages; {
+	case c.lastPerSubjectEnd > 0 && c.nextSeq <= c.lastPerSubjectEnd:
+		return c.lastPerSubjectSeqs.countFrom(msgs.State().FirstSeq) + msgs.NumPending(c.filter, c.lastPerSubjectEnd+1)
+	case c.pending.wasOutdated && len(c.recountKeys) > 0:
+		return c.recountAfterRemovals()
+	default:
+		return msgs.NumPending(c.filter, c.nextSeq)
+	}
 }
 
 // decrementPendingCount decrements the cached pending count after an undelivered message was delivered or removed.

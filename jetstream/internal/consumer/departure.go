@@ -3,6 +3,8 @@ package consumer
 // This file finds out what has become of a consumer's client. [I-10]
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -36,7 +38,7 @@ func (c *Consumer) recordRemoteDeparture(n *core.ConsumerNotice) {
 }
 
 // addDeparture adds how the last client has gone, and whether it is refused. If that is unknown, it adds the client of the account
-// that this server has last closed or refused.
+// that this server has last closed or refused, preferably a namesake of one that has had a message.
 func (c *Consumer) addDeparture(f *diagnosis.Facts, isOperator bool) {
 	if f.IsBound || f.Pulls > 0 || (f.Waiting == 0 && f.Due == 0) || c.hidesTopology(isOperator) {
 		return
@@ -55,16 +57,38 @@ func (c *Consumer) addDeparture(f *diagnosis.Facts, isOperator bool) {
 	if t := c.evidence.troubles; t != nil && (c.holders.last == nil || c.holders.last.ConnID == 0) {
 		last = t.remoteDeparture
 	}
-	if last != nil && isSinceLastUse(last) {
+	if last != nil && !isSinceLastUse(last) {
+		last = nil
+	}
+	id := c.holders.last
+	isLocal := id != nil && id.ConnID != 0
+	if last == nil && isLocal && !acc.HasLeft(id) {
+		return
+	}
+	findClosed := func(matches func(*core.Departure) bool) *core.Departure {
+		return acc.FindDeparture(func(d *core.Departure) bool { return d.Why.IsByServer() && isSinceLastUse(d) && matches(d) })
+	}
+	// The client may have reconnected since its last delivery. Without a name, it cannot be told from others of its user.
+	if id != nil && id.Name != "" {
+		later := findClosed(func(d *core.Departure) bool {
+			isLater := last == nil || d.At.After(last.At)
+			return isLater && !d.IsRefusal && id.IsNamesake(d.Client)
+		})
+		if last = cmp.Or(later, last); last == nil {
+			last = findClosed(func(d *core.Departure) bool { return id.IsNamesake(d.Client) })
+		}
+	}
+	if last != nil {
 		f.Departure, f.RefusedClient = describe(last), describe(acc.FindRefusalAfter(last))
 		if f.RefusedClient != nil || last.Why.IsByServer() {
 			return
 		}
-	} else if id := c.holders.last; id != nil && id.ConnID != 0 && !acc.HasLeft(id) {
-		return
 	}
-	f.Suspect = describe(acc.FindDeparture(func(d *core.Departure) bool {
+	hasReceived := func(d *core.Departure) bool {
+		return slices.ContainsFunc(c.holders.receivers[:], func(r receiver) bool { return isNamed(r.client) && r.client.IsNamesake(d.Client) })
+	}
+	f.Suspect = describe(cmp.Or(findClosed(hasReceived), findClosed(func(d *core.Departure) bool {
 		isCommand := strings.HasPrefix(d.Client.Name, "midge ")
-		return d.Why.IsByServer() && !isCommand && time.Since(d.At) < suspectMemory && isSinceLastUse(d)
-	}))
+		return !isCommand && time.Since(d.At) < suspectMemory
+	})))
 }

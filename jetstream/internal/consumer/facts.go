@@ -32,9 +32,9 @@ func (c *Consumer) Facts(isOperator bool) *diagnosis.Facts {
 		RemovesConsumed: c.stream.Config().Retention != api.LimitsRetention, Progress: e.progress.EndingWith(c.takeSample()),
 	}
 	f.HasClientLeft = c.env.Account.HasLeft(c.holders.last) && !f.LastPull.After(f.LastDelivery)
-	// This spares most consumers that have caught up the count of their messages.
+	// This spares most consumers that have caught up the search, which passes over the subjects whose messages have expired.
 	isLastDeliveryStored := e.hasDelivered && e.lastFirstDelivery != 0 && st.Delivered.Stream >= msgs.FirstSeq && msgs.Deleted == 0
-	f.MatchesNothing = f.MayMatchNothing() && !isLastDeliveryStored && c.env.Messages.NumPending(c.filter, msgs.FirstSeq) == 0
+	f.MatchesNothing = f.MayMatchNothing() && !isLastDeliveryStored && !c.matchesStoredMessage()
 	if p := &c.push; p.flowReplySubject != "" && p.isWindowFull() {
 		f.FlowRequested = f.Now.Add(time.Duration(p.flowRequestedAt - c.env.Clock.Real.Now()))
 	}
@@ -55,6 +55,14 @@ func (c *Consumer) Facts(isOperator bool) *diagnosis.Facts {
 	c.addLostEvidence(f)
 	c.addUnreported(f)
 	return f
+}
+
+// matchesStoredMessage reports whether the filter matches a message. Counting them would visit each matching subject. [I-11]
+func (c *Consumer) matchesStoredMessage() bool {
+	for range c.env.Messages.Subjects(c.filter) {
+		return true
+	}
+	return false
 }
 
 // CountUnmatched returns the number of stored messages after the consumer's position, or 0 if its filter matches one of them. It is
@@ -152,8 +160,10 @@ func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, isOperator bool) {
 		f.OtherGroups = slices.DeleteFunc(c.env.Account.ListQueueGroups(subj), func(name string) bool { return name == c.cfg.DeliverGroup })
 	}
 	if d := c.env.Account.FindDeniedSubscription(subj); d != nil {
-		f.DeniedSubscription = &diagnosis.Drop{Client: c.showClient(d.Client, isOperator), Rule: d.Rule}
-		f.SubscriptionLimit = d.Limit
+		f.DeniedSubscription = &diagnosis.Drop{Rule: d.Rule}
+		if f.SubscriptionLimit, f.IsLeafnodeDenied = d.Limit, d.IsLeafnode; !d.IsLeafnode {
+			f.DeniedSubscription.Client = c.showClient(d.Client, isOperator)
+		}
 	} else {
 		f.HidingRule = c.env.Account.DescribeHidingRule(subj)
 	}

@@ -1,7 +1,6 @@
 package consumer
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -11,15 +10,23 @@ import (
 // lastSeqsPerSubject lists the sequence of the last message of each subject. A last_per_subject consumer delivers these
 // messages before any later message.
 type lastSeqsPerSubject struct {
-	seqs       []uint64 // sorted; removedBit is set in the sequences of removed messages
-	numRemoved int      // number of entries in seqs that have removedBit set
+	seqs       []uint64 // sorted
+	removed    []bool   // element i is set if the message at seqs[i] was removed from the stream; empty until one is
+	numRemoved int      // number of elements of removed that are set
 
 	// reader matches all subjects. Reading through a filter lets the store read ahead.
 	reader *store.Filter
 }
 
-// removedBit marks an entry of lastSeqsPerSubject.seqs whose message was removed from the stream.
-const removedBit = 1 << 63
+func (l *lastSeqsPerSubject) isRemoved(at int) bool { return at < len(l.removed) && l.removed[at] }
+
+// dropFirst removes the first entry from the list.
+func (l *lastSeqsPerSubject) dropFirst() {
+	if l.isRemoved(0) {
+		l.numRemoved--
+	}
+	l.seqs, l.removed = l.seqs[1:], l.removed[min(len(l.removed), 1):]
+}
 
 // countFrom drops the sequences below firstSeq, and returns how many messages remain to be delivered.
 func (l *lastSeqsPerSubject) countFrom(firstSeq uint64) uint64 {
@@ -29,9 +36,8 @@ func (l *lastSeqsPerSubject) countFrom(firstSeq uint64) uint64 {
 
 // first returns the next sequence to deliver, or 0 if there is none.
 func (l *lastSeqsPerSubject) first() uint64 {
-	for len(l.seqs) > 0 && l.seqs[0]&removedBit != 0 {
-		l.seqs = l.seqs[1:]
-		l.numRemoved--
+	for l.isRemoved(0) {
+		l.dropFirst()
 	}
 	if len(l.seqs) == 0 {
 		return 0
@@ -41,20 +47,20 @@ func (l *lastSeqsPerSubject) first() uint64 {
 
 // search returns the index at which seq is, or would be.
 func (l *lastSeqsPerSubject) search(seq uint64) int {
-	at, _ := slices.BinarySearchFunc(l.seqs, seq, func(have, want uint64) int { return cmp.Compare(have&^removedBit, want) })
+	at, _ := slices.BinarySearch(l.seqs, seq)
 	return at
 }
 
 // has reports whether the message at seq remains to be delivered.
 func (l *lastSeqsPerSubject) has(seq uint64) bool {
 	at := l.search(seq)
-	return at < len(l.seqs) && l.seqs[at] == seq
+	return at < len(l.seqs) && l.seqs[at] == seq && !l.isRemoved(at)
 }
 
 // countBefore returns how many messages remain to be delivered before seq.
 func (l *lastSeqsPerSubject) countBefore(seq uint64) (n uint64) {
-	for _, s := range l.seqs[:l.search(seq)] {
-		if s&removedBit == 0 {
+	for at := range l.search(seq) {
+		if !l.isRemoved(at) {
 			n++
 		}
 	}
@@ -63,11 +69,8 @@ func (l *lastSeqsPerSubject) countBefore(seq uint64) (n uint64) {
 
 // dropBefore removes all sequences below the given one from the list.
 func (l *lastSeqsPerSubject) dropBefore(next uint64) {
-	for len(l.seqs) > 0 && l.seqs[0]&^removedBit < next {
-		if l.seqs[0]&removedBit != 0 {
-			l.numRemoved--
-		}
-		l.seqs = l.seqs[1:]
+	for len(l.seqs) > 0 && l.seqs[0] < next {
+		l.dropFirst()
 	}
 	if len(l.seqs) == 0 {
 		*l = lastSeqsPerSubject{} // frees the list, which may have been long
@@ -89,9 +92,12 @@ func (c *Consumer) loadListedMessage(seq uint64) error {
 // remove marks the sequences in [first, last] as removed, and reports whether any of them was in the list. Deleting the
 // entries instead would be slow: the list may be long, and new publishes may remove its messages one by one.
 func (l *lastSeqsPerSubject) remove(first, last uint64) (some bool) {
-	for at := l.search(first); at < len(l.seqs) && l.seqs[at]&^removedBit <= last; at++ {
-		if l.seqs[at]&removedBit == 0 {
-			l.seqs[at] |= removedBit
+	for at := l.search(first); at < len(l.seqs) && l.seqs[at] <= last; at++ {
+		if len(l.removed) == 0 {
+			l.removed = make([]bool, len(l.seqs))
+		}
+		if !l.removed[at] {
+			l.removed[at] = true
 			l.numRemoved++
 			some = true
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -85,9 +86,31 @@ func (c *Consumer) describeUndelivered(s *api.ConsumerMessageState, seq uint64, 
 	case seq <= c.lastPerSubjectEnd:
 		s.State, s.Ahead = api.StateWaiting, c.lastPerSubjectSeqs.countBefore(seq)
 	default:
-		all := c.numPending()
-		s.State, s.Ahead = api.StateWaiting, all-min(all, c.env.Messages.NumPending(c.filter, seq))
+		s.State = api.StateWaiting
+		s.Ahead, s.AheadAtMost = c.countAhead(seq)
 	}
+}
+
+// A store counts the matches of a filter in one step, for which the stream's publishers wait. These limits keep it short. [I-3]
+const (
+	maxCountedMessages = 100_000
+	maxCountedSubjects = 1024
+)
+
+// countAhead returns how many messages wait before the waiting one at seq, or an upper bound if counting would take too long.
+func (c *Consumer) countAhead(seq uint64) (n uint64, isBound bool) {
+	all, st := c.numPending(), c.env.Messages.State()
+	bound := min(max(all, 1)-1, seq-c.nextSeq)
+	isNearEnd := min(st.LastSeq-seq, st.Messages) <= maxCountedMessages
+	hasFewSubjects := st.Subjects <= maxCountedSubjects || !slices.ContainsFunc(c.Filters(), subject.HasWildcard)
+	isSelective := hasFewSubjects && all <= maxCountedMessages
+	switch isEachWaiting := c.nextSeq+all == st.LastSeq+1; {
+	case bound == 0, isEachWaiting:
+		return bound, false
+	case isNearEnd, isSelective, c.MatchesAllSubjects():
+		return all - min(all, c.env.Messages.NumPending(c.filter, seq)), false
+	}
+	return bound, true
 }
 
 // describeFinished describes a message behind the consumer's position of which there is no record.
@@ -113,6 +136,12 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 		s.State, s.Implied = api.StateAcknowledged, c.cfg.AckPolicy == api.AckAll
 		if c.holders.receivers[1].client != nil {
 			s.Holder = c.showClient(c.holders.find(seq).holder, false)
+		}
+	}
+	if s.State == api.StateSettled {
+		s.Started = new(c.created.UTC())
+		if in := c.incidents; in != nil && !in.reset.At.IsZero() {
+			s.Started = new(in.reset.At.UTC())
 		}
 	}
 }

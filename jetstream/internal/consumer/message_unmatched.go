@@ -36,7 +36,7 @@ func (c *Consumer) MatchesAllSubjects() bool {
 func (c *Consumer) DescribeMissed(isUncertain bool) api.ConsumerMessageState {
 	s := api.ConsumerMessageState{Name: c.name, State: api.StateWaiting, Missed: true, Uncertain: isUncertain, Detail: "it was removed before it was delivered"}
 	if isUncertain {
-		s.Detail += "; whether it was meant for this consumer is unknown, because its subject is gone"
+		s.Detail += "; whether it was meant for this consumer is unknown, because the stream no longer has its subject"
 	}
 	return s
 }
@@ -48,3 +48,6 @@ func (c *Consumer) CouldOnlyFilterOut(seq uint64) bool {
 	isUndelivered := seq > c.state.State().Delivered.Stream || o.passed.has(seq)
 	return isUndelivered && seq >= c.startSeq && seq > max(o.skippedUpTo, c.lastPerSubjectEnd) && !slices.Contains(c.Filters(), ">")
 }
+
+// HadOtherFilters reports whether the filters were changed in this term after the message at seq had arrived. [I-21]
+func (c *Consumer) HadOtherFilters(seq uint64) bool { return seq <= c.outcomes.refilteredUpTo }

@@ -179,6 +179,7 @@ func (c *Consumer) Close() bool {
 		return false
 	}
 	c.closed = true
+	c.withdrawCount()
 	for _, sub := range c.subs {
 		c.env.Account.RemoveHandler(sub)
 	}

@@ -73,8 +73,9 @@ type outcomes struct {
 	passed    seqRanges // the sequences that the consumer has moved past without delivering them
 	abandoned seqRanges // pending messages that a purge or reset has dropped
 
-	skippedUpTo uint64 // up to here, a stored message may have been passed although it matches the filter
-	missedUpTo  uint64 // up to here, a message may have been removed while it waited
+	skippedUpTo    uint64 // up to here, a stored message may have been passed although it matches the filter
+	missedUpTo     uint64 // up to here, a message may have been removed while it waited
+	refilteredUpTo uint64 // up to here, a message may have been removed while the consumer had other filters
 }
 
 // beginTerm forgets which messages were acknowledged, because the consumer's state has just been loaded or rolled back.

@@ -120,7 +120,11 @@ func (c *Consumer) FirstWaitingSeq() (uint64, api.UnhandledState) {
 // UpdateAfterUnlistedRemovals is like UpdateAfterRemoval, but any message up to lastSeq may have been removed. firstSeq is
 // the stream's first sequence.
 func (c *Consumer) UpdateAfterUnlistedRemovals(firstSeq, lastSeq uint64, purged bool) {
-	c.pending.known = false
+	// The count of a consumer that is past the removals still holds. Counting from the middle of a stream may read all later
+	// indexes. [I-11]
+	if lastSeq >= c.nextSeq {
+		c.pending.known, c.pending.wasOutdated = false, true
+	}
 	c.outcomes.missedUpTo = max(c.outcomes.missedUpTo, lastSeq)
 	if lastSeq >= firstSeq {
 		c.skipDeletedMessages()

@@ -50,7 +50,7 @@ func (c *Consumer) findInitialPosition(p Preparation) {
 	if c.lastPerSubjectEnd = st.LastSeq; p.LastSeq > 0 {
 		c.lastPerSubjectEnd = min(p.LastSeq, st.LastSeq) // a rollback may have lowered the last sequence
 	}
-	c.lastPerSubjectSeqs.seqs = c.findLastSeqPerSubject(c.filter, c.lastPerSubjectEnd)
+	c.lastPerSubjectSeqs = lastSeqsPerSubject{seqs: c.findLastSeqPerSubject(c.filter, c.lastPerSubjectEnd)}
 	c.startSeq = lastPerSubjectStart(c.lastPerSubjectSeqs.seqs, st.FirstSeq, c.lastPerSubjectEnd)
 }
 

@@ -79,12 +79,13 @@ type Stream interface {
 	DeleteConsumer(c *Consumer) error
 }
 
-// Env holds the dependencies and settings that all consumers of one stream share. It is immutable.
+// Env holds the dependencies and settings that all consumers of one stream share. Only NumConsumers and
+// lastRecounted change, on the stream's goroutine.
 type Env struct {
 	Stream          string    // the stream's name
 	Created         time.Time // when the stream was created
 	Account         *core.Account
-	Messages        store.Stream
+	Messages        store.IncrementalStream
 	Clock           *clock.Clock
 	Log             core.Logger
 	FS              vfs.FS
@@ -102,6 +103,9 @@ type Env struct {
 	MaxAckPending func() int
 	// PullsChanged, if not nil, is called when a pull request starts or stops waiting. It must be very cheap.
 	PullsChanged func()
+
+	// lastRecounted has, for each wildcard filter, the consumer that last counted its messages after a large removal.
+	lastRecounted map[string]*Consumer
 }
 
 // StateChange describes one modification of a consumer's state, such as a delivery or an acknowledgement.

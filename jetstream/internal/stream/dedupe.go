@@ -5,6 +5,7 @@ package stream
 import (
 	"encoding/json"
 
+	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -97,21 +98,42 @@ func (s *Stream) loadMsgIDs() (uint64, error) {
 }
 
 // recoverMsgIDs restores the message ids in the duplicate window and the id of the last message. It loads the ids
-// saved on disk, and reads the rest from the messages stored since. It fails only on a temporary resource shortage
-// (see vfs.IsShortage).
+// saved on disk, and reads the rest from the messages stored since, including removed ones that are still on disk. It fails
+// only on a temporary resource shortage (see vfs.IsShortage).
 func (s *Stream) recoverMsgIDs(now int64) error {
 	s.dedupe = msgIDs{window: s.Config().Duplicates}
 	known, err := s.loadMsgIDs()
 	s.savedIDsSeq.Store(known)
 	state := s.Messages.State()
-	if err != nil || state.Messages == 0 || known == state.LastSeq {
+	if err != nil || known == state.LastSeq {
 		return err
 	}
 	last, err := s.lastMsgID()
 	if s.dedupe.lastID = last; err != nil || s.dedupe.window <= 0 {
 		return err
 	}
-	for seq := max(known+1, s.Messages.SeqByTime(now-int64(s.dedupe.window))); seq <= state.LastSeq; seq++ {
+	if err := s.readMsgIDs(known, now-int64(s.dedupe.window)); err != nil {
+		return err
+	}
+	if last == "" {
+		s.dedupe.lastID = s.dedupe.findID(state.LastSeq)
+	}
+	return nil
+}
+
+// readMsgIDs adds the ids of the messages after the sequence known that were stored at or after the time since.
+func (s *Stream) readMsgIDs(known uint64, since int64) error {
+	add := func(r *store.Record) {
+		s.dedupe.add(string(protocol.HeaderValue(r.Header, "Nats-Msg-Id")), r.Seq, r.Time)
+	}
+	addRemovedBefore := func(end uint64) {
+		if f := s.FileStore(); f != nil && known+1 < end {
+			f.EachRemoved(known+1, end, since, add)
+		}
+		known = end
+	}
+	lastSeq := s.Messages.State().LastSeq
+	for seq := max(known+1, s.Messages.SeqByTime(since)); seq <= lastSeq; seq++ {
 		at, err := s.Messages.Next(nil, seq, &s.scratch)
 		if vfs.IsShortage(err) {
 			return err
@@ -120,11 +142,11 @@ func (s *Stream) recoverMsgIDs(now int64) error {
 			break
 		}
 		seq = at
-		if id := protocol.HeaderValue(s.scratch.Header, "Nats-Msg-Id"); err == nil && len(id) > 0 {
-			s.dedupe.add(string(id), seq, s.scratch.Time)
+		if addRemovedBefore(seq); err == nil {
+			add(&s.scratch)
 		}
 	}
-	s.dedupe.lastID = last
+	addRemovedBefore(lastSeq + 1)
 	return nil
 }
 

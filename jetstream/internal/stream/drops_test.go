@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -58,5 +59,25 @@ func TestFailedCommitCountsItsPublishes(t *testing.T) {
 		b.stream.handleCommitFailure(err)
 		b.expectDropped(t, why, 3)
 		b.stop()
+	}
+}
+
+// The refusal of a publish that finds the inbox full comes from the stream. If it came from the route that the publish arrived on,
+// it would not be sent back. [J-30]
+func TestInboxOverflowIsAnsweredByTheStream(t *testing.T) {
+	b := newRemovalBench(t, api.StreamConfig{})
+	var senders []core.Kind
+	if _, err := b.account.AddHandler("refusals", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+		senders = append(senders, m.From)
+		return true
+	}); err != nil {
+		t.Fatal(err)
+	}
+	route := b.broker.NewPublisher(core.KindRoute)
+	for range b.stream.Env.MaxBufferedMsgs + 1 {
+		route.PublishToUserSubject(b.account, []byte("s.a"), []byte("refusals"), nil, nil, nil)
+	}
+	if len(senders) == 0 || senders[0] != core.KindJetStream {
+		t.Errorf("the refusals come from %v", senders)
 	}
 }

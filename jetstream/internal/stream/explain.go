@@ -77,14 +77,26 @@ func (s *Stream) ConsumerFacts(c *consumer.Consumer, isOperator bool) *diagnosis
 
 // Facts returns what is known about the stream itself. Call it on the stream's goroutine. [I-15]
 func (s *Stream) Facts(isOperator bool) *diagnosis.StreamFacts {
-	f := &diagnosis.StreamFacts{Now: clock.UnixTime(s.clock.Now()), LastSeq: s.Messages.State().LastSeq}
-	if strings.HasPrefix(s.Name, "$MQTT_") { // their refusals are part of the protocol
+	f := s.RefusalFacts(isOperator)
+	if s.isForMQTT() {
 		return f
 	}
-	f.Refusals, f.Unclaimed = slices.Clone(s.refusals), s.countUnclaimed()
+	f.Unclaimed = s.countUnclaimed()
 	if s.Config().Storage == api.MemoryStorage {
 		f.Created, f.MemorySince = s.Created, s.SoleServerStart()
 	}
+	return f
+}
+
+func (s *Stream) isForMQTT() bool { return strings.HasPrefix(s.Name, "$MQTT_") }
+
+// RefusalFacts returns the part of Facts that is about refused publishes. It is cheap enough to be polled.
+func (s *Stream) RefusalFacts(isOperator bool) *diagnosis.StreamFacts {
+	f := &diagnosis.StreamFacts{Now: clock.UnixTime(s.clock.Now()), LastSeq: s.Messages.State().LastSeq}
+	if s.isForMQTT() { // their refusals are part of the protocol
+		return f
+	}
+	f.Refusals = slices.Clone(s.refusals)
 	if s.hidesClients(isOperator) {
 		for i := range f.Refusals {
 			f.Refusals[i].Example.From = nil
@@ -134,7 +146,7 @@ func (s *Stream) SourceFacts() (list []diagnosis.SourceFacts) {
 			f.IsEmpty = st.Messages == 0 && st.LastSeq == 0
 		}
 		if src.IsBlocked() {
-			f.Blockage = s.sourceBlockage
+			f.Blockage, f.BlockedBy = s.sourceBlockage, s.sourceRefusal
 		}
 		list = append(list, f)
 	}

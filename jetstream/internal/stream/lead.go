@@ -34,6 +34,7 @@ type leaderState struct {
 	deletionLog         *deletionLog               // nil until a consumer is deleted
 	refusals            []diagnosis.PublishRefusal // see refusals.go
 	sourceBlockage      string                     // why a message from an origin was last not stored
+	sourceRefusal       *api.Error                 // the error behind sourceBlockage
 	flushTimer          clock.Timer                // flushes a stream with asynchronous persistence
 	expiryTimer         clock.Timer                // removes messages that exceed max_age or their TTL
 	scheduleReloadTimer clock.Timer                // retries loading the schedules after a read error

@@ -77,21 +77,29 @@ func (s *Stream) countIfLost(b *lossBatch, m *store.RemovedMessage) {
 	}
 	for i := range s.unhandled.entries {
 		e := &s.unhandled.entries[i]
-		if m.Seq < e.First || m.Seq > e.Last || e.State == api.UnhandledIfMatching ||
-			(m.Cause == store.CauseMaxMsgsPerSubject && s.needsOnlyLatestValues(e.Name)) {
-			continue
-		}
-		if !s.losses.mark(m.Seq, m.Cause) {
+		if m.Seq >= e.First && m.Seq <= e.Last && e.State != api.UnhandledIfMatching && s.countsAsLoss(m.Cause, e.Name) {
+			s.countLoss(b, m, e.Name)
 			return
 		}
-		if m.Cause != b.last.Cause || (b.numDeclined < maxDeclinedLosses && !bytes.Equal(m.Subject, b.last.Subject)) {
-			s.flushLosses(b)
-			b.isDeclined = false
-		}
-		if b.n, b.last, b.consumer = b.n+1, *m, e.Name; !b.isDeclined {
-			s.flushLosses(b)
-		}
+	}
+}
+
+// countsAsLoss reports whether a message counts as dropped if it is removed before the named consumer has handled it.
+func (s *Stream) countsAsLoss(cause store.RemovalCause, name string) bool {
+	return cause.IsLimit() && (cause != store.CauseMaxMsgsPerSubject || !s.needsOnlyLatestValues(name))
+}
+
+// countLoss counts m, which the named consumer has lost, as dropped.
+func (s *Stream) countLoss(b *lossBatch, m *store.RemovedMessage, name string) {
+	if !s.losses.mark(m.Seq, m.Cause) {
 		return
+	}
+	if m.Cause != b.last.Cause || (b.numDeclined < maxDeclinedLosses && !bytes.Equal(m.Subject, b.last.Subject)) {
+		s.flushLosses(b)
+		b.isDeclined = false
+	}
+	if b.n, b.last, b.consumer = b.n+1, *m, name; !b.isDeclined {
+		s.flushLosses(b)
 	}
 }
 

@@ -75,7 +75,7 @@ func (s *Stream) receivePublish(p *core.Publisher, _ *core.Subscription, m *core
 	countInboxOverflow(p, m)
 	if len(m.Reply) > 0 && !s.Config().NoAck {
 		body := (&api.PubAck{Error: api.ErrStreamTooManyRequests, Stream: s.quotedName}).AppendJSON(nil)
-		p.PublishForStream(s.outputIntent(), s.Env.Account, bytes.Clone(m.Reply), nil, nil, tooManyRequestsHeader, body)
+		p.RespondForStream(s.outputIntent(), s.Env.Account, bytes.Clone(m.Reply), tooManyRequestsHeader, body)
 	}
 	return true
 }

@@ -188,6 +188,7 @@ func (s *Stream) recoverConsumer(meta *layout.ConsumerMeta) error {
 	if err != nil {
 		return err
 	}
+	s.forgetRemovedDeliveries(c)
 	// Deliveries and acknowledgements may have been lost with the previous leader. A device would get those messages only
 	// after the ack wait, behind newer ones.
 	if s.isReplicated() && s.redeliversInOrder() {

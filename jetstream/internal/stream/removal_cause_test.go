@@ -284,7 +284,7 @@ func TestEvictionAllocs(t *testing.T) {
 					seq++
 					s.removals.AddWithHeader(seq, subj, header)
 				}
-				s.notifyRemoved()
+				s.notifyRemovedAfter(1000)
 			}
 			for range 10 {
 				evict()

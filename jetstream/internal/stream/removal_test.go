@@ -425,3 +425,81 @@ func TestFullDiskDuringPurge(t *testing.T) {
 		b.finishSteps(t, longRemovalSize/2)
 	})
 }
+
+// killAndOpen returns the stream as a restart with the given configuration finds it after the process was killed.
+func (b *bench) killAndOpen(t *testing.T, cfg *api.StreamConfig) *bench {
+	t.Helper()
+	after := newBenchOn(t, b.disk.FS.(*vfs.Mem).Kill(), cfg)
+	t.Cleanup(after.stop)
+	after.watch = func(*core.Msg) {}
+	if err := after.stream.RecoverConsumers(); err != nil {
+		t.Fatal(err)
+	}
+	after.stream.ResumeAfterRecovery()
+	return after
+}
+
+// The server crashes when a lowered limit is saved but not yet enforced. The store then enforces it before there are consumers.
+// They do not keep waiting for the acknowledgements of the removed messages. [J-42]
+func TestCrashBeforeALoweredLimitIsEnforced(t *testing.T) {
+	for name, lower := range map[string]func(*api.StreamConfig){
+		"max_msgs":             func(c *api.StreamConfig) { c.MaxMsgs = 5 },
+		"max_msgs_per_subject": func(c *api.StreamConfig) { c.MaxMsgsPerSubject = 5 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newRemovalBench(t, api.StreamConfig{})
+			b.fill(1, "", func(int) string { return "s.first" })
+			b.fill(100, "", func(int) string { return "s.a" })
+			b.addPushConsumer(t, api.ConsumerConfig{Durable: "C", FilterSubject: "s.a"}, 10)
+			b.callAndFinish(func() {}) // commits the consumer
+			cfg := *b.stream.Config()
+			lower(&cfg)
+			after := b.killAndOpen(t, &cfg)
+			after.deliver()
+			var unacked []uint64
+			for p := range after.stream.Consumer("C").State().EachPending {
+				unacked = append(unacked, p.StreamSeq)
+			}
+			if slices.ContainsFunc(unacked, func(seq uint64) bool { return seq < 97 }) || after.stream.Consumer("C").Backlog() != 5 {
+				t.Errorf("the consumer waits for %v, and has a backlog of %d", unacked, after.stream.Consumer("C").Backlog())
+			}
+		})
+	}
+}
+
+// The ids of removed messages survive a crash, although they were never saved. [J-23]
+func TestIDsOfRemovedMessagesSurviveACrash(t *testing.T) {
+	const n = 9
+	for name, c := range map[string]struct {
+		cfg     api.StreamConfig
+		deleted []uint64
+		erased  uint64 // leaves nothing on disk
+	}{
+		"max_msgs":             {cfg: api.StreamConfig{MaxMsgs: 1}},
+		"max_msgs_per_subject": {cfg: api.StreamConfig{MaxMsgsPerSubject: 1}},
+		"gaps":                 {deleted: []uint64{2, 3, 6, n}, erased: 3},
+		"emptied":              {deleted: []uint64{1, 2, 3, 4, 5, 6, 7, 8, n}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newRemovalBench(t, c.cfg)
+			for i := 1; i <= n; i++ {
+				b.fill(1, fmt.Sprintf("NATS/1.0\r\nNats-Msg-Id: id%d\r\n\r\n", i), func(int) string { return alternate(i) })
+			}
+			for _, seq := range c.deleted {
+				b.callAndFinish(func() { _ = b.stream.DeleteMsg(seq, seq == c.erased) })
+			}
+			if got := b.stream.Messages.State().Messages; got > 5 {
+				t.Fatalf("%d messages are left", got)
+			}
+			s := b.killAndOpen(t, b.stream.Config()).stream
+			for i := uint64(1); i <= n; i++ {
+				if seq, _ := s.dedupe.findSeq(fmt.Append(nil, "id", i), s.clock.Now()); (seq == i) == (i == c.erased) {
+					t.Errorf("id%d has sequence %d", i, seq)
+				}
+			}
+			if s.dedupe.lastID != fmt.Sprint("id", n) {
+				t.Errorf("the last id is %q", s.dedupe.lastID)
+			}
+		})
+	}
+}

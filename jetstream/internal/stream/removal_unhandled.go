@@ -92,7 +92,7 @@ type unhandledRef struct {
 // intern stores u, which may be nil, unless it is among the latest sets.
 func (s *unhandledSets) intern(u *unhandledSet) unhandledRef {
 	if u == nil || len(u.entries) == 0 {
-		return unhandledRef{}
+		return unhandledRef{isIncomplete: u != nil && u.isIncomplete}
 	}
 	start, ok := s.startByHash[u.hash]
 	if !ok || s.numWritten-start > maxUnhandledEntries/2 {

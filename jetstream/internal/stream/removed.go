@@ -18,13 +18,23 @@ import (
 
 // notifyRemoved tells the consumers about the messages that the store has removed since the last call. It also records them in
 // the removalHistory, and counts those as dropped that a consumer has lost.
-func (s *Stream) notifyRemoved() {
+func (s *Stream) notifyRemoved() { s.notifyRemovedAfter(0) }
+
+// notifyRemovedAfter is notifyRemoved after an append of numAppended messages.
+func (s *Stream) notifyRemovedAfter(numAppended int) {
+	// An append visits the consumers of each new message anyway. If it removes about as many, it must not allocate.
+	mayGroup := s.removals.Len() > 2*numAppended
 	var losses lossBatch
+	var bulk []store.RemovedMessage // see removed_bulk.go
 	for i := range s.removals.Len() {
 		m := s.removals.At(i)
 		s.unhandled.reset()
 		if s.hasManyConsumers() && subject.ValidLiteral(m.Subject) {
-			s.notifyMatchingConsumers(&m)
+			// A lookup alone may take time for each matching consumer, so the rest of the list follows the first costly message.
+			if len(bulk) > 0 || !s.notifyMatchingConsumers(&m, mayGroup) {
+				bulk = append(bulk, m)
+				continue
+			}
 		} else {
 			for _, c := range s.consumers {
 				s.notifyConsumer(c, &m)
@@ -33,6 +43,7 @@ func (s *Stream) notifyRemoved() {
 		s.removalHistory.add(m.Cause, store.SeqSpan{First: m.Seq, Last: m.Seq}, s.clock.Now(), s.removalRequester, &s.unhandled)
 		s.countIfLost(&losses, &m)
 	}
+	s.notifyRemovedInBulk(bulk, &losses)
 	if spans := s.removals.Spans(); len(spans) > 0 {
 		s.recordRemovedSpans(spans, &losses)
 	}
@@ -86,9 +97,13 @@ func (s *Stream) recordRemovedSpans(spans []store.RemovedSpan, losses *lossBatch
 		bounds = store.SeqRange{First: min(bounds.First, spans[i].First), Last: max(bounds.Last, spans[i].Last)}
 	}
 	s.unhandled.reset()
+	var omitted []*consumer.Consumer
 	for _, c := range s.consumers {
-		s.unhandled.addPosition(c, bounds)
+		if s.unhandled.addPosition(c, bounds); s.unhandled.isIncomplete {
+			omitted = append(omitted, c)
+		}
 	}
+	s.recordPossibleLosses(omitted, spans)
 	for i := range spans {
 		span := &spans[i]
 		s.removalHistory.add(span.Cause, span.SeqSpan, s.clock.Now(), s.removalRequester, &s.unhandled)
@@ -107,6 +122,31 @@ func (s *Stream) recordRemovedSpans(spans []store.RemovedSpan, losses *lossBatch
 	}
 }
 
+// recordPossibleLosses gives the consumers that s.unhandled has no room for an upper bound of what they have lost in the spans.
+func (s *Stream) recordPossibleLosses(consumers []*consumer.Consumer, spans []store.RemovedSpan) {
+	if len(consumers) == 0 {
+		return
+	}
+	var byCause [store.NumRemovalCauses]struct{ lastSeq, n uint64 }
+	for i := range spans {
+		total := &byCause[spans[i].Cause]
+		total.lastSeq, total.n = max(total.lastSeq, spans[i].Last), total.n+spans[i].Last-spans[i].First+1
+	}
+	for _, c := range consumers {
+		first, state := c.FirstWaitingSeq()
+		if c.State().NumPending() > 0 {
+			first = c.State().AckFloor.Stream + 1
+		} else if state == "" {
+			continue
+		}
+		for cause, total := range byCause {
+			if first <= total.lastSeq {
+				s.recordLoss(c, store.RemovalCause(cause), total.lastSeq, min(total.n, total.lastSeq-first+1), api.UnhandledIfMatching)
+			}
+		}
+	}
+}
+
 // AttributeRemovals calls remove, and records requester, which may be nil, for the purges and deletes that it starts. Call it on the
 // stream's goroutine. [I-22]
 func (s *Stream) AttributeRemovals(requester *api.RemovalRequester, remove func()) {
@@ -116,13 +156,18 @@ func (s *Stream) AttributeRemovals(requester *api.RemovalRequester, remove func(
 	s.removalRequester = previous
 }
 
-// notifyMatchingConsumers passes a removal to the consumers that it may concern.
-func (s *Stream) notifyMatchingConsumers(r *store.RemovedMessage) {
-	for _, c := range s.consumersByFilter.Match(r.Subject).Plain {
+// notifyMatchingConsumers passes a removal to the consumers that it may concern. It does nothing and returns false if the
+// removal is left to notifyRemovedInBulk.
+func (s *Stream) notifyMatchingConsumers(r *store.RemovedMessage, mayGroup bool) (ok bool) {
+	matching := s.consumersByFilter.Match(r.Subject).Plain
+	if mayGroup && s.isTooCostlyOneByOne(len(matching)) {
+		return false
+	}
+	for _, c := range matching {
 		s.notifyConsumer(c, r)
 	}
 	if r.Seq > s.inherited.lastSeq {
-		return
+		return true
 	}
 	for c, lastSeq := range s.inherited.lastSeqs {
 		if !c.HasUnackedUpTo(lastSeq) {
@@ -131,6 +176,7 @@ func (s *Stream) notifyMatchingConsumers(r *store.RemovedMessage) {
 			s.notifyConsumer(c, r)
 		}
 	}
+	return true
 }
 
 // inheritedDeliveries tracks the consumers that may wait for messages which their filters do not match, because they had
@@ -152,6 +198,18 @@ func (d *inheritedDeliveries) add(c *consumer.Consumer) {
 	d.lastSeqs[c], d.lastSeq = lastSeq, max(d.lastSeq, lastSeq)
 }
 
+// forgetRemovedDeliveries stops a recovered consumer from waiting for messages that were removed before it was opened.
+func (s *Stream) forgetRemovedDeliveries(c *consumer.Consumer) {
+	st := s.Messages.State()
+	lastSeq := max(st.FirstSeq, 1) - 1
+	if f := s.FileStore(); f != nil && f.Recovery().Trimmed { // checking later messages reads each of them
+		lastSeq = st.LastSeq
+	}
+	if c.HasUnackedUpTo(lastSeq) {
+		c.UpdateAfterUnlistedRemovals(st.FirstSeq, lastSeq, true)
+	}
+}
+
 // removeUnneededMessage removes a message that no consumer needs, so that none has to be notified. The cause is
 // store.CauseUnknown if no consumer ever needed it, as for a message that is not stored for lack of interest.
 func (s *Stream) removeUnneededMessage(seq uint64, cause store.RemovalCause) {
@@ -170,7 +228,7 @@ func (s *Stream) notifyRemovedByAppend(recs []store.Record) {
 	if s.Config().AllowRollup && !s.isRollingUp() { // the append may also have finished an earlier rollup
 		s.removalHistory.rollupSeq = findSoleRollup(recs)
 	}
-	s.notifyRemoved()
+	s.notifyRemovedAfter(len(recs))
 	s.removalHistory.rollupSeq = 0
 	s.startNewRollups()
 	if len(s.consumers) == 0 {

@@ -177,7 +177,7 @@ func (x *search) scan(upTo uint64) error {
 		filter = store.NewFilter(x.request.Subject)
 	}
 	reader := messages.NewReverseReader(filter)
-	// Each step finds the filter's subjects anew. If there are millions, a fixed duration would leave no time for messages.
+	// Each step finds the filter's subjects again. If there are millions, a fixed duration would leave no time for messages.
 	deadline := time.Now().Add(max(x.limits.Duration, time.Since(began)))
 	next, err := x.readBackwards(reader, first, upTo, deadline)
 	x.response.Next = next

@@ -86,8 +86,12 @@ func (x *search) describeConsumer(c *consumer.Consumer, m *match) api.ConsumerMe
 	state := c.StateOfMessage(m.Seq, m.subject)
 	if m.Removal != nil {
 		applyRemoval(&state, c, m)
-		if state.Missed && m.RemovedBy == api.RemovedByMaxMsgsPerSubject && x.stream.needsOnlyLatestValues(state.Name) { // as in countIfLost
-			state.Missed, state.Uncertain, state.Detail = false, false, "a newer value has replaced it, which is no loss for this consumer"
+		qualifyByFilters(&state, c, m)
+		if state.Missed && m.RemovedBy == api.RemovedByMaxMsgsPerSubject && x.stream.needsOnlyLatestValues(state.Name) { // as in countsAsLoss
+			if state.Detail = "a newer value has replaced it, which is no loss for this consumer"; state.Uncertain {
+				state.Detail += "; it may not have matched the filter"
+			}
+			state.Missed, state.Uncertain, state.Filters = false, false, nil
 		}
 	}
 	if !x.limits.HasPermit {
@@ -108,12 +112,31 @@ func applyRemoval(state *api.ConsumerMessageState, c *consumer.Consumer, m *matc
 	case wasUnneeded && state.Uncertain && c.CouldOnlyFilterOut(m.Seq):
 		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateFiltered, Filters: c.Filters()}
 	case wasUnneeded:
-		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateSettled, Detail: "the consumer did not need it when it was removed"}
+		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateSettled, Detail: "when it was removed, the consumer was done with it, or its filter excluded it"}
 	case state.Missed && !state.Uncertain, i < 0, state.State == api.StateTerminated, state.State == api.StateMaxDeliveries:
 	case m.Unhandled[i].State == api.UnhandledUnacknowledged:
 		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateUnacknowledged, Missed: true, Detail: "it was removed while it was unacknowledged"}
 	default:
 		*state = c.DescribeMissed(m.Unhandled[i].State == api.UnhandledIfMatching)
+	}
+}
+
+// qualifyByFilters makes the state of a removed message refer to the consumer's filters only if it had them at the removal.
+func qualifyByFilters(state *api.ConsumerMessageState, c *consumer.Consumer, m *match) {
+	isNamed := slices.ContainsFunc(m.Unhandled, func(u api.UnhandledConsumer) bool { return u.Name == state.Name })
+	switch hadOthers := c.HadOtherFilters(m.Seq); {
+	case hadOthers && state.State == api.StateFiltered:
+		state.Filters, state.Detail = nil, "the filter has been changed since the message arrived"
+	case hadOthers && state.State == api.StateWaiting && state.Missed && !isNamed:
+		*state = c.DescribeMissed(true)
+	case hadOthers:
+	// Without a record, the removal may be from an earlier term, whose changes of the filters and subjects are unknown.
+	case m.RemovedBy == api.RemovedByUnknown:
+		if state.State == api.StateWaiting && state.Missed && !state.Uncertain {
+			state.Detail += ", unless a filter excluded it at the time"
+		}
+	case state.Uncertain && c.CouldOnlyFilterOut(m.Seq):
+		state.Filters = c.Filters()
 	}
 }
 

@@ -126,7 +126,7 @@ func (s *Stream) prepareToStoreSourced(p *incomingMessage) bool {
 		m.refusal = api.ErrStreamSealed
 	}
 	if s.readOnlyErr.Load() != nil || c.Sealed {
-		s.sourceBlockage = s.describeRefusal(&m)
+		s.sourceBlockage, s.sourceRefusal = s.describeRefusal(&m), m.refusal
 		return false
 	}
 	why := api.ErrStreamMessageExceedsMaximum
@@ -134,7 +134,7 @@ func (s *Stream) prepareToStoreSourced(p *incomingMessage) bool {
 		why = s.checkSpace(p)
 	}
 	if m.refusal = why; why != nil {
-		s.sourceBlockage = s.describeRefusal(&m)
+		s.sourceBlockage, s.sourceRefusal = s.describeRefusal(&m), m.refusal
 		s.warnOfBlockedSource(why.Description)
 	}
 	return why == nil
@@ -159,7 +159,8 @@ func (s *Stream) appendSourcedMessage() bool {
 	s.appendAcceptedMessages()
 	r := &s.recs[len(s.recs)-1]
 	if r.Err != nil {
-		s.sourceBlockage = s.describeRefusal(&droppedMessage{subject: r.Subject, header: r.Header, payload: r.Payload, refusal: storeErrorToAPI(r.Err)})
+		m := droppedMessage{subject: r.Subject, header: r.Header, payload: r.Payload, refusal: storeErrorToAPI(r.Err)}
+		s.sourceBlockage, s.sourceRefusal = s.describeRefusal(&m), m.refusal
 		s.warnOfBlockedSource(r.Err.Error())
 	}
 	return r.Err == nil

@@ -112,7 +112,7 @@ type Stream struct {
 	// messages that only those consumers needed.
 	lostMemoryConsumers bool
 	deleting            bool         // the stream is being deleted
-	consumerEnv         consumer.Env // shared by all consumers; only NumConsumers changes once the store is open
+	consumerEnv         consumer.Env // shared by all consumers; the stream changes only NumConsumers once the store is open
 	sourceEnv           source.Env   // shared by the mirror or sources; immutable once the store is open
 
 	leaderState

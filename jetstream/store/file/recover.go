@@ -32,6 +32,9 @@ type Recovery struct {
 	// Skipped is the number of sequences after the last message that will never be assigned, because messages with
 	// those sequences may have been acknowledged before the crash. [J-67]
 	Skipped uint64
+	// Trimmed is set if the limits have removed messages, because they were lowered just before the crash. The consumers' states
+	// do not reflect that yet.
+	Trimmed bool
 	// Damage lists everything that failed verification.
 	Damage []Damage
 }

@@ -96,3 +96,37 @@ func (s *Store) LoadRemoved(seq uint64, into *store.Record) error {
 	}
 	return g.codec.DecodeMessage(frame, p.FileOffset(), into)
 }
+
+// EachRemoved calls yield, in order, for the removed messages from the sequence from to just before end that are still on disk, and
+// were stored at or after the time since. It passes over those that it cannot read. yield must not use the store or keep the record.
+// Only the stream's goroutine may call it.
+func (s *Store) EachRemoved(from, end uint64, since int64, yield func(*store.Record)) {
+	s.wmu.Lock()
+	defer s.wmu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var r store.Record
+	for _, g := range s.segs[s.findSegment(from):] {
+		if s.closed || g.base >= end {
+			return
+		}
+		if g.lastTime < since {
+			continue
+		}
+		var positions positionReader
+		first, err := positions.search(g, from)
+		for i := first; err == nil && i < g.numPositions(); i++ {
+			p, err := positions.at(g, i)
+			if err != nil || g.seqOf(p) >= end {
+				break
+			}
+			if !g.isRemoved(g.seqOf(p)) {
+				continue
+			}
+			frame, err := s.peekFrameLocked(g, p.FileOffset(), &r)
+			if err == nil && g.codec.DecodeMessage(frame, p.FileOffset(), &r) == nil && r.Time >= since {
+				yield(&r)
+			}
+		}
+	}
+}

@@ -213,6 +213,7 @@ func openWithNextSeq(opt Options, nextSeq uint64) (*Store, error) {
 		_ = unlock() // report the first error instead
 		return nil, fmt.Errorf("open stream store %s: %w", opt.Dir, err)
 	}
+	numRecovered := s.totals.Messages
 	// If this file store holds a replica of a memory stream, set the limits without enforcing them. The replica may
 	// count the same messages as larger than the leader does (see accounting.go). Enforcing the limits could then
 	// remove messages that the leader keeps. The same holds while the leader enforces lowered limits in steps.
@@ -223,6 +224,7 @@ func openWithNextSeq(opt Options, nextSeq uint64) (*Store, error) {
 		_ = unlock()
 		return nil, fmt.Errorf("open stream store %s: limits: %w", opt.Dir, err)
 	}
+	s.recovery.Trimmed = s.totals.Messages < numRecovered
 	return s, nil
 }
 
