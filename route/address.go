@@ -1,6 +1,7 @@
 package route
 
 import (
+	"net"
 	"net/url"
 	"slices"
 
@@ -81,4 +82,18 @@ func (m *Manager) IsRouteToSelf(u *url.URL) bool {
 		}
 	}
 	return true
+}
+
+// hasDialedOwnListener reports whether c leads to this server's route port. Unlike isRouteToSelf, it needs no handshake.
+func (c *Conn) hasDialedOwnListener() bool {
+	own, _ := c.manager.Addr().(*net.TCPAddr)
+	from, _ := c.conn.Transport().LocalAddr().(*net.TCPAddr)
+	to, _ := c.conn.Transport().RemoteAddr().(*net.TCPAddr)
+	if own == nil || from == nil || to == nil || to.Port != own.Port {
+		return false
+	}
+	if own.IP.IsUnspecified() {
+		return to.IP.Equal(from.IP) || to.IP.IsLoopback()
+	}
+	return to.IP.Equal(own.IP)
 }

@@ -49,6 +49,7 @@ type Conn struct {
 	compressedConn  *link.Conn // nil without compression
 
 	open              atomic.Bool // the handshake is complete, so the connection may be used
+	hasHeardPing      atomic.Bool // the other server has sent a PING or PONG
 	dedicationRefused atomic.Bool // the other server refused this dedicated connection
 
 	// timedOutProbe holds a channel for the last PING on which AwaitInterestPropagation timed out. The channel is closed when the
@@ -99,6 +100,10 @@ func (c *Conn) TracePeer() core.TracePeer { return c.traceDomains.Peer() }
 // Solicited reports whether this server dialed the connection, and whether it did so because of a configured route.
 func (c *Conn) Solicited() (dialed, configured bool) { return c.url != nil, c.configured }
 
+// IsAccepted reports whether both servers have accepted the connection. The dialing end opens it before the other has checked
+// the credentials, and only a PING or PONG shows that they were good.
+func (c *Conn) IsAccepted() bool { return c.open.Load() && (c.url == nil || c.hasHeardPing.Load()) }
+
 // PeerCredentials returns the credentials in the other server's latest CONNECT, or nil if it has sent no CONNECT.
 func (c *Conn) PeerCredentials() *link.Credentials { return c.peerCredentials.Load() }
 
@@ -119,8 +124,10 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpUnsubscribe:
 		c.conn.RemoveInterest(p.Key)
 	case protocol.OpPing:
+		c.hasHeardPing.Store(true)
 		c.conn.HandlePing()
 	case protocol.OpPong:
+		c.hasHeardPing.Store(true)
 		c.conn.HandlePong()
 		if c.compressedConn != nil {
 			c.compressedConn.RecordRTT(c.conn.RTT())

@@ -151,10 +151,10 @@ func (t *dialTarget) Connect() error {
 
 // describeFailure returns how a dialed connection has ended, or nil if it has led to this server itself.
 func (c *Conn) describeFailure() *dialFailure {
-	if c.isRouteToSelf() {
+	if c.isRouteToSelf() || c.hasDialedOwnListener() {
 		return nil
 	}
-	f := &dialFailure{link.NewCloseFailure(c.conn, c.registered), c.authRequiredBy}
+	f := &dialFailure{link.NewCloseFailure(c.conn, c.IsAccepted()), c.authRequiredBy}
 	if info := c.info.Load(); info != nil {
 		if f.serverID = info.ServerID; info.ServerName == c.manager.deps.Info().ServerName {
 			f.Failure = link.NewServerNameFailure(info.ServerName)

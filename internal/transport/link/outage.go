@@ -3,6 +3,7 @@ package link
 // This file says why a link is down. [I-24]
 
 import (
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -22,7 +23,9 @@ var (
 	causeUnreachable = Cause{drops.WhyUnreachable, "start the other server, or correct its address"}
 	causeClosed      = Cause{drops.WhyLinkClosed, "look for the reason in the log of the other server"}
 	causeHandshake   = Cause{"the handshake has failed", "check the port, that both servers or neither use TLS on it, and the log of the other server"}
-	causeRefused     = Cause{"the connection is refused", "correct what the error names; the logs of both servers have it too"}
+	causeRefused     = Cause{"one server rejects the other", "correct what the error names; the logs of both servers have it too"}
+	causeSilent      = Cause{"the port accepts the connection but does not answer", "check whether the other server is stalled; if not, check the port and handshake_first"}
+	causeAccountFull = Cause{"the account has reached its limit of leafnode connections", "raise max_leafnodes of the hub's account, or the leafnode limit in its JWT"}
 	causeTLS         = Cause{"the TLS handshake has failed", "check that both servers use TLS, and that each trusts the other's certificate and its names"}
 	causeLogin       = Cause{"the credentials are refused", "give the dialing server credentials that the other one accepts, for the right account"}
 	causeAccount     = Cause{"its account does not exist", "define the account, or correct its name"}
@@ -38,7 +41,7 @@ var causesByReason = map[protocol.CloseReason]Cause{
 	protocol.TLSHandshakeFailure: causeTLS, protocol.AuthenticationFailure: causeLogin, protocol.MissingAccount: causeAccount,
 	protocol.ClusterNameConflict: causeClusterName, protocol.ClusterNamesIdentical: causeSameCluster, protocol.DuplicateServerName: causeServerName,
 	protocol.WrongPort: causeWrongPort, protocol.WrongGateway: causeGateway,
-	protocol.MinimumVersionRequired: causeRefused, protocol.MaxAccountConnectionsExceeded: causeRefused,
+	protocol.MinimumVersionRequired: causeRefused, protocol.MaxAccountConnectionsExceeded: causeAccountFull,
 }
 
 // causesByError has parts of the errors with which other servers refuse a connection. The first match counts.
@@ -48,7 +51,7 @@ var causesByError = []struct {
 }{
 	{protocol.ErrAuthorization.Text, causeLogin}, {"Authentication Expired", causeLogin}, {"Authentication Revoked", causeLogin},
 	{"same cluster name", causeSameCluster}, {"Rejecting connection, cluster name", causeClusterName},
-	{"Connection to gateway", causeGateway}, {"remote error: tls", causeTLS},
+	{"Connection to gateway", causeGateway}, {"remote error: tls", causeTLS}, {protocol.ErrMaxAccountConnections.Text, causeAccountFull},
 }
 
 // peerErrorPrefix marks a close detail that the other server has sent.
@@ -83,6 +86,9 @@ func newFailure(cause Cause, detail string) *Failure {
 func NewCloseFailure(c *core.Conn, wasUp bool) *Failure {
 	reason, _ := c.Closed()
 	detail := c.CloseDetail()
+	if reason == protocol.WrongPort && strings.Contains(detail, os.ErrDeadlineExceeded.Error()) {
+		return newFailure(causeSilent, detail)
+	}
 	if cause, ok := causesByReason[reason]; ok {
 		return newFailure(cause, detail)
 	}
@@ -126,6 +132,7 @@ const (
 // refusal is a connection that another server has dialed, and this one has refused.
 type refusal struct {
 	Outage
+	kind core.Kind
 	time time.Time
 }
 
@@ -136,21 +143,31 @@ func (a *Acceptor) RecordRefusal(c *core.Conn) {
 		return
 	}
 	host, _ := c.RemoteHost()
-	r := refusal{NewOutage(host, NewCloseFailure(c, false)), time.Now()}
+	r := refusal{NewOutage(host, NewCloseFailure(c, false)), c.Kind(), time.Now()}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.refusals = append(slices.DeleteFunc(a.refusals, func(o refusal) bool { return o.Peer == r.Peer && o.Cause == r.Cause }), r)
 	a.refusals = slices.Delete(a.refusals, 0, max(len(a.refusals)-maxRefusals, 0))
 }
 
-// ListRefusals returns the connections of other servers that this one has refused within the last minute.
+// ListRefusals returns the connections of other servers that this one has refused within the last minute, unless their host
+// has connected since. If that was another server of the host, the next attempt brings the refusal back.
 func (a *Acceptor) ListRefusals() (list []Outage) {
 	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, r := range a.refusals {
-		if time.Since(r.time) < refusalAge {
-			list = append(list, r.Outage)
+	refusals := slices.Clone(a.refusals)
+	a.mu.Unlock()
+	refusals = slices.DeleteFunc(refusals, func(r refusal) bool { return time.Since(r.time) >= refusalAge })
+	a.broker.EachConn(func(c *core.Conn) bool {
+		if c.Kind().IsLink() && c.IsEstablished() {
+			host, _ := c.RemoteHost()
+			refusals = slices.DeleteFunc(refusals, func(r refusal) bool {
+				return r.kind == c.Kind() && r.Peer == host && c.StartTime().After(r.time)
+			})
 		}
+		return len(refusals) > 0
+	})
+	for _, r := range refusals {
+		list = append(list, r.Outage)
 	}
 	return list
 }
