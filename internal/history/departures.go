@@ -2,7 +2,6 @@ package history
 
 import (
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -33,8 +32,8 @@ func (d *departures) add(c *core.Conn) {
 	if c.Kind().IsGateway() || c.Kind().IsSpoke() || !c.IsEstablished() || c.Name() == "" {
 		return
 	}
-	if c.Kind().IsRoute() && strings.Contains(c.CloseDetail(), "Authorization Violation") {
-		return // the dialing end takes a route for established before its credentials are refused
+	if route, ok := c.Peer().(interface{ IsAccepted() bool }); ok && !route.IsAccepted() {
+		return
 	}
 	x := departure{server: c.Name(), time: time.Now()}
 	if c.Kind().IsLeafnode() {
@@ -64,15 +63,14 @@ func (d *departures) list(account string, links []*core.Conn) (gaps []drops.Gap)
 }
 
 // ListDepartures returns the servers of the cluster, and the leafnodes of the accounts, that have lately disconnected and are not back.
-func (f *Finder) ListDepartures(accounts []string) []drops.Gap {
-	routes, _ := f.server.Routes()
-	gaps := f.departures.list("", routes)
+func (f *Finder) ListDepartures(accounts []string) (routes, leafnodes []drops.Gap) {
+	links, _ := f.server.Routes()
 	for _, name := range accounts {
 		if acc := f.server.Broker.LookupAccount(name); acc != nil {
-			gaps = append(gaps, f.departures.list(name, acc.EstablishedLeafnodes())...)
+			leafnodes = append(leafnodes, f.departures.list(name, acc.EstablishedLeafnodes())...)
 		}
 	}
-	return gaps
+	return f.departures.list("", links), leafnodes
 }
 
 // serverIDBytes is the length of a server's id, which is a public nkey that begins with N.

@@ -26,8 +26,8 @@ const (
 const (
 	// batchPause follows each write, so that the items of a busy server share batches.
 	batchPause = 20 * time.Millisecond
-	// upkeepInterval is how often the store is synced, and batches older than MaxAge are removed.
-	upkeepInterval = time.Second
+	// maintenanceInterval is how often the store is synced, and batches older than MaxAge are removed.
+	maintenanceInterval = time.Second
 	// reopenPause is the time between two attempts to open a store that has failed.
 	reopenPause = 10 * time.Second
 	// restoreTime limits how long a start reads the newest items into memory.
@@ -65,7 +65,7 @@ type Disk struct {
 
 	// Owned by the Disk's goroutine.
 	lastTime     int64           // of the latest batch, in Unix nanoseconds
-	unmaintained int64           // bytes written since the last upkeep
+	unmaintained int64           // bytes written since the last maintenance
 	unsampled    int64           // bytes written since the last sample
 	sampled      map[uint64]bool // the serials of the items in the last sample
 	rescued      []*drops.Item   // those of them whose own batch is gone
@@ -121,8 +121,8 @@ func (d *Disk) Notify() {
 // run writes the history's items until Close is called.
 func (d *Disk) run() {
 	defer close(d.done)
-	upkeep := time.NewTicker(upkeepInterval)
-	defer upkeep.Stop()
+	maintenance := time.NewTicker(maintenanceInterval)
+	defer maintenance.Stop()
 	for {
 		select {
 		case <-d.queued:
@@ -131,7 +131,7 @@ func (d *Disk) run() {
 			case <-time.After(batchPause):
 			case <-d.stop:
 			}
-		case <-upkeep.C:
+		case <-maintenance.C:
 			d.write(d.history.TakeTallies(false))
 			d.keepUp()
 		case <-d.stop:

@@ -117,7 +117,7 @@ func TestDiskLimits(t *testing.T) {
 		for i := range 20 {
 			b.keep(fmt.Sprint(i, "-"), 500)
 		}
-		time.Sleep(2 * upkeepInterval)
+		time.Sleep(2 * maintenanceInterval)
 		if old := b.search("0-0"); len(old.Items) != 0 || !old.Since.After(start) || len(b.search("19-0").Items) != 1 {
 			t.Errorf("the oldest is %+v, or the newest is gone", old)
 		}

@@ -2,6 +2,7 @@ package history
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"slices"
 	"time"
@@ -102,7 +103,8 @@ func (f *Finder) findNextLinks(from *core.Conn, acc *core.Account, q *query, r *
 	}
 	leafnodes := acc.EstablishedLeafnodes()
 	if !q.ViaLeafnode { // a leafnode has no business knowing of others that it might have been isolated from
-		r.Outside.Missing = append(r.Outside.Missing, f.departures.list(q.Account, leafnodes)...)
+		// Only this server says so, and no message goes there, so a tracing domain hides it. [D-7]
+		r.Inside.Missing = append(r.Inside.Missing, f.departures.list(q.Account, leafnodes)...)
 	}
 	return append(links, slices.DeleteFunc(leafnodes, func(c *core.Conn) bool {
 		la, _ := c.LeafnodeAccess()
@@ -206,6 +208,11 @@ func (f *Finder) addResult(r *report, result *callResult, q *query, viewers []*v
 		got.leaveDomain(c.Name(), nil, own) // changes nothing, unless the two servers disagree about their domains
 	}
 	own.filter(&got.Outside, &q.Query)
+	for i := range got.Outside.Missing {
+		if g := &got.Outside.Missing[i]; g.IsLinkDown && c.Kind().IsLeafnode() {
+			g.Behind = cmp.Or(g.Behind, c.Name())
+		}
+	}
 	for _, v := range viewers { // before the merge, which applies a limit
 		v.filter(&got.Inside, &q.Query)
 		v.filter(&got.Outside, &q.Query)

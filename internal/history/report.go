@@ -48,13 +48,17 @@ func (r *report) leaveDomain(domain string, asker *drops.Party, v *viewer) {
 			e.Server, e.Detail, e.From, e.To = domain, "", hideParty(e.From, asker), hideParty(e.To, nil)
 			e.Mapping, e.Imported = nil, false
 		}
+		inside.Missing = slices.DeleteFunc(inside.Missing, func(g drops.Gap) bool { // a leafnode may have moved
+			return slices.ContainsFunc(r.Outside.Searched, func(c drops.Coverage) bool { return c.Server == g.Server })
+		})
 		if len(inside.Searched) > 0 {
 			inside.Searched = []drops.Coverage{combine(inside.Searched, domain)}
 		}
 		if len(inside.Missing) > 0 {
-			inside.Missing = []drops.Gap{{Server: "a part of " + domain, Why: "it could not be searched"}}
+			inside.Missing = []drops.Gap{{Server: "a part of " + domain, Why: "it, or a server connected to it, could not be searched"}}
 		}
 	default:
+		r.Outside.Missing = nil // the domain's servers have named these
 		inside = drops.Answer{Missing: []drops.Gap{{Server: "a tracing domain", Why: whyHidden}}}
 	}
 	merge(&r.Outside, &inside)

@@ -56,6 +56,11 @@ func TestSilentServer(t *testing.T) {
 				t.Errorf("%s: no answer after %v", subject, time.Since(start))
 			}
 		}
+		h := s.hosts[0]
+		h.clients["SYS"].publish("$SYS.REQ.SERVER."+h.srv.ID()+".EXPLAIN", h.inbox(), `{"account":"A","subject":"third","max_wait":300000000}`)
+		if <-time.After(400 * time.Millisecond); len(h.clients["SYS"].take()) != 1 {
+			t.Error("no answer after max_wait")
+		}
 	})
 }
 

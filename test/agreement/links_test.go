@@ -67,6 +67,9 @@ func (s *system) checkMissed(n *node, subject string, rule explain.Rule, reason 
 	}) {
 		s.t.Errorf("sub0 is not refused with %q: %+v, because %v", reason, a, a.Because)
 	}
+	if a.Verdict == explain.NotDelivered && a.Remedy == "" {
+		s.t.Errorf("there is no remedy for: %v", a.Because)
+	}
 	return a
 }
 

@@ -1,6 +1,7 @@
 package tracing_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -74,7 +75,61 @@ func TestExplainNamesSubscriptionLimit(t *testing.T) {
 		awaitExplanation(t, servers[0], subject, "APP", "! "+refusal)
 	}
 	awaitExplanation(t, servers[1], "queued", "APP", `on server "A", `+refusal)
-	if out := awaitExplanation(t, servers[0], "last", "OTHER", `"billing"`, "server's limit on subscriptions, 5"); strings.Contains(out, `"svc"`) {
+	if out := awaitExplanation(t, servers[0], "last", "OTHER", `"billing"`, "server's limit on subscriptions, 5", "restart the server"); strings.Contains(out, `"svc"`) {
 		t.Error("the client of another account is named")
+	}
+}
+
+// The limit is named whether or not the hub can ask the leafnode for its subscribers. [I-1]
+func TestExplainNamesSubscriptionLimitOfLeafnode(t *testing.T) {
+	t.Parallel()
+	const accounts = `accounts {
+		SYS { users: [ { user: admin, password: x } ] }
+		APP { users: [ { user: app, password: x } ], limits: { max_subscriptions: %d } }
+	}
+	`
+	hub := startWatchServer(t, "HUB", fmt.Sprintf(accounts, 20)+acceptsLeafnodes)
+	remote := func(user, account string) string {
+		return fmt.Sprintf("{url: \"nats://%s:x@%s\", account: %s}\n", user, hub.LeafAddr(), account)
+	}
+	for _, c := range []struct{ name, remotes, verdict string }{
+		{"F", remote("app", "APP"), "nobody subscribes"},
+		{"L", remote("app", "APP") + remote("admin", "SYS"), "has not been told"},
+	} {
+		leaf := startWatchServer(t, c.name, fmt.Sprintf(accounts, 100)+"leafnodes { remotes: ["+c.remotes+"] }")
+		nc := watchClient(t, leaf, "app", "svc")
+		harness.AwaitDelivery(t, watchClient(t, hub, "app", ""), nc, "probe."+c.name)
+		for i := range 21 {
+			harness.Subscribe(t, nc, fmt.Sprint(c.name, ".", i))
+		}
+		out := awaitExplanation(t, hub, c.name+".20", "APP", c.verdict, `the leafnode connection with server "`+c.name+
+			`" tried to subscribe to it, and was refused by its account's limit on subscriptions, 20 per connection`)
+		if strings.Contains(out, "interest-audit") {
+			t.Error("the audit is suggested although the cause is known")
+		}
+	}
+}
+
+// A subscriber that has left is named on every server, also behind a mapping or an import. [I-1]
+func TestExplainNamesDepartedSubscriber(t *testing.T) {
+	t.Parallel()
+	servers := startResponseCluster(t, `
+		accounts {
+			SYS { users: [ { user: admin, password: x } ] }
+			APP {
+				users: [ { user: app, password: x } ], mappings: { old: plain }
+				imports: [ { service: { account: OTHER, subject: get }, to: imported } ]
+			}
+			OTHER { users: [ { user: other, password: x } ], exports: [ { service: get } ] }
+		}`, "A", "B")
+	for user, subject := range map[string]string{"app": "plain", "other": "get"} {
+		nc := watchClient(t, servers[0], user, "svc")
+		harness.Subscribe(t, nc, subject)
+		nc.Close()
+	}
+	for subject, user := range map[string]string{"plain": "app", "old": "app", "imported": "other"} {
+		note := `client "svc" of user "` + user + `" subscribed to it, and closed its connection`
+		awaitExplanation(t, servers[0], subject, "APP", "! "+note)
+		awaitExplanation(t, servers[1], subject, "APP", `on server "A", `+note)
 	}
 }

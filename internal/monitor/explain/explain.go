@@ -22,6 +22,7 @@ type Question struct {
 	User    string `json:"user,omitempty"`    // publisher's name or nkey; that user's permissions apply
 	Account string `json:"account,omitempty"` // alternative to User; no publish permissions apply
 	Size    int64  `json:"size,omitempty"`    // bytes of header and payload
+	Reply   string `json:"reply,omitempty"`   // the subject on which User expects a response
 	// Mapped says that Subject is already the result of the account's mappings, as in the record of a dropped message.
 	Mapped bool `json:"mapped,omitempty"`
 }
@@ -75,6 +76,7 @@ type Receiver struct {
 	Refused string `json:"refused,omitempty"` // why the message is not delivered to this receiver
 	At      string `json:"at,omitempty"`      // position of the configuration entry that forbids delivery
 	Rule    Rule   `json:"rule,omitempty"`    // the kind of rule that forbids delivery
+	Remedy  string `json:"remedy,omitempty"`  // set if the usual remedy for Rule does not apply
 	Unknown string `json:"unknown,omitempty"` // why it is unknown whether this receiver gets the message
 	Server  string `json:"server,omitempty"`  // the receiver's server, unless it is the one that was asked
 	IsLink  bool   `json:"link,omitempty"`    // the receiver is another server, whose own receivers are unknown
@@ -94,6 +96,7 @@ type Answer struct {
 	Verdict   Verdict    `json:"verdict"`
 	Rule      Rule       `json:"rule,omitempty"`    // the rule that prevents delivery, if any
 	Because   *Step      `json:"because,omitempty"` // details of the rule that prevents delivery
+	Remedy    string     `json:"remedy,omitempty"`  // what to do about that rule
 	Steps     []Step     `json:"steps"`             // what happens to the message, in order
 	Receivers []Receiver `json:"receivers"`
 	Notes     []Step     `json:"notes,omitempty"`   // warnings, such as a missing import
@@ -278,6 +281,7 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 	if hint := TopicHint(q.Subject); hint != "" && q.Topic == "" && (k.result.Rule == ByInterest || k.blamesGuess) {
 		k.result.Notes = append(k.result.Notes, Step{Text: hint})
 	}
+	k.checkReplyPermission()
 	k.result.Notes = append(k.result.Notes, w.traceViewNotes(acc, q.User)...)
 	return k.result, nil
 }

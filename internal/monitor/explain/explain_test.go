@@ -10,6 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
 const config = `
@@ -244,5 +245,34 @@ func TestTextIsEscaped(t *testing.T) {
 	var b strings.Builder
 	if _, err := a.WriteTo(&b); err != nil || !strings.Contains(b.String(), `a\x1b[2J\nb of account , \xff`) {
 		t.Errorf("got %q, %v", b.String(), err)
+	}
+}
+
+// [I-1]
+func TestRemedies(t *testing.T) {
+	w := explain.New(loadText(t, `max_payload: 100
+		accounts {
+			A { users: [ { user: a, password: p, permissions: { publish: { deny: secret }, subscribe: open } } ] }
+			B { users: [ { user: b, password: p, permissions: { subscribe: open } } ], exports: [ { service: svc } ] }
+		}
+		leafnodes { remotes: [ { url: "nats://127.0.0.1:1", account: B, deny_exports: "local.>" } ] }`), nil, nil)
+	for q, want := range map[explain.Question]string{
+		{User: "a", Subject: "open"}:            "",
+		{User: "a", Subject: "open", Size: 101}: drops.MaxPayload.Remedy(),
+		{User: "a", Subject: "secret"}:          drops.PublishDenied.Remedy(),
+		{User: "a", Subject: "other"}:           drops.SubscriptionDenied.Remedy(),
+		{User: "a", Subject: "svc"}:             "Import the service",
+		{User: "a", Subject: "$NRG.x"}:          "Publish to another subject.",
+		{User: "b", Subject: "local.x"}:         drops.Remedy(drops.PublishDenied.String(), &drops.Record{To: &drops.Party{Kind: "Leafnode"}}),
+	} {
+		a, err := w.Ask(q)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var text strings.Builder
+		a.WriteTo(&text)
+		if _, got, _ := strings.Cut(text.String(), "  remedy: "); !strings.HasPrefix(got, want) || (got == "") != (want == "") {
+			t.Errorf("want the remedy %q in:\n%s", want, &text)
+		}
 	}
 }

@@ -17,8 +17,8 @@ type Servers interface {
 	// Ask sends a question, which id identifies, to the server with the given id. It returns an error if that server
 	// cannot be asked.
 	Ask(id int, serverID string, a Arrival) error
-	// Await returns the next reply. ok is false if none arrives within patience, or once the time for all replies is up.
-	Await(patience time.Duration) (r Reply, ok bool)
+	// Await returns the next reply. ok is false if none arrives within timeout, or once the time for all replies is up.
+	Await(timeout time.Duration) (r Reply, ok bool)
 }
 
 // Reply is a server's reply to a question.
@@ -44,6 +44,13 @@ const (
 	// asideWait is for servers that do not get a message which is delivered elsewhere.
 	asideWait = 250 * time.Millisecond
 )
+
+// Request is a Question as it is sent to a server.
+type Request struct {
+	Question
+	// MaxWait, if positive, shortens the time for which the server waits for streams and other servers.
+	MaxWait time.Duration `json:"max_wait,omitempty"`
+}
 
 var (
 	errSilent      = errors.New("it did not answer in time")
@@ -100,7 +107,7 @@ type questioner struct {
 // awaitAll takes the replies to the open questions, and asks the servers that they lead to.
 func (q *questioner) awaitAll() {
 	for q.open > 0 {
-		r, ok := q.servers.Await(q.choosePatience())
+		r, ok := q.servers.Await(q.chooseTimeout())
 		if !ok {
 			break
 		}
@@ -124,8 +131,8 @@ func (q *questioner) awaitAll() {
 	}
 }
 
-// choosePatience returns how long the next reply is worth waiting for.
-func (q *questioner) choosePatience() time.Duration {
+// chooseTimeout returns how long the next reply is worth waiting for.
+func (q *questioner) chooseTimeout() time.Duration {
 	awaitsCarrier := slices.ContainsFunc(q.asked, func(h *hop) bool { return h.carries && errors.Is(h.err, errSilent) })
 	switch {
 	case awaitsCarrier && !q.isDelivered:
@@ -187,6 +194,9 @@ func (q *questioner) ask(h *hop) error {
 	return errSilent
 }
 
+// UntoldRemedy is the remedy for a subscriber whose subscription a server on the way does not have, for no known reason.
+const UntoldRemedy = "If that lasts, run midge interest-audit."
+
 // findObstacle returns what stops the message before the server behind h, given what has stopped it earlier. A rule is
 // preferred to mere lack of interest, of which a later rule may be the cause.
 func (h *hop) findObstacle(earlier *Obstacle) *Obstacle {
@@ -198,8 +208,8 @@ func (h *hop) findObstacle(earlier *Obstacle) *Obstacle {
 	case earlier != nil && (earlier.Rule != ByInterest || own == nil):
 		return earlier
 	case own == nil && h.Arrival.Unsent:
-		text := fmt.Sprintf("%s has not been told of its subscription; if that lasts, run midge interest-audit", nameServer(h.from))
-		return &Obstacle{Rule: ByInterest, Step: Step{Text: text}}
+		text := fmt.Sprintf("%s has not been told of its subscription", nameServer(h.from))
+		return &Obstacle{Rule: ByInterest, Step: Step{Text: text}, Remedy: UntoldRemedy}
 	}
 	return own
 }

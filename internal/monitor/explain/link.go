@@ -59,6 +59,8 @@ type Link struct {
 type Obstacle struct {
 	Rule Rule `json:"rule"`
 	Step
+	// Remedy is set if the usual remedy for Rule does not apply.
+	Remedy string `json:"remedy,omitempty"`
 	// IsPeers is set if the rule is configured at the other end of a link, where its position is known.
 	IsPeers bool `json:"is_peers,omitempty"`
 	// IsRoutine is set for a rule that stops most subjects, such as the allow list of one leafnode among several. It explains
@@ -94,7 +96,7 @@ func (k *deliveryWalk) addLink(l Link) {
 		}
 	case l.Refusal == trace.NotDeliveredTooLarge:
 		text := fmt.Sprintf("it cannot go from %s to %s: %s", nameServer(w.Server), nameServer(l.Server), drops.Explain(drops.LinkLimit.String()))
-		l.Obstacle = &Obstacle{Rule: ByLimit, Step: Step{Text: text}}
+		l.Obstacle = &Obstacle{Rule: ByLimit, Step: Step{Text: text}, Remedy: drops.LinkLimit.Remedy()}
 	case rule == nil && l.Refusal != "":
 		l.Obstacle = &Obstacle{Rule: ByLink, Step: Step{Text: "the permissions of the link to " + nameServer(l.Server) + " deny the subject"}}
 	case rule == nil:
@@ -109,7 +111,7 @@ func (k *deliveryWalk) addLink(l Link) {
 	if l.IsBarred && l.Obstacle == nil {
 		text := fmt.Sprintf("it cannot go from %s to %s: a leafnode does not pass messages from its routes to its hub, "+
 			"so %s needs its own connection to the hub", nameServer(w.Server), nameServer(l.Server), nameServer(k.arrivedOver.Peer))
-		l.Obstacle = &Obstacle{Rule: ByLink, Step: Step{text, w.locateRemote(l.End.Remote)}, IsRoutine: true}
+		l.Obstacle = &Obstacle{Rule: ByLink, Step: Step{text, w.locateRemote(l.End.Remote)}, Remedy: ownRemoteRemedy, IsRoutine: true}
 	}
 	k.links = append(k.links, l)
 }
@@ -181,7 +183,7 @@ func (w *Model) newIsolationObstacle(end *LinkEnd, a Arrival) *Obstacle {
 		option, at = "request_isolation of the leafnode remote on "+peer, a.IsolationAt
 	}
 	text := fmt.Sprintf("it cannot go from %s to %s: %s hides the subscriptions of other leafnodes", peer, self, option)
-	return &Obstacle{Rule: ByLink, Step: Step{text, at}}
+	return &Obstacle{Rule: ByLink, Step: Step{text, at}, Remedy: isolationRemedy}
 }
 
 // findLinkRule returns the position of an option of this server, or of its deny or allow list.

@@ -71,12 +71,14 @@ func (k *deliveryWalk) checkMQTTPublish() bool {
 		transports, refusal := u.checkMQTTConnect(k.model.options)
 		if refusal != "" {
 			k.refuse(ByPermission, u.pos, "user %s may not connect by MQTT: %s", u.name, refusal)
+			a.Remedy = "Let that user connect by MQTT, or give the device another one."
 			return false
 		}
 		k.addStep(u.pos, "user %s may connect by MQTT%s", u.name, transports)
 	}
 	if strings.HasPrefix(a.Topic, "$MQTT/") {
 		k.refuse(ByPermission, conf.Pos{}, "topics under $MQTT/ are reserved for the server")
+		a.Remedy = "Publish to another topic."
 		return false
 	}
 	return true

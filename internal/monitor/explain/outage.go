@@ -17,6 +17,8 @@ type Outage struct {
 	Remedy string `json:"remedy"`
 	// IsConfigured is set if the server keeps dialing the other. Otherwise it has lately refused or lost the other, which may be meant.
 	IsConfigured bool `json:"configured,omitempty"`
+	// LostLeafnode is the name of a leafnode that has disconnected. It may have connected to another server since.
+	LostLeafnode string `json:"lost_leafnode,omitempty"`
 }
 
 // NoteOutages adds notes for the outages of the servers that were asked.
@@ -49,6 +51,9 @@ func (a *Answer) NoteOutages(outages []Outage) {
 	}
 	if len(texts) > maxOutages {
 		notes = append(notes, Step{Text: fmt.Sprintf("further links that are down: %d", len(texts)-maxOutages)})
+	}
+	if a.Rule == ByInterest {
+		a.Remedy = "" // those for the links are more to the point
 	}
 	a.Notes = slices.Concat(notes, remedies, a.Notes)
 	a.Unknown = append(a.Unknown, Step{Text: "who subscribes behind a link that is down is unknown"})

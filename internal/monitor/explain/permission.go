@@ -12,7 +12,7 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// describeReserved says that only servers may publish to subj.
+// describeReserved returns the text that only servers may publish to subj.
 func describeReserved(subj string) string {
 	return fmt.Sprintf("%q is reserved for servers, whatever a user's permissions", subj)
 }
@@ -31,7 +31,7 @@ func (k *deliveryWalk) isReserved(acc *conf.Account, subj string) bool {
 func (k *deliveryWalk) checkPublishPermission(acc *conf.Account, subj string) bool {
 	u := k.user
 	if k.isReserved(acc, subj) {
-		k.publishDenial = &Step{Text: describeReserved(subj)}
+		k.publishDenial = &Obstacle{Rule: ByPermission, Step: Step{Text: describeReserved(subj)}, Remedy: reservedRemedy}
 		return false
 	}
 	if u == nil || u.permissions == nil {
@@ -46,7 +46,7 @@ func (k *deliveryWalk) checkPublishPermission(acc *conf.Account, subj string) bo
 		if u.permissions.Response != nil && len(p.Allow)+len(p.Deny) > 0 {
 			k.addNote(Step{Text: fmt.Sprintf("user %s may still publish to it in response to a request (allow_responses)", u.name)})
 		}
-		k.publishDenial = &Step{text, at.String()}
+		k.publishDenial = &Obstacle{Rule: ByPermission, Step: Step{text, at.String()}}
 		return false
 	}
 	entry, at := LocateDenial(p, subj, "", u.pos)
@@ -64,6 +64,21 @@ func (k *deliveryWalk) checkPublishPermission(acc *conf.Account, subj string) bo
 		return deny(u.pos, "only respond to requests (allow_responses)")
 	}
 	return true
+}
+
+// checkReplyPermission notes the rule that keeps the publisher from subscribing to the reply subject.
+func (k *deliveryWalk) checkReplyPermission() {
+	u, reply := k.user, k.result.Reply
+	if u == nil || !subject.ValidLiteral(reply) || u.maySubscribe(reply) {
+		return
+	}
+	p := u.permissions.Subscribe
+	why := "only to " + quoteSubjects(p.Allow)
+	entry, at := LocateDenial(p, reply, "", u.pos)
+	if entry != "" {
+		why = fmt.Sprintf("denied by %q", entry)
+	}
+	k.addNote(Step{fmt.Sprintf("user %s gets no response, because it may not subscribe to the reply subject: %s", u.name, why), at.String()})
 }
 
 // LocateDenial takes a user's permission p, which may be nil, and a subject that the user is denied. It returns the entry of

@@ -80,6 +80,9 @@ func (a *Answer) WriteTo(w io.Writer) (int64, error) {
 	if len(a.Nearest) > 0 {
 		printf("  nearest subjects: %s", strings.Join(a.Nearest, ", "))
 	}
+	if a.Remedy != "" {
+		printf("  remedy: %s", a.Remedy)
+	}
 	n, err := io.WriteString(w, b.String())
 	return int64(n), err
 }

@@ -36,7 +36,7 @@ func (a *Answer) AgreeWith(root *link.Node) {
 			a.Notes = append(a.Notes, Step{"the trace shows a delivery, although the rules that were read say: " + a.Because.Text, a.Because.At})
 			a.Receivers = nil
 		}
-		a.Verdict, a.Rule, a.Because, a.Nearest = Delivered, "", nil, nil
+		a.Verdict, a.Rule, a.Because, a.Remedy, a.Nearest = Delivered, "", nil, "", nil
 	case t.isDelivered || t.isPartial:
 	case isStopped && (a.Rule != ByInterest || len(t.failures) == 0):
 	case len(t.failures) == 0 && a.WeightedMapping != nil:
@@ -123,14 +123,17 @@ func (t *traceOutcome) addStream(e *trace.Event) {
 	}
 }
 
-// DescribeStreamOutcome takes the event of a stream, and says why the stream does not store the message, or why that is
+// streamRefuses precedes the error of a stream.
+const streamRefuses = "it refuses the message: "
+
+// DescribeStreamOutcome takes the event of a stream, and returns why the stream does not store the message, or why that is
 // unknown. Both are empty if it stores the message.
 func DescribeStreamOutcome(e *trace.Event) (refusal, unknown string) {
 	switch {
 	case e.Error == trace.CommitUnconfirmed:
 		return "", e.Error
 	case e.Error != "":
-		return "it refuses the message: " + e.Error, ""
+		return streamRefuses + e.Error, ""
 	case e.NoInterest:
 		return drops.Explain(drops.StreamNoInterest.String()), ""
 	case e.StoredSubject == "":
@@ -141,7 +144,7 @@ func DescribeStreamOutcome(e *trace.Event) (refusal, unknown string) {
 
 func (t *traceOutcome) addEgress(e *trace.Event, server string) {
 	reason := drops.ReasonFromTrace(e.Error)
-	why := drops.Explain(reason.String())
+	why, numFailures := drops.Explain(reason.String()), len(t.failures)
 	switch {
 	case e.Error == "":
 		t.isDelivered = t.isDelivered || e.Kind == trace.Client
@@ -159,6 +162,9 @@ func (t *traceOutcome) addEgress(e *trace.Event, server string) {
 		t.fail(ByLimit, "it cannot go from %s to %s: %s", server, nameServer(e.Name), why)
 	default:
 		t.fail("", "it does not get from %s to %s: %s", server, nameServer(e.Name), why)
+	}
+	if added := t.failures[numFailures:]; len(added) > 0 && added[0].Rule != ByLink && added[0].Rule != ByDomain {
+		added[0].Remedy = reason.Remedy()
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
@@ -30,11 +31,13 @@ func (r Receiver) getsMessage() bool { return r.Refused == "" && r.Unknown == ""
 
 // refuse records that the obstacle keeps the message from r.
 func (r *Receiver) refuse(o *Obstacle) {
-	r.Refused, r.Rule, r.At, r.Unknown = o.Text, o.Rule, o.At, ""
+	r.Refused, r.Rule, r.At, r.Remedy, r.Unknown = o.Text, o.Rule, o.At, o.Remedy, ""
 }
 
 // stop sets the verdict to NotDelivered because of the obstacle.
-func (a *Answer) stop(o Obstacle) { a.Verdict, a.Rule, a.Because = NotDelivered, o.Rule, &o.Step }
+func (a *Answer) stop(o Obstacle) {
+	a.Verdict, a.Rule, a.Because, a.Remedy = NotDelivered, o.Rule, &o.Step, o.chooseRemedy(a.Subject)
+}
 
 // setVerdict derives the final verdict from the receivers and obstacles that the walk has found.
 func (k *deliveryWalk) setVerdict(acc *conf.Account) {
@@ -42,9 +45,9 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 	switch {
 	case k.publishDenial == nil:
 	case k.publishPermitted:
-		k.addNote(*k.publishDenial)
+		k.addNote(k.publishDenial.Step)
 	default:
-		a.stop(Obstacle{Rule: ByPermission, Step: *k.publishDenial})
+		a.stop(*k.publishDenial)
 		return
 	}
 	missing := k.missingImports(acc)
@@ -74,6 +77,7 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 		k.blamesGuess = true
 	case k.model.interest == nil:
 		k.refuse(ByInterest, acc.Pos, "no user may subscribe to it")
+		a.Remedy = drops.SubscriptionDenied.Remedy()
 	default:
 		k.refuse(ByInterest, conf.Pos{}, "%s", NobodySubscribes)
 		k.noteSilentHubs()
@@ -111,11 +115,11 @@ func summarizeRefusals(refused []Receiver) Obstacle {
 		if rule == ByStream {
 			return Obstacle{Rule: rule, Step: Step{Text: r.Who + " listens on the subject, but " + r.Refused}}
 		}
-		return Obstacle{Rule: rule, Step: Step{r.Refused, r.At}}
+		return Obstacle{Rule: rule, Step: Step{r.Refused, r.At}, Remedy: r.Remedy}
 	}
-	o := Obstacle{Rule: ByInterest, Step: Step{Text: "nobody who subscribes may receive it"}}
+	o := Obstacle{Rule: ByInterest, Step: Step{Text: "nobody who subscribes may receive it"}, Remedy: refused[0].Remedy}
 	if slices.ContainsFunc(refused, func(r Receiver) bool { return r.Rule == ByPermission }) {
-		o.Rule = ByPermission
+		o.Rule, o.Remedy = ByPermission, drops.SubscriptionDenied.Remedy()
 	}
 	if r := &refused[0]; len(refused) == 1 {
 		o.Step = Step{r.describe() + " subscribes to it, but " + r.Refused, r.At}

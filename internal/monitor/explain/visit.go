@@ -44,7 +44,7 @@ type Visit struct {
 	Links     []Link            `json:"links,omitempty"`
 	Outages   []Outage          `json:"outages,omitempty"`
 
-	// Denial describes a subscription to the subject that this server has refused.
+	// Denial describes a subscription to the subject that this server has refused, or else a subscriber that has left it.
 	Denial *Step `json:"denial,omitempty"`
 	// Isolation is set if the sender is not told of the subscriptions of leafnodes, and has therefore not sent the message.
 	Isolation *Obstacle `json:"isolation,omitempty"`
@@ -123,7 +123,7 @@ func (k *deliveryWalk) refuseUnannouncedLinks(a Arrival) {
 		if (l.Arrival.Kind == trace.Gateway || l.End.IsSpoke) && l.HasInterest && l.Obstacle == nil {
 			text := fmt.Sprintf("it cannot go from %s to %s: a leafnode does not tell its hub of the subscriptions behind %s",
 				nameServer(end.Peer), nameServer(k.model.Server), behind)
-			l.Obstacle = &Obstacle{Rule: ByLink, Step: Step{text, at}}
+			l.Obstacle = &Obstacle{Rule: ByLink, Step: Step{text, at}, Remedy: ownRemoteRemedy}
 		}
 	}
 }

@@ -19,11 +19,11 @@ type deliveryWalk struct {
 	arrivedOver *LinkEnd // set instead if the message comes from another server
 	result      *Answer
 
-	isMapped         bool   // a mapping of the first account has matched
-	isRepublished    bool   // the MQTT service has taken the message from under $MQTT.pub
-	publishDenial    *Step  // set if the user may not publish to the mapped subject
-	publishPermitted bool   // publishing was permitted for at least one subject
-	deniedSubject    string // a result of the mapping that a message from a leafnode may not have
+	isMapped         bool      // a mapping of the first account has matched
+	isRepublished    bool      // the MQTT service has taken the message from under $MQTT.pub
+	publishDenial    *Obstacle // set if the user may not publish to the mapped subject
+	publishPermitted bool      // publishing was permitted for at least one subject
+	deniedSubject    string    // a result of the mapping that a message from a leafnode may not have
 
 	stops       []Obstacle        // what stops the message where no receiver is to blame
 	streams     []ClusteredStream // the streams that should get the message
@@ -51,8 +51,7 @@ func (k *deliveryWalk) addStep(at conf.Pos, format string, v ...any) {
 
 // refuse sets the verdict to NotDelivered and records the rule and the reason.
 func (k *deliveryWalk) refuse(rule Rule, at conf.Pos, format string, v ...any) {
-	k.result.Verdict, k.result.Rule = NotDelivered, rule
-	k.result.Because = &Step{fmt.Sprintf(format, v...), at.String()}
+	k.result.stop(Obstacle{Rule: rule, Step: Step{fmt.Sprintf(format, v...), at.String()}})
 }
 
 // checkMaxPayload reports whether the message fits within the max_payload of the user, the account and the server.
@@ -192,7 +191,7 @@ func (k *deliveryWalk) deliverInAccount(acc *conf.Account, subj string, importCh
 func (k *deliveryWalk) addDelivery(acc *conf.Account, m Message) {
 	d := k.model.interest.Deliver(m)
 	if d.IsReserved {
-		k.stops = append(k.stops, Obstacle{Rule: ByPermission, Step: Step{Text: describeReserved(m.Subject)}})
+		k.stops = append(k.stops, Obstacle{Rule: ByPermission, Step: Step{Text: describeReserved(m.Subject)}, Remedy: reservedRemedy})
 	}
 	for _, r := range d.Receivers {
 		k.model.citeDenyingPermission(&r)
@@ -240,7 +239,7 @@ func (k *deliveryWalk) followServiceImport(acc *conf.Account, im *conf.Import, s
 		return
 	}
 	if len(importChain) >= maxImportChain {
-		k.stops = append(k.stops, Obstacle{Rule: ByLimit, Step: Step{drops.Explain(drops.ImportChain.String()), im.Pos.String()}})
+		k.stops = append(k.stops, Obstacle{Rule: ByLimit, Step: Step{drops.Explain(drops.ImportChain.String()), im.Pos.String()}, Remedy: drops.ImportChain.Remedy()})
 		return
 	}
 	remote := subj

@@ -28,7 +28,7 @@ var errTooManyExplains = errors.New("too many explanations are in progress; try 
 
 // explainRequest is the body of an EXPLAIN request: a user's Question, or another server's Arrival.
 type explainRequest struct {
-	explain.Question
+	explain.Request
 	visitRequest
 }
 
@@ -55,7 +55,7 @@ func (s *System) serveExplain(r *request) (any, error) {
 		return nil, errNoResponse
 	}
 	started := s.respondLater(r, &s.numExplaining, maxConcurrentExplains, func() (any, error) {
-		answer, err := s.Explain(q.Question)
+		answer, err := s.explainWithin(q.Question, q.MaxWait)
 		if err == nil {
 			answer.Fit(most)
 		}
@@ -99,20 +99,28 @@ func (s *System) respondLater(r *request, running *atomic.Int32, limit int32, wo
 // Explain reports whether and to whom the message that q describes would be delivered, if it were published on this server.
 // It waits for other servers and for streams.
 func (s *System) Explain(q explain.Question) (*explain.Answer, error) {
+	return s.explainWithin(q, 0)
+}
+
+// explainWithin is like Explain, but waits no longer than maxWait if that is positive.
+func (s *System) explainWithin(q explain.Question, maxWait time.Duration) (*explain.Answer, error) {
 	servers := &otherServers{system: s}
 	defer servers.close()
 	interest := &brokerInterest{system: s, preview: core.Preview{From: core.KindClient, Size: clampSize(q.Size)}}
+	if now := time.Now(); maxWait > 0 { // the streams are asked first, and must leave time for the servers
+		interest.deadline, servers.deadline = now.Add(min(maxWait/2, allProbesTimeout)), now.Add(maxWait)
+	}
 	model := s.newModel(interest)
 	model.FindMQTTSessions, model.Servers = s.server.FindMQTTSessions, servers
 	answer, err := model.Ask(q)
 	if err == nil {
-		s.noteMissingSubscriber(model, answer, servers.denials)
+		s.noteMissingSubscriber(model, answer, interest.reached, servers.denials)
 	}
 	if err == nil && len(interest.accounts) > 0 { // otherwise the message stops before any link
 		if answer.Account != s.account.Name() {
 			answer.NoteBindings(s.listBindings(), interest.accounts)
 		}
-		answer.NoteOutages(append(s.server.ListOutages(interest.accounts), servers.outages...))
+		answer.NoteOutages(servers.listOutages(model.Server, interest.accounts))
 	}
 	return answer, err
 }
@@ -132,7 +140,7 @@ func (s *System) visit(a explain.Arrival, maxBytes int) *explain.Visit {
 	visit := s.newModel(interest).Arrive(a, newLinkEnd(c), account)
 	if visit.Error == "" {
 		visit.Outages = s.server.ListOutages(interest.accounts)
-		visit.Denial = s.findDenial(account, a.Subject)
+		visit.Denial = s.findDenial(interest.reached)
 	}
 	visit.Fit(maxBytes)
 	return visit

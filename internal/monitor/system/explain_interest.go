@@ -17,10 +17,11 @@ import (
 // brokerInterest implements explain.Interest with this server's subscriptions.
 type brokerInterest struct {
 	system   *System
-	preview  core.Preview // how the message has arrived
-	isUnsent bool         // the message would not be sent to this server
-	deadline time.Time    // for the answers of streams; counts from the first question
-	accounts []string     // those that the message has reached
+	preview  core.Preview      // how the message has arrived
+	isUnsent bool              // the message would not be sent to this server
+	deadline time.Time         // for the answers of streams; if zero, the first question sets it
+	accounts []string          // those that the message has reached
+	reached  []explain.Message // the message in each of them, after mappings and imports
 }
 
 // Deliver implements explain.Interest.
@@ -33,6 +34,7 @@ func (b *brokerInterest) Deliver(m explain.Message) (d explain.Delivery) {
 	if !slices.Contains(b.accounts, m.Account) {
 		b.accounts = append(b.accounts, m.Account)
 	}
+	b.reached = append(b.reached, m)
 	v := b.preview
 	if m.Republished {
 		v = core.Preview{From: core.KindAccount, Size: v.Size}

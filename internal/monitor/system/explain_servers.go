@@ -81,10 +81,11 @@ var (
 // otherServers implements explain.Servers through the system account.
 type otherServers struct {
 	system   *System
-	deadline time.Time        // counts from the first question
+	deadline time.Time        // at most explain.MaxWait after the first question
 	inbox    *explainInbox    // nil until the first question
 	outages  []explain.Outage // of the servers that have answered
-	denials  []explain.Step   // the subscriptions that those have refused
+	linked   []string         // the names of the servers to which those have links
+	denials  []explain.Step   // the subscribers that those have refused or lost
 }
 
 // Ask implements explain.Servers.
@@ -101,7 +102,9 @@ func (o *otherServers) Ask(id int, serverID string, a explain.Arrival) error {
 		if o.inbox, err = s.newExplainInbox(2 * explain.MaxQuestions); err != nil {
 			return err
 		}
-		o.deadline = time.Now().Add(explain.MaxWait)
+		if o.deadline.IsZero() || time.Until(o.deadline) > explain.MaxWait {
+			o.deadline = time.Now().Add(explain.MaxWait)
+		}
 	}
 	reply := []byte(o.inbox.subjectOf(id))
 	s.jobs.Push(func(p *core.Publisher) {
@@ -111,8 +114,8 @@ func (o *otherServers) Ask(id int, serverID string, a explain.Arrival) error {
 }
 
 // Await implements explain.Servers.
-func (o *otherServers) Await(patience time.Duration) (a explain.Reply, ok bool) {
-	r, ok := o.inbox.await(min(patience, time.Until(o.deadline)))
+func (o *otherServers) Await(timeout time.Duration) (a explain.Reply, ok bool) {
+	r, ok := o.inbox.await(min(timeout, time.Until(o.deadline)))
 	if !ok {
 		return a, false
 	}
@@ -126,10 +129,29 @@ func (o *otherServers) Await(patience time.Duration) (a explain.Reply, ok bool) 
 		return explain.Reply{ID: r.number, Err: errOlderRelease}, true
 	}
 	o.outages = append(o.outages, response.Data.Outages...)
+	for _, l := range response.Data.Links {
+		o.linked = append(o.linked, l.Server)
+	}
 	if d := response.Data.Denial; d != nil && !slices.Contains(o.denials, *d) {
 		o.denials = append(o.denials, *d)
 	}
 	return explain.Reply{ID: r.number, Visit: response.Data}, true
+}
+
+// listOutages returns the outages of this server and of those that have answered, without the leafnodes that have moved to another.
+func (o *otherServers) listOutages(self string, accounts []string) []explain.Outage {
+	s := o.system
+	linked := append([]string{self}, o.linked...)
+	for _, name := range accounts {
+		if acc := s.broker.LookupAccount(name); acc != nil {
+			for _, c := range acc.EstablishedLeafnodes() {
+				linked = append(linked, c.Name())
+			}
+		}
+	}
+	return slices.DeleteFunc(append(s.server.ListOutages(accounts), o.outages...), func(x explain.Outage) bool {
+		return x.LostLeafnode != "" && slices.Contains(linked, x.LostLeafnode)
+	})
 }
 
 func (o *otherServers) close() {

@@ -74,9 +74,12 @@ const maxWatchOutages = 8
 // listOutagesForWatch describes the configured links that are down. A server that was never reached is not among the peers. [I-24]
 func (s *System) listOutagesForWatch(account string) (texts []string) {
 	for _, o := range s.server.ListOutages([]string{account}) {
-		if o.IsConfigured && len(texts) < maxWatchOutages {
+		if o.IsConfigured {
 			texts = append(texts, o.Text)
 		}
+	}
+	if kept := maxWatchOutages - 1; len(texts) > maxWatchOutages {
+		texts = append(texts[:kept], fmt.Sprintf("has %d more links that are down", len(texts)-kept))
 	}
 	return texts
 }
