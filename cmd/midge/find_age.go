@@ -8,16 +8,19 @@ import (
 	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/internal/finder"
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // youngStreamAge is the age up to which midge find points out that a stream may have replaced another.
 const youngStreamAge = 24 * time.Hour
 
-// writeStreamAges says when the streams were created, if nothing was found or a sequence was looked up. The message may have been in
-// an earlier stream of the same name, of which no server knows. [I-1] [I-20]
+// writeStreamAges writes when the streams were created, if nothing was found, or a sequence was looked up and no removal explains its
+// absence. The message may have been in an earlier stream of the same name, of which no server knows. [I-1] [I-20]
 func (t *findText) writeStreamAges() {
 	r := t.result
-	if !r.IsEmpty() && t.query.Seq == 0 {
+	hasKnownRemoval := func(m *finder.Message) bool { return m.Removal != nil && m.RemovedBy != api.RemovedByUnknown }
+	needsAges := r.IsEmpty() || (t.query.Seq != 0 && !slices.ContainsFunc(r.Messages, hasKnownRemoval))
+	if !needsAges {
 		return
 	}
 	isSuspect := func(c finder.Coverage) bool { return c.InMemory || t.now.Sub(c.Created) < youngStreamAge }

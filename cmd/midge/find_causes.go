@@ -58,6 +58,10 @@ func (t *findText) writeMissingCopy(c *finder.MissingCopy) {
 	case c.Source != nil:
 		t.explained = append(t.explained, c.Source)
 		t.WriteString(": " + escapeSentence(c.Source.Text) + "\n")
+		for _, n := range c.Source.Notes {
+			t.writeIndented("  Note: " + escapeSentence(n.Text))
+			t.explained = append(t.explained, &api.Diagnosis{Remedy: n.Remedy})
+		}
 	default:
 		t.WriteString(". It may not have taken one yet, or have removed it.\n")
 	}

@@ -17,7 +17,7 @@ import (
 
 // This file has the closing lines of midge find: what was searched, what was not, and what to do next.
 
-// writeCoverage says how far back the search has looked. [I-20]
+// writeCoverage writes how far back the search has looked. [I-20]
 func (t *findText) writeCoverage() {
 	r := t.result
 	var messages, damaged uint64
@@ -95,7 +95,8 @@ func (t *findText) writeUnknown() {
 			"Only ack_policy explicit rules that out.\n")
 	}
 	if slices.ContainsFunc(r.Messages, hasSettledConsumer) {
-		t.WriteString("A settled message was acknowledged, terminated or given up. The exit status counts only losses that are known.\n")
+		t.WriteString("A settled message was acknowledged, terminated or given up, or it was removed or skipped before any of that. " +
+			"The exit status counts only losses that are known.\n")
 	}
 	if r.HasNoJetStream && r.IsEmpty() {
 		t.WriteString("The account has no JetStream here. If its streams are elsewhere, add --js-domain or --js-api-prefix.\n")
@@ -199,7 +200,7 @@ func remedyForConsumer(m *finder.Message, c *api.ConsumerMessageState) string {
 	case api.RemovedByPurge, api.RemovedByDelete:
 		return "Publish the message again. Purge or delete only what the consumers have handled; deny_purge and deny_delete forbid both."
 	}
-	return "Publish the message again if the consumer needs it, and check that the stream's limits leave the consumer enough time."
+	return "Publish the message again if the consumer needs it."
 }
 
 // remedyForRollup accepts nil.
@@ -211,11 +212,15 @@ func remedyForRollup(r *api.RollupMessage) string {
 	return text
 }
 
-// writeNextStep suggests a command if the result explains no missing message, or leads to a mapping. [I-1]
+// writeNextStep suggests a command if the result explains no missing message, or leads to a mapping or a refusal. [I-1]
 func (t *findText) writeNextStep() {
 	r := t.result
 	mapped := slices.IndexFunc(r.Drops, func(d drops.Entry) bool { return d.OriginalSubject() != "" && r.IsLoss(&d) })
+	refused := slices.IndexFunc(r.Drops, func(d drops.Entry) bool { return isRefusedPublish(&d) && r.IsLoss(&d) })
 	switch {
+	case refused >= 0 && mapped < 0:
+		stream := escapeSentence(shell.Quote(r.Drops[refused].Stream))
+		fmt.Fprintf(t, "To see how many publishes the stream has lately refused, run as this user:\n  midge explain --stream %s%s\n", stream, t.serverFlags)
 	case mapped >= 0:
 		t.writeExplainCommand("To see the mapping and its place in the configuration", r.Drops[mapped].OriginalSubject())
 	case r.HasLoss() || r.HasFailed() || len(r.Stuck) > 0 || slices.ContainsFunc(r.Messages, isRolledUp):
@@ -233,6 +238,11 @@ func (t *findText) writeNextStep() {
 		}
 		t.writeExplainCommand("Other accounts and plain subscribers are out of sight here. To see who gets the subject", cmp.Or(subj, t.query.Subject))
 	}
+}
+
+func isRefusedPublish(d *drops.Entry) bool {
+	isRefusal := d.Reason == drops.StreamLimits.String() || d.Reason == drops.StreamRefused.String()
+	return isRefusal && d.Stream != "" && d.Seq == 0
 }
 
 // writeExplainCommand writes a placeholder for what is not known.

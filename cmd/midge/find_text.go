@@ -233,10 +233,13 @@ func (t *findText) describeState(m *finder.Message, c *api.ConsumerMessageState)
 			text = "lost"
 		case m.Removal != nil || m.Damaged:
 			text = "not delivered"
-		case c.Ahead == 1:
-			text += ", behind 1 other"
-		case c.Ahead > 1:
-			text += ", behind " + formatThousands(c.Ahead) + " others"
+		case c.Ahead > 0:
+			if text += ", behind "; c.AheadAtMost {
+				text += "at most "
+			}
+			if text += formatThousands(c.Ahead) + " other"; c.Ahead > 1 {
+				text += "s"
+			}
 		case c.Detail == "":
 			text += ", next in line"
 		}

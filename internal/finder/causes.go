@@ -1,6 +1,6 @@
 package finder
 
-// A state says what has become of a message. This file asks why, with requests that the user need not be allowed to send. What
+// A state is what has become of a message. This file asks why, with requests that the user need not be allowed to send. What
 // they do not answer is left out. [I-1]
 
 import (
@@ -34,7 +34,7 @@ type MissingCopy struct {
 	Source      *api.Diagnosis `json:"source,omitempty"`
 }
 
-// SubjectHint says how the account's streams relate to a subject on which no message was stored.
+// SubjectHint describes how the account's streams relate to a subject on which no message was stored.
 type SubjectHint struct {
 	Subject string `json:"subject"`
 	// Stream has StreamSubject, which matches Subject if Matches is set, and otherwise is the nearest. Both are empty if no stream
@@ -151,7 +151,7 @@ func (s *Search) findStalledSources(ctx context.Context) {
 	slices.SortStableFunc(s.result.Stalled, func(a, b api.SourceSummary) int { return cmp.Compare(a.Stream, b.Stream) })
 }
 
-// explainMissingCopy says why a stream with the given origins, and their diagnoses, has no copy of m.
+// explainMissingCopy returns why a stream with the given origins, and their diagnoses, has no copy of m.
 func explainMissingCopy(m *Message, stream string, origins []*api.StreamSource, sources []api.SourceSummary) MissingCopy {
 	c, isWanted := MissingCopy{Stream: stream}, len(origins) == 0
 	for _, o := range origins {

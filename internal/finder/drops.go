@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -41,6 +42,28 @@ func (s *Search) findDropsOfMessages(ctx context.Context) {
 		s.askForDrops(ctx, drops.Query{ID: id, Since: s.query.Since, Until: s.query.Until, Limit: s.query.Limit})
 	})
 	s.result.Drops = slices.DeleteFunc(s.result.Drops, s.isAboutOtherStream)
+}
+
+// resolveSettled marks a settled message as given up if a drop has recorded that, because the history outlasts a leader's term.
+// r.Drops must have the newest first. [I-21]
+func (r *Result) resolveSettled() {
+	for _, d := range r.Drops {
+		if d.Reason != drops.MaxDeliveries.String() {
+			continue
+		}
+		m := r.MessageOf(&d)
+		if m == nil {
+			continue
+		}
+		for i, c := range m.Consumers {
+			if c.Name == d.Consumer && c.State == api.StateSettled && c.Started != nil && d.Time.After(*c.Started) {
+				m.Consumers[i] = api.ConsumerMessageState{
+					Name: c.Name, State: api.StateMaxDeliveries, Time: new(d.Time),
+					Detail: "according to the record of the drop; the leader no longer knows",
+				}
+			}
+		}
+	}
 }
 
 // isAboutOtherStream reports whether a drop concerns a stream that the query excludes, or another stream of the same name. A
@@ -89,7 +112,7 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 		at, facts := position{d.Stream, d.Seq}, s.streams[d.Stream]
 		// A duplicate shares only its id with the original.
 		isOriginal := !isDuplicate(&d) || (s.query.ID != "" && known[at].Seq == 0)
-		if d.Seq != 0 && facts.isMeantBy(&d) && isOriginal && (!IsDelivery(&d) || known[at].Seq == 0) {
+		if d.Seq != 0 && facts.isMeantBy(&d) && isOriginal && (!isSentByConsumer(&d) || known[at].Seq == 0) {
 			known[at] = d
 		}
 	}
@@ -110,17 +133,40 @@ func (s *Search) findRemovedByDrops(ctx context.Context) {
 			if m.ID == "" {
 				m.ID = d.ID
 			}
-			if m.Subject == "" && !isDuplicate(&d) && !IsDelivery(&d) {
+			if m.Subject == "" && !isDuplicate(&d) && !isSentByConsumer(&d) {
 				m.Subject = d.Subject
+			}
+			if isRemovalByLimit(&d) && len(d.Subject) < drops.MaxSubjectBytes && subject.ValidLiteral(d.Subject) {
+				m.recordedSubject = d.Subject
 			}
 		}
 	}
+}
+
+// resolveUncertainStates decides for each consumer that may have lost m whether it has, if a drop has recorded the subject.
+func (m *Message) resolveUncertainStates() {
+	subj := m.recordedSubject
+	for i := range m.Consumers {
+		switch c := &m.Consumers[i]; {
+		case subj == "" || !c.Uncertain || len(c.Filters) == 0:
+		case slices.ContainsFunc(c.Filters, func(f string) bool { return subject.Matches(subj, f) }):
+			*c = api.ConsumerMessageState{Name: c.Name, State: c.State, Missed: true, Detail: "it was removed before it was delivered"}
+		default:
+			*c = api.ConsumerMessageState{Name: c.Name, State: api.StateFiltered, Filters: c.Filters}
+		}
+	}
+}
+
+func isRemovalByLimit(d *drops.Entry) bool {
+	return d.Seq != 0 && (d.Reason == drops.StreamLimits.String() || d.Reason == drops.Expired.String())
 }
 
 func isDuplicate(d *drops.Entry) bool { return d.Reason == drops.Duplicate.String() }
 
 // IsDelivery reports whether a drop is that of a consumer's delivery on its way to a client. Its subject is then the client's inbox
 // or the deliver subject.
-func IsDelivery(d *drops.Entry) bool {
+func IsDelivery(d *drops.Entry) bool { return isSentByConsumer(d) && !d.IsAskedForAgain() }
+
+func isSentByConsumer(d *drops.Entry) bool {
 	return d.Consumer != "" && (d.To == nil || d.To.Kind != "Stream")
 }

@@ -135,9 +135,13 @@ func (s *Search) Run(ctx context.Context) *Result {
 	s.applyLimit()
 	s.followCopies(ctx)
 	s.result.Messages = s.sortedMessages()
-	forEach(s.result.Messages, maxLongSteps, func(m *Message) { s.readMoreConsumers(ctx, m) })
+	forEach(s.result.Messages, maxLongSteps, func(m *Message) {
+		s.readMoreConsumers(ctx, m)
+		m.resolveUncertainStates()
+	})
 	s.findDropsOfMessages(ctx)
 	s.result.finish()
+	s.result.resolveSettled()
 	s.findCauses(ctx)
 	return &s.result
 }

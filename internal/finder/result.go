@@ -50,7 +50,8 @@ type Message struct {
 	// MissingCopies is sorted by stream.
 	MissingCopies []MissingCopy `json:"missing_copies,omitempty"`
 
-	facts *streamFacts
+	facts           *streamFacts
+	recordedSubject string // the whole stored subject of a removed message according to a drop, or ""
 }
 
 // MarshalJSON implements json.Marshaler. A message that is known to have no id has an empty one.
@@ -156,6 +157,8 @@ func (r *Result) IsLoss(d *drops.Entry) bool {
 	switch {
 	case isDuplicate(d):
 		return d.IsOtherMessage()
+	case d.IsAskedForAgain():
+		return len(r.Messages) == 0 // it has yet to arrive
 	case m == nil, d.Reason == drops.StreamNoInterest.String() && m.State == api.MessageRemoved: // the latter has a sequence, but was never stored
 		return true
 	case d.Consumer != "":

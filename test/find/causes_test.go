@@ -257,3 +257,18 @@ func TestMappedSubject(t *testing.T) {
 	}
 	expectText(t, s.run(t, 1, as("deaf", "--subject", "old.1")...).Stdout(), "Nothing found")
 }
+
+// [I-3]
+func TestTracingDomainHidesMapping(t *testing.T) {
+	t.Parallel()
+	s := &system{servers: []harness.Server{harness.StartEmbedded(t, `trace { domain: inner, view: opaque }
+		accounts { APP { users: [ { user: app, password: app } ], mappings { "old.*": new } } }`)}}
+	nc := s.connect(t, "app").Conn()
+	publishCore(t, nc, "old.1", "mapped")
+	check(t, nc.Flush())
+	text := s.expectCause(t, 1, "mapped", "no_interest") + s.run(t, 1, "--id", "mapped", "--json").Stdout()
+	if strings.Contains(text, "mapping") || strings.Contains(text, "old.") {
+		t.Errorf("the mapping shows in:\n%s", text)
+	}
+	expectText(t, s.run(t, 1, "--subject", "old.1").Stdout(), "Nothing found")
+}

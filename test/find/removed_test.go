@@ -167,4 +167,9 @@ func TestRecreatedStream(t *testing.T) {
 		t.Errorf("exit status %d", status)
 	}
 	expectText(t, c.Stdout(), "has memory storage, and its server started", "It was created just after that")
+
+	check(t, must[jetstream.Stream](t)(s.js.Stream(t.Context(), "M")).Purge(t.Context()))
+	if text := s.run(t, 0, "--stream", "M", "--seq", "1").Stdout(); strings.Contains(text, "was created") {
+		t.Errorf("the purge explains it:\n%s", text)
+	}
 }

@@ -91,7 +91,8 @@ func TestCausesInConfiguration(t *testing.T) {
 		t.Fatal("the stream has taken the large message")
 	}
 	expectText(t, s.run(t, 1, "--id", "large").Stdout(),
-		"stream_limits: it is larger than the stream allows", "max_msg_size is 200, and it has 332 bytes", "Remedy: Raise the stream's max_msg_size")
+		"stream_limits: it is larger than the stream allows", "max_msg_size is 200, and it has 332 bytes", "Remedy: Raise the stream's max_msg_size",
+		"has lately refused, run as this user:\n  midge explain --stream S --server ")
 }
 
 func TestWithoutJetStream(t *testing.T) {

@@ -1,0 +1,78 @@
+package find_test
+
+import (
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// The record of a drop tells what a new leader does not know, unless the consumer has gone back to the message. [I-21]
+func TestGivenUpUnderEarlierLeader(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 3, "")
+	stream := s.createStream(t, jetstream.StreamConfig{Name: "S"})
+	s.publish(t, "S.a", "m")
+	create := func(name string) jetstream.Consumer {
+		return createConsumer(t, stream, jetstream.ConsumerConfig{Durable: name, MaxDeliver: 1})
+	}
+	consumers := map[string]jetstream.Consumer{}
+	for _, name := range []string{"late", "purged", "reset", "recreated"} {
+		c := create(name)
+		m := next(t, c)
+		harness.Request(t, s.js.Conn(), m.Reply(), "-NAK")
+		awaitConsumer(t, c, func(i *jetstream.ConsumerInfo) bool { return i.NumAckPending == 0 })
+		if consumers[name] = c; name == "late" {
+			check(t, m.DoubleAck(t.Context()))
+		}
+	}
+	check(t, stream.DeleteConsumer(t.Context(), "recreated"))
+	check(t, next(t, create("recreated")).DoubleAck(t.Context()))
+	check(t, next(t, create("fine")).DoubleAck(t.Context()))
+
+	s.replaceLeader(t, "S")
+	harness.Request(t, s.js.Conn(), "$JS.API.CONSUMER.RESET.S.reset", `{"seq":1}`)
+	check(t, next(t, consumers["reset"]).DoubleAck(t.Context()))
+	want := map[string]string{"late": "max_deliveries", "purged": "max_deliveries", "reset": "settled", "recreated": "settled", "fine": "settled"}
+	s.find(t, 1, "--id", "m").expect(t, "S:1").expectStates(t, want)
+	check(t, stream.Purge(t.Context()))
+	s.find(t, 1, "--stream", "S", "--seq", "1").expect(t, "S:1").expectStates(t, want)
+	s.expectCause(t, 1, "m", "  purged      given up at ")
+}
+
+// A new leader knows neither why a message is gone nor whether a delivery was acknowledged. The text allows for a purge after the
+// delivery, and does not blame the stream's limits. [I-1] [I-21] [I-22]
+func TestPurgedUnderEarlierLeader(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 3, "")
+	stream := s.createStream(t, jetstream.StreamConfig{Name: "S"})
+	s.publish(t, "S.a", "m")
+	next(t, createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "delivered"}))
+	check(t, stream.Purge(t.Context()))
+	s.replaceLeader(t, "S")
+	text := s.run(t, 0, "--stream", "S", "--seq", "1").Stdout()
+	expectText(t, text, "the cause is unknown", "settled", "removed or skipped before any of that")
+
+	s.publish(t, "S.a", "n")
+	s.publish(t, "S.a", "o")
+	check(t, stream.DeleteMsg(t.Context(), 2))
+	s.replaceLeader(t, "S")
+	text = s.run(t, 1, "--stream", "S", "--seq", "2").Stdout()
+	expectText(t, text, "the cause is unknown", "Remedy: Publish the message again if the consumer needs it.\n")
+}
+
+// A new leader does not know which filter a consumer had when a message was removed, and says so. [I-1] [I-21]
+func TestFilterChangedUnderEarlierLeader(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 3, "")
+	stream := s.createStream(t, jetstream.StreamConfig{Name: "S", MaxMsgs: 1})
+	config := createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "widened", FilterSubject: "S.a"}).CachedInfo().Config
+	s.publish(t, "S.b", "m")
+	s.publish(t, "S.a", "n")
+	config.FilterSubject = ""
+	must[jetstream.Consumer](t)(stream.UpdateConsumer(t.Context(), config))
+	expectText(t, s.run(t, 0, "--stream", "S", "--seq", "1").Stdout(), "was done with it, or its filter excluded it")
+	s.replaceLeader(t, "S")
+	expectText(t, s.run(t, 1, "--stream", "S", "--seq", "1").Stdout(), "before it was delivered, unless a filter excluded it at the time")
+}
