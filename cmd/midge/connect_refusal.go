@@ -55,7 +55,7 @@ func (c *connectFlags) adviseOnRefusal(err error, now time.Time) string {
 	return giveCredentialsAdvice
 }
 
-// adviseOnJWT says what the user's JWT shows of why it was refused.
+// adviseOnJWT returns the reasons for a refusal that the user's JWT shows.
 func (c *connectFlags) adviseOnJWT(now time.Time) string {
 	u, connType := c.claims, jwt.ConnectionTypeStandard
 	if strings.HasPrefix(c.server, "ws://") || strings.HasPrefix(c.server, "wss://") {

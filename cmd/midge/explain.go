@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -36,8 +37,8 @@ midge, which also knows who subscribes; that needs a user of the system account.
 On midge dev and with --dev, if there is no authentication, a client on loopback
 needs neither a user nor --account.
 
-Nothing is published. Exit status 1 if the message would not be delivered, and 2 if
-that is unknown because a server or stream did not answer.
+Nothing is published. Exit status 1 if the message would not be delivered or after an
+error, and 2 if the verdict is unknown because a server or stream did not answer.
 
 With --topic, the publisher is an MQTT client. The result also shows the topic's subject,
 whether the user may connect by MQTT, and whether the account keeps sessions.
@@ -54,9 +55,10 @@ and 2 if the question could not be asked.`,
   midge explain orders.new --account SHOP -c midge.conf --json | jq .because
   midge explain --stream ORDERS --consumer billing
   midge explain --all-streams --js-domain hub`,
+		Annotations: map[string]string{investigatesAnnotation: strings.Join(consumerFlagNames, " ")},
 		Args: func(c *cobra.Command, args []string) error {
 			if asksAboutConsumers(c) {
-				return toUsageError(c, f.consumers.check(c, args))
+				return f.consumers.check(c, args)
 			}
 			if !c.Flags().Changed("topic") {
 				return requireOneArgument(c, args)
@@ -65,9 +67,6 @@ and 2 if the question could not be asked.`,
 				return errSubjectAndTopic
 			}
 			return nil
-		},
-		PersistentPreRunE: func(c *cobra.Command, args []string) error {
-			return toUsageError(c, c.Root().PersistentPreRunE(c, args))
 		},
 		RunE: func(c *cobra.Command, args []string) error {
 			if asksAboutConsumers(c) {
@@ -100,7 +99,6 @@ and 2 if the question could not be asked.`,
 			return p.explain(f)
 		},
 	}
-	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return toUsageError(c, c.Root().FlagErrorFunc()(c, err)) })
 	f.connect.register(c.Flags(), p.getenv)
 	f.consumers.register(c.Flags())
 	c.Flags().StringVar(&f.question.User, "as", "", "`user` who publishes, by name or key")

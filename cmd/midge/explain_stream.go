@@ -51,18 +51,6 @@ func asksAboutConsumers(c *cobra.Command) bool {
 	return slices.ContainsFunc(consumerFlagNames, c.Flags().Changed)
 }
 
-// toUsageError gives err, which may be nil, the exit status of the command's form. The parser stops at a faulty flag, so an
-// error that names one of the form's flags counts too.
-func toUsageError(c *cobra.Command, err error) error {
-	if err == nil {
-		return nil
-	}
-	if asksAboutConsumers(c) || slices.ContainsFunc(consumerFlagNames, func(name string) bool { return strings.Contains(err.Error(), "--"+name) }) {
-		return withExitStatus(err, exitNoAnswer)
-	}
-	return err
-}
-
 // check returns an error if the flags and arguments do not make one question.
 func (f *consumerFlags) check(c *cobra.Command, args []string) error {
 	const example = "for example: midge explain --stream ORDERS --consumer billing"
@@ -89,7 +77,7 @@ func (f *consumerFlags) check(c *cobra.Command, args []string) error {
 func (p *program) explainConsumers(f *explainFlags) error {
 	isHealthy, err := p.askAboutConsumers(f)
 	if err != nil {
-		return withExitStatus(err, exitNoAnswer)
+		return err
 	}
 	if !isHealthy {
 		return silentExitError(exitUnhealthy)

@@ -23,7 +23,7 @@ import (
 // maxPendingRows keeps the diagnosis and its remedy on one screen. The JSON may have more messages.
 const maxPendingRows = 10
 
-// formatRedaction says why subjects and ids are left out. permitErr is the error of the request for a permit, if there was one.
+// formatRedaction returns why subjects and ids are left out. permitErr is the error of the request for a permit, if there was one.
 func formatRedaction(permitErr error) string {
 	if errors.Is(permitErr, nats.ErrMaxPayload) {
 		return "Subjects and ids are left out, because the request for them exceeds max_payload. Raise that of the account or user.\n"
@@ -39,6 +39,10 @@ func formatExplanation(x *api.ConsumerExplanation, connection string, permitErr 
 		text = strings.Replace(text, ". ", ".\n", 1)
 	}
 	fmt.Fprintf(&b, "%s > %s %s: %s\n", display.Text(x.Stream), display.Text(x.Consumer), verdict, text)
+	if api.HasProblem(x.Notes) { // a loss matters more than a delay
+		b.WriteString("\n")
+		writeNotes(&b, x, true, connection)
+	}
 	if len(x.Pending) > 0 {
 		b.WriteString("\n")
 		writePendingTable(&b, x)
@@ -51,9 +55,7 @@ func formatExplanation(x *api.ConsumerExplanation, connection string, permitErr 
 		}
 		fmt.Fprintf(&notes, "\nRemedy: %s\n", escapeSentence(x.Remedy))
 	}
-	for _, n := range x.Notes {
-		writeNote(&notes, &n, x.Stream, connection)
-	}
+	writeNotes(&notes, x, false, connection)
 	if len(x.Unknown) > 0 {
 		fmt.Fprintf(&notes, "Could not check %s: %s.\n", joinCauses(x.Unknown), escapeSentence(x.UnknownReason))
 	}
@@ -64,6 +66,15 @@ func formatExplanation(x *api.ConsumerExplanation, connection string, permitErr 
 		b.WriteString("\n" + notes.String())
 	}
 	return b.String()
+}
+
+// writeNotes writes either the problems or the other notes.
+func writeNotes(b *strings.Builder, x *api.ConsumerExplanation, areProblems bool, connection string) {
+	for _, n := range x.Notes {
+		if n.Problem == areProblems {
+			writeNote(b, &n, x.Stream, connection)
+		}
+	}
 }
 
 // writeNote writes a note, and below it what to do. [I-15]

@@ -39,9 +39,9 @@ func (p *program) explain(f *explainFlags) error {
 	}
 	switch a.Verdict {
 	case explain.NotDelivered:
-		return silentExitError(1)
+		return silentExitError(exitUnhealthy)
 	case explain.Unknown:
-		return silentExitError(2)
+		return silentExitError(exitNoAnswer)
 	}
 	return nil
 }
@@ -73,7 +73,8 @@ func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
 			"use --explain nats://USER:PASSWORD@HOST:PORT with such a user, or --explain FILE with the server's configuration\n%s",
 			addSystemUserAdvice(nc))
 	}
-	request, err := json.Marshal(f.question)
+	// The server must give up on a stalled one in time to name it.
+	request, err := json.Marshal(explain.Request{Question: f.question, MaxWait: f.timeout - f.timeout/4})
 	if err != nil {
 		return nil, fmt.Errorf("encode the request: %w", err)
 	}
@@ -82,7 +83,7 @@ func (f *explainFlags) explainFromServer() (*explain.Answer, error) {
 	m, err := nc.RequestWithContext(ctx, "$SYS.REQ.SERVER."+nc.ConnectedServerId()+".EXPLAIN", request)
 	switch {
 	case errors.Is(err, nats.ErrNoResponders), errors.Is(err, context.DeadlineExceeded):
-		return nil, f.errNoResponse(nc)
+		return nil, f.errNoResponse(nc, err)
 	case err != nil:
 		return nil, fmt.Errorf("ask the server: %w", err)
 	}
@@ -148,8 +149,8 @@ func parseExplanation(data []byte) (*explain.Answer, error) {
 	return response.Data, nil
 }
 
-// errNoResponse returns the error for an EXPLAIN request on nc that got no response.
-func (f *explainFlags) errNoResponse(nc *nats.Conn) error {
+// errNoResponse returns the error for an EXPLAIN request on nc that has failed with cause.
+func (f *explainFlags) errNoResponse(nc *nats.Conn, cause error) error {
 	flag := "-c"
 	if f.forTrace {
 		flag = "--explain"
@@ -160,6 +161,10 @@ func (f *explainFlags) errNoResponse(nc *nats.Conn) error {
 	}
 	if denied := nc.LastError(); errors.Is(denied, nats.ErrPermissionViolation) {
 		return remedy.With(denied, "the user must be allowed to publish to $SYS.REQ.SERVER.*.EXPLAIN, and to subscribe to its inbox")
+	}
+	if errors.Is(cause, context.DeadlineExceeded) {
+		return remedy.With(fmt.Errorf("no explanation has arrived within %v", f.timeout),
+			"raise --timeout. If the server is not midge, use %s FILE to read a configuration instead", flag)
 	}
 	return remedy.With(errors.New("the server does not respond"), "is it midge? If not, use %s FILE to read a configuration instead", flag)
 }

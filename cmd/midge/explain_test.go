@@ -98,11 +98,25 @@ func TestExplainForScripts(t *testing.T) {
 		{"x -c a.conf", "the publisher is missing"}, {"x --as a --account A -c a.conf", "--as and --account exclude each other"},
 		{"x.* --as a -c a.conf", "not a subject to publish to"}, {"x --as b -c a.conf", `no user "b" is configured, did you mean "a"?`},
 		{"x --account B -c a.conf", `there is no account "B", did you mean`}, {"x --as a -c none.conf", "none.conf"},
-		{"x --as a -c a.conf --server nats://x", "exclude each other"},
+		{"x --as a -c a.conf --server nats://x", "exclude each other"}, {"x --as a -c a.conf --timeout=-1s", "must be positive"},
+		{"--size=big x", "invalid argument"}, {"", "takes one argument"},
 	} {
 		p := newTestProgram(nil)
 		if status := p.run(append([]string{"explain"}, strings.Fields(c.args)...)); status != 1 || !strings.Contains(p.errs.String(), c.text) {
 			t.Errorf("%s: status %d, %s", c.args, status, p.errs.String())
+		}
+	}
+}
+
+// Status 1 of midge trace --request is a verdict, so no mistake in its flags has it. [I-2]
+func TestRequestStatusAfterFaultyFlag(t *testing.T) {
+	for args, want := range map[string]int{
+		"--request --response-timeout=-1s": 2, "--request --response-timeout=0": 2, "--response-timeout=soon --request": 2,
+		"--request=true --timeout=0": 2, "--request --json --mermaid": 2, "--timeout=0": 1,
+	} {
+		p := newTestProgram(nil)
+		if status := p.run(strings.Fields("trace x --server nats://127.0.0.1:0 " + args)); status != want {
+			t.Errorf("%s: status %d, want %d: %s", args, status, want, p.errs.String())
 		}
 	}
 }

@@ -111,13 +111,29 @@ func (p *program) runCommand(args []string) int {
 	if err == nil {
 		return 0
 	}
-	if _, ok := c.Annotations[investigatesAnnotation]; ok {
+	if isInvestigation(c, args) {
 		err = withExitStatus(err, exitNoAnswer)
 	}
 	return p.reportError(err)
 }
 
-// investigatesAnnotation marks a command that exits with exitNoAnswer after any error, also one in its flags. [I-2]
+// isInvestigation reports whether c exits with exitNoAnswer after any error, also one in its flags, because its status 1 is a
+// verdict. [I-2]
+func isInvestigation(c *cobra.Command, args []string) bool {
+	flags, ok := c.Annotations[investigatesAnnotation]
+	if !ok || flags == "" {
+		return ok
+	}
+	// The parser stops at a faulty flag, so look at the words.
+	return slices.ContainsFunc(args, func(arg string) bool {
+		name, value, _ := strings.Cut(arg, "=")
+		name, isFlag := strings.CutPrefix(name, "--")
+		return isFlag && value != "false" && slices.Contains(strings.Fields(flags), name)
+	})
+}
+
+// investigatesAnnotation marks a command for isInvestigation. Its value is empty, or lists the flags that make the command one.
+// Its other forms keep the status 1 for errors, on which scripts may rely.
 const investigatesAnnotation = "investigates"
 
 func (p *program) versionCommand() *cobra.Command {

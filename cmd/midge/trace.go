@@ -66,14 +66,15 @@ client, so MQTT subscribers get it with QoS 0.`,
   midge trace orders.new --mermaid
   midge trace --topic home/kitchen/lamp
   midge trace orders.new --json | jq '.messages[].server.name'`,
+		Annotations: map[string]string{investigatesAnnotation: "request"},
 		Args: func(c *cobra.Command, args []string) error {
 			hasTopic := c.Flags().Changed("topic")
 			if hasTopic && len(args) > 1 {
-				return f.withRequestStatus(errSubjectAndTopic)
+				return errSubjectAndTopic
 			}
 			if (len(args) < 1 && !hasTopic) || len(args) > 2 {
-				return f.withRequestStatus(remedy.With(fmt.Errorf("trace takes a subject and at most one payload, got %d words", len(args)),
-					"quote a payload with spaces: midge trace orders.new '{\"n\": 1}'"))
+				return remedy.With(fmt.Errorf("trace takes a subject and at most one payload, got %d words", len(args)),
+					"quote a payload with spaces: midge trace orders.new '{\"n\": 1}'")
 			}
 			return nil
 		},
@@ -85,7 +86,7 @@ client, so MQTT subscribers get it with QoS 0.`,
 			if err == nil {
 				_, err = p.trace(f, args)
 			}
-			return f.withRequestStatus(err)
+			return err
 		},
 	}
 	f.registerRequestFlags(c)

@@ -26,7 +26,7 @@ func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*exp
 		return nil, nil
 	}
 	size := (&nats.Msg{Header: r.Header, Data: r.Payload}).Size()
-	ask := &explainFlags{forTrace: true, timeout: f.timeout, question: explain.Question{Subject: r.Subject, User: f.connect.userName(), Size: int64(size)}}
+	ask := &explainFlags{forTrace: true, timeout: f.timeout, question: explain.Question{Subject: r.Subject, Reply: r.Reply, User: f.connect.userName(), Size: int64(size)}}
 	if subject, err := explain.TopicSubject(f.topic); err == nil && subject == r.Subject { // r.Subject may be the trace inbox
 		ask.question.Topic = f.topic
 	}
@@ -83,6 +83,10 @@ func streamsThatAccepted(msg *tracer.Message) (names []string) {
 // If the trace failed because the user may not publish to its inbox, the returned error also names the line of the
 // configuration that has this permission.
 func (p *program) explainWithoutTrace(f *traceFlags, r tracer.Request, failure error) error {
+	inbox, isInboxDenied := errors.AsType[*tracer.InboxError](failure)
+	if isInboxDenied && inbox.IsReply {
+		r.Reply = inbox.Dest
+	}
 	why, err := f.fetchExplanation(r, nil)
 	if err != nil {
 		return remedy.With(failure, "--explain failed too: %v", redact.Text(err.Error()))
@@ -98,7 +102,7 @@ func (p *program) explainWithoutTrace(f *traceFlags, r tracer.Request, failure e
 		return fmt.Errorf("write the result: %w", err)
 	}
 	fmt.Fprintln(out)
-	if inbox, ok := errors.AsType[*tracer.InboxError](failure); ok {
+	if isInboxDenied && !inbox.IsReply {
 		denial, err := f.fetchExplanation(tracer.Request{Subject: inbox.Dest}, nil)
 		if err == nil && denial.Rule == explain.ByPermission && denial.Because != nil && denial.Because.At != "" {
 			return remedy.With(failure, "%s: %s", denial.Because.At, strings.ReplaceAll(denial.Because.Text, inbox.Dest, inbox.Pattern))

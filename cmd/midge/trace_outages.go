@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -9,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
 	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
+	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/trace/link"
@@ -40,14 +43,26 @@ func describeOutages(nc *nats.Conn, r *tracer.Request, s *tracer.Message) (lines
 	if err != nil {
 		return nil, false // midge explain names them too
 	}
-	for _, gap := range answer.Missing {
-		if gap.IsLinkDown && len(lines) < maxOutageLines {
-			lines = append(lines, "  "+display.Text(gap.Describe()))
-		}
-	}
-	if len(lines) == 0 {
+	down := slices.DeleteFunc(answer.Missing, func(g drops.Gap) bool { return !g.IsLinkDown })
+	if len(down) == 0 {
 		return nil, answer.HasLeafnode && len(root.Children()) == 0
 	}
-	lines = append([]string{"Bring up the links that are down, if the subscriber is behind one:"}, lines...)
-	return append(lines, "For the error and its remedy, as a user of the system account, run: "+s.FormatExplainCommand(r)), false
+	lines = []string{"Bring up the links that are down, if the subscriber is behind one:"}
+	var commands []string
+	for _, gap := range down[:min(len(down), maxOutageLines)] {
+		line, command := gap.Describe(), "as a user of the system account, run: "+s.FormatExplainCommand(r)
+		if gap.Behind != "" { // an explanation here sees that far only if the servers share the system account
+			name := link.ShortName(gap.Behind)
+			line += fmt.Sprintf(" (behind the leafnode connection to %q)", name)
+			command = fmt.Sprintf("as a user of the system account of server %q, run: midge explain %s --account ACCOUNT --server URL", name, shell.Quote(r.Subject))
+		}
+		lines = append(lines, "  "+display.Text(line))
+		if command = "For the error and its remedy, " + command; !slices.Contains(commands, command) {
+			commands = append(commands, command)
+		}
+	}
+	if len(down) > maxOutageLines {
+		lines = append(lines, fmt.Sprintf("  and %d more", len(down)-maxOutageLines))
+	}
+	return append(lines, commands...), false
 }

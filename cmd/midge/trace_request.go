@@ -17,9 +17,6 @@ import (
 func (f *traceFlags) registerRequestFlags(c *cobra.Command) {
 	c.Flags().BoolVar(&f.isRequest, "request", false, "deliver the message as a request, and trace its response too")
 	c.Flags().DurationVar(&f.responseTimeout, "response-timeout", watch.DefaultResponseTimeout, "with --request, how long to wait for the response")
-	c.SetFlagErrorFunc(func(failed *cobra.Command, err error) error {
-		return f.withRequestStatus(c.Parent().FlagErrorFunc()(failed, err))
-	})
 }
 
 // checkResponseTimeout validates --response-timeout.
@@ -32,14 +29,6 @@ func checkResponseTimeout(timeout time.Duration) error {
 }
 
 var errTimeoutNeedsRequest = remedy.With(errors.New("--response-timeout is for a request"), "add --request")
-
-// withRequestStatus gives an error of midge trace --request the status of a question that could not be asked. [I-2]
-func (f *traceFlags) withRequestStatus(err error) error {
-	if _, isVerdict := errors.AsType[silentExitError](err); err == nil || isVerdict || !f.isRequest {
-		return err
-	}
-	return withExitStatus(err, exitNoAnswer)
-}
 
 // printResponse prints the verdict on the response, what the trace could not see, and the next step.
 func (p *program) printResponse(r *tracer.Response) {

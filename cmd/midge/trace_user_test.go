@@ -43,6 +43,14 @@ system_account: SYS`
 	wantTrace(t, srv.URL(), "orders.new --deliver --explain "+file, 1, line, rule, "shop.conf:3", `alice may not publish to "_INBOX.>"`)
 	wantTrace(t, "bob:b@"+srv.Addr(), "orders.new --inbox-prefix my.own --explain "+file, 1, `subscribe: [ ..., "my.own.>" ]`, rule, "shop.conf:4")
 	wantTrace(t, "advised:c@"+srv.Addr(), "orders.new --explain "+file, 0, "Egress count", rule)
+
+	// For a request, a denied inbox is the answer. [I-40]
+	const finding, denial = "very likely why its requests time out", `may not subscribe to the reply subject: only to "news"`
+	bob := "bob:b@" + srv.Addr()
+	wantTrace(t, bob, "orders.new --request", 2, `gets no responses on "_INBOX.>"`, finding, `{ subscribe: [ ..., "_INBOX.>" ] }`, "!refused", "!traces")
+	wantTrace(t, bob, "orders.new --request --explain "+file, 2, finding, denial, "shop.conf:4")
+	wantTrace(t, bob, "orders.new --request --explain nats://sys:s@"+srv.Addr(), 2, finding, denial)
+	wantTrace(t, "advised:c@"+srv.Addr(), "orders.new --request --reply mine --explain "+file, 2, `gets no responses on "mine"`, finding, "shop.conf:5")
 }
 
 // A request that the server would execute is not sent, and one that a mapping produces is not reported as harmless.

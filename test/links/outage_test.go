@@ -1,7 +1,9 @@
 package links_test
 
 import (
+	"bufio"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 
@@ -99,7 +101,7 @@ func TestOutageEnds(t *testing.T) {
 		fmt.Sprintf(`leafnodes { reconnect: 1, remotes: [{url: "nats://app:x@%s", account: APP}] }`, hubAddr))
 	awaitExplanation(t, one, "app", "server 'two' has no leafnode connection to the hub at "+hubAddr, "!has no route")
 	hub := harness.StartEmbedded(t, "server_name: hub"+outageAccounts+fmt.Sprintf(`leafnodes { listen: %q }`, hubAddr))
-	awaitExplanation(t, one, "app", "no interest", "!has no", "!remedy")
+	awaitExplanation(t, one, "app", "no interest", "!has no", "!remedy: ")
 	awaitGaps(t, hub, `"server":"one"`)
 	two.Stop(t)
 	awaitExplanation(t, hub, "app", "server 'hub' has lost server 'two'")
@@ -111,4 +113,91 @@ func TestOpaqueDomainHidesOutages(t *testing.T) {
 	addr := harness.FreeAddr(t)
 	srv := harness.StartEmbedded(t, "trace { view: opaque }"+outageAccounts+harness.Cluster{Routes: []string{addr}}.String())
 	awaitGaps(t, srv, "a part of", "!"+addr, "!link_down")
+}
+
+func startEdge(t *testing.T, hubAddr string) harness.Server {
+	t.Helper()
+	return harness.StartEmbedded(t, "server_name: edge"+outageAccounts+fmt.Sprintf(`leafnodes { remotes: [{url: "nats://app:x@%s", account: APP}] }`, hubAddr))
+}
+
+// A server that closes a route after its INFO, even without an error, has never accepted it, and is not lost.
+func TestRefusedRouteIsNotLost(t *testing.T) {
+	t.Parallel()
+	l := listenOnLoopback(t)
+	go func() {
+		for nc, err := l.Accept(); err == nil; nc, err = l.Accept() {
+			fmt.Fprint(nc, `INFO {"server_id":"FAR","server_name":"far","cluster":"C","auth_required":true}`+"\r\n")
+			for lines := bufio.NewScanner(nc); lines.Scan() && !strings.HasPrefix(lines.Text(), "INFO"); {
+			}
+			nc.Close()
+		}
+	}()
+	srv := harness.StartEmbedded(t, outageAccounts+harness.Cluster{Name: "C", Routes: []string{l.Addr().String()}}.String())
+	awaitExplanation(t, srv, "app", "the handshake has failed", "!has lost")
+}
+
+func listenOnLoopback(t *testing.T) net.Listener {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	return l
+}
+
+func TestOutageOfStalledHub(t *testing.T) {
+	t.Parallel()
+	remote := fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s", account: APP, first_info_timeout: "50ms"}] }`, listenOnLoopback(t).Addr())
+	awaitExplanation(t, harness.StartEmbedded(t, outageAccounts+remote), "app", "but does not answer", "stalled")
+}
+
+// The limit is a cause of its own, and the refusal is forgotten once the leafnode has connected.
+func TestOutageOfFullAccount(t *testing.T) {
+	t.Parallel()
+	hub := harness.StartEmbedded(t, strings.Replace(outageAccounts, "APP {", "APP { limits: {max_leafnodes: 1},", 1)+`leafnodes { listen: "127.0.0.1:-1" }`)
+	first := harness.OpenLeaf(t, hub)
+	first.Send(t, `CONNECT {"user":"app","pass":"x","name":"first"}|`)
+	awaitGaps(t, hub, `"server":"first"`)
+	awaitExplanation(t, startEdge(t, hub.LeafAddr()), "app", "limit of leafnode connections", "raise max_leafnodes")
+	awaitExplanation(t, hub, "app", "has refused")
+	first.Close()
+	awaitExplanation(t, hub, "app", "no interest", "!has refused")
+}
+
+func TestOwnRouteWithBadCertificateIsNoOutage(t *testing.T) {
+	t.Parallel()
+	addr := harness.FreeAddr(t)
+	cert, key := harness.NewAuthority(t).Issue(t, "one", "")
+	srv := harness.StartEmbedded(t, outageAccounts+fmt.Sprintf(`cluster { name: C, listen: %q, routes: ["nats://%[1]s"], tls { cert_file: %q, key_file: %q, ca_file: %q } }`,
+		addr, cert, key, harness.NewAuthority(t).File))
+	awaitExplanation(t, srv, "app", "has refused a route", "!has no route")
+}
+
+func TestDomainHidesLostLeafnode(t *testing.T) {
+	t.Parallel()
+	for view, gap := range map[string]string{"opaque": "a part of", "none": "a tracing domain"} {
+		hub := harness.StartEmbedded(t, "trace { view: "+view+" }"+outageAccounts+`leafnodes { listen: "127.0.0.1:-1" }`)
+		edge := startEdge(t, hub.LeafAddr())
+		awaitGaps(t, hub, `"server":"edge"`)
+		edge.Stop(t)
+		awaitExplanation(t, hub, "app", "has lost server 'edge'")
+		awaitGaps(t, hub, gap, "!edge")
+	}
+}
+
+// A leafnode that has moved to another server of the hub is not lost, whichever server is asked.
+func TestMovedLeafnodeIsNotLost(t *testing.T) {
+	t.Parallel()
+	hubs := harness.Cluster{}.Start(t, harness.StartEmbedded, 3, func(i int) string {
+		return fmt.Sprintf("server_name: hub%d%sleafnodes { listen: \"127.0.0.1:-1\" }\n", i, outageAccounts)
+	})
+	edge := startEdge(t, hubs[1].LeafAddr())
+	awaitGaps(t, hubs[0], `"server":"edge"`)
+	edge.Stop(t)
+	awaitExplanation(t, hubs[0], "app", "server 'hub1' has lost server 'edge'")
+	startEdge(t, hubs[2].LeafAddr())
+	for _, hub := range hubs {
+		awaitExplanation(t, hub, "app", "no interest", "!has lost")
+	}
 }

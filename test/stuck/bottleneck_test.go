@@ -1,8 +1,12 @@
 package stuck_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/test/harness"
@@ -18,7 +22,8 @@ func (s *fixture) expectBottleneck(step func(), phrase, remedy string) {
 		return x.Cause == api.CauseFallingBehind && strings.Contains(x.Text, phrase)
 	})
 	s.Log(last.Text, last.Remedy)
-	if expectPhrases(s.T, last.Remedy, remedy); strings.HasPrefix(last.Remedy, "Add clients") || len(last.Notes) > 0 {
+	isRedundant := func(n api.Note) bool { return n.Kind != api.NoteTimedOut && n.Kind != api.NoteMemory }
+	if expectPhrases(s.T, last.Remedy, remedy); strings.HasPrefix(last.Remedy, "Add clients") || slices.ContainsFunc(last.Notes, isRedundant) {
 		s.Errorf("%+v", last)
 	}
 }
@@ -47,6 +52,40 @@ func TestBottleneckIsNamed(t *testing.T) {
 			s.publish("new", 6, 1)
 			s.answer(s.admin, "+ACK", s.fetch(s.admin, 2)...)
 		}, "No pull request is waiting", "max_batch")
+	})
+	t.Run("replay", func(t *testing.T) {
+		s := newFixture(t, connect(t, srv, "app"), srv, "")
+		// The messages that it replays have come more slowly than the new ones do.
+		pace := time.NewTicker(200 * time.Millisecond)
+		defer pace.Stop()
+		for range 25 {
+			<-pace.C
+			s.publish("new", 1, 1)
+		}
+		s.bind(`,"ack_policy":"none","replay_policy":"original"`)
+		s.expectBottleneck(func() { s.publish("new", 2, 1) }, "replay_policy original", "replay_policy instant")
+	})
+	t.Run("backoff", func(t *testing.T) {
+		s := newFixture(t, connect(t, srv, "app"), srv, "")
+		nc := connect(t, srv, "app")
+		must(nc.Subscribe("to."+s.name, func(m *nats.Msg) {
+			if must(m.Metadata()).NumDelivered > 1 {
+				m.Ack()
+			}
+		}))
+		harness.Flush(t, nc)
+		s.consume(`,"deliver_subject":"to.STREAM","max_ack_pending":2,"max_deliver":9,"backoff":[100000000,60000000000]`)
+		s.expectBottleneck(func() { s.publish("new", 4, 1) }, "its backoff puts off their redelivery by up to 1m0s", "shorten backoff")
+	})
+	t.Run("flow_control", func(t *testing.T) {
+		s := newFixture(t, connect(t, srv, "app"), srv, `,"storage":"memory"`)
+		sub := s.bind(`,"ack_policy":"none","flow_control":true,"idle_heartbeat":60000000000`)
+		s.expectBottleneck(func() {
+			s.publish("new", 2, 128<<10)
+			if m := harness.Next(s, sub); len(m.Data) == 0 {
+				s.answer(s.admin, "", m)
+			}
+		}, "Flow control holds deliveries back", "read faster")
 	})
 	t.Run("nak_delay", func(t *testing.T) {
 		s := newFixture(t, connect(t, srv, "app"), srv, "")

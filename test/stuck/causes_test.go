@@ -248,6 +248,7 @@ var causeTests = map[string]func(s *fixture){
 		s.fetch(nc, 3) // the redeliveries
 		s.answer(nc, "+ACK", first...)
 		s.expect(api.CauseAckLate, "acknowledgements arrive ", "ack_wait is 200ms")
+		s.expectOutput("--stream "+s.name+" --consumer c", 1, "c is repeating messages: ")
 		s.consume(`,"ack_wait":60000000000`)
 		s.explain(api.CauseHealthy)
 	},
@@ -495,6 +496,25 @@ func TestSubscriptionLimitIsNamed(t *testing.T) {
 	}
 	harness.Subscribe(t, full, "to."+s.name)
 	s.explain(api.CauseNoClient, `"noack-client"`, "its limit on subscriptions, 20")
+}
+
+func TestSubscriptionLimitOfLeafnodeIsNamed(t *testing.T) {
+	t.Parallel()
+	limited := strings.Replace(accounts, "jetstream: enabled,", "jetstream: enabled, limits: {max_subscriptions: 50},", 1)
+	hub := harness.StartBinary(t, serverConfig(t, "n0", limited+`leafnodes { listen: "127.0.0.1:-1" }`))
+	leaf := harness.StartBinary(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://app:app@%s"}] }`, hub.LeafAddr()))
+	s := newFixture(t, connect(t, hub, "app"), hub, "")
+	s.publish("new", 1, 1)
+	s.consume(`,"deliver_subject":"to.STREAM"`)
+	nc := harness.Connect(t, leaf)
+	harness.AwaitDelivery(t, s.admin, nc, "probe")
+	for i := range 50 {
+		harness.Subscribe(t, nc, fmt.Sprint("other.", i))
+	}
+	harness.Subscribe(t, nc, "to."+s.name)
+	s.await("the limit is named", func(x *api.ConsumerExplanation) bool {
+		return strings.Contains(x.Text, "A leafnode connection has tried, but had reached its limit on subscriptions, 50.")
+	})
 }
 
 // [I-12]

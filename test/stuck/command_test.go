@@ -198,3 +198,29 @@ func BenchmarkTenThousandConsumers(b *testing.B) {
 		}
 	}
 }
+
+// Consumers that have caught up cost the same, however many subjects their filters match. [I-11]
+func BenchmarkIdleConsumersOfManySubjects(b *testing.B) {
+	const subjects, consumers = 200_000, 500
+	srv := harness.StartBinary(b, fmt.Sprintf("jetstream { store_dir: %q }", b.TempDir()))
+	nc := harness.Connect(b, srv)
+	harness.Request(b, nc, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.>"]}`)
+	for i := 1; i <= subjects; i++ {
+		if subject := fmt.Sprint("s.", i%2, ".", i); i%1000 == 0 {
+			harness.Request(b, nc, subject, "")
+		} else if err := nc.Publish(subject, nil); err != nil {
+			b.Fatal(err)
+		}
+	}
+	harness.Parallel(b, consumers, 4, func(i int) error {
+		body := fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":"c%d","filter_subject":"s.1.*","deliver_policy":"new"}}`, i)
+		return tryRequest(nc, fmt.Sprint("CONSUMER.CREATE.S.c", i), body, new(api.ConsumerResponse))
+	})
+	before := harness.CPUTime(b, srv)
+	for b.Loop() {
+		if status := harness.StartCommand(b, "explain", "--server", srv.URL(), "--stream", "S").Wait(b); status != 0 {
+			b.Fatalf("status %d", status)
+		}
+	}
+	b.ReportMetric(float64((harness.CPUTime(b, srv)-before).Microseconds())/float64(b.N*consumers), "server-µs/consumer")
+}

@@ -95,3 +95,72 @@ func TestDeparturesOnOneServer(t *testing.T) {
 		srv.Reload(t, strings.Replace(config, "password: noack", "password: changed", 1))
 	}, "does not admit its credentials")
 }
+
+// A client that has reconnected since its last delivery is preferred to one that the server has closed after it. [I-10]
+func TestDepartureAfterReconnect(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]string{
+		"worker": `Its last client "worker" (user noack, on n0) was disconnected by the server`,
+		"":       `The account's client (user noack, on n0) was disconnected by the server`,
+	} {
+		srv := harness.StartBinary(t, serverConfig(t, "n0", accounts))
+		s := newFixture(t, connect(t, srv, "app"), srv, "")
+		s.consume(`,"ack_policy":"none"`)
+		join := func(user, name string) *nats.Conn {
+			nc := harness.Connect(t, srv, nats.UserInfo(user, user), nats.Name(name), nats.NoReconnect())
+			harness.Subscribe(t, nc, "_INBOX.unused")
+			return nc
+		}
+		first := join("noack", name)
+		s.publish("new", 1, 1)
+		s.fetch(first, 1)
+		first.Close()
+		s.publish("new", 1, 1)
+		s.await("the client is gone", func(x *api.ConsumerExplanation) bool { return strings.Contains(x.Text, "closed its connection") })
+		kick(t, srv, join("noack", name))
+		kick(t, srv, join("app", "other"))
+		s.await(want, func(x *api.ConsumerExplanation) bool {
+			return strings.Contains(x.Text, want) && !strings.Contains(x.Text, `"other"`)
+		})
+	}
+}
+
+func TestClientClosedForLimit(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartBinary(t, serverConfig(t, "n0", accounts+smallBuffers+`, write_deadline: "2s"`))
+	for name, c := range map[string]struct {
+		exceed      func(*fixture, *harness.Wire)
+		why, remedy string
+	}{
+		"large": {func(s *fixture, w *harness.Wire) { w.Send(s, "PUB x 99999999|") }, "larger than max_payload", "raise the limit"},
+		// If deliveries were among the dropped messages, the cause would be delivery_lost.
+		"slow": {func(s *fixture, w *harness.Wire) {
+			w.Send(s, "SUB flood 2|")
+			w.ExpectAlive(s)
+			harness.WaitUntil(s, "the server has closed the client", func() bool {
+				harness.Publish(s, s.admin, "flood", strings.Repeat("x", 512<<10))
+				var info api.ConsumerResponse
+				s.request("CONSUMER.INFO."+s.name+".c", "", &info)
+				return !info.PushBound
+			})
+		}, "it was a slow consumer", "read faster"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newFixture(t, connect(t, srv, "app"), srv, "")
+			s.consume(`,"ack_policy":"none","deliver_subject":"to.STREAM"`)
+			w := harness.OpenWire(t, srv)
+			w.Send(t, `CONNECT {"user":"app","pass":"app","name":"worker","verbose":false}|SUB to.`+s.name+" 1|")
+			w.ExpectAlive(t)
+			harness.Publish(t, s.admin, s.name+".new", "")
+			w.ReadLine(t) // of the delivery
+			c.exceed(s, w)
+			s.await("the client is gone", func(x *api.ConsumerExplanation) bool {
+				s.publish("new", 1, 1)
+				return strings.Contains(x.Text, "Its last client")
+			})
+			x := s.explain(api.CauseNoClient, `"worker" (user app, on n0) was disconnected by the server`, c.why)
+			expectPhrases(t, x.Remedy, c.remedy)
+		})
+	}
+}

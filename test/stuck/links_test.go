@@ -181,10 +181,26 @@ func TestMissingImportNamesNoForeignClient(t *testing.T) {
 func TestTracingDomainHidesClientsAndServers(t *testing.T) {
 	t.Parallel()
 	srv := harness.StartBinary(t, serverConfig(t, "inner", accounts+"trace { view: opaque }"))
-	s := newFixture(t, connect(t, srv, "app"), srv, "")
+	s := newFixture(t, connect(t, srv, "app"), srv, `,"max_msg_size":100`)
 	s.holdAndAck(connect(t, srv, "noack"))
 	out, _ := s.run("--stream", s.name, "--consumer", "c", "--json")
-	for _, hidden := range []string{"inner", "noack", ".conf"} {
+
+	// Each of these notes would name the client.
+	s.request("CONSUMER.DELETE."+s.name+".c", "", new(api.SuccessResponse))
+	sub := s.bind(`,"max_deliver":1`)
+	s.publish("new", 1, 1)
+	s.answer(s.admin, "-NAK", harness.Next(t, sub))
+	s.answer(s.admin, "+TERM", harness.Next(t, sub))
+	s.send("new", 101, nil)
+	for _, kind := range []api.NoteKind{api.NoteRecreated, api.NoteGivenUp, api.NoteTerminated, api.NoteRefused} {
+		s.await("there is a note "+string(kind), func(x *api.ConsumerExplanation) bool {
+			return slices.ContainsFunc(x.Notes, func(n api.Note) bool { return n.Kind == kind })
+		})
+	}
+	one, _ := s.run("--stream", s.name, "--consumer", "c", "--json")
+	all, _ := s.run("--all-streams", "--json")
+	out += one + all
+	for _, hidden := range []string{"inner", "noack", ".conf", "app-client", "user app"} {
 		if strings.Contains(out, hidden) {
 			t.Errorf("%q shows in %s", hidden, out)
 		}

@@ -136,7 +136,10 @@ func TestNotes(t *testing.T) {
 		"evicted": {`,"max_msgs":2`, func(s *fixture) {
 			s.consume("")
 			s.publish("new", 5, 1)
-			s.expectNote(api.NoteRemoved, 1, "max_msgs removed 3 messages")
+			s.awaitCause(api.CauseNoClient)
+			out := s.expectNote(api.NoteRemoved, 1, "max_msgs removed 3 messages")
+			loss, _, _ := strings.Cut(out, "Cause:")
+			expectPhrases(s.T, loss, "Problem: the stream's max_msgs removed", "or raise the limit")
 			s.handle(2)
 			s.expectNote(api.NoteRemoved, 0, "max_msgs removed 3 messages")
 		}},

@@ -35,10 +35,15 @@ func (t *Tracer) trySpareInbox(ctx context.Context, probe *Message) {
 }
 
 // findSilentLeafnode returns a server behind a leafnode connection whose trace is missing, or nil. root may be nil.
-func findSilentLeafnode(root *link.Node) (silent *link.Node) {
+func findSilentLeafnode(root *link.Node) *link.Node {
+	return findSilentServer(root, func(n *link.Node) bool { return n.Via != nil && n.Via.Kind == trace.Leaf })
+}
+
+// findSilentServer returns the first server that matches and whose trace is missing, or nil. root may be nil.
+func findSilentServer(root *link.Node, matches func(*link.Node) bool) (silent *link.Node) {
 	if root != nil {
 		root.Walk(func(n *link.Node) {
-			if silent == nil && n.Missing && !n.IsGap() && n.Via != nil && n.Via.Kind == trace.Leaf {
+			if silent == nil && n.Missing && !n.IsGap() && matches(n) {
 				silent = n
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/shell"
 )
 
 // InboxError reports that the user may not use the subjects on which traces are received. [T-14]
@@ -16,11 +17,17 @@ type InboxError struct {
 	Dest      string // an example of a trace destination in the inbox
 	Pattern   string // the subject to add to the permissions, such as _INBOX.>
 	Subscribe bool   // the subscription was refused; otherwise only the permission to publish is missing
+	IsReply   bool   // the subscription was for the response to a request, so the refusal is a finding about that user's requests
 	Err       error  // the server's error
 }
 
 // Error implements error.
-func (e *InboxError) Error() string { return "the server refused: " + e.Err.Error() }
+func (e *InboxError) Error() string {
+	if e.IsReply {
+		return fmt.Sprintf("this user gets no responses on %q, because it may not subscribe there", e.Pattern)
+	}
+	return "the server refused: " + e.Err.Error()
+}
 
 // Unwrap returns the server's error.
 func (e *InboxError) Unwrap() error { return e.Err }
@@ -47,10 +54,9 @@ func (t *Tracer) addAdvice(err error) error {
 	var about string
 	switch {
 	case t.request.ResponseTimeout == 0:
-	case e.Subscribe:
-		about = "this user cannot get responses on that inbox, so an application that uses one like it times out.\n" +
-			"If the application has its own inbox prefix, give that in --inbox-prefix.\nAlso, "
-	default:
+	case e.Subscribe && strings.HasPrefix(t.request.Reply, t.inbox):
+		return adviseOnReply(e, "If the application has its own inbox prefix, give that in --inbox-prefix instead.")
+	case !e.Subscribe:
 		about = "only this command needs that permission, not the application's requests; midge trace watch works without it.\nHere, "
 	}
 	return remedy.With(e, `%straces are sent to the user's inbox, so the user must be allowed to %s to %q.
@@ -58,6 +64,17 @@ Add it to the subjects that are allowed (or remove the deny entry that covers it
   permissions: { %s }
 In operator mode: nsc edit user NAME %s '%s'
 To use other or fewer subjects, give their prefix, such as --inbox-prefix _INBOX.trace`, about, verbs, e.Pattern, line, flag, e.Pattern)
+}
+
+// adviseOnReply returns the error for a requester who may not subscribe to its reply subject. [I-40]
+func adviseOnReply(e *InboxError, alternative string) error {
+	e.IsReply = true
+	return remedy.With(e, `This is very likely why its requests time out: a service responds, and the response is dropped. No request was sent now.
+Allow the user to subscribe to it (or remove the deny entry that covers it), and reload the server:
+  permissions: { subscribe: [ ..., %q ] }
+In operator mode: nsc edit user NAME --allow-sub %s
+%s
+With --explain, this command also shows the rule and its line.`, e.Pattern, shell.Quote(e.Pattern), alternative)
 }
 
 // refusalTimeout limits the wait for the server's remaining errors, after it has refused the inbox subscription.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/trace"
@@ -101,8 +100,11 @@ func (t *Tracer) subscribeToReply(timeout time.Duration) error {
 		return nil
 	case errors.Is(err, nats.ErrPermissionViolation) && strings.Contains(err.Error(), t.inbox):
 		return t.addAdvice(err)
+	case errors.Is(err, nats.ErrPermissionViolation):
+		e := &InboxError{Dest: t.request.Reply, Pattern: t.request.Reply, Subscribe: true, Err: err}
+		return adviseOnReply(e, "Or let the application use a reply subject that the permissions allow.")
 	}
-	return remedy.With(fmt.Errorf("subscribe to the reply subject %q: %w", t.request.Reply, err), "the user must be allowed to subscribe to the subject in --reply")
+	return fmt.Errorf("subscribe to the reply subject %q: %w", t.request.Reply, err)
 }
 
 // addResponse records m if it is the first message on the reply subject. The response to a pull request shows the subject

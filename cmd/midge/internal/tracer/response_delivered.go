@@ -1,6 +1,6 @@
 package tracer
 
-// This file says what may be wrong although a response was delivered. Text from the network is quoted and truncated.
+// This file describes what may be wrong although a response was delivered. Text from the network is quoted and truncated.
 
 import (
 	"encoding/json"

@@ -1,6 +1,6 @@
 package tracer
 
-// This file says what the receivers of a request tell about a missing or wrong response. Text from the network is quoted and
+// This file describes what the receivers of a request tell about a missing or wrong response. Text from the network is quoted and
 // truncated.
 
 import (

@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/trace/link"
 )
 
-// patientTimeout is the least --response-timeout that is suggested to tell a slow service from a silent one.
-const patientTimeout = 30 * time.Second
+// longResponseTimeout is the least --response-timeout that is suggested to tell a slow service from a silent one.
+const longResponseTimeout = 30 * time.Second
 
 const (
 	remedyForGoneRequester = "Check that each route and leafnode connection on the way back allows the reply subject, and that the requester still subscribes to it."
@@ -71,12 +71,17 @@ func (s *Message) chooseRemedy(request *Request) string {
 			got.importer)
 	}
 	command := "as a user of the system account, run: " + s.formatCommand("trace watch", request, " --failed")
-	if silent := findSilentLeafnode(root); silent != nil {
-		return fmt.Sprintf("Neither a trace nor the response came back from %.200q. Most likely the leafnode connection denies the reply subject: "+
-			"check deny_exports and deny_imports of the remote, and the permissions of its user. To see the rule, %s", link.ShortName(silent.Name()), command)
+	if silent := findSilentServer(root, func(*link.Node) bool { return true }); silent != nil {
+		text := fmt.Sprintf("Neither a trace nor the response came back from %.200q. That server or the link to it may be stalled, "+
+			"or the link may be down in one direction. To see which servers answer and which links are down, %s", link.ShortName(silent.Name()), explain)
+		if findSilentLeafnode(root) != nil {
+			text += "\nIf the leafnode connection works, it may deny the reply subject: check deny_exports and deny_imports of the remote, " +
+				"and the permissions of its user. To see the rule, " + command
+		}
+		return text
 	}
 	wait := "Look in the log of the service."
-	if longer := min(max(2*r.Timeout, patientTimeout), watch.MaxTracedResponseTimeout); longer > r.Timeout {
+	if longer := min(max(2*r.Timeout, longResponseTimeout), watch.MaxTracedResponseTimeout); longer > r.Timeout {
 		wait = fmt.Sprintf("Look in the log of the service, and repeat with --response-timeout %v to see whether it is only slow.", longer)
 	}
 	if len(r.Unseen) > 0 {
@@ -92,11 +97,11 @@ func (s *Message) FormatExplainCommand(request *Request) string {
 
 // formatCommand returns a command of midge about the request's subject and account.
 func (s *Message) formatCommand(name string, request *Request, flags string) string {
-	command := "midge " + name + " " + shell.Quote(request.Subject)
-	if root := s.Collector.Root(); root != nil && root.Message.Ingress().Account != "" {
-		command += " --account " + shell.Quote(root.Message.Ingress().Account)
+	account := "ACCOUNT" // a tracing domain hides the name
+	if root := s.Collector.Root(); root != nil {
+		account = cmp.Or(root.Message.Ingress().Account, account)
 	}
-	return command + flags + request.ServerFlags
+	return "midge " + name + " " + shell.Quote(request.Subject) + " --account " + shell.Quote(account) + flags + request.ServerFlags
 }
 
 func (s *Message) chooseRemedyForDenial() string {
@@ -104,7 +109,9 @@ func (s *Message) chooseRemedyForDenial() string {
 	if r.User != "" {
 		user = fmt.Sprintf("user %.200q", r.User)
 	}
-	if r.Rule != "" {
+	if drops.IsRuleInJWT(r.Rule) {
+		user += " (in " + r.Rule + ")"
+	} else if r.Rule != "" {
 		user += fmt.Sprintf(" at %.200q", r.Rule)
 	}
 	switch in, isAtLink := s.findDenial(); {

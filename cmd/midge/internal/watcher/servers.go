@@ -69,7 +69,10 @@ func (l *Lease) reportOutages(server string, outages []string) {
 	for _, text := range outages {
 		if len(l.outages) < maxOutageWarnings && !slices.Contains(l.outages, text) {
 			l.outages = append(l.outages, text)
-			l.opts.Log.Warnf("Server %q %s. Messages behind that link may not be shown", server, display.Text(text))
+			l.opts.Log.Warnf("Server %q %s. Messages behind a link that is down may not be shown", server, display.Text(text))
+			if len(l.outages) == maxOutageWarnings {
+				l.opts.Log.Warnf("Further links that are down are not listed")
+			}
 		}
 	}
 }
