@@ -14,7 +14,7 @@ const layoutFaultsScript = `[document, document.querySelector("iframe")?.content
 	const texts = page.createTreeWalker(page.body, NodeFilter.SHOW_TEXT), range = page.createRange();
 	while (texts.nextNode()) {
 		for (const word of texts.currentNode.data.matchAll(/\S+/g)) {
-			if (word[0].length > 40 && texts.currentNode.parentElement.closest(".statements")) continue; // a subject that is wider than a phone
+			if (word[0].length > 40 && texts.currentNode.parentElement.closest(".statements, .entries, .verdict")) continue; // a name that is wider than a phone
 			range.setStart(texts.currentNode, word.index);
 			range.setEnd(texts.currentNode, word.index + word[0].length);
 			if (new Set([...range.getClientRects()].map(r => r.top)).size > 1) faults.push("broken: " + word[0]);

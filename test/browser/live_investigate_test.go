@@ -82,7 +82,7 @@ func checkInvestigation(t *testing.T, b *browser) {
 	look("attention", `/ORDERS > billing is stuck[^]*ORDERS > returns is stuck/.test(text("#findings"))`)
 	b.click(`#findings [href$="billing"]`)
 	look("consumer", `/ack_denied/.test(text("h1")) && /may not publish[^]*Remedy/.test(text("#diagnosis")) && /o-4711[^]*mailer[^]*<img/.test(text("#pending")) &&
-		/(Problem|Note)\s+.*removed 1 message[^]*Remedy/.test(text("#consumer-notes"))`)
+		/(Problem|Note)\s+.*removed 1 message[^]*Remedy/.test(text(".note-list"))`)
 	b.click(`.heading [href$="ORDERS"]`)
 	look("causes", `/billing\s+ack_denied[^]*returns\s+filter_matches_nothing[^]*archive\s+healthy/.test(text("#consumers"))`)
 	b.click(`nav [href$="streams"]`)

@@ -57,7 +57,7 @@ func TestLivePage(t *testing.T) {
 	b.request("Emulation.setScrollbarsHidden", map[string]any{"hidden": true}, nil)
 	for name, look := range map[string]func(*testing.T, *browser){
 		"demo": checkDemo, "traces": checkLiveTraces, "many servers": checkManyServers, "many clients": checkManyClients,
-		"faults": checkDemoFaults, "nginx": checkBehindNginx, "outage": checkOutage, "investigation": checkInvestigation,
+		"faults": checkDemoFaults, "nginx": checkBehindNginx, "outage": checkOutage, "investigation": checkInvestigation, "notes": checkNotes,
 	} {
 		t.Run(name, func(sub *testing.T) {
 			b.t, b.problems = sub, nil

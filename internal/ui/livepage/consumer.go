@@ -46,6 +46,14 @@ type NoteView struct {
 	Command   string `json:"command"` // shows the last message that was lost, or ""
 }
 
+func newNoteView(n *api.Note, stream string) NoteView {
+	v := NoteView{IsProblem: n.Problem, Text: tracepage.SanitizeProse(n.Text), Remedy: tracepage.SanitizeProse(n.Remedy)}
+	if n.Seq > 0 {
+		v.Command = fmt.Sprintf("midge find --stream %s --seq %d", shell.Quote(stream), n.Seq)
+	}
+	return v
+}
+
 // PendingView is a message that a consumer has delivered, and that is not acknowledged.
 type PendingView struct {
 	Seq        uint64     `json:"seq,string"` // a number could be too large for JavaScript
@@ -123,17 +131,13 @@ func (d *ConsumerDetail) setExplanation(x *api.ConsumerExplanation) {
 }
 
 func (d *ConsumerDetail) setDiagnosis(s *api.ConsumerSummary) {
-	d.Cause, d.Remedy = sanitizeCause(s.Cause), tracepage.SanitizeText(s.Remedy)
-	d.Verdict = fmt.Sprintf("%s > %s %s: %s", d.Stream, d.Name, diagnosis.Verdict(s), tracepage.SanitizeText(s.Text))
+	d.Cause, d.Remedy = sanitizeCause(s.Cause), tracepage.SanitizeProse(s.Remedy)
+	d.Verdict = fmt.Sprintf("%s > %s %s: %s", d.Stream, d.Name, diagnosis.Verdict(s), tracepage.SanitizeProse(s.Text))
 	for _, c := range s.Also {
 		d.Also = append(d.Also, sanitizeCause(c))
 	}
 	for _, n := range s.Notes {
-		note := NoteView{IsProblem: n.Problem, Text: tracepage.SanitizeText(n.Text), Remedy: tracepage.SanitizeText(n.Remedy)}
-		if n.Seq > 0 {
-			note.Command = fmt.Sprintf("midge find --stream %s --seq %d", shell.Quote(s.Stream), n.Seq)
-		}
-		d.Notes = append(d.Notes, note)
+		d.Notes = append(d.Notes, newNoteView(&n, s.Stream))
 	}
 	var names []string
 	for _, c := range s.Unknown {

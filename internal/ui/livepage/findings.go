@@ -68,6 +68,7 @@ func findingsOf(v *View, h *history) []Finding {
 		}
 	}
 	f.addStuckConsumers(v)
+	f.addProblems(v)
 	backlogs := h.pointsAfter("streams", since)
 	for _, s := range v.Streams {
 		if growth := growthSinceLastDecrease(backlogs[s.Key]); growth >= minBacklogGrowth && len(s.Consumers) > 0 {
@@ -98,10 +99,10 @@ func (f *findings) addUnintendedDrops(all []DropView, since time.Time) {
 	for _, d := range slices.SortedFunc(slices.Values(all), func(a, b DropView) int {
 		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Reason, b.Reason))
 	}) {
-		if d.Reason == drops.NoInterest.String() && slices.ContainsFunc(d.Last, isWatchRequest) {
-			// Unanswered watch requests are harmless, so remove them from the examples. Ignore the rate too, because it
+		if d.Reason == drops.NoInterest.String() && slices.ContainsFunc(d.Last, isHarmless) {
+			// Remove the harmless drops from the examples. Ignore the rate too, because it
 			// includes them.
-			d.Last, d.Rate = slices.DeleteFunc(slices.Clone(d.Last), isWatchRequest), 0
+			d.Last, d.Rate = slices.DeleteFunc(slices.Clone(d.Last), isHarmless), 0
 		}
 		if d.Reason == drops.Duplicate.String() { // only one that is no retry is lost
 			d.Last, d.Rate = slices.DeleteFunc(slices.Clone(d.Last), func(x DropExampleView) bool { return !x.record.IsOtherMessage() }), 0
@@ -118,6 +119,9 @@ func (f *findings) addUnintendedDrops(all []DropView, since time.Time) {
 		f.add(false, "drops", title, d.Account+": "+text)
 	}
 }
+
+// isHarmless reports whether it needs no attention that the message had no subscriber.
+func isHarmless(x DropExampleView) bool { return isWatchRequest(x) || x.record.IsAskedForAgain() }
 
 // isWatchRequest reports whether the dropped message asked a server for a watch. An older server has no responder for
 // that request, which is how midge trace watch learns that it must try another server.

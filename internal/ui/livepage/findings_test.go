@@ -43,12 +43,15 @@ func TestStreamsAndFindings(t *testing.T) {
 	expect("Server a does not respond", "Stream S has no leader")
 }
 
-// A watch request to an older server needs no attention, and does not hide other requests without responders.
+// A watch request to an older server, or a delivery that a mirror asks for again, needs no attention, and does not hide other requests without responders.
 func TestUnansweredWatchRequestIsNoFinding(t *testing.T) {
 	now := time.Now()
 	examples := []DropExampleView{{Time: now, Subject: "$SYS.REQ.SERVER.N1.WATCH"}, {Time: now, Subject: "orders", record: new(record)}}
+	toMirror := new(record)
+	toMirror.Reason, toMirror.Subject = "no_interest", "$JS.M.a"
+	examples = slices.Insert(examples, 1, DropExampleView{Time: now, Subject: toMirror.Subject, record: toMirror})
 	var f findings
-	f.addUnintendedDrops([]DropView{{Reason: "no_interest", Rate: 1, Last: examples[:1]}, {Reason: "no_interest", Rate: 1, Last: examples}}, now.Add(-time.Minute))
+	f.addUnintendedDrops([]DropView{{Reason: "no_interest", Rate: 1, Last: examples[:2]}, {Reason: "no_interest", Rate: 1, Last: examples}}, now.Add(-time.Minute))
 	if len(f) != 1 || f[0].Title != "Drops on orders" {
 		t.Errorf("findings %+v, want only that for orders", f)
 	}

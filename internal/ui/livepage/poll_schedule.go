@@ -33,7 +33,10 @@ func newPollSchedule() pollSchedule {
 		"STATSZ": {options: options{}}, "ROUTEZ": {options: options{}}, "GATEWAYZ": {options: options{}}, "LEAFZ": {options: options{}}, "DROPZ": {options: options{}},
 		"CONNZ": {options: options{"sort": "pending", "limit": clientsPerServer, "auth": true}, minInterval: expensiveEndpointInterval},
 		// With the "busiest" option, midge reports only the busiest streams. Other NATS servers report all streams.
-		"JSZ": {options: options{"accounts": true, "streams": true, "consumer": true, "busiest": maxShownStreams, "causes": true}, minInterval: expensiveEndpointInterval},
+		"JSZ": {
+			options:     options{"accounts": true, "streams": true, "consumer": true, "busiest": maxShownStreams, "causes": true, "problems": true},
+			minInterval: expensiveEndpointInterval,
+		},
 	}
 }
 

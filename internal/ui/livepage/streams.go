@@ -21,6 +21,7 @@ type StreamView struct {
 	Waiting   uint64         `json:"waiting"` // undelivered and unacknowledged messages of all consumers
 	Consumers []ConsumerView `json:"consumers"`
 	More      int            `json:"more"` // number of consumers omitted from Consumers
+	Problems  []ProblemView  `json:"problems,omitempty"`
 
 	id            consumerName // without a consumer
 	reportedAt    time.Time
@@ -68,6 +69,7 @@ type streamReport struct {
 	server    *server
 	accountID string
 	stuck     []*api.ConsumerSummary // the stream's consumers that are not healthy
+	problems  []*api.ProblemNote
 }
 
 // isFromLeader reports whether r comes from the stream's leader or only server, and that server is still responding.
@@ -75,17 +77,18 @@ func (r streamReport) isFromLeader() bool {
 	return r.server.silence == 0 && (r.Cluster.Leader == r.server.Name || (r.Cluster.Leader == "" && len(r.Cluster.Replicas) == 0))
 }
 
-// streamsOf returns the streams of all servers, first those with a stuck consumer, and then those with the largest backlog.
+// streamsOf returns the streams of all servers, first those with a stuck consumer or a problem, and then those with the largest backlog.
 func streamsOf(all []*server) []StreamView {
 	type key struct{ account, name, system string }
 	reports, silent := make(map[key][]streamReport), make(map[string]bool)
 	for _, s := range all {
 		silent[s.Name] = s.silence > 0
-		stuck := s.stuckByStream()
+		stuck, problems := s.stuckByStream(), s.problemsByStream()
 		for _, a := range s.jsz.latest.Accounts {
 			for i := range a.Streams {
 				k := key{a.Name, a.Streams[i].Name, s.clusterOrServerName()}
-				reports[k] = append(reports[k], streamReport{&a.Streams[i], s, cmp.Or(a.ID, a.Name), stuck[consumerName{account: a.ID, stream: k.name}]})
+				id := consumerName{account: a.ID, stream: k.name}
+				reports[k] = append(reports[k], streamReport{&a.Streams[i], s, cmp.Or(a.ID, a.Name), stuck[id], problems[id]})
 			}
 		}
 	}
@@ -107,6 +110,12 @@ func streamsOf(all []*server) []StreamView {
 			n.consumer = v.Consumers[i].rawName
 			v.Consumers[i].Address = n.address()
 		}
+		for i := range v.Problems {
+			if p := &v.Problems[i]; p.Consumer != nil {
+				n.consumer = p.rawConsumer
+				p.Consumer.Address = n.address()
+			}
+		}
 		list = append(list, v)
 	}
 	slices.SortFunc(list, func(a, b StreamView) int {
@@ -115,9 +124,10 @@ func streamsOf(all []*server) []StreamView {
 	return list
 }
 
-// rank is 0 for a stream with a stuck consumer, and otherwise 1.
+// rank is 0 for a stream with a stuck consumer or a problem, and otherwise 1.
 func (s *StreamView) rank() int {
-	if s.noLeader != nil || (len(s.Consumers) > 0 && s.Consumers[0].isStuck()) {
+	hasStuckConsumer := len(s.Consumers) > 0 && s.Consumers[0].isStuck()
+	if s.noLeader != nil || hasStuckConsumer || len(s.Problems) > 0 {
 		return 0
 	}
 	return 1
@@ -142,7 +152,7 @@ func mergeReports(reports []streamReport, silent map[string]bool) StreamView {
 	v := StreamView{
 		Name: tracepage.SanitizeText(best.Name), Messages: best.State.Messages, Bytes: best.State.Bytes,
 		Consumers: consumersOf(best, reports), Replicas: best.replicas(silent), reportedAt: best.server.jsz.at,
-		reportsCauses: best.server.jsz.latest.Causes != nil, noLeader: findNoLeader(best, reports),
+		reportsCauses: best.server.jsz.latest.Causes != nil, noLeader: findNoLeader(best, reports), Problems: problemsOf(best),
 	}
 	for _, r := range v.Replicas {
 		if r.State == replicaLeader {

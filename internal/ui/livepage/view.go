@@ -41,6 +41,7 @@ type View struct {
 	Drawings      []*Drawing       `json:"drawings"`
 
 	unlistedStreams []Finding // see findUnlistedStreams
+	numProblems     int       // including those that Streams leaves out
 }
 
 // ServerView is one server.
@@ -87,7 +88,7 @@ func (k *systemState) view(now time.Time) *View {
 		return cmp.Or(compareNames(a.cluster(), b.cluster()), compareNames(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
 	v := &View{Time: now.UnixMilli(), Servers: []ServerView{}, Streams: streamsOf(all), Clients: clientsOf(all), Drops: dropsOf(all), NumStuck: countStuck(all), Notes: []string{}}
-	v.Slow, v.unlistedStreams = slowClients(v.Clients), findUnlistedStreams(all, v.Streams)
+	v.Slow, v.unlistedStreams, v.numProblems = slowClients(v.Clients), findUnlistedStreams(all, v.Streams), countProblems(all)
 	shown := all[:min(len(all), maxShownServers)]
 	for _, s := range shown {
 		v.Servers = append(v.Servers, s.view())
@@ -96,7 +97,7 @@ func (k *systemState) view(now time.Time) *View {
 	v.Notes = truncateList(v.Notes, &v.Links, maxShownLinks, "links")
 	if len(v.Streams) > maxShownStreams || slices.ContainsFunc(all, (*server).isStreamListTruncated) {
 		v.Streams = v.Streams[:min(len(v.Streams), maxShownStreams)]
-		v.Notes = append(v.Notes, fmt.Sprintf("%d streams are shown: those with stuck consumers, and those with the largest backlogs.", len(v.Streams)))
+		v.Notes = append(v.Notes, fmt.Sprintf("%d streams are shown: those with stuck consumers or problems, and those with the largest backlogs.", len(v.Streams)))
 	}
 	v.Notes = truncateList(v.Notes, &v.Drops, maxShownDrops, "accounts and reasons with lost messages")
 	for i := range v.Drops {

@@ -103,7 +103,7 @@ func explainRecord(now *snapshot, x *record) *DropDetail {
 }
 
 func (now *snapshot) viewFoundDrop(x *record) FoundDrop {
-	return FoundDrop{exampleView(x), now.accountName(x.Account), tracepage.SanitizeText(x.Reason), x.Explain(), isUnintended(x.Reason) || x.IsOtherMessage()}
+	return FoundDrop{exampleView(x), now.accountName(x.Account), tracepage.SanitizeText(x.Reason), x.Explain(), (isUnintended(x.Reason) && !x.IsAskedForAgain()) || x.IsOtherMessage()}
 }
 
 func (x *record) is(reasons ...drops.Reason) bool {

@@ -97,7 +97,7 @@ type statements []Statement
 
 func (s *statements) say(at, format string, v ...any) {
 	at = at[strings.LastIndexAny(at, `/\`)+1:] // like the diagnosis of a consumer, it leaves out the directory
-	next := Statement{tracepage.SanitizeText(fmt.Sprintf(format, v...)), tracepage.SanitizeText(at)}
+	next := Statement{tracepage.SanitizeProse(fmt.Sprintf(format, v...)), tracepage.SanitizeText(at)}
 	if !slices.Contains(*s, next) {
 		*s = append(*s, next)
 	}
@@ -197,7 +197,7 @@ func (s *statements) judgeStream(x *record, a *explain.Answer) {
 	i := slices.IndexFunc(a.Receivers, func(r explain.Receiver) bool { return r.Stream != "" && r.Stream == x.Stream })
 	switch {
 	case i >= 0 && a.Receivers[i].Refused != "":
-		s.say("", "Stream %s refuses messages on this subject: %s.", x.Stream, a.Receivers[i].Refused)
+		s.say("", "Stream %s refuses messages on this subject: %s.", x.Stream, strings.TrimPrefix(a.Receivers[i].Refused, "it refuses the message: "))
 	case a.Rule == explain.ByLeader && a.Because != nil:
 		s.say("", "%s.", capitalize(a.Because.Text))
 	case i >= 0 && x.is(drops.StreamNoLeader) && a.Receivers[i].Unknown == "":

@@ -11,13 +11,21 @@ import (
 // maxTextLength is the maximum length of an untrusted string, in characters.
 const maxTextLength = 500
 
+// maxProseLength is maxTextLength for an explanation, which may quote several long names.
+const maxProseLength = 4000
+
 // SanitizeText sanitizes an untrusted string for display. It truncates long strings, and replaces characters that are
 // invisible or that change the direction of the surrounding text.
-func SanitizeText(s string) string {
+func SanitizeText(s string) string { return sanitize(s, maxTextLength) }
+
+// SanitizeProse is like SanitizeText, for an explanation of several sentences.
+func SanitizeProse(s string) string { return sanitize(s, maxProseLength) }
+
+func sanitize(s string, maxLength int) string {
 	var b strings.Builder
 	n := 0
 	for _, r := range s {
-		if n++; n > maxTextLength {
+		if n++; n > maxLength {
 			b.WriteRune('…')
 			break
 		}

@@ -1,10 +1,10 @@
 // The Streams view: the list of streams, or one stream with its replicas and consumers.
 import { address } from "./address.js";
 import { chart, maxLines, sparkline } from "./chart.js";
-import { causeBadge, isStuck } from "./consumers.js";
+import { causeBadge, isStuck, noteList } from "./consumers.js";
 import { html } from "./dom.js";
 import { bytes, compareNames, count, plural } from "./format.js";
-import { allows, badge, choice, contains, facts, filters, heading, linkTo, name, notFound, numbers, panel, row, search, servedLink, serverLink, small, table } from "./widgets.js";
+import { allows, badge, choice, contains, facts, filters, heading, linkTo, name, notFound, numbers, panel, row, search, sentence, servedLink, serverLink, small, table } from "./widgets.js";
 
 /** @typedef {import("./types.js").Context} Context */
 /** @typedef {import("./types.js").Stream} Stream */
@@ -33,7 +33,7 @@ function stuckConsumers(streams, total) {
   const stuck = streams.flatMap(stream => stream.consumers.filter(isStuck).map(c => ({ ...c, stream })));
   return stuck.length > 0 && html("div", { class: "capped" }, panel("Stuck consumers", total > stuck.length && `${count(stuck.length)} of ${count(total)}`, table("stuck", stuck, "", [
     { title: "Consumer", kind: "full", cell: c => [servedLink(c.address, c.name), small(name(c.stream.name), " in ", name(c.stream.account))] },
-    { title: "Cause", kind: "full prose", cell: c => [causeBadge(c.cause), small(c.text)] },
+    { title: "Cause", kind: "full prose", cell: c => [causeBadge(c.cause), small(sentence(c.text))] },
     numbers("Undelivered", c => c.pending, count),
     numbers("Ack pending", c => c.unacked, count),
   ])));
@@ -41,7 +41,8 @@ function stuckConsumers(streams, total) {
 
 /** @param {Stream[]} streams @param {string} ifEmpty @param {...import("./widgets.js").Column<Stream>} more */
 export const streamTable = (streams, ifEmpty, ...more) => table("streams", streams, ifEmpty, [
-  { title: "Stream", kind: "full", cell: s => [linkTo("streams/" + s.key, s.name), " ", !s.server && badge("bad", "no leader"), s.server && stuckBadge(s), small(name(s.account))] },
+  { title: "Stream", kind: "full", cell: s => [linkTo("streams/" + s.key, s.name), " ", !s.server && badge("bad", "no leader"), s.server && stuckBadge(s),
+    " ", s.problems && badge("warning", plural(s.problems.length, "problem")), small(name(s.account))] },
   { title: "Replicas", kind: "full", cell: s => html("div", { class: "badges" }, s.replicas.map(replicaBadge)) },
   numbers("Messages", s => s.messages, count),
   numbers("Size", s => s.bytes, bytes, "extra"),
@@ -71,6 +72,7 @@ function detail(context) {
   const byBacklog = [...s.consumers].sort((a, b) => b.pending + b.unacked - a.pending - a.unacked);
   return [
     heading(name(s.name), ["Stream of account ", name(s.account)]),
+    noteList(s.problems),
     facts({
       Leader: s.server ? serverLink(s.server) : badge("bad", "none"), Replicas: count(s.replicas.length), Messages: count(s.messages), Size: bytes(s.bytes),
       Consumers: count(s.consumers.length + s.more), Backlog: count(s.waiting),
@@ -79,7 +81,7 @@ function detail(context) {
       chart(context, "Stored", "messages", [{ series: "messages", label: s.name }])),
     panel("Consumers", s.more > 0 && `and ${count(s.more)} more`, table("consumers", s.consumers, s.more ? "No server reports them." : "This stream has no consumers.", [
       { title: "Consumer", kind: "full", cell: c => servedLink(c.address, c.name) },
-      { title: "Cause", kind: "full prose", cell: c => [causeBadge(c.cause), c.text && small(c.text)] },
+      { title: "Cause", kind: "full prose", cell: c => [causeBadge(c.cause), c.text && small(sentence(c.text))] },
       numbers("Undelivered", c => c.pending, count),
       numbers("Ack pending", c => c.unacked, count),
       numbers("Redelivered", c => c.redelivered, count),

@@ -10,7 +10,7 @@ export {};
  * @typedef {{server: string, state: string, lag: number}} Replica
  * @typedef {{name: string, pending: number, unacked: number, redelivered: number, cause: string, text: string, address: string}} Consumer
  * @typedef {{account: string, name: string, key: string, server: string, replicas: Replica[], messages: number, bytes: number,
- *   waiting: number, consumers: Consumer[], more: number}} Stream
+ *   waiting: number, consumers: Consumer[], more: number, problems?: Note[]}} Stream
  * @typedef {{server: string, id: number, name: string, account: string, user: string, ip: string, library: string,
  *   subscriptions: number, in: number, out: number, rtt: number, pending: number, behind: boolean}} Client
  * @typedef {{time: string, subject: string, stored: string, messages: number, from: string, user: string, to: string, server: string, id: string,
@@ -30,7 +30,7 @@ export {};
  * The answers to lookups.
  * @typedef {{seq: string, subject: string, id?: PageLink, deliveries: number, first?: string, next?: string, holder: string, user: string,
  *   server: string}} Pending
- * @typedef {{problem: boolean, text: string, remedy: string, command: string}} Note
+ * @typedef {{problem: boolean, text: string, remedy: string, command: string, consumer?: PageLink}} Note
  * @typedef {{account: string, stream: string, streamKey: string, name: string, server: string, cause: string, verdict: string, remedy: string,
  *   also: string[], notes?: Note[], unchecked: string, command: string, waiting: number, unacked: number, pending: Pending[], time: string}} ConsumerDetail
  * @typedef {DropExample & {account: string, reason: string, text: string, loss: boolean}} FoundDrop

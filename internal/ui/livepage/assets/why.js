@@ -2,7 +2,7 @@
 import { served } from "./address.js";
 import { html } from "./dom.js";
 import { dateAndClock } from "./format.js";
-import { command, entries, heading, linkTo, name, panel, servedLink, serverLink, small, unanswered, verdict } from "./widgets.js";
+import { command, entries, heading, linkTo, name, panel, sentence, servedLink, serverLink, small, unanswered, verdict } from "./widgets.js";
 
 /** @param {import("./types.js").Answer} answer */
 export function why(answer) {
@@ -24,6 +24,6 @@ export function why(answer) {
       "In a terminal": d.command && command(d.command),
     })),
     d.now.length > 0 && panel("Now", ["Checked when you opened this view", d.explain && html("a", { class: "button", href: served(d.explain) }, "Trace one")],
-      html("ul", { id: "now", class: "statements" }, d.now.map(s => html("li", {}, s.text, s.at && small("at ", s.at))))),
+      html("ul", { id: "now", class: "statements" }, d.now.map(s => html("li", {}, sentence(s.text), s.at && small("at ", s.at))))),
   ];
 }

@@ -54,14 +54,14 @@ export const facts = values => html("dl", { class: "panel facts" },
   Object.entries(values).map(([label, value]) => html("div", {}, html("dt", {}, label), html("dd", {}, value))));
 
 /** @param {string} tone @param {string} text */
-export const verdict = (tone, text) => html("p", { class: "verdict " + tone }, text);
+export const verdict = (tone, text) => html("p", { class: "verdict " + tone }, sentence(text));
 
 /**
  * Lists labelled sentences or names, and leaves out the empty ones.
  * @param {Record<string, Content>} values by label
  */
 export const entries = values => html("dl", { class: "entries" },
-  Object.entries(values).map(([label, value]) => value ? html("div", {}, html("dt", {}, label), html("dd", {}, value)) : undefined));
+  Object.entries(values).map(([label, value]) => value ? html("div", {}, html("dt", {}, label), html("dd", {}, typeof value === "string" ? sentence(value) : value)) : undefined));
 
 /** @param {string} text a command for a terminal; a click selects all of it */
 export const command = text => html("code", { class: "command" }, text);
@@ -81,7 +81,8 @@ export const notFound = (kind, item) =>
  * @typedef {object} Column
  * @property {string} title
  * @property {(item: T) => Content} cell
- * @property {string} [kind] CSS classes: "number" aligns right; on a phone, "full" gets its own line and "extra" is hidden
+ * @property {string} [kind] CSS classes: "number" aligns right; on a phone, "full" gets its own line without a label, "double" two
+ *   columns, and "extra" is hidden
  * @property {(item: T) => number} [order] lets a click on the title sort by this value, the largest first
  */
 
