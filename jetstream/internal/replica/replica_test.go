@@ -84,6 +84,7 @@ type trio struct {
 	registries    [3]Registry
 	responses     chan string  // to publishers
 	dropsRequests atomic.Bool  // replicas do not respond to each other's requests
+	isN1Offline   atomic.Bool  // the second server reports that its replica is not open
 	published     atomic.Int64 // calls of publish
 	// requestHook is a hook that is called with each request to another replica. If it returns false, the request is
 	// not delivered and the response is empty.
@@ -153,7 +154,7 @@ func (x *trio) start(i int) {
 		x.t.Fatal(err)
 	}
 	rep, err := New(b.stream, Options{
-		MayJoin: func() bool { return true }, LacksReplica: func(string) bool { return false },
+		MayJoin: func() bool { return true }, LacksReplica: func(server string) bool { return server == "N1" && x.isN1Offline.Load() },
 		Server: fmt.Sprint("N", i), Group: groupName, Groups: node, OnLead: func() {}, OnRemoved: func() {},
 		SendRequest: func(server string, q *catchup.Request, a *catchup.Response) error {
 			if x.dropsRequests.Load() {

@@ -105,10 +105,12 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 		// without forwarding them.
 		rep.resumeStoringPublishes(r, term)
 		// Inspect acts as a barrier: the publishes that were held back are stored before the transfer begins.
-		if _ = rep.Stream.Inspect(func() {}); successor == "" {
+		_ = rep.Stream.Inspect(func() {})
+		// Choose again, because the successor may have become unreachable meanwhile.
+		if successor = rep.chooseSuccessor(server); successor == "" {
 			result <- errNoSuccessor
 		} else {
-			result <- rep.startRaftTransfer(server)
+			result <- rep.startRaftTransfer(successor)
 		}
 		return
 	}

@@ -161,3 +161,20 @@ func TestDuplicateFilterIgnoresTraceHeaders(t *testing.T) {
 		t.Error("the twin is not found")
 	}
 }
+
+// If the successor does not respond, the transfer goes on without forwarding. It still passes over an offline replica, of which
+// Raft knows nothing. [JC-41]
+func TestTransferWithoutForwardingPassesOverAnOfflineReplica(t *testing.T) {
+	withTrio(t, func(t *testing.T, x *trio) {
+		x.isN1Offline.Store(true)
+		x.dropsRequests.Store(true)
+		synctest.Wait() // the logs are equally long
+		if err := x.replicas[0].TransferLeadership(""); err != nil {
+			t.Fatal(err)
+		}
+		<-time.After(time.Second)
+		if got := x.replicas[0].Leadership().Leader; got != "N2" {
+			t.Errorf("%q leads, want N2", got)
+		}
+	})
+}
