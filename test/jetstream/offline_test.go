@@ -32,10 +32,25 @@ func spoilMetadata(t *testing.T, dir string) {
 	}
 }
 
-// isRefusedAsOffline publishes a message to the stream S.
-func isRefusedAsOffline(nc *nats.Conn) bool {
-	m, err := nc.Request("S", nil, time.Second)
+// isRefusedAsOffline publishes a message to a stream.
+func isRefusedAsOffline(nc *nats.Conn, stream string) bool {
+	m, err := nc.Request(stream, nil, time.Second)
 	return err == nil && strings.Contains(string(m.Data), `"err_code":10194`)
+}
+
+// createSentinel creates an unreplicated stream on a server that has its name as a tag. The returned function starts that server,
+// once it is stopped, with the stream offline. It returns when the server refuses the stream's publishers. From then on, the
+// absence of other refusals is not due to the startup.
+func (s *jsCluster) createSentinel(i int) (start func()) {
+	const name = "SENTINEL"
+	s.create(jetstream.StreamConfig{Name: name, Placement: &jetstream.Placement{Tags: []string{fmt.Sprint("N", i+1)}}}, 1)
+	return func() {
+		spoilMessages(s.t, s.streamDir(i, name))
+		s.start(i)
+		for _, nc := range s.conns {
+			harness.WaitUntil(s.t, "the sentinel refuses a publish", func() bool { return isRefusedAsOffline(nc, name) })
+		}
+	}
 }
 
 // startWithOfflineStream starts two servers with an unreplicated stream S, and restarts its server, home, after spoil has damaged it.
@@ -57,7 +72,7 @@ func TestOfflineStreamAnswersOverRoutes(t *testing.T) {
 			t.Parallel()
 			s, home := startWithOfflineStream(t, spoil)
 			for _, nc := range s.conns {
-				harness.WaitUntil(t, "the publish is refused", func() bool { return isRefusedAsOffline(nc) })
+				harness.WaitUntil(t, "the publish is refused", func() bool { return isRefusedAsOffline(nc, "S") })
 			}
 			var page json.RawMessage
 			harness.GetJSON(t, s.servers[home], "/dropz", &page)
@@ -72,7 +87,7 @@ func TestOfflineStreamAnswersOverRoutes(t *testing.T) {
 func TestDeletedOfflineStreamRefusesNothing(t *testing.T) {
 	t.Parallel()
 	s, home := startWithOfflineStream(t, spoilMessages)
-	harness.WaitUntil(t, "the publish is refused", func() bool { return isRefusedAsOffline(s.conns[home]) })
+	harness.WaitUntil(t, "the publish is refused", func() bool { return isRefusedAsOffline(s.conns[home], "S") })
 	retry(t, "the stream is deleted", func(ctx context.Context) error { return deleteIfExists(ctx, s.clients[1-home], "S") })
 	harness.WaitUntil(t, "nobody responds", func() bool {
 		_, err := s.conns[home].Request("S", nil, time.Second)
@@ -84,7 +99,8 @@ func TestDeletedOfflineStreamRefusesNothing(t *testing.T) {
 // stream, whose other replicas store their messages. [J-68]
 func TestOfflineReplicaRefusesNoStoredPublish(t *testing.T) {
 	t.Parallel()
-	s := startCluster(t, 3, 0)
+	s := startCluster(t, 3, 0, "server_tags: [$server_name]")
+	startWithSentinel := s.createSentinel(2)
 	config := jetstream.StreamConfig{Name: "S", Replicas: 3}
 	s.create(config, 1)
 	s.awaitPeers("S", 3)
@@ -95,7 +111,7 @@ func TestOfflineReplicaRefusesNoStoredPublish(t *testing.T) {
 	s.awaitLog(2, "rename metadata")
 	s.await("the stream is created", func() error { _, err := s.clients[0].CreateStream(t.Context(), config); return err })
 	s.stop(2)
-	s.start(2) // the subjects of an offline stream are subscribed at startup
+	startWithSentinel() // the subjects of an offline stream are subscribed at startup
 	s.awaitLog(2, "is offline: rename metadata")
 	s.await("a publish is stored", func() error { _, err := s.clients[2].Publish(t.Context(), "S", nil); return err })
 	for range 20 {
@@ -115,7 +131,7 @@ func TestStartingServerRefusesNoPublish(t *testing.T) {
 	s.stop(home)
 	began := time.Now()
 	s.start(home)
-	harness.WaitUntil(t, "the publish is refused", func() bool { return isRefusedAsOffline(s.conns[home]) })
+	harness.WaitUntil(t, "the publish is refused", func() bool { return isRefusedAsOffline(s.conns[home], "S") })
 	if d := time.Since(began); d < metaGroupWait {
 		t.Errorf("the publish is refused after %v", d)
 	}
@@ -124,13 +140,13 @@ func TestStartingServerRefusesNoPublish(t *testing.T) {
 // An offline replica does not make publishers wait for a stream that has no leader. [J-68]
 func TestOfflineReplicaLeavesNoPublisherWaiting(t *testing.T) {
 	t.Parallel()
-	s := startCluster(t, 2, 0)
+	s := startCluster(t, 2, 0, "server_tags: [$server_name]")
+	startWithSentinel := s.createSentinel(0)
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 2}, 1)
 	s.awaitPeers("S", 2)
 	s.stop(0)
 	spoilMessages(t, s.streamDir(0, "S"))
-	s.start(0)
-	s.awaitMetaSize(2)
+	startWithSentinel()
 	for _, nc := range s.conns {
 		harness.WaitUntil(t, "nobody responds", func() bool {
 			_, err := nc.Request("S", nil, time.Second)
