@@ -74,7 +74,7 @@ func (acc *account) placeUpdatedStream(s *stream.Stream, a *meta.Assignment, nex
 		return nil, api.ErrStreamMoveInProgress
 	}
 	ce := acc.engine.cluster.Load()
-	return ce.placer.ChooseServersForUpdate(ce.node.State(), a, next, acc.engine.opts.ServerName)
+	return ce.placer.ChooseServersForUpdate(ce.node.State(), meta.Key{Account: acc.name, Stream: s.Name}, a, next, acc.engine.opts.ServerName)
 }
 
 // comparePlacement reports whether an update changes a stream's placement (moved), and whether it changes the number of

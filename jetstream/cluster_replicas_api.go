@@ -76,7 +76,7 @@ func (e *Engine) countLedStreams() (n int) {
 // describeReplicas describes the replicas of a stream on other servers. If includeLocal is true, it also describes
 // the replica on this server.
 func (acc *account) describeReplicas(rep *replica.Replica, includeLocal bool) []*api.Replica {
-	return acc.engine.cluster.Load().node.State().DescribeReplicas(acc.engine.opts.ServerName, rep.Progress(), rep.Leadership().Leader, includeLocal)
+	return acc.engine.cluster.Load().node.State().DescribeReplicas(acc.engine.opts.ServerName, rep.ListReplicas(), rep.Leadership().Leader, includeLocal)
 }
 
 // addClusterInfo adds the cluster information to a consumer's info. A consumer has the same leader as its stream, and

@@ -50,7 +50,7 @@ func (ce *clusterEngine) handleFullReplicaDisks(rep *replica.Replica) {
 	case st.LacksSpace(rep.DesiredServers()):
 		rep.CloseIfStalled()
 	case rep.Leadership().Leads && ce.engine.reserve.isFull():
-		able := slices.DeleteFunc(rep.ListSuccessors(), func(c raft.Progress) bool { return st.IsDiskFull(c.Server) })
+		able := slices.DeleteFunc(rep.ListReplicas(), func(c raft.Progress) bool { return st.IsDiskFull(c.Server) })
 		if server := st.ChooseNextLeader(able, new(api.StepDownRequest)); server != "" {
 			rep.PrepareTransferTo(server)
 		}

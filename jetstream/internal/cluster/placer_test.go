@@ -56,7 +56,7 @@ func TestStreamShrinksOnFullServers(t *testing.T) {
 		st.Present = append(st.Present, Peer{Server: name, Place: PlacementInfo{TooManyGroups: true}})
 	}
 	a := &meta.Assignment{Record: &meta.Record{Members: st.Members}, StreamConfig: &api.StreamConfig{Replicas: 3, MaxBytes: 100}}
-	if got, err := p.ChooseServersForUpdate(st, a, &api.StreamConfig{Replicas: 2, MaxBytes: 100}, "C"); !slices.Equal(got, []string{"A", "C"}) {
+	if got, err := p.ChooseServersForUpdate(st, meta.Key{}, a, &api.StreamConfig{Replicas: 2, MaxBytes: 100}, "C"); !slices.Equal(got, []string{"A", "C"}) {
 		t.Errorf("it is on %v: %v", got, err)
 	}
 }
@@ -121,9 +121,9 @@ func TestPlacementAvoidsFullDisks(t *testing.T) {
 	expect("evacuate two", "")(p.PlaceWithoutLeavingServers(st, newAssignment("AB"), isA))
 	expect("evacuate beside a full disk", "BC")(p.PlaceWithoutLeavingServers(st, newAssignment("AC"), isA))
 	expect("move", "")(p.ChooseServersForMove(st, newAssignment("AB"), &api.MoveRequest{Server: "A"}))
-	expect("new placement", "")(p.ChooseServersForUpdate(st, newAssignment("A"), ssd, "A"))
-	expect("scale to three", "ABC")(p.ChooseServersForUpdate(st, newAssignment("A"), &api.StreamConfig{Replicas: 3}, "A"))
-	expect("scale to four", "")(p.ChooseServersForUpdate(st, newAssignment("A"), &api.StreamConfig{Replicas: 4}, "A"))
+	expect("new placement", "")(p.ChooseServersForUpdate(st, meta.Key{}, newAssignment("A"), ssd, "A"))
+	expect("scale to three", "ABC")(p.ChooseServersForUpdate(st, meta.Key{}, newAssignment("A"), &api.StreamConfig{Replicas: 3}, "A"))
+	expect("scale to four", "")(p.ChooseServersForUpdate(st, meta.Key{}, newAssignment("A"), &api.StreamConfig{Replicas: 4}, "A"))
 }
 
 // A stream is scaled up onto offline servers only while they are fewer than half of its servers. [JC-32]
@@ -135,7 +135,7 @@ func TestScalingUpNeedsAMajorityOnline(t *testing.T) {
 	} {
 		var p Placer
 		p.ClusterOf(newState("", "", ""), nil) // the placer learns of the servers while they are online
-		got, err := p.ChooseServersForUpdate(newState(c.offline, "", ""), newAssignment(c.members), &api.StreamConfig{Replicas: 3}, "A")
+		got, err := p.ChooseServersForUpdate(newState(c.offline, "", ""), meta.Key{}, newAssignment(c.members), &api.StreamConfig{Replicas: 3}, "A")
 		if strings.Join(got, "") != c.want || (c.want == "" && (err == nil || err.ErrCode != 10005)) {
 			t.Errorf("from %s while %s are offline: placed on %v, want %q: %v", c.members, c.offline, got, c.want, err)
 		}

@@ -70,7 +70,7 @@ func (g *Group) advanceMembership() {
 		wanted = append(wanted, m.ID)
 		switch {
 		case m.Role&Learner == 0:
-		case g.isLearnerUnresponsive(m):
+		case g.isUnresponsive(m):
 			absent = true
 		case !g.isCaughtUp(m.ID):
 			// Wait for this learner to catch up before making any further change.
@@ -86,7 +86,7 @@ func (g *Group) advanceMembership() {
 		}
 		return
 	}
-	g.learnerSeenAt = nil
+	g.seenAt = nil
 	for _, m := range g.members.list {
 		if !slices.Contains(wanted, m.ID) && m.ID != g.id && !g.isObserver(&m) {
 			remove = append(remove, m.ID)
@@ -114,7 +114,7 @@ func (g *Group) leaveJointConfig() {
 	}
 }
 
-// votersHaveLastConfChange reports whether all reachable voters have the last membership change in their logs. The next
+// votersHaveLastConfChange reports whether all responsive voters have the last membership change in their logs. The next
 // change must wait until they do. If it did not wait, the next change or a lost disk might leave the group unable to
 // elect a leader.
 func (g *Group) votersHaveLastConfChange() bool {
@@ -123,7 +123,14 @@ func (g *Group) votersHaveLastConfChange() bool {
 		at = g.changes[n-1].index
 	}
 	return !slices.ContainsFunc(g.members.list, func(m Member) bool {
-		return m.Role&Learner == 0 && g.host.canReach(&m) && g.matchIndex(m.ID) < at
+		if m.Role&Learner != 0 {
+			return false
+		}
+		if g.matchIndex(m.ID) >= at {
+			delete(g.seenAt, m.ID) // a voter may be silent while nothing is expected of it
+			return false
+		}
+		return !g.isUnresponsive(&m)
 	})
 }
 
@@ -145,25 +152,28 @@ func (g *Group) isCaughtUp(id uint64) (ok bool) {
 	return ok
 }
 
-// learnerTimeoutTicks is how long the leader waits for a silent learner before it promotes the other learners. A
-// learner can be silent even though its server is up, if the server cannot open the state machine.
-const learnerTimeoutTicks = 10
+// memberTimeoutTicks is how long a silent member holds up a membership change. A member can be silent even though its
+// server is up, if the server cannot open the state machine.
+const memberTimeoutTicks = 10
 
-// isLearnerUnresponsive reports whether a learner is unreachable, or has sent nothing for learnerTimeoutTicks. If no
-// message from the learner is on record, the silence is measured from the first call of isLearnerUnresponsive.
-func (g *Group) isLearnerUnresponsive(m *Member) bool {
-	if _, known := g.learnerSeenAt[m.ID]; !known {
-		g.markLearnerSeen(m.ID)
+// isUnresponsive reports whether a member is unreachable, or has sent nothing for memberTimeoutTicks. If no
+// message from the member is on record, the silence is measured from the first call of isUnresponsive.
+func (g *Group) isUnresponsive(m *Member) bool {
+	if !g.host.canReach(m) {
+		return true
 	}
-	return !g.host.canReach(m) || g.host.ticks-g.learnerSeenAt[m.ID] >= learnerTimeoutTicks
+	if _, known := g.seenAt[m.ID]; !known {
+		g.markSeen(m.ID)
+	}
+	return g.host.ticks-g.seenAt[m.ID] >= memberTimeoutTicks
 }
 
-// markLearnerSeen records the current tick as the time of a learner's last message.
-func (g *Group) markLearnerSeen(id uint64) {
-	if g.learnerSeenAt == nil {
-		g.learnerSeenAt = make(map[uint64]int)
+// markSeen records the current tick as the time of a member's last message.
+func (g *Group) markSeen(id uint64) {
+	if g.seenAt == nil {
+		g.seenAt = make(map[uint64]int)
 	}
-	g.learnerSeenAt[id] = g.host.ticks
+	g.seenAt[id] = g.host.ticks
 }
 
 // addLearner proposes to add a member as a learner.

@@ -48,7 +48,7 @@ func TestGrowthDoesNotWaitForSilentLearner(t *testing.T) {
 		w.partitioned[0][silent] = true
 		w.desiredServers[0] = []string{"N1", "N2", "N3"}
 		ticks := w.tickUntil(t, "two voters", func() bool { return g.members.countVoters() == 2 && !g.members.isJoint() })
-		if ticks > 2*learnerTimeoutTicks {
+		if ticks > 2*memberTimeoutTicks {
 			t.Errorf("with N%d silent it took %d ticks", silent+1, ticks)
 		}
 		if err := w.propose(w.servers[0], 0); err != nil {

@@ -74,7 +74,7 @@ type Group struct {
 
 	needsSnapshot map[uint64]bool // by follower ID; see recordSnapshotNeed
 
-	learnerSeenAt map[uint64]int // by learner ID: the tick at which its last message arrived
+	seenAt map[uint64]int // for learners, and voters that a membership change waits for: the tick of the last message
 
 	snapshotSentAt    int    // the tick when a replica was last sent a part of a snapshot
 	snapshotSentIndex uint64 // the index of the snapshot that was last sent

@@ -239,8 +239,8 @@ func (g *Group) receiveFramePart(p *peer, x *framePart) {
 		}
 		// The sender was added by a membership change that this replica has not applied yet.
 		g.unknownSender = Member{ID: x.from, Server: p.name, Disk: p.disk}
-	} else if g.leads && m.Role&Learner != 0 {
-		g.markLearnerSeen(m.ID)
+	} else if _, isAwaited := g.seenAt[m.ID]; g.leads && (isAwaited || m.Role&Learner != 0) {
+		g.markSeen(m.ID)
 	}
 	// Handlers that keep the part get a copy, so that the frequent kinds need no allocation.
 	switch x.kind {

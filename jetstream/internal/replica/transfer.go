@@ -134,9 +134,9 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 
 var errNoSuccessor = errors.New("no other replica can lead")
 
-// ListSuccessors is like Progress, but a member whose replica is not open counts as unreachable. A transfer to it would stop
-// the stream until it times out. [JC-41]
-func (rep *Replica) ListSuccessors() []raft.Progress {
+// ListReplicas is like Progress, but a member whose replica is not open counts as unreachable. It is not current, and a
+// transfer to it would stop the stream until it times out. [JC-41]
+func (rep *Replica) ListReplicas() []raft.Progress {
 	list := rep.Progress()
 	for i := range list {
 		list[i].Unreachable = list[i].Unreachable || rep.opt.LacksReplica(list[i].Server)
@@ -148,7 +148,7 @@ func (rep *Replica) ListSuccessors() []raft.Progress {
 // is not empty, only that server is considered.
 func (rep *Replica) chooseSuccessor(server string) string {
 	var best raft.Progress
-	for _, c := range rep.ListSuccessors() {
+	for _, c := range rep.ListReplicas() {
 		isCandidate := c.Role&raft.Voter != 0 && !c.Unreachable && (server == "" || c.Server == server)
 		if isCandidate && (best.Server == "" || c.Lag < best.Lag) {
 			best = c
