@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"path"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,14 +75,23 @@ func TestLostReplicaIsFetchedAgain(t *testing.T) {
 		for how, stop := range map[string]func(*node){"stopped": (*node).stop, "killed": (*node).kill} {
 			for _, atOnce := range []int{1, 2} {
 				t.Run(fmt.Sprint(origin, "/", how, "/", atOnce), func(t *testing.T) {
-					synctest.Test(t, func(t *testing.T) { loseEachReplica(newCluster(t), create, stop, atOnce) })
+					synctest.Test(t, func(t *testing.T) { loseEachReplica(newCluster(t), "S", create, stop, atOnce) })
 				})
 			}
 		}
 	}
 }
 
-func loseEachReplica(c *cluster, create func(*node, object) int, stop func(*node), atOnce int) {
+// The same holds if the configuration is left, and only the messages are gone. [JC-95]
+func TestLostMessagesAreFetchedAgain(t *testing.T) {
+	for origin, create := range origins {
+		t.Run(origin, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { loseEachReplica(newCluster(t), "S/msgs", create, (*node).stop, 2) })
+		})
+	}
+}
+
+func loseEachReplica(c *cluster, dir string, create func(*node, object) int, stop func(*node), atOnce int) {
 	first := c.nodes[0]
 	messages := create(first, object{"name": "S"}) + 1
 	time.Sleep(time.Second)
@@ -97,7 +107,7 @@ func loseEachReplica(c *cluster, create func(*node, object) int, stop func(*node
 		losers := slices.Repeat(c.nodes, 3)[start+i:][:atOnce]
 		for _, n := range losers {
 			stop(n)
-			n.removeAll(path.Join(n.dir, "jetstream/APP/S"))
+			n.removeAll(path.Join(n.dir, "jetstream/APP", dir))
 		}
 		for _, n := range losers {
 			n.start()
@@ -168,4 +178,24 @@ func TestManyLostReplicasAreFetchedAgain(t *testing.T) {
 		loser.start()
 		c.await("all replicas", 30*time.Second, func() bool { return loser.countMessages() == streams*messages })
 	})
+}
+
+// No other server has the messages of an unreplicated stream, so its server can only report the loss.
+func TestLostUnreplicatedStreamIsLogged(t *testing.T) {
+	for dir, want := range map[string]string{"S": "it is not on the disk: restore the directory", "S/msgs": "has no directory msgs"} {
+		t.Run(dir, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newCluster(t).nodes[0]
+				n.callAPI("STREAM.CREATE.S", object{"name": "S", "placement": object{"tags": []string{n.name}}})
+				n.publish("S", 1, 10)
+				n.stop()
+				n.removeAll(path.Join(n.dir, "jetstream/APP", dir))
+				n.start()
+				time.Sleep(time.Minute) // in which the reconciler tries several times
+				if got := strings.Count(n.log.String(), want); got != 1 {
+					t.Errorf("the log has %q %d times", want, got)
+				}
+			})
+		})
+	}
 }

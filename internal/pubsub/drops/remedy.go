@@ -31,7 +31,7 @@ var remedies = map[Reason]string{
 	Expired:            "Let the receiver catch up sooner, or raise max_age or the message's time to live.",
 	SubjectTooLong:     "Shorten the subject, or the result of the mapping or transform, or raise max_control_line.",
 	LinkLimit:          "Give all servers the same max_payload and max_control_line, or send a smaller message.",
-	StreamNoLeader:     "Bring back a majority of the stream's servers. A publisher that waits for its acknowledgement can send the message again.",
+	StreamNoLeader:     "Bring back a majority of the stream's servers; if they run, see their logs. A publisher that waits for its acknowledgement can send the message again.",
 	StreamUnconfirmed:  "Send it again with the same Nats-Msg-Id, so that the stream stores it once.",
 	InjectedFault:      "Remove the injected fault when the test is over.",
 	MQTTTopic:          "Publish to a subject in valid UTF-8, without +, # or NUL.",

@@ -84,18 +84,26 @@ func (p *pass) takeSteps(k meta.Key, ch *Change) reconcile.Result {
 			if r.NoAccount && !p.metaCurrent {
 				r.State = reconcile.Starting
 			}
+			if r.Reason == reconcile.NotOnDisk {
+				p.logIfNew(k, r)
+			}
 			return r
 		}
 		taken = append(taken, step.Action)
 		if err := p.act(step.Action, k, ch, want); err != nil {
 			r.State, r.Reason = reconcile.Failed, step.Reason+": "+err.Error()
-			if old := p.srv.Reconciler.Status(k); old.State != r.State || old.Reason != r.Reason {
-				p.srv.log.Errorf("JetStream stream '%s > %s': %s", k.Account, k.Stream, r.Reason)
-			}
+			p.logIfNew(k, r)
 			return r
 		}
 	}
 	return reconcile.Result{} // JetStream has stopped; the streams stay on disk
+}
+
+// logIfNew logs a result as an error, unless the previous pass had the same one.
+func (p *pass) logIfNew(k meta.Key, r reconcile.Result) {
+	if old := p.srv.Reconciler.Status(k); old.State != r.State || old.Reason != r.Reason {
+		p.srv.log.Errorf("JetStream stream '%s > %s': %s", k.Account, k.Stream, r.Reason)
+	}
 }
 
 func (p *pass) observe(k meta.Key, ch *Change, want *meta.Assignment) (have *reconcile.LocalState) {

@@ -56,6 +56,8 @@ func (ch *Change) open(sp spec) (*stream.Stream, error) {
 		err = s.SaveConfig(sp.config)
 	case sp.origin == fromCopy && sp.dir != "":
 		err = metafile.Write(ch.c.env.FS, sp.dir, layout.RestoringFile, nil)
+	case sp.origin == fromDisk && layout.LacksMsgsDir(ch.c.env.FS, sp.dir):
+		err = ch.recordLostMessages() // now, because opening the store creates the directory
 	}
 	if err == nil {
 		err = s.Open(sp.config)
@@ -67,6 +69,16 @@ func (ch *Change) open(sp spec) (*stream.Stream, error) {
 		err = errors.Join(err, ch.c.discardDir(sp.dir))
 	}
 	return nil, err
+}
+
+// recordLostMessages is called before the stream in the entry's directory is opened without its directory of messages. A crash
+// during a create leaves the same traces, so the stream is not taken offline.
+func (ch *Change) recordLostMessages() error {
+	if ch.cl != nil && ch.stored.Group != "" {
+		return ch.requireSnapshotIfMember(ch.stored.Group)
+	}
+	ch.logf(ch.srv.log.Warnf, " has no directory %s, and starts empty: its messages are lost, unless a crash interrupted its creation", layout.MsgsDir)
+	return nil
 }
 
 // start starts the goroutine of an open stream.

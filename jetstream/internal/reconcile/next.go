@@ -133,6 +133,9 @@ type Step struct {
 	Reason string // how the local state differs from the assignment
 }
 
+// NotOnDisk is the reason to wait for an unreplicated stream whose directory is lost.
+const NotOnDisk = "it is not on the disk: restore the directory, or delete the stream"
+
 // dissolveDelay gives the most recently removed members time to learn of their removal from the group.
 const dissolveDelay = 200 * time.Millisecond
 
@@ -212,8 +215,10 @@ func nextStepForMissingStream(want *meta.Assignment, have *LocalState) Step {
 		return Step{Wait, "it is offline: " + have.OfflineReason}
 	case want.Group != "":
 		return Step{Create, "its replica is missing"}
+	case want.StreamConfig.Storage != api.MemoryStorage && have.MetaCurrent:
+		return Step{Wait, NotOnDisk}
 	case want.StreamConfig.Storage != api.MemoryStorage:
-		return Step{Wait, "it is not on the disk: restore the directory, or delete the stream"}
+		return Step{Wait, "it is not on the disk, and only a meta leader can tell whether it was deleted"}
 	// Do not recreate the stream yet: it may have been deleted by a change that this server has not applied.
 	case !have.MetaCurrent:
 		return Step{Wait, "it was in memory, and cannot be created again without a meta leader"}

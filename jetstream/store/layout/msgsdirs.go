@@ -4,11 +4,19 @@ import (
 	"errors"
 	"io/fs"
 	"path"
+	"slices"
 	"syscall"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
+
+// LacksMsgsDir reports whether a stream's directory has no entry MsgsDir. A broken symbolic link is an entry, because its
+// volume may yet be mounted.
+func LacksMsgsDir(fs vfs.FS, streamDir string) bool {
+	names, err := fs.List(streamDir)
+	return err == nil && !slices.Contains(names, MsgsDir)
+}
 
 // MsgsDirs finds the directories that hold the messages of a server's streams. Its paths are relative to StoreDir.
 type MsgsDirs struct {
