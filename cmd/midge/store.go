@@ -212,6 +212,9 @@ func (p *program) checkStore(dir string, o file.Options) error {
 // that names the remedy.
 func (p *program) reportDamage(dir string, o file.Options) error {
 	metadataErr := p.reportMetadataProblems(dir)
+	if err := checkMsgsDir(dir); err != nil {
+		return err
+	}
 	r, err := file.Check(o, p.newPercentProgress("checking"))
 	if err != nil {
 		return err
@@ -285,7 +288,7 @@ func checkMetadataFiles(dir string) []string {
 	consumers := filepath.Join(stream, "consumers")
 	names, err := metafile.List(vfs.OS{}, consumers)
 	if err != nil {
-		return bad // the stream has no consumers
+		return append(bad, err.Error())
 	}
 	for _, n := range names {
 		look(consumers, n)
@@ -305,6 +308,9 @@ func (p *program) repairStore(dir string, o file.Options) error {
 	} else if replicated {
 		fmt.Fprintln(p.stdout, "  is replicated, and is only checked")
 		return p.reportDamage(dir, o)
+	}
+	if err := checkMsgsDir(dir); err != nil {
+		return err
 	}
 	r, err := file.Repair(o, p.newPercentProgress("repairing"))
 	if err != nil {

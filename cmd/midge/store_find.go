@@ -1,9 +1,13 @@
 package main
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -31,6 +35,9 @@ func findStores(dir string, visited map[string]bool) (stores []string, err error
 	if err != nil {
 		return nil, err
 	}
+	if lacksMessages(dir) {
+		return []string{filepath.Join(dir, layout.MsgsDir)}, nil
+	}
 	for _, e := range entries {
 		child := filepath.Join(dir, e.Name())
 		if info, err := os.Stat(child); e.IsDir() || (err == nil && info.IsDir()) {
@@ -43,6 +50,27 @@ func findStores(dir string, visited map[string]bool) (stores []string, err error
 	}
 	return stores, nil
 }
+
+// lacksMessages reports whether dir is that of a stream, and has no usable directory of messages.
+func lacksMessages(dir string) bool {
+	// The file of a consumer named "stream" makes a stream's subdirectory look like a stream.
+	isStream := layout.ClassifyDir(vfs.OS{}, dir) == layout.HoldsStream && !isStreamDir(filepath.Dir(dir))
+	return isStream && checkMsgsDir(filepath.Join(dir, layout.MsgsDir)) != nil
+}
+
+// checkMsgsDir returns an error with a remedy if dir, which should hold a stream's messages, is not a directory.
+func checkMsgsDir(dir string) error {
+	if info, err := os.Stat(dir); err == nil && info.IsDir() {
+		return nil
+	}
+	if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("damaged: %s is missing; restore it, or the server %s", dir, withoutMsgsDir)
+	}
+	return fmt.Errorf("damaged: %s does not lead to a directory; restore the directory, or move this away so that the server %s", dir, withoutMsgsDir)
+}
+
+// withoutMsgsDir is what a server does with a stream that has no directory of messages.
+const withoutMsgsDir = "fetches the messages from another replica, or starts an unreplicated stream empty"
 
 // isHistoryDir reports whether a result of findStores holds the history of failures. A stream's messages are in "msgs".
 func isHistoryDir(dir string) bool { return filepath.Base(dir) == "history" }

@@ -267,3 +267,38 @@ func TestStoreCheckWithHistory(t *testing.T) {
 		t.Errorf("status %d\n%s%s", status, p.out.String(), p.errs.String())
 	}
 }
+
+// A stream is checked even if its directories are not what they should be, and repair leaves them as they are. [J-68]
+func TestMissingDirectoriesAreReported(t *testing.T) {
+	putFile := func(path string) error { return os.WriteFile(path, []byte("x"), 0o600) }
+	for name, c := range map[string]struct {
+		dir     string
+		replace func(path string) error
+		want    string
+	}{
+		"no messages":        {"msgs", func(string) error { return nil }, "msgs is missing"},
+		"file for messages":  {"msgs", putFile, "msgs does not lead to a directory"},
+		"broken link":        {"msgs", func(path string) error { return os.Symlink("unmounted", path) }, "msgs does not lead to a directory"},
+		"file for consumers": {"consumers", putFile, "consumers: not a directory"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := fillStore(t)
+			path := filepath.Join(dir, "jetstream", "$G", "S", c.dir)
+			failOnErrors(t, os.RemoveAll(path), c.replace(path))
+			for _, command := range []string{"repair", "check"} {
+				expectStoreCommand(t, command, dir, 1, c.want)
+				expectStoreCommand(t, command, dir, 1, "1 stream, 1 with problems")
+			}
+		})
+	}
+}
+
+// The consumer's file has the same name as a stream's.
+func TestConsumerNamedStreamIsNoStream(t *testing.T) {
+	dir := fillStore(t)
+	withServerOn(t, dir, func(ctx context.Context, js jetstream.JetStream) {
+		_, err := js.CreateConsumer(ctx, "S", jetstream.ConsumerConfig{Durable: "stream"})
+		failOnErrors(t, err)
+	})
+	expectStoreCommand(t, "check", dir, 0, "1 stream, 0 with problems")
+}
