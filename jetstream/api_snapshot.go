@@ -59,9 +59,9 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 // awaitResponseAtProxy waits until a proxy on another server has passed the response on. The response takes the system
 // account's route, so a window of chunks could overtake it, and hold it up for longer than the client waits. [J-120]
 func (r *request) awaitResponseAtProxy() {
-	e := r.engine
-	if a := r.execution.attempt; a != nil && a.From != e.opts.ServerName && e.opts.AwaitInterest != nil {
-		e.opts.AwaitInterest(e.system) // a round trip on that route
+	const timeout = 500 * time.Millisecond // a head start that is enough on any longer route
+	if a := r.execution.attempt; a != nil {
+		r.engine.broker.PingServerAndWait(a.From, timeout)
 	}
 }
 
