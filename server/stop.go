@@ -13,6 +13,9 @@ import (
 // stopWarnAfter is how long Shutdown waits for goroutines before it logs those that are still running.
 const stopWarnAfter = 5 * time.Second
 
+// shutdownEventTimeout is how long Shutdown waits for the other servers to read its shutdown event.
+const shutdownEventTimeout = 500 * time.Millisecond
+
 // Shutdown stops the server and waits for all its goroutines. It closes the listeners, announces the shutdown in the
 // system account, flushes and closes connections, and closes the monitoring endpoint last. A second call waits until
 // the first has finished.
@@ -43,6 +46,8 @@ func (s *Server) Shutdown() {
 	s.stopJetStream()
 	if s.system != nil {
 		s.system.Stop()
+		// Another server whose write hits the closed route would drop what it has not read, such as the shutdown event. [M-10]
+		s.broker.PingRoutesAndWait(shutdownEventTimeout)
 	}
 	s.stopOperatorMode()
 	s.calloutRequester.Stop()
