@@ -79,11 +79,14 @@ func TestBottleneckIsNamed(t *testing.T) {
 	})
 	t.Run("flow_control", func(t *testing.T) {
 		s := newFixture(t, connect(t, srv, "app"), srv, `,"storage":"memory"`)
-		sub := s.bind(`,"ack_policy":"none","flow_control":true,"idle_heartbeat":60000000000`)
+		// Without acknowledgements, progress would come in bursts that double with the window, and hide the trend for seconds.
+		sub := s.bind(`,"max_ack_pending":-1,"flow_control":true,"idle_heartbeat":60000000000`)
 		s.expectBottleneck(func() {
-			s.publish("new", 2, 128<<10)
+			s.publish("new", 4, 64<<10)
 			if m := harness.Next(s, sub); len(m.Data) == 0 {
 				s.answer(s.admin, "", m)
+			} else {
+				s.answer(s.admin, "+ACK", m)
 			}
 		}, "Flow control holds deliveries back", "read faster")
 	})
