@@ -87,7 +87,7 @@ func FirstResponse(t testing.TB, port net.Addr, hello string) string {
 	w := dialWire(t, port.String())
 	w.Send(t, hello)
 	w.ReadInfo(t)
-	line, ok := w.ReadLine(t)
+	line, ok := w.readAnyLine(t)
 	if ok && line == "" {
 		t.Errorf("an empty line is the response to %q", hello)
 	}
@@ -122,8 +122,18 @@ func (w *Wire) SendBytes(t testing.TB, data []byte) {
 	}
 }
 
-// ReadLine reads one line and strips its line ending. ok is false if the connection has closed.
+// ReadLine reads one line and strips its line ending. ok is false if the connection has closed. It skips PING, because the
+// server sends its first one after about two seconds, wherever a test is by then.
 func (w *Wire) ReadLine(t testing.TB) (line string, ok bool) {
+	t.Helper()
+	for {
+		if line, ok = w.readAnyLine(t); !ok || line != "PING" {
+			return line, ok
+		}
+	}
+}
+
+func (w *Wire) readAnyLine(t testing.TB) (line string, ok bool) {
 	t.Helper()
 	if err := w.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return "", false
@@ -138,11 +148,15 @@ func (w *Wire) ReadLine(t testing.TB) (line string, ok bool) {
 	return strings.TrimRight(line, "\r\n"), true
 }
 
-// ExpectLines reads lines and checks them. "INFO" stands for any INFO.
+// ExpectLines reads lines and checks them. "INFO" stands for any INFO. A PING is skipped unless it is expected.
 func (w *Wire) ExpectLines(t testing.TB, lines ...string) {
 	t.Helper()
 	for _, want := range lines {
-		got, ok := w.ReadLine(t)
+		read := w.ReadLine
+		if want == "PING" {
+			read = w.readAnyLine
+		}
+		got, ok := read(t)
 		if !ok {
 			t.Fatalf("connection ended behind %q, want %q", got, want)
 		}
@@ -173,7 +187,7 @@ func (w *Wire) ReadUntilClosed(t testing.TB) []string {
 	var lines []string
 	for {
 		line, ok := w.ReadLine(t)
-		if line != "" && line != "PING" && !strings.HasPrefix(line, "INFO {") {
+		if line != "" && !strings.HasPrefix(line, "INFO {") {
 			lines = append(lines, line)
 		}
 		if !ok {
@@ -194,7 +208,7 @@ func (w *Wire) ExpectAlive(t testing.TB) []string {
 			t.Fatalf("connection ended behind %q", lines)
 		case line == "PONG":
 			return lines
-		case line != "PING" && !strings.HasPrefix(line, "INFO {"):
+		case !strings.HasPrefix(line, "INFO {"):
 			lines = append(lines, line)
 		}
 	}
