@@ -15,6 +15,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
+	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -95,8 +97,8 @@ func TestTwoOfThreeCreateAndGrow(t *testing.T) {
 	away, other := (at+1)%3, (at+2)%3
 	for _, i := range []int{at, other} {
 		harness.WaitUntil(t, "the places are saved", func() bool {
-			text, _ := os.ReadFile(filepath.Join(s.metaDir(i), "places.meta"))
-			return strings.Contains(string(text), fmt.Sprintf(`"N%d"`, away+1))
+			m, err := metafile.Read(vfs.OS{}, s.metaDir(i), "places")
+			return err == nil && strings.Contains(string(m.Data), fmt.Sprintf(`"N%d"`, away+1))
 		})
 	}
 	for _, i := range []int{away, at, other} {
