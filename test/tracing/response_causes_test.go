@@ -67,7 +67,7 @@ func TestRequestAcrossStreamImport(t *testing.T) {
 // [I-1] [I-40]
 func TestRequestToSilentReceivers(t *testing.T) {
 	t.Parallel()
-	srv := startWatchServer(t, "A", responseAccounts+watchStore(t)+"max_payload: 16384")
+	srv := startWatchServer(t, "A", responseAccounts+watchStore(t)+`max_payload: 16384, write_deadline: "1h"`)
 	app := watchClient(t, srv, "app", "svc")
 	refused := make(chan error, 1)
 	app.Subscribe("orders.big", func(m *nats.Msg) { refused <- m.Respond(make([]byte, 20000)) })

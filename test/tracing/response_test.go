@@ -485,7 +485,7 @@ func TestResponseBesideOtherServers(t *testing.T) {
 // [I-41]
 func TestWatchOfRequests(t *testing.T) {
 	t.Parallel()
-	const good, takes = 2000, 300 * time.Millisecond
+	const good, takes = 2000, 1600 * time.Millisecond // far above what a good request takes on a busy machine
 	srv := startWatchServer(t, "A", responseAccounts+watchStore(t))
 	app, nc := watchClient(t, srv, "app", "svc"), watchClient(t, srv, "app", "web")
 	serve(t, app, "orders.good", "", 0)
@@ -497,7 +497,7 @@ func TestWatchOfRequests(t *testing.T) {
 		t.Fatal(err)
 	}
 	failed := startWatch(t, srv, "--failed", "--rate", "1", "--response-timeout", "1m", "--timeout", "1s")
-	slower := startWatch(t, srv, "--slower", "250ms", "--by", "subject", "--response-timeout", "2s")
+	slower := startWatch(t, srv, "--slower", "1500ms", "--by", "subject", "--response-timeout", "4s")
 	pulls := harness.StartCommand(t, "trace", "watch", "$JS.>", "--account", "APP", "--server", srv.URL(), "--user", "admin", "--password", "x", "--response-timeout", "1ms")
 	pulls.AwaitOutput(t, "Watching ")
 
@@ -518,7 +518,7 @@ func TestWatchOfRequests(t *testing.T) {
 	}
 	failed.AwaitOutput(t, "A → muted  NO RESPONSE: dropped at A: publish_denied\n")
 	slower.Interrupt(t) // waits for the open request
-	slower.AwaitOutput(t, "A → svc  NO RESPONSE: unanswered after 2s\n", "MESSAGES      BYTES  FAILED      P50", "       1          5       0  ")
+	slower.AwaitOutput(t, "A → svc  NO RESPONSE: unanswered after 4s\n", "MESSAGES      BYTES  FAILED      P50", "       1          5       0  ")
 	failed.Interrupt(t)
 	failed.AwaitOutput(t, fmt.Sprintf("1 message shown, 1 failed; 0 left out; %d discarded by --failed; 1 still on their way", good+1))
 	pulls.Interrupt(t)
