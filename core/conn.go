@@ -56,7 +56,7 @@ type Conn struct {
 	sendPermissions     atomic.Pointer[access.Permissions] // subjects that may be sent over a link; nil allows all
 	hasAllowResponses   atomic.Bool                        // whether the connection's permissions include allow_responses
 	peerSupportsTracing atomic.Bool                        // whether the other server of a link supports tracing
-	envelopeFormat      atomic.Uint32                      // how the remote server is told what travels beside a message
+	hasEnvelopes        atomic.Bool                        // the remote server understands envelopes
 	leafnodeAccess      atomic.Pointer[LeafnodeAccess]     // nil for other kinds of connection
 	tracePeer           atomic.Pointer[TracePeer]          // nil until the other server has announced itself
 	forwardsAPI         atomic.Bool                        // whether a leafnode link may carry JetStream API responses; see SetCarriesJetStreamAPI

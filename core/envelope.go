@@ -49,7 +49,8 @@ type envelope struct {
 	notice         string  // an encoded ConsumerNotice
 }
 
-// isEnvelope reports whether a queue group name would be decoded as an envelope.
+// isEnvelope reports whether a queue group name would be decoded as an envelope. No subscription may have such a name, because
+// its subscriber could then make a server send a forged one.
 func isEnvelope[S subject.Bytes](name S) bool {
 	return len(name) >= len(envelopePrefix) && string(name[:len(envelopePrefix)]) == envelopePrefix
 }

@@ -4,38 +4,17 @@ package core
 // hot path of message handling.
 
 import (
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 )
 
-// envelopeFormat is the way in which the other server of a link is told what travels beside a message.
-type envelopeFormat = uint32
-
-const (
-	formatNone     envelopeFormat = iota // nats-server, which knows nothing of it
-	formatMarks                          // an older midge; see legacy_marks.go
-	formatEnvelope                       // see envelope.go
-)
-
-// SetPeerEnvelopeSupport sets what the other server of a link has announced: whether it understands the marks of earlier
-// releases, and whether it understands envelopes.
-func (c *Conn) SetPeerEnvelopeSupport(marks, envelopes bool) {
-	switch {
-	case envelopes:
-		c.envelopeFormat.Store(formatEnvelope)
-	case marks:
-		c.envelopeFormat.Store(formatMarks)
-	default:
-		c.envelopeFormat.Store(formatNone)
-	}
-}
+// SetPeerEnvelopeSupport sets whether the other server of a link has announced that it understands envelopes. One that has not
+// is treated as a nats-server.
+func (c *Conn) SetPeerEnvelopeSupport(envelopes bool) { c.hasEnvelopes.Store(envelopes) }
 
 // SupportsEnvelopes reports whether the other server of a link understands envelopes.
-func (c *Conn) SupportsEnvelopes() bool { return c.envelopeFormat.Load() == formatEnvelope }
-
-// isReservedQueue reports whether another server could take a queue group's name for an envelope or a position. No
-// subscription may have such a name, because its subscriber could then make a server send a forged one.
-func isReservedQueue(name []byte) bool { return isEnvelope(name) || isPositionMark(name) }
+func (c *Conn) SupportsEnvelopes() bool { return c.hasEnvelopes.Load() }
 
 // prefixesWithoutIntent lists the subject prefixes of messages that are sent to other servers without their intent: inboxes,
 // responses to service imports, and deliveries to mirrors and sources. Most of the server's own messages use these
@@ -76,7 +55,6 @@ func (t *linkTarget) addEnvelope(m *Msg) {
 
 func (t *linkTarget) addNamesFor(e *envelope) {
 	if !t.conn.SupportsEnvelopes() {
-		t.addMarks(e)
 		return
 	}
 	t.addQueue("")
@@ -114,7 +92,7 @@ func (c *Conn) handleBareEnvelope(e *envelope) bool {
 // readEnvelope returns the envelope among the queue group names of a message that has arrived on c.
 func (c *Conn) readEnvelope(names [][]byte) envelope {
 	if !c.SupportsEnvelopes() {
-		return decodeMarks(names)
+		return envelope{}
 	}
 	for _, name := range names {
 		if isEnvelope(name) {
@@ -167,4 +145,26 @@ func (p *Publisher) applyEnvelope(m *Msg) Arrival {
 		return MarkedArrival
 	}
 	return PlainArrival
+}
+
+// inferConfiguredIntent gives a message with IntentUserSubject the intent IntentConfigured, if it has arrived on a link c without
+// envelopes. The other server cannot tell the two apart, and the output of its streams has to keep working.
+func (c *Conn) inferConfiguredIntent(m *Msg) {
+	if !c.SupportsEnvelopes() {
+		m.intent = m.intent.ForConfiguredSubject()
+	}
+}
+
+// inferStateIntent sets the intent of a message about an account's state, whose subject has the given class, if it has arrived on
+// a link c without envelopes. The other server does not say whether it made the message or one of its clients did. Its devices
+// have to keep working, so the message counts as the server's, except for an announcement, which a nats-server never makes.
+func (c *Conn) inferStateIntent(m *Msg, class reserved.Class) {
+	switch {
+	case c.SupportsEnvelopes():
+		return
+	case class == reserved.StateResponse:
+		m.intent = intentStateResponse
+	case (class == reserved.State || class == reserved.StateFlowControl) && m.intent == intentPeer:
+		m.intent = IntentState
+	}
 }

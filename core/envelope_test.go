@@ -9,17 +9,17 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-func newLink(kind Kind, format envelopeFormat) *Conn {
+func newLink(kind Kind, hasEnvelopes bool) *Conn {
 	c := new(Conn)
 	c.kind.Store(uint32(kind))
-	c.envelopeFormat.Store(format)
+	c.SetPeerEnvelopeSupport(hasEnvelopes)
 	c.publisher.init(nil, c, kind)
 	return c
 }
 
-// namesFor returns the queue group names that a link with the given format is sent for e.
-func namesFor(e envelope, format envelopeFormat) [][]byte {
-	target := linkTarget{conn: newLink(KindRoute, format)}
+// namesFor returns the queue group names that a link is sent for e.
+func namesFor(e envelope, hasEnvelopes bool) [][]byte {
+	target := linkTarget{conn: newLink(KindRoute, hasEnvelopes)}
 	target.addNamesFor(&e)
 	return target.queues
 }
@@ -34,24 +34,20 @@ var fullEnvelope = envelope{
 	},
 }
 
-// Everything travels in one name, except to an older midge, which gets the marks that it knows. [P-31]
-func TestEnvelopeFormats(t *testing.T) {
-	for format, want := range map[envelopeFormat]string{
-		formatEnvelope: "$_M:AQEEAhlXAAAAAAAAAAEAAAAAAAAAAgAAAAAAAAADAxABASQDYWJjAzEuMgRzcGFuBAoAAAEDZGVmATMABQEj",
-		formatMarks:    "$_TRACE:R:z $_TRACE:W:full::def:1:3: $_TRACE:D:opaque:c:abc:10:1.2:span $_S $_@WAAAAAAAAAAEAAAAAAAAAAgAAAAAAAAAD",
-	} {
-		names := namesFor(fullEnvelope, format)
-		if got := string(bytes.Join(names, []byte(" "))); got != want {
-			t.Errorf("sent %s, want %s", got, want)
-		}
-		if got := newLink(KindRoute, format).readEnvelope(append(names, []byte("workers"))); !reflect.DeepEqual(got, fullEnvelope) {
-			t.Errorf("%s is read as %+v", want, got)
-		}
+// Everything travels in one name, and only between servers that have announced envelopes. [P-31]
+func TestEnvelopeFormat(t *testing.T) {
+	const want = "$_M:AQEEAhlXAAAAAAAAAAEAAAAAAAAAAgAAAAAAAAADAxABASQDYWJjAzEuMgRzcGFuBAoAAAEDZGVmATMABQEj"
+	names := namesFor(fullEnvelope, true)
+	if got := string(bytes.Join(names, []byte(" "))); got != want {
+		t.Errorf("sent %s, want %s", got, want)
 	}
-	if got := newLink(KindRoute, formatEnvelope).readEnvelope(namesFor(fullEnvelope, formatMarks)); got != (envelope{}) {
-		t.Errorf("the names of real queue groups are read as %+v", got)
+	if got := newLink(KindRoute, true).readEnvelope(append(names, []byte("workers"))); !reflect.DeepEqual(got, fullEnvelope) {
+		t.Errorf("the envelope is read as %+v", got)
 	}
-	if names := namesFor(envelope{linkMetadata: fullEnvelope.linkMetadata}, formatNone); len(names) > 0 {
+	if got := newLink(KindRoute, false).readEnvelope(names); got != (envelope{}) {
+		t.Errorf("a queue group of nats-server is read as %+v", got)
+	}
+	if names := namesFor(fullEnvelope, false); len(names) > 0 {
 		t.Errorf("nats-server is sent %q", names)
 	}
 }
@@ -74,7 +70,7 @@ func TestUnusualEnvelopes(t *testing.T) {
 
 func TestSubscribersForgeNoEnvelope(t *testing.T) {
 	b := newBench(t)
-	name := namesFor(fullEnvelope, formatEnvelope)[0]
+	name := namesFor(fullEnvelope, true)[0]
 	if err := b.join(KindClient, "A").Subscribe([]byte("a"), name, []byte("1")); err == nil {
 		t.Error("a client has joined the queue group")
 	}
@@ -88,20 +84,18 @@ func TestSubscribersForgeNoEnvelope(t *testing.T) {
 // from a leafnode. [JC-83]
 func TestPositionOnLinks(t *testing.T) {
 	sent := &Msg{linkMetadata: linkMetadata{role: positionNeeded}, position: StreamPosition{StreamKey("A", []byte("S")), -1, LatestPosition}}
-	for _, format := range []envelopeFormat{formatMarks, formatEnvelope} {
-		for _, kind := range []Kind{KindRoute, KindGateway, KindLeafHub, KindLeafSpoke} {
-			route, target, got := &linkTarget{conn: newLink(KindRoute, format)}, &linkTarget{conn: newLink(kind, format)}, new(Msg)
-			allocs := testing.AllocsPerRun(10, func() {
-				route.queues, target.queues, got.linkMetadata = route.queues[:0], target.queues[:0], linkMetadata{}
-				route.addEnvelope(sent)
-				target.addEnvelope(sent)
-				target.conn.publisher.DecodeQueueNames(got, route.queues)
-				StreamKey("A", []byte("S"))
-			})
-			passes := !kind.IsLeafnode()
-			if (got.MinReadPosition() == sent.position) != passes || (len(target.queues) == 1) != passes || allocs != 0 {
-				t.Errorf("%v: sends %q, reads %v, %v allocations", kind, target.queues, got.MinReadPosition(), allocs)
-			}
+	for _, kind := range []Kind{KindRoute, KindGateway, KindLeafHub, KindLeafSpoke} {
+		route, target, got := &linkTarget{conn: newLink(KindRoute, true)}, &linkTarget{conn: newLink(kind, true)}, new(Msg)
+		allocs := testing.AllocsPerRun(10, func() {
+			route.queues, target.queues, got.linkMetadata = route.queues[:0], target.queues[:0], linkMetadata{}
+			route.addEnvelope(sent)
+			target.addEnvelope(sent)
+			target.conn.publisher.DecodeQueueNames(got, route.queues)
+			StreamKey("A", []byte("S"))
+		})
+		passes := !kind.IsLeafnode()
+		if (got.MinReadPosition() == sent.position) != passes || (len(target.queues) == 1) != passes || allocs != 0 {
+			t.Errorf("%v: sends %q, reads %v, %v allocations", kind, target.queues, got.MinReadPosition(), allocs)
 		}
 	}
 }
@@ -109,21 +103,19 @@ func TestPositionOnLinks(t *testing.T) {
 // That a message has come by a route does not make it a server's. Only a server that cannot say so is believed. [P-32]
 func TestStateTrafficByRoute(t *testing.T) {
 	for _, c := range []struct {
-		format  envelopeFormat
-		intent  PublishIntent
-		reaches string // the initials of the subjects below
+		hasEnvelopes bool
+		intent       PublishIntent
+		reaches      string // the initials of the subjects below
 	}{
-		{formatEnvelope, intentPeer, ""},
-		{formatEnvelope, IntentUserSubject, ""},
-		{formatEnvelope, IntentState, "mc"},
-		{formatEnvelope, intentStateResponse, "i"},
-		{formatMarks, intentPeer, "mc"},
-		{formatMarks, IntentUserSubject, "i"},
-		{formatNone, intentPeer, "mi"},
+		{true, intentPeer, ""},
+		{true, IntentUserSubject, ""},
+		{true, IntentState, "mc"},
+		{true, intentStateResponse, "i"},
+		{false, intentPeer, "mi"},
 	} {
 		b := newBench(t)
 		route, acc, got := b.join(KindRoute, "A"), b.broker.Account("A"), ""
-		route.envelopeFormat.Store(c.format)
+		route.SetPeerEnvelopeSupport(c.hasEnvelopes)
 		for _, subj := range []string{"$MQTT.msgs.a", "$MQTT.connect._", "$MQTT.inbox.a"} {
 			if _, err := acc.AddHandler(subj, "", func(*Publisher, *Subscription, *Msg) bool { got += subj[6:7]; return true }); err != nil {
 				t.Fatal(err)
@@ -132,7 +124,7 @@ func TestStateTrafficByRoute(t *testing.T) {
 			m := p.PushFrame()
 			m.Account, m.Subject = acc, []byte(subj)
 			m.SetContent(nil, nil)
-			p.DecodeQueueNames(m, namesFor(envelope{linkMetadata: linkMetadata{intent: c.intent}}, c.format))
+			p.DecodeQueueNames(m, namesFor(envelope{linkMetadata: linkMetadata{intent: c.intent}}, c.hasEnvelopes))
 			p.Publish(m)
 			p.PopFrame()
 		}
@@ -142,17 +134,13 @@ func TestStateTrafficByRoute(t *testing.T) {
 	}
 }
 
-// Whatever a link sends, in either format, the result can be passed on in an envelope without a change.
+// Whatever a link sends, the result can be passed on in an envelope without a change.
 func FuzzEnvelope(f *testing.F) {
-	for _, format := range []envelopeFormat{formatMarks, formatEnvelope} {
-		f.Add(bytes.Join(namesFor(fullEnvelope, format), []byte(" ")))
-	}
+	f.Add(bytes.Join(namesFor(fullEnvelope, true), []byte(" ")))
 	f.Fuzz(func(t *testing.T, line []byte) {
-		for _, format := range []envelopeFormat{formatMarks, formatEnvelope} {
-			e := newLink(KindRoute, format).readEnvelope(bytes.Fields(line))
-			if again := decodeEnvelope(e.appendName(nil)); !reflect.DeepEqual(again, e) || e.intent == IntentServer {
-				t.Errorf("%+v became %+v", e, again)
-			}
+		e := newLink(KindRoute, true).readEnvelope(bytes.Fields(line))
+		if again := decodeEnvelope(e.appendName(nil)); !reflect.DeepEqual(again, e) || e.intent == IntentServer {
+			t.Errorf("%+v became %+v", e, again)
 		}
 	})
 }

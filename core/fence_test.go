@@ -16,7 +16,7 @@ func (b *bench) joinLink(kind Kind) *benchConn {
 		}
 	}
 	c.ConfigureAsLink(protocol.AppendRouteMsg, true, true)
-	c.SetPeerEnvelopeSupport(true, true)
+	c.SetPeerEnvelopeSupport(true)
 	c.StartPing(0, 0, false)
 	return c
 }

@@ -152,7 +152,7 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 		c.recordDeniedSubscription(g, string(subject), c.maxSubs)
 		return protocol.ErrMaxSubscriptions
 	}
-	if isReservedQueue(queue) {
+	if isEnvelope(queue) {
 		return protocol.ErrInvalidSubject
 	}
 	if _, used := c.subs[string(sid)]; used {

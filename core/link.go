@@ -42,7 +42,7 @@ func (c *Conn) SetRemoteAccount(account string) {
 func (c *Conn) AddInterest(acc *Account, subject, queue, origin, key []byte, weight int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closeReason.Load() != 0 || isReservedQueue(queue) || isTraceMark(queue) {
+	if c.closeReason.Load() != 0 || isEnvelope(queue) {
 		return nil
 	}
 	if s := c.subs[string(key)]; s != nil {

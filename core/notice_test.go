@@ -93,7 +93,7 @@ func (b *bench) joinLeafnode(account string, takesCalls bool) (*benchConn, func(
 		n := decodeNotice([]byte(decodeEnvelope(m.Queues[0]).notice))
 		return fmt.Appendf(dst, "%s %v %q\n", n.Subject, n.Client, n.Rule)
 	}
-	c.SetPeerEnvelopeSupport(true, true)
+	c.SetPeerEnvelopeSupport(true)
 	c.SetPeerTakesCalls(takesCalls)
 	return c, func() string {
 		b.awaitWrites()

@@ -113,7 +113,7 @@ func (p *Publisher) AddTarget(c *Conn, reply []byte, queues []string) {
 	t := p.newLinkTarget(c)
 	t.reply = reply
 	for _, q := range queues {
-		if !isTraceMark(q) && !isEnvelope(q) {
+		if !isEnvelope(q) {
 			t.addQueue(q)
 		}
 	}

@@ -7,6 +7,9 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
+// markBase is the base in which inboxes and the ids of responses are written.
+const markBase = 36
+
 // traceMarks is the tracing state in a message's envelope. [D-4] [D-9] [D-21]
 type traceMarks struct {
 	domain   *traceMark // the state of a tracing domain, or nil

@@ -39,7 +39,7 @@ func newEntryBench(t *testing.T) *entryBench {
 	}
 	b.client, b.route = b.join(KindClient, "A"), b.addRouteWithInterest("A", "far", true)
 	b.route.SetTracePeer(TracePeer{Domain: "hub", Watches: true})
-	b.route.SetPeerEnvelopeSupport(true, true)
+	b.route.SetPeerEnvelopeSupport(true)
 	return b
 }
 
@@ -130,7 +130,7 @@ func TestOpaqueTraceWithoutReports(t *testing.T) {
 func TestForgedDomainMarks(t *testing.T) {
 	b, full := newEntryBench(t), (&envelope{traceMarks: traceMarks{domain: new(traceMark)}}).appendName(nil)
 	leaf := b.join(KindLeafHub, "A")
-	leaf.SetPeerEnvelopeSupport(true, true)
+	leaf.SetPeerEnvelopeSupport(true)
 	leaf.SetTracePeer(TracePeer{Domain: "hub", Watches: true})
 	for c, opaque := range map[*benchConn]bool{leaf: true, b.route: false} {
 		var m trace.Message

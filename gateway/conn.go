@@ -157,7 +157,7 @@ func (c *Conn) setInfo(info *protocol.Info) {
 	}
 	c.conn.ConfigureAsLink(style, info.Headers, info.Proto >= trace.Level) // [G-34] [G-40]
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
-	c.conn.SetPeerEnvelopeSupport(info.Intents, info.Envelopes)
+	c.conn.SetPeerEnvelopeSupport(info.Envelopes)
 	c.conn.SetPeerTakesCalls(info.Calls)
 	c.traceDomains.SetPeer(c.conn, info)
 }

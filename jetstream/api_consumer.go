@@ -39,7 +39,6 @@ func (r *request) newCreateConsumerCall(s *stream.Stream, q *api.ConsumerCall, r
 	var made *consumer.Consumer
 	var staged *stream.StagedConsumer
 	var err *api.Error
-	r.mayRunTwice = q.Ephemeral
 	prepared := s.PrepareConsumer(&q.Config)
 	run := func() {
 		if !s.RequireLeadership() {
@@ -48,11 +47,6 @@ func (r *request) newCreateConsumerCall(s *stream.Stream, q *api.ConsumerCall, r
 		}
 		defer func() { staged = s.StagedConsumer(q.Name) }()
 		had := s.Consumer(q.Name)
-		if had != nil && r.wasBroadcastExecuted(s) {
-			// The request may have been retried because its response was lost. It must not undo a later update.
-			resp.ConsumerInfo = had.Info()
-			return
-		}
 		err = r.runOnce(s, func() (hash uint64, err *api.Error) {
 			if resp.ConsumerInfo, err = r.account.createConsumer(s, q, prepared); err == nil {
 				hash = hashConsumer(resp.Name, resp.Created)

@@ -291,10 +291,6 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	if r.wasBroadcastExecuted(s) {
-		r.drop(r.publisher)
-		return nil
-	}
 	// The update itself may close the stream, to move it from memory to disk (see catalog.Change.AssignServers). A request is
 	// normally retried if its target stream was closed. Clear r.target to prevent that retry. This is safe because
 	// nothing else can close the stream until the change ends.
@@ -302,7 +298,7 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	err = r.replaceStreamConfig(ch, &q.StreamConfig)
 	if s = ch.Stream(); err != nil || r.responded {
 		if err == errNotExecuted {
-			r.target = s // for passToNextLeader
+			r.target = s // the proxy tries again
 		}
 		return err
 	}

@@ -43,7 +43,6 @@ type clusterEngine struct {
 	queries  chan *proxy.Attempt // the queries of proxies that wait for a reply
 	// newRequest is Engine.newRequest. Calling that method directly would create an initialization cycle with the endpoints variable.
 	newRequest func(subject string) *request
-	broadcast  broadcastAPI
 
 	heldReads delayedDirectGets
 
@@ -59,12 +58,8 @@ type clusterEngine struct {
 	metaLeaderSeenAt atomic.Int64 // when the meta group last had a leader, in Unix nanoseconds
 }
 
-// The method names of RPC requests between servers.
-const (
-	serveMethod    = "serve"    // handles a forwarded API request; the body is a forwardedRequest
-	passMethod     = "pass"     // handles an API request from a former leader; the body is a passedRequest
-	describeMethod = "describe" // returns stream infos; the body is a describeStreamsRequest
-)
+// describeMethod is the RPC method that returns stream infos. Its body is a describeStreamsRequest.
+const describeMethod = "describe"
 
 // clustered reports whether this server has joined a JetStream cluster. Start joins the cluster if one is configured.
 func (e *Engine) clustered() bool { return e.cluster.Load() != nil }
@@ -89,7 +84,7 @@ func (e *Engine) startCluster() error {
 		Server: e.opts.ServerName, Broker: e.broker, System: e.system, Serve: ce.serveRPC,
 		ServeInline: map[string]func() any{cluster.AppliedMethod: func() any { return ce.node.MetaAppliedIndex() }},
 	})
-	ce.regrouper, ce.broadcast.repeater = ce.newClusterMigrator(), &rpc.RequestRetrier{Broker: e.broker, System: e.system, Stop: ce.stop}
+	ce.regrouper = ce.newClusterMigrator()
 	var err error
 	ce.node, err = cluster.Open(cluster.Options{
 		Publisher: e.broker.NewPublisher(core.KindJetStream),
@@ -115,7 +110,7 @@ func (e *Engine) startCluster() error {
 	if err != nil {
 		return err
 	}
-	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Dedupe: &ce.broadcast.dedupe, Log: e.log, BlockedByMigration: ce.regrouper.BlocksStreamCreation, CheckLimits: e.checkAccountLimitsOnMetaLeader}
+	ce.registrar = &cluster.Registrar{Server: e.opts.ServerName, Node: ce.node, Streams: &ce.assignments, RPC: ce.rpc, Placer: &ce.placer, Log: e.log, BlockedByMigration: ce.regrouper.BlocksStreamCreation, CheckLimits: e.checkAccountLimitsOnMetaLeader}
 	ce.placer.LoadPlacementInfo(ce.node)
 	ce.attachCatalogs()
 	e.cluster.Store(ce)
@@ -165,13 +160,6 @@ func (ce *clusterEngine) localPlacementInfo() cluster.PlacementInfo {
 // serveRPC handles another server's request.
 func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.Error) {
 	switch c.Method {
-	case serveMethod:
-		return decodeAndHandle(c, func(f *forwardedRequest) (any, *api.Error) {
-			ce.engine.serveForwardedRequest(p, f)
-			return nil, nil
-		})
-	case passMethod:
-		return decodeAndHandle(c, func(q *passedRequest) (bool, *api.Error) { return ce.servePassedRequest(p, q) })
 	case cluster.AssignMethod, cluster.UnassignMethod, cluster.EndFormingMethod:
 		return nil, ce.registrar.Serve(c)
 	case describeMethod:
@@ -252,9 +240,6 @@ func (ce *clusterEngine) maintain() {
 	wasCurrent := false
 	group.Every(maintenanceInterval, ce.stop, func() {
 		ce.executor.Expire()
-		if err := ce.updateAPISubscriptions(); err != nil {
-			ce.engine.log.Errorf("JetStream cluster: subscribe to the API: %v", err)
-		}
 		stored := make(map[string]rpc.StoredBytes)
 		for _, acc := range ce.engine.accountsInUse() {
 			acc.storedBytes.AddToReport(stored, acc.name, acc.accountingRules().Tiers)

@@ -13,14 +13,14 @@ import (
 // creation is what a server needs to create a stream that the meta leader has placed.
 type creation struct {
 	// Servers are the servers chosen for the new stream.
-	Servers []string `json:"servers,omitempty"`
+	Servers []string
 	// ReplacesStreamID is the ID of a deleted stream of the same name, which this server may still have.
-	ReplacesStreamID string `json:"replaces,omitempty"`
+	ReplacesStreamID string
 	// TombstoneKnown is set if ReplacesStreamID is valid, even when empty. It keeps a delayed create request from bringing a
 	// deleted stream back. The meta leader compares ReplacesStreamID with the ID in the latest deletion record (tombstone)
 	// for the stream's name. If they differ, the stream was created and deleted in the meantime, and the meta leader refuses
 	// the request.
-	TombstoneKnown bool `json:"vacant,omitempty"`
+	TombstoneKnown bool
 }
 
 // precondition returns the condition that the meta leader checks before it assigns the new stream.
@@ -37,9 +37,6 @@ func (r *request) placeStreamAndForward(c *api.StreamConfig) (bool, *api.Error) 
 	ce := r.engine.cluster.Load()
 	if ce == nil || c.Replicas < 0 || c.Replicas > api.MaxReplicas {
 		return false, nil // this server creates the stream, or refuses an invalid configuration
-	}
-	if r.execution.attempt == nil {
-		return r.placeBroadcastStream(ce, c)
 	}
 	switch v := &r.execution.attempt.View; {
 	case v.IsLive:
@@ -91,7 +88,7 @@ func (e *Engine) awaitMetaCatchUp() *api.Error {
 
 // forwardToAssignedStream handles a create request for a name that the meta leader has already assigned. If the
 // assigned stream has the same configuration, the client created it in an earlier attempt, on another server. The
-// request is then forwarded to that server.
+// proxy then sends the request to that server.
 func (r *request) forwardToAssignedStream(c *api.StreamConfig) *api.Error {
 	ce, k := r.engine.cluster.Load(), meta.Key{Account: r.account.name, Stream: c.Name}
 	if a := ce.assignments.Get(k.Account, k.Stream); !a.IsLive() {
@@ -104,9 +101,6 @@ func (r *request) forwardToAssignedStream(c *api.StreamConfig) *api.Error {
 		return errNameInUse(a)
 	case !a.IsReplicated() && a.Members[0] == r.engine.opts.ServerName && c.Storage == api.FileStorage:
 		return errNotOnDisk
-	}
-	if r.execution.attempt == nil {
-		return r.forwardToAssignedServer(ce, c)
 	}
 	return errNotExecuted // the proxy finds the stream's server
 }
@@ -148,7 +142,7 @@ func (r *request) identify() string {
 	if a := r.execution.attempt; a != nil {
 		return a.ID.String()
 	}
-	return r.identifyBroadcast()
+	return "" // a standalone server
 }
 
 // localAccountUsage returns an account's usage on this server.

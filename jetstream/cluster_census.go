@@ -124,7 +124,6 @@ func (t *censusTaker) ask(servers []string, method string, q any, isNeeded func(
 		err := ce.rpc.Call(server, method, q, &list, func() bool {
 			return ce.hasLeftCluster() || !ce.node.State().IsPresent(server) || (time.Now().After(deadline) && !isNeeded())
 		})
-		// Release e9111b00 responds with an error. Only its periodic usage reports count.
 		if !errors.Is(err, rpc.ErrNoResponse) {
 			if t.account != "" {
 				ce.leaderSizes.remember(list, &ce.assignments)

@@ -191,9 +191,8 @@ func (r *request) admitAttempt(ce *clusterEngine, resp response) *api.Error {
 	if x.rank == proxy.Unfit {
 		return errNotExecuted
 	}
-	if r.wasExecutedAsBroadcast(ce) {
-		r.drop(r.publisher)
-		return nil
+	if r.mayBeExecutedAsBroadcast(ce) {
+		return errMayBeExecuted
 	}
 	if err := r.checkPreconditions(); err != nil {
 		return err
@@ -307,7 +306,7 @@ func (r *request) leaveToProxy(err *api.Error) bool {
 	case err == errNotExecuted:
 		r.endAttempt(proxy.Refused, nil)
 		return true
-	case err == errResponseLost, x.rank == proxy.StandIn, !mayBeDueToLeaderChange:
+	case err == errResponseLost, err == errMayBeExecuted, x.rank == proxy.StandIn, !mayBeDueToLeaderChange:
 		return false
 	}
 	isOverdue := x.attempt.Waited+time.Since(x.admittedAt) >= cluster.ElectionTimeout
@@ -330,7 +329,6 @@ func (r *request) endAttempt(outcome proxy.Outcome, placement []string) {
 		result.View.Servers = placement
 	}
 	r.responded = true
-	r.readmitBroadcast(ce)
 	ce.executor.Finish(r.publisher, a, result)
 }
 

@@ -57,11 +57,7 @@ func (ce *clusterEngine) startProxy() error {
 	if err != nil {
 		return err
 	}
-	return ce.updateAPISubscriptions()
-}
-
-// subscribeAsProxy joins the queue group of the proxies. Each prefers its own member.
-func (ce *clusterEngine) subscribeAsProxy() (*core.Subscription, error) {
+	// The proxies are a queue group, and each prefers its own member.
 	return ce.engine.subscribeToAPI(core.APIQueueGroup, func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		r := ce.engine.parseRequest(p, m)
 		if r == nil {
@@ -88,9 +84,7 @@ func (ce *clusterEngine) submit(p *core.Publisher, caller rpc.Caller, r *request
 func (ce *clusterEngine) submitForAccount(p *core.Publisher, k meta.Key, subject string, payload []byte) {
 	r := ce.newRequest(subject)
 	r.accountName, r.payload = k.Account, payload
-	if !ce.forwardToMembersIfBroadcast(p, k, r) {
-		ce.submit(p, rpc.CallerNamed(k.Account+" "+k.Stream), r)
-	}
+	ce.submit(p, rpc.CallerNamed(k.Account+" "+k.Stream), r)
 }
 
 func (ce *clusterEngine) sendAttempt(p *core.Publisher, server string, a *proxy.Attempt) bool {

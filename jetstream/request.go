@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"slices"
 	"strings"
 
 	"github.com/midge-nats/midge/core"
@@ -35,9 +34,8 @@ type request struct {
 	endpoint      *endpoint       // the matching entry of endpoints
 	responded     bool            // the response was sent, or is left to another server
 
-	execution      execution // set in a cluster, if a proxy has sent the request
-	creation                 // set in a cluster, for a request that creates a stream
-	broadcastState           // set in a cluster, if all servers have received the request
+	execution execution // set in a cluster
+	creation            // set in a cluster, for a request that creates a stream
 
 	responseHeader []byte              // header of a successful response; may be nil
 	writePosition  core.StreamPosition // the stream's position after this request changed it; zero if no change
@@ -53,15 +51,14 @@ func (e *Engine) subscribeAPI() error {
 	if ce := e.cluster.Load(); ce != nil {
 		return ce.startProxy()
 	}
-	_, err := e.subscribeToAPI("", e.receiveRequest)
-	return err
+	return e.subscribeToAPI("", e.receiveRequest)
 }
 
 // subscribeToAPI adds a handler for the API's subjects, which is removed when the engine stops. queue may be empty.
-func (e *Engine) subscribeToAPI(queue string, h core.MsgHandler, opts ...core.HandlerOption) (*core.Subscription, error) {
+func (e *Engine) subscribeToAPI(queue string, h core.MsgHandler, opts ...core.HandlerOption) error {
 	sub, err := e.system.AddHandler(api.Prefix+">", queue, h, opts...)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	e.mu.Lock()
 	started := e.started
@@ -72,20 +69,7 @@ func (e *Engine) subscribeToAPI(queue string, h core.MsgHandler, opts ...core.Ha
 	if !started {
 		e.system.RemoveHandler(sub)
 	}
-	return sub, nil
-}
-
-// unsubscribeFromAPI removes a subscription of subscribeToAPI, which may be nil.
-func (e *Engine) unsubscribeFromAPI(sub *core.Subscription) {
-	e.mu.Lock()
-	i := slices.Index(e.subs, internalSub{e.system, sub})
-	if i >= 0 {
-		e.subs = slices.Delete(e.subs, i, i+1)
-	}
-	e.mu.Unlock()
-	if i >= 0 {
-		e.system.RemoveHandler(sub)
-	}
+	return nil
 }
 
 // ignoreRequest is a subscription handler that accepts requests under $JS.API and discards them. As a result, a request
@@ -210,13 +194,6 @@ func (e *Engine) serveRequests() {
 	}, batch.run)
 }
 
-// serveWithPanicRecovery serves a request that does not come from the queue.
-func (r *request) serveWithPanicRecovery() {
-	batch := &requestBatch{publisher: r.publisher}
-	r.runWithRecovery(func() { r.serve(batch) })
-	batch.run()
-}
-
 // runWithRecovery calls f, which serves the request. A panic fails this request only.
 func (r *request) runWithRecovery(f func()) {
 	err := r.publisher.RunWithRecovery("JetStream API request", r.subject, f)
@@ -235,10 +212,7 @@ func (r *request) serve(batch *requestBatch) {
 	}
 	batch.prepareFor(r)
 	resp := r.endpoint.newResponse()
-	ours, err := r.admit(resp)
-	if !ours {
-		return
-	}
+	err := r.admit(resp)
 	if err == nil && !r.execution.isRepeated {
 		err = r.run(resp)
 	}
@@ -251,7 +225,6 @@ func (r *request) serve(batch *requestBatch) {
 	if r.mustAwaitInterest(err) {
 		r.awaitInterest()
 	}
-	r.passToNextLeader(err)
 	r.respondOnce(resp, err)
 	if err == nil && r.afterResponse != nil {
 		r.publisher.EndBatch()
@@ -259,19 +232,15 @@ func (r *request) serve(batch *requestBatch) {
 	}
 }
 
-// admit reports whether the request is up to this server. The handler then runs, unless admit returns an error, or fills in
-// resp because the request has taken effect before.
-func (r *request) admit(resp response) (bool, *api.Error) {
+// admit returns an error if the handler must not run. It fills in resp if the request has taken effect before.
+func (r *request) admit(resp response) *api.Error {
 	switch ce := r.engine.cluster.Load(); {
 	case ce == nil:
-		return true, r.checkPreconditions()
+		return r.checkPreconditions()
 	case r.execution.givenUp != nil:
-		return true, r.explainGivenUp(ce, resp)
-	case r.execution.attempt != nil:
-		err := r.admitAttempt(ce, resp)
-		return !r.responded, err
+		return r.explainGivenUp(ce, resp)
 	default:
-		return r.admitBroadcast(ce)
+		return r.admitAttempt(ce, resp)
 	}
 }
 
@@ -308,7 +277,7 @@ func (r *request) isFromOtherCluster() bool {
 	return r.engine.system.IsReachedByGateway([]byte(r.reply))
 }
 
-// respondOnce responds with a handler's result, unless the handler has responded or forwarded the request.
+// respondOnce responds with a handler's result, unless the handler has responded or left the request to its proxy.
 func (r *request) respondOnce(resp response, err *api.Error) {
 	if !r.responded && r.mayTakeEffectAfter(err) {
 		r.drop(r.publisher)
@@ -360,7 +329,6 @@ func (r *request) respond(resp response, err *api.Error) {
 		r.respondToProxy(err, header, body)
 	} else {
 		r.publishResponse(r.publisher, r.writePosition, header, body)
-		r.readmitBroadcastRead()
 	}
 	if err != nil || !r.skipAudit {
 		r.publishAuditAdvisory(body)

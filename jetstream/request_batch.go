@@ -72,10 +72,7 @@ func (b *requestBatch) run() {
 		requests[max(i, slices.IndexFunc(requests, func(r *request) bool { return r.mustAwaitInterest(r.call.result) && r.isFromOtherCluster() }))].awaitInterest()
 	}
 	for _, r := range requests {
-		r.runWithRecovery(func() {
-			r.passToNextLeader(r.call.result)
-			r.respondOnce(r.call.response, r.call.result)
-		})
+		r.runWithRecovery(func() { r.respondOnce(r.call.response, r.call.result) })
 	}
 	b.publisher.EndBatch()
 }
@@ -93,7 +90,7 @@ func runInOneTurn(requests []*request) {
 			s.FinishRemovals() // the previous request may have started one
 			c.run()
 			s.AfterTurn(func(failed error) {
-				// On a follower the call has failed, and requestBatch.run passes the request to the next leader.
+				// On a follower the call has failed, and requestBatch.run leaves the request to its proxy.
 				if c.failed = failed; failed == nil && c.precedesDeliveries && s.IsLeader() {
 					r.respondOnce(c.response, c.finish(nil))
 				}

@@ -81,10 +81,6 @@ func (r *request) finishSteps(resp response, err *api.Error) *api.Error {
 // runOnce calls change, unless the attempt has become void. If change succeeds, the request is recorded as done in the same
 // log entry, with the result. Call it on the goroutine of the stream's leader.
 func (r *request) runOnce(s *stream.Stream, change func() (result uint64, err *api.Error)) *api.Error {
-	if r.wasBroadcastExecuted(s) {
-		r.drop(r.publisher)
-		return nil
-	}
 	a := r.execution.attempt
 	if a != nil {
 		if verdict, _ := s.CheckRequest(a.Ticket); verdict >= proxy.Done {
@@ -92,7 +88,6 @@ func (r *request) runOnce(s *stream.Stream, change func() (result uint64, err *a
 		}
 	}
 	result, err := change()
-	r.recordBroadcast(s, err)
 	if a != nil && err == nil {
 		s.RecordRequest(proxy.Record{Ticket: a.Ticket, Done: true, Result: result})
 		r.execution.isRecorded = true

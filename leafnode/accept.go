@@ -191,10 +191,10 @@ func (c *Conn) handleConnect(arg []byte) error {
 	}
 	payload := cmp.Or(connect.MaxPayload, c.conn.PeerMaxPayload())
 	c.conn.ConfigureAsLink(protocol.AppendLeafMsg, connect.Headers, connect.Protocol >= trace.Level)
-	c.conn.SetPeerEnvelopeSupport(connect.Intents, connect.Envelopes)
+	c.conn.SetPeerEnvelopeSupport(connect.Envelopes)
 	c.conn.SetPeerTakesCalls(connect.Calls)
 	c.conn.SetPeerAllowsMQTTOverhead(connect.KnowsMQTT)
-	c.conn.SetTracePeer(core.TracePeer{ServerID: connect.ServerID, Watches: connect.TraceControl})
+	c.conn.SetTracePeer(core.TracePeer{ServerID: connect.ServerID, Watches: connect.TraceControl && connect.Envelopes})
 	c.setPeerLimits(connect.Version, payload, connect.MaxControlLine)
 	c.sendInfoAfterConnect(c.infoAfterConnect(grant))
 	c.Parser.MaxPayload = c.conn.MaxPayload() // for messages that were read together with the CONNECT

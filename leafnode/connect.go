@@ -24,7 +24,7 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	connect := protocol.LinkConnect{
 		ServerID: own.ServerID, Cluster: m.deps.Cluster(), IsHub: r.IsHub, DenyPub: r.DenyImports,
 		Domain: own.Domain, JetStream: own.JetStream, Isolate: r.RequestIsolation, Compression: c.compressionMode, RemoteAccount: r.Account,
-		Intents: true, Envelopes: true, Calls: true, KnowsMQTT: true, TraceControl: true,
+		Envelopes: true, Calls: true, KnowsMQTT: true, TraceControl: true,
 	}
 	connect.Name, connect.Version, connect.Headers, connect.Protocol = own.ServerName, own.Version, true, trace.Level
 	if err := c.addCredentials(&connect, info, u); err != nil {
@@ -38,10 +38,10 @@ func (c *Conn) sendConnect(info *protocol.Info, u *url.URL) error {
 	c.cluster, c.isolated = info.Cluster, r.Isolate
 	c.conn.SetName(info.ServerName)
 	c.conn.ConfigureAsLink(protocol.AppendLeafMsg, info.Headers, info.Proto >= trace.Level)
-	c.conn.SetPeerEnvelopeSupport(info.Intents, info.Envelopes)
+	c.conn.SetPeerEnvelopeSupport(info.Envelopes)
 	c.conn.SetPeerTakesCalls(info.Calls)
 	c.conn.SetPeerAllowsMQTTOverhead(info.KnowsMQTT)
-	c.conn.SetTracePeer(core.TracePeer{ServerID: info.ServerID, Watches: info.TraceControl})
+	c.conn.SetTracePeer(core.TracePeer{ServerID: info.ServerID, Watches: info.TraceControl && info.Envelopes})
 	c.setPeerLimits(info.Version, info.MaxPayload, info.MaxControlLine)
 	c.conn.Send(connect.Marshal())
 	if !info.InfoOnConnect {

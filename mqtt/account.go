@@ -32,8 +32,6 @@ type account struct {
 	warnRetainOnce  sync.Once
 	noJetStreamAt   atomic.Int64 // when the API last said that JetStream is not enabled, in Unix nanoseconds; 0 if it is enabled
 	warnedAt        atomic.Int64 // time of the last warning by warnf, in Unix nanoseconds
-	// earlierVersionAt is when an earlier version of midge last announced a CONNECT, in Unix nanoseconds.
-	earlierVersionAt atomic.Int64
 	// streamDomain is the JetStream domain that the streams name in their acknowledgements, or nil while it is unknown.
 	// It differs from the domain field if this server has no domain and reaches the streams through a leafnode.
 	streamDomain atomic.Pointer[string]

@@ -49,12 +49,10 @@ func (a *account) assignEpochLocked(f *writeFence) {
 	f.fields.Store(new(" " + strconv.FormatUint(f.client, 36) + " " + strconv.FormatUint(f.epoch, 36)))
 }
 
-// noteEpochLocked notes the epoch in another server's announcement. Earlier versions of midge send none.
+// noteEpochLocked notes the epoch in another server's announcement.
 func (a *account) noteEpochLocked(text string) {
 	if epoch, err := strconv.ParseUint(text, 10, protocol.EpochBits); err == nil {
 		a.lastEpoch = max(a.lastEpoch, epoch)
-	} else {
-		a.earlierVersionAt.Store(time.Now().UnixNano())
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"io"
 	"slices"
 	"strconv"
-	"time"
 )
 
 const (
@@ -23,8 +22,6 @@ const (
 	maxTailChanges = 16
 	// maxChangesPerFilter limits the length of a log. A longer one is begun again from the session's filters.
 	maxChangesPerFilter = 3
-	// earlierVersionMemory is how long no log is used after an earlier version of midge has announced a CONNECT.
-	earlierVersionMemory = time.Hour
 )
 
 // filterLog is the part of a record that describes its log. The parts, joined, are a sequence of filterChange as JSON.
@@ -45,14 +42,9 @@ type filterChange struct {
 	Consumer *consumerConfig      `json:"consumer,omitempty"`
 }
 
-// mayLogFilters reports whether all servers that may resume a session can read its log, as far as this server knows.
-func (a *account) mayLogFilters() bool {
-	return time.Since(time.Unix(0, a.earlierVersionAt.Load())) > earlierVersionMemory && a.server.deps.PeersReadFilterLogs()
-}
-
 // saveFilters is like save, for a connected session in which only the entries with the given keys, and Pubrel, have changed.
 func (s *session) saveFilters(keys []string) error {
-	if s.numFilters < minLoggedFilters || !s.account.mayLogFilters() {
+	if s.numFilters < minLoggedFilters || !s.account.server.deps.PeersReadFilterLogs() {
 		return s.saveWhole()
 	}
 	log, old := s.log, (*filterLog)(nil)

@@ -85,11 +85,10 @@ type LinkConnect struct {
 	// leafnode sends them.
 	MaxPayload     int64 `json:"max_payload,omitempty"`
 	MaxControlLine int   `json:"max_control_line,omitempty"`
-	// Intents is a midge extension. It shows that the dialing leafnode understands intents: special queue names, such
-	// as $_O, that mark a message as published by a server and not by a client.
+	// Intents is a midge extension that leafnodes of earlier releases send. It has no effect.
 	Intents bool `json:"midge_intents,omitempty"`
-	// Envelopes is a midge extension for links. It shows that the sender sends and expects envelopes in place of those
-	// names, if the other server does too. [P-31]
+	// Envelopes is a midge extension for links. It shows that the sender sends and expects envelopes, if the other
+	// server does too. [P-31]
 	Envelopes bool `json:"midge_envelopes,omitempty"`
 	// Calls is a midge extension. It shows that the dialing leafnode answers searches of its history of drops. [I-23]
 	Calls bool `json:"midge_calls,omitempty"`

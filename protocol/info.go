@@ -52,11 +52,10 @@ type Info struct {
 	// CanStaple is a midge extension for routes and gateways with TLS. It shows that the sender supports OCSP
 	// stapling, which early midge releases did not. [V-11]
 	CanStaple bool `json:"midge_can_staple,omitempty"`
-	// Intents is a midge extension for links. It shows that the sender understands intents: special queue names, such
-	// as $_O, that mark a message as published by a server and not by a client. [P-31]
+	// Intents is a midge extension for leafnodes. A hub sets it to show that it is a midge server.
 	Intents bool `json:"midge_intents,omitempty"`
-	// Envelopes is a midge extension for links. It shows that the sender sends and expects envelopes in place of those
-	// names, if the other server does too. [P-31]
+	// Envelopes is a midge extension for links. It shows that the sender sends and expects envelopes, if the other
+	// server does too. [P-31]
 	Envelopes bool `json:"midge_envelopes,omitempty"`
 	// Calls is a midge extension for links. It shows that the sender answers searches of its history of drops. [I-23]
 	Calls bool `json:"midge_calls,omitempty"`

@@ -212,7 +212,7 @@ func (m *Manager) info() *protocol.Info {
 	i.Headers, i.MaxControlLine = true, protocol.AnnouncedControlLine(m.settings().MaxControlLine)
 	i.AuthRequired = m.settings().Username != ""
 	i.TLSRequired, i.TLSVerify = m.settings().TLS != nil, m.settings().TLS != nil
-	i.CanStaple, i.Intents, i.Envelopes, i.TraceControl, i.Calls = i.TLSRequired, true, true, true, true
+	i.CanStaple, i.Envelopes, i.TraceControl, i.Calls = i.TLSRequired, true, true, true
 	i.Cluster, i.Dynamic = m.settings().Name, m.settings().DynamicName
 	i.Import, i.Export = m.Permissions()
 	i.LeafOrigin, i.LeafOriginUnsub, i.LeafNoOrigin = true, true, true

@@ -64,7 +64,7 @@ func (c *Conn) setControlLineFormat(info *protocol.Info) {
 	}
 	c.conn.ConfigureAsLink(style, info.Headers, info.Proto >= trace.Level)
 	c.conn.SetPeerLimits(0, info.MaxControlLine)
-	c.conn.SetPeerEnvelopeSupport(info.Intents, info.Envelopes)
+	c.conn.SetPeerEnvelopeSupport(info.Envelopes)
 	c.conn.SetPeerTakesCalls(info.Calls)
 	c.traceDomains.SetPeer(c.conn, info)
 	c.Parser.UnsubOrigin = info.LeafOriginUnsub || info.LeafNoOrigin

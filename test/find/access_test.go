@@ -125,8 +125,8 @@ func TestOtherServers(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]harness.Starter{
 		"nats-server": func(t testing.TB, c string) harness.Server { return harness.StartNATSServer(t, harness.CurrentNATS, c) },
-		"last release": func(t testing.TB, c string) harness.Server {
-			return harness.StartMidgeRelease(t, harness.LastRelease, c)
+		"earlier release": func(t testing.TB, c string) harness.Server {
+			return harness.StartMidgeRelease(t, harness.ReleaseBeforeProxies, c)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

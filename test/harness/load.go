@@ -31,9 +31,6 @@ type Load struct {
 	running sync.WaitGroup
 	stop    context.CancelFunc
 
-	// The numbers of the first publish without an id, and of the administrator's first stream, that AllowRepeats does not cover.
-	firstExactPublish, firstExactStream int
-
 	numSentWithoutID atomic.Int64
 
 	// Each of these is owned by one worker until Check has stopped it.
@@ -194,14 +191,6 @@ func (l *Load) administer(ctx context.Context, n int) (err error) {
 		}
 	}
 	return err
-}
-
-// AllowRepeats makes Check accept that several servers execute a request: a publish without an id is stored twice, a late create
-// leaves an empty stream in place of a deleted one, or a server that is behind refuses a delete. That applies to the publishes
-// and streams that the clients have begun so far.
-func (l *Load) AllowRepeats() {
-	l.firstExactPublish = int(l.numSentWithoutID.Load()) + 1
-	l.firstExactStream = int(l.workers[administrator].numDone.Load())/adminSteps + 1
 }
 
 // AwaitProgress waits until each client has completed several more operations.

@@ -97,7 +97,7 @@ func (l *Load) checkWithoutIDs() {
 	}
 	seen := make(map[int]int)
 	for i, n := range stored {
-		if first, ok := seen[n]; ok && n >= l.firstExactPublish {
+		if first, ok := seen[n]; ok {
 			l.t.Errorf("load %s: message %d was sent once, and is stored with sequences %d and %d", l.name, n, first, i+1)
 		}
 		seen[n] = i + 1
@@ -155,10 +155,6 @@ func (l *Load) checkAdministeredStream(n int) {
 			if info.State.Msgs != 1 || info.State.Consumers != 1 {
 				l.t.Errorf("stream %s has %d messages and %d consumers, want one of each", name, info.State.Msgs, info.State.Consumers)
 			}
-		case n < l.firstExactStream && info.State.LastSeq == 0:
-			l.t.Logf("a late create has made %s again at %v", name, info.Created)
-		case n < l.firstExactStream && l.notFound[name]:
-			l.t.Logf("the delete of %s was refused with \"stream not found\"", name)
 		default:
 			l.t.Errorf("stream %s was deleted, and exists: created at %v, with %d messages; the delete found it: %v", name, info.Created, info.State.Msgs, !l.notFound[name])
 		}

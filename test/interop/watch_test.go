@@ -14,11 +14,10 @@ import (
 // A watched message reaches a nats-server unchanged, and its trace ends there. [D-22]
 func TestWatchWithPeers(t *testing.T) { harness.ForEachNATSRelease(t, testWatchBeside) }
 
-// The same holds for a midge from before watches. [D-22]
+// The same holds for a midge without envelopes, although it announces watches. [D-22]
 func TestWatchWithOlderMidge(t *testing.T) {
-	const beforeWatches = "43d0fa8"
 	testWatchBeside(t, func(t testing.TB, config string) harness.Server {
-		return harness.StartMidgeRelease(t, beforeWatches, config)
+		return harness.StartMidgeRelease(t, harness.ReleaseBeforeProxies, config)
 	})
 }
 

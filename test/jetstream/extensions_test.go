@@ -76,32 +76,3 @@ func (s *jsCluster) readJszStreams(srv harness.Server) []*api.StreamDetail {
 	harness.GetJSON(s.t, srv, "/jsz?acc=A&streams=true", &page)
 	return page.Details[0].Streams
 }
-
-// A server of a release that always sends midge's own members passes the header on to an upgraded server, and ignores it
-// itself. [J-151]
-func TestExtensionsBesideAnEarlierRelease(t *testing.T) {
-	t.Parallel()
-	s := &jsCluster{t: t, dirs: []string{t.TempDir(), t.TempDir()}, servers: make([]harness.Server, 2)}
-	s.servers[0] = harness.StartMidgeRelease(t, "e9111b00", s.config(0)+"server_tags: [OLD]")
-	s.servers[1] = harness.StartEmbedded(t, s.config(1)+"server_tags: [NEW]")
-	for _, srv := range s.servers {
-		s.conns = append(s.conns, harness.Connect(t, srv, nats.UserInfo("a", "a")))
-	}
-	for i, name := range []string{"NEW", "OLD"} { // each through the other server
-		s.await("the stream "+name, func() error {
-			if a := s.request(s.conns[i], "STREAM.CREATE."+name, fmt.Sprintf(`{"name":%[1]q,"placement":{"tags":[%[1]q]}}`, name)); a.Error != nil {
-				return a.Error
-			}
-			return nil
-		})
-	}
-	for _, nc := range s.conns {
-		for _, asked := range []bool{false, true} {
-			for name, want := range map[string]bool{"NEW": asked, "OLD": true} {
-				if text := s.requestText(nc, "STREAM.INFO."+name, "", asked); strings.Contains(text, `"sync":`) != want {
-					t.Errorf("%s, extensions %v: %s", name, asked, text)
-				}
-			}
-		}
-	}
-}

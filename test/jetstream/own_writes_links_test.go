@@ -2,6 +2,7 @@ package jetstream_test
 
 import (
 	"context"
+	"encoding/base64"
 	"fmt"
 	"strings"
 	"testing"
@@ -102,9 +103,10 @@ func TestOwnWritesToVeryManyStreams(t *testing.T) {
 	inbox := harness.Subscribe(t, nc, "acks")
 	route := harness.OpenRoute(t, c.servers[outsider])
 	route.Send(t, `CONNECT {"server_id":"T","name":"T","cluster":"C","headers":true}|`+
-		`INFO {"server_id":"T","server_name":"T","proto":3,"host":"127.0.0.1","port":1,"headers":true,"cluster":"C"}|`)
+		`INFO {"server_id":"T","server_name":"T","proto":3,"host":"127.0.0.1","port":1,"headers":true,"cluster":"C","midge_envelopes":true}|`)
 	for i := range 1024 {
-		route.SendBytes(t, fmt.Appendf(nil, "RMSG A acks | $_@W%010d%s 0\r\n\r\n", i, strings.Repeat("A", 22)))
+		position := fmt.Appendf(nil, "\x02\x19W%08d%s", i, make([]byte, 16)) // the field of an envelope [P-31]
+		route.SendBytes(t, fmt.Appendf(nil, "RMSG A acks | $_M:%s 0\r\n\r\n", base64.RawURLEncoding.EncodeToString(position)))
 		harness.Next(t, inbox)
 	}
 	leader, follower, _ := c.roles("KV_B")
@@ -134,12 +136,12 @@ func TestPositionsAreHidden(t *testing.T) {
 		if m.Subject == "probe" || strings.HasPrefix(m.Subject, "$JS.EVENT") {
 			continue
 		}
-		if seen++; strings.Contains(fmt.Sprint(m.Subject, m.Reply, m.Header, string(m.Data)), "$_@") {
+		if seen++; strings.Contains(fmt.Sprint(m.Subject, m.Reply, m.Header, string(m.Data)), "$_M:") {
 			t.Errorf("a subscriber gets %+v", m)
 		}
 	}
 	w := harness.OpenWire(t, c.servers[coreOnly])
-	w.Send(t, `CONNECT {"user":"a","pass":"a","verbose":false}|SUB x $_@W`+strings.Repeat("A", 32)+" 1|")
+	w.Send(t, `CONNECT {"user":"a","pass":"a","verbose":false}|SUB x $_M:A 1|`)
 	w.ExpectLines(t, "-ERR 'Invalid Subject'")
 }
 

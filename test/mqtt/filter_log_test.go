@@ -133,11 +133,11 @@ func TestLogThatOutgrowsTheRecord(t *testing.T) {
 }
 
 // checkFiltersAfterFailover kills the first server of a cluster, and resumes its session on the second.
-func checkFiltersAfterFailover(t *testing.T, usesLog bool, starters ...harness.Starter) {
+func checkFiltersAfterFailover(t *testing.T, starters ...harness.Starter) {
 	t.Helper()
 	servers := startProcesses(t, "", starters...)
 	changeFilters(connect(t, servers[0], persistent5("dev-1")), 100)
-	check(t, "the record names a log", member(loadRecord(harness.Connect(t, servers[1])), "midge.log") != nil, usesLog)
+	check(t, "the record names a log", member(loadRecord(harness.Connect(t, servers[1])), "midge.log") != nil, true)
 	moveLeaders(t, servers[1], "s1", "$MQTT_msgs", "$MQTT_sess")
 	harness.Kill(t, servers[0])
 	checkFilters(t, servers[1], persistent5("dev-1"), 100)
@@ -145,12 +145,10 @@ func checkFiltersAfterFailover(t *testing.T, usesLog bool, starters ...harness.S
 
 func TestLoggedFiltersSurviveAFailover(t *testing.T) {
 	t.Parallel()
-	checkFiltersAfterFailover(t, true, harness.StartBinary)
+	checkFiltersAfterFailover(t, harness.StartBinary)
 }
 
 func TestReleasedVersionResumesManyFilters(t *testing.T) {
 	t.Parallel()
-	checkFiltersAfterFailover(t, false, harness.StartBinary, func(t testing.TB, config string) harness.Server {
-		return harness.StartMidgeRelease(t, harness.LastRelease, config)
-	})
+	checkFiltersAfterFailover(t, harness.StartBinary, startLastRelease)
 }

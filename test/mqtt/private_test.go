@@ -237,12 +237,13 @@ func TestUsersEvictNoDevice(t *testing.T) {
 	awaitInterest(t, servers[1], servers[0])
 	witness.send("$MQTT.connect._", evict) // nats-server never announces a CONNECT
 	witness.received()
-	limited := connectPeerWith(t, servers[0], `,"name":"limited","user":"limited","pass":"pw","midge_intents":true`)
-	limited.send("$MQTT.connect._", evict)
+	limited := connectPeerWith(t, servers[0], `,"name":"limited","user":"limited","pass":"pw","midge_envelopes":true`)
+	const fromService = "$MQTT.connect._ | $_M:AQEH" // with the intent of the MQTT service
+	limited.send(fromService, evict)
 	limited.received()
 	d.Ping()
 
-	connectPeerWith(t, servers[0], `,"name":"midge","midge_intents":true`).send("$MQTT.connect._", evict)
+	connectPeerWith(t, servers[0], `,"name":"midge","midge_envelopes":true`).send(fromService, evict)
 	check(t, "DISCONNECT after a server's message", d.AwaitClose(), 0x8E)
 }
 

@@ -226,27 +226,3 @@ func TestRetainedWillsAfterAnOutage(t *testing.T) {
 	leaf.Stop(t)
 	expectStatus(t, hub, []announcer{moved, left}, "online")
 }
-
-// The earlier release neither answers roll calls nor checks the order of writes. Devices move both ways all the same, and a
-// will that could not be put in order is dropped.
-func TestDevicesInAClusterWithTheEarlierRelease(t *testing.T) {
-	t.Parallel()
-	startEarlier := func(t testing.TB, config string) harness.Server {
-		return harness.StartMidgeRelease(t, harness.LastRelease, config)
-	}
-	servers := startProcesses(t, roamingAckWait, harness.StartBinary, startEarlier)
-	connect(t, servers[0], persistent5("")).PublishRetained("creates the streams", "x", 2)
-	moveLeaders(t, servers[0], "s1", "$MQTT_msgs", "$MQTT_rmsgs", "$MQTT_qos2in")
-	checkRoaming(t, servers[0], servers[1])
-
-	log := newStatusLog(t, servers[1], persistent5("stored"))
-	a := announcer{clean5("d"), packet{Topic: "status/d", Payload: "offline", QoS: 1, Retain: true}}
-	old := a.connect(t, servers[0])
-	a.connect(t, servers[1])
-	check(t, "DISCONNECT", old.AwaitClose(), 0x8E)
-	lost := announcers("lost")[0]
-	lost.connect(t, servers[0]).CloseAbruptly()
-	check(t, "the lost device", log.await(lost.will.Topic, 2), "[online offline]")
-	check(t, "the device that has moved", log.await(a.will.Topic, 2), "[online online]")
-	expectStatus(t, servers[1], []announcer{a}, "online")
-}

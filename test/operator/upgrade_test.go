@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -17,7 +16,8 @@ import (
 )
 
 // A cluster of the last release, with TLS on its routes, is upgraded one server at a time while clients publish, consume,
-// write to a bucket, and create and delete streams, and devices exchange messages. Nothing acknowledged is lost. [P-32] [JC-115]
+// write to a bucket, and create and delete streams, and devices exchange messages. Nothing acknowledged is lost or
+// repeated. [P-32] [JC-115]
 func TestRollingUpgrade(t *testing.T) {
 	t.Run("configured accounts", func(t *testing.T) {
 		upgradeUnderLoad(t, nats.UserInfo("a", "a"), harness.MQTTOptions{Resume: true, User: "a", Password: "a"}, func(int) string {
@@ -75,23 +75,11 @@ func upgradeUnderLoad(t *testing.T, as nats.Option, device harness.MQTTOptions, 
 		awaitHealth()
 		awaitProgress()
 	}
-	// Only a request that was sent before the last server switched can have copies, and take effect twice.
-	for i, srv := range servers {
-		harness.WaitUpTo(t, time.Minute, fmt.Sprintf("N%d has switched to proxies", i), func() bool { return usesOnlyProxy(srv) })
-	}
-	load.AllowRepeats()
 	for range 3 { // enough for a stream to be created and deleted
 		awaitProgress()
 	}
 	devices.check()
 	load.Check()
-}
-
-// usesOnlyProxy reports whether a server takes no API requests that the others receive too. The last one to be upgraded may
-// never have taken any.
-func usesOnlyProxy(srv harness.Server) bool {
-	log := srv.Log()
-	return strings.Count(log, "all servers receive each API request") == strings.Count(log, "each API request goes to one server")
 }
 
 // deviceLoad is three devices with persistent sessions. Two publish with QoS 1 and 2, and the third subscribes.

@@ -149,7 +149,7 @@ func TestServersThatCannotExplain(t *testing.T) {
 	for name, start := range map[string]func(t *testing.T, config string) harness.Server{
 		"nats": func(t *testing.T, config string) harness.Server { return harness.StartNATSServer(t, "2.15", config) },
 		"release": func(t *testing.T, config string) harness.Server {
-			return harness.StartMidgeRelease(t, "e9111b00", config)
+			return harness.StartMidgeRelease(t, harness.ReleaseBeforeProxies, config)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -133,8 +133,10 @@ func TestServersThatSendNoNoticesMakeCausesUnknown(t *testing.T) {
 	}
 	middle := harness.StartBinary(t, remote(hub, `listen: "127.0.0.1:-1",`))
 	for name, start := range map[string]func(t *testing.T) harness.Server{
-		"current":        func(*testing.T) harness.Server { return middle },
-		"release":        func(t *testing.T) harness.Server { return harness.StartMidgeRelease(t, "e9111b00", remote(hub, "")) },
+		"current": func(*testing.T) harness.Server { return middle },
+		"release": func(t *testing.T) harness.Server {
+			return harness.StartMidgeRelease(t, harness.ReleaseBeforeProxies, remote(hub, ""))
+		},
 		"nats_two_links": func(t *testing.T) harness.Server { return harness.StartNATSServer(t, "2.15", remote(middle, "")) },
 	} {
 		t.Run(name, func(t *testing.T) {

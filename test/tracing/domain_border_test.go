@@ -2,6 +2,7 @@ package tracing_test
 
 import (
 	"bufio"
+	"encoding/base64"
 	"fmt"
 	"net"
 	"os"
@@ -122,24 +123,25 @@ func TestDomainIsAnnouncedOnlyInside(t *testing.T) {
 
 // What the servers of a domain tell each other counts only from a route of the same domain. [D-4]
 func TestOutsidersCannotLoosenTheView(t *testing.T) {
-	const fullMark = "$_TRACE:D:full:::0::"
+	envelope := func(fields string) string { return "$_M:" + base64.RawURLEncoding.EncodeToString([]byte(fields)) }
+	fullMark := envelope("\x03\x06\x00\x00\x00\x00\x00\x00")
 	s := newDomainSystem(t)
 	a := s.start("A", hubAccounts+hubLeafPort+harness.Cluster{Options: "pool_size: -1"}.String(), hubOpaque)
 	route := func(name, domain string) *harness.Wire {
 		w := harness.OpenRoute(t, a)
 		w.Send(t, fmt.Sprintf(`CONNECT {"cluster":"C","headers":true}|INFO {"server_id":%q,"server_name":%[1]q,"proto":3,"headers":true,`+
-			`"gossip_mode":1,"midge_tracing":true,"midge_trace_domain":%q}|`, name, domain))
+			`"gossip_mode":1,"midge_envelopes":true,"midge_tracing":true,"midge_trace_domain":%q}|`, name, domain))
 		return w
 	}
 	inside, leaf := route("INSIDE", "acme"), harness.OpenLeaf(t, a)
-	leaf.Send(t, `CONNECT {"user":"alice","pass":"x","name":"LEAF","protocol":3,"headers":true,"midge_tracing":true,"midge_trace_domain":"acme"}|`)
+	leaf.Send(t, `CONNECT {"user":"alice","pass":"x","name":"LEAF","protocol":3,"headers":true,"midge_envelopes":true,"midge_tracing":true,"midge_trace_domain":"acme"}|`)
 	for i, c := range []struct {
 		wire       *harness.Wire
 		args, want string
 	}{
 		{inside, "APP orders.new | " + fullMark, "A"}, // shows that the mark is well-formed
 		{inside, "APP orders.new", ""},
-		{inside, "APP orders.new | $_TRACE:D:full", ""},
+		{inside, "APP orders.new | " + envelope("\x03\x01\x00"), ""},
 		{route("OUTSIDE", "other"), "APP orders.new | " + fullMark, "[acme]"},
 		{leaf, "orders.new | " + fullMark, "[acme]"},
 	} {

@@ -448,8 +448,8 @@ func TestResponseInTracingDomain(t *testing.T) {
 func TestResponseBesideOtherServers(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]harness.Starter{
-		"last release": func(t testing.TB, config string) harness.Server {
-			return harness.StartMidgeRelease(t, harness.LastRelease, config)
+		"earlier release": func(t testing.TB, config string) harness.Server {
+			return harness.StartMidgeRelease(t, harness.ReleaseBeforeProxies, config)
 		},
 		"nats-server": func(t testing.TB, config string) harness.Server {
 			return harness.StartNATSServer(t, harness.CurrentNATS, config)

@@ -40,7 +40,11 @@ func (d *TraceDomains) SendDomainIfChanged(c *core.Conn, ownInfo func() *protoco
 
 // SetPeer applies the other server's handshake INFO, or a later INFO with TraceUpdate, to c.
 func (d *TraceDomains) SetPeer(c *core.Conn, info *protocol.Info) {
-	peer := core.TracePeer{ServerID: info.ServerID, Domain: info.TraceDomain, Watches: info.TraceControl}
+	peer := core.TracePeer{ServerID: info.ServerID}
+	// Watches and domains travel in envelopes, which only the handshake announces.
+	if info.TraceControl && (info.Envelopes || d.Peer().Watches) {
+		peer.Domain, peer.Watches = info.TraceDomain, true
+	}
 	c.SetTracePeer(peer)
 	d.peer.Store(&peer)
 }

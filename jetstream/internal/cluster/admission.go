@@ -10,7 +10,7 @@ import (
 // the majority continues, and no data is at risk. The server's routes are not affected. [JC-115]
 
 // upgradeAdvice tells the operator how to upgrade servers that are refused.
-const upgradeAdvice = "upgrade through release e9111b00, or stop all servers and start them with this version"
+const upgradeAdvice = "upgrade through release e83d56e4, or stop all servers and start them with this version"
 
 // admission is what this server has decided about another server's version.
 type admission uint8
@@ -24,7 +24,7 @@ const (
 
 // admitServer decides from a server's announcement whether its version may be a member of this server's groups.
 func (node *Node) admitServer(peer *Peer) bool {
-	if peer.SupportsForming {
+	if peer.HasProxy {
 		delete(node.refusedServers, peer.Server)
 		node.driver.flowControlFor(peer.Server).admission = admissionGranted
 		return true
@@ -56,6 +56,25 @@ func (node *Node) waitsForRefusedMeta() bool {
 		}
 	}
 	return true
+}
+
+// noteBroadcast sets next.BroadcastFor, and logs when it changes. Release e83d56e4 admits the servers that this one refuses, and
+// goes by its record of a member that is offline.
+func (node *Node) noteBroadcast(old, next *State) {
+	if next.CaughtUp && slices.ContainsFunc(next.Present, func(peer Peer) bool { return peer.ProtocolLevel < protocolLevel }) {
+		servers := namesOf(node.listRefusedServers())
+		for _, server := range next.Memberships.CurrentNames(next.Members) {
+			m, isRecorded := next.Memberships[server]
+			if isRecorded && !m.HasProxy && !m.Removed && !next.IsPresent(server) {
+				servers = append(servers, server)
+			}
+		}
+		slices.Sort(servers)
+		next.BroadcastFor = slices.Compact(servers)
+	}
+	if len(next.BroadcastFor) > 0 && !slices.Equal(next.BroadcastFor, old.BroadcastFor) {
+		node.opt.Log.Warnf("JetStream cluster: the members %q last ran a version of midge before e83d56e4, so servers of e83d56e4 take every API request, and one that the network delays may take effect twice: upgrade or remove those members", next.BroadcastFor)
+	}
 }
 
 func namesOf(servers []*Peer) (names []string) {

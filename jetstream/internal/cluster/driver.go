@@ -168,7 +168,7 @@ func (d *raftDriver) Window(server string) raft.Window {
 	flow := d.flowControlFor(server)
 	size := flow.window.size()
 	return raft.Window{
-		Bytes: size, Free: size - flow.window.inFlightBytes, IsLong: flow.window.idleRoundTrip >= longRoundTrip, AcceptsFragments: flow.acceptsFragments,
+		Bytes: size, Free: size - flow.window.inFlightBytes, IsLong: flow.window.idleRoundTrip >= longRoundTrip,
 	}
 }
 

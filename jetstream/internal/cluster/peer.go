@@ -25,26 +25,24 @@ type Peer struct {
 	BootstrapServer string `json:"founder,omitempty"`
 	// Leaving is set when the server is shutting down cleanly.
 	Leaving bool `json:"leaving,omitempty"`
-	// SupportsForming is set if the server supports meta.Record.Forming. A server without it is too old to be a member
+	// ProtocolLevel is the server's protocolLevel.
+	ProtocolLevel int `json:"level,omitempty"`
+	// HasProxy is set if the server sends each API request to one executor. A server without it is too old to be a member
 	// of the meta group (admission.go).
-	SupportsForming bool `json:"confirms,omitempty"`
-	// SupportsCompare and ProtocolLevel are only sent. Without them, release e9111b00 stops comparing replicas, and
-	// stops using read index requests.
-	SupportsCompare bool `json:"compares,omitempty"`
-	ProtocolLevel   int  `json:"level,omitempty"`
-	// SupportsFragments is set if the server accepts large Raft messages in fragments. Release e9111b00 does not.
-	SupportsFragments bool `json:"fragments,omitempty"`
-	// HasProxy is set if the server sends each API request to one executor. Release e9111b00 does not.
 	HasProxy bool `json:"proxy,omitempty"`
+	// SupportsForming and SupportsFragments are only sent. Without them, release e83d56e4 refuses this server, and sends it
+	// large Raft messages in one piece.
+	SupportsForming   bool `json:"confirms,omitempty"`
+	SupportsFragments bool `json:"fragments,omitempty"`
 	// Place describes the server's resources, for placing streams.
 	Place PlacementInfo `json:"place"`
 	// ReceivedAt is when the local server received this announcement.
 	ReceivedAt time.Time `json:"-"`
 }
 
-// protocolLevel is the version of midge's Raft protocol that this server announces. Level 1 adds read index requests,
-// and the recovery of members that may have lost entries in a power failure.
-const protocolLevel = 1
+// protocolLevel is the version of the protocol between JetStream servers that this server announces. Release e83d56e4
+// announces 1.
+const protocolLevel = 2
 
 // PlacementInfo contains what stream placement needs to know about a server: its cluster, tags, free space and load.
 type PlacementInfo struct {

@@ -190,17 +190,6 @@ func (s *State) RespondsForLeaderlessStream(own string, members []string) bool {
 	return slices.Contains(members, own) || (s.Leads && !slices.ContainsFunc(members, s.IsPresent))
 }
 
-// NextMemberToForwardTo returns the server to which this server should forward a request for a leaderless stream. That is the
-// stream's next online member in name order, after this server (the own argument). It returns "" if there is none.
-func (s *State) NextMemberToForwardTo(own string, members []string) string {
-	for _, peer := range s.Present {
-		if peer.Server > own && slices.Contains(members, peer.Server) {
-			return peer.Server
-		}
-	}
-	return ""
-}
-
 // StepDown transfers the leadership of the meta group to a server that the request allows.
 func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
 	st, own, preferred := node.State(), node.opt.Server, q.Placement.Preferred

@@ -36,7 +36,6 @@ type Registrar struct {
 	Streams *meta.Assignments
 	RPC     *rpc.Endpoint
 	Placer  *Placer
-	Dedupe  *rpc.RequestDeduplicator
 	Log     core.Logger
 	// BlockedByMigration reports whether a new stream must be refused because a stream with the same name is being migrated from
 	// a nats-server cluster.
@@ -308,9 +307,6 @@ func (r *Registrar) unassignStream(q *unassignRequest) *api.Error {
 	case !a.IsLive() || a.ID != q.ID:
 		return nil
 	}
-	// Mark a broadcast delete request as handled. This server may also receive that request directly, after the
-	// deletion. It must not respond with "not found" in that case.
-	r.Dedupe.Admit(rpc.RequestKey{Reply: q.Request, Scope: q.Stream}, false, time.Time{})
 	k := meta.Key{Account: q.Account, Stream: q.Stream}
 	return r.commitChange(func(sm *meta.StateMachine) error { return sm.DeleteFor(k, q.Request) })
 }

@@ -61,7 +61,7 @@ func startRegistrar(t *testing.T) (*Registrar, *api.StreamConfig) {
 	t.Cleanup(func() { n.stop("A") })
 	time.Sleep(10 * time.Second)
 	r := &Registrar{
-		Server: "A", Node: n.nodes["A"], Streams: new(meta.Assignments), Dedupe: new(rpc.RequestDeduplicator), Log: n.logs["A"],
+		Server: "A", Node: n.nodes["A"], Streams: new(meta.Assignments), Log: n.logs["A"],
 		BlockedByMigration: func(meta.Key, string) bool { return false }, CheckLimits: func(string, *api.StreamConfig) *api.Error { return nil },
 	}
 	n.failOnError(r.Node.driver.call(func() { r.Node.opt.OnCommitted = r.Streams.Apply }))

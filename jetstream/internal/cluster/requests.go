@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"encoding/json"
-	"slices"
 
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/proxy"
@@ -45,14 +44,4 @@ func (node *Node) RecordRequest(rec proxy.Record) (verdict proxy.Verdict, result
 	}
 	o := <-checked
 	return o.verdict, o.result, nil
-}
-
-// HasServerWithoutProxy reports whether a server that is online, or a member of the meta group that is not, runs a version
-// of midge in which every server receives every API request.
-func (s *State) HasServerWithoutProxy() bool {
-	return slices.ContainsFunc(s.Present, func(peer Peer) bool { return !peer.HasProxy }) ||
-		slices.ContainsFunc(s.Memberships.CurrentNames(s.Members), func(server string) bool {
-			m, isRecorded := s.Memberships[server]
-			return isRecorded && !m.HasProxy && !m.Removed && !s.IsPresent(server)
-		})
 }

@@ -36,9 +36,8 @@ type flowControl struct {
 	peerRunID     uint64 // the other server's run ID
 	receivedBytes uint64 // bytes from the other server since it started, including lost ones
 
-	window           window
-	acceptsFragments bool      // from the other server's latest announcement
-	admission        admission // likewise
+	window    window
+	admission admission // from the other server's latest announcement
 }
 
 // wrapFrame appends to b a message for the other server, consisting of a header and the given frame of Raft messages.

@@ -18,7 +18,8 @@ type Membership struct {
 	// Place holds the server's cluster, tags and limits as JSON, so that replicas can be assigned to the server while
 	// it is offline.
 	Place string `json:"place,omitempty"`
-	// HasProxy is set if the server last ran a version of midge that sends each API request to one executor.
+	// HasProxy is set if the server last ran a version of midge that sends each API request to one executor. Release
+	// e83d56e4 broadcasts requests while a member without it is offline.
 	HasProxy bool `json:"proxy,omitempty"`
 }
 

@@ -161,7 +161,7 @@ func (h *Host) sendFirstPart(p *peer, b *backlog, w Window) {
 	b.parts = slices.Delete(b.parts, 0, 1)
 	switch {
 	case !b.group.prepareWaitingPart(&x):
-	case x.bytes > w.pieceBytes() && w.AcceptsFragments:
+	case x.bytes > w.pieceBytes():
 		h.beginFragments(p, &x)
 	default:
 		h.appendBulkToFrame(p, &x.framePart, w)

@@ -15,7 +15,7 @@ func (x pacedTransport) SendBulk(to string, frame []byte) { x.Send(to, frame) }
 
 func (x pacedTransport) Window(to string) Window {
 	const bytes = 600
-	w := Window{Bytes: bytes, Free: bytes, IsLong: true, AcceptsFragments: to != "N4"}
+	w := Window{Bytes: bytes, Free: bytes, IsLong: true}
 	for i, s := range x.w.servers {
 		if s.name == to {
 			for _, frame := range x.w.links[x.from][i] {

@@ -270,7 +270,7 @@ func (g *Group) sendSnapshot(r snapshotRequest, appliedAtRequest uint64) {
 // keeps both ends from giving up on the transfer.
 func (g *Group) reportSnapshotQueued(p *peer, to uint64) {
 	h := g.host
-	if g.snapshotSentAt = h.ticks; g.err == nil && h.window(p).AcceptsFragments {
+	if g.snapshotSentAt = h.ticks; g.err == nil {
 		h.send(p, &framePart{kind: partSnapshotQueued, group: g.name, to: to, from: g.id})
 	}
 }

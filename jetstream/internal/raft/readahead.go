@@ -31,7 +31,7 @@ func (g *Group) handleSnapshotRequest(p *peer, x *framePart) {
 	a := g.readAheads[x.from]
 	switch {
 	case x.logPosition.Index == 0:
-		a = g.beginReadAhead(p, x)
+		a = g.beginReadAhead(x)
 	case a == nil:
 	case len(a.served) == 0:
 		a.next.part.data = nil
@@ -47,10 +47,10 @@ func (g *Group) handleSnapshotRequest(p *peer, x *framePart) {
 }
 
 // beginReadAhead returns the state for the transfer that the request x begins, or nil if no parts can be sent ahead.
-func (g *Group) beginReadAhead(p *peer, x *framePart) *readAhead {
+func (g *Group) beginReadAhead(x *framePart) *readAhead {
 	delete(g.readAheads, x.from)
 	predictor, ok := g.stateMachine.(SnapshotPredictor)
-	if !ok || g.host.pacer == nil || !g.host.window(p).AcceptsFragments {
+	if !ok || g.host.pacer == nil {
 		return nil
 	}
 	if g.readAheads == nil {

@@ -122,6 +122,4 @@ type Window struct {
 	Free  int // Bytes less the bytes in flight; may be negative
 	// IsLong is set if a round trip takes long enough that waiting for one wastes much of the link.
 	IsLong bool
-	// AcceptsFragments is set if the server knows the kinds of parts from partFragment on. Earlier versions do not.
-	AcceptsFragments bool
 }

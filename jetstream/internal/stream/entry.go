@@ -26,17 +26,15 @@ import (
 //	configuration: text: length, bytes
 //	totals:        messages | bytes | first | last | subjects | consumers
 //
-// A request is encoded as a consumer with all three flags, the name requestRecordName, and the 8 bytes of its ID as the text.
-// A server that does not know the record reads it as the removal of a consumer that does not exist. Likewise,
-// a fast batch is a removed short-lived consumer with flagFastBatch, the name fastBatchRecordName, and its progress as the text, and
-// an attempt is one with flagAttempt, the name attemptRecordName, and its proxy.Record as the text.
+// A fast batch is encoded as a removed short-lived consumer with flagFastBatch, the name fastBatchRecordName, and its progress as
+// the text. An attempt is one with flagAttempt, the name attemptRecordName, and its proxy.Record as the text. Logs of earlier
+// releases also have such consumers with flagRequest, the name "api.request", and an ID of 8 bytes as the text.
 type metadataChange struct {
 	Kind      metadataKind
 	Consumer  layout.ConsumerRecord // for metadataConsumer
 	ID        msgIDRecord           // the Nats-Msg-Id to remember
 	Config    *api.StreamConfig     // for metadataConfig
 	Totals    catchup.ReplicaTotals // for metadataTotals
-	Request   RequestID             // for metadataRequest
 	Attempt   *proxy.Record         // for metadataAttempt
 	FastBatch *fastBatchProgress    // for metadataFastBatch
 }
@@ -50,7 +48,7 @@ const (
 	metadataMsgID                             // the id of a message that was skipped for lack of interest
 	metadataConfig                            // the stream's configuration
 	metadataTotals                            // the leader's totals after this entry, for followers to compare
-	metadataRequest                           // a broadcast API request that the leader has executed; encoded as metadataConsumer
+	metadataRequest                           // no longer written, and skipped in stored logs; encoded as metadataConsumer
 	metadataFastBatch                         // the progress of a fast batch; encoded as metadataConsumer
 	metadataAttempt                           // an API request from a proxy; encoded as metadataConsumer
 )
@@ -67,7 +65,6 @@ const (
 
 	// These are not valid consumer names, because they contain a dot.
 	fastBatchRecordName = "fast.batch"
-	requestRecordName   = "api.request"
 	attemptRecordName   = "api.attempt"
 
 	requestIDBytes = 8
@@ -87,11 +84,6 @@ func encodeEntry(metadata []metadataChange, changes []byte) ([]byte, error) {
 	b := u([]byte{entryVersion}, uint64(len(metadata)))
 	for i := range metadata {
 		n := &metadata[i]
-		if n.Kind == metadataRequest {
-			b = text(append(b, byte(metadataConsumer), flagShortLived|flagRemoved|flagRequest), requestRecordName)
-			b = binary.LittleEndian.AppendUint64(u(b, requestIDBytes), uint64(n.Request))
-			continue
-		}
 		if n.Kind == metadataFastBatch {
 			b = text(append(b, byte(metadataConsumer), flagShortLived|flagRemoved|flagFastBatch), fastBatchRecordName)
 			b = text(b, string(n.FastBatch.encode()))
@@ -141,7 +133,7 @@ func ParseEntry(b []byte) (metadata []metadataChange, changes []byte, err error)
 		case metadataConsumer:
 			flags, name, text := v.Byte(), v.Bytes(v.Count(1)), v.Bytes(v.Count(1))
 			if flags&flagRequest != 0 && len(text) == requestIDBytes {
-				n = metadataChange{Kind: metadataRequest, Request: RequestID(binary.LittleEndian.Uint64(text))}
+				n = metadataChange{Kind: metadataRequest}
 				break
 			}
 			if flags&flagFastBatch != 0 {

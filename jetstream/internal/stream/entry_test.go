@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -17,7 +18,6 @@ func FuzzEntry(f *testing.F) {
 		{Kind: metadataConsumer, Consumer: layout.ConsumerRecord{Name: "GONE"}},
 		{Kind: metadataMsgID, ID: msgIDRecord{ID: "id", Seq: 7, At: 1e18}},
 		{Kind: metadataConfig, Config: &api.StreamConfig{Name: "S"}},
-		{Kind: metadataRequest, Request: 1 << 63},
 		{Kind: metadataFastBatch, FastBatch: &fastBatchProgress{id: "b", lastBatchSeq: 300, ackedBatchSeq: 200, ackInterval: 100, lastStreamSeq: 9}},
 		{Kind: metadataTotals, Totals: catchup.ReplicaTotals{Messages: 1, Bytes: 2, FirstSeq: 3, LastSeq: 4, Subjects: 5, ConsumersChecksum: 6}},
 	}, []byte("changes"))
@@ -32,6 +32,10 @@ func FuzzEntry(f *testing.F) {
 		if err != nil {
 			return
 		}
+		notes = slices.DeleteFunc(notes, func(n metadataChange) bool { return n.Kind == metadataRequest })
+		if len(notes) == 0 {
+			notes = nil
+		}
 		again, err := encodeEntry(notes, changes)
 		if err != nil {
 			t.Fatal(err)
@@ -41,4 +45,12 @@ func FuzzEntry(f *testing.F) {
 			t.Errorf("%q is read as %+v, and written again as %+v: %v", b, notes, notes2, err)
 		}
 	})
+}
+
+// The logs of earlier releases record broadcast requests. Such a record is not taken for a consumer. [JC-115]
+func TestEntryWithARequestRecord(t *testing.T) {
+	metadata, changes, err := ParseEntry([]byte("\x01\x01\x01\x07\x0bapi.request\x0812345678changes"))
+	if err != nil || string(changes) != "changes" || !reflect.DeepEqual(metadata, []metadataChange{{Kind: 5}}) {
+		t.Errorf("read as %+v and %q: %v", metadata, changes, err)
+	}
 }

@@ -202,8 +202,6 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]metadataChange, error)
 	for _, n := range metadata {
 		if err == nil && n.Kind == metadataConfig {
 			err = s.configure(n.Config)
-		} else if n.Kind == metadataRequest {
-			s.executed.add(n.Request)
 		}
 	}
 	if err != nil {

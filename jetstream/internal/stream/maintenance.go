@@ -80,7 +80,6 @@ func (s *Stream) Sync() { s.handleMaintenanceError(s.Messages.Sync()) }
 // MaintainStore frees unused memory and runs the store's background work, such as compaction.
 func (s *Stream) MaintainStore() {
 	s.releaseIdleMemory()
-	s.executed.expire()
 	s.requests.Expire()
 	more, err := s.Messages.Maintain(maxCompactBytesPerTick)
 	if s.handleMaintenanceError(err); more {

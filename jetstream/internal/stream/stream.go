@@ -86,13 +86,12 @@ type Stream struct {
 	heldCalls     []func()     // calls from the inbox that wait for a long removal
 	ackBuf        []byte       // reusable buffer for publish acknowledgements
 
-	hasStagedChanges bool             // the store has staged changes that are not in the log yet
-	index            uint64           // log index of the latest changes
-	committed        uint64           // log index of the latest committed changes
-	dedupe           msgIDs           // message ids in the duplicate window, including those of removed messages
-	scheduleIndex    *scheduleIndex   // nil unless the stream is replicated and allows schedules; see ensureScheduleIndex
-	executed         executedRequests // broadcast API requests that other leaders have executed
-	requests         proxy.Sessions   // the committed records of API requests
+	hasStagedChanges bool           // the store has staged changes that are not in the log yet
+	index            uint64         // log index of the latest changes
+	committed        uint64         // log index of the latest committed changes
+	dedupe           msgIDs         // message ids in the duplicate window, including those of removed messages
+	scheduleIndex    *scheduleIndex // nil unless the stream is replicated and allows schedules; see ensureScheduleIndex
+	requests         proxy.Sessions // the committed records of API requests
 
 	committedFastBatches map[string]*fastBatchProgress // the open fast batches as of the last committed entry, by id
 	changedFastBatches   []*fastBatch                  // on the leader, those that the next entry must describe
