@@ -59,10 +59,10 @@ func (m *benchConn) receive(subj, header string, queues ...[]byte) {
 }
 
 // takeMark returns the mark of the message that the route was sent.
-func (b *entryBench) takeMark(prefix string) (traceMark, bool) {
+func (b *entryBench) takeMark(tag byte) (traceMark, bool) {
 	b.awaitWrites()
 	e := b.route.readEnvelope(bytes.Fields(b.route.sock.take()))
-	if k := map[string]*traceMark{domainMarkPrefix: e.domain, watchMarkPrefix: e.watch}[prefix]; k != nil {
+	if k := map[byte]*traceMark{tagDomain: e.domain, tagWatch: e.watch}[tag]; k != nil {
 		return *k, true
 	}
 	return traceMark{}, false
@@ -87,7 +87,7 @@ func TestOpaqueTraceWaitsForAllReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, start := newEntryBench(t), time.Now()
 		b.client.receive("far", tracedToOut)
-		k, _ := b.takeMark(domainMarkPrefix)
+		k, _ := b.takeMark(tagDomain)
 		for range 2 {
 			b.report(k, tracereport.Report{Hop: "1.1", Exits: []tracereport.DomainExit{{Time: start.Add(time.Hour), Kind: trace.Leaf, Name: "L", Hop: "123456789"}}})
 		}
@@ -111,7 +111,7 @@ func TestOpaqueTraceWithoutReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, start := newEntryBench(t), time.Now()
 		b.client.receive("far", tracedToOut)
-		k, _ := b.takeMark(domainMarkPrefix)
+		k, _ := b.takeMark(tagDomain)
 		if <-b.published; time.Since(start) != time.Second {
 			t.Errorf("published after %v", time.Since(start))
 		}
@@ -120,7 +120,7 @@ func TestOpaqueTraceWithoutReports(t *testing.T) {
 		}
 		b.broker.domainReports.maxBytes = 0
 		b.client.receive("far", tracedToOut)
-		if k, _ = b.takeMark(domainMarkPrefix); k.view != trace.ViewOpaque || k.inbox != "" || len(b.published) != 1 {
+		if k, _ = b.takeMark(tagDomain); k.view != trace.ViewOpaque || k.inbox != "" || len(b.published) != 1 {
 			t.Errorf("with a full table: mark %+v, %d trace messages", k, len(b.published))
 		}
 	})
@@ -146,7 +146,7 @@ func TestForgedDomainMarks(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.client.receive("far", tracedToOut)
-	if k, _ := b.takeMark(domainMarkPrefix); k.view != trace.ViewOpaque {
+	if k, _ := b.takeMark(tagDomain); k.view != trace.ViewOpaque {
 		t.Errorf("a queue group's name set the view to %v", k.view)
 	}
 }
@@ -171,7 +171,7 @@ func TestWatchFiltersBeforeItCounts(t *testing.T) {
 		w := b.broker.StartWatch(WatchConfig{Spec: watch.Spec{Account: "A", Subject: "*", Rate: 1, Failed: true}, Dest: "out"})
 		for range 5 {
 			b.client.receive("far", "")
-			k, _ := b.takeMark(watchMarkPrefix)
+			k, _ := b.takeMark(tagWatch)
 			b.report(k, tracereport.Report{Hop: k.hop, Receivers: 1})
 		}
 		b.client.receive("far", "") // never reported

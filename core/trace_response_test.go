@@ -73,7 +73,7 @@ func TestUnansweredNeedsFollowingServer(t *testing.T) {
 			b := newEntryBench(t)
 			b.watchRequests("A", "out", 0)
 			b.client.receiveRequest("far", "in.1", "")
-			k, _ := b.takeMark(watchMarkPrefix)
+			k, _ := b.takeMark(tagWatch)
 			b.report(k, tracereport.Report{Hop: k.hop, Receivers: 1, FollowsResponse: follows})
 			var r watch.Result
 			if b.takePublished(&r); r.Response.Outcome != want || r.Failed != follows {

@@ -20,7 +20,7 @@ func (b *entryBench) watchFailures(rate int) *Watch {
 func (b *entryBench) forwardWatched(n int) (marks []traceMark) {
 	for range n {
 		b.client.receive("far", "")
-		k, _ := b.takeMark(watchMarkPrefix)
+		k, _ := b.takeMark(tagWatch)
 		marks = append(marks, k)
 	}
 	return marks
@@ -107,7 +107,7 @@ func TestWatchRedactsForServerWithoutTrace(t *testing.T) {
 		b := newEntryBench(t)
 		b.watchFailures(1)
 		b.client.receive("far", "NATS/1.0\r\nX-Key: secret\r\nOther: public\r\n\r\n")
-		k, _ := b.takeMark(watchMarkPrefix)
+		k, _ := b.takeMark(tagWatch)
 		b.report(k, tracereport.Report{Hop: k.hop, Redact: []string{"x-*"}})
 		if result := <-b.published; bytes.Contains(result, []byte("secret")) || !bytes.Contains(result, []byte("public")) {
 			t.Errorf("%s", result)

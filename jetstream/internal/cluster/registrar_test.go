@@ -9,7 +9,6 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
-	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )
 
 // If a forming stream (one whose assignment is still provisional) is both confirmed and withdrawn, only the first of
