@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/longlock"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -28,7 +29,7 @@ type account struct {
 
 	subscribeOnce   sync.Once
 	advisoriesOnce  sync.Once
-	awaitRoutesOnce sync.Once
+	awaitRoutesOnce longlock.Once
 	warnRetainOnce  sync.Once
 	noJetStreamAt   atomic.Int64 // when the API last said that JetStream is not enabled, in Unix nanoseconds; 0 if it is enabled
 	warnedAt        atomic.Int64 // time of the last warning by warnf, in Unix nanoseconds

@@ -4,7 +4,10 @@
 // waits for a timeout, a simulation therefore hangs. Waiting for a channel lets the clock advance.
 package longlock
 
-import "sync"
+import (
+	"sync"
+	"sync/atomic"
+)
 
 // Mutex is a mutual exclusion lock that serves its waiters in order. The zero value is unlocked.
 type Mutex struct {
@@ -24,5 +27,24 @@ func (m *Mutex) Unlock() {
 	case <-m.held:
 	default:
 		panic("longlock: unlock of an unlocked mutex")
+	}
+}
+
+// Once is like sync.Once, for a function that waits.
+type Once struct {
+	mu     Mutex
+	isDone atomic.Bool
+}
+
+// Do calls f unless Do was called before. It returns when the first call of f has returned.
+func (o *Once) Do(f func()) {
+	if o.isDone.Load() {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.isDone.Load() {
+		defer o.isDone.Store(true)
+		f()
 	}
 }
