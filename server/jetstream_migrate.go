@@ -60,7 +60,7 @@ func (s *Server) checkClientPort(opts *Options) error {
 		return nil //nolint:nilerr // nobody is there
 	}
 	nc.Close()
-	l, err := listenForClients(opts)
+	l, err := s.listenForClients(opts)
 	if err != nil {
 		return err
 	}

@@ -19,14 +19,14 @@ const (
 )
 
 // listenForClients opens the client listener.
-func listenForClients(opts *Options) (net.Listener, error) {
+func (s *Server) listenForClients(opts *Options) (net.Listener, error) {
 	port := opts.Port
 	// -1 selects a free port. Other negative ports make Listen fail below.
 	if port == -1 {
 		port = 0
 	}
 	hp := netx.JoinHostPort(opts.Host, port)
-	l, err := netx.Listen(hp)
+	l, err := s.clientNetwork.Listen(hp)
 	if err != nil {
 		return nil, fmt.Errorf("Error listening on port: %s, %q", hp, err) //nolint:errorlint // nats-server's text
 	}
@@ -35,7 +35,7 @@ func listenForClients(opts *Options) (net.Listener, error) {
 
 // startClientListener opens the client listener and serves it.
 func (s *Server) startClientListener(opts *Options) error {
-	l, err := listenForClients(opts)
+	l, err := s.listenForClients(opts)
 	if err != nil {
 		return err
 	}

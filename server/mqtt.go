@@ -144,7 +144,7 @@ func (s *Server) startMQTT(opts *Options) error {
 		return nil
 	}
 	o := &opts.MQTT
-	l, err := netx.Listen(netx.JoinHostPort(o.Host, max(o.Port, 0)))
+	l, err := s.clientNetwork.Listen(netx.JoinHostPort(o.Host, max(o.Port, 0)))
 	if err != nil {
 		return fmt.Errorf("unable to listen for MQTT connections: %w", err)
 	}

@@ -67,6 +67,7 @@ type Server struct {
 	exporter         SpanExporter         // nil unless ExportSpans was called
 	clockOffset      func() time.Duration // how far the streams' time is ahead of real time; nil outside a sandbox
 	simulatedDisk    vfs.FS               // replaces the real disk; nil outside a simulation
+	clientNetwork    netx.Network         // for the listeners of NATS and MQTT clients; sockets outside a simulation
 
 	callerOptions    *Options                         // the caller's options; the chosen ports are written back to them
 	options          atomic.Pointer[Options]          // immutable once stored; a reload swaps it
@@ -143,7 +144,7 @@ func newServer(opts *Options, clockOffset func() time.Duration, disk vfs.FS) (*S
 	s := &Server{
 		callerOptions: opts, id: id, log: logging.New(nil), goroutines: new(group.Group),
 		ready: make(chan struct{}), startDone: make(chan struct{}), stopping: make(chan struct{}), stopped: make(chan struct{}),
-		startTime: time.Now(), clockOffset: clockOffset, simulatedDisk: disk,
+		startTime: time.Now(), clockOffset: clockOffset, simulatedDisk: disk, clientNetwork: netx.Sockets{},
 	}
 	own := *opts
 	s.options.Store(&own)

@@ -30,6 +30,8 @@ type stream struct {
 	isAbandoned bool      // nobody reads any more
 	deadline    time.Time // for reads; zero for none
 	lastDelay   time.Duration
+	ownDelay    time.Duration // on top of the link's; see AddDelay
+	endArrives  time.Time     // set with isEnded
 }
 
 type packet struct {
@@ -50,7 +52,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 		case !s.deadline.IsZero() && !time.Now().Before(s.deadline):
 			return 0, os.ErrDeadlineExceeded
 		case s.link.isSilentLocked() && !s.isReset:
-		case len(s.packets) == 0 && s.isEnded:
+		case len(s.packets) == 0 && s.isEnded && !time.Now().Before(s.endArrives):
 			return 0, io.EOF
 		default:
 			if n := s.takeArrivedLocked(b); n > 0 || len(b) == 0 {
@@ -76,13 +78,15 @@ func (s *stream) takeArrivedLocked(b []byte) (n int) {
 	return n
 }
 
-// waitLocked waits for a change, for the next packet or for the deadline.
+// waitLocked waits for a change, for the next packet, for the end or for the deadline.
 func (s *stream) waitLocked() {
 	until := s.deadline
-	if len(s.packets) > 0 && !s.link.isSilentLocked() {
-		if next := s.packets[0].arrives; until.IsZero() || next.Before(until) {
-			until = next
-		}
+	next := s.endArrives
+	if len(s.packets) > 0 {
+		next = s.packets[0].arrives
+	}
+	if !next.IsZero() && !s.link.isSilentLocked() && (until.IsZero() || next.Before(until)) {
+		until = next
 	}
 	if !until.IsZero() {
 		timer := time.AfterFunc(time.Until(until), func() {
@@ -102,6 +106,14 @@ func (c *Conn) LastDelay() time.Duration {
 	return c.in.lastDelay
 }
 
+// AddDelay makes what either end writes from now on, and its close, take longer by d.
+func (c *Conn) AddDelay(d time.Duration) {
+	c.host.net.mu.Lock()
+	defer c.host.net.mu.Unlock()
+	c.in.ownDelay += d
+	c.out.ownDelay += d
+}
+
 // Write implements net.Conn. It never waits.
 func (c *Conn) Write(b []byte) (int, error) {
 	c.host.net.mu.Lock()
@@ -112,7 +124,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 		return 0, net.ErrClosed
 	}
 	for data := range slices.Chunk(slices.Clone(b), packetBytes) {
-		s.packets = append(s.packets, packet{data: data, sent: time.Now(), arrives: s.link.sendLocked(len(data))})
+		s.packets = append(s.packets, packet{data: data, sent: time.Now(), arrives: s.link.sendLocked(len(data)).Add(s.ownDelay)})
 	}
 	s.changed.Broadcast()
 	return len(b), nil
@@ -127,9 +139,24 @@ func (c *Conn) Close() error {
 }
 
 func (c *Conn) closeLocked() {
-	c.in.isAbandoned, c.out.isEnded = true, true
+	c.in.isAbandoned = true
 	c.in.changed.Broadcast()
-	c.out.changed.Broadcast()
+	c.out.endLocked()
+}
+
+// CloseWrite ends the direction to the other end, which can go on writing.
+func (c *Conn) CloseWrite() error {
+	c.host.net.mu.Lock()
+	defer c.host.net.mu.Unlock()
+	c.out.endLocked()
+	return nil
+}
+
+func (s *stream) endLocked() {
+	if !s.isEnded {
+		s.isEnded, s.endArrives = true, time.Now().Add(s.ownDelay)
+	}
+	s.changed.Broadcast()
 }
 
 // Reset ends the connection at both ends. The bytes that are under way are lost.
