@@ -38,16 +38,16 @@ func Ask(nc *nats.Conn, subject string, body []byte) error {
 
 // Scale sets the number of replicas of each stream. It does not wait for new replicas to catch up.
 func Scale(app *nats.Conn, replicas int) error {
-	return Update(app, func(config *jetstream.StreamConfig) { config.Replicas = replicas })
+	return Update(app, Streams, func(config *jetstream.StreamConfig) { config.Replicas = replicas })
 }
 
-// Update changes the configuration of each stream.
-func Update(app *nats.Conn, change func(*jetstream.StreamConfig)) error {
+// Update changes the configuration of each of the streams.
+func Update(app *nats.Conn, streams []string, change func(*jetstream.StreamConfig)) error {
 	js, err := jetstream.New(app)
 	if err != nil {
 		return err
 	}
-	for _, name := range Streams {
+	for _, name := range streams {
 		err := retry(func() error {
 			s, err := js.Stream(context.Background(), name)
 			if err != nil {

@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -38,6 +37,10 @@ type machine struct {
 	isTaken  atomic.Bool             // by a freeze, a kill or a power failure, which do not overlap on one machine
 }
 
+func machineName(i int) string { return fmt.Sprint("n", i+1) }
+
+func machineIP(i int) string { return fmt.Sprint("10.0.0.", i+1) }
+
 // process is one run of a server. A goroutine cannot be killed, so a dead process loses its network and works on a disk
 // that nobody reads any more, until it has shut down.
 type process struct {
@@ -58,12 +61,21 @@ type process struct {
 }
 
 func (m *machine) options(host conf.Network) *server.Options {
+	if configs := m.world.plan.configs; configs != nil {
+		o, _, err := conf.Parse(configs[m.name], m.name+".conf")
+		if err != nil {
+			panic(err) // a mistake in the test
+		}
+		o.ConfigFile, o.NoSigs, o.Network, o.StoreDir = "", true, host, filepath.Join(m.world.dir, m.name)
+		o.LameDuckGracePeriod, o.LameDuckDuration = lameDuckGracePeriod, lameDuckDuration // less than a file may set
+		return o
+	}
 	unlimited := &conf.JetStreamLimits{
 		MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1, MemoryMaxStreamBytes: -1, StoreMaxStreamBytes: -1,
 	}
 	app, sys := &conf.Account{Name: "APP", JetStream: unlimited}, &conf.Account{Name: "SYS"}
 	o := &server.Options{
-		ServerName: m.name, Host: m.ip, DontListen: true, Network: host, Cluster: conf.ClusterOpts{Name: "C", Host: m.ip, Port: routePort},
+		ServerName: m.name, Host: m.ip, NoSigs: true, Network: host, Cluster: conf.ClusterOpts{Name: "C", Host: m.ip, Port: routePort},
 		JetStream: true, StoreDir: filepath.Join(m.world.dir, m.name), JetStreamMaxMemory: 1 << 30, JetStreamMaxStore: 1 << 30,
 		Accounts: []*conf.Account{app, sys}, SystemAccount: sys.Name,
 		Users: []*conf.User{{Username: "app", Password: "x", Account: app}, {Username: "admin", Password: "x", Account: sys}},
@@ -105,35 +117,11 @@ func (p *process) start() {
 		}
 		return
 	}
-	l, err := p.host.Listen(p.ip + clientPort)
-	if err != nil {
-		return // it was killed while it started
+	if w.plan.configs != nil {
+		return // the scenario brings its own clients
 	}
-	w.background.Go(func() { p.acceptClients(l) })
 	p.admin.Store(p.connect("admin"))
 	p.app.Store(p.connect("app"))
-}
-
-// acceptClients joins each connection of the simulated network to an in-process connection, so that the faults of the
-// machine hit its clients too.
-func (p *process) acceptClients(l net.Listener) {
-	for {
-		outer, err := l.Accept()
-		if err != nil {
-			return
-		}
-		inner, err := p.server.InProcessConn()
-		if err != nil {
-			outer.Close()
-			continue
-		}
-		for _, ends := range [][2]net.Conn{{outer, inner}, {inner, outer}} {
-			p.world.background.Go(func() {
-				io.Copy(ends[0], ends[1])
-				ends[0].Close()
-			})
-		}
-	}
 }
 
 // clientDialer implements nats.CustomDialer.

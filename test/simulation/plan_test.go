@@ -18,6 +18,7 @@ type plan struct {
 	seed    uint64
 	servers int
 	delays  [][]time.Duration // of the healthy links, by sender and receiver
+	configs map[string]string // the servers' configurations by name, or nil for one cluster with the accounts APP and SYS
 	rounds  []roundPlan
 }
 

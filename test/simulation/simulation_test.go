@@ -7,8 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"sync/atomic"
@@ -44,10 +42,8 @@ func TestSimulation(t *testing.T) {
 			for _, err := range problems {
 				t.Errorf("seed %d, %d servers: %v", seed, len(w.machines), err)
 			}
-			if len(problems) > 0 && *storyDir != "" {
-				if err := os.WriteFile(filepath.Join(*storyDir, fmt.Sprint("seed-", seed, ".txt")), []byte(w.story.tellAll()), 0o644); err != nil {
-					t.Error(err)
-				}
+			if len(problems) > 0 {
+				w.story.save(t, fmt.Sprint("seed-", seed))
 			}
 		})
 	}

@@ -3,8 +3,11 @@ package simulation
 import (
 	"fmt"
 	"math"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 )
 
@@ -52,6 +55,16 @@ func (s *story) tell(n int, keep func(line) bool) string {
 }
 
 func (s *story) tellAll() string { return s.tell(math.MaxInt, func(line) bool { return true }) }
+
+// save writes the whole story to the directory of the flag -stories, if that is set.
+func (s *story) save(t *testing.T, name string) {
+	if *storyDir == "" {
+		return
+	}
+	if err := os.WriteFile(filepath.Join(*storyDir, name+".txt"), []byte(s.tellAll()), 0o644); err != nil {
+		t.Error(err)
+	}
+}
 
 // duration returns the simulated time up to the last event.
 func (s *story) duration() time.Duration { return s.lines[len(s.lines)-1].at }

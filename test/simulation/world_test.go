@@ -37,7 +37,7 @@ type world struct {
 func (w *world) run(scenario func(*world)) {
 	w.net, w.story, w.failed = simnet.New(), &story{began: time.Now()}, make(chan struct{})
 	for i := range w.plan.servers {
-		w.machines = append(w.machines, &machine{world: w, name: fmt.Sprint("n", i+1), ip: fmt.Sprint("10.0.0.", i+1)})
+		w.machines = append(w.machines, &machine{world: w, name: machineName(i), ip: machineIP(i)})
 	}
 	var starting sync.WaitGroup
 	for i, m := range w.machines {

@@ -1,0 +1,111 @@
+package simulation
+
+import (
+	"flag"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/test/outages"
+)
+
+var onlyActivities = flag.String("activities", "", "in TestOutages, run only the activities that match this regular expression")
+
+// outageSeedsInCI have each operation and each setting at least once.
+var outageSeedsInCI = []uint64{0}
+
+// TestOutages runs applications through an operation, and bounds the time for which each stands still. The seed modulo 8
+// is the operation, and the rest of it modulo 5 is the setting, so 40 seeds in a row have each pair once.
+func TestOutages(t *testing.T) {
+	seeds := outageSeedsInCI
+	if os.Getenv("MIDGE_SEED") != "" || os.Getenv("MIDGE_SEEDS") != "" {
+		seeds = nil
+		for seed, end := testutil.SeedRange(len(operations) * len(settings)); seed < end; seed++ {
+			seeds = append(seeds, seed)
+		}
+	}
+	for _, seed := range seeds {
+		m := newMaintenance(seed)
+		t.Run(fmt.Sprintf("MIDGE_SEED=%d,%s,%s", seed, m.operation.name, m.setting.name), func(t *testing.T) {
+			began := cpuTime(t)
+			w := simulate(t, m.newPlan(), func(w *world) { m.run(t, w) })
+			if w.failure != nil {
+				t.Error(w.failure)
+			}
+			t.Logf("%v simulated in %v of CPU time", m.lasted.Round(time.Second), (cpuTime(t) - began).Round(time.Millisecond))
+		})
+	}
+}
+
+// maintenance is one operation on a cluster whose applications are at work.
+type maintenance struct {
+	*world    // nil until it runs
+	seed      uint64
+	random    *rand.Rand
+	operation operation
+	setting   setting
+	logins    logins
+	lasted    time.Duration // until the applications were closed
+}
+
+func newMaintenance(seed uint64) *maintenance {
+	n := uint64(len(operations))
+	return &maintenance{
+		seed: seed, random: rand.New(rand.NewPCG(seed, 0)), operation: operations[seed%n], setting: settings[seed/n%uint64(len(settings))],
+	}
+}
+
+func (m *maintenance) run(t *testing.T, w *world) {
+	m.world = w
+	defer time.Sleep(time.Minute) // for the library's goroutines that wait for a timeout
+	m.sleep(calmAfter) // the edge server may have dialed too early
+	apps, err := outages.Start(outages.Config{
+		Connect: m.connectApplication, Activities: m.listActivities(), Logf: w.story.note,
+		Interval: between(m.random, 100*time.Millisecond, 150*time.Millisecond),
+	})
+	if err != nil {
+		t.Errorf("%v\n\n%s", err, w.story.tellAll())
+		return
+	}
+	defer apps.Close()
+	m.pause()
+	w.story.note("the operation begins")
+	results, err := apps.Measure(m.operation.kind, func() error { return m.operation.run(m) })
+	if err != nil {
+		t.Errorf("the operation fails: %v", err)
+	}
+	for _, r := range results {
+		if !r.OK() {
+			t.Error(r)
+		}
+	}
+	if len(results) > 0 {
+		t.Log("at worst, ", slices.MaxFunc(results, func(a, b outages.Result) int { return int(a.Standstill - b.Standstill) }))
+	}
+	if err := apps.CheckStream(); err != nil {
+		t.Error(err)
+	}
+	m.lasted = time.Since(w.story.began)
+	if t.Failed() || w.hasFailed() {
+		w.story.save(t, fmt.Sprint("outages-", m.seed))
+		t.Logf("the story:\n%s", w.story.tell(math.MaxInt, func(l line) bool { return !l.isLog }))
+	}
+}
+
+func (m *maintenance) listActivities() []outages.Activity {
+	all := outages.Activities
+	if m.setting.hasDevices {
+		all = m.deviceActivities()
+	}
+	only := regexp.MustCompile(*onlyActivities)
+	return slices.DeleteFunc(slices.Clone(all), func(a outages.Activity) bool { return !only.MatchString(a.Name) })
+}
+
+// pause waits between two steps of an operation.
+func (m *maintenance) pause() { m.sleep(between(m.random, 500*time.Millisecond, 2*time.Second)) }
