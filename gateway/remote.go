@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -129,10 +130,10 @@ func (r *remoteCluster) Connect() error {
 var errNotReached = errors.New("no address leads to the gateway")
 
 // ReportFailure logs that a cluster could not be reached, unless this server is about to give up on the cluster.
-func (r *remoteCluster) ReportFailure(failures int, _ error) {
+func (r *remoteCluster) ReportFailure(failures int, err error) {
 	m := r.manager
 	if failures <= m.settings().ConnectRetries || m.isNeeded(r) {
-		m.deps.Broker.Log().Errorf("Error trying to connect to gateway %q (attempt %d)", r.name, failures)
+		link.LogDialFailure(m.deps.Broker.Log(), "to gateway "+strconv.Quote(r.name), failures, err)
 	}
 }
 

@@ -1,9 +1,6 @@
 package jetstream
 
 import (
-	"slices"
-
-	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
@@ -55,26 +52,10 @@ func (ce *clusterEngine) newClusterMigrator() *migrate.ClusterMigrator {
 	})
 }
 
-// isStableOnAssignedServers asks the servers in a stream's assignment whether the stream has a leader, and has finished
-// changing its replicas.
-func (ce *clusterEngine) isStableOnAssignedServers(k meta.Key, want *meta.Assignment) bool {
-	return slices.ContainsFunc(want.Members, func(server string) bool {
-		var infos []*api.StreamInfo
-		if !ce.node.State().IsPresent(server) || ce.rpc.Call(server, describeMethod, &describeStreamsRequest{k.Account, []string{k.Stream}}, &infos, nil) != nil {
-			return false
-		}
-		return len(infos) == 1 && infos[0].Cluster != nil && infos[0].Cluster.Leader == server && infos[0].Cluster.Desired == nil
-	})
-}
-
 // maintainReplica does the periodic work for a replica on this server. Work that may block is left to the reconciler.
 func (ce *clusterEngine) maintainReplica(rep *replica.Replica) {
 	rep.Maintain()
 	ce.handleFullReplicaDisks(rep)
-	if rep.ShouldReportLeaderless() {
-		if acc := ce.engine.account(rep.Stream.Env.Account.Name()); acc != nil {
-			acc.publishQuorumLost(rep)
-		}
-	}
+	ce.reportIfLeaderless(rep)
 	ce.engine.catalogs.CheckReplica(rep, maintenanceInterval)
 }

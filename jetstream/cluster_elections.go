@@ -3,12 +3,14 @@ package jetstream
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/events"
+	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
@@ -53,6 +55,7 @@ func stepDown(r *request, resp *api.SuccessResponse) *api.Error {
 // successor might step down in turn. A leader that cannot commit steps down anyway. [JC-23]
 func (r *request) transferLeadershipOnce(rep *replica.Replica, q *api.StepDownRequest) (err *api.Error) {
 	s := rep.Stream
+	r.awaitSuccessor(rep, q)
 	// If the stream has closed, the transfer reports that.
 	_ = s.Inspect(func() {
 		if err = errNotExecuted; s.IsLeader() {
@@ -63,6 +66,27 @@ func (r *request) transferLeadershipOnce(rep *replica.Replica, q *api.StepDownRe
 		return err
 	}
 	return r.engine.cluster.Load().transferLeadership(rep, q)
+}
+
+// successorTimeout is how long a step-down waits for the first message of a replica whose server is online. It covers a round
+// trip after an election or a restart.
+const successorTimeout = 500 * time.Millisecond
+
+// awaitSuccessor waits while the only replicas that the step-down request q allows are not ready to lead. [JC-41]
+func (r *request) awaitSuccessor(rep *replica.Replica, q *api.StepDownRequest) {
+	node := r.engine.cluster.Load().node
+	for began := time.Now(); time.Since(began) < successorTimeout; {
+		st, replicas := node.State(), rep.ListReplicas()
+		if st.ChooseNextLeader(replicas, q) != "" {
+			return
+		}
+		for i := range replicas {
+			replicas[i].IsUnready = false
+		}
+		if st.ChooseNextLeader(replicas, q) == "" || !r.account.sleep(raft.TickInterval/10) {
+			return
+		}
+	}
 }
 
 // transferLeadership transfers a stream's leadership to a server that satisfies the step-down request q. [JC-41]

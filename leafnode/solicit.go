@@ -91,7 +91,7 @@ func (d *dialer) Connect() error {
 
 // ReportFailure logs that a hub could not be reached.
 func (d *dialer) ReportFailure(failures int, err error) {
-	d.manager.deps.Broker.Log().Errorf("Error trying to connect as leafnode to remote server %q (attempt %d): %v", d.currentURL.Host, failures, err)
+	link.LogDialFailure(d.manager.deps.Broker.Log(), fmt.Sprintf("as leafnode to remote server %q", d.currentURL.Host), failures, err)
 }
 
 // NextAttempt returns the pause before the next attempt to dial the hub. A dialer never gives up, so again is always

@@ -184,7 +184,7 @@ func (m *Manager) UnreachableRoutes() (list []link.Outage) {
 
 // ReportFailure logs that a server could not be reached.
 func (t *dialTarget) ReportFailure(failures int, err error) {
-	t.manager.deps.Broker.Log().Errorf("Error trying to connect to route (attempt %d): %v", failures, err)
+	link.LogDialFailure(t.manager.deps.Broker.Log(), "to route", failures, err)
 }
 
 // NextAttempt returns the pause before the next attempt to dial the target, and whether to make another attempt.

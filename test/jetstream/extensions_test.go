@@ -2,7 +2,6 @@ package jetstream_test
 
 import (
 	"encoding/json"
-	"fmt"
 	"strings"
 	"testing"
 

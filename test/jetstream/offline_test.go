@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -165,14 +166,41 @@ func TestStepDownPassesOverAnOfflineReplica(t *testing.T) {
 	s.stop(broken)
 	spoilMessages(t, s.streamDir(broken, "S"))
 	s.start(broken)
-	// The leader also refuses until the server is back, and the server reports its replicas once a second.
-	lastAccepted := time.Now()
-	harness.WaitUntil(t, "the leader keeps refusing to hand over to the offline replica", func() bool {
-		if s.request(s.conns[leader], "STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":"N%d"}}`, broken+1)).code() != 10005 {
-			lastAccepted = time.Now()
-		}
-		return time.Since(lastAccepted) > 3*time.Second
-	})
+	s.awaitLog(broken, "is the meta leader")
+	s.expectCode(s.conns[leader], "STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":"N%d"}}`, broken+1), 10005)
 	s.expectCode(s.conns[leader], "STREAM.LEADER.STEPDOWN.S", "", 0)
 	harness.WaitUntil(t, "the third server leads", func() bool { return s.findReplicas(s.clients[leader], "S")[0] == (leader+2)%3 })
+}
+
+// Scaling down and up again replaces a replica whose messages cannot be opened. [JC-33]
+func TestScalingReplacesAnOfflineReplica(t *testing.T) {
+	t.Parallel()
+	for replicas := 1; replicas <= 2; replicas++ {
+		t.Run(fmt.Sprint("R", replicas), func(t *testing.T) {
+			t.Parallel()
+			s := startCluster(t, 3, 0)
+			s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
+			leader := s.leaderOf("S", 3)
+			broken := (leader + 1) % 3
+			s.stop(broken)
+			spoilMessages(t, s.streamDir(broken, "S"))
+			s.start(broken)
+			s.awaitLog(broken, "is offline")
+			s.await("the replica is not current", func() error {
+				for _, r := range must[*jetstream.StreamInfo](t)(s.describe(s.clients[leader], "S")).Cluster.Replicas {
+					if r.Name == fmt.Sprint("N", broken+1) && r.Current {
+						return errors.New("it is")
+					}
+				}
+				return nil
+			})
+			for _, n := range []int{replicas, 3} {
+				s.expectCode(s.conns[leader], "STREAM.UPDATE.S", fmt.Sprintf(`{"name":"S","subjects":["S"],"num_replicas":%d}`, n), 0)
+				s.awaitPeers("S", n)
+				s.awaitHealth(broken, "", http.StatusOK, "ok")
+			}
+			s.moveLeaderTo("S", broken)
+			s.expectMessages("S", 1)
+		})
+	}
 }

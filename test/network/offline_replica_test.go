@@ -10,10 +10,9 @@ import (
 	"time"
 )
 
-// restartWithOfflineReplica overwrites the metadata of S, so that the server cannot open its replica.
-func (n *node) restartWithOfflineReplica() {
+// damageMetadata overwrites the metadata of S, so that the server cannot open its replica.
+func (n *node) damageMetadata() {
 	n.t.Helper()
-	n.stop()
 	for _, name := range []string{"stream.meta", "stream.meta.old"} {
 		f, err := n.disk.Open(path.Join(n.dir, "jetstream/APP/S", name))
 		if err == nil {
@@ -24,6 +23,12 @@ func (n *node) restartWithOfflineReplica() {
 			n.t.Fatal(err)
 		}
 	}
+}
+
+func (n *node) restartWithOfflineReplica() {
+	n.t.Helper()
+	n.stop()
+	n.damageMetadata()
 	n.start()
 	time.Sleep(5 * time.Second)
 	if !n.log.Has("is offline") {

@@ -229,6 +229,8 @@ func (ch *Change) actOnAssignment(action reconcile.Action, want *meta.Assignment
 		if ch.cl.IsStable(ch.key, want) {
 			return ch.replaceReplica(rep, want)
 		}
+	case reconcile.QuarantineOfflineIfDropped:
+		return ch.quarantineOfflineIfDropped(want)
 	case reconcile.QuarantineOffline:
 		return ch.quarantineDir()
 	case reconcile.QuarantineSuperseded:

@@ -3,7 +3,6 @@ package catalog
 import (
 	"errors"
 	"path"
-	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -260,7 +259,7 @@ func (srv *Server) removeGroupLogsOf(id string) {
 	_ = node.Call(func() { // fails only during shutdown
 		h := node.Host()
 		for _, group := range h.SavedGroups() {
-			if h.Group(group) == nil && (group == "S-"+id || strings.HasPrefix(group, "S-"+id+"-")) {
+			if h.Group(group) == nil && isGroupOf(group, id) {
 				h.RemoveGroupLog(group)
 			}
 		}

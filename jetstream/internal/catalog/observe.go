@@ -76,6 +76,7 @@ func (ch *Change) observeStoredStream(want *meta.Assignment, have *reconcile.Loc
 	if ch.why != nil {
 		have.OfflineReason = ch.why.Error()
 	}
+	have.IsOfflineReplica = ch.isOfflineReplicaOf(want)
 	m := ch.stored
 	if m == nil {
 		return

@@ -153,8 +153,11 @@ func (node *Node) hasMetaLeader(others []*Peer) bool {
 		return false
 	}
 	leader := node.group.Leader()
+	if leader == "" && !node.group.IsLeader() {
+		return node.group.HearsFromLeader() // this server may be new, and still be fetching a snapshot
+	}
 	hasLeft := slices.ContainsFunc(others, func(o *Peer) bool { return o.Server == leader && o.MetaGroup != node.self.MetaGroup })
-	return node.group.IsLeader() || (leader != "" && !hasLeft)
+	return node.group.IsLeader() || !hasLeft
 }
 
 // warnLeaderless logs which servers are missing while the meta group has no leader.

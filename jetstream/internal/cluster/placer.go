@@ -213,7 +213,7 @@ func (s *State) ChooseNextLeader(replicas []raft.Progress, q *api.StepDownReques
 	placement, lag := &q.Placement, uint64(0)
 	for _, c := range replicas {
 		i := slices.IndexFunc(s.Present, func(x Peer) bool { return x.Server == c.Server })
-		if i < 0 || c.Unreachable || c.IsLearner() {
+		if i < 0 || c.Unreachable || c.IsUnready || c.IsLearner() {
 			continue
 		}
 		place := &s.Present[i].Place

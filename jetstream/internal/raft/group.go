@@ -76,6 +76,9 @@ type Group struct {
 
 	seenAt map[uint64]int // for learners, and voters that a membership change waits for: the tick of the last message
 
+	openMembers   []uint64 // the members that have sent a message in their servers' current runs; see contact.go
+	leaderHeardAt int      // the tick of the leader's last message
+
 	snapshotSentAt    int    // the tick when a replica was last sent a part of a snapshot
 	snapshotSentIndex uint64 // the index of the snapshot that was last sent
 
@@ -135,6 +138,9 @@ type Progress struct {
 	SilentFor time.Duration
 	// Unreachable is set while the member's server cannot be reached.
 	Unreachable bool
+	// IsUnready is set if the member could not take over as the leader now: it has sent nothing since its server or this member
+	// started, so its replica may not be open, or it needs a snapshot.
+	IsUnready bool
 }
 
 // IsLearner reports whether the member is a learner, whose replica may still be incomplete.
@@ -147,7 +153,7 @@ func (g *Group) Progress() (list []Progress) {
 		if m.ID == g.id {
 			continue
 		}
-		c := Progress{Member: *m, Unreachable: !g.host.canReach(m)}
+		c := Progress{Member: *m, Unreachable: !g.host.canReach(m), IsUnready: !slices.Contains(g.openMembers, m.ID) || g.needsSnapshot[m.ID]}
 		if g.leads {
 			c.Lag = g.lastIndex - min(g.usableIndex(m.ID), g.lastIndex)
 		}

@@ -190,6 +190,7 @@ func (g *Group) handleServerLost(server string) {
 		return
 	}
 	g.unquiesce()
+	g.forgetOpenMembers(server)
 	leader := g.members.find(g.node.BasicStatus().Lead)
 	if leader == nil || leader.Server != server || leader.ID == g.id {
 		return
@@ -245,6 +246,7 @@ func (g *Group) receiveFramePart(p *peer, x *framePart) {
 	// Handlers that keep the part get a copy, so that the frequent kinds need no allocation.
 	switch x.kind {
 	case partMessage:
+		g.noteMemberOpen(x.from)
 		if g.quiesced && x.message.GetType() == pb.MsgHeartbeatResp && !x.message.GetReject() {
 			// This is a late response to a heartbeat from before the group quiesced, and must not wake the group.
 			return
@@ -313,7 +315,7 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 		}
 	}
 	if m.GetFrom() == g.node.BasicStatus().Lead {
-		g.catchUp.silentTicks = 0
+		g.catchUp.silentTicks, g.leaderHeardAt = 0, g.host.ticks
 	}
 	g.stepRaft(m)
 }

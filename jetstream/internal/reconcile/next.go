@@ -32,6 +32,8 @@ type LocalState struct {
 	// OfflineReason is the reason why a stream on disk is not open, and Cause classifies that reason.
 	OfflineReason string
 	Cause         OfflineCause
+	// IsOfflineReplica is set if the offline stream is a replica of the assigned stream.
+	IsOfflineReplica bool
 	// Superseded is set if a newer stream has taken the name or the subjects of the stream that is open or offline on
 	// this server.
 	Superseded bool
@@ -92,39 +94,40 @@ type Action uint8
 
 // The actions. All but Done and Wait change something on this server or in the assignment.
 const (
-	Done                  Action = iota // the local state matches the assignment
-	Wait                                // only another server or an operator can make progress
-	LoadAccount                         // load the account from the resolver, if there is one
-	Delete                              // delete the open stream and its files
-	DeleteFiles                         // delete the files of a stream that is not open
-	DeleteLeftoverFiles                 // delete the quarantined or offline files of a deleted stream
-	DropReplica                         // remove a replica whose group was dissolved while this server was away
-	DiscardEmptyReplica                 // discard an empty replica that never joined its group
-	ResolveUnconfirmed                  // serve or discard an empty stream that has no assignment
-	Unassign                            // delete the assignment of a stream whose creation was abandoned
-	DeleteHalfCreated                   // delete a half-created stream, because the server that was creating it is lost
-	ContinueAlone                       // continue without the lost member of a two-member group; no data is lost
-	Create                              // create an empty replica, which the group then adds as a member
-	Recreate                            // recreate an unreplicated memory stream that was lost when its server stopped
-	OpenUnreplicated                    // open the stream on disk without a Raft group
-	OpenReplica                         // open the replica on disk, and restart its group
-	OpenAndBootstrap                    // open the unreplicated stream on disk as the first replica of a new group
-	DiscardStored                       // remove the replica on disk and its Raft log, because its stream or group has ended
-	QuarantineStored                    // quarantine the replica on disk, because its stream has another group
-	RefuseUnassigned                    // keep the replica on disk offline, with the cause Unassigned
-	RefuseNameTaken                     // keep the stream on disk offline, with the cause NameTaken
-	RefuseUnclustered                   // keep the replica on disk offline, because the server is standalone
-	CloseFailed                         // close a stream that has failed, so that it can be opened again
-	ReplaceReplica                      // quarantine the replica, and create a new one if the stream is assigned here
-	QuarantineOffline                   // quarantine the directory of an offline stream
-	QuarantineSuperseded                // quarantine a stream that a newer stream has replaced
-	QuarantineDeleted                   // quarantine a stream that kept storing messages after it was deleted
-	QuarantineIfDropped                 // quarantine a replica if the stream's leader confirms that it is no longer a member
-	QuarantineMigrated                  // quarantine a migrated replica, because another server's replica was chosen
-	CloseForBootstrap                   // close the unreplicated stream, so that it can bootstrap its group
-	SetDesiredServers                   // tell the group which servers it should have
-	AssignMissingReplicas               // assign the missing replicas to other servers
-	Dissolve                            // dissolve the Raft group and close the replica, so that it can continue unreplicated
+	Done                       Action = iota // the local state matches the assignment
+	Wait                                     // only another server or an operator can make progress
+	LoadAccount                              // load the account from the resolver, if there is one
+	Delete                                   // delete the open stream and its files
+	DeleteFiles                              // delete the files of a stream that is not open
+	DeleteLeftoverFiles                      // delete the quarantined or offline files of a deleted stream
+	DropReplica                              // remove a replica whose group was dissolved while this server was away
+	DiscardEmptyReplica                      // discard an empty replica that never joined its group
+	ResolveUnconfirmed                       // serve or discard an empty stream that has no assignment
+	Unassign                                 // delete the assignment of a stream whose creation was abandoned
+	DeleteHalfCreated                        // delete a half-created stream, because the server that was creating it is lost
+	ContinueAlone                            // continue without the lost member of a two-member group; no data is lost
+	Create                                   // create an empty replica, which the group then adds as a member
+	Recreate                                 // recreate an unreplicated memory stream that was lost when its server stopped
+	OpenUnreplicated                         // open the stream on disk without a Raft group
+	OpenReplica                              // open the replica on disk, and restart its group
+	OpenAndBootstrap                         // open the unreplicated stream on disk as the first replica of a new group
+	DiscardStored                            // remove the replica on disk and its Raft log, because its stream or group has ended
+	QuarantineStored                         // quarantine the replica on disk, because its stream has another group
+	RefuseUnassigned                         // keep the replica on disk offline, with the cause Unassigned
+	RefuseNameTaken                          // keep the stream on disk offline, with the cause NameTaken
+	RefuseUnclustered                        // keep the replica on disk offline, because the server is standalone
+	CloseFailed                              // close a stream that has failed, so that it can be opened again
+	ReplaceReplica                           // quarantine the replica, and create a new one if the stream is assigned here
+	QuarantineOffline                        // quarantine the directory of an offline stream
+	QuarantineSuperseded                     // quarantine a stream that a newer stream has replaced
+	QuarantineDeleted                        // quarantine a stream that kept storing messages after it was deleted
+	QuarantineIfDropped                      // quarantine a replica if the stream's leader confirms that it is no longer a member
+	QuarantineOfflineIfDropped               // likewise, for a replica that is offline
+	QuarantineMigrated                       // quarantine a migrated replica, because another server's replica was chosen
+	CloseForBootstrap                        // close the unreplicated stream, so that it can bootstrap its group
+	SetDesiredServers                        // tell the group which servers it should have
+	AssignMissingReplicas                    // assign the missing replicas to other servers
+	Dissolve                                 // dissolve the Raft group and close the replica, so that it can continue unreplicated
 )
 
 // Step is the next action to take, with the reason for it.
@@ -171,6 +174,8 @@ func NextStep(want *meta.Assignment, have *LocalState) Step {
 	// The stream went offline for lack of an assignment, and now has one. That may name other servers or record a deletion.
 	case want != nil && have.Cause == Unassigned:
 		return nextStepForStoredStream(want, have)
+	case have.IsOfflineReplica && !want.HasMember(have.Server) && have.MetaCurrent:
+		return nextStepForUnassignedOfflineReplica(want, have)
 	case have.AwaitsRetry && have.ID != "":
 		return Step{Wait, "it has halted after an internal error"}
 	case have.AwaitsRetry:
@@ -197,6 +202,15 @@ func NextStep(want *meta.Assignment, have *LocalState) Step {
 		return nextStepForUnreplicatedStream(want, have)
 	}
 	return nextStepForMissingStream(want, have)
+}
+
+// nextStepForUnassignedOfflineReplica returns the next step for a replica that cannot be opened, and whose stream is now assigned
+// to other servers.
+func nextStepForUnassignedOfflineReplica(want *meta.Assignment, have *LocalState) Step {
+	if s := have.Stored; s != nil && isReplicaObsolete(want, s.ID, s.Group, have.Server) {
+		return Step{DiscardStored, "its replica was dropped and is still on the disk"}
+	}
+	return Step{QuarantineOfflineIfDropped, "its offline replica is assigned elsewhere, and stays until the stream has a leader without it"}
 }
 
 // nextStepForMissingStream returns the next step for a stream that is assigned to this server but is not open.

@@ -12,12 +12,32 @@ const (
 // ShouldReportLeaderless reports whether it is time to publish an event that the stream has no leader. It must always
 // be called from the same goroutine.
 func (rep *Replica) ShouldReportLeaderless() bool {
-	who := rep.Leadership()
-	if who.Leader != "" || time.Since(who.Since) < leaderlessTimeout || time.Since(rep.leaderlessReportedAt) < leaderlessReportInterval {
+	if rep.Leadership().Leader != "" || time.Since(rep.leaderlessSince()) < leaderlessTimeout {
 		return false
 	}
-	rep.leaderlessReportedAt = time.Now()
+	if at := rep.leaderlessReportedAt.Load(); at != nil && time.Since(*at) < leaderlessReportInterval {
+		return false
+	}
+	hearsFromLeader := false
+	_ = rep.opt.Groups.Call(func() { hearsFromLeader = rep.group != nil && rep.group.HearsFromLeader() }) // fails only during shutdown
+	if hearsFromLeader {
+		rep.NoteLeaderExists()
+		return false
+	}
+	rep.leaderlessReportedAt.Store(new(time.Now()))
 	return true
+}
+
+// NoteLeaderExists records that the stream has a leader, although this replica is too new to know its name.
+func (rep *Replica) NoteLeaderExists() { rep.leaderNotedAt.Store(new(time.Now())) }
+
+// leaderlessSince returns when a replica without a leader last knew that there was one.
+func (rep *Replica) leaderlessSince() time.Time {
+	since := rep.Leadership().Since
+	if at := rep.leaderNotedAt.Load(); at != nil && at.After(since) {
+		return *at
+	}
+	return since
 }
 
 // HasBeenLeaderlessFor reports whether this replica has had no known leader for at least d.
@@ -33,7 +53,7 @@ func (rep *Replica) IsBehind(d time.Duration) bool {
 }
 
 // IsNewlyLeaderless reports whether the latest event about a missing leader is the first since the leader was lost,
-// rather than a repetition. Call it after ShouldReportLeaderless has returned true, from the same goroutine.
+// rather than a repetition. Call it after ShouldReportLeaderless has returned true.
 func (rep *Replica) IsNewlyLeaderless() bool {
-	return rep.leaderlessReportedAt.Sub(rep.Leadership().Since) < leaderlessTimeout+leaderlessReportInterval
+	return rep.leaderlessReportedAt.Load().Sub(rep.leaderlessSince()) < leaderlessTimeout+leaderlessReportInterval
 }

@@ -126,7 +126,8 @@ type Replica struct {
 	outgoingTransfers atomic.Int32 // the number of runOutgoingTransfer calls in progress
 	transferring      atomic.Bool  // set while a transfer started by PrepareTransferTo is in progress
 
-	leaderlessReportedAt time.Time // when ShouldReportLeaderless last returned true; owned by the goroutine that calls it
+	leaderlessReportedAt atomic.Pointer[time.Time] // when ShouldReportLeaderless last returned true, or nil
+	leaderNotedAt        atomic.Pointer[time.Time] // when NoteLeaderExists was last called, or nil
 }
 
 // Leadership is this replica's view of who leads the stream.

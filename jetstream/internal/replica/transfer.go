@@ -149,7 +149,7 @@ func (rep *Replica) ListReplicas() []raft.Progress {
 func (rep *Replica) chooseSuccessor(server string) string {
 	var best raft.Progress
 	for _, c := range rep.ListReplicas() {
-		isCandidate := c.Role&raft.Voter != 0 && !c.Unreachable && (server == "" || c.Server == server)
+		isCandidate := c.Role&raft.Voter != 0 && !c.Unreachable && !c.IsUnready && (server == "" || c.Server == server)
 		if isCandidate && (best.Server == "" || c.Lag < best.Lag) {
 			best = c
 		}
