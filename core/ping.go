@@ -310,9 +310,16 @@ func (c *Conn) ParallelLinks() (links []*Conn) {
 // that those servers sent before their PONG. [JC-40]
 func (b *Broker) PingRoutesAndWait(timeout time.Duration) { b.PingServerAndWait("", timeout) }
 
-// PingRoutesAndHubsAndWait is like Broker.PingRoutesAndWait, but also waits for the account's leafnode hubs.
+// PingRoutesAndHubsAndWait is like Broker.PingRoutesAndWait, but also waits for the account's leafnode hubs. It leaves out the
+// links on which an earlier wait of this length has timed out, until their PONG arrives.
 func (a *Account) PingRoutesAndHubsAndWait(timeout time.Duration) {
-	pingAndWait(append(a.broker.pingedLinks(KindRoute), a.hubs()...), timeout)
+	links := append(a.broker.pingedLinks(KindRoute), a.hubs()...)
+	pingAndWait(slices.DeleteFunc(links, func(c *Conn) bool { return c.hasProbeOlderThan(timeout) }), timeout)
+}
+
+// IsRouteOverdue reports whether the named server has left the PING of a wait unanswered for at least the given time.
+func (b *Broker) IsRouteOverdue(server string, age time.Duration) bool {
+	return slices.ContainsFunc(b.pingedLinks(KindRoute), func(c *Conn) bool { return c.Name() == server && c.hasProbeOlderThan(age) })
 }
 
 // PingServerAndWait is like PingRoutesAndWait, but waits only for the routes to the named server. If server is empty, it waits

@@ -91,7 +91,7 @@ func (r *request) awaitSuccessor(rep *replica.Replica, q *api.StepDownRequest) {
 
 // transferLeadership transfers a stream's leadership to a server that satisfies the step-down request q. [JC-41]
 func (ce *clusterEngine) transferLeadership(rep *replica.Replica, q *api.StepDownRequest) *api.Error {
-	return ce.node.State().TransferStreamLeadership(ce.engine.opts.ServerName, rep.ListReplicas(), q, rep.TransferLeadership)
+	return ce.node.State().TransferStreamLeadership(ce.engine.opts.ServerName, rep.ListSuccessors(), q, rep.TransferLeadership)
 }
 
 // publishStreamElected publishes the LEADER_ELECTED advisories for a stream and its consumers after this server has become

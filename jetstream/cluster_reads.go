@@ -145,7 +145,9 @@ func (ce *clusterEngine) dispatchDelayedDirectGets(p *core.Publisher, k directGe
 // localReplica returns this server's replica of a stream, or nil if there is none.
 func (ce *clusterEngine) localReplica(k meta.Key) *stream.Stream {
 	if acc := ce.engine.account(k.Account); acc != nil {
-		return acc.stream(k.Stream)
+		if s := acc.stream(k.Stream); s != nil && !s.IsRelocated() {
+			return s
+		}
 	}
 	return nil
 }
@@ -327,7 +329,10 @@ type forwardedDirectGet struct {
 
 // serveForwardedDirectGet queues a direct get that another server has held and then forwarded to this server.
 func (ce *clusterEngine) serveForwardedDirectGet(p *core.Publisher, f *forwardedDirectGet) {
-	s := ce.localReplica(f.Key)
+	var s *stream.Stream
+	if acc := ce.engine.account(f.Key.Account); acc != nil {
+		s = acc.stream(f.Key.Stream) // if it is relocated, the get is held once more
+	}
 	if s == nil {
 		// The replica has just been closed. The get is lost, like any message whose subscriber has just unsubscribed.
 		return

@@ -28,6 +28,8 @@ type endpoint struct {
 	servedByFollower bool       // a replica responds while the stream has no leader
 	mayScaleDown     bool       // the request can leave the survivor of two replicas to lead alone
 	offlineError     *api.Error // replaces api.ErrStreamOffline if the stream's only server is offline [JC-49]
+	// isRetriedWhileOffline is set if the request gets errOfflineForNow in place of api.ErrStreamOffline.
+	isRetriedWhileOffline bool
 	// newEarlyBody, if set, returns the request's body. Invalid JSON then takes precedence over all other errors.
 	newEarlyBody func() any
 
@@ -190,7 +192,7 @@ var endpoints = []endpoint{
 func newConsumerCreateEndpoint(pattern string, streamToken int) endpoint {
 	return endpoint{
 		pattern: pattern, typ: "consumer_create", handler: handle(createConsumer), streamToken: streamToken,
-		effect: changesInTurn, repeat: repeatConsumerCreate, batches: true, changesSubjects: true,
+		effect: changesInTurn, repeat: repeatConsumerCreate, batches: true, changesSubjects: true, isRetriedWhileOffline: true,
 		newEarlyBody: func() any { return new(api.ConsumerRequest) },
 	}
 }

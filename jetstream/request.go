@@ -282,7 +282,7 @@ func (r *request) respondOnce(resp response, err *api.Error) {
 	if !r.responded && r.mayTakeEffectAfter(err) {
 		r.drop(r.publisher)
 	}
-	if err != nil && r.wasStreamClosedMidRequest() {
+	if err != nil && err != errNotExecuted && r.wasStreamClosedMidRequest() {
 		err = api.ErrClusterNotAvail
 	}
 	if !r.responded && !r.leaveToProxy(err) {
@@ -296,10 +296,20 @@ func (r *request) mayTakeEffectAfter(err *api.Error) bool {
 	return err == cluster.ErrInDoubt && r.execution.attempt != nil
 }
 
+// errOfflineForNow takes the place of api.ErrStreamOffline for a request that a client library sends on its own. nats.go ends a
+// watcher for good on error 10118, although the stream's servers may be back a moment later. [JC-126]
+var errOfflineForNow = &api.Error{
+	Code: api.ErrClusterNotAvail.Code, ErrCode: api.ErrClusterNotAvail.ErrCode,
+	Description: api.ErrClusterNotAvail.Description + ": " + api.ErrStreamOffline.Description,
+}
+
 // respond sends the response, and publishes the audit advisory.
 func (r *request) respond(resp response, err *api.Error) {
 	if answer := r.explainLeaderless(err); answer != nil {
 		resp, err = answer, nil
+	}
+	if err == api.ErrStreamOffline && r.endpoint.isRetriedWhileOffline {
+		err = errOfflineForNow
 	}
 	r.responded = true
 	typ, header := api.TypeOf(r.endpoint.typ), r.responseHeader

@@ -25,6 +25,7 @@ type streamCall struct {
 	precedesDeliveries bool
 
 	response response
+	hasRun   bool
 	failed   error
 	result   *api.Error
 }
@@ -64,7 +65,7 @@ func (b *requestBatch) run() {
 	runInOneTurn(requests)
 	requests = slices.DeleteFunc(requests, func(r *request) bool { return r.responded })
 	for _, r := range requests {
-		r.runWithRecovery(func() { r.call.result = r.call.finish(r.call.failed) })
+		r.runWithRecovery(func() { r.call.result = r.finishCall(r.call) })
 	}
 	if i := slices.IndexFunc(requests, func(r *request) bool { return r.mustAwaitInterest(r.call.result) }); i >= 0 {
 		b.publisher.EndBatch()
@@ -88,6 +89,7 @@ func runInOneTurn(requests []*request) {
 		for _, r := range requests {
 			c := r.call
 			s.FinishRemovals() // the previous request may have started one
+			c.hasRun = true
 			c.run()
 			s.AfterTurn(func(failed error) {
 				// On a follower the call has failed, and requestBatch.run leaves the request to its proxy.
@@ -104,5 +106,13 @@ func (r *request) runCallNow() *api.Error {
 	runInOneTurn([]*request{r})
 	c := r.call
 	r.call = nil
+	return r.finishCall(c)
+}
+
+// finishCall returns the result of a call. If the stream was closed for a moment and has refused the call, the proxy tries again.
+func (r *request) finishCall(c *streamCall) *api.Error {
+	if !c.hasRun && r.wasStreamClosedMidRequest() {
+		return errNotExecuted
+	}
 	return c.finish(c.failed)
 }

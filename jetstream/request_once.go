@@ -97,7 +97,15 @@ func (r *request) runOnce(s *stream.Stream, change func() (result uint64, err *a
 
 // callAndRecord is like runOnce, for any goroutine, and waits for the commit. base describes the operation in the commit's error.
 func (r *request) callAndRecord(s *stream.Stream, base *api.Error, change func() (uint64, *api.Error)) (err *api.Error) {
-	if failed := s.Call(func() { err = r.runOnce(s, change) }); failed != nil {
+	hasRun := false
+	failed := s.Call(func() {
+		hasRun = true
+		err = r.runOnce(s, change)
+	})
+	switch {
+	case failed != nil && !hasRun && r.wasStreamClosedMidRequest():
+		return errNotExecuted
+	case failed != nil:
 		return errorOfCall(base, failed)
 	}
 	return err

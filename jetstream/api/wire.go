@@ -22,3 +22,6 @@ const StreamIdentityHeader = "Nats-Stream-Identity"
 // LeadershipChange is the status that is sent to a waiting pull request when the leader changes, so that the client
 // sends the request again. [JC-52]
 const LeadershipChange = "409 Leadership Change"
+
+// ConsumerDeleted is the status that ends a waiting pull request when its consumer is deleted.
+const ConsumerDeleted = "409 Consumer Deleted"

@@ -216,44 +216,6 @@ func TestStreamThatTwoServersHave(t *testing.T) {
 	}
 }
 
-// A waiting pull gets "Leadership Change" when the leader steps down. [JC-40]
-func TestPullThroughAStepDown(t *testing.T) {
-	t.Parallel()
-	s := startCluster(t, 3, 0)
-	ctx := t.Context()
-	st, err := s.clients[0].CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
-	if err == nil {
-		_, err = st.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C", AckPolicy: jetstream.AckExplicitPolicy})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	first := s.leaderOf("S", 3)
-	waits, err := s.conns[0].SubscribeSync("waits")
-	if err == nil {
-		err = s.conns[0].PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", "waits", []byte(`{"batch":1,"expires":30000000000}`))
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.await("the pull waits", func() error {
-		c, err := st.Consumer(ctx, "C")
-		if err == nil && c.CachedInfo().NumWaiting != 1 {
-			err = errors.New("it does not")
-		}
-		return err
-	})
-	if _, err := s.conns[0].Request("$JS.API.STREAM.LEADER.STEPDOWN.S", nil, 5*time.Second); err != nil {
-		t.Fatal(err)
-	}
-	if m, err := waits.NextMsg(5 * time.Second); err != nil || m.Header.Get("Description") != "Leadership Change" {
-		t.Errorf("the pull gets the response %+v, %v", m, err)
-	}
-	if now := s.leaderOf("S", 3); now == first {
-		t.Errorf("N%d still leads", first+1)
-	}
-}
-
 // A message that was delivered just before a step-down and is still unacknowledged is not redelivered: the next leader
 // knows of the delivery. [JC-40]
 func TestDeliveriesBeforeAStepDown(t *testing.T) {

@@ -121,9 +121,9 @@ var defects = []defect{
 		pkg: "jetstream/internal/replica", test: "TestConsumersGoOnThroughStepDowns", failurePattern: `has stopped: "open 0" does not come`,
 	},
 	{
-		invariant: 12, what: "waiting pulls are not told that the leader changes",
-		file: "jetstream/internal/stream/lead.go", old: `c.EndWaitingPulls(api.LeadershipChange, false)`, new: "_ = api.LeadershipChange",
-		pkg: "test/jetstream", test: "TestPullThroughAStepDown", failurePattern: `the pull gets the response`,
+		invariant: 12, what: "a successor does not take the waiting pulls over",
+		file: "jetstream/internal/replica/lead.go", old: "sm.TakeOver(r.consumers)", new: "",
+		pkg: "jetstream/internal/replica", test: "TestPullIsHandedOver", failurePattern: `the client has got \[\], want`,
 	},
 	{
 		invariant: 13, what: "all groups of a server catch up at once",

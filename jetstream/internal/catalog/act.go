@@ -203,8 +203,12 @@ func (ch *Change) actOnAssignment(action reconcile.Action, want *meta.Assignment
 	s := ch.stream
 	switch rep := ch.c.Replica(s); action {
 	case reconcile.Delete:
+		if rep != nil && want.IsLive() && want.ID == s.ID { // only this replica is removed
+			rep.Retire()
+		}
 		return ch.Delete()
 	case reconcile.DropReplica:
+		rep.Retire()
 		return ch.close(s, discardAll)
 	case reconcile.DiscardEmptyReplica:
 		return ch.close(s, discardFiles)

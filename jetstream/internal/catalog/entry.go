@@ -73,6 +73,7 @@ type Change struct {
 
 	running       *stream.Stream         // the stream whose goroutine this Change has started
 	stored        *layout.StreamFileMeta // the metadata in entry.dir, or nil if it has not been read
+	suspension    *stream.Suspension     // of the stream that this Change has closed in order to open it again, or nil
 	isReconciler  bool                   // the reconciler retries on its own what this Change leaves undone
 	defersSources bool                   // Catalog.ResumeSources will start the mirror or sources
 }
@@ -140,6 +141,9 @@ func (ch *Change) turnMutex() *longlock.Mutex {
 
 // End ends the change.
 func (ch *Change) End() {
+	if ch.stream == nil || !ch.stream.Succeeds(ch.suspension) {
+		ch.suspension.Abandon()
+	}
 	needsSteps := ch.state == closed && !ch.isReconciler
 	ch.update(func() {
 		if ch.reserved = nil; ch.state == absent {

@@ -159,12 +159,12 @@ func neverHadMessages(s *stream.Stream) bool {
 // closeForBootstrap closes an unreplicated stream that is about to get a Raft group.
 func (ch *Change) closeForBootstrap(s *stream.Stream) error {
 	var lost error
-	failed := s.Call(func() {
+	ch.suspension = s.Suspend(func() {
 		for _, c := range s.VisibleConsumers() {
 			lost = errors.Join(lost, c.MoveStateToStore())
 		}
 	})
-	if lost = errors.Join(lost, failed); lost != nil {
+	if lost != nil {
 		ch.logf(ch.srv.log.Warnf, ": keep the consumers that are in memory: %v", lost)
 	}
 	return ch.close(s, keepFiles)
@@ -173,7 +173,7 @@ func (ch *Change) closeForBootstrap(s *stream.Stream) error {
 // dissolveGroup dissolves the group of a stream whose only remaining replica is here, and closes the stream. The next step opens it
 // as an unreplicated stream.
 func (ch *Change) dissolveGroup(rep *replica.Replica, a *meta.Assignment) error {
-	// Sync the store first: an unreplicated stream does not replay the group's log after a crash.
+	// Sync most of the store now, while the stream serves.
 	if err := rep.Save(); err != nil {
 		return err
 	}
@@ -186,7 +186,12 @@ func (ch *Change) dissolveGroup(rep *replica.Replica, a *meta.Assignment) error 
 		return err
 	}
 	ch.cl.Assignments.AwaitUnreplicated(ch.key)
-	if err := errors.Join(s.SaveRaftGroupName(""), ch.close(s, keepFiles)); err != nil {
+	ch.suspension = rep.Suspend()
+	// The metadata comes last: an unreplicated stream does not replay the group's log after a crash.
+	if err := errors.Join(s.Messages.Sync(), ch.close(s, keepFiles)); err != nil {
+		return err
+	}
+	if err := ch.saveMetadata(s.Config(), s.Created); err != nil {
 		return err
 	}
 	ch.srv.removeGroupLog(rep.Group()) // the store has all data on disk

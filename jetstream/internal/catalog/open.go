@@ -50,6 +50,7 @@ func (ch *Change) open(sp spec) (*stream.Stream, error) {
 	}
 	s := stream.New(ch.c.env, sp.config, sp.created, sp.dir)
 	s.Replicated, s.Group, s.StoreIdentity = sp.isReplica, sp.group, sp.identity
+	s.Succeed(ch.suspension)
 	var err error
 	switch {
 	case sp.origin == fromNothing:

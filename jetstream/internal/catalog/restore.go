@@ -72,6 +72,7 @@ func (ch *Change) moveToDisk() error {
 		ch.update(func() { ch.dir = "" })
 		return err
 	}
+	ch.suspension = old.Suspend(func() {})
 	ch.stop(old, keepFiles)
 	ch.update(func() { ch.dir = dir })
 	if err = ch.serveCopyOf(old, dir); err != nil && ch.state == absent {

@@ -1,34 +1,41 @@
 package catchup
 
+import "encoding/json"
+
 // This file defines the messages that replicas exchange outside the Raft log, so that a change of leader does not
 // interrupt clients.
 
-// PendingPublish is a message that was published to a stream, and that no replica has stored yet.
-type PendingPublish struct {
+// HeldMessage is a message for a stream or for one of its consumers that no replica has processed yet.
+type HeldMessage struct {
 	Subject []byte `json:"s"`
 	Reply   []byte `json:"r,omitempty"`
 	Header  []byte `json:"h,omitempty"`
 	Payload []byte `json:"p,omitempty"`
+	// ForConsumer is set for a pull request, an acknowledgement or a flow control response. Such a message is sent only to a
+	// successor that has set Response.TakesConsumers, because any other would store it.
+	ForConsumer bool `json:"c,omitempty"`
 }
 
 // Size returns the total size of the subject, reply subject, header and payload, in bytes.
-func (m *PendingPublish) Size() int {
+func (m *HeldMessage) Size() int {
 	return len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload)
 }
 
-// LeaderTransferMessage is one message of the protocol by which an outgoing leader forwards publishes to its successor.
+// LeaderTransferMessage is one message of the protocol by which an outgoing leader hands its stream to its successor.
 // [JC-40]
 type LeaderTransferMessage struct {
 	Step LeaderTransferStep `json:"step"`
 	// ID is the same in all steps of one leadership transfer.
 	ID uint64 `json:"id"`
 	// Leader and Term identify the outgoing leader. They are set only in the first step, StepAnnounceTransfer.
-	Leader    string           `json:"leader,omitempty"`
-	Term      uint64           `json:"term,omitempty"`
-	Publishes []PendingPublish `json:"publishes,omitempty"`
+	Leader   string        `json:"leader,omitempty"`
+	Term     uint64        `json:"term,omitempty"`
+	Messages []HeldMessage `json:"publishes,omitempty"`
+	// Consumers holds parts of the state that the consumers have in memory, such as their waiting pulls.
+	Consumers []json.RawMessage `json:"consumers,omitempty"`
 }
 
-// LeaderTransferStep identifies a step of the protocol by which an outgoing leader forwards publishes to its successor.
+// LeaderTransferStep identifies a step of the protocol by which an outgoing leader hands its stream to its successor.
 type LeaderTransferStep string
 
 // The steps of the forwarding protocol. StepReady is sent by the successor to the leader, and all other steps by the
@@ -36,8 +43,8 @@ type LeaderTransferStep string
 const (
 	StepAnnounceTransfer LeaderTransferStep = "expect" // announces the leadership transfer; the leader has stopped storing publishes
 	StepReady            LeaderTransferStep = "ready"  // the successor has subscribed to the stream's subjects, and now receives publishes
-	StepMorePublishes    LeaderTransferStep = "more"   // carries publishes that the outgoing leader has not stored; it is not the last batch
-	StepLastPublishes    LeaderTransferStep = "last"   // carries the final publishes that the outgoing leader has not stored
+	StepMore             LeaderTransferStep = "more"   // carries messages and consumers; it is not the last batch
+	StepLast             LeaderTransferStep = "last"   // carries the final messages and consumers
 	StepCancel           LeaderTransferStep = "cancel" // the transfer failed, and the leader keeps leading
 )
 

@@ -41,8 +41,9 @@ type Response struct {
 	Compared        bool           `json:"compared,omitempty"` // the responding replica has done the requested comparison
 	DifferingTotals *ReplicaTotals `json:"differs,omitempty"`  // set to the responder's totals if they differ from the leader's
 
-	Accepted          bool     `json:"accepted,omitempty"` // the responder agrees to the step in Request.Forwarding
-	PullReplySubjects [][]byte `json:"replies,omitempty"`  // reply subjects of waiting pull requests, if Pulls.Collect was set
+	Accepted          bool     `json:"accepted,omitempty"`  // the responder agrees to the step in Request.Forwarding
+	TakesConsumers    bool     `json:"consumers,omitempty"` // and knows HeldMessage.ForConsumer and LeaderTransferMessage.Consumers
+	PullReplySubjects [][]byte `json:"replies,omitempty"`   // reply subjects of waiting pull requests, if Pulls.Collect was set
 }
 
 const (

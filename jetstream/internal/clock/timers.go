@@ -16,6 +16,14 @@ type Timer struct {
 // IsSet reports whether t is waiting to fire.
 func (t *Timer) IsSet() bool { return t.heapPos > 0 }
 
+// Deadline returns when the timer fires, or 0 if it is not set.
+func (t *Timer) Deadline() int64 {
+	if !t.IsSet() {
+		return 0
+	}
+	return t.at
+}
+
 // Timeline holds a current time, and the timers whose deadlines are compared with that time. A Timer must always be set on
 // the same Timeline.
 type Timeline struct {

@@ -2,14 +2,12 @@ package consumer
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"math"
 	"math/rand/v2"
 	"strconv"
 	"time"
 
-	"github.com/midge-nats/midge/internal/base/token"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -55,15 +53,6 @@ func ParseAck(subj []byte) (t AckTokens, ok bool) {
 }
 
 var dot = []byte(".")
-
-// ackSubjectIdentifiers returns the two forms of the tokens that identify the consumer after "$JS.ACK." and "$JS.FC.". The
-// plain form is <stream>.<consumer>. The full form puts the domain and account first, to distinguish consumers with
-// the same name in connected accounts or domains. Deliveries use one form; acknowledgements are accepted in both.
-// [J-110]
-func (c *Consumer) ackSubjectIdentifiers() (plain, full string) {
-	plain = c.env.Stream + "." + c.name
-	return plain, cmp.Or(c.env.Domain, "_") + "." + token.HashName(c.env.Account.Name(), 8) + "." + plain
-}
 
 // handleAck handles an acknowledgement. [J-43]
 func (c *Consumer) handleAck(m *Message) {

@@ -129,10 +129,8 @@ type Message struct {
 
 // subscribe subscribes to the consumer's subjects for acknowledgements, pull requests and flow control responses.
 func (c *Consumer) subscribe() error {
-	plain, full := c.ackSubjectIdentifiers()
-	if c.ackAddress = plain; c.env.FullAckSubjects {
-		c.ackAddress = full
-	}
+	plain, full := c.env.identifiers(c.name)
+	c.ackAddress = c.env.ackAddress(c.name)
 	listen := func(subj string, kind MessageKind) error {
 		sub, err := c.env.Account.AddHandler(subj, "", func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 			// Only here can a client without a subscription be told from one that unsubscribes right after its request.
@@ -147,16 +145,16 @@ func (c *Consumer) subscribe() error {
 		return err
 	}
 	if c.cfg.AckPolicy != api.AckNone {
-		if err := errors.Join(listen(protocol.AckPrefix+plain+".*.*.*.*.*", ackMessage), listen(protocol.AckPrefix+full+".*.*.*.*.>", ackMessage)); err != nil {
+		if err := errors.Join(listen(protocol.AckPrefix+plain+plainAckTokens, ackMessage), listen(protocol.AckPrefix+full+fullAckTokens, ackMessage)); err != nil {
 			return err
 		}
 	}
 	if c.cfg.FlowControl {
-		if err := listen(api.FlowPrefix+c.ackAddress+".*", flowMessage); err != nil {
+		if err := listen(api.FlowPrefix+c.ackAddress+flowTokens, flowMessage); err != nil {
 			return err
 		}
 	}
-	return listen(api.Prefix+api.PullPrefix+plain, pullMessage)
+	return listen(c.env.PullSubject(c.name), pullMessage)
 }
 
 // Handle processes an acknowledgement, a pull request or a flow control response.
@@ -180,17 +178,23 @@ func (c *Consumer) Close() bool {
 	}
 	c.closed = true
 	c.withdrawCount()
-	for _, sub := range c.subs {
-		c.env.Account.RemoveHandler(sub)
-	}
+	c.Unsubscribe()
 	for _, t := range []*clock.Timer{&c.idleTimer, &c.pauseTimer, &c.readRetryTimer, &c.backlog.retryTimer} {
 		c.env.Clock.StopTimer(t)
 	}
 	c.redelivery.stop(c)
 	c.push.stop()
 	c.replay.stop(c)
-	c.pulls.endAll(c, "409 Consumer Deleted", false)
+	c.pulls.endAll(c, api.ConsumerDeleted, false)
 	return true
+}
+
+// Unsubscribe ends the subscriptions of a consumer that is about to be closed.
+func (c *Consumer) Unsubscribe() {
+	for _, sub := range c.subs {
+		c.env.Account.RemoveHandler(sub)
+	}
+	c.subs = nil
 }
 
 // EndWaitingPulls ends all waiting pull requests with the given status. If reportPending is true, each status message includes

@@ -38,6 +38,9 @@ func (rep *Replica) fenceForTerm(term uint64) {
 	}
 	rep.fences.fencedTerm = term
 	rep.noteLeader(rep.opt.Server)
+	if rep.stateMachine.IsResuming() {
+		return
+	}
 	rep.Stream.Fence(core.ClusterScope)
 	rep.stateMachine.DropQueuedPublishes()
 }

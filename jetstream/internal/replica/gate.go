@@ -8,14 +8,15 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// publishGate holds publishes back during a leadership transfer (transfer.go). For a moment two servers subscribe to the
-// stream's subjects, so the successor may receive a publish twice: forwarded by the former leader, and directly. The
-// gate drops the duplicate that was received directly.
-type publishGate struct {
+// messageGate holds publishes and the messages for consumers back during a leadership transfer (transfer.go). For a moment two
+// servers subscribe to their subjects, so the successor may receive a message twice: forwarded by the former leader, and directly.
+// The gate drops the duplicate that was received directly.
+type messageGate struct {
 	mu         sync.Mutex           // guards the fields below, and the mutable fields of *forwarding
-	forwarding *leaderTransferState // the transfer in progress, or nil if publishes are not held back
+	forwarding *leaderTransferState // the transfer in progress, or nil if nothing is held back
 	duplicates []*duplicateFilter   // one for each recent transfer whose duplicates may still arrive
 }
 
@@ -28,53 +29,86 @@ type leaderTransferState struct {
 
 	// termWhenAnnounced is the successor's streamTerm when the announcement arrived. It is owned by the stream's goroutine.
 	termWhenAnnounced uint64
+	hasHandedOver     bool // the outgoing leader has ceased to lead; owned by the stream's goroutine
 
-	held      publishBuffer              // the publishes that this replica has received and held back
-	forwarded publishBuffer              // on the successor: the publishes that the leader has forwarded
-	step      catchup.LeaderTransferStep // the last protocol step received from the other replica
-	subs      []*core.Subscription       // subscriptions to the stream's subjects, kept while this replica does not lead
+	held         messageBuffer              // the messages that this replica has received and held back
+	forwarded    messageBuffer              // on the successor: the messages that the leader has forwarded
+	consumers    stream.Handover            // of the outgoing leader, once it has ceased to lead
+	step         catchup.LeaderTransferStep // the last protocol step received from the other replica
+	subs         []*core.Subscription       // subscriptions to the stream's subjects, kept while this replica does not lead
+	consumerSubs []*core.Subscription       // see stream.Stream.SubscribeForConsumers
+
+	// storesPublishes is set on an outgoing leader whose successor takes no part in the transfer. Only the messages for consumers
+	// are held back then.
+	storesPublishes bool
 }
 
-// publishBuffer stores publishes in order of arrival. When it is full, further publishes are dropped, as they are
+// messageBuffer stores messages in order of arrival. When it is full, further messages are dropped, as they are
 // when the stream's inbox is full.
-type publishBuffer struct {
-	list              []catchup.PendingPublish
+type messageBuffer struct {
+	list              []catchup.HeldMessage
 	bytes             int
-	maxMsgs, maxBytes int
+	maxMsgs, maxBytes int // for publishes
 }
 
-// add appends a copy of a publish, and reports whether the buffer had space for it.
-func (p *publishBuffer) add(m catchup.PendingPublish) bool {
-	if len(p.list) >= p.maxMsgs || p.bytes >= p.maxBytes {
-		return false
+// consumerLimitFactor raises the limits of a messageBuffer for the messages of consumers, so that publishes cannot crowd them out.
+const consumerLimitFactor = 4
+
+// add appends a copy of a message, if the buffer has space for it.
+func (p *messageBuffer) add(m catchup.HeldMessage) {
+	factor := 1
+	if m.ForConsumer {
+		factor = consumerLimitFactor
+	}
+	if len(p.list)/factor >= p.maxMsgs || p.bytes/factor >= p.maxBytes {
+		return
 	}
 	p.bytes += m.Size()
-	p.list = append(p.list, catchup.PendingPublish{Subject: bytes.Clone(m.Subject), Reply: bytes.Clone(m.Reply), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload)})
-	return true
+	m.Subject, m.Reply, m.Header, m.Payload = bytes.Clone(m.Subject), bytes.Clone(m.Reply), bytes.Clone(m.Header), bytes.Clone(m.Payload)
+	p.list = append(p.list, m)
 }
 
-// takeAll empties the buffer and returns its publishes.
-func (p *publishBuffer) takeAll() (list []catchup.PendingPublish) {
+// takeAll empties the buffer and returns its messages.
+func (p *messageBuffer) takeAll() (list []catchup.HeldMessage) {
 	list, p.list, p.bytes = p.list, nil, 0
 	return list
 }
 
-// intercept is the gate's stream.PublishInterceptor. It drops duplicates of forwarded publishes, and holds back all
-// other publishes while a transfer is in progress. It returns false for a publish that the stream should process.
-func (g *publishGate) intercept(m catchup.PendingPublish, requeued bool) bool {
+func isForConsumer(m catchup.HeldMessage) bool { return m.ForConsumer }
+
+// splitMessages returns the publishes in list, and the messages for consumers.
+func splitMessages(list []catchup.HeldMessage) (publishes, forConsumers []catchup.HeldMessage) {
+	for _, m := range list {
+		if m.ForConsumer {
+			forConsumers = append(forConsumers, m)
+		} else {
+			publishes = append(publishes, m)
+		}
+	}
+	return publishes, forConsumers
+}
+
+// intercept is the gate's stream.Interceptor. It drops duplicates of forwarded publishes, and holds back all
+// other messages while a transfer is in progress. It returns false for a message that the stream should process.
+//
+// A message for a consumer is never taken for a late duplicate. A client repeats the same pull all the time, and would wait in
+// vain for one that was dropped, whereas a second copy does little harm.
+func (g *messageGate) intercept(m catchup.HeldMessage, requeued bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !requeued && slices.ContainsFunc(g.duplicates, func(t *duplicateFilter) bool { return t.consumeDuplicate(&m) }) {
+	if !requeued && !m.ForConsumer && slices.ContainsFunc(g.duplicates, func(t *duplicateFilter) bool { return t.consumeDuplicate(&m) }) {
 		return true
 	}
-	if g.forwarding != nil {
-		g.forwarding.held.add(m)
+	r := g.forwarding
+	if r == nil || (r.storesPublishes && !m.ForConsumer) {
+		return false
 	}
-	return g.forwarding != nil
+	r.held.add(m)
+	return true
 }
 
 // withLock runs f with the gate's mutex held.
-func (g *publishGate) withLock(f func()) {
+func (g *messageGate) withLock(f func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	f()
@@ -82,7 +116,7 @@ func (g *publishGate) withLock(f func()) {
 
 // signalLeaderDecided wakes the leadership transfer in progress, if any. It is called when the leader has changed or the
 // transfer is canceled.
-func (g *publishGate) signalLeaderDecided() {
+func (g *messageGate) signalLeaderDecided() {
 	g.withLock(func() {
 		if g.forwarding != nil {
 			signal(g.forwarding.leaderDecided)
@@ -103,9 +137,10 @@ func signal(c chan<- struct{}) {
 type duplicateFilter struct {
 	hash   maphash.Hash
 	counts map[uint64]int // the number of forwarded publishes, by fingerprint
+	fences []core.Fence   // all duplicates predate them, so they can take the filter's place
 }
 
-func newDuplicateFilter(forwarded []catchup.PendingPublish) *duplicateFilter {
+func newDuplicateFilter(forwarded []catchup.HeldMessage) *duplicateFilter {
 	t := &duplicateFilter{counts: make(map[uint64]int, len(forwarded))}
 	for i := range forwarded {
 		t.counts[t.fingerprint(&forwarded[i])]++
@@ -115,7 +150,7 @@ func newDuplicateFilter(forwarded []catchup.PendingPublish) *duplicateFilter {
 
 // consumeDuplicate reports whether m duplicates a forwarded publish. If so it decrements the count, because each
 // forwarded publish has at most one duplicate.
-func (t *duplicateFilter) consumeDuplicate(m *catchup.PendingPublish) bool {
+func (t *duplicateFilter) consumeDuplicate(m *catchup.HeldMessage) bool {
 	key := t.fingerprint(m)
 	if t.counts[key] == 0 {
 		return false
@@ -126,11 +161,14 @@ func (t *duplicateFilter) consumeDuplicate(m *catchup.PendingPublish) bool {
 
 // fingerprint hashes the parts of a publish that are the same on every path through the cluster. Servers change
 // headers in transit, so headers are included only if there is no reply subject to distinguish publishes.
-func (t *duplicateFilter) fingerprint(m *catchup.PendingPublish) uint64 {
+func (t *duplicateFilter) fingerprint(m *catchup.HeldMessage) uint64 {
 	t.hash.Reset()
 	write := func(b []byte) {
 		_, _ = t.hash.Write(b) // it never fails
 		_ = t.hash.WriteByte('\n')
+	}
+	if m.ForConsumer { // a stream may also store the messages for its consumers
+		write(nil)
 	}
 	write(m.Subject)
 	write(core.TrimGatewayPrefix(m.Reply))

@@ -148,14 +148,13 @@ func (p *pullTracker) handleLeaderRequest(q *catchup.WaitingPulls) (replies [][]
 
 // endPreviousLeaderPulls terminates the pull requests that were waiting on the previous leader. Their clients then pull
 // again. This replica may have lost its list of those pulls in a restart, so the other replicas' lists are used too.
-// After an orderly leadership transfer the previous leader has terminated the pulls itself, so clients are sent
-// nothing. The method runs on the stream's goroutine, once the consumers accept pulls.
+// It is not called after a complete leadership transfer. The method runs on the stream's goroutine, once the consumers accept pulls.
 func (rep *Replica) endPreviousLeaderPulls(term uint64) {
-	s, orderly := rep.Stream, rep.gate.isIncomingLeader()
+	s := rep.Stream
 	ended := make(map[string]bool)
 	end := func(replies [][]byte) {
 		for _, reply := range replies {
-			if !orderly && !ended[string(reply)] && s.Env.Account.HasInterest(reply) {
+			if !ended[string(reply)] && s.Env.Account.HasInterest(reply) {
 				ended[string(reply)] = true
 				s.SendNow(reply, nil, nil, leadershipChangeHeader, nil)
 			}

@@ -97,8 +97,8 @@ func TestFollowersAreRemindedOfPulls(t *testing.T) {
 	})
 }
 
-// A leader that transfers leadership ends its pulls itself, and its successor does not do so again. [JC-52]
-func TestPullsAreEndedOnceInAStepDown(t *testing.T) {
+// The successor in a transfer does not end the pulls that the leader has reported. [JC-52]
+func TestReportedPullsSurviveAStepDown(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
 		x.addReader("PULL", true)
 		waits := x.countEndedPulls("waits")

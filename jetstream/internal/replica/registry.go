@@ -21,6 +21,8 @@ type Registry struct {
 	// second, which is too often to visit every replica. The exact sum is recomputed after each round of saves.
 	unsavedBytes atomic.Int64
 
+	transfers transferPacer
+
 	saveMu   sync.Mutex // held while replicas are saved; guards erasures
 	erasures pendingErasures
 

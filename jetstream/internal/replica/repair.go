@@ -72,7 +72,7 @@ func (r *Registry) serveRequest(q *catchup.Request) *catchup.Response {
 		return rep.serveTotalsComparison(q)
 	}
 	if rep != nil && q.Forwarding != nil {
-		return &catchup.Response{Accepted: rep.handleTransferMessage(q.Forwarding)}
+		return &catchup.Response{Accepted: rep.handleTransferMessage(q.Forwarding), TakesConsumers: true}
 	}
 	if rep != nil && q.Pulls != nil {
 		return &catchup.Response{PullReplySubjects: rep.pulls.handleLeaderRequest(q.Pulls)}

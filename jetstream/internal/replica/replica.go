@@ -117,7 +117,7 @@ type Replica struct {
 	fences     fenceState
 
 	pulls pullTracker
-	gate  publishGate
+	gate  messageGate
 	// hasFollowed is set once the stream has first acted as a follower. This shows that the stream's goroutine is
 	// running.
 	hasFollowed atomic.Bool

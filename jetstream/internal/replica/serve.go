@@ -64,7 +64,9 @@ func (rep *Replica) serveAsLeaderIfReady() {
 			return err
 		}
 		rep.stateMachine.ProposeTotalsComparison()
-		rep.endPreviousLeaderPulls(term)
+		if !rep.gate.isIncomingLeader() {
+			rep.endPreviousLeaderPulls(term)
+		}
 		rep.opt.OnLead()
 		rep.leadership.Store(&Leadership{Leader: rep.opt.Server, Leads: true, Since: time.Now().UTC(), LastTerm: Term{Number: term, Began: time.Now()}})
 		rep.changed.Notify()

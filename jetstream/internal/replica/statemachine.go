@@ -107,10 +107,13 @@ func (rep *Replica) Follow(leader string) {
 		}
 		if rep.streamTerm != 0 {
 			last.Ended = time.Now()
-			rep.keepSubsIfOutgoingLeader()
+			rep.handOverIfOutgoingLeader()
 			defer rep.gate.signalLeaderDecided()
 		}
 		rep.streamTerm = 0
+		if leader != "" {
+			rep.Stream.AbandonSuspension() // that leader may store what is waiting here
+		}
 		rep.noteLeader(leader)
 		rep.hasFollowed.Store(true)
 		rep.leadership.Store(&Leadership{Leader: leader, Since: time.Now().UTC(), LastTerm: last})

@@ -1,37 +1,43 @@
 package replica
 
 import (
+	"encoding/json"
 	"errors"
 	"math/rand/v2"
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
 
-// A leadership transfer loses no publish, because the stream's subjects always have a subscriber, and publishes that
-// arrive during the transfer are forwarded: [JC-40] [JC-92] [JC-93]
+// A leadership transfer loses no message, because the subjects of the stream and of its consumers always have a subscriber, and
+// what arrives during the transfer is forwarded: [JC-40] [JC-92] [JC-93] [JC-122]
 //
-//  1. The leader holds publishes back instead of storing them, notifies its successor, and starts the
-//     Raft transfer.
-//  2. The successor sets a fence (fence.go), subscribes and holds publishes back too. It reports to the leader when all servers
+//  1. The leader holds publishes, pulls and acknowledgements back, notifies its successor, and starts the Raft transfer.
+//  2. The successor sets a fence (fence.go), subscribes and holds messages back too. It reports to the leader when all servers
 //     know of its subscriptions.
-//  3. The former leader waits for publishes in flight, unsubscribes, and forwards its held publishes.
-//  4. The successor stores the forwarded publishes, and then its own held publishes, except for
-//     duplicates of the forwarded ones (gate.go).
+//  3. The former leader waits for messages in flight, unsubscribes, and forwards its held messages and its waiting pulls.
+//  4. The successor takes over the pulls. It processes the forwarded messages, and then its own held messages, except for
+//     duplicates of the forwarded ones (gate.go). Only now do its consumers deliver.
 //
 // So the publishes of one client keep their order. No step is retried, and a successor that misses a step drops all
-// its held publishes. A failure therefore leaves publishes unacknowledged, but never stores one twice.
+// its held publishes. A failure therefore leaves publishes unacknowledged, but never stores one twice. The replica that is left
+// with pulls ends them, once the stream has a leader that serves the next ones. [JC-123]
 
 const (
 	// routeTimeout is how long a step of the transfer waits for a round trip on the routes to other servers.
 	routeTimeout = 500 * time.Millisecond
 	// forwardTimeout is how long a leader and its successor wait for each other's next step.
 	forwardTimeout = 3 * time.Second
-	// forwardChunkBytes is the approximate size of the publishes that are forwarded in one request.
+	// consumersTimeout is how long a replica waits for another leader to open the consumers. A successor may be waiting for the next
+	// step meanwhile.
+	consumersTimeout = forwardTimeout - 2*routeTimeout
+	// forwardChunkBytes is the approximate size of what is forwarded in one request.
 	forwardChunkBytes = 512 << 10
+	// heldMessageOverheadBytes is what the encoding adds to a small message.
+	heldMessageOverheadBytes = 32
 )
 
 var errBusy = errors.New("the stream is too busy to transfer leadership")
@@ -56,8 +62,8 @@ func (rep *Replica) TransferLeadership(server string) error {
 // PrepareTransfer implements raft.LeadershipTransferPreparer.
 func (rep *Replica) PrepareTransfer() { rep.PrepareTransferTo("") }
 
-// PrepareTransferTo is like TransferLeadership, but does not wait. It does nothing while the transfer from an earlier
-// call is still in progress.
+// PrepareTransferTo is like TransferLeadership, but does not wait, and chooses another server if the named one does not respond. It
+// does nothing while the transfer from an earlier call is still in progress. A server may call it for all its streams at once.
 func (rep *Replica) PrepareTransferTo(server string) {
 	if rep.transferring.Swap(true) {
 		return
@@ -65,6 +71,10 @@ func (rep *Replica) PrepareTransferTo(server string) {
 	rep.outgoingTransfers.Add(1)
 	rep.Stream.Env.Broker.Go("stream transfers leadership", func() {
 		defer rep.transferring.Store(false)
+		defer rep.pacer().admit(rep.Stream.Stopping())()
+		if server != "" && bestSuccessor(rep.ListSuccessors(), server) == "" {
+			server = ""
+		}
 		rep.runOutgoingTransfer(server, make(chan error, 1))
 	})
 }
@@ -96,40 +106,83 @@ func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
 		return
 	}
 	r, successor := rep.newLeaderTransferState(rand.Uint64(), true), rep.chooseSuccessor(server)
-	term := uint64(0)
+	var term uint64
+	var reply catchup.Response
 	if successor != "" {
-		rep.runBetweenTurnsAndWait(func() { term = rep.closePublishGate(r) })
+		rep.runBetweenTurnsAndWait(func() { term = rep.closeGate(r) })
 	}
-	if term == 0 || !rep.sendTransferMessage(successor, &catchup.LeaderTransferMessage{Step: catchup.StepAnnounceTransfer, ID: r.id, Leader: rep.opt.Server, Term: term}) {
-		// Publishes cannot be forwarded, for example because the successor does not respond. Transfer leadership
-		// without forwarding them.
+	if term != 0 {
+		reply = rep.sendTransferMessage(successor, &catchup.LeaderTransferMessage{Step: catchup.StepAnnounceTransfer, ID: r.id, Leader: rep.opt.Server, Term: term})
+	}
+	if term != 0 && !reply.Accepted {
+		// Nothing can be forwarded, for example because the successor does not respond. Choose again, because it may have become
+		// unreachable meanwhile.
 		rep.resumeStoringPublishes(r, term)
-		// Inspect acts as a barrier: the publishes that were held back are stored before the transfer begins.
-		_ = rep.Stream.Inspect(func() {})
-		// Choose again, because the successor may have become unreachable meanwhile.
-		if successor = rep.chooseSuccessor(server); successor == "" {
-			result <- errNoSuccessor
-		} else {
-			result <- rep.startRaftTransfer(successor)
+		successor = rep.chooseSuccessor(server)
+	}
+	err := errNoSuccessor
+	if successor != "" {
+		err = rep.startRaftTransfer(successor)
+	}
+	result <- err
+	if err == nil && term != 0 {
+		rep.awaitSignal(r.leaderDecided, nil)
+	}
+	if rep.cancelIfStillLeader(r, term) {
+		if reply.Accepted {
+			rep.sendTransferMessage(successor, &catchup.LeaderTransferMessage{Step: catchup.StepCancel, ID: r.id})
 		}
 		return
 	}
-	err := rep.startRaftTransfer(successor)
-	if result <- err; err == nil {
-		rep.awaitSignal(r.leaderDecided, nil)
+	rep.finishOutgoingTransfer(r, successor, &reply)
+}
+
+// cancelIfStillLeader ends a transfer that has not begun, or that has left this replica the leader in the given term. It reports
+// whether that was the case.
+func (rep *Replica) cancelIfStillLeader(r *leaderTransferState, term uint64) (isCanceled bool) {
+	rep.runBetweenTurnsAndWait(func() {
+		isCanceled = term == 0 || rep.streamTerm == term
+		if isCanceled {
+			rep.stateMachine.Requeue(rep.openGate(r))
+		}
+	})
+	if isCanceled {
+		rep.endTransfer(r)
 	}
-	stays := false
-	if rep.runBetweenTurnsAndWait(func() { stays = rep.streamTerm == term }); stays {
-		rep.resumeStoringPublishes(r, term)
-		rep.sendTransferMessage(successor, &catchup.LeaderTransferMessage{Step: catchup.StepCancel, ID: r.id})
+	return isCanceled
+}
+
+// finishOutgoingTransfer passes on what a former leader has held back. reply is the successor's response to the announcement.
+func (rep *Replica) finishOutgoingTransfer(r *leaderTransferState, successor string, reply *catchup.Response) {
+	var consumers stream.Handover
+	rep.gate.withLock(func() { consumers = r.consumers })
+	takesConsumers := reply.Accepted && reply.TakesConsumers
+	if reply.Accepted {
+		rep.awaitSignal(r.stepReceived, time.After(forwardTimeout))
+	}
+	if !takesConsumers {
+		rep.Stream.AwaitConsumers(consumers, consumersTimeout) // until then, only this server subscribes for them
+	}
+	rep.pingLinks(successor)
+	rep.unsubscribe(r)
+	rep.drainInbox()
+	var held []catchup.HeldMessage
+	rep.runBetweenTurnsAndWait(func() { held = rep.openGate(r) })
+	held = append(held, rep.endTransfer(r)...)
+	if !takesConsumers {
+		if publishes, _ := splitMessages(held); reply.Accepted {
+			rep.forward(successor, r.id, publishes, nil)
+		}
+		rep.Stream.Redirect(consumers, held)
 		return
 	}
-	rep.awaitSignal(r.stepReceived, time.After(forwardTimeout))
-	rep.Stream.Env.Account.PingRoutesAndHubsAndWait(routeTimeout)
-	rep.unsubscribe(r)
-	// Wait until the stream has drained its input queue, so that the publishes in it are forwarded too.
-	_ = rep.Stream.Inspect(func() {})
-	rep.forwardHeldPublishes(successor, r.id, rep.openPublishGate(r, nil))
+	parts, isEncoded := consumers.Encode()
+	switch {
+	case !rep.forward(successor, r.id, held, parts):
+		rep.redirect(consumers, held)
+	case !isEncoded:
+		rep.redirect(consumers, nil)
+	}
 }
 
 var errNoSuccessor = errors.New("no other replica can lead")
@@ -144,11 +197,33 @@ func (rep *Replica) ListReplicas() []raft.Progress {
 	return list
 }
 
+// ListSuccessors is like ListReplicas, but first pings the routes. A member whose server does not respond counts as unreachable,
+// unless no other can lead. A frozen server looks online for longer than the stream may wait for it. [JC-127]
+func (rep *Replica) ListSuccessors() []raft.Progress {
+	rep.pingRoutes(routeTimeout)
+	all := rep.ListReplicas()
+	list := slices.Clone(all)
+	for i := range list {
+		list[i].Unreachable = list[i].Unreachable || rep.Stream.Env.Broker.IsRouteOverdue(list[i].Server, routeTimeout)
+	}
+	if bestSuccessor(list, "") == "" {
+		return all
+	}
+	return list
+}
+
 // chooseSuccessor returns the server of the reachable voter with the longest log, or "" if there is none. If server
 // is not empty, only that server is considered.
 func (rep *Replica) chooseSuccessor(server string) string {
+	if server == "" {
+		return bestSuccessor(rep.ListSuccessors(), "")
+	}
+	return bestSuccessor(rep.ListReplicas(), server)
+}
+
+func bestSuccessor(replicas []raft.Progress, server string) string {
 	var best raft.Progress
-	for _, c := range rep.ListReplicas() {
+	for _, c := range replicas {
 		isCandidate := c.Role&raft.Voter != 0 && !c.Unreachable && !c.IsUnready && (server == "" || c.Server == server)
 		if isCandidate && (best.Server == "" || c.Lag < best.Lag) {
 			best = c
@@ -184,51 +259,55 @@ func (rep *Replica) startRaftTransfer(server string) error {
 	}
 }
 
-// resumeStoringPublishes stops holding publishes back. If this replica still leads in the given term, the held
-// publishes are requeued for the local stream; otherwise they are dropped.
+// resumeStoringPublishes makes an outgoing leader store publishes again, and returns when it has stored the held ones. They are
+// dropped if it no longer leads in the given term.
 func (rep *Replica) resumeStoringPublishes(r *leaderTransferState, term uint64) {
-	rep.openPublishGate(r, func(held []catchup.PendingPublish) {
-		if term != 0 && rep.streamTerm == term {
-			rep.stateMachine.RequeuePublishes(held)
+	rep.runBetweenTurnsAndWait(func() {
+		var publishes []catchup.HeldMessage
+		rep.gate.withLock(func() {
+			publishes, r.held.list = splitMessages(r.held.list)
+			r.storesPublishes = true
+		})
+		if rep.streamTerm == term {
+			rep.stateMachine.Requeue(publishes)
 		}
 	})
+	rep.drainInbox()
 }
 
-// forwardHeldPublishes sends the successor the publishes that this replica has held back.
-func (rep *Replica) forwardHeldPublishes(successor string, id uint64, held []catchup.PendingPublish) {
+// forward sends the successor the held messages and the encoded consumers, and reports whether it has accepted all.
+func (rep *Replica) forward(successor string, id uint64, held []catchup.HeldMessage, consumers []json.RawMessage) bool {
 	for {
-		n := 0
-		for size := 0; n < len(held) && size < forwardChunkBytes; n++ {
-			size += held[n].Size()
+		step, size := &catchup.LeaderTransferMessage{Step: catchup.StepMore, ID: id}, 0
+		for ; len(consumers) > 0 && size < forwardChunkBytes; consumers = consumers[1:] {
+			step.Consumers, size = append(step.Consumers, consumers[0]), size+len(consumers[0])
 		}
-		step := &catchup.LeaderTransferMessage{Step: catchup.StepMorePublishes, ID: id, Publishes: held[:n]}
-		if held = held[n:]; len(held) == 0 {
-			step.Step = catchup.StepLastPublishes
+		for ; len(held) > 0 && size < forwardChunkBytes; held = held[1:] {
+			step.Messages, size = append(step.Messages, held[0]), size+held[0].Size()+heldMessageOverheadBytes
 		}
-		if !rep.sendTransferMessage(successor, step) || len(held) == 0 {
-			return
+		if len(consumers)+len(held) == 0 {
+			step.Step = catchup.StepLast
+		}
+		isAccepted := rep.sendTransferMessage(successor, step).Accepted
+		if !isAccepted || step.Step == catchup.StepLast {
+			return isAccepted
 		}
 	}
 }
 
-// keepSubsIfOutgoingLeader keeps an outgoing leader subscribed to the stream's subjects when it begins to follow. It
+// handOverIfOutgoingLeader keeps the subscriptions and the waiting pulls of an outgoing leader that is about to follow. It
 // runs on the stream's goroutine.
-func (rep *Replica) keepSubsIfOutgoingLeader() {
-	rep.gate.withLock(func() {
-		if r := rep.gate.forwarding; r != nil && r.isOutgoingLeader {
-			r.subs = append(r.subs, rep.filterStreamSubscriptions(rep.Stream.TakeSubscriptions())...)
-		}
-	})
-}
-
-// filterStreamSubscriptions returns the subscriptions in subs whose subject is one of the stream's configured subjects.
-// It unsubscribes the others.
-func (rep *Replica) filterStreamSubscriptions(subs []*core.Subscription) []*core.Subscription {
-	return slices.DeleteFunc(subs, func(sub *core.Subscription) bool {
-		other := !slices.Contains(rep.Stream.Config().Subjects, sub.Subject())
-		if other {
-			rep.Stream.Env.Account.RemoveHandler(sub)
-		}
-		return other
-	})
+func (rep *Replica) handOverIfOutgoingLeader() {
+	var r *leaderTransferState
+	rep.gate.withLock(func() { r = rep.gate.forwarding })
+	if r == nil || !r.isOutgoingLeader || r.hasHandedOver {
+		return
+	}
+	r.hasHandedOver = true
+	consumers, subs := rep.stateMachine.HandOver()
+	if r.storesPublishes { // nobody would get them, and "no responders" makes their clients retry
+		rep.removeHandlers(subs)
+		subs = nil
+	}
+	rep.gate.withLock(func() { r.consumers, r.subs = consumers, subs })
 }

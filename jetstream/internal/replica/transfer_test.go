@@ -81,7 +81,7 @@ func TestSlowForwardingLosesNothing(t *testing.T) {
 					x.send(0, "s.x", "", large)
 					synctest.Wait()
 				}
-			case catchup.StepMorePublishes, catchup.StepLastPublishes:
+			case catchup.StepMore, catchup.StepLast:
 				<-time.After(forwardTimeout / 2)
 			default:
 			}
@@ -138,7 +138,7 @@ func TestSuccessorContinuesWithoutForwarding(t *testing.T) {
 			if s == catchup.StepReady {
 				x.send(1, "s.x", "", "held")
 			}
-			return s != catchup.StepLastPublishes
+			return s != catchup.StepLast
 		})
 		<-time.After(forwardTimeout)
 		synctest.Wait()
@@ -150,10 +150,10 @@ func TestSuccessorContinuesWithoutForwarding(t *testing.T) {
 // The duplicate filter ignores the headers that servers add to a traced publish, because they depend on the path that
 // the publish took. Two publishes that differ in a header set by the publisher are not duplicates.
 func TestDuplicateFilterIgnoresTraceHeaders(t *testing.T) {
-	publish := func(header string) catchup.PendingPublish {
-		return catchup.PendingPublish{Subject: []byte("s"), Header: []byte("NATS/1.0\r\n" + header + "\r\n")}
+	publish := func(header string) catchup.HeldMessage {
+		return catchup.HeldMessage{Subject: []byte("s"), Header: []byte("NATS/1.0\r\n" + header + "\r\n")}
 	}
-	twins := newDuplicateFilter([]catchup.PendingPublish{publish("Id: 1\r\n")})
+	twins := newDuplicateFilter([]catchup.HeldMessage{publish("Id: 1\r\n")})
 	if twins.consumeDuplicate(new(publish("Id: 2\r\n"))) {
 		t.Error("another publish is taken for a twin")
 	}

@@ -260,9 +260,9 @@ func (s *Stream) WakeConsumerAfterCommit(c *consumer.Consumer) {
 	s.awaitingCommit[c] = struct{}{}
 }
 
-// EnqueueForConsumer implements consumer.Stream.
+// EnqueueForConsumer implements consumer.Stream. If c is nil, the consumer and the kind are taken from the subject later.
 func (s *Stream) EnqueueForConsumer(c *consumer.Consumer, kind consumer.MessageKind, p *core.Publisher, m *core.Msg) bool {
-	if s.intake.IsLate(p, m) {
+	if e := s.entrance; e.intake.IsLate(p, m) || !e.consumerIntake.Admit(p, m) {
 		return false
 	}
 	it := inboxItem{kind: itemConsumer, consumer: c, messageKind: kind, subject: m.Subject, reply: m.Reply, header: m.Header(), payload: m.Payload()}
@@ -315,13 +315,29 @@ func (s *Stream) findMatchingConsumers(recs []store.Record) map[string]*consumer
 	return found
 }
 
-// EndPullsForShutdown ends all waiting pull requests with the status "409 Server Shutdown". [J-48]
+// EndPullsForShutdown ends all waiting pull requests, because the stream is about to be closed. [J-48]
 func (s *Stream) EndPullsForShutdown() {
 	s.logFailure(s.Inspect(func() {
 		for _, c := range s.consumers {
-			c.EndWaitingPulls("409 Server Shutdown", true)
+			s.endPullsForShutdown(c)
 		}
 	}))
+}
+
+// endPullsForShutdown ends the pulls of c. After "409 Server Shutdown", a client pulls again only when it has reconnected or missed
+// its heartbeats. In a cluster it may be connected to another server, so it gets the status after which it pulls at once. [JC-126]
+func (s *Stream) endPullsForShutdown(c *consumer.Consumer) {
+	if s.Env.Clustered {
+		endPullsForLeaderChange(c)
+	} else {
+		c.EndWaitingPulls("409 Server Shutdown", true)
+	}
+}
+
+// endPullsForLeaderChange unsubscribes c first, so that no server sends the clients' next pulls here.
+func endPullsForLeaderChange(c *consumer.Consumer) {
+	c.Unsubscribe()
+	c.EndWaitingPulls(api.LeadershipChange, false)
 }
 
 // UnusedConsumerName returns a random consumer name that is not in use.

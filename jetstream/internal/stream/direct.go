@@ -37,11 +37,27 @@ type DirectGet struct {
 
 	installCountAtStart uint32 // the result of Stream.SnapshotInstallCount when Serve began
 	refused             bool   // Refuse has responded to the request
+	hasResponded        bool   // the first message of the response has been sent
+	isInterrupted       bool   // the stream was relocated before that
 }
 
 // Serve responds to the direct get. It returns false, and sends nothing, if this replica has not reached the position
-// that the request requires. [J-18] [JC-83] [jetstream-api.md 7]
+// that the request requires, or has been relocated. [J-18] [JC-83] [JC-125] [jetstream-api.md 7]
 func (g *DirectGet) Serve(p *core.Publisher) bool {
+	if !g.checkInterrupted() && g.serve(p) && !g.isInterrupted {
+		return true
+	}
+	if g.Stream.isRelocated.Load() {
+		g.HasWaited = false
+		if !g.requiresMinPosition() {
+			g.MinPosition = g.Stream.Position() // which rules out a replica that is still empty
+		}
+	}
+	return false
+}
+
+// serve is Serve, except that it returns true for a get that was interrupted.
+func (g *DirectGet) serve(p *core.Publisher) bool {
 	if g.requiresMinPosition() {
 		if g.installCountAtStart = g.Stream.SnapshotInstallCount(); !g.Stream.HasReached(g.MinPosition) {
 			return false
@@ -113,11 +129,21 @@ func statusHeader(line string) []byte { return []byte(api.HeaderVersion + " " + 
 // publish sends one message of the response. If the request must reflect the client's own writes, and a snapshot
 // installation has started since Serve began, it refuses the request instead. The read may then have missed messages.
 func (g *DirectGet) publish(p *core.Publisher, header, payload []byte) {
+	if g.checkInterrupted() {
+		return
+	}
+	g.hasResponded = true
 	if g.requiresMinPosition() && g.installCountAtStart != g.Stream.SnapshotInstallCount() {
 		g.RespondNoCurrentReplica(p)
 		return
 	}
 	p.PublishForStream(g.Stream.outputIntent(), g.Stream.Env.Account, g.Reply, nil, nil, header, payload)
+}
+
+// checkInterrupted reports whether another replica has to serve the get, because the store may have been closed during the read.
+func (g *DirectGet) checkInterrupted() bool {
+	g.isInterrupted = !g.hasResponded && g.Stream.isRelocated.Load()
+	return g.isInterrupted
 }
 
 // sendOne sends one message.

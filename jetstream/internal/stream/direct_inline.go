@@ -51,7 +51,7 @@ func (s *Stream) TryServeLast(p *core.Publisher, m *core.Msg, subj []byte) bool 
 	}
 	var payload []byte
 	switch {
-	case !s.isStoreCommitted() || installs != s.SnapshotInstallCount():
+	case !s.isStoreCommitted() || s.isRelocated.Load() || installs != s.SnapshotInstallCount():
 		return false
 	case err == nil:
 		b.header, payload = appendStoredHeader(b.header[:0], s.Name, &b.record), b.record.Payload

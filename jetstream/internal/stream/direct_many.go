@@ -52,6 +52,9 @@ type viewMessage struct {
 func (g *DirectGet) sendMany(p *core.Publisher, q *api.MsgGetRequest) {
 	installs := g.Stream.SnapshotInstallCount()
 	v, err := g.Stream.readConsistentView(q)
+	if g.checkInterrupted() {
+		return
+	}
 	if err != nil || installs != g.Stream.SnapshotInstallCount() {
 		g.RespondNoCurrentReplica(p)
 		return

@@ -5,34 +5,36 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/headers"
 )
 
-// PublishInterceptor intercepts each publish before the stream processes it. If it returns true, it has taken over the
-// publish, and the stream skips it. m is valid only during the call. The requeued argument is true for a publish that
-// comes from RequeuePublishes.
-type PublishInterceptor func(m catchup.PendingPublish, requeued bool) bool
+// Interceptor intercepts each publish, and each message for a consumer, before the stream processes it. If it returns true, it has
+// taken over the message, and the stream skips it. m is valid only during the call. The requeued argument is true for a message
+// that comes from Requeue.
+type Interceptor func(m catchup.HeldMessage, requeued bool) bool
 
-// SetPublishInterceptor installs a PublishInterceptor, or removes the current one if d is nil. [JC-40]
-func (sm *StateMachine) SetPublishInterceptor(d PublishInterceptor) { sm.stream.divert = d }
+// SetInterceptor installs an Interceptor, or removes the current one if d is nil. [JC-40]
+func (sm *StateMachine) SetInterceptor(d Interceptor) { sm.stream.divert = d }
 
-// interceptPublish passes a publish to the PublishInterceptor and reports whether the PublishInterceptor took it.
-// Tracing is disabled in the copy that the PublishInterceptor gets.
-func (s *Stream) interceptPublish(it *inboxItem) bool {
-	m := catchup.PendingPublish{Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload}
+// intercept passes an item to the Interceptor and reports whether the Interceptor took it. Tracing is disabled in the copy of a
+// publish that the Interceptor gets.
+func (s *Stream) intercept(it *inboxItem) bool {
+	m := it.toHeldMessage()
 	if it.asksForTrace() && len(m.Header) > 0 {
 		m.Header = headers.DisableTrace(m.Header)
 	}
 	return (it.traced == nil || !it.traced.recorder.Only()) && s.divert(m, it.requeued)
 }
 
-// RequeuePublishes returns intercepted publishes (see PublishInterceptor) to the inbox. They are processed before the
-// items that have arrived since.
-func (sm *StateMachine) RequeuePublishes(list []catchup.PendingPublish) {
-	b, items := sm.stream.inbox, make([]inboxItem, len(list))
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (it *inboxItem) toHeldMessage() catchup.HeldMessage {
+	return catchup.HeldMessage{Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload, ForConsumer: it.kind == itemConsumer}
+}
+
+// Requeue returns intercepted messages to the inbox. They are processed before the items that have arrived since.
+func (sm *StateMachine) Requeue(list []catchup.HeldMessage) {
+	items := make([]inboxItem, len(list))
 	for i, m := range list {
-		items[i] = inboxItem{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header, payload: m.Payload, requeued: true}
-		b.queuedBytes += items[i].size()
+		items[i] = inboxItem{kind: itemPublish, subject: m.Subject, reply: m.Reply, header: m.Header, payload: m.Payload}
+		if m.ForConsumer {
+			items[i].kind = itemConsumer
+		}
 	}
-	b.items, b.woken = append(items, b.items...), true
-	b.signal()
+	sm.stream.inbox.pushFront(items)
 }

@@ -36,7 +36,7 @@
 //
 // # Files
 //
-//   - The stream and its turns: stream.go, env.go, inbox.go, commit.go, effect.go and send.go.
+//   - The stream and its turns: stream.go, env.go, subscriptions.go, inbox.go, commit.go, effect.go and send.go.
 //   - Opening, updating and stopping a stream: open.go, recover.go, restore.go, reconfigure.go,
 //     info.go and halt.go (after a panic).
 //   - Publishing: publish.go, check.go, space.go and dedupe*.go, with batch.go, fastbatch*.go,
@@ -51,8 +51,10 @@
 //     packages consumer and source need; follower.go describes the consumers of a follower.
 //   - The log: log.go has its two implementations, entry.go the format of an entry, metadata.go stores
 //     metadata changes, and totals.go detects replicas that have diverged.
-//   - Replication: statemachine.go, snapshot.go, lead.go and divert.go (publishes during a leadership
-//     transfer). pause.go and drain.go stop a leader until all its turns are committed.
+//   - Replication: statemachine.go, snapshot.go and lead.go. pause.go and drain.go stop a leader until all its
+//     turns are committed.
+//   - Planned changes of leader: divert.go holds messages back, handover.go passes the consumers on, and
+//     suspend.go bridges the time in which a stream is reopened.
 //   - Background work: maintenance*.go and scrub.go.
 //   - Observability: trace.go, drops.go and losses.go.
 package stream

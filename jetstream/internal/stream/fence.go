@@ -16,10 +16,10 @@ import (
 
 // Fence makes the stream ignore the messages that other servers have sent so far over the links of a scope. Call it before the
 // stream subscribes. Any goroutine may call it.
-func (s *Stream) Fence(scope core.FenceScope) { s.intake.Raise(s.Env.Account.SetFence(scope)) }
+func (s *Stream) Fence(scope core.FenceScope) { s.RaiseFence(s.Env.Account.SetFence(scope)) }
 
 // RaiseFence is like Fence, for a fence that was set earlier.
-func (s *Stream) RaiseFence(f core.Fence) { s.intake.Raise(f) }
+func (s *Stream) RaiseFence(f core.Fence) { s.entrance.intake.Raise(f) }
 
 // DropQueuedPublishes drops the publishes in the inbox, because they arrived for an earlier term. Call it on the stream's
 // goroutine.
@@ -48,21 +48,12 @@ func (s *Stream) dropForLackOfLeader(it *inboxItem) {
 	s.queueTraceOutcome(&incomingMessage{item: it}, trace.Outcome{Error: ErrNotLeader.Error(), Drop: drops.StreamNoLeader.String()})
 }
 
-// Subscribe subscribes the stream's inbox to a subject.
-func (s *Stream) Subscribe(subj string) (*core.Subscription, error) {
-	return s.Env.Account.AddStreamHandler(s.Name, subj, s.admitPublish)
-}
-
-// admitPublish is on the hot path of message handling.
-func (s *Stream) admitPublish(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
-	return s.intake.Admit(p, m) && s.receivePublish(p, sub, m)
-}
-
 // subscribeToGainedSubjects subscribes to the configured subjects that overlap none of the subscriptions in old. Another stream
 // may have had such a subject, so it gets fences of its own. Those of the whole stream would drop the publishes that are under way to
 // its other subjects.
 func (s *Stream) subscribeToGainedSubjects(old []*core.Subscription) (subs []*core.Subscription, err error) {
 	var gained *core.Intake
+	e := s.entrance
 	for _, subj := range s.Config().Subjects {
 		if slices.ContainsFunc(old, func(sub *core.Subscription) bool { return subject.Overlaps(subj, sub.Subject()) }) {
 			continue
@@ -73,7 +64,7 @@ func (s *Stream) subscribeToGainedSubjects(old []*core.Subscription) (subs []*co
 			gained.Raise(s.Env.Account.SetFence(core.GatewayScope))
 		}
 		sub, err := s.Env.Account.AddStreamHandler(s.Name, subj, func(p *core.Publisher, sub *core.Subscription, m *core.Msg) bool {
-			return !gained.IsLate(p, m) && s.admitPublish(p, sub, m)
+			return !gained.IsLate(p, m) && e.admitPublish(p, sub, m)
 		})
 		if err != nil {
 			return subs, err

@@ -30,7 +30,7 @@ func (s *Stream) haltAfterPanic() {
 	// its own panic.
 	release := func(f func()) { _ = s.publisher.RunWithRecovery("halted JetStream stream", s.Name, f) }
 	for _, c := range s.consumers {
-		release(func() { c.EndWaitingPulls("409 Server Shutdown", true) })
+		release(func() { s.endPullsForShutdown(c) })
 		release(func() { c.Close() })
 	}
 	for _, src := range s.sources {

@@ -18,12 +18,12 @@ import (
 // batch has been processed.
 type inboxItem struct {
 	kind        inboxItemKind
-	requeued    bool // this publish was held back during a leader change and is now queued again
+	requeued    bool // the message was held back during a leader change, and has memory of its own
 	subject     []byte
 	reply       []byte
 	header      []byte
 	payload     []byte
-	consumer    *consumer.Consumer
+	consumer    *consumer.Consumer   // for an itemConsumer; nil if only the subject names it
 	messageKind consumer.MessageKind // the kind of message, for an itemConsumer
 	call        func()
 
@@ -100,6 +100,7 @@ type inbox struct {
 	peakChunks      int   // most chunks used by one batch since the last call of shrink
 	woken           bool  // the stream's goroutine has been woken for the queued items
 	closed          bool
+	next            *inbox // takes the messages that this inbox refuses because it is closed; may be nil
 }
 
 func newInbox(maxItems, maxBytes int) *inbox {
@@ -115,8 +116,9 @@ func (b *inbox) enqueue(it inboxItem, deferWake bool) bool {
 	n := it.size()
 	b.mu.Lock()
 	if b.closed || !b.hasSpaceLocked(it.kind, n) {
+		next := b.next
 		b.mu.Unlock()
-		return false
+		return next != nil && next.pushForSuccessor(it)
 	}
 	if n > 0 {
 		mem := b.allocLocked(n)
@@ -136,6 +138,25 @@ func (b *inbox) enqueue(it inboxItem, deferWake bool) bool {
 		b.signal()
 	}
 	return true
+}
+
+// pushForSuccessor is push for an item that the inbox of a suspended stream passes on. Calls and the messages of sources belong
+// to that Stream, and are refused.
+func (b *inbox) pushForSuccessor(it inboxItem) bool {
+	it.consumer = nil
+	return (it.kind == itemPublish || it.kind == itemConsumer) && b.push(it)
+}
+
+// pushFront puts items that have memory of their own before the queued ones, whatever the limits are.
+func (b *inbox) pushFront(items []inboxItem) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := range items {
+		items[i].requeued = true
+		b.queuedBytes += items[i].size()
+	}
+	b.items, b.woken = append(items, b.items...), true
+	b.signal()
 }
 
 // hasSpaceLocked reports whether an item of the given kind and size may be queued.
@@ -250,7 +271,7 @@ func (b *inbox) take(t turnInput, maxBytes int) turnInput {
 // taken. A chunk with both taken and queued items stays with the queued ones, whose turn ends last.
 func (b *inbox) takeFinishedChunksLocked(taken []inboxItem) [][]byte {
 	for i := range taken {
-		if !taken[i].requeued { // a requeued publish has memory of its own
+		if !taken[i].requeued { // a requeued message has memory of its own
 			b.takenChunkBytes += taken[i].size()
 		}
 	}
@@ -326,11 +347,19 @@ func (b *inbox) shrink(t turnInput) (turnInput, bool) {
 }
 
 // close closes the inbox, so that it refuses all further items.
-func (b *inbox) close() {
+func (b *inbox) close() { b.closeInto(nil) }
+
+// closeInto queues the last items, which must have no data, and closes the inbox. Further messages go to next, unless it is nil.
+// closeInto does nothing and returns false if the inbox is closed already.
+func (b *inbox) closeInto(next *inbox, last ...inboxItem) (wasOpen bool) {
 	b.mu.Lock()
-	b.closed = true
+	wasOpen = !b.closed
+	if wasOpen {
+		b.items, b.closed, b.next, b.woken = append(b.items, last...), true, next, true
+	}
 	b.chargeBudgetLocked()
 	b.mu.Unlock()
 	b.progress.Notify()
 	b.signal()
+	return wasOpen
 }

@@ -42,7 +42,7 @@ func TestPartialTakesKeepItemsIntact(t *testing.T) {
 	var pushed, taken byte
 	for range 1000 {
 		if rng.IntN(10) == 0 {
-			(&StateMachine{stream: &Stream{inbox: b}}).RequeuePublishes([]catchup.PendingPublish{{Payload: make([]byte, chunkBytes)}})
+			(&StateMachine{stream: &Stream{inbox: b}}).Requeue([]catchup.HeldMessage{{Payload: make([]byte, chunkBytes)}})
 		}
 		input = b.take(input, rng.IntN(2*chunkBytes))
 		for range rng.IntN(8) {

@@ -124,7 +124,6 @@ func (s *Stream) initLeaderState() {
 // stopLeading discards the leader's state and calls rollback to undo the uncommitted changes.
 // Clients waiting for those changes get no reply, and retry.
 func (s *Stream) stopLeading(rollback func() error) error {
-	s.unsubscribe()
 	// If the latest changes could not be proposed, their responses are still unsent. Add those responses to
 	// waitingTurns, so that the code below fails them with all the others.
 	s.waitingTurns = append(s.waitingTurns, turnAwaitingCommit{turnBuffers: turnBuffers{effects: s.effects}})
@@ -148,7 +147,7 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	// be queued too, and would wait for a commit that never comes.
 	s.waitingTurns, s.effects = nil, nil
 	for _, c := range s.consumers {
-		c.EndWaitingPulls(api.LeadershipChange, false)
+		endPullsForLeaderChange(c)
 		c.Close()
 	}
 	for _, src := range s.sources {

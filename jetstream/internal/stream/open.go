@@ -3,7 +3,6 @@ package stream
 import (
 	"errors"
 	"path"
-	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -24,10 +23,11 @@ func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream
 		ID:    layout.StreamID(env.Account.Name(), cfg.Name, created),
 		inbox: newInbox(env.MaxBufferedMsgs, env.MaxBufferedBytes), quit: make(chan struct{}), done: make(chan struct{}),
 		publisher: env.Broker.NewPublisher(core.KindJetStream), timer: time.NewTimer(time.Hour), clock: clock.New(env.Wall),
-		shortLived: layout.ShortLivedFiles{FS: env.FS, StreamDir: dir}, constructedAt: time.Now(),
+		shortLived: layout.ShortLivedFiles{FS: env.FS, StreamDir: dir}, constructedAt: time.Now(), entrance: new(entrance),
 	}
 	s.clock.SetOffset(env.ClockOffset)
 	s.config.Store(cfg)
+	s.entrance.stream.Store(s)
 	return s
 }
 
@@ -62,8 +62,10 @@ func (s *Stream) Open(cfg *api.StreamConfig) error {
 		return errors.Join(err, st.Close())
 	}
 	s.updateUsage()
-	s.Fence(core.ClusterScope)
-	s.Fence(core.GatewayScope)
+	if s.suspension == nil {
+		s.Fence(core.ClusterScope)
+		s.Fence(core.GatewayScope)
+	}
 	return nil
 }
 
@@ -128,52 +130,9 @@ func (s *Stream) configure(cfg *api.StreamConfig) error {
 }
 
 // Start starts the stream's goroutine.
-func (s *Stream) Start() { s.Env.Broker.Go("stream", s.loop) }
-
-// Serve subscribes to the stream's subjects and to direct gets. If a subject already has a subscription in existing,
-// Serve reuses it, so that no message on that subject is missed or stored twice.
-func (s *Stream) Serve(existing ...*core.Subscription) error {
-	s.subsMu.Lock()
-	defer s.subsMu.Unlock()
-	for _, subj := range s.Config().Subjects {
-		i := slices.IndexFunc(existing, func(sub *core.Subscription) bool { return sub.Subject() == subj })
-		if i >= 0 {
-			s.subs = append(s.subs, existing[i])
-			continue
-		}
-		sub, err := s.Subscribe(subj)
-		if err != nil {
-			return err
-		}
-		s.subs = append(s.subs, sub)
-	}
-	if !s.Config().AllowDirect {
-		return nil
-	}
-	subs, err := s.Env.Host.SubscribeDirectGets(s, s.Name)
-	s.subs = append(s.subs, subs...)
-	return err
-}
-
-// StopServing marks the stream as stopping and ends its subscriptions.
-func (s *Stream) StopServing() {
-	s.stopping.Store(true)
-	s.unsubscribe()
-}
-
-func (s *Stream) unsubscribe() {
-	for _, sub := range s.TakeSubscriptions() {
-		s.Env.Account.RemoveHandler(sub)
-	}
-}
-
-// TakeSubscriptions removes the subscriptions from the stream and returns them. They are still active, and the caller
-// must unsubscribe them.
-func (s *Stream) TakeSubscriptions() (subs []*core.Subscription) {
-	s.subsMu.Lock()
-	defer s.subsMu.Unlock()
-	subs, s.subs = s.subs, nil
-	return subs
+func (s *Stream) Start() {
+	s.limitSuspension()
+	s.Env.Broker.Go("stream", s.loop)
 }
 
 // Stop stops the stream's goroutine, and waits until it has processed the items left in the inbox.

@@ -50,3 +50,6 @@ func (s *Stream) respondToCommittedWrite(reply, body []byte) {
 	}
 	s.publisher.PublishAck(s.outputIntent(), at, s.Env.Account, reply, nil, body)
 }
+
+// IsRelocated reports whether s is about to be closed, although its stream goes on: in another Stream, or on other servers.
+func (s *Stream) IsRelocated() bool { return s.isRelocated.Load() }

@@ -60,7 +60,7 @@ func (s *Stream) receivePublish(p *core.Publisher, _ *core.Subscription, m *core
 		}
 		return true
 	}
-	gone := s.stopping.Load()
+	gone := s.stopping.Load() && !s.isRelocated.Load()
 	if it.traced != nil {
 		o := trace.Outcome{Error: api.ErrStreamTooManyRequests.Description, Drop: drops.TooManyRequests.String()}
 		if gone {

@@ -2,7 +2,6 @@ package stream
 
 import (
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -33,21 +32,6 @@ func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 	}
 	s.expireMessages()
 	s.reconfigureBatches(next)
-	return nil
-}
-
-// Resubscribe updates the subscriptions to match the configuration.
-func (s *Stream) Resubscribe() error {
-	old := s.TakeSubscriptions()
-	gained, err := s.subscribeToGainedSubjects(old)
-	if err = errors.Join(err, s.Serve(append(gained, old...)...)); err != nil {
-		return err
-	}
-	for _, sub := range old {
-		if !slices.Contains(s.subs, sub) {
-			s.Env.Account.RemoveHandler(sub)
-		}
-	}
 	return nil
 }
 

@@ -31,6 +31,7 @@ func (s *Stream) ResumeAfterRecovery() {
 	for _, c := range s.consumers {
 		s.WakeConsumer(c)
 	}
+	s.resumeSuspension()
 }
 
 // maxDamageLogged is the maximum number of damaged regions of a stream that are logged individually.

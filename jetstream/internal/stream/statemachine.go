@@ -20,7 +20,8 @@ import (
 type StateMachine struct {
 	stream *Stream
 
-	servesDirect bool // this replica may serve direct gets while it is a follower
+	servesDirect  bool // this replica may serve direct gets while it is a follower
+	hasHandedOver bool // set from HandOver until Follow
 
 	// Used while sending a snapshot to another replica.
 	snapshotSender   catchup.SnapshotSender
@@ -39,6 +40,7 @@ type StateMachine struct {
 // called. onFailure is called if the replica is the leader and cannot store its changes: another
 // replica must then lead.
 func (s *Stream) ConvertToReplica(group Proposer, onFailure func(error)) (*StateMachine, error) {
+	s.unsubscribe()
 	err := s.stopLeading(s.commitChanges)
 	s.log, s.groupEvents, s.stepDown = groupLog{Messages: s.FileStore(), Proposer: group}, queue.New[func()](maxGroupEvents), onFailure
 	return &StateMachine{stream: s}, err
@@ -170,7 +172,6 @@ func (sm *StateMachine) ProposeTotalsComparison() {
 // the given subscriptions to its subjects instead of subscribing again.
 func (sm *StateMachine) Lead(existing ...*core.Subscription) error {
 	s := sm.stream
-	s.unsubscribe()
 	s.initLeaderState()
 	s.completeIndex.Store(0) // a leader has applied all committed entries
 	s.resumeFastBatches()
@@ -264,6 +265,10 @@ func (sm *StateMachine) Follow() error {
 	if !sm.stream.IsLeader() {
 		return nil
 	}
+	if !sm.hasHandedOver {
+		sm.stream.unsubscribe()
+	}
+	sm.hasHandedOver = false
 	err := sm.stream.stopLeading(sm.stream.FileStore().Rollback)
 	sm.stream.broken = cmp.Or(sm.stream.broken, err)
 	return err

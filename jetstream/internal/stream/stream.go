@@ -38,6 +38,8 @@ type Stream struct {
 	StoreIdentity uint64
 	constructedAt time.Time // has a monotonic clock reading, unlike Created
 	inbox         *inbox
+	entrance      *entrance               // immutable once the store is open, as is suspension
+	suspension    *Suspension             // of the stream that this one succeeds, or nil
 	quit          chan struct{}           // closed to stop the stream's goroutine
 	done          chan struct{}           // closed when the stream's goroutine has exited
 	Messages      store.IncrementalStream // the store, which holds the messages and the consumers' states
@@ -64,7 +66,7 @@ type Stream struct {
 	inlineReadsResumeAt atomic.Int64                     // nanoseconds since constructedAt until which TryServeLast declines
 	shortLived          layout.ShortLivedFiles           // the metadata files of short-lived consumers
 	drain               drainRequest                     // lets maintenance suspend the leader until all its changes are committed
-	intake              core.Intake                      // refuses late copies of messages; see fence.go
+	isRelocated         atomic.Bool                      // the stream continues in another Stream or on other servers, and this one is about to be closed
 	maintenance         maintenanceState
 
 	busy sync.Mutex // held while the stream processes input; guards the fields below
@@ -96,9 +98,11 @@ type Stream struct {
 	committedFastBatches map[string]*fastBatchProgress // the open fast batches as of the last committed entry, by id
 	changedFastBatches   []*fastBatch                  // on the leader, those that the next entry must describe
 
-	broken  error              // set when this replica fails to apply or commit an entry; see runUnlessFailed
-	haltErr error              // set after a panic in the stream; see halt.go
-	divert  PublishInterceptor // intercepts publishes during a leader change; otherwise nil
+	broken  error       // set when this replica fails to apply or commit an entry; see runUnlessFailed
+	haltErr error       // set after a panic in the stream; see halt.go
+	divert  Interceptor // intercepts messages during a leader change; otherwise nil
+	// holdsDeliveries is set while the consumers must not deliver, because they are being handed over.
+	holdsDeliveries bool
 
 	subsMu    sync.Mutex           // guards subs if the stream is replicated
 	subs      []*core.Subscription // subscriptions to the stream's subjects and direct gets
@@ -124,6 +128,7 @@ func (s *Stream) Config() *api.StreamConfig { return s.config.Load() }
 func (s *Stream) loop() {
 	defer close(s.done)
 	defer s.timer.Stop()
+	defer s.AbandonSuspension()
 	defer s.shortLived.DiscardDeferred() // the directory of a stopped stream may be removed
 	s.busy.Lock()
 	if !s.runWithPanicRecovery(s.runTurns) || s.haltErr != nil {
@@ -397,7 +402,7 @@ func (s *Stream) handleInboxItem(it *inboxItem) {
 			s.startPublishTrace(it.traced)
 		}
 		switch {
-		case s.divert != nil && s.interceptPublish(it):
+		case s.divert != nil && s.intercept(it):
 			// The leader is changing. The publish is stored later, but its trace ends here.
 			o := trace.Outcome{Deferred: true}
 			if it.asksForTrace() {
@@ -418,7 +423,7 @@ func (s *Stream) handleInboxItem(it *inboxItem) {
 	s.appendAcceptedMessages()
 	switch it.kind {
 	case itemConsumer:
-		it.consumer.Handle(consumer.Message{Kind: it.messageKind, Subject: it.subject, Reply: it.reply, Header: it.header, Payload: it.payload})
+		s.handleConsumerMessage(it)
 	case itemCall:
 		s.runOrHoldCall(it.call)
 	}
@@ -430,7 +435,7 @@ func (s *Stream) runConsumerDeliveries(budget int) {
 	s.runnable = s.spareRunnable[:0]
 	for _, c := range list {
 		c.InRunQueue = false
-		if !s.isWaitingForRemoval(c) && c.Deliver(budget) {
+		if !s.holdsDeliveries && !s.isWaitingForRemoval(c) && c.Deliver(budget) {
 			s.WakeConsumer(c)
 		}
 	}

@@ -100,7 +100,7 @@ func TestTraceNamesDropReason(t *testing.T) {
 	}
 	b.publishTraced("r.back.1.ok.1.0.$FI", "")
 	expect(b.publishTraced("r.back.1.ok.1.0.$FI", ""), drops.StreamRefused)
-	b.stream.divert = func(catchup.PendingPublish, bool) bool { return true }
+	b.stream.divert = func(catchup.HeldMessage, bool) bool { return true }
 	expect(b.publishTraced("", ""))
 	b.stream.inbox.maxBytes = 0
 	expect(b.publishTraced("", ""), drops.TooManyRequests)

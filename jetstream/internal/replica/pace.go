@@ -1,0 +1,109 @@
+package replica
+
+import (
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+)
+
+// A server that stops transfers all its streams at once. This file keeps those transfers from slowing each other down. [JC-127]
+
+const (
+	// maxOutgoingTransfers is how many streams of a server hold messages back at a time. The others go on serving meanwhile.
+	maxOutgoingTransfers = 128
+	// maxTransferDelay is how long a transfer waits to be one of them. Over long links, thousands could not take turns before their
+	// server has to stop.
+	maxTransferDelay = 3 * time.Second
+)
+
+// transferPacer is shared by the leadership transfers of a server. Its zero value is ready to use.
+type transferPacer struct {
+	mu       sync.Mutex    // guards the fields below
+	outgoing chan struct{} // a semaphore; nil until it is needed
+	// nextTrips has an entry while a round trip is under way. Its value is closed when the round trip after that one ends, and is
+	// nil while nobody waits for it.
+	nextTrips map[roundTrip]chan struct{}
+}
+
+// roundTrip describes a PING on all links that carry an account's messages.
+type roundTrip struct {
+	account *core.Account
+	timeout time.Duration
+}
+
+// admit waits until an outgoing transfer may begin, and returns the function to call when it has ended.
+func (p *transferPacer) admit(stop <-chan struct{}) (release func()) {
+	p.mu.Lock()
+	if p.outgoing == nil {
+		p.outgoing = make(chan struct{}, maxOutgoingTransfers)
+	}
+	outgoing := p.outgoing
+	p.mu.Unlock()
+	select {
+	case outgoing <- struct{}{}:
+		return func() { <-outgoing }
+	case <-time.After(maxTransferDelay):
+	case <-stop:
+	}
+	return func() {}
+}
+
+// join returns a channel that is closed at the end of a round trip that begins after the call. All callers share it.
+func (p *transferPacer) join(trip roundTrip) <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	next, isRunning := p.nextTrips[trip]
+	if next == nil {
+		next = make(chan struct{})
+	}
+	if p.nextTrips == nil {
+		p.nextTrips = make(map[roundTrip]chan struct{})
+	}
+	p.nextTrips[trip] = next
+	if !isRunning {
+		trip.account.Broker().Go("streams ping routes", func() {
+			for done := p.takeNext(trip); done != nil; done = p.takeNext(trip) {
+				trip.account.PingRoutesAndHubsAndWait(trip.timeout)
+				close(done)
+			}
+		})
+	}
+	return next
+}
+
+// takeNext returns the channel of the next round trip, or nil if nobody waits for one.
+func (p *transferPacer) takeNext(trip roundTrip) chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	next := p.nextTrips[trip]
+	if next == nil {
+		delete(p.nextTrips, trip)
+	} else {
+		p.nextTrips[trip] = nil
+	}
+	return next
+}
+
+// pacer returns the transferPacer of the replica's server.
+func (rep *Replica) pacer() *transferPacer {
+	if r := rep.registry.Load(); r != nil {
+		return &r.transfers
+	}
+	return new(transferPacer)
+}
+
+// pingRoutes waits for a round trip on the routes and the connections to hubs. The other servers then know this server's
+// subscriptions and have got its deliveries, and this server has got what they had sent before.
+func (rep *Replica) pingRoutes(timeout time.Duration) {
+	rep.awaitSignal(rep.pacer().join(roundTrip{rep.Stream.Env.Account, timeout}), nil)
+}
+
+// pingLinks is pingRoutes for a step of a transfer from or to the given server. It includes the gateways if that server is in
+// another cluster.
+func (rep *Replica) pingLinks(other string) {
+	rep.pingRoutes(routeTimeout)
+	if !rep.isInCluster(other) {
+		rep.Stream.Env.Account.AwaitInterestInOtherClusters()
+	}
+}

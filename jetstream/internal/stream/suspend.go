@@ -1,0 +1,158 @@
+package stream
+
+import (
+	"sync"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/internal/catchup"
+	"github.com/midge-nats/midge/trace"
+)
+
+// A stream is closed and opened again when it gains or loses its Raft group, or moves from memory to disk. Its clients do not
+// notice: its subscriptions stay, their messages wait in an inbox of their own, and the new Stream takes over both. [JC-124]
+
+// maxResumeWait is how long a suspension waits once the new Stream has started. Clients give up after five seconds.
+const maxResumeWait = 4 * time.Second
+
+// Suspension stands in for a stream from Stream.Suspend until its successor serves. Any goroutine may use it.
+type Suspension struct {
+	// Immutable after construction.
+	streamID string
+	entrance *entrance
+	waiting  *inbox
+
+	mu          sync.Mutex           // guards the fields below
+	stream      *Stream              // the suspended stream; nil once the suspension has ended
+	subjectSubs []*core.Subscription // until the successor takes them
+	otherSubs   []*core.Subscription // for consumers and direct gets
+	consumers   Handover
+}
+
+// Suspend makes a leader finish the input that it has, call last on its goroutine, and take no more. It returns when all that is
+// committed. The caller then closes the stream, and either calls Succeed on a new Stream, or abandons the suspension.
+func (s *Stream) Suspend(last func()) *Suspension {
+	u := &Suspension{streamID: s.ID, entrance: s.entrance, waiting: newInbox(s.Env.MaxBufferedMsgs, s.Env.MaxBufferedBytes), stream: s}
+	u.otherSubs, u.subjectSubs = s.SubscribeForConsumers(), s.takeSubscriptions(isForPublishes)
+	u.otherSubs = append(u.otherSubs, s.takeSubscriptions(isForDirectGets)...)
+	s.isRelocated.Store(true)
+	committed := make(chan struct{})
+	isQueued := s.inbox.closeInto(u.waiting, inboxItem{kind: itemCall, call: func() {
+		last()
+		for _, src := range s.sources {
+			src.StopKeepingOriginConsumer()
+		}
+		s.sources, s.holdsDeliveries, s.mustCommit = nil, true, s.IsLeader()
+		s.sourceCount.Store(0)
+		u.consumers = s.handOverConsumers()
+		s.AfterTurn(func(error) { close(committed) })
+	}})
+	if isQueued {
+		select {
+		case <-committed:
+		case <-s.done:
+		}
+	}
+	return u
+}
+
+// Succeed makes s the successor of a suspended stream, unless that is another stream or the suspension has ended. Call it before
+// Open. u may be nil.
+func (s *Stream) Succeed(u *Suspension) {
+	if u.isActive() && u.streamID == s.ID {
+		s.suspension, s.entrance = u, u.entrance
+	}
+}
+
+// Succeeds reports whether Succeed has left it to s to end the suspension u.
+func (s *Stream) Succeeds(u *Suspension) bool { return s.suspension == u }
+
+// IsResuming reports whether this replica is about to get the messages of a suspended stream. Nobody else has served the stream
+// since, so the replica needs no fence of its own.
+func (sm *StateMachine) IsResuming() bool { return sm.stream.suspension.isActive() }
+
+// AbandonSuspension gives up the messages of the stream that s succeeds, if there are any. Call it on the stream's goroutine.
+func (s *Stream) AbandonSuspension() {
+	if s.suspension.Abandon() {
+		s.entrance.stream.Store(s)
+	}
+}
+
+// limitSuspension abandons the suspension if s has not resumed it in time, as when a replica waits for a second one.
+func (s *Stream) limitSuspension() {
+	if s.suspension != nil {
+		time.AfterFunc(maxResumeWait, func() { s.Enqueue(s.AbandonSuspension) })
+	}
+}
+
+// resumeSuspension takes over the pulls and the waiting messages of the stream that s succeeds.
+func (s *Stream) resumeSuspension() {
+	u := s.suspension
+	old, consumers, subs := u.end()
+	if old == nil {
+		return
+	}
+	s.takeOverConsumers(consumers)
+	u.waiting.closeInto(s.inbox)
+	s.inbox.pushFront(u.waiting.takeAll(turnInput{}).items)
+	s.entrance.stream.Store(s)
+	s.removeHandlers(subs)
+}
+
+// Abandon ends a suspension that no stream will resume, and reports whether it was still active. The waiting publishes get no
+// response. u may be nil.
+func (u *Suspension) Abandon() bool {
+	s, consumers, subs := u.end()
+	if s == nil {
+		return false
+	}
+	s.removeHandlers(subs)
+	u.waiting.close()
+	var held []catchup.HeldMessage
+	p := s.Env.Broker.NewPublisher(core.KindJetStream)
+	for _, it := range u.waiting.takeAll(turnInput{}).items {
+		held = append(held, it.toHeldMessage())
+		if it.traced != nil {
+			it.traced.event.Complete(trace.Outcome{Error: ErrStreamGone.Error()})
+			p.FinishTrace(it.traced.recorder)
+		}
+	}
+	p.EndBatch()
+	if len(held) > 0 {
+		s.Env.Log.Warnf("JetStream stream '%s > %s' has not resumed after a change of its replicas, and drops %d messages", s.Env.Account.Name(), s.Name, len(held))
+	}
+	s.Redirect(consumers, held)
+	return true
+}
+
+func (u *Suspension) isActive() bool {
+	if u == nil {
+		return false
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.stream != nil
+}
+
+// takeSubjectSubs returns the subscriptions to the stream's subjects, for the successor to serve. u may be nil.
+func (u *Suspension) takeSubjectSubs() (subs []*core.Subscription) {
+	if u == nil {
+		return nil
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	subs, u.subjectSubs = u.subjectSubs, nil
+	return subs
+}
+
+// end ends the suspension, and returns what it has held. s is nil if it has ended before, or if u is nil.
+func (u *Suspension) end() (s *Stream, consumers Handover, subs []*core.Subscription) {
+	if u == nil {
+		return nil, consumers, nil
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	s, consumers, subs = u.stream, u.consumers, append(u.subjectSubs, u.otherSubs...)
+	u.stream, u.consumers, u.subjectSubs, u.otherSubs = nil, Handover{}, nil, nil
+	return s, consumers, subs
+}
