@@ -54,7 +54,7 @@ type clusterEngine struct {
 	remoteUsage      rpc.RemoteUsage
 	leaderSizes      leaderSizes
 	caughtUp         atomic.Bool  // the meta group and all replicas have caught up since startup; see healthTimeout
-	draining         atomic.Bool  // in lame duck mode
+	draining         atomic.Bool  // the server is about to stop; see HandOver
 	metaLeaderSeenAt atomic.Int64 // when the meta group last had a leader, in Unix nanoseconds
 }
 
@@ -255,7 +255,8 @@ func (ce *clusterEngine) maintain() {
 		}
 		if ce.draining.Load() {
 			// Repeat the transfer: a server in lame duck mode may have won another election in the meantime.
-			ce.transferAllLeaderships()
+			ce.beginStreamTransfers()
+			ce.stepDownIfMetaLeader()
 		}
 		current := ce.isMetaCurrent()
 		if current && !wasCurrent {

@@ -185,32 +185,3 @@ func (acc *account) warnQuorumLost(rep *replica.Replica) {
 	}
 	acc.engine.log.Warnf("JetStream stream '%s > %s' has no leader, and %s: %s", acc.name, name, cause, ways)
 }
-
-// EnterLameDuck transfers the leadership of all Raft groups that this server leads to other servers. Until it stops, the
-// server keeps its replicas and serves its unreplicated streams. [JC-92]
-func (e *Engine) EnterLameDuck() {
-	if ce := e.cluster.Load(); ce != nil {
-		ce.draining.Store(true)
-		ce.transferAllLeaderships()
-	}
-}
-
-// transferAllLeaderships transfers the leadership of each stream that this server leads, and of the meta group, provided that
-// another server can become leader.
-func (ce *clusterEngine) transferAllLeaderships() {
-	for _, rep := range ce.replicas.All() {
-		if rep.Leadership().Leads {
-			_ = ce.transferLeadership(rep, new(api.StepDownRequest))
-		}
-	}
-	if ce.node.State().Leads {
-		_ = ce.node.StepDown(new(api.StepDownRequest))
-	}
-}
-
-// transferStreamLeaderships transfers the leadership of this server's replicated streams. It is called before the server stops.
-func (e *Engine) transferStreamLeaderships() {
-	if ce := e.cluster.Load(); ce != nil && !ce.node.IsLeadershipTransferDisabled() {
-		ce.replicas.PrepareShutdown()
-	}
-}

@@ -220,7 +220,7 @@ func (e *Engine) Stop() {
 		return
 	}
 	// Transfer the leadership of the streams first, while requests are still being served.
-	e.transferStreamLeaderships()
+	e.prepareReplicasForStop()
 	e.mu.Lock()
 	e.started = false
 	subs, accounts, unlock := e.subs, e.accountListLocked(), e.unlockDir

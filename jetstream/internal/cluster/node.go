@@ -457,6 +457,9 @@ func (node *Node) joinGroup(group string) raft.StateMachine {
 	return sm
 }
 
+// Announce tells the other servers at once that the result of Options.Place has changed.
+func (node *Node) Announce() { node.driver.events.Push(node.announceSelf) }
+
 // announceSelf broadcasts this server's announcement to the other servers.
 func (node *Node) announceSelf() {
 	node.self.Place, node.self.Leaderless = node.opt.Place(), node.group == nil || node.group.Leader() == ""

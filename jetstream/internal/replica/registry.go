@@ -103,27 +103,16 @@ func (r *Registry) CountLedStreams() (n int) {
 	return n
 }
 
-// transferTimeout is how long a server waits for its leadership transfers during a shutdown.
-const transferTimeout = 2 * time.Second
-
-// PrepareShutdown prepares for a shutdown: it transfers the leadership of all streams to other servers, and removes erased
-// messages from the journal.
-func (r *Registry) PrepareShutdown() {
-	defer r.eraseFromJournalNow()
-	for _, rep := range r.All() {
-		if rep.Leadership().Leads {
-			// The transfer may find no other replica that can lead. The stream is then unavailable until this server returns.
-			rep.PrepareTransfer()
-		}
-	}
-	deadline := time.Now().Add(transferTimeout)
-	for _, rep := range r.All() {
-		rep.changed.Await(time.Until(deadline), nil, func() bool { return !rep.delaysShutdown() })
-	}
+// IsTransferring reports whether any replica takes part in a leadership transfer.
+func (r *Registry) IsTransferring() bool {
+	return slices.ContainsFunc(r.All(), (*Replica).isInTransfer)
 }
 
-// delaysShutdown reports whether a shutdown should wait for this replica, because it still leads or has publishes to
-// forward to its successor.
-func (rep *Replica) delaysShutdown() bool {
-	return rep.Leadership().Leads || rep.outgoingTransfers.Load() > 0
+// AwaitTransfers waits until the leadership transfers from and to this server have ended, and reports whether they have done so
+// before the deadline.
+func (r *Registry) AwaitTransfers(deadline time.Time) bool {
+	return !slices.ContainsFunc(r.All(), func(rep *Replica) bool { return !rep.awaitTransfers(time.Until(deadline)) })
 }
+
+// PrepareShutdown removes erased messages from the journal.
+func (r *Registry) PrepareShutdown() { r.eraseFromJournalNow() }

@@ -27,6 +27,8 @@ import (
 // with pulls ends them, once the stream has a leader that serves the next ones. [JC-123]
 
 const (
+	// transferTimeout is how long a step-down waits for its Raft transfer to begin.
+	transferTimeout = 2 * time.Second
 	// routeTimeout is how long a step of the transfer waits for a round trip on the routes to other servers.
 	routeTimeout = 500 * time.Millisecond
 	// forwardTimeout is how long a leader and its successor wait for each other's next step.
@@ -50,7 +52,10 @@ func (rep *Replica) TransferLeadership(server string) error {
 	}
 	begun := make(chan error, 1)
 	rep.outgoingTransfers.Add(1)
-	rep.Stream.Env.Broker.Go("stream transfers leadership", func() { rep.runOutgoingTransfer(server, begun) })
+	rep.Stream.Env.Broker.Go("stream transfers leadership", func() {
+		defer rep.endOutgoingTransfer()
+		rep.runOutgoingTransfer(server, begun)
+	})
 	select {
 	case err := <-begun:
 		return err
@@ -70,6 +75,7 @@ func (rep *Replica) PrepareTransferTo(server string) {
 	}
 	rep.outgoingTransfers.Add(1)
 	rep.Stream.Env.Broker.Go("stream transfers leadership", func() {
+		defer rep.endOutgoingTransfer()
 		defer rep.transferring.Store(false)
 		defer rep.pacer().admit(rep.Stream.Stopping())()
 		if server != "" && bestSuccessor(rep.ListSuccessors(), server) == "" {
@@ -77,6 +83,11 @@ func (rep *Replica) PrepareTransferTo(server string) {
 		}
 		rep.runOutgoingTransfer(server, make(chan error, 1))
 	})
+}
+
+func (rep *Replica) endOutgoingTransfer() {
+	rep.outgoingTransfers.Add(-1)
+	rep.changed.Notify()
 }
 
 // CancelTransfer implements raft.LeadershipTransferPreparer.
@@ -90,8 +101,6 @@ func (rep *Replica) CancelTransfer() {
 // runOutgoingTransfer runs the outgoing leader's side of a leadership transfer. It sends one value on the result
 // channel: nil once the Raft transfer has started, or the error that prevented the start.
 func (rep *Replica) runOutgoingTransfer(server string, result chan<- error) {
-	defer rep.changed.Notify()
-	defer rep.outgoingTransfers.Add(-1)
 	led := rep.Leadership()
 	select {
 	case rep.transferSlot <- struct{}{}:
