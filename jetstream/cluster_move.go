@@ -73,8 +73,16 @@ func (acc *account) placeUpdatedStream(s *stream.Stream, a *meta.Assignment, nex
 	case moved && acc.isMoving(s, a):
 		return nil, api.ErrStreamMoveInProgress
 	}
+	var unready []string
+	if rep := acc.replica(s); rep != nil {
+		for _, c := range rep.Progress() {
+			if c.IsUnready || c.Unreachable {
+				unready = append(unready, c.Server)
+			}
+		}
+	}
 	ce := acc.engine.cluster.Load()
-	return ce.placer.ChooseServersForUpdate(ce.node.State(), meta.Key{Account: acc.name, Stream: s.Name}, a, next, acc.engine.opts.ServerName)
+	return ce.placer.ChooseServersForUpdate(ce.node.State(), meta.Key{Account: acc.name, Stream: s.Name}, a, next, acc.engine.opts.ServerName, unready...)
 }
 
 // comparePlacement reports whether an update changes a stream's placement (moved), and whether it changes the number of

@@ -186,14 +186,6 @@ func TestScalingReplacesAnOfflineReplica(t *testing.T) {
 			spoilMessages(t, s.streamDir(broken, "S"))
 			s.start(broken)
 			s.awaitLog(broken, "is offline")
-			s.await("the replica is not current", func() error {
-				for _, r := range must[*jetstream.StreamInfo](t)(s.describe(s.clients[leader], "S")).Cluster.Replicas {
-					if r.Name == fmt.Sprint("N", broken+1) && r.Current {
-						return errors.New("it is")
-					}
-				}
-				return nil
-			})
 			for _, n := range []int{replicas, 3} {
 				s.expectCode(s.conns[leader], "STREAM.UPDATE.S", fmt.Sprintf(`{"name":"S","subjects":["S"],"num_replicas":%d}`, n), 0)
 				s.awaitPeers("S", n)

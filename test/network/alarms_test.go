@@ -242,3 +242,25 @@ func TestSuccessorIsNoReplicaOfAServerThatHasJustReturned(t *testing.T) {
 		}
 	}
 }
+
+// The stream would lose its majority if it kept the offline replica as one of two. [JC-33]
+func TestScaleDownKeepsNoReplicaOfAServerThatHasJustReturned(t *testing.T) {
+	for broken := 1; broken <= 2; broken++ {
+		t.Run(fmt.Sprint("n", broken+1), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t)
+				leader := c.nodes[0]
+				leader.createStream("S", object{})
+				leader.publish("S", 5, 10)
+				time.Sleep(2 * time.Minute)
+				c.nodes[broken].stop()
+				c.nodes[broken].damageMetadata()
+				c.nodes[broken].start()
+				time.Sleep(300 * time.Millisecond)
+				leader.callAPI("STREAM.UPDATE.S", object{"name": "S", "num_replicas": 2})
+				c.nodes[broken].awaitHealthy(15 * time.Second)
+				leader.publish("S", 1, 10)
+			})
+		})
+	}
+}

@@ -267,14 +267,16 @@ func (p *Placer) placeAmongCandidates(candidates []meta.Server, st *State, a *me
 // If the update lowers the replica count, the leader keeps its replica, and offline replicas go first. Any other update may
 // use offline servers if too few are online. An update that raises the replica count may also use servers with a full disk as
 // a last resort, provided that a majority of the chosen servers can still store messages.
-func (p *Placer) ChooseServersForUpdate(st *State, k meta.Key, a *meta.Assignment, next *api.StreamConfig, leader string) ([]string, *api.Error) {
+//
+// The replicas on the unready servers count as offline; see raft.Progress.IsUnready.
+func (p *Placer) ChooseServersForUpdate(st *State, k meta.Key, a *meta.Assignment, next *api.StreamConfig, leader string, unready ...string) ([]string, *api.Error) {
 	r := &meta.PlacementRequest{Config: next, Cluster: p.ClusterOf(st, []string{leader}), CurrentServers: a.Members}
 	if next.Replicas < a.StreamConfig.Replicas {
 		r.PreferredServer = leader
 		members := slices.DeleteFunc(p.Candidates(st), func(x meta.Server) bool { return !slices.Contains(a.Members, x.Name) })
 		for i := range members {
 			m := &members[i]
-			m.Offline = m.Offline || (m.Name != leader && st.ReportsMissingReplica(m.Name, k))
+			m.Offline = m.Offline || slices.Contains(unready, m.Name) || (m.Name != leader && st.ReportsMissingReplica(m.Name, k))
 		}
 		return meta.Place(members, r)
 	}
