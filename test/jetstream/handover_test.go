@@ -140,8 +140,16 @@ func (s *jsCluster) expectDelivery(sub *nats.Subscription, want string) {
 
 // work passes one message after the other through the named consumer, and returns the first failure. It retries nothing.
 func work(ctx context.Context, nc *nats.Conn, name string) error {
+	// Conn.Request would miss a delivery, which has the subject of its message. Here a second response is noticed too.
+	inbox, err := nc.SubscribeSync(nats.NewInbox())
+	if err != nil {
+		return err
+	}
 	ask := func(subject, body string) (*nats.Msg, error) {
-		m, err := nc.Request(subject, []byte(body), responseTimeout)
+		if err := nc.PublishRequest(subject, inbox.Subject, []byte(body)); err != nil {
+			return nil, err
+		}
+		m, err := inbox.NextMsg(responseTimeout)
 		if err == nil && (m.Header.Get("Status") != "" || slices.Contains(jsonKeys(m.Data), "error")) {
 			err = fmt.Errorf("%v %s", m.Header, m.Data)
 		}
