@@ -14,10 +14,10 @@ import (
 // A watched message reaches a nats-server unchanged, and its trace ends there. [D-22]
 func TestWatchWithPeers(t *testing.T) { harness.ForEachNATSRelease(t, testWatchBeside) }
 
-// The same holds for a midge without envelopes, although it announces watches. [D-22]
+// The same holds for a midge from before watches. [D-22]
 func TestWatchWithOlderMidge(t *testing.T) {
 	testWatchBeside(t, func(t testing.TB, config string) harness.Server {
-		return harness.StartMidgeRelease(t, harness.ReleaseBeforeProxies, config)
+		return harness.StartMidgeRelease(t, harness.ReleaseBeforeMQTT, config)
 	})
 }
 

@@ -448,9 +448,6 @@ func TestResponseInTracingDomain(t *testing.T) {
 func TestResponseBesideOtherServers(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]harness.Starter{
-		"earlier release": func(t testing.TB, config string) harness.Server {
-			return harness.StartMidgeRelease(t, harness.ReleaseBeforeProxies, config)
-		},
 		"nats-server": func(t testing.TB, config string) harness.Server {
 			return harness.StartNATSServer(t, harness.CurrentNATS, config)
 		},

@@ -89,7 +89,7 @@ var graph = []layer{
 	{packages: js("catchup", "clock"), mayImport: []string{"jetstream/store/..."}},
 	{packages: js("meta"), mayImport: join(js("catchup"), "internal/base/wake", "internal/pubsub/subject", "jetstream/api", "jetstream/store/...")},
 	{packages: js("reconcile"), mayImport: join(js("meta"), "jetstream/api")},
-	{packages: js("rpc"), mayImport: join(helpers, "core", "protocol", "jetstream/api")},
+	{packages: js("rpc"), mayImport: join(helpers, "core", "jetstream/api")},
 	{packages: js("proxy"), mayImport: join(js("rpc"), "core", "jetstream/store")},
 	{packages: js("cluster"), mayImport: slices.Concat(helpers, js("meta", "proxy", "raft/...", "rpc"), storagePackages, []string{"core"})},
 
