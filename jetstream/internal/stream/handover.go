@@ -118,7 +118,7 @@ func (sm *StateMachine) ResumeDeliveries() {
 // HandOver is called before Follow on a leader that has transferred the leadership. It returns the state of the consumers, and
 // the subscriptions to the stream's subjects, which the caller must end. The replica goes on serving direct gets.
 func (sm *StateMachine) HandOver() (Handover, []*core.Subscription) {
-	sm.hasHandedOver = true
+	sm.stream.hasHandedOver = true
 	return sm.stream.handOverConsumers(), sm.stream.takeSubscriptions(isForPublishes)
 }
 

@@ -29,6 +29,7 @@ type leaderState struct {
 	lastSeq             uint64                     // the stream's last sequence, including the messages in recs
 	lastTime            int64                      // timestamp of the last message, in Unix nanoseconds
 	mustCommit          bool                       // the current batch of input needs a commit
+	hasHandedOver       bool                       // see StateMachine.HandOver
 	pause               snapshotPause              // suspends processing while a follower waits for a snapshot
 	lazyCommitTimer     clock.Timer                // triggers a delayed commit of changes that no response waits for
 	deletionLog         *deletionLog               // nil until a consumer is deleted
@@ -124,6 +125,9 @@ func (s *Stream) initLeaderState() {
 // stopLeading discards the leader's state and calls rollback to undo the uncommitted changes.
 // Clients waiting for those changes get no reply, and retry.
 func (s *Stream) stopLeading(rollback func() error) error {
+	if !s.hasHandedOver {
+		s.unsubscribe()
+	}
 	// If the latest changes could not be proposed, their responses are still unsent. Add those responses to
 	// waitingTurns, so that the code below fails them with all the others.
 	s.waitingTurns = append(s.waitingTurns, turnAwaitingCommit{turnBuffers: turnBuffers{effects: s.effects}})

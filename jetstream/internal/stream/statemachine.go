@@ -20,8 +20,7 @@ import (
 type StateMachine struct {
 	stream *Stream
 
-	servesDirect  bool // this replica may serve direct gets while it is a follower
-	hasHandedOver bool // set from HandOver until Follow
+	servesDirect bool // this replica may serve direct gets while it is a follower
 
 	// Used while sending a snapshot to another replica.
 	snapshotSender   catchup.SnapshotSender
@@ -40,7 +39,6 @@ type StateMachine struct {
 // called. onFailure is called if the replica is the leader and cannot store its changes: another
 // replica must then lead.
 func (s *Stream) ConvertToReplica(group Proposer, onFailure func(error)) (*StateMachine, error) {
-	s.unsubscribe()
 	err := s.stopLeading(s.commitChanges)
 	s.log, s.groupEvents, s.stepDown = groupLog{Messages: s.FileStore(), Proposer: group}, queue.New[func()](maxGroupEvents), onFailure
 	return &StateMachine{stream: s}, err
@@ -265,10 +263,6 @@ func (sm *StateMachine) Follow() error {
 	if !sm.stream.IsLeader() {
 		return nil
 	}
-	if !sm.hasHandedOver {
-		sm.stream.unsubscribe()
-	}
-	sm.hasHandedOver = false
 	err := sm.stream.stopLeading(sm.stream.FileStore().Rollback)
 	sm.stream.broken = cmp.Or(sm.stream.broken, err)
 	return err
