@@ -25,3 +25,23 @@ func TestFakeTimePassesWhileOthersWait(t *testing.T) {
 		}
 	})
 }
+
+func TestOnceMakesOthersWaitForTheFirstCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var once Once
+		var callers sync.WaitGroup
+		began, calls := time.Now(), 0
+		for range 3 {
+			callers.Go(func() {
+				once.Do(func() {
+					calls++
+					time.Sleep(time.Second)
+				})
+				if waited := time.Since(began); waited != time.Second || calls != 1 {
+					t.Errorf("Do returns after %v and %d calls, want 1s and 1", waited, calls)
+				}
+			})
+		}
+		callers.Wait()
+	})
+}
