@@ -71,19 +71,19 @@ func publish(c *Client) error {
 }
 
 func publishAsync(c *Client) error {
-	c.Go(func() {
+	go func() {
 		for n := 1; c.ctx.Err() == nil; n++ {
 			began := time.Now()
 			future, err := c.js.PublishAsync(publishSubject, c.payload(n))
-			c.Go(func() {
+			go func() {
 				if err == nil {
 					err = c.awaitAck(future)
 				}
 				c.Report(c.markDisconnect(began, err))
-			})
+			}()
 			time.Sleep(c.apps.config.Interval)
 		}
-	})
+	}()
 	return nil
 }
 
@@ -174,7 +174,7 @@ func watch(c *Client, kv jetstream.KeyValue) error {
 	if err != nil {
 		return err
 	}
-	c.Go(func() {
+	go func() {
 		var revision uint64
 		for entry := range w.Updates() {
 			if entry == nil {
@@ -187,7 +187,7 @@ func watch(c *Client, kv jetstream.KeyValue) error {
 			c.Report(nil)
 		}
 		c.Report(errors.New("the watcher has ended"))
-	})
+	}()
 	return nil
 }
 

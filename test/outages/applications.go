@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -52,14 +51,13 @@ type Config struct {
 
 // Applications are the running activities.
 type Applications struct {
-	config     Config
-	ctx        context.Context
-	cancel     func()
-	goroutines sync.WaitGroup
-	ledger     ledger
-	js         jetstream.JetStream // of the first feed
-	clients    []*Client
-	meters     []*meter // one for each activity
+	config  Config
+	ctx     context.Context
+	cancel  func()
+	ledger  ledger
+	js      jetstream.JetStream // of the first feed
+	clients []*Client
+	meters  []*meter // one for each activity
 }
 
 // Start creates the streams, and returns when each client has made progress.
@@ -87,7 +85,7 @@ func (a *Applications) start() error {
 		if err != nil {
 			return err
 		}
-		c.Go(c.feed)
+		go c.feed()
 		time.Sleep(a.config.Interval) // so that the feeds take turns
 	}
 	for _, activity := range a.config.Activities {
@@ -171,14 +169,14 @@ func (a *Applications) awaitProgress() error {
 	return nil
 }
 
-// Close stops the activities and closes their connections.
+// Close stops the activities and closes their connections. A call that waits for a message ends later, by its timeout.
 func (a *Applications) Close() {
 	a.cancel()
+	time.Sleep(a.config.Interval) // for the requests under way
 	for _, c := range a.clients {
 		if c.stop != nil {
 			c.stop()
 		}
 		c.nc.Close()
 	}
-	a.goroutines.Wait()
 }

@@ -41,9 +41,6 @@ type Client struct {
 // Context returns a context that ends when the applications are closed. It has no deadline.
 func (c *Client) Context() context.Context { return c.ctx }
 
-// Go calls f on a goroutine for which [Applications.Close] waits.
-func (c *Client) Go(f func()) { c.apps.goroutines.Go(f) }
-
 // Report records an error, or progress if err is nil.
 func (c *Client) Report(err error) {
 	if c.ctx.Err() != nil {
@@ -67,18 +64,18 @@ func (c *Client) NoteDisconnect() {
 
 // Repeat calls f with pauses until the applications are closed, and reports each result.
 func (c *Client) Repeat(f func() error) {
-	c.Go(func() {
+	go func() {
 		for ; c.ctx.Err() == nil; time.Sleep(c.apps.config.Interval) {
 			began := time.Now()
 			c.Report(c.markDisconnect(began, f()))
 		}
-	})
+	}()
 }
 
 // receive calls f, which waits for messages and reports them, until the applications are closed. It pauses only after an
 // error.
 func (c *Client) receive(f func() error) {
-	c.Go(func() {
+	go func() {
 		for c.ctx.Err() == nil {
 			began := time.Now()
 			if err := f(); err != nil {
@@ -86,7 +83,7 @@ func (c *Client) receive(f func() error) {
 				time.Sleep(c.apps.config.Interval)
 			}
 		}
-	})
+	}()
 }
 
 // markDisconnect wraps the error of a call if the connection has broken since the call began.

@@ -179,7 +179,9 @@ func legacyPull(c *Client) error {
 
 func withOrdered(start func(*Client, jetstream.Consumer) error) func(*Client) error {
 	return func(c *Client) error {
-		consumer, err := c.js.OrderedConsumer(c.ctx, orders, jetstream.OrderedConsumerConfig{FilterSubjects: []string{feedSubject}})
+		// By default, the library tries forever, even on a closed connection. Ten attempts outlast settleLimit.
+		config := jetstream.OrderedConsumerConfig{FilterSubjects: []string{feedSubject}, MaxResetAttempts: 10}
+		consumer, err := c.js.OrderedConsumer(c.ctx, orders, config)
 		if err != nil {
 			return err
 		}

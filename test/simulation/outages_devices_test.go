@@ -73,7 +73,7 @@ func (d *device) connect() (*harness.MQTTClient, error) {
 
 // keepConnected calls step again and again, on c and then on the connections that replace it.
 func (d *device) keepConnected(c *harness.MQTTClient, step func(*harness.MQTTClient) error) {
-	d.Go(func() {
+	go func() {
 		for d.Context().Err() == nil {
 			err := step(c)
 			if err == nil {
@@ -88,7 +88,7 @@ func (d *device) keepConnected(c *harness.MQTTClient, step func(*harness.MQTTCli
 				d.Report(fmt.Errorf("%w: the session is gone", outages.ErrWrong))
 			}
 		}
-	})
+	}()
 }
 
 // publish sends rising numbers, each until it is acknowledged.

@@ -63,7 +63,10 @@ func newMaintenance(seed uint64) *maintenance {
 
 func (m *maintenance) run(t *testing.T, w *world) {
 	m.world = w
-	defer time.Sleep(time.Minute) // for the library's goroutines that wait for a timeout
+	defer func() {
+		w.killAll()
+		time.Sleep(5 * time.Minute) // for the library's goroutines that wait for a timeout
+	}()
 	m.sleep(calmAfter) // the edge server may have dialed too early
 	apps, err := outages.Start(outages.Config{
 		Connect: m.connectApplication, Activities: m.listActivities(), Logf: w.story.note,

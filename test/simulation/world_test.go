@@ -49,6 +49,11 @@ func (w *world) run(scenario func(*world)) {
 	starting.Wait()
 	w.awaitHealth()
 	scenario(w)
+	w.killAll()
+}
+
+// killAll kills the servers that still run, and waits until all have stopped.
+func (w *world) killAll() {
 	for _, m := range w.machines {
 		m.process.Load().die("at the end", nil)
 	}
