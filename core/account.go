@@ -40,7 +40,9 @@ type Account struct {
 
 	awaited atomic.Pointer[replyTable] // reply subjects of traced requests; nil if there are none
 
-	hasLeaderlessStream atomic.Bool // see SetHasLeaderlessStream
+	hasLeaderlessStream atomic.Bool                      // see SetHasLeaderlessStream
+	holdsMessages       atomic.Bool                      // see SetHoldsMessages
+	responseObserver    atomic.Pointer[ResponseObserver] // see SetResponseObserver
 
 	notices accountNotices
 

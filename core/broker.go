@@ -66,6 +66,7 @@ type Broker struct {
 	maxPayload, maxSubjectLen atomic.Int64                  // bytes; see SetSizeLimits
 	protocolLog               atomic.Pointer[ProtocolLog]   // nil: deliveries are not logged
 	streams                   atomic.Pointer[StreamLocator] // finds the stream that captures a subject; nil unless JetStream is clustered
+	failover                  atomic.Pointer[Failover]      // nil unless JetStream is clustered
 
 	// server identifies this server in the events and traces that it publishes. It is nil if there is no system
 	// account, and then no traces are published. [T-21]

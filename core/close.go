@@ -44,6 +44,7 @@ func (c *Conn) flushForClose(reason protocol.CloseReason) {
 	c.ping.stop()
 	c.broker.routes.Delete(c)
 	c.broker.gatewayConns.Delete(c)
+	c.reportLinkClosing()
 	nc := c.Transport()
 	if err := nc.SetReadDeadline(time.Unix(1, 0)); err != nil {
 		c.broker.log.Debugf("%s - Read deadline: %v", c, err)

@@ -22,7 +22,7 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 		}
 	}
 	if c := p.conn; c != nil && m.From == p.kind {
-		if m.Trace != nil {
+		if m.Trace != nil && !p.IsReplaying(m) {
 			if p.openWatchedRequest(m); p.broker.sandbox != nil {
 				if done, delivered := p.injectFault(m); done {
 					return delivered
@@ -62,6 +62,13 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	} else {
 		r = p.match(m.Account, m.Subject)
 	}
+	steering := SteerOn
+	if f := p.broker.failover.Load(); f != nil {
+		steering, r = p.steer(*f, m, r)
+		if steering == SteerHeld || steering == SteerRefused {
+			return steering == SteerHeld
+		}
+	}
 	first, served := len(p.links), len(p.servedQueues)
 	if !m.isHandover {
 		for _, sub := range r.Plain {
@@ -85,6 +92,9 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	p.servedQueues = p.servedQueues[:served]
 	if len(p.exhaustedSubs) > 0 {
 		p.removeExhaustedSubs()
+	}
+	if !delivered && steering == SteerTracked {
+		m.Account.forgetRequest(m)
 	}
 	if !delivered && p.dropCount == dropped {
 		p.dropNoInterest(m)

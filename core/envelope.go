@@ -33,6 +33,7 @@ const (
 	tagNotice                    // see ConsumerNotice.encode
 	tagRequest                   // a responseMark; once for each follower
 	tagResponse                  // likewise
+	tagRepeat                    // the byte 1
 )
 
 // envelope is what travels beside a message.
@@ -76,6 +77,9 @@ func (e *envelope) appendName(dst []byte) []byte {
 	b = appendNumber(b, tagRecord, e.recordID)
 	if e.isHandover {
 		b = append(b, tagHandover, 1, 1)
+	}
+	if e.isRepeat {
+		b = append(b, tagRepeat, 1, 1)
 	}
 	b = appendNumber(appendNumber(b, tagRelayFence, uint64(e.relayFence)), tagPredatedFence, uint64(e.predatedFence))
 	b = appendNumber(appendNumber(b, tagPingGateways, e.pingGateways), tagPingedGateways, e.pingedGateways)
@@ -151,6 +155,8 @@ func decodeEnvelope(name []byte) (e envelope) {
 			e.recordID = decodeNumber(value)
 		case tag == tagHandover:
 			e.isHandover = value[0] == 1
+		case tag == tagRepeat:
+			e.isRepeat = value[0] == 1
 		case tag == tagRelayFence:
 			e.relayFence = fenceID(decodeNumber(value))
 		case tag == tagPredatedFence:

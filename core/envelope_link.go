@@ -41,7 +41,7 @@ func (m *Msg) intentForLinks() PublishIntent {
 // addEnvelope adds the envelope of m to the queue group names of t, unless it is empty. A position is not sent to leafnodes,
 // where the same stream name may refer to a different stream.
 func (t *linkTarget) addEnvelope(m *Msg) {
-	e := envelope{linkMetadata: linkMetadata{intent: m.intentForLinks(), isHandover: m.isHandover}, predatedFence: t.predatedFence}
+	e := envelope{linkMetadata: linkMetadata{intent: m.intentForLinks(), isHandover: m.isHandover, isRepeat: m.isRepeat}, predatedFence: t.predatedFence}
 	if m.role != noPosition && !t.conn.Kind().IsLeafnode() {
 		e.role, e.position = m.role, m.position
 	}
@@ -136,7 +136,7 @@ func (p *Publisher) applyEnvelope(m *Msg) Arrival {
 	if p.conn.handleBareEnvelope(&e) {
 		return ConsumedArrival
 	}
-	m.intent, m.isHandover, p.predatedFence = e.intent, e.isHandover, e.predatedFence
+	m.intent, m.isHandover, m.isRepeat, p.predatedFence = e.intent, e.isHandover, e.isRepeat, e.predatedFence
 	if e.role != noPosition && !p.kind.IsLeafnode() {
 		m.role, m.position = e.role, e.position
 		p.RecordWrittenPosition(m)

@@ -76,6 +76,8 @@ type linkMetadata struct {
 	// isHandover is set if a member of a queue group has left the message unacknowledged, and it is offered to that group
 	// again. Plain subscriptions have had it already.
 	isHandover bool
+	// isRepeat is set if a publish is sent again, to its stream's new leader. Other subscribers may have had it already. [JC-142]
+	isRepeat bool
 }
 
 // IsHandover reports whether m is only for the queue group in m.Queues, and not for plain subscriptions.

@@ -64,6 +64,7 @@ type publishState struct {
 
 	work deferredWork // work to run at the end of the batch
 
+	replayed  *HeldMsg   // what a Replayer is publishing, in frames[0]
 	uncounted *Msg       // the message of PublishAllowingNoInterest, until it turns out to have no receiver
 	throttles []Throttle // throttles that the read loop waits for before its next read
 }

@@ -1,6 +1,9 @@
 package core
 
-import "github.com/midge-nats/midge/protocol"
+import (
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
+	"github.com/midge-nats/midge/protocol"
+)
 
 // Peer is the protocol-specific half of a connection. It parses the input. Peers that speak the NATS protocol use
 // [OpDispatcher]; MQTT clients implement [MQTTPeer].
@@ -47,6 +50,27 @@ type Gateways interface {
 
 // GatewaySubscription is a subscription that another cluster has announced.
 type GatewaySubscription struct{ Cluster, Subject, Queue string }
+
+// Failover carries the messages of clients and leafnodes across a change of their stream's leader. The broker has none unless
+// JetStream is clustered. Its methods must not block.
+type Failover interface {
+	// Steer is called before m is delivered to the subscriptions in r, if m may be for a stream that another server leads, or none.
+	Steer(p *Publisher, m *Msg, r *sublist.Result[*Subscription]) Steering
+	// NoteAck is called for an acknowledgement without a reply subject whose consumer is not on this server.
+	NoteAck(from *Conn, m *Msg)
+	// LinkClosing is called when an established link has failed or is being closed.
+	LinkClosing(c *Conn)
+}
+
+// ResponseObserver sees the messages of an account that may be responses of streams. Its methods must not block.
+type ResponseObserver interface {
+	// Observe is called for each message that another server has sent, or that this server has made.
+	Observe(m *Msg)
+	// Awaits reports whether a message on subject would matter to Observe.
+	Awaits(subject []byte) bool
+	// Forget is called if a request for which Failover.Steer has returned SteerTracked has reached nobody.
+	Forget(m *Msg)
+}
 
 // Authenticator turns a CONNECT into a Grant.
 type Authenticator interface {

@@ -13,5 +13,5 @@ func (b *Broker) MarkServerSilent(server string) {
 
 // isLastResort reports whether the queue group member s is chosen only if no other member is available.
 func (s *Subscription) isLastResort() bool {
-	return s.isBehindLeafnode() || (s.conn != nil && s.conn.ping.isSilent.Load())
+	return s.IsBehindLeafnode() || (s.conn != nil && s.conn.ping.isSilent.Load())
 }

@@ -73,7 +73,7 @@ func isClientOrLeafnode(k Kind) bool { return k.IsClient() || k.IsLeafnode() }
 func (p *Publisher) dropIfLeaderless(m *Msg) bool {
 	stream := p.findLeaderlessStream(m.From, m.Account, m.Subject)
 	if stream != "" {
-		p.dropNoStreamLeader(m, stream)
+		p.DropNoStreamLeader(m, stream)
 	}
 	return stream != ""
 }
@@ -92,7 +92,7 @@ func (p *Publisher) dropIfLeaderNotReached(m *Msg, r *sublist.Result[*Subscripti
 	switch stream := p.lookupStream(m.From, m.Account, m.Subject); {
 	case stream == nil:
 	case !p.mayReachLeader(stream, m.Account, m.Subject, r):
-		p.dropNoStreamLeader(m, stream.Name)
+		p.DropNoStreamLeader(m, stream.Name)
 	default:
 		m.recordExpectedStream(stream.Name)
 	}
@@ -114,8 +114,8 @@ func (p *Publisher) mayReachLeader(stream *StreamInfo, acc *Account, subject []b
 	return g != nil && g.HasInterest(acc, subject) && stream.MayBeLedBy("")
 }
 
-// dropNoStreamLeader counts and traces m as dropped because the named stream has no leader.
-func (p *Publisher) dropNoStreamLeader(m *Msg, stream string) {
+// DropNoStreamLeader counts and traces m as dropped because the named stream has no leader.
+func (p *Publisher) DropNoStreamLeader(m *Msg, stream string) {
 	p.dropAtStream(m, trace.NoLeader, droppedMsg{reason: drops.StreamNoLeader, stream: stream})
 }
 

@@ -136,9 +136,9 @@ func (s *Subscription) originalOrSelf() *Subscription {
 	return s
 }
 
-// isBehindLeafnode reports whether the subscriber is reached through a leafnode connection. Such a queue group member
+// IsBehindLeafnode reports whether the subscriber is reached through a leafnode connection. Such a queue group member
 // is chosen only if no other member is available. [P-18]
-func (s *Subscription) isBehindLeafnode() bool {
+func (s *Subscription) IsBehindLeafnode() bool {
 	return s.origin != "" || (s.conn != nil && leafnodeKinds&(1<<s.conn.Kind()) != 0)
 }
 

@@ -102,7 +102,7 @@ func (p *Publisher) newLinkTarget(c *Conn) *linkTarget {
 // addGatewayTargets adds the gateways that m has to be sent over to p.links. The parameter served names the queue
 // groups that have already received m in this cluster.
 func (p *Publisher) addGatewayTargets(m *Msg, served []string) {
-	if g := p.broker.gateways; g != nil && (offeredToGateways&(1<<m.From) != 0 || m.ToGateways) {
+	if g := p.broker.gateways; g != nil && (offeredToGateways&(1<<m.From) != 0 || m.ToGateways) && !m.isRepeat {
 		g.AddTargets(p, m, served)
 	}
 }

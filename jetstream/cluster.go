@@ -12,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
+	"github.com/midge-nats/midge/jetstream/internal/failover"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/migrate"
 	"github.com/midge-nats/midge/jetstream/internal/proxy"
@@ -45,6 +46,7 @@ type clusterEngine struct {
 	newRequest func(subject string) *request
 
 	heldReads delayedDirectGets
+	failover  *failover.Tracker // carries the messages of this server's clients across changes of leader
 
 	workers group.Group
 	stop    chan struct{}
@@ -79,6 +81,7 @@ func (e *Engine) startCluster() error {
 	ce := &clusterEngine{engine: e, stop: make(chan struct{})}
 	ce.assignments.Warn = e.log.Errorf
 	ce.initProxy()
+	ce.failover = failover.New(e.broker, &ce.subjects, streamLeaders{ce})
 	ce.subjects.NewThrottle, ce.subjects.MayBeLedBy = ce.newPublishThrottle, ce.mayBeLedBy
 	ce.rpc = rpc.NewEndpoint(rpc.Options{
 		Server: e.opts.ServerName, Broker: e.broker, System: e.system, Serve: ce.serveRPC,
@@ -97,7 +100,7 @@ func (e *Engine) startCluster() error {
 		Join:        ce.replicas.HandleAddedToGroup,
 		OnLeftMeta:  func() { ce.assignments.Clear(); ce.subjects.Clear(); e.catalogs.AssignmentsCleared() }, OnDiskReverted: e.opts.Restart,
 		OnBecameLeader: func(st *cluster.State) { e.broker.Go("jetstream elected", func() { e.publishMetaElected(st) }) },
-		OnServerSilent: e.broker.MarkServerSilent,
+		OnServerSilent: ce.handleSilentServer,
 		OnCommitted: func(k meta.Key, rec *meta.Record) {
 			ce.assignments.Apply(k, rec)
 			ce.indexStreamSubjects(k)
@@ -119,6 +122,7 @@ func (e *Engine) startCluster() error {
 		return errors.Join(err, ce.node.Close())
 	}
 	e.broker.SetStreamLocator(&ce.subjects)
+	e.broker.SetFailover(ce.failover)
 	return nil
 }
 
@@ -129,6 +133,8 @@ func (e *Engine) leaveCluster() {
 		return
 	}
 	ce.proxy.Close()
+	e.broker.SetFailover(nil)
+	ce.failover.Close()
 	e.broker.SetStreamLocator(nil)
 	if err := ce.node.Close(); err != nil {
 		e.log.Errorf("JetStream: close the meta store: %v", err)
@@ -172,6 +178,8 @@ func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.
 		return decodeAndHandle(c, func(q *recallRequest) (any, *api.Error) { return ce.recallSizes(q), nil })
 	case catalog.OrphansMethod:
 		return ce.engine.catalogs.ServeOrphans(c)
+	case confirmLeaderMethod:
+		return decodeAndHandle(c, ce.confirmLeadership)
 	case backlogMethod:
 		return decodeAndHandle(c, ce.reportInboxBacklog)
 	case positionReachedMethod:

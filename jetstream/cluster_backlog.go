@@ -101,13 +101,7 @@ func (ce *clusterEngine) findLeaderInboxBacklog(k meta.Key, leader string) (stre
 		ce.engine.broker.PingServerAndWait(leader, routeTimeout)
 		return ce.requestInboxBacklog(k, []string{leader})
 	}
-	servers := slices.Clone(a.Members)
-	// If the stream has been moved, its leader may still be on one of its previous servers.
-	if a.PlacementBeforeMove != nil {
-		servers = append(servers, a.PlacementBeforeMove.Members...)
-	}
-	slices.Sort(servers)
-	return ce.requestInboxBacklog(k, slices.DeleteFunc(slices.Compact(servers), func(s string) bool { return s == ce.engine.opts.ServerName }))
+	return ce.requestInboxBacklog(k, slices.DeleteFunc(listPossibleLeaders(a), func(s string) bool { return s == ce.engine.opts.ServerName }))
 }
 
 // requestInboxBacklog asks the given servers concurrently for a stream's backlog, and returns the response of the

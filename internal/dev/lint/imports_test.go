@@ -98,6 +98,7 @@ var graph = []layer{
 	{packages: js("events"), mayImport: []string{"core", "protocol", "trace", "internal/pubsub/drops", "jetstream/api", "jetstream/store", nuid}},
 	{packages: js("headers"), mayImport: []string{"protocol", "trace", "jetstream/api", "jetstream/store", cron}},
 	{packages: js("inflow"), mayImport: []string{"core"}},
+	{packages: js("failover"), mayImport: []string{"core", "protocol", "internal/base/group", "internal/base/memlimit", "internal/pubsub/subject", "internal/pubsub/sublist", "jetstream/api"}},
 	{packages: js("backup"), mayImport: join(js("inflow"), "core", "jetstream/api", "jetstream/store", "internal/base/memlimit", "internal/base/wake", "jetstream/natsstore", nuid, compress)},
 	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/diagnosis", "internal/pubsub/drops", "internal/pubsub/subject", nuid})},
 	{
@@ -106,7 +107,7 @@ var graph = []layer{
 	},
 	{
 		packages: js("stream"),
-		mayImport: slices.Concat(helpers, js("catchup", "clock", "consumer", "events", "headers", "proxy", "rpc", "source"), storagePackages,
+		mayImport: slices.Concat(helpers, js("catchup", "clock", "consumer", "events", "failover", "headers", "proxy", "rpc", "source"), storagePackages,
 			[]string{"core", "protocol", "trace", "internal/diagnosis", "internal/pubsub/...", nuid}),
 	},
 	{packages: js("replica"), mayImport: slices.Concat(helpers, js("catchup", "raft", "rpc", "stream"), []string{"core", "jetstream/api", "jetstream/store/..."})},

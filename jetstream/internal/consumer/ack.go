@@ -96,6 +96,14 @@ func (c *Consumer) handleAck(m *Message) {
 	}
 }
 
+// AckIfPending handles an acknowledgement that may have been handled before. It was sent at the given time, in Unix nanoseconds.
+func (c *Consumer) AckIfPending(subject []byte, sentAt int64) {
+	t, ok := ParseAck(subject)
+	if _, isPending := c.state.State().GetPending(t.StreamSeq); ok && isPending && sentAt >= c.created.UnixNano() {
+		c.handleAck(&Message{Subject: subject})
+	}
+}
+
 // confirmAckIfMessageRemoved handles the acknowledgement of an undelivered message. It confirms the acknowledgement
 // only if the message was removed from the stream. A message that still exists will be delivered later, so the client
 // gets no confirmation for it.

@@ -69,7 +69,7 @@ func (c *Consumer) HandOver() (list []Handover) {
 			Request: p.pullRequest, Reply: p.reply, MsgsLeft: p.msgsLeft, BytesLeft: p.bytesLeft, Delivered: p.delivered,
 			ExpiresIn: timeLeft(p.expires, now), HeartbeatIn: timeLeft(p.nextHeartbeat, now),
 		})
-		q.notifyPullsChanged()
+		q.notifyPullsChanged(false)
 	}
 	q.list = nil
 	c.env.Clock.StopTimer(&c.idleTimer) // without its pulls, the consumer looks unused
@@ -113,7 +113,7 @@ func (c *Consumer) TakeOver(h *Handover) {
 			line.SetTimerIfEarlier(&q.expiryTimer, p.nextHeartbeat)
 		}
 		q.list = append(q.list, p)
-		q.notifyPullsChanged()
+		q.notifyPullsChanged(true)
 		c.evidence.lastPull = c.env.Clock.Now()
 	}
 	c.stream.WakeConsumer(c)

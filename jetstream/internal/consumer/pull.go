@@ -93,6 +93,7 @@ func (c *Consumer) handlePull(m *Message) {
 	if len(m.Reply) == 0 {
 		return
 	}
+	c.env.Strays.noteNewPull(m.Reply)
 	r, plain, err := parsePull(m.Payload)
 	c.evidence.lastPull = c.env.Clock.Now()
 	if why := c.pullErrorStatus(m, &r, plain, err); why != "" {
@@ -131,7 +132,7 @@ func (c *Consumer) handlePull(m *Message) {
 		c.env.Clock.Real.SetTimerIfEarlier(&q.expiryTimer, p.nextHeartbeat)
 	}
 	q.list = append(q.list, p)
-	q.notifyPullsChanged()
+	q.notifyPullsChanged(true)
 	q.pin.refreshTimeout(c, p)
 	if c.Paused() {
 		q.endNoWaitPulls(c)
@@ -258,7 +259,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	}
 	if !c.stream.Deliver(c.needsCommit(d), p.reply, reply, c.record.Subject, header, payload) {
 		// The requester has unsubscribed, so the next pull request gets the message. [J-40]
-		q.remove(i)
+		q.removeUnreachable(i)
 		return
 	}
 	if p.inbox == nil {
@@ -289,7 +290,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 
 // remove removes the pull at index i.
 func (q *pullQueue) remove(i int) {
-	q.notifyPullsChanged()
+	q.notifyPullsChanged(false)
 	copy(q.list[i:], q.list[i+1:])
 	q.list[len(q.list)-1] = nil
 	q.list = q.list[:len(q.list)-1]
@@ -317,7 +318,7 @@ func (q *pullQueue) removeAbandoned(c *Consumer) {
 			i++
 			continue
 		}
-		q.remove(i)
+		q.removeUnreachable(i)
 	}
 }
 
@@ -341,7 +342,7 @@ func (q *pullQueue) expire(c *Consumer, now int64) {
 		}
 		if p.nextHeartbeat > 0 && p.nextHeartbeat <= now {
 			if !c.sendHeartbeat(p.reply, "") {
-				q.remove(i)
+				q.removeUnreachable(i)
 				continue
 			}
 			p.nextHeartbeat = store.Later(now, p.Heartbeat)
@@ -371,7 +372,7 @@ func (q *pullQueue) endAll(c *Consumer, line string, pending bool) {
 	c.env.Clock.StopTimer(&q.expiryTimer)
 	q.pin.stop(c)
 	for _, p := range q.list {
-		q.notifyPullsChanged()
+		q.notifyPullsChanged(false)
 		if pending {
 			c.endPullWithStatus(p, line)
 		} else {
@@ -382,21 +383,23 @@ func (q *pullQueue) endAll(c *Consumer, line string, pending bool) {
 }
 
 // notifyPullsChanged calls Env.PullsChanged, if it is set, after a pull request was added or removed.
-func (q *pullQueue) notifyPullsChanged() {
+func (q *pullQueue) notifyPullsChanged(isNew bool) {
 	if changed := q.env.PullsChanged; changed != nil {
-		changed()
+		changed(isNew)
 	}
 }
 
 // EachLongWaitingPull calls f with the reply subject of each long-waiting pull request. A request is long-waiting if it
-// was already queued at the previous call of this method. The result reports whether the queue also has newer requests.
+// was already queued at the previous call of this method, or if all is set. The result reports whether others are queued too.
 // The subject is immutable, so f may keep it. [JC-52]
-func (c *Consumer) EachLongWaitingPull(f func(reply []byte)) (newer bool) {
+func (c *Consumer) EachLongWaitingPull(all bool, f func(reply []byte)) (newer bool) {
 	for _, p := range c.pulls.list {
-		if p.seenByLastScan {
+		if all || p.seenByLastScan {
 			f(p.reply)
+		} else {
+			newer = true
 		}
-		newer, p.seenByLastScan = newer || !p.seenByLastScan, true
+		p.seenByLastScan = true
 	}
 	return newer
 }

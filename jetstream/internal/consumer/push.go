@@ -58,8 +58,8 @@ func (p *pushState) watchInterest() {
 		return
 	}
 	p.unwatch = p.c.env.Interest.watch(p.c)
-	p.checkInterest()
 	p.armHeartbeat()
+	p.checkInterest()
 }
 
 func (p *pushState) stop() {
@@ -79,6 +79,9 @@ func (p *pushState) checkInterest() {
 		return
 	}
 	bound := c.env.Account.HasSubscription(p.subject, c.cfg.DeliverGroup)
+	if bound {
+		defer p.hastenHeartbeat()
+	}
 	if bound == p.hasInterest {
 		return
 	}
@@ -89,6 +92,18 @@ func (p *pushState) checkInterest() {
 		c.stream.WakeConsumer(c)
 	}
 	c.resetIdleTimer()
+}
+
+// earlyHeartbeatDelay is the time until the first heartbeat after deliveries may have been lost.
+const earlyHeartbeatDelay = 100 * time.Millisecond
+
+// hastenHeartbeat is called when the consumer has a new leader, or its subscriber has moved. Deliveries may then have been lost
+// with a server. If no further message follows, only a heartbeat shows the gap to an ordered consumer. [JC-146]
+func (p *pushState) hastenHeartbeat() {
+	c := p.c
+	if c.env.Clustered && c.cfg.Heartbeat > 0 && c.state.State().Delivered.Consumer > 0 {
+		c.env.Clock.Real.SetTimerIfEarlier(&p.heartbeatTimer, store.Later(c.env.Clock.Real.Now(), earlyHeartbeatDelay))
+	}
 }
 
 // armHeartbeat schedules the next heartbeat.

@@ -91,6 +91,7 @@ type Env struct {
 	FS              vfs.FS
 	Dir             string            // the stream's directory, or "" for a memory stream
 	Replicated      bool              // the stream is replicated
+	Clustered       bool              // the server belongs to a JetStream cluster
 	Interest        *InterestNotifier // watches the deliver subjects of push consumers for subscribers
 	NumConsumers    int               // how many consumers share the Env
 	TracesLifecycle bool              // lifecycle tracing is on; see events.LifecyclePublisher
@@ -101,8 +102,10 @@ type Env struct {
 	// MaxAckPending returns the server's or account's limit on a consumer's max_ack_pending, or 0 if there is no
 	// limit.
 	MaxAckPending func() int
-	// PullsChanged, if not nil, is called when a pull request starts or stops waiting. It must be very cheap.
-	PullsChanged func()
+	// PullsChanged, if not nil, is called when a pull request starts (isNew) or stops waiting. It must be very cheap.
+	PullsChanged func(isNew bool)
+	// Strays has the pull requests whose clients could not be reached. It is nil on a standalone server.
+	Strays *StrayPulls
 
 	// lastRecounted has, for each wildcard filter, the consumer that last counted its messages after a large removal.
 	lastRecounted map[string]*Consumer

@@ -8,18 +8,26 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
-	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
-// A leader that is killed cannot terminate the pull requests that are waiting on it, so the next leader does that. To
-// make this possible, the leader sends its followers the reply subjects of pulls that have waited for a while. It
+// A leader that is killed cannot terminate the pull requests that are waiting on it. The client's server does that (package
+// failover), unless it has died too or has no JetStream. For those cases the next leader does it as well. To
+// make this possible, the leader sends its followers the reply subjects of the waiting pulls. It
 // sends them outside the Raft log, so nothing is written to disk and a quiesced group stays quiesced. A follower's
 // list may be stale, which is harmless: a client that is notified needlessly just pulls again. [JC-48] [JC-52]
 
 const (
-	// scanInterval is the time between two scans of the waiting pulls, while they keep changing. A pull is reported
-	// to followers only after two scans have seen it, so the short-lived pulls of a busy consumer are never reported.
+	// promptScanDelay is the time between a new pull and the scan that reports it, if the budgets allow a prompt scan. On average, a
+	// stream may have one every streamScanCost, and a server one every serverScanCost. Each may save up for scanBurst.
+	promptScanDelay = time.Millisecond
+	streamScanCost  = 10 * time.Millisecond
+	serverScanCost  = 2 * time.Millisecond
+	scanBurst       = 500 * time.Millisecond
+	// pullsPerScanCost is the length of a list of pulls that doubles the cost of a prompt scan.
+	pullsPerScanCost = 64
+	// scanInterval is the time between two other scans of the waiting pulls, while they keep changing. Those report a pull
+	// only after two scans have seen it, so most of the short-lived pulls of a busy consumer are never reported.
 	scanInterval = 100 * time.Millisecond
 	// scanDelayPerPull is added to scanInterval for each pull request in the last list sent to the followers. A long list
 	// is thus sent less often.
@@ -32,16 +40,17 @@ const (
 	maxPullBytes = 256 << 10
 )
 
-var leadershipChangeHeader = []byte(api.HeaderVersion + " " + api.LeadershipChange + "\r\n\r\n")
-
 // pullTracker tracks the waiting pull requests that a replica has reported to its followers, or has received from its
 // leader.
 type pullTracker struct {
-	timer      *time.Timer               // starts a scan
-	changed    atomic.Bool               // the pulls have changed since the last scan
-	scanning   atomic.Bool               // a scan is scheduled or running
-	reportedAt atomic.Pointer[time.Time] // when the pulls were last reported; nil if that list was empty
-	reported   catchup.WaitingPulls      // the last list sent to the followers; only the running scan may use it
+	timer       *time.Timer // starts a scan
+	changed     atomic.Bool // the pulls have changed since the last scan
+	isPrompt    atomic.Bool // the next scan is a prompt one
+	budget      scanBudget
+	numReported atomic.Int64              // the length of reported.ReplySubjects
+	scanning    atomic.Bool               // a scan is scheduled or running
+	reportedAt  atomic.Pointer[time.Time] // when the pulls were last reported; nil if that list was empty
+	reported    catchup.WaitingPulls      // the last list sent to the followers; only the running scan may use it
 
 	mu       sync.Mutex           // guards the field below
 	received catchup.WaitingPulls // the last list received from the leader
@@ -51,7 +60,49 @@ type pullTracker struct {
 func (rep *Replica) startTrackingWaitingPulls() {
 	rep.pulls.timer = time.AfterFunc(time.Hour, func() { rep.Stream.Env.Broker.Go("stream's pulls", rep.sendWaitingPullsIfDue) })
 	rep.pulls.timer.Stop()
-	rep.stateMachine.OnWaitingPullsChanged(rep.pulls.markChanged)
+	rep.stateMachine.OnWaitingPullsChanged(func(isNew bool) {
+		if isNew {
+			rep.hastenScan()
+		}
+		rep.pulls.markChanged()
+	})
+}
+
+// scanBudget limits the rate of prompt scans. It is safe for concurrent use, but may then allow a few more.
+type scanBudget struct{ spentUntil atomic.Pointer[time.Time] }
+
+func (b *scanBudget) isSpent(now time.Time) bool {
+	until := b.spentUntil.Load()
+	return until != nil && until.Sub(now) > scanBurst
+}
+
+func (b *scanBudget) spend(now time.Time, cost time.Duration) {
+	if until := b.spentUntil.Load(); until != nil && until.After(now) {
+		now = *until
+	}
+	b.spentUntil.Store(new(now.Add(cost)))
+}
+
+// hastenScan makes the next scan a prompt one, if the budgets allow it. Nobody else knows of a pull whose client is connected to
+// this server. [JC-143]
+func (rep *Replica) hastenScan() {
+	p := &rep.pulls
+	if p.isPrompt.Load() {
+		return
+	}
+	now, registry := time.Now(), rep.registry.Load()
+	if p.budget.isSpent(now) || (registry != nil && registry.promptScans.isSpent(now)) {
+		return
+	}
+	weight := time.Duration(1 + p.numReported.Load()/pullsPerScanCost)
+	p.budget.spend(now, weight*streamScanCost)
+	if registry != nil {
+		registry.promptScans.spend(now, weight*serverScanCost)
+	}
+	p.isPrompt.Store(true)
+	if p.timer.Stop() {
+		p.timer.Reset(promptScanDelay)
+	}
 }
 
 // markChanged records that the waiting pulls have changed, and schedules a scan. If a change is already recorded, as is
@@ -64,8 +115,12 @@ func (p *pullTracker) markChanged() {
 }
 
 func (p *pullTracker) scheduleScan() {
-	if !p.scanning.Swap(true) {
-		p.timer.Reset(scanInterval + time.Duration(len(p.reported.ReplySubjects))*scanDelayPerPull)
+	switch {
+	case p.scanning.Swap(true):
+	case p.isPrompt.Load():
+		p.timer.Reset(promptScanDelay)
+	default:
+		p.timer.Reset(scanInterval + time.Duration(p.numReported.Load())*scanDelayPerPull)
 	}
 }
 
@@ -91,7 +146,7 @@ func (rep *Replica) sendWaitingPullsIfDue() {
 	now, size := catchup.WaitingPulls{Term: p.reported.Term}, 0
 	rep.runBetweenTurnsAndWait(func() {
 		now.Term = max(now.Term, rep.streamTerm)
-		p.changed.Store(rep.stateMachine.EachLongWaitingPull(func(reply []byte) {
+		p.changed.Store(rep.stateMachine.EachLongWaitingPull(p.isPrompt.Swap(false), func(reply []byte) {
 			if size += len(reply); size <= maxPullBytes && len(now.ReplySubjects) < maxPulls {
 				now.ReplySubjects = append(now.ReplySubjects, reply)
 			}
@@ -104,6 +159,7 @@ func (rep *Replica) sendWaitingPullsIfDue() {
 	now.ReplySubjects = slices.CompactFunc(now.ReplySubjects, bytes.Equal)
 	if !slices.EqualFunc(now.ReplySubjects, p.reported.ReplySubjects, bytes.Equal) || (len(now.ReplySubjects) > 0 && (now.Term != p.reported.Term || p.isResendDue())) {
 		p.reported = now
+		p.numReported.Store(int64(len(now.ReplySubjects)))
 		if p.reportedAt.Store(nil); len(now.ReplySubjects) > 0 {
 			p.reportedAt.Store(new(time.Now()))
 		}
@@ -154,9 +210,9 @@ func (rep *Replica) endPreviousLeaderPulls(term uint64) {
 	ended := make(map[string]bool)
 	end := func(replies [][]byte) {
 		for _, reply := range replies {
-			if !ended[string(reply)] && s.Env.Account.HasInterest(reply) {
+			if !ended[string(reply)] {
 				ended[string(reply)] = true
-				s.SendNow(reply, nil, nil, leadershipChangeHeader, nil)
+				s.EndLostPull(reply)
 			}
 		}
 	}

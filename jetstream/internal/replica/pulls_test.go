@@ -113,13 +113,14 @@ func TestReportedPullsSurviveAStepDown(t *testing.T) {
 	})
 }
 
-// Short-lived pull requests are not reported to followers. Long-waiting requests add nothing to the Raft log, and at
+// Short-lived pull requests are reported to followers at a limited rate. Long-waiting requests add nothing to the Raft log, and at
 // most maxPulls of them are reported.
 func TestPullReportingIsBounded(t *testing.T) {
 	withTrio(t, func(t *testing.T, x *trio) {
-		var most atomic.Int64
+		var most, reports atomic.Int64
 		x.watchRequests(func(_ string, q *catchup.Request) bool {
 			if q.Pulls != nil {
+				reports.Add(1)
 				most.Store(int64(len(q.Pulls.ReplySubjects)))
 			}
 			return true
@@ -127,11 +128,13 @@ func TestPullReportingIsBounded(t *testing.T) {
 		for c := range 10 {
 			x.addReader(fmt.Sprint("C", c), true)
 		}
-		for n := range 100 {
-			x.send(0, api.Prefix+api.PullPrefix+"S.C0", fmt.Sprint("soon.", n), fmt.Sprintf(`{"expires":%d}`, scanInterval/2))
-			if <-time.After(scanInterval / 4); most.Load() != 0 {
-				t.Fatal("followers hear of pulls that hardly wait")
-			}
+		for n := range 1000 {
+			x.send(0, api.Prefix+api.PullPrefix+"S.C0", fmt.Sprint("soon.", n), fmt.Sprintf(`{"expires":%d}`, 2*promptScanDelay))
+			<-time.After(promptScanDelay)
+		}
+		const followers = 2
+		if limit := followers * int64((time.Second+scanBurst)/streamScanCost+time.Second/scanInterval); reports.Load() > limit {
+			t.Errorf("followers get %d reports in a second, want at most %d", reports.Load(), limit)
 		}
 		<-time.After(time.Second)
 		before := x.replicas[0].Applied()

@@ -20,6 +20,8 @@ type Registry struct {
 	// unsavedBytes approximates the sum of Replica.unsavedBytes over all replicas. RunSaveLoop reads it four times a
 	// second, which is too often to visit every replica. The exact sum is recomputed after each round of saves.
 	unsavedBytes atomic.Int64
+	// promptScans limits how often all replicas together report new pull requests at once.
+	promptScans scanBudget
 
 	transfers transferPacer
 
@@ -105,7 +107,7 @@ func (r *Registry) CountLedStreams() (n int) {
 
 // IsTransferring reports whether any replica takes part in a leadership transfer.
 func (r *Registry) IsTransferring() bool {
-	return slices.ContainsFunc(r.All(), (*Replica).isInTransfer)
+	return slices.ContainsFunc(r.All(), (*Replica).IsInTransfer)
 }
 
 // AwaitTransfers waits until the leadership transfers from and to this server have ended, and reports whether they have done so

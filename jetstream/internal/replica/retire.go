@@ -11,14 +11,14 @@ import (
 // transferEndTimeout is how long a replica that is about to be closed waits for a leadership transfer to end.
 const transferEndTimeout = 2 * forwardTimeout
 
-// isInTransfer reports whether a leadership transfer from or to this replica is in progress, or waits for its turn.
-func (rep *Replica) isInTransfer() bool {
+// IsInTransfer reports whether a leadership transfer from or to this replica is in progress, or waits for its turn.
+func (rep *Replica) IsInTransfer() bool {
 	return rep.outgoingTransfers.Load() > 0 || len(rep.transferSlot) > 0
 }
 
 // awaitTransfers waits up to timeout until the replica is in no transfer, and reports whether that is so or the stream has stopped.
 func (rep *Replica) awaitTransfers(timeout time.Duration) bool {
-	return rep.changed.Await(timeout, rep.Stream.Stopping(), func() bool { return !rep.isInTransfer() }) || rep.isStopping()
+	return rep.changed.Await(timeout, rep.Stream.Stopping(), func() bool { return !rep.IsInTransfer() }) || rep.isStopping()
 }
 
 // Suspend is stream.Stream.Suspend for the only member of a group that is being dissolved. [JC-124]

@@ -204,16 +204,16 @@ func (sm *StateMachine) BeginLeadershipTransfer(transfer func() error) {
 
 // OnWaitingPullsChanged registers a function that is called whenever a pull request starts or stops waiting; see
 // consumer.Env.PullsChanged. Call it before the stream starts.
-func (sm *StateMachine) OnWaitingPullsChanged(changed func()) {
+func (sm *StateMachine) OnWaitingPullsChanged(changed func(isNew bool)) {
 	sm.stream.consumerEnv.PullsChanged = changed
 }
 
 // EachLongWaitingPull calls f with the reply subject of each long-waiting pull request of the stream's consumers. A
-// request is long-waiting if it was already waiting at the previous call of this method. The result reports whether
+// request is long-waiting if it was already waiting at the previous call of this method, or if all is set. The result reports whether
 // newer requests are waiting too.
-func (sm *StateMachine) EachLongWaitingPull(f func(reply []byte)) (newer bool) {
+func (sm *StateMachine) EachLongWaitingPull(all bool, f func(reply []byte)) (newer bool) {
 	for _, x := range sm.stream.consumers {
-		newer = x.EachLongWaitingPull(f) || newer
+		newer = x.EachLongWaitingPull(all, f) || newer
 	}
 	return newer
 }

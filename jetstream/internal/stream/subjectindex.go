@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"bytes"
 	"maps"
 	"slices"
 	"sync"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
+	"github.com/midge-nats/midge/jetstream/internal/failover"
 )
 
 // SubjectIndex maps subjects to streams. It is used on the server where a message enters the system, whether or not
@@ -90,7 +90,7 @@ func (x *SubjectIndex) find(account string, subject []byte) *indexEntry {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	if a := x.accounts[account]; a != nil {
-		if found := a.bySubject.Match(subject).Plain; len(found) > 0 {
+		if found := a.bySubject.MatchUncounted(subject).Plain; len(found) > 0 {
 			return found[0]
 		}
 	}
@@ -100,6 +100,14 @@ func (x *SubjectIndex) find(account string, subject []byte) *indexEntry {
 // Lookup implements core.StreamLocator.
 func (x *SubjectIndex) Lookup(acc *core.Account, subject []byte) *core.StreamInfo {
 	if e := x.find(acc.Name(), subject); e != nil {
+		return e.info.Load()
+	}
+	return nil
+}
+
+// LookupName returns the named stream, or nil if there is none.
+func (x *SubjectIndex) LookupName(acc *core.Account, name []byte) *core.StreamInfo {
+	if e := x.findByName(acc.Name(), name); e != nil {
 		return e.info.Load()
 	}
 	return nil
@@ -127,7 +135,8 @@ func (x *SubjectIndex) Find(acc *core.Account, subject []byte) string {
 	}
 	// Pull requests and acknowledgements name their stream in the subject. Return that stream only if it is known to
 	// have no leader. If it has a leader, the message may lack a subscriber simply because the consumer does not exist.
-	if e := x.findByName(acc.Name(), streamOfConsumerSubject(subject)); e != nil && e.lacksLeader() {
+	stream, _ := failover.ParseConsumerSubject(subject)
+	if e := x.findByName(acc.Name(), stream); e != nil && e.lacksLeader() {
 		return e.name
 	}
 	return ""
@@ -143,28 +152,6 @@ func (x *SubjectIndex) findByName(account string, stream []byte) *indexEntry {
 		return a.byName[string(stream)]
 	}
 	return nil
-}
-
-// fullAckDots is the minimum number of dots after "$JS.ACK." in an acknowledgement subject that includes a domain and
-// an account.
-const fullAckDots = 8
-
-// streamOfConsumerSubject returns the stream name in the subject of a pull request or an acknowledgement. It returns nil for
-// other subjects.
-func streamOfConsumerSubject(subject []byte) []byte {
-	dot := []byte{'.'}
-	rest, ok := bytes.CutPrefix(subject, []byte("$JS.API.CONSUMER.MSG.NEXT."))
-	if !ok {
-		if rest, ok = bytes.CutPrefix(subject, []byte("$JS.ACK.")); !ok {
-			return nil
-		}
-		if bytes.Count(rest, dot) >= fullAckDots {
-			_, rest, _ = bytes.Cut(rest, dot)
-			_, rest, _ = bytes.Cut(rest, dot)
-		}
-	}
-	stream, _, _ := bytes.Cut(rest, dot)
-	return stream
 }
 
 // RecordForwarded implements core.StreamLocator.

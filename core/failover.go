@@ -1,0 +1,178 @@
+package core
+
+// This file connects Publish to the broker's Failover. It is on the hot path of message handling.
+
+import (
+	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
+)
+
+// Steering is what a Failover has decided about a message.
+type Steering uint8
+
+// The decisions.
+const (
+	SteerOn      Steering = iota // deliver it
+	SteerTracked                 // deliver it; the account's ResponseObserver awaits the response
+	SteerHeld                    // the Failover has a copy, which it will publish with a Replayer
+	SteerRefused                 // it is dropped, and counted
+)
+
+// SetFailover sets the broker's Failover; nil removes it.
+func (b *Broker) SetFailover(f Failover) {
+	if f == nil {
+		b.failover.Store(nil)
+		return
+	}
+	b.failover.Store(&f)
+}
+
+// SetResponseObserver sets the account's ResponseObserver; nil removes it.
+func (a *Account) SetResponseObserver(o ResponseObserver) {
+	if o == nil {
+		a.responseObserver.Store(nil)
+		return
+	}
+	a.responseObserver.Store(&o)
+}
+
+// ResponseObserver returns the account's ResponseObserver, or nil.
+func (a *Account) ResponseObserver() ResponseObserver {
+	if o := a.responseObserver.Load(); o != nil {
+		return *o
+	}
+	return nil
+}
+
+func (a *Account) forgetRequest(m *Msg) {
+	if o := a.ResponseObserver(); o != nil {
+		o.Forget(m)
+	}
+}
+
+// SetHoldsMessages records whether the Failover is holding messages of the account back. While it is, it sees every message
+// of the account's clients and leafnodes, so that none overtakes those.
+func (a *Account) SetHoldsMessages(holds bool) { a.holdsMessages.Store(holds) }
+
+// HoldsMessages returns the value of SetHoldsMessages.
+func (a *Account) HoldsMessages() bool { return a.holdsMessages.Load() }
+
+// HasGatewayInterest reports whether another cluster has a subscriber for subject.
+func (a *Account) HasGatewayInterest(subject []byte) bool {
+	g := a.broker.gateways
+	return g != nil && g.HasInterest(a, subject)
+}
+
+// steer shows m to the account's ResponseObserver and to f, as far as it may concern them. It also returns the subscriptions
+// among those in r that may receive m.
+func (p *Publisher) steer(f Failover, m *Msg, r *sublist.Result[*Subscription]) (Steering, *sublist.Result[*Subscription]) {
+	if o := m.Account.responseObserver.Load(); o != nil && (m.intent != intentPeer || m.From.IsLink()) {
+		(*o).Observe(m)
+	}
+	if m.isRepeat {
+		r = p.selectForRepeat(m, r)
+	}
+	if m.intent != intentPeer || m.isHandover || !p.isEntryOf(m) {
+		return SteerOn, r
+	}
+	if len(m.Reply) == 0 && subject.HasPrefix(m.Subject, ackPrefix) && (len(r.Plain) == 0 || r.Plain[0].conn != nil) {
+		f.NoteAck(p.conn, m)
+	}
+	if !mayMissLeader(m, r) {
+		return SteerOn, r
+	}
+	return f.Steer(p, m, r), r
+}
+
+// isEntryOf reports whether m enters the cluster through p's connection. A message from a hub does not count, because the hub
+// may have sent a copy to each server.
+func (p *Publisher) isEntryOf(m *Msg) bool {
+	return p.conn != nil && m.From == p.kind && isClientOrLeafnode(p.kind) && !p.kind.IsSpoke()
+}
+
+// mayMissLeader spares most messages the search for their stream: those that only a part of this server receives, and those
+// that nobody waits for and that have a subscriber.
+func mayMissLeader(m *Msg, r *sublist.Result[*Subscription]) bool {
+	isRequest := len(m.Reply) > 0
+	switch {
+	case m.Account.holdsMessages.Load():
+		return true
+	case len(r.Plain) == 0:
+		return isRequest || len(r.Queues) == 0
+	case r.Plain[0].conn != nil:
+		return isRequest || r.Plain[0].conn.IsDown()
+	}
+	return r.Plain[0].private || (isRequest && len(r.Plain)+len(r.Queues) > 1)
+}
+
+// selectForRepeat returns the subscriptions in r that lead to the stream for which m is repeated.
+func (p *Publisher) selectForRepeat(m *Msg, r *sublist.Result[*Subscription]) *sublist.Result[*Subscription] {
+	selected := new(sublist.Result[*Subscription])
+	for _, sub := range r.Plain {
+		leadsToStream := false
+		switch c := sub.conn; {
+		case sub.viaImport != nil:
+		case c == nil:
+			_, stream := sub.Stream()
+			leadsToStream = stream != ""
+		case p.IsReplaying(m):
+			leadsToStream = c.Kind().IsRoute() && c.Name() == p.replayed.repeatFor
+		}
+		if leadsToStream {
+			selected.Plain = append(selected.Plain, sub)
+		}
+	}
+	return selected
+}
+
+// failoverPreventsBurst reports whether the Failover must see each message of the current burst.
+func (p *Publisher) failoverPreventsBurst() bool {
+	acc := p.burst.account.acc
+	if isClientOrLeafnode(p.kind) && acc.holdsMessages.Load() {
+		return true
+	}
+	o := acc.ResponseObserver()
+	return p.kind.IsLink() && o != nil && o.Awaits(p.burst.subject)
+}
+
+// IsDown reports whether c is closing, or is a route to a server that has stopped responding.
+func (c *Conn) IsDown() bool { return c.closeReason.Load() != 0 || c.ping.isSilent.Load() }
+
+// ProbeServer completes a round trip on each route to the named server, if there are any. It returns false if a route closes
+// first, or as soon as canceled returns true.
+func (b *Broker) ProbeServer(server string, canceled func() bool) bool {
+	const pollInterval = 20 * time.Millisecond
+	probes := make(map[*Conn]<-chan struct{})
+	for _, c := range b.pingedLinks(KindRoute) {
+		if c.Name() != server {
+			continue
+		}
+		if c.ping.isSilent.Load() {
+			return false // it has a PING outstanding, and more would pile up
+		}
+		probes[c] = c.Probe()
+	}
+	poll := time.NewTicker(pollInterval)
+	defer poll.Stop()
+	for c, done := range probes {
+		for done != nil {
+			select {
+			case <-done:
+				done = nil
+			case <-poll.C:
+			}
+			if c.closeReason.Load() != 0 || canceled() {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func (c *Conn) reportLinkClosing() {
+	if f := c.broker.failover.Load(); f != nil && c.Kind().IsLink() && c.ping.isStarted.Load() {
+		(*f).LinkClosing(c)
+	}
+}

@@ -1,0 +1,105 @@
+package consumer
+
+import (
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+const (
+	// strayTimeout is how long a stream waits for the inbox of a stray pull request. It covers several attempts to reconnect.
+	strayTimeout = 10 * time.Second
+	// strayInterval is how often it looks for those inboxes. It is also the time that a client has to pull again by itself.
+	strayInterval = 100 * time.Millisecond
+	// maxStrays limits the stray pull requests of one stream.
+	maxStrays = 4096
+)
+
+// StrayPulls has the reply subjects of a stream's pull requests that have ended while nobody subscribed to them. If a client's
+// server has died, its inbox shows up on another, and the client goes on waiting. It is then told to pull again. [JC-145]
+//
+// The stream's goroutine owns it. Its methods do nothing for a nil StrayPulls.
+type StrayPulls struct {
+	env     *Env
+	end     func(reply []byte)
+	byReply map[string]strayPull
+	timer   clock.Timer
+}
+
+type strayPull struct {
+	expires     int64 // Unix nanoseconds
+	hasReturned bool  // the inbox had a subscriber at the last look
+}
+
+// NewStrayPulls returns an empty set that calls end for each inbox that returns.
+func NewStrayPulls(env *Env, end func(reply []byte)) *StrayPulls {
+	s := &StrayPulls{env: env, end: end}
+	s.timer.Fire = s.endReturned
+	return s
+}
+
+// Add records the reply subject of a pull request that has ended without a status.
+func (s *StrayPulls) Add(reply []byte) {
+	if s == nil {
+		return
+	}
+	if s.byReply == nil {
+		s.byReply = make(map[string]strayPull)
+	}
+	now := s.env.Clock.Real.Now()
+	if len(s.byReply) < maxStrays {
+		s.byReply[string(reply)] = strayPull{expires: store.Later(now, strayTimeout)}
+	}
+	s.env.Clock.Real.SetTimerIfEarlier(&s.timer, store.Later(now, strayInterval))
+}
+
+// noteNewPull forgets an inbox whose client has pulled again after its reconnect. A client behind a leafnode has noticed nothing,
+// and still counts on the old request.
+func (s *StrayPulls) noteNewPull(reply []byte) {
+	if s == nil || len(s.byReply) == 0 {
+		return
+	}
+	reply = core.TrimGatewayPrefix(reply)
+	if _, ok := s.byReply[string(reply)]; !ok {
+		return
+	}
+	if !slices.ContainsFunc(s.env.Account.Sublist().MatchUncounted(reply).Plain, (*core.Subscription).IsBehindLeafnode) {
+		delete(s.byReply, string(reply))
+	}
+}
+
+func (s *StrayPulls) endReturned(now int64) {
+	for reply, p := range s.byReply {
+		switch {
+		case now > p.expires:
+			delete(s.byReply, reply)
+		case !s.env.Account.HasInterest([]byte(reply)):
+		case p.hasReturned:
+			delete(s.byReply, reply)
+			s.end([]byte(reply))
+		default:
+			s.byReply[reply] = strayPull{p.expires, true}
+		}
+	}
+	if len(s.byReply) == 0 {
+		s.byReply = nil
+		return
+	}
+	s.env.Clock.Real.SetTimer(&s.timer, store.Later(now, strayInterval))
+}
+
+// removeUnreachable removes the pull at index i, whose reply subject has no subscriber.
+func (q *pullQueue) removeUnreachable(i int) {
+	q.env.Strays.Add(core.TrimGatewayPrefix(q.list[i].reply))
+	q.remove(i)
+}
+
+// EachWaitingPull calls f with the reply subject of each waiting pull request, and the number of messages that it still asks for.
+func (c *Consumer) EachWaitingPull(f func(reply []byte, msgsLeft int)) {
+	for _, p := range c.pulls.list {
+		f(p.reply, p.msgsLeft)
+	}
+}

@@ -1,0 +1,283 @@
+package failover
+
+// This file finds a stream's leader, and settles the requests that it does not have. [JC-141] [JC-142] [JC-143]
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+const (
+	// The delay between two attempts of a check doubles from minRetryDelay to maxRetryDelay. For a stream that stays without a
+	// leader it is tickInterval.
+	minRetryDelay = 5 * time.Millisecond
+	maxRetryDelay = 80 * time.Millisecond
+	// unconfirmedDelay is the time after which held messages follow a subscription of their stream although no leader has
+	// responded. The system account has a route of its own, which may be the only one that is stalled.
+	unconfirmedDelay = 2 * time.Second
+	// maxInboxes limits the pull requests that one Question is about.
+	maxInboxes = 4096
+	// repeatMargin is the part of a stream's duplicate window that must be left when a publish is repeated. It covers the way to the
+	// leader, and the difference between the servers' clocks.
+	repeatMargin = 10 * time.Second
+)
+
+// checkState is the state of the search for one stream's leader. One goroutine runs it, while there is something to settle.
+type checkState struct {
+	isChecking       bool
+	isSuspect        bool // a server was lost, and no leader has been confirmed since
+	isLeaderless     bool // waiting for a leader was in vain, so nothing is held until one is confirmed
+	numLosses        int
+	numConfirmations int
+	acks             []Ack // for the next leader; see acks.go
+}
+
+// doubtLocked is called when a server was lost.
+func (s *streamState) doubtLocked() {
+	s.numLosses++
+	s.missing = nil
+	if (s.first == nil && len(s.acks) == 0) || !s.startCheckLocked() {
+		return
+	}
+	s.isSuspect = true
+	for q := s.first; q != nil; q = q.next {
+		q.isInDoubt = true
+		if q.link != nil && q.link.IsDown() && !s.isLeaderless {
+			s.blocksPublishes = s.blocksPublishes || (q.kind == kindPublish && q.copy.Size() > 0)
+			s.blocksConsumers = s.blocksConsumers || q.kind != kindPublish
+		}
+	}
+	s.updateHoldingLocked()
+}
+
+// startCheckLocked returns false if no check runs, because the server is stopping.
+func (s *streamState) startCheckLocked() bool {
+	if !s.isChecking {
+		s.isChecking = s.table.tracker.start("jetstream leader check", s.check)
+	}
+	return s.isChecking
+}
+
+// attempt is one round of a check.
+type attempt struct {
+	Question
+	stream    Stream
+	numLosses int
+}
+
+func (s *streamState) check() {
+	f := s.table.tracker
+	since, delay := time.Now(), time.Duration(0) // since when, and how long before this attempt, no leader was found
+	for a := s.beginAttempt(); a != nil; a = s.beginAttempt() {
+		a.MustSettle = a.MustSettle || delay > 0
+		deadline := since.Add(holdTimeout)
+		if time.Now().After(deadline) {
+			deadline = time.Now().Add(holdTimeout)
+		}
+		var c *Confirmation
+		if a.stream.CanElect && !f.isStopping() {
+			c = f.cluster.ConfirmLeader(&a.Question, func() bool { return f.isStopping() || time.Now().After(deadline) })
+		}
+		if c != nil {
+			s.table.send(s.settle(a, c))
+			s.release(false)
+			since, delay = time.Now(), 0
+			continue
+		}
+		delay = min(max(2*delay, minRetryDelay), maxRetryDelay)
+		switch waited := time.Since(since); {
+		case waited >= holdTimeout || !a.stream.CanElect || f.isStopping():
+			s.table.send(s.giveUp(waited >= holdTimeout || a.stream.ID == ""))
+			s.release(true)
+			delay = tickInterval
+		case waited >= unconfirmedDelay:
+			s.unblock()
+			s.release(false)
+		}
+		select {
+		case <-time.After(delay):
+		case <-f.stop:
+		}
+	}
+}
+
+// beginAttempt selects the requests to ask about. It ends the check and returns nil if there is nothing to settle.
+func (s *streamState) beginAttempt() *attempt {
+	t := s.table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s.describeLocked()
+	a := &attempt{Question: Question{Account: t.account.Name(), Stream: s.info.Name}, stream: s.Stream, numLosses: s.numLosses}
+	a.Acks = s.acks
+	now := time.Now()
+	for q := s.first; q != nil; q = q.next {
+		q.inQuestion = 0
+		if (!q.isInDoubt && !q.isOverdue(now)) || (q.kind == kindPull && len(a.Inboxes) == maxInboxes) {
+			continue
+		}
+		q.inQuestion, a.MustSettle = q.expected, true
+		if q.kind == kindPull {
+			q.inboxIndex, a.Inboxes = len(a.Inboxes), append(a.Inboxes, bytes.Clone(q.reply))
+		}
+	}
+	awaitsLeader := s.isLeaderless && s.ID != "" && now.Sub(s.usedAt) < maxAge
+	if len(s.held) > 0 || (!t.tracker.isStopping() && (a.MustSettle || len(a.Acks) > 0 || awaitsLeader)) {
+		return a
+	}
+	s.isChecking, s.isSuspect, s.isLeaderless = false, false, false
+	s.unblockLocked()
+	return nil
+}
+
+// settle ends the requests that the leader has neither responded to nor waiting. It puts those that are repeated in front of the
+// held messages, and returns the responses to the others.
+func (s *streamState) settle(a *attempt, c *Confirmation) (responses []response) {
+	t := s.table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if a.numLosses != s.numLosses {
+		return nil // the lost server may be the one that has confirmed
+	}
+	var repeats []*heldMsg
+	for q, next := s.first, (*request)(nil); q != nil; q = next {
+		next = q.next
+		switch {
+		case q.inQuestion == 0:
+		case !q.isLost(c):
+			q.isInDoubt = q.isInDoubt && s.isSuspect && q.expected > q.inQuestion
+			q.sentAt = t.now
+		case !t.hasLocalSubscriber(q.reply): // so a response would not have passed this server
+			t.removeLocked(q)
+		case s.mayRepeatLocked(q, c):
+			repeats = append(repeats, s.takeCopyLocked(q, c))
+			t.removeLocked(q)
+		default:
+			responses = s.appendFailure(responses, q)
+			t.removeLocked(q)
+		}
+	}
+	s.held = append(repeats, s.held...)
+	for _, h := range repeats {
+		s.countHeldLocked(h, 1)
+	}
+	s.numConfirmations++
+	s.acks = nil
+	s.isSuspect, s.isLeaderless = false, false
+	s.unblockLocked()
+	return responses
+}
+
+// isLost reports whether a request in question will get no response from the leader that has sent c.
+func (q *request) isLost(c *Confirmation) bool {
+	outstanding := q.inQuestion - q.received
+	switch {
+	case c.IsVague:
+		return outstanding > 0 && q.link != nil && (q.link.IsDown() || (q.link.Kind().IsRoute() && q.link.Name() != c.Leader))
+	case q.kind == kindPull && q.inboxIndex < len(c.Waiting):
+		return outstanding > c.Waiting[q.inboxIndex]
+	}
+	return outstanding > 0
+}
+
+func (t *table) hasLocalSubscriber(reply []byte) bool {
+	return slices.ContainsFunc(t.account.Sublist().MatchUncounted(reply).Plain, func(sub *core.Subscription) bool {
+		return sub.Conn() == nil || !sub.Conn().Kind().IsRoute()
+	})
+}
+
+func (s *streamState) mayRepeatLocked(q *request, c *Confirmation) bool {
+	switch {
+	case q.copy.Size() == 0:
+		return false
+	case q.kind != kindPublish:
+		return true
+	}
+	// On any other way, a server might deliver the repetition to core subscribers.
+	reachesOnlyStream := c.IsDirect && !c.IsVague
+	return reachesOnlyStream && q.id > s.overtaken && time.Since(q.copiedAt)+repeatMargin < s.DuplicateWindow
+}
+
+func (s *streamState) takeCopyLocked(q *request, c *Confirmation) *heldMsg {
+	s.table.tracker.copyBytes.Add(-int64(q.copy.Size()))
+	h := &heldMsg{HeldMsg: q.copy, kind: q.kind, id: q.id, confirmations: s.numConfirmations, isRepeat: true, streamName: s.info.Name}
+	q.copy = core.HeldMsg{}
+	if q.kind == kindPublish {
+		h.RepeatFor(c.Leader)
+	}
+	return h
+}
+
+// giveUp stops the holding of messages for a stream without a leader. It returns the responses to the requests that were lost
+// with a closed link and, if isFinal is set, to those that may have been lost. Pull requests stay, for the next leader.
+func (s *streamState) giveUp(isFinal bool) (responses []response) {
+	t := s.table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for q, next := s.first, (*request)(nil); q != nil; q = next {
+		next = q.next
+		isClosed, mayBeLost := false, q.isInDoubt
+		if q.link != nil {
+			_, isClosed = q.link.Closed()
+			mayBeLost = mayBeLost && q.link.IsDown()
+		}
+		switch {
+		case q.kind != kindPull && (isClosed || (isFinal && mayBeLost)):
+			responses = s.appendFailure(responses, q)
+			t.removeLocked(q)
+		case s.ID == "":
+			t.removeLocked(q)
+		}
+	}
+	s.isLeaderless, s.acks = true, nil
+	s.unblockLocked()
+	return responses
+}
+
+func (s *streamState) unblock() {
+	s.table.mu.Lock()
+	defer s.table.mu.Unlock()
+	s.unblockLocked()
+}
+
+func (s *streamState) unblockLocked() {
+	s.blocksPublishes, s.blocksConsumers = false, false
+	s.updateHoldingLocked()
+}
+
+// appendFailure appends the responses to a lost request. The status for an acknowledgement is one that clients take for an error;
+// they would take any other for a confirmation.
+func (s *streamState) appendFailure(responses []response, q *request) []response {
+	r := response{reply: bytes.Clone(q.reply)}
+	switch q.kind {
+	case kindPull:
+		r.header = statusHeader(api.LeadershipChange)
+		return append(responses, r)
+	case kindPublish:
+		r = unknownOutcome(r.reply, s.info.Name)
+	case kindAck:
+		r.header = statusHeader("503 Acknowledgement Not Confirmed")
+	case kindGet:
+		r.header = statusHeader("503 No Current Replica")
+	}
+	n := q.expected - q.received
+	if q.inQuestion > q.received {
+		n = q.inQuestion - q.received
+	}
+	return append(responses, slices.Repeat([]response{r}, int(min(n, maxRequests)))...)
+}
+
+// errUnknownOutcome is not the "no responders" status, on which clients publish again.
+var errUnknownOutcome = &api.Error{
+	Code: api.ErrClusterNotAvail.Code, ErrCode: api.ErrClusterNotAvail.ErrCode,
+	Description: "the stream's leader was lost; the message may or may not have been stored",
+}
+
+func unknownOutcome(reply []byte, stream string) response {
+	name, _ := json.Marshal(stream) // a string always encodes
+	return response{reply: reply, payload: (&api.PubAck{Error: errUnknownOutcome, Stream: name}).AppendJSON(nil)}
+}

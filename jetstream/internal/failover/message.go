@@ -1,0 +1,185 @@
+package failover
+
+// This file tells what a message is, and where it goes. It is on the hot path of message handling.
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/pubsub/sublist"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// kind is what a message asks of its stream.
+type kind uint8
+
+const (
+	kindPublish kind = iota
+	kindPull         // includes the acknowledgement that asks for the next message
+	kindAck
+	kindGet
+)
+
+const (
+	pullPrefix   = api.Prefix + api.PullPrefix
+	directPrefix = api.Prefix + api.DirectPrefix
+	// fullAckDots is the minimum number of dots after "$JS.ACK." in an acknowledgement subject that includes a domain and
+	// an account.
+	fullAckDots = 8
+	// maxBatch limits the number of messages that a pull request is taken to ask for, so that sums cannot overflow.
+	maxBatch = 1 << 32
+)
+
+var dot = []byte(".")
+
+// ParseConsumerSubject returns the names in the subject of a pull request or an acknowledgement, and nil for other subjects.
+func ParseConsumerSubject(subj []byte) (stream, consumer []byte) {
+	var rest []byte
+	switch {
+	case subject.HasPrefix(subj, pullPrefix):
+		rest = subj[len(pullPrefix):]
+	case subject.HasPrefix(subj, protocol.AckPrefix):
+		rest = subj[len(protocol.AckPrefix):]
+		if bytes.Count(rest, dot) >= fullAckDots {
+			_, rest, _ = bytes.Cut(rest, dot)
+			_, rest, _ = bytes.Cut(rest, dot)
+		}
+	default:
+		return nil, nil
+	}
+	stream, rest, _ = bytes.Cut(rest, dot)
+	consumer, _, _ = bytes.Cut(rest, dot)
+	return stream, consumer
+}
+
+// classify returns the stream that m is for, or nil if there is none.
+func (f *Tracker) classify(m *core.Msg) (*core.StreamInfo, kind) {
+	if subject.HasPrefix(m.Subject, directPrefix) {
+		name, _, _ := bytes.Cut(m.Subject[len(directPrefix):], dot)
+		return f.index.LookupName(m.Account, name), kindGet
+	}
+	name, _ := ParseConsumerSubject(m.Subject)
+	switch {
+	case name == nil:
+		return f.index.Lookup(m.Account, m.Subject), kindPublish
+	case subject.HasPrefix(m.Subject, pullPrefix) || subject.HasPrefix(m.Payload(), "+NXT"):
+		return f.index.LookupName(m.Account, name), kindPull
+	}
+	return f.index.LookupName(m.Account, name), kindAck
+}
+
+// receivers says where a message goes. Another server's subscription does not show whose it is, so one that looks like the
+// stream's counts as such.
+type receivers struct {
+	link      *core.Conn // the one link to the stream; nil if there are none or several, or if a gateway or queue group decides
+	isLocal   bool       // the stream subscribes on this server
+	isRemote  bool       // it subscribes on another
+	isLive    bool       // one of those subscriptions is not behind a link that is down
+	hasOthers bool       // there are subscribers besides the stream
+}
+
+// findReceivers sorts the subscriptions in r, which match a message of the given sender. It leaves out gateways.
+func findReceivers(info *core.StreamInfo, k kind, sender *core.Conn, r *sublist.Result[*core.Subscription]) (to receivers) {
+	for _, sub := range r.Plain {
+		to.add(info, k, sender, sub)
+	}
+	for i := range r.Queues {
+		for _, sub := range r.Queues[i].Members {
+			to.add(info, k, sender, sub)
+		}
+	}
+	if k == kindGet {
+		to.link = nil
+	}
+	return to
+}
+
+func (to *receivers) add(info *core.StreamInfo, k kind, sender *core.Conn, sub *core.Subscription) {
+	c := sub.Conn()
+	switch {
+	case c == nil && sub.Private():
+		// Every account imports the API, and a placeholder has the stream's own subject.
+		to.hasOthers = to.hasOthers || (k == kindPublish && !slices.Contains(info.Subjects, sub.Subject()))
+	case c == sender && c.Kind().IsLink():
+	case sub.IsImported() || (c != nil && !c.Kind().IsLink()) || !looksLikeStream(info, k, sub):
+		to.hasOthers = to.hasOthers || c == nil || !c.IsDown()
+	case c == nil:
+		to.isLocal, to.isLive = true, true
+	default:
+		if !to.isRemote {
+			to.link = c
+		} else if to.link != c {
+			to.link = nil
+		}
+		to.isRemote, to.isLive = true, to.isLive || !c.IsDown()
+	}
+}
+
+// looksLikeStream reports whether a stream would make the subscription sub for messages of the kind k.
+func looksLikeStream(info *core.StreamInfo, k kind, sub *core.Subscription) bool {
+	if (sub.Queue() != "") != (k == kindGet) {
+		return false
+	}
+	if k == kindPublish {
+		return slices.Contains(info.Subjects, sub.Subject())
+	}
+	for token := range strings.SplitSeq(sub.Subject(), ".") {
+		if token == info.Name {
+			return true
+		}
+	}
+	return false
+}
+
+// countResponses returns the number of messages with which a stream completes the request m. For a pull request, it is much
+// cheaper than decoding the JSON. A wrong count costs at most a needless status after a server is lost.
+func countResponses(k kind, m *core.Msg) int64 {
+	if k != kindPull {
+		return 1
+	}
+	body := bytes.TrimPrefix(m.Payload(), []byte("+NXT"))
+	if bytes.IndexByte(body, '{') >= 0 {
+		_, body, _ = bytes.Cut(body, []byte(`"batch"`))
+	}
+	return max(parseCount(bytes.TrimLeft(body, ": \t\r\n")), 1)
+}
+
+// parseCount returns the number at the start of b, or 0.
+func parseCount(b []byte) (n int64) {
+	for _, c := range b {
+		if c < '0' || c > '9' {
+			break
+		}
+		n = min(n*10+int64(c-'0'), maxBatch)
+	}
+	return n
+}
+
+// isSafeToRepeat reports whether a second copy of the request m has no effect if the first has had one, and gets a true response.
+// A publish whose condition was met the first time would be refused the second.
+func isSafeToRepeat(k kind, m *core.Msg) bool {
+	switch k {
+	case kindPublish:
+		header := m.Header()
+		return len(header) > 0 && len(protocol.HeaderValue(header, "Nats-Msg-Id")) > 0 &&
+			!bytes.Contains(header, []byte("Nats-Expected-Last-")) && !bytes.Contains(header, []byte("Nats-Batch-"))
+	case kindGet: // two series of responses would mix
+		return !bytes.Contains(m.Payload(), []byte(`"batch"`)) && !bytes.Contains(m.Payload(), []byte(`"multi_last"`))
+	}
+	return k == kindAck
+}
+
+// statusOf returns the status line of m from its code on, or nil if m is no status message.
+func statusOf(m *core.Msg) []byte {
+	const prefix = api.HeaderVersion + " "
+	if m.HdrLen != m.Size() || !subject.HasPrefix(m.Header(), prefix) {
+		return nil
+	}
+	return m.Header()[len(prefix):]
+}
+
+func statusHeader(line string) []byte { return []byte(api.HeaderVersion + " " + line + "\r\n\r\n") }

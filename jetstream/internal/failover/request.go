@@ -1,0 +1,240 @@
+package failover
+
+// This file tracks the requests under way. It is on the hot path of message handling. [JC-141]
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/protocol"
+)
+
+const (
+	// maxRequests limits the requests that are tracked for one account. Pull requests may take half.
+	maxRequests = 1 << 16
+	// maxCopyBytes limits the copies that a server keeps in order to repeat requests.
+	maxCopyBytes = 64 << 20
+	// overdueAge is the age at which a publish or acknowledgement is checked although no server was lost. A leader may have been
+	// deposed, or the request may have arrived after the leader had unsubscribed.
+	overdueAge = time.Second
+	// maxAge is how long a request is tracked. A pull request that waits for longer is known to the stream's followers.
+	maxAge = time.Minute
+)
+
+// request stands for the requests under way that have one reply subject. Only pull requests commonly share one.
+type request struct {
+	stream     *streamState
+	prev, next *request
+	key        uint64
+	reply      []byte
+	kind       kind
+	id         uint64
+	sentAt     time.Time    // of the latest
+	link       *core.Conn   // see receivers.link
+	copy       core.HeldMsg // zero unless the request may be repeated
+	copiedAt   time.Time
+
+	expected, received int64 // responses, or messages of pull requests
+	inQuestion         int64 // the value of expected when the present attempt of a check began; 0 if it is not about this request
+	inboxIndex         int   // of a pull request in question, in Question.Inboxes
+	isInDoubt          bool  // a server was lost while it was under way
+}
+
+// trackLocked records a message that is about to be delivered, if its response will pass this server.
+func (s *streamState) trackLocked(p *core.Publisher, k kind, m *core.Msg, to *receivers) core.Steering {
+	t := s.table
+	if k == kindPublish && to.isLive && (to.isLocal || s.isChecking) {
+		s.overtaken = t.lastID
+	}
+	if !s.mayTrackLocked(k, m, to) {
+		return core.SteerOn
+	}
+	q := s.ensureRequestLocked(k, m.Reply)
+	if q == nil {
+		return core.SteerOn
+	}
+	isFirst := q.expected == 0
+	if isFirst || q.link == nil || !q.link.IsDown() {
+		q.link = to.link
+	}
+	q.sentAt = t.now
+	q.expected += countResponses(k, m)
+	t.freeCopy(q)
+	if isFirst && !(s.isRepeating && p.IsReplaying(m)) && isSafeToRepeat(k, m) && t.tracker.copyBytes.Load() < int64(memlimit.Cap(maxCopyBytes, 32)) {
+		q.copy, q.copiedAt = p.CopyMsg(m), t.now
+		t.tracker.copyBytes.Add(int64(q.copy.Size()))
+	}
+	if s.isSuspect || !to.isLive || (to.link != nil && to.link.IsDown()) {
+		q.isInDoubt = true
+		s.startCheckLocked()
+	}
+	if k == kindPull && !to.isLive {
+		return core.SteerOn // it stays in the table although it is refused
+	}
+	return core.SteerTracked
+}
+
+func (s *streamState) mayTrackLocked(k kind, m *core.Msg, to *receivers) bool {
+	switch {
+	case len(m.Reply) == 0 || core.IsGatewayReply(m.Reply) || (to.isLocal && !to.isRemote):
+		return false
+	case k == kindPull && !to.isLive:
+		// After "no responders", a client that pulls continuously waits for two heartbeats. A status from the next leader ends
+		// that wait. [JC-144]
+		return s.isLeaderless && bytes.Contains(m.Payload(), []byte(`"idle_heartbeat"`))
+	case k == kindPublish && (s.NoAck || bytes.HasSuffix(m.Reply, []byte(".$FI"))): // a fast batch has few acknowledgements
+		return false
+	}
+	return to.isLive || (k == kindPublish && to.hasOthers && !s.isLeaderless)
+}
+
+// ensureRequestLocked returns the entry for a reply subject. It returns nil if the table is full, or if the subject is in use for
+// another purpose.
+func (s *streamState) ensureRequestLocked(k kind, reply []byte) *request {
+	t := s.table
+	key := t.tracker.hash(reply)
+	if q := t.requests[key]; q != nil {
+		if q.stream != s || q.kind != k || !bytes.Equal(q.reply, reply) {
+			return nil
+		}
+		return q
+	}
+	if len(t.requests) >= maxRequests || (k == kindPull && t.numPulls >= maxRequests/2) {
+		return nil
+	}
+	q := t.free
+	if q == nil {
+		q = new(request)
+	}
+	t.free = q.next
+	t.lastID++
+	q.stream, q.prev, q.next, q.key, q.kind, q.id = s, s.last, nil, key, k, t.lastID
+	q.reply = append(q.reply[:0], reply...)
+	q.expected, q.received, q.inQuestion, q.isInDoubt = 0, 0, 0, false
+	if s.last == nil {
+		s.first = q
+	} else {
+		s.last.next = q
+	}
+	s.last, t.requests[key] = q, q
+	if k == kindPull {
+		t.numPulls++
+	}
+	return q
+}
+
+func (t *table) findLocked(key uint64, reply []byte) *request {
+	if q := t.requests[key]; q != nil && bytes.Equal(q.reply, reply) {
+		return q
+	}
+	return nil
+}
+
+func (t *table) removeLocked(q *request) {
+	s := q.stream
+	if q.prev == nil {
+		s.first = q.next
+	} else {
+		q.prev.next = q.next
+	}
+	if q.next == nil {
+		s.last = q.prev
+	} else {
+		q.next.prev = q.prev
+	}
+	if q.kind == kindPull {
+		t.numPulls--
+	}
+	delete(t.requests, q.key)
+	t.freeCopy(q)
+	q.stream, q.link, q.prev, q.next, t.free = nil, nil, nil, t.free, q
+}
+
+func (t *table) freeCopy(q *request) {
+	if size := q.copy.Size(); size > 0 {
+		t.tracker.copyBytes.Add(-int64(size))
+		q.copy.Free()
+	}
+}
+
+// Observe implements core.ResponseObserver.
+func (t *table) Observe(m *core.Msg) {
+	key, status := t.tracker.hash(m.Subject), statusOf(m)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.numHolding > 0 && subject.HasPrefix(status, api.LeadershipChange) && len(t.endedInboxes) < maxRequests {
+		t.endedInboxes[key] = t.lastID
+	}
+	q := t.findLocked(key, m.Subject)
+	if q == nil {
+		return
+	}
+	switch {
+	case q.kind == kindPublish:
+		q.stream.overtaken = max(q.stream.overtaken, q.id)
+		q.received++
+	case q.kind != kindPull || status == nil:
+		q.received++
+	case subject.HasPrefix(status, "100"): // a heartbeat
+	case subject.HasPrefix(status, "503"): // this server has refused it; see mayTrackLocked
+	default:
+		q.endPull(m.Header())
+	}
+	if q.received >= q.expected {
+		t.removeLocked(q)
+	}
+}
+
+// endPull handles a status that ends a pull request. One that does not say how much was left stands for all requests of the inbox.
+func (q *request) endPull(header []byte) {
+	if left := protocol.HeaderValue(header, "Nats-Pending-Messages"); left != nil {
+		q.received += parseCount(left)
+	} else {
+		q.received = q.expected
+	}
+}
+
+// Awaits implements core.ResponseObserver.
+func (t *table) Awaits(subj []byte) bool {
+	key := t.tracker.hash(subj)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.findLocked(key, subj) != nil
+}
+
+// Forget implements core.ResponseObserver.
+func (t *table) Forget(m *core.Msg) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	q := t.findLocked(t.tracker.hash(m.Reply), m.Reply)
+	if q == nil || q.kind == kindPull { // a refused pull request is worth a status from the next leader
+		return
+	}
+	q.received++
+	if q.received >= q.expected {
+		t.removeLocked(q)
+	}
+}
+
+// expireRequestsLocked forgets old requests, and starts a check if one is overdue.
+func (s *streamState) expireRequestsLocked() {
+	t := s.table
+	for q, next := s.first, (*request)(nil); q != nil; q = next {
+		next = q.next
+		switch {
+		case t.now.Sub(q.sentAt) > maxAge:
+			t.removeLocked(q)
+		case q.isOverdue(t.now):
+			s.startCheckLocked()
+		}
+	}
+}
+
+// isOverdue reports whether the leader should have responded by now. Pull requests wait by design, and any replica may have a get.
+func (q *request) isOverdue(now time.Time) bool {
+	return (q.kind == kindPublish || q.kind == kindAck) && now.Sub(q.sentAt) > overdueAge
+}

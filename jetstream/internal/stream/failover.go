@@ -1,0 +1,61 @@
+package stream
+
+import (
+	"math"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/failover"
+)
+
+// This file is about the pull requests and acknowledgements that were lost with another server. Its functions run on the stream's goroutine.
+
+func (s *Stream) newStrayPulls() *consumer.StrayPulls {
+	if !s.Env.Clustered {
+		return nil
+	}
+	return consumer.NewStrayPulls(&s.consumerEnv, s.askToPullAgain)
+}
+
+// EndLostPull ends a pull request that was waiting at an earlier leader, at once or when its client has reconnected. [JC-145]
+func (s *Stream) EndLostPull(reply []byte) {
+	switch {
+	case s.Env.Account.HasInterest(reply):
+		s.askToPullAgain(reply)
+	case s.IsLeader():
+		s.consumerEnv.Strays.Add(reply)
+	}
+}
+
+func (s *Stream) askToPullAgain(reply []byte) {
+	s.SendNow(reply, nil, nil, statusHeader(api.LeadershipChange), nil)
+}
+
+// CountRequestedMessages returns, for each inbox, how many messages its waiting pull requests still ask for. [JC-143]
+func (s *Stream) CountRequestedMessages(inboxes [][]byte) []int64 {
+	if len(inboxes) == 0 {
+		return nil
+	}
+	byInbox := make(map[string]int64)
+	for _, c := range s.consumers {
+		c.EachWaitingPull(func(reply []byte, msgsLeft int) {
+			byInbox[string(core.TrimGatewayPrefix(reply))] += min(int64(msgsLeft), math.MaxUint32+1)
+		})
+	}
+	counts := make([]int64, len(inboxes))
+	for i, inbox := range inboxes {
+		counts[i] = byInbox[string(inbox)]
+	}
+	return counts
+}
+
+// RecoverAcks handles those of the acknowledgements that an earlier leader has lost. [JC-147]
+func (s *Stream) RecoverAcks(acks []failover.Ack) {
+	for _, ack := range acks {
+		_, name := failover.ParseConsumerSubject(ack.Subject)
+		if c := s.consumers[string(name)]; c != nil {
+			c.AckIfPending(ack.Subject, ack.SentAt)
+		}
+	}
+}

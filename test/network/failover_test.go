@@ -1,0 +1,419 @@
+package network
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// killLimit is the longest that the loss of a server may stop an application.
+const killLimit = 3 * time.Second
+
+const (
+	pullSubject    = "$JS.API.CONSUMER.MSG.NEXT.S.C"
+	unknownOutcome = "may or may not have been stored"
+)
+
+// inbox receives the responses to a client's requests.
+type inbox struct {
+	t       *testing.T
+	client  *nats.Conn
+	subject string
+	msgs    chan *nats.Msg
+}
+
+func newInbox(t *testing.T, client *nats.Conn, subject string) *inbox {
+	t.Helper()
+	b := &inbox{t, client, subject, make(chan *nats.Msg, 1000)}
+	if _, err := client.ChanSubscribe(subject, b.msgs); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(10 * time.Millisecond)
+	return b
+}
+
+func (n *node) newInbox() *inbox { return newInbox(n.t, n.client, nats.NewInbox()) }
+
+// send sends a request. The headers are pairs of names and values.
+func (b *inbox) send(subject, body string, headers ...string) *inbox {
+	b.t.Helper()
+	m := nats.NewMsg(subject)
+	m.Reply, m.Data = b.subject, []byte(body)
+	for pair := range slices.Chunk(headers, 2) {
+		m.Header.Set(pair[0], pair[1])
+	}
+	if err := b.client.PublishMsg(m); err != nil {
+		b.t.Fatal(err)
+	}
+	synctest.Wait()
+	return b
+}
+
+func describe(m *nats.Msg) string {
+	return strings.TrimSpace(m.Header.Get("Status") + " " + m.Header.Get("Description") + " " + string(m.Data))
+}
+
+// expect waits for a message whose status or payload contains the text.
+func (b *inbox) expect(text string, limit time.Duration) *nats.Msg {
+	b.t.Helper()
+	select {
+	case m := <-b.msgs:
+		if got := describe(m); !strings.Contains(got, text) || (text == "" && got != "") {
+			b.t.Fatalf("got %q, want %q", got, text)
+		}
+		return m
+	case <-time.After(limit):
+		b.t.Fatalf("no %q within %v", text, limit)
+		return nil
+	}
+}
+
+func (b *inbox) expectNothing() {
+	b.t.Helper()
+	select {
+	case m := <-b.msgs:
+		b.t.Fatalf("got %q, want nothing", describe(m))
+	case <-time.After(killLimit):
+	}
+}
+
+// createQueue creates the stream S with the consumer C, led by this server.
+func (n *node) createQueue(consumer object) {
+	n.t.Helper()
+	n.createStream("S", object{"subjects": []string{"s.*"}, "allow_direct": true, "placement": object{"cluster": n.server.ClusterName()}})
+	consumer["durable_name"], consumer["ack_policy"] = "C", "explicit"
+	n.callAPI("CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": consumer})
+	time.Sleep(time.Second)
+}
+
+// killDuring lets the others' messages to this server get lost, and then kills it.
+func (n *node) killDuring(send func()) {
+	for _, other := range n.nodes {
+		n.net.Stall(other.ip, n.ip)
+	}
+	send()
+	n.kill()
+}
+
+// killAndDelayElection kills the leader, and calls send while no other server can be elected.
+func (n *node) killAndDelayElection(send func()) {
+	for _, other := range n.nodes {
+		other.machine.PauseRaft(true)
+	}
+	end := n.net.Stall(n.nodes[1].ip, n.nodes[2].ip)
+	n.kill()
+	time.Sleep(100 * time.Millisecond)
+	send()
+	time.Sleep(300 * time.Millisecond)
+	end()
+	for _, other := range n.nodes {
+		other.machine.PauseRaft(false)
+	}
+}
+
+func (n *node) expectStored(want ...string) {
+	n.t.Helper()
+	var got []string
+	for seq := range n.callAPI("STREAM.INFO.S", nil).State.Messages {
+		ctx, cancel := context.WithTimeout(n.t.Context(), requestTimeout)
+		m, err := n.client.RequestWithContext(ctx, "$JS.API.DIRECT.GET.S", fmt.Appendf(nil, `{"seq":%d}`, seq+1))
+		cancel()
+		if err != nil {
+			n.t.Fatal(err)
+		}
+		got = append(got, string(m.Data))
+	}
+	if !slices.Equal(got, want) {
+		n.t.Errorf("the stream has %q, want %q", got, want)
+	}
+}
+
+// [JC-140]
+func TestMessagesWaitForAnElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		leader, entry := c.nodes[0], c.nodes[1]
+		leader.createQueue(object{})
+		entry.newInbox().send("s.a", "0").expect(`"seq":1`, time.Second)
+		delivery := entry.newInbox().send(pullSubject, "1").expect("0", time.Second)
+		time.Sleep(time.Second)
+		acks, pull, confirmation := entry.newInbox(), entry.newInbox(), entry.newInbox()
+		leader.killAndDelayElection(func() {
+			acks.send("s.a", "1")
+			entry.client.Publish("s.b", []byte("2"))
+			entry.client.Publish("s.b", []byte("3"))
+			acks.send("s.a", "4")
+			confirmation.send(delivery.Reply, "+ACK")
+			pull.send(pullSubject, `{"batch":1}`)
+		})
+		acks.expect(`"seq":2`, killLimit)
+		acks.expect(`"seq":5`, killLimit)
+		confirmation.expect("", killLimit)
+		pull.expect("1", killLimit)
+		acks.expectNothing()
+		entry.expectStored("0", "1", "2", "3", "4")
+	})
+}
+
+// [JC-140] [JC-142]
+func TestElectionNeitherDelaysNorRepeatsCoreMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		leader, entry := c.nodes[0], c.nodes[1]
+		leader.createQueue(object{})
+		near, far := newInbox(t, entry.client, "s.>"), newInbox(t, c.nodes[2].client, "s.>")
+		ack := entry.newInbox()
+		leader.killAndDelayElection(func() {
+			ack.send("s.a", "1", "Nats-Msg-Id", "1")
+			near.expect("1", time.Millisecond)
+		})
+		ack.expect(`"seq":1`, killLimit)
+		far.expect("1", time.Millisecond)
+		near.expectNothing()
+		far.expectNothing()
+	})
+}
+
+// [JC-45] [JC-144]
+func TestStreamThatStaysWithoutALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		leader, entry := c.nodes[0], c.nodes[1]
+		leader.createQueue(object{})
+		ack, pull := entry.newInbox(), entry.newInbox()
+		leader.killAndDelayElection(func() {
+			ack.send("s.a", "1")
+			pull.send(pullSubject, `{"batch":5,"expires":30000000000,"idle_heartbeat":15000000000}`)
+			c.nodes[2].kill()
+		})
+		ack.expect("503", 5*time.Second)
+		pull.expect("503", time.Second)
+		ack.send("s.a", "2").expect("503", time.Millisecond)
+		c.nodes[2].start()
+		pull.expect("409 Leadership Change", 10*time.Second)
+		entry.expectStored()
+	})
+}
+
+func TestPullForAMissingConsumerHasNoResponders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.nodes[0].createQueue(object{})
+		for _, n := range c.nodes {
+			n.newInbox().send(pullSubject+"2", "1").expect("503", 10*time.Millisecond)
+		}
+	})
+}
+
+// expectRequestsSettled sends each kind of request from the client to a leader that is lost before it gets them.
+func expectRequestsSettled(t *testing.T, client *nats.Conn, lose func(send func()), withID string) {
+	t.Helper()
+	box := func() *inbox { return newInbox(t, client, nats.NewInbox()) }
+	box().send("s.a", "first").expect(`"seq":1`, time.Second)
+	delivery := box().send(pullSubject, "1").expect("first", time.Second)
+	time.Sleep(5 * time.Second)
+	plain, identified, conditional, confirmation, pull := box(), box(), box(), box(), box()
+	var gets []*inbox
+	for range 20 {
+		gets = append(gets, box())
+	}
+	began := time.Now()
+	lose(func() {
+		plain.send("s.a", "plain")
+		identified.send("s.a", "identified", "Nats-Msg-Id", "1")
+		conditional.send("s.a", "conditional", "Nats-Msg-Id", "2", "Nats-Expected-Last-Sequence", "2")
+		confirmation.send(delivery.Reply, "+ACK")
+		pull.send(pullSubject, `{"batch": 10}`)
+		for _, get := range gets {
+			get.send("$JS.API.DIRECT.GET.S", `{"seq":1}`)
+		}
+	})
+	plain.expect(unknownOutcome, killLimit)
+	identified.expect(withID, killLimit)
+	conditional.expect(unknownOutcome, killLimit)
+	confirmation.expect("", killLimit)
+	pull.expect("409 Leadership Change", killLimit)
+	for _, get := range gets {
+		get.expect("first", killLimit)
+	}
+	if took := time.Since(began); took > killLimit {
+		t.Errorf("the requests took %v", took)
+	}
+	for _, b := range []*inbox{plain, identified, confirmation, pull} {
+		b.expectNothing()
+	}
+}
+
+// [JC-141] [JC-142] [JC-143]
+func TestRequestsUnderWayToAKilledLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.nodes[0].createQueue(object{})
+		expectRequestsSettled(t, c.nodes[1].client, c.nodes[0].killDuring, `"seq":2`)
+		c.nodes[1].expectStored("first", "identified")
+	})
+}
+
+// [JC-141]
+func TestRequestsUnderWayToASilentLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.nodes[0].createQueue(object{})
+		var thaw func()
+		expectRequestsSettled(t, c.nodes[1].client, func(send func()) { thaw = c.nodes[0].freeze(); send() }, `"seq":2`)
+		thaw()
+		time.Sleep(killLimit)
+		c.nodes[1].expectStored("first", "identified")
+	})
+}
+
+// [JC-141]
+func TestRequestsUnderWayThroughAGateway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSupercluster(t)
+		c.nodes[0].createQueue(object{})
+		expectRequestsSettled(t, c.nodes[4].client, c.nodes[0].killDuring, unknownOutcome)
+		c.nodes[1].expectStored("first")
+	})
+}
+
+// newHub starts a cluster with the given accounts, and a fourth server as a leafnode of the second.
+func newHub(t *testing.T, accounts string) *cluster {
+	const sharesAPI = `default_js_domain {APP: ""}` + "\n"
+	hub := withJetStream + accounts + inCluster("C", 1, 2, 3) + asHub + sharesAPI
+	return newSystem(t, hub, hub, hub, "accounts {APP {users: [{user: app, password: x}]}}\n"+asLeafOf(2)+sharesAPI)
+}
+
+// [JC-141]
+func TestRequestsUnderWayFromALeafnode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHub(t, withAccounts("enabled"))
+		c.nodes[0].createQueue(object{})
+		expectRequestsSettled(t, c.nodes[3].client, c.nodes[0].killDuring, `"seq":2`)
+	})
+}
+
+// [JC-140]
+func TestPublishFromALeafnodeWaitsForAnElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newHub(t, withAccounts("enabled"))
+		c.nodes[0].createQueue(object{})
+		ack := c.nodes[3].newInbox()
+		c.nodes[0].killAndDelayElection(func() { ack.send("s.a", "1") })
+		ack.expect(`"seq":1`, killLimit)
+	})
+}
+
+// [JC-141]
+func TestRequestsUnderWayThroughImports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var exports, imports string
+		for _, subject := range []string{"s.*", "$JS.ACK.S.>", pullSubject, "$JS.API.DIRECT.GET.S"} {
+			exports += fmt.Sprintf("{service: %q, response_type: stream}\n", subject)
+			imports += fmt.Sprintf("{service: {account: APP, subject: %q}}\n", subject)
+		}
+		c := newHub(t, `system_account: SYS, accounts {SYS {}
+			APP {jetstream: enabled, users: [{user: app, password: x}], exports: [`+exports+`]}
+			OTHER {users: [{user: other, password: x}], imports: [`+imports+`]}}`+"\n")
+		c.nodes[0].createQueue(object{})
+		client, err := nats.Connect("", nats.InProcessServer(c.nodes[1].server), nats.UserInfo("other", "x"), nats.NoReconnect())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		expectRequestsSettled(t, client, c.nodes[0].killDuring, `"seq":2`)
+	})
+}
+
+// [JC-142]
+func TestRepeatedPublishIsStoredOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		leader, entry := c.nodes[0], c.nodes[1]
+		leader.createQueue(object{})
+		first, second := entry.newInbox(), entry.newInbox()
+		c.net.Stall(leader.ip, entry.ip)
+		first.send("s.a", "1", "Nats-Msg-Id", "1")
+		time.Sleep(100 * time.Millisecond)
+		leader.kill()
+		second.send("s.a", "2", "Nats-Msg-Id", "2")
+		first.expect(`"seq":1,"duplicate":true`, killLimit)
+		second.expect(`"seq":2`, killLimit)
+		entry.expectStored("1", "2")
+	})
+}
+
+// [JC-143]
+func TestLossOfAFollowerEndsNoPull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.nodes[0].createQueue(object{})
+		pull := c.nodes[1].newInbox().send(pullSubject, `{"batch":3}`)
+		c.nodes[1].newInbox().send("s.a", "1")
+		pull.expect("1", time.Second)
+		c.nodes[2].kill()
+		pull.expectNothing()
+		c.nodes[1].newInbox().send("s.a", "2")
+		pull.expect("2", time.Second)
+	})
+}
+
+// [JC-145]
+func TestPullIsEndedWhenItsInboxReturns(t *testing.T) {
+	for name, killed := range map[string]int{"client on the leader": 0, "client on a follower": 1} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t)
+				c.nodes[0].createQueue(object{})
+				pull := c.nodes[killed].newInbox().send(pullSubject, "1")
+				time.Sleep(5 * time.Millisecond)
+				c.nodes[killed].kill()
+				time.Sleep(100 * time.Millisecond)
+				c.nodes[2].newInbox().send("s.a", "1").expect(`"seq":1`, killLimit)
+				time.Sleep(time.Second)
+				newInbox(t, c.nodes[2].client, pull.subject).expect("409 Leadership Change", time.Second)
+			})
+		})
+	}
+}
+
+// [JC-146]
+func TestHeartbeatShowsADeliveryThatWasLostWithTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		leader, entry := c.nodes[0], c.nodes[1]
+		deliveries := entry.newInbox()
+		leader.createQueue(object{"deliver_subject": deliveries.subject, "idle_heartbeat": time.Minute})
+		c.net.Stall(leader.ip, entry.ip)
+		c.nodes[2].newInbox().send("s.a", "1").expect(`"seq":1`, time.Second)
+		c.nodes[2].newInbox().send("s.b", "2").expect(`"seq":2`, time.Second) // commits the first delivery
+		time.Sleep(time.Second)
+		leader.kill()
+		if last := deliveries.expect("100 Idle Heartbeat", killLimit).Header.Get("Nats-Last-Consumer"); last != "2" {
+			t.Errorf("the heartbeat names delivery %s", last)
+		}
+	})
+}
+
+// [JC-147]
+func TestAcknowledgementOutlivesTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		leader, entry := c.nodes[0], c.nodes[1]
+		leader.createQueue(object{"max_ack_pending": 1})
+		entry.newInbox().send("s.a", "1").send("s.a", "2")
+		delivery := entry.newInbox().send(pullSubject, "1").expect("1", time.Second)
+		time.Sleep(time.Second)
+		leader.killDuring(func() {
+			delivery.Respond([]byte("+ACK"))
+			synctest.Wait()
+		})
+		entry.newInbox().send(pullSubject, "1").expect("2", killLimit)
+	})
+}
