@@ -190,12 +190,22 @@ func (s *State) RespondsForLeaderlessStream(own string, members []string) bool {
 	return slices.Contains(members, own) || (s.Leads && !slices.ContainsFunc(members, s.IsPresent))
 }
 
-// StepDown transfers the leadership of the meta group to a server that the request allows.
+// StepDown transfers the leadership of the meta group to a server that the request allows. It prefers the one with the least lag.
 func (node *Node) StepDown(q *api.StepDownRequest) *api.Error {
 	st, own, preferred := node.State(), node.opt.Server, q.Placement.Preferred
 	if err := st.CheckPreferredLeader(own, preferred); err != nil {
 		return err
 	}
+	var members []raft.Progress
+	_ = node.driver.call(func() { // fails only during shutdown
+		if node.group != nil {
+			members = node.group.Progress()
+		}
+	})
+	if best := st.ChooseNextLeader(members, q); best != "" && node.TransferLeadership(best) == nil {
+		return nil
+	}
+	// A server always has its replica of the meta group open, so one that has not responded yet is worth a try.
 	for _, peer := range st.Present {
 		if peer.Server == own || peer.Place.Draining || (preferred != "" && peer.Server != preferred) {
 			continue

@@ -141,10 +141,7 @@ type Leadership struct {
 
 // Term is a Raft term in which this replica is or was the leader.
 type Term struct {
-	Number    uint64
-	Began     time.Time // when the replica began to serve the stream
-	Ended     time.Time // zero while the replica leads
-	Successor string    // the server of the first leader that the replica has followed since, or "" if there is none yet
+	Number uint64
 }
 
 // New turns a stream into a replica of its Raft group. The stream must be open, but not started yet.

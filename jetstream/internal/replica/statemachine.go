@@ -102,11 +102,7 @@ func (rep *Replica) Follow(leader string) {
 	rep.servingDeferred.Store(false)
 	rep.queueOnStreamGoroutine(false, func() error {
 		last := rep.Leadership().LastTerm
-		if last.Successor == "" && last.Number != 0 {
-			last.Successor = leader
-		}
 		if rep.streamTerm != 0 {
-			last.Ended = time.Now()
 			rep.handOverIfOutgoingLeader()
 			defer rep.gate.signalLeaderDecided()
 		}
