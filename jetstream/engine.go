@@ -236,9 +236,7 @@ func (e *Engine) Stop() {
 	e.catalogs.Reconciler.Stop()
 	e.leaveCluster()
 	close(e.stop)
-	for _, acc := range accounts {
-		acc.stop()
-	}
+	group.ForEach("stop account", accounts, maxParallelAccountStops, (*account).stop)
 	if err := e.redo.Close(); err != nil {
 		e.log.Warnf("JetStream redo log is kept for the next start: %v", err)
 	}
@@ -250,6 +248,9 @@ func (e *Engine) Stop() {
 		e.log.Warnf("JetStream release %s: %v", e.opts.Dir, err)
 	}
 }
+
+// maxParallelAccountStops is how many accounts close their streams at once, each of which waits for the disk.
+const maxParallelAccountStops = 8
 
 func (e *Engine) accountListLocked() []*account {
 	return slices.Collect(maps.Values(e.accounts))

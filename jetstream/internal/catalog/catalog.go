@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/longlock"
 	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -124,14 +125,17 @@ func (c *Catalog) ResumeSources() {
 // Stop closes the streams, after their running changes have ended. No stream is opened afterwards.
 func (c *Catalog) Stop() {
 	c.isStopped.Store(true)
-	for _, name := range c.names() {
-		c.do(name, func(ch *Change) {
-			if s := ch.stream; s != nil {
-				if err := ch.close(s, shutDown); err != nil {
-					ch.logf(c.srv.log.Errorf, ": close: %v", err)
-				}
-			}
-			ch.setAbsent()
-		})
+	group.ForEach("close stream", c.names(), maxParallelCloses, func(name string) { c.do(name, (*Change).closeForShutdown) })
+}
+
+// maxParallelCloses is how many streams Stop closes at once. Each waits for the disk, and a file system can combine their syncs.
+const maxParallelCloses = 32
+
+func (ch *Change) closeForShutdown() {
+	if s := ch.stream; s != nil {
+		if err := ch.close(s, shutDown); err != nil {
+			ch.logf(ch.srv.log.Errorf, ": close: %v", err)
+		}
 	}
+	ch.setAbsent()
 }
