@@ -61,8 +61,14 @@ func (c *Conn) publishMsg(pub *core.Publisher, m *core.Msg) error {
 		return e
 	}
 	c.replyOK()
-	if !pub.Publish(m) && len(m.Reply) > 0 && c.noResponders {
-		c.sendNoResponders(m)
+	if c.conn.RecordOrIntercept(m) {
+		return nil
+	}
+	if !pub.Publish(m) && len(m.Reply) > 0 {
+		c.conn.ForgetRequest(m.Reply)
+		if c.noResponders {
+			c.sendNoResponders(m)
+		}
 	}
 	return nil
 }

@@ -44,6 +44,8 @@ type Account struct {
 	holdsMessages       atomic.Bool                      // see SetHoldsMessages
 	responseObserver    atomic.Pointer[ResponseObserver] // see SetResponseObserver
 
+	clientsResume atomic.Pointer[<-chan struct{}] // see PauseClients; nil unless they are paused
+
 	notices accountNotices
 
 	exports       atomic.Pointer[[]*Export]

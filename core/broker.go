@@ -37,6 +37,7 @@ type Broker struct {
 	conns          sync.Map      // uint64 -> *Conn
 	routes         sync.Map      // set of route connections (*Conn), which PingRoutesAndWait pings
 	gatewayConns   sync.Map      // set of gateway connections (*Conn), in both directions
+	closing        sync.Map      // set of connections (*Conn) that are writing their last data; see AbortCloses
 	numLingering   atomic.Int32  // sockets of closed connections that are still open; see startLinger
 	closeAllReason atomic.Uint32 // close reason + 1 after CloseAll; 0 before
 	aborted        atomic.Bool   // AbortAll was called

@@ -13,7 +13,7 @@ func (p *Publisher) findBurstReceivers() bool {
 	if p.broker.protocolLog.Load() != nil || p.conn.gatewayReplies.MayHaveEntries() || p.conn.hasAllowResponses.Load() || IsGatewayReply(b.subject) {
 		return false
 	}
-	if p.isRelayingFence() || !b.account.acc.isUnrestrictedSubject(b.subject) || p.failoverPreventsBurst() {
+	if p.isRelayingFence() || p.conn.isIntercepted() || !b.account.acc.isUnrestrictedSubject(b.subject) || p.failoverPreventsBurst() {
 		return false
 	}
 	r := p.match(b.account.acc, b.subject)

@@ -1,9 +1,11 @@
 package core
 
 import (
+	"errors"
 	"net"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -40,6 +42,7 @@ func (c *Conn) flushAndClose(reason protocol.CloseReason) {
 
 // flushForClose ends the read loop, and writes or discards the queued data.
 func (c *Conn) flushForClose(reason protocol.CloseReason) {
+	c.broker.closing.Store(c, nil)
 	c.abandonIfStalled()
 	c.ping.stop()
 	c.broker.routes.Delete(c)
@@ -70,6 +73,7 @@ func (c *Conn) flushForClose(reason protocol.CloseReason) {
 }
 
 func (c *Conn) closeSocket(reason protocol.CloseReason) {
+	defer c.broker.closing.Delete(c)
 	end := closeTransport
 	if c.linger != nil {
 		end = c.linger.endOutput
@@ -77,6 +81,47 @@ func (c *Conn) closeSocket(reason protocol.CloseReason) {
 	if err := end(c.Transport(), reason); err != nil {
 		c.broker.log.Debugf("%s - Close: %v", c, err)
 	}
+}
+
+// AbortCloses closes the sockets of closed connections whose peers have not yet taken the last data.
+func (b *Broker) AbortCloses() {
+	for key := range b.closing.Range {
+		netx.Innermost(key.(*Conn).Transport()).Close()
+	}
+}
+
+// EndOutput closes only the writing half of the connection, once the queued data is written. The input is processed until the peer
+// closes its end or Close is called. A transport that cannot close one half is closed altogether. EndOutput does not block.
+func (c *Conn) EndOutput() {
+	c.isOutputEnded.Store(true)
+	c.broker.Go("end output", func() {
+		nc := c.Transport()
+		c.drain(nc)
+		if err := closeWrite(nc, protocol.ServerShutdown); err != nil {
+			c.Close(protocol.ServerShutdown)
+		}
+	})
+}
+
+// closeWrite tells the peer, in each layer of the transport nc, that nothing more follows.
+func closeWrite(nc net.Conn, reason protocol.CloseReason) error {
+	if s, ok := nc.(reasonSender); ok {
+		s.SendCloseReason(reason)
+	}
+	var err error
+	if tc, ok := netx.FindTLSConn(nc); ok {
+		err = tc.CloseWrite()
+	}
+	socket, ok := netx.Innermost(nc).(interface{ CloseWrite() error })
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	return errors.Join(err, socket.CloseWrite())
+}
+
+// reasonSender is implemented by transports that can send the close reason to the peer without closing the socket.
+type reasonSender interface {
+	SendCloseReason(reason protocol.CloseReason)
 }
 
 // reasonCloser is implemented by transports that can send the close reason to the peer, as WebSocket can.

@@ -42,6 +42,7 @@ type Conn struct {
 	// Safe to read from any goroutine.
 	kind                atomic.Uint32          // holds a Kind; atomic because BecomeSpoke changes it
 	closeReason         atomic.Uint32          // close reason + 1; 0 while open
+	isOutputEnded       atomic.Bool            // EndOutput was called
 	closeDetail         atomic.Pointer[string] // see SetCloseDetail
 	grant               atomic.Pointer[Grant]
 	grantVersion        atomic.Uint64                      // incremented whenever grant is replaced
@@ -75,6 +76,7 @@ type Conn struct {
 	ping pinger
 
 	gatewayReplies   gatewayReplies                    // gateway reply subjects of requests delivered to this client
+	openRequests     atomic.Pointer[openRequests]      // nil until the client has sent or received a request
 	requestTimes     atomic.Pointer[requestStartTimes] // delivery times of requests whose latency another server measures; may be nil
 	writtenPositions atomic.Pointer[writtenPositions]  // the last acknowledged write per stream, for read-your-writes; may be nil
 
@@ -85,6 +87,7 @@ type Conn struct {
 
 	mu          sync.Mutex // guards the fields below
 	subs        map[string]*Subscription
+	isWithdrawn bool        // see WithdrawSubscriptions
 	maxSubs     int         // 0 means unlimited
 	expiryTimer *time.Timer // closes the connection when its credentials expire; nil if they never do
 }

@@ -172,6 +172,9 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 	if c.mqtt != nil {
 		return p.deliverToMQTT(sub, subject, reply, m)
 	}
+	if len(m.DeliverSubject) == 0 && (len(reply) > 0 || c.openRequests.Load() != nil) {
+		p.recordRequestOrResponse(c, subject, reply)
+	}
 	var permission *access.Responses
 	if len(reply) > 0 && c.hasAllowResponses.Load() {
 		permission = c.allowResponsesRule(reply)
@@ -199,6 +202,9 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 		}
 	}
 	counted.delivered++
+	if len(m.DeliverSubject) > 0 {
+		counted.hasConsumer = true
+	}
 	if counted.delivered == counted.max {
 		p.exhaustedSubs = append(p.exhaustedSubs, counted)
 	}

@@ -111,6 +111,20 @@ func (o *Outbound) endFlushLocked() {
 	}
 }
 
+// claimFlushLocked waits until no other goroutine writes, and sets outFlushing. The lock is released while it waits.
+func (o *Outbound) claimFlushLocked() {
+	for o.flags&outFlushing != 0 {
+		if o.flushEnded == nil {
+			o.flushEnded = make(chan struct{})
+		}
+		done := o.flushEnded
+		o.mu.Unlock()
+		<-done
+		o.mu.Lock()
+	}
+	o.flags |= outFlushing
+}
+
 // defaultDrainTimeout limits the final writes to a closing connection that has no write deadline configured.
 const defaultDrainTimeout = 10 * time.Second
 
@@ -233,17 +247,8 @@ func (c *Conn) WrapTransport(lastBytes []byte, wrap func(net.Conn) net.Conn) {
 		return
 	}
 	o.appendLocked(lastBytes)
-	for o.flags&outFlushing != 0 {
-		if o.flushEnded == nil {
-			o.flushEnded = make(chan struct{})
-		}
-		done := o.flushEnded
-		o.mu.Unlock()
-		<-done
-		o.mu.Lock()
-	}
-	// Claim the right to write, so that no flushing goroutine uses the transport while it is replaced.
-	o.flags |= outFlushing
+	// No flushing goroutine may use the transport while it is replaced.
+	o.claimFlushLocked()
 	err := c.writeAllLocked()
 	o.mu.Unlock()
 	if err == nil {

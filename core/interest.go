@@ -66,6 +66,13 @@ func (a *Account) notifyObserversLocked(s *Subscription, delta int32) {
 	if s.queue != "" && s.conn != nil && s.conn.Kind().IsLink() {
 		a.remoteQueueMembers.Add(int64(delta))
 	}
+	a.announceLocked(s, delta)
+}
+
+func (a *Account) announceLocked(s *Subscription, delta int32) {
+	if s.isWithdrawn {
+		return
+	}
 	for _, o := range a.broker.subscriptionObservers {
 		o.SubscriptionChanged(s, delta)
 	}
@@ -80,7 +87,7 @@ func (a *Account) WithInterestLock(fn func()) {
 }
 
 // WithSubscriptions calls fn with an iterator over the account's subscriptions, including those that announce the
-// source subjects of mappings. The subscriptions cannot change while fn runs.
+// source subjects of mappings, and excluding withdrawn ones. The subscriptions cannot change while fn runs.
 func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 	a.interestMu.Lock()
 	defer a.interestMu.Unlock()
@@ -90,7 +97,11 @@ func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 				return
 			}
 		}
-		a.Subscriptions()(yield)
+		for s := range a.Subscriptions() {
+			if !s.isWithdrawn && !yield(s) {
+				return
+			}
+		}
 	})
 }
 
@@ -161,6 +172,7 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	c.recordActivity()
 	s := newSubscription(g.Account, c, subject, queue, sid, c.lastRead.Load())
 	s.needsDeliveryCheck.Store(c.needsDeliveryCheck(s, g.Permissions))
+	s.isWithdrawn = c.isWithdrawn
 	if err := g.Account.insertSubscription(s); err != nil {
 		return protocol.ErrInvalidSubject
 	}
@@ -184,6 +196,9 @@ func (c *Conn) unsubscribeLocked(s *Subscription) {
 		return
 	}
 	delete(c.subs, s.sid)
+	if r := c.openRequests.Load(); r != nil {
+		r.forgetPullLocked(s)
+	}
 	s.remove()
 }
 

@@ -27,11 +27,6 @@ type lingeringSocket struct {
 	outputEnded chan struct{}
 }
 
-// reasonSender is implemented by transports that can send the close reason to the peer without closing the socket.
-type reasonSender interface {
-	SendCloseReason(reason protocol.CloseReason)
-}
-
 // mayLinger reports whether the client may have to read something after the server has closed for this reason.
 func (c *Conn) mayLinger(reason protocol.CloseReason) bool {
 	if c.mqtt == nil || reason == protocol.ClientClosed || c.lastRead.Load() == c.startTime.UnixNano() {
@@ -105,15 +100,8 @@ func (l *lingeringSocket) discardInput(b *Broker) {
 	}
 }
 
-// endOutput tells the client, in each layer of the transport nc, that nothing more follows.
+// endOutput closes the writing half of the transport nc.
 func (l *lingeringSocket) endOutput(nc net.Conn, reason protocol.CloseReason) error {
 	defer close(l.outputEnded)
-	if s, ok := nc.(reasonSender); ok {
-		s.SendCloseReason(reason)
-	}
-	var err error
-	if tc, ok := netx.FindTLSConn(nc); ok {
-		err = tc.CloseWrite()
-	}
-	return errors.Join(err, l.socket.CloseWrite())
+	return closeWrite(nc, reason)
 }

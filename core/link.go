@@ -50,7 +50,7 @@ func (c *Conn) AddInterest(acc *Account, subject, queue, origin, key []byte, wei
 		return nil
 	}
 	s := newSubscription(acc, c, subject, queue, key, time.Now().UnixNano())
-	s.origin = string(origin)
+	s.origin, s.isWithdrawn = string(origin), c.isWithdrawn
 	s.weight.Store(int32(max(weight, 1)))
 	if err := acc.insertSubscription(s); err != nil {
 		return protocol.ErrInvalidSubject

@@ -243,6 +243,9 @@ func (c *Conn) Probe() <-chan struct{} {
 	return done
 }
 
+// PingAndWait is like Probe, and waits up to timeout.
+func (c *Conn) PingAndWait(timeout time.Duration) { pingAndWait([]*Conn{c}, timeout) }
+
 // hasProbeOlderThan reports whether a PING from Probe has waited for its PONG for at least the given time.
 func (c *Conn) hasProbeOlderThan(age time.Duration) bool {
 	c.ping.mu.Lock()

@@ -41,6 +41,7 @@ func (c *Conn) readLoop() {
 		}
 		if n > 0 {
 			buffered += n
+			c.awaitClientsResume()
 			c.lastRead.Store(time.Now().UnixNano())
 			used, need, opErr := c.peer.Process(buf[:buffered])
 			c.publisher.EndBatch()
@@ -117,7 +118,9 @@ func (c *Conn) closeWithError(err error) {
 // closeAfterReadError closes the connection with the reason that fits err.
 func (c *Conn) closeAfterReadError(err error) {
 	reason := protocol.ReadError
-	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe) || errors.Is(err, os.ErrDeadlineExceeded) {
+	if c.isOutputEnded.Load() {
+		reason = protocol.ServerShutdown
+	} else if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrClosedPipe) || errors.Is(err, os.ErrDeadlineExceeded) {
 		reason = protocol.ClientClosed
 	} else {
 		c.SetCloseDetail(err.Error())

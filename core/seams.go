@@ -101,6 +101,13 @@ type LatencyObserver interface {
 	ResponseTimed(a *TimedResponse)
 }
 
+// Interceptor sees the messages of a client that is about to be closed; see Conn.Intercept.
+type Interceptor interface {
+	// InterceptMsg is called on the client's read loop for each message that the client may publish. It reports whether it has
+	// dealt with m. If not, m is published as usual.
+	InterceptMsg(p *Publisher, m *Msg, isPull bool) (handled bool)
+}
+
 // MsgHandler receives the messages of an internal subscription. It is called synchronously on the publisher's
 // goroutine, so it must not block, and it must copy any part of m that it keeps. It reports whether it accepted the
 // message. It is not called for trace-only messages; see WithTraceOnly.

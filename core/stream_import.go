@@ -186,7 +186,7 @@ func (c *Conn) addShadowSubsLocked(s *Subscription) {
 			continue
 		}
 		shadow := newSubscription(im.From, c, []byte(remote), []byte(s.queue), []byte(s.sid), s.created)
-		shadow.original, shadow.viaImport = s, im
+		shadow.original, shadow.viaImport, shadow.isWithdrawn = s, im, c.isWithdrawn
 		shadow.needsDeliveryCheck.Store(c.needsDeliveryCheck(s, c.grant.Load().Permissions))
 		if err := im.From.insertSubscription(shadow); err != nil {
 			c.broker.log.Errorf("%s - Import of %q: %v", c, remote, err)

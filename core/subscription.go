@@ -37,6 +37,9 @@ type Subscription struct {
 	// subscriptions.
 	weight atomic.Int32
 
+	isWithdrawn bool // see Withdraw; guarded by the account's interestMu
+	hasConsumer bool // a JetStream consumer has delivered to it; guarded by the connection's Outbound.mu
+
 	// shadows are the copies of this subscription that stream imports have added to the exporting accounts. The field
 	// is guarded by the connection's mu or, for an internal subscription, by the account's handlersMu.
 	shadows []*Subscription

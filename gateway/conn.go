@@ -23,8 +23,10 @@ type Conn struct {
 	core.OpDispatcher
 	accounts link.AccountCache // looks up the accounts that incoming messages name
 	urls     []string          // this cluster's URLs, as sent in the INFO of an accepted connection
+	replaces *Conn             // during the handshake, the connection whose place this one will take; see move.go
 	ended    chan struct{}     // closed when a dialed connection has ended
 
+	isMoving        atomic.Bool                      // the server that has accepted the connection is about to stop
 	info            atomic.Pointer[protocol.Info]    // the other server's INFO
 	registered      atomic.Bool                      // the handshake is complete, and the Manager knows the connection
 	peerCredentials atomic.Pointer[link.Credentials] // the other server's credentials, on an accepted connection
@@ -77,6 +79,9 @@ func (c *Conn) IsConfigured() bool {
 func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	switch op {
 	case protocol.OpPing:
+		if c.isMoving.Load() && !c.IsOutbound() {
+			link.AwaitForwarding(c.conn)
+		}
 		c.conn.HandlePing()
 		return nil
 	case protocol.OpPong:

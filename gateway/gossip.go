@@ -102,6 +102,9 @@ func (c *Conn) handleLaterInfo(info *protocol.Info) error {
 		m.deps.Broker.Log().Warnf("%s - Received unknown gateway command %v", c.conn, info.GatewayCmd)
 	case info.Gateway == c.remote.name:
 		m.learnURLs(c.remote, info.GatewayURLs, true)
+		if info.LameDuck {
+			c.startMove()
+		}
 	}
 	return nil
 }

@@ -34,8 +34,9 @@ func (m *Manager) serveAccepted(nc net.Conn) {
 
 // serveDialed serves a connection that this server has dialed, and returns when the connection has ended. The other
 // server sends its INFO first.
-func (m *Manager) serveDialed(nc net.Conn, r *remoteCluster, host string) *Conn {
+func (m *Manager) serveDialed(nc net.Conn, r *remoteCluster, host string, replaces *Conn) *Conn {
 	c := m.newConn(nc, r)
+	c.replaces = replaces
 	if cfg, limit := r.clientTLS(host); cfg != nil && !c.handshakeTLS(tls.Client(nc, cfg), limit) {
 		return c
 	}
@@ -146,7 +147,7 @@ func (c *Conn) handleFirstOutboundInfo(info *protocol.Info) error {
 		return link.SilentCloseError(protocol.TLSHandshakeFailure)
 	}
 	c.conn.Send(c.traceDomains.RecordAndMarshalInfo(m.info()))
-	if !m.registerOutbound(c) {
+	if c.replaces == nil && !m.registerOutbound(c) {
 		return link.SilentCloseError(protocol.WrongGateway)
 	}
 	c.registered.Store(true)
@@ -158,6 +159,10 @@ func (c *Conn) handleFirstOutboundInfo(info *protocol.Info) error {
 	c.conn.StartPing(m.settings().pingPolicy().Interval, m.settings().MaxPingsOut, true)
 	m.learnURLs(c.remote, info.GatewayURLs, true)
 	c.startFailover(info.ServerID)
+	if old := c.replaces; old != nil {
+		c.replaces = nil
+		m.deps.Broker.Go("move gateway", func() { c.takeOver(old) })
+	}
 	return nil
 }
 

@@ -26,6 +26,9 @@ type remoteCluster struct {
 	preferredAddress atomic.Pointer[string]       // the address to dial first in the next attempt; set by link.Failover
 	failure          atomic.Pointer[link.Failure] // how the latest attempt has ended
 
+	// Owned by the goroutine that dials.
+	roundBegan time.Time
+
 	// Guarded by the manager's mu.
 	learnedAddresses map[string]bool // addresses that other servers have announced for the cluster
 	dialing          bool            // the goroutine that dials and redials the cluster has been started
@@ -119,7 +122,12 @@ func (m *Manager) startDialingLocked(r *remoteCluster) {
 // Connect dials the cluster's addresses in turn until a connection is established, and then serves that connection
 // until it ends.
 func (r *remoteCluster) Connect() error {
-	if r.manager.dialEachAddress(r) {
+	r.roundBegan = time.Now()
+	if c := r.currentConn(); c != nil { // it has replaced the last one; see move.go
+		<-c.ended
+		return nil
+	}
+	if r.manager.dialEachAddress(r, nil) {
 		return nil
 	}
 	return errNotReached
@@ -143,7 +151,9 @@ func (r *remoteCluster) NextAttempt(failures int) (pause time.Duration, again bo
 		return 0, false
 	}
 	pause = rand.N(dialJitter)
-	if (r.config != nil && r.preferredAddress.Load() == nil) || failures > 0 {
+	// If a connection has lasted, its server has probably stopped, and another server of the cluster is ready. [gateway.md 9]
+	hasAlternative := r.preferredAddress.Load() != nil || (time.Since(r.roundBegan) > dialPause && len(r.listAddresses()) > 1)
+	if (r.config != nil && !hasAlternative) || failures > 0 {
 		pause += r.manager.redialDelay(failures)
 	}
 	return pause, true
@@ -158,8 +168,8 @@ func (m *Manager) redialDelay(failures int) time.Duration {
 }
 
 // dialEachAddress tries each address of a cluster once, and reports whether it established a connection. If it did, it
-// returns only after that connection has ended.
-func (m *Manager) dialEachAddress(r *remoteCluster) bool {
+// returns only after that connection has ended. The last argument is the connection that it is to replace, or nil.
+func (m *Manager) dialEachAddress(r *remoteCluster, replaces *Conn) bool {
 	addresses := r.listAddresses()
 	rand.Shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] })
 	if first := r.preferredAddress.Swap(nil); first != nil {
@@ -189,7 +199,7 @@ func (m *Manager) dialEachAddress(r *remoteCluster) bool {
 				noteDialError(err)
 				continue
 			}
-			c := m.serveDialed(nc, r, host)
+			c := m.serveDialed(nc, r, host, replaces)
 			r.failure.Store(link.NewCloseFailure(c.conn, c.registered.Load()))
 			if hasAnswer = true; c.registered.Load() {
 				return true

@@ -11,16 +11,13 @@ import (
 // A server that is about to stop hands what it leads to other servers. [JC-92] [JC-93] [JC-127]
 
 const (
-	// handOverTimeout is how long EnterLameDuck and Stop wait for the leadership transfers.
+	// handOverTimeout is how long Stop waits for the leadership transfers.
 	handOverTimeout = 2 * time.Second
 	// handOverRounds is how often HandOver starts transfers. One may fail, or this server may win an election meanwhile.
 	handOverRounds = 3
 	// metaHandOverTimeout is how long HandOver waits for the next meta leader.
 	metaHandOverTimeout = time.Second
 )
-
-// EnterLameDuck is HandOver with a deadline of two seconds.
-func (e *Engine) EnterLameDuck() { e.HandOver(time.Now().Add(handOverTimeout)) }
 
 // HandOver transfers the leadership of all Raft groups that this server leads to other servers, and keeps this server from being
 // chosen again. It returns when the successors have all that was under way, or at the deadline. It does not wait for a group without

@@ -68,6 +68,12 @@ func (ce *clusterEngine) startProxy() error {
 	}, core.WithLocalPreference)
 }
 
+// HasOpenRequests reports whether this server is the proxy of a request that has no response yet.
+func (e *Engine) HasOpenRequests() bool {
+	ce := e.cluster.Load()
+	return ce != nil && ce.proxy.HasOpenRequests()
+}
+
 // submit makes this server the proxy of a request.
 func (ce *clusterEngine) submit(p *core.Publisher, caller rpc.Caller, r *request) {
 	k := r.streamKey()

@@ -58,6 +58,7 @@ type Conn struct {
 	peerUsesJetStream bool     // the other server has JetStream, a domain, or interest in the JetStream API
 	peerDomain        string   // the other server's JetStream domain
 	deniedByDomain    []string // the result of subjectsDeniedByDomain
+	isWithdrawn       bool     // the spoke is ready to move, and its interest is withdrawn; see move.go
 	deniesStateAcks   bool     // see warnIfStateAcksAreDenied
 
 	// permissions determines which interest is exchanged with the other server. receivePermissions determines which
@@ -66,6 +67,8 @@ type Conn struct {
 	rules                           atomic.Pointer[access.LinkRules] // the settings that the permissions come from
 
 	handshakeTimer atomic.Pointer[time.Timer] // closes the connection if the handshake takes too long
+
+	isMoving atomic.Bool // the hub is about to stop, and has asked the spoke to move
 
 	// infoMu ensures that the last INFO sent to a spoke has the payload limit that is in force. It guards connectInfoSent.
 	infoMu          sync.Mutex
@@ -126,6 +129,9 @@ func (c *Conn) HandleOp(op protocol.Op, p *protocol.Parser) error {
 	case protocol.OpUnsubscribe:
 		c.conn.RemoveInterest(p.Key)
 	case protocol.OpPing:
+		if c.isWithdrawn {
+			link.AwaitForwarding(c.conn)
+		}
 		c.conn.HandlePing()
 	case protocol.OpPong:
 		c.conn.HandlePong()

@@ -96,8 +96,12 @@ func (c *Conn) addCredentials(connect *protocol.LinkConnect, info *protocol.Info
 
 // handleInfo handles an INFO from the other server. A hub sends an INFO in response to CONNECT, and again when its
 // addresses or the payload limit change. A later INFO replaces the spoke's permissions only if it has some.
-// A spoke sends an INFO only to negotiate compression. [L-15]
+// A spoke sends an INFO only to negotiate compression, or before it moves. [L-15]
 func (c *Conn) handleInfo(arg []byte) error {
+	if c.remote == nil && c.isMoving.Load() {
+		c.withdrawSpoke()
+		return nil
+	}
 	if c.remote == nil {
 		return c.negotiateCompression(arg)
 	}
@@ -111,6 +115,9 @@ func (c *Conn) handleInfo(arg []byte) error {
 	}
 	if c.registered && (len(info.LeafURLs) > 0 || len(info.WSConnectURLs) > 0) {
 		c.dialer.addDiscoveredURLs(info) // [L-32]
+	}
+	if c.registered && info.LameDuck {
+		c.startMove()
 	}
 	if c.registered && info.Import == nil && info.Export == nil {
 		return nil
@@ -160,5 +167,9 @@ func (c *Conn) applyHubPermissions(info *protocol.Info) error {
 	}
 	c.stopHandshakeTimer()
 	c.conn.SetRemoteAccount(c.remoteAccount)
-	return c.manager.register(c)
+	if err := c.manager.register(c); err != nil {
+		return err
+	}
+	c.finishMove()
+	return nil
 }

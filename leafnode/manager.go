@@ -42,6 +42,9 @@ type Deps struct {
 	// HasGateways is set if this server has gateways. The server then asks its leafnodes for the responses that are
 	// addressed to other clusters; see gatewayReplyInterest.
 	HasGateways bool
+	// PrepareMove prepares this server's clients for the loss of the connection to a hub that stops. It calls withdraw when no
+	// response is outstanding. The clients stay paused until resume is called. It may be nil.
+	PrepareMove func(hub *core.Conn, withdraw func()) (resume func())
 }
 
 // Manager manages all leafnode connections of a server, both to hubs and from spokes.
@@ -203,7 +206,7 @@ func (m *Manager) info() *protocol.Info {
 			}
 		}
 	}
-	i.Cluster, i.Dynamic = m.deps.Cluster(), false
+	i.Cluster, i.Dynamic, i.LameDuck = m.deps.Cluster(), false, false
 	i.ConnectURLs, i.WSConnectURLs, i.XKey = nil, nil, ""
 	if m.deps.WebSocketURLs != nil && !m.settings().NoAdvertise {
 		i.WSConnectURLs = m.deps.WebSocketURLs()

@@ -23,6 +23,8 @@ const (
 	misconfigurationPause = 30 * time.Second
 	// versionPause is the pause before reconnecting after the hub has rejected this server's version as too old.
 	versionPause = 5 * time.Second
+	// quickPause is the pause before trying the hub's other servers. It lets them learn that the old connection is gone. [L-21]
+	quickPause = 50 * time.Millisecond
 	// defaultPort is the leafnode port for a URL that has none.
 	defaultPort = 7422
 )
@@ -38,6 +40,7 @@ type dialer struct {
 
 	knownURLs        atomic.Pointer[[]*url.URL] // a copy of the urls field that the failover goroutine may read
 	preferredAddress atomic.Pointer[string]     // the address that link.Failover has chosen for the next attempt
+	resumeClients    atomic.Pointer[func()]     // nil unless the connection is moving; see move.go
 
 	// Owned by run.
 	remote        *Remote
@@ -49,6 +52,8 @@ type dialer struct {
 	// retryAfter is the pause before the next attempt if the last connection ended with an error that calls for a
 	// longer pause. It is 0 otherwise.
 	retryAfter time.Duration
+	// quickAttempts is the number of attempts that follow after only quickPause.
+	quickAttempts int
 }
 
 func (m *Manager) newDialer(r *Remote) *dialer {
@@ -81,10 +86,15 @@ func (d *dialer) Connect() error {
 	if err != nil {
 		return err
 	}
+	d.quickAttempts = 0
 	if d.retryAfter = c.retryAfter; d.retryAfter > 0 {
 		// The connection ended with an error that an administrator has to fix. The hub was reachable, so leave the
 		// count of failed attempts unchanged.
 		return link.ErrNotCounted
+	}
+	// A connection that ends soon after it began earns no quick attempts, so that a failing hub is not flooded.
+	if len(d.urls) > 1 && (c.isMoving.Load() || time.Since(c.conn.StartTime()) > d.pause) {
+		d.quickAttempts = len(d.urls)
 	}
 	return nil
 }
@@ -102,6 +112,11 @@ func (d *dialer) NextAttempt(failures int) (pause time.Duration, again bool) {
 		return d.retryAfter, true
 	case d.preferredAddress.Load() != nil:
 		return 0, true
+	case failures == 0 && d.resumeClients.Load() != nil:
+		return 0, true
+	case d.quickAttempts > 0:
+		d.quickAttempts--
+		return min(quickPause, d.pause), true
 	case failures > 0:
 		return d.pause + rand.N(d.pause), true
 	}

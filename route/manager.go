@@ -64,6 +64,7 @@ type Manager struct {
 	selfHosts     []string               // hosts of configured routes that have led to this server itself
 
 	peerSnapshot atomic.Pointer[[]*peer] // a snapshot of peers that can be read without mu
+	isLameDuck   atomic.Bool             // AnnounceLameDuck was called
 }
 
 // New returns a Manager. It does not listen or dial until Listen and Start are called.
@@ -180,13 +181,22 @@ func (m *Manager) peerURLs(urls []string, urlsOf func(*protocol.Info) []string) 
 	return urls
 }
 
-// AnnounceLameDuck notifies the other servers that this server has entered lame duck mode.
+// AnnounceLameDuck notifies the other servers that this server is about to stop.
 func (m *Manager) AnnounceLameDuck() {
+	m.isLameDuck.Store(true)
 	for _, c := range m.Peers() {
-		info := m.info()
-		info.LameDuck = true
-		c.conn.Send(info.Marshal())
+		c.conn.Send(m.info().Marshal())
 	}
+}
+
+// StayingServers returns the names of the other servers, except those that have announced that they are about to stop.
+func (m *Manager) StayingServers() (names []string) {
+	for _, c := range m.Peers() {
+		if info := c.info.Load(); info != nil && !info.LameDuck {
+			names = append(names, c.conn.Name())
+		}
+	}
+	return names
 }
 
 // AnnounceTraceDomain sends the tracing domain of Deps.Info on all connections, if it has changed. [D-14]
@@ -201,7 +211,7 @@ func (m *Manager) AnnounceTraceDomain() {
 // info returns the INFO that this server sends on routes.
 func (m *Manager) info() *protocol.Info {
 	i := m.deps.Info()
-	i.Proto = protocolLevel
+	i.Proto, i.LameDuck = protocolLevel, m.isLameDuck.Load()
 	i.Host, i.Port = m.settings().Host, m.Port()
 	if m.settings().Advertise != "" {
 		if host, port, err := netx.SplitHostPort(m.settings().Advertise, i.Port); err == nil {

@@ -76,8 +76,8 @@ func (s *Server) prepareSpanExport(opts *Options) (apply func(), err error) {
 }
 
 // stopSpanExport flushes the buffered spans. It is called at shutdown, once no more messages can be published.
-func (s *Server) stopSpanExport() {
+func (s *Server) stopSpanExport(timeout time.Duration) {
 	if s.exporter != nil {
-		s.exporter.Close(exportTimeout)
+		s.exporter.Close(timeout)
 	}
 }

@@ -119,11 +119,11 @@ func (s *Server) monitoringTLSConfigFunc(startupConfig *tls.Config) func(*tls.Cl
 	}
 }
 
-func (s *Server) stopMonitoring() {
+func (s *Server) stopMonitoring(timeout time.Duration) {
 	s.mu.Lock()
 	endpoints := []*httpServer{s.http, s.profile}
 	s.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), httpStopTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for _, h := range endpoints {
 		if h == nil {

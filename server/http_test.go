@@ -56,7 +56,7 @@ func TestMonitoringResponseTimesOutOnlyWithoutProgress(t *testing.T) {
 				}))
 				conns := make(chan net.Conn)
 				s.serveMonitoring(&pipeListener{conns, sync.OnceFunc(func() { close(conns) })}, "http", "", s.getOpts())
-				defer s.stopMonitoring()
+				defer s.stopMonitoring(httpStopTimeout)
 				near, far := net.Pipe()
 				defer near.Close()
 				conns <- far

@@ -19,6 +19,7 @@ import (
 	"github.com/midge-nats/midge/internal/auth/revocation"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/drain"
 	"github.com/midge-nats/midge/internal/history"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/monitor"
@@ -61,6 +62,7 @@ type Server struct {
 	routes           *route.Manager   // nil without a cluster
 	gateways         *gateway.Manager // nil without gateways
 	leafnodes        *leafnode.Manager
+	drainer          *drain.Drainer
 	dropFinder       *history.Finder
 	revocation       *revocation.Manager // OCSP stapling and checks
 	startTime        time.Time
@@ -79,6 +81,7 @@ type Server struct {
 
 	ready     chan struct{} // closed when all listeners accept connections
 	startDone chan struct{} // closed when Start has opened everything, or failed
+	hurried   chan struct{} // closed when DrainAndShutdown cuts lame duck mode short
 	stopping  chan struct{} // closed when Shutdown begins
 	stopped   chan struct{} // closed when Shutdown is done
 
@@ -113,6 +116,7 @@ const (
 	stateNew lifecycleState = iota
 	stateRunning
 	stateLameDuck
+	stateDraining // see DrainAndShutdown
 	stateStopping
 )
 
@@ -144,7 +148,7 @@ func newServer(opts *Options, clockOffset func() time.Duration, disk vfs.FS) (*S
 	s := &Server{
 		callerOptions: opts, id: id, log: logging.New(nil), goroutines: new(group.Group),
 		ready: make(chan struct{}), startDone: make(chan struct{}), stopping: make(chan struct{}), stopped: make(chan struct{}),
-		startTime: time.Now(), clockOffset: clockOffset, simulatedDisk: disk, clientNetwork: netx.Sockets{},
+		hurried: make(chan struct{}), startTime: time.Now(), clockOffset: clockOffset, simulatedDisk: disk, clientNetwork: netx.Sockets{},
 	}
 	own := *opts
 	s.options.Store(&own)
@@ -329,7 +333,7 @@ func (s *Server) ReadyForConnections(d time.Duration) bool {
 func (s *Server) Running() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.state == stateRunning || s.state == stateLameDuck
+	return s.state == stateRunning || s.state == stateLameDuck || s.state == stateDraining
 }
 
 // isStopping reports whether Shutdown was called.

@@ -69,7 +69,7 @@ func (s *Server) handleSignal(sig os.Signal) {
 		// A process manager may send SIGTERM after SIGUSR2. Ignore it, so that lame duck mode can finish.
 		return
 	}
-	s.stopAndExit("shutdown", s.Shutdown)
+	s.stopAndExit("shutdown", s.DrainAndShutdown)
 }
 
 // stopAndExit calls the stop function on a new goroutine with the given name. It also arranges for the process to exit

@@ -18,8 +18,15 @@ const shutdownEventTimeout = 500 * time.Millisecond
 
 // Shutdown stops the server and waits for all its goroutines. It closes the listeners, announces the shutdown in the
 // system account, flushes and closes connections, and closes the monitoring endpoint last. A second call waits until
-// the first has finished.
-func (s *Server) Shutdown() {
+// the first has finished. Requests under way are lost; see DrainAndShutdown.
+func (s *Server) Shutdown() { s.shutDown(stopSchedule{time.Now(), unlimited}, unlimited) }
+
+// unlimited is longer than any wait of a shutdown.
+const unlimited = 24 * time.Hour
+
+// shutDown implements Shutdown, and shortens its waits to keep the schedule. The peers have flushTimeout to read their last data,
+// unless the write deadline is shorter.
+func (s *Server) shutDown(t stopSchedule, flushTimeout time.Duration) {
 	s.mu.Lock()
 	if s.state == stateStopping {
 		s.mu.Unlock()
@@ -31,6 +38,7 @@ func (s *Server) Shutdown() {
 	close(s.stopping)
 	s.mu.Unlock()
 	s.log.Noticef("Initiating Shutdown...")
+	s.drainer.Abort()
 	if started {
 		// Wait for Start to finish. Otherwise, listeners that it opens later would never be closed.
 		<-s.startDone
@@ -40,7 +48,9 @@ func (s *Server) Shutdown() {
 	s.mu.Unlock()
 	s.closeListeners(listeners)
 	if s.mqtt != nil {
+		abort := time.AfterFunc(time.Until(t.at(sessionsPercent)), s.mqtt.Abort)
 		s.mqtt.Stop()
+		abort.Stop()
 	}
 	s.revocation.Stop()
 	s.stopJetStream()
@@ -59,12 +69,13 @@ func (s *Server) Shutdown() {
 		s.gateways.Stop()
 	}
 	s.broker.CloseAll(protocol.ServerShutdown)
-	s.stopMonitoring()
+	defer time.AfterFunc(t.limit(flushTimeout), s.broker.AbortCloses).Stop()
+	s.stopMonitoring(t.limit(httpStopTimeout))
 	hung := time.AfterFunc(stopWarnAfter, func() { s.log.Warnf("Shutdown still waits for: %v", s.goroutines) })
 	s.goroutines.Wait()
 	hung.Stop()
 	s.stopHistory()
-	s.stopSpanExport()
+	s.stopSpanExport(t.limit(exportTimeout))
 	s.removePortsFile(s.getOpts().PortsFileDir)
 	s.removeEmptyStoreDir()
 	s.log.Noticef("Server Exiting..")

@@ -43,7 +43,7 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 		Broker: s.broker, Started: s.startTime, Build: Build(), Options: s.getOpts, ConfigLoadTime: s.configLoadTime, ConfigDigest: s.configDigest,
 		Info: newInfoFunc(s.fillMonitoringInfo), SystemAccount: s.systemAccount, AccountJWT: s.accountJWT, HTTPPort: s.httpPort, IsReady: s.isReady,
 		Routes: s.routeList, Cluster: s.clusterState, Gateways: s.gatewayState, Leafnodes: s.leafnodeList, LeafOptions: s.leafnodeVarz, Interest: s.linkInterest, Streams: s.jetStreamMonitorSource,
-		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, MQTTPort: s.mqttPort, IsLameDuck: s.isLameDuck, OCSPCache: s.ocspCacheInfo, TraceDomainNotices: s.traceDomainNotices,
+		RaftGroups: s.raftGroups, WebSocket: s.webSocketVarz, MQTTPort: s.mqttPort, IsLameDuck: s.isDraining, OCSPCache: s.ocspCacheInfo, TraceDomainNotices: s.traceDomainNotices,
 	})
 	if s.routes, err = s.newRoutes(opts); err != nil {
 		return err
@@ -60,6 +60,7 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	}
 	s.broker.AddSubscriptionObserver(s.leafnodes)
 	s.broker.OnLimitsChanged(s.leafnodes.LimitsChanged)
+	s.drainer = s.newDrainer()
 	s.applyTracePolicy()
 	s.broker.SetRuleLocator((&ruleLocator{server: s}).locate)
 	s.broker.SetLogins(configuredLogins(opts))

@@ -12,7 +12,7 @@ import (
 
 // serverControl is the subset of the server's methods that the signal handler uses.
 type serverControl interface {
-	Shutdown()
+	DrainAndShutdown()
 	LameDuckShutdown()
 	Reload() error
 	ReopenLogFile()
@@ -89,7 +89,7 @@ func (h *signalHandler) handleSignal(sig os.Signal) {
 
 func (h *signalHandler) shutdown() {
 	h.notifySystemd(notifyStopping)
-	h.group.Go("shutdown", h.server.Shutdown)
+	h.group.Go("shutdown", h.server.DrainAndShutdown)
 }
 
 // reload reloads the configuration. If the new configuration is rejected, the old one remains in effect. [C-17]

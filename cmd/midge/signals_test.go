@@ -30,7 +30,7 @@ func newFakeServer(reloadErr error) *fakeServer {
 	return f
 }
 
-func (f *fakeServer) Shutdown()         { f.calls <- "shutdown" }
+func (f *fakeServer) DrainAndShutdown()         { f.calls <- "shutdown" }
 func (f *fakeServer) LameDuckShutdown() { f.calls <- "lame duck" }
 func (f *fakeServer) ReopenLogFile()    { f.calls <- "reopen" }
 func (f *fakeServer) Reload() error     { f.calls <- "reload"; return f.reloadErr }

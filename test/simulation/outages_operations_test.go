@@ -36,7 +36,7 @@ var operations = []operation{
 	{name: "move", needsSpare: true, run: (*maintenance).moveLeaders},
 	{name: "move-unreplicated", run: (*maintenance).moveUnreplicated},
 	{name: "lame-duck", run: restartEach(lameDuckDuration, func(p *process) { p.server.LameDuckShutdown() })},
-	{name: "sigterm", run: restartEach(sigtermLimit, func(p *process) { p.server.Shutdown() })},
+	{name: "sigterm", run: restartEach(sigtermLimit, func(p *process) { p.server.DrainAndShutdown() })},
 	{name: "kill", kind: outages.Kill, run: restartEach(0, func(*process) {})},
 }
 

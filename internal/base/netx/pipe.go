@@ -51,6 +51,12 @@ func (p *pipeEnd) Close() error {
 	return nil
 }
 
+// CloseWrite closes only the direction to the other end.
+func (p *pipeEnd) CloseWrite() error {
+	p.out.close(true)
+	return nil
+}
+
 func (p *pipeEnd) SetReadDeadline(t time.Time) error {
 	p.in.setDeadline(&p.in.readDeadline, t)
 	return nil

@@ -72,6 +72,7 @@ var graph = []layer{
 	// Layer 4. The packages for the kinds of connection import core, but never each other.
 	{packages: []string{"client"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...")},
 	{packages: []string{"mqtt"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "mqtt/internal/packet")},
+	{packages: []string{"internal/drain"}, mayImport: []string{"core", "protocol", "internal/pubsub/subject"}},
 	{packages: []string{"route", "gateway", "leafnode"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/transport/...")},
 
 	// The storage packages deal with records, and do not depend on connections.
@@ -154,7 +155,7 @@ var graph = []layer{
 		packages: []string{"server"},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
 			"core", "client", "mqtt", "route", "gateway", "leafnode", "jetstream", "conf", "protocol", "trace", "internal/process", "internal/pubsub/...",
-			"internal/history", "internal/sandbox", "internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
+			"internal/drain", "internal/history", "internal/sandbox", "internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
 		}),
 	},
 	{

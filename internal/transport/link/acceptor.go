@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync"
 	"time"
@@ -61,7 +62,7 @@ func (a *Acceptor) Serve(kind string, serve func(net.Conn)) {
 				a.broker.Go(kind, func() { serve(nc) })
 				continue
 			}
-			if !a.SleepUnlessStopped(acceptRetryDelay) {
+			if errors.Is(err, net.ErrClosed) || !a.SleepUnlessStopped(acceptRetryDelay) {
 				return
 			}
 			a.broker.Log().Errorf("Accept %s: %v", kind, err)
@@ -73,6 +74,11 @@ func (a *Acceptor) Serve(kind string, serve func(net.Conn)) {
 // broker closes those.
 func (a *Acceptor) Stop() {
 	a.stop()
+	a.CloseListener()
+}
+
+// CloseListener makes the server refuse new connections. Unlike Stop, it lets the server go on dialing.
+func (a *Acceptor) CloseListener() {
 	if l := a.Listener(); l != nil {
 		if err := l.Close(); err != nil {
 			a.broker.Log().Debugf("Close listener at %s: %v", l.Addr(), err)

@@ -137,6 +137,13 @@ func (x *Proxy) HandleResult(p *core.Publisher, r *Result) {
 	x.flushAndUnlock(p)
 }
 
+// HasOpenRequests reports whether any request is waiting for its result.
+func (x *Proxy) HasOpenRequests() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return len(x.open) > 0
+}
+
 // Close drops all open requests, and ignores later ones.
 func (x *Proxy) Close() {
 	x.mu.Lock()

@@ -1,0 +1,171 @@
+package drain
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/protocol"
+)
+
+const (
+	// ReleaseTimeout is the longest time from Release to the close of a connection.
+	ReleaseTimeout = 6 * time.Second
+	// linkTimeout is the longest wait for a round trip on the links. A link that misses it is not waited for again.
+	linkTimeout = 500 * time.Millisecond
+	// moveTimeout is how long a spoke or gateway has to move to another server.
+	moveTimeout = time.Second
+	// pollInterval is how often a wait checks its condition. Signals would need a place on the hot path.
+	pollInterval = 5 * time.Millisecond
+)
+
+// Options configure a Drainer.
+type Options struct {
+	Broker   *core.Broker
+	Gateways core.Gateways // nil if the server has none
+	// StayingServers returns the names of the other servers of the cluster, except those that are stopping too.
+	StayingServers func() []string
+}
+
+// Drainer closes the connections of one server. It is safe for concurrent use.
+type Drainer struct {
+	// Immutable after construction.
+	opt   Options
+	ctx   context.Context
+	abort context.CancelFunc
+
+	heldBytes atomic.Int64 // of the responses in all relays
+
+	mu         sync.Mutex // guards the fields below
+	leaving    map[*core.Conn]bool
+	groups     map[groupKey]*queueGroup
+	roundTrips map[*core.Account]*roundTrips
+}
+
+// New returns a Drainer, which does nothing until its methods are called.
+func New(opt Options) *Drainer {
+	d := &Drainer{
+		opt: opt, leaving: make(map[*core.Conn]bool), groups: make(map[groupKey]*queueGroup), roundTrips: make(map[*core.Account]*roundTrips),
+	}
+	d.ctx, d.abort = context.WithCancel(context.Background())
+	return d
+}
+
+// Abort ends all waits. The connections that have been released are closed at once.
+func (d *Drainer) Abort() { d.abort() }
+
+// HasPeer reports whether the server is connected to another one that may take over its clients or their work.
+func (d *Drainer) HasPeer() bool { return d.HasClusterPeer() || d.opt.Broker.HasGatewayOrLeafnode() }
+
+// HasClusterPeer reports whether another server of the cluster stays.
+func (d *Drainer) HasClusterPeer() bool { return len(d.opt.StayingServers()) > 0 }
+
+// ProbeLinks pings the links and returns. Those that do not respond will be overdue before a client waits for them.
+func (d *Drainer) ProbeLinks() {
+	d.opt.Broker.EachConn(func(c *core.Conn) bool {
+		c.ProbeIfLink()
+		return true
+	})
+}
+
+// Release closes the connection of a client or leafnode in the background, at the deadline or after ReleaseTimeout at the latest.
+func (d *Drainer) Release(c *core.Conn, deadline time.Time) {
+	if c.Account() == nil || !d.HasPeer() {
+		c.Close(protocol.ServerShutdown)
+		return
+	}
+	d.mu.Lock()
+	isLeaving := d.leaving[c]
+	d.leaving[c] = true
+	d.mu.Unlock()
+	if isLeaving {
+		return
+	}
+	d.opt.Broker.Go("release client", func() {
+		newClient(d, c).release(min(time.Until(deadline), ReleaseTimeout))
+		c.Close(protocol.ServerShutdown)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		delete(d.leaving, c)
+	})
+}
+
+// Wait waits until the released connections are closed, or until the deadline.
+func (d *Drainer) Wait(deadline time.Time) {
+	await(d.ctx, time.Until(deadline), func() bool {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		return len(d.leaving) == 0
+	})
+}
+
+// StopServices withdraws the server's own members from their queue groups, such as those of the JetStream API and of direct gets.
+// It then waits until isBusy reports that the requests that they have taken are answered, or until the deadline.
+func (d *Drainer) StopServices(deadline time.Time, isBusy func() bool) {
+	if !d.HasPeer() {
+		return
+	}
+	for acc := range d.opt.Broker.Accounts() {
+		for _, sub := range slices.Collect(acc.Subscriptions()) {
+			if sub.Conn() == nil && sub.Queue() != "" {
+				sub.Withdraw()
+			}
+		}
+	}
+	ctx, cancel := context.WithDeadline(d.ctx, deadline)
+	defer cancel()
+	d.awaitRoundTrip(ctx, d.opt.Broker.Account(core.GlobalAccount))
+	await(ctx, time.Until(deadline), func() bool { return !isBusy() || !d.HasPeer() })
+}
+
+// AwaitMoves waits until the other servers have closed the given links, which they were asked to move, or until the deadline.
+func (d *Drainer) AwaitMoves(links []*core.Conn, deadline time.Time) {
+	await(d.ctx, min(time.Until(deadline), moveTimeout), func() bool {
+		links = slices.DeleteFunc(links, func(c *core.Conn) bool {
+			_, isClosed := c.Closed()
+			return isClosed
+		})
+		return len(links) == 0 || !d.HasClusterPeer()
+	})
+}
+
+// roundTrips lets clients share the PINGs on a set of links.
+type roundTrips struct {
+	turn    chan struct{} // holds a value while a round trip is under way
+	started atomic.Uint64
+}
+
+// awaitRoundTrip waits until the servers on the routes have processed what this server has sent them so far, and until their earlier
+// messages have arrived. Unless acc is nil, it also waits for the gateways, and for the leafnodes of acc.
+func (d *Drainer) awaitRoundTrip(ctx context.Context, acc *core.Account) {
+	d.mu.Lock()
+	r := d.roundTrips[acc]
+	if r == nil {
+		r = &roundTrips{turn: make(chan struct{}, 1)}
+		d.roundTrips[acc] = r
+	}
+	d.mu.Unlock()
+	before := r.started.Load()
+	select {
+	case r.turn <- struct{}{}:
+	case <-ctx.Done():
+		return
+	}
+	defer func() { <-r.turn }()
+	if ctx.Err() == nil && r.started.CompareAndSwap(before, before+1) {
+		d.opt.Broker.PingLinksAndWait(acc, linkTimeout)
+	}
+}
+
+// await waits until isDone returns true, and reports whether it has. It gives up after the timeout, or when ctx ends.
+func await(ctx context.Context, timeout time.Duration, isDone func() bool) bool {
+	for began := time.Now(); !isDone(); time.Sleep(pollInterval) {
+		if ctx.Err() != nil || time.Since(began) >= timeout {
+			return false
+		}
+	}
+	return true
+}

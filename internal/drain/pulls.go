@@ -1,0 +1,102 @@
+package drain
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// The client's own server ends its pulls, because only it knows when the last delivery has arrived. It therefore does not matter
+// where the consumer is, or which version its server has. [JC-161]
+
+// stopDeliveries is step 3. It reports whether the client had any consumer. An inbox with a wildcard is left for step 5, because
+// it may also be waiting for responses.
+func (c *client) stopDeliveries(ctx context.Context) bool {
+	inboxes := slices.DeleteFunc(c.listConsumerInboxes(), func(s *core.Subscription) bool { return subject.HasWildcard(s.Subject()) })
+	if len(inboxes) == 0 {
+		return false
+	}
+	for _, s := range inboxes {
+		s.Withdraw()
+	}
+	c.drainer.awaitRoundTrip(ctx, c.conn.Account())
+	// A consumer that found the subscription just before it was withdrawn may queue its delivery after the PONG.
+	time.Sleep(pollInterval)
+	c.drainer.awaitRoundTrip(ctx, c.conn.Account())
+	c.endPulls(inboxes)
+	return true
+}
+
+// listConsumerInboxes returns the subscriptions to which a consumer has delivered, or has been asked to deliver.
+func (c *client) listConsumerInboxes() []*core.Subscription {
+	return slices.DeleteFunc(c.conn.Subscriptions(), func(s *core.Subscription) bool { return !s.HasConsumer() && s.LatestPull() == nil })
+}
+
+// endPulls removes withdrawn inboxes, and ends their pulls for both the consumer and the client.
+func (c *client) endPulls(inboxes []*core.Subscription) {
+	for _, s := range inboxes {
+		pull := s.LatestPull()
+		if pull == nil {
+			c.conn.Unsubscribe(s)
+			continue
+		}
+		c.relay.rememberInbox(s.Subject())
+		c.conn.Unsubscribe(s)
+		endAtConsumer(s, pull)
+		endAtClient(s, pull)
+		c.pullsEndedAt = time.Now()
+	}
+}
+
+// endAtConsumer sends a pull without a reply subject, which makes the consumer drop the pulls that have no subscriber. Otherwise they
+// would be served in addition to the client's next one, and could overflow its buffer.
+func endAtConsumer(inbox *core.Subscription, pull *core.Pull) {
+	if !inbox.Account().HasInterest(pull.Subject) {
+		return
+	}
+	p := inbox.Conn().Broker().NewPublisher(core.KindAccount)
+	m := p.PushFrame()
+	m.Account, m.Subject = inbox.Account(), pull.Subject
+	m.SetContent(nil, nil)
+	p.Publish(m)
+	p.PopFrame()
+	p.EndBatch()
+}
+
+// endAtClient sends the client the status that ends a pull.
+func endAtClient(inbox *core.Subscription, pull *core.Pull) {
+	if o := inbox.Conn().ConnectOptions(); o != nil && o.Headers {
+		header := expiryStatus(parsePull(pull.Body))
+		size := strconv.AppendInt(nil, int64(len(header)), 10)
+		inbox.Conn().Send(slices.Concat(protocol.AppendHMsg(nil, pull.Reply, inbox.SID(), nil, size, size), header, []byte("\r\n")))
+	}
+}
+
+// pullSize is what a pull request asks for.
+type pullSize struct {
+	Batch    int `json:"batch"`
+	MaxBytes int `json:"max_bytes"`
+}
+
+// parsePull parses the body of a pull request, which is a JSON object or a batch size.
+func parsePull(body []byte) (size pullSize) {
+	if json.Unmarshal(body, &size) != nil {
+		size.Batch, _ = strconv.Atoi(string(bytes.TrimSpace(body))) // any other body asks for one message
+	}
+	return pullSize{Batch: max(size.Batch, 1), MaxBytes: max(size.MaxBytes, 0)}
+}
+
+// expiryStatus returns the header that ends a pull as if it had expired. Unlike a 409, clients report no error for it. They subtract
+// the undelivered size from what they expect, and ask for it again.
+func expiryStatus(undelivered pullSize) []byte {
+	const format = "NATS/1.0 408 Request Timeout\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d\r\n\r\n"
+	return fmt.Appendf(nil, format, undelivered.Batch, undelivered.MaxBytes)
+}

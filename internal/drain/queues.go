@@ -1,0 +1,111 @@
+package drain
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+)
+
+// memberTimeout is how long the last member of a queue group waits for the others to subscribe on another server.
+const memberTimeout = time.Second
+
+type groupKey struct {
+	account        *core.Account
+	subject, queue string
+}
+
+// queueGroup is a queue group that has members among the released clients. It is guarded by Drainer.mu.
+//
+// Members on this server cannot all count on each other. Each leaves if one remains, and the last stays until one of them is back.
+type queueGroup struct {
+	other      *core.Subscription // the member that the last search has found, so that a large group is seldom searched
+	numLeaving int                // members that have withdrawn, and are still connected
+	lastLeftAt time.Time
+}
+
+// leaveQueueGroups is step 1. It returns the groups that the client has left.
+func (c *client) leaveQueueGroups(ctx context.Context) (groups []*queueGroup) {
+	staying := slices.DeleteFunc(c.conn.Subscriptions(), func(s *core.Subscription) bool { return s.Queue() == "" })
+	var withdrawn []*core.Subscription
+	c.await(ctx, ReleaseTimeout, func() bool {
+		// One lock for all groups of a client. Otherwise two clients could each be the last in one group, and wait for each other.
+		d := c.drainer
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		staying = slices.DeleteFunc(staying, func(s *core.Subscription) bool {
+			g := d.groupOfLocked(s)
+			if !d.hasOtherMemberLocked(g, s) {
+				expectsMember := g.numLeaving > 0 || time.Since(g.lastLeftAt) < memberTimeout
+				return !expectsMember || !d.HasClusterPeer()
+			}
+			s.Withdraw()
+			g.numLeaving++
+			groups, withdrawn = append(groups, g), append(withdrawn, s)
+			return true
+		})
+		return len(staying) == 0
+	})
+	if len(withdrawn) > 0 {
+		c.drainer.awaitRoundTrip(ctx, c.conn.Account())
+	}
+	for _, s := range withdrawn {
+		c.conn.Unsubscribe(s)
+	}
+	return groups
+}
+
+func (d *Drainer) groupOfLocked(s *core.Subscription) *queueGroup {
+	key := groupKey{s.Account(), s.Subject(), s.Queue()}
+	if d.groups[key] == nil {
+		d.groups[key] = new(queueGroup)
+	}
+	return d.groups[key]
+}
+
+// hasOtherMemberLocked reports whether another member of g gets all messages that its member s would get.
+func (d *Drainer) hasOtherMemberLocked(g *queueGroup, s *core.Subscription) bool {
+	if g.other != nil && d.canReplace(g.other, s) {
+		return true
+	}
+	// As a subject, a pattern matches all patterns that include it, and some others.
+	pattern := []byte(s.Subject())
+	for _, group := range s.Account().Sublist().MatchUncounted(pattern).Queues {
+		if group.Name != s.Queue() {
+			continue
+		}
+		for _, other := range slices.Backward(group.Members) {
+			if d.canReplace(other, s) {
+				g.other = other
+				return true
+			}
+		}
+	}
+	return d.opt.Gateways != nil && slices.ContainsFunc(d.opt.Gateways.Subscriptions(s.Account(), pattern), func(other core.GatewaySubscription) bool {
+		return other.Queue == s.Queue() && subject.IsSubset(s.Subject(), other.Subject)
+	})
+}
+
+// canReplace reports whether the queue group member other can do the work of the member s.
+func (d *Drainer) canReplace(other, s *core.Subscription) bool {
+	c := other.Conn()
+	if c == nil || c == s.Conn() || other.IsImported() || other.IsGone() || !subject.IsSubset(s.Subject(), other.Subject()) {
+		return false
+	}
+	if _, isClosed := c.Closed(); isClosed || (c.Kind().IsLink() && c.IsOverdue(linkTimeout)) {
+		return false
+	}
+	return !c.Kind().IsRoute() || slices.Contains(d.opt.StayingServers(), c.Name())
+}
+
+// recordDeparture records that a client that has left the given groups can now subscribe on another server.
+func (d *Drainer) recordDeparture(groups []*queueGroup) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, g := range groups {
+		g.numLeaving--
+		g.lastLeftAt = time.Now()
+	}
+}

@@ -1,0 +1,171 @@
+package server
+
+import (
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/drain"
+)
+
+// stopTimeout is the time within which DrainAndShutdown stops the server. Docker kills it after as long. [C-29]
+const stopTimeout = 10 * time.Second
+
+// The steps of a stop end when these percentages of its time have passed. Most of the rest is for closing the streams.
+const (
+	handOverPercent = 20
+	clientsPercent  = 50
+	servicesPercent = 60
+	linksPercent    = 67
+	sessionsPercent = 72 // of MQTT
+	waitsPercent    = 95
+	// flushPercent is the time that peers have to read their last data, from when their connections are closed.
+	flushPercent = 10
+)
+
+// stopSchedule is the time that a server has left.
+type stopSchedule struct {
+	began    time.Time
+	duration time.Duration
+}
+
+func (t stopSchedule) share(percent time.Duration) time.Duration { return t.duration / 100 * percent }
+
+func (t stopSchedule) at(percent time.Duration) time.Time { return t.began.Add(t.share(percent)) }
+
+// limit returns the timeout, or the time that is left for waiting if that is less.
+func (t stopSchedule) limit(timeout time.Duration) time.Duration {
+	return min(timeout, max(time.Until(t.at(waitsPercent)), t.share(1)))
+}
+
+func (s *Server) newDrainer() *drain.Drainer {
+	opt := drain.Options{Broker: s.broker, StayingServers: func() []string { return nil }}
+	if s.routes != nil {
+		opt.StayingServers = s.routes.StayingServers
+	}
+	if s.gateways != nil {
+		opt.Gateways = s.gateways
+	}
+	return drain.New(opt)
+}
+
+// DrainAndShutdown stops the server as SIGTERM does, within ten seconds. The server transfers what it leads to other servers, and
+// closes each client once its requests are answered, so that the client can continue on another server. Without another server it
+// stops at once. DrainAndShutdown cuts lame duck mode short. It returns when the server has stopped. [C-26]
+func (s *Server) DrainAndShutdown() {
+	schedule := stopSchedule{time.Now(), stopTimeout}
+	switch {
+	case s.hurryIfDraining():
+		<-s.stopped
+	case s.isReady() && s.drainer.HasPeer() && s.stopAccepting(stateDraining):
+		s.log.Noticef("Stop accepting new clients, and move the existing ones to other servers")
+		s.handOver(schedule.at(handOverPercent))
+		s.finishDraining(schedule)
+	case s.hurryIfDraining(): // another call has come first
+		<-s.stopped
+	default:
+		s.shutDown(schedule, schedule.duration/2)
+	}
+}
+
+// stopAccepting puts a running server into the given state, and closes the clients' listeners. It reports whether the server was
+// running.
+func (s *Server) stopAccepting(state lifecycleState) bool {
+	s.mu.Lock()
+	if s.state != stateRunning {
+		s.mu.Unlock()
+		return false
+	}
+	s.state = state
+	listeners := s.clientListenersLocked()
+	s.mu.Unlock()
+	s.closeListeners(listeners)
+	return true
+}
+
+// isDraining reports whether the server is in lame duck mode or in DrainAndShutdown.
+func (s *Server) isDraining() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.isDrainingLocked()
+}
+
+func (s *Server) isDrainingLocked() bool { return s.state == stateLameDuck || s.state == stateDraining }
+
+// hurryIfDraining is like isDraining, and ends the pauses of lame duck mode.
+func (s *Server) hurryIfDraining() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.isDrainingLocked() {
+		return false
+	}
+	select {
+	case <-s.hurried:
+	default:
+		close(s.hurried)
+	}
+	return true
+}
+
+// handOver tells the other servers that this one stops, and transfers its leaderships to them. [JC-92]
+func (s *Server) handOver(deadline time.Time) {
+	if s.routes != nil {
+		s.routes.AnnounceLameDuck()
+	}
+	s.drainer.ProbeLinks()
+	s.transferLeaderships(deadline)
+}
+
+func (s *Server) transferLeaderships(deadline time.Time) {
+	if e := s.jetstream.Load(); e != nil {
+		e.HandOver(deadline)
+	}
+}
+
+// finishDraining releases the remaining connections, and stops the server.
+func (s *Server) finishDraining(t stopSchedule) {
+	clients, _ := s.listConnsToRelease()
+	s.releaseAndWait(clients, t.at(clientsPercent))
+	// This server may have won an election meanwhile, or may have had too many streams to transfer.
+	s.transferLeaderships(t.at(servicesPercent))
+	s.drainer.StopServices(t.at(servicesPercent), func() bool {
+		e := s.jetstream.Load()
+		return e != nil && e.HasOpenRequests()
+	})
+	// Links come last, because the requests of clients and services may depend on them.
+	s.moveLinks(t.at(linksPercent))
+	s.shutDown(t, t.share(flushPercent))
+}
+
+// moveLinks has the spokes and the gateways of other clusters connect to another server of this cluster. [L-39] [G-43]
+func (s *Server) moveLinks(deadline time.Time) {
+	if s.drainer.HasClusterPeer() {
+		moving := s.leafnodes.AskSpokesToMove()
+		if s.gateways != nil {
+			moving = append(moving, s.gateways.AskDialersToMove()...)
+		}
+		s.drainer.AwaitMoves(moving, deadline)
+	}
+	_, spokes := s.listConnsToRelease()
+	s.releaseAndWait(spokes, deadline)
+}
+
+func (s *Server) releaseAndWait(conns []*core.Conn, deadline time.Time) {
+	for _, c := range conns {
+		s.drainer.Release(c, deadline)
+	}
+	s.drainer.Wait(deadline)
+}
+
+// listConnsToRelease returns the connections of clients, and those of the leafnode spokes for which this server is the hub.
+func (s *Server) listConnsToRelease() (clients, spokes []*core.Conn) {
+	s.broker.EachConn(func(c *core.Conn) bool {
+		switch kind := c.Kind(); {
+		case kind.IsClient():
+			clients = append(clients, c)
+		case kind.IsLeafnode() && !kind.IsSpoke():
+			spokes = append(spokes, c)
+		}
+		return true
+	})
+	return clients, spokes
+}
