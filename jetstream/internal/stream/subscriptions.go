@@ -121,6 +121,7 @@ func (s *Stream) WithdrawDirectGets() (hasServed bool) {
 	defer s.subsMu.Unlock()
 	for _, sub := range s.subs {
 		if isForDirectGets(sub) {
+			sub.Withdraw()
 			hasServed = true
 		}
 	}
