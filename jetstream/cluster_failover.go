@@ -2,8 +2,8 @@ package jetstream
 
 import (
 	"errors"
+	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,8 +18,10 @@ import (
 const confirmLeaderMethod = "confirm_leader"
 
 const (
-	// confirmTimeout is how long a leader takes at most to confirm, and how long a round trip on the routes may take.
+	// confirmTimeout is how long a leader takes at most to confirm.
 	confirmTimeout = time.Second
+	// askInterval is the time after which the servers of a stream are asked again.
+	askInterval = 250 * time.Millisecond
 	// settleDelay is the time that a leader's responses and subscriptions get to arrive, if there is no route to ping.
 	settleDelay = 250 * time.Millisecond
 )
@@ -74,27 +76,51 @@ func (ce streamLeaders) ConfirmLeader(q *failover.Question, canceled func() bool
 		leader := rep.Leadership().Leader
 		servers, isAbandoned = []string{leader}, func() bool { return canceled() || rep.Leadership().Leader != leader }
 	}
-	// A silent server never responds, so the attempt ends soon after the others have refused.
-	began, timeout := time.Now(), new(atomic.Int64)
-	timeout.Store(int64(time.Hour))
-	found := make(chan *failover.Confirmation, len(servers))
-	var asking sync.WaitGroup
-	for _, server := range servers {
-		asking.Go(func() {
-			c := ce.askIfLeader(server, q, func() bool { return isAbandoned() || time.Since(began) > time.Duration(timeout.Load()) })
-			if c != nil {
-				found <- c
-				timeout.Store(0)
-			} else {
-				timeout.CompareAndSwap(int64(time.Hour), int64(time.Since(began)+confirmTimeout))
-			}
-		})
+	return ce.askUntilConfirmed(servers, q, isAbandoned)
+}
+
+// askUntilConfirmed returns the first confirmation, or nil once all servers have refused or failed. While some have not, it asks
+// again at intervals: a server that has refused may have been elected since, and a request is lost if its gateway is down.
+func (ce *clusterEngine) askUntilConfirmed(servers []string, q *failover.Question, canceled func() bool) *failover.Confirmation {
+	type result struct {
+		server       string
+		confirmation *failover.Confirmation
 	}
-	ce.engine.broker.Go("jetstream leader check", func() {
-		asking.Wait()
-		close(found)
-	})
-	return <-found
+	results, done := make(chan result), make(chan struct{})
+	defer close(done)
+	var isDone atomic.Bool
+	defer isDone.Store(true)
+	pending := make(map[string]int)
+	ask := func() {
+		for _, server := range servers {
+			if pending[server] > 0 && ce.isDirect(server) {
+				continue
+			}
+			pending[server]++
+			ce.engine.broker.Go("jetstream leader check", func() {
+				c := ce.askIfLeader(server, q, func() bool { return isDone.Load() || canceled() })
+				select {
+				case results <- result{server, c}:
+				case <-done:
+				}
+			})
+		}
+	}
+	again := time.NewTicker(askInterval)
+	defer again.Stop()
+	for ask(); len(pending) > 0 && !canceled(); {
+		select {
+		case r := <-results:
+			if r.confirmation != nil {
+				return r.confirmation
+			}
+			pending[r.server]--
+			maps.DeleteFunc(pending, func(_ string, n int) bool { return n == 0 })
+		case <-again.C:
+			ask()
+		}
+	}
+	return nil
 }
 
 // askIfLeader returns a server's confirmation, or nil. Requests between servers travel on another connection than the account's

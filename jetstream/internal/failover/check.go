@@ -75,13 +75,10 @@ func (s *streamState) check() {
 	since, delay := time.Now(), time.Duration(0) // since when, and how long before this attempt, no leader was found
 	for a := s.beginAttempt(); a != nil; a = s.beginAttempt() {
 		a.MustSettle = a.MustSettle || delay > 0
-		deadline := since.Add(holdTimeout)
-		if time.Now().After(deadline) {
-			deadline = time.Now().Add(holdTimeout)
-		}
+		deadline := attemptDeadline(since)
 		var c *Confirmation
 		if a.stream.CanElect && !f.isStopping() {
-			c = f.cluster.ConfirmLeader(&a.Question, func() bool { return f.isStopping() || time.Now().After(deadline) })
+			c = f.cluster.ConfirmLeader(&a.Question, func() bool { return f.isStopping() || !time.Now().Before(deadline) })
 		}
 		if c != nil {
 			s.table.send(s.settle(a, c))
@@ -104,6 +101,16 @@ func (s *streamState) check() {
 		case <-f.stop:
 		}
 	}
+}
+
+// attemptDeadline returns when an attempt must end, so that the held messages are not kept waiting by it.
+func attemptDeadline(since time.Time) time.Time {
+	for _, limit := range []time.Duration{unconfirmedDelay, holdTimeout} {
+		if time.Since(since) < limit {
+			return since.Add(limit)
+		}
+	}
+	return time.Now().Add(holdTimeout)
 }
 
 // beginAttempt selects the requests to ask about. It ends the check and returns nil if there is nothing to settle.
