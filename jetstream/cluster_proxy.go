@@ -71,7 +71,7 @@ func (ce *clusterEngine) startProxy() error {
 // HasOpenRequests reports whether this server is the proxy of a request that has no response yet.
 func (e *Engine) HasOpenRequests() bool {
 	ce := e.cluster.Load()
-	return ce != nil && ce.proxy.HasOpenRequests()
+	return ce != nil && (ce.proxy.HasOpenRequests() || ce.failover.IsHolding())
 }
 
 // submit makes this server the proxy of a request.

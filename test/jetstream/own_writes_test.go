@@ -208,7 +208,7 @@ func TestOwnWritesThroughAChangeOfLeader(t *testing.T) {
 	leader, _, _ = c.roles("KV_B")
 	c.stallReplication(leader)
 	retry(t, "the next leader takes a write", func(ctx context.Context) error {
-		return errOf(nc.RequestWithContext(ctx, "$KV.B.k", []byte("second")))
+		return errOf(must[jetstream.JetStream](t)(jetstream.New(nc)).Publish(ctx, "$KV.B.k", []byte("second")))
 	})
 	if counts := sendGets(t, nc, directGetSubject("B", "k"), "").count(numGets); counts["second"] == 0 || counts["second"]+counts["503"] != numGets {
 		t.Errorf("with a replica cut off: %v", counts)

@@ -161,6 +161,26 @@ func TestMessagesWaitForAnElection(t *testing.T) {
 	})
 }
 
+// [JC-140]
+func TestHeldMessageIsTracedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		leader, entry := c.nodes[0], c.nodes[1]
+		leader.createQueue(object{})
+		ack, traces := entry.newInbox(), entry.newInbox()
+		leader.killAndDelayElection(func() { ack.send("s.a", "1", "Nats-Trace-Dest", traces.subject) })
+		ack.expect(`"seq":1`, killLimit)
+		time.Sleep(time.Second)
+		var all string
+		for range len(traces.msgs) {
+			all += string((<-traces.msgs).Data)
+		}
+		if strings.Count(all, `"type":"js"`) != 1 || strings.Count(all, `"name":"n2"`) != 1 || strings.Contains(all, `"error"`) {
+			t.Errorf("the traces are %s", all)
+		}
+	})
+}
+
 // [JC-140] [JC-142]
 func TestElectionNeitherDelaysNorRepeatsCoreMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -157,7 +157,7 @@ func (s *streamState) settle(a *attempt, c *Confirmation) (responses []response)
 		case q.inQuestion == 0:
 		case !q.isLost(c):
 			q.isInDoubt = q.isInDoubt && s.isSuspect && q.expected > q.inQuestion
-			q.sentAt = t.now
+			q.sentAt, q.isUnconfirmed = t.now, q.isUnconfirmed && q.expected > q.inQuestion
 		case !t.hasLocalSubscriber(q.reply): // so a response would not have passed this server
 			t.removeLocked(q)
 		case s.mayRepeatLocked(q, c):

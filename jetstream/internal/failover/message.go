@@ -75,11 +75,12 @@ func (f *Tracker) classify(m *core.Msg) (*core.StreamInfo, kind) {
 // receivers says where a message goes. Another server's subscription does not show whose it is, so one that looks like the
 // stream's counts as such.
 type receivers struct {
-	link      *core.Conn // the one link to the stream; nil if there are none or several, or if a gateway or queue group decides
-	isLocal   bool       // the stream subscribes on this server
-	isRemote  bool       // it subscribes on another
-	isLive    bool       // one of those subscriptions is not behind a link that is down
-	hasOthers bool       // there are subscribers besides the stream
+	link       *core.Conn // the one link to the stream; nil if there are none or several, or if a gateway or queue group decides
+	isLocal    bool       // the stream subscribes on this server
+	isRemote   bool       // it subscribes on another
+	isLive     bool       // one of those subscriptions is not behind a link that is down
+	viaGateway bool       // the stream is reached through a gateway
+	hasOthers  bool       // there are subscribers besides the stream
 }
 
 // findReceivers sorts the subscriptions in r, which match a message of the given sender. It leaves out gateways.

@@ -42,6 +42,7 @@ type request struct {
 	inQuestion         int64 // the value of expected when the present attempt of a check began; 0 if it is not about this request
 	inboxIndex         int   // of a pull request in question, in Question.Inboxes
 	isInDoubt          bool  // a server was lost while it was under way
+	isUnconfirmed      bool  // it has left through a gateway, and no leader has said since that it has arrived
 }
 
 // trackLocked records a message that is about to be delivered, if its response will pass this server.
@@ -61,7 +62,7 @@ func (s *streamState) trackLocked(p *core.Publisher, k kind, m *core.Msg, to *re
 	if isFirst || q.link == nil || !q.link.IsDown() {
 		q.link = to.link
 	}
-	q.sentAt = t.now
+	q.sentAt, q.isUnconfirmed = t.now, to.viaGateway
 	q.expected += countResponses(k, m)
 	t.freeCopy(q)
 	if isFirst && !(s.isRepeating && p.IsReplaying(m)) && isSafeToRepeat(k, m) && t.tracker.copyBytes.Load() < int64(memlimit.Cap(maxCopyBytes, 32)) {
@@ -235,6 +236,7 @@ func (s *streamState) expireRequestsLocked() {
 }
 
 // isOverdue reports whether the leader should have responded by now. Pull requests wait by design, and any replica may have a get.
+// Those are checked only if they have left through a gateway, because the loss of a server behind it takes seconds to show.
 func (q *request) isOverdue(now time.Time) bool {
-	return (q.kind == kindPublish || q.kind == kindAck) && now.Sub(q.sentAt) > overdueAge
+	return (q.kind == kindPublish || q.kind == kindAck || q.isUnconfirmed) && now.Sub(q.sentAt) > overdueAge
 }

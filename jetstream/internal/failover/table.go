@@ -90,7 +90,7 @@ func (s *streamState) addGatewayLocked(to *receivers, k kind, subject []byte) {
 	case k == kindPublish && s.IsInCluster:
 		to.hasOthers = true
 	default:
-		to.link, to.isRemote, to.isLive = nil, true, true
+		to.link, to.isRemote, to.isLive, to.viaGateway = nil, true, true, true
 	}
 }
 
