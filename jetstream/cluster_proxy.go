@@ -68,7 +68,8 @@ func (ce *clusterEngine) startProxy() error {
 	}, core.WithLocalPreference)
 }
 
-// HasOpenRequests reports whether this server is the proxy of a request that has no response yet.
+// HasOpenRequests reports whether this server is the proxy of a request that has no response yet, or holds messages for a
+// stream without a leader.
 func (e *Engine) HasOpenRequests() bool {
 	ce := e.cluster.Load()
 	return ce != nil && (ce.proxy.HasOpenRequests() || ce.failover.IsHolding())

@@ -12,12 +12,12 @@ const stopTimeout = 10 * time.Second
 
 // The steps of a stop end when these percentages of its time have passed. Most of the rest is for closing the streams.
 const (
-	handOverPercent = 20
-	clientsPercent  = 50
-	servicesPercent = 60
-	linksPercent    = 67
-	sessionsPercent = 72 // of MQTT
-	waitsPercent    = 95
+	handOverPercent     = 20
+	clientsPercent      = 50
+	lastHandOverPercent = 60
+	linksPercent        = 70
+	sessionsPercent     = 75 // of MQTT
+	waitsPercent        = 95
 	// flushPercent is the time that peers have to read their last data, from when their connections are closed.
 	flushPercent = 10
 )
@@ -126,27 +126,28 @@ func (s *Server) finishDraining(t stopSchedule) {
 	clients, _ := s.listConnsToRelease()
 	s.releaseAndWait(clients, t.at(clientsPercent))
 	// This server may have won an election meanwhile, or may have had too many streams to transfer.
-	s.transferLeaderships(t.at(servicesPercent))
-	s.drainer.StopServices(t.at(servicesPercent), func() bool {
-		e := s.jetstream.Load()
-		return e != nil && e.HasOpenRequests()
-	})
-	// Links come last, because the requests of clients and services may depend on them.
+	s.transferLeaderships(t.at(lastHandOverPercent))
+	// Links come last, because the requests of clients may depend on them.
+	s.drainer.WithdrawServices(t.at(linksPercent))
 	s.moveLinks(t.at(linksPercent))
+	if e := s.jetstream.Load(); e != nil {
+		s.drainer.AwaitServices(t.at(linksPercent), e.HasOpenRequests)
+	}
+	_, spokes := s.listConnsToRelease()
+	s.releaseAndWait(spokes, t.at(linksPercent))
 	s.shutDown(t, t.share(flushPercent))
 }
 
 // moveLinks has the spokes and the gateways of other clusters connect to another server of this cluster. [L-39] [G-43]
 func (s *Server) moveLinks(deadline time.Time) {
-	if s.drainer.HasClusterPeer() {
-		moving := s.leafnodes.AskSpokesToMove()
-		if s.gateways != nil {
-			moving = append(moving, s.gateways.AskDialersToMove()...)
-		}
-		s.drainer.AwaitMoves(moving, deadline)
+	if !s.drainer.HasClusterPeer() {
+		return
 	}
-	_, spokes := s.listConnsToRelease()
-	s.releaseAndWait(spokes, deadline)
+	moving := s.leafnodes.AskSpokesToMove()
+	if s.gateways != nil {
+		moving = append(moving, s.gateways.AskDialersToMove()...)
+	}
+	s.drainer.AwaitMoves(moving, deadline)
 }
 
 func (s *Server) releaseAndWait(conns []*core.Conn, deadline time.Time) {

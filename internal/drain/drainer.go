@@ -102,9 +102,9 @@ func (d *Drainer) Wait(deadline time.Time) {
 	})
 }
 
-// StopServices withdraws the server's own members from their queue groups, such as those of the JetStream API and of direct gets.
-// It then waits until isBusy reports that the requests that they have taken are answered, or until the deadline.
-func (d *Drainer) StopServices(deadline time.Time, isBusy func() bool) {
+// WithdrawServices withdraws the server's own members from their queue groups, such as those of the JetStream API and of direct gets.
+// It waits for the requests that are on their way. [JC-162]
+func (d *Drainer) WithdrawServices(deadline time.Time) {
 	if !d.HasPeer() {
 		return
 	}
@@ -118,7 +118,11 @@ func (d *Drainer) StopServices(deadline time.Time, isBusy func() bool) {
 	ctx, cancel := context.WithDeadline(d.ctx, deadline)
 	defer cancel()
 	d.awaitRoundTrip(ctx, d.opt.Broker.Account(core.GlobalAccount))
-	await(ctx, time.Until(deadline), func() bool { return !isBusy() || !d.HasPeer() })
+}
+
+// AwaitServices waits until isBusy reports that the server has responded to the requests that it has taken, or until the deadline.
+func (d *Drainer) AwaitServices(deadline time.Time, isBusy func() bool) {
+	await(d.ctx, min(time.Until(deadline), maxRequestAge), func() bool { return !isBusy() || !d.HasPeer() })
 }
 
 // AwaitMoves waits until the other servers have closed the given links, which they were asked to move, or until the deadline.
