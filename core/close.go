@@ -47,6 +47,9 @@ func (c *Conn) flushForClose(reason protocol.CloseReason) {
 	c.ping.stop()
 	c.broker.routes.Delete(c)
 	c.broker.gatewayConns.Delete(c)
+	if c.Kind().IsRoute() {
+		c.broker.gatewayPings.finishAllOf(c)
+	}
 	c.reportLinkClosing()
 	nc := c.Transport()
 	if err := nc.SetReadDeadline(time.Unix(1, 0)); err != nil {

@@ -15,26 +15,48 @@ const gatewayPingTimeout = time.Second
 type gatewayPings struct {
 	mu      sync.Mutex
 	lastID  uint64
-	waiting map[uint64]chan struct{} // closed by the confirmation with that id
+	waiting map[uint64]awaitedConfirmation // by id
 }
 
-func (g *gatewayPings) add() (id uint64, confirmed chan struct{}) {
+type awaitedConfirmation struct {
+	route     *Conn
+	confirmed chan struct{} // closed by the confirmation, or when the route closes
+}
+
+func (g *gatewayPings) add(route *Conn) (id uint64, confirmed chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.waiting == nil {
-		g.waiting = make(map[uint64]chan struct{})
+		g.waiting = make(map[uint64]awaitedConfirmation)
 	}
 	g.lastID++
-	g.waiting[g.lastID] = make(chan struct{})
-	return g.lastID, g.waiting[g.lastID]
+	confirmed = make(chan struct{})
+	if _, isClosed := route.Closed(); isClosed {
+		close(confirmed)
+	} else {
+		g.waiting[g.lastID] = awaitedConfirmation{route, confirmed}
+	}
+	return g.lastID, confirmed
 }
 
 func (g *gatewayPings) finish(id uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if confirmed := g.waiting[id]; confirmed != nil {
-		close(confirmed)
+	if w, ok := g.waiting[id]; ok {
+		close(w.confirmed)
 		delete(g.waiting, id)
+	}
+}
+
+// finishAllOf ends the waits for a route that has closed.
+func (g *gatewayPings) finishAllOf(route *Conn) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for id, w := range g.waiting {
+		if w.route == route {
+			close(w.confirmed)
+			delete(g.waiting, id)
+		}
 	}
 }
 
@@ -57,7 +79,7 @@ func (a *Account) AwaitInterestInOtherClusters() {
 			continue
 		}
 		asked[c.Name()] = true
-		id, confirmed := b.gatewayPings.add()
+		id, confirmed := b.gatewayPings.add(c)
 		defer b.gatewayPings.finish(id)
 		c.queueEnvelope(a, &envelope{pingGateways: id})
 		c.Probe() // shows later calls whether the route is overdue
