@@ -56,8 +56,8 @@ func (c *client) endPulls(inboxes []*core.Subscription) {
 	}
 }
 
-// endAtConsumer sends a pull without a reply subject, which makes the consumer drop the pulls that have no subscriber. Otherwise they
-// would be served in addition to the client's next one, and could overflow its buffer.
+// endAtConsumer sends a pull whose reply subject is in its body, which makes the consumer drop the pulls that have no subscriber.
+// Otherwise they would be served in addition to the client's next one, and could overflow its buffer.
 func endAtConsumer(inbox *core.Subscription, pull *core.Pull) {
 	if !inbox.Account().HasInterest(pull.Subject) {
 		return
@@ -65,7 +65,7 @@ func endAtConsumer(inbox *core.Subscription, pull *core.Pull) {
 	p := inbox.Conn().Broker().NewPublisher(core.KindAccount)
 	m := p.PushFrame()
 	m.Account, m.Subject = inbox.Account(), pull.Subject
-	m.SetContent(nil, nil)
+	m.SetContent(nil, pull.Reply)
 	p.Publish(m)
 	p.PopFrame()
 	p.EndBatch()

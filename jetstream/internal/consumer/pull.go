@@ -91,8 +91,7 @@ func parsePull(body []byte) (r pullRequest, plain bool, err error) {
 // handlePull handles a pull request. [J-38]
 func (c *Consumer) handlePull(m *Message) {
 	if len(m.Reply) == 0 {
-		// A stopping server has ended a client's pulls. They must be gone before the client subscribes again. [JC-161]
-		c.pulls.removeAbandoned(c)
+		c.pulls.removeEnded(c, m.Payload)
 		return
 	}
 	c.env.Strays.noteNewPull(m.Reply)

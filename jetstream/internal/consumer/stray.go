@@ -97,6 +97,15 @@ func (q *pullQueue) removeUnreachable(i int) {
 	q.remove(i)
 }
 
+// removeEnded handles the notice that a client's own server has ended the pull requests with the given reply subject. They must be
+// gone before the client subscribes again, and need no other status. Behind an import they have another reply subject. [JC-161]
+func (q *pullQueue) removeEnded(c *Consumer, reply []byte) {
+	q.removeAbandoned(c)
+	if s := q.env.Strays; s != nil {
+		delete(s.byReply, string(reply))
+	}
+}
+
 // EachWaitingPull calls f with the reply subject of each waiting pull request, and the number of messages that it still asks for.
 func (c *Consumer) EachWaitingPull(f func(reply []byte, msgsLeft int)) {
 	for _, p := range c.pulls.list {
