@@ -94,10 +94,15 @@ func (n *node) createQueue(consumer object) {
 
 // killDuring lets the others' messages to this server get lost, and then kills it.
 func (n *node) killDuring(send func()) {
+	var ends []func()
 	for _, other := range n.nodes {
-		n.net.Stall(other.ip, n.ip)
+		ends = append(ends, n.net.Stall(other.ip, n.ip))
 	}
 	send()
+	n.host.Kill()
+	for _, end := range ends {
+		end() // so that dialing the server fails at once
+	}
 	n.kill()
 }
 
