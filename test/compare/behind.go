@@ -16,7 +16,7 @@ const behindRatio = 0.95
 // behindHeading is the title of the row above those that findWorkloadsBehind adds.
 const behindHeading = "**other workloads in which midge is or was behind**"
 
-// longWorkloads take too long for findWorkloadsBehind. The page has sections on them.
+// longWorkloads take too long for findWorkloadsBehind, as outageWorkloads do. The page has sections on them.
 var longWorkloads = []string{"js-r3-rest", "js-r3-failover", "js-r3-consumers-kill", "js-r3-catch-up"}
 
 // listFiguresBehind returns those of a row's figures in which a binary is behind the reference.
@@ -53,7 +53,7 @@ func (c *command) describeRowsBehind(rows []pageRow, results map[string]metricsB
 func (c *command) findWorkloadsBehind(ctx context.Context, candidates []workload, results map[string]metricsByBinary) error {
 	var errs []error
 	for _, w := range candidates {
-		if results[w.name] != nil || slices.Contains(longWorkloads, w.name) {
+		if results[w.name] != nil || slices.Contains(longWorkloads, w.name) || strings.HasPrefix(w.name, outagePrefix) {
 			continue
 		}
 		var r metricsByBinary

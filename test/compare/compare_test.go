@@ -73,7 +73,7 @@ func checkWorkload(t *testing.T, w workload, b serverBinary) {
 		t.Error("no figures")
 	}
 	for name, v := range f {
-		mayBeZero := name == memory || name == anonymousMemory || name == memoryPerItem || name == kernelShare || name == idleCoreShare
+		mayBeZero := name == memory || name == anonymousMemory || name == memoryPerItem || name == kernelShare || name == idleCoreShare || name == missedAims
 		if math.IsNaN(v) || math.IsInf(v, 0) || (v <= 0 && !mayBeZero) {
 			t.Errorf("%s is %v", name, v)
 		}

@@ -32,6 +32,7 @@ const (
 	creationTime    metric = "create-ms"    // mean time to create a stream
 	syncTime        metric = "sync-µs"      // mean time of the disk's cheapest sync
 	catchUpTime     metric = "catch-up-ms"  // until a replica that returns is current
+	missedAims      metric = "misses"       // activities that stood still for too long, or got a forbidden error
 	idleCoreShare   metric = "core-%"       // processor time while idle
 
 	publishRate      metric = "publish-rate" // acknowledged messages per second during a disturbance
