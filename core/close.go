@@ -51,6 +51,9 @@ func (c *Conn) flushForClose(reason protocol.CloseReason) {
 		c.broker.gatewayPings.finishAllOf(c)
 	}
 	c.reportLinkClosing()
+	if c.linkObserver != nil {
+		c.linkObserver.LinkClosing()
+	}
 	nc := c.Transport()
 	if err := nc.SetReadDeadline(time.Unix(1, 0)); err != nil {
 		c.broker.log.Debugf("%s - Read deadline: %v", c, err)

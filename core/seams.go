@@ -62,6 +62,14 @@ type Failover interface {
 	LinkClosing(c *Conn)
 }
 
+// LinkObserver sees what this server's NATS clients ask over one link. Its methods must not block.
+type LinkObserver interface {
+	// NoteRequest is called before a message with a reply subject is queued. It must not retain the slices.
+	NoteRequest(subject, reply []byte)
+	// LinkClosing is called when the link has failed or is being closed.
+	LinkClosing()
+}
+
 // ResponseObserver sees the messages of an account that may be responses of streams. Its methods must not block.
 type ResponseObserver interface {
 	// Observe is called for each message that another server has sent, or that this server has made.

@@ -290,6 +290,9 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 		// Count a drop for the queue groups that did not fit into the control line.
 		p.countRefusedDelivery(m, trace.NotDeliveredControlLine, c)
 	}
+	if len(reply) > 0 && c.linkObserver != nil && m.From.IsClient() && p.conn != nil && p.conn.mqtt == nil {
+		c.linkObserver.NoteRequest(subject, reply)
+	}
 	return p.queueForLink(c, line, m)
 }
 

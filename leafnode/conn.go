@@ -27,11 +27,12 @@ type Conn struct {
 	// Immutable after the handshake.
 	conn            *core.Conn
 	manager         *Manager
-	remote          *Remote    // the remote that was dialed; nil for an accepted connection
-	compressionMode string     // compression mode, as negotiated
-	compressedConn  *link.Conn // nil without compression
-	dialer          *dialer    // the dialer that made the connection, if any; its goroutine runs the read loop
-	initialSettings *Settings  // the settings when the connection was made
+	remote          *Remote       // the remote that was dialed; nil for an accepted connection
+	compressionMode string        // compression mode, as negotiated
+	compressedConn  *link.Conn    // nil without compression
+	dialer          *dialer       // the dialer that made the connection, if any; its goroutine runs the read loop
+	requests        *openRequests // nil unless this server has dialed
+	initialSettings *Settings     // the settings when the connection was made
 
 	// Set on registration and immutable from then on.
 	account       *core.Account

@@ -25,6 +25,9 @@ func (c *Conn) handleMessage(p *protocol.Parser) error {
 	if !c.registered {
 		return errHandshakeIncomplete
 	}
+	if c.requests != nil {
+		c.requests.noteResponse(p.Subject, p.Wire[p.HdrLen:])
+	}
 	return link.Receive(c.conn, c.account, p, c)
 }
 

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"math/rand/v2"
 	"net"
 	"net/url"
@@ -40,7 +41,7 @@ type dialer struct {
 
 	knownURLs        atomic.Pointer[[]*url.URL] // a copy of the urls field that the failover goroutine may read
 	preferredAddress atomic.Pointer[string]     // the address that link.Failover has chosen for the next attempt
-	resumeClients    atomic.Pointer[func()]     // nil unless the connection is moving; see move.go
+	resumeClients    atomic.Pointer[func()]     // nil unless the clients wait for the next connection
 
 	// Owned by run.
 	remote        *Remote
@@ -112,7 +113,7 @@ func (d *dialer) NextAttempt(failures int) (pause time.Duration, again bool) {
 		return d.retryAfter, true
 	case d.preferredAddress.Load() != nil:
 		return 0, true
-	case failures == 0 && d.resumeClients.Load() != nil:
+	case failures == 0 && d.resumeClients.Load() != nil && d.conn.Load().isMoving.Load():
 		return 0, true
 	case d.quickAttempts > 0:
 		d.quickAttempts--
@@ -195,6 +196,7 @@ func (d *dialer) connect() (_ *Conn, err error) {
 		return nil, err
 	}
 	c := d.manager.newConn(nc, d.remote)
+	c.requests = &openRequests{conn: c, seed: maphash.MakeSeed(), slotByReply: make(map[uint64]int)}
 	defer func() {
 		if err != nil {
 			c.conn.SetCloseDetail(err.Error())
@@ -202,6 +204,7 @@ func (d *dialer) connect() (_ *Conn, err error) {
 		d.failure.Store(link.NewCloseFailure(c.conn, c.registered))
 	}()
 	c.dialer, c.account = d, acc
+	c.conn.SetLinkObserver(c.requests)
 	ended := make(chan struct{})
 	defer close(ended)
 	d.connEnded.Store(&ended)
@@ -238,6 +241,7 @@ func (d *dialer) connect() (_ *Conn, err error) {
 	failover := d.newFailover(c, info.ServerID)
 	d.manager.deps.Broker.Go("leafnode failover", func() { failover.RunProbeLoop(done) })
 	c.conn.Serve()
+	c.requests.answerAll()
 	return c, nil
 }
 

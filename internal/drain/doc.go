@@ -14,7 +14,7 @@
 //
 // The client's subscriptions are withdrawn before it can renew them elsewhere, so no message reaches it on both ways.
 //
-// On a spoke whose hub stops, the clients stay, and are paused while the connection moves (spoke.go).
+// On a spoke whose hub stops or is lost, the clients stay, and are paused until it has the next hub (spoke.go).
 //
 // Lock order: Drainer.mu and relay.mu come before the locks of core. Neither is taken while the other is held.
 package drain
