@@ -14,17 +14,17 @@ import (
 
 const (
 	mqttPort = ":1883"
-	// devicePause is the time between two publishes of a device, and between two of its attempts to connect.
-	devicePause = 100 * time.Millisecond
+	// redialPause is the time between two attempts of a device to connect.
+	redialPause = 100 * time.Millisecond
 )
 
 // deviceActivities returns publishers and subscribers with persistent sessions. Each subscriber listens to the publisher
 // that begins on the next server.
-func (m *maintenance) deviceActivities() (list []outages.Activity) {
+func (m *maintenance) deviceActivities(interval time.Duration) (list []outages.Activity) {
 	for _, qos := range []byte{1, 2} {
 		start := func(run func(*device) error) func(*outages.Client) error {
 			return func(c *outages.Client) error {
-				return run(&device{Client: c, maintenance: m, qos: qos, server: c.First, delay: m.drawClientDelay()})
+				return run(&device{Client: c, maintenance: m, qos: qos, server: c.First, delay: m.drawClientDelay(), interval: interval})
 			}
 		}
 		list = append(list,
@@ -48,7 +48,8 @@ type device struct {
 	maintenance *maintenance
 	qos         byte
 	server      int
-	delay       time.Duration
+	delay       time.Duration // of its link
+	interval    time.Duration // between two publishes
 }
 
 func (d *device) topic(publisher int) string {
@@ -80,7 +81,7 @@ func (d *device) keepConnected(c *harness.MQTTClient, step func(*harness.MQTTCli
 				continue
 			}
 			c.Close()
-			for ; err != nil && d.Context().Err() == nil; time.Sleep(devicePause) {
+			for ; err != nil && d.Context().Err() == nil; time.Sleep(redialPause) {
 				d.Report(err)
 				c, err = d.connect()
 			}
@@ -115,7 +116,7 @@ func (d *device) publish() error {
 		if err == nil {
 			d.Report(nil)
 			n, isSent, isReceived = n+1, false, false
-			time.Sleep(devicePause)
+			time.Sleep(d.interval)
 		}
 		return err
 	})

@@ -8,12 +8,16 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/test/outages"
 )
+
+// busyActivities is the number of activities in a busy run.
+const busyActivities = 4
 
 var onlyActivities = flag.String("activities", "", "in TestOutages, run only the activities that match this regular expression")
 
@@ -68,10 +72,8 @@ func (m *maintenance) run(t *testing.T, w *world) {
 		time.Sleep(5 * time.Minute) // for the library's goroutines that wait for a timeout
 	}()
 	m.sleep(calmAfter) // the edge server may have dialed too early
-	apps, err := outages.Start(outages.Config{
-		Connect: m.connectApplication, Activities: m.listActivities(), Logf: w.story.note,
-		Interval: between(m.random, 100*time.Millisecond, 150*time.Millisecond),
-	})
+	activities, interval := m.chooseLoad()
+	apps, err := outages.Start(outages.Config{Connect: m.connectApplication, Activities: activities, Interval: interval, Logf: w.story.note})
 	if err != nil {
 		t.Errorf("%v\n\n%s", err, w.story.tellAll())
 		return
@@ -79,6 +81,7 @@ func (m *maintenance) run(t *testing.T, w *world) {
 	defer apps.Close()
 	m.pause()
 	w.story.note("the operation begins")
+	began := time.Since(w.story.began)
 	results, err := apps.Measure(m.operation.kind, func() error { return m.operation.run(m) })
 	if err != nil {
 		t.Errorf("the operation fails: %v", err)
@@ -91,6 +94,9 @@ func (m *maintenance) run(t *testing.T, w *world) {
 	if len(results) > 0 {
 		t.Log("at worst, ", slices.MaxFunc(results, func(a, b outages.Result) int { return int(a.Standstill - b.Standstill) }))
 	}
+	if m.operation.kind == outages.Planned {
+		m.checkLog(t, began)
+	}
 	if err := apps.CheckStream(); err != nil {
 		t.Error(err)
 	}
@@ -101,13 +107,27 @@ func (m *maintenance) run(t *testing.T, w *world) {
 	}
 }
 
-func (m *maintenance) listActivities() []outages.Activity {
-	all := outages.Activities
+// chooseLoad returns all activities at a slow pace. Every other 40 seeds have only a few, so busy that calls are under way at most moments.
+func (m *maintenance) chooseLoad() (activities []outages.Activity, interval time.Duration) {
+	activities, interval = slices.Clone(outages.Activities), between(m.random, 100*time.Millisecond, 150*time.Millisecond)
+	isBusy := m.seed/uint64(len(operations)*len(settings))%2 == 1
+	if isBusy {
+		m.random.Shuffle(len(activities), func(i, j int) { activities[i], activities[j] = activities[j], activities[i] })
+		activities, interval = activities[:busyActivities], interval/10
+	}
 	if m.setting.hasDevices {
-		all = m.deviceActivities()
+		activities = m.deviceActivities(interval)
 	}
 	only := regexp.MustCompile(*onlyActivities)
-	return slices.DeleteFunc(slices.Clone(all), func(a outages.Activity) bool { return !only.MatchString(a.Name) })
+	return slices.DeleteFunc(activities, func(a outages.Activity) bool { return !only.MatchString(a.Name) }), interval
+}
+
+// checkLog fails the test if a server has logged an error since the operation began.
+func (m *maintenance) checkLog(t *testing.T, began time.Duration) {
+	logged := m.story.tell(math.MaxInt, func(l line) bool { return l.isLog && l.at >= began && strings.Contains(l.text, " ERR ") })
+	if logged != "" {
+		t.Errorf("a planned operation logs errors:\n%s", logged)
+	}
 }
 
 // pause waits between two steps of an operation.
