@@ -271,7 +271,7 @@ func TestLeaderServesHeldPullsAfterFailedTransfer(t *testing.T) {
 	})
 }
 
-// Only so many transfers of a server run at a time, but none waits for long. [JC-127]
+// Only so many transfers of a server run at a time, and none begins once it shuts down. [JC-127]
 func TestTransfersTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p transferPacer
@@ -280,11 +280,12 @@ func TestTransfersTakeTurns(t *testing.T) {
 			release = p.admit(nil)
 		}
 		time.AfterFunc(time.Second, release)
-		if p.admit(nil); time.Since(began) != time.Second {
+		if release = p.admit(nil); time.Since(began) != time.Second {
 			t.Errorf("a transfer begins after %v, and not when another ends", time.Since(began))
 		}
-		if p.admit(nil); time.Since(began) != time.Second+maxTransferDelay {
-			t.Errorf("the last transfer begins after %v", time.Since(began))
+		p.isClosed.Store(true)
+		if release(); p.admit(nil) != nil {
+			t.Error("a transfer begins during the shutdown")
 		}
 	})
 }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -9,16 +10,14 @@ import (
 
 // A server that stops transfers all its streams at once. This file keeps those transfers from slowing each other down. [JC-127]
 
-const (
-	// maxOutgoingTransfers is how many streams of a server hold messages back at a time. The others go on serving meanwhile.
-	maxOutgoingTransfers = 128
-	// maxTransferDelay is how long a transfer waits to be one of them. Over long links, thousands could not take turns before their
-	// server has to stop.
-	maxTransferDelay = 3 * time.Second
-)
+// maxOutgoingTransfers is how many streams of a server hold messages back at a time. The others go on serving meanwhile, even if
+// the server's time runs out: on a busy machine, more transfers at once would only time out together.
+const maxOutgoingTransfers = 128
 
 // transferPacer is shared by the leadership transfers of a server. Its zero value is ready to use.
 type transferPacer struct {
+	isClosed atomic.Bool // the server is shutting down, and could not finish another transfer
+
 	mu       sync.Mutex    // guards the fields below
 	outgoing chan struct{} // a semaphore; nil until it is needed
 	// nextTrips has an entry while a round trip is under way. Its value is closed when the round trip after that one ends, and is
@@ -32,7 +31,8 @@ type roundTrip struct {
 	timeout time.Duration
 }
 
-// admit waits until an outgoing transfer may begin, and returns the function to call when it has ended.
+// admit waits until an outgoing transfer may begin, and returns the function to call when it has ended. The result is nil if stop
+// is closed first, or if the pacer has been closed.
 func (p *transferPacer) admit(stop <-chan struct{}) (release func()) {
 	p.mu.Lock()
 	if p.outgoing == nil {
@@ -42,11 +42,14 @@ func (p *transferPacer) admit(stop <-chan struct{}) (release func()) {
 	p.mu.Unlock()
 	select {
 	case outgoing <- struct{}{}:
-		return func() { <-outgoing }
-	case <-time.After(maxTransferDelay):
 	case <-stop:
+		return nil
 	}
-	return func() {}
+	if p.isClosed.Load() {
+		<-outgoing
+		return nil
+	}
+	return func() { <-outgoing }
 }
 
 // join returns a channel that is closed at the end of a round trip that begins after the call. All callers share it.

@@ -116,5 +116,8 @@ func (r *Registry) AwaitTransfers(deadline time.Time) bool {
 	return !slices.ContainsFunc(r.All(), func(rep *Replica) bool { return !rep.awaitTransfers(time.Until(deadline)) })
 }
 
-// PrepareShutdown removes erased messages from the journal.
-func (r *Registry) PrepareShutdown() { r.eraseFromJournalNow() }
+// PrepareShutdown gives up the transfers that wait for their turn, and removes erased messages from the journal.
+func (r *Registry) PrepareShutdown() {
+	r.transfers.isClosed.Store(true)
+	r.eraseFromJournalNow()
+}

@@ -77,7 +77,11 @@ func (rep *Replica) PrepareTransferTo(server string) {
 	rep.Stream.Env.Broker.Go("stream transfers leadership", func() {
 		defer rep.endOutgoingTransfer()
 		defer rep.transferring.Store(false)
-		defer rep.pacer().admit(rep.Stream.Stopping())()
+		release := rep.pacer().admit(rep.Stream.Stopping())
+		if release == nil {
+			return
+		}
+		defer release()
 		if server != "" && bestSuccessor(rep.ListSuccessors(), server) == "" {
 			server = ""
 		}
