@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -34,7 +35,7 @@ func (e *Engine) HandOver(deadline time.Time) {
 	for range handOverRounds {
 		hasBegun := ce.beginStreamTransfers()
 		isBusy := ce.replicas.IsTransferring()
-		if !ce.replicas.AwaitTransfers(deadline) {
+		if !ce.awaitTransfers(deadline) {
 			ce.node.DisableLeadershipTransfer() // so that Stop does not wait again
 			return
 		}
@@ -45,6 +46,21 @@ func (e *Engine) HandOver(deadline time.Time) {
 	if stepsDown {
 		ce.node.AwaitState(min(time.Until(deadline), metaHandOverTimeout), ce.stop, func(st *cluster.State) bool { return !st.Leads })
 	}
+}
+
+// awaitTransfers waits for the transfers that have begun, and reports whether they have ended. It gives up at the deadline, or when
+// all other servers turn out to be stopping too.
+func (ce *clusterEngine) awaitTransfers(deadline time.Time) bool {
+	const pollInterval = 50 * time.Millisecond
+	for !ce.replicas.AwaitTransfers(time.Now().Add(min(time.Until(deadline), pollInterval))) {
+		isAnyStaying := slices.ContainsFunc(ce.node.State().Present, func(p cluster.Peer) bool {
+			return p.Server != ce.engine.opts.ServerName && !p.Place.Draining
+		})
+		if !isAnyStaying || !time.Now().Before(deadline) {
+			return false
+		}
+	}
+	return true
 }
 
 // stepDownIfMetaLeader begins to transfer the meta leadership, and reports whether it has.
