@@ -10,14 +10,17 @@ import (
 // stopTimeout is the time within which DrainAndShutdown stops the server. Docker kills it after as long. [C-29]
 const stopTimeout = 10 * time.Second
 
+// exitTime is how long before its time is up a stop counts as overdue.
+const exitTime = 500 * time.Millisecond
+
 // The steps of a stop end when these percentages of its time have passed. Most of the rest is for closing the streams.
 const (
 	handOverPercent     = 20
 	clientsPercent      = 50
-	lastHandOverPercent = 60
+	lastHandOverPercent = 50
 	linksPercent        = 70
 	sessionsPercent     = 75 // of MQTT
-	waitsPercent        = 95
+	waitsPercent        = 90
 	// flushPercent is the time that peers have to read their last data, from when their connections are closed.
 	flushPercent = 10
 )
@@ -58,6 +61,7 @@ func (s *Server) DrainAndShutdown() {
 		<-s.stopped
 	case s.isReady() && s.drainer.HasPeer() && s.stopAccepting(stateDraining):
 		s.log.Noticef("Stop accepting new clients, and move the existing ones to other servers")
+		defer s.reportOverdueAt(schedule.at(100)).Stop()
 		s.handOver(schedule.at(handOverPercent))
 		s.finishDraining(schedule)
 	case s.hurryIfDraining(): // another call has come first
@@ -65,6 +69,16 @@ func (s *Server) DrainAndShutdown() {
 	default:
 		s.shutDown(schedule, schedule.duration/2)
 	}
+}
+
+// StopOverdue returns a channel that is closed if DrainAndShutdown or LameDuckShutdown is about to exceed its time, on a server that
+// had a peer. That takes a very slow disk or machine. The process may then exit: nothing is lost, and the next start repairs the
+// streams that were still open, as after a crash. [C-29]
+func (s *Server) StopOverdue() <-chan struct{} { return s.overdue }
+
+// reportOverdueAt must be called at most once.
+func (s *Server) reportOverdueAt(end time.Time) *time.Timer {
+	return time.AfterFunc(time.Until(end)-exitTime, func() { close(s.overdue) })
 }
 
 // stopAccepting puts a running server into the given state, and closes the clients' listeners. It reports whether the server was

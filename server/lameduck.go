@@ -20,6 +20,9 @@ func (s *Server) LameDuckShutdown() {
 	// The last part of the duration is for what DrainAndShutdown would do.
 	last := stopSchedule{duration: min(stopTimeout, opts.LameDuckDuration/3)}
 	last.began = end.Add(-last.duration)
+	if s.drainer.HasPeer() {
+		defer s.reportOverdueAt(end).Stop()
+	}
 	s.log.Noticef("Entering lame duck mode, stop accepting new clients")
 	if s.system != nil {
 		s.system.PublishLameDuck()

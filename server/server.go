@@ -82,6 +82,7 @@ type Server struct {
 	ready     chan struct{} // closed when all listeners accept connections
 	startDone chan struct{} // closed when Start has opened everything, or failed
 	hurried   chan struct{} // closed when DrainAndShutdown cuts lame duck mode short
+	overdue   chan struct{} // see StopOverdue
 	stopping  chan struct{} // closed when Shutdown begins
 	stopped   chan struct{} // closed when Shutdown is done
 
@@ -148,7 +149,8 @@ func newServer(opts *Options, clockOffset func() time.Duration, disk vfs.FS) (*S
 	s := &Server{
 		callerOptions: opts, id: id, log: logging.New(nil), goroutines: new(group.Group),
 		ready: make(chan struct{}), startDone: make(chan struct{}), stopping: make(chan struct{}), stopped: make(chan struct{}),
-		hurried: make(chan struct{}), startTime: time.Now(), clockOffset: clockOffset, simulatedDisk: disk, clientNetwork: netx.Sockets{},
+		hurried: make(chan struct{}), overdue: make(chan struct{}),
+		startTime: time.Now(), clockOffset: clockOffset, simulatedDisk: disk, clientNetwork: netx.Sockets{},
 	}
 	own := *opts
 	s.options.Store(&own)

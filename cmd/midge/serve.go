@@ -154,9 +154,12 @@ func (p *program) serve(values flagValues) int {
 	defer stopSignals()
 	h := &signalHandler{server: srv, log: srv, group: goroutines, notifySocket: p.getenv("NOTIFY_SOCKET")}
 	goroutines.Go("signals", func() { h.run(signals, stopped) })
+	isOverdue := false
 	defer func() {
 		close(stopped)
-		goroutines.Wait()
+		if !isOverdue {
+			goroutines.Wait()
+		}
 	}()
 
 	srv.Start() // a startup error is logged as fatal by Start itself
@@ -169,11 +172,36 @@ func (p *program) serve(values flagValues) int {
 			srv.Errorf("%v", err)
 		}
 	}
-	srv.WaitForShutdown()
+	isOverdue = !awaitShutdown(srv, goroutines)
+	if isOverdue {
+		srv.Warnf("Exiting before the shutdown is complete, because its time is up. The next start takes longer, and loses nothing")
+		return 0
+	}
 	if srv.ShutdownError() != nil { // the server has already logged the error
 		return 1
 	}
 	return 0
+}
+
+// stoppingServer is the part of a server that awaitShutdown uses.
+type stoppingServer interface {
+	WaitForShutdown()
+	StopOverdue() <-chan struct{}
+}
+
+// awaitShutdown waits until the server has stopped. It returns false if the stop is overdue first. [C-29]
+func awaitShutdown(srv stoppingServer, g *group.Group) bool {
+	done := make(chan struct{})
+	g.Go("await shutdown", func() {
+		srv.WaitForShutdown()
+		close(done)
+	})
+	select {
+	case <-done:
+		return true
+	case <-srv.StopOverdue():
+		return false
+	}
 }
 
 // addTelemetryAndLivePage adds OpenTelemetry span export, Prometheus metrics and the web UI to srv. They are kept out of

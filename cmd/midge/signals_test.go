@@ -30,7 +30,7 @@ func newFakeServer(reloadErr error) *fakeServer {
 	return f
 }
 
-func (f *fakeServer) DrainAndShutdown()         { f.calls <- "shutdown" }
+func (f *fakeServer) DrainAndShutdown() { f.calls <- "shutdown" }
 func (f *fakeServer) LameDuckShutdown() { f.calls <- "lame duck" }
 func (f *fakeServer) ReopenLogFile()    { f.calls <- "reopen" }
 func (f *fakeServer) Reload() error     { f.calls <- "reload"; return f.reloadErr }
@@ -120,4 +120,23 @@ func TestNotifyWithoutManager(t *testing.T) {
 	if got := <-f.calls; !strings.HasPrefix(got, "ERR notify service manager: ") {
 		t.Errorf("log: %s", got)
 	}
+}
+
+type hangingServer struct{ stopped, overdue chan struct{} }
+
+func (h hangingServer) WaitForShutdown()             { <-h.stopped }
+func (h hangingServer) StopOverdue() <-chan struct{} { return h.overdue }
+
+// The process does not wait for a shutdown that is overdue. [C-29]
+func TestOverdueShutdownIsLeft(t *testing.T) {
+	h, g := hangingServer{make(chan struct{}), make(chan struct{})}, new(group.Group)
+	close(h.overdue)
+	if awaitShutdown(h, g) {
+		t.Error("an overdue shutdown counts as complete")
+	}
+	close(h.stopped)
+	if !awaitShutdown(hangingServer{stopped: h.stopped}, g) {
+		t.Error("a complete shutdown counts as overdue")
+	}
+	g.Wait()
 }

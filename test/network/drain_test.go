@@ -530,6 +530,31 @@ func TestStopIsBounded(t *testing.T) {
 	}
 }
 
+// A stop that hangs, here in the logger, is reported in time for the process to exit. [C-29]
+func TestStopReportsThatItIsOverdue(t *testing.T) {
+	limits := map[string]time.Duration{"signal": 10 * time.Second, "lame duck": 30 * time.Second}
+	for name, stop := range stops {
+		inBubble(t, func(t *testing.T) {
+			s := newTrio(t, "").nodes[0].server
+			s.SetLogger(hangingLog{new(testutil.Log)}, false, false)
+			began := time.Now()
+			go stop(s)
+			<-s.StopOverdue()
+			if left := limits[name] - time.Since(began); left <= 0 || left > time.Second {
+				t.Errorf("%s: the stop is overdue with %v left", name, left)
+			}
+		})
+	}
+}
+
+type hangingLog struct{ *testutil.Log }
+
+func (hangingLog) Noticef(format string, _ ...any) {
+	if strings.HasPrefix(format, "Server Exiting") {
+		time.Sleep(time.Minute)
+	}
+}
+
 // No time passes for a server without a peer, nor in Shutdown. Servers that stop together do not wait for each other. [C-29]
 func TestStopsThatNeedNotWait(t *testing.T) {
 	withOpenWork := func(n *node) {
