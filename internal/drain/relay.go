@@ -156,6 +156,11 @@ func (r *relay) replaceReply(reply []byte) (*inbox, []byte) {
 	if r.tag == "" {
 		r.tag = "-" + rand.Text()[:8]
 	}
+	replaced := slices.Concat(reply[:at], []byte(r.tag), reply[at:])
+	// The client could respond to itself, and so publish to a subject that it is denied.
+	if may := r.conn.Grant().Permissions; may.MayPublish(replaced) && !may.MayPublish(reply) {
+		return nil, nil
+	}
 	if in.standIn == nil {
 		tagEnd := at + len(r.tag)
 		standIn, err := r.account.AddHandler(in.subject[:at]+r.tag+in.subject[at:], "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
@@ -173,7 +178,7 @@ func (r *relay) replaceReply(reply []byte) (*inbox, []byte) {
 		in.isAnswered[string(reply)] = false
 		in.numOpen++
 	}
-	return in, slices.Concat(reply[:at], []byte(r.tag), reply[at:])
+	return in, replaced
 }
 
 // literalPrefixLen returns the length of the tokens of pattern that precede its first wildcard.

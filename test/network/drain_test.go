@@ -368,6 +368,26 @@ func TestStopPassesOnLateResponses(t *testing.T) {
 	})
 }
 
+// A client cannot reach a subject that it is denied by responding to its own late request. [C-28]
+func TestStopPassesOnNothingThatIsDenied(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		config := `authorization {users: [{user: app, password: x, permissions: {publish: {deny: "orders.paid"}}}]}` + "\n" + inCluster("C", 1, 2)
+		c := prepareForStops(newSystem(t, config, config))
+		accomplice := c.nodes[1].connect()
+		serve(accomplice, "echo", "", 0)
+		paid := testutil.Must(accomplice.SubscribeSync("orders.paid"))
+		raw := c.nodes[0].connectRaw("SUB orders.paid 1\r\n")
+		time.Sleep(time.Second)
+		go c.nodes[0].server.DrainAndShutdown()
+		raw.read(time.Minute)
+		fmt.Fprint(raw, "PUB echo orders.paid 0\r\n\r\n")
+		c.nodes[0].server.WaitForShutdown()
+		if n, _, _ := paid.Pending(); n != 0 {
+			t.Errorf("%d messages on the denied subject", n)
+		}
+	})
+}
+
 // The consumer forgets an ended pull, even if it has had nothing to deliver meanwhile. [JC-161]
 func TestStopLeavesNoPullBehind(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
