@@ -3,6 +3,7 @@ package core
 import (
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/midge-nats/midge/protocol"
 )
@@ -93,6 +94,9 @@ func (s *Subscription) Weight() int32 { return s.weight.Load() }
 
 // IsImported reports whether the subscription receives the messages of another account through a stream import.
 func (s *Subscription) IsImported() bool { return s.viaImport != nil }
+
+// CreatedAt returns when this server made the subscription.
+func (s *Subscription) CreatedAt() time.Time { return time.Unix(0, s.created) }
 
 // SID returns the subscriber's id for the subscription.
 func (s *Subscription) SID() string { return s.sid }

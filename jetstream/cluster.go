@@ -122,7 +122,7 @@ func (e *Engine) startCluster() error {
 		return errors.Join(err, ce.node.Close())
 	}
 	e.broker.SetStreamLocator(&ce.subjects)
-	e.broker.SetFailover(ce.failover)
+	e.broker.SetFailover(linkWatcher{ce.failover, ce})
 	return nil
 }
 

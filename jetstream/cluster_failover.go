@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/failover"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
@@ -29,6 +30,25 @@ const (
 func (ce *clusterEngine) handleSilentServer(server string) {
 	ce.engine.broker.MarkServerSilent(server)
 	ce.failover.ServerLost()
+}
+
+// linkWatcher is the broker's core.Failover. It also tells the streams that this server leads of a lost route.
+type linkWatcher struct {
+	*failover.Tracker
+	cluster *clusterEngine
+}
+
+// LinkClosing implements core.Failover. [JC-145]
+func (w linkWatcher) LinkClosing(c *core.Conn) {
+	w.Tracker.LinkClosing(c)
+	if !c.Kind().IsRoute() {
+		return
+	}
+	for _, rep := range w.cluster.replicas.All() {
+		if rep.Stream.NumVisibleConsumers() > 0 {
+			rep.Stream.WatchRecentPulls()
+		}
+	}
 }
 
 // streamLeaders implements failover.Cluster.

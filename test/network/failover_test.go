@@ -408,6 +408,22 @@ func TestPullIsEndedWhenItsInboxReturns(t *testing.T) {
 	}
 }
 
+// [JC-145]
+func TestPullIsEndedIfItsDeliveryWasLostWithTheClientsServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.nodes[0].createQueue(object{})
+		pull := c.nodes[1].newInbox().send(pullSubject, "1")
+		complete := c.nodes[2].newInbox().send(pullSubject, "1")
+		c.nodes[1].killDuring(func() {
+			c.nodes[2].newInbox().send("s.a", "1").send("s.a", "2")
+			complete.expect("2", time.Second)
+		})
+		newInbox(t, c.nodes[2].client, pull.subject).expect("409 Leadership Change", time.Second)
+		complete.expectNothing()
+	})
+}
+
 // [JC-146]
 func TestHeartbeatShowsADeliveryThatWasLostWithTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -134,6 +134,7 @@ func (c *Consumer) handlePull(m *Message) {
 	}
 	q.list = append(q.list, p)
 	q.notifyPullsChanged(true)
+	c.env.Strays.noteWaiting(p.reply)
 	q.pin.refreshTimeout(c, p)
 	if c.Paused() {
 		q.endNoWaitPulls(c)

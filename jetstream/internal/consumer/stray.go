@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
@@ -16,6 +17,10 @@ const (
 	strayInterval = 100 * time.Millisecond
 	// maxStrays limits the stray pull requests of one stream.
 	maxStrays = 4096
+	// numRecentPulls is the number of a stream's latest pull requests whose inboxes are watched after a server is lost, and
+	// recentTimeout is for how long. Most of those inboxes are gone for good.
+	numRecentPulls = 64
+	recentTimeout  = 3 * time.Second
 )
 
 // StrayPulls has the reply subjects of a stream's pull requests that have ended while nobody subscribed to them. If a client's
@@ -27,10 +32,19 @@ type StrayPulls struct {
 	end     func(reply []byte)
 	byReply map[string]strayPull
 	timer   clock.Timer
+
+	recent []recentPull // a ring
+	next   int          // the oldest in recent, once that is full
+}
+
+type recentPull struct {
+	reply     []byte
+	arrivedAt int64 // Unix nanoseconds, by the clock of subscriptions
 }
 
 type strayPull struct {
 	expires     int64 // Unix nanoseconds
+	after       int64 // if not 0, only a subscription that was made after this time counts
 	hasReturned bool  // the inbox had a subscriber at the last look
 }
 
@@ -43,15 +57,44 @@ func NewStrayPulls(env *Env, end func(reply []byte)) *StrayPulls {
 
 // Add records the reply subject of a pull request that has ended without a status.
 func (s *StrayPulls) Add(reply []byte) {
+	if s != nil {
+		s.watch(reply, 0, strayTimeout)
+	}
+}
+
+// noteWaiting records an accepted pull request. It keeps reply.
+func (s *StrayPulls) noteWaiting(reply []byte) {
 	if s == nil {
 		return
 	}
+	if len(s.recent) < numRecentPulls {
+		s.recent = append(s.recent, recentPull{})
+	}
+	s.recent[s.next] = recentPull{reply, time.Now().UnixNano()}
+	s.next = (s.next + 1) % numRecentPulls
+}
+
+// WatchRecent is called when a server is lost. Deliveries may have been lost with it, so a client may still wait for a request that is
+// complete here. Such a client shows itself by subscribing to its inbox anew.
+func (s *StrayPulls) WatchRecent() {
+	if s == nil {
+		return
+	}
+	for _, p := range s.recent {
+		known, ok := s.byReply[string(p.reply)]
+		if p.reply != nil && (!ok || (known.after != 0 && known.after < p.arrivedAt)) {
+			s.watch(p.reply, p.arrivedAt, recentTimeout)
+		}
+	}
+}
+
+func (s *StrayPulls) watch(reply []byte, after int64, timeout time.Duration) {
 	if s.byReply == nil {
 		s.byReply = make(map[string]strayPull)
 	}
 	now := s.env.Clock.Real.Now()
 	if len(s.byReply) < maxStrays {
-		s.byReply[string(reply)] = strayPull{expires: store.Later(now, strayTimeout)}
+		s.byReply[string(reply)] = strayPull{expires: store.Later(now, timeout), after: after}
 	}
 	s.env.Clock.Real.SetTimerIfEarlier(&s.timer, store.Later(now, strayInterval))
 }
@@ -63,10 +106,11 @@ func (s *StrayPulls) noteNewPull(reply []byte) {
 		return
 	}
 	reply = core.TrimGatewayPrefix(reply)
-	if _, ok := s.byReply[string(reply)]; !ok {
+	p, ok := s.byReply[string(reply)]
+	if !ok {
 		return
 	}
-	if !slices.ContainsFunc(s.env.Account.Sublist().MatchUncounted(reply).Plain, (*core.Subscription).IsBehindLeafnode) {
+	if p.after != 0 || !slices.ContainsFunc(s.env.Account.Sublist().MatchUncounted(reply).Plain, (*core.Subscription).IsBehindLeafnode) {
 		delete(s.byReply, string(reply))
 	}
 }
@@ -76,12 +120,12 @@ func (s *StrayPulls) endReturned(now int64) {
 		switch {
 		case now > p.expires:
 			delete(s.byReply, reply)
-		case !s.env.Account.HasInterest([]byte(reply)):
+		case !s.isSubscribed(reply, p.after):
 		case p.hasReturned:
 			delete(s.byReply, reply)
 			s.end([]byte(reply))
 		default:
-			s.byReply[reply] = strayPull{p.expires, true}
+			s.byReply[reply] = strayPull{p.expires, p.after, true}
 		}
 	}
 	if len(s.byReply) == 0 {
@@ -89,6 +133,24 @@ func (s *StrayPulls) endReturned(now int64) {
 		return
 	}
 	s.env.Clock.Real.SetTimer(&s.timer, store.Later(now, strayInterval))
+}
+
+func (s *StrayPulls) isSubscribed(reply string, after int64) bool {
+	if after == 0 {
+		return s.env.Account.HasInterest([]byte(reply))
+	}
+	return slices.ContainsFunc(s.env.Account.Sublist().MatchUncounted([]byte(reply)).Plain, func(sub *core.Subscription) bool {
+		return sub.Subject() == reply && sub.CreatedAt().UnixNano() > after
+	})
+}
+
+// DropPulls removes the waiting pull requests with the given reply subject.
+func (c *Consumer) DropPulls(reply []byte) {
+	for i := len(c.pulls.list) - 1; i >= 0; i-- {
+		if bytes.Equal(c.pulls.list[i].reply, reply) {
+			c.pulls.remove(i)
+		}
+	}
 }
 
 // removeUnreachable removes the pull at index i, whose reply subject has no subscriber.
@@ -103,6 +165,11 @@ func (q *pullQueue) removeEnded(c *Consumer, reply []byte) {
 	q.removeAbandoned(c)
 	if s := q.env.Strays; s != nil {
 		delete(s.byReply, string(reply))
+		for i := range s.recent {
+			if bytes.Equal(s.recent[i].reply, reply) {
+				s.recent[i] = recentPull{}
+			}
+		}
 	}
 }
 

@@ -9,13 +9,28 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/failover"
 )
 
-// This file is about the pull requests and acknowledgements that were lost with another server. Its functions run on the stream's goroutine.
+// This file is about the pull requests and acknowledgements that were lost with another server. Its functions run on the stream's
+// goroutine, unless they say otherwise.
 
 func (s *Stream) newStrayPulls() *consumer.StrayPulls {
 	if !s.Env.Clustered {
 		return nil
 	}
-	return consumer.NewStrayPulls(&s.consumerEnv, s.askToPullAgain)
+	return consumer.NewStrayPulls(&s.consumerEnv, func(reply []byte) {
+		for _, c := range s.consumers {
+			c.DropPulls(reply)
+		}
+		s.askToPullAgain(reply)
+	})
+}
+
+// WatchRecentPulls is called when a server is lost; see consumer.StrayPulls.WatchRecent. Any goroutine may call it.
+func (s *Stream) WatchRecentPulls() {
+	s.Enqueue(func() {
+		if s.IsLeader() {
+			s.consumerEnv.Strays.WatchRecent()
+		}
+	})
 }
 
 // EndLostPull ends a pull request that was waiting at an earlier leader, at once or when its client has reconnected. [JC-145]
