@@ -37,7 +37,7 @@ func FuzzAckSubject(f *testing.F) {
 		}
 		c := &Consumer{env: &Env{Stream: in, Account: account}, name: name}
 		c.record.Time = max(at, 0)
-		plain, full := c.ackSubjectIdentifiers()
+		plain, full := c.env.identifiers(name)
 		for _, c.ackAddress = range []string{plain, full} {
 			got, ok := ParseAck(c.ackSubject(delivery{seq: seq, count: count}, consumerSeq, pending))
 			if want := (AckTokens{count, seq, consumerSeq}); !ok || got != want {
