@@ -186,6 +186,33 @@ func jsonKeys(text []byte) []string {
 	return slices.Collect(maps.Keys(object))
 }
 
+// A mirror of a work queue goes on while it is scaled, and keeps the consumer that holds its messages at the origin. [JC-124]
+func TestScaledMirrorKeepsItsConsumer(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 3, 0)
+	origin := s.create(jetstream.StreamConfig{Name: "S", Retention: jetstream.WorkQueuePolicy}, 1)
+	config := jetstream.StreamConfig{Name: "M", Mirror: &jetstream.StreamSource{Name: "S"}}
+	s.create(config, 0)
+	s.awaitMessages("M", 1)
+	listCreationTimes := func() (times []time.Time) {
+		for info := range origin.ListConsumers(t.Context()).Info() {
+			times = append(times, info.Created)
+		}
+		return times
+	}
+	before := listCreationTimes()
+	for i, replicas := range []int{3, 1} {
+		s.scale(config, replicas)
+		if _, err := s.clients[0].Publish(t.Context(), "S", nil); err != nil {
+			t.Fatal(err)
+		}
+		s.awaitMessages("M", uint64(2+i))
+	}
+	if after := listCreationTimes(); len(before) != 1 || !slices.EqualFunc(before, after, time.Time.Equal) {
+		t.Errorf("the origin had consumers of %v, and now has those of %v", before, after)
+	}
+}
+
 // A waiting pull stays open when its leader steps down, and when the next one stops. [JC-40] [JC-122]
 func TestPullThroughAStepDown(t *testing.T) {
 	t.Parallel()

@@ -56,7 +56,8 @@ func openPull(nc *nats.Conn, stream, leader string) error {
 func TestStopHandsManyStreamsOver(t *testing.T) {
 	withWaitingPulls(t, 150, func(w *world, _ *nats.Conn) {
 		p, began := w.machines[0].process.Load(), time.Now()
-		if p.server.DrainAndShutdown(); time.Since(began) > time.Second {
+		p.server.DrainAndShutdown()
+		if time.Since(began) > time.Second {
 			t.Errorf("the stop takes %v", time.Since(began))
 		}
 		p.die("now", nil)

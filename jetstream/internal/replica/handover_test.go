@@ -35,7 +35,8 @@ func (x *trio) newInbox(subject string) *inbox {
 			if text == "" {
 				text, _, _ = strings.Cut(strings.TrimPrefix(in.header, api.HeaderVersion+" "), "\r\n")
 			}
-			if in.got = append(in.got, text); len(m.Reply) > 0 {
+			in.got = append(in.got, text)
+			if len(m.Reply) > 0 {
 				in.reply = string(m.Reply)
 			}
 			return true
@@ -214,7 +215,8 @@ func TestDirectConsumerIsHandedOver(t *testing.T) {
 		}
 		in.got = nil
 		x.publish("two")
-		if in.expect(0, "two"); !strings.HasPrefix(in.reply, "$JS.ACK.S.M.1.2.2.") {
+		in.expect(0, "two")
+		if !strings.HasPrefix(in.reply, "$JS.ACK.S.M.1.2.2.") {
 			t.Errorf("the second delivery is %s", in.reply)
 		}
 	})
@@ -280,11 +282,13 @@ func TestTransfersTakeTurns(t *testing.T) {
 			release = p.admit(nil)
 		}
 		time.AfterFunc(time.Second, release)
-		if release = p.admit(nil); time.Since(began) != time.Second {
+		release = p.admit(nil)
+		if time.Since(began) != time.Second {
 			t.Errorf("a transfer begins after %v, and not when another ends", time.Since(began))
 		}
 		p.isClosed.Store(true)
-		if release(); p.admit(nil) != nil {
+		release()
+		if p.admit(nil) != nil {
 			t.Error("a transfer begins during the shutdown")
 		}
 	})

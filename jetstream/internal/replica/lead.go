@@ -30,7 +30,8 @@ func (rep *Replica) runIncomingTransfer(r *leaderTransferState, from *catchup.Le
 		if !hasLed {
 			return
 		}
-		if held := rep.openGate(r); rep.streamTerm == r.termWhenAnnounced {
+		held := rep.openGate(r)
+		if rep.streamTerm == r.termWhenAnnounced {
 			rep.stateMachine.Requeue(held)
 		}
 	})

@@ -183,7 +183,8 @@ func (rep *Replica) finishOutgoingTransfer(r *leaderTransferState, successor str
 	rep.runBetweenTurnsAndWait(func() { held = rep.openGate(r) })
 	held = append(held, rep.endTransfer(r)...)
 	if !takesConsumers {
-		if publishes, _ := splitMessages(held); reply.Accepted {
+		if reply.Accepted {
+			publishes, _ := splitMessages(held)
 			rep.forward(successor, r.id, publishes, nil)
 		}
 		rep.Stream.Redirect(consumers, held)
