@@ -84,7 +84,8 @@ func (s *Server) acceptLoop(l net.Listener, serve func(net.Conn)) {
 
 // serveClient serves one client until its connection ends.
 func (s *Server) serveClient(nc net.Conn, clients *client.Server) {
-	if !s.Running() {
+	// A client whose WebSocket handshake has outlasted the listener would miss its turn to be closed with care.
+	if !s.Running() || s.isDraining() {
 		s.closeSocket(nc)
 		return
 	}
