@@ -71,10 +71,19 @@ func endAtConsumer(inbox *core.Subscription, pull *core.Pull) {
 	p.EndBatch()
 }
 
-// endAtClient sends the client the status that ends a pull.
+// endAtClient sends the status that ends a pull to a client that is about to be closed.
 func endAtClient(inbox *core.Subscription, pull *core.Pull) {
+	sendStatus(inbox, pull, expiryStatus(parsePull(pull.Body)))
+}
+
+// endAtStayingClient ends a pull of a client that keeps its connection. After a 408, the Fetch of nats.go's older API would wait for
+// its own timeout.
+func endAtStayingClient(inbox *core.Subscription, pull *core.Pull) {
+	sendStatus(inbox, pull, []byte("NATS/1.0 409 Leadership Change\r\n\r\n"))
+}
+
+func sendStatus(inbox *core.Subscription, pull *core.Pull, header []byte) {
 	if o := inbox.Conn().ConnectOptions(); o != nil && o.Headers {
-		header := expiryStatus(parsePull(pull.Body))
 		size := strconv.AppendInt(nil, int64(len(header)), 10)
 		inbox.Conn().Send(slices.Concat(protocol.AppendHMsg(nil, pull.Reply, inbox.SID(), nil, size, size), header, []byte("\r\n")))
 	}

@@ -40,7 +40,7 @@ func (d *Drainer) PrepareMove(hub *core.Conn, withdraw func()) (resume func()) {
 		hub.PingAndWait(linkTimeout)
 	}
 	for i, s := range inboxes {
-		endAtClient(s, pulls[i])
+		endAtStayingClient(s, pulls[i])
 	}
 	return resume
 }
@@ -65,7 +65,7 @@ func (d *Drainer) AwaitNextHub(hub *core.Conn) (resume func()) {
 		for i, s := range inboxes {
 			n, _ := s.DeliveryCounts()
 			if n == delivered[i] && s.LatestPull() != nil && s.Account().HasInterest(pulls[i].Subject) {
-				endAtClient(s, pulls[i])
+				endAtStayingClient(s, pulls[i])
 			}
 		}
 	})
