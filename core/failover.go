@@ -86,6 +86,17 @@ func (p *Publisher) steer(f Failover, m *Msg, r *sublist.Result[*Subscription]) 
 	return f.Steer(p, m, r), r
 }
 
+// steerIfAck is like steer for a response to another cluster. The first deliveries of a new leader have gateway reply subjects, so
+// their acknowledgements count as such.
+func (p *Publisher) steerIfAck(m *Msg) Steering {
+	f := p.broker.failover.Load()
+	if f == nil || !subject.HasPrefix(m.Subject, ackPrefix) {
+		return SteerOn
+	}
+	steering, _ := p.steer(*f, m, p.match(m.Account, m.Subject))
+	return steering
+}
+
 // isEntryOf reports whether m enters the cluster through p's connection. A message from a hub does not count, because the hub
 // may have sent a copy to each server.
 func (p *Publisher) isEntryOf(m *Msg) bool {

@@ -123,13 +123,18 @@ func (p *Publisher) forwardGatewayReply(m *Msg) (done, delivered bool) {
 		if full == "" {
 			return false, false
 		}
-		n := p.PushFrameCopy(m)
-		if n == nil {
-			return true, false
+		steering := p.steerIfAck(m)
+		if steering == SteerHeld || steering == SteerRefused {
+			return true, steering == SteerHeld
 		}
-		n.Subject = []byte(full)
-		delivered = p.forwardToRequesterCluster(n)
-		p.PopFrame()
+		if n := p.PushFrameCopy(m); n != nil {
+			n.Subject = []byte(full)
+			delivered = p.forwardToRequesterCluster(n)
+			p.PopFrame()
+		}
+		if !delivered && steering == SteerTracked {
+			m.Account.forgetRequest(m)
+		}
 		return true, delivered
 	}
 	return false, false

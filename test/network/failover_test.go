@@ -458,3 +458,17 @@ func TestAcknowledgementOutlivesTheLeader(t *testing.T) {
 		entry.newInbox().send(pullSubject, "1").expect("2", killLimit)
 	})
 }
+
+// The deliveries of a new consumer have gateway reply subjects, which name its server. [JC-141]
+func TestEarlyAcknowledgementUnderWayThroughAGateway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSupercluster(t)
+		leader, edge := c.nodes[0], c.nodes[4]
+		leader.createQueue(object{})
+		edge.newInbox().send("s.a", "first").expect(`"seq":1`, time.Second)
+		delivery := edge.newInbox().send(pullSubject, "1").expect("first", time.Second)
+		confirmation := edge.newInbox()
+		leader.killDuring(func() { confirmation.send(delivery.Reply, "+ACK") })
+		confirmation.expect("", killLimit)
+	})
+}
