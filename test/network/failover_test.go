@@ -468,6 +468,7 @@ func TestEarlyAcknowledgementUnderWayThroughAGateway(t *testing.T) {
 		edge.newInbox().send("s.a", "first").expect(`"seq":1`, time.Second)
 		delivery := edge.newInbox().send(pullSubject, "1").expect("first", time.Second)
 		confirmation := edge.newInbox()
+		time.Sleep(300 * time.Millisecond) // for the followers to learn of the delivery
 		leader.killDuring(func() { confirmation.send(delivery.Reply, "+ACK") })
 		confirmation.expect("", killLimit)
 	})

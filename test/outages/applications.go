@@ -111,7 +111,7 @@ func (a *Applications) connect(activity string, first int, m *meter) (*Client, e
 	}
 	c := &Client{Name: fmt.Sprint(activity, first), First: first, apps: a, ctx: a.ctx, nc: nc, meter: m}
 	a.clients = append(a.clients, c)
-	nc.SetDisconnectErrHandler(func(*nats.Conn, error) { c.NoteDisconnect() })
+	nc.SetDisconnectErrHandler(func(*nats.Conn, error) { c.noteDisconnect() })
 	nc.SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { a.config.Logf("%s: %v", c.Name, err) })
 	c.js, err = jetstream.New(nc)
 	return c, err

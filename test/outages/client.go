@@ -3,6 +3,7 @@ package outages
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,8 +35,10 @@ type Client struct {
 	meter *meter
 	stop  func() // nil, or ends what the library runs for the activity
 
-	disconnected atomic.Pointer[time.Time] // when the connection last broke
-	delivered    atomic.Uint64             // the highest consumer sequence that has arrived
+	delivered atomic.Uint64 // the highest consumer sequence that has arrived
+
+	mu          sync.Mutex  // guards the field below
+	disconnects []time.Time // when the connection has broken, in order
 }
 
 // Context returns a context that ends when the applications are closed. It has no deadline.
@@ -54,9 +57,10 @@ func (c *Client) Report(err error) {
 	}
 }
 
-// NoteDisconnect records that the client has lost its server. Only an activity with a connection of its own calls it.
-func (c *Client) NoteDisconnect() {
-	c.disconnected.Store(new(time.Now()))
+func (c *Client) noteDisconnect() {
+	c.mu.Lock()
+	c.disconnects = append(c.disconnects, time.Now())
+	c.mu.Unlock()
 	if c.ctx.Err() == nil {
 		c.apps.config.Logf("%s is disconnected", c.Name)
 	}
@@ -92,8 +96,12 @@ func (c *Client) markDisconnect(began time.Time, err error) error {
 		return err
 	}
 	time.Sleep(10 * time.Millisecond) // the library reports a disconnect on another goroutine
-	if at := c.disconnected.Load(); at != nil && !at.Before(began) {
-		return disconnectError{err, *at}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, at := range c.disconnects {
+		if !at.Before(began) {
+			return disconnectError{err, at}
+		}
 	}
 	return err
 }

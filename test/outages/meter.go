@@ -46,7 +46,7 @@ var (
 // disconnectError is the error of a call during which the client lost its connection.
 type disconnectError struct {
 	error
-	at time.Time
+	at time.Time // of the first disconnect
 }
 
 func (e disconnectError) Error() string { return e.error.Error() + " during a reconnect" }
