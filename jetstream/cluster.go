@@ -183,7 +183,7 @@ func (ce *clusterEngine) serveRPC(p *core.Publisher, c *rpc.Request) (any, *api.
 	case backlogMethod:
 		return decodeAndHandle(c, ce.reportInboxBacklog)
 	case positionReachedMethod:
-		return decodeAndHandle(c, ce.reportReplicaPosition)
+		return decodeAndHandle(c, ce.offerReplica)
 	case creationTimeMethod:
 		return decodeAndHandle(c, ce.reportStreamCreationTime)
 	case readMethod:

@@ -69,10 +69,10 @@ func (ce *clusterEngine) startProxy() error {
 }
 
 // HasOpenRequests reports whether this server is the proxy of a request that has no response yet, or holds messages for a
-// stream without a leader.
+// stream without a leader or without a current replica.
 func (e *Engine) HasOpenRequests() bool {
 	ce := e.cluster.Load()
-	return ce != nil && (ce.proxy.HasOpenRequests() || ce.failover.IsHolding())
+	return ce != nil && (ce.proxy.HasOpenRequests() || ce.failover.IsHolding() || !ce.heldReads.isEmpty())
 }
 
 // submit makes this server the proxy of a request.

@@ -89,6 +89,12 @@ func (h *delayedDirectGets) popAll(k directGetQueueKey, done int) []*stream.Dire
 	return gets
 }
 
+func (h *delayedDirectGets) isEmpty() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.count == 0
+}
+
 // delayDirectGet holds a direct get that the local replica cannot serve yet, and reports whether it held the get. A get
 // is held at most once.
 func (e *Engine) delayDirectGet(g *stream.DirectGet) bool {
@@ -258,8 +264,18 @@ func (ce *clusterEngine) requestReplicaPosition(server string, q *replicaPositio
 	return a, nil
 }
 
-// reportReplicaPosition handles positionReachedMethod: it tells another server whether the local replica has reached a
-// position.
+// offerReplica handles positionReachedMethod. A follower on a stopping server declines, because it might have stopped when the
+// other server's gets arrive. [JC-162]
+func (ce *clusterEngine) offerReplica(q *replicaPositionRequest) (*replicaPositionResponse, *api.Error) {
+	if ce.draining.Load() {
+		if rep := ce.replicas.FindByStream(ce.localReplica(q.Key)); rep != nil && !rep.Leadership().Leads {
+			return nil, api.ErrClusterNotAvail
+		}
+	}
+	return ce.reportReplicaPosition(q)
+}
+
+// reportReplicaPosition reports whether the local replica has reached a position.
 //
 // Some positions are never reached, such as core.LatestPosition or an index that was lost in `midge js rescue`. A direct
 // get that requires one must still be served. The leader has every acknowledged message, so it reports success for any

@@ -19,6 +19,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/server"
 )
@@ -456,6 +457,35 @@ func TestStopFinishesProxiedRequests(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 		end()
+	})
+}
+
+// A follower that is behind holds gets until it has found a current replica. It stops only after it has passed them on. [JC-162]
+func TestStopFinishesHeldGets(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newTrio(t, withJetStream)
+		leaving, leader := c.nodes[0], c.nodes[2]
+		leader.client = leader.connect()
+		leader.createStream("S", object{"allow_direct": true})
+		time.Sleep(2 * time.Second)
+		// The leader's entries and its responses reach this server late, and the gets of another server's clients do not.
+		c.net.Limit(leader.ip, leaving.ip, simnet.Shape{Delay: 100 * time.Millisecond})
+		c.net.Limit(c.nodes[1].ip, leaving.ip, simnet.Shape{Delay: 30 * time.Millisecond})
+		var ends []func() int
+		for range 20 {
+			nc := c.nodes[1].connect()
+			ends = append(ends, keepCalling(t, 0, func(int) error {
+				_, err := ask(nc, "S", "x")
+				if err == nil {
+					_, err = ask(nc, "$JS.API.DIRECT.GET.S.S", "")
+				}
+				return err
+			}))
+		}
+		leaving.server.DrainAndShutdown()
+		for _, end := range ends {
+			end()
+		}
 	})
 }
 
