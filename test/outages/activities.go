@@ -197,8 +197,13 @@ func putAndGetObject(c *Client) error {
 		return err
 	}
 	c.Repeat(func() error {
+		began := time.Now()
 		if _, err := store.PutBytes(c.ctx, c.Name, make([]byte, 1024)); err != nil {
 			return err
+		}
+		// Put hides the timeout of its last request, the purge of the old chunks (nats.go v1.55.0, jetstream/object.go:805).
+		if time.Since(began) >= responseTimeout {
+			return nats.ErrTimeout
 		}
 		_, err := store.GetBytes(c.ctx, c.Name)
 		return err

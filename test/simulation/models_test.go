@@ -166,7 +166,9 @@ var logModel = porcupine.Model{
 	Step: func(state, input, output any) (bool, any) {
 		messages, req, got := state.(string), input.(request), output.(result)
 		tokens := strings.Fields(messages)
-		got.isDuringFault = false // a fault excuses nothing here
+		// The server repeats a publish with an id if its leader is lost, and the repetition may find the first copy. [JC-142]
+		mayBeRepeated := got.isDuringFault && req.action == publishWithID
+		got.isDuringFault = false // a fault excuses nothing else here
 		switch req.action {
 		case streamInfo:
 			return got.code == 0 && got.seq == uint64(len(tokens)), messages
@@ -176,7 +178,7 @@ var logModel = porcupine.Model{
 		if i := slices.Index(tokens, req.token); i >= 0 && req.action == publishWithID {
 			return got.isUnknown || got == result{seq: uint64(i + 1), isDuplicate: true}, messages
 		}
-		isNext := got.code == 0 && !got.isDuplicate && got.seq == uint64(len(tokens)+1)
+		isNext := got.code == 0 && (!got.isDuplicate || mayBeRepeated) && got.seq == uint64(len(tokens)+1)
 		return isNext, messages + req.token + " "
 	},
 }

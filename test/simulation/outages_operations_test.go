@@ -1,7 +1,7 @@
 package simulation
 
 import (
-	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/test/outages"
 )
 
@@ -145,22 +146,30 @@ func (m *maintenance) listStreams() []string {
 	return slices.Concat(outages.Streams, m.listDeviceStreams())
 }
 
-// awaitReplicas waits until a stream has all its replicas, and none on the server that it leaves. It returns the leader.
+// awaitReplicas waits until a stream has all its replicas, and none on the server that it leaves. It returns the leader. A replica
+// need not be current, because a busy stream always has an entry under way.
 func (m *maintenance) awaitReplicas(app *nats.Conn, stream, leaves string) (leader string) {
+	isUnsettled := func(r *api.Replica) bool { return r.Pending || r.Offline || r.Name == leaves }
 	m.retry(func() error {
-		js, err := jetstream.New(app)
+		response, err := app.Request("$JS.API.STREAM.INFO."+stream, nil, requestTimeout)
 		if err != nil {
 			return err
 		}
-		s, err := js.Stream(context.Background(), stream)
-		if err != nil {
+		var info struct {
+			Config struct {
+				Replicas int `json:"num_replicas"`
+			}
+			Cluster struct {
+				Leader   string
+				Replicas []*api.Replica
+			}
+		}
+		if err := json.Unmarshal(response.Data, &info); err != nil {
 			return err
 		}
-		info := s.CachedInfo()
 		leader = info.Cluster.Leader
-		isUnsettled := func(p *jetstream.PeerInfo) bool { return !p.Current || p.Name == leaves }
 		if leader == "" || leader == leaves || len(info.Cluster.Replicas)+1 != info.Config.Replicas || slices.ContainsFunc(info.Cluster.Replicas, isUnsettled) {
-			return fmt.Errorf("stream %s has not settled on its servers", stream)
+			return fmt.Errorf("stream %s has not settled on its servers: %s", stream, response.Data)
 		}
 		return nil
 	})
