@@ -202,6 +202,15 @@ func (c *Conn) ExcludeFromConnCount() {
 	}
 }
 
+// ExcludeFromAccountCount removes a client that is about to be closed from its account's connections, and reports the new count.
+func (c *Conn) ExcludeFromAccountCount() {
+	acc := c.Account()
+	acc.removeConn(c)
+	if e := c.broker.events; e != nil {
+		e.LeftAccount(acc)
+	}
+}
+
 // teardown removes a closed connection and its subscriptions from its account and from the broker. It runs once, on
 // the goroutine that served the connection.
 func (c *Conn) teardown() {

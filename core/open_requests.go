@@ -28,11 +28,12 @@ const (
 //	+---------------+--------+---------------------------+
 type openRequests struct {
 	slots       [1 << requestSlotBits]atomic.Uint64
-	interceptor atomic.Pointer[Interceptor] // stored under Conn.mu
+	interceptor atomic.Pointer[Interceptor]
 
 	// Guarded by Conn.mu.
-	pulls     map[*Subscription]*Pull // the latest pull for each inbox
-	sparePull *Pull                   // for reuse, because a client may use each inbox only once
+	interceptsPulls bool
+	pulls           map[*Subscription]*Pull // the latest pull for each inbox
+	sparePull       *Pull                   // for reuse, because a client may use each inbox only once
 }
 
 const (
@@ -141,12 +142,12 @@ func (c *Conn) OpenRequests() iter.Seq[OpenRequest] {
 	}
 }
 
-// recordPull records the pull m, and returns true, unless the connection has an interceptor.
+// recordPull records the pull m, and returns true, unless the connection's pulls are intercepted.
 func (c *Conn) recordPull(r *openRequests, m *Msg) bool {
 	inbox := c.FindInbox(m.Reply)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if r.interceptor.Load() != nil {
+	if r.interceptsPulls {
 		return false
 	}
 	if inbox == nil || inbox.closed.Load() {
@@ -213,11 +214,14 @@ func (s *Subscription) HasConsumer() bool {
 	return s.hasConsumer
 }
 
-// Intercept makes i see the client's messages from now on.
-func (c *Conn) Intercept(i Interceptor) {
+// Intercept makes i see the client's messages from now on, except its pulls.
+func (c *Conn) Intercept(i Interceptor) { c.ensureOpenRequests().interceptor.Store(&i) }
+
+// InterceptPulls makes the connection's Interceptor see the pulls too.
+func (c *Conn) InterceptPulls() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.ensureOpenRequests().interceptor.Store(&i)
+	c.ensureOpenRequests().interceptsPulls = true
 }
 
 func (c *Conn) isIntercepted() bool {

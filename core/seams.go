@@ -91,7 +91,7 @@ type Authenticator interface {
 type ConnObserver interface {
 	// Opened is called when a connection has been authenticated and has received its Grant.
 	Opened(c *Conn)
-	// LeftAccount is called when a connection moves from acc to another account.
+	// LeftAccount is called when a connection moves from acc to another account, or no longer counts in acc.
 	LeftAccount(acc *Account)
 	// Closed is called once for each connection that NewConn has created, at the end of the connection's cleanup.
 	Closed(c *Conn, reason protocol.CloseReason)

@@ -310,7 +310,7 @@ func (im *ServiceImport) copyContentWithRequestInfo(p *Publisher, n, m *Msg, awa
 			hdr = protocol.AppendWithHeader(nil, hdr, trace.DestHeader, n.traceDest)
 		}
 	}
-	n.SetContent(hdr, m.Payload())
+	n.SetContent(hdr, im.importedPayload(m))
 	return id, returns
 }
 

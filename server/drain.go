@@ -16,10 +16,11 @@ const exitTime = 500 * time.Millisecond
 // The steps of a stop end when these percentages of its time have passed. Most of the rest is for closing the streams.
 const (
 	handOverPercent     = 20
-	clientsPercent      = 50
+	clientsPercent      = 60
 	lastHandOverPercent = 50
-	linksPercent        = 70
-	sessionsPercent     = 75 // of MQTT
+	linksPercent        = 75
+	reconnectsPercent   = 80
+	sessionsPercent     = 85 // of MQTT
 	waitsPercent        = 90
 	// flushPercent is the time that peers have to read their last data, from when their connections are closed.
 	flushPercent = 10
@@ -138,7 +139,9 @@ func (s *Server) transferLeaderships(deadline time.Time) {
 // finishDraining releases the remaining connections, and stops the server.
 func (s *Server) finishDraining(t stopSchedule) {
 	clients, _ := s.listConnsToRelease()
-	s.releaseAndWait(clients, t.at(clientsPercent))
+	s.release(clients, t.at(reconnectsPercent))
+	// The clients are closed by then. The wait for those that are slow to reconnect goes on beside the next steps.
+	s.drainer.Wait(t.at(clientsPercent))
 	// This server may have won an election meanwhile, or may have had too many streams to transfer.
 	s.transferLeaderships(t.at(lastHandOverPercent))
 	// Links come last, because the requests of clients may depend on them.
@@ -148,7 +151,8 @@ func (s *Server) finishDraining(t stopSchedule) {
 		s.drainer.AwaitServices(t.at(linksPercent), e.HasOpenRequests)
 	}
 	_, spokes := s.listConnsToRelease()
-	s.releaseAndWait(spokes, t.at(linksPercent))
+	s.release(spokes, t.at(reconnectsPercent))
+	s.drainer.Wait(t.at(reconnectsPercent))
 	s.shutDown(t, t.share(flushPercent))
 }
 
@@ -164,11 +168,10 @@ func (s *Server) moveLinks(deadline time.Time) {
 	s.drainer.AwaitMoves(moving, deadline)
 }
 
-func (s *Server) releaseAndWait(conns []*core.Conn, deadline time.Time) {
+func (s *Server) release(conns []*core.Conn, deadline time.Time) {
 	for _, c := range conns {
 		s.drainer.Release(c, deadline)
 	}
-	s.drainer.Wait(deadline)
 }
 
 // listConnsToRelease returns the connections of clients, and those of the leafnode spokes for which this server is the hub.

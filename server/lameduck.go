@@ -54,7 +54,7 @@ func (s *Server) releaseGradually(last stopSchedule) {
 		if !s.pauseLameDuck(time.Until(next)) {
 			return
 		}
-		s.drainer.Release(c, last.at(clientsPercent))
+		s.drainer.Release(c, last.at(reconnectsPercent))
 		next = next.Add(gap)
 	}
 }

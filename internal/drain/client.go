@@ -6,14 +6,15 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
 // The waits for a client. Those from step 3 on hold up its work, and add up to about half a second.
 const (
-	// maxRequestAge is how long after a request its response is waited for. A later one finds the client on another server.
+	// maxSentAge is how long after a client's request the response is waited for. It is the usual timeout of libraries.
+	maxSentAge = 5 * time.Second
+	// maxRequestAge is the same for a request that a client has received. It can still respond after its reconnect.
 	maxRequestAge = 3 * time.Second
-	// lastStepsTime is the time before the deadline at which steps 1 and 2 end.
-	lastStepsTime = 1500 * time.Millisecond
 	// stepTimeout is the longest wait for a quiet moment, a PONG or the responses to the last requests.
 	stepTimeout = 200 * time.Millisecond
 	// flushTimeout is how long the input is still processed while the client has not read all its output.
@@ -30,6 +31,12 @@ const (
 	idleTime    = 120 * time.Millisecond
 )
 
+// Steps 2 and 5 end when these percentages of a client's time have passed. The rest is for its reconnect.
+const (
+	patiencePercent = 65
+	outputPercent   = 75
+)
+
 // A reconnect takes only a few round trips. If more than this is still on its way to the server when the client sees the close, the
 // client's next messages could overtake it on the other server. The rest is therefore discarded.
 const (
@@ -43,9 +50,8 @@ const (
 type inputMode = int32
 
 const (
-	publishing inputMode = iota
-	relaying             // requests get another reply subject
-	late                 // likewise, and the output has ended
+	relaying inputMode = iota // requests get another reply subject
+	late                      // likewise, and the output has ended
 	discarding
 )
 
@@ -76,25 +82,44 @@ func (c *client) release(timeout time.Duration) {
 	defer cancel()
 	if !c.conn.Kind().IsClient() || c.conn.MQTT() != nil {
 		// An MQTT client repeats what is unacknowledged, and its session keeps the rest. A leafnode that could move has done so.
+		c.vacate(ctx)
 		c.await(ctx, stepTimeout, c.isQuietMoment)
 		return
 	}
-	patience, endPatience := context.WithTimeout(ctx, max(timeout-lastStepsTime, timeout/2))
+	output, endOutput := context.WithTimeout(ctx, timeout/100*outputPercent)
+	defer endOutput()
+	patience, endPatience := context.WithTimeout(ctx, timeout/100*patiencePercent)
 	defer endPatience()
 	defer c.relay.close()
 
 	groups := c.leaveQueueGroups(patience)
-	c.awaitOpenRequests(patience)
-	isSettled := c.await(patience, stepTimeout, c.isSettled)
 	c.conn.Intercept(c)
-	if c.stopDeliveries(ctx) {
-		c.awaitPong(ctx)
-		isSettled = c.await(ctx, stepTimeout, c.isSettled)
+	c.awaitOpenRequests(patience)
+	c.vacate(output)
+	isSettled := c.await(patience, stepTimeout, c.isSettled)
+	c.conn.InterceptPulls()
+	if c.stopDeliveries(output) {
+		c.awaitPong(output)
+		isSettled = c.await(output, stepTimeout, c.isSettled)
 	}
-	c.startRelaying(ctx, isSettled)
-	c.endOutput(ctx)
+	c.holdResponses(output, isSettled)
+	c.endOutput(output)
 	c.drainer.recordDeparture(groups)
 	c.finish(ctx)
+}
+
+// vacate frees the client's place in an account with a connection limit, so that another server accepts the client. [C-28]
+func (c *client) vacate(ctx context.Context) {
+	acc := c.conn.Account()
+	if !c.conn.Kind().IsClient() || acc.Limits().Connections < 0 {
+		return
+	}
+	c.conn.ExcludeFromAccountCount()
+	// Each server passes the new count through a queue: this one before it sends it, and the others after they have read it.
+	for range 2 {
+		time.Sleep(pollInterval)
+		c.drainer.awaitRoundTrip(ctx, c.drainer.opt.Broker.Account(core.GlobalAccount))
+	}
 }
 
 // await is like the function await, but also ends if the client closes the connection.
@@ -107,10 +132,11 @@ func (c *client) isClosed() bool {
 	return isClosed
 }
 
-// awaitOpenRequests waits for the responses to the requests that are open now. A busy client always has newer ones.
+// awaitOpenRequests waits for the responses to the requests that are open now. A busy client always has newer ones, but those are
+// relayed, so their responses may come at any time.
 func (c *client) awaitOpenRequests(ctx context.Context) {
 	began := time.Now()
-	c.await(ctx, maxRequestAge, func() bool {
+	c.await(ctx, maxSentAge, func() bool {
 		waited := time.Since(began).Truncate(time.Millisecond)
 		return !hasOpenRequest(c.conn, func(r core.OpenRequest) bool { return r.Age >= waited }) || !c.drainer.HasPeer()
 	})
@@ -118,7 +144,7 @@ func (c *client) awaitOpenRequests(ctx context.Context) {
 
 func hasOpenRequest(c *core.Conn, counts func(core.OpenRequest) bool) bool {
 	for r := range c.OpenRequests() {
-		if r.Age < maxRequestAge && counts(r) {
+		if r.Age < maxSentAge && (!r.IsHeld || r.Age < maxRequestAge) && counts(r) {
 			return true
 		}
 	}
@@ -143,7 +169,7 @@ func (c *client) isQuietMoment() bool {
 
 // isSettled reports whether this is a good moment to close.
 func (c *client) isSettled() bool {
-	return c.isQuietMoment() && !hasOpenRequest(c.conn, func(core.OpenRequest) bool { return true })
+	return c.isQuietMoment() && !c.relay.hasOpenRequest() && !hasOpenRequest(c.conn, func(core.OpenRequest) bool { return true })
 }
 
 // awaitPong waits until the client has read what it was sent.
@@ -155,9 +181,9 @@ func (c *client) awaitPong(ctx context.Context) {
 	}
 }
 
-// startRelaying is step 4. A client that sends one request after the other becomes quiet by it, because it gets no more responses.
-func (c *client) startRelaying(ctx context.Context, isSettled bool) {
-	c.mode.Store(relaying)
+// holdResponses is step 4. A client that sends one request after the other becomes quiet by it, because it gets no more responses.
+func (c *client) holdResponses(ctx context.Context, isSettled bool) {
+	c.relay.startHolding()
 	before, began := c.conn.Stats().In, time.Now()
 	c.await(ctx, stepTimeout, func() bool { return !hasOpenRequest(c.conn, func(r core.OpenRequest) bool { return !r.IsHeld }) })
 	if isSettled || c.await(ctx, 2*c.quietTime, c.isQuiet) {
@@ -218,10 +244,8 @@ func (c *client) InterceptMsg(p *core.Publisher, m *core.Msg, isPull bool) (hand
 		c.lateTraffic.Msgs++
 		c.lateTraffic.Bytes += int64(m.Size())
 	}
-	switch c.mode.Load() {
-	case publishing:
-		return false
-	case discarding:
+	if c.mode.Load() == discarding {
+		p.RecordDrop(m, drops.ClientClosed, nil)
 		return true
 	}
 	return len(m.Reply) > 0 && c.relay.publishRequest(p, m)

@@ -5,10 +5,11 @@
 // client has a goroutine for these steps (client.go):
 //
 //  1. Withdraw its queue subscriptions, if their groups have other members (queues.go).
-//  2. Wait until the requests that it has sent or received have their responses, and for a quiet moment.
-//  3. Withdraw the subscriptions to which consumers deliver, wait for the deliveries under way, and end its pulls (pulls.go).
+//  2. From now on, give each request a reply subject of this server (relay.go). Wait until the earlier requests that it has sent or
+//     received have their responses, and for a quiet moment.
+//  3. End its pulls, withdraw the subscriptions to which consumers deliver, and wait for the deliveries under way (pulls.go).
 //     New pulls are not published.
-//  4. From now on, give each request a reply subject of this server, and hold the response (relay.go).
+//  4. From now on, hold the responses.
 //  5. Withdraw all its subscriptions, wait for the messages under way, and close the writing half.
 //  6. Publish what still arrives. When the client has subscribed on another server, pass on the held responses, and end the new pulls.
 //

@@ -13,7 +13,7 @@ import (
 
 const (
 	// ReleaseTimeout is the longest time from Release to the close of a connection.
-	ReleaseTimeout = 6 * time.Second
+	ReleaseTimeout = 8 * time.Second
 	// linkTimeout is the longest wait for a round trip on the links. A link that misses it is not waited for again.
 	linkTimeout = 500 * time.Millisecond
 	// moveTimeout is how long a spoke or gateway has to move to another server.

@@ -2,11 +2,14 @@ package drain
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/core"
@@ -14,15 +17,21 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
-// The client's own server ends its pulls, because only it knows when the last delivery has arrived. It therefore does not matter
-// where the consumer is, or which version its server has. [JC-161]
+// A client's server first asks the consumers to end its pulls. It then withdraws the inboxes, and ends the pulls itself too, because a
+// consumer may be of another version, or may not respond. [JC-161]
 
 // stopDeliveries is step 3. It reports whether the client had any consumer. An inbox with a wildcard is left for step 5, because
 // it may also be waiting for responses.
 func (c *client) stopDeliveries(ctx context.Context) bool {
-	inboxes := slices.DeleteFunc(c.listConsumerInboxes(), func(s *core.Subscription) bool { return subject.HasWildcard(s.Subject()) })
+	inboxes := c.listConsumerInboxes()
 	if len(inboxes) == 0 {
 		return false
+	}
+	time.Sleep(pollInterval) // the read loop may be publishing a pull
+	c.drainer.askConsumersToEnd(ctx, inboxes, false)
+	inboxes = slices.DeleteFunc(inboxes, func(s *core.Subscription) bool { return subject.HasWildcard(s.Subject()) })
+	if len(inboxes) == 0 {
+		return true
 	}
 	for _, s := range inboxes {
 		s.Withdraw()
@@ -33,6 +42,41 @@ func (c *client) stopDeliveries(ctx context.Context) bool {
 	c.drainer.awaitRoundTrip(ctx, c.conn.Account())
 	c.endPulls(inboxes)
 	return true
+}
+
+// askConsumersToEnd sends a core.EndPullsRequest for each of the inboxes that has had a pull, and waits for the responses, which
+// follow the last deliveries. It reports for each inbox whether its consumer has ended the pulls.
+func (d *Drainer) askConsumersToEnd(ctx context.Context, inboxes []*core.Subscription, isStaying bool) (isEnded []atomic.Bool) {
+	isEnded = make([]atomic.Bool, len(inboxes))
+	var numOpen atomic.Int64
+	var receivers []*core.Subscription
+	for i, s := range inboxes {
+		pull := s.LatestPull()
+		if pull == nil || !s.Account().HasInterest(pull.Subject) {
+			continue
+		}
+		at := cmp.Or(literalPrefixLen(s.Subject()), len(pull.Reply))
+		reply := slices.Concat(pull.Reply[:at], []byte(newTag()), pull.Reply[at:])
+		finish := sync.OnceFunc(func() { numOpen.Add(-1) })
+		receiver, err := s.Account().AddHandler(string(reply), "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			isEnded[i].Store(m.Size() == 0)
+			finish()
+			return true
+		})
+		if err != nil {
+			continue
+		}
+		receivers = append(receivers, receiver)
+		numOpen.Add(1)
+		if !sendToConsumer(s, pull, reply, core.EndPullsRequest{Inboxes: []string{s.Subject()}, IsStaying: isStaying}.Encode()) {
+			finish()
+		}
+	}
+	await(ctx, linkTimeout, func() bool { return numOpen.Load() == 0 })
+	for _, s := range receivers {
+		s.Account().RemoveHandler(s)
+	}
+	return isEnded
 }
 
 // listConsumerInboxes returns the subscriptions to which a consumer has delivered, or has been asked to deliver.
@@ -59,16 +103,20 @@ func (c *client) endPulls(inboxes []*core.Subscription) {
 // endAtConsumer sends a pull whose reply subject is in its body, which makes the consumer drop the pulls that have no subscriber.
 // Otherwise they would be served in addition to the client's next one, and could overflow its buffer.
 func endAtConsumer(inbox *core.Subscription, pull *core.Pull) {
-	if !inbox.Account().HasInterest(pull.Subject) {
-		return
+	if inbox.Account().HasInterest(pull.Subject) {
+		sendToConsumer(inbox, pull, nil, pull.Reply)
 	}
+}
+
+// sendToConsumer publishes a message to the subject of a pull, and reports whether it had a receiver.
+func sendToConsumer(inbox *core.Subscription, pull *core.Pull, reply, body []byte) bool {
 	p := inbox.Conn().Broker().NewPublisher(core.KindAccount)
+	defer p.EndBatch()
 	m := p.PushFrame()
-	m.Account, m.Subject = inbox.Account(), pull.Subject
-	m.SetContent(nil, pull.Reply)
-	p.Publish(m)
-	p.PopFrame()
-	p.EndBatch()
+	defer p.PopFrame()
+	m.Account, m.Subject, m.Reply = inbox.Account(), pull.Subject, reply
+	m.SetContent(nil, body)
+	return p.Publish(m)
 }
 
 // endAtClient sends the status that ends a pull to a client that is about to be closed.

@@ -9,9 +9,6 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// memberTimeout is how long the last member of a queue group waits for the others to subscribe on another server.
-const memberTimeout = time.Second
-
 type groupKey struct {
 	account        *core.Account
 	subject, queue string
@@ -38,7 +35,7 @@ func (c *client) leaveQueueGroups(ctx context.Context) (groups []*queueGroup) {
 		staying = slices.DeleteFunc(staying, func(s *core.Subscription) bool {
 			g := d.groupOfLocked(s)
 			if !d.hasOtherMemberLocked(g, s) {
-				expectsMember := g.numLeaving > 0 || time.Since(g.lastLeftAt) < memberTimeout
+				expectsMember := g.numLeaving > 0 || time.Since(g.lastLeftAt) < reconnectTimeout
 				return !expectsMember || !d.HasClusterPeer()
 			}
 			s.Withdraw()

@@ -9,19 +9,21 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 )
 
 const (
-	// reconnectTimeout is how long a client has to subscribe on another server. It exceeds the 2 s that most libraries wait before
-	// they try the same address again, as they do behind a load balancer.
-	reconnectTimeout = 2500 * time.Millisecond
+	// reconnectTimeout is how long a client has to subscribe on another server. Most libraries wait 2 s before they try the same
+	// address again, and up to 1 s more with TLS. Without TLS it covers a second attempt, since a load balancer may choose this server.
+	reconnectTimeout = 4500 * time.Millisecond
 	// resubscribeTimeout is how long a client that is back has to renew its other subscriptions. It replaces reconnectTimeout
 	// if no other server of the cluster stays.
 	resubscribeTimeout = 250 * time.Millisecond
 
-	// maxRelayedRequests limits the requests and pulls of one client. Further requests keep their reply subject.
+	// maxRelayedRequests limits the requests and pulls of one client, before step 4 and again after. Further requests keep their
+	// reply subject.
 	maxRelayedRequests = 8192
 	// maxHeldBytes limits the responses of all clients. Further ones are dropped. Each counts with heldOverheadBytes.
 	maxHeldBytes      = 64 << 20
@@ -30,7 +32,8 @@ const (
 	maxSignatures = 8
 )
 
-// relay holds the responses to a client's last requests, and passes them on when the client has subscribed on another server.
+// relay holds the responses to a client's last requests, and passes them on when the client has subscribed on another server. Until
+// startHolding, it passes them on at once.
 //
 // Keeping the client's own subscription for that would repeat the responses that are sent while both servers have it. So each
 // request gets a reply subject that only this server subscribes to. It differs from the client's by a tag at the end of the
@@ -49,7 +52,9 @@ type relay struct {
 	tag          string            // empty before the first request
 	inboxes      map[string]*inbox // by the subject of the client's subscription
 	numRequests  int
+	lastRequest  time.Time
 	lastResponse time.Time
+	isHolding    bool
 	isClosed     bool
 }
 
@@ -130,7 +135,7 @@ func (r *relay) publishRequest(p *core.Publisher, m *core.Msg) (isPublished bool
 		return true
 	}
 	if o := r.conn.ConnectOptions(); o != nil && o.NoResponders {
-		r.hold(in, response{subject: bytes.Clone(reply), header: protocol.AppendNoResponders(nil, m.Subject)})
+		r.receive(in, response{subject: bytes.Clone(reply), header: protocol.AppendNoResponders(nil, m.Subject)})
 		return true
 	}
 	r.mu.Lock()
@@ -154,7 +159,7 @@ func (r *relay) replaceReply(reply []byte) (*inbox, []byte) {
 		return nil, nil
 	}
 	if r.tag == "" {
-		r.tag = "-" + rand.Text()[:8]
+		r.tag = newTag()
 	}
 	replaced := slices.Concat(reply[:at], []byte(r.tag), reply[at:])
 	// The client could respond to itself, and so publish to a subject that it is denied.
@@ -164,7 +169,7 @@ func (r *relay) replaceReply(reply []byte) (*inbox, []byte) {
 	if in.standIn == nil {
 		tagEnd := at + len(r.tag)
 		standIn, err := r.account.AddHandler(in.subject[:at]+r.tag+in.subject[at:], "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-			return r.hold(in, response{
+			return r.receive(in, response{
 				subject: slices.Concat(m.Subject[:at], m.Subject[tagEnd:]), reply: bytes.Clone(m.Reply), deliverSubject: bytes.Clone(m.DeliverSubject),
 				header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()),
 			})
@@ -178,8 +183,11 @@ func (r *relay) replaceReply(reply []byte) (*inbox, []byte) {
 		in.isAnswered[string(reply)] = false
 		in.numOpen++
 	}
+	r.lastRequest = time.Now()
 	return in, replaced
 }
+
+func newTag() string { return "-" + rand.Text()[:8] }
 
 // literalPrefixLen returns the length of the tokens of pattern that precede its first wildcard.
 func literalPrefixLen(pattern string) (n int) {
@@ -202,14 +210,49 @@ func (in *inbox) markAnsweredLocked(reply []byte) bool {
 	return isKnown
 }
 
-// hold keeps a response, and reports whether it has. It takes only those to relayed requests, so that nobody reaches another subject
-// through the stand-in.
-func (r *relay) hold(in *inbox, m response) bool {
+// receive passes a response on or keeps it, and reports whether it has. It takes only those to relayed requests, so that nobody
+// reaches another subject through the stand-in.
+func (r *relay) receive(in *inbox, m response) bool {
+	r.mu.Lock()
+	isAwaited, isHolding := !r.isClosed && in.markAnsweredLocked(m.subject), r.isHolding
+	isHeld := isAwaited && isHolding && r.holdLocked(in, m)
+	r.mu.Unlock()
+	if !isAwaited || isHolding {
+		return isHeld
+	}
+	r.publish(m)
+	return true
+}
+
+func (r *relay) publish(responses ...response) {
+	b := r.drainer.opt.Broker
+	p := b.BorrowPublisher()
+	defer b.ReturnPublisher(p)
+	for _, m := range responses {
+		p.PublishForStream(core.IntentUserSubject, r.account, m.subject, m.reply, m.deliverSubject, m.header, m.payload)
+	}
+}
+
+// startHolding makes the relay keep the responses from now on.
+func (r *relay) startHolding() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.isClosed || !in.markAnsweredLocked(m.subject) {
-		return false
+	r.isHolding, r.numRequests = true, 0
+}
+
+// hasOpenRequest reports whether a relayed request has had no response.
+func (r *relay) hasOpenRequest() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, in := range r.inboxes {
+		if in.numOpen > 0 {
+			return true
+		}
 	}
+	return false
+}
+
+func (r *relay) holdLocked(in *inbox, m response) bool {
 	if r.drainer.heldBytes.Add(m.size()) > maxHeldBytes {
 		r.drainer.heldBytes.Add(-m.size())
 		return false
@@ -281,11 +324,7 @@ func (r *relay) isOnOtherServer(pattern string) bool {
 func (r *relay) passOn(waited time.Duration) (isDone bool) {
 	list, awaitsInbox, awaitsResponse := r.takeDeliverable()
 	if len(list) > 0 {
-		p := r.drainer.opt.Broker.NewPublisher(core.KindAccount)
-		for _, m := range list {
-			p.PublishForStream(core.IntentUserSubject, r.account, m.subject, m.reply, m.deliverSubject, m.header, m.payload)
-		}
-		p.EndBatch()
+		r.publish(list...)
 	}
 	switch {
 	case awaitsResponse:
@@ -321,7 +360,7 @@ func (r *relay) takeDeliverable() (list []response, awaitsInbox, awaitsResponse 
 			list = append(list, response{subject: []byte(reply), header: expiryStatus(pullSize{})})
 		}
 		in.pulls = nil
-		awaitsResponse = awaitsResponse || in.numOpen > 0
+		awaitsResponse = awaitsResponse || (in.numOpen > 0 && time.Since(r.lastRequest) < maxSentAge)
 	}
 	// A request may have several responses.
 	return list, awaitsInbox, awaitsResponse || time.Since(r.lastResponse) < quietWindow
@@ -333,7 +372,9 @@ func (r *relay) close() {
 	defer r.mu.Unlock()
 	r.isClosed = true
 	for _, in := range r.inboxes {
-		r.takeHeldLocked(in)
+		for _, m := range r.takeHeldLocked(in) {
+			r.account.RecordConnDrop(drops.ClientClosed, m.subject, m.header, nil, r.conn)
+		}
 		if in.standIn != nil {
 			r.account.RemoveHandler(in.standIn)
 		}

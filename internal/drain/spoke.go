@@ -30,8 +30,9 @@ func (d *Drainer) PrepareMove(hub *core.Conn, withdraw func()) (resume func()) {
 			return hasOpenRequest(c, func(r core.OpenRequest) bool { return !r.IsHeld })
 		})
 	})
-	withdraw()
 	inboxes, pulls := listPullsTo(hub)
+	isEnded := d.askConsumersToEnd(pause, inboxes, true)
+	withdraw()
 	for i, s := range inboxes {
 		endAtConsumer(s, pulls[i])
 	}
@@ -40,7 +41,9 @@ func (d *Drainer) PrepareMove(hub *core.Conn, withdraw func()) (resume func()) {
 		hub.PingAndWait(linkTimeout)
 	}
 	for i, s := range inboxes {
-		endAtStayingClient(s, pulls[i])
+		if !isEnded[i].Load() {
+			endAtStayingClient(s, pulls[i])
+		}
 	}
 	return resume
 }

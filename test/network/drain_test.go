@@ -430,6 +430,10 @@ func TestStopKeepsPublishesInOrder(t *testing.T) {
 			fmt.Fprintf(&text, "PUB flood 4\r\n%04d\r\n", i)
 		}
 		fmt.Fprint(raw, text.String())
+		time.Sleep(10 * time.Millisecond)
+		if page := c.nodes[0].getPage("/dropz?acc=APP").Body.String(); !strings.Contains(page, fmt.Sprintf(`"client_closed": %d`, 5000-1024)) {
+			t.Errorf("the rest does not count as dropped: %s", page)
+		}
 		c.nodes[0].server.WaitForShutdown()
 		steady.awaitLast(c, end())
 		flood.awaitLast(c, 1024)
@@ -572,7 +576,7 @@ func TestStopIsBounded(t *testing.T) {
 					}()
 				}
 				defer c.nodes[2].freeze()()
-				if took := leaving.timeStop(stop); took > limits[name]*9/10 {
+				if took := leaving.timeStop(stop); took >= limits[name]-500*time.Millisecond {
 					t.Errorf("the stop took %v", took)
 				}
 			})

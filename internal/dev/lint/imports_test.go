@@ -72,7 +72,7 @@ var graph = []layer{
 	// Layer 4. The packages for the kinds of connection import core, but never each other.
 	{packages: []string{"client"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...")},
 	{packages: []string{"mqtt"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "mqtt/internal/packet")},
-	{packages: []string{"internal/drain"}, mayImport: []string{"core", "protocol", "internal/pubsub/subject"}},
+	{packages: []string{"internal/drain"}, mayImport: []string{"core", "protocol", "internal/pubsub/drops", "internal/pubsub/subject"}},
 	{packages: []string{"route", "gateway", "leafnode"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/transport/...")},
 
 	// The storage packages deal with records, and do not depend on connections.

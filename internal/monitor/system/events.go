@@ -84,7 +84,7 @@ func (s *System) Opened(c *core.Conn) {
 	})
 }
 
-// LeftAccount publishes the connection count of acc after a connection has moved from acc to another account. [M-8]
+// LeftAccount publishes the connection count of acc after a connection has left it without closing. [M-8]
 func (s *System) LeftAccount(acc *core.Account) { s.publishConnCounts(acc) }
 
 // Closed publishes that a client or leafnode has disconnected, or failed to
@@ -155,6 +155,8 @@ func (s *System) publishConnCounts(acc *core.Account) {
 		return
 	}
 	// Read the statistics here, because the event is encoded later on another goroutine.
+	s.connCountsMu.Lock()
+	defer s.connCountsMu.Unlock()
 	st := monitor.AccountStatOf(acc)
 	tell := func() any { return s.connsEvent(st) }
 	s.publish(old, tell)

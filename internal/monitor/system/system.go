@@ -53,6 +53,7 @@ type System struct {
 	peers             peerSet              // the other known servers
 	latencyHalves     partialLatencies     // latency measurements that wait for the part measured by another server
 	remoteConns       remoteConnTracker    // accounts' connection counts on other servers
+	connCountsMu      sync.Mutex           // held from reading a count until it is queued, so that the newest is published last
 	subscriberCounts  pendingCountRequests // subscriber count requests that wait for other servers' responses
 	numSurveys        atomic.Uint64        // gives each Survey and explanation its own inbox
 	numExplaining     atomic.Int32         // EXPLAIN requests that are in progress on other goroutines

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -92,6 +93,11 @@ func parsePull(body []byte) (r pullRequest, plain bool, err error) {
 func (c *Consumer) handlePull(m *Message) {
 	if len(m.Reply) == 0 {
 		c.pulls.removeEnded(c, m.Payload)
+		return
+	}
+	if r, ok := core.ParseEndPullsRequest(m.Payload); ok {
+		c.pulls.endOnRequest(c, r)
+		c.stream.Send(m.Reply, nil, nil, nil, nil)
 		return
 	}
 	c.env.Strays.noteNewPull(m.Reply)
@@ -309,6 +315,22 @@ func (q *pullQueue) endNoWaitPulls(c *Consumer) {
 			continue
 		}
 		i++
+	}
+}
+
+// endOnRequest ends the pulls that r covers. Each gets a status, so a request that comes after the client's reconnect only makes it
+// pull again. [JC-161]
+func (q *pullQueue) endOnRequest(c *Consumer, r core.EndPullsRequest) {
+	status := "408 Request Timeout"
+	if r.IsStaying {
+		status = "409 Leadership Change" // after a 408, the Fetch of nats.go's older API would wait for its own timeout
+	}
+	for i := len(q.list) - 1; i >= 0; i-- {
+		if p := q.list[i]; r.Covers(p.reply) {
+			q.remove(i)
+			c.lastUsed = c.env.Clock.Real.Now()
+			c.endPullWithStatus(p, status)
+		}
 	}
 }
 
