@@ -473,3 +473,14 @@ func TestEarlyAcknowledgementUnderWayThroughAGateway(t *testing.T) {
 		confirmation.expect("", killLimit)
 	})
 }
+
+// A leader may die before the others learn of its last delivery. The next one cannot confirm the acknowledgement, and says so. [JC-141]
+func TestAcknowledgementOfAnUnknownDeliveryIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		leader := newCluster(t).nodes[0]
+		leader.createQueue(object{})
+		leader.newInbox().send("s.a", "first").expect(`"seq":1`, time.Second)
+		leader.newInbox().send("$JS.ACK.S.C.1.1.1.1700000000000000000.0", "+ACK").expect("503", time.Second)
+		leader.newInbox().send(pullSubject, "1").expect("first", time.Second)
+	})
+}

@@ -106,10 +106,15 @@ func (c *Consumer) AckIfPending(subject []byte, sentAt int64) {
 
 // confirmAckIfMessageRemoved handles the acknowledgement of an undelivered message. It confirms the acknowledgement
 // only if the message was removed from the stream. A message that still exists will be delivered later, so the client
-// gets no confirmation for it.
+// gets no confirmation for it. In a replicated stream it is told so: a killed leader may have made that delivery, and the
+// client would wait for its timeout. [JC-141]
 func (c *Consumer) confirmAckIfMessageRemoved(seq uint64, reply []byte) {
-	if len(reply) > 0 && seq <= c.env.Messages.State().LastSeq && c.isRemoved(seq) {
+	switch {
+	case len(reply) == 0 || seq > c.env.Messages.State().LastSeq:
+	case c.isRemoved(seq):
 		c.stream.ConfirmAck(reply)
+	case c.stream.Config().Replicas > 1:
+		c.sendStatus(reply, "503 Acknowledgement Not Confirmed")
 	}
 }
 
