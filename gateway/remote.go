@@ -24,6 +24,7 @@ type remoteCluster struct {
 	config  *Remote // nil unless configured
 
 	preferredAddress atomic.Pointer[string]       // the address to dial first in the next attempt; set by link.Failover
+	lastAddress      atomic.Pointer[string]       // the resolved address of the latest connection
 	failure          atomic.Pointer[link.Failure] // how the latest attempt has ended
 
 	// Owned by the goroutine that dials.
@@ -172,7 +173,8 @@ func (m *Manager) redialDelay(failures int) time.Duration {
 func (m *Manager) dialEachAddress(r *remoteCluster, replaces *Conn) bool {
 	addresses := r.listAddresses()
 	rand.Shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] })
-	if first := r.preferredAddress.Swap(nil); first != nil {
+	first, lost := r.preferredAddress.Swap(nil), r.lastAddress.Load()
+	if first != nil {
 		addresses = slices.Insert(addresses, 0, *first)
 	}
 	hasAnswer := false // a server's refusal says more than an address without a server
@@ -182,7 +184,20 @@ func (m *Manager) dialEachAddress(r *remoteCluster, replaces *Conn) bool {
 			r.failure.Store(link.NewDialFailure(err))
 		}
 	}
-	for _, addr := range addresses {
+	connect := func(host, at string) bool {
+		nc, err := m.settings().Network.Dial(at, dialTimeout)
+		if err != nil {
+			noteDialError(err)
+			return false
+		}
+		r.lastAddress.Store(&at)
+		c := m.serveDialed(nc, r, host, replaces)
+		r.failure.Store(link.NewCloseFailure(c.conn, c.registered.Load()))
+		hasAnswer = true
+		return c.registered.Load()
+	}
+	var lostHosts []string // those that resolve to the lost address
+	for i, addr := range addresses {
 		host, port, err := netx.SplitHostPort(addr, defaultPort)
 		if err != nil {
 			noteDialError(err)
@@ -194,19 +209,16 @@ func (m *Manager) dialEachAddress(r *remoteCluster, replaces *Conn) bool {
 		}
 		// A host name may resolve to several addresses, some of which may be wrong, so try each of them.
 		for _, at := range found {
-			nc, err := m.settings().Network.Dial(at, dialTimeout)
-			if err != nil {
-				noteDialError(err)
-				continue
-			}
-			c := m.serveDialed(nc, r, host, replaces)
-			r.failure.Store(link.NewCloseFailure(c.conn, c.registered.Load()))
-			if hasAnswer = true; c.registered.Load() {
+			isPreferred := i == 0 && first != nil
+			if lost != nil && at == *lost && !isPreferred {
+				lostHosts = append(lostHosts, host)
+			} else if connect(host, at) {
 				return true
 			}
 		}
 	}
-	return false
+	// The lost address comes last. If its machine is gone, dialing it takes the whole timeout.
+	return slices.ContainsFunc(lostHosts, func(host string) bool { return connect(host, *lost) })
 }
 
 // removeIfUnneeded removes a remote cluster unless it is configured or has an inbound connection to this server. It reports
