@@ -282,6 +282,10 @@ func evacuateServer(r *request, resp *api.SuccessResponse) *api.Error {
 			ce.submitForAccount(r.publisher, k, api.Prefix+"STREAM.PEER.EVACUATE."+k.Stream, r.payload)
 		}
 	}
+	// The nats command removes only a server that the meta leader lists among its followers.
+	if cluster.NewServerMatcher(q)(r.engine.opts.ServerName) {
+		ce.stepDownIfMetaLeader()
+	}
 	resp.Success = true
 	return nil
 }
