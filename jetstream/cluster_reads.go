@@ -104,7 +104,11 @@ func (e *Engine) delayDirectGet(g *stream.DirectGet) bool {
 	}
 	g.HasWaited = true
 	s := g.Stream
-	k := directGetQueueKey{meta.Key{Account: s.Env.Account.Name(), Stream: s.Name}, g.MinPosition.Created != s.Created.UnixNano()}
+	return ce.holdDirectGet(directGetQueueKey{meta.Key{Account: s.Env.Account.Name(), Stream: s.Name}, g.MinPosition.Created != s.Created.UnixNano()}, g)
+}
+
+// holdDirectGet queues a get for the search of a replica, and reports whether there was space. g.Stream may be nil.
+func (ce *clusterEngine) holdDirectGet(k directGetQueueKey, g *stream.DirectGet) bool {
 	ok, first := ce.heldReads.push(k, g)
 	if first {
 		ce.engine.workers.Go("jetstream held reads", func() {
@@ -144,7 +148,14 @@ func (ce *clusterEngine) dispatchDelayedDirectGets(p *core.Publisher, k directGe
 				continue
 			}
 		}
-		g.RespondNoCurrentReplica(p)
+		ce.refuseDirectGet(p, k.Key, g)
+	}
+}
+
+// refuseDirectGet responds to a get for which no replica was found.
+func (ce *clusterEngine) refuseDirectGet(p *core.Publisher, k meta.Key, g *stream.DirectGet) {
+	if acc := ce.engine.broker.LookupAccount(k.Account); acc != nil {
+		g.RespondWithoutReplica(p, acc, k.Stream)
 	}
 }
 
@@ -349,11 +360,13 @@ func (ce *clusterEngine) serveForwardedDirectGet(p *core.Publisher, f *forwarded
 	if acc := ce.engine.account(f.Key.Account); acc != nil {
 		s = acc.stream(f.Key.Stream) // if it is relocated, the get is held once more
 	}
-	if s == nil {
-		// The replica has just been closed. The get is lost, like any message whose subscriber has just unsubscribed.
+	g := &stream.DirectGet{DirectRequest: f.DirectRequest, Stream: s, Caller: rpc.CallerOfReply(f.Reply), HasWaited: true}
+	if s == nil { // the replica has been closed since it reported its position [JC-125]
+		if !ce.holdDirectGet(directGetQueueKey{Key: f.Key}, g) {
+			ce.refuseDirectGet(p, f.Key, g)
+		}
 		return
 	}
-	g := &stream.DirectGet{DirectRequest: f.DirectRequest, Stream: s, Caller: rpc.CallerOfReply(f.Reply), HasWaited: true}
 	serve := func(p *core.Publisher) {
 		if !ce.engine.enqueueDirectGet(g) {
 			g.RespondNoCurrentReplica(p)

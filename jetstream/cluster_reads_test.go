@@ -1,10 +1,12 @@
 package jetstream
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -20,6 +22,34 @@ func TestStreamIsCreatedAfterItsPredecessor(t *testing.T) {
 		must(t, b.createStream(streamConfig{"name": "S"}))
 		if s := acc.stream("S"); !s.Created.After(future) {
 			t.Errorf("created %v; its predecessor %v", s.Created, future)
+		}
+	})
+}
+
+// [JC-125]
+func TestGetThatIsForwardedToAClosedReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startMetaLeader(t, vfs.NewMem())
+		must(t, b.createStream(streamConfig{"name": "S", "allow_direct": true}))
+		acc := b.engine.account("APP")
+		at := acc.stream("S").Position()
+		must(t, b.requestAPI("STREAM.DELETE.S", nil, nil))
+		headers := make(chan string, 2)
+		_, err := acc.core.AddHandler("reply", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
+			headers <- string(m.Header())
+			return true
+		})
+		must(t, err)
+		b.engine.cluster.Load().serveForwardedDirectGet(b.engine.broker.NewPublisher(core.KindJetStream), &forwardedDirectGet{
+			meta.Key{Account: acc.name, Stream: "S"}, stream.DirectRequest{Reply: []byte("reply"), Body: []byte(`{"seq":1}`), MinPosition: at},
+		})
+		time.Sleep(heldReadTimeout - time.Second)
+		if len(headers) != 0 {
+			t.Fatalf("got %q while another replica may still be found", <-headers)
+		}
+		time.Sleep(2 * time.Second)
+		if len(headers) != 1 || !strings.Contains(<-headers, "503 No Current Replica") {
+			t.Error("the get is not refused")
 		}
 	})
 }

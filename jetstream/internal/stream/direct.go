@@ -118,8 +118,13 @@ func (g *DirectGet) RespondWithError(p *core.Publisher, err error) {
 func (g *DirectGet) RespondNoCurrentReplica(p *core.Publisher) {
 	if !g.refused {
 		g.refused = true
-		p.PublishForStream(g.Stream.outputIntent(), g.Stream.Env.Account, g.Reply, nil, nil, statusHeader("503 No Current Replica"), nil)
+		g.RespondWithoutReplica(p, g.Stream.Env.Account, g.Stream.Name)
 	}
+}
+
+// RespondWithoutReplica is like RespondNoCurrentReplica, for a server that need not have the named stream.
+func (r *DirectRequest) RespondWithoutReplica(p *core.Publisher, acc *core.Account, stream string) {
+	p.PublishForStream(core.IntentOfStream(stream), acc, r.Reply, nil, nil, statusHeader("503 No Current Replica"), nil)
 }
 
 func (g *DirectGet) sendStatus(p *core.Publisher, line string) { g.publish(p, statusHeader(line), nil) }
