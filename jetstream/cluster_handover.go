@@ -18,16 +18,44 @@ const (
 	handOverRounds = 3
 	// metaHandOverTimeout is how long HandOver waits for the next meta leader.
 	metaHandOverTimeout = time.Second
+	// promotionTimeout is how long HandOver waits for new replicas to become voters. One that has much to copy takes far longer.
+	promotionTimeout = 5 * time.Second
 )
 
 // HandOver transfers the leadership of all Raft groups that this server leads to other servers, and keeps this server from being
 // chosen again. It returns when the successors have all that was under way, or at the deadline. It does not wait for a group without
 // a successor. Until it stops, the server keeps its replicas and serves its unreplicated streams.
+//
+// HandOver also waits for a group that needs this server's vote only until a new replica has caught up. [JC-151]
 func (e *Engine) HandOver(deadline time.Time) {
 	ce := e.cluster.Load()
 	if ce == nil {
 		return
 	}
+	ce.handOver(deadline)
+	if ce.awaitPromotions(min(time.Until(deadline), promotionTimeout)) {
+		ce.handOver(deadline) // a group may have had no successor before
+	}
+}
+
+// awaitPromotions waits for the groups that need this server until they have more voters. It reports whether there were any, and
+// their wait has ended in time.
+func (ce *clusterEngine) awaitPromotions(timeout time.Duration) (hasWaited bool) {
+	const pollInterval = 20 * time.Millisecond
+	for began := time.Now(); ce.replicas.IsNeededUntilPromotion(ce.node.State().IsOnline); hasWaited = true {
+		if time.Since(began)+pollInterval > timeout {
+			return false
+		}
+		select {
+		case <-time.After(pollInterval):
+		case <-ce.stop:
+			return false
+		}
+	}
+	return hasWaited
+}
+
+func (ce *clusterEngine) handOver(deadline time.Time) {
 	if !ce.draining.Swap(true) {
 		ce.node.Announce()
 	}
@@ -93,7 +121,7 @@ func (e *Engine) prepareReplicasForStop() {
 		return
 	}
 	if !ce.node.IsLeadershipTransferDisabled() {
-		e.HandOver(time.Now().Add(handOverTimeout))
+		ce.handOver(time.Now().Add(handOverTimeout))
 	}
 	ce.replicas.PrepareShutdown()
 }

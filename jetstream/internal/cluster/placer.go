@@ -55,7 +55,7 @@ func (p *Placer) ChooseServers(st *State, k meta.Key, c *api.StreamConfig, clien
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if x, ok := p.pending[k]; ok && now.Before(x.expires) && x.needs == placementNeedsOf(c) && st.isOnline(x.servers[0]) {
+	if x, ok := p.pending[k]; ok && now.Before(x.expires) && x.needs == placementNeedsOf(c) && st.IsOnline(x.servers[0]) {
 		return x.servers, nil
 	}
 	for old, x := range p.pending {
@@ -70,7 +70,7 @@ func (p *Placer) ChooseServers(st *State, k meta.Key, c *api.StreamConfig, clien
 	slices.SortStableFunc(chosen, func(a, b string) int {
 		return cmp.Compare(p.countLedStreamsLocked(st, a), p.countLedStreamsLocked(st, b))
 	})
-	first := max(slices.IndexFunc(chosen, st.isOnline), 0)
+	first := max(slices.IndexFunc(chosen, st.IsOnline), 0)
 	chosen[0], chosen[first] = chosen[first], chosen[0]
 	if p.pending == nil {
 		p.pending = make(map[meta.Key]recentPlacement)
@@ -147,8 +147,8 @@ func (p *Placer) countLedStreamsLocked(st *State, server string) (n int) {
 // IsPresent reports whether a server is present: it has announced itself recently and is not shutting down.
 func (s *State) IsPresent(server string) bool { return s.findPresentPeer(server) != nil }
 
-// isOnline reports whether a server is present and not in lame duck mode. [JC-12]
-func (s *State) isOnline(server string) bool {
+// IsOnline reports whether a server is present and not in lame duck mode. [JC-12]
+func (s *State) IsOnline(server string) bool {
 	peer := s.findPresentPeer(server)
 	return peer != nil && !peer.Place.Draining
 }

@@ -37,7 +37,7 @@ func (s *State) DescribeMetaGroup(own, cluster string) *api.MetaGroup {
 		if name == own {
 			continue
 		}
-		r := &api.Replica{Name: name, Offline: !s.isOnline(name), Peer: PeerID(name)}
+		r := &api.Replica{Name: name, Offline: !s.IsOnline(name), Peer: PeerID(name)}
 		r.Current = !r.Offline && (s.Leads || name == s.Leader)
 		if peer := s.findPresentPeer(name); peer != nil {
 			r.Active = time.Since(peer.ReceivedAt)
@@ -67,7 +67,7 @@ func (s *State) DescribeReplicas(own string, others []raft.Progress, leader stri
 		list = append(list, &api.Replica{Name: own, Current: true, Peer: PeerID(own)})
 	}
 	for _, x := range others {
-		here := s.isOnline(x.Server)
+		here := s.IsOnline(x.Server)
 		list = append(list, &api.Replica{
 			Name: x.Server, Peer: PeerID(x.Server), Active: x.SilentFor, Lag: x.Lag, Offline: !here, Pending: x.IsLearner(),
 			// Only the leader tracks the progress of followers, so a follower can report only the leader as current.
