@@ -93,8 +93,8 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	if len(p.exhaustedSubs) > 0 {
 		p.removeExhaustedSubs()
 	}
-	if !delivered && steering == SteerTracked {
-		m.Account.forgetRequest(m)
+	if steering == SteerTracked {
+		p.endHandoff(m, delivered)
 	}
 	if !delivered && p.dropCount == dropped {
 		p.dropNoInterest(m)

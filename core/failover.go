@@ -3,6 +3,7 @@ package core
 // This file connects Publish to the broker's Failover. It is on the hot path of message handling.
 
 import (
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -14,10 +15,11 @@ type Steering uint8
 
 // The decisions.
 const (
-	SteerOn      Steering = iota // deliver it
-	SteerTracked                 // deliver it; the account's ResponseObserver awaits the response
-	SteerHeld                    // the Failover has a copy, which it will publish with a Replayer
-	SteerRefused                 // it is dropped, and counted
+	SteerOn       Steering = iota // deliver it
+	SteerTracked                  // deliver it; the account's ResponseObserver awaits the response
+	SteerPastDown                 // like SteerTracked, for a pull request that the consumers behind links that are down must not get
+	SteerHeld                     // the Failover has a copy, which it will publish with a Replayer
+	SteerRefused                  // it is dropped, and counted
 )
 
 // SetFailover sets the broker's Failover; nil removes it.
@@ -46,9 +48,29 @@ func (a *Account) ResponseObserver() ResponseObserver {
 	return nil
 }
 
-func (a *Account) forgetRequest(m *Msg) {
-	if o := a.ResponseObserver(); o != nil {
+// Handoff is the step from Failover.Steer to the queues of a message's receivers. Until it is done, a PING or request of another
+// goroutine can overtake the message. The zero value is done.
+type Handoff struct {
+	publisher *Publisher
+	epoch     uint64
+}
+
+// CurrentHandoff returns the Handoff of the message that Failover.Steer is about to track.
+func (p *Publisher) CurrentHandoff() Handoff { return Handoff{p, p.trackedEpoch.Load()} }
+
+// IsDone reports whether the message has been queued for all its receivers. Any goroutine may call it.
+func (h Handoff) IsDone() bool {
+	return h.publisher == nil || h.publisher.trackedEpoch.Load() != h.epoch
+}
+
+// endHandoff must follow each call of steer that has returned SteerTracked.
+func (p *Publisher) endHandoff(m *Msg, delivered bool) {
+	if o := m.Account.ResponseObserver(); o != nil && !delivered {
 		o.Forget(m)
+	}
+	p.numTracked--
+	if p.numTracked == 0 {
+		p.trackedEpoch.Add(1)
 	}
 }
 
@@ -69,7 +91,13 @@ func (a *Account) HasGatewayInterest(subject []byte) bool {
 // among those in r that may receive m.
 func (p *Publisher) steer(f Failover, m *Msg, r *sublist.Result[*Subscription]) (Steering, *sublist.Result[*Subscription]) {
 	if o := m.Account.responseObserver.Load(); o != nil && (m.intent != intentPeer || m.From.IsLink()) {
-		(*o).Observe(m)
+		var link *Conn
+		if m.From == p.kind && p.kind.IsLink() {
+			link = p.conn
+		}
+		if !(*o).Observe(m, link) {
+			return SteerHeld, r
+		}
 	}
 	if m.isRepeat {
 		r = p.selectForRepeat(m, r)
@@ -83,7 +111,24 @@ func (p *Publisher) steer(f Failover, m *Msg, r *sublist.Result[*Subscription]) 
 	if !mayMissLeader(m, r) {
 		return SteerOn, r
 	}
-	return f.Steer(p, m, r), r
+	steering := f.Steer(p, m, r)
+	if steering == SteerPastDown {
+		steering, r = SteerTracked, withoutConsumersThatAreDown(r)
+	}
+	if steering == SteerTracked {
+		p.numTracked++
+	}
+	return steering, r
+}
+
+func withoutConsumersThatAreDown(r *sublist.Result[*Subscription]) *sublist.Result[*Subscription] {
+	rest := &sublist.Result[*Subscription]{Queues: r.Queues}
+	for _, sub := range r.Plain {
+		if c := sub.conn; c == nil || !c.Kind().IsLink() || !c.IsDown() || !strings.HasPrefix(sub.Subject(), apiPrefix+"CONSUMER.MSG.NEXT.") {
+			rest.Plain = append(rest.Plain, sub)
+		}
+	}
+	return rest
 }
 
 // steerIfAck is like steer for a response to another cluster. The first deliveries of a new leader have gateway reply subjects, so

@@ -132,8 +132,8 @@ func (p *Publisher) forwardGatewayReply(m *Msg) (done, delivered bool) {
 			delivered = p.forwardToRequesterCluster(n)
 			p.PopFrame()
 		}
-		if !delivered && steering == SteerTracked {
-			m.Account.forgetRequest(m)
+		if steering == SteerTracked {
+			p.endHandoff(m, delivered)
 		}
 		return true, delivered
 	}

@@ -2,6 +2,7 @@ package core
 
 import (
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/access"
@@ -25,6 +26,9 @@ type Publisher struct {
 	dropCount     uint64 // messages dropped so far; compared before and after a delivery to detect a drop
 
 	predatedFence fenceID // the fence that a link's current message predates, according to its envelope
+
+	numTracked   int           // the messages on the stack that the Failover tracks
+	trackedEpoch atomic.Uint64 // counts how often numTracked has returned to 0; see Handoff
 
 	currentAccount *publisherAccountState // state for the last message's account; nil when a batch begins
 	previous       *publisherAccountState // state for the account that was used before currentAccount

@@ -72,8 +72,9 @@ type LinkObserver interface {
 
 // ResponseObserver sees the messages of an account that may be responses of streams. Its methods must not block.
 type ResponseObserver interface {
-	// Observe is called for each message that another server has sent, or that this server has made.
-	Observe(m *Msg)
+	// Observe is called for each message that another server has sent, or that this server has made. link is the connection
+	// on which m has arrived, or nil. The message is delivered only if Observe returns true.
+	Observe(m *Msg, link *Conn) bool
 	// Awaits reports whether a message on subject would matter to Observe.
 	Awaits(subject []byte) bool
 	// Forget is called if a request for which Failover.Steer has returned SteerTracked has reached nobody.

@@ -4,6 +4,7 @@ package failover
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"slices"
 	"time"
@@ -68,6 +69,7 @@ type attempt struct {
 	Question
 	stream    Stream
 	numLosses int
+	isEarly   bool // a request was left out, because the question could overtake it
 }
 
 func (s *streamState) check() {
@@ -83,9 +85,13 @@ func (s *streamState) check() {
 		if c != nil {
 			s.table.send(s.settle(a, c))
 			s.release(false)
+			if a.isEarly {
+				f.pause(minRetryDelay)
+			}
 			since, delay = time.Now(), 0
 			continue
 		}
+		s.table.send(s.acceptClaims())
 		delay = min(max(2*delay, minRetryDelay), maxRetryDelay)
 		switch waited := time.Since(since); {
 		case waited >= holdTimeout || !a.stream.CanElect || f.isStopping():
@@ -96,10 +102,7 @@ func (s *streamState) check() {
 			s.unblock()
 			s.release(false)
 		}
-		select {
-		case <-time.After(delay):
-		case <-f.stop:
-		}
+		f.pause(delay)
 	}
 }
 
@@ -124,16 +127,21 @@ func (s *streamState) beginAttempt() *attempt {
 	now := time.Now()
 	for q := s.first; q != nil; q = q.next {
 		q.inQuestion = 0
-		if (!q.isInDoubt && !q.isOverdue(now)) || (q.kind == kindPull && len(a.Inboxes) == maxInboxes) {
+		if (!q.isInDoubt && !q.hasClaim() && !q.isOverdue(now)) || (q.kind == kindPull && len(a.Inboxes) == maxInboxes) {
 			continue
 		}
+		if !q.handoff.IsDone() {
+			a.isEarly = true
+			continue
+		}
+		q.claimantInQuestion, q.claimant = cmp.Or(q.claimant, q.claimantInQuestion), nil
 		q.inQuestion, a.MustSettle = q.expected, true
 		if q.kind == kindPull {
 			q.inboxIndex, a.Inboxes = len(a.Inboxes), append(a.Inboxes, bytes.Clone(q.reply))
 		}
 	}
 	awaitsLeader := s.isLeaderless && s.ID != "" && now.Sub(s.usedAt) < maxAge
-	if len(s.held) > 0 || (!t.tracker.isStopping() && (a.MustSettle || len(a.Acks) > 0 || awaitsLeader)) {
+	if len(s.held) > 0 || (!t.tracker.isStopping() && (a.MustSettle || a.isEarly || len(a.Acks) > 0 || awaitsLeader)) {
 		return a
 	}
 	s.isChecking, s.isSuspect, s.isLeaderless = false, false, false
@@ -156,6 +164,7 @@ func (s *streamState) settle(a *attempt, c *Confirmation) (responses []response)
 		switch {
 		case q.inQuestion == 0:
 		case !q.isLost(c):
+			q.claimantInQuestion = nil
 			q.isInDoubt = q.isInDoubt && s.isSuspect && q.expected > q.inQuestion
 			q.sentAt, q.isUnconfirmed = t.now, q.isUnconfirmed && q.expected > q.inQuestion
 		case !t.hasLocalSubscriber(q.reply): // so a response would not have passed this server
@@ -183,6 +192,8 @@ func (s *streamState) settle(a *attempt, c *Confirmation) (responses []response)
 func (q *request) isLost(c *Confirmation) bool {
 	outstanding := q.inQuestion - q.received
 	switch {
+	case q.isClaimedByLeader(c):
+		return true
 	case c.IsVague:
 		return outstanding > 0 && q.link != nil && (q.link.IsDown() || (q.link.Kind().IsRoute() && q.link.Name() != c.Leader))
 	case q.kind == kindPull && q.inboxIndex < len(c.Waiting):

@@ -2,7 +2,6 @@ package failover
 
 import (
 	"slices"
-	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -28,10 +27,7 @@ func (f *Tracker) keepInterestOfLeafnodes(c *core.Conn) {
 		}
 	}
 	remove := func() {
-		select {
-		case <-time.After(holdTimeout):
-		case <-f.stop:
-		}
+		f.pause(holdTimeout)
 		for _, sub := range placeholders {
 			sub.Account().RemoveHandler(sub)
 		}

@@ -79,6 +79,7 @@ type receivers struct {
 	isLocal    bool       // the stream subscribes on this server
 	isRemote   bool       // it subscribes on another
 	isLive     bool       // one of those subscriptions is not behind a link that is down
+	hasDown    bool       // one is
 	viaGateway bool       // the stream is reached through a gateway
 	hasOthers  bool       // there are subscribers besides the stream
 }
@@ -93,7 +94,7 @@ func findReceivers(info *core.StreamInfo, k kind, sender *core.Conn, r *sublist.
 			to.add(info, k, sender, sub)
 		}
 	}
-	if k == kindGet {
+	if k == kindGet || (to.isLocal && to.hasDown) {
 		to.link = nil
 	}
 	return to
@@ -116,7 +117,8 @@ func (to *receivers) add(info *core.StreamInfo, k kind, sender *core.Conn, sub *
 		} else if to.link != c {
 			to.link = nil
 		}
-		to.isRemote, to.isLive = true, to.isLive || !c.IsDown()
+		isDown := c.IsDown()
+		to.isRemote, to.isLive, to.hasDown = true, to.isLive || !isDown, to.hasDown || isDown
 	}
 }
 

@@ -37,6 +37,10 @@ type request struct {
 	link       *core.Conn   // see receivers.link
 	copy       core.HeldMsg // zero unless the request may be repeated
 	copiedAt   time.Time
+	handoff    core.Handoff // of the latest
+
+	// The links of the withheld statuses that have come since and before the present attempt began, or nil; see claims.go.
+	claimant, claimantInQuestion *core.Conn
 
 	expected, received int64 // responses, or messages of pull requests
 	inQuestion         int64 // the value of expected when the present attempt of a check began; 0 if it is not about this request
@@ -69,12 +73,18 @@ func (s *streamState) trackLocked(p *core.Publisher, k kind, m *core.Msg, to *re
 		q.copy, q.copiedAt = p.CopyMsg(m), t.now
 		t.tracker.copyBytes.Add(int64(q.copy.Size()))
 	}
-	if s.isSuspect || !to.isLive || (to.link != nil && to.link.IsDown()) {
+	// A pull request would wait at a frozen leader, which would serve or end it when it wakes up. [JC-150]
+	skipsDown := k == kindPull && to.isLive && to.hasDown && subject.HasPrefix(m.Subject, pullPrefix)
+	if s.isSuspect || !to.isLive || (to.link != nil && to.link.IsDown()) || (skipsDown && !to.isLocal) {
 		q.isInDoubt = true
 		s.startCheckLocked()
 	}
 	if k == kindPull && !to.isLive {
 		return core.SteerOn // it stays in the table although it is refused
+	}
+	q.handoff = p.CurrentHandoff()
+	if skipsDown {
+		return core.SteerPastDown
 	}
 	return core.SteerTracked
 }
@@ -152,6 +162,7 @@ func (t *table) removeLocked(q *request) {
 	}
 	delete(t.requests, q.key)
 	t.freeCopy(q)
+	q.handoff, q.claimant, q.claimantInQuestion = core.Handoff{}, nil, nil
 	q.stream, q.link, q.prev, q.next, t.free = nil, nil, nil, t.free, q
 }
 
@@ -163,16 +174,21 @@ func (t *table) freeCopy(q *request) {
 }
 
 // Observe implements core.ResponseObserver.
-func (t *table) Observe(m *core.Msg) {
+func (t *table) Observe(m *core.Msg, link *core.Conn) bool {
 	key, status := t.tracker.hash(m.Subject), statusOf(m)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.numHolding > 0 && subject.HasPrefix(status, api.LeadershipChange) && len(t.endedInboxes) < maxRequests {
-		t.endedInboxes[key] = t.lastID
-	}
 	q := t.findLocked(key, m.Subject)
+	if subject.HasPrefix(status, api.LeadershipChange) {
+		if t.withholdClaimLocked(q, m.Subject, link) {
+			return false
+		}
+		if t.numHolding > 0 && len(t.endedInboxes) < maxRequests {
+			t.endedInboxes[key] = t.lastID
+		}
+	}
 	if q == nil {
-		return
+		return true
 	}
 	switch {
 	case q.kind == kindPublish:
@@ -188,6 +204,7 @@ func (t *table) Observe(m *core.Msg) {
 	if q.received >= q.expected {
 		t.removeLocked(q)
 	}
+	return true
 }
 
 // endPull handles a status that ends a pull request. One that does not say how much was left stands for all requests of the inbox.
@@ -227,7 +244,7 @@ func (s *streamState) expireRequestsLocked() {
 	for q, next := s.first, (*request)(nil); q != nil; q = next {
 		next = q.next
 		switch {
-		case t.now.Sub(q.sentAt) > maxAge:
+		case t.now.Sub(q.sentAt) > maxAge && !q.hasClaim():
 			t.removeLocked(q)
 		case q.isOverdue(t.now):
 			s.startCheckLocked()

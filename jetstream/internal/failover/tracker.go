@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
@@ -100,6 +101,14 @@ func (f *Tracker) isStopping() bool {
 		return true
 	default:
 		return false
+	}
+}
+
+// pause returns after d, or when the tracker is closed.
+func (f *Tracker) pause(d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-f.stop:
 	}
 }
 

@@ -92,7 +92,7 @@ func (x *fixture) newExchanges(tb testing.TB) map[string]func() {
 			if x.steer(request) != core.SteerTracked {
 				tb.Fatal("the request is not tracked")
 			}
-			x.account.ResponseObserver().Observe(response)
+			x.account.ResponseObserver().Observe(response, x.route)
 		}
 	}
 	ack := x.newMsg(core.KindClient, "$JS.ACK.S.C.1.1.1.1.0", "", "", "+ACK")
@@ -176,6 +176,41 @@ func TestHoldingIsLimited(t *testing.T) {
 		x.hasLeader.Store(false)
 		if x.steer(m) != core.SteerHeld {
 			t.Error("nothing is held in the next election")
+		}
+	})
+}
+
+// A check must not overtake a request that is still on its way to the stream's queue. [JC-141]
+func TestRequestIsNotLostBeforeItIsQueued(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newFixture(t)
+		x.hasLeader.Store(true)
+		x.subscribeLeader()
+		var numResponses atomic.Int32
+		queued := make(chan struct{})
+		for subject, handle := range map[string]func(){"S": func() { <-queued }, "inbox": func() { numResponses.Add(1) }} {
+			_, err := x.account.AddHandler(subject, "", func(*core.Publisher, *core.Subscription, *core.Msg) bool { handle(); return true })
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		go func() {
+			p := x.client.Publisher()
+			m := p.PushFrame()
+			m.Account, m.Subject, m.Reply = x.account, []byte("S"), []byte("inbox")
+			p.Publish(m)
+			p.PopFrame()
+		}()
+		synctest.Wait()
+		x.tracker.ServerLost()
+		time.Sleep(tickInterval)
+		if numResponses.Load() != 0 {
+			t.Error("the publish is reported as lost before the stream can have it")
+		}
+		close(queued)
+		time.Sleep(tickInterval)
+		if n := numResponses.Load(); n != 1 {
+			t.Errorf("the publish that the leader has ignored gets %d responses", n)
 		}
 	})
 }
