@@ -474,7 +474,7 @@ func TestEarlyAcknowledgementUnderWayThroughAGateway(t *testing.T) {
 	})
 }
 
-// A leader may die before the others learn of its last delivery. The next one cannot confirm the acknowledgement, and says so. [JC-141]
+// A leader that cannot account for a delivery does not confirm its acknowledgement, and says so. [JC-141]
 func TestAcknowledgementOfAnUnknownDeliveryIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader := newCluster(t).nodes[0]

@@ -60,6 +60,9 @@ func (c *Consumer) handleAck(m *Message) {
 	if !ok {
 		return
 	}
+	if len(m.Reply) > 0 && t.StreamSeq > c.state.State().Delivered.Stream {
+		c.adoptLostDelivery(t, m.Subject)
+	}
 	c.recordAnswer(t.StreamSeq)
 	// The message counts as undelivered if the consumer has not delivered it since its creation or its last reset.
 	undelivered := t.StreamSeq > c.state.State().Delivered.Stream
@@ -106,8 +109,8 @@ func (c *Consumer) AckIfPending(subject []byte, sentAt int64) {
 
 // confirmAckIfMessageRemoved handles the acknowledgement of an undelivered message. It confirms the acknowledgement
 // only if the message was removed from the stream. A message that still exists will be delivered later, so the client
-// gets no confirmation for it. In a replicated stream it is told so: a killed leader may have made that delivery, and the
-// client would wait for its timeout. [JC-141]
+// gets no confirmation for it. In a replicated stream it is told so: a lost leader may have made a delivery that
+// adoptLostDelivery cannot accept, and the client would wait for its timeout. [JC-141]
 func (c *Consumer) confirmAckIfMessageRemoved(seq uint64, reply []byte) {
 	switch {
 	case len(reply) == 0 || seq > c.env.Messages.State().LastSeq:

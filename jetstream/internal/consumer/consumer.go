@@ -48,6 +48,7 @@ type Consumer struct {
 	push       pushState
 	replay     replayState
 	backlog    backlogState
+	lost       lostDeliveries
 
 	// What the leader remembers in order to explain the consumer and its messages. [I-12]
 	evidence  evidence

@@ -200,7 +200,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 // restartDeliveryAt discards the consumer's delivery state, and makes seq the next sequence to deliver.
 func (c *Consumer) restartDeliveryAt(seq uint64) {
 	c.recordReset(seq)
-	c.holders = holders{}
+	c.holders, c.lost = holders{}, lostDeliveries{}
 	c.evidence.progress, c.evidence.troubles, c.evidence.resumedDeliveries = nil, nil, 0
 	c.resetToStartAt(seq)
 	c.push.unconfirmedBytes, c.push.flowReplySubject, c.push.flowRequestSeq = 0, "", 0

@@ -51,6 +51,17 @@ func (h *Handover) IsEmpty() bool {
 	return h.Meta == nil && h.HeartbeatIn == 0 && h.PinID == "" && len(h.Redeliveries)+len(h.Pulls) == 0
 }
 
+// ListWaitingSubjects returns the subjects that must be told of the change of leader if no leader takes h over.
+func (h *Handover) ListWaitingSubjects() (subjects [][]byte) {
+	if h.Meta != nil && h.Meta.Config != nil && isLostWithLeader(h.Meta.Config) {
+		subjects = append(subjects, []byte(h.Meta.Config.DeliverSubject))
+	}
+	for i := range h.Pulls {
+		subjects = append(subjects, h.Pulls[i].Reply)
+	}
+	return subjects
+}
+
 // HandOver removes the waiting pulls from a consumer that is about to be closed, and returns them with its other state in memory.
 func (c *Consumer) HandOver() (list []Handover) {
 	q, st, now := &c.pulls, c.state.State(), c.env.Clock.ReadRealTime()

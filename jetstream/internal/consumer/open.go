@@ -39,6 +39,7 @@ func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 	if clamped := st.Clone(); clamped.Clamp(max(env.Messages.State().LastSeq, c.startSeq-1)) {
 		c.propose(StateChange{Kind: Reset, State: &clamped})
 	}
+	c.expectLostDeliveries()
 	return c, c.startFromStoredState()
 }
 
@@ -103,6 +104,7 @@ func (c *Consumer) startTimersAndSubscribe() error {
 		return err
 	}
 	c.push.watchInterest()
+	c.notifyIfLostWithLeader()
 	c.setPauseTimer()
 	c.resetIdleTimer()
 	c.stream.WakeConsumer(c)
@@ -178,6 +180,7 @@ func (c *Consumer) Close() bool {
 	}
 	c.closed = true
 	c.withdrawCount()
+	c.notifyIfLostWithLeader()
 	c.Unsubscribe()
 	for _, t := range []*clock.Timer{&c.idleTimer, &c.pauseTimer, &c.readRetryTimer, &c.backlog.retryTimer} {
 		c.env.Clock.StopTimer(t)

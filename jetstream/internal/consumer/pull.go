@@ -415,8 +415,11 @@ func (q *pullQueue) notifyPullsChanged(isNew bool) {
 
 // EachLongWaitingPull calls f with the reply subject of each long-waiting pull request. A request is long-waiting if it
 // was already queued at the previous call of this method, or if all is set. The result reports whether others are queued too.
-// The subject is immutable, so f may keep it. [JC-52]
+// The subject is immutable, so f may keep it. The deliver subject of a mirror or source counts too; see direct.go. [JC-52]
 func (c *Consumer) EachLongWaitingPull(all bool, f func(reply []byte)) (newer bool) {
+	if isLostWithLeader(c.cfg) {
+		f(c.push.subject)
+	}
 	for _, p := range c.pulls.list {
 		if all || p.seenByLastScan {
 			f(p.reply)

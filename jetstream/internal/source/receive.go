@@ -31,7 +31,10 @@ func (src *Source) Handle(it *Message) {
 		src.handleResponse(it.Header, it.Payload)
 	case it.IsResponse && it.Attempt == src.purgeCheck.request.id:
 		src.compareSubjectsWithOrigin(it.Payload)
-	case !it.IsResponse && it.Attempt == src.deliverSubID:
+	case it.IsResponse || it.Attempt != src.deliverSubID:
+	case len(it.Reply) == 0 && bytes.HasPrefix(it.Header, []byte(api.HeaderVersion+" "+api.LeadershipChange)):
+		src.requestMissingMessages() // the consumer was lost with the origin's leader [JC-149]
+	default:
 		src.markOriginAlive()
 		if bytes.HasPrefix(it.Header, []byte(api.HeaderVersion+" 100")) {
 			src.handleStatus(it)

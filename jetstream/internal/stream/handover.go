@@ -189,8 +189,8 @@ func (s *Stream) Redirect(h Handover, held []catchup.HeldMessage) {
 		}
 	}
 	for i := range h.consumers {
-		for _, pull := range h.consumers[i].Pulls {
-			endPull(pull.Reply)
+		for _, subject := range h.consumers[i].ListWaitingSubjects() {
+			endPull(subject)
 		}
 	}
 }

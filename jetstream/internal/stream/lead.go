@@ -152,6 +152,9 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	s.waitingTurns, s.effects = nil, nil
 	for _, c := range s.consumers {
 		endPullsForLeaderChange(c)
+		if !s.hasHandedOver {
+			c.AnnounceLoss()
+		}
 		c.Close()
 	}
 	for _, src := range s.sources {

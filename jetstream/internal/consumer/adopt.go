@@ -1,0 +1,65 @@
+package consumer
+
+// A first delivery is sent before it is committed, so a leader may be lost with the only record of it. Its client still
+// acknowledges it, and may wait for the confirmation. The next leader takes that acknowledgement as the record. [JC-148]
+
+import (
+	"bytes"
+	"fmt"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/store"
+)
+
+// maxAdoptedDeliveries limits the deliveries that one acknowledgement can stand for.
+const maxAdoptedDeliveries = 1 << 16
+
+// lostDeliveries says which deliveries an earlier leader may have made without committing them. The zero value allows none.
+type lostDeliveries struct {
+	afterConsumerSeq uint64 // the last delivery that it has committed
+	lastStreamSeq    uint64 // the last message that it can have had
+	openedAt         int64  // when this leader opened the consumer, in Unix nanoseconds
+}
+
+// expectLostDeliveries is called when the consumer has been opened.
+func (c *Consumer) expectLostDeliveries() {
+	if c.env.Replicated && c.cfg.MaxDeliver <= 0 { // see needsCommit
+		c.lost = lostDeliveries{c.state.State().Delivered.Consumer, c.env.Messages.State().LastSeq, c.env.Clock.Real.Now()}
+	}
+}
+
+// adoptLostDelivery records the delivery that an ack subject names, if an earlier leader may have made it. That leader has then
+// also delivered the messages before it. Those are redelivered at once, because they may have been lost with it.
+func (c *Consumer) adoptLostDelivery(t AckTokens, subject []byte) {
+	if !c.mayBeLostDelivery(t, subject) {
+		return
+	}
+	for range t.ConsumerSeq - c.lost.afterConsumerSeq {
+		seq, err := c.peekNextMessage()
+		if err != nil || seq > t.StreamSeq {
+			break
+		}
+		d := delivery{seq, 1}
+		c.advancePastDelivery(d)
+		c.recordDelivery(d, c.state.State().Delivered.Consumer+1)
+		if seq < t.StreamSeq {
+			c.redelivery.queueOrGiveUp(c, seq, failedSomehow)
+		}
+	}
+	c.stream.WakeConsumer(c)
+}
+
+func (c *Consumer) mayBeLostDelivery(t AckTokens, subject []byte) bool {
+	l := &c.lost
+	switch {
+	case t.Deliveries != 1 || t.StreamSeq > l.lastStreamSeq:
+		return false
+	case t.ConsumerSeq <= l.afterConsumerSeq || t.ConsumerSeq-l.afterConsumerSeq > maxAdoptedDeliveries:
+		return false
+	case time.Duration(c.env.Clock.Real.Now()-l.openedAt) > c.ackWait(1):
+		return false
+	}
+	// The timestamp rules out a message of an earlier stream with the same name.
+	var r store.Record
+	return c.env.Messages.Load(t.StreamSeq, &r) == nil && c.MatchesSubject(r.Subject) && bytes.Contains(subject, fmt.Appendf(nil, ".%d.", r.Time))
+}
