@@ -133,7 +133,12 @@ func createAndUpdate(c *Client, kv jetstream.KeyValue) error {
 	failures := 0 // each leaves its key in an unknown state
 	c.Repeat(func() error {
 		key := fmt.Sprint(c.Name, ".", failures)
+		began := time.Now()
 		revision, err := kv.Create(c.ctx, key, []byte("created"))
+		// If the key was deleted, Create hides the timeout of its first request (nats.go v1.55.0, jetstream/kv.go:1078).
+		if err == nil && time.Since(began) >= responseTimeout {
+			err = nats.ErrTimeout
+		}
 		if err == nil {
 			c.Report(nil)
 			revision, err = kv.Update(c.ctx, key, []byte("updated"), revision)
