@@ -150,7 +150,8 @@ func TestClientClosedForLimit(t *testing.T) {
 			s := newFixture(t, connect(t, srv, "app"), srv, "")
 			s.consume(`,"ack_policy":"none","deliver_subject":"to.STREAM"`)
 			w := harness.OpenWire(t, srv)
-			w.Send(t, `CONNECT {"user":"app","pass":"app","name":"worker","verbose":false}|SUB to.`+s.name+" 1|")
+			// Each case has its own client name, because the latest departure of a namesake counts for the consumer.
+			w.Send(t, `CONNECT {"user":"app","pass":"app","name":"`+name+`","verbose":false}|SUB to.`+s.name+" 1|")
 			w.ExpectAlive(t)
 			harness.Publish(t, s.admin, s.name+".new", "")
 			w.ReadLine(t) // of the delivery
@@ -159,7 +160,7 @@ func TestClientClosedForLimit(t *testing.T) {
 				s.publish("new", 1, 1)
 				return strings.Contains(x.Text, "Its last client")
 			})
-			x := s.explain(api.CauseNoClient, `"worker" (user app, on n0) was disconnected by the server`, c.why)
+			x := s.explain(api.CauseNoClient, `"`+name+`" (user app, on n0) was disconnected by the server`, c.why)
 			expectPhrases(t, x.Remedy, c.remedy)
 		})
 	}
