@@ -3,6 +3,7 @@ package jetstream_test
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -123,7 +124,14 @@ func TestReplacedClusterAvoidsDamagedReplicas(t *testing.T) {
 		c.create(js, name)
 		c.awaitCurrent(js, name)
 		for n := range 5 {
-			must[*jetstream.PubAck](t)(js.Publish(t.Context(), name, fmt.Append(nil, "message ", n)))
+			harness.WaitUpTo(t, time.Minute, "the leader's subscription has crossed the routes", func() bool {
+				_, err := js.Publish(t.Context(), name, fmt.Append(nil, "message ", n))
+				if errors.Is(err, jetstream.ErrNoStreamResponse) {
+					return false
+				}
+				check(t, err)
+				return true
+			})
 		}
 	}
 	block := func(server int, name string) string {
