@@ -287,16 +287,16 @@ func updateStream(r *request, resp *api.StreamCreateResponse) *api.Error {
 	if q.Name != r.tokens[2] {
 		return api.ErrStreamMismatch
 	}
-	s, err := r.findStream(2)
-	if err != nil {
+	if _, err := r.findStream(2); err != nil {
 		return err
 	}
 	// The update itself may close the stream, to move it from memory to disk (see catalog.Change.AssignServers). A request is
 	// normally retried if its target stream was closed. Clear r.target to prevent that retry. This is safe because
 	// nothing else can close the stream until the change ends.
 	r.target = nil
-	err = r.replaceStreamConfig(ch, &q.StreamConfig)
-	if s = ch.Stream(); err != nil || r.responded {
+	err := r.replaceStreamConfig(ch, &q.StreamConfig)
+	s := ch.Stream()
+	if err != nil || r.responded {
 		if err == errNotExecuted {
 			r.target = s // the proxy tries again
 		}

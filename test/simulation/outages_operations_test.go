@@ -78,13 +78,16 @@ func restartEach(limit time.Duration, stop func(*process)) func(*maintenance) er
 // administer calls f with a connection to the applications' account and one to the system account.
 func (m *maintenance) administer(what string, f func(app, sys *nats.Conn) error) error {
 	first := m.random.IntN(outages.Servers)
-	app, appErr := m.connect(m.machines[first:first+1], m.logins.app, &dialer{})
-	defer app.Close()
-	sys, sysErr := m.connect(m.machines[first:first+1], m.logins.sys, &dialer{})
-	defer sys.Close()
-	if err := errors.Join(appErr, sysErr); err != nil {
+	app, err := m.connect(m.machines[first:first+1], m.logins.app, &dialer{})
+	if err != nil {
 		return err
 	}
+	defer app.Close()
+	sys, err := m.connect(m.machines[first:first+1], m.logins.sys, &dialer{})
+	if err != nil {
+		return err
+	}
+	defer sys.Close()
 	m.story.note("%s, through %s", what, m.machines[first].name)
 	defer m.pause()
 	return f(app, sys)

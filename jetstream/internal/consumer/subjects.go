@@ -53,7 +53,7 @@ func (env *Env) WildcardSubjects() []string {
 func ParseSubject(subj []byte) (name string, kind MessageKind) {
 	const plainAckLen, plainFlowLen, plainName, fullName = 9, 5, 3, 5
 	tokens := bytes.Split(subj, dot)
-	isPlain := false
+	var isPlain bool
 	switch {
 	case bytes.HasPrefix(subj, []byte(api.Prefix+api.PullPrefix)):
 		return string(tokens[len(tokens)-1]), pullMessage

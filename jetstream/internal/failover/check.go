@@ -159,8 +159,7 @@ func (s *streamState) settle(a *attempt, c *Confirmation) (responses []response)
 		return nil // the lost server may be the one that has confirmed
 	}
 	var repeats []*heldMsg
-	for q, next := s.first, (*request)(nil); q != nil; q = next {
-		next = q.next
+	for q := range s.eachRequestLocked {
 		switch {
 		case q.inQuestion == 0:
 		case !q.isLost(c):
@@ -236,8 +235,7 @@ func (s *streamState) giveUp(isFinal bool) (responses []response) {
 	t := s.table
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for q, next := s.first, (*request)(nil); q != nil; q = next {
-		next = q.next
+	for q := range s.eachRequestLocked {
 		isClosed, mayBeLost := false, q.isInDoubt
 		if q.link != nil {
 			_, isClosed = q.link.Closed()

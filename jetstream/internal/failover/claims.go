@@ -54,8 +54,7 @@ func (s *streamState) acceptClaims() (responses []response) {
 	t := s.table
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for q, next := s.first, (*request)(nil); q != nil; q = next {
-		next = q.next
+	for q := range s.eachRequestLocked {
 		if q.hasClaim() {
 			responses = append(responses, response{reply: bytes.Clone(q.reply), header: statusHeader(api.LeadershipChange)})
 			t.removeLocked(q)

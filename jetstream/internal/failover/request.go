@@ -241,8 +241,7 @@ func (t *table) Forget(m *core.Msg) {
 // expireRequestsLocked forgets old requests, and starts a check if one is overdue.
 func (s *streamState) expireRequestsLocked() {
 	t := s.table
-	for q, next := s.first, (*request)(nil); q != nil; q = next {
-		next = q.next
+	for q := range s.eachRequestLocked {
 		switch {
 		case t.now.Sub(q.sentAt) > maxAge && !q.hasClaim():
 			t.removeLocked(q)
@@ -256,4 +255,15 @@ func (s *streamState) expireRequestsLocked() {
 // Those are checked only if they have left through a gateway, because the loss of a server behind it takes seconds to show.
 func (q *request) isOverdue(now time.Time) bool {
 	return (q.kind == kindPublish || q.kind == kindAck || q.isUnconfirmed) && now.Sub(q.sentAt) > overdueAge
+}
+
+// eachRequestLocked yields the stream's requests, oldest first. The caller may remove the one that it was given.
+func (s *streamState) eachRequestLocked(yield func(*request) bool) {
+	for q := s.first; q != nil; {
+		next := q.next
+		if !yield(q) {
+			return
+		}
+		q = next
+	}
 }
