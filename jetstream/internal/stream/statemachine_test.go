@@ -229,7 +229,9 @@ func (m *member) recordReceived(x *core.Msg) {
 		return // a status message for a pull request
 	}
 	if what[0] == 'a' {
-		all.confirmedAcks[uint64(n)] = true
+		if !strings.HasPrefix(string(x.Header()), api.HeaderVersion+" 503 ") { // clients take that status for an error
+			all.confirmedAcks[uint64(n)] = true
+		}
 		return
 	}
 	var a struct {
