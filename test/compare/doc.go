@@ -12,6 +12,8 @@
 // Many workloads also have a limit: what the machine achieves with relays that only copy bytes, and with the disk's own rate
 // of syncs. See limits.go.
 //
+// The workloads named outage- measure how long applications stand still while an operator works. See load_outages.go.
+//
 // The MQTT workloads with one server also run on Mosquitto, if -mosquitto is given and it is installed.
 //
 // With -page it also rewrites the table of docs/reference/performance.md, which is what make bench-compare does.
