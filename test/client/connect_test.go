@@ -221,9 +221,7 @@ func TestMaxConnections(t *testing.T) {
 // A client may start before its server.
 func TestRetryOnFailedConnect(t *testing.T) {
 	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		srv := start(t, "")
-		addr := srv.Addr()
-		srv.Stop(t)
+		addr := harness.FreeAddr(t)
 		connected := make(chan struct{}, 1)
 		nc, err := nats.Connect("nats://"+addr, nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1),
 			nats.ReconnectWait(10*time.Millisecond), nats.ConnectHandler(func(*nats.Conn) { connected <- struct{}{} }))

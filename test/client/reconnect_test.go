@@ -20,7 +20,8 @@ func reconnectForever(options ...nats.Option) []nats.Option {
 // When a server returns its clients reconnect, with their subscriptions and with what they published meanwhile. [P-29]
 func TestReconnectKeepsSubscriptions(t *testing.T) {
 	harness.ForEachStarter(t, func(t *testing.T, start harness.Starter) {
-		srv := start(t, "")
+		config := `listen: "` + harness.FreeAddr(t) + `"`
+		srv := start(t, config)
 		lost, back := make(chan struct{}, 1), make(chan struct{}, 1)
 		nc := harness.Connect(t, srv, reconnectForever(
 			nats.DisconnectErrHandler(func(*nats.Conn, error) { lost <- struct{}{} }),
@@ -39,7 +40,7 @@ func TestReconnectKeepsSubscriptions(t *testing.T) {
 		if err := nc.Publish("plain.buffered", []byte("meanwhile")); err != nil {
 			t.Fatal(err)
 		}
-		again := start(t, `listen: "`+srv.Addr()+`"`)
+		again := start(t, config)
 		harness.Receive(t, "the client is back", back)
 
 		harness.Expect(t, plain, "plain.buffered", "meanwhile")
