@@ -296,12 +296,13 @@ func (g gets) expect(want ...string) {
 	}
 }
 
-// expectSome checks that at least one get has a response.
-func (g gets) expectSome(want string) {
-	g.t.Helper()
-	if counts := g.count(numGets); counts[want] == 0 {
-		g.t.Errorf("responses %v, want some %q", counts, want)
-	}
+// awaitStaleGet sends direct gets until a replica that is behind responds with the old value. One series may miss it: when
+// its server is found silent, it gets no requests until its route has responded to a PING.
+func awaitStaleGet(t *testing.T, nc *nats.Conn, subject, old string) {
+	t.Helper()
+	harness.WaitUpTo(t, timeout, "a replica responds with "+old, func() bool {
+		return sendGets(t, nc, subject, "").count(numGets)[old] > 0
+	})
 }
 
 // directGetSubject returns the subject of a direct get for a key.

@@ -55,7 +55,7 @@ func TestOwnWritesAcrossLinksAndImports(t *testing.T) {
 	leader, follower, _ := c.roles("KV_B")
 	c.lag(follower, leader)
 	for _, x := range clients {
-		sendGets(t, x.nc, subjectOf(x.prefix), "").expectSome("old")
+		awaitStaleGet(t, x.nc, subjectOf(x.prefix), "old")
 		for range 2 { // the second response across a gateway may find plain interest
 			put(t, x.nc, x.prefix+"$KV.B.k", x.name)
 			sendGets(t, x.nc, subjectOf(x.prefix), "").expect(x.name)
@@ -113,7 +113,7 @@ func TestOwnWritesToVeryManyStreams(t *testing.T) {
 	c.lag(follower, leader)
 	put(t, nc, "$KV.B.k", "new")
 	waiting := sendGets(t, nc, directGetSubject("B", "k"), "")
-	sendGets(t, c.connect(outsider).Conn(), directGetSubject("B", "k"), "").expectSome("old")
+	awaitStaleGet(t, c.connect(outsider).Conn(), directGetSubject("B", "k"), "old")
 	c.release()
 	waiting.expect("new")
 }

@@ -38,7 +38,7 @@ func TestOwnWritesOnEveryServer(t *testing.T) {
 		sendGets(t, nc, subject, fmt.Sprintf(`{"seq":%d,"batch":5}`, seq)).expect(value, "204")
 		sendGets(t, nc, subject, `{"multi_last":["$KV.B.>"]}`).expect(value, "204")
 		nc.Close()
-		sendGets(t, c.connect(i).Conn(), directGetSubject("B", "k"), "").expectSome("old") // as after a reconnect
+		awaitStaleGet(t, c.connect(i).Conn(), directGetSubject("B", "k"), "old") // as after a reconnect
 	}
 }
 
@@ -214,7 +214,7 @@ func TestOwnWritesThroughAChangeOfLeader(t *testing.T) {
 		t.Errorf("with a replica cut off: %v", counts)
 	}
 	waiting := sendGets(t, nc, directGetSubject("B", "k"), "")
-	sendGets(t, c.connect(outsider).Conn(), directGetSubject("B", "k"), "").expectSome("first")
+	awaitStaleGet(t, c.connect(outsider).Conn(), directGetSubject("B", "k"), "first")
 	c.release()
 	waiting.expect("second")
 }
@@ -248,7 +248,7 @@ func TestOwnWritesToAStreamCreatedAgain(t *testing.T) {
 	put(t, writer.Conn(), "$KV.B.other", "new")
 	waiting := []gets{sendGets(t, creator.Conn(), directGetSubject("B", "k"), ""), sendGets(t, writer.Conn(), directGetSubject("B", "k"), "")}
 	restored := sendGets(t, restorer, directGetSubject("R", "k"), "")
-	sendGets(t, c.connect(outsider).Conn(), directGetSubject("B", "k"), "").expectSome("old")
+	awaitStaleGet(t, c.connect(outsider).Conn(), directGetSubject("B", "k"), "old")
 	c.release()
 	restored.expect("old")
 	for _, g := range waiting {
