@@ -33,7 +33,7 @@ const (
 
 // Steps 2 and 5 end when these percentages of a client's time have passed. The rest is for its reconnect.
 const (
-	patiencePercent = 65
+	requestsPercent = 65
 	outputPercent   = 75
 )
 
@@ -46,7 +46,7 @@ const (
 	floodWindow = 25 * time.Millisecond
 )
 
-// inputMode says what happens to a client's messages, other than pulls. A connection passes the modes in this order.
+// inputMode selects the handling of a client's messages, other than pulls. A connection passes the modes in this order.
 type inputMode = int32
 
 const (
@@ -88,15 +88,15 @@ func (c *client) release(timeout time.Duration) {
 	}
 	output, endOutput := context.WithTimeout(ctx, timeout/100*outputPercent)
 	defer endOutput()
-	patience, endPatience := context.WithTimeout(ctx, timeout/100*patiencePercent)
-	defer endPatience()
+	requests, endRequests := context.WithTimeout(ctx, timeout/100*requestsPercent)
+	defer endRequests()
 	defer c.relay.close()
 
-	groups := c.leaveQueueGroups(patience)
+	groups := c.leaveQueueGroups(requests)
 	c.conn.Intercept(c)
-	c.awaitOpenRequests(patience)
+	c.awaitOpenRequests(requests)
 	c.vacate(output)
-	isSettled := c.await(patience, stepTimeout, c.isSettled)
+	isSettled := c.await(requests, stepTimeout, c.isSettled)
 	c.conn.InterceptPulls()
 	if c.stopDeliveries(output) {
 		c.awaitPong(output)

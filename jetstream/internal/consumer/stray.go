@@ -75,7 +75,7 @@ func (s *StrayPulls) noteWaiting(reply []byte) {
 }
 
 // WatchRecent is called when a server is lost. Deliveries may have been lost with it, so a client may still wait for a request that is
-// complete here. Such a client shows itself by subscribing to its inbox anew.
+// complete here. Such a client shows itself by subscribing to its inbox again.
 func (s *StrayPulls) WatchRecent() {
 	if s == nil {
 		return
