@@ -28,7 +28,7 @@ const standInDelay = 500 * time.Millisecond
 // execution is the state of a request that a proxy has sent to this server, or has given up.
 type execution struct {
 	attempt *proxy.Attempt
-	givenUp *givenUpRequest
+	givenUp *proxy.GivenUp
 
 	rank       proxy.Rank // with which this server has admitted the attempt
 	admittedAt time.Time
@@ -254,10 +254,10 @@ func (r *request) checkStandIn(ce *clusterEngine, k meta.Key, v *proxy.View) *ap
 		return api.ErrClusterNotAvail // the client would time out while this server waits for a meta leader
 	case c.effect == deletesStream:
 		return nil // deleting a stream needs only the meta group
-	case rep == nil:
-		return api.ErrStreamOffline
 	case a == nil || a.Forming:
 		return api.ErrClusterNotAvail // hide the stream from clients, because its creation may yet be undone
+	case rep == nil:
+		return api.ErrStreamOffline
 	case c.servedByFollower && rep.IsNotYetVoter():
 		return api.ErrStreamOffline // this replica has not caught up, so its info would show an empty stream
 	case c.servedByFollower, c.mayScaleDown && r.isScaleDownToSurvivingReplica(rep, a):

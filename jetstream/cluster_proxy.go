@@ -188,24 +188,19 @@ func (r proxiedRequest) Respond(p *core.Publisher, result *proxy.Result) {
 	r.publishResponse(own, result.Position, result.Header, result.Body)
 }
 
-// givenUpRequest is what a proxy knows about a request for which it has found no executor.
-type givenUpRequest struct {
-	id   proxy.ID
-	view *proxy.View
-}
-
 // GiveUp implements proxy.Client. A worker sends the response, because its account may have to be loaded for the advisory.
-func (r proxiedRequest) GiveUp(p *core.Publisher, id proxy.ID, v *proxy.View) {
-	r.execution.givenUp = &givenUpRequest{id, v}
+func (r proxiedRequest) GiveUp(p *core.Publisher, g *proxy.GivenUp) {
+	r.execution.givenUp = g
 	r.engine.enqueueRequest(p, rpc.CallerNamed("given up"), r.request)
 }
 
 // explainGivenUp returns the error for a request without an executor, unless the meta group shows that it has succeeded.
 func (r *request) explainGivenUp(ce *clusterEngine, resp response) *api.Error {
-	id, v := r.execution.givenUp.id, r.execution.givenUp.view
+	g := r.execution.givenUp
+	v := &g.View
 	isOffline := v.IsLive && !slices.ContainsFunc(v.Servers, ce.node.State().IsPresent)
 	switch {
-	case r.endpoint.effect == deletesStream && v.DeletedBy == id.String() && r.account != nil:
+	case r.endpoint.effect == deletesStream && v.DeletedBy == g.ID.String() && r.account != nil:
 		if a := r.account.assignment(r.streamName()); a.IsDeleted() {
 			r.attachDeletionPosition(r.streamName(), a.Created)
 		}
@@ -213,6 +208,8 @@ func (r *request) explainGivenUp(ce *clusterEngine, resp response) *api.Error {
 		return repeatSuccess(r, resp, 0)
 	case !isOffline, r.endpoint.effect == deletesStream:
 		return api.ErrClusterNotAvail
+	case r.endpoint.effect == createsStream && g.MayHaveRun:
+		return api.ErrClusterNotAvail // the stream may be this request's own, whose server withdraws it [JC-30]
 	case v.Group == "":
 		return cmp.Or(r.endpoint.offlineError, api.ErrStreamOffline)
 	}

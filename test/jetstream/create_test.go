@@ -90,11 +90,11 @@ func (c *cabledCluster) leadMeta(server int) {
 	})
 }
 
-// sendCreate sends the create of a stream S, and returns a function that waits for the response. It goes
-// through a server without JetStream, so any of the others may be its proxy.
-func (c *cabledCluster) sendCreate(config jetstream.StreamConfig) func() *apiResponse {
+// sendCreate sends the create of a stream S through a server, and returns a function that waits for the response. If that
+// server has no JetStream, any of the others may be the proxy.
+func (c *cabledCluster) sendCreate(server int, config jetstream.StreamConfig) func() *apiResponse {
 	c.t.Helper()
-	nc := c.connect(coreOnly).Conn()
+	nc := c.connect(server).Conn()
 	responses := harness.Subscribe(c.t, nc, nats.NewInbox())
 	check(c.t, nc.PublishRequest(api.Prefix+"STREAM.CREATE.S", responses.Subject, must[[]byte](c.t)(json.Marshal(config))))
 	return func() *apiResponse {
@@ -147,6 +147,39 @@ func TestCreateIsOvertakenByItsRepetition(t *testing.T) {
 	put(t, nc, "S", "stored")
 }
 
+// awaitNames waits until the meta leader knows a number of streams.
+func (c *cabledCluster) awaitNames(want int) {
+	c.t.Helper()
+	retry(c.t, fmt.Sprint(want, " streams are assigned"), func(ctx context.Context) error {
+		var names struct{ Total int }
+		m, err := c.admin.Conn().RequestWithContext(ctx, api.Prefix+"STREAM.NAMES", nil)
+		if err != nil || json.Unmarshal(m.Data, &names) != nil || names.Total != want {
+			return errors.Join(fmt.Errorf("there are %d", names.Total), err)
+		}
+		return nil
+	})
+}
+
+// The server that creates a stream falls silent after the assignment. The client is told to try again, and not that the stream
+// is offline, because the stream may yet be withdrawn. [JC-30]
+func TestCreateWhoseServerFallsSilent(t *testing.T) {
+	t.Parallel()
+	for replicas, storage := range map[int]jetstream.StorageType{1: jetstream.MemoryStorage, 3: jetstream.FileStorage} {
+		t.Run(fmt.Sprint("R", replicas), func(t *testing.T) {
+			t.Parallel()
+			c := startCabled(t, nil)
+			c.leadMeta(outsider)
+			c.cables[[2]int{outsider, 0}].StallOnText(`"body":null`) // N1 is the first by name, and is chosen
+			response := c.sendCreate(outsider, jetstream.StreamConfig{Name: "S", Replicas: replicas, Storage: storage, Placement: onReplicas})
+			c.awaitNames(1)
+			c.stallReplication(0)
+			if a := response(); a.code() != 10008 {
+				t.Fatalf("the create gets %+v", a.Error)
+			}
+		})
+	}
+}
+
 // The meta leader commits a new stream's assignment, and its response comes too late. The server has given the
 // stream up, and withdraws the assignment, so that the name is free. An unreplicated stream on disk is completed instead; see
 // TestCreateInDoubtKeepsItsDirectory in test/simulation. [JC-30]
@@ -161,24 +194,13 @@ func TestAssignmentOfAFailedCreateIsWithdrawn(t *testing.T) {
 				c.cables[[2]int{other, 0}].StallOnText(`"body":null`, `"strike"`) // stall the empty response, and for now the withdrawal
 			}
 			config := jetstream.StreamConfig{Name: "S", Replicas: replicas, Storage: storage, Placement: onReplicas}
-			response := c.sendCreate(config)
-			awaitNames := func(want int) {
-				t.Helper()
-				retry(t, fmt.Sprint(want, " streams are assigned"), func(ctx context.Context) error {
-					var names struct{ Total int }
-					m, err := c.admin.Conn().RequestWithContext(ctx, api.Prefix+"STREAM.NAMES", nil)
-					if err != nil || json.Unmarshal(m.Data, &names) != nil || names.Total != want {
-						return errors.Join(fmt.Errorf("there are %d", names.Total), err)
-					}
-					return nil
-				})
-			}
-			awaitNames(1)
+			response := c.sendCreate(coreOnly, config)
+			c.awaitNames(1)
 			if a := response(); a.code() != 10008 {
 				t.Fatalf("the create gets %+v", a.Error)
 			}
 			c.release()
-			awaitNames(0)
+			c.awaitNames(0)
 			retry(t, "the stream is created", func(ctx context.Context) error {
 				_, err := c.admin.CreateStream(ctx, config)
 				return err
@@ -270,12 +292,12 @@ func TestRepeatedCreateIsOvertakenByADeletion(t *testing.T) {
 	c := startCabled(t, nil)
 	c.leadMeta(outsider)
 	config := jetstream.StreamConfig{Name: "S", Placement: onReplicas}
-	if a := c.sendCreate(config)(); a.Error != nil || a.Cluster.Leader != "N1" { // the first by name
+	if a := c.sendCreate(coreOnly, config)(); a.Error != nil || a.Cluster.Leader != "N1" { // the first by name
 		t.Fatalf("the create gets %+v on %+v", a.Error, a.Cluster)
 	}
 	put(t, c.connect(0).Conn(), "S", "stored")
 	c.stallReplication(0)
-	repeated := c.sendCreate(config)
+	repeated := c.sendCreate(coreOnly, config)
 	retry(t, "the stream is deleted", func(ctx context.Context) error { return deleteIfExists(ctx, c.admin, "S") })
 	c.cables[[2]int{1, 0}].EndStall()
 	c.leadMeta(1)

@@ -277,7 +277,7 @@ func (l *lane) giveUp(c *call, v View, isVoid bool) {
 	c.abandon()
 	l.finish(c, "")
 	if isVoid || !c.mustStaySilent() {
-		l.proxy.outbox = append(l.proxy.outbox, outgoing{givenUp: c, view: &v})
+		l.proxy.outbox = append(l.proxy.outbox, outgoing{client: c.client, givenUp: &GivenUp{ID: c.id, View: v, MayHaveRun: c.mayRepeat()}})
 	}
 }
 

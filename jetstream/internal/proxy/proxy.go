@@ -19,8 +19,15 @@ type Client interface {
 	IsHopeless(v *View, waited time.Duration) bool
 	// Respond sends an executor's response to the client.
 	Respond(p *core.Publisher, r *Result)
-	// GiveUp responds to a request without an executor. v is the latest view.
-	GiveUp(p *core.Publisher, id ID, v *View)
+	// GiveUp responds to a request without an executor.
+	GiveUp(p *core.Publisher, g *GivenUp)
+}
+
+// GivenUp is what a proxy knows about a request for which it has found no executor.
+type GivenUp struct {
+	ID         ID
+	View       View // the latest
+	MayHaveRun bool // an attempt may have taken effect
 }
 
 // Options configure a Proxy. All are required.
@@ -65,8 +72,8 @@ type contact struct {
 type outgoing struct {
 	server  string
 	attempt *Attempt
-	givenUp *call
-	view    *View // the latest view of givenUp's stream
+	client  Client
+	givenUp *GivenUp
 }
 
 // laneKey identifies the requests that are kept in order.
@@ -216,8 +223,8 @@ func (x *Proxy) sendUnlocked(p *core.Publisher, batch []outgoing) {
 	x.mu.Unlock()
 	defer x.mu.Lock()
 	for _, o := range batch {
-		if c := o.givenUp; c != nil {
-			c.client.GiveUp(p, c.id, o.view)
+		if o.givenUp != nil {
+			o.client.GiveUp(p, o.givenUp)
 		} else if !x.opt.Send(p, o.server, o.attempt) {
 			x.HandleResult(p, &Result{Ticket: o.attempt.Ticket, From: o.server, Outcome: undelivered})
 		}

@@ -58,7 +58,7 @@ func (s *stage) Respond(_ *core.Publisher, r *Result) {
 	s.locked(func() { s.responses = append(s.responses, string(r.Body)) })
 }
 
-func (s *stage) GiveUp(p *core.Publisher, _ ID, _ *View) {
+func (s *stage) GiveUp(p *core.Publisher, _ *GivenUp) {
 	s.Respond(p, &Result{Body: []byte("given up")})
 }
 
