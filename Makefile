@@ -7,7 +7,7 @@ LDFLAGS  = -s -w -X github.com/midge-nats/midge/server.build=$(VERSION)
 # What these do is in .ci/target.
 CHECKS = test lint race random interop browser docker package platforms fuzz soak growth cover
 
-.PHONY: $(CHECKS) help demo check bench bench-compare build pictures image planted man clean
+.PHONY: $(CHECKS) help demo check bench bench-compare build pictures image planted clock-steps man clean
 
 help: ## what there is
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-20s %s\n", $$1, $$2}'
@@ -50,6 +50,9 @@ pictures: build ## retake the pictures of the README, with chromium
 
 planted: ## plant defects in replication and security, one at a time, and see that tests find them
 	MIDGE_PLANTED=1 $(GO) test -v -count 1 -timeout 30m ./test/planted
+
+clock-steps: ## step the wall clock under running servers; rebuilds the standard library
+	MIDGE_CLOCK_STEPS=1 $(GO) test -v -count 1 -timeout 30m ./test/clocksteps
 
 build: ## the static binary ./midge
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o midge ./cmd/midge

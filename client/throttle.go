@@ -3,13 +3,15 @@ package client
 import (
 	"sync"
 	"time"
+
+	"github.com/midge-nats/midge/internal/base/mono"
 )
 
 // handshakeThrottle limits the number of TLS handshakes per second, because one handshake is more expensive than
 // handling a thousand messages. [client.md 11]
 type handshakeThrottle struct {
 	mu          sync.Mutex
-	windowStart time.Time // start of the current one-second window
+	windowStart mono.Time // start of the current one-second window
 	count       int64     // handshakes since windowStart
 }
 
@@ -21,7 +23,7 @@ func (t *handshakeThrottle) exceedsLimit(limit int64) bool {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now := time.Now().Truncate(time.Second); !now.Equal(t.windowStart) {
+	if now := mono.Now(); now.Sub(t.windowStart) >= time.Second {
 		t.windowStart, t.count = now, 0
 	}
 	t.count++

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/base/token"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -129,7 +129,7 @@ func (a *Account) SetMappings(m *subject.Mappings) {
 	a.mappings.Store(m)
 	a.mappingSources = nil
 	for _, source := range m.List() {
-		s := newSubscription(a, nil, []byte(source.Source), nil, nil, time.Now().UnixNano())
+		s := newSubscription(a, nil, []byte(source.Source), nil, nil, mono.Now())
 		s.private = true
 		a.mappingSources = append(a.mappingSources, s)
 		a.notifyObserversLocked(s, 1)

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/wall"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -33,6 +34,7 @@ type Broker struct {
 
 	goroutines     *group.Group
 	processorCount int // GOMAXPROCS when the broker was created
+	wallTimers     wall.Timers
 	nextID         atomic.Uint64
 	conns          sync.Map      // uint64 -> *Conn
 	routes         sync.Map      // set of route connections (*Conn), which PingRoutesAndWait pings
@@ -95,6 +97,9 @@ func New(g *group.Group, log Logger) *Broker {
 	b.Account(GlobalAccount)
 	return b
 }
+
+// WallTimers returns the timers for the moments at which credentials expire. The server reschedules them after a step of the clock.
+func (b *Broker) WallTimers() *wall.Timers { return &b.wallTimers }
 
 // SetConnObserver sets the observer that is notified when connections open and close. Call it before the first connection
 // is created.

@@ -149,7 +149,7 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, sub *Subscription) bool {
 	if much && b.clientCount+len(p.links) > 1 {
 		p.flushFanOutReceiver(c)
 	} else if much {
-		c.flush(true, p.batchStartNanos())
+		c.flush(true, p.batchStart())
 	} else if !listed {
 		p.toFlush = append(p.toFlush, c)
 	}

@@ -123,8 +123,7 @@ var closings = map[protocol.CloseReason]drops.Closing{
 func (c *Conn) classifyClosing() drops.Closing {
 	reason, _ := c.Closed()
 	if reason == protocol.AuthenticationExpired {
-		// The timer may fire early by the wall clock.
-		if expires := c.Grant().Expires; expires.IsZero() || time.Until(expires) > time.Second {
+		if expires := c.Grant().Expires; expires.IsZero() || time.Now().Before(expires) {
 			return drops.ClosedAccountExpired
 		}
 	}

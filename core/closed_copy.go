@@ -6,6 +6,8 @@ package core
 func (c *Conn) ClosedCopy(peer Peer) *Conn {
 	d := &Conn{id: c.id, peer: peer, broker: c.broker, startTime: c.startTime, nc: c.Transport()}
 	d.mqtt, _ = peer.(MQTTPeer)
+	d.lastRead.Store(c.lastRead.Load())
+	d.lastActivity.Store(c.lastActivity.Load())
 	d.kind.Store(c.kind.Load())
 	d.closeReason.Store(c.closeReason.Load())
 	d.grant.Store(c.grant.Load())

@@ -6,7 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/base/wall"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -46,14 +48,14 @@ type Conn struct {
 	isOutputEnded       atomic.Bool            // EndOutput was called
 	closeDetail         atomic.Pointer[string] // see SetCloseDetail
 	grant               atomic.Pointer[Grant]
-	grantVersion        atomic.Uint64                      // incremented whenever grant is replaced
-	writeDeadline       atomic.Int64                       // nanoseconds; 0 means none
-	retriesWrites       atomic.Bool                        // whether a write that made progress is retried after a timeout
-	drainDeadline       atomic.Int64                       // deadline for the last writes, in Unix nanoseconds; 0 until closing
-	maxPayload          atomic.Int64                       // bytes; negative for unlimited
-	maxControlLine      atomic.Int64                       // bytes
-	lastRead            atomic.Int64                       // unix nanoseconds
-	lastActivity        atomic.Int64                       // last message or subscription (not ping), in Unix nanoseconds
+	grantVersion        atomic.Uint64 // incremented whenever grant is replaced
+	writeDeadline       atomic.Int64  // nanoseconds; 0 means none
+	retriesWrites       atomic.Bool   // whether a write that made progress is retried after a timeout
+	drainDeadline       mono.Atomic   // deadline for the last writes; 0 until closing
+	maxPayload          atomic.Int64  // bytes; negative for unlimited
+	maxControlLine      atomic.Int64  // bytes
+	lastRead            mono.Atomic
+	lastActivity        mono.Atomic                        // last message or subscription (not ping)
 	rtt                 atomic.Int64                       // nanoseconds; 0 while not measured
 	sendPermissions     atomic.Pointer[access.Permissions] // subjects that may be sent over a link; nil allows all
 	hasAllowResponses   atomic.Bool                        // whether the connection's permissions include allow_responses
@@ -70,7 +72,7 @@ type Conn struct {
 	logPrefix           atomic.Pointer[string]           // prefix of log lines
 
 	peerLimits       linkLimits
-	lastLimitWarning atomic.Int64 // time of the last warning by warnLinkLimit, in Unix nanoseconds
+	lastLimitWarning mono.Atomic // time of the last warning by warnLinkLimit
 
 	outbound Outbound
 
@@ -90,7 +92,7 @@ type Conn struct {
 	subs        map[string]*Subscription
 	isWithdrawn bool        // see WithdrawSubscriptions
 	maxSubs     int         // 0 means unlimited
-	expiryTimer *time.Timer // closes the connection when its credentials expire; nil if they never do
+	expiryTimer *wall.Timer // closes the connection when its credentials expire; nil if they never do
 }
 
 // NewConn returns a connection on nc whose protocol is implemented by peer. Nothing is read from nc until Serve is
@@ -106,8 +108,8 @@ func (b *Broker) NewConn(nc net.Conn, kind Kind, peer Peer) *Conn {
 	c.publisher.init(b, c, kind)
 	c.outbound.setLimit(defaultMaxPending, false)
 	c.SetPeerLimits(0, 0)
-	c.lastRead.Store(c.startTime.UnixNano())
-	c.lastActivity.Store(c.startTime.UnixNano())
+	c.lastRead.Store(mono.From(c.startTime))
+	c.lastActivity.Store(mono.From(c.startTime))
 	c.setTransport(nc)
 	b.conns.Store(c.id, c)
 	b.openConns[kind].Add(1)
@@ -247,7 +249,7 @@ func (c *Conn) queueAndFlush(bytes []byte, inline bool) {
 	o.appendLocked(bytes)
 	behind := o.pendingBytes > o.stallThreshold
 	o.mu.Unlock()
-	c.flush(inline, time.Now().UnixNano())
+	c.flush(inline, mono.Now())
 	if behind {
 		c.checkSlowConsumer()
 	}
@@ -321,7 +323,9 @@ type ConnStats struct {
 
 // Stats returns the connection's statistics.
 func (c *Conn) Stats() ConnStats {
-	f := ConnStats{In: c.receivedTraffic.load(), LastActivity: time.Unix(0, c.lastActivity.Load())}
+	// Counting from the start gives each call the same result, which two readings of the clocks would not.
+	lastActivity := c.startTime.Add(c.lastActivity.Load().Sub(mono.From(c.startTime)))
+	f := ConnStats{In: c.receivedTraffic.load(), LastActivity: wall.Correct(lastActivity)}
 	c.outbound.mu.Lock()
 	defer c.outbound.mu.Unlock()
 	f.Out, f.Pending, f.Stalls = c.outbound.sent, c.outbound.pendingBytes, c.outbound.stalls

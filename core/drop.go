@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
@@ -39,10 +40,9 @@ func (a *Account) RecordConnDrop(r drops.Reason, subj, header []byte, from, to *
 
 func recordDrops(l *drops.Ledger, c drops.Candidate, n int64, describe func() drops.Record) {
 	l.Add(c.Reason, n)
-	now := time.Now()
-	if ok, _ := l.Admit(c, now.UnixNano()); ok {
+	if ok, _ := l.Admit(c, int64(mono.Now())); ok {
 		x := describe()
-		x.Time = now.UTC()
+		x.Time = time.Now().UTC()
 		l.Keep(c.Reason, x)
 	}
 }
@@ -155,13 +155,14 @@ func locateDelivery(x *drops.Record, m *Msg) {
 // keepDropRecord adds a record of a message that p has dropped to the history, if the rate limits allow that. It then returns the
 // zero Refusal.
 func (p *Publisher) keepDropRecord(l *drops.Ledger, d *droppedMsg) drops.Refusal {
-	now := p.batchStartNanos()
+	now := int64(p.batchStart())
 	ok, refusal := l.Admit(drops.Candidate{Reason: d.reason, Subject: d.subject, HasHeader: len(d.header) > 0, Sender: p.conn.idOrZero()}, now)
 	if !ok {
 		return refusal
 	}
 	x := newDropRecord(d.subject, d.header, p.conn, d.to)
-	if x.Time = time.Unix(0, now).UTC(); d.stream != "" {
+	x.Time = time.Now().UTC()
+	if d.stream != "" {
 		x.Stream, x.To = d.stream, &drops.Party{Kind: "Stream", Name: d.stream}
 	}
 	if d.delivery != nil {
@@ -237,7 +238,7 @@ func (p *Publisher) dropNoInterest(m *Msg) {
 	// Asking the history for each message would slow a flood, so the publisher remembers what it has refused.
 	if c := p.conn; c != nil {
 		hasHeader, now := m.HdrLen > 0, c.lastRead.Load()
-		if st.cache.IsLastSubjectMuted(len(m.Subject), hasHeader, now) || st.muted.covers(m.Subject, hasHeader, now) {
+		if st.cache.IsLastSubjectMuted(len(m.Subject), hasHeader, int64(now)) || st.muted.covers(m.Subject, hasHeader, now) {
 			return
 		}
 	}
@@ -272,7 +273,7 @@ func (p *Publisher) keepNoInterestRecord(m *Msg, st *publisherAccountState) {
 	d.unmapped, d.isImported = m.unmapped, m.originalRequest != nil && !subject.HasPrefix(m.Subject, "$") // not the servers' own imports
 	r, hasHeader := p.keepDropRecord(m.Account.ensureDropLedger(), &d), m.HdrLen > 0
 	if r.PrefixBytes > 0 && r.PrefixBytes <= len(st.muted.prefix) {
-		st.muted.batch, st.muted.hasHeader, st.muted.length = p.batchStartNanos(), hasHeader, uint8(copy(st.muted.prefix[:], m.Subject[:r.PrefixBytes]))
+		st.muted.batch, st.muted.hasHeader, st.muted.length = p.batchStart(), hasHeader, uint8(copy(st.muted.prefix[:], m.Subject[:r.PrefixBytes]))
 	} else {
 		st.cache.MuteLastSubject(m.Subject, hasHeader, r.Until)
 	}
@@ -280,13 +281,13 @@ func (p *Publisher) keepNoInterestRecord(m *Msg, st *publisherAccountState) {
 
 // mutedPrefix stands for the subjects of which the history takes no more records in one batch, such as all inboxes.
 type mutedPrefix struct {
-	batch     int64 // the result of Publisher.batchStartNanos
+	batch     mono.Time // the result of Publisher.batchStart
 	hasHeader bool
 	length    uint8
 	prefix    [22]byte
 }
 
-func (x *mutedPrefix) covers(subj []byte, hasHeader bool, batch int64) bool {
+func (x *mutedPrefix) covers(subj []byte, hasHeader bool, batch mono.Time) bool {
 	return x.batch == batch && x.hasHeader == hasHeader && len(subj) >= int(x.length) && string(subj[:x.length]) == string(x.prefix[:x.length])
 }
 

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -21,7 +22,7 @@ func (p *Publisher) flush() {
 	case 0:
 	case 1:
 		c := p.toFlush[0]
-		if c.flush(true, p.batchStartNanos()) {
+		if c.flush(true, p.batchStart()) {
 			p.pauseForBacklog(c)
 		}
 		p.toFlush[0] = nil
@@ -58,17 +59,17 @@ func (p *Publisher) YieldBeforeFlush() {
 func (p *Publisher) flushFanOutReceiver(c *Conn) {
 	if p.parallelFlush == nil {
 		helper := func(fn func()) { p.broker.Go("writer", fn) }
-		p.parallelFlush = newParallelBatch(p.broker.processorCount, helper, func(c *Conn) { c.flush(true, p.batchStartNanos()) })
+		p.parallelFlush = newParallelBatch(p.broker.processorCount, helper, func(c *Conn) { c.flush(true, p.batchStart()) })
 	}
 	p.parallelFlush.Do(c)
 }
 
-// batchStartNanos returns when the batch began, in unix nanoseconds.
-func (p *Publisher) batchStartNanos() int64 {
+// batchStart returns when the batch began.
+func (p *Publisher) batchStart() mono.Time {
 	if p.conn != nil {
 		return p.conn.lastRead.Load()
 	}
-	return time.Now().UnixNano()
+	return mono.Now()
 }
 
 // flush starts a writer goroutine to write the queued data. If inline is set, flush first tries a non-blocking write
@@ -77,7 +78,7 @@ func (p *Publisher) batchStartNanos() int64 {
 //
 // The now argument is the approximate current time, which is recorded as the connection's last activity. The result
 // reports whether another goroutine is writing and more than maxBacklog bytes are still queued.
-func (c *Conn) flush(inline bool, now int64) (behind bool) {
+func (c *Conn) flush(inline bool, now mono.Time) (behind bool) {
 	o := &c.outbound
 	o.mu.Lock()
 	o.flags &^= outDirty
@@ -137,7 +138,7 @@ func (c *Conn) drain(nc net.Conn) {
 		most = defaultDrainTimeout
 	}
 	by := time.Now().Add(most)
-	c.drainDeadline.Store(by.UnixNano())
+	c.drainDeadline.Store(mono.From(by))
 	// Apply the deadline to a write that is already in progress, too.
 	if err := nc.SetWriteDeadline(by); err != nil {
 		c.broker.log.Debugf("%s - Write deadline: %v", c, err)
@@ -261,7 +262,7 @@ func (c *Conn) WrapTransport(lastBytes []byte, wrap func(net.Conn) net.Conn) {
 	if err != nil {
 		c.closeAfterWriteError(err)
 	} else if again {
-		c.flush(false, time.Now().UnixNano())
+		c.flush(false, mono.Now())
 	}
 }
 
@@ -275,8 +276,8 @@ func (c *Conn) writeBlock(b []byte) (int, error) {
 	if d := time.Duration(c.writeDeadline.Load()); d > 0 {
 		by = time.Now().Add(d)
 	}
-	if end := c.drainDeadline.Load(); end != 0 && (by.IsZero() || by.UnixNano() > end) {
-		by = time.Unix(0, end)
+	if end := c.drainDeadline.Load(); end != 0 && (by.IsZero() || mono.From(by) > end) {
+		by = end.Time()
 	}
 	if !by.IsZero() {
 		if err := c.nc.SetWriteDeadline(by); err != nil {

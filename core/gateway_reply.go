@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -170,7 +171,7 @@ func (p *Publisher) ForwardTo(c *Conn, m *Msg, reply []byte) bool {
 // has learned of the new subscription. [G-26]
 func (p *Publisher) HasRecentSubscription(acc *Account, subject []byte, within time.Duration) bool {
 	r := p.match(acc, subject)
-	since := time.Now().Add(-within).UnixNano()
+	since := mono.Now().Add(-within)
 	fresh := func(list []*Subscription) bool {
 		for _, s := range list {
 			if (s.conn == nil || !s.conn.Kind().IsLink() || s.conn.Kind().IsLeafnode()) && s.created > since {

@@ -118,16 +118,14 @@ func (c *Conn) setGrant(g *Grant) {
 	c.setLogPrefix()
 	c.stopExpiryLocked()
 	if !g.Expires.IsZero() && c.closeReason.Load() == 0 {
-		c.expiryTimer = time.AfterFunc(time.Until(g.Expires), func() { c.Fail(protocol.ErrUserExpired) })
+		c.expiryTimer = c.broker.wallTimers.At(g.Expires, func() { c.Fail(protocol.ErrUserExpired) })
 	}
 }
 
 // stopExpiryLocked stops the timer that closes the connection when its credentials expire.
 func (c *Conn) stopExpiryLocked() {
-	if c.expiryTimer != nil {
-		c.expiryTimer.Stop()
-		c.expiryTimer = nil
-	}
+	c.expiryTimer.Stop()
+	c.expiryTimer = nil
 }
 
 // Regrant replaces the permissions of a live connection and removes the subscriptions that the new permissions do not

@@ -3,8 +3,8 @@ package core
 import (
 	"iter"
 	"slices"
-	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -108,7 +108,7 @@ func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 // AddHandler creates an internal subscription whose messages are passed to h; queue may be empty. The subscription receives
 // messages, and is announced to other servers, in the same way as a client's.
 func (a *Account) AddHandler(subject, queue string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
-	s := newSubscription(a, nil, []byte(subject), []byte(queue), nil, time.Now().UnixNano())
+	s := newSubscription(a, nil, []byte(subject), []byte(queue), nil, mono.Now())
 	s.handler, s.batchesInterest = withPanicRecovery(h, opts), slices.Contains(opts, WithBatchedInterest)
 	s.isPreferred, s.servesUsers = slices.Contains(opts, WithLocalPreference), slices.Contains(opts, withUsersAsReceivers)
 	if err := a.insertSubscription(s); err != nil {
@@ -119,7 +119,7 @@ func (a *Account) AddHandler(subject, queue string, h MsgHandler, opts ...Handle
 
 // AddPrivateHandler is like AddHandler, but the subscription is announced only to leafnodes.
 func (a *Account) AddPrivateHandler(subject string, h MsgHandler, opts ...HandlerOption) (*Subscription, error) {
-	s := newSubscription(a, nil, []byte(subject), nil, nil, time.Now().UnixNano())
+	s := newSubscription(a, nil, []byte(subject), nil, nil, mono.Now())
 	s.handler, s.private, s.servesUsers = withPanicRecovery(h, opts), true, slices.Contains(opts, withUsersAsReceivers)
 	if err := a.insertSubscription(s); err != nil {
 		return nil, err
@@ -131,7 +131,7 @@ func (a *Account) AddPrivateHandler(subject string, h MsgHandler, opts ...Handle
 // to all other servers. It is an exception: other local subscriptions to loop detection subjects are not announced to
 // routes and gateways. [L-8]
 func (a *Account) SubscribeForLoopDetection(subject string) error {
-	s := newSubscription(a, nil, []byte(subject), nil, nil, time.Now().UnixNano())
+	s := newSubscription(a, nil, []byte(subject), nil, nil, mono.Now())
 	s.handler, s.private = func(*Publisher, *Subscription, *Msg) bool { return false }, false
 	return a.insertSubscription(s)
 }

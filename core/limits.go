@@ -138,8 +138,7 @@ const limitWarningInterval = 10 * time.Second
 
 // warnLinkLimit logs that a message or subscription was not sent over a link.
 func (c *Conn) warnLinkLimit(acc *Account, what, subject, why string) {
-	now, last := time.Now().UnixNano(), c.lastLimitWarning.Load()
-	if now-last >= int64(limitWarningInterval) && c.lastLimitWarning.CompareAndSwap(last, now) {
+	if c.lastLimitWarning.RenewAfter(limitWarningInterval) {
 		c.broker.log.Warnf("%s - A %s on %.128q of account %q is left out: %s", c, what, subject, acc.name, why)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -29,7 +30,7 @@ type lingeringSocket struct {
 
 // mayLinger reports whether the client may have to read something after the server has closed for this reason.
 func (c *Conn) mayLinger(reason protocol.CloseReason) bool {
-	if c.mqtt == nil || reason == protocol.ClientClosed || c.lastRead.Load() == c.startTime.UnixNano() {
+	if c.mqtt == nil || reason == protocol.ClientClosed || c.lastRead.Load() == mono.From(c.startTime) {
 		return false
 	}
 	return flushesBeforeClose(reason) || reason == protocol.SlowConsumerPendingBytes

@@ -33,7 +33,7 @@ func TestLingeringSocketsAreLimited(t *testing.T) {
 		}
 		c := b.broker.NewConn(socket, KindClient, new(fakePeer))
 		c.mqtt, c.inputEnded = silentMQTTPeer{}, make(chan struct{})
-		c.lastRead.Add(1) // the client has sent something
+		c.lastRead.Store(c.lastRead.Load() + 1) // the client has sent something
 		c.closeFromReadLoop(protocol.AuthenticationFailure)
 		return c, client
 	}

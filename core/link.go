@@ -2,8 +2,8 @@ package core
 
 import (
 	"strconv"
-	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -52,7 +52,7 @@ func (c *Conn) AddInterest(acc *Account, subject, queue, origin, key []byte, wei
 		acc.setWeight(s, int32(max(weight, 1)))
 		return nil
 	}
-	s := newSubscription(acc, c, subject, queue, key, time.Now().UnixNano())
+	s := newSubscription(acc, c, subject, queue, key, mono.Now())
 	s.origin, s.isWithdrawn = string(origin), c.isWithdrawn
 	s.weight.Store(int32(max(weight, 1)))
 	if err := acc.insertSubscription(s); err != nil {

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -35,7 +36,7 @@ type accountNotices struct {
 	deliveryLinks sync.Map
 
 	mu                           sync.Mutex
-	quietUntil                   map[uint64]int64 // by the hash of a kind and a consumer, when the next notice is due; see claimNotice
+	quietUntil                   map[uint64]mono.Time // by the hash of a kind and a consumer, when the next notice is due; see claimNotice
 	dropBudget, unreportedBudget noticeBudget
 	denials                      []*DeniedSubscription // oldest first
 	departures                   []*Departure          // oldest first
@@ -75,7 +76,7 @@ func (a *Account) sendNotice(n *ConsumerNotice) { a.relayNotice(n, nil) }
 
 // receiveNotice handles a notice for acc, which may be nil, that has arrived on p's link.
 func (p *Publisher) receiveNotice(acc *Account, encoded string) {
-	if acc == nil || !p.notices.incoming.take(p.batchStartNanos(), incomingNoticeInterval, incomingNoticeBurst) {
+	if acc == nil || !p.notices.incoming.take(p.batchStart(), incomingNoticeInterval, incomingNoticeBurst) {
 		return
 	}
 	n := decodeNotice([]byte(encoded))

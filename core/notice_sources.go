@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -34,19 +35,18 @@ const (
 	firstReceiptInterval      = 20 * time.Millisecond
 )
 
-// noticeBudget allows an event every so often, and saves up for a burst. It is the time, in Unix nanoseconds, up to which it
-// has been spent.
-type noticeBudget int64
+// noticeBudget allows an event every so often, and saves up for a burst. It is the time up to which it has been spent.
+type noticeBudget mono.Time
 
-func (b *noticeBudget) hasAny(now int64, interval time.Duration) bool {
-	return int64(*b)+int64(interval) <= now
+func (b *noticeBudget) hasAny(now mono.Time, interval time.Duration) bool {
+	return mono.Time(*b).Add(interval) <= now
 }
 
-func (b *noticeBudget) take(now int64, interval time.Duration, burst int64) bool {
+func (b *noticeBudget) take(now mono.Time, interval time.Duration, burst int64) bool {
 	if !b.hasAny(now, interval) {
 		return false
 	}
-	*b = noticeBudget(max(int64(*b), now-burst*int64(interval)) + int64(interval))
+	*b = noticeBudget(max(mono.Time(*b), now.Add(-time.Duration(burst)*interval)).Add(interval))
 	return true
 }
 
@@ -55,7 +55,7 @@ type noticeState struct {
 	receiver *Subscription // that a stream's last delivery has reached; see TakeReceiver
 	// The hash of the last subject that noteLinkDelivery has looked at, and when it did.
 	unreportedInbox uint64
-	unreportedAt    int64
+	unreportedAt    mono.Time
 
 	// Only for the publisher of a link.
 	deliveryAccount                                       *Account      // of the last delivery that has arrived
@@ -72,7 +72,7 @@ func (p *Publisher) noteReceiver(sub *Subscription, m *Msg) {
 		}
 		return
 	}
-	now := p.batchStartNanos()
+	now := p.batchStart()
 	if !m.From.IsLink() {
 		return
 	}
@@ -115,8 +115,8 @@ func (p *Publisher) noteLinkDelivery(c *Conn, m *Msg) {
 	if c.PeerTakesCalls() || m.intent.isAboutState() {
 		return
 	}
-	s, inbox, now := &p.notices, maphash.Bytes(noticeSeed, m.Subject), p.batchStartNanos()
-	if inbox == s.unreportedInbox && now-s.unreportedAt < int64(noticeInterval) {
+	s, inbox, now := &p.notices, maphash.Bytes(noticeSeed, m.Subject), p.batchStart()
+	if inbox == s.unreportedInbox && now.Sub(s.unreportedAt) < noticeInterval {
 		return
 	}
 	s.unreportedInbox, s.unreportedAt = inbox, now
@@ -188,7 +188,7 @@ func (p *Publisher) noticeDrop(m *Msg, r drops.Reason, to *Conn) {
 		}
 	}
 	names, _ := cutConsumerNames(kind, subj)
-	if names == nil || (to != nil && kind == NoticeAckDropped && p.isBystander(m, to)) || !m.Account.claimNotice(kind, names, p.batchStartNanos()) {
+	if names == nil || (to != nil && kind == NoticeAckDropped && p.isBystander(m, to)) || !m.Account.claimNotice(kind, names, p.batchStart()) {
 		return
 	}
 	n := &ConsumerNotice{Kind: kind, Subject: string(subj), Reason: r.String(), Server: p.broker.serverName()}
@@ -270,7 +270,7 @@ func (p *Publisher) isBystander(m *Msg, c *Conn) bool {
 var noticeSeed = maphash.MakeSeed()
 
 // claimNotice reports whether a notice about a consumer is due.
-func (a *Account) claimNotice(kind NoticeKind, names []byte, now int64) bool {
+func (a *Account) claimNotice(kind NoticeKind, names []byte, now mono.Time) bool {
 	n, key := &a.notices, maphash.Bytes(noticeSeed, names)+uint64(kind)
 	interval, budget := noticeInterval, &n.dropBudget
 	if kind == NoticeUnreported {
@@ -282,10 +282,10 @@ func (a *Account) claimNotice(kind NoticeKind, names []byte, now int64) bool {
 		return false
 	}
 	if n.quietUntil == nil {
-		n.quietUntil = make(map[uint64]int64)
+		n.quietUntil = make(map[uint64]mono.Time)
 	} else if len(n.quietUntil) >= maxQuietConsumers {
-		maps.DeleteFunc(n.quietUntil, func(_ uint64, until int64) bool { return until <= now })
+		maps.DeleteFunc(n.quietUntil, func(_ uint64, until mono.Time) bool { return until <= now })
 	}
-	n.quietUntil[key] = now + int64(interval)
+	n.quietUntil[key] = now.Add(interval)
 	return true
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -37,17 +38,17 @@ func FuzzNotice(f *testing.F) {
 }
 
 func TestNoticesAreRateLimited(t *testing.T) {
-	acc, now := new(Account), time.Now().UnixNano()
+	acc, now := new(Account), mono.Now()
 	names := []byte("S.c")
 	if !acc.claimNotice(NoticeAckDropped, names, now) || !acc.claimNotice(NoticeDeliveryDropped, names, now) {
 		t.Error("the first notice of a kind is held back")
 	}
-	if acc.claimNotice(NoticeAckDropped, names, now+int64(noticeInterval)-1) || !acc.claimNotice(NoticeAckDropped, names, now+int64(noticeInterval)) {
+	if acc.claimNotice(NoticeAckDropped, names, now.Add(noticeInterval)-1) || !acc.claimNotice(NoticeAckDropped, names, now.Add(noticeInterval)) {
 		t.Error("the next one does not wait for exactly one interval")
 	}
 	others := 0
 	for i := range 2 * accountNoticeBurst {
-		if acc.claimNotice(NoticeAckDropped, fmt.Appendf(nil, "S.c%d", i), now+int64(time.Hour)) {
+		if acc.claimNotice(NoticeAckDropped, fmt.Appendf(nil, "S.c%d", i), now.Add(time.Hour)) {
 			others++
 		} else if i < accountNoticeBurst {
 			t.Fatalf("consumer %d is held back by the others", i)
@@ -61,7 +62,7 @@ func TestNoticesAreRateLimited(t *testing.T) {
 	for budget.take(now, receiptInterval, receiptBurst) {
 		taken++
 	}
-	if taken != receiptBurst || !budget.take(now+int64(receiptInterval), receiptInterval, receiptBurst) {
+	if taken != receiptBurst || !budget.take(now.Add(receiptInterval), receiptInterval, receiptBurst) {
 		t.Errorf("a burst has %d notices, or the budget does not recover", taken)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"iter"
 	"sync/atomic"
 	"time"
+
+	"github.com/midge-nats/midge/internal/base/mono"
 )
 
 const (
@@ -24,7 +26,7 @@ const (
 //
 //	63            32   31       30                       0
 //	+---------------+--------+---------------------------+
-//	| fingerprint   | isHeld | Unix time, milliseconds   |
+//	| fingerprint   | isHeld | mono.Time, milliseconds   |
 //	+---------------+--------+---------------------------+
 type openRequests struct {
 	slots       [1 << requestSlotBits]atomic.Uint64
@@ -64,9 +66,11 @@ func fingerprint(subject []byte) uint64 {
 	return (tail^tail>>32)*goldenRatio>>32 | 1
 }
 
-func (r *openRequests) add(reply []byte, flags uint64, nowNanos int64) {
+func toMillis(t mono.Time) uint64 { return uint64(t) / uint64(time.Millisecond) }
+
+func (r *openRequests) add(reply []byte, flags uint64, now mono.Time) {
 	f := fingerprint(reply)
-	r.slots[f>>(32-requestSlotBits)].Store(f<<32 | flags | uint64(nowNanos/int64(time.Millisecond))&slotTimeMask)
+	r.slots[f>>(32-requestSlotBits)].Store(f<<32 | flags | toMillis(now)&slotTimeMask)
 }
 
 func (r *openRequests) remove(reply []byte) {
@@ -114,7 +118,7 @@ func (p *Publisher) recordRequestOrResponse(c *Conn, subject, reply []byte) {
 	r := c.ensureOpenRequests()
 	r.remove(subject)
 	if len(reply) > 0 {
-		r.add(reply, slotIsHeld, p.batchStartNanos())
+		r.add(reply, slotIsHeld, p.batchStart())
 	}
 }
 
@@ -134,7 +138,7 @@ func (c *Conn) OpenRequests() iter.Seq[OpenRequest] {
 			if slot == 0 {
 				continue
 			}
-			age := time.Duration((uint64(time.Now().UnixMilli())-slot)&slotTimeMask) * time.Millisecond
+			age := time.Duration((toMillis(mono.Now())-slot)&slotTimeMask) * time.Millisecond
 			if !yield(OpenRequest{Age: age, IsHeld: slot&slotIsHeld != 0}) {
 				return
 			}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -91,7 +92,7 @@ func (c *Conn) flushQueued(inline bool) {
 	if isClosed {
 		return
 	}
-	c.flush(inline, time.Now().UnixNano())
+	c.flush(inline, mono.Now())
 	if isBehind {
 		c.checkSlowConsumer()
 	}
@@ -184,8 +185,7 @@ func (c *Conn) onPingTimer() {
 		return
 	}
 	now := time.Now()
-	active := time.Unix(0, c.lastRead.Load())
-	quiet := now.Sub(active) >= p.interval && now.Sub(p.lastPeerPing) >= p.interval
+	quiet := mono.Since(c.lastRead.Load()) >= p.interval && now.Sub(p.lastPeerPing) >= p.interval
 	outdated := p.measuredAt.IsZero() || now.Sub(p.measuredAt) > rttMaxAge
 	stale := false
 	send := quiet || outdated
@@ -216,7 +216,7 @@ func (c *Conn) CloseStale() {
 }
 
 // LastRead returns when data was last received from the peer.
-func (c *Conn) LastRead() time.Time { return time.Unix(0, c.lastRead.Load()) }
+func (c *Conn) LastRead() mono.Time { return c.lastRead.Load() }
 
 // MeasureRTT sends a PING right away if the round-trip time has not been measured yet, so that monitoring can show
 // it.

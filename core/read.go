@@ -7,9 +7,9 @@ import (
 	"io"
 	"net"
 	"os"
-	"time"
 
 	"github.com/midge-nats/midge/internal/base/bufpool"
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -42,7 +42,7 @@ func (c *Conn) readLoop() {
 		if n > 0 {
 			buffered += n
 			c.awaitClientsResume()
-			c.lastRead.Store(time.Now().UnixNano())
+			c.lastRead.Store(mono.Now())
 			used, need, opErr := c.peer.Process(buf[:buffered])
 			c.publisher.EndBatch()
 			if opErr != nil {

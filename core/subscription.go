@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -18,7 +19,7 @@ type Subscription struct {
 	subject string
 	queue   string // group name; empty for a plain subscription
 	sid     string // the subscriber's id for the subscription
-	created int64  // unix nanoseconds
+	created mono.Time
 	origin  string // for a remote subscription, the leafnode cluster that it comes from
 	// A shadow is the copy of a subscription that a stream import adds to the exporting account. In a shadow, these two
 	// fields point to the copied subscription and to the import. Otherwise they are nil.
@@ -51,10 +52,10 @@ type Subscription struct {
 	max       uint64 // 0 means unlimited [P-14]
 }
 
-// newSubscription returns a subscription that was created at the given time, in Unix nanoseconds. It copies subject,
+// newSubscription returns a subscription that was created at the given time. It copies subject,
 // queue and sid into one string to save two small allocations, because a server may have hundreds of thousands of
 // subscriptions.
-func newSubscription(acc *Account, c *Conn, subject, queue, sid []byte, now int64) *Subscription {
+func newSubscription(acc *Account, c *Conn, subject, queue, sid []byte, now mono.Time) *Subscription {
 	var b strings.Builder
 	b.Grow(len(subject) + len(queue) + len(sid))
 	b.Write(subject)
@@ -96,7 +97,7 @@ func (s *Subscription) Weight() int32 { return s.weight.Load() }
 func (s *Subscription) IsImported() bool { return s.viaImport != nil }
 
 // CreatedAt returns when this server made the subscription.
-func (s *Subscription) CreatedAt() time.Time { return time.Unix(0, s.created) }
+func (s *Subscription) CreatedAt() time.Time { return s.created.Time() }
 
 // SID returns the subscriber's id for the subscription.
 func (s *Subscription) SID() string { return s.sid }

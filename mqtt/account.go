@@ -12,6 +12,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/longlock"
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -31,17 +32,18 @@ type account struct {
 	advisoriesOnce  sync.Once
 	awaitRoutesOnce longlock.Once
 	warnRetainOnce  sync.Once
-	noJetStreamAt   atomic.Int64 // when the API last said that JetStream is not enabled, in Unix nanoseconds; 0 if it is enabled
-	warnedAt        atomic.Int64 // time of the last warning by warnf, in Unix nanoseconds
+	noJetStreamAt   mono.Atomic // when the API last said that JetStream is not enabled; 0 if it is enabled
+	warnedAt        mono.Atomic // time of the last warning by warnf
 	// streamDomain is the JetStream domain that the streams name in their acknowledgements, or nil while it is unknown.
 	// It differs from the domain field if this server has no domain and reaches the streams through a leafnode.
 	streamDomain atomic.Pointer[string]
 	// lastRetain is closed when the stream has responded to this server's latest request to store a retained message.
 	lastRetain atomic.Pointer[chan struct{}]
 
-	requests  requestTable
-	sweeper   sessionSweeper
-	willQuota willQuota
+	requests    requestTable
+	sweeper     sessionSweeper
+	sessionEnds sessionEnds
+	willQuota   willQuota
 
 	unbindMu        sync.Mutex // serializes Conn.unbindConsumers
 	connsByConsumer sync.Map   // maps a consumer's name to the *Conn that receives its messages
@@ -52,7 +54,7 @@ type account struct {
 	wills map[string]*Conn // closed connections whose will waits for its delay
 	// discarded has the IDs whose stored session must be removed because of a clean CONNECT. The value identifies
 	// that CONNECT.
-	discarded    map[string]string
+	discarded    map[string]cleanConnect
 	pendingWills map[string][]*pendingWill
 
 	// Guarded by mu too.
@@ -78,7 +80,7 @@ func (s *Server) account(acc *core.Account) *account {
 			server: s, core: acc, domain: s.settings.Load().Domain(acc.Name()), requestSlots: make(chan struct{}, maxConcurrentRequests),
 			consumerSlots: make(chan struct{}, maxConcurrentConsumerChanges), creationSlots: make(chan struct{}, maxConcurrentCreations),
 			writeBase: rand.Uint64(),
-			conns:     make(map[string]*Conn), wills: make(map[string]*Conn), discarded: make(map[string]string),
+			conns:     make(map[string]*Conn), wills: make(map[string]*Conn), discarded: make(map[string]cleanConnect),
 		}
 		if a.streams = newStreams(a); a.domain != "" {
 			a.streamDomain.Store(&a.domain)
@@ -122,7 +124,7 @@ func (a *account) hasPersistence() bool {
 // mayHavePersistence is like hasPersistence, but trusts a negative response of the API for only a second, because
 // JetStream may have been enabled on another server since.
 func (a *account) mayHavePersistence() bool {
-	return a.server.settings.Load().Persistence && time.Since(time.Unix(0, a.noJetStreamAt.Load())) > time.Second
+	return a.server.settings.Load().Persistence && mono.Since(a.noJetStreamAt.Load()) > time.Second
 }
 
 // isServerRunning reports whether the server with the given instance token is reachable.
@@ -135,8 +137,7 @@ const warnInterval = 10 * time.Second
 
 // warnf logs a warning about the account, unless it has logged one recently.
 func (a *account) warnf(format string, v ...any) {
-	now, last := time.Now().UnixNano(), a.warnedAt.Load()
-	if now-last >= int64(warnInterval) && a.warnedAt.CompareAndSwap(last, now) {
+	if a.warnedAt.RenewAfter(warnInterval) {
 		a.server.log.Warnf("MQTT in account %q: %s", a.core.Name(), fmt.Sprintf(format, v...))
 	}
 }

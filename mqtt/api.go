@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 )
 
@@ -179,12 +180,12 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 		case template.stream != nil && hasCode(err, codeStreamNotFound):
 			template.stream.ready.Store(false)
 		case isNoJetStream(err):
-			a.noJetStreamAt.Store(time.Now().UnixNano())
+			a.noJetStreamAt.Store(mono.Now())
 			return resp, err
 		case err == nil, hasCode(err, codeNoMessage, codeStreamNotFound):
 			a.noJetStreamAt.Store(0)
 			if template.stream != nil {
-				template.stream.respondedAt.Store(time.Now().UnixNano())
+				template.stream.respondedAt.Store(mono.Now())
 			}
 			return resp, err
 		case !isTemporary(err):
@@ -200,9 +201,9 @@ func (a *account) roundTripWithRetry(template request) (resp response, err error
 // deadline is extended by the time spent waiting while the stream was responding to other requests, so that a spike of
 // clients is slowed down instead of refused. During an outage the wait still ends, because the requests ahead time out.
 func (s *stream) acquireRequestSlot(slots chan<- struct{}, deadline time.Time) time.Time {
-	start := time.Now()
+	start := mono.Now()
 	slots <- struct{}{}
-	return deadline.Add(max(time.Unix(0, s.respondedAt.Load()).Sub(start), 0))
+	return deadline.Add(max(s.respondedAt.Load().Sub(start), 0))
 }
 
 // roundTrip sends a request once and returns the payload of the final response. It waits for at most timeout after

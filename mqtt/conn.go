@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 	"github.com/midge-nats/midge/protocol"
@@ -67,7 +68,7 @@ type Conn struct {
 	level        atomic.Uint32                // a copy of version, for monitoring
 	accepted     atomic.Bool                  // CONNACK has reported success
 	closeError   atomic.Pointer[packet.Error] // the content of DISCONNECT, if the close reason does not determine it
-	blockedUntil atomic.Int64                 // when the read loop last stopped waiting for JetStream, in Unix nanoseconds
+	blockedUntil mono.Atomic                  // when the read loop last stopped waiting for JetStream
 
 	// Guarded by account.mu.
 	rivals     []string      // tokens of other servers' connections with this client ID, announced after this one
@@ -255,7 +256,7 @@ func (c *Conn) runBlocking(f func()) {
 		p.EndBatch()
 	})
 	<-done
-	c.blockedUntil.Store(time.Now().UnixNano())
+	c.blockedUntil.Store(mono.Now())
 }
 
 // setIdleTimer replaces the idle timer with one that calls f after d. If d is 0, it only stops the timer.
@@ -272,8 +273,8 @@ func (c *Conn) setIdleTimer(d time.Duration, f func()) {
 
 // checkKeepAlive closes the connection if the client has been silent for too long.
 func (c *Conn) checkKeepAlive() {
-	last := max(c.conn.LastRead().UnixNano(), c.blockedUntil.Load())
-	if silence := max(time.Duration(time.Now().UnixNano()-last), 0); silence < c.keepAlive {
+	last := max(c.conn.LastRead(), c.blockedUntil.Load())
+	if silence := max(mono.Since(last), 0); silence < c.keepAlive {
 		c.setIdleTimer(c.keepAlive-silence, c.checkKeepAlive)
 		return
 	}

@@ -251,7 +251,7 @@ func (s *session) lifetime() time.Duration {
 
 // isResumable reports whether the session exists and has not expired.
 func (s *session) isResumable() bool {
-	return s.seq != 0 && !s.Clean && s.lifetime() > 0 && (s.Midge.Ended.IsZero() || time.Since(s.Midge.Ended) < s.lifetime())
+	return s.seq != 0 && !s.Clean && s.lifetime() > 0 && (s.Midge.Ended.IsZero() || s.sinceEnd() < s.lifetime())
 }
 
 // filters returns the options of the session's filters, by key.

@@ -78,6 +78,7 @@ type Server struct {
 	tokenClock func() time.Time // time.Now, except in tests of servers whose clocks differ
 
 	settings   atomic.Pointer[Settings]
+	numTokens  atomic.Uint64  // see newOwnerToken
 	publishers sync.Pool      // reusable *core.Publisher values for the server's own messages
 	unfinished sync.WaitGroup // counts connections until their will and session have been stored
 	willQuota  willQuota

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/mono"
 )
 
 // takeoverWait is how long a CONNECT waits for another server to store the session and unsubscribe from its consumers.
@@ -23,31 +24,37 @@ const (
 	maxDiscardedWithLongID = 1024
 )
 
+// cleanConnect identifies a CONNECT that discards the stored session.
+type cleanConnect struct {
+	token string
+	at    mono.Time
+}
+
 // discardStoredSession removes the stored session for a clean CONNECT. If the streams do not respond in time, the
 // removal is left to the sweeper.
 func (c *Conn) discardStoredSession() {
-	a, done := c.account, make(chan struct{})
+	a, done, by := c.account, make(chan struct{}), cleanConnect{c.token, mono.Now()}
 	a.mu.Lock()
 	if len(a.discarded) < maxDiscarded {
-		a.discarded[c.clientID] = c.token
+		a.discarded[c.clientID] = by
 	}
 	a.mu.Unlock()
 	c.server.deps.Broker.Go("mqtt discard", func() {
 		defer close(done)
 		c.awaitPreviousConn(c.server.settings.Load().APITimeout)
-		if err := a.removeDiscardedSession(c.clientID, c.token); err != nil {
+		if err := a.removeDiscardedSession(c.clientID, by); err != nil {
 			c.server.log.Debugf("%s - MQTT: a stored session will be removed later: %v", c.conn, err)
 		}
 	})
 	c.server.await(done, cleanSessionWait)
 }
 
-// removeDiscardedSession removes the stored session of a client ID on behalf of the clean CONNECT with the given token.
-func (a *account) removeDiscardedSession(clientID, token string) error {
+// removeDiscardedSession removes the stored session of a client ID on behalf of a clean CONNECT.
+func (a *account) removeDiscardedSession(clientID string, by cleanConnect) error {
 	for {
 		s, err := a.loadSession(clientID)
 		a.mu.Lock()
-		isDue := a.discarded[clientID] == token
+		isDue := a.discarded[clientID] == by
 		mayWait := len(clientID) <= maxShortIDBytes || len(a.discarded) <= maxDiscardedWithLongID
 		a.mu.Unlock()
 		if !isDue {
@@ -55,8 +62,8 @@ func (a *account) removeDiscardedSession(clientID, token string) error {
 		}
 		// If the removal was delayed, a newer connection on another server may own the session by now. Keep the session
 		// then.
-		if err == nil && (s.Midge.Owner <= token || time.Since(tokenTime(token)) < cleanSessionWait) {
-			err = s.remove(token)
+		if err == nil && (!isLaterToken(s.Midge.Owner, by.token) || mono.Since(by.at) < cleanSessionWait) {
+			err = s.remove(by.token)
 		}
 		switch {
 		case errors.Is(err, errRecordChanged):
@@ -64,7 +71,7 @@ func (a *account) removeDiscardedSession(clientID, token string) error {
 			return err
 		default:
 			a.mu.Lock()
-			if a.discarded[clientID] == token {
+			if a.discarded[clientID] == by {
 				delete(a.discarded, clientID)
 			}
 			a.mu.Unlock()
@@ -257,6 +264,7 @@ func (c *Conn) closeSession(open []unackedDelivery) {
 		// Append to Open, because it still holds the previous connection's deliveries if this connection's CONNECT has
 		// failed.
 		s.Midge.Server, s.Midge.Cluster, s.Midge.Ended = "", "", time.Now().UTC()
+		c.account.sessionEnds.note(s)
 		s.Midge.Closed = s.wasClosed || c.accepted.Load()
 		err = c.saveWithUnacked(append(s.Midge.Open, open...))
 	}

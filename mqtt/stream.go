@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/mono"
 )
 
 // maxBacklogBytes limits the requests that wait for one unavailable stream.
@@ -55,7 +56,7 @@ type stream struct {
 	config  object // the settings that differ between the streams
 
 	ready       atomic.Bool           // the stream is known to exist, and the backlog is empty
-	respondedAt atomic.Int64          // time of the last successful blocking request, in Unix nanoseconds
+	respondedAt mono.Atomic           // time of the last successful blocking request
 	createErr   atomic.Pointer[error] // the latest errStreamNotCreated
 
 	lane requestLane

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 )
@@ -113,6 +114,7 @@ func (a *account) readChangedSessions() error {
 	owners := maps.Clone(a.conns)
 	maps.DeleteFunc(owners, func(_ string, c *Conn) bool { return !c.ownsRecord })
 	a.mu.Unlock()
+	began := mono.Now()
 	info, err := a.sessions.requestAPI(a.requestDeadline(), "STREAM.INFO", nil)
 	if err != nil {
 		return err
@@ -136,7 +138,9 @@ func (a *account) readChangedSessions() error {
 				c.fail(errLost)
 			}
 			delete(owners, s.ID)
-			if delete(w.candidates, s.ID); s.Clean || s.lifetime() < unlimitedLifetime {
+			delete(w.candidates, s.ID)
+			if s.mayNeedRemoval() {
+				a.sessionEnds.note(s)
 				s.Subs, s.Consumers, s.Pubrel, s.Midge.Options, s.Midge.Open, s.log = nil, nil, nil, nil, nil, nil
 				w.candidates[s.ID] = s
 			}
@@ -145,13 +149,18 @@ func (a *account) readChangedSessions() error {
 	if err != nil {
 		return err
 	}
-	if w.lastSeq = max(w.lastSeq, info.State.LastSeq); readsAll {
+	w.lastSeq = max(w.lastSeq, info.State.LastSeq)
+	a.sessionEnds.finishSweep(began, w.lastSeq, w.candidates)
+	if readsAll {
 		for _, c := range owners {
 			c.fail(errLost)
 		}
 	}
 	return nil
 }
+
+// mayNeedRemoval reports whether the session can expire, or is being removed.
+func (s *session) mayNeedRemoval() bool { return s.Clean || s.lifetime() < unlimitedLifetime }
 
 // needsSweep reports whether the sweep must act on a session. That is the case if the session has ended and must be
 // removed, or if its client is gone but its stored record does not show the disconnect.
@@ -163,7 +172,7 @@ func (a *account) needsSweep(s *session, hasNATSServer bool) bool {
 	case x.Owner == "":
 		return s.Origin == a.server.origin || (!hasNATSServer && !set.IsSpoke)
 	case s.Clean:
-		return time.Since(x.Ended) > removalGrace
+		return x.Ended.IsZero() || s.sinceEnd() > removalGrace
 	case x.Server == "":
 		return !s.isResumable()
 	case x.Server == a.server.instance:
@@ -178,7 +187,7 @@ func (a *account) needsSweep(s *session, hasNATSServer bool) bool {
 // if the record has changed since it was read.
 func (a *account) sweepSession(seen *session) error {
 	s, err := a.loadSession(seen.ID)
-	switch token := a.server.newOwnerToken(0); {
+	switch token := a.server.newOwnerToken(); {
 	case err != nil || s.seq != seen.seq:
 	case s.isResumable():
 		s.Midge.Owner, s.Midge.Server, s.Midge.Cluster, s.Midge.Ended = token, "", "", time.Now().UTC()

@@ -16,11 +16,9 @@ package mqtt
 //	will      a server is about to publish the will of the connection "old" (will_order.go)
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
@@ -29,24 +27,6 @@ import (
 
 // maxRivals is the number of other servers' connections with the same client ID that a connection remembers.
 const maxRivals = 64
-
-// newOwnerToken returns a token that identifies a connection among those of all servers. Tokens sort by time.
-func (s *Server) newOwnerToken(connID uint64) string {
-	return fmt.Sprintf("%016x-%s-%d", s.tokenClock().UnixNano(), s.instance, connID)
-}
-
-// tokenTime returns when this server created a token.
-func tokenTime(token string) time.Time {
-	nanos, _ := strconv.ParseInt(token[:16], 16, 64) // cannot fail for the result of newOwnerToken
-	return time.Unix(0, nanos)
-}
-
-// tokenInstance returns the instance of the server that created a token, or "" if the token is malformed.
-func tokenInstance(token string) string {
-	_, rest, _ := strings.Cut(token, "-")
-	instance, _, _ := strings.Cut(rest, "-")
-	return instance
-}
 
 // takeoverMsg is a message on the account's takeover subject. Its fields are separated by spaces.
 type takeoverMsg struct {
@@ -77,7 +57,7 @@ func (a *account) greetServers() {
 func (a *account) takeOverClientID(c *Conn) {
 	a.awaitRoutesOnce.Do(a.greetServers)
 	a.mu.Lock()
-	c.token = a.server.newOwnerToken(c.conn.ID()) // under the lock, so that it is later than the announcements seen so far
+	c.token = a.server.newOwnerToken() // under the lock, so that it is later than the announcements seen so far
 	announcement := takeoverMsg{verb: "connect", newToken: c.token, cleanStart: c.cleanStart, clientID: c.clientID}
 	if a.server.settings.Load().HasLinks {
 		c.fence = a.newWriteFenceLocked(c.clientID)

@@ -52,7 +52,7 @@ func (w *willPublication) awaitClearance(subj []byte, retain bool) bool {
 	// If the answers take long, this server was cut off or frozen. The early answers may be out of date, and the stream may
 	// know more by now.
 	for isLast := false; ; isLast = true {
-		if w.isConditional && w.readRetained(subj, time.Now().Add(willStreamWait)) > w.token {
+		if w.isConditional && w.isLaterConn(w.readRetained(subj, time.Now().Add(willStreamWait))) {
 			return false
 		}
 		start := time.Now()
@@ -126,6 +126,12 @@ func (w *willPublication) readRetained(subj []byte, deadline time.Time) (token s
 		return ""
 	}
 	return token
+}
+
+// isLaterConn reports whether the token in a retained message is that of a later connection than the will's. A token from the
+// future is not, or it would hold back each will of the client until its time has come.
+func (w *willPublication) isLaterConn(token string) bool {
+	return isLaterToken(token, w.token) && !w.account.server.isTokenFromFuture(token)
 }
 
 // storeRetained writes w.retained unless the read before it has failed, sets w.err, and calls done.
@@ -207,7 +213,7 @@ func (w *willPublication) retryRetained() {
 	}
 	// Another client's message that was stored since the previous read counts as the later one.
 	isReplaced := hadRead && w.replacesSeq != earlierSeq && w.replacesSeq != 0 && publisher == ""
-	if isReplaced || publisher > w.token || a.judgeWill(w.pendingWill) == willIsOvertaken || w.hasLostRight() {
+	if isReplaced || w.isLaterConn(publisher) || a.judgeWill(w.pendingWill) == willIsOvertaken || w.hasLostRight() {
 		w.err = errObsolete
 		return
 	}

@@ -114,7 +114,7 @@ func (s *Server) replaceOptions(old, next *Options) error {
 func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	before := s.auth.Rules()
 	s.options.Store(next)
-	s.optionsLoadedAt.Store(time.Now().UnixNano())
+	s.optionsLoadedAt.Store(new(time.Now()))
 	s.applyTracePolicy()
 	s.broker.SetLogins(configuredLogins(next))
 	if err := s.applyAccounts(st); err != nil {
@@ -259,7 +259,7 @@ func (s *Server) updatePidAndPortsFiles(old, next *Options) {
 }
 
 // configLoadTime returns when the current options were loaded.
-func (s *Server) configLoadTime() time.Time { return time.Unix(0, s.optionsLoadedAt.Load()) }
+func (s *Server) configLoadTime() time.Time { return *s.optionsLoadedAt.Load() }
 
 // configDigest returns the digest of the configuration file, or "" if there is no such file.
 func (s *Server) configDigest() string { return s.getOpts().Digest }

@@ -98,9 +98,9 @@ type Server struct {
 	logLevels          *logLevels     // set by SetLogger; nil if the levels in the options apply
 	tempStoreDir       string         // temporary store directory that chooseStoreDir created, if any
 	startErr           error
-	reloadMu           sync.Mutex               // serializes reloads
-	optionsLoadedAt    atomic.Int64             // when the current options were loaded, in Unix nanoseconds
-	loggedTraceNotices atomic.Pointer[[]string] // see logTraceDomainNotices
+	reloadMu           sync.Mutex                // serializes reloads
+	optionsLoadedAt    atomic.Pointer[time.Time] // when the current options were loaded
+	loggedTraceNotices atomic.Pointer[[]string]  // see logTraceDomainNotices
 
 	hasHistoryStarted bool                // guarded by reloadMu
 	historyDisk       *history.Disk       // nil unless the history is kept on disk; guarded by reloadMu
@@ -154,7 +154,7 @@ func newServer(opts *Options, clockOffset func() time.Duration, disk vfs.FS) (*S
 	}
 	own := *opts
 	s.options.Store(&own)
-	s.optionsLoadedAt.Store(s.startTime.UnixNano())
+	s.optionsLoadedAt.Store(&s.startTime)
 	if err := s.buildComponents(&own, trust); err != nil {
 		return nil, err
 	}
@@ -226,6 +226,7 @@ func (s *Server) start() error {
 	opts := s.getOpts()
 	s.startSignalHandling(opts)
 	s.logStart(opts)
+	s.goroutines.Go("clock", s.watchClock)
 	if err := writePidFile(opts.PidFile); err != nil {
 		return err
 	}

@@ -196,16 +196,23 @@ func (s *rotatingFile) backups() []string {
 	if err != nil {
 		return nil
 	}
-	var list []string
+	// A backup from the future was made while the clock was ahead, so it is older than the one just made. The hour allows for the
+	// end of daylight saving time.
+	var list, fromFuture []string
+	latest := time.Now().Add(time.Hour).Format(backupLayout)
 	for _, e := range entries {
 		suffix, ok := strings.CutPrefix(e.Name(), base+".")
 		if !ok || !e.Type().IsRegular() {
 			continue
 		}
-		if _, err := time.Parse(backupLayout, suffix); err == nil {
-			list = append(list, filepath.Join(dir, e.Name()))
+		if _, err := time.Parse(backupLayout, suffix); err != nil {
+			continue
+		}
+		if name := filepath.Join(dir, e.Name()); suffix > latest {
+			fromFuture = append(fromFuture, name)
+		} else {
+			list = append(list, name)
 		}
 	}
-	slices.Sort(list)
-	return list
+	return slices.Concat(fromFuture, list) // ReadDir has sorted each by name
 }

@@ -281,3 +281,24 @@ func TestRotationLeavesForeignFileAlone(t *testing.T) {
 		t.Errorf("the log holds\n%s", got)
 	}
 }
+
+// [K-4]
+func TestBackupFromTheFutureIsRemovedFirst(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "midge.log")
+	ahead := name + "." + time.Now().AddDate(1, 0, 0).Format(backupLayout)
+	if err := os.WriteFile(ahead, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	f, err := OpenFile(name, FileOptions{SizeLimit: 300, MaxFiles: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.Noticef("%400s", "long")
+	f.Noticef("short")
+	if err := f.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if backups := f.output.backups(); len(backups) != 1 || backups[0] == ahead {
+		t.Errorf("kept %q", backups)
+	}
+}

@@ -62,8 +62,8 @@ func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 		o.Limit = defaultPageLimit
 	}
 	o.Offset = max(o.Offset, 0)
-	now := time.Now().UTC()
-	z := &Connz{ID: m.Info().ServerID, Now: now, Offset: o.Offset, Limit: o.Limit, Conns: []*ConnInfo{}}
+	now := time.Now()
+	z := &Connz{ID: m.Info().ServerID, Now: now.UTC(), Offset: o.Offset, Limit: o.Limit, Conns: []*ConnInfo{}}
 	list := newTopConns(o.Offset+o.Limit, func(a, b *connEntry) int { return cmp.Or(less(a, b), cmp.Compare(a.Cid, b.Cid)) })
 	if o.State != StateClosed {
 		var ci connEntry

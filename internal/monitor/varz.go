@@ -154,9 +154,9 @@ func statsByConnKind(by map[core.Kind]int64) (c SlowConsumersStats, total int64)
 // VarzWithoutConfig returns a Varz with only the statistics filled in, not the configuration. Servers send these statistics to
 // each other every few seconds.
 func (m *Monitor) VarzWithoutConfig() *Varz {
-	t, now := m.Broker.Totals(), time.Now().UTC()
+	t, now := m.Broker.Totals(), time.Now()
 	v := &Varz{
-		Start: m.Started.UTC(), Now: now, Uptime: formatUptime(now.Sub(m.Started)),
+		Start: m.Started.UTC(), Now: now.UTC(), Uptime: formatUptime(now.Sub(m.Started)),
 		Mem: residentBytes(), Cores: runtime.NumCPU(), MaxProcs: runtime.GOMAXPROCS(0), CPU: m.cpu.percent(now),
 		Connections: m.Broker.ConnCount(core.KindClient), TotalConnections: m.totalClients.Load(),
 		InMsgs: t.In.Msgs, InBytes: t.In.Bytes, OutMsgs: t.Out.Msgs, OutBytes: t.Out.Bytes,

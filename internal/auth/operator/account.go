@@ -10,6 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/internal/base/wall"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/trace"
@@ -32,8 +33,8 @@ type account struct {
 	traceView trace.View
 
 	// Guarded by Manager.mu.
-	expiryTimer    *time.Timer // closes connections when the claims expire; nil if the claims have no expiry
-	importTimer    *time.Timer // recompiles imports when an activation token expires, or nil
+	expiryTimer    *wall.Timer // closes connections when the claims expire; nil if the claims have no expiry
+	importTimer    *wall.Timer // recompiles imports when an activation token expires, or nil
 	serviceImports []*core.ServiceImport
 }
 

@@ -29,7 +29,7 @@ func (m *Manager) applyClaims(a *account) {
 		m.ApplyJetStreamLimits(a.core, a.jetStreamLimits())
 	}
 	if e := a.expiresAt(); !e.IsZero() && !m.stopped {
-		a.expiryTimer = time.AfterFunc(time.Until(e), func() { m.expireAccount(a) })
+		a.expiryTimer = m.Broker.WallTimers().At(e, func() { m.expireAccount(a) })
 	}
 }
 

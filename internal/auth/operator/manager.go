@@ -286,6 +286,18 @@ func (m *Manager) recompileAffectedImports(changed map[string]bool) {
 	}
 }
 
+// RecheckActivations recompiles the imports that have an activation token. Call it after a step of the wall clock, which may have
+// made a refused token valid. [K-3]
+func (m *Manager) RecheckActivations() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, a := range m.accounts {
+		if !m.stopped && slices.ContainsFunc(a.claims.Imports, func(i *jwt.Import) bool { return i.Token != "" }) {
+			m.recompileImports(a)
+		}
+	}
+}
+
 // recompileImports compiles an account's imports and applies them. The caller must hold m.mu.
 func (m *Manager) recompileImports(a *account) {
 	// Clear the old imports first, so that the cycle check does not combine them with the new ones.
@@ -304,9 +316,9 @@ func (m *Manager) recompileImports(a *account) {
 	if err := a.core.SetServiceImports(all); err != nil {
 		m.logProblems(a, []error{err})
 	}
-	stopTimer(&a.importTimer)
+	a.importTimer.Stop()
 	if !until.IsZero() && !m.stopped {
-		a.importTimer = time.AfterFunc(time.Until(until), func() {
+		a.importTimer = m.Broker.WallTimers().At(until, func() {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			if !m.stopped && m.accounts[a.id] == a {
@@ -325,13 +337,6 @@ func (m *Manager) logProblems(a *account, problems []error) {
 
 // stopTimers stops the account's timers.
 func (a *account) stopTimers() {
-	stopTimer(&a.expiryTimer)
-	stopTimer(&a.importTimer)
-}
-
-func stopTimer(t **time.Timer) {
-	if *t != nil {
-		(*t).Stop()
-		*t = nil
-	}
+	a.expiryTimer.Stop()
+	a.importTimer.Stop()
 }

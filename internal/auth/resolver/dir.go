@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/base/textfile"
 )
 
@@ -54,7 +55,7 @@ type Dir struct {
 type entry struct {
 	hash     [sha256.Size]byte // SHA-256 of the token
 	issuedAt int64             // when the token was issued, in Unix seconds
-	savedAt  time.Time
+	savedAt  mono.Time
 	lastUse  uint64 // the value of Dir.useCounter when the token was last used
 }
 
@@ -134,12 +135,13 @@ func (d *Dir) indexFile(id string, f os.DirEntry) error {
 	if whose != id {
 		return fmt.Errorf("holds the token of %s", whose)
 	}
-	d.indexToken(id, token, iat, info.ModTime())
+	// A file from the future was written while the clock was ahead, and counts as new.
+	d.indexToken(id, token, iat, mono.Now().Add(-max(time.Since(info.ModTime()), 0)))
 	return nil
 }
 
 // indexToken adds a token to the index, replacing any earlier entry for the account.
-func (d *Dir) indexToken(id, token string, iat int64, saved time.Time) {
+func (d *Dir) indexToken(id, token string, iat int64, saved mono.Time) {
 	d.removeFromIndex(id)
 	d.useCounter++
 	e := &entry{hash: sha256.Sum256([]byte(token)), issuedAt: iat, savedAt: saved, lastUse: d.useCounter}
@@ -195,7 +197,7 @@ func (d *Dir) Load(id string) (string, error) {
 }
 
 func (d *Dir) isExpired(e *entry) bool {
-	return d.settings.TTL > 0 && time.Since(e.savedAt) > d.settings.TTL
+	return d.settings.TTL > 0 && mono.Since(e.savedAt) > d.settings.TTL
 }
 
 // Save writes an account's token, replacing the previous one.
@@ -239,7 +241,7 @@ func (d *Dir) save(id, token string, shouldReplace func(iat int64, e *entry) boo
 	e := d.entries[id]
 	switch {
 	case e != nil && e.hash == sha256.Sum256([]byte(token)):
-		e.savedAt = time.Now()
+		e.savedAt = mono.Now()
 		return false, nil
 	case e != nil && !shouldReplace(iat, e):
 		return false, nil
@@ -256,7 +258,7 @@ func (d *Dir) save(id, token string, shouldReplace func(iat int64, e *entry) boo
 	if err := d.write(id, token); err != nil {
 		return false, err
 	}
-	d.indexToken(id, token, iat, time.Now())
+	d.indexToken(id, token, iat, mono.Now())
 	return true, nil
 }
 

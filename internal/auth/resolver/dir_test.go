@@ -196,3 +196,22 @@ func TestForeignFilesArePreserved(t *testing.T) {
 		}
 	}
 }
+
+// The file system keeps real time, which is years ahead of the bubble's. [K-4]
+func TestCachedTokenFromTheFutureExpires(t *testing.T) {
+	settings := Settings{Dir: t.TempDir(), Cache: true, TTL: time.Hour}
+	synctest.Test(t, func(t *testing.T) {
+		id, token := account(t)
+		if err := open(t, settings).Save(id, token("")); err != nil {
+			t.Fatal(err)
+		}
+		d := open(t, settings)
+		if _, err := d.Load(id); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Hour + time.Second)
+		if _, err := d.Load(id); !errors.Is(err, ErrUnknownAccount) {
+			t.Errorf("after its time: %v", err)
+		}
+	})
+}

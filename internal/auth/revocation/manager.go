@@ -38,7 +38,7 @@ type Manager struct {
 	client      *http.Client
 	peerCache   *cache        // responses about the certificates of peers
 	stapleCache *cache        // this server's staples, used at startup if the responder is down
-	wake        chan struct{} // tells the run goroutine that the plan has changed
+	wake        chan struct{} // tells the run goroutine that the plan or the time of a renewal has changed
 
 	plan         atomic.Pointer[OCSPPlan]
 	startOnce    sync.Once
@@ -128,6 +128,20 @@ func (m *Manager) Apply(p *OCSPPlan) {
 	if p.checksPeers || len(p.staples) > 0 {
 		m.startOnce.Do(func() { m.deps.Goroutines.Go("ocsp", m.run) })
 	}
+	m.wakeUp()
+}
+
+// RenewStaples makes all staples due for renewal. Call it after a step of the wall clock, which changes when they expire. [K-3]
+func (m *Manager) RenewStaples() {
+	for _, s := range m.plan.Load().staples {
+		s.mu.Lock()
+		s.renewAt = time.Now()
+		s.mu.Unlock()
+	}
+	m.wakeUp()
+}
+
+func (m *Manager) wakeUp() {
 	select {
 	case m.wake <- struct{}{}:
 	default:

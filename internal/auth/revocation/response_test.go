@@ -87,3 +87,13 @@ func TestRenewalSchedule(t *testing.T) {
 		}
 	})
 }
+
+// [K-3]
+func TestRenewStaples(t *testing.T) {
+	m, s := &Manager{wake: make(chan struct{}, 1)}, &staple{renewAt: time.Now().Add(time.Hour)}
+	m.plan.Store(&OCSPPlan{staples: map[string]*staple{"cert": s}})
+	m.RenewStaples()
+	if wait := s.untilRenewal(); wait > 0 || len(m.wake) == 0 {
+		t.Errorf("the renewal waits for %v", wait)
+	}
+}

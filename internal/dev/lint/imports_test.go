@@ -98,8 +98,8 @@ var graph = []layer{
 	// interface.
 	{packages: js("events"), mayImport: []string{"core", "protocol", "trace", "internal/pubsub/drops", "jetstream/api", "jetstream/store", nuid}},
 	{packages: js("headers"), mayImport: []string{"protocol", "trace", "jetstream/api", "jetstream/store", cron}},
-	{packages: js("inflow"), mayImport: []string{"core"}},
-	{packages: js("failover"), mayImport: []string{"core", "protocol", "internal/base/group", "internal/base/memlimit", "internal/pubsub/subject", "internal/pubsub/sublist", "jetstream/api"}},
+	{packages: js("inflow"), mayImport: []string{"core", "internal/base/mono"}},
+	{packages: js("failover"), mayImport: []string{"core", "protocol", "internal/base/group", "internal/base/memlimit", "internal/base/mono", "internal/pubsub/subject", "internal/pubsub/sublist", "jetstream/api"}},
 	{packages: js("backup"), mayImport: join(js("inflow"), "core", "jetstream/api", "jetstream/store", "internal/base/memlimit", "internal/base/wake", "jetstream/natsstore", nuid, compress)},
 	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/diagnosis", "internal/pubsub/drops", "internal/pubsub/subject", nuid})},
 	{

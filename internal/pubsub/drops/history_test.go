@@ -182,7 +182,7 @@ func TestRefusalAllocatesNothing(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 	if !drop(l, 1, "x", "id", time.Second) || !drop(l, 1, "x", "id", -time.Hour) {
-		t.Error("no record after a pause, or after the clock was set back")
+		t.Error("no record after a pause, or for a time that is out of date")
 	}
 }
 
@@ -229,5 +229,21 @@ func TestQueuedItemsHaveNoLinks(t *testing.T) {
 	h.SetArchive(idleArchive{})
 	if items := h.TakeQueued(); len(items) != 2 || items[0].next != nil {
 		t.Errorf("got %+v, want two items without links", items)
+	}
+}
+
+// [K-4]
+func TestRecordsFromTheFutureComeLast(t *testing.T) {
+	h := NewHistory()
+	l := NewLedger("A", h)
+	for range 2 * lastCount {
+		l.Keep(NoInterest, Record{Time: time.Now().Add(time.Hour), Subject: "ahead"})
+	}
+	l.Keep(NoInterest, Record{Time: time.Now(), Subject: "corrected"})
+	if found := search(t, h, "A", Query{Limit: 1}); found[0].Subject != "corrected" {
+		t.Errorf("found %+v", found[0])
+	}
+	if last := lastSubjects(h, "A"); last[len(last)-1] != "corrected" {
+		t.Errorf("the last records are on %q", last)
 	}
 }

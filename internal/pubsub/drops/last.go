@@ -17,7 +17,7 @@ const (
 // the newest record of the latest subjects and of the rarest, so that no flood hides a single message. Only if there are too
 // few subjects does it repeat one. Last reorders items. [I-30]
 func Last(items []*Item) map[string][]Record {
-	slices.SortFunc(items, compareNewestFirst)
+	sortNewestFirst(items)
 	byReason := make(map[string][]*Item)
 	for _, x := range items {
 		if x.Result == nil {
@@ -55,6 +55,6 @@ func chooseLast(items []*Item) (chosen []*Item) {
 	}
 	chosen = append(chosen, repeats...)
 	chosen = chosen[:min(len(chosen), lastCount)]
-	slices.SortFunc(chosen, compareNewestFirst)
+	sortNewestFirst(chosen)
 	return chosen
 }

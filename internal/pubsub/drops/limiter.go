@@ -33,11 +33,11 @@ const (
 	serverCost   = int64(time.Second / 10_000)
 	overloadCost = int64(time.Second / 2)
 
-	// maxDebt is more than a bucket can be overfull. Beyond it, the clock was set back.
+	// maxDebt is more than a bucket can be overfull. Beyond it, the caller's time is out of date, as for a delayed will.
 	maxDebt = int64(time.Minute)
 )
 
-// bucket limits a rate. Its value is the time at which it will be empty again, in Unix nanoseconds.
+// bucket limits a rate. Its value is the time at which it will be empty again, in nanoseconds of the monotonic clock.
 type bucket struct{ emptyAt atomic.Int64 }
 
 // fullUntil returns the time at which the bucket has room again, or 0 if it has room now. b may be nil.
@@ -135,13 +135,13 @@ const spread = 0x9e3779b97f4a7c15
 // Refusal says for which further candidates of the same reason, sender and kind of message a caller need not ask. The zero Refusal
 // stands for none.
 type Refusal struct {
-	Until int64 // Unix nanoseconds
+	Until int64 // on the clock that Admit is given
 	// PrefixBytes, if not 0, extends the refusal from the candidate's subject to those that begin with as many of its bytes.
 	PrefixBytes int
 }
 
-// Admit reports whether the rate limits allow a record of c at the time now, in Unix nanoseconds. If so, the caller passes the
-// record to Keep.
+// Admit reports whether the rate limits allow a record of c at the time now, in nanoseconds of the monotonic clock. If so, the
+// caller passes the record to Keep.
 func (l *Ledger) Admit(c Candidate, now int64) (ok bool, _ Refusal) {
 	t, lane, cost := l.history.ensureLimiter(), uint64(c.Reason)<<1, plainCost
 	if c.HasHeader {

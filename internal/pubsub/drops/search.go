@@ -17,6 +17,9 @@ const (
 	MaxLimit     = 1000
 )
 
+// maxLead is how far ahead of the clock an item may be, and still count as the newest.
+const maxLead = time.Minute
+
 // Normalize checks q, and brings its fields into the form that Matches and Search need.
 func (q *Query) Normalize() error {
 	switch {
@@ -107,8 +110,18 @@ func (h *History) Search(s Search) Found {
 
 // sortAndCompact returns the items with the newest first. One that was in memory and on disk, or there twice, is returned once.
 func sortAndCompact(items []*Item) []*Item {
-	slices.SortFunc(items, compareNewestFirst)
+	sortNewestFirst(items)
 	return slices.CompactFunc(items, func(a, b *Item) bool { return compareNewestFirst(a, b) == 0 })
+}
+
+// sortNewestFirst sorts items by their time. Those from the future were kept while the clock was ahead. They come last, or they
+// would hide all that has happened since.
+func sortNewestFirst(items []*Item) {
+	slices.SortFunc(items, compareNewestFirst)
+	now := time.Now()
+	if i := slices.IndexFunc(items, func(x *Item) bool { return x.Time.Sub(now) < maxLead }); i > 0 {
+		copy(items, slices.Concat(items[i:], items[:i]))
+	}
 }
 
 func compareNewestFirst(a, b *Item) int {

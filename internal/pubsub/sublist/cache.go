@@ -25,7 +25,7 @@ const (
 	sparseAdmissionOneIn = 32
 	// matchesPerStatsFlush is the number of matches after which a Cache adds its statistics to the Sublist's counters.
 	matchesPerStatsFlush = 64
-	// maxMuteNanos is the longest time for which a subject stays muted, even if the clock is set back.
+	// maxMuteNanos is the longest time for which a subject stays muted.
 	maxMuteNanos = 1e9
 )
 
@@ -97,7 +97,7 @@ func (c *Cache[T]) TagLastSubject(tag uint64) {
 func (c *Cache[T]) LastSubjectHasTag(tag uint64) bool { return c.last != nil && c.last.tag == tag }
 
 // MuteLastSubject notes that the messages on subj, either those with headers or those without, need no attention before the
-// given time in Unix nanoseconds. It does nothing unless subj is the subject of the last Match, and is cached.
+// given time in nanoseconds. It does nothing unless subj is the subject of the last Match, and is cached.
 func (c *Cache[T]) MuteLastSubject(subj []byte, hasHeader bool, until int64) {
 	if m := c.last; m != nil && string(m.subject) == string(subj) {
 		if m.mutedUntil = until &^ 1; hasHeader {

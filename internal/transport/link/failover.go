@@ -6,6 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/mono"
 )
 
 const (
@@ -53,7 +54,7 @@ func (f *Failover) RunProbeLoop(done <-chan struct{}) {
 	var probed core.Traffic
 	group.Every(probeInterval, done, func() {
 		sent := f.Conn.Stats().Out
-		if sent != probed && time.Since(f.Conn.LastRead()) >= probeInterval && len(f.Addresses()) > 1 {
+		if sent != probed && mono.Since(f.Conn.LastRead()) >= probeInterval && len(f.Addresses()) > 1 {
 			probed = sent
 			f.probe()
 		}
@@ -64,16 +65,16 @@ func (f *Failover) RunProbeLoop(done <-chan struct{}) {
 // replacement server is found, probe closes the connection.
 func (f *Failover) probe() {
 	last, pong := f.Conn.LastRead(), f.Conn.Probe()
-	for wait := minPongWait; f.Conn.LastRead().Equal(last); wait = min(2*wait, maxPongWait) {
+	for wait := minPongWait; f.Conn.LastRead() == last; wait = min(2*wait, maxPongWait) {
 		select {
 		case <-pong:
 			return
 		case <-time.After(wait):
 		}
-		if !f.Conn.LastRead().Equal(last) {
+		if f.Conn.LastRead() != last {
 			return
 		}
-		if other := f.findReplacement(); other != "" && f.Conn.LastRead().Equal(last) {
+		if other := f.findReplacement(); other != "" && f.Conn.LastRead() == last {
 			f.Conn.Broker().Log().Warnf("%s - Server %q does not respond, connecting to %s instead", f.Conn, f.Conn.Name(), other)
 			f.SetNextAddress(other)
 			f.Conn.CloseStale()

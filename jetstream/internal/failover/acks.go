@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/mono"
 )
 
 const (
@@ -23,9 +24,15 @@ const (
 	maxQuestionAcks = 1024
 )
 
+// recentAck is an acknowledgement in an ackRing.
+type recentAck struct {
+	subject []byte
+	readAt  mono.Time
+}
+
 // ackRing has the latest acknowledgements of one connection.
 type ackRing struct {
-	acks   []Ack
+	acks   []recentAck
 	next   int // the oldest, once acks is full
 	usedAt time.Time
 }
@@ -50,27 +57,27 @@ func (f *Tracker) NoteAck(from *core.Conn, m *core.Msg) {
 		t.recentAcks[from] = r
 	}
 	if len(r.acks) < ackRingSize {
-		r.acks = append(r.acks, Ack{})
+		r.acks = append(r.acks, recentAck{})
 	}
 	ack := &r.acks[r.next]
-	ack.Subject, ack.SentAt = append(ack.Subject[:0], m.Subject...), from.LastRead().UnixNano()
+	ack.subject, ack.readAt = append(ack.subject[:0], m.Subject...), from.LastRead()
 	r.next, r.usedAt = (r.next+1)%ackRingSize, t.now
 }
 
 // doubtRecentAcksLocked passes the remembered acknowledgements to the checks of their streams.
 func (t *table) doubtRecentAcksLocked() {
-	oldest := time.Now().Add(-recentAckAge).UnixNano()
+	oldest := mono.Now().Add(-recentAckAge)
 	for _, r := range t.recentAcks {
 		for i := range r.acks {
 			ack := &r.acks[i]
-			name, _ := ParseConsumerSubject(ack.Subject)
+			name, _ := ParseConsumerSubject(ack.subject)
 			info := t.tracker.index.LookupName(t.account, name)
-			if info == nil || ack.SentAt < oldest {
+			if info == nil || ack.readAt < oldest {
 				continue
 			}
 			s := t.ensureStreamLocked(info)
 			if len(s.acks) < maxQuestionAcks {
-				s.acks = append(s.acks, *ack)
+				s.acks = append(s.acks, Ack{Subject: ack.subject, SentAt: ack.readAt.Time().UnixNano()})
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/mono"
 )
 
 const (
@@ -55,4 +56,4 @@ func (w *Watch) IsBusy() (isBusy bool) {
 	return isBusy
 }
 
-func isReceiving(c *core.Conn) bool { return time.Since(c.LastRead()) < idleTimeout }
+func isReceiving(c *core.Conn) bool { return mono.Since(c.LastRead()) < idleTimeout }
