@@ -4,8 +4,6 @@ import (
 	"errors"
 	"strings"
 	"time"
-
-	"github.com/robfig/cron/v3"
 )
 
 // Schedule determines the times at which a scheduled message is due.
@@ -20,8 +18,6 @@ type OnceSchedule struct{ at time.Time }
 // IntervalSchedule is a schedule that fires at a fixed interval, measured from the time it last fired.
 type IntervalSchedule struct{ every time.Duration }
 
-type cronSchedule struct{ cron cron.Schedule }
-
 // Next implements Schedule.
 func (p OnceSchedule) Next(t time.Time) time.Time {
 	if p.at.After(t) {
@@ -33,16 +29,11 @@ func (p OnceSchedule) Next(t time.Time) time.Time {
 // Next implements Schedule.
 func (p IntervalSchedule) Next(t time.Time) time.Time { return t.Add(p.every) }
 
-// Next implements Schedule.
-func (p cronSchedule) Next(t time.Time) time.Time { return p.cron.Next(t) }
-
 var (
 	errInvalidPattern = errors.New("schedule pattern is invalid")
 
 	// ErrTimeZone reports an unknown time zone.
 	ErrTimeZone = errors.New("schedule time zone is invalid")
-
-	cronParser = cron.NewParser(cron.Second | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor)
 )
 
 // minPeriod is the shortest period of a schedule.
@@ -78,22 +69,4 @@ func ParseSchedule(text string, zone []byte) (Schedule, error) {
 		return IntervalSchedule{d}, nil
 	}
 	return parseCron(text, location)
-}
-
-func parseCron(text string, location *time.Location) (Schedule, error) {
-	if strings.HasPrefix(text, "TZ=") || strings.HasPrefix(text, "CRON_TZ=") {
-		return nil, errInvalidPattern
-	}
-	c, err := cronParser.Parse(text)
-	if err != nil {
-		return nil, errInvalidPattern
-	}
-	if spec, ok := c.(*cron.SpecSchedule); ok {
-		spec.Location = location
-	}
-	if c.Next(time.Now()).IsZero() {
-		// The expression matches no date, such as February 30.
-		return nil, errInvalidPattern
-	}
-	return cronSchedule{c}, nil
 }
