@@ -38,6 +38,10 @@ type ConsumerState struct {
 	// Redelivered maps a stream sequence to its delivery count, for messages that were delivered more than once or
 	// that reached max_deliver (see GiveUp).
 	Redelivered map[uint64]uint64
+	// ClockReading is a recent time by the clock of the pending messages, in Unix nanoseconds, or 0 if none is known. Their own times
+	// do not tell, because a delay puts them in the future. It is the Time of the last Delivery that has raised Delivered.Consumer
+	// or had no StreamSeq. It is only a hint: Clone, Equal and AppendState leave it out.
+	ClockReading int64
 
 	pending    []Pending // sorted by StreamSeq; an entry whose ConsumerSeq is 0 has been acknowledged
 	storage    []Pending // empty; the start of the array in which pending moves on, if makeRoom has allocated that
@@ -100,6 +104,9 @@ func (s *ConsumerState) find(streamSeq uint64) (int, bool) {
 
 // Deliver applies a delivery; see Consumer.Deliver.
 func (s *ConsumerState) Deliver(d Delivery, noAck bool) {
+	if !noAck && (d.ConsumerSeq > s.Delivered.Consumer || d.StreamSeq == 0) {
+		s.ClockReading = d.Time
+	}
 	s.Delivered.Consumer = d.ConsumerSeq
 	s.Delivered.Stream = max(s.Delivered.Stream, d.StreamSeq)
 	if noAck {

@@ -45,12 +45,9 @@ func (s *Store) setHeaderCountLocked(g *segment, n uint64) {
 	g.numWithHeaders = n
 }
 
-// appendHeaderCountsLocked appends the optional last section of a checkpoint: the number of messages with headers in
-// each segment. Only stores with Options.MemorySizes write this section.
+// appendHeaderCountsLocked appends an optional section of a checkpoint: the number of messages with headers in
+// each segment. Only stores with Options.MemorySizes need it.
 func (s *Store) appendHeaderCountsLocked(b []byte) []byte {
-	if !s.opt.MemorySizes || s.numWithHeaders == 0 {
-		return b
-	}
 	for _, g := range s.segs {
 		b = binary.AppendUvarint(b, g.numWithHeaders)
 	}

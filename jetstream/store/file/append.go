@@ -189,7 +189,7 @@ func (s *Store) addMessageLocked(g *segment, r *store.Record, off, frame int64, 
 	s.totals.Messages++
 	s.totals.Bytes += size
 	s.nextSeq = r.Seq + 1
-	s.lastTime = r.Time
+	s.setLastTimeLocked(r.Seq, r.Time)
 	s.everUsed = true
 	if e := r.Expires(); e != 0 {
 		s.ttls.Add(e, r.Seq)

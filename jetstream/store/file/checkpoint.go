@@ -30,6 +30,8 @@ import (
 //	consumers: n, (length, name, state)...
 //	subjects whose newest message is lost: n, (length, name, sequence)...
 //	optional:  for each segment, the number of its messages with headers (accounting.go)
+//	optional, and only after those: setbacks of the timestamps: n, (sequence, nanoseconds)...
+//	              | clock readings of the consumers with pending messages: n, (length, name, time±)...
 
 // encodeCheckpointLocked encodes the whole state, leaving space for the header in front. REQUIRES: wmu and
 // mu, nothing staged, no active segment.
@@ -73,7 +75,45 @@ func (s *Store) encodeCheckpointLocked() []byte {
 	for name, seq := range s.lostNewestBySubject {
 		b = u(append(u(b, uint64(len(name))), name...), seq)
 	}
-	return s.appendHeaderCountsLocked(b)
+	clocks := s.encodeClocksLocked()
+	if clocks != nil || (s.opt.MemorySizes && s.numWithHeaders > 0) {
+		b = s.appendHeaderCountsLocked(b)
+	}
+	return append(b, clocks...)
+}
+
+// encodeClocksLocked returns the last section of a checkpoint, or nil if it would be empty.
+func (s *Store) encodeClocksLocked() []byte {
+	var readings []byte
+	var n uint64
+	for name, c := range s.consumers.All() {
+		if c.state.NumPending() > 0 && c.state.ClockReading != 0 {
+			readings = binary.AppendVarint(format.AppendConsumerName(readings, name), c.state.ClockReading)
+			n++
+		}
+	}
+	if n == 0 && s.timeRuns.IsOrdered() {
+		return nil
+	}
+	return append(binary.AppendUvarint(s.timeRuns.AppendTo(nil), n), readings...)
+}
+
+// decodeClocks decodes the section of encodeClocksLocked, if the checkpoint has one.
+func (s *Store) decodeClocks(v *store.Varints) {
+	if v.Bad || len(v.Rest) == 0 {
+		return
+	}
+	s.timeRuns.Decode(v)
+	for range v.Count(3) {
+		name, rest, ok := format.CutConsumerName(v.Rest)
+		c := s.consumers.Get(name)
+		if !ok || c == nil {
+			v.Bad = true
+			return
+		}
+		v.Rest = rest
+		c.state.ClockReading = v.Int()
+	}
 }
 
 func (s *Store) appendSubjectsLocked(b []byte) []byte {
@@ -170,6 +210,7 @@ func (s *Store) readCheckpoint(r *recoverer) error {
 	table := decodeSegments(v)
 	s.decodeTables(v)
 	s.decodeHeaderCounts(v, table)
+	s.decodeClocks(v)
 	if v.Bad || len(v.Rest) > 0 || s.firstLiveSeq > s.nextSeq || s.nextSeq == 0 {
 		return format.ErrCheckpoint
 	}

@@ -3,15 +3,12 @@ package file
 import (
 	"errors"
 	"iter"
-	"math"
-	"sort"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
-	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // withIndexRetry runs query under the read lock. If the query fails because of a damaged index, withIndexRetry rebuilds all
@@ -336,80 +333,6 @@ func (s *Store) Deleted() iter.Seq[store.SeqRange] {
 			return nil
 		})
 	}
-}
-
-// SeqByTime implements store.Stream.
-func (s *Store) SeqByTime(unixNano int64) uint64 {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	var r store.Record
-	for _, g := range s.segs {
-		if g.numLive == 0 || g.lastTime < unixNano {
-			continue
-		}
-		i := 0
-		if g.firstTime < unixNano {
-			i = sort.Search(g.numPositions(), func(i int) bool {
-				for ; i < g.numPositions(); i++ { // for a removed message, use the time of the next live message
-					if _, at, ok := s.timeAtLocked(g, i, &r); ok {
-						return at >= unixNano
-					}
-				}
-				return true
-			})
-		}
-		for ; i < g.numPositions(); i++ {
-			if seq, at, ok := s.timeAtLocked(g, i, &r); ok && at >= unixNano {
-				return seq
-			}
-		}
-	}
-	return s.nextSeq
-}
-
-// timeAtLocked returns the sequence and timestamp of the ith message of a segment. ok is false for a damaged message.
-// It is also false for a removed message, whose timestamp may have been erased. If a resource shortage prevents the
-// read, timeAtLocked returns the maximum timestamp. A search by time then does not skip the message.
-func (s *Store) timeAtLocked(g *segment, i int, r *store.Record) (seq uint64, unixNano int64, ok bool) {
-	e, err := g.positionAt(i)
-	if err != nil {
-		return g.base, math.MaxInt64, vfs.IsShortage(err)
-	}
-	seq = g.seqOf(e)
-	if g.isRemoved(seq) {
-		return 0, 0, false
-	}
-	done, err := s.loadFromTailLocked(g, e.FileOffset(), r)
-	if !done {
-		err = s.loadFromDisk(g, e.FileOffset(), r)
-	}
-	if err != nil {
-		return seq, math.MaxInt64, vfs.IsShortage(err)
-	}
-	return seq, r.Time, true
-}
-
-// Expired implements store.Stream.
-func (s *Store) Expired(now int64, limit int, into []uint64) ([]uint64, int64) {
-	s.wmu.Lock()
-	defer s.wmu.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	into, next := s.ttls.AppendExpired(now, limit, func(seq uint64) bool {
-		_, _, err := s.findLocked(seq)
-		return err == nil || errors.Is(err, format.ErrIndex)
-	}, into[:0])
-	return store.AppendExpiredByMaxAge(now, s.limits.MaxAge, &s.ageScanFrom, s.nextReadableLocked, limit, into, next)
-}
-
-// nextReadableLocked returns the first live message at or after seq, skipping lost messages.
-func (s *Store) nextReadableLocked(seq uint64) (store.MessageExpiryInfo, bool) {
-	for seq, ok := s.firstLiveLocked(max(seq, s.firstLiveSeq)); ok; seq, ok = s.firstLiveLocked(seq + 1) {
-		if f, err := s.readMessageInfoLocked(seq); !errors.Is(err, store.ErrLost) {
-			return store.MessageExpiryInfo{Seq: seq, Time: f.time, TTL: f.ttl}, err == nil
-		}
-	}
-	return store.MessageExpiryInfo{}, false
 }
 
 // Consumers implements store.Stream.

@@ -303,7 +303,7 @@ func (r *recoverer) replayCommit(c *format.Commit) {
 	r.commitFloor = c.Floor
 	s.applied = c.Applied
 	if c.Time != 0 {
-		s.lastTime = c.Time
+		s.setLastTimeLocked(s.nextSeq, c.Time) // the message with that time may have been compacted away
 	}
 	s.batch.removedSeqs = s.batch.removedSeqs[:0]
 }

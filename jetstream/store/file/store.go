@@ -104,6 +104,7 @@ type state struct {
 	tail         tailBuffer
 	subjects     subjects.Table
 	ttls         store.ExpiryHeap
+	timeRuns     store.TimeRuns
 	totals       store.Totals
 	nextSeq      uint64 // sequence of the next message
 	firstLiveSeq uint64 // sequence of the first live message; the next sequence if there is none

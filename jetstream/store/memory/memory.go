@@ -36,6 +36,7 @@ type Store struct {
 	applied            uint64 // the index passed to the last Commit
 	everUsed           bool   // set once the stream has stored a message or skipped a sequence
 	ttls               store.ExpiryHeap
+	timeRuns           store.TimeRuns
 	ageScanFrom        uint64 // sequence at which the search for messages older than max_age begins
 	consumers          store.ConsumerTable[consumer]
 	removals           *store.RemovalList // nil unless SetRemovalList was called
@@ -187,6 +188,7 @@ func (s *Store) append(r *store.Record) error {
 	}
 	s.totals.Messages++
 	s.totals.Bytes += size
+	s.timeRuns.Add(r.Seq, s.lastTime, r.Time, s.firstLiveSeq)
 	s.next, s.lastTime, s.everUsed = r.Seq+1, r.Time, true
 	if e := r.Expires(); e != 0 {
 		s.ttls.Add(e, r.Seq)

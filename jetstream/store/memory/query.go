@@ -138,16 +138,36 @@ func (s *Store) ReadSubjectPage(p *subjects.Page) bool {
 func (s *Store) SeqByTime(unixNano int64) uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.totals.Messages == 0 {
-		return s.next
+	return s.timeRuns.SeqByTime(unixNano, s.next, s.findByTime)
+}
+
+// SeqAfterTime implements store.IncrementalStream.
+func (s *Store) SeqAfterTime(unixNano int64) uint64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.timeRuns.SeqAfterTime(unixNano, s.next, s.findByTime)
+}
+
+// findByTime is a store.TimeFinder.
+func (s *Store) findByTime(from, end uint64, unixNano int64) uint64 {
+	from = max(from, s.firstLiveSeq)
+	if s.totals.Messages == 0 || from >= end {
+		return end
 	}
 	// Do a binary search over the sequences. For a sequence whose message was removed, use the time of the next
 	// message that exists.
-	n := sort.Search(int(s.next-s.firstLiveSeq), func(i int) bool {
-		seq := s.firstLive(s.firstLiveSeq + uint64(i))
-		return seq == s.next || s.messageAt(seq).time >= unixNano
+	n := sort.Search(int(end-from), func(i int) bool {
+		seq := s.firstLive(from + uint64(i))
+		return seq >= end || s.messageAt(seq).time >= unixNano
 	})
-	return s.firstLive(s.firstLiveSeq + uint64(n))
+	return min(s.firstLive(from+uint64(n)), end)
+}
+
+// ListTTLs implements store.IncrementalStream.
+func (s *Store) ListTTLs() []store.Expiry {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.Clone(s.ttls)
 }
 
 // SubjectState implements store.Stream.
@@ -200,7 +220,8 @@ func (s *Store) Expired(now int64, limit int, into []uint64) (due []uint64, next
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	due, next = s.ttls.AppendExpired(now, limit, func(seq uint64) bool { return s.messageAt(seq) != nil }, into[:0])
-	return store.AppendExpiredByMaxAge(now, s.limits.MaxAge, &s.ageScanFrom, func(seq uint64) (store.MessageExpiryInfo, bool) {
+	s.timeRuns.DropBelow(s.firstLiveSeq)
+	return s.timeRuns.AppendExpiredByMaxAge(now, s.limits.MaxAge, &s.ageScanFrom, func(seq uint64) (store.MessageExpiryInfo, bool) {
 		if seq = s.firstLive(max(seq, s.firstLiveSeq)); seq >= s.next {
 			return store.MessageExpiryInfo{}, false
 		}

@@ -29,6 +29,7 @@ func Run(t *testing.T, o Options) {
 	t.Run("DiscardNew", func(t *testing.T) { testDiscardNew(t, o) })
 	t.Run("LargeRollup", func(t *testing.T) { testLargeRollup(t, o) })
 	t.Run("Expired", func(t *testing.T) { testExpired(t, o) })
+	t.Run("TimesOutOfOrder", func(t *testing.T) { testTimesOutOfOrder(t, o) })
 	t.Run("ByTime", func(t *testing.T) { testSeqByTime(t, o) })
 	t.Run("Errors", func(t *testing.T) { testReadErrors(t, o) })
 	t.Run("Devices", func(t *testing.T) { testDevices(t, o) })
@@ -263,6 +264,24 @@ func testSeqByTime(t *testing.T, o Options) {
 		if got := s.SeqByTime(at); got != want {
 			t.Errorf("at %d: %d, want %d", at, got, want)
 		}
+	}
+}
+
+// testTimesOutOfOrder checks that a timestamp from the future holds up neither the expiry of later messages nor a search for
+// them, and that one from the past takes no earlier message with it. [J-171]
+func testTimesOutOfOrder(t *testing.T, o Options) {
+	s := o.Open(t, "disorder", store.Limits{MaxAge: 100}, 1)
+	defer closeStore(t, s)
+	for _, at := range []int64{1000, 9000, 1010, 1020, 1030, 5, 1040} {
+		mustAppend(t, s, msg("a", "x", at))
+	}
+	for at, want := range map[int64]uint64{0: 1, 1005: 2, 9000: 2, 9001: 8} {
+		if got := s.SeqByTime(at); got != want {
+			t.Errorf("first at %d: %d, want %d", at, got, want)
+		}
+	}
+	if due, next := s.Expired(1120, 10, nil); fmt.Sprint(due) != "[1 3 4 6]" || next != 1130 {
+		t.Errorf("due %v, next %d; want [1 3 4 6], 1130", due, next)
 	}
 }
 
