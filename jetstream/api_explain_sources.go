@@ -31,5 +31,5 @@ func diagnoseSources(s *stream.Stream, sources []diagnosis.SourceFacts, isOperat
 			w.HasLeafnodes, w.LinkedDomains, w.HidingRule = len(acc.EstablishedLeafnodes()) > 0, listDomains(), acc.DescribeHidingRule(request)
 		}
 	}
-	return diagnosis.DiagnoseSources(s.Name, sources, time.Since(s.Created))
+	return diagnosis.DiagnoseSources(s.Name, sources, time.Since(s.Created).Abs())
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The clock is an hour behind after a restart: timestamps do not decrease, message IDs are still known,
-// consumers continue, and start times select the right message. [jetstream-store.md 4.7]
+// The clock is an hour behind after a restart: timestamps follow it, message IDs are still known,
+// consumers continue, and a start time skips no message. [jetstream-store.md 4.7]
 func TestClockSetBackAcrossRestart(t *testing.T) {
 	disk := vfs.NewMem()
 	synctest.Test(t, func(t *testing.T) {
@@ -34,20 +34,17 @@ func TestClockSetBackAcrossRestart(t *testing.T) {
 		}
 		_, err := b.put("a", "3")
 		must(t, err)
-		var last time.Time
-		for seq := range 4 {
-			var m api.MsgGetResponse
-			must(t, b.requestAPI("STREAM.MSG.GET.S", map[string]any{"seq": seq + 1}, &m))
-			if m.Message.Time.Before(last) {
-				t.Errorf("message %d is of %v, the one before of %v", seq+1, m.Message.Time, last)
-			}
-			last = m.Message.Time
+		var m api.MsgGetResponse
+		must(t, b.requestAPI("STREAM.MSG.GET.S", map[string]any{"seq": 4}, &m))
+		last := m.Message.Time
+		if !last.Equal(time.Now()) {
+			t.Errorf("a message of %v has the timestamp %v", time.Now(), last)
 		}
 		if got, err := b.fetch("S", "C", 3); err != nil || len(got) != 3 || got[0].payload != "1" {
 			t.Errorf("behind what was delivered: %+v, %v", got, err)
 		}
 		must(t, b.createConsumer("S", map[string]any{"durable_name": "D", "deliver_policy": "by_start_time", "opt_start_time": last}))
-		if got, err := b.fetch("S", "D", 1); err != nil || len(got) != 1 {
+		if got, err := b.fetch("S", "D", 4); err != nil || len(got) != 4 {
 			t.Errorf("from the last time on: %+v, %v", got, err)
 		}
 	})

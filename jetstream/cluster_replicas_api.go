@@ -39,7 +39,7 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	c.Group = api.GroupName("S", s.Config(), s.Config().Replicas, s.ID)
 	c.SystemAccount, c.TrafficAccount, c.Leader = true, e.system.Name(), who.Leader
 	if who.Leads {
-		c.Since = &who.Since
+		c.Since = new(who.Since.UTC())
 	}
 	c.Replicas = ce.node.State().AppendLostReplicas(acc.describeReplicas(rep, who.Leader == ""), a)
 	switch learns := func(r *api.Replica) bool { return r.Pending }; {

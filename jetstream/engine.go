@@ -16,6 +16,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/backup"
 	"github.com/midge-nats/midge/jetstream/internal/catalog"
+	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/migrate"
@@ -382,7 +383,13 @@ func (e *Engine) claimedBytes(s api.Storage) *atomic.Int64 {
 func (e *Engine) maintain() {
 	// Sync periodically even with SyncAlways, because a stream may be configured to persist asynchronously.
 	sync := func() { e.eachStream((*stream.Stream).Sync) }
-	runMaintenance(e.stop, e.opts.SyncInterval, e.maintainStreams, sync)
+	// An idle stream would notice a step of the wall clock only when its next timer fires. [J-170]
+	wall := clock.New(e.opts.WallClock)
+	wall.OnStep(func(time.Duration) { e.eachStream((*stream.Stream).Notify) })
+	runMaintenance(e.stop, e.opts.SyncInterval, func(tick int) {
+		wall.UpdateTimelines()
+		e.maintainStreams(tick)
+	}, sync)
 }
 
 func (e *Engine) maintainStreams(tick int) {

@@ -109,11 +109,11 @@ func TestPanicInClientsTurnReopensStream(t *testing.T) {
 	var armed atomic.Bool
 	b := startBench(t, vfs.NewMem(), func(o *Options) {
 		o.SyncAlways = false
-		o.WallClock = func(now time.Time) int64 {
+		o.ClockOffset = func() time.Duration {
 			if armed.Swap(false) {
 				panic("planted")
 			}
-			return now.UnixNano()
+			return 0
 		}
 	})
 	if err := b.createStream(streamConfig{"name": "S"}); err != nil {

@@ -1,4 +1,4 @@
-// Package clock provides a stream's clock, which never goes backwards, and its timers.
+// Package clock provides a stream's clock and its timers.
 package clock
 
 import (
@@ -7,31 +7,45 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// Clock is a stream's source of time. It provides the timestamps of messages and measures all timeouts, so it must
-// never go backwards. If the wall clock is set back, this clock runs 1/8 slower until the wall clock has caught up.
-// That way timers are not delayed by the whole correction, and timestamps eventually become correct again.
+// Tolerance is the largest difference between two readings of wall clocks that is taken for drift, and not for a wrong clock.
+const Tolerance = 500 * time.Millisecond
+
+// Clock is a stream's source of time. Each of its timers waits for a duration by the monotonic clock, on either timeline:
+// if the wall clock is stepped, the deadlines move with it. The function given to OnStep does the same for the times that are
+// kept elsewhere, and sets the timers again that wait for a moment. [J-170]
 //
 // A Clock is owned by the stream's goroutine, which calls UpdateTimelines before each round of processing.
 type Clock struct {
-	// Timeline is the stream's time, for timestamps, ack waits, expiry, schedules and pauses. A test server can move it
-	// ahead of real time. On an ordinary server, the two timelines have the same time.
+	// Timeline is the stream's time, for timestamps, ack waits, expiry, schedules and pauses. It is that of the wall clock,
+	// unless a test server has moved it ahead.
 	Timeline
-	// Real is for timeouts that involve a client, another server or the disk, such as heartbeats and inactivity.
+	// Real is for timeouts that involve a client, another server or the disk, such as heartbeats and inactivity. It follows the
+	// monotonic clock, so its values must not be stored or shown as times.
 	Real Timeline
 
-	wall        func(time.Time) int64 // returns the wall-clock time in Unix nanoseconds
-	lastReadAt  time.Time             // time of the last ReadRealTime, with a monotonic reading
-	lastReading int64                 // result of the last ReadRealTime, Unix nanoseconds
+	wall     func(time.Time) int64 // returns the wall-clock time in Unix nanoseconds
+	origin   time.Time             // has a monotonic reading; Real counts on from its Unix time
+	wallLead int64                 // how far the wall clock was ahead of Real at the last update, in nanoseconds
+	onStep   func(time.Duration)
 
 	readOffset func() time.Duration // see SetOffset; nil on an ordinary server
-	offset     int64                // how far the stream's time is ahead of real time, in nanoseconds
+	offset     int64                // how far the stream's time is ahead of the wall clock, in nanoseconds
 }
 
 // New returns a clock that follows the wall clock. The given function returns the wall-clock time in Unix nanoseconds.
-func New(wall func(time.Time) int64) Clock { return Clock{wall: wall, lastReadAt: time.Now()} }
+func New(wall func(time.Time) int64) Clock {
+	c := Clock{wall: wall, origin: time.Now()}
+	c.Real.now, c.now = c.origin.UnixNano(), wall(c.origin)
+	c.wallLead = c.now - c.Real.now
+	return c
+}
 
-// SetOffset sets the function that returns the offset: how far the stream's time is ahead of real time. The function may
-// be nil. The offset never decreases, even if the function later returns a smaller value.
+// OnStep makes UpdateTimelines call f when it finds that the wall clock was stepped. The step is negative if the clock was set back.
+func (c *Clock) OnStep(f func(step time.Duration)) { c.onStep = f }
+
+// SetOffset sets the function that returns the offset: how far the stream's time is ahead of the wall clock. The function may
+// be nil. The offset never decreases, even if the function later returns a smaller value. Its growth is no step: it
+// counts as time that has passed.
 func (c *Clock) SetOffset(read func() time.Duration) {
 	c.readOffset = read
 	c.updateOffset()
@@ -46,15 +60,25 @@ func (c *Clock) updateOffset() {
 // UpdateTimelines updates the time of both timelines. The stream's goroutine calls it before each round of processing.
 func (c *Clock) UpdateTimelines() {
 	c.updateOffset()
-	c.Real.now = c.ReadRealTime()
-	c.now = c.Real.now + c.offset
+	t := time.Now()
+	wall, previousWall := c.wall(t), c.Real.now+c.wallLead
+	c.Real.now, c.now = c.realTimeAt(t), wall+c.offset
+	step := time.Duration(wall - c.Real.now - c.wallLead)
+	c.wallLead += int64(step)
+	if step.Abs() <= Tolerance && wall >= previousWall {
+		return
+	}
+	c.shiftTimers(step)
+	if c.onStep != nil {
+		c.onStep(step)
+	}
 }
 
 // FireDueTimers fires the due timers of both timelines, the earliest first.
 func (c *Clock) FireDueTimers() {
 	for {
 		switch {
-		case c.isDue() && (!c.Real.isDue() || c.NextDeadline()-c.offset <= c.Real.NextDeadline()):
+		case c.isDue() && (!c.Real.isDue() || c.toRealTime(c.NextDeadline()) <= c.Real.NextDeadline()):
 			c.fireNext()
 		case c.Real.isDue():
 			c.Real.fireNext()
@@ -67,10 +91,15 @@ func (c *Clock) FireDueTimers() {
 // NextWakeUp returns the real time at which the earliest timer of either timeline fires, or 0 if no timer is set.
 func (c *Clock) NextWakeUp() int64 {
 	at := c.Real.NextDeadline()
-	if own := c.NextDeadline(); own != 0 && (at == 0 || own-c.offset < at) {
-		return own - c.offset
+	if own := c.NextDeadline(); own != 0 && (at == 0 || c.toRealTime(own) < at) {
+		return c.toRealTime(own)
 	}
 	return at
+}
+
+// toRealTime converts a deadline from the stream's time.
+func (c *Clock) toRealTime(at int64) int64 {
+	return store.Later(c.Real.now, time.Duration(at-c.now))
 }
 
 // StopAllTimers stops the timers of both timelines.
@@ -79,33 +108,20 @@ func (c *Clock) StopAllTimers() {
 	c.Real.stopAll()
 }
 
-// WallTime returns the wall-clock time, plus any offset from SetOffset. Unlike the result of ReadStreamTime, it may go backwards.
+// IsFuture reports whether a stored time, in Unix nanoseconds, is from a clock that was ahead of this one.
+func (c *Clock) IsFuture(at int64) bool { return at > c.now+int64(Tolerance) }
+
+// WallTime returns the wall-clock time at this moment, plus any offset from SetOffset.
 func (c *Clock) WallTime() time.Time { return time.Unix(0, c.wall(time.Now())+c.offset) }
 
-// ReadStreamTime returns the stream's time at this moment, in Unix nanoseconds.
-func (c *Clock) ReadStreamTime() int64 { return c.ReadRealTime() + c.offset }
+// ReadStreamTime returns the stream's time at this moment, in Unix nanoseconds. It leaves out a step that UpdateTimelines has
+// not yet found.
+func (c *Clock) ReadStreamTime() int64 { return c.ReadRealTime() + c.wallLead + c.offset }
 
-// ReadRealTime returns the real time at this moment, in Unix nanoseconds.
-func (c *Clock) ReadRealTime() int64 {
-	t := time.Now()
-	elapsed := int64(t.Sub(c.lastReadAt))
-	c.lastReading = max(c.wall(t), c.lastReading+elapsed-elapsed/8)
-	c.lastReadAt = t
-	return c.lastReading
-}
+// ReadRealTime returns the time of the timeline Real at this moment.
+func (c *Clock) ReadRealTime() int64 { return c.realTimeAt(time.Now()) }
 
-// FromWallTime converts the wall-clock time t to this clock's time, in Unix nanoseconds. The result is an estimate, because
-// the wall clock may be adjusted between now and t.
-func (c *Clock) FromWallTime(t time.Time) int64 {
-	wall := c.WallTime().UnixNano()
-	left := max(store.Nanos(t), 0) - wall
-	// If this clock is ahead of the wall clock, it is running 1/8 slower and will advance less than the wall clock
-	// between now and t.
-	if c.now > wall+int64(time.Second) {
-		left -= left / 8
-	}
-	return store.Later(c.now, time.Duration(left))
-}
+func (c *Clock) realTimeAt(t time.Time) int64 { return c.origin.UnixNano() + int64(t.Sub(c.origin)) }
 
 // UnixTime converts Unix nanoseconds to a time in UTC.
 func UnixTime(n int64) time.Time { return time.Unix(0, n).UTC() }

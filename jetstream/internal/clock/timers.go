@@ -1,6 +1,11 @@
 package clock
 
-import "container/heap"
+import (
+	"container/heap"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/store"
+)
 
 // Timer runs a function on a stream's goroutine at a set time. A new Timer is stopped, and needs only its Fire field to
 // be set.
@@ -55,6 +60,13 @@ func (l *Timeline) SetTimerIfEarlier(t *Timer, at int64) {
 func (*Clock) StopTimer(t *Timer) {
 	if t.heapPos > 0 {
 		heap.Remove(&t.timeline.timers, t.heapPos-1)
+	}
+}
+
+// shiftTimers adds d to all deadlines, which keeps their order.
+func (l *Timeline) shiftTimers(d time.Duration) {
+	for _, t := range l.timers {
+		t.at = max(store.Later(t.at, d), 1)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 
 // Paused reports whether the consumer is paused. [J-104]
 func (c *Consumer) Paused() bool {
-	return c.cfg.PauseUntil != nil && c.env.Clock.FromWallTime(*c.cfg.PauseUntil) > c.env.Clock.Now()
+	return c.cfg.PauseUntil != nil && store.Nanos(*c.cfg.PauseUntil) > c.env.Clock.Now()
 }
 
 // PauseRemaining returns the time until a paused consumer resumes.
@@ -26,7 +26,7 @@ func (c *Consumer) PauseRemaining() time.Duration {
 // setPauseTimer sets the timer that ends a pause.
 func (c *Consumer) setPauseTimer() {
 	if c.Paused() {
-		c.env.Clock.SetTimer(&c.pauseTimer, c.env.Clock.FromWallTime(*c.cfg.PauseUntil))
+		c.env.Clock.SetTimer(&c.pauseTimer, store.Nanos(*c.cfg.PauseUntil))
 		c.publishPauseAdvisory(true)
 		return
 	}
@@ -35,11 +35,6 @@ func (c *Consumer) setPauseTimer() {
 
 // endPause resumes delivery after a pause.
 func (c *Consumer) endPause() {
-	// If the wall clock was set back, the pause is not over yet.
-	if c.Paused() {
-		c.env.Clock.SetTimer(&c.pauseTimer, c.env.Clock.FromWallTime(*c.cfg.PauseUntil))
-		return
-	}
 	c.publishPauseAdvisory(false)
 	c.stream.WakeConsumer(c)
 }

@@ -76,14 +76,19 @@ func stateStartingAt(seq uint64) *store.ConsumerState {
 
 // startFromStoredState starts the consumer at the position in its state.
 func (c *Consumer) startFromStoredState() error {
-	deliveries := c.state.State().Delivered.Consumer
-	c.evidence = evidence{resumedAt: c.env.Clock.Now(), resumedDeliveries: deliveries, hasDelivered: deliveries > 0}
+	c.restartEvidence()
 	c.resumeFromState()
 	if err := c.startTimersAndSubscribe(); err != nil {
 		return err
 	}
 	c.redelivery.resumeAckWaits(c)
 	return nil
+}
+
+// restartEvidence discards the evidence, and notes since when the consumer has collected it.
+func (c *Consumer) restartEvidence() {
+	deliveries := c.state.State().Delivered.Consumer
+	c.evidence = evidence{resumedAt: c.env.Clock.Now(), resumedDeliveries: deliveries, hasDelivered: deliveries > 0}
 }
 
 // RedeliverPending makes the consumer deliver its unacknowledged messages again, in order and before any new one.

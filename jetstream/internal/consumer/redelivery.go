@@ -77,10 +77,7 @@ func (r *redeliveryState) scheduleScan(c *Consumer, at int64) {
 // postpone reschedules the redelivery of a pending message for the given time. It does so by shifting the stored
 // delivery time, so the change survives a restart.
 func (r *redeliveryState) postpone(c *Consumer, seq uint64, at int64) {
-	n := c.countDeliveries(seq)
-	c.propose(StateChange{Kind: Deliver, Delivery: store.Delivery{
-		ConsumerSeq: c.state.State().Delivered.Consumer, StreamSeq: seq, Time: at - int64(c.ackWait(n)), Count: n,
-	}})
+	c.setDeliveryTime(seq, at-int64(c.ackWait(c.countDeliveries(seq))))
 	// Repeated postponements of one message must not fill the heap.
 	if n := len(r.deadlines); n == 0 || n > 2*c.state.State().NumPending() {
 		r.scheduleScan(c, at)

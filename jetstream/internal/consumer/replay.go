@@ -32,7 +32,8 @@ func (r *replayState) isDue(c *Consumer) bool {
 		return true
 	}
 	now := c.env.Clock.Now()
-	if r.prevMsgTime != 0 {
+	// The interval between a right timestamp and one from the future is only the error of a clock. [J-171]
+	if r.prevMsgTime != 0 && (r.prevMsgTime > now || !c.env.Clock.IsFuture(c.record.Time)) {
 		if at := r.prevSentAt + c.record.Time - r.prevMsgTime; at > now {
 			c.env.Clock.SetTimer(&r.timer, at)
 			r.isRecordHeld, r.dueAt = true, at

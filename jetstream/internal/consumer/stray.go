@@ -39,13 +39,13 @@ type StrayPulls struct {
 
 type recentPull struct {
 	reply     []byte
-	arrivedAt int64 // Unix nanoseconds, by the clock of subscriptions
+	arrivedAt time.Time
 }
 
 type strayPull struct {
-	expires     int64 // Unix nanoseconds
-	after       int64 // if not 0, only a subscription that was made after this time counts
-	hasReturned bool  // the inbox had a subscriber at the last look
+	expires     int64     // on the timeline Real
+	after       time.Time // if not zero, only a subscription that was made after this time counts
+	hasReturned bool      // the inbox had a subscriber at the last look
 }
 
 // NewStrayPulls returns an empty set that calls end for each inbox that returns.
@@ -58,7 +58,7 @@ func NewStrayPulls(env *Env, end func(reply []byte)) *StrayPulls {
 // Add records the reply subject of a pull request that has ended without a status.
 func (s *StrayPulls) Add(reply []byte) {
 	if s != nil {
-		s.watch(reply, 0, strayTimeout)
+		s.watch(reply, time.Time{}, strayTimeout)
 	}
 }
 
@@ -70,7 +70,7 @@ func (s *StrayPulls) noteWaiting(reply []byte) {
 	if len(s.recent) < numRecentPulls {
 		s.recent = append(s.recent, recentPull{})
 	}
-	s.recent[s.next] = recentPull{reply, time.Now().UnixNano()}
+	s.recent[s.next] = recentPull{reply, time.Now()}
 	s.next = (s.next + 1) % numRecentPulls
 }
 
@@ -82,13 +82,13 @@ func (s *StrayPulls) WatchRecent() {
 	}
 	for _, p := range s.recent {
 		known, ok := s.byReply[string(p.reply)]
-		if p.reply != nil && (!ok || (known.after != 0 && known.after < p.arrivedAt)) {
+		if p.reply != nil && (!ok || (!known.after.IsZero() && known.after.Before(p.arrivedAt))) {
 			s.watch(p.reply, p.arrivedAt, recentTimeout)
 		}
 	}
 }
 
-func (s *StrayPulls) watch(reply []byte, after int64, timeout time.Duration) {
+func (s *StrayPulls) watch(reply []byte, after time.Time, timeout time.Duration) {
 	if s.byReply == nil {
 		s.byReply = make(map[string]strayPull)
 	}
@@ -110,7 +110,7 @@ func (s *StrayPulls) noteNewPull(reply []byte) {
 	if !ok {
 		return
 	}
-	if p.after != 0 || !slices.ContainsFunc(s.env.Account.Sublist().MatchUncounted(reply).Plain, (*core.Subscription).IsBehindLeafnode) {
+	if !p.after.IsZero() || !slices.ContainsFunc(s.env.Account.Sublist().MatchUncounted(reply).Plain, (*core.Subscription).IsBehindLeafnode) {
 		delete(s.byReply, string(reply))
 	}
 }
@@ -135,12 +135,12 @@ func (s *StrayPulls) endReturned(now int64) {
 	s.env.Clock.Real.SetTimer(&s.timer, store.Later(now, strayInterval))
 }
 
-func (s *StrayPulls) isSubscribed(reply string, after int64) bool {
-	if after == 0 {
+func (s *StrayPulls) isSubscribed(reply string, after time.Time) bool {
+	if after.IsZero() {
 		return s.env.Account.HasInterest([]byte(reply))
 	}
 	return slices.ContainsFunc(s.env.Account.Sublist().MatchUncounted([]byte(reply)).Plain, func(sub *core.Subscription) bool {
-		return sub.Subject() == reply && sub.CreatedAt().UnixNano() > after
+		return sub.Subject() == reply && sub.CreatedAt().After(after)
 	})
 }
 

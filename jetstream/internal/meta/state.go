@@ -282,10 +282,10 @@ func (sm *StateMachine) putTombstone(k Key, t *Record) error {
 // expireTombstones removes the tombstones that are older than tombstoneLifetime. It reads all records, so it does that at most
 // once an hour.
 func (sm *StateMachine) expireTombstones(now time.Time) error {
-	if now.Sub(sm.expiredAt) < time.Hour {
+	if time.Since(sm.expiredAt) < time.Hour {
 		return nil
 	}
-	sm.expiredAt = now
+	sm.expiredAt = time.Now()
 	for k, rec := range sm.records {
 		if !rec.Deleted.IsZero() && now.Sub(rec.Deleted) > tombstoneLifetime {
 			if _, err := sm.store.Remove(sm.store.SubjectState(k.subject()).Last, false); err != nil {

@@ -134,7 +134,7 @@ type Replica struct {
 type Leadership struct {
 	Leader string    // the leader's server, or "" if it is unknown
 	Leads  bool      // this server leads, and serves the stream
-	Since  time.Time // when this state began
+	Since  time.Time // when this state began; has a monotonic reading
 	// LastTerm is the latest term in which this replica has served the stream as its leader. It is zero if there is none.
 	LastTerm Term
 }
@@ -147,7 +147,7 @@ type Term struct {
 // New turns a stream into a replica of its Raft group. The stream must be open, but not started yet.
 func New(s *stream.Stream, opt Options) (*Replica, error) {
 	rep := &Replica{Stream: s, opt: opt, elected: make(chan struct{}, 1), transferSlot: make(chan struct{}, 1), results: make(map[string]*asyncCallResult)}
-	rep.leadership.Store(&Leadership{Since: time.Now().UTC()})
+	rep.leadership.Store(&Leadership{Since: time.Now()})
 	rep.unsavedBytes.Store(1)
 	rep.enableRepairFromPeers()
 	var err error

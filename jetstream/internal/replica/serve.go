@@ -68,7 +68,7 @@ func (rep *Replica) serveAsLeaderIfReady() {
 			rep.endPreviousLeaderPulls(term)
 		}
 		rep.opt.OnLead()
-		rep.leadership.Store(&Leadership{Leader: rep.opt.Server, Leads: true, Since: time.Now().UTC(), LastTerm: Term{Number: term}})
+		rep.leadership.Store(&Leadership{Leader: rep.opt.Server, Leads: true, Since: time.Now(), LastTerm: Term{Number: term}})
 		rep.changed.Notify()
 		return nil
 	})

@@ -112,7 +112,7 @@ func (rep *Replica) Follow(leader string) {
 		}
 		rep.noteLeader(leader)
 		rep.hasFollowed.Store(true)
-		rep.leadership.Store(&Leadership{Leader: leader, Since: time.Now().UTC(), LastTerm: last})
+		rep.leadership.Store(&Leadership{Leader: leader, Since: time.Now(), LastTerm: last})
 		rep.changed.Notify()
 		if leader == "" {
 			rep.Stream.Env.Account.SetHasLeaderlessStream(true) // JetStream's periodic maintenance clears the flag

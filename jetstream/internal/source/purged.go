@@ -56,7 +56,7 @@ type streamInfoResponse struct {
 // checkForPurges starts the check for subjects that the origin purged while sourcing was interrupted.
 func (src *Source) checkForPurges(pending uint64) {
 	c := src.stream.Config()
-	if !c.AllowRollup || c.SubjectTransform != nil || src.seq == 0 || src.env.Clock.Now()-src.sourcedAt < int64(minMarkerTTL) {
+	if !c.AllowRollup || c.SubjectTransform != nil || src.seq == 0 || time.Duration(src.env.Clock.Now()-src.sourcedAt).Abs() < minMarkerTTL {
 		return
 	}
 	for _, m := range src.transforms {

@@ -185,8 +185,10 @@ func (s *Stream) resetToStoredState(last uint64) {
 	s.rollBackMsgIDs(last)
 	s.scheduleIndex.rollBack(last)
 	s.reloadSchedules()
+	s.resetExpiryBounds()
 	for _, c := range s.consumers {
 		c.ResetToStoredState()
+		c.CorrectAckWaits()
 	}
 	s.clock.SetTimerIfEarlier(&s.expiryTimer, s.clock.Now()+int64(minExpiryInterval))
 }

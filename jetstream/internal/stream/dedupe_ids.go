@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/proxy"
 )
 
@@ -14,6 +15,7 @@ import (
 type msgIDs struct {
 	window time.Duration
 	lastID string   // id of the message with the stream's last sequence, or "" if it has no id
+	latest int64    // no id has a later time, in Unix nanoseconds
 	writes writeIDs // the ids that parseWriteID accepts; the fields below hold all others
 
 	ids map[string]seqAndTime
@@ -43,6 +45,7 @@ func (d *msgIDs) add(id string, seq uint64, now int64) {
 	if d.window <= 0 || id == "" {
 		return
 	}
+	d.latest = max(d.latest, now)
 	if number := parseWriteID(id); number != 0 {
 		d.writes.add(number, seqAndTime{seq, now})
 		return
@@ -59,12 +62,35 @@ func (d *msgIDs) add(id string, seq uint64, now int64) {
 func (d *msgIDs) addAll(rows []msgIDRecord) {
 	slices.SortStableFunc(rows, func(a, b msgIDRecord) int { return cmp.Compare(a.Seq, b.Seq) })
 	for _, r := range rows {
+		d.limitTimes(r.At)
 		d.expire(r.At)
 		d.add(r.ID, r.Seq, r.At)
 		d.lastID = r.ID
 	}
 	if clear(rows); cap(rows) <= maxSpareRows {
 		d.spareRows = rows[:0]
+	}
+}
+
+// limitTimes dates the ids from the future to now. They would otherwise outlast the window, and keep all later ids in memory. [J-171]
+func (d *msgIDs) limitTimes(now int64) {
+	if d.latest > now+int64(clock.Tolerance) {
+		d.changeTimes(func(at int64) int64 { return min(at, now) })
+	}
+}
+
+// changeTimes replaces the time of each id. The function must keep their order.
+func (d *msgIDs) changeTimes(change func(int64) int64) {
+	d.latest = change(d.latest)
+	for id, known := range d.ids {
+		d.ids[id] = seqAndTime{known.seq, change(known.at)}
+	}
+	for i := d.head; i < len(d.oldestFirst); i++ {
+		d.oldestFirst[i].at = change(d.oldestFirst[i].at)
+	}
+	for position := d.writes.first; position < d.writes.end; position++ {
+		e := d.writes.entryAt(position)
+		e.at = change(e.at)
 	}
 }
 

@@ -214,7 +214,7 @@ func findLastSeqs(messages store.IncrementalStream, q *api.MsgGetRequest, f *sto
 		return nil, 0, statusNoResults
 	}
 	if upTo = q.UpToSeq; q.UpToTime != nil {
-		if upTo = messages.SeqByTime(store.Nanos(*q.UpToTime)); upTo <= max(start.FirstSeq, 1) {
+		if upTo = messages.SeqAfterTime(store.Nanos(*q.UpToTime)); upTo <= max(start.FirstSeq, 1) {
 			return nil, 0, statusNoResults
 		}
 		upTo--

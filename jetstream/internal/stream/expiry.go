@@ -30,6 +30,9 @@ func (s *Stream) expireMessages() {
 		return
 	}
 	s.appendAcceptedMessages()
+	if c.MaxAge > 0 {
+		s.recordArrival(c.MaxAge)
+	}
 	due, next := s.Messages.Expired(s.clock.Now(), maxExpiredPerTurn, nil)
 	switch {
 	case len(due) == maxExpiredPerTurn:
@@ -39,13 +42,23 @@ func (s *Stream) expireMessages() {
 	default:
 		s.clock.StopTimer(&s.expiryTimer)
 	}
+	// Expire messages only after the timer has been set above. Storing a delete marker may move the timer to an earlier
+	// time, which must not be overwritten.
+	s.removeExpired(due)
+	if len(due) < maxExpiredPerTurn && len(s.longRemovals) == 0 {
+		s.removeExpired(s.findOverdue())
+	} else {
+		s.clock.SetTimerIfEarlier(&s.expiryTimer, s.clock.Now()+int64(minExpiryInterval))
+	}
+}
+
+// removeExpired removes the given expired messages.
+func (s *Stream) removeExpired(due []uint64) {
 	if len(due) == 0 {
 		return
 	}
-	// Expire messages only after the timer has been set above. Storing a delete marker may move the timer to an earlier
-	// time, which must not be overwritten.
 	var markerHeader []byte
-	if ttl := c.SubjectDeleteMarkerTTL; ttl > 0 {
+	if ttl := s.Config().SubjectDeleteMarkerTTL; ttl > 0 {
 		markerHeader = fmt.Appendf(nil, api.HeaderVersion+"\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: %v\r\nNats-Rollup: sub\r\n\r\n", ttl)
 	}
 	reader := store.NewFilter() // reads ahead, because most messages expire in the order of their sequences
@@ -96,9 +109,10 @@ func (s *Stream) findExpiryCause(seq uint64, reader *store.Filter) store.Removal
 	return store.CauseMaxAge
 }
 
-// setExpiryTimer makes sure that the expiry timer fires within max_age.
+// setExpiryTimer makes sure that the expiry timer fires within max_age. It is called after each append.
 func (s *Stream) setExpiryTimer() {
 	if age := s.Config().MaxAge; age > 0 {
+		s.recordArrival(age)
 		s.clock.SetTimerIfEarlier(&s.expiryTimer, store.Later(s.clock.Now(), age))
 	}
 }
@@ -106,6 +120,10 @@ func (s *Stream) setExpiryTimer() {
 // setMessageTimers arms the timers for a new message's TTL and schedule.
 func (s *Stream) setMessageTimers(r *store.Record) {
 	if at := r.Expires(); at > 0 {
+		if s.clock.IsFuture(r.Time) { // as in a mirror whose origin's clock is ahead
+			at = store.Later(s.clock.Now(), r.TTL)
+			s.expiryBounds.ttls.Add(at, r.Seq)
+		}
 		s.clock.SetTimerIfEarlier(&s.expiryTimer, at)
 	}
 	if s.Config().AllowMsgSchedules {

@@ -44,6 +44,7 @@ type leaderState struct {
 	newRollups        []*longRemoval // those that the store has left unfinished in the current append
 	removalRetryTimer clock.Timer    // finishes them after a failed commit
 
+	expiryBounds     expiryBounds
 	removalHistory   removalHistory // why the latest messages were removed
 	losses           lossMarks
 	comparisons      comparisonBudget
@@ -103,6 +104,7 @@ func (s *Stream) IsLeader() bool { return s.consumers != nil }
 // initLeaderState initializes the leader's state from the store. The caller completes the setup by calling RecoverConsumers,
 // Serve, ResumeAfterRecovery and StartSources.
 func (s *Stream) initLeaderState() {
+	s.clock.UpdateTimelines() // an earlier step of the clock does not concern the new leader
 	s.leaderState = leaderState{consumers: make(map[string]*consumer.Consumer), offlineReasons: make(map[string]string), consumersByFilter: sublist.New[*consumer.Consumer]()}
 	s.lazyCommitTimer.Fire = func(int64) { s.mustCommit = true }
 	s.removalRetryTimer.Fire = func(int64) { s.retryRemovals() }

@@ -26,6 +26,7 @@ func New(env *Env, cfg *api.StreamConfig, created time.Time, dir string) *Stream
 		shortLived: layout.ShortLivedFiles{FS: env.FS, StreamDir: dir}, constructedAt: time.Now(), entrance: new(entrance),
 	}
 	s.clock.SetOffset(env.ClockOffset)
+	s.clock.OnStep(s.followClockStep)
 	s.config.Store(cfg)
 	s.entrance.stream.Store(s)
 	return s

@@ -222,9 +222,12 @@ func (s *Stream) acceptPublish(p *incomingMessage) {
 	s.pendingAcks = append(s.pendingAcks, o)
 }
 
-// nextTimestamp returns the timestamp of the next message. Timestamps never go backwards.
+// nextTimestamp returns the timestamp of the next message. Timestamps stay in order across a small difference between clocks, but
+// do not follow one from the future. [J-171]
 func (s *Stream) nextTimestamp() int64 {
-	s.lastTime = max(s.lastTime, s.clock.Now())
+	if s.lastTime < s.clock.Now() || s.clock.IsFuture(s.lastTime) {
+		s.lastTime = s.clock.Now()
+	}
 	return s.lastTime
 }
 

@@ -26,6 +26,7 @@ func (s *Stream) ResumeAfterRecovery() {
 	if s.lostMemoryConsumers && s.Config().Retention == api.InterestRetention {
 		s.removeConsumedMessages()
 	}
+	s.correctFutureTimes()
 	s.expireMessages()
 	s.recoverSchedules()
 	for _, c := range s.consumers {

@@ -20,12 +20,13 @@ import (
 // schedule is a message schedule: a stored message that makes the stream produce other messages at set times. [J-100]
 // [jetstream-api.md 8.10]
 type schedule struct {
-	subject string
-	seq     uint64 // sequence of the message that defines the schedule
-	spec    headers.Schedule
-	firesAt time.Time // when the schedule fires next
-	timer   clock.Timer
-	state   store.Consumer // internal consumer that stores the next firing time; nil if that is not stored
+	subject  string
+	seq      uint64 // sequence of the message that defines the schedule
+	spec     headers.Schedule
+	storedAt time.Time // timestamp of that message
+	firesAt  time.Time // when the schedule fires next
+	timer    clock.Timer
+	state    store.Consumer // internal consumer that stores the next firing time; nil if that is not stored
 }
 
 // A recurring schedule stores its next firing time as the state of an internal consumer. The name of that consumer is
@@ -167,19 +168,49 @@ func (s *Stream) addSchedule(subj string, seq uint64, from time.Time, h *headers
 		// stored before the stream allowed schedules.
 		return
 	}
-	sc := &schedule{subject: subj, seq: seq, spec: when}
+	sc := &schedule{subject: subj, seq: seq, spec: when, storedAt: from}
 	sc.timer.Fire = func(int64) { s.fireSchedule(sc) }
 	if s.schedules == nil {
 		s.schedules = make(map[string]*schedule)
 	}
 	s.schedules[subj] = sc
 	s.schedulesChanged = true
+	if s.clock.IsFuture(from.UnixNano()) {
+		from = clock.UnixTime(s.clock.Now())
+	}
 	at := when.Next(from)
 	if at.IsZero() {
 		at = from
 	}
 	if _, once := when.(headers.OnceSchedule); !once && s.Dir != "" {
 		at = s.findNextFireTime(sc, at, h)
+	}
+	s.resumeSchedule(sc, at)
+}
+
+// resumeSchedule sets a schedule to a firing time that may be from a clock that was ahead of this one. A recurring schedule does not
+// wait for such a time. A cron schedule skips its next occurrence only if that is the one for which it has last fired. [J-171]
+func (s *Stream) resumeSchedule(sc *schedule, at time.Time) {
+	next := sc.spec.Next(clock.UnixTime(s.clock.Now()))
+	switch sc.spec.(type) {
+	case headers.OnceSchedule:
+		if !next.IsZero() {
+			at = next
+		} else if store.Nanos(at) > s.clock.Now() {
+			at = clock.UnixTime(s.clock.Now())
+		}
+	case headers.IntervalSchedule:
+		if at.Sub(next) > clock.Tolerance {
+			at = next
+		}
+	default:
+		hasFired := next.After(sc.storedAt) && sc.spec.Next(next).Equal(at)
+		if !next.IsZero() && next.Before(at) && !hasFired {
+			at = next
+		}
+	}
+	if sc.state != nil && sc.state.State().Delivered.Consumer != uint64(at.UnixNano()) {
+		s.storeNextFireTime(sc, at)
 	}
 	s.setScheduleTimer(sc, at)
 }
@@ -199,7 +230,7 @@ func (s *Stream) findNextFireTime(sc *schedule, at time.Time, h *headers.Publish
 	if kept := sc.state.State().Delivered.Consumer; kept != 0 {
 		return clock.UnixTime(int64(kept))
 	}
-	if s.clock.FromWallTime(at) < s.clock.Now() {
+	if store.Nanos(at) < s.clock.Now() {
 		at = sc.spec.Next(s.clock.WallTime())
 		if s.Messages.LastFor(string(h.ScheduleTarget), 0, &s.scratch) == nil {
 			var made headers.Publish
@@ -209,7 +240,6 @@ func (s *Stream) findNextFireTime(sc *schedule, at time.Time, h *headers.Publish
 			}
 		}
 	}
-	s.storeNextFireTime(sc, at)
 	return at
 }
 
@@ -225,21 +255,13 @@ func (s *Stream) storeNextFireTime(sc *schedule, at time.Time) {
 // setScheduleTimer arms a schedule's timer for a wall-clock time.
 func (s *Stream) setScheduleTimer(sc *schedule, at time.Time) {
 	sc.firesAt = at
-	// FromWallTime is based on Clock.Now, which was last updated when the stream began to process its current input. Add
-	// the time that has passed since then, or the timer would fire early.
-	deadline := store.Later(s.clock.FromWallTime(at), time.Duration(s.clock.ReadStreamTime()-s.clock.Now()))
-	s.clock.SetTimer(&sc.timer, max(deadline, s.clock.Now()+int64(minScheduleDelay)))
+	s.clock.SetTimer(&sc.timer, max(store.Nanos(at), s.clock.Now()+int64(minScheduleDelay)))
 }
 
 // fireSchedule stores the message that a schedule produces.
 func (s *Stream) fireSchedule(sc *schedule) {
 	s.appendAcceptedMessages() // they may replace or cancel the schedule
 	if s.schedules[sc.subject] != sc {
-		return
-	}
-	if _, every := sc.spec.(headers.IntervalSchedule); !every && s.clock.FromWallTime(sc.firesAt) > s.clock.Now()+int64(minScheduleDelay) {
-		// The wall clock was set back, so the schedule is not due yet.
-		s.setScheduleTimer(sc, sc.firesAt)
 		return
 	}
 	s.settleSubject(sc.subject)
@@ -252,14 +274,9 @@ func (s *Stream) fireSchedule(sc *schedule) {
 	var h headers.Publish
 	header, payload := bytes.Clone(s.scratch.Header), bytes.Clone(s.scratch.Payload)
 	h.Parse(header)
-	now := s.clock.WallTime()
 	next := time.Time{}
 	if _, once := sc.spec.(headers.OnceSchedule); !once {
-		// If the wall clock was set back a little, a cron schedule may return the occurrence that is firing now. Skip to
-		// the following one, so that it does not fire twice.
-		if next = sc.spec.Next(now); next.Equal(sc.firesAt) {
-			next = sc.spec.Next(next)
-		}
+		next = sc.spec.Next(clock.UnixTime(s.clock.Now()))
 	}
 	if h.ScheduleSource != nil {
 		s.settleSubject(string(h.ScheduleSource))

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -169,8 +170,8 @@ func (x *search) scan(upTo uint64) error {
 	if !x.request.Since.IsZero() {
 		first = max(first, messages.SeqByTime(x.since))
 	}
-	if x.until < state.LastTime.UnixNano() && !state.LastTime.IsZero() {
-		upTo = min(upTo, max(messages.SeqByTime(x.until+1), 1)-1)
+	if x.until < math.MaxInt64 {
+		upTo = min(upTo, max(messages.SeqAfterTime(x.until+1), 1)-1)
 	}
 	var filter *store.Filter
 	if x.request.Subject != "" {

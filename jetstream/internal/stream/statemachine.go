@@ -68,7 +68,8 @@ func (s *Stream) RunBetweenTurns(deferWake bool, do func()) bool {
 	return s.groupEvents.Push(do)
 }
 
-// Notify wakes the stream's goroutine, so that it runs the functions that RunBetweenTurns queued with deferWake set.
+// Notify wakes the stream's goroutine, so that it runs the functions that RunBetweenTurns queued with deferWake set, and
+// looks at its clock.
 func (s *Stream) Notify() { s.inbox.signal() }
 
 // Applied returns the index of the last entry that the replica has applied.

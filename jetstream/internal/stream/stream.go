@@ -83,7 +83,7 @@ type Stream struct {
 	clock         clock.Clock
 	input         turnInput    // the inbox items that are being processed
 	timer         *time.Timer  // wakes the stream's goroutine at the clock's next deadline
-	timerDeadline int64        // when timer fires, in Unix nanoseconds; 0 if it is not set
+	timerDeadline int64        // when timer fires, on the timeline Real; 0 if it is not set
 	scratch       store.Record // reusable buffer for loading a message
 	heldCalls     []func()     // calls from the inbox that wait for a long removal
 	ackBuf        []byte       // reusable buffer for publish acknowledgements
