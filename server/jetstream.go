@@ -39,7 +39,7 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 		ReserveBytes: diskReserveBytes, OnClaimChange: s.system.PublishStatsz, FullAckSubjects: opts.FeatureFlags[ackV2Flag],
 		MaxRequests: int(opts.JetStreamRequestQueueLimit), MaxInfoRequests: int(opts.JetStreamInfoQueueLimit),
 		MaxBufferedMsgs: opts.StreamMaxBufferedMsgs, MaxBufferedBytes: int(opts.StreamMaxBufferedSize),
-		Restart: func() { s.broker.Go("restart JetStream", s.restartJetStream) }, ClockOffset: s.clockOffset,
+		Restart: func() { s.broker.Go("restart JetStream", s.restartJetStream) }, ClockOffset: s.clockOffset, WallClock: s.simulatedClock,
 	}
 	o.FS, o.FreeBytes = findDisk(o.Dir)
 	if s.simulatedDisk != nil {

@@ -66,10 +66,11 @@ type Server struct {
 	dropFinder       *history.Finder
 	revocation       *revocation.Manager // OCSP stapling and checks
 	startTime        time.Time
-	exporter         SpanExporter         // nil unless ExportSpans was called
-	clockOffset      func() time.Duration // how far the streams' time is ahead of real time; nil outside a sandbox
-	simulatedDisk    vfs.FS               // replaces the real disk; nil outside a simulation
-	clientNetwork    netx.Network         // for the listeners of NATS and MQTT clients; sockets outside a simulation
+	exporter         SpanExporter          // nil unless ExportSpans was called
+	simulatedClock   func(time.Time) int64 // the streams' wall clock; nil outside a simulation
+	clockOffset      func() time.Duration  // how far the streams' time is ahead of real time; nil outside a sandbox
+	simulatedDisk    vfs.FS                // replaces the real disk; nil outside a simulation
+	clientNetwork    netx.Network          // for the listeners of NATS and MQTT clients; sockets outside a simulation
 
 	callerOptions    *Options                         // the caller's options; the chosen ports are written back to them
 	options          atomic.Pointer[Options]          // immutable once stored; a reload swaps it

@@ -9,7 +9,7 @@ func NewSimulatedServer(opts *Options, m *sandbox.Machine) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.clientNetwork = network(opts)
+	s.clientNetwork, s.simulatedClock = network(opts), m.WallClock
 	m.Kill = s.kill
 	m.PauseRaft = func(isPaused bool) {
 		if e := s.jetstream.Load(); e != nil && e.Node() != nil {

@@ -31,10 +31,11 @@ const (
 
 // machine is a host with a disk, on which one server process after the other runs.
 type machine struct {
-	world    *world
-	name, ip string
-	process  atomic.Pointer[process] // the latest, which may be dead
-	isTaken  atomic.Bool             // by a freeze, a kill or a power failure, which do not overlap on one machine
+	world      *world
+	name, ip   string
+	process    atomic.Pointer[process] // the latest, which may be dead
+	clockError atomic.Int64            // how far its wall clock is ahead, in nanoseconds
+	isTaken    atomic.Bool             // by a freeze, a kill or a power failure, which do not overlap on one machine
 }
 
 func machineName(i int) string { return fmt.Sprint("n", i+1) }
@@ -89,7 +90,7 @@ func (m *machine) options(host conf.Network) *server.Options {
 // newProcess prepares a server on a disk. Call start to run it.
 func (m *machine) newProcess(disk *vfs.Mem) *process {
 	p := &process{machine: m, host: m.world.net.Host(m.ip), disk: disk, faults: &vfs.Faults{FS: disk}, dead: make(chan struct{})}
-	p.controls.Disk = p.faults
+	p.controls.Disk, p.controls.WallClock = p.faults, m.readWallClock
 	var err error
 	if p.server, err = server.NewSimulatedServer(m.options(p.host), &p.controls); err != nil {
 		panic(err) // the options are the same for every seed

@@ -28,6 +28,8 @@ type roundPlan struct {
 	steps    []step
 	moves    []move
 	faults   []fault
+	clocks   []clockStep
+	locks    []lock
 }
 
 // streamKind is what a stream is used for. Each round has one stream of each kind.

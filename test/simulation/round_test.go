@@ -82,6 +82,9 @@ func (r *round) newRequest(s step) *nats.Msg {
 		if s.stream == bucket {
 			config["subjects"], config["max_msgs_per_subject"], config["allow_direct"] = []string{r.keySubject(">")}, 3, true
 		}
+		if s.stream == withConsumer && len(r.plan.locks) > 0 {
+			config["allow_msg_ttl"] = true
+		}
 		return apiRequest("STREAM.CREATE."+name, config)
 	case deleteStream:
 		return apiRequest("STREAM.DELETE."+name, nil)
@@ -89,6 +92,9 @@ func (r *round) newRequest(s step) *nats.Msg {
 		return apiRequest("STREAM.INFO."+name, nil)
 	case createConsumer:
 		config := object{"durable_name": "C", "description": s.token, "ack_policy": "explicit"}
+		if len(r.plan.clocks) > 0 {
+			config["inactive_threshold"] = inactiveThreshold
+		}
 		return apiRequest("CONSUMER.CREATE."+name+".C", object{"stream_name": name, "action": "create", "config": config})
 	case deleteConsumer:
 		return apiRequest("CONSUMER.DELETE."+name+".C", nil)

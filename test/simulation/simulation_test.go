@@ -36,7 +36,7 @@ func TestSimulation(t *testing.T) {
 	from, to := testutil.SeedRange(seedsInCI)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprintf("MIDGE_SEED=%d", seed), func(t *testing.T) {
-			w := simulate(t, newPlan(seed), (*world).runRounds)
+			w := simulate(t, newPlan(seed).withClockSteps(), (*world).runRounds)
 			simulated += w.story.duration()
 			problems := w.check()
 			for _, err := range problems {

@@ -94,10 +94,17 @@ func (w *world) runRound(r *round) {
 			w.inject(f)
 		})
 	}
+	for _, c := range r.plan.clocks {
+		schedule(c.at, func() { w.setClock(w.machines[c.server], c.ahead) })
+	}
+	for _, l := range r.plan.locks {
+		schedule(l.at, func() { r.takeLock(l) })
+	}
 	events.Wait()
 	w.sleep(afterFaults)
 	w.awaitHealth()
 	r.readBack()
+	r.awaitExpiryOfLocks()
 	if !w.hasFailed() {
 		w.histories = append(w.histories, r.listHistories()...)
 	}
