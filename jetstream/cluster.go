@@ -9,6 +9,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
@@ -55,9 +56,9 @@ type clusterEngine struct {
 
 	remoteUsage      rpc.RemoteUsage
 	leaderSizes      leaderSizes
-	caughtUp         atomic.Bool  // the meta group and all replicas have caught up since startup; see healthTimeout
-	draining         atomic.Bool  // the server is about to stop; see HandOver
-	metaLeaderSeenAt atomic.Int64 // when the meta group last had a leader, in Unix nanoseconds
+	caughtUp         atomic.Bool // the meta group and all replicas have caught up since startup; see healthTimeout
+	draining         atomic.Bool // the server is about to stop; see HandOver
+	metaLeaderSeenAt mono.Atomic // when the meta group last had a leader
 }
 
 // describeMethod is the RPC method that returns stream infos. Its body is a describeStreamsRequest.
@@ -117,7 +118,7 @@ func (e *Engine) startCluster() error {
 	ce.placer.LoadPlacementInfo(ce.node)
 	ce.attachCatalogs()
 	e.cluster.Store(ce)
-	ce.metaLeaderSeenAt.Store(time.Now().UnixNano())
+	ce.metaLeaderSeenAt.Store(mono.Now())
 	if err := ce.rpc.Open(ce.node.HandleAnnouncement, ce.remoteUsage.HandleReport, ce.node); err != nil {
 		return errors.Join(err, ce.node.Close())
 	}

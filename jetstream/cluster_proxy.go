@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
@@ -219,5 +220,5 @@ func (r *request) explainGivenUp(ce *clusterEngine, resp response) *api.Error {
 // lacksMetaLeader reports whether the meta group has had no leader for longer than an election takes.
 func (ce *clusterEngine) lacksMetaLeader() bool {
 	_, known := ce.registrar.Leader()
-	return !known && time.Since(time.Unix(0, ce.metaLeaderSeenAt.Load())) > cluster.ElectionTimeout
+	return !known && mono.Since(ce.metaLeaderSeenAt.Load()) > cluster.ElectionTimeout
 }

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"slices"
 
+	"github.com/midge-nats/midge/internal/base/wall"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
@@ -39,7 +40,7 @@ func (acc *account) clusterInfo(s *stream.Stream) *api.ClusterInfo {
 	c.Group = api.GroupName("S", s.Config(), s.Config().Replicas, s.ID)
 	c.SystemAccount, c.TrafficAccount, c.Leader = true, e.system.Name(), who.Leader
 	if who.Leads {
-		c.Since = new(who.Since.UTC())
+		c.Since = new(wall.Correct(who.Since).UTC())
 	}
 	c.Replicas = ce.node.State().AppendLostReplicas(acc.describeReplicas(rep, who.Leader == ""), a)
 	switch learns := func(r *api.Replica) bool { return r.Pending }; {

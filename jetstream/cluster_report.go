@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
@@ -53,7 +54,7 @@ func (e *Engine) metaHealthProblems() []api.HealthProblem {
 	}
 	st := ce.node.State()
 	if st.Usable && st.Leader != "" {
-		ce.metaLeaderSeenAt.Store(time.Now().UnixNano())
+		ce.metaLeaderSeenAt.Store(mono.Now())
 		if st.Removed {
 			return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream: " + cluster.AdviceForRemovedServer(e.opts.ServerName)}}
 		}
@@ -73,7 +74,7 @@ func (e *Engine) metaHealthProblems() []api.HealthProblem {
 		}
 		return nil
 	}
-	if time.Since(time.Unix(0, ce.metaLeaderSeenAt.Load())) < ce.healthTimeout() {
+	if mono.Since(ce.metaLeaderSeenAt.Load()) < ce.healthTimeout() {
 		return nil
 	}
 	return []api.HealthProblem{{Type: "JETSTREAM", Text: "JetStream has not established contact with a meta leader"}}

@@ -1,10 +1,10 @@
 package jetstream
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -15,8 +15,8 @@ const memoryWarningInterval = time.Minute
 // write a checkpoint.
 const spikeBytesPerSubject = 96
 
-// memoryWarnedAt is the time of the last such warning, in Unix nanoseconds. All servers of a process share one heap.
-var memoryWarnedAt atomic.Int64
+// memoryWarnedAt is the time of the last such warning. All servers of a process share one heap.
+var memoryWarnedAt mono.Atomic
 
 // LacksMemory reports whether a stream must refuse messages so that the process stays within its container's limit.
 // Memory streams refuse first, which keeps file streams working. It implements stream.memoryHost.
@@ -32,8 +32,7 @@ func (acc *account) LacksMemory(c *api.StreamConfig) bool {
 	if !isFull {
 		return false
 	}
-	now, last := time.Now().UnixNano(), memoryWarnedAt.Load()
-	if now-last > int64(memoryWarningInterval) && memoryWarnedAt.CompareAndSwap(last, now) {
+	if memoryWarnedAt.RenewAfter(memoryWarningInterval) {
 		acc.engine.log.Warnf("JetStream stream '%s > %s' refuses messages, since the container's memory is nearly full: "+
 			"purge or delete streams, or raise the memory limit", acc.name, c.Name)
 	}

@@ -13,18 +13,23 @@ import (
 
 // namesMoments lists the files and directories that may compute with the wall clock, each with its reason.
 var namesMoments = map[string]string{
-	"cmd/midge/internal/watcher/servers.go": "notices that the computer has slept",
-	"internal/auth/callout/requester.go":    "the expiry of a JWT",
-	"internal/base/wall/":                   "compares the two clocks",
-	"internal/history/":                     "the timestamps of stored batches",
-	"internal/monitor/token.go":             "the expiry of a JWT",
-	"internal/testbroker/system.go":         "recognizes a synctest bubble",
-	"internal/ui/livepage/":                 "timestamps for the browser",
-	"jetstream/":                            "stores timestamps, and has a clock of its own",
-	"mqtt/header.go":                        "a message's expiry, which is stored and passed to other servers",
-	"mqtt/message.go":                       "a message's expiry",
-	"mqtt/sparkplug.go":                     "the timestamp in a payload",
-	"server/operator.go":                    "the expiry of a JWT",
+	"cmd/midge/internal/watcher/servers.go":    "notices that the computer has slept",
+	"internal/auth/callout/requester.go":       "the expiry of a JWT",
+	"internal/base/wall/":                      "compares the two clocks",
+	"internal/history/":                        "the timestamps of stored batches",
+	"internal/monitor/token.go":                "the expiry of a JWT",
+	"internal/testbroker/system.go":            "recognizes a synctest bubble",
+	"internal/ui/livepage/":                    "timestamps for the browser",
+	"jetstream/internal/cluster/groups.go":     "shows since when a group has its leader",
+	"jetstream/internal/consumer/incidents.go": "the stream's time, which names moments",
+	"jetstream/internal/meta/state.go":         "the timestamps of stored records",
+	"jetstream/internal/migrate/consumers.go":  "the stored times of deliveries",
+	"jetstream/internal/stream/refusals.go":    "the stream's time, which names moments",
+	"jetstream/store/":                         "the timestamps in files and their names",
+	"mqtt/header.go":                           "a message's expiry, which is stored and passed to other servers",
+	"mqtt/message.go":                          "a message's expiry",
+	"mqtt/sparkplug.go":                        "the timestamp in a payload",
+	"server/operator.go":                       "the expiry of a JWT",
 }
 
 // A silence or a wait is measured on the monotonic clock: by a time.Time as time.Now returns it, or by package mono. [K-1]
