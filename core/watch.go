@@ -21,7 +21,7 @@ type WatchConfig struct {
 	Export func(*watch.Result)
 }
 
-// Watch traces the matching messages that enter at this server from clients and leafnodes. [D-20]
+// Watch traces the matching messages that enter at this server from clients and leafnodes, or that its streams republish. [D-20]
 type Watch struct {
 	// Immutable after construction.
 	broker         *Broker
@@ -187,7 +187,11 @@ func (w *Watch) matches(c *Conn, subj []byte) bool {
 	if g.Account.IsSystem() && c.Kind().IsLeafnode() && subject.HasPrefix(subj, "$SYS.TRACE.") {
 		return false
 	}
-	return (cfg.User == "" || cfg.User == g.User || cfg.User == g.UserName) && watchedSubject{pattern: cfg.Subject, accepts: w.accepts}.matches(subj)
+	return (cfg.User == "" || cfg.User == g.User || cfg.User == g.UserName) && w.matchesSubject(subj)
+}
+
+func (w *Watch) matchesSubject(subj []byte) bool {
+	return watchedSubject{pattern: w.config.Subject, accepts: w.accepts}.matches(subj)
 }
 
 // shouldTrace reports whether to trace a matching message. A watch with a filter (Spec.Failed or Spec.Slower) does

@@ -109,16 +109,62 @@ func (c *Conn) addWatch(m *Msg, w *Watch) {
 		c.attachWatchRecorder(m, s)
 	}
 	if len(s.watches) == 0 {
-		s.result = watch.Result{Account: m.Account.name, Subject: string(m.Subject), Client: c.Name(), Size: m.Size()}
-		if name := m.Account.DisplayName(); name != m.Account.name {
-			s.result.AccountName = name
-		}
+		s.result = newWatchResult(m)
+		s.result.Client = c.Name()
 		if g := c.Grant(); g != nil {
 			s.result.User = cmp.Or(g.UserName, g.User)
 		}
 	}
 	s.watches = append(s.watches, w)
 	s.followForWatch(m, w)
+}
+
+func newWatchResult(m *Msg) watch.Result {
+	r := watch.Result{Account: m.Account.name, Subject: string(m.Subject), Size: m.Size()}
+	if name := m.Account.DisplayName(); name != m.Account.name {
+		r.AccountName = name
+	}
+	return r
+}
+
+// Republish is like PublishForStream, for a message that the named stream republishes. A watch selects it as it would a
+// client's. [D-20]
+func (p *Publisher) Republish(intent PublishIntent, acc *Account, stream string, subject, header, payload []byte) {
+	m := p.PushFrame()
+	if m == nil {
+		return
+	}
+	m.Account, m.Subject, m.intent = acc, subject, intent
+	m.SetContent(header, payload)
+	// Only the first frame finishes a trace, and only the streams of users have this intent.
+	if acc.MayBeWatched(subject) && p.depth == 1 && intent == IntentConfigured {
+		p.recordRepublishedIfWatched(m, stream)
+	}
+	p.logInternalMsg(m)
+	p.Publish(m)
+	p.PopFrame()
+}
+
+func (p *Publisher) recordRepublishedIfWatched(m *Msg, stream string) {
+	var watches []*Watch
+	var last *Watch // a watch and its aliases are neighbors
+	for _, w := range m.Account.listWatches() {
+		if w.originalOrSelf() != last && w.config.Client == "" && w.config.User == "" && w.matchesSubject(m.Subject) {
+			last = w.originalOrSelf()
+			if last.shouldTrace(time.Now()) {
+				watches = append(watches, last)
+			}
+		}
+	}
+	if len(watches) == 0 {
+		return
+	}
+	s := &watchedMsg{watches: watches, result: newWatchResult(m)}
+	s.result.Stream = stream
+	h := trace.WatchHeaders(m.Header(), "")
+	h.Redact(p.broker.tracePolicy.Load().Redact)
+	in := trace.Ingress{Kind: trace.JetStream, Name: stream, Account: m.Account.name, Subject: s.result.Subject}
+	s.attach(m, trace.NewRecorder(h, in, m.Size(), time.Now()))
 }
 
 // hasTraceOnlyHeader reports whether the headers of m ask that it be traced but not delivered.
@@ -156,9 +202,14 @@ func (c *Conn) applyWatchMark(m *Msg, k *traceMark) {
 }
 
 func (c *Conn) attachWatchRecorder(m *Msg, s *watchedMsg) {
-	m.Trace = c.newRecorder(trace.WatchHeaders(m.Header(), s.Hop), m.Account, m.Subject, m.Size())
-	m.Trace.SetWatch(m.Trace)
-	m.Trace.SetState(s)
+	s.attach(m, c.newRecorder(trace.WatchHeaders(m.Header(), s.Hop), m.Account, m.Subject, m.Size()))
+}
+
+// attach makes r the watch's recorder of m.
+func (s *watchedMsg) attach(m *Msg, r *trace.Recorder) {
+	m.Trace = r
+	r.SetWatch(r)
+	r.SetState(s)
 }
 
 // unwatchableLinkWarning returns a warning that explains why a watch cannot follow a message over the link c, or "" if the

@@ -117,7 +117,7 @@ const (
 	Gateway
 	System // a kind of internal client; never occurs in events
 	Leaf
-	JetStream // a kind of internal client; never occurs in events
+	JetStream // a kind of internal client; in a watch, the ingress of a republished message
 	Account   // a kind of internal client; never occurs in events
 )
 

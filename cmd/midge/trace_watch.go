@@ -52,8 +52,8 @@ func (p *program) traceWatchCommand() *cobra.Command {
 		Long: `Trace the messages that clients and leafnodes publish on SUBJECT, which may have
 wildcards, on all midge servers of the system. Each message gets one line: who
 published it, who received it and how long that took, or why it was not delivered.
-A summary by path or by subject follows at the end. What a stream republishes or a
-consumer delivers is not watched: watch the stream's own subject instead.
+A summary by path or by subject follows at the end. What a stream republishes is watched
+too. What a consumer delivers is not: watch the stream's own subject instead.
 
 A request is followed until its first response is back. It has failed if the response
 was dropped, found its requester gone, or did not come within --response-timeout.

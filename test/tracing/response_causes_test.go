@@ -166,16 +166,11 @@ func TestExplainFindsSubscriberElsewhere(t *testing.T) {
 }
 
 // A watch that has seen nothing says what it cannot see. [D-20]
-func TestWatchOfRepublishedSubject(t *testing.T) {
+func TestWatchWithoutMessages(t *testing.T) {
 	t.Parallel()
-	srv := startWatchServer(t, "A", responseAccounts+watchStore(t))
-	app := watchClient(t, srv, "app", "")
-	addWatchStream(t, app, &nats.StreamConfig{Name: "IN", Subjects: []string{"in"}, RePublish: &nats.RePublish{Source: "in", Destination: "orders.copy"}})
-	copies, w := harness.Subscribe(t, app, "orders.copy"), startWatch(t, srv)
-	harness.Publish(t, app, "in", "")
-	harness.Next(t, copies)
+	w := startWatch(t, startWatchServer(t, "A", responseAccounts+watchStore(t)))
 	w.Interrupt(t)
-	w.AwaitOutput(t, "0 messages shown", "For what a stream republishes")
+	w.AwaitOutput(t, "0 messages shown", "For what a consumer delivers")
 }
 
 // A watch shows that requesters share a reply subject, and says nothing of the kind about an inbox. [I-41]

@@ -43,8 +43,8 @@ var kindStyles = map[trace.Kind]kindStyle{
 	trace.Leaf:    {"Leafnode", "lid", "~~>", "leafnodes"},
 }
 
-// responseSources labels the ingress of a response that does not come from a connection.
-var responseSources = map[trace.Kind]string{trace.System: "Service", trace.Account: "Account"}
+// internalSources labels the ingress of a response or a republished message, which does not come from a connection.
+var internalSources = map[trace.Kind]string{trace.System: "Service", trace.Account: "Account", trace.JetStream: "Stream"}
 
 // styleOf returns the display style for k. Unexpected kinds get a generic style, because a hostile or future server
 // may send any value.
@@ -52,7 +52,7 @@ func styleOf(k trace.Kind) kindStyle {
 	if l, ok := kindStyles[k]; ok {
 		return l
 	}
-	if label, ok := responseSources[k]; ok {
+	if label, ok := internalSources[k]; ok {
 		return kindStyle{label: label, arrow: "-->"}
 	}
 	return kindStyle{"Connection", "id", "-->", "other connections"}

@@ -24,6 +24,8 @@ type Result struct {
 	// Client and User are the connection name and the user of the publisher, which may be a leafnode.
 	Client string `json:"client,omitempty"`
 	User   string `json:"user,omitempty"`
+	// Stream is set instead if a stream has republished the message.
+	Stream string `json:"stream,omitempty"`
 
 	// Size is the size of the message's header block and payload, in bytes.
 	Size int `json:"size,omitempty"`

@@ -172,7 +172,7 @@ func (s *Stream) runPostCommitEffect(e *postCommitEffect, err error) {
 		if subj, header, payload := s.republish.apply(s.Name, e.record, e.seq); s.Env.Broker.SubjectGrewTooLong(e.record.Subject, subj) {
 			s.countDropped(drops.SubjectTooLong, 1, &droppedMessage{subject: e.record.Subject, header: e.record.Header, seq: e.record.Seq, detail: "republish"})
 		} else if subj != nil {
-			s.sendNowWithIntent(s.outputIntent().ForConfiguredSubject(), subj, nil, nil, header, payload)
+			s.publisher.Republish(s.outputIntent().ForConfiguredSubject(), s.Env.Account, s.Name, subj, header, payload)
 			s.reportRepublish(e.record, subj)
 		}
 	case e.kind == effectMessage:

@@ -32,7 +32,7 @@ const (
 const earlierMark = "^"
 
 // unseenNote is for a watch that no message has matched. [D-20]
-const unseenNote = "A watch sees what clients and leafnodes publish. For what a stream republishes or a consumer delivers, watch the stream's own subject."
+const unseenNote = "A watch sees what clients and leafnodes publish, and what streams republish. For what a consumer delivers, watch the stream's own subject."
 
 // OutputOptions say where the results of a watch go, and in which form.
 type OutputOptions struct {
@@ -207,7 +207,10 @@ func (o *Output) describePublisher(r *watch.Result, root *link.Node) string {
 	if name == "" && root != nil {
 		name = "cid:" + strconv.FormatUint(root.Message.Ingress().CID, 10)
 	}
-	if name = display.Name(cmp.Or(name, "client")); r.User != "" && r.User != r.Client {
+	name = display.Name(cmp.Or(name, "client"))
+	if r.Stream != "" {
+		name = "stream " + display.Name(r.Stream)
+	} else if r.User != "" && r.User != r.Client {
 		name += " (" + display.Name(r.User) + ")"
 	}
 	if r.Account != o.opts.Spec.Account && o.opts.Spec.Account != "" {
