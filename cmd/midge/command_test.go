@@ -44,6 +44,12 @@ func TestUsageText(t *testing.T) {
 	p := newTestProgram(nil)
 	p.printUsage()
 	golden(t, "testdata/usage.golden", p.out.String())
+	firstScreen := strings.Join(strings.Split(p.out.String(), "\n")[:24], "\n")
+	for _, command := range []string{"midge find ", "midge explain ", "midge trace watch "} {
+		if !strings.Contains(firstScreen, command) {
+			t.Errorf("the first screen lacks %q", command)
+		}
+	}
 }
 
 // An unknown flag prints the usage and exits with status 0, as scripts expect. An unknown command exits with status 1.

@@ -64,7 +64,7 @@ func TestConnectAsNATSUsersDo(t *testing.T) {
 		{"", "--user s3 -s " + withToken, `"three"`},
 		{"", "--no-context -s " + one, "Authorization"},
 		{"XDG_CONFIG_HOME=" + t.TempDir(), "-s " + one, "Authorization"},
-		{"", "--password wrong", `Authorization context "a"`},
+		{"", "--password wrong", `Authorization context \"a\"`},
 		{"", "--context none -s " + one, "none.json --no-context"},
 		{"", "--context socks", "socks_proxy"},
 		{"", "--context broken -s " + one, "broken.json: line 2:"},

@@ -208,7 +208,7 @@ func (d *devRunner) configureServer(index int, o *conf.Options) {
 // printReady prints the addresses: as JSON on standard output with --ready-json, and otherwise as text on standard error.
 func (d *devRunner) printReady(p *program, r *devReadyLine) error {
 	if d.readyJSON {
-		return json.NewEncoder(p.stdout).Encode(r)
+		return json.NewEncoder(&jsonWriter{to: p.stdout}).Encode(r)
 	}
 	for _, s := range r.Servers {
 		fmt.Fprintf(p.stderr, "%-10s %s\n", s.Name, s.Client)

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/control"
+	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 )
 
@@ -195,7 +196,10 @@ func sendControlRequest(req *http.Request, out io.Writer) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusOK {
-		_, err := io.Copy(out, resp.Body)
+		body, err := io.ReadAll(resp.Body)
+		if err == nil {
+			_, err = out.Write(display.EscapeJSON(body))
+		}
 		return err
 	}
 	const maxErrorBytes = 1 << 20

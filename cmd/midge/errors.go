@@ -53,14 +53,24 @@ func (p *program) reportError(err error) int {
 	if own := (*exitStatusError)(nil); errors.As(err, &own) {
 		status = own.status
 	}
-	fmt.Fprintf(p.stderr, "%s: %s\n", p.name, redact.Text(err.Error()))
-	for err != nil {
-		var r *remedy.Error
-		if !errors.As(err, &r) {
-			break
-		}
-		fmt.Fprintf(p.stderr, "  %s\n", strings.ReplaceAll(r.Advice, "\n", "\n  "))
-		err = r.Unwrap()
+	text, advice := redact.Text(err.Error()), listAdvice(err)
+	if out, isJSON := p.stdout.(*jsonWriter); isJSON && !p.printJSONError(out, text, advice) {
+		return status
+	}
+	fmt.Fprintf(p.stderr, "%s: %s\n", p.name, text)
+	for _, lines := range advice {
+		fmt.Fprintf(p.stderr, "  %s\n", strings.ReplaceAll(lines, "\n", "\n  "))
 	}
 	return status
+}
+
+// listAdvice returns the advice that is attached to err, the outermost first.
+func listAdvice(err error) (list []string) {
+	for {
+		r, ok := errors.AsType[*remedy.Error](err)
+		if !ok {
+			return list
+		}
+		list, err = append(list, r.Advice), r.Unwrap()
+	}
 }

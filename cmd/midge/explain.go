@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -9,7 +10,9 @@ import (
 
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // explainFlags are the flags of midge explain.
@@ -57,6 +60,9 @@ and 2 if the question could not be asked.`,
   midge explain --all-streams --js-domain hub`,
 		Annotations: map[string]string{investigatesAnnotation: strings.Join(consumerFlagNames, " ")},
 		Args: func(c *cobra.Command, args []string) error {
+			if meant := f.guessConsumerCommand(c, args); meant != "" {
+				return remedy.With(errors.New("a stream and a consumer are named with flags"), "did you mean: %s", meant)
+			}
 			if asksAboutConsumers(c) {
 				return f.consumers.check(c, args)
 			}
@@ -88,8 +94,7 @@ and 2 if the question could not be asked.`,
 					}
 				}
 				if !admitted {
-					return remedy.With(errors.New("the publisher is missing"),
-						"name a user with --as, or an account with --account; '$G' is that of users without an account")
+					return f.errNoPublisher()
 				}
 				f.question.Account = conf.GlobalAccount
 			}
@@ -112,4 +117,24 @@ and 2 if the question could not be asked.`,
 		panic(err) // fails only if the flag is not defined
 	}
 	return c
+}
+
+// guessConsumerCommand returns the command that was meant if the arguments are a stream and a consumer, or one of them beside the
+// flag for the other. Otherwise it returns "".
+func (f *explainFlags) guessConsumerCommand(c *cobra.Command, args []string) string {
+	names := slices.DeleteFunc(slices.Concat([]string{f.consumers.stream}, args, []string{f.consumers.consumer}), func(s string) bool { return s == "" })
+	isInvalid := func(name string) bool { return !api.ValidName(name) }
+	if len(args) == 0 || len(names) != 2 || slices.ContainsFunc(names, isInvalid) || slices.ContainsFunc(subjectFlagNames, c.Flags().Changed) {
+		return ""
+	}
+	return "midge explain --stream " + shell.Quote(names[0]) + " --consumer " + shell.Quote(names[1]) + f.connect.repeatFlags()
+}
+
+// errNoPublisher returns the error for a subject without --as or --account. A single word may be meant as a stream.
+func (f *explainFlags) errNoPublisher() error {
+	advice := "name a user with --as, or an account with --account; '$G' is that of users without an account"
+	if name := f.question.Subject; api.ValidName(name) && f.question.Topic == "" && f.config == "" {
+		advice += "\nfor the consumers of a stream: midge explain --stream " + shell.Quote(name) + f.connect.repeatFlags()
+	}
+	return remedy.With(errors.New("the publisher is missing"), "%s", advice)
 }

@@ -100,6 +100,7 @@ func TestExplainForScripts(t *testing.T) {
 		{"x --account B -c a.conf", `there is no account "B", did you mean`}, {"x --as a -c none.conf", "none.conf"},
 		{"x --as a -c a.conf --server nats://x", "exclude each other"}, {"x --as a -c a.conf --timeout=-1s", "must be positive"},
 		{"--size=big x", "invalid argument"}, {"", "takes one argument"},
+		{"ORDERS billing --user u", "did you mean: midge explain --stream ORDERS --consumer billing --user USER\n"}, {"a.b c", "takes one argument"},
 	} {
 		p := newTestProgram(nil)
 		if status := p.run(append([]string{"explain"}, strings.Fields(c.args)...)); status != 1 || !strings.Contains(p.errs.String(), c.text) {
@@ -117,6 +118,16 @@ func TestRequestStatusAfterFaultyFlag(t *testing.T) {
 		p := newTestProgram(nil)
 		if status := p.run(strings.Fields("trace x --server nats://127.0.0.1:0 " + args)); status != want {
 			t.Errorf("%s: status %d, want %d: %s", args, status, want, p.errs.String())
+		}
+	}
+}
+
+func TestExplainShowsMeantCommand(t *testing.T) {
+	for _, args := range []string{"ORDERS billing", "--stream ORDERS billing", "ORDERS --consumer billing"} {
+		p := newTestProgram(nil)
+		p.run(strings.Fields("explain --js-domain hub " + args))
+		if !strings.Contains(p.errs.String(), "did you mean: midge explain --stream ORDERS --consumer billing --js-domain hub\n") {
+			t.Errorf("%s: %s", args, p.errs.String())
 		}
 	}
 }

@@ -3,11 +3,13 @@ package main
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/spf13/cobra"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/server"
-	"github.com/spf13/cobra"
 )
 
 // commandNames are the names of the subcommands, including the hidden ones that cobra uses for shell completion.
@@ -104,6 +106,11 @@ func (f serverFlag) register(c *cobra.Command) {
 
 // runCommand runs a subcommand, prints its error if it fails, and returns the exit status.
 func (p *program) runCommand(args []string) int {
+	if hasFlag(args, "json") {
+		withJSON := *p
+		withJSON.stdout = &jsonWriter{to: p.stdout}
+		p = &withJSON
+	}
 	root := p.rootCommand()
 	p.allowWatchAsSubject(root, args)
 	root.SetArgs(args)
@@ -124,11 +131,20 @@ func isInvestigation(c *cobra.Command, args []string) bool {
 	if !ok || flags == "" {
 		return ok
 	}
-	// The parser stops at a faulty flag, so look at the words.
+	return hasFlag(args, strings.Fields(flags)...)
+}
+
+// hasFlag reports whether one of the named flags is given, and not turned off. It looks at the words, because the parser stops
+// at a faulty flag.
+func hasFlag(args []string, names ...string) bool {
+	if end := slices.Index(args, "--"); end >= 0 {
+		args = args[:end]
+	}
 	return slices.ContainsFunc(args, func(arg string) bool {
 		name, value, _ := strings.Cut(arg, "=")
 		name, isFlag := strings.CutPrefix(name, "--")
-		return isFlag && value != "false" && slices.Contains(strings.Fields(flags), name)
+		isOn, err := strconv.ParseBool(value)
+		return isFlag && (isOn || err != nil) && slices.Contains(names, name)
 	})
 }
 

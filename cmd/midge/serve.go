@@ -245,7 +245,7 @@ func writeReady(w io.Writer, srv *server.Server) error {
 	if err != nil {
 		return fmt.Errorf("ready line: %w", err)
 	}
-	if _, err := fmt.Fprintln(w, string(b)); err != nil {
+	if _, err := fmt.Fprintln(&jsonWriter{to: w}, string(b)); err != nil {
 		return fmt.Errorf("ready line: %w", err)
 	}
 	return nil

@@ -19,6 +19,12 @@ mappings, clusters, gateways, leafnodes and streams, to every receiver.
     %[1]s demo                       see a message traced, in one second
     %[1]s trace orders.new '{"n":1}' where would this message go? (any NATS system)
 
+When something is missing:
+    %[1]s find o-4711                what became of the message with this id?
+    %[1]s explain --all-streams      which consumers are stuck, and why?
+    %[1]s explain news --as alice    which rule stops this user's message?
+    %[1]s trace watch 'orders.>'     where do the real messages go right now?
+
 Commands (%[1]s <command> --help):
 `
 
