@@ -13,17 +13,20 @@ import (
 func failureReasonLines(out string) string {
 	var b strings.Builder
 	_, out, _ = strings.Cut(out, "\nMessage on ")
-	trace, explanation, _ := strings.Cut(out, "\nEgress count: ")
-	for line := range strings.Lines(trace) {
-		if strings.HasPrefix(line, "--X") {
-			b.WriteString("...\n" + line)
+	out, _, _ = strings.Cut(out, "\nEgress count: ")
+	if _, explanation, _ := strings.Cut(out, "\n\n"); strings.Contains(explanation, " of account ") {
+		explanation, _, _ = strings.Cut(explanation, "\n\n")
+		b.WriteString("...\n" + explanation + "\n")
+	}
+	for line := range strings.Lines(out) {
+		if strings.HasPrefix(line, "Outcome: ") || strings.HasPrefix(line, "--X") {
+			b.WriteString("...\n")
+		}
+		if strings.HasPrefix(line, "Outcome: ") || strings.HasPrefix(line, "Next: ") || strings.HasPrefix(line, "--X") {
+			b.WriteString(line)
 		}
 	}
 	b.WriteString("...\n")
-	if _, explanation, _ = strings.Cut(explanation, "\n\n"); strings.Contains(explanation, " of account ") {
-		explanation, _, _ = strings.Cut(explanation, "\n\n")
-		b.WriteString(explanation + "\n...\n")
-	}
 	text := regexp.MustCompile(`\[[^]]*s\] `).ReplaceAllString(b.String(), "[...] ")
 	return regexp.MustCompile(`(cid:|Client )\d+`).ReplaceAllString(text, "${1}15")
 }

@@ -100,7 +100,7 @@ func TestExplainTopicFromConfig(t *testing.T) {
 		{usual, "--as web --topic a", "but only over WebSocket"},
 		{usual, "--as app --topic a", "x user app may not connect by MQTT: allowed_connection_types"},
 		{usual, "--as plain --topic a", "account PLAIN has no MQTT persistence: JetStream is not enabled"},
-		{usual, "--as dev --topic $MQTT/sess/x", "reserved for the server\n  remedy: Publish to another topic.\nstatus 1"},
+		{usual, "--as dev --topic $MQTT/sess/x", "reserved for the server\n  remedy: Publish to another topic.\n"},
 		{usual, "--as dev --topic a/#", "not a topic to publish to"},
 		{usual, "--as dev --topic=", "not a topic to publish to"},
 		{usual, "--as dev --topic a b", "exclude each other"},

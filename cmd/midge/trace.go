@@ -203,18 +203,21 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	} else if r != nil && hasUnusedLeafnode {
 		r.Remedy = unusedLeafnodeRemedy + r.Remedy
 	}
-	show := p.printTrace
+	var why *explain.Answer
+	var explainErr error // the trace is printed, and the files are written, in spite of it
+	if result.Collector.Root() != nil {
+		why, explainErr = f.fetchExplanation(request, result)
+	}
 	switch {
 	case f.json:
-		show = p.printTraceJSON
+		err = p.printTraceJSON(request, result)
 	case f.mermaid:
-		show = p.printTraceMermaid
+		err = p.printTraceMermaid(result)
+	default:
+		err = p.printTrace(request, result, why, outages)
 	}
-	if err := show(request, result); err != nil {
+	if err != nil {
 		return result.Published, err
-	}
-	if len(outages) > 0 && result.Response == nil && !f.json && !f.mermaid {
-		fmt.Fprintf(p.stdout, "\n%s\n", strings.Join(outages, "\n"))
 	}
 	if result.Collector.Root() == nil { // only the outcome of a request is known
 		if files := f.pages.outputFiles(); len(files) > 0 {
@@ -222,7 +225,7 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 		}
 		return result.Published, exitForResponse(result.Response)
 	}
-	why, err := p.explainAndWriteFiles(f, request, result)
+	err = cmp.Or(p.writeFiles(f, request, result, why), explainErr)
 	if err == nil && f.follow > 0 {
 		err = p.followStreamEvents(t, result, f, func() error { return f.pages.write(request, result, why) })
 	}
@@ -239,25 +242,17 @@ func (f *traceFlags) traceOnce(t *tracer.Tracer) (*tracer.Message, error) {
 	return t.Trace(ctx)
 }
 
-// explainAndWriteFiles prints the explanation requested with --explain, and writes the files requested with --html and --svg.
-// The files are written even if getting the explanation fails.
-func (p *program) explainAndWriteFiles(f *traceFlags, r tracer.Request, s *tracer.Message) (why *explain.Answer, explainErr error) {
-	why, explainErr = f.fetchExplanation(r, s)
+// writeFiles writes the files requested with --html and --svg, and prints the lines that end the text. why may be nil.
+func (p *program) writeFiles(f *traceFlags, r tracer.Request, s *tracer.Message, why *explain.Answer) error {
 	text := !f.json && !f.mermaid
 	if why == nil && text {
 		p.printTopicHint(f.topic, r.Subject, s.Collector.Root())
 	}
-	if why != nil && text {
-		fmt.Fprintln(p.stdout)
-		if _, err := why.WriteTo(p.stdout); err != nil {
-			return why, fmt.Errorf("write the result: %w", err)
-		}
-	}
 	if err := f.pages.write(r, s, why); err != nil {
-		return why, err
+		return err
 	}
 	if files := f.pages.outputFiles(); len(files) > 0 && text {
 		fmt.Fprintf(p.stdout, "\nDiagram: %s\n", strings.Join(files, ", "))
 	}
-	return why, explainErr
+	return nil
 }

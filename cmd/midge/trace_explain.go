@@ -14,8 +14,6 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/internal/monitor/explain"
-	"github.com/midge-nats/midge/trace"
-	"github.com/midge-nats/midge/trace/link"
 )
 
 // fetchExplanation returns the configuration rules that determine whether the message is delivered. It gets them from
@@ -65,18 +63,6 @@ func (f *traceFlags) fetchExplanation(r tracer.Request, s *tracer.Message) (*exp
 // replaceAdvice returns an error with the text of err, and the given advice in place of any that err has.
 func replaceAdvice(err error, advice string) error {
 	return remedy.With(errors.New(err.Error()), "%s", advice)
-}
-
-// streamsThatAccepted returns the names of the streams that, according to its trace, did not reject or discard msg.
-func streamsThatAccepted(msg *tracer.Message) (names []string) {
-	msg.Collector.Root().Walk(func(n *link.Node) {
-		for i := range n.Message.Events {
-			if e := &n.Message.Events[i]; e.Type == trace.JetStreamType && e.Error == "" && !e.NoInterest {
-				names = append(names, e.Stream)
-			}
-		}
-	})
-	return names
 }
 
 // explainWithoutTrace prints the output of --explain after the trace itself has failed, and returns the trace's error.

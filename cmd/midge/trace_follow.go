@@ -3,9 +3,11 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
+	"github.com/midge-nats/midge/internal/trace/outcome"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 
@@ -44,9 +46,9 @@ func (p *program) followStreamEvents(t *tracer.Tracer, msg *tracer.Message, f *t
 	if writeErr != nil {
 		return writeErr
 	}
-	switch {
+	switch got := outcome.Judge(msg.Collector.Root()); {
 	case shown > 0 || f.json:
-	case len(streamsThatAccepted(msg)) == 0:
+	case len(outcome.Select(slices.Concat(got.Receivers, got.Unseen), outcome.Stream)) == 0:
 		fmt.Fprintln(p.stdout, "none; the trace shows no stream that stored the message")
 	default:
 		fmt.Fprintln(p.stdout, "none; either nothing happened to the message, or the stream's server is not midge with trace { jetstream: lifecycle }")

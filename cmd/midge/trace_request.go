@@ -30,13 +30,23 @@ func checkResponseTimeout(timeout time.Duration) error {
 
 var errTimeoutNeedsRequest = remedy.With(errors.New("--response-timeout is for a request"), "add --request")
 
-// printResponse prints the verdict on the response, what the trace could not see, and the next step.
-func (p *program) printResponse(r *tracer.Response) {
-	outcome := string(r.Outcome)
+// printResponse prints the verdict on the response, and the next step unless an explanation has a better one.
+func (p *program) printResponse(r *tracer.Response, withRemedy bool) {
+	verdict := string(r.Outcome)
 	if r.IsRequestDropped() {
-		outcome = fmt.Sprintf("%s for the request, so %s", r.Reason, r.Outcome)
+		verdict = fmt.Sprintf("%s for the request, so %s", r.Reason, r.Outcome)
 	}
-	fmt.Fprintf(p.stdout, "\nOutcome: %s\n%s\n", outcome, r.Text)
+	fmt.Fprintf(p.stdout, "Outcome: %s\n%s\n", verdict, r.Text)
+	if r.Remedy != "" && withRemedy {
+		fmt.Fprintf(p.stdout, "Next: %s\n", r.Remedy)
+	}
+}
+
+// printHints prints what follows the tree of a request: its time, what the trace could not see, and what else may be wrong.
+func (p *program) printHints(r *tracer.Response) {
+	if r.RoundTrip > 0 || len(r.PossibleCauses)+len(r.Unseen)+len(r.Hints) > 0 {
+		fmt.Fprintln(p.stdout)
+	}
 	if r.RoundTrip > 0 {
 		fmt.Fprintf(p.stdout, "Round trip: %v\n", r.RoundTrip.Round(time.Microsecond))
 	}
@@ -45,9 +55,6 @@ func (p *program) printResponse(r *tracer.Response) {
 	}
 	for _, line := range r.Unseen {
 		fmt.Fprintf(p.stdout, "Unknown: %s\n", line)
-	}
-	if r.Remedy != "" {
-		fmt.Fprintf(p.stdout, "Next: %s\n", r.Remedy)
 	}
 	for _, line := range r.Hints {
 		fmt.Fprintln(p.stdout, line)

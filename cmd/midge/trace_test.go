@@ -51,6 +51,23 @@ func TestTraceOnlyIsOneMessage(t *testing.T) {
 	}
 }
 
+// The answer and its remedy come before the tree. [I-1]
+func TestTraceGivesAnswerFirst(t *testing.T) {
+	const sub = `"sub":"foo"`
+	for want, ofB := range map[string]string{
+		"Outcome: would reach 1 receiver\n\n": traceOfB,
+		`Outcome: would reach nobody: client "app" on server "B" subscribes to it, but its user may not receive this subject` + "\nNext: Allow ": strings.Replace(
+			traceOfB, sub, sub+`,"error":"Not delivered because subscription denies this subject"`, 1),
+		`Outcome: unknown: the trace shows no receiver in account "B"`: strings.Replace(traceOfB, `"type":"eg"`, `"type":"si","acc":"B"`, 1),
+	} {
+		_, url := newFakeNATS(t, "2.15.2", func(publishedMsg) []string { return []string{traceOfA, ofB} })
+		_, out, errs := runTrace(t, url, "foo")
+		if _, answer, _ := strings.Cut(out, "\n"); !strings.HasPrefix(answer, want) {
+			t.Errorf("want %s, got\n%s%s", want, out, errs)
+		}
+	}
+}
+
 // --mermaid prints the path as a Mermaid diagram.
 func TestTraceAsDiagram(t *testing.T) {
 	_, url := newFakeNATS(t, "2.15.2", bothTraces)

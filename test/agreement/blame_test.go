@@ -40,7 +40,7 @@ func startStar(t *testing.T, leafnodes int, sharesSystem, isIsolated bool) *syst
 
 // The allow list of a leafnode that cannot be asked hides neither a missing import nor a typo.
 func TestAllowListsOfLeafnodes(t *testing.T) {
-	for leafnodes, ruleOfTypo := range map[int]explain.Rule{1: explain.ByLink, 2: explain.ByInterest} {
+	for _, leafnodes := range []int{1, 2} {
 		synctest.Test(t, func(t *testing.T) {
 			s := startStar(t, leafnodes, false, false)
 			hub := s.hosts[0]
@@ -49,7 +49,7 @@ func TestAllowListsOfLeafnodes(t *testing.T) {
 			if a := s.explain(hub, "stock.level"); a.Rule != explain.ByImport {
 				t.Errorf("%d leafnodes, a missing import: %+v", leafnodes, a)
 			}
-			if a := s.explain(hub, "orders.nwe"); a.Rule != ruleOfTypo || !slices.Contains(a.Nearest, "orders.new") {
+			if a := s.explain(hub, "orders.nwe"); a.Rule != explain.ByInterest || !slices.Contains(a.Nearest, "orders.new") {
 				t.Errorf("%d leafnodes, a typo: %+v", leafnodes, a)
 			}
 		})
@@ -138,7 +138,8 @@ func TestWeightedMapping(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if a.AgreeWith(traces.Root()); a.Verdict != explain.IfSubscribed {
+			// Only the trace of a dropped message shows the cause: the file does not say who subscribes to "split".
+			if a.AgreeWith(traces.Root()); (a.Rule == explain.ByMapping) != (subject == "lossy") || (a.Rule == "") != (subject == "split") {
 				t.Errorf("%s, from the file: %+v", subject, a)
 			}
 		}

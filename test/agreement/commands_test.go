@@ -123,13 +123,13 @@ func TestServerThatCannotBeAsked(t *testing.T) {
 	t.Parallel()
 	s := startLinkedServers(t, false)
 	expect(t, explainOn(s.edge, "audit.login"), 1, "not delivered (link)", "server.conf:8:5")
-	expect(t, explainOn(s.edge, "private.x"), 1, "not delivered (link)", `on server "hub" denies "private.>"`)
-	expect(t, explainOn(s.hub, "prices.today"), 1, "not delivered (link)", "deny_imports", "!nobody subscribes")
+	expect(t, explainOn(s.edge, "private.x"), 1, "meant to cross the link", `on server "hub" denies "private.>"`)
+	expect(t, explainOn(s.hub, "prices.today"), 1, "no subscriber is known", "meant to cross the link", "deny_imports", "!nobody subscribes")
 	expect(t, explainOn(s.edge, "audit.other"), 0, "its own receivers and rules are unknown: it does not share this server's system account")
 	expect(t, []string{"explain", "audit.login", "--as", "app", "-c", s.edgeFile}, 0, "delivered if subscribed", "deny_exports", "edge.conf:6:5")
 	expect(t, []string{"explain", "prices.today", "--as", "app", "-c", s.edgeFile}, 0, "deny_imports", "edge.conf:7:5")
 	expect(t, traceOn(s.edge, "audit.login", "--explain", s.edgeFile), 0, "--X", "APP: not delivered (link)", "edge.conf:6:5")
-	expect(t, traceOn(s.edge, "private.x", "--explain", s.edgeFile), 0, "APP: not delivered (link)", "publish permission of the leafnode's user")
+	expect(t, traceOn(s.edge, "private.x", "--explain", s.edgeFile), 0, "APP: not delivered", "publish permission of the leafnode's user")
 	expect(t, traceOn(s.edge, "audit.login", "--explain", urlAs(s.edge, "sys")), 0, "APP: not delivered (link)")
 }
 

@@ -80,7 +80,7 @@ func TestOutagesAreNamed(t *testing.T) {
 				far = harness.StartEmbedded(t, "server_name: far"+outageAccounts+fmt.Sprintf(c.far, addr))
 			}
 			near := harness.StartEmbedded(t, "server_name: near"+outageAccounts+fmt.Sprintf(c.near, addr))
-			awaitExplanation(t, near, "app", "server 'near' has no ", c.cause, c.detail, "remedy: ")
+			awaitExplanation(t, near, "app", "server 'near' has no ", c.cause, c.detail, `"likely_cause"`, "!Check the spelling")
 			awaitGaps(t, near, `"why":"`+c.cause+`","link_down":true`)
 			if c.refusal != "" {
 				awaitExplanation(t, far, "app", "server 'far' has refused a "+c.refusal+" from 127.0.0.1", c.cause)
@@ -101,7 +101,7 @@ func TestOutageEnds(t *testing.T) {
 		fmt.Sprintf(`leafnodes { reconnect: 1, remotes: [{url: "nats://app:x@%s", account: APP}] }`, hubAddr))
 	awaitExplanation(t, one, "app", "server 'two' has no leafnode connection to the hub at "+hubAddr, "!has no route")
 	hub := harness.StartEmbedded(t, "server_name: hub"+outageAccounts+fmt.Sprintf(`leafnodes { listen: %q }`, hubAddr))
-	awaitExplanation(t, one, "app", "no interest", "!has no", "!remedy: ")
+	awaitExplanation(t, one, "app", "no interest", "!has no", "!likely_cause")
 	awaitGaps(t, hub, `"server":"one"`)
 	two.Stop(t)
 	awaitExplanation(t, hub, "app", "server 'hub' has lost server 'two'")

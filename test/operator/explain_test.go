@@ -140,5 +140,5 @@ func TestExplainNamesSubscriptionLimitOfUser(t *testing.T) {
 	harness.Subscribe(t, nc, "profile.get")
 	harness.Subscribe(t, nc, "profile.preferences")
 	harness.StartCommand(t, "explain", "profile.preferences", "--account", r.app.public, "-s", srv.URL(), "--creds", admin).
-		AwaitOutput(t, `client "svc" of user profiles`, "its user's limit on subscriptions, 1 per connection. Raise subs in the user's JWT")
+		AwaitOutput(t, `client "svc" of user profiles`, "its user's limit on subscriptions, 1 per connection\n  remedy: Raise subs in the user's JWT")
 }

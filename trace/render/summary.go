@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/midge-nats/midge/internal/trace/outcome"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -18,6 +19,7 @@ type treeTotals struct {
 	domains       int                // number of opaque domains with receivers inside
 	accounts      []string           // accounts that have responded without showing their receivers, quoted
 	errorCount    int                // number of failed egresses and JetStream events
+	undecided     int                // number of streams that may or may not store the message
 	streams       []string           // streams that received the message, each as "<stream>" on "<server>"
 	mqttStores    []string           // names of the MQTT stores that took the message
 	missing       []string           // names of the servers whose trace message did not arrive
@@ -35,6 +37,7 @@ type linkTiming struct {
 
 func computeTotals(root *link.Node) treeTotals {
 	t := treeTotals{egress: make(map[trace.Kind]int)}
+	t.addOutcome(outcome.Judge(root))
 	root.WalkWithResponses(func(n *link.Node) {
 		name := strconv.Quote(n.Name())
 		if n.Missing && !n.IsGap() {
@@ -46,12 +49,11 @@ func computeTotals(root *link.Node) treeTotals {
 		if omitted := n.Message.OmittedHeaders; omitted > 0 {
 			t.truncations = append(t.truncations, name+" left out "+plural(omitted, "header", "headers"))
 		}
-		t.mqttStores = append(t.mqttStores, n.Message.Ingress().MQTT.Stores()...)
 		if in := n.Message.Ingress(); in.Kind == trace.Account && !slices.Contains(t.accounts, strconv.Quote(in.Name)) {
 			t.accounts = append(t.accounts, strconv.Quote(in.Name))
 		}
 		for i := range n.Message.Events {
-			t.add(n, &n.Message.Events[i], name)
+			t.add(n, &n.Message.Events[i])
 		}
 		if n.Parent != nil && !n.Missing && !n.Parent.Missing {
 			t.addLink(n, name)
@@ -60,23 +62,35 @@ func computeTotals(root *link.Node) treeTotals {
 	return t
 }
 
-// add adds the event e of the node n to the totals. The server argument is n's name, formatted for display.
-func (t *treeTotals) add(n *link.Node, e *trace.Event, server string) {
+// addOutcome adds the receivers and failures to the totals.
+func (t *treeTotals) addOutcome(o *outcome.Outcome) {
+	t.egress[trace.Client], t.domains = len(outcome.Select(o.Receivers, outcome.Client)), len(outcome.Select(o.Receivers, outcome.Domain))
+	for _, r := range outcome.Select(o.Receivers, outcome.Stream) {
+		t.streams = append(t.streams, strconv.Quote(r.Name)+" on "+strconv.Quote(r.Node.Name()))
+	}
+	for _, r := range outcome.Select(o.Receivers, outcome.MQTTStore) {
+		t.mqttStores = append(t.mqttStores, r.Name)
+	}
+	t.undecided = len(outcome.Select(o.Unseen, outcome.Stream))
+	for _, f := range outcome.Select(o.Failures, outcome.Client, outcome.Link, outcome.Stream) {
+		if f.Event.Error != "" {
+			t.errorCount++
+		}
+	}
+}
+
+// add adds the time of the event e of the node n to the totals, and counts e if it passes the message to another server.
+func (t *treeTotals) add(n *link.Node, e *trace.Event) {
 	if d, ok := n.Since(e); ok {
 		t.elapsed = max(t.elapsed, d)
 		t.skewed = t.skewed || d < 0
 	}
-	switch {
-	case e.Type != trace.EgressType && e.Type != trace.JetStreamType, n.IsOnWayBack():
-	case e.Error != "" && !trace.IsWarning(e.Error):
-		t.errorCount++
-	case e.Type == trace.JetStreamType:
-		t.streams = append(t.streams, strconv.Quote(e.Stream)+" on "+server)
-	case isDeliveryInDomain(n, e):
-		t.domains++
-	case kindStyles[e.Kind].label == "":
+	if e.Type != trace.EgressType || e.Kind == trace.Client || outcome.HasFailed(e) || n.IsOnWayBack() {
+		return
+	}
+	if kindStyles[e.Kind].label == "" {
 		t.otherEgresses++
-	default:
+	} else {
 		t.egress[e.Kind]++
 	}
 }
@@ -152,6 +166,9 @@ func (t *treeTotals) formatEgressCounts() string {
 	}
 	if n := len(t.streams); n > 0 {
 		list = append(list, plural(n, "stream", "streams"))
+	}
+	if t.undecided > 0 {
+		list = append(list, plural(t.undecided, "undecided stream", "undecided streams"))
 	}
 	list = append(list, t.mqttStores...)
 	if t.domains > 0 {

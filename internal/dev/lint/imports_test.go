@@ -61,6 +61,8 @@ var graph = []layer{
 	{packages: []string{"internal/pubsub/..."}, mayImport: []string{"internal/pubsub/...", "protocol", "trace", "trace/link"}},
 	{packages: []string{"conf/..."}, mayImport: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", "internal/pubsub/watch", "trace", jwt)},
 	{packages: []string{"internal/process"}, mayImport: []string{"conf", "internal/base/textfile"}},
+	{packages: []string{"internal/trace/outcome"}, mayImport: []string{"trace", "trace/link", "internal/pubsub/drops"}},
+	{packages: []string{"trace/render"}, mayImport: []string{"trace", "trace/link", "internal/trace/outcome"}},
 	{packages: []string{"trace/..."}, mayImport: []string{"trace/...", "internal/pubsub/header", compress}}, // they work with trace messages from any server
 
 	// Layer 3: Core NATS. It does not depend on the configuration, JSON, HTTP, or the packages client, route, gateway
@@ -134,7 +136,7 @@ var graph = []layer{
 	{packages: []string{"internal/auth/resolver"}, mayImport: join(helpers, nkeys, jwt)},
 	{packages: []string{"internal/auth/..."}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/auth/...", nkeys, jwt, xsync)},
 
-	{packages: []string{"internal/monitor/explain"}, mayImport: []string{"conf", "protocol", "trace", "trace/link", "internal/pubsub/..."}},
+	{packages: []string{"internal/monitor/explain"}, mayImport: []string{"conf", "protocol", "trace", "trace/link", "internal/pubsub/...", "internal/trace/outcome"}},
 	{packages: []string{"internal/monitor/metrics"}, mayImport: []string{"internal/monitor", "jetstream/api", prometheus, prommodel}},
 	{ // The system account responds with the monitoring pages.
 		packages:  []string{"internal/monitor", "internal/monitor/system"},
@@ -146,7 +148,7 @@ var graph = []layer{
 	{
 		packages: []string{"internal/ui/..."},
 		mayImport: join(helpers, "trace/...", "internal/ui/...", "internal/diagnosis", "internal/monitor/explain", "internal/pubsub/drops", "internal/pubsub/subject",
-			"internal/pubsub/watch", "jetstream/api"),
+			"internal/pubsub/watch", "internal/trace/outcome", "jetstream/api"),
 	},
 
 	// Layer 5: the embedding API, which must not pull in heavy dependencies (see TestServerStaysLight).
@@ -169,7 +171,7 @@ var graph = []layer{
 	{
 		packages: []string{"cmd/..."},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
-			"internal/finder", "internal/sandbox", "internal/diagnosis/...", "internal/testbroker/...",
+			"internal/finder", "internal/sandbox", "internal/diagnosis/...", "internal/testbroker/...", "internal/trace/outcome",
 			"cmd/midge/internal/...", "server/...", "conf", "trace/...", "jetstream", "jetstream/natsstore", "internal/process", "internal/pubsub/subject",
 			"internal/pubsub/drops", "internal/pubsub/watch", "internal/monitor/...", "internal/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, jwt, xsys, slimotlp,
 		}),

@@ -57,6 +57,6 @@ func (a *Answer) AddStream(name string) { a.addDelivery(describeListeningStream(
 func (a *Answer) addDelivery(text string) {
 	if a.Rule == "" || a.Rule == ByInterest || a.Rule == ByImport || a.Rule == ByLink || a.Rule == ByDomain {
 		a.Steps = append(a.Steps, Step{Text: text})
-		a.Verdict, a.Rule, a.Because, a.Remedy, a.Nearest = Delivered, "", nil, "", nil
+		a.setDelivered()
 	}
 }

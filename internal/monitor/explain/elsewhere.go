@@ -9,6 +9,24 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
+// MissingSubscriber is a subscription to the subject that a server has refused, or a subscriber that has left it.
+type MissingSubscriber struct {
+	Step
+	Remedy     string `json:"remedy,omitempty"`
+	IsLeafnode bool   `json:"leafnode,omitempty"` // the subscription is that of a leafnode connection
+}
+
+// NoteMissingSubscribers adds a note for each of the subscribers, and takes the first for the likely cause.
+func (a *Answer) NoteMissingSubscribers(list []MissingSubscriber) {
+	for _, m := range list {
+		a.Notes = append(a.Notes, m.Step)
+	}
+	if len(list) > 0 {
+		a.suspect(list[0].Step, list[0].Remedy)
+		a.hasMissingSubscriber = true
+	}
+}
+
 // NoteOtherAccounts adds notes for the first few of the given subscribers of the answer's subject, which are in other accounts and do
 // not get the message.
 func (w *Model) NoteOtherAccounts(a *Answer, subscribers []Receiver) {

@@ -10,6 +10,7 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/trace"
 )
 
 // ClientName is the connection name of midge explain. A development server recognizes it. [D-27]
@@ -57,8 +58,8 @@ const (
 
 // Texts that say why a message is not delivered. They are exported so that other packages can use the same words.
 var (
-	NobodySubscribes = drops.Explain(drops.NoInterest.String())
-	MayNotReceive    = "its user may not receive this subject"
+	NobodySubscribes = drops.NoInterest.Describe()
+	MayNotReceive    = drops.Classify(trace.EgressType, trace.NotDeliveredSubscriptionDenied).Text
 )
 
 // Step describes one thing that happens to the message.
@@ -86,8 +87,6 @@ type Receiver struct {
 	Stream      string `json:"stream,omitempty"` // stream name, if the receiver is a stream
 
 	MQTT *MQTTReceiver `json:"mqtt,omitempty"` // set if the receiver is an MQTT client
-
-	isGuess bool // a link that a rule closes, behind which no subscriber is known
 }
 
 // Answer reports whether and to whom the message is delivered, and why.
@@ -96,12 +95,14 @@ type Answer struct {
 	Verdict   Verdict    `json:"verdict"`
 	Rule      Rule       `json:"rule,omitempty"`    // the rule that prevents delivery, if any
 	Because   *Step      `json:"because,omitempty"` // details of the rule that prevents delivery
-	Remedy    string     `json:"remedy,omitempty"`  // what to do about that rule
+	Remedy    string     `json:"remedy,omitempty"`  // what to do about LikelyCause, or else about that rule
 	Steps     []Step     `json:"steps"`             // what happens to the message, in order
 	Receivers []Receiver `json:"receivers"`
 	Notes     []Step     `json:"notes,omitempty"`   // warnings, such as a missing import
 	Nearest   []string   `json:"nearest,omitempty"` // similar subjects with subscribers, in case of a typo
 	Unknown   []Step     `json:"unknown,omitempty"` // what the verdict does not cover, and why
+	// LikelyCause is the one of Notes or Unknown that Remedy is for, such as a link that is down.
+	LikelyCause *Step `json:"likely_cause,omitempty"`
 	// MoreReceivers counts the receivers that were left out to fit max_payload.
 	MoreReceivers int `json:"more_receivers,omitempty"`
 	// WeightedMapping is a mapping on the way that does not treat every message alike.
@@ -115,7 +116,8 @@ type Answer struct {
 	// Subjects lists the subject that the message has in each account that it reaches.
 	Subjects []string `json:"-"`
 
-	fromConfig bool // subscriptions are unknown, so Receivers lists the users who may subscribe
+	fromConfig           bool // subscriptions are unknown, so Receivers lists the users who may subscribe
+	hasMissingSubscriber bool // LikelyCause is a subscriber that a server has refused or lost
 }
 
 // Interest gives access to the subscriptions of a running server.
@@ -275,12 +277,13 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 		}
 	}
 	// The subject may be a typo, so suggest similar subjects.
-	if rule := k.result.Rule; rule == ByPermission || rule == ByImport || rule == ByInterest || k.blamesGuess {
+	if rule := k.result.Rule; rule == ByPermission || rule == ByImport || rule == ByInterest {
 		k.result.Nearest = w.similarSubjects(acc, u, q.Subject)
 	}
-	if hint := TopicHint(q.Subject); hint != "" && q.Topic == "" && (k.result.Rule == ByInterest || k.blamesGuess) {
+	if hint := TopicHint(q.Subject); hint != "" && q.Topic == "" && k.result.Rule == ByInterest {
 		k.result.Notes = append(k.result.Notes, Step{Text: hint})
 	}
+	k.noteHidingRules()
 	k.checkReplyPermission()
 	k.result.Notes = append(k.result.Notes, w.traceViewNotes(acc, q.User)...)
 	return k.result, nil

@@ -258,8 +258,8 @@ func TestRemedies(t *testing.T) {
 		leafnodes { remotes: [ { url: "nats://127.0.0.1:1", account: B, deny_exports: "local.>" } ] }`), nil, nil)
 	for q, want := range map[explain.Question]string{
 		{User: "a", Subject: "open"}:            "",
-		{User: "a", Subject: "open", Size: 101}: drops.MaxPayload.Remedy(),
-		{User: "a", Subject: "secret"}:          drops.PublishDenied.Remedy(),
+		{User: "a", Subject: "open", Size: 101}: "Send a smaller message, or raise max_payload of the server to at least 101.",
+		{User: "a", Subject: "secret"}:          `In the publish permissions of user a, remove or narrow "secret" in the deny list.`,
 		{User: "a", Subject: "other"}:           drops.SubscriptionDenied.Remedy(),
 		{User: "a", Subject: "svc"}:             "Import the service",
 		{User: "a", Subject: "$NRG.x"}:          "Publish to another subject.",

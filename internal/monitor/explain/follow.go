@@ -220,7 +220,8 @@ func (k *deliveryWalk) addHop(h *hop, earlier *Obstacle) {
 	if h.Hub != "" && !h.HasInterest && h.Obstacle == nil {
 		k.silentHubs = append(k.silentHubs, h)
 	}
-	if h.stoppedBy = obstacle; v == nil {
+	h.stoppedBy = obstacle
+	if v == nil {
 		k.addUnvisitedHop(h, obstacle, obstacle != earlier)
 		return
 	}
@@ -236,17 +237,10 @@ func (k *deliveryWalk) addHop(h *hop, earlier *Obstacle) {
 		k.addHop(next, obstacle)
 	}
 	found := a.Receivers[first:]
-	switch {
-	case obstacle == nil:
+	if obstacle == nil {
 		k.noteQueueLosses(h, found)
-	case obstacle == earlier || obstacle.Rule == ByInterest || len(found) > 0:
-	case h.HasInterest && earlier == nil:
-		// The interest is that of an import or a mapping with nobody behind it, so any other cause is the better one.
-		r := k.addLinkReceiver(h)
-		r.refuse(obstacle)
-		r.isGuess = true
-	default:
-		k.addNote(obstacle.Step)
+	} else if obstacle != earlier && obstacle.Rule != ByInterest && len(found) == 0 {
+		k.addNote(obstacle.Step) // nobody is behind the rule, so it is not the cause
 	}
 }
 
@@ -302,14 +296,21 @@ func (k *deliveryWalk) addUnvisitedHop(h *hop, obstacle *Obstacle, isOwn bool) {
 	case h.HasInterest:
 		k.addLinkReceiver(h).refuse(obstacle)
 	case (isOwn || mayHide) && obstacle.IsRoutine:
-		k.unseen = append(k.unseen, fmt.Sprintf("whether anybody subscribes on %s is unknown: %s", server, obstacle.Text))
+		k.unseen = append(k.unseen, describeHiding(server, obstacle).Step)
+	case (isOwn || mayHide) && obstacle.Rule == ByDomain: // the other domain is known to have JetStream
+		k.addLinkReceiver(h).refuse(obstacle)
 	case (isOwn || mayHide) && obstacle.Rule != ByInterest:
-		r := k.addLinkReceiver(h)
-		r.refuse(obstacle)
-		r.isGuess = obstacle.Rule != ByDomain // the other domain is known to have JetStream
+		k.hidingRules = append(k.hidingRules, describeHiding(server, obstacle))
 	case mayHide:
-		k.unseen = append(k.unseen, fmt.Sprintf("whether a rule behind %s hides a subscription is unknown: %v", server, h.err))
+		k.unseen = append(k.unseen, Step{Text: fmt.Sprintf("whether a rule behind %s hides a subscription is unknown: %v", server, h.err)})
 	}
+}
+
+// describeHiding returns o with the text that it keeps the subscribers on server from being known.
+func describeHiding(server string, o *Obstacle) Obstacle {
+	hiding := *o
+	hiding.Text = fmt.Sprintf("whether anybody subscribes on %s is unknown: %s", server, o.Text)
+	return hiding
 }
 
 // addLinkReceiver lists the link of h as a receiver, and returns the entry.

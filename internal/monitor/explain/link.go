@@ -66,6 +66,8 @@ type Obstacle struct {
 	// IsRoutine is set for a rule that stops most subjects, such as the allow list of one leafnode among several. It explains
 	// nothing unless a subscriber is known behind it.
 	IsRoutine bool `json:"is_routine,omitempty"`
+	// NamesSubject is set for an entry of a deny list that was written for subjects like this one, and not for all.
+	NamesSubject bool `json:"names_subject,omitempty"`
 }
 
 // nameServer returns the words for a server in a sentence.
@@ -95,7 +97,7 @@ func (k *deliveryWalk) addLink(l Link) {
 			l.QueueObstacle = w.newObstacle(l.End, rule, subj, false)
 		}
 	case l.Refusal == trace.NotDeliveredTooLarge:
-		text := fmt.Sprintf("it cannot go from %s to %s: %s", nameServer(w.Server), nameServer(l.Server), drops.Explain(drops.LinkLimit.String()))
+		text := fmt.Sprintf("it cannot go from %s to %s: %s", nameServer(w.Server), nameServer(l.Server), drops.LinkLimit.Describe())
 		l.Obstacle = &Obstacle{Rule: ByLimit, Step: Step{Text: text}, Remedy: drops.LinkLimit.Remedy()}
 	case rule == nil && l.Refusal != "":
 		l.Obstacle = &Obstacle{Rule: ByLink, Step: Step{Text: "the permissions of the link to " + nameServer(l.Server) + " deny the subject"}}
@@ -159,6 +161,7 @@ func (w *Model) newObstacle(end *LinkEnd, r *access.LinkRule, subj string, isInb
 	switch o.Text += " on " + owner; {
 	case entry != "":
 		o.Text += fmt.Sprintf(" denies %q", entry)
+		o.NamesSubject = entry != ">"
 	case len(r.Allow) > 0:
 		o.Text += " allows only " + quoteSubjects(r.Allow)
 		o.IsRoutine = end.IsOneOfMany && !isInbound

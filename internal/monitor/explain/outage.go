@@ -37,24 +37,25 @@ func (a *Answer) NoteOutages(outages []Outage) {
 	if len(texts) == 0 {
 		return
 	}
-	var notes, remedies []Step
+	var notes []Step
+	needsCause := (a.Rule == ByInterest && !a.hasMissingSubscriber) || a.Remedy == ""
 	for _, text := range texts[:min(len(texts), maxOutages)] {
 		o := first[text]
 		who := nameServer(o.Server)
 		if n := len(servers[text]) - 1; n > 0 {
 			who += fmt.Sprintf(", like %d more,", n)
 		}
-		notes = append(notes, Step{Text: who + " " + text})
-		if remedy := (Step{Text: "remedy: " + o.Remedy}); !slices.Contains(remedies, remedy) {
-			remedies = append(remedies, remedy)
+		note := Step{Text: who + " " + text}
+		notes = append(notes, note)
+		// A server that has merely left may have nothing to do with a subject that looks like a typo.
+		if needsCause && (o.IsConfigured || len(a.Nearest) == 0) {
+			a.suspect(note, o.Remedy)
+			needsCause = false
 		}
 	}
 	if len(texts) > maxOutages {
 		notes = append(notes, Step{Text: fmt.Sprintf("further links that are down: %d", len(texts)-maxOutages)})
 	}
-	if a.Rule == ByInterest {
-		a.Remedy = "" // those for the links are more to the point
-	}
-	a.Notes = slices.Concat(notes, remedies, a.Notes)
+	a.Notes = append(notes, a.Notes...)
 	a.Unknown = append(a.Unknown, Step{Text: "who subscribes behind a link that is down is unknown"})
 }

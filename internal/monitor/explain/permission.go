@@ -46,7 +46,8 @@ func (k *deliveryWalk) checkPublishPermission(acc *conf.Account, subj string) bo
 		if u.permissions.Response != nil && len(p.Allow)+len(p.Deny) > 0 {
 			k.addNote(Step{Text: fmt.Sprintf("user %s may still publish to it in response to a request (allow_responses)", u.name)})
 		}
-		k.publishDenial = &Obstacle{Rule: ByPermission, Step: Step{text, at.String()}}
+		remedy := describePermitting(u.name, "publish", p, subj, "", len(p.Allow) > 0 || u.permissions.Response != nil)
+		k.publishDenial = &Obstacle{Rule: ByPermission, Step: Step{text, at.String()}, Remedy: remedy}
 		return false
 	}
 	entry, at := LocateDenial(p, subj, "", u.pos)
@@ -88,10 +89,7 @@ func LocateDenial(p *conf.SubjectPermission, subj, queue string, userPos conf.Po
 	if p == nil {
 		return "", userPos
 	}
-	covers := func(e string) bool {
-		pattern, group, _ := strings.Cut(e, " ")
-		return subject.Matches(subj, pattern) && (group == "" || (queue != "" && subject.Matches(queue, strings.TrimSpace(group))))
-	}
+	covers := func(e string) bool { return coversSubject(e, subj, queue) }
 	if i := slices.IndexFunc(p.Deny, covers); i >= 0 {
 		return p.Deny[i], firstValidPos(p.DenyPos, userPos)
 	}
@@ -100,6 +98,12 @@ func LocateDenial(p *conf.SubjectPermission, subj, queue string, userPos conf.Po
 		at = firstValidPos(p.DenyPos, at) // it denies a queue group, or the subject that subj carries
 	}
 	return "", firstValidPos(at, userPos)
+}
+
+// coversSubject reports whether the entry of a permission applies to subj. queue is a subscriber's queue group, or "".
+func coversSubject(entry, subj, queue string) bool {
+	pattern, group, _ := strings.Cut(entry, " ")
+	return subject.Matches(subj, pattern) && (group == "" || (queue != "" && subject.Matches(queue, strings.TrimSpace(group))))
 }
 
 // mayPublish reports whether u may publish to subj, ignoring response permissions. A nil user may publish to any
@@ -145,6 +149,7 @@ func (w *Model) citeDenyingPermission(r *Receiver) {
 		return
 	}
 	p := u.permissions.Subscribe
+	r.Remedy = describePermitting(u.name, "subscribe", p, r.SeenSubject, r.Queue, len(p.Allow) > 0)
 	switch entry, at := LocateDenial(p, r.SeenSubject, r.Queue, u.pos); {
 	case entry != "":
 		r.Refused, r.At = r.Refused+fmt.Sprintf(": denied by %q", entry), at.String()

@@ -3,8 +3,11 @@ package explain
 // This file chooses the remedy for a message that is not delivered. Where the drop ledger has one, it is that. [I-1]
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
@@ -26,32 +29,35 @@ func (o *Obstacle) chooseRemedy(subj string) string {
 	switch reason, isUsual := usualReasons[o.Rule]; {
 	case o.Remedy != "":
 		return o.Remedy
-	case o.Rule == ByInterest && o.Text != NobodySubscribes: // the subscriber is known
+	case o.Rule == ByInterest: // the subscriber is known
+		return ""
 	case isUsual:
 		return drops.Remedy(reason.String(), &drops.Record{Subject: subj})
 	case o.Rule == ByLink:
 		return drops.LinkRuleRemedy
 	case o.Rule == ByImport:
 		return importRemedy
-	case o.Rule == ByStream:
-		return chooseStreamRemedy(o.Text)
 	}
 	return ""
 }
 
-// chooseStreamRemedy goes by the text, because that is all that a trace has of a stream's error.
-func chooseStreamRemedy(text string) string {
-	_, streamErr, isRefused := strings.Cut(text, streamRefuses)
-	isLimit := strings.Contains(streamErr, "exceed") || strings.HasPrefix(streamErr, "insufficient")
-	switch {
-	case strings.HasPrefix(streamErr, "message size exceeds"):
-		return drops.TooLargeRemedy
-	case isLimit:
-		return drops.Remedy(drops.StreamLimits.String(), &drops.Record{Detail: streamErr})
-	case isRefused:
-		return drops.StreamRefused.Remedy()
-	case strings.HasSuffix(text, drops.Explain(drops.StreamNoInterest.String())):
-		return drops.StreamNoInterest.Remedy()
+// describePermitting returns the changes that make a user's permission p allow subj. action is "publish" or "subscribe", queue is
+// a subscriber's queue group or "", and needsEntry is set if only the entries of the allow list are allowed.
+func describePermitting(userName, action string, p *conf.SubjectPermission, subj, queue string, needsEntry bool) string {
+	covers := func(entry string) bool { return coversSubject(entry, subj, queue) }
+	var changes []string
+	// A deny entry overrides the allow list, so both may have to change.
+	if denying := slices.DeleteFunc(slices.Clone(p.Deny), func(entry string) bool { return !covers(entry) }); len(denying) > 0 {
+		changes = append(changes, "remove or narrow "+quoteSubjects(denying)+" in the deny list")
 	}
-	return ""
+	if needsEntry && !slices.ContainsFunc(p.Allow, covers) {
+		changes = append(changes, fmt.Sprintf("add %q to the allow list", subj))
+	}
+	if len(changes) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("In the %s permissions of user %s, %s.", action, userName, strings.Join(changes, ", and "))
 }
+
+// suspect names the likely cause of an answer whose own reason says little, and makes the remedy that for this cause.
+func (a *Answer) suspect(cause Step, remedy string) { a.LikelyCause, a.Remedy = &cause, remedy }

@@ -3,16 +3,17 @@ package explain
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 )
 
-// WriteTo writes the explanation to w as human-readable text.
+// WriteTo writes the explanation to w as text: the verdict, its reason and the remedy, and then the details.
 func (a *Answer) WriteTo(w io.Writer) (int64, error) {
 	var b strings.Builder
-	printf := func(format string, v ...any) { b.WriteString(escape(fmt.Sprintf(format, v...)) + "\n") }
+	printf := func(format string, v ...any) { b.WriteString(Escape(fmt.Sprintf(format, v...)) + "\n") }
 	who := "account " + a.Account
 	if a.User != "" {
 		who = fmt.Sprintf("user %s of account %s", a.User, a.Account)
@@ -31,24 +32,36 @@ func (a *Answer) WriteTo(w io.Writer) (int64, error) {
 			printf("    at %s", s.At)
 		}
 	}
-	for _, s := range a.Steps {
-		line("-", s)
+	said := make(map[Step]bool)
+	for _, s := range []*Step{a.Because, a.LikelyCause} {
+		switch {
+		case s == nil:
+			continue
+		case slices.Contains(a.Unknown, *s) || (s == a.Because && a.Verdict == Unknown):
+			line("?", *s)
+		case s == a.Because:
+			line("x", *s)
+		default:
+			line("!", *s)
+		}
+		said[*s] = true
 	}
-	switch {
-	case a.Because == nil:
-	case a.Verdict == Unknown:
-		line("?", *a.Because)
-	default:
-		line("x", *a.Because)
+	if a.Remedy != "" {
+		printf("  remedy: %s", a.Remedy)
 	}
-	for _, n := range a.Notes {
-		if a.Because == nil || n != *a.Because {
-			line("!", n)
+	if len(a.Nearest) > 0 {
+		printf("  nearest subjects: %s", strings.Join(a.Nearest, ", "))
+	}
+	lines := func(mark string, list []Step) {
+		for _, s := range list {
+			if !said[s] {
+				line(mark, s)
+			}
 		}
 	}
-	for _, s := range a.Unknown {
-		line("?", s)
-	}
+	lines("-", a.Steps)
+	lines("!", a.Notes)
+	lines("?", a.Unknown)
 	if len(a.Receivers)+a.MoreReceivers > 0 {
 		head := "receivers:"
 		if a.fromConfig {
@@ -77,12 +90,6 @@ func (a *Answer) WriteTo(w io.Writer) (int64, error) {
 	if a.MoreReceivers > 0 {
 		printf("    and %d more", a.MoreReceivers)
 	}
-	if len(a.Nearest) > 0 {
-		printf("  nearest subjects: %s", strings.Join(a.Nearest, ", "))
-	}
-	if a.Remedy != "" {
-		printf("  remedy: %s", a.Remedy)
-	}
 	n, err := io.WriteString(w, b.String())
 	return int64(n), err
 }
@@ -110,9 +117,9 @@ func (r *Receiver) describeSubscription() string {
 	return text
 }
 
-// escape replaces the characters that a terminal could interpret. Clients choose subjects and names, and other servers
+// Escape replaces the characters that a terminal could interpret. Clients choose subjects and names, and other servers
 // whole sentences.
-func escape(s string) string {
+func Escape(s string) string {
 	var b strings.Builder
 	for len(s) > 0 {
 		r, n := utf8.DecodeRuneInString(s)

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/outcome"
 )
 
 // maxUnknowns limits the entries of Answer.Unknown.
@@ -21,8 +23,10 @@ func (k *deliveryWalk) addNote(s Step) {
 	}
 }
 
-func (k *deliveryWalk) addUnknown(text string) {
-	if a, s := k.result, (Step{Text: text}); len(a.Unknown) < maxUnknowns && !slices.Contains(a.Unknown, s) {
+func (k *deliveryWalk) addUnknown(text string) { k.addUnknownStep(Step{Text: text}) }
+
+func (k *deliveryWalk) addUnknownStep(s Step) {
+	if a := k.result; len(a.Unknown) < maxUnknowns && !slices.Contains(a.Unknown, s) {
 		a.Unknown = append(a.Unknown, s)
 	}
 }
@@ -37,6 +41,11 @@ func (r *Receiver) refuse(o *Obstacle) {
 // stop sets the verdict to NotDelivered because of the obstacle.
 func (a *Answer) stop(o Obstacle) {
 	a.Verdict, a.Rule, a.Because, a.Remedy = NotDelivered, o.Rule, &o.Step, o.chooseRemedy(a.Subject)
+	a.LikelyCause = nil
+}
+
+func (a *Answer) setDelivered() {
+	a.Verdict, a.Rule, a.Because, a.LikelyCause, a.Remedy, a.Nearest = Delivered, "", nil, nil, "", nil
 }
 
 // setVerdict derives the final verdict from the receivers and obstacles that the walk has found.
@@ -58,7 +67,6 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 		k.addNote(o.Step)
 	}
 	undecided := slices.IndexFunc(a.Receivers, func(r Receiver) bool { return r.Unknown != "" })
-	known := slices.DeleteFunc(slices.Clone(a.Receivers), func(r Receiver) bool { return r.isGuess })
 	switch {
 	case got && k.model.interest != nil:
 		a.Verdict = Delivered
@@ -68,21 +76,34 @@ func (k *deliveryWalk) setVerdict(acc *conf.Account) {
 		a.Verdict, a.Because = Unknown, &Step{Text: a.Receivers[undecided].Unknown}
 	case len(k.stops) > 0:
 		a.stop(k.stops[0])
-	case len(known) > 0:
-		a.stop(summarizeRefusals(known))
-	case len(missing) > 0:
-		a.stop(Obstacle{Rule: ByImport, Step: missing[0]})
 	case len(a.Receivers) > 0:
 		a.stop(summarizeRefusals(a.Receivers))
-		k.blamesGuess = true
+	case len(missing) > 0:
+		a.stop(Obstacle{Rule: ByImport, Step: missing[0]})
 	case k.model.interest == nil:
 		k.refuse(ByInterest, acc.Pos, "no user may subscribe to it")
 		a.Remedy = drops.SubscriptionDenied.Remedy()
 	default:
-		k.refuse(ByInterest, conf.Pos{}, "%s", NobodySubscribes)
+		text := NobodySubscribes
+		if len(k.hidingRules) > 0 {
+			text = outcome.NoKnownSubscriber
+		}
+		a.stop(Obstacle{Rule: ByInterest, Step: Step{Text: text}, Remedy: drops.Remedy(drops.NoInterest.String(), &drops.Record{Subject: a.Subject})})
 		k.noteSilentHubs()
-		for _, text := range k.unseen {
-			k.addUnknown(text)
+		for _, s := range k.unseen {
+			k.addUnknownStep(s)
+		}
+	}
+}
+
+// noteHidingRules names the rules behind which a subscriber may be. Nobody is known to be there, so none is given as the reason.
+// Its remedy is offered only for a rule that was written for such subjects, and only if nothing looks like a typo.
+func (k *deliveryWalk) noteHidingRules() {
+	a := k.result
+	for _, o := range k.hidingRules {
+		k.addUnknownStep(o.Step)
+		if o.NamesSubject && a.Rule == ByInterest && len(a.Receivers)+len(a.Nearest) == 0 && a.LikelyCause == nil {
+			a.suspect(o.Step, o.chooseRemedy(a.Subject))
 		}
 	}
 }
@@ -113,13 +134,13 @@ func summarizeRefusals(refused []Receiver) Obstacle {
 		}
 		r := &refused[i]
 		if rule == ByStream {
-			return Obstacle{Rule: rule, Step: Step{Text: r.Who + " listens on the subject, but " + r.Refused}}
+			return Obstacle{Rule: rule, Step: Step{Text: r.Who + " listens on the subject, but " + r.Refused}, Remedy: r.Remedy}
 		}
 		return Obstacle{Rule: rule, Step: Step{r.Refused, r.At}, Remedy: r.Remedy}
 	}
 	o := Obstacle{Rule: ByInterest, Step: Step{Text: "nobody who subscribes may receive it"}, Remedy: refused[0].Remedy}
-	if slices.ContainsFunc(refused, func(r Receiver) bool { return r.Rule == ByPermission }) {
-		o.Rule, o.Remedy = ByPermission, drops.SubscriptionDenied.Remedy()
+	if i := slices.IndexFunc(refused, func(r Receiver) bool { return r.Rule == ByPermission }); i >= 0 {
+		o.Rule, o.Remedy = ByPermission, cmp.Or(refused[i].Remedy, drops.SubscriptionDenied.Remedy())
 	}
 	if r := &refused[0]; len(refused) == 1 {
 		o.Step = Step{r.describe() + " subscribes to it, but " + r.Refused, r.At}

@@ -45,7 +45,7 @@ type Visit struct {
 	Outages   []Outage          `json:"outages,omitempty"`
 
 	// Denial describes a subscription to the subject that this server has refused, or else a subscriber that has left it.
-	Denial *Step `json:"denial,omitempty"`
+	Denial *MissingSubscriber `json:"denial,omitempty"`
 	// Isolation is set if the sender is not told of the subscriptions of leafnodes, and has therefore not sent the message.
 	Isolation *Obstacle `json:"isolation,omitempty"`
 	// OtherQueues are the queue groups that this server knows for the subject, and that the message is not sent for.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
@@ -34,12 +35,12 @@ type deliveryWalk struct {
 	share              *share // see currentShare
 	isStoredForSession bool   // an MQTT session without a connection gets the message
 
-	links        []Link   // this server's links that the message could take
-	leavesSight  bool     // the message goes to a server that has not explained its part
-	servedQueues []string // the queue groups that it goes there for
-	unseen       []string // where rules could hide subscribers
-	silentHubs   []*hop   // the links to hubs that have no interest, although no rule is known to hide it
-	blamesGuess  bool     // the verdict names the rule of a link behind which no subscriber is known
+	links        []Link     // this server's links that the message could take
+	leavesSight  bool       // the message goes to a server that has not explained its part
+	servedQueues []string   // the queue groups that it goes there for
+	unseen       []Step     // where subscribers could be hidden, although nothing suggests it
+	hidingRules  []Obstacle // the rules of links behind which no server can be asked
+	silentHubs   []*hop     // the links to hubs that have no interest, although no rule is known to hide it
 }
 
 // maxImportChain is the maximum length of a chain of service imports. The server has the same limit.
@@ -57,19 +58,27 @@ func (k *deliveryWalk) refuse(rule Rule, at conf.Pos, format string, v ...any) {
 // checkMaxPayload reports whether the message fits within the max_payload of the user, the account and the server.
 func (k *deliveryWalk) checkMaxPayload(acc *conf.Account) bool {
 	size := k.result.Size
-	if u := k.user; u != nil && u.maxPayload > 0 && size > u.maxPayload {
-		k.refuse(ByLimit, u.pos, "%d bytes are more than user %s may send: the payload limit is %d", size, u.name, u.maxPayload)
-		return false
+	var exceeded []Step
+	var settings []string // raising only the lowest limit would not help
+	check := func(isExceeded bool, at conf.Pos, setting, format string, v ...any) {
+		if isExceeded {
+			exceeded = append(exceeded, Step{fmt.Sprintf("%d bytes are more than ", size) + fmt.Sprintf(format, v...), at.String()})
+			settings = append(settings, setting)
+		}
 	}
-	if l := acc.Limits; l != nil && l.MaxPayload >= 0 && size > l.MaxPayload {
-		k.refuse(ByLimit, acc.Pos, "%d bytes are more than account %s may send: max_payload is %d", size, acc.Name, l.MaxPayload)
-		return false
+	if u := k.user; u != nil {
+		check(u.maxPayload > 0 && size > u.maxPayload, u.pos, "the user", "user %s may send: the payload limit is %d", u.name, u.maxPayload)
 	}
-	if m := k.model.maxPayload; m > 0 && size > m {
-		k.refuse(ByLimit, conf.Pos{}, "%d bytes are more than the server takes: max_payload is %d", size, m)
-		return false
+	if l := acc.Limits; l != nil {
+		check(l.MaxPayload >= 0 && size > l.MaxPayload, acc.Pos, "the account", "account %s may send: max_payload is %d", acc.Name, l.MaxPayload)
 	}
-	return true
+	most := k.model.maxPayload
+	check(most > 0 && size > most, conf.Pos{}, "the server", "the server takes: max_payload is %d", most)
+	if len(exceeded) > 0 {
+		remedy := fmt.Sprintf("Send a smaller message, or raise max_payload of %s to at least %d.", strings.Join(settings, " and of "), size)
+		k.result.stop(Obstacle{Rule: ByLimit, Step: exceeded[0], Remedy: remedy})
+	}
+	return len(exceeded) == 0
 }
 
 // publish simulates the delivery of the message if the user may publish to subj. Permissions apply to the subject after
@@ -239,7 +248,7 @@ func (k *deliveryWalk) followServiceImport(acc *conf.Account, im *conf.Import, s
 		return
 	}
 	if len(importChain) >= maxImportChain {
-		k.stops = append(k.stops, Obstacle{Rule: ByLimit, Step: Step{drops.Explain(drops.ImportChain.String()), im.Pos.String()}, Remedy: drops.ImportChain.Remedy()})
+		k.stops = append(k.stops, Obstacle{Rule: ByLimit, Step: Step{drops.ImportChain.Describe(), im.Pos.String()}, Remedy: drops.ImportChain.Remedy()})
 		return
 	}
 	remote := subj

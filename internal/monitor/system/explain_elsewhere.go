@@ -11,7 +11,6 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/monitor/explain"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
 const (
@@ -24,7 +23,7 @@ const (
 // noteMissingSubscriber adds to an answer without receivers what this server knows of refused subscriptions, and of subscribers
 // that have left or are in other accounts. denials are what other servers know of the first two. An answer with a subscriber
 // that a server has not been told of gets only the refusal of a leafnode connection.
-func (s *System) noteMissingSubscriber(model *explain.Model, a *explain.Answer, reached []explain.Message, denials []explain.Step) {
+func (s *System) noteMissingSubscriber(model *explain.Model, a *explain.Answer, reached []explain.Message, denials []explain.MissingSubscriber) {
 	if slices.ContainsFunc(a.Receivers, func(r explain.Receiver) bool { return r.Remedy == explain.UntoldRemedy }) {
 		noteDeniedLeafnode(a, append(s.listMissingSubscribers(reached), denials...))
 	}
@@ -35,28 +34,19 @@ func (s *System) noteMissingSubscriber(model *explain.Model, a *explain.Answer, 
 	if own == nil {
 		return
 	}
-	numNotes := len(a.Notes)
-	a.Notes = append(a.Notes, s.listMissingSubscribers(reached)...)
-	a.Notes = append(a.Notes, denials[:min(len(denials), maxOtherDenials)]...)
-	switch added := a.Notes[numNotes:]; {
-	case slices.ContainsFunc(added, func(s explain.Step) bool { return strings.HasSuffix(s.Text, byPermissions) }):
-		a.Remedy = drops.SubscriptionDenied.Remedy()
-	case len(added) > 0:
-		a.Remedy = "" // the subscriber is known, so there is no typo to look for
-	}
+	a.NoteMissingSubscribers(append(s.listMissingSubscribers(reached), denials[:min(len(denials), maxOtherDenials)]...))
 	if slices.Equal(a.Subjects, []string{a.Subject}) { // otherwise a mapping or an import has decided where the message belongs
 		model.NoteOtherAccounts(a, s.findSubscribersOutside(own, a.Subject))
 	}
 }
 
-// noteDeniedLeafnode adds the first of notes that is about a leafnode connection, whose remedy replaces the audit.
-func noteDeniedLeafnode(a *explain.Answer, notes []explain.Step) {
-	i := slices.IndexFunc(notes, func(s explain.Step) bool { return strings.HasSuffix(s.Text, reconnectLeafnode) })
-	if i < 0 {
-		return
-	}
-	if a.Notes = append(a.Notes, notes[i]); a.Remedy == explain.UntoldRemedy {
-		a.Remedy = ""
+// noteDeniedLeafnode adds the first of the subscribers that is a leafnode connection. Its remedy replaces the audit.
+func noteDeniedLeafnode(a *explain.Answer, missing []explain.MissingSubscriber) {
+	switch i := slices.IndexFunc(missing, func(m explain.MissingSubscriber) bool { return m.IsLeafnode }); {
+	case i >= 0 && a.Rule == explain.ByInterest:
+		a.NoteMissingSubscribers(missing[i : i+1])
+	case i >= 0:
+		a.Notes = append(a.Notes, explain.Step{Text: missing[i].Text + ". " + missing[i].Remedy})
 	}
 }
 
@@ -67,36 +57,29 @@ var subscriptionLimitOptions = map[string]string{
 	"server":  "max_subscriptions in the server's configuration, restart the server (a reload cannot change it)",
 }
 
-// byPermissions ends the note about a subscription that permissions have refused.
-const byPermissions = "its permissions"
-
-// reconnectLeafnode ends the note about a subscription of a leafnode connection.
-const reconnectLeafnode = "make the leafnode reconnect"
-
-func describeDeniedSubscription(d *core.DeniedSubscription) explain.Step {
-	describeLimit := func(then string) string {
-		return fmt.Sprintf("its %s's limit on subscriptions, %d per connection. Raise %s, and %s",
-			d.LimitOwner, d.Limit, subscriptionLimitOptions[d.LimitOwner], then)
-	}
+func describeDeniedSubscription(d *core.DeniedSubscription) explain.MissingSubscriber {
+	m := explain.MissingSubscriber{IsLeafnode: d.IsLeafnode}
+	who, then := fmt.Sprintf("client %q", d.Client.Name), "restart the client" // it does not subscribe again by itself
 	if d.IsLeafnode {
-		return explain.Step{Text: fmt.Sprintf("the leafnode connection with server %q tried to subscribe to it, and was refused by %s",
-			d.Client.Name, describeLimit(reconnectLeafnode))}
+		who, then = fmt.Sprintf("the leafnode connection with server %q", d.Client.Name), "make the leafnode reconnect"
+	} else if d.Client.User != "" {
+		who += " of user " + d.Client.User
 	}
-	text := fmt.Sprintf("client %q", d.Client.Name)
-	if d.Client.User != "" {
-		text += " of user " + d.Client.User
-	}
-	text += " tried to subscribe to it, and was refused by "
+	m.Text = who + " tried to subscribe to it, and was refused by "
 	if d.Limit == 0 {
-		return explain.Step{Text: text + byPermissions, At: d.Rule}
+		m.Text, m.At = m.Text+"its permissions", d.Rule
+		m.Remedy = "Allow the subject in the subscribe permissions of that user, and " + then + ". A deny entry overrides the allow list."
+		return m
 	}
-	return explain.Step{Text: text + describeLimit("restart the client")}
+	m.Text += fmt.Sprintf("its %s's limit on subscriptions, %d per connection", d.LimitOwner, d.Limit)
+	m.Remedy = fmt.Sprintf("Raise %s, and %s.", subscriptionLimitOptions[d.LimitOwner], then)
+	return m
 }
 
 // listMissingSubscribers describes the subscriptions to the messages that this server has refused, and then the subscribers that
 // have left it.
-func (s *System) listMissingSubscribers(reached []explain.Message) []explain.Step {
-	var refused, departed []explain.Step
+func (s *System) listMissingSubscribers(reached []explain.Message) []explain.MissingSubscriber {
+	var refused, departed []explain.MissingSubscriber
 	for _, m := range reached {
 		acc := s.broker.LookupAccount(m.Account)
 		if acc == nil {
@@ -111,7 +94,7 @@ func (s *System) listMissingSubscribers(reached []explain.Message) []explain.Ste
 }
 
 // findDenial returns the first of listMissingSubscribers as a note for another server, or nil.
-func (s *System) findDenial(reached []explain.Message) *explain.Step {
+func (s *System) findDenial(reached []explain.Message) *explain.MissingSubscriber {
 	notes := s.listMissingSubscribers(reached)
 	if len(notes) == 0 {
 		return nil
@@ -137,7 +120,7 @@ func (s *System) listBindings() (list []explain.Binding) {
 }
 
 // describeDepartedSubscriber says how the last subscriber of subj has left this server, and whether it is refused since.
-func describeDepartedSubscriber(acc *core.Account, subj string) []explain.Step {
+func describeDepartedSubscriber(acc *core.Account, subj string) []explain.MissingSubscriber {
 	d := acc.FindDeparture(func(d *core.Departure) bool { return d.HadSubscribed(subj) })
 	if d == nil {
 		return nil
@@ -153,10 +136,7 @@ func describeDepartedSubscriber(acc *core.Account, subj string) []explain.Step {
 	if refusal := acc.FindRefusalAfter(d); refusal != nil {
 		text, d = text+". It "+describe(refusal), refusal
 	}
-	if remedy := d.Why.Remedy(); remedy != "" {
-		text += ". " + remedy
-	}
-	return []explain.Step{{Text: text}}
+	return []explain.MissingSubscriber{{Step: explain.Step{Text: text}, Remedy: cmp.Or(d.Why.Remedy(), "Start that client again.")}}
 }
 
 // findSubscribersOutside returns a subscriber of subj for each account other than own, sorted by account. A subscription that begins

@@ -131,16 +131,17 @@ func (b *brokerInterest) addInternalReceiver(d *explain.Delivery, t *core.Target
 	switch pattern := t.Sub.Subject(); {
 	case stream != "":
 		r.Stream, r.Who = stream, fmt.Sprintf("stream %q", stream)
-		r.Refused, r.Unknown = b.askStream(t, stream)
+		b.askStream(t, &r)
 	case t.Sub.IsOfflineStream():
-		e, isTaken := b.probeStream(t, 0)
+		probe, isTaken := b.probeStream(t, 0)
 		if !isTaken { // the stream is served after all, or another one has the subject
 			return
 		}
 		r.Who, r.Refused = "a stream", "it is offline"
-		if e != nil {
-			r.Stream, r.Who = e.Stream, fmt.Sprintf("stream %q", e.Stream)
-			r.Refused, _ = explain.DescribeStreamOutcome(e)
+		if probe != nil {
+			r.Stream = probe.Events[1].Stream
+			r.Who = fmt.Sprintf("stream %q", r.Stream)
+			r.SetStreamOutcome(probe)
 		}
 	case strings.HasPrefix(pattern, protocol.MQTTPublishPrefix):
 		d.Republished = strings.TrimPrefix(t.Subject, protocol.MQTTPublishPrefix)
@@ -156,27 +157,28 @@ func (b *brokerInterest) addInternalReceiver(d *explain.Delivery, t *core.Target
 	d.Receivers = append(d.Receivers, r)
 }
 
-// askStream returns why the stream behind t would not store the message, or why that is unknown.
-func (b *brokerInterest) askStream(t *core.Target, name string) (refusal, unknown string) {
+// askStream records in r why the stream behind t would not store the message, or why that is unknown.
+func (b *brokerInterest) askStream(t *core.Target, r *explain.Receiver) {
 	if b.isUnsent {
-		return "", "" // the sender knows what stops the message
+		return // the sender knows what stops the message
 	}
 	size := b.preview.Size
 	if most := int(b.system.monitor.Options().MaxPayload); most > 0 {
 		size = min(size, most) // another server has named the size
 	}
-	switch e, isTaken := b.probeStream(t, size); {
+	switch probe, isTaken := b.probeStream(t, size); {
 	case !isTaken:
-		return "it is closing", ""
-	case e != nil:
-		return explain.DescribeStreamOutcome(e)
+		r.Refused = "it is closing"
+	case probe != nil:
+		r.SetStreamOutcome(probe)
+	default:
+		r.Unknown = fmt.Sprintf("whether stream %q would store it is unknown: it did not answer in time", r.Stream)
 	}
-	return "", fmt.Sprintf("whether stream %q would store it is unknown: it did not answer in time", name)
 }
 
-// probeStream returns the event of the stream behind t for a message of the given size in bytes, or nil if it does not answer in
-// time. isTaken is false if its subscription has declined the message.
-func (b *brokerInterest) probeStream(t *core.Target, size int) (e *trace.Event, isTaken bool) {
+// probeStream returns the trace of a message of the given size in bytes, whose second event is that of the stream behind t, or
+// nil if the stream does not answer in time. isTaken is false if its subscription has declined the message.
+func (b *brokerInterest) probeStream(t *core.Target, size int) (probe *trace.Message, isTaken bool) {
 	inbox, err := b.system.newExplainInbox(1)
 	if err != nil {
 		return nil, true
@@ -196,7 +198,7 @@ func (b *brokerInterest) probeStream(t *core.Target, size int) (e *trace.Event, 
 	if err != nil || len(m.Events) < 2 {
 		return nil, true
 	}
-	return &m.Events[1], true
+	return m, true
 }
 
 // describeLink describes the link of t, and the message v as it would arrive at the other end.

@@ -81,11 +81,11 @@ var (
 // otherServers implements explain.Servers through the system account.
 type otherServers struct {
 	system   *System
-	deadline time.Time        // at most explain.MaxWait after the first question
-	inbox    *explainInbox    // nil until the first question
-	outages  []explain.Outage // of the servers that have answered
-	linked   []string         // the names of the servers to which those have links
-	denials  []explain.Step   // the subscribers that those have refused or lost
+	deadline time.Time                   // at most explain.MaxWait after the first question
+	inbox    *explainInbox               // nil until the first question
+	outages  []explain.Outage            // of the servers that have answered
+	linked   []string                    // the names of the servers to which those have links
+	denials  []explain.MissingSubscriber // the subscribers that those have refused or lost
 }
 
 // Ask implements explain.Servers.

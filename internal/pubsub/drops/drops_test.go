@@ -23,7 +23,7 @@ func TestNames(t *testing.T) {
 		if !strings.Contains(string(manual), "\n| `"+name+"` |") {
 			t.Errorf("docs/reference/drops.md does not explain %s", name)
 		}
-		if Explain(name) == "" {
+		if Explain(name) == "" || r.Remedy() == "" || ParseReason(name) != r {
 			t.Errorf("nothing explains %s to people", name)
 		}
 		seen[name] = true
@@ -37,10 +37,40 @@ func TestReasonsOfTraces(t *testing.T) {
 		trace.NotDeliveredSubscriptionDenied: SubscriptionDenied, trace.NotDeliveredSubscriptionClosed: SubscriptionClosed,
 		trace.NotDeliveredClientClosed: ClientClosed, trace.NotDeliveredAutoUnsubscribe: AutoUnsubscribe, trace.NotDeliveredFastProducer: SlowConsumer,
 	} {
-		if got := ReasonFromTrace(text); got != want {
+		if got := ReasonFromTrace(text); got != want || Classify(trace.EgressType, text).Reason != want {
 			t.Errorf("%q is %s, want %s", text, got, want)
 		}
 	}
+}
+
+func TestClassify(t *testing.T) {
+	for _, c := range []struct {
+		where trace.EventType
+		text  string
+		want  Reason
+	}{
+		{trace.InType, trace.PublishDenied("a"), PublishDenied},
+		{trace.InType, trace.ReplyDenied("a"), PublishDenied},
+		{trace.InType, trace.NotDeliveredInjectedFault, InjectedFault},
+		{trace.InType, trace.MaxPayload, MaxPayload},
+		{trace.JetStreamType, trace.MaxPayload, StreamLimits},
+		{trace.JetStreamType, `last msgid mismatch: "exceeded" vs "duplicate"`, StreamRefused},
+		{trace.EgressType, trace.NotDeliveredWouldExecute, NoTraceSupport},
+		{trace.EgressType, "from a later release", Unclassified},
+	} {
+		if got := Classify(c.where, c.text); got.Reason != c.want || got.Text == "" || got.Label == "" {
+			t.Errorf("%s %q: got %+v, want %s", c.where, c.text, got, c.want)
+		}
+	}
+}
+
+func FuzzClassify(f *testing.F) {
+	f.Add(`a"\x`)
+	f.Fuzz(func(t *testing.T, subject string) {
+		if got := Classify(trace.InType, trace.PublishDenied(subject)).Subject; got != subject {
+			t.Errorf("got %q, want %q", got, subject)
+		}
+	})
 }
 
 func TestDescribeGap(t *testing.T) {

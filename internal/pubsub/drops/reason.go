@@ -1,11 +1,5 @@
 package drops
 
-import (
-	"cmp"
-
-	"github.com/midge-nats/midge/trace"
-)
-
 // Reason is why a message was discarded.
 type Reason uint8
 
@@ -44,62 +38,171 @@ const (
 	reasonCount
 )
 
-// reasonNames holds the name of each reason, as shown in monitoring pages and metrics.
-var reasonNames = [reasonCount]string{
-	NoInterest: "no_interest", PublishDenied: "publish_denied", SubscriptionDenied: "subscription_denied", NoEcho: "no_echo",
-	AutoUnsubscribe: "auto_unsubscribe", SubscriptionClosed: "subscription_closed", ClientClosed: "client_closed",
-	SlowConsumer: "slow_consumer", LinkDown: "link_down", MaxPayload: "max_payload", Mapping: "mapping", ImportChain: "import_chain",
-	UnknownAccount: "unknown_account", TraceDenied: "trace_denied", NoTraceSupport: "no_trace_support", Duplicate: "duplicate",
-	StreamLimits: "stream_limits", StreamRefused: "stream_refused", StreamNoInterest: "stream_no_interest", TooManyRequests: "too_many_requests",
-	MaxDeliveries: "max_deliveries", Expired: "expired", SubjectTooLong: "subject_too_long", LinkLimit: "link_limit",
-	StreamNoLeader: "stream_no_leader", StreamUnconfirmed: "stream_unconfirmed",
-	InjectedFault: "injected_fault", MQTTTopic: "mqtt_topic", MQTTPacketSize: "mqtt_packet_size", JetStreamDomain: "jetstream_domain",
+// Unclassified is the reason of an error whose text Classify does not know. No drop is counted under it.
+const Unclassified = reasonCount
+
+// A loss means that a receiver has missed a message that it wanted. Otherwise nobody wanted the message, or had it already.
+const loss, noLoss = true, false
+
+// reasons has all that is said about each reason.
+var reasons = [reasonCount + 1]struct {
+	name         string
+	isLoss       bool
+	text, remedy string
+}{
+	NoInterest: {
+		"no_interest", noLoss, "nobody subscribes to it",
+		"Check the spelling of the subject, and that the subscriber runs, in this account or behind an import. To keep messages for an absent subscriber, use a stream.",
+	},
+	PublishDenied: {
+		"publish_denied", loss, "its sender may not publish it",
+		"Allow the subject in the publish permissions of the sender's user, or in the rules of the link that it has to cross.",
+	},
+	SubscriptionDenied: {
+		"subscription_denied", loss, "a subscriber, or another server, may not receive it",
+		"Allow the subject in the subscribe permissions of the receiver's user, or in the rules of the link to it.",
+	},
+	NoEcho: {
+		"no_echo", noLoss, "the subscriber published it, and has echo turned off",
+		"Nothing is lost. If the client wants its own messages, connect it with echo.",
+	},
+	AutoUnsubscribe: {
+		"auto_unsubscribe", noLoss, "the subscription has reached its auto-unsubscribe limit",
+		"Nothing is lost. If the subscriber wants more messages, raise its limit.",
+	},
+	SubscriptionClosed: {
+		"subscription_closed", noLoss, "the subscriber had just unsubscribed",
+		"If the subscriber wants the messages that are under way, drain the subscription instead of unsubscribing.",
+	},
+	ClientClosed: {
+		"client_closed", loss, "the client disconnected before it was written",
+		"Drain the connection before closing it. If the client did not close it, /connz?state=closed says why it ended.",
+	},
+	SlowConsumer: {
+		"slow_consumer", loss, "the client or server reads too slowly",
+		"Make the receiver read faster, share its work in a queue group, or raise max_pending and write_deadline.",
+	},
+	LinkDown: {
+		"link_down", loss, "the link to another server ended before it was written",
+		"midge explain names the links that are down, and why. To survive the loss of a link, publish to a stream and wait for its acknowledgement.",
+	},
+	MaxPayload: {
+		"max_payload", loss, "it is larger than its sender may send",
+		"Send a smaller message, or raise max_payload of the server, the account or the user.",
+	},
+	Mapping: {
+		"mapping", loss, "the weights of a mapping do not add up to 100 %",
+		"If the loss is not intended, make the weights of the mapping add up to 100 %. If an import is on the way, check that its transform fits the subject.",
+	},
+	ImportChain: {
+		"import_chain", loss, "it has passed through too many service imports",
+		"Look for service imports that lead in a circle, or shorten the chain.",
+	},
+	UnknownAccount: {
+		"unknown_account", loss, "another server sent it for an account that this one does not have",
+		"Define the account on all servers of the cluster, or check that this server's resolver can fetch it.",
+	},
+	TraceDenied: {
+		"trace_denied", loss, "its sender may not publish to the trace destination",
+		"Allow the sender to publish to the subject in its Nats-Trace-Dest header, or leave the header out.",
+	},
+	NoTraceSupport: {
+		"no_trace_support", noLoss, "it is trace-only, and the next server does not support tracing",
+		"Nothing was meant to be delivered. To trace beyond that server, upgrade it.",
+	},
+	Duplicate: {
+		"duplicate", noLoss, "the stream has a message with its Nats-Msg-Id",
+		"Nothing is lost if it was sent twice. If it is another message, give it another Nats-Msg-Id.",
+	},
+	StreamLimits: {
+		"stream_limits", loss, "it exceeds the limits or the free space of the stream, account or server",
+		"Raise the limit of the stream, the account or the server, or remove messages. With discard: old, a stream makes room by itself.",
+	},
+	StreamRefused: {
+		"stream_refused", loss, "the stream rejected it",
+		"Correct what the stream's error names. A publisher that waits for its acknowledgement gets the same error.",
+	},
+	StreamNoInterest: {
+		"stream_no_interest", noLoss, "no consumer of the stream has interest in it",
+		"A stream with interest retention keeps only what a consumer wants: create the consumer before publishing, and check its filter.",
+	},
+	TooManyRequests: {
+		"too_many_requests", loss, "too many requests are pending for the stream, the JetStream API or an imported service",
+		"Send fewer requests at a time, or wait for acknowledgements. If a stream is the receiver, check whether its disk or its replicas are slow.",
+	},
+	MaxDeliveries: {
+		"max_deliveries", loss, "the consumer has reached max_deliver for it",
+		"Find out why the client does not acknowledge the message, or raise max_deliver. The consumer does not deliver it again.",
+	},
+	Expired: {
+		"expired", loss, "it expired in the stream",
+		"Let the receiver catch up sooner, or raise max_age or the message's time to live.",
+	},
+	SubjectTooLong: {
+		"subject_too_long", loss, "a mapping or transform has made its subject too long",
+		"Shorten the subject, or the result of the mapping or transform, or raise max_control_line.",
+	},
+	LinkLimit: {
+		"link_limit", loss, "its payload or control line is more than another server accepts",
+		"Give all servers the same max_payload and max_control_line, or send a smaller message.",
+	},
+	StreamNoLeader: {
+		"stream_no_leader", loss, "the stream of its subject has no leader, or its only server is offline",
+		"Bring back a majority of the stream's servers; if they run, see their logs. A publisher that waits for its acknowledgement can send the message again.",
+	},
+	StreamUnconfirmed: {
+		"stream_unconfirmed", loss, "the stream lost its leader or its disk failed during the commit, so the message may or may not be stored",
+		"Send it again with the same Nats-Msg-Id, so that the stream stores it once.",
+	},
+	InjectedFault: {
+		"injected_fault", loss, "an injected fault discarded it",
+		"Remove the injected fault when the test is over.",
+	},
+	MQTTTopic: {
+		"mqtt_topic", loss, "its subject is not a valid topic for an MQTT subscriber",
+		"Publish to a subject in valid UTF-8, without +, # or NUL.",
+	},
+	MQTTPacketSize: {
+		"mqtt_packet_size", loss, "it is larger than an MQTT subscriber accepts",
+		"Send a smaller message, or raise the Maximum Packet Size of the MQTT client.",
+	},
+	JetStreamDomain: {
+		"jetstream_domain", loss, "it names no JetStream domain, so it does not cross the leafnode connection that leads to JetStream",
+		"Give the client the JetStream domain, or set default_js_domain for its account.",
+	},
+	Unclassified: {"unknown", loss, "a reason that this version of midge does not know", ""},
+}
+
+// ParseReason returns the reason with the given name, or Unclassified if this version of midge has none.
+func ParseReason(name string) Reason {
+	for r := range reasonCount {
+		if reasons[r].name == name {
+			return r
+		}
+	}
+	return Unclassified
 }
 
 // String returns the reason's name, as shown in monitoring pages and metrics.
-func (r Reason) String() string { return reasonNames[r] }
+func (r Reason) String() string { return reasons[r].name }
 
-// reasonDescriptions holds a human-readable description of each reason.
-var reasonDescriptions = [reasonCount]string{
-	NoInterest:         "nobody subscribes to it",
-	PublishDenied:      "its sender may not publish it",
-	SubscriptionDenied: "a subscriber, or another server, may not receive it",
-	NoEcho:             "the subscriber published it, and has echo turned off",
-	AutoUnsubscribe:    "the subscription has reached its auto-unsubscribe limit",
-	SubscriptionClosed: "the subscriber had just unsubscribed",
-	ClientClosed:       "the client disconnected before it was written",
-	SlowConsumer:       "the client or server reads too slowly",
-	LinkDown:           "the link to another server ended before it was written",
-	MaxPayload:         "it is larger than its sender may send",
-	Mapping:            "the weights of a mapping do not add up to 100 %",
-	ImportChain:        "it has passed through too many service imports",
-	UnknownAccount:     "another server sent it for an account that this one does not have",
-	TraceDenied:        "its sender may not publish to the trace destination",
-	NoTraceSupport:     "it is trace-only, and the next server does not support tracing",
-	Duplicate:          "the stream has a message with its Nats-Msg-Id",
-	StreamLimits:       "it exceeds the limits or the free space of the stream, account or server",
-	StreamRefused:      "the stream rejected it",
-	StreamNoInterest:   "no consumer of the stream has interest in it",
-	TooManyRequests:    "too many requests are pending for the stream, the JetStream API or an imported service",
-	MaxDeliveries:      "the consumer has reached max_deliver for it",
-	Expired:            "it expired in the stream",
-	SubjectTooLong:     "a mapping or transform has made its subject too long",
-	LinkLimit:          "its payload or control line is more than another server accepts",
-	StreamNoLeader:     "the stream of its subject has no leader, or its only server is offline",
-	StreamUnconfirmed:  "the stream lost its leader or its disk failed during the commit, so the message may or may not be stored",
-	InjectedFault:      "an injected fault discarded it",
-	MQTTTopic:          "its subject is not a valid topic for an MQTT subscriber",
-	MQTTPacketSize:     "it is larger than an MQTT subscriber accepts",
-	JetStreamDomain:    "it names no JetStream domain, so it does not cross the leafnode connection that leads to JetStream",
-}
+// Describe returns the reason as a clause about the message.
+func (r Reason) Describe() string { return reasons[r].text }
+
+// Remedy returns what to do about a drop of which only the reason is known.
+func (r Reason) Remedy() string { return reasons[r].remedy }
+
+// IsLoss reports whether the reason means that a receiver missed a message that it wanted.
+func (r Reason) IsLoss() bool { return reasons[r].isLoss }
+
+// IsLoss is Reason.IsLoss for the name of a reason.
+func IsLoss(name string) bool { return ParseReason(name).IsLoss() }
 
 // Explain returns the description of the reason with the given name, or "" if this version of midge has no such
 // reason.
 func Explain(name string) string {
-	for r, n := range reasonNames {
-		if n == name {
-			return reasonDescriptions[r]
-		}
+	if r := ParseReason(name); r != Unclassified {
+		return r.Describe()
 	}
 	return ""
 }
@@ -116,46 +219,5 @@ func (e *Entry) Explain() string {
 	case e.Reason == StreamLimits.String() && e.Consumer != "":
 		return "a limit of the stream removed it before a consumer had handled it"
 	}
-	return cmp.Or(Explain(e.Reason), "a reason that this version of midge does not know")
-}
-
-// IsLoss reports whether the named reason means that a receiver missed a message that it wanted. The other reasons only
-// say that somebody did not want the message, or had it already.
-func IsLoss(name string) bool {
-	for _, r := range [...]Reason{NoInterest, NoEcho, AutoUnsubscribe, SubscriptionClosed, Duplicate, StreamNoInterest} {
-		if name == r.String() {
-			return false
-		}
-	}
-	return true
-}
-
-// ReasonFromTrace returns the Reason that corresponds to text, the error that a trace event reports for an undelivered
-// message. [T-31]
-func ReasonFromTrace(text string) Reason {
-	switch text {
-	case trace.NotDeliveredNoEcho:
-		return NoEcho
-	case trace.NotDeliveredPublishDenied:
-		return PublishDenied
-	case trace.NotDeliveredSubscriptionDenied:
-		return SubscriptionDenied
-	case trace.NotDeliveredSubscriptionClosed:
-		return SubscriptionClosed
-	case trace.NotDeliveredAutoUnsubscribe:
-		return AutoUnsubscribe
-	case trace.NotDeliveredFastProducer:
-		return SlowConsumer
-	case trace.NotDeliveredNoSupport:
-		return NoTraceSupport
-	case trace.NotDeliveredTooLarge, trace.NotDeliveredControlLine:
-		return LinkLimit
-	case trace.NotDeliveredMQTTTopic:
-		return MQTTTopic
-	case trace.NotDeliveredMQTTPacketSize:
-		return MQTTPacketSize
-	case trace.NotDeliveredInjectedFault:
-		return InjectedFault
-	}
-	return ClientClosed
+	return ParseReason(e.Reason).Describe()
 }

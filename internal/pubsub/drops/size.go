@@ -2,7 +2,8 @@ package drops
 
 import (
 	"fmt"
-	"strings"
+
+	"github.com/midge-nats/midge/trace"
 )
 
 // tooLargeDetail begins the detail of a message that exceeds its stream's max_msg_size. Its first words are the stream's error.
@@ -14,10 +15,6 @@ func DescribeTooLarge(size, limit int) string {
 }
 
 // IsTooLarge reports whether a stream has refused the message because of its max_msg_size.
-func (x *Record) IsTooLarge() bool { return strings.HasPrefix(x.Detail, tooLargeDetail) }
-
-// exceedsSharedLimit reports whether a stream has refused the message for lack of the space that it shares with others. The detail
-// then begins with one of these errors of the JetStream API.
-func (x *Record) exceedsSharedLimit() bool {
-	return strings.HasPrefix(x.Detail, "resource limits exceeded for account") || strings.HasPrefix(x.Detail, "insufficient resources: the server's max_")
+func (x *Record) IsTooLarge() bool {
+	return Classify(trace.JetStreamType, x.Detail).Setting == maxMsgSize
 }

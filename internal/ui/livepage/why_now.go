@@ -178,6 +178,12 @@ func (s *statements) addHints(a *explain.Answer) {
 			s.say(note.At, "Note: %s.", note.Text)
 		}
 	}
+	if cause := a.LikelyCause; cause != nil {
+		s.say(cause.At, "Note: %s.", cause.Text) // it may be something unknown
+		if a.Remedy != "" {
+			s.say("", "%s", capitalize(a.Remedy))
+		}
+	}
 }
 
 // listSteps lists the mappings and imports that apply to the subject.

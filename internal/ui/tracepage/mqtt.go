@@ -24,6 +24,6 @@ func mqttPhrase(m *trace.MQTT) []phrasePart {
 func (w *waterfall) addMQTTStores(i int) {
 	v := &w.visits[i]
 	for _, store := range v.node.Message.Ingress().MQTT.Stores() {
-		w.steps = append(w.steps, waterfallRow{Visit: i, Depth: v.depth + 1, Icon: "stream", Label: store, Phrase: makePhrase("written to the " + store), isMQTTStore: true})
+		w.steps = append(w.steps, waterfallRow{Visit: i, Depth: v.depth + 1, Icon: "stream", Label: store, Phrase: makePhrase("written to the " + store)})
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/monitor/explain"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/outcome"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -53,11 +53,8 @@ type waterfallRow struct {
 	At      string           // time since the message entered the first server
 	Bars    []bar
 
-	endsUnseen         bool // the trace ends here without showing whether anybody got the message
-	isOnWayBack        bool // the step is one of the response
-	isMQTTStore        bool // the stream is one of the MQTT stores, which Label names
-	noInterest         bool // a stream did not store the message because no consumer wants it
-	storeResultPending bool // the trace was sent before the stream had decided whether to store the message
+	event      *trace.Event // the event that the row shows, or nil
+	isTraceEnd bool         // the row says why the trace ends at its server
 }
 
 // Indent returns the step's indentation level, capped at the deepest level that the style sheet defines.
@@ -99,9 +96,6 @@ func newWaterfall(r *Report) *waterfall {
 		w.addArrivalRow(i)
 		w.addEventRows(i)
 	}
-	for i := range w.steps {
-		w.steps[i].isOnWayBack = w.visits[w.steps[i].Visit].isOnWayBack
-	}
 	return w
 }
 
@@ -141,13 +135,13 @@ func (w *waterfall) addEventRows(i int) {
 // addTraceEndRow adds a step that explains why the trace ends at the ith server, unless one of the server's events already does.
 func (w *waterfall) addTraceEndRow(i int) {
 	v := &w.visits[i]
-	s := waterfallRow{Visit: i, Depth: v.depth + 1, Icon: "quiet", endsUnseen: true}
+	s := waterfallRow{Visit: i, Depth: v.depth + 1, Icon: "quiet", isTraceEnd: true}
 	ending, name := v.node.Ending()
 	switch ending {
 	case link.NoEnding:
 		return
 	case link.AtAPI:
-		s.Icon, s.Label, s.Phrase, s.endsUnseen = "api", name, makePhrase("a request to the "+name+", where the trace ends"), false
+		s.Icon, s.Label, s.Phrase = "api", name, makePhrase("a request to the "+name+", where the trace ends")
 	case link.MaybeService:
 		s.Label, s.Phrase = "the server itself", makePhrase("addressed to the server itself, where the trace ends")
 	case link.InDomain:
@@ -155,16 +149,12 @@ func (w *waterfall) addTraceEndRow(i int) {
 	case link.InAccount:
 		s.Label, s.Phrase = "no receiver shown", makePhrase("account", name, "has no receiver, or does not show it (allow_trace)")
 	case link.NoInterest:
-		s.Fault = &deliveryFailure{explain.ByInterest, "no interest", explain.NobodySubscribes}
-		if rule := v.node.Message.Ingress().Rule; rule != "" {
-			s.Fault.Text = "no subscriber is known; " + SanitizeText(rule)
-		}
-		if slices.ContainsFunc(v.node.Message.Events, func(e trace.Event) bool { return e.Dropped }) {
-			s.Fault = &deliveryFailure{explain.ByMapping, "mapping", drops.Explain(drops.Mapping.String())}
+		if end := outcome.JudgeServer(v.node).FindMainFailure(); end != nil {
+			s.Fault = describeDeadEnd(end)
 		}
 	}
 	// Prefer the reason given by midge explain, which has more information than the trace.
-	if why := w.explanation; why != nil && why.Because != nil && (ending == link.NoInterest || ending == link.InAccount) {
+	if why := w.explanation; isStopped(why) && (ending == link.NoInterest || ending == link.InAccount) {
 		s.Fault = &deliveryFailure{why.Rule, string(why.Rule), SanitizeText(why.Because.Text)}
 	}
 	if s.Fault != nil {
@@ -176,7 +166,7 @@ func (w *waterfall) addTraceEndRow(i int) {
 // addArrivalRow adds the step for the message's arrival at the ith server of its path.
 func (w *waterfall) addArrivalRow(i int) {
 	v := &w.visits[i]
-	s := waterfallRow{Visit: i, Arrival: true, Icon: "server", Label: v.server(), Depth: v.depth, Fault: v.fault}
+	s := waterfallRow{Visit: i, Arrival: true, Icon: "server", Label: v.server(), Depth: v.depth, Fault: v.fault, event: v.via}
 	by := ""
 	if v.via != nil {
 		by = "by " + v.via.Kind.String()
@@ -202,7 +192,9 @@ func (w *waterfall) addArrivalRow(i int) {
 		s.Phrase = append(s.Phrase, phrasePart{Text: "(no trace came from it)"})
 	default:
 		s.Phrase = append(s.Phrase, mqttPhrase(v.node.Message.Ingress().MQTT)...)
-		if s.Fault = deliveryFailureOf(v.node.Message.Ingress()); s.Fault != nil {
+		s.event = v.node.Message.Ingress()
+		s.Fault = deliveryFailureOf(s.event)
+		if s.Fault != nil {
 			s.Phrase = append(s.Phrase, phrasePart{Text: "refused the message"})
 		}
 	}
@@ -256,7 +248,7 @@ func (w *waterfall) bar(class string, from, to time.Duration) bar {
 
 // rowForEvent returns the step for an event. The event must not be a forward to another server.
 func (w *waterfall) rowForEvent(e *trace.Event) waterfallRow {
-	s := waterfallRow{Fault: deliveryFailureOf(e)}
+	s := waterfallRow{Fault: deliveryFailureOf(e), event: e}
 	switch e.Type {
 	case trace.MappingType:
 		s.Icon, s.Label, s.Phrase = "mapping", e.To, makePhrase("mapped to", e.To)
@@ -264,7 +256,6 @@ func (w *waterfall) rowForEvent(e *trace.Event) waterfallRow {
 		s.Icon, s.Label, s.Phrase = "account", e.Account, makePhrase("crosses into account", e.Account, "as", e.To)
 	case trace.JetStreamType:
 		s.Icon, s.Label, s.Phrase = "stream", e.Stream, append(w.storedPhrase(e), storageDetailPhrase(e)...)
-		s.noInterest, s.storeResultPending = e.NoInterest, e.StoredSubject == ""
 	default:
 		w.fillDeliveryRow(&s, e)
 	}

@@ -1,6 +1,7 @@
 package tracepage
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/midge-nats/midge/trace"
@@ -20,9 +21,9 @@ func TestDetailPhrase(t *testing.T) {
 
 // The page does not claim that a stream has lost a message which it may still store.
 func TestUnconfirmedCommitIsNoLoss(t *testing.T) {
-	w := &waterfall{steps: []waterfallRow{{Icon: "stream"}}}
-	w.steps = append(w.steps, w.rowForEvent(&trace.Event{Type: trace.JetStreamType, Stream: "S", Error: trace.CommitUnconfirmed}))
-	if got := w.buildVerdict(new(Report)).Text; got != "Delivered to 1 stream; not confirmed by 1 stream." {
+	stored := trace.Event{Type: trace.JetStreamType, Stream: "R", StoredSubject: "a"}
+	r := report(t, message("N1", "", 0, ingressEvent(trace.Client), stored, trace.Event{Type: trace.JetStreamType, Stream: "S", Error: trace.CommitUnconfirmed}))
+	if got := newWaterfall(r).buildVerdict(r).Text; !strings.HasPrefix(got, "Delivered to 1 stream; not confirmed by 1 stream.") {
 		t.Error(got)
 	}
 }

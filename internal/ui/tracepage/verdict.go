@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/trace/outcome"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -23,31 +24,22 @@ type verdict struct {
 
 // buildDeliveryVerdict says how many clients and streams received the message, or why none did.
 func (w *waterfall) buildDeliveryVerdict(r *Report) verdict {
-	clients, streams, lost, unconfirmed := 0, 0, 0, 0
-	var others []string // receivers that cannot be counted
-	for _, s := range w.steps {
-		switch {
-		case s.isOnWayBack:
-		case s.Fault != nil && s.Fault.Text == trace.CommitUnconfirmed:
-			unconfirmed++
-		case s.Fault != nil:
-			lost++
-		case s.Icon == "client" || s.Icon == "queue":
-			clients++
-		case s.isMQTTStore || s.Icon == "api":
-			others = append(others, "the "+s.Label)
-		case s.Icon == "stream" && !s.noInterest && !s.storeResultPending:
-			streams++
-		case s.Icon == "inside":
-			others = append(others, "receivers inside "+SanitizeText(w.visits[s.Visit].server()))
-		}
+	o := outcome.Judge(r.Root)
+	if len(o.Receivers) == 0 {
+		return w.undeliveredVerdict(r, o)
 	}
-	if clients+streams+len(others) == 0 {
-		return w.undeliveredVerdict(r)
+	clients, streams := len(outcome.Select(o.Receivers, outcome.Client)), len(outcome.Select(o.Receivers, outcome.Stream))
+	lost, unconfirmed := len(o.ListLosses()), len(outcome.Select(o.Unseen, outcome.Stream))
+	var others []string // receivers that cannot be counted
+	for _, end := range outcome.Select(o.Receivers, outcome.MQTTStore, outcome.API) {
+		others = append(others, "the "+end.Name)
+	}
+	for _, end := range outcome.Select(o.Receivers, outcome.Domain) {
+		others = append(others, "receivers inside "+SanitizeText(end.Name))
 	}
 	var to []string
 	if clients > 0 {
-		to = append(to, receiverCountQualifier(r)+formatCount(clients, "client", "clients"))
+		to = append(to, receiverCountQualifier(o)+formatCount(clients, "client", "clients"))
 	}
 	if streams > 0 {
 		to = append(to, formatCount(streams, "stream", "streams"))
@@ -72,31 +64,46 @@ func (w *waterfall) buildDeliveryVerdict(r *Report) verdict {
 	return v
 }
 
-// undeliveredVerdict returns the verdict for a message that nobody received, with the reason if it is known.
-func (w *waterfall) undeliveredVerdict(r *Report) verdict {
-	if why := r.Explanation; why != nil && why.Because != nil {
+// undeliveredVerdict returns the verdict for a message whose trace shows no receiver, with the reason if it is known.
+func (w *waterfall) undeliveredVerdict(r *Report, o *outcome.Outcome) verdict {
+	if why := r.Explanation; isStopped(why) {
 		return verdict{Class: "bad", Text: notDeliveredSentence(why.Rule, why.Because.Text), At: SanitizeText(why.Because.At)}
 	}
-	for _, s := range w.steps {
-		switch {
-		case s.Fault == nil || s.isOnWayBack:
-		// Include the step's phrase, because it names the receiver that did not get the message.
-		case s.Fault.Rule == "" && !s.Arrival && len(s.Phrase) > 0:
-			return verdict{Class: "bad", Text: capitalize(plainText(s.Phrase)) + ": " + s.Fault.Text + "."}
-		default:
-			return verdict{Class: "bad", Text: notDeliveredSentence(s.Fault.Rule, s.Fault.Text)}
+	if o.IsPartial() {
+		end := &o.Unseen[0]
+		if s := w.findRow(end); s != nil && s.Fault == nil && !s.Arrival {
+			return verdict{Class: "partly", Text: capitalize(plainText(s.Phrase)) + "."}
+		}
+		return verdict{Class: "partly", Text: "Whether anybody got it is unknown: " + SanitizeText(end.DescribeUnseen()) + "."}
+	}
+	end := o.FindMainFailure()
+	switch s := w.findRow(end); {
+	case s == nil:
+		fault := describeDeadEnd(end)
+		return verdict{Class: "bad", Text: notDeliveredSentence(fault.Rule, fault.Text)}
+	case s.Fault == nil: // a stream that no consumer wants it from
+		return verdict{Class: "bad", Text: notDeliveredSentence("", plainText(s.Phrase))}
+	case end.Place == outcome.Stream || (end.Place == outcome.Client && s.Fault.Rule == ""): // the phrase names the receiver
+		return verdict{Class: "bad", Text: capitalize(plainText(s.Phrase)) + ": " + s.Fault.Text + "."}
+	default:
+		return verdict{Class: "bad", Text: notDeliveredSentence(s.Fault.Rule, s.Fault.Text)}
+	}
+}
+
+// isStopped reports whether an explanation, which may be nil, names the rule that stops the message.
+func isStopped(why *explain.Answer) bool {
+	return why != nil && why.Verdict == explain.NotDelivered && why.Because != nil
+}
+
+// findRow returns the row that shows the end of a path, or nil.
+func (w *waterfall) findRow(end *outcome.End) *waterfallRow {
+	for i := range w.steps {
+		s := &w.steps[i]
+		if s.event == end.Event && (s.event != nil || (s.isTraceEnd && w.visits[s.Visit].node == end.Node)) {
+			return s
 		}
 	}
-	if i := slices.IndexFunc(w.steps, func(s waterfallRow) bool { return s.storeResultPending }); i >= 0 {
-		return verdict{Class: "partly", Text: capitalize(plainText(w.steps[i].Phrase)) + "."}
-	}
-	if i := slices.IndexFunc(w.steps, func(s waterfallRow) bool { return s.noInterest }); i >= 0 {
-		return verdict{Class: "bad", Text: notDeliveredSentence("", plainText(w.steps[i].Phrase))}
-	}
-	if i := slices.IndexFunc(w.steps, func(s waterfallRow) bool { return s.endsUnseen }); i >= 0 {
-		return verdict{Class: "partly", Text: capitalize(plainText(w.steps[i].Phrase)) + "."}
-	}
-	return verdict{Class: "partly", Text: "Nothing is known of who got it."}
+	return nil
 }
 
 func notDeliveredSentence(rule explain.Rule, text string) string {
@@ -108,7 +115,10 @@ func notDeliveredSentence(rule explain.Rule, text string) string {
 }
 
 // capitalize returns s with its first letter in upper case. That letter must be ASCII.
-func capitalize(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
+func capitalize(s string) string {
+	n := min(len(s), 1)
+	return strings.ToUpper(s[:n]) + s[n:]
+}
 
 // appliedRules returns the configuration rules that affected the message's delivery. If the only such rule is the one
 // that stopped the message, it is left out, because the top of the page already shows it.
@@ -127,21 +137,19 @@ func appliedRules(why *explain.Answer) (list []explain.Step) {
 			list = append(list, n)
 		}
 	}
+	list = append(list, why.Unknown...)
 	for i := range list {
 		list[i] = explain.Step{Text: SanitizeText(list[i].Text), At: SanitizeText(list[i].At)}
 	}
 	return list
 }
 
-// receiverCountQualifier returns "at least " if the trace may show too few receivers, and "" otherwise. Receivers may be missing
-// if a server omitted events from its trace, or if a tracing domain hides them.
-func receiverCountQualifier(r *Report) (words string) {
-	r.Root.Walk(func(n *link.Node) {
-		if n.Message.OmittedEvents > 0 || n.IsGap() {
-			words = "at least "
-		}
-	})
-	return words
+// receiverCountQualifier returns "at least " if the trace lacks a server, or some events of one, and "" otherwise.
+func receiverCountQualifier(o *outcome.Outcome) string {
+	if len(outcome.Select(o.Unseen, outcome.Omitted, outcome.Gap, outcome.MissingTrace, outcome.Link)) > 0 {
+		return "at least "
+	}
+	return ""
 }
 
 // notes returns warnings about clock skew and about missing or truncated traces.

@@ -5,13 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/outcome"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -30,10 +33,12 @@ type Response struct {
 	Unseen []string `json:"unseen,omitempty"`
 	// PossibleCauses has a sentence for each reason why the receivers may have sent no response. No server knows which one holds.
 	PossibleCauses []string `json:"possible_causes,omitempty"`
-	// Remedy is the next step. It is empty if the response was delivered.
+	// Remedy is the next step. It is empty if the response was delivered, unless that is the error of a stream.
 	Remedy string `json:"remedy,omitempty"`
 	// Hints has a sentence for each way in which other requests may fare differently from this one.
 	Hints []string `json:"hints,omitempty"`
+
+	content content
 }
 
 // TraceRequest delivers the message as a request, and returns it with its Response and the traces of both. The timeout
@@ -156,21 +161,10 @@ func (s *Message) hasReachedNobody() bool {
 
 // mayHaveReceiver reports whether the server n has delivered the message, or may have without showing it.
 func mayHaveReceiver(n *link.Node) bool {
-	if n.Missing || n.Domain() != "" || n.Message.OmittedEvents > 0 {
-		return true
-	}
-	for i := range n.Message.Events {
-		e := &n.Message.Events[i]
-		switch subject := cmp.Or(e.To, e.Subject); {
-		case strings.HasPrefix(subject, "$"): // a service of the server leaves no event
-		case e.Type == trace.InType, e.Type == trace.MappingType:
-			continue
-		case e.Type == trace.EgressType && !trace.IsWarning(e.Error) && (e.Error != "" || e.Kind != trace.Client):
-			continue
-		}
-		return true
-	}
-	return false
+	o := outcome.JudgeServer(n)
+	// A stream responds to what it refuses. A service of the server leaves no event, and an opaque domain may hide an import.
+	isForServer := func(e trace.Event) bool { return strings.HasPrefix(cmp.Or(e.To, e.Subject), "$") }
+	return !o.IsUndelivered() || len(outcome.Select(o.Failures, outcome.Stream)) > 0 || n.Domain() != "" || slices.ContainsFunc(n.Message.Events, isForServer)
 }
 
 // judgeResponse returns the verdict. dropped is that on a response that was dropped in time, or nil.
@@ -184,13 +178,14 @@ func (s *Message) judgeResponse(dropped *watch.Response, timeout time.Duration) 
 		r.Response = *dropped
 		r.AddCause(root)
 	case s.reply != nil || s.hasReachedNobody():
-		r.Outcome, r.Reason = watch.NoResponders, findDropReason(root)
+		r.Outcome, r.Reason = watch.NoResponders, findDropReason(outcome.Judge(root))
 	default:
 		r.Outcome, r.Timeout = watch.Unanswered, timeout
 		if r.Responder, r.ServiceTime = s.findResponder(); r.ServiceTime > 0 {
 			r.Detail = watch.DetailUnderWay
 		} else {
-			r.Responder = findReceiver(root)
+			got := findReceivers(root)
+			r.Responder = got.nameFirst()
 		}
 	}
 	if r.Text = r.Describe(); r.Outcome == watch.Unanswered || (r.Outcome == watch.Delivered && r.Responder == "") {
@@ -199,19 +194,31 @@ func (s *Message) judgeResponse(dropped *watch.Response, timeout time.Duration) 
 	if r.Outcome == watch.Unanswered && timeout > watch.MaxTracedResponseTimeout {
 		r.Unseen = append(r.Unseen, fmt.Sprintf("The servers trace no response that comes after more than %v.", watch.MaxTracedResponseTimeout))
 	}
-	switch refusal := s.describeRefusal(); {
-	case refusal != "":
-		r.Text = refusal
+	switch {
 	case r.Outcome == watch.Delivered:
-		if r.Text += s.describeServiceError() + s.describeAcknowledgement(); !s.hasWayBack() && len(r.Unseen) == 0 {
-			r.Unseen = []string{"The way back is not traced to its end: traces are missing, or the response came from a connection that did not get the request."}
-		}
+		s.describeContent(r)
 	case r.Outcome == watch.NoResponders:
+		r.explainFailure(outcome.Judge(root).FindMainFailure())
 		r.Text += describeDeadEnd(root)
 	case r.Outcome == watch.Unanswered && r.Detail == "":
 		r.explainSilence(findReceivers(root))
+		if f := findSilentRefusal(root); f != nil {
+			r.Text += fmt.Sprintf(" The %.500s.", explain.Escape(f.DescribeFailure()))
+		}
 	}
 	return r
+}
+
+// explainFailure corrects the verdict on a request that has reached nobody, where the failure f says more than its reason. f may
+// be nil.
+func (r *Response) explainFailure(f *outcome.End) {
+	switch {
+	case f == nil:
+	case f.Place == outcome.Link && r.IsRequestDropped():
+		r.Text = fmt.Sprintf("The request was dropped (%s): %.500s. So it reached no responder.", r.Reason, explain.Escape(f.DescribeFailure()))
+	case f.FindHidingRule() != "":
+		r.Text = fmt.Sprintf("The request reached no responder (%s): %s; %.500s.", r.Reason, f.DescribeFailure(), explain.Escape(f.FindHidingRule()))
+	}
 }
 
 // explainSilence adds to the verdict on a request of whose response no server has told.
@@ -241,45 +248,27 @@ func (s *Message) findResponder() (name string, serviceTime time.Duration) {
 	return name, serviceTime
 }
 
-// findReceiver returns the name of the first client or stream that got the request, or "". root may be nil.
-func findReceiver(root *link.Node) (name string) {
-	eachEvent(root, func(e *trace.Event) {
-		switch {
-		case name != "" || e.Error != "":
-		case e.Type == trace.JetStreamType:
-			name = "stream " + e.Stream
-		case e.Type == trace.EgressType && e.Kind == trace.Client:
-			name = nameClient(e)
-		}
-	})
-	return name
+// findDropReason returns why a request has reached nobody, or "" if the trace does not show that.
+func findDropReason(o *outcome.Outcome) string {
+	f := o.FindMainFailure()
+	switch {
+	case f != nil && f.Cause.Reason == drops.Unclassified:
+		return ""
+	case f != nil:
+		return f.Cause.Reason.String()
+	case len(outcome.Select(o.Unseen, outcome.Service, outcome.Link)) == len(o.Unseen) && len(outcome.Select(o.Receivers, outcome.Domain)) == 0:
+		return drops.NoInterest.String() // the status "no responders" says what the trace does not
+	}
+	return ""
 }
 
-// findDropReason returns why a request has reached nobody, or "" if the trace does not show that. root may be nil.
-func findDropReason(root *link.Node) (reason string) {
-	eachEvent(root, func(e *trace.Event) {
-		switch {
-		case e.Dropped:
-			reason = watch.ChooseReason(reason, drops.Mapping.String())
-		case e.Error == "" || e.Error == link.Missing || trace.IsWarning(e.Error):
-		case e.StaysInDomain:
-			reason = watch.ChooseReason(reason, drops.JetStreamDomain.String())
-		case e.Error == trace.NoLeader:
-			reason = watch.ChooseReason(reason, drops.StreamNoLeader.String())
-		case e.Error == trace.MaxPayload:
-			reason = watch.ChooseReason(reason, drops.MaxPayload.String())
-		case e.Type == trace.InType && e.Error != trace.NotDeliveredInjectedFault:
-			reason = watch.ChooseReason(reason, drops.PublishDenied.String())
-		case e.Type != trace.JetStreamType:
-			reason = watch.ChooseReason(reason, drops.ReasonFromTrace(e.Error).String())
-		}
-	})
-	if root != nil && root.Domain() == "" && !root.Missing {
-		if ending, _ := root.Ending(); ending != link.InAccount {
-			reason = cmp.Or(reason, drops.NoInterest.String())
-		}
+// findSilentRefusal returns the failure of a request that has reached nobody but a stream that refused it, or nil.
+func findSilentRefusal(root *link.Node) *outcome.End {
+	o := outcome.Judge(root)
+	if f := o.FindMainFailure(); o.IsUndelivered() && f.Place == outcome.Stream && f.Event.Error != "" {
+		return f
 	}
-	return reason
+	return nil
 }
 
 func eachEvent(root *link.Node, f func(*trace.Event)) {

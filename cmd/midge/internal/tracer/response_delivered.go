@@ -10,43 +10,47 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/outcome"
 	"github.com/midge-nats/midge/trace"
 )
 
-// describeRefusal returns the verdict if the response is the error of a stream that has refused the request, or else "". The
-// error alone could be a service's own, so the trace must show the refusal too.
-func (s *Message) describeRefusal() (text string) {
+// content is what a delivered response turns out to be.
+type content int
+
+const (
+	ordinaryResponse content = iota
+	streamRefusal
+	streamAcknowledgement
+	serviceError // [ADR-32]
+)
+
+// describeContent completes the verdict on a delivered response. An error in the response alone could be a service's own, so it
+// counts as a stream's only if the trace shows the refusal too.
+func (s *Message) describeContent(r *Response) {
 	var ack struct {
 		Stream string
 		Error  struct{ Description string }
 	}
-	if s.reply == nil || json.Unmarshal(s.reply.Data, &ack) != nil || ack.Error.Description == "" {
-		return ""
-	}
-	eachEvent(s.Collector.Root(), func(e *trace.Event) {
-		if text == "" && e.Type == trace.JetStreamType && e.Error != "" && (ack.Stream == "" || ack.Stream == e.Stream) {
-			text = fmt.Sprintf("Stream %.200q refused the request: %.300q. Its error response was delivered.", e.Stream, ack.Error.Description)
+	isJSON, root := json.Unmarshal(s.reply.Data, &ack) == nil, s.Collector.Root()
+	for _, f := range outcome.Select(outcome.Judge(root).Failures, outcome.Stream) {
+		if isJSON && ack.Error.Description != "" && f.Event.Error != "" && (ack.Stream == "" || ack.Stream == f.Name) {
+			r.content, r.Text = streamRefusal, fmt.Sprintf("Stream %.200q refused the request: %.300q. Its error response was delivered.", f.Name, ack.Error.Description)
+			r.Remedy = f.Remedy()
+			return
 		}
-	})
-	return text
-}
-
-// describeServiceError returns a sentence to append to the verdict if the response reports an error, or else "". [ADR-32]
-func (s *Message) describeServiceError() string {
-	if text := s.reply.Header.Get("Nats-Service-Error"); text != "" {
-		return fmt.Sprintf(" It is an error of the service: %.300q, code %.20q.", text, s.reply.Header.Get("Nats-Service-Error-Code"))
 	}
-	return ""
-}
-
-// describeAcknowledgement returns a sentence to append to the verdict if the response is a stream's acknowledgement, or else "".
-func (s *Message) describeAcknowledgement() string {
-	var ack struct{ Stream string }
-	isFrom := func(e *trace.Event) bool { return e.Stream == ack.Stream }
-	if json.Unmarshal(s.reply.Data, &ack) != nil || !slices.ContainsFunc(findReceivers(s.Collector.Root()).streams, isFrom) {
-		return ""
+	isSender := func(e *trace.Event) bool { return e.Stream == ack.Stream }
+	switch failure := s.reply.Header.Get("Nats-Service-Error"); {
+	case failure != "":
+		r.content = serviceError
+		r.Text += fmt.Sprintf(" It is an error of the service: %.300q, code %.20q.", failure, s.reply.Header.Get("Nats-Service-Error-Code"))
+	case isJSON && slices.ContainsFunc(findReceivers(root).streams, isSender):
+		r.content = streamAcknowledgement
+		r.Text += " It is the acknowledgement of a stream that listens on the subject, not the response of a service."
 	}
-	return " It is the acknowledgement of a stream that listens on the subject, not the response of a service."
+	if !s.hasWayBack() && len(r.Unseen) == 0 {
+		r.Unseen = []string{"The way back is not traced to its end: traces are missing, or the response came from a connection that did not get the request."}
+	}
 }
 
 // describeLateness says that a requester would have stopped waiting before the round trip ended, or returns "".
@@ -82,7 +86,7 @@ func (s *Message) listHints(request *Request) []string {
 			"If the response is wrong, to see who gets the request and why" + asSystem + s.formatCommand("explain", request, ""),
 		}
 		// A watch counts any response as a success, so it cannot show what is already suspect here. [I-41]
-		if rivals+s.describeRefusal()+s.describeServiceError()+s.describeAcknowledgement() == "" {
+		if !got.hasRivals() && s.Response.content == ordinaryResponse {
 			hints = append(hints, "If other requests get no response"+asSystem+s.formatCommand("trace watch", request, " --failed --for 10s"))
 		}
 	case watch.Dropped: // another receiver's response may still arrive

@@ -11,6 +11,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/outcome"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -23,40 +24,59 @@ type receivers struct {
 	clients []*trace.Event // without those behind a stream import
 	streams []*trace.Event
 	// importer is an account that got the request through a stream import, or "".
-	importer string
+	importer        string
+	importingClient *trace.Event // a client behind a stream import, or nil
 	// mayHaveMore is set if the traces may hide another receiver that is not behind a stream import.
 	mayHaveMore bool
 }
 
 // findReceivers returns the receivers of a request. root may be nil.
 func findReceivers(root *link.Node) (r receivers) {
-	if root == nil {
-		return receivers{mayHaveMore: true}
-	}
-	root.Walk(func(n *link.Node) {
-		if watch.FindStreamImporter(n.Parent, n.Via) != "" {
-			return
-		}
-		r.mayHaveMore = r.mayHaveMore || n.Missing || n.Domain() != "" || n.Message.OmittedEvents > 0
-		for i := range n.Message.Events {
-			switch e := &n.Message.Events[i]; {
-			case e.Type == trace.StreamExportType:
-				r.importer = cmp.Or(r.importer, e.Account)
-			case e.Type == trace.ServiceImportType:
-				r.mayHaveMore = true
-			case e.Type == trace.JetStreamType && e.Error == "":
-				r.streams = append(r.streams, e)
-			case e.Type != trace.EgressType || (e.Error != "" && !trace.IsWarning(e.Error)):
-			case watch.FindStreamImporter(n, e) != "":
-				r.importer = cmp.Or(r.importer, e.Account)
-			case e.Kind == trace.Client:
-				r.clients = append(r.clients, e)
-			case e.Error != "":
-				r.mayHaveMore = true
+	o := outcome.Judge(root)
+	for _, end := range slices.Concat(o.Receivers, o.Unseen, outcome.Select(o.Failures, outcome.Stream)) {
+		switch importer := findStreamImporter(&end); {
+		case importer != "":
+			r.importer = cmp.Or(r.importer, importer)
+			if end.Place == outcome.Client {
+				r.importingClient = cmp.Or(r.importingClient, end.Event)
 			}
+		case end.Place == outcome.Client:
+			r.clients = append(r.clients, end.Event)
+		case end.Place == outcome.Stream && end.Event.Error == "": // it also acknowledges a message that no consumer wants
+			r.streams = append(r.streams, end.Event)
+		case end.Place != outcome.Stream:
+			r.mayHaveMore = true
 		}
-	})
+	}
 	return r
+}
+
+// findStreamImporter returns the account into which a stream import has taken the request on its way to end, or "".
+func findStreamImporter(end *outcome.End) string {
+	n := end.Node
+	isImport := func(e trace.Event) bool { return e.Type == trace.StreamExportType && e.Account == end.Name }
+	switch {
+	case n == nil:
+		return ""
+	case end.Place == outcome.Account && slices.ContainsFunc(n.Message.Events, isImport):
+		return end.Name
+	case end.Event != nil && end.Event.Type == trace.EgressType:
+		return watch.FindStreamImporter(n, end.Event)
+	}
+	return watch.FindStreamImporter(n.Parent, n.Via)
+}
+
+// nameFirst returns the name of a client or stream that got the request, or "".
+func (r *receivers) nameFirst() string {
+	switch {
+	case len(r.clients) > 0:
+		return nameClient(r.clients[0])
+	case len(r.streams) > 0:
+		return "stream " + r.streams[0].Stream
+	case r.importingClient != nil:
+		return nameClient(r.importingClient)
+	}
+	return ""
 }
 
 // areAllImporters reports whether the request has reached nobody but through stream imports.
@@ -100,15 +120,18 @@ func (r *receivers) listSilenceCauses() (causes []string) {
 		"The service responded on another connection, in another account.")
 }
 
+// hasRivals reports whether a client shares the request with another receiver.
+func (r *receivers) hasRivals() bool { return len(r.clients) > 0 && len(r.clients)+len(r.streams) > 1 }
+
 // describeRivals says that the first response need not be the one that the application wants, or returns "" if the request had a
 // single receiver.
 func (r *receivers) describeRivals() string {
-	if len(r.clients) > 0 && len(r.streams) > 0 {
+	if !r.hasRivals() {
+		return ""
+	}
+	if len(r.streams) > 0 {
 		return fmt.Sprintf("Both stream %.200q and %.200q got the request. A requester takes the first response, which may be the stream's acknowledgement. "+
 			"If it discards that, it times out. Narrow the stream's subjects, or set its no_ack if it is to record requests.", r.streams[0].Stream, nameClient(r.clients[0]))
-	}
-	if len(r.clients) < 2 {
-		return ""
 	}
 	const maxNames = 3
 	var names []string

@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/outcome"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -46,23 +47,24 @@ func (s *Message) chooseRemedy(request *Request) string {
 	r, explain := s.Response, "as a user of the system account, run: "+s.formatCommand("explain", request, "")
 	switch isDenied := r.Reason == drops.PublishDenied.String(); {
 	case r.Outcome == watch.Delivered:
-		return ""
+		return r.Remedy
 	case r.LinkRule != "":
 		return fmt.Sprintf("Allow the reply subject in that rule. This request had %.200q.", s.Reply)
 	case r.Outcome == watch.Dropped && isDenied:
 		return s.chooseRemedyForDenial()
 	case r.Outcome == watch.Dropped:
 		return cmp.Or(responseRemedies[r.Detail], responseRemedies[r.Reason], "Look for the drop on /dropz of the server that dropped the response.")
-	case r.IsRequestDropped() && isDenied:
-		return fmt.Sprintf("Allow %q in the publish permission that has stopped it. To see the rule, %s", request.Subject, explain)
 	case r.IsRequestDropped():
-		return "To see what stops the request, " + explain
+		return outcome.Judge(s.Collector.Root()).FindMainFailure().Remedy() + " To see what stops the request, " + explain
 	case r.Outcome == watch.NoResponders:
 		return "Start the service, or check its subject, account and permissions. To see where the request can go, " + explain
 	case r.Detail == watch.DetailUnderWay:
 		return "Raise --response-timeout, and check the connections between the servers on the way back."
 	}
 	root := s.Collector.Root()
+	if f := findSilentRefusal(root); f != nil {
+		return f.Remedy()
+	}
 	switch got := findReceivers(root); {
 	case len(got.streams) > 0 && len(got.clients) == 0 && len(r.Unseen) == 0:
 		return fmt.Sprintf("Look at no_ack in the configuration of stream %.200q. If a service is to respond instead, start it.", got.streams[0].Stream)

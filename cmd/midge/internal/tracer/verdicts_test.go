@@ -64,6 +64,7 @@ func TestVerdictsOfAllTools(t *testing.T) {
 		{"a server that cannot trace", []trace.Event{in, route(trace.DeliveredNoSupport)}},
 		{"a server that is not probed", []trace.Event{in, route(trace.NotDeliveredWouldExecute)}},
 		{"a stream", []trace.Event{in, stream("orders.new", "")}},
+		{"two streams", []trace.Event{in, stream("orders.new", ""), {Type: trace.JetStreamType, Stream: "COPY", StoredSubject: "orders.new"}}},
 		{"an interest stream without consumers", []trace.Event{in, {Type: trace.JetStreamType, Stream: "ORDERS", StoredSubject: "orders.new", NoInterest: true}}},
 		{"an undecided stream", []trace.Event{in, stream("", "")}},
 		{"an unconfirmed commit", []trace.Event{in, stream("", trace.CommitUnconfirmed)}},

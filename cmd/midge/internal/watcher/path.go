@@ -10,6 +10,7 @@ import (
 	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/outcome"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -55,14 +56,11 @@ func DescribePath(r *watch.Result, root *link.Node) string {
 }
 
 // showsReceiver reports whether the path has an end other than a server that has reported.
-func showsReceiver(root *link.Node) (shows bool) {
-	root.Walk(func(n *link.Node) {
-		for i := range n.Message.Events {
-			e := &n.Message.Events[i]
-			shows = shows || (n.Child(e) == nil && describeReceiver(e) != "")
-		}
-	})
-	return shows
+func showsReceiver(root *link.Node) bool { return len(listShownEnds(outcome.Judge(root))) > 0 }
+
+// listShownEnds returns the ends that a line shows, whatever has become of the message there.
+func listShownEnds(o *outcome.Outcome) []outcome.End {
+	return outcome.Select(slices.Concat(o.Receivers, o.Failures, o.Unseen), outcome.Client, outcome.Stream, outcome.MQTTStore, outcome.Link)
 }
 
 // describeResponse returns the end of the line of a request whose response is not known to have been delivered. [I-41]
@@ -92,22 +90,14 @@ func describeRivalStream(r *watch.Result, root *link.Node) string {
 	if root == nil || r.Response == nil || r.Response.Outcome != watch.Delivered {
 		return ""
 	}
-	var isFromStream, hasClient bool
-	root.Walk(func(n *link.Node) {
-		for i := range n.Message.Events {
-			e := &n.Message.Events[i]
-			isFromStream = isFromStream || (e.Type == trace.JetStreamType && r.Response.Responder == "stream "+e.Stream)
-			hasClient = hasClient || isDeliveryToClient(e)
-		}
-	})
-	if !isFromStream || !hasClient {
+	o := outcome.Judge(root)
+	isResponder := func(end outcome.End) bool {
+		return end.Place == outcome.Stream && r.Response.Responder == "stream "+end.Name
+	}
+	if !slices.ContainsFunc(listShownEnds(o), isResponder) || len(outcome.Select(o.Receivers, outcome.Client)) == 0 {
 		return ""
 	}
 	return "  first response: the stream's acknowledgement"
-}
-
-func isDeliveryToClient(e *trace.Event) bool {
-	return e.Type == trace.EgressType && e.Kind == trace.Client && e.Error == ""
 }
 
 // describeSharedReply returns the end of the line of a request whose response went to several clients, as it does if requesters
@@ -121,10 +111,10 @@ func describeSharedReply(root *link.Node) string {
 		cid    uint64
 	}
 	clients := make(map[client]bool)
-	root.WalkWithResponses(func(n *link.Node) {
-		for i := range n.Message.Events {
-			if e := &n.Message.Events[i]; isDeliveryToClient(e) && n.IsOnWayBack() {
-				clients[client{n.Message.Server.Name, e.CID}] = true
+	root.Walk(func(n *link.Node) {
+		for _, first := range n.Responses {
+			for _, end := range outcome.Select(outcome.Judge(first).Receivers, outcome.Client) {
+				clients[client{end.Node.Message.Server.Name, end.Event.CID}] = true
 			}
 		}
 	})
@@ -166,17 +156,17 @@ func describeFailure(r *watch.Result, root *link.Node) string {
 		return ""
 	}
 	reasons := failureReasons(r)
-	outcome := "NOT DELIVERED"
+	verdict := "NOT DELIVERED"
 	switch {
 	case r.IsOutcomeUnknown():
-		outcome = "UNCONFIRMED"
+		verdict = "UNCONFIRMED"
 	case r.Receivers > 0:
-		outcome = "PARTLY LOST"
+		verdict = "PARTLY LOST"
 	}
 	if r.Missing > 0 {
 		reasons = append(reasons, "no report from "+display.Count(r.Missing, "server"))
 	}
-	return "  " + outcome + ": " + display.Text(cmp.Or(strings.Join(reasons, ", "), "no receiver")) + describeLinkRule(r, root)
+	return "  " + verdict + ": " + display.Text(cmp.Or(strings.Join(reasons, ", "), "no receiver")) + describeLinkRule(r, root)
 }
 
 // describeMapping returns the subject to which the first server has mapped a message that reached nobody, as the end of a
@@ -222,16 +212,11 @@ func describeBranch(n *link.Node) string {
 		name += " [no trace]"
 	}
 	counts := make(map[string]int)
-	for _, store := range n.Message.Ingress().MQTT.Stores() {
-		counts[store]++
+	for _, end := range listShownEnds(outcome.JudgeServer(n)) {
+		counts[describeEnd(&end)]++
 	}
-	for i := range n.Message.Events {
-		e := &n.Message.Events[i]
-		if child := n.Child(e); child != nil && child.Via == e {
-			counts[describeBranch(child)]++
-		} else if text := describeReceiver(e); text != "" {
-			counts[text]++
-		}
+	for _, child := range n.Children() {
+		counts[describeBranch(child)]++
 	}
 	var branches []string
 	more := n.Message.OmittedEvents
@@ -257,31 +242,31 @@ func describeBranch(n *link.Node) string {
 	return name + " → (" + strings.Join(branches, ", ") + ")"
 }
 
-// describeReceiver describes the stream, client or server at which a path ends, with the reason if it did not get the
-// message. It returns "" for events that have no receiver.
-func describeReceiver(e *trace.Event) string {
-	var text, note string
-	switch e.Type {
-	case trace.JetStreamType:
-		text, note = "stream "+display.Name(e.Stream), e.Error
-		if e.NoInterest {
-			note = drops.StreamNoInterest.String()
-		}
-	case trace.EgressType:
-		text = display.Name(cmp.Or(e.Name, e.Kind.String()))
-		if e.Queue != "" {
-			text += " in queue " + display.Name(e.Queue)
-		}
-		if trace.IsWarning(e.Error) {
-			note = "trace ends: " + cmp.Or(watchEndReasons[e.Error], e.Error)
-		} else if e.StaysInDomain {
-			note = drops.JetStreamDomain.String()
-		} else if e.Error != "" {
-			note = drops.ReasonFromTrace(e.Error).String()
-		}
+// describeEnd describes the stream, client or server at which a path ends, with the reason if it did not get the message.
+func describeEnd(end *outcome.End) string {
+	e := end.Event
+	if end.Place == outcome.MQTTStore {
+		return end.Name
 	}
-	if note != "" {
-		text += " [" + display.Text(note) + "]"
+	text := display.Name(cmp.Or(end.Name, e.Kind.String()))
+	if end.Place == outcome.Stream {
+		text = "stream " + display.Name(end.Name)
 	}
-	return text
+	if e.Queue != "" {
+		text += " in queue " + display.Name(e.Queue)
+	}
+	var note string
+	switch {
+	case trace.IsWarning(e.Error):
+		note = "trace ends: " + cmp.Or(watchEndReasons[e.Error], e.Error)
+	case e.Error != "" && (end.Place == outcome.Stream || end.Cause.Reason == drops.Unclassified):
+		note = e.Error
+	case e.Error != "" || e.NoInterest:
+		note = end.Cause.Reason.String()
+	case end.Place == outcome.Stream && e.StoredSubject == "":
+		note = "undecided"
+	default:
+		return text
+	}
+	return text + " [" + display.Text(note) + "]"
 }

@@ -1,0 +1,133 @@
+package drops
+
+// This file classifies the errors that arrive only as text: in traces, also those of nats-server, and in stored histories.
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/midge-nats/midge/trace"
+)
+
+// Cause is the meaning of an error's text.
+type Cause struct {
+	Reason Reason
+	// Label is a word or two for a drawing. Text is a clause in which "it" is the receiver. Either may be the error itself, which
+	// comes from the network.
+	Label, Text string
+	Setting     string // the limit of a stream that has refused the message, or ""
+	Subject     string // the subject to which the sender may not publish, or ""
+
+	remedy string // set if that of Reason does not fit
+}
+
+// Remedy returns what to do about the error, or "" if that is unknown.
+func (c Cause) Remedy() string { return cmp.Or(c.remedy, c.Reason.Remedy()) }
+
+// knownError is the beginning of an error's text, and its meaning.
+type knownError struct {
+	prefix string
+	Cause
+}
+
+const maxMsgSize = "max_msg_size"
+
+var (
+	injectedFault = Cause{Reason: InjectedFault, Label: "injected fault", Text: "a test has injected a fault that discards the message"}
+	noLeader      = Cause{Reason: StreamNoLeader, Label: "no leader", Text: "it has no leader, or its only server is offline"}
+	tooLarge      = Cause{
+		Reason: StreamLimits, Label: "too large", Text: "the message is larger than its max_msg_size", Setting: maxMsgSize,
+		remedy: "Raise the stream's max_msg_size or make the message smaller, and publish it again. A publisher that waits for its acknowledgement gets the error.",
+	}
+	sharedLimit = Cause{
+		Reason: StreamLimits, Label: "no space",
+		remedy: "Raise the limit of the account or the server, or purge or delete streams. Give each stream a max_bytes, so that it makes room before the shared limit is reached.",
+	}
+)
+
+const publishDeniedPrefix = "Permissions Violation for Publish to "
+
+// ingressErrors are those with which a server refuses a message. [T-22]
+var ingressErrors = []knownError{
+	{publishDeniedPrefix, Cause{Reason: PublishDenied, Label: "not permitted"}},
+	{"Permissions Violation for Publish with Reply of ", Cause{Reason: PublishDenied, Label: "not permitted", remedy: "Use a reply subject that is not reserved for servers."}},
+	{trace.MaxPayload, Cause{Reason: MaxPayload, Label: "too large", Text: "the message is larger than its sender may send"}},
+	{trace.NotDeliveredInjectedFault, injectedFault},
+}
+
+// egressErrors are those of a client or another server that does not get a message. The frequent ones come first. [T-31]
+var egressErrors = []knownError{
+	{trace.NotDeliveredNoEcho, Cause{Reason: NoEcho, Label: "no echo", Text: "it published the message itself, and has echo turned off"}},
+	{trace.NotDeliveredSubscriptionDenied, Cause{Reason: SubscriptionDenied, Label: "not permitted", Text: "its user may not receive this subject"}},
+	{trace.NotDeliveredPublishDenied, Cause{Reason: PublishDenied, Label: "not permitted", Text: "the permissions of the link deny the subject", remedy: LinkRuleRemedy}},
+	{trace.NotDeliveredFastProducer, Cause{Reason: SlowConsumer, Label: "too slow", Text: "it reads too slowly"}},
+	{trace.NotDeliveredClientClosed, Cause{Reason: ClientClosed, Label: "gone", Text: "it had left"}},
+	{trace.NotDeliveredSubscriptionClosed, Cause{Reason: SubscriptionClosed, Label: "unsubscribed", Text: "it had just unsubscribed"}},
+	{trace.NotDeliveredAutoUnsubscribe, Cause{Reason: AutoUnsubscribe, Label: "has enough", Text: "its subscription has reached its auto-unsubscribe limit"}},
+	{trace.NotDeliveredNoSupport, Cause{Reason: NoTraceSupport, Label: "cannot trace", Text: "it does not support tracing, and the message was trace-only"}},
+	{trace.NotDeliveredWouldExecute, Cause{Reason: NoTraceSupport, Label: "would execute", Text: "it might execute the request, which was only to be traced"}},
+	{trace.NotDeliveredTooLarge, Cause{Reason: LinkLimit, Label: "too large", Text: "the message is larger than its max_payload"}},
+	{trace.NotDeliveredControlLine, Cause{Reason: LinkLimit, Label: "too long", Text: "subject, reply and queue groups do not fit into its control line"}},
+	{trace.NotDeliveredMQTTTopic, Cause{Reason: MQTTTopic, Label: "invalid topic", Text: "the subject cannot be converted to a valid MQTT topic"}},
+	{trace.NotDeliveredMQTTPacketSize, Cause{Reason: MQTTPacketSize, Label: "too large", Text: "the message exceeds the Maximum Packet Size that this MQTT client has set"}},
+	{trace.NotDeliveredInjectedFault, injectedFault},
+}
+
+// streamErrors are those of a stream, as a trace or the detail of a record has them. Any other is a refusal.
+var streamErrors = []knownError{
+	{"maximum messages exceeded", Cause{Reason: StreamLimits, Label: "full", Text: "it has as many messages as its max_msgs allows", Setting: "max_msgs"}},
+	{"maximum bytes exceeded", Cause{Reason: StreamLimits, Label: "full", Text: "the message does not fit into its max_bytes", Setting: "max_bytes"}},
+	{"maximum messages per subject exceeded", Cause{
+		Reason: StreamLimits, Label: "full", Text: "it has as many messages of this subject as its max_msgs_per_subject allows", Setting: "max_msgs_per_subject",
+	}},
+	{trace.MaxPayload, tooLarge},
+	{"message size exceeds maximum allowed", tooLarge},
+	{"header size exceeds maximum allowed", Cause{Reason: StreamLimits, Label: "too large", remedy: "Make the headers smaller. No setting raises that limit."}},
+	{"message too large", Cause{Reason: StreamLimits, Label: "too large", remedy: "Make the message smaller. No setting raises that limit."}},
+	{"resource limits exceeded for account", sharedLimit},
+	{"insufficient resources: the server's max_", sharedLimit},
+	{"insufficient resources", Cause{Reason: StreamLimits, Label: "no space"}},
+	{"the system has run out of a resource", Cause{Reason: StreamLimits, Label: "no space"}},
+	{"invalid operation on sealed stream", Cause{Reason: StreamRefused, Label: "sealed", remedy: "Publish to a subject of another stream: a sealed stream cannot be unsealed."}},
+	{"msgid is duplicate", Cause{Reason: Duplicate, Label: "duplicate"}},
+	{"too many requests", Cause{Reason: TooManyRequests, Label: "too busy"}},
+	{trace.NoLeader, noLeader},
+	{"the stream has another leader", noLeader},
+	{trace.CommitUnconfirmed, Cause{Reason: StreamUnconfirmed, Label: "unconfirmed"}},
+}
+
+// Classify returns the meaning of the error of an ingress, an egress or a stream. The same text can mean different things in
+// each.
+func Classify(where trace.EventType, text string) Cause {
+	known, c := egressErrors, Cause{Reason: Unclassified}
+	switch where {
+	case trace.InType:
+		known = ingressErrors
+	case trace.JetStreamType:
+		known, c.Reason = streamErrors, StreamRefused
+	}
+	for i := range known {
+		if strings.HasPrefix(text, known[i].prefix) {
+			c = known[i].Cause
+			break
+		}
+	}
+	if quoted, isDenial := strings.CutPrefix(text, publishDeniedPrefix); isDenial && where == trace.InType {
+		c.Subject, _ = strconv.Unquote(quoted) // empty if the text is malformed
+		c.Text = "its sender may not publish to " + quoted
+	}
+	c.Label, c.Text = cmp.Or(c.Label, text), cmp.Or(c.Text, text)
+	return c
+}
+
+// ReasonFromTrace returns the reason under which a server counts a delivery that has failed with one of its own
+// trace.NotDelivered texts. [T-31]
+func ReasonFromTrace(text string) Reason {
+	for i := range egressErrors {
+		if text == egressErrors[i].prefix {
+			return egressErrors[i].Reason
+		}
+	}
+	return ClientClosed
+}

@@ -1,0 +1,316 @@
+package agreement
+
+// This file applies each remedy that an explanation gives, and checks that the message then arrives. [I-1]
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/midge-nats/midge/internal/monitor/explain"
+)
+
+// change matches a part of a configuration that the remedy changes: «before→after».
+var change = regexp.MustCompile(`«([^→]*)→([^»]*)»`)
+
+// remedyCase is a system in which the message of user A1 on "news" is lost.
+type remedyCase struct {
+	remedy string // a part of the remedy
+
+	// The parts of the hub's configuration. The subscriber is user A2, and a leafnode connects as Aleaf.
+	server, account, other, publisher, subscriber, leafUser string
+	// With a remote, there is a leafnode, with these options in its remote and in its file. The publisher is there if goesUp is set,
+	// and otherwise the subscriber.
+	remote, leaf string
+	goesUp       bool
+
+	subject, subscription string // "news" by default
+	subscriberUser        string // A2 by default
+	size                  int
+	stream                string // the settings of a stream on the subject, which takes the place of the subscriber
+
+	prepare func(*remedyRun) // runs before the subscriber subscribes
+	spoil   func(*remedyRun) // runs after that
+	apply   func(*remedyRun) // what the remedy asks for, besides the changes to the files
+}
+
+// remedyRun is the running system of a case.
+type remedyRun struct {
+	*system
+	*remedyCase
+	from, to *host
+	receiver *client
+}
+
+func (r *remedyRun) subscribeAgain() {
+	r.receiver = connect(r.t, r.to.srv, cmp.Or(r.subscriberUser, "A2"), "sub")
+	r.receiver.send("SUB %s 1", cmp.Or(r.subscription, "news"))
+}
+
+func (r *remedyRun) callAPI(subject, body string) {
+	var response struct{ Error any }
+	if r.request(r.to, "A", "$JS.API."+subject, body, &response); response.Error != nil {
+		r.t.Fatalf("%s: %v", subject, response.Error)
+	}
+}
+
+func (r *remedyRun) configureStream(verb, version string) {
+	r.callAPI("STREAM."+verb+".S", `{"name":"S","subjects":["news"],"storage":"memory",`+change.ReplaceAllString(r.stream, version)+"}")
+}
+
+// arrives publishes the message from a new connection, because the last one may have been closed for it.
+func (r *remedyRun) arrives() bool {
+	text := strings.Repeat("m", cmp.Or(r.size, 8))
+	var before, after struct {
+		State struct {
+			Messages int
+			LastSeq  int `json:"last_seq"`
+		}
+	}
+	if r.stream != "" {
+		r.request(r.to, "A", "$JS.API.STREAM.INFO.S", "", &before)
+	}
+	connect(r.t, r.from.srv, "A1", "pub").publish(r.subject, "", text)
+	synctest.Wait()
+	if r.stream == "" {
+		return slices.Contains(r.receiver.take(), text)
+	}
+	r.request(r.to, "A", "$JS.API.STREAM.INFO.S", "", &after)
+	return after.State.LastSeq > before.State.LastSeq && after.State.Messages > 0
+}
+
+func (r *remedyRun) ask() *explain.Answer {
+	question, err := json.Marshal(explain.Question{Subject: r.subject, User: "A1", Size: int64(cmp.Or(r.size, 8))})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	var response struct{ Data *explain.Answer }
+	r.request(r.from, "SYS", "$SYS.REQ.SERVER."+r.from.srv.ID()+".EXPLAIN", string(question), &response)
+	return response.Data
+}
+
+// describeNodes returns the servers before the remedy if version is "$1", and after it if version is "$2".
+func (c *remedyCase) describeNodes(version string) []*node {
+	const accounts = `accounts { SYS { users: [ { user: SYS, password: x } ] }
+		A { JETSTREAM, users: [ { user: A, password: x }, { user: A1, password: x, %s }, { user: A2, password: x, %s }, { user: Aleaf, password: x, %s } ]
+			%s }
+		B { users: [ { user: B, password: x } ]
+			%s } }
+		%s
+		`
+	w := new(world)
+	hub := w.add("hub", fmt.Sprintf(accounts, c.publisher, c.subscriber, c.leafUser, c.account, c.other, c.server))
+	if c.stream != "" {
+		hub.domain = "hub"
+	}
+	if c.remote != "" {
+		w.add("leaf", fmt.Sprintf(accounts, "", "", "", "", "", c.leaf)).dial(hub, c.remote)
+	}
+	for _, n := range w.nodes {
+		n.accounts = strings.ReplaceAll(change.ReplaceAllString(n.accounts, version), "JETSTREAM,", "JETSTREAM\n")
+		n.remotes = change.ReplaceAllString(n.remotes, version)
+	}
+	return w.nodes
+}
+
+func (c *remedyCase) check(t *testing.T) {
+	c.subject = cmp.Or(c.subject, "news")
+	r := &remedyRun{system: newSystem(t), remedyCase: c}
+	r.nodes = c.describeNodes("$1")
+	r.startAll()
+	r.from, r.to = r.hosts[0], r.hosts[len(r.hosts)-1]
+	if c.goesUp {
+		r.from, r.to = r.to, r.from
+	}
+	if c.stream != "" {
+		r.configureStream("CREATE", "$1")
+	} else if c.prepare != nil {
+		c.prepare(r)
+	} else {
+		r.subscribeAgain()
+	}
+	synctest.Wait()
+	if c.spoil != nil {
+		c.spoil(r)
+	}
+	settle()
+	if a := r.ask(); a.Verdict != explain.NotDelivered || !strings.Contains(a.Remedy, c.remedy) || r.arrives() {
+		t.Fatalf("want a lost message and the remedy %q, got %+v, because %v", c.remedy, a, a.Because)
+	}
+
+	r.reload(c.describeNodes("$2"))
+	if change.MatchString(c.stream) {
+		r.configureStream("UPDATE", "$2")
+	}
+	if c.apply != nil {
+		c.apply(r)
+	}
+	settle()
+	if a := r.ask(); a.Verdict != explain.Delivered || !r.arrives() {
+		t.Errorf("after the remedy, the message is still lost: %+v, because %v", a, a.Because)
+	}
+}
+
+func TestRemediesWork(t *testing.T) {
+	const plain, crossLink = "compression: off", "If the message is meant to cross the link"
+	useSubject := func(subject string) func(*remedyRun) { return func(r *remedyRun) { r.subject = subject } }
+	fill := func(r *remedyRun) { r.arrives() }
+	subscribeTwice := func(r *remedyRun) {
+		r.receiver = connect(r.t, r.to.srv, "A2", "sub")
+		r.receiver.send("SUB first 1\r\nSUB news 2")
+	}
+	for name, c := range map[string]*remedyCase{
+		"typo":     {remedy: "Check the spelling", subject: "nwes", apply: useSubject("news")},
+		"reserved": {remedy: "Publish to another subject", subject: "$NRG.x", apply: useSubject("news")},
+		"departed": {remedy: "Start that client again", spoil: func(r *remedyRun) { _ = r.receiver.nc.Close() }, apply: (*remedyRun).subscribeAgain},
+		"disconnected": {
+			remedy: "Make its messages smaller or raise the limit, and restart the client", server: "max_payload: 4096",
+			spoil: func(r *remedyRun) { r.receiver.send("PUB big 5000") }, apply: (*remedyRun).subscribeAgain,
+		},
+		"publish allow list": {remedy: `user A1, add "news" to the allow list.`, publisher: `permissions: { publish: [other«→, news»] }`},
+		"deny overrides allow": {
+			remedy: `user A1, remove or narrow "*", "news" in the deny list.`, publisher: `permissions: { publish: { allow: news«, deny: ["*", news]→» } }`,
+		},
+		"deny and allow lists": {
+			remedy:    `remove or narrow "news" in the deny list, and add "news" to the allow list.`,
+			publisher: `permissions: { publish: { «allow: other, deny: news→allow: [other, news]» } }`,
+		},
+		"allow_responses overrides the default": {
+			remedy:    `remove or narrow "news" in the deny list, and add "news" to the allow list.`,
+			publisher: `permissions: { allow_responses: true, publish: { «deny→allow»: news } }`,
+		},
+		"permission after a mapping": {
+			remedy: `add "news" to the allow list.`, subject: "old", account: `mappings: { old: news }`, publisher: `permissions: { publish: [old«→, news»] }`,
+		},
+		"withheld from a wildcard": {
+			remedy: `subscribe permissions of user A2, remove or narrow "news" in`, subscription: "*", subscriber: `permissions: { subscribe: { deny: «news→other» } }`,
+		},
+		"refused subscription": {
+			remedy: "subscribe permissions of that user, and restart the client", subscriber: `permissions: { subscribe: [other«→, news»] }`,
+			apply: (*remedyRun).subscribeAgain,
+		},
+		"limit on subscriptions": {
+			remedy: "Raise max_subscriptions in the account's limits", account: `limits: { max_subscriptions: «1→2» }`, prepare: subscribeTwice, apply: subscribeTwice,
+		},
+		"max_payload of the account": {remedy: "max_payload of the account to at least 200.", size: 200, account: `limits: { max_payload: «100→200» }`},
+		"two max_payloads": {
+			remedy: "of the account and of the server to at least 9000.", size: 9000, account: `limits: { max_payload: «100→9000» }`, server: "max_payload: «8000→9000»",
+		},
+		"mapping": {remedy: "add up to 100 %", account: `mappings: { news: [ { destination: news, weight: «0→100»% } ] }`},
+		"import": {
+			remedy: "Import the service", subscriberUser: "B", other: `exports: [ { service: news } ]`,
+			account: `«→imports: [ { service: { account: B, subject: news } } ]»`,
+		},
+		"private export": {
+			remedy: "If the export lists accounts, add that one", subscriberUser: "B", other: `exports: [ { service: news, accounts: [SYS«→, A»] } ]`,
+			account: `«→imports: [ { service: { account: B, subject: news } } ]»`,
+		},
+		"deny_imports":           {remedy: crossLink, remote: `deny_imports: [«news→other»]`},
+		"deny_exports":           {remedy: crossLink, remote: `deny_exports: [«news→other»]`, goesUp: true},
+		"leafnode may not get":   {remedy: crossLink, remote: plain, leafUser: `permissions: { subscribe: [other«→, news»] }`},
+		"leafnode may not send":  {remedy: crossLink, remote: plain, leafUser: `permissions: { publish: { deny: «news→other» } }`, goesUp: true},
+		"full stream":            {remedy: "Raise the limit of the stream", stream: `"discard":"new","max_msgs":«1→2»`, spoil: fill},
+		"full stream makes room": {remedy: "With discard: old", stream: `"discard":"«new→old»","max_msgs":1`, spoil: fill},
+		"too large for a stream": {remedy: "Raise the stream's max_msg_size", stream: `"max_msg_size":«4→8»`},
+		"stream without consumer": {
+			remedy: "create the consumer before publishing", stream: `"retention":"interest"`,
+			apply: func(r *remedyRun) {
+				r.callAPI("CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit"}}`)
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, c.check) })
+	}
+}
+
+// checkRemedy checks the remedy for a message on "news" that sub0 misses, and that the message arrives after apply.
+func (s *system) checkRemedy(from *node, remedy string, apply func()) {
+	s.t.Helper()
+	arrives := func() bool {
+		s.hostOf(from).clients["A"].publish("news", "", payload)
+		synctest.Wait()
+		return len(s.subscribers[0].take()) > 0
+	}
+	if a := s.explain(s.hostOf(from), "news"); !strings.Contains(a.Remedy, remedy) || arrives() {
+		s.t.Fatalf("want a lost message and the remedy %q, got %+v", remedy, a)
+	}
+	apply()
+	s.reload(s.nodes)
+	if !arrives() {
+		s.t.Errorf("the message is still lost after %q: %+v", remedy, s.explain(s.hostOf(from), "news"))
+	}
+}
+
+func TestRemediesForTopologyWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystem(t)
+		hub, isolated, other := s.addServer("hub", "", ""), s.addServer("L1", "", ""), s.addServer("L2", "", "")
+		isolated.dial(hub, "request_isolation: true")
+		other.dial(hub, "")
+		s.startAll()
+		s.subscribe(other, "news")
+		s.checkRemedy(isolated, "Turn that option off", func() { isolated.dial(hub, "") })
+	})
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystem(t)
+		hub, first, second := s.addServer("hub", "", ""), s.addServer("L1", "", ""), s.addServer("L2", "", "")
+		joinCluster("L", first, second)
+		first.dial(hub, "")
+		s.startAll()
+		s.subscribe(hub, "news")
+		s.checkRemedy(second, "a leafnode remote of its own", func() { second.dial(hub, "") })
+	})
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystem(t)
+		first, second := s.addServer("C1", "", ""), s.addServer("C2", "", "")
+		joinCluster("C", first, second)
+		first.permissions = `permissions { export: { deny: news } }`
+		s.startAll()
+		s.subscribe(second, "news")
+		s.checkRemedy(first, "remove or narrow the entry", func() { first.permissions = `permissions { export: { deny: other } }` })
+	})
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystem(t)
+		hub, leaf := s.addServer("hub", "", ""), s.addServer("leaf", "", "")
+		leaf.dial(hub, "")
+		leaf.remotes = strings.Replace(leaf.remotes, "Aleaf:x", "Aleaf:wrong", 1)
+		s.startAll()
+		s.subscribe(hub, "news")
+		s.checkRemedy(leaf, "credentials", func() { leaf.dial(hub, "") })
+	})
+}
+
+// No rule of a leafnode that cannot be asked takes the blame for a typo, or for a service that has stopped. Only an entry that was
+// written for the subject is offered as a likely cause, if nothing else is.
+func TestHidingRuleIsNotBlamed(t *testing.T) {
+	for rule, namesSubject := range map[string]bool{`allow: "sensors.>"`: false, `deny: ">"`: false, `deny: "prices.>"`: true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSystem(t)
+			hub, leaf := s.addServer("hub", "", "subscribe: { "+rule+" }"), s.addServer("leaf", "", "")
+			leaf.hub, leaf.remotes = hub, fmt.Sprintf(`{ url: "nats-leaf://Aleaf:x@%s:7422", account: A }`, hub.ip)
+			s.startAll()
+			check := func(subject, remedy string) {
+				a, traces := s.explain(s.hostOf(hub), subject), s.traceOnly(s.hostOf(hub), "A", subject, "")
+				a.AgreeWith(traces.Root())
+				if a.Rule != explain.ByInterest || !strings.Contains(a.Remedy, remedy) || !strings.Contains(fmt.Sprint(a.Unknown), "subscribe permission") {
+					t.Errorf("%s, %s: want the remedy %q, got %+v", rule, subject, remedy, a)
+				}
+			}
+			if namesSubject {
+				check("prices.get", "If the message is meant to cross the link")
+			} else {
+				check("prices.get", "Check the spelling")
+			}
+			s.subscribe(hub, "prices.get")
+			check("prices.gte", "Check the spelling")
+			_ = s.subscribers[0].nc.Close()
+			settle()
+			check("prices.get", "Start that client again")
+		})
+	}
+}

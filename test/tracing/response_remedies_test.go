@@ -1,0 +1,128 @@
+package tracing_test
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/test/harness"
+)
+
+// change matches a part of a configuration that a remedy changes: «before→after».
+var change = regexp.MustCompile(`«([^→]*)→([^»]*)»`)
+
+// Each next step of midge trace --request is applied, and the response then arrives. [I-1] [I-40]
+func TestRequestRemediesWork(t *testing.T) {
+	t.Parallel()
+	const config = `system_account: SYS
+		accounts {
+			SYS {}
+			APP { users: [ { user: app, password: x, %s }, { user: service, password: x, %s } ]
+				%s }
+			OTHER { users: [ { user: other, password: x } ]
+				%s }
+		}
+		%s`
+	const imports = `imports: [ { service: { account: OTHER, subject: price } } ]`
+	for name, c := range map[string]struct {
+		remedy                           string
+		requester, responder, app, other string // parts of the configuration
+		subject, flags                   string // of the command
+		user                             string // of the service
+		stream                           string // the settings of a stream that takes the place of the service
+		takes                            time.Duration
+		isStopped                        bool
+	}{
+		"no service": {remedy: "Start the service", isStopped: true},
+		"denied after a mapping": {
+			remedy: `Allow "price" in the publish permissions`, subject: "old", app: `mappings: { old: price }`,
+			requester: `permissions: { publish: [old, "_INBOX.>"«→, price»] }`,
+		},
+		"lost by a mapping":    {remedy: "add up to 100 %", app: `mappings: { price: [ { destination: price, weight: «0→100»% } ] }`},
+		"withheld":             {remedy: "subscribe permissions of the receiver's user", responder: `permissions: { subscribe: { deny: «price→other» } }`},
+		"allow_responses":      {remedy: "Add allow_responses: true", responder: `permissions: { publish: other«→, allow_responses: true» }`},
+		"despite a deny entry": {remedy: "Add allow_responses: true", responder: `permissions: { publish: { deny: "_INBOX.>" }«→, allow_responses: true» }`},
+		"publish to the inbox": {remedy: `let it publish to "_INBOX.>"`, responder: `permissions: { publish: [other«→, "_INBOX.>"»] }`},
+		"expires":              {remedy: "Raise expires", responder: `permissions: { allow_responses: { expires: "«1ms→1m»" } }`, takes: 30 * time.Millisecond},
+		"mapped reply subject": {
+			remedy: "Keep the reply subject out of the account's mappings", flags: "--reply back",
+			app: `mappings: { «back→other»: [ { destination: «back→other», weight: 0% } ] }`,
+		},
+		"response_threshold": {
+			remedy: "Raise response_threshold", user: "other", takes: 30 * time.Millisecond,
+			app: imports, other: `exports: [ { service: price, allow_trace: true, response_threshold: "«1ms→1m»" } ]`,
+		},
+		"stream import": {
+			remedy: "export the subject as a service", user: "other", flags: "«" + briefly + "→»",
+			app:   `«exports: [ { stream: price } ]→` + imports + `»`,
+			other: `«imports: [ { stream: { account: APP, subject: price } } ]→exports: [ { service: price } ]»`,
+		},
+		"no_ack":               {remedy: "Look at no_ack", stream: `"no_ack":«true→false»`, flags: "«" + briefly + "→»"},
+		"too large for stream": {remedy: "Raise the stream's max_msg_size", stream: `"max_msg_size":«1→4096»`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			store := ""
+			if c.stream != "" {
+				c.app, store = "jetstream: enabled", fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir())
+			}
+			text := fmt.Sprintf(config, c.requester, c.responder, c.app, c.other, store)
+			srv := harness.StartEmbedded(t, change.ReplaceAllString(text, "$1"))
+			service := harness.Connect(t, srv, nats.UserInfo(cmp.Or(c.user, "service"), "x"))
+			request := func(verb, version string) *tracedRequest {
+				if c.stream != "" {
+					harness.Request(t, service, "$JS.API.STREAM."+verb+".S", `{"name":"S","subjects":["price"],"storage":"memory",`+change.ReplaceAllString(c.stream, version)+"}")
+				}
+				return traceRequest(t, srv, cmp.Or(c.subject, "price"), strings.Fields(change.ReplaceAllString(c.flags, version))...)
+			}
+			if c.stream == "" && !c.isStopped {
+				serve(t, service, "*", "", c.takes)
+			}
+			if r := request("CREATE", "$1"); !strings.Contains(r.Response.Remedy, c.remedy) {
+				t.Fatalf("want the remedy %q, got %+v", c.remedy, r.Response)
+			}
+			srv.Reload(t, change.ReplaceAllString(text, "$2"))
+			if c.isStopped {
+				serve(t, service, "*", "", 0)
+			}
+			if r := request("UPDATE", "$2"); r.Response.Outcome != "delivered" || r.Response.Remedy != "" {
+				t.Errorf("after the remedy: %+v", r.Response)
+			}
+		})
+	}
+}
+
+// The next step for a request or a response that the rule of a leafnode connection stops. [I-1] [I-40]
+func TestRequestRemediesForLinksWork(t *testing.T) {
+	t.Parallel()
+	const config = `system_account: SYS
+		accounts { SYS {}, APP { users: [ { user: app, password: x } ] } }
+		leafnodes { %s }`
+	hub := harness.StartEmbedded(t, fmt.Sprintf(config, `listen: "127.0.0.1:-1"`))
+	withRule := func(rule string) string {
+		return fmt.Sprintf(config, fmt.Sprintf(`remotes: [ { url: "nats://app:x@%s", account: APP, %s } ]`, hub.LeafAddr(), rule))
+	}
+	leaf := harness.StartEmbedded(t, withRule(`deny_exports: [price, back]`))
+	atHub, atLeaf := watchClient(t, hub, "app", "near"), watchClient(t, leaf, "app", "far")
+	serve(t, atHub, "*", "", 0)
+	serve(t, atLeaf, "stock.level", "", 0)
+	harness.AwaitDelivery(t, atLeaf, atHub, "link.up")
+	harness.AwaitDelivery(t, atHub, atLeaf, "link.down")
+	for remedy, r := range map[string]*tracedRequest{
+		"If the message is meant to cross the link": traceRequest(t, leaf, "price"),
+		"Allow the reply subject in that rule":      traceRequest(t, hub, "stock.level", "--reply", "back"),
+	} {
+		if !strings.Contains(r.Response.Remedy, remedy) {
+			t.Errorf("want the remedy %q, got %+v", remedy, r.Response)
+		}
+	}
+	leaf.Reload(t, withRule(`deny_exports: [other]`))
+	harness.WaitUntil(t, "both responses arrive", func() bool {
+		return traceRequest(t, leaf, "price").Response.Outcome == "delivered" && traceRequest(t, hub, "stock.level", "--reply", "back").Response.Outcome == "delivered"
+	})
+}
