@@ -279,3 +279,23 @@ func TestReadUpToTimePassesFutureMessage(t *testing.T) {
 		})
 	}
 }
+
+// A mirror keeps timestamps from the future, but its messages expire. A replay does not wait for such a timestamp. [J-171]
+func TestCopiesAndReplayOfFutureMessages(t *testing.T) {
+	runOnClockBench(t, "a day ahead", func(b *clockBench) {
+		must(b.t, b.createStream(streamConfig{"name": "O", "subjects": []string{"o.*"}, "allow_msg_ttl": true}))
+		b.publish("o.first")
+		b.setClock(24 * time.Hour)
+		b.publish("o.lock", "Nats-TTL", "1m")
+		b.publish("o.old")
+		b.setClock(0)
+		must(b.t, b.createStream(streamConfig{"name": "S", "mirror": map[string]any{"name": "O"}, "max_age": 2 * time.Minute, "allow_msg_ttl": true}))
+		b.wait(time.Second)
+		must(b.t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "none", "replay_policy": "original"}))
+		b.expectDeliveries("in a replay", 3)
+		b.wait(time.Minute)
+		b.expect("after the TTL", map[string]bool{"o.lock": false, "o.old": true})
+		b.wait(time.Minute)
+		b.expect("after max_age", map[string]bool{"o.old": false})
+	})
+}
