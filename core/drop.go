@@ -25,6 +25,22 @@ func (b *Broker) Drops() *drops.Ledger { return b.drops }
 // History returns the records of all accounts' dropped messages. Those without an account are listed under "". [I-30]
 func (b *Broker) History() *drops.History { return b.history }
 
+// EndHistory forgets what has happened in the named account up to the given time: its drops with their counts, the results of its
+// watches, and the clients that have left or were refused. The account need not exist. [I-35]
+func (b *Broker) EndHistory(account string, at time.Time) {
+	if now := time.Now(); at.After(now) { // by the clock of another server
+		at = now
+	}
+	a := b.LookupAccount(account)
+	if !b.history.End(account, at) || a == nil {
+		return
+	}
+	a.drops.Store(nil)
+	a.notices.mu.Lock()
+	defer a.notices.mu.Unlock()
+	a.notices.denials, a.notices.departures = nil, nil
+}
+
 // RecordDropsOn counts n dropped messages of the account, for callers that have no Publisher. It calls describe only if the
 // history takes a record of them. subj selects the rate limit, and is nil if it is not known. [I-31]
 func (a *Account) RecordDropsOn(subj []byte, r drops.Reason, n int64, describe func() drops.Record) {
@@ -63,11 +79,12 @@ func (c *Conn) idOrZero() uint64 {
 // ensureDropLedger returns the account's ledger of dropped messages. The ledger is created on first use, because most accounts
 // of a large server never need one.
 func (a *Account) ensureDropLedger() *drops.Ledger {
-	if l := a.drops.Load(); l != nil {
-		return l
+	for {
+		if l := a.drops.Load(); l != nil {
+			return l
+		}
+		a.drops.CompareAndSwap(nil, drops.NewLedger(a.name, a.broker.history))
 	}
-	a.drops.CompareAndSwap(nil, drops.NewLedger(a.name, a.broker.history))
-	return a.drops.Load()
 }
 
 // RecordDrop counts m as dropped, in the ledger of m's account, or in the broker's ledger if m has no account. The last

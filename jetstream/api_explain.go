@@ -10,6 +10,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/internal/diagnosis/nearest"
+	"github.com/midge-nats/midge/internal/disclosure"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -82,7 +83,7 @@ func explainConsumer(r *request, resp *api.ConsumerExplainResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	x, err := buildExplanation(s, r.tokens[3], r.takePermit(), false)
+	x, err := buildExplanation(s, r.tokens[3], r.identifyAsker())
 	if err != nil {
 		return err
 	}
@@ -120,8 +121,8 @@ func (e *Engine) explainBudget() int {
 
 func measureJSON(v any) int { return stream.JSONSize(v) + len(",") }
 
-// buildExplanation explains one consumer. isOperator is set for the system account, which sees into tracing domains.
-func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator bool) (*api.ConsumerExplanation, *api.Error) {
+// buildExplanation explains one consumer.
+func buildExplanation(s *stream.Stream, name string, asker disclosure.Asker) (*api.ConsumerExplanation, *api.Error) {
 	x := new(api.ConsumerExplanation)
 	var facts *diagnosis.Facts
 	var streamFacts *diagnosis.StreamFacts
@@ -132,14 +133,14 @@ func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator b
 		case !s.IsLeader():
 			err = errNotExecuted
 		case c != nil:
-			facts, x.Pending = s.ConsumerFacts(c, isOperator), c.OldestPending(maxExplainedPending, isOperator)
-			if streamFacts, sourceFacts = s.Facts(isOperator), s.SourceFacts(); facts.IsFilterIdle() {
+			facts, x.Pending = s.ConsumerFacts(c, asker), c.OldestPending(maxExplainedPending, asker.SeesClients())
+			if streamFacts, sourceFacts = s.Facts(asker), s.SourceFacts(); facts.IsFilterIdle() {
 				facts.Unmatched = c.CountUnmatched()
 			}
 		case s.ConsumerOfflineReason(name) != "":
 			err = api.ErrConsumerOfflineReason.With(s.ConsumerOfflineReason(name))
 		default:
-			err = explainMissingConsumer(s, name)
+			err = explainMissingConsumer(s, name, asker)
 		}
 	}); failed != nil {
 		return nil, toExplainError(failed)
@@ -147,7 +148,7 @@ func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator b
 	if err != nil {
 		return nil, err
 	}
-	if showsMessages {
+	if asker.SeesContent() {
 		for i := range x.Pending {
 			p := &x.Pending[i]
 			p.Subject, p.ID = readSubjectAndID(s, p.Seq)
@@ -155,16 +156,16 @@ func buildExplanation(s *stream.Stream, name string, showsMessages, isOperator b
 		addMessageFacts(s, facts)
 	}
 	x.ConsumerSummary, x.Time = diagnosis.Diagnose(facts), facts.Now
-	x.Notes = slices.Concat(x.Notes, diagnosis.NoteSources(diagnoseSources(s, sourceFacts, isOperator)), diagnosis.NoteStream(streamFacts, showsMessages))
+	x.Notes = slices.Concat(x.Notes, diagnosis.NoteSources(diagnoseSources(s, sourceFacts, asker)), diagnosis.NoteStream(streamFacts, asker.SeesContent()))
 	// Clients ask for a permit only if something is left out.
-	x.Redacted = !showsMessages && (len(x.Pending) > 0 || facts.NamesMessages(x.Cause) || api.HasRedaction(x.Notes))
+	x.Redacted = !asker.SeesContent() && (len(x.Pending) > 0 || x.Diagnosis.Redacted || facts.NamesMessages(x.Cause) || api.HasRedaction(x.Notes))
 	return x, nil
 }
 
 // explainMissingConsumer returns ErrConsumerNotFound, with when and why the consumer was deleted if the leader remembers that. Call
 // it on the stream's goroutine.
-func explainMissingConsumer(s *stream.Stream, name string) *api.Error {
-	deletion := s.DescribeDeletion(name)
+func explainMissingConsumer(s *stream.Stream, name string, asker disclosure.Asker) *api.Error {
+	deletion := s.DescribeDeletion(name, asker)
 	if deletion == "" {
 		return api.ErrConsumerNotFound
 	}
@@ -204,6 +205,7 @@ func readSubjectAndID(s *stream.Stream, seq uint64) (subject, id string) {
 // explainPage fills in one page of STREAM.EXPLAIN.
 type explainPage struct {
 	stream            *stream.Stream
+	asker             disclosure.Asker
 	resp              *api.StreamExplainResponse
 	budget, bytesLeft int
 	deadline          time.Time
@@ -232,12 +234,13 @@ func explainStream(r *request, resp *api.StreamExplainResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	resp.Redacted = !r.takePermit()
-	p := &explainPage{stream: s, resp: resp, budget: r.engine.explainBudget(), bytesLeft: r.engine.explainBudget(), deadline: time.Now().Add(maxExplainPageTime)}
+	asker := r.identifyAsker()
+	resp.Redacted = !asker.SeesContent()
+	p := &explainPage{stream: s, asker: asker, resp: resp, budget: r.engine.explainBudget(), bytesLeft: r.engine.explainBudget(), deadline: time.Now().Add(maxExplainPageTime)}
 	if !isPastHead && !p.addHead(skip, q.After == "") {
 		return nil
 	}
-	if failed := s.EachConsumerFacts(after, false, func(f *diagnosis.Facts) bool {
+	if failed := s.EachConsumerFacts(after, asker, func(f *diagnosis.Facts) bool {
 		if !p.addConsumer(f) {
 			resp.Next = consumerCursor + after
 			return false
@@ -262,14 +265,14 @@ func (p *explainPage) addHead(skip int, isFirst bool) bool {
 	s := p.stream
 	var facts *diagnosis.StreamFacts
 	var sourceFacts []diagnosis.SourceFacts
-	if s.Inspect(func() { facts, sourceFacts = s.Facts(false), s.SourceFacts() }) != nil {
+	if s.Inspect(func() { facts, sourceFacts = s.Facts(p.asker), s.SourceFacts() }) != nil {
 		return true // the consumers' turn reports the error
 	}
 	if isFirst {
 		p.resp.Notes = trimNotes(diagnosis.NoteStream(facts, !p.resp.Redacted), p.bytesLeft)
 		p.bytesLeft -= measureJSON(p.resp.Notes)
 	}
-	sources, offline := diagnoseSources(s, sourceFacts, false), s.OfflineConsumers()
+	sources, offline := diagnoseSources(s, sourceFacts, p.asker), s.OfflineConsumers()
 	for i := skip; i < len(sources)+len(offline); i++ {
 		p.resp.Next = headCursor + strconv.Itoa(i)
 		if i < len(sources) {
@@ -354,7 +357,7 @@ func (r *request) explainLeaderless(err *api.Error) response {
 	case l.Servers == 0, !errors.Is(err, api.ErrStreamOffline) && !errors.Is(err, api.ErrClusterNotAvail):
 		return nil
 	}
-	r.skipAudit, l.HidesNames = true, r.account.core.HidesTopology()
+	r.skipAudit, l.HidesNames = true, !r.identifyAsker().SeesClients()
 	d := l.Diagnose()
 	if r.endpoint.typ == "stream_explain" {
 		return &api.StreamExplainResponse{NoLeader: &d}

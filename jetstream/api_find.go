@@ -20,7 +20,7 @@ const (
 	// maxFindResponseBytes limits a response if max_payload is larger.
 	maxFindResponseBytes = 256 << 10
 	// findEnvelopeBytes is the space for the members of a response other than its two lists.
-	findEnvelopeBytes = 390
+	findEnvelopeBytes = 406
 )
 
 // findMessages handles STREAM.FIND.
@@ -34,7 +34,9 @@ func findMessages(r *request, resp *api.FindResponse) *api.Error {
 	if err != nil {
 		return err
 	}
-	limits := stream.SearchLimits{HasPermit: r.takePermit(), Duration: shortSearchStep, MaxBytes: maxFindResponseBytes}
+	asker := r.identifyAsker()
+	resp.Imported = !asker.IsOwnUser
+	limits := stream.SearchLimits{Asker: asker, Duration: shortSearchStep, MaxBytes: maxFindResponseBytes}
 	if q.Before != 0 {
 		defer r.engine.numContinuedSearches.Add(-1)
 		if r.engine.numContinuedSearches.Add(1) <= maxLongSearchSteps {

@@ -108,6 +108,9 @@ func (e *Engine) startCluster() error {
 			if !rec.Deleted.IsZero() {
 				ce.placer.ForgetPlacement(k)
 			}
+			if rec.IsAccountPurge() {
+				e.broker.EndHistory(k.Account, rec.Deleted)
+			}
 			e.catalogs.AssignmentChanged(k)
 		},
 	})

@@ -1,6 +1,8 @@
 package jetstream
 
 import (
+	"time"
+
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -14,6 +16,9 @@ func purgeAccount(r *request, resp *api.AccountPurgeResponse) (err *api.Error) {
 		deleted, err = r.engine.unassignAllStreams(name)
 	} else if deleted, failed = r.engine.catalogs.PurgeAccount(name); failed != nil {
 		err = api.ErrStreamDelete.With(failed)
+	}
+	if err == nil { // the other servers of a cluster do so when they apply the purge
+		r.engine.broker.EndHistory(name, time.Now())
 	}
 	if err == nil && deleted == 0 && r.engine.findAccount(name) == nil {
 		err = api.ErrNoAccount

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/disclosure"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
@@ -58,7 +59,7 @@ func reportCauses(accounts []*account, addsProblems bool) *api.CauseReport {
 			}
 			if s.NumVisibleConsumers() > 0 {
 				// The error can be ignored: the stream has another leader now, or is gone.
-				_ = s.EachConsumerFacts("", true, func(f *diagnosis.Facts) bool {
+				_ = s.EachConsumerFacts("", disclosure.Operator(), func(f *diagnosis.Facts) bool {
 					add(diagnosis.Diagnose(f))
 					return true
 				})
@@ -77,10 +78,10 @@ func reportCauses(accounts []*account, addsProblems bool) *api.CauseReport {
 func noteIntake(s *stream.Stream) []api.Note {
 	var facts *diagnosis.StreamFacts
 	var sources []diagnosis.SourceFacts
-	if s.Inspect(func() { facts, sources = s.RefusalFacts(true), s.SourceFacts() }) != nil {
+	if s.Inspect(func() { facts, sources = s.RefusalFacts(disclosure.Operator()), s.SourceFacts() }) != nil {
 		return nil // the stream was closed meanwhile
 	}
-	return append(diagnosis.NoteSources(diagnoseSources(s, sources, true)), diagnosis.NoteStream(facts, true)...)
+	return append(diagnosis.NoteSources(diagnoseSources(s, sources, disclosure.Operator())), diagnosis.NoteStream(facts, true)...)
 }
 
 // stuckList collects the candidates for the list of stuck consumers.
@@ -141,6 +142,6 @@ func (e *Engine) explainForOperator(o api.JszOptions) *api.ConsumerExplanation {
 	if s == nil {
 		return nil
 	}
-	x, _ := buildExplanation(s, o.ExplainConsumer, true, true) // each error means that the consumer is not served here
+	x, _ := buildExplanation(s, o.ExplainConsumer, disclosure.Operator()) // each error means that the consumer is not served here
 	return x
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/disclosure"
 	"github.com/midge-nats/midge/internal/history"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
@@ -70,6 +71,7 @@ func (s *Server) startHistory() error {
 	defer s.reloadMu.Unlock()
 	s.hasHistoryStarted = true
 	opts := s.getOpts() // a reload may have replaced those that Start began with
+	defer s.endHistoriesOfUnknown(opts)
 	err := s.applyHistoryLocked(opts, true)
 	if hasStoreDir(opts) || !errors.Is(err, vfs.ErrLocked) {
 		return err
@@ -79,6 +81,31 @@ func (s *Server) startHistory() error {
 		return err
 	}
 	return s.applyHistoryLocked(opts, true)
+}
+
+// endHistoriesOfMissing ends the histories of the accounts that are configured in opts, and not in other. [I-35]
+func (s *Server) endHistoriesOfMissing(opts, other *Options) {
+	kept := map[string]bool{core.GlobalAccount: true, other.SystemAccount: true}
+	for _, a := range other.Accounts {
+		kept[a.Name] = true
+	}
+	for _, a := range opts.Accounts {
+		if !kept[a.Name] {
+			s.broker.EndHistory(a.Name, time.Now())
+		}
+	}
+}
+
+// endHistoriesOfUnknown ends the histories of the accounts that were removed from the configuration while the server was down.
+func (s *Server) endHistoriesOfUnknown(opts *Options) {
+	if hasOperators(opts) { // accounts are loaded on demand, and a new one has a new key
+		return
+	}
+	for _, name := range s.broker.History().Accounts() {
+		if name != "" && s.broker.LookupAccount(name) == nil {
+			s.broker.EndHistory(name, time.Now())
+		}
+	}
 }
 
 // reloadHistoryLocked applies trace.history at a reload. Before startHistory, the directory is not chosen yet, and opening the
@@ -167,8 +194,8 @@ func (s *Server) keepWatched(r *watch.Result) {
 	s.broker.History().KeepWatched(r.Account, x, result)
 }
 
-// removeUsersHeaders returns a trace message with only the headers that identify its message and its hop, and those headers. The
-// others may hold secrets, and the monitoring port needs no login. It returns nil if text is no trace message.
+// removeUsersHeaders returns a trace message with only the headers that the history keeps, and those headers. It returns nil
+// if text is no trace message.
 func removeUsersHeaders(text []byte) (_ []byte, header map[string][]string) {
 	var message, request map[string]json.RawMessage
 	if json.Unmarshal(text, &message) != nil || json.Unmarshal(message["request"], &request) != nil {
@@ -180,9 +207,7 @@ func removeUsersHeaders(text []byte) (_ []byte, header map[string][]string) {
 	if json.Unmarshal(request["header"], &header) != nil {
 		return nil, nil
 	}
-	maps.DeleteFunc(header, func(name string, _ []string) bool {
-		return name != drops.IDHeader && name != trace.HopHeader && !strings.EqualFold(name, trace.TraceparentHeader)
-	})
+	maps.DeleteFunc(header, func(name string, _ []string) bool { return !disclosure.IsKeptHeader(name) })
 	// What was decoded from JSON can be encoded.
 	request["header"], _ = json.Marshal(header)
 	message["request"], _ = json.Marshal(request)

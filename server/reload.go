@@ -117,6 +117,7 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 	s.optionsLoadedAt.Store(new(time.Now()))
 	s.applyTracePolicy()
 	s.broker.SetLogins(configuredLogins(next))
+	s.endHistoriesOfMissing(next, old) // a removed account may have had drops since, as its connections closed
 	if err := s.applyAccounts(st); err != nil {
 		s.log.Errorf("Reload: %v", err)
 	}
@@ -171,6 +172,7 @@ func (s *Server) applyOptions(old, next *Options, st *compiledAccounts) {
 			recheck(c, s.authRulesForLeafConn(c, old, before), s.authRulesForLeafConn(c, next, st.rules))
 		}
 	}
+	s.endHistoriesOfMissing(old, next)
 	if old.ProfBlockRate != next.ProfBlockRate {
 		runtime.SetBlockProfileRate(next.ProfBlockRate)
 	}

@@ -75,6 +75,7 @@ func Diagnose(f *Facts) api.ConsumerSummary {
 		s.Cause, s.Text = api.CauseHealthy, describeHealth(f)+describeSettings(f)+describeReceivers(f)
 	}
 	s.Notes = listNotes(f, s.Cause)
+	s.Redacted = f.hasHidden
 	return s
 }
 

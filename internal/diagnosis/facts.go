@@ -86,6 +86,10 @@ type Facts struct {
 	// Unchecked lists the causes for which the facts are missing, and UncheckedReason says why.
 	Unchecked       []api.Cause
 	UncheckedReason string
+
+	// HidesSubjects is set if the asker may see no subject or filter. hasHidden is set once a text has left one out. [I-3]
+	HidesSubjects bool
+	hasHidden     bool
 }
 
 // Message names a stored message. Seq is 0 if it is unknown. Subject and ID are empty unless the asker may see them. [I-3]

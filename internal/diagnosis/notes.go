@@ -119,10 +119,10 @@ func noteFilter(f *Facts) api.Note {
 	n := api.Note{Kind: api.NoteFilter}
 	switch t := s.SubjectTransform; {
 	case t != nil && f.MatchesNothing && overlaps(cmp.Or(t.Source, ">")):
-		n.Text = fmt.Sprintf("the stream stores %s as %s (subject_transform), and a filter sees only the stored subject.", plain(cmp.Or(t.Source, ">")), plain(t.Destination))
+		n.Text = fmt.Sprintf("the stream stores %s as %s (subject_transform), and a filter sees only the stored subject.", f.listSubjects(cmp.Or(t.Source, ">")), f.listSubjects(t.Destination))
 		n.Remedy = "Filter by the transformed subject."
 	case t == nil && f.StreamMessages == 0 && !overlaps(s.Subjects...):
-		n.Text = fmt.Sprintf("its filter (%s) matches none of the stream's subjects (%s), so it can get no message.", listSome(filters), listSome(s.Subjects))
+		n.Text = fmt.Sprintf("its filter (%s) matches none of the stream's subjects (%s), so it can get no message.", f.listSubjects(filters...), f.listSubjects(s.Subjects...))
 		n.Remedy, n.Problem = "Correct the consumer's filter, or add the subject to the stream.", true
 	}
 	return n

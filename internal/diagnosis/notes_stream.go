@@ -35,6 +35,7 @@ type PublishRefusal struct {
 	First, Last time.Time
 	LastSeq     uint64       // the stream's, at the last refusal
 	Example     drops.Record // the latest record of the history; its Detail and From are used
+	IsRedacted  bool         // Example lacks something, because the asker has no permit
 }
 
 // NoteStream returns the notes about a stream. showsMessages is set if the asker may see the headers of its messages. [I-3] [I-15]
@@ -64,6 +65,7 @@ func NoteStream(f *StreamFacts, showsMessages bool) (notes []api.Note) {
 
 func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note {
 	n, x := api.Note{Kind: api.NoteRefused, Remedy: drops.Remedy(r.Reason.String(), &r.Example)}, &r.Example
+	n.Redacted = r.IsRedacted
 	when := formatDuration(f.Now.Sub(r.Last)) + " ago"
 	if r.Count > 1 {
 		when = fmt.Sprintf("in the last %s, last %s", formatDuration(f.Now.Sub(r.First)), when)

@@ -26,6 +26,8 @@ type SourceFacts struct {
 	BlockedBy *api.Error        // the refusal behind Blockage, or nil
 	Reach     Reach
 	Way       Way
+	// HidesSubjects is set if the asker may see no filter. [I-3]
+	HidesSubjects bool
 }
 
 // SourcesFromInfo returns the facts that stream info gives. [I-13]
@@ -66,6 +68,7 @@ func diagnoseSource(stream string, f *SourceFacts, age time.Duration) api.Source
 		s.Cause, s.Text, s.Remedy = api.CauseHealthy, fmt.Sprintf("it is %s behind its origin.", countMessages(f.Lag)), ""
 	default:
 		s.Cause, s.Text, s.Remedy = api.CauseHealthy, describeSelection(f), ""
+		s.Redacted = f.HidesSubjects && (f.FilterSubject != "" || len(f.SubjectTransforms) > 0)
 	}
 	if f.Blockage != "" {
 		s.Notes = []api.Note{{
@@ -95,7 +98,9 @@ func describeSelection(f *SourceFacts) string {
 	if f.FilterSubject != "" {
 		filters = append(filters, f.FilterSubject)
 	}
-	if len(filters) > 0 {
+	if len(filters) > 0 && f.HidesSubjects {
+		limits = append(limits, "by a filter")
+	} else if len(filters) > 0 {
 		limits = append(limits, choose(len(filters) == 1, "filter ", "filters ")+listSome(filters))
 	}
 	if c := f.Config; c != nil && c.OptStartSeq > 0 {

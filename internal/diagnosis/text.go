@@ -117,7 +117,7 @@ func describeRefusedPull(f *Facts) (text, remedy string) {
 func describeAbsence(f *Facts) (text, remedy string) {
 	text = countWaiting(f.Waiting+uint64(f.Due)) + ", and nobody "
 	if cfg := f.Config; cfg.Push() {
-		if text += "subscribes to " + plain(cfg.DeliverSubject) + " (its deliver subject)"; cfg.DeliverGroup != "" {
+		if text += "subscribes to " + f.listSubjects(cfg.DeliverSubject) + " (its deliver subject)"; cfg.DeliverGroup != "" {
 			text += fmt.Sprintf(" in the queue group %.160q", cfg.DeliverGroup)
 		}
 		text += "."
@@ -220,7 +220,7 @@ func describeRedeliveries(f *Facts) (text, remedy string) {
 
 func describeFilter(f *Facts) (text, remedy string) {
 	filters := f.Config.Filters()
-	text = fmt.Sprintf("the stream has %s, and none matches the %s %s", countMessages(f.StreamMessages), choose(len(filters) == 1, "filter", "filters"), listSome(filters))
+	text = fmt.Sprintf("the stream has %s, and none matches the %s %s", countMessages(f.StreamMessages), choose(len(filters) == 1, "filter", "filters"), f.listSubjects(filters...))
 	text += describeNearest(f)
 	if f.HasDelivered {
 		return text, "It has delivered messages before. Check whether its filter or the publishers' subject has changed, or whether its messages have only expired."
@@ -267,7 +267,7 @@ func describeHealth(f *Facts) string {
 // describeSettings returns a space and a sentence for each setting that keeps messages, or a part of them, from a healthy consumer.
 func describeSettings(f *Facts) (text string) {
 	if s := f.StreamConfig; s != nil && f.StreamLastSeq == 0 && len(s.Subjects) > 0 {
-		text += " The stream has never had a message (it listens on " + listSome(s.Subjects) + ")."
+		text += " The stream has never had a message (it listens on " + f.listSubjects(s.Subjects...) + ")."
 	}
 	if p := f.Config.DeliverPolicy; p != api.DeliverAll && f.StreamMessages > 0 && f.StartSeq > f.StreamFirstSeq && f.Predecessor.At.IsZero() {
 		text += fmt.Sprintf(" It skips the messages before sequence %d (deliver_policy %s).", f.StartSeq, p)
@@ -305,7 +305,7 @@ func describeIdleness(f *Facts) string {
 		text = "it has not delivered yet."
 	}
 	if filters := f.Config.Filters(); len(filters) > 0 {
-		text = fmt.Sprintf("its %s %s and %s", choose(len(filters) == 1, "filter is", "filters are"), listSome(filters), text)
+		text = fmt.Sprintf("its %s %s and %s", choose(len(filters) == 1, "filter is", "filters are"), f.listSubjects(filters...), text)
 	}
 	if n := f.Unmatched; n > 0 {
 		text += " The stream's newest " + choose(n == 1, "message does", countMessages(n)+" do") + " not match" + cmp.Or(describeNearest(f), ".")

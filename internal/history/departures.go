@@ -46,7 +46,8 @@ func (d *departures) add(c *core.Conn) {
 }
 
 // list returns the leafnodes of an account that have left and are not among the given links. For the account "" it returns routes.
-func (d *departures) list(account string, links []*core.Conn) (gaps []drops.Gap) {
+// Those that left before since belong to an earlier tenant.
+func (d *departures) list(account string, links []*core.Conn, since time.Time) (gaps []drops.Gap) {
 	d.mu.Lock()
 	latest := slices.Clone(d.latest)
 	d.mu.Unlock()
@@ -55,7 +56,7 @@ func (d *departures) list(account string, links []*core.Conn) (gaps []drops.Gap)
 		isBack := func(c *core.Conn) bool {
 			return c.Name() == x.server || (c.StartTime().After(x.time) && isServerID(x.server) && isServerID(c.Name()))
 		}
-		if x.account == account && time.Since(x.time) < departureAge && !slices.ContainsFunc(links, isBack) {
+		if x.account == account && x.time.After(since) && time.Since(x.time) < departureAge && !slices.ContainsFunc(links, isBack) {
 			gaps = append(gaps, drops.Gap{Server: x.server, Why: "it disconnected at " + x.time.UTC().Format(time.RFC3339)})
 		}
 	}
@@ -67,10 +68,10 @@ func (f *Finder) ListDepartures(accounts []string) (routes, leafnodes []drops.Ga
 	links, _ := f.server.Routes()
 	for _, name := range accounts {
 		if acc := f.server.Broker.LookupAccount(name); acc != nil {
-			leafnodes = append(leafnodes, f.departures.list(name, acc.EstablishedLeafnodes())...)
+			leafnodes = append(leafnodes, f.departures.list(name, acc.EstablishedLeafnodes(), f.server.Broker.History().EndOf(name))...)
 		}
 	}
-	return f.departures.list("", links), leafnodes
+	return f.departures.list("", links, time.Time{}), leafnodes
 }
 
 // serverIDBytes is the length of a server's id, which is a public nkey that begins with N.

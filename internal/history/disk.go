@@ -127,15 +127,18 @@ func (d *Disk) run() {
 		select {
 		case <-d.queued:
 			d.write(d.history.TakeQueued())
+			d.writeEnds()
 			select {
 			case <-time.After(batchPause):
 			case <-d.stop:
 			}
 		case <-maintenance.C:
+			d.writeEnds()
 			d.write(d.history.TakeTallies(false))
 			d.keepUp()
 		case <-d.stop:
 			d.write(d.history.TakeQueued())
+			d.writeEnds()
 			d.write(d.history.TakeTallies(false))
 			if s := d.store.Swap(nil); s != nil {
 				d.fail(s.Close())
@@ -150,6 +153,9 @@ func (d *Disk) open() error {
 	s, err := file.Open(d.opts.Store)
 	if err != nil {
 		return err
+	}
+	if err := d.restoreEnds(s); err != nil {
+		return errors.Join(err, s.Close())
 	}
 	if state := s.State(); state.Messages > 0 {
 		d.lastTime, d.unsampled = state.LastTime.UnixNano(), int64(state.Bytes) // the age of the last sample is unknown, so assume the worst

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/disclosure"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/store/file"
@@ -174,12 +175,12 @@ func FuzzReport(f *testing.F) {
 		if decodeQuery(body, &q, &q.Query) != nil || json.Unmarshal(body, &r) != nil {
 			return
 		}
-		v := newClientViewer(nil, "")
+		v := disclosure.NewClientViewer(nil, "")
 		if q.Asker != nil {
-			v.requests, _ = access.NewPermissions(q.Asker.Rules)
+			v.Requests, _ = access.NewPermissions(q.Asker.Rules)
 		}
 		r.leaveDomain("domain", nil, v)
-		v.filter(&r.Outside, &q.Query)
+		v.Filter(&r.Outside, &q.Query)
 		if text := r.encodeWithin(512); len(text) > 512 && (len(r.Outside.Drops) > 0 || len(r.Outside.Searched)+len(r.Outside.Missing) > 2) {
 			t.Errorf("not shrunk: %s", text)
 		}
@@ -282,5 +283,28 @@ func TestDiskTakesRecordsFromMemory(t *testing.T) {
 		if want := []string{"after0", "between1", "between0", "before0"}; !slices.Equal(ids, want) {
 			t.Errorf("the disk has %q, want %q", ids, want)
 		}
+	})
+}
+
+// The end of an account's history hides its earlier records on disk too, through a restart. [I-35]
+func TestEndOutlastsRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, options := vfs.NewMem(), DiskOptions{MaxBytes: 1 << 30}
+		b := newDiskBench(t, fs, options)
+		b.keep("old", 200)
+		end := time.Now()
+		time.Sleep(time.Second)
+		b.keep("new", 1)
+		if !b.history.End("A", end) || b.history.End("A", end) {
+			t.Error("want only the first end to count")
+		}
+		for range 2 {
+			if f := b.search(""); len(f.Items) != 1 || f.Items[0].ID != "new0" || f.Since.Before(end) || len(b.history.Items()) != 1 {
+				t.Errorf("found %d records since %v, and the memory has %d", len(f.Items), f.Since, len(b.history.Items()))
+			}
+			b.Close()
+			b = newDiskBench(t, fs, options)
+		}
+		b.Close()
 	})
 }

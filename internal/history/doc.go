@@ -5,7 +5,7 @@
 // Finder answers a client's $JS.API.DROPS.FIND. The client's server searches its own history and passes the query on over its
 // links, as calls (core/link_call.go). Each server that gets it does the same, and responds with what it and the servers behind
 // it have found. A server that is reached twice responds only once. Every response is filtered by the permissions of the link
-// or client that it goes to, and by the tracing domain that it leaves. [I-3] [I-23]
+// or client that it goes to, and by the tracing domain that it leaves; package disclosure has the rules. [I-3] [I-23]
 //
 // The locks of this package are leaves.
 package history

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/disclosure"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -115,8 +116,8 @@ func (f *Finder) ServeClient(c *core.Conn, reply, body []byte) {
 		refuse(http.StatusBadRequest, err.Error())
 		return
 	}
-	if denies(g.Permissions, apiSubject("", drops.FindRequest)) {
-		refuse(http.StatusForbidden, "permissions deny "+apiSubject("", drops.FindRequest)) // it was asked for under a domain's prefix
+	if disclosure.Denies(g.Permissions, api.Prefix+drops.FindRequest) {
+		refuse(http.StatusForbidden, "permissions deny "+api.Prefix+drops.FindRequest) // it was asked for under a domain's prefix
 		return
 	}
 	f.isRepeated(&q)
@@ -124,7 +125,7 @@ func (f *Finder) ServeClient(c *core.Conn, reply, body []byte) {
 	started := f.start(q.Account, func(p *core.Publisher) {
 		settings := f.server.Settings()
 		a := f.answerClient(c, g, &q, &settings)
-		a.Account = q.Account
+		a.Account, a.IsSystemAccount = q.Account, g.Account.IsSystem()
 		limit := min(settings.MaxPayload, maxAnswerBytes)
 		for len(encodeResponse(response{Answer: a})) > limit && shrink(a) {
 		}
@@ -142,7 +143,7 @@ func encodeResponse(r response) []byte {
 
 // answerClient returns what the client c, whose grant is g, may know.
 func (f *Finder) answerClient(c *core.Conn, g *core.Grant, q *query, settings *Settings) *drops.Answer {
-	v := newClientViewer(g.Permissions, settings.JetStreamDomain)
+	v := disclosure.NewClientViewer(g.Permissions, settings.JetStreamDomain)
 	if g.Permissions != nil {
 		q.Asker = &asker{Rules: g.Permissions.Rules(), Domain: settings.JetStreamDomain}
 	}
@@ -152,7 +153,7 @@ func (f *Finder) answerClient(c *core.Conn, g *core.Grant, q *query, settings *S
 	}
 	r.leaveDomain(settings.TraceDomain, c.DescribeForDrop(), v)
 	a := &r.Outside
-	v.filter(a, &q.Query)
+	v.Filter(a, &q.Query)
 	a.Restricted = a.Restricted || g.Permissions != nil
 	a.HasLeafnode = !g.Account.HidesTopology() && len(g.Account.EstablishedLeafnodes()) > 0
 	keepNewest(a, q.Limit)
@@ -187,7 +188,7 @@ func (f *Finder) ServeLink(c *core.Conn, call core.LinkCall) {
 		q.Account, q.ViaLeafnode, q.Isolated = c.Account().Name(), true, la.IsIsolated && !c.Kind().IsSpoke()
 	}
 	switch {
-	case !v.mayAsk(f.server.Settings().JetStreamDomain):
+	case !v.MayAsk(f.server.Settings().JetStreamDomain):
 		respond(&report{Refusal: whyDenied})
 	case f.isRepeated(&q):
 		respond(new(report))
@@ -197,19 +198,19 @@ func (f *Finder) ServeLink(c *core.Conn, call core.LinkCall) {
 }
 
 // answerLink returns what the server behind c, for which v stands, may know.
-func (f *Finder) answerLink(c *core.Conn, q *query, v *viewer) *report {
-	viewers := []*viewer{v}
+func (f *Finder) answerLink(c *core.Conn, q *query, v *disclosure.Viewer) *report {
+	viewers := []*disclosure.Viewer{v}
 	if q.Asker != nil {
 		if p, err := access.NewPermissions(q.Asker.Rules); err == nil {
-			viewers = append(viewers, newClientViewer(p, q.Asker.Domain))
+			viewers = append(viewers, disclosure.NewClientViewer(p, q.Asker.Domain))
 		}
 	}
 	r := f.gather(c, q, viewers...)
 	if !c.IsInTraceDomain() {
 		r.leaveDomain(f.server.Settings().TraceDomain, nil, v)
 	}
-	v.filter(&r.Inside, &q.Query)
-	v.filter(&r.Outside, &q.Query)
+	v.Filter(&r.Inside, &q.Query)
+	v.Filter(&r.Outside, &q.Query)
 	return r
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/disclosure"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
@@ -39,7 +40,7 @@ type callResult struct {
 
 // gather searches this server and those behind it, for a query that has arrived on the connection from. Records that one of
 // the viewers may not see do not count towards a limit.
-func (f *Finder) gather(from *core.Conn, q *query, viewers ...*viewer) *report {
+func (f *Finder) gather(from *core.Conn, q *query, viewers ...*disclosure.Viewer) *report {
 	start := time.Now()
 	acc := f.server.Broker.LookupAccount(q.Account) // nil if it has no clients here, but it may have records on disk
 	r := &report{View: f.server.Broker.TracePolicy().View}
@@ -51,7 +52,7 @@ func (f *Finder) gather(from *core.Conn, q *query, viewers ...*viewer) *report {
 	next.Time, next.Limit = q.Time*3/4, drops.MaxLimit
 	id, call, pending := f.send(f.findNextLinks(from, acc, q, r), &next, r)
 	defer f.endCall(id)
-	own := newRedactingViewer(f.server.Broker.TracePolicy().Redact) // D-12 lets each server on the way redact
+	own := disclosure.NewRedactingViewer(f.server.Broker.TracePolicy().Redact) // D-12 lets each server on the way redact
 	merge(&r.Inside, f.searchOwnHistory(acc, &next, append(viewers, own), start.Add(next.Time)))
 
 	timeout := time.NewTimer(time.Until(start.Add(q.Time)))
@@ -72,8 +73,8 @@ func (f *Finder) gather(from *core.Conn, q *query, viewers ...*viewer) *report {
 			clear(pending)
 		}
 	}
-	own.filter(&r.Inside, &q.Query)
-	own.filter(&r.Outside, &q.Query)
+	own.Filter(&r.Inside, &q.Query)
+	own.Filter(&r.Outside, &q.Query)
 	return r
 }
 
@@ -82,7 +83,7 @@ func (f *Finder) gather(from *core.Conn, q *query, viewers ...*viewer) *report {
 func (f *Finder) findNextLinks(from *core.Conn, acc *core.Account, q *query, r *report) (links []*core.Conn) {
 	if !from.Kind().IsRoute() {
 		routes, unreachable := f.server.Routes()
-		departed := f.departures.list("", routes)
+		departed := f.departures.list("", routes, time.Time{})
 		for i := range departed {
 			departed[i].IsLinkDown = len(unreachable) > 0 // it stands for a configured route
 		}
@@ -104,7 +105,7 @@ func (f *Finder) findNextLinks(from *core.Conn, acc *core.Account, q *query, r *
 	leafnodes := acc.EstablishedLeafnodes()
 	if !q.ViaLeafnode { // a leafnode has no business knowing of others that it might have been isolated from
 		// Only this server says so, and no message goes there, so a tracing domain hides it. [D-7]
-		r.Inside.Missing = append(r.Inside.Missing, f.departures.list(q.Account, leafnodes)...)
+		r.Inside.Missing = append(r.Inside.Missing, f.departures.list(q.Account, leafnodes, f.server.Broker.History().EndOf(q.Account))...)
 	}
 	return append(links, slices.DeleteFunc(leafnodes, func(c *core.Conn) bool {
 		la, _ := c.LeafnodeAccess()
@@ -124,7 +125,7 @@ func (f *Finder) send(links []*core.Conn, q *query, r *report) (id uint64, call 
 			r.addGap(c, whyClosed)
 		case !c.PeerTakesCalls():
 			r.addGap(c, whyNoHistory)
-		case !f.newOwnViewer(c).mayAsk(la.Domain):
+		case !f.newOwnViewer(c).MayAsk(la.Domain):
 			r.addGap(c, whyDenied)
 		case q.Time < minSearchTime:
 			r.addGap(c, whyTooFar)
@@ -155,11 +156,11 @@ func sendQuery(c *core.Conn, id uint64, q query) bool {
 }
 
 // searchOwnHistory returns this server's part of the answer. acc may be nil.
-func (f *Finder) searchOwnHistory(acc *core.Account, q *query, viewers []*viewer, deadline time.Time) *drops.Answer {
+func (f *Finder) searchOwnHistory(acc *core.Account, q *query, viewers []*disclosure.Viewer, deadline time.Time) *drops.Answer {
 	h, domain := f.server.Broker.History(), f.server.Settings().JetStreamDomain
 	found := h.Search(drops.Search{Query: q.Query, Accounts: []string{q.Account}, Deadline: deadline, IsVisible: func(e drops.Entry) bool {
 		e.Domain = domain
-		return !isPrivate(e.Subject, acc != nil && acc.IsSystem()) && !slices.ContainsFunc(viewers, func(v *viewer) bool { return !v.admit(&e, &q.Query) })
+		return !isPrivate(e.Subject, acc != nil && acc.IsSystem()) && !slices.ContainsFunc(viewers, func(v *disclosure.Viewer) bool { return !v.Admit(&e, &q.Query) })
 	}})
 	var ledger *drops.Ledger
 	if acc != nil {
@@ -174,19 +175,14 @@ func (f *Finder) searchOwnHistory(acc *core.Account, q *query, viewers []*viewer
 	for _, x := range found.Items {
 		e := x.Entry
 		e.Server, e.Domain = f.server.Name, domain
-		if e.From != nil && e.From.Account != "" { // another account's client [I-3]
-			e.From = nil
-		}
-		if e.To != nil && e.To.Account != "" {
-			e.To = nil
-		}
+		disclosure.RemoveOtherAccounts(&e)
 		a.Drops = append(a.Drops, e)
 	}
 	return a
 }
 
 // addResult adds the response from a link to r, as far as the link's permissions accept it and the viewers may see it.
-func (f *Finder) addResult(r *report, result *callResult, q *query, viewers []*viewer) {
+func (f *Finder) addResult(r *report, result *callResult, q *query, viewers []*disclosure.Viewer) {
 	c := result.link
 	var got report
 	switch {
@@ -207,15 +203,15 @@ func (f *Finder) addResult(r *report, result *callResult, q *query, viewers []*v
 	} else {
 		got.leaveDomain(c.Name(), nil, own) // changes nothing, unless the two servers disagree about their domains
 	}
-	own.filter(&got.Outside, &q.Query)
+	own.Filter(&got.Outside, &q.Query)
 	for i := range got.Outside.Missing {
 		if g := &got.Outside.Missing[i]; g.IsLinkDown && c.Kind().IsLeafnode() {
 			g.Behind = cmp.Or(g.Behind, c.Name())
 		}
 	}
 	for _, v := range viewers { // before the merge, which applies a limit
-		v.filter(&got.Inside, &q.Query)
-		v.filter(&got.Outside, &q.Query)
+		v.Filter(&got.Inside, &q.Query)
+		v.Filter(&got.Outside, &q.Query)
 	}
 	merge(&r.Inside, &got.Inside)
 	merge(&r.Outside, &got.Outside)

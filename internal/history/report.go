@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/disclosure"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/trace"
 )
@@ -33,21 +34,12 @@ func (r *report) addGap(c *core.Conn, why string) {
 
 // leaveDomain moves Inside to Outside, without what the view hides. v stands for the asker, and asker is nil unless that is a
 // client of the domain. [D-7] [D-10] [I-3]
-func (r *report) leaveDomain(domain string, asker *drops.Party, v *viewer) {
+func (r *report) leaveDomain(domain string, asker *drops.Party, v *disclosure.Viewer) {
 	inside := r.Inside
 	switch r.View {
 	case trace.ViewFull:
 	case trace.ViewOpaque:
-		// The domain names a stream or consumer only to those whom the JetStream API would tell it.
-		removeHidden(&inside, v.mayReadStream)
-		for i := range inside.Drops {
-			e := &inside.Drops[i]
-			if e.Consumer != "" && !v.mayRequest(e.Domain, "CONSUMER.INFO."+e.Stream+"."+e.Consumer) {
-				e.Consumer, e.To = "", nil
-			}
-			e.Server, e.Detail, e.From, e.To = domain, "", hideParty(e.From, asker), hideParty(e.To, nil)
-			e.Mapping, e.Imported = nil, false
-		}
+		v.FilterOpaque(&inside, domain, asker)
 		inside.Missing = slices.DeleteFunc(inside.Missing, func(g drops.Gap) bool { // a leafnode may have moved
 			return slices.ContainsFunc(r.Outside.Searched, func(c drops.Coverage) bool { return c.Server == g.Server })
 		})
@@ -63,18 +55,6 @@ func (r *report) leaveDomain(domain string, asker *drops.Party, v *viewer) {
 	}
 	merge(&r.Outside, &inside)
 	r.Inside, r.View = drops.Answer{}, trace.ViewFull
-}
-
-// hideParty returns what an opaque domain shows of p, which may be nil. Leafnodes are outside.
-// A client is shown only to its own user, as in the ingress event of a trace.
-func hideParty(p, asker *drops.Party) *drops.Party {
-	if p == nil || p.Kind == core.KindRoute.String() || p.Kind == core.KindGateway.String() {
-		return nil
-	}
-	if p.Kind == core.KindClient.String() && (asker == nil || asker.User != p.User) {
-		return nil
-	}
-	return &drops.Party{Kind: p.Kind, Name: p.Name, User: p.User}
 }
 
 // encodeWithin returns r as JSON. It shrinks r to the link's max_payload, which is 0 if there is none, as far as that is possible.

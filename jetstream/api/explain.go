@@ -42,6 +42,7 @@ type Diagnosis struct {
 	Remedy string  `json:"remedy"` // empty for CauseHealthy
 	Also   []Cause `json:"also"`   // the other causes that hold
 	Notes  []Note  `json:"notes,omitempty"`
+	Disclosure
 }
 
 // IsWell reports whether the cause is CauseHealthy, and no note is a problem.

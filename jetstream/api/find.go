@@ -46,6 +46,8 @@ type FindResponse struct {
 	Disclosure
 	// Refused is set if nothing was searched, because the request needs a permit and has none.
 	Refused bool `json:"refused,omitempty"`
+	// Imported is set if the request has come from another account than the stream's.
+	Imported bool `json:"imported,omitempty"`
 	// StreamID, Created and Domain distinguish the stream from others of the same name.
 	StreamID string    `json:"stream_id,omitempty"`
 	Created  time.Time `json:"created,omitzero"`

@@ -29,11 +29,19 @@ var bystander = harness.Bystander{
 	Config: redaction,
 }
 
-// accounts has the bystander's account APP, and OTHER, whose subjects the bystander is not denied.
+// accounts has the bystander's account APP, and OTHER, whose subjects the bystander is not denied. The user health
+// may not get messages, and PARTNER imports the JetStream API of APP.
 var accounts = fmt.Sprintf(`
 	accounts {
-		APP { jetstream: true, users: [{ user: app, password: app }, %s] }
+		APP {
+			jetstream: true, exports: [{ service: "$JS.API.>", accounts: [PARTNER] }]
+			users: [
+				{ user: app, password: app }, %s
+				{ user: health, password: health, permissions: { publish: { deny: "$JS.API.STREAM.MSG.GET.>" } } }
+			]
+		}
 		OTHER { jetstream: true, users: [{ user: other, password: other }] }
+		PARTNER { users: [{ user: partner, password: partner }], imports: [{ service: { account: APP, subject: "$JS.API.>" }, to: "app.API.>" }] }
 		SYS { users: [{ user: sys, password: sys }] }
 	}
 	system_account: SYS

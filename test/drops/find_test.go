@@ -155,7 +155,7 @@ func TestFindRespectsPermissions(t *testing.T) {
 		}
 	}
 	got := find(t, connectAs(t, srv, "noget"), drops.Query{Stream: "S", Seq: 1}).Drops
-	if len(got) != 1 || got[0].Reason != "duplicate" || got[0].Subject+got[0].ID+got[0].TraceID != "" {
+	if len(got) != 1 || got[0].Reason != "duplicate" || got[0].Subject+got[0].ID+got[0].TraceID != "" || got[0].From != nil {
 		t.Errorf("by sequence, the user finds %+v", got)
 	}
 	if got := find(t, a, drops.Query{ID: "imported"}).Drops; len(got) != 1 || got[0].From != nil {

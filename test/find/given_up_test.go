@@ -62,10 +62,12 @@ func TestPurgedUnderEarlierLeader(t *testing.T) {
 	expectText(t, text, "the cause is unknown", "Remedy: Publish the message again if the consumer needs it.\n")
 }
 
-// A new leader does not know which filter a consumer had when a message was removed, and says so. [I-1] [I-21]
+// A message that an earlier filter may have excluded is not called lost, also after a restart or a change of leader. [I-1] [I-21]
 func TestFilterChangedUnderEarlierLeader(t *testing.T) {
-	t.Parallel()
-	s := startSystem(t, 3, "")
+	onOneAndThree(t, testFilterChanged)
+}
+
+func testFilterChanged(t *testing.T, s *system) {
 	stream := s.createStream(t, jetstream.StreamConfig{Name: "S", MaxMsgs: 1})
 	config := createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "widened", FilterSubject: "S.a"}).CachedInfo().Config
 	s.publish(t, "S.b", "m")
@@ -74,5 +76,5 @@ func TestFilterChangedUnderEarlierLeader(t *testing.T) {
 	must[jetstream.Consumer](t)(stream.UpdateConsumer(t.Context(), config))
 	expectText(t, s.run(t, 0, "--stream", "S", "--seq", "1").Stdout(), "was done with it, or its filter excluded it")
 	s.replaceLeader(t, "S")
-	expectText(t, s.run(t, 1, "--stream", "S", "--seq", "1").Stdout(), "before it was delivered, unless a filter excluded it at the time")
+	expectText(t, s.run(t, 0, "--stream", "S", "--seq", "1").Stdout(), "had another filter then")
 }

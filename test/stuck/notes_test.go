@@ -255,7 +255,7 @@ func checkSources(s *fixture) {
 		harness.WaitUntil(s, c.phrase, func() bool {
 			var resp api.StreamExplainResponse
 			s.request("STREAM.EXPLAIN."+name, "", &resp)
-			return strings.Contains(fmt.Sprint(resp.Sources), c.phrase)
+			return strings.Contains(fmt.Sprint(resp.Sources), strings.Split(c.phrase, " (filter")[0]) // it has no permit
 		})
 		s.expectOutput("--stream "+name, c.status, c.phrase)
 	}

@@ -122,12 +122,13 @@ func permissionRulesOf(g *core.Grant) *access.Rules {
 	return &r
 }
 
-// DropAccounts unloads accounts whose JWTs were deleted, and closes their connections with the given error.
+// DropAccounts unloads accounts whose JWTs were deleted, ends their histories, and closes their connections with the given error.
 func (m *Manager) DropAccounts(ids []string, why *protocol.Error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	changed := make(map[string]bool)
 	for _, id := range ids {
+		m.Broker.EndHistory(id, time.Now())
 		a := m.accounts[id]
 		if a == nil {
 			continue

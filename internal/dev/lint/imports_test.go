@@ -80,6 +80,7 @@ var graph = []layer{
 	// The storage packages deal with records, and do not depend on connections.
 	{packages: []string{"jetstream/api"}, mayImport: []string{"internal/pubsub/subject"}},
 	{packages: []string{"internal/diagnosis"}, mayImport: []string{"internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api"}},
+	{packages: []string{"internal/disclosure"}, mayImport: []string{"trace", "internal/pubsub/...", "jetstream/api"}},
 	{packages: []string{"internal/diagnosis/nearest"}, mayImport: []string{"conf"}},
 	{packages: []string{"jetstream/vfs"}},
 	{packages: []string{"jetstream/store/file/format"}, mayImport: []string{"jetstream/store", compress, xcrypto}},
@@ -111,7 +112,7 @@ var graph = []layer{
 	{
 		packages: js("stream"),
 		mayImport: slices.Concat(helpers, js("catchup", "clock", "consumer", "events", "failover", "headers", "proxy", "rpc", "source"), storagePackages,
-			[]string{"core", "protocol", "trace", "internal/diagnosis", "internal/pubsub/...", nuid}),
+			[]string{"core", "protocol", "trace", "internal/diagnosis", "internal/disclosure", "internal/pubsub/...", nuid}),
 	},
 	{packages: js("replica"), mayImport: slices.Concat(helpers, js("catchup", "raft", "rpc", "stream"), []string{"core", "jetstream/api", "jetstream/store/..."})},
 	{
@@ -124,9 +125,9 @@ var graph = []layer{
 		mayImport: slices.Concat(helpers, js("cluster", "meta", "migrate", "raft", "reconcile", "replica", "rpc", "stream"), storagePackages,
 			[]string{"core", "internal/pubsub/subject"}),
 	},
-	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/diagnosis/...", "internal/pubsub/...", "jetstream/...")},
+	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/diagnosis/...", "internal/disclosure", "internal/pubsub/...", "jetstream/...")},
 
-	{packages: []string{"internal/history"}, mayImport: join(storagePackages, "core", "trace", "internal/base/group", "internal/pubsub/...")},
+	{packages: []string{"internal/history"}, mayImport: join(storagePackages, "core", "trace", "internal/base/group", "internal/disclosure", "internal/pubsub/...")},
 	{packages: []string{"internal/finder"}, mayImport: []string{"internal/base/group", "internal/diagnosis/nearest", "internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api"}},
 
 	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api", "jetstream/vfs"}},
@@ -157,7 +158,7 @@ var graph = []layer{
 		packages: []string{"server"},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
 			"core", "client", "mqtt", "route", "gateway", "leafnode", "jetstream", "conf", "protocol", "trace", "internal/process", "internal/pubsub/...",
-			"internal/drain", "internal/history", "internal/sandbox", "internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
+			"internal/disclosure", "internal/drain", "internal/history", "internal/sandbox", "internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
 		}),
 	},
 	{

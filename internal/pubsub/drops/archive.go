@@ -49,6 +49,11 @@ func (q *archiveQueue) push(x *Item) {
 	q.archive.Notify()
 }
 
+// remove drops the items that match. Their bytes count until the archive takes the rest.
+func (q *archiveQueue) remove(matches func(*Item) bool) {
+	q.items = slices.DeleteFunc(q.items, matches)
+}
+
 // SetArchive sets the archive that gets all further items, and those in memory that no archive was given; nil removes it. The
 // items that are queued stay so.
 func (h *History) SetArchive(a Archive) {
@@ -123,12 +128,15 @@ func (h *History) Restore(a Archive, deadline time.Time) {
 	var items []*Item
 	tallies, hasCopies := make(map[string]Omissions), false
 	a.Scan(&Search{Query: Query{Since: expiry}, Deadline: deadline}, func(x *Item, isCopy bool) bool {
+		hasCopies = hasCopies || isCopy
+		if h.hasEnded(x) {
+			return true
+		}
 		if x.LeftOut == nil {
 			items, room = append(items, x), room-x.size()
 		} else if _, isKnown := tallies[x.Account]; !isKnown {
 			tallies[x.Account] = *x.LeftOut
 		}
-		hasCopies = hasCopies || isCopy
 		return room > 0 || isCopy || !hasCopies
 	})
 	items = sortAndCompact(items)

@@ -71,7 +71,9 @@ type History struct {
 	subjects        map[subjectKey]*subjectItems // one map for all accounts, because maps do not shrink
 	fullest         ranking[*accountItems]
 	archive         archiveQueue
-	tallies         map[string]*tally // by account
+	tallies         map[string]*tally    // by account
+	ends            map[string]time.Time // by account; see End
+	unsavedEnds     map[string]bool      // the accounts whose end the archive lacks
 }
 
 // accountItems holds the subjects of one account.
@@ -108,6 +110,7 @@ func NewHistory() *History {
 	return &History{
 		started: time.Now(), maxBytes: DefaultMaxBytes,
 		accounts: make(map[string]*accountItems), subjects: make(map[subjectKey]*subjectItems), tallies: make(map[string]*tally),
+		ends: make(map[string]time.Time), unsavedEnds: make(map[string]bool),
 	}
 }
 

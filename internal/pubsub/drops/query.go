@@ -36,6 +36,8 @@ type Entry struct {
 type Answer struct {
 	// Account is the name of the account on the asker's server. Only the answer to a client has it.
 	Account string `json:"account,omitempty"`
+	// IsSystemAccount is set if that is the system account.
+	IsSystemAccount bool `json:"system_account,omitempty"`
 	// HasLeafnode is set if the account has a leafnode connection on that server, unless a tracing domain hides it.
 	HasLeafnode bool `json:"has_leafnode,omitempty"`
 	// Drops holds the matching records, the newest first.

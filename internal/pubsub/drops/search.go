@@ -91,7 +91,7 @@ func (h *History) Search(s Search) Found {
 		n, copied := 0, make(map[[2]int64]bool)
 		f.Reach = archive.Scan(&s, func(x *Item, isCopy bool) bool {
 			switch key := [2]int64{x.Time.UnixNano(), int64(x.Serial)}; {
-			case !s.matches(x):
+			case !s.matches(x) || h.hasEnded(x):
 			case !isCopy:
 				f.Items, n = append(f.Items, x), n+1
 			case !copied[key]: // newer items may follow, so it does not count
@@ -102,6 +102,9 @@ func (h *History) Search(s Search) Found {
 	}
 	if f.Since.Before(expiry) {
 		f.Since = expiry
+	}
+	if len(s.Accounts) == 1 && f.Since.Before(h.EndOf(s.Accounts[0])) {
+		f.Since = h.EndOf(s.Accounts[0])
 	}
 	f.Items = sortAndCompact(f.Items)
 	f.More, f.Items, f.Since = len(f.Items) > s.Limit, f.Items[:min(len(f.Items), s.Limit)], f.Since.UTC()

@@ -50,7 +50,7 @@ func (h *History) CountEvicted(items ...*Item) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, x := range items {
-		if x.Result == nil && x.LeftOut == nil {
+		if x.Result == nil && x.LeftOut == nil && !x.Time.Before(h.ends[x.Account]) {
 			h.tallyLocked(x.Account).other.Evicted += x.messages()
 		}
 	}

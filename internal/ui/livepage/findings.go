@@ -99,7 +99,7 @@ func (f *findings) addUnintendedDrops(all []DropView, since time.Time) {
 	for _, d := range slices.SortedFunc(slices.Values(all), func(a, b DropView) int {
 		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Reason, b.Reason))
 	}) {
-		if d.Reason == drops.NoInterest.String() && slices.ContainsFunc(d.Last, isHarmless) {
+		if slices.ContainsFunc(d.Last, isHarmless) {
 			// Remove the harmless drops from the examples. Ignore the rate too, because it
 			// includes them.
 			d.Last, d.Rate = slices.DeleteFunc(slices.Clone(d.Last), isHarmless), 0
@@ -120,8 +120,16 @@ func (f *findings) addUnintendedDrops(all []DropView, since time.Time) {
 	}
 }
 
-// isHarmless reports whether it needs no attention that the message had no subscriber.
-func isHarmless(x DropExampleView) bool { return isWatchRequest(x) || x.record.IsAskedForAgain() }
+// isHarmless reports whether it needs no attention that the message was dropped.
+func isHarmless(x DropExampleView) bool {
+	return isWatchRequest(x) || x.record.IsAskedForAgain() || x.record.IsConflict() || isPermitRequest(x)
+}
+
+// isPermitRequest reports whether midge explain or midge find has tried whether its user may read a stream's messages.
+func isPermitRequest(x DropExampleView) bool {
+	from := x.record.From
+	return from != nil && strings.HasPrefix(from.Name, "midge ") && strings.Contains(x.Subject, ".STREAM.MSG.GET.")
+}
 
 // isWatchRequest reports whether the dropped message asked a server for a watch. An older server has no responder for
 // that request, which is how midge trace watch learns that it must try another server.

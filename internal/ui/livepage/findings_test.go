@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
 // A replicated stream is listed once, with the figures of its own and its consumers' leaders. The findings follow it from
@@ -46,7 +48,7 @@ func TestStreamsAndFindings(t *testing.T) {
 // A watch request to an older server, or a delivery that a mirror asks for again, needs no attention, and does not hide other requests without responders.
 func TestUnansweredWatchRequestIsNoFinding(t *testing.T) {
 	now := time.Now()
-	examples := []DropExampleView{{Time: now, Subject: "$SYS.REQ.SERVER.N1.WATCH"}, {Time: now, Subject: "orders", record: new(record)}}
+	examples := []DropExampleView{{Time: now, Subject: "$SYS.REQ.SERVER.N1.WATCH", record: new(record)}, {Time: now, Subject: "orders", record: new(record)}}
 	toMirror := new(record)
 	toMirror.Reason, toMirror.Subject = "no_interest", "$JS.M.a"
 	examples = slices.Insert(examples, 1, DropExampleView{Time: now, Subject: toMirror.Subject, record: toMirror})
@@ -54,5 +56,27 @@ func TestUnansweredWatchRequestIsNoFinding(t *testing.T) {
 	f.addUnintendedDrops([]DropView{{Reason: "no_interest", Rate: 1, Last: examples[:2]}, {Reason: "no_interest", Rate: 1, Last: examples}}, now.Add(-time.Minute))
 	if len(f) != 1 || f[0].Title != "Drops on orders" {
 		t.Errorf("findings %+v, want only that for orders", f)
+	}
+}
+
+// A lock that is taken needs no attention, nor does a health check whose user may not read messages. Other refusals do.
+func TestExpectedRefusalIsNoFinding(t *testing.T) {
+	now := time.Now()
+	for _, c := range []struct {
+		reason, subject, detail, client string
+		want                            int
+	}{
+		{"stream_refused", "$KV.locks.a", `wrong last sequence: 1: its Nats-Expected-Last-Subject-Sequence is "0"`, "app", 0},
+		{"stream_refused", "$KV.locks.a", "invalid operation on sealed stream", "app", 1},
+		{"publish_denied", "$JS.API.STREAM.MSG.GET.S", "", "midge explain", 0},
+		{"publish_denied", "$JS.API.STREAM.MSG.GET.S", "", "app", 1},
+	} {
+		x := new(record)
+		x.Time, x.Reason, x.Subject, x.Detail, x.From = now, c.reason, c.subject, c.detail, &drops.Party{Name: c.client}
+		var f findings
+		f.addUnintendedDrops([]DropView{{Reason: c.reason, Rate: 1, Last: []DropExampleView{exampleView(x)}}}, now.Add(-time.Minute))
+		if len(f) != c.want {
+			t.Errorf("%+v has the findings %+v", c, f)
+		}
 	}
 }

@@ -235,7 +235,6 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 		// skipped.
 		c.outcomes.skippedUpTo = max(c.outcomes.skippedUpTo, c.state.State().Delivered.Stream)
 		c.outcomes.missedUpTo = max(c.outcomes.missedUpTo, c.stream.LastSeq())
-		c.outcomes.refilteredUpTo = c.stream.LastSeq()
 		c.resumeFromState()
 	}
 	if moved || old.DeliverGroup != next.DeliverGroup {

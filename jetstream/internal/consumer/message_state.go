@@ -20,7 +20,7 @@ func (c *Consumer) StateOfMessage(seq uint64, subj []byte) api.ConsumerMessageSt
 	p, isPending := st.GetPending(seq)
 	switch e := c.outcomes.findEnding(seq); {
 	case isPending:
-		m := c.describePending(p, false)
+		m := c.describePending(p, true)
 		s.State, s.Deliveries, s.Time, s.NextDelivery, s.Holder = api.StateUnacknowledged, m.Deliveries, m.FirstDelivered, m.NextDelivery, m.Holder
 	case e != nil && seq <= st.Delivered.Stream:
 		c.describeEnding(&s, e)
@@ -66,7 +66,7 @@ func (c *Consumer) describeEnding(s *api.ConsumerMessageState, e *ending) {
 	case endedByRemoval:
 		s.State, s.Missed, s.Detail = api.StateTerminated, true, "it was removed while it was unacknowledged"
 	}
-	s.Time, s.Deliveries, s.Holder = new(clock.UnixTime(e.at)), e.deliveries, c.showClient(e.holder, false)
+	s.Time, s.Deliveries, s.Holder = new(clock.UnixTime(e.at)), e.deliveries, c.showClient(e.holder, true)
 }
 
 // describeUndelivered describes a message that the consumer has not delivered, and that matches its filter unless it is gone.
@@ -135,7 +135,7 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 	default:
 		s.State, s.Implied = api.StateAcknowledged, c.cfg.AckPolicy == api.AckAll
 		if c.holders.receivers[1].client != nil {
-			s.Holder = c.showClient(c.holders.find(seq).holder, false)
+			s.Holder = c.showClient(c.holders.find(seq).holder, true)
 		}
 	}
 	if s.State == api.StateSettled {
@@ -179,5 +179,5 @@ func (c *Consumer) showClient(id *core.ClientIdentity, isOperator bool) *api.Cli
 }
 
 func (c *Consumer) hidesTopology(isOperator bool) bool {
-	return !isOperator && c.env.Account.HidesTopology()
+	return !isOperator
 }

@@ -49,5 +49,5 @@ func (c *Consumer) CouldOnlyFilterOut(seq uint64) bool {
 	return isUndelivered && seq >= c.startSeq && seq > max(o.skippedUpTo, c.lastPerSubjectEnd) && !slices.Contains(c.Filters(), ">")
 }
 
-// HadOtherFilters reports whether the filters were changed in this term after the message at seq had arrived. [I-21]
+// HadOtherFilters reports whether the filters were changed after the message at seq had arrived. [I-21]
 func (c *Consumer) HadOtherFilters(seq uint64) bool { return seq <= c.outcomes.refilteredUpTo }

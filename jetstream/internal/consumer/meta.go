@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"encoding/json"
+	"slices"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -10,7 +11,10 @@ import (
 
 // Meta returns the consumer's metadata in the form in which it is stored on disk.
 func (c *Consumer) Meta() *layout.ConsumerMeta {
-	return &layout.ConsumerMeta{Name: c.name, Created: c.created, Start: c.startSeq, Resume: c.lastPerSubjectEnd, Config: c.cfg, Stored: c.stateInStore}
+	return &layout.ConsumerMeta{
+		Name: c.name, Created: c.created, Start: c.startSeq, Resume: c.lastPerSubjectEnd, Config: c.cfg, Stored: c.stateInStore,
+		Refiltered: c.outcomes.refilteredUpTo,
+	}
 }
 
 // IsVolatile reports whether the consumer keeps its state only in memory although its stream is on disk. Setting
@@ -106,12 +110,15 @@ func (c *Consumer) saveMeta() error {
 // saveConfig saves a new configuration, and installs it only if saving succeeds. After a failure the old configuration
 // must stay installed. The client's retry would otherwise look like an update that changes nothing.
 func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
-	old, passing := c.cfg, c.isShortLived()
+	old, refiltered, passing := c.cfg, c.outcomes.refilteredUpTo, c.isShortLived()
+	if !slices.Equal(old.Filters(), next.Filters()) {
+		c.outcomes.refilteredUpTo = c.stream.LastSeq()
+	}
 	c.cfg = next
 	c.oldMetaMayExist = c.oldMetaMayExist || passing != c.isShortLived()
 	err := c.saveMeta()
 	if err != nil {
-		c.cfg = old
+		c.cfg, c.outcomes.refilteredUpTo = old, refiltered
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/disclosure"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 )
@@ -35,7 +36,7 @@ func (s *Stream) recordDeletion(c *consumer.Consumer) {
 	now, list := clock.UnixTime(s.clock.Now()), &s.deletionLog.requested
 	d := deletion{diagnosis.Deletion{At: now, By: s.removalRequester, Count: 1, First: now}, c.Name()}
 	d.AckFloor.Stream, d.AckFloor.Consumer = c.State().AckFloor.Stream, c.State().AckFloor.Consumer
-	if previous := s.findDeletion(d.name, true); now.Sub(previous.At) < diagnosis.RareMemory {
+	if previous := s.findDeletion(d.name, disclosure.Operator()); now.Sub(previous.At) < diagnosis.RareMemory {
 		d.Count, d.First = previous.Count+1, previous.First
 	}
 	if c.HasExpired() {
@@ -60,20 +61,20 @@ func (l *deletionLog) lists() [3]*[]deletion {
 
 // DescribeDeletion says when and why the named consumer was last deleted, or returns "" if that is not remembered. Call it on the
 // stream's goroutine.
-func (s *Stream) DescribeDeletion(name string) string {
-	if d := s.findDeletion(name, false); !d.At.IsZero() {
+func (s *Stream) DescribeDeletion(name string, asker disclosure.Asker) string {
+	if d := s.findDeletion(name, asker); !d.At.IsZero() {
 		return diagnosis.DescribeDeletion(&d, clock.UnixTime(s.clock.Now()))
 	}
 	return ""
 }
 
 // findDeletion returns the last deletion of the named consumer in this term, or the zero value if none is remembered.
-func (s *Stream) findDeletion(name string, isOperator bool) diagnosis.Deletion {
+func (s *Stream) findDeletion(name string, asker disclosure.Asker) diagnosis.Deletion {
 	if s.deletionLog != nil {
 		for _, l := range s.deletionLog.lists() {
 			if i := slices.IndexFunc(*l, func(d deletion) bool { return d.name == name }); i >= 0 {
 				d := (*l)[i].Deletion
-				if s.hidesClients(isOperator) {
+				if !asker.SeesClients() {
 					d.By = nil
 				}
 				return d

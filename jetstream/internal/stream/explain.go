@@ -7,6 +7,8 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/disclosure"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -27,13 +29,13 @@ const (
 // EachConsumerFacts calls yield with the facts of each visible consumer whose name sorts after the given one, until yield returns
 // false. It gathers them in steps, between which the stream works, and calls yield on the caller's goroutine. It returns
 // ErrFollower or ErrStreamGone if this server does not serve the stream to the end. [I-11]
-func (s *Stream) EachConsumerFacts(after string, isOperator bool, yield func(*diagnosis.Facts) bool) error {
+func (s *Stream) EachConsumerFacts(after string, asker disclosure.Asker, yield func(*diagnosis.Facts) bool) error {
 	for isDone := false; !isDone; {
 		var step []*diagnosis.Facts
 		isLeader := false
 		if err := s.Inspect(func() {
 			if isLeader = s.IsLeader(); isLeader {
-				step, isDone = s.gatherFacts(after, isOperator)
+				step, isDone = s.gatherFacts(after, asker)
 			}
 		}); err != nil {
 			return err
@@ -51,22 +53,23 @@ func (s *Stream) EachConsumerFacts(after string, isOperator bool, yield func(*di
 }
 
 // gatherFacts is one step of EachConsumerFacts.
-func (s *Stream) gatherFacts(after string, isOperator bool) (step []*diagnosis.Facts, isDone bool) {
+func (s *Stream) gatherFacts(after string, asker disclosure.Asker) (step []*diagnosis.Facts, isDone bool) {
 	at, found := s.findVisibleConsumer(after)
 	if found {
 		at++
 	}
 	began := time.Now()
 	for ; at < len(s.visibleConsumers) && (len(step) == 0 || time.Since(began) < factsStepTime); at++ {
-		step = append(step, s.ConsumerFacts(s.visibleConsumers[at], isOperator))
+		step = append(step, s.ConsumerFacts(s.visibleConsumers[at], asker))
 	}
 	return step, at == len(s.visibleConsumers)
 }
 
 // ConsumerFacts returns what is known about c. See Consumer.Facts. Call it on the stream's goroutine.
-func (s *Stream) ConsumerFacts(c *consumer.Consumer, isOperator bool) *diagnosis.Facts {
-	f := c.Facts(isOperator)
-	f.Predecessor = s.findDeletion(c.Name(), isOperator)
+func (s *Stream) ConsumerFacts(c *consumer.Consumer, asker disclosure.Asker) *diagnosis.Facts {
+	f := c.Facts(asker.SeesClients())
+	f.HidesSubjects = !asker.SeesContent()
+	f.Predecessor = s.findDeletion(c.Name(), asker)
 	if s.needsOnlyLatestValues(c.Name()) {
 		f.Losses = slices.DeleteFunc(f.Losses, func(l diagnosis.Loss) bool {
 			return l.Cause == api.RemovedByMaxMsgsPerSubject || l.Cause == api.RemovedByRollup
@@ -76,8 +79,8 @@ func (s *Stream) ConsumerFacts(c *consumer.Consumer, isOperator bool) *diagnosis
 }
 
 // Facts returns what is known about the stream itself. Call it on the stream's goroutine. [I-15]
-func (s *Stream) Facts(isOperator bool) *diagnosis.StreamFacts {
-	f := s.RefusalFacts(isOperator)
+func (s *Stream) Facts(asker disclosure.Asker) *diagnosis.StreamFacts {
+	f := s.RefusalFacts(asker)
 	if s.isForMQTT() {
 		return f
 	}
@@ -91,15 +94,20 @@ func (s *Stream) Facts(isOperator bool) *diagnosis.StreamFacts {
 func (s *Stream) isForMQTT() bool { return strings.HasPrefix(s.Name, "$MQTT_") }
 
 // RefusalFacts returns the part of Facts that is about refused publishes. It is cheap enough to be polled.
-func (s *Stream) RefusalFacts(isOperator bool) *diagnosis.StreamFacts {
+func (s *Stream) RefusalFacts(asker disclosure.Asker) *diagnosis.StreamFacts {
 	f := &diagnosis.StreamFacts{Now: clock.UnixTime(s.clock.Now()), LastSeq: s.Messages.State().LastSeq}
 	if s.isForMQTT() { // their refusals are part of the protocol
 		return f
 	}
 	f.Refusals = slices.Clone(s.refusals)
-	if s.hidesClients(isOperator) {
-		for i := range f.Refusals {
-			f.Refusals[i].Example.From = nil
+	for i := range f.Refusals {
+		r := &f.Refusals[i]
+		if !asker.SeesSenders() && r.Example.From != nil {
+			r.IsRedacted = !asker.SeesContent() && r.Example.From.Kind == "Client"
+			r.Example.From = nil
+		}
+		if !asker.SeesContent() && r.Reason == drops.Duplicate { // the comparison would let the asker guess a payload
+			r.Example.Detail, r.IsRedacted = "", true
 		}
 	}
 	return f
@@ -111,11 +119,6 @@ func (s *Stream) SoleServerStart() time.Time {
 		return time.Time{}
 	}
 	return s.Env.Started
-}
-
-// hidesClients reports whether a tracing domain hides the account's clients from the asker. [I-3]
-func (s *Stream) hidesClients(isOperator bool) bool {
-	return !isOperator && s.Env.Account.HidesTopology()
 }
 
 // countUnclaimed returns how many messages of a work queue with consumers match none of their filters, or 0 if that is too costly.

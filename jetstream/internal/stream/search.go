@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/disclosure"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/headers"
@@ -28,9 +29,9 @@ const (
 
 // SearchLimits restrict one step of a search.
 type SearchLimits struct {
-	HasPermit bool          // subjects and headers may be matched and shown
-	Duration  time.Duration // of the scan
-	MaxBytes  int           // of the response's messages, as JSON
+	Asker    disclosure.Asker
+	Duration time.Duration // of the scan
+	MaxBytes int           // of the response's messages, as JSON
 }
 
 // search is one step of a search.
@@ -55,7 +56,7 @@ func (s *Stream) Search(q *api.FindRequest, limits SearchLimits, resp *api.FindR
 	if err != nil {
 		return &api.Error{Code: api.ErrBadRequest.Code, ErrCode: api.ErrBadRequest.ErrCode, Description: "bad request: " + err.Error()}
 	}
-	if resp.Redacted = !limits.HasPermit; resp.Redacted && x.readsContent() {
+	if resp.Redacted = !limits.Asker.SeesContent(); resp.Redacted && x.readsContent() {
 		resp.Refused = true
 		return nil
 	}
@@ -269,7 +270,7 @@ func (m *match) setID(id []byte) {
 func (x *search) addRecord(rec *store.Record) {
 	m := x.addSeq(rec.Seq)
 	m.State, m.Time, m.subject = api.MessageStored, clock.UnixTime(rec.Time), slices.Clone(rec.Subject)
-	if !x.limits.HasPermit {
+	if !x.limits.Asker.SeesContent() {
 		return
 	}
 	m.Subject = string(rec.Subject)

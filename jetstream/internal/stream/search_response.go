@@ -33,7 +33,7 @@ func (x *search) describeMatches() {
 		if m.State == api.MessageRemoved {
 			m.Removal = new(s.RemovalOf(m.Seq))
 			m.Limit = limitOf(s.Config(), m.RemovedBy)
-			if by := m.RequestedBy; by != nil && !by.OtherAccount && s.Env.Account.HidesTopology() {
+			if by := m.RequestedBy; by != nil && !by.OtherAccount && !x.limits.Asker.SeesClients() {
 				m.RequestedBy = nil // [I-3]
 			}
 		}
@@ -60,7 +60,7 @@ func (x *search) listConsumers() (list []*consumer.Consumer, isRedacted bool) {
 		first++
 	}
 	all := x.stream.visibleConsumers[first:]
-	if x.limits.HasPermit {
+	if x.limits.Asker.SeesContent() {
 		return all, false
 	}
 	list = slices.DeleteFunc(slices.Clone(all), func(c *consumer.Consumer) bool { return !c.MatchesAllSubjects() })
@@ -94,8 +94,11 @@ func (x *search) describeConsumer(c *consumer.Consumer, m *match) api.ConsumerMe
 			state.Missed, state.Uncertain, state.Filters = false, false, nil
 		}
 	}
-	if !x.limits.HasPermit {
+	if !x.limits.Asker.SeesContent() {
 		state.Filters, state.Reason = nil, ""
+	}
+	if !x.limits.Asker.SeesClients() {
+		state.Holder = nil
 	}
 	return state
 }
@@ -127,12 +130,17 @@ func qualifyByFilters(state *api.ConsumerMessageState, c *consumer.Consumer, m *
 	switch hadOthers := c.HadOtherFilters(m.Seq); {
 	case hadOthers && state.State == api.StateFiltered:
 		state.Filters, state.Detail = nil, "the filter has been changed since the message arrived"
+	case hadOthers && state.State == api.StateWaiting && state.Missed && m.RemovedBy == api.RemovedByUnknown:
+		*state = api.ConsumerMessageState{
+			Name: state.Name, State: api.StateSettled,
+			Detail: "it was not delivered, but the consumer had another filter then, which may have excluded it",
+		}
 	case hadOthers && state.State == api.StateWaiting && state.Missed && !isNamed:
 		*state = c.DescribeMissed(true)
 	case hadOthers:
-	// Without a record, the removal may be from an earlier term, whose changes of the filters and subjects are unknown.
+	// Without a record, the removal may be from an earlier term, whose changes of the stream's subjects are unknown.
 	case m.RemovedBy == api.RemovedByUnknown:
-		if state.State == api.StateWaiting && state.Missed && !state.Uncertain {
+		if state.State == api.StateWaiting && state.Missed && !state.Uncertain && !slices.Contains(c.Filters(), ">") {
 			state.Detail += ", unless a filter excluded it at the time"
 		}
 	case state.Uncertain && c.CouldOnlyFilterOut(m.Seq):
@@ -179,7 +187,7 @@ func (x *search) fillResponse() {
 // describeRollup completes r from its message, if that is still stored and the asker may read it. [I-3] [I-22]
 func (x *search) describeRollup(r *api.RollupMessage) {
 	var rec store.Record
-	if !x.limits.HasPermit || x.stream.Messages.Load(r.Seq, &rec) != nil {
+	if !x.limits.Asker.SeesContent() || x.stream.Messages.Load(r.Seq, &rec) != nil {
 		return
 	}
 	var h headers.Publish

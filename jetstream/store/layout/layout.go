@@ -283,6 +283,8 @@ type ConsumerMeta struct {
 	// Stored is set for a consumer that is configured with mem_storage, but whose state is kept in the stream's store
 	// because the stream is replicated.
 	Stored bool `json:"stored,omitempty"`
+	// Refiltered is the stream's last sequence at the time when the consumer's filters were last changed.
+	Refiltered uint64 `json:"refiltered,omitempty"`
 }
 
 // ConsumerFileName returns the name of a consumer's metadata file in a directory. If a case-insensitive file system maps

@@ -64,7 +64,8 @@ func (c *Client) ExplainConsumer(ctx context.Context, stream, consumer string) (
 // server cannot say. [I-11]
 func (c *Client) ExplainStream(ctx context.Context, stream string) (*api.StreamExplainResponse, error) {
 	name, all := "STREAM.EXPLAIN."+stream, new(api.StreamExplainResponse)
-	needsSubjects := func(s api.ConsumerSummary) bool { return s.Cause == api.CauseFilterMatchesNothing }
+	needsSubjects := func(s api.ConsumerSummary) bool { return s.Redacted || s.Cause == api.CauseFilterMatchesNothing }
+	needsFilters := func(s api.SourceSummary) bool { return s.Redacted }
 	// The search for subjects is worth a second request on one page. After that, asking for the permit at once is cheaper.
 	usesPermit := false
 	for q := (api.StreamExplainRequest{}); ; {
@@ -72,7 +73,7 @@ func (c *Client) ExplainStream(ctx context.Context, stream string) (*api.StreamE
 		var err error
 		if !usesPermit {
 			err = c.requestIfSupported(ctx, stream, name, q, page)
-			usesPermit = err == nil && (slices.ContainsFunc(page.Consumers, needsSubjects) || api.HasRedaction(page.Notes))
+			usesPermit = err == nil && (slices.ContainsFunc(page.Consumers, needsSubjects) || slices.ContainsFunc(page.Sources, needsFilters) || api.HasRedaction(page.Notes))
 		}
 		if usesPermit {
 			page, err = RequestWithPermit[api.StreamExplainResponse](ctx, c, stream, name, q)
