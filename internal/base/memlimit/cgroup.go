@@ -20,11 +20,15 @@ const unlimitedBytes = 1 << 62
 func cgroupMemoryLimit(root fs.FS) int64 {
 	isLimit := func(n int64) bool { return n > 0 && n < unlimitedBytes }
 	least := int64(None)
-	look := func(dir, group, name string) {
+	// The limit is the rest of the line that begins with prefix.
+	look := func(dir, group, name, prefix string) {
 		for group = path.Join("/", group); ; group = path.Dir(group) {
-			text, err := fs.ReadFile(root, path.Join(dir, group, name))
-			if n, perr := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && perr == nil && isLimit(n) {
-				least = min(least, n)
+			text, _ := fs.ReadFile(root, path.Join(dir, group, name)) // a missing file sets no limit
+			for line := range strings.Lines(string(text)) {
+				value, found := strings.CutPrefix(line, prefix)
+				if n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64); found && err == nil && isLimit(n) {
+					least = min(least, n)
+				}
 			}
 			if group == "/" {
 				return
@@ -40,9 +44,13 @@ func cgroupMemoryLimit(root fs.FS) int64 {
 		switch {
 		case len(f) < 3:
 		case f[1] == "":
-			look("sys/fs/cgroup", f[2], "memory.max")
+			look("sys/fs/cgroup", f[2], "memory.max", "")
+			// Above memory.high, the kernel throttles a process without swap until it all but stands still.
+			look("sys/fs/cgroup", f[2], "memory.high", "")
 		case slices.Contains(strings.Split(f[1], ","), "memory"):
-			look("sys/fs/cgroup/"+f[1], f[2], "memory.limit_in_bytes")
+			look("sys/fs/cgroup/"+f[1], f[2], "memory.limit_in_bytes", "")
+			// This is the lowest limit of all ancestors, including those that a container cannot see.
+			look("sys/fs/cgroup/"+f[1], f[2], "memory.stat", "hierarchical_memory_limit ")
 		}
 	}
 	return least

@@ -26,6 +26,13 @@ func TestContainerMemory(t *testing.T) {
 		"version 1 without a limit": {map[string]string{
 			"proc/self/cgroup": "4:memory:/\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n",
 		}, None},
+		"version 1, a limit on a parent that the container cannot see": {map[string]string{
+			"proc/self/cgroup": "4:memory:/ecs/task/container\n", "sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n",
+			"sys/fs/cgroup/memory/memory.stat": "cache 4096\nhierarchical_memory_limit 268435456\nhierarchical_memsw_limit 536870912\n",
+		}, 256 << 20},
+		"version 2, throttled below its limit": {map[string]string{
+			"proc/self/cgroup": "0::/\n", "sys/fs/cgroup/memory.max": "536870912\n", "sys/fs/cgroup/memory.high": "268435456\n",
+		}, 256 << 20},
 		"another system": {nil, None},
 	} {
 		root := fstest.MapFS{}
