@@ -19,3 +19,6 @@ func (OS) Lock(name string) (func() error, error) {
 	}
 	return f.Close, nil
 }
+
+// CheckLocks returns nil, because the lack of locks is no property of the file system here.
+func CheckLocks(string) error { return nil }

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync/atomic"
+	"syscall"
 )
 
 // OS implements FS with the operating system's file system. The files that it creates are accessible only to the user
@@ -81,7 +83,7 @@ func (OS) List(name string) ([]string, error) {
 
 // SyncDir implements FS. On Windows it does not sync: Windows flushes only handles that are open for writing, and
 // os.Open cannot open a directory for writing. On Windows, the durability of directory entries therefore depends on the
-// file system's own journal.
+// file system's own journal. So it does on the file systems that cannot sync a directory, such as some SMB and FUSE mounts.
 func (OS) SyncDir(name string) error {
 	d, err := os.Open(name)
 	if err != nil {
@@ -90,10 +92,24 @@ func (OS) SyncDir(name string) error {
 	if runtime.GOOS != "windows" {
 		err = d.Sync()
 	}
+	if isUnsupported(err) {
+		err = nil
+	}
 	if cerr := d.Close(); err == nil {
 		err = cerr
 	}
 	return err
+}
+
+// isUnsupported reports whether an error says that the file system lacks an operation.
+func isUnsupported(err error) bool {
+	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL)
+}
+
+// IsLinkOrMountPoint reports whether a path of the operating system is known to lead to another place than its parent's disk.
+func IsLinkOrMountPoint(name string) bool {
+	info, err := os.Lstat(name)
+	return err == nil && (info.Mode()&os.ModeSymlink != 0 || OnDifferentDevices(name, filepath.Dir(name)))
 }
 
 // Boot implements FS with a hash of the Linux boot ID.

@@ -41,7 +41,8 @@ type FS interface {
 	List(name string) ([]string, error)
 	// SyncDir makes the names in a directory durable.
 	SyncDir(name string) error
-	// Lock locks a directory against other processes until unlock is called.
+	// Lock locks a directory against other processes until unlock is called. On a file system without locks it succeeds
+	// without effect; see CheckLocks.
 	Lock(name string) (unlock func() error, err error)
 	// Boot returns an ID that changes whenever the machine restarts, or 0 if the ID is unknown. As long as the ID
 	// stays the same, data that was written but not synced has not been lost.
