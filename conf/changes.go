@@ -75,7 +75,8 @@ func (c *Changes) compareLinkOptions(old, next *Options) {
 	c.addIf(optionsDiffer(old.Gateway.Users(), next.Gateway.Users()) || !slices.EqualFunc(old.Gateway.Gateways, next.Gateway.Gateways,
 		func(a, b *RemoteGatewayOpts) bool { return !optionsDiffer(a.URLs, b.URLs) }), "gateway authorization")
 	c.addIf(old.JetStream != next.JetStream || (next.JetStream &&
-		(old.JetStreamMaxMemory != next.JetStreamMaxMemory || old.JetStreamMaxStore != next.JetStreamMaxStore)), "JetStream")
+		(old.JetStreamMaxMemory != next.JetStreamMaxMemory || old.JetStreamMaxStore != next.JetStreamMaxStore ||
+			old.HasNoMemoryStore() != next.HasNoMemoryStore() || old.HasNoFileStore() != next.HasNoFileStore())), "JetStream")
 	c.addIf(old.LogFile != next.LogFile, "log_file", next.LogFile)
 	c.addIf(old.Syslog != next.Syslog, "syslog", next.Syslog)
 	c.addIf(old.RemoteSyslog != next.RemoteSyslog, "remote_syslog", next.RemoteSyslog)

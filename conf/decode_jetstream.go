@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -16,14 +17,18 @@ var jetStreamFields optionDecoders[jetStreamEntry]
 func init() {
 	type J = jetStreamEntry
 	jetStreamFields = optionDecoders[J]{
-		"store_dir":        func(d *decoder, j *J, f *field) { decodeStoreDir(d, j.Options, f) },
-		"max_memory_store": sizeOption(func(j *J) *int64 { return &j.JetStreamMaxMemory }),
-		"max_file_store":   sizeOption(func(j *J) *int64 { return &j.JetStreamMaxStore }),
-		"domain":           stringOption(func(j *J) *string { return &j.JetStreamDomain }),
-		"sync_interval":    warnIfNegative(negativeSyncInterval, decodeSyncInterval),
-		"enabled":          boolOption(func(j *J) *bool { return &j.JetStream }),
-		"strict":           boolOption(func(j *J) *bool { return &j.JetStreamStrict }),
-		"unique_tag":       stringOption(func(j *J) *string { return &j.JetStreamUniqueTag }),
+		"store_dir": func(d *decoder, j *J, f *field) { decodeStoreDir(d, j.Options, f) },
+		"max_memory_store": func(d *decoder, j *J, f *field) {
+			j.statesNoMemoryStore = decodeStoreSize(d, &j.JetStreamMaxMemory, f, "memory")
+		},
+		"max_file_store": func(d *decoder, j *J, f *field) {
+			j.statesNoFileStore = decodeStoreSize(d, &j.JetStreamMaxStore, f, "file")
+		},
+		"domain":        stringOption(func(j *J) *string { return &j.JetStreamDomain }),
+		"sync_interval": warnIfNegative(negativeSyncInterval, decodeSyncInterval),
+		"enabled":       boolOption(func(j *J) *bool { return &j.JetStream }),
+		"strict":        boolOption(func(j *J) *bool { return &j.JetStreamStrict }),
+		"unique_tag":    stringOption(func(j *J) *string { return &j.JetStreamUniqueTag }),
 		"key": func(d *decoder, j *J, f *field) {
 			if v, ok := typedValue[string](d, f); ok {
 				// Reject an empty encryption key. It may be an accident, such as an unset environment variable.
@@ -79,6 +84,25 @@ func decodeJetStream(d *decoder, o *Options, f *field) {
 		d.fail(f.Pos, "Expected map, bool or string to define JetStream, got %s", typeName(v))
 	}
 }
+
+// decodeStoreSize decodes the server's size for a kind of storage, and reports whether it is 0. That gets only a note, because
+// the official Helm chart writes it by default. [J-130]
+func decodeStoreSize(d *decoder, size *int64, f *field, kind string) (isZero bool) {
+	before := len(d.problems)
+	sizeOption(func(n *int64) *int64 { return n })(d, size, f)
+	if *size != 0 || len(d.problems) > before {
+		return false
+	}
+	text := fmt.Sprintf("%q is 0, so new %s streams are refused: to allow them, set a size or remove the option", f.Key, kind)
+	d.report.Notes = append(d.report.Notes, Problem{Pos: Pos(f.Pos), Text: text})
+	return true
+}
+
+// HasNoMemoryStore reports whether the configuration file switches memory streams off with a max_memory_store of 0.
+func (o *Options) HasNoMemoryStore() bool { return o.statesNoMemoryStore && o.JetStreamMaxMemory == 0 }
+
+// HasNoFileStore reports whether the configuration file switches file streams off with a max_file_store of 0.
+func (o *Options) HasNoFileStore() bool { return o.statesNoFileStore && o.JetStreamMaxStore == 0 }
 
 func decodeCipher(d *decoder, j *jetStreamEntry, f *field) {
 	v, ok := typedValue[string](d, f)

@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -209,17 +210,24 @@ func sameAddress(a, b *url.URL) bool {
 }
 
 // checkStoreReload returns an error if a reload changes the JetStream store directory or lowers the memory or file
-// storage limit. Adding or removing a limit is also an error, because the server computes an omitted limit once, at
-// startup.
+// storage limit.
 func checkStoreReload(old, next *Options) error {
-	const prefix = "config reload not supported for "
+	if old.StoreDir != next.StoreDir {
+		return errors.New("config reload not supported for jetstream storage directory")
+	}
+	return cmp.Or(checkSizeReload(old.JetStreamMaxMemory, next.JetStreamMaxMemory, old.HasNoMemoryStore(), next.HasNoMemoryStore()),
+		checkSizeReload(old.JetStreamMaxStore, next.JetStreamMaxStore, old.HasNoFileStore(), next.HasNoFileStore()))
+}
+
+// checkSizeReload returns an error if a reload may lower a storage limit. Adding or removing one may, because the default depends on
+// the machine. Any change raises a size of none.
+func checkSizeReload(old, next int64, wasNone, isNone bool) error {
 	switch {
-	case old.StoreDir != next.StoreDir:
-		return errors.New(prefix + "jetstream storage directory")
-	case (old.JetStreamMaxMemory == 0) != (next.JetStreamMaxMemory == 0), (old.JetStreamMaxStore == 0) != (next.JetStreamMaxStore == 0):
-		return errors.New(prefix + "jetstream dynamic max memory and store")
-	case next.JetStreamMaxMemory < old.JetStreamMaxMemory, next.JetStreamMaxStore < old.JetStreamMaxStore:
-		return errors.New(prefix + "decreasing jetstream max memory and store")
+	case wasNone:
+	case (old == 0) != (next == 0 && !isNone):
+		return errors.New("config reload not supported for jetstream dynamic max memory and store")
+	case next < old, isNone:
+		return errors.New("config reload not supported for decreasing jetstream max memory and store")
 	}
 	return nil
 }

@@ -204,3 +204,20 @@ func BenchmarkLoad(b *testing.B) {
 		}
 	}
 }
+
+// A size of 0 in a file means none, and gets a note but no warning. The zero value of the options means the default. [J-130]
+func TestStoreSizeOfZero(t *testing.T) {
+	o, report, err := Parse(`jetstream { max_memory_store: 0, max_file_store: 1Gi }`, "helm.conf")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !o.Clone().HasNoMemoryStore() || o.HasNoFileStore() || new(Options).HasNoMemoryStore() {
+		t.Errorf("no memory store: %v, no file store: %v", o.HasNoMemoryStore(), o.HasNoFileStore())
+	}
+	if len(report.Warnings) > 0 || len(report.Notes) != 1 || !strings.Contains(report.Notes[0].Text, "set a size or remove the option") {
+		t.Errorf("the report is %+v", report)
+	}
+	if o.JetStreamMaxMemory = 1 << 20; o.HasNoMemoryStore() {
+		t.Error("a program cannot raise the size")
+	}
+}

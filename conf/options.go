@@ -17,10 +17,12 @@ type Options struct {
 	ConfigFile      string          // path of the loaded file, which a reload reads again
 	CheckConfig     bool            // has no effect; exists for compatibility with nats-server
 	Digest          string          // hash of the configuration file; empty if there is no file
-	Notes           []Problem       // one for each tuning option that the file sets and midge ignores
+	Notes           []Problem       // one for each tuning option that the file sets and midge ignores, and for a store size of 0
 	positions       optionPositions // positions of the options in the file
 	base            *Options        // what an embedding program had set before the file was read, or nil
 	fileOperatorIDs []string        // JWT IDs of the TrustedOperators that were read from the file
+	// The file states a size of 0 for max_memory_store, or for max_file_store.
+	statesNoMemoryStore, statesNoFileStore bool
 	// Override, if not nil, is called on each reload to apply the flags and environment variables again, on top of
 	// the options from the file.
 	Override func(*Options) error
@@ -158,8 +160,8 @@ type Options struct {
 	Gateway            GatewayOpts
 	LeafNode           LeafNodeOpts
 	JetStream          bool
-	JetStreamMaxMemory int64
-	JetStreamMaxStore  int64
+	JetStreamMaxMemory int64 // bytes; 0 selects the default, unless a file states it; see HasNoMemoryStore
+	JetStreamMaxStore  int64 // bytes; 0 selects the default, unless a file states it; see HasNoFileStore
 	JetStreamDomain    string
 	JsAccDefaultDomain map[string]string // default JetStream domain, by account name
 	JetStreamStrict    bool              // refuse API requests with unknown fields

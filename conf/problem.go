@@ -56,6 +56,6 @@ func (e *Errors) Error() string {
 // Report holds the warnings, the notes and the digest that result from loading a configuration file.
 type Report struct {
 	Warnings []Problem // problems that make a configuration check fail but do not prevent startup [C-6]
-	Notes    []Problem // remarks on options that are accepted but have no effect [C-9]
+	Notes    []Problem // remarks on options that are accepted but have no effect, or an unexpected one [C-9]
 	Digest   string    // hash of the configuration, independent of how the file is formatted
 }

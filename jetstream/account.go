@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"fmt"
-	"path"
 	"sync"
 	"sync/atomic"
 
@@ -58,7 +57,7 @@ func newAccount(e *Engine, ca *core.Account) *account {
 		},
 		Account: ca, Broker: e.broker, Log: e.log, Interest: &e.interest, Batches: &e.batches, Host: acc,
 		Redo:            e.redo,
-		ConsumerCleaner: source.NewConsumerCleaner(ca, e.broker, layout.ConsumerDeletionsFile{FS: o.FS, Dir: path.Join(o.Dir, "readers"), AccountDir: func() string { return acc.catalog.Dir() }}),
+		ConsumerCleaner: source.NewConsumerCleaner(ca, e.broker, layout.ConsumerDeletionsFile{FS: o.FS, StoreDir: o.Dir, AccountDir: func() string { return acc.catalog.Dir() }}),
 	}
 	ca.SetNoticeHandler(func(n *core.ConsumerNotice) { e.receiveNotice(ca.Name(), n) })
 	acc.catalog = e.catalogs.NewCatalog(acc.streamEnv, acc.publishStreamElected, acc.markInUse)
@@ -114,7 +113,7 @@ func (acc *account) addClaim(c *api.StreamConfig, by int64) {
 // checkStorageWithRemoteUsage returns an error if storing size more bytes would exceed a limit of the server or the account. The
 // elsewhere callback returns how many bytes the account has stored in a tier on other servers.
 func (acc *account) checkStorageWithRemoteUsage(c *api.StreamConfig, size int64, elsewhere func(tier int) int64) *api.Error {
-	if acc.engine.wouldExceedCapacity(c.Storage, size) {
+	if acc.engine.wouldExceedCapacity(c, size) {
 		return api.ErrInsufficientResources
 	}
 	l, tier := acc.limitsOf(c.Replicas)
@@ -137,10 +136,10 @@ func (acc *account) usedBytes(tier int, kind api.Storage, elsewhere int64) int64
 // DescribeStorageLimit implements stream.limitNamingHost. It leaves out the server's usage, which is also that of other
 // accounts. [I-3]
 func (acc *account) DescribeStorageLimit(c *api.StreamConfig, size int64, err *api.Error) string {
-	e, capacity := acc.engine, acc.engine.capacity.Load()
-	ofAccount, ofServer, serverLimit := "max_store", "max_file_store", capacity.MaxStore
+	e := acc.engine
+	ofAccount, ofServer, serverLimit := "max_store", "max_file_store", e.storageLimit(api.FileStorage)
 	if !isOnDisk(c) {
-		ofAccount, ofServer, serverLimit = "max_memory", "max_memory_store", capacity.MaxMemory
+		ofAccount, ofServer, serverLimit = "max_memory", "max_memory_store", e.storageLimit(api.MemoryStorage)
 	}
 	switch l, tier := acc.limitsOf(c.Replicas); {
 	case err == api.ErrAccountResourcesExceeded && l.Bytes(c.Storage) >= 0:
@@ -161,7 +160,7 @@ func (acc *account) DescribeStorageLimit(c *api.StreamConfig, size int64, err *a
 		return "the server's disk is full"
 	case isOnDisk(c) && acc.replicasLackSpace(c):
 		return "the disks of too many replicas are full"
-	case e.wouldExceedCapacity(c.Storage, size):
+	case e.wouldExceedCapacity(c, size):
 		return fmt.Sprintf("the server's %s of %d bytes is used up", ofServer, serverLimit)
 	}
 	return ""

@@ -244,10 +244,12 @@ func (acc *account) checkAccountReservation(c, old *api.StreamConfig) *api.Error
 // than the server allows.
 func (acc *account) checkServerReservation(c, old *api.StreamConfig) *api.Error {
 	here := max(c.MaxBytes, 0) - max(old.MaxBytes, 0)
-	kind, limit := api.FileStorage, acc.engine.Capacity().MaxStore
-	if c.Storage == api.MemoryStorage {
-		kind, limit = api.MemoryStorage, acc.engine.Capacity().MaxMemory
+	kind := cmp.Or(c.Storage, api.FileStorage)
+	// A stream that is assigned already exists, even if this server has yet to open it.
+	if err := acc.engine.checkStorageEnabled(kind); err != nil && old.Name == "" && !acc.assignment(c.Name).IsLive() {
+		return err
 	}
+	limit := acc.engine.reservationLimit(kind)
 	if here <= 0 || limit <= 0 {
 		return nil
 	}

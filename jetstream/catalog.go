@@ -21,7 +21,7 @@ func (e *Engine) newCatalogServer() *catalog.Server {
 		All:   func() []*catalog.Catalog { return catalogsOf(e.accountList()) },
 		InUse: func() []*catalog.Catalog { return catalogsOf(e.accountsInUse()) },
 		Find:  e.findCatalog, LoadAccount: o.LoadAccount, WhileDisabled: e.runWhileDisabled, IsRunning: e.isStarted,
-		CheckSpace: e.checkSpaceForStream, HasSpace: e.reserve.claimSpace, OnOpened: e.standby.policy.onStreamOpened,
+		CheckSpace: e.checkSpaceForStream, HasSpace: e.reserve.claimSpace, OnOpened: e.handleStreamOpened,
 	})
 }
 

@@ -2,7 +2,6 @@ package jetstream
 
 import (
 	"errors"
-	"path"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -89,11 +88,14 @@ func (e *Engine) startCluster() error {
 		ServeInline: map[string]func() any{cluster.AppliedMethod: func() any { return ce.node.MetaAppliedIndex() }},
 	})
 	ce.regrouper = ce.newClusterMigrator()
-	var err error
+	dir, err := e.prepareClusterDir()
+	if err != nil {
+		return err
+	}
 	ce.node, err = cluster.Open(cluster.Options{
 		Publisher: e.broker.NewPublisher(core.KindJetStream),
 		Server:    e.opts.ServerName, System: e.system.Name(), ClusterSize: e.opts.ClusterSize, CountServers: e.opts.CountServers, Log: e.log, Place: ce.localPlacementInfo,
-		Store:       file.Options{FS: e.opts.FS, Dir: path.Join(e.opts.Dir, "cluster"), Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.isFull},
+		Store:       file.Options{FS: e.opts.FS, Dir: dir, Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.isFull},
 		Unsynced:    !e.opts.SyncAlways,
 		Send:        ce.rpc.SendRaftMessage,
 		Broadcast:   func(m []byte) { ce.rpc.Send(rpc.AnnounceSubject, m) },
@@ -151,11 +153,16 @@ func (e *Engine) leaveCluster() {
 // localPlacementInfo returns the information that other servers need to place streams on this server.
 func (ce *clusterEngine) localPlacementInfo() cluster.PlacementInfo {
 	e := ce.engine
-	st, c := e.stats(), e.Capacity()
+	st, c := e.stats(), e.capacity.Load()
 	p := cluster.PlacementInfo{Cluster: e.opts.ClusterName, Tags: c.Tags, UniqueTagPrefix: e.opts.UniqueTag, Draining: ce.draining.Load(), DiskFull: e.reserve.isFull()}
 	p.MaxMemory, p.MaxDisk = c.MaxMemory, c.MaxStore
-	p.FreeMemory = c.MaxMemory - int64(max(st.ReservedMemory, st.Memory))
-	p.FreeDisk = c.MaxStore - int64(max(st.ReservedStorage, st.Storage))
+	if c.MaxStore == 0 {
+		p.DefaultMaxDisk = e.storageLimit(api.FileStorage)
+	}
+	p.NoMemory, p.NoDisk = c.NoMemoryStore, c.NoFileStore
+	sizes := e.config()
+	p.FreeMemory = sizes.MaxMemory - int64(max(st.ReservedMemory, st.Memory))
+	p.FreeDisk = sizes.MaxStore - int64(max(st.ReservedStorage, st.Storage))
 	for _, acc := range e.accountsInUse() {
 		p.Streams += len(acc.catalog.Streams())
 	}

@@ -1,8 +1,6 @@
 package jetstream
 
 import (
-	"cmp"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -199,18 +197,11 @@ func (acc *account) assessServers(ce *clusterEngine, c *api.StreamConfig, size i
 	if a == nil {
 		return standing{}
 	}
-	st, smallest := ce.node.State(), int64(math.MaxInt64)
-	capacity := func(server string) int64 { return cmp.Or(st.Capacity(server, c.Storage), math.MaxInt64) }
-	for _, server := range a.Members {
-		smallest = min(smallest, capacity(server))
-	}
+	st := ce.node.State()
+	limit := st.Room(a.Members, c.Storage, func(string) int64 { return 0 })
 	more := size + acc.engine.claimedBytes(c.Storage).Load()
-	return acc.engine.allowance.assess(0, c.Storage, more, smallest, st, func(last *census) int64 {
-		room := int64(math.MaxInt64)
-		for _, server := range a.Members {
-			room = min(room, capacity(server)-last.byServer[server].ForStorage(c.Storage))
-		}
-		return room
+	return acc.engine.allowance.assess(0, c.Storage, more, limit, st, func(last *census) int64 {
+		return st.Room(a.Members, c.Storage, func(server string) int64 { return last.byServer[server].ForStorage(c.Storage) })
 	})
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"path"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,7 +16,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/backup"
 	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
-	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/migrate"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
@@ -40,6 +38,8 @@ type Engine struct {
 	migration *migrate.StartupMigrator // migrates the streams that a nats-server has stored
 
 	capacity atomic.Pointer[Capacity] // the storage limits and placement tags in force; a reload updates this field and leaves opts unchanged
+	// defaultMaxStore is the default of max_file_store in bytes, and peakDefaultMaxStore its highest value since the start.
+	defaultMaxStore, peakDefaultMaxStore atomic.Int64
 
 	// The bytes that all accounts together have stored, by storage type.
 	memoryBytes, diskBytes atomic.Int64
@@ -109,10 +109,11 @@ func New(b *core.Broker, system *core.Account, opts Options) *Engine {
 			FS: opts.FS, Dir: opts.Dir, Originals: opts.MigrationSource, Free: opts.FreeBytes, Cipher: opts.Cipher, Key: opts.Key, PreviousKey: opts.PreviousKey,
 		}),
 	}
-	e.SetCapacity(Capacity{MaxMemory: opts.MaxMemory, MaxStore: opts.MaxStore, Tags: opts.Tags})
+	e.SetCapacity(opts.Capacity)
+	e.updateDefaultMaxStore()
 	e.reserve = e.newDiskReserve()
 	e.opts.FS, e.files.FS = &e.files, e.reserve.wrapFS()
-	e.redo = redo.New(e.opts.FS, opts.Dir, e.logRedoProblem)
+	e.redo = redo.New(e.opts.FS, opts.Dir, layout.StateDir(opts.Dir), e.logRedoProblem)
 	e.standby = e.newStandby()
 	e.catalogs = e.newCatalogServer()
 	return e
@@ -123,7 +124,7 @@ func (e *Engine) newStandby() *Standby {
 	o := &e.opts
 	opt := standbyModeOptions{Server: o.ServerName, FS: o.FS, Dir: o.Dir, Log: e.log, OnClaimChange: o.OnClaimChange}
 	if e.isClusterConfigured() {
-		return newClusteredStandby(opt, cluster.HasMeta(o.FS, path.Join(o.Dir, "cluster")), e.isMetaBootstrapped)
+		return newClusteredStandby(opt, e.hadMetaGroup(), e.isMetaBootstrapped)
 	}
 	return newSingleLeaderStandby(opt)
 }
@@ -149,10 +150,7 @@ func (e *Engine) Start() error {
 	if e.standby.IsStandingBy() {
 		return nil
 	}
-	if err := e.opts.FS.MkdirAll(e.opts.Dir); err != nil {
-		return fmt.Errorf("jetstream store_dir %q: %w", e.opts.Dir, err)
-	}
-	unlock, err := e.opts.FS.Lock(e.opts.Dir)
+	unlock, err := layout.CreateAndLock(e.opts.FS, e.opts.Dir)
 	if err != nil {
 		if errors.Is(err, fs.ErrPermission) { // typically a root-owned volume in a container
 			err = fmt.Errorf("%w: midge's user has to be allowed to write there", err)
@@ -361,16 +359,6 @@ func (acc *account) markInUse() {
 	}
 }
 
-// wouldExceedCapacity reports whether the server lacks the space for another size bytes of storage type s.
-func (e *Engine) wouldExceedCapacity(s api.Storage, size int64) bool {
-	c := e.capacity.Load()
-	size += e.claimedBytes(s).Load()
-	if s == api.MemoryStorage {
-		return c.MaxMemory > 0 && e.memoryBytes.Load()+size > c.MaxMemory
-	}
-	return (c.MaxStore > 0 && e.diskBytes.Load()+size > c.MaxStore) || e.reserve.isFull()
-}
-
 // claimedBytes returns the counter of the bytes that streams have claimed in one kind of storage.
 func (e *Engine) claimedBytes(s api.Storage) *atomic.Int64 {
 	if s == api.MemoryStorage {
@@ -394,6 +382,7 @@ func (e *Engine) maintain() {
 
 func (e *Engine) maintainStreams(tick int) {
 	e.reserve.maintain()
+	e.updateDefaultMaxStore()
 	budget := stream.ScrubBytes
 	e.eachStream(func(s *stream.Stream) { budget -= s.RunMaintenance(tick, budget) })
 	for _, acc := range e.accountsInUse() {

@@ -33,8 +33,8 @@ type Options struct {
 	// FreeBytes returns the number of free bytes on the disk that contains dir. It is nil if the free space cannot be
 	// determined.
 	FreeBytes func(dir string) int64
-	// MaxMemory and MaxStore limit the bytes that all accounts together may reserve and use, in memory and on disk.
-	MaxMemory, MaxStore int64
+	// Capacity holds the storage limits and the tags at startup.
+	Capacity
 	// ReserveBytes is the disk space that is reserved so that messages can still be removed when the disk is full.
 	// Zero disables the reserve. [J-70]
 	ReserveBytes int64
@@ -56,12 +56,11 @@ type Options struct {
 	// ServerName is the name of this server. API responses show it as the leader of the streams served here.
 	ServerName string
 	// ClusterSize is the number of servers in the JetStream cluster. If it is 0, CountServers is called to get that
-	// number. If neither is set, JetStream is not clustered and one server serves all streams. ClusterName, Tags and
+	// number. If neither is set, JetStream is not clustered and one server serves all streams. ClusterName and
 	// UniqueTag are used for placement.
 	ClusterSize  int
 	CountServers func() int
 	ClusterName  string
-	Tags         []string
 	UniqueTag    string
 	// MaxPayload is the server's max_payload, in bytes.
 	MaxPayload int64

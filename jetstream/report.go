@@ -23,9 +23,15 @@ func (e *Engine) stats() api.ServerStats {
 
 // config returns the server's configuration.
 func (e *Engine) config() api.ServerConfig {
-	o, c := &e.opts, e.Capacity()
+	o := &e.opts
+	size := func(kind api.Storage) int64 {
+		if e.refusesStorage(kind) {
+			return 0
+		}
+		return e.reservationLimit(kind)
+	}
 	return api.ServerConfig{
-		MaxMemory: c.MaxMemory, MaxStore: c.MaxStore, StoreDir: e.catalogs.AccountsDir(), SyncInterval: o.SyncInterval, SyncAlways: o.SyncAlways,
+		MaxMemory: size(api.MemoryStorage), MaxStore: size(api.FileStorage), StoreDir: e.catalogs.AccountsDir(), SyncInterval: o.SyncInterval, SyncAlways: o.SyncAlways,
 		Domain: o.Domain, UniqueTag: o.UniqueTag, CompressOK: true, Strict: o.Strict,
 	}
 }

@@ -146,7 +146,9 @@ func (r *diskReserve) fillReserveFile() {
 func (r *diskReserve) fillReserveFileLocked() (err error) {
 	f, err := r.opt.FS.Open(r.filePath)
 	if errors.Is(err, vfs.ErrNotExist) {
-		f, err = r.opt.FS.Create(r.filePath)
+		if err = r.opt.FS.MkdirAll(r.opt.Dir); err == nil {
+			f, err = r.opt.FS.Create(r.filePath)
+		}
 	}
 	if err != nil {
 		return err
@@ -156,7 +158,7 @@ func (r *diskReserve) fillReserveFileLocked() (err error) {
 	if err != nil {
 		return err
 	}
-	if r.isOwnFile = r.isOwnFile || (size <= 2*maxReserveGrowth*r.size && isAllZeros(f, size)); !r.isOwnFile {
+	if r.isOwnFile = r.isOwnFile || isReserveFile(f, size, r.size); !r.isOwnFile {
 		r.opt.Log.Warnf("JetStream: %s is not midge's and is left alone, so no space is reserved for a full disk", r.filePath)
 		r.size = 0
 		return nil
@@ -172,8 +174,22 @@ func (r *diskReserve) fillReserveFileLocked() (err error) {
 	return err
 }
 
-// isAllZeros reports whether there are only zeros in a file.
-func isAllZeros(f vfs.File, size int64) bool {
+// removeReserveFile removes a file if it is a reserve of reserveBytes, and reports whether it has done so.
+func removeReserveFile(disk vfs.FS, name string, reserveBytes int64) bool {
+	f, err := disk.Open(name)
+	if err != nil {
+		return false
+	}
+	size, err := f.Size()
+	isReserve := err == nil && isReserveFile(f, size, reserveBytes)
+	return f.Close() == nil && isReserve && disk.Remove(name) == nil
+}
+
+// isReserveFile reports whether a file of the given size has only zeros, and no more than a reserve of reserveBytes can have.
+func isReserveFile(f vfs.File, size, reserveBytes int64) bool {
+	if size > 2*maxReserveGrowth*reserveBytes {
+		return false
+	}
 	b := make([]byte, min(size, reserveChunkBytes))
 	for off := int64(0); off < size; off += reserveChunkBytes {
 		n, err := f.ReadAt(b, off)

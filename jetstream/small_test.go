@@ -74,7 +74,7 @@ func TestSmallStreamsUseLittleDiskSpace(t *testing.T) {
 	}
 }
 
-// After a clean shutdown, the server writes nothing in its jetstream directory during the next start and stop, however
+// After a clean shutdown, the server writes nothing in an account's directory during the next start and stop, however
 // many streams with limits it has.
 func TestStartWritesNothing(t *testing.T) {
 	disk := vfs.NewMem()
@@ -90,7 +90,7 @@ func TestStartWritesNothing(t *testing.T) {
 	faults := &vfs.Faults{FS: disk, Hook: func(_ int, op vfs.Op, name string) error {
 		switch op {
 		case vfs.OpCreate, vfs.OpWrite, vfs.OpTruncate, vfs.OpSync, vfs.OpSyncDir, vfs.OpRename, vfs.OpRemove:
-			if strings.Contains(name, "/jetstream/") { // the standby record is outside, and is one file for all streams
+			if strings.Contains(name, "/jetstream/APP") { // the standby record is outside, and is one file for all streams
 				t.Errorf("%s %s", op, name)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -56,8 +57,8 @@ type standbyModeState struct {
 	rivals      map[string]*competingServer // other servers that also serve streams although they should stand by, by name
 }
 
-// standbyFileName is the file in the store directory that holds the savedStandbyState.
-const standbyFileName = "leader"
+// recordDir returns the directory of layout.LeaderFile, which holds the savedStandbyState.
+func (s *standbyModeState) recordDir() string { return layout.FindLeaderDir(s.opt.FS, s.opt.Dir) }
 
 // savedStandbyState is the part of a Standby's state that survives a restart.
 type savedStandbyState struct {
@@ -128,7 +129,7 @@ func (s *Standby) ClearSavedState() {
 // "" if no name was saved.
 func (s *Standby) savedLeader() string {
 	var r savedStandbyState
-	m, err := metafile.Read(s.opt.FS, s.opt.Dir, standbyFileName)
+	m, err := metafile.Read(s.opt.FS, s.recordDir(), layout.LeaderFile)
 	if err != nil || json.Unmarshal(m.Data, &r) != nil {
 		return ""
 	}
@@ -178,7 +179,7 @@ func (s *standbyModeState) setLeaderLocked(server string, c api.Claim) {
 func (s *standbyModeState) saveLocked() {
 	text, err := json.Marshal(&s.record)
 	if err == nil {
-		err = metafile.Write(s.opt.FS, s.opt.Dir, standbyFileName, text)
+		err = metafile.Write(s.opt.FS, s.recordDir(), layout.LeaderFile, text)
 	}
 	if err != nil {
 		s.opt.Log.Errorf("JetStream: the record of the leader cannot be written: %v", err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
@@ -30,7 +31,7 @@ type singleLeaderStandbyPolicy struct {
 func (s *singleLeaderStandbyPolicy) initialRole(alone bool) Role {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m, err := metafile.Read(s.opt.FS, s.opt.Dir, standbyFileName)
+	m, err := metafile.Read(s.opt.FS, s.recordDir(), layout.LeaderFile)
 	if err == nil {
 		err = json.Unmarshal(m.Data, &s.record)
 	}
@@ -105,5 +106,5 @@ func (s *singleLeaderStandbyPolicy) onStreamOpened() {
 func (s *singleLeaderStandbyPolicy) standbyReason(leader string) string {
 	return fmt.Sprintf("JetStream stands by: server %q serves the streams of this system, those in %s are not served. "+
 		"Take jetstream out of this server's configuration or, if that server is gone for good, remove %s and restart this one",
-		leader, s.opt.Dir, path.Join(s.opt.Dir, standbyFileName+".meta*"))
+		leader, s.opt.Dir, path.Join(s.recordDir(), layout.LeaderFile+".meta*"))
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/jetstream"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
 // volumeCluster is a test cluster, or a single server, that runs on simulated disks which the test can fill; see volume.
@@ -278,7 +279,7 @@ func (c *volumeCluster) keepFull(n int) {
 	for i, v := range c.volumes[:n] {
 		c.await("the journal is small", func(context.Context) error {
 			v.fill()
-			if size := totalFileBytes(filepath.Join(c.dirs[i], "cluster")); size > 2<<20 {
+			if size := totalFileBytes(filepath.Join(layout.StateDir(c.dirs[i]), "cluster")); size > 2<<20 {
 				return fmt.Errorf("it has %d bytes", size)
 			}
 			return nil
@@ -334,7 +335,7 @@ func TestDisksFilledUnderLoad(t *testing.T) {
 	c.await("the reserves have grown with the load", func(context.Context) error {
 		c.publishWithRetry("BIG", 100)
 		for _, dir := range c.dirs {
-			if size := totalFileBytes(filepath.Join(dir, reserveFile)); size < 2*diskReserveBytes {
+			if size := totalFileBytes(filepath.Join(layout.StateDir(dir), reserveFile)); size < 2*diskReserveBytes {
 				return fmt.Errorf("one has %d bytes", size)
 			}
 		}
@@ -404,4 +405,29 @@ func totalFileBytes(dir string) (bytes int64) {
 		return nil
 	})
 	return bytes
+}
+
+// A server without max_file_store restarts on a full disk. The other two go on, and it follows once there is space. [J-131]
+func TestRestartOnAFullDiskWithTheDefaultLimit(t *testing.T) {
+	t.Parallel()
+	const useDefault, capacity = -1, 64 << 20
+	c := startVolumeCluster(t, 3, capacity)
+	c.publishWithRetry("KEPT", 4)
+	c.servers[2].Shutdown()
+	c.routes[2] = ""
+	v := c.volumes[2]
+	v.fill()
+	c.start(2, useDefault)
+	c.awaitHealth(2, http.StatusOK, "the disk is full")
+	c.publishWithRetry("KEPT", 4)
+	v.mu.Lock()
+	v.capacity = capacity
+	v.mu.Unlock()
+	c.awaitRecovery()
+	c.await("the limit follows the disk", func(context.Context) error {
+		if limit := c.servers[2].JetStreamConfig().MaxStore; limit < capacity/2 {
+			return fmt.Errorf("it is %d", limit)
+		}
+		return nil
+	})
 }

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -16,12 +16,10 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/trace"
 )
-
-// historyDirName is the directory of trace.history in the store_dir.
-const historyDirName = "history"
 
 // maxWatchedResultBytes is the size to which the result of a standing watch is cut for the history.
 const maxWatchedResultBytes = 16 << 10
@@ -126,8 +124,12 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 		if s.isMemoryOnly(opts) {
 			return errors.New("trace.history needs a directory, and the default one cannot be made: set store_dir or -sd")
 		}
+		dir, err := layout.FindPart(s.storeDisk(opts), s.effectiveStoreDir(opts), layout.HistoryPart)
+		if err != nil {
+			return fmt.Errorf("trace.history: %w", err)
+		}
 		next = historyDiskSettings{
-			dir: filepath.Join(s.effectiveStoreDir(opts), historyDirName), cipher: opts.JetStreamCipher, key: opts.JetStreamKey, previousKey: opts.JetStreamOldKey,
+			dir: dir, cipher: opts.JetStreamCipher, key: opts.JetStreamKey, previousKey: opts.JetStreamOldKey,
 			maxBytes: cmp.Or(o.MaxBytes, conf.DefaultHistoryMaxBytes), maxAge: o.MaxAge,
 		}
 	}

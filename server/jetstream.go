@@ -16,6 +16,7 @@ import (
 	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -33,7 +34,7 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 		return nil
 	}
 	o := jetstream.Options{
-		Dir: s.effectiveStoreDir(opts), MaxMemory: opts.JetStreamMaxMemory, MaxStore: opts.JetStreamMaxStore, Domain: opts.JetStreamDomain,
+		Dir: s.effectiveStoreDir(opts), Capacity: capacityOf(opts), Domain: opts.JetStreamDomain,
 		SyncInterval: opts.SyncInterval, SyncAlways: syncsAlways(opts), Strict: opts.JetStreamStrict || opts.ConfigFile == "",
 		Limits: api.AssetLimits(opts.JetStreamLimits), ServerName: s.Name(), TraceLifecycle: opts.JetStreamLifecycle, MaxPayload: int64(opts.MaxPayload),
 		ReserveBytes: diskReserveBytes, OnClaimChange: s.system.PublishStatsz, FullAckSubjects: opts.FeatureFlags[ackV2Flag],
@@ -52,7 +53,7 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 		o.MemoryOnly, o.FS, o.FreeBytes, o.ReserveBytes = true, vfs.NewMem(), nil, 0
 	}
 	if hasLinks(opts) && isJetStreamClustered(opts) {
-		o.ClusterSize, o.ClusterName, o.Tags, o.UniqueTag = opts.JetStreamClusterSize, s.clusterNameForLeafnodes(opts), opts.Tags, opts.JetStreamUniqueTag
+		o.ClusterSize, o.ClusterName, o.UniqueTag = opts.JetStreamClusterSize, s.clusterNameForLeafnodes(opts), opts.JetStreamUniqueTag
 		o.CountServers = func() int { return s.countJetStreamServers(s.getOpts()) }
 		if s.routes != nil {
 			o.AwaitInterest = s.routes.AwaitInterestPropagation
@@ -60,12 +61,6 @@ func (s *Server) newJetStream(opts *Options) *jetstream.Engine {
 	}
 	if hasOperators(opts) {
 		o.LoadAccount = s.loadStoredAccount
-	}
-	if o.MaxMemory <= 0 {
-		o.MaxMemory = defaultMemoryStore()
-	}
-	if o.MaxStore <= 0 {
-		o.MaxStore = defaultFileStore(o.Dir)
 	}
 	o.Cipher, o.Key, o.PreviousKey = storeKeys(opts)
 	return jetstream.New(s.broker, s.broker.Account(opts.SystemAccount), o)
@@ -295,7 +290,7 @@ func (s *Server) toggleJetStream(old, next *Options) error {
 // startJetStreamAtRuntime starts a newly created engine while the server is already running. If it fails, JetStream is
 // left disabled.
 func (s *Server) startJetStreamAtRuntime(opts *Options) error {
-	wait, err := false, s.chooseStoreDir(opts)
+	wait, err := false, s.prepareStoreDir(opts)
 	if err == nil {
 		wait, err = s.resumeJetStreamOrStandby(opts)
 	}
@@ -346,6 +341,9 @@ func (s *Server) startJetStream(opts *Options) error {
 	}
 	if err := e.Start(); err != nil || s.isMemoryOnly(opts) {
 		return err
+	}
+	if err := vfs.CheckLocks(layout.StateDir(s.effectiveStoreDir(opts))); err != nil {
+		s.log.Warnf("JetStream: %v: make sure that no other server, and no \"midge store\", uses %s at the same time", err, s.effectiveStoreDir(opts))
 	}
 	sync := `always: acknowledged messages are on stable storage (tests are faster with sync_interval: "2m")`
 	if !syncsAlways(opts) {

@@ -1,19 +1,33 @@
 package server
 
-// reloadJetStreamCapacity applies the reloaded storage limits and server tags to JetStream. A limit that is not
-// configured keeps its current value, normally the default that was computed at startup. [C-18]
+import (
+	"runtime/debug"
+
+	"github.com/midge-nats/midge/internal/base/memlimit"
+	"github.com/midge-nats/midge/jetstream"
+)
+
+// capacityOf returns the storage limits and the tags that the options give JetStream.
+func capacityOf(opts *Options) jetstream.Capacity {
+	c := jetstream.Capacity{
+		MaxMemory: opts.JetStreamMaxMemory, MaxStore: max(opts.JetStreamMaxStore, 0), Tags: opts.Tags,
+		NoMemoryStore: opts.HasNoMemoryStore(), NoFileStore: opts.HasNoFileStore(),
+	}
+	if c.MaxMemory <= 0 {
+		c.MaxMemory = defaultMemoryStore()
+	}
+	return c
+}
+
+// defaultMemoryStore returns the default of max_memory_store: 75 % of the machine's memory or of GOMEMLIMIT, or what fits
+// into the container, whichever is smallest.
+func defaultMemoryStore() int64 {
+	return min(min(totalMemoryBytes(), debug.SetMemoryLimit(-1))/4*3, memlimit.StorableBytes(memlimit.Container()))
+}
+
+// reloadJetStreamCapacity applies the reloaded storage limits and server tags to JetStream. [C-18]
 func (s *Server) reloadJetStreamCapacity(next *Options) {
-	e := s.jetstream.Load()
-	if e == nil {
-		return
+	if e := s.jetstream.Load(); e != nil {
+		e.SetCapacity(capacityOf(next))
 	}
-	c := e.Capacity()
-	if next.JetStreamMaxMemory > 0 {
-		c.MaxMemory = next.JetStreamMaxMemory
-	}
-	if next.JetStreamMaxStore > 0 {
-		c.MaxStore = next.JetStreamMaxStore
-	}
-	c.Tags = next.Tags
-	e.SetCapacity(c)
 }

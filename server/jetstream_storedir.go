@@ -14,6 +14,7 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -49,7 +50,8 @@ func (s *Server) effectiveStoreDir(opts *Options) string {
 	if hasStoreDir(opts) {
 		dir := filepath.Clean(opts.StoreDir)
 		above := filepath.Dir(dir)
-		if filepath.Base(dir) == streamsDirName && exists(filepath.Join(above, lockFile)) && !exists(filepath.Join(dir, streamsDirName)) {
+		wasUsed := exists(filepath.Join(above, lockFile)) || exists(layout.StateDir(above))
+		if filepath.Base(dir) == streamsDirName && wasUsed && !exists(filepath.Join(dir, streamsDirName)) {
 			return above
 		}
 		return opts.StoreDir
@@ -64,6 +66,24 @@ func hasStoreDir(opts *Options) bool { return opts.StoreDir != "" && !opts.Store
 
 // isMemoryOnly reports whether JetStream runs without a store directory.
 func (s *Server) isMemoryOnly(opts *Options) bool { return s.memoryOnly.Load() && !hasStoreDir(opts) }
+
+// storeDisk returns the file system of the store directory.
+func (s *Server) storeDisk(opts *Options) vfs.FS {
+	if s.simulatedDisk != nil {
+		return s.simulatedDisk
+	}
+	disk, _ := findDisk(s.effectiveStoreDir(opts))
+	return disk
+}
+
+// prepareStoreDir chooses JetStream's directory, and brings what an earlier version has stored there into the present layout.
+func (s *Server) prepareStoreDir(opts *Options) error {
+	err := s.chooseStoreDir(opts)
+	if e := s.jetstream.Load(); e != nil && err == nil {
+		return e.MoveState()
+	}
+	return err
+}
 
 // chooseStoreDir chooses JetStream's directory if none is configured. It prefers the default directory, which may contain
 // streams from an earlier run. If another server is using that directory, as happens when tests run in parallel, the
@@ -128,11 +148,7 @@ func (s *Server) switchToTempStoreDir(opts *Options) error {
 
 // tryLockDir creates a store directory if necessary, locks it and unlocks it again.
 func tryLockDir(dir string) error {
-	disk := vfs.OS{}
-	if err := disk.MkdirAll(dir); err != nil {
-		return err
-	}
-	unlock, err := disk.Lock(dir)
+	unlock, err := layout.CreateAndLock(vfs.OS{}, dir)
 	if err != nil {
 		return err
 	}
@@ -144,7 +160,17 @@ func tryLockDir(dir string) error {
 // are known to have JetStream.
 func checkStoreWritable(storeDir string, accounts []string) error {
 	streams := filepath.Join(storeDir, streamsDirName)
-	dirs := []string{storeDir, streams, filepath.Join(storeDir, "cluster"), filepath.Join(storeDir, "readers")}
+	dirs := []string{streams, layout.StateDir(storeDir)}
+	if !exists(streams) { // a volume may be mounted there, in a store_dir that belongs to the image
+		dirs = append(dirs, storeDir)
+	}
+	for _, p := range []layout.Part{layout.ClusterPart, layout.ReadersPart} {
+		dir, err := layout.FindPart(vfs.OS{}, storeDir, p)
+		if errors.Is(err, fs.ErrPermission) {
+			return newUnwritableError(storeDir, err)
+		}
+		dirs = append(dirs, dir)
+	}
 	entries, _ := os.ReadDir(streams) // the loop over dirs reports a directory that cannot be read
 	for _, e := range entries {
 		// In operator mode, accounts are loaded on demand and are named by their public keys.
@@ -175,10 +201,10 @@ func exists(name string) bool {
 	return err == nil
 }
 
-// The names of the entries that a server creates in its store_dir: the directory for streams, the lock file, and the
+// The names of the entries that a server creates in and below its store_dir: the directory for streams, the lock file, and the
 // file that reserves disk space.
 const (
-	streamsDirName = "jetstream"
+	streamsDirName = layout.AccountsDirName
 	lockFile       = "LOCK"
 	reserveFile    = "reserve"
 )

@@ -5,21 +5,19 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// The free disk space and the memory size, in bytes, that are assumed if the operating system does not report them.
-const (
-	fallbackDiskBytes   = 1 << 40
-	fallbackMemoryBytes = 256 << 20
-)
+// fallbackMemoryBytes is the memory size that is assumed if the operating system does not report it.
+const fallbackMemoryBytes = 256 << 20
 
 // freeDiskBytes returns the free bytes on a directory's disk.
 func freeDiskBytes(dir string) int64 {
 	if n, ok := vfs.Free(dir); ok {
 		return n
 	}
-	return fallbackDiskBytes
+	return jetstream.UnknownFreeBytes
 }
 
 // totalMemoryBytes returns the total size of the machine's memory in bytes.

@@ -246,7 +246,7 @@ func (s *Server) start() error {
 	if err := s.startOperatorMode(); err != nil {
 		return err
 	}
-	if err := s.chooseStoreDir(opts); err != nil {
+	if err := s.prepareStoreDir(opts); err != nil {
 		return err
 	}
 	if err := s.startHistory(); err != nil {

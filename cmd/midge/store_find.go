@@ -24,6 +24,9 @@ func findStores(dir string, visited map[string]bool) (stores []string, err error
 		return nil, nil
 	}
 	visited[resolved] = true
+	if layout.IsFormerJournal(vfs.OS{}, filepath.ToSlash(abs)) {
+		return nil, nil
+	}
 	isMsgs := filepath.Base(dir) == "msgs"
 	if metafile.HasSegments(vfs.OS{}, dir) || (isMsgs && (isStreamDir(filepath.Dir(dir)) || isNATSServerMsgsDir(dir))) {
 		if !isMsgs && filepath.Base(filepath.Dir(abs)) != "cluster" {
@@ -84,11 +87,11 @@ func isInStoreDir(dir string) bool {
 		return false
 	}
 	for _, d := range []string{dir, filepath.Dir(dir)} {
-		if filepath.Base(d) == "jetstream" && hasLockFile(filepath.Dir(d)) {
+		if (filepath.Base(d) == "jetstream" && hasLockFile(filepath.Dir(d))) || hasLockFile(filepath.Join(d, layout.StateDirName)) {
 			return true
 		}
 	}
-	return hasLockFile(dir)
+	return hasLockFile(dir) || hasLockFile(layout.StateDir(dir))
 }
 
 // hasLockFile reports whether dir has the file that a server leaves in each directory that it has locked.

@@ -134,6 +134,9 @@ func (p *program) warnIfNATSServerRunning(list []jetstream.ImportResult, dir str
 
 // freeBytes returns the free space on the disk that contains dir, or math.MaxInt64 if it is unknown.
 func freeBytes(dir string) int64 {
+	if _, err := os.Stat(dir); err != nil { // the import is about to create it
+		dir = filepath.Dir(dir)
+	}
 	if n, ok := vfs.Free(dir); ok {
 		return n
 	}

@@ -46,6 +46,10 @@ func (ls *redoLogs) eachStream(dir string, f *storeFlags, fn func(string, file.O
 	err := ls.p.eachStream(dir, f, func(dir string, o file.Options) error {
 		storeDir, rel, found := ls.find(dir)
 		if !found {
+			// The log's records name their stores by paths that begin with "jetstream".
+			if volume := filepath.Join(resolveLinks(dir), "../../.."); hasRedoLog(filepath.Join(volume, layout.StateDirName)) {
+				return fmt.Errorf("the redo log in %s can be replayed only if that directory is called %q: mount or link it under that name", volume, layout.AccountsDirName)
+			}
 			return fn(dir, o)
 		}
 		l, err := ls.open(storeDir)
@@ -82,11 +86,16 @@ func (ls *redoLogs) find(msgsDir string) (storeDir, rel string, found bool) {
 		storeDir = filepath.Join(dir, "../../../..") // jetstream/ACCOUNT/STREAM/msgs
 		rel, _ = filepath.Rel(storeDir, dir)         // cannot fail for a parent
 		storeDir = resolveLinks(storeDir)
-		if _, err := os.Stat(filepath.Join(storeDir, redo.FileName)); err == nil || ls.byDir[storeDir] != nil {
+		if hasRedoLog(layout.StateDir(storeDir)) || hasRedoLog(storeDir) || ls.byDir[storeDir] != nil {
 			return storeDir, rel, true
 		}
 	}
 	return "", "", false
+}
+
+func hasRedoLog(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, redo.FileName))
+	return err == nil
 }
 
 // open locks a store_dir and checks or replays its log, unless it has done so before.
@@ -95,27 +104,27 @@ func (ls *redoLogs) open(storeDir string) (l *redoLog, err error) {
 		return l, nil
 	}
 	l = new(redoLog)
-	if l.unlock, err = (vfs.OS{}).Lock(storeDir); err != nil {
+	if l.unlock, err = layout.Lock(vfs.OS{}, storeDir); err != nil {
 		return nil, err
 	}
 	streams := layout.MsgsDirs{FS: vfs.OS{}, StoreDir: storeDir}
 	if ls.repair {
-		l.log = redo.New(vfs.OS{}, storeDir, func(err error) { fmt.Fprintln(ls.p.stderr, err) })
+		l.log = redo.New(vfs.OS{}, storeDir, layout.StateDir(storeDir), func(err error) { fmt.Fprintln(ls.p.stderr, err) })
 		l.report, err = l.log.Recover(streams)
 	} else {
-		l.report, err = redo.Check(vfs.OS{}, storeDir, streams)
+		l.report, err = redo.Check(vfs.OS{}, storeDir, layout.StateDir(storeDir), streams)
 	}
 	if err != nil {
 		return nil, errors.Join(err, l.unlock())
 	}
 	ls.byDir[storeDir] = l
-	ls.print(storeDir, l.report)
+	ls.print(l.report)
 	return l, nil
 }
 
-func (ls *redoLogs) print(storeDir string, r redo.Report) {
+func (ls *redoLogs) print(r redo.Report) {
 	out := ls.p.stdout
-	fmt.Fprintf(out, "%s\n  %s of %s\n", filepath.Join(storeDir, redo.FileName), display.Count(r.Records, "record"), display.Count(r.Streams, "stream"))
+	fmt.Fprintf(out, "%s\n  %s of %s\n", filepath.Clean(r.File), display.Count(r.Records, "record"), display.Count(r.Streams, "stream"))
 	if r.Damaged {
 		fmt.Fprintf(out, "  %d bytes are damaged\n", r.UnreadableBytes)
 	} else if r.UnreadableBytes > 0 {

@@ -95,6 +95,9 @@ func TestUnwritableStore(t *testing.T) {
 			os.Mkdir(filepath.Join(dir, name), 0o777)
 			os.Chmod(filepath.Join(dir, name), 0o777)
 		}
+		if locked == "nats" { // it need not be writable around a volume
+			os.RemoveAll(filepath.Join(dir, "nats/jetstream"))
+		}
 		os.Chmod(filepath.Join(dir, locked), 0o555)
 		for _, flag := range []string{"-sd=nats", "-js"} {
 			cmd := midgeCommand(t, []string{"TMPDIR=."}, "-js", "-a", "127.0.0.1", "-p", "-1", flag)

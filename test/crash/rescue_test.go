@@ -153,7 +153,7 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 	publish(25)
 	x.audit()
 	for i := 1; i < 3; i++ {
-		for _, kept := range []string{"jetstream/$G/S.aside-*", "jetstream/$G/EMPTY.aside-*", "cluster/list-*.old-1"} {
+		for _, kept := range []string{"jetstream/$G/S.aside-*", "jetstream/$G/EMPTY.aside-*", "jetstream/midge.state/cluster/list-*.old-1"} {
 			if found, err := filepath.Glob(filepath.Join(x.dirs[i], kept)); err != nil || len(found) != 1 {
 				t.Errorf("N%d has kept %q as %s, %v", i+1, found, kept, err)
 			}

@@ -2,6 +2,8 @@ package jetstream_test
 
 import (
 	"fmt"
+	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -27,6 +29,23 @@ func TestReloadRaisesStorageLimits(t *testing.T) {
 		must[jetstream.Stream](t)(js.CreateStream(t.Context(), stream))
 		must[*jetstream.PubAck](t)(js.Publish(t.Context(), "S", make([]byte, 128<<10)))
 	}
+}
+
+// A server whose size for a kind of storage is 0 gets no such stream, until a reload raises the size. [J-130]
+func TestSizeOfZeroInPlacement(t *testing.T) {
+	t.Parallel()
+	s := startCluster(t, 3, 0)
+	s.stop(2)
+	s.servers[2] = nil
+	s.attach(2, harness.StartEmbedded(t, strings.Replace(s.config(2), "max_mem: 64MB", "max_mem: 0", 1)))
+	s.awaitHealth(2, "", http.StatusOK, "")
+	stream := jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage, Replicas: 3}
+	if _, err := s.clients[2].CreateStream(t.Context(), stream); !isError(err, 10005) || !strings.Contains(err.Error(), "max_memory_store is 0: raise it") {
+		t.Fatalf("before the reload: %v", err)
+	}
+	must[jetstream.Stream](t)(s.clients[2].CreateStream(t.Context(), jetstream.StreamConfig{Name: "TWO", Storage: jetstream.MemoryStorage, Replicas: 2}))
+	s.servers[2].Reload(t, s.config(2))
+	eventually(t, "the stream is placed", func() (jetstream.Stream, error) { return s.clients[2].CreateStream(t.Context(), stream) })
 }
 
 // Streams are placed by the tags that a reload has given a server. [C-18] [JC-30]

@@ -449,7 +449,7 @@ func TestClusteredStreamThatIsLost(t *testing.T) {
 	}
 	at := int(st.CachedInfo().Cluster.Leader[1] - '1')
 	s.servers[at].Stop(t)
-	if err := os.RemoveAll(filepath.Join(s.dirs[at], "jetstream")); err != nil {
+	if err := os.RemoveAll(filepath.Join(s.dirs[at], "jetstream", "A")); err != nil {
 		t.Fatal(err)
 	}
 	s.start(at)

@@ -47,7 +47,7 @@ func TestErasedMessageLeavesAllFiles(t *testing.T) {
 		text := string(bytes.Repeat([]byte("kept "), 200)) // so that no compaction is worth it
 		kept[must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte(text))).Sequence] = text
 		for _, dir := range c.dirs {
-			harness.WaitUntil(t, "each replica has the message", func() bool { return anyFileContains(filepath.Join(dir, "jetstream"), secret) })
+			harness.WaitUntil(t, "each replica has the message", func() bool { return anyFileContains(filepath.Join(dir, "jetstream", "$G"), secret) })
 		}
 		return seq
 	}

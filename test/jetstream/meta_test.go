@@ -68,7 +68,7 @@ func (s *jsCluster) countOnDisk(server int, name string) (n int) {
 
 // metaDir returns the directory in which a server keeps the meta group's state and the journal.
 func (s *jsCluster) metaDir(server int) string {
-	return filepath.Join(s.dirs[server], "cluster")
+	return filepath.Join(s.dirs[server], "jetstream", "midge.state", "cluster")
 }
 
 // removeMeta removes the meta group's files from a server that is down.

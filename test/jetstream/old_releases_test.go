@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -133,6 +134,12 @@ func TestUpgradeWithAFullStop(t *testing.T) {
 				s.start(i)
 			}
 			s.expectWhole(replicas)
+			for i, dir := range s.dirs {
+				left := must[[]string](t)(filepath.Glob(filepath.Join(dir, "cluster", "*", "*")))
+				if log := s.servers[i].Log(); len(left) != 1 || strings.Contains(log, "has moved") != (release != harness.FirstRelease) {
+					t.Errorf("N%d has %q outside its volume, want only the guard:\n%s", i+1, left, log)
+				}
+			}
 		})
 	}
 }

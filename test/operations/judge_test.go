@@ -232,6 +232,9 @@ func (w *world) checkFiles(srv *server) error {
 	seen := map[string]bool{} // the streams with a directory that is not quarantined
 	for _, path := range testutil.MustIn[[]string](w.t)(filepath.Glob(filepath.Join(root, "*", "*"))) {
 		id, name := filepath.Base(filepath.Dir(path)), filepath.Base(path)
+		if id == "midge.state" {
+			continue
+		}
 		name, _, quarantined := strings.Cut(name, ".aside-")
 		name, _, _ = strings.Cut(name, ".")
 		if !quarantined && seen[id+"/"+name] {

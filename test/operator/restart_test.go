@@ -138,7 +138,7 @@ func TestStreamsOfADeletedAccount(t *testing.T) {
 	// The warning follows the resolver's timeout, which the health check does not wait for.
 	remedy := "nats server account purge " + gone.public
 	harness.AwaitLog(t, c.servers[2], remedy)
-	readers := filepath.Join(c.stores[2], "readers")
+	readers := filepath.Join(c.stores[2], "jetstream", "midge.state", "readers")
 	if err := metafile.Write(vfs.OS{}, readers, gone.public, []byte(`[{"stream":"O","name":"reader"}]`)); err != nil {
 		t.Fatal(err)
 	}

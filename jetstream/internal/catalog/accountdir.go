@@ -11,7 +11,7 @@ import (
 )
 
 // AccountsDir returns the parent of the accounts' directories.
-func (srv *Server) AccountsDir() string { return path.Join(srv.opt.Dir, "jetstream") }
+func (srv *Server) AccountsDir() string { return path.Join(srv.opt.Dir, layout.AccountsDirName) }
 
 // chooseAccountDir gives distinct directories to accounts whose names differ only in case, on every file system.
 func (c *Catalog) chooseAccountDir() string {

@@ -101,7 +101,7 @@ func (p *pass) hasStaleConsumerDeletionsFile(ch *Change, want *meta.Assignment) 
 
 // consumerDeletionsFile returns the layout.ConsumerDeletionsFile of an account that has no JetStream on this server.
 func (srv *Server) consumerDeletionsFile(account string) layout.ConsumerDeletionsFile {
-	return layout.ConsumerDeletionsFile{FS: srv.opt.FS, Dir: path.Join(srv.opt.Dir, "readers"), AccountDir: func() string {
+	return layout.ConsumerDeletionsFile{FS: srv.opt.FS, StoreDir: srv.opt.Dir, AccountDir: func() string {
 		names, _ := srv.opt.FS.List(srv.AccountsDir()) // the directory may not exist
 		return layout.AccountDir(names, account)
 	}}

@@ -95,7 +95,7 @@ func (ch *Change) enter(s *stream.Stream) {
 	ch.update(func() { ch.abandonedID = "" })
 	ch.stored, ch.wasOpen = nil, true
 	ch.srv.allAssigned.Store(false)
-	ch.srv.opt.OnOpened()
+	ch.srv.opt.OnOpened(s)
 }
 
 // serve starts an unreplicated stream. If it cannot subscribe to its subjects, it is closed. It stays open after any other error.

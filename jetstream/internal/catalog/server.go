@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/reconcile"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -38,7 +39,7 @@ type Options struct {
 	CheckSpace func(isReplica bool) error
 	HasSpace   func(size int) bool
 	// OnOpened is called whenever a stream has been opened.
-	OnOpened func()
+	OnOpened func(*stream.Stream)
 }
 
 // Cluster holds the parts of a clustered server that the catalogs use. All fields are required.

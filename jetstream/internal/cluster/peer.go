@@ -50,11 +50,16 @@ type PlacementInfo struct {
 	Tags            []string `json:"tags,omitempty"`
 	UniqueTagPrefix string   `json:"unique_tag,omitempty"` // the server's unique_tag setting
 	MaxMemory       int64    `json:"max_memory,omitempty"` // the server's max_memory_store
-	MaxDisk         int64    `json:"max_file,omitempty"`   // the server's max_file_store
+	MaxDisk         int64    `json:"max_file,omitempty"`   // the server's max_file_store, if it is set
 	FreeMemory      int64    `json:"memory"`               // bytes that memory streams may still reserve
 	FreeDisk        int64    `json:"file"`                 // bytes that file streams may still reserve
 	Streams         int      `json:"streams"`              // how many streams the server holds
 	StreamsLed      int      `json:"led"`                  // how many replicated streams the server leads
+	// DefaultMaxDisk is the default of max_file_store, if MaxDisk is 0.
+	DefaultMaxDisk int64 `json:"default_max_file,omitempty"`
+	// NoMemory and NoDisk are set if the server takes no new streams of that kind, because its size for them is 0.
+	NoMemory bool `json:"no_memory,omitempty"`
+	NoDisk   bool `json:"no_file,omitempty"`
 	// PendingMigrations is the number of the server's replicas that were migrated from a nats-server cluster and are not being
 	// served yet.
 	PendingMigrations int `json:"waiting,omitempty"`

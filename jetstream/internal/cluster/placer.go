@@ -126,7 +126,7 @@ func (s *State) newCandidate(server string, p PlacementInfo) meta.Server {
 	if s.Memberships[server].Removed {
 		p.Tags = append(slices.Clip(p.Tags), meta.NoNewReplicasTag)
 	}
-	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk, Streams: p.Streams, Offline: p.Draining, TooManyGroups: p.TooManyGroups, DiskFull: p.DiskFull}
+	return meta.Server{Name: server, Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk, NoMemory: p.NoMemory, NoDisk: p.NoDisk, Streams: p.Streams, Offline: p.Draining, TooManyGroups: p.TooManyGroups, DiskFull: p.DiskFull}
 }
 
 // countLedStreamsLocked returns how many replicated streams a server leads, or is about to lead.

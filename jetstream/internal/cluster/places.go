@@ -53,7 +53,7 @@ func encodePlacementInfo(oldEncoding string, p PlacementInfo) string {
 		return oldEncoding
 	}
 	// Marshaling strings and numbers cannot fail.
-	text, _ := json.Marshal(PlacementInfo{Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk})
+	text, _ := json.Marshal(PlacementInfo{Cluster: p.Cluster, Tags: p.Tags, UniqueTagPrefix: p.UniqueTagPrefix, FreeMemory: p.FreeMemory, FreeDisk: p.FreeDisk, NoMemory: p.NoMemory, NoDisk: p.NoDisk})
 	return string(text)
 }
 
@@ -62,10 +62,10 @@ func decodePlacementInfo(recorded string) (p PlacementInfo, ok bool) {
 	return p, ok
 }
 
-// hasSameClusterAndTags reports whether a and b have the same cluster and tags. It ignores fields that change all the time,
-// such as the free space.
+// hasSameClusterAndTags reports whether a and b have the same cluster, tags and kinds of storage. It ignores fields that change
+// all the time, such as the free space.
 func hasSameClusterAndTags(a, b PlacementInfo) bool {
-	return a.Cluster == b.Cluster && a.UniqueTagPrefix == b.UniqueTagPrefix && slices.Equal(a.Tags, b.Tags)
+	return a.Cluster == b.Cluster && a.UniqueTagPrefix == b.UniqueTagPrefix && slices.Equal(a.Tags, b.Tags) && a.NoMemory == b.NoMemory && a.NoDisk == b.NoDisk
 }
 
 func (p *Placer) rememberPlacementInfoLocked(st *State) {

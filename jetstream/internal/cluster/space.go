@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -13,16 +14,31 @@ func (s *State) IsDiskFull(server string) bool {
 	return peer != nil && peer.Place.DiskFull
 }
 
-// Capacity returns a server's limit on one kind of storage, in bytes. It returns 0 if the server is offline, or announces no limit.
-func (s *State) Capacity(server string, kind api.Storage) int64 {
-	switch peer := s.findPresentPeer(server); {
-	case peer == nil:
-		return 0
-	case kind == api.MemoryStorage:
-		return max(peer.Place.MaxMemory, 0)
-	default:
-		return max(peer.Place.MaxDisk, 0)
+// Room returns how many more bytes of a kind of storage a stream on the given servers may store, if each server holds used bytes.
+// A limit that is set holds on every server. A default limit follows the disk, so like a full disk it stops the stream only if it
+// leaves no majority. A server that is offline has no limit, and without any the result is math.MaxInt64. [JC-60]
+func (s *State) Room(servers []string, kind api.Storage, used func(server string) int64) int64 {
+	room := int64(math.MaxInt64)
+	var buf [2 * api.MaxReplicas]int64
+	byDefault := buf[:0]
+	for _, server := range servers {
+		switch peer := s.findPresentPeer(server); {
+		case peer == nil:
+		case kind == api.MemoryStorage:
+			if peer.Place.MaxMemory > 0 {
+				room = min(room, peer.Place.MaxMemory-used(server))
+			}
+		case peer.Place.MaxDisk > 0:
+			room = min(room, peer.Place.MaxDisk-used(server))
+		case peer.Place.DefaultMaxDisk > 0:
+			byDefault = append(byDefault, peer.Place.DefaultMaxDisk-used(server))
+		}
 	}
+	if minority := len(servers) - majority(len(servers)); minority >= 0 && len(byDefault) > minority {
+		slices.Sort(byDefault)
+		room = min(room, byDefault[minority])
+	}
+	return room
 }
 
 // HasFullDisk reports whether any server has announced that its disk is full.

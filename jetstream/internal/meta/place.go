@@ -18,6 +18,8 @@ type Server struct {
 	UniqueTagPrefix string
 	// FreeMemory and FreeDisk are the numbers of bytes that streams may still reserve on the server.
 	FreeMemory, FreeDisk int64
+	// NoMemory and NoDisk are set if the server takes no new streams of that kind.
+	NoMemory, NoDisk bool
 	// Streams is the number of stream replicas on the server.
 	Streams int
 	// Offline is set while the server is unreachable. Such a server gets a replica only if there are too few other
@@ -149,7 +151,7 @@ func chooseServers(servers []Server, cluster string, tags []string, r *Placement
 }
 
 // findRejectionReason returns the first reason why a server cannot have a replica, regardless of which other servers
-// are chosen. If the reason is one of the placement's tags, it returns that tag too.
+// are chosen. If the reason is one of the placement's tags, it returns that tag too, and for sizeIsZero the option's name.
 func (s *Server) findRejectionReason(tags []string, r *PlacementRequest) (o rejectionReason, tag string) {
 	has := slices.Contains(r.CurrentServers, s.Name)
 	if !has && s.hasTag(NoNewReplicasTag) {
@@ -158,17 +160,27 @@ func (s *Server) findRejectionReason(tags []string, r *PlacementRequest) (o reje
 	if o, tag := s.findTagMismatch(tags); o != noObstacle || has {
 		return o, tag
 	}
-	space := s.FreeDisk
+	space, hasNone := s.FreeDisk, s.NoDisk
 	if r.Config.Storage == api.MemoryStorage {
-		space = s.FreeMemory
+		space, hasNone = s.FreeMemory, s.NoMemory
 	}
 	switch {
+	case hasNone:
+		return sizeIsZero, SizeOption(r.Config.Storage)
 	case r.Config.MaxBytes > max(space, 0), s.DiskFull && r.NeedsSpace:
 		return insufficientStorage, ""
 	case s.TooManyGroups && r.Config.Replicas > 1:
 		return tooManyGroups, ""
 	}
 	return noObstacle, ""
+}
+
+// SizeOption returns the name of the server option that limits a kind of storage.
+func SizeOption(kind api.Storage) string {
+	if kind == api.MemoryStorage {
+		return "max_memory_store"
+	}
+	return "max_file_store"
 }
 
 // findTagMismatch checks the server's tags against the tags of a placement. It returns the first required tag that the

@@ -19,6 +19,7 @@ const (
 	tooManyGroups // the server exceeds max_ha_assets
 	tagMissing
 	tagUnwanted // the server has a tag that the placement excludes with "!tag"
+	sizeIsZero  // the server takes no streams of that kind of storage; listed as insufficientStorage, with a remedy at the end
 )
 
 var obstacleTexts = [...]string{
@@ -27,12 +28,16 @@ var obstacleTexts = [...]string{
 
 // placementFailure collects the reasons why servers were rejected for a stream's replicas.
 type placementFailure struct {
-	obstacles rejectionReason              // the set of reasons, one bit each
-	tags      map[rejectionReason][]string // the placement tags that caused tagMissing or tagUnwanted
+	obstacles  rejectionReason              // the set of reasons, one bit each
+	tags       map[rejectionReason][]string // the placement tags that caused tagMissing or tagUnwanted
+	zeroOption string                       // the option that caused sizeIsZero
 }
 
-// add records why one server was rejected. tag is used only if o is tagMissing or tagUnwanted.
+// add records why one server was rejected. tag is used only if o is tagMissing or tagUnwanted, or as the option of sizeIsZero.
 func (r *placementFailure) add(o rejectionReason, tag string) {
+	if o == sizeIsZero {
+		o, r.zeroOption = insufficientStorage, tag
+	}
 	r.obstacles |= o
 	if (o != tagMissing && o != tagUnwanted) || slices.Contains(r.tags[o], tag) {
 		return
@@ -54,6 +59,9 @@ func (r *placementFailure) String() string {
 		if r.obstacles&o != 0 {
 			parts = append(parts, text)
 		}
+	}
+	if r.zeroOption != "" {
+		parts = append(parts, r.zeroOption+" is 0: raise it, or use another kind of storage")
 	}
 	return strings.Join(parts, ", ")
 }

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
-	"path"
 	"slices"
 
 	"github.com/midge-nats/midge/jetstream/natsstore"
@@ -34,8 +33,12 @@ const natsMetaName = "list"
 
 // readNATSMeta reads the natsMeta that the migration has saved in the store directory dir. It returns nil if there is
 // none.
-func readNATSMeta(disk vfs.FS, dir string) (*natsMeta, error) {
-	m, err := metafile.Read(disk, path.Join(dir, importedDir), natsMetaName)
+func readNATSMeta(disk vfs.FS, storeDir string) (*natsMeta, error) {
+	dir, err := layout.FindPart(disk, storeDir, layout.ImportedPart)
+	if err != nil {
+		return nil, err
+	}
+	m, err := metafile.Read(disk, dir, natsMetaName)
 	if errors.Is(err, vfs.ErrNotExist) {
 		return nil, nil
 	}
@@ -69,7 +72,7 @@ func (imp *importer) importNATSClusterMeta(root fs.FS) error {
 	slices.Sort(l.IDs)
 	text, err := json.Marshal(l)
 	if err == nil {
-		err = metafile.Write(imp.FS, path.Join(imp.Dir, importedDir), natsMetaName, text)
+		err = imp.writeRecord(natsMetaName, text)
 	}
 	return err
 }

@@ -23,15 +23,12 @@ import (
 //	<dir>/jetstream/<account>/streams/<stream>/     the original, which is only read
 //	<dir>/jetstream/<account>/.importing-<stream>/  the copy, until it is complete and verified
 //	<dir>/jetstream/<account>/<stream>/             the finished copy, an ordinary midge stream
-//	<dir>/imported/*.meta                           an import record for each migrated stream
+//	<dir>/jetstream/midge.state/imported/*.meta     an import record for each migrated stream
 //
 // A single rename turns the finished copy into a stream. The checkpoint file stays in the renamed directory, so that
 // after a crash right after the rename the stream is still recognized as migrated rather than created in midge. The
 // import record outlives the stream, so that a stream that was deleted in midge is not migrated again.
-const (
-	checkpointFile = "importing"
-	importedDir    = "imported"
-)
+const checkpointFile = "importing"
 
 // Options select the streams to migrate, and their destination.
 type Options struct {
@@ -116,7 +113,7 @@ func Import(o Options) (list []Result, err error) {
 		return nil, listErr
 	}
 	if !o.DryRun {
-		unlock, lockErr := o.FS.Lock(o.Dir)
+		unlock, lockErr := layout.CreateAndLock(o.FS, o.Dir)
 		if lockErr != nil {
 			return nil, fmt.Errorf("%s: %w", o.Dir, withOperatorAdvice(lockErr))
 		}
@@ -323,7 +320,7 @@ func (imp *importer) checkSpace(s *natsstore.Stream, copiedBlocks int) error {
 	}
 	blocks := int64(max(s.Blocks(), 1))
 	need := s.Bytes / blocks * (blocks - min(int64(copiedBlocks), blocks)) / 10 * 11
-	if free := imp.Free(imp.Dir) - imp.plannedBytes; need > free {
+	if free := imp.Free(path.Join(imp.Dir, layout.AccountsDirName)) - imp.plannedBytes; need > free {
 		const mib = 1 << 20
 		return fmt.Errorf("the disk has no space for a copy: it needs %.1f MiB, and %.1f MiB are left", float64(need)/mib, float64(max(free, 0))/mib)
 	}

@@ -28,7 +28,7 @@ type importRecord struct {
 // accountDir returns the directory of midge's streams in the named account. It resolves the name in the same way as
 // the server does.
 func (imp *importer) accountDir(name string) string {
-	dir := path.Join(imp.Dir, "jetstream")
+	dir := path.Join(imp.Dir, layout.AccountsDirName)
 	// The error is ignored because the directory may not exist yet.
 	names, _ := imp.FS.List(dir)
 	return path.Join(dir, layout.AccountDir(names, name))
@@ -37,7 +37,11 @@ func (imp *importer) accountDir(name string) string {
 // findImportRecord returns the import record of a stream, or nil if there is none, and the name of the file for that
 // record. Streams whose names differ only in case get separate records, even on a case-insensitive file system.
 func (imp *importer) findImportRecord(ref natsstore.Ref) (rec *importRecord, name string, err error) {
-	dir, full := path.Join(imp.Dir, importedDir), ref.Account+"/"+ref.Name
+	dir, err := layout.FindPart(imp.FS, imp.Dir, layout.ImportedPart)
+	if err != nil {
+		return nil, "", fmt.Errorf("its import record cannot be read: %w", err)
+	}
+	full := ref.Account + "/" + ref.Name
 	for _, name = range []string{layout.FileName(full), layout.DistinctFileName(full)} {
 		m, err := metafile.Read(imp.FS, dir, name)
 		if errors.Is(err, vfs.ErrNotExist) {
@@ -133,8 +137,13 @@ func (imp *importer) saveImportRecord(ref natsstore.Ref, fingerprint string) err
 	if err != nil {
 		return err
 	}
-	dir := path.Join(imp.Dir, importedDir)
-	if err := imp.FS.MkdirAll(dir); err != nil {
+	return imp.writeRecord(name, text)
+}
+
+// writeRecord writes metadata among the import records.
+func (imp *importer) writeRecord(name string, text []byte) error {
+	dir, err := layout.FindPart(imp.FS, imp.Dir, layout.ImportedPart)
+	if err != nil {
 		return err
 	}
 	return metafile.Write(imp.FS, dir, name, text)

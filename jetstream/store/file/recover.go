@@ -216,7 +216,7 @@ func (r *recoverer) readHeaders() error {
 			_ = metafile.RemoveIfMidgeFile(s.opt.FS, s.path(name)) // a leftover from an interrupted write
 			continue
 		}
-		if name == format.GuardName {
+		if format.IsGuardName(name) {
 			s.redo.mayHaveGuard = true
 			continue
 		}

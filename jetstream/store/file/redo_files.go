@@ -23,8 +23,12 @@ func (s *Store) ensureGuard() bool {
 func (s *Store) removeGuard() {
 	if s.redo.mayHaveGuard {
 		// A guard that stays is harmless, and the next Open or Close removes it.
-		s.redo.mayHaveGuard = s.opt.FS.Remove(s.path(format.GuardName)) != nil
-		s.redo.isGuardDurable = false
+		s.redo.mayHaveGuard, s.redo.isGuardDurable = false, false
+		for _, name := range [...]string{format.FormerGuardName, format.GuardName} {
+			if err := s.opt.FS.Remove(s.path(name)); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+				s.redo.mayHaveGuard = true
+			}
+		}
 	}
 }
 

@@ -38,7 +38,7 @@ func (f fakeStreams) StreamCreated(dir string) (time.Time, bool) {
 // recoverBusyRedoLog recovers the redo log of the directory "streams". To the log, other stores always seem to be committing,
 // so that it takes every batch that it can.
 func recoverBusyRedoLog(fs vfs.FS) (*redo.Log, error) {
-	l := redo.New(fs, "streams", func(error) {})
+	l := redo.New(fs, "streams", "streams", func(error) {})
 	if _, err := l.Recover(fakeStreams{fs}); err != nil {
 		return l, err
 	}

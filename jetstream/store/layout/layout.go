@@ -97,7 +97,7 @@ func ListAccounts(fs vfs.FS, dir string) (list []string) {
 		return nil
 	}
 	for _, n := range names {
-		if name, err := url.PathUnescape(n); err == nil {
+		if name, err := url.PathUnescape(n); err == nil && n != StateDirName {
 			list = append(list, name)
 		}
 	}

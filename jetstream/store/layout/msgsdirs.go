@@ -34,9 +34,9 @@ func (d MsgsDirs) List() (dirs []string, failed error) {
 		}
 		return names
 	}
-	for _, account := range list("jetstream") {
-		for _, stream := range list(path.Join("jetstream", account)) {
-			if dir := path.Join("jetstream", account, stream, MsgsDir); len(list(dir)) > 0 {
+	for _, account := range list(AccountsDirName) {
+		for _, stream := range list(path.Join(AccountsDirName, account)) {
+			if dir := path.Join(AccountsDirName, account, stream, MsgsDir); len(list(dir)) > 0 {
 				dirs = append(dirs, dir)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
-// stoppedFile is the marker file that a clean shutdown leaves in the store_dir. The next startup removes it.
+// stoppedFile is the marker file that a clean shutdown leaves in the state directory. The next startup removes it.
 const stoppedFile = "stopped"
 
 // SyncTrackingFS is a file system that remembers whether a directory sync has failed.
@@ -35,24 +35,24 @@ func (d *SyncTrackingFS) recordFailure(err error) error {
 // the next startup. It writes no marker if a directory sync has failed. A store_dir without streams needs no marker and
 // gets none.
 func (d *SyncTrackingFS) MarkCleanShutdown(storeDir string) {
-	if !d.syncFailed.Load() && len(ListAccounts(d, path.Join(storeDir, "jetstream"))) > 0 {
+	if !d.syncFailed.Load() && len(ListAccounts(d, path.Join(storeDir, AccountsDirName))) > 0 {
 		// An error is harmless: without the marker, the next startup is only slower.
-		_ = metafile.Write(d, storeDir, stoppedFile, nil)
+		_ = metafile.Write(d, StateDir(storeDir), stoppedFile, nil)
 	}
 }
 
 // ClearShutdownMarker removes the marker that MarkCleanShutdown wrote. It must be called before any directory in the store_dir
 // changes.
 func ClearShutdownMarker(fs vfs.FS, storeDir string) error {
-	return metafile.Remove(fs, storeDir, stoppedFile)
+	return metafile.Remove(fs, StateDir(storeDir), stoppedFile)
 }
 
 // SyncDirsIfUncleanShutdown syncs the directories of a store_dir, unless the previous server shut down cleanly. A killed server
 // may have left directory entries unsynced, and the new server must make them durable before it relies on them.
 // [J-63]
 func SyncDirsIfUncleanShutdown(fs vfs.FS, storeDir string) error {
-	_, unread := metafile.Read(fs, storeDir, stoppedFile)
-	// ClearShutdownMarker also syncs storeDir itself.
+	_, unread := metafile.Read(fs, StateDir(storeDir), stoppedFile)
+	// ClearShutdownMarker also syncs the state directory.
 	failed := ClearShutdownMarker(fs, storeDir)
 	if unread == nil {
 		return failed
@@ -66,9 +66,12 @@ func SyncDirsIfUncleanShutdown(fs vfs.FS, storeDir string) error {
 		}
 		return names
 	}
-	sync(path.Join(storeDir, "cluster"))
-	sync(path.Join(storeDir, "readers"))
-	root := path.Join(storeDir, "jetstream")
+	sync(storeDir)
+	// These are the former places of the parts. The loop over the accounts includes the state directory.
+	for _, p := range Parts {
+		sync(path.Join(storeDir, string(p)))
+	}
+	root := path.Join(storeDir, AccountsDirName)
 	for _, account := range sync(root) {
 		for _, stream := range sync(path.Join(root, account)) {
 			for _, below := range []string{".", MsgsDir, ConsumersDir, ShortLivedDir} {

@@ -79,6 +79,19 @@ func isMidgeFile(fs vfs.FS, dir, name string) (bool, error) {
 	return false, err
 }
 
+// IsDataFile reports whether a file.Store or Write has written a file, other than a lock. It returns an error for a file that may be
+// midge's but cannot be read.
+func IsDataFile(fs vfs.FS, dir, name string) (bool, error) {
+	if name == lockName {
+		return false, nil
+	}
+	made, err := isMidgeFileStrict(fs, dir, name)
+	if err == nil || errors.Is(err, os.ErrPermission) {
+		return made, err
+	}
+	return isMidgeFile(fs, dir, name)
+}
+
 // isMidgeFileStrict reports whether a file's name and first bytes show that midge wrote it. Unlike isMidgeFile, it
 // returns every read error, even for a missing file or a denied permission.
 func isMidgeFileStrict(fs vfs.FS, dir, name string) (bool, error) {

@@ -6,9 +6,10 @@
 //
 // # Life of the file
 //
-// The log is one file in the store directory, created when commits begin to overlap. It is retired when it is full, idle or
+// The log is one file in the state directory, created when commits begin to overlap. It is retired when it is full, idle or
 // old, after an error, and at shutdown: the log declines further batches, has the stores sync their segments, and removes the
-// file. The file is read only at startup and after an error in a store.
+// file. The file is read only at startup and after an error in a store. A file that an earlier version has left in the store
+// directory itself is replayed there.
 //
 // # Invariants
 //
@@ -18,7 +19,7 @@
 //     zero, and does not affect the file's size or padding. After the replay, only a segment's last batch can be torn.
 //   - The replay writes only to a file with the recorded segment's header, and leaves erased messages as they are. Nothing
 //     else in a written batch ever changes, so a replay can be interrupted and repeated.
-//   - A store has a guard file (format.GuardName) before it logs a batch. Versions without a redo log refuse such a store.
+//   - A store has a guard file (format.GuardName) before it logs a batch. Versions that would not find the log refuse such a store.
 //   - Before a log that cannot be replayed in full goes away, the directory of each affected store durably shows which
 //     sequences to skip. It does not matter when, or after how many more crashes, the store is opened.
 //   - Batches are copied as they are in the segment, so those of an encrypted stream stay encrypted.

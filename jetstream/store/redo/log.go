@@ -35,11 +35,12 @@ var zeros [512 << 10]byte
 // Log is the redo log of one store directory.
 type Log struct {
 	// Immutable after construction.
-	fs   vfs.FS
-	dir  string
-	warn func(error)
-	wake chan struct{} // signals that a group has begun
-	stop chan struct{}
+	fs       vfs.FS
+	dir      string // what the paths in the records are relative to
+	stateDir string // where files are created
+	warn     func(error)
+	wake     chan struct{} // signals that a group has begun
+	stop     chan struct{}
 
 	goroutine     sync.WaitGroup
 	numCommitting atomic.Int32 // stores between BeginCommit and EndCommit
@@ -47,6 +48,7 @@ type Log struct {
 
 	// Owned by the log's goroutine while it runs. Others read file while they have unsynced batches, which keep it open.
 	file         vfs.File
+	fileDir      string // stateDir, or dir for the file of an earlier version
 	fileExists   bool
 	allocatedEnd int64
 	spare        commitGroup
@@ -73,16 +75,16 @@ type commitGroup struct {
 	writers []*Writer
 }
 
-// New returns the log of a store directory. It declines all batches until Recover is called. It passes the errors that it
-// can work around to warn.
-func New(fs vfs.FS, dir string, warn func(error)) *Log {
+// New returns the log of the store directory dir, with its file in stateDir. It declines all batches until Recover is called. It
+// passes the errors that it can work around to warn.
+func New(fs vfs.FS, dir, stateDir string, warn func(error)) *Log {
 	return &Log{
-		fs: fs, dir: dir, warn: warn,
+		fs: fs, dir: dir, stateDir: stateDir, warn: warn,
 		wake: make(chan struct{}, 1), stop: make(chan struct{}), unsynced: map[string]*Writer{},
 	}
 }
 
-func (l *Log) path() string { return path.Join(l.dir, FileName) }
+func (l *Log) path() string { return path.Join(l.fileDir, FileName) }
 
 // run takes one file from its creation to its removal.
 func (l *Log) run() {
@@ -115,6 +117,10 @@ func (l *Log) retryRetirement(err error) {
 }
 
 func (l *Log) createFile() error {
+	l.fileDir = l.stateDir
+	if err := l.fs.MkdirAll(l.fileDir); err != nil {
+		return err
+	}
 	f, err := l.fs.Create(l.path())
 	if err != nil {
 		return err
@@ -128,7 +134,7 @@ func (l *Log) createFile() error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	return l.fs.SyncDir(l.dir)
+	return l.fs.SyncDir(l.fileDir)
 }
 
 func (l *Log) setAccepting(accepting bool) {

@@ -14,13 +14,14 @@ import (
 
 // Report describes the log that a crash has left.
 type Report struct {
-	Records int // number of intact records
-	Streams int // number of streams that wrote them
+	File    string // the log's path
+	Records int    // number of intact records
+	Streams int    // number of streams that wrote them
 	// UnreadableBytes is the size of the parts that fail verification. Unless Damaged is set, they can be an unfinished write.
 	UnreadableBytes int
 	Damaged         bool
 	// Unapplied counts, by the directory of the store, the records whose segment is missing or has no valid header although its
-	// stream exists. The directories are relative to the log's.
+	// stream exists. The directories are relative to the store directory.
 	Unapplied map[string]int
 }
 
@@ -37,8 +38,8 @@ type recovery struct {
 }
 
 // Check reports what Recover would find, and changes nothing. Call it with the store directory locked.
-func Check(fs vfs.FS, dir string, streams Streams) (Report, error) {
-	r, f, _, err := openRecovery(fs, dir, streams)
+func Check(fs vfs.FS, dir, stateDir string, streams Streams) (Report, error) {
+	r, f, _, err := openRecovery(fs, dir, stateDir, streams)
 	if r == nil {
 		return Report{}, err
 	}
@@ -53,12 +54,12 @@ func Check(fs vfs.FS, dir string, streams Streams) (Report, error) {
 // instead. Call Recover with the store directory locked, before any store is opened. It fails only if it cannot read the file or
 // list the streams. If a segment cannot be written, only its store fails to open.
 func (l *Log) Recover(streams Streams) (Report, error) {
-	r, f, c, err := openRecovery(l.fs, l.dir, streams)
+	r, f, c, err := openRecovery(l.fs, l.dir, l.stateDir, streams)
 	if r == nil {
 		l.canStart = err == nil
 		return Report{}, err
 	}
-	l.recovery = r
+	l.recovery, l.fileDir = r, path.Dir(r.File)
 	for _, dir := range r.stores {
 		w := &Writer{log: l, dir: dir}
 		w.syncStore, l.unsynced[dir] = w.Replay, w
@@ -81,19 +82,38 @@ func (l *Log) Recover(streams Streams) (Report, error) {
 	return report, nil
 }
 
-// openRecovery opens and parses the log in dir. The recovery is nil if there is no log, and after an error.
-func openRecovery(fs vfs.FS, dir string, streams Streams) (r *recovery, f vfs.File, c contents, err error) {
-	if f, err = fs.Open(path.Join(dir, FileName)); errors.Is(err, vfs.ErrNotExist) {
-		return nil, nil, c, nil
-	} else if err != nil {
-		return nil, nil, c, fmt.Errorf("read %s: %w", FileName, err)
+// openFile opens the log in stateDir or, where earlier versions have it, in dir. The file is nil if there is no log.
+func openFile(fs vfs.FS, dir, stateDir string) (f vfs.File, name string, err error) {
+	for _, candidate := range slices.Compact([]string{path.Join(stateDir, FileName), path.Join(dir, FileName)}) {
+		found, err := fs.Open(candidate)
+		switch {
+		case errors.Is(err, vfs.ErrNotExist):
+		case f == nil && err == nil:
+			f, name = found, candidate
+		case f == nil:
+			return nil, "", fmt.Errorf("read %s: %w", FileName, err)
+		default:
+			if err == nil {
+				err = found.Close()
+			}
+			return nil, "", errors.Join(fmt.Errorf("besides %s there is %s: start and stop the earlier version that has written it", name, candidate), err, f.Close())
+		}
+	}
+	return f, name, nil
+}
+
+// openRecovery opens and parses the log. The recovery is nil if there is no log, and after an error.
+func openRecovery(fs vfs.FS, dir, stateDir string, streams Streams) (r *recovery, f vfs.File, c contents, err error) {
+	f, name, err := openFile(fs, dir, stateDir)
+	if f == nil {
+		return nil, nil, c, err
 	}
 	size, err := f.Size()
 	if err == nil {
 		c, err = readLog(f, size)
 	}
 	r = &recovery{fs: fs, dir: dir, streams: streams, recordsByDir: c.recordsByDir, orphans: map[uint64][]record{}}
-	r.Report = Report{Streams: len(c.recordsByDir), UnreadableBytes: c.unreadableBytes, Damaged: c.isDamaged, Unapplied: map[string]int{}}
+	r.Report = Report{File: name, Streams: len(c.recordsByDir), UnreadableBytes: c.unreadableBytes, Damaged: c.isDamaged, Unapplied: map[string]int{}}
 	if err == nil {
 		err = r.findStores()
 	}
@@ -157,7 +177,7 @@ func (r *recovery) planStore(store string) (p storePlan, err error) {
 	}
 	// Damage can look like an unfinished write, so the unreadable bytes may hold acknowledged messages of any store that has used
 	// the log. Unless the system has restarted, the segments still have those messages.
-	hasUsedLog := files.has(format.GuardName) || len(p.records) > 0
+	hasUsedLog := slices.ContainsFunc(files.names, format.IsGuardName) || len(p.records) > 0
 	if sameBoot := newest.Boot != 0 && newest.Boot == r.fs.Boot(); r.UnreadableBytes > 0 && hasUsedLog && !sameBoot {
 		p.skipAfter = newest.Last
 	}
@@ -199,7 +219,8 @@ func (r *recovery) recoverStore(store string) error {
 
 // quarantineFile renames the log to an unused name, and returns a warning that says why.
 func (r *recovery) quarantineFile() (warning, err error) {
-	names, err := r.fs.List(r.dir)
+	dir := path.Dir(r.File)
+	names, err := r.fs.List(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -207,12 +228,12 @@ func (r *recovery) quarantineFile() (warning, err error) {
 	for n := 2; slices.Contains(names, name); n++ {
 		name = fmt.Sprintf("%s%d-%s", format.LostPrefix, n, FileName)
 	}
-	if err := r.fs.Rename(path.Join(r.dir, FileName), path.Join(r.dir, name)); err != nil {
+	if err := r.fs.Rename(r.File, path.Join(dir, name)); err != nil {
 		return nil, err
 	}
 	why := "is damaged"
 	if len(r.Unapplied) > 0 {
 		why = fmt.Sprintf("has records for missing or damaged segments in %q", slices.Sorted(maps.Keys(r.Unapplied)))
 	}
-	return fmt.Errorf("%w: %s %s, and is kept as %s", ErrQuarantined, FileName, why, path.Join(r.dir, name)), nil
+	return fmt.Errorf("%w: %s %s, and is kept as %s", ErrQuarantined, FileName, why, path.Join(dir, name)), nil
 }

@@ -27,7 +27,7 @@ func (l *Log) retireFile() error {
 	if warning != nil {
 		l.warn(warning)
 	}
-	err = l.fs.SyncDir(l.dir)
+	err = l.fs.SyncDir(l.fileDir)
 	l.fileExists = err != nil
 	return err
 }

@@ -21,7 +21,7 @@ func readStoreFiles(fs vfs.FS, dir string) (s storeFiles, err error) {
 		return s, err
 	}
 	for _, name := range s.names {
-		if _, ok := format.ParseName(name, format.SegmentSuffix); !ok || name == format.GuardName {
+		if _, ok := format.ParseName(name, format.SegmentSuffix); !ok || format.IsGuardName(name) {
 			continue
 		}
 		f, err := fs.Open(path.Join(dir, name))

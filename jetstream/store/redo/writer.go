@@ -63,7 +63,7 @@ func (l *Log) NewWriter(dir string, syncStore func() error) (*Writer, error) {
 	if previous != nil {
 		err = previous.Replay()
 	}
-	if err != nil || !filepath.IsLocal(rel) || vfs.OnDifferentDevices(l.dir, dir) {
+	if err != nil || !filepath.IsLocal(rel) || vfs.OnDifferentDevices(l.stateDir, dir) {
 		return nil, err
 	}
 	return w, nil

@@ -20,9 +20,14 @@ const (
 	CheckpointName = "checkpoint"
 	LostPrefix     = "lost-" // prefix of the file name of a damaged segment that was quarantined
 	// GuardName is the file that a store has while it may depend on the redo log. It looks like a segment of an unknown format
-	// version. Versions of midge that would ignore the redo log therefore refuse to open the store.
-	GuardName = "ffffffffffffffff" + SegmentSuffix
+	// version. Versions of midge that would not find the redo log therefore refuse to open the store.
+	GuardName = "fffffffffffffffe" + SegmentSuffix
+	// FormerGuardName is the guard of store formats 5 and 6. Their versions accept it, and look for the redo log in its former place.
+	FormerGuardName = "ffffffffffffffff" + SegmentSuffix
 )
+
+// IsGuardName reports whether a file is a guard of any store format.
+func IsGuardName(name string) bool { return name == GuardName || name == FormerGuardName }
 
 // SegmentName returns the name of a segment's file.
 func SegmentName(id uint64) string { return fmt.Sprintf("%016x%s", id, SegmentSuffix) }

@@ -1,0 +1,106 @@
+package jetstream
+
+import (
+	"fmt"
+
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
+	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store/layout"
+)
+
+// Capacity is the part of Options that a reload may change.
+type Capacity struct {
+	// MaxMemory and MaxStore limit the bytes that all accounts together may reserve and use, in memory and on disk. A MaxMemory of 0
+	// sets no limit. A MaxStore of 0 selects the default, which follows the free space.
+	MaxMemory, MaxStore int64
+	// NoMemoryStore and NoFileStore refuse new streams of that kind. The limits above hold for the streams that exist. [J-130]
+	NoMemoryStore, NoFileStore bool
+	// Tags are the server's tags, which stream placement matches against.
+	Tags []string
+}
+
+// SetCapacity replaces the limits and tags. The other servers learn the new values from this server's next
+// announcement.
+func (e *Engine) SetCapacity(c Capacity) { e.capacity.Store(&c) }
+
+// storageLimit returns the server's limit on the messages in a kind of storage in bytes, or 0 if there is none.
+func (e *Engine) storageLimit(kind api.Storage) int64 {
+	switch c := e.capacity.Load(); {
+	case kind == api.MemoryStorage:
+		return c.MaxMemory
+	case c.MaxStore > 0:
+		return c.MaxStore
+	}
+	return e.peakDefaultMaxStore.Load()
+}
+
+// reservationLimit is like storageLimit, for the max_bytes of streams. Unlike that, its default falls when other programs take
+// disk space. The streams that exist then go on until the disk is full, because they may not be growing at all.
+func (e *Engine) reservationLimit(kind api.Storage) int64 {
+	if kind != api.MemoryStorage && e.capacity.Load().MaxStore == 0 {
+		return e.defaultMaxStore.Load()
+	}
+	return e.storageLimit(kind)
+}
+
+// UnknownFreeBytes is the free space that is assumed for a disk that does not report any.
+const UnknownFreeBytes = 1 << 40
+
+// defaultMaxStoreSteps keeps the default of max_file_store steady, until it is off by one part in this many.
+const defaultMaxStoreSteps = 32
+
+// updateDefaultMaxStore sets the default of max_file_store to 75 % of the free disk space and the bytes in file streams. [J-131]
+func (e *Engine) updateDefaultMaxStore() {
+	free := int64(UnknownFreeBytes)
+	if e.opts.FreeBytes != nil {
+		free = e.opts.FreeBytes(layout.StateDir(e.opts.Dir))
+	}
+	limit, old := max((free+e.diskBytes.Load())/4*3, 1), e.defaultMaxStore.Load()
+	if max(limit-old, old-limit) > old/defaultMaxStoreSteps {
+		e.defaultMaxStore.Store(limit)
+	}
+	e.peakDefaultMaxStore.Store(max(e.peakDefaultMaxStore.Load(), e.defaultMaxStore.Load()))
+}
+
+// wouldExceedCapacity reports whether the server lacks the space for another size bytes of a stream.
+func (e *Engine) wouldExceedCapacity(c *api.StreamConfig, size int64) bool {
+	limit := e.storageLimit(c.Storage)
+	size += e.claimedBytes(c.Storage).Load()
+	if c.Storage == api.MemoryStorage {
+		return limit > 0 && e.memoryBytes.Load()+size > limit
+	}
+	// The default limits of a replicated stream's servers count by majority; see assessServers.
+	isOutvoted := c.Replicas > 1 && e.capacity.Load().MaxStore == 0
+	return (limit > 0 && e.diskBytes.Load()+size > limit && !isOutvoted) || e.reserve.isFull()
+}
+
+// refusesStorage reports whether the server's size for a kind of storage is 0.
+func (e *Engine) refusesStorage(kind api.Storage) bool {
+	c := e.capacity.Load()
+	if kind == api.MemoryStorage {
+		return c.NoMemoryStore
+	}
+	return c.NoFileStore
+}
+
+// checkStorageEnabled returns an error if the server takes no new streams of a kind of storage. [J-130]
+func (e *Engine) checkStorageEnabled(kind api.Storage) *api.Error {
+	if !e.refusesStorage(kind) {
+		return nil
+	}
+	err := *errNoSpace(kind)
+	err.Description += fmt.Sprintf(": the server's %s is 0; raise it, or use another kind of storage", meta.SizeOption(kind))
+	return &err
+}
+
+// handleStreamOpened implements catalog.Options.OnOpened.
+func (e *Engine) handleStreamOpened(s *stream.Stream) {
+	e.standby.policy.onStreamOpened()
+	// The stream's bytes count against the default limit from now on, so they must also count for it.
+	e.updateDefaultMaxStore()
+	if kind := s.Config().Storage; e.refusesStorage(kind) {
+		e.log.Warnf("JetStream stream '%s > %s' keeps working although %s is 0, but cannot be created again: raise that size, or delete the stream",
+			s.Env.Account.Name(), s.Name, meta.SizeOption(kind))
+	}
+}

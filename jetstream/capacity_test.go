@@ -1,0 +1,67 @@
+package jetstream
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// The default of max_file_store follows the free space on the volume. When it falls, the streams that exist go on. [J-131]
+func TestDefaultLimitFollowsTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var free atomic.Int64
+		b := startBench(t, vfs.NewMem(), func(o *Options) {
+			o.FreeBytes = func(dir string) int64 {
+				if !strings.HasPrefix(dir, "data/jetstream") {
+					t.Errorf("free space is measured in %s", dir)
+				}
+				return free.Load()
+			}
+		})
+		must(t, b.createStream(streamConfig{"name": "S"}))
+		for _, step := range []struct {
+			free                   int64
+			publishErr, reserveErr int
+		}{{1000, 10023, 10047}, {1 << 30, 0, 0}, {1000, 0, 10047}} {
+			free.Store(step.free)
+			time.Sleep(2 * maintenanceTick)
+			if _, err := b.put("S", strings.Repeat("x", 100_000)); int(apiErrorCode(err)) != step.publishErr {
+				t.Errorf("publish with %d bytes free: %v", step.free, err)
+			}
+			err := b.createStream(streamConfig{"name": "R", "max_bytes": 1 << 20})
+			if int(apiErrorCode(err)) != step.reserveErr {
+				t.Errorf("reservation with %d bytes free: %v", step.free, err)
+			}
+			if err == nil {
+				must(t, b.requestAPI("STREAM.DELETE.R", nil, nil))
+			}
+		}
+	})
+}
+
+// A size of 0 refuses new streams and names the remedy. Streams that exist, and consumers in memory, keep working. [J-130]
+func TestSizeOfZeroRefusesOnlyNewStreams(t *testing.T) {
+	disk, config := vfs.NewMem(), streamConfig{"name": "S"}
+	b := startBench(t, disk, nil)
+	must(t, b.createStream(config))
+	b.stop()
+	b = startBench(t, disk, func(o *Options) { o.NoMemoryStore, o.NoFileStore = true, true })
+	for storage, code := range map[string]int{"file": 10047, "memory": 10028} {
+		err := b.createStream(streamConfig{"name": "NEW", "storage": storage})
+		if int(apiErrorCode(err)) != code || !strings.Contains(err.Error(), "max_"+storage+"_store is 0; raise it") {
+			t.Errorf("a new %s stream: %v", storage, err)
+		}
+	}
+	must(t, b.createStream(config))
+	must(t, b.requestAPI("STREAM.UPDATE.S", streamConfig{"name": "S", "max_bytes": 1000}, nil))
+	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit", "mem_storage": true}))
+	_, err := b.put("S", "x")
+	must(t, err)
+	if c := b.engine.Varz().Config; c.MaxMemory != 0 || c.MaxStore != 0 || !b.logged.Has("'APP > S' keeps working although max_file_store is 0") {
+		t.Errorf("the server reports %+v, and logs:\n%s", c, b.logged)
+	}
+}
