@@ -41,6 +41,9 @@ func snapshotStream(r *request, resp *api.SnapshotResponse) *api.Error {
 			sn.contents.Consumers = append(sn.contents.Consumers, copyConsumerForBackup(c))
 		}
 	})
+	if failed == nil {
+		failed = sn.contents.CheckRestorable()
+	}
 	if failed != nil {
 		return api.ErrStreamSnapshot.With(failed)
 	}

@@ -4,7 +4,9 @@ import (
 	"bufio"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
+	"math"
 
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -45,10 +47,14 @@ type archiveEntry struct {
 	time            int64 // Unix nanoseconds
 	seq             uint64
 	header, payload []byte
+	// unreadBytes is the size of a consumer's payload, which readEntry leaves to its caller because it has no fixed limit.
+	unreadBytes int64
 }
 
 // ErrMalformed means that the data is not a valid archive.
 var ErrMalformed = errors.New("snapshot is malformed")
+
+var errCutShort = fmt.Errorf("%w: it was cut short", ErrMalformed)
 
 // appendTo appends the encoding of the entry.
 func (e *archiveEntry) appendTo(b []byte) []byte {
@@ -76,10 +82,16 @@ func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, e
 			}
 		}
 	}
-	if err != nil || nameLen > 1<<16 || headerLen > store.MaxRecordBytes || payloadLen > store.MaxRecordBytes-headerLen {
+	if err != nil || nameLen > 1<<16 || headerLen > store.MaxRecordBytes || payloadLen > math.MaxInt64 {
 		return nil, ErrMalformed
 	}
 	if e.seq == 0 && payloadLen > 0 && !hasJSONObjectAt(r, int(nameLen+headerLen)) {
+		return nil, ErrMalformed
+	}
+	if e.seq == 0 && hasConsumerName(r, int(nameLen)) {
+		e.unreadBytes, payloadLen = int64(payloadLen), 0
+	}
+	if payloadLen > store.MaxRecordBytes-headerLen {
 		return nil, ErrMalformed
 	}
 	b, err := readN(r, int(nameLen+headerLen+payloadLen), reserve)
@@ -88,6 +100,12 @@ func readEntry(r *bufio.Reader, reserve func(bytes int) error) (*archiveEntry, e
 	}
 	e.name, e.header, e.payload = string(b[:nameLen]), b[nameLen:nameLen+headerLen], b[nameLen+headerLen:]
 	return e, nil
+}
+
+// hasConsumerName reports whether the next nameLen bytes of r are the name of a consumer's entry. It only peeks.
+func hasConsumerName(r *bufio.Reader, nameLen int) bool {
+	b, err := r.Peek(min(nameLen, len(consumerEntryPrefix)))
+	return err == nil && string(b) == consumerEntryPrefix
 }
 
 // hasJSONObjectAt reports whether a JSON object begins after the next skip bytes of r. It only peeks, so skip must be

@@ -37,6 +37,10 @@ const (
 
 	// pendingTextBytes is the maximum size of the entry for one pending message in an archived consumer state.
 	pendingTextBytes = 96
+
+	// maxStateEntries is how many pending and redelivered messages the consumers of a new archive may have together. They leave
+	// space in PoolBytes for the decompressor, the largest message and the consumers' configurations.
+	maxStateEntries = 20_000_000
 )
 
 // These errors reject an archive whose decompressed size or memory use is implausibly large for its compressed size.
@@ -92,10 +96,7 @@ func (b *limitedDecompressor) excludeMessageFromLimit(m *store.Record) {
 // the memory reserved for parsing the consumer, and reserves the memory that the decoded consumer occupies. The config
 // argument is the consumer's configuration as JSON.
 func (b *limitedDecompressor) reserveDecodedConsumer(config []byte, state *store.ConsumerState) error {
-	var entries int64
-	if state != nil {
-		entries = int64(state.NumPending() + len(state.Redelivered))
-	}
+	entries := countEntries(state)
 	b.decompressedBytes -= consumerOverheadBytes + int64(len(config)) + entries*pendingTextBytes
 	b.entryMemory = memoryUsage{}
 	b.retainedMemory.total += int64(consumerOverheadBytes+estimateConfigMemory(config)) + entries*natsstore.PendingBytes
@@ -103,6 +104,14 @@ func (b *limitedDecompressor) reserveDecodedConsumer(config []byte, state *store
 	// entries beyond that count against memoryAllowance.
 	b.retainedMemory.limited += max(entries-2*b.messageCount(), 0) * natsstore.PendingBytes
 	return b.addUsage(0, 0)
+}
+
+// countEntries returns the number of pending and redelivered messages in a state, which may be nil.
+func countEntries(state *store.ConsumerState) int64 {
+	if state == nil {
+		return 0
+	}
+	return int64(state.NumPending() + len(state.Redelivered))
 }
 
 // estimateConfigMemory estimates the memory, in bytes, of a consumer configuration after decoding its JSON text. Each filter

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -75,15 +74,6 @@ func (c *Consumer) toArchived() *archivedConsumer {
 	return a
 }
 
-// toConsumerState converts the archived state to a store.ConsumerState.
-func (p *archivedState) toConsumerState() *store.ConsumerState {
-	pending := make([]store.Pending, 0, len(p.Pending))
-	for seq, w := range p.Pending {
-		pending = append(pending, store.Pending{StreamSeq: seq, ConsumerSeq: w.Sequence, Time: w.Timestamp})
-	}
-	return natsstore.NewState(store.SeqPair(p.Delivered), store.SeqPair(p.AckFloor), pending, p.Redelivered)
-}
-
 // legacyConsumer is the JSON form of a consumer in the archives that midge's first releases wrote.
 type legacyConsumer struct {
 	Name    string              `json:"name"`
@@ -94,8 +84,8 @@ type legacyConsumer struct {
 	State   []byte              `json:"state"` // an encoded store.ConsumerState
 }
 
-// readLegacyConsumer decodes a consumer entry in the format of midge's first releases.
-func readLegacyConsumer(text []byte) (*Consumer, error) {
+// decodeLegacyConsumer decodes a consumer entry in the format of midge's first releases.
+func decodeLegacyConsumer(text []byte) (*Consumer, error) {
 	var a legacyConsumer
 	if err := json.Unmarshal(text, &a); err != nil {
 		return nil, err
@@ -108,20 +98,4 @@ func readLegacyConsumer(text []byte) (*Consumer, error) {
 		return nil, err
 	}
 	return &Consumer{Name: a.Name, Created: a.Created, StartSeq: a.Start, ResumeSeq: a.Resume, Config: a.Config, State: st}, nil
-}
-
-// readConsumer decodes a consumer entry in the current format. It calls decodeConfig for the consumer's configuration.
-func readConsumer(name string, text []byte, decodeConfig ConfigDecoder) (*Consumer, error) {
-	var a struct {
-		archivedConsumer
-		Config json.RawMessage `json:"config"`
-	}
-	if err := json.Unmarshal(text, &a); err != nil {
-		return nil, err
-	}
-	cfg, err := decodeConfig(a.Config, name)
-	if err != nil {
-		return nil, err
-	}
-	return &Consumer{Name: name, Created: a.Created, StartSeq: a.Start, ResumeSeq: a.Resume, Config: cfg, State: a.State.toConsumerState()}, nil
 }

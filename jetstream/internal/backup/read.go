@@ -2,11 +2,11 @@ package backup
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"strings"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -49,6 +49,8 @@ type Visitor struct {
 	Consumer func(*Consumer) error
 	// Config decodes the configuration of each consumer.
 	Config ConfigDecoder
+	// MaxPayload is the server's max_payload, in bytes, which limits the size of a consumer's configuration.
+	MaxPayload int64
 	// Warn is called with a description of each part of the archive that is damaged or was skipped.
 	Warn func(text string)
 }
@@ -107,7 +109,7 @@ func (rd *archiveReader) readEntries(r *bufio.Reader) error {
 			if first {
 				return nil
 			}
-			return fmt.Errorf("%w: it was cut short", ErrMalformed)
+			return errCutShort
 		}
 		if err != nil {
 			return err
@@ -122,8 +124,10 @@ func (rd *archiveReader) readEntries(r *bufio.Reader) error {
 			first = true
 		case e.name == stateEntryName || (e.name == legacyStateEntry && first):
 			err = rd.readState(e.payload)
+		case consumer && first:
+			err = rd.readLegacyConsumer(name, r, e.unreadBytes)
 		case consumer:
-			err = rd.readConsumer(name, e.payload, first)
+			err = rd.readConsumer(name, r, e.unreadBytes)
 		case e.name == "" && len(e.payload) == 0 && !first:
 			return nil
 		default:
@@ -149,39 +153,45 @@ func (rd *archiveReader) readState(text []byte) error {
 	return rd.CheckMessageCount(rd.budget.declaredMsgs)
 }
 
-// readConsumer decodes the archive entry of a consumer, and passes the consumer to the visitor. isLegacy is true for
-// the format that the first releases of midge wrote.
-func (rd *archiveReader) readConsumer(name string, text []byte, isLegacy bool) error {
-	// Estimate the size of the consumer's state, so that its memory can be reserved before decoding. The estimate is in
-	// rough units, and perMessage is the most units that one message can account for.
-	//
-	// In JSON, the unit is a colon. A message can have a pending entry (3 colons) and a redelivered entry (1 colon),
-	// which makes 4 units. In the legacy format, the unit is 4 bytes, the size of the smallest entry. A message takes
-	// at most 64 bytes, which makes 16 units.
-	entries, perMessage := bytes.Count(text, []byte(":")), int64(4)
-	if isLegacy {
-		entries, perMessage = len(text)/4, 16
-	}
-	if err := rd.budget.reserveStateMemory(int64(entries)*natsstore.PendingBytes, perMessage*natsstore.PendingBytes); err != nil {
-		return err
-	}
-	var c *Consumer
-	var err error
-	// config is the text that is charged to the memory budget as the consumer's configuration. In the legacy format,
-	// that is the whole archive entry.
-	config := text
-	if isLegacy {
-		c, err = readLegacyConsumer(text)
-	} else {
-		c, err = readConsumer(name, text, func(raw []byte, name string) (*api.ConsumerConfig, error) {
-			config = raw
-			return rd.decodeConfig(raw, name)
-		})
+// readConsumer reads the payload of a consumer's entry, which has the given size, and passes the consumer to the visitor.
+func (rd *archiveReader) readConsumer(name string, r io.Reader, size int64) error {
+	c, config, err := decodeConsumer(r, size, maxConfigBytes(rd.MaxPayload), rd.budget)
+	if err == nil {
+		c.Name = name
+		c.Config, err = rd.decodeConfig(config, name)
 	}
 	if err != nil {
 		return fmt.Errorf("consumer %.255q: %w", name, err)
 	}
 	return rd.visitConsumer(c, config)
+}
+
+// maxConfigBytes returns the size of the largest consumer configuration that a request can create. JSON has six bytes for a
+// character such as ">", and the server adds defaults.
+func maxConfigBytes(maxPayload int64) int64 {
+	if maxPayload <= 0 {
+		maxPayload = math.MaxInt32
+	}
+	return 6*maxPayload + 1<<20
+}
+
+// readLegacyConsumer is like readConsumer, for the format that the first releases of midge wrote.
+func (rd *archiveReader) readLegacyConsumer(name string, r io.Reader, size int64) error {
+	// Reserve the memory of the state before decoding. Its smallest entry has 4 bytes, and a message takes at most 64 bytes.
+	const minEntryBytes, maxMessageBytes = 4, 64
+	entries := min(size, PoolBytes) / minEntryBytes
+	if err := rd.budget.reserveStateMemory(entries*natsstore.PendingBytes, maxMessageBytes/minEntryBytes*natsstore.PendingBytes); err != nil {
+		return err
+	}
+	text, err := readN(r, int(size), rd.budget.ReserveBuffer)
+	if err != nil {
+		return err
+	}
+	c, err := decodeLegacyConsumer(text)
+	if err != nil {
+		return fmt.Errorf("consumer %.255q: %w", name, err)
+	}
+	return rd.visitConsumer(c, text) // the whole entry counts as its configuration
 }
 
 // visitConsumer passes a consumer to the visitor and accounts for its memory. config is the consumer's configuration as
@@ -195,9 +205,6 @@ func (rd *archiveReader) visitConsumer(c *Consumer, config []byte) error {
 
 // decodeConfig decodes the configuration of a consumer.
 func (rd *archiveReader) decodeConfig(text []byte, name string) (*api.ConsumerConfig, error) {
-	if len(text) > natsstore.MaxConsumerConfigBytes {
-		return nil, fmt.Errorf("%w: a configuration of more than %d bytes", ErrMalformed, natsstore.MaxConsumerConfigBytes)
-	}
 	if err := rd.budget.ReserveBuffer(estimateConfigMemory(text)); err != nil {
 		return nil, err
 	}

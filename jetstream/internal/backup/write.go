@@ -9,6 +9,7 @@ import (
 	"github.com/klauspost/compress/s2"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -21,6 +22,30 @@ type Contents struct {
 	State     store.State
 	Consumers []Consumer
 	Messages  store.Stream
+}
+
+// These errors refuse a backup that could not be restored.
+var (
+	errTooManyPending = errors.New("the consumers have more unacknowledged messages than a restore can hold: " +
+		"back up the stream without its consumers, or after they have acknowledged some")
+	errPendingRemoved = errors.New("the consumers have yet to drop many removed messages: retry when the removal has ended")
+)
+
+// CheckRestorable returns an error if Read would refuse the archive of c for its size, whichever limits the server has.
+func (c *Contents) CheckRestorable() error {
+	var entries, excess int64
+	for i := range c.Consumers {
+		n := countEntries(c.Consumers[i].State)
+		entries += n
+		excess += max(n-2*int64(c.State.Messages), 0)
+	}
+	switch {
+	case entries > maxStateEntries:
+		return errTooManyPending
+	case excess*natsstore.PendingBytes > memoryAllowance:
+		return errPendingRemoved
+	}
+	return nil
 }
 
 // Write writes an archive of a stream. The stream may keep changing during the call.
@@ -51,7 +76,7 @@ func Write(to io.Writer, c *Contents) error {
 		}
 	}
 	err := c.eachMessage(func(rec *store.Record) error {
-		return put(&archiveEntry{string(rec.Subject), rec.Time, rec.Seq, rec.Header, rec.Payload})
+		return put(&archiveEntry{name: string(rec.Subject), time: rec.Time, seq: rec.Seq, header: rec.Header, payload: rec.Payload})
 	})
 	if err != nil {
 		return err

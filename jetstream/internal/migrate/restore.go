@@ -1,12 +1,12 @@
 package migrate
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"time"
 
-	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/backup"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
@@ -69,6 +69,7 @@ func Restore(s *stream.Stream, archive io.Reader, limits RestoreLimits, pool *ba
 		ApplyIndex:        r.removeDeletedMessages,
 		Consumer:          r.queueConsumer,
 		Config:            parseConsumerConfig,
+		MaxPayload:        s.Env.MaxPayload,
 		Warn: func(text string) {
 			s.Env.Log.Warnf("JetStream restore '%s > %s': %s", s.Env.Account.Name(), s.Name, text)
 		},
@@ -167,7 +168,9 @@ func (r *streamRestorer) removeDeletedMessages(live func(seq uint64, time int64)
 
 // addMessage validates a message from the archive, checks it against the storage limits, and stores it.
 func (r *streamRestorer) addMessage(m *store.Record) error {
-	if m.Seq > backup.MaxSeq || !subject.Valid(string(m.Subject)) {
+	// A subject transform can store subjects that no client may publish to, such as "a." or "a.>.b". Only white space is refused,
+	// because it would break the control line of a delivery.
+	if m.Seq > backup.MaxSeq || bytes.ContainsAny(m.Subject, " \t\r\n") {
 		return fmt.Errorf("message %d: %w", m.Seq, backup.ErrMalformed)
 	}
 	if err := r.stream.CheckRestoredSize(m); err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/protocol"
 )
 
 // A stream is restored from a backup before its goroutine starts, while no other code can reach it. Its limits are
@@ -40,10 +41,13 @@ func (s *Stream) CheckRestoredSize(rec *store.Record) error {
 		return fmt.Errorf("%w: the container's memory is nearly full", api.ErrInsufficientResources)
 	}
 	p, c := incomingMessage{subject: rec.Subject, header: rec.Header, payload: rec.Payload}, s.Config()
-	if why := s.checkRecordSize(&p, c.Replicas > 1); why != nil {
+	// The other replicas get the message in a snapshot, so the limit of a log entry does not apply.
+	if why := s.checkRecordSize(&p, false); why != nil {
 		return why.err
 	}
-	p.header = p.header[min(len(p.header), addedHeaderBytes):]
+	// The header that names a sourced message's origin has three subjects.
+	origin := min(len(protocol.HeaderValue(p.header, "Nats-Stream-Source")), 3*s.Env.Broker.MaxSubjectLen())
+	p.header = p.header[min(len(p.header), addedHeaderBytes+origin):]
 	size, limit := int64(len(p.header)+len(p.payload)), s.Env.MaxPayload
 	if account := s.Env.Account.Limits().PayloadBytes; account > 0 && (limit <= 0 || account < limit) {
 		limit = account
@@ -56,6 +60,8 @@ func (s *Stream) CheckRestoredSize(rec *store.Record) error {
 		return nil
 	case exceedsMaxMsgSize(&p, c):
 		return fmt.Errorf("%w: raise max_msg_size in the configuration that is restored", why.err)
+	case c.Mirror != nil || len(c.Sources) > 0: // they take headers of any size from their origins
+		return nil
 	default:
 		return why.err
 	}
