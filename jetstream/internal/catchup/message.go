@@ -179,7 +179,7 @@ func readMessage(b []byte, into *store.Record) bool {
 	seq, at, ttl := v.Uint(), v.Int(), v.Int()
 	subject := v.Bytes(v.Count(1))
 	header := v.Bytes(v.Count(1))
-	if v.Bad || len(subject) == 0 || len(subject) > math.MaxUint16 || len(subject)+len(header)+len(v.Rest) > store.MaxRecordBytes {
+	if v.Bad || len(subject) > math.MaxUint16 || len(subject)+len(header)+len(v.Rest) > store.MaxRecordBytes {
 		return false
 	}
 	into.SetBody(subject, header, v.Rest)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/store/file/format"
 )
 
 var (
@@ -34,7 +35,7 @@ func (t *SnapshotReceiver) InstallSnapshot(into *file.Store, index uint64, part 
 		return nil, errMalformedResponse
 	}
 	t.response = append(t.response, part[2:]...)
-	if len(t.response) > maxResponseBytes {
+	if len(t.response) > t.request.phase.maxResponseBytes() {
 		return nil, errMalformedResponse
 	}
 	if part[1] == 1 {
@@ -64,9 +65,16 @@ func (t *SnapshotReceiver) MayLackMessagesAt(index uint64) bool { return index <
 // CompleteIndex returns the lowest index for which MayLackMessagesAt is false.
 func (t *SnapshotReceiver) CompleteIndex() uint64 { return t.senderIndex }
 
-// maxResponseBytes is the maximum size of a response with all its pieces. It is enough for the largest message, or
-// for the state of 100,000 consumers.
+// maxResponseBytes is the maximum size of a response with all its pieces. It is enough for the largest message.
 const maxResponseBytes = 2 * store.MaxRecordBytes
+
+// maxResponseBytes returns the maximum size of a response in the phase. The last has the states of all consumers.
+func (p snapshotPhase) maxResponseBytes() int {
+	if p == phaseEnd {
+		return format.MaxStateBytes
+	}
+	return maxResponseBytes
+}
 
 // applyResponse applies a response to the store, and sets the next request.
 func (t *SnapshotReceiver) applyResponse(into *file.Store, index, next uint64, data []byte, onMessage func(m *store.Record)) (done bool, err error) {

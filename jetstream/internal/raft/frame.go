@@ -45,8 +45,9 @@ const (
 	frameFlushBytes = 1 << 20
 	// MaxReusedFrameBytes is the size of the largest frame buffer that is kept for reuse.
 	MaxReusedFrameBytes = 3 * frameFlushBytes
-	// MaxPartBytes is the maximum size of one part of a snapshot.
-	MaxPartBytes = 1 << 20
+	// MaxPartBytes is the maximum size of one part of a snapshot. A part is usually below 1 MiB, but must have space for
+	// whatever an entry has put into the state machine.
+	MaxPartBytes = maxEntryBytes
 	// maxEntryBytes is the maximum size of a log entry.
 	maxEntryBytes = journal.MaxEntryBytes
 	// maxEntriesPerMessage is the maximum number of entries in one message. The size limit alone is not enough, because entries

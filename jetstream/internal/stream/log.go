@@ -35,6 +35,8 @@ const (
 	// maxMessageBytes is the maximum size of a message of a replicated stream. It also limits the total size of an
 	// atomic batch on such a stream.
 	maxMessageBytes = 24 << 20
+	// maxConfigBytes is the maximum size of a consumer's configuration as JSON.
+	maxConfigBytes = maxMessageBytes
 )
 
 // errNotProposed means that the Raft group does not accept a proposal at the moment. The stream keeps the changes and

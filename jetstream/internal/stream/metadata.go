@@ -44,6 +44,8 @@ func (s *Stream) writeMetadataFiles(metadata []metadataChange) error {
 // SaveConsumer implements consumer.Stream.
 func (s *Stream) SaveConsumer(n layout.ConsumerRecord) error {
 	switch {
+	case len(n.Text) > maxConfigBytes: // even on an unreplicated stream, which may get replicas
+		return fmt.Errorf("the configuration has more than %d MiB as JSON: use fewer or shorter filters", maxConfigBytes>>20)
 	case s.isReplicated():
 		s.mustCommit = true
 		s.metadataChanges = append(s.metadataChanges, metadataChange{Kind: metadataConsumer, Consumer: n})

@@ -179,6 +179,9 @@ func (s *Store) writeCheckpoint() error {
 	return nil
 }
 
+// maxUncheckedCheckpointBytes is the size up to which a checkpoint is read without a look at its header first.
+const maxUncheckedCheckpointBytes = 1 << 20
+
 // readCheckpoint loads the state from the checkpoint and matches it with the segment files that r has found. On an
 // error the state is left partly filled in.
 func (s *Store) readCheckpoint(r *recoverer) error {
@@ -190,8 +193,18 @@ func (s *Store) readCheckpoint(r *recoverer) error {
 	defer s.files.CloseWhenUnused(h)
 	defer s.files.Release(h)
 	size, err := f.Size()
-	if err != nil || size > math.MaxInt32 {
-		return fmt.Errorf("%w: size %d, %w", format.ErrCheckpoint, size, err)
+	if err != nil {
+		return fmt.Errorf("%w: %w", format.ErrCheckpoint, err)
+	}
+	// A checkpoint grows with the stream's subjects, so only its header tells whether the size is plausible.
+	if size > maxUncheckedCheckpointBytes {
+		header := make([]byte, format.CheckpointHeaderBytes)
+		if _, err := f.ReadAt(header, 0); err != nil {
+			return err
+		}
+		if size > math.MaxInt || !format.IsHeaderOfCheckpoint(header, size) {
+			return fmt.Errorf("%w: size %d", format.ErrCheckpoint, size)
+		}
 	}
 	b := make([]byte, size)
 	if _, err := f.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {

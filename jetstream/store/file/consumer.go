@@ -147,6 +147,10 @@ func (s *Store) stageConsumersLocked() {
 	s.changedConsumers = s.changedConsumers[:0]
 }
 
+// maxSharedSnapshotBytes is the estimated size above which a leader's snapshot of the consumers is left out of its changes. They
+// have to fit into a Raft entry, together with the largest message.
+const maxSharedSnapshotBytes = 1 << 20
+
 // snapshotConsumers stages the whole state of every consumer at the start of a new segment. The consumer records in
 // older segments are then obsolete, and no longer prevent the deletion of those segments. With many consumers a
 // snapshot is expensive. It is therefore skipped until the log has grown, since the previous snapshot, by four times
@@ -156,16 +160,25 @@ func (s *Store) snapshotConsumers() error {
 	defer s.mu.Unlock()
 	size := int64(0)
 	for _, c := range s.consumers.All() {
-		size += int64(40 + len(c.name) + 12*c.state.NumPending())
+		size += int64(40 + len(c.name) + 12*c.state.NumPending() + 4*len(c.state.Redelivered))
 	}
 	if s.consumerSnapshotSeg != 0 && 4*size > s.loggedSinceSnapshot {
 		return nil
 	}
+	// The other replicas write snapshots of their own, so they need only the changes that this one includes.
+	isLocal := s.opt.Replicated && size > maxSharedSnapshotBytes
+	if isLocal {
+		s.stageConsumersLocked()
+	}
+	start := s.active.end
 	s.finishFrame(s.beginFrame(format.KindConsumers, 0))
 	for _, name := range s.consumers.SortedNames() {
 		c := s.consumers.Get(name)
 		s.finishFrame(c.state.AppendState(format.AppendConsumerName(s.beginFrame(format.KindSnapshot, 0), name)))
 		c.stagedChanges = c.stagedChanges[:0] // the snapshot includes these changes
+	}
+	if isLocal {
+		s.active.localFrames = format.Span{Off: start, Size: s.active.end - start}
 	}
 	s.consumerSnapshotSeg, s.loggedSinceSnapshot = s.active.id, 0
 	s.advanceFirstLiveSeqLocked(s.firstLiveSeq)

@@ -163,7 +163,7 @@ func (s *Store) readFrame(g *segment, off int64, into *store.Record) (format.Fra
 		return nil, format.ErrFrame
 	}
 	size := format.FrameLen(b[:n])
-	if size == 0 {
+	if size == 0 || size > format.MaxFrameBytes { // only a consumer's state is larger, and that is not read here
 		return nil, format.ErrFrame
 	}
 	if size > n {

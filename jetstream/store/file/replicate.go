@@ -84,7 +84,9 @@ func (s *Store) encodeChangesLocked(prefix []byte, from int64) ([]byte, error) {
 		n := format.FrameLen(log)
 		frame := format.Frame(log[:n])
 		log = log[n:]
-		if k := frame.Kind(); k != format.KindCommit && k != format.KindLost { // KindLost describes damage on this replica only
+		// KindLost describes damage on this replica only.
+		isLocal := frame.Kind() == format.KindLost || (off >= s.active.localFrames.Off && off < s.active.localFrames.End())
+		if frame.Kind() != format.KindCommit && !isLocal {
 			var ok bool
 			if b, ok = s.active.codec.AppendFrameAsChange(b, frame, off); !ok {
 				return nil, s.markFailed(fmt.Errorf("frame at %d cannot be read back", off))

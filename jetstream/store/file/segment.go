@@ -58,6 +58,8 @@ type segment struct {
 	isTracked     bool
 	removalOffs   []int64 // offsets of the frames that remove messages or report them as lost
 	lastCommitOff int64
+
+	localFrames format.Span // frames that are not sent to other replicas; see Store.snapshotConsumers
 }
 
 // maxTrackedRemovals limits segment.removalOffs. With many more, one read of the whole segment is cheaper than one for each.

@@ -67,7 +67,7 @@ func AppendMessageChange(b []byte, r *store.Record, packed []byte) []byte {
 func ReadChange(v *store.Varints) (k Kind, flags byte, body []byte, ok bool) {
 	n := v.Uint()
 	k, flags = Kind(v.Byte()), v.Byte()
-	if v.Bad || n > uint64(len(v.Rest)) || n > maxFrameBytes-FrameOverhead-tagBytes || flags&^(knownFlags&^flagEncrypted) != 0 {
+	if v.Bad || n > uint64(len(v.Rest)) || n > uint64(k.maxBytes()-FrameOverhead-tagBytes) || flags&^(knownFlags&^flagEncrypted) != 0 {
 		return 0, 0, nil, false
 	}
 	return k, flags, v.Bytes(int(n)), true

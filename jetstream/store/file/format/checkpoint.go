@@ -48,10 +48,17 @@ func SealCheckpoint(b []byte, stream uint64, c Cipher, key []byte) ([]byte, erro
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(body, castagnoli)), nil
 }
 
+// IsHeaderOfCheckpoint reports whether b, which has at least CheckpointHeaderBytes, begins with the intact header of a checkpoint
+// file of the given size.
+func IsHeaderOfCheckpoint(b []byte, fileBytes int64) bool {
+	le := binary.LittleEndian
+	return [8]byte(b[:8]) == CheckpointMagic && le.Uint64(b[68:]) == uint64(fileBytes-CheckpointHeaderBytes-checksumBytes) &&
+		le.Uint32(b[CheckpointHeaderBytes-4:]) == crc32.Checksum(b[:CheckpointHeaderBytes-4], castagnoli)
+}
+
 // OpenCheckpoint verifies and decrypts a file written by SealCheckpoint, and returns the stream's ID and the body.
 func OpenCheckpoint(b []byte, keys [][]byte) (stream uint64, body []byte, err error) {
-	if len(b) < CheckpointHeaderBytes+checksumBytes || [8]byte(b[:8]) != CheckpointMagic ||
-		binary.LittleEndian.Uint32(b[CheckpointHeaderBytes-4:]) != crc32.Checksum(b[:CheckpointHeaderBytes-4], castagnoli) {
+	if len(b) < CheckpointHeaderBytes+checksumBytes || !IsHeaderOfCheckpoint(b, int64(len(b))) {
 		return 0, nil, ErrCheckpoint
 	}
 	if v := binary.LittleEndian.Uint16(b[8:]); v != version1 {
@@ -59,8 +66,7 @@ func OpenCheckpoint(b []byte, keys [][]byte) (stream uint64, body []byte, err er
 	}
 	stream = binary.LittleEndian.Uint64(b[12:])
 	body = b[CheckpointHeaderBytes : len(b)-checksumBytes]
-	if binary.LittleEndian.Uint64(b[68:]) != uint64(len(body)) ||
-		binary.LittleEndian.Uint32(b[len(b)-checksumBytes:]) != crc32.Checksum(body, castagnoli) {
+	if binary.LittleEndian.Uint32(b[len(b)-checksumBytes:]) != crc32.Checksum(body, castagnoli) {
 		return 0, nil, ErrCheckpoint
 	}
 	a, err := openFileKey(CheckpointCipher(b), keys, keyHint(b[20:68]), "checkpoint")

@@ -20,13 +20,28 @@ import (
 // verification. A length of zero marks space that has not been written. [J-64]
 type Frame []byte
 
-// Sizes in bytes of a frame's header, its checksum, the two together, and the largest allowed frame.
+// Sizes in bytes of a frame's header, its checksum, and the two together.
 const (
 	FrameHeaderBytes = 6
 	checksumBytes    = 4
 	FrameOverhead    = FrameHeaderBytes + checksumBytes
-	maxFrameBytes    = 64 << 20
 )
+
+const (
+	// MaxFrameBytes is the size of the largest frame of most kinds. It has space for the largest message.
+	MaxFrameBytes = 64 << 20
+	// MaxStateBytes is the size of the largest frame with a consumer's state, which grows with its pending messages. That is the
+	// size of the largest segment, and has space for 200 million of them.
+	MaxStateBytes = 1 << 30
+)
+
+// maxBytes returns the size of the largest frame of the kind.
+func (k Kind) maxBytes() uint32 {
+	if k == KindConsumer || k == KindSnapshot {
+		return MaxStateBytes
+	}
+	return MaxFrameBytes
+}
 
 // Kind is the type of a frame.
 type Kind byte
@@ -73,7 +88,7 @@ func (f Frame) Body() []byte { return f[FrameHeaderBytes : len(f)-checksumBytes]
 // header. b must have at least FrameHeaderBytes bytes.
 func FrameLen(b []byte) int {
 	n := binary.LittleEndian.Uint32(b)
-	if n < FrameOverhead || n > maxFrameBytes || b[4] == 0 || b[4] >= byte(kindEnd) || b[5]&^knownFlags != 0 {
+	if n < FrameOverhead || n > Kind(b[4]).maxBytes() || b[4] == 0 || b[4] >= byte(kindEnd) || b[5]&^knownFlags != 0 {
 		return 0
 	}
 	return int(n)

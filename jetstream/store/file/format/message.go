@@ -100,7 +100,7 @@ func parseMessageHead(f Frame) (h messageHead, ok bool) {
 	}
 	want := h.subjectLen + h.headerLen + h.payloadLen
 	if flags&flagS2 != 0 {
-		return h, rest >= h.subjectLen && h.seq != 0 && want <= maxFrameBytes
+		return h, rest >= h.subjectLen && h.seq != 0 && want <= MaxFrameBytes
 	}
 	return h, rest == want && h.seq != 0
 }

@@ -50,7 +50,7 @@ func (c *Codec) Scan(b []byte, base int64) (out ScanResult) {
 // checksummed.
 func (c *Codec) findNextFrame(b []byte, start int, base int64) int {
 	for ; start+FrameOverhead <= len(b); start++ {
-		if b[start+4] == 0 || b[start+4] >= byte(kindEnd) || b[start+3] > maxFrameBytes>>24 {
+		if b[start+4] == 0 || b[start+4] >= byte(kindEnd) || b[start+3] > MaxStateBytes>>24 {
 			continue
 		}
 		if c.VerifyFrame(b[start:], base+int64(start)) != nil {
