@@ -175,6 +175,7 @@ func (acc *account) warnQuorumLost(rep *replica.Replica) {
 		ways += "follow the log of one that has the data"
 	case len(missing) == 0:
 		cause, ways = fmt.Sprintf("all its servers are online: %q", a.Members), "see their logs and /healthz"
+		ways += "; if most have lost their replicas, continue without those (midge js rescue " + name + " --account " + acc.name + ")"
 	case hasMetaLeader && assigned && a.StreamConfig.Replicas <= 2 && rep.OtherReplicaIfLost() != "":
 		ways += "continue with one replica, which loses nothing (nats stream edit " + name + " --replicas 1)"
 	default:

@@ -180,7 +180,9 @@ func (p *program) printRescuePlan(stuck []*rescue.Group) {
 			fmt.Fprintf(p.stdout, ", the last %d of which may never have been acknowledged", best.LastIndex-best.Committed)
 		}
 		for _, c := range g.Survivors[1:] {
-			fmt.Fprintf(p.stdout, "; %s has %d", c.Server, c.LastIndex)
+			if !c.CatchingUp {
+				fmt.Fprintf(p.stdout, "; %s has %d", c.Server, c.LastIndex)
+			}
 		}
 		if len(g.EmptyServers) > 0 {
 			fmt.Fprintf(p.stdout, "; %s running, but without the data", joinNamesWithIsOrAre(g.EmptyServers))

@@ -27,6 +27,7 @@ const (
 
 // catchUp tracks a replica's progress in fetching a snapshot.
 type catchUp struct {
+	sourceTurn int // the position in the membership of the last source that was tried without a leader
 	// needed is set while the state machine needs a snapshot: it lacks compacted entries, or has only part of a
 	// snapshot. Meanwhile no entries are applied, and this member does not campaign.
 	needed      bool
@@ -159,8 +160,8 @@ func (g *Group) chooseSnapshotSource() uint64 {
 	// member was removed. The last unknown sender has a turn too, because the membership here may be old.
 	if n := len(g.members.list); from == etcdraft.None {
 		from = g.unknownSender.ID
-		if turn := g.host.ticks % (n + 1); turn < n {
-			from = g.members.list[turn].ID
+		if c.sourceTurn = (c.sourceTurn + 1) % (n + 1); c.sourceTurn < n {
+			from = g.members.list[c.sourceTurn].ID
 		}
 	}
 	if from == g.id || g.findPeer(from) == nil {
@@ -170,10 +171,12 @@ func (g *Group) chooseSnapshotSource() uint64 {
 }
 
 // requestSnapshot starts a snapshot transfer. Attempts alternate between the leader and a follower, because a leader
-// cannot take a snapshot while it has uncommitted entries, and a busy leader may always have some.
+// cannot take a snapshot while it has uncommitted entries, and a busy leader may always have some. Without a leader, they do
+// not: together with the rotation in chooseSnapshotSource, that could pass over the same member each time.
 func (g *Group) requestSnapshot(p *peer, from uint64) {
 	c := &g.catchUp
-	if c.attempts++; c.attempts%2 == 0 {
+	c.attempts++
+	if c.attempts%2 == 0 && g.node.BasicStatus().Lead != etcdraft.None {
 		p, from = g.findOtherSnapshotSource(p, from)
 	}
 	c.fetching, c.installed, c.deferredLeader, c.sourceMemberID, c.nextRequest, c.position = true, false, 0, from, nil, journal.LogPosition{}

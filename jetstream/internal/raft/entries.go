@@ -111,6 +111,7 @@ func (g *Group) reportLeaderChange() {
 	if g.leads || leader != g.leader {
 		g.leads, g.leader, g.leaderSince, g.uncommittedSizes, g.uncommittedBytes, g.successor, g.transferTicksLeft = false, leader, g.host.ticks, nil, 0, 0, 0
 		g.lastReadConfirmed, g.timed, g.needsSnapshot, g.seenAt = g.lastReadRequested, nil, nil, nil
+		g.failedFetches = nil
 		// Another leader may have overwritten the proposed membership change.
 		g.proposedChangeIndex = 0
 		g.stateMachine.Follow(leader)

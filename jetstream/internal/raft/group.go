@@ -74,6 +74,8 @@ type Group struct {
 
 	needsSnapshot map[uint64]bool // by follower ID; see recordSnapshotNeed
 
+	failedFetches map[uint64]failedFetches // by member ID, while there is no leader; see noteSnapshotRequest
+
 	seenAt map[uint64]int // for learners, and voters that a membership change waits for: the tick of the last message
 
 	openMembers   []uint64 // the members that have sent a message in their servers' current runs; see contact.go

@@ -247,6 +247,9 @@ func (g *Group) receiveFramePart(p *peer, x *framePart) {
 	switch x.kind {
 	case partMessage:
 		g.noteMemberOpen(x.from)
+		if x.message.GetType() == pb.MsgPreVote { // only a member with a state machine campaigns
+			delete(g.failedFetches, x.from)
+		}
 		if g.quiesced && x.message.GetType() == pb.MsgHeartbeatResp && !x.message.GetReject() {
 			// This is a late response to a heartbeat from before the group quiesced, and must not wake the group.
 			return
@@ -267,6 +270,7 @@ func (g *Group) receiveFramePart(p *peer, x *framePart) {
 		g.receiveLogEnd(new(*x))
 	case partSnapshotRequest:
 		g.unquiesce()
+		g.noteSnapshotRequest(x)
 		g.handleSnapshotRequest(p, x)
 	case partSnapshot:
 		g.receiveSnapshot(new(*x))

@@ -140,7 +140,7 @@ func (g *Group) lacksMajority() bool {
 			if m.Role&role == 0 {
 				continue
 			}
-			if all++; g.host.isMemberLost(m) {
+			if all++; g.host.isMemberLost(m) || g.failedFetches[m.ID].isLasting() {
 				lost++
 			}
 		}
@@ -149,6 +149,30 @@ func (g *Group) lacksMajority() bool {
 		}
 	}
 	return false
+}
+
+// failedFetches holds the ticks at which a member first and last began to fetch a snapshot from this one, and got no further.
+type failedFetches struct{ first, last int }
+
+func (f failedFetches) isLasting() bool { return f.last-f.first >= memberLostTicks }
+
+// noteSnapshotRequest finds the members that have lost their state machine for good. Such a member still has its log, and refuses
+// to vote for a member with a shorter one. It cannot use that member's snapshot either, if its log begins after the snapshot. It
+// then keeps asking for the first part, and counts as lost.
+func (g *Group) noteSnapshotRequest(x *framePart) {
+	if g.leader != "" || x.logPosition.Index != 0 {
+		delete(g.failedFetches, x.from)
+		return
+	}
+	f, isKnown := g.failedFetches[x.from]
+	if !isKnown {
+		f.first = g.host.ticks
+	}
+	f.last = g.host.ticks
+	if g.failedFetches == nil {
+		g.failedFetches = make(map[uint64]failedFetches)
+	}
+	g.failedFetches[x.from] = f
 }
 
 // isMemberLost reports whether a member's server has been silent for memberLostTicks, or no longer has the member's

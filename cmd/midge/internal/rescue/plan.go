@@ -25,7 +25,7 @@ type Group struct {
 	Survivors      []Replica       // replicas that responded, most up-to-date first
 	MissingServers []string        // members whose servers did not respond
 	SinceLastSeen  time.Duration   // time since the most recent contact with any of the missing servers
-	EmptyServers   []string        // members whose servers responded but have no replica, as after the loss of a disk
+	EmptyServers   []string        // members whose servers responded but have no complete replica, as after the loss of a disk
 	onlineServers  map[string]bool // names of all servers that responded; shared by all groups
 }
 
@@ -131,11 +131,14 @@ func (g *Group) reasonToSkipRescue() (why string) {
 		}
 	}
 	best := g.Survivors[0]
+	if best.CatchingUp {
+		return "no server that responds has a complete replica to continue from"
+	}
 	if !best.Stuck {
 		return fmt.Sprintf("enough of its %d replicas are online, or were a moment ago, to elect a leader", best.Size)
 	}
 	for id, peer := range best.Peers {
-		if slices.ContainsFunc(g.Survivors, func(c Replica) bool { return c.ID == id }) {
+		if slices.ContainsFunc(g.Survivors, func(c Replica) bool { return c.ID == id && !c.CatchingUp }) {
 			continue
 		}
 		if g.onlineServers[peer.Name] {

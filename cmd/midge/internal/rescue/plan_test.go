@@ -35,3 +35,15 @@ func TestMostCompleteReplicaSurvives(t *testing.T) {
 		}
 	}
 }
+
+// A replica that waits for a snapshot has no data, however long its log is.
+func TestIncompleteReplicasCountAsEmpty(t *testing.T) {
+	peers := map[string]*api.RaftPeer{"2": {Name: "n2"}}
+	g := &Group{onlineServers: map[string]bool{"n1": true, "n2": true}, Survivors: []Replica{
+		{Server: "n2", RaftGroup: &api.RaftGroup{ID: "2", LastIndex: 9, CatchingUp: true}},
+		{Server: "n1", RaftGroup: &api.RaftGroup{ID: "1", LastIndex: 5, Stuck: true, Peers: peers}},
+	}}
+	if why := g.reasonToSkipRescue(); why != "" || len(g.EmptyServers) != 1 || g.EmptyServers[0] != "n2" {
+		t.Errorf("the empty servers are %q, and the reason is %q", g.EmptyServers, why)
+	}
+}
