@@ -61,9 +61,13 @@ func lacksMessages(dir string) bool {
 	return isStream && checkMsgsDir(filepath.Join(dir, layout.MsgsDir)) != nil
 }
 
-// checkMsgsDir returns an error with a remedy if dir, which should hold a stream's messages, is not a directory.
+// checkMsgsDir returns an error with a remedy if dir, which should hold a stream's messages, is not a directory, or has been
+// emptied.
 func checkMsgsDir(dir string) error {
 	if info, err := os.Stat(dir); err == nil && info.IsDir() {
+		if filepath.Base(dir) == layout.MsgsDir && layout.IsMsgsDirEmptied(vfs.OS{}, filepath.Dir(dir)) {
+			return fmt.Errorf("damaged: %s has lost its files; restore them, or the server %s", dir, withoutMsgsDir)
+		}
 		return nil
 	}
 	if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) {

@@ -116,7 +116,8 @@ func (n *node) options() (*server.Options, error) {
 	o := &server.Options{
 		Cluster: conf.ClusterOpts{Name: "C", Host: n.ip, Port: routePort}, MaxPayload: 4 << 20,
 		JetStream: true, JetStreamMaxMemory: 1 << 30, JetStreamMaxStore: 1 << 30,
-		Accounts: []*conf.Account{app, sys}, SystemAccount: sys.Name, Users: []*conf.User{{Username: "app", Password: "x", Account: app}},
+		Accounts: []*conf.Account{app, sys}, SystemAccount: sys.Name,
+		Users: []*conf.User{{Username: "app", Password: "x", Account: app}, {Username: "admin", Password: "x", Account: sys}},
 	}
 	for _, other := range n.nodes {
 		o.Routes = append(o.Routes, &url.URL{Scheme: "nats", Host: fmt.Sprintf("%s:%d", other.ip, routePort)})

@@ -10,6 +10,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/jetstream/api"
 )
 
 // origins are ways to get a stream S with three replicas. Each returns the number of messages.
@@ -47,11 +51,15 @@ func scaleUp(n *node, config object, messages int) int {
 	return messages
 }
 
-// removeAll removes a file or a directory from the server's disk.
+// removeAll removes a file or a directory from the server's disk. If name ends in "/*", the directory itself stays.
 func (n *node) removeAll(name string) {
+	name, keepsDir := strings.CutSuffix(name, "/*")
 	entries, _ := n.disk.List(name) // fails for a file
 	for _, entry := range entries {
 		n.removeAll(path.Join(name, entry))
+	}
+	if keepsDir {
+		return
 	}
 	if err := n.disk.Remove(name); err != nil {
 		n.t.Fatal(err)
@@ -89,6 +97,122 @@ func TestLostMessagesAreFetchedAgain(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { loseEachReplica(newCluster(t), "S/msgs", create, (*node).stop, 2) })
 		})
 	}
+}
+
+// And if the directory of the messages is left, but empty. [JC-95]
+func TestEmptiedReplicaIsFetchedAgain(t *testing.T) {
+	for _, origin := range []string{"scaled up with one", "restored"} {
+		t.Run(origin, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { loseEachReplica(newCluster(t), "S/msgs/*", origins[origin], (*node).stop, 1) })
+		})
+	}
+}
+
+// The replicas of a stream that has never been used have no files of messages, and have lost nothing.
+func TestUnusedReplicasAreNotEmptied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.nodes[0].createStream("S", object{"first_seq": 100})
+		time.Sleep(70 * time.Second) // in which the replicas are saved
+		for _, n := range c.nodes {
+			n.kill()
+		}
+		for _, n := range c.nodes {
+			n.start()
+		}
+		for _, n := range c.nodes {
+			if n.awaitHealthy(time.Minute); n.log.Has("has lost") {
+				t.Errorf("%s has logged a loss", n.name)
+			}
+		}
+	})
+}
+
+// A snapshot has a consumer's configuration in one part, however large it is. [JC-95]
+func TestReplicaWithALargeConsumerIsFetched(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		first, loser := c.nodes[0], c.nodes[1]
+		first.createStream("S", object{})
+		var filters []string
+		for i := range 400 {
+			filters = append(filters, fmt.Sprint(strings.Repeat("f", 3000), i))
+		}
+		first.callAPI("CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": object{"durable_name": "C", "filter_subjects": filters}})
+		first.publish("S", 1, 10)
+		loser.awaitReplica(1)
+		loser.stop()
+		loser.removeAll(path.Join(loser.dir, "jetstream/APP/S"))
+		loser.start()
+		loser.awaitReplica(1)
+	})
+}
+
+// emptyTwoServers creates a stream with six messages, of which the third server has one. After the given time the two others lose their
+// replicas, but not their logs, and all three start again.
+func (c *cluster) emptyTwoServers(after time.Duration) {
+	first, behind := c.nodes[0], c.nodes[2]
+	first.createStream("S", object{})
+	first.callAPI("CONSUMER.CREATE.S.C", object{"stream_name": "S", "config": object{"durable_name": "C"}})
+	first.publish("S", 1, 10)
+	behind.awaitReplica(1)
+	behind.stop()
+	first.publish("S", 5, 10)
+	time.Sleep(after)
+	for _, n := range c.nodes[:2] {
+		n.stop()
+		n.removeAll(path.Join(n.dir, "jetstream/APP/S"))
+	}
+	for _, n := range c.nodes {
+		n.start()
+	}
+}
+
+// The logs still have what the third server's replica lacks, so nothing is lost. [JC-95]
+func TestEmptiedServersCatchUpFromAnOlderReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.emptyTwoServers(time.Second)
+		for _, n := range c.nodes {
+			n.awaitHealthy(time.Minute)
+			n.awaitReplica(6)
+		}
+	})
+}
+
+// The logs have been compacted, and begin after the third server's replica ends. The stream cannot continue by itself, so it can be
+// rescued while all servers run. [JC-95]
+func TestRescueWhileEmptiedServersRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.emptyTwoServers(2 * time.Minute)
+		behind := c.nodes[2]
+		admin, err := nats.Connect("", nats.InProcessServer(behind.server), nats.UserInfo("admin", "x"), nats.NoReconnect())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer admin.Close()
+		var rescue api.RescueRequest
+		c.await("a stream that needs a rescue", 30*time.Second, func() bool {
+			var groups api.Raftz
+			if err := json.Unmarshal(behind.getPage("/raftz?acc=APP").Body.Bytes(), &groups); err != nil {
+				t.Fatal(err)
+			}
+			for name, g := range groups["APP"] {
+				rescue = api.RescueRequest{Account: "APP", Group: name}
+				return g.Stuck
+			}
+			return false
+		})
+		text, _ := json.Marshal(rescue)
+		m, err := admin.RequestWithContext(t.Context(), "$SYS.REQ.SERVER."+behind.server.ID()+".RESCUE", text)
+		if err != nil || strings.Contains(string(m.Data), `"error"`) {
+			t.Fatalf("the rescue gets %v, %v", m, err)
+		}
+		for _, n := range c.nodes {
+			n.awaitReplica(1)
+		}
+	})
 }
 
 func loseEachReplica(c *cluster, dir string, create func(*node, object) int, stop func(*node), atOnce int) {
@@ -182,13 +306,16 @@ func TestManyLostReplicasAreFetchedAgain(t *testing.T) {
 
 // No other server has the messages of an unreplicated stream, so its server can only report the loss.
 func TestLostUnreplicatedStreamIsLogged(t *testing.T) {
-	for dir, want := range map[string]string{"S": "it is not on the disk: restore the directory", "S/msgs": "has no directory msgs"} {
+	for dir, want := range map[string]string{
+		"S": "it is not on the disk: restore the directory", "S/msgs": "has no directory msgs", "S/msgs/*": "has lost the files in its directory msgs",
+	} {
 		t.Run(dir, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := newCluster(t).nodes[0]
 				n.callAPI("STREAM.CREATE.S", object{"name": "S", "placement": object{"tags": []string{n.name}}})
 				n.publish("S", 1, 10)
-				n.stop()
+				time.Sleep(5 * time.Second)
+				n.kill()
 				n.removeAll(path.Join(n.dir, "jetstream/APP", dir))
 				n.start()
 				time.Sleep(time.Minute) // in which the reconciler tries several times

@@ -36,11 +36,12 @@ type response struct {
 			Current bool
 		}
 	}
-	Paused    bool
-	Purged    uint64
-	Seq       uint64
-	Duplicate bool
-	Message   struct {
+	DeliverSubject string `json:"deliver_subject"`
+	Paused         bool
+	Purged         uint64
+	Seq            uint64
+	Duplicate      bool
+	Message        struct {
 		Seq  uint64
 		Data []byte
 	}

@@ -2,10 +2,13 @@ package simulation
 
 import (
 	"fmt"
+	"path"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -45,6 +48,37 @@ func TestLateCreateLeavesNoDirectory(t *testing.T) {
 			if created.problem == "" && deleted.problem == "" && info.Error.Code != streamNotFound {
 				r.fail("the deleted stream %s is back: %q", name, info.problem)
 			}
+		}
+	})
+}
+
+// A server that is behind the meta group does write the directory for such an attempt, and is killed. The directory is younger than
+// the deletion, and must not bring the stream back either. [JC-24]
+func TestLateCreateOnAServerThatIsBehindStaysVoid(t *testing.T) {
+	runScenario(t, func(r *round) {
+		const name = "LATE"
+		r.mustSend(apiRequest("STREAM.CREATE."+name, object{"name": name}), 0)
+		r.mustSend(apiRequest("STREAM.DELETE."+name, nil), 0)
+		r.sleep(time.Second)
+		p := r.machines[2].process.Load()
+		p.die("after it has written the directory", nil)
+		config := &api.StreamConfig{Name: name}
+		if err := config.Prepare(&api.StreamEnv{Account: api.Unlimited}, false); err != nil {
+			r.fail("%v", err)
+		}
+		dir := path.Join(r.dir, p.name, "jetstream/APP", name)
+		if err := layout.WriteStream(p.diskLeft, dir, layout.StreamMeta{Name: name, Created: time.Now().UTC(), Config: config}, ""); err != nil {
+			r.fail("%v", err)
+		}
+		p = p.newProcess(p.diskLeft)
+		p.start()
+		r.awaitHealth()
+		r.sleep(time.Second)
+		if info := r.mustSend(apiRequest("STREAM.INFO."+name, nil), streamNotFound); info.Error.Code == 0 {
+			r.fail("the deleted stream is back")
+		}
+		if _, err := p.disk.List(dir); err == nil {
+			r.fail("the directory is left")
 		}
 	})
 }

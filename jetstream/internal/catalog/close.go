@@ -9,6 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store/layout"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
 )
 
 // fate is what happens to a stream when it is closed.
@@ -83,6 +84,14 @@ func (ch *Change) stop(s *stream.Stream, f fate) (wasStarted bool) {
 // Delete deletes the open stream with its consumers and files. In a cluster, its assignment must have been deleted.
 func (ch *Change) Delete() error {
 	s := ch.stream
+	// Without an assignment, it is the directory that records the deletion. Until it does, the stream keeps running with all it has.
+	if ch.cl == nil && s.Dir != "" {
+		if err := layout.MarkDeleted(ch.c.env.FS, s.Dir); err != nil && !errors.Is(err, metafile.ErrUnsynced) {
+			err = fmt.Errorf("the stream stays, because its files cannot be removed: %w", err)
+			ch.logf(ch.srv.log.Errorf, ": delete: %v", err)
+			return err
+		}
+	}
 	if rep := ch.c.Replica(s); rep == nil || rep.Leadership().Leads {
 		s.StopSources()
 		s.StopServing()
@@ -94,11 +103,7 @@ func (ch *Change) Delete() error {
 		}
 	}
 	err := ch.close(s, discardAll)
-	switch {
-	case err == nil || ch.state == absent:
-	case ch.cl == nil:
-		err = fmt.Errorf("the stream stays, without its consumers in memory, because its files cannot be removed: %w", err)
-	default:
+	if err != nil && ch.state != absent && ch.cl != nil {
 		err = fmt.Errorf("server %s cannot remove the stream's files yet, and keeps trying: %w", ch.srv.opt.Name, err)
 	}
 	if err != nil && !ch.isReconciler { // the reconciler logs its own failures

@@ -24,7 +24,7 @@ import (
 // unconfirmed stream is not served until the meta leader has accepted it.
 //
 // If the request for the assignment times out, the meta group may still commit it. An unreplicated stream then keeps its
-// directory, and is unconfirmed too. Any other create, and a restore, is abandoned: its files are removed, and its assignment is
+// directory, and is unconfirmed too. Any other create is abandoned: its files are removed, and its assignment is
 // withdrawn (deleted) if it appears. The assignment of a replicated stream is also withdrawn if the stream loses its bootstrap
 // server or its majority while its Raft group is still forming.
 
@@ -145,49 +145,79 @@ func (ch *Change) withdrawAbandonedCreate(want *meta.Assignment) error {
 	return nil
 }
 
-// isUnconfirmed reports whether the stream on disk has no assignment, and has never had a message or a consumer.
+// isUnconfirmed reports whether the stream on disk has no assignment, and has never been served after its restore, or has never had
+// a message or a consumer.
 func (ch *Change) isUnconfirmed(want *meta.Assignment) bool {
-	if ch.cl == nil || !ch.cl.Node.HadMetaGroupAtStartup() {
+	m := ch.stored
+	if ch.cl == nil || m.Group != "" || m.Migrated != nil || want.Mentions(ch.storedID()) {
 		return false
 	}
-	m := ch.stored
-	if m.Group != "" || m.Migrated != nil || want.Mentions(ch.storedID()) {
+	if layout.IsUnservedRestore(ch.c.env.FS, ch.dir) {
+		return true
+	}
+	if !ch.cl.Node.HadMetaGroupAtStartup() {
 		return false
 	}
 	isUsed := false
 	err := errors.Join(
-		ch.inspect(m.Config.Replicas > 1, func(s *stream.Stream) { isUsed = !neverHadMessages(s) }),
+		ch.inspect(m.Config.Replicas > 1, func(s *stream.Stream) { isUsed = s.HasHadMessages() }),
 		layout.EachConsumer(ch.c.env.FS, ch.dir, func(layout.ConsumerRecord) { isUsed = true }))
 	return err == nil && !isUsed
 }
 
-// confirmOrDiscard either assigns or discards an unconfirmed stream. It is not necessarily left over from a failed create: it may
-// have been created before the meta group existed. It is therefore assigned, unless it conflicts with another stream. This server
-// must have caught up with the meta group.
+// confirmOrDiscard either assigns or discards an unconfirmed stream. This server must have caught up with the meta group.
+//
+// An empty stream is not necessarily left over from a failed create: it may have been created before the meta group existed. It is
+// therefore assigned, unless it conflicts with another stream, or a stream of its name has been deleted. Its create may then be a late
+// attempt of the one that made the deleted stream, whatever the times say. [JC-24]
 func (ch *Change) confirmOrDiscard(want *meta.Assignment) error {
-	m, refused := ch.stored, api.ErrStreamNameExist
-	isNameFree := want == nil || (want.IsDeleted() && want.Deleted.Before(m.Created))
-	if want != nil && want.ID == ch.storedID() {
-		refused = nil
-	} else if isNameFree && m.Config.Replicas <= 1 {
-		rec := &meta.Record{ID: ch.storedID(), Members: []string{ch.srv.opt.Name}, Created: m.Created}
-		// The meta leader may know of a later deletion. The create has then been refused, and must not succeed now.
-		if rec.TombstoneID = new(""); want != nil {
-			rec.TombstoneID = &want.ID
-		}
-		if refused = ch.cl.Registrar.Assign(ch.key.Account, rec, m.Config, true); refused == nil {
-			ch.cl.Assignments.AwaitChanged(ch.key, want)
-		}
+	m, id := ch.stored, ch.storedID()
+	isRestore := ch.abandonedID == id || layout.IsUnservedRestore(ch.c.env.FS, ch.dir)
+	if want != nil || isRestore || m.Config.Replicas > 1 {
+		return ch.discardUnlessAssigned()
 	}
-	switch {
+	// The meta leader may know of a deletion. The create has then been refused, and must not succeed now.
+	rec := &meta.Record{ID: id, Members: []string{ch.srv.opt.Name}, Created: m.Created}
+	rec.TombstoneID = new("")
+	switch refused := ch.cl.Registrar.Assign(ch.key.Account, rec, m.Config, true); {
 	case refused == nil:
+		ch.cl.Assignments.AwaitChanged(ch.key, want)
 		ch.setState(closed, ch.dir, nil, nil)
 		return nil
 	case refused.IsTaken():
-		ch.logf(ch.srv.log.Noticef, ": removing the empty directory of a create that did not finish")
-		return ch.discardStored()
+		return ch.discardUnconfirmed()
+	default:
+		return refused
 	}
-	return refused
+}
+
+// discardUnlessAssigned keeps an unconfirmed stream only if the request for its assignment has succeeded, and no client has been told
+// otherwise.
+func (ch *Change) discardUnlessAssigned() error {
+	id := ch.storedID()
+	// That request may have been committed a moment ago.
+	if a := ch.assignment(); a == nil || a.ID != id {
+		if err := ch.cl.Registrar.AwaitMetaApplied(ch.srv.opt.Name); err != nil {
+			return err
+		}
+	}
+	switch a := ch.assignment(); {
+	case !a.IsLive() || a.ID != id:
+		ch.update(func() { ch.abandonedID = id }) // in case it is committed later still
+	case ch.abandonedID != id:
+		ch.setState(closed, ch.dir, nil, nil)
+		return nil
+	default:
+		if err := ch.withdrawAbandonedCreate(a); err != nil {
+			return err
+		}
+	}
+	return ch.discardUnconfirmed()
+}
+
+func (ch *Change) discardUnconfirmed() error {
+	ch.logf(ch.srv.log.Noticef, ": removing the directory of a create or restore that did not finish")
+	return ch.discardStored()
 }
 
 // recreateMemoryStream creates an empty stream in place of a memory stream that was lost when this server stopped.

@@ -19,7 +19,7 @@ type state uint8
 const (
 	absent      state = iota // no stream
 	closed                   // a stream on disk, which the next step opens or refuses
-	unconfirmed              // an empty stream on disk that waits for the meta leader; see create.go
+	unconfirmed              // a stream on disk that was never served, and waits for the meta leader; see create.go
 	offline                  // a stream on disk that is not served, for the reason in entry.why
 	open                     // a running stream
 )

@@ -138,7 +138,7 @@ func (ch *Change) openAndBootstrap(a *meta.Assignment) error {
 	s, err := ch.openStoredReplica(a.StreamConfig, a)
 	// An empty store has taken a random identity if it was opened while this server did not know the assignment. The other
 	// replicas would refuse its changes.
-	if err == nil && s.FileStore().Identity() != a.StoreIdentity && neverHadMessages(s) {
+	if err == nil && s.FileStore().Identity() != a.StoreIdentity && !s.HasHadMessages() {
 		if err = errors.Join(ch.close(s, keepFiles), metafile.RemoveMidgeFiles(ch.c.env.FS, path.Join(ch.dir, layout.MsgsDir))); err == nil {
 			s, err = ch.openStoredReplica(a.StreamConfig, a)
 		}
@@ -146,14 +146,14 @@ func (ch *Change) openAndBootstrap(a *meta.Assignment) error {
 	if err != nil {
 		return err
 	}
+	// The group's log will not have the messages so far, so it cannot make up for their loss.
+	if err := s.RecordUse(); err != nil {
+		return errors.Join(err, ch.close(s, keepFiles))
+	}
 	if err = ch.bootstrapAndSave(s, a.Record); errors.Is(err, errNoResponse) {
 		return nil
 	}
 	return err
-}
-
-func neverHadMessages(s *stream.Stream) bool {
-	return s.Messages.State().LastSeq < max(s.Config().FirstSeq, 1)
 }
 
 // closeForBootstrap closes an unreplicated stream that is about to get a Raft group.

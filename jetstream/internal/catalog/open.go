@@ -56,9 +56,9 @@ func (ch *Change) open(sp spec) (*stream.Stream, error) {
 	case sp.origin == fromNothing:
 		err = s.SaveConfig(sp.config)
 	case sp.origin == fromCopy && sp.dir != "":
-		err = metafile.Write(ch.c.env.FS, sp.dir, layout.RestoringFile, nil)
-	case sp.origin == fromDisk && layout.LacksMsgsDir(ch.c.env.FS, sp.dir):
-		err = ch.recordLostMessages() // now, because opening the store creates the directory
+		err = layout.MarkRestoring(ch.c.env.FS, sp.dir)
+	case sp.origin == fromDisk:
+		err = ch.prepareStoredDir()
 	}
 	if err == nil {
 		err = s.Open(sp.config)
@@ -72,13 +72,26 @@ func (ch *Change) open(sp spec) (*stream.Stream, error) {
 	return nil, err
 }
 
-// recordLostMessages is called before the stream in the entry's directory is opened without its directory of messages. A crash
-// during a create leaves the same traces, so the stream is not taken offline.
-func (ch *Change) recordLostMessages() error {
-	if ch.cl != nil && ch.stored.Group != "" {
-		return ch.requireSnapshotIfMember(ch.stored.Group)
+// prepareStoredDir is called before the stream in the entry's directory is opened, which would hide the loss of its messages. A
+// crash during a create also leaves no directory of messages, so the stream is not taken offline.
+func (ch *Change) prepareStoredDir() error {
+	fs := ch.c.env.FS
+	if layout.IsUnservedRestore(fs, ch.dir) {
+		if err := metafile.Remove(fs, ch.dir, layout.RestoringFile); err != nil {
+			return err
+		}
 	}
-	ch.logf(ch.srv.log.Warnf, " has no directory %s, and starts empty: its messages are lost, unless a crash interrupted its creation", layout.MsgsDir)
+	isEmptied := layout.IsMsgsDirEmptied(fs, ch.dir)
+	switch {
+	case !isEmptied && !layout.LacksMsgsDir(fs, ch.dir):
+		return nil
+	case ch.cl != nil && ch.stored.Group != "":
+		return ch.requireSnapshotIfMember(ch.stored.Group)
+	case isEmptied:
+		ch.logf(ch.srv.log.Warnf, " has lost the files in its directory %s, and starts empty: its messages are lost", layout.MsgsDir)
+	default:
+		ch.logf(ch.srv.log.Warnf, " has no directory %s, and starts empty: its messages are lost, unless a crash interrupted its creation", layout.MsgsDir)
+	}
 	return nil
 }
 

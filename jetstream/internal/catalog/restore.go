@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/migrate"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
@@ -13,9 +14,16 @@ import (
 
 // This file creates streams that are filled before they are served: from a backup, or from a stream in memory.
 
+// Like a create, a restore completes the stream's directory first and has it assigned second. The directory's layout.RestoringFile is
+// removed last. If the server finds that file beside a complete stream, no client has been told that the restore succeeded. The stream
+// is then unconfirmed: it is served if it has been assigned, and discarded if not.
+
 // BeginRestore opens an empty stream for the caller to fill. The client decides how long that takes, so the change may end
 // meanwhile. The name stays reserved until another change calls FinishRestore or AbortRestore. [J-121]
 func (ch *Change) BeginRestore(cfg *api.StreamConfig) (*stream.Stream, error) {
+	if ch.state == unconfirmed {
+		return nil, api.ErrClusterNotAvail
+	}
 	if ch.state != absent || ch.restoring != nil {
 		return nil, api.ErrStreamNameExistRestoreFailed
 	}
@@ -39,28 +47,42 @@ func (ch *Change) FinishRestore(s *stream.Stream, servers []string) error {
 	if ch.state != absent { // the reconciler has opened a stream of this name during the upload
 		return api.ErrStreamNameExistRestoreFailed
 	}
+	if err := s.SaveConfig(s.Config()); err != nil {
+		return err
+	}
 	rec := ch.newRecord(s, meta.AssignPrecondition{})
-	if err := ch.assignNewStream(s, rec, servers); err != nil {
-		if errors.Is(err, api.ErrStreamNameExist) {
-			return api.ErrStreamNameExistRestoreFailed
+	switch refused := ch.assignNewStream(s, rec, servers); {
+	case refused == cluster.ErrInDoubt && s.Dir != "":
+		ch.abandonRestore(s)
+		return api.ErrClusterNotAvail
+	case refused != nil && errors.Is(refused, api.ErrStreamNameExist):
+		return api.ErrStreamNameExistRestoreFailed
+	case refused != nil:
+		return ch.abandonCreate(rec, refused)
+	}
+	if err := ch.markComplete(s); err != nil {
+		if ch.cl != nil {
+			ch.abandonRestore(s)
 		}
-		return ch.abandonCreate(rec, err)
+		return err
 	}
 	ch.update(func() { ch.restoring, ch.dir = nil, s.Dir })
-	return ch.saveAndServeCopy(s)
+	return ch.serve(s, fromCopy)
 }
 
-// saveAndServeCopy marks a stream that has been filled as complete, and serves it.
-func (ch *Change) saveAndServeCopy(s *stream.Stream) error {
-	if err := s.SaveConfig(s.Config()); err != nil {
-		return errors.Join(err, ch.close(s, discardFiles))
+// abandonRestore gives up a restored stream that may have been assigned. Its files stay until the assignment is withdrawn, so that a
+// crash does not leave an assignment without them.
+func (ch *Change) abandonRestore(s *stream.Stream) {
+	ch.update(func() { ch.restoring, ch.abandonedID = nil, s.ID })
+	ch.leaveUnconfirmed(s)
+}
+
+// markComplete removes the layout.RestoringFile of a stream whose configuration has been saved.
+func (ch *Change) markComplete(s *stream.Stream) error {
+	if s.Dir == "" {
+		return nil
 	}
-	if s.Dir != "" {
-		if err := metafile.Remove(ch.c.env.FS, s.Dir, layout.RestoringFile); err != nil {
-			ch.logf(ch.srv.log.Warnf, ": %v", err)
-		}
-	}
-	return ch.serve(s, fromCopy)
+	return metafile.Remove(ch.c.env.FS, s.Dir, layout.RestoringFile)
 }
 
 // moveToDisk replaces the open stream, which is in memory, with a copy on disk. If that fails, the stream continues in memory.
@@ -87,8 +109,15 @@ func (ch *Change) serveCopyOf(old *stream.Stream, dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := migrate.CopyStream(s, old); err != nil {
+	err = migrate.CopyStream(s, old)
+	if err == nil {
+		err = s.SaveConfig(s.Config())
+	}
+	if err == nil {
+		err = ch.markComplete(s)
+	}
+	if err != nil {
 		return errors.Join(err, ch.close(s, discardFiles))
 	}
-	return ch.saveAndServeCopy(s)
+	return ch.serve(s, fromCopy)
 }

@@ -42,8 +42,8 @@ type LocalState struct {
 	StoredAfterDeletion bool
 	// HasLeftoverFiles is set if this server still has quarantined or offline files of a stream that is known to be deleted.
 	HasLeftoverFiles bool
-	// Unconfirmed is set if a stream on disk is empty and has no assignment. Such a stream may be left over from a failed
-	// creation, so it is not being served.
+	// Unconfirmed is set if a stream on disk has never been used and has no assignment. It may be left over from a failed
+	// create or restore, so it is not being served.
 	Unconfirmed bool
 	// CreateAbandoned is set if the assignment belongs to a stream whose creation this server has abandoned.
 	CreateAbandoned bool
@@ -102,7 +102,7 @@ const (
 	DeleteLeftoverFiles                      // delete the quarantined or offline files of a deleted stream
 	DropReplica                              // remove a replica whose group was dissolved while this server was away
 	DiscardEmptyReplica                      // discard an empty replica that never joined its group
-	ResolveUnconfirmed                       // serve or discard an empty stream that has no assignment
+	ResolveUnconfirmed                       // serve or discard an unused stream that has no assignment
 	Unassign                                 // delete the assignment of a stream whose creation was abandoned
 	DeleteHalfCreated                        // delete a half-created stream, because the server that was creating it is lost
 	ContinueAlone                            // continue without the lost member of a two-member group; no data is lost
@@ -150,7 +150,7 @@ func NextStep(want *meta.Assignment, have *LocalState) Step {
 	case have.Unconfirmed && have.MetaCurrent:
 		return Step{ResolveUnconfirmed, "it has no assignment"}
 	case have.Unconfirmed:
-		return Step{Wait, "it is empty and has no assignment, and is not served until there is a meta leader"}
+		return Step{Wait, "it is new and has no assignment, and is not served until there is a meta leader"}
 	case have.CreateAbandoned:
 		return Step{Unassign, "its create has failed, and it is still assigned"}
 	case have.Stored != nil && have.Stored.IsDue:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/protocol"
@@ -23,16 +24,27 @@ func (s *Stream) findDuplicate(id []byte) (uint64, bool) {
 	return s.dedupe.findSeq(id, s.clock.Now())
 }
 
-const (
-	dedupeFileName = "dedupe"
-	// dedupeSaveInterval is the number of new messages after which the message ids are saved to disk again.
-	dedupeSaveInterval = 100_000
-)
+// dedupeSaveInterval is the number of new messages after which the message ids are saved to disk again.
+const dedupeSaveInterval = 100_000
+
+// HasHadMessages reports whether the stream has ever assigned a sequence.
+func (s *Stream) HasHadMessages() bool {
+	return s.Messages.State().LastSeq >= max(s.Config().FirstSeq, 1)
+}
+
+// RecordUse makes sure that a stream which has had messages has a layout.DedupeFile, by which their loss is recognized. Call it
+// before the stream starts.
+func (s *Stream) RecordUse() error {
+	if !s.HasHadMessages() || layout.HasDedupeFile(s.Env.FS, s.Dir) {
+		return nil
+	}
+	return s.writeMsgIDs(new(savedMsgIDs))
+}
 
 // saveMsgIDs saves the message ids of the duplicate window to disk.
 func (s *Stream) saveMsgIDs() {
 	// A replicated stream saves its ids in StateMachine.Save instead.
-	if s.Dir == "" || s.readOnlyErr.Load() != nil || s.savedIDsSeq.Load() == s.lastSeq || s.isReplicated() {
+	if s.Dir == "" || s.readOnlyErr.Load() != nil || s.savedIDsSeq.Load() == s.lastSeq || s.isReplicated() || !s.HasHadMessages() {
 		return
 	}
 	s.dedupe.expire(s.clock.Now())
@@ -56,9 +68,9 @@ func (s *Stream) writeMsgIDs(m *savedMsgIDs) error {
 		return err
 	}
 	if s.Replicated { // its Raft log is truncated next, and no message holds the records of requests
-		return metafile.Write(o.FS, s.Dir, dedupeFileName, text)
+		return metafile.Write(o.FS, s.Dir, layout.DedupeFile, text)
 	}
-	return metafile.WriteUnsynced(o.FS, s.Dir, dedupeFileName, text)
+	return metafile.WriteUnsynced(o.FS, s.Dir, layout.DedupeFile, text)
 }
 
 // saveMsgIDsAfterCommit calls saveMsgIDs after the stream's next commit. Saving earlier would be unsafe, because an
@@ -78,7 +90,7 @@ func (s *Stream) loadMsgIDs() (uint64, error) {
 		return 0, nil
 	}
 	o := s.Env
-	meta, err := metafile.Read(o.FS, s.Dir, dedupeFileName)
+	meta, err := metafile.Read(o.FS, s.Dir, layout.DedupeFile)
 	if err != nil || meta.Damaged {
 		// Return an error only for a temporary resource shortage. After any other failure the caller recovers the ids
 		// from the messages.

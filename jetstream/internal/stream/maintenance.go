@@ -18,6 +18,7 @@ type maintenanceState struct {
 	numLostReported int       // number of lost messages already reported
 	lossSeenAt      time.Time // when unreported lost messages were first noticed; repairTimeout counts from then
 	erasures        erasureState
+	hasSavedIDs     bool // a save of the message ids has been requested
 }
 
 // RunMaintenance does the stream's background work for one maintenance tick, if any is due. It reads up to about
@@ -86,7 +87,10 @@ func (s *Stream) MaintainStore() {
 		s.maintenance.pace.markActive()
 	}
 	// Save the message ids from time to time. A replicated stream does that in StateMachine.Save instead.
-	if s.groupEvents == nil && s.Messages.State().LastSeq > s.savedIDsSeq.Load()+dedupeSaveInterval {
+	// The first save comes early, because its file shows that the stream has had messages.
+	isFirstSave := !s.maintenance.hasSavedIDs && s.Dir != "" && s.savedIDsSeq.Load() == 0 && s.HasHadMessages()
+	if s.groupEvents == nil && (isFirstSave || s.Messages.State().LastSeq > s.savedIDsSeq.Load()+dedupeSaveInterval) {
+		s.maintenance.hasSavedIDs = true
 		s.inbox.push(inboxItem{kind: itemCall, call: s.saveMsgIDsAfterCommit})
 	}
 }

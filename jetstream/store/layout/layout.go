@@ -38,6 +38,7 @@ const (
 	StreamFile    = "stream"    // metadata name; the file is stream.meta
 	RestoringFile = "restoring" // marks a restore that is not complete
 	DeletedFile   = "deleted"   // marks a stream that is being deleted
+	DedupeFile    = "dedupe"    // the saved message ids; it also shows that MsgsDir has had files
 	MsgsDir       = "msgs"
 	ConsumersDir  = "consumers"
 	ShortLivedDir = "passing"

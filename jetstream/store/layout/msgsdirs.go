@@ -5,9 +5,12 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
+	"github.com/midge-nats/midge/jetstream/store/file/format"
+	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -16,6 +19,22 @@ import (
 func LacksMsgsDir(fs vfs.FS, streamDir string) bool {
 	names, err := fs.List(streamDir)
 	return err == nil && !slices.Contains(names, MsgsDir)
+}
+
+// IsMsgsDirEmptied reports whether a stream has been used, and its MsgsDir has neither a segment nor a checkpoint. A stream that has
+// never been used may have neither.
+func IsMsgsDirEmptied(fs vfs.FS, streamDir string) bool {
+	names, err := fs.List(path.Join(streamDir, MsgsDir))
+	holdsState := func(name string) bool {
+		return name == format.CheckpointName || strings.Contains(name, format.SegmentSuffix)
+	}
+	return err == nil && !slices.ContainsFunc(names, holdsState) && HasDedupeFile(fs, streamDir)
+}
+
+// HasDedupeFile reports whether a stream's directory has a DedupeFile, even a damaged one.
+func HasDedupeFile(fs vfs.FS, streamDir string) bool {
+	names, err := metafile.List(fs, streamDir)
+	return err == nil && slices.Contains(names, DedupeFile)
 }
 
 // MsgsDirs finds the directories that hold the messages of a server's streams. Its paths are relative to StoreDir.

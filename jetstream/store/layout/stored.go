@@ -80,13 +80,36 @@ func ListQuarantined(fs vfs.FS, root, account string) (list []QuarantinedStream)
 	return list
 }
 
+// unservedText is the content of a RestoringFile that is removed before its stream is served. Release e83d56e4 and earlier ones wrote
+// an empty file, which may remain in a stream that is in use.
+const unservedText = "unserved"
+
+// MarkRestoring creates a RestoringFile in dir. The stream must not be served until that is removed.
+func MarkRestoring(fs vfs.FS, dir string) error {
+	return metafile.Write(fs, dir, RestoringFile, []byte(unservedText))
+}
+
+// IsUnservedRestore reports whether dir has the file that MarkRestoring creates.
+func IsUnservedRestore(fs vfs.FS, dir string) bool {
+	m, err := metafile.Read(fs, dir, RestoringFile)
+	return err == nil && string(m.Data) == unservedText
+}
+
+// MarkDeleted is the step of DiscardStream after which dir holds no stream. The store may still be open. After an error the stream
+// is unchanged, unless the error is metafile.ErrUnsynced.
+func MarkDeleted(fs vfs.FS, dir string) error {
+	err := metafile.Rename(fs, dir, StreamFile, DeletedFile)
+	if errors.Is(err, vfs.ErrNotExist) { // the stream's metadata file has not been written yet, or has been renamed already
+		return nil
+	}
+	return err
+}
+
 // DiscardStream removes the files of a stream whose store is closed. A crash during the removal leaves either the whole
 // stream, or a directory that ClassifyDir reports as HoldsLeftovers. If the directory contains other programs' files,
 // they stay in place and the result is ErrOtherFiles.
 func DiscardStream(fs vfs.FS, dir string) error {
-	err := metafile.Rename(fs, dir, StreamFile, DeletedFile)
-	// ErrNotExist is harmless: it means that the stream's metadata file has not been written yet.
-	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
+	if err := MarkDeleted(fs, dir); err != nil {
 		return err
 	}
 	return ClearStreamDir(fs, dir, RestoringFile, DeletedFile)

@@ -180,6 +180,9 @@ func List(fs vfs.FS, dir string) ([]string, error) {
 	return names, nil
 }
 
+// ErrUnsynced means that Rename has renamed the metadata, but that a power failure may undo that.
+var ErrUnsynced = errors.New("the directory is not synced")
+
 // Rename renames metadata durably and atomically, without needing free disk space. Only the newest generation is
 // renamed; the previous generation stays under the old name.
 func Rename(fs vfs.FS, dir, from, to string) error {
@@ -190,11 +193,11 @@ func Rename(fs vfs.FS, dir, from, to string) error {
 		suffix = format.MetaOldSuffix
 	}
 	err := fs.Rename(path.Join(dir, from+suffix), path.Join(dir, to+format.MetaSuffix))
-	if err == nil {
-		err = fs.SyncDir(dir)
-	}
 	if err != nil {
 		return fmt.Errorf("rename metadata: %w", err)
+	}
+	if err := fs.SyncDir(dir); err != nil {
+		return fmt.Errorf("rename metadata: %w: %w", ErrUnsynced, err)
 	}
 	return nil
 }
