@@ -277,6 +277,7 @@ func TestMissingDirectoriesAreReported(t *testing.T) {
 		want    string
 	}{
 		"no messages":        {"msgs", func(string) error { return nil }, "msgs is missing"},
+		"emptied messages":   {"msgs", func(path string) error { return os.Mkdir(path, 0o700) }, "msgs has lost its files"},
 		"file for messages":  {"msgs", putFile, "msgs does not lead to a directory"},
 		"broken link":        {"msgs", func(path string) error { return os.Symlink("unmounted", path) }, "msgs does not lead to a directory"},
 		"file for consumers": {"consumers", putFile, "consumers: not a directory"},
