@@ -3,6 +3,8 @@ package core
 // This file is on the hot path of JetStream deliveries.
 
 import (
+	"slices"
+
 	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/trace"
 )
@@ -12,6 +14,8 @@ type ClientIdentity struct {
 	Name, User, Server string
 	// ConnID is the id of the connection, or 0 if the client is on another server.
 	ConnID uint64
+	// RemoteConnID is the id on that other server, which tells clients of one name apart. It is 0 if that server does not say.
+	RemoteConnID uint64
 
 	grantVersion uint64      // of the connection when the identity was made
 	fate         *clientFate // nil if the client is on another server
@@ -48,6 +52,11 @@ func (b *Broker) serverName() string {
 // HasLeft reports whether the client was connected to the account's server, and is not any more.
 func (a *Account) HasLeft(id *ClientIdentity) bool {
 	return id != nil && id.ConnID != 0 && a.broker.Conn(id.ConnID) == nil
+}
+
+// IsSubscriber reports whether the client is connected to the account's server, and has a plain subscription that matches subj.
+func (a *Account) IsSubscriber(id *ClientIdentity, subj []byte) bool {
+	return id.ConnID != 0 && slices.ContainsFunc(a.subs.Match(subj).Plain, func(s *Subscription) bool { return s.conn != nil && s.conn.id == id.ConnID })
 }
 
 // HidesTopology reports whether a tracing domain hides servers and their clients from the account's users. [I-3]

@@ -6,6 +6,8 @@ package core
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/binary"
 	"strings"
 
 	"github.com/midge-nats/midge/internal/base/redact"
@@ -108,10 +110,10 @@ const (
 
 // encode returns the value of the envelope's field. Texts are encoded as in the envelope.
 //
-//	+------+------+-------+---------+--------+--------+------+-------------+------+-------+
-//	| kind | hops | flags | subject | reason | server | rule | client name | user | inbox |
-//	+------+------+-------+---------+--------+--------+------+-------------+------+-------+
-//	  1      1      1       texts
+//	+------+------+-------+---------+--------+--------+------+-------------+------+-------+---------------+
+//	| kind | hops | flags | subject | reason | server | rule | client name | user | inbox | connection id |
+//	+------+------+-------+---------+--------+--------+------+-------------+------+-------+---------------+
+//	  1      1      1       texts                                                           uvarint, optional
 func (n *ConsumerNotice) encode() string {
 	b, client := []byte{byte(n.Kind), n.hops, 0}, n.Client
 	if n.IsAtLink {
@@ -128,7 +130,7 @@ func (n *ConsumerNotice) encode() string {
 	for _, text := range [...]string{n.Subject, n.Reason, n.Server, n.Rule, client.Name, client.User, n.Inbox} {
 		b = appendText(b, text)
 	}
-	return string(b)
+	return string(binary.AppendUvarint(b, cmp.Or(client.ConnID, client.RemoteConnID)))
 }
 
 // decodeNotice returns nil if b is not a valid notice of a kind that this server knows.
@@ -150,6 +152,7 @@ func decodeNotice(b []byte) *ConsumerNotice {
 		}
 		*field = redact.Truncate(string(text))
 	}
+	client.RemoteConnID, _ = binary.Uvarint(rest) // 0 if it is missing
 	if client.Server = n.Server; b[2]&noticeHasClient != 0 {
 		n.Client = &client
 	}
