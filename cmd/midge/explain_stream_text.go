@@ -31,7 +31,8 @@ func formatRedaction(permitErr error) string {
 	return "Subjects and ids are left out, because the user may not read the stream's messages with STREAM.MSG.GET.\n"
 }
 
-// formatExplanation returns the text about one consumer. connection has the flags for a suggested command. [I-10]
+// formatExplanation returns the text about one consumer: the answer and its remedy, and then the details. connection has the flags
+// for a suggested command. [I-10]
 func formatExplanation(x *api.ConsumerExplanation, connection string, permitErr error) string {
 	var b strings.Builder
 	text, verdict := escapeSentence(x.Text), diagnosis.Verdict(&x.ConsumerSummary)
@@ -39,22 +40,19 @@ func formatExplanation(x *api.ConsumerExplanation, connection string, permitErr 
 		text = strings.Replace(text, ". ", ".\n", 1)
 	}
 	fmt.Fprintf(&b, "%s > %s %s: %s\n", display.Text(x.Stream), display.Text(x.Consumer), verdict, text)
-	if api.HasProblem(x.Notes) { // a loss matters more than a delay
+	if x.Cause != api.CauseHealthy {
+		fmt.Fprintf(&b, "Remedy: %s\nCause:  %s", escapeSentence(x.Remedy), escapeSentence(string(x.Cause)))
+		if len(x.Also) > 0 {
+			fmt.Fprintf(&b, " (also %s)", joinCauses(x.Also))
+		}
 		b.WriteString("\n")
-		writeNotes(&b, x, true, connection)
 	}
+	writeNotes(&b, x, true, connection)
 	if len(x.Pending) > 0 {
 		b.WriteString("\n")
 		writePendingTable(&b, x)
 	}
 	var notes strings.Builder
-	if x.Cause != api.CauseHealthy {
-		fmt.Fprintf(&notes, "Cause:  %s", escapeSentence(string(x.Cause)))
-		if len(x.Also) > 0 {
-			fmt.Fprintf(&notes, " (also %s)", joinCauses(x.Also))
-		}
-		fmt.Fprintf(&notes, "\nRemedy: %s\n", escapeSentence(x.Remedy))
-	}
 	writeNotes(&notes, x, false, connection)
 	if len(x.Unknown) > 0 {
 		fmt.Fprintf(&notes, "Could not check %s: %s.\n", joinCauses(x.Unknown), escapeSentence(x.UnknownReason))
@@ -126,9 +124,6 @@ func (l *consumerList) format() string {
 		hasRemedies bool
 	}
 	var lines []line
-	for _, s := range l.Streams {
-		lines = append(lines, line{display.Text(s.Stream), api.Diagnosis{Notes: s.Notes}, true})
-	}
 	for _, s := range l.Sources {
 		lines = append(lines, line{fmt.Sprintf("%s < %s (%s)", display.Text(s.Stream), display.Text(s.Origin), display.Text(s.Kind)), s.Diagnosis, true})
 	}
@@ -140,10 +135,17 @@ func (l *consumerList) format() string {
 		if c.Consumer != "" {
 			name += " > " + display.Text(c.Consumer)
 		}
-		if lines = append(lines, line{name, c.Diagnosis, false}); len(c.Unknown) > 0 {
+		if c.Remedy != "" && (i == 0 || l.Consumers[i-1].Cause != c.Cause) { // the others of that cause would mostly repeat it
+			c.Text += " Remedy: " + c.Remedy
+		}
+		lines = append(lines, line{name, c.Diagnosis, false})
+		if len(c.Unknown) > 0 {
 			firstUnknown, numUnknown = cmp.Or(firstUnknown, &l.Consumers[i]), numUnknown+1
 			unknown = append(unknown, slices.DeleteFunc(slices.Clone(c.Unknown), func(c api.Cause) bool { return slices.Contains(unknown, c) })...)
 		}
+	}
+	for _, s := range l.Streams {
+		lines = append(lines, line{display.Text(s.Stream), api.Diagnosis{Notes: s.Notes}, true})
 	}
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
@@ -173,22 +175,23 @@ func (l *consumerList) format() string {
 	return b.String()
 }
 
-// writeRows writes the rows of a list about a consumer or source, or about a stream if d has no cause. A consumer's remedies are
-// left to --consumer; the others have no such form.
+// writeRows writes the rows of a list about a consumer or source, or about a stream if d has no cause. Without hasRemedies, it
+// writes only those of problems, and leaves the others to --consumer.
 func writeRows(w io.Writer, name string, d *api.Diagnosis, hasRemedies bool) {
-	write := func(label, text, remedy string) {
-		if fmt.Fprintf(w, "%s\t%s\t%s\n", name, escapeSentence(label), escapeSentence(text)); hasRemedies && remedy != "" {
+	write := func(label, text, remedy string, showsRemedy bool) {
+		fmt.Fprintf(w, "%s\t%s\t%s\n", name, escapeSentence(label), escapeSentence(text))
+		if showsRemedy && remedy != "" {
 			fmt.Fprintf(w, "\t\t%s\n", escapeSentence(remedy))
 		}
 	}
 	if d.Cause != "" {
-		write(string(d.Cause), d.Text, d.Remedy)
+		write(string(d.Cause), d.Text, d.Remedy, hasRemedies)
 	}
 	for _, n := range d.Notes {
 		if n.Problem {
-			write("problem", n.Text, n.Remedy)
+			write("problem", n.Text, n.Remedy, true)
 		} else {
-			write("note", n.Text, n.Remedy)
+			write("note", n.Text, n.Remedy, hasRemedies)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func describeFallingBehind(f *Facts) (text, remedy string) {
 
 // describeFullWindow is describeMaxAckPending, unless the unacknowledged messages only wait for a later redelivery.
 func describeFullWindow(f *Facts) (text, remedy string) {
-	if delays, remedy := describeDelays(f); delays != "" && !f.isRedelivering() {
+	if delays, remedy := describeDelays(f); delays != "" && !f.IsLooping && !f.AreHoldersGone {
 		return describeBacklog(f) + delays, remedy
 	}
 	return describeMaxAckPending(f)
@@ -54,10 +54,10 @@ func describeBottleneck(f *Facts) (text, remedy string) {
 	switch {
 	case f.MaxAckPending == 1:
 		return " Its max_ack_pending of 1 allows only one message at a time." + text,
-			"Raise max_ack_pending, unless the messages need to be handled in order, or make the client faster. More clients do not help."
+			"Raise max_ack_pending, unless the messages need to be handled in order, or make the client faster. More clients do not help." + describeAckPendingCap(f)
 	case f.isAtMaxAckPending():
 		return fmt.Sprintf(" It is at its max_ack_pending of %s, so each delivery waits for an acknowledgement.%s", formatCount(f.MaxAckPending), text),
-			"Raise max_ack_pending if the clients can work on more messages at a time. Otherwise make them acknowledge sooner, or add clients."
+			"Raise max_ack_pending if the clients can work on more messages at a time. Otherwise make them acknowledge sooner, or add clients." + describeAckPendingCap(f)
 	case !f.FlowRequested.IsZero():
 		return " Flow control holds deliveries back until the client has read the earlier ones." + text, "Make the client read faster."
 	case !f.Config.Push() && f.Pulls == 0 && f.Waiting > 0:
@@ -76,7 +76,7 @@ func describeDelays(f *Facts) (text, remedy string) {
 	case f.Delayed > f.Unacked/2:
 		return " Of the unacknowledged ones, " + countWaiting(uint64(f.Delayed)) + " for the delay that a client has asked for with NAK.",
 			"Find out why the client refuses them, or shorten its delay. They count against max_ack_pending meanwhile, so more clients do not help."
-	case len(backoff) > 0 && f.Unacked > 0 && f.since(f.LastTimeout) < max(backoff[len(backoff)-1], ProgressWindow):
+	case len(backoff) > 0 && f.Unacked > 0 && f.since(f.LastTimeout) < max(slices.Max(backoff), MinPatience):
 		return " Messages have timed out, and its backoff puts off their redelivery by up to " + formatDuration(slices.Max(backoff)) + ".",
 			"Find out why the client does not acknowledge them, or shorten backoff. They count against max_ack_pending meanwhile."
 	}

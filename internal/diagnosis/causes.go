@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// The thresholds. Each is long enough for a working consumer to show progress, and short enough for somebody who is watching.
+// The thresholds of the causes that the server has seen. silence.go has that of the others.
 const (
 	// dropMemory is how long a drop counts after the ack wait of its message, if nothing shows that the trouble is over.
 	dropMemory = time.Minute
@@ -19,41 +19,44 @@ const (
 	refusalMemory = time.Minute
 	// RecurrenceWindow is how long refusals count although other pull requests are accepted between them.
 	RecurrenceWindow = 2 * time.Second
-	// maxClientSilence is how long a consumer's clients may be away between two pull requests.
-	maxClientSilence = 5 * time.Second
-	// maxReconnectTime replaces it if the last client has closed its connection.
+	// maxReconnectTime is how long a client that has left may take to show itself on another connection.
 	maxReconnectTime = time.Second
-	// stallTime is how long a consumer must have made no progress before a limit counts as holding it up.
-	stallTime = 500 * time.Millisecond
+	// nextPullTime is how long a client may take to ask again after it has used up the bytes of a pull request.
+	nextPullTime = 500 * time.Millisecond
 	// minLateAcks is the number of late acknowledgements from which they count, and lateMemory for how long at least.
 	minLateAcks = 2
 	lateMemory  = 30 * time.Second
 	// MinFailures is the number of failed deliveries from which a message counts as coming again and again.
 	MinFailures = 2
-	// minGivenUp is the number of given-up messages from which the fault is not that of one message, and GivenUpMemory how long
-	// they count if no other is acknowledged.
-	minGivenUp    = 2
-	GivenUpMemory = time.Minute
+	// minGivenUp and minFailing are the numbers of messages in a row from which the fault is not that of a few messages.
+	minGivenUp = 2
+	minFailing = 3
 )
 
-// rules has the causes of a consumer whose stream has a leader, in the order of precedence.
-var rules = []struct {
+// rule is all that this package knows about a cause.
+type rule struct {
 	cause    api.Cause
+	verdict  string // see Verdict
 	holds    func(*Facts) bool
 	describe func(*Facts) (text, remedy string)
-}{
-	{api.CausePaused, func(f *Facts) bool { return f.IsPaused }, describePause},
-	{api.CauseAckDenied, (*Facts).areAcksDenied, describeDeniedAck},
-	{api.CauseDeliveryLost, func(f *Facts) bool { return f.hasDroppedDelivery() || f.hasUnreachablePull() }, describeLostDelivery},
-	{api.CausePullRefused, func(f *Facts) bool { return f.hasRefusedPull() || f.hasHeldPulls() }, describeRefusedPull},
-	{api.CauseNoClient, (*Facts).hasNoClient, describeNoClient},
-	{api.CauseAckLate, func(f *Facts) bool { return f.Lateness.Count >= minLateAcks && f.Lateness.IsCurrent(f.Now) }, describeLateAcks},
-	{api.CauseMaxAckPending, (*Facts).isHeldByMaxAckPending, describeFullWindow},
-	{api.CauseFlowControl, (*Facts).isHeldByFlowControl, describeFlowControl},
-	{api.CauseRedelivering, (*Facts).isRedelivering, describeRedeliveries},
-	{api.CauseFilterMatchesNothing, (*Facts).hasUselessFilter, describeFilter},
-	{api.CauseNotStarted, func(f *Facts) bool { return f.startsAtLaterSeq() || f.startsAtLaterTime() }, describeStart},
-	{api.CauseFallingBehind, (*Facts).isFallingBehind, describeFallingBehind},
+}
+
+const stuckVerdict = "is stuck"
+
+// rules has the causes of a consumer whose stream has a leader, in the order of precedence.
+var rules = []rule{
+	{api.CausePaused, "is paused", func(f *Facts) bool { return f.IsPaused }, describePause},
+	{api.CauseAckDenied, stuckVerdict, (*Facts).areAcksDenied, describeDeniedAck},
+	{api.CauseDeliveryLost, stuckVerdict, func(f *Facts) bool { return f.hasDroppedDelivery() || f.hasUnreachablePull() }, describeLostDelivery},
+	{api.CausePullRefused, stuckVerdict, func(f *Facts) bool { return f.hasRefusedPull() || f.hasHeldPulls() }, describeRefusedPull},
+	{api.CauseNoClient, stuckVerdict, (*Facts).hasNoClient, describeNoClient},
+	{api.CauseAckLate, "is repeating messages", (*Facts).hasLateAcks, describeLateAcks},
+	{api.CauseMaxAckPending, stuckVerdict, (*Facts).isHeldByMaxAckPending, describeFullWindow},
+	{api.CauseFlowControl, stuckVerdict, (*Facts).isHeldByFlowControl, describeFlowControl},
+	{api.CauseRedelivering, "is repeating messages", (*Facts).isRedelivering, describeRedeliveries},
+	{api.CauseFilterMatchesNothing, stuckVerdict, (*Facts).hasUselessFilter, describeFilter},
+	{api.CauseNotStarted, "has not started", func(f *Facts) bool { return f.startsAtLaterSeq() || f.startsAtLaterTime() }, describeStart},
+	{api.CauseFallingBehind, "is falling behind", (*Facts).isFallingBehind, describeFallingBehind},
 }
 
 // Diagnose returns the causes that hold for a consumer.
@@ -125,7 +128,7 @@ func (f *Facts) hasRefusedPull() bool {
 		return false
 	case r.MessageBytes > 0:
 		// A client may well ask for the few bytes that are left of its budget, and then for more.
-		return f.hasWork() && f.LastDelivery.Before(r.At) && f.since(f.LastDelivery) >= stallTime
+		return f.hasWork() && !f.IsWorkedOn && f.LastDelivery.Before(r.At) && f.since(f.LastDelivery) >= nextPullTime
 	case r.Denial != nil && (f.Pulls > 0 || f.IsBound):
 		return false // the consumer has another client
 	case r.Accepted.After(r.At) || f.LastDelivery.After(r.At):
@@ -135,40 +138,40 @@ func (f *Facts) hasRefusedPull() bool {
 }
 
 func (f *Facts) hasHeldPulls() bool {
-	return f.ArePullsHeld && f.hasWork() && f.isTooLongForClient(min(f.since(f.LastDelivery), f.since(f.LastAnswer)))
-}
-
-// isTooLongForClient reports whether a client that is still there would have shown itself within the given time.
-func (f *Facts) isTooLongForClient(silence time.Duration) bool {
-	switch {
-	case f.IsWorkedOn:
-		return false
-	case f.MayBeWorkedOn: // at the limit, a client that is still there has no reason to pull
-		return !f.isHeldByMaxAckPending() && silence >= maxClientSilence && silence/2 >= f.LastHandlingTime
-	case f.HasClientLeft && f.Pulls == 0:
-		return silence >= maxReconnectTime
-	}
-	return silence >= maxClientSilence
+	return f.ArePullsHeld && f.hasWork() && !f.IsWorkedOn && f.isLong(f.Silence.Progress)
 }
 
 // isForMQTT reports whether the consumer belongs to an MQTT session, whose messages are meant to wait while the device is away.
 func (f *Facts) isForMQTT() bool { return strings.HasPrefix(f.Stream, "$MQTT_") }
 
+// hasFinishedReader reports whether nobody reads from a consumer that is made to be left behind, as an ordered one is.
+func (f *Facts) hasFinishedReader() bool {
+	c := f.Config
+	isDisposable := c.Durable == "" && c.AckPolicy == api.AckNone && c.InactiveThreshold > 0 && !c.Sourcing
+	return isDisposable && !f.IsBound && f.Pulls == 0 && f.DeniedSubscription == nil
+}
+
 func (f *Facts) hasNoClient() bool {
 	switch {
-	case f.isForMQTT() || !f.hasWork():
+	case f.isForMQTT() || !f.hasWork() || f.hasFinishedReader():
 		return false
 	case f.Config.Push():
 		return !f.IsBound
+	case f.Pulls > 0 || f.IsWorkedOn:
+		return false
 	}
-	return f.Pulls == 0 && f.isTooLongForClient(f.idleFor())
+	return f.isLong(f.Silence.Client) || (f.HasClientLeft && f.Silence.Client >= maxReconnectTime)
+}
+
+func (f *Facts) hasLateAcks() bool {
+	return f.Lateness.Count >= minLateAcks && f.Lateness.IsCurrent(f.Now)
 }
 
 // IsCurrent reports whether the late acknowledgements still describe the consumer.
 func (l *Lateness) IsCurrent(now time.Time) bool {
 	age := now.Sub(l.At)
 	if l.LastTimely.After(l.At) {
-		return age/2 < max(l.Took, stallTime)
+		return age/2 < max(l.Took, time.Second/2)
 	}
 	return age < lateMemory || age/3 < l.Took
 }
@@ -180,37 +183,17 @@ func (f *Facts) isHeldByMaxAckPending() bool {
 	if !f.isAtMaxAckPending() || f.Waiting == 0 || (f.isForMQTT() && !f.IsBound) {
 		return false
 	}
-	isNewClient := f.LastAck.IsZero() && !f.isForMQTT() && !f.Config.Sourcing
-	return isNewClient || min(f.since(f.LastAck), f.since(f.LastFirstDelivery)) >= stallTime
+	return f.isLong(f.Silence.Progress) || (f.AreHoldersGone && f.Silence.Progress >= maxReconnectTime)
 }
 
 // isHeldByFlowControl allows for the window, which doubles with each response.
 func (f *Facts) isHeldByFlowControl() bool {
-	return !f.FlowRequested.IsZero() && f.IsBound && f.hasWork() && f.since(f.FlowRequested) >= stallTime+4*f.LastFlowResponseTime
+	return !f.FlowRequested.IsZero() && f.IsBound && f.hasWork() && f.isLong(f.Silence.Progress) && f.Silence.Progress/4 > f.LastFlowResponseTime
 }
 
-func (f *Facts) isRedelivering() bool { return f.Repeated > 0 || f.GivenUpInARow >= minGivenUp }
-
-// hasUselessFilter ignores those who wait for a key, an object or a topic that does not exist yet.
-func (f *Facts) hasUselessFilter() bool {
-	isBucket := strings.HasPrefix(f.Stream, "KV_") || strings.HasPrefix(f.Stream, "OBJ_")
-	isWatcher := isBucket && f.Config.Durable == "" && f.Config.AckPolicy == api.AckNone
-	return f.MatchesNothing && !isWatcher && !f.isForMQTT()
-}
-
-// MayMatchNothing reports whether it is worth looking up Facts.MatchesNothing. Where consuming removes messages, a filter that has
-// matched before is right.
-func (f *Facts) MayMatchNothing() bool {
-	return f.IsFilterIdle() && !(f.RemovesConsumed && f.HasDelivered)
-}
-
-// TrustsFilter reports whether only earlier deliveries speak for the filter. That leaves the question open if the filter may have
-// been another one then.
-func (f *Facts) TrustsFilter() bool { return f.IsFilterIdle() && f.RemovesConsumed && f.HasDelivered }
-
-// IsFilterIdle reports whether the stream has messages, and a consumer with a filter has nothing to do.
-func (f *Facts) IsFilterIdle() bool {
-	return len(f.Config.Filters()) > 0 && f.StreamMessages > 0 && f.Waiting == 0 && f.Unacked == 0
+// isRedelivering ignores retries that are delayed on purpose, unless nothing else succeeds.
+func (f *Facts) isRedelivering() bool {
+	return f.IsLooping || f.GivenUpInARow >= minGivenUp || (f.FailingInARow >= minFailing && f.isLong(f.Silence.Failure))
 }
 
 func (f *Facts) startsAtLaterSeq() bool { return f.StartSeq > f.StreamLastSeq+1 }

@@ -16,6 +16,7 @@ func ago(d time.Duration) time.Time { return now.Add(-d) }
 
 // Evidence ages, and the ordinary life of a consumer raises no alarm. test/stuck brings about each cause. [I-10]
 func TestThresholds(t *testing.T) {
+	const long = MinPatience + time.Second
 	for _, c := range []struct {
 		name   string
 		change func(f *Facts)
@@ -39,36 +40,62 @@ func TestThresholds(t *testing.T) {
 		{"the rest of a byte budget", func(f *Facts) {
 			f.Refusal, f.LastDelivery = Refusal{At: now, MessageBytes: 9, MaxBytes: 5}, ago(time.Millisecond)
 		}, api.CauseHealthy},
-		{"a pinned client has gone", func(f *Facts) { f.ArePullsHeld = true }, api.CausePullRefused},
-		{"a long job", func(f *Facts) { f.Pulls, f.Unacked, f.IsWorkedOn, f.LastPull = 0, 1, true, ago(time.Hour) }, api.CauseHealthy},
+		{"a pinned client is between two pulls", func(f *Facts) { f.ArePullsHeld, f.Silence.Progress = true, time.Minute }, api.CauseHealthy},
+		{"it has gone", func(f *Facts) { f.ArePullsHeld, f.Silence.Progress = true, long }, api.CausePullRefused},
+		{"a long job", func(f *Facts) { f.Pulls, f.Unacked, f.IsWorkedOn, f.Silence.Client = 0, 1, true, time.Hour }, api.CauseHealthy},
 		{"an MQTT device is away", func(f *Facts) { f.Stream, f.Config.DeliverSubject = "$MQTT_msgs", "x" }, api.CauseHealthy},
 		{"one late ack", func(f *Facts) { f.Lateness = Lateness{Count: 1, At: now} }, api.CauseHealthy},
 		{"timely acks after late ones", func(f *Facts) {
 			f.Lateness = Lateness{Count: 9, At: ago(3 * time.Second), Took: time.Second, LastTimely: now}
 		}, api.CauseHealthy},
-		{"busy at the limit", func(f *Facts) { f.Unacked, f.LastAck = 10, ago(time.Millisecond) }, api.CauseHealthy},
-		{"stalled at the limit", func(f *Facts) { f.Unacked, f.LastAck = 10, ago(time.Second) }, api.CauseMaxAckPending},
+		{"busy at the limit", func(f *Facts) { f.Unacked, f.Silence.Progress = 10, time.Minute }, api.CauseHealthy},
+		{"stalled at the limit", func(f *Facts) { f.Unacked, f.Silence.Progress = 10, long }, api.CauseMaxAckPending},
+		{"within a long ack wait", func(f *Facts) { f.Unacked, f.Silence.Progress, f.Config.AckWait = 10, long, time.Hour }, api.CauseHealthy},
+		{"the holders have left", func(f *Facts) { f.Unacked, f.Silence.Progress, f.AreHoldersGone = 10, time.Second, true }, api.CauseMaxAckPending},
 		{"a slow reader with a large window", func(f *Facts) {
-			f.IsBound, f.FlowRequested, f.LastFlowResponseTime = true, ago(3*time.Second), 2*time.Second
+			f.IsBound, f.FlowRequested, f.Silence.Progress, f.LastFlowResponseTime = true, ago(long), long, 40*time.Second
 		}, api.CauseHealthy},
 		{"waiting for the next message", func(f *Facts) { f.StartSeq, f.StreamLastSeq = 8, 7 }, api.CauseHealthy},
-		{"a long job on another server", func(f *Facts) {
-			f.Pulls, f.Unacked, f.MayBeWorkedOn, f.LastPull, f.LastHandlingTime = 0, 1, true, ago(15*time.Second), 10*time.Second
+		{"between two pulls", func(f *Facts) { f.Pulls, f.Silence.Client = 0, time.Minute }, api.CauseHealthy},
+		{"no more pulls", func(f *Facts) { f.Pulls, f.Silence.Client = 0, long }, api.CauseNoClient},
+		{"a slow rhythm", func(f *Facts) { f.Pulls, f.Silence = 0, Silence{Client: 6 * time.Minute, LongestGap: 5 * time.Minute} }, api.CauseHealthy},
+		{"the client has left", func(f *Facts) { f.Pulls, f.Silence.Client, f.HasClientLeft = 0, 2*time.Second, true }, api.CauseNoClient},
+		{"a reader has finished", func(f *Facts) {
+			f.Pulls, f.Silence.Client, f.HasClientLeft, f.Config.AckPolicy, f.Config.InactiveThreshold = 0, long, true, api.AckNone, time.Hour
 		}, api.CauseHealthy},
-		{"silence on another server", func(f *Facts) { f.Pulls, f.Unacked, f.MayBeWorkedOn, f.LastPull = 0, 1, true, ago(6*time.Second) }, api.CauseNoClient},
-		{"silence at the limit", func(f *Facts) { f.Pulls, f.Unacked, f.MayBeWorkedOn, f.LastPull = 0, 10, true, ago(6*time.Second) }, api.CauseMaxAckPending},
-		{"between two pulls", func(f *Facts) { f.Pulls, f.LastPull = 0, ago(2*time.Second) }, api.CauseHealthy},
-		{"the client has left", func(f *Facts) { f.Pulls, f.LastPull, f.HasClientLeft = 0, ago(2*time.Second), true }, api.CauseNoClient},
+		{"a few delayed retries", func(f *Facts) { f.Repeated, f.FailingInARow, f.Silence.Failure = 9, 2, time.Hour }, api.CauseHealthy},
+		{"nothing but retries", func(f *Facts) { f.FailingInARow, f.Silence.Failure = 3, long }, api.CauseRedelivering},
 		{"one message was given up", func(f *Facts) { f.GivenUpInARow = 1 }, api.CauseHealthy},
 		{"all are", func(f *Facts) { f.GivenUpInARow = 2 }, api.CauseRedelivering},
 	} {
 		f := &Facts{
 			Stream: "S", Config: &api.ConsumerConfig{AckPolicy: api.AckExplicit, AckWait: 30 * time.Second}, Now: now,
-			Waiting: 100, Pulls: 1, MaxAckPending: 10, LastArrival: now,
+			Waiting: 100, Pulls: 1, MaxAckPending: 10,
 		}
 		if c.change(f); Diagnose(f).Cause != c.want {
 			t.Errorf("%s: want %s, got %+v", c.name, c.want, Diagnose(f))
 		}
+	}
+}
+
+// [I-16]
+func TestRhythmOutlastsASilenceButNotAnOutage(t *testing.T) {
+	var r Rhythm
+	var at time.Duration
+	record := func(n int, gap time.Duration) {
+		for range n {
+			at += gap
+			r.Record(int64(at), gap)
+		}
+	}
+	record(1, time.Hour)
+	record(300, time.Second)
+	if got := r.LongestGap(); got != time.Hour {
+		t.Errorf("after an hourly batch, the gap is %v", got)
+	}
+	record(1200, time.Second)
+	if got := r.LongestGap(); got != time.Second {
+		t.Errorf("long after an outage, the gap is %v", got)
 	}
 }
 

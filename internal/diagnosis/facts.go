@@ -16,12 +16,13 @@ type Facts struct {
 	ResumedAt time.Time
 
 	StreamConfig                  *api.StreamConfig // nil if unknown
-	StreamFirstSeq                uint64
+	StreamFirstSeq, StreamBytes   uint64
 	StreamMessages, StreamLastSeq uint64
 	StartSeq                      uint64 // the first sequence that the consumer may deliver
 	RemovesConsumed               bool   // the stream has interest or work queue retention
 	HasDelivered                  bool   // with its present filter, as far as is known
 	MatchesNothing                bool   // the filter matches no stored message; see MayMatchNothing
+	IsMisspelled                  bool   // see LooksMisspelled and MayBeMisspelled
 	Unmatched                     uint64 // the newest stored messages, if an idle consumer's filter matches none of them
 	NearestSubjects               []string
 
@@ -29,18 +30,26 @@ type Facts struct {
 	Unacked       int
 	Due           int // those of Unacked that wait for a redelivery
 	MaxAckPending int // 0 if there is no limit
-	GivenUp       int // messages that have reached max_deliver, as far as they are remembered
-	GivenUpInARow int // those of them that have failed MinFailures times, within GivenUpMemory and since the last acknowledgement
+	// AckPendingCap is the highest max_ack_pending that the stream, the account and the server allow, or 0.
+	AckPendingCap int
 
-	IsPaused     bool
-	IsBound      bool // a push consumer's deliver subject has a subscriber
-	Pulls        int  // waiting pull requests
-	ArePullsHeld bool // the priority policy serves none of them
+	GivenUpStored     int    // messages that have reached max_deliver by the stored state, and that the stream still has
+	LastGivenUpStored uint64 // the sequence of the last of them; 0 if unknown
+	GivenUpInARow     int    // messages that were delivered since the last acknowledgement, failed MinFailures times and were given up
+	Stranded          uint64 // messages of a work queue that match the filter, but that the consumer has moved past without a delivery
 
-	// A connected client has a message, which it has not refused and whose ack wait has not ended. For MayBeWorkedOn, it is unknown
-	// whether that client is still connected.
+	IsPaused      bool
+	IsBound       bool // a push consumer's deliver subject has a subscriber
+	Pulls         int  // waiting pull requests
+	UnservedPulls int  // those of them that are not known to be from the client of Hold
+	ArePullsHeld  bool // the priority policy serves none of them
+
+	Silence Silence
+	// IsWorkedOn is set if a client that is not known to have left has a message, which it has not refused and whose ack wait has
+	// not ended. MayBeWorkedOn is set if reports of progress would not show.
 	IsWorkedOn, MayBeWorkedOn bool
-	HasClientLeft             bool          // the client of the last delivery has disconnected, and no other has pulled since
+	HasClientLeft             bool          // all clients of the recent deliveries have disconnected, and none has shown itself since
+	AreHoldersGone            bool          // so have those of all unacknowledged messages, and none has answered since
 	LastHandlingTime          time.Duration // from the delivery to the last acknowledgement
 	// Why the deliver subject, or the inbox of the last pull request, may have no subscriber.
 	DeniedSubscription *Drop
@@ -56,10 +65,12 @@ type Facts struct {
 
 	LastPull, LastDelivery, LastAck time.Time
 	LastAnswer                      time.Time // of any kind: ack, NAK, in progress or term
-	LastFirstDelivery               time.Time
 	LastNak, LastTimeout            time.Time
 
 	Repeated       int     // unacknowledged messages that have failed at least MinFailures times
+	IsLooping      bool    // one of them has last failed in a way that had it delivered again without a delay
+	FailingInARow  int     // messages that were delivered since the last acknowledgement, and have failed as often or wait for the delay of a NAK
+	IsLastNakPlain bool    // it had no delay
 	MostRepeated   Message // the oldest of those with the most deliveries
 	MostDeliveries uint64  // of MostRepeated; 0 if unknown
 
@@ -70,7 +81,6 @@ type Facts struct {
 	FlowRequested         time.Time     // when the flow control request was sent that holds up deliveries
 	LastFlowResponseTime  time.Duration // how long the previous response took
 	Progress              Progress      // see Progress.EndingWith
-	LastArrival           time.Time     // of a message that matches the filter
 
 	// For the notes.
 	Predecessor               Deletion
@@ -82,6 +92,8 @@ type Facts struct {
 	Standby                   int       // waiting pull requests that the priority policy does not serve
 	ReplayDue                 time.Time // when replay_policy original last let a message wait until
 	IsRateLimited             bool
+	SharesDeliverSubject      bool   // with another push consumer
+	SharingConsumer           string // the name of that one, if it is of the same stream
 
 	// Unchecked lists the causes for which the facts are missing, and UncheckedReason says why.
 	Unchecked       []api.Cause
@@ -142,9 +154,9 @@ func (f *Facts) since(t time.Time) time.Duration {
 	return f.Now.Sub(t)
 }
 
-// idleFor returns how long no client has shown itself.
-func (f *Facts) idleFor() time.Duration {
-	return min(f.since(f.LastPull), f.since(f.LastDelivery), f.since(f.LastAnswer))
+// HasSeenClient reports whether the evidence has any sign of a client.
+func (f *Facts) HasSeenClient() bool {
+	return !f.LastPull.IsZero() || !f.LastDelivery.IsZero() || !f.LastAnswer.IsZero()
 }
 
 // FromInfo returns the facts that stream info and consumer info give. The caller may add those about the filter. [I-13]
@@ -170,7 +182,12 @@ func FromInfo(info *api.StreamInfo, i *api.ConsumerInfo) *Facts {
 	if f.TrustsFilter() {
 		f.Unchecked = append(f.Unchecked, api.CauseFilterMatchesNothing)
 	}
-	if f.MayBeWorkedOn = f.Unacked > 0 && min(f.since(f.LastDelivery), f.since(f.LastAck)) < i.Config.AckWait; !f.MayBeWorkedOn && f.Pulls == 0 {
+	silence := min(f.since(i.Created), f.since(f.LastDelivery), f.since(f.LastAck))
+	f.Silence = Silence{Client: silence, Progress: min(f.since(i.Created), f.since(f.LastAck))}
+	if i.NumRedelivered == 0 { // the last delivery was a first one
+		f.Silence.Progress = silence
+	}
+	if f.MayBeWorkedOn = f.Unacked > 0; f.Pulls == 0 && silence >= i.Config.AckWait {
 		f.Due = f.Unacked
 	}
 	if n := min(i.NumRedelivered, i.NumAckPending); n > 0 {
@@ -178,7 +195,10 @@ func FromInfo(info *api.StreamInfo, i *api.ConsumerInfo) *Facts {
 		deliveries, messages := i.Delivered.Consumer-i.AckFloor.Consumer, i.Delivered.Stream-i.AckFloor.Stream
 		if deliveries >= messages+MinFailures*uint64(n) {
 			f.Repeated = n
-		} else {
+			// Whether the retries are delayed on purpose is unknown, so only the lack of progress speaks against them.
+			f.IsLooping = f.isLong(f.Silence.Progress)
+		}
+		if !f.IsLooping {
 			f.Unchecked = append(f.Unchecked, api.CauseRedelivering)
 		}
 	}

@@ -6,12 +6,10 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
-	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -22,10 +20,6 @@ const (
 	RoutineMemory = time.Hour
 	// lossProblemAge is how long after a loss the consumer counts as losing messages, if it has not caught up.
 	lossProblemAge = time.Minute
-	// longHold is how long a client may hold a message in silence before that is noted.
-	longHold = time.Minute
-	// longAckWait is the remaining ack wait from which it is worth saying that messages wait for it.
-	longAckWait = 5 * time.Second
 )
 
 // Deletion describes the last end of a consumer of some name.
@@ -47,12 +41,13 @@ type Reset struct {
 
 // Endings describes the messages that a consumer has given up, or that its clients have terminated.
 type Endings struct {
-	Count      int
-	IsPartial  bool      // earlier ones are forgotten
-	At         time.Time // of the last one, as is the rest
-	Seq        uint64
-	Deliveries uint64
-	Client     *api.ClientIdentity
+	Count        int
+	IsPartial    bool      // earlier ones are forgotten
+	At           time.Time // of the last one, as is the rest
+	Seq          uint64
+	Deliveries   uint64
+	Client       *api.ClientIdentity
+	IsByPlainNak bool // the client refused its last delivery without a delay
 }
 
 // Loss describes the messages that were removed for one cause before a consumer had handled them.
@@ -62,16 +57,6 @@ type Loss struct {
 	Count, Possible uint64
 	At              time.Time // of the last one
 	Seq             uint64
-}
-
-// Hold describes the unacknowledged messages that one client has, together with the oldest.
-type Hold struct {
-	Count      int
-	Seq        uint64    // of the oldest
-	Since, Due time.Time // when its ack wait began, and when it ends
-	Client     *api.ClientIdentity
-	IsKnown    bool // it is known that one client has them, although its name may be hidden
-	HasLeft    bool
 }
 
 // listNotes returns the notes about a consumer with the given cause.
@@ -88,14 +73,17 @@ func listNotes(f *Facts, cause api.Cause) (notes []api.Note) {
 	for i := range f.Losses {
 		add(noteLoss(f, &f.Losses[i]))
 	}
+	add(noteStranded(f))
 	add(noteGivenUp(f))
 	add(noteTerminated(f))
 	if !f.Config.Sourcing { // a mirror or source does both by itself
 		add(noteRecreation(f))
 		add(noteReset(f))
+		add(noteSharedSubject(f))
 	}
 	if cause == api.CauseHealthy || cause == api.CauseFallingBehind {
 		add(noteHold(f))
+		add(noteProgressReports(f))
 		add(noteRedelivery(f))
 		add(notePace(f, cause))
 	}
@@ -108,20 +96,14 @@ func (f *Facts) ago(t time.Time) string { return formatDuration(f.since(t)) + " 
 // asker may see those of the messages. [I-3]
 func noteFilter(f *Facts) api.Note {
 	s, filters := f.StreamConfig, f.Config.Filters()
-	if s == nil || len(filters) == 0 || s.Mirror != nil || len(s.Sources) > 0 || (f.StreamMessages > 0 && len(f.NearestSubjects) == 0) {
-		return api.Note{}
-	}
-	overlaps := func(subjects ...string) bool {
-		return slices.ContainsFunc(filters, func(a string) bool {
-			return slices.ContainsFunc(subjects, func(b string) bool { return subject.Overlaps(a, b) })
-		})
-	}
 	n := api.Note{Kind: api.NoteFilter}
-	switch t := s.SubjectTransform; {
-	case t != nil && f.MatchesNothing && overlaps(cmp.Or(t.Source, ">")):
+	switch {
+	case f.StreamMessages > 0 && len(f.NearestSubjects) == 0:
+	case f.MatchesNothing && f.isFilterBeforeTransform():
+		t := s.SubjectTransform
 		n.Text = fmt.Sprintf("the stream stores %s as %s (subject_transform), and a filter sees only the stored subject.", f.listSubjects(cmp.Or(t.Source, ">")), f.listSubjects(t.Destination))
 		n.Remedy = "Filter by the transformed subject."
-	case t == nil && f.StreamMessages == 0 && !overlaps(s.Subjects...):
+	case f.StreamMessages == 0 && f.isFilterOutsideStream():
 		n.Text = fmt.Sprintf("its filter (%s) matches none of the stream's subjects (%s), so it can get no message.", f.listSubjects(filters...), f.listSubjects(s.Subjects...))
 		n.Remedy, n.Problem = "Correct the consumer's filter, or add the subject to the stream.", true
 	}
@@ -148,7 +130,7 @@ func noteLoss(f *Facts, l *Loss) api.Note {
 	}
 	n.Text = fmt.Sprintf("%s removed %s that it had not handled, last %s.", remover, count, f.ago(l.At))
 	n.Remedy = drops.Remedy(reason.String(), &drops.Record{Consumer: f.Consumer, Detail: string(l.Cause)})
-	n.Problem = l.Count > 0 && f.since(l.At) < lossProblemAge && f.Waiting > 0
+	n.Problem = l.Count > 0 && f.since(l.At) < lossProblemAge && f.Waiting > 0 && !f.hasFinishedReader()
 	return n
 }
 
@@ -162,17 +144,6 @@ func (e *Endings) describe(f *Facts) string {
 		text += " to " + lowerFirst(nameClient(&Drop{Client: e.Client}))
 	}
 	return text
-}
-
-func noteGivenUp(f *Facts) api.Note {
-	e := &f.GivenUpLately
-	if e.Count == 0 {
-		return api.Note{}
-	}
-	return api.Note{
-		Kind: api.NoteGivenUp, Seq: e.Seq, Text: "max_deliver made it give up " + e.describe(f) + ".",
-		Remedy: drops.Remedy(drops.MaxDeliveries.String(), new(drops.Record)),
-	}
 }
 
 func noteTerminated(f *Facts) api.Note {
@@ -239,49 +210,15 @@ func noteReset(f *Facts) api.Note {
 	return api.Note{Kind: api.NoteReset, Text: text + choose(r.To > r.From, ", so it skips the messages between.", ", so messages may come again.")}
 }
 
-// awaitsLongAckWait reports whether the oldest unacknowledged message waits for the end of a long ack wait, with a client that
-// shows no sign of working on it for the given time.
-func (f *Facts) awaitsLongAckWait(silence time.Duration) bool {
-	h := &f.Hold
-	return h.Count > 0 && h.Due.Sub(f.Now) >= longAckWait && (h.HasLeft || f.since(h.Since) >= silence)
-}
-
-func describeHold(f *Facts) (text, remedy string) {
-	h := &f.Hold
-	due := fmt.Sprintf("is delivered again only in %s (%s).", formatDuration(h.Due.Sub(f.Now)), describeAckWait(f))
-	if !h.IsKnown {
-		return fmt.Sprintf("message %d has had no answer for %s, and %s", h.Seq, formatDuration(f.since(h.Since)), due),
-			"Check whether a client hangs. Lower ack_wait, so that another gets its messages sooner, and report progress (+WPI) during long work."
-	}
-	text = lowerFirst(nameClient(&Drop{Client: h.Client})) + choose(h.HasLeft, " has disconnected with ", " holds ")
-	if h.Count == f.Unacked && h.Count > 1 {
-		text += "all " + formatCount(h.Count) + " unacknowledged messages"
-	} else {
-		text += countMessages(h.Count)
-	}
-	text += fmt.Sprintf(". Message %d has had no answer for %s, and %s", h.Seq, formatDuration(f.since(h.Since)), due)
-	return text, choose(h.HasLeft, "Let clients NAK what they hold before they stop.", "Check whether that client hangs, or fails to acknowledge; a restart does not free its messages.") +
-		" Lower ack_wait, so that another client gets them sooner, and fetch fewer at a time."
-}
-
-func describeAckWait(f *Facts) string {
-	if b := f.Config.BackOff; len(b) > 0 {
-		var steps []string
-		for _, d := range b {
-			steps = append(steps, d.String())
-		}
-		return "backoff " + listSome(steps)
-	}
-	return "ack_wait " + f.Config.AckWait.String()
-}
-
-func noteHold(f *Facts) api.Note {
-	if !f.awaitsLongAckWait(longHold) {
+func noteSharedSubject(f *Facts) api.Note {
+	if !f.SharesDeliverSubject {
 		return api.Note{}
 	}
-	n := api.Note{Kind: api.NoteHeld}
-	n.Text, n.Remedy = describeHold(f)
-	return n
+	other := choose(f.SharingConsumer == "", "a consumer of another stream", "the consumer "+plain(f.SharingConsumer))
+	return api.Note{
+		Kind: api.NoteShared, Text: other + " has the same deliver subject, so the subscribers of each get the messages of both.",
+		Remedy: "Unless that is intended, give each consumer a deliver_subject of its own. An update can change it only while it has no subscriber.",
+	}
 }
 
 func noteRedelivery(f *Facts) api.Note {

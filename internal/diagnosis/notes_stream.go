@@ -48,7 +48,7 @@ func NoteStream(f *StreamFacts, showsMessages bool) (notes []api.Note) {
 	if n := f.Unclaimed; n > 0 {
 		notes = append(notes, api.Note{
 			Kind: api.NoteUnclaimed, Text: fmt.Sprintf("the stream is a work queue, and has %s that no consumer's filter matches.", countMessages(n)),
-			Remedy: "Add a consumer for their subjects, or widen a filter.",
+			Remedy: "Add a consumer for their subjects. One that gets a wider filter does not go back to the messages that it has passed.",
 		})
 	}
 	if age := f.Now.Sub(f.MemorySince); !f.MemorySince.IsZero() && age < RoutineMemory && f.Created.Sub(f.MemorySince) < StartupWindow {

@@ -20,33 +20,41 @@ type workload struct {
 
 // simulate runs w for a while, and returns how often each cause was the answer from the given time on.
 func (w workload) simulate(r *rand.Rand, from time.Duration) (causes map[api.Cause]int, total int) {
-	const tick, ticksPerQuestion, length = 2 * time.Millisecond, 23, 25 * time.Second
+	const tick, ticksPerQuestion, length = 100 * time.Millisecond, 23, 15 * time.Minute
 	jitter := func(d time.Duration) time.Duration { return time.Duration(float64(d) * (0.95 + r.Float64()/10)) }
 	each := func(n int, perSecond float64) time.Duration {
 		return jitter(time.Duration(float64(n) / perSecond * 1e9))
 	}
-	f := &Facts{Config: &api.ConsumerConfig{AckPolicy: api.AckExplicit, AckWait: time.Minute}, Waiting: uint64(w.backlog), LastPull: now}
+	f := &Facts{Config: &api.ConsumerConfig{AckPolicy: api.AckExplicit, AckWait: time.Minute}, Waiting: uint64(w.backlog)}
 	var progress Progress
 	var counts Sample
-	var nextArrival, nextAck time.Duration
+	var rhythm Rhythm
+	var nextArrival, nextAck, lastArrival, lastSign time.Duration
+	showLife := func(t time.Duration) {
+		rhythm.Record(int64(t), t-lastSign)
+		lastSign = t
+	}
 	nextFetch := time.Duration(r.Float64() * float64(w.period))
 	causes = make(map[api.Cause]int)
 	for t := time.Duration(0); t < length; t += tick {
 		f.Now, counts.At = now.Add(t), int64(t)
 		for ; nextArrival <= t; nextArrival += each(w.burst, w.rate) {
-			progress.RecordArrival(counts, f.Waiting == 0 && f.Unacked == 0)
-			counts.Arrived, f.Waiting, f.LastArrival = counts.Arrived+int64(w.burst), f.Waiting+uint64(w.burst), f.Now
+			progress.RecordArrival(counts, SampleInterval(f.Config.AckWait, rhythm.LongestGap()), f.Waiting == 0 && f.Unacked == 0)
+			counts.Arrived, f.Waiting, lastArrival = counts.Arrived+int64(w.burst), f.Waiting+uint64(w.burst), t
 		}
 		for ; f.Unacked > 0 && nextAck <= t; nextAck += each(1, w.capacity) {
-			counts.Finished, f.Unacked, f.LastAck, f.LastAnswer = counts.Finished+1, f.Unacked-1, f.Now, f.Now
+			counts.Finished, f.Unacked = counts.Finished+1, f.Unacked-1
+			showLife(t)
 		}
 		if f.Unacked == 0 && nextFetch <= t {
 			f.Unacked = min(w.batch, int(f.Waiting))
-			f.Waiting, f.LastPull, f.LastDelivery = f.Waiting-uint64(f.Unacked), f.Now, f.Now
+			f.Waiting -= uint64(f.Unacked)
+			showLife(t)
 			nextFetch, nextAck = t+jitter(w.period), t+each(1, w.capacity)
 		}
 		if t >= from && t/tick%ticksPerQuestion == 0 {
 			f.Progress, f.IsWorkedOn = progress.EndingWith(counts), f.Unacked > 0
+			f.Silence = Silence{Client: t - lastSign, Arrival: t - lastArrival, LongestGap: rhythm.LongestGap()}
 			causes[Diagnose(f).Cause]++
 			total++
 		}
@@ -64,17 +72,17 @@ func newRand(t *testing.T) (r *rand.Rand, between func(low, high float64) float6
 // [I-10]
 func TestWorkersThatKeepUpAreHealthyAtEveryMoment(t *testing.T) {
 	r, between := newRand(t)
-	for i := range 400 {
-		w := workload{rate: between(2, 400), burst: 1, batch: 1 << 20}
+	for i := range 200 {
+		w := workload{rate: between(0.1, 20), burst: 1, batch: 1 << 20}
 		switch i % 4 {
 		case 0: // it takes everything now and then, at once
-			w.capacity, w.period = w.rate*between(20, 500), time.Duration(between(0.2, 4.5)*1e9)
+			w.capacity, w.period = w.rate*between(20, 500), time.Duration(between(1, 55)*1e9)
 		case 1: // or needs a good part of the time for that
-			w.capacity, w.period = w.rate*between(2, 20), time.Duration(between(0.2, 4.5)*1e9)
+			w.capacity, w.period = w.rate*between(2, 20), time.Duration(between(1, 55)*1e9)
 		case 2: // it works off an old backlog
-			w.capacity, w.batch, w.backlog = w.rate*between(1.5, 4), 100, r.IntN(5000)
+			w.capacity, w.batch, w.backlog = w.rate*between(1.5, 4), 100, r.IntN(2000)
 		case 3: // the messages come in bursts
-			w.capacity, w.batch, w.burst = w.rate*between(1.5, 4), 100, 1+int(w.rate*between(0.1, 5))
+			w.capacity, w.batch, w.burst = w.rate*between(1.5, 4), 100, 1+int(w.rate*between(1, 200))
 		}
 		if causes, total := w.simulate(r, 0); causes[api.CauseHealthy] != total {
 			t.Errorf("%+v: %v", w, causes)
@@ -85,16 +93,16 @@ func TestWorkersThatKeepUpAreHealthyAtEveryMoment(t *testing.T) {
 // [I-10]
 func TestSlowWorkersFallBehind(t *testing.T) {
 	r, between := newRand(t)
-	for i := range 200 {
-		w, from := workload{rate: between(20, 400), burst: 1, batch: 1 + r.IntN(500)}, 2*time.Second
+	for i := range 100 {
+		w, from := workload{rate: between(1, 20), burst: 1, batch: 1 + r.IntN(500)}, 90*time.Second
 		switch w.capacity = w.rate * between(0.15, 0.8); i % 4 {
 		case 1:
 			w.backlog = r.IntN(100_000)
 		case 2: // it takes a part of the messages at once
-			w.period, w.capacity, from = time.Duration(between(0.1, 1.5)*1e9), w.rate*100, 10*time.Second
+			w.period, w.capacity, from = time.Duration(between(2, 30)*1e9), w.rate*100, 5*time.Minute
 			w.batch = 1 + int(w.rate*w.period.Seconds()*between(0.1, 0.5))
 		case 3: // it needs seconds for each
-			w.capacity, w.batch, from = between(0.15, 1), 1, 15*time.Second
+			w.capacity, w.batch, from = between(0.02, 0.5), 1, 8*time.Minute
 		}
 		if causes, total := w.simulate(r, from); causes[api.CauseFallingBehind] < total*95/100 {
 			t.Errorf("%+v: %v", w, causes)
@@ -105,23 +113,26 @@ func TestSlowWorkersFallBehind(t *testing.T) {
 func TestOnlyALagThatStillGrowsCounts(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		counts []int64 // pairs of arrived and finished messages, half a second apart
+		lags   []int64 // a sample interval apart, in each of which 100 messages arrive
 		silent time.Duration
 		want   bool
 	}{
-		{"a growing lag", []int64{0, 0, 50, 10, 100, 20, 150, 30}, 0, true},
-		{"after an older backlog", []int64{0, 1000, 50, 1010, 100, 1020, 150, 1030}, 0, true},
-		{"a burst that is worked off", []int64{0, 0, 1000, 100, 1001, 200, 1002, 300}, 0, false},
-		{"a burst after keeping up", []int64{0, 0, 10, 10, 20, 20, 1000, 30}, 0, false},
-		{"the publishers have stopped", []int64{0, 0, 50, 10, 100, 20, 150, 30}, 2 * time.Second, false},
+		{"a growing lag", []int64{0, 50, 100, 150, 200, 250, 300}, 0, true},
+		{"not yet for a minute", []int64{0, 50, 100, 150, 200, 250}, 0, false},
+		{"a lag that is worked off", []int64{0, 90, 180, 270, 250, 230, 210}, 0, false},
+		{"a burst after keeping up", []int64{1, 1, 1, 1, 1, 90, 180, 270, 360}, 0, false},
+		{"the worker has stopped", []int64{0, 50, 150, 250, 350, 450, 550}, 0, false},
+		{"the publishers have stopped", []int64{0, 50, 100, 150, 200, 250, 300}, time.Minute, false},
 	} {
 		var p Progress
 		var s Sample
-		for i := 0; i < len(c.counts); i += 2 {
-			s = Sample{At: int64(i/2) * int64(sampleInterval), Arrived: c.counts[i], Finished: c.counts[i+1]}
-			p.RecordArrival(s, false)
+		interval := SampleInterval(0, 0)
+		for i, lag := range c.lags {
+			s = Sample{At: int64(i) * int64(interval), Arrived: 100 * int64(i), Finished: 100*int64(i) - lag}
+			p.RecordArrival(s, interval, false)
 		}
-		if f := (Facts{Now: now, Waiting: 100, LastArrival: ago(c.silent), Progress: p.EndingWith(s)}); f.isFallingBehind() != c.want {
+		f := Facts{Config: new(api.ConsumerConfig), Waiting: 100, Silence: Silence{Arrival: c.silent}, Progress: p.EndingWith(s)}
+		if f.isFallingBehind() != c.want {
 			t.Errorf("%s: want %v", c.name, c.want)
 		}
 	}

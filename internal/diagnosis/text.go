@@ -15,12 +15,15 @@ import (
 // subject, because people would copy it along.
 
 func describePause(f *Facts) (text, remedy string) {
-	text = "it is paused"
+	text = countWaiting(f.Waiting)
 	if t := f.Config.PauseUntil; t != nil {
-		text += fmt.Sprintf(" until %s, for another %s", t.UTC().Format(time.RFC3339), formatDuration(t.Sub(f.Now)))
+		text += fmt.Sprintf(", and the pause lasts until %s, for another %s", t.UTC().Format(time.RFC3339), formatDuration(t.Sub(f.Now)))
 	}
-	return text + ", and " + countWaiting(f.Waiting) + ".", fmt.Sprintf("Wait, or resume it: nats consumer resume %s %s", plain(f.Stream), plain(f.Consumer))
+	return text + ".", fmt.Sprintf("Wait, or resume it: nats consumer resume %s %s", plain(f.Stream), plain(f.Consumer))
 }
+
+// countGivenUp returns how many given-up messages the leader remembers, or the stored state has.
+func (f *Facts) countGivenUp() int { return max(f.GivenUpLately.Count, f.GivenUpStored) }
 
 // describeBacklog returns a sentence with the numbers of unacknowledged and waiting messages.
 func describeBacklog(f *Facts) string {
@@ -30,8 +33,9 @@ func describeBacklog(f *Facts) string {
 		return fmt.Sprintf("%s of %s messages are unacknowledged (max_ack_pending), and %s.", formatCount(f.Unacked), formatCount(f.MaxAckPending), behind)
 	case f.Unacked > 0:
 		return fmt.Sprintf("%s %s unacknowledged, and %s.", countMessages(f.Unacked), choose(f.Unacked == 1, "is", "are"), countWaiting(f.Waiting))
-	case f.GivenUp > 0:
-		return fmt.Sprintf("%s %s given up (max_deliver), and %s.", countMessages(f.GivenUp), choose(f.GivenUp == 1, "was", "were"), countWaiting(f.Waiting))
+	case f.countGivenUp() > 0:
+		n := f.countGivenUp()
+		return fmt.Sprintf("%s %s given up (max_deliver), and %s.", countMessages(n), choose(n == 1, "was", "were"), countWaiting(f.Waiting))
 	}
 	return countWaiting(f.Waiting) + "."
 }
@@ -79,7 +83,7 @@ func describeLostDelivery(f *Facts) (text, remedy string) {
 
 // refusalRemedies has, for a part of the status of a refused pull request, the setting that it conflicts with and the remedy.
 var refusalRemedies = []struct{ status, setting, remedy string }{
-	{"MaxWaiting", "max_waiting", "Raise the consumer's max_waiting, or let fewer pull requests wait at a time."},
+	{"MaxWaiting", "max_waiting", "Let fewer pull requests wait at a time, or create the consumer again with a higher max_waiting, which an update cannot change."},
 	{"MaxRequestBatch", "max_batch", "Pull smaller batches, or raise the consumer's max_batch."},
 	{"MaxRequestExpires", "max_expires", "Pull with a shorter expiry, or raise the consumer's max_expires."},
 	{"MaxRequestMaxBytes", "max_bytes", "Pull with a lower max_bytes, or raise the consumer's max_bytes."},
@@ -133,18 +137,24 @@ func describeAbsence(f *Facts) (text, remedy string) {
 		}
 		return text, "Start the client. If it runs, check that it subscribes to exactly that subject and queue group, and that permissions, imports and links allow that."
 	}
-	switch idle := f.idleFor(); {
-	case idle < f.since(time.Time{}):
-		text += "has pulled for " + formatDuration(idle) + "."
-	case !f.ResumedAt.IsZero():
-		text += "has pulled since the last restart or change of leader, " + formatDuration(f.since(f.ResumedAt)) + " ago."
-	default:
-		text += "is pulling."
-	}
-	if f.MayBeWorkedOn {
-		text += " Whether a client still works on the unacknowledged messages is unknown."
+	if text += describeSilentClients(f) + "."; f.MayBeWorkedOn {
+		text += " Whether a client still reports progress on the unacknowledged messages is unknown."
 	}
 	return text, "Start the client. If it runs, check that it pulls from this consumer, in this account and domain."
+}
+
+// describeSilentClients returns the words after "nobody".
+func describeSilentClients(f *Facts) string {
+	silence := formatDuration(f.Silence.Client)
+	switch {
+	case f.HasSeenClient():
+		return "has pulled for " + silence
+	case !f.ResumedAt.IsZero():
+		return "has pulled since the last restart or change of leader, " + silence + " ago"
+	case f.HasDelivered:
+		return "is pulling"
+	}
+	return "has pulled since it was created, " + silence + " ago"
 }
 
 const raiseSubscriptionLimit = "Raise the limit on subscriptions or use fewer, and let the client subscribe again."
@@ -168,9 +178,10 @@ func describeMissingSubscriber(f *Facts) string {
 
 func describeLateAcks(f *Facts) (text, remedy string) {
 	l := &f.Lateness
-	return fmt.Sprintf("acknowledgements arrive %s after the delivery, but ack_wait is %s, so messages are handled twice (%d were late).",
-			formatDuration(l.Took), formatDuration(l.AckWait), l.Count),
-		fmt.Sprintf("Raise ack_wait above %s, fetch fewer messages at a time, or report progress (+WPI) while working on one.", formatDuration(l.Took))
+	return fmt.Sprintf("acknowledgements arrive %s after the delivery, but %s is %s, so messages are %s (%d were late).",
+			formatDuration(l.Took), choose(len(f.Config.BackOff) > 0, "its time in backoff", "ack_wait"), formatDuration(l.AckWait),
+			choose(f.Config.MaxDeliver == 1, "given up before they are done", "handled twice"), l.Count),
+		fmt.Sprintf("Raise %s above %s, fetch fewer messages at a time, or report progress (+WPI) while working on one.", nameAckWait(f), formatDuration(l.Took))
 }
 
 func describeMaxAckPending(f *Facts) (text, remedy string) {
@@ -181,11 +192,26 @@ func describeMaxAckPending(f *Facts) (text, remedy string) {
 		failure, remedy := describeRedeliveries(f)
 		return text + " " + upperFirst(failure), remedy
 	}
-	if f.awaitsLongAckWait(0) && (f.Hold.IsKnown || f.since(f.Hold.Since) >= longHold) && (f.Hold.Count > f.Unacked/2 || !f.Hold.IsKnown) {
+	switch h := &f.Hold; {
+	case h.HasLeft && f.awaitsLongAckWait(0):
 		hold, remedy := describeHold(f)
-		return text + " " + upperFirst(hold), remedy + " Raise max_ack_pending only if clients need to hold more at a time."
+		return text + " " + upperFirst(hold), remedy
+	case h.IsKnown && h.Count > f.Unacked/2:
+		text += " " + upperFirst(describeHolder(f))
 	}
-	return text, "Make the client acknowledge or terminate each message, or raise max_ack_pending if it needs to hold more at a time."
+	return text, "Make the client acknowledge or terminate each message, or raise max_ack_pending if it needs to hold more at a time." + describeAckPendingCap(f)
+}
+
+// describeAckPendingCap returns a space and a sentence if another limit keeps max_ack_pending from being raised, or "".
+func describeAckPendingCap(f *Facts) string {
+	if f.AckPendingCap == 0 || f.MaxAckPending < f.AckPendingCap {
+		return ""
+	}
+	where := "the JetStream limits of the account or the server"
+	if s := f.StreamConfig; s != nil && s.ConsumerLimits.MaxAckPending == f.AckPendingCap {
+		where = "the stream's consumer_limits"
+	}
+	return fmt.Sprintf(" Before that, raise max_ack_pending in %s, which allow only %s.", where, formatCount(f.AckPendingCap))
 }
 
 func describeFlowControl(f *Facts) (text, remedy string) {
@@ -196,8 +222,10 @@ func describeFlowControl(f *Facts) (text, remedy string) {
 func describeRedeliveries(f *Facts) (text, remedy string) {
 	which := "these messages"
 	switch m := f.MostRepeated; {
-	case f.Repeated == 0:
+	case !f.IsLooping && f.GivenUpInARow >= minGivenUp:
 		text = countMessages(f.GivenUpInARow) + " in a row came again and again until max_deliver"
+	case !f.IsLooping:
+		text = countMessages(f.FailingInARow) + " in a row have failed, and none has succeeded for " + formatDuration(f.Silence.Failure)
 	case m.Seq == 0:
 		text = fmt.Sprintf("%s %s again and again", countMessages(f.Repeated), choose(f.Repeated == 1, "comes", "come"))
 	case f.Repeated == 1:
@@ -206,14 +234,17 @@ func describeRedeliveries(f *Facts) (text, remedy string) {
 	default:
 		text = fmt.Sprintf("%s come again and again, such as message %s with %s deliveries", countMessages(f.Repeated), nameMessage(m), formatCount(f.MostDeliveries))
 	}
-	if remedy = "Find out why the client fails on " + which + "."; f.Repeated > 0 {
-		remedy += " Let it terminate what it cannot handle (+TERM), or " + choose(f.Config.MaxDeliver > 0, "lower", "set") + " max_deliver."
+	if remedy = "Find out why the client fails on " + which + "."; f.IsLooping {
+		remedy += " Let it terminate what it cannot handle (+TERM), or " + choose(f.Config.MaxDeliver > 0, "lower", "set") + " max_deliver" +
+			choose(len(f.Config.BackOff) > 1, ", and give backoff no more steps than that.", ".")
 	}
-	switch {
-	case f.LastNak.After(f.LastTimeout):
+	switch isNak := f.LastNak.After(f.LastTimeout); {
+	case isNak && f.IsLastNakPlain && len(f.Config.BackOff) > 0:
+		return text + ", because the client refuses with NAK." + plainNakText, plainNakRemedy + " Find out why it fails on " + which + "."
+	case isNak:
 		text += ", because the client refuses with NAK"
 	case !f.LastTimeout.IsZero():
-		text += ", because no acknowledgement arrives within the ack_wait of " + formatDuration(f.Config.AckWait)
+		text += ", because no acknowledgement arrives in time (" + describeAckWait(f) + ")"
 	}
 	return text + ".", remedy
 }
@@ -256,12 +287,32 @@ func describeHealth(f *Facts) string {
 	switch {
 	case f.isForMQTT() && !f.IsBound:
 		return "its MQTT session is not connected, and " + countWaiting(f.Waiting+uint64(f.Unacked)) + "."
+	case f.Waiting > 0 && f.hasFinishedReader():
+		return fmt.Sprintf("nobody reads from it at present, and %s. Such a consumer is deleted %s after its reader has finished (inactive_threshold).",
+			countWaiting(f.Waiting), formatDuration(f.Config.InactiveThreshold))
 	case f.Waiting > 0 || f.Unacked > 0:
-		return describeBacklog(f)
-	case f.GivenUp > 0:
+		return describeBacklog(f) + describeActivity(f)
+	case f.countGivenUp() > 0:
 		return describeBacklog(f) + " " + describeIdleness(f)
 	}
 	return "no message waits or is unacknowledged. " + describeIdleness(f)
+}
+
+// describeActivity returns a space and a sentence for each thing that a healthy consumer with a backlog is doing.
+func describeActivity(f *Facts) (text string) {
+	normal := "; up to " + formatDuration(f.patience()) + " is normal for it."
+	switch {
+	case f.IsWorkedOn:
+		text = " It waits for its clients to finish, and last made progress " + formatDuration(f.Silence.Progress) + " ago."
+	case f.hasWork() && !f.Config.Push() && f.Pulls == 0:
+		text = " Nobody " + describeSilentClients(f) + normal
+	case f.hasWork():
+		text = " It last made progress " + formatDuration(f.Silence.Progress) + " ago."
+	}
+	if n := f.Repeated; n > 0 {
+		text += " " + countMessages(n) + choose(n == 1, " has", " have") + " failed more than once, and will be retried."
+	}
+	return text
 }
 
 // describeSettings returns a space and a sentence for each setting that keeps messages, or a part of them, from a healthy consumer.

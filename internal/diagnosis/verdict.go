@@ -1,20 +1,27 @@
 package diagnosis
 
-import "github.com/midge-nats/midge/jetstream/api"
+import (
+	"slices"
+
+	"github.com/midge-nats/midge/jetstream/api"
+)
 
 // Verdict returns the words between a consumer's name and the text of its diagnosis, such as "is stuck".
 func Verdict(s *api.ConsumerSummary) string {
-	switch {
-	case s.Cause == api.CauseFallingBehind:
-		return "is falling behind"
-	case s.Cause == api.CauseAckLate: // late acknowledgements count, so it makes progress
-		return "is repeating messages"
+	switch i := slices.IndexFunc(rules, func(r rule) bool { return r.cause == s.Cause }); {
+	case i >= 0:
+		return rules[i].verdict
 	case s.Cause != api.CauseHealthy:
-		return "is stuck"
+		return stuckVerdict
 	case !s.IsWell():
 		return "is not stuck"
 	case len(s.Unknown) > 0:
 		return "looks healthy"
 	}
 	return "is healthy"
+}
+
+// NeedsAttention reports whether somebody should look at a consumer with the given cause. A pause or a later start is intended.
+func NeedsAttention(cause api.Cause) bool {
+	return cause != api.CauseHealthy && cause != api.CausePaused && cause != api.CauseNotStarted
 }

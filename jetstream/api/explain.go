@@ -62,6 +62,9 @@ const (
 	NoteHeld       NoteKind = "held"
 	NoteTimedOut   NoteKind = "timed_out"
 	NotePaced      NoteKind = "paced"
+	NoteInProgress NoteKind = "in_progress"
+	NoteStranded   NoteKind = "stranded"
+	NoteShared     NoteKind = "shared"
 
 	NoteRefused    NoteKind = "refused"
 	NoteDuplicates NoteKind = "duplicates"

@@ -34,7 +34,7 @@ type ClientIdentity struct {
 type ConsumerMessageState struct {
 	Name  string        `json:"name"`
 	State DeliveryState `json:"state"`
-	// Time is when the message was given up or terminated or, if it is unacknowledged, when it was first delivered.
+	// Time is when the message was given up, terminated or acknowledged late or, if it is unacknowledged, when it was first delivered.
 	Time       *time.Time `json:"time,omitempty"`
 	Deliveries uint64     `json:"deliveries,omitempty"`
 	// NextDelivery is when an unacknowledged message is due again.

@@ -51,9 +51,15 @@ func startNotedShop(t *testing.T) string {
 	}
 	const next = "$JS.API.CONSUMER.MSG.NEXT.ORDERS.billing"
 	harness.Request(t, mailer, harness.Request(t, mailer, next, "1").Reply, "+TERM")
-	for _, nc := range []*nats.Conn{mailer, app, mailer} {
+	packer := harness.Connect(t, srv, nats.UserInfo("app", "p"), nats.Name(longClient))
+	for _, nc := range []*nats.Conn{mailer, packer, mailer} {
 		harness.Request(t, nc, next, "1")
 	}
+	// The holders leave while another client waits, so the consumer is stuck at once.
+	harness.Subscribe(t, app, "_INBOX.waiting")
+	harness.PublishMsg(t, app, &nats.Msg{Subject: next, Reply: "_INBOX.waiting"})
+	mailer.Close()
+	packer.Close()
 	if _, err := js.Publish(t.Context(), longSubject, nil, jetstream.WithMsgID(longID+"-2")); err == nil {
 		t.Fatal("the full stream has stored a message")
 	}

@@ -124,7 +124,7 @@ func TestAcknowledgedByAnotherInstance(t *testing.T) {
 func TestStuckConsumerIsExplained(t *testing.T) {
 	onOneAndThree(t, func(t *testing.T, s *system) {
 		stream := s.createStream(t, jetstream.StreamConfig{Name: "S"})
-		createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "idle"})
+		must[jetstream.PushConsumer](t)(stream.CreatePushConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "idle", DeliverSubject: "to"}))
 		s.publish(t, "S.a", "1")
 		s.publish(t, "S.a", "2")
 		explain := harness.StartCommand(t, "explain", "-s", s.servers[0].URL(), "--user", "app", "--password", "app", "--stream", "S", "--consumer", "idle")

@@ -105,7 +105,7 @@ func TestInvestigateCluster(t *testing.T) {
 	t.Run("removed by limits", func(t *testing.T) {
 		addStream(t, jetstream.StreamConfig{Name: "SMALL", MaxMsgs: 1}, jetstream.ConsumerConfig{Durable: "late"}, 2)
 		d := p.why(t, "SMALL-1", "stream_limits")
-		expectWhy(t, d, "max_msgs removed message 1 from stream SMALL before consumer late had handled it", "SMALL > late is stuck")
+		expectWhy(t, d, "max_msgs removed message 1 from stream SMALL before consumer late had handled it", "SMALL > late is not stuck")
 		if !strings.HasPrefix(d.Consumer.Address, "consumers/SHOP/SMALL/late") || d.Command != "midge find --stream SMALL --seq 1" {
 			t.Errorf("the link is %+v, and the command %q", d.Consumer, d.Command)
 		}

@@ -1,5 +1,5 @@
 // Package network tests whole JetStream servers on thin, long and silent links. The network, the disks and the clock are
-// simulated, so the tests can measure how well a link is used.
+// simulated, so the tests can measure how well a link is used, and watch consumers for an hour.
 package network
 
 import (

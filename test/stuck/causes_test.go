@@ -14,14 +14,16 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// causeTests bring about each cause but no_leader, and most of them end it again. [I-10]
+// causeTests bring about the causes that the server sees, and most of them end it again. Those that it infers from a long silence
+// need fake time; see test/network. [I-10]
 var causeTests = map[string]func(s *fixture){
 	"paused": func(s *fixture) {
 		s.consume(`,"pause_until":"2100-01-01T00:00:00Z"`)
 		s.publish("new", 2, 1)
-		if x := s.explain(api.CausePaused, "2100-01-01", "2 messages wait"); !slices.Equal(x.Also, []api.Cause{api.CauseNoClient}) {
+		if x := s.explain(api.CausePaused, "2100-01-01", "2 messages wait"); len(x.Also) > 0 {
 			s.Errorf("also: %v", x.Also)
 		}
+		s.expectOutput("--stream "+s.name+" --consumer c", 1, "c is paused: 2 messages wait")
 	},
 	"ack_denied": func(s *fixture) {
 		s.consume(`,"max_ack_pending":3`)
@@ -31,7 +33,7 @@ var causeTests = map[string]func(s *fixture){
 		s.answer(nc, "+ACK", msgs...)
 		x := s.expect(api.CauseAckDenied, "3 of 3 messages are unacknowledged (max_ack_pending), and 2 wait behind them",
 			`"noack-client" (user noack, on n`, "may not publish to $JS.ACK."+s.name+".c.> (", ".conf:11)")
-		if len(x.Pending) != 3 || !slices.Contains(x.Also, api.CauseMaxAckPending) {
+		if len(x.Pending) != 3 {
 			s.Fatalf("%+v", x)
 		}
 		p := x.Pending[0]
@@ -41,7 +43,7 @@ var causeTests = map[string]func(s *fixture){
 		}
 		text, _ := s.run("--stream", s.name, "--consumer", "c")
 		s.Log(text)
-		expectPhrases(s.T, text, s.name+" > c is stuck: 3 of 3", "them.\nThe client", "HELD BY", "o-3", "noack-client\n")
+		expectPhrases(s.T, text, s.name+" > c is stuck: 3 of 3", "them.\nThe client", "HELD BY", "o-3", "noack-client\n", ".conf:11).\nRemedy: Allow")
 		s.answer(s.admin, "+ACK", msgs...)
 		s.fetch(s.admin, 2)
 		s.expect(api.CauseHealthy)
@@ -87,7 +89,7 @@ var causeTests = map[string]func(s *fixture){
 		}
 		defer raw.Close()
 		fmt.Fprintf(raw, "CONNECT {\"user\":\"app\",\"pass\":\"app\"}\r\nSUB gone%s 1\r\nPUB %s%[1]s.c gone%[1]s 0\r\n\r\nUNSUB 1\r\n", s.name, api.Prefix+api.PullPrefix)
-		s.await("the pull has arrived", func(x *api.ConsumerExplanation) bool { return !strings.Contains(x.Text, "is pulling") })
+		s.await("the pull has arrived", func(x *api.ConsumerExplanation) bool { return !strings.Contains(x.Text, "since it was created") })
 		if x := s.ask(); x.Cause == api.CauseDeliveryLost {
 			s.Errorf("%+v", x)
 		}
@@ -103,7 +105,9 @@ var causeTests = map[string]func(s *fixture){
 	"delayed_nak": func(s *fixture) {
 		s.consume("")
 		s.publish("new", 2, 1)
-		s.answer(s.admin, "-NAK 1h", s.fetch(s.admin, 1)...)
+		nc := connect(s.T, s.server, "app")
+		s.answer(nc, "-NAK 1h", s.fetch(nc, 1)...)
+		nc.Close()
 		s.expect(api.CauseNoClient, "1 message waits")
 	},
 	"absurd_ack": func(s *fixture) {
@@ -167,7 +171,7 @@ var causeTests = map[string]func(s *fixture){
 		s.request("STREAM.MSG.DELETE."+s.name, `{"seq":3}`, new(api.SuccessResponse))
 		expectPhrases(s.T, s.ask().Text, "newest 2 messages do not match.") // no subjects without a permit
 		s.request("STREAM.PURGE."+s.name, `{"keep":1}`, new(api.SuccessResponse))
-		s.expect(api.CauseFilterMatchesNothing, s.name+".new")
+		s.expect(api.CauseHealthy, s.name+".new") // it is no misspelling
 	},
 	"slow_consumer": func(s *fixture) {
 		s.consume("")
@@ -222,12 +226,11 @@ var causeTests = map[string]func(s *fixture){
 		s.consume("")
 		s.explain(api.CauseHealthy)
 		s.publish("new", 3, 1)
-		s.explain(api.CauseNoClient, "3 messages wait")
+		s.explain(api.CauseHealthy, "3 messages wait", "Nobody has pulled since it was created")
 		nc := connect(s.T, s.server, "app")
-		held := s.fetch(nc, 1)
-		s.explain(api.CauseHealthy)
-		s.answer(nc, "+ACK", held...)
-		s.expect(api.CauseNoClient, "2 messages wait", "nobody has pulled for")
+		s.answer(nc, "+ACK", s.fetch(nc, 1)...)
+		nc.Close()
+		s.expect(api.CauseNoClient, "2 messages wait", "nobody has pulled for", "closed its connection")
 	},
 	"no_subscriber": func(s *fixture) {
 		s.consume(`,"deliver_subject":"to.STREAM","deliver_group":"workers"`)
@@ -253,12 +256,15 @@ var causeTests = map[string]func(s *fixture){
 		s.explain(api.CauseHealthy)
 	},
 	"max_ack_pending": func(s *fixture) {
-		s.consume(`,"max_ack_pending":2,"max_deliver":5`)
+		s.consume(`,"max_ack_pending":2,"max_deliver":5,"ack_wait":3600000000000`)
 		s.publish("new", 3, 1)
 		nc := connect(s.T, s.server, "app")
 		msgs := s.fetch(nc, 2)
-		s.explain(api.CauseMaxAckPending, "2 of 2 messages", "1 waits")
-		s.answer(nc, "+ACK", msgs[0])
+		s.explain(api.CauseHealthy, "2 of 2 messages", "1 waits")
+		s.pull(s.admin, "1")
+		nc.Close()
+		s.expect(api.CauseMaxAckPending, "has disconnected with all 2")
+		s.answer(s.admin, "+ACK", msgs[0])
 		s.expect(api.CauseHealthy)
 	},
 	"failing_message_at_the_limit": func(s *fixture) {
@@ -269,35 +275,22 @@ var causeTests = map[string]func(s *fixture){
 			s.answer(s.admin, "-NAK", s.fetch(s.admin, 1)...)
 		}
 		s.fetch(s.admin, 1)
-		x := s.expect(api.CauseMaxAckPending, "Message 2 ("+s.name+".new, id o-2) comes again", "3 deliveries", "NAK")
-		if expectPhrases(s.T, x.Remedy, "message 2", "+TERM"); strings.Contains(x.Remedy, "max_ack_pending") || !slices.Contains(x.Also, api.CauseRedelivering) {
+		x := s.expect(api.CauseRedelivering, "message 2 ("+s.name+".new, id o-2) comes again", "3 deliveries", "NAK")
+		if expectPhrases(s.T, x.Remedy, "message 2", "+TERM"); strings.Contains(x.Remedy, "max_ack_pending") {
 			s.Errorf("%+v", x)
 		}
-		expectPhrases(s.T, s.ask().Text, "Message 2 comes again") // no subject or id without a permit
+		expectPhrases(s.T, s.ask().Text, "message 2 comes again") // no subject or id without a permit
 	},
 	"many_pending": func(s *fixture) {
 		s.consume(`,"max_ack_pending":25`)
 		s.publish("new", 26, 1)
 		s.fetch(s.admin, 25)
-		if x := s.explain(api.CauseMaxAckPending); len(x.Pending) != 20 {
+		if x := s.explain(api.CauseHealthy); len(x.Pending) != 20 {
 			s.Errorf("the JSON has %d pending messages", len(x.Pending))
 		}
 		if text, _ := s.run("--stream", s.name, "--consumer", "c"); strings.Count(text, " o-") != 10 || !strings.Contains(text, "\nand 15 more\n") {
 			s.Error(text)
 		}
-	},
-	"flow_control": func(s *fixture) {
-		s.publish("new", 12, 256<<10)
-		nc := connect(s.T, s.server, "app")
-		sub := harness.Subscribe(s, nc, "to."+s.name)
-		s.consume(`,"deliver_subject":"to.STREAM","flow_control":true,"idle_heartbeat":60000000000,"ack_policy":"none"`)
-		s.expect(api.CauseFlowControl, "flow control request")
-		m := harness.Next(s, sub)
-		for len(m.Data) > 0 {
-			m = harness.Next(s, sub)
-		}
-		s.answer(nc, "", m)
-		s.expect(api.CauseHealthy)
 	},
 	"nak": func(s *fixture) {
 		s.consume("")
@@ -318,7 +311,7 @@ var causeTests = map[string]func(s *fixture){
 		s.consume(`,"ack_wait":100000000`)
 		s.publish("new", 1, 1)
 		s.pull(connect(s.T, s.server, "app"), "10000")
-		s.expect(api.CauseRedelivering, "ack_wait of 100ms")
+		s.expect(api.CauseRedelivering, "(ack_wait 100ms)")
 	},
 	"filter": func(s *fixture) {
 		s.consume(`,"filter_subject":"STREAM.craeted"`)
@@ -328,7 +321,7 @@ var causeTests = map[string]func(s *fixture){
 		}
 		s.explain(api.CauseFilterMatchesNothing, "nearest subjects are "+s.name+".created, ")
 		s.consume(`,"filter_subject":"STREAM.created"`)
-		s.explain(api.CauseNoClient)
+		s.fetch(s.admin, 1)
 	},
 	"start_seq": func(s *fixture) {
 		s.publish("new", 1, 1)
@@ -338,25 +331,6 @@ var causeTests = map[string]func(s *fixture){
 	"start_time": func(s *fixture) {
 		s.consume(`,"deliver_policy":"by_start_time","opt_start_time":"2100-01-01T00:00:00Z"`)
 		s.explain(api.CauseNotStarted, "2100-01-01")
-	},
-	"falling_behind": func(s *fixture) {
-		s.consume("")
-		nc := connect(s.T, s.server, "app")
-		var text string
-		s.await("it falls behind", func(x *api.ConsumerExplanation) bool {
-			s.publish("new", 4, 1)
-			s.answer(nc, "+ACK", s.fetch(nc, 1)...)
-			text = x.Text
-			return x.Cause == api.CauseFallingBehind
-		})
-		if s.Log(text); strings.Count(text, "messages/s") != 2 {
-			s.Errorf("want two rates: %s", text)
-		}
-		s.await("it no longer does", func(x *api.ConsumerExplanation) bool {
-			s.answer(nc, "+ACK", s.fetch(nc, 1)...)
-			s.publish("new", 1, 1)
-			return x.Cause == api.CauseHealthy
-		})
 	},
 }
 
@@ -401,10 +375,9 @@ func TestWorkingConsumersRaiseNoAlarm(t *testing.T) {
 	s.consume(`,"filter_subject":"STREAM.new","max_ack_pending":1`)
 	s.publish("other", 1, 1)
 	s.publish("new", 20, 1)
-	for i := range 20 {
-		began := time.Now()
+	for range 20 {
 		msgs := s.fetch(nc, 1)
-		if x := s.ask(); i > 0 && x.Cause != api.CauseHealthy && time.Since(began) < 400*time.Millisecond {
+		if x := s.ask(); x.Cause != api.CauseHealthy {
 			t.Fatalf("a busy consumer at its limit: %+v", x)
 		}
 		s.answer(nc, "+ACK", msgs...)
@@ -482,6 +455,59 @@ func TestDeniedSubscriptionsAreNamed(t *testing.T) {
 	s.consume("")
 	s.pull(connect(t, srv, "noinbox"), "1")
 	s.expect(api.CauseDeliveryLost, `"noinbox-client"`, ".conf:14)")
+}
+
+// The messages flow once the permission that the remedy names is given. [I-17]
+func TestRemediesForPermissions(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		user, denied, options string
+		cause                 api.Cause
+		remedy                string
+	}{
+		{"noack", `"$JS.ACK.>"`, "", api.CauseAckDenied, "in the publish permissions"},
+		{"nopull", `"$JS.API.CONSUMER.MSG.NEXT.>"`, "", api.CausePullRefused, "in the publish permissions"},
+		{"noinbox", `"_INBOX.>"`, "", api.CauseDeliveryLost, "subscribe to its inbox"},
+		{"nopush", `"to.>"`, `,"deliver_subject":"to.STREAM"`, api.CauseNoClient, "let the client subscribe again"},
+	} {
+		t.Run(c.user, func(t *testing.T) {
+			t.Parallel()
+			config := serverConfig(t, "n0", accounts)
+			srv := harness.StartBinary(t, config)
+			s := newFixture(t, connect(t, srv, "app"), srv, "")
+			s.consume(`,"ack_wait":3600000000000` + c.options)
+			s.publish("new", 1, 1)
+			nc := connect(t, srv, c.user)
+			received := make(chan *nats.Msg, 1)
+			var last *nats.Msg
+			work := func() {
+				inbox := nats.NewInbox()
+				if c.options != "" {
+					inbox = "to." + s.name
+				}
+				must(nc.ChanSubscribe(inbox, received))
+				if c.options == "" && last == nil {
+					s.pullTo(nc, inbox, "1")
+				}
+				select {
+				case last = <-received:
+				default:
+				}
+				if last != nil {
+					s.answer(nc, "+ACK", last)
+				}
+			}
+			s.await("the remedy is given", func(x *api.ConsumerExplanation) bool {
+				work()
+				return x.Cause == c.cause && strings.Contains(x.Remedy, c.remedy)
+			})
+			srv.Reload(t, strings.Replace(config, c.denied, `"unused"`, 1))
+			s.await("the message is handled", func(x *api.ConsumerExplanation) bool {
+				work()
+				return x.IsWell() && x.NumPending == 0 && x.NumAckPending == 0
+			})
+		})
+	}
 }
 
 func TestSubscriptionLimitIsNamed(t *testing.T) {

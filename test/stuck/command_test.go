@@ -48,7 +48,7 @@ func TestSubjectsNeedThePermissionToGetMessages(t *testing.T) {
 	srv := harness.StartBinary(t, serverConfig(t, "n0", accounts))
 	s := newFixture(t, connect(t, srv, "app"), srv, "")
 	s.consume("")
-	s.request("CONSUMER.CREATE."+s.name+".typo", fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":"typo","filter_subject":"%[1]s.x"}}`, s.name), new(api.ConsumerResponse))
+	s.request("CONSUMER.CREATE."+s.name+".typo", fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":"typo","filter_subject":"%[1]s.hsuh"}}`, s.name), new(api.ConsumerResponse))
 	if _, err := s.admin.RequestMsg(&nats.Msg{Subject: s.name + ".hush", Header: nats.Header{"Nats-Msg-Id": {"hush\x1b[2J"}}}, time.Minute); err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +96,7 @@ func TestListsFitASmallMaxPayload(t *testing.T) {
 		if i%2 == 0 {
 			return `,"deliver_policy":"new"`
 		}
-		return ""
+		return fmt.Sprintf(`,"deliver_subject":"to.%d"`, i)
 	})
 	s.consume("")
 	s.fetch(s.admin, 30)
@@ -161,13 +161,14 @@ func TestServersThatCannotExplain(t *testing.T) {
 			s.consume(`,"filter_subject":"STREAM.nwe","max_ack_pending":1`)
 			s.explain(api.CauseFilterMatchesNothing, s.name+".new")
 			s.consume(`,"filter_subject":"STREAM.new","max_ack_pending":1`)
-			if x := s.explain(api.CauseNoClient, "3 messages"); !slices.Contains(x.Unknown, api.CauseAckDenied) {
+			s.fetch(s.admin, 1)
+			if x := s.explain(api.CauseHealthy, "1 of 1"); !slices.Contains(x.Unknown, api.CauseAckDenied) {
 				t.Errorf("unknown: %v", x.Unknown)
 			}
-			s.fetch(s.admin, 1)
-			s.explain(api.CauseMaxAckPending, "1 of 1")
+			s.request("CONSUMER.DELETE."+s.name+".c", "", new(api.SuccessResponse))
+			s.consume(`,"deliver_subject":"to.STREAM"`)
 			out, status := s.run("--all-streams")
-			if expectPhrases(t, out, "> c  max_ack_pending", "could not check ack_denied"); status != 1 {
+			if expectPhrases(t, out, "> c  no_client", "3 messages wait", "Remedy: Start the client", "could not check ack_denied"); status != 1 {
 				t.Errorf("status %d", status)
 			}
 			if out, status := s.run("--stream", "ABSENT"); status != 2 {
@@ -193,7 +194,7 @@ func BenchmarkTenThousandConsumers(b *testing.B) {
 	})
 	for b.Loop() {
 		c := harness.StartCommand(b, "explain", "--server", srv.URL(), "--all-streams")
-		if status := c.Wait(b); status != 1 || strings.Count(c.Stdout(), "\n") != 10_000 {
+		if status := c.Wait(b); status != 0 || strings.Count(c.Stdout(), "\n") != 10_000 {
 			b.Fatalf("status %d", status)
 		}
 	}

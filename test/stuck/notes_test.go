@@ -136,10 +136,8 @@ func TestNotes(t *testing.T) {
 		"evicted": {`,"max_msgs":2`, func(s *fixture) {
 			s.consume("")
 			s.publish("new", 5, 1)
-			s.awaitCause(api.CauseNoClient)
 			out := s.expectNote(api.NoteRemoved, 1, "max_msgs removed 3 messages")
-			loss, _, _ := strings.Cut(out, "Cause:")
-			expectPhrases(s.T, loss, "Problem: the stream's max_msgs removed", "or raise the limit")
+			expectPhrases(s.T, out, "\nProblem: the stream's max_msgs removed", "or raise the limit")
 			s.handle(2)
 			s.expectNote(api.NoteRemoved, 0, "max_msgs removed 3 messages")
 		}},
@@ -155,13 +153,6 @@ func TestNotes(t *testing.T) {
 			s.handle(1)
 			s.request("STREAM.PURGE."+s.name, "", new(api.PurgeResponse))
 			s.expectNote(api.NoteRemoved, 0, "a purge removed 99 messages")
-		}},
-		"hung": {"", func(s *fixture) {
-			s.consume(`,"max_ack_pending":2,"ack_wait":3600000000000`)
-			s.publish("new", 3, 1)
-			s.fetch(s.admin, 2)
-			x := s.expect(api.CauseMaxAckPending, `The client "app-client" (user app, on n0) holds all 2 unacknowledged messages`, "ack_wait 1h0m0s")
-			expectPhrases(s.T, x.Remedy, "hangs", "Lower ack_wait")
 		}},
 		"crashed": {"", func(s *fixture) {
 			s.consume(`,"ack_wait":3600000000000`)

@@ -37,9 +37,11 @@ func TestOnlyAcknowledgedMessagesAreCalledSo(t *testing.T) {
 			s.consume(`,"max_deliver":1`)
 			s.publish("new", 2, 1)
 			m := s.fetch(s.admin, 2)
-			s.answer(s.admin, "-NAK", m[0])
-			s.answer(s.admin, "+ACK", m...)
+			s.answer(s.admin, "-NAK", m...)
+			s.answer(s.admin, "+ACK", m[1])
 			s.expectStates(1, api.StateMaxDeliveries, api.StateAcknowledged)
+			s.expectOutput("--stream "+s.name+" --id o-2", 0, "acknowledged: late, after the consumer had given it up")
+			expectPhrases(s.T, s.ask().Text, "1 message was given up")
 		},
 		"ack_all": func(s *fixture) {
 			s.consume(`,"ack_policy":"all"`)

@@ -79,7 +79,7 @@ var graph = []layer{
 
 	// The storage packages deal with records, and do not depend on connections.
 	{packages: []string{"jetstream/api"}, mayImport: []string{"internal/pubsub/subject"}},
-	{packages: []string{"internal/diagnosis"}, mayImport: []string{"internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api"}},
+	{packages: []string{"internal/diagnosis"}, mayImport: []string{"internal/base/shell", "internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api"}},
 	{packages: []string{"internal/disclosure"}, mayImport: []string{"trace", "internal/pubsub/...", "jetstream/api"}},
 	{packages: []string{"internal/diagnosis/nearest"}, mayImport: []string{"conf"}},
 	{packages: []string{"jetstream/vfs"}},

@@ -72,6 +72,7 @@ func (c *Consumer) handleAck(m *Message) {
 			c.confirmAckIfMessageRemoved(t.StreamSeq, m.Reply)
 			return
 		}
+		c.recordProgress(true)
 		c.ack(t)
 	case bytes.HasPrefix(p, ackNak):
 		c.nak(t, bytes.TrimSpace(p[len(ackNak):]))
@@ -82,9 +83,11 @@ func (c *Consumer) handleAck(m *Message) {
 			c.confirmAckIfMessageRemoved(t.StreamSeq, m.Reply)
 			return
 		}
+		c.recordProgress(true)
 		c.handleTermAck(t, string(bytes.TrimSpace(p[len(ackTerm):])))
 	case bytes.HasPrefix(p, ackNext):
 		if !undelivered {
+			c.recordProgress(true)
 			c.ack(t)
 		}
 		pull := *m
@@ -211,9 +214,11 @@ func (c *Consumer) nak(t AckTokens, arg []byte) {
 			Advisory: ev, Stream: c.env.Stream, Consumer: c.name, ConsumerSeq: t.ConsumerSeq, StreamSeq: t.StreamSeq, Deliveries: count,
 		}
 	})
-	c.evidence.lastNak = c.env.Clock.Now()
+	delay := nakDelay(arg)
+	c.evidence.lastNak, c.evidence.isLastNakPlain = c.env.Clock.Now(), delay <= 0
+	c.recordFailure(t.StreamSeq, delay <= 0)
 	c.stream.TraceMessageAtSeq(events.Nak, t.StreamSeq, c.name, count)
-	if delay := nakDelay(arg); delay > 0 {
+	if delay > 0 {
 		c.recordDelayedNak(t.StreamSeq)
 		c.redelivery.removeFromQueue(t.StreamSeq)
 		c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+min(int64(delay), math.MaxInt64-c.env.Clock.Now()))
@@ -249,6 +254,7 @@ func (c *Consumer) extendAckWait(t AckTokens) {
 	if _, ok := c.state.State().GetPending(t.StreamSeq); !ok {
 		return
 	}
+	c.recordProgress(false)
 	c.redelivery.postpone(c, t.StreamSeq, c.env.Clock.Now()+int64(c.ackWait(c.countDeliveries(t.StreamSeq))))
 }
 

@@ -52,6 +52,7 @@ type Consumer struct {
 
 	// What the leader remembers in order to explain the consumer and its messages. [I-12]
 	evidence  evidence
+	activity  activity
 	outcomes  outcomes
 	holders   holders
 	incidents *incidents // nil until there is one

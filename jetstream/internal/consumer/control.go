@@ -198,6 +198,8 @@ func (c *Consumer) restartDeliveryAt(seq uint64) {
 	c.holders, c.lost = holders{}, lostDeliveries{}
 	c.evidence.progress, c.evidence.troubles, c.evidence.resumedDeliveries = nil, nil, 0
 	c.resetToStartAt(seq)
+	c.evidence.loopingSeq = 0
+	c.recordProgress(true)
 	c.push.unconfirmedBytes, c.push.flowReplySubject, c.push.flowRequestSeq = 0, "", 0
 	c.redelivery.stop(c)
 	c.redelivery = redeliveryState{}

@@ -18,23 +18,58 @@ const (
 	departureSlack = time.Second
 	// suspectMemory is how long the departure of a client counts that may have nothing to do with the consumer.
 	suspectMemory = time.Hour
+	// maxRemoteDepartures is how many departures from other servers a consumer remembers.
+	maxRemoteDepartures = 2 * maxClients
 )
 
-// recordRemoteDeparture keeps a notice about the client of the last delivery. If that is unknown, as in a queue group, any client
-// counts that has had a message.
+// recordRemoteDeparture keeps a notice about a client that has had a message. Where the holders are unknown, as in a queue group,
+// the notice itself has to show that.
 func (c *Consumer) recordRemoteDeparture(n *core.ConsumerNotice) {
-	t, ok := ParseAck([]byte(n.Subject))
+	ack, ok := ParseAck([]byte(n.Subject))
 	if !ok || n.Client == nil {
 		return
 	}
-	if last := c.holders.last; isNamed(last) {
-		ok = last.IsNamesake(n.Client) && last.Server == n.Client.Server
-	} else {
-		ok = c.isOwnAckSubject(n.Subject, t.StreamSeq)
+	isKnown := slices.ContainsFunc(c.holders.clients[:], func(id *core.ClientIdentity) bool { return id != nil && *id == *n.Client })
+	if !isKnown && !c.isOwnAckSubject(n.Subject, ack.StreamSeq) {
+		return
 	}
-	if ok {
-		c.evidence.ensureTroubles().remoteDeparture = &core.Departure{Client: n.Client, Why: drops.Closing(n.Reason), At: time.Now()}
+	t := c.evidence.ensureTroubles()
+	if len(t.remoteDepartures) == maxRemoteDepartures {
+		t.remoteDepartures = slices.Delete(t.remoteDepartures, 0, 1)
 	}
+	t.remoteDepartures = append(t.remoteDepartures, &core.Departure{Client: n.Client, Why: drops.Closing(n.Reason), At: time.Now()})
+}
+
+// findDeparture returns the end of a client's connection, on whichever server it was, or nil if none is known. id may be nil.
+func (c *Consumer) findDeparture(id *core.ClientIdentity) *core.Departure {
+	t := c.evidence.troubles
+	if id == nil || id.ConnID != 0 || t == nil {
+		return id.Departure()
+	}
+	for _, d := range slices.Backward(t.remoteDepartures) {
+		// Without the id of the connection, a namesake may have left. That is the best guess only for the last client.
+		if *d.Client == *id && (id.RemoteConnID != 0 || id == c.holders.last) {
+			return d
+		}
+	}
+	return nil
+}
+
+// isSinceSilence reports whether the departure d, which may be nil, is within a silence that lasts until now.
+func isSinceSilence(d *core.Departure, silence time.Duration) bool {
+	return d != nil && time.Since(d.At)-departureSlack <= silence
+}
+
+// haveClientsLeft reports whether the clients of the recent deliveries have all disconnected, and nobody has pulled or answered since.
+func (c *Consumer) haveClientsLeft(silence time.Duration) (isSilent bool) {
+	for _, id := range c.holders.clients {
+		d := c.findDeparture(id)
+		if id != nil && d == nil {
+			return false
+		}
+		isSilent = isSilent || isSinceSilence(d, silence)
+	}
+	return isSilent
 }
 
 // addDeparture adds how the last client has gone, and whether it is refused. If that is unknown, it adds the client of the account
@@ -49,13 +84,10 @@ func (c *Consumer) addDeparture(f *diagnosis.Facts, isOperator bool) {
 		}
 		return &diagnosis.Departure{Client: c.showClient(d.Client, isOperator), Why: d.Why, Age: time.Since(d.At), IsRefusal: d.IsRefusal}
 	}
-	isSinceLastUse := func(d *core.Departure) bool {
-		at := f.Now.Add(departureSlack - time.Since(d.At))
-		return at.After(f.LastPull) && at.After(f.LastDelivery)
-	}
-	acc, last := c.env.Account, c.holders.last.Departure()
-	if t := c.evidence.troubles; t != nil && (c.holders.last == nil || c.holders.last.ConnID == 0) {
-		last = t.remoteDeparture
+	isSinceLastUse := func(d *core.Departure) bool { return isSinceSilence(d, f.Silence.Client) || !f.HasSeenClient() }
+	acc, last := c.env.Account, c.findDeparture(c.holders.last)
+	if t := c.evidence.troubles; t != nil && len(t.remoteDepartures) > 0 && !isNamed(c.holders.last) {
+		last = t.remoteDepartures[len(t.remoteDepartures)-1]
 	}
 	if last != nil && !isSinceLastUse(last) {
 		last = nil

@@ -24,7 +24,9 @@ type evidence struct {
 	resumedDeliveries uint64 // the consumer sequence at that time
 
 	lastPull, lastAnswer, lastFirstDelivery int64
-	lastNak, lastTimeout, lastArrival       int64
+	lastNak, lastTimeout                    int64
+	isLastNakPlain                          bool   // it had no delay
+	loopingSeq                              uint64 // a message that has failed again and again, last without a delay; it may not be pending any more
 	lastFlowResponseTime, lastHandlingTime  time.Duration
 	lastUnreported                          int64 // when a delivery was last said to have gone to a server that sends no notices
 	hasDelivered                            bool  // with its present filter
@@ -38,7 +40,7 @@ type evidence struct {
 // troubles has the latest failure of each kind.
 type troubles struct {
 	ackDrop, deliveryDrop, pullDenial *drop
-	remoteDeparture                   *core.Departure // of a client of another server
+	remoteDepartures                  []*core.Departure // of clients of other servers, oldest first
 	lastUnreachablePull               int64
 	unreachableInbox                  string
 	refusal                           diagnosis.Refusal
@@ -68,18 +70,35 @@ func (c *Consumer) now() time.Time { return clock.UnixTime(c.env.Clock.Now()) }
 // recordArrivals counts n new messages that match the filter, and that are not yet in c.pending.
 func (c *Consumer) recordArrivals(n uint64) {
 	e, s := &c.evidence, c.takeSample()
-	e.progress.RecordArrival(s, c.pending.n == 0 && s.Finished == e.numDelivered)
+	interval := diagnosis.SampleInterval(c.cfg.AckWait, c.activity.rhythm.LongestGap())
+	isCaughtUp := c.pending.n == 0 && s.Finished == e.numDelivered
+	e.progress.RecordArrival(s, interval, isCaughtUp)
+	if isCaughtUp { // there was no progress to make
+		c.activity.progress = s.At
+	}
 	e.numArrived += int64(n)
-	e.lastArrival = s.At
+	c.activity.arrival = s.At
 }
 
 func (c *Consumer) takeSample() diagnosis.Sample {
-	return diagnosis.Sample{At: c.env.Clock.Now(), Arrived: c.evidence.numArrived, Finished: c.evidence.numDelivered - int64(c.state.State().NumPending())}
+	return diagnosis.Sample{At: c.env.Clock.Real.Now(), Arrived: c.evidence.numArrived, Finished: c.evidence.numDelivered - int64(c.state.State().NumPending())}
+}
+
+// recordPull is called for each pull request.
+func (c *Consumer) recordPull() {
+	c.evidence.lastPull = c.env.Clock.Now()
+	c.recordSignOfLife()
+}
+
+// recordWaitingPull notes that a client has been waiting until now, which is no gap in its rhythm.
+func (c *Consumer) recordWaitingPull() {
+	c.evidence.lastPull, c.activity.client = c.env.Clock.Now(), c.env.Clock.Real.Now()
 }
 
 // recordAnswer is called for each acknowledgement of any kind. It shows that the message and its answer have got through.
 func (c *Consumer) recordAnswer(seq uint64) {
 	c.evidence.lastAnswer = c.env.Clock.Now()
+	c.recordSignOfLife()
 	t := c.evidence.troubles
 	if t == nil {
 		return
@@ -114,8 +133,8 @@ func (e *evidence) isDelayedByNak(seq, deliveries uint64) bool {
 func (c *Consumer) findFailureOfDue(seq uint64) failure {
 	switch t := c.evidence.troubles; {
 	case c.evidence.isDelayedByNak(seq, c.countDeliveries(seq)):
-		return failedByNak
-	case c.outcomes.inherited.mayHave(seq), t != nil && seq <= t.delayedForgottenUpTo:
+		return failedByDelayedNak
+	case c.outcomes.inherited.mayHave(seq) && c.holders.find(seq).holder == nil, t != nil && seq <= t.delayedForgottenUpTo:
 		return failedSomehow
 	}
 	return failedByTimeout

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"iter"
 	"slices"
 	"time"
 
@@ -22,31 +23,25 @@ func (c *Consumer) Facts(isOperator bool) *diagnosis.Facts {
 	e, st, msgs := &c.evidence, c.state.State(), c.env.Messages.State()
 	f := &diagnosis.Facts{
 		Stream: c.env.Stream, Consumer: c.name, Config: c.cfg, Now: c.now(), ResumedAt: timeOrZero(e.resumedAt),
-		StreamConfig: c.stream.Config(), StreamFirstSeq: msgs.FirstSeq,
+		StreamConfig: c.stream.Config(), StreamFirstSeq: msgs.FirstSeq, StreamBytes: msgs.Bytes,
 		StreamMessages: msgs.Messages, StreamLastSeq: msgs.LastSeq, StartSeq: c.startSeq, HasDelivered: e.hasDelivered,
-		Waiting: c.numPending(), Unacked: st.NumPending(), MaxAckPending: max(c.maxAckPending, 0),
+		Waiting: c.numPending(), Unacked: st.NumPending(), MaxAckPending: max(c.maxAckPending, 0), AckPendingCap: c.findAckPendingCap(),
 		IsPaused: c.Paused(), IsBound: c.push.hasInterest, Pulls: c.pulls.len(), ArePullsHeld: c.pulls.areHeldByPriority(c),
 		LastPull: timeOrZero(e.lastPull), LastDelivery: c.lastDeliveryTime, LastAck: c.lastAckTime, LastAnswer: timeOrZero(e.lastAnswer),
-		LastFirstDelivery: timeOrZero(e.lastFirstDelivery), LastNak: timeOrZero(e.lastNak), LastTimeout: timeOrZero(e.lastTimeout),
-		LastArrival: timeOrZero(e.lastArrival), LastFlowResponseTime: e.lastFlowResponseTime, LastHandlingTime: e.lastHandlingTime,
+		Silence: c.measureSilence(), IsLooping: c.isLooping(), IsLastNakPlain: e.isLastNakPlain, LastNak: timeOrZero(e.lastNak), LastTimeout: timeOrZero(e.lastTimeout),
+		LastFlowResponseTime: e.lastFlowResponseTime, LastHandlingTime: e.lastHandlingTime,
 		RemovesConsumed: c.stream.Config().Retention != api.LimitsRetention, Progress: e.progress.EndingWith(c.takeSample()),
 	}
-	f.HasClientLeft = c.env.Account.HasLeft(c.holders.last) && !f.LastPull.After(f.LastDelivery)
+	f.HasClientLeft = c.haveClientsLeft(f.Silence.Client)
 	// This spares most consumers that have caught up the search, which passes over the subjects whose messages have expired.
 	isLastDeliveryStored := e.hasDelivered && e.lastFirstDelivery != 0 && st.Delivered.Stream >= msgs.FirstSeq && msgs.Deleted == 0
 	f.MatchesNothing = f.MayMatchNothing() && !isLastDeliveryStored && !c.matchesStoredMessage()
+	f.IsMisspelled = f.MayBeMisspelled() && diagnosis.LooksMisspelled(c.cfg.Filters(), c.eachSubject)
 	if p := &c.push; p.flowReplySubject != "" && p.isWindowFull() {
 		f.FlowRequested = f.Now.Add(time.Duration(p.flowRequestedAt - c.env.Clock.Real.Now()))
 	}
-	for i := range c.outcomes.endings {
-		if end := &c.outcomes.endings[i]; end.kind == endedByMaxDeliver {
-			at := clock.UnixTime(end.at)
-			if f.GivenUp++; end.deliveries >= diagnosis.MinFailures && at.After(f.LastAck) && f.Now.Sub(at) < diagnosis.GivenUpMemory {
-				f.GivenUpInARow++
-			}
-		}
-	}
 	c.addPendingFacts(f)
+	c.addGivenUp(f)
 	c.addTroubles(f, isOperator)
 	c.addMissingSubscriber(f, isOperator)
 	c.addDeparture(f, isOperator)
@@ -63,6 +58,52 @@ func (c *Consumer) matchesStoredMessage() bool {
 		return true
 	}
 	return false
+}
+
+// eachSubject returns the stream's subjects that match a filter.
+func (c *Consumer) eachSubject(filter string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for s := range c.env.Messages.Subjects(store.NewFilter(filter)) {
+			if !yield(s.Subject) {
+				return
+			}
+		}
+	}
+}
+
+// findAckPendingCap returns the highest max_ack_pending that the stream, the account and the server allow, or 0 if they allow any.
+func (c *Consumer) findAckPendingCap() int {
+	limit := max(c.env.MaxAckPending(), 0)
+	if own := c.stream.Config().ConsumerLimits.MaxAckPending; own > 0 && (limit == 0 || own < limit) {
+		return own
+	}
+	return limit
+}
+
+// CountStranded returns the number of stored messages that match the filter, but that the consumer neither needs nor will deliver.
+// On a work queue it has never delivered them, or they would be gone. Call it on the stream's goroutine.
+func (c *Consumer) CountStranded() uint64 {
+	st, first := c.state.State(), c.env.Messages.State().FirstSeq
+	if first >= c.NextSeq() {
+		return 0
+	}
+	// This counts a redelivered message twice if it is not examined, so the result errs on the low side.
+	needed := c.numPending() + uint64(st.NumPending()+len(st.Redelivered)-c.countRedeliveredPending())
+	matching := c.env.Messages.NumPending(c.filter, first)
+	return matching - min(matching, needed)
+}
+
+// countRedeliveredPending returns how many of the oldest unacknowledged messages have had several deliveries.
+func (c *Consumer) countRedeliveredPending() (n int) {
+	st, inspected := c.state.State(), 0
+	st.EachPending(func(p store.Pending) bool {
+		if st.Redelivered[p.StreamSeq] > 0 {
+			n++
+		}
+		inspected++
+		return inspected < maxInspectedPending && n < len(st.Redelivered)
+	})
+	return n
 }
 
 // CountUnmatched returns the number of stored messages after the consumer's position, or 0 if its filter matches one of them. It is
@@ -94,19 +135,25 @@ func (q *pullQueue) areHeldByPriority(c *Consumer) bool {
 
 // addPendingFacts adds the facts about the oldest unacknowledged messages.
 func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
-	inspected := 0
+	inspected, numAbandoned, isSilentSince := 0, 0, false
 	c.state.State().EachPending(func(p store.Pending) bool {
 		deliveries := c.countDeliveries(p.StreamSeq)
-		failures := deliveries - 1
-		if _, isQueued := c.redelivery.queued[p.StreamSeq]; isQueued {
+		failures, isDelayed := deliveries-1, c.evidence.isDelayedByNak(p.StreamSeq, deliveries)
+		switch _, isQueued := c.redelivery.queued[p.StreamSeq]; {
+		case isQueued:
 			f.Due++
 			failures++
-		} else if !f.IsWorkedOn && !c.evidence.isDelayedByNak(p.StreamSeq, deliveries) {
-			if holder := c.holders.find(p.StreamSeq).holder; holder == nil || holder.ConnID == 0 {
-				f.MayBeWorkedOn = true
+		case isDelayed:
+			failures++
+		case !f.IsWorkedOn && p.Time <= c.env.Clock.Now(): // a later time is that of a NAK's delay
+			if d := c.findDeparture(c.holders.find(p.StreamSeq).holder); d == nil {
+				f.IsWorkedOn = true
 			} else {
-				f.IsWorkedOn = !c.env.Account.HasLeft(holder)
+				numAbandoned, isSilentSince = numAbandoned+1, isSilentSince || isSinceSilence(d, f.Silence.Progress)
 			}
+		}
+		if p.StreamSeq > c.activity.deliveredAtAck && (isDelayed || failures >= diagnosis.MinFailures) {
+			f.FailingInARow++
 		}
 		if failures >= diagnosis.MinFailures {
 			if f.Repeated++; deliveries > f.MostDeliveries {
@@ -116,8 +163,30 @@ func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
 		inspected++
 		return inspected < maxInspectedPending
 	})
+	f.AreHoldersGone = numAbandoned == inspected && isSilentSince
 	if f.Unacked > inspected {
 		f.Due = max(f.Due, min(len(c.redelivery.queued), f.Unacked))
+	}
+}
+
+// addGivenUp adds the messages that have reached max_deliver. The stored state has them as counts of messages that are not pending.
+func (c *Consumer) addGivenUp(f *diagnosis.Facts) {
+	for i := range c.outcomes.endings {
+		e := &c.outcomes.endings[i]
+		isRecent := e.seq > c.activity.deliveredAtAck && f.Now.Sub(clock.UnixTime(e.at)) < diagnosis.RoutineMemory
+		if e.kind == endedByMaxDeliver && e.deliveries >= diagnosis.MinFailures && isRecent {
+			f.GivenUpInARow++
+		}
+	}
+	st := c.state.State()
+	f.GivenUpStored = max(len(st.Redelivered)-c.countRedeliveredPending()-max(f.Unacked-maxInspectedPending, 0), 0)
+	if f.GivenUpStored == 0 || len(st.Redelivered) > maxInspectedPending {
+		return
+	}
+	for seq := range st.Redelivered {
+		if _, isPending := st.GetPending(seq); !isPending {
+			f.LastGivenUpStored = max(f.LastGivenUpStored, seq)
+		}
 	}
 }
 
@@ -223,14 +292,14 @@ func (c *Consumer) addLostEvidence(f *diagnosis.Facts) {
 	if !c.cfg.Push() && f.LastPull.IsZero() {
 		f.Unchecked = append(f.Unchecked, api.CausePullRefused)
 	}
-	if f.Waiting > 0 && f.Now.Sub(f.ResumedAt) < diagnosis.ProgressWindow {
+	if f.Waiting > 0 && f.Now.Sub(f.ResumedAt) < diagnosis.MinPatience {
 		f.Unchecked = append(f.Unchecked, api.CauseFallingBehind)
 	}
-	if f.TrustsFilter() && f.LastFirstDelivery.IsZero() {
+	if f.TrustsFilter() && c.evidence.lastFirstDelivery == 0 {
 		f.Unchecked = append(f.Unchecked, api.CauseFilterMatchesNothing)
 	}
 	if len(f.Unchecked) > 0 {
-		f.UncheckedReason = "their evidence was lost in a restart or change of leader, " + f.Now.Sub(f.ResumedAt).Round(time.Second).String() + " ago"
+		f.UncheckedReason = "their evidence was lost in a restart, a change of leader or a step of the clock, " + f.Now.Sub(f.ResumedAt).Round(time.Second).String() + " ago"
 	}
 }
 

@@ -125,7 +125,7 @@ func (c *Consumer) TakeOver(h *Handover) {
 		}
 		q.list = append(q.list, p)
 		q.notifyPullsChanged(true)
-		c.evidence.lastPull = c.env.Clock.Now()
+		c.recordWaitingPull()
 	}
 	c.stream.WakeConsumer(c)
 }

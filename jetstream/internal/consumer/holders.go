@@ -30,6 +30,9 @@ const (
 	receiverMemory = 10 * time.Minute
 )
 
+// maxClients is how many of the connections that it has last delivered to a consumer remembers, to notice that all have ended.
+const maxClients = 8
+
 // receiver is a client, with the stream's time of the last delivery to it.
 type receiver struct {
 	client *core.ClientIdentity // see isNamed
@@ -44,7 +47,8 @@ type holders struct {
 	last        *core.ClientIdentity // who got the last delivery
 	hasGap      bool                 // a delivery after the last run was not recorded, so that run must not grow
 
-	receivers [maxReceivers]receiver // the latest first
+	receivers [maxReceivers]receiver           // the latest first
+	clients   [maxClients]*core.ClientIdentity // as receivers, but one for each connection
 }
 
 // RecordReceiver notes that the message at seq was sent to a client, which is nil if it is not known.
@@ -53,6 +57,7 @@ func (c *Consumer) RecordReceiver(seq uint64, isFirst bool, to *core.ClientIdent
 	n := len(h.runs)
 	if h.last = to; to != nil {
 		h.addReceiver(to, now)
+		h.addClient(to)
 	}
 	switch {
 	case c.cfg.AckPolicy == api.AckNone:
@@ -80,6 +85,22 @@ func (h *holders) addReceiver(to *core.ClientIdentity, now int64) {
 		h.receivers[i] = h.receivers[i-1]
 	}
 	h.receivers[0] = receiver{to, now}
+}
+
+// addClient makes a client the first of the clients. One on another server has a stand-in for each of its inboxes, which share a
+// place once they are named.
+func (h *holders) addClient(to *core.ClientIdentity) {
+	i := 0
+	for ; i < maxClients-1; i++ {
+		old := h.clients[i]
+		if old == to || old == nil || (i > 0 && old.RemoteConnID != 0 && *old == *h.clients[0]) {
+			break
+		}
+	}
+	for ; i > 0; i-- {
+		h.clients[i] = h.clients[i-1]
+	}
+	h.clients[0] = to
 }
 
 // makeRoom reports whether n runs may be added. It drops the runs without pending messages before it lets the slice grow.

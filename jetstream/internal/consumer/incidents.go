@@ -56,6 +56,14 @@ func (c *Consumer) addIncidents(f *diagnosis.Facts, isOperator bool) {
 			f.Standby++
 		}
 	}
+	if c.cfg.Push() {
+		if other := c.env.Interest.findOther(c); other != nil {
+			f.SharesDeliverSubject = true
+			if other.env.Stream == c.env.Stream {
+				f.SharingConsumer = other.name
+			}
+		}
+	}
 	c.addHold(f, isOperator)
 }
 
@@ -69,6 +77,7 @@ func (c *Consumer) describeEndings(kind endingKind, isOperator bool) (d diagnosi
 	}
 	if last != nil {
 		d.At, d.Seq, d.Deliveries, d.Client = clock.UnixTime(last.at), last.seq, last.deliveries, c.showClient(last.holder, isOperator)
+		d.IsByPlainNak = last.failure == failedByNak
 		d.IsPartial = o.forgottenUpTo > 0 && o.endings[o.nextEnding].at > since
 	}
 	return d
@@ -88,7 +97,10 @@ func (c *Consumer) addHold(f *diagnosis.Facts, isOperator bool) {
 			holder = other
 			*h = diagnosis.Hold{
 				Count: 1, Seq: p.StreamSeq, Since: clock.UnixTime(p.Time), Due: timeOrZero(c.redelivery.dueAt(c, p)),
-				Client: c.showClient(holder, isOperator), IsKnown: isNamed(holder), HasLeft: c.env.Account.HasLeft(holder),
+				Client: c.showClient(holder, isOperator), IsKnown: isNamed(holder), HasLeft: c.findDeparture(holder) != nil,
+			}
+			if first := c.holders.find(p.StreamSeq).firstDelivered; first != 0 && first < p.Time && c.countDeliveries(p.StreamSeq) == 1 {
+				h.Delivered = clock.UnixTime(first)
 			}
 		case h.IsKnown && other != nil && *other == *holder:
 			h.Count++
@@ -96,4 +108,19 @@ func (c *Consumer) addHold(f *diagnosis.Facts, isOperator bool) {
 		inspected++
 		return inspected < maxInspectedPending
 	})
+	if h.IsKnown && h.Count == f.Unacked && h.Count > 1 {
+		f.UnservedPulls = c.countPullsOfOthers(holder)
+	}
+}
+
+// countPullsOfOthers returns the number of waiting pull requests whose inbox is not known to be that of a client.
+func (c *Consumer) countPullsOfOthers(client *core.ClientIdentity) (n int) {
+	for _, p := range c.pulls.list[:min(c.pulls.len(), maxInspectedPending)] {
+		key := hashInbox(p.reply)
+		isNamedSo := slices.ContainsFunc(c.holders.inboxes, func(b *inbox) bool { return b.key == key && *b.client == *client })
+		if !isNamedSo && !c.env.Account.IsSubscriber(client, p.reply) {
+			n++
+		}
+	}
+	return n
 }

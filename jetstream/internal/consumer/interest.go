@@ -43,6 +43,18 @@ func (i *InterestNotifier) watch(c *Consumer) (stop func()) {
 	}
 }
 
+// findOther returns another push consumer of this server that has the deliver subject of c, or nil.
+func (i *InterestNotifier) findOther(c *Consumer) *Consumer {
+	i.mu.RLock()
+	defer i.mu.RUnlock()
+	for _, other := range i.watched[deliverSubject{c.env.Account.Name(), c.cfg.DeliverSubject}] {
+		if other != c {
+			return other
+		}
+	}
+	return nil
+}
+
 // SubscriptionChanged is called when a client or another server adds or removes a subscription.
 func (i *InterestNotifier) SubscriptionChanged(s *core.Subscription) {
 	i.RemoteInterestChanged(s.Account().Name(), s.Subject())

@@ -74,12 +74,15 @@ func (c *Consumer) recordAckAfterEnding(t AckTokens) {
 			return
 		}
 	}
-	if c.cfg.MaxDeliver <= 0 {
-		return
-	}
-	if e := c.outcomes.findEnding(t.StreamSeq); e != nil && e.kind == endedByMaxDeliver && c.evidence.lastTimeout >= e.at {
-		wait := c.ackWait(e.deliveries)
-		c.recordLateAck(wait+time.Duration(c.env.Clock.Now()-e.at), wait)
+	// Only giving up leaves the count of a message that is not pending.
+	switch e, count := c.outcomes.findEnding(t.StreamSeq), c.state.State().Redelivered[t.StreamSeq]; {
+	case e != nil && e.kind == endedByMaxDeliver:
+		if wait := c.ackWait(e.deliveries); e.failure == failedByTimeout {
+			c.recordLateAck(wait+time.Duration(c.env.Clock.Now()-e.at), wait)
+		}
+		e.kind, e.at = endedThenAcked, c.env.Clock.Now()
+	case e == nil && count > 0:
+		c.recordEnding(ending{seq: t.StreamSeq, deliveries: count, kind: endedThenAcked})
 	}
 }
 

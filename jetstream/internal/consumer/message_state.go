@@ -56,11 +56,15 @@ func (c *Consumer) describeEnding(s *api.ConsumerMessageState, e *ending) {
 		s.State, s.Detail = api.StateSettled, "it was given up or terminated once, and then the consumer went back to it"
 		return
 	case endedByMaxDeliver:
-		if s.State = api.StateMaxDeliveries; e.failure == failedByNak {
+		if s.State = api.StateMaxDeliveries; e.failure == failedByNak || e.failure == failedByDelayedNak {
 			s.LastFailure, s.Detail = api.FailedByNak, "the client refused the last one with NAK"
 		} else if e.failure == failedByTimeout {
 			s.LastFailure, s.Detail = api.FailedByTimeout, "no acknowledgement of the last one arrived in time; the ack wait is "+c.ackWait(e.deliveries).String()
 		}
+	case endedThenAcked:
+		s.State, s.Detail = api.StateAcknowledged, "late, after the consumer had given it up"
+		s.Time, s.Deliveries = new(clock.UnixTime(e.at)), e.deliveries
+		return
 	case endedByClient:
 		s.State, s.Reason = api.StateTerminated, e.reason
 	case endedByRemoval:
@@ -138,7 +142,9 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 			s.Holder = c.showClient(c.holders.find(seq).holder, true)
 		}
 	}
-	if s.State == api.StateSettled {
+	// The state keeps a given-up message while the stream has it, unless max_deliver is 1 on a limits stream; see stopRedelivery.
+	mayBeGivenUp := isGone || (c.cfg.MaxDeliver <= 1 && c.stream.Config().Retention == api.LimitsRetention)
+	if s.State == api.StateSettled && mayBeGivenUp {
 		s.Started = new(c.created.UTC())
 		if in := c.incidents; in != nil && !in.reset.At.IsZero() {
 			s.Started = new(in.reset.At.UTC())

@@ -103,6 +103,7 @@ func (c *Consumer) startTimersAndSubscribe() error {
 	c.backlog.retryTimer.Fire = func(int64) { c.retryBacklogged() }
 	c.readRetryTimer.Fire = func(int64) { c.stream.WakeConsumer(c) }
 	c.outcomes.beginTerm(c)
+	c.beginActivity()
 	c.redelivery.init(c)
 	c.pulls.init(c)
 	c.push.init(c)

@@ -32,6 +32,7 @@ const (
 	endedByMaxDeliver endingKind = iota
 	endedByClient                // with +TERM
 	endedByRemoval               // the stream removed the message
+	endedThenAcked               // given up, but the client's acknowledgement came after that
 	endedThenRepeated            // one of the others, but a reset or a rollback has undone it
 )
 
@@ -51,6 +52,7 @@ type failure uint8
 const (
 	failedSomehow failure = iota
 	failedByNak
+	failedByDelayedNak
 	failedByTimeout
 )
 

@@ -102,7 +102,7 @@ func (c *Consumer) handlePull(m *Message) {
 	}
 	c.env.Strays.noteNewPull(m.Reply)
 	r, plain, err := parsePull(m.Payload)
-	c.evidence.lastPull = c.env.Clock.Now()
+	c.recordPull()
 	if why := c.pullErrorStatus(m, &r, plain, err); why != "" {
 		c.recordRefusal(diagnosis.Refusal{Status: redact.Truncate(why)})
 		c.sendStatus(m.Reply, why)
@@ -360,7 +360,7 @@ func (q *pullQueue) expire(c *Consumer, now int64) {
 			q.remove(i)
 			c.lastUsed = now
 			if c.endPullWithStatus(p, "408 Request Timeout") {
-				c.evidence.lastPull = c.env.Clock.Now()
+				c.recordWaitingPull()
 			}
 			continue
 		}

@@ -88,6 +88,7 @@ func (p *pushState) checkInterest() {
 	p.hasInterest = bound
 	if bound {
 		p.unconfirmedBytes, p.flowReplySubject, p.inbox = 0, "", nil
+		c.activity.progress = c.env.Clock.Real.Now() // the new subscriber gets its time
 		p.armHeartbeat()
 		c.stream.WakeConsumer(c)
 	}
@@ -247,6 +248,7 @@ func (c *Consumer) handleFlowResponse(m *Message) {
 		return
 	}
 	if c.cfg.AckPolicy == api.AckFlowControl {
+		c.recordProgress(true)
 		c.ackFromFlowResponse(m.Header)
 	}
 	c.evidence.lastFlowResponseTime = time.Duration(c.env.Clock.Real.Now() - p.flowRequestedAt)

@@ -140,11 +140,12 @@ func (r *redeliveryState) queueExpired(c *Consumer, now int64) {
 // queueAndSetTimer queues the due messages for redelivery, and sets the timer to the earliest remaining deadline.
 func (r *redeliveryState) queueAndSetTimer(c *Consumer, due []uint64) {
 	for _, seq := range due {
-		// The end of a NAK's delay is no timeout, but looks like one.
-		if p, _ := c.state.State().GetPending(seq); c.evidence.lastNak < min(p.Time, c.lastDeliveryTime.UnixNano()) || c.evidence.lastNak == 0 {
+		how := c.findFailureOfDue(seq)
+		if how == failedByTimeout {
 			c.evidence.lastTimeout = c.env.Clock.Now()
 		}
-		r.queueOrGiveUp(c, seq, c.findFailureOfDue(seq))
+		c.recordFailure(seq, how == failedByTimeout && len(c.cfg.BackOff) == 0)
+		r.queueOrGiveUp(c, seq, how)
 	}
 	next := r.scanAt
 	if len(r.deadlines) == 0 {

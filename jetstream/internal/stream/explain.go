@@ -70,6 +70,9 @@ func (s *Stream) ConsumerFacts(c *consumer.Consumer, asker disclosure.Asker) *di
 	f := c.Facts(asker.SeesClients())
 	f.HidesSubjects = !asker.SeesContent()
 	f.Predecessor = s.findDeletion(c.Name(), asker)
+	if s.mayCountClaims() {
+		f.Stranded = c.CountStranded()
+	}
 	if s.needsOnlyLatestValues(c.Name()) {
 		f.Losses = slices.DeleteFunc(f.Losses, func(l diagnosis.Loss) bool {
 			return l.Cause == api.RemovedByMaxMsgsPerSubject || l.Cause == api.RemovedByRollup
@@ -121,22 +124,26 @@ func (s *Stream) SoleServerStart() time.Time {
 	return s.Env.Started
 }
 
+// mayCountClaims reports whether the stream is a work queue in which each message is for one consumer and is removed when that has
+// finished it, and whether it is small enough to match its subjects.
+func (s *Stream) mayCountClaims() bool {
+	return s.Config().Retention == api.WorkQueueRetention && len(s.consumers) <= maxClaimFilters && len(s.offlineReasons) == 0 &&
+		!s.hasSourcingConsumers() && s.Messages.State().Subjects <= maxClaimSubjects
+}
+
 // countUnclaimed returns how many messages of a work queue with consumers match none of their filters, or 0 if that is too costly.
 func (s *Stream) countUnclaimed() uint64 {
-	if s.Config().Retention != api.WorkQueueRetention || len(s.consumers) == 0 || len(s.consumers) > maxClaimFilters || len(s.offlineReasons) > 0 {
+	if len(s.consumers) == 0 || !s.mayCountClaims() {
 		return 0
 	}
 	var filters []string
 	for _, c := range s.consumers {
 		filters = append(filters, c.Filters()...)
 	}
-	if len(filters) > maxClaimFilters || s.hasSourcingConsumers() || slices.Contains(filters, ">") { // only those of sourcing overlap
+	if len(filters) > maxClaimFilters || slices.Contains(filters, ">") {
 		return 0
 	}
 	st := s.Messages.State()
-	if st.Subjects > maxClaimSubjects {
-		return 0
-	}
 	return st.Messages - min(st.Messages, s.Messages.NumPending(store.NewFilter(filters...), st.FirstSeq))
 }
 

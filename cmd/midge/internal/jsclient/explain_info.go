@@ -5,6 +5,7 @@ package jsclient
 import (
 	"context"
 	"errors"
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -147,9 +148,22 @@ func (x *infoExplainer) checkFilter(ctx context.Context, f *diagnosis.Facts) {
 		return
 	}
 	if x.numComparisons += len(x.subjects); x.numComparisons > maxFilterComparisons {
+		f.Unchecked = append(f.Unchecked, api.CauseFilterMatchesNothing)
 		return
 	}
+	f.IsMisspelled = f.MayBeMisspelled() && diagnosis.LooksMisspelled(filters, x.eachSubject)
 	if x.isRedacted = !x.client.MayReadMessages(ctx, x.stream); !x.isRedacted {
 		f.NearestSubjects = nearest.Subjects(filters, x.subjects)
+	}
+}
+
+// eachSubject returns the stream's subjects that match a filter.
+func (x *infoExplainer) eachSubject(filter string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, s := range x.subjects {
+			if subject.Matches(s, filter) && !yield(s) {
+				return
+			}
+		}
 	}
 }

@@ -1,0 +1,77 @@
+package consumer
+
+// This file measures for how long a consumer's clients have been silent, and what is usual for them. It is on the hot path. [I-16]
+
+import (
+	"time"
+
+	"github.com/midge-nats/midge/internal/diagnosis"
+)
+
+// activity has the times of a consumer's last events. They are of the Real timeline, so that neither a step of the wall clock nor
+// a test server's advance looks like silence.
+type activity struct {
+	client, progress, arrival int64 // see diagnosis.Silence
+	firstFailure              int64
+	hasFailed                 bool // firstFailure is set
+	rhythm                    diagnosis.Rhythm
+	// deliveredAtAck is the last sequence that had been delivered when a message was last acknowledged.
+	deliveredAtAck uint64
+}
+
+// beginActivity makes all silences begin now.
+func (c *Consumer) beginActivity() {
+	now, st := c.env.Clock.Real.Now(), c.state.State()
+	c.activity = activity{client: now, progress: now, arrival: now, deliveredAtAck: st.Delivered.Stream}
+	if st.AckFloor.Stream+uint64(st.NumPending()) == st.Delivered.Stream { // none above the floor is acknowledged
+		c.activity.deliveredAtAck = st.AckFloor.Stream
+	}
+}
+
+// recordSignOfLife is called when a client pulls or answers.
+func (c *Consumer) recordSignOfLife() {
+	a, now := &c.activity, c.env.Clock.Real.Now()
+	a.rhythm.Record(now, time.Duration(now-a.client))
+	a.client = now
+}
+
+// recordProgress is called when a client has finished a message, or reports that it works on one.
+func (c *Consumer) recordProgress(isFinished bool) {
+	a := &c.activity
+	a.progress, a.hasFailed = c.env.Clock.Real.Now(), false
+	if isFinished {
+		a.deliveredAtAck = c.state.State().Delivered.Stream
+	}
+}
+
+// recordFailure is called when a delivery of the pending message at seq has failed. isHasty is set if it is known that nobody has
+// asked for a delay before the next one.
+func (c *Consumer) recordFailure(seq uint64, isHasty bool) {
+	if a := &c.activity; !a.hasFailed {
+		a.firstFailure, a.hasFailed = c.env.Clock.Real.Now(), true
+	}
+	e := &c.evidence
+	if !isHasty && e.loopingSeq == seq {
+		e.loopingSeq = 0
+	}
+	if isHasty && c.countDeliveries(seq) >= diagnosis.MinFailures && !c.isLooping() {
+		e.loopingSeq = seq
+	}
+}
+
+func (c *Consumer) isLooping() bool {
+	_, isPending := c.state.State().GetPending(c.evidence.loopingSeq)
+	return isPending
+}
+
+func (c *Consumer) measureSilence() diagnosis.Silence {
+	a, now := &c.activity, c.env.Clock.Real.Now()
+	s := diagnosis.Silence{
+		Client: time.Duration(now - a.client), Progress: time.Duration(now - a.progress), Arrival: time.Duration(now - a.arrival),
+		LongestGap: a.rhythm.LongestGap(),
+	}
+	if a.hasFailed {
+		s.Failure = time.Duration(now - a.firstFailure)
+	}
+	return s
+}

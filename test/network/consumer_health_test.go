@@ -1,0 +1,319 @@
+package network
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+const singleServer = `jetstream: enabled, accounts { APP { jetstream: enabled, users: [{user: app, password: x}] } }`
+
+// onOneAndThree runs a test in a bubble, with a single server and with a cluster. In the cluster, the clients' server is not the one
+// that createLedStream makes the leader.
+func onOneAndThree(t *testing.T, test func(t *testing.T, leader, clients *node)) {
+	t.Run("one", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			n := newSystem(t, singleServer).nodes[0]
+			test(t, n, n)
+		})
+	})
+	t.Run("three", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t)
+			test(t, c.nodes[0], c.nodes[1])
+		})
+	})
+}
+
+// createLedStream creates a stream with a replica on each server, which this one leads.
+func (n *node) createLedStream(name string, config object) {
+	if config["name"] = name; len(n.nodes) == 1 {
+		n.callAPI("STREAM.CREATE."+name, config)
+	} else {
+		n.createStream(name, config)
+	}
+}
+
+// connectAs returns a further connection, which ends with the test.
+func (n *node) connectAs(name string) *nats.Conn {
+	nc := testutil.Must(nats.Connect("", nats.InProcessServer(n.server), nats.UserInfo("app", "x"), nats.NoReconnect(), nats.Name(name)))
+	n.t.Cleanup(nc.Close)
+	return nc
+}
+
+// explain sends the request of midge explain for a stream, or for STREAM.CONSUMER.
+func (n *node) explain(name string, response any) {
+	n.t.Helper()
+	ctx, cancel := context.WithTimeout(n.t.Context(), requestTimeout)
+	defer cancel()
+	m, err := n.client.RequestWithContext(ctx, "$JS.API.STREAM.EXPLAIN."+name, nil)
+	if err != nil || strings.Contains(string(m.Data), `"error":`) || json.Unmarshal(m.Data, response) != nil {
+		n.t.Fatalf("explain %s: %v, %+v", name, err, m)
+	}
+}
+
+// application is a publisher and a worker that use nats.go as programs do.
+type application struct {
+	name    string
+	config  jetstream.ConsumerConfig
+	backlog int
+	every   time.Duration // a job is published
+	work    func(w *worker)
+	// What midge explain says after isBroken has been set.
+	cause  api.Cause
+	phrase string
+}
+
+type worker struct {
+	jetstream.Consumer
+	ctx      context.Context
+	nc       *nats.Conn
+	isBroken *atomic.Bool
+}
+
+// rest reports whether the test still runs after d.
+func (w *worker) rest(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-w.ctx.Done():
+		return false
+	}
+}
+
+// fetchEach asks for one job at a time, until handle returns false.
+func (w *worker) fetchEach(handle func(jetstream.Msg) bool) {
+	for w.ctx.Err() == nil {
+		if m, err := w.Next(); err == nil && !handle(m) {
+			return
+		}
+	}
+}
+
+func (w *worker) fetchWaiting(limit int) (list []jetstream.Msg) {
+	if batch, err := w.FetchNoWait(limit); err == nil {
+		for m := range batch.Messages() {
+			list = append(list, m)
+		}
+	}
+	return list
+}
+
+func (w *worker) consume(handle jetstream.MessageHandler) {
+	defer testutil.Must(w.Consume(handle)).Stop()
+	<-w.ctx.Done()
+}
+
+func ackAll(list ...jetstream.Msg) {
+	for _, m := range list {
+		_ = m.Ack() // it fails only when the test has ended
+	}
+}
+
+// failsOn reports whether m is an early delivery of one of the few jobs that need four.
+func failsOn(m jetstream.Msg) bool {
+	return strings.HasSuffix(string(m.Data()), "0") && testutil.Must(m.Metadata()).NumDelivered < 4
+}
+
+var applications = []application{
+	{"films", jetstream.ConsumerConfig{AckWait: 5 * time.Minute}, 9, 5 * time.Minute, func(w *worker) {
+		w.fetchEach(func(m jetstream.Msg) bool { return w.rest(290*time.Second) && !w.isBroken.Load() && m.Ack() == nil })
+	}, api.CauseNoClient, "nobody has pulled for"},
+
+	{"backups", jetstream.ConsumerConfig{}, 3, 11 * time.Minute, func(w *worker) {
+		w.fetchEach(func(m jetstream.Msg) bool {
+			for i := 0; i < 30 && w.rest(20*time.Second) && !w.isBroken.Load(); i++ {
+				_ = m.InProgress() // as in ackAll
+			}
+			return !w.isBroken.Load() && m.Ack() == nil
+		})
+		w.nc.Close()
+	}, api.CauseNoClient, `Its last client "backups" (user app, on n`},
+
+	{"ledger", jetstream.ConsumerConfig{MaxAckPending: 1}, 20, 30 * time.Second, func(w *worker) {
+		w.consume(func(m jetstream.Msg) {
+			if w.rest(25*time.Second) && !w.isBroken.Load() {
+				ackAll(m)
+			}
+		})
+	}, api.CauseMaxAckPending, "1 of 1 messages"},
+
+	{"reports", jetstream.ConsumerConfig{AckWait: 2 * time.Minute}, 0, 10 * time.Second, func(w *worker) {
+		for limit := 100; w.rest(20 * time.Second); {
+			if w.isBroken.Load() {
+				limit = 3
+			}
+			batch := w.fetchWaiting(limit)
+			w.rest(90 * time.Second)
+			ackAll(batch...)
+		}
+	}, api.CauseFallingBehind, "messages/s"},
+
+	{"poller", jetstream.ConsumerConfig{}, 5, 20 * time.Second, func(w *worker) {
+		for w.rest(15*time.Second) && !w.isBroken.Load() {
+			ackAll(w.fetchWaiting(10)...)
+		}
+	}, api.CauseNoClient, "nobody has pulled for"},
+
+	{"mails", jetstream.ConsumerConfig{}, 0, 40 * time.Second, func(w *worker) {
+		w.consume(func(m jetstream.Msg) {
+			if failsOn(m) || w.isBroken.Load() {
+				_ = m.NakWithDelay(3 * time.Minute) // as in ackAll
+			} else {
+				ackAll(m)
+			}
+		})
+	}, api.CauseRedelivering, "in a row have failed"},
+
+	{"webhooks", jetstream.ConsumerConfig{MaxDeliver: 5, BackOff: []time.Duration{5 * time.Second, time.Minute, 4 * time.Minute}}, 0, 40 * time.Second, func(w *worker) {
+		w.consume(func(m jetstream.Msg) {
+			if w.isBroken.Load() {
+				_ = m.Nak() // as in ackAll
+			} else if !failsOn(m) {
+				ackAll(m)
+			}
+		})
+	}, api.CauseRedelivering, "backoff applies only to timeouts"},
+
+	{"refunded", jetstream.ConsumerConfig{}, 0, 0, func(w *worker) {
+		for w.rest(time.Minute) && !w.isBroken.Load() {
+		}
+		_ = w.nc.Publish("jobs.refnuded", nil) // as in ackAll
+	}, api.CauseFilterMatchesNothing, "none matches"},
+}
+
+// useBriefly reads a few messages with an ordered consumer, and fails to take a lock that it holds.
+func useBriefly(ctx context.Context, t *testing.T, js jetstream.JetStream) {
+	reader := testutil.Must(js.OrderedConsumer(ctx, "JOBS", jetstream.OrderedConsumerConfig{}))
+	if _, err := reader.Next(); err != nil {
+		t.Error(err)
+	}
+	locks := testutil.Must(js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "LOCKS", TTL: time.Minute}))
+	testutil.Must(locks.Create(ctx, "leader", nil))
+	if _, err := locks.Create(ctx, "leader", nil); err == nil {
+		t.Error("the lock was taken twice")
+	}
+}
+
+func expectAllWell(t *testing.T, asked *node, since time.Time) {
+	t.Helper()
+	for _, stream := range []string{"JOBS", "KV_LOCKS"} {
+		var page api.StreamExplainResponse
+		if asked.explain(stream, &page); api.HasProblem(page.Notes) {
+			t.Fatalf("after %v: %+v", time.Since(since), page.Notes)
+		}
+		for _, c := range page.Consumers {
+			if !c.IsWell() {
+				t.Fatalf("after %v: %+v", time.Since(since), c)
+			}
+		}
+	}
+}
+
+// Applications that work are healthy at every moment, and the cause is named once they are broken. [I-16]
+func TestConsumersAreStuckOnlyWithoutProgress(t *testing.T) {
+	onOneAndThree(t, func(t *testing.T, leader, clients *node) {
+		leader.createLedStream("JOBS", object{"subjects": []string{"jobs.*"}})
+		var isBroken atomic.Bool
+		var running sync.WaitGroup
+		ctx, stop := context.WithCancel(t.Context())
+		defer running.Wait()
+		defer stop()
+		for _, a := range applications {
+			a.config.Durable, a.config.FilterSubject = a.name, "jobs."+a.name
+			w := &worker{ctx: ctx, nc: clients.connectAs(a.name), isBroken: &isBroken}
+			w.Consumer = testutil.Must(testutil.Must(jetstream.New(w.nc)).CreateConsumer(ctx, "JOBS", a.config))
+			leader.publish("jobs."+a.name, a.backlog, 0)
+			running.Go(func() { a.work(w) })
+			running.Go(func() {
+				for i := 0; a.every > 0 && w.rest(a.every); i++ {
+					_ = leader.client.Publish("jobs."+a.name, fmt.Append(nil, i)) // as in ackAll
+				}
+			})
+		}
+		js, began := testutil.Must(jetstream.New(clients.connectAs("tool"))), time.Now()
+		for i := 0; time.Since(began) < time.Hour; i++ {
+			if i%100 == 0 {
+				useBriefly(ctx, t, js)
+			}
+			expectAllWell(t, clients, began)
+			if i%10 == 0 {
+				// /metrics and the live page have their causes from here.
+				if causes := testutil.Must(leader.server.MonitorSnapshot()).Jsz.Causes; len(causes.Stuck) > 0 || len(causes.Accounts) == 0 {
+					t.Fatalf("after %v: %+v", time.Since(began), causes)
+				}
+			}
+			time.Sleep(7 * time.Second)
+		}
+
+		isBroken.Store(true)
+		time.Sleep(15 * time.Minute)
+		for _, a := range applications {
+			var x api.ConsumerExplanation
+			if clients.explain("JOBS."+a.name, &x); x.Cause != a.cause || !strings.Contains(x.Text, a.phrase) {
+				t.Errorf("want %s with %q, got %+v", a.cause, a.phrase, x.ConsumerSummary)
+			}
+		}
+	})
+}
+
+// One worker's departure is no cause while another is connected. The last one's is at once, on whichever server they are. [I-16]
+func TestOnlyTheLastClientsDepartureIsACause(t *testing.T) {
+	onOneAndThree(t, func(t *testing.T, leader, clients *node) {
+		s := newScene(leader, clients, object{}, object{})
+		s.publish(5)
+		poller, other := clients.connectAs("worker"), clients.connectAs("worker")
+		for _, s.nc = range []*nats.Conn{poller, other} {
+			s.run(time.Second)
+		}
+		other.Close()
+		s.publish(5)
+		time.Sleep(15 * time.Second)
+		s.expect(api.CauseHealthy, "Nobody has pulled for 1")
+		poller.Close()
+		time.Sleep(time.Millisecond)
+		s.expect(api.CauseNoClient, "closed its connection")
+	})
+}
+
+// [I-15]
+func TestNotesAboutClients(t *testing.T) {
+	onOneAndThree(t, func(t *testing.T, leader, clients *node) {
+		s := newScene(leader, clients, object{}, object{"ack_wait": 10 * time.Second})
+		var held []*nats.Msg
+		s.publish(3)
+		s.answer = func(m *nats.Msg) { held = append(held, m) }
+		s.run(time.Second)
+		s.pull(`{"batch":1}`)
+		time.Sleep(time.Second)
+		if x := s.expect(api.CauseHealthy, "waits for its clients"); len(x.Notes) > 0 {
+			t.Errorf("with a single client: %+v", x.Notes)
+		}
+		idle := clients.connectAs("idle")
+		testutil.Must(idle.SubscribeSync("idle"))
+		_ = idle.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.c", "idle", nil) // the note shows whether it has arrived
+		time.Sleep(time.Second)
+		s.expectNote(api.NoteHeld, `"worker" (user app, on `+clients.name+") holds all 3 unacknowledged messages, while a pull request")
+
+		for range 20 {
+			for _, m := range held {
+				s.reply(m, "+WPI")
+			}
+			time.Sleep(5 * time.Second)
+		}
+		s.expect(api.CauseHealthy)
+		s.expectNote(api.NoteInProgress, "has had message 1 for 1m4")
+	})
+}
