@@ -39,7 +39,7 @@ func TestReadmePictures(t *testing.T) {
 	b.saveSmallScreenshot(filepath.Join(dir, "trace-page.png"))
 	b.openLive(startDemo(t, ""), "", overviewScreen)
 	b.awaitChartPoints(60)
-	b.await(`/backlog/.test(text("#findings")) && /slowly/.test(text("#findings"))`)
+	b.await(`/slowly/.test(text("#findings"))`)
 	b.saveSmallScreenshot(filepath.Join(dir, "live-page.png"))
 }
 

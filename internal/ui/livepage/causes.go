@@ -18,7 +18,9 @@ const causeUnknown api.Cause = "unknown"
 // maxStuckFindings limits the stuck consumers among the findings, so that they do not crowd out the others.
 const maxStuckFindings = 10
 
-func (c *ConsumerView) isStuck() bool { return c.Cause != api.CauseHealthy && c.Cause != causeUnknown }
+func (c *ConsumerView) isStuck() bool {
+	return diagnosis.NeedsAttention(c.Cause) && c.Cause != causeUnknown
+}
 
 // rank orders consumers by their cause. It is the same for all that are not stuck.
 func (c *ConsumerView) rank() int {
@@ -92,13 +94,13 @@ func (c *ConsumerView) setDiagnosis(s *api.ConsumerSummary) {
 
 func sanitizeCause(c api.Cause) api.Cause { return api.Cause(tracepage.SanitizeText(string(c))) }
 
-// countStuck returns the number of consumers that are not healthy, including those that the servers have not listed.
+// countStuck returns the number of consumers that need attention, including those that the servers have not listed.
 func countStuck(all []*server) (n int) {
 	for _, s := range all {
 		if report := s.jsz.latest.Causes; report != nil && s.silence == 0 {
 			for _, a := range report.Accounts {
 				for cause, count := range a.Counts {
-					if cause != api.CauseHealthy {
+					if diagnosis.NeedsAttention(cause) {
 						n += count
 					}
 				}
@@ -136,7 +138,8 @@ func findUnlistedStreams(all []*server, listed []StreamView) (f findings) {
 	return f
 }
 
-// addStuckConsumers adds the stuck consumers, in the order of their causes. A stream without a leader is a finding already.
+// addStuckConsumers adds the stuck consumers, in the order of their causes and then the largest backlog first. A stream without a
+// leader is a finding already.
 func (f *findings) addStuckConsumers(v *View) {
 	type entry struct {
 		*ConsumerView
@@ -156,10 +159,14 @@ func (f *findings) addStuckConsumers(v *View) {
 		}
 		for j := range s.Consumers {
 			if c := &s.Consumers[j]; c.isStuck() {
-				stuck = append(stuck, entry{c, s, numByCause[c.Cause]})
-				numByCause[c.Cause]++
+				stuck = append(stuck, entry{ConsumerView: c, stream: s})
 			}
 		}
+	}
+	slices.SortStableFunc(stuck, func(a, b entry) int { return cmp.Compare(b.backlog(), a.backlog()) })
+	for i, c := range stuck {
+		stuck[i].turn = numByCause[c.Cause]
+		numByCause[c.Cause]++
 	}
 	// Take from all causes in turn, so that a frequent cause does not hide a rare one.
 	slices.SortFunc(stuck, func(a, b entry) int { return cmp.Or(cmp.Compare(a.turn, b.turn), cmp.Compare(a.rank(), b.rank())) })
@@ -167,7 +174,7 @@ func (f *findings) addStuckConsumers(v *View) {
 	slices.SortStableFunc(stuck[:shown], func(a, b entry) int { return cmp.Compare(a.rank(), b.rank()) })
 	for _, c := range stuck[:shown] {
 		verdict := diagnosis.Verdict(&api.ConsumerSummary{Diagnosis: api.Diagnosis{Cause: c.Cause}})
-		detail := string(c.Cause)
+		detail := c.stream.Account + ": " + string(c.Cause)
 		if c.Text != "" {
 			detail += ": " + c.Text
 		}

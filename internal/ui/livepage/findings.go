@@ -37,18 +37,30 @@ func (f *findings) add(critical bool, path, title, detail string) {
 	*f = append(*f, Finding{critical, title, detail, addressOf(path)})
 }
 
-// findingsOf returns the findings for a view, with the critical ones first.
+// findingsOf returns the findings for a view, the worst first: what is down, what loses messages, what stands still, and what is slow.
 func findingsOf(v *View, h *history) []Finding {
 	f, since := findings{}, v.Time-findingSpan.Milliseconds()
+	f.addOutages(v, h, since)
+	f.addProblems(v)
+	f.addStuckConsumers(v)
+	f.addUnintendedDrops(v.Drops, time.UnixMilli(since))
+	f.addDelays(v, h, since)
+	return f[:min(len(f), maxFindings)]
+}
+
+// addOutages adds the critical findings.
+func (f *findings) addOutages(v *View, h *history, since int64) {
 	for _, s := range v.Servers {
 		if s.Silent > 0 {
 			f.add(true, "servers/"+s.Name, "Server "+s.Name+" does not respond", fmt.Sprintf("Last heard %v ago", time.Duration(s.Silent)*time.Second))
 		}
 	}
 	for i := range v.Streams {
-		f.addReplicaProblems(&v.Streams[i])
+		if s := &v.Streams[i]; s.Server == "" {
+			f.add(true, "streams/"+s.Key, "Stream "+s.Name+" has no leader", "It cannot store messages for account "+s.Account)
+		}
 	}
-	f = append(f, v.unlistedStreams...)
+	*f = append(*f, v.unlistedStreams...)
 	for _, s := range v.Servers {
 		slow := 0
 		for _, p := range h.pointsAfter("server/"+s.Name, since)["slow"] {
@@ -57,6 +69,20 @@ func findingsOf(v *View, h *history) []Finding {
 		if slow > 0 {
 			f.add(true, "servers/"+s.Name, plural(slow, "slow consumer", "slow consumers")+" on "+s.Name, "Exceeded max_pending or write_deadline")
 		}
+	}
+}
+
+// addDelays adds the replicas, clients, links and consumers that lag.
+func (f *findings) addDelays(v *View, h *history, since int64) {
+	for i := range v.Streams {
+		s := &v.Streams[i]
+		for _, r := range s.Replicas {
+			if s.Server != "" && (r.State == replicaOffline || r.State == replicaBehind) {
+				f.add(false, "streams/"+s.Key, "A replica of "+s.Name+" is "+r.State, fmt.Sprintf("%s: on %s, with a lag of %d", s.Account, r.Server, r.Lag))
+			}
+		}
+	}
+	for _, s := range v.Servers {
 		if s.Behind > 0 {
 			f.add(false, "clients", plural(s.Behind, "client reads", "clients read")+" too slowly", "Messages are piling up on "+s.Name)
 		}
@@ -67,29 +93,12 @@ func findingsOf(v *View, h *history) []Finding {
 				fmt.Sprintf("%d KB pending between %s and %s", l.Pending>>10, v.Servers[l.From].Name, v.Servers[l.To].Name))
 		}
 	}
-	f.addStuckConsumers(v)
-	f.addProblems(v)
+	// A server that reports causes knows better whether a backlog is a batch, a pause or a consumer that falls behind.
 	backlogs := h.pointsAfter("streams", since)
 	for _, s := range v.Streams {
-		if growth := growthSinceLastDecrease(backlogs[s.Key]); growth >= minBacklogGrowth && len(s.Consumers) > 0 {
+		if growth := growthSinceLastDecrease(backlogs[s.Key]); growth >= minBacklogGrowth && len(s.Consumers) > 0 && !s.reportsCauses {
 			c := slices.MaxFunc(s.Consumers, func(a, b ConsumerView) int { return cmp.Compare(a.backlog(), b.backlog()) })
-			f.add(false, "streams/"+s.Key, "The backlog of "+s.Name+" is growing", fmt.Sprintf("Consumer %q is %d messages behind", c.Name, c.backlog()))
-		}
-	}
-	f.addUnintendedDrops(v.Drops, time.UnixMilli(since))
-	rank := map[bool]int{true: 0, false: 1}
-	slices.SortStableFunc(f, func(a, b Finding) int { return rank[a.Critical] - rank[b.Critical] })
-	return f[:min(len(f), maxFindings)]
-}
-
-func (f *findings) addReplicaProblems(s *StreamView) {
-	if s.Server == "" {
-		f.add(true, "streams/"+s.Key, "Stream "+s.Name+" has no leader", "It cannot store messages for account "+s.Account)
-		return
-	}
-	for _, r := range s.Replicas {
-		if r.State == replicaOffline || r.State == replicaBehind {
-			f.add(false, "streams/"+s.Key, "A replica of "+s.Name+" is "+r.State, fmt.Sprintf("On %s, with a lag of %d", r.Server, r.Lag))
+			f.add(false, "streams/"+s.Key, "The backlog of "+s.Name+" is growing", fmt.Sprintf("%s: consumer %q is %d messages behind", s.Account, c.Name, c.backlog()))
 		}
 	}
 }
@@ -122,7 +131,13 @@ func (f *findings) addUnintendedDrops(all []DropView, since time.Time) {
 
 // isHarmless reports whether it needs no attention that the message was dropped.
 func isHarmless(x DropExampleView) bool {
-	return isWatchRequest(x) || x.record.IsAskedForAgain() || x.record.IsConflict() || isPermitRequest(x)
+	return isWatchRequest(x) || x.record.IsAskedForAgain() || x.record.IsConflict() || isPermitRequest(x) || isUnreadDelivery(x)
+}
+
+// isUnreadDelivery reports whether a consumer's delivery had no subscriber, as whenever a reader has just finished. The stream still
+// has the message, and the consumer has a cause if its client is missed.
+func isUnreadDelivery(x DropExampleView) bool {
+	return x.record.Reason == drops.NoInterest.String() && x.record.StoredSubject != ""
 }
 
 // isPermitRequest reports whether midge explain or midge find has tried whether its user may read a stream's messages.

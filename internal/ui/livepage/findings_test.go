@@ -38,22 +38,52 @@ func TestStreamsAndFindings(t *testing.T) {
 	if got := p.history.pointsAfter("stream/A/S", 0)["consumer/c"]; len(got) != 3 || got[1][1] != 60 {
 		t.Errorf("the consumer's backlog over time is %v", got)
 	}
-	expect("1 slow consumer on b", "A replica of S is behind", "The backlog of S is growing", "Messages are dropped")
+	expect("1 slow consumer on b", "Messages are dropped", "A replica of S is behind", "The backlog of S is growing")
 	for range findingSpan / defaultInterval {
 		v = p.poll(jsz("b", `{"name": "a"}`, 120))
 	}
 	expect("Server a does not respond", "Stream S has no leader")
 }
 
-// A watch request to an older server, or a delivery that a mirror asks for again, needs no attention, and does not hide other requests without responders.
+// The worst finding comes first and names its account. A pause or a batch needs no attention, however its backlog grows. [I-14]
+func TestFindingsBeginWithTheWorst(t *testing.T) {
+	var v *View
+	p := newPoller()
+	for i := range 5 {
+		v = p.poll(fmt.Sprintf(`a JSZ {"account_details": [{"name": "A", "id": "K", "stream_detail": [
+			{"name": "S", "cluster": {"leader": "a", "replicas": [{"name": "b", "lag": 700}]}, "causes": {"batch": "healthy"},
+				"consumer_detail": [{"name": "batch", "num_pending": %d}]}, {"name": "T"}]}],
+			"causes": {"accounts": [{"counts": {"healthy": 1, "paused": 1, "no_client": 2}}],
+				"problems": [{"account": "K", "stream": "T", "kind": "refused", "problem": true, "text": "it is full."}],
+				"stuck": [{"account": "K", "stream": "S", "consumer": "resting", "cause": "paused", "num_pending": %[1]d},
+					{"account": "K", "stream": "S", "consumer": "few", "cause": "no_client", "num_pending": 1},
+					{"account": "K", "stream": "T", "consumer": "many", "cause": "no_client", "num_pending": 9}]}}`, 100*i))
+	}
+	var got []string
+	for _, f := range v.Findings {
+		got = append(got, f.Title+" - "+f.Detail)
+	}
+	want := []string{
+		"Stream T has a problem - A: it is full.", "T > many is stuck - A: no_client", "S > few is stuck - A: no_client",
+		"A replica of S is behind - A: on b, with a lag of 700",
+	}
+	if !slices.Equal(got, want) || v.NumStuck != 2 {
+		t.Errorf("%d are stuck, and the findings are %q, want %q", v.NumStuck, got, want)
+	}
+}
+
+// A watch request to an older server, or a delivery to a mirror or reader that has stopped listening, needs no attention, and does not hide other requests without responders.
 func TestUnansweredWatchRequestIsNoFinding(t *testing.T) {
 	now := time.Now()
 	examples := []DropExampleView{{Time: now, Subject: "$SYS.REQ.SERVER.N1.WATCH", record: new(record)}, {Time: now, Subject: "orders", record: new(record)}}
 	toMirror := new(record)
 	toMirror.Reason, toMirror.Subject = "no_interest", "$JS.M.a"
 	examples = slices.Insert(examples, 1, DropExampleView{Time: now, Subject: toMirror.Subject, record: toMirror})
+	toReader := new(record)
+	toReader.Reason, toReader.Subject, toReader.StoredSubject = "no_interest", "_INBOX.a", "paid"
+	examples = slices.Insert(examples, 1, DropExampleView{Time: now, Subject: toReader.Subject, record: toReader})
 	var f findings
-	f.addUnintendedDrops([]DropView{{Reason: "no_interest", Rate: 1, Last: examples[:2]}, {Reason: "no_interest", Rate: 1, Last: examples}}, now.Add(-time.Minute))
+	f.addUnintendedDrops([]DropView{{Reason: "no_interest", Rate: 1, Last: examples[:3]}, {Reason: "no_interest", Rate: 1, Last: examples}}, now.Add(-time.Minute))
 	if len(f) != 1 || f[0].Title != "Drops on orders" {
 		t.Errorf("findings %+v, want only that for orders", f)
 	}

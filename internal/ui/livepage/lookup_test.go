@@ -33,7 +33,7 @@ func TestCausesOfConsumers(t *testing.T) {
 	if want := []string{"S 30 filter_matches_nothing", "U 1 unknown", "T 1 healthy"}; !slices.Equal(got, want) {
 		t.Errorf("streams %q, want %q", got, want)
 	}
-	first := Finding{Title: "S > c0\ufffd is stuck", Detail: "filter_matches_nothing: no match", Address: "consumers/K/S/c0%E2%80%AE"}
+	first := Finding{Title: "S > c0\ufffd is stuck", Detail: "A: filter_matches_nothing: no match", Address: "consumers/K/S/c0%E2%80%AE"}
 	if f := v.Findings; len(f) != maxStuckFindings+1 || f[0] != first || f[maxStuckFindings].Title != "25 more consumers are stuck" {
 		t.Errorf("findings %+v", f)
 	}

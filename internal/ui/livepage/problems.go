@@ -74,7 +74,7 @@ func (f *findings) addProblems(v *View) {
 			if c := p.Consumer; c != nil {
 				name, address = s.Name+" > "+c.Text, c.Address
 			}
-			*f = append(*f, Finding{Title: name + " has a problem", Detail: p.Text, Address: address})
+			*f = append(*f, Finding{Title: name + " has a problem", Detail: s.Account + ": " + p.Text, Address: address})
 		}
 	}
 	if numOthers > 0 {

@@ -33,7 +33,7 @@ type View struct {
 	Servers       []ServerView     `json:"servers"`
 	Links         []LinkView       `json:"links"`
 	Streams       []StreamView     `json:"streams"`
-	NumStuck      int              `json:"stuck"` // consumers that are not healthy, including those that Streams leaves out
+	NumStuck      int              `json:"stuck"` // consumers that need attention, including those that Streams leaves out
 	Slow          []SlowClientView `json:"slow"`  // clients with pending outbound data
 	Drops         []DropView       `json:"drops"`
 	Traces        []TraceView      `json:"traces"`

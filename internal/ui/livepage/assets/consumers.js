@@ -9,10 +9,10 @@ import { badge, command, entries, facts, heading, linkTo, name, panel, sentence,
 const refreshMillis = 3000;
 
 /** @param {{cause: string}} consumer */
-export const isStuck = ({ cause }) => cause !== "healthy" && cause !== "unknown";
+export const isStuck = ({ cause }) => !["healthy", "paused", "not_started", "unknown"].includes(cause);
 
 /** @param {string} cause */
-const toneOf = cause => cause === "healthy" ? "good" : cause === "unknown" ? "plain" : cause === "no_leader" ? "bad" : "warning";
+const toneOf = cause => cause === "healthy" ? "good" : !isStuck({ cause }) ? "plain" : cause === "no_leader" ? "bad" : "warning";
 
 /** @param {string} cause */
 export const causeBadge = cause => badge(toneOf(cause), cause);
