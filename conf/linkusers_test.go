@@ -31,8 +31,8 @@ func TestLinkUsers(t *testing.T) {
 		switch {
 		case err != nil && !strings.Contains(err.Error(), want):
 			t.Errorf("%s: %v, want %s", fields, err, want)
-		case err == nil && (fmt.Sprint(o.Cluster.Users()) != want || fmt.Sprint(o.Gateway.Users()) != want):
-			t.Errorf("%s: %v and %v, want %s", fields, o.Cluster.Users(), o.Gateway.Users(), want)
+		case err == nil && (listUsers(o.Cluster.Users()) != want || listUsers(o.Gateway.Users()) != want):
+			t.Errorf("%s: %v and %v, want %s", fields, listUsers(o.Cluster.Users()), listUsers(o.Gateway.Users()), want)
 		}
 	}
 }
@@ -78,4 +78,13 @@ func TestHashAsFirstLinkPasswordWarns(t *testing.T) {
 			t.Errorf("%s: warnings are %s", text, got)
 		}
 	}
+}
+
+// listUsers formats users with their passwords.
+func listUsers(users []LinkUser) string {
+	var texts []string
+	for _, u := range users {
+		texts = append(texts, "{"+u.Username+" "+u.Password+"}")
+	}
+	return fmt.Sprint(texts)
 }

@@ -133,7 +133,7 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 			maxBytes: cmp.Or(o.MaxBytes, conf.DefaultHistoryMaxBytes), maxAge: o.MaxAge,
 		}
 	}
-	if next == s.historySettings {
+	if s.historySettings != nil && next == *s.historySettings {
 		return nil
 	}
 	if s.closeHistoryLocked(); next.dir == "" {
@@ -151,7 +151,7 @@ func (s *Server) applyHistoryLocked(opts *Options, isStarting bool) error {
 	if err != nil {
 		return err
 	}
-	s.historyDisk, s.historySettings = d, next
+	s.historyDisk, s.historySettings = d, &next
 	return nil
 }
 
@@ -166,7 +166,7 @@ func (s *Server) closeHistoryLocked() {
 	if s.historyDisk != nil {
 		s.historyDisk.Close()
 	}
-	s.historyDisk, s.historySettings = nil, historyDiskSettings{}
+	s.historyDisk, s.historySettings = nil, nil
 }
 
 // keepWatched adds the result of a standing watch to the history. [I-30]

@@ -39,8 +39,10 @@ var ErrServerNotRunning = errors.New("server is not running")
 
 var errStartedBefore = errors.New("server was started before")
 
-// Server is one NATS server.
+// Server is one NATS server. Its String method returns its name, and package fmt prints nothing else of it.
 type Server struct {
+	printedName
+
 	// Immutable after construction.
 	id               *identity
 	log              *logging.Log
@@ -103,9 +105,9 @@ type Server struct {
 	optionsLoadedAt    atomic.Pointer[time.Time] // when the current options were loaded
 	loggedTraceNotices atomic.Pointer[[]string]  // see logTraceDomainNotices
 
-	hasHistoryStarted bool                // guarded by reloadMu
-	historyDisk       *history.Disk       // nil unless the history is kept on disk; guarded by reloadMu
-	historySettings   historyDiskSettings // those of historyDisk; guarded by reloadMu
+	hasHistoryStarted bool                 // guarded by reloadMu
+	historyDisk       *history.Disk        // nil unless the history is kept on disk; guarded by reloadMu
+	historySettings   *historyDiskSettings // those of historyDisk, behind a pointer so that fmt cannot show the keys; guarded by reloadMu
 
 	standingMu      sync.Mutex // guards the field below
 	standingWatches map[standingWatch]*core.Watch
@@ -148,7 +150,7 @@ func newServer(opts *Options, clockOffset func() time.Duration, disk vfs.FS) (*S
 		return nil, err
 	}
 	s := &Server{
-		callerOptions: opts, id: id, log: logging.New(nil), goroutines: new(group.Group),
+		printedName: printedName(id.name), callerOptions: opts, id: id, log: logging.New(nil), goroutines: new(group.Group),
 		ready: make(chan struct{}), startDone: make(chan struct{}), stopping: make(chan struct{}), stopped: make(chan struct{}),
 		hurried: make(chan struct{}), overdue: make(chan struct{}),
 		startTime: time.Now(), clockOffset: clockOffset, simulatedDisk: disk, clientNetwork: netx.Sockets{},

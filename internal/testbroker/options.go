@@ -123,7 +123,7 @@ func (n *Node) chooseAddresses(o *conf.Options) (err error) {
 }
 
 func (sys *System) linkURL(port int) *url.URL {
-	return &url.URL{Scheme: "nats", User: url.UserPassword(linkUser, sys.linkPassword), Host: netx.JoinHostPort(loopback, port)}
+	return &url.URL{Scheme: "nats", User: url.UserPassword(linkUser, *sys.linkPassword), Host: netx.JoinHostPort(loopback, port)}
 }
 
 // addRoutes configures a single route to each other server of the node's cluster.
@@ -138,7 +138,7 @@ func (n *Node) addRoutes(o *conf.Options) error {
 		case err != nil:
 			return err
 		case peer == n:
-			o.Cluster = conf.ClusterOpts{Name: n.Cluster, Host: loopback, Port: port, Username: linkUser, Password: sys.linkPassword, PoolSize: -1}
+			o.Cluster = conf.ClusterOpts{Name: n.Cluster, Host: loopback, Port: port, Username: linkUser, Password: *sys.linkPassword, PoolSize: -1}
 		case peer.index < n.index: // only one server of each pair dials, which avoids duplicate routes
 			o.Routes = append(o.Routes, sys.linkURL(port))
 		}
@@ -152,7 +152,7 @@ func (n *Node) addGateways(o *conf.Options) error {
 	if sys.config.Clusters == 1 {
 		return nil
 	}
-	g.Name, g.Host, g.Username, g.Password = n.Cluster, loopback, linkUser, sys.linkPassword
+	g.Name, g.Host, g.Username, g.Password = n.Cluster, loopback, linkUser, *sys.linkPassword
 	var remote *conf.RemoteGatewayOpts
 	for _, peer := range sys.Nodes()[:sys.numClusterServers()] {
 		port, err := peer.ports.reserve("gateway")

@@ -58,7 +58,7 @@ type System struct {
 	// Immutable after construction.
 	config       Config
 	dir          *tempDir
-	linkPassword string          // keeps other programs from connecting as routes or gateways
+	linkPassword *string         // keeps other programs from connecting as routes or gateways; fmt does not follow the pointer
 	closed       context.Context // done once Close was called
 	markClosed   context.CancelFunc
 
@@ -85,7 +85,7 @@ func Start(ctx context.Context, c Config) (*System, error) {
 	if err != nil {
 		return nil, fmt.Errorf("temporary store: %w", err)
 	}
-	sys := &System{Sandbox: sandbox.New(c.Seed), config: c, dir: dir, linkPassword: rand.Text()}
+	sys := &System{Sandbox: sandbox.New(c.Seed), config: c, dir: dir, linkPassword: new(rand.Text())}
 	sys.closed, sys.markClosed = context.WithCancel(context.Background())
 	for i := range c.Clusters * c.Servers {
 		sys.nodes = append(sys.nodes, &Node{Name: fmt.Sprint("s", i+1), Cluster: fmt.Sprint("c", i/c.Servers+1), system: sys, index: i})
