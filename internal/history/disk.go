@@ -64,7 +64,6 @@ type Disk struct {
 	hasLoggedDamage atomic.Bool
 
 	// Owned by the Disk's goroutine.
-	lastTime     int64           // of the latest batch, in Unix nanoseconds
 	unmaintained int64           // bytes written since the last maintenance
 	unsampled    int64           // bytes written since the last sample
 	sampled      map[uint64]bool // the serials of the items in the last sample
@@ -158,7 +157,7 @@ func (d *Disk) open() error {
 		return errors.Join(err, s.Close())
 	}
 	if state := s.State(); state.Messages > 0 {
-		d.lastTime, d.unsampled = state.LastTime.UnixNano(), int64(state.Bytes) // the age of the last sample is unknown, so assume the worst
+		d.unsampled = int64(state.Bytes) // the age of the last sample is unknown, so assume the worst
 	}
 	d.store.Store(s)
 	return nil
@@ -197,8 +196,7 @@ func (d *Disk) writeBatch(subject string, batch []byte) bool {
 		d.fail(fmt.Errorf("%w: the disk is nearly full", store.ErrFull))
 		return false
 	}
-	d.lastTime = max(d.lastTime, time.Now().UnixNano())
-	records := []store.Record{{Time: d.lastTime, Subject: []byte(subject), Payload: batch}}
+	records := []store.Record{{Time: time.Now().UnixNano(), Subject: []byte(subject), Payload: batch}}
 	err := d.makeRoom(s, len(batch))
 	if err == nil {
 		_, err = s.Append(records, false)
@@ -226,8 +224,8 @@ func (d *Disk) keepUp() {
 		return
 	}
 	var err error
-	if state := s.State(); d.opts.MaxAge > 0 && state.Messages > 0 && time.Since(state.FirstTime) > d.opts.MaxAge {
-		_, err = s.Purge(store.Purge{Seq: s.SeqByTime(time.Now().Add(-d.opts.MaxAge).UnixNano())})
+	if end := d.findExpiredEnd(s); end != 0 {
+		_, err = s.Purge(store.Purge{Seq: end})
 		err, d.isUnsynced = errors.Join(err, s.Commit(0)), true
 	}
 	if err == nil && d.isUnsynced {
@@ -237,6 +235,22 @@ func (d *Disk) keepUp() {
 		_, err = s.Maintain(0)
 	}
 	d.fail(err)
+}
+
+// findExpiredEnd returns the sequence below which the batches are older than MaxAge, or 0 if none is.
+func (d *Disk) findExpiredEnd(s *file.Store) uint64 {
+	state, now := s.State(), time.Now()
+	if d.opts.MaxAge == 0 || state.Messages == 0 {
+		return 0
+	}
+	find := s.SeqByTime
+	if state.FirstTime.After(now) { // it was written while the clock was ahead, and goes with the first later batch [K-4]
+		find = s.SeqAfterTime
+	}
+	if end := find(now.Add(-d.opts.MaxAge).UnixNano()); end > state.FirstSeq {
+		return end
+	}
+	return 0
 }
 
 // fail handles an error of the store, if there is one. It logs only the first of a series.

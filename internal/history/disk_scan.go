@@ -127,18 +127,16 @@ func (d *Disk) readBatches(s *file.Store, q *drops.Search, report func(scanStep)
 	if !report(scanStep{time: d.findBeginning(s)}) {
 		return
 	}
-	last := state.LastSeq
+	first, last := max(state.FirstSeq, s.SeqByTime(store.Nanos(q.Since))), state.LastSeq
 	if !q.Until.IsZero() {
-		last = min(last, s.SeqByTime(store.Nanos(q.Until.Add(maxWriteDelay))))
+		last = min(last, s.SeqAfterTime(store.Nanos(q.Until.Add(maxWriteDelay))))
 	}
 	var batch store.Record
-	for seq := last; state.Messages > 0 && seq >= state.FirstSeq; seq-- {
+	for seq := last; state.Messages > 0 && seq >= first; seq-- {
 		step := scanStep{isDamaged: true}
 		switch err := s.Load(seq, &batch); {
 		case err == nil:
-			if step = (scanStep{time: time.Unix(0, batch.Time), isSample: string(batch.Subject) == sampleSubject}); step.time.Before(q.Since) {
-				return
-			}
+			step = scanStep{time: time.Unix(0, batch.Time), isSample: string(batch.Subject) == sampleSubject}
 			step.items = decodeBatch(batch.Payload, needles)
 		case store.ReadFailure(err) == nil: // it has been evicted meanwhile
 			continue
