@@ -6,9 +6,6 @@ import (
 	"github.com/midge-nats/midge/internal/base/wall"
 )
 
-// watchClock handles the steps of the wall clock until the server stops.
-func (s *Server) watchClock() { wall.Watch(s.stopping, s.handleClockJump) }
-
 // handleClockJump logs j, and has everything that depends on the date look at the clock again. [K-2] [K-3]
 func (s *Server) handleClockJump(j wall.Jump) {
 	if j.Pause > 0 {

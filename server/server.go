@@ -19,6 +19,7 @@ import (
 	"github.com/midge-nats/midge/internal/auth/revocation"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/base/wall"
 	"github.com/midge-nats/midge/internal/drain"
 	"github.com/midge-nats/midge/internal/history"
 	"github.com/midge-nats/midge/internal/logging"
@@ -229,7 +230,7 @@ func (s *Server) start() error {
 	opts := s.getOpts()
 	s.startSignalHandling(opts)
 	s.logStart(opts)
-	s.goroutines.Go("clock", s.watchClock)
+	wall.Watch(s.goroutines, s.stopping, s.handleClockJump)
 	if err := writePidFile(opts.PidFile); err != nil {
 		return err
 	}

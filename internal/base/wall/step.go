@@ -28,20 +28,21 @@ type Jump struct {
 	Pause time.Duration
 }
 
-// Watch calls report once for each Jump, until stop is closed.
-func Watch(stop <-chan struct{}, report func(Jump)) {
+// Watch starts a goroutine in g that calls report once for each Jump from now on, until stop is closed.
+func Watch(g *group.Group, stop <-chan struct{}, report func(Jump)) {
 	last := read()
 	if last == last.Round(0) { // Equal would ignore the monotonic reading
 		return // a synctest bubble has only one clock
 	}
-	group.Every(checkInterval, stop, func() {
+	check := func() {
 		now := read()
 		j := newJump(now.Round(0).Sub(last.Round(0)), now.Sub(last))
 		last = now
 		if j != (Jump{}) {
 			report(j)
 		}
-	})
+	}
+	g.Go("clock", func() { group.Every(checkInterval, stop, check) })
 }
 
 // read returns the readings of both clocks at nearly the same instant.
