@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -23,7 +24,14 @@ func (a *response) isConfigError() bool {
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound:
 		return true
 	}
-	return a.status/100 == 3 || a.isHTML
+	return a.status/100 == 3 || (a.isHTML && !a.isTooLarge()) // a reverse proxy sends its 413 as HTML
+}
+
+// isTooLarge reports whether the request was refused for its size. The OpenTelemetry Collector says so with status 400 and
+// the text of http.MaxBytesError. [O-31]
+func (a *response) isTooLarge() bool {
+	return a.status == http.StatusRequestEntityTooLarge ||
+		(a.status == http.StatusBadRequest && strings.Contains(a.errorText, "request body too large"))
 }
 
 // isAccepted reports whether the collector accepted the request. An HTML response does not count, because it means

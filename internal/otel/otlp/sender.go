@@ -251,7 +251,7 @@ func (s *Sender) waitForBackoff() bool {
 // finishBatch records the outcome of a batch after a response that is not retried.
 func (s *Sender) finishBatch(batch []queuedSpan, resp response) {
 	if !resp.isAccepted() {
-		if resp.status == http.StatusRequestEntityTooLarge {
+		if resp.isTooLarge() {
 			s.batchSize.shrink(len(batch), time.Now())
 		}
 		s.outage.recordFailure(s.opts.Log, s.currentTarget, resp)

@@ -281,19 +281,32 @@ func TestRetryAfter(t *testing.T) {
 // A batch that the collector rejects as too large is not sent again, and the following batches are smaller for ten
 // minutes. [O-31]
 func TestTooLarge(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := start(t, conf.OTLP{Batch: 4}, reply{status: 413}, reply{status: 200})
-		b.Add(spans("a", "b", "c", "d"), nil)
-		<-time.After(5 * time.Second)
-		b.Add(spans("e", "f", "g", "h"), nil)
-		<-time.After(10 * time.Minute)
-		b.Add(spans("i", "j", "k", "l"), nil)
-		<-time.After(5 * time.Second)
-		if got, want := b.requests(), "0s a,b,c,d; 5s e,f; 5s g,h; 10m5s i,j,k,l"; got != want {
-			t.Errorf("requests %q, want %q", got, want)
-		}
-		b.Close(time.Second)
-	})
+	const smaller, unchanged = "0s a,b,c,d; 5s e,f; 5s g,h; 10m5s i,j,k,l", "0s a,b,c,d; 5s e,f,g,h; 10m5s i,j,k,l"
+	for name, c := range map[string]struct {
+		refusal reply
+		want    string
+	}{
+		"the standard's status": {reply{status: 413}, smaller},
+		"a reverse proxy":       {reply{status: 413, contentType: "text/html", body: []byte("<html>")}, smaller},
+		// These are the responses of the OpenTelemetry Collector 0.165.0.
+		"the Collector":  {reply{status: 400, body: []byte("\b\x03\x12\x1chttp: request body too large")}, smaller},
+		"another reason": {reply{status: 400, body: []byte("\b\x03\x12\x17proto: integer overflow")}, unchanged},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := &bench{collector: &collector{t: t, start: time.Now(), replies: []reply{c.refusal, {status: 200}}}}
+			b.Sender = NewSender(settings(t, conf.OTLP{Batch: 4}), Options{Transport: b.collector, RetryForever: true})
+			b.Add(spans("a", "b", "c", "d"), nil)
+			<-time.After(5 * time.Second)
+			b.Add(spans("e", "f", "g", "h"), nil)
+			<-time.After(10 * time.Minute)
+			b.Add(spans("i", "j", "k", "l"), nil)
+			<-time.After(5 * time.Second)
+			if got := b.requests(); got != c.want {
+				t.Errorf("%s: requests %q, want %q", name, got, c.want)
+			}
+			b.Close(time.Second)
+		})
+	}
 }
 
 // Waiting spans go to the new address at once. [O-13]
