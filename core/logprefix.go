@@ -16,6 +16,9 @@ func (c *Conn) setLogPrefix() {
 	if c.nc != nil && c.nc.RemoteAddr() != nil {
 		remote = c.nc.RemoteAddr().String()
 	}
+	if client := netx.ForwardedFor(c.nc); client != "" {
+		remote = client + "/" + remote
+	}
 	kind := kindInfo[c.Kind()].prefix
 	if netx.IsWebSocket(c.nc) {
 		kind = kindInfo[c.Kind()].web

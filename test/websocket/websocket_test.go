@@ -248,3 +248,17 @@ func TestReloadOfCertificates(t *testing.T) {
 		harness.Flush(t, old)
 	})
 }
+
+// Behind a reverse proxy, the log tells clients apart. Nothing else believes the header.
+func TestForwardedAddressIsLogged(t *testing.T) {
+	t.Parallel()
+	srv := harness.StartEmbedded(t, "authorization { user: u, password: p }\n"+block(""))
+	forwarded := nats.WebSocketConnectionHeaders(http.Header{"X-Forwarded-For": {"192.0.2.9"}})
+	if _, err := harness.DialTo(srv.WebSocketURL(), forwarded, nats.UserInfo("u", "old")); err == nil {
+		t.Fatal("a wrong password is accepted")
+	}
+	harness.AwaitLog(t, srv, "192.0.2.9/127.0.0.1:")
+	if ip, err := harness.ConnectTo(t, srv.WebSocketURL(), forwarded, nats.UserInfo("u", "p")).GetClientIP(); err != nil || !ip.IsLoopback() {
+		t.Errorf("the client's address is %v, %v", ip, err)
+	}
+}

@@ -76,9 +76,13 @@ func (r *AcceptOptions) Accept(nc net.Conn) (*Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read request: %w", redactParseError(err))
 	}
+	forwardedFor := parseForwardedFor(req.Header)
 	if e := r.checkRequest(req); e != nil {
 		// A write error is ignored, because the connection is closed anyway.
 		_ = e.writeResponse(nc)
+		if forwardedFor != "" {
+			return nil, fmt.Errorf("%w (forwarded for %s)", e, forwardedFor)
+		}
 		return nil, e
 	}
 	a := connParams{side: ws.StateServerSide, masked: req.Header.Get(noMaskingHeader) != "true", maxMessage: r.MaxMessage}
@@ -90,7 +94,7 @@ func (r *AcceptOptions) Accept(nc net.Conn) (*Conn, error) {
 		return nil, err
 	}
 	c := newConn(nc, a)
-	c.Path = req.URL.Path
+	c.Path, c.forwardedFor = req.URL.Path, forwardedFor
 	c.cookies = r.configuredCookies(req)
 	return c, nc.SetDeadline(time.Time{})
 }

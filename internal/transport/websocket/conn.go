@@ -31,6 +31,8 @@ type Conn struct {
 	mask    bool   // frames to the peer are masked
 	cookies map[string]string
 
+	forwardedFor string // see ForwardedFor
+
 	in receiver // used only by the goroutine that reads
 
 	mu  sync.Mutex // held around each frame that is written; guards the field below
