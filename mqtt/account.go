@@ -32,6 +32,7 @@ type account struct {
 	advisoriesOnce  sync.Once
 	awaitRoutesOnce longlock.Once
 	warnRetainOnce  sync.Once
+	createsStreams  atomic.Bool // createMessageStreams is running or has run to its end
 	noJetStreamAt   mono.Atomic // when the API last said that JetStream is not enabled; 0 if it is enabled
 	warnedAt        mono.Atomic // time of the last warning by warnf
 	// streamDomain is the JetStream domain that the streams name in their acknowledgements, or nil while it is unknown.

@@ -131,6 +131,7 @@ func (c *Conn) startSession(will *packet.Publish) (present bool, e *packet.Error
 		return false, e
 	}
 	a.takeOverClientID(c)
+	start := time.Now()
 	var err error
 	switch {
 	case !a.mayHavePersistence():
@@ -148,6 +149,9 @@ func (c *Conn) startSession(will *packet.Publish) (present bool, e *packet.Error
 		return false, packet.NewError(packet.ServerUnavailable, "the session is not available: "+err.Error())
 	case c.session == nil && (!c.canRetain || c.requestedExpiry != 0):
 		return false, c.refuseIfNeedsPersistence(will)
+	}
+	if c.canRetain {
+		a.createMessageStreams(cleanSessionWait - time.Since(start))
 	}
 	return present, nil
 }

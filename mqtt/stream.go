@@ -1,6 +1,6 @@
 package mqtt
 
-// This file creates the streams at their first use, and holds back requests while a stream is unavailable.
+// This file creates the streams, and holds back requests while a stream is unavailable.
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/mono"
@@ -205,6 +206,28 @@ func (s *stream) ensureExists() error {
 		return a.upgradeRetainedStream(info.Config)
 	}
 	return err
+}
+
+// createMessageStreams creates the streams that hold the messages of the account's devices, unless that has been done, and waits
+// for at most timeout. The first publish would be too late for a mirror or source: $MQTT_msgs keeps nothing until their consumer
+// exists.
+func (a *account) createMessageStreams(timeout time.Duration) {
+	if a.createsStreams.Swap(true) {
+		return
+	}
+	done := make(chan struct{})
+	a.server.deps.Broker.Go("mqtt streams", func() {
+		defer close(done)
+		// The stream of sessions comes first, in case the account's limits do not allow all. An error is reported when a
+		// stream is needed.
+		for _, s := range []*stream{a.sessions, a.messages, a.retained} {
+			if err := s.ensureExists(); err != nil {
+				a.createsStreams.Store(errors.Is(err, errStreamNotCreated)) // after other errors, the next CONNECT tries again
+				return
+			}
+		}
+	})
+	a.server.await(done, timeout)
 }
 
 // isReachable reports whether the stream exists and has a leader, judging by subscriptions alone.

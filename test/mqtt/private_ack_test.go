@@ -92,6 +92,21 @@ func TestMirrorOfMQTTStreamKeepsFlowing(t *testing.T) {
 	awaitStreamState(t, nc, "M", "messages", count)
 }
 
+// The streams of messages exist once a device has connected, so that a mirror or source gets its first message too. [Q-41]
+func TestCopiesOfMQTTStreamsGetFirstMessage(t *testing.T) {
+	srv := start(t, "", "")
+	nc, d := harness.Connect(t, srv), connect(t, srv, clean3("d"))
+	awaitStreamState(t, nc, "$MQTT_rmsgs", "messages", 0)
+	callAPI(t, nc, "STREAM.CREATE.M", `{"name":"M","mirror":{"name":"$MQTT_msgs"}}`)
+	callAPI(t, nc, "STREAM.CREATE.S", `{"name":"S","sources":[{"name":"$MQTT_msgs"}]}`)
+	awaitStreamState(t, nc, "$MQTT_msgs", "consumer_count", 2)
+	d.Publish("a", "x", 1)
+	d.Publish("a", "x", 2)
+	awaitStreamState(t, nc, "M", "messages", 2)
+	awaitStreamState(t, nc, "S", "messages", 2)
+	awaitStreamState(t, nc, "$MQTT_msgs", "messages", 0)
+}
+
 // As with nats-server, API advisories show the requests of the MQTT service. They show no stored message.
 func TestAPIAdvisoriesShowNoStoredMessage(t *testing.T) {
 	srv := start(t, usersOfApp, "")
