@@ -112,7 +112,7 @@ func (acc *account) createConsumer(s *stream.Stream, q *api.ConsumerCall, prepar
 	if r := acc.engine.reserve; s.Dir != "" && r.isFull() && !r.claimSpace(newConsumerBytes) {
 		return nil, api.ErrInsufficientResources
 	}
-	if err := acc.checkCanAddConsumer(s, q.Name, cfg); err != nil {
+	if err := cmp.Or(acc.checkCanAddConsumer(s, q.Name, cfg), checkUniqueOnWorkQueue(s, nil, cfg)); err != nil {
 		return nil, err
 	}
 	if q.Ephemeral {
@@ -159,6 +159,9 @@ func updateExistingConsumer(s *stream.Stream, c *consumer.Consumer, q *api.Consu
 		return nil, api.ErrConsumerAlreadyExists
 	}
 	if !same {
+		if err := cmp.Or(api.CheckConsumerUpdate(c.Config(), &next), checkUniqueOnWorkQueue(s, c, &next)); err != nil {
+			return nil, err
+		}
 		if err := s.UpdateConsumer(c, &next); err != nil {
 			return nil, err
 		}
@@ -166,12 +169,18 @@ func updateExistingConsumer(s *stream.Stream, c *consumer.Consumer, q *api.Consu
 	return c.Info(), nil
 }
 
-// checkCanAddConsumer returns an error if the new consumer cannot be added to the stream. [J-50]
+// checkCanAddConsumer returns an error if a new or restored consumer cannot be added to the stream. It allows filters that
+// overlap on a work queue, because a stream that has such consumers must come back from its backup. [J-50]
 func (acc *account) checkCanAddConsumer(s *stream.Stream, name string, cfg *api.ConsumerConfig) *api.Error {
 	if !acc.canAddConsumer(s, cfg, s.NumVisibleConsumers()) {
 		return api.ErrMaximumConsumersLimit
 	}
-	return cmp.Or(checkWorkQueueConsumer(s, cfg), api.CheckConsumerNameLength(name))
+	if followsWorkQueueRules(s, cfg) {
+		if err := cfg.CheckWorkQueue(nil); err != nil {
+			return err
+		}
+	}
+	return api.CheckConsumerNameLength(name)
 }
 
 // canAddConsumer reports whether max_consumers allows a consumer with configuration cfg to be added to a stream.
@@ -190,17 +199,21 @@ func (acc *account) canAddConsumer(s *stream.Stream, cfg *api.ConsumerConfig, nu
 	return consumer.IsForMirrorOrSource(cfg) || limit <= 0 || numExisting < limit
 }
 
-// checkWorkQueueConsumer returns an error if the stream is a work queue and the new consumer would violate the rules for work
-// queues.
-func checkWorkQueueConsumer(s *stream.Stream, cfg *api.ConsumerConfig) *api.Error {
-	if s.Config().Retention != api.WorkQueueRetention || (cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl) {
+// followsWorkQueueRules reports whether the rules for work queues apply to a consumer of s with the configuration cfg.
+func followsWorkQueueRules(s *stream.Stream, cfg *api.ConsumerConfig) bool {
+	return s.Config().Retention == api.WorkQueueRetention && !(cfg.Sourcing && cfg.AckPolicy == api.AckFlowControl)
+}
+
+// checkUniqueOnWorkQueue returns an error if the configuration cfg would make a consumer of a work queue compete with another
+// one for messages. updated is the consumer that gets cfg, or nil for a new one. [J-27] [J-32]
+func checkUniqueOnWorkQueue(s *stream.Stream, updated *consumer.Consumer, cfg *api.ConsumerConfig) *api.Error {
+	if !followsWorkQueueRules(s, cfg) {
 		return nil
 	}
-	var others []*api.ConsumerConfig
-	if c := s.FindCompetingConsumer(cfg); c != nil {
-		others = append(others, c.Config())
+	if other := s.FindCompetingConsumer(updated, cfg); other != nil {
+		return cfg.CheckWorkQueue([]*api.ConsumerConfig{other.Config()})
 	}
-	return cfg.CheckWorkQueue(others)
+	return nil
 }
 
 // withConsumer looks up the stream that the request names, and sets the call that passes the named consumer to fn on the

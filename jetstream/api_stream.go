@@ -186,12 +186,6 @@ func (acc *account) checkAccountLimits(c *api.StreamConfig) *api.Error {
 	if l.MaxConsumers > 0 && c.MaxConsumers > l.MaxConsumers {
 		return api.ErrMaximumConsumersLimit
 	}
-	// A limit of zero bytes must also reject a stream without max_bytes, so check it as if it reserved one byte.
-	if l.Bytes(c.Storage) == 0 && c.MaxBytes <= 0 {
-		one := *c
-		one.MaxBytes = 1
-		c = &one
-	}
 	return acc.checkAccountReservation(c, &api.StreamConfig{})
 }
 
@@ -221,11 +215,15 @@ func (acc *account) checkAccountReservation(c, old *api.StreamConfig) *api.Error
 			return api.ErrMaximumStreamsLimit
 		}
 	}
-	if (here <= 0 && more <= 0) || err != nil {
+	if err != nil {
 		return err
 	}
 	limit, kind := l.Bytes(c.Storage), cmp.Or(c.Storage, api.FileStorage)
-	if limit < 0 {
+	// A limit of zero bytes must also keep out a stream without max_bytes.
+	if limit == 0 && (old.Name == "" || !by.Together(c, old)) {
+		return errNoSpace(kind)
+	}
+	if limit < 0 || (here <= 0 && more <= 0) {
 		return nil
 	}
 	acc.catalog.EachConfig(func(other *api.StreamConfig) bool {

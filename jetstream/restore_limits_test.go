@@ -180,8 +180,8 @@ func refusedRestores() []refusedRestore {
 		{name: "heartbeat", want: ">= 100ms", backup: with(durableConsumerConfig("A", "deliver_subject", "d", "idle_heartbeat", 1))},
 		{name: "filter", want: "filter subject is not valid", backup: with(durableConsumerConfig("A", "filter_subject", "a..b"))},
 		{name: "consumer name", want: "too long", backup: with(durableConsumerConfig(strings.Repeat("n", 256)))},
-		{name: "work queue overlap", want: "not unique", config: streamConfig{"retention": "workqueue"},
-			backup: with(durableConsumerConfig("A", "filter_subject", "a.*"), durableConsumerConfig("B", "filter_subject", "a.1"))},
+		{name: "work queue", want: "must be deliver all", config: streamConfig{"retention": "workqueue"},
+			backup: with(durableConsumerConfig("A", "deliver_policy", "new"))},
 	}
 }
 

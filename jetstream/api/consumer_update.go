@@ -28,6 +28,9 @@ func CheckConsumerUpdate(old, next *ConsumerConfig) *Error {
 	// Direct counts as part of the storage type, because a direct consumer is kept in memory.
 	case old.MemoryStorage != next.MemoryStorage || old.Direct != next.Direct:
 		return refuse("storage type can not be updated")
+	// A sourcing consumer is exempt from max_consumers, and does not compete for the messages of a work queue.
+	case old.Sourcing != next.Sourcing:
+		return refuse("sourcing can not be updated")
 	case old.Push() && !next.Push():
 		return refuse("can not update push consumer to pull based")
 	case !old.Push() && next.Push():

@@ -186,7 +186,7 @@ func checkCounter(c *StreamConfig, _ *StreamEnv) *Error {
 	switch {
 	case !c.AllowMsgCounter:
 		return nil
-	case c.Discard == DiscardNew:
+	case c.Discard == DiscardNew && !c.Sealed: // sealing sets that policy
 		return errInvalid("counter stream cannot use discard new")
 	case c.AllowMsgTTL:
 		return errInvalid("counter stream cannot use message TTLs")
@@ -220,6 +220,8 @@ func checkDeleteMarkers(c *StreamConfig, env *StreamEnv) *Error {
 		return errInvalid("subject delete marker TTL must not be negative")
 	case d < time.Second:
 		return errInvalid("subject delete marker TTL must be at least 1 second")
+	case c.Sealed && c.AllowMsgTTL: // sealing turns rollups off, and denies purges for good
+		return nil
 	}
 	if env.pedantic && !c.AllowMsgTTL {
 		return errInvalid("subject delete marker cannot be set if message TTLs are disabled")
@@ -232,7 +234,7 @@ func checkDeleteMarkers(c *StreamConfig, env *StreamEnv) *Error {
 }
 
 func checkSchedules(c *StreamConfig, env *StreamEnv) *Error {
-	if !c.AllowMsgSchedules {
+	if !c.AllowMsgSchedules || c.Sealed { // sealing sets discard new, and turns rollups off
 		return nil
 	}
 	if c.Discard == DiscardNew {

@@ -103,14 +103,20 @@ func (s *Stream) overlapIndex() *subject.Index {
 
 // FindCompetingConsumer returns a consumer of a work queue that would get some of the same messages as one with the configuration
 // cfg, or nil if there is none. It ignores the consumers that feed a mirror or source.
-func (s *Stream) FindCompetingConsumer(cfg *api.ConsumerConfig) *consumer.Consumer {
+//
+// If cfg is meant for the existing consumer updated, only the filters that add subjects to it count. Consumers that overlap
+// already can thus be updated, and be separated one at a time.
+func (s *Stream) FindCompetingConsumer(updated *consumer.Consumer, cfg *api.ConsumerConfig) *consumer.Consumer {
 	filters := cfg.Filters()
 	if len(filters) == 0 {
 		filters = []string{">"}
 	}
 	for _, f := range filters {
+		if updated != nil && slices.ContainsFunc(updated.Filters(), func(old string) bool { return subject.IsSubset(f, old) }) {
+			continue
+		}
 		for name := range s.workQueueFilters.Overlapping(f) {
-			if c := s.consumers[name]; !consumer.IsForMirrorOrSource(c.Config()) {
+			if c := s.consumers[name]; c != updated && !consumer.IsForMirrorOrSource(c.Config()) {
 				return c
 			}
 		}

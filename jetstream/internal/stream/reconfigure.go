@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 
@@ -12,7 +13,7 @@ import (
 // Reconfigure applies a new configuration. Call it on the stream's goroutine.
 func (s *Stream) Reconfigure(next *api.StreamConfig) *api.Error {
 	old := s.Config()
-	if err := s.checkConsumerLimits(next.ConsumerLimits); err != nil {
+	if err := cmp.Or(s.checkConsumerLimits(next.ConsumerLimits), s.checkDeliverSubjects(next)); err != nil {
 		return err
 	}
 	if err := s.configure(next); err != nil {
@@ -53,6 +54,21 @@ func (s *Stream) checkConsumerLimits(l api.StreamConsumerLimits) *api.Error {
 		return nil
 	}
 	return api.ErrStreamUpdate.With("change to limits violates consumers: " + strings.Join(names, ", "))
+}
+
+// checkDeliverSubjects returns an error if the stream would begin to store what its own push consumers deliver, which would
+// never end. The error names those consumers. [J-12]
+func (s *Stream) checkDeliverSubjects(next *api.StreamConfig) *api.Error {
+	var names []string
+	for _, c := range s.visibleConsumers {
+		if to := c.Config().DeliverSubject; to != "" && next.Captures(to) && !s.Config().Captures(to) {
+			names = append(names, c.Name())
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return api.ErrStreamUpdate.With("change to subjects forms a cycle with the deliver subject of consumers: " + strings.Join(names, ", "))
 }
 
 // DeleteMsg removes one message.
