@@ -3,6 +3,7 @@ package jetstream
 import (
 	"slices"
 
+	"github.com/midge-nats/midge/internal/base/token"
 	"github.com/midge-nats/midge/internal/base/wall"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/replica"
@@ -84,6 +85,9 @@ func (acc *account) describeReplicas(rep *replica.Replica, includeLocal bool) []
 // lists as many replicas as its configuration specifies. [JC-50]
 func (acc *account) addClusterInfo(s *stream.Stream, i *api.ConsumerInfo) {
 	if acc.engine.clustered() && i != nil {
-		i.Cluster = acc.clusterInfo(s).OfConsumer(s.Config(), i.Config, s.ID)
+		i.Cluster = acc.clusterInfo(s).OfConsumer(s.Config(), i.Config, consumerID(s, i.Name))
 	}
 }
+
+// consumerID returns the end of a consumer's group name. Every server derives the same ID, so it is neither stored nor sent.
+func consumerID(s *stream.Stream, name string) string { return token.HashName(s.ID+" "+name, 8) }

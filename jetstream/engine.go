@@ -374,7 +374,7 @@ func (e *Engine) maintain() {
 	// An idle stream would notice a step of the wall clock only when its next timer fires. [J-170]
 	wall := clock.New(e.opts.WallClock)
 	wall.OnStep(func(time.Duration) { e.eachStream((*stream.Stream).Notify) })
-	runMaintenance(e.stop, e.opts.SyncInterval, func(tick int) {
+	runMaintenance(e.stop, e.opts.syncPeriod(), func(tick int) {
 		wall.UpdateTimelines()
 		e.maintainStreams(tick)
 	}, sync)

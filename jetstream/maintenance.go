@@ -9,13 +9,17 @@ const (
 	defaultSyncInterval = 2 * time.Minute
 )
 
-// runMaintenance runs periodic work until the stop channel is closed. It calls maintain(tick) every second, and sync()
-// every syncInterval (by default, two minutes). It also returns memory to the operating system after a burst of
-// allocations.
-func runMaintenance(stop <-chan struct{}, syncInterval time.Duration, maintain func(tick int), sync func()) {
-	if syncInterval <= 0 {
-		syncInterval = defaultSyncInterval
+// syncPeriod returns the time between two periodic syncs.
+func (o *Options) syncPeriod() time.Duration {
+	if o.SyncInterval <= 0 {
+		return defaultSyncInterval
 	}
+	return o.SyncInterval
+}
+
+// runMaintenance runs periodic work until the stop channel is closed. It calls maintain(tick) every second, and sync()
+// every syncInterval. It also returns memory to the operating system after a burst of allocations.
+func runMaintenance(stop <-chan struct{}, syncInterval time.Duration, maintain func(tick int), sync func()) {
 	ticks, syncs := time.NewTicker(maintenanceTick), time.NewTicker(syncInterval)
 	defer ticks.Stop()
 	defer syncs.Stop()

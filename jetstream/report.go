@@ -31,7 +31,7 @@ func (e *Engine) config() api.ServerConfig {
 		return e.reservationLimit(kind)
 	}
 	return api.ServerConfig{
-		MaxMemory: size(api.MemoryStorage), MaxStore: size(api.FileStorage), StoreDir: e.catalogs.AccountsDir(), SyncInterval: o.SyncInterval, SyncAlways: o.SyncAlways,
+		MaxMemory: size(api.MemoryStorage), MaxStore: size(api.FileStorage), StoreDir: e.catalogs.AccountsDir(), SyncInterval: o.syncPeriod(), SyncAlways: o.SyncAlways,
 		Domain: o.Domain, UniqueTag: o.UniqueTag, CompressOK: true, Strict: o.Strict,
 	}
 }
@@ -134,8 +134,8 @@ func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.Stream
 		Name: s.Name, Created: s.Created, State: info.State, Mirror: info.Mirror, Sources: info.Sources,
 		Cluster: acc.clusterInfo(s), Sync: s.SyncInfo(),
 	}
-	if o.Raft {
-		d.Group = d.Cluster.Group
+	if o.Raft && acc.engine.clustered() {
+		d.Group = api.GroupName("S", info.Config, info.Config.Replicas, s.ID)
 	}
 	if o.Config {
 		d.Config = info.Config
@@ -157,10 +157,11 @@ func (acc *account) streamDetail(s *stream.Stream, o api.JszOptions) *api.Stream
 	}
 	for _, i := range consumers {
 		if acc.engine.clustered() {
-			i.Cluster = d.Cluster.OfConsumer(info.Config, i.Config, s.ID)
-		}
-		if d.Group != "" && i.Cluster.Group != "" {
-			d.ConsumerGroups = append(d.ConsumerGroups, api.ConsumerGroup{Name: i.Name, Group: i.Cluster.Group})
+			id := consumerID(s, i.Name)
+			i.Cluster = d.Cluster.OfConsumer(info.Config, i.Config, id)
+			if o.Raft && !i.Config.Direct {
+				d.ConsumerGroups = append(d.ConsumerGroups, api.ConsumerGroup{Name: i.Name, Group: i.Config.GroupName(info.Config, id)})
+			}
 		}
 		if i.Config.Direct && o.DirectConsumers {
 			d.DirectConsumers = append(d.DirectConsumers, i)

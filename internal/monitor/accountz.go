@@ -65,7 +65,7 @@ func (m *Monitor) AccountDetail(account string) (*AccountDetail, error) {
 	return &AccountDetail{
 		Name: acc.Name(), Updated: m.ConfigLoadTime().UTC(), IsSystem: acc == m.SystemAccount(), Complete: true, JetStream: m.hasJetStream(acc.Name()),
 		Clients: clients, Leafs: leafs, Subs: uint32(acc.SubscriptionCount()), NameTag: acc.DisplayName(),
-		Mappings: mappingsInfo(acc), Exports: exportsInfo(acc), Imports: importsInfo(acc),
+		Mappings: mappingsInfo(acc), Exports: exportsInfo(m.listExports(acc)), Imports: importsInfo(acc),
 		AccountToken: token, Expired: token.expired(),
 		Sublist: SublistStats{
 			NumSubs: uint32(st.Subscriptions), NumInserts: st.Inserts, NumRemoves: st.Removes,

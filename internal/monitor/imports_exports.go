@@ -1,6 +1,10 @@
 package monitor
 
-import "github.com/midge-nats/midge/core"
+import (
+	"slices"
+
+	"github.com/midge-nats/midge/core"
+)
 
 // MappingsInfo holds the destinations of an account's subject mappings, keyed by source subject.
 type MappingsInfo map[string][]MapDestInfo
@@ -68,9 +72,33 @@ func mappingsInfo(acc *core.Account) MappingsInfo {
 	return m
 }
 
-func exportsInfo(acc *core.Account) []ExportInfo {
+// listExports returns the configured exports of an account. For the system account it adds the services that the server
+// itself offers there. [accounts.md 11]
+func (m *Monitor) listExports(acc *core.Account) []*core.Export {
+	if acc != m.SystemAccount() {
+		return acc.Exports()
+	}
+	builtIn := []*core.Export{
+		{Subject: "$SYS.REQ.ACCOUNT.*.CONNZ", IsService: true, Response: core.ResponseStream},
+		{Subject: "$SYS.REQ.ACCOUNT.*.STATZ", IsService: true, Response: core.ResponseStream},
+		{Subject: "$SYS.REQ.USER.*.INFO", IsService: true},
+		{Subject: "$SYS.DEBUG.SUBSCRIBERS", IsService: true},
+	}
+	if m.Streams() != nil {
+		builtIn = append(builtIn, &core.Export{Subject: "$JS.API.>", IsService: true})
+	}
+	list := slices.Clone(acc.Exports())
+	for _, b := range builtIn {
+		if !slices.ContainsFunc(list, func(e *core.Export) bool { return e.IsService && e.Subject == b.Subject }) {
+			list = append(list, b)
+		}
+	}
+	return list
+}
+
+func exportsInfo(exports []*core.Export) []ExportInfo {
 	var list []ExportInfo
-	for _, e := range acc.Exports() {
+	for _, e := range exports {
 		x := ExportInfo{Subject: e.Subject, Type: streamType, Approved: e.ApprovedAccounts, AllowTrace: e.AllowTrace}
 		if e.IsService {
 			x.Type, x.ResponseType, x.Latency = serviceType, e.Response.String(), latencyInfo(e.Latency)

@@ -27,15 +27,10 @@ func (m *Monitor) Jsz(o api.JszOptions) *api.Jsz {
 	p := &api.Jsz{Disabled: true}
 	if st := m.Streams(); st != nil {
 		p = st.Jsz(o)
-		m.copySyncAlwaysOption(&p.Config)
 	}
 	p.ID, p.Now = m.Info().ServerID, time.Now().UTC()
 	return p
 }
-
-// copySyncAlwaysOption makes c report the sync_always option as it was configured, because tools expect that. So SyncAlways is
-// false if the server syncs every write only because sync_interval is 0.
-func (m *Monitor) copySyncAlwaysOption(c *api.ServerConfig) { c.SyncAlways = m.Options().SyncAlways }
 
 // AccountJsz describes the streams of one account. [M-11]
 func (m *Monitor) AccountJsz(account string, o api.JszOptions) (*api.AccountDetail, error) {

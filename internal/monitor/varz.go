@@ -219,9 +219,6 @@ func (m *Monitor) Varz() *Varz {
 	if m.WebSocket != nil {
 		v.WebSocket = m.WebSocket()
 	}
-	if c := v.JetStream.Config; c != nil {
-		m.copySyncAlwaysOption(c)
-	}
 	if sys := m.SystemAccount(); sys != nil {
 		v.SystemAccount = sys.Name()
 	}

@@ -67,17 +67,25 @@ func (c *ConsumerConfig) Copies(stream *StreamConfig) int {
 	return stream.Replicas
 }
 
-// OfConsumer returns the ClusterInfo of a consumer. The receiver is the ClusterInfo of the consumer's stream, and id is
-// the ID of that stream.
+// OfConsumer returns the ClusterInfo of a consumer. The receiver is the ClusterInfo of the consumer's stream, and id
+// tells the consumer from all others.
 func (c *ClusterInfo) OfConsumer(stream *StreamConfig, consumer *ConsumerConfig, id string) *ClusterInfo {
 	replicas := consumer.Copies(stream)
 	if replicas <= 1 {
 		return &ClusterInfo{Name: c.Name, Leader: c.Leader}
 	}
-	own, kept := *c, *stream
-	if consumer.MemoryStorage {
+	own := *c
+	own.Group, own.Replicas = consumer.GroupName(stream, id), c.Replicas[:min(len(c.Replicas), replicas-1)]
+	return &own
+}
+
+// GroupName returns the group name that is reported for the consumer with this configuration and ID. A consumer is
+// replicated by its stream's Raft group, but tools take entries with equal group names for replicas of one consumer.
+// [JC-101]
+func (c *ConsumerConfig) GroupName(stream *StreamConfig, id string) string {
+	kept := StreamConfig{Storage: stream.Storage}
+	if c.MemoryStorage {
 		kept.Storage = MemoryStorage
 	}
-	own.Group, own.Replicas = GroupName("C", &kept, replicas, id), c.Replicas[:min(len(c.Replicas), replicas-1)]
-	return &own
+	return GroupName("C", &kept, c.Copies(stream), id)
 }

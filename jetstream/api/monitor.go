@@ -10,8 +10,8 @@ type ServerConfig struct {
 	MaxMemory    int64         `json:"max_memory"`
 	MaxStore     int64         `json:"max_storage"`
 	StoreDir     string        `json:"store_dir,omitempty"`
-	SyncInterval time.Duration `json:"sync_interval"` // 0 if data is synced before each acknowledgement
-	SyncAlways   bool          `json:"sync_always,omitempty"`
+	SyncInterval time.Duration `json:"sync_interval"`         // time between periodic syncs; with SyncAlways, only async streams need them
+	SyncAlways   bool          `json:"sync_always,omitempty"` // data is synced before each acknowledgement
 	Domain       string        `json:"domain,omitempty"`
 	CompressOK   bool          `json:"compress_ok,omitempty"` // the server supports compressed streams; always true
 	UniqueTag    string        `json:"unique_tag,omitempty"`  // tag prefix, such as "az:"; no two servers of a stream may share such a tag
@@ -158,8 +158,8 @@ type StreamDetail struct {
 	Sources         []*SourceInfo   `json:"sources,omitempty"`
 	Sync            *SyncInfo       `json:"sync,omitempty"`
 
-	// Group and ConsumerGroups name the Raft groups of a replicated stream and of its replicated consumers. They are
-	// set only with the Raft option. [JC-101]
+	// Group and ConsumerGroups name the groups of a stream and of its consumers, even if they have one replica. They are
+	// set only in a cluster, and only with the Raft option. [JC-101]
 	Group          string          `json:"stream_raft_group,omitempty"`
 	ConsumerGroups []ConsumerGroup `json:"consumer_raft_groups,omitempty"`
 
@@ -272,7 +272,7 @@ type RescueRequest struct {
 }
 
 // GroupName returns the user-visible name of a Raft group. The parameter kind is "S" for a stream or "C" for one of
-// its consumers, and id is the stream's ID.
+// its consumers, and id is the ID of that stream or consumer.
 func GroupName(kind string, c *StreamConfig, replicas int, id string) string {
 	storage := "F"
 	if c.Storage == MemoryStorage {
