@@ -3,7 +3,9 @@ package core
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"reflect"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,6 +66,33 @@ func TestWatchesWithDifferentResponseTimeouts(t *testing.T) {
 		}
 		b.expectNothingAwaited()
 	})
+}
+
+// Of several responses, one may be reported as dropped before the one that has used up the requester's subscription. [I-41]
+func TestOvertakenResponseIsNoFailure(t *testing.T) {
+	for want, responses := range map[watch.Outcome][]*trace.Response{
+		watch.Delivered: {{ID: "late", Drops: []string{"no_interest"}}, {ID: "early", Received: true}},
+		watch.Dropped:   {{ID: "late", Drops: []string{"no_interest"}}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newEntryBench(t)
+			b.watchRequests("A", "out", 0)
+			b.client.receiveRequest("far", "in.1", "")
+			k, _ := b.takeMark(tagWatch)
+			b.report(k, tracereport.Report{Hop: k.hop, Receivers: 2, FollowsResponse: true})
+			synctest.Wait()
+			p, ids := b.broker.NewPublisher(KindSystem), slices.Collect(maps.Keys(b.broker.requests.open))
+			for _, response := range responses {
+				b.broker.requests.addReport(p, &tracereport.Report{ID: ids[0], Response: response})
+				p.EndBatch()
+			}
+			var r watch.Result
+			if b.takePublished(&r); r.Response.Outcome != want {
+				t.Errorf("%+v, want %s", r.Response, want)
+			}
+			b.expectNothingAwaited()
+		})
+	}
 }
 
 // A request is unanswered only if the server of its receiver would have noticed the response. [I-1] [I-41]

@@ -273,8 +273,9 @@ func (q *openRequest) takeDueLocked() (due []requestVerdict) {
 		isAnswered := q.first != nil && !q.firstAt.After(deadline)
 		if isAnswered {
 			deadline = q.firstAt.Add(watch.ReportTimeout)
+			q.preferDeliveredLocked()
 		}
-		if wait := time.Until(deadline); wait > 0 && (!isAnswered || q.first.outstanding > 0) {
+		if wait := time.Until(deadline); wait > 0 && (!isAnswered || q.first.outstanding > 0 || q.mayBeOvertakenLocked()) {
 			q.setTimerLocked(wait)
 			return due
 		}
@@ -289,6 +290,27 @@ func (q *openRequest) takeDueLocked() (due []requestVerdict) {
 	}
 	q.closeLocked()
 	return due
+}
+
+// mayBeOvertakenLocked reports whether the first response may have found no subscription because another one has used it up. Of two
+// that reach this server at once, either may be delivered, and the report about that one may come later.
+func (q *openRequest) mayBeOvertakenLocked() bool {
+	if q.path.result.Receivers < 2 || q.first.outstanding > 0 {
+		return false
+	}
+	r := q.first.summarize()
+	return r.Outcome == watch.Dropped && !drops.IsLoss(r.Reason)
+}
+
+// preferDeliveredLocked takes the response that has overtaken the first one in its place.
+func (q *openRequest) preferDeliveredLocked() {
+	isDelivered := func(r *responseReports) bool { return r.summarize().Outcome == watch.Delivered }
+	if !q.mayBeOvertakenLocked() {
+		return
+	}
+	if i := slices.IndexFunc(q.responses, isDelivered); i >= 0 {
+		q.first = q.responses[i]
+	}
 }
 
 func (q *openRequest) setTimerLocked(wait time.Duration) {
