@@ -219,3 +219,16 @@ func TestExplainNamesMissingStream(t *testing.T) {
 	}
 	expectTexts(t, explainOnServer(srv, "--as strict --topic a"), "lacks a stream", "max bytes")
 }
+
+// Both remedies for a device work: another user, and another topic. [I-1]
+func TestRemediesForDevicesWork(t *testing.T) {
+	srv := startDeviceServer(t, "")
+	lamp := harness.Subscribe(t, harness.Connect(t, srv), "home.lamp")
+	expectTexts(t, explainOnServer(srv, "--as app --topic home/lamp"), "remedy: Let that user connect by MQTT, or give the device another one.")
+	expectTexts(t, explainOnServer(srv, "--as dev --topic $MQTT/lamp"), "remedy: Publish to another topic.")
+	device := harness.ConnectMQTT(t, srv, harness.MQTTOptions{ID: "lamp"})
+	if err := device.Exchange(harness.MQTTPacket{Type: harness.MQTTPublish, ID: 1, QoS: 1, Topic: "home/lamp"}, harness.MQTTPuback); err != nil {
+		t.Fatal(err)
+	}
+	harness.Next(t, lamp)
+}

@@ -98,8 +98,17 @@ func TestReplicatedStream(t *testing.T) {
 		for range 6 {
 			settle()
 		}
-		if a := s.explain(s.hosts[0], "orders"); a.Rule != explain.ByLeader {
+		if a := s.explain(s.hosts[0], "orders"); a.Rule != explain.ByLeader || !strings.Contains(a.Remedy, "Bring back a majority") {
 			t.Errorf("without a majority: %+v", a)
+		}
+		s.startServer(s.hosts[1])
+		s.startServer(s.hosts[2])
+		for range 6 {
+			settle()
+		}
+		var ack struct{ Seq int }
+		if s.request(s.hosts[0], "A", "orders", payload, &ack); ack.Seq == 0 {
+			t.Error("the stream stores nothing after the remedy")
 		}
 	})
 }

@@ -210,10 +210,18 @@ func TestRemediesWork(t *testing.T) {
 			remedy: "If the export lists accounts, add that one", subscriberUser: "B", other: `exports: [ { service: news, accounts: [SYS«→, A»] } ]`,
 			account: `«→imports: [ { service: { account: B, subject: news } } ]»`,
 		},
-		"deny_imports":           {remedy: crossLink, remote: `deny_imports: [«news→other»]`},
-		"deny_exports":           {remedy: crossLink, remote: `deny_exports: [«news→other»]`, goesUp: true},
-		"leafnode may not get":   {remedy: crossLink, remote: plain, leafUser: `permissions: { subscribe: [other«→, news»] }`},
-		"leafnode may not send":  {remedy: crossLink, remote: plain, leafUser: `permissions: { publish: { deny: «news→other» } }`, goesUp: true},
+		"deny_imports":          {remedy: crossLink, remote: `deny_imports: [«news→other»]`},
+		"deny_exports":          {remedy: crossLink, remote: `deny_exports: [«news→other»]`, goesUp: true},
+		"leafnode may not get":  {remedy: crossLink, remote: plain, leafUser: `permissions: { subscribe: [other«→, news»] }`},
+		"leafnode may not send": {remedy: crossLink, remote: plain, leafUser: `permissions: { publish: { deny: «news→other» } }`, goesUp: true},
+		"too large for a leafnode": {
+			remedy: "restart those that change", remote: plain, size: 9000, server: "max_payload: 10000", leaf: "max_payload: «8000→10000»",
+			apply: func(r *remedyRun) {
+				r.to.srv.Shutdown()
+				r.startServer(r.to)
+				r.subscribeAgain()
+			},
+		},
 		"full stream":            {remedy: "Raise the limit of the stream", stream: `"discard":"new","max_msgs":«1→2»`, spoil: fill},
 		"full stream makes room": {remedy: "With discard: old", stream: `"discard":"«new→old»","max_msgs":1`, spoil: fill},
 		"too large for a stream": {remedy: "Raise the stream's max_msg_size", stream: `"max_msg_size":«4→8»`},
@@ -282,6 +290,23 @@ func TestRemediesForTopologyWork(t *testing.T) {
 		s.startAll()
 		s.subscribe(hub, "news")
 		s.checkRemedy(leaf, "credentials", func() { leaf.dial(hub, "") })
+	})
+}
+
+func TestRemedyForDomainWorks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystem(t)
+		hub, leaf := s.addServer("hub", "JETSTREAM", ""), s.addServer("leaf", "", "")
+		hub.domain = "central"
+		leaf.dial(hub, "")
+		s.startAll()
+		if a := s.explain(s.hostOf(leaf), "$JS.API.INFO"); !strings.Contains(a.Remedy, "Give the client the JetStream domain") {
+			t.Errorf("%+v", a)
+		}
+		var info struct{ Domain string }
+		if s.request(s.hostOf(leaf), "A", "$JS.central.API.INFO", "", &info); info.Domain != "central" {
+			t.Errorf("the response is from domain %q", info.Domain)
+		}
 	})
 }
 

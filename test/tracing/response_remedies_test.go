@@ -107,7 +107,7 @@ func TestRequestRemediesForLinksWork(t *testing.T) {
 	withRule := func(rule string) string {
 		return fmt.Sprintf(config, fmt.Sprintf(`remotes: [ { url: "nats://app:x@%s", account: APP, %s } ]`, hub.LeafAddr(), rule))
 	}
-	leaf := harness.StartEmbedded(t, withRule(`deny_exports: [price, back]`))
+	leaf := harness.StartEmbedded(t, withRule(`deny_exports: [price, "_INBOX.lost.>"]`))
 	atHub, atLeaf := watchClient(t, hub, "app", "near"), watchClient(t, leaf, "app", "far")
 	serve(t, atHub, "*", "", 0)
 	serve(t, atLeaf, "stock.level", "", 0)
@@ -115,14 +115,21 @@ func TestRequestRemediesForLinksWork(t *testing.T) {
 	harness.AwaitDelivery(t, atHub, atLeaf, "link.down")
 	for remedy, r := range map[string]*tracedRequest{
 		"If the message is meant to cross the link": traceRequest(t, leaf, "price"),
-		"Allow the reply subject in that rule":      traceRequest(t, hub, "stock.level", "--reply", "back"),
+		"Allow the reply subject in that rule":      traceRequest(t, hub, "stock.level", "--reply", "_INBOX.lost.1"),
 	} {
 		if !strings.Contains(r.Response.Remedy, remedy) {
 			t.Errorf("want the remedy %q, got %+v", remedy, r.Response)
 		}
 	}
 	leaf.Reload(t, withRule(`deny_exports: [other]`))
-	harness.WaitUntil(t, "both responses arrive", func() bool {
-		return traceRequest(t, leaf, "price").Response.Outcome == "delivered" && traceRequest(t, hub, "stock.level", "--reply", "back").Response.Outcome == "delivered"
+	harness.WaitUntil(t, "the leafnode has connected with its new rule", func() bool {
+		_, err := atLeaf.Request("price", nil, 50*time.Millisecond)
+		return err == nil
 	})
+	harness.AwaitDelivery(t, atHub, atLeaf, "link.again")
+	for _, r := range []*tracedRequest{traceRequest(t, leaf, "price"), traceRequest(t, hub, "stock.level", "--reply", "_INBOX.lost.1")} {
+		if r.Response.Outcome != "delivered" {
+			t.Errorf("after the remedy: %+v", r.Response)
+		}
+	}
 }

@@ -144,7 +144,7 @@ var reasons = [reasonCount + 1]struct {
 	},
 	LinkLimit: {
 		"link_limit", loss, "its payload or control line is more than another server accepts",
-		"Give all servers the same max_payload and max_control_line, or send a smaller message.",
+		"Send a smaller message, or give all servers the same max_payload and max_control_line, and restart those that change: a link keeps the limits with which it has connected.",
 	},
 	StreamNoLeader: {
 		"stream_no_leader", loss, "the stream of its subject has no leader, or its only server is offline",

@@ -33,7 +33,7 @@ var responseRemedies = map[string]string{
 	drops.AutoUnsubscribe.String():    remedyForGoneRequester,
 	drops.SubscriptionDenied.String(): remedyForLinkRule,
 	drops.MaxPayload.String():         "Raise max_payload for the responder's server, account or user, or make the response smaller.",
-	drops.LinkLimit.String():          "Give the servers on the way back the same max_payload and max_control_line, or make the response smaller.",
+	drops.LinkLimit.String():          "Make the response smaller, or give the servers on the way back the same max_payload and max_control_line, and restart those that change.",
 	drops.Mapping.String():            "Keep the reply subject out of the account's mappings, or make their weights add up to 100 %.",
 	drops.SubjectTooLong.String():     "Keep the reply subject out of the account's mappings, or shorten it.",
 	drops.SlowConsumer.String():       "Find the connection that reads too slowly in the log of the server that dropped the response.",
