@@ -113,7 +113,12 @@ func TestRequestRemediesForLinksWork(t *testing.T) {
 	serve(t, atLeaf, "stock.level", "", 0)
 	harness.AwaitDelivery(t, atLeaf, atHub, "link.up")
 	harness.AwaitDelivery(t, atHub, atLeaf, "link.down")
+	// The rule also keeps the subscription to the reply subject from the leafnode, but not a wider one.
+	unannounced := traceRequest(t, hub, "stock.level", "--reply", "_INBOX.lost.1")
+	harness.Subscribe(t, atHub, "_INBOX.>")
+	harness.AwaitDelivery(t, atLeaf, atHub, "link.wide")
 	for remedy, r := range map[string]*tracedRequest{
+		"on the way back allows the reply subject":  unannounced,
 		"If the message is meant to cross the link": traceRequest(t, leaf, "price"),
 		"Allow the reply subject in that rule":      traceRequest(t, hub, "stock.level", "--reply", "_INBOX.lost.1"),
 	} {
