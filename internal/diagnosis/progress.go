@@ -3,6 +3,7 @@ package diagnosis
 // This file decides whether a consumer is falling behind. Its lag rises and falls with each batch, so only the troughs count.
 
 import (
+	"math"
 	"slices"
 	"time"
 )
@@ -74,11 +75,17 @@ func (p Progress) rates() (arrived, finished float64) {
 }
 
 // hasRisingTroughs reports whether the least lag has risen from each period to the next, and the lag is still above the last.
-func (p Progress) hasRisingTroughs() bool {
+// The troughs of a worker that keeps up vary by chance, so a small rise counts only if more messages wait than arrive in a period.
+func (p Progress) hasRisingTroughs(waiting uint64) bool {
 	trough := func(i int) int64 { return min(p[i].trough, p[i+1].trough) }
 	n := len(p)
 	for i := 2; i < n-2; i += 2 {
-		if float64(trough(i)-trough(i-2)) <= minShortfall/2*float64(p[i].Arrived-p[i-2].Arrived) {
+		arrived := float64(p[i].Arrived - p[i-2].Arrived)
+		margin := minShortfall / 2 * arrived
+		if float64(waiting) <= arrived {
+			margin = max(margin, math.Sqrt(arrived))
+		}
+		if float64(trough(i)-trough(i-2)) <= margin {
 			return false
 		}
 	}
@@ -95,5 +102,5 @@ func (f *Facts) isFallingBehind() bool {
 	isLongEnough := time.Duration(p[n-1].At-p[0].At) >= 2*minPeriods*SampleInterval(f.Config.AckWait, f.Silence.LongestGap)
 	isArriving := f.Silence.Arrival <= time.Duration(p[n-2].At-p[n-4].At)
 	isWorking := p[n-1].Finished > p[2].Finished
-	return isLongEnough && isArriving && isWorking && finished < (1-minShortfall)*arrived && p.hasRisingTroughs()
+	return isLongEnough && isArriving && isWorking && finished < (1-minShortfall)*arrived && p.hasRisingTroughs(f.Waiting)
 }

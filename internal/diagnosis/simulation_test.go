@@ -121,6 +121,7 @@ func TestOnlyALagThatStillGrowsCounts(t *testing.T) {
 		{"not yet for a minute", []int64{0, 50, 100, 150, 200, 250}, 0, false},
 		{"a lag that is worked off", []int64{0, 90, 180, 270, 250, 230, 210}, 0, false},
 		{"a burst after keeping up", []int64{1, 1, 1, 1, 1, 90, 180, 270, 360}, 0, false},
+		{"troughs that vary by chance", []int64{0, 90, 60, 90, 72, 90, 99}, 0, false},
 		{"the worker has stopped", []int64{0, 50, 150, 250, 350, 450, 550}, 0, false},
 		{"the publishers have stopped", []int64{0, 50, 100, 150, 200, 250, 300}, time.Minute, false},
 	} {
