@@ -41,7 +41,7 @@ type findFlags struct {
 func (p *program) findCommand() *cobra.Command {
 	f := &findFlags{}
 	c := &cobra.Command{
-		Use:   "find (--id ID | --stream S --seq N | --header K:V | --trace-id ID | --subject SUBJECT)",
+		Use:   "find (ID | --stream S --seq N | --header K:V | --trace-id ID | --subject SUBJECT)",
 		Short: "Show what became of a message",
 		Long: `Show where a message is stored, what each consumer has done with it, and what has
 removed it, or why it never reached a stream. Copies in mirrors and sourcing
@@ -54,19 +54,19 @@ get the stream's messages.
 Exit status 1 if nothing is found, or if a message was dropped, given up or removed
 before a consumer had handled it; 2 if the question could not be asked, or if
 nothing is found and a stream could not be searched.`,
-		Example: `  midge find --id o-4711
+		Example: `  midge find o-4711
   midge find --stream ORDERS --seq 17
   midge find --header Customer:42 --subject 'orders.>' --since 2h
   midge find --trace-id 4bf92f3577b34da6a3ce929d0e0e4736 --json | jq .messages`,
 		Annotations: map[string]string{investigatesAnnotation: ""},
 		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return remedy.With(errors.New("midge find takes no arguments"), "to search for a Nats-Msg-Id, use --id")
+			if len(args) > 1 {
+				return remedy.With(errors.New("midge find takes one id"), "quote an id that has spaces; for a sequence, use --stream and --seq")
 			}
 			return nil
 		},
-		RunE: func(c *cobra.Command, _ []string) error {
-			if err := f.parseQuery(c.Flags(), time.Now()); err != nil {
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := f.parseQuery(c.Flags(), args, time.Now()); err != nil {
 				return err
 			}
 			return p.find(f)
@@ -75,7 +75,7 @@ nothing is found and a stream could not be searched.`,
 	flags := c.Flags()
 	f.connect.register(flags, p.getenv)
 	f.jetStream.register(flags)
-	flags.StringVar(&f.query.ID, "id", "", "the message's Nats-Msg-Id")
+	flags.StringVar(&f.query.ID, "id", "", "the message's Nats-Msg-Id, which may also be given as the argument")
 	flags.Uint64Var(&f.query.Seq, "seq", 0, "the message's `sequence` in --stream")
 	flags.StringVar(&f.header, "header", "", "a header of the message, as `name:value`")
 	flags.StringVar(&f.query.TraceID, "trace-id", "", "the trace `id` in the message's traceparent")
@@ -89,9 +89,17 @@ nothing is found and a stream could not be searched.`,
 	return c
 }
 
-// parseQuery checks the flags, and completes f.query.
-func (f *findFlags) parseQuery(flags *pflag.FlagSet, now time.Time) (err error) {
+// parseQuery checks the flags and the argument, and completes f.query.
+func (f *findFlags) parseQuery(flags *pflag.FlagSet, args []string, now time.Time) (err error) {
 	q := &f.query
+	if len(args) > 0 {
+		if flags.Changed("id") {
+			return remedy.With(errors.New("the id is given twice"), "leave out either --id or the argument")
+		}
+		if err := flags.Set("id", args[0]); err != nil {
+			return err
+		}
+	}
 	for _, name := range []string{"id", "header", "trace-id", "stream", "subject", "since", "until"} {
 		if flag := flags.Lookup(name); flag.Changed && flag.Value.String() == "" {
 			return fmt.Errorf("--%s is empty", name)
@@ -128,7 +136,7 @@ func (f *findFlags) parseQuery(flags *pflag.FlagSet, now time.Time) (err error) 
 	case !q.Until.IsZero() && q.Until.Before(q.Since):
 		return remedy.With(errors.New("--until is earlier than --since"), "a duration counts back from now, as in --since 2h --until 1h")
 	case q.ID == "" && q.Seq == 0 && q.Header == nil && q.TraceID == "" && q.Subject == "":
-		return remedy.With(errors.New("no message is selected"), "use --id, --stream with --seq, --header, --trace-id or --subject")
+		return remedy.With(errors.New("no message is selected"), "give its id, or use --stream with --seq, --header, --trace-id or --subject")
 	}
 	return nil
 }
@@ -183,7 +191,12 @@ func (p *program) find(f *findFlags) error {
 	defer client.Conn().Close()
 	ctx, restoreSignals := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer restoreSignals()
+	f.query.IsImported = !subject.Matches(client.Subject("X"), "$JS.>") // for the other prefixes, the streams say so
 	result := p.runWithProgress(ctx, finder.New(&findAPI{Client: client}, f.query))
+	if result.IsSystemAccount && result.IsEmpty() && len(result.Searched) == 0 {
+		return remedy.With(errors.New("this is the wrong user: it is in the system account, which sees neither the streams nor the drops of other accounts"),
+			"connect as a user of the account in which the message was published")
+	}
 	if result.HasFailed() && len(result.Searched) == 0 {
 		return explainFindFailure(result, &f.jetStream)
 	}
@@ -192,7 +205,7 @@ func (p *program) find(f *findFlags) error {
 		out.SetIndent("", "  ")
 		err = out.Encode(result)
 	} else {
-		_, err = fmt.Fprint(p.stdout, formatFindResult(result, &f.query, f.jetStream.apiPrefix != "", f.connect.repeatServerFlags(), time.Now()))
+		_, err = fmt.Fprint(p.stdout, formatFindResult(result, &f.query, f.connect.repeatServerFlags(), time.Now()))
 	}
 	switch {
 	case err != nil:

@@ -105,7 +105,7 @@ func explainFindFailure(r *finder.Result, js *jetStreamFlags) error {
 	case errors.Is(u.Err, finder.ErrNoPermit):
 		return remedy.With(err, "allow the user to publish to %s, or search with --stream and --seq", display.Text(api.Prefix+"STREAM.MSG.GET."+u.Stream))
 	case errors.Is(u.Err, nats.ErrPermissionViolation):
-		return remedy.With(err, "the user must be allowed to publish to $JS.API.STREAM.NAMES and $JS.API.STREAM.FIND.*, and to subscribe to its inbox")
+		return remedy.With(err, "connect as a user of the message's account who may publish to $JS.API.STREAM.NAMES and $JS.API.STREAM.FIND.*, and subscribe to its inbox")
 	case errors.Is(u.Err, jsclient.ErrUnsupported), errors.Is(u.Err, errNoDropHistory):
 		return remedy.With(err, "only a current midge can search")
 	case errors.Is(u.Err, nats.ErrMaxPayload):

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/display"
@@ -14,14 +13,15 @@ import (
 
 // This file has the lines of midge find that give the cause of a state.
 
-// writeConsumerCause writes what midge explain says about a consumer that is not healthy, once for all its messages. [I-1]
-func (t *findText) writeConsumerCause(m *finder.Message, c *api.ConsumerMessageState, indent int) {
+// writeConsumerCause writes what midge explain says about a consumer that is not healthy, once for all its messages. It
+// returns the remedy for what it has written. [I-1]
+func (t *findText) writeConsumerCause(m *finder.Message, c *api.ConsumerMessageState, indent int) (remedy string) {
 	s := t.result.StuckConsumer(m.Stream, c.Name)
-	if s == nil || !finder.NeedsCause(c) || slices.Contains(t.explained, &s.Diagnosis) {
-		return
+	if s == nil || !finder.NeedsCause(c) || !t.isFirstMention("consumer "+m.Stream+" "+c.Name) {
+		return ""
 	}
-	t.explained = append(t.explained, &s.Diagnosis)
 	fmt.Fprintf(t, "%*sThe consumer %s (%s): %s\n", indent, "", diagnosis.Verdict(s), display.Text(string(s.Cause)), escapeSentence(s.Text))
+	return escapeSentence(s.Remedy)
 }
 
 // writeLackOfConsumers points out a message that looks well only because no consumer is listed against it.
@@ -29,12 +29,11 @@ func (t *findText) writeLackOfConsumers(m *finder.Message) {
 	mayHaveHad := func(c api.ConsumerMessageState) bool {
 		return c.State != api.StateFiltered && c.State != api.StateBeforeStart
 	}
-	isBucket := strings.HasPrefix(m.Stream, "KV_") || strings.HasPrefix(m.Stream, "OBJ_")
 	switch {
 	case m.MoreConsumers || m.ConsumersRedacted || slices.ContainsFunc(m.Consumers, mayHaveHad):
 	case m.Removal != nil && m.RemovedBy == api.RemovedByAck:
 		t.writeIndented("None of the present consumers has handled it. Deleting a consumer, or changing its filter, removes what only it needed.")
-	case m.State == api.MessageStored && len(m.Consumers) == 0 && m.CopyOf == nil && !isBucket && t.isFirstMention("consumers of "+m.Stream):
+	case m.State == api.MessageStored && len(m.Consumers) == 0 && m.CopyOf == nil && !finder.IsBucket(m.Stream) && t.isFirstMention("consumers of "+m.Stream):
 		t.writeIndented("The stream has no consumer.")
 	}
 }
@@ -56,11 +55,11 @@ func (t *findText) writeMissingCopy(c *finder.MissingCopy) {
 	case c.BeforeStart:
 		t.WriteString(": the message lies before its opt_start_seq or opt_start_time.\n")
 	case c.Source != nil:
-		t.explained = append(t.explained, c.Source)
 		t.WriteString(": " + escapeSentence(c.Source.Text) + "\n")
+		t.writeRemedy(4, escapeSentence(c.Source.Remedy))
 		for _, n := range c.Source.Notes {
 			t.writeIndented("  Note: " + escapeSentence(n.Text))
-			t.explained = append(t.explained, &api.Diagnosis{Remedy: n.Remedy})
+			t.writeRemedy(4, escapeSentence(n.Remedy))
 		}
 	default:
 		t.WriteString(". It may not have taken one yet, or have removed it.\n")
@@ -73,7 +72,7 @@ func (t *findText) writeStalledSources() {
 	for i := range min(len(stalled), maxListedNames) {
 		for _, n := range diagnosis.NoteSources(stalled[i : i+1]) {
 			t.writeIndented(display.Text(stalled[i].Stream) + ": " + escapeSentence(n.Text))
-			t.explained = append(t.explained, &api.Diagnosis{Remedy: n.Remedy})
+			t.writeRemedy(4, escapeSentence(n.Remedy))
 		}
 	}
 	if n := len(stalled) - maxListedNames; n > 0 {
@@ -90,7 +89,7 @@ func (t *findText) describeSubjectHint(subj string, droppedAt time.Time) string 
 	}
 	h := &t.result.SubjectHints[i]
 	stream, filter := "stream "+display.Text(h.Stream), display.Text(h.StreamSubject)
-	if t.isImported {
+	if t.result.IsImported {
 		stream += " of the other account"
 	}
 	var caveat string
@@ -108,7 +107,7 @@ func (t *findText) describeSubjectHint(subj string, droppedAt time.Time) string 
 		return ""
 	case h.Created.After(droppedAt):
 		return fmt.Sprintf("It matches %s of %s, which was created later, at %s.", filter, stream, t.clock(h.Created))
-	case t.isImported:
+	case t.result.IsImported:
 		return fmt.Sprintf("It matches %s of %s, but was dropped in this account.", filter, stream)
 	}
 	return fmt.Sprintf("It matches %s of %s now. The stream may have got that subject later, or been out of reach.", filter, stream)

@@ -25,7 +25,7 @@ func TestFindDeliveryToMirrorIsNoLoss(t *testing.T) {
 			Messages: []*finder.Message{{FoundMessage: api.FoundMessage{Stream: "COPY", Seq: 1}}},
 			Drops:    []drops.Entry{{Reason: c.reason, Record: drops.Record{Subject: c.subject, StoredSubject: "a", Stream: "S", Seq: 1, Consumer: c.consumer}}},
 		}
-		text := formatFindResult(r, &finder.Query{}, false, "", findTestNow)
+		text := formatFindResult(r, &finder.Query{}, "", findTestNow)
 		if r.HasLoss() != c.isLoss || strings.Contains(text, "Remedy") != c.isLoss || strings.Contains(text, "asks for it again") == c.isLoss || strings.Contains(text, "acknowledged") {
 			t.Errorf("%+v:\n%s", c, text)
 		}
@@ -39,9 +39,28 @@ func TestFindNamesWhatBlocksCopy(t *testing.T) {
 	} {
 		facts := []diagnosis.SourceFacts{{SourceInfo: &api.SourceInfo{Lag: 2}, Blockage: "the reason", BlockedBy: refusal}}
 		m := &finder.Message{MissingCopies: []finder.MissingCopy{{Stream: "M", Source: &diagnosis.DiagnoseSources("M", facts, 0)[0].Diagnosis}}}
-		text := formatFindResult(&finder.Result{Messages: []*finder.Message{m}}, &finder.Query{}, false, "", findTestNow)
+		text := formatFindResult(&finder.Result{Messages: []*finder.Message{m}}, &finder.Query{}, "", findTestNow)
 		if !strings.Contains(text, "from its origin: the reason.") || !strings.Contains(text, "Remedy: "+remedy) {
 			t.Errorf("want the reason and %q in:\n%s", remedy, text)
+		}
+	}
+}
+
+// The client of an ordered consumer repairs a gap with a new consumer, whether or not the old one still exists. [I-23]
+func TestFindGapOfOrderedConsumerIsNoLoss(t *testing.T) {
+	type state = api.ConsumerMessageState
+	next := state{Name: "o_2", State: api.StateAcknowledged, Implied: true, Ordered: true}
+	for text, first := range map[string]state{
+		"asks for it again":     {Name: "o_1", State: api.StateAcknowledged, Implied: true, Ordered: true},
+		"that consumer is gone": {Name: "other", State: api.StateWaiting},
+		"has settled it since":  {Name: "o_1", State: api.StateSettled},
+		"Remedy: ":              {Name: "o_1", State: api.StateAcknowledged, Implied: true},
+	} {
+		d := drops.Entry{Reason: "slow_consumer", Record: drops.Record{ID: "x", Stream: "S", Consumer: "o_1", To: &drops.Party{Kind: "Client"}}}
+		m := &finder.Message{FoundMessage: api.FoundMessage{Stream: "S", Seq: 1, ID: "x", Consumers: []state{first, next}}}
+		r := &finder.Result{Messages: []*finder.Message{m}, Drops: []drops.Entry{d}}
+		if got := formatFindResult(r, &finder.Query{}, "", findTestNow); !strings.Contains(got, text) || r.HasLoss() != (text == "Remedy: ") {
+			t.Errorf("want %q in:\n%s", text, got)
 		}
 	}
 }

@@ -45,15 +45,15 @@ func TestFindText(t *testing.T) {
 	}
 	const want = `ORDERS 17  orders.new  stored 14:02:11 (38m ago); sent again at 14:02:13, a duplicate
   billing   given up at 14:09:40, after 5 deliveries to mailer
+            Remedy: Find out why the client does not acknowledge it. Unless the work was done anyway, publish the message again, with a new Nats-Msg-Id.
   packing   acknowledged
   archive   waiting, behind 1,204 others
   returns   does not match its filter orders.returned
 
 Searched 1,500,000 messages in 1 stream, back to 2026-04-28 14:02:11 (3d ago).
 Unknown: cannot search stream A, B: offline
-Remedy: Find out why the client does not acknowledge the message, or raise max_deliver. The consumer does not deliver it again.
 `
-	if got := formatFindResult(r, &finder.Query{ID: "o-4711"}, false, "", findTestNow); got != want {
+	if got := formatFindResult(r, &finder.Query{ID: "o-4711"}, "", findTestNow); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 	progress := formatFindProgress(finder.Progress{Streams: 3, StreamsDone: 1, Messages: 2000, Matches: 1, BackTo: stored}, findTestNow)
@@ -69,7 +69,7 @@ func TestFindTextWithoutStoredMessages(t *testing.T) {
 		"Looked up sequence 7 in stream A.\n":               {Stream: "A", Seq: 7},
 		"Searched 1 stream, and found no stored message.\n": {ID: "x"},
 	} {
-		if got := formatFindResult(r, q, false, "", findTestNow); !strings.Contains(got, want) || strings.Contains(got, "0 messages") {
+		if got := formatFindResult(r, q, "", findTestNow); !strings.Contains(got, want) || strings.Contains(got, "0 messages") {
 			t.Errorf("got:\n%s\nwant: %s", got, want)
 		}
 	}
@@ -86,14 +86,12 @@ func TestFindTextOfPartialSearch(t *testing.T) {
 	}
 	const want = `Nothing found in the streams that could be searched.
 
-Searched 5 messages in 1 stream.
-Searched a part of the drops, back to 14:40:30 (0s ago).
-A message that was removed long ago is found only with --stream and --seq.
+Searched 5 messages in 1 stream. Searched a part of the drops, back to 14:40:30 (0s ago).
 Unknown: cannot search the rest of stream A: timeout
 Unknown: cannot search stream B: timeout
 Unknown: cannot search the rest of the drops: server n2: away
 `
-	if got := formatFindResult(r, &finder.Query{ID: "x"}, false, "", findTestNow); got != want {
+	if got := formatFindResult(r, &finder.Query{ID: "x"}, "", findTestNow); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 }
@@ -104,7 +102,7 @@ func TestFindSuggestsQuotedCommand(t *testing.T) {
 		"a.$(b)": "'a.$(b)' --account A", "a.\x1b": `$'a.\x1b' --account A`, "-c": "--account A -- -c", "": "SUBJECT --account A",
 	} {
 		r := &finder.Result{Account: "A", Messages: []*finder.Message{{FoundMessage: api.FoundMessage{Subject: subject}}}}
-		if got := formatFindResult(r, &finder.Query{}, false, "", findTestNow); !strings.HasSuffix(got, "  midge explain "+want+"\n") {
+		if got := formatFindResult(r, &finder.Query{}, "", findTestNow); !strings.HasSuffix(got, "  midge explain "+want+"\n") {
 			t.Errorf("%q:\n%s", subject, got)
 		}
 	}
@@ -130,7 +128,7 @@ func TestFindTextOfUncertainAnswers(t *testing.T) {
 		{api.FoundMessage{Consumers: states{filtered}, MoreConsumers: true}, noMatch, false},
 	} {
 		r := &finder.Result{Messages: []*finder.Message{{FoundMessage: c.message}}}
-		if got := formatFindResult(r, &finder.Query{}, false, "", findTestNow); strings.Contains(got, c.text) != c.want {
+		if got := formatFindResult(r, &finder.Query{}, "", findTestNow); strings.Contains(got, c.text) != c.want {
 			t.Errorf("%q should appear: %v, in:\n%s", c.text, c.want, got)
 		}
 	}
@@ -143,9 +141,9 @@ func TestFindNamesOnlyYoungAndMemoryStreams(t *testing.T) {
 		{Stream: "MEMORY", Created: old, InMemory: true, ServerStarted: findTestNow},
 		{Stream: "YOUNG", Created: findTestNow, ServerStarted: old},
 	}}
-	got := formatFindResult(r, &finder.Query{ID: "x"}, false, "", findTestNow)
-	if strings.Contains(got, "OLD") || strings.Contains(got, "just after") ||
-		!strings.Contains(got, "Stream YOUNG was created") || !strings.Contains(got, "(4d ago), and its server started at ") {
+	got := formatFindResult(r, &finder.Query{ID: "x"}, "", findTestNow)
+	if strings.Contains(got, "OLD") || strings.Contains(got, "just after") || strings.Count(got, "\n") > 5 ||
+		!strings.Contains(got, "in memory: 1 other stream") || !strings.Contains(got, "(4d ago), and its server started at ") {
 		t.Error(got)
 	}
 }

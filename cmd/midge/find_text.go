@@ -28,17 +28,13 @@ type findText struct {
 	result *finder.Result
 	query  *finder.Query
 	now    time.Time
-	// isImported is set if the streams are those of another account.
-	isImported bool
 	// serverFlags are for a suggested command; see connectFlags.repeatServerFlags.
 	serverFlags string
-	// explained has the diagnoses that were written, for their remedies.
-	explained []*api.Diagnosis
-	mentioned []string // see isFirstMention
+	mentioned   []string // see isFirstMention
 }
 
-func formatFindResult(r *finder.Result, q *finder.Query, isImported bool, serverFlags string, now time.Time) string {
-	t := &findText{result: r, query: q, now: now, isImported: isImported, serverFlags: serverFlags}
+func formatFindResult(r *finder.Result, q *finder.Query, serverFlags string, now time.Time) string {
+	t := &findText{result: r, query: q, now: now, serverFlags: serverFlags}
 	duplicates := make(map[*finder.Message][]*drops.Entry)
 	var others []*drops.Entry
 	for i := range slices.Backward(r.Drops) {
@@ -46,7 +42,8 @@ func formatFindResult(r *finder.Result, q *finder.Query, isImported bool, server
 		switch m := r.MessageOf(d); {
 		case m != nil && d.Reason == drops.Duplicate.String() && !d.IsOtherMessage():
 			duplicates[m] = append(duplicates[m], d)
-		case m != nil && m.IsLostTo(d.Consumer) && (m.Removal != nil || d.Reason == drops.MaxDeliveries.String()):
+		case m != nil && m.IsLostTo(d.Consumer) && (m.Removal != nil || d.Reason == drops.MaxDeliveries.String()),
+			d.Reason == drops.MaxDeliveries.String() && r.Judge(d) == finder.AcknowledgedLater:
 			// The consumer's line says the same.
 		default:
 			others = append(others, d)
@@ -58,18 +55,12 @@ func formatFindResult(r *finder.Result, q *finder.Query, isImported bool, server
 	for _, d := range slices.Backward(others) {
 		t.writeDrop(d)
 	}
-	if r.HasFailed() {
-		t.WriteString("Nothing found in the streams that could be searched.\n")
-	} else if r.IsEmpty() {
-		t.WriteString("Nothing found.\n")
-		t.writeIndented(t.describeSubjectHint(q.Subject, time.Time{}))
-		t.writeStalledSources()
+	if r.IsEmpty() {
+		t.writeNothingFound()
 	}
 	t.WriteString("\n")
 	t.writeCoverage()
-	t.writeStreamAges()
 	t.writeUnknown()
-	t.writeRemedies(others)
 	t.writeNextStep()
 	return t.String()
 }
@@ -110,15 +101,23 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []*drops.Entry) {
 	if m.Removal != nil && m.Rollup != nil {
 		t.writeIndented(describeRollup(m.Stream, m.Rollup))
 	}
+	t.writeRemedy(2, remedyForMessage(m))
 	width := 0
 	for _, c := range m.Consumers {
 		width = max(width, min(utf8.RuneCountInString(display.Text(c.Name)), maxConsumerColumn))
 	}
 	for _, c := range m.Consumers {
 		fmt.Fprintf(t, "  %-*s   %s\n", width, display.Text(c.Name), t.describeState(m, &c))
-		t.writeConsumerCause(m, &c, width+5)
+		remedy := t.writeConsumerCause(m, &c, width+5)
+		if remedy == "" || c.Missed { // a healthy consumer would not get it either
+			remedy = remedyForConsumer(m, &c)
+		}
+		t.writeRemedy(width+5, remedy)
 	}
 	t.writeLackOfConsumers(m)
+	if t.query.Seq != 0 && m.Stream == t.query.Stream && (m.Removal == nil || m.RemovedBy == api.RemovedByUnknown) {
+		t.writeIndented(t.describeYoungStream())
+	}
 	for i := range m.MissingCopies {
 		t.writeMissingCopy(&m.MissingCopies[i])
 	}
@@ -301,15 +300,27 @@ func (t *findText) writeDrop(d *drops.Entry) {
 	if d.Server != "" {
 		facts = append(facts, "on "+display.Name(d.Server))
 	}
-	if m := t.result.MessageOf(d); m != nil && d.Seq == 0 && !t.result.IsLoss(d) {
+	outcome := t.result.Judge(d)
+	if m := t.result.MessageOf(d); outcome == finder.StoredAnyway && d.Seq == 0 {
 		facts = append(facts, fmt.Sprintf("no loss, because it was stored as %s %d", display.Text(m.Stream), m.Seq))
-	} else if finder.IsDelivery(d) && !t.result.IsLoss(d) {
-		facts = append(facts, "no loss, because another delivery was acknowledged")
+	} else if text := outcomeTexts[outcome]; text != "" {
+		facts = append(facts, text)
 	}
 	t.writeIndented(strings.Join(facts, "; "))
 	if d.Reason == drops.NoInterest.String() && t.isFirstMention("subject "+d.Subject) {
 		t.writeIndented(t.describeSubjectHint(d.Subject, d.Time))
 	}
+	if outcome == finder.Lost {
+		t.writeRemedy(2, drops.Remedy(d.Reason, &d.Record))
+	}
+}
+
+var outcomeTexts = map[finder.Outcome]string{
+	finder.Conflict:          "no loss, because another writer of the key was first, and this one got the error",
+	finder.AcknowledgedLater: "no loss, because another delivery was acknowledged",
+	finder.ReadAgain:         "no loss, because the client of an ordered consumer asks for it again",
+	finder.ConsumerGone:      "no known loss: that consumer is gone, and the client of an ordered consumer goes on with a new one",
+	finder.Settled:           "no known loss: the consumer has settled it since",
 }
 
 // describeSender names the sender in a record. If that is a link, the publisher is behind it.

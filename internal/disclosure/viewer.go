@@ -83,13 +83,14 @@ func removeHidden(a *drops.Answer, admit func(*drops.Entry) bool) {
 func (v *Viewer) Admit(e *drops.Entry, q *drops.Query) bool {
 	if !v.maySeeSubject(e.Subject) || !v.maySeeSubject(e.StoredSubject) || !v.mayReadStream(e) {
 		// What remains is the state of a message, for those who could ask its stream about it.
-		if q.Seq == 0 || !v.mayRequest(e.Domain, api.FindPrefix+e.Stream) {
+		if q.Seq == 0 || e.IsLateAck() || !v.mayRequest(e.Domain, api.FindPrefix+e.Stream) {
 			return false
 		}
 		removeContent(e)
 	}
 	if v.hidesID {
-		e.ID, e.Detail = "", ""
+		e.ID = ""
+		removeDetail(e)
 	}
 	if !v.maySeeSubject(e.OriginalSubject()) {
 		e.Mapping = new(drops.Renaming)
@@ -101,6 +102,13 @@ func (v *Viewer) Admit(e *drops.Entry, q *drops.Query) bool {
 // and a delivery's receiver would reveal the consumer.
 func removeContent(e *drops.Entry) {
 	e.Record = drops.Record{Time: e.Time, Messages: e.Messages, Stream: e.Stream, Seq: e.Seq, To: &drops.Party{Kind: "Stream", Name: e.Stream}}
+}
+
+// removeDetail removes the detail, which may quote a header or a rule. That of a late acknowledgement is all that tells it from a drop.
+func removeDetail(e *drops.Entry) {
+	if !e.IsLateAck() {
+		e.Detail = ""
+	}
 }
 
 // maySeeSubject reports whether the viewer could have received a message on s, and on the subject that s carries. No permission
@@ -139,7 +147,8 @@ func (v *Viewer) FilterOpaque(a *drops.Answer, domain string, client *drops.Part
 		if e.Consumer != "" && !v.mayRequest(e.Domain, "CONSUMER.INFO."+e.Stream+"."+e.Consumer) {
 			e.Consumer, e.To = "", nil
 		}
-		e.Server, e.Detail, e.From, e.To = domain, "", hideParty(e.From, client), hideParty(e.To, nil)
+		removeDetail(e)
+		e.Server, e.From, e.To = domain, hideParty(e.From, client), hideParty(e.To, nil)
 		e.Mapping, e.Imported = nil, false
 	}
 }

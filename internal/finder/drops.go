@@ -44,26 +44,42 @@ func (s *Search) findDropsOfMessages(ctx context.Context) {
 	s.result.Drops = slices.DeleteFunc(s.result.Drops, s.isAboutOtherStream)
 }
 
-// resolveSettled marks a settled message as given up if a drop has recorded that, because the history outlasts a leader's term.
-// r.Drops must have the newest first. [I-21]
-func (r *Result) resolveSettled() {
+// errImported is why the drops of another account's streams are not searched. [I-3]
+var errImported = errors.New("the drops of the streams' account are shown only to its own users")
+
+// checkAccount finds out whether the user's account is the one that has the streams and their drops. [I-1]
+func (s *Search) checkAccount(ctx context.Context) {
+	r := &s.result
+	if r.IsImported && (len(r.Searched) > 0 || len(r.Unknown) == 0) {
+		s.addUnknown(Unknown{What: UnknownDrops, Err: errImported})
+	}
+	if s.query.Header != nil && len(r.Searched) == 0 { // no answer has named the account yet
+		if answer, err := s.api.FindDrops(ctx, drops.Query{Limit: 1}); err == nil {
+			r.Account, r.IsSystemAccount = answer.Account, answer.IsSystemAccount
+		}
+	}
+}
+
+// resolveGivenUp tells from the records how a settled message has ended, because the history outlasts a leader's term. It then
+// removes the records of late acknowledgements, which are no drops. r.Drops must have the newest first. [I-21]
+func (r *Result) resolveGivenUp() {
 	for _, d := range r.Drops {
 		if d.Reason != drops.MaxDeliveries.String() {
 			continue
 		}
-		m := r.MessageOf(&d)
-		if m == nil {
-			continue
-		}
-		for i, c := range m.Consumers {
-			if c.Name == d.Consumer && c.State == api.StateSettled && c.Started != nil && d.Time.After(*c.Started) {
-				m.Consumers[i] = api.ConsumerMessageState{
-					Name: c.Name, State: api.StateMaxDeliveries, Time: new(d.Time),
-					Detail: "according to the record of the drop; the leader no longer knows",
-				}
+		c := r.MessageOf(&d).findConsumer(d.Consumer)
+		switch {
+		case c == nil || c.State != api.StateSettled || (c.Started != nil && !d.Time.After(*c.Started)):
+		case d.IsLateAck():
+			*c = api.ConsumerMessageState{Name: c.Name, State: api.StateAcknowledged, Detail: "late, after the consumer had given it up"}
+		case c.Started != nil:
+			*c = api.ConsumerMessageState{
+				Name: c.Name, State: api.StateMaxDeliveries, Time: new(d.Time),
+				Detail: "according to the history, which has no later acknowledgement; the leader no longer knows",
 			}
 		}
 	}
+	r.Drops = slices.DeleteFunc(r.Drops, func(d drops.Entry) bool { return d.IsLateAck() })
 }
 
 // isAboutOtherStream reports whether a drop concerns a stream that the query excludes, or another stream of the same name. A
@@ -98,7 +114,7 @@ func (s *Search) askForDrops(ctx context.Context, q drops.Query) {
 		}
 	}
 	r.DropsSearched, r.MoreDrops, r.DropsRestricted = answer.Searched, r.MoreDrops || answer.More, r.DropsRestricted || answer.Restricted
-	r.Account, r.hasSearchedDrops = answer.Account, true
+	r.Account, r.IsSystemAccount, r.hasSearchedDrops = answer.Account, answer.IsSystemAccount, true
 }
 
 func isSameDrop(a, b *drops.Entry) bool {
@@ -165,7 +181,9 @@ func isDuplicate(d *drops.Entry) bool { return d.Reason == drops.Duplicate.Strin
 
 // IsDelivery reports whether a drop is that of a consumer's delivery on its way to a client. Its subject is then the client's inbox
 // or the deliver subject.
-func IsDelivery(d *drops.Entry) bool { return isSentByConsumer(d) && !d.IsAskedForAgain() }
+func IsDelivery(d *drops.Entry) bool {
+	return isSentByConsumer(d) && !d.IsAskedForAgain() && d.Reason != drops.MaxDeliveries.String()
+}
 
 func isSentByConsumer(d *drops.Entry) bool {
 	return d.Consumer != "" && (d.To == nil || d.To.Kind != "Stream")

@@ -59,6 +59,8 @@ type Query struct {
 	Until       time.Time
 	// Limit is the largest number of messages to list, not counting the copies that are found through them.
 	Limit int
+	// IsImported is set if the API is known to be that of another account.
+	IsImported bool
 }
 
 // Progress is the state of a running search.
@@ -114,7 +116,7 @@ func New(a API, q Query) *Search {
 	return &Search{
 		api: a, query: q, longSteps: make(chan struct{}, maxLongSteps),
 		streams: make(map[string]*streamFacts), found: make(map[position]*Message),
-		result: Result{Messages: []*Message{}, Drops: []drops.Entry{}, Searched: []Coverage{}},
+		result: Result{Messages: []*Message{}, Drops: []drops.Entry{}, Searched: []Coverage{}, IsImported: q.IsImported},
 	}
 }
 
@@ -140,8 +142,9 @@ func (s *Search) Run(ctx context.Context) *Result {
 		m.resolveUncertainStates()
 	})
 	s.findDropsOfMessages(ctx)
+	s.checkAccount(ctx)
 	s.result.finish()
-	s.result.resolveSettled()
+	s.result.resolveGivenUp()
 	s.findCauses(ctx)
 	return &s.result
 }
@@ -252,6 +255,7 @@ func (s *Search) addResponse(stream string, resp *api.FindResponse, accept func(
 	if facts.id != resp.StreamID {
 		return false
 	}
+	s.result.IsImported = s.result.IsImported || resp.Imported
 	if len(resp.Messages) > 0 {
 		facts.copiedTo, facts.moreCopies = resp.CopiedTo, resp.MoreCopies
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
@@ -36,6 +37,10 @@ type Result struct {
 
 	// Account is the name of the user's account, if the server has told it.
 	Account string `json:"account,omitempty"`
+	// IsSystemAccount is set if that is the system account, which has no streams and sees no other account's drops.
+	IsSystemAccount bool `json:"-"`
+	// IsImported is set if the streams are those of another account.
+	IsImported bool `json:"imported,omitempty"`
 	// HasNoJetStream is set if the account has no JetStream on the user's server. It may have streams in another domain.
 	HasNoJetStream bool `json:"-"`
 
@@ -138,38 +143,35 @@ func (m *Message) IsLost() bool {
 // MatchesNoConsumer reports whether the stream has consumers, and the filters of all are known to exclude the message.
 func (m *Message) MatchesNoConsumer() bool {
 	mayMatch := func(c api.ConsumerMessageState) bool { return c.State != api.StateFiltered }
-	return len(m.Consumers) > 0 && !m.MoreConsumers && !m.ConsumersRedacted && !slices.ContainsFunc(m.Consumers, mayMatch)
+	return len(m.Consumers) > 0 && m.listsAllConsumers() && !slices.ContainsFunc(m.Consumers, mayMatch)
 }
 
 // IsLostTo is like IsLost, for one consumer.
 func (m *Message) IsLostTo(consumer string) bool {
-	return slices.ContainsFunc(m.Consumers, func(c api.ConsumerMessageState) bool { return c.Name == consumer && hasLost(c) })
+	c := m.findConsumer(consumer)
+	return c != nil && hasLost(*c)
+}
+
+// findConsumer returns the state of the named consumer, or nil. m may be nil.
+func (m *Message) findConsumer(name string) *api.ConsumerMessageState {
+	for i := 0; m != nil && i < len(m.Consumers); i++ {
+		if m.Consumers[i].Name == name {
+			return &m.Consumers[i]
+		}
+	}
+	return nil
+}
+
+// listsAllConsumers reports whether a consumer that m does not list does not exist.
+func (m *Message) listsAllConsumers() bool { return !m.MoreConsumers && !m.ConsumersRedacted }
+
+// IsBucket reports whether the named stream is a key-value bucket or an object store.
+func IsBucket(stream string) bool {
+	return strings.HasPrefix(stream, "KV_") || strings.HasPrefix(stream, "OBJ_")
 }
 
 func hasLost(c api.ConsumerMessageState) bool {
 	return c.Missed || c.State == api.StateTerminated || c.State == api.StateMaxDeliveries
-}
-
-// IsLoss reports whether one of r.Drops means that its message is missing somewhere. A duplicate does only if it is known to be
-// another message. A failure that another publish or delivery of the same message has made up for does not.
-func (r *Result) IsLoss(d *drops.Entry) bool {
-	m := r.MessageOf(d)
-	switch {
-	case isDuplicate(d):
-		return d.IsOtherMessage()
-	case d.IsAskedForAgain():
-		return len(r.Messages) == 0 // it has yet to arrive
-	case m == nil, d.Reason == drops.StreamNoInterest.String() && m.State == api.MessageRemoved: // the latter has a sequence, but was never stored
-		return true
-	case d.Consumer != "":
-		i := slices.IndexFunc(m.Consumers, func(c api.ConsumerMessageState) bool { return c.Name == d.Consumer })
-		return i < 0 || m.Consumers[i].State != api.StateAcknowledged || m.Consumers[i].Implied
-	case m.Redacted && d.Seq != 0: // the record does not name its consumer
-		return drops.IsLoss(d.Reason)
-	}
-	// A subscriber that has missed the message does not get it from the stream.
-	isForSubscriber := d.To != nil && d.To.Kind == "Client"
-	return isForSubscriber && drops.IsLoss(d.Reason)
 }
 
 // MessageOf returns the found message that one of r.Drops is about, or is another publish of. It returns nil if there is none.

@@ -97,7 +97,7 @@ func TestBadQuestions(t *testing.T) {
 	s.createStream(t, jetstream.StreamConfig{Name: "S", FirstSeq: 1000})
 	s.publish(t, "S.a", "x")
 	for _, args := range [][]string{
-		{}, {"x"}, {"--no-such-flag"}, {"--stream", "S"}, {"--seq", "1"}, {"--stream", "S", "--seq", "0"}, {"--stream", "S", "--seq", "-1"},
+		{}, {"x", "y"}, {"x", "--id", "x"}, {""}, {"--no-such-flag"}, {"--stream", "S"}, {"--seq", "1"}, {"--stream", "S", "--seq", "0"}, {"--stream", "S", "--seq", "-1"},
 		{"--header", "K"}, {"--trace-id", "12"}, {"--id", ""}, {"--id", "x", "--since", "soon"}, {"--id", "x", "--since", "1h", "--until", "2h"},
 		{"--id", "x", "--stream", "a.b"}, {"--id", "x", "--stream", "MISSING"}, {"--id", "x", "--subject", "a..b"}, {"--id", "x", "--limit", "0"},
 		{"--id", "x", "--timeout", "0s"}, {"--id", "x", "--password", "wrong"},
@@ -198,5 +198,33 @@ func TestMissingImportOfRequest(t *testing.T) {
 			t.Errorf("%v: exit status %d", args, status)
 		}
 		expectText(t, c.Stderr(), "export the service $JS.API."+request, "import that as other.API."+request)
+	}
+}
+
+// An importer of the API is told that the drops of the streams' account were not searched, under whichever prefix. [I-1]
+func TestDropsOfImportedStreams(t *testing.T) {
+	t.Parallel()
+	config := fmt.Sprintf("jetstream { store_dir: %q }\n%s", t.TempDir(), strings.Replace(accounts, "SYS {", `
+		PLAIN { imports: [{ service: { account: SHOP, subject: "$JS.API.>" } }], users: [{ user: plain, password: plain }] }
+		SYS {`, 1))
+	s := &system{servers: []harness.Server{harness.StartEmbedded(t, config)}}
+	s.js = s.connect(t, "app")
+	s.createStream(t, jetstream.StreamConfig{Name: "S", MaxMsgSize: 100})
+	s.publishRefused(t, "S.a", "large", 200)
+	for _, args := range [][]string{as("partner", "--js-api-prefix", "JS.SHOP.API"), as("plain")} {
+		expectText(t, s.run(t, 1, append(args, "large")...).Stdout(), "Nothing found in what could be searched", "the drops of the streams' account")
+	}
+	if text := s.run(t, 1, "large").Stdout(); strings.Contains(text, "Unknown") {
+		t.Errorf("the account's own user gets:\n%s", text)
+	}
+}
+
+func TestSystemUserIsTheWrongUser(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	s.createStream(t, jetstream.StreamConfig{Name: "S"})
+	s.publish(t, "S.a", "m", "K", "v")
+	for _, args := range [][]string{{"m"}, {"--stream", "S", "--seq", "1"}, {"--header", "K:v"}} {
+		expectText(t, s.run(t, 2, as("sys", args...)...).Stderr(), "wrong user", "system account")
 	}
 }

@@ -2,6 +2,7 @@ package find_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -94,6 +95,7 @@ func TestHowDeliveriesEnded(t *testing.T) {
 		end("term", 0, func(m jetstream.Msg) error { return m.TermWithReason("no such customer") })
 		createConsumer(t, stream, jetstream.ConsumerConfig{Durable: "young", DeliverPolicy: jetstream.DeliverNewPolicy})
 		lines := strings.Split(s.expectCause(t, 1, "m", "Remedy: Find out why the client refuses"), "\n")
+		lines = slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(line, "Remedy: ") })
 		for i, want := range []string{
 			"refused the last one with NAK", "refused the last one with NAK", "arrived in time; the ack wait is 20ms",
 			`with the reason "no such customer"`, "it starts at sequence 2, and its deliver_policy is new",
@@ -236,8 +238,7 @@ func TestMappedSubject(t *testing.T) {
 	check(t, nc.Flush())
 	check(t, web.Flush())
 	const remedy = "Remedy: Correct or remove the mapping"
-	s.expectCause(t, 1, "mapped", "  new  no_interest", `it was sent to "old.1", and the mapping of "old.*" has given it this subject`, remedy,
-		"midge explain old.1 --account APP")
+	s.expectCause(t, 1, "mapped", "  new  no_interest", `it was sent to "old.1", and the mapping of "old.*" has given it this subject`, remedy)
 	text := s.expectCause(t, 1, "split", remedy)
 	expectText(t, text, map[bool]string{true: "gives 75 % of", false: "gives 25 % of"}[strings.Contains(text, "  left  ")])
 	expectText(t, s.run(t, 1, "--subject", "old.1").Stdout(), "  new  id mapped")

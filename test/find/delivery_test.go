@@ -43,3 +43,19 @@ func TestDroppedDelivery(t *testing.T) {
 		s.find(t, 1, "--id", "id-UNACKED").expect(t, "UNACKED:7")
 	})
 }
+
+// A delivery that is dropped on the way to an ordered consumer is no loss, because its client asks again. [I-23]
+func TestDroppedDeliveryOfOrderedConsumer(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	stream := s.createStream(t, jetstream.StreamConfig{Name: "S", Subjects: []string{"push.denied.a"}})
+	s.publish(t, "push.denied.a", "m")
+	name := must[jetstream.Consumer](t)(stream.OrderedConsumer(t.Context(), jetstream.OrderedConsumerConfig{})).CachedInfo().Name
+	deaf := s.connect(t, "deaf").Conn()
+	harness.Subscribe(t, deaf, "push.>")
+	check(t, deaf.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S."+name, "push.inbox", []byte("1")))
+	harness.WaitUpTo(t, timeout, "the drop", func() bool { return len(s.find(t, anyVerdict, "m").Drops) > 0 })
+	expectText(t, s.run(t, 0, "m").Stdout(), "asks for it again")
+	check(t, stream.DeleteConsumer(t.Context(), name))
+	expectText(t, s.run(t, 0, "m").Stdout(), "that consumer is gone")
+}

@@ -34,7 +34,7 @@ func TestGivenUpUnderEarlierLeader(t *testing.T) {
 	s.replaceLeader(t, "S")
 	harness.Request(t, s.js.Conn(), "$JS.API.CONSUMER.RESET.S.reset", `{"seq":1}`)
 	check(t, next(t, consumers["reset"]).DoubleAck(t.Context()))
-	want := map[string]string{"late": "max_deliveries", "purged": "max_deliveries", "reset": "settled", "recreated": "settled", "fine": "settled"}
+	want := map[string]string{"late": "acknowledged", "purged": "max_deliveries", "reset": "settled", "recreated": "settled", "fine": "settled"}
 	s.find(t, 1, "--id", "m").expect(t, "S:1").expectStates(t, want)
 	check(t, stream.Purge(t.Context()))
 	s.find(t, 1, "--stream", "S", "--seq", "1").expect(t, "S:1").expectStates(t, want)
@@ -52,14 +52,14 @@ func TestPurgedUnderEarlierLeader(t *testing.T) {
 	check(t, stream.Purge(t.Context()))
 	s.replaceLeader(t, "S")
 	text := s.run(t, 0, "--stream", "S", "--seq", "1").Stdout()
-	expectText(t, text, "the cause is unknown", "settled", "removed or skipped before any of that")
+	expectText(t, text, "the cause is unknown", "settled", "a loss cannot be ruled out")
 
 	s.publish(t, "S.a", "n")
 	s.publish(t, "S.a", "o")
 	check(t, stream.DeleteMsg(t.Context(), 2))
 	s.replaceLeader(t, "S")
 	text = s.run(t, 1, "--stream", "S", "--seq", "2").Stdout()
-	expectText(t, text, "the cause is unknown", "Remedy: Publish the message again if the consumer needs it.\n")
+	expectText(t, text, "the cause is unknown", "Remedy: If the consumer needs it, publish the message again, with a new Nats-Msg-Id.\n")
 }
 
 // A message that an earlier filter may have excluded is not called lost, also after a restart or a change of leader. [I-1] [I-21]

@@ -118,7 +118,7 @@ func TestRemovalCauses(t *testing.T) {
 				}
 				text := s.run(t, 1, "--id", "id-"+cause).Stdout()
 				limit := map[string]string{"max_age": "200ms", "max_msgs": "1", "max_bytes": "130", "max_msgs_per_subject": "1"}[cause]
-				numRemedies := strings.Count(text, "\nRemedy: ") - strings.Count(text, "The consumer is stuck")
+				numRemedies := strings.Count(text, "  Remedy: ")
 				if expectText(t, text, "  idle    lost: it was removed"); strings.Contains(text, "waiting") || numRemedies != 1 ||
 					strings.Contains(text, "; the limit is "+limit+"\n") != (limit != "") {
 					t.Errorf("want no waiting consumer, one remedy for the loss and the limit %q in:\n%s", limit, text)

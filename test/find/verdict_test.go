@@ -57,7 +57,7 @@ func TestNextCommand(t *testing.T) {
 	s.publish(t, "S.a", "well")
 	expectText(t, s.run(t, 0, "--id", "well").Stdout(), "Other accounts and plain subscribers", "  midge explain S.a --account SHOP --server nats://")
 	expectText(t, s.run(t, 0, as("partner", "--id", "well", "--js-api-prefix", "JS.SHOP.API")...).Stdout(), " --account ACCOUNT --server nats://")
-	expectText(t, s.run(t, 1, "--id", "absent").Stdout(), "  midge explain SUBJECT --account SHOP --server nats://")
+	expectText(t, s.run(t, 1, "--id", "absent").Stdout(), "search with --stream and --seq")
 	expectText(t, s.run(t, 1, "--subject", "S.b").Stdout(), "  midge explain S.b --account SHOP --server nats://")
 	expectText(t, s.run(t, 1, "--header", "A:b").Stdout(), "never reached a stream is found only with --id")
 
@@ -82,17 +82,15 @@ func TestCausesInConfiguration(t *testing.T) {
 	next(t, all)
 	check(t, next(t, all).DoubleAck(t.Context()))
 	next(t, none)
-	const meaning = "counts as acknowledged even if the client never got it"
-	expectText(t, s.run(t, 0, "--id", "skipped").Stdout(), "perhaps only by the acknowledgement of a later message, because ack_policy is all", meaning)
-	expectText(t, s.run(t, 0, "--id", "sent").Stdout(), "by its delivery, because ack_policy is none", meaning)
+	expectText(t, s.run(t, 0, "--id", "skipped").Stdout(), "perhaps only by the acknowledgement of a later message, because ack_policy is all")
+	expectText(t, s.run(t, 0, "--id", "sent").Stdout(), "by its delivery, because ack_policy is none")
 	expectText(t, s.run(t, 0, "--id", "unmatched").Stdout(), "No consumer's filter matches this message")
 
 	if _, err := s.js.Publish(t.Context(), "S.a", make([]byte, 300), jetstream.WithMsgID("large")); err == nil {
 		t.Fatal("the stream has taken the large message")
 	}
 	expectText(t, s.run(t, 1, "--id", "large").Stdout(),
-		"stream_limits: it is larger than the stream allows", "max_msg_size is 200, and it has 332 bytes", "Remedy: Raise the stream's max_msg_size",
-		"has lately refused, run as this user:\n  midge explain --stream S --server ")
+		"stream_limits: it is larger than the stream allows", "max_msg_size is 200, and it has 332 bytes", "Remedy: Raise the stream's max_msg_size")
 }
 
 func TestWithoutJetStream(t *testing.T) {
@@ -129,5 +127,19 @@ func TestUnopenedStream(t *testing.T) {
 	a := s.find(t, 0, "--id", "WELL")
 	if a.expect(t, "WELL:1"); len(a.Unknown) != 1 || a.Unknown[0].Stream != "BROKEN" {
 		t.Errorf("%+v", a)
+	}
+}
+
+// A lock that is taken is no loss. [I-23]
+func TestFailedCreateInBucket(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	locks := must[jetstream.KeyValue](t)(s.js.CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "locks"}))
+	must[uint64](t)(locks.Create(t.Context(), "a", nil))
+	if _, err := locks.Create(t.Context(), "a", nil); err == nil {
+		t.Fatal("the key was created twice")
+	}
+	if text := s.run(t, 0, "--subject", "$KV.locks.a").Stdout(); !strings.Contains(text, "another writer of the key was first") || strings.Contains(text, "Remedy") {
+		t.Error(text)
 	}
 }

@@ -41,7 +41,12 @@ type Item struct {
 }
 
 // messages returns the number of dropped messages that the item stands for.
-func (x *Item) messages() int64 { return max(x.Messages, 1) }
+func (x *Item) messages() int64 {
+	if x.IsLateAck() {
+		return 0
+	}
+	return max(x.Messages, 1)
+}
 
 func (x *Item) size() int {
 	n := itemBytes + len(x.Subject) + len(x.StoredSubject) + len(x.ID) + len(x.TraceID) + len(x.Stream) + len(x.Consumer) + len(x.Detail) + len(x.Result)

@@ -20,7 +20,7 @@ func Last(items []*Item) map[string][]Record {
 	sortNewestFirst(items)
 	byReason := make(map[string][]*Item)
 	for _, x := range items {
-		if x.Result == nil {
+		if x.Result == nil && !x.IsLateAck() {
 			byReason[x.Reason] = append(byReason[x.Reason], x)
 		}
 	}

@@ -81,8 +81,10 @@ func (c *Consumer) recordAckAfterEnding(t AckTokens) {
 			c.recordLateAck(wait+time.Duration(c.env.Clock.Now()-e.at), wait)
 		}
 		e.kind, e.at = endedThenAcked, c.env.Clock.Now()
+		c.stream.RecordLateAck(t.StreamSeq, c.name)
 	case e == nil && count > 0:
 		c.recordEnding(ending{seq: t.StreamSeq, deliveries: count, kind: endedThenAcked})
+		c.stream.RecordLateAck(t.StreamSeq, c.name)
 	}
 }
 

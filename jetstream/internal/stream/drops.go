@@ -112,18 +112,28 @@ func (s *Stream) recordFailedCommit(e *postCommitEffect, traceText string, why d
 
 // countGivenUp counts the message at seq as dropped, because it has reached a consumer's max_deliver.
 func (s *Stream) countGivenUp(seq uint64, consumer string, deliveries uint64) {
+	detail := fmt.Sprintf("after %d deliveries", deliveries)
+	if deliveries == 1 {
+		detail = "after 1 delivery"
+	}
+	s.recordMaxDeliveries(1, &droppedMessage{seq: seq, consumer: consumer, detail: detail})
+}
+
+// RecordLateAck implements consumer.Stream. The history would otherwise tell a later leader that the message was lost. [I-21]
+func (s *Stream) RecordLateAck(seq uint64, consumer string) {
+	s.recordMaxDeliveries(0, &droppedMessage{seq: seq, consumer: consumer, detail: drops.LateAckDetail})
+}
+
+// recordMaxDeliveries adds a record about a stored message and a consumer, and counts n dropped messages.
+func (s *Stream) recordMaxDeliveries(n int64, m *droppedMessage) {
 	// The message's subject is not known before it is loaded, so each consumer has its own rate. [I-31]
-	s.Env.Account.RecordDropsOn([]byte(s.Name+"."+consumer), drops.MaxDeliveries, 1, func() drops.Record {
-		m := droppedMessage{seq: seq, consumer: consumer, detail: fmt.Sprintf("after %d deliveries", deliveries)}
-		if deliveries == 1 {
-			m.detail = "after 1 delivery"
-		}
+	s.Env.Account.RecordDropsOn([]byte(s.Name+"."+m.consumer), drops.MaxDeliveries, n, func() drops.Record {
 		var rec store.Record
-		if s.Messages.Load(seq, &rec) == nil {
+		if s.Messages.Load(m.seq, &rec) == nil {
 			m.subject, m.header = rec.Subject, rec.Header
 		}
-		x := s.describeDrop(1, &m)
-		x.To = &drops.Party{Kind: "Consumer", Name: s.Name + " > " + consumer}
+		x := s.describeDrop(1, m)
+		x.To = &drops.Party{Kind: "Consumer", Name: s.Name + " > " + m.consumer}
 		return x
 	})
 }

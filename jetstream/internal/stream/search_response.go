@@ -97,6 +97,8 @@ func (x *search) describeConsumer(c *consumer.Consumer, m *match) api.ConsumerMe
 	if !x.limits.Asker.SeesContent() {
 		state.Filters, state.Reason = nil, ""
 	}
+	cfg := c.Config()
+	state.Ordered = cfg.AckPolicy == api.AckNone && cfg.Durable == "" && (cfg.MemoryStorage || cfg.FlowControl)
 	if !x.limits.Asker.SeesClients() {
 		state.Holder = nil
 	}
