@@ -74,15 +74,15 @@ func (c *Consumer) haveClientsLeft(silence time.Duration) (isSilent bool) {
 
 // addDeparture adds how the last client has gone, and whether it is refused. If that is unknown, it adds the client of the account
 // that this server has last closed or refused, preferably a namesake of one that has had a message.
-func (c *Consumer) addDeparture(f *diagnosis.Facts, isOperator bool) {
-	if f.IsBound || f.Pulls > 0 || (f.Waiting == 0 && f.Due == 0) || c.hidesTopology(isOperator) {
+func (c *Consumer) addDeparture(f *diagnosis.Facts, showsClients bool) {
+	if f.IsBound || f.Pulls > 0 || (f.Waiting == 0 && f.Due == 0) || !showsClients {
 		return
 	}
 	describe := func(d *core.Departure) *diagnosis.Departure {
 		if d == nil {
 			return nil
 		}
-		return &diagnosis.Departure{Client: c.showClient(d.Client, isOperator), Why: d.Why, Age: time.Since(d.At), IsRefusal: d.IsRefusal}
+		return &diagnosis.Departure{Client: c.showClient(d.Client, showsClients), Why: d.Why, Age: time.Since(d.At), IsRefusal: d.IsRefusal}
 	}
 	isSinceLastUse := func(d *core.Departure) bool { return isSinceSilence(d, f.Silence.Client) || !f.HasSeenClient() }
 	acc, last := c.env.Account, c.findDeparture(c.holders.last)

@@ -16,9 +16,9 @@ import (
 // maxInspectedPending limits the unacknowledged messages that one diagnosis looks at, so that it takes microseconds.
 const maxInspectedPending = 1024
 
-// Facts returns what is known about the consumer, for package diagnosis. isOperator is set if the result is for the system
-// account. Call it on the stream's goroutine; the result may be used on any. [I-10]
-func (c *Consumer) Facts(isOperator bool) *diagnosis.Facts {
+// Facts returns what is known about the consumer, for package diagnosis. showsClients is set if it may name clients,
+// servers and rules. Call it on the stream's goroutine; the result may be used on any. [I-10]
+func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
 	c.pulls.removeAbandoned(c)
 	e, st, msgs := &c.evidence, c.state.State(), c.env.Messages.State()
 	f := &diagnosis.Facts{
@@ -42,11 +42,11 @@ func (c *Consumer) Facts(isOperator bool) *diagnosis.Facts {
 	}
 	c.addPendingFacts(f)
 	c.addGivenUp(f)
-	c.addTroubles(f, isOperator)
-	c.addMissingSubscriber(f, isOperator)
-	c.addDeparture(f, isOperator)
-	c.addReceivers(f, isOperator)
-	c.addIncidents(f, isOperator)
+	c.addTroubles(f, showsClients)
+	c.addMissingSubscriber(f, showsClients)
+	c.addDeparture(f, showsClients)
+	c.addReceivers(f, showsClients)
+	c.addIncidents(f, showsClients)
 	c.addLostEvidence(f)
 	c.addUnreported(f)
 	return f
@@ -190,23 +190,23 @@ func (c *Consumer) addGivenUp(f *diagnosis.Facts) {
 	}
 }
 
-func (c *Consumer) addTroubles(f *diagnosis.Facts, isOperator bool) {
+func (c *Consumer) addTroubles(f *diagnosis.Facts, showsClients bool) {
 	t := c.evidence.troubles
 	if t == nil {
 		return
 	}
 	f.Refusal, f.Lateness, f.LastUnreachablePull = t.refusal, t.lateness, timeOrZero(t.lastUnreachablePull)
-	f.AckDrop, f.DeliveryDrop, f.Refusal.Denial = c.describeDrop(t.ackDrop, isOperator), c.describeDrop(t.deliveryDrop, isOperator), c.describeDrop(t.pullDenial, isOperator)
+	f.AckDrop, f.DeliveryDrop, f.Refusal.Denial = c.describeDrop(t.ackDrop, showsClients), c.describeDrop(t.deliveryDrop, showsClients), c.describeDrop(t.pullDenial, showsClients)
 }
 
 // addReceivers adds the clients of the recent deliveries, unless there has only been one.
-func (c *Consumer) addReceivers(f *diagnosis.Facts, isOperator bool) {
+func (c *Consumer) addReceivers(f *diagnosis.Facts, showsClients bool) {
 	list := &c.holders.receivers
 	if list[1].client == nil {
 		return
 	}
 	for _, r := range list {
-		id := c.showClient(r.client, isOperator)
+		id := c.showClient(r.client, showsClients)
 		if id != nil && id.Name != "" && time.Duration(list[0].at-r.at) < receiverMemory &&
 			!slices.ContainsFunc(f.Receivers, func(other api.ClientIdentity) bool { return other.Name == id.Name }) {
 			f.Receivers = append(f.Receivers, *id)
@@ -215,14 +215,14 @@ func (c *Consumer) addReceivers(f *diagnosis.Facts, isOperator bool) {
 }
 
 // addMissingSubscriber adds the rule for which the deliver subject, or the inbox of the last pull request, may have no subscriber.
-func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, isOperator bool) {
+func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, showsClients bool) {
 	var subj string
 	if t := c.evidence.troubles; c.cfg.Push() && !f.IsBound {
 		subj = c.cfg.DeliverSubject
 	} else if t != nil {
 		subj = t.unreachableInbox
 	}
-	if subj == "" || (f.Waiting == 0 && f.Due == 0) || c.hidesTopology(isOperator) {
+	if subj == "" || (f.Waiting == 0 && f.Due == 0) || !showsClients {
 		return
 	}
 	if c.cfg.Push() {
@@ -231,7 +231,7 @@ func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, isOperator bool) {
 	if d := c.env.Account.FindDeniedSubscription(subj); d != nil {
 		f.DeniedSubscription = &diagnosis.Drop{Rule: d.Rule}
 		if f.SubscriptionLimit, f.IsLeafnodeDenied = d.Limit, d.IsLeafnode; !d.IsLeafnode {
-			f.DeniedSubscription.Client = c.showClient(d.Client, isOperator)
+			f.DeniedSubscription.Client = c.showClient(d.Client, showsClients)
 		}
 	} else {
 		f.HidingRule = c.env.Account.DescribeHidingRule(subj)
@@ -239,14 +239,14 @@ func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, isOperator bool) {
 }
 
 // describeDrop returns nil if d is nil.
-func (c *Consumer) describeDrop(d *drop, isOperator bool) *diagnosis.Drop {
+func (c *Consumer) describeDrop(d *drop, showsClients bool) *diagnosis.Drop {
 	if d == nil {
 		return nil
 	}
 	out := &diagnosis.Drop{
-		At: clock.UnixTime(d.at), Seq: d.seq, Reason: d.Reason, IsAtLink: d.IsAtLink, IsForeign: d.IsForeign, Client: c.showClient(d.Client, isOperator),
+		At: clock.UnixTime(d.at), Seq: d.seq, Reason: d.Reason, IsAtLink: d.IsAtLink, IsForeign: d.IsForeign, Client: c.showClient(d.Client, showsClients),
 	}
-	if !c.hidesTopology(isOperator) {
+	if showsClients {
 		out.Server, out.Rule = d.Server, d.Rule
 	}
 	if d.Kind == core.NoticePullDenied {
@@ -305,10 +305,10 @@ func (c *Consumer) addLostEvidence(f *diagnosis.Facts) {
 
 // OldestPending describes at most limit of the oldest unacknowledged messages, without their subjects and ids. Call it on the
 // stream's goroutine.
-func (c *Consumer) OldestPending(limit int, isOperator bool) []api.PendingMessage {
+func (c *Consumer) OldestPending(limit int, showsClients bool) []api.PendingMessage {
 	list := []api.PendingMessage{}
 	c.state.State().EachPending(func(p store.Pending) bool {
-		list = append(list, c.describePending(p, isOperator))
+		list = append(list, c.describePending(p, showsClients))
 		return len(list) < limit
 	})
 	return list

@@ -44,11 +44,11 @@ func (c *Consumer) RecordLoss(cause api.RemovalCause, seq, count, possible uint6
 }
 
 // addIncidents adds the facts that only notes need.
-func (c *Consumer) addIncidents(f *diagnosis.Facts, isOperator bool) {
+func (c *Consumer) addIncidents(f *diagnosis.Facts, showsClients bool) {
 	if in := c.incidents; in != nil {
 		f.Losses, f.Reset = slices.Clone(in.losses), in.reset
 	}
-	f.GivenUpLately, f.Terminated = c.describeEndings(endedByMaxDeliver, isOperator), c.describeEndings(endedByClient, isOperator)
+	f.GivenUpLately, f.Terminated = c.describeEndings(endedByMaxDeliver, showsClients), c.describeEndings(endedByClient, showsClients)
 	f.ReplayDue = timeOrZero(c.replay.dueAt)
 	f.IsRateLimited = c.cfg.RateLimit > 0 && c.push.rateHeldUntil > c.env.Clock.Real.Now()-int64(time.Second)
 	for _, p := range c.pulls.list {
@@ -64,10 +64,10 @@ func (c *Consumer) addIncidents(f *diagnosis.Facts, isOperator bool) {
 			}
 		}
 	}
-	c.addHold(f, isOperator)
+	c.addHold(f, showsClients)
 }
 
-func (c *Consumer) describeEndings(kind endingKind, isOperator bool) (d diagnosis.Endings) {
+func (c *Consumer) describeEndings(kind endingKind, showsClients bool) (d diagnosis.Endings) {
 	o, since := &c.outcomes, c.env.Clock.Now()-int64(diagnosis.RareMemory)
 	var last *ending
 	for i := range o.endings {
@@ -76,7 +76,7 @@ func (c *Consumer) describeEndings(kind endingKind, isOperator bool) (d diagnosi
 		}
 	}
 	if last != nil {
-		d.At, d.Seq, d.Deliveries, d.Client = clock.UnixTime(last.at), last.seq, last.deliveries, c.showClient(last.holder, isOperator)
+		d.At, d.Seq, d.Deliveries, d.Client = clock.UnixTime(last.at), last.seq, last.deliveries, c.showClient(last.holder, showsClients)
 		d.IsByPlainNak = last.failure == failedByNak
 		d.IsPartial = o.forgottenUpTo > 0 && o.endings[o.nextEnding].at > since
 	}
@@ -84,7 +84,7 @@ func (c *Consumer) describeEndings(kind endingKind, isOperator bool) (d diagnosi
 }
 
 // addHold adds who has the oldest message that is with a client, and how many wait for the delay of a NAK instead.
-func (c *Consumer) addHold(f *diagnosis.Facts, isOperator bool) {
+func (c *Consumer) addHold(f *diagnosis.Facts, showsClients bool) {
 	h, inspected := &f.Hold, 0
 	var holder *core.ClientIdentity
 	c.state.State().EachPending(func(p store.Pending) bool {
@@ -97,7 +97,7 @@ func (c *Consumer) addHold(f *diagnosis.Facts, isOperator bool) {
 			holder = other
 			*h = diagnosis.Hold{
 				Count: 1, Seq: p.StreamSeq, Since: clock.UnixTime(p.Time), Due: timeOrZero(c.redelivery.dueAt(c, p)),
-				Client: c.showClient(holder, isOperator), IsKnown: isNamed(holder), HasLeft: c.findDeparture(holder) != nil,
+				Client: c.showClient(holder, showsClients), IsKnown: isNamed(holder), HasLeft: c.findDeparture(holder) != nil,
 			}
 			if first := c.holders.find(p.StreamSeq).firstDelivered; first != 0 && first < p.Time && c.countDeliveries(p.StreamSeq) == 1 {
 				h.Delivered = clock.UnixTime(first)

@@ -152,10 +152,10 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 	}
 }
 
-// describePending describes an unacknowledged message, without its subject and id. See showClient for isOperator.
-func (c *Consumer) describePending(p store.Pending, isOperator bool) api.PendingMessage {
+// describePending describes an unacknowledged message, without its subject and id. See showClient for showsClients.
+func (c *Consumer) describePending(p store.Pending, showsClients bool) api.PendingMessage {
 	run, now := c.holders.find(p.StreamSeq), c.env.Clock.Now()
-	m := api.PendingMessage{Seq: p.StreamSeq, Deliveries: c.countDeliveries(p.StreamSeq), Holder: c.showClient(run.holder, isOperator)}
+	m := api.PendingMessage{Seq: p.StreamSeq, Deliveries: c.countDeliveries(p.StreamSeq), Holder: c.showClient(run.holder, showsClients)}
 	first := run.firstDelivered
 	if first == 0 && m.Deliveries == 1 && p.Time <= now {
 		first = p.Time
@@ -176,14 +176,10 @@ func unixTimeOrNil(nanos int64) *time.Time {
 	return new(clock.UnixTime(nanos))
 }
 
-// showClient returns what an answer may say about a client. Only the server's operator sees into a tracing domain. [I-3]
-func (c *Consumer) showClient(id *core.ClientIdentity, isOperator bool) *api.ClientIdentity {
-	if !isNamed(id) || c.hidesTopology(isOperator) {
+// showClient returns what an answer may say about a client. showsClients is what disclosure.Asker.SeesClients reports. [I-3]
+func (c *Consumer) showClient(id *core.ClientIdentity, showsClients bool) *api.ClientIdentity {
+	if !isNamed(id) || !showsClients {
 		return nil
 	}
 	return &api.ClientIdentity{Name: id.Name, User: id.User, Server: id.Server}
-}
-
-func (c *Consumer) hidesTopology(isOperator bool) bool {
-	return !isOperator
 }
