@@ -145,7 +145,7 @@ var graph = []layer{
 	},
 
 	// The OpenTelemetry exporter and the web UI do not depend on package server.
-	{packages: []string{"internal/otel/..."}, mayImport: join(helpers, "conf", "trace", "trace/link", "internal/otel/...", compress, slimotlp, protobuf)},
+	{packages: []string{"internal/otel/..."}, mayImport: join(helpers, "conf", "trace", "trace/link", "internal/otel/...", "internal/pubsub/drops", compress, slimotlp, protobuf)},
 	{
 		packages: []string{"internal/ui/..."},
 		mayImport: join(helpers, "trace/...", "internal/ui/...", "internal/diagnosis", "internal/monitor/explain", "internal/pubsub/drops", "internal/pubsub/subject",

@@ -1,8 +1,11 @@
 package spans
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -14,34 +17,19 @@ type fault struct {
 	isDuplicate bool   // the stream had the message already
 }
 
-// faultRule classifies the error texts of one event type. A rule matches if the error text contains any of its substrings,
-// and the first matching rule wins. [O-27]
-type faultRule struct {
-	event      trace.EventType
-	substrings []string
-	fault      fault
-}
+// The error.type of each reason for which a server refuses a message, and for which a receiver does not get one. [O-27]
+var (
+	ingressKinds = map[drops.Reason]string{drops.PublishDenied: "publish_denied", drops.MaxPayload: "max_payload"}
+	egressKinds  = map[drops.Reason]string{
+		drops.SlowConsumer: slowConsumer, drops.NoEcho: "no_echo", drops.PublishDenied: "publish_denied",
+		drops.SubscriptionDenied: "subscription_denied", drops.SubscriptionClosed: "subscription_closed", drops.ClientClosed: "client_closed",
+		drops.AutoUnsubscribe: "unsubscribed", drops.NoTraceSupport: "no_trace_support", drops.LinkLimit: "limit_exceeded",
+		drops.MQTTTopic: "mqtt_topic", drops.MQTTPacketSize: "mqtt_packet_size",
+	}
+)
 
-var faultRules = []faultRule{
-	{trace.InType, []string{"Permissions Violation for Publish"}, fault{kind: "publish_denied", isFailure: true}},
-	{trace.InType, []string{trace.MaxPayload}, fault{kind: "max_payload", isFailure: true}},
-	{trace.EgressType, []string{"fast producer not stalled"}, fault{kind: slowConsumer}},
-	{trace.EgressType, []string{"no echo"}, fault{kind: "no_echo"}},
-	{trace.EgressType, []string{"publish denied"}, fault{kind: "publish_denied"}},
-	{trace.EgressType, []string{"subscription denies"}, fault{kind: "subscription_denied"}},
-	{trace.EgressType, []string{"subscription is closed"}, fault{kind: "subscription_closed"}},
-	{trace.EgressType, []string{"client is closed"}, fault{kind: "client_closed"}},
-	{trace.EgressType, []string{"auto-unsubscribe exceeded"}, fault{kind: "unsubscribed"}},
-	{trace.EgressType, []string{trace.NotDeliveredNoSupport, trace.NotDeliveredWouldExecute}, fault{kind: "no_trace_support"}},
-	{trace.EgressType, []string{"Message delivered but remote does not", trace.DeliveredUntraced}, fault{}},
-	{trace.EgressType, []string{trace.NotDeliveredTooLarge, trace.NotDeliveredControlLine}, fault{kind: "limit_exceeded"}},
-	{trace.EgressType, []string{trace.NotDeliveredMQTTTopic}, fault{kind: "mqtt_topic"}},
-	{trace.EgressType, []string{trace.NotDeliveredMQTTPacketSize}, fault{kind: "mqtt_packet_size"}},
-	{trace.JetStreamType, []string{"duplicate"}, fault{isDuplicate: true}},
-	{trace.JetStreamType, []string{"mismatch", "expected"}, fault{kind: "expectation_failed", isFailure: true}},
-	{trace.JetStreamType, []string{"exceed", "maximum", "insufficient"}, fault{kind: "limit_exceeded", isFailure: true}},
-	{trace.JetStreamType, []string{""}, fault{kind: "_OTHER", isFailure: true}},
-}
+// otherKind is the error.type of an error that has none of its own.
+const otherKind = "_OTHER"
 
 // slowConsumer is the error.type of a message that was dropped because its receiver is too slow. Unlike other delivery
 // errors, it also marks the server's span as failed.
@@ -52,19 +40,34 @@ func findFault(e *trace.Event) fault {
 	if e.Error == "" || trace.IsWarning(e.Error) {
 		return fault{}
 	}
-	for _, r := range faultRules {
-		if r.event != e.Type {
-			continue
-		}
-		for _, w := range r.substrings {
-			if strings.Contains(e.Error, w) {
-				f := r.fault
-				f.text = e.Error
-				return f
-			}
-		}
+	var kind string
+	switch e.Type {
+	case trace.InType:
+		kind = ingressKinds[drops.Classify(e.Type, e.Error).Reason]
+	case trace.EgressType:
+		kind = egressKinds[drops.Classify(e.Type, e.Error).Reason]
+	case trace.JetStreamType:
+		return findStreamFault(e.Error)
 	}
-	return fault{kind: "_OTHER", text: e.Error}
+	return fault{kind: cmp.Or(kind, otherKind), text: e.Error, isFailure: kind != "" && e.Type == trace.InType}
+}
+
+// findStreamFault classifies the error of a stream. Its kinds cut across the drop reasons, which count a failed expectation, and
+// some limits, as any other refusal. [O-27]
+func findStreamFault(text string) fault {
+	hasAny := func(words ...string) bool {
+		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(text, w) })
+	}
+	kind := otherKind
+	switch {
+	case hasAny("duplicate"):
+		return fault{text: text, isDuplicate: true}
+	case hasAny("mismatch", "expected"):
+		kind = "expectation_failed"
+	case hasAny("exceed", "maximum", "insufficient"):
+		kind = "limit_exceeded"
+	}
+	return fault{kind: kind, text: text, isFailure: true}
 }
 
 // serverFault returns the fault to report on the server's span. It returns the zero fault unless the server refused the

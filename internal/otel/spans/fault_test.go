@@ -1,0 +1,37 @@
+package spans
+
+import (
+	"testing"
+
+	"github.com/midge-nats/midge/trace"
+)
+
+// [O-27]
+func TestErrorTypes(t *testing.T) {
+	for where, kinds := range map[trace.EventType]map[string]string{
+		trace.InType: {
+			trace.PublishDenied("a"): "publish_denied", trace.ReplyDenied("a"): "publish_denied", trace.MaxPayload: "max_payload",
+			trace.NotDeliveredInjectedFault: "_OTHER",
+		},
+		trace.EgressType: {
+			trace.NotDeliveredFastProducer: "slow_consumer", trace.NotDeliveredNoEcho: "no_echo", trace.NotDeliveredPublishDenied: "publish_denied",
+			trace.NotDeliveredSubscriptionDenied: "subscription_denied", trace.NotDeliveredSubscriptionClosed: "subscription_closed",
+			trace.NotDeliveredClientClosed: "client_closed", trace.NotDeliveredAutoUnsubscribe: "unsubscribed",
+			trace.NotDeliveredNoSupport: "no_trace_support", trace.NotDeliveredWouldExecute: "no_trace_support",
+			trace.NotDeliveredTooLarge: "limit_exceeded", trace.NotDeliveredControlLine: "limit_exceeded",
+			trace.NotDeliveredMQTTTopic: "mqtt_topic", trace.NotDeliveredMQTTPacketSize: "mqtt_packet_size",
+			trace.DeliveredNoSupport: "", trace.DeliveredUntraced: "", trace.NotDeliveredInjectedFault: "_OTHER",
+		},
+		trace.JetStreamType: {
+			"msgid is duplicate": "", "last sequence mismatch: 1 vs 2": "expectation_failed", "maximum bytes exceeded": "limit_exceeded",
+			"insufficient resources": "limit_exceeded", "invalid operation on sealed stream": "_OTHER",
+		},
+	} {
+		for text, kind := range kinds {
+			isFailure := (where == trace.InType && kind != "_OTHER") || (where == trace.JetStreamType && kind != "")
+			if f := findFault(&trace.Event{Type: where, Error: text}); f.kind != kind || f.isFailure != isFailure {
+				t.Errorf("%s, %q: got %+v, want %q", where, text, f, kind)
+			}
+		}
+	}
+}
