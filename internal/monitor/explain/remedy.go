@@ -16,6 +16,8 @@ const (
 	isolationRemedy = "Turn that option off if the leafnodes are meant to reach each other, or connect the subscriber to the hub."
 	ownRemoteRemedy = "Give that server a leafnode remote of its own, or connect the publisher and the subscriber to servers that are linked directly."
 	importRemedy    = "Import the service in the publisher's account. If the export lists accounts, add that one."
+
+	reusedExportRemedy = "Give the subject of that import an export of its own, or let the first import lead directly to the service."
 )
 
 // usualReasons has the drop reason of each rule, for obstacles without a remedy of their own.

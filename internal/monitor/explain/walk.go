@@ -247,6 +247,11 @@ func (k *deliveryWalk) followServiceImport(acc *conf.Account, im *conf.Import, s
 	if from == nil || slices.Contains(importChain, im) {
 		return
 	}
+	if export := findReusedExport(acc, from, im, importChain); export != nil {
+		text := fmt.Sprintf("account %s would pass it to the service export %q of account %s a second time", acc.Name, export.Service, from.Name)
+		k.stops = append(k.stops, Obstacle{Rule: ByImport, Step: Step{text, im.Pos.String()}, Remedy: reusedExportRemedy})
+		return
+	}
 	if len(importChain) >= maxImportChain {
 		k.stops = append(k.stops, Obstacle{Rule: ByLimit, Step: Step{drops.ImportChain.Describe(), im.Pos.String()}, Remedy: drops.ImportChain.Remedy()})
 		return
@@ -264,6 +269,20 @@ func (k *deliveryWalk) followServiceImport(acc *conf.Account, im *conf.Import, s
 	}
 	k.addStep(im.Pos, "account %s imports the service of account %s: the request goes there as %q", acc.Name, from.Name, remote)
 	k.mapAndPublish(from, remote, append(slices.Clone(importChain), im))
+}
+
+// findReusedExport returns the export behind acc's import im if an import of acc in the chain has used it already, or nil. The server
+// takes that for a cycle.
+func findReusedExport(acc, from *conf.Account, im *conf.Import, importChain []*conf.Import) *conf.Export {
+	for _, earlier := range importChain {
+		if earlier.Account != im.Account || !slices.Contains(acc.Imports, earlier) {
+			continue
+		}
+		if export := from.ExportOf(acc.Name, im); export == from.ExportOf(acc.Name, earlier) {
+			return export
+		}
+	}
+	return nil
 }
 
 // addPotentialReceivers records as a receiver every user of the account who may subscribe to subj.
