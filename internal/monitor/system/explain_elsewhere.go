@@ -72,7 +72,7 @@ func describeDeniedSubscription(d *core.DeniedSubscription) explain.MissingSubsc
 		return m
 	}
 	m.Text += fmt.Sprintf("its %s's limit on subscriptions, %d per connection", d.LimitOwner, d.Limit)
-	m.Remedy = fmt.Sprintf("Raise %s, and %s.", subscriptionLimitOptions[d.LimitOwner], then)
+	m.Remedy = fmt.Sprintf("Raise %s, and %s. The lowest of the user's, the account's and the server's limits applies.", subscriptionLimitOptions[d.LimitOwner], then)
 	return m
 }
 

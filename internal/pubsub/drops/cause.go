@@ -40,9 +40,14 @@ var (
 		Reason: StreamLimits, Label: "too large", Text: "the message is larger than its max_msg_size", Setting: maxMsgSize,
 		remedy: "Raise the stream's max_msg_size or make the message smaller, and publish it again. A publisher that waits for its acknowledgement gets the error.",
 	}
+	// A trace does not say what the server lacks. No limit or discard policy of the stream is to blame.
+	serverFull = Cause{
+		Reason: StreamLimits, Label: "no space",
+		remedy: "Raise the server's max_memory_store or max_file_store, or purge or delete streams. If its disk or memory is full or has failed, its log says so.",
+	}
 	sharedLimit = Cause{
 		Reason: StreamLimits, Label: "no space",
-		remedy: "Raise the limit of the account or the server, or purge or delete streams. Give each stream a max_bytes, so that it makes room before the shared limit is reached.",
+		remedy: "Raise the limit of the account or the server, or purge or delete streams. Give each stream a max_bytes that keeps the total one message below the shared limit, so that it makes room in time.",
 	}
 )
 
@@ -87,9 +92,12 @@ var streamErrors = []knownError{
 	{"message too large", Cause{Reason: StreamLimits, Label: "too large", remedy: "Make the message smaller. No setting raises that limit."}},
 	{"resource limits exceeded for account", sharedLimit},
 	{"insufficient resources: the server's max_", sharedLimit},
-	{"insufficient resources", Cause{Reason: StreamLimits, Label: "no space"}},
+	{"insufficient resources", serverFull},
 	{"the system has run out of a resource", Cause{Reason: StreamLimits, Label: "no space"}},
 	{"invalid operation on sealed stream", Cause{Reason: StreamRefused, Label: "sealed", remedy: "Publish to a subject of another stream: a sealed stream cannot be unsealed."}},
+	{"stream is offline: ", Cause{
+		Reason: StreamRefused, remedy: "Correct what the stream's error names, and restart its server. midge store check lists the damaged files.",
+	}},
 	{"msgid is duplicate", Cause{Reason: Duplicate, Label: "duplicate"}},
 	{"too many requests", Cause{Reason: TooManyRequests, Label: "too busy"}},
 	{trace.NoLeader, noLeader},

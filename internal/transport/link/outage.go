@@ -29,11 +29,11 @@ var (
 	causeTLS         = Cause{"the TLS handshake has failed", "check that both servers use TLS, and that each trusts the other's certificate and its names"}
 	causeLogin       = Cause{"the credentials are refused", "give the dialing server credentials that the other one accepts, for the right account"}
 	causeAccount     = Cause{"its account does not exist", "define the account, or correct its name"}
-	causeClusterName = Cause{"the cluster names differ", "give all servers of the cluster the same cluster name"}
-	causeSameCluster = Cause{"leafnode and hub have the same cluster name", "give the leafnode another cluster name"}
-	causeServerName  = Cause{"two servers have the same name", "give each server its own server_name"}
+	causeClusterName = Cause{"the cluster names differ", "give all servers of the cluster the same cluster name, and restart those that change"}
+	causeSameCluster = Cause{"leafnode and hub have the same cluster name", "give the leafnode another cluster name, and restart it"}
+	causeServerName  = Cause{"two servers have the same name", "give each server its own server_name, and restart those that change"}
 	causeWrongPort   = Cause{"the port does not answer as this kind of link does", "dial the port of the other server's cluster, gateway or leafnodes block, with the same handshake_first"}
-	causeGateway     = Cause{"the gateway's name or port is not the expected one", "check the names and addresses in the gateway blocks of both clusters, and reject_unknown_cluster"}
+	causeGateway     = Cause{"the gateway's name or port is not the expected one", "check the names and addresses in the gateway blocks of both clusters, and reject_unknown_cluster; restart the servers that change"}
 )
 
 // causesByReason has the close reasons that point to a fault in a configuration.
