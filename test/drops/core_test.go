@@ -201,7 +201,7 @@ func TestUnknownAccount(t *testing.T) {
 	}
 }
 
-// A request that passes from account to account ends after eight imports.
+// A request that passes from account to account ends after seven imports.
 func TestImportChain(t *testing.T) {
 	var config strings.Builder
 	config.WriteString("accounts {\n")
