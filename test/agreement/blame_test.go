@@ -5,8 +5,6 @@ package agreement
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -215,20 +213,7 @@ func TestOfflineStream(t *testing.T) {
 			s.request(h, "A", "$JS.API.STREAM.CREATE."+name, fmt.Sprintf(`{"name":%q,"subjects":["%s>"]}`, name, prefix), new(any))
 		}
 		h.srv.Shutdown()
-		damaged := 0
-		err := filepath.WalkDir(h.storeDir, func(path string, _ os.DirEntry, err error) error {
-			if err != nil || !strings.HasPrefix(filepath.Base(path), "stream.meta") {
-				return err
-			}
-			text, err := os.ReadFile(path)
-			if damaged++; err != nil {
-				return err
-			}
-			return os.WriteFile(path, []byte(strings.ReplaceAll(string(text), "retention", "RETENTION")), 0o600)
-		})
-		if err != nil || damaged == 0 {
-			t.Fatalf("damaged %d files: %v", damaged, err)
-		}
+		s.replaceInStreamFiles(h, "retention", "RETENTION")
 		s.startServer(h)
 		settle()
 		for name, prefix := range subjects {

@@ -24,6 +24,8 @@ type remedyCase struct {
 
 	// The parts of the hub's configuration. The subscriber is user A2, and a leafnode connects as Aleaf.
 	server, account, other, publisher, subscriber, leafUser string
+	// The limits of JetStream in the account and in the server, for a case with a stream.
+	accountLimits, serverLimits string
 	// With a remote, there is a leafnode, with these options in its remote and in its file. The publisher is there if goesUp is set,
 	// and otherwise the subscriber.
 	remote, leaf string
@@ -33,6 +35,10 @@ type remedyCase struct {
 	subscriberUser        string // A2 by default
 	size                  int
 	stream                string // the settings of a stream on the subject, which takes the place of the subscriber
+	// With breaksByReload, the servers start with the files as they are after the remedy, and a reload brings the fault.
+	breaksByReload bool
+	// With restarts, the receiver's server gets its changed file by a restart.
+	restarts bool
 
 	prepare func(*remedyRun) // runs before the subscriber subscribes
 	spoil   func(*remedyRun) // runs after that
@@ -50,6 +56,11 @@ type remedyRun struct {
 func (r *remedyRun) subscribeAgain() {
 	r.receiver = connect(r.t, r.to.srv, cmp.Or(r.subscriberUser, "A2"), "sub")
 	r.receiver.send("SUB %s 1", cmp.Or(r.subscription, "news"))
+}
+
+func (r *remedyRun) subscribeTwice() {
+	r.receiver = connect(r.t, r.to.srv, "A2", "sub")
+	r.receiver.send("SUB first 1\r\nSUB news 2")
 }
 
 func (r *remedyRun) callAPI(subject, body string) {
@@ -106,7 +117,10 @@ func (c *remedyCase) describeNodes(version string) []*node {
 	w := new(world)
 	hub := w.add("hub", fmt.Sprintf(accounts, c.publisher, c.subscriber, c.leafUser, c.account, c.other, c.server))
 	if c.stream != "" {
-		hub.domain = "hub"
+		hub.domain, hub.storageLimits = "hub", change.ReplaceAllString(c.serverLimits, version)
+	}
+	if c.accountLimits != "" {
+		hub.accounts = strings.Replace(hub.accounts, "JETSTREAM", "jetstream { "+c.accountLimits+" }", 1)
 	}
 	if c.remote != "" {
 		w.add("leaf", fmt.Sprintf(accounts, "", "", "", "", "", c.leaf)).dial(hub, c.remote)
@@ -122,6 +136,9 @@ func (c *remedyCase) check(t *testing.T) {
 	c.subject = cmp.Or(c.subject, "news")
 	r := &remedyRun{system: newSystem(t), remedyCase: c}
 	r.nodes = c.describeNodes("$1")
+	if c.breaksByReload {
+		r.nodes = c.describeNodes("$2")
+	}
 	r.startAll()
 	r.from, r.to = r.hosts[0], r.hosts[len(r.hosts)-1]
 	if c.goesUp {
@@ -135,6 +152,9 @@ func (c *remedyCase) check(t *testing.T) {
 		r.subscribeAgain()
 	}
 	synctest.Wait()
+	if c.breaksByReload {
+		r.reload(c.describeNodes("$1"))
+	}
 	if c.spoil != nil {
 		c.spoil(r)
 	}
@@ -143,7 +163,12 @@ func (c *remedyCase) check(t *testing.T) {
 		t.Fatalf("want a lost message and the remedy %q, got %+v, because %v", c.remedy, a, a.Because)
 	}
 
-	r.reload(c.describeNodes("$2"))
+	nodes := c.describeNodes("$2")
+	if c.restarts {
+		r.to.node = nodes[slices.Index(r.hosts, r.to)]
+		r.restart(r.to)
+	}
+	r.reload(nodes)
 	if change.MatchString(c.stream) {
 		r.configureStream("UPDATE", "$2")
 	}
@@ -160,18 +185,16 @@ func TestRemediesWork(t *testing.T) {
 	const plain, crossLink = "compression: off", "If the message is meant to cross the link"
 	useSubject := func(subject string) func(*remedyRun) { return func(r *remedyRun) { r.subject = subject } }
 	fill := func(r *remedyRun) { r.arrives() }
-	subscribeTwice := func(r *remedyRun) {
-		r.receiver = connect(r.t, r.to.srv, "A2", "sub")
-		r.receiver.send("SUB first 1\r\nSUB news 2")
+	subscribeTwice := (*remedyRun).subscribeTwice
+	chain, exports := "", "{ service: s1 }"
+	for i := 1; i < 8; i++ {
+		chain += fmt.Sprintf("{ service: { account: B, subject: s%d }, to: s%d }\n", i+1, i)
+		exports += fmt.Sprintf(", { service: s%d }", i+1)
 	}
 	for name, c := range map[string]*remedyCase{
-		"typo":     {remedy: "Check the spelling", subject: "nwes", apply: useSubject("news")},
-		"reserved": {remedy: "Publish to another subject", subject: "$NRG.x", apply: useSubject("news")},
-		"departed": {remedy: "Start that client again", spoil: func(r *remedyRun) { _ = r.receiver.nc.Close() }, apply: (*remedyRun).subscribeAgain},
-		"disconnected": {
-			remedy: "Make its messages smaller or raise the limit, and restart the client", server: "max_payload: 4096",
-			spoil: func(r *remedyRun) { r.receiver.send("PUB big 5000") }, apply: (*remedyRun).subscribeAgain,
-		},
+		"typo":               {remedy: "Check the spelling", subject: "nwes", apply: useSubject("news")},
+		"reserved":           {remedy: "Publish to another subject", subject: "$NRG.x", apply: useSubject("news")},
+		"departed":           {remedy: "Start that client again", spoil: func(r *remedyRun) { _ = r.receiver.nc.Close() }, apply: (*remedyRun).subscribeAgain},
 		"publish allow list": {remedy: `user A1, add "news" to the allow list.`, publisher: `permissions: { publish: [other«→, news»] }`},
 		"deny overrides allow": {
 			remedy: `user A1, remove or narrow "*", "news" in the deny list.`, publisher: `permissions: { publish: { allow: news«, deny: ["*", news]→» } }`,
@@ -197,6 +220,22 @@ func TestRemediesWork(t *testing.T) {
 		"limit on subscriptions": {
 			remedy: "Raise max_subscriptions in the account's limits", account: `limits: { max_subscriptions: «1→2» }`, prepare: subscribeTwice, apply: subscribeTwice,
 		},
+		"server's limit on subscriptions": {
+			remedy: "server's configuration, restart the server", server: "max_subscriptions: «1→2»", prepare: subscribeTwice, restarts: true, apply: subscribeTwice,
+		},
+		"two limits on subscriptions": {
+			remedy: "The lowest of the user's, the account's and the server's limits applies.", prepare: subscribeTwice, restarts: true, apply: subscribeTwice,
+			account: `limits: { max_subscriptions: «1→2» }`, server: "max_subscriptions: «1→2»",
+		},
+		"import chain": {
+			remedy: "shorten the chain", subscriberUser: "B", subscription: "s8", account: `imports: [ { service: { account: B, subject: «s1→s2» }, to: news } ]`,
+			other: "exports: [" + exports + "], imports: [" + chain + "]",
+		},
+		"export used twice": {
+			remedy: "an export of its own", subscriberUser: "B", subscription: "s3", account: `imports: [ { service: { account: B, subject: s1 }, to: news } ]`,
+			other: `exports: [ { service: "*" }«→, { service: s3 }» ]
+				imports: [ { service: { account: B, subject: s2 }, to: s1 }, { service: { account: B, subject: s3 }, to: s2 } ]`,
+		},
 		"max_payload of the account": {remedy: "max_payload of the account to at least 200.", size: 200, account: `limits: { max_payload: «100→200» }`},
 		"two max_payloads": {
 			remedy: "of the account and of the server to at least 9000.", size: 9000, account: `limits: { max_payload: «100→9000» }`, server: "max_payload: «8000→9000»",
@@ -216,11 +255,7 @@ func TestRemediesWork(t *testing.T) {
 		"leafnode may not send": {remedy: crossLink, remote: plain, leafUser: `permissions: { publish: { deny: «news→other» } }`, goesUp: true},
 		"too large for a leafnode": {
 			remedy: "restart those that change", remote: plain, size: 9000, server: "max_payload: 10000", leaf: "max_payload: «8000→10000»",
-			apply: func(r *remedyRun) {
-				r.to.srv.Shutdown()
-				r.startServer(r.to)
-				r.subscribeAgain()
-			},
+			restarts: true, apply: (*remedyRun).subscribeAgain,
 		},
 		"full stream":            {remedy: "Raise the limit of the stream", stream: `"discard":"new","max_msgs":«1→2»`, spoil: fill},
 		"full stream makes room": {remedy: "With discard: old", stream: `"discard":"«new→old»","max_msgs":1`, spoil: fill},

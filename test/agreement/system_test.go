@@ -136,6 +136,12 @@ func (s *system) startServer(h *host) {
 	}
 }
 
+// restart stops the server of h, and starts it with the configuration that its node has by then.
+func (s *system) restart(h *host) {
+	h.srv.Shutdown()
+	s.startServer(h)
+}
+
 // request sends a request as a user without permissions, and decodes the response.
 func (s *system) request(h *host, user, subject, body string, into any) {
 	c := h.clients[user]

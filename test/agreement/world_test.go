@@ -24,13 +24,15 @@ type node struct {
 	name, ip, cluster string
 	isRouted          bool
 	hasGateways       bool
-	isIsolating       bool   // isolate_leafnode_interest
-	hub               *node  // nil unless the server is a leafnode
-	remotes           string // of a leafnode
-	system            int    // servers with the same number share the system account
-	accounts          string // the accounts block
-	permissions       string // of the cluster block
-	domain            string // empty without JetStream
+	isIsolating       bool              // isolate_leafnode_interest
+	hub               *node             // nil unless the server is a leafnode
+	remotes           string            // of a leafnode
+	system            int               // servers with the same number share the system account
+	accounts          string            // the accounts block
+	permissions       string            // of the cluster block
+	edit              *strings.Replacer // makes mistakes in the finished file; may be nil
+	domain            string            // empty without JetStream
+	storageLimits     string            // of the jetstream block
 }
 
 // world is a random system.
@@ -187,7 +189,7 @@ func (w *world) config(n *node, storeDir string) string {
 	if n.domain == "" {
 		text += strings.ReplaceAll(n.accounts, "JETSTREAM", "")
 	} else {
-		text += strings.ReplaceAll(n.accounts, "JETSTREAM", "jetstream: enabled") + fmt.Sprintf("jetstream { domain: %s, store_dir: %q }\n", n.domain, storeDir)
+		text += strings.ReplaceAll(n.accounts, "JETSTREAM", "jetstream: enabled") + fmt.Sprintf("jetstream { domain: %s, store_dir: %q\n%s }\n", n.domain, storeDir, n.storageLimits)
 	}
 	var routes, gateways []string
 	for _, other := range w.nodes {
@@ -205,6 +207,9 @@ func (w *world) config(n *node, storeDir string) string {
 	}
 	if n.hasGateways {
 		text += fmt.Sprintf("gateway { name: %s, listen: \"%s:7222\", gateways: [%s] }\n", n.cluster, n.ip, strings.Join(gateways, ", "))
+	}
+	if n.edit != nil {
+		return n.edit.Replace(text)
 	}
 	return text
 }

@@ -75,6 +75,22 @@ func TestResponseNamesLimitOfAllowResponses(t *testing.T) {
 	if text := awaitResult(t, w, requests.Subject, 1).Response.Explain(); !strings.Contains(text, "was used up (max: 1)") {
 		t.Errorf("the second response: %s", text)
 	}
+
+	// Both remedies let both responses through: a reply subject for each request, and a higher max.
+	responses := harness.Subscribe(t, asker, "back.*")
+	expectResponses := func(replies ...string) {
+		for _, reply := range replies {
+			harness.PublishMsg(t, asker, &nats.Msg{Subject: requests.Subject, Reply: reply})
+			harness.Next(t, requests)
+		}
+		for _, reply := range replies {
+			harness.Publish(t, once, reply, "")
+			harness.Expect(t, responses, reply, "")
+		}
+	}
+	expectResponses("back.1", "back.2")
+	srv.Reload(t, "server_name: A\n"+watchAccounts+"\n"+strings.Replace(accounts, "allow_responses: true", "allow_responses: { max: 2 }", 1))
+	expectResponses("back.3", "back.3")
 }
 
 func TestWatchFindsAccount(t *testing.T) {

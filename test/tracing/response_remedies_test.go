@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/midge-nats/midge/test"
 	"github.com/midge-nats/midge/test/harness"
+	"github.com/midge-nats/midge/trace"
 )
 
 // change matches a part of a configuration that a remedy changes: «before→after».
@@ -29,6 +32,7 @@ func TestRequestRemediesWork(t *testing.T) {
 		}
 		%s`
 	const imports = `imports: [ { service: { account: OTHER, subject: price } } ]`
+	copyHeaders := func(m *nats.Msg, _ bool) { m.RespondMsg(&nats.Msg{Header: m.Header}) }
 	for name, c := range map[string]struct {
 		remedy                           string
 		requester, responder, app, other string // parts of the configuration
@@ -37,6 +41,7 @@ func TestRequestRemediesWork(t *testing.T) {
 		stream                           string // the settings of a stream that takes the place of the service
 		takes                            time.Duration
 		isStopped                        bool
+		respond                          func(m *nats.Msg, isCorrected bool) // if the service does more than respond
 	}{
 		"no service": {remedy: "Start the service", isStopped: true},
 		"denied after a mapping": {
@@ -49,6 +54,26 @@ func TestRequestRemediesWork(t *testing.T) {
 		"despite a deny entry": {remedy: "Add allow_responses: true", responder: `permissions: { publish: { deny: "_INBOX.>" }«→, allow_responses: true» }`},
 		"publish to the inbox": {remedy: `let it publish to "_INBOX.>"`, responder: `permissions: { publish: [other«→, "_INBOX.>"»] }`},
 		"expires":              {remedy: "Raise expires", responder: `permissions: { allow_responses: { expires: "«1ms→1m»" } }`, takes: 30 * time.Millisecond},
+		"copied trace header": {
+			remedy: "stop copying the request's Nats-Trace-Dest", responder: `permissions: { allow_responses: true }`,
+			respond: func(m *nats.Msg, isCorrected bool) {
+				if isCorrected {
+					m.Header.Del(trace.DestHeader)
+				}
+				copyHeaders(m, isCorrected)
+			},
+		},
+		"trace destination": {
+			remedy: "let its user publish to that subject", responder: `permissions: { allow_responses: true«→, publish: "_INBOX.>"» }`, respond: copyHeaders,
+		},
+		"slow service": {
+			remedy: "repeat with --response-timeout 30s", flags: "«--response-timeout 1ms→--response-timeout 30s»",
+			respond: func(m *nats.Msg, isCorrected bool) {
+				if isCorrected { // the first response is late however slow the machine is
+					time.AfterFunc(30*time.Millisecond, func() { m.Respond(nil) })
+				}
+			},
+		},
 		"mapped reply subject": {
 			remedy: "Keep the reply subject out of the account's mappings", flags: "--reply back",
 			app: `mappings: { «back→other»: [ { destination: «back→other», weight: 0% } ] }`,
@@ -80,13 +105,18 @@ func TestRequestRemediesWork(t *testing.T) {
 				}
 				return traceRequest(t, srv, cmp.Or(c.subject, "price"), strings.Fields(change.ReplaceAllString(c.flags, version))...)
 			}
-			if c.stream == "" && !c.isStopped {
+			var isCorrected atomic.Bool
+			if c.respond != nil {
+				service.Subscribe("price", func(m *nats.Msg) { c.respond(m, isCorrected.Load()) })
+				harness.Flush(t, service)
+			} else if c.stream == "" && !c.isStopped {
 				serve(t, service, "*", "", c.takes)
 			}
 			if r := request("CREATE", "$1"); !strings.Contains(r.Response.Remedy, c.remedy) {
 				t.Fatalf("want the remedy %q, got %+v", c.remedy, r.Response)
 			}
 			srv.Reload(t, change.ReplaceAllString(text, "$2"))
+			isCorrected.Store(true)
 			if c.isStopped {
 				serve(t, service, "*", "", 0)
 			}
@@ -136,5 +166,107 @@ func TestRequestRemediesForLinksWork(t *testing.T) {
 		if r.Response.Outcome != "delivered" {
 			t.Errorf("after the remedy: %+v", r.Response)
 		}
+	}
+}
+
+// expectRemedy checks the next step for a request to "price". With an empty remedy, the response must arrive.
+func expectRemedy(t *testing.T, srv harness.Server, remedy string, flags ...string) {
+	t.Helper()
+	r := traceRequest(t, srv, "price", flags...).Response
+	if !strings.Contains(r.Remedy, remedy) || (r.Outcome == "delivered") != (remedy == "") {
+		t.Fatalf("want the remedy %q, got %+v", remedy, r)
+	}
+}
+
+const oneAccount = `system_account: SYS
+	accounts { SYS {}, APP { users: [ { user: app, password: x } ], limits: { %s } } }
+	`
+
+// A client library does not send a response that is too large, so this service speaks the protocol itself. [I-40]
+func TestRequestRemedyForLargeResponseWorks(t *testing.T) {
+	t.Parallel()
+	const size = 20000
+	config := fmt.Sprintf(oneAccount, "max_payload: «10000→20000»") + "max_payload: «16000→20000»"
+	srv := harness.StartEmbedded(t, change.ReplaceAllString(config, "$1"))
+	request := func(rest string, texts ...string) {
+		service := harness.OpenWire(t, srv)
+		service.Send(t, `CONNECT {"user":"app","pass":"x","verbose":false}|SUB price 1|`)
+		service.ExpectAlive(t)
+		run := runRequest(t, srv, "price")
+		line, _ := service.ReadLine(t)
+		for strings.HasPrefix(line, "INFO") || line == "PING" {
+			line, _ = service.ReadLine(t)
+		}
+		service.Send(t, fmt.Sprintf("PUB %s %d|%s", strings.Fields(line)[3], size, rest))
+		run.AwaitOutput(t, texts...)
+	}
+	request("", "raise the lowest max_payload", "restart the responder")
+	srv.Reload(t, change.ReplaceAllString(config, "$2"))
+	request(strings.Repeat("m", size)+"|", "Outcome: delivered")
+}
+
+// startLeafOfService starts a leafnode that dials addr, and waits until it is linked with the service's server.
+func startLeafOfService(t *testing.T, service *nats.Conn, addr, more string) harness.Server {
+	t.Helper()
+	leaf := harness.StartEmbedded(t, fmt.Sprintf(oneAccount+`leafnodes { remotes: [ { url: "nats://app:x@%s", account: APP, compression: off } ] }, %s`, "", addr, more))
+	nc := watchClient(t, leaf, "app", "")
+	awaitInterest(t, nc, "price")
+	awaitSubscription(t, nc, service)
+	return leaf
+}
+
+// [I-40]
+func TestRequestRemedyForLinkLimitWorks(t *testing.T) {
+	t.Parallel()
+	hub := harness.StartEmbedded(t, fmt.Sprintf(oneAccount, "")+acceptsLeafnodes+"max_payload: 32k")
+	service := watchClient(t, hub, "app", "")
+	harness.Respond(t, service, "price", func(*nats.Msg) []byte { return make([]byte, 20000) })
+	leaf := startLeafOfService(t, service, hub.LeafAddr(), "max_payload: 16k")
+	expectRemedy(t, leaf, "the same max_payload and max_control_line, and restart those that change")
+	leaf.Stop(t)
+	expectRemedy(t, startLeafOfService(t, service, hub.LeafAddr(), "max_payload: 32k"), "")
+}
+
+// [I-40]
+func TestRequestRemedyForStalledLinkWorks(t *testing.T) {
+	t.Parallel()
+	hub := harness.StartEmbedded(t, fmt.Sprintf(oneAccount, "")+acceptsLeafnodes)
+	service, proxy := watchClient(t, hub, "app", ""), harness.NewFaultProxy(t, hub.LeafAddr())
+	serve(t, service, "price", "", 0)
+	leaf := startLeafOfService(t, service, proxy.Addr(), "")
+	proxy.StallOnText("price")
+	harness.WaitUntil(t, "the stalled link is named", func() bool { // the short timeout may end before the first trace
+		run := runRequest(t, leaf, "price", "--timeout", "500ms", "--response-timeout", "1ms")
+		return run.Wait(t) == 1 && strings.Contains(run.Stdout(), "That server or the link to it may be stalled")
+	})
+	proxy.EndStall()
+	expectRemedy(t, leaf, "")
+}
+
+// testServer lets the command reach a server of package test.
+type testServer struct {
+	harness.Server
+	url string
+}
+
+func (s testServer) URL() string { return s.url }
+
+// [I-40]
+func TestRequestRemediesForInjectedFaultsWork(t *testing.T) {
+	t.Parallel()
+	c := test.NewServer(t, test.WithConfig(fmt.Sprintf(oneAccount, "")))
+	srv := testServer{url: c.URL()}
+	serve(t, harness.ConnectTo(t, c.URL(), nats.UserInfo("app", "x")), "price", "", 0)
+	for _, f := range []test.Fault{
+		{Subject: "price", Action: test.Drop}, {Subject: "price", Action: test.DropDelivery},
+		{Subject: "back", Action: test.Drop}, {Subject: "back", Action: test.DropDelivery}, {Subject: "price", Action: test.DropReply},
+	} {
+		t.Run(fmt.Sprint(f.Action, " ", f.Subject), func(t *testing.T) {
+			defer c.ClearFaults()
+			id := c.Inject(f).ID
+			expectRemedy(t, srv, "Remove the injected fault", "--reply", "back")
+			c.RemoveFault(id)
+			expectRemedy(t, srv, "", "--reply", "back")
+		})
 	}
 }
