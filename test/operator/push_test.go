@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -203,4 +204,48 @@ func issuedAt(t *testing.T, token string) int64 {
 		t.Fatal(err)
 	}
 	return claims.IssuedAt
+}
+
+// An account that is pushed again after its deletion has no history, and the other accounts keep theirs. [I-35]
+func TestHistoryEndsWithDeletedJWT(t *testing.T) {
+	t.Parallel()
+	r := newRealm(t)
+	other := newKey(t, nkeys.CreateAccount)
+	config := r.config(t, fullResolverConfig(t.TempDir())) + fmt.Sprintf("\njetstream { store_dir: %q }\ntrace { history { max_age: 1h } }\n", t.TempDir())
+	srv := harness.StartEmbedded(t, config)
+	connect := func(acc key) *nats.Conn {
+		as, _ := user(t, acc, nil)
+		return harness.Connect(t, srv, as, nats.NoReconnect())
+	}
+	sys := connect(r.system)
+	addAndDrop := func(acc key, subject string) {
+		push(t, sys, r.account(t, acc, subject, nil))
+		nc := connect(acc)
+		harness.PublishMsg(t, nc, &nats.Msg{Subject: subject, Header: nats.Header{nats.MsgIdHdr: {"x"}}})
+		harness.Flush(t, nc)
+		nc.Close()
+	}
+	expectOnly := func(acc key, subject string) {
+		t.Helper()
+		var a drops.Answer
+		harness.RequestJSON(t, connect(acc), "$JS.API."+drops.FindRequest, `{"id":"x"}`, &a)
+		if len(a.Drops) != 1 || a.Drops[0].Subject != subject {
+			t.Errorf("want only the drop on %s, got %+v", subject, a)
+		}
+	}
+	addAndDrop(r.app, "old")
+	addAndDrop(other, "other")
+	expectOnly(r.app, "old")
+
+	order := jwt.NewGenericClaims(r.operator.public)
+	order.Data["accounts"] = []string{r.app.public}
+	request(t, sys, "$SYS.REQ.CLAIMS.DELETE", encode(t, order, r.operator))
+	addAndDrop(r.app, "new")
+	expectOnly(r.app, "new")
+	expectOnly(other, "other")
+
+	srv.Stop(t)
+	srv = harness.StartEmbedded(t, config)
+	expectOnly(r.app, "new")
+	expectOnly(other, "other")
 }
