@@ -163,6 +163,6 @@ func noteStranded(f *Facts) api.Note {
 	return api.Note{
 		Kind: api.NoteStranded, Problem: true,
 		Text:   fmt.Sprintf("the work queue has %s that no consumer will get: this one had moved on before its filter matched, or a reset has skipped ahead.", countMessages(f.Stranded)),
-		Remedy: "Have it go back before you change its filter again, which would remove them. That also repeats the unacknowledged messages: " + resetCommand(f),
+		Remedy: "Have it go back, which also repeats the unacknowledged messages: " + resetCommand(f),
 	}
 }

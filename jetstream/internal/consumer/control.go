@@ -167,7 +167,10 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 			return 0, api.ErrConsumerInvalidReset.With("not allowed")
 		}
 	}
-	start, resume := c.startSeq, c.lastPerSubjectEnd
+	start, resume, stranded := c.startSeq, c.lastPerSubjectEnd, c.strandedUpTo
+	if c.cfg.AckPolicy != api.AckFlowControl { // a mirror or source skips only what it has stored
+		c.markStranded(seq - 1)
+	}
 	if c.startSeq = min(c.startSeq, seq); seq > c.stream.LastSeq()+1 {
 		// The sequence is beyond the end of the stream. Save it as the start sequence, so that the reset survives a
 		// restart.
@@ -177,9 +180,9 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 		// Start again with the last message of each subject, as of this reset.
 		c.lastPerSubjectEnd = c.env.Messages.State().LastSeq
 	}
-	if start != c.startSeq || resume != c.lastPerSubjectEnd {
+	if start != c.startSeq || resume != c.lastPerSubjectEnd || stranded != c.strandedUpTo {
 		if err := c.saveMeta(); err != nil {
-			c.startSeq, c.lastPerSubjectEnd = start, resume
+			c.startSeq, c.lastPerSubjectEnd, c.strandedUpTo = start, resume, stranded
 			return 0, api.ErrConsumerStoreFailed.With(err)
 		}
 	}
@@ -187,7 +190,7 @@ func (c *Consumer) Reset(seq uint64) (uint64, *api.Error) {
 	c.restartDeliveryAt(seq)
 	if c.stream.Config().Retention == api.InterestRetention {
 		// Remove the messages that the reset has skipped, unless other consumers need them.
-		c.stream.RemoveUnneededMessages(c.Filters())
+		c.stream.RemoveUnneededMessages(c, c.Filters())
 	}
 	return seq, nil
 }
@@ -256,7 +259,7 @@ func (c *Consumer) Update(next *api.ConsumerConfig) *api.Error {
 		c.redelivery.queueExpired(c, c.env.Clock.Now())
 	}
 	if filtered {
-		c.stream.RemoveUnneededMessages(filtersOrAll(old))
+		c.stream.RemoveUnneededMessages(c, filtersOrAll(old))
 	}
 	c.resetIdleTimer()
 	c.stream.WakeConsumer(c)

@@ -13,7 +13,7 @@ import (
 func (c *Consumer) Meta() *layout.ConsumerMeta {
 	return &layout.ConsumerMeta{
 		Name: c.name, Created: c.created, Start: c.startSeq, Resume: c.lastPerSubjectEnd, Config: c.cfg, Stored: c.stateInStore,
-		Refiltered: c.outcomes.refilteredUpTo,
+		Refiltered: c.outcomes.refilteredUpTo, Stranded: c.strandedUpTo,
 	}
 }
 
@@ -110,15 +110,16 @@ func (c *Consumer) saveMeta() error {
 // saveConfig saves a new configuration, and installs it only if saving succeeds. After a failure the old configuration
 // must stay installed. The client's retry would otherwise look like an update that changes nothing.
 func (c *Consumer) saveConfig(next *api.ConsumerConfig) error {
-	old, refiltered, passing := c.cfg, c.outcomes.refilteredUpTo, c.isShortLived()
+	old, refiltered, stranded, passing := c.cfg, c.outcomes.refilteredUpTo, c.strandedUpTo, c.isShortLived()
 	if !slices.Equal(old.Filters(), next.Filters()) {
 		c.outcomes.refilteredUpTo = c.stream.LastSeq()
+		c.markStranded(c.state.State().Delivered.Stream)
 	}
 	c.cfg = next
 	c.oldMetaMayExist = c.oldMetaMayExist || passing != c.isShortLived()
 	err := c.saveMeta()
 	if err != nil {
-		c.cfg, c.outcomes.refilteredUpTo = old, refiltered
+		c.cfg, c.outcomes.refilteredUpTo, c.strandedUpTo = old, refiltered, stranded
 	}
 	return err
 }

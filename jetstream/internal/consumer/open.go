@@ -29,7 +29,7 @@ func New(s Stream, env *Env, name string, cfg *api.ConsumerConfig, p Preparation
 // Open recovers a consumer from its stored metadata and state.
 func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: meta.Start, lastPerSubjectEnd: meta.Resume, stateInStore: meta.Stored}
-	c.outcomes.refilteredUpTo = meta.Refiltered
+	c.outcomes.refilteredUpTo, c.strandedUpTo = meta.Refiltered, meta.Stranded
 	if err := c.configureAndOpenState(meta.Config); err != nil {
 		return nil, err
 	}
@@ -47,7 +47,7 @@ func Open(s Stream, env *Env, meta *layout.ConsumerMeta) (*Consumer, error) {
 // Restore creates a consumer with a given state, such as one from a backup.
 func Restore(s Stream, env *Env, meta *layout.ConsumerMeta, st store.ConsumerState) (*Consumer, error) {
 	c := &Consumer{stream: s, env: env, name: meta.Name, created: meta.Created, startSeq: max(meta.Start, 1), lastPerSubjectEnd: meta.Resume}
-	c.outcomes.refilteredUpTo = meta.Refiltered
+	c.outcomes.refilteredUpTo, c.strandedUpTo = meta.Refiltered, meta.Stranded
 	if err := c.configureAndOpenState(meta.Config); err != nil {
 		return nil, err
 	}

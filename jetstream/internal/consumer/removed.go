@@ -179,10 +179,18 @@ func (c *Consumer) MayNeedMessage(seq uint64) bool {
 	return gaveUp
 }
 
-// IsDoneWithMessage reports whether the consumer was responsible for a message and no longer needs it. A consumer is
-// responsible for the messages that match its filters, from its start sequence onwards.
+// IsDoneWithMessage reports whether the consumer of a work queue is known to have finished a message. Being behind its position
+// proves that only for the messages that it cannot have skipped. [J-27]
 func (c *Consumer) IsDoneWithMessage(seq uint64, subj []byte) bool {
-	return c.MatchesSubject(subj) && seq >= c.startSeq && !c.NeedsMessage(seq, subj)
+	return c.MatchesSubject(subj) && seq >= c.startSeq && seq > c.strandedUpTo && !c.MayNeedMessage(seq)
+}
+
+// markStranded notes that a work queue may have unfinished messages up to seq that the consumer will not deliver. The caller saves
+// the metadata.
+func (c *Consumer) markStranded(seq uint64) {
+	if c.stream.Config().Retention == api.WorkQueueRetention {
+		c.strandedUpTo = max(c.strandedUpTo, min(seq, c.stream.LastSeq()))
+	}
 }
 
 // isRemoved reports whether a message was removed from the stream.

@@ -41,7 +41,7 @@ type Stream interface {
 	RemoveMessageIfUnneeded(by *Consumer, seq uint64, subj []byte)
 	// RemoveUnneededMessages removes the messages that match filters and that no consumer needs. It is called after a consumer's
 	// filters or position have changed.
-	RemoveUnneededMessages(filters []string)
+	RemoveUnneededMessages(changed *Consumer, filters []string)
 
 	// Send publishes a message to the subject dest and reports whether it had a receiver. If shownSubject is not nil,
 	// the receiver sees shownSubject instead of dest as the message's subject.

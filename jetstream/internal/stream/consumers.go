@@ -189,7 +189,7 @@ func (s *Stream) RemoveConsumer(c *consumer.Consumer, deleteState bool) {
 	if c.Config().Sourcing {
 		s.removeMsgsKeptForSourcing(c.Filters())
 	} else {
-		s.RemoveUnneededMessages(c.Filters())
+		s.RemoveUnneededMessages(c, c.Filters())
 	}
 }
 

@@ -90,10 +90,13 @@ func (s *Stream) anyConsumer(match func(c *consumer.Consumer) bool) bool {
 	return false
 }
 
-// RemoveUnneededMessages removes the messages that match filters and that no consumer needs. It is called after a consumer was
-// deleted or changed its filters. On a work queue it removes only messages that a consumer has already processed.
-func (s *Stream) RemoveUnneededMessages(filters []string) {
-	s.startUnneededRemoval(removeUnneeded, filters)
+// RemoveUnneededMessages removes the messages that match filters and that no consumer needs. It is called after the consumer
+// changed was deleted, reset or given other filters. A work queue keeps a finished message only for a sourcing consumer, so a change
+// of any other removes nothing there. [J-27]
+func (s *Stream) RemoveUnneededMessages(changed *consumer.Consumer, filters []string) {
+	if s.Config().Retention != api.WorkQueueRetention || changed.Config().Sourcing {
+		s.startUnneededRemoval(removeUnneeded, filters)
+	}
 }
 
 // removeConsumedMessages removes the messages that all interested consumers have finished with. It runs when a limits stream
@@ -175,7 +178,7 @@ func (s *Stream) AckSourcedRange(c *consumer.Consumer, from, to uint64) {
 // removeMsgsKeptForSourcing removes the messages that were kept only for a deleted sourcing consumer. A sourcing
 // consumer feeds a mirror or source.
 //
-// Usually this method just calls RemoveUnneededMessages. The exception is a work queue with only sourcing consumers left. There, a
+// Usually this method does the same as RemoveUnneededMessages. The exception is a work queue with only sourcing consumers left. There, a
 // message is removed if no remaining consumer needs it and at least one has finished with it.
 func (s *Stream) removeMsgsKeptForSourcing(filters []string) {
 	kind := removeUnneeded

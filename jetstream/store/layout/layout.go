@@ -286,6 +286,9 @@ type ConsumerMeta struct {
 	Stored bool `json:"stored,omitempty"`
 	// Refiltered is the stream's last sequence at the time when the consumer's filters were last changed.
 	Refiltered uint64 `json:"refiltered,omitempty"`
+	// Stranded is for a work queue. Up to this stream sequence, a change of filters or a reset may have left unfinished messages
+	// behind the consumer's position.
+	Stranded uint64 `json:"stranded,omitempty"`
 }
 
 // ConsumerFileName returns the name of a consumer's metadata file in a directory. If a case-insensitive file system maps
