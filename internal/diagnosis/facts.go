@@ -48,8 +48,8 @@ type Facts struct {
 	// IsWorkedOn is set if a client that is not known to have left has a message, which it has not refused and whose ack wait has
 	// not ended. MayBeWorkedOn is set if reports of progress would not show.
 	IsWorkedOn, MayBeWorkedOn bool
-	HasClientLeft             bool          // all clients of the recent deliveries have disconnected, and none has shown itself since
-	AreHoldersGone            bool          // so have those of all unacknowledged messages, and none has answered since
+	HasClientLeft             bool          // all clients of the recent deliveries have disconnected, which is not their habit, and none has shown itself since
+	AreHoldersGone            bool          // those of all unacknowledged messages have disconnected, and none has answered since
 	LastHandlingTime          time.Duration // from the delivery to the last acknowledgement
 	// Why the deliver subject, or the inbox of the last pull request, may have no subscriber.
 	DeniedSubscription *Drop

@@ -37,9 +37,9 @@ func onOneAndThree(t *testing.T, test func(t *testing.T, leader, clients *node))
 	})
 }
 
-// createLedStream creates a stream with a replica on each server, which this one leads.
+// createLedStream creates a stream that this server leads. On the servers of newCluster it has three replicas.
 func (n *node) createLedStream(name string, config object) {
-	if config["name"] = name; len(n.nodes) == 1 {
+	if config["name"] = name; n.config != "" {
 		n.callAPI("STREAM.CREATE."+name, config)
 	} else {
 		n.createStream(name, config)
@@ -315,5 +315,36 @@ func TestNotesAboutClients(t *testing.T) {
 		}
 		s.expect(api.CauseHealthy)
 		s.expectNote(api.NoteInProgress, "has had message 1 for 1m4")
+	})
+}
+
+// A worker that connects for each poll, as a cron job does, is missed only after a long silence. [I-16]
+func TestClientsMayComeAndGo(t *testing.T) {
+	onOneAndThree(t, func(t *testing.T, leader, clients *node) {
+		s := newScene(leader, clients, object{}, object{})
+		visit := func(d time.Duration) {
+			s.nc, s.subscription = clients.connectAs("cron"), nil
+			s.run(d)
+			s.nc.Close()
+		}
+		s.publish(1)
+		for i := range 30 {
+			visit(time.Second)
+			if i < 10 || i > 20 { // in between, the polls get nothing
+				s.publish(1)
+			}
+			if time.Sleep(14 * time.Second); i >= 2 {
+				s.expect(api.CauseHealthy)
+			}
+		}
+		time.Sleep(time.Minute)
+		s.expect(api.CauseNoClient, "closed its connection")
+
+		// A worker that has stayed is missed at once.
+		s.jobsPerSecond = 1
+		visit(2 * time.Minute)
+		s.publish(1)
+		time.Sleep(2 * time.Second)
+		s.expect(api.CauseNoClient, "closed its connection")
 	})
 }

@@ -32,7 +32,7 @@ func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
 		LastFlowResponseTime: e.lastFlowResponseTime, LastHandlingTime: e.lastHandlingTime,
 		RemovesConsumed: c.stream.Config().Retention != api.LimitsRetention, Progress: e.progress.EndingWith(c.takeSample()),
 	}
-	f.HasClientLeft = c.haveClientsLeft(f.Silence.Client)
+	f.HasClientLeft = c.haveClientsLeft(f.Silence.Client) && !c.doClientsComeAndGo()
 	// This spares most consumers that have caught up the search, which passes over the subjects whose messages have expired.
 	isLastDeliveryStored := e.hasDelivered && e.lastFirstDelivery != 0 && st.Delivered.Stream >= msgs.FirstSeq && msgs.Deleted == 0
 	f.MatchesNothing = f.MayMatchNothing() && !isLastDeliveryStored && !c.matchesStoredMessage()
