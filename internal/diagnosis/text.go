@@ -73,7 +73,7 @@ func describeLostDelivery(f *Facts) (text, remedy string) {
 			"Ask for less at a time (batch, max_bytes, max_ack_pending, flow_control), make the client read faster, or raise max_pending."
 	case drops.LinkLimit.String():
 		return text + fmt.Sprintf("it is larger than a link between servers allows%s.", describePlace(d)),
-			"Raise max_payload on the servers between the stream and the client, or remove that message."
+			"Remove that message, or raise max_payload on the servers between the stream and the client, and restart those that change."
 	case drops.PublishDenied.String(), drops.SubscriptionDenied.String():
 		return text + fmt.Sprintf("it is denied to %s%s.", who, describePlace(d)),
 			"Allow the client, and each link on the way, to receive both the deliver subject or inbox and the subjects of the messages."
@@ -140,7 +140,7 @@ func describeAbsence(f *Facts) (text, remedy string) {
 	if text += describeSilentClients(f) + "."; f.MayBeWorkedOn {
 		text += " Whether a client still reports progress on the unacknowledged messages is unknown."
 	}
-	return text, "Start the client. If it runs, check that it pulls from this consumer, in this account and domain."
+	return text, "Start the client. If it runs, check that it pulls from this consumer, in this account and domain, and that links allow that."
 }
 
 // describeSilentClients returns the words after "nobody".

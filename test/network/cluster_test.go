@@ -125,15 +125,20 @@ func (n *node) options() (*server.Options, error) {
 	return o, nil
 }
 
+// completeOptions adds the server's name and its place in the simulation.
+func (n *node) completeOptions(o *server.Options) {
+	o.ServerName, o.Tags, o.StoreDir = n.name, []string{n.name}, n.dir
+	o.Host, o.DontListen, o.Network = n.ip, true, observedHost{n.host, n}
+}
+
 func (n *node) start() {
 	o, err := n.options()
 	if err != nil {
 		n.t.Error(err)
 		return
 	}
-	o.ServerName, o.Tags, o.StoreDir = n.name, []string{n.name}, n.dir
 	n.host = n.net.Host(n.ip)
-	o.Host, o.DontListen, o.Network = n.ip, true, observedHost{n.host, n}
+	n.completeOptions(o)
 	n.machine = sandbox.Machine{Disk: n.disk}
 	s, err := server.NewSimulatedServer(o, &n.machine)
 	if err != nil {

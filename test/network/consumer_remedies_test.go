@@ -265,6 +265,19 @@ var remedyCases = map[string]struct {
 	"late with backoff": {nil, object{"ack_wait": time.Hour, "backoff": steps(15 * time.Second)}, ackingLate("Raise the times in backoff", object{"backoff": steps(25 * time.Second)})},
 	"held":              {nil, object{"ack_wait": time.Hour}, hanging("Lower ack_wait", object{"ack_wait": time.Second})},
 	"held with backoff": {nil, object{"backoff": steps(time.Hour)}, hanging("Lower the times in backoff", object{"backoff": steps(time.Second)})},
+	"only in progress": {nil, nil, func(s *scene) {
+		var jobs []*nats.Msg
+		s.answer = func(m *nats.Msg) { jobs = append(jobs, m) }
+		for range 10 {
+			s.run(10 * time.Second)
+			for _, m := range jobs {
+				s.reply(m, "+WPI")
+			}
+		}
+		s.expectNote(api.NoteInProgress, "restart that client")
+		s.startWorker(s.node, "app", nil)
+		s.answer = s.ack
+	}},
 	"full window": {object{"consumer_limits": object{"max_ack_pending": 2}}, object{"ack_wait": 80 * time.Second}, func(s *scene) {
 		// The worker commits three jobs together.
 		jobs := make(map[uint64]*nats.Msg)
