@@ -320,6 +320,12 @@ func TestNotesAboutClients(t *testing.T) {
 
 // A worker that connects for each poll, as a cron job does, is missed only after a long silence. [I-16]
 func TestClientsMayComeAndGo(t *testing.T) {
+	for _, period := range []time.Duration{15 * time.Second, 75 * time.Second} {
+		t.Run(period.String(), func(t *testing.T) { comeAndGo(t, period) })
+	}
+}
+
+func comeAndGo(t *testing.T, period time.Duration) {
 	onOneAndThree(t, func(t *testing.T, leader, clients *node) {
 		s := newScene(leader, clients, object{}, object{})
 		visit := func(d time.Duration) {
@@ -328,16 +334,16 @@ func TestClientsMayComeAndGo(t *testing.T) {
 			s.nc.Close()
 		}
 		s.publish(1)
-		for i := range 30 {
+		for i := range 14 {
 			visit(time.Second)
-			if i < 10 || i > 20 { // in between, the polls get nothing
+			if i < 4 || i > 10 { // in between, the polls get nothing
 				s.publish(1)
 			}
-			if time.Sleep(14 * time.Second); i >= 2 {
+			if time.Sleep(period - time.Second); i >= 2 {
 				s.expect(api.CauseHealthy)
 			}
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(period + time.Minute)
 		s.expect(api.CauseNoClient, "closed its connection")
 
 		// A worker that has stayed is missed at once.
