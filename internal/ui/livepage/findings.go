@@ -20,9 +20,10 @@ type Finding struct {
 }
 
 const (
-	maxFindings      = 50
-	findingSpan      = time.Minute // how far back to look for drops, slow consumers and backlog growth
-	minBacklogGrowth = 100         // messages
+	maxFindings       = 50
+	findingSpan       = time.Minute // how far back to look for drops, slow consumers and backlog growth
+	minBacklogGrowth  = 100         // messages
+	minCongestedPolls = 5           // in a row; a single poll may meet a burst, such as the responses to the page itself
 )
 
 // isUnintended reports whether drops for the named reason need attention. Beyond the losses, these are the messages that nobody
@@ -55,6 +56,9 @@ func (f *findings) addOutages(v *View, h *history, since int64) {
 			f.add(true, "servers/"+s.Name, "Server "+s.Name+" does not respond", fmt.Sprintf("Last heard %v ago", time.Duration(s.Silent)*time.Second))
 		}
 	}
+	for _, name := range listUnseenServers(v) {
+		f.add(true, "streams", "Server "+name+" does not respond", "The leaders of its streams report it offline")
+	}
 	for i := range v.Streams {
 		if s := &v.Streams[i]; s.Server == "" {
 			f.add(true, "streams/"+s.Key, "Stream "+s.Name+" has no leader", "It cannot store messages for account "+s.Account)
@@ -72,13 +76,30 @@ func (f *findings) addOutages(v *View, h *history, since int64) {
 	}
 }
 
+// listUnseenServers returns the servers with an offline replica that the page has not heard, because they were down before it opened.
+func listUnseenServers(v *View) (names []string) {
+	for i := range v.Streams {
+		for _, r := range v.Streams[i].Replicas {
+			isShown := func(s ServerView) bool { return s.Name == r.Server }
+			if r.State == replicaOffline && !slices.Contains(names, r.Server) && !slices.ContainsFunc(v.Servers, isShown) {
+				names = append(names, r.Server)
+			}
+		}
+	}
+	return names
+}
+
 // addDelays adds the replicas, clients, links and consumers that lag.
 func (f *findings) addDelays(v *View, h *history, since int64) {
 	for i := range v.Streams {
 		s := &v.Streams[i]
 		for _, r := range s.Replicas {
 			if s.Server != "" && (r.State == replicaOffline || r.State == replicaBehind) {
-				f.add(false, "streams/"+s.Key, "A replica of "+s.Name+" is "+r.State, fmt.Sprintf("%s: on %s, with a lag of %d", s.Account, r.Server, r.Lag))
+				detail := s.Account + ": on " + r.Server
+				if r.State == replicaBehind { // a new leader does not know what an offline replica has
+					detail += fmt.Sprintf(", with a lag of %d", r.Lag)
+				}
+				f.add(false, "streams/"+s.Key, "A replica of "+s.Name+" is "+r.State, detail)
 			}
 		}
 	}
@@ -88,7 +109,7 @@ func (f *findings) addDelays(v *View, h *history, since int64) {
 		}
 	}
 	for _, l := range v.Links {
-		if l.Pending > 0 {
+		if l.Pending > 0 && isLasting(h.pointsAfter("link/"+v.linkKey(l), since)["pending"]) {
 			f.add(false, "links/"+v.linkKey(l), "A "+l.Kind+" is congested",
 				fmt.Sprintf("%d KB pending between %s and %s", l.Pending>>10, v.Servers[l.From].Name, v.Servers[l.To].Name))
 		}
@@ -151,6 +172,12 @@ func isPermitRequest(x DropExampleView) bool {
 func isWatchRequest(x DropExampleView) bool {
 	prefix, suffix, _ := strings.Cut(watch.RequestSubject("*"), "*")
 	return strings.HasPrefix(x.Subject, prefix) && strings.HasSuffix(x.Subject, suffix)
+}
+
+// isLasting reports whether a series of pending bytes has been above zero for the last minCongestedPolls.
+func isLasting(pending []point) bool {
+	from := len(pending) - minCongestedPolls
+	return from >= 0 && !slices.ContainsFunc(pending[from:], func(p point) bool { return p[1] == 0 })
 }
 
 // growthSinceLastDecrease returns by how much a series has risen since it last fell.

@@ -110,3 +110,23 @@ func TestExpectedRefusalIsNoFinding(t *testing.T) {
 		}
 	}
 }
+
+func TestBurstOnLinkIsNoCongestion(t *testing.T) {
+	p := newPoller()
+	pending := []int{22_000, 0, 22_000, 22_000, 0, 30_000, 40_000, 50_000, 60_000, 70_000}
+	for i, n := range pending {
+		v := p.poll(fmt.Sprintf(`a ROUTEZ {"routes": [{"remote_id": "b", "pending_size": %d}]}`, n), `b STATSZ {}`)
+		isCongested := slices.ContainsFunc(v.Findings, func(f Finding) bool { return f.Title == "A route is congested" })
+		if isCongested != (i == len(pending)-1) {
+			t.Errorf("after %v: %+v", pending[:i+1], v.Findings)
+		}
+	}
+}
+
+func TestFindingsNameServerThatWasDownBeforePageOpened(t *testing.T) {
+	const cluster = `"cluster": {"leader": "a", "replicas": [{"name": "b", "offline": true, "lag": 994}]}`
+	v := newPoller().poll(`a JSZ {"account_details": [{"name": "A", "stream_detail": [{"name": "S", ` + cluster + `}, {"name": "T", ` + cluster + `}]}]}`)
+	if f := v.Findings; len(f) != 3 || f[0].Title != "Server b does not respond" || !f[0].Critical || f[1].Detail != "A: on b" {
+		t.Errorf("findings %+v", f)
+	}
+}
