@@ -64,3 +64,16 @@ func TestFindGapOfOrderedConsumerIsNoLoss(t *testing.T) {
 		}
 	}
 }
+
+// Neither the sender nor the asker is blamed for the rule of a link. [I-1]
+func TestFindBlamesNoUserForLink(t *testing.T) {
+	record := drops.Record{Subject: "a", From: &drops.Party{Kind: "Client"}, To: &drops.Party{Kind: "Leafnode", Name: "hub"}}
+	for want, r := range map[string]*finder.Result{
+		"publish_denied: the permissions of a link deny": {Drops: []drops.Entry{{Reason: "publish_denied", Record: record}}},
+		"or of a link may hide drops":                    {DropsRestricted: true},
+	} {
+		if text := formatFindResult(r, &finder.Query{}, "", findTestNow); !strings.Contains(text, want) {
+			t.Errorf("want %q in:\n%s", want, text)
+		}
+	}
+}

@@ -168,7 +168,7 @@ func (t *findText) writeNextStep() {
 		t.WriteString("A message that never reached a stream is found only with --id, --trace-id or --subject.\n")
 	case q.Seq != 0 || len(r.Unknown) > 0:
 	case r.DropsRestricted:
-		t.WriteString("To see all drops, ask as a user without permissions, on the publisher's server.\n")
+		t.WriteString("The permissions of the user or of a link may hide drops. To see all, ask on the publisher's server, as a user without permissions.\n")
 	case subject.ValidLiteral(q.Subject):
 		t.writeExplainCommand(outOfSight, q.Subject)
 	case q.Subject != "":

@@ -214,6 +214,8 @@ func (e *Entry) Explain() string {
 		return "ANOTHER message with the same id was discarded, and is lost"
 	case e.IsAskedForAgain():
 		return "a mirror or source had stopped listening for this delivery, and asks for it again"
+	case e.isDeniedAtLink(e.Reason):
+		return "the permissions of a link deny its subject"
 	case e.IsTooLarge():
 		return "it is larger than the stream allows"
 	case e.Reason == StreamLimits.String() && e.Consumer != "":
