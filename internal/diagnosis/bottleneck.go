@@ -72,13 +72,19 @@ func describeBottleneck(f *Facts) (text, remedy string) {
 
 // describeDelays returns a space and a sentence if the unacknowledged messages wait for a redelivery that was put off, or "".
 func describeDelays(f *Facts) (text, remedy string) {
-	switch backoff := f.Config.BackOff; {
+	switch {
 	case f.Delayed > f.Unacked/2:
 		return " Of the unacknowledged ones, " + countWaiting(uint64(f.Delayed)) + " for the delay that a client has asked for with NAK.",
 			"Find out why the client refuses them, or shorten its delay. They count against max_ack_pending meanwhile, so more clients do not help."
-	case len(backoff) > 0 && f.Unacked > 0 && f.since(f.LastTimeout) < max(slices.Max(backoff), MinPatience):
-		return " Messages have timed out, and its backoff puts off their redelivery by up to " + formatDuration(slices.Max(backoff)) + ".",
+	case f.isBackingOff():
+		return " Messages have timed out, and its backoff puts off their redelivery by up to " + formatDuration(slices.Max(f.Config.BackOff)) + ".",
 			"Find out why the client does not acknowledge them, or shorten backoff. They count against max_ack_pending meanwhile."
 	}
 	return "", ""
+}
+
+// isBackingOff reports whether messages have timed out, and may still wait for the time that backoff gives them.
+func (f *Facts) isBackingOff() bool {
+	backoff := f.Config.BackOff
+	return len(backoff) > 0 && f.Unacked > 0 && f.since(f.LastTimeout) < max(slices.Max(backoff), MinPatience)
 }

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,9 @@ import (
 // refusalProblemAge is how long a refusal is a problem if no later publish shows whether the stream has room again.
 const refusalProblemAge = 5 * time.Minute
 
+// minReusedIDs is the number of lost duplicates from which the fault is not that of a single publish.
+const minReusedIDs = 3
+
 // StartupWindow is how soon after the start of its server a stream must be created for the start to be a likely reason.
 const StartupWindow = time.Minute
 
@@ -21,8 +25,8 @@ type StreamFacts struct {
 	Now      time.Time
 	LastSeq  uint64
 	Refusals []PublishRefusal
-	// Unclaimed counts the messages of a work queue that match the filter of none of its consumers.
-	Unclaimed uint64
+	// Unclaimed counts those of the Messages of a work queue that match the filter of none of its consumers.
+	Messages, Unclaimed uint64
 	// MemorySince is when the server started, if the messages are only in its memory. Created is then set too.
 	MemorySince, Created time.Time
 }
@@ -36,7 +40,26 @@ type PublishRefusal struct {
 	LastSeq     uint64       // the stream's, at the last refusal
 	Example     drops.Record // the latest record of the history; its Detail and From are used
 	IsRedacted  bool         // Example lacks something, because the asker has no permit
+	// Lost counts the duplicates that are known to be no retries, and LastLost is the time of the last.
+	Lost     uint64
+	LastLost time.Time
 }
+
+// IsFull reports whether the stream refuses messages for want of room under its own max_msgs or max_bytes.
+func (f *StreamFacts) IsFull() bool {
+	return slices.ContainsFunc(f.Refusals, func(r PublishRefusal) bool { return r.isAtStreamLimit() && f.isCurrent(&r) })
+}
+
+func (r *PublishRefusal) isAtStreamLimit() bool {
+	return r.Error != nil && drops.IsStreamFull(r.Error.Description)
+}
+
+// isCurrent reports whether the refusal is recent, and the stream has stored nothing since.
+func (f *StreamFacts) isCurrent(r *PublishRefusal) bool {
+	return r.LastSeq == f.LastSeq && f.Now.Sub(r.Last) < refusalProblemAge
+}
+
+const unclaimedRemedy = "Add a consumer for their subjects. One that gets a wider filter does not go back to the messages that it has passed."
 
 // NoteStream returns the notes about a stream. showsMessages is set if the asker may see the headers of its messages. [I-3] [I-15]
 func NoteStream(f *StreamFacts, showsMessages bool) (notes []api.Note) {
@@ -48,7 +71,7 @@ func NoteStream(f *StreamFacts, showsMessages bool) (notes []api.Note) {
 	if n := f.Unclaimed; n > 0 {
 		notes = append(notes, api.Note{
 			Kind: api.NoteUnclaimed, Text: fmt.Sprintf("the stream is a work queue, and has %s that no consumer's filter matches.", countMessages(n)),
-			Remedy: "Add a consumer for their subjects. One that gets a wider filter does not go back to the messages that it has passed.",
+			Remedy: unclaimedRemedy,
 		})
 	}
 	if age := f.Now.Sub(f.MemorySince); !f.MemorySince.IsZero() && age < RoutineMemory && f.Created.Sub(f.MemorySince) < StartupWindow {
@@ -93,8 +116,15 @@ func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note
 	}
 	// Other refusals are due to the message, and a publisher may well expect them.
 	isDueToStream := (r.Reason == drops.StreamLimits && !x.IsTooLarge()) || r.Error == api.ErrStreamSealed
-	if n.Problem = isDueToStream && r.LastSeq == f.LastSeq && f.Now.Sub(r.Last) < refusalProblemAge; n.Problem {
+	if n.Problem = isDueToStream && f.isCurrent(r); n.Problem {
 		n.Text += " The stream has stored nothing since."
+		if r.isAtStreamLimit() && f.Unclaimed > f.Messages/2 { // a higher limit would fill up too
+			n.Text += fmt.Sprintf(" No consumer's filter matches %s of its %s.", formatCount(f.Unclaimed), countMessages(f.Messages))
+			n.Remedy = unclaimedRemedy
+		}
+	}
+	if x.IsOtherMessage() {
+		n.Problem = r.Lost >= minReusedIDs && f.Now.Sub(r.LastLost) < lossProblemAge
 	}
 	switch r.Error {
 	case api.ErrStreamSealed:

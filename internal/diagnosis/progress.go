@@ -98,6 +98,10 @@ func (f *Facts) isFallingBehind() bool {
 	if n == 0 || f.Waiting+uint64(f.Unacked) < minBacklog {
 		return false
 	}
+	// Retries that are put off on purpose pile up until the first are due. That matters only if they keep other messages waiting.
+	if (f.Delayed > 0 || f.isBackingOff()) && int64(f.Waiting) <= p[n-1].Arrived-p[n-4].Arrived {
+		return false
+	}
 	arrived, finished := p.rates()
 	isLongEnough := time.Duration(p[n-1].At-p[0].At) >= 2*minPeriods*SampleInterval(f.Config.AckWait, f.Silence.LongestGap)
 	isArriving := f.Silence.Arrival <= time.Duration(p[n-2].At-p[n-4].At)

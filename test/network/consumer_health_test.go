@@ -2,6 +2,7 @@ package network
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -61,6 +62,20 @@ func (n *node) explain(name string, response any) {
 	m, err := n.client.RequestWithContext(ctx, "$JS.API.STREAM.EXPLAIN."+name, nil)
 	if err != nil || strings.Contains(string(m.Data), `"error":`) || json.Unmarshal(m.Data, response) != nil {
 		n.t.Fatalf("explain %s: %v, %+v", name, err, m)
+	}
+}
+
+// explainWithPermit is explain for a stream, as a user who may get its messages.
+func (n *node) explainWithPermit(stream string, response any) {
+	n.t.Helper()
+	const nonce = "0123456789abcdef0123456789abcdef"
+	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(nonce+"\nSTREAM.EXPLAIN."+stream+"\n")))
+	send := func(name, header, value string) []byte {
+		return testutil.Must(n.client.RequestMsg(&nats.Msg{Subject: api.Prefix + name + stream, Header: nats.Header{header: {value}}}, requestTimeout)).Data
+	}
+	send("STREAM.MSG.GET.", "Midge-Permit-Digest", digest)
+	if err := json.Unmarshal(send("STREAM.EXPLAIN.", "Midge-Permit-Nonce", nonce), response); err != nil {
+		n.t.Fatal(err)
 	}
 }
 
@@ -352,5 +367,56 @@ func comeAndGo(t *testing.T, period time.Duration) {
 		s.publish(1)
 		time.Sleep(2 * time.Second)
 		s.expect(api.CauseNoClient, "closed its connection")
+	})
+}
+
+// A scheduler puts off most of its jobs, so that ever more are unacknowledged, although each is answered at once. [I-16]
+func TestDelayedRetriesAreNoBacklog(t *testing.T) {
+	for answer, config := range map[string]object{"-NAK 10m": {}, "": {"backoff": steps(time.Second, 10*time.Minute)}} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newSystem(t, singleServer).nodes[0]
+			s := newScene(n, n, object{}, config)
+			s.jobsPerSecond = 2
+			s.answer = func(m *nats.Msg) {
+				if testutil.Must(m.Metadata()).Sequence.Stream%3 == 0 {
+					s.ack(m)
+				} else if answer != "" {
+					s.reply(m, answer)
+				}
+			}
+			for range 20 {
+				s.run(10 * time.Second)
+				s.expect(api.CauseHealthy)
+			}
+			s.jobsPerSecond, s.request = 10, `{"batch":2,"no_wait":true}`
+			s.run(2 * time.Minute)
+			s.expect(api.CauseFallingBehind)
+		})
+	}
+}
+
+// Reused ids are a problem while they lose one message after the other. Retries never are. [I-15]
+func TestReusedIDsAreAProblemWhileTheyLoseMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newSystem(t, singleServer).nodes[0]
+		s := newScene(n, n, object{}, object{})
+		expectAfterSending := func(isProblem bool, payloads ...string) {
+			t.Helper()
+			for _, payload := range payloads {
+				testutil.Must(s.nc.RequestMsg(&nats.Msg{Subject: s.subject, Header: nats.Header{"Nats-Msg-Id": {"id"}}, Data: []byte(payload)}, requestTimeout))
+				s.run(time.Second)
+			}
+			if note := s.expectNote(api.NoteDuplicates); note.Problem {
+				t.Errorf("without a permit, the comparison shows: %+v", note)
+			}
+			var page api.StreamExplainResponse
+			if n.explainWithPermit("S", &page); api.HasProblem(page.Notes) != isProblem {
+				t.Errorf("after %q: %+v", payloads, page.Notes)
+			}
+		}
+		expectAfterSending(false, "a", "a", "a", "a", "b")
+		expectAfterSending(true, "c", "d")
+		s.run(time.Minute)
+		expectAfterSending(false, "a")
 	})
 }

@@ -399,6 +399,11 @@ var remedyCases = map[string]struct {
 			s.t.Errorf("with a subject of its own: %+v", notes)
 		}
 	}},
+	"full of unclaimed": {object{"retention": "workqueue", "max_msgs": 3, "discard": "new"}, object{"filter_subject": "s.other"}, func(s *scene) {
+		testutil.Must(s.nc.Request(s.subject, nil, requestTimeout))
+		s.expectNote(api.NoteRefused, "No consumer's filter matches 3 of its 3 messages", "Add a consumer")
+		s.update(object{"durable_name": "d", "filter_subject": "s.new"})
+	}},
 	"unclaimed": {object{"retention": "workqueue"}, object{"filter_subject": "s.other"}, func(s *scene) {
 		s.expectNote(api.NoteUnclaimed, "3 messages", "Add a consumer")
 		s.update(object{"durable_name": "d", "filter_subject": "s.new"})

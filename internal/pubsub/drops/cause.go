@@ -129,6 +129,12 @@ func Classify(where trace.EventType, text string) Cause {
 	return c
 }
 
+// IsStreamFull reports whether the error of a stream says that it has reached its max_msgs or max_bytes.
+func IsStreamFull(text string) bool {
+	setting := Classify(trace.JetStreamType, text).Setting
+	return setting == "max_msgs" || setting == "max_bytes"
+}
+
 // ReasonFromTrace returns the reason under which a server counts a delivery that has failed with one of its own
 // trace.NotDelivered texts. [T-31]
 func ReasonFromTrace(text string) Reason {

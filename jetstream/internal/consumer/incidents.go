@@ -91,9 +91,9 @@ func (c *Consumer) addHold(f *diagnosis.Facts, showsClients bool) {
 		_, isQueued := c.redelivery.queued[p.StreamSeq]
 		switch other := c.holders.find(p.StreamSeq).holder; {
 		case isQueued:
-		case c.evidence.isDelayedByNak(p.StreamSeq, c.countDeliveries(p.StreamSeq)):
+		case c.evidence.isDelayedByNak(p.StreamSeq, c.countDeliveries(p.StreamSeq)), p.Time > c.env.Clock.Now():
 			f.Delayed++
-		case h.Count == 0 && p.Time <= c.env.Clock.Now() && !c.hasReachedMaxDeliver(p.StreamSeq):
+		case h.Count == 0 && !c.hasReachedMaxDeliver(p.StreamSeq):
 			holder = other
 			*h = diagnosis.Hold{
 				Count: 1, Seq: p.StreamSeq, Since: clock.UnixTime(p.Time), Due: timeOrZero(c.redelivery.dueAt(c, p)),

@@ -87,7 +87,9 @@ func (s *Stream) Facts(asker disclosure.Asker) *diagnosis.StreamFacts {
 	if s.isForMQTT() {
 		return f
 	}
-	f.Unclaimed = s.countUnclaimed()
+	if !f.IsFull() {
+		f.Unclaimed = s.countUnclaimed()
+	}
 	if s.Config().Storage == api.MemoryStorage {
 		f.Created, f.MemorySince = s.Created, s.SoleServerStart()
 	}
@@ -98,11 +100,15 @@ func (s *Stream) isForMQTT() bool { return strings.HasPrefix(s.Name, "$MQTT_") }
 
 // RefusalFacts returns the part of Facts that is about refused publishes. It is cheap enough to be polled.
 func (s *Stream) RefusalFacts(asker disclosure.Asker) *diagnosis.StreamFacts {
-	f := &diagnosis.StreamFacts{Now: clock.UnixTime(s.clock.Now()), LastSeq: s.Messages.State().LastSeq}
+	st := s.Messages.State()
+	f := &diagnosis.StreamFacts{Now: clock.UnixTime(s.clock.Now()), LastSeq: st.LastSeq, Messages: st.Messages}
 	if s.isForMQTT() { // their refusals are part of the protocol
 		return f
 	}
 	f.Refusals = slices.Clone(s.refusals)
+	if f.IsFull() {
+		f.Unclaimed = s.countUnclaimed()
+	}
 	for i := range f.Refusals {
 		r := &f.Refusals[i]
 		if !asker.SeesSenders() && r.Example.From != nil {

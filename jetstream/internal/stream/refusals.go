@@ -61,6 +61,9 @@ func (s *Stream) findRefusal(reason drops.Reason, err *api.Error) *diagnosis.Pub
 
 // keepExample makes x the example of r, which may be nil. A retry does not displace a duplicate that was another message.
 func keepExample(r *diagnosis.PublishRefusal, x *drops.Record) {
+	if r != nil && x.IsOtherMessage() {
+		r.Lost, r.LastLost = r.Lost+1, r.Last
+	}
 	if r != nil && (x.IsOtherMessage() || !r.Example.IsOtherMessage()) {
 		r.Example = drops.Record{Detail: x.Detail}
 		if x.From != nil {
