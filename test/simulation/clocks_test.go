@@ -80,17 +80,67 @@ func (r *round) countMessages(stream string) uint64 {
 	return r.mustSend(apiRequest("STREAM.INFO."+stream, nil), 0).State.Messages
 }
 
+// A follower keeps message ids for the duplicate window, whichever clock is stepped. [J-170]
+func TestFollowerKeepsMessageIDsThroughClockSteps(t *testing.T) {
+	const window = 20 * time.Second
+	// Each case lists how far the clocks of the leader and of its successor are ahead, from one publish to the next.
+	for name, clocks := range map[string][][2]time.Duration{
+		"leader forward":           {{0, 0}, {time.Hour, 0}, {0, 0}},
+		"leader back":              {{0, 0}, {-time.Hour, 0}, {-time.Hour, 0}},
+		"leader back, then right":  {{0, 0}, {-time.Hour, 0}, {0, 0}},
+		"follower forward":         {{0, 0}, {0, time.Hour}},
+		"both forward, then right": {{0, 0}, {time.Hour, time.Hour}, {0, 0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runScenario(t, func(r *round) {
+				r.mustSend(apiRequest("STREAM.CREATE.S", object{"name": "S", "subjects": []string{"s"}, "num_replicas": 3, "duplicate_window": window}), 0)
+				first := r.findLeaderOfS()
+				next := (first + 1) % len(r.machines)
+				isDuplicate := func(id int) bool {
+					return r.mustSend(&nats.Msg{Subject: "s", Header: nats.Header{nats.MsgIdHdr: {fmt.Sprint(id)}}}, 0).Duplicate
+				}
+				for id, ahead := range clocks {
+					r.setClock(r.machines[first], ahead[0])
+					r.setClock(r.machines[next], ahead[1])
+					isDuplicate(id)
+					r.sleep(2 * time.Second)
+				}
+				r.moveLeaderOfS(next)
+				for id := range clocks {
+					if !isDuplicate(id) {
+						r.fail("id %d is forgotten within the window", id)
+					}
+				}
+				r.sleep(window - 2*time.Second)
+				for id := range clocks {
+					if isDuplicate(id) {
+						r.fail("id %d is known after the window", id)
+					}
+				}
+			})
+		})
+	}
+}
+
+// findLeaderOfS returns the number of the server that leads the stream S.
+func (r *round) findLeaderOfS() int {
+	leader := r.mustSend(apiRequest("STREAM.INFO.S", nil), 0).Cluster.Leader
+	return slices.IndexFunc(r.machines, func(m *machine) bool { return m.name == leader })
+}
+
+// moveLeaderOfS makes a server the leader of the stream S.
+func (r *round) moveLeaderOfS(server int) {
+	r.mustSend(apiRequest("STREAM.LEADER.STEPDOWN.S", object{"placement": object{"preferred": machineName(server)}}), 10005)
+	r.sleep(time.Second)
+	if leader := r.findLeaderOfS(); leader != server {
+		r.fail("server %d leads, want %d", leader, server)
+	}
+}
+
 // What a leader has stored with a clock that was ahead holds up nothing on its successor. [J-171]
 func TestFormerLeadersClockWasAhead(t *testing.T) {
 	runScenario(t, func(r *round) {
 		const wait = 10 * time.Second
-		lead := func(server int) {
-			r.mustSend(apiRequest("STREAM.LEADER.STEPDOWN.S", object{"placement": object{"preferred": machineName(server)}}), 10005)
-			r.sleep(time.Second)
-			if leader := r.mustSend(apiRequest("STREAM.INFO.S", nil), 0).Cluster.Leader; leader != machineName(server) {
-				r.fail("%s leads, want %s", leader, machineName(server))
-			}
-		}
 		publish := func(subject string, header nats.Header) response {
 			return r.mustSend(&nats.Msg{Subject: subject, Header: header}, 0)
 		}
@@ -108,9 +158,7 @@ func TestFormerLeadersClockWasAhead(t *testing.T) {
 		r.mustSend(apiRequest("CONSUMER.CREATE.S.C", object{
 			"stream_name": "S", "config": object{"durable_name": "C", "ack_policy": "explicit", "ack_wait": wait, "filter_subject": "s.job"},
 		}), 0)
-		first := slices.IndexFunc(r.machines, func(m *machine) bool {
-			return m.name == r.mustSend(apiRequest("STREAM.INFO.S", nil), 0).Cluster.Leader
-		})
+		first := r.findLeaderOfS()
 		r.setClock(r.machines[first], 2*time.Hour)
 		id := nats.Header{nats.MsgIdHdr: {"id"}}
 		publish("s.job", id)
@@ -120,7 +168,7 @@ func TestFormerLeadersClockWasAhead(t *testing.T) {
 			r.fail("no first delivery")
 		}
 
-		lead((first + 1) % len(r.machines))
+		r.moveLeaderOfS((first + 1) % len(r.machines))
 		observe := func() string {
 			return fmt.Sprintf("redelivered %v, locked %v, fired %v, duplicate %v",
 				isDelivered(), isStored("s.lock"), isStored("s.run"), publish("s.other", id).Duplicate)

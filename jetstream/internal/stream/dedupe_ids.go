@@ -11,7 +11,8 @@ import (
 	"github.com/midge-nats/midge/jetstream/internal/proxy"
 )
 
-// msgIDs holds the message ids in a stream's duplicate window, so that no message is stored twice. [J-23]
+// msgIDs holds the message ids in a stream's duplicate window, so that no message is stored twice. Their times are by this
+// server's clock, also on a follower. [J-23]
 type msgIDs struct {
 	window time.Duration
 	lastID string   // id of the message with the stream's last sequence, or "" if it has no id
@@ -58,13 +59,18 @@ func (d *msgIDs) add(id string, seq uint64, now int64) {
 }
 
 // addAll sorts rows by sequence and records their ids. It is used for ids that come from log entries or from another
-// stream, rather than directly from publishers. The caller must not use rows afterwards.
-func (d *msgIDs) addAll(rows []msgIDRecord) {
+// stream, rather than directly from publishers. leader converts their timestamps, and is nil if they are not from
+// a new entry. The caller must not use rows afterwards.
+func (d *msgIDs) addAll(rows []msgIDRecord, now int64, leader *leaderClock) {
 	slices.SortStableFunc(rows, func(a, b msgIDRecord) int { return cmp.Compare(a.Seq, b.Seq) })
+	d.limitTimes(now)
 	for _, r := range rows {
-		d.limitTimes(r.At)
-		d.expire(r.At)
-		d.add(r.ID, r.Seq, r.At)
+		at := min(r.At, now)
+		if leader != nil {
+			at = leader.convertTime(r.At, now)
+		}
+		d.expire(at)
+		d.add(r.ID, r.Seq, at)
 		d.lastID = r.ID
 	}
 	if clear(rows); cap(rows) <= maxSpareRows {

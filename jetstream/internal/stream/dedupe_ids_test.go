@@ -103,3 +103,16 @@ func TestWriteIDsBehaveLikeOtherIDs(t *testing.T) {
 		}
 	}
 }
+
+// The ids in the entries that a follower has missed keep their ages.
+func TestMissedMsgIDsKeepTheirAges(t *testing.T) {
+	const now = int64(time.Hour)
+	d, leader := msgIDs{window: time.Minute}, new(leaderClock)
+	d.addAll([]msgIDRecord{{"old", 1, now - int64(time.Minute)}}, now, leader)
+	d.addAll([]msgIDRecord{{"recent", 2, now - int64(time.Second)}}, now, leader)
+	for id, want := range map[string]bool{"old": false, "recent": true} {
+		if _, isKnown := d.findSeq([]byte(id), now); isKnown != want {
+			t.Errorf("%s is known: %v", id, isKnown)
+		}
+	}
+}

@@ -104,7 +104,7 @@ func (s *Stream) IsLeader() bool { return s.consumers != nil }
 // initLeaderState initializes the leader's state from the store. The caller completes the setup by calling RecoverConsumers,
 // Serve, ResumeAfterRecovery and StartSources.
 func (s *Stream) initLeaderState() {
-	s.clock.UpdateTimelines() // an earlier step of the clock does not concern the new leader
+	s.clock.UpdateTimelines() // an earlier step of the clock does not concern the leader's state
 	s.leaderState = leaderState{consumers: make(map[string]*consumer.Consumer), offlineReasons: make(map[string]string), consumersByFilter: sublist.New[*consumer.Consumer]()}
 	s.lazyCommitTimer.Fire = func(int64) { s.mustCommit = true }
 	s.removalRetryTimer.Fire = func(int64) { s.retryRemovals() }
@@ -168,6 +168,9 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	s.hasStagedChanges, s.index = false, s.committed
 	s.rollBackMsgIDs(s.Messages.State().LastSeq)
 	s.scheduleIndex.rollBack(s.lastSeq)
+	if last := s.Messages.State().LastTime; !last.IsZero() {
+		s.leaderClock.lastTime = last.UnixNano()
+	}
 	s.clock.StopAllTimers()
 	s.numVisibleConsumers.Store(0)
 	s.offlineNames.Store(nil)
@@ -215,7 +218,10 @@ func (s *Stream) applyEntry(index uint64, text []byte) ([]metadataChange, error)
 	if err != nil {
 		return nil, err
 	}
-	s.dedupe.addAll(append(ids, noInterestMsgIDs(metadata)...))
+	ids = append(ids, noInterestMsgIDs(metadata)...)
+	if len(ids) > 0 {
+		s.dedupe.addAll(ids, s.clock.ReadStreamTime(), &s.leaderClock)
+	}
 	s.recordErasures(index, changes)
 	s.ensureScheduleIndex()
 	s.maintainScheduleIndex(scheduleReadsPerEntry)

@@ -160,4 +160,6 @@ func (s *Stream) CommitRestore() error {
 }
 
 // CopyMsgIDsFrom copies the message ids in the duplicate window from another stream, which must have stopped.
-func (s *Stream) CopyMsgIDsFrom(from *Stream) { s.dedupe.addAll(from.dedupe.allRecords()) }
+func (s *Stream) CopyMsgIDsFrom(from *Stream) {
+	s.dedupe.addAll(from.dedupe.allRecords(), s.clock.ReadStreamTime(), nil)
+}

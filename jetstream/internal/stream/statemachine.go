@@ -144,7 +144,7 @@ func (sm *StateMachine) Replay(text []byte) error {
 	if err == nil && len(changes) > 0 {
 		err = format.EachMessage(changes, func(m *store.Record) { ids = appendMsgID(ids, m) })
 	}
-	sm.stream.dedupe.addAll(append(ids, noInterestMsgIDs(metadata)...))
+	sm.stream.dedupe.addAll(append(ids, noInterestMsgIDs(metadata)...), sm.stream.clock.ReadStreamTime(), nil)
 	// If the entry erases a message, record that again for PopLastErasureLogIndex. The earlier record was lost in the
 	// restart, and the message's data may still be in the Raft log.
 	sm.stream.recordErasures(sm.Applied(), changes)

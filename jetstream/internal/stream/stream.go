@@ -92,6 +92,7 @@ type Stream struct {
 	index            uint64         // log index of the latest changes
 	committed        uint64         // log index of the latest committed changes
 	dedupe           msgIDs         // message ids in the duplicate window, including those of removed messages
+	leaderClock      leaderClock    // dates the message ids that a follower applies
 	scheduleIndex    *scheduleIndex // nil unless the stream is replicated and allows schedules; see ensureScheduleIndex
 	requests         proxy.Sessions // the committed records of API requests
 
