@@ -173,6 +173,9 @@ func (acc *account) warnQuorumLost(rep *replica.Replica) {
 	case rep.IsNotYetVoter():
 		cause = fmt.Sprintf("this server has no replica of it yet; it is assigned to %q", a.Members)
 		ways += "follow the log of one that has the data"
+		if len(missing) == 0 {
+			ways += "; if all have lost their disks for good, delete the stream"
+		}
 	case len(missing) == 0:
 		cause, ways = fmt.Sprintf("all its servers are online: %q", a.Members), "see their logs and /healthz"
 		ways += "; if most have lost their replicas, continue without those (midge js rescue " + name + " --account " + acc.name + ")"

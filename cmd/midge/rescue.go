@@ -91,11 +91,11 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 		return err
 	}
 	if len(stuck) == 0 {
-		if n := rescue.CountLeaderless(groups); n > 0 {
-			return remedy.With(fmt.Errorf("%s without a leader, but their servers were online a moment ago", display.Count(n, "group")), "try again in five seconds")
+		if err := rescue.CheckLeaders(groups); err != nil {
+			return err
 		}
-		fmt.Fprintln(p.stdout, "Nothing needs to be rescued: everything has a leader.")
-		fmt.Fprintln(p.stdout, "Streams whose servers are all offline cannot be rescued, and are not checked.")
+		fmt.Fprintln(p.stdout, "Nothing needs to be rescued: everything has a leader, except any stream without a surviving replica.")
+		fmt.Fprintln(p.stdout, "Streams whose servers are all offline or have lost their disks cannot be rescued, and are not checked. To give one up, delete it.")
 		return nil
 	}
 	p.printRescuePlan(stuck)

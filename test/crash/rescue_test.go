@@ -121,7 +121,7 @@ func TestTwoOfThreeAreGoneForGood(t *testing.T) {
 	}
 	publish(20)
 	x.awaitCurrent()
-	x.expectRescueOutput(true, "", nil, []string{"Nothing needs to be rescued: everything has a leader"})
+	x.expectRescueOutput(true, "", nil, []string{"Nothing needs to be rescued: everything has a leader, except any stream without a surviving replica"})
 	x.expectRescueOutput(false, "", []string{"S"}, []string{"stream S of account $G needs no rescue: it has a leader"})
 	x.expectRescueOutput(false, "", []string{"NONE"}, []string{`no server that responds has a replica of stream "NONE"`, "--dry-run"})
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
@@ -87,6 +88,8 @@ func SelectStuck(groups []*Group, account string, streams []string) (stuck []*Gr
 		found[stream] = true
 		if why := g.reasonToSkipRescue(); why == "" {
 			stuck = append(stuck, g)
+		} else if len(streams) > 0 && g.isLostStream() {
+			return nil, newLostError(g.String())
 		} else if len(streams) > 0 {
 			return nil, remedy.With(fmt.Errorf("%s needs no rescue: %s", g, why), "nats stream info %s shows its replicas", stream)
 		}
@@ -103,14 +106,38 @@ func SelectStuck(groups []*Group, account string, streams []string) (stuck []*Gr
 	return stuck, nil
 }
 
-// CountLeaderless returns the number of groups without a leader.
-func CountLeaderless(groups []*Group) (n int) {
+// CheckLeaders returns an error that names the groups without a leader, if there are any. Call it when SelectStuck has found
+// nothing to rescue.
+func CheckLeaders(groups []*Group) error {
+	var electing, lost []string
 	for _, g := range groups {
-		if !slices.ContainsFunc(g.Survivors, func(c Replica) bool { return c.Leader != "" }) {
-			n++
+		switch {
+		case slices.ContainsFunc(g.Survivors, func(c Replica) bool { return c.Leader != "" }):
+		case g.isLostStream():
+			lost = append(lost, g.String())
+		default:
+			electing = append(electing, g.String())
 		}
 	}
-	return n
+	slices.Sort(electing)
+	slices.Sort(lost)
+	if len(lost) > 0 {
+		return newLostError(strings.Join(lost, ", "))
+	}
+	if len(electing) > 0 {
+		return remedy.With(fmt.Errorf("no leader for %s, but enough servers were online a moment ago", strings.Join(electing, ", ")), "try again in five seconds")
+	}
+	return nil
+}
+
+// isLostStream reports whether g is a stream with no leader and no complete replica on the servers that have responded.
+func (g *Group) isLostStream() bool {
+	return g.Name != api.ListGroup && !slices.ContainsFunc(g.Survivors, func(c Replica) bool { return c.Leader != "" || !c.CatchingUp })
+}
+
+func newLostError(streams string) error {
+	return remedy.With(fmt.Errorf("%s cannot be rescued: no server that responds has a complete replica to continue from", streams),
+		"start a server that has the data; if none has it, delete the stream with nats stream rm, and create it again or restore a backup")
 }
 
 // reasonToSkipRescue returns the reason why the group needs no rescue, or "" if it needs one. As a side effect, it sorts the

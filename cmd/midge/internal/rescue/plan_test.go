@@ -2,8 +2,11 @@ package rescue
 
 import (
 	"encoding/json"
+	"errors"
+	"strings"
 	"testing"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -34,6 +37,24 @@ func TestMostCompleteReplicaSurvives(t *testing.T) {
 			t.Errorf("%s: %s survives", name, got)
 		}
 	}
+}
+
+// Waiting does not help a stream of which no replica is left.
+func TestStreamWithoutCompleteReplicaIsNamed(t *testing.T) {
+	replica := &api.RaftGroup{Stream: "IN", CatchingUp: true}
+	groups := []*Group{{Account: "A", Name: "G", Survivors: []Replica{{Server: "n1", RaftGroup: replica}}}}
+	expect := func(err error, text, advice string) {
+		t.Helper()
+		var e *remedy.Error
+		if !errors.As(err, &e) || !strings.Contains(e.Error(), text) || !strings.Contains(e.Advice, advice) {
+			t.Errorf("got %#v, want %q with the advice %q", err, text, advice)
+		}
+	}
+	_, err := SelectStuck(groups, "A", []string{"IN"})
+	expect(err, "stream IN of account A cannot be rescued", "delete the stream")
+	expect(CheckLeaders(groups), "stream IN of account A cannot be rescued", "delete the stream")
+	replica.CatchingUp = false
+	expect(CheckLeaders(groups), "no leader for stream IN of account A", "try again")
 }
 
 // A replica that waits for a snapshot has no data, however long its log is.
