@@ -219,7 +219,7 @@ func (p *program) reportDamage(dir string, o file.Options) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes\n", r.Messages, display.Count(r.Segments, "segment"), r.Bytes)
+	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes, including removed messages that are still on disk\n", r.Messages, display.Count(r.Segments, "segment"), r.Bytes)
 	p.printTornTail(r.Torn)
 	for _, n := range r.Notes {
 		fmt.Fprintf(p.stdout, "  %s\n", n)

@@ -65,7 +65,8 @@ func withServerOn(t *testing.T, dir string, use func(context.Context, jetstream.
 func TestStoreCheckAndRepair(t *testing.T) {
 	dir := fillStore(t)
 	p := newTestProgram(nil)
-	if status := p.run([]string{"store", "check", dir}); status != 0 || !strings.Contains(p.out.String(), "10 messages") {
+	if status := p.run([]string{"store", "check", dir}); status != 0 || !strings.Contains(p.out.String(), "10 messages") ||
+		!strings.Contains(p.out.String(), "including removed messages") {
 		t.Fatalf("a sound store: status %d\n%s%s", status, p.out.String(), p.errs.String())
 	}
 	segments, err := filepath.Glob(filepath.Join(dir, "jetstream", "*", "S", "msgs", "*.seg"))
