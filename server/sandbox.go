@@ -11,7 +11,7 @@ import (
 // clock. It exists for package test and for "midge dev". Other modules cannot create a sandbox, and use package test
 // instead.
 func NewSandboxServer(opts *Options, sb *sandbox.Sandbox) (*Server, error) {
-	s, err := newServer(opts, sb.Clock.Offset, nil)
+	s, err := newServer(opts, sb.Clock.Offset, nil, nil)
 	if err != nil {
 		return nil, err
 	}

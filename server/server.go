@@ -130,9 +130,9 @@ const (
 //
 // A client, cluster, gateway, leafnode or WebSocket port of -1 selects a free port. Once the server is ready, opts
 // contains the chosen ports. [E-2]
-func NewServer(opts *Options) (*Server, error) { return newServer(opts, nil, nil) }
+func NewServer(opts *Options) (*Server, error) { return newServer(opts, nil, nil, nil) }
 
-func newServer(opts *Options, clockOffset func() time.Duration, disk vfs.FS) (*Server, error) {
+func newServer(opts *Options, clockOffset func() time.Duration, disk vfs.FS, wallClock func(time.Time) int64) (*Server, error) {
 	if c := &opts.Cluster; c.Port == 0 && c.ListenStr != "" {
 		if err := c.Listen(c.ListenStr); err != nil {
 			return nil, fmt.Errorf("cluster: %w", err)
@@ -154,7 +154,7 @@ func newServer(opts *Options, clockOffset func() time.Duration, disk vfs.FS) (*S
 		printedName: printedName(id.name), callerOptions: opts, id: id, log: logging.New(nil), goroutines: new(group.Group),
 		ready: make(chan struct{}), startDone: make(chan struct{}), stopping: make(chan struct{}), stopped: make(chan struct{}),
 		hurried: make(chan struct{}), overdue: make(chan struct{}),
-		startTime: time.Now(), clockOffset: clockOffset, simulatedDisk: disk, clientNetwork: netx.Sockets{},
+		startTime: time.Now(), clockOffset: clockOffset, simulatedDisk: disk, simulatedClock: wallClock, clientNetwork: netx.Sockets{},
 	}
 	own := *opts
 	s.options.Store(&own)
