@@ -160,8 +160,8 @@ func (c *cabledCluster) awaitNames(want int) {
 	})
 }
 
-// The server that creates a stream falls silent after the assignment. The client is told to try again, and not that the stream
-// is offline, because the stream may yet be withdrawn. [JC-30]
+// The server that creates a stream falls silent after the assignment. The client is never told that the stream is offline. It is
+// told to try again, unless the stream is withdrawn in time for the proxy to create it elsewhere. [JC-30]
 func TestCreateWhoseServerFallsSilent(t *testing.T) {
 	t.Parallel()
 	for replicas, storage := range map[int]jetstream.StorageType{1: jetstream.MemoryStorage, 3: jetstream.FileStorage} {
@@ -173,7 +173,7 @@ func TestCreateWhoseServerFallsSilent(t *testing.T) {
 			response := c.sendCreate(outsider, jetstream.StreamConfig{Name: "S", Replicas: replicas, Storage: storage, Placement: onReplicas})
 			c.awaitNames(1)
 			c.stallReplication(0)
-			if a := response(); a.code() != 10008 {
+			if a := response(); a.Error != nil && a.code() != 10008 {
 				t.Fatalf("the create gets %+v", a.Error)
 			}
 		})
@@ -194,7 +194,7 @@ func TestAssignmentOfAFailedCreateIsWithdrawn(t *testing.T) {
 				c.cables[[2]int{other, 0}].StallOnText(`"body":null`, `"strike"`) // stall the empty response, and for now the withdrawal
 			}
 			config := jetstream.StreamConfig{Name: "S", Replicas: replicas, Storage: storage, Placement: onReplicas}
-			response := c.sendCreate(coreOnly, config)
+			response := c.sendCreate(0, config) // another proxy might take N1 for lost, and create the stream elsewhere
 			c.awaitNames(1)
 			if a := response(); a.code() != 10008 {
 				t.Fatalf("the create gets %+v", a.Error)
