@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/longlock"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
@@ -25,7 +26,7 @@ type Registry struct {
 
 	transfers transferPacer
 
-	saveMu   sync.Mutex // held while replicas are saved; guards erasures
+	saveMu   longlock.Mutex // held while replicas are saved, which waits for commits; guards erasures
 	erasures pendingErasures
 
 	mu       sync.Mutex // guards the fields below

@@ -5,11 +5,11 @@ package replica
 import (
 	"cmp"
 	"errors"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/longlock"
 	"github.com/midge-nats/midge/internal/base/wake"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
@@ -83,7 +83,7 @@ type Replica struct {
 	// registry is nil until the replica is added to a Registry.
 	registry atomic.Pointer[Registry]
 	// saveMu serializes Save, so that an older checkpoint never replaces a newer one.
-	saveMu sync.Mutex
+	saveMu longlock.Mutex
 	// savedIndex is the log index up to which the replica is synced to disk.
 	savedIndex atomic.Uint64
 	// numFetched counts the damaged messages that were fetched from other replicas. logFetchedMessages resets it.
