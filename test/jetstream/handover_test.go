@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"sync"
 	"testing"
@@ -232,10 +231,13 @@ func TestPullThroughAStepDown(t *testing.T) {
 // A successor of the last release takes no pulls over. The pull is ended, and the next one is served. [JC-123]
 func TestPullThroughAStepDownToTheLastRelease(t *testing.T) {
 	t.Parallel()
-	s := startCluster(t, 3, 0)
-	s.stop(2)
-	s.attach(2, harness.StartMidgeRelease(t, harness.LastRelease, s.config(2)))
-	s.awaitHealth(2, "", http.StatusOK, "")
+	s := startOldCluster(t, harness.LastRelease)
+	check(t, s.clients[0].DeleteStream(t.Context(), "S"))
+	for i := range 2 {
+		s.stop(i)
+		s.start(i)
+		s.awaitAllHealthy()
+	}
 	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
 	s.moveLeaderTo("S", 1)
 	waits := s.openPull("C", 2)
