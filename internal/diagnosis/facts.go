@@ -143,6 +143,7 @@ type Lateness struct {
 	Count         int
 	At            time.Time     // of the last one
 	Took, AckWait time.Duration // of the last one
+	Longest       time.Duration // the highest Took among those counted
 	LastTimely    time.Time     // when a message was last acknowledged in time
 }
 

@@ -205,6 +205,25 @@ func ackingLate(remedy string, change object) func(*scene) {
 	}
 }
 
+// ackingLateInTurn has the steps for a worker whose later jobs take less time than its first.
+func ackingLateInTurn(s *scene) {
+	var jobs []*nats.Msg
+	s.answer = func(m *nats.Msg) { jobs = append(jobs, m) }
+	s.run(10 * time.Second)
+	later := len(jobs)
+	s.publish(1)
+	s.run(20 * time.Second)
+	s.ack(jobs[0])
+	s.ack(jobs[later])
+	time.Sleep(time.Second)
+	s.expect(api.CauseAckLate, "Raise ack_wait above 30s")
+	s.update(object{"ack_wait": 35 * time.Second})
+	s.answer = s.ack
+	for _, m := range jobs {
+		s.ack(m)
+	}
+}
+
 // hanging returns the steps for a worker that loses its jobs once.
 func hanging(remedy string, change object) func(*scene) {
 	return func(s *scene) {
@@ -262,6 +281,7 @@ var remedyCases = map[string]struct {
 		s.update(object{"deliver_group": "b"})
 	}},
 	"late":              {nil, object{"ack_wait": 15 * time.Second}, ackingLate("Raise ack_wait above 20s", object{"ack_wait": 25 * time.Second})},
+	"late in turn":      {nil, object{"ack_wait": 15 * time.Second}, ackingLateInTurn},
 	"late with backoff": {nil, object{"ack_wait": time.Hour, "backoff": steps(15 * time.Second)}, ackingLate("Raise the times in backoff", object{"backoff": steps(25 * time.Second)})},
 	"held":              {nil, object{"ack_wait": time.Hour}, hanging("Lower ack_wait", object{"ack_wait": time.Second})},
 	"held with backoff": {nil, object{"backoff": steps(time.Hour)}, hanging("Lower the times in backoff", object{"backoff": steps(time.Second)})},

@@ -91,7 +91,7 @@ func (c *Consumer) recordAckAfterEnding(t AckTokens) {
 func (c *Consumer) recordLateAck(took, wait time.Duration) {
 	l, now := &c.evidence.ensureTroubles().lateness, c.now()
 	if !l.IsCurrent(now) {
-		l.Count = 0
+		l.Count, l.Longest = 0, 0
 	}
-	l.Count, l.At, l.Took, l.AckWait = l.Count+1, now, took, wait
+	l.Count, l.At, l.Took, l.AckWait, l.Longest = l.Count+1, now, took, wait, max(l.Longest, took)
 }
