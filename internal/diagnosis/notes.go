@@ -226,7 +226,7 @@ func noteRedelivery(f *Facts) api.Note {
 		return api.Note{}
 	}
 	return api.Note{
-		Kind: api.NoteTimedOut, Text: fmt.Sprintf("at least one message was not acknowledged in time (%s), last %s, so a client may get it twice.", describeAckWait(f), f.ago(f.LastTimeout)),
+		Kind: api.NoteTimedOut, Text: fmt.Sprintf("at least one message was not acknowledged in time, last %s, so a client may get it twice. The consumer now has %s.", f.ago(f.LastTimeout), describeAckWait(f)),
 	}
 }
 
