@@ -28,7 +28,8 @@ const unusedLeafnodeRemedy = "This server has a leafnode connection, but it has 
 
 // describeOutages returns lines about the links that are down, if a message has found no subscriber. The search for drops names
 // them to an ordinary user, as far as its permissions and the tracing domains allow. [I-24]
-// hasUnusedLeafnode reports whether the message has stayed on a server where its account has a leafnode connection.
+// hasUnusedLeafnode reports whether the message has stayed on a server where its account has a leafnode connection, and
+// no rule of that connection explains it.
 func describeOutages(nc *nats.Conn, r *tracer.Request, s *tracer.Message) (lines []string, hasUnusedLeafnode bool) {
 	root := s.Collector.Root()
 	if root == nil || !root.Message.Midge {
@@ -45,7 +46,7 @@ func describeOutages(nc *nats.Conn, r *tracer.Request, s *tracer.Message) (lines
 	}
 	down := slices.DeleteFunc(answer.Missing, func(g drops.Gap) bool { return !g.IsLinkDown })
 	if len(down) == 0 {
-		return nil, answer.HasLeafnode && len(root.Children()) == 0
+		return nil, answer.HasLeafnode && len(root.Children()) == 0 && !s.MayBeHiddenByRule()
 	}
 	lines = []string{"Bring up the links that are down, if the subscriber is behind one:"}
 	var commands []string

@@ -116,6 +116,7 @@ func TestLeafnodeRules(t *testing.T) {
 	expect(t, explainOn(s.edge, "prices.today"), 0, `in the other direction, it cannot go from server "hub" to server "edge": deny_imports`)
 	expect(t, explainOn(s.hub, "prices.tomorrow"), 1, "nobody subscribes", "deny_imports")
 	expect(t, traceOn(s.hub, "prices.today"), 0, "No active interest", "may hide subscribers: deny_imports")
+	expect(t, traceOn(s.hub, "prices.today", "--request"), 1, "allow the subject in that rule", "!wrong account")
 }
 
 // Without one, the rules that a server has been told are still named, and the rest is called unknown.

@@ -148,7 +148,7 @@ var reasons = [reasonCount + 1]struct {
 	},
 	StreamNoLeader: {
 		"stream_no_leader", loss, "the stream of its subject has no leader, or its only server is offline",
-		"Bring back a majority of the stream's servers; if they run, see their logs. A publisher that waits for its acknowledgement can send the message again.",
+		"Bring back a majority of the stream's servers, or its only one; if they run, see their logs. A publisher that waits for its acknowledgement can send the message again.",
 	},
 	StreamUnconfirmed: {
 		"stream_unconfirmed", loss, "the stream lost its leader or its disk failed during the commit, so the message may or may not be stored",

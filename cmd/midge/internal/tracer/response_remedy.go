@@ -57,7 +57,7 @@ func (s *Message) chooseRemedy(request *Request) string {
 	case r.IsRequestDropped():
 		return outcome.Judge(s.Collector.Root()).FindMainFailure().Remedy() + " To see what stops the request, " + explain
 	case r.Outcome == watch.NoResponders:
-		return "Start the service, or check its subject, account and permissions. To see where the request can go, " + explain
+		return s.chooseRemedyForNoResponders() + " To see where the request can go, " + explain
 	case r.Detail == watch.DetailUnderWay:
 		return "Raise --response-timeout, and check the connections between the servers on the way back."
 	}
@@ -104,6 +104,19 @@ func (s *Message) formatCommand(name string, request *Request, flags string) str
 		account = cmp.Or(root.Message.Ingress().Account, account)
 	}
 	return "midge " + name + " " + shell.Quote(request.Subject) + " --account " + shell.Quote(account) + flags + request.ServerFlags
+}
+
+// MayBeHiddenByRule reports whether the rule of a link may be why the message has found no subscriber.
+func (s *Message) MayBeHiddenByRule() bool {
+	f := outcome.Judge(s.Collector.Root()).FindMainFailure()
+	return f != nil && f.FindHidingRule() != ""
+}
+
+func (s *Message) chooseRemedyForNoResponders() string {
+	if s.MayBeHiddenByRule() {
+		return "If the service runs behind that link, allow the subject in that rule. Otherwise start it, or check its subject, account and permissions."
+	}
+	return "Start the service, or check its subject, account and permissions."
 }
 
 func (s *Message) chooseRemedyForDenial() string {
