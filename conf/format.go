@@ -15,10 +15,10 @@ import (
 func (o Options) Format(f fmt.State, _ rune) { printRedacted(f, o) }
 
 // Format is like [Options.Format].
-func (o ClusterOpts) Format(f fmt.State, _ rune) { printRedacted(f, o) }
+func (c ClusterOpts) Format(f fmt.State, _ rune) { printRedacted(f, c) }
 
 // Format is like [Options.Format].
-func (o GatewayOpts) Format(f fmt.State, _ rune) { printRedacted(f, o) }
+func (g GatewayOpts) Format(f fmt.State, _ rune) { printRedacted(f, g) }
 
 // Format is like [Options.Format].
 func (o RemoteGatewayOpts) Format(f fmt.State, _ rune) { printRedacted(f, o) }

@@ -13,7 +13,7 @@ func TestLooksMisspelled(t *testing.T) {
 	for want, pairs := range map[bool][]string{
 		true: {
 			"orders.craeted orders.created", "orders.nwe orders.new", "order.new orders.new", "orders.canceled orders.cancelled",
-			"Orders.> orders.new.1", "orders.*.shiped orders.17.shipped", "orders.order_paid orders.order-paid",
+			"Orders.> orders.new.1", "orders.*.shpped orders.17.shipped", "orders.order_paid orders.order-paid",
 			"orders.created orders.created.eu", "orders.* orders.eu.created", "orders.created.> orders.created",
 		},
 		false: {
