@@ -105,11 +105,6 @@ type IncrementalStream interface {
 	// lastSeqsUpTo is not 0, it also does the work of the next call of LastSeqs with f and that bound. The bound must not
 	// exceed the last sequence. Prepare holds up the stream's goroutine only for a moment at a time, so call it on another.
 	Prepare(f *Filter, lastSeqsUpTo uint64) (numSubjects int)
-	// SeqAfterTime returns a sequence below which are all messages whose timestamp is before unixNano. It differs from
-	// SeqByTime only if timestamps are out of order, and is then the one to use as an upper bound.
-	SeqAfterTime(unixNano int64) uint64
-	// ListTTLs returns the messages that have a TTL, in no particular order. It may include removed ones.
-	ListTTLs() []Expiry
 	// DropRemoved deletes the sequences of removed messages from seqs, which must be sorted and must all have had a message.
 	// It returns the shortened slice, and reads no messages.
 	DropRemoved(seqs []uint64) []uint64
@@ -124,6 +119,18 @@ type IncrementalStream interface {
 	NumConsumers() int
 	// HasConsumer reports whether name is one of those that NumConsumers counts.
 	HasConsumer(name string) bool
+}
+
+// TimedStream is an IncrementalStream whose timestamps may be out of order. The file and memory stores implement it. The methods
+// are not part of IncrementalStream, which other programs may implement.
+type TimedStream interface {
+	IncrementalStream
+
+	// SeqAfterTime returns a sequence below which are all messages whose timestamp is before unixNano. It differs from
+	// SeqByTime only if timestamps are out of order, and is then the one to use as an upper bound.
+	SeqAfterTime(unixNano int64) uint64
+	// ListTTLs returns the messages that have a TTL, in no particular order. It may include removed ones.
+	ListTTLs() []Expiry
 }
 
 // Consumer is the persistent state of one consumer. State gives read access to it without copying. Only the other

@@ -79,7 +79,7 @@ func (t *TimeRuns) SeqByTime(unixNano int64, nextSeq uint64, find TimeFinder) ui
 	return nextSeq
 }
 
-// SeqAfterTime implements IncrementalStream.SeqAfterTime.
+// SeqAfterTime implements TimedStream.SeqAfterTime.
 func (t *TimeRuns) SeqAfterTime(unixNano int64, nextSeq uint64, find TimeFinder) uint64 {
 	for i := len(t.setbacks); ; i-- {
 		from, end := t.bounds(i, nextSeq)

@@ -119,7 +119,7 @@ func viewFilter(q *api.MsgGetRequest) *store.Filter {
 
 // readView reads the messages that q asks for, whose filter is f. start is the state of the store at the start of the read.
 // The messages of the earlier view, which may be empty, are not read again.
-func readView(messages store.IncrementalStream, q *api.MsgGetRequest, f *store.Filter, start *store.State, earlier *view) (v view) {
+func readView(messages store.TimedStream, q *api.MsgGetRequest, f *store.Filter, start *store.State, earlier *view) (v view) {
 	if len(q.MultiLast) > 0 {
 		v.readLastMessages(messages, q, f, start, earlier)
 	} else {
@@ -129,7 +129,7 @@ func readView(messages store.IncrementalStream, q *api.MsgGetRequest, f *store.F
 }
 
 // addUnlessRemoved adds the messages of an earlier view that the store still has.
-func (v *view) addUnlessRemoved(messages store.IncrementalStream, earlier []viewMessage) {
+func (v *view) addUnlessRemoved(messages store.TimedStream, earlier []viewMessage) {
 	seqs := make([]uint64, len(earlier))
 	for i := range earlier {
 		seqs[i] = earlier[i].seq
@@ -145,7 +145,7 @@ func (v *view) addUnlessRemoved(messages store.IncrementalStream, earlier []view
 }
 
 // readBatch reads consecutive matching messages. It skips damaged ones.
-func (v *view) readBatch(messages store.IncrementalStream, q *api.MsgGetRequest, f *store.Filter, start *store.State, earlier *view) {
+func (v *view) readBatch(messages store.TimedStream, q *api.MsgGetRequest, f *store.Filter, start *store.State, earlier *view) {
 	from := max(requestStartSeq(messages, q), start.FirstSeq)
 	v.addUnlessRemoved(messages, earlier.messages)
 	var rec store.Record
@@ -179,7 +179,7 @@ func (v *view) readBatch(messages store.IncrementalStream, q *api.MsgGetRequest,
 }
 
 // readLastMessages reads the last message of each subject that matches q.MultiLast.
-func (v *view) readLastMessages(messages store.IncrementalStream, q *api.MsgGetRequest, f *store.Filter, start *store.State, earlier *view) {
+func (v *view) readLastMessages(messages store.TimedStream, q *api.MsgGetRequest, f *store.Filter, start *store.State, earlier *view) {
 	// A time and the sequences below it are looked up in two steps, between which a message may be replaced.
 	v.isExact = q.UpToTime == nil
 	var seqs []uint64
@@ -209,7 +209,7 @@ func (v *view) readLastMessages(messages store.IncrementalStream, q *api.MsgGetR
 }
 
 // findLastSeqs returns the sequences that a multi_last request selects and their upper bound, or else a status line.
-func findLastSeqs(messages store.IncrementalStream, q *api.MsgGetRequest, f *store.Filter, start *store.State) (seqs []uint64, upTo uint64, status string) {
+func findLastSeqs(messages store.TimedStream, q *api.MsgGetRequest, f *store.Filter, start *store.State) (seqs []uint64, upTo uint64, status string) {
 	if len(f.Subjects()) == 0 || q.UpToSeq > start.LastSeq {
 		return nil, 0, statusNoResults
 	}
@@ -235,7 +235,7 @@ func findLastSeqs(messages store.IncrementalStream, q *api.MsgGetRequest, f *sto
 }
 
 // hasLostLastMessage reports whether the last message of a subject that matches f was lost to damage.
-func hasLostLastMessage(messages store.IncrementalStream, f *store.Filter, upTo uint64) bool {
+func hasLostLastMessage(messages store.TimedStream, f *store.Filter, upTo uint64) bool {
 	files, ok := messages.(*file.Store)
 	return ok && files.HasLostLastMessage(f, upTo)
 }

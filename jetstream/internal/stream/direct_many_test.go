@@ -12,25 +12,25 @@ import (
 
 // readCountingStore counts the calls that read a message.
 type readCountingStore struct {
-	store.IncrementalStream
+	store.TimedStream
 	reads int
 }
 
 func (s *readCountingStore) Load(seq uint64, into *store.Record) error {
 	s.reads++
-	return s.IncrementalStream.Load(seq, into)
+	return s.TimedStream.Load(seq, into)
 }
 
 func (s *readCountingStore) Next(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
 	s.reads++
-	return s.IncrementalStream.Next(f, from, into)
+	return s.TimedStream.Next(f, from, into)
 }
 
 // A view that removals have disturbed is corrected by reading only the messages that take their place. [J-20]
 func TestViewIsCorrectedNotReadAgain(t *testing.T) {
 	const keys, replaced = 200, 5
 	for _, q := range []*api.MsgGetRequest{{MultiLast: []string{"k.*"}}, {Batch: 1000}, {Batch: 100, NextFor: "k.*"}, {Batch: 1000, MaxBytes: 500}} {
-		s := &readCountingStore{IncrementalStream: memory.Open(store.Limits{MaxMsgsPerSubject: 1}, 1)}
+		s := &readCountingStore{TimedStream: memory.Open(store.Limits{MaxMsgsPerSubject: 1}, 1)}
 		put := func(n, stride int) {
 			for i := range n {
 				if _, err := s.Append([]store.Record{{Subject: fmt.Appendf(nil, "k.%03d", i*stride), Payload: fmt.Append(nil, stride)}}, false); err != nil {

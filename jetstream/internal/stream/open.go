@@ -72,7 +72,7 @@ func (s *Stream) Open(cfg *api.StreamConfig) error {
 }
 
 // openStore opens the store.
-func (s *Stream) openStore(cfg *api.StreamConfig) (store.IncrementalStream, error) {
+func (s *Stream) openStore(cfg *api.StreamConfig) (store.TimedStream, error) {
 	if s.Dir == "" {
 		return memory.Open(layout.LimitsOf(cfg), cfg.FirstSeq), nil
 	}

@@ -10,13 +10,13 @@ import (
 
 // countingStore counts the calls of NumPending.
 type countingStore struct {
-	store.IncrementalStream
+	store.TimedStream
 	numCalls int
 }
 
 func (s *countingStore) NumPending(f *store.Filter, from uint64) uint64 {
 	s.numCalls++
-	return s.IncrementalStream.NumPending(f, from)
+	return s.TimedStream.NumPending(f, from)
 }
 
 // After a large purge, the consumers that were past it do not count their messages again, and the others count once if their
@@ -32,7 +32,7 @@ func TestRecountsAfterLargePurge(t *testing.T) {
 		}
 		b := newBench(t, cfg)
 		defer b.stop()
-		s, counter := b.stream, &countingStore{IncrementalStream: b.stream.Messages}
+		s, counter := b.stream, &countingStore{TimedStream: b.stream.Messages}
 		s.consumerEnv.Messages = counter
 		call := func(f func() error) {
 			b.turn(action{do: func(b *bench) {

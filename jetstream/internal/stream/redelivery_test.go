@@ -14,7 +14,7 @@ import (
 
 // stateCounter is a store that counts how often its only consumer looks at its state.
 type stateCounter struct {
-	store.IncrementalStream
+	store.TimedStream
 	looks int
 }
 
@@ -24,7 +24,7 @@ type countedConsumer struct {
 }
 
 func (s *stateCounter) Consumer(name string) (store.Consumer, error) {
-	c, err := s.IncrementalStream.Consumer(name)
+	c, err := s.TimedStream.Consumer(name)
 	return countedConsumer{c, &s.looks}, err
 }
 
@@ -38,7 +38,7 @@ func TestStaggeredAckWaitsNeedNoScans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n, nakked = 1000, 900
 		b := newRemovalBench(t, api.StreamConfig{})
-		counter := &stateCounter{IncrementalStream: b.stream.Messages}
+		counter := &stateCounter{TimedStream: b.stream.Messages}
 		b.stream.consumerEnv.Messages = counter
 		c := b.addPushConsumer(t, api.ConsumerConfig{Durable: "C"}, n)
 		cfg := *c.Config()

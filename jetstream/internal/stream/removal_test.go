@@ -64,23 +64,23 @@ func (b *bench) addPushConsumer(t *testing.T, cfg api.ConsumerConfig, maxPending
 
 // readCounter is a store that counts reads and searches.
 type readCounter struct {
-	store.IncrementalStream
+	store.TimedStream
 	reads int
 }
 
 func (r *readCounter) Load(seq uint64, into *store.Record) error {
 	r.reads++
-	return r.IncrementalStream.Load(seq, into)
+	return r.TimedStream.Load(seq, into)
 }
 
 func (r *readCounter) Next(f *store.Filter, from uint64, into *store.Record) (uint64, error) {
 	r.reads++
-	return r.IncrementalStream.Next(f, from, into)
+	return r.TimedStream.Next(f, from, into)
 }
 
 func (r *readCounter) NumPending(f *store.Filter, from uint64) uint64 {
 	r.reads++
-	return r.IncrementalStream.NumPending(f, from)
+	return r.TimedStream.NumPending(f, from)
 }
 
 // Removals read nothing on behalf of consumers, and allocate no more beside many pending messages or many consumers.
@@ -118,7 +118,7 @@ func TestRemovalCostIgnoresPendingMessages(t *testing.T) {
 						b.addPushConsumer(t, api.ConsumerConfig{Durable: fmt.Sprint("C", i), FilterSubject: fmt.Sprintf("s.job.%d.*", i)}, pendingEach)
 					}
 					watcher := b.addPushConsumer(t, api.ConsumerConfig{Durable: "BEHIND", FilterSubject: "s.key.*"}, 1)
-					counter := &readCounter{IncrementalStream: b.stream.Messages}
+					counter := &readCounter{TimedStream: b.stream.Messages}
 					b.stream.Messages, b.stream.consumerEnv.Messages = counter, counter
 					watcher.Backlog()
 					counter.reads = 0

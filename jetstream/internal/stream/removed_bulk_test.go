@@ -83,7 +83,7 @@ func TestPurgeAmongManyMatchingConsumers(t *testing.T) {
 					for _, c := range probes {
 						c.Backlog()
 					}
-					counter := &countingStore{IncrementalStream: s.Messages}
+					counter := &countingStore{TimedStream: s.Messages}
 					s.consumerEnv.Messages = counter
 					before := countConsumerVisits(s)
 					purgeAsAlice(purge)(t, b)

@@ -21,7 +21,7 @@ func TestScanAllocatesNothingPerMessage(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer files.Close()
-	for _, messages := range []store.IncrementalStream{files, memory.Open(store.Limits{}, 1)} {
+	for _, messages := range []store.TimedStream{files, memory.Open(store.Limits{}, 1)} {
 		for i := range n {
 			hdr := fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: id-%d\r\nK: vv\r\ntraceparent: 00-%032d-1-01\r\n\r\n", i, i)
 			if _, err := messages.Append([]store.Record{{Subject: []byte("a.b"), Header: hdr, Payload: make([]byte, 128)}}, false); err != nil {

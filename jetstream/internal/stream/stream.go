@@ -38,12 +38,12 @@ type Stream struct {
 	StoreIdentity uint64
 	constructedAt time.Time // has a monotonic clock reading, unlike Created
 	inbox         *inbox
-	entrance      *entrance               // immutable once the store is open, as is suspension
-	suspension    *Suspension             // of the stream that this one succeeds, or nil
-	quit          chan struct{}           // closed to stop the stream's goroutine
-	done          chan struct{}           // closed when the stream's goroutine has exited
-	Messages      store.IncrementalStream // the store, which holds the messages and the consumers' states
-	log           entryLog                // commits changes, locally or through Raft; immutable once the store is open
+	entrance      *entrance         // immutable once the store is open, as is suspension
+	suspension    *Suspension       // of the stream that this one succeeds, or nil
+	quit          chan struct{}     // closed to stop the stream's goroutine
+	done          chan struct{}     // closed when the stream's goroutine has exited
+	Messages      store.TimedStream // the store, which holds the messages and the consumers' states
+	log           entryLog          // commits changes, locally or through Raft; immutable once the store is open
 	// groupEvents queues callbacks from the stream's Raft group. It is nil if the stream has no group. The field is
 	// immutable once the stream's goroutine runs.
 	groupEvents *queue.Queue[func()]

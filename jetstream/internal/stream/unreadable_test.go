@@ -11,7 +11,7 @@ import (
 
 // unreadableStore is a store whose reads fail.
 type unreadableStore struct {
-	store.IncrementalStream
+	store.TimedStream
 	t     *testing.T
 	reads int
 }
@@ -33,7 +33,7 @@ func TestRetentionGivesUpOnReadErrors(t *testing.T) {
 		defer b.stop()
 		b.send("s.1", "", "text")
 		messages := b.stream.Messages
-		b.stream.Messages = &unreadableStore{IncrementalStream: messages, t: t}
+		b.stream.Messages = &unreadableStore{TimedStream: messages, t: t}
 		b.stream.startUnneededRemoval(removeUnneeded, []string{">"})
 		b.stream.Messages = messages
 		if n := messages.State().Messages; n != 1 {

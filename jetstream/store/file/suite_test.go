@@ -36,7 +36,7 @@ func TestSuite(t *testing.T) {
 			opt.FS, opt.SegmentBytes, opt.TailBytes, opt.CacheBytes, opt.CheckpointBytes = disk, 4096, 1024, 1, 20000
 			storetest.Run(t, storetest.Options{
 				Size: size,
-				Open: func(t testing.TB, place string, limits store.Limits, first uint64) store.IncrementalStream {
+				Open: func(t testing.TB, place string, limits store.Limits, first uint64) store.TimedStream {
 					t.Helper()
 					o := opt
 					o.Dir, o.Limits, o.FirstSeq = "streams/"+place, limits, first

@@ -26,7 +26,7 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 	return s.timeRuns.SeqByTime(unixNano, s.nextSeq, s.findByTimeLocked)
 }
 
-// SeqAfterTime implements store.IncrementalStream.
+// SeqAfterTime implements store.TimedStream.
 func (s *Store) SeqAfterTime(unixNano int64) uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -66,7 +66,7 @@ func (s *Store) findByTimeLocked(from, end uint64, unixNano int64) uint64 {
 	return end
 }
 
-// ListTTLs implements store.IncrementalStream.
+// ListTTLs implements store.TimedStream.
 func (s *Store) ListTTLs() []store.Expiry {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

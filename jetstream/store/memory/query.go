@@ -141,7 +141,7 @@ func (s *Store) SeqByTime(unixNano int64) uint64 {
 	return s.timeRuns.SeqByTime(unixNano, s.next, s.findByTime)
 }
 
-// SeqAfterTime implements store.IncrementalStream.
+// SeqAfterTime implements store.TimedStream.
 func (s *Store) SeqAfterTime(unixNano int64) uint64 {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -163,7 +163,7 @@ func (s *Store) findByTime(from, end uint64, unixNano int64) uint64 {
 	return min(s.firstLive(from+uint64(n)), end)
 }
 
-// ListTTLs implements store.IncrementalStream.
+// ListTTLs implements store.TimedStream.
 func (s *Store) ListTTLs() []store.Expiry {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

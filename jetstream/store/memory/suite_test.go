@@ -8,14 +8,14 @@ import (
 	"github.com/midge-nats/midge/jetstream/store/storetest"
 )
 
-var _ store.IncrementalStream = (*Store)(nil)
+var _ store.TimedStream = (*Store)(nil)
 
 // TestSuite runs the common store test suite, which the file store must also pass. [J-76]
 func TestSuite(t *testing.T) {
 	storetest.Run(t, storetest.Options{
 		Volatile: true,
 		Size:     store.MemoryMsgBytes,
-		Open: func(_ testing.TB, _ string, limits store.Limits, first uint64) store.IncrementalStream {
+		Open: func(_ testing.TB, _ string, limits store.Limits, first uint64) store.TimedStream {
 			return Open(limits, first)
 		},
 	})

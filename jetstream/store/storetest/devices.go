@@ -81,7 +81,7 @@ func lastSeqsOf(list []Message) []uint64 {
 	return slices.Sorted(maps.Values(last))
 }
 
-func (m *Model) checkRandomReads(s store.IncrementalStream, f *store.Filter, r *rand.Rand) error {
+func (m *Model) checkRandomReads(s store.TimedStream, f *store.Filter, r *rand.Rand) error {
 	list := m.Matching(f.Subjects()...)
 	var rec store.Record
 	for range 10 {

@@ -178,7 +178,7 @@ func (m *Model) Purge(p store.Purge) uint64 {
 }
 
 // Check compares a store with the model, and returns an error that describes the first difference.
-func (m *Model) Check(s store.IncrementalStream) error {
+func (m *Model) Check(s store.TimedStream) error {
 	if err := m.checkState(s); err != nil {
 		return err
 	}
@@ -193,7 +193,7 @@ func (m *Model) Check(s store.IncrementalStream) error {
 	return m.checkConsumers(s)
 }
 
-func (m *Model) checkState(s store.IncrementalStream) error {
+func (m *Model) checkState(s store.TimedStream) error {
 	st, want := s.State(), m.Totals()
 	if st.Messages != want.Messages || st.Bytes != want.Bytes || st.LastSeq != m.Next-1 {
 		return fmt.Errorf("state has %d messages, %d bytes, last %d; want %d, %d, %d", st.Messages, st.Bytes, st.LastSeq,
@@ -233,7 +233,7 @@ func (m *Model) checkState(s store.IncrementalStream) error {
 	return nil
 }
 
-func (m *Model) checkLoads(s store.IncrementalStream) error {
+func (m *Model) checkLoads(s store.TimedStream) error {
 	have := map[uint64]*Message{}
 	for i := range m.Msgs {
 		have[m.Msgs[i].Seq] = &m.Msgs[i]
@@ -274,7 +274,7 @@ func (x *Message) checkEqual(r *store.Record) error {
 	return nil
 }
 
-func (m *Model) checkFilter(s store.IncrementalStream, filters []string) error {
+func (m *Model) checkFilter(s store.TimedStream, filters []string) error {
 	f := store.NewFilter(filters...)
 	list := m.Matching(filters...)
 	var r store.Record
@@ -337,7 +337,7 @@ func (m *Model) checkReverse(reader store.ReverseReader, list []Message) error {
 	return nil
 }
 
-func (m *Model) checkLast(s store.IncrementalStream, filter string, list []Message) error {
+func (m *Model) checkLast(s store.TimedStream, filter string, list []Message) error {
 	var r store.Record
 	for _, upTo := range []uint64{0, m.Next / 2} {
 		want := uint64(0)
@@ -354,7 +354,7 @@ func (m *Model) checkLast(s store.IncrementalStream, filter string, list []Messa
 	return nil
 }
 
-func (m *Model) checkConsumers(s store.IncrementalStream) error {
+func (m *Model) checkConsumers(s store.TimedStream) error {
 	names := s.Consumers()
 	if want := slices.Sorted(maps.Keys(m.Consumers)); !slices.Equal(names, want) {
 		return fmt.Errorf("consumers are %q, want %q", names, want)

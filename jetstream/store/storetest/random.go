@@ -14,7 +14,7 @@ import (
 // Runner applies the same random operations to a store and to a model.
 type Runner struct {
 	Rand   *rand.Rand
-	Stream store.IncrementalStream
+	Stream store.TimedStream
 	Model  *Model
 	// Clock is the simulated time in Unix nanoseconds. It advances with each generated message.
 	Clock int64
@@ -25,7 +25,7 @@ type Runner struct {
 }
 
 // NewRunner returns a Runner for the store s and the model m, which must both be empty.
-func NewRunner(seed uint64, s store.IncrementalStream, m *Model) *Runner {
+func NewRunner(seed uint64, s store.TimedStream, m *Model) *Runner {
 	return &Runner{Rand: rand.New(rand.NewPCG(seed, 7)), Stream: s, Model: m, Clock: 1_700_000_000_000_000_000}
 }
 

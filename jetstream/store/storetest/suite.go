@@ -11,7 +11,7 @@ import (
 
 // Open opens a store for one test. The place argument identifies where the store keeps its data: a second call with the
 // same place must reopen the same stream, unless Options.Volatile is set.
-type Open func(t testing.TB, place string, limits store.Limits, first uint64) store.IncrementalStream
+type Open func(t testing.TB, place string, limits store.Limits, first uint64) store.TimedStream
 
 // Options describes the store under test.
 type Options struct {
@@ -95,7 +95,7 @@ func msg(subject, payload string, time int64) store.Record {
 	return r
 }
 
-func mustAppend(t testing.TB, s store.IncrementalStream, recs ...store.Record) {
+func mustAppend(t testing.TB, s store.TimedStream, recs ...store.Record) {
 	t.Helper()
 	n, err := s.Append(recs, false)
 	if err != nil || n != len(recs) {
@@ -130,7 +130,7 @@ func testEmpty(t *testing.T, o Options) {
 	closeStore(t, s)
 }
 
-func closeStore(t testing.TB, s store.IncrementalStream) {
+func closeStore(t testing.TB, s store.TimedStream) {
 	t.Helper()
 	if err := s.Close(); err != nil {
 		t.Fatalf("close: %v", err)
