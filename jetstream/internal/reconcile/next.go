@@ -176,6 +176,8 @@ func NextStep(want *meta.Assignment, have *LocalState) Step {
 		return nextStepForStoredStream(want, have)
 	case have.IsOfflineReplica && !want.HasMember(have.Server) && have.MetaCurrent:
 		return nextStepForUnassignedOfflineReplica(want, have)
+	case have.IsOfflineReplica && !want.HasMember(have.Server):
+		return Step{Wait, "its offline replica is assigned elsewhere, as far as is known without a meta leader"}
 	case have.AwaitsRetry && have.ID != "":
 		return Step{Wait, "it has halted after an internal error"}
 	case have.AwaitsRetry:

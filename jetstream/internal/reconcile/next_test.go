@@ -155,3 +155,14 @@ func TestDescribeMembershipDiff(t *testing.T) {
 		}
 	}
 }
+
+// A server that learns of its offline replica's removal before it has caught up must look again, because nothing else makes it. [JC-33]
+func TestDroppedOfflineReplicaWaitsForTheMetaGroup(t *testing.T) {
+	want := &meta.Assignment{Record: &meta.Record{ID: "1", Group: "S-1", Members: []string{"B", "C"}}, StreamConfig: &api.StreamConfig{Name: "S", Replicas: 2}}
+	for isCurrent, action := range map[bool]Action{false: Wait, true: QuarantineOfflineIfDropped} {
+		have := &LocalState{Server: "A", AccountLoaded: true, IsOfflineReplica: true, MetaCurrent: isCurrent}
+		if step := NextStep(want, have); step.Action != action {
+			t.Errorf("with MetaCurrent %v: %+v, want action %d", isCurrent, step, action)
+		}
+	}
+}
