@@ -174,9 +174,9 @@ func NextStep(want *meta.Assignment, have *LocalState) Step {
 	// The stream went offline for lack of an assignment, and now has one. That may name other servers or record a deletion.
 	case want != nil && have.Cause == Unassigned:
 		return nextStepForStoredStream(want, have)
-	case have.IsOfflineReplica && !want.HasMember(have.Server) && have.MetaCurrent:
+	case isOfflineReplicaDropped(want, have) && have.MetaCurrent:
 		return nextStepForUnassignedOfflineReplica(want, have)
-	case have.IsOfflineReplica && !want.HasMember(have.Server):
+	case isOfflineReplicaDropped(want, have):
 		return Step{Wait, "its offline replica is assigned elsewhere, as far as is known without a meta leader"}
 	case have.AwaitsRetry && have.ID != "":
 		return Step{Wait, "it has halted after an internal error"}
@@ -204,6 +204,13 @@ func NextStep(want *meta.Assignment, have *LocalState) Step {
 		return nextStepForUnreplicatedStream(want, have)
 	}
 	return nextStepForMissingStream(want, have)
+}
+
+// isOfflineReplicaDropped reports whether a replica cannot be opened, and its stream is assigned to other servers. One that was refused
+// because the assignment has a former name of this server is not dropped: it may hold the stream's only data. [JC-37]
+func isOfflineReplicaDropped(want *meta.Assignment, have *LocalState) bool {
+	isOnFormerName := have.Cause == NameTaken || (have.Stored != nil && have.Stored.IsOnFormerName)
+	return have.IsOfflineReplica && !want.HasMember(have.Server) && !isOnFormerName
 }
 
 // nextStepForUnassignedOfflineReplica returns the next step for a replica that cannot be opened, and whose stream is now assigned

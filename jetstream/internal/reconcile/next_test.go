@@ -166,3 +166,19 @@ func TestDroppedOfflineReplicaWaitsForTheMetaGroup(t *testing.T) {
 		}
 	}
 }
+
+// A server was renamed while its stream was scaled down to it. Until the assignment has the new name, the replica is offline, and
+// looks like one that was dropped. [JC-37]
+func TestOfflineReplicaOnAFormerNameIsKept(t *testing.T) {
+	want := &meta.Assignment{
+		Record:       &meta.Record{ID: "1", Members: []string{"former"}, DissolvedGroups: []string{"S-1"}},
+		StreamConfig: &api.StreamConfig{Name: "S", Replicas: 1},
+	}
+	have := &LocalState{
+		Server: "A", AccountLoaded: true, IsOfflineReplica: true, MetaCurrent: true, Cause: NameTaken,
+		Stored: &Stored{ID: "1", Group: "S-1", IsOnFormerName: true},
+	}
+	if step := NextStep(want, have); step.Action != Done {
+		t.Errorf("%+v, want no action", step)
+	}
+}
