@@ -135,7 +135,7 @@ func TestRemediesWork(t *testing.T) {
 		},
 		"misspelled": {
 			lose: func(x *incident) {
-				publishCore(x.t, x.js.Conn(), "misspelld.a", x.name)
+				publishCore(x.t, x.js.Conn(), "misspelxed.a", x.name)
 				harness.Flush(x.t, x.js.Conn())
 			},
 			remedy: []string{"spelling"}, apply: func(x *incident) { x.send(x.name) },
