@@ -102,7 +102,7 @@ type MsgTraceServiceImport struct {
 	To      string `json:"to"`
 }
 
-// MsgTraceJetStream says what a stream has done with the message. [trace.md 5.5]
+// MsgTraceJetStream describes what a stream has done with the message. [trace.md 5.5]
 type MsgTraceJetStream struct {
 	MsgTraceBase
 	Stream     string `json:"stream"`
