@@ -35,6 +35,7 @@ func (s *Store) SeqAfterTime(unixNano int64) uint64 {
 
 // findByTimeLocked is a store.TimeFinder. A segment's first and last timestamps count only if they belong to the run.
 func (s *Store) findByTimeLocked(from, end uint64, unixNano int64) uint64 {
+	from = max(from, s.firstLiveSeq) // each probe among removed messages would pass over all that follow
 	var r store.Record
 	for _, g := range s.segs {
 		if g.numLive == 0 || g.lastSeq < from || g.base >= end || (g.lastSeq < end && g.lastTime < unixNano) {
@@ -47,7 +48,7 @@ func (s *Store) findByTimeLocked(from, end uint64, unixNano int64) uint64 {
 		if err != nil {
 			n = g.numPositions()
 		}
-		if g.base < from || g.firstTime < unixNano || g.base < s.firstLiveSeq {
+		if g.base < from || g.firstTime < unixNano {
 			first += sort.Search(n-first, func(i int) bool {
 				for i += first; i < n; i++ { // for a removed message, use the time of the next live message
 					if _, at, ok := s.timeAtLocked(g, i, &r); ok {
