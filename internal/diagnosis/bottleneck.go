@@ -86,5 +86,5 @@ func describeDelays(f *Facts) (text, remedy string) {
 // isBackingOff reports whether messages have timed out, and may still wait for the time that backoff gives them.
 func (f *Facts) isBackingOff() bool {
 	backoff := f.Config.BackOff
-	return len(backoff) > 0 && f.Unacked > 0 && f.since(f.LastTimeout) < max(slices.Max(backoff), MinPatience)
+	return len(backoff) > 0 && f.Unacked > 0 && f.since(f.LastTimeout) < max(slices.Max(backoff), MinSilenceThreshold)
 }

@@ -16,7 +16,7 @@ func ago(d time.Duration) time.Time { return now.Add(-d) }
 
 // Evidence ages, and the ordinary life of a consumer raises no alarm. test/stuck brings about each cause. [I-10]
 func TestThresholds(t *testing.T) {
-	const long = MinPatience + time.Second
+	const long = MinSilenceThreshold + time.Second
 	for _, c := range []struct {
 		name   string
 		change func(f *Facts)

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// A trend needs minPeriods, each of two intervals between samples. Together they last at least the consumer's patience.
+	// A trend needs minPeriods, each of two intervals between samples. Together they last at least the silence threshold.
 	minPeriods = 3
 	maxSamples = 2*(minPeriods+1) + 1
 	// minBacklog is the number of messages from which a consumer can be falling behind.
@@ -21,7 +21,7 @@ const (
 // SampleInterval returns the least time between two samples. A period lasts two of the clients' longest gaps, so that it has a
 // trough even if they work as long as they rest.
 func SampleInterval(ackWait, longestGap time.Duration) time.Duration {
-	return max(Patience(ackWait, 0)/(2*minPeriods), longestGap)
+	return max(SilenceThreshold(ackWait, 0)/(2*minPeriods), longestGap)
 }
 
 // Sample counts the messages that have arrived for a consumer, and those that it has finished. The counts begin anywhere, so only

@@ -6,8 +6,8 @@ package diagnosis
 import "time"
 
 const (
-	// MinPatience is the least silence from which a cause is inferred. People ask after minutes.
-	MinPatience = time.Minute
+	// MinSilenceThreshold is the least silence from which a cause is inferred. People ask after minutes.
+	MinSilenceThreshold = time.Minute
 	// rhythmMemory is how long a gap counts at least while the clients are active. It is short, so that an outage is soon forgotten.
 	rhythmMemory = 10 * time.Minute
 )
@@ -23,14 +23,16 @@ type Silence struct {
 	LongestGap time.Duration
 }
 
-// Patience returns the longest silence that is normal for a consumer.
-func Patience(ackWait, longestGap time.Duration) time.Duration {
-	return max(MinPatience, ackWait, 2*longestGap)
+// SilenceThreshold returns the longest silence that is normal for a consumer.
+func SilenceThreshold(ackWait, longestGap time.Duration) time.Duration {
+	return max(MinSilenceThreshold, ackWait, 2*longestGap)
 }
 
-func (f *Facts) patience() time.Duration { return Patience(f.Config.AckWait, f.Silence.LongestGap) }
+func (f *Facts) silenceThreshold() time.Duration {
+	return SilenceThreshold(f.Config.AckWait, f.Silence.LongestGap)
+}
 
-func (f *Facts) isLong(silence time.Duration) bool { return silence > f.patience() }
+func (f *Facts) isLong(silence time.Duration) bool { return silence > f.silenceThreshold() }
 
 // Rhythm keeps the longest recent gap between the signs of life of a consumer's clients. Its times are nanoseconds on a monotonic
 // clock. Only signs of life age it, so a silence does not make it forget. Hot path.

@@ -300,7 +300,7 @@ func describeHealth(f *Facts) string {
 
 // describeActivity returns a space and a sentence for each thing that a healthy consumer with a backlog is doing.
 func describeActivity(f *Facts) (text string) {
-	normal := "; up to " + formatDuration(f.patience()) + " is normal for it."
+	normal := "; up to " + formatDuration(f.silenceThreshold()) + " is normal for it."
 	switch {
 	case f.IsWorkedOn:
 		text = " It waits for its clients to finish, and last made progress " + formatDuration(f.Silence.Progress) + " ago."

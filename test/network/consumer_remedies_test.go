@@ -140,7 +140,7 @@ func hasAll(text string, phrases []string) bool {
 	return !slices.ContainsFunc(phrases, func(p string) bool { return !strings.Contains(text, p) })
 }
 
-// expectAfter lets the scene run beyond the least patience, and then checks the cause.
+// expectAfter lets the scene run beyond the least silence threshold, and then checks the cause.
 func (s *scene) expectAfter(cause api.Cause, phrases ...string) {
 	s.t.Helper()
 	s.run(90 * time.Second)

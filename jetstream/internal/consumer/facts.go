@@ -292,7 +292,7 @@ func (c *Consumer) addLostEvidence(f *diagnosis.Facts) {
 	if !c.cfg.Push() && f.LastPull.IsZero() {
 		f.Unchecked = append(f.Unchecked, api.CausePullRefused)
 	}
-	if f.Waiting > 0 && f.Now.Sub(f.ResumedAt) < diagnosis.MinPatience {
+	if f.Waiting > 0 && f.Now.Sub(f.ResumedAt) < diagnosis.MinSilenceThreshold {
 		f.Unchecked = append(f.Unchecked, api.CauseFallingBehind)
 	}
 	if f.TrustsFilter() && c.evidence.lastFirstDelivery == 0 {

@@ -49,7 +49,7 @@ func (c *Consumer) recordSignOfLife() {
 const minReturns = 2
 
 func (a *activity) isVisitBrief() bool {
-	return time.Duration(a.client-a.lastReturn) < diagnosis.MinPatience
+	return time.Duration(a.client-a.lastReturn) < diagnosis.MinSilenceThreshold
 }
 
 // doClientsComeAndGo reports whether the last client has left of its own accord after a brief visit, like those before it. A cron
