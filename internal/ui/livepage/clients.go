@@ -34,6 +34,28 @@ type SlowClientView struct {
 	Pending int64  `json:"pending"` // bytes
 }
 
+// recordPending updates s.pending from the latest response to CONNZ.
+func (s *server) recordPending() {
+	next := make(map[uint64][]int64)
+	for i := range s.connz.latest.Conns {
+		if c := &s.connz.latest.Conns[i]; c.Pending > toleratedPendingBytes {
+			series := append(s.pending[c.ID], c.Pending)
+			next[c.ID] = series[max(0, len(series)-minCongestedPolls):]
+		}
+	}
+	s.pending = next
+}
+
+// countSlowReaders returns the number of clients that have been behind at each of the last polls, and are not catching up.
+func (s *server) countSlowReaders() (n int) {
+	for _, series := range s.pending {
+		if len(series) == minCongestedPolls && series[len(series)-1] >= series[0] {
+			n++
+		}
+	}
+	return n
+}
+
 // clientsOf returns the clients of the responding servers, those with the most pending bytes first.
 func clientsOf(all []*server) []ClientView {
 	type client struct {

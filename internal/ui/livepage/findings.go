@@ -104,8 +104,8 @@ func (f *findings) addDelays(v *View, h *history, since int64) {
 		}
 	}
 	for _, s := range v.Servers {
-		if s.Behind > 0 {
-			f.add(false, "clients", plural(s.Behind, "client reads", "clients read")+" too slowly", "Messages are piling up on "+s.Name)
+		if s.numSlowReaders > 0 {
+			f.add(false, "clients", plural(s.numSlowReaders, "client reads", "clients read")+" too slowly", "Messages are piling up on "+s.Name)
 		}
 	}
 	for _, l := range v.Links {

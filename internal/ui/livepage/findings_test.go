@@ -123,6 +123,38 @@ func TestBurstOnLinkIsNoCongestion(t *testing.T) {
 	}
 }
 
+func TestOnlyALastingBacklogIsASlowReader(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		clients []int // the one that has bytes pending at each poll; 0 if the page is closed for a while
+		kb      []int
+		isSlow  bool // at the last poll, and at none before
+	}{
+		{"bursts", []int{1, 1, 1, 1, 1, 1, 1}, []int{900, 0, 900, 900, 900, 900, 0}, false},
+		{"bursts for different clients", []int{1, 2, 1, 2, 1, 2}, []int{90, 90, 90, 90, 90, 90}, false},
+		{"a burst that is worked off", []int{1, 1, 1, 1, 1, 1}, []int{900, 800, 700, 600, 500, 400}, false},
+		{"bursts at two visits", []int{1, 1, 1, 1, 0, 1}, []int{90, 90, 90, 90, 0, 90}, false},
+		{"a growing backlog", []int{1, 1, 1, 1, 1}, []int{100, 300, 200, 400, 500}, true},
+		{"a client that has stopped", []int{1, 1, 1, 1, 1}, []int{90, 90, 90, 90, 90}, true},
+	} {
+		p := newPoller()
+		for i, id := range c.clients {
+			if id == 0 {
+				p.now = p.now.Add(2 * findingSpan)
+				continue
+			}
+			connz := fmt.Sprintf(`a CONNZ {"connections": [{"cid": %d, "pending_bytes": %d}]}`, id, c.kb[i]<<10)
+			for _, response := range []string{connz, `a STATSZ {}`} { // a poll without CONNZ adds no evidence
+				v := p.poll(response)
+				isSlow := slices.ContainsFunc(v.Findings, func(f Finding) bool { return f.Title == "1 client reads too slowly" })
+				if isSlow != (c.isSlow && i == len(c.clients)-1) {
+					t.Errorf("%s, poll %d: %+v", c.name, i, v.Findings)
+				}
+			}
+		}
+	}
+}
+
 func TestFindingsNameServerThatWasDownBeforePageOpened(t *testing.T) {
 	const cluster = `"cluster": {"leader": "a", "replicas": [{"name": "b", "offline": true, "lag": 994}]}`
 	v := newPoller().poll(`a JSZ {"account_details": [{"name": "A", "stream_detail": [{"name": "S", ` + cluster + `}, {"name": "T", ` + cluster + `}]}]}`)

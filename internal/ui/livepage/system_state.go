@@ -26,6 +26,8 @@ type server struct {
 	connz    lastTwoResponses[connz]
 	jsz      lastTwoResponses[jsz]
 	dropz    lastTwoResponses[dropz]
+
+	pending map[uint64][]int64 // by client ID: the bytes at the last polls in a row that found it behind
 }
 
 // systemState holds the latest state of all servers in the system. Only the polling loop may access its fields, with the
@@ -110,6 +112,9 @@ func (k *systemState) addResponse(resp response) {
 		s = &server{firstHeard: resp.receivedAt}
 		k.servers[e.Server.ID] = s
 	}
+	if resp.receivedAt.Sub(s.lastHeard) > findingSpan { // the page was closed, so the polls are not in a row
+		s.pending = nil
+	}
 	s.serverIdentity, s.lastHeard = e.Server, resp.receivedAt
 	switch resp.page {
 	case "STATSZ":
@@ -124,6 +129,7 @@ func (k *systemState) addResponse(resp response) {
 		s.leafz.decode(e.Data, resp.receivedAt)
 	case "CONNZ":
 		s.connz.decode(e.Data, resp.receivedAt)
+		s.recordPending()
 	case "JSZ":
 		s.jsz.decode(e.Data, resp.receivedAt)
 	case "DROPZ":

@@ -64,6 +64,8 @@ type ServerView struct {
 	Memory        int64     `json:"memory"`  // bytes
 	Silent        int       `json:"silent"`  // seconds since its last response, 0 if it is responding
 	Outside       bool      `json:"outside"` // a leafnode server that does not respond in this system account
+
+	numSlowReaders int // see server.countSlowReaders
 }
 
 // LinkView is the link between two servers, identified by their indexes in View.Servers. Several connections between
@@ -156,6 +158,7 @@ func (s *server) view() ServerView {
 			v.Behind++
 		}
 	}
+	v.numSlowReaders = s.countSlowReaders()
 	return v
 }
 
