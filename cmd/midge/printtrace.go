@@ -41,6 +41,9 @@ func (p *program) printTrace(r tracer.Request, s *tracer.Message, why *explain.A
 			fmt.Fprintln(p.stdout, strings.Join(outages, "\n"))
 		}
 	}
+	if !r.Deliver && len(r.Payload) == 0 && len(outcome.Select(outcome.Judge(s.Collector.Root()).Receivers, outcome.Stream)) > 0 {
+		fmt.Fprintln(p.stdout, "Unknown: whether a stream and its account have room for more than this empty message. Give a payload of the real size.")
+	}
 	fmt.Fprintln(p.stdout)
 	err := render.Text(p.stdout, s.Collector.Root(), render.Options{Timestamps: true, Unlinked: len(s.Collector.Unlinked())})
 	if err != nil {

@@ -96,6 +96,21 @@ func TestExplainNamesStreamsAndAPI(t *testing.T) {
 	wantTrace(t, harness.StartEmbedded(t, open).URL(), "x --explain "+saveFile(t, t.TempDir(), "a.conf", open), 0, "any client")
 }
 
+// An empty message fits where a real one may not, so its trace promises no room.
+func TestTraceWithoutPayloadPromisesNoRoom(t *testing.T) {
+	srv := harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q }, accounts { A { jetstream {max_memory: 5000}, users: [{user: a, password: p}] } }`, t.TempDir()))
+	nc, url := harness.Connect(t, srv, nats.UserInfo("a", "p")), "a:p@"+srv.Addr()
+	harness.Request(t, nc, "$JS.API.STREAM.CREATE.S", `{"name":"S","storage":"memory"}`)
+	harness.Request(t, nc, "S", strings.Repeat("x", 4000))
+	harness.Subscribe(t, nc, "plain")
+	const unknown = "Unknown: whether a stream and its account have room"
+	wantTrace(t, url, "S", 0, unknown)
+	wantTrace(t, url, "S x", 0, "would store", "!"+unknown)
+	wantTrace(t, url, "S "+strings.Repeat("x", 2000), 0, "would reach nobody", "!would store")
+	wantTrace(t, url, "S --deliver", 0, "!"+unknown)
+	wantTrace(t, url, "plain", 0, "!"+unknown)
+}
+
 // A trace that cannot run gives advice that fits its cause, and adds nothing to the drop ledger.
 func TestTraceAdviceWithoutDrops(t *testing.T) {
 	srv := harness.StartEmbedded(t, `system_account: SYS, accounts {
