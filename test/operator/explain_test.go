@@ -83,6 +83,73 @@ func TestExplainUserWithJWT(t *testing.T) {
 	}
 }
 
+// The entry that denies a message is named for publishers, subscribers and reply subjects, with the JWT that has it. [I-1]
+func TestExplainNamesJWTOfPermission(t *testing.T) {
+	t.Parallel()
+	r, signer := newRealm(t), newKey(t, nkeys.CreateAccount)
+	admin, _ := writeCredentials(t, r.system, func(*jwt.UserClaims) {})
+	deny := func(name string) jwt.Permissions {
+		return jwt.Permissions{Pub: jwt.Permission{Deny: jwt.StringList{"out.*"}}, Sub: jwt.Permission{Deny: jwt.StringList{name + ".secret"}}}
+	}
+	srv := harness.StartEmbedded(t, r.config(t, "MEMORY", r.app.public, r.account(t, r.app, "APP", func(c *jwt.AccountClaims) {
+		scope := jwt.NewUserScope()
+		scope.Key, scope.Template.Permissions, c.DefaultPermissions = signer.public, deny("{{name()}}"), deny("defaults")
+		c.SigningKeys.AddScopedSigner(scope)
+	})))
+	sys := harness.Connect(t, srv, nats.UserCredentials(admin))
+	for name, c := range map[string]struct {
+		issuer key
+		with   func(*jwt.UserClaims)
+		remedy string
+	}{
+		"own":      {r.app, func(c *jwt.UserClaims) { c.Permissions = deny("own") }, "the user's JWT, so give the client new credentials"},
+		"defaults": {r.app, func(*jwt.UserClaims) {}, "the account's default permissions, so change them in the account's JWT"},
+		"scoped": {
+			signer, func(c *jwt.UserClaims) {
+				c.IssuerAccount, c.UserPermissionLimits = r.app.public, jwt.UserPermissionLimits{}
+			},
+			"the scope of the user's signing key, so change them in the account's JWT",
+		},
+	} {
+		creds, public := writeCredentials(t, c.issuer, func(u *jwt.UserClaims) { u.Name = name; c.with(u) })
+		harness.Subscribe(t, harness.Connect(t, srv, nats.UserCredentials(creds)), name+".*")
+		for question, phrases := range map[string][]string{
+			fmt.Sprintf(`{"subject":"out.a","user":%q}`, public):                       {`denied by \"out.*\"`, c.remedy},
+			fmt.Sprintf(`{"subject":"%s.secret","account":%q}`, name, r.app.public):    {`denied by \"` + name + `.secret\"`, c.remedy},
+			fmt.Sprintf(`{"subject":"a","reply":"%s.secret","user":%q}`, name, public): {"may not subscribe to the reply subject"},
+		} {
+			answer := string(harness.Request(t, sys, "$SYS.REQ.SERVER."+sys.ConnectedServerId()+".EXPLAIN", question).Data)
+			for _, want := range phrases {
+				if !strings.Contains(answer, want) {
+					t.Errorf("%s: want %q in %s", name, want, answer)
+				}
+			}
+		}
+	}
+}
+
+// The limits of an account's JWT and of its tier apply to the size that is asked about.
+func TestExplainWithTieredLimits(t *testing.T) {
+	t.Parallel()
+	r := newRealm(t)
+	admin, _ := writeCredentials(t, r.system, func(*jwt.UserClaims) {})
+	s := startStuckStream(t, r, func(c *jwt.AccountClaims) {
+		c.Limits.Payload, c.Limits.JetStreamLimits = 8000, jwt.JetStreamLimits{}
+		c.Limits.JetStreamTieredLimits = jwt.JetStreamTieredLimits{"R1": {DiskStorage: 5000, Streams: -1, Consumer: -1}}
+	})
+	_, err := s.js.Publish("s", make([]byte, 4000))
+	check(t, err)
+	if _, err = s.js.PublishMsg(&nats.Msg{Subject: "s", Data: make([]byte, 2000), Header: nats.Header{"Nats-Msg-Id": {"big"}}}); err == nil {
+		t.Fatal("the tier has room")
+	}
+	for size, want := range map[string]string{"100": ": delivered", "2000": "resource limits exceeded for account", "8001": "max_payload is 8000"} {
+		harness.StartCommand(t, "explain", "s", "--account", r.app.public, "--size", size, "-s", s.server.URL(), "--creds", admin).AwaitOutput(t, want)
+	}
+	for _, args := range [][]string{{"find", "--id", "big"}, {"explain", "--stream", "S"}} {
+		harness.StartCommand(t, append(args, "-s", s.server.URL(), "--creds", s.creds)...).AwaitOutput(t, "in tier R1")
+	}
+}
+
 // A server's memory of a user who has left gives way to a newer JWT on another server, and to a revocation.
 func TestExplainUserWhoHasLeft(t *testing.T) {
 	t.Parallel()

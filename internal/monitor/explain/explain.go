@@ -87,6 +87,13 @@ type Receiver struct {
 	Stream      string `json:"stream,omitempty"` // stream name, if the receiver is a stream
 
 	MQTT *MQTTReceiver `json:"mqtt,omitempty"` // set if the receiver is an MQTT client
+
+	deniedUser *user // see Deny
+}
+
+// Deny records that the permissions of the receiver's connection, whose user is u, forbid the delivery. Set r.User first.
+func (r *Receiver) Deny(u *ConnectedUser) {
+	r.Refused, r.Rule, r.deniedUser = MayNotReceive, ByPermission, u.toUser(r.User)
 }
 
 // Answer reports whether and to whom the message is delivered, and why.
@@ -157,13 +164,22 @@ type ClusteredStream struct {
 	Stores bool   `json:"stores,omitempty"` // false for an acknowledgement or a pull request
 }
 
-// ConnectedUser describes what a user may publish. Users that a JWT or an auth callout defines are not in the
+// ConnectedUser describes what a user may do. Users that a JWT or an auth callout defines are not in the
 // configuration, so a server knows them only from their connections.
 type ConnectedUser struct {
 	Account     string
 	Permissions *conf.Permissions // nil allows everything
 	MaxPayload  int64             // bytes; zero or negative means unlimited
 	Left        time.Time         // when the user has disconnected; zero while it is connected
+	Rule        string            // the JWT that has the permissions, such as drops.RuleInScope, or ""
+}
+
+// toUser returns nil if c is nil.
+func (c *ConnectedUser) toUser(name string) *user {
+	if c == nil {
+		return nil
+	}
+	return &user{name: name, account: c.Account, permissions: c.Permissions, maxPayload: c.MaxPayload, left: c.Left, jwtRule: c.Rule}
 }
 
 // Model holds the accounts, users and limits that determine how messages are delivered.
@@ -193,6 +209,7 @@ type user struct {
 	pos             conf.Pos
 	connectionTypes []string
 	isNkey          bool
+	jwtRule         string    // see ConnectedUser.Rule
 	left            time.Time // set if the user is known only from a connection that has ended
 	maxPayload      int64     // bytes; zero or negative means unlimited
 }
@@ -314,10 +331,7 @@ func (w *Model) findUser(account, name string) *user {
 	if u := w.users[name]; u != nil || w.interest == nil {
 		return u
 	}
-	if c := w.interest.ConnectedUser(account, name); c != nil {
-		return &user{name: name, account: c.Account, permissions: c.Permissions, maxPayload: c.MaxPayload, left: c.Left}
-	}
-	return nil
+	return w.interest.ConnectedUser(account, name).toUser(name)
 }
 
 // errNeedsServer is the error for a question about a configuration file whose accounts and users are defined by JWTs.

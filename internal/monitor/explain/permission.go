@@ -1,12 +1,14 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
@@ -47,7 +49,7 @@ func (k *deliveryWalk) checkPublishPermission(acc *conf.Account, subj string) bo
 			k.addNote(Step{Text: fmt.Sprintf("user %s may still publish to it in response to a request (allow_responses)", u.name)})
 		}
 		remedy := describePermitting(u.name, "publish", p, subj, "", len(p.Allow) > 0 || u.permissions.Response != nil)
-		k.publishDenial = &Obstacle{Rule: ByPermission, Step: Step{text, at.String()}, Remedy: remedy}
+		k.publishDenial = &Obstacle{Rule: ByPermission, Step: Step{text, at.String()}, Remedy: u.addJWTEdit(remedy)}
 		return false
 	}
 	entry, at := LocateDenial(p, subj, "", u.pos)
@@ -65,6 +67,18 @@ func (k *deliveryWalk) checkPublishPermission(acc *conf.Account, subj string) bo
 		return deny(u.pos, "only respond to requests (allow_responses)")
 	}
 	return true
+}
+
+// addJWTEdit adds to a remedy, which may be "", which JWT has the permissions of u. Putting them into the user's own JWT instead
+// would lock out a scoped user, and replace all of an account's default permissions.
+func (u *user) addJWTEdit(remedy string) string {
+	switch {
+	case remedy == "" || u.jwtRule == "":
+		return remedy
+	case u.jwtRule == drops.RuleInUserJWT:
+		return remedy + " They are in " + u.jwtRule + ", so give the client new credentials."
+	}
+	return remedy + " They come from " + u.jwtRule + ", so change them in the account's JWT, and push that."
 }
 
 // checkReplyPermission notes the rule that keeps the publisher from subscribing to the reply subject.
@@ -144,12 +158,12 @@ func quoteSubjects(list []string) string {
 // forbids delivery to r.Refused, and sets r.At to that permission's position in the configuration. It does nothing if
 // no permission forbids the delivery.
 func (w *Model) citeDenyingPermission(r *Receiver) {
-	u := w.users[r.User]
+	u := cmp.Or(w.users[r.User], r.deniedUser)
 	if r.Refused != MayNotReceive || u == nil || u.permissions == nil || u.permissions.Subscribe == nil {
 		return
 	}
 	p := u.permissions.Subscribe
-	r.Remedy = describePermitting(u.name, "subscribe", p, r.SeenSubject, r.Queue, len(p.Allow) > 0)
+	r.Remedy = u.addJWTEdit(describePermitting(u.name, "subscribe", p, r.SeenSubject, r.Queue, len(p.Allow) > 0))
 	switch entry, at := LocateDenial(p, r.SeenSubject, r.Queue, u.pos); {
 	case entry != "":
 		r.Refused, r.At = r.Refused+fmt.Sprintf(": denied by %q", entry), at.String()

@@ -119,7 +119,7 @@ func describeClient(t *core.Target) explain.Receiver {
 		r.User = g.User
 	}
 	if t.Refused != "" {
-		r.Refused, r.Rule = explain.MayNotReceive, explain.ByPermission
+		r.Deny(describeUser(c.Grant()))
 	}
 	return r
 }

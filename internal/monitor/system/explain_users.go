@@ -41,6 +41,7 @@ func (d *departedUsers) add(g *core.Grant, reason protocol.CloseReason) {
 		d.users = slices.Delete(d.users, 0, 1)
 	}
 	kept := &core.Grant{Account: g.Account, User: g.User, UserName: g.UserName, Permissions: g.Permissions, Limits: g.Limits, Expires: g.Expires}
+	kept.Token = &core.UserToken{Rule: g.Token.Rule}
 	d.users = append(d.users, departedUser{kept, time.Now().UTC()})
 }
 
@@ -79,10 +80,26 @@ func (b *brokerInterest) ConnectedUser(account, name string) *explain.ConnectedU
 			return nil
 		}
 	}
-	u := &explain.ConnectedUser{Account: newest.Account.Name(), MaxPayload: newest.Limits.PayloadBytes, Left: left}
-	if newest.Permissions != nil {
-		r := newest.Permissions.Rules()
-		u.Permissions = &conf.Permissions{Publish: &conf.SubjectPermission{Allow: r.PublishAllow, Deny: r.PublishDeny}}
+	u := describeUser(newest)
+	u.Left = left
+	return u
+}
+
+// describeUser returns what g allows, or nil if g is nil.
+func describeUser(g *core.Grant) *explain.ConnectedUser {
+	if g == nil {
+		return nil
+	}
+	u := &explain.ConnectedUser{Account: g.Account.Name(), MaxPayload: g.Limits.PayloadBytes}
+	if g.Token != nil {
+		u.Rule = g.Token.Rule
+	}
+	if g.Permissions != nil {
+		r := g.Permissions.Rules()
+		u.Permissions = &conf.Permissions{
+			Publish:   &conf.SubjectPermission{Allow: r.PublishAllow, Deny: r.PublishDeny},
+			Subscribe: &conf.SubjectPermission{Allow: r.SubscribeAllow, Deny: r.SubscribeDeny},
+		}
 		if r.Responses != nil {
 			u.Permissions.Response = &conf.ResponsePermission{MaxMsgs: r.Responses.Max, Expires: r.Responses.Expires}
 		}
