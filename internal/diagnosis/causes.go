@@ -160,7 +160,7 @@ func (f *Facts) hasNoClient() bool {
 	case f.Pulls > 0 || f.IsWorkedOn:
 		return false
 	}
-	return f.isLong(f.Silence.Client) || (f.IsClientLost && f.Silence.Client >= maxReconnectTime)
+	return f.isLong(f.Silence.Client) || (f.HasClientLeft && f.Silence.Client >= maxReconnectTime)
 }
 
 func (f *Facts) hasLateAcks() bool {

@@ -59,9 +59,9 @@ func TestThresholds(t *testing.T) {
 		{"between two pulls", func(f *Facts) { f.Pulls, f.Silence.Client = 0, time.Minute }, api.CauseHealthy},
 		{"no more pulls", func(f *Facts) { f.Pulls, f.Silence.Client = 0, long }, api.CauseNoClient},
 		{"a slow rhythm", func(f *Facts) { f.Pulls, f.Silence = 0, Silence{Client: 6 * time.Minute, LongestGap: 5 * time.Minute} }, api.CauseHealthy},
-		{"the client is lost", func(f *Facts) { f.Pulls, f.Silence.Client, f.IsClientLost = 0, 2*time.Second, true }, api.CauseNoClient},
+		{"the client has left", func(f *Facts) { f.Pulls, f.Silence.Client, f.HasClientLeft = 0, 2*time.Second, true }, api.CauseNoClient},
 		{"a reader has finished", func(f *Facts) {
-			f.Pulls, f.Silence.Client, f.IsClientLost, f.Config.AckPolicy, f.Config.InactiveThreshold = 0, long, true, api.AckNone, time.Hour
+			f.Pulls, f.Silence.Client, f.HasClientLeft, f.Config.AckPolicy, f.Config.InactiveThreshold = 0, long, true, api.AckNone, time.Hour
 		}, api.CauseHealthy},
 		{"a few delayed retries", func(f *Facts) { f.Repeated, f.FailingInARow, f.Silence.Failure = 9, 2, time.Hour }, api.CauseHealthy},
 		{"nothing but retries", func(f *Facts) { f.FailingInARow, f.Silence.Failure = 3, long }, api.CauseRedelivering},

@@ -31,14 +31,6 @@ func describeNoClient(f *Facts) (text, remedy string) {
 	if f.DeniedSubscription != nil {
 		return text, remedy
 	}
-	departures, remedy := describeDepartures(f, remedy)
-	return text + departures, remedy
-}
-
-// describeDepartures returns a space and a sentence for each thing that is known about the end of the clients. The remedy is usual
-// unless they call for another.
-func describeDepartures(f *Facts, usual string) (text, remedy string) {
-	remedy = usual
 	if d := f.Departure; d != nil {
 		text += " Its last client" + d.nameClient() + " " + d.describe()
 		remedy = cmp.Or(d.Why.Remedy(), remedy)

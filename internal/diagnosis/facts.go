@@ -29,7 +29,6 @@ type Facts struct {
 	Waiting       uint64 // messages before their first delivery
 	Unacked       int
 	Due           int // those of Unacked that wait for a redelivery
-	Abandoned     int // those of Unacked whose client has disconnected, and whose ack wait has not ended
 	MaxAckPending int // 0 if there is no limit
 	// AckPendingCap is the highest max_ack_pending that the stream, the account and the server allow, or 0.
 	AckPendingCap int
@@ -49,7 +48,7 @@ type Facts struct {
 	// IsWorkedOn is set if a client that is not known to have left has a message, which it has not refused and whose ack wait has
 	// not ended. MayBeWorkedOn is set if reports of progress would not show.
 	IsWorkedOn, MayBeWorkedOn bool
-	IsClientLost              bool          // all clients of the recent deliveries have disconnected, not in order, and none has shown itself since
+	HasClientLeft             bool          // all clients of the recent deliveries have disconnected, which is not their habit, and none has shown itself since
 	AreHoldersGone            bool          // those of all unacknowledged messages have disconnected, and none has answered since
 	LastHandlingTime          time.Duration // from the delivery to the last acknowledgement
 	// Why the deliver subject, or the inbox of the last pull request, may have no subscriber.

@@ -306,10 +306,6 @@ func describeActivity(f *Facts) (text string) {
 		text = " It waits for its clients to finish, and last made progress " + formatDuration(f.Silence.Progress) + " ago."
 	case f.hasWork() && !f.Config.Push() && f.Pulls == 0:
 		text = " Nobody " + describeSilentClients(f) + normal
-		if f.Departure != nil {
-			departures, _ := describeDepartures(f, "") // a healthy consumer needs no remedy
-			text += departures
-		}
 	case f.hasWork():
 		text = " It last made progress " + formatDuration(f.Silence.Progress) + " ago."
 	}

@@ -284,24 +284,21 @@ func TestConsumersAreStuckOnlyWithoutProgress(t *testing.T) {
 	})
 }
 
-// One worker's departure is no cause while another is connected. The last one's is at once if it leaves a job without an answer, on
-// whichever server they are. [I-16]
+// One worker's departure is no cause while another is connected. The last one's is at once, on whichever server they are. [I-16]
 func TestOnlyTheLastClientsDepartureIsACause(t *testing.T) {
 	onOneAndThree(t, func(t *testing.T, leader, clients *node) {
 		s := newScene(leader, clients, object{}, object{})
+		s.publish(5)
 		poller, other := clients.connectAs("worker"), clients.connectAs("worker")
-		s.nc, s.jobsPerSecond = poller, 5
-		s.run(time.Second)
-		s.nc, s.answer = other, func(*nats.Msg) {}
-		s.run(time.Second)
+		for _, s.nc = range []*nats.Conn{poller, other} {
+			s.run(time.Second)
+		}
 		other.Close()
 		s.publish(5)
 		time.Sleep(15 * time.Second)
 		s.expect(api.CauseHealthy, "Nobody has pulled for 1")
 		poller.Close()
 		time.Sleep(time.Millisecond)
-		s.expect(api.CauseNoClient, "closed its connection")
-		time.Sleep(20 * time.Second) // the ack wait ends
 		s.expect(api.CauseNoClient, "closed its connection")
 	})
 }
@@ -336,32 +333,39 @@ func TestNotesAboutClients(t *testing.T) {
 	})
 }
 
-// A worker that connects for each poll, as a cron job does, is missed only after a long silence. That holds from its first run on,
-// and under a new leader. [I-16]
+// A worker that connects for each poll, as a cron job does, is missed only after a long silence. [I-16]
 func TestClientsMayComeAndGo(t *testing.T) {
+	for _, period := range []time.Duration{15 * time.Second, 75 * time.Second} {
+		t.Run(period.String(), func(t *testing.T) { comeAndGo(t, period) })
+	}
+}
+
+func comeAndGo(t *testing.T, period time.Duration) {
 	onOneAndThree(t, func(t *testing.T, leader, clients *node) {
 		s := newScene(leader, clients, object{}, object{})
-		visit := func() {
+		visit := func(d time.Duration) {
 			s.nc, s.subscription = clients.connectAs("cron"), nil
-			s.run(time.Second)
+			s.run(d)
 			s.nc.Close()
 		}
 		s.publish(1)
-		for i, pause := range []int{15, 15, 15, 15, 15, 15, 50, 75, 75, 75} {
-			if i == 3 && leader != clients {
-				s.callAPI("STREAM.LEADER.STEPDOWN.S", nil)
-				time.Sleep(5 * time.Second)
-			}
-			if visit(); i != 5 { // the next poll gets nothing
+		for i := range 14 {
+			visit(time.Second)
+			if i < 4 || i > 10 { // in between, the polls get nothing
 				s.publish(1)
 			}
-			for range pause / 5 {
-				time.Sleep(5 * time.Second)
+			if time.Sleep(period - time.Second); i >= 2 {
 				s.expect(api.CauseHealthy)
 			}
 		}
-		s.expect(api.CauseHealthy, `Its last client "cron"`, "closed its connection")
-		time.Sleep(2 * time.Minute)
+		time.Sleep(period + time.Minute)
+		s.expect(api.CauseNoClient, "closed its connection")
+
+		// A worker that has stayed is missed at once.
+		s.jobsPerSecond = 1
+		visit(2 * time.Minute)
+		s.publish(1)
+		time.Sleep(2 * time.Second)
 		s.expect(api.CauseNoClient, "closed its connection")
 	})
 }

@@ -108,8 +108,7 @@ var causeTests = map[string]func(s *fixture){
 		nc := connect(s.T, s.server, "app")
 		s.answer(nc, "-NAK 1h", s.fetch(nc, 1)...)
 		nc.Close()
-		s.await("the client has left", func(x *api.ConsumerExplanation) bool { return strings.Contains(x.Text, "closed its connection") })
-		s.explain(api.CauseHealthy, "1 message waits")
+		s.expect(api.CauseNoClient, "1 message waits")
 	},
 	"absurd_ack": func(s *fixture) {
 		s.consume(`,"backoff":[60000000000],"max_deliver":5`)
@@ -229,7 +228,7 @@ var causeTests = map[string]func(s *fixture){
 		s.publish("new", 3, 1)
 		s.explain(api.CauseHealthy, "3 messages wait", "Nobody has pulled since it was created")
 		nc := connect(s.T, s.server, "app")
-		s.fetch(nc, 1)
+		s.answer(nc, "+ACK", s.fetch(nc, 1)...)
 		nc.Close()
 		s.expect(api.CauseNoClient, "2 messages wait", "nobody has pulled for", "closed its connection")
 	},

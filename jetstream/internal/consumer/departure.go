@@ -72,14 +72,6 @@ func (c *Consumer) haveClientsLeft(silence time.Duration) (isSilent bool) {
 	return isSilent
 }
 
-// hasLeftInOrder reports whether the last client has disconnected by itself, and has left no message without an answer. A cron job
-// does that after each run, so only a long silence shows that it is missing. [I-16]
-func (c *Consumer) hasLeftInOrder(f *diagnosis.Facts) bool {
-	d := c.findDeparture(c.holders.last)
-	hasTimedOut := f.Due > 0 && f.LastTimeout.After(f.LastDelivery)
-	return (d == nil || !d.Why.IsByServer()) && f.Abandoned == 0 && !hasTimedOut
-}
-
 // addDeparture adds how the last client has gone, and whether it is refused. If that is unknown, it adds the client of the account
 // that this server has last closed or refused, preferably a namesake of one that has had a message.
 func (c *Consumer) addDeparture(f *diagnosis.Facts, showsClients bool) {

@@ -32,6 +32,7 @@ func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
 		LastFlowResponseTime: e.lastFlowResponseTime, LastHandlingTime: e.lastHandlingTime,
 		RemovesConsumed: c.stream.Config().Retention != api.LimitsRetention, Progress: e.progress.EndingWith(c.takeSample()),
 	}
+	f.HasClientLeft = c.haveClientsLeft(f.Silence.Client) && !c.doClientsComeAndGo()
 	// This spares most consumers that have caught up the search, which passes over the subjects whose messages have expired.
 	isLastDeliveryStored := e.hasDelivered && e.lastFirstDelivery != 0 && st.Delivered.Stream >= msgs.FirstSeq && msgs.Deleted == 0
 	f.MatchesNothing = f.MayMatchNothing() && !isLastDeliveryStored && !c.matchesStoredMessage()
@@ -40,7 +41,6 @@ func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
 		f.FlowRequested = f.Now.Add(time.Duration(p.flowRequestedAt - c.env.Clock.Real.Now()))
 	}
 	c.addPendingFacts(f)
-	f.IsClientLost = c.haveClientsLeft(f.Silence.Client) && !c.hasLeftInOrder(f)
 	c.addGivenUp(f)
 	c.addTroubles(f, showsClients)
 	c.addMissingSubscriber(f, showsClients)
@@ -135,7 +135,7 @@ func (q *pullQueue) areHeldByPriority(c *Consumer) bool {
 
 // addPendingFacts adds the facts about the oldest unacknowledged messages.
 func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
-	inspected, isSilentSince := 0, false
+	inspected, numAbandoned, isSilentSince := 0, 0, false
 	c.state.State().EachPending(func(p store.Pending) bool {
 		deliveries := c.countDeliveries(p.StreamSeq)
 		failures, isDelayed := deliveries-1, c.evidence.isDelayedByNak(p.StreamSeq, deliveries)
@@ -149,7 +149,7 @@ func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
 			if d := c.findDeparture(c.holders.find(p.StreamSeq).holder); d == nil {
 				f.IsWorkedOn = true
 			} else {
-				f.Abandoned, isSilentSince = f.Abandoned+1, isSilentSince || isSinceSilence(d, f.Silence.Progress)
+				numAbandoned, isSilentSince = numAbandoned+1, isSilentSince || isSinceSilence(d, f.Silence.Progress)
 			}
 		}
 		if p.StreamSeq > c.activity.deliveredAtAck && (isDelayed || failures >= diagnosis.MinFailures) {
@@ -163,7 +163,7 @@ func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
 		inspected++
 		return inspected < maxInspectedPending
 	})
-	f.AreHoldersGone = f.Abandoned == inspected && isSilentSince
+	f.AreHoldersGone = numAbandoned == inspected && isSilentSince
 	if f.Unacked > inspected {
 		f.Due = max(f.Due, min(len(c.redelivery.queued), f.Unacked))
 	}

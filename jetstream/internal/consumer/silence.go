@@ -15,6 +15,9 @@ type activity struct {
 	firstFailure              int64
 	hasFailed                 bool // firstFailure is set
 	rhythm                    diagnosis.Rhythm
+	// numReturns counts the brief visits in a row that have followed a client's departure. The last began at lastReturn.
+	numReturns int
+	lastReturn int64
 	// deliveredAtAck is the last sequence that had been delivered when a message was last acknowledged.
 	deliveredAtAck uint64
 }
@@ -31,8 +34,29 @@ func (c *Consumer) beginActivity() {
 // recordSignOfLife is called when a client pulls or answers.
 func (c *Consumer) recordSignOfLife() {
 	a, now := &c.activity, c.env.Clock.Real.Now()
-	a.rhythm.Record(now, time.Duration(now-a.client))
+	gap := time.Duration(now - a.client)
+	a.rhythm.Record(now, gap)
+	if gap >= departureSlack && c.findDeparture(c.holders.last) != nil {
+		if !a.isVisitBrief() {
+			a.numReturns = 0
+		}
+		a.numReturns, a.lastReturn = min(a.numReturns+1, minReturns), now
+	}
 	a.client = now
+}
+
+// minReturns is the number of returns from which they are a habit. One may be a restart.
+const minReturns = 2
+
+func (a *activity) isVisitBrief() bool {
+	return time.Duration(a.client-a.lastReturn) < diagnosis.MinSilenceThreshold
+}
+
+// doClientsComeAndGo reports whether the last client has left of its own accord after a brief visit, like those before it. A cron
+// job does that, so only a long silence shows that it is missing.
+func (c *Consumer) doClientsComeAndGo() bool {
+	d := c.findDeparture(c.holders.last)
+	return d != nil && !d.Why.IsByServer() && c.activity.numReturns >= minReturns && c.activity.isVisitBrief()
 }
 
 // recordProgress is called when a client has finished a message, or reports that it works on one.
