@@ -83,7 +83,7 @@ func removeHidden(a *drops.Answer, admit func(*drops.Entry) bool) {
 func (v *Viewer) Admit(e *drops.Entry, q *drops.Query) bool {
 	if !v.maySeeSubject(e.Subject) || !v.maySeeSubject(e.StoredSubject) || !v.mayReadStream(e) {
 		// What remains is the state of a message, for those who could ask its stream about it.
-		if q.Seq == 0 || e.IsLateAck() || !v.mayRequest(e.Domain, api.FindPrefix+e.Stream) {
+		if q.Seq == 0 || !v.mayRequest(e.Domain, api.FindPrefix+e.Stream) {
 			return false
 		}
 		removeContent(e)
@@ -101,7 +101,10 @@ func (v *Viewer) Admit(e *drops.Entry, q *drops.Query) bool {
 // removeContent leaves of e only what a viewer sees who may not read the message. A consumer would reveal the subject by its filter,
 // and a delivery's receiver would reveal the consumer.
 func removeContent(e *drops.Entry) {
-	e.Record = drops.Record{Time: e.Time, Messages: e.Messages, Stream: e.Stream, Seq: e.Seq, To: &drops.Party{Kind: "Stream", Name: e.Stream}}
+	e.Record = drops.Record{
+		Time: e.Time, Messages: e.Messages, Stream: e.Stream, Seq: e.Seq, Detail: e.Detail, To: &drops.Party{Kind: "Stream", Name: e.Stream},
+	}
+	removeDetail(e)
 }
 
 // removeDetail removes the detail, which may quote a header or a rule. That of a late acknowledgement is all that tells it from a drop.

@@ -60,8 +60,8 @@ func (s *Search) checkAccount(ctx context.Context) {
 	}
 }
 
-// resolveGivenUp tells from the records how a settled message has ended, because the history outlasts a leader's term. It then
-// removes the records of late acknowledgements, which are no drops. r.Drops must have the newest first. [I-21]
+// resolveGivenUp tells from the records how a settled message has ended, because the history outlasts a leader's term. r.Drops must
+// have the newest first. [I-21]
 func (r *Result) resolveGivenUp() {
 	for _, d := range r.Drops {
 		if d.Reason != drops.MaxDeliveries.String() {
@@ -79,7 +79,27 @@ func (r *Result) resolveGivenUp() {
 			}
 		}
 	}
-	r.Drops = slices.DeleteFunc(r.Drops, func(d drops.Entry) bool { return d.IsLateAck() })
+}
+
+// removeLateAcks removes the records of late acknowledgements, which are no drops, and for each the drop that it takes back. It counts
+// them, because a user who may not read the message is not told their consumers. r.Drops must have the newest first. [I-21]
+func (r *Result) removeLateAcks() {
+	type delivery struct {
+		position
+		consumer string
+	}
+	lateAcks, kept := make(map[delivery]int), r.Drops[:0]
+	for _, d := range r.Drops {
+		switch key := (delivery{position{d.Stream, d.Seq}, d.Consumer}); {
+		case d.IsLateAck():
+			lateAcks[key]++
+		case d.Reason == drops.MaxDeliveries.String() && lateAcks[key] > 0:
+			lateAcks[key]--
+		default:
+			kept = append(kept, d)
+		}
+	}
+	r.Drops = kept
 }
 
 // isAboutOtherStream reports whether a drop concerns a stream that the query excludes, or another stream of the same name. A

@@ -145,6 +145,7 @@ func (s *Search) Run(ctx context.Context) *Result {
 	s.checkAccount(ctx)
 	s.result.finish()
 	s.result.resolveGivenUp()
+	s.result.removeLateAcks()
 	s.findCauses(ctx)
 	return &s.result
 }

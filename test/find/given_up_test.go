@@ -41,6 +41,39 @@ func TestGivenUpUnderEarlierLeader(t *testing.T) {
 	s.expectCause(t, 1, "m", "  purged      given up at ")
 }
 
+// A late acknowledgement takes back the drop of its own consumer and no other, also for a user who is not told the consumers. [I-21]
+func TestLateAckIsNoLossForAnyUser(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 1, "")
+	stream := s.createStream(t, jetstream.StreamConfig{Name: "SECRET", Retention: jetstream.InterestPolicy})
+	var consumers []jetstream.Consumer
+	for _, name := range []string{"a", "b"} {
+		consumers = append(consumers, createConsumer(t, stream, jetstream.ConsumerConfig{Durable: name, FilterSubject: "SECRET.hidden", MaxDeliver: 1}))
+	}
+	s.publish(t, "SECRET.hidden", "m")
+	var givenUp []jetstream.Msg
+	for _, c := range consumers {
+		m := next(t, c)
+		harness.Request(t, s.js.Conn(), m.Reply(), "-NAK")
+		awaitConsumer(t, c, func(i *jetstream.ConsumerInfo) bool { return i.NumAckPending == 0 })
+		givenUp = append(givenUp, m)
+	}
+	expectDrops := func(want int) {
+		t.Helper()
+		for _, args := range [][]string{{"m"}, as("blind", "--stream", "SECRET", "--seq", "1")} {
+			if a := s.find(t, want, args...); len(a.Drops) != want {
+				t.Errorf("%s: want %d drops, got %+v", args, want, a.Drops)
+			}
+		}
+	}
+	check(t, givenUp[0].DoubleAck(t.Context()))
+	expectDrops(1)
+	check(t, givenUp[1].DoubleAck(t.Context()))
+	expectDrops(0)
+	s.replaceLeader(t, "SECRET")
+	expectDrops(0)
+}
+
 // A new leader knows neither why a message is gone nor whether a delivery was acknowledged. The text allows for a purge after the
 // delivery, and does not blame the stream's limits. [I-1] [I-21] [I-22]
 func TestPurgedUnderEarlierLeader(t *testing.T) {
