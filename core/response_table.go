@@ -229,10 +229,11 @@ func (t *responseTable) measuredRequestsOf(requester *Account) map[token.Token][
 // last response: the single response of an ordinary service, or the empty message without headers that ends a streamed
 // or chunked response.
 func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte) (im *ServiceImport, reply []byte, extras *responseExtras) {
+	now := p.now().Sub(t.created)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.findLocked(id)
-	if r == nil {
+	if r == nil || r.expires <= now { // the timer that removes an expired entry may be late
 		return nil, dst, nil
 	}
 	im, extras = r.viaImport, r.extras
@@ -242,7 +243,7 @@ func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte)
 	case im.Export.Response == ResponseSingle || m.Size() == 0:
 		t.removeLocked(r)
 	default:
-		r.expires = p.now().Sub(t.created) + im.Export.responseThreshold()
+		r.expires = now + im.Export.responseThreshold()
 	}
 	return im, reply, extras
 }

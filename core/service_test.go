@@ -142,6 +142,21 @@ func TestServiceThreshold(t *testing.T) {
 	})
 }
 
+// A response after the threshold is dropped, however late the timer is.
+func TestServiceThresholdNeedsNoTimer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t)
+		b.importService("svc", "", &Export{ResponseThreshold: time.Second})
+		svc, asker := b.join(KindClient, "EXP"), b.join(KindClient, "IMP")
+		svc.sub("svc 1")
+		reply, _ := asker.sendRequest(svc, "svc", "inbox")
+		svc.Account().responseTable().stop()
+		advanceClock(1100 * time.Millisecond)
+		svc.pub(reply, "late")
+		asker.expectReceived()
+	})
+}
+
 // A JetStream ack subject is kept as the reply subject across the import. A Nats-Request-Info header that the client
 // has set is overwritten.
 func TestServiceHeaders(t *testing.T) {
