@@ -93,8 +93,10 @@ func (l *lane) advanceHead(c *call, now time.Time) {
 	v, waited := l.latestView(c, now), l.waited(c, now)
 	isAdopted := c.adopt(&v, waited)
 	mustCheck := c.isPending() && (!isAdopted || l.volunteer == "" || l.volunteer == c.server)
+	// If only the stream's Raft group is new, the meta group tells nothing about the request. Its executor may be scaling the stream.
+	maySettle := waited >= maxSettleWait && !v.HasSameStream(&c.view)
 	switch {
-	case !isAdopted && (!c.isPending() || waited >= maxSettleWait):
+	case !isAdopted && (!c.isPending() || maySettle):
 		l.giveUp(c, v, true)
 	case waited >= maxWait, waited >= maxSearch && !c.isPending():
 		l.giveUp(c, v, false)

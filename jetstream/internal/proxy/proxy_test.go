@@ -77,6 +77,7 @@ func (s *stage) setView(v View) { s.locked(func() { s.view = v }) }
 var (
 	replicated   = View{MetaIndex: 1, StreamID: "1", IsLive: true, Group: "G", Servers: []string{"A", "B"}}
 	unreplicated = View{MetaIndex: 1, StreamID: "1", IsLive: true, Servers: []string{"A"}}
+	scaledUp     = View{MetaIndex: 2, StreamID: "1", IsLive: true, Group: "G", Servers: []string{"A", "B"}}
 	recreated    = View{MetaIndex: 3, StreamID: "2", PreviousID: "1", IsLive: true, Group: "H", Servers: []string{"A", "B"}}
 )
 
@@ -148,6 +149,22 @@ func TestProxy(t *testing.T) {
 			s.volunteer("A", 11, Responsible)
 			s.reply("A", 11, 2, Succeeded, "done")
 		}, 2, []string{"done"}},
+		"a slow change that gives its stream a Raft group gets its response": {Change, unreplicated, func(s *stage) {
+			s.setView(scaledUp)
+			time.Sleep(2 * maxSettleWait)
+			s.reply("A", 10, 1, Succeeded, "scaled")
+		}, 1, []string{"scaled"}},
+		"one that has waited behind it is sent again": {Change, unreplicated, func(s *stage) {
+			s.setView(scaledUp)
+			time.Sleep(maxSettleWait + busyCheckInterval)
+			s.reply("A", 10, 1, Refused, "")
+			s.volunteer("A", 10, Responsible)
+			s.reply("A", 10, 2, Succeeded, "done")
+		}, 2, []string{"done"}},
+		"but not if its server is gone": {Change, unreplicated, func(s *stage) {
+			s.setView(scaledUp)
+			s.locked(func() { s.absent = "A" })
+		}, 1, []string{"given up"}},
 		"a fresh delete turns to the newer stream": {Delete, replicated, func(s *stage) {
 			s.setView(recreated)
 			s.reply("A", 10, 1, Refused, "")
