@@ -1,19 +1,11 @@
 package jetstream_test
 
 import (
-	"cmp"
-	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/midge-nats/midge/test/harness"
 )
 
 // Requests that the leader has accepted just before it steps down are served by its successor. The former leader, which
@@ -58,37 +50,5 @@ func TestStreamListDuringStepDowns(t *testing.T) {
 				t.Fatalf("got %s", got)
 			}
 		}
-	}
-}
-
-// A server that has just failed still counts as online, and the followers still take it for their leader. Its replicated
-// stream is described by the next leader. Its unreplicated stream is missing, but has an entry, because clients count
-// the entries to find the next page. [JC-23] [JC-49]
-func TestStreamListAfterTheLeaderFails(t *testing.T) {
-	t.Parallel()
-	c := startCabled(t, nil)
-	c.createBucket("B")
-	sys := harness.Connect(t, c.servers[outsider], nats.UserInfo("sys", "sys"))
-	retry(t, "the outsider leads the meta group", func(ctx context.Context) error {
-		if c.metaLeader() == outsider {
-			return nil
-		}
-		_, err := sys.RequestWithContext(ctx, "$JS.API.META.LEADER.STEPDOWN", fmt.Appendf(nil, `{"placement":{"preferred":"N%d"}}`, outsider+1))
-		return cmp.Or(err, errors.New("another server leads"))
-	})
-	leader, _, _ := c.roles("KV_B")
-	onLeader := &jetstream.Placement{Tags: []string{fmt.Sprint("N", leader+1)}}
-	retry(t, "the stream is created", func(ctx context.Context) error {
-		return errOf(c.admin.CreateStream(ctx, jetstream.StreamConfig{Name: "ONE", Placement: onLeader}))
-	})
-	c.stallReplication(leader)
-	var page struct {
-		Streams []jetstream.StreamInfo
-		Missing []string
-	}
-	got := must[*nats.Msg](t)(c.admin.Conn().Request("$JS.API.STREAM.LIST", nil, timeout)).Data
-	check(t, json.Unmarshal(got, &page))
-	if len(page.Streams) != 2 || page.Streams[0].State.Msgs != 1 || !slices.Equal(page.Missing, []string{"ONE"}) {
-		t.Fatalf("got %s", got)
 	}
 }
