@@ -27,6 +27,10 @@ type jsCluster struct {
 	alone              bool   // servers without cluster
 	numInSecondCluster int    // how many of the servers are in another cluster
 	gateway            string // gateway address of the first server
+
+	// isBusy is set while clients write without a pause. A healthy follower may then never be current, so the waits for
+	// replicas accept one that lags.
+	isBusy bool
 }
 
 func (s *jsCluster) config(i int) string {

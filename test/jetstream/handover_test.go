@@ -77,6 +77,7 @@ func TestPlannedChangesGoUnnoticed(t *testing.T) {
 			var workers sync.WaitGroup
 			defer workers.Wait()
 			defer stop()
+			s.isBusy = true
 			for i, nc := range s.conns {
 				name := fmt.Sprint("W", i)
 				s.expectCode(nc, "CONSUMER.CREATE.S."+name, consumerRequest(name, "work."+name), 0)

@@ -34,7 +34,7 @@ func (s *jsCluster) leaderOf(name string, replicas int) (leader int) {
 			c := st.CachedInfo().Cluster
 			current := 1
 			for _, r := range c.Replicas {
-				if r.Current {
+				if r.Current || (s.isBusy && !r.Offline) {
 					current++
 				}
 			}

@@ -67,7 +67,7 @@ func (s *jsCluster) awaitPeers(name string, replicas int, not ...string) (server
 		c := a.Cluster
 		servers = []string{c.Leader}
 		for _, r := range c.Replicas {
-			if r.Current {
+			if r.Current || (s.isBusy && !r.Offline && !r.Pending) {
 				servers = append(servers, r.Name)
 			}
 		}
