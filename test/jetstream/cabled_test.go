@@ -118,6 +118,19 @@ func retry(t *testing.T, what string, f func(ctx context.Context) error) {
 	})
 }
 
+// createStream creates a stream, however many attempts that takes.
+func (c *cabledCluster) createStream(config jetstream.StreamConfig) (info *jetstream.StreamInfo) {
+	c.t.Helper()
+	retry(c.t, config.Name+" is created", func(ctx context.Context) error {
+		s, err := c.admin.CreateStream(ctx, config)
+		if err == nil {
+			info = s.CachedInfo()
+		}
+		return err
+	})
+	return info
+}
+
 // createBucket makes a bucket with three replicas, in which key k is "old" on each.
 func (c *cabledCluster) createBucket(name string) jetstream.KeyValue {
 	c.t.Helper()

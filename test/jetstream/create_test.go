@@ -116,14 +116,7 @@ func TestCreateIsOvertakenByItsRepetition(t *testing.T) {
 	nc := c.connect(outsider).Conn()
 	responses := harness.Subscribe(t, nc, nats.NewInbox())
 	check(t, nc.PublishRequest(api.Prefix+"STREAM.CREATE.S", responses.Subject, must[[]byte](t)(json.Marshal(config))))
-	var server string
-	retry(t, "the stream is created", func(ctx context.Context) error {
-		s, err := c.admin.CreateStream(ctx, config)
-		if err == nil {
-			server = s.CachedInfo().Cluster.Leader
-		}
-		return err
-	})
+	server := c.createStream(config).Cluster.Leader
 	if server == "N1" {
 		t.Fatal("the first create was not delayed")
 	}
@@ -161,7 +154,8 @@ func (c *cabledCluster) awaitNames(want int) {
 }
 
 // The server that creates a stream falls silent after the assignment. The client is never told that the stream is offline. It is
-// told to try again, unless the stream is withdrawn in time for the proxy to create it elsewhere. [JC-30]
+// told to try again, unless the stream is withdrawn in time for the proxy to create it elsewhere. Either way, the return of the
+// silent server leaves one stream, with all that was acknowledged. [JC-30]
 func TestCreateWhoseServerFallsSilent(t *testing.T) {
 	t.Parallel()
 	for replicas, storage := range map[int]jetstream.StorageType{1: jetstream.MemoryStorage, 3: jetstream.FileStorage} {
@@ -170,12 +164,39 @@ func TestCreateWhoseServerFallsSilent(t *testing.T) {
 			c := startCabled(t, nil)
 			c.leadMeta(outsider)
 			c.cables[[2]int{outsider, 0}].StallOnText(`"body":null`) // N1 is the first by name, and is chosen
-			response := c.sendCreate(outsider, jetstream.StreamConfig{Name: "S", Replicas: replicas, Storage: storage, Placement: onReplicas})
+			config := jetstream.StreamConfig{Name: "S", Replicas: replicas, Storage: storage, Placement: onReplicas}
+			response := c.sendCreate(outsider, config)
 			c.awaitNames(1)
 			c.stallReplication(0)
-			if a := response(); a.Error != nil && a.code() != 10008 {
-				t.Fatalf("the create gets %+v", a.Error)
+			var numStored uint64
+			store := func() {
+				numStored++
+				retry(t, "a message is stored", func(ctx context.Context) error {
+					return errOf(c.admin.Publish(ctx, "S", nil, jetstream.WithMsgID(fmt.Sprint(numStored))))
+				})
 			}
+			switch a := response(); {
+			case a.code() == 10008:
+				c.release()
+				c.createStream(config)
+			case a.Error != nil, a.Cluster.Leader == "N1":
+				t.Fatalf("the create gets %+v on %+v", a.Error, a.Cluster)
+			default:
+				store()
+				c.release()
+			}
+			harness.AwaitHealthy(t, c.servers[0])
+			if replicas > 1 {
+				c.roles("S")
+			}
+			store()
+			retry(t, "the stream is described", func(ctx context.Context) error {
+				s, err := c.admin.Stream(ctx, "S")
+				if err == nil && s.CachedInfo().State.Msgs != numStored {
+					t.Errorf("the stream has %d messages, want %d", s.CachedInfo().State.Msgs, numStored)
+				}
+				return err
+			})
 		})
 	}
 }
@@ -201,10 +222,7 @@ func TestAssignmentOfAFailedCreateIsWithdrawn(t *testing.T) {
 			}
 			c.release()
 			c.awaitNames(0)
-			retry(t, "the stream is created", func(ctx context.Context) error {
-				_, err := c.admin.CreateStream(ctx, config)
-				return err
-			})
+			c.createStream(config)
 		})
 	}
 }
@@ -271,14 +289,7 @@ func TestCreateIsPlacedOnASilentServer(t *testing.T) {
 	if check(t, json.Unmarshal(m.Data, &a)); a.Error != nil && a.code() != 10008 {
 		t.Fatalf("the create gets %+v", a.Error)
 	}
-	var placed *jetstream.ClusterInfo
-	retry(t, "the stream is created", func(ctx context.Context) error {
-		s, err := c.admin.CreateStream(ctx, config)
-		if err == nil {
-			placed = s.CachedInfo().Cluster
-		}
-		return err
-	})
+	placed := c.createStream(config).Cluster
 	if len(placed.Replicas) != 1 || placed.Leader == "N2" || placed.Replicas[0].Name == "N2" {
 		t.Errorf("the stream is on %+v, want N1 and N3", placed)
 	}

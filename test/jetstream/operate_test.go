@@ -386,13 +386,7 @@ func TestLameDuckTransfersLeadership(t *testing.T) {
 	sys := s.connectAsSystem(other)
 	elections := harness.Subscribe(t, sys, "$JS.EVENT.ADVISORY.DOMAIN.LEADER_ELECTED")
 	harness.AwaitDelivery(t, s.connectAsSystem((other+1)%3), sys, "probe")
-	s.request(s.conns[other], "STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":%q}}`, duck)) // a no-op if that server already leads
-	s.await(duck+" leads", func() error {
-		if on := s.awaitPeers("S", 3); on[0] != duck {
-			return errors.New(on[0] + " does")
-		}
-		return nil
-	})
+	s.moveLeaderTo("S", indexOf(duck))
 
 	s.servers[indexOf(duck)].LameDuck(t)
 	var elected struct{ Leader, Cluster string }

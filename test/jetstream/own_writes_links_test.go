@@ -69,9 +69,9 @@ func TestOwnWritesAndMirrors(t *testing.T) {
 	t.Parallel()
 	c := startCabled(t, nil)
 	c.createBucket("B")
-	must[jetstream.Stream](t)(c.admin.CreateStream(t.Context(), jetstream.StreamConfig{
+	c.createStream(jetstream.StreamConfig{
 		Name: "M", Mirror: &jetstream.StreamSource{Name: "KV_B"}, Replicas: 3, Placement: onReplicas, AllowDirect: true, MirrorDirect: true,
-	}))
+	})
 	harness.WaitUntil(t, "the mirror has the key", func() bool { return c.lastSeqOn(0, "M") == 1 })
 	var leader, mirror int
 	harness.WaitUpTo(t, timeout, "the two streams have different leaders", func() bool {

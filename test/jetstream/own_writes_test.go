@@ -53,7 +53,7 @@ func TestOwnWritesOfEveryKind(t *testing.T) {
 	for i := range configs {
 		cfg := &configs[i]
 		cfg.Subjects, cfg.Replicas, cfg.AllowDirect, cfg.Placement = []string{cfg.Name + ".*"}, 3, true, onReplicas
-		must[jetstream.Stream](t)(c.admin.CreateStream(ctx, *cfg))
+		c.createStream(*cfg)
 	}
 	for _, subject := range []string{"S.deleted", "S.purged", "S.limited", "S.last", "QUEUE.job"} {
 		put(t, c.admin.Conn(), subject, "old")
@@ -340,7 +340,9 @@ func TestOwnWritesWhileReplicasChange(t *testing.T) {
 		func() { s.scale(config, 1) },
 	} {
 		step()
-		goal := seen.Load() + 100
-		harness.WaitUpTo(t, timeout, "the client continues", func() bool { return seen.Load() >= goal || t.Failed() })
+		for goal := seen.Load() + 100; seen.Load() < goal && !t.Failed(); {
+			last := seen.Load()
+			harness.WaitUpTo(t, timeout, "the client continues", func() bool { return seen.Load() > last || t.Failed() })
+		}
 	}
 }

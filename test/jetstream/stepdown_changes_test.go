@@ -23,10 +23,7 @@ func TestPipelinedRequestsDuringStepDown(t *testing.T) {
 	const numRequests = 5
 	c := startCabled(t, nil)
 	cfg := jetstream.StreamConfig{Name: "S", Replicas: 3, Placement: onReplicas}
-	retry(t, "the stream is created", func(ctx context.Context) error {
-		_, err := c.admin.CreateStream(ctx, cfg)
-		return err
-	})
+	c.createStream(cfg)
 	for range numRequests {
 		must[*jetstream.PubAck](t)(c.admin.Publish(t.Context(), "S", nil))
 	}
@@ -89,9 +86,7 @@ func TestRequestHasOneExecutorOnEveryPath(t *testing.T) {
 		{"GATEWAY", "$JS.API.", connectAsA(t, far).Conn()},
 		{"LEAFNODE", "$JS.D.API.", harness.Connect(t, leaf)},
 	} {
-		retry(t, path.stream+" is created", func(ctx context.Context) error {
-			return errOf(c.admin.CreateStream(ctx, jetstream.StreamConfig{Name: path.stream, Replicas: 3, Placement: onReplicas}))
-		})
+		c.createStream(jetstream.StreamConfig{Name: path.stream, Replicas: 3, Placement: onReplicas})
 		names := path.prefix + "CONSUMER.NAMES." + path.stream
 		retry(t, path.stream+" is reached", func(ctx context.Context) error { return errOf(path.nc.RequestWithContext(ctx, names, nil)) })
 		// Each execution of this request creates another consumer.
