@@ -122,7 +122,7 @@ var graph = []layer{
 	},
 	{
 		packages: js("catalog"),
-		mayImport: slices.Concat(helpers, js("cluster", "meta", "migrate", "raft", "reconcile", "replica", "rpc", "stream"), storagePackages,
+		mayImport: slices.Concat(helpers, js("clock", "cluster", "meta", "migrate", "raft", "reconcile", "replica", "rpc", "stream"), storagePackages,
 			[]string{"core", "internal/pubsub/subject"}),
 	},
 	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/diagnosis/...", "internal/disclosure", "internal/pubsub/...", "jetstream/...")},

@@ -73,10 +73,8 @@ func (ch *Change) Create(cfg *api.StreamConfig, servers []string, pre meta.Assig
 func (ch *Change) openNew(cfg *api.StreamConfig, from origin) (*stream.Stream, error) {
 	// A restored stream is scaled up afterwards.
 	sp := spec{config: cfg, created: time.Now().UTC(), origin: from, isReplica: cfg.Replicas > 1 && from == fromNothing}
-	// The new stream must be younger than a deleted one of the same name, whose server's clock may have been ahead. Direct gets
-	// compare creation times to tell which of the two is newer (see core.StreamPosition). [JC-83]
-	if old := ch.assignment(); old != nil && !sp.created.After(old.Created) {
-		sp.created = old.Created.Add(time.Nanosecond)
+	if ch.cl != nil {
+		sp.created = ch.cl.Assignments.ChooseCreationTime(ch.key, sp.created)
 	}
 	if cfg.Storage == api.FileStorage || cfg.Replicas > 1 {
 		err := ch.srv.opt.CheckSpace(cfg.Replicas > 1)

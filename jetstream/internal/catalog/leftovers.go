@@ -58,7 +58,9 @@ func (p *pass) findLeftoverDirs(ch *Change, want *meta.Assignment) (list []layou
 		p.quarantinedDirs = new(layout.ListQuarantined(fs, root, p.account))
 	}
 	for _, q := range *p.quarantinedDirs {
-		isPurged := want.IsAccountPurge() && q.Since.Before(want.Deleted)
+		// The purge's time may be from a clock that was ahead, so it alone does not show that the directory is older. [J-171]
+		isPurged := want.IsAccountPurge() && q.Since.Before(want.Deleted) &&
+			p.srv.cluster.Load().Assignments.WasAccountPurgedSince(p.account, q.Created)
 		if isPurged || (q.ID != "" && want.ShowsStreamDeleted(q.ID)) {
 			list = append(list, q.StoredStream)
 		}

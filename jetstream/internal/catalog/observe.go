@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/cluster"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
@@ -134,7 +135,7 @@ func (c *Catalog) DescribeMembershipDiff(want *meta.Assignment, others []raft.Pr
 	return reconcile.DescribeMembershipDiff(want.Members, members, func(server string) string { return st.MissingReplicaReason(server, k) })
 }
 
-// hasMessagesAfterDeletion reports whether an unreplicated stream stored messages on disk after it was deleted. The
+// hasMessagesAfterDeletion reports whether an unreplicated stream may have stored messages on disk after it was deleted. The
 // result is always false for a mirror, because a mirror has no messages of its own. It is also false after an account
 // purge, because a purge must leave nothing behind.
 func (ch *Change) hasMessagesAfterDeletion(s *stream.Stream, want *meta.Assignment) bool {
@@ -145,8 +146,10 @@ func (ch *Change) hasMessagesAfterDeletion(s *stream.Stream, want *meta.Assignme
 	if s.Dir == "" || s.Config().Mirror != nil || ch.cl.Assignments.WasAccountPurgedSince(ch.key.Account, s.Created) {
 		return false
 	}
-	st := s.Messages.State()
-	return st.Messages > 0 && st.LastTime.After(want.DeletionTime(id))
+	// A deletion that lies in this server's future cannot be compared with its timestamps, so any message may be later. [J-171]
+	st, deletedAt := s.Messages.State(), want.DeletionTime(id)
+	isFuture := deletedAt.UnixNano() > ch.c.env.Wall(time.Now())+int64(clock.Tolerance)
+	return st.Messages > 0 && (isFuture || st.LastTime.After(deletedAt))
 }
 
 // isDueToReopen reports whether a replica has failed, and ReopenInterval has passed since the failure.

@@ -51,10 +51,23 @@ func (a *Assignment) DeletionTime(id string) time.Time {
 	return a.Created
 }
 
-// WasAccountPurgedSince reports whether an account was purged after the given time.
-func (as *Assignments) WasAccountPurgedSince(account string, t time.Time) bool {
+// WasAccountPurgedSince reports whether an account was purged after the creation of a stream, which has the given creation time.
+func (as *Assignments) WasAccountPurgedSince(account string, created time.Time) bool {
 	a := as.Get(account, purgeName)
-	return a != nil && a.Deleted.After(t)
+	return a != nil && !created.After(a.purgedUpTo())
+}
+
+// ChooseCreationTime returns the creation time for a new stream. That is now, unless a deleted stream of the same name or a purge of
+// the account has a later time, from a clock that was ahead. Creation times thus tell which came first, whatever the clocks say.
+// Direct gets rely on that too (see core.StreamPosition). [JC-83] [J-171]
+func (as *Assignments) ChooseCreationTime(k Key, now time.Time) time.Time {
+	if old := as.Get(k.Account, k.Stream); old != nil && !now.After(old.Created) {
+		now = old.Created.Add(time.Nanosecond)
+	}
+	if purge := as.Get(k.Account, purgeName); purge != nil && !now.After(purge.purgedUpTo()) {
+		now = purge.purgedUpTo().Add(time.Nanosecond)
+	}
+	return now
 }
 
 // Apply records a committed change.

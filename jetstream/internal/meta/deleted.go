@@ -56,10 +56,24 @@ func (rec *Record) IsReplicaObsolete(group, server string) bool {
 const purgeName = "account/purged"
 
 // IsAccountPurge reports whether the record is the tombstone of an account's purge. In such a record, the field Deleted
-// holds the time of the purge.
+// holds the time of the purge, and Created the latest creation time of the account's streams until then, if it is known.
 func (rec *Record) IsAccountPurge() bool { return rec.ID == purgeName }
+
+// purgedUpTo returns the latest creation time that a stream from before an account's purge can have.
+func (rec *Record) purgedUpTo() time.Time {
+	if rec.Created.After(rec.Deleted) {
+		return rec.Created
+	}
+	return rec.Deleted
+}
 
 // RecordAccountPurge records that an account was purged. Only the leader may call it.
 func (sm *StateMachine) RecordAccountPurge(account string) error {
-	return sm.Put(Key{account, purgeName}, &Record{ID: purgeName, Deleted: time.Now().UTC()})
+	purge := &Record{ID: purgeName, Deleted: time.Now().UTC()}
+	for k, rec := range sm.records {
+		if k.Account == account && rec.Created.After(purge.Created) {
+			purge.Created = rec.Created
+		}
+	}
+	return sm.Put(Key{account, purgeName}, purge)
 }

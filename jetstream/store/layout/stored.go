@@ -55,7 +55,8 @@ func ReadStoredStream(fs vfs.FS, dir, account string) (s StoredStream, ok bool) 
 // QuarantinedStream describes a quarantined stream directory. Name and ID are "" if its metadata cannot be read.
 type QuarantinedStream struct {
 	StoredStream
-	Since time.Time // when the directory was quarantined
+	Since   time.Time // when the directory was quarantined
+	Created time.Time // the stream's creation time, or zero if its metadata cannot be read
 }
 
 // ListQuarantined returns an account's quarantined stream directories. It recognizes them by the names that
@@ -68,12 +69,12 @@ func ListQuarantined(fs vfs.FS, root, account string) (list []QuarantinedStream)
 			continue
 		}
 		nanos, err := strconv.ParseInt(stamp, 36, 64)
-		a := QuarantinedStream{StoredStream{Dir: path.Join(dir, name)}, time.Unix(0, nanos)}
+		a := QuarantinedStream{StoredStream: StoredStream{Dir: path.Join(dir, name)}, Since: time.Unix(0, nanos)}
 		if err != nil || ClassifyDir(fs, a.Dir) != HoldsStream {
 			continue
 		}
 		if m, _, err := ReadStreamFile(fs, a.Dir); err == nil {
-			a.Name, a.ID = m.Name, StreamID(account, m.Name, m.Created)
+			a.Name, a.ID, a.Created = m.Name, StreamID(account, m.Name, m.Created), m.Created
 		}
 		list = append(list, a)
 	}
