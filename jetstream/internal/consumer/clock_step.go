@@ -13,10 +13,9 @@ import (
 // maxStepForEvidence is the largest step of the clock after which the times in a consumer's evidence still support a diagnosis.
 const maxStepForEvidence = 5 * time.Second
 
-// FollowClockStep keeps the consumer's waits at their lengths after a step of the wall clock, and its pause at its end. It moves
-// at most limit deliveries, and returns how many.
-func (c *Consumer) FollowClockStep(step time.Duration, limit int) (moved int) {
-	moved = c.shiftAckWaits(step, limit)
+// FollowClockStep keeps the consumer's waits at their lengths after a step of the wall clock, and its pause at its end.
+func (c *Consumer) FollowClockStep(step time.Duration) {
+	c.shiftAckWaits(step)
 	c.replay.prevSentAt += int64(step)
 	if c.replay.dueAt != 0 {
 		c.replay.dueAt += int64(step)
@@ -29,34 +28,31 @@ func (c *Consumer) FollowClockStep(step time.Duration, limit int) (moved int) {
 		c.holders = holders{inboxes: c.holders.inboxes}
 		c.restartEvidence()
 	}
-	return moved
 }
 
-// CorrectAckWaits moves at most limit pending deliveries back if the previous leader's clock was ahead of this one, and returns
-// how many.
-func (c *Consumer) CorrectAckWaits(limit int) (moved int) {
+// CorrectAckWaits moves the pending deliveries back if the previous leader's clock was ahead of this one.
+func (c *Consumer) CorrectAckWaits() {
 	if then := c.state.State().ClockReading; c.env.Clock.IsFuture(then) {
-		return c.shiftAckWaits(time.Duration(c.env.Clock.Now()-then), limit)
+		c.shiftAckWaits(time.Duration(c.env.Clock.Now() - then))
 	}
-	return 0
 }
 
-// shiftAckWaits adds d to the times of at most limit pending deliveries, the oldest first, and returns how many.
-func (c *Consumer) shiftAckWaits(d time.Duration, limit int) (moved int) {
+// shiftAckWaits adds d to the times of the pending deliveries.
+func (c *Consumer) shiftAckWaits(d time.Duration) {
 	st := c.state.State()
 	if st.NumPending() == 0 {
-		return 0
+		return
 	}
 	st.EachPending(func(p store.Pending) bool {
-		if moved == limit {
-			return false
+		at := store.Later(c.deferred.deliveryTime(p), d)
+		if c.stream.HasRoomForChanges() {
+			c.setDeliveryTime(p.StreamSeq, at)
+		} else {
+			c.deferDeliveryTime(p.StreamSeq, at)
 		}
-		c.setDeliveryTime(p.StreamSeq, store.Later(p.Time, d))
-		moved++
 		return true
 	})
 	c.redelivery.queueExpired(c, c.env.Clock.Now())
-	return moved
 }
 
 // setDeliveryTime changes the stored time of a pending delivery. It also stores the time by this clock, so that a later leader

@@ -58,12 +58,13 @@ type Consumer struct {
 	holders   holders
 	incidents *incidents // nil until there is one
 
-	lastDeliveryTime, lastAckTime time.Time    // times of the last delivery and ack; zero if there was none
-	idleTimer                     clock.Timer  // deletes the consumer after its inactive threshold
-	hasExpired                    bool         // idleTimer is deleting the consumer
-	lastUsed                      int64        // real time of last use, Unix nanoseconds
-	pauseTimer                    clock.Timer  // ends a pause
-	readRetryTimer                clock.Timer  // retries delivery after a failed read
+	lastDeliveryTime, lastAckTime time.Time   // times of the last delivery and ack; zero if there was none
+	idleTimer                     clock.Timer // deletes the consumer after its inactive threshold
+	hasExpired                    bool        // idleTimer is deleting the consumer
+	lastUsed                      int64       // real time of last use, Unix nanoseconds
+	pauseTimer                    clock.Timer // ends a pause
+	readRetryTimer                clock.Timer // retries delivery after a failed read
+	deferred                      deferredChanges
 	record                        store.Record // the message that was loaded last
 	subjectBuf, headerBuf         []byte       // reusable buffers for the ack subject and the header block
 }

@@ -101,6 +101,7 @@ func (c *Consumer) startTimersAndSubscribe() error {
 	c.idleTimer.Fire = func(int64) { c.deleteIfIdle() }
 	c.pauseTimer.Fire = func(int64) { c.endPause() }
 	c.backlog.retryTimer.Fire = func(int64) { c.retryBacklogged() }
+	c.deferred.timer.Fire = func(int64) { c.proposeDeferred() }
 	c.readRetryTimer.Fire = func(int64) { c.stream.WakeConsumer(c) }
 	c.outcomes.beginTerm(c)
 	c.beginActivity()
@@ -190,7 +191,7 @@ func (c *Consumer) Close() bool {
 	c.withdrawCount()
 	c.notifyIfLostWithLeader()
 	c.Unsubscribe()
-	for _, t := range []*clock.Timer{&c.idleTimer, &c.pauseTimer, &c.readRetryTimer, &c.backlog.retryTimer} {
+	for _, t := range []*clock.Timer{&c.idleTimer, &c.pauseTimer, &c.readRetryTimer, &c.backlog.retryTimer, &c.deferred.timer} {
 		c.env.Clock.StopTimer(t)
 	}
 	c.redelivery.stop(c)

@@ -77,6 +77,7 @@ func (r *redeliveryState) scheduleScan(c *Consumer, at int64) {
 // postpone reschedules the redelivery of a pending message for the given time. It does so by shifting the stored
 // delivery time, so the change survives a restart.
 func (r *redeliveryState) postpone(c *Consumer, seq uint64, at int64) {
+	delete(c.deferred.giveUps, seq)
 	c.setDeliveryTime(seq, at-int64(c.ackWait(c.countDeliveries(seq))))
 	// Repeated postponements of one message must not fill the heap.
 	if n := len(r.deadlines); n == 0 || n > 2*c.state.State().NumPending() {
@@ -90,7 +91,7 @@ func (r *redeliveryState) postpone(c *Consumer, seq uint64, at int64) {
 // dueAt returns when a pending message is due for redelivery, or 0 if it is never redelivered.
 func (r *redeliveryState) dueAt(c *Consumer, p store.Pending) int64 {
 	if w := c.ackWait(c.countDeliveries(p.StreamSeq)); w > 0 {
-		return store.Later(p.Time, w)
+		return store.Later(c.deferred.deliveryTime(p), w)
 	}
 	return 0
 }
@@ -140,6 +141,9 @@ func (r *redeliveryState) queueExpired(c *Consumer, now int64) {
 // queueAndSetTimer queues the due messages for redelivery, and sets the timer to the earliest remaining deadline.
 func (r *redeliveryState) queueAndSetTimer(c *Consumer, due []uint64) {
 	for _, seq := range due {
+		if _, isDeferred := c.deferred.giveUps[seq]; isDeferred {
+			continue
+		}
 		how := c.findFailureOfDue(seq)
 		if how == failedByTimeout {
 			c.evidence.lastTimeout = c.env.Clock.Now()
@@ -192,6 +196,10 @@ func (r *redeliveryState) applyMaxDeliver(c *Consumer) {
 
 // stopRedelivery stops the redelivery of a message that has reached max_deliver.
 func (c *Consumer) stopRedelivery(seq uint64, how failure) {
+	if !c.stream.HasRoomForChanges() {
+		c.deferGiveUp(seq, how)
+		return
+	}
 	n := c.countDeliveries(seq)
 	// Decide whether to keep the message's delivery count. Interest and work queue streams need it even after a single
 	// delivery: the count marks the message as still needed, so the stream keeps it for dead-letter handlers.

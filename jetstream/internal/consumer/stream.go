@@ -26,6 +26,8 @@ type Stream interface {
 	// Propose applies a change to a consumer's state, and includes the change in the stream's next commit. It returns 1
 	// if the change is an Ack or GiveUp that affected a pending message, and 0 otherwise.
 	Propose(state store.Consumer, ch StateChange) (count uint64)
+	// HasRoomForChanges reports whether the next commit can take more changes that could also wait for a later one.
+	HasRoomForChanges() bool
 	// SyncIfConsumerNameReused is called for a new consumer, which may reuse the name of a deleted consumer. If the deleted
 	// consumer's state may still be on disk, SyncIfConsumerNameReused commits the stream's pending changes and syncs the store.
 	// The new consumer then cannot inherit that state after a crash. hasOldState is true if the caller has seen the old
@@ -159,4 +161,7 @@ func (ch *StateChange) Apply(to store.Consumer) (count uint64) {
 }
 
 // propose applies ch to the consumer's state, and includes it in the stream's next commit; see Stream.Propose.
-func (c *Consumer) propose(ch StateChange) uint64 { return c.stream.Propose(c.state, ch) }
+func (c *Consumer) propose(ch StateChange) uint64 {
+	c.deferred.dropOutdated(&ch)
+	return c.stream.Propose(c.state, ch)
+}

@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"math"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/internal/clock"
@@ -36,9 +35,8 @@ func (s *Stream) followClockStep(step time.Duration) {
 		return
 	}
 	s.shiftExpiryBounds(step)
-	left := s.maxMovedDeliveries()
 	for _, c := range s.consumers {
-		left -= c.FollowClockStep(step, left)
+		c.FollowClockStep(step)
 	}
 	for _, sc := range s.schedules {
 		at := sc.firesAt
@@ -54,21 +52,7 @@ func (s *Stream) followClockStep(step time.Duration) {
 func (s *Stream) correctFutureTimes() {
 	s.dedupe.limitTimes(s.clock.Now())
 	s.resetExpiryBounds()
-	s.correctAckWaits()
-}
-
-func (s *Stream) correctAckWaits() {
-	left := s.maxMovedDeliveries()
 	for _, c := range s.consumers {
-		left -= c.CorrectAckWaits(left)
+		c.CorrectAckWaits()
 	}
-}
-
-// maxMovedDeliveries returns how many pending deliveries may get a new time at once. Each takes about 16 bytes of one Raft entry.
-// The waits of the others change by the step.
-func (s *Stream) maxMovedDeliveries() int {
-	if s.isReplicated() {
-		return 1_000_000
-	}
-	return math.MaxInt
 }

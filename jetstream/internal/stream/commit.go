@@ -85,7 +85,7 @@ func (s *Stream) commitChanges() error {
 	if index != s.index {
 		s.needsLeaderCheck, s.readIndex = false, 0
 	}
-	s.index, s.hasStagedChanges, s.nextTiming = index, false, nil
+	s.index, s.hasStagedChanges, s.numStateChanges, s.nextTiming = index, false, 0, nil
 	if committed {
 		s.committed = s.index
 	}

@@ -243,7 +243,14 @@ func (s *Stream) ConsumerBacklog() (waiting uint64) {
 // Propose implements consumer.Stream.
 func (s *Stream) Propose(state store.Consumer, ch consumer.StateChange) (count uint64) {
 	s.storeForWrite()
+	s.numStateChanges++
+	s.mustCommit = s.mustCommit || !s.HasRoomForChanges()
 	return ch.Apply(state)
+}
+
+// HasRoomForChanges implements consumer.Stream.
+func (s *Stream) HasRoomForChanges() bool {
+	return s.numStateChanges < maxStateChanges || !s.isReplicated()
 }
 
 // ConfirmAck implements consumer.Stream.

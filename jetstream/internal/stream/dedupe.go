@@ -200,7 +200,7 @@ func (s *Stream) resetToStoredState(last uint64) {
 	s.resetExpiryBounds()
 	for _, c := range s.consumers {
 		c.ResetToStoredState()
+		c.CorrectAckWaits()
 	}
-	s.correctAckWaits()
 	s.clock.SetTimerIfEarlier(&s.expiryTimer, s.clock.Now()+int64(minExpiryInterval))
 }

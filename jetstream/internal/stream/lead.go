@@ -115,7 +115,7 @@ func (s *Stream) initLeaderState() {
 	s.Messages.SetRemovalList(&s.removals)
 	s.enableRollupSteps()
 	state := s.Messages.State()
-	s.hasStagedChanges = false
+	s.hasStagedChanges, s.numStateChanges = false, 0
 	s.lastSeq, s.lastCommittedSeq = state.LastSeq, state.LastSeq
 	s.index, s.committed = state.Applied, state.Applied
 	s.committedIndex.Store(state.Applied)
@@ -165,7 +165,7 @@ func (s *Stream) stopLeading(rollback func() error) error {
 	s.closeBatches()
 	s.abandonRemovals(ErrNotLeader)
 	err := rollback()
-	s.hasStagedChanges, s.index = false, s.committed
+	s.hasStagedChanges, s.numStateChanges, s.index = false, 0, s.committed
 	s.rollBackMsgIDs(s.Messages.State().LastSeq)
 	s.scheduleIndex.rollBack(s.lastSeq)
 	if last := s.Messages.State().LastTime; !last.IsZero() {

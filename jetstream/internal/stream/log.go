@@ -37,6 +37,8 @@ const (
 	maxMessageBytes = 24 << 20
 	// maxConfigBytes is the maximum size of a consumer's configuration as JSON.
 	maxConfigBytes = maxMessageBytes
+	// maxStateChanges is the number of changes to consumers' states in one entry from which the consumers defer those that can wait.
+	maxStateChanges = 16 << 10
 )
 
 // errNotProposed means that the Raft group does not accept a proposal at the moment. The stream keeps the changes and

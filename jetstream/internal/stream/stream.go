@@ -89,6 +89,7 @@ type Stream struct {
 	ackBuf        []byte       // reusable buffer for publish acknowledgements
 
 	hasStagedChanges bool           // the store has staged changes that are not in the log yet
+	numStateChanges  int            // how many of those are changes to consumers' states
 	index            uint64         // log index of the latest changes
 	committed        uint64         // log index of the latest committed changes
 	dedupe           msgIDs         // message ids in the duplicate window, including those of removed messages
