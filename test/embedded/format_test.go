@@ -23,8 +23,10 @@ func expectNoSecret(t *testing.T, secret string, v any) {
 	t.Helper()
 	spellings := []string{secret, fmt.Sprintf("%x", secret), fmt.Sprintf("%X", secret), strings.Trim(fmt.Sprint([]byte(secret)), "[]")}
 	for _, verb := range "bcdeEfFgGoOpqstTUvwxXz" {
-		// Package fmt calls no method for a misplaced %p or %w.
-		if _, isServer := v.(*server.Server); !isServer && (verb == 'p' || verb == 'w') {
+		// Package fmt calls no method for a misplaced %p or %w, and the secrets of options are exported strings.
+		typ := reflect.Indirect(reflect.ValueOf(v)).Type()
+		isOption := typ.PkgPath() == reflect.TypeFor[conf.Options]().PkgPath()
+		if isOption && (verb == 'w' || (verb == 'p' && reflect.TypeOf(v) == typ)) {
 			continue
 		}
 		for _, flag := range []string{"%", "%+", "%#"} {
