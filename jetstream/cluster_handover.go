@@ -2,11 +2,9 @@ package jetstream
 
 import (
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/internal/cluster"
 )
 
 // A server that is about to stop hands what it leads to other servers. [JC-92] [JC-93] [JC-127]
@@ -72,7 +70,7 @@ func (ce *clusterEngine) handOver(deadline time.Time) {
 		}
 	}
 	if stepsDown {
-		ce.node.AwaitState(min(time.Until(deadline), metaHandOverTimeout), ce.stop, func(st *cluster.State) bool { return !st.Leads })
+		ce.node.AwaitSuccessor(min(time.Until(deadline), metaHandOverTimeout), ce.stop)
 	}
 }
 
@@ -81,10 +79,7 @@ func (ce *clusterEngine) handOver(deadline time.Time) {
 func (ce *clusterEngine) awaitTransfers(deadline time.Time) bool {
 	const pollInterval = 50 * time.Millisecond
 	for !ce.replicas.AwaitTransfers(time.Now().Add(min(time.Until(deadline), pollInterval))) {
-		isAnyStaying := slices.ContainsFunc(ce.node.State().Present, func(p cluster.Peer) bool {
-			return p.Server != ce.engine.opts.ServerName && !p.Place.Draining
-		})
-		if !isAnyStaying || !time.Now().Before(deadline) {
+		if !ce.node.State().IsAnyOtherOnline(ce.engine.opts.ServerName) || !time.Now().Before(deadline) {
 			return false
 		}
 	}

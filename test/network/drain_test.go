@@ -640,7 +640,7 @@ func TestStopsThatNeedNotWait(t *testing.T) {
 		var stopping sync.WaitGroup
 		for _, n := range c.nodes {
 			stopping.Go(func() {
-				if took := n.timeStop(stop); took > 1500*time.Millisecond {
+				if took := n.timeStop(stop); took >= time.Second {
 					t.Errorf("%s stops with the others in %v", n.name, took)
 				}
 			})

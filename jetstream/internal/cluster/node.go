@@ -326,6 +326,14 @@ func (node *Node) DisableLeadershipTransfer() {
 // IsLeadershipTransferDisabled reports whether DisableLeadershipTransfer was called.
 func (node *Node) IsLeadershipTransferDisabled() bool { return node.transferDisabled.Load() }
 
+// AwaitSuccessor waits until this server no longer leads the meta group, until the timeout, or until stop is closed. It gives up when
+// no successor can come, such as when all other servers stop too. [C-29]
+func (node *Node) AwaitSuccessor(timeout time.Duration, stop <-chan struct{}) {
+	node.AwaitState(timeout, stop, func(st *State) bool {
+		return !st.Leads || len(st.Members) <= 1 || !st.IsAnyOtherOnline(node.opt.Server) || node.IsLeadershipTransferDisabled()
+	})
+}
+
 // Close stops the node. If it is the meta leader, it transfers leadership first.
 func (node *Node) Close() error {
 	_ = node.driver.call(func() {
@@ -336,7 +344,7 @@ func (node *Node) Close() error {
 			_ = node.group.TransferLeadership("")
 		}
 	})
-	node.AwaitState(time.Second, nil, func(st *State) bool { return !st.Leads || len(st.Members) <= 1 || node.IsLeadershipTransferDisabled() })
+	node.AwaitSuccessor(time.Second, nil)
 	node.driver.close()
 	// Close the streams' groups. Otherwise a stream that this server leads would wait forever for the other replicas to
 	// commit its entries.

@@ -153,6 +153,11 @@ func (s *State) IsOnline(server string) bool {
 	return peer != nil && !peer.Place.Draining
 }
 
+// IsAnyOtherOnline reports whether a server other than the named one is online. Otherwise none can take over what that one leads.
+func (s *State) IsAnyOtherOnline(server string) bool {
+	return slices.ContainsFunc(s.Present, func(peer Peer) bool { return peer.Server != server && !peer.Place.Draining })
+}
+
 // findPresentPeer returns the announcement of the named server, or nil if the server is not present.
 func (s *State) findPresentPeer(server string) *Peer {
 	for i := range s.Present {
