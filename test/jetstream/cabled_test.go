@@ -1,6 +1,7 @@
 package jetstream_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -266,13 +267,14 @@ const numGets = 60
 type gets struct {
 	t         *testing.T
 	responses *nats.Subscription
+	sendAgain func() gets
 }
 
 // sendGets sends numGets requests to a subject.
 func sendGets(t *testing.T, nc *nats.Conn, subject, body string) gets {
 	t.Helper()
 	inbox := nc.NewRespInbox() // whose interest all servers know
-	g := gets{t, harness.Subscribe(t, nc, inbox)}
+	g := gets{t, harness.Subscribe(t, nc, inbox), func() gets { return sendGets(t, nc, subject, body) }}
 	for range numGets {
 		check(t, nc.PublishRequest(subject, inbox, []byte(body)))
 	}
@@ -280,33 +282,49 @@ func sendGets(t *testing.T, nc *nats.Conn, subject, body string) gets {
 	return g
 }
 
-// count reads n responses, and counts them by their payload, or else their status.
-func (g gets) count(n int) map[string]int {
+// next returns the payload of the next response, or else its status.
+func (g gets) next() string {
+	g.t.Helper()
+	m, err := g.responses.NextMsg(timeout)
+	if errors.Is(err, nats.ErrNoResponders) {
+		return "503"
+	}
+	check(g.t, err)
+	return cmp.Or(string(m.Data), m.Header.Get("Status")+m.Header.Get("KV-Operation"))
+}
+
+// count reads a response to each get, and counts the equal ones.
+func (g gets) count() map[string]int {
 	g.t.Helper()
 	counts := make(map[string]int)
-	for range n {
-		m, err := g.responses.NextMsg(timeout)
-		switch {
-		case errors.Is(err, nats.ErrNoResponders):
-			counts["503"]++
-		case err != nil:
-			g.t.Fatalf("after %v: %v", counts, err)
-		case len(m.Data) > 0:
-			counts[string(m.Data)]++
-		default:
-			counts[m.Header.Get("Status")+m.Header.Get("KV-Operation")]++
-		}
+	for range numGets {
+		counts[g.next()]++
 	}
 	return counts
 }
 
-// expect checks that each get has these responses, and no others.
+// expect checks that each get has these responses, and no others. It sends the gets again after a 503: at the moment when their
+// server finds a stalled one silent, it refuses those under way. It cannot repeat gets that share a reply subject. [JC-141]
 func (g gets) expect(want ...string) {
 	g.t.Helper()
-	counts := g.count(numGets * len(want))
-	if slices.ContainsFunc(want, func(w string) bool { return counts[w] != numGets }) {
-		g.t.Errorf("responses %v, want %d times %q", counts, numGets, want)
-	}
+	harness.WaitUpTo(g.t, timeout, "no get is refused", func() bool {
+		counts := make(map[string]int)
+		for range numGets * len(want) {
+			switch got := g.next(); {
+			case slices.Contains(want, got):
+				counts[got]++
+			case got == "503":
+				g = g.sendAgain()
+				return false
+			default:
+				g.t.Fatalf("the response %q follows %v, want %q", got, counts, want)
+			}
+		}
+		if slices.ContainsFunc(want, func(w string) bool { return counts[w] != numGets }) {
+			g.t.Errorf("responses %v, want %d times %q", counts, numGets, want)
+		}
+		return true
+	})
 }
 
 // awaitStaleGet sends direct gets until a replica that is behind responds with the old value. One series may miss it: when
@@ -314,7 +332,7 @@ func (g gets) expect(want ...string) {
 func awaitStaleGet(t *testing.T, nc *nats.Conn, subject, old string) {
 	t.Helper()
 	harness.WaitUpTo(t, timeout, "a replica responds with "+old, func() bool {
-		return sendGets(t, nc, subject, "").count(numGets)[old] > 0
+		return sendGets(t, nc, subject, "").count()[old] > 0
 	})
 }
 

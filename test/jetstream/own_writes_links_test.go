@@ -172,7 +172,7 @@ func TestBucketAmongOtherVersions(t *testing.T) {
 				if _, err := nc.RequestWithContext(ctx, "$KV.B.k", []byte(value)); err != nil {
 					return err
 				}
-				if counts := sendGets(t, nc, directGetSubject("B", "k"), "").count(numGets); counts[value] != numGets {
+				if counts := sendGets(t, nc, directGetSubject("B", "k"), "").count(); counts[value] != numGets {
 					return fmt.Errorf("on N%d: %v", i+1, counts)
 				}
 				return nil

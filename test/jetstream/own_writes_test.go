@@ -210,7 +210,7 @@ func TestOwnWritesThroughAChangeOfLeader(t *testing.T) {
 	retry(t, "the next leader takes a write", func(ctx context.Context) error {
 		return errOf(must[jetstream.JetStream](t)(jetstream.New(nc)).Publish(ctx, "$KV.B.k", []byte("second")))
 	})
-	if counts := sendGets(t, nc, directGetSubject("B", "k"), "").count(numGets); counts["second"] == 0 || counts["second"]+counts["503"] != numGets {
+	if counts := sendGets(t, nc, directGetSubject("B", "k"), "").count(); counts["second"] == 0 || counts["second"]+counts["503"] != numGets {
 		t.Errorf("with a replica cut off: %v", counts)
 	}
 	waiting := sendGets(t, nc, directGetSubject("B", "k"), "")
@@ -256,7 +256,7 @@ func TestOwnWritesToAStreamCreatedAgain(t *testing.T) {
 	}
 	// Writes to the old stream do not make a connection's gets wait on the new one. That connection has no guarantee of
 	// seeing the new stream, so the follower may still respond with 404 from its old replica.
-	counts := sendGets(t, earlier.Conn(), directGetSubject("B", "other"), "").count(numGets)
+	counts := sendGets(t, earlier.Conn(), directGetSubject("B", "other"), "").count()
 	if counts["new"] == 0 || counts["new"]+counts["404"] != numGets {
 		t.Errorf("after writes to the old stream: %v", counts)
 	}
