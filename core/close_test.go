@@ -33,6 +33,29 @@ func TestDrainOnClose(t *testing.T) {
 	}
 }
 
+// leavingPeer closes its end as soon as it is sent something.
+type leavingPeer struct {
+	conn    *Conn
+	written []byte
+}
+
+func (p *leavingPeer) TryWrite(b []byte) (int, error) {
+	p.written = append(p.written, b...)
+	p.conn.Close(protocol.ClientClosed)
+	return len(b), nil
+}
+
+// The reason for a close is the server's error, however quickly the peer reacts to it.
+func TestFailKeepsItsReason(t *testing.T) {
+	m := newBench(t).join(KindClient, "")
+	peer := &leavingPeer{conn: m.Conn}
+	m.tryWriter = peer
+	m.Fail(protocol.ErrMaxAccountConnections)
+	if got := m.closeReasonText(); got != protocol.ErrMaxAccountConnections.Reason.String() || len(peer.written) == 0 {
+		t.Errorf("the reason is %s after %q", got, peer.written)
+	}
+}
+
 // A peer that has closed only its sending side still receives its queued messages before the connection closes.
 func TestDrainOnEOF(t *testing.T) {
 	b := newBench(t)

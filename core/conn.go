@@ -258,14 +258,15 @@ func (c *Conn) queueAndFlush(bytes []byte, inline bool) {
 // Fail sends the error e to the peer, and closes the connection if e.Close is set. It may be called from any
 // goroutine. A connection that is already closing is not sent a second fatal error.
 func (c *Conn) Fail(e *protocol.Error) {
-	if e.Close && c.closeReason.Load() != 0 {
+	// The reason comes first. A peer that closes its end when it reads the error would otherwise count as having left by itself.
+	if e.Close && !c.setCloseReason(e.Reason) {
 		return
 	}
 	if e.Text != "" && c.mqtt == nil {
 		c.Send(protocol.AppendErr(nil, e.Text))
 	}
 	if e.Close {
-		c.Close(e.Reason)
+		c.broker.Go("close", func() { c.flushAndClose(e.Reason) })
 	}
 }
 
