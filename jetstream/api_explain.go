@@ -59,7 +59,7 @@ func (r *request) findStreamToExplain() (*stream.Stream, *api.Error) {
 	if err != nil {
 		return nil, err
 	}
-	if l := r.account.describeLeaderless(s.Name); l.Servers == s.Config().Replicas && lacksMajority(l.Servers, len(l.Missing)) {
+	if l := r.account.describeLeaderless(s.Name); l.Servers == s.Config().Replicas && lacksMajority(l.Servers, len(l.Missing)) && !r.account.isRescued(s.Name) {
 		return nil, api.ErrStreamOffline
 	}
 	return s, nil
@@ -324,6 +324,17 @@ func (acc *account) describeLeaderless(name string) (l diagnosis.Leaderless) {
 		return l
 	}
 	return diagnosis.Leaderless{Servers: len(a.Members), Missing: ce.listMissing(a.Members)}
+}
+
+// isRescued reports whether this server leads a stream whose Raft group has fewer members than its assignment, which keeps the
+// lost servers until they are removed.
+func (acc *account) isRescued(name string) bool {
+	ce, a := acc.engine.cluster.Load(), acc.assignment(name)
+	if ce == nil || !a.IsLive() {
+		return false
+	}
+	rep := ce.replicas.FindByGroup(a.Group)
+	return rep != nil && rep.Leadership().Leads && len(rep.Progress())+1 < len(a.Members)
 }
 
 // listMissing returns those of the servers that this one does not hear from, sorted by name.
