@@ -106,6 +106,7 @@ func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note
 		n.Kind, verb, why = api.NoteNoInterest, "discarded", "it has interest retention, and no consumer's filter matched"
 	case r.Error != nil:
 		why = cmp.Or(why, r.Error.Description)
+		n.Remedy = drops.Remedy(r.Reason.String(), &drops.Record{Detail: why})
 	}
 	if at := strings.IndexAny(why, `:"`); at > 0 && r.Reason == drops.StreamRefused && !showsMessages { // headers may follow
 		why, n.Redacted = strings.TrimSpace(why[:at]), true
@@ -125,12 +126,6 @@ func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note
 	}
 	if x.IsOtherMessage() {
 		n.Problem = r.Lost >= minReusedIDs && f.Now.Sub(r.LastLost) < lossProblemAge
-	}
-	switch r.Error {
-	case api.ErrStreamSealed:
-		n.Remedy = "A sealed stream cannot be opened again. Publish to another stream."
-	case api.ErrAccountResourcesExceeded, api.ErrInsufficientResources: // discard: old does not help
-		n.Remedy = "Raise that limit, or free storage: purge or delete streams, or give them a max_bytes or max_age."
 	}
 	return n
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -73,14 +74,16 @@ func diagnoseSource(stream string, f *SourceFacts, age time.Duration) api.Source
 	if f.Blockage != "" {
 		s.Notes = []api.Note{{
 			Kind: api.NoteBlocked, Problem: true, Text: "the stream cannot store the next message from its origin: " + plainSentence(f.Blockage) + ".",
-			Remedy: remedyForBlockage(f.BlockedBy) + " The later messages wait in the origin, as long as its own limits keep them.",
+			Remedy: remedyForBlockage(f) + " The later messages wait in the origin, as long as its own limits keep them.",
 		}}
 	}
 	return s
 }
 
-func remedyForBlockage(refusal *api.Error) string {
-	switch refusal {
+func remedyForBlockage(f *SourceFacts) string {
+	switch f.BlockedBy {
+	case api.ErrInsufficientResources: // it may be the disk or the memory rather than a limit
+		return drops.Remedy(drops.StreamLimits.String(), &drops.Record{Detail: f.Blockage})
 	case api.ErrStreamSealed:
 		return "A sealed stream cannot be opened again. Copy the origin to another stream."
 	case api.ErrStreamMessageExceedsMaximum:

@@ -441,7 +441,8 @@ func (l Leaderless) Diagnose() api.Diagnosis {
 	}
 	switch n := len(l.Missing); {
 	case l.OfflineReason != "":
-		d.Text, d.Remedy = fmt.Sprintf("it is offline: %.200q.", l.OfflineReason), "See the log of the stream's server."
+		d.Text, d.Remedy = fmt.Sprintf("it is offline: %.200q.", l.OfflineReason), "Correct what the log of its server names, and restart that server."
+		d.Remedy += " midge store check lists the damaged files."
 	case n == 1 && l.Servers == 1:
 		d.Text, d.Remedy = "the stream is offline, because its only server is missing"+names+".", "Start that server, or reconnect it."
 		d.Remedy += " Until then the stream stores nothing. With num_replicas 3, a stream stays available when one server is lost."

@@ -43,8 +43,10 @@ var (
 	// A trace does not say what the server lacks. No limit or discard policy of the stream is to blame.
 	serverFull = Cause{
 		Reason: StreamLimits, Label: "no space",
-		remedy: "Raise the server's max_memory_store or max_file_store, or purge or delete streams. If its disk or memory is full or has failed, its log says so.",
+		remedy: "Raise the server's max_memory_store or max_file_store, or purge or delete streams. " +
+			"If its log names a failed disk, or a lack of disk space, memory or file descriptors, correct that instead.",
 	}
+	diskFull    = Cause{Reason: StreamLimits, Label: "no space", remedy: "Free space on the disk, or purge or delete streams. A higher limit does not help."}
 	sharedLimit = Cause{
 		Reason: StreamLimits, Label: "no space",
 		remedy: "Raise the limit of the account or the server, or purge or delete streams. Give each stream a max_bytes that keeps the total one message below the shared limit, so that it makes room in time.",
@@ -92,8 +94,16 @@ var streamErrors = []knownError{
 	{"message too large", Cause{Reason: StreamLimits, Label: "too large", remedy: "Make the message smaller. No setting raises that limit."}},
 	{"resource limits exceeded for account", sharedLimit},
 	{"insufficient resources: the server's max_", sharedLimit},
+	{"insufficient resources: the server's disk", diskFull},
+	{"insufficient resources: the disks of", diskFull},
+	{"insufficient resources: the memory of", Cause{
+		Reason: StreamLimits, Label: "no space", remedy: "Raise the memory limit of the container, or purge or delete streams.",
+	}},
+	{"insufficient resources: the stream is read only", Cause{
+		Reason: StreamLimits, Label: "read only", remedy: "Repair the disk of the stream's server, and restart that server. Its log has the error.",
+	}},
 	{"insufficient resources", serverFull},
-	{"the system has run out of a resource", Cause{Reason: StreamLimits, Label: "no space"}},
+	{"the system has run out of a resource", serverFull},
 	{"invalid operation on sealed stream", Cause{Reason: StreamRefused, Label: "sealed", remedy: "Publish to a subject of another stream: a sealed stream cannot be unsealed."}},
 	{"stream is offline: ", Cause{
 		Reason: StreamRefused, remedy: "Correct what the stream's error names, and restart its server. midge store check lists the damaged files.",

@@ -38,7 +38,7 @@ var closingTexts = map[Closing]struct{ why, remedy string }{
 		"it was a slow consumer",
 		"Make the client read faster or ask for fewer messages at once, or raise max_pending and write_deadline. Check that it connects again.",
 	},
-	ClosedStale:            {"it did not answer pings (stale connection)", "Check whether the client hangs, and the network between it and the server."},
+	ClosedStale:            {"it did not answer pings (stale connection)", "Check whether the client hangs, and the network between it and the server. Restart the client unless it connects again."},
 	ClosedMaxPayload:       {"it published a message larger than max_payload", "Make its messages smaller or raise the limit, and restart the client."},
 	ClosedMaxSubscriptions: {"it had more subscriptions than the limit allows", "Raise the limit on subscriptions or use fewer, and restart the client."},
 	ClosedProtocol:         {"it violated the protocol", "The server's log says how. Correct the client, and restart it."},

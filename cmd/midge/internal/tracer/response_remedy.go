@@ -35,7 +35,7 @@ var responseRemedies = map[string]string{
 	drops.MaxPayload.String():         "Make the response smaller, or raise the lowest max_payload of the responder's server, account and user. Then restart the responder, which its server has disconnected.",
 	drops.LinkLimit.String():          "Make the response smaller, or give the servers on the way back the same max_payload and max_control_line, and restart those that change.",
 	drops.Mapping.String():            "Keep the reply subject out of the account's mappings, or make their weights add up to 100 %.",
-	drops.SubjectTooLong.String():     "Keep the reply subject out of the account's mappings, or shorten it.",
+	drops.SubjectTooLong.String():     "Keep the reply subject out of the account's mappings.",
 	drops.SlowConsumer.String():       "Find the connection that reads too slowly on /dropz of the server that dropped the response. Make it faster, or turn off no_fast_producer_stall.",
 	drops.LinkDown.String():           "Check the connections of the server that dropped the response, in its log or on its monitoring port.",
 	drops.TraceDenied.String():        "Make the responder stop copying the request's Nats-Trace-Dest header, or let its user publish to that subject.",
