@@ -51,6 +51,7 @@ type node struct {
 	name, ip, dir string
 	config        string // if not empty, replaces the usual options; see newSystem
 	disk          *vfs.Mem
+	diskFault     func(vfs.Op) error     // if set when the server starts, it is called before each use of the disk
 	received      atomic.Int64           // the bytes that the server has read from its routes
 	metaLeaders   atomic.Int64           // how often the server has logged that it found the meta leader
 	slowWrite     atomic.Pointer[string] // the server is late with each write that contains this text
@@ -140,6 +141,9 @@ func (n *node) start() {
 	n.host = n.net.Host(n.ip)
 	n.completeOptions(o)
 	n.machine = sandbox.Machine{Disk: n.disk}
+	if n.diskFault != nil {
+		n.machine.Disk = &vfs.Faults{FS: n.disk, Hook: func(_ int, op vfs.Op, _ string) error { return n.diskFault(op) }}
+	}
 	s, err := server.NewSimulatedServer(o, &n.machine)
 	if err != nil {
 		n.t.Error(err)

@@ -23,13 +23,20 @@ var (
 // lower of the two. Call it before a server starts.
 func Apply() {
 	usable := usableBytes(Container())
-	if usable != None {
-		guard.Store(newHeapGuard(usable))
-		if os.Getenv("GOMEMLIMIT") == "" {
-			debug.SetMemoryLimit(usable)
-		}
+	GuardHeap(usable)
+	if usable != None && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(usable)
 	}
 	SizeBuffers(min(usable, max(debug.SetMemoryLimit(-1), minSoftBytes)))
+}
+
+// GuardHeap sets the limit that IsShort and IsExhausted go by.
+func GuardHeap(usable int64) {
+	if usable == None {
+		guard.Store(nil)
+		return
+	}
+	guard.Store(newHeapGuard(usable))
 }
 
 // usableBytes returns the part of a container's limit that the Go runtime may use. The rest is for the executable's

@@ -1,0 +1,152 @@
+package network
+
+// This file applies the remedies of the notes about messages that a consumer misses or repeats. [I-15] [I-17]
+
+import (
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/test"
+)
+
+func (s *scene) updateStream(setting string, value any) {
+	s.stream[setting] = value
+	s.callAPI("STREAM.UPDATE.S", s.stream)
+}
+
+// Each case loses or repeats some of three jobs, which its act publishes. After the remedy, the same act has each handled once.
+var noteCases = map[string]struct {
+	stream, consumer object
+	act              func(s *scene, isCorrected bool) // by default, the jobs wait for a minute
+	kind             api.NoteKind
+	remedy           string
+	apply            func(*scene)
+}{
+	"max_msgs": {
+		stream: object{"max_msgs": 1}, kind: api.NoteRemoved, remedy: "or raise the limit", apply: func(s *scene) { s.updateStream("max_msgs", 9) },
+	},
+	"max_msgs_per_subject": {
+		stream: object{"max_msgs_per_subject": 1}, kind: api.NoteRemoved, remedy: "Raise max_msgs_per_subject",
+		apply: func(s *scene) { s.updateStream("max_msgs_per_subject", 9) },
+	},
+	"max_age": {
+		stream: object{"max_age": time.Second}, kind: api.NoteRemoved, remedy: "or raise max_age", apply: func(s *scene) { s.updateStream("max_age", time.Hour) },
+	},
+	"no interest": {
+		stream: object{"retention": "interest"}, consumer: object{"filter_subject": "s.other"}, kind: api.NoteNoInterest, remedy: "and check its filter",
+		apply: func(s *scene) { s.update(object{"filter_subject": "s.new"}) },
+	},
+	"filter outside the stream": {
+		stream: object{"retention": "interest"}, consumer: object{"filter_subject": "t.new"}, kind: api.NoteFilter, remedy: "Correct the consumer's filter",
+		apply: func(s *scene) { s.update(object{"filter_subject": "s.new"}) },
+	},
+	"reused id": {
+		kind: api.NoteDuplicates, remedy: "give it another Nats-Msg-Id",
+		act: func(s *scene, isCorrected bool) {
+			for _, job := range []string{"a", "b", "c"} {
+				m := &nats.Msg{Subject: s.subject, Header: nats.Header{"Nats-Msg-Id": {"id"}}, Data: []byte(job)}
+				if isCorrected {
+					m.Header.Set("Nats-Msg-Id", job)
+				}
+				testutil.Must(s.nc.RequestMsg(m, requestTimeout))
+			}
+		},
+	},
+	"memory storage": {
+		stream: object{"storage": "memory"}, kind: api.NoteMemory, remedy: "use file storage",
+		act: func(s *scene, _ bool) {
+			s.publish(3)
+			s.restart()
+			s.callAPI("STREAM.CREATE.S", s.stream)
+			s.update(nil)
+		},
+		apply: func(s *scene) {
+			s.callAPI("STREAM.DELETE.S", nil)
+			s.stream["storage"] = "file"
+			s.callAPI("STREAM.CREATE.S", s.stream)
+			s.update(nil)
+		},
+	},
+	"deleted at each start": {
+		consumer: object{"deliver_policy": "new"}, kind: api.NoteRecreated, remedy: "create or update it without deleting it",
+		act: func(s *scene, isCorrected bool) {
+			if s.publish(3); !isCorrected {
+				s.callAPI("CONSUMER.DELETE.S.c", nil)
+			}
+			s.update(nil)
+		},
+	},
+	"inactive_threshold": {
+		consumer: object{"deliver_policy": "new", "inactive_threshold": 30 * time.Second}, kind: api.NoteRecreated, remedy: "or with a longer one",
+		act: func(s *scene, _ bool) {
+			s.publish(3)
+			time.Sleep(time.Minute)
+			s.update(nil)
+		},
+		apply: func(s *scene) { s.update(object{"inactive_threshold": time.Hour}) },
+	},
+	"replay": {
+		consumer: object{"replay_policy": "original"}, kind: api.NotePaced, remedy: "with replay_policy instant",
+		act: func(s *scene, isCorrected bool) {
+			if isCorrected {
+				s.createAgain(object{"replay_policy": "instant"})
+				return
+			}
+			for range 3 {
+				s.publish(1)
+				time.Sleep(time.Minute)
+			}
+			s.createAgain(nil)
+			s.request = `{"batch":1,"expires":5000000000}`
+		},
+	},
+	"max_deliver": {
+		consumer: object{"max_deliver": 1}, kind: api.NoteGivenUp, remedy: "Find out why the client fails on them",
+		act: func(s *scene, _ bool) {
+			s.publish(3)
+			s.alwaysReply("-NAK")
+			s.run(time.Second)
+			s.answer = s.ack
+		},
+		apply: func(s *scene) {
+			s.expectDrop(drops.MaxDeliveries, "or raise max_deliver")
+			s.update(object{"max_deliver": 2})
+		},
+	},
+}
+
+func TestRemediesOfNotesWork(t *testing.T) {
+	for name, c := range noteCases {
+		t.Run(name, func(t *testing.T) {
+			test.Synctest(t, func(t *testing.T) {
+				n := newSystem(t, singleServer).nodes[0]
+				s := newScene(n, n, c.stream, c.consumer)
+				countHandled := func(isCorrected bool) int {
+					if s.numAcked = 0; c.act != nil {
+						c.act(s, isCorrected)
+					} else {
+						s.publish(3)
+						time.Sleep(time.Minute)
+					}
+					s.run(3 * time.Second)
+					return s.numAcked
+				}
+				if countHandled(false) == 3 {
+					t.Fatal("each job is handled")
+				}
+				if s.expectNote(c.kind, c.remedy); c.apply != nil {
+					c.apply(s)
+				}
+				if got := countHandled(true); got != 3 {
+					t.Errorf("after the remedy, %d of 3 jobs are handled", got)
+				}
+				s.expectFlow()
+			})
+		})
+	}
+}

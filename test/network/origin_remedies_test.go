@@ -1,0 +1,178 @@
+package network
+
+// This file applies the remedies for mirrors and sources that get nothing from their origin. [I-11] [I-17]
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// copyScene is the stream O on a hub, and its copy S.
+type copyScene struct {
+	*originCase
+	hub, leaf, origin, copy *node
+}
+
+// originCase has parts of configurations, with the changes that its remedy asks for.
+type originCase struct {
+	remedy               string
+	domain, link, remote string // of the hub, its leafnode's user, and the leafnode
+	// With imports, O is in another account and S on the hub. Otherwise S is on the leafnode, unless it has no external.
+	exports, imports string
+	stream           string // members of S's configuration
+	jobBytes         int
+	spoil, apply     func(*copyScene)
+}
+
+func (s *copyScene) createOrigin() {
+	s.origin.callAPI("STREAM.CREATE.O", object{"name": "O", "subjects": []string{"o"}, "storage": "memory"})
+}
+
+func (s *copyScene) configureCopy(verb, members string) {
+	testutil.Must(s.copy.request("$JS.API.STREAM."+verb+".S", []byte(`{"name":"S","storage":"memory",`+members+"}"), requestTimeout))
+}
+
+func (s *copyScene) createCopyAgain() {
+	s.copy.callAPI("STREAM.DELETE.S", nil)
+	s.configureCopy("CREATE", afterRemedy(s.stream))
+}
+
+func (s *copyScene) updateCopy() { s.configureCopy("UPDATE", afterRemedy(s.stream)) }
+
+func (s *copyScene) deleteOrigin() { s.origin.callAPI("STREAM.DELETE.O", nil) }
+
+func (s *copyScene) ask() api.SourceSummary {
+	var page api.StreamExplainResponse
+	s.copy.explain("S", &page)
+	return page.Sources[0]
+}
+
+func originCases() map[string]*originCase {
+	const (
+		local      = `"mirror":{"name":"O"}`
+		onHub      = `"mirror":{"name":"O","external":{"api":"$JS.hub.API"}}`
+		inAccount  = `"sources":[{"name":"O","external":{"api":"HQ.API","deliver":"copies"}}]`
+		exportsAll = `{service: "$JS.API.CONSUMER.>"}, {stream: "copies.>"}, {service: "$JS.FC.>"}`
+		requests   = `{service: {account: HQ, subject: "$JS.API.CONSUMER.>"}, to: "HQ.API.CONSUMER.>"}`
+		deliveries = `{stream: {account: HQ, subject: "copies.>"}}`
+	)
+	createAgain, update := (*copyScene).createCopyAgain, (*copyScene).updateCopy
+	return map[string]*originCase{
+		"misspelled": {remedy: "Correct the origin's name", stream: `"sources":[{"name":"«0→O»"}]`, apply: update},
+		"no external": {
+			remedy: "name its API in external", stream: `"sources":[{"name":"O"«→,"external":{"api":"$JS.hub.API"}»}]`, apply: update,
+		},
+		"deleted": {remedy: "so create the mirror again too", stream: local, spoil: (*copyScene).deleteOrigin, apply: func(s *copyScene) {
+			s.createOrigin()
+			s.createCopyAgain()
+		}},
+		"deleted source": {
+			remedy: "restore it or create it again", stream: `"sources":[{"name":"O"}]`, spoil: (*copyScene).deleteOrigin, apply: (*copyScene).createOrigin,
+		},
+		"created again": {remedy: "Delete the mirror and create it again", stream: local, apply: createAgain, spoil: func(s *copyScene) {
+			s.deleteOrigin()
+			s.createOrigin()
+		}},
+		"other domain": {
+			remedy: "create the mirror again with another external.api ($JS.hub.API)", stream: strings.Replace(onHub, "hub", "«central→hub»", 1), apply: createAgain,
+		},
+		"renamed domain": {remedy: "name that domain hub", domain: "«central→hub»", stream: onHub, apply: (*copyScene).restartHub},
+		"hub stopped": {
+			remedy: "Bring up the leafnode connection", stream: `"sources":[{"name":"O","external":{"api":"$JS.hub.API"}}]`,
+			spoil: func(s *copyScene) { s.hub.stop() }, apply: (*copyScene).restartHub,
+		},
+		"requests denied":   {remedy: "Let $JS.hub.API.CONSUMER.> cross the link", remote: `deny_exports: "«$JS.hub.API.CONSUMER.>→other»"`, stream: onHub},
+		"link's user":       {remedy: "the permissions of its user", link: denying("publish", "«$JS.hub.API.CONSUMER.>→other»"), stream: onHub},
+		"responses denied":  {remedy: "the responses on $JSC.R.> back", remote: `deny_imports: "«$JSC.>→other»"`, stream: onHub},
+		"deliveries denied": {remedy: "Let $JS.M.> come from the origin", remote: `deny_imports: "«$JS.M.>→other»"`, stream: onHub},
+		"no service import": {
+			remedy: "Export $JS.API.CONSUMER.> as a service in the origin's account and import it as HQ.API.CONSUMER.>", stream: inAccount,
+			exports: exportsAll, imports: deliveries + "«→, " + requests + "»",
+		},
+		"wrong import": {
+			remedy: "Check the subject of the import", stream: inAccount,
+			exports: exportsAll + `, {service: "other.>"}`, imports: deliveries + ", " + strings.Replace(requests, "$JS.API.CONSUMER", "«other→$JS.API.CONSUMER»", 1),
+		},
+		"no stream import": {remedy: "Export copies.> as a stream", stream: inAccount, exports: exportsAll, imports: requests + "«→, " + deliveries + "»"},
+		"flow control": {
+			remedy: "Let $JS.FC.> reach the origin", stream: inAccount, jobBytes: 900 << 10,
+			exports: exportsAll, imports: requests + ", " + deliveries + `«→, {service: {account: HQ, subject: "$JS.FC.>"}}»`,
+			spoil: func(s *copyScene) { s.origin.publish("o", 8, s.jobBytes) },
+		},
+		"full copy":     {remedy: "Raise that limit", stream: local + `,"discard":"new","max_msgs":«1→100»`, apply: update},
+		"large message": {remedy: "Raise the stream's max_msg_size", stream: local + `,"max_msg_size":«100→10000»`, jobBytes: 1000, apply: update},
+	}
+}
+
+func (s *copyScene) restartHub() {
+	s.hub.stop()
+	s.hub.config = afterRemedy(s.configureHub())
+	s.hub.start()
+	s.createOrigin()
+}
+
+func (c *originCase) configureHub() string {
+	return fmt.Sprintf(`jetstream {domain: %s}, leafnodes {listen: "@IP:7422"}
+		accounts {
+			APP {jetstream: enabled, users: [{user: app, password: x}, {user: link, password: x, %s}], imports: [%s]}
+			HQ {jetstream: enabled, users: [{user: hq, password: x}], exports: [%s]}
+		}`, cmp.Or(c.domain, "hub"), c.link, c.imports, c.exports)
+}
+
+func (c *originCase) check(t *testing.T) {
+	leafConfig := fmt.Sprintf(`jetstream {domain: leaf}, accounts {APP {jetstream: enabled, users: [{user: app, password: x}]}}
+		leafnodes {remotes: [{account: APP, url: "nats://link:x@10.0.0.1:7422", %s}]}`, c.remote)
+	nodes := newSystem(t, beforeRemedy(c.configureHub()), beforeRemedy(leafConfig)).nodes
+	s := &copyScene{originCase: c, hub: nodes[0], leaf: nodes[1], origin: nodes[0], copy: nodes[0]}
+	if c.imports != "" {
+		s.origin = s.hub.asUser("hq")
+	} else if strings.Contains(c.stream, "external") {
+		s.copy = s.leaf
+	}
+	time.Sleep(5 * time.Second)
+	s.createOrigin()
+	s.origin.publish("o", 3, c.jobBytes)
+	s.configureCopy("CREATE", beforeRemedy(c.stream))
+	if time.Sleep(5 * time.Second); c.spoil != nil {
+		c.spoil(s)
+	}
+	time.Sleep(time.Minute)
+	x := s.ask()
+	kind := api.NoteStalled
+	if x.Cause == api.CauseHealthy {
+		kind = api.NoteBlocked
+	}
+	if x.IsWell() || !strings.Contains(fmt.Sprint(x.Remedy, x.Notes), c.remedy) {
+		t.Fatalf("want the remedy %q, got %+v", c.remedy, x)
+	}
+	reader := &scene{node: s.copy, config: object{"durable_name": "c"}}
+	reader.update(nil)
+	reader.expectNote(kind, c.remedy)
+
+	if c.apply != nil {
+		c.apply(s)
+	} else {
+		s.hub.reload(afterRemedy(c.configureHub()))
+		s.leaf.reload(afterRemedy(leafConfig))
+	}
+	time.Sleep(3 * time.Minute)
+	copied := s.copy.callAPI("STREAM.INFO.S", nil).State.Messages
+	s.origin.publish("o", 1, c.jobBytes)
+	time.Sleep(5 * time.Second)
+	if x := s.ask(); !x.IsWell() || x.Lag > 0 || s.copy.callAPI("STREAM.INFO.S", nil).State.Messages != copied+1 {
+		t.Errorf("the remedy has not helped: %+v", x)
+	}
+}
+
+func TestRemediesForOriginsWork(t *testing.T) {
+	for name, c := range originCases() {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, c.check) })
+	}
+}
