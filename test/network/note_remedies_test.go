@@ -114,7 +114,7 @@ var noteCases = map[string]struct {
 			s.answer = s.ack
 		},
 		apply: func(s *scene) {
-			s.expectDrop(drops.MaxDeliveries, "or raise max_deliver")
+			s.expectDrop(drops.MaxDeliveries, "A higher max_deliver helps only later messages")
 			s.update(object{"max_deliver": 2})
 		},
 	},

@@ -132,7 +132,7 @@ var reasons = [reasonCount + 1]struct {
 	},
 	MaxDeliveries: {
 		"max_deliveries", loss, "the consumer has reached max_deliver for it",
-		"Find out why the client does not acknowledge the message, or raise max_deliver. The consumer does not deliver it again.",
+		"Find out why the client does not acknowledge the message, and publish it again with a new Nats-Msg-Id. A higher max_deliver helps only later messages.",
 	},
 	Expired: {
 		"expired", loss, "it expired in the stream",
