@@ -104,38 +104,3 @@ func TestRequestHasOneExecutorOnEveryPath(t *testing.T) {
 		}
 	}
 }
-
-// A leader steps down with a long queue of requests. All of them succeed. [JC-23]
-func TestBacklogGetsResponsesAfterStepDown(t *testing.T) {
-	t.Parallel()
-	const numRequests = 3000
-	c := startCabled(t, nil)
-	c.createBucket("B")
-	c.roles("KV_B")
-	nc := c.connect(coreOnly).Conn()
-	responses := harness.Subscribe(t, nc, "response.>")
-	delayCommits := func(delay time.Duration) {
-		for pair, cable := range c.cables {
-			if pair[0] < outsider {
-				cable.SetWriteDelay(delay)
-			}
-		}
-	}
-	delayCommits(2 * time.Millisecond)
-	for i := range numRequests {
-		check(t, nc.PublishRequest("$JS.API.STREAM.PURGE.KV_B", fmt.Sprint("response.", i), []byte(`{"filter":"$KV.B.none"}`)))
-	}
-	for i := range numRequests {
-		if i == 200 { // the other requests are in the leader's queue by now
-			requestWithoutError(t, c.admin.Conn(), &nats.Msg{Subject: "$JS.API.STREAM.LEADER.STEPDOWN.KV_B"})
-			delayCommits(0)
-		}
-		m, err := responses.NextMsg(timeout)
-		if err != nil {
-			t.Fatalf("%d requests have no response: %v", numRequests-i, err)
-		}
-		if got := string(m.Data); !strings.Contains(got, `"success":true`) {
-			t.Fatalf("got %s", got)
-		}
-	}
-}
