@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -58,35 +59,36 @@ func (x *trio) expectOnlyLeaderResponds() {
 // hasCompleteGroups reports whether each server belongs to the given number of Raft groups that have three members and no
 // membership change in progress.
 func (x *trio) hasCompleteGroups(groups int) bool {
-	for _, s := range x.servers {
-		nc, err := harness.Dial(s, nats.UserInfo("admin", "secret"))
-		if err != nil {
-			return false
-		}
-		defer nc.Close()
-		m, err := nc.Request("$SYS.REQ.SERVER."+nc.ConnectedServerId()+".RAFTZ", []byte(`{"all":true}`), 2*time.Second)
-		var response struct {
-			Data map[string]map[string]struct {
-				Size     int
-				Changing bool
-			}
-		}
-		if err != nil || json.Unmarshal(m.Data, &response) != nil {
-			return false
-		}
-		found := 0
-		for _, account := range response.Data {
-			for _, g := range account {
-				if g.Size == 3 && !g.Changing {
-					found++
-				}
-			}
-		}
-		if found != groups {
-			return false
+	return !slices.ContainsFunc(x.servers[:], func(s harness.Server) bool { return !hasGroups(s, groups, 3) })
+}
+
+// hasGroups reports whether a server belongs to the given number of Raft groups that have size members and no membership change in
+// progress.
+func hasGroups(s harness.Server, groups, size int) bool {
+	nc, err := harness.Dial(s, nats.UserInfo("admin", "secret"))
+	if err != nil {
+		return false
+	}
+	defer nc.Close()
+	m, err := nc.Request("$SYS.REQ.SERVER."+nc.ConnectedServerId()+".RAFTZ", []byte(`{"all":true}`), 2*time.Second)
+	var response struct {
+		Data map[string]map[string]struct {
+			Size     int
+			Changing bool
 		}
 	}
-	return true
+	if err != nil || json.Unmarshal(m.Data, &response) != nil {
+		return false
+	}
+	found := 0
+	for _, account := range response.Data {
+		for _, g := range account {
+			if g.Size == size && !g.Changing {
+				found++
+			}
+		}
+	}
+	return found == groups
 }
 
 // Two of three servers are lost, and with them the quorum of a stream and of the meta group. The third continues once
@@ -186,4 +188,57 @@ func TestRescueTellsEmptyServersFromMissingOnes(t *testing.T) {
 	}
 	x.expectRescueOutput(true, "", []string{"--yes"}, []string{"only if the data of N2 and N3 is lost", "stream S of account $G: N1 leads"})
 	harness.WaitUntil(t, "three servers have everything again", func() bool { return x.hasCompleteGroups(2) })
+}
+
+// The meta group continues from one survivor and the streams from another, which has to join the meta group anew. One run
+// rescues them all, and that survivor logs no error.
+func TestRescueFromTwoSurvivors(t *testing.T) {
+	t.Parallel()
+	var routes []string
+	for range 4 {
+		routes = append(routes, harness.FreeAddr(t))
+	}
+	x := &trio{t: t}
+	var servers []harness.Server
+	for i, tag := range []string{"meta", "data", "data", "data"} {
+		servers = append(servers, harness.StartBinary(t, fmt.Sprintf(`
+			server_name: N%d
+			listen: %q
+			server_tags: [%s]
+			jetstream { store_dir: %q }
+			accounts { $SYS { users: [{user: admin, password: secret}] } }`, i+1, harness.FreeAddr(t), tag, t.TempDir())+
+			harness.Cluster{Listen: routes[i], Routes: routes}.String()))
+	}
+	x.servers[0], x.js = servers[0], x.connect(strings.TrimPrefix(servers[0].URL(), "nats://"))
+	streams := []string{"A", "B", "C"}
+	for _, name := range streams {
+		x.createStream(jetstream.StreamConfig{Name: name, Replicas: 3, Placement: &jetstream.Placement{Tags: []string{"data"}}})
+	}
+	harness.WaitUntil(t, "the groups have all their members", func() bool {
+		return hasGroups(servers[0], 1, 4) && hasGroups(servers[1], 1, 4) && hasGroups(servers[1], len(streams), 3)
+	})
+	harness.Kill(t, servers[2])
+	harness.Kill(t, servers[3])
+	harness.WaitUntil(t, "the command sees what is lost", func() bool {
+		out, ok := x.rescue("", "--dry-run")
+		return ok && strings.Count(out, " continues from entry ") == 1+len(streams)
+	})
+	out, ok := x.rescue("", "--yes")
+	if !ok || strings.Index(out, "stream C of account $G: N2 leads") > strings.LastIndex(out, "the meta group: ") {
+		t.Fatalf("want the streams rescued, and then the meta group:\n%s", out)
+	}
+	follower := servers[1]
+	if strings.Contains(out, "the meta group: N2 leads") { // its log was longer
+		follower = servers[0]
+	}
+	harness.AwaitLog(t, follower, "[WRN] JetStream cluster: the meta group was rescued, and continues from another server's replica")
+	for _, name := range streams {
+		harness.WaitUntil(t, name+" stores messages", func() bool {
+			_, err := x.js.Publish(t.Context(), name, nil)
+			return err == nil
+		})
+	}
+	if log := follower.Log(); strings.Contains(log, "[ERR] JetStream") {
+		t.Errorf("a survivor logs an error:\n%s", log)
+	}
 }

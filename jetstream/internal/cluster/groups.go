@@ -122,6 +122,9 @@ func (node *Node) describeGroup(st *raft.Status, stream string) *api.RaftGroup {
 // leader.
 func (node *Node) Rescue(q api.RescueRequest) error {
 	err := fmt.Errorf("this server has no open replica in group %q of account %q", q.Group, q.Account)
+	if !node.State().CaughtUp {
+		err = fmt.Errorf("this server cannot look up group %q until it has caught up with the meta group; its replicas are unchanged", q.Group)
+	}
 	ended := node.eachGroup("", func(_ *raft.Group, l localGroup) {
 		if l.account != q.Account || (l.stream != nil && !strings.HasSuffix(q.Group, l.stream.ID)) {
 			return
@@ -140,14 +143,14 @@ func (node *Node) Rescue(q api.RescueRequest) error {
 }
 
 // quarantineMeta quarantines the local store of the meta group, so that this server can catch up from the leader. It is
-// called when an operator has run `midge js rescue` on the group while this server was offline.
+// called when an operator has rescued the group from another server's replica, whether or not this server was online.
 func (node *Node) quarantineMeta(group string) {
 	to, err := journal.Quarantine(node.opt.Store.FS, path.Join(node.opt.Store.Dir, group))
 	if err != nil {
 		node.opt.Log.Errorf("JetStream cluster: quarantine the old meta store: %v", err)
 		return
 	}
-	node.opt.Log.Errorf("JetStream cluster: the meta group was rescued while this server was away; the local meta store is quarantined as %s, and the server catches up from the leader", to)
+	node.opt.Log.Warnf("JetStream cluster: the meta group was rescued, and continues from another server's replica; the local meta store is quarantined as %s, and this server catches up from the leader", to)
 	node.driver.events.Push(func() {
 		if err := node.driver.host.AbandonMembership(group); err != nil {
 			node.opt.Log.Errorf("JetStream cluster: %v", err)

@@ -129,7 +129,7 @@ func (rep *Replica) GroupEnded(err error) {
 		if errors.Is(err, raft.ErrDroppedByRescue) {
 			rep.droppedByRescue.Store(true)
 			s := rep.Stream
-			s.Env.Log.Errorf("JetStream stream '%s > %s': it was rescued while this server was away, and has continued without the local replica, which is quarantined", s.Env.Account.Name(), s.Name)
+			s.Env.Log.Warnf("JetStream stream '%s > %s': it was rescued, and continues from another server's replica; the local replica is quarantined", s.Env.Account.Name(), s.Name)
 		}
 		rep.removed.Store(true)
 		rep.opt.OnRemoved()
