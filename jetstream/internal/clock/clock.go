@@ -60,10 +60,12 @@ func (c *Clock) updateOffset() {
 // UpdateTimelines updates the time of both timelines. The stream's goroutine calls it before each round of processing.
 func (c *Clock) UpdateTimelines() {
 	c.updateOffset()
-	t := time.Now()
-	wall, previousWall := c.wall(t), c.Real.now+c.wallLead
-	c.Real.now, c.now = c.realTimeAt(t), wall+c.offset
-	step := time.Duration(wall - c.Real.now - c.wallLead)
+	previousWall := c.Real.now + c.wallLead
+	wall, step := c.readClocks()
+	if step.Abs() > Tolerance { // a pause of the process between the two clocks looks like a step, but only once
+		wall, step = c.readClocks()
+	}
+	c.now = wall + c.offset
 	c.wallLead += int64(step)
 	if step.Abs() <= Tolerance && wall >= previousWall {
 		return
@@ -72,6 +74,13 @@ func (c *Clock) UpdateTimelines() {
 	if c.onStep != nil {
 		c.onStep(step)
 	}
+}
+
+// readClocks updates Real. It returns the wall-clock time, and how much further than Real that has moved since the last update.
+func (c *Clock) readClocks() (wall int64, step time.Duration) {
+	t := time.Now()
+	wall, c.Real.now = c.wall(t), c.realTimeAt(t)
+	return wall, time.Duration(wall - c.Real.now - c.wallLead)
 }
 
 // FireDueTimers fires the due timers of both timelines, the earliest first.
