@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // An edge server keeps messages for a stream on the hub that sources them. If the sourcing ends in any way while the
@@ -82,4 +84,41 @@ func TestEndedSourceKeepsNothing(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The power fails as soon as a stream's directory is marked as deleted. Its consumer at the origin is still deleted. [J-93]
+func TestCrashInDeleteLeavesNoConsumerAtOrigin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newEdgeHubPair(1)
+		defer p.stop()
+		disk := &vfs.Faults{FS: p.hubDisk}
+		must(t, errors.Join(p.startEdge(), p.startHubOn(disk), p.connect()))
+		must(t, p.edge.createStream(streamConfig{"name": "FROM", "subjects": []string{"a"}, "retention": p.retention}))
+		from := map[string]any{"name": "FROM", "external": map[string]any{"api": "FAR.API"}}
+		must(t, p.hub.createStream(streamConfig{"name": "DEST", "sources": []any{from}}))
+		expectConsumers := func(want int) {
+			t.Helper()
+			<-time.After(time.Minute)
+			var a struct{ Consumers []string }
+			must(t, p.edge.requestAPI("CONSUMER.NAMES.FROM", nil, &a))
+			if len(a.Consumers) != want {
+				t.Fatalf("the edge has consumers %v, want %d\n%s", a.Consumers, want, p.hub.logged)
+			}
+		}
+		expectConsumers(1)
+		p.hubInterest.disconnect()
+		var crashed *vfs.Mem
+		disk.SetHook(func(_ int, op vfs.Op, name string) (err error) {
+			if op == vfs.OpSyncDir && strings.HasSuffix(name, "/DEST") && crashed == nil {
+				err = p.hubDisk.SyncDir(name)
+				crashed = p.hubDisk.Crash(p.rng)
+			}
+			return err
+		})
+		must(t, p.hub.requestAPI("STREAM.DELETE.DEST", nil, nil))
+		p.hub.stop()
+		p.hubDisk = crashed
+		must(t, errors.Join(p.startHub(), p.connect()))
+		expectConsumers(0)
+	})
 }

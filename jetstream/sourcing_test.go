@@ -109,9 +109,11 @@ func (p *edgeHubPair) startEdge() (err error) {
 	return err
 }
 
-func (p *edgeHubPair) startHub() (err error) {
+func (p *edgeHubPair) startHub() error { return p.startHubOn(fillableDisk(p.hubDisk, &p.hubFull)) }
+
+func (p *edgeHubPair) startHubOn(disk vfs.FS) (err error) {
 	p.hubInterest = &hubInterestTracker{subjects: map[string]int32{}}
-	p.hub, err = newBench(fillableDisk(p.hubDisk, &p.hubFull), func(o *Options) { o.Domain = "HUB" }, p.hubInterest)
+	p.hub, err = newBench(disk, func(o *Options) { o.Domain = "HUB" }, p.hubInterest)
 	return err
 }
 

@@ -86,6 +86,8 @@ func (ch *Change) Delete() error {
 	s := ch.stream
 	// Without an assignment, it is the directory that records the deletion. Until it does, the stream keeps running with all it has.
 	if ch.cl == nil && s.Dir != "" {
+		// After a crash, nothing else would tell of the consumers at the origins. They stay for as long as the stream uses them.
+		_ = s.ScheduleRemovedSourceCleanup(new(api.StreamConfig)) // a stream that has failed must still be deleted
 		if err := layout.MarkDeleted(ch.c.env.FS, s.Dir); err != nil && !errors.Is(err, metafile.ErrUnsynced) {
 			err = fmt.Errorf("the stream stays, because its files cannot be removed: %w", err)
 			ch.logf(ch.srv.log.Errorf, ": delete: %v", err)

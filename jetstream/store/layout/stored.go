@@ -3,6 +3,7 @@ package layout
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"path"
 	"strconv"
 	"strings"
@@ -100,10 +101,14 @@ func IsUnservedRestore(fs vfs.FS, dir string) bool {
 // is unchanged, unless the error is metafile.ErrUnsynced.
 func MarkDeleted(fs vfs.FS, dir string) error {
 	err := metafile.Rename(fs, dir, StreamFile, DeletedFile)
-	if errors.Is(err, vfs.ErrNotExist) { // the stream's metadata file has not been written yet, or has been renamed already
-		return nil
+	if !errors.Is(err, vfs.ErrNotExist) {
+		return err
 	}
-	return err
+	// The stream's metadata file has not been written yet, or was renamed by a call whose sync may have failed.
+	if err := fs.SyncDir(dir); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		return fmt.Errorf("%w: %w", metafile.ErrUnsynced, err)
+	}
+	return nil
 }
 
 // DiscardStream removes the files of a stream whose store is closed. A crash during the removal leaves either the whole
