@@ -257,6 +257,7 @@ func (e *Engine) startClusterGoroutines() {
 // because that would delay the work for all other accounts.
 func (ce *clusterEngine) maintain() {
 	wasCurrent := false
+	refill := refillProgress{startedAt: time.Now(), isDone: ce.node.HadMetaGroupAtStartup()}
 	group.Every(maintenanceInterval, ce.stop, func() {
 		ce.executor.Expire()
 		stored := make(map[string]rpc.StoredBytes)
@@ -284,6 +285,9 @@ func (ce *clusterEngine) maintain() {
 		wasCurrent = current
 		if current && !ce.caughtUp.Load() && !ce.isStarting() && ce.engine.catalogs.Reconciler.IsCaughtUp() { // all replicas are open by now
 			ce.caughtUp.Store(!slices.ContainsFunc(ce.replicas.All(), func(rep *replica.Replica) bool { return rep.IsBehind(0) }))
+		}
+		if current {
+			ce.logRefillProgress(&refill)
 		}
 		ce.placer.SavePlacementInfo(ce.node)
 	})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
@@ -220,6 +221,9 @@ const maxConcurrentAccountLoads = 16
 // loadStoredAccount loads an account that has streams on this server. Such an account must be loaded even without local
 // clients, because its clients may be connected to other servers.
 func (s *Server) loadStoredAccount(id string) {
+	if !nkeys.IsValidPublicAccountKey(id) { // a name in a request, or lost+found after a file system check has put streams there
+		return
+	}
 	err := s.operators.manager.LoadAccountQuietly(id)
 	if err == nil {
 		s.failedAccounts.Delete(id)

@@ -154,3 +154,59 @@ func TestStreamsOfADeletedAccount(t *testing.T) {
 		t.Errorf("want one warning, with the remedy:\n%s", log)
 	}
 }
+
+// What else a volume holds is no account, and no purge removes it.
+func TestOtherFilesOnTheVolume(t *testing.T) {
+	t.Parallel()
+	r, store := newRealm(t), t.TempDir()
+	gone := newKey(t, nkeys.CreateAccount)
+	files := []string{"junk", "lost+found/#12/msgs/1.seg", "lost+found/#13", "other/S/stream.meta", "other/T/deleted.meta", "other/S.aside-1/notes"}
+	for _, name := range files {
+		name = filepath.Join(store, "jetstream", name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte("not midge's"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, dir := range []string{gone.public + "/S", "lost+found/#14", "other/S.aside-1"} {
+		if err := metafile.Write(vfs.OS{}, filepath.Join(store, "jetstream", dir), "stream", []byte("{}")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := harness.StartEmbedded(t, r.config(t, "MEMORY")+fmt.Sprintf("\njetstream { store_dir: %q }", store))
+	harness.AwaitLog(t, s, "nats server account purge "+gone.public)
+	asSystem, _ := user(t, r.system, nil)
+	sys := harness.Connect(t, s, asSystem)
+	for _, name := range []string{"junk", "lost+found", "other"} {
+		if _, err := sys.Request("$JS.API.ACCOUNT.PURGE."+name, nil, 30*time.Second); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, name := range files {
+		if _, err := os.Stat(filepath.Join(store, "jetstream", name)); err != nil {
+			t.Error(err)
+		}
+	}
+	if log := s.Log(); strings.Count(log, "its streams are offline") != 1 {
+		t.Errorf("want a warning for one account:\n%s", log)
+	}
+}
+
+// A server with a replaced disk says once that it fetches its replicas, and once that it has them. [JC-95]
+func TestReplacedDiskShowsProgress(t *testing.T) {
+	t.Parallel()
+	const begun, ended = "[INF] JetStream cluster: this server is catching up on its replicas", "[INF] JetStream cluster: this server has caught up"
+	r := newRealm(t)
+	c := startStreamCluster(t, r, r.app)
+	c.addStream(r.app, "A")
+	c.addStream(r.app, "B")
+	c.servers[2].Stop(t)
+	c.stores[2] = t.TempDir()
+	c.start(2)
+	harness.AwaitLog(t, c.servers[2], ended)
+	if log := c.servers[2].Log(); strings.Count(log, begun+" (streams: 2)") != 1 || strings.Count(log, ended) != 1 {
+		t.Errorf("want one notice of each kind:\n%s", log)
+	}
+	if log := c.servers[0].Log(); strings.Contains(log, begun) {
+		t.Errorf("a server of a new cluster has nothing to fetch:\n%s", log)
+	}
+}

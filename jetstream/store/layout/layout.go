@@ -89,8 +89,8 @@ func AccountDir(names []string, account string) string {
 	return name
 }
 
-// ListAccounts returns the names of the accounts that have a subdirectory in dir. It derives them from the
-// subdirectories' names.
+// ListAccounts returns the names of the accounts that have streams in a subdirectory of dir, or still have to clean up after
+// some. It derives them from the subdirectories' names. A volume that is mounted at dir has other entries too, such as lost+found.
 func ListAccounts(fs vfs.FS, dir string) (list []string) {
 	names, err := fs.List(dir)
 	// The directory may not exist yet.
@@ -98,11 +98,26 @@ func ListAccounts(fs vfs.FS, dir string) (list []string) {
 		return nil
 	}
 	for _, n := range names {
-		if name, err := url.PathUnescape(n); err == nil && n != StateDirName {
+		if name, err := url.PathUnescape(n); err == nil && n != StateDirName && isAccountDir(fs, path.Join(dir, n)) {
 			list = append(list, name)
 		}
 	}
 	return list
+}
+
+// isAccountDir reports whether dir holds streams of midge or nats-server, or is that of an account with deletions to finish.
+func isAccountDir(fs vfs.FS, dir string) bool {
+	names, err := fs.List(dir)
+	if err != nil {
+		return vfs.IsShortage(err) // which proves nothing about dir
+	}
+	for _, n := range names {
+		if kind := ClassifyDir(fs, path.Join(dir, n)); kind == HoldsStream || kind == HoldsLeftovers || slices.Contains(NATSServerDirs, n) {
+			return true
+		}
+	}
+	text, err := ConsumerDeletionsFile{FS: fs, StoreDir: path.Dir(path.Dir(dir)), AccountDir: func() string { return dir }}.Load()
+	return err != nil || text != nil
 }
 
 // StreamMeta is the metadata that is stored for a stream.

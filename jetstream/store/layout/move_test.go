@@ -208,7 +208,7 @@ func TestLinkedPartStays(t *testing.T) {
 // The state directory is no account's, whatever an account is called. [J-79]
 func TestStateDirIsNoAccount(t *testing.T) {
 	disk := newFormerStore(t)
-	testutil.Check(t, disk.MkdirAll(path.Join("data", AccountsDirName, FileName(StateDirName))))
+	testutil.Check(t, disk.MkdirAll(path.Join("data", AccountsDirName, FileName(StateDirName), "streams")))
 	names := testutil.MustIn[[]string](t)(disk.List("data/jetstream"))
 	if got := ListAccounts(disk, "data/jetstream"); len(names) != 2 || !slices.Equal(got, []string{StateDirName}) {
 		t.Errorf("the directories %q are those of the accounts %q", names, got)
