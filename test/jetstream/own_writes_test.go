@@ -293,8 +293,9 @@ func TestReadsStayWithTheirReplica(t *testing.T) {
 	}
 	for _, nc := range []*nats.Conn{reader, writer, elsewhere} {
 		before := [...]int{received(0), received(1), received(2)}
-		sendGets(t, nc, directGetSubject("B", "k"), "").expect("new")
+		// One series may miss a replica; see awaitStaleGet.
 		harness.WaitUntil(t, "each replica has counted a share", func() bool {
+			sendGets(t, nc, directGetSubject("B", "k"), "").expect("new")
 			a, b, c := received(0)-before[0], received(1)-before[1], received(2)-before[2]
 			return min(a, b, c) > 0 && a+b+c >= numGets
 		})
