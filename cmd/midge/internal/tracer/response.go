@@ -221,7 +221,8 @@ func (r *Response) explainFailure(f *outcome.End) {
 	}
 }
 
-// explainSilence adds to the verdict on a request of whose response no server has told.
+// explainSilence adds to the verdict on a request of whose response no server has told. The report of a response takes
+// the same links as the response, so its absence proves something only about the requester's own server. [I-1]
 func (r *Response) explainSilence(got receivers) {
 	switch {
 	case got.areAllImporters():
@@ -229,9 +230,12 @@ func (r *Response) explainSilence(got receivers) {
 		r.Unseen = []string{"Whether a response was sent: the way back is not traced across a stream import."}
 	case got.importer != "":
 		r.Unseen = append(r.Unseen, got.describeStreamImport())
-	case len(r.Unseen) == 0 && len(got.clients) == 1:
+	case len(r.Unseen) > 0:
+	case len(got.remotes) > 0:
+		r.Text += fmt.Sprintf(" No report of a response came back over %s: either no response was sent, or both were lost on the way.", got.describeLinks())
+	case len(got.clients) == 1:
 		r.Text += " It sent no response to its server."
-	case len(r.Unseen) == 0 && len(got.clients) > 1:
+	case len(got.clients) > 1:
 		r.Text += fmt.Sprintf(" None of the %d subscribers that got it sent a response to its server.", len(got.clients))
 	}
 	r.PossibleCauses = got.listSilenceCauses()

@@ -23,6 +23,8 @@ const minBacklogBytes = 256 << 10
 type receivers struct {
 	clients []*trace.Event // without those behind a stream import
 	streams []*trace.Event
+	// remotes has the servers on the way to clients and streams, without the requester's. Each is behind a link.
+	remotes []*link.Node
 	// importer is an account that got the request through a stream import, or "".
 	importer        string
 	importingClient *trace.Event // a client behind a stream import, or nil
@@ -42,13 +44,40 @@ func findReceivers(root *link.Node) (r receivers) {
 			}
 		case end.Place == outcome.Client:
 			r.clients = append(r.clients, end.Event)
+			r.addRemotes(end.Node)
 		case end.Place == outcome.Stream && end.Event.Error == "": // it also acknowledges a message that no consumer wants
 			r.streams = append(r.streams, end.Event)
+			r.addRemotes(end.Node)
 		case end.Place != outcome.Stream:
 			r.mayHaveMore = true
 		}
 	}
 	return r
+}
+
+// addRemotes adds n and the servers before it to r.remotes.
+func (r *receivers) addRemotes(n *link.Node) {
+	for ; n.Parent != nil && !slices.Contains(r.remotes, n); n = n.Parent {
+		r.remotes = append(r.remotes, n)
+	}
+}
+
+// nameRemotes names the servers in r.remotes, which must not be empty.
+func (r *receivers) nameRemotes() string {
+	names := listNames(r.remotes, func(n *link.Node) string { return link.ShortName(n.Name()) })
+	if len(r.remotes) > 1 {
+		return "servers " + names
+	}
+	return "server " + names
+}
+
+// describeLinks names the links to r.remotes, which must not be empty.
+func (r *receivers) describeLinks() string {
+	kind := "links"
+	if len(r.remotes) == 1 {
+		kind = "link"
+	}
+	return "the " + kind + " to " + r.nameRemotes()
 }
 
 // findStreamImporter returns the account into which a stream import has taken the request on its way to end, or "".
@@ -90,7 +119,7 @@ func (r *receivers) describeStreamImport() string {
 		"a response stays in that account, unless the reply subject is imported too.", r.importer)
 }
 
-// listSilenceCauses returns Response.PossibleCauses, for receivers whose servers have had no response from them.
+// listSilenceCauses returns Response.PossibleCauses, for receivers of whose response no server has told.
 func (r *receivers) listSilenceCauses() (causes []string) {
 	for _, e := range r.streams {
 		causes = append(causes, fmt.Sprintf("Stream %.200q has no_ack set, or has yet to acknowledge the message.", e.Stream))
@@ -133,16 +162,21 @@ func (r *receivers) describeRivals() string {
 		return fmt.Sprintf("Both stream %.200q and %.200q got the request. A requester takes the first response, which may be the stream's acknowledgement. "+
 			"If it discards that, it times out. Narrow the stream's subjects, or set its no_ack if it is to record requests.", r.streams[0].Stream, nameClient(r.clients[0]))
 	}
+	return fmt.Sprintf("%d subscribers got the request (%s). A requester takes the first response that arrives; if only one is to respond, use one queue group.",
+		len(r.clients), listNames(r.clients, nameClient))
+}
+
+// listNames quotes the names of the first few items.
+func listNames[T any](items []T, name func(T) string) string {
 	const maxNames = 3
 	var names []string
-	for _, e := range r.clients[:min(len(r.clients), maxNames)] {
-		names = append(names, fmt.Sprintf("%.200q", nameClient(e)))
+	for _, item := range items[:min(len(items), maxNames)] {
+		names = append(names, fmt.Sprintf("%.200q", name(item)))
 	}
-	if len(r.clients) > maxNames {
+	if len(items) > maxNames {
 		names = append(names, "…")
 	}
-	return fmt.Sprintf("%d subscribers got the request (%s). A requester takes the first response that arrives; if only one is to respond, use one queue group.",
-		len(r.clients), strings.Join(names, ", "))
+	return strings.Join(names, ", ")
 }
 
 func nameClient(e *trace.Event) string { return cmp.Or(e.Name, fmt.Sprint("cid:", e.CID)) }

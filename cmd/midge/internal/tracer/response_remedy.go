@@ -65,9 +65,13 @@ func (s *Message) chooseRemedy(request *Request) string {
 	if f := findSilentRefusal(root); f != nil {
 		return f.Remedy()
 	}
-	switch got := findReceivers(root); {
+	got, look := findReceivers(root), "Look"
+	if len(got.remotes) > 0 && len(r.Unseen) == 0 {
+		look = fmt.Sprintf("On %s, look for a closed link in the log and for %s on /dropz. If there is neither, look", got.nameRemotes(), drops.SlowConsumer)
+	}
+	switch {
 	case len(got.streams) > 0 && len(got.clients) == 0 && len(r.Unseen) == 0:
-		return fmt.Sprintf("Look at no_ack in the configuration of stream %.200q. If a service is to respond instead, start it.", got.streams[0].Stream)
+		return look + fmt.Sprintf(" at no_ack in the configuration of stream %.200q. If a service is to respond instead, start it.", got.streams[0].Stream)
 	case got.areAllImporters():
 		return fmt.Sprintf("Replace the stream export and import: let account %.200q export the subject as a service, and the requester's account import it.",
 			got.importer)
@@ -82,9 +86,9 @@ func (s *Message) chooseRemedy(request *Request) string {
 		}
 		return text
 	}
-	wait := "Look in the log of the service."
+	wait := look + " in the log of the service."
 	if longer := min(max(2*r.Timeout, longResponseTimeout), watch.MaxTracedResponseTimeout); longer > r.Timeout {
-		wait = fmt.Sprintf("Look in the log of the service, and repeat with --response-timeout %v to see whether it is only slow.", longer)
+		wait = look + fmt.Sprintf(" in the log of the service, and repeat with --response-timeout %v to see whether it is only slow.", longer)
 	}
 	if len(r.Unseen) > 0 {
 		return wait + " To see more of the way back, " + command
