@@ -11,7 +11,8 @@ import (
 )
 
 // EndPullsRequest asks a consumer to end the pulls of a client that is about to become unreachable. It is sent to the consumer's
-// pull subject, and so takes the way of those pulls. The response is an empty message, which follows their last delivery. [JC-161]
+// pull subject, and so takes the way of those pulls. The response follows their last delivery. It is an empty message, or a
+// status if the consumer had no such pull. [JC-161]
 //
 // Withdrawing the inbox would not do. The consumer does not notice that behind an import or a gateway reply subject, and a server
 // between it and the client would drop the deliveries under way.

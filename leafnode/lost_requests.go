@@ -54,13 +54,11 @@ type openRequest struct{ subject, reply []byte }
 
 // NoteRequest implements core.LinkObserver. It leaves pull requests to Deps.AwaitNextHub.
 func (r *openRequests) NoteRequest(subj, reply []byte) {
-	if hasJetStreamPrefix(subj) {
+	isPull := bytes.Contains(subj, []byte(".CONSUMER.MSG.NEXT.")) // an import may give it any prefix
+	if isPull || hasJetStreamPrefix(subj) {
 		r.usesJetStream.Store(true)
-		if bytes.Contains(subj, []byte(".CONSUMER.MSG.NEXT.")) {
-			return
-		}
 	}
-	if len(subj)+len(reply) > maxRequestBytes {
+	if isPull || len(subj)+len(reply) > maxRequestBytes {
 		return
 	}
 	key := maphash.Bytes(r.seed, reply)
@@ -147,8 +145,9 @@ func (r *openRequests) LinkClosing() {
 	d, deps := c.dialer, &c.manager.deps
 	hasAlternative := len(*d.knownURLs.Load()) > 1 && time.Since(c.conn.StartTime()) > defaultReconnectInterval
 	isWanted := d.nextRemote.Load() != nil && !c.manager.Stopped()
-	if deps.AwaitNextHub != nil && r.usesJetStream.Load() && hasAlternative && isWanted && !c.isMoving.Load() {
-		d.resumeClients.Store(new(deps.AwaitNextHub(c.conn)))
+	hasMoved := d.resumeClients.Load() != nil // a hub can also be lost in the middle of a move
+	if deps.AwaitNextHub != nil && r.usesJetStream.Load() && isWanted && !hasMoved {
+		d.resumeClients.Store(new(deps.AwaitNextHub(c.conn, hasAlternative)))
 	}
 }
 

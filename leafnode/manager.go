@@ -45,9 +45,9 @@ type Deps struct {
 	// PrepareMove prepares this server's clients for the loss of the connection to a hub that stops. It calls withdraw when no
 	// response is outstanding. The clients stay paused until resume is called. It may be nil.
 	PrepareMove func(hub *core.Conn, withdraw func()) (resume func())
-	// AwaitNextHub pauses this server's clients until resume is called, because the connection to a hub is lost. It later ends the
-	// pull requests that are lost with it. It must not block, and may be nil.
-	AwaitNextHub func(hub *core.Conn) (resume func())
+	// AwaitNextHub is called when the connection to a hub is lost, and resume when there is another. It pauses this server's clients
+	// meanwhile if isSoon is set, and afterwards ends the pull requests that are lost. It must not block, and may be nil.
+	AwaitNextHub func(hub *core.Conn, isSoon bool) (resume func())
 }
 
 // Manager manages all leafnode connections of a server, both to hubs and from spokes.

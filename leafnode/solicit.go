@@ -41,7 +41,7 @@ type dialer struct {
 
 	knownURLs        atomic.Pointer[[]*url.URL] // a copy of the urls field that the failover goroutine may read
 	preferredAddress atomic.Pointer[string]     // the address that link.Failover has chosen for the next attempt
-	resumeClients    atomic.Pointer[func()]     // nil unless the clients wait for the next connection
+	resumeClients    atomic.Pointer[func()]     // called when the next connection is complete; may be nil
 
 	// Owned by run.
 	remote        *Remote

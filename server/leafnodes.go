@@ -34,7 +34,7 @@ func (s *Server) newLeafnodes(opts *Options, authenticator *auth.ProxyAuthentica
 	return leafnode.New(leafnode.Deps{
 		Broker: s.broker, Info: newInfoFunc(s.fillFullInfo), WebSocketURLs: s.clusterWebSocketAddrs, PeerURLs: s.peerLeafAddrs, Authenticate: own.authenticate, SystemAccount: s.systemAccount,
 		Trust: s.verifyPeerCertOrClose, Account: s.loadAccount, Cluster: func() string { return s.clusterNameForLeafnodes(s.getOpts()) }, HasGateways: opts.Gateway.Name != "",
-		AwaitNextHub: func(hub *core.Conn) func() { return s.drainer.AwaitNextHub(hub) },
+		AwaitNextHub: func(hub *core.Conn, isSoon bool) func() { return s.drainer.AwaitNextHub(hub, isSoon) },
 		PrepareMove:  func(hub *core.Conn, withdraw func()) func() { return s.drainer.PrepareMove(hub, withdraw) },
 		HasMetaGroup: func() bool { o := s.getOpts(); return o.JetStream && isJetStreamClustered(o) },
 	}, set), nil

@@ -45,7 +45,7 @@ func (c *client) stopDeliveries(ctx context.Context) bool {
 }
 
 // askConsumersToEnd sends a core.EndPullsRequest for each of the inboxes that has had a pull, and waits for the responses, which
-// follow the last deliveries. It reports for each inbox whether its consumer has ended the pulls.
+// follow the last deliveries. It reports for each inbox whether its consumer has ended any pull.
 func (d *Drainer) askConsumersToEnd(ctx context.Context, inboxes []*core.Subscription, isStaying bool) (isEnded []atomic.Bool) {
 	isEnded = make([]atomic.Bool, len(inboxes))
 	var numOpen atomic.Int64

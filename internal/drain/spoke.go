@@ -1,6 +1,7 @@
 package drain
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"time"
@@ -11,14 +12,14 @@ import (
 const (
 	// maxPause is the longest time for which the clients of a spoke are paused.
 	maxPause = 900 * time.Millisecond
-	// lostPullTimeout is how long an inbox may stay silent after a spoke has lost its hub, and its clients have resumed.
+	// lostPullTimeout is how long after a spoke has its next hub it ends the pulls that are in doubt.
 	lostPullTimeout = time.Second
 )
 
 // PrepareMove implements leafnode.Deps.PrepareMove. While the spoke has no hub, its clients would get "no responders", and consumers
 // would drop their pulls without a word. [L-39]
 func (d *Drainer) PrepareMove(hub *core.Conn, withdraw func()) (resume func()) {
-	pause, resume := context.WithTimeout(d.ctx, maxPause)
+	pause, endPause := context.WithTimeout(d.ctx, maxPause)
 	acc := hub.Account()
 	acc.PauseClients(pause.Done())
 	clients := slices.DeleteFunc(acc.Conns(), func(c *core.Conn) bool { return !c.Kind().IsClient() })
@@ -45,34 +46,74 @@ func (d *Drainer) PrepareMove(hub *core.Conn, withdraw func()) (resume func()) {
 			endAtStayingClient(s, pulls[i])
 		}
 	}
-	return resume
+	doubted := doubtPullsTo(hub)
+	return func() {
+		if pause.Err() != nil { // the clients have pulled again too early
+			d.opt.Broker.Go("end lost pulls", func() { d.endLostPulls(doubted) })
+		}
+		endPause()
+	}
 }
 
-// AwaitNextHub implements leafnode.Deps.AwaitNextHub. A consumer ends the pulls that it still has when their inboxes return. It knows
-// nothing of a pull that was lost on its way, nor that the last deliveries for one were. Such an inbox stays silent. [L-40]
-func (d *Drainer) AwaitNextHub(hub *core.Conn) (resume func()) {
-	pause, resume := context.WithTimeout(d.ctx, maxPause)
-	hub.Account().PauseClients(pause.Done())
-	inboxes, pulls := listPullsTo(hub)
-	delivered := make([]uint64, len(inboxes))
-	for i, s := range inboxes {
-		delivered[i], _ = s.DeliveryCounts()
+// AwaitNextHub implements leafnode.Deps.AwaitNextHub. [L-40]
+func (d *Drainer) AwaitNextHub(hub *core.Conn, isSoon bool) (resume func()) {
+	pause, endPause := context.WithTimeout(d.ctx, maxPause)
+	if isSoon {
+		hub.Account().PauseClients(pause.Done())
 	}
-	d.opt.Broker.Go("end lost pulls", func() {
-		<-pause.Done()
-		select {
-		case <-time.After(lostPullTimeout):
-		case <-d.ctx.Done():
-			return
+	doubted := doubtPullsTo(hub)
+	return func() {
+		endPause()
+		d.opt.Broker.Go("end lost pulls", func() { d.endLostPulls(doubted) })
+	}
+}
+
+// doubtedPull is the latest pull of an inbox at the time when the link that it took ended.
+type doubtedPull struct {
+	inbox     *core.Subscription
+	pull      *core.Pull
+	delivered uint64 // to the inbox by then
+}
+
+func doubtPullsTo(hub *core.Conn) (doubted []doubtedPull) {
+	inboxes, pulls := listPullsTo(hub)
+	for i, s := range inboxes {
+		delivered, _ := s.DeliveryCounts()
+		doubted = append(doubted, doubtedPull{s, pulls[i], delivered})
+	}
+	return doubted
+}
+
+// endLostPulls is called when the spoke has its next hub. A consumer ends the pulls that it has dropped when their inboxes return. It
+// knows nothing of a pull that was lost on its way, nor that deliveries were. An inbox that receives messages may therefore still wait
+// for more than will come. Its consumer is asked to end the pulls, so that no delivery is under way when the client gives them up.
+func (d *Drainer) endLostPulls(doubted []doubtedPull) {
+	select {
+	case <-time.After(lostPullTimeout):
+	case <-d.ctx.Done():
+		return
+	}
+	var served []*core.Subscription
+	var pulls []*core.Pull
+	for _, p := range doubted {
+		latest := p.inbox.LatestPull()
+		if latest == nil || !p.inbox.Account().HasInterest(p.pull.Subject) {
+			continue
 		}
-		for i, s := range inboxes {
-			n, _ := s.DeliveryCounts()
-			if n == delivered[i] && s.LatestPull() != nil && s.Account().HasInterest(pulls[i].Subject) {
-				endAtStayingClient(s, pulls[i])
-			}
+		delivered, _ := p.inbox.DeliveryCounts()
+		switch {
+		case delivered == p.delivered:
+			endAtStayingClient(p.inbox, p.pull)
+		case bytes.Equal(latest.Reply, p.pull.Reply):
+			served, pulls = append(served, p.inbox), append(pulls, latest)
 		}
-	})
-	return resume
+	}
+	isEnded := d.askConsumersToEnd(d.ctx, served, true)
+	for i, s := range served {
+		if !isEnded[i].Load() {
+			endAtStayingClient(s, pulls[i])
+		}
+	}
 }
 
 // listPullsTo returns the clients' inboxes whose latest pulls have gone over the link hub, and those pulls.

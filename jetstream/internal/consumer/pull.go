@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"time"
 
@@ -96,8 +97,11 @@ func (c *Consumer) handlePull(m *Message) {
 		return
 	}
 	if r, ok := core.ParseEndPullsRequest(m.Payload); ok {
-		c.pulls.endOnRequest(c, r)
-		c.stream.Send(m.Reply, nil, nil, nil, nil)
+		if c.pulls.endOnRequest(c, r) {
+			c.stream.Send(m.Reply, nil, nil, nil, nil)
+		} else {
+			c.sendStatus(m.Reply, "404 No Pulls")
+		}
 		return
 	}
 	c.env.Strays.noteNewPull(m.Reply)
@@ -318,20 +322,34 @@ func (q *pullQueue) endNoWaitPulls(c *Consumer) {
 	}
 }
 
-// endOnRequest ends the pulls that r covers. Each gets a status, so a request that comes after the client's reconnect only makes it
-// pull again. [JC-161]
-func (q *pullQueue) endOnRequest(c *Consumer, r core.EndPullsRequest) {
+// endOnRequest ends the pulls that r covers, and reports whether there were any. Each reply subject gets a status, so a request that
+// comes after the client's reconnect only makes it pull again. [JC-161]
+func (q *pullQueue) endOnRequest(c *Consumer, r core.EndPullsRequest) bool {
 	status := "408 Request Timeout"
 	if r.IsStaying {
-		status = "409 Leadership Change" // after a 408, the Fetch of nats.go's older API would wait for its own timeout
+		status = api.LeadershipChange // after a 408, the Fetch of nats.go's older API would wait for its own timeout
 	}
+	var ended []*waitingPull
+	byReply := make(map[string]*waitingPull)
 	for i := len(q.list) - 1; i >= 0; i-- {
-		if p := q.list[i]; r.Covers(p.reply) {
-			q.remove(i)
-			c.lastUsed = c.env.Clock.Real.Now()
-			c.endPullWithStatus(p, status)
+		p := q.list[i]
+		if !r.Covers(p.reply) {
+			continue
 		}
+		q.remove(i)
+		c.lastUsed = c.env.Clock.Real.Now()
+		// A client pulls a whole batch again for each 409.
+		if other := byReply[string(p.reply)]; other != nil && r.IsStaying {
+			other.msgsLeft += min(p.msgsLeft, math.MaxInt-other.msgsLeft)
+			other.bytesLeft = max(other.bytesLeft, p.bytesLeft)
+			continue
+		}
+		ended, byReply[string(p.reply)] = append(ended, p), p
 	}
+	for _, p := range ended {
+		c.endPullWithStatus(p, status)
+	}
+	return len(ended) > 0
 }
 
 // removeAbandoned removes the pulls whose reply subject has no interest.

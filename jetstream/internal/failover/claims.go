@@ -11,10 +11,15 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/protocol"
 )
 
 // staleClaimTime is how long a server that has been silent may take to find that it no longer leads.
 const staleClaimTime = 3 * time.Second
+
+// isClaim reports whether a "409 Leadership Change" with the given header may be stale. One with pending counts is the response to a
+// core.EndPullsRequest. Its spoke is about to leave this server, and would be gone before a check ends. [L-39]
+func isClaim(header []byte) bool { return protocol.HeaderValue(header, pendingMessagesHeader) == nil }
 
 // withholdClaimLocked handles a claim that has arrived over link, and reports whether it must not be delivered. q is nil if no
 // request of the inbox is tracked.

@@ -25,6 +25,9 @@ const (
 	maxAge = time.Minute
 )
 
+// pendingMessagesHeader tells how many messages a pull request still asked for when its consumer ended it.
+const pendingMessagesHeader = "Nats-Pending-Messages"
+
 // request stands for the requests under way that have one reply subject. Only pull requests commonly share one.
 type request struct {
 	stream     *streamState
@@ -180,7 +183,7 @@ func (t *table) Observe(m *core.Msg, link *core.Conn) bool {
 	defer t.mu.Unlock()
 	q := t.findLocked(key, m.Subject)
 	if subject.HasPrefix(status, api.LeadershipChange) {
-		if t.withholdClaimLocked(q, m.Subject, link) {
+		if isClaim(m.Header()) && t.withholdClaimLocked(q, m.Subject, link) {
 			return false
 		}
 		if t.numHolding > 0 && len(t.endedInboxes) < maxRequests {
@@ -209,7 +212,7 @@ func (t *table) Observe(m *core.Msg, link *core.Conn) bool {
 
 // endPull handles a status that ends a pull request. One that does not say how much was left stands for all requests of the inbox.
 func (q *request) endPull(header []byte) {
-	if left := protocol.HeaderValue(header, "Nats-Pending-Messages"); left != nil {
+	if left := protocol.HeaderValue(header, pendingMessagesHeader); left != nil {
 		q.received += parseCount(left)
 	} else {
 		q.received = q.expected
