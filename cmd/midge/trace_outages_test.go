@@ -20,7 +20,7 @@ func TestCommandsNameRouteThatIsDown(t *testing.T) {
 		"trace a --user app":                               "run: midge explain a --account APP",
 		"trace --request a --user app":                     "run: midge explain a --account APP",
 		"find --id 1 --user app":                           gap,
-		"explain a --as app --user sys":                    "remedy: give all servers of the cluster the same cluster name",
+		"explain a --as app --user sys":                    "behind that link, give all servers of the cluster the same cluster name",
 		"trace watch a --account APP --for 1ms --user sys": `Server "two" has no route`,
 	} {
 		var got string

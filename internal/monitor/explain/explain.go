@@ -125,6 +125,7 @@ type Answer struct {
 
 	fromConfig           bool // subscriptions are unknown, so Receivers lists the users who may subscribe
 	hasMissingSubscriber bool // LikelyCause is a subscriber that a server has refused or lost
+	looksMisspelled      bool // somebody subscribes to nearly the subject, in its account or behind a service import
 }
 
 // Interest gives access to the subscriptions of a running server.
@@ -296,7 +297,9 @@ func (w *Model) Ask(q Question) (*Answer, error) {
 	// The subject may be a typo, so suggest similar subjects.
 	if rule := k.result.Rule; rule == ByPermission || rule == ByImport || rule == ByInterest {
 		k.result.Nearest = w.similarSubjects(acc, u, q.Subject)
+		k.result.looksMisspelled = isNearMiss(q.Subject, k.result.Nearest)
 	}
+	k.noteSimilarServices()
 	if hint := TopicHint(q.Subject); hint != "" && q.Topic == "" && k.result.Rule == ByInterest {
 		k.result.Notes = append(k.result.Notes, Step{Text: hint})
 	}

@@ -276,3 +276,34 @@ func TestRemedies(t *testing.T) {
 		}
 	}
 }
+
+// A link that is down is only a possibility: a likely misspelling ranks above it, and a delivery needs no remedy. [I-24]
+func TestOutageRanksLast(t *testing.T) {
+	w := explain.New(load(t), nil, fakeInterest{
+		"A plain": {Account: "A", Who: "x", Subject: "plain"}, "C far.v2": {Account: "C", Who: "y", Subject: "far.v2"},
+	})
+	const possibility = "If the subscriber is behind that link, start it."
+	for subject, want := range map[string]struct{ remedy, cause string }{
+		"plain":   {},
+		"a.v2":    {},
+		"plaim":   {remedy: "Check the spelling"},
+		"plian":   {remedy: "Check the spelling"},
+		"a.v1":    {"subscribe to the imported subject", `account C as "far.v1", and the nearest subjects there are: far.v2`},
+		"a.xy":    {possibility, "has no route"},
+		"nothing": {possibility, "has no route"},
+	} {
+		a, err := w.Ask(explain.Question{Subject: subject, Account: "A"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.NoteOutages([]explain.Outage{{Server: "n1", Text: "has no route", Remedy: "start it", IsConfigured: true}})
+		var cause string
+		if a.LikelyCause != nil {
+			cause = a.LikelyCause.Text
+		}
+		has := func(text, part string) bool { return strings.Contains(text, part) && (text == "") == (part == "") }
+		if !has(a.Remedy, want.remedy) || !has(cause, want.cause) {
+			t.Errorf("%s: remedy %q for %q, want %q", subject, a.Remedy, cause, want)
+		}
+	}
+}

@@ -38,7 +38,8 @@ func (a *Answer) NoteOutages(outages []Outage) {
 		return
 	}
 	var notes []Step
-	needsCause := (a.Rule == ByInterest && !a.hasMissingSubscriber) || a.Remedy == ""
+	// Nothing says that the subscriber is behind such a link, so whatever is known comes first.
+	needsCause := (a.Rule == ByInterest && !a.hasMissingSubscriber && !a.looksMisspelled) || (a.Remedy == "" && a.Verdict != Delivered)
 	for _, text := range texts[:min(len(texts), maxOutages)] {
 		o := first[text]
 		who := nameServer(o.Server)
@@ -47,9 +48,9 @@ func (a *Answer) NoteOutages(outages []Outage) {
 		}
 		note := Step{Text: who + " " + text}
 		notes = append(notes, note)
-		// A server that has merely left may have nothing to do with a subject that looks like a typo.
+		// A server that has merely left ranks even below a subject that is only roughly similar.
 		if needsCause && (o.IsConfigured || len(a.Nearest) == 0) {
-			a.suspect(note, o.Remedy)
+			a.suspect(note, "If the subscriber is behind that link, "+o.Remedy+".")
 			needsCause = false
 		}
 	}

@@ -67,6 +67,34 @@ func (w *Model) similarSubjects(acc *conf.Account, u *user, subj string) []strin
 	return names
 }
 
+// isNearMiss reports whether one of the patterns differs from subj only in case, in one letter, or in two swapped ones.
+func isNearMiss(subj string, patterns []string) bool {
+	return slices.ContainsFunc(patterns, func(p string) bool {
+		a, b := strings.ToLower(subj), strings.ToLower(fillWildcards(p, subj))
+		distance := conf.Distance(a, b, 3)
+		return distance <= 1 || (distance == 2 && slices.Equal(slices.Sorted(slices.Values([]byte(a))), slices.Sorted(slices.Values([]byte(b)))))
+	})
+}
+
+// noteSimilarServices names the subjects that a request may have been meant for, in the account that a service import takes it to.
+// Only the operator gets explanations, and may see the subjects of every account. [I-3]
+func (k *deliveryWalk) noteSimilarServices() {
+	a := k.result
+	if k.exporter == nil || a.fromConfig || a.Rule != ByInterest || len(a.Receivers) > 0 {
+		return
+	}
+	near := k.model.similarSubjects(k.exporter, nil, k.exportedSubject)
+	if len(near) == 0 {
+		return
+	}
+	note := Step{Text: fmt.Sprintf("it reaches account %s as %q, and the nearest subjects there are: %s", k.exporter.Name, k.exportedSubject, strings.Join(near, ", "))}
+	a.Notes = append(a.Notes, note)
+	if isNearMiss(k.exportedSubject, near) {
+		a.suspect(note, "If that is the service, let it subscribe to the imported subject, or export and import the one that it has.")
+		a.looksMisspelled = true
+	}
+}
+
 // missedStreamImports returns a note for each account that imports streams from acc on subjects that begin like the message's,
 // but none that has the message. Such a message looks delivered in its own account, and is missed in the other.
 func (k *deliveryWalk) missedStreamImports(acc *conf.Account) (notes []Step) {

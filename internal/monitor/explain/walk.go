@@ -31,6 +31,9 @@ type deliveryWalk struct {
 	otherQueues []string          // see Visit
 	ownSubjects []string          // the permitted subjects of the message in the publisher's account, after mapping
 
+	exporter        *conf.Account // the last account that a service import has taken the message to, or nil
+	exportedSubject string        // the message's subject there
+
 	allMessages        share
 	share              *share // see currentShare
 	isStoredForSession bool   // an MQTT session without a connection gets the message
@@ -169,6 +172,8 @@ func (k *deliveryWalk) deliverInAccount(acc *conf.Account, subj string, importCh
 	k.result.Subjects, k.currentShare().isPublished = append(k.result.Subjects, subj), true
 	if len(importChain) == 0 {
 		k.ownSubjects = append(k.ownSubjects, subj)
+	} else {
+		k.exporter, k.exportedSubject = acc, subj
 	}
 	for _, im := range acc.Imports {
 		if im.Service != "" && (k.arrivedOver == nil || k.arrivedOver.Kind == trace.Leaf) && subject.Matches(subj, im.LocalSubject()) {
