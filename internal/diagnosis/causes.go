@@ -156,11 +156,11 @@ func (f *Facts) hasNoClient() bool {
 	case f.isForMQTT() || !f.hasWork() || f.hasFinishedReader():
 		return false
 	case f.Config.Push():
-		return !f.IsBound
+		return !f.IsBound && !f.MayReconnect
 	case f.Pulls > 0 || f.IsWorkedOn:
 		return false
 	}
-	return f.isLong(f.Silence.Client) || (f.HasClientLeft && f.Silence.Client >= maxReconnectTime)
+	return f.isLong(f.Silence.Client) || (f.HasClientLeft && !f.MayReconnect && f.Silence.Client >= maxReconnectTime)
 }
 
 func (f *Facts) hasLateAcks() bool {
@@ -183,7 +183,7 @@ func (f *Facts) isHeldByMaxAckPending() bool {
 	if !f.isAtMaxAckPending() || f.Waiting == 0 || (f.isForMQTT() && !f.IsBound) {
 		return false
 	}
-	return f.isLong(f.Silence.Progress) || (f.AreHoldersGone && f.Silence.Progress >= maxReconnectTime)
+	return f.isLong(f.Silence.Progress) || (f.AreHoldersGone && !f.MayReconnect && f.Silence.Progress >= maxReconnectTime)
 }
 
 // isHeldByFlowControl allows for the window, which doubles with each response.

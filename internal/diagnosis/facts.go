@@ -49,6 +49,7 @@ type Facts struct {
 	// not ended. MayBeWorkedOn is set if reports of progress would not show.
 	IsWorkedOn, MayBeWorkedOn bool
 	HasClientLeft             bool          // all clients of the recent deliveries have disconnected, which is not their habit, and none has shown itself since
+	MayReconnect              bool          // the server of a recent client has just shut down
 	AreHoldersGone            bool          // those of all unacknowledged messages have disconnected, and none has answered since
 	LastHandlingTime          time.Duration // from the delivery to the last acknowledgement
 	// Why the deliver subject, or the inbox of the last pull request, may have no subscriber.

@@ -370,6 +370,47 @@ func comeAndGo(t *testing.T, period time.Duration) {
 	})
 }
 
+// A new leader has missed a cron job's earlier runs, and sees only the end of its first pause. [I-16]
+func TestNewLeaderAwaitsClientsThatComeAndGo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := newCluster(t).nodes
+		s := newScene(nodes[0], nodes[1], object{}, object{})
+		visit := func(d time.Duration) {
+			s.nc, s.subscription = nodes[1].connectAs("cron"), nil
+			s.run(d)
+			s.nc.Close()
+			s.publish(1)
+		}
+		elect := func() {
+			s.callAPI("STREAM.LEADER.STEPDOWN.S", nil)
+			time.Sleep(5 * time.Second)
+		}
+		s.publish(1)
+		visit(time.Second)
+		elect()
+		for range 4 {
+			visit(time.Second)
+			for range 2 {
+				time.Sleep(31 * time.Second) // each run is a little late
+				s.expect(api.CauseHealthy)
+			}
+		}
+		time.Sleep(2 * time.Minute)
+		s.expect(api.CauseNoClient, "closed its connection")
+
+		// A worker that has stayed, or has left a job without an answer, is missed at once.
+		elect()
+		visit(2 * time.Minute)
+		time.Sleep(2 * time.Second)
+		s.expect(api.CauseNoClient, "closed its connection")
+		elect()
+		s.answer = func(*nats.Msg) {}
+		visit(time.Second)
+		time.Sleep(2 * time.Second)
+		s.expect(api.CauseNoClient, "closed its connection")
+	})
+}
+
 // A scheduler puts off most of its jobs, so that ever more are unacknowledged, although each is answered at once. [I-16]
 func TestDelayedRetriesAreNoBacklog(t *testing.T) {
 	for answer, config := range map[string]object{"-NAK 10m": {}, "": {"backoff": steps(time.Second, 10*time.Minute)}} {

@@ -93,6 +93,9 @@ func TestRemedyForShutdownWorks(t *testing.T) {
 		s.expectFlow()
 		home.server.LameDuckShutdown()
 		home.stop()
+		s.publish(1)
+		time.Sleep(2 * time.Second)
+		s.expect(api.CauseHealthy) // the worker gets its time to reconnect
 		time.Sleep(2 * time.Minute)
 		s.expectDeparture(drops.ClosedShutdown, "the addresses of the other servers, and let it reconnect without a limit")
 

@@ -72,6 +72,15 @@ func (c *Consumer) haveClientsLeft(silence time.Duration) (isSilent bool) {
 	return isSilent
 }
 
+// mayClientReconnect reports whether the server of a recent client has shut down so lately that the client may still be looking for
+// another, or waiting for a pull request that was lost.
+func (c *Consumer) mayClientReconnect() bool {
+	return slices.ContainsFunc(c.holders.clients[:], func(id *core.ClientIdentity) bool {
+		d := c.findDeparture(id)
+		return d != nil && d.Why == drops.ClosedShutdown && time.Since(d.At) < diagnosis.MinSilenceThreshold
+	})
+}
+
 // addDeparture adds how the last client has gone, and whether it is refused. If that is unknown, it adds the client of the account
 // that this server has last closed or refused, preferably a namesake of one that has had a message.
 func (c *Consumer) addDeparture(f *diagnosis.Facts, showsClients bool) {

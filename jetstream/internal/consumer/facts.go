@@ -32,7 +32,7 @@ func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
 		LastFlowResponseTime: e.lastFlowResponseTime, LastHandlingTime: e.lastHandlingTime,
 		RemovesConsumed: c.stream.Config().Retention != api.LimitsRetention, Progress: e.progress.EndingWith(c.takeSample()),
 	}
-	f.HasClientLeft = c.haveClientsLeft(f.Silence.Client) && !c.doClientsComeAndGo()
+	f.HasClientLeft, f.MayReconnect = c.haveClientsLeft(f.Silence.Client) && !c.doClientsComeAndGo(), c.mayClientReconnect()
 	// This spares most consumers that have caught up the search, which passes over the subjects whose messages have expired.
 	isLastDeliveryStored := e.hasDelivered && e.lastFirstDelivery != 0 && st.Delivered.Stream >= msgs.FirstSeq && msgs.Deleted == 0
 	f.MatchesNothing = f.MayMatchNothing() && !isLastDeliveryStored && !c.matchesStoredMessage()
@@ -40,7 +40,12 @@ func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
 	if p := &c.push; p.flowReplySubject != "" && p.isWindowFull() {
 		f.FlowRequested = f.Now.Add(time.Duration(p.flowRequestedAt - c.env.Clock.Real.Now()))
 	}
-	c.addPendingFacts(f)
+	if hasUnanswered := c.addPendingFacts(f); !hasUnanswered && c.mayClientsComeAndGo() {
+		f.HasClientLeft = false
+		if c.activity.numReturns == 0 { // only a part of a pause has been measured, and most such jobs run every minute
+			f.Silence.LongestGap = max(f.Silence.LongestGap, time.Minute)
+		}
+	}
 	c.addGivenUp(f)
 	c.addTroubles(f, showsClients)
 	c.addMissingSubscriber(f, showsClients)
@@ -133,8 +138,8 @@ func (q *pullQueue) areHeldByPriority(c *Consumer) bool {
 	return len(q.list) > 0
 }
 
-// addPendingFacts adds the facts about the oldest unacknowledged messages.
-func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
+// addPendingFacts adds the facts about the oldest unacknowledged messages. It reports whether a client has left one without an answer.
+func (c *Consumer) addPendingFacts(f *diagnosis.Facts) (hasUnanswered bool) {
 	inspected, numAbandoned, isSilentSince := 0, 0, false
 	c.state.State().EachPending(func(p store.Pending) bool {
 		deliveries := c.countDeliveries(p.StreamSeq)
@@ -167,6 +172,7 @@ func (c *Consumer) addPendingFacts(f *diagnosis.Facts) {
 	if f.Unacked > inspected {
 		f.Due = max(f.Due, min(len(c.redelivery.queued), f.Unacked))
 	}
+	return numAbandoned > 0 || (f.Due > 0 && f.LastTimeout.After(f.LastAnswer))
 }
 
 // addGivenUp adds the messages that have reached max_deliver. The stored state has them as counts of messages that are not pending.

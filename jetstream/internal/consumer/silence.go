@@ -18,6 +18,8 @@ type activity struct {
 	// numReturns counts the brief visits in a row that have followed a client's departure. The last began at lastReturn.
 	numReturns int
 	lastReturn int64
+	// isHabitUnknown is set if the consumer had deliveries before this term, until a client that has stayed for long is replaced.
+	isHabitUnknown bool
 	// deliveredAtAck is the last sequence that had been delivered when a message was last acknowledged.
 	deliveredAtAck uint64
 }
@@ -26,6 +28,7 @@ type activity struct {
 func (c *Consumer) beginActivity() {
 	now, st := c.env.Clock.Real.Now(), c.state.State()
 	c.activity = activity{client: now, progress: now, arrival: now, deliveredAtAck: st.Delivered.Stream}
+	c.activity.lastReturn, c.activity.isHabitUnknown = now, c.evidence.resumedDeliveries > 0
 	if st.AckFloor.Stream+uint64(st.NumPending()) == st.Delivered.Stream { // none above the floor is acknowledged
 		c.activity.deliveredAtAck = st.AckFloor.Stream
 	}
@@ -36,9 +39,13 @@ func (c *Consumer) recordSignOfLife() {
 	a, now := &c.activity, c.env.Clock.Real.Now()
 	gap := time.Duration(now - a.client)
 	a.rhythm.Record(now, gap)
-	if gap >= departureSlack && c.findDeparture(c.holders.last) != nil {
+	switch {
+	case gap < departureSlack:
+	case c.holders.last == nil: // a client is unknown until it gets a message, so any pull may begin a visit
+		a.lastReturn = now
+	case c.findDeparture(c.holders.last) != nil:
 		if !a.isVisitBrief() {
-			a.numReturns = 0
+			a.numReturns, a.isHabitUnknown = 0, false
 		}
 		a.numReturns, a.lastReturn = min(a.numReturns+1, minReturns), now
 	}
@@ -57,6 +64,14 @@ func (a *activity) isVisitBrief() bool {
 func (c *Consumer) doClientsComeAndGo() bool {
 	d := c.findDeparture(c.holders.last)
 	return d != nil && !d.Why.IsByServer() && c.activity.numReturns >= minReturns && c.activity.isVisitBrief()
+}
+
+// mayClientsComeAndGo reports whether the only visits that this leader has seen could be those of a cron job, whose earlier ones
+// it has missed.
+func (c *Consumer) mayClientsComeAndGo() bool {
+	d := c.findDeparture(c.holders.last)
+	mayHaveLeft := c.holders.last == nil || (d != nil && !d.Why.IsByServer())
+	return c.activity.isHabitUnknown && c.evidence.lastPull != 0 && mayHaveLeft && c.activity.isVisitBrief()
 }
 
 // recordProgress is called when a client has finished a message, or reports that it works on one.
