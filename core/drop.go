@@ -28,9 +28,6 @@ func (b *Broker) History() *drops.History { return b.history }
 // EndHistory forgets what has happened in the named account up to the given time: its drops with their counts, the results of its
 // watches, and the clients that have left or were refused. The account need not exist. [I-35]
 func (b *Broker) EndHistory(account string, at time.Time) {
-	if now := time.Now(); at.After(now) { // by the clock of another server
-		at = now
-	}
 	a := b.LookupAccount(account)
 	if !b.history.End(account, at) || a == nil {
 		return

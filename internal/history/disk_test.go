@@ -308,3 +308,30 @@ func TestEndOutlastsRestart(t *testing.T) {
 		b.Close()
 	})
 }
+
+// A cluster reports its last purge at each start. One from the future spares the later records, also once its time has come. [J-171]
+func TestEndFromTheFutureCountsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, options := vfs.NewMem(), DiskOptions{MaxBytes: 1 << 30}
+		b := newDiskBench(t, fs, options)
+		b.keep("old", 3)
+		end := time.Now().Add(time.Minute)
+		b.history.End("A", end)
+		time.Sleep(time.Second)
+		b.keep("new", 1)
+		for range 3 {
+			time.Sleep(25 * time.Second)
+			b.Close()
+			b = newDiskBench(t, fs, options)
+			b.history.End("A", end)
+			if f := b.search(""); len(f.Items) != 1 || f.Items[0].ID != "new0" {
+				t.Errorf("%v before the end's time, found %d records, want only the new one", time.Until(end), len(f.Items))
+			}
+		}
+		b.history.End("A", time.Now().Add(time.Second))
+		if f := b.search(""); len(f.Items) != 0 {
+			t.Errorf("found %d records after another end", len(f.Items))
+		}
+		b.Close()
+	})
+}

@@ -9,10 +9,18 @@ import (
 // items in memory go at once. An archive keeps those of all accounts together, so it stores the time of the end, and searches skip
 // what is older. [I-35]
 
-// End ends the history of an account at the given time, and reports whether it had not ended then or later.
+// End ends the history of an account at the given time, and reports whether it had not ended then or later. A time from the future
+// ends it now, and only once, although a cluster reports its last purge again at each start. [J-171]
 func (h *History) End(account string, at time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	stamp := uint64(at.UnixNano())
+	if h.futureEnds[account] == stamp {
+		return false
+	}
+	if now := time.Now(); at.After(now) {
+		h.futureEnds[account], at = stamp, now
+	}
 	if !h.endLocked(account, at) {
 		return false
 	}
@@ -27,7 +35,9 @@ func (h *History) End(account string, at time.Time) bool {
 func (h *History) RestoreEnd(x *Item) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.endLocked(x.Account, x.Time)
+	if h.endLocked(x.Account, x.Time) && x.Seq != 0 {
+		h.futureEnds[x.Account] = x.Seq
+	}
 }
 
 func (h *History) endLocked(account string, at time.Time) bool {
@@ -75,12 +85,13 @@ func (h *History) hasEnded(x *Item) bool {
 }
 
 // SaveEnds passes each end that the archive lacks to save, until that returns false. An end has the form of an empty tally, which
-// earlier releases do not show either.
+// earlier releases do not show either. Its Seq is the account's entry in futureEnds.
 func (h *History) SaveEnds(save func(*Item) bool) {
 	h.mu.Lock()
 	var items []*Item
 	for account := range h.unsavedEnds {
-		items = append(items, &Item{Account: account, Entry: Entry{Record: Record{Time: h.ends[account].UTC()}}, LeftOut: new(Omissions)})
+		end := Record{Time: h.ends[account].UTC(), Seq: h.futureEnds[account]}
+		items = append(items, &Item{Account: account, Entry: Entry{Record: end}, LeftOut: new(Omissions)})
 	}
 	h.mu.Unlock()
 	for _, x := range items {

@@ -78,6 +78,7 @@ type History struct {
 	archive         archiveQueue
 	tallies         map[string]*tally    // by account
 	ends            map[string]time.Time // by account; see End
+	futureEnds      map[string]uint64    // by account, the last time from the future that End was given, in Unix nanoseconds
 	unsavedEnds     map[string]bool      // the accounts whose end the archive lacks
 }
 
@@ -115,7 +116,7 @@ func NewHistory() *History {
 	return &History{
 		started: time.Now(), maxBytes: DefaultMaxBytes,
 		accounts: make(map[string]*accountItems), subjects: make(map[subjectKey]*subjectItems), tallies: make(map[string]*tally),
-		ends: make(map[string]time.Time), unsavedEnds: make(map[string]bool),
+		ends: make(map[string]time.Time), futureEnds: make(map[string]uint64), unsavedEnds: make(map[string]bool),
 	}
 }
 
