@@ -105,7 +105,11 @@ func (c *Consumer) handleAck(m *Message) {
 // AckIfPending handles an acknowledgement that may have been handled before. It was sent at the given time, in Unix nanoseconds.
 func (c *Consumer) AckIfPending(subject []byte, sentAt int64) {
 	t, ok := ParseAck(subject)
-	if _, isPending := c.state.State().GetPending(t.StreamSeq); ok && isPending && sentAt >= c.created.UnixNano() {
+	p, isPending := c.state.State().GetPending(t.StreamSeq)
+	// It must not be for an earlier consumer of this name. A creation time from the future cannot show that, so the sequences have to. [J-171]
+	created := c.created.UnixNano()
+	isOwn := sentAt >= created || (c.env.Clock.IsFuture(created) && t.ConsumerSeq == p.ConsumerSeq)
+	if ok && isPending && isOwn {
 		c.handleAck(&Message{Subject: subject})
 	}
 }

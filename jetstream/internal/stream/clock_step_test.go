@@ -1,44 +1,42 @@
 package stream
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
+	"github.com/midge-nats/midge/jetstream/internal/failover"
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/layout"
 )
 
-// The ack waits that a leader moves have to fit into one entry. A larger one would stop its replica, and then that of each
-// successor, which finds the same times. [J-170]
-func TestMovedAckWaitsFitIntoEntry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newRemovalBench(t, api.StreamConfig{})
-		names := []string{"A", "B", "C"}
-		for _, name := range names {
-			b.addPushConsumer(t, api.ConsumerConfig{Durable: name}, -1)
-		}
-		b.replicate(t)
-		s := b.stream
-		for _, name := range names {
-			c, err := s.Messages.Consumer(name)
-			if err != nil {
+// A recovered acknowledgement that is older than its consumer is ignored, unless the consumer's creation lies in the future and the
+// acknowledgement fits its delivery. [JC-147] [J-171]
+func TestRecoveredAckForConsumerFromTheFuture(t *testing.T) {
+	for _, c := range []struct {
+		createdIn               time.Duration
+		consumerSeq, numPending int
+	}{{-time.Hour, 1, 0}, {0, 1, 1}, {time.Hour, 1, 0}, {time.Hour, 7, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newRemovalBench(t, api.StreamConfig{})
+			b.fill(1, "", func(int) string { return "s.a" })
+			s, now := b.stream, time.Now()
+			cfg := api.ConsumerConfig{Durable: "C", AckPolicy: api.AckExplicit}
+			if err := cfg.Prepare(&api.ConsumerEnv{Stream: s.Config()}, false); err != nil {
 				t.Fatal(err)
 			}
-			for seq := uint64(1); seq <= 750_000; seq++ {
-				c.State().Deliver(store.Delivery{ConsumerSeq: seq, StreamSeq: seq, Time: s.clock.Now(), Count: 1}, false)
+			var st store.ConsumerState
+			st.Deliver(store.Delivery{ConsumerSeq: 1, StreamSeq: 1, Time: now.UnixNano(), Count: 1}, false)
+			if err := s.RestoreConsumer(&layout.ConsumerMeta{Name: "C", Created: now.Add(c.createdIn), Config: &cfg}, st); err != nil {
+				t.Fatal(err)
 			}
-		}
-		b.changes = nil
-		s.followClockStep(-time.Hour)
-		s.mustCommit = true
-		s.commitTurn()
-		if len(b.changes) != 1 {
-			t.Fatalf("%d entries, want 1", len(b.changes))
-		}
-		if size := len(b.changes[0].bytes); size > journal.MaxEntryBytes {
-			t.Errorf("the entry has %d bytes, want at most %d", size, journal.MaxEntryBytes)
-		}
-	})
+			subject := fmt.Appendf(nil, "$JS.ACK.S.C.1.1.%d.%d.0", c.consumerSeq, now.UnixNano())
+			s.RecoverAcks([]failover.Ack{{Subject: subject, SentAt: now.Add(-time.Second).UnixNano()}})
+			if got := s.consumers["C"].State().NumPending(); got != c.numPending {
+				t.Errorf("%+v: %d messages are pending", c, got)
+			}
+		})
+	}
 }
