@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/raft/journal"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// An event that concerns every pending message does not make a Raft entry that grows with their number.
+// An event that concerns every pending message does not make a Raft entry that grows with their number. One that is too large
+// would stop the leader's replica, and then that of each successor. [J-170]
 func TestEntriesDoNotGrowWithPendingMessages(t *testing.T) {
 	const (
 		numConsumers, numMessages = 8, maxStateChanges / 4
@@ -24,6 +26,12 @@ func TestEntriesDoNotGrowWithPendingMessages(t *testing.T) {
 		time.Sleep(ackWait) // fake time
 		b.runTimers()
 	}
+	stepClock := func(d time.Duration) func(*bench) {
+		return func(b *bench) {
+			b.stream.followClockStep(d)
+			b.runTimers()
+		}
+	}
 	for name, c := range map[string]struct {
 		prepare, event func(*bench)
 		maxBytes       int
@@ -34,10 +42,8 @@ func TestEntriesDoNotGrowWithPendingMessages(t *testing.T) {
 		"purge of all but one":    {event: purge(store.Purge{Keep: 1}), maxBytes: 1000, numPending: 1},
 		"max_deliver":             {event: giveUp, maxBytes: 5 * maxStateChanges},
 		"purge after max_deliver": {prepare: giveUp, event: purge(store.Purge{}), maxBytes: 1000},
-		"clock step": {event: func(b *bench) {
-			b.stream.followClockStep(step)
-			b.runTimers()
-		}, maxBytes: 20 * maxStateChanges, numPending: numMessages, timeShift: step},
+		"clock step":              {event: stepClock(step), maxBytes: 20 * maxStateChanges, numPending: numMessages, timeShift: step},
+		"clock step back":         {event: stepClock(-time.Hour), maxBytes: 20 * maxStateChanges, numPending: numMessages, timeShift: -time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -58,8 +64,8 @@ func TestEntriesDoNotGrowWithPendingMessages(t *testing.T) {
 
 				c.event(b)
 				for _, entry := range b.changes {
-					if len(entry.bytes) > c.maxBytes {
-						t.Errorf("an entry has %d bytes, want at most %d", len(entry.bytes), c.maxBytes)
+					if limit := min(c.maxBytes, journal.MaxEntryBytes); len(entry.bytes) > limit {
+						t.Errorf("an entry has %d bytes, want at most %d", len(entry.bytes), limit)
 					}
 				}
 				if err := b.commit(); err != nil {
