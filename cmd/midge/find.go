@@ -205,7 +205,7 @@ func (p *program) find(f *findFlags) error {
 		out.SetIndent("", "  ")
 		err = out.Encode(result)
 	} else {
-		_, err = fmt.Fprint(p.stdout, formatFindResult(result, &f.query, f.connect.repeatServerFlags(), time.Now()))
+		_, err = fmt.Fprint(p.stdout, formatFindResult(result, &f.query, &f.connect, time.Now()))
 	}
 	switch {
 	case err != nil:

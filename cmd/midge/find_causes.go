@@ -8,6 +8,7 @@ import (
 	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/internal/finder"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -33,7 +34,7 @@ func (t *findText) writeLackOfConsumers(m *finder.Message) {
 	case m.MoreConsumers || m.ConsumersRedacted || slices.ContainsFunc(m.Consumers, mayHaveHad):
 	case m.Removal != nil && m.RemovedBy == api.RemovedByAck:
 		t.writeIndented("None of the present consumers has handled it. Deleting a consumer, or changing its filter, removes what only it needed.")
-	case m.State == api.MessageStored && len(m.Consumers) == 0 && m.CopyOf == nil && !finder.IsBucket(m.Stream) && t.isFirstMention("consumers of "+m.Stream):
+	case m.State == api.MessageStored && len(m.Consumers) == 0 && m.CopyOf == nil && !drops.IsBucket(m.Stream) && t.isFirstMention("consumers of "+m.Stream):
 		t.writeIndented("The stream has no consumer.")
 	}
 }

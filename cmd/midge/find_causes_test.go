@@ -25,7 +25,7 @@ func TestFindDeliveryToMirrorIsNoLoss(t *testing.T) {
 			Messages: []*finder.Message{{FoundMessage: api.FoundMessage{Stream: "COPY", Seq: 1}}},
 			Drops:    []drops.Entry{{Reason: c.reason, Record: drops.Record{Subject: c.subject, StoredSubject: "a", Stream: "S", Seq: 1, Consumer: c.consumer}}},
 		}
-		text := formatFindResult(r, &finder.Query{}, "", findTestNow)
+		text := formatFindResult(r, &finder.Query{}, new(connectFlags), findTestNow)
 		if r.HasLoss() != c.isLoss || strings.Contains(text, "Remedy") != c.isLoss || strings.Contains(text, "asks for it again") == c.isLoss || strings.Contains(text, "acknowledged") {
 			t.Errorf("%+v:\n%s", c, text)
 		}
@@ -39,7 +39,7 @@ func TestFindNamesWhatBlocksCopy(t *testing.T) {
 	} {
 		facts := []diagnosis.SourceFacts{{SourceInfo: &api.SourceInfo{Lag: 2}, Blockage: "the reason", BlockedBy: refusal}}
 		m := &finder.Message{MissingCopies: []finder.MissingCopy{{Stream: "M", Source: &diagnosis.DiagnoseSources("M", facts, 0)[0].Diagnosis}}}
-		text := formatFindResult(&finder.Result{Messages: []*finder.Message{m}}, &finder.Query{}, "", findTestNow)
+		text := formatFindResult(&finder.Result{Messages: []*finder.Message{m}}, &finder.Query{}, new(connectFlags), findTestNow)
 		if !strings.Contains(text, "from its origin: the reason.") || !strings.Contains(text, "Remedy: "+remedy) {
 			t.Errorf("want the reason and %q in:\n%s", remedy, text)
 		}
@@ -59,7 +59,7 @@ func TestFindGapOfOrderedConsumerIsNoLoss(t *testing.T) {
 		d := drops.Entry{Reason: "slow_consumer", Record: drops.Record{ID: "x", Stream: "S", Consumer: "o_1", To: &drops.Party{Kind: "Client"}}}
 		m := &finder.Message{FoundMessage: api.FoundMessage{Stream: "S", Seq: 1, ID: "x", Consumers: []state{first, next}}}
 		r := &finder.Result{Messages: []*finder.Message{m}, Drops: []drops.Entry{d}}
-		if got := formatFindResult(r, &finder.Query{}, "", findTestNow); !strings.Contains(got, text) || r.HasLoss() != (text == "Remedy: ") {
+		if got := formatFindResult(r, &finder.Query{}, new(connectFlags), findTestNow); !strings.Contains(got, text) || r.HasLoss() != (text == "Remedy: ") {
 			t.Errorf("want %q in:\n%s", text, got)
 		}
 	}
@@ -72,7 +72,7 @@ func TestFindBlamesNoUserForLink(t *testing.T) {
 		"publish_denied: the permissions of a link deny": {Drops: []drops.Entry{{Reason: "publish_denied", Record: record}}},
 		"or of a link may hide drops":                    {DropsRestricted: true},
 	} {
-		if text := formatFindResult(r, &finder.Query{}, "", findTestNow); !strings.Contains(text, want) {
+		if text := formatFindResult(r, &finder.Query{}, new(connectFlags), findTestNow); !strings.Contains(text, want) {
 			t.Errorf("want %q in:\n%s", want, text)
 		}
 	}

@@ -162,6 +162,8 @@ func (t *findText) writeNextStep() {
 			subj = r.Drops[0].Subject
 		}
 		t.writeExplainCommand(outOfSight, cmp.Or(subj, q.Subject))
+	case q.Subject == "" && strings.ContainsAny(q.ID, ".*>") && subject.Valid(q.ID):
+		fmt.Fprintf(t, "That was a search for an id. If it is a subject, run:\n  midge find --subject %s%s\n", shell.Quote(q.ID), t.connect.repeatFlags())
 	case r.HasNoJetStream:
 		t.WriteString("The account has no JetStream here. If its streams are elsewhere, add --js-domain or --js-api-prefix.\n")
 	case q.Header != nil:
@@ -187,9 +189,9 @@ func (t *findText) writeExplainCommand(purpose, subj string) {
 	if t.result.IsImported { // the message was published in the exporting account
 		account = ""
 	}
-	words := shell.Quote(subj) + " --account " + shell.Quote(cmp.Or(account, "ACCOUNT")) + t.serverFlags
+	words := shell.Quote(subj) + " --account " + shell.Quote(cmp.Or(account, "ACCOUNT")) + t.connect.repeatServerFlags()
 	if strings.HasPrefix(subj, "-") { // it must not be taken for a flag
-		words = "--account " + shell.Quote(cmp.Or(account, "ACCOUNT")) + t.serverFlags + " -- " + shell.Quote(subj)
+		words = "--account " + shell.Quote(cmp.Or(account, "ACCOUNT")) + t.connect.repeatServerFlags() + " -- " + shell.Quote(subj)
 	}
 	fmt.Fprintf(t, "%s, run as a system user:\n  midge explain %s\n", purpose, words)
 }

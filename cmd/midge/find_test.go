@@ -53,7 +53,7 @@ func TestFindText(t *testing.T) {
 Searched 1,500,000 messages in 1 stream, back to 2026-04-28 14:02:11 (3d ago).
 Unknown: cannot search stream A, B: offline
 `
-	if got := formatFindResult(r, &finder.Query{ID: "o-4711"}, "", findTestNow); got != want {
+	if got := formatFindResult(r, &finder.Query{ID: "o-4711"}, new(connectFlags), findTestNow); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 	progress := formatFindProgress(finder.Progress{Streams: 3, StreamsDone: 1, Messages: 2000, Matches: 1, BackTo: stored}, findTestNow)
@@ -69,7 +69,7 @@ func TestFindTextWithoutStoredMessages(t *testing.T) {
 		"Looked up sequence 7 in stream A.\n":               {Stream: "A", Seq: 7},
 		"Searched 1 stream, and found no stored message.\n": {ID: "x"},
 	} {
-		if got := formatFindResult(r, q, "", findTestNow); !strings.Contains(got, want) || strings.Contains(got, "0 messages") {
+		if got := formatFindResult(r, q, new(connectFlags), findTestNow); !strings.Contains(got, want) || strings.Contains(got, "0 messages") {
 			t.Errorf("got:\n%s\nwant: %s", got, want)
 		}
 	}
@@ -91,7 +91,7 @@ Unknown: cannot search the rest of stream A: timeout
 Unknown: cannot search stream B: timeout
 Unknown: cannot search the rest of the drops: server n2: away
 `
-	if got := formatFindResult(r, &finder.Query{ID: "x"}, "", findTestNow); got != want {
+	if got := formatFindResult(r, &finder.Query{ID: "x"}, new(connectFlags), findTestNow); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 }
@@ -102,8 +102,18 @@ func TestFindSuggestsQuotedCommand(t *testing.T) {
 		"a.$(b)": "'a.$(b)' --account A", "a.\x1b": `$'a.\x1b' --account A`, "-c": "--account A -- -c", "": "SUBJECT --account A",
 	} {
 		r := &finder.Result{Account: "A", Messages: []*finder.Message{{FoundMessage: api.FoundMessage{Subject: subject}}}}
-		if got := formatFindResult(r, &finder.Query{}, "", findTestNow); !strings.HasSuffix(got, "  midge explain "+want+"\n") {
+		if got := formatFindResult(r, &finder.Query{}, new(connectFlags), findTestNow); !strings.HasSuffix(got, "  midge explain "+want+"\n") {
 			t.Errorf("%q:\n%s", subject, got)
+		}
+	}
+}
+
+// An id that is not found, and looks like a subject, leads to the search for that subject.
+func TestFindSuggestsSubjectForID(t *testing.T) {
+	for id, want := range map[string]string{"orders.secret": "orders.secret", "orders.>": "'orders.>'", "*": "'*'", "o-4711": "", "a..b": ""} {
+		text := formatFindResult(new(finder.Result), &finder.Query{ID: id}, new(connectFlags), findTestNow)
+		if _, got, _ := strings.Cut(text, "  midge find --subject "); strings.TrimSpace(got) != want {
+			t.Errorf("%q:\n%s", id, text)
 		}
 	}
 }
@@ -128,7 +138,7 @@ func TestFindTextOfUncertainAnswers(t *testing.T) {
 		{api.FoundMessage{Consumers: states{filtered}, MoreConsumers: true}, noMatch, false},
 	} {
 		r := &finder.Result{Messages: []*finder.Message{{FoundMessage: c.message}}}
-		if got := formatFindResult(r, &finder.Query{}, "", findTestNow); strings.Contains(got, c.text) != c.want {
+		if got := formatFindResult(r, &finder.Query{}, new(connectFlags), findTestNow); strings.Contains(got, c.text) != c.want {
 			t.Errorf("%q should appear: %v, in:\n%s", c.text, c.want, got)
 		}
 	}
@@ -141,7 +151,7 @@ func TestFindNamesOnlyYoungAndMemoryStreams(t *testing.T) {
 		{Stream: "MEMORY", Created: old, InMemory: true, ServerStarted: findTestNow},
 		{Stream: "YOUNG", Created: findTestNow, ServerStarted: old},
 	}}
-	got := formatFindResult(r, &finder.Query{ID: "x"}, "", findTestNow)
+	got := formatFindResult(r, &finder.Query{ID: "x"}, new(connectFlags), findTestNow)
 	if strings.Contains(got, "OLD") || strings.Contains(got, "just after") || strings.Count(got, "\n") > 5 ||
 		!strings.Contains(got, "in memory: 1 other stream") || !strings.Contains(got, "(4d ago), and its server started at ") {
 		t.Error(got)

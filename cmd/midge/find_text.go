@@ -25,16 +25,15 @@ const (
 // findText builds the text output of midge find.
 type findText struct {
 	strings.Builder
-	result *finder.Result
-	query  *finder.Query
-	now    time.Time
-	// serverFlags are for a suggested command; see connectFlags.repeatServerFlags.
-	serverFlags string
-	mentioned   []string // see isFirstMention
+	result    *finder.Result
+	query     *finder.Query
+	now       time.Time
+	connect   *connectFlags // for a suggested command
+	mentioned []string      // see isFirstMention
 }
 
-func formatFindResult(r *finder.Result, q *finder.Query, serverFlags string, now time.Time) string {
-	t := &findText{result: r, query: q, now: now, serverFlags: serverFlags}
+func formatFindResult(r *finder.Result, q *finder.Query, connect *connectFlags, now time.Time) string {
+	t := &findText{result: r, query: q, now: now, connect: connect}
 	duplicates := make(map[*finder.Message][]*drops.Entry)
 	var others []*drops.Entry
 	for i := range slices.Backward(r.Drops) {

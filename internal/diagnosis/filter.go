@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -31,8 +32,7 @@ func (f *Facts) MayMatchNothing() bool {
 
 // MayBeMisspelled reports whether it is worth looking up Facts.IsMisspelled.
 func (f *Facts) MayBeMisspelled() bool {
-	isBucket := strings.HasPrefix(f.Stream, "KV_") || strings.HasPrefix(f.Stream, "OBJ_")
-	isWatcher := isBucket && f.Config.Durable == "" && f.Config.AckPolicy == api.AckNone
+	isWatcher := drops.IsBucket(f.Stream) && f.Config.Durable == "" && f.Config.AckPolicy == api.AckNone
 	return f.MatchesNothing && !isWatcher && !f.isForMQTT()
 }
 

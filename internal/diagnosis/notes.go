@@ -225,9 +225,11 @@ func noteRedelivery(f *Facts) api.Note {
 	if f.since(f.LastTimeout) >= RoutineMemory || f.GivenUpLately.Count > 0 {
 		return api.Note{}
 	}
-	return api.Note{
-		Kind: api.NoteTimedOut, Text: fmt.Sprintf("at least one message was not acknowledged in time, last %s, so a client may get it twice. The consumer now has %s.", f.ago(f.LastTimeout), describeAckWait(f)),
+	text := "at least one message was not acknowledged in time, last " + f.ago(f.LastTimeout)
+	if f.Config.MaxDeliver != 1 {
+		text += ", so a client may get it twice"
 	}
+	return api.Note{Kind: api.NoteTimedOut, Text: text + ". The consumer now has " + describeAckWait(f) + "."}
 }
 
 // notePace names what holds back messages on purpose, unless the text of the cause does.

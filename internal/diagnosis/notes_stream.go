@@ -22,6 +22,7 @@ const StartupWindow = time.Minute
 
 // StreamFacts is what is known about a stream itself.
 type StreamFacts struct {
+	Name     string
 	Now      time.Time
 	LastSeq  uint64
 	Refusals []PublishRefusal
@@ -106,7 +107,7 @@ func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note
 		n.Kind, verb, why = api.NoteNoInterest, "discarded", "it has interest retention, and no consumer's filter matched"
 	case r.Error != nil:
 		why = cmp.Or(why, r.Error.Description)
-		n.Remedy = drops.Remedy(r.Reason.String(), &drops.Record{Detail: why})
+		n.Remedy = drops.Remedy(r.Reason.String(), &drops.Record{Stream: f.Name, Detail: why})
 	}
 	if at := strings.IndexAny(why, `:"`); at > 0 && r.Reason == drops.StreamRefused && !showsMessages { // headers may follow
 		why, n.Redacted = strings.TrimSpace(why[:at]), true

@@ -259,11 +259,11 @@ func describeFilter(f *Facts) (text, remedy string) {
 	return text, "Correct the consumer's filter, or the subject that the publishers use."
 }
 
-// describeNearest returns the end of a sentence that names the nearest subjects, or "".
+// describeNearest returns the end of a sentence, with the nearest subjects if there are any.
 func describeNearest(f *Facts) string {
 	n := len(f.NearestSubjects)
 	if n == 0 {
-		return ""
+		return "."
 	}
 	return fmt.Sprintf(" (the nearest %s %s).", choose(n == 1, "subject is", "subjects are"), listSome(f.NearestSubjects))
 }
@@ -359,7 +359,7 @@ func describeIdleness(f *Facts) string {
 		text = fmt.Sprintf("its %s %s and %s", choose(len(filters) == 1, "filter is", "filters are"), f.listSubjects(filters...), text)
 	}
 	if n := f.Unmatched; n > 0 {
-		text += " The stream's newest " + choose(n == 1, "message does", countMessages(n)+" do") + " not match" + cmp.Or(describeNearest(f), ".")
+		text += " The stream's newest " + choose(n == 1, "message does", countMessages(n)+" do") + " not match" + describeNearest(f)
 	}
 	return upperFirst(text)
 }

@@ -33,7 +33,7 @@ func (r *Result) Judge(d *drops.Entry) Outcome {
 		return lostIf(d.IsOtherMessage())
 	case d.IsAskedForAgain():
 		return lostIf(len(r.Messages) == 0) // it has yet to arrive
-	case d.IsConflict() && IsBucket(d.Stream):
+	case d.IsConflict() && drops.IsBucket(d.Stream):
 		return Conflict
 	case m == nil, d.Reason == drops.StreamNoInterest.String() && m.State == api.MessageRemoved: // the latter has a sequence, but was never stored
 		return Lost

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
@@ -164,11 +163,6 @@ func (m *Message) findConsumer(name string) *api.ConsumerMessageState {
 
 // listsAllConsumers reports whether a consumer that m does not list does not exist.
 func (m *Message) listsAllConsumers() bool { return !m.MoreConsumers && !m.ConsumersRedacted }
-
-// IsBucket reports whether the named stream is a key-value bucket or an object store.
-func IsBucket(stream string) bool {
-	return strings.HasPrefix(stream, "KV_") || strings.HasPrefix(stream, "OBJ_")
-}
 
 func hasLost(c api.ConsumerMessageState) bool {
 	return c.Missed || c.State == api.StateTerminated || c.State == api.StateMaxDeliveries

@@ -7,3 +7,8 @@ import "strings"
 func (e *Entry) IsConflict() bool {
 	return e.Reason == StreamRefused.String() && strings.HasPrefix(e.Detail, "wrong last ")
 }
+
+// IsBucket reports whether the named stream is a key-value bucket or an object store.
+func IsBucket(stream string) bool {
+	return strings.HasPrefix(stream, "KV_") || strings.HasPrefix(stream, "OBJ_")
+}

@@ -41,6 +41,8 @@ func Remedy(reason string, x *Record) string {
 		return "Check that the service runs in this account, and that the other account's import leads to the subject on which it listens."
 	case x.IsOtherMessage():
 		return "Publish the discarded message again with a new Nats-Msg-Id. Make the ids unique among all publishers, and check \"duplicate\" in the stream's acknowledgement."
+	case IsBucket(x.Stream) && (&Entry{Reason: reason, Record: *x}).IsConflict(): // the bucket works as intended
+		return ""
 	case x.Detail == DuplicateSame:
 		return "Nothing is lost: the same message was sent twice."
 	}

@@ -101,7 +101,7 @@ func (s *Stream) isForMQTT() bool { return strings.HasPrefix(s.Name, "$MQTT_") }
 // RefusalFacts returns the part of Facts that is about refused publishes. It is cheap enough to be polled.
 func (s *Stream) RefusalFacts(asker disclosure.Asker) *diagnosis.StreamFacts {
 	st := s.Messages.State()
-	f := &diagnosis.StreamFacts{Now: clock.UnixTime(s.clock.Now()), LastSeq: st.LastSeq, Messages: st.Messages}
+	f := &diagnosis.StreamFacts{Name: s.Name, Now: clock.UnixTime(s.clock.Now()), LastSeq: st.LastSeq, Messages: st.Messages}
 	if s.isForMQTT() { // their refusals are part of the protocol
 		return f
 	}
