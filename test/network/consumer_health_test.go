@@ -229,6 +229,9 @@ func expectAllWell(t *testing.T, asked *node, since time.Time) {
 		if asked.explain(stream, &page); api.HasProblem(page.Notes) {
 			t.Fatalf("after %v: %+v", time.Since(since), page.Notes)
 		}
+		if stream == "KV_LOCKS" && (len(page.Notes) != 1 || page.Notes[0].Remedy != "") {
+			t.Fatalf("after %v, want one note about the taken lock, without a remedy: %+v", time.Since(since), page.Notes)
+		}
 		for _, c := range page.Consumers {
 			if !c.IsWell() {
 				t.Fatalf("after %v: %+v", time.Since(since), c)
@@ -258,14 +261,18 @@ func TestConsumersAreStuckOnlyWithoutProgress(t *testing.T) {
 				}
 			})
 		}
+		page := clients.newLivePage()
 		js, began := testutil.Must(jetstream.New(clients.connectAs("tool"))), time.Now()
 		for i := 0; time.Since(began) < time.Hour; i++ {
 			if i%100 == 0 {
 				useBriefly(ctx, t, js)
 			}
 			expectAllWell(t, clients, began)
-			if i%10 == 0 {
-				// /metrics and the live page have their causes from here.
+			if i%7 == 0 { // the page looks back for a minute
+				if v := page.open(); len(v.Findings) > 0 || len(v.Streams) != 2 {
+					t.Fatalf("after %v, the page has %d streams, and needs attention for %+v", time.Since(began), len(v.Streams), v.Findings)
+				}
+				// /metrics has its causes from here.
 				if causes := testutil.Must(leader.server.MonitorSnapshot()).Jsz.Causes; len(causes.Stuck) > 0 || len(causes.Accounts) == 0 {
 					t.Fatalf("after %v: %+v", time.Since(began), causes)
 				}
@@ -275,7 +282,11 @@ func TestConsumersAreStuckOnlyWithoutProgress(t *testing.T) {
 
 		isBroken.Store(true)
 		time.Sleep(15 * time.Minute)
+		findings := fmt.Sprint(page.open().Findings)
 		for _, a := range applications {
+			if !strings.Contains(findings, "JOBS > "+a.name) {
+				t.Errorf("%s is not among the findings %s", a.name, findings)
+			}
 			var x api.ConsumerExplanation
 			if clients.explain("JOBS."+a.name, &x); x.Cause != a.cause || !strings.Contains(x.Text, a.phrase) {
 				t.Errorf("want %s with %q, got %+v", a.cause, a.phrase, x.ConsumerSummary)
