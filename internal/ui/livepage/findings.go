@@ -152,7 +152,15 @@ func (f *findings) addUnintendedDrops(all []DropView, since time.Time) {
 
 // isHarmless reports whether it needs no attention that the message was dropped.
 func isHarmless(x DropExampleView) bool {
-	return isWatchRequest(x) || x.record.IsAskedForAgain() || x.record.IsConflict() || isPermitRequest(x) || isUnreadDelivery(x)
+	return isWatchRequest(x) || x.record.IsAskedForAgain() || x.record.IsConflict() || isPermitRequest(x) || isUnreadDelivery(x) ||
+		isUnsentSystemMessage(x)
+}
+
+// isUnsentSystemMessage reports whether a server's own request or event has met a link that was closing, as whenever another server
+// stops. A server that is missing has its own finding.
+func isUnsentSystemMessage(x DropExampleView) bool {
+	from := x.record.From
+	return x.record.Reason == drops.LinkDown.String() && strings.HasPrefix(x.Subject, "$SYS.") && (from == nil || from.Kind != "Client")
 }
 
 // isUnreadDelivery reports whether a consumer's delivery had no subscriber, as whenever a reader has just finished. The stream still

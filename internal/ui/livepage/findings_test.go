@@ -111,6 +111,29 @@ func TestExpectedRefusalIsNoFinding(t *testing.T) {
 	}
 }
 
+// What the servers send to one that stops needs no attention. What clients send does.
+func TestUnsentSystemMessageIsNoFinding(t *testing.T) {
+	now := time.Now()
+	for _, c := range []struct {
+		subject string
+		from    *drops.Party
+		want    int
+	}{
+		{"$SYS.REQ.CLAIMS.PACK", nil, 0},
+		{"$SYS.SERVER.N1.STATSZ", &drops.Party{Kind: "Router"}, 0},
+		{"$SYS.REQ.CLAIMS.UPDATE", &drops.Party{Kind: "Client"}, 1},
+		{"orders", nil, 1},
+	} {
+		x := new(record)
+		x.Time, x.Reason, x.Subject, x.From = now, "link_down", c.subject, c.from
+		var f findings
+		f.addUnintendedDrops([]DropView{{Reason: x.Reason, Rate: 1, Last: []DropExampleView{exampleView(x)}}}, now.Add(-time.Minute))
+		if len(f) != c.want {
+			t.Errorf("%s has the findings %+v", c.subject, f)
+		}
+	}
+}
+
 func TestBurstOnLinkIsNoCongestion(t *testing.T) {
 	p := newPoller()
 	pending := []int{22_000, 0, 22_000, 22_000, 0, 30_000, 40_000, 50_000, 60_000, 70_000}
