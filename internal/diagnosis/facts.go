@@ -48,7 +48,7 @@ type Facts struct {
 	// IsWorkedOn is set if a client that is not known to have left has a message, which it has not refused and whose ack wait has
 	// not ended. MayBeWorkedOn is set if reports of progress would not show.
 	IsWorkedOn, MayBeWorkedOn bool
-	HasClientLeft             bool          // all clients of the recent deliveries have disconnected, which is not their habit, and none has shown itself since
+	HasClientLeft             bool          // all clients of the recent deliveries have disconnected, not as a cron job does, and none has shown itself since
 	MayReconnect              bool          // the server of a recent client has just shut down
 	AreHoldersGone            bool          // those of all unacknowledged messages have disconnected, and none has answered since
 	LastHandlingTime          time.Duration // from the delivery to the last acknowledgement
@@ -61,6 +61,7 @@ type Facts struct {
 	// What has become of the last client, and of its attempts to connect again. Suspect is any other client of the account that
 	// the server has closed or refused.
 	Departure, RefusedClient, Suspect *Departure
+	SilentHolder                      *SilentHolder
 
 	Receivers []api.ClientIdentity // of the recent deliveries, one for each name
 

@@ -365,9 +365,8 @@ func comeAndGo(t *testing.T, period time.Duration) {
 			if i < 4 || i > 10 { // in between, the polls get nothing
 				s.publish(1)
 			}
-			if time.Sleep(period - time.Second); i >= 2 {
-				s.expect(api.CauseHealthy)
-			}
+			time.Sleep(period - time.Second)
+			s.expect(api.CauseHealthy)
 		}
 		time.Sleep(period + time.Minute)
 		s.expect(api.CauseNoClient, "closed its connection")
@@ -379,6 +378,43 @@ func comeAndGo(t *testing.T, period time.Duration) {
 		time.Sleep(2 * time.Second)
 		s.expect(api.CauseNoClient, "closed its connection")
 	})
+}
+
+// Only a client that has finished may be a cron job in its first pause. Any other is missed at once. [I-16]
+func TestOnlyFinishedClientIsAwaited(t *testing.T) {
+	for name, c := range map[string]struct {
+		visit      func(s *scene)
+		isFinished bool
+	}{
+		"finished":           {func(s *scene) { s.run(time.Second) }, true},
+		"fetch has expired":  {func(s *scene) { s.request = `{"batch":9,"expires":100000000}`; s.run(time.Second) }, true},
+		"jobs are put off":   {func(s *scene) { s.alwaysReply("-NAK 10s"); s.run(time.Second) }, true},
+		"pull is open":       {func(s *scene) { s.request = `{"batch":9}`; s.run(time.Second) }, false},
+		"job waits":          {func(s *scene) { s.request = "1"; s.run(time.Second) }, false},
+		"jobs are refused":   {func(s *scene) { s.alwaysReply("-NAK"); s.run(time.Second) }, false},
+		"jobs have no reply": {func(s *scene) { s.answer = func(*nats.Msg) {}; s.run(time.Second) }, false},
+		"stayed for long":    {func(s *scene) { s.run(2 * time.Minute) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onOneAndThree(t, func(t *testing.T, leader, clients *node) {
+				s := newScene(leader, clients, object{}, object{})
+				s.publish(2)
+				c.visit(s)
+				s.nc.Close()
+				time.Sleep(time.Second)
+				s.publish(1)
+				if c.isFinished {
+					for range 11 {
+						time.Sleep(10 * time.Second)
+						s.expect(api.CauseHealthy)
+					}
+					time.Sleep(10 * time.Second)
+				}
+				time.Sleep(time.Second)
+				s.expect(api.CauseNoClient, "closed its connection")
+			})
+		})
+	}
 }
 
 // A new leader has missed a cron job's earlier runs, and sees only the end of its first pause. [I-16]

@@ -274,6 +274,15 @@ var remedyCases = map[string]struct {
 		time.Sleep(2 * time.Second)
 		s.expect(api.CauseNoClient, "Start the client")
 	}},
+	"handler hangs": {nil, nil, func(s *scene) {
+		s.answer = func(*nats.Msg) {}
+		s.run(time.Second)
+		time.Sleep(2 * time.Minute)
+		s.expect(api.CauseNoClient, `Its last client "worker"`, "has not answered the messages", "Look for a handler that hangs")
+		s.startWorker(s.node, "app", nil)
+		s.expect(api.CauseNoClient, "closed its connection", "Start the client")
+		s.answer = s.ack
+	}},
 	"queue group": {nil, object{"deliver_subject": "to", "deliver_group": "a"}, func(s *scene) {
 		s.subscribe("to", "b")
 		s.run(time.Second)

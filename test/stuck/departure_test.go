@@ -112,10 +112,9 @@ func TestDepartureAfterReconnect(t *testing.T) {
 			return nc
 		}
 		first := join("noack", name)
-		s.publish("new", 1, 1)
+		s.publish("new", 2, 1)
 		s.fetch(first, 1)
 		first.Close()
-		s.publish("new", 1, 1)
 		s.await("the client is gone", func(x *api.ConsumerExplanation) bool { return strings.Contains(x.Text, "closed its connection") })
 		kick(t, srv, join("noack", name))
 		kick(t, srv, join("app", "other"))

@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/jetstream/store"
 )
 
 const (
@@ -70,6 +71,40 @@ func (c *Consumer) haveClientsLeft(silence time.Duration) (isSilent bool) {
 		isSilent = isSilent || isSinceSilence(d, silence)
 	}
 	return isSilent
+}
+
+// hasClientFinished reports whether the last client has done what a cron job does: it has stayed briefly, and has closed its connection
+// with no pull request open and no message waiting. The caller checks that it has answered all. A client that has got no message is
+// unknown, so its visit ends with its last pull request.
+func (c *Consumer) hasClientFinished(f *diagnosis.Facts) bool {
+	a, absence := &c.activity, f.Silence.Client
+	if f.LastPull.IsZero() || f.Pulls > 0 || a.hasAbandonedPull {
+		return false
+	}
+	if c.holders.last != nil {
+		d := c.findDeparture(c.holders.last)
+		if d == nil || d.Why != drops.ClosedByClient {
+			return false
+		}
+		absence = min(absence, time.Since(d.At))
+	}
+	if stay := time.Duration(c.env.Clock.Real.Now()-a.lastReturn) - absence; stay >= diagnosis.MinSilenceThreshold {
+		return false
+	}
+	if f.Waiting == 0 {
+		return true
+	}
+	var next store.Record
+	_, err := c.env.Messages.Next(c.filter, c.nextSeq, &next)
+	return err == nil && time.Duration(c.env.Clock.Now()-next.Time) <= absence
+}
+
+// addSilentHolder adds the last client, which has let the ack wait of a message end, unless it has answered since or has left.
+func (c *Consumer) addSilentHolder(f *diagnosis.Facts, showsClients bool) {
+	id := c.holders.last
+	if f.LastTimeout.After(f.LastAnswer) && c.findDeparture(id) == nil && !c.env.Account.HasLeft(id) {
+		f.SilentHolder = &diagnosis.SilentHolder{Client: c.showClient(id, showsClients), IsConnected: showsClients && id.ConnID != 0}
+	}
 }
 
 // mayClientReconnect reports whether the server of a recent client has shut down so lately that the client may still be looking for

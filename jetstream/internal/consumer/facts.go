@@ -40,9 +40,9 @@ func (c *Consumer) Facts(showsClients bool) *diagnosis.Facts {
 	if p := &c.push; p.flowReplySubject != "" && p.isWindowFull() {
 		f.FlowRequested = f.Now.Add(time.Duration(p.flowRequestedAt - c.env.Clock.Real.Now()))
 	}
-	if hasUnanswered := c.addPendingFacts(f); !hasUnanswered && c.mayClientsComeAndGo() {
+	if hasUnanswered := c.addPendingFacts(f, showsClients); !hasUnanswered && c.hasClientFinished(f) {
 		f.HasClientLeft = false
-		if c.activity.numReturns == 0 { // only a part of a pause has been measured, and most such jobs run every minute
+		if c.activity.numReturns == 0 { // no whole pause has been measured, and most such jobs run every minute
 			f.Silence.LongestGap = max(f.Silence.LongestGap, time.Minute)
 		}
 	}
@@ -138,9 +138,10 @@ func (q *pullQueue) areHeldByPriority(c *Consumer) bool {
 	return len(q.list) > 0
 }
 
-// addPendingFacts adds the facts about the oldest unacknowledged messages. It reports whether a client has left one without an answer.
-func (c *Consumer) addPendingFacts(f *diagnosis.Facts) (hasUnanswered bool) {
-	inspected, numAbandoned, isSilentSince := 0, 0, false
+// addPendingFacts adds the facts about the oldest unacknowledged messages. It reports whether a client has left one without an answer, or
+// has refused it without a delay.
+func (c *Consumer) addPendingFacts(f *diagnosis.Facts, showsClients bool) (hasUnanswered bool) {
+	inspected, numAbandoned, isSilentSince, isLastClientOverdue := 0, 0, false, false
 	c.state.State().EachPending(func(p store.Pending) bool {
 		deliveries := c.countDeliveries(p.StreamSeq)
 		failures, isDelayed := deliveries-1, c.evidence.isDelayedByNak(p.StreamSeq, deliveries)
@@ -148,6 +149,9 @@ func (c *Consumer) addPendingFacts(f *diagnosis.Facts) (hasUnanswered bool) {
 		case isQueued:
 			f.Due++
 			failures++
+			if !isDelayed {
+				hasUnanswered, isLastClientOverdue = true, isLastClientOverdue || c.holders.isHeldByLast(p.StreamSeq)
+			}
 		case isDelayed:
 			failures++
 		case !f.IsWorkedOn && p.Time <= c.env.Clock.Now(): // a later time is that of a NAK's delay
@@ -172,7 +176,10 @@ func (c *Consumer) addPendingFacts(f *diagnosis.Facts) (hasUnanswered bool) {
 	if f.Unacked > inspected {
 		f.Due = max(f.Due, min(len(c.redelivery.queued), f.Unacked))
 	}
-	return numAbandoned > 0 || (f.Due > 0 && f.LastTimeout.After(f.LastAnswer))
+	if isLastClientOverdue {
+		c.addSilentHolder(f, showsClients)
+	}
+	return hasUnanswered || numAbandoned > 0 || f.IsWorkedOn || f.LastTimeout.After(f.LastAnswer)
 }
 
 // addGivenUp adds the messages that have reached max_deliver. The stored state has them as counts of messages that are not pending.

@@ -211,8 +211,12 @@ func (c *Consumer) sendStatus(to []byte, line string) {
 // endPullWithStatus ends a pull request with a status message. The message tells the client how many of the requested messages
 // and bytes were not delivered. The result reports whether it had a receiver.
 func (c *Consumer) endPullWithStatus(p *waitingPull, line string) bool {
-	return c.stream.Send(p.reply, nil, nil, fmt.Appendf(nil, "%s %s\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d\r\n\r\n",
+	isReceived := c.stream.Send(p.reply, nil, nil, fmt.Appendf(nil, "%s %s\r\nNats-Pending-Messages: %d\r\nNats-Pending-Bytes: %d\r\n\r\n",
 		api.HeaderVersion, line, p.msgsLeft, max(p.bytesLeft, 0)), nil)
+	if !isReceived {
+		c.activity.hasAbandonedPull = true
+	}
+	return isReceived
 }
 
 // canServePull reports whether any waiting pull request can be served. If none can, it ends the no_wait requests.
@@ -271,7 +275,7 @@ func (q *pullQueue) send(c *Consumer, d delivery) {
 	}
 	if !c.stream.Deliver(c.needsCommit(d), p.reply, reply, c.record.Subject, header, payload) {
 		// The requester has unsubscribed, so the next pull request gets the message. [J-40]
-		q.removeUnreachable(i)
+		q.removeUnreachable(c, i)
 		return
 	}
 	if p.inbox == nil {
@@ -360,7 +364,7 @@ func (q *pullQueue) removeAbandoned(c *Consumer) {
 			i++
 			continue
 		}
-		q.removeUnreachable(i)
+		q.removeUnreachable(c, i)
 	}
 }
 
@@ -384,7 +388,7 @@ func (q *pullQueue) expire(c *Consumer, now int64) {
 		}
 		if p.nextHeartbeat > 0 && p.nextHeartbeat <= now {
 			if !c.sendHeartbeat(p.reply, "") {
-				q.removeUnreachable(i)
+				q.removeUnreachable(c, i)
 				continue
 			}
 			p.nextHeartbeat = store.Later(now, p.Heartbeat)

@@ -18,8 +18,8 @@ type activity struct {
 	// numReturns counts the brief visits in a row that have followed a client's departure. The last began at lastReturn.
 	numReturns int
 	lastReturn int64
-	// isHabitUnknown is set if the consumer had deliveries before this term, until a client that has stayed for long is replaced.
-	isHabitUnknown bool
+	// hasAbandonedPull is set if a pull request has been found without its requester since the last visit began.
+	hasAbandonedPull bool
 	// deliveredAtAck is the last sequence that had been delivered when a message was last acknowledged.
 	deliveredAtAck uint64
 }
@@ -27,8 +27,7 @@ type activity struct {
 // beginActivity makes all silences begin now.
 func (c *Consumer) beginActivity() {
 	now, st := c.env.Clock.Real.Now(), c.state.State()
-	c.activity = activity{client: now, progress: now, arrival: now, deliveredAtAck: st.Delivered.Stream}
-	c.activity.lastReturn, c.activity.isHabitUnknown = now, c.evidence.resumedDeliveries > 0
+	c.activity = activity{client: now, progress: now, arrival: now, lastReturn: now, deliveredAtAck: st.Delivered.Stream}
 	if st.AckFloor.Stream+uint64(st.NumPending()) == st.Delivered.Stream { // none above the floor is acknowledged
 		c.activity.deliveredAtAck = st.AckFloor.Stream
 	}
@@ -42,12 +41,12 @@ func (c *Consumer) recordSignOfLife() {
 	switch {
 	case gap < departureSlack:
 	case c.holders.last == nil: // a client is unknown until it gets a message, so any pull may begin a visit
-		a.lastReturn = now
+		a.lastReturn, a.hasAbandonedPull = now, false
 	case c.findDeparture(c.holders.last) != nil:
 		if !a.isVisitBrief() {
-			a.numReturns, a.isHabitUnknown = 0, false
+			a.numReturns = 0
 		}
-		a.numReturns, a.lastReturn = min(a.numReturns+1, minReturns), now
+		a.numReturns, a.lastReturn, a.hasAbandonedPull = min(a.numReturns+1, minReturns), now, false
 	}
 	a.client = now
 }
@@ -64,14 +63,6 @@ func (a *activity) isVisitBrief() bool {
 func (c *Consumer) doClientsComeAndGo() bool {
 	d := c.findDeparture(c.holders.last)
 	return d != nil && !d.Why.IsByServer() && c.activity.numReturns >= minReturns && c.activity.isVisitBrief()
-}
-
-// mayClientsComeAndGo reports whether the only visits that this leader has seen could be those of a cron job, whose earlier ones
-// it has missed.
-func (c *Consumer) mayClientsComeAndGo() bool {
-	d := c.findDeparture(c.holders.last)
-	mayHaveLeft := c.holders.last == nil || (d != nil && !d.Why.IsByServer())
-	return c.activity.isHabitUnknown && c.evidence.lastPull != 0 && mayHaveLeft && c.activity.isVisitBrief()
 }
 
 // recordProgress is called when a client has finished a message, or reports that it works on one.

@@ -154,7 +154,8 @@ func (c *Consumer) DropPulls(reply []byte) {
 }
 
 // removeUnreachable removes the pull at index i, whose reply subject has no subscriber.
-func (q *pullQueue) removeUnreachable(i int) {
+func (q *pullQueue) removeUnreachable(c *Consumer, i int) {
+	c.activity.hasAbandonedPull = true
 	q.env.Strays.Add(core.TrimGatewayPrefix(q.list[i].reply))
 	q.remove(i)
 }
