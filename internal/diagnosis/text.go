@@ -252,7 +252,7 @@ func describeRedeliveries(f *Facts) (text, remedy string) {
 func describeFilter(f *Facts) (text, remedy string) {
 	filters := f.Config.Filters()
 	text = fmt.Sprintf("the stream has %s, and none matches the %s %s", countMessages(f.StreamMessages), choose(len(filters) == 1, "filter", "filters"), f.listSubjects(filters...))
-	text += describeNearest(f)
+	text += choose(len(f.NearestSubjects) == 0, " at present", "") + describeNearest(f) // no full stop may follow the filter
 	if f.HasDelivered {
 		return text, "It has delivered messages before. Check whether its filter or the publishers' subject has changed, or whether its messages have only expired."
 	}
