@@ -37,7 +37,10 @@ func remedyForMessage(m *finder.Message) string {
 
 // remedyForConsumer returns "" unless the consumer has lost m in a way for which remedyForMessage has nothing.
 func remedyForConsumer(m *finder.Message, c *api.ConsumerMessageState) string {
-	const ifNeeded = "If the consumer needs it, " + publishAgain + "."
+	ifNeeded := "If the consumer needs it, " + publishAgain + "."
+	if c.State == api.StateUnacknowledged {
+		ifNeeded = "Check whether the client has handled it, or still does. Only if not, " + publishAgain + "."
+	}
 	switch {
 	case c.LastFailure == api.FailedByNak:
 		return "Find out why the client refuses it, and then " + publishAgain + "."

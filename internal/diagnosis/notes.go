@@ -53,10 +53,12 @@ type Endings struct {
 // Loss describes the messages that were removed for one cause before a consumer had handled them.
 type Loss struct {
 	Cause api.RemovalCause
+	// WasDelivered is set for messages that were pending. Those that were acknowledged afterwards are not counted.
+	WasDelivered bool
 	// Count is certain. Possible more were removed in bulk, and may not have matched its filter.
 	Count, Possible uint64
 	At              time.Time // of the last one
-	Seq             uint64
+	Seq             uint64    // 0 if the last one was acknowledged
 }
 
 // listNotes returns the notes about a consumer with the given cause.
@@ -111,12 +113,16 @@ func noteFilter(f *Facts) api.Note {
 }
 
 func noteLoss(f *Facts, l *Loss) api.Note {
-	if f.since(l.At) >= RareMemory {
+	if f.since(l.At) >= RareMemory || l.Count+l.Possible == 0 {
 		return api.Note{}
 	}
-	n, count := api.Note{Kind: api.NoteRemoved, Seq: l.Seq}, countMessages(l.Count)
+	n, what := api.Note{Kind: api.NoteRemoved, Seq: l.Seq}, countMessages(l.Count)+" that it had not delivered"
+	doubt := ""
 	if l.Possible > 0 {
-		count = "up to " + countMessages(l.Count+l.Possible)
+		what = "up to " + countMessages(l.Count+l.Possible) + " that it had not handled"
+	} else if l.WasDelivered {
+		what = countMessages(l.Count) + " that it had delivered"
+		doubt = " No acknowledgement is known, but a client may have done the work: check that before publishing again."
 	}
 	remover, reason := "the stream's "+string(l.Cause), drops.StreamLimits
 	switch l.Cause {
@@ -125,10 +131,10 @@ func noteLoss(f *Facts, l *Loss) api.Note {
 	case api.RemovedByMaxAge:
 		reason = drops.Expired
 	case api.RemovedByPurge, api.RemovedByDelete, api.RemovedByRollup:
-		n.Text = fmt.Sprintf("a %s removed %s that it had not handled, last %s.", l.Cause, count, f.ago(l.At))
+		n.Text = fmt.Sprintf("a %s removed %s, last %s.%s", l.Cause, what, f.ago(l.At), doubt)
 		return n
 	}
-	n.Text = fmt.Sprintf("%s removed %s that it had not handled, last %s.", remover, count, f.ago(l.At))
+	n.Text = fmt.Sprintf("%s removed %s, last %s.%s", remover, what, f.ago(l.At), doubt)
 	n.Remedy = drops.Remedy(reason.String(), &drops.Record{Consumer: f.Consumer, Detail: string(l.Cause)})
 	n.Problem = l.Count > 0 && f.since(l.At) < lossProblemAge && f.Waiting > 0 && !f.hasFinishedReader()
 	return n

@@ -87,6 +87,9 @@ func NoteStream(f *StreamFacts, showsMessages bool) (notes []api.Note) {
 	return notes
 }
 
+// pastTense rewrites what a refusal says about a limit, which may have been raised since.
+var pastTense = strings.NewReplacer(" is ", " was ", " are ", " were ", " takes ", " took ")
+
 func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note {
 	n, x := api.Note{Kind: api.NoteRefused, Remedy: drops.Remedy(r.Reason.String(), &r.Example)}, &r.Example
 	n.Redacted = r.IsRedacted
@@ -112,18 +115,26 @@ func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note
 	if at := strings.IndexAny(why, `:"`); at > 0 && r.Reason == drops.StreamRefused && !showsMessages { // headers may follow
 		why, n.Redacted = strings.TrimSpace(why[:at]), true
 	}
+	isForLackOfRoom := r.Reason == drops.StreamLimits && !x.IsTooLarge()
+	if isForLackOfRoom {
+		why = pastTense.Replace(why)
+	}
 	n.Text = fmt.Sprintf("the stream %s %s %s: %s.", verb, countMessages(r.Count), when, plainSentence(why))
 	if from := x.From; from != nil && from.Kind == "Client" && from.Name+from.User != "" {
 		n.Text += " " + nameClient(&Drop{Client: &api.ClientIdentity{Name: from.Name, User: from.User}}) + choose(r.Count == 1, " sent it.", " sent one of them.")
 	}
 	// Other refusals are due to the message, and a publisher may well expect them.
-	isDueToStream := (r.Reason == drops.StreamLimits && !x.IsTooLarge()) || r.Error == api.ErrStreamSealed
+	isDueToStream := isForLackOfRoom || r.Error == api.ErrStreamSealed
 	if n.Problem = isDueToStream && f.isCurrent(r); n.Problem {
 		n.Text += " The stream has stored nothing since."
 		if r.isAtStreamLimit() && f.Unclaimed > f.Messages/2 { // a higher limit would fill up too
 			n.Text += fmt.Sprintf(" No consumer's filter matches %s of its %s.", formatCount(f.Unclaimed), countMessages(f.Messages))
 			n.Remedy = unclaimedRemedy
 		}
+	}
+	if isForLackOfRoom && r.LastSeq != f.LastSeq {
+		n.Text += " The stream has stored messages since."
+		n.Remedy = "If it happens again: " + n.Remedy
 	}
 	if x.IsOtherMessage() {
 		n.Problem = r.Lost >= minReusedIDs && f.Now.Sub(r.LastLost) < lossProblemAge

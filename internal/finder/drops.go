@@ -44,6 +44,19 @@ func (s *Search) findDropsOfMessages(ctx context.Context) {
 	s.result.Drops = slices.DeleteFunc(s.result.Drops, s.isAboutOtherStream)
 }
 
+// findLateAcks asks for the records that take back the removals of settled messages. The message was gone when such a record was
+// made, so only its sequence finds it.
+func (s *Search) findLateAcks(ctx context.Context) {
+	var queries []drops.Query
+	for _, d := range s.result.Drops {
+		c := s.result.MessageOf(&d).findConsumer(d.Consumer)
+		if s.query.Seq == 0 && isRemovalByLimit(&d) && c != nil && c.State == api.StateSettled && len(queries) < maxDropQueries {
+			queries = append(queries, drops.Query{Stream: d.Stream, Seq: d.Seq, Since: d.Time, Limit: s.query.Limit})
+		}
+	}
+	forEach(queries, maxLongSteps, func(q drops.Query) { s.askForDrops(ctx, q) })
+}
+
 // errImported is why the drops of another account's streams are not searched. [I-3]
 var errImported = errors.New("the drops of the streams' account are shown only to its own users")
 
@@ -81,6 +94,26 @@ func (r *Result) resolveGivenUp() {
 	}
 }
 
+// resolveRemovals is like resolveGivenUp, for the messages that a limit has removed. It also removes the drops of those that were
+// acknowledged afterwards. A record of several messages stays, unless the search is for one. [I-33]
+func (r *Result) resolveRemovals(q *Query) {
+	isForOne := q.Seq != 0 || q.ID != "" || q.TraceID != ""
+	kept := r.Drops[:0]
+	for _, d := range r.Drops {
+		switch c := r.MessageOf(&d).findConsumer(d.Consumer); {
+		case c == nil || !isRemovalByLimit(&d):
+		case c.State == api.StateSettled && d.IsLateAck():
+			*c = api.ConsumerMessageState{Name: c.Name, State: api.StateAcknowledged, Detail: "after the stream had removed it"}
+		case c.State == api.StateSettled:
+			c.Detail = "it may have been delivered and handled, so check that before publishing it again"
+		case c.State == api.StateAcknowledged && !c.Implied && (isForOne || d.Messages <= 1):
+			continue
+		}
+		kept = append(kept, d)
+	}
+	r.Drops = kept
+}
+
 // removeLateAcks removes the records of late acknowledgements, which are no drops, and for each the drop that it takes back. It counts
 // them, because a user who may not read the message is not told their consumers. r.Drops must have the newest first. [I-21]
 func (r *Result) removeLateAcks() {
@@ -91,6 +124,7 @@ func (r *Result) removeLateAcks() {
 	lateAcks, kept := make(map[delivery]int), r.Drops[:0]
 	for _, d := range r.Drops {
 		switch key := (delivery{position{d.Stream, d.Seq}, d.Consumer}); {
+		case d.IsLateAck() && isRemovalByLimit(&d): // see resolveRemovals
 		case d.IsLateAck():
 			lateAcks[key]++
 		case d.Reason == drops.MaxDeliveries.String() && lateAcks[key] > 0:

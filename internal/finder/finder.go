@@ -142,9 +142,11 @@ func (s *Search) Run(ctx context.Context) *Result {
 		m.resolveUncertainStates()
 	})
 	s.findDropsOfMessages(ctx)
+	s.findLateAcks(ctx)
 	s.checkAccount(ctx)
 	s.result.finish()
 	s.result.resolveGivenUp()
+	s.result.resolveRemovals(&s.query)
 	s.result.removeLateAcks()
 	s.findCauses(ctx)
 	return &s.result

@@ -58,7 +58,7 @@ func judgeForConsumer(d *drops.Entry, m *Message) Outcome {
 	switch {
 	case c == nil && IsDelivery(d) && m.listsAllConsumers():
 		return ConsumerGone
-	case c == nil:
+	case c == nil, isRemovalByLimit(d) && d.Messages > 1: // the state is only that of the last message
 		return Lost
 	case c.Ordered && IsDelivery(d):
 		return ReadAgain

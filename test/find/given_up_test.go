@@ -1,6 +1,7 @@
 package find_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -72,6 +73,33 @@ func TestLateAckIsNoLossForAnyUser(t *testing.T) {
 	expectDrops(0)
 	s.replaceLeader(t, "SECRET")
 	expectDrops(0)
+}
+
+// A job that a limit has removed from under its worker is not lost if the worker acknowledges it, also for a new leader. [I-33]
+func TestAckAfterRemovalIsNoLoss(t *testing.T) {
+	t.Parallel()
+	s := startSystem(t, 3, "")
+	c := createConsumer(t, s.createStream(t, jetstream.StreamConfig{Name: "S", MaxMsgs: 1}), jetstream.ConsumerConfig{Durable: "C"})
+	s.publish(t, "S.a", "done")
+	done := next(t, c)
+	s.publish(t, "S.a", "held")
+	next(t, c)
+	s.publish(t, "S.a", "last")
+	s.expectCause(t, 1, "done", "may have been handled", "Check whether the client has handled it")
+	check(t, done.DoubleAck(t.Context()))
+	expectAnswers := func() {
+		t.Helper()
+		for _, args := range [][]string{{"done"}, {"--stream", "S", "--seq", "1"}} {
+			text := s.run(t, 0, args...).Stdout()
+			if expectText(t, text, "acknowledged: after the stream had removed it"); strings.Contains(text, "Remedy") {
+				t.Errorf("%s: a remedy for a job that was done:\n%s", args, text)
+			}
+		}
+		s.expectCause(t, 1, "held", "may have been", "handled")
+	}
+	expectAnswers()
+	s.replaceLeader(t, "S")
+	expectAnswers()
 }
 
 // A new leader knows neither why a message is gone nor whether a delivery was acknowledged. The text allows for a purge after the

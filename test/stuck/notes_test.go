@@ -74,7 +74,7 @@ func TestNotes(t *testing.T) {
 		"full": {`,"max_msgs":1,"discard":"new"`, func(s *fixture) {
 			s.bind(`,"ack_policy":"none"`)
 			s.publish("new", 3, 1)
-			s.expectNote(api.NoteRefused, 1, "refused 2 messages", "max_msgs is 1", `"app-client"`, "stored nothing since")
+			s.expectNote(api.NoteRefused, 1, "refused 2 messages", "max_msgs was 1", `"app-client"`, "stored nothing since")
 			s.request("STREAM.PURGE."+s.name, "", new(api.PurgeResponse))
 			s.send("new", 1, nil)
 			s.expectNote(api.NoteRefused, 0, "refused 2 messages")

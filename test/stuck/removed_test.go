@@ -28,7 +28,7 @@ func TestLargePurgeIsNotedForManyConsumers(t *testing.T) {
 	s.send("new", 0, nil)
 	s.request("STREAM.PURGE."+s.name, "", new(api.PurgeResponse))
 	out, _ := s.run("--stream", s.name)
-	if n := strings.Count(out, " 9,000 messages that it had not handled"); n != numConsumers {
+	if n := strings.Count(out, " 9,000 messages that it had not "); n != numConsumers {
 		t.Errorf("%d of %d consumers have the whole loss:\n%s", n, numConsumers, out)
 	}
 }

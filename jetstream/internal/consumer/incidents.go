@@ -15,7 +15,7 @@ import (
 
 // incidents is what has moved a consumer past messages, or back to them, in this term.
 type incidents struct {
-	losses []diagnosis.Loss // one for each cause
+	losses []diagnosis.Loss // two at most for each cause; see findLoss
 	reset  diagnosis.Reset
 }
 
@@ -26,19 +26,26 @@ func (c *Consumer) ensureIncidents() *incidents {
 	return c.incidents
 }
 
+// findLoss returns the entry for the delivered or the other messages that one cause has removed, or nil.
+func (in *incidents) findLoss(cause api.RemovalCause, wasDelivered bool) *diagnosis.Loss {
+	for i := range in.losses {
+		if l := &in.losses[i]; l.Cause == cause && l.WasDelivered == wasDelivered {
+			return l
+		}
+	}
+	return nil
+}
+
 // RecordLoss notes that messages up to seq were removed before the consumer had handled them. See diagnosis.Loss for the counts.
-func (c *Consumer) RecordLoss(cause api.RemovalCause, seq, count, possible uint64) {
+func (c *Consumer) RecordLoss(cause api.RemovalCause, wasDelivered bool, seq, count, possible uint64) {
 	in, now := c.ensureIncidents(), c.now()
-	i := 0
-	for i < len(in.losses) && in.losses[i].Cause != cause {
-		i++
-	}
-	if i == len(in.losses) {
+	l := in.findLoss(cause, wasDelivered)
+	if l == nil {
 		in.losses = append(in.losses, diagnosis.Loss{})
+		l = &in.losses[len(in.losses)-1]
 	}
-	l := &in.losses[i]
 	if l.Cause == "" || now.Unix()-l.At.Unix() > int64(diagnosis.RareMemory.Seconds()) {
-		*l = diagnosis.Loss{Cause: cause}
+		*l = diagnosis.Loss{Cause: cause, WasDelivered: wasDelivered}
 	}
 	l.Count, l.Possible, l.At, l.Seq = l.Count+count, l.Possible+possible, now, seq
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -63,7 +64,7 @@ func (c *Consumer) recordIfLate(n uint64, times deliveryTimes) bool {
 }
 
 // recordAckAfterEnding is called for the acknowledgement of a message that is not pending. It can be late if another delivery of
-// the message was acknowledged first, or if the message was given up.
+// the message was acknowledged first, or if the message was given up or removed.
 func (c *Consumer) recordAckAfterEnding(t AckTokens) {
 	if troubles := c.evidence.troubles; troubles != nil && t.Deliveries > 0 {
 		if i := slices.IndexFunc(troubles.repeats, func(r ackedRepeat) bool { return r.seq == t.StreamSeq }); i >= 0 {
@@ -81,11 +82,36 @@ func (c *Consumer) recordAckAfterEnding(t AckTokens) {
 			c.recordLateAck(wait+time.Duration(c.env.Clock.Now()-e.at), wait)
 		}
 		e.kind, e.at = endedThenAcked, c.env.Clock.Now()
-		c.stream.RecordLateAck(t.StreamSeq, c.name)
+		c.stream.RecordLateAck(t.StreamSeq, c.name, "")
 	case e == nil && count > 0:
 		c.recordEnding(ending{seq: t.StreamSeq, deliveries: count, kind: endedThenAcked})
-		c.stream.RecordLateAck(t.StreamSeq, c.name)
+		c.stream.RecordLateAck(t.StreamSeq, c.name, "")
+	case e != nil && e.kind == endedByRemoval:
+		e.kind, e.at = endedByRemovalThenAcked, c.env.Clock.Now()
+		c.takeBackLoss(t.StreamSeq)
+	case e == nil && c.outcomes.abandoned.has(t.StreamSeq) && c.isRemoved(t.StreamSeq): // a purge records no endings
+		mayBeRepeated := t.StreamSeq <= c.outcomes.forgottenUpTo
+		c.recordEnding(ending{seq: t.StreamSeq, deliveries: t.Deliveries, kind: endedByRemovalThenAcked})
+		if !mayBeRepeated {
+			c.takeBackLoss(t.StreamSeq)
+		}
 	}
+}
+
+// takeBackLoss corrects the notes and the history, because a client has acknowledged a message after its removal. [I-33]
+func (c *Consumer) takeBackLoss(seq uint64) {
+	r := c.stream.RemovalOf(seq)
+	wasPending := slices.Contains(r.Unhandled, api.UnhandledConsumer{Name: c.name, State: api.UnhandledUnacknowledged})
+	if !wasPending && !r.UnhandledIncomplete {
+		return
+	}
+	if l := c.ensureIncidents().findLoss(r.RemovedBy, true); l != nil && l.Count > 0 {
+		l.Count--
+		if l.Seq == seq {
+			l.Seq = 0
+		}
+	}
+	c.stream.RecordLateAck(seq, c.name, r.RemovedBy)
 }
 
 func (c *Consumer) recordLateAck(took, wait time.Duration) {

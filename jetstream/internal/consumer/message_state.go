@@ -12,6 +12,10 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
+// RemovedAfterDelivery is the detail for a message that was removed while it was pending. Its acknowledgement may still come, or
+// may have been forgotten.
+const RemovedAfterDelivery = "it was delivered and then removed, and may have been handled"
+
 // StateOfMessage returns what the consumer has done with the message at seq. subj is the message's subject, or nil if the
 // message is gone. Call it on the stream's goroutine. [I-21]
 func (c *Consumer) StateOfMessage(seq uint64, subj []byte) api.ConsumerMessageState {
@@ -61,14 +65,17 @@ func (c *Consumer) describeEnding(s *api.ConsumerMessageState, e *ending) {
 		} else if e.failure == failedByTimeout {
 			s.LastFailure, s.Detail = api.FailedByTimeout, "no acknowledgement of the last one arrived in time; the ack wait is "+c.ackWait(e.deliveries).String()
 		}
-	case endedThenAcked:
+	case endedThenAcked, endedByRemovalThenAcked:
 		s.State, s.Detail = api.StateAcknowledged, "late, after the consumer had given it up"
+		if e.kind == endedByRemovalThenAcked {
+			s.Detail = "after the stream had removed it"
+		}
 		s.Time, s.Deliveries = new(clock.UnixTime(e.at)), e.deliveries
 		return
 	case endedByClient:
 		s.State, s.Reason = api.StateTerminated, e.reason
 	case endedByRemoval:
-		s.State, s.Missed, s.Detail = api.StateTerminated, true, "it was removed while it was unacknowledged"
+		s.State, s.Missed, s.Detail = api.StateTerminated, true, RemovedAfterDelivery
 	}
 	s.Time, s.Deliveries, s.Holder = new(clock.UnixTime(e.at)), e.deliveries, c.showClient(e.holder, true)
 }
@@ -125,7 +132,7 @@ func (c *Consumer) describeFinished(s *api.ConsumerMessageState, seq uint64, isG
 	s.State = api.StateSettled
 	switch {
 	case isGone && o.abandoned.has(seq):
-		s.State, s.Missed, s.Detail = api.StateUnacknowledged, true, "it was never acknowledged, and is gone"
+		s.State, s.Missed, s.Detail = api.StateUnacknowledged, true, RemovedAfterDelivery
 	case seq <= o.termStart && !isInherited:
 		s.Detail = "that was before the last restart or change of leader"
 	case o.abandoned.mayHave(seq):

@@ -29,11 +29,12 @@ const (
 type endingKind uint8
 
 const (
-	endedByMaxDeliver endingKind = iota
-	endedByClient                // with +TERM
-	endedByRemoval               // the stream removed the message
-	endedThenAcked               // given up, but the client's acknowledgement came after that
-	endedThenRepeated            // one of the others, but a reset or a rollback has undone it
+	endedByMaxDeliver       endingKind = iota
+	endedByClient                      // with +TERM
+	endedByRemoval                     // the stream removed the message
+	endedThenAcked                     // given up, but the client's acknowledgement came after that
+	endedByRemovalThenAcked            // removed, but the client's acknowledgement came after that
+	endedThenRepeated                  // one of the others, but a reset or a rollback has undone it
 )
 
 // ending describes a message that was given up or terminated.

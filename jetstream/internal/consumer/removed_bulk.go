@@ -17,17 +17,16 @@ type RemovedSeqs struct {
 const maxComparedFilters = 16
 
 // UpdateAfterRemovals is like UpdateAfterRemoval for each message of p, but does not visit those that wait for their first delivery.
-// It returns how many of the messages the consumer had yet to handle, and the last of them. Unless isExact, n is an upper bound.
-// It calls unhandled for those of them that are before FirstSeqByFilter.
-func (c *Consumer) UpdateAfterRemovals(p *RemovedSeqs, unhandled func(seq uint64)) (lastSeq, n uint64, isExact bool) {
+// It returns how many of the messages the consumer had yet to deliver, and the last of them. Unless isExact, n is an upper bound.
+// It calls unhandled for those of them that are before FirstSeqByFilter, and for the unacknowledged ones.
+func (c *Consumer) UpdateAfterRemovals(p *RemovedSeqs, unhandled func(seq uint64, wasDelivered bool)) (lastSeq, n uint64, isExact bool) {
 	delivered := p.All[:countBelow(p.All, c.nextSeq)]
 	if st := c.state.State(); st.NumPending()+len(st.Redelivered) < len(delivered) {
 		delivered = slices.DeleteFunc(c.unackedSeqs(delivered[len(delivered)-1]+1), func(seq uint64) bool { return !p.has(seq) })
 	}
 	for _, seq := range delivered {
 		if c.forgetDelivery(seq, p.Purged) {
-			lastSeq, n = seq, n+1
-			unhandled(seq)
+			unhandled(seq, true)
 		}
 	}
 
@@ -39,7 +38,7 @@ func (c *Consumer) UpdateAfterRemovals(p *RemovedSeqs, unhandled func(seq uint64
 		if p.has(seq) && l.remove(seq, seq) {
 			c.decrementPendingCount()
 			lastSeq, n = seq, n+1
-			unhandled(seq)
+			unhandled(seq, false)
 		}
 	}
 

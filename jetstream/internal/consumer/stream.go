@@ -66,8 +66,11 @@ type Stream interface {
 	// TraceMessageAtSeq reports a lifecycle event if the message at seq is traced. The event is sent only after the stream's
 	// next commit is durable.
 	TraceMessageAtSeq(what string, seq uint64, consumer string, deliveries uint64)
-	// RecordLateAck adds to the history of failures that a given-up message has been acknowledged after all.
-	RecordLateAck(seq uint64, consumer string)
+	// RecordLateAck adds to the history of failures that a message has been acknowledged after all. removedBy is empty if the
+	// consumer had given it up.
+	RecordLateAck(seq uint64, consumer string, removedBy api.RemovalCause)
+	// RemovalOf returns what the stream remembers about the removal of a message.
+	RemovalOf(seq uint64) api.Removal
 
 	// EnqueueForConsumer queues a client's message, and reports whether the queue had space. The stream's goroutine later passes
 	// the message to the consumer's Handle method.

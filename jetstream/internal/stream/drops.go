@@ -116,18 +116,26 @@ func (s *Stream) countGivenUp(seq uint64, consumer string, deliveries uint64) {
 	if deliveries == 1 {
 		detail = "after 1 delivery"
 	}
-	s.recordMaxDeliveries(1, &droppedMessage{seq: seq, consumer: consumer, detail: detail})
+	s.recordForConsumer(drops.MaxDeliveries, 1, &droppedMessage{seq: seq, consumer: consumer, detail: detail})
 }
 
 // RecordLateAck implements consumer.Stream. The history would otherwise tell a later leader that the message was lost. [I-21]
-func (s *Stream) RecordLateAck(seq uint64, consumer string) {
-	s.recordMaxDeliveries(0, &droppedMessage{seq: seq, consumer: consumer, detail: drops.LateAckDetail})
+func (s *Stream) RecordLateAck(seq uint64, consumer string, removedBy api.RemovalCause) {
+	m := &droppedMessage{seq: seq, consumer: consumer, detail: drops.LateAckDetail}
+	switch removedBy {
+	case "":
+		s.recordForConsumer(drops.MaxDeliveries, 0, m)
+	case api.RemovedByMaxAge, api.RemovedByTTL:
+		s.recordForConsumer(drops.Expired, 0, m)
+	case api.RemovedByMaxMsgs, api.RemovedByMaxBytes, api.RemovedByMaxMsgsPerSubject: // other removals are no drops
+		s.recordForConsumer(drops.StreamLimits, 0, m)
+	}
 }
 
-// recordMaxDeliveries adds a record about a stored message and a consumer, and counts n dropped messages.
-func (s *Stream) recordMaxDeliveries(n int64, m *droppedMessage) {
+// recordForConsumer adds a record about a message of the stream and a consumer, and counts n dropped messages.
+func (s *Stream) recordForConsumer(r drops.Reason, n int64, m *droppedMessage) {
 	// The message's subject is not known before it is loaded, so each consumer has its own rate. [I-31]
-	s.Env.Account.RecordDropsOn([]byte(s.Name+"."+m.consumer), drops.MaxDeliveries, n, func() drops.Record {
+	s.Env.Account.RecordDropsOn([]byte(s.Name+"."+m.consumer), r, n, func() drops.Record {
 		var rec store.Record
 		if s.Messages.Load(m.seq, &rec) == nil {
 			m.subject, m.header = rec.Subject, rec.Header

@@ -70,9 +70,9 @@ func (s *Stream) recordLoss(c *consumer.Consumer, cause store.RemovalCause, last
 	switch {
 	case cause == store.CauseUnknown, cause == store.CauseAck, n == 0:
 	case state == api.UnhandledIfMatching, lastSeq <= s.losses.undoneUpTo: // a failed commit may have brought back a counted one
-		c.RecordLoss(apiRemovalCauses[cause], lastSeq, 0, n)
+		c.RecordLoss(apiRemovalCauses[cause], false, lastSeq, 0, n)
 	default:
-		c.RecordLoss(apiRemovalCauses[cause], lastSeq, n, 0)
+		c.RecordLoss(apiRemovalCauses[cause], state == api.UnhandledUnacknowledged, lastSeq, n, 0)
 	}
 }
 

@@ -69,7 +69,10 @@ func (s *Stream) notifyRemovedForOneCause(removed []store.RemovedMessage, losses
 		}
 	}
 	for _, c := range s.consumers {
-		lastSeq, n, isExact := c.UpdateAfterRemovals(&set, func(seq uint64) {
+		lastSeq, n, isExact := c.UpdateAfterRemovals(&set, func(seq uint64, wasDelivered bool) {
+			if wasDelivered {
+				s.recordLoss(c, cause, seq, 1, api.UnhandledUnacknowledged)
+			}
 			i, _ := slices.BinarySearch(set.All, seq)
 			if fates[i].wasUnhandled = true; fates[i].lostBy == nil && s.countsAsLoss(cause, c.Name()) {
 				fates[i].lostBy = c

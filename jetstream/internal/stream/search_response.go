@@ -119,8 +119,9 @@ func applyRemoval(state *api.ConsumerMessageState, c *consumer.Consumer, m *matc
 	case wasUnneeded:
 		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateSettled, Detail: "when it was removed, the consumer was done with it, or its filter excluded it"}
 	case state.Missed && !state.Uncertain, i < 0, state.State == api.StateTerminated, state.State == api.StateMaxDeliveries:
+	case state.State == api.StateAcknowledged && state.Time != nil: // after the removal
 	case m.Unhandled[i].State == api.UnhandledUnacknowledged:
-		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateUnacknowledged, Missed: true, Detail: "it was removed while it was unacknowledged"}
+		*state = api.ConsumerMessageState{Name: state.Name, State: api.StateUnacknowledged, Missed: true, Detail: consumer.RemovedAfterDelivery}
 	default:
 		*state = c.DescribeMissed(m.Unhandled[i].State == api.UnhandledIfMatching)
 	}
