@@ -50,7 +50,7 @@ var rules = []rule{
 	{api.CauseDeliveryLost, stuckVerdict, func(f *Facts) bool { return f.hasDroppedDelivery() || f.hasUnreachablePull() }, describeLostDelivery},
 	{api.CausePullRefused, stuckVerdict, func(f *Facts) bool { return f.hasRefusedPull() || f.hasHeldPulls() }, describeRefusedPull},
 	{api.CauseNoClient, stuckVerdict, (*Facts).hasNoClient, describeNoClient},
-	{api.CauseAckLate, "is repeating messages", (*Facts).hasLateAcks, describeLateAcks},
+	{api.CauseAckLate, "acknowledges too late", (*Facts).hasLateAcks, describeLateAcks},
 	{api.CauseMaxAckPending, stuckVerdict, (*Facts).isHeldByMaxAckPending, describeFullWindow},
 	{api.CauseFlowControl, stuckVerdict, (*Facts).isHeldByFlowControl, describeFlowControl},
 	{api.CauseRedelivering, "is repeating messages", (*Facts).isRedelivering, describeRedeliveries},

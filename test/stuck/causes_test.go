@@ -251,7 +251,7 @@ var causeTests = map[string]func(s *fixture){
 		s.fetch(nc, 3) // the redeliveries
 		s.answer(nc, "+ACK", first...)
 		s.expect(api.CauseAckLate, "acknowledgements arrive ", "ack_wait is 200ms")
-		s.expectOutput("--stream "+s.name+" --consumer c", 1, "c is repeating messages: ")
+		s.expectOutput("--stream "+s.name+" --consumer c", 1, "c acknowledges too late: ")
 		s.consume(`,"ack_wait":60000000000`)
 		s.explain(api.CauseHealthy)
 	},
