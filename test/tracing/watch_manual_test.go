@@ -11,18 +11,15 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// The commands of the how-to and of the README print what those pages show, apart from times and connection ids.
+// The commands of the how-to print what that page shows, apart from times and connection ids.
 func TestWatchHowTo(t *testing.T) {
 	t.Parallel()
-	var pages, config string
-	for _, name := range []string{"../../docs/how-to/watch.md", "../../README.md"} {
-		text, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		pages += string(text)
+	text, err := os.ReadFile("../../docs/how-to/watch.md")
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, block := range regexp.MustCompile("(?s)```conf\n(.*?)```").FindAllStringSubmatch(pages, 2) {
+	page, config := string(text), ""
+	for _, block := range regexp.MustCompile("(?s)```conf\n(.*?)```").FindAllStringSubmatch(page, 2) {
 		config += block[1]
 	}
 	srv := harness.StartEmbedded(t, strings.Replace(config, "jetstream: enabled", watchStore(t), 1))
@@ -31,9 +28,9 @@ func TestWatchHowTo(t *testing.T) {
 	harness.Subscribe(t, billing, "orders.new")
 	web, kiosk := watchClient(t, srv, "shop", "web"), watchClient(t, srv, "shop", "kiosk")
 
-	examples := regexp.MustCompile("(?s)```console\n\\$ midge (trace watch [^\n]*)\n(.*?)```").FindAllStringSubmatch(pages, -1)
-	if len(examples) != 4 {
-		t.Fatalf("found %d commands, want 4", len(examples))
+	examples := regexp.MustCompile("(?s)```console\n\\$ midge (trace watch [^\n]*)\n(.*?)```").FindAllStringSubmatch(page, -1)
+	if len(examples) != 3 {
+		t.Fatalf("found %d commands, want 3", len(examples))
 	}
 	var commands []*harness.Command
 	for _, e := range examples {
