@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/base/rate"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -23,10 +24,10 @@ const (
 	maxNoticeHops = 8
 	// maxNoticeAccounts limits the accounts of one server in which a notice looks for its consumer.
 	maxNoticeAccounts = 128
-	// A server accepts one notice from a link in each incomingNoticeInterval, or a burst of them.
-	incomingNoticeInterval = time.Millisecond
-	incomingNoticeBurst    = 1000
 )
+
+// incomingNoticeLimit applies to the notices that a server accepts from one link.
+var incomingNoticeLimit = rate.Limit{Interval: time.Millisecond, Burst: 1000}
 
 // accountNotices is what an account keeps for notices.
 type accountNotices struct {
@@ -37,7 +38,7 @@ type accountNotices struct {
 
 	mu                           sync.Mutex
 	quietUntil                   map[uint64]mono.Time // by the hash of a kind and a consumer, when the next notice is due; see claimNotice
-	dropBudget, unreportedBudget noticeBudget
+	dropBudget, unreportedBudget rate.Bucket
 	denials                      []*DeniedSubscription // oldest first
 	departures                   []*Departure          // oldest first
 }
@@ -76,7 +77,7 @@ func (a *Account) sendNotice(n *ConsumerNotice) { a.relayNotice(n, nil) }
 
 // receiveNotice handles a notice for acc, which may be nil, that has arrived on p's link.
 func (p *Publisher) receiveNotice(acc *Account, encoded string) {
-	if acc == nil || !p.notices.incoming.take(p.batchStart(), incomingNoticeInterval, incomingNoticeBurst) {
+	if acc == nil || !p.notices.incoming.TryAdd(p.batchStart(), incomingNoticeLimit) {
 		return
 	}
 	n := decodeNotice([]byte(encoded))

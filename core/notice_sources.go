@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/base/rate"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -20,35 +21,20 @@ const (
 	noticeInterval = 250 * time.Millisecond
 	// UnreportedInterval is that time for NoticeUnreported.
 	UnreportedInterval = 2 * time.Second
-	// An account sends one notice about drops in each accountNoticeInterval, or a burst of them, and as many of NoticeUnreported.
-	accountNoticeInterval = 2 * time.Millisecond
-	accountNoticeBurst    = 500
 	// maxQuietConsumers is well above the number of consumers that these limits let be within their interval.
 	maxQuietConsumers = 4096
+)
+
+var (
+	// accountNoticeLimit applies to an account's notices about drops, and separately to those of NoticeUnreported.
+	accountNoticeLimit = rate.Limit{Interval: 2 * time.Millisecond, Burst: 500}
 
 	// A server says who has received the deliveries from a link for only a few of them. Redeliveries have a budget of their
 	// own, because they are the ones that people ask about, and so has the first delivery to a subscription, which speaks for the rest.
-	receiptBurst              = 32
-	receiptInterval           = 500 * time.Millisecond
-	redeliveryReceiptInterval = 50 * time.Millisecond
-	firstReceiptBurst         = 256
-	firstReceiptInterval      = 20 * time.Millisecond
+	receiptLimit           = rate.Limit{Interval: 500 * time.Millisecond, Burst: 32}
+	redeliveryReceiptLimit = rate.Limit{Interval: 50 * time.Millisecond, Burst: 32}
+	firstReceiptLimit      = rate.Limit{Interval: 20 * time.Millisecond, Burst: 256}
 )
-
-// noticeBudget allows an event every so often, and saves up for a burst. It is the time up to which it has been spent.
-type noticeBudget mono.Time
-
-func (b *noticeBudget) hasAny(now mono.Time, interval time.Duration) bool {
-	return mono.Time(*b).Add(interval) <= now
-}
-
-func (b *noticeBudget) take(now mono.Time, interval time.Duration, burst int64) bool {
-	if !b.hasAny(now, interval) {
-		return false
-	}
-	*b = noticeBudget(max(mono.Time(*b), now.Add(-time.Duration(burst)*interval)).Add(interval))
-	return true
-}
 
 // noticeState is what a publisher keeps for notices.
 type noticeState struct {
@@ -60,7 +46,7 @@ type noticeState struct {
 	// Only for the publisher of a link.
 	deliveryAccount                                       *Account      // of the last delivery that has arrived
 	lastSubscription                                      *Subscription // that got it
-	receipts, redeliveryReceipts, firstReceipts, incoming noticeBudget
+	receipts, redeliveryReceipts, firstReceipts, incoming rate.Bucket
 }
 
 // noteReceiver is called for each JetStream delivery m that is about to be queued for a client's subscription.
@@ -76,22 +62,23 @@ func (p *Publisher) noteReceiver(sub *Subscription, m *Msg) {
 	if !m.From.IsLink() {
 		return
 	}
-	isFirst := sub != s.lastSubscription && s.firstReceipts.hasAny(now, firstReceiptInterval) && sub.isUnused()
-	if s.lastSubscription = sub; !isFirst && !s.receipts.hasAny(now, receiptInterval) && !s.redeliveryReceipts.hasAny(now, redeliveryReceiptInterval) {
+	isFirst := sub != s.lastSubscription && s.firstReceipts.HasRoom(now, firstReceiptLimit) && sub.isUnused()
+	s.lastSubscription = sub
+	if !isFirst && !s.receipts.HasRoom(now, receiptLimit) && !s.redeliveryReceipts.HasRoom(now, redeliveryReceiptLimit) {
 		return
 	}
 	reply := TrimGatewayPrefix(m.Reply)
 	names, numbers := cutConsumerNames(NoticeReceived, reply)
-	budget, interval, burst := &s.redeliveryReceipts, redeliveryReceiptInterval, int64(receiptBurst)
+	budget, limit := &s.redeliveryReceipts, redeliveryReceiptLimit
 	if isFirst {
-		budget, interval, burst = &s.firstReceipts, firstReceiptInterval, firstReceiptBurst
+		budget, limit = &s.firstReceipts, firstReceiptLimit
 	} else if subject.HasPrefix(numbers, "1.") {
-		budget, interval = &s.receipts, receiptInterval
+		budget, limit = &s.receipts, receiptLimit
 	}
-	if names == nil || !budget.hasAny(now, interval) || sub.isEavesdropper() || m.crossedAccount || sub.conn.Account() != m.Account {
+	if names == nil || !budget.HasRoom(now, limit) || sub.isEavesdropper() || m.crossedAccount || sub.conn.Account() != m.Account {
 		return
 	}
-	if !m.Account.HidesTopology() && !IsStateSubject(reply) && budget.take(now, interval, burst) {
+	if !m.Account.HidesTopology() && !IsStateSubject(reply) && budget.TryAdd(now, limit) {
 		id := sub.conn.identify()
 		n := &ConsumerNotice{Kind: NoticeReceived, Subject: string(reply), Client: id, Server: id.Server}
 		if sub.queue == "" && len(m.Subject) <= maxNoticeSubjectBytes {
@@ -278,7 +265,7 @@ func (a *Account) claimNotice(kind NoticeKind, names []byte, now mono.Time) bool
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if now < n.quietUntil[key] || !budget.take(now, accountNoticeInterval, accountNoticeBurst) {
+	if now < n.quietUntil[key] || !budget.TryAdd(now, accountNoticeLimit) {
 		return false
 	}
 	if n.quietUntil == nil {

@@ -47,23 +47,15 @@ func TestNoticesAreRateLimited(t *testing.T) {
 		t.Error("the next one does not wait for exactly one interval")
 	}
 	others := 0
-	for i := range 2 * accountNoticeBurst {
+	for i := range 2 * accountNoticeLimit.Burst {
 		if acc.claimNotice(NoticeAckDropped, fmt.Appendf(nil, "S.c%d", i), now.Add(time.Hour)) {
 			others++
-		} else if i < accountNoticeBurst {
+		} else if i < accountNoticeLimit.Burst {
 			t.Fatalf("consumer %d is held back by the others", i)
 		}
 	}
-	if others != accountNoticeBurst {
+	if others != accountNoticeLimit.Burst {
 		t.Errorf("an account has sent %d notices at once", others)
-	}
-	var budget noticeBudget
-	taken := 0
-	for budget.take(now, receiptInterval, receiptBurst) {
-		taken++
-	}
-	if taken != receiptBurst || !budget.take(now.Add(receiptInterval), receiptInterval, receiptBurst) {
-		t.Errorf("a burst has %d notices, or the budget does not recover", taken)
 	}
 }
 

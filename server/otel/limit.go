@@ -2,9 +2,9 @@ package otel
 
 import (
 	"math"
-	"time"
 
-	"github.com/midge-nats/midge/internal/otel/otlp"
+	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/base/rate"
 )
 
 // announcedLimitFactor multiplies an account's rate limit for messages that an upstream server has already admitted for
@@ -15,7 +15,7 @@ const announcedLimitFactor = 100
 
 // accountLimiters holds the two rate limiters of an account: announced for messages that an upstream server has already
 // admitted for export, and local for all others.
-type accountLimiters struct{ local, announced otlp.RateLimiter }
+type accountLimiters struct{ local, announced rate.Bucket }
 
 // withinLimit reports whether the account's rate limit allows one more message to be exported, and counts the message
 // if so. Each account has its own limiters, so it cannot exhaust the limit of another account. [O-36]
@@ -26,7 +26,7 @@ func (x *Exporter) withinLimit(s *activeConfig, account string, announced bool) 
 	}
 	r, limit := found.(*accountLimiters), s.settings.Limit
 	if announced {
-		return r.announced.Allow(min(limit, math.MaxInt/announcedLimitFactor)*announcedLimitFactor, time.Now())
+		return r.announced.TryAdd(mono.Now(), rate.PerSecond(min(limit, math.MaxInt/announcedLimitFactor)*announcedLimitFactor))
 	}
-	return r.local.Allow(limit, time.Now())
+	return r.local.TryAdd(mono.Now(), rate.PerSecond(limit))
 }

@@ -53,12 +53,12 @@ type layer struct {
 // missing from the graph, so add new packages here. It also fails for an allowed import that no package uses.
 var graph = []layer{
 	// Layer 1: utility packages.
-	{packages: helpers, mayImport: []string{"internal/base/group", "internal/base/redact", xsync}},
+	{packages: helpers, mayImport: []string{"internal/base/group", "internal/base/mono", "internal/base/redact", xsync}},
 
 	// Layer 2: subjects, the wire protocol, the configuration and traces.
 	{packages: []string{"protocol"}, mayImport: []string{"internal/pubsub/header"}},
 	{packages: []string{"internal/pubsub/header", "internal/pubsub/subject", "internal/pubsub/topic", "mqtt/internal/packet"}},
-	{packages: []string{"internal/pubsub/..."}, mayImport: []string{"internal/pubsub/...", "protocol", "trace", "trace/link"}},
+	{packages: []string{"internal/pubsub/..."}, mayImport: []string{"internal/base/mono", "internal/base/rate", "internal/pubsub/...", "protocol", "trace", "trace/link"}},
 	{packages: []string{"conf/..."}, mayImport: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", "internal/pubsub/watch", "trace", jwt)},
 	{packages: []string{"internal/process"}, mayImport: []string{"conf", "internal/base/textfile"}},
 	{packages: []string{"internal/trace/outcome"}, mayImport: []string{"trace", "trace/link", "internal/pubsub/drops"}},

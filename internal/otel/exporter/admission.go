@@ -3,6 +3,8 @@ package exporter
 import (
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/base/rate"
 	"github.com/midge-nats/midge/internal/otel/otlp"
 	"github.com/midge-nats/midge/internal/otel/spans"
 	"github.com/midge-nats/midge/trace"
@@ -35,8 +37,8 @@ type admissionControl struct {
 	limit int // messages per second; negative means unlimited
 	log   otlp.Log
 
-	originRate                otlp.RateLimiter          // limits trace messages from the first server on a path
-	downstreamRate            otlp.RateLimiter          // limits trace messages from the later servers
+	originRate                rate.Bucket               // limits trace messages from the first server on a path
+	downstreamRate            rate.Bucket               // limits trace messages from the later servers
 	decisions, olderDecisions map[tracedMessageKey]bool // whether each message is exported: recent and older decisions
 	generationStart           time.Time                 // when the decisions map was started
 
@@ -62,10 +64,10 @@ func (a *admissionControl) admit(p *spans.TracePosition, hasSpace bool, now time
 		admitted, known = a.olderDecisions[id]
 	}
 	if !known || p.Position == trace.Origin {
-		admitted = hasSpace && a.originRate.Allow(a.limit, now)
+		admitted = hasSpace && a.originRate.TryAdd(mono.From(now), rate.PerSecond(a.limit))
 		a.decisions[id] = admitted
 	} else if admitted {
-		admitted = a.downstreamRate.Allow(a.limit*downstreamRateFactor, now)
+		admitted = a.downstreamRate.TryAdd(mono.From(now), rate.PerSecond(a.limit*downstreamRateFactor))
 	}
 	if !admitted {
 		a.countRefusal(now)

@@ -3,6 +3,8 @@ package drops
 import (
 	"math/rand/v2"
 	"sync/atomic"
+
+	"github.com/midge-nats/midge/internal/base/rate"
 )
 
 // Ledger counts the discarded messages of one account. It is safe for concurrent use.
@@ -16,7 +18,7 @@ type Ledger struct {
 	// These count messages: those that got a record, those whose record was then evicted, and those whose record the archive lacks.
 	recorded, evicted, unwritten atomic.Int64
 
-	records, newSubjects bucket // see Admit
+	records, newSubjects rate.Bucket // see Admit
 }
 
 // NewLedger returns a Ledger for the named account, whose records go to h.

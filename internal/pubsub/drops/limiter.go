@@ -9,64 +9,41 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/base/rate"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
-// Each rate is a bucket that holds the records of burstWindow. The constants give what one record takes of that time, in
-// nanoseconds. [I-31]
+// Each rate is a bucket that holds the records of burstWindow. The constants give what one record takes of that time. [I-31]
 const (
-	burstWindow = int64(5 * time.Second)
+	burstWindow = 5 * time.Second
 
 	// A subject has one bucket for messages with headers, whose ids may differ, and one for the others, which all look alike.
-	headerCost = int64(time.Second / 1000)
-	plainCost  = int64(time.Second / 4)
+	headerCost = time.Second / 1000
+	plainCost  = time.Second / 4
 
 	// A subject without a bucket is new, and has to fit three others. Each is wider than the one before, so a flood of new
 	// subjects that fills one leaves room for other first tokens, and for other senders.
-	familyCost     = int64(time.Second / 500) // one sender's subjects with the same first token
-	senderCost     = int64(time.Second / 1000)
-	newSubjectCost = int64(time.Second / 5000) // all senders of an account
+	familyCost     = time.Second / 500 // one sender's subjects with the same first token
+	senderCost     = time.Second / 1000
+	newSubjectCost = time.Second / 5000 // all senders of an account
 
 	// A full bucket of an account or of the server refuses nothing, because that would hit the quiet too. Instead, a record
 	// costs its own buckets overloadCost, which only the busy cannot afford.
-	accountCost  = int64(time.Second / 2000)
-	serverCost   = int64(time.Second / 10_000)
-	overloadCost = int64(time.Second / 2)
-
-	// maxDebt is more than a bucket can be overfull. Beyond it, the caller's time is out of date, as for a delayed will.
-	maxDebt = int64(time.Minute)
+	accountCost  = time.Second / 2000
+	serverCost   = time.Second / 10_000
+	overloadCost = time.Second / 2
 )
 
-// bucket limits a rate. Its value is the time at which it will be empty again, in nanoseconds of the monotonic clock.
-type bucket struct{ emptyAt atomic.Int64 }
-
-// fullUntil returns the time at which the bucket has room again, or 0 if it has room now. b may be nil.
-func (b *bucket) fullUntil(now int64) int64 {
+// fullUntil returns the time at which b has room again, or 0 if it has room now. b may be nil.
+func fullUntil(b *rate.Bucket, now mono.Time) int64 {
 	if b == nil {
 		return 0
 	}
-	if until := b.emptyAt.Load() - burstWindow; until >= now && until-now < maxDebt {
-		return until + 1
+	if excess := b.Level(now) - burstWindow; excess >= 0 {
+		return int64(now.Add(excess + 1))
 	}
 	return 0
-}
-
-// add puts a record into the bucket. The caller holds limiter.mu.
-func (b *bucket) add(now, cost int64) {
-	from := b.emptyAt.Load()
-	if from < now || from-now >= burstWindow+maxDebt {
-		from = now
-	}
-	b.emptyAt.Store(from + cost)
-}
-
-// tryAdd is like add, but returns false instead if the bucket is full.
-func (b *bucket) tryAdd(now, cost int64) bool {
-	if b.fullUntil(now) != 0 {
-		return false
-	}
-	b.add(now, cost)
-	return true
 }
 
 // The size of the limiter's table, which takes 96 KiB.
@@ -79,17 +56,17 @@ const (
 // its set, so those of a flood stay.
 type limiter struct {
 	mu     sync.Mutex // held to change a tag or a bucket; reading needs no lock
-	server bucket
+	server rate.Bucket
 	sets   [limiterSets]struct {
 		tags    [limiterWays]atomic.Uint32
-		buckets [limiterWays]bucket
+		buckets [limiterWays]rate.Bucket
 	}
 }
 
 func tagOf(key uint64) uint32 { return uint32(key>>32) | 1 }
 
 // find returns the bucket of a key, or nil.
-func (t *limiter) find(key uint64) *bucket {
+func (t *limiter) find(key uint64) *rate.Bucket {
 	set, tag := &t.sets[key%limiterSets], tagOf(key)
 	for i := range set.tags {
 		if set.tags[i].Load() == tag {
@@ -100,20 +77,20 @@ func (t *limiter) find(key uint64) *bucket {
 }
 
 // addLocked puts a record into the bucket of a key, which it creates if necessary.
-func (t *limiter) addLocked(key uint64, now, cost int64) {
+func (t *limiter) addLocked(key uint64, now mono.Time, cost time.Duration) {
 	b := t.find(key)
 	if b == nil {
 		set, emptiest := &t.sets[key%limiterSets], 0
 		for i := range set.buckets {
-			if set.buckets[i].emptyAt.Load() < set.buckets[emptiest].emptyAt.Load() {
+			if set.buckets[i].EmptyAt() < set.buckets[emptiest].EmptyAt() {
 				emptiest = i
 			}
 		}
 		b = &set.buckets[emptiest]
-		b.emptyAt.Store(0)
+		b.Reset()
 		set.tags[emptiest].Store(tagOf(key))
 	}
-	b.add(now, cost)
+	b.Add(now, cost)
 }
 
 // Candidate is what the rate limits need to know of a dropped message.
@@ -140,9 +117,10 @@ type Refusal struct {
 	PrefixBytes int
 }
 
-// Admit reports whether the rate limits allow a record of c at the time now, in nanoseconds of the monotonic clock. If so, the
+// Admit reports whether the rate limits allow a record of c at the given time, in nanoseconds of the monotonic clock. If so, the
 // caller passes the record to Keep.
-func (l *Ledger) Admit(c Candidate, now int64) (ok bool, _ Refusal) {
+func (l *Ledger) Admit(c Candidate, nanos int64) (ok bool, _ Refusal) {
+	now := mono.Time(nanos)
 	t, lane, cost := l.history.ensureLimiter(), uint64(c.Reason)<<1, plainCost
 	if c.HasHeader {
 		lane, cost = lane|1, headerCost
@@ -162,7 +140,7 @@ func (l *Ledger) Admit(c Candidate, now int64) (ok bool, _ Refusal) {
 	if b == nil {
 		return l.admitNewSubject(t, &c, key, cost, now)
 	}
-	if until := b.fullUntil(now); until != 0 {
+	if until := fullUntil(b, now); until != 0 {
 		return false, Refusal{until, prefixBytes}
 	}
 	t.mu.Lock()
@@ -173,14 +151,14 @@ func (l *Ledger) Admit(c Candidate, now int64) (ok bool, _ Refusal) {
 }
 
 // admitNewSubject is Admit for a subject that has no bucket yet.
-func (l *Ledger) admitNewSubject(t *limiter, c *Candidate, key uint64, cost, now int64) (ok bool, _ Refusal) {
+func (l *Ledger) admitNewSubject(t *limiter, c *Candidate, key uint64, cost time.Duration, now mono.Time) (ok bool, _ Refusal) {
 	sender := (l.salt ^ (c.Sender<<8 | uint64(c.Reason))) * spread
 	firstToken := c.Subject[:bytes.IndexByte(c.Subject, '.')+1] // empty for all subjects of one token
 	family := maphash.Bytes(seed, firstToken) ^ sender
-	if until := t.find(family).fullUntil(now); until != 0 {
+	if until := fullUntil(t.find(family), now); until != 0 {
 		return false, Refusal{until, len(firstToken)}
 	}
-	if until := max(t.find(sender).fullUntil(now), l.newSubjects.fullUntil(now)); until != 0 {
+	if until := max(fullUntil(t.find(sender), now), fullUntil(&l.newSubjects, now)); until != 0 {
 		return false, Refusal{Until: until}
 	}
 	t.mu.Lock()
@@ -189,19 +167,21 @@ func (l *Ledger) admitNewSubject(t *limiter, c *Candidate, key uint64, cost, now
 	t.addLocked(key, now, cost)
 	t.addLocked(family, now, familyCost)
 	t.addLocked(sender, now, max(senderCost, accountFloor))
-	l.newSubjects.add(now, max(newSubjectCost, serverFloor))
+	l.newSubjects.Add(now, max(newSubjectCost, serverFloor))
 	return true, Refusal{}
 }
 
 // addToSharedLocked puts a record into the buckets of the account and of the server. Each result is overloadCost if that bucket
 // is full, and otherwise 0.
-func (l *Ledger) addToSharedLocked(t *limiter, now int64) (accountFloor, serverFloor int64) {
-	if !l.records.tryAdd(now, accountCost) {
+func (l *Ledger) addToSharedLocked(t *limiter, now mono.Time) (accountFloor, serverFloor time.Duration) {
+	if l.records.Level(now) >= burstWindow {
 		return overloadCost, 0
 	}
-	if !t.server.tryAdd(now, serverCost) {
+	l.records.Add(now, accountCost)
+	if t.server.Level(now) >= burstWindow {
 		return 0, overloadCost
 	}
+	t.server.Add(now, serverCost)
 	return 0, 0
 }
 

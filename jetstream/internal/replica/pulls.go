@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/mono"
+	"github.com/midge-nats/midge/internal/base/rate"
 	"github.com/midge-nats/midge/jetstream/internal/catchup"
 )
 
@@ -46,7 +48,7 @@ type pullTracker struct {
 	timer       *time.Timer // starts a scan
 	changed     atomic.Bool // the pulls have changed since the last scan
 	isPrompt    atomic.Bool // the next scan is a prompt one
-	budget      scanBudget
+	budget      rate.Bucket
 	numReported atomic.Int64              // the length of reported.ReplySubjects
 	scanning    atomic.Bool               // a scan is scheduled or running
 	reportedAt  atomic.Pointer[time.Time] // when the pulls were last reported; nil if that list was empty
@@ -68,21 +70,6 @@ func (rep *Replica) startTrackingWaitingPulls() {
 	})
 }
 
-// scanBudget limits the rate of prompt scans. It is safe for concurrent use, but may then allow a few more.
-type scanBudget struct{ spentUntil atomic.Pointer[time.Time] }
-
-func (b *scanBudget) isSpent(now time.Time) bool {
-	until := b.spentUntil.Load()
-	return until != nil && until.Sub(now) > scanBurst
-}
-
-func (b *scanBudget) spend(now time.Time, cost time.Duration) {
-	if until := b.spentUntil.Load(); until != nil && until.After(now) {
-		now = *until
-	}
-	b.spentUntil.Store(new(now.Add(cost)))
-}
-
 // hastenScan makes the next scan a prompt one, if the budgets allow it. Nobody else knows of a pull whose client is connected to
 // this server. [JC-143]
 func (rep *Replica) hastenScan() {
@@ -90,14 +77,14 @@ func (rep *Replica) hastenScan() {
 	if p.isPrompt.Load() {
 		return
 	}
-	now, registry := time.Now(), rep.registry.Load()
-	if p.budget.isSpent(now) || (registry != nil && registry.promptScans.isSpent(now)) {
+	now, registry := mono.Now(), rep.registry.Load()
+	if p.budget.Level(now) > scanBurst || (registry != nil && registry.promptScans.Level(now) > scanBurst) {
 		return
 	}
 	weight := time.Duration(1 + p.numReported.Load()/pullsPerScanCost)
-	p.budget.spend(now, weight*streamScanCost)
+	p.budget.Add(now, weight*streamScanCost)
 	if registry != nil {
-		registry.promptScans.spend(now, weight*serverScanCost)
+		registry.promptScans.Add(now, weight*serverScanCost)
 	}
 	p.isPrompt.Store(true)
 	if p.timer.Stop() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/longlock"
+	"github.com/midge-nats/midge/internal/base/rate"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )
@@ -22,7 +23,7 @@ type Registry struct {
 	// second, which is too often to visit every replica. The exact sum is recomputed after each round of saves.
 	unsavedBytes atomic.Int64
 	// promptScans limits how often all replicas together report new pull requests at once.
-	promptScans scanBudget
+	promptScans rate.Bucket
 
 	transfers transferPacer
 

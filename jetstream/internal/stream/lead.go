@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/midge-nats/midge/internal/base/rate"
 	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -47,7 +48,7 @@ type leaderState struct {
 	expiryBounds     expiryBounds
 	removalHistory   removalHistory // why the latest messages were removed
 	losses           lossMarks
-	comparisons      comparisonBudget
+	comparisons      rate.Bucket
 	removalRequester *api.RemovalRequester // see AttributeRemovals
 	unhandled        unhandledSet          // reusable; the consumers that had yet to handle the message of which they are being notified
 
