@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/internal/base/wording"
 )
 
 // parseServerArgs parses a server command line the way Go's flag package does: -p 4222, -p=4222, --port 4222, -DVV,
@@ -71,5 +72,5 @@ func suggestFlag(name string) string {
 			}
 		}
 	}
-	return closestMatch(name, all)
+	return wording.CorrectTypo(name, all)
 }

@@ -125,11 +125,3 @@ func TestEnvironment(t *testing.T) {
 		t.Errorf("error %v, want %s", err, want)
 	}
 }
-
-func TestClosestMatch(t *testing.T) {
-	for word, want := range map[string]string{"prot": "port", "Debgu": "debug", "zzz": "", "max_conections": "max_connections"} {
-		if got := closestMatch(word, []string{"port", "debug", "max_connections"}); got != want {
-			t.Errorf("nearest(%q) = %q, want %q", word, got, want)
-		}
-	}
-}

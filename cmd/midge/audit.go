@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/monitor"
 )
 
@@ -146,8 +146,8 @@ func (p *program) printAudit(f *auditFlags, r *auditResult) error {
 		e.SetIndent("", "  ")
 		return e.Encode(r)
 	}
-	fmt.Fprintf(p.stdout, "%s, %s in one direction compared: %s\n", display.Count(len(r.Servers), "server"), display.Count(r.Compared, "link"),
-		display.Count(len(r.Differences), "difference"))
+	fmt.Fprintf(p.stdout, "%s, %s in one direction compared: %s\n", wording.Count(len(r.Servers), "server"), wording.Count(r.Compared, "link"),
+		wording.Count(len(r.Differences), "difference"))
 	for _, name := range r.Unsupported {
 		fmt.Fprintf(p.stdout, "  %s cannot be compared: it is not midge, or an older version\n", name)
 	}

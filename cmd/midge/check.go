@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/redact"
+	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/textfile"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -95,7 +95,7 @@ func (p *program) checkConfigFile(file string) error {
 	}
 	fmt.Fprint(p.stderr, e.text.String())
 	if e.numErrorsAndWarnings > 0 {
-		fmt.Fprintf(p.stderr, "%s: %s\n", file, display.Count(e.numErrorsAndWarnings, "problem"))
+		fmt.Fprintf(p.stderr, "%s: %s\n", file, wording.Count(e.numErrorsAndWarnings, "problem"))
 		return silentExitError(1)
 	}
 	fmt.Fprintf(p.stdout, "%s: valid (%s)\n", file, report.Digest)

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -71,7 +71,7 @@ func (f *jetStreamFlags) subjectPrefix() (string, error) {
 // adviseImport adds a remedy to the error of a request under --js-api-prefix that had no responders. names are the requests that the
 // command needs.
 func (f *jetStreamFlags) adviseImport(err error, names ...string) error {
-	list := func(prefix string) string { return display.Text(prefix + strings.Join(names, " and "+prefix)) }
+	list := func(prefix string) string { return wording.Text(prefix + strings.Join(names, " and "+prefix)) }
 	return remedy.With(err, "the stream's account must export the service %s, and this account must import that as %s; "+
 		"or connect as a user of the stream's account, without the prefix", list(api.Prefix), list(strings.TrimSuffix(f.apiPrefix, ".")+"."))
 }

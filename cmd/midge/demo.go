@@ -14,9 +14,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/spf13/cobra"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/server/otel"
 )
@@ -267,7 +267,7 @@ func (p *program) traceDemo(f *traceFlags, s *demoSystem, fault *demoFault) (pub
 		}
 		return p.trace(f, []string{fault.subject})
 	}
-	fmt.Fprintf(p.stdout, "A system of %s and %s:\n", display.Count(len(s.startOrder), "server"), display.Count(len(s.clients)+1, "receiver"))
+	fmt.Fprintf(p.stdout, "A system of %s and %s:\n", wording.Count(len(s.startOrder), "server"), wording.Count(len(s.clients)+1, "receiver"))
 	for _, c := range demoClients {
 		fmt.Fprintf(p.stdout, "    %v\n", c)
 	}

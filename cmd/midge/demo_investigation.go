@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/remedy"
 )
 
 // demoInvestigation describes a fault in which the message does arrive, and the commands that show what goes wrong after that.

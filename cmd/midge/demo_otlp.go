@@ -5,15 +5,15 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
-	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/otel/otlp"
-	"github.com/midge-nats/midge/server"
-	"github.com/midge-nats/midge/trace"
-
 	commonpb "go.opentelemetry.io/proto/slim/otlp/common/v1"
 	resourcepb "go.opentelemetry.io/proto/slim/otlp/resource/v1"
 	tracepb "go.opentelemetry.io/proto/slim/otlp/trace/v1"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/otel/otlp"
+	"github.com/midge-nats/midge/server"
+	"github.com/midge-nats/midge/trace"
 )
 
 // demoSpan is the OpenTelemetry span of the demo's publisher. It is the parent of the spans that the servers create.

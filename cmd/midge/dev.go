@@ -20,10 +20,10 @@ import (
 
 	"github.com/midge-nats/midge/cmd/midge/internal/control"
 	"github.com/midge-nats/midge/cmd/midge/internal/devtls"
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/testbroker"
 	"github.com/midge-nats/midge/internal/testbroker/assets"
 )

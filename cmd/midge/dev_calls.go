@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/control"
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/base/wording"
 )
 
 // controlCall describes a subcommand of midge dev that makes one call of the control API.
@@ -198,7 +198,7 @@ func sendControlRequest(req *http.Request, out io.Writer) error {
 	if resp.StatusCode == http.StatusOK {
 		body, err := io.ReadAll(resp.Body)
 		if err == nil {
-			_, err = out.Write(display.EscapeJSON(body))
+			_, err = out.Write(wording.EscapeJSON(body))
 		}
 		return err
 	}

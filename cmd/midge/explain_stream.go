@@ -14,11 +14,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/shell"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -114,7 +114,7 @@ func (p *program) askAboutConsumers(f *explainFlags) (isHealthy bool, err error)
 		return false, err
 	}
 	if len(list.Errors) > 0 && list.isHealthy() {
-		return false, fmt.Errorf("%s could not be asked", display.Count(len(list.Errors), "stream"))
+		return false, fmt.Errorf("%s could not be asked", wording.Count(len(list.Errors), "stream"))
 	}
 	if list.Stale && list.isHealthy() {
 		return false, remedy.With(errors.New("the list of streams may be incomplete"), "start a majority of the cluster's servers")
@@ -235,14 +235,14 @@ func (f *consumerFlags) addRemedy(ctx context.Context, client *jsclient.Client, 
 	case errors.Is(err, api.ErrStreamNotFound) && !f.allStreams:
 		err = fmt.Errorf("stream %q not found", f.stream)
 		names, _, _ := client.ListStreamNames(ctx) // without them there is only no suggestion
-		if name := closestMatch(f.stream, names); name != "" {
+		if name := wording.CorrectTypo(f.stream, names); name != "" {
 			return remedy.With(err, "did you mean %q?", name)
 		}
 		return remedy.With(err, "%s. To list the account's consumers:\n  midge explain --all-streams%s", elsewhere, connection)
 	case errors.Is(err, api.ErrConsumerNotFound):
 		var deletion string // what the leader remembers, from the colon on
 		if e, ok := errors.AsType[*api.Error](err); ok && strings.HasPrefix(e.Description, api.ErrConsumerNotFound.Description+": ") {
-			deletion = escapeSentence(strings.TrimPrefix(e.Description, api.ErrConsumerNotFound.Description))
+			deletion = wording.Escape(strings.TrimPrefix(e.Description, api.ErrConsumerNotFound.Description))
 		}
 		err = fmt.Errorf("consumer %q not found in stream %q%s", f.consumer, f.stream, deletion)
 		switch {

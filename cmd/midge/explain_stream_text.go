@@ -6,16 +6,13 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
 	"text/tabwriter"
-	"time"
-	"unicode"
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/internal/base/shell"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -35,13 +32,13 @@ func formatRedaction(permitErr error) string {
 // for a suggested command. [I-10]
 func formatExplanation(x *api.ConsumerExplanation, connection string, permitErr error) string {
 	var b strings.Builder
-	text, verdict := escapeSentence(x.Text), diagnosis.Verdict(&x.ConsumerSummary)
+	text, verdict := wording.Escape(x.Text), diagnosis.Verdict(&x.ConsumerSummary)
 	if x.Cause == api.CauseAckDenied || x.Cause == api.CauseDeliveryLost { // their first sentence has only numbers
 		text = strings.Replace(text, ". ", ".\n", 1)
 	}
-	fmt.Fprintf(&b, "%s > %s %s: %s\n", display.Text(x.Stream), display.Text(x.Consumer), verdict, text)
+	fmt.Fprintf(&b, "%s > %s %s: %s\n", wording.Text(x.Stream), wording.Text(x.Consumer), verdict, text)
 	if x.Cause != api.CauseHealthy {
-		fmt.Fprintf(&b, "Remedy: %s\nCause:  %s", escapeSentence(x.Remedy), escapeSentence(string(x.Cause)))
+		fmt.Fprintf(&b, "Remedy: %s\nCause:  %s", wording.Escape(x.Remedy), wording.Escape(string(x.Cause)))
 		if len(x.Also) > 0 {
 			fmt.Fprintf(&b, " (also %s)", joinCauses(x.Also))
 		}
@@ -55,7 +52,7 @@ func formatExplanation(x *api.ConsumerExplanation, connection string, permitErr 
 	var notes strings.Builder
 	writeNotes(&notes, x, false, connection)
 	if len(x.Unknown) > 0 {
-		fmt.Fprintf(&notes, "Could not check %s: %s.\n", joinCauses(x.Unknown), escapeSentence(x.UnknownReason))
+		fmt.Fprintf(&notes, "Could not check %s: %s.\n", joinCauses(x.Unknown), wording.Escape(x.UnknownReason))
 	}
 	if x.Redacted {
 		notes.WriteString(formatRedaction(permitErr))
@@ -82,9 +79,9 @@ func writeNote(b *strings.Builder, n *api.Note, stream, connection string) {
 		label = "Problem: "
 	}
 	indent := strings.Repeat(" ", len(label))
-	b.WriteString(label + escapeSentence(n.Text) + "\n")
+	b.WriteString(label + wording.Escape(n.Text) + "\n")
 	if n.Remedy != "" {
-		b.WriteString(indent + escapeSentence(n.Remedy) + "\n")
+		b.WriteString(indent + wording.Escape(n.Remedy) + "\n")
 	}
 	if n.Seq > 0 {
 		fmt.Fprintf(b, "%sFor the last one: midge find --stream %s --seq %d%s\n", indent, shell.Quote(stream), n.Seq, connection)
@@ -98,17 +95,17 @@ func writePendingTable(b *strings.Builder, x *api.ConsumerExplanation) {
 	for _, m := range rows {
 		first, next, holder := "unknown", "never", "unknown"
 		if m.FirstDelivered != nil {
-			first = formatRoughly(x.Time.Sub(*m.FirstDelivered)) + " ago"
+			first = wording.RoughDuration(x.Time.Sub(*m.FirstDelivered)) + " ago"
 		}
 		if m.NextDelivery != nil {
 			if next = "due"; m.NextDelivery.After(x.Time) {
-				next = "in " + formatRoughly(m.NextDelivery.Sub(x.Time))
+				next = "in " + wording.RoughDuration(m.NextDelivery.Sub(x.Time))
 			}
 		}
 		if h := m.Holder; h != nil {
-			holder = display.Text(cmp.Or(h.Name, h.User, "a client without a name"))
+			holder = wording.Text(cmp.Or(h.Name, h.User, "a client without a name"))
 		}
-		fmt.Fprintf(w, "%d\t%s\t%s\t%d\t%s\t%s\t%s\n", m.Seq, display.Text(cmp.Or(m.Subject, "-")), display.Text(cmp.Or(m.ID, "-")), m.Deliveries, first, next, holder)
+		fmt.Fprintf(w, "%d\t%s\t%s\t%d\t%s\t%s\t%s\n", m.Seq, wording.Text(cmp.Or(m.Subject, "-")), wording.Text(cmp.Or(m.ID, "-")), m.Deliveries, first, next, holder)
 	}
 	_ = w.Flush() // a strings.Builder does not fail
 	if n := x.NumAckPending - len(rows); n > 0 {
@@ -125,15 +122,15 @@ func (l *consumerList) format() string {
 	}
 	var lines []line
 	for _, s := range l.Sources {
-		lines = append(lines, line{fmt.Sprintf("%s < %s (%s)", display.Text(s.Stream), display.Text(s.Origin), display.Text(s.Kind)), s.Diagnosis, true})
+		lines = append(lines, line{fmt.Sprintf("%s < %s (%s)", wording.Text(s.Stream), wording.Text(s.Origin), wording.Text(s.Kind)), s.Diagnosis, true})
 	}
 	var unknown []api.Cause
 	var firstUnknown *api.ConsumerSummary
 	numUnknown := 0
 	for i, c := range l.Consumers {
-		name := display.Text(c.Stream)
+		name := wording.Text(c.Stream)
 		if c.Consumer != "" {
-			name += " > " + display.Text(c.Consumer)
+			name += " > " + wording.Text(c.Consumer)
 		}
 		if c.Remedy != "" && (i == 0 || l.Consumers[i-1].Cause != c.Cause) { // the others of that cause would mostly repeat it
 			c.Text += " Remedy: " + c.Remedy
@@ -145,7 +142,7 @@ func (l *consumerList) format() string {
 		}
 	}
 	for _, s := range l.Streams {
-		lines = append(lines, line{display.Text(s.Stream), api.Diagnosis{Notes: s.Notes}, true})
+		lines = append(lines, line{wording.Text(s.Stream), api.Diagnosis{Notes: s.Notes}, true})
 	}
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
@@ -158,13 +155,13 @@ func (l *consumerList) format() string {
 	}
 	_ = w.Flush() // a strings.Builder does not fail
 	for _, e := range l.Errors {
-		fmt.Fprintf(&b, "%s could not be asked: %s\n", display.Text(e.Stream), escapeSentence(e.Error))
+		fmt.Fprintf(&b, "%s could not be asked: %s\n", wording.Text(e.Stream), wording.Escape(e.Error))
 	}
 	if len(l.Consumers)+len(l.Sources)+len(l.Errors) == 0 {
 		b.WriteString("There are no consumers, mirrors or sources.\n")
 	}
 	if numUnknown > 0 {
-		fmt.Fprintf(&b, "\nFor %s, could not check %s: %s.\n", display.Count(numUnknown, "consumer"), joinCauses(unknown), escapeSentence(firstUnknown.UnknownReason))
+		fmt.Fprintf(&b, "\nFor %s, could not check %s: %s.\n", wording.Count(numUnknown, "consumer"), joinCauses(unknown), wording.Escape(firstUnknown.UnknownReason))
 	}
 	if l.Stale {
 		b.WriteString("\nThe cluster has no meta leader, so the newest streams may be missing.\n")
@@ -179,9 +176,9 @@ func (l *consumerList) format() string {
 // writes only those of problems, and leaves the others to --consumer.
 func writeRows(w io.Writer, name string, d *api.Diagnosis, hasRemedies bool) {
 	write := func(label, text, remedy string, showsRemedy bool) {
-		fmt.Fprintf(w, "%s\t%s\t%s\n", name, escapeSentence(label), escapeSentence(text))
+		fmt.Fprintf(w, "%s\t%s\t%s\n", name, wording.Escape(label), wording.Escape(text))
 		if showsRemedy && remedy != "" {
-			fmt.Fprintf(w, "\t\t%s\n", escapeSentence(remedy))
+			fmt.Fprintf(w, "\t\t%s\n", wording.Escape(remedy))
 		}
 	}
 	if d.Cause != "" {
@@ -199,36 +196,7 @@ func writeRows(w io.Writer, name string, d *api.Diagnosis, hasRemedies bool) {
 func joinCauses(causes []api.Cause) string {
 	var names []string
 	for _, c := range causes {
-		names = append(names, escapeSentence(string(c)))
+		names = append(names, wording.Escape(string(c)))
 	}
 	return strings.Join(names, ", ")
-}
-
-// escapeSentence replaces the characters of a server's sentence that a terminal could interpret by their escapes.
-func escapeSentence(s string) string {
-	var b strings.Builder
-	for _, r := range s {
-		if unicode.IsPrint(r) {
-			b.WriteRune(r)
-		} else {
-			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
-		}
-	}
-	return b.String()
-}
-
-// formatRoughly rounds a duration to its largest unit, such as 6m.
-func formatRoughly(d time.Duration) string {
-	const day = 24 * time.Hour
-	switch {
-	case d >= 2*day:
-		return fmt.Sprintf("%dd", d.Round(day)/day)
-	case d >= 2*time.Hour:
-		return fmt.Sprintf("%dh", d.Round(time.Hour)/time.Hour)
-	case d >= 2*time.Minute:
-		return fmt.Sprintf("%dm", d.Round(time.Minute)/time.Minute)
-	case d >= time.Second:
-		return fmt.Sprintf("%ds", d.Round(time.Second)/time.Second)
-	}
-	return fmt.Sprintf("%dms", max(d, 0)/time.Millisecond)
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/finder"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/pubsub/subject"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/internal/finder"
 )
@@ -26,13 +26,13 @@ func (t *findText) describeYoungStream() string {
 	inMemory := slices.IndexFunc(streams, func(c finder.Coverage) bool { return c.InMemory })
 	text := t.describeStreamAge(&streams[max(inMemory, 0)]) + ". If it existed before, its sequences began again."
 	if n := len(streams) - 1; n > 0 {
-		text += " Also new or in memory: " + display.Count(n, "other stream") + "."
+		text += " Also new or in memory: " + wording.Count(n, "other stream") + "."
 	}
 	return text
 }
 
 func (t *findText) describeStreamAge(c *finder.Coverage) string {
-	text := fmt.Sprintf("Stream %s was created at %s", display.Text(c.Stream), t.clockAndAge(c.Created))
+	text := fmt.Sprintf("Stream %s was created at %s", wording.Text(c.Stream), t.clockAndAge(c.Created))
 	delay := c.Created.Sub(c.ServerStarted)
 	switch {
 	case c.ServerStarted.IsZero():

@@ -11,9 +11,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/finder"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -103,7 +103,7 @@ func explainFindFailure(r *finder.Result, js *jetStreamFlags) error {
 	u, err := r.Unknown[0], errors.New(strings.Join(describeUnknown(r), "\n  "))
 	switch {
 	case errors.Is(u.Err, finder.ErrNoPermit):
-		return remedy.With(err, "allow the user to publish to %s, or search with --stream and --seq", display.Text(api.Prefix+"STREAM.MSG.GET."+u.Stream))
+		return remedy.With(err, "allow the user to publish to %s, or search with --stream and --seq", wording.Text(api.Prefix+"STREAM.MSG.GET."+u.Stream))
 	case errors.Is(u.Err, nats.ErrPermissionViolation):
 		return remedy.With(err, "connect as a user of the message's account who may publish to $JS.API.STREAM.NAMES and $JS.API.STREAM.FIND.*, and subscribe to its inbox")
 	case errors.Is(u.Err, jsclient.ErrUnsupported), errors.Is(u.Err, errNoDropHistory):

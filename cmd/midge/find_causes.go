@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/internal/finder"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
@@ -21,8 +21,8 @@ func (t *findText) writeConsumerCause(m *finder.Message, c *api.ConsumerMessageS
 	if s == nil || !finder.NeedsCause(c) || !t.isFirstMention("consumer "+m.Stream+" "+c.Name) {
 		return ""
 	}
-	fmt.Fprintf(t, "%*sThe consumer %s (%s): %s\n", indent, "", diagnosis.Verdict(s), display.Text(string(s.Cause)), escapeSentence(s.Text))
-	return escapeSentence(s.Remedy)
+	fmt.Fprintf(t, "%*sThe consumer %s (%s): %s\n", indent, "", diagnosis.Verdict(s), wording.Text(string(s.Cause)), wording.Escape(s.Text))
+	return wording.Escape(s.Remedy)
 }
 
 // writeLackOfConsumers points out a message that looks well only because no consumer is listed against it.
@@ -49,18 +49,18 @@ func (t *findText) isFirstMention(topic string) bool {
 }
 
 func (t *findText) writeMissingCopy(c *finder.MissingCopy) {
-	fmt.Fprintf(t, "  Stream %s has no copy", display.Text(c.Stream))
+	fmt.Fprintf(t, "  Stream %s has no copy", wording.Text(c.Stream))
 	switch {
 	case len(c.Filters) > 0:
-		fmt.Fprintf(t, ": the message does not match its filter %s.\n", listFirst(mapStrings(c.Filters, display.Text)))
+		fmt.Fprintf(t, ": the message does not match its filter %s.\n", wording.ListFunc(c.Filters, wording.Text))
 	case c.BeforeStart:
 		t.WriteString(": the message lies before its opt_start_seq or opt_start_time.\n")
 	case c.Source != nil:
-		t.WriteString(": " + escapeSentence(c.Source.Text) + "\n")
-		t.writeRemedy(4, escapeSentence(c.Source.Remedy))
+		t.WriteString(": " + wording.Escape(c.Source.Text) + "\n")
+		t.writeRemedy(4, wording.Escape(c.Source.Remedy))
 		for _, n := range c.Source.Notes {
-			t.writeIndented("  Note: " + escapeSentence(n.Text))
-			t.writeRemedy(4, escapeSentence(n.Remedy))
+			t.writeIndented("  Note: " + wording.Escape(n.Text))
+			t.writeRemedy(4, wording.Escape(n.Remedy))
 		}
 	default:
 		t.WriteString(". It may not have taken one yet, or have removed it.\n")
@@ -70,13 +70,13 @@ func (t *findText) writeMissingCopy(c *finder.MissingCopy) {
 // writeStalledSources writes what midge explain says about the mirrors and sources that may have kept a message out. [I-1]
 func (t *findText) writeStalledSources() {
 	stalled := t.result.Stalled
-	for i := range min(len(stalled), maxListedNames) {
+	for i := range min(len(stalled), wording.MaxListed) {
 		for _, n := range diagnosis.NoteSources(stalled[i : i+1]) {
-			t.writeIndented(display.Text(stalled[i].Stream) + ": " + escapeSentence(n.Text))
-			t.writeRemedy(4, escapeSentence(n.Remedy))
+			t.writeIndented(wording.Text(stalled[i].Stream) + ": " + wording.Escape(n.Text))
+			t.writeRemedy(4, wording.Escape(n.Remedy))
 		}
 	}
-	if n := len(stalled) - maxListedNames; n > 0 {
+	if n := len(stalled) - wording.MaxListed; n > 0 {
 		t.writeIndented(fmt.Sprintf("And %d more; see midge explain --all-streams.", n))
 	}
 }
@@ -89,7 +89,7 @@ func (t *findText) describeSubjectHint(subj string, droppedAt time.Time) string 
 		return ""
 	}
 	h := &t.result.SubjectHints[i]
-	stream, filter := "stream "+display.Text(h.Stream), display.Text(h.StreamSubject)
+	stream, filter := "stream "+wording.Text(h.Stream), wording.Text(h.StreamSubject)
 	if t.result.IsImported {
 		stream += " of the other account"
 	}
@@ -103,7 +103,7 @@ func (t *findText) describeSubjectHint(subj string, droppedAt time.Time) string 
 	case !h.Matches:
 		return fmt.Sprintf("No stream has this subject; the nearest is %s, of %s.%s", filter, stream, caveat)
 	case droppedAt.IsZero() && h.StoredAs != "":
-		return fmt.Sprintf("The subject_transform of %s stores this subject as %s. Search for that.", stream, display.Text(h.StoredAs))
+		return fmt.Sprintf("The subject_transform of %s stores this subject as %s. Search for that.", stream, wording.Text(h.StoredAs))
 	case droppedAt.IsZero():
 		return ""
 	case h.Created.After(droppedAt):

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/internal/base/shell"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/finder"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -47,9 +47,9 @@ func (t *findText) writeCoverage() {
 			oldest = c.BackTo
 		}
 	}
-	switch streams := display.Count(len(r.Searched), "stream"); {
+	switch streams := wording.Count(len(r.Searched), "stream"); {
 	case t.query.Seq != 0 && len(r.Searched) > 0:
-		fmt.Fprintf(t, "Looked up sequence %d in stream %s.", t.query.Seq, display.Text(t.query.Stream))
+		fmt.Fprintf(t, "Looked up sequence %d in stream %s.", t.query.Seq, wording.Text(t.query.Stream))
 	case messages == 0 && len(r.Searched) > 0 && !r.IsEmpty() && !slices.ContainsFunc(r.Messages, isStored): // what was found is from the records of removals and drops
 		fmt.Fprintf(t, "Searched %s, and found no stored message.", streams)
 	default:
@@ -57,7 +57,7 @@ func (t *findText) writeCoverage() {
 	}
 	t.WriteString(t.describeDropCoverage() + "\n")
 	if damaged > 0 {
-		fmt.Fprintf(t, "Not searched, because of damage on disk: %s.\n", display.Count(int(damaged), "message"))
+		fmt.Fprintf(t, "Not searched, because of damage on disk: %s.\n", wording.Count(int(damaged), "message"))
 	}
 	if r.More || r.MoreDrops {
 		fmt.Fprintf(t, "Stopped at --limit %d; older matches may exist.\n", t.query.Limit)
@@ -89,7 +89,7 @@ func (t *findText) describeDropCoverage() string {
 	}
 	text := fmt.Sprintf(" Searched %s back to %s", extent, t.clockAndAge(since))
 	if leftOut > 0 {
-		text += "; " + display.Count(int(leftOut), "other drop") + " had no record"
+		text += "; " + wording.Count(int(leftOut), "other drop") + " had no record"
 	}
 	return text + "."
 }
@@ -97,10 +97,7 @@ func (t *findText) describeDropCoverage() string {
 func isStored(m *finder.Message) bool { return m.Removal == nil }
 
 func (t *findText) describeExtent(messages uint64, streams string, oldest time.Time) string {
-	text := formatThousands(messages) + " messages in " + streams
-	if messages == 1 {
-		text = "1 message in " + streams
-	}
+	text := wording.CountThousands(messages, "message") + " in " + streams
 	if !oldest.IsZero() {
 		text += ", back to " + t.clockAndAge(oldest)
 	}
@@ -139,10 +136,10 @@ func describeUnknown(r *finder.Result) (lines []string) {
 		if streams[key] == nil {
 			reasons = append(reasons, key)
 		}
-		streams[key] = append(streams[key], display.Text(u.Stream))
+		streams[key] = append(streams[key], wording.Text(u.Stream))
 	}
 	for _, u := range reasons {
-		lines = append(lines, "cannot "+u.action+listFirst(streams[u])+": "+display.Text(u.reason))
+		lines = append(lines, "cannot "+u.action+wording.List(streams[u])+": "+wording.Text(u.reason))
 	}
 	return lines
 }

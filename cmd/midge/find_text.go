@@ -9,18 +9,15 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/finder"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/trace/link"
 )
 
-const (
-	// maxListedNames is how many filters or times one line of midge find lists.
-	maxListedNames = 5
-	// maxConsumerColumn is the width beyond which a consumer's name does not indent the states of the others.
-	maxConsumerColumn = 30
-)
+// maxConsumerColumn is the width beyond which a consumer's name does not indent the states of the others.
+const maxConsumerColumn = 30
 
 // findText builds the text output of midge find.
 type findText struct {
@@ -66,12 +63,12 @@ func formatFindResult(r *finder.Result, q *finder.Query, connect *connectFlags, 
 
 // writeMessage writes a message and its consumers. duplicates has its retries, the oldest first.
 func (t *findText) writeMessage(m *finder.Message, duplicates []*drops.Entry) {
-	fmt.Fprintf(t, "%s %d  ", display.Text(m.Stream), m.Seq)
+	fmt.Fprintf(t, "%s %d  ", wording.Text(m.Stream), m.Seq)
 	if m.Subject != "" {
-		t.WriteString(display.Text(m.Subject) + "  ")
+		t.WriteString(wording.Text(m.Subject) + "  ")
 	}
 	if m.ID != "" && m.ID != t.query.ID {
-		t.WriteString("id " + display.Text(m.ID) + "  ")
+		t.WriteString("id " + wording.Text(m.ID) + "  ")
 	}
 	var facts []string
 	if !m.Time.IsZero() && !t.wasNeverStored(m) {
@@ -81,9 +78,9 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []*drops.Entry) {
 		facts = append(facts, "damaged on disk")
 	}
 	if o := m.CopyOf; o != nil && o.External {
-		facts = append(facts, fmt.Sprintf("a copy of %s %d in another account or domain", display.Text(o.Stream), o.Seq))
+		facts = append(facts, fmt.Sprintf("a copy of %s %d in another account or domain", wording.Text(o.Stream), o.Seq))
 	} else if o != nil {
-		facts = append(facts, fmt.Sprintf("a copy of %s %d", display.Text(o.Stream), o.Seq))
+		facts = append(facts, fmt.Sprintf("a copy of %s %d", wording.Text(o.Stream), o.Seq))
 	}
 	if len(duplicates) > 0 {
 		facts = append(facts, t.describeRetries(duplicates))
@@ -103,10 +100,10 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []*drops.Entry) {
 	t.writeRemedy(2, remedyForMessage(m))
 	width := 0
 	for _, c := range m.Consumers {
-		width = max(width, min(utf8.RuneCountInString(display.Text(c.Name)), maxConsumerColumn))
+		width = max(width, min(utf8.RuneCountInString(wording.Text(c.Name)), maxConsumerColumn))
 	}
 	for _, c := range m.Consumers {
-		fmt.Fprintf(t, "  %-*s   %s\n", width, display.Text(c.Name), t.describeState(m, &c))
+		fmt.Fprintf(t, "  %-*s   %s\n", width, wording.Text(c.Name), t.describeState(m, &c))
 		remedy := t.writeConsumerCause(m, &c, width+5)
 		if remedy == "" || c.Missed { // a healthy consumer would not get it either
 			remedy = remedyForConsumer(m, &c)
@@ -131,7 +128,7 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []*drops.Entry) {
 	}
 	if i := slices.IndexFunc(duplicates, func(d *drops.Entry) bool { return d.Detail != drops.DuplicateSame }); i >= 0 {
 		fmt.Fprintf(t, "  Whether the duplicate of %s was a retry or another message is unknown: %s.\n",
-			t.clock(duplicates[i].Time), display.Text(cmp.Or(duplicates[i].Detail, "its record does not say")))
+			t.clock(duplicates[i].Time), wording.Text(cmp.Or(duplicates[i].Detail, "its record does not say")))
 	}
 }
 
@@ -151,9 +148,9 @@ func (t *findText) describeRetries(duplicates []*drops.Entry) string {
 			senders = append(senders, describeSender(d.From))
 		}
 	}
-	text := "sent again at " + listFirst(times) + ", a duplicate"
+	text := "sent again at " + wording.List(times) + ", a duplicate"
 	if len(senders) > 0 {
-		text += ", " + listFirst(senders)
+		text += ", " + wording.List(senders)
 	}
 	return text
 }
@@ -167,7 +164,7 @@ func (t *findText) describeRemoval(r *api.Removal) string {
 	if r.RemovedBy == api.RemovedByUnknown {
 		return "removed; the cause is unknown, because the stream's leader has no record of it"
 	}
-	text := cmp.Or(removalTexts[r.RemovedBy], "removed by "+display.Text(string(r.RemovedBy)))
+	text := cmp.Or(removalTexts[r.RemovedBy], "removed by "+wording.Text(string(r.RemovedBy)))
 	if !r.RemovedAfter.IsZero() && t.clock(r.RemovedAfter) != t.clock(r.RemovedAt) {
 		text += " between " + t.clock(r.RemovedAfter) + " and " + t.clockAndAge(r.RemovedAt)
 	} else {
@@ -177,7 +174,7 @@ func (t *findText) describeRemoval(r *api.Removal) string {
 	case r.Limit > 0 && r.RemovedBy == api.RemovedByMaxAge:
 		text += "; the limit is " + time.Duration(r.Limit).String()
 	case r.Limit > 0:
-		text += "; the limit is " + formatThousands(uint64(r.Limit))
+		text += "; the limit is " + wording.Thousands(uint64(r.Limit))
 	}
 	if by := r.RequestedBy; by != nil && by.OtherAccount {
 		text += ", at the request of another account"
@@ -188,12 +185,12 @@ func (t *findText) describeRemoval(r *api.Removal) string {
 }
 
 func describeRollup(stream string, r *api.RollupMessage) string {
-	text := fmt.Sprintf("The rollup was %s %d", display.Text(stream), r.Seq)
+	text := fmt.Sprintf("The rollup was %s %d", wording.Text(stream), r.Seq)
 	if r.ID != "" {
-		text += ", id " + display.Text(r.ID)
+		text += ", id " + wording.Text(r.ID)
 	}
 	if r.Subject != "" {
-		text += ", on " + display.Text(r.Subject)
+		text += ", on " + wording.Text(r.Subject)
 	}
 	switch r.Scope {
 	case "all":
@@ -212,15 +209,15 @@ func (t *findText) describeState(m *finder.Message, c *api.ConsumerMessageState)
 	if c.Deliveries == 1 {
 		deliveries = ", after 1 delivery"
 	} else if c.Deliveries > 1 {
-		deliveries = ", after " + formatThousands(c.Deliveries) + " deliveries"
+		deliveries = ", after " + wording.Thousands(c.Deliveries) + " deliveries"
 	}
 	if h := c.Holder; h != nil && deliveries != "" && cmp.Or(h.Name, h.User) != "" {
-		deliveries += " to " + display.Text(cmp.Or(h.Name, "user "+h.User))
+		deliveries += " to " + wording.Text(cmp.Or(h.Name, "user "+h.User))
 	}
-	text := display.Text(string(c.State))
+	text := wording.Text(string(c.State))
 	switch c.State {
 	case api.StateFiltered:
-		text = strings.TrimSpace("does not match its filter " + listFirst(mapStrings(c.Filters, display.Text)))
+		text = strings.TrimSpace("does not match its filter " + wording.ListFunc(c.Filters, wording.Text))
 	case api.StateBeforeStart:
 		text = "lies before its start"
 	case api.StateWaiting:
@@ -232,12 +229,11 @@ func (t *findText) describeState(m *finder.Message, c *api.ConsumerMessageState)
 		case m.Removal != nil || m.Damaged:
 			text = "not delivered"
 		case c.Ahead > 0:
-			if text += ", behind "; c.AheadAtMost {
+			text += ", behind "
+			if c.AheadAtMost {
 				text += "at most "
 			}
-			if text += formatThousands(c.Ahead) + " other"; c.Ahead > 1 {
-				text += "s"
-			}
+			text += wording.CountThousands(c.Ahead, "other")
 		case c.Detail == "":
 			text += ", next in line"
 		}
@@ -262,7 +258,7 @@ func (t *findText) describeState(m *finder.Message, c *api.ConsumerMessageState)
 		}
 	}
 	if c.Detail != "" {
-		text += ": " + display.Text(c.Detail)
+		text += ": " + wording.Text(c.Detail)
 	}
 	return text
 }
@@ -270,38 +266,38 @@ func (t *findText) describeState(m *finder.Message, c *api.ConsumerMessageState)
 func (t *findText) writeDrop(d *drops.Entry) {
 	fmt.Fprintf(t, "dropped %s", t.clockAndAge(d.Time))
 	if d.Subject != "" {
-		t.WriteString("  " + display.Text(d.Subject))
+		t.WriteString("  " + wording.Text(d.Subject))
 	}
 	if d.ID != "" && d.ID != t.query.ID {
-		t.WriteString("  id " + display.Text(d.ID))
+		t.WriteString("  id " + wording.Text(d.ID))
 	}
-	fmt.Fprintf(t, "  %s: %s\n", display.Text(d.Reason), d.Explain())
-	t.writeIndented(escapeSentence(d.DescribeRenaming()))
+	fmt.Fprintf(t, "  %s: %s\n", wording.Text(d.Reason), d.Explain())
+	t.writeIndented(wording.Escape(d.DescribeRenaming()))
 	var facts []string
 	if d.Detail != "" {
-		facts = append(facts, display.Text(d.Detail))
+		facts = append(facts, wording.Text(d.Detail))
 	}
 	if d.From != nil {
 		facts = append(facts, describeSender(d.From))
 	}
 	isDuplicate := d.Reason == drops.Duplicate.String()
 	if d.Seq != 0 && isDuplicate {
-		facts = append(facts, fmt.Sprintf("the original is %s %d", display.Text(d.Stream), d.Seq))
+		facts = append(facts, fmt.Sprintf("the original is %s %d", wording.Text(d.Stream), d.Seq))
 	} else if d.Seq != 0 {
-		facts = append(facts, fmt.Sprintf("message %s %d", display.Text(d.Stream), d.Seq))
+		facts = append(facts, fmt.Sprintf("message %s %d", wording.Text(d.Stream), d.Seq))
 	}
 	if d.Consumer != "" {
-		facts = append(facts, "for consumer "+display.Text(d.Consumer))
+		facts = append(facts, "for consumer "+wording.Text(d.Consumer))
 	}
 	if d.To != nil && !isDuplicate && (d.Consumer == "" || finder.IsDelivery(d)) {
 		facts = append(facts, "to "+describeParty(d.To))
 	}
 	if d.Server != "" {
-		facts = append(facts, "on "+display.Name(d.Server))
+		facts = append(facts, "on "+formatName(d.Server))
 	}
 	outcome := t.result.Judge(d)
 	if m := t.result.MessageOf(d); outcome == finder.StoredAnyway && d.Seq == 0 {
-		facts = append(facts, fmt.Sprintf("no loss, because it was stored as %s %d", display.Text(m.Stream), m.Seq))
+		facts = append(facts, fmt.Sprintf("no loss, because it was stored as %s %d", wording.Text(m.Stream), m.Seq))
 	} else if text := outcomeTexts[outcome]; text != "" {
 		facts = append(facts, text)
 	}
@@ -325,7 +321,7 @@ var outcomeTexts = map[finder.Outcome]string{
 // describeSender names the sender in a record. If that is a link, the publisher is behind it.
 func describeSender(p *drops.Party) string {
 	if p.Kind == "Router" && p.Name != "" { // a route does not say which connection a message came from
-		return "from a publisher on or behind server " + display.Name(p.Name)
+		return "from a publisher on or behind server " + formatName(p.Name)
 	}
 	if p.Kind == "Router" || p.Kind == "Gateway" || p.Kind == "Leafnode" {
 		return "from a publisher behind " + describeParty(p)
@@ -335,21 +331,21 @@ func describeSender(p *drops.Party) string {
 
 // describeParty returns a text such as `client mailer (user app)`.
 func describeParty(p *drops.Party) string {
-	text := display.Text(strings.ToLower(cmp.Or(p.Kind, "Client")))
+	text := wording.Text(strings.ToLower(cmp.Or(p.Kind, "Client")))
 	if p.Name != "" {
-		text += " " + display.Name(p.Name)
+		text += " " + formatName(p.Name)
 	} else if p.ID != 0 {
 		text += fmt.Sprint(" ", p.ID)
 	}
 	if p.User != "" {
-		text += " (user " + display.Text(p.User) + ")"
+		text += " (user " + wording.Text(p.User) + ")"
 	}
 	return text
 }
 
 func formatFindProgress(p finder.Progress, now time.Time) string {
 	t := findText{now: now}
-	streams := fmt.Sprintf("%s (%d done)", display.Count(p.Streams, "stream"), p.StreamsDone)
+	streams := fmt.Sprintf("%s (%d done)", wording.Count(p.Streams, "stream"), p.StreamsDone)
 	return fmt.Sprintf("Searching: %s; %d found", t.describeExtent(p.Messages, streams, p.BackTo), p.Matches)
 }
 
@@ -362,38 +358,8 @@ func (t *findText) clock(at time.Time) string {
 }
 
 func (t *findText) clockAndAge(at time.Time) string {
-	age, unit, name := max(t.now.Sub(at), 0), time.Second, "s"
-	switch {
-	case age >= 48*time.Hour:
-		unit, name = 24*time.Hour, "d"
-	case age >= 2*time.Hour:
-		unit, name = time.Hour, "h"
-	case age >= 2*time.Minute:
-		unit, name = time.Minute, "m"
-	}
-	return fmt.Sprintf("%s (%d%s ago)", t.clock(at), age/unit, name)
+	return fmt.Sprintf("%s (%s ago)", t.clock(at), wording.Age(t.now.Sub(at)))
 }
 
-// formatThousands returns n with commas, as in "1,204".
-func formatThousands(n uint64) string {
-	text := strconv.FormatUint(n, 10)
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
-}
-
-// listFirst joins the first few texts, and counts the others.
-func listFirst(texts []string) string {
-	if n := len(texts) - maxListedNames; n > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(texts[:maxListedNames], ", "), n)
-	}
-	return strings.Join(texts, ", ")
-}
-
-func mapStrings(texts []string, f func(string) string) (mapped []string) {
-	for _, text := range texts {
-		mapped = append(mapped, f(text))
-	}
-	return mapped
-}
+// formatName makes the name of a server or client safe to print, and shortens it if it is a server id.
+func formatName(name string) string { return wording.Name(link.ShortName(name)) }

@@ -13,9 +13,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
-	"github.com/midge-nats/midge/conf"
 	"github.com/spf13/cobra"
+
+	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/remedy"
 )
 
 // healthcheck holds the settings for one run of midge healthcheck. [M-1]

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/remedy"
 )
 
 // imageConfigsEnvVar names an environment variable that is set in midge's container image. The variable lists the paths

@@ -8,7 +8,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/logging"
 )
 
@@ -20,7 +20,7 @@ type jsonWriter struct {
 
 func (w *jsonWriter) Write(text []byte) (int, error) {
 	w.hasWritten = true
-	if _, err := w.to.Write(display.EscapeJSON(text)); err != nil {
+	if _, err := w.to.Write(wording.EscapeJSON(text)); err != nil {
 		return 0, err
 	}
 	return len(text), nil

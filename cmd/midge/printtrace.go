@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/trace/outcome"
@@ -59,7 +59,7 @@ func (p *program) printTrace(r tracer.Request, s *tracer.Message, why *explain.A
 
 // printOutcome prints who has got a message and, if somebody has not, why, and the remedy.
 func (p *program) printOutcome(o *outcome.Outcome, wasDelivered bool, outages []string) {
-	verb, count := "would reach", display.Count(len(o.Receivers), "receiver")
+	verb, count := "would reach", wording.Count(len(o.Receivers), "receiver")
 	if wasDelivered {
 		verb = "reached"
 	}
@@ -74,9 +74,9 @@ func (p *program) printOutcome(o *outcome.Outcome, wasDelivered bool, outages []
 	case len(o.Receivers) == 0:
 		text = "unknown: " + o.Unseen[0].DescribeUnseen()
 	case len(losses) > 0:
-		text, next = text+", and not "+display.Count(len(losses), "other")+": "+failure.DescribeFailure(), failure.Remedy()
+		text, next = text+", and not "+wording.Count(len(losses), "other")+": "+failure.DescribeFailure(), failure.Remedy()
 	}
-	fmt.Fprintf(p.stdout, "Outcome: %s\n", explain.Escape(text))
+	fmt.Fprintf(p.stdout, "Outcome: %s\n", wording.Escape(text))
 	if len(outages) > 0 {
 		next = strings.Join(outages, "\n")
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/cmd/midge/internal/rescue"
+	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -120,7 +120,7 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 		fmt.Fprintf(p.stdout, "%s: %s leads\n", g, g.Survivors[0].Server)
 	}
 	if failed > 0 {
-		return remedy.With(fmt.Errorf("%s of %d could not be rescued", display.Count(failed, "group"), len(stuck)), "run the command again to retry those")
+		return remedy.With(fmt.Errorf("%s of %d could not be rescued", wording.Count(failed, "group"), len(stuck)), "run the command again to retry those")
 	}
 	return nil
 }
@@ -170,7 +170,7 @@ func findAccount(accounts []*api.AccountDetail, name string) (string, error) {
 		return ids[0], nil
 	}
 	slices.Sort(ids)
-	return "", remedy.With(fmt.Errorf("%s have the name %q", display.Count(len(ids), "account"), name), "use a public key: %s", strings.Join(ids, " or "))
+	return "", remedy.With(fmt.Errorf("%s have the name %q", wording.Count(len(ids), "account"), name), "use a public key: %s", strings.Join(ids, " or "))
 }
 
 // printRescuePlan prints the rescue plan: the replica from which each group will continue, and which servers are

@@ -8,7 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/process"
 )
 
@@ -97,7 +98,7 @@ func (p *program) runPositionalArg(word string) int {
 	if isCommand(word) {
 		return p.reportError(remedy.With(err, "write the command first: %s %s ...", p.name, word))
 	}
-	if near := closestMatch(word, commandNames); near != "" {
+	if near := wording.CorrectTypo(word, commandNames); near != "" {
 		return p.reportError(remedy.With(err, "did you mean %q?", near))
 	}
 	return p.reportError(err)

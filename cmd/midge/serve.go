@@ -8,10 +8,10 @@ import (
 	"os"
 	"time"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/cmd/midge/internal/slack"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/monitor/metrics"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/server/otel"

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/jetstream/natsstore"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -129,7 +129,7 @@ func (p *program) eachStream(dir string, f *storeFlags, fn func(dir string, o fi
 	if locked {
 		fmt.Fprintln(p.stdout, "use --config with the server's configuration, which has the key")
 	}
-	fmt.Fprintf(p.stdout, "%s, %d with problems\n", display.Count(streams, "stream"), bad)
+	fmt.Fprintf(p.stdout, "%s, %d with problems\n", wording.Count(streams, "stream"), bad)
 	if isHistoryBad {
 		fmt.Fprintln(p.stdout, "the history of failures has problems")
 	}
@@ -219,7 +219,7 @@ func (p *program) reportDamage(dir string, o file.Options) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes, including removed messages that are still on disk\n", r.Messages, display.Count(r.Segments, "segment"), r.Bytes)
+	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes, including removed messages that are still on disk\n", r.Messages, wording.Count(r.Segments, "segment"), r.Bytes)
 	p.printTornTail(r.Torn)
 	for _, n := range r.Notes {
 		fmt.Fprintf(p.stdout, "  %s\n", n)

@@ -16,10 +16,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/textfile"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/process"
 	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/natsstore"
@@ -282,7 +282,7 @@ func (p *program) checkNATSServerStream(root string, ref natsstore.Ref, o file.O
 	if jetstream.IsMigrated(vfs.OS{}, filepath.ToSlash(filepath.Dir(root)), ref) {
 		fate = "midge has migrated them"
 	}
-	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes, of a nats-server: %s\n", t.Messages, display.Count(s.Blocks(), "block"), s.Bytes, fate)
+	fmt.Fprintf(p.stdout, "  %d messages, %s, %d bytes, of a nats-server: %s\n", t.Messages, wording.Count(s.Blocks(), "block"), s.Bytes, fate)
 	problems := s.Notes
 	if s.ConfigErr != nil {
 		problems = append(problems, s.ConfigErr.Error())

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/store/redo"
@@ -59,7 +59,7 @@ func (ls *redoLogs) eachStream(dir string, f *storeFlags, fn func(string, file.O
 		o.Redo, o.Dir = l.log, filepath.Join(storeDir, rel)
 		err = fn(dir, o)
 		if n := l.report.Unapplied[filepath.ToSlash(rel)]; n > 0 && err == nil {
-			return fmt.Errorf("%s of the redo log cannot be replayed: a segment is missing or damaged", display.Count(n, "record"))
+			return fmt.Errorf("%s of the redo log cannot be replayed: a segment is missing or damaged", wording.Count(n, "record"))
 		}
 		return err
 	})
@@ -124,7 +124,7 @@ func (ls *redoLogs) open(storeDir string) (l *redoLog, err error) {
 
 func (ls *redoLogs) print(r redo.Report) {
 	out := ls.p.stdout
-	fmt.Fprintf(out, "%s\n  %s of %s\n", filepath.Clean(r.File), display.Count(r.Records, "record"), display.Count(r.Streams, "stream"))
+	fmt.Fprintf(out, "%s\n  %s of %s\n", filepath.Clean(r.File), wording.Count(r.Records, "record"), wording.Count(r.Streams, "stream"))
 	if r.Damaged {
 		fmt.Fprintf(out, "  %d bytes are damaged\n", r.UnreadableBytes)
 	} else if r.UnreadableBytes > 0 {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -66,7 +66,7 @@ func (p *program) compareWithRecording(f *traceFlags, file string, servers bool)
 	want, got := comparableSteps(recorded.root, servers, stable), comparableSteps(root, servers, stable)
 	gone, added := subtractLines(want, got), subtractLines(got, want)
 	if len(gone)+len(added) == 0 {
-		fmt.Fprintf(p.stdout, "%q takes the path in %s: %s\n", topic, file, display.Count(len(want), "step"))
+		fmt.Fprintf(p.stdout, "%q takes the path in %s: %s\n", topic, file, wording.Count(len(want), "step"))
 		return nil
 	}
 	fmt.Fprintf(p.stdout, "%q takes another path than in %s:\n", topic, file)

@@ -8,10 +8,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
 	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
 	"github.com/midge-nats/midge/internal/base/shell"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/trace/link"
@@ -57,7 +57,7 @@ func describeOutages(nc *nats.Conn, r *tracer.Request, s *tracer.Message) (lines
 			line += fmt.Sprintf(" (behind the leafnode connection to %q)", name)
 			command = fmt.Sprintf("as a user of the system account of server %q, run: midge explain %s --account ACCOUNT --server URL", name, shell.Quote(r.Subject))
 		}
-		lines = append(lines, "  "+display.Text(line))
+		lines = append(lines, "  "+wording.Text(line))
 		if command = "For the error and its remedy, " + command; !slices.Contains(commands, command) {
 			commands = append(commands, command)
 		}

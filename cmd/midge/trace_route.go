@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
 	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -156,7 +156,7 @@ func (r *routeReport) print(w io.Writer, topic string) error {
 		return errors.New("no trace came back")
 	}
 	out := tabwriter.NewWriter(w, 0, 8, 3, ' ', 0)
-	fmt.Fprintf(out, "%s on %q, only traced\n\n", display.Count(r.numMessages, "message"), topic)
+	fmt.Fprintf(out, "%s on %q, only traced\n\n", wording.Count(r.numMessages, "message"), topic)
 	fmt.Fprintf(out, "server\tby\tmessages\tlost\tmedian\tworst\n")
 	for _, s := range r.root.children {
 		s.print(out, 0)

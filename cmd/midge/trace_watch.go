@@ -16,10 +16,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/cmd/midge/internal/watcher"
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/otel/otlp"
 	"github.com/midge-nats/midge/internal/otel/spans"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -201,7 +201,7 @@ func (p *program) watch(f *watchFlags) error {
 		ctx, cancel = context.WithTimeout(ctx, f.duration)
 		defer cancel()
 	}
-	fmt.Fprintf(p.stderr, "Watching %s, on %s, %s\n", f.spec.Describe(), display.Count(lease.NumWatching(), "server"), until)
+	fmt.Fprintf(p.stderr, "Watching %s, on %s, %s\n", f.spec.Describe(), wording.Count(lease.NumWatching(), "server"), until)
 	err = lease.Receive(ctx, out)
 	return cmp.Or(err, out.Finish(lease))
 }

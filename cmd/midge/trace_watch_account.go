@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
 	"github.com/midge-nats/midge/cmd/midge/internal/watcher"
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/shell"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 )
@@ -38,14 +38,14 @@ func (p *program) chooseWatchAccount(f *watchFlags) (string, error) {
 	case 0:
 		return "", nil
 	case 1:
-		fmt.Fprintf(p.stderr, "Only account %s has %s. To watch another, add --account NAME.\n", display.Text(cmp.Or(accounts[0].Name, accounts[0].ID)), has)
+		fmt.Fprintf(p.stderr, "Only account %s has %s. To watch another, add --account NAME.\n", wording.Text(cmp.Or(accounts[0].Name, accounts[0].ID)), has)
 		return accounts[0].ID, nil
 	}
 	lines := []string{"add --account NAME for the account of the publishers:"}
 	for _, a := range accounts[:min(len(accounts), maxListedAccounts)] {
 		line := fmt.Sprintf("  midge trace watch %s --account %s%s", shell.Quote(f.spec.Subject), shell.Quote(a.ID), f.connect.repeatFlags())
 		if a.Name != "" && a.Name != a.ID {
-			line += "  # " + display.Text(a.Name)
+			line += "  # " + wording.Text(a.Name)
 		}
 		lines = append(lines, line)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -112,7 +113,7 @@ func serverLabel(n *link.Node) string {
 		lines = append(lines, text)
 	}
 	if m.OmittedEvents > 0 {
-		lines = append(lines, plural(m.OmittedEvents, "event", "events")+" left out")
+		lines = append(lines, wording.Count(m.OmittedEvents, "event")+" left out")
 	}
 	for i := range lines {
 		lines[i] = escapeLabel(lines[i])

@@ -7,6 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/trace/outcome"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
@@ -44,10 +45,10 @@ func computeTotals(root *link.Node) treeTotals {
 			t.missing = append(t.missing, name)
 		}
 		if omitted := n.Message.OmittedEvents; omitted > 0 {
-			t.truncations = append(t.truncations, name+" left out "+plural(omitted, "event", "events"))
+			t.truncations = append(t.truncations, name+" left out "+wording.Count(omitted, "event"))
 		}
 		if omitted := n.Message.OmittedHeaders; omitted > 0 {
-			t.truncations = append(t.truncations, name+" left out "+plural(omitted, "header", "headers"))
+			t.truncations = append(t.truncations, name+" left out "+wording.Count(omitted, "header"))
 		}
 		if in := n.Message.Ingress(); in.Kind == trace.Account && !slices.Contains(t.accounts, strconv.Quote(in.Name)) {
 			t.accounts = append(t.accounts, strconv.Quote(in.Name))
@@ -128,7 +129,7 @@ func (p *textWriter) writeSummary(root *link.Node) {
 		p.warn(cut + " to keep its trace within max_payload")
 	}
 	if p.Unlinked > 0 {
-		p.warn(plural(p.Unlinked, "trace", "traces") + " had no place in the tree")
+		p.warn(wording.Count(p.Unlinked, "trace") + " had no place in the tree")
 	}
 	if p.Timestamps && t.skewed {
 		p.warn("the clocks of the servers differ, times between them mislead")
@@ -158,39 +159,32 @@ func (t *treeTotals) formatEgressCounts() string {
 	var list []string
 	for _, k := range []trace.Kind{trace.Client, trace.Route, trace.Gateway, trace.Leaf} {
 		if n := t.egress[k]; n > 0 {
-			list = append(list, plural(n, strings.ToLower(kindStyles[k].label), kindStyles[k].plural))
+			list = append(list, wording.CountIrregular(n, strings.ToLower(kindStyles[k].label), kindStyles[k].plural))
 		}
 	}
 	if t.otherEgresses > 0 {
-		list = append(list, plural(t.otherEgresses, "other connection", "other connections"))
+		list = append(list, wording.Count(t.otherEgresses, "other connection"))
 	}
 	if n := len(t.streams); n > 0 {
-		list = append(list, plural(n, "stream", "streams"))
+		list = append(list, wording.Count(n, "stream"))
 	}
 	if t.undecided > 0 {
-		list = append(list, plural(t.undecided, "undecided stream", "undecided streams"))
+		list = append(list, wording.Count(t.undecided, "undecided stream"))
 	}
 	list = append(list, t.mqttStores...)
 	if t.domains > 0 {
-		list = append(list, "receivers in "+plural(t.domains, "opaque domain", "opaque domains"))
+		list = append(list, "receivers in "+wording.Count(t.domains, "opaque domain"))
 	}
 	for _, name := range t.accounts {
 		list = append(list, "receivers in account "+name)
 	}
 	if t.errorCount > 0 {
-		list = append(list, plural(t.errorCount, "error", "errors"))
+		list = append(list, wording.Count(t.errorCount, "error"))
 	}
 	if list == nil {
 		return "none"
 	}
 	return strings.Join(list, ", ")
-}
-
-func plural(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return strconv.Itoa(n) + " " + many
 }
 
 // isTraceOnly reports whether the message was trace-only, according to the first server whose trace message arrived.
@@ -223,11 +217,5 @@ func formatDuration(d time.Duration) string {
 	if d < 0 {
 		return "Skew " + formatDuration(-max(d, -1<<62))
 	}
-	switch {
-	case d >= time.Second:
-		d = d.Round(time.Millisecond)
-	case d >= time.Millisecond:
-		d = d.Round(time.Microsecond)
-	}
-	return d.String()
+	return wording.PreciseLatency(d)
 }

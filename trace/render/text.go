@@ -9,8 +9,8 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"unicode"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -280,12 +280,12 @@ func (p *textWriter) writeEndReason(n *link.Node, depth int) {
 		p.writeFailure(depth, text)
 	}
 	if rule := n.Message.Ingress().Rule; rule != "" {
-		p.WriteString(indent + "Note: " + printable(rule) + "\n")
+		p.WriteString(indent + "Note: " + wording.QuoteIfUnsafe(rule) + "\n")
 	}
 }
 
 func (p *textWriter) writeFailure(depth int, text string) {
-	p.WriteString(strings.Repeat("    ", depth) + "--X " + printable(text) + "\n")
+	p.WriteString(strings.Repeat("    ", depth) + "--X " + wording.QuoteIfUnsafe(text) + "\n")
 }
 
 // startLine writes the start of an event's line: the indentation, the arrow, the time if timestamps are on, and the
@@ -316,13 +316,4 @@ func (p *textWriter) writeField(name, value string) {
 	if value != "" {
 		p.WriteString(" " + name + ":" + strconv.Quote(value))
 	}
-}
-
-// printable returns s unchanged, or quoted if it contains unprintable characters that a terminal could interpret as
-// control codes.
-func printable(s string) string {
-	if strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return strconv.Quote(s)
-	}
-	return s
 }

@@ -2,11 +2,11 @@ package revocation
 
 import (
 	"crypto/x509"
-	"strings"
 	"time"
-	"unicode"
 
 	"golang.org/x/crypto/ocsp"
+
+	"github.com/midge-nats/midge/internal/base/wording"
 )
 
 // certWithIssuer is a certificate together with its issuer. The pair identifies the certificate in an OCSP request.
@@ -100,10 +100,5 @@ func statusName(status int) string {
 
 // printableSubject returns a certificate's subject for use in the log, with unprintable characters replaced.
 func printableSubject(cert *x509.Certificate) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsGraphic(r) {
-			return r
-		}
-		return '?'
-	}, cert.Subject.String())
+	return wording.MaskForLog(cert.Subject.String())
 }

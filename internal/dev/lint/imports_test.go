@@ -62,7 +62,7 @@ var graph = []layer{
 	{packages: []string{"conf/..."}, mayImport: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", "internal/pubsub/watch", "trace", jwt)},
 	{packages: []string{"internal/process"}, mayImport: []string{"conf", "internal/base/textfile"}},
 	{packages: []string{"internal/trace/outcome"}, mayImport: []string{"trace", "trace/link", "internal/pubsub/drops"}},
-	{packages: []string{"trace/render"}, mayImport: []string{"trace", "trace/link", "internal/trace/outcome"}},
+	{packages: []string{"trace/render"}, mayImport: []string{"internal/base/wording", "trace", "trace/link", "internal/trace/outcome"}},
 	{packages: []string{"trace/..."}, mayImport: []string{"trace/...", "internal/pubsub/header", compress}}, // they work with trace messages from any server
 
 	// Layer 3: Core NATS. It does not depend on the configuration, JSON, HTTP, or the packages client, route, gateway

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -181,6 +182,6 @@ func (f *findings) addStuckConsumers(v *View) {
 		*f = append(*f, Finding{Title: fmt.Sprintf("%s > %s %s", c.stream.Name, c.Name, verdict), Detail: detail, Address: c.Address})
 	}
 	if numOthers = max(numOthers, len(stuck)) - shown; numOthers > 0 {
-		f.add(false, "streams", plural(numOthers, "more consumer is", "more consumers are")+" stuck", "midge explain --all-streams lists all of an account")
+		f.add(false, "streams", wording.CountIrregular(numOthers, "more consumer is", "more consumers are")+" stuck", "midge explain --all-streams lists all of an account")
 	}
 }

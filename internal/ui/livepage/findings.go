@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 )
@@ -71,7 +72,7 @@ func (f *findings) addOutages(v *View, h *history, since int64) {
 			slow += int(p[1])
 		}
 		if slow > 0 {
-			f.add(true, "servers/"+s.Name, plural(slow, "slow consumer", "slow consumers")+" on "+s.Name, "Exceeded max_pending or write_deadline")
+			f.add(true, "servers/"+s.Name, wording.Count(slow, "slow consumer")+" on "+s.Name, "Exceeded max_pending or write_deadline")
 		}
 	}
 }
@@ -105,7 +106,7 @@ func (f *findings) addDelays(v *View, h *history, since int64) {
 	}
 	for _, s := range v.Servers {
 		if s.numSlowReaders > 0 {
-			f.add(false, "clients", plural(s.numSlowReaders, "client reads", "clients read")+" too slowly", "Messages are piling up on "+s.Name)
+			f.add(false, "clients", wording.CountIrregular(s.numSlowReaders, "client reads", "clients read")+" too slowly", "Messages are piling up on "+s.Name)
 		}
 	}
 	for _, l := range v.Links {

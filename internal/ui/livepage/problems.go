@@ -4,6 +4,7 @@ package livepage
 // need attention too. [I-1] [I-15]
 
 import (
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -78,6 +79,6 @@ func (f *findings) addProblems(v *View) {
 		}
 	}
 	if numOthers > 0 {
-		f.add(false, "streams", plural(numOthers, "more problem", "more problems"), "midge explain --all-streams lists all of an account")
+		f.add(false, "streams", wording.Count(numOthers, "more problem"), "midge explain --all-streams lists all of an account")
 	}
 }

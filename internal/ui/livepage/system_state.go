@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"sync/atomic"
 	"time"
+
+	"github.com/midge-nats/midge/internal/base/wording"
 )
 
 // serverExpiry is how long a server stays on the page after its last response.
@@ -66,7 +68,7 @@ func (k *systemState) update(in *responseInbox, now time.Time) *View {
 	k.findSilentServers(now)
 	v := k.view(now)
 	if in.numDropped > 0 {
-		v.Notes = append(v.Notes, "Some servers sent more than the page can process: "+plural(in.numDropped, "response is", "responses are")+" left out.")
+		v.Notes = append(v.Notes, "Some servers sent more than the page can process: "+wording.CountIrregular(in.numDropped, "response is", "responses are")+" left out.")
 	}
 	k.history.record(v, k.lastUpdate)
 	v.Findings = findingsOf(v, &k.history)

@@ -170,11 +170,3 @@ func milliseconds(rtt string) float64 {
 	d, _ := time.ParseDuration(rtt) // 0 on error
 	return float64(d) / float64(time.Millisecond)
 }
-
-// plural formats n followed by the singular or plural form of a noun.
-func plural(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, many)
-}

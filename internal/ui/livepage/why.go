@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/internal/base/shell"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
@@ -179,7 +180,7 @@ func (x *record) tellStory() (story []string) {
 	case x.is(drops.NoInterest) && x.LooksLikeResponse():
 		say("It looks like a response: the requester had gone, or its subscription is not known on the way back.")
 	case x.Subject == "" && x.Messages > 0 && x.Stream == "":
-		say("%s still queued when the connection closed. Their subjects are unknown.", plural(int(x.Messages), "message was", "messages were"))
+		say("%s still queued when the connection closed. Their subjects are unknown.", wording.CountIrregular(int(x.Messages), "message was", "messages were"))
 	case x.Messages > 1:
 		say("It is one of %d messages that were dropped together.", x.Messages)
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -147,7 +148,7 @@ func (s *statements) judgeInterest(x *record, a *explain.Answer) {
 				names = append(names, r.Who)
 			}
 		}
-		who := plural(len(names)+a.MoreReceivers, "receiver", "receivers")
+		who := wording.Count(len(names)+a.MoreReceivers, "receiver")
 		if len(names) > 0 {
 			who += ", such as " + names[0]
 		}

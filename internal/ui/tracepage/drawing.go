@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/ui/diagram"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -250,7 +251,7 @@ func (a *drawingBuilder) buildFromLayout(d *diagram.Drawing) *drawing {
 			h.Class += " fault"
 		}
 		if t, ok := v.transitTime(); ok {
-			h.Full += " in " + formatDuration(t)
+			h.Full += " in " + wording.SpacedLatency(t)
 		}
 		out.Hops = append(out.Hops, h)
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
@@ -145,7 +146,7 @@ func Summarize(r *Report) Summary {
 
 // describeMessage returns the page's subtitle: the size of the message, when it was published, and whether it was trace-only.
 func describeMessage(r *Report) string {
-	text := formatCount(r.Size, "byte", "bytes")
+	text := wording.Count(r.Size, "byte")
 	if !r.Published.IsZero() {
 		text += ", published at " + r.Published.Format("15:04:05.000 MST on 2 January 2006")
 	}

@@ -300,16 +300,6 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-func TestDuration(t *testing.T) {
-	for d, want := range map[time.Duration]string{
-		0: "0", 7: "7 ns", 7260: "7.26 µs", 123456: "123 µs", 1060000: "1.06 ms", 15400000: "15.4 ms", 999960000: "1000 ms", 2 * time.Second: "2 s",
-	} {
-		if got := formatDuration(d); got != want {
-			t.Errorf("%d ns is %q, want %q", d, got, want)
-		}
-	}
-}
-
 // A consumer gets the message again and again, and gives up: each line says which time it is, and
 // names are only text.
 func TestPageShowsWhatCameLater(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/trace"
@@ -32,7 +33,7 @@ func (w *waterfall) addResponderRow(i int) {
 		return
 	}
 	r, in := v.node.Message.Response, v.node.Message.Ingress()
-	took := formatDuration(min(max(r.ServiceTime, 0), maxDuration))
+	took := wording.SpacedLatency(min(max(r.ServiceTime, 0), maxDuration))
 	s := waterfallRow{Visit: i, Depth: v.depth, Icon: "quiet", Label: "response after " + took, At: w.timeText(v, v.at)}
 	switch s.Bars = []bar{w.bar("responder", v.sentAt, v.at)}; {
 	case r.Responder != "":

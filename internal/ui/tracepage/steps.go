@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/trace/outcome"
@@ -202,7 +203,7 @@ func (w *waterfall) addArrivalRow(i int) {
 		s.Phrase = append(s.Phrase, phrasePart{Text: "(" + w.formatTimeInDomain(v) + ")"})
 	}
 	if d, ok := v.transitTime(); ok {
-		s.Hop = formatDuration(d)
+		s.Hop = wording.SpacedLatency(d)
 		s.Bars = append(s.Bars, w.bar("travel", v.sentAt, v.at))
 	}
 	s.At = w.timeText(v, v.at)
@@ -220,16 +221,16 @@ func (w *waterfall) addArrivalRow(i int) {
 // the message's arrival at that server, and the arrival time is shown as an upper bound.
 func (w *waterfall) timeText(v *serverVisit, at time.Duration) string {
 	if v.timeKnown {
-		return formatDuration(at)
+		return wording.SpacedLatency(at)
 	}
 	if v.node == nil || v.node.Missing || v.node.Message.Ingress().Time.IsZero() {
 		return ""
 	}
 	if at > v.at {
-		return "+ " + formatDuration(at-v.at)
+		return "+ " + wording.SpacedLatency(at-v.at)
 	}
 	if back, ok := w.returnTimes[v.node.Hop]; ok && !v.isOnWayBack {
-		return "within " + formatDuration(back)
+		return "within " + wording.SpacedLatency(back)
 	}
 	return "?"
 }

@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -22,13 +23,13 @@ func storageDetailPhrase(e *trace.Event) (phrase []phrasePart) {
 	}
 	var waits []string
 	if d.TurnWait > 0 {
-		waits = append(waits, formatDuration(d.TurnWait)+" for its turn")
+		waits = append(waits, wording.SpacedLatency(d.TurnWait)+" for its turn")
 	}
 	if d.DiskWait > 0 {
-		waits = append(waits, formatDuration(d.DiskWait)+" for the disk")
+		waits = append(waits, wording.SpacedLatency(d.DiskWait)+" for the disk")
 	}
 	if d.MajorityWait > 0 || d.Replicas != "" {
-		waits = append(waits, formatDuration(d.MajorityWait)+" for a majority")
+		waits = append(waits, wording.SpacedLatency(d.MajorityWait)+" for a majority")
 	}
 	if len(waits) > 0 {
 		phrase = append(phrase, phrasePart{Text: "after waiting " + strings.Join(waits, ", ")})

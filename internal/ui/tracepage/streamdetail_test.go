@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -12,8 +13,8 @@ func TestDetailPhrase(t *testing.T) {
 	for _, w := range storageDetailPhrase(&trace.Event{StreamDetail: trace.StreamDetail{Seq: 7, Duplicate: true, TurnWait: 1000, DiskWait: 2e6, MajorityWait: 3e6, Replicas: "a b"}}) {
 		got += " " + w.Text
 	}
-	want := " as a duplicate of sequence 7 after waiting " + formatDuration(1000) + " for its turn, " + formatDuration(2e6) + " for the disk, " +
-		formatDuration(3e6) + " for a majority formed by a, b"
+	want := " as a duplicate of sequence 7 after waiting " + wording.SpacedLatency(1000) + " for its turn, " + wording.SpacedLatency(2e6) + " for the disk, " +
+		wording.SpacedLatency(3e6) + " for a majority formed by a, b"
 	if got != want {
 		t.Errorf("%s, want %s", got, want)
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/midge-nats/midge/internal/base/wording"
 )
 
 // maxTicks is the number of labels that fit on the time axis on a phone's screen.
@@ -34,7 +36,7 @@ func (w *waterfall) ticks() (list []tick, grid string) {
 	var path strings.Builder
 	for at := time.Duration(0); length > 0 && at <= length; at += step {
 		share := float64(at) / float64(length)
-		list = append(list, tick{fmt.Sprintf("%.1f%%", 100*share), formatDuration(at)})
+		list = append(list, tick{fmt.Sprintf("%.1f%%", 100*share), wording.SpacedLatency(at)})
 		fmt.Fprintf(&path, "M%.0f 0v14", 1000*share)
 	}
 	return list, path.String()

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/trace/outcome"
 	"github.com/midge-nats/midge/trace"
@@ -39,10 +40,10 @@ func (w *waterfall) buildDeliveryVerdict(r *Report) verdict {
 	}
 	var to []string
 	if clients > 0 {
-		to = append(to, receiverCountQualifier(o)+formatCount(clients, "client", "clients"))
+		to = append(to, receiverCountQualifier(o)+wording.Count(clients, "client"))
 	}
 	if streams > 0 {
-		to = append(to, formatCount(streams, "stream", "streams"))
+		to = append(to, wording.Count(streams, "stream"))
 	}
 	to = append(to, abbreviateNames(others)...)
 	v := verdict{Class: "good", Text: "Delivered to " + joinWithAnd(to)}
@@ -51,15 +52,15 @@ func (w *waterfall) buildDeliveryVerdict(r *Report) verdict {
 	}
 	if lost > 0 {
 		v.Class = "partly"
-		v.Text += ", but not to " + formatCount(lost, "other", "others")
+		v.Text += ", but not to " + wording.Count(lost, "other")
 	}
 	if unconfirmed > 0 {
 		v.Class = "partly"
-		v.Text += "; not confirmed by " + formatCount(unconfirmed, "stream", "streams")
+		v.Text += "; not confirmed by " + wording.Count(unconfirmed, "stream")
 	}
 	v.Text += "."
 	if w.end > 0 {
-		v.Text += " It took " + formatDuration(w.end) + " in all."
+		v.Text += " It took " + wording.SpacedLatency(w.end) + " in all."
 	}
 	return v
 }
@@ -176,14 +177,14 @@ func (w *waterfall) notes(r *Report) (notes []string) {
 		}
 		if omitted := n.Message.OmittedEvents; omitted > 0 {
 			notes = append(notes, fmt.Sprintf("%s left out %s to keep its trace within max_payload: there are more receivers than are shown.",
-				SanitizeText(n.Name()), formatCount(omitted, "event", "events")))
+				SanitizeText(n.Name()), wording.Count(omitted, "event")))
 		}
 	})
 	if len(missing) > 0 {
 		notes = append(notes, fmt.Sprintf("No trace came from %s.", joinWithAnd(abbreviateNames(missing))))
 	}
 	if r.NumUnlinked > 0 {
-		notes = append(notes, formatCount(r.NumUnlinked, "trace", "traces")+" had no place on the way and is not shown.")
+		notes = append(notes, wording.Count(r.NumUnlinked, "trace")+" had no place on the way and is not shown.")
 	}
 	return notes
 }

@@ -3,6 +3,7 @@ package tracepage
 import (
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -83,9 +84,9 @@ func (w *waterfall) formatTimeInDomain(v *serverVisit) string {
 	d, ok := v.node.TimeSpent()
 	switch {
 	case ok && v.isOpaqueDomain():
-		return formatDuration(d) + " inside"
+		return wording.SpacedLatency(d) + " inside"
 	case ok && len(w.skewedServers) == 0:
-		return formatDuration(d) + " across"
+		return wording.SpacedLatency(d) + " across"
 	}
 	return ""
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/midge-nats/midge/internal/base/wording"
 )
 
 // maxWatchExampleBytes limits the total size of the example traces in a watch's page. Once the limit is reached, the
@@ -22,7 +24,7 @@ var (
 )
 
 var watchTemplate = sync.OnceValue(func() *template.Template {
-	funcs := template.FuncMap{"clean": SanitizeText, "duration": formatDuration}
+	funcs := template.FuncMap{"clean": SanitizeText, "duration": wording.SpacedLatency}
 	return template.Must(template.New("watch").Funcs(funcs).Parse(watchHTML))
 })
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 

@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )

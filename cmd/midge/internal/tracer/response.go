@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/trace/outcome"
@@ -203,7 +203,7 @@ func (s *Message) judgeResponse(dropped *watch.Response, timeout time.Duration) 
 	case r.Outcome == watch.Unanswered && r.Detail == "":
 		r.explainSilence(findReceivers(root))
 		if f := findSilentRefusal(root); f != nil {
-			r.Text += fmt.Sprintf(" The %.500s.", explain.Escape(f.DescribeFailure()))
+			r.Text += fmt.Sprintf(" The %.500s.", wording.Escape(f.DescribeFailure()))
 		}
 	}
 	return r
@@ -215,9 +215,9 @@ func (r *Response) explainFailure(f *outcome.End) {
 	switch {
 	case f == nil:
 	case f.Place == outcome.Link && r.IsRequestDropped():
-		r.Text = fmt.Sprintf("The request was dropped (%s): %.500s. So it reached no responder.", r.Reason, explain.Escape(f.DescribeFailure()))
+		r.Text = fmt.Sprintf("The request was dropped (%s): %.500s. So it reached no responder.", r.Reason, wording.Escape(f.DescribeFailure()))
 	case f.FindHidingRule() != "":
-		r.Text = fmt.Sprintf("The request reached no responder (%s): %s; %.500s.", r.Reason, f.DescribeFailure(), explain.Escape(f.FindHidingRule()))
+		r.Text = fmt.Sprintf("The request reached no responder (%s): %s; %.500s.", r.Reason, f.DescribeFailure(), wording.Escape(f.FindHidingRule()))
 	}
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -252,7 +252,7 @@ func (l *Lease) stop() {
 	timeout := l.opts.Timeout
 	if l.totals.Pending > 0 {
 		timeout = max(timeout, l.opts.StopTimeout)
-		l.opts.Log.Noticef("Waiting up to %v for the outcome of %s", timeout, display.Count(int(l.totals.Pending), "message"))
+		l.opts.Log.Noticef("Waiting up to %v for the outcome of %s", timeout, wording.Count(int(l.totals.Pending), "message"))
 	}
 	_ = l.resendRequestUntil(context.Background(), timeout-patience, hasEnded)
 }
@@ -334,7 +334,7 @@ func (l *Lease) handleResponse(m *nats.Msg) error {
 
 // errRefused returns the error for a server's refusal to start a watch.
 func (l *Lease) errRefused(server string, code int, description string) error {
-	err := fmt.Errorf("server %q refuses the watch: %s", server, display.Text(description))
+	err := fmt.Errorf("server %q refuses the watch: %s", server, wording.Text(description))
 	switch code {
 	case http.StatusForbidden:
 		return remedy.With(err, "%s", l.opts.SystemUserAdvice(l.nc))

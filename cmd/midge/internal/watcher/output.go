@@ -13,8 +13,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
-	"github.com/midge-nats/midge/cmd/midge/internal/remedy"
+	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/otel/otlp"
 	"github.com/midge-nats/midge/internal/otel/spans"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
@@ -110,7 +110,7 @@ func (o *Output) print(r *watch.Result, root *link.Node, path string) error {
 		return json.NewEncoder(o.opts.Stdout).Encode(r)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s %s  %s  %7s  %s\n", o.formatTime(r.Time), padColumn(display.Text(r.Subject), &o.subjectWidth),
+	fmt.Fprintf(&b, "%s %s  %s  %7s  %s\n", o.formatTime(r.Time), padColumn(wording.Text(r.Subject), &o.subjectWidth),
 		padColumn(o.describePublisher(r, root), &o.publisherWidth), formatIfKnown(r.Duration, r.HasDuration()),
 		path+describeMapping(r, root)+describeReply(r.Response))
 	if o.opts.Tree && root != nil {
@@ -168,10 +168,10 @@ func (o *Output) Finish(l *Lease) error {
 	if o.opts.Sender != nil {
 		o.Close()
 		if sent := int(o.opts.Sender.SpanCount(otlp.Sent)); sent < o.numSpans {
-			return remedy.With(fmt.Errorf("the collector accepted %d of %s", sent, display.Count(o.numSpans, "span")),
+			return remedy.With(fmt.Errorf("the collector accepted %d of %s", sent, wording.Count(o.numSpans, "span")),
 				"is a collector running there? If it cannot keep up, lower --rate")
 		}
-		fmt.Fprintf(w, "\nThe collector accepted %s\n", display.Count(o.numSpans, "span"))
+		fmt.Fprintf(w, "\nThe collector accepted %s\n", wording.Count(o.numSpans, "span"))
 	}
 	return nil
 }
@@ -207,14 +207,14 @@ func (o *Output) describePublisher(r *watch.Result, root *link.Node) string {
 	if name == "" && root != nil {
 		name = "cid:" + strconv.FormatUint(root.Message.Ingress().CID, 10)
 	}
-	name = display.Name(cmp.Or(name, "client"))
+	name = formatName(cmp.Or(name, "client"))
 	if r.Stream != "" {
-		name = "stream " + display.Name(r.Stream)
+		name = "stream " + formatName(r.Stream)
 	} else if r.User != "" && r.User != r.Client {
-		name += " (" + display.Name(r.User) + ")"
+		name += " (" + formatName(r.User) + ")"
 	}
 	if r.Account != o.opts.Spec.Account && o.opts.Spec.Account != "" {
-		name += " in " + display.Name(cmp.Or(r.AccountName, r.Account))
+		name += " in " + formatName(cmp.Or(r.AccountName, r.Account))
 	}
 	return name
 }
@@ -227,19 +227,13 @@ func padColumn(text string, width *int) string {
 	return fmt.Sprintf("%-*s", *width, text)
 }
 
-// formatIfKnown is like formatElapsed, but returns "-" if the duration is not known.
+// formatIfKnown is like wording.Latency, but returns "-" if the duration is not known.
 func formatIfKnown(d time.Duration, known bool) string {
 	if !known {
 		return "-"
 	}
-	return formatElapsed(d)
+	return wording.Latency(d)
 }
 
-// formatElapsed formats d with at most three significant digits.
-func formatElapsed(d time.Duration) string {
-	unit := time.Nanosecond
-	for d/unit >= 1000 {
-		unit *= 10
-	}
-	return d.Round(unit).String()
-}
+// formatName makes the name of a server or client safe to print, and shortens it if it is a server id.
+func formatName(name string) string { return wording.Name(link.ShortName(name)) }

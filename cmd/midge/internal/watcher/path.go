@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/trace/outcome"
@@ -37,7 +37,7 @@ var requesterLabels = map[string]string{
 // DescribePath returns the servers, receivers and outcome of a message in one line, such as
 // "A → (B → billing, stream ORDERS)". Messages that took the same path get the same text. root may be nil. [D-23]
 func DescribePath(r *watch.Result, root *link.Node) string {
-	text := display.Name(r.Server)
+	text := formatName(r.Server)
 	incomplete := root == nil
 	if root != nil {
 		text = describeBranch(root)
@@ -50,7 +50,7 @@ func DescribePath(r *watch.Result, root *link.Node) string {
 		text = cut + "…"
 	}
 	if incomplete && r.Receivers > 0 { // the count is known even if max_payload forced traces to be omitted
-		text += ", " + display.Count(r.Receivers, "receiver") + " in all"
+		text += ", " + wording.Count(r.Receivers, "receiver") + " in all"
 	}
 	return text + describeFailure(r, root) + describeResponse(r, root) + describeRivalStream(r, root) + describeSharedReply(root)
 }
@@ -77,7 +77,7 @@ func describeResponse(r *watch.Result, root *link.Node) string {
 	if root != nil {
 		root.WalkWithResponses(func(n *link.Node) {
 			if part := n.Message.Response; part != nil && where == "" && slices.Contains(part.Drops, r.Response.Reason) {
-				where, rule = " at "+display.Name(n.Message.Server.Name), describeLinkRule(r, n)
+				where, rule = " at "+formatName(n.Message.Server.Name), describeLinkRule(r, n)
 			}
 		})
 	}
@@ -127,9 +127,9 @@ func describeSharedReply(root *link.Node) string {
 // labelResponse returns the reason and the detail of a verdict.
 func labelResponse(v *watch.Response) string {
 	if detail := cmp.Or(v.Detail, requesterLabels[v.Requester]); v.Reason != "" && detail != "" {
-		return display.Text(v.Reason + " (" + detail + ")")
+		return wording.Text(v.Reason + " (" + detail + ")")
 	}
-	return display.Text(v.Reason + v.Detail)
+	return wording.Text(v.Reason + v.Detail)
 }
 
 // describeReply returns the reply subject of a dropped response, as the end of a line. It is no part of the path, because it
@@ -138,7 +138,7 @@ func describeReply(v *watch.Response) string {
 	if v == nil || v.Outcome != watch.Dropped || v.Reply == "" {
 		return ""
 	}
-	return "; reply subject " + display.Text(v.Reply)
+	return "; reply subject " + wording.Text(v.Reply)
 }
 
 // explainResponse returns the summary's line about the label of a response, or "" if it needs none.
@@ -164,9 +164,9 @@ func describeFailure(r *watch.Result, root *link.Node) string {
 		verdict = "PARTLY LOST"
 	}
 	if r.Missing > 0 {
-		reasons = append(reasons, "no report from "+display.Count(r.Missing, "server"))
+		reasons = append(reasons, "no report from "+wording.Count(r.Missing, "server"))
 	}
-	return "  " + verdict + ": " + display.Text(cmp.Or(strings.Join(reasons, ", "), "no receiver")) + describeLinkRule(r, root)
+	return "  " + verdict + ": " + wording.Text(cmp.Or(strings.Join(reasons, ", "), "no receiver")) + describeLinkRule(r, root)
 }
 
 // describeMapping returns the subject to which the first server has mapped a message that reached nobody, as the end of a
@@ -175,7 +175,7 @@ func describeMapping(r *watch.Result, root *link.Node) string {
 	if root != nil && r.Receivers+r.Missing == 0 {
 		for i := range root.Message.Events {
 			if e := &root.Message.Events[i]; e.Type == trace.MappingType && e.To != r.Subject {
-				return "; mapped to " + display.Text(e.To)
+				return "; mapped to " + wording.Text(e.To)
 			}
 		}
 	}
@@ -191,7 +191,7 @@ func describeLinkRule(r *watch.Result, root *link.Node) (text string) {
 		for i := range n.Message.Events {
 			e := &n.Message.Events[i]
 			if text == "" && e.Rule != "" && (!e.StaysInDomain || slices.Contains(r.Drops, drops.JetStreamDomain.String())) {
-				text = " (" + display.Text(e.Rule) + ")"
+				text = " (" + wording.Text(e.Rule) + ")"
 			}
 		}
 	})
@@ -207,7 +207,7 @@ func failureReasons(r *watch.Result) []string {
 
 // describeBranch describes the server n and everything that the message reached from there.
 func describeBranch(n *link.Node) string {
-	name := display.Name(n.Message.Server.Name)
+	name := formatName(n.Message.Server.Name)
 	if n.Missing {
 		name += " [no trace]"
 	}
@@ -248,12 +248,12 @@ func describeEnd(end *outcome.End) string {
 	if end.Place == outcome.MQTTStore {
 		return end.Name
 	}
-	text := display.Name(cmp.Or(end.Name, e.Kind.String()))
+	text := formatName(cmp.Or(end.Name, e.Kind.String()))
 	if end.Place == outcome.Stream {
-		text = "stream " + display.Name(end.Name)
+		text = "stream " + formatName(end.Name)
 	}
 	if e.Queue != "" {
-		text += " in queue " + display.Name(e.Queue)
+		text += " in queue " + formatName(e.Queue)
 	}
 	var note string
 	switch {
@@ -268,5 +268,5 @@ func describeEnd(end *outcome.End) string {
 	default:
 		return text
 	}
-	return text + " [" + display.Text(note) + "]"
+	return text + " [" + wording.Text(note) + "]"
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -69,7 +69,7 @@ func (l *Lease) reportOutages(server string, outages []string) {
 	for _, text := range outages {
 		if len(l.outages) < maxOutageWarnings && !slices.Contains(l.outages, text) {
 			l.outages = append(l.outages, text)
-			l.opts.Log.Warnf("Server %q %s. Messages behind a link that is down may not be shown", server, display.Text(text))
+			l.opts.Log.Warnf("Server %q %s. Messages behind a link that is down may not be shown", server, wording.Text(text))
 			if len(l.outages) == maxOutageWarnings {
 				l.opts.Log.Warnf("Further links that are down are not listed")
 			}
@@ -151,13 +151,13 @@ func (l *Lease) reportJoinOrLeave(s *serverWatchState, r *watchResponse) {
 	switch refusal := r.Error.Description; {
 	case refusal != "":
 		if refusal != s.refusal && s.status.Ended != watch.EndShutdown {
-			l.reportNotWatching(s.name, "does not watch: "+display.Text(refusal), time.Now())
+			l.reportNotWatching(s.name, "does not watch: "+wording.Text(refusal), time.Now())
 		}
 	case r.Data.Ended == watch.EndShutdown:
 		l.reportNotWatching(s.name, "has shut down", time.Now())
 	case r.Data.Ended != "":
 		if s.watching && !l.wasRecentlyDisconnected() {
-			l.reportNotWatching(s.name, "has ended the watch: "+display.Text(r.Data.Ended), s.lastSeen)
+			l.reportNotWatching(s.name, "has ended the watch: "+wording.Text(r.Data.Ended), s.lastSeen)
 		}
 	case !s.watching:
 		l.gaps.end(serverLabel(s.name))

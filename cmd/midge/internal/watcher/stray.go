@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 )
@@ -81,13 +81,13 @@ func describeStray(x *drops.Item) string {
 	if x == nil {
 		return ""
 	}
-	text := fmt.Sprintf("; a message on the reply subject was dropped in account %s at %s (%s)", display.Text(x.Account), display.Name(x.Server), display.Text(x.Reason))
+	text := fmt.Sprintf("; a message on the reply subject was dropped in account %s at %s (%s)", wording.Text(x.Account), formatName(x.Server), wording.Text(x.Reason))
 	if from := x.From; from != nil {
-		if text += ", from " + display.Text(strings.ToLower(from.Kind)); from.Name != "" {
-			text += " " + display.Name(from.Name)
+		if text += ", from " + wording.Text(strings.ToLower(from.Kind)); from.Name != "" {
+			text += " " + formatName(from.Name)
 		}
 		if from.User != "" {
-			text += " (" + display.Name(from.User) + ")"
+			text += " (" + formatName(from.User) + ")"
 		}
 	}
 	return text

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 )
 
@@ -89,7 +89,7 @@ func (all subjectSummaries) formatTable() string {
 		return cmp.Or(cmp.Compare(b.failed, a.failed), cmp.Compare(b.count, a.count), cmp.Compare(a.subject, b.subject))
 	}) {
 		format := func(percent uint64) string { return formatIfKnown(s.percentile(percent), s.numTimed > 0) }
-		fmt.Fprintf(&b, row, s.count, s.bytes, s.failed, format(50), format(90), format(99), format(100), display.Text(s.subject))
+		fmt.Fprintf(&b, row, s.count, s.bytes, s.failed, format(50), format(90), format(99), format(100), wording.Text(s.subject))
 	}
 	return b.String()
 }

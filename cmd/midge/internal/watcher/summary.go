@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/display"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 )
@@ -93,7 +93,7 @@ func (s *summary) sortedPaths() []*pathSummary {
 // describeCounts returns the summary's first line, with the numbers of messages that were and were not shown. totals
 // is the sum of the servers' counts. [D-20]
 func (s *summary) describeCounts(totals watch.Stats, spec *watch.Spec) string {
-	text := fmt.Sprintf("%s shown, %d failed; %d left out", display.Count(int(s.count), "message"), s.numFailed, totals.Skipped)
+	text := fmt.Sprintf("%s shown, %d failed; %d left out", wording.Count(int(s.count), "message"), s.numFailed, totals.Skipped)
 	if totals.Skipped > 0 {
 		text += fmt.Sprintf(" (--rate is %d a second on each server)", spec.Rate)
 	}

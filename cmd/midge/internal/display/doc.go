@@ -1,2 +1,0 @@
-// Package display formats counts and untrusted names for a terminal.
-package display
