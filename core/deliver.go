@@ -4,71 +4,33 @@ package core
 
 import (
 	"github.com/midge-nats/midge/internal/pubsub/access"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
-	"github.com/midge-nats/midge/internal/pubsub/reserved"
-	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
 
-// Publish delivers m to all matching subscriptions that its sender may reach, and reports whether any accepted it. It
-// delivers first to plain subscriptions, then to one member of each queue group, then once over each link that has
-// interest, and last to other clusters. [P-15] [T-18]
+// Publish delivers m to all matching subscriptions that its sender may reach, and reports whether any accepted it.
 func (p *Publisher) Publish(m *Msg) (delivered bool) {
-	if m.Account.mayAwaitResponse(m.Subject) {
-		if done, delivered := p.publishPossibleResponse(m); done {
-			return delivered
-		}
+	if p.isSpecial(m) {
+		return p.publishSpecial(m)
 	}
-	if c := p.conn; c != nil && m.From == p.kind {
-		if m.Trace != nil && !p.IsReplaying(m) {
-			if p.openWatchedRequest(m); p.broker.sandbox != nil {
-				if done, delivered := p.injectFault(m); done {
-					return delivered
-				}
-			}
-		}
-		if t := c.requestTimes.Load(); t != nil {
-			c.reportResponseTime(t, m)
-		}
-	}
-	m.admittedBy = nil // after injectFault, which may have published m as a duplicate
-	var entry *reserved.Entry
-	if reserved.MayBeListed(m.Subject) || m.intent == IntentState {
-		if entry = m.Account.lookupReserved(m.Subject); !p.mayPublishReserved(m, entry) {
-			// If a server created the message, report it as delivered anyway, because a JetStream consumer would
-			// otherwise retry forever.
-			return m.intent != intentPeer
-		}
-	}
-	dropped := p.dropCount
-	if done, delivered := p.forwardGatewayReply(m); done {
-		if !delivered && p.dropCount == dropped {
-			// The response could not be forwarded to the cluster that the request came from.
-			p.RecordDrop(m, drops.LinkDown, nil)
-		}
-		return delivered
-	}
-	if entry != nil {
-		if prefix := m.privatePrefix(entry); prefix != nil {
-			return p.publishToServersOnly(m, prefix)
-		}
-		p.setMinReadPosition(m)
-	}
-	var r *sublist.Result[*Subscription]
-	if m.matched.isFor(m.Subject) {
-		r = m.matched.result
-	} else {
+	m.admittedBy = nil
+	r := m.matched.resultFor(m.Subject)
+	if r == nil {
 		r = p.match(m.Account, m.Subject)
 	}
-	steering := SteerOn
-	if f := p.broker.failover.Load(); f != nil {
-		steering, r = p.steer(*f, m, r)
-		if steering == SteerHeld || steering == SteerRefused {
-			return steering == SteerHeld
-		}
+	dropped := p.dropCount
+	delivered, _ = p.deliverToMatches(m, r)
+	if !delivered && p.dropCount == dropped {
+		p.dropNoInterest(m)
 	}
+	return delivered
+}
+
+// deliverToMatches delivers m first to the plain subscriptions in r, then to one member of each queue group, then once over
+// each link that has interest, and last to other clusters. It reports whether anybody accepted m, and whether a link did.
+// [P-15] [T-18]
+func (p *Publisher) deliverToMatches(m *Msg, r *sublist.Result[*Subscription]) (delivered, forwarded bool) {
 	first, served := len(p.links), len(p.servedQueues)
 	if !m.isHandover {
 		for _, sub := range r.Plain {
@@ -83,28 +45,12 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	if p.broker.gateways != nil {
 		p.addGatewayTargets(m, p.servedQueues[served:])
 	}
-	if len(p.links) > first && p.sendToLinks(first, m) {
-		delivered = true
-		if p.MayThrottle(m) {
-			p.throttleForwarded(m)
-		}
-	}
+	forwarded = len(p.links) > first && p.sendToLinks(first, m)
 	p.servedQueues = p.servedQueues[:served]
 	if len(p.exhaustedSubs) > 0 {
 		p.removeExhaustedSubs()
 	}
-	if steering == SteerTracked {
-		p.endHandoff(m, delivered)
-	}
-	if !delivered && p.dropCount == dropped {
-		p.dropNoInterest(m)
-	} else if m.Trace != nil || m.Account.hasLeaderlessStream.Load() {
-		p.dropIfLeaderNotReached(m, r)
-	}
-	if subject.HasPrefix(m.Subject, ackPrefix) && delivered && p.dropCount == dropped && m.From.IsClient() {
-		p.noticeIfOnlyOverheard(m, r.Plain)
-	}
-	return delivered
+	return delivered || forwarded, forwarded
 }
 
 // deliverToPlainSub delivers m to one plain (non-queue) subscription and reports whether it was accepted. If the subscription

@@ -64,9 +64,12 @@ type matchedSubject struct {
 	length int // 0 if nothing has been looked up
 }
 
-// isFor reports whether s.result was looked up for subj.
-func (s *matchedSubject) isFor(subj []byte) bool {
-	return s.length > 0 && len(subj) == s.length && &subj[0] == s.start
+// resultFor returns s.result if it was looked up for subj, and otherwise nil.
+func (s *matchedSubject) resultFor(subj []byte) *sublist.Result[*Subscription] {
+	if s.length > 0 && len(subj) == s.length && &subj[0] == s.start {
+		return s.result
+	}
+	return nil
 }
 
 // linkMetadata is the part of an envelope that stays with a message. Most messages have none.

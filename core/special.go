@@ -1,0 +1,101 @@
+package core
+
+// This file has the steps that Publish adds for a message that is more than Core NATS. It is on the hot path of message handling.
+
+import (
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/pubsub/reserved"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
+)
+
+// isSpecial reports whether something about m, its subject, its account or the server may need a step of publishSpecial. The
+// reply subjects of gateways and service imports, and those of acknowledgements, all look like reserved subjects.
+func (p *Publisher) isSpecial(m *Msg) bool {
+	switch {
+	case m.Trace != nil, m.intent == IntentState, reserved.MayBeListed(m.Subject):
+		return true
+	case m.Account.awaited.Load() != nil: // m may be the response to a traced request
+		return true
+	case p.broker.failover.Load() != nil, p.broker.streams.Load() != nil: // m may be for a stream of a cluster
+		return true
+	}
+	return p.conn != nil && p.conn.gatewayReplies.MayHaveEntries() // m may be a response for another cluster
+}
+
+// publishSpecial is like Publish, for any message. Its steps are those that may take m away from its subject's subscribers.
+func (p *Publisher) publishSpecial(m *Msg) (delivered bool) {
+	if m.Account.mayAwaitResponse(m.Subject) {
+		if done, delivered := p.publishPossibleResponse(m); done {
+			return delivered
+		}
+	}
+	if c := p.conn; c != nil && m.From == p.kind {
+		if m.Trace != nil && !p.IsReplaying(m) {
+			p.openWatchedRequest(m)
+			if p.broker.sandbox != nil {
+				if done, delivered := p.injectFault(m); done {
+					return delivered
+				}
+			}
+		}
+		if t := c.requestTimes.Load(); t != nil {
+			c.reportResponseTime(t, m)
+		}
+	}
+	m.admittedBy = nil // after the sandbox, which may have published m as a duplicate
+	var entry *reserved.Entry
+	if reserved.MayBeListed(m.Subject) || m.intent == IntentState {
+		entry = m.Account.lookupReserved(m.Subject)
+		if !p.mayPublishReserved(m, entry) {
+			// If a server created the message, report it as delivered anyway, because a JetStream consumer would
+			// otherwise retry forever.
+			return m.intent != intentPeer
+		}
+	}
+	dropped := p.dropCount
+	if done, delivered := p.forwardGatewayReply(m); done {
+		if !delivered && p.dropCount == dropped {
+			// The response could not be forwarded to the cluster that the request came from.
+			p.RecordDrop(m, drops.LinkDown, nil)
+		}
+		return delivered
+	}
+	if entry != nil {
+		if prefix := m.privatePrefix(entry); prefix != nil {
+			return p.publishToServersOnly(m, prefix)
+		}
+		p.setMinReadPosition(m)
+	}
+	return p.publishPossiblyToStream(m)
+}
+
+// publishPossiblyToStream delivers m to its subject's subscribers, with the steps that a message for a stream or consumer needs.
+func (p *Publisher) publishPossiblyToStream(m *Msg) (delivered bool) {
+	r := m.matched.resultFor(m.Subject)
+	if r == nil {
+		r = p.match(m.Account, m.Subject)
+	}
+	dropped, steering := p.dropCount, SteerOn
+	if f := p.broker.failover.Load(); f != nil {
+		steering, r = p.steer(*f, m, r)
+		if steering == SteerHeld || steering == SteerRefused {
+			return steering == SteerHeld
+		}
+	}
+	delivered, forwarded := p.deliverToMatches(m, r)
+	if forwarded && p.MayThrottle(m) {
+		p.throttleForwarded(m)
+	}
+	if steering == SteerTracked {
+		p.endHandoff(m, delivered)
+	}
+	if !delivered && p.dropCount == dropped {
+		p.dropNoInterest(m)
+	} else if m.Trace != nil || m.Account.hasLeaderlessStream.Load() {
+		p.dropIfLeaderNotReached(m, r)
+	}
+	if subject.HasPrefix(m.Subject, ackPrefix) && delivered && p.dropCount == dropped && m.From.IsClient() {
+		p.noticeIfOnlyOverheard(m, r.Plain)
+	}
+	return delivered
+}
