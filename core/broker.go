@@ -22,13 +22,15 @@ type Broker struct {
 	requesterInfo         func(c *Conn, service string) []byte // describes a requester in JSON; see SetRequesterInfoFunc
 	latencies             LatencyObserver
 	limitsChanged         []func(acc *Account)
-	measuredReplySuffix   []byte // appended to the reply subjects of measured requests; see SetLatencyObserver
-	reportInbox           string // last token of the subject on which other servers report about traces
+	closers               []func() // see OnCloseAll
+	measuredReplySuffix   []byte   // appended to the reply subjects of measured requests; see SetLatencyObserver
+	reportInbox           string   // last token of the subject on which other servers report about traces
 	// hiddenTraceWatch publishes the full trace for the operator when an account's trace destination gets only a trace
 	// with the internal hops hidden. [D-11]
 	hiddenTraceWatch *Watch
-	sandbox          Sandbox    // nil on an ordinary server
-	dropFinder       DropFinder // nil unless SetDropFinder was called
+	sandbox          Sandbox             // nil on an ordinary server
+	newValve         func(c *Conn) Valve // nil on an ordinary server
+	dropFinder       DropFinder          // nil unless SetDropFinder was called
 
 	locateRule func(g *Grant, subject string, isPublish bool) string // see SetRuleLocator; may be nil
 
@@ -42,7 +44,6 @@ type Broker struct {
 	closing        sync.Map      // set of connections (*Conn) that are writing their last data; see AbortCloses
 	numLingering   atomic.Int32  // sockets of closed connections that are still open; see startLinger
 	closeAllReason atomic.Uint32 // close reason + 1 after CloseAll; 0 before
-	aborted        atomic.Bool   // AbortAll was called
 
 	mu           sync.Mutex // serializes writes to the accounts map; reads need no lock
 	accounts     sync.Map   // string -> *Account
@@ -83,7 +84,6 @@ type Broker struct {
 	isSystemMember              atomic.Pointer[func(serverID string) bool] // see SetSharesSystemAccountFunc
 	domainReports, watchReports reportTable
 	requests                    followedRequests
-	delayed                     delayQueue
 }
 
 // New returns a broker that has only the global account. The broker starts its goroutines in g.
@@ -180,7 +180,9 @@ func (b *Broker) CloseAll(reason protocol.CloseReason) {
 		c.Close(reason)
 		return true
 	})
-	b.DiscardDelayed()
+	for _, closer := range b.closers {
+		closer()
+	}
 	// A running timer would keep the server in memory.
 	b.domainReports.forgetAll()
 	b.watchReports.forgetAll()
@@ -191,6 +193,13 @@ func (b *Broker) CloseAll(reason protocol.CloseReason) {
 		}
 	}
 }
+
+// OnCloseAll adds a function that CloseAll calls after it has closed the connections. Call OnCloseAll before the first connection
+// is created.
+func (b *Broker) OnCloseAll(fn func()) { b.closers = append(b.closers, fn) }
+
+// IsClosing reports whether CloseAll has been called.
+func (b *Broker) IsClosing() bool { return b.closeAllReason.Load() != 0 }
 
 // Totals are the server's statistics.
 type Totals struct {

@@ -35,6 +35,16 @@ func (c *Conn) closeFromReadLoop(reason protocol.CloseReason) {
 	}
 }
 
+// Disconnect writes the batch's output and closes the connection whose read loop is running p. The messages that have been read
+// already are still processed; see IsDisconnected.
+func (p *Publisher) Disconnect(reason protocol.CloseReason) {
+	p.flush()
+	p.conn.closeFromReadLoop(reason)
+}
+
+// IsDisconnected reports whether the connection's own read loop has closed it. Call it on that read loop.
+func (c *Conn) IsDisconnected() bool { return c.closedInline }
+
 func (c *Conn) flushAndClose(reason protocol.CloseReason) {
 	c.flushForClose(reason)
 	c.closeSocket(reason)
@@ -43,7 +53,9 @@ func (c *Conn) flushAndClose(reason protocol.CloseReason) {
 // flushForClose ends the read loop, and writes or discards the queued data.
 func (c *Conn) flushForClose(reason protocol.CloseReason) {
 	c.broker.closing.Store(c, nil)
-	c.abandonIfStalled()
+	if c.valve != nil {
+		c.valve.Closing()
+	}
 	c.ping.stop()
 	c.broker.routes.Delete(c)
 	c.broker.gatewayConns.Delete(c)

@@ -27,6 +27,7 @@ type Conn struct {
 	tlsFirst      bool                 // TLS began before INFO
 	remoteAccount string               // the other server's name for the account, if it differs from ours; see SetRemoteAccount
 	linkObserver  LinkObserver         // nil unless SetLinkObserver was called
+	valve         Valve                // nil on an ordinary server
 	inputEnded    chan struct{}        // closed when the read loop reads no more; nil if it is not an MQTT client
 	startWriter   func()               // writeLoop as a bound method, so that starting it allocates no closure
 
@@ -64,7 +65,6 @@ type Conn struct {
 	leafnodeAccess      atomic.Pointer[LeafnodeAccess]     // nil for other kinds of connection
 	tracePeer           atomic.Pointer[TracePeer]          // nil until the other server has announced itself
 	forwardsAPI         atomic.Bool                        // whether a leafnode link may carry JetStream API responses; see SetCarriesJetStreamAPI
-	stall               atomic.Pointer[connStall]          // nil unless a test has stalled the connection
 	receivedTraffic     atomicTraffic
 	name                atomic.Pointer[string]
 	connect             atomic.Pointer[protocol.Connect] // nil before CONNECT
@@ -110,12 +110,14 @@ func (b *Broker) NewConn(nc net.Conn, kind Kind, peer Peer) *Conn {
 	c.SetPeerLimits(0, 0)
 	c.lastRead.Store(mono.From(c.startTime))
 	c.lastActivity.Store(mono.From(c.startTime))
+	if b.newValve != nil {
+		c.valve = b.newValve(c)
+	}
 	c.setTransport(nc)
 	b.conns.Store(c.id, c)
 	b.openConns[kind].Add(1)
-	if b.aborted.Load() {
-		c.Stall()
-		netx.Innermost(nc).Close() // a handshake writes to the socket directly
+	if c.valve != nil {
+		c.valve.Opened()
 	}
 	if r := b.closeAllReason.Load(); r != 0 {
 		c.Close(protocol.CloseReason(r - 1))
@@ -136,8 +138,8 @@ func (c *Conn) SetTransport(nc net.Conn) {
 
 func (c *Conn) setTransport(nc net.Conn) {
 	c.nc, c.tryWriter = nc, netx.NewTryWriter(nc)
-	if c.broker.sandbox != nil && c.tryWriter != nil {
-		c.tryWriter = stallableWriter{c.tryWriter, c}
+	if c.valve != nil && c.tryWriter != nil {
+		c.tryWriter = c.valve.WrapWriter(c.tryWriter)
 	}
 	c.setLogPrefix()
 }

@@ -187,7 +187,7 @@ func (p *Publisher) checkDelivery(sub *Subscription, m *Msg, subject []byte) (do
 		}
 		return true, trace.NotDeliveredSubscriptionDenied
 	case p.broker.sandbox != nil:
-		return p.injectDeliveryFault(sub, m, subject)
+		return p.offerDeliveryToSandbox(sub, m, subject)
 	}
 	return false, ""
 }

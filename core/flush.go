@@ -269,8 +269,10 @@ func (c *Conn) WrapTransport(lastBytes []byte, wrap func(net.Conn) net.Conn) {
 // writeBlock writes all of b within the write deadline and, if the connection is
 // closing, by drainDeadline.
 func (c *Conn) writeBlock(b []byte) (int, error) {
-	if err := c.awaitResume(); err != nil {
-		return 0, err
+	if c.valve != nil {
+		if err := c.valve.Wait(); err != nil {
+			return 0, err
+		}
 	}
 	var by time.Time
 	if d := time.Duration(c.writeDeadline.Load()); d > 0 {

@@ -50,3 +50,6 @@ func (p *Publisher) PopFrame() {
 		}
 	}
 }
+
+// IsFirstFrame reports whether m is the message at the bottom of p's stack, rather than a copy or a message that it has caused.
+func (p *Publisher) IsFirstFrame(m *Msg) bool { return m == &p.frames[0] }

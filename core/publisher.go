@@ -18,8 +18,6 @@ type Publisher struct {
 	broker *Broker
 	conn   *Conn // nil for an internal publisher
 	kind   Kind
-	// deliversLate is set if the publisher makes a delivery that an injected fault has delayed.
-	deliversLate bool
 
 	*publishState        // nil until something is published
 	depth         int    // number of messages on the message stack, publishState.frames
@@ -96,6 +94,13 @@ func (p *Publisher) now() time.Time {
 func (b *Broker) NewPublisher(k Kind) *Publisher {
 	p := new(Publisher)
 	p.init(b, nil, k)
+	return p
+}
+
+// NewPublisher returns a publisher that publishes in the name of c, on another goroutine than its read loop.
+func (c *Conn) NewPublisher() *Publisher {
+	p := new(Publisher)
+	p.init(c.broker, c, c.Kind())
 	return p
 }
 

@@ -36,7 +36,7 @@ func (c *Conn) readLoop() {
 	buffered, smallReads := 0, 0
 	for c.closeReason.Load() == 0 {
 		n, err := c.nc.Read(buf[buffered:])
-		if c.IsStalled() && c.awaitResume() != nil {
+		if c.valve != nil && c.valve.Wait() != nil {
 			return
 		}
 		if n > 0 {

@@ -87,7 +87,7 @@ func (h *HeldMsg) Free() {
 }
 
 // IsReplaying reports whether m is the message that a Replayer has passed to p.
-func (p *Publisher) IsReplaying(m *Msg) bool { return p.replayed != nil && m == &p.frames[0] }
+func (p *Publisher) IsReplaying(m *Msg) bool { return p.replayed != nil && p.IsFirstFrame(m) }
 
 // Replayer publishes held messages. The publisher of a connection belongs to its read loop, so a Replayer has its own for each
 // sender. The zero value is ready to use. Call EndBatch after the last message.
@@ -130,8 +130,7 @@ func (h *HeldMsg) NoRespondersHeader() []byte {
 func (x *Replayer) publisherFor(c *Conn) *Publisher {
 	p := x.publishers[c]
 	if p == nil {
-		p = new(Publisher)
-		p.init(c.broker, c, c.Kind())
+		p = c.NewPublisher()
 		if x.publishers == nil {
 			x.publishers = make(map[*Conn]*Publisher)
 		}

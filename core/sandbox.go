@@ -1,38 +1,9 @@
 package core
 
 import (
+	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
-
-// Sandbox injects faults into the messages that clients publish, and keeps a record of these messages. The servers of a
-// test cluster run in one process and share one Sandbox. An ordinary server has none.
-//
-// The broker follows a recorded message in the same way as a watched one, so a server without a Sandbox pays nothing
-// for the record. The methods are called on publishers' goroutines, and must copy any part of a Msg that they keep.
-type Sandbox interface {
-	// RecordMsg adds m, which the client c has published, to the record. It returns the id of the entry, or 0 if m is
-	// exempt from both the record and faults. One call of Report follows for each entry.
-	RecordMsg(c *Conn, m *Msg) (id uint64)
-	// ExpectReport tells the sandbox to expect one more call of Report for the entry id, because the entry's message is
-	// about to be sent to the given server. It does nothing and returns false if that server is not in the sandbox.
-	ExpectReport(id uint64, serverID string) bool
-	// Report records in the entry id what this server did with the entry's message.
-	Report(id uint64, h MsgOutcome)
-	// ChooseFault returns the fault to inject into m, or nil if there is none. id is 0 for a trace-only message, which
-	// must leave the faults unchanged.
-	ChooseFault(id uint64, c *Conn, m *Msg) *Fault
-	// ChooseMQTTFault is like ChooseFault, for a message of the MQTT client c. The message need not be recorded yet.
-	// hasAck is true if the client expects an acknowledgement. Package mqtt applies the fault.
-	ChooseMQTTFault(c *Conn, subject string, hasAck bool) *Fault
-	// RecordFault records that the fault f was injected into the message of the entry id.
-	RecordFault(id uint64, f *Fault)
-	// InterceptDelivery is called before m is queued for the client c under the given subject, and returns the fault to
-	// inject into that delivery, or nil. The fault either drops or delays. Its ID is 0 if the fault has hit the request that m
-	// responds to. If isLate is true, a fault has already delayed the delivery, and the result is nil.
-	InterceptDelivery(c *Conn, subject []byte, m *Msg, isLate bool) *Fault
-	// AwaitInterest waits until all reachable servers know of this server's current subscriptions.
-	AwaitInterest()
-}
 
 // MsgOutcome describes how one server has handled a recorded message.
 type MsgOutcome struct {
@@ -111,4 +82,66 @@ func (p *Publisher) forwardSandboxMsg(t *linkTarget, m *Msg, s *watchedMsg) (fai
 		s.record.forwarded, s.record.leftSandbox = true, s.record.leftSandbox || !marked
 	}
 	return failed
+}
+
+// SetValveFunc sets the function that makes the valve of each connection. Call it before the first connection is created.
+func (b *Broker) SetValveFunc(fn func(c *Conn) Valve) { b.newValve = fn }
+
+// Valve returns the connection's valve, or nil on an ordinary server.
+func (c *Conn) Valve() Valve { return c.valve }
+
+// RecordID returns the id of m's entry in the sandbox's record, or 0.
+func (m *Msg) RecordID() uint64 {
+	if s := m.watchState(); s != nil {
+		return s.record.id
+	}
+	return 0
+}
+
+// TakeRecordID returns the RecordID and true, once, if a NATS client of this server has published m.
+func (m *Msg) TakeRecordID() (id uint64, ok bool) {
+	s := m.watchState()
+	if s == nil || !s.record.mayGetFault {
+		return 0, false
+	}
+	s.record.mayGetFault = false
+	return s.record.id, true
+}
+
+// offerDeliveryToSandbox calls Sandbox.InterceptDelivery, unless the client of sub would not get m anyway.
+func (p *Publisher) offerDeliveryToSandbox(sub *Subscription, m *Msg, subject []byte) (done bool, refusal string) {
+	if sub.closed.Load() || p.isSenderWithNoEcho(sub.conn, m) {
+		return false, ""
+	}
+	return p.broker.sandbox.InterceptDelivery(p, sub, m, subject)
+}
+
+// InjectNoRespondersFault applies the fault that the sandbox chooses for the "no responders" status of a request, which is
+// for the subscription sub. It reports whether there was one, in which case the caller must not send the status. [B-6]
+func (p *Publisher) InjectNoRespondersFault(sub *Subscription, request *Msg) bool {
+	if p.broker.sandbox == nil {
+		return false
+	}
+	m := p.PushFrame()
+	if m == nil {
+		return false
+	}
+	defer p.PopFrame()
+	m.Account, m.From, m.Subject = request.Account, KindAccount, request.Reply
+	m.SetContent(protocol.AppendNoResponders(nil, request.Subject), nil)
+	done, refusal := p.offerDeliveryToSandbox(sub, m, m.Subject)
+	if refusal != "" {
+		p.countRefusedDelivery(m, refusal, sub.conn)
+	}
+	return done
+}
+
+// DeliverTo delivers m to the client's subscription sub alone, and counts the drop if that fails. m is a copy of a message
+// that Sandbox.InterceptDelivery has kept from sub, and isImported is the result of IsImported for the original.
+func (p *Publisher) DeliverTo(sub *Subscription, m *Msg, isImported bool) {
+	m.crossedAccount = isImported
+	if refused := p.deliver(sub, m); refused != "" {
+		p.countRefusedDelivery(m, refused, sub.conn)
+	}
+	p.removeExhaustedSubs()
 }

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -129,4 +130,40 @@ type Logger interface {
 	Errorf(format string, v ...any)
 	Debugf(format string, v ...any)
 	Tracef(format string, v ...any)
+}
+
+// Sandbox injects faults into the messages that clients publish, and keeps a record of these messages. The servers of a
+// test cluster run in one process and share one Sandbox. An ordinary server has none.
+//
+// The broker follows a recorded message in the same way as a watched one, so a server without a Sandbox pays nothing
+// for the record. The methods are called on publishers' goroutines, and must copy any part of a Msg that they keep.
+type Sandbox interface {
+	// RecordMsg adds m, which the client c has published, to the record. It returns the id of the entry, or 0 if m is
+	// exempt from both the record and faults. One call of Report follows for each entry.
+	RecordMsg(c *Conn, m *Msg) (id uint64)
+	// ExpectReport tells the sandbox to expect one more call of Report for the entry id, because the entry's message is
+	// about to be sent to the given server. It does nothing and returns false if that server is not in the sandbox.
+	ExpectReport(id uint64, serverID string) bool
+	// Report records in the entry id what this server did with the entry's message.
+	Report(id uint64, h MsgOutcome)
+	// InterceptPublish is called when a client or link publishes the traced or recorded message m. If done is true, Publish does
+	// not deliver m, and returns the second result.
+	InterceptPublish(p *Publisher, m *Msg) (done, delivered bool)
+	// InterceptDelivery is called before m is queued for the client of sub, under the given subject. If done is true, m is not
+	// queued, and refusal is "" or a trace.NotDelivered reason.
+	InterceptDelivery(p *Publisher, sub *Subscription, m *Msg, subject []byte) (done bool, refusal string)
+	// AwaitInterest waits until all reachable servers know of this server's current subscriptions.
+	AwaitInterest()
+}
+
+// Valve lets a test stop the input and output of one connection.
+type Valve interface {
+	// Opened is called once the broker lists the connection.
+	Opened()
+	// Wait is called after each read and before each blocking write. An error ends the reading or writing.
+	Wait() error
+	// WrapWriter returns the writer to use for non-blocking writes in place of w.
+	WrapWriter(w netx.TryWriter) netx.TryWriter
+	// Closing is called when the connection begins to close, before its last data is written.
+	Closing()
 }

@@ -32,8 +32,8 @@ func (p *Publisher) publishSpecial(m *Msg) (delivered bool) {
 	if c := p.conn; c != nil && m.From == p.kind {
 		if m.Trace != nil && !p.IsReplaying(m) {
 			p.openWatchedRequest(m)
-			if p.broker.sandbox != nil {
-				if done, delivered := p.injectFault(m); done {
+			if s := p.broker.sandbox; s != nil {
+				if done, delivered := s.InterceptPublish(p, m); done {
 					return delivered
 				}
 			}

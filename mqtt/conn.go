@@ -11,6 +11,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/mono"
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/sandbox/fault"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -58,9 +59,9 @@ type Conn struct {
 	requestedExpiry       uint32          // the Session Expiry Interval in CONNECT
 	will                  *packet.Publish // nil if there is none
 	aliases               map[uint32][]byte
-	noLocalKeys           map[string]struct{}    // the keys of the subscriptions with No Local
-	released              []uint16               // identifiers in the PUBRELs of a persistent session that have yet to be processed
-	heldFaults            map[uint16]*core.Fault // injected faults that take effect at PUBREL, by packet identifier
+	noLocalKeys           map[string]struct{}      // the keys of the subscriptions with No Local
+	released              []uint16                 // identifiers in the PUBRELs of a persistent session that have yet to be processed
+	heldFaults            map[uint16]*fault.Effect // injected faults that take effect at PUBREL, by packet identifier
 	subjectBuf, headerBuf []byte
 
 	// Safe to read from any goroutine.

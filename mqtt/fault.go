@@ -1,29 +1,36 @@
 package mqtt
 
-// This file applies the injected faults of a test server to a client's publishes. Core cannot do that alone, because a
+// This file applies the injected faults of a test server to a client's publishes. The sandbox cannot do that alone, because a
 // fault also affects the stored copies and the acknowledgement. See docs/reference/dev.md.
 
 import (
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/sandbox/fault"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 )
 
+// injector returns the fault injector of a test server, or nil.
+func (c *Conn) injector() fault.Injector {
+	injector, _ := c.server.deps.Broker.Sandbox().(fault.Injector)
+	return injector
+}
+
 // chooseFault returns the fault to inject into m, or nil. in.subject must be the subject before any mapping.
-func (c *Conn) chooseFault(m *core.Msg, in *message) *core.Fault {
-	sandbox := c.server.deps.Broker.Sandbox()
-	// Package core handles the faults of trace-only messages. A closing connection gets no faults, so that its will is
+func (c *Conn) chooseFault(m *core.Msg, in *message) *fault.Effect {
+	injector := c.injector()
+	// The sandbox itself handles the faults of trace-only messages. A closing connection gets no faults, so that its will is
 	// still published after an injected disconnect.
-	if sandbox == nil || m.IsTraceOnly() || c.isClosing() {
+	if injector == nil || m.IsTraceOnly() || c.isClosing() {
 		return nil
 	}
-	return sandbox.ChooseMQTTFault(c.conn, string(in.subject), in.qos > 0)
+	return injector.ChooseMQTTFault(c.conn, string(in.subject), in.qos > 0)
 }
 
 // publishWithFault is like publishAdmitted, but injects the fault f. It returns the error that the caller must pass to
 // ack.complete. ack may be nil.
-func (c *Conn) publishWithFault(m *core.Msg, in *message, ack *pendingAck, f *core.Fault) *packet.Error {
+func (c *Conn) publishWithFault(m *core.Msg, in *message, ack *pendingAck, f *fault.Effect) *packet.Error {
 	p := c.conn.Publisher()
-	p.RecordFault(m, f)
+	c.injector().RecordFault(m, f)
 	if ack == nil {
 		ack = c.newAck(0, 0)
 		defer ack.complete(p, nil)
@@ -51,8 +58,8 @@ func (c *Conn) publishWithFault(m *core.Msg, in *message, ack *pendingAck, f *co
 }
 
 // discardPublish drops m because of f, and returns the error that its acknowledgement reports, if any.
-func (c *Conn) discardPublish(m *core.Msg, ack *pendingAck, f *core.Fault) *packet.Error {
-	c.conn.Publisher().DropForFault(m, &core.Fault{Disconnect: f.Disconnect})
+func (c *Conn) discardPublish(m *core.Msg, ack *pendingAck, f *fault.Effect) *packet.Error {
+	c.injector().DropMsg(c.conn.Publisher(), m, &fault.Effect{Disconnect: f.Disconnect})
 	switch {
 	case f.NoResponders: // MQTT acknowledges a message that has no subscriber
 		return nil
@@ -71,9 +78,9 @@ func (c *Conn) discardPublish(m *core.Msg, ack *pendingAck, f *core.Fault) *pack
 // delayPublish stores, delivers and acknowledges m after f.Delay. It returns false if the server cannot queue m. The
 // acknowledgement is queued only after the delay, so that neither later publishes nor closing the connection wait for
 // it.
-func (c *Conn) delayPublish(m *core.Msg, in *message, ack *pendingAck, f *core.Fault) bool {
+func (c *Conn) delayPublish(m *core.Msg, in *message, ack *pendingAck, f *fault.Effect) bool {
 	kind, id, qos, retain := ack.kind, ack.id, in.qos, in.retain
-	kept := c.server.deps.Broker.DelayMsg(c.conn, m, f.Delay, func(p *core.Publisher, m *core.Msg) {
+	kept := c.injector().DelayMsg(c.conn, m, f.Delay, func(p *core.Publisher, m *core.Msg) {
 		c.mu.Lock()
 		late := c.newAckLocked(kind, id)
 		c.mu.Unlock()
@@ -89,7 +96,7 @@ func (c *Conn) delayPublish(m *core.Msg, in *message, ack *pendingAck, f *core.F
 
 // injectFaultBeforePubrel applies f to a persistent session's message of QoS 2, and reports whether the message is still to
 // be held until its PUBREL. If not, it completes ack.
-func (c *Conn) injectFaultBeforePubrel(m *core.Msg, in *message, ack *pendingAck, f *core.Fault) bool {
+func (c *Conn) injectFaultBeforePubrel(m *core.Msg, in *message, ack *pendingAck, f *fault.Effect) bool {
 	if !f.Drop {
 		if setEntry(&c.heldFaults, ack.id, f); f.LoseAck {
 			ack.kind = 0

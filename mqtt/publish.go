@@ -129,10 +129,10 @@ func (c *Conn) publish(in *message, ack *pendingAck) {
 		}
 		if ok {
 			c.embedCorrelationInReply(m)
-			fault := c.chooseFault(m, in)
+			f := c.chooseFault(m, in)
 			in.subject, in.header = m.Subject, m.Header()
-			if fault != nil {
-				e = c.publishWithFault(m, in, ack, fault)
+			if f != nil {
+				e = c.publishWithFault(m, in, ack, f)
 			} else {
 				c.account.publishAdmitted(p, m, in, ack)
 			}

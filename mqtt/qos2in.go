@@ -14,6 +14,7 @@ import (
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/topic"
+	"github.com/midge-nats/midge/internal/sandbox/fault"
 	"github.com/midge-nats/midge/mqtt/internal/packet"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -173,9 +174,9 @@ func (c *Conn) sendPubcomp(id uint16, wasHeld bool) {
 // releasedQoS2Message is a message whose PUBREL has arrived.
 type releasedQoS2Message struct {
 	message
-	stored *storedMsg  // nil if the stream has no message with the identifier
-	ack    *pendingAck // the outcome of storing its copies; nil if the message is not published
-	fault  *core.Fault // the fault that was injected into the message, or nil
+	stored *storedMsg    // nil if the stream has no message with the identifier
+	ack    *pendingAck   // the outcome of storing its copies; nil if the message is not published
+	fault  *fault.Effect // the fault that was injected into the message, or nil
 }
 
 // processPubrels processes the PUBRELs in c.released. After a failure the client resends them, so the order of the

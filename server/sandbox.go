@@ -15,23 +15,25 @@ func NewSandboxServer(opts *Options, sb *sandbox.Sandbox) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	sb.Attach(&sandbox.Server{
+	member := &sandbox.Server{
 		ID: s.ID(), Name: s.Name(), Broker: s.broker, JetStream: s.jetstream.Load, Stopped: s.stopped,
-		Links: s.listLinks, IsLameDuck: s.isLameDuck, Kill: s.kill,
-	})
+		Links: s.listLinks, IsLameDuck: s.isLameDuck,
+	}
+	member.Kill = func() { s.kill(member.Valves) }
+	sb.Attach(member)
 	return s, nil
 }
 
 // isInSandbox reports whether the server was created by NewSandboxServer.
 func (s *Server) isInSandbox() bool { return s.clockOffset != nil }
 
-// kill implements sandbox.Server.Kill.
-func (s *Server) kill() {
+// kill implements sandbox.Server.Kill and sandbox.Machine.Kill.
+func (s *Server) kill(valves *sandbox.Valves) {
 	s.mu.Lock()
 	listeners := s.clientListenersLocked()
 	s.mu.Unlock()
 	s.closeListeners(listeners)
-	s.broker.AbortAll()
+	valves.AbortAll()
 	if e := s.jetstream.Load(); e != nil && e.Node() != nil {
 		e.Node().DisableLeadershipTransfer()
 	}

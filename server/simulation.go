@@ -10,7 +10,8 @@ func NewSimulatedServer(opts *Options, m *sandbox.Machine) (*Server, error) {
 		return nil, err
 	}
 	s.clientNetwork = network(opts)
-	m.Kill = s.kill
+	valves := sandbox.NewValves(s.broker)
+	m.Kill = func() { s.kill(valves) }
 	m.PauseRaft = func(isPaused bool) {
 		if e := s.jetstream.Load(); e != nil && e.Node() != nil {
 			e.Node().PauseTicks(isPaused)

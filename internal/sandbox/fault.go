@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/sandbox/fault"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -173,8 +173,8 @@ func (f *Fault) validateAction() error {
 }
 
 // compile translates a valid fault into its effect on a message.
-func (f *Fault) compile() core.Fault {
-	effect := core.Fault{
+func (f *Fault) compile() fault.Effect {
+	effect := fault.Effect{
 		Name: describeFault(f.ID, f.Action), ID: f.ID, Action: string(f.Action),
 		LoseAck: f.Action == DropReply, Delay: f.Delay, Duplicate: f.Action == Duplicate,
 		NoResponders: f.Action == NoResponders, Disconnect: f.Action == Disconnect,

@@ -9,6 +9,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/sandbox/fault"
 )
 
 // maxFaults limits the number of faults, including those that are inactive because they have reached Fault.Count.
@@ -27,7 +28,7 @@ type Faults struct {
 // addedFault is a fault in the list.
 type addedFault struct {
 	Fault
-	effect core.Fault
+	effect fault.Effect
 	random *rand.Rand // one generator for each fault, so that unrelated traffic does not change which messages are hit
 }
 

@@ -52,7 +52,7 @@ func (sb *Sandbox) flushAllLinks(ctx context.Context) {
 }
 
 // AwaitInterest implements core.Sandbox. [B-3]
-func (h brokerHooks) AwaitInterest() {
+func (h *brokerHooks) AwaitInterest() {
 	ctx, cancel := context.WithTimeout(context.Background(), maxLinkWait)
 	defer cancel()
 	if _, isMultiHop := h.listLinks(); isMultiHop {

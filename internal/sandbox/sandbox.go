@@ -43,6 +43,10 @@ type Server struct {
 	IsLameDuck func() bool
 	// Kill closes all connections, and only then shuts the server down, so that nobody is notified.
 	Kill func()
+	// Valves is set by Attach.
+	Valves *Valves
+
+	delayed delayQueue
 }
 
 // New returns a sandbox without servers. The seed determines which messages are hit by faults that have a probability.
@@ -54,7 +58,9 @@ func New(seed uint64) *Sandbox {
 
 // Attach adds a server that has no connections yet. The server leaves the sandbox when it stops.
 func (sb *Sandbox) Attach(s *Server) {
-	s.Broker.SetSandbox(brokerHooks{sb, s})
+	s.Valves = NewValves(s.Broker)
+	s.Broker.SetSandbox(&brokerHooks{sb, s})
+	s.Broker.OnCloseAll(s.delayed.discardAll)
 	sb.mu.Lock()
 	defer sb.mu.Unlock()
 	sb.servers = append(slices.DeleteFunc(slices.Clone(sb.servers), (*Server).hasStopped), s)
@@ -81,7 +87,7 @@ func (sb *Sandbox) listServers() []*Server {
 func (sb *Sandbox) Reset() {
 	sb.Faults.reset()
 	for _, s := range sb.listServers() {
-		s.Broker.DiscardDelayed()
+		s.delayed.discardAll()
 	}
 	sb.Record.Clear()
 	sb.Clock.reset()
@@ -95,7 +101,7 @@ type brokerHooks struct {
 }
 
 // RecordMsg implements core.Sandbox.
-func (h brokerHooks) RecordMsg(c *core.Conn, m *core.Msg) uint64 {
+func (h *brokerHooks) RecordMsg(c *core.Conn, m *core.Msg) uint64 {
 	// An advance that sees the response must find it in the record, to wait for its outcome.
 	defer h.workers.trackResponse(h.server, c, m)
 	if c.Name() == ControlClient {
@@ -105,7 +111,7 @@ func (h brokerHooks) RecordMsg(c *core.Conn, m *core.Msg) uint64 {
 }
 
 // ExpectReport implements core.Sandbox.
-func (h brokerHooks) ExpectReport(id uint64, serverID string) bool {
+func (h *brokerHooks) ExpectReport(id uint64, serverID string) bool {
 	if !slices.ContainsFunc(h.listServers(), func(s *Server) bool { return s.ID == serverID }) {
 		return false
 	}
@@ -114,59 +120,6 @@ func (h brokerHooks) ExpectReport(id uint64, serverID string) bool {
 }
 
 // Report implements core.Sandbox.
-func (h brokerHooks) Report(id uint64, handling core.MsgOutcome) {
+func (h *brokerHooks) Report(id uint64, handling core.MsgOutcome) {
 	h.Record.update(id, func(e *messageEntry) { e.addReport(h.server.Name, handling) })
-}
-
-// ChooseFault implements core.Sandbox.
-func (h brokerHooks) ChooseFault(id uint64, c *core.Conn, m *core.Msg) *core.Fault {
-	f := h.Faults.choose(faultCandidate{conn: c, subject: m.Trace.Subject(), wantsReply: len(m.Reply) > 0, traceOnly: m.Trace.Only()})
-	if id != 0 && len(m.Reply) > 0 {
-		h.Faults.lostReplies.trackRequest(c, m, f != nil && f.Action == DropReply)
-	}
-	if f == nil {
-		return nil
-	}
-	effect := f.effect
-	if f.Action == Reject {
-		effect.Status = rejectionStatus(f.ErrCode, m.Trace.Subject(), string(m.Subject))
-	}
-	return &effect
-}
-
-// ChooseMQTTFault implements core.Sandbox.
-func (h brokerHooks) ChooseMQTTFault(c *core.Conn, subject string, hasAck bool) *core.Fault {
-	if c.Name() == ControlClient {
-		return nil
-	}
-	if f := h.Faults.choose(faultCandidate{conn: c, subject: subject, wantsReply: hasAck}); f != nil {
-		return &f.effect
-	}
-	return nil
-}
-
-// RecordFault implements core.Sandbox.
-func (h brokerHooks) RecordFault(id uint64, f *core.Fault) {
-	h.Record.update(id, func(e *messageEntry) {
-		if e.msg.Fault == "" { // the first fault, if others hit the message's deliveries
-			e.msg.Fault, e.msg.FaultID, e.sentAt = Action(f.Action), f.ID, e.sentAt.Add(f.Delay)
-		}
-	})
-}
-
-// InterceptDelivery implements core.Sandbox.
-func (h brokerHooks) InterceptDelivery(c *core.Conn, subject []byte, m *core.Msg, isLate bool) (effect *core.Fault) {
-	switch {
-	case isLate:
-	case h.Faults.lostReplies.shouldDropReply(c, m.Subject):
-		effect = &core.Fault{Drop: true}
-	case c.Name() != ControlClient:
-		if f := h.Faults.choose(faultCandidate{conn: c, subject: string(subject), isDelivery: true}); f != nil {
-			effect = &f.effect
-		}
-	}
-	if c.MQTT() == nil {
-		h.workers.trackDelivery(h.server, c, m, effect != nil)
-	}
-	return effect
 }

@@ -85,12 +85,12 @@ func (sb *Sandbox) DisconnectClients(account, name string) int {
 
 // StallClients stalls the connections that Server.Clients selects on any server, and returns how many were running.
 func (sb *Sandbox) StallClients(account, name string) int {
-	return sb.countClients(account, name, (*core.Conn).Stall)
+	return sb.countClients(account, name, func(c *core.Conn) bool { return valveOf(c).stall() })
 }
 
 // ResumeClients undoes StallClients, and returns how many connections were stalled.
 func (sb *Sandbox) ResumeClients(account, name string) int {
-	return sb.countClients(account, name, (*core.Conn).Resume)
+	return sb.countClients(account, name, func(c *core.Conn) bool { return valveOf(c).resume() })
 }
 
 // countClients calls apply for each selected connection, and returns how often it returned true. It selects them all
@@ -112,7 +112,7 @@ func (sb *Sandbox) countClients(account, name string, apply func(*core.Conn) boo
 func (sb *Sandbox) DescribeStalledClients() (lines []string) {
 	for _, s := range sb.listServers() {
 		for _, c := range s.Clients("", "") {
-			if c.IsStalled() {
+			if valveOf(c).isStalled() {
 				lines = append(lines, s.describeClient(c))
 			}
 		}

@@ -93,7 +93,7 @@ type trackedDelivery struct {
 // isListening reports whether the client can respond.
 func (d *trackedDelivery) isListening() bool {
 	_, closed := d.conn.Closed()
-	return !closed && !d.conn.IsStalled()
+	return !closed && !valveOf(d.conn).isStalled()
 }
 
 // parseAckSubject returns the consumer and the numbers in the reply subject of a consumer's delivery.

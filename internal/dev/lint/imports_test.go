@@ -73,7 +73,7 @@ var graph = []layer{
 
 	// Layer 4. The packages for the kinds of connection import core, but never each other.
 	{packages: []string{"client"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...")},
-	{packages: []string{"mqtt"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "mqtt/internal/packet")},
+	{packages: []string{"mqtt"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/sandbox/fault", "mqtt/internal/packet")},
 	{packages: []string{"internal/drain"}, mayImport: []string{"core", "protocol", "internal/pubsub/drops", "internal/pubsub/subject"}},
 	{packages: []string{"route", "gateway", "leafnode"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/transport/...")},
 
@@ -130,7 +130,8 @@ var graph = []layer{
 	{packages: []string{"internal/history"}, mayImport: join(storagePackages, "core", "trace", "internal/base/group", "internal/disclosure", "internal/pubsub/...")},
 	{packages: []string{"internal/finder"}, mayImport: []string{"internal/base/group", "internal/diagnosis/nearest", "internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api"}},
 
-	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api", "jetstream/vfs"}},
+	{packages: []string{"internal/sandbox/fault"}, mayImport: []string{"core"}},
+	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "internal/base/netx", "internal/sandbox/fault", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api", "jetstream/vfs"}},
 
 	{packages: []string{"internal/auth"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/access", nkeys, xcrypto)},
 	{packages: []string{"internal/auth/revocation"}, mayImport: join(helpers, "internal/logging", "conf", "protocol", xcrypto)},

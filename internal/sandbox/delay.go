@@ -1,12 +1,17 @@
-package core
+package sandbox
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/sandbox/fault"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -21,14 +26,14 @@ const (
 // delayedMsg is a copy of a message that an injected fault holds back.
 type delayedMsg struct {
 	due                             time.Time
-	from                            *Conn
-	account                         *Account
+	from                            *core.Conn
+	account                         *core.Account
 	subject, reply, header, payload []byte
 	trace                           *trace.Recorder
-	publish, discard                func(*Publisher, *Msg) // one of them is called
+	publish, discard                func(*core.Publisher, *core.Msg) // one of them is called
 }
 
-func newDelayedMsg(from *Conn, m *Msg, delay time.Duration) *delayedMsg {
+func newDelayedMsg(from *core.Conn, m *core.Msg, delay time.Duration) *delayedMsg {
 	return &delayedMsg{
 		due: time.Now().Add(delay), from: from, account: m.Account,
 		subject: bytes.Clone(m.Subject), reply: bytes.Clone(m.Reply), header: bytes.Clone(m.Header()), payload: bytes.Clone(m.Payload()),
@@ -42,26 +47,42 @@ func (d *delayedMsg) size() int {
 // delayQueue holds a server's delayed messages. One goroutine publishes them all, so that messages with the same delay
 // keep their order. That goroutine runs only while the queue has messages.
 type delayQueue struct {
+	late atomic.Pointer[core.Publisher] // is making a delivery that a fault has delayed already, or nil
+
 	mu      sync.Mutex    // guards the fields below
 	msgs    []*delayedMsg // the earliest first
 	bytes   int
 	changed chan struct{} // wakes the goroutine; nil while it is not running
 }
 
-// DelayMsg copies m, a message of the client c that the sandbox records, and calls publish with the copy after the
-// delay. It returns false if the queue is full or the server is shutting down.
-func (b *Broker) DelayMsg(c *Conn, m *Msg, delay time.Duration, publish func(*Publisher, *Msg)) bool {
+// DelayMsg implements fault.Injector.
+func (h *brokerHooks) DelayMsg(c *core.Conn, m *core.Msg, delay time.Duration, publish func(*core.Publisher, *core.Msg)) bool {
 	d := newDelayedMsg(c, m, delay)
-	d.trace, d.publish, d.discard = m.Trace, publish, func(p *Publisher, m *Msg) { p.DropForFault(m, new(Fault)) }
-	return b.queueDelayed(d)
+	d.trace, d.publish = m.Trace, publish
+	d.discard = func(p *core.Publisher, m *core.Msg) { h.DropMsg(p, m, new(fault.Effect)) }
+	return h.server.delayed.add(d)
 }
 
-// queueDelayed adds d to the queue. It returns false if the queue is full or the server is shutting down.
-func (b *Broker) queueDelayed(d *delayedMsg) bool {
-	q := &b.delayed
+// delayDelivery copies m, and delivers the copy to sub after the delay. It returns false if the server cannot queue it.
+func (q *delayQueue) delayDelivery(p *core.Publisher, sub *core.Subscription, m *core.Msg, delay time.Duration) bool {
+	from, isImported, shown := m.From, m.IsImported(), bytes.Clone(m.DeliverSubject)
+	d := newDelayedMsg(cmp.Or(p.Conn(), sub.Conn()), m, delay)
+	d.discard = func(p *core.Publisher, m *core.Msg) { p.RecordDrop(m, drops.InjectedFault, sub.Conn()) }
+	d.publish = func(p *core.Publisher, m *core.Msg) {
+		m.From, m.DeliverSubject = from, shown
+		q.late.Store(p)
+		p.DeliverTo(sub, m, isImported)
+		q.late.Store(nil)
+	}
+	return q.add(d)
+}
+
+// add adds d to the queue. It returns false if the queue is full or the server is shutting down.
+func (q *delayQueue) add(d *delayedMsg) bool {
+	b := d.from.Broker()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.bytes+d.size() > maxDelayedBytes || b.closeAllReason.Load() != 0 {
+	if q.bytes+d.size() > maxDelayedBytes || b.IsClosing() {
 		return false
 	}
 	if d.trace != nil {
@@ -78,9 +99,8 @@ func (b *Broker) queueDelayed(d *delayedMsg) bool {
 	return true
 }
 
-// DiscardDelayed drops the messages that injected faults are holding back.
-func (b *Broker) DiscardDelayed() {
-	q := &b.delayed
+// discardAll drops the messages that injected faults are holding back.
+func (q *delayQueue) discardAll() {
 	q.mu.Lock()
 	msgs := q.msgs
 	q.msgs, q.bytes = nil, 0
@@ -135,9 +155,8 @@ func (q *delayQueue) popDue() (d *delayedMsg, wait time.Duration) {
 
 // runWithNewPublisher passes the message to handle, with a new Publisher for the client's connection. The connection's own Publisher
 // belongs to its read loop, which may have ended.
-func (d *delayedMsg) runWithNewPublisher(handle func(*Publisher, *Msg)) {
-	p := new(Publisher)
-	p.init(d.from.broker, d.from, d.from.Kind())
+func (d *delayedMsg) runWithNewPublisher(handle func(*core.Publisher, *core.Msg)) {
+	p := d.from.NewPublisher()
 	m := p.PushFrame()
 	m.Account, m.Subject, m.Reply, m.Trace = d.account, d.subject, d.reply, d.trace
 	m.SetContent(d.header, d.payload)
@@ -148,8 +167,8 @@ func (d *delayedMsg) runWithNewPublisher(handle func(*Publisher, *Msg)) {
 
 // publishDelayed delivers m. If m is a request and has no receiver, the client is sent a "no responders" status,
 // provided that it enabled no_responders in CONNECT.
-func (p *Publisher) publishDelayed(m *Msg) {
-	if connect := p.conn.connect.Load(); !p.Publish(m) && len(m.Reply) > 0 && connect != nil && connect.NoResponders {
+func publishDelayed(p *core.Publisher, m *core.Msg) {
+	if connect := p.Conn().ConnectOptions(); !p.Publish(m) && len(m.Reply) > 0 && connect != nil && connect.NoResponders {
 		p.PublishInternal(m.Account, m.Reply, nil, protocol.AppendNoResponders(nil, m.Subject), nil)
 	}
 }
