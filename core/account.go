@@ -46,7 +46,7 @@ type Account struct {
 
 	clientsResume atomic.Pointer[<-chan struct{}] // see PauseClients; nil unless they are paused
 
-	notices accountNotices
+	evidence atomic.Value // see Evidence
 
 	exports       atomic.Pointer[[]*Export]
 	streamImports atomic.Pointer[[]*StreamImport]
@@ -340,4 +340,34 @@ func (a *Account) HasInterest(subject []byte) bool {
 func (a *Account) HasSubscription(subject []byte, queue string) bool {
 	g := a.broker.gateways
 	return a.subs.HasSubscription(subject, queue) || (g != nil && g.HasSubscription(a, subject, queue))
+}
+
+// ListQueueGroups returns the sorted names of the queue groups that subscribe to exactly subj, other than those behind gateways.
+func (a *Account) ListQueueGroups(subj string) (names []string) {
+	for _, g := range a.subs.Match([]byte(subj)).Queues {
+		if slices.ContainsFunc(g.Members, func(s *Subscription) bool { return s.subject == subj }) {
+			names = append(names, g.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// HasGatewayInterest reports whether another cluster has a subscriber for subject.
+func (a *Account) HasGatewayInterest(subject []byte) bool {
+	g := a.broker.gateways
+	return g != nil && g.HasInterest(a, subject)
+}
+
+// HasGatewaySubscription reports whether another cluster has a plain subscription to exactly this subject.
+func (a *Account) HasGatewaySubscription(subject []byte) bool {
+	g := a.broker.gateways
+	return g != nil && g.HasSubscription(a, subject, "")
+}
+
+// MapSubject returns subj as the account's mappings change it.
+func (a *Account) MapSubject(subj string) string {
+	m := Msg{Account: a, Subject: []byte(subj)}
+	m.applyMappings()
+	return string(m.Subject)
 }

@@ -49,8 +49,8 @@ func (p *Publisher) switchAccount(acc *Account) *publisherAccountState {
 	return l
 }
 
-// match returns the subscriptions that match subject, using the publisher's own cache.
-func (p *Publisher) match(acc *Account, subject []byte) *sublist.Result[*Subscription] {
+// Match returns the subscriptions that match subject, using the publisher's own cache.
+func (p *Publisher) Match(acc *Account, subject []byte) *sublist.Result[*Subscription] {
 	if len(subject) > 0 && subject[0] == replyPrefix[0] {
 		subject = acc.responseLookupSubject(subject)
 	}

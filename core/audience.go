@@ -47,6 +47,9 @@ func mayRedirectQueueMsg(from, to Kind) bool { return queueRedirects[from]&(1<<t
 // offeredToGateways lists the kinds of sender whose messages may be forwarded to other clusters.
 var offeredToGateways = kindSetOf(KindClient, KindSystem, KindJetStream, KindAccount, KindLeafHub, KindLeafSpoke)
 
+// IsOfferedToGateways reports whether the messages of a sender of kind k may be forwarded to other clusters.
+func (k Kind) IsOfferedToGateways() bool { return offeredToGateways&(1<<k) != 0 }
+
 // leafnodeKinds are the two kinds of leafnode connection. Queue group members that are reached through a leafnode are
 // chosen only as a last resort.
 var leafnodeKinds = kindSetOf(KindLeafHub, KindLeafSpoke)
@@ -82,6 +85,5 @@ func (k Kind) IsSpoke() bool { return k == KindLeafSpoke }
 // IsLeafnode reports whether k is a leafnode connection.
 func (k Kind) IsLeafnode() bool { return leafnodeKinds&(1<<k) != 0 }
 
-// mayDeliverBetweenKinds reports whether a message may be delivered, given the kinds of its sender (from) and its
-// receiver (to).
-func mayDeliverBetweenKinds(from, to Kind) bool { return audience[from]&(1<<to) != 0 }
+// MayDeliverTo reports whether a message from a sender of kind k may be delivered to a receiver of the given kind.
+func (k Kind) MayDeliverTo(to Kind) bool { return audience[k]&(1<<to) != 0 }

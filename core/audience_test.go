@@ -17,16 +17,16 @@ func TestAudienceRows(t *testing.T) {
 		KindLeafSpoke: {true, false, true, true, true},
 	} {
 		for _, to := range []Kind{KindClient, KindSystem, KindJetStream, KindAccount} {
-			if mayDeliverBetweenKinds(from, to) != want.local {
+			if from.MayDeliverTo(to) != want.local {
 				t.Errorf("%v to %v: %v", from, to, !want.local)
 			}
 		}
 		for to, w := range map[Kind]bool{KindRoute: want.route, KindLeafHub: want.hub, KindLeafSpoke: want.spoke} {
-			if mayDeliverBetweenKinds(from, to) != w {
+			if from.MayDeliverTo(to) != w {
 				t.Errorf("%v to %v (kind %d): %v, want %v", from, to, to, !w, w)
 			}
 		}
-		if got := offeredToGateways&(1<<from) != 0; got != want.gateways {
+		if got := from.IsOfferedToGateways(); got != want.gateways {
 			t.Errorf("%v offered to other clusters: %v", from, got)
 		}
 	}
@@ -63,7 +63,7 @@ func TestDeliveryFollowsAudience(t *testing.T) {
 			t.Errorf("%v: not delivered", from)
 		}
 		client.expectReceived("1 a x")
-		if want := offeredToGateways&(1<<from) != 0; (len(g.subjects) == 1) != want {
+		if want := from.IsOfferedToGateways(); (len(g.subjects) == 1) != want {
 			t.Errorf("%v: offered %q to other clusters, want %v", from, g.subjects, want)
 		}
 	}

@@ -31,6 +31,7 @@ type Broker struct {
 	sandbox          Sandbox             // nil on an ordinary server
 	newValve         func(c *Conn) Valve // nil on an ordinary server
 	dropFinder       DropFinder          // nil unless SetDropFinder was called
+	witness          Witness             // nil unless SetWitness was called
 
 	locateRule func(g *Grant, subject string, isPublish bool) string // see SetRuleLocator; may be nil
 

@@ -48,7 +48,7 @@ func (p *Publisher) deliverBurstToClient(sub *Subscription) bool {
 	}
 	subject := p.importedSubject(sub.viaImport, b.subject)
 	p.lineScratch = append(append(append(append(append(p.lineScratch[:0], verb...), subject...), ' '), sub.sid...), ' ')
-	if !p.queueBurst(sub.conn, p.lineScratch, sub.originalOrSelf()) {
+	if !p.queueBurst(sub.conn, p.lineScratch, sub.Original()) {
 		return false
 	}
 	b.account.stats.client.addMany(b.count, b.msgBytes)
@@ -149,7 +149,7 @@ func (p *Publisher) queueBurst(c *Conn, line []byte, sub *Subscription) bool {
 	if much && b.clientCount+len(p.links) > 1 {
 		p.flushFanOutReceiver(c)
 	} else if much {
-		c.flush(true, p.batchStart())
+		c.flush(true, p.BatchStart())
 	} else if !listed {
 		p.toFlush = append(p.toFlush, c)
 	}

@@ -16,7 +16,7 @@ func (p *Publisher) findBurstReceivers() bool {
 	if p.isRelayingFence() || p.conn.isIntercepted() || !b.account.acc.isUnrestrictedSubject(b.subject) || p.failoverPreventsBurst() {
 		return false
 	}
-	r := p.match(b.account.acc, b.subject)
+	r := p.Match(b.account.acc, b.subject)
 	if b.hasHeaders && len(r.Plain) > 0 && b.account.acc.hasLeaderlessStream.Load() && p.missesLeader(b.account.acc, b.subject, r) {
 		return false // each message may have an id, which its record needs
 	}

@@ -4,6 +4,7 @@ package core
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/trace"
@@ -17,23 +18,23 @@ type ClientIdentity struct {
 	// RemoteConnID is the id on that other server, which tells clients of one name apart. It is 0 if that server does not say.
 	RemoteConnID uint64
 
-	grantVersion uint64      // of the connection when the identity was made
-	fate         *clientFate // nil if the client is on another server
+	grantVersion uint64        // of the connection when the identity was made
+	evidence     *atomic.Value // shared by the identities of one connection
 }
 
-// identify returns the identity of c. It returns the same pointer until the connection's grant changes.
-func (c *Conn) identify() *ClientIdentity {
+// Identify returns the identity of c. It returns the same pointer until the connection's grant changes.
+func (c *Conn) Identify() *ClientIdentity {
 	version := c.grantVersion.Load()
 	old := c.identity.Load()
 	if old != nil && old.grantVersion == version {
 		return old
 	}
 	party := c.DescribeForDrop()
-	id := &ClientIdentity{Name: redact.Truncate(party.Name), User: redact.Truncate(party.User), Server: c.broker.serverName(), ConnID: c.id, grantVersion: version}
+	id := &ClientIdentity{Name: redact.Truncate(party.Name), User: redact.Truncate(party.User), Server: c.broker.ServerName(), ConnID: c.id, grantVersion: version}
 	if old != nil {
-		id.fate = old.fate
+		id.evidence = old.evidence
 	} else {
-		id.fate = new(clientFate)
+		id.evidence = new(atomic.Value)
 	}
 	if !c.identity.CompareAndSwap(old, id) {
 		return c.identity.Load()
@@ -41,8 +42,8 @@ func (c *Conn) identify() *ClientIdentity {
 	return id
 }
 
-// serverName returns this server's name, or "" if it has no system account.
-func (b *Broker) serverName() string {
+// ServerName returns this server's name, or "" if it has no system account.
+func (b *Broker) ServerName() string {
 	if s := b.server.Load(); s != nil {
 		return s.Name
 	}
@@ -61,3 +62,32 @@ func (a *Account) IsSubscriber(id *ClientIdentity, subj []byte) bool {
 
 // HidesTopology reports whether a tracing domain hides servers and their clients from the account's users. [I-3]
 func (a *Account) HidesTopology() bool { return a.DefaultTraceView() != trace.ViewFull }
+
+// TakeReceiver returns the client of acc on this server that has received the delivery which p has just published, or nil.
+// Call it after each delivery.
+func (p *Publisher) TakeReceiver(acc *Account) *ClientIdentity {
+	if p.publishState == nil {
+		return nil
+	}
+	sub := p.receiver
+	if sub == nil {
+		return nil
+	}
+	p.receiver = nil
+	if sub.IsEavesdropper() || sub.conn.Account() != acc {
+		return nil
+	}
+	return sub.conn.Identify()
+}
+
+// IsNamesake reports whether the two have the same name and user, as the connections of one application do.
+func (id *ClientIdentity) IsNamesake(other *ClientIdentity) bool {
+	return id.Name == other.Name && id.User == other.User
+}
+
+// IsIdentified reports whether Identify has been called for c, as it is for the receiver of a JetStream delivery.
+func (c *Conn) IsIdentified() bool { return c.identity.Load() != nil }
+
+// Evidence returns the place where the Witness keeps what it knows of the client's connection, or nil if the client is on
+// another server.
+func (id *ClientIdentity) Evidence() *atomic.Value { return id.evidence }

@@ -68,7 +68,7 @@ type Conn struct {
 	receivedTraffic     atomicTraffic
 	name                atomic.Pointer[string]
 	connect             atomic.Pointer[protocol.Connect] // nil before CONNECT
-	identity            atomic.Pointer[ClientIdentity]   // nil until identify is called
+	identity            atomic.Pointer[ClientIdentity]   // nil until Identify is called
 	logPrefix           atomic.Pointer[string]           // prefix of log lines
 
 	peerLimits       linkLimits

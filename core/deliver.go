@@ -17,7 +17,7 @@ func (p *Publisher) Publish(m *Msg) (delivered bool) {
 	m.admittedBy = nil
 	r := m.matched.resultFor(m.Subject)
 	if r == nil {
-		r = p.match(m.Account, m.Subject)
+		r = p.Match(m.Account, m.Subject)
 	}
 	dropped := p.dropCount
 	delivered, _ = p.deliverToMatches(m, r)
@@ -70,7 +70,7 @@ func (p *Publisher) deliverToPlainSub(sub *Subscription, m *Msg, first int) bool
 		}
 		return false
 	}
-	if !mayDeliverBetweenKinds(m.From, c.Kind()) {
+	if !m.From.MayDeliverTo(c.Kind()) {
 		return false
 	}
 	refused := p.tryDeliverToClient(sub, m)
@@ -131,7 +131,7 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 		o.mu.Unlock()
 		return trace.NotDeliveredNoEcho
 	}
-	counted := sub.originalOrSelf()
+	counted := sub.Original()
 	if counted.reachedMaxMsgsLocked() {
 		o.mu.Unlock()
 		return trace.NotDeliveredAutoUnsubscribe

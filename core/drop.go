@@ -33,9 +33,9 @@ func (b *Broker) EndHistory(account string, at time.Time) {
 		return
 	}
 	a.drops.Store(nil)
-	a.notices.mu.Lock()
-	defer a.notices.mu.Unlock()
-	a.notices.denials, a.notices.departures = nil, nil
+	if b.witness != nil {
+		b.witness.ForgetClients(a)
+	}
 }
 
 // RecordDropsOn counts n dropped messages of the account, for callers that have no Publisher. It calls describe only if the
@@ -91,7 +91,7 @@ func (p *Publisher) RecordDrop(m *Msg, r drops.Reason, to *Conn) {
 	if m.Trace != nil && m.Trace.Only() && r != drops.NoTraceSupport {
 		return
 	}
-	p.noticeDrop(m, r, to)
+	p.reportDrop(m, r, to)
 	m.recordDrop(r, to)
 	p.dropCount++
 	l := p.broker.drops
@@ -156,7 +156,7 @@ func locateDelivery(x *drops.Record, m *Msg) {
 	if x.StoredSubject = string(m.DeliverSubject); m.crossedAccount {
 		return
 	}
-	names, numbers := cutConsumerNames(NoticeDeliveryDropped, TrimGatewayPrefix(m.Reply))
+	names, numbers := SplitAckSubject(TrimGatewayPrefix(m.Reply))
 	if names == nil {
 		x.ID, x.TraceID = "", "" // the stream is not known, so its permissions cannot be checked
 		return
@@ -169,7 +169,7 @@ func locateDelivery(x *drops.Record, m *Msg) {
 // keepDropRecord adds a record of a message that p has dropped to the history, if the rate limits allow that. It then returns the
 // zero Refusal.
 func (p *Publisher) keepDropRecord(l *drops.Ledger, d *droppedMsg) drops.Refusal {
-	now := int64(p.batchStart())
+	now := int64(p.BatchStart())
 	ok, refusal := l.Admit(drops.Candidate{Reason: d.reason, Subject: d.subject, HasHeader: len(d.header) > 0, Sender: p.conn.idOrZero()}, now)
 	if !ok {
 		return refusal
@@ -275,7 +275,7 @@ func (p *Publisher) reportNoInterest(m *Msg) bool {
 		return false
 	}
 	if subject.HasPrefix(m.Subject, ackPrefix) {
-		p.noticeDrop(m, drops.NoInterest, nil)
+		p.reportDrop(m, drops.NoInterest, nil)
 	}
 	m.recordDrop(drops.NoInterest, nil)
 	return true
@@ -287,7 +287,7 @@ func (p *Publisher) keepNoInterestRecord(m *Msg, st *publisherAccountState) {
 	d.unmapped, d.isImported = m.unmapped, m.originalRequest != nil && !subject.HasPrefix(m.Subject, "$") // not the servers' own imports
 	r, hasHeader := p.keepDropRecord(m.Account.ensureDropLedger(), &d), m.HdrLen > 0
 	if r.PrefixBytes > 0 && r.PrefixBytes <= len(st.muted.prefix) {
-		st.muted.batch, st.muted.hasHeader, st.muted.length = p.batchStart(), hasHeader, uint8(copy(st.muted.prefix[:], m.Subject[:r.PrefixBytes]))
+		st.muted.batch, st.muted.hasHeader, st.muted.length = p.BatchStart(), hasHeader, uint8(copy(st.muted.prefix[:], m.Subject[:r.PrefixBytes]))
 	} else {
 		st.cache.MuteLastSubject(m.Subject, hasHeader, r.Until)
 	}
@@ -295,7 +295,7 @@ func (p *Publisher) keepNoInterestRecord(m *Msg, st *publisherAccountState) {
 
 // mutedPrefix stands for the subjects of which the history takes no more records in one batch, such as all inboxes.
 type mutedPrefix struct {
-	batch     mono.Time // the result of Publisher.batchStart
+	batch     mono.Time // the result of Publisher.BatchStart
 	hasHeader bool
 	length    uint8
 	prefix    [22]byte

@@ -59,7 +59,7 @@ func (r EndPullsRequest) Covers(reply []byte) bool {
 // subjects that the pulls have there. Only a server can cause the search for them.
 func (im *ServiceImport) importedPayload(m *Msg) []byte {
 	payload := m.Payload()
-	if m.From.IsClient() || !subject.HasPrefix(payload, endPullsPrefix) || !bytes.Contains(m.Subject, []byte(pullInfix)) {
+	if m.From.IsClient() || !subject.HasPrefix(payload, endPullsPrefix) || !bytes.Contains(m.Subject, []byte(PullInfix)) {
 		return payload
 	}
 	r, ok := ParseEndPullsRequest(payload)

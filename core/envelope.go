@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 
+	"github.com/midge-nats/midge/internal/base/field"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/trace"
 )
@@ -30,7 +31,7 @@ const (
 	tagPredatedFence             // a fenceID as a uvarint
 	tagPingGateways              // a uvarint
 	tagPingedGateways            // a uvarint
-	tagNotice                    // see ConsumerNotice.encode
+	tagNotice                    // see Conn.SendNotice
 	tagRequest                   // a responseMark; once for each follower
 	tagResponse                  // likewise
 	tagRepeat                    // the byte 1
@@ -47,7 +48,7 @@ type envelope struct {
 	relayFence     fenceID // asks the receiver to relay this fence of the sender
 	pingGateways   uint64  // asks the receiver to ping its gateways, and to confirm that with this id
 	pingedGateways uint64  // the confirmation
-	notice         string  // an encoded ConsumerNotice
+	notice         string  // see Conn.SendNotice
 }
 
 // isEnvelope reports whether a queue group name would be decoded as an envelope. No subscription may have such a name, because
@@ -69,39 +70,25 @@ func (e *envelope) appendName(dst []byte) []byte {
 		b = e.position.appendBytes(append(b, tagPosition, 1+positionBytes, byte(e.role)))
 	}
 	if e.domain != nil {
-		b = appendText(append(b, tagDomain), encodeTraceMark(e.domain))
+		b = field.AppendText(append(b, tagDomain), encodeTraceMark(e.domain))
 	}
 	if e.watch != nil {
-		b = appendText(append(b, tagWatch), encodeTraceMark(e.watch))
+		b = field.AppendText(append(b, tagWatch), encodeTraceMark(e.watch))
 	}
-	b = appendNumber(b, tagRecord, e.recordID)
+	b = field.AppendNumber(b, tagRecord, e.recordID)
 	if e.isHandover {
 		b = append(b, tagHandover, 1, 1)
 	}
 	if e.isRepeat {
 		b = append(b, tagRepeat, 1, 1)
 	}
-	b = appendNumber(appendNumber(b, tagRelayFence, uint64(e.relayFence)), tagPredatedFence, uint64(e.predatedFence))
-	b = appendNumber(appendNumber(b, tagPingGateways, e.pingGateways), tagPingedGateways, e.pingedGateways)
+	b = field.AppendNumber(field.AppendNumber(b, tagRelayFence, uint64(e.relayFence)), tagPredatedFence, uint64(e.predatedFence))
+	b = field.AppendNumber(field.AppendNumber(b, tagPingGateways, e.pingGateways), tagPingedGateways, e.pingedGateways)
 	if e.notice != "" {
-		b = appendText(append(b, tagNotice), e.notice)
+		b = field.AppendText(append(b, tagNotice), e.notice)
 	}
 	b = appendResponseMarks(appendResponseMarks(b, tagRequest, &e.request), tagResponse, &e.response)
 	return base64.RawURLEncoding.AppendEncode(append(dst, envelopePrefix...), b)
-}
-
-// appendNumber appends a field whose value is a uvarint, unless n is 0.
-func appendNumber(dst []byte, tag byte, n uint64) []byte {
-	if n == 0 {
-		return dst
-	}
-	return appendText(append(dst, tag), binary.AppendUvarint(make([]byte, 0, binary.MaxVarintLen64), n))
-}
-
-// decodeNumber returns 0 if value is not a uvarint.
-func decodeNumber(value []byte) uint64 {
-	n, _ := binary.Uvarint(value)
-	return n
 }
 
 func encodeTraceMark(k *traceMark) []byte {
@@ -109,20 +96,7 @@ func encodeTraceMark(k *traceMark) []byte {
 	if k.fromClient {
 		b[1] = 1
 	}
-	return appendText(appendText(appendText(binary.AppendUvarint(b, k.id), k.inbox), k.hop), k.parent)
-}
-
-func appendText[S subject.Bytes](dst []byte, text S) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
-}
-
-// cutText removes a text from the front of b. It returns false if b does not begin with one.
-func cutText(b []byte) (text, rest []byte, ok bool) {
-	size, n := binary.Uvarint(b)
-	if n <= 0 || size > uint64(len(b)-n) {
-		return nil, nil, false
-	}
-	return b[n : n+int(size)], b[n+int(size):], true
+	return field.AppendText(field.AppendText(field.AppendText(binary.AppendUvarint(b, k.id), k.inbox), k.hop), k.parent)
 }
 
 // decodeEnvelope decodes a name for which isEnvelope is true. If the name is malformed or has an unknown intent, the
@@ -135,7 +109,7 @@ func decodeEnvelope(name []byte) (e envelope) {
 	}
 	for len(b) > 0 {
 		tag := b[0]
-		value, rest, ok := cutText(b[1:])
+		value, rest, ok := field.CutText(b[1:])
 		if !ok {
 			return unreadable
 		}
@@ -152,19 +126,19 @@ func decodeEnvelope(name []byte) (e envelope) {
 		case tag == tagWatch:
 			e.watch = decodeTraceMark(value)
 		case tag == tagRecord:
-			e.recordID = decodeNumber(value)
+			e.recordID = field.DecodeNumber(value)
 		case tag == tagHandover:
 			e.isHandover = value[0] == 1
 		case tag == tagRepeat:
 			e.isRepeat = value[0] == 1
 		case tag == tagRelayFence:
-			e.relayFence = fenceID(decodeNumber(value))
+			e.relayFence = fenceID(field.DecodeNumber(value))
 		case tag == tagPredatedFence:
-			e.predatedFence = fenceID(decodeNumber(value))
+			e.predatedFence = fenceID(field.DecodeNumber(value))
 		case tag == tagPingGateways:
-			e.pingGateways = decodeNumber(value)
+			e.pingGateways = field.DecodeNumber(value)
 		case tag == tagPingedGateways:
-			e.pingedGateways = decodeNumber(value)
+			e.pingedGateways = field.DecodeNumber(value)
 		case tag == tagRequest:
 			e.request = decodeResponseMark(e.request, value)
 		case tag == tagResponse:
@@ -187,12 +161,12 @@ func decodeTraceMark(b []byte) *traceMark {
 	}
 	k := &traceMark{view: trace.View(b[0]), fromClient: b[1] != 0, id: id}
 	b = b[2+n:]
-	for _, field := range []*string{&k.inbox, &k.hop, &k.parent} {
-		text, rest, ok := cutText(b)
+	for _, target := range []*string{&k.inbox, &k.hop, &k.parent} {
+		text, rest, ok := field.CutText(b)
 		if !ok {
 			return nil
 		}
-		*field, b = string(text), rest
+		*target, b = string(text), rest
 	}
 	if !k.isValid() {
 		return nil

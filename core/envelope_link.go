@@ -107,7 +107,9 @@ func (c *Conn) readEnvelope(names [][]byte) envelope {
 func (p *Publisher) DecodeQueueNames(m *Msg, names [][]byte) Arrival {
 	m.Queues, m.QueuesOnly, p.predatedFence = names, true, 0
 	if len(m.DeliverSubject) > 0 {
-		p.noteDeliveryLink(m.Account)
+		if w := p.ensureLinkWitness(); w != nil {
+			w.NoteArrival(m.Account)
+		}
 	}
 	if len(names) == 0 {
 		return PlainArrival
@@ -130,7 +132,9 @@ const (
 func (p *Publisher) applyEnvelope(m *Msg) Arrival {
 	e := p.conn.readEnvelope(m.Queues)
 	if e.notice != "" {
-		p.receiveNotice(m.Account, e.notice)
+		if w := p.ensureLinkWitness(); w != nil {
+			w.ReceiveNotice(m.Account, e.notice)
+		}
 		return ConsumedArrival
 	}
 	if p.conn.handleBareEnvelope(&e) {

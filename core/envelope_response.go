@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/field"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/trace"
 )
@@ -44,8 +45,8 @@ func appendResponseMarks(dst []byte, tag byte, marks *[followerCount]*responseMa
 		for _, n := range [...]uint64{k.request, uint64(k.timeout), k.receiver, k.response} {
 			b = binary.AppendUvarint(b, n)
 		}
-		b = appendText(appendText(appendText(b, k.dest), k.requestHop), k.position)
-		dst = appendText(append(dst, tag), appendText(b, encodeTraceMark(&k.traceMark)))
+		b = field.AppendText(field.AppendText(field.AppendText(b, k.dest), k.requestHop), k.position)
+		dst = field.AppendText(append(dst, tag), field.AppendText(b, encodeTraceMark(&k.traceMark)))
 	}
 	return dst
 }
@@ -55,20 +56,20 @@ func decodeResponseMark(marks [followerCount]*responseMark, b []byte) [followerC
 	who, b := follower(b[0]), b[1:]
 	var k responseMark
 	var timeout uint64
-	for _, field := range [...]*uint64{&k.request, &timeout, &k.receiver, &k.response} {
+	for _, target := range [...]*uint64{&k.request, &timeout, &k.receiver, &k.response} {
 		n, size := binary.Uvarint(b)
 		if size <= 0 {
 			return marks
 		}
-		*field, b = n, b[size:]
+		*target, b = n, b[size:]
 	}
 	var inner string
-	for _, field := range [...]*string{&k.dest, &k.requestHop, &k.position, &inner} {
-		text, rest, ok := cutText(b)
+	for _, target := range [...]*string{&k.dest, &k.requestHop, &k.position, &inner} {
+		text, rest, ok := field.CutText(b)
 		if !ok {
 			return marks
 		}
-		*field, b = string(text), rest
+		*target, b = string(text), rest
 	}
 	isHop := func(hop string) bool { return hop == "" || trace.IsPosition(hop) }
 	if mark := decodeTraceMark([]byte(inner)); mark != nil && who < followerCount && isHop(k.requestHop) && isHop(k.position) {

@@ -81,12 +81,6 @@ func (a *Account) SetHoldsMessages(holds bool) { a.holdsMessages.Store(holds) }
 // HoldsMessages returns the value of SetHoldsMessages.
 func (a *Account) HoldsMessages() bool { return a.holdsMessages.Load() }
 
-// HasGatewayInterest reports whether another cluster has a subscriber for subject.
-func (a *Account) HasGatewayInterest(subject []byte) bool {
-	g := a.broker.gateways
-	return g != nil && g.HasInterest(a, subject)
-}
-
 // steer shows m to the account's ResponseObserver and to f, as far as it may concern them. It also returns the subscriptions
 // among those in r that may receive m.
 func (p *Publisher) steer(f Failover, m *Msg, r *sublist.Result[*Subscription]) (Steering, *sublist.Result[*Subscription]) {
@@ -138,7 +132,7 @@ func (p *Publisher) steerIfAck(m *Msg) Steering {
 	if f == nil || !subject.HasPrefix(m.Subject, ackPrefix) {
 		return SteerOn
 	}
-	steering, _ := p.steer(*f, m, p.match(m.Account, m.Subject))
+	steering, _ := p.steer(*f, m, p.Match(m.Account, m.Subject))
 	return steering
 }
 

@@ -120,7 +120,7 @@ func (c *Conn) relayFence(id fenceID) {
 	if id.scope() == ClusterScope {
 		kind = KindRoute
 	}
-	if !mayDeliverBetweenKinds(kind, c.Kind()) {
+	if !kind.MayDeliverTo(c.Kind()) {
 		return
 	}
 	for _, upstream := range c.broker.pingedLinks(kind) {

@@ -22,7 +22,7 @@ func (p *Publisher) flush() {
 	case 0:
 	case 1:
 		c := p.toFlush[0]
-		if c.flush(true, p.batchStart()) {
+		if c.flush(true, p.BatchStart()) {
 			p.pauseForBacklog(c)
 		}
 		p.toFlush[0] = nil
@@ -59,13 +59,13 @@ func (p *Publisher) YieldBeforeFlush() {
 func (p *Publisher) flushFanOutReceiver(c *Conn) {
 	if p.parallelFlush == nil {
 		helper := func(fn func()) { p.broker.Go("writer", fn) }
-		p.parallelFlush = newParallelBatch(p.broker.processorCount, helper, func(c *Conn) { c.flush(true, p.batchStart()) })
+		p.parallelFlush = newParallelBatch(p.broker.processorCount, helper, func(c *Conn) { c.flush(true, p.BatchStart()) })
 	}
 	p.parallelFlush.Do(c)
 }
 
-// batchStart returns when the batch began.
-func (p *Publisher) batchStart() mono.Time {
+// BatchStart returns when the batch began.
+func (p *Publisher) BatchStart() mono.Time {
 	if p.conn != nil {
 		return p.conn.lastRead.Load()
 	}

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -106,4 +107,24 @@ func (c *Conn) pingGatewaysFor(id uint64) {
 		c.queueEnvelope(b.Account(GlobalAccount), &envelope{pingedGateways: id})
 		c.flushQueued(true)
 	})
+}
+
+// AppendInterestedGateways appends the gateways that a message on one of the subjects would be sent over.
+func (a *Account) AppendInterestedGateways(links []*Conn, subjects []string) []*Conn {
+	if a.broker.gateways == nil {
+		return links
+	}
+	p := a.broker.BorrowPublisher()
+	defer a.broker.ReturnPublisher(p)
+	for _, subj := range subjects {
+		a.broker.gateways.AddTargets(p, p.pushPlaceholderMsg(a, []byte(subj)), nil)
+		for i := range p.links {
+			if c := p.links[i].conn; !slices.Contains(links, c) {
+				links = append(links, c)
+			}
+		}
+		p.truncateLinkTargets(0)
+		p.PopFrame()
+	}
+	return links
 }

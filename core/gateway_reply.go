@@ -170,7 +170,7 @@ func (p *Publisher) ForwardTo(c *Conn, m *Msg, reply []byte) bool {
 // wildcard, within the given duration. This matters for reply subjects: another cluster may send its response before it
 // has learned of the new subscription. [G-26]
 func (p *Publisher) HasRecentSubscription(acc *Account, subject []byte, within time.Duration) bool {
-	r := p.match(acc, subject)
+	r := p.Match(acc, subject)
 	since := mono.Now().Add(-within)
 	fresh := func(list []*Subscription) bool {
 		for _, s := range list {

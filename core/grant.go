@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/access"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -91,11 +90,13 @@ func (c *Conn) Admit(g *Grant) error {
 	}
 	// Set the grant even if the account is full, so that monitoring can show which user was refused.
 	c.setGrant(g)
-	if !g.Account.addConn(c) {
-		g.Account.RecordRefusal(c, c.DescribeForDrop().User, drops.ClosedAccountFull)
+	isAdmitted := g.Account.addConn(c)
+	if w := c.broker.witness; w != nil {
+		w.NoteAdmission(c, isAdmitted)
+	}
+	if !isAdmitted {
 		return protocol.ErrMaxAccountConnections
 	}
-	g.Account.forgetRefusal(c)
 	c.NotifyOpened()
 	return nil
 }

@@ -156,11 +156,11 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	g := c.grant.Load()
 	if e := g.Permissions.CheckSubscription(subject, queue); e != nil {
 		c.broker.log.Errorf("%s - Subscription Violation - %s", c, describeSubscription(subject, queue, sid))
-		c.recordDeniedSubscription(g, string(subject), 0)
+		c.ReportDeniedSubscription(string(subject), 0)
 		return e
 	}
 	if c.maxSubs > 0 && len(c.subs) >= c.maxSubs {
-		c.recordDeniedSubscription(g, string(subject), c.maxSubs)
+		c.ReportDeniedSubscription(string(subject), c.maxSubs)
 		return protocol.ErrMaxSubscriptions
 	}
 	if isEnvelope(queue) {
@@ -214,7 +214,9 @@ func (s *Subscription) remove() {
 // that monitoring can show which subscriptions the connection had. [M-4]
 func (c *Conn) removeAllSubscriptions() {
 	c.broker.requests.forgetRequester(c) // a response is followed only for its subscriber
-	c.recordDeparture()
+	if w := c.broker.witness; w != nil {
+		w.NoteDeparture(c)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.subs {

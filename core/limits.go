@@ -154,7 +154,7 @@ func (p *Publisher) maxTraceBytes(acc *Account, dest []byte) int {
 			}
 		}
 	}
-	r := p.match(acc, dest)
+	r := p.Match(acc, dest)
 	lower(r.Plain)
 	for i := range r.Queues {
 		lower(r.Queues[i].Members)

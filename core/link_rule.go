@@ -86,10 +86,10 @@ func (p *Publisher) describeLinkRule(d *droppedMsg) string {
 		if r := access.FindDenyingRule(p.conn.LinkRules().Receive, string(d.subject)); r != nil && r.Option != access.JetStreamDomain {
 			return r.Describe(string(d.subject))
 		}
-	case d.reason == drops.PublishDenied && p.conn != nil && p.kind.IsClient() && p.broker.locateRule != nil:
+	case d.reason == drops.PublishDenied && p.conn != nil && p.kind.IsClient():
 		// A reserved subject is denied whatever the permissions say.
 		if g := p.conn.Grant(); g != nil && g.Account == d.account && !g.Permissions.MayPublish(d.subject) {
-			if at := p.broker.locateRule(g, string(d.subject), true); at != "" {
+			if at := p.broker.LocateRule(g, string(d.subject), true); at != "" {
 				return "the user's publish permissions do not allow it (" + at + ")"
 			}
 		}
@@ -103,7 +103,7 @@ func (p *Publisher) findDomainBorder(m *Msg) *Conn {
 	if !access.StaysInJetStreamDomain(m.Subject) {
 		return nil
 	}
-	for _, sub := range p.match(m.Account, m.Subject).Plain {
+	for _, sub := range p.Match(m.Account, m.Subject).Plain {
 		if c := sub.conn; c != nil && sub.viaImport == nil && c.keepsInDomain(m.Subject) && p.mayForward(sub, m) {
 			return c
 		}
@@ -163,4 +163,23 @@ func (a *Account) someLeafnodes(n int) (list []*Conn) {
 		}
 	}
 	return list
+}
+
+// DescribeHidingRule returns the rule of this server's leafnode connections that may hide the subscribers of subj, or "".
+func (a *Account) DescribeHidingRule(subj string) string {
+	return a.describeHidingRule([]byte(subj), nil)
+}
+
+// SetRuleLocator sets the function that returns the file and line, or the JWT, of the rule which denies a user to publish to a
+// subject, or to receive it. It returns "" if that is unknown, and must not block. Call it before the first connection is created.
+func (b *Broker) SetRuleLocator(locate func(g *Grant, subject string, isPublish bool) string) {
+	b.locateRule = locate
+}
+
+// LocateRule calls the function of SetRuleLocator, or returns "" if there is none.
+func (b *Broker) LocateRule(g *Grant, subject string, isPublish bool) string {
+	if b.locateRule == nil {
+		return ""
+	}
+	return b.locateRule(g, subject, isPublish)
 }

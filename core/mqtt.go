@@ -45,7 +45,7 @@ func (c *Conn) MQTTClientID() string {
 
 // deliverToMQTT is the end of deliver for an MQTT client.
 func (p *Publisher) deliverToMQTT(sub *Subscription, subject, reply []byte, m *Msg) (refusal string) {
-	c, counted := sub.conn, sub.originalOrSelf()
+	c, counted := sub.conn, sub.Original()
 	o := &c.outbound
 	o.mu.Lock()
 	if o.flags&(outSlow|outClosed) != 0 {

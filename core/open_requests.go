@@ -97,7 +97,7 @@ func (c *Conn) RecordOrIntercept(m *Msg) (handled bool) {
 func (c *Conn) recordOrIntercept(m *Msg) (handled bool) {
 	r, reply := c.ensureOpenRequests(), m.Reply
 	r.remove(m.Subject)
-	isPull := len(reply) > 0 && len(m.Subject) > len(pullInfix) && bytes.Contains(m.Subject, []byte(pullInfix))
+	isPull := len(reply) > 0 && len(m.Subject) > len(PullInfix) && bytes.Contains(m.Subject, []byte(PullInfix))
 	switch {
 	case isPull && c.recordPull(r, m):
 		return false
@@ -118,7 +118,7 @@ func (p *Publisher) recordRequestOrResponse(c *Conn, subject, reply []byte) {
 	r := c.ensureOpenRequests()
 	r.remove(subject)
 	if len(reply) > 0 {
-		r.add(reply, slotIsHeld, p.batchStart())
+		r.add(reply, slotIsHeld, p.BatchStart())
 	}
 }
 

@@ -95,7 +95,7 @@ func (p *Publisher) RecordWrittenPosition(m *Msg) {
 	if m.role != positionWritten || m.Account == nil || IsGatewayReply(m.Subject) {
 		return
 	}
-	r := p.match(m.Account, m.Subject)
+	r := p.Match(m.Account, m.Subject)
 	recordWrittenPosition(r.Plain, m.position)
 	for i := range r.Queues {
 		recordWrittenPosition(r.Queues[i].Members, m.position)

@@ -161,7 +161,7 @@ func (w *previewer) checkForward(sub *Subscription, t *Target) bool {
 }
 
 func (w *previewer) newTarget(sub *Subscription) Target {
-	return Target{Conn: sub.conn, Sub: sub, Account: sub.originalOrSelf().acc, Subject: string(w.p.importedSubject(sub.viaImport, w.m.Subject))}
+	return Target{Conn: sub.conn, Sub: sub, Account: sub.Original().acc, Subject: string(w.p.importedSubject(sub.viaImport, w.m.Subject))}
 }
 
 func (w *previewer) refusalOfLink(c *Conn, subj, queue string) string {
@@ -237,7 +237,7 @@ func (w *previewer) addLinksWithoutInterest() {
 		w.addLinkWithoutInterest(&Subscription{acc: acc, conn: c})
 	}
 	for _, c := range b.pingedLinks(KindGateway) {
-		if g, ok := c.peer.(OutboundLink); ok && g.IsOutbound() && offeredToGateways&(1<<w.m.From) != 0 && c.PeerServerID() != "" {
+		if g, ok := c.peer.(OutboundLink); ok && g.IsOutbound() && w.m.From.IsOfferedToGateways() && c.PeerServerID() != "" {
 			w.addLink(Target{Conn: c, Account: acc, Subject: string(w.m.Subject)})
 		}
 	}
@@ -263,7 +263,7 @@ func (w *previewer) addLinkWithoutInterest(sub *Subscription) {
 		return
 	}
 	if l, ok := c.peer.(LeafnodeLink); ok {
-		sub.originalOrSelf().origin = l.PeerCluster()
+		sub.Original().origin = l.PeerCluster()
 	}
 	if t := w.newTarget(sub); w.checkForward(sub, &t) {
 		t.Sub = nil
@@ -296,7 +296,7 @@ func (t *Target) ProbeStream(size int, acc *Account, dest string) bool {
 	m.SetContent(nil, make([]byte, size))
 	in := trace.Ingress{Kind: trace.System, Account: acc.name, Subject: t.Subject}
 	m.Trace = trace.NewRecorder(trace.Headers{Dest: dest, Only: true, Room: true}, in, size, time.Now())
-	sub := t.Sub.originalOrSelf()
+	sub := t.Sub.Original()
 	return sub.handler(p, sub, m)
 }
 

@@ -62,7 +62,8 @@ type publishState struct {
 	lineScratch    []byte // reusable buffer for the control line of one delivery
 	replyScratch   []byte // reusable buffer for the reply subject of a JetStream delivery over a link
 
-	notices noticeState
+	receiver    *Subscription // that a stream's last delivery has reached; see TakeReceiver
+	linkWitness LinkWitness   // nil until a JetStream delivery or a notice crosses a link
 
 	work deferredWork // work to run at the end of the batch
 

@@ -187,7 +187,7 @@ func (p *Publisher) mayRedirectTo(sub *Subscription, m *Msg) bool {
 	if m.isHandover && c.SupportsEnvelopes() {
 		return true
 	}
-	return !slices.ContainsFunc(p.match(m.Account, m.Subject).Plain, func(o *Subscription) bool { return o.conn == c })
+	return !slices.ContainsFunc(p.Match(m.Account, m.Subject).Plain, func(o *Subscription) bool { return o.conn == c })
 }
 
 // tryQueueMembersFrom offers m to the eligible members of g in turn until one accepts it. The draw argument, a random
@@ -227,7 +227,7 @@ func (p *Publisher) isEligibleMember(sub *Subscription, m *Msg) bool {
 	if c := sub.conn; c != nil && c.Kind().IsLink() {
 		return !(m.crossedAccount && sub.viaImport != nil) && p.mayForward(sub, m) && c.sendDeniedReason(p.importedSubject(sub.viaImport, m.Subject), sub.queue) == ""
 	}
-	return sub.conn == nil || mayDeliverBetweenKinds(m.From, sub.conn.Kind())
+	return sub.conn == nil || m.From.MayDeliverTo(sub.conn.Kind())
 }
 
 // ContainsQueue reports whether queues contains name.

@@ -175,7 +175,7 @@ func isServersSubscription(sub *Subscription, prefix []byte) bool {
 // publishToServersOnly delivers m to this server's handlers and to other servers, but not to clients or importing accounts.
 func (p *Publisher) publishToServersOnly(m *Msg, prefix []byte) (delivered bool) {
 	dropped, first, served := p.dropCount, len(p.links), len(p.servedQueues)
-	r := p.match(m.Account, m.Subject)
+	r := p.Match(m.Account, m.Subject)
 	for _, sub := range r.Plain {
 		if isServersSubscription(sub, prefix) && p.deliverToPlainSub(sub, m, first) {
 			delivered = true

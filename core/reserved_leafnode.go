@@ -111,7 +111,7 @@ func (p *Publisher) acknowledgeDeniedCopy(m *Msg, isDenied func(subscriber *Conn
 		return
 	}
 	isBound := false
-	for _, sub := range p.match(m.Account, m.Subject).Plain {
+	for _, sub := range p.Match(m.Account, m.Subject).Plain {
 		if sub.subject != string(m.Subject) {
 			continue
 		}

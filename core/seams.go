@@ -2,6 +2,7 @@ package core
 
 import (
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -166,4 +167,36 @@ type Valve interface {
 	WrapWriter(w netx.TryWriter) netx.TryWriter
 	// Closing is called when the connection begins to close, before its last data is written.
 	Closing()
+}
+
+// Witness keeps the evidence that explains why a consumer or a subscriber misses messages. Its methods must not block. [I-10]
+type Witness interface {
+	// NoteDrop is called for a dropped message of an account. to is the connection that has refused m, or nil.
+	NoteDrop(p *Publisher, m *Msg, r drops.Reason, to *Conn)
+	// NoteUnsent is called with the outbound queue of a client or leafnode that is closed as a slow consumer. It must not retain
+	// the blocks, and the caller may hold c's lock.
+	NoteUnsent(c *Conn, blocks [][]byte)
+	// NoteDeniedSubscription is called when limit, or the permissions of c if it is 0, have kept c from subscribing to subj. The
+	// caller may hold c's lock.
+	NoteDeniedSubscription(c *Conn, subj string, limit int)
+	// NoteAdmission is called when the authenticated connection c has joined its account, or has found it full.
+	NoteAdmission(c *Conn, isAdmitted bool)
+	// NoteDeparture is called when c has closed, and still has its subscriptions.
+	NoteDeparture(c *Conn)
+	// ForgetClients is called when the account's history ends.
+	ForgetClients(acc *Account)
+	// NewLinkWitness returns the LinkWitness for the messages of p.
+	NewLinkWitness(p *Publisher) LinkWitness
+}
+
+// LinkWitness sees the JetStream deliveries and the notices that cross links. It belongs to one publisher.
+type LinkWitness interface {
+	// NoteArrival is called for a delivery in acc, which may be nil, that has arrived on the publisher's link.
+	NoteArrival(acc *Account)
+	// NoteReceiver is called before such a delivery is queued for a client's subscription.
+	NoteReceiver(sub *Subscription, m *Msg)
+	// NoteUnreported is called before a delivery is sent to a server that sends no notices.
+	NoteUnreported(m *Msg)
+	// ReceiveNotice is called with what the other server has passed to Conn.SendNotice. acc may be nil.
+	ReceiveNotice(acc *Account, notice string)
 }

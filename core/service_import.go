@@ -122,7 +122,7 @@ func (a *Account) ServiceImports() []*ServiceImport {
 // Only the server that first received a request applies the import. A request from a route or gateway has been
 // through the import already, unless it was sent to a gateway reply subject of this server; see isGatewayAck.
 func (im *ServiceImport) deliver(p *Publisher, _ *Subscription, m *Msg) (delivered bool) {
-	if (offeredToGateways&(1<<m.From) == 0 && !m.isGatewayAck()) || p.hasPassedThroughImport(im) {
+	if (!m.From.IsOfferedToGateways() && !m.isGatewayAck()) || p.hasPassedThroughImport(im) {
 		return false
 	}
 	if m.intent == IntentState && subject.HasPrefix(m.Subject, ackPrefix) {
@@ -250,6 +250,16 @@ func (im *ServiceImport) mapRequestSubject(n, m *Msg) bool {
 		return true
 	}
 	return n.applyMappings()
+}
+
+// ExportedSubject returns the subject that a request on local has in the exporting account. It returns false if the import does
+// not match local, or a mapping discards the request.
+func (im *ServiceImport) ExportedSubject(local string) (string, bool) {
+	request, mapped := Msg{Subject: []byte(local)}, Msg{Account: im.From}
+	if !subject.Matches(local, im.Local) || !im.mapRequestSubject(&mapped, &request) {
+		return "", false
+	}
+	return string(mapped.Subject), true
 }
 
 // mapReplySubject gives the request n a generated reply subject in the exporting account, and returns that subject's token.

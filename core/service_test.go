@@ -232,7 +232,7 @@ func TestServiceCrossesAtOrigin(t *testing.T) {
 		svc := b.join(KindClient, "EXP")
 		svc.sub("svc 1")
 		b.join(from, "IMP").pub("svc", "ask")
-		if got, want := len(svc.takeReceived()) == 1, offeredToGateways&(1<<from) != 0; got != want {
+		if got, want := len(svc.takeReceived()) == 1, from.IsOfferedToGateways(); got != want {
 			t.Errorf("from %v: crossed %v", from, got)
 		}
 	}

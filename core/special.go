@@ -73,7 +73,7 @@ func (p *Publisher) publishSpecial(m *Msg) (delivered bool) {
 func (p *Publisher) publishPossiblyToStream(m *Msg) (delivered bool) {
 	r := m.matched.resultFor(m.Subject)
 	if r == nil {
-		r = p.match(m.Account, m.Subject)
+		r = p.Match(m.Account, m.Subject)
 	}
 	dropped, steering := p.dropCount, SteerOn
 	if f := p.broker.failover.Load(); f != nil {
@@ -95,7 +95,7 @@ func (p *Publisher) publishPossiblyToStream(m *Msg) (delivered bool) {
 		p.dropIfLeaderNotReached(m, r)
 	}
 	if subject.HasPrefix(m.Subject, ackPrefix) && delivered && p.dropCount == dropped && m.From.IsClient() {
-		p.noticeIfOnlyOverheard(m, r.Plain)
+		p.reportIfOnlyOverheard(m, r.Plain)
 	}
 	return delivered
 }

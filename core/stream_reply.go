@@ -3,6 +3,8 @@ package core
 // This file is on the hot path of message handling.
 
 import (
+	"bytes"
+
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -56,4 +58,44 @@ func (p *Publisher) joinReplyAndDeliverSubject(reply, deliver []byte) []byte {
 	}
 	p.replyScratch = append(append(append(p.replyScratch[:0], reply...), '@'), deliver...)
 	return p.replyScratch
+}
+
+const (
+	// PullInfix precedes the names of the stream and the consumer in the subject of a pull request.
+	PullInfix = ".CONSUMER.MSG.NEXT."
+	// MaxConsumerSubjectBytes leaves room for the longest names of a domain, a stream and a consumer.
+	MaxConsumerSubjectBytes = 1024
+)
+
+// SplitAckSubject returns the part "<stream>.<consumer>" of an ack subject and what follows the next dot, or nil if subj is no
+// ack subject.
+func SplitAckSubject(subj []byte) (names, rest []byte) {
+	names, isAck := cutPrefix(subj, ackPrefix)
+	if !isAck || len(subj) > MaxConsumerSubjectBytes {
+		return nil, nil
+	}
+	switch dots := bytes.Count(subj, []byte(".")); {
+	case dots < ackSubjectDots || dots == ackSubjectDots+1:
+		return nil, nil
+	case dots > ackSubjectDots: // the form with a domain and an account [J-110]
+		names = skipTokens(names, 2)
+	}
+	rest = skipTokens(names, 2)
+	return names[:len(names)-len(rest)-1], rest
+}
+
+// TrimDeliverSubject returns the reply subject of a delivery over a link without the "@" and the stored subject.
+func TrimDeliverSubject(reply []byte) []byte {
+	if at := indexDeliverSeparator(reply); at >= 0 {
+		return reply[:at]
+	}
+	return reply
+}
+
+// skipTokens returns s without its first n tokens. s must have more than n.
+func skipTokens(s []byte, n int) []byte {
+	for range n {
+		s = s[bytes.IndexByte(s, '.')+1:]
+	}
+	return s
 }

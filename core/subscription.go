@@ -135,9 +135,9 @@ func (s *Subscription) setMaxMsgs(max uint64) (reached bool) {
 // the connection's Outbound.mu.
 func (s *Subscription) reachedMaxMsgsLocked() bool { return s.max != 0 && s.delivered >= s.max }
 
-// originalOrSelf returns the subscription in which deliveries to s are counted. If s is a copy that a stream
+// Original returns the subscription in which deliveries to s are counted. If s is a copy that a stream
 // import made, that is the original subscription; otherwise it is s itself.
-func (s *Subscription) originalOrSelf() *Subscription {
+func (s *Subscription) Original() *Subscription {
 	if s.original != nil {
 		return s.original
 	}
@@ -152,3 +152,14 @@ func (s *Subscription) IsBehindLeafnode() bool {
 
 // BatchesInterest reports whether s was created with the option WithBatchedInterest.
 func (s *Subscription) BatchesInterest() bool { return s.batchesInterest }
+
+// IsEavesdropper reports whether s is too wide to be the subscription of a consumer's own client.
+func (s *Subscription) IsEavesdropper() bool {
+	return s.subject == ">" || s.subject == "_INBOX.>" || s.subject == "_INBOX.*" || s.subject == "_INBOX.*.*"
+}
+
+// IsServiceImport reports whether the handler of s passes its messages on to another account.
+func (s *Subscription) IsServiceImport() bool { return s.private && s.servesUsers }
+
+// IsClosed reports whether s has been removed.
+func (s *Subscription) IsClosed() bool { return s.closed.Load() }

@@ -42,7 +42,7 @@ func (p *Publisher) mayForward(sub *Subscription, m *Msg) bool {
 	if m.From.IsSpoke() && c.Kind().IsSpoke() && p.wouldLoopBackToHub(sub, m) {
 		return false
 	}
-	return mayDeliverBetweenKinds(m.From, c.Kind()) || (alwaysGetResponses&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix)
+	return m.From.MayDeliverTo(c.Kind()) || (alwaysGetResponses&(1<<c.Kind()) != 0 && len(m.Subject) > len(replyPrefix) && string(m.Subject[:len(replyPrefix)]) == replyPrefix)
 }
 
 // wouldLoopBackToHub reports whether an import on this server would send m back to the hub that it came from, through the
@@ -52,7 +52,7 @@ func (p *Publisher) wouldLoopBackToHub(sub *Subscription, m *Msg) bool {
 	if sub.viaImport == nil && !m.crossedAccount {
 		return false
 	}
-	from, to := string(p.frames[0].Origin), sub.originalOrSelf().origin
+	from, to := string(p.frames[0].Origin), sub.Original().origin
 	return from == "" || to == "" || from == to
 }
 
@@ -102,7 +102,7 @@ func (p *Publisher) newLinkTarget(c *Conn) *linkTarget {
 // addGatewayTargets adds the gateways that m has to be sent over to p.links. The parameter served names the queue
 // groups that have already received m in this cluster.
 func (p *Publisher) addGatewayTargets(m *Msg, served []string) {
-	if g := p.broker.gateways; g != nil && (offeredToGateways&(1<<m.From) != 0 || m.ToGateways) && !m.isRepeat {
+	if g := p.broker.gateways; g != nil && (m.From.IsOfferedToGateways() || m.ToGateways) && !m.isRepeat {
 		g.AddTargets(p, m, served)
 	}
 }

@@ -74,7 +74,7 @@ func (r *traceReporter) sendReport(p *Publisher) {
 	p.PublishInternalWithIntent(IntentServer, acc, dest, nil, nil, body)
 }
 
-// initReports prepares a new broker to collect reports. The name of the inbox is random, so that it does not identify
+// initReports prepares a new broker to collect reports. The name of the inbox is random, so that it does not Identify
 // the server.
 func (b *Broker) initReports() {
 	b.reportInbox = strconv.FormatUint(rand.Uint64(), markBase)

@@ -73,7 +73,7 @@ func (m *Msg) expectsResponse() bool {
 }
 
 func (m *Msg) isPullRequest() bool {
-	return bytes.Contains(m.Subject, []byte(pullInfix)) || (subject.HasPrefix(m.Subject, ackPrefix) && subject.HasPrefix(m.Payload(), "+NXT"))
+	return bytes.Contains(m.Subject, []byte(PullInfix)) || (subject.HasPrefix(m.Subject, ackPrefix) && subject.HasPrefix(m.Payload(), "+NXT"))
 }
 
 // followForRequester decides whether the requester's trace r of m, which was received on c, continues with the response.
@@ -129,7 +129,7 @@ func (c *Conn) hashIdentity() uint64 { return maphash.Comparable(replySeed, c) }
 // hashSubject returns a hash of the subscription's subject that is the same on all servers, and odd.
 func (s *Subscription) hashSubject() uint64 {
 	h := fnv.New64a()
-	h.Write([]byte(s.originalOrSelf().subject))
+	h.Write([]byte(s.Original().subject))
 	return h.Sum64() | 1
 }
 
@@ -209,7 +209,7 @@ func awaitResponseFrom(sub *Subscription, m *Msg) (d pendingDelivery) {
 	if d.requests = m.followedRequests(); d.requests == [followerCount]*followedRequest{} {
 		return d
 	}
-	by, acc := responder{name: sub.describeResponder(m), since: time.Now()}, sub.originalOrSelf().acc
+	by, acc := responder{name: sub.describeResponder(m), since: time.Now()}, sub.Original().acc
 	switch d.name = by.name; {
 	case sub.conn != nil:
 		by.conn = sub.conn.id
@@ -221,7 +221,7 @@ func awaitResponseFrom(sub *Subscription, m *Msg) (d pendingDelivery) {
 	if f := d.requests[followerWatch]; f != nil {
 		reply := m.Reply
 		if sub.conn == nil {
-			f.isPull = f.isPull || subject.HasPrefix(m.Subject, apiPrefix+pullInfix[len("."):])
+			f.isPull = f.isPull || subject.HasPrefix(m.Subject, apiPrefix+PullInfix[len("."):])
 		} else if peer, ok := sub.conn.mqtt.(mqttResponder); ok {
 			reply = peer.ResponseSubject(m)
 		}
@@ -281,9 +281,6 @@ func describeService(subj []byte) string {
 	}
 	return "server"
 }
-
-// isServiceImport reports whether the handler of s passes its messages on to another account.
-func (s *Subscription) isServiceImport() bool { return s.private && s.servesUsers }
 
 // markRequestForRequester tells the next server to follow the response to m for its requester. A server that cannot do
 // that counts as a responder itself, so that the response is traced from here on. No other link does, because a message that it

@@ -258,7 +258,7 @@ func (p *Publisher) recordDeniedResponse(m *Msg) {
 		if t == nil || (t.follower == followerRequester && isForImporter) {
 			continue
 		}
-		if t.outcome.User = p.conn.identify().User; p.broker.locateRule != nil {
+		if t.outcome.User = p.conn.Identify().User; p.broker.locateRule != nil {
 			t.outcome.Rule = p.broker.locateRule(g, string(m.Subject), true)
 		}
 		if !g.Permissions.MayRespond() || !t.gotRequest {

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/field"
 	"github.com/midge-nats/midge/internal/pubsub/tracereport"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/protocol"
@@ -183,7 +184,7 @@ func FuzzResponseMark(f *testing.F) {
 	if got := decodeEnvelope(e.appendName(nil)); !reflect.DeepEqual(got, e) {
 		f.Errorf("%+v became %+v", e, got)
 	}
-	value, _, _ := cutText(appendResponseMarks(nil, tagResponse, &[followerCount]*responseMark{followerRequester: full})[1:])
+	value, _, _ := field.CutText(appendResponseMarks(nil, tagResponse, &[followerCount]*responseMark{followerRequester: full})[1:])
 	f.Add(value)
 	f.Add(bytes.Repeat([]byte{1}, 12))
 	f.Fuzz(func(t *testing.T, value []byte) {

@@ -51,7 +51,7 @@ func (p *Publisher) deliverTraced(sub *Subscription, m *Msg) string {
 // deliverTracedToHandler passes a traced message to the handler h of an internal subscription.
 func (p *Publisher) deliverTracedToHandler(h MsgHandler, sub *Subscription, m *Msg) (accepted bool) {
 	var pending pendingDelivery
-	if !sub.isServiceImport() {
+	if !sub.IsServiceImport() {
 		pending = awaitResponseFrom(sub, m)
 	}
 	if s := m.watchState(); s != nil {
@@ -161,7 +161,7 @@ func (p *Publisher) publishTrace(server *trace.Server, r *trace.Recorder, now ti
 // publishTraceTo publishes the trace message of r on dest in acc, which may be nil.
 func (p *Publisher) publishTraceTo(acc *Account, dest string, server *trace.Server, r *trace.Recorder, now time.Time) {
 	p.destScratch = append(p.destScratch[:0], dest...)
-	if acc == nil || (p.match(acc, p.destScratch).IsEmpty() && !acc.HasInterest(p.destScratch)) {
+	if acc == nil || (p.Match(acc, p.destScratch).IsEmpty() && !acc.HasInterest(p.destScratch)) {
 		p.broker.NextEventSeq()
 		return
 	}

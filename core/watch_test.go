@@ -181,3 +181,31 @@ func TestStartingAWatchVisitsEachImportOnce(t *testing.T) {
 		t.Errorf("%v allocations, want at most %d", allocs, most)
 	}
 }
+
+// importServices makes a import a service from each of the exporters, on the subject "help." and the exporter's name.
+func (b *bench) importServices(a *Account, exporters ...*Account) {
+	var list []*ServiceImport
+	for _, from := range exporters {
+		im, err := NewServiceImport(from, "help", "help."+from.name, false, &Export{Subject: "help", IsService: true})
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		list = append(list, im)
+	}
+	if err := a.SetServiceImports(list); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// importEvents makes a import the subject "events" from each of the exporters.
+func (b *bench) importEvents(a *Account, exporters ...*Account) {
+	var list []*StreamImport
+	for _, from := range exporters {
+		im, err := NewStreamImport(from, "events", "", false)
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		list = append(list, im)
+	}
+	a.SetStreamImports(list)
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/catalog"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
@@ -59,7 +60,7 @@ func newAccount(e *Engine, ca *core.Account) *account {
 		Redo:            e.redo,
 		ConsumerCleaner: source.NewConsumerCleaner(ca, e.broker, layout.ConsumerDeletionsFile{FS: o.FS, StoreDir: o.Dir, AccountDir: func() string { return acc.catalog.Dir() }}),
 	}
-	ca.SetNoticeHandler(func(n *core.ConsumerNotice) { e.receiveNotice(ca.Name(), n) })
+	notice.SetHandler(ca, func(n *notice.Notice) { e.receiveNotice(ca.Name(), n) })
 	acc.catalog = e.catalogs.NewCatalog(acc.streamEnv, acc.publishStreamElected, acc.markInUse)
 	return acc
 }

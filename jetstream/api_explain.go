@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/internal/diagnosis/nearest"
 	"github.com/midge-nats/midge/internal/disclosure"
+	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -43,7 +43,7 @@ const (
 )
 
 // receiveNotice passes a notice to its consumer. [I-12]
-func (e *Engine) receiveNotice(account string, n *core.ConsumerNotice) {
+func (e *Engine) receiveNotice(account string, n *notice.Notice) {
 	streamName, consumerName := n.Names()
 	if acc := e.account(account); acc != nil {
 		if s := acc.stream(streamName); s != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/internal/pubsub/access"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/transport/link"
@@ -229,13 +230,13 @@ func (c *Conn) addInterest(p *protocol.Parser) error {
 			c.log().Errorf("%s - %v: interest in %.256q is refused by the limit of the leafnode's user or account", c.conn, protocol.ErrMaxSubscriptions, subj)
 		}
 		if !isServerSubject(subj) {
-			c.conn.RecordDeniedInterest(subj, c.subscriptionLimit())
+			c.conn.ReportDeniedSubscription(subj, c.subscriptionLimit())
 		}
 		c.conn.ReplyErr(protocol.ErrMaxSubscriptions)
 		return nil
 	}
 	if !c.subsLimitLogged.IsZero() {
-		c.conn.ForgetDeniedInterest(subj)
+		notice.ForgetDeniedInterest(c.conn, subj)
 	}
 	if err := c.conn.AddInterest(c.account, p.Subject, p.Queue, []byte(c.cluster), p.Key, p.Weight); err != nil {
 		c.log().Debugf("%s - Interest in %q: %v", c.conn, p.Subject, err)

@@ -8,6 +8,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/operator"
+	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"
 	"github.com/midge-nats/midge/protocol"
@@ -17,6 +18,7 @@ import (
 // buildComponents builds the parts of a server and connects them to each other.
 func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	s.broker = core.New(s.goroutines, s.log)
+	s.broker.SetWitness(notice.Witness{})
 	s.broker.SetNoStall(opts.NoFastProducerStall)
 	s.broker.SetSizeLimits(int64(opts.MaxPayload), int(opts.MaxControlLine))
 	setup, err := s.compileAccounts(opts)

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
+
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/protocol"
-	"github.com/nats-io/jwt/v2"
 )
 
 // recordRefusal tells a loaded account that one of its users was refused, if the client has that user's JWT and key. [I-10]
@@ -35,7 +37,7 @@ func (m *Manager) recordRefusal(c *core.Conn, req *protocol.Connect) {
 	case !expires.IsZero() && !now.Before(expires):
 		why = drops.ClosedUserExpired
 	}
-	a.core.RecordRefusal(c, cmp.Or(c.Broker().ShownName(claims.Name, req), claims.Subject), why)
+	notice.RecordRefusal(a.core, c, cmp.Or(c.Broker().ShownName(claims.Name, req), claims.Subject), why)
 }
 
 // decodeUnvalidatedUser decodes a user JWT, and checks only its signature.

@@ -72,10 +72,11 @@ var graph = []layer{
 	{packages: []string{"internal/transport/link"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/drops", compress)},
 
 	// Layer 4. The packages for the kinds of connection import core, but never each other.
+	{packages: []string{"internal/investigate/notice"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/...")},
 	{packages: []string{"client"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...")},
 	{packages: []string{"mqtt"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/sandbox/fault", "mqtt/internal/packet")},
 	{packages: []string{"internal/drain"}, mayImport: []string{"core", "protocol", "internal/pubsub/drops", "internal/pubsub/subject"}},
-	{packages: []string{"route", "gateway", "leafnode"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/transport/...")},
+	{packages: []string{"route", "gateway", "leafnode"}, mayImport: join(helpers, "internal/investigate/notice", "core", "protocol", "trace", "internal/pubsub/...", "internal/transport/...")},
 
 	// The storage packages deal with records, and do not depend on connections.
 	{packages: []string{"jetstream/api"}, mayImport: []string{"internal/pubsub/subject"}},
@@ -104,7 +105,7 @@ var graph = []layer{
 	{packages: js("inflow"), mayImport: []string{"core", "internal/base/mono"}},
 	{packages: js("failover"), mayImport: []string{"core", "protocol", "internal/base/group", "internal/base/memlimit", "internal/base/mono", "internal/pubsub/subject", "internal/pubsub/sublist", "jetstream/api"}},
 	{packages: js("backup"), mayImport: join(js("inflow"), "core", "jetstream/api", "jetstream/store", "internal/base/memlimit", "internal/base/wake", "jetstream/natsstore", nuid, compress)},
-	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/diagnosis", "internal/pubsub/drops", "internal/pubsub/subject", nuid})},
+	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/diagnosis", "internal/investigate/notice", "internal/pubsub/drops", "internal/pubsub/subject", nuid})},
 	{
 		packages:  js("source"),
 		mayImport: slices.Concat(helpers, js("clock", "consumer", "events", "headers", "inflow"), []string{"core", "protocol", "internal/diagnosis", "internal/pubsub/subject", "jetstream/api", "jetstream/store", nuid}),
@@ -112,7 +113,7 @@ var graph = []layer{
 	{
 		packages: js("stream"),
 		mayImport: slices.Concat(helpers, js("catchup", "clock", "consumer", "events", "failover", "headers", "proxy", "rpc", "source"), storagePackages,
-			[]string{"core", "protocol", "trace", "internal/diagnosis", "internal/disclosure", "internal/pubsub/...", nuid}),
+			[]string{"core", "protocol", "trace", "internal/diagnosis", "internal/disclosure", "internal/investigate/notice", "internal/pubsub/...", nuid}),
 	},
 	{packages: js("replica"), mayImport: slices.Concat(helpers, js("catchup", "raft", "rpc", "stream"), []string{"core", "jetstream/api", "jetstream/store/..."})},
 	{
@@ -125,7 +126,7 @@ var graph = []layer{
 		mayImport: slices.Concat(helpers, js("clock", "cluster", "meta", "migrate", "raft", "reconcile", "replica", "rpc", "stream"), storagePackages,
 			[]string{"core", "internal/pubsub/subject"}),
 	},
-	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/diagnosis/...", "internal/disclosure", "internal/pubsub/...", "jetstream/...")},
+	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/diagnosis/...", "internal/disclosure", "internal/investigate/notice", "internal/pubsub/...", "jetstream/...")},
 
 	{packages: []string{"internal/history"}, mayImport: join(storagePackages, "core", "trace", "internal/base/group", "internal/disclosure", "internal/pubsub/...")},
 	{packages: []string{"internal/finder"}, mayImport: []string{"internal/base/group", "internal/diagnosis/nearest", "internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api"}},
@@ -136,13 +137,13 @@ var graph = []layer{
 	{packages: []string{"internal/auth"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/access", nkeys, xcrypto)},
 	{packages: []string{"internal/auth/revocation"}, mayImport: join(helpers, "internal/logging", "conf", "protocol", xcrypto)},
 	{packages: []string{"internal/auth/resolver"}, mayImport: join(helpers, nkeys, jwt)},
-	{packages: []string{"internal/auth/..."}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/auth/...", nkeys, jwt, xsync)},
+	{packages: []string{"internal/auth/..."}, mayImport: join(helpers, "core", "protocol", "trace", "internal/investigate/notice", "internal/pubsub/...", "internal/auth/...", nkeys, jwt, xsync)},
 
 	{packages: []string{"internal/monitor/explain"}, mayImport: []string{"conf", "protocol", "trace", "trace/link", "internal/pubsub/...", "internal/trace/outcome"}},
 	{packages: []string{"internal/monitor/metrics"}, mayImport: []string{"internal/monitor", "jetstream/api", prometheus, prommodel}},
 	{ // The system account responds with the monitoring pages.
 		packages:  []string{"internal/monitor", "internal/monitor/system"},
-		mayImport: join(helpers, "core", "protocol", "trace", "conf", "internal/pubsub/...", "jetstream/api", "internal/monitor", "internal/monitor/explain", nuid, jwt),
+		mayImport: join(helpers, "core", "protocol", "trace", "conf", "internal/investigate/notice", "internal/pubsub/...", "jetstream/api", "internal/monitor", "internal/monitor/explain", nuid, jwt),
 	},
 
 	// The OpenTelemetry exporter and the web UI do not depend on package server.
@@ -159,7 +160,7 @@ var graph = []layer{
 		packages: []string{"server"},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
 			"core", "client", "mqtt", "route", "gateway", "leafnode", "jetstream", "conf", "protocol", "trace", "internal/process", "internal/pubsub/...",
-			"internal/disclosure", "internal/drain", "internal/history", "internal/sandbox", "internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
+			"internal/disclosure", "internal/drain", "internal/history", "internal/investigate/notice", "internal/sandbox", "internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
 		}),
 	},
 	{
@@ -184,6 +185,7 @@ var graph = []layer{
 
 	// Development tools, which are not linked into any released binary.
 	{packages: []string{"internal/dev/kvmodel"}, mayImport: []string{porcupine}},
+	{packages: []string{"internal/dev/coretest"}, mayImport: []string{"core", "protocol", "internal/base/group", "internal/dev/testutil"}},
 	{packages: []string{"internal/dev/..."}},
 }
 

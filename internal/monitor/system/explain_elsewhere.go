@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 )
 
@@ -50,14 +51,14 @@ func noteDeniedLeafnode(a *explain.Answer, missing []explain.MissingSubscriber) 
 	}
 }
 
-// subscriptionLimitOptions names the setting for each value of core.DeniedSubscription.LimitOwner.
+// subscriptionLimitOptions names the setting for each value of notice.DeniedSubscription.LimitOwner.
 var subscriptionLimitOptions = map[string]string{
 	"user":    "subs in the user's JWT or in the scope of its signing key",
 	"account": "max_subscriptions in the account's limits, or subs in its JWT",
 	"server":  "max_subscriptions in the server's configuration, restart the server (a reload cannot change it)",
 }
 
-func describeDeniedSubscription(d *core.DeniedSubscription) explain.MissingSubscriber {
+func describeDeniedSubscription(d *notice.DeniedSubscription) explain.MissingSubscriber {
 	m := explain.MissingSubscriber{IsLeafnode: d.IsLeafnode}
 	who, then := fmt.Sprintf("client %q", d.Client.Name), "restart the client" // it does not subscribe again by itself
 	if d.IsLeafnode {
@@ -85,7 +86,7 @@ func (s *System) listMissingSubscribers(reached []explain.Message) []explain.Mis
 		if acc == nil {
 			continue
 		}
-		if d := acc.FindDeniedSubscription(m.Subject); d != nil {
+		if d := notice.FindDeniedSubscription(acc, m.Subject); d != nil {
 			refused = append(refused, describeDeniedSubscription(d))
 		}
 		departed = append(departed, describeDepartedSubscriber(acc, m.Subject)...)
@@ -121,11 +122,11 @@ func (s *System) listBindings() (list []explain.Binding) {
 
 // describeDepartedSubscriber says how the last subscriber of subj has left this server, and whether it is refused since.
 func describeDepartedSubscriber(acc *core.Account, subj string) []explain.MissingSubscriber {
-	d := acc.FindDeparture(func(d *core.Departure) bool { return d.HadSubscribed(subj) })
+	d := notice.FindDeparture(acc, func(d *notice.Departure) bool { return d.HadSubscribed(subj) })
 	if d == nil {
 		return nil
 	}
-	describe := func(d *core.Departure) string {
+	describe := func(d *notice.Departure) string {
 		return d.Why.Describe(d.IsRefusal, time.Since(d.At).Round(time.Second).String()+" ago")
 	}
 	text := fmt.Sprintf("client %q", d.Client.Name)
@@ -133,7 +134,7 @@ func describeDepartedSubscriber(acc *core.Account, subj string) []explain.Missin
 		text += fmt.Sprintf(" of user %q", d.Client.User)
 	}
 	text += " subscribed to it, and " + describe(d)
-	if refusal := acc.FindRefusalAfter(d); refusal != nil {
+	if refusal := notice.FindRefusalAfter(acc, d); refusal != nil {
 		text, d = text+". It "+describe(refusal), refusal
 	}
 	return []explain.MissingSubscriber{{Step: explain.Step{Text: text}, Remedy: cmp.Or(d.Why.Remedy(), "Start that client again.")}}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/store"
 )
@@ -25,7 +26,7 @@ const (
 
 // recordRemoteDeparture keeps a notice about a client that has had a message. Where the holders are unknown, as in a queue group,
 // the notice itself has to show that.
-func (c *Consumer) recordRemoteDeparture(n *core.ConsumerNotice) {
+func (c *Consumer) recordRemoteDeparture(n *notice.Notice) {
 	ack, ok := ParseAck([]byte(n.Subject))
 	if !ok || n.Client == nil {
 		return
@@ -38,14 +39,14 @@ func (c *Consumer) recordRemoteDeparture(n *core.ConsumerNotice) {
 	if len(t.remoteDepartures) == maxRemoteDepartures {
 		t.remoteDepartures = slices.Delete(t.remoteDepartures, 0, 1)
 	}
-	t.remoteDepartures = append(t.remoteDepartures, &core.Departure{Client: n.Client, Why: drops.Closing(n.Reason), At: time.Now()})
+	t.remoteDepartures = append(t.remoteDepartures, &notice.Departure{Client: n.Client, Why: drops.Closing(n.Reason), At: time.Now()})
 }
 
 // findDeparture returns the end of a client's connection, on whichever server it was, or nil if none is known. id may be nil.
-func (c *Consumer) findDeparture(id *core.ClientIdentity) *core.Departure {
+func (c *Consumer) findDeparture(id *core.ClientIdentity) *notice.Departure {
 	t := c.evidence.troubles
 	if id == nil || id.ConnID != 0 || t == nil {
-		return id.Departure()
+		return notice.DepartureOf(id)
 	}
 	for _, d := range slices.Backward(t.remoteDepartures) {
 		// Without the id of the connection, a namesake may have left. That is the best guess only for the last client.
@@ -57,7 +58,7 @@ func (c *Consumer) findDeparture(id *core.ClientIdentity) *core.Departure {
 }
 
 // isSinceSilence reports whether the departure d, which may be nil, is within a silence that lasts until now.
-func isSinceSilence(d *core.Departure, silence time.Duration) bool {
+func isSinceSilence(d *notice.Departure, silence time.Duration) bool {
 	return d != nil && time.Since(d.At)-departureSlack <= silence
 }
 
@@ -122,13 +123,13 @@ func (c *Consumer) addDeparture(f *diagnosis.Facts, showsClients bool) {
 	if f.IsBound || f.Pulls > 0 || (f.Waiting == 0 && f.Due == 0) || !showsClients {
 		return
 	}
-	describe := func(d *core.Departure) *diagnosis.Departure {
+	describe := func(d *notice.Departure) *diagnosis.Departure {
 		if d == nil {
 			return nil
 		}
 		return &diagnosis.Departure{Client: c.showClient(d.Client, showsClients), Why: d.Why, Age: time.Since(d.At), IsRefusal: d.IsRefusal}
 	}
-	isSinceLastUse := func(d *core.Departure) bool { return isSinceSilence(d, f.Silence.Client) || !f.HasSeenClient() }
+	isSinceLastUse := func(d *notice.Departure) bool { return isSinceSilence(d, f.Silence.Client) || !f.HasSeenClient() }
 	acc, last := c.env.Account, c.findDeparture(c.holders.last)
 	if t := c.evidence.troubles; t != nil && len(t.remoteDepartures) > 0 && !isNamed(c.holders.last) {
 		last = t.remoteDepartures[len(t.remoteDepartures)-1]
@@ -141,29 +142,29 @@ func (c *Consumer) addDeparture(f *diagnosis.Facts, showsClients bool) {
 	if last == nil && isLocal && !acc.HasLeft(id) {
 		return
 	}
-	findClosed := func(matches func(*core.Departure) bool) *core.Departure {
-		return acc.FindDeparture(func(d *core.Departure) bool { return d.Why.IsByServer() && isSinceLastUse(d) && matches(d) })
+	findClosed := func(matches func(*notice.Departure) bool) *notice.Departure {
+		return notice.FindDeparture(acc, func(d *notice.Departure) bool { return d.Why.IsByServer() && isSinceLastUse(d) && matches(d) })
 	}
 	// The client may have reconnected since its last delivery. Without a name, it cannot be told from others of its user.
 	if id != nil && id.Name != "" {
-		later := findClosed(func(d *core.Departure) bool {
+		later := findClosed(func(d *notice.Departure) bool {
 			isLater := last == nil || d.At.After(last.At)
 			return isLater && !d.IsRefusal && id.IsNamesake(d.Client)
 		})
 		if last = cmp.Or(later, last); last == nil {
-			last = findClosed(func(d *core.Departure) bool { return id.IsNamesake(d.Client) })
+			last = findClosed(func(d *notice.Departure) bool { return id.IsNamesake(d.Client) })
 		}
 	}
 	if last != nil {
-		f.Departure, f.RefusedClient = describe(last), describe(acc.FindRefusalAfter(last))
+		f.Departure, f.RefusedClient = describe(last), describe(notice.FindRefusalAfter(acc, last))
 		if f.RefusedClient != nil || last.Why.IsByServer() {
 			return
 		}
 	}
-	hasReceived := func(d *core.Departure) bool {
+	hasReceived := func(d *notice.Departure) bool {
 		return slices.ContainsFunc(c.holders.receivers[:], func(r receiver) bool { return isNamed(r.client) && r.client.IsNamesake(d.Client) })
 	}
-	f.Suspect = describe(cmp.Or(findClosed(hasReceived), findClosed(func(d *core.Departure) bool {
+	f.Suspect = describe(cmp.Or(findClosed(hasReceived), findClosed(func(d *notice.Departure) bool {
 		isCommand := strings.HasPrefix(d.Client.Name, "midge ")
 		return !isCommand && time.Since(d.At) < suspectMemory
 	})))

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
@@ -40,7 +40,7 @@ type evidence struct {
 // troubles has the latest failure of each kind.
 type troubles struct {
 	ackDrop, deliveryDrop, pullDenial *drop
-	remoteDepartures                  []*core.Departure // of clients of other servers, oldest first
+	remoteDepartures                  []*notice.Departure // of clients of other servers, oldest first
 	lastUnreachablePull               int64
 	unreachableInbox                  string
 	refusal                           diagnosis.Refusal
@@ -52,7 +52,7 @@ type troubles struct {
 
 // drop is a notice that the consumer has accepted.
 type drop struct {
-	*core.ConsumerNotice
+	*notice.Notice
 	at  int64
 	seq uint64
 }
@@ -187,20 +187,20 @@ func (e *evidence) recordUpdate(old, next *api.ConsumerConfig) {
 }
 
 // HandleNotice takes a report of a client's server about this consumer. Call it on the stream's goroutine.
-func (c *Consumer) HandleNotice(n *core.ConsumerNotice) {
-	d := &drop{ConsumerNotice: n, at: c.env.Clock.Now()}
+func (c *Consumer) HandleNotice(n *notice.Notice) {
+	d := &drop{Notice: n, at: c.env.Clock.Now()}
 	switch {
-	case n.Kind == core.NoticePullDenied:
+	case n.Kind == notice.PullDenied:
 		c.recordRefusal(diagnosis.Refusal{})
 		c.evidence.troubles.pullDenial = d
 		return
-	case n.Kind == core.NoticeUnreported: // it needs no proof, because it only makes the answer more careful
+	case n.Kind == notice.Unreported: // it needs no proof, because it only makes the answer more careful
 		c.evidence.lastUnreported = d.at
 		return
-	case n.Kind == core.NoticeDeparted:
+	case n.Kind == notice.Departed:
 		c.recordRemoteDeparture(n)
 		return
-	case n.Kind == core.NoticeReceived && n.Inbox != "" && n.Client != nil && !n.IsForeign:
+	case n.Kind == notice.Received && n.Inbox != "" && n.Client != nil && !n.IsForeign:
 		c.nameInbox(n.Inbox, n.Client)
 	}
 	t, ok := ParseAck([]byte(n.Subject))
@@ -209,13 +209,13 @@ func (c *Consumer) HandleNotice(n *core.ConsumerNotice) {
 	}
 	_, isPending := c.state.State().GetPending(d.seq)
 	switch n.Kind {
-	case core.NoticeReceived:
+	case notice.Received:
 		if isPending && t.Deliveries == c.countDeliveries(d.seq) && !n.IsForeign {
 			c.holders.setHolder(c.state.State(), d.seq, n.Client)
 		}
-	case core.NoticeDeliveryDropped:
+	case notice.DeliveryDropped:
 		c.evidence.ensureTroubles().deliveryDrop = d
-	case core.NoticeAckDropped:
+	case notice.AckDropped:
 		// While there is no leader, no acknowledgement has a way back.
 		isDueToElection := n.Reason == drops.NoInterest.String() && t.ConsumerSeq <= c.evidence.resumedDeliveries
 		if isDueToElection || c.cfg.AckPolicy == api.AckNone || d.seq > c.state.State().Delivered.Stream {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/store"
@@ -241,7 +241,7 @@ func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, showsClients bool) {
 	if c.cfg.Push() {
 		f.OtherGroups = slices.DeleteFunc(c.env.Account.ListQueueGroups(subj), func(name string) bool { return name == c.cfg.DeliverGroup })
 	}
-	if d := c.env.Account.FindDeniedSubscription(subj); d != nil {
+	if d := notice.FindDeniedSubscription(c.env.Account, subj); d != nil {
 		f.DeniedSubscription = &diagnosis.Drop{Rule: d.Rule}
 		if f.SubscriptionLimit, f.IsLeafnodeDenied = d.Limit, d.IsLeafnode; !d.IsLeafnode {
 			f.DeniedSubscription.Client = c.showClient(d.Client, showsClients)
@@ -262,7 +262,7 @@ func (c *Consumer) describeDrop(d *drop, showsClients bool) *diagnosis.Drop {
 	if showsClients {
 		out.Server, out.Rule = d.Server, d.Rule
 	}
-	if d.Kind == core.NoticePullDenied {
+	if d.Kind == notice.PullDenied {
 		out.Subject = d.Subject
 		return out
 	}
@@ -279,7 +279,7 @@ func (c *Consumer) describeDrop(d *drop, showsClients bool) *diagnosis.Drop {
 // addUnreported lists the causes that only the client's server sees, if the latest deliveries have passed one that does not tell. [I-1]
 func (c *Consumer) addUnreported(f *diagnosis.Facts) {
 	at := c.evidence.lastUnreported
-	if at == 0 || f.LastDelivery.Sub(clock.UnixTime(at)) > 2*core.UnreportedInterval {
+	if at == 0 || f.LastDelivery.Sub(clock.UnixTime(at)) > 2*notice.UnreportedInterval {
 		return
 	}
 	if f.Unchecked = append(f.Unchecked, api.CauseDeliveryLost); c.cfg.AckPolicy != api.AckNone {

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/diagnosis"
 	"github.com/midge-nats/midge/internal/disclosure"
+	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
@@ -203,7 +203,7 @@ func (s *Stream) ListNewestSubjects(lastSeq, n uint64, maxBytes int) (list []str
 }
 
 // EnqueueNotice passes a notice to the named consumer, if this server leads the stream. Any goroutine may call it.
-func (s *Stream) EnqueueNotice(consumer string, n *core.ConsumerNotice) {
+func (s *Stream) EnqueueNotice(consumer string, n *notice.Notice) {
 	s.Enqueue(func() {
 		if c := s.consumers[consumer]; c != nil {
 			c.HandleNotice(n)

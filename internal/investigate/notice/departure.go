@@ -1,4 +1,4 @@
-package core
+package notice
 
 // This file remembers why clients have gone, or cannot come back, for those who miss a consumer's client or a subscriber. [I-10]
 
@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -28,7 +29,7 @@ const (
 
 // Departure is the end of a client's connection, or the refusal of one. It is immutable.
 type Departure struct {
-	Client    *ClientIdentity
+	Client    *core.ClientIdentity
 	Why       drops.Closing
 	At        time.Time
 	IsRefusal bool
@@ -44,19 +45,20 @@ type clientFate struct {
 	ackSubjects []string // of one delivery from each consumer on another server
 }
 
-// Departure returns the end of the client's connection, or nil if it is open or was to another server. id may be nil.
-func (id *ClientIdentity) Departure() *Departure {
-	if id == nil || id.fate == nil {
+func fateOf(id *core.ClientIdentity) *clientFate { return ensure[clientFate](id.Evidence()) }
+
+// DepartureOf returns the end of the client's connection, or nil if it is open or was to another server. id may be nil.
+func DepartureOf(id *core.ClientIdentity) *Departure {
+	if id == nil || id.Evidence() == nil {
 		return nil
 	}
-	id.fate.mu.Lock()
-	defer id.fate.mu.Unlock()
-	return id.fate.departure
-}
-
-// IsNamesake reports whether the two have the same name and user, as the connections of one application do.
-func (id *ClientIdentity) IsNamesake(other *ClientIdentity) bool {
-	return id.Name == other.Name && id.User == other.User
+	f, _ := id.Evidence().Load().(*clientFate)
+	if f == nil {
+		return nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.departure
 }
 
 // addConsumer notes that the consumer with the given names, on another server, has delivered to the client.
@@ -69,34 +71,35 @@ func (f *clientFate) addConsumer(names []byte, ackSubject string) {
 	}
 }
 
-// recordDeparture is called when c has closed, and still has its subscriptions.
-func (c *Conn) recordDeparture() {
+// NoteDeparture implements core.Witness.
+func (Witness) NoteDeparture(c *core.Conn) {
 	acc := c.Account()
 	if acc == nil || !c.Kind().IsClient() {
 		return
 	}
 	subs := c.Subscriptions()
-	if len(subs) == 0 && c.identity.Load() == nil {
+	if len(subs) == 0 && !c.IsIdentified() {
 		return
 	}
-	d := &Departure{Client: c.identify(), Why: c.classifyClosing(), At: time.Now()}
+	d := &Departure{Client: c.Identify(), Why: classifyClosing(c), At: time.Now()}
 	for _, s := range subs {
 		// Inboxes and the subjects of the server are of no interest, and a leading wildcard is no sign that a subject was meant.
-		if len(d.subjects) < maxDepartedSubjects && len(s.subject) <= maxDepartedSubjectBytes && !s.closed.Load() &&
-			!strings.HasPrefix(s.subject, "_INBOX.") && strings.IndexAny(s.subject, "$*>") != 0 {
-			d.subjects = append(d.subjects, s.subject)
+		if len(d.subjects) < maxDepartedSubjects && len(s.Subject()) <= maxDepartedSubjectBytes && !s.IsClosed() &&
+			!strings.HasPrefix(s.Subject(), "_INBOX.") && strings.IndexAny(s.Subject(), "$*>") != 0 {
+			d.subjects = append(d.subjects, s.Subject())
 		}
 	}
-	if slices.Sort(d.subjects); len(d.subjects) > 0 || d.Why.IsByServer() {
-		acc.addDeparture(d)
+	slices.Sort(d.subjects)
+	if len(d.subjects) > 0 || d.Why.IsByServer() {
+		addDeparture(acc, d)
 	}
-	f := d.Client.fate
+	f := fateOf(d.Client)
 	f.mu.Lock()
 	ackSubjects := f.ackSubjects
 	f.departure, f.ackSubjects = d, nil
 	f.mu.Unlock()
 	for _, subj := range ackSubjects {
-		acc.sendNotice(&ConsumerNotice{Kind: NoticeDeparted, Subject: subj, Reason: string(d.Why), Client: d.Client, Server: d.Client.Server})
+		sendNotice(acc, &Notice{Kind: Departed, Subject: subj, Reason: string(d.Why), Client: d.Client, Server: d.Client.Server})
 	}
 }
 
@@ -120,7 +123,7 @@ var closings = map[protocol.CloseReason]drops.Closing{
 	protocol.AuthenticationExpired:         drops.ClosedUserExpired,
 }
 
-func (c *Conn) classifyClosing() drops.Closing {
+func classifyClosing(c *core.Conn) drops.Closing {
 	reason, _ := c.Closed()
 	if reason == protocol.AuthenticationExpired {
 		if expires := c.Grant().Expires; expires.IsZero() || time.Now().Before(expires) {
@@ -132,24 +135,29 @@ func (c *Conn) classifyClosing() drops.Closing {
 
 // RecordRefusal remembers that the client c was not let in. It must have proved that it is the named user of a, so that
 // strangers cannot put text into the account's explanations. [I-3]
-func (a *Account) RecordRefusal(c *Conn, user string, why drops.Closing) {
+func RecordRefusal(a *core.Account, c *core.Conn, user string, why drops.Closing) {
 	if c.Kind().IsClient() {
-		id := &ClientIdentity{Name: redact.Truncate(c.Name()), User: redact.Truncate(user), Server: c.broker.serverName()}
-		a.addDeparture(&Departure{Client: id, Why: why, At: time.Now(), IsRefusal: true})
+		id := &core.ClientIdentity{Name: redact.Truncate(c.Name()), User: redact.Truncate(user), Server: c.Broker().ServerName()}
+		addDeparture(a, &Departure{Client: id, Why: why, At: time.Now(), IsRefusal: true})
 	}
 }
 
-// forgetRefusal is called when c has been let in.
-func (a *Account) forgetRefusal(c *Conn) {
-	n := &a.notices
+// NoteAdmission implements core.Witness.
+func (Witness) NoteAdmission(c *core.Conn, isAdmitted bool) {
+	a := c.Account()
+	if !isAdmitted {
+		RecordRefusal(a, c, c.DescribeForDrop().User, drops.ClosedAccountFull)
+		return
+	}
+	n := stateOf(a)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.departures = slices.DeleteFunc(n.departures, func(d *Departure) bool { return d.IsRefusal && d.Client.IsNamesake(c.identify()) })
+	n.departures = slices.DeleteFunc(n.departures, func(d *Departure) bool { return d.IsRefusal && d.Client.IsNamesake(c.Identify()) })
 }
 
 // addDeparture adds d in the place of its like, so that a client that keeps trying does not push out the others.
-func (a *Account) addDeparture(d *Departure) {
-	n := &a.notices
+func addDeparture(a *core.Account, d *Departure) {
+	n := stateOf(a)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.departures = slices.DeleteFunc(n.departures, func(old *Departure) bool {
@@ -159,10 +167,10 @@ func (a *Account) addDeparture(d *Departure) {
 }
 
 // FindDeparture returns the latest departure or refusal of a client of this server that matches, or nil.
-func (a *Account) FindDeparture(matches func(*Departure) bool) *Departure {
-	a.notices.mu.Lock()
-	defer a.notices.mu.Unlock()
-	for _, d := range slices.Backward(a.notices.departures) {
+func FindDeparture(a *core.Account, matches func(*Departure) bool) *Departure {
+	stateOf(a).mu.Lock()
+	defer stateOf(a).mu.Unlock()
+	for _, d := range slices.Backward(stateOf(a).departures) {
 		if time.Since(d.At) < departureMemory && matches(d) {
 			return d
 		}
@@ -171,8 +179,8 @@ func (a *Account) FindDeparture(matches func(*Departure) bool) *Departure {
 }
 
 // FindRefusalAfter returns the latest refusal of a namesake of the client that has left with d, or nil.
-func (a *Account) FindRefusalAfter(d *Departure) *Departure {
-	return a.FindDeparture(func(r *Departure) bool { return r.IsRefusal && r.At.After(d.At) && r.Client.IsNamesake(d.Client) })
+func FindRefusalAfter(a *core.Account, d *Departure) *Departure {
+	return FindDeparture(a, func(r *Departure) bool { return r.IsRefusal && r.At.After(d.At) && r.Client.IsNamesake(d.Client) })
 }
 
 // HadSubscribed reports whether the client is known to have had a subscription that matches subj.

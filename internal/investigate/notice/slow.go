@@ -1,13 +1,13 @@
-package core
+package notice
 
-// This file tells consumers about their deliveries in the queue of a slow consumer; see notice.go.
+// This file tells consumers about their deliveries in the queue of a slow consumer.
 
 import (
 	"bytes"
 	"slices"
 	"strconv"
 
-	"github.com/midge-nats/midge/internal/base/bufpool"
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
@@ -17,29 +17,14 @@ const maxConsumersOfSlowClient = 64
 // unsentDelivery is a JetStream delivery in an outbound queue. sid is empty for a leafnode.
 type unsentDelivery struct{ names, ackSubject, sid string }
 
-// discardForSlowConsumerLocked is like Outbound.discardLocked, but first tells the consumers whose deliveries are in the queue.
-// Searching the queue afterwards spares each delivery the work of keeping track. unwritten is the block that was being
-// written, or nil. The outbound lock is released meanwhile.
-func (c *Conn) discardForSlowConsumerLocked(unwritten []byte) {
-	o := &c.outbound
-	o.flags |= outClosed
-	blocks := o.popAllBlocksLocked()
-	o.discardLocked()
-	o.mu.Unlock()
-	defer o.mu.Lock()
-	acc := c.Account()
-	hasOneAccount := acc != nil && isClientOrLeafnode(c.Kind()) // unlike routes and gateways
+// NoteUnsent implements core.Witness. Searching the queue afterwards spares each delivery the work of keeping track.
+func (Witness) NoteUnsent(c *core.Conn, blocks [][]byte) {
 	var unsent []unsentDelivery
-	for i, b := range append([][]byte{unwritten}, blocks...) {
-		if hasOneAccount {
-			unsent = appendUnsentDeliveries(unsent, b, c.Kind().IsLeafnode())
-		}
-		if i > 0 {
-			bufpool.Put(b)
-		}
+	for _, b := range blocks {
+		unsent = appendUnsentDeliveries(unsent, b, c.Kind().IsLeafnode())
 	}
-	if len(unsent) > 0 {
-		c.broker.Go("consumer notice", func() { c.noticeUnsentDeliveries(acc, unsent) }) // the caller may hold c.mu
+	if acc := c.Account(); len(unsent) > 0 {
+		c.Broker().Go("consumer notice", func() { noticeUnsentDeliveries(c, acc, unsent) }) // the caller may hold c's lock
 	}
 }
 
@@ -48,7 +33,7 @@ func (c *Conn) discardForSlowConsumerLocked(unwritten []byte) {
 func appendUnsentDeliveries(list []unsentDelivery, block []byte, isLeafnode bool) []unsentDelivery {
 	for len(block) > 0 && len(list) < maxConsumersOfSlowClient {
 		var line []byte
-		line, block, _ = bytes.Cut(block, []byte(crlf))
+		line, block, _ = bytes.Cut(block, []byte("\r\n"))
 		switch op, _, _ := bytes.Cut(line, []byte(" ")); string(op) {
 		case "MSG", "HMSG", "LMSG":
 		default:
@@ -67,10 +52,8 @@ func appendUnsentDeliveries(list []unsentDelivery, block []byte, isLeafnode bool
 			}
 			sid = nil
 		}
-		if reply = TrimGatewayPrefix(reply); indexDeliverSeparator(reply) >= 0 {
-			reply = reply[:indexDeliverSeparator(reply)]
-		}
-		names, _ := cutConsumerNames(NoticeDeliveryDropped, reply)
+		reply = core.TrimDeliverSubject(core.TrimGatewayPrefix(reply))
+		names, _ := cutConsumerNames(DeliveryDropped, reply)
 		if names != nil && !slices.ContainsFunc(list, func(d unsentDelivery) bool { return d.names == string(names) && d.sid == string(sid) }) {
 			list = append(list, unsentDelivery{string(names), string(reply), string(sid)})
 		}
@@ -79,18 +62,16 @@ func appendUnsentDeliveries(list []unsentDelivery, block []byte, isLeafnode bool
 }
 
 // noticeUnsentDeliveries sends a notice for each of the deliveries, unless c has merely listened to it.
-func (c *Conn) noticeUnsentDeliveries(acc *Account, unsent []unsentDelivery) {
+func noticeUnsentDeliveries(c *core.Conn, acc *core.Account, unsent []unsentDelivery) {
+	subs := c.Subscriptions()
 	for _, d := range unsent {
-		n := &ConsumerNotice{Kind: NoticeDeliveryDropped, Subject: d.ackSubject, Reason: drops.SlowConsumer.String(), Server: c.broker.serverName()}
+		n := &Notice{Kind: DeliveryDropped, Subject: d.ackSubject, Reason: drops.SlowConsumer.String(), Server: c.Broker().ServerName()}
 		if n.IsAtLink = c.Kind().IsLink(); !n.IsAtLink {
-			c.mu.Lock()
-			sub := c.subs[d.sid]
-			c.mu.Unlock()
-			if sub != nil && sub.isEavesdropper() {
+			if slices.ContainsFunc(subs, func(s *core.Subscription) bool { return s.SID() == d.sid && s.IsEavesdropper() }) {
 				continue
 			}
-			n.Client = c.identify()
+			n.Client = c.Identify()
 		}
-		acc.sendNotice(n)
+		sendNotice(acc, n)
 	}
 }

@@ -1,4 +1,4 @@
-package core
+package notice
 
 // This file records why a consumer's deliver subject or inbox may have no subscriber. [I-10]
 
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
@@ -20,7 +21,7 @@ const (
 // DeniedSubscription is a subscription that a client's permissions or its limit on subscriptions have refused, or the limit of a
 // leafnode connection. It is immutable.
 type DeniedSubscription struct {
-	Client *ClientIdentity
+	Client *core.ClientIdentity
 	Rule   string // its file and line or its JWT, or ""
 	// Limit is the number of subscriptions that the client may have, or 0 if its permissions have refused this one.
 	Limit int
@@ -33,21 +34,20 @@ type DeniedSubscription struct {
 	at      time.Time
 }
 
-// recordDeniedSubscription remembers that limit, or the permissions of g if it is 0, have kept c from subscribing to subj.
-func (c *Conn) recordDeniedSubscription(g *Grant, subj string, limit int) {
+// NoteDeniedSubscription implements core.Witness.
+func (Witness) NoteDeniedSubscription(c *core.Conn, subj string, limit int) {
+	g := c.Grant()
 	isLeafnode := c.Kind().IsLeafnode() && limit > 0
 	if !c.Kind().IsClient() && !isLeafnode {
 		return
 	}
-	if g.Account == nil || len(subj) > maxNoticeSubjectBytes || subj == ">" || (limit == 0 && strings.HasSuffix(subj, ">")) {
+	if g.Account == nil || len(subj) > core.MaxConsumerSubjectBytes || subj == ">" || (limit == 0 && strings.HasSuffix(subj, ">")) {
 		return
 	}
-	d := &DeniedSubscription{Client: c.identify(), Limit: limit, IsLeafnode: isLeafnode, subject: subj, at: time.Now()}
+	d := &DeniedSubscription{Client: c.Identify(), Limit: limit, IsLeafnode: isLeafnode, subject: subj, at: time.Now()}
 	switch {
 	case limit == 0:
-		if locate := c.broker.locateRule; locate != nil {
-			d.Rule = locate(g, subj, false)
-		}
+		d.Rule = c.Broker().LocateRule(g, subj, false)
 	case limit == g.Limits.Subscriptions:
 		d.LimitOwner = "user"
 	case limit == g.Account.Limits().Subscriptions:
@@ -55,7 +55,7 @@ func (c *Conn) recordDeniedSubscription(g *Grant, subj string, limit int) {
 	default:
 		d.LimitOwner = "server"
 	}
-	n := &g.Account.notices
+	n := stateOf(g.Account)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.denials = slices.DeleteFunc(n.denials, func(old *DeniedSubscription) bool { return old.subject == subj })
@@ -65,44 +65,23 @@ func (c *Conn) recordDeniedSubscription(g *Grant, subj string, limit int) {
 	n.denials = append(n.denials, d)
 }
 
-// RecordDeniedInterest remembers that limit has kept the leafnode connection c from subscribing to subj.
-func (c *Conn) RecordDeniedInterest(subj string, limit int) {
-	c.recordDeniedSubscription(c.Grant(), subj, limit)
-}
-
 // ForgetDeniedInterest is called when the leafnode connection c has subscribed to subj. Such a connection outlives its subscribers.
-func (c *Conn) ForgetDeniedInterest(subj string) {
-	n := &c.Account().notices
+func ForgetDeniedInterest(c *core.Conn, subj string) {
+	n := stateOf(c.Account())
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.denials = slices.DeleteFunc(n.denials, func(d *DeniedSubscription) bool { return d.Client.ConnID == c.id && d.subject == subj })
+	n.denials = slices.DeleteFunc(n.denials, func(d *DeniedSubscription) bool { return d.Client.ConnID == c.ID() && d.subject == subj })
 }
 
 // FindDeniedSubscription returns the latest subscription that this server has refused and that would match subj, or nil.
-func (a *Account) FindDeniedSubscription(subj string) *DeniedSubscription {
-	a.notices.mu.Lock()
-	denials := slices.Clone(a.notices.denials)
-	a.notices.mu.Unlock()
+func FindDeniedSubscription(a *core.Account, subj string) *DeniedSubscription {
+	stateOf(a).mu.Lock()
+	denials := slices.Clone(stateOf(a).denials)
+	stateOf(a).mu.Unlock()
 	for _, d := range slices.Backward(denials) {
 		if subject.Matches(subj, d.subject) && (time.Since(d.at) < deniedSubscriptionMemory || !a.HasLeft(d.Client)) {
 			return d
 		}
 	}
 	return nil
-}
-
-// DescribeHidingRule returns the rule of this server's leafnode connections that may hide the subscribers of subj, or "".
-func (a *Account) DescribeHidingRule(subj string) string {
-	return a.describeHidingRule([]byte(subj), nil)
-}
-
-// ListQueueGroups returns the sorted names of the queue groups that subscribe to exactly subj, other than those behind gateways.
-func (a *Account) ListQueueGroups(subj string) (names []string) {
-	for _, g := range a.subs.Match([]byte(subj)).Queues {
-		if slices.ContainsFunc(g.Members, func(s *Subscription) bool { return s.subject == subj }) {
-			names = append(names, g.Name)
-		}
-	}
-	slices.Sort(names)
-	return names
 }

@@ -1,0 +1,118 @@
+package core
+
+// This file tells the broker's Witness what happens to JetStream deliveries. It is on the hot path of those, and of drops. [I-10]
+
+import (
+	"strings"
+	"sync/atomic"
+
+	"github.com/midge-nats/midge/internal/base/bufpool"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/protocol"
+)
+
+// SetWitness sets the broker's Witness. Call it before the first connection is created.
+func (b *Broker) SetWitness(w Witness) { b.witness = w }
+
+// Evidence returns the place where the Witness keeps what it knows of the account.
+func (a *Account) Evidence() *atomic.Value { return &a.evidence }
+
+// ensureLinkWitness returns the publisher's LinkWitness, or nil if the broker has no Witness.
+func (p *Publisher) ensureLinkWitness() LinkWitness {
+	if p.linkWitness == nil && p.broker.witness != nil {
+		p.linkWitness = p.broker.witness.NewLinkWitness(p)
+	}
+	return p.linkWitness
+}
+
+// noteReceiver is called for each JetStream delivery m that is about to be queued for a client's subscription.
+func (p *Publisher) noteReceiver(sub *Subscription, m *Msg) {
+	if p.conn == nil {
+		if p.receiver == nil || len(sub.subject) >= len(p.receiver.subject) {
+			p.receiver = sub
+		}
+		return
+	}
+	if !m.From.IsLink() {
+		return
+	}
+	if w := p.ensureLinkWitness(); w != nil {
+		w.NoteReceiver(sub, m)
+	}
+}
+
+// noteLinkDelivery is called for each JetStream delivery m that is about to be sent over the link c.
+func (p *Publisher) noteLinkDelivery(c *Conn, m *Msg) {
+	if c.PeerTakesCalls() || m.intent.isAboutState() {
+		return
+	}
+	if w := p.ensureLinkWitness(); w != nil {
+		w.NoteUnreported(m)
+	}
+}
+
+// reportDrop tells the Witness that m is dropped. to is the connection that has refused m, or nil.
+func (p *Publisher) reportDrop(m *Msg, r drops.Reason, to *Conn) {
+	if w := p.broker.witness; w != nil && m.Account != nil && !m.intent.isAboutState() {
+		w.NoteDrop(p, m, r, to)
+	}
+}
+
+// reportIfOnlyOverheard tells the Witness if only listeners have received a client's acknowledgement m, which is therefore not
+// counted as dropped. subs are the plain subscriptions that match it.
+func (p *Publisher) reportIfOnlyOverheard(m *Msg, subs []*Subscription) {
+	for _, s := range subs {
+		switch c := s.conn; {
+		case c == nil: // the consumer, or an import
+			return
+		case s.viaImport != nil || !c.Kind().IsLink() || !strings.HasPrefix(s.subject, protocol.StreamPrefix):
+		case c.Kind().IsLeafnode() || strings.Count(s.subject, ".") >= ackSubjectDots: // routes announce no imports
+			return
+		}
+	}
+	if !m.IsTraceOnly() && !m.Account.HasGatewayInterest(m.Subject) {
+		p.reportDrop(m, drops.NoInterest, nil)
+	}
+}
+
+// discardForSlowConsumerLocked is like Outbound.discardLocked, but first shows the queue to the Witness. unwritten is the block
+// that was being written, or nil. The outbound lock is released meanwhile.
+func (c *Conn) discardForSlowConsumerLocked(unwritten []byte) {
+	o := &c.outbound
+	o.flags |= outClosed
+	blocks := o.popAllBlocksLocked()
+	o.discardLocked()
+	o.mu.Unlock()
+	defer o.mu.Lock()
+	// Routes and gateways have no single account.
+	if w := c.broker.witness; w != nil && c.Account() != nil && isClientOrLeafnode(c.Kind()) {
+		w.NoteUnsent(c, append([][]byte{unwritten}, blocks...))
+	}
+	for _, b := range blocks {
+		bufpool.Put(b)
+	}
+}
+
+// ReportDeniedSubscription tells the Witness that limit, or the permissions of c if it is 0, have kept c from subscribing to subj.
+func (c *Conn) ReportDeniedSubscription(subj string, limit int) {
+	if w := c.broker.witness; w != nil {
+		w.NoteDeniedSubscription(c, subj, limit)
+	}
+}
+
+// SendNotice sends an encoded notice about a consumer of a over the link c, as an envelope without a message.
+// It does nothing if the other server would not understand it, or the link is congested.
+func (c *Conn) SendNotice(a *Account, notice string) {
+	if !c.PeerTakesCalls() { // it may know envelopes, and would publish this one as a message
+		return
+	}
+	e := envelope{notice: notice}
+	line := protocol.LinkMsg{Account: a.nameBytes, Subject: bareEnvelopeSubject, Queues: [][]byte{e.appendName(nil)}, SizeText: []byte("0")}
+	c.outbound.mu.Lock()
+	isCongested := c.outbound.flags&outSlow != 0
+	c.outbound.mu.Unlock()
+	if !isCongested && c.unsendableReason(&line, 0) == "" {
+		c.queueEnvelope(a, &e)
+		c.flushQueued(true)
+	}
+}
