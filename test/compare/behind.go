@@ -78,7 +78,7 @@ func (c *command) findWorkloadsBehind(ctx context.Context, candidates []workload
 
 // addMissingRows adds a row for each workload in results that the page lacks.
 func (p *resultsPage) addMissingRows(results map[string]metricsByBinary) {
-	for _, w := range workloads {
+	for _, w := range plainWorkloads {
 		if results[w.name] == nil || p.has(w.name) {
 			continue
 		}

@@ -16,6 +16,9 @@ const midgePackage = "github.com/midge-nats/midge/cmd/midge"
 // midgePrefix begins the version of a midge binary.
 const midgePrefix = "midge "
 
+// beforeName is the name of the binary of -before.
+const beforeName = "before"
+
 // serverBinary is a server program to measure.
 type serverBinary struct {
 	name    string // chosen by the user
@@ -29,19 +32,42 @@ func (o *options) addBinary(arg string) error {
 	if !ok || name == "" || path == "" {
 		return errors.New("want NAME=PATH")
 	}
-	if name == limitName || name == mosquittoName || slices.ContainsFunc(o.binaries, func(b serverBinary) bool { return b.name == name }) {
+	isTaken := slices.ContainsFunc(o.binaries, func(b serverBinary) bool { return b.name == name })
+	if isTaken || name == limitName || name == mosquittoName || name == beforeName {
 		return fmt.Errorf("the name %q is taken", name)
 	}
+	b, err := findBinary(name, path)
+	o.binaries = append(o.binaries, b)
+	return err
+}
+
+// setBefore registers the earlier midge that the -before flag names.
+func (o *options) setBefore(path string) error {
+	b, err := findBinary(beforeName, path)
+	o.before = &b
+	return err
+}
+
+// addSource registers the directory that a -source flag names.
+func (o *options) addSource(arg string) error {
+	name, dir, ok := strings.Cut(arg, "=")
+	if !ok || name == "" || dir == "" {
+		return errors.New("want NAME=DIR")
+	}
+	o.sourceDirs[name] = dir
+	return nil
+}
+
+func findBinary(name, path string) (serverBinary, error) {
 	path, err := exec.LookPath(path)
 	if err != nil {
-		return err
+		return serverBinary{}, err
 	}
 	if path, err = filepath.Abs(path); err != nil {
-		return err
+		return serverBinary{}, err
 	}
 	version, err := queryVersion(path)
-	o.binaries = append(o.binaries, serverBinary{name, path, version})
-	return err
+	return serverBinary{name, path, version}, err
 }
 
 // queryVersion returns a program's name and version. midge's --version prints the compatible nats-server version, so

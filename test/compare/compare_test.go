@@ -42,7 +42,7 @@ func TestEveryWorkloadRuns(t *testing.T) {
 	// Clusters mostly wait for their first election, so more run at once than t.Parallel would allow.
 	var running errgroup.Group
 	running.SetLimit(4)
-	for _, w := range workloads {
+	for _, w := range plainWorkloads {
 		running.Go(func() error {
 			t.Run(w.name, func(t *testing.T) { checkWorkload(t, w, o.binaries[0]) })
 			return nil
@@ -151,8 +151,8 @@ func TestOnlyWholeRunRewritesPages(t *testing.T) {
 	if status, _, stderr := invoke(t, "-bin", "a="+harness.Binary(t), "-json", raw, "-resume"); status != 1 || !strings.Contains(stderr, "has 2 rounds") {
 		t.Errorf("resuming with other settings: status %d, stderr:\n%s", status, stderr)
 	}
-	old, _ := parsePage(samplePage)
-	p, err := readPage(page)
+	old, _ := parsePage(samplePage, mainTable)
+	p, err := readPage(page, mainTable)
 	if err != nil || len(p.rows) != len(old.rows) || p.before != old.before || p.after != old.after {
 		t.Fatalf("%v: the page has become:\n%s", err, read(page))
 	}
@@ -164,6 +164,39 @@ func TestOnlyWholeRunRewritesPages(t *testing.T) {
 	}
 	if want := strings.Replace(sampleReadme, "444", ratio, 1); read(readme) != want {
 		t.Errorf("the README is %q, want %q", read(readme), want)
+	}
+}
+
+func TestSerialAndPacedTablesAreWritten(t *testing.T) {
+	t.Parallel()
+	if runtime.GOOS != "linux" {
+		t.Skip("CPU time is measured only on Linux")
+	}
+	var text string
+	for table, workloads := range map[*table][]string{serialTable: {"serial-to-nobody"}, pacedTable: {"paced-js-async-1k", "paced-streams-200"}} {
+		p := resultsPage{table: table, caption: captionPrefix + "no day.\n"}
+		for _, name := range workloads {
+			p.rows = append(p.rows, pageRow{workload: name})
+		}
+		text += p.String()
+	}
+	page := filepath.Join(t.TempDir(), "page.md")
+	os.WriteFile(page, []byte(text), 0o600)
+	midge := harness.Binary(t)
+	status, _, stderr := invoke(t, "-bin", "a="+midge, "-bin", "b="+midge, "-source", "a=../..", "-source", "b=../..",
+		"-page", page, "-rounds", "1", "-scale", "0.0001", "-pace", "20ms")
+	parts, err := readTables(page)
+	if status != 0 || err != nil || len(parts) != 2 {
+		t.Fatalf("status %d, %v, stderr:\n%s", status, err, stderr)
+	}
+	// So short a run may have no sample, but it has CPU time.
+	if serial := parts[0]; serial.rows[0].figures[figureColumns-1] == "" || !strings.Contains(serial.caption, "GOMAXPROCS=8") {
+		t.Errorf("the page has become:\n%s", serial)
+	}
+	for _, row := range parts[1].rows {
+		if slices.Contains(row.figures[:], "") {
+			t.Errorf("%s: %q", row.workload, row.figures)
+		}
 	}
 }
 
@@ -202,6 +235,8 @@ func TestCommandLine(t *testing.T) {
 		{[]string{"-list", "route"}, 2, "unexpected argument"},
 		{[]string{"-resume"}, 2, "needs -json"},
 		{[]string{"-rounds", "0"}, 2, "at least 1"},
+		{[]string{"-pace", "0s"}, 2, "-pace must"},
+		{[]string{"-source", "."}, 2, "want NAME=DIR"},
 		{[]string{"-scale", "NaN"}, 2, "-scale must"},
 		{[]string{"-run", "("}, 2, "missing closing"},
 		{[]string{"-list", "-run", "nothing"}, 1, "no workload matches"},

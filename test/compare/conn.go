@@ -38,15 +38,15 @@ func newConn(socket net.Conn) *conn {
 	return c
 }
 
-// dial connects, and waits until the server has accepted the connection.
-func dial(addr string) (*conn, error) {
+// dial connects with a CONNECT line, and waits until the server has accepted the connection.
+func dial(addr, connect string) (*conn, error) {
 	socket, err := net.DialTimeout("tcp", addr, stallTimeout)
 	if err != nil {
 		return nil, err
 	}
 	c := newConn(socket)
 	if err = c.await("INFO "); err == nil {
-		err = c.send(connectLine)
+		err = c.send(connect)
 	}
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
@@ -58,7 +58,7 @@ func dial(addr string) (*conn, error) {
 // server may send an INFO after its first PONG, so dial makes a second round trip to keep those bytes out of the
 // measurement.
 func (e *benchEnv) dial(s *server, subject ...string) (*conn, error) {
-	c, err := dial(s.addr)
+	c, err := dial(s.addr, connectLine)
 	if err != nil {
 		return nil, err
 	}

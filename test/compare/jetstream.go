@@ -74,6 +74,22 @@ func (e *benchEnv) createStream(js jetstream.JetStream, config jetstream.StreamC
 	return s, retry(e.ctx, 5*time.Millisecond, func() error { return e.checkReplicas(s) })
 }
 
+// nameStream returns the name of one of many streams, which is also its subject.
+func nameStream(i int) string { return fmt.Sprint("S", i) }
+
+// createStreams creates n streams, named by nameStream.
+func (e *benchEnv) createStreams(n int) ([]jetstream.Stream, error) {
+	js, err := e.jetStream()
+	if err != nil {
+		return nil, err
+	}
+	streams := make([]jetstream.Stream, n)
+	return streams, repeat(n, func(i int) (err error) {
+		streams[i], err = e.createStream(js, jetstream.StreamConfig{Name: nameStream(i)})
+		return err
+	})
+}
+
 // checkReplicas returns an error unless a stream has a leader, and a current replica on each server.
 func (e *benchEnv) checkReplicas(s jetstream.Stream) error {
 	ctx, cancel := context.WithTimeout(e.ctx, 5*time.Second) // the request may go unanswered while there is no leader
@@ -119,11 +135,19 @@ func (e *benchEnv) dialPublisher() (*conn, error) { return e.dial(e.entryServer,
 // publishToStream publishes n messages to the stream, with a limited number of acknowledgements outstanding. Unless
 // latencies is nil, it stores there how long each acknowledgement took.
 func (c *conn) publishToStream(n, outstanding, size int, latencies []time.Duration) error {
-	data, sent := bytes.Repeat([]byte("x"), size), 0
+	data := bytes.Repeat([]byte("x"), size)
+	return c.publishWithAcks(n, outstanding, latencies, func(i int) {
+		fmt.Fprintf(&c.queued, "PUB "+streamPrefix+"%d "+ackInbox+" %d\r\n%s\r\n", i%streamSubjects, size, data)
+	})
+}
+
+// publishWithAcks is like publishToStream for any one stream. The function queue writes message i to c.queued.
+func (c *conn) publishWithAcks(n, outstanding int, latencies []time.Duration, queue func(i int)) error {
+	sent := 0
 	began, now := time.Now(), time.Duration(0)
 	for acked := range n {
 		for ; sent < min(n, acked+outstanding); sent++ {
-			fmt.Fprintf(&c.queued, "PUB "+streamPrefix+"%d "+ackInbox+" %d\r\n%s\r\n", sent%streamSubjects, size, data)
+			queue(sent)
 			if latencies != nil {
 				latencies[sent] = -now
 			}

@@ -80,10 +80,10 @@ func manyStreamsWorkload(most int) workloadFunc {
 	return withJetStream(func(e *benchEnv, js jetstream.JetStream, n int) (metricValues, error) {
 		names := make([]string, min(most, n))
 		for i := range names {
-			names[i] = fmt.Sprint("S", i)
-			if _, err := e.createStream(js, jetstream.StreamConfig{Name: names[i]}); err != nil {
-				return nil, err
-			}
+			names[i] = nameStream(i)
+		}
+		if _, err := e.createStreams(len(names)); err != nil {
+			return nil, err
 		}
 		each := n / len(names)
 		return e.measureOperations(len(names), each, func(stream, _ int) error {

@@ -121,7 +121,7 @@ func (s *server) checkListening() error {
 	if s.addr == "" { // Mosquitto
 		c, err = net.DialTimeout("tcp", s.mqttAddr, stallTimeout)
 	} else {
-		c, err = dial(s.addr)
+		c, err = dial(s.addr, connectLine)
 	}
 	if err != nil {
 		return err

@@ -8,13 +8,10 @@ import (
 	"strings"
 )
 
-// These markers enclose the part of the results page that the program rewrites: a table, and a caption that describes the run.
+// Markers enclose each part of the results page that the program rewrites: a table, and a caption that describes the run.
 // The existing rows determine which workloads are shown, in which order and under which titles. To add a workload, write a
 // row with its name and empty cells.
 const (
-	beginMarker = "<!-- begin: make bench-compare -->\n"
-	endMarker   = "<!-- end: make bench-compare -->\n"
-
 	tableHeader = "| | workload | midge | `nats-server` | ratio | CPU ratio | limit | share of limit | nats.go CPU " +
 		"| midge p50 / p99 | `nats-server` p50 / p99 |\n" + headerRule
 	// The rows of MQTT workloads form a second table, which has as many columns.
@@ -54,8 +51,9 @@ var headlines = []headline{
 // quotedRatio matches a ratio that another page quotes from the table, such as "<!-- ratio req-1 -->1.6".
 var quotedRatio = regexp.MustCompile(`(<!-- ratio (\S+) -->)(?:\d+(?:\.\d+)?)?`)
 
-// resultsPage is a Markdown file with a table of results.
+// resultsPage is a Markdown file with one of its tables of results.
 type resultsPage struct {
+	table         *table
 	before, after string // the text around the markers
 	rows          []pageRow
 	caption       string // whole lines, starting with captionPrefix
@@ -69,12 +67,34 @@ type pageRow struct {
 
 func (r *pageRow) isMQTT() bool { return strings.HasPrefix(r.workload, mqttPrefix) }
 
-func readPage(file string) (*resultsPage, error) {
+// readTables returns the page once for each table that it has, which must be at least one.
+func readTables(file string) (parts []*resultsPage, err error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
-	p, err := parsePage(string(text))
+	present := slices.DeleteFunc(slices.Clone(tables), func(t *table) bool {
+		return !strings.Contains(string(text), t.beginMarker()) && !strings.Contains(string(text), t.endMarker())
+	})
+	if len(present) == 0 {
+		present = []*table{mainTable} // for the error
+	}
+	for _, t := range present {
+		p, err := readPage(file, t)
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, p)
+	}
+	return parts, nil
+}
+
+func readPage(file string, t *table) (*resultsPage, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	p, err := parsePage(string(text), t)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
@@ -82,22 +102,22 @@ func readPage(file string) (*resultsPage, error) {
 }
 
 // parsePage parses a results page. It rejects unknown text between the markers, because a rewrite would lose it.
-func parsePage(text string) (*resultsPage, error) {
-	before, rest, _ := strings.Cut(text, beginMarker)
-	generated, after, ok := strings.Cut(rest, endMarker)
+func parsePage(text string, t *table) (*resultsPage, error) {
+	before, rest, _ := strings.Cut(text, t.beginMarker())
+	generated, after, ok := strings.Cut(rest, t.endMarker())
 	if !ok {
-		return nil, fmt.Errorf("want a line %s, and later %s", strings.TrimSpace(beginMarker), strings.TrimSpace(endMarker))
+		return nil, fmt.Errorf("want a line %s, and later %s", strings.TrimSpace(t.beginMarker()), strings.TrimSpace(t.endMarker()))
 	}
 	table, caption, _ := strings.Cut(generated, "\n"+captionPrefix)
 	caption, remainder, _ := strings.Cut(caption, "\n\n")
-	rows, err := splitRows(strings.NewReplacer(tableHeader, "", mqttTableHeader, "").Replace(table) + remainder)
+	rows, err := splitRows(strings.NewReplacer(t.header, "", mqttTableHeader, "").Replace(table) + remainder)
 	if err != nil {
 		return nil, err
 	}
-	p := &resultsPage{before: before, after: after, caption: captionPrefix + caption + "\n"}
+	p := &resultsPage{table: t, before: before, after: after, caption: captionPrefix + caption + "\n"}
 	for _, cells := range rows {
 		row := pageRow{cells[0], strings.Trim(cells[1], "`"), [figureColumns]string(cells[2:])}
-		if row.workload != "" && !slices.ContainsFunc(workloads, func(w workload) bool { return w.name == row.workload }) {
+		if _, ok := findWorkload(row.workload); row.workload != "" && !ok {
 			return nil, fmt.Errorf("there is no workload %q", row.workload)
 		}
 		p.rows = append(p.rows, row)
@@ -234,7 +254,8 @@ func (p *resultsPage) String() string {
 		}
 		writeRow(to, append([]string{r.title, r.workload}, r.figures[:]...)...)
 	}
-	return p.before + beginMarker + "\n" + tableHeader + table.String() + mqttTable.String() + "\n" + p.caption + "\n" + endMarker + p.after
+	return p.before + p.table.beginMarker() + "\n" + p.table.header + table.String() + mqttTable.String() + "\n" +
+		p.caption + "\n" + p.table.endMarker() + p.after
 }
 
 func writeRow(b *strings.Builder, cells ...string) {

@@ -55,6 +55,22 @@ func TestMQTTRowShowsThreeServers(t *testing.T) {
 	}
 }
 
+func TestSerialRowShowsMedianBottlenecks(t *testing.T) {
+	r := metricsByBinary{
+		beforeName: {{"lock a.mu-%": 45, serialShare: 45, serialTime: 9, serverCPU: 20}},
+		"a": {
+			{"lock a.mu-%": 15, "goroutine a.run-%": 9, "lock rare.mu-%": 30, serialTime: 3, serverCPU: 20, rateOn8: 5, rateOn32: 6},
+			{"lock a.mu-%": 16, "goroutine a.run-%": 10, serialTime: 3, serverCPU: 20, rateOn8: 5, rateOn32: 6},
+			{"lock a.mu-%": 17, "goroutine a.run-%": 11, serialTime: 3, serverCPU: 20, rateOn8: 5, rateOn32: 6},
+		},
+		"b": {{rateOn8: 1, rateOn32: 4}},
+	}
+	want := markdown("45% lock 'a.mu'|9 / 20|16% lock 'a.mu'|3 / 20|10% goroutine 'a.run'|5/s|6/s|1/s|4/s")
+	if got := formatSerialRow(r, pageRow{}, "a", "b"); strings.Join(got[:], "|") != want {
+		t.Errorf("got %q, want %s", got, want)
+	}
+}
+
 func TestWorkloadsBehindGetRows(t *testing.T) {
 	rounds := map[string]int{}
 	fake := func(name string, own metricValues) workload {
@@ -83,7 +99,7 @@ func TestWorkloadsBehindGetRows(t *testing.T) {
 }
 
 func TestReadmeQuotesTheTable(t *testing.T) {
-	p, err := readPage(performancePage)
+	p, err := readPage(performancePage, mainTable)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,13 +119,13 @@ func TestReadmeQuotesTheTable(t *testing.T) {
 
 func TestBrokenPageIsRefused(t *testing.T) {
 	for _, c := range []struct{ old, new, says string }{
-		{beginMarker, "", "want a line"},
-		{endMarker, "", "want a line"},
-		{endMarker, "A remark.\n" + endMarker, "not a row"},
+		{mainTable.beginMarker(), "", "want a line"},
+		{mainTable.endMarker(), "", "want a line"},
+		{mainTable.endMarker(), "A remark.\n" + mainTable.endMarker(), "not a row"},
 		{"| 444 |", "|", "not a row"},
 		{"kv-put", "kv-putt", "no workload"},
 	} {
-		if _, err := parsePage(strings.Replace(samplePage, c.old, c.new, 1)); err == nil || !strings.Contains(err.Error(), c.says) {
+		if _, err := parsePage(strings.Replace(samplePage, c.old, c.new, 1), mainTable); err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("with %q for %q: %v, want %q", c.new, c.old, err, c.says)
 		}
 	}
@@ -121,12 +137,14 @@ func TestPerformancePage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := parsePage(string(text))
+	parts, err := readTables(performancePage)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p.String() != string(text) {
-		t.Errorf("a run would write the same figures as:\n%s", p)
+	for _, p := range parts {
+		if p.String() != string(text) {
+			t.Errorf("a run would write the same figures as:\n%s", p)
+		}
 	}
 	commands := regexp.MustCompile(`(?:RUN=|-run )'([^']+)'`).FindAllStringSubmatch(string(text), -1)
 	if len(commands) == 0 {

@@ -22,7 +22,19 @@ type workloadFunc func(e *benchEnv, n int) (metricValues, error)
 // payload is the default message payload.
 var payload = bytes.Repeat([]byte("x"), 128)
 
-var workloads = append([]workload{
+// workloads are all that can be run.
+var workloads = slices.Concat(plainWorkloads, deriveSerialWorkloads(parallelWorkloads), derivePacedWorkloads(plainWorkloads))
+
+func findWorkload(name string) (workload, bool) {
+	i := slices.IndexFunc(workloads, func(w workload) bool { return w.name == name })
+	if i < 0 {
+		return workload{}, false
+	}
+	return workloads[i], true
+}
+
+// plainWorkloads are those that are not derived from another.
+var plainWorkloads = append([]workload{
 	{"startup", "exec to first PONG, and memory at that moment", 1, oneServer, measureStartup},
 	{"rest", "memory after a second without load", 1000, oneServer, measureMemoryAtRest},
 	{"js-rest", "as rest with a stream of 1,000 messages", 1000, oneJetStreamServer(syncDefault), measureMemoryWithStream},
@@ -112,4 +124,4 @@ var workloads = append([]workload{
 	{"kv-overwrite", "overwrite random keys of a bucket with a million keys", 1_000_000, oneJetStreamServer(syncPeriodically), withGrownBucket(measureKeyOverwrites)},
 	{"object-mb", "put and get objects of 8 MB; the count is megabytes", 800, oneJetStreamServer(syncPeriodically), withJetStream(measureObjectPutGet)},
 	{"object-mb-r3", "as object-mb with three replicas", 64, jetStreamCluster(syncPeriodically), withJetStream(measureObjectPutGet)},
-}, slices.Concat(dropWorkloads, responseWorkloads, outageWorkloads, mqttWorkloads)...)
+}, slices.Concat(dropWorkloads, responseWorkloads, outageWorkloads, mqttWorkloads, parallelWorkloads)...)

@@ -168,6 +168,7 @@ var graph = []layer{
 		mayImport: join(helpers, "server", "conf", "internal/sandbox", "internal/testbroker/assets", "jetstream/api", "jetstream/vfs", xsync),
 	},
 	{packages: []string{"test/conformance"}, mayImport: []string{"test/harness", compress, nkeys}},
+	{packages: []string{"test/compare/bottleneck"}, mayImport: []string{xsys}},
 	{packages: []string{"test/..."}, mayImport: []string{"...", natsgo}, neverImport: []string{module + "/cmd"}},
 
 	// Layer 6: the command, which wires everything together.
