@@ -93,8 +93,8 @@ func (e *Engine) startCluster() error {
 		return err
 	}
 	ce.node, err = cluster.Open(cluster.Options{
-		Publisher: e.broker.NewPublisher(core.KindJetStream),
-		Server:    e.opts.ServerName, System: e.system.Name(), ClusterSize: e.opts.ClusterSize, CountServers: e.opts.CountServers, Log: e.log, Place: ce.localPlacementInfo,
+		Broker: e.broker,
+		Server: e.opts.ServerName, System: e.system.Name(), ClusterSize: e.opts.ClusterSize, CountServers: e.opts.CountServers, Log: e.log, Place: ce.localPlacementInfo,
 		Store:       file.Options{FS: e.opts.FS, Dir: dir, Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.isFull},
 		Unsynced:    !e.opts.SyncAlways,
 		Send:        ce.rpc.SendRaftMessage,

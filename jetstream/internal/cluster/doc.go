@@ -5,6 +5,8 @@
 //	node.go        opens and closes the node, and proposes changes to the meta group
 //	driver.go      runs the groups: gives them a clock, a disk and a network
 //	wire.go        the messages that carry the groups' frames, and flow control
+//	outbox.go      the messages that wait for the end of a round of work
+//	helpers.go     the goroutines that run many streams after a round of work
 //	peer.go        the announcement that each server sends about itself, each second
 //	bootstrap.go   which server bootstraps the meta group, and when a server leaves a meta group
 //	maintain.go    the periodic work on the meta group

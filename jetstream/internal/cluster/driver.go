@@ -40,16 +40,15 @@ var errStopped = errors.New("the Raft groups of this server have stopped")
 type raftDriverOptions struct {
 	server  string
 	journal *journal.Journal
-	// publisher is used when the journal's goroutine runs the state machines itself, after a write.
-	publisher *core.Publisher
+	broker  *core.Broker
 	// boot identifies the current boot of the operating system, or is 0 if that is unknown.
 	boot uint64
 	// unsynced allows entries to be acknowledged before they are synced.
 	unsynced bool
 	// join returns the state machine for a group that has added this server, or nil to refuse to join.
 	join func(group string) raft.StateMachine
-	// send sends a message to another server without blocking. It must not retain the slice.
-	send func(server string, message []byte)
+	// send is Options.Send.
+	send func(p *core.Publisher, server string, message []byte)
 	// onServerSilent is called when nothing has arrived from another server for a while. It may be nil.
 	onServerSilent func(server string)
 	// onUnannouncedServer is called on the groups' goroutine for the first Raft message of a server that has not announced itself.
@@ -66,23 +65,32 @@ type raftDriverOptions struct {
 // work for the groups runs them itself, unless another goroutine is already running them. This is faster than a
 // handoff: waking a goroutine takes longer than the work, and a replicated publish would wait for ten such wake-ups.
 // "The groups' goroutine" therefore means whichever goroutine holds runMu.
+//
+// All streams share runMu, so the time under it limits how many processors a server can use. Frames are decoded before it is
+// taken, and sockets and the journal are written after it has been released.
 type raftDriver struct {
 	opt   raftDriverOptions
 	runID uint64 // random ID of this run of the server
 	host  *raft.Host
 
 	events       *queue.Queue[func()]
-	writes       chan *raft.Batch // passes a batch to the journal's goroutine; only one is in flight
+	writes       chan *raft.Batch           // passes a batch to the journal's goroutine; only one is in flight
+	syncs        chan struct{}              // asks syncJournal for a sync
+	helperJobs   chan []core.DeferredWorker // unbuffered; see helpers.go
+	inlineWrites sync.WaitGroup             // counts the batch that another goroutine than the journal's is writing
 	ticker       *time.Ticker
 	stop         chan struct{}
 	workers      group.Group
 	stalledSince atomic.Pointer[time.Time] // when the journal began to wait for disk space; nil if it is not waiting
 	ticksPaused  atomic.Bool               // see Node.PauseTicks
 
+	// sendMu is held while an outbox is drained. It is taken before runMu is released, which keeps the frames in order.
+	sendMu sync.Mutex
+
 	runMu sync.Mutex // held by the goroutine that runs the groups; guards all below
 
 	flows          map[string]*flowControl // flow control state, by server name
-	message        []byte                  // reusable buffer for the next outgoing message
+	outbox         *outbox                 // nil if there is nothing to send
 	batch          []func()                // reusable buffer for the events taken from the queue
 	toWake         []core.DeferredWorker   // state machines to wake when the current round of work ends
 	ticksPerWakeup int                     // the number of Raft ticks to run each time the ticker fires
@@ -94,11 +102,12 @@ func newRaftDriver(opt raftDriverOptions) (*raftDriver, error) {
 	d := &raftDriver{
 		opt: opt, runID: rand.Uint64(), events: queue.New[func()](math.MaxInt), writes: make(chan *raft.Batch, 1),
 		stop: make(chan struct{}), flows: make(map[string]*flowControl), ticker: time.NewTicker(raft.TickInterval), ticksPerWakeup: 1,
+		syncs: make(chan struct{}, 1), helperJobs: make(chan []core.DeferredWorker),
 	}
 	var err error
 	d.host, err = raft.Open(raft.Options{
 		Server: opt.server, Journal: opt.journal, Transport: d, Join: opt.join, Boot: opt.boot, Unsynced: opt.unsynced,
-		OnServerSilent: opt.onServerSilent,
+		OnServerSilent: opt.onServerSilent, StartSync: d.startSync,
 	})
 	return d, err
 }
@@ -107,6 +116,33 @@ func (d *raftDriver) start() {
 	d.workers.Go("groups", d.loop)
 	d.workers.Go("groups' journal", d.writeBatches)
 	d.workers.Go("groups' maintenance", d.maintainJournal)
+	if d.opt.unsynced {
+		d.workers.Go("groups' sync", d.syncJournal)
+	}
+	for range countHelpers() {
+		d.workers.Go("groups' helper", d.runHelper)
+	}
+}
+
+// startSync is raft.Options.StartSync.
+func (d *raftDriver) startSync() {
+	select {
+	case d.syncs <- struct{}{}:
+	default:
+	}
+}
+
+// syncJournal syncs the journal after each call of startSync, until the driver stops.
+func (d *raftDriver) syncJournal() {
+	for {
+		select {
+		case <-d.stop:
+			return
+		case <-d.syncs:
+			// After a full disk the host asks again. Any other error fails the next write, which reports it.
+			_ = d.opt.journal.Sync()
+		}
+	}
 }
 
 // maintainJournal frees the disk space of compacted log entries and removes erased ones, until the driver stops.
@@ -138,22 +174,22 @@ func (d *raftDriver) close() {
 	d.stopped = true
 	close(d.writes)
 	d.runMu.Unlock()
+	d.inlineWrites.Wait()
 	d.workers.Wait()
 }
 
 // Send implements raft.Transport.
 func (d *raftDriver) Send(server string, frame []byte) {
 	flow := d.flowControlFor(server)
-	if flow.admission == admissionRefused {
+	if flow.admission == admissionRefused || !flow.hasRoomFor(frame) {
 		return
 	}
-	m := flow.wrapFrame(d.message[:0], d.opt.server, d.runID, frame)
-	if m == nil {
-		return
+	if d.outbox == nil {
+		d.outbox = idleOutboxes.Get().(*outbox)
 	}
-	if d.opt.send(server, m); cap(m) <= raft.MaxReusedFrameBytes {
-		d.message = m
-	}
+	o := d.outbox
+	o.text = flow.wrapFrame(o.text, d.opt.server, d.runID, frame)
+	o.messages = append(o.messages, outboxMessage{server: server, end: len(o.text)})
 }
 
 // SendBulk implements raft.Pacer.
@@ -192,13 +228,14 @@ func (d *raftDriver) receive(message []byte, deferProcessing bool) error {
 	if deferProcessing && len(frame) <= maxInlineFrameBytes {
 		add = d.events.PushWithoutSignal
 	}
+	decoded := raft.DecodeFrame(frame)
 	add(func() {
 		flow := d.flowControlFor(h.server)
 		flow.applyHeader(&h, d.runID)
 		if !d.checkAdmission(flow) {
 			return
 		}
-		if err := d.host.Receive(h.server, frame); err != nil {
+		if err := d.host.ReceiveDecoded(h.server, decoded); err != nil {
 			d.opt.logf("JetStream cluster: %v", err)
 		}
 	})
@@ -307,18 +344,34 @@ func (d *raftDriver) runEvents() {
 func (d *raftDriver) processAndUnlock(p *core.Publisher) {
 	b := d.processReadyGroups()
 	for n := 0; n < maxInlineWrites && b != nil && b.CanWriteInline(); n++ {
-		err := b.Write()
-		if errors.Is(err, store.ErrFull) {
+		if !d.writeInline(p, b) {
 			// The disk is full. Leave the batch to the journal's goroutine, which can afford to wait for space.
 			break
 		}
-		d.host.FinishWrite(b, err)
+		if d.stopped {
+			d.unlockAndWakeWorkers(p)
+			return
+		}
 		b = d.processReadyGroups()
 	}
 	if b != nil {
 		d.writes <- b
 	}
 	d.unlockAndWakeWorkers(p)
+}
+
+// writeInline writes a batch on the calling goroutine, and releases runMu meanwhile. It reports whether the batch is finished.
+func (d *raftDriver) writeInline(p *core.Publisher, b *raft.Batch) bool {
+	d.inlineWrites.Add(1)
+	defer d.inlineWrites.Done()
+	d.unlockAndWakeWorkers(p)
+	err := b.Write()
+	d.runMu.Lock()
+	if errors.Is(err, store.ErrFull) && !d.stopped {
+		return false
+	}
+	d.host.FinishWrite(b, err)
+	return true
 }
 
 // processReadyGroups runs the queued events and the groups' pending work. It returns the next batch to write, or nil if
@@ -334,22 +387,35 @@ func (d *raftDriver) processReadyGroups() *raft.Batch {
 }
 
 // unlockAndWakeWorkers releases runMu, and wakes the state machines that were passed to scheduleWake. If p is not nil, they run
-// as deferred work in p.EndBatch. Otherwise they run on their own goroutines.
+// as deferred work in p.EndBatch, or on helpers. Otherwise they run on their own goroutines.
 func (d *raftDriver) unlockAndWakeWorkers(p *core.Publisher) {
-	for _, w := range d.unlockAndGetWorkersToWake() {
+	workers := d.unlockAndSend()
+	if p != nil {
+		workers = d.passToHelpers(workers)
+	}
+	for _, w := range workers {
 		if p == nil || !p.DeferWork(w) {
 			w.Notify()
 		}
 	}
 }
 
-// unlockAndGetWorkersToWake releases runMu, and returns the state machines that the caller must wake.
-func (d *raftDriver) unlockAndGetWorkersToWake() []core.DeferredWorker {
-	toWake := d.toWake
-	d.toWake = nil
+// unlockAndSend releases runMu and sends the outbox. It returns the state machines that the caller must wake.
+func (d *raftDriver) unlockAndSend() []core.DeferredWorker {
+	toWake, outbox := d.toWake, d.outbox
+	d.toWake, d.outbox = nil, nil
+	if outbox != nil {
+		d.sendMu.Lock()
+	}
 	d.runMu.Unlock()
 	// Wake the goroutine in raftDriver.loop, in case events were queued while runMu was held.
 	d.events.Signal()
+	if outbox != nil {
+		p := d.opt.broker.BorrowPublisher()
+		outbox.drain(p, d.opt.send)
+		d.sendMu.Unlock()
+		d.opt.broker.ReturnPublisher(p) // writes to the sockets
+	}
 	return toWake
 }
 
@@ -375,8 +441,8 @@ func (d *raftDriver) writeBatches() {
 			if b = d.processReadyGroups(); b != nil {
 				// This goroutine has another batch to write, so it has no time to run the state machines itself.
 				d.unlockAndWakeWorkers(nil)
-			} else if streams := d.unlockAndGetWorkersToWake(); len(streams) > 0 {
-				d.opt.publisher.RunWorkers(streams)
+			} else if streams := d.passToHelpers(d.unlockAndSend()); len(streams) > 0 {
+				d.runWorkers(streams)
 			}
 		}
 	}

@@ -24,8 +24,8 @@ import (
 
 // Options configure a Node. Fields are required unless their comment says otherwise.
 type Options struct {
-	// Publisher is an internal publisher for the node's exclusive use.
-	Publisher *core.Publisher
+	// Broker provides publishers and goroutines.
+	Broker *core.Broker
 	// Server is the name of this server, System the name of the system account.
 	Server, System string
 	// ClusterSize is how many JetStream servers the system should have. If it is 0, the node calls CountServers
@@ -39,9 +39,9 @@ type Options struct {
 	Unsynced bool
 	// Place returns this server's resources and tags. Other servers use them to decide whether to place streams here.
 	Place func() PlacementInfo
-	// Send delivers a message to Node.Receive on the named server, and must not retain the slice. Broadcast delivers
-	// a message to Node.HandleAnnouncement on all other servers. Neither may block.
-	Send      func(server string, message []byte)
+	// Send delivers a message to Node.Receive on the named server, as part of the batch of p, and must not retain the slice.
+	// Broadcast delivers a message to Node.HandleAnnouncement on all other servers. Neither may block.
+	Send      func(p *core.Publisher, server string, message []byte)
 	Broadcast func(message []byte)
 	// OnCommitted is called for each stream that was added, changed or deleted. It runs on the groups'
 	// goroutine and must not block.
@@ -289,8 +289,8 @@ func (node *Node) openJournal() error {
 		}
 		node.journal = j
 		node.driver, err = newRaftDriver(raftDriverOptions{
-			publisher: node.opt.Publisher,
-			server:    node.opt.Server, journal: j, boot: o.FS.Boot(), unsynced: node.opt.Unsynced,
+			broker: node.opt.Broker,
+			server: node.opt.Server, journal: j, boot: o.FS.Boot(), unsynced: node.opt.Unsynced,
 			join: node.joinGroup, send: node.opt.Send, tick: node.tick, afterWork: node.publishState, logf: node.opt.Log.Warnf,
 			onServerSilent: node.opt.OnServerSilent, onUnannouncedServer: node.announceSelf,
 		})

@@ -12,6 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/internal/raft"
@@ -102,9 +104,10 @@ func (n *network) start(names ...string) {
 		heard := make(map[meta.Key]string)
 		n.committed[name] = heard
 		node, err := Open(Options{
+			Broker: core.New(new(group.Group), n.logs[name]),
 			Server: name, ClusterSize: n.clusterSize, Store: file.Options{FS: n.disks[name], Dir: "cluster"}, Log: n.logs[name],
 			Place: func() PlacementInfo { return PlacementInfo{Cluster: "C"} },
-			Send: func(server string, m []byte) {
+			Send: func(_ *core.Publisher, server string, m []byte) {
 				n.framesSent.Add(1)
 				m = slices.Clone(m)
 				n.eachReachable(name, func(to string, node *Node) {

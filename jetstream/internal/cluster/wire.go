@@ -40,14 +40,14 @@ type flowControl struct {
 	admission admission // from the other server's latest announcement
 }
 
+// hasRoomFor reports whether few enough bytes are in flight to send a frame.
+func (w *flowControl) hasRoomFor(frame []byte) bool {
+	return len(frame) <= smallFrameBytes || w.sentBytes-w.ackedBytes <= maxUnackedBytes
+}
+
 // wrapFrame appends to b a message for the other server, consisting of a header and the given frame of Raft messages.
-// It returns nil if too many bytes are in flight.
 func (w *flowControl) wrapFrame(b []byte, server string, run uint64, frame []byte) []byte {
-	size := uint64(len(frame))
-	if size > smallFrameBytes && w.sentBytes-w.ackedBytes > maxUnackedBytes {
-		return nil
-	}
-	w.sentBytes += size
+	w.sentBytes += uint64(len(frame))
 	b = slices.Grow(b, messageHeaderBytes+len(server)+len(frame))
 	b = append(append(b, messageVersion, byte(len(server))), server...)
 	for _, x := range [...]uint64{run, w.sentBytes, w.peerRunID, w.receivedBytes} {

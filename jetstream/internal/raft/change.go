@@ -41,6 +41,10 @@ func (g *Group) isAddingMembers() bool {
 // advanceMembership proposes the next membership change that is needed to reach the set of servers passed to
 // SetDesiredServers.
 func (g *Group) advanceMembership() {
+	g.isMembershipDue = g.reservedIndex != 0
+	if g.isMembershipDue {
+		return
+	}
 	if len(g.desiredServers) == 0 || g.members.isJoint() || g.applied < g.proposedChangeIndex || g.successor != 0 || !g.votersHaveLastConfChange() {
 		return
 	}
@@ -294,7 +298,7 @@ func (g *Group) TransferLeadership(server string) error {
 // transferLeadershipIfIdle carries out a pending leadership transfer, provided that all proposals are committed and all
 // read index requests from before TransferLeadership are confirmed.
 func (g *Group) transferLeadershipIfIdle() {
-	if g.successor != 0 && g.leads && len(g.uncommittedSizes) == 0 && g.lastReadConfirmed >= g.lastReadBeforeTransfer {
+	if g.successor != 0 && g.leads && g.reservedIndex == 0 && len(g.uncommittedSizes) == 0 && g.lastReadConfirmed >= g.lastReadBeforeTransfer {
 		g.callRaftRecoveringPanic(func() error {
 			g.node.TransferLeader(g.successor)
 			return nil

@@ -33,26 +33,74 @@ var (
 // nothing if encode returns nil. The state machine must have applied the entry by the time encode returns. Later the
 // group calls StateMachine.Committed when the entry is committed, or StateMachine.Follow if leadership is lost first.
 func (g *Group) Propose(encode func(index uint64) []byte) error {
+	if err := g.prepareProposal(); err != nil {
+		return err
+	}
+	index := g.lastIndex + 1
+	return g.appendProposal(index, encode(index))
+}
+
+// ReserveIndex begins a proposal whose entry is encoded while others use the host. It returns the index of the entry, which
+// the caller must pass to ProposeReserved before it proposes anything else. During a membership change it returns 0, because
+// etcd/raft then appends entries of its own; the caller must use Propose instead.
+func (g *Group) ReserveIndex() (index uint64, err error) {
+	if err := g.prepareProposal(); err != nil {
+		return 0, err
+	}
+	if g.applied >= g.proposedChangeIndex && !g.members.isJoint() {
+		g.reservedIndex = g.lastIndex + 1
+	}
+	return g.reservedIndex, nil
+}
+
+// ProposeReserved appends the entry for which ReserveIndex has returned index, or nothing if data is nil. It fails only if
+// this member has stopped leading meanwhile.
+func (g *Group) ProposeReserved(index uint64, data []byte) error {
+	g.processReady()
+	if !g.leads || g.reservedIndex != index {
+		return ErrNotLeader
+	}
+	g.reservedIndex = 0
+	g.unquiesce()
+	if err := g.appendProposal(index, data); err != nil {
+		return err
+	}
+	// Catch up on what has waited for the reservation.
+	if g.leads && g.isMembershipDue {
+		g.advanceMembership()
+	}
+	if g.successor != 0 {
+		g.transferLeadershipIfIdle()
+		g.queueForProcessing()
+	}
+	return nil
+}
+
+// prepareProposal returns an error if the group accepts no proposal now.
+func (g *Group) prepareProposal() error {
 	// etcd/raft may have appended entries of its own, which change the next index.
 	g.processReady()
 	switch {
 	case !g.leads:
 		return ErrNotLeader
-	case g.successor != 0 || g.node.BasicStatus().LeadTransferee != etcdraft.None:
+	case g.successor != 0 || (g.transferTicksLeft > 0 && g.node.BasicStatus().LeadTransferee != etcdraft.None):
 		return ErrTransferring
 	case len(g.uncommittedSizes) >= maxUncommittedEntries || g.uncommittedBytes >= maxUncommittedBytes:
 		return ErrTooManyUncommitted
 	}
 	g.unquiesce()
-	index := g.lastIndex + 1
-	data := encode(index)
+	return nil
+}
+
+// appendProposal appends an entry that was encoded for the given index, unless data is nil.
+func (g *Group) appendProposal(index uint64, data []byte) error {
 	if data == nil {
 		return nil
 	}
 	g.uncommittedSizes = append(g.uncommittedSizes, len(data))
 	g.uncommittedBytes += len(data)
-	if len(data) == 0 || len(data) > maxEntryBytes {
-		g.stopLocally(fmt.Errorf("group %s: entry of %d bytes", g.name, len(data)))
+	if len(data) == 0 || len(data) > maxEntryBytes || index != g.lastIndex+1 {
+		g.stopLocally(fmt.Errorf("group %s: entry %d of %d bytes after entry %d", g.name, index, len(data), g.lastIndex))
 		return g.err
 	}
 	g.callRaftRecoveringPanic(func() error { return g.node.Propose(data) })
@@ -71,6 +119,12 @@ func (g *Group) processReady() {
 			ready = g.node.Ready()
 			return nil
 		})
+		if ready.SoftState != nil {
+			g.readyState = *ready.SoftState
+		}
+		if ready.HardState != nil {
+			g.readyTerm = ready.GetTerm()
+		}
 		g.reportLeaderChange()
 		g.reportReadIndex(ready.ReadStates)
 		if n := len(ready.Entries); n > 0 {
@@ -95,13 +149,13 @@ func (g *Group) processReady() {
 // reportLeaderChange reports a change of leader to the state machine, before the state machine gets any entry from the
 // new leader.
 func (g *Group) reportLeaderChange() {
-	st := g.node.BasicStatus()
+	st := g.readyState
 	if g.recovery != nil && st.RaftState == etcdraft.StateLeader {
 		// Winning the election ends a recovery. This member campaigned only after enough other members had reported a
 		// log no newer than its own.
 		g.endRecovery()
 	}
-	if g.leads && st.RaftState == etcdraft.StateLeader && st.GetTerm() == g.term {
+	if g.leads && st.RaftState == etcdraft.StateLeader && g.readyTerm == g.term {
 		return
 	}
 	leader := ""
@@ -111,7 +165,7 @@ func (g *Group) reportLeaderChange() {
 	if g.leads || leader != g.leader {
 		g.leads, g.leader, g.leaderSince, g.uncommittedSizes, g.uncommittedBytes, g.successor, g.transferTicksLeft = false, leader, g.host.ticks, nil, 0, 0, 0
 		g.lastReadConfirmed, g.timed, g.needsSnapshot, g.seenAt = g.lastReadRequested, nil, nil, nil
-		g.failedFetches = nil
+		g.failedFetches, g.reservedIndex = nil, 0
 		// Another leader may have overwritten the proposed membership change.
 		g.proposedChangeIndex = 0
 		g.stateMachine.Follow(leader)
@@ -327,7 +381,8 @@ func (g *Group) CompactLog(index uint64) error {
 	}
 	g.saved.members = g.membersAt(index)
 	g.changes = slices.DeleteFunc(g.changes, func(c membershipChange) bool { return c.index <= index })
-	return g.log.Compact(index, appendPersistentState(nil, &g.saved))
+	// No entry should wait for a sync of this record. A power failure would only bring back the compacted entries.
+	return g.log.CompactUnsynced(index, appendPersistentState(nil, &g.saved))
 }
 
 // maxRetainedLogBytes is the log size above which compaction no longer waits for replicas that are behind.

@@ -51,7 +51,7 @@ func (h *Host) receiveFragment(p *peer, x *framePart) error {
 	h.sendFrameSoon(p)
 	f := &p.inFragments
 	if x.fragment.offset == 0 && x.fragment.id != f.id {
-		*f = inFragments{id: x.fragment.id, data: make([]byte, 0, min(x.fragment.total, MaxReusedFrameBytes))}
+		*f = inFragments{id: x.fragment.id, data: make([]byte, 0, min(x.fragment.total, maxReusedFrameBytes))}
 	}
 	if x.fragment.id != f.id || x.fragment.offset != uint64(len(f.data)) {
 		return nil

@@ -43,8 +43,8 @@ const (
 
 	// frameFlushBytes is the size at which a frame is sent immediately, and a new frame is started.
 	frameFlushBytes = 1 << 20
-	// MaxReusedFrameBytes is the size of the largest frame buffer that is kept for reuse.
-	MaxReusedFrameBytes = 3 * frameFlushBytes
+	// maxReusedFrameBytes is the size of the largest frame buffer that is kept for reuse.
+	maxReusedFrameBytes = 3 * frameFlushBytes
 	// MaxPartBytes is the maximum size of one part of a snapshot. A part is usually below 1 MiB, but must have space for
 	// whatever an entry has put into the state machine.
 	MaxPartBytes = maxEntryBytes
@@ -169,6 +169,42 @@ func appendPart(b []byte, p *framePart) []byte {
 	case partRemoved, partDroppedByRescue, partCheckMembership, partVerifyPosition, partPositionVerified, partFragment, partSnapshotQueued:
 	}
 	return b
+}
+
+// maxDecodedMessages limits the memory of a DecodedFrame, whose messages are much larger than on the wire.
+const maxDecodedMessages = 256
+
+// DecodedFrame is a frame whose header and leading Raft messages have been decoded.
+type DecodedFrame struct {
+	hasValidHeader bool
+	sender         journalPosition
+	to             uint64
+	messages       []decodedMessage
+	rest           []byte // the parts that follow the messages
+}
+
+type decodedMessage struct {
+	group   string
+	message *pb.Message
+}
+
+// DecodeFrame does the part of Host.Receive that needs no host, so any goroutine may call it. It takes ownership of the slice.
+func DecodeFrame(frame []byte) DecodedFrame {
+	if len(frame) < frameHeaderBytes || len(frame) > maxFrameBytes || frame[0] != frameVersion {
+		return DecodedFrame{}
+	}
+	v := store.Varints{Rest: frame[1:]}
+	f := DecodedFrame{hasValidHeader: true, sender: readJournalPosition(&v)}
+	f.to = binary.LittleEndian.Uint64(v.Bytes(8))
+	f.rest = v.Rest
+	for len(f.rest) > 0 && framePartKind(f.rest[0]) == partMessage && len(f.messages) < maxDecodedMessages {
+		x, err := readPart(&v)
+		if err != nil {
+			break // Host.ReceiveDecoded reports the error
+		}
+		f.messages, f.rest = append(f.messages, decodedMessage{x.group, x.message}), v.Rest
+	}
+	return f
 }
 
 func readPart(v *store.Varints) (p framePart, err error) {

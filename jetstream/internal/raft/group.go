@@ -35,6 +35,10 @@ type Group struct {
 	// lastAcked is the last log position that this member has acknowledged to the leader.
 	lastAcked journal.LogPosition
 
+	// etcd/raft's state as of its last Ready. The path of an entry uses this copy, because BasicStatus allocates.
+	readyState etcdraft.SoftState
+	readyTerm  uint64
+
 	// What has been applied so far.
 	applied           uint64             // the index of the last applied entry
 	members           members            // the membership at the applied index
@@ -53,6 +57,8 @@ type Group struct {
 	lastIndex           uint64 // the index of the last entry in the log
 	uncommittedSizes    []int  // sizes of this leader's uncommitted entries
 	uncommittedBytes    int
+	reservedIndex       uint64   // the result of ReserveIndex until its entry is proposed, or 0
+	isMembershipDue     bool     // advanceMembership has been put off because of reservedIndex
 	lastReadRequested   uint64   // the number of the last read index request
 	lastReadConfirmed   uint64   // the number of the last read index request that was confirmed or abandoned
 	desiredServers      []string // servers that should have a replica
@@ -283,7 +289,7 @@ func (g *Group) start() error {
 			MaxInflightMsgs: maxUncommittedEntries, MaxInflightBytes: 4 * frameFlushBytes, CheckQuorum: true, PreVote: true,
 			DisableProposalForwarding: true, StepDownOnRemoval: true, Logger: discardLogger{},
 		})
-		g.node = node
+		g.node, g.readyTerm = node, g.saved.term
 		return err
 	})
 	if g.err != nil {
@@ -291,6 +297,7 @@ func (g *Group) start() error {
 	}
 	i, _ := g.host.findGroup(g.name)
 	g.host.groups = slices.Insert(g.host.groups, i, g)
+	g.host.groupsByName[g.name] = g
 	g.host.awake = append(g.host.awake, g)
 	g.queueForProcessing()
 	g.host.addPeers(&g.members)
@@ -331,6 +338,7 @@ func (g *Group) stopLocally(err error) {
 	h := g.host
 	if i, ok := h.findGroup(g.name); ok && h.groups[i] == g {
 		h.groups = slices.Delete(h.groups, i, i+1)
+		delete(h.groupsByName, g.name)
 	}
 	h.awake = slices.DeleteFunc(h.awake, func(x *Group) bool { return x == g })
 	if errors.Is(err, ErrRemoved) && !errors.Is(err, ErrDroppedByRescue) {

@@ -46,6 +46,9 @@ type Options struct {
 	Unsynced bool
 	// OnServerSilent is called when another server becomes unreachable because nothing arrives from it. It may be nil.
 	OnServerSilent func(server string)
+	// StartSync is called once a second while the journal has unsynced records. It must have another goroutine call
+	// Journal.Sync, so that no entry waits for the disk. If it is nil, Tick syncs the journal itself.
+	StartSync func()
 }
 
 // Host runs all groups of a server. See the package comment for how it is driven.
@@ -58,7 +61,7 @@ type Host struct {
 	peerPositionsChanged bool              // peerPositions has changes that are not in the journal yet
 	peerPositionsLog     *journal.Log      // stores peerPositions
 	bootLog              *journal.Log      // stores Options.Boot while the journal may have unsynced entries
-	selfSeqIsStale       bool              // groups have written records that self.seq does not count yet
+	lastGroupSeq         uint64            // the journal's WrittenSeq after the last batch with records of groups
 	mayHaveLostPower     bool              // the power may have failed after this server acknowledged unsynced entries
 
 	namesByDisk  map[uint64]string // server names by disk ID; see SetServerNameForDisk
@@ -67,6 +70,7 @@ type Host struct {
 	refusedJoins map[string]refusedJoin // by group name; see RetryJoin
 
 	groups            []*Group // sorted by name
+	groupsByName      map[string]*Group
 	awake             []*Group // the groups that are not quiesced
 	dirty             []*Group // the groups with pending work
 	peers             []*peer  // sorted by name
@@ -78,6 +82,10 @@ type Host struct {
 	// a request from before a restart is not mistaken for the response to a new request.
 	lastSnapshotRequestID uint64
 	lastFragmentedID      uint64 // numbers the messages that are sent in fragments
+
+	// The emptied slices of the last finished batch, for reuse.
+	spareGroups  []*Group
+	spareReplies []deferredReply
 }
 
 // Batch is a set of journal writes, together with the messages that may be sent only after those writes are on disk.
@@ -103,16 +111,17 @@ func (b *Batch) Write() error { return b.journal.Write() }
 // maxQuickBatchBytes is the size up to which a batch counts as quick to write.
 const maxQuickBatchBytes = 256 << 10
 
-// CanWriteInline reports whether the batch is small and needs no sync. Write any other batch on a separate goroutine.
-// Writing it on the host's goroutine would delay the heartbeats of all groups.
+// CanWriteInline reports whether the batch is small and waits for no sync. Write any other batch on a separate goroutine,
+// so that it delays no frame from another server.
 func (b *Batch) CanWriteInline() bool {
-	return !b.journal.WaitsForDisk() && b.journal.MaxEncodedSize() <= maxQuickBatchBytes
+	return b.journal.IsQuick() && b.journal.MaxEncodedSize() <= maxQuickBatchBytes
 }
 
 // Open creates a Host on a journal. It does not open the groups in the journal; call RestartGroup for each. Open also
 // records a new random ID for this run of the server, which lasts from startup to exit.
 func Open(opt Options) (*Host, error) {
 	h := &Host{opt: opt, nextBatch: &Batch{}, namesByDisk: make(map[uint64]string), lastSnapshotRequestID: randomID() >> 32}
+	h.groupsByName = make(map[string]*Group)
 	h.pacer, _ = opt.Transport.(Pacer)
 	if err := h.recordStartupInJournal(); err != nil {
 		return nil, fmt.Errorf("open groups: %w", err)
@@ -176,10 +185,7 @@ func (h *Host) failAllGroups(err error) {
 
 // Group returns the named group, or nil if it is not open on this server.
 func (h *Host) Group(name string) *Group {
-	if i, ok := h.findGroup(name); ok {
-		return h.groups[i]
-	}
-	return nil
+	return h.groupsByName[name]
 }
 
 func (h *Host) findGroup(name string) (int, bool) {
@@ -248,10 +254,13 @@ func (h *Host) Tick() {
 	if h.namesChanged {
 		h.renameMembers()
 	}
-	if h.ticks%savePositionsTicks == 0 {
+	switch h.ticks % savePositionsTicks {
+	case 0:
 		h.writePeerPositions()
-		h.opt.Journal.RequestSync()
+	case 1: // the positions are written by now
+		h.syncJournal()
 	}
+	h.advanceOwnPosition()
 	for _, p := range h.peers {
 		if p.silentTicks++; p.silentTicks == unreachableTicks && !p.unreachable {
 			p.unreachable = true
@@ -271,6 +280,24 @@ func (h *Host) Tick() {
 		g.tick()
 	}
 	h.startCatchUps()
+}
+
+// syncJournal begins to sync the records that have been written without a sync.
+func (h *Host) syncJournal() {
+	j := h.opt.Journal
+	switch {
+	case j.SyncedSeq() >= j.WrittenSeq():
+	case h.opt.StartSync != nil:
+		h.opt.StartSync()
+	default:
+		_ = j.Sync() // a lasting error also fails the next write
+	}
+}
+
+// advanceOwnPosition advances the journal position that this server reports to others. It counts only synced records of
+// groups. If it counted those of peerPositions, idle servers would keep each other writing.
+func (h *Host) advanceOwnPosition() {
+	h.self.seq = max(h.self.seq, min(h.opt.Journal.SyncedSeq(), h.lastGroupSeq))
 }
 
 // ContactNewMembers makes new groups send their heartbeats now instead of on the next tick, so that members join sooner. A
@@ -300,23 +327,30 @@ func (h *Host) Quiesced() bool { return len(h.awake) == 0 && len(h.groups) > 0 }
 // Receive handles a frame (a bundle of messages) from another server, and takes ownership of the slice. If the frame is
 // malformed, Receive drops the malformed input and returns an error.
 func (h *Host) Receive(from string, frame []byte) error {
+	return h.ReceiveDecoded(from, DecodeFrame(frame))
+}
+
+// ReceiveDecoded is like Receive, for the result of DecodeFrame.
+func (h *Host) ReceiveDecoded(from string, f DecodedFrame) error {
 	if h.err != nil {
 		return nil
 	}
 	validSender := from != "" && from != h.opt.Server && len(from) <= maxServerNameBytes
-	validSize := len(frame) >= frameHeaderBytes && len(frame) <= maxFrameBytes
-	if !validSender || !validSize || frame[0] != frameVersion {
-		return fmt.Errorf("frame of %d bytes from %q: %w", len(frame), from, errMalformedFrame)
+	if !validSender || !f.hasValidHeader {
+		return fmt.Errorf("frame from %q: %w", from, errMalformedFrame)
 	}
-	v := store.Varints{Rest: frame[1:]}
-	now := readJournalPosition(&v)
-	to := binary.LittleEndian.Uint64(v.Bytes(8))
+	now := f.sender
 	p := h.peer(from)
 	accepted := h.checkPeerDiskNotReverted(p, now)
 	if accepted {
 		h.markPeerAlive(p, now)
-		accepted = to == h.self.disk+h.self.run
+		accepted = f.to == h.self.disk+h.self.run
 	}
+	for i := 0; accepted && i < len(f.messages) && h.err == nil; i++ {
+		m := f.messages[i].message
+		h.dispatch(p, &framePart{kind: partMessage, group: f.messages[i].group, to: m.GetTo(), from: m.GetFrom(), message: m})
+	}
+	v := store.Varints{Rest: f.rest}
 	for len(v.Rest) > 0 && h.err == nil {
 		x, err := readPart(&v)
 		if err != nil {
@@ -415,7 +449,8 @@ func (h *Host) ProcessReadyGroups() *Batch {
 	if b.journal = h.opt.Journal.TakeBatch(); b.journal == nil {
 		return nil
 	}
-	h.nextBatch, h.batchBeingWritten = &Batch{}, b
+	h.nextBatch, h.batchBeingWritten = &Batch{groups: h.spareGroups, replies: h.spareReplies}, b
+	h.spareGroups, h.spareReplies = nil, nil
 	return b
 }
 
@@ -432,12 +467,10 @@ func (h *Host) FinishWrite(b *Batch, err error) {
 		return
 	}
 	h.opt.Journal.FinishBatch(b.journal)
-	// Advance self.seq, the journal position that this server reports to others. Count only synced records of groups. A
-	// batch that only stores peerPositions leaves self.seq unchanged.
-	h.selfSeqIsStale = h.selfSeqIsStale || len(b.groups) > 0
-	if h.selfSeqIsStale && b.journal.WaitsForDisk() {
-		h.self.seq, h.selfSeqIsStale = h.opt.Journal.SyncedSeq(), false
+	if len(b.groups) > 0 {
+		h.lastGroupSeq = h.opt.Journal.WrittenSeq()
 	}
+	h.advanceOwnPosition()
 	for _, g := range b.groups {
 		if g.pendingBatch == b {
 			g.pendingBatch = nil
@@ -454,4 +487,7 @@ func (h *Host) FinishWrite(b *Batch, err error) {
 	for _, f := range b.afterWrite {
 		f()
 	}
+	clear(b.groups)
+	clear(b.replies)
+	h.spareGroups, h.spareReplies = b.groups[:0], b.replies[:0]
 }

@@ -151,7 +151,7 @@ func (h *Host) writePeerPositions() {
 	for _, m := range h.peerPositions {
 		b = appendJournalPosition(b, m)
 	}
-	if err := h.peerPositionsLog.Compact(0, b); err != nil {
+	if err := h.peerPositionsLog.CompactUnsynced(0, b); err != nil {
 		h.failAllGroups(err)
 	}
 }
@@ -239,7 +239,7 @@ func (h *Host) sendFrame(p *peer) {
 	} else {
 		h.opt.Transport.Send(p.name, p.outFrame)
 	}
-	if p.outFrame, p.sentThisTick, p.mustFlush = p.outFrame[:0], true, false; cap(p.outFrame) > MaxReusedFrameBytes {
+	if p.outFrame, p.sentThisTick, p.mustFlush = p.outFrame[:0], true, false; cap(p.outFrame) > maxReusedFrameBytes {
 		p.outFrame = nil
 	}
 }

@@ -318,7 +318,7 @@ func (g *Group) receiveMessage(p *peer, m *pb.Message) {
 			return
 		}
 	}
-	if m.GetFrom() == g.node.BasicStatus().Lead {
+	if m.GetFrom() == g.readyState.Lead {
 		g.catchUp.silentTicks, g.leaderHeardAt = 0, g.host.ticks
 	}
 	g.stepRaft(m)

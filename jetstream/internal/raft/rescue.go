@@ -189,6 +189,9 @@ func (h *Host) isMemberLost(m *Member) bool {
 func (g *Group) reopenAfterReset() {
 	h := g.host
 	h.groups = slices.DeleteFunc(h.groups, func(x *Group) bool { return x == g })
+	if h.groupsByName[g.name] == g {
+		delete(h.groupsByName, g.name)
+	}
 	h.awake = slices.DeleteFunc(h.awake, func(x *Group) bool { return x == g })
 	*g = Group{host: h, name: g.name, id: g.saved.id, stateMachine: g.stateMachine, log: g.log, saved: g.saved, stateMachineIndex: g.stateMachineIndex, desiredServers: g.desiredServers, dirty: g.dirty}
 	if err := g.start(); err != nil {

@@ -425,17 +425,20 @@ func (w *world) propose(s *server, i int) error {
 	if g == nil {
 		return ErrNotLeader
 	}
-	return g.Propose(func(index uint64) []byte {
-		m := s.machines[i]
-		entry := fmt.Appendf(nil, "%d by %s, %d", index, s.name, w.rng.IntN(1000))
-		entry = append(entry, make([]byte, w.rng.IntN(200))...)
-		before := m.committedState.sum
-		if n := len(m.uncommitted); n > 0 {
-			before = m.uncommitted[n-1].sum
-		}
-		m.uncommitted = append(m.uncommitted, machineState{index, before.add(entry)})
-		return entry
-	})
+	return g.Propose(func(index uint64) []byte { return w.applyNewEntry(s, i, index) })
+}
+
+// applyNewEntry makes up an entry for group i, and applies it on s.
+func (w *world) applyNewEntry(s *server, i int, index uint64) []byte {
+	m := s.machines[i]
+	entry := fmt.Appendf(nil, "%d by %s, %d", index, s.name, w.rng.IntN(1000))
+	entry = append(entry, make([]byte, w.rng.IntN(200))...)
+	before := m.committedState.sum
+	if n := len(m.uncommitted); n > 0 {
+		before = m.uncommitted[n-1].sum
+	}
+	m.uncommitted = append(m.uncommitted, machineState{index, before.add(entry)})
+	return entry
 }
 
 // read starts a read on a server that believes it is the leader.

@@ -17,7 +17,7 @@ type entryCommitTiming struct {
 }
 
 // TrackCommitTiming measures how long the entry being proposed at index takes to commit. Call it from the encode function of
-// Propose. The report callback receives the time of the local write, the time at which a majority had the entry, and the
+// Propose, or just before ProposeReserved. The report callback receives the time of the local write, the time at which a majority had the entry, and the
 // servers in that majority, fastest first. The callback runs just before StateMachine.Committed, or never if leadership is
 // lost first.
 func (g *Group) TrackCommitTiming(index uint64, report func(written, committed time.Time, majority []string)) {

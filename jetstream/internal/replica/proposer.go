@@ -12,23 +12,58 @@ import (
 // proposer implements stream.Proposer: it lets the stream's goroutine call the replica's Raft group.
 type proposer struct{ *Replica }
 
-// Propose implements stream.Proposer.
+// largeEntryBytes is the size from which encoding an entry takes longer than a second call of the groups.
+const largeEntryBytes = 4 << 10
+
+// Propose implements stream.Proposer. After a large entry, it encodes the next one while other streams use the groups.
 func (p proposer) Propose(entry func(index uint64) []byte) error {
+	p.reportTiming = nil
+	if p.lastEntryBytes < largeEntryBytes {
+		return p.runAsLeader(func() error { return p.encodeAndPropose(entry) })
+	}
+	var index uint64
+	err := p.runAsLeader(func() (err error) {
+		index, err = p.group.ReserveIndex()
+		if index == 0 && err == nil {
+			return p.encodeAndPropose(entry)
+		}
+		return err
+	})
+	if index == 0 {
+		return err
+	}
+	text := entry(index)
+	// If this fails, the stream is about to follow, which rolls back the changes in text.
 	return p.runAsLeader(func() error {
-		return p.group.Propose(func(index uint64) []byte {
-			text := entry(index)
-			p.addUnsavedBytes(len(text))
-			if stream.EntryNeedsSync(text) {
-				p.lastSyncingIndex = index
-			}
-			return text
-		})
+		p.noteEntry(index, text)
+		return p.group.ProposeReserved(index, text)
 	})
 }
 
+// encodeAndPropose is like Propose, but runs on the groups' goroutine.
+func (p proposer) encodeAndPropose(entry func(index uint64) []byte) error {
+	return p.group.Propose(func(index uint64) []byte {
+		text := entry(index)
+		p.noteEntry(index, text)
+		return text
+	})
+}
+
+// noteEntry records an entry that is being proposed. It runs on the groups' goroutine.
+func (p proposer) noteEntry(index uint64, text []byte) {
+	p.lastEntryBytes = len(text)
+	p.addUnsavedBytes(len(text))
+	if stream.EntryNeedsSync(text) {
+		p.lastSyncingIndex = index
+	}
+	if p.reportTiming != nil {
+		p.group.TrackCommitTiming(index, p.reportTiming)
+	}
+}
+
 // TrackCommitTiming implements stream.Proposer.
-func (p proposer) TrackCommitTiming(index uint64, report func(written, committed time.Time, majority []string)) {
-	p.group.TrackCommitTiming(index, report)
+func (p proposer) TrackCommitTiming(_ uint64, report func(written, committed time.Time, majority []string)) {
+	p.reportTiming = report
 }
 
 // ReadIndex implements stream.Proposer.

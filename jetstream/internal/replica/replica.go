@@ -116,6 +116,10 @@ type Replica struct {
 	streamTerm uint64
 	fences     fenceState
 
+	// Owned by the goroutine that proposes.
+	lastEntryBytes int
+	reportTiming   func(written, committed time.Time, majority []string) // see proposer.TrackCommitTiming
+
 	pulls pullTracker
 	gate  messageGate
 	// hasFollowed is set once the stream has first acted as a follower. This shows that the stream's goroutine is

@@ -135,10 +135,10 @@ func (x *trio) start(i int) {
 	log := new(testutil.Log)
 	b.stream.Env.Log, x.logs[i] = log, log
 	node, err := cluster.Open(cluster.Options{
-		Publisher: b.core.NewPublisher(core.KindJetStream),
-		Server:    fmt.Sprint("N", i), ClusterSize: 3, Store: file.Options{FS: disk, Dir: "cluster"}, Unsynced: x.unsynced, Log: log,
+		Broker: b.core,
+		Server: fmt.Sprint("N", i), ClusterSize: 3, Store: file.Options{FS: disk, Dir: "cluster"}, Unsynced: x.unsynced, Log: log,
 		Place: func() cluster.PlacementInfo { return cluster.PlacementInfo{} }, OnCommitted: func(meta.Key, *meta.Record) {},
-		Send: func(to string, m []byte) {
+		Send: func(_ *core.Publisher, to string, m []byte) {
 			if o := x.node(int(to[1] - '0')); o != nil && !x.dropsMessagesTo(to) {
 				_ = o.Receive(slices.Clone(m), false) // Raft tolerates lost messages
 			}

@@ -64,8 +64,7 @@ type Endpoint struct {
 	stop    chan struct{}
 	workers group.Group
 
-	groupPublisher *core.Publisher // used by SendRaftMessage
-	subjects       channelSubjects
+	subjects channelSubjects
 
 	mu sync.Mutex // guards the fields below
 	// lastID is the ID of the last request. It starts at a random value, so that a late response to a request from
@@ -106,7 +105,7 @@ type response struct {
 func NewEndpoint(opt Options) *Endpoint {
 	return &Endpoint{
 		opt: opt, outbox: queue.New[outgoingMessage](maxOutbox), inbox: make(chan *Request, maxInbox), stop: make(chan struct{}),
-		lastID: uint64(rand.Uint32()) << 16, pendingRequests: make(map[uint64]chan *response), groupPublisher: opt.Broker.NewPublisher(core.KindJetStream),
+		lastID: uint64(rand.Uint32()) << 16, pendingRequests: make(map[uint64]chan *response),
 	}
 }
 
@@ -187,10 +186,9 @@ func (ep *Endpoint) drainOutbox() {
 }
 
 // SendRaftMessage sends a message from this server's Raft groups to those of another server. It bypasses the outbox,
-// because a client's publish may be waiting for the message. Only one goroutine at a time may call it.
-func (ep *Endpoint) SendRaftMessage(server string, message []byte) {
-	ep.groupPublisher.PublishWithIntent(core.IntentServer, ep.opt.System, []byte(subjectOf(server, groupsSuffix)), nil, nil, message)
-	ep.groupPublisher.EndBatch()
+// because a client's publish may be waiting for the message. It is flushed with the batch of p.
+func (ep *Endpoint) SendRaftMessage(p *core.Publisher, server string, message []byte) {
+	p.PublishWithIntent(core.IntentServer, ep.opt.System, ep.subjects.lookUp(channelAddress{server, groupsSuffix}), nil, nil, message)
 }
 
 // Send queues a message for the other servers that subscribe to subject.

@@ -17,7 +17,20 @@ type Batch struct {
 	purges  []purgeRequest
 	sync    bool         // whether the batch must be synced
 	sweep   sweepRequest // which purged records to physically remove from the files afterwards
+
+	numWritten int // the number of writes that Write has committed
 }
+
+// maxPartBytes is the size at which a batch is written in parts. A server that has fallen behind gets batches of hundreds of
+// megabytes. In one piece they need new buffers, which triples the cost of a byte, and the server never catches up.
+const maxPartBytes = 4 << 20
+
+// recordsPerPurgeStep is the number of compacted records that one batch removes from the store. The store reads each of
+// them, and the batch's entries wait for that.
+const recordsPerPurgeStep = 64
+
+// maxSpareWrites is the capacity up to which the slice of a batch's writes is reused.
+const maxSpareWrites = 1024
 
 // stagedWrite is one record that a batch will append to the store.
 type stagedWrite struct {
@@ -32,13 +45,14 @@ type stagedWrite struct {
 // purgeRequest is a request to remove a log's old records from the store. It names the first record to keep. That
 // record is either in the store already, or written by the same batch.
 type purgeRequest struct {
-	log          string  // the name of the log
-	firstKept    *record // the first record to keep, or nil
-	writeIndex   int     // if firstKept is nil: the index in Batch.writes of the first record to keep
-	earlierBound uint64  // on a retry, the value of bound from the failed attempt
+	log          string   // the name of the log
+	firstKept    *record  // the first record to keep, or nil
+	writeIndex   int      // if firstKept is nil: the index in Batch.writes of the first record to keep
+	earlierBound uint64   // on a retry, the value of bound from the previous attempt
+	steps        []uint64 // lower bounds to purge to first, one for each batch
 
 	bound uint64 // records with a lower sequence are removed; set by Batch.Write
-	done  bool   // false if the disk was full, so the purge must be retried
+	done  bool   // false if the disk was full or steps remain, so the next batch must go on
 }
 
 // stageWrite adds a record to the next batch, or only the log's state if r is nil.
@@ -54,8 +68,8 @@ func (j *Journal) stageWrite(l *Log, r *record, sync bool) {
 
 // stagePurge makes the next batch remove the records that a log no longer needs. The caller must then stage a record
 // with the log's state.
-func (j *Journal) stagePurge(l *Log) {
-	p := purgeRequest{log: l.name, writeIndex: len(j.nextBatch.writes)}
+func (j *Journal) stagePurge(l *Log, steps []uint64) {
+	p := purgeRequest{log: l.name, writeIndex: len(j.nextBatch.writes), steps: steps}
 	if len(l.records) > 0 {
 		p.firstKept = l.records[0]
 	}
@@ -65,18 +79,24 @@ func (j *Journal) stagePurge(l *Log) {
 // TakeBatch returns the next batch to write, or nil if there is nothing to write. FinishBatch must have been called for
 // the previous batch.
 func (j *Journal) TakeBatch() *Batch {
+	// FinishBatch would be too early for this: the owner of a log reads its entries right after they have been written.
+	j.evictOldest()
 	if len(j.nextBatch.writes) == 0 && len(j.nextBatch.purges) == 0 && !j.nextBatch.sync {
 		return nil
 	}
 	b := j.nextBatch
 	b.journal, b.sync = j, b.sync || !j.unsynced
-	j.nextBatch = Batch{writes: make([]stagedWrite, 0, min(len(b.writes), 64))} // the next batch is likely to be as large
+	j.nextBatch = Batch{writes: j.spareWrites}
+	j.spareWrites = nil
 	return &b
 }
 
 // WaitsForDisk reports whether Write syncs, which makes this batch and all earlier ones durable. A batch that only
 // has entries from AppendUnsynced is written without a sync.
 func (b *Batch) WaitsForDisk() bool { return b.sync }
+
+// IsQuick reports whether Write would neither sync, nor wait for the store to start a file or to free space.
+func (b *Batch) IsQuick() bool { return !b.sync && len(b.purges) == 0 && b.journal.store.Quick() }
 
 // MaxEncodedSize returns an upper bound on the size of the batch's records.
 func (b *Batch) MaxEncodedSize() (size int) {
@@ -91,41 +111,93 @@ func (b *Batch) MaxEncodedSize() (size int) {
 func (b *Batch) Write() error {
 	b.journal.writeMu.Lock()
 	defer b.journal.writeMu.Unlock()
-	s := b.journal.store
-	text := slices.Grow(b.journal.scratch[:0], b.MaxEncodedSize())
-	if b.journal.scratch = text; cap(text) > recordSplitBytes {
+	for {
+		end, size := b.findPartEnd()
+		if err := b.appendRecords(b.writes[b.numWritten:end], size); err != nil {
+			return fmt.Errorf("write journal: %w", err)
+		}
+		if end == len(b.writes) {
+			break
+		}
+		if err := b.commit(!b.journal.unsynced); err != nil {
+			return err
+		}
+		b.numWritten = end
+	}
+	if err := b.purge(); err != nil {
+		return fmt.Errorf("cut journal: %w", err)
+	}
+	return b.commit(b.sync)
+}
+
+// findPartEnd returns the index in b.writes at which the next part ends, and an upper bound on the part's size. Consecutive
+// records of a log stay together, because they may belong to one change.
+func (b *Batch) findPartEnd() (end, size int) {
+	for end = b.numWritten; end < len(b.writes); end++ {
+		if size >= maxPartBytes && b.writes[end].log != b.writes[end-1].log {
+			break
+		}
+		size += maxRecordBytes(&b.writes[end].content)
+	}
+	return end, size
+}
+
+// appendRecords stages writes in the store, and sets their sequences.
+func (b *Batch) appendRecords(writes []stagedWrite, size int) error {
+	if len(writes) == 0 {
+		return nil
+	}
+	text := slices.Grow(b.journal.scratch[:0], size)
+	if b.journal.scratch = text; cap(text) > 2*maxPartBytes {
 		b.journal.scratch = nil
 	}
-	recs := make([]store.Record, len(b.writes))
-	for i := range b.writes {
-		w, from := &b.writes[i], len(text)
+	recs := make([]store.Record, len(writes))
+	for i := range writes {
+		w, from := &writes[i], len(text)
 		text = appendRecord(text, &w.content)
 		recs[i] = store.Record{Time: 1, Subject: []byte(w.log), Payload: text[from:]}
 	}
-	if len(recs) > 0 {
-		if _, err := s.Append(recs, true); err != nil {
-			return fmt.Errorf("write journal: %w", err)
-		}
+	if _, err := b.journal.store.Append(recs, true); err != nil {
+		return err
 	}
 	for i := range recs {
-		b.writes[i].seq = recs[i].Seq
+		writes[i].seq = recs[i].Seq
 	}
+	return nil
+}
+
+// purge stages the purges in the store. Of those that have steps left, it takes one step of the first, unless a sweep waits
+// for them.
+func (b *Batch) purge() error {
+	hasStepped := false
 	for i := range b.purges {
 		p := &b.purges[i]
-		p.bound = b.firstSeqKeptByPurge(p)
-		_, err := s.Purge(store.Purge{Filter: p.log, Seq: p.bound})
-		if err != nil && !errors.Is(err, store.ErrFull) {
-			return fmt.Errorf("cut journal: %w", err)
+		p.bound, p.done = b.firstSeqKeptByPurge(p), false
+		bound := p.bound
+		if len(p.steps) > 0 && b.sweep == noSweep {
+			if hasStepped {
+				continue
+			}
+			bound, p.steps, hasStepped = p.steps[0], p.steps[1:], true
 		}
-		// If the disk was full, the next batch retries the purge.
-		p.done = err == nil
+		_, err := b.journal.store.Purge(store.Purge{Filter: p.log, Seq: bound})
+		if err != nil && !errors.Is(err, store.ErrFull) {
+			return err
+		}
+		p.done = err == nil && bound == p.bound
 	}
+	return nil
+}
+
+// commit commits what is staged in the store.
+func (b *Batch) commit(sync bool) error {
+	s := b.journal.store
 	level := file.SyncInterval
-	if b.sync {
+	if sync {
 		level = file.SyncAlways
 	}
 	err := s.CommitAt(s.State().LastSeq, level)
-	if err == nil && b.sync && len(b.writes) == 0 {
+	if err == nil && sync && len(b.writes) == 0 {
 		// CommitAt may skip the sync if there is nothing to commit, but earlier batches may still be unsynced.
 		err = s.Sync()
 	}
@@ -160,14 +232,16 @@ func (j *Journal) FinishBatch(b *Batch) {
 		if w.record != nil {
 			w.record.seq = w.seq
 		}
-		j.writtenSeq = w.seq
+	}
+	if n := len(b.writes); n > 0 {
+		j.writtenSeq.Store(b.writes[n-1].seq)
 	}
 	if b.sync {
-		j.syncedSeq = j.writtenSeq
+		j.raiseSyncedSeq(j.WrittenSeq())
 	}
 	for _, p := range b.purges {
 		if !p.done {
-			j.nextBatch.purges = append(j.nextBatch.purges, purgeRequest{log: p.log, earlierBound: p.bound})
+			j.nextBatch.purges = append(j.nextBatch.purges, purgeRequest{log: p.log, earlierBound: p.bound, steps: p.steps})
 			j.nextBatch.sweep = j.nextBatch.sweep.merge(b.sweep)
 		}
 	}
@@ -175,5 +249,8 @@ func (j *Journal) FinishBatch(b *Batch) {
 		j.sweeper.request(b.sweep)
 		j.sweeper.signal()
 	}
-	j.evictOldest()
+	if cap(b.writes) <= maxSpareWrites {
+		clear(b.writes)
+		j.spareWrites = b.writes[:0]
+	}
 }

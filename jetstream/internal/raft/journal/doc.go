@@ -21,11 +21,12 @@
 //	err := b.Write()   // one write and one sync; may run on another goroutine
 //	j.FinishBatch(b)   // back on the journal's goroutine, if err is nil
 //
-// A batch is written whole or not at all. Only one batch is written at a time, and entries that are appended
-// meanwhile go into the next batch. This gives group commit without a timer.
+// A batch is written whole or not at all, except that one of many megabytes is written in parts, in order. Only one
+// batch is written at a time, and entries that are appended meanwhile go into the next batch. This gives group commit
+// without a timer.
 //
-// If Options allow it, AppendUnsynced leaves the sync to a later batch. A power loss may then drop the last entries
-// of any log, and an owner that has acknowledged those entries must allow for that.
+// If Options allow it, AppendUnsynced leaves the sync to a later batch, or to Sync. A power loss may then drop the last
+// entries of any log, and an owner that has acknowledged those entries must allow for that.
 //
 // Compacted entries stay in the store's files until most of a file is unused. Log.ScheduleErasure, Log.Reset and
 // Journal.Remove schedule their removal from the files (sweep.go).

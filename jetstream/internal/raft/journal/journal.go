@@ -1,11 +1,10 @@
 package journal
 
 import (
-	"container/list"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
@@ -35,20 +34,21 @@ type Options struct {
 
 // Journal keeps many logs in one file store. See the package comment for the concurrency rules.
 type Journal struct {
-	store     *file.Store
-	logs      map[string]*Log
-	nextBatch Batch // the next batch, which is still being filled
+	store       *file.Store
+	logs        map[string]*Log
+	nextBatch   Batch         // the next batch, which is still being filled
+	spareWrites []stagedWrite // the emptied slice of the last finished batch
 	// scratch is the buffer for the records of a batch, owned by the goroutine that writes it.
 	scratch   []byte
-	syncedSeq uint64 // the store sequence of the last durable record
+	syncedSeq atomic.Uint64 // the store sequence of the last durable record
 	// writtenSeq is the store sequence of the last written record. In an Unsynced journal that record survives a crash
 	// of the process, but not necessarily a power loss.
-	writtenSeq uint64
+	writtenSeq atomic.Uint64
 	unsynced   bool // Options.Unsynced; immutable
 
-	cachedRecords  list.List // the *record values whose data is in memory, oldest first
-	recentBytes    int
-	maxRecentBytes int
+	oldestCached, newestCached *record // the ends of the list of records whose data is in memory
+	recentBytes                int
+	maxRecentBytes             int
 
 	writeMu sync.Mutex // held while a batch is written, so that the store frees space only between batches
 	sweeper erasureSweeper
@@ -113,9 +113,10 @@ func (j *Journal) load() error {
 		j.evictOldest()
 		from = seq + 1
 	}
-	j.syncedSeq = j.store.State().LastSeq
-	j.writtenSeq = j.syncedSeq
-	j.sweeper.maybeInterrupted = j.syncedSeq > 0
+	last := j.store.State().LastSeq
+	j.syncedSeq.Store(last)
+	j.writtenSeq.Store(last)
+	j.sweeper.maybeInterrupted = last > 0
 	return nil
 }
 
@@ -123,7 +124,7 @@ func (j *Journal) load() error {
 func (j *Journal) ensureLog(name string) *Log {
 	l := j.logs[name]
 	if l == nil {
-		l = &Log{journal: j, name: name, firstSeq: j.writtenSeq + 1}
+		l = &Log{journal: j, name: name, firstSeq: j.WrittenSeq() + 1}
 		j.logs[name] = l
 	}
 	return l
@@ -162,12 +163,31 @@ func (j *Journal) Remove(name string) {
 	l.stageErasureSweep()
 }
 
-// RequestSync makes the next batch sync the entries that AppendUnsynced has left unsynced.
-func (j *Journal) RequestSync() { j.nextBatch.sync = j.nextBatch.sync || j.writtenSeq > j.syncedSeq }
+// Sync makes the finished batches durable. Any goroutine may call it, also while a batch is being written.
+func (j *Journal) Sync() error {
+	written := j.WrittenSeq()
+	if err := j.store.Sync(); err != nil {
+		return fmt.Errorf("sync journal: %w", err)
+	}
+	j.raiseSyncedSeq(written)
+	return nil
+}
+
+func (j *Journal) raiseSyncedSeq(seq uint64) {
+	for {
+		old := j.syncedSeq.Load()
+		if old >= seq || j.syncedSeq.CompareAndSwap(old, seq) {
+			return
+		}
+	}
+}
+
+// WrittenSeq returns the sequence number of the last record of the finished batches.
+func (j *Journal) WrittenSeq() uint64 { return j.writtenSeq.Load() }
 
 // SyncedSeq returns the sequence number of the last durable record. It never decreases, unless the disk is reverted to an
 // earlier state.
-func (j *Journal) SyncedSeq() uint64 { return j.syncedSeq }
+func (j *Journal) SyncedSeq() uint64 { return j.syncedSeq.Load() }
 
 // Maintain frees part of the disk space that compacted entries occupy, and rewrites the files that contain entries
 // scheduled for erasure. It should be called about once a second, from any goroutine.
@@ -184,30 +204,44 @@ func (j *Journal) Close() error {
 
 // cacheRecord adds a record to the list of records whose data is in memory.
 func (j *Journal) cacheRecord(r *record) {
-	r.cacheElement = j.cachedRecords.PushBack(r)
+	r.isCached, r.older = true, j.newestCached
+	if r.older != nil {
+		r.older.newer = r
+	} else {
+		j.oldestCached = r
+	}
+	j.newestCached = r
 	j.recentBytes += r.bytes
 }
 
 // uncacheRecord removes a record from the list of records whose data is in memory.
 func (j *Journal) uncacheRecord(r *record) {
-	if r.cacheElement != nil {
-		j.cachedRecords.Remove(r.cacheElement)
-		j.recentBytes -= r.bytes
-		r.cacheElement = nil
+	if !r.isCached {
+		return
 	}
+	if r.older != nil {
+		r.older.newer = r.newer
+	} else {
+		j.oldestCached = r.newer
+	}
+	if r.newer != nil {
+		r.newer.older = r.older
+	} else {
+		j.newestCached = r.older
+	}
+	r.isCached, r.older, r.newer = false, nil, nil
+	j.recentBytes -= r.bytes
 }
 
 // evictOldest drops the data of the oldest written records from memory, until at most maxRecentBytes bytes remain.
 func (j *Journal) evictOldest() {
 	for j.recentBytes > j.maxRecentBytes {
-		r := j.cachedRecords.Front().Value.(*record)
+		r := j.oldestCached
 		if r.seq == 0 {
 			// The record is not on disk yet, so its data must stay in memory.
 			return
 		}
 		j.uncacheRecord(r)
-		// Copy the entries before clearing their data, because the old slice may still be in use.
-		r.entries = slices.Clone(r.entries)
 		for i := range r.entries {
 			r.entries[i].Data = nil
 		}
@@ -216,7 +250,7 @@ func (j *Journal) evictOldest() {
 
 // readEntries returns the entries of a record, reading their data from disk if it is not in memory.
 func (j *Journal) readEntries(r *record) ([]Entry, error) {
-	if r.cacheElement != nil {
+	if r.isCached {
 		return r.entries, nil
 	}
 	var rec store.Record

@@ -140,12 +140,15 @@ func TestUnsyncedEntries(t *testing.T) {
 		for i := uint64(1); i <= 60; i++ {
 			data := makeEntries(i, 1, fmt.Sprint("entry ", i, string(make([]byte, rng.IntN(200)))))
 			err := l.AppendUnsynced(data)
-			if rng.IntN(20) == 0 {
-				j.RequestSync()
-			}
 			if b := j.TakeBatch(); err != nil || b.Write() != nil {
 				t.Fatal(err)
-			} else if j.FinishBatch(b); b.WaitsForDisk() {
+			} else {
+				j.FinishBatch(b)
+			}
+			if rng.IntN(20) == 0 {
+				if err := j.Sync(); err != nil {
+					t.Fatal(err)
+				}
 				synced = i
 			}
 		}

@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"container/list"
 	"errors"
 	"fmt"
 	"slices"
@@ -25,10 +24,11 @@ type Log struct {
 // record is the in-memory form of a journal record with at least one entry. Its entries have consecutive indexes, and
 // the log's next record starts at the following index.
 type record struct {
-	entries      []Entry       // their Data is nil once it has been evicted from memory
-	bytes        int           // the memory size of the entries, including their data
-	cacheElement *list.Element // the element in Journal.cachedRecords, or nil if the data is only on disk
-	seq          uint64        // the sequence in the store, 0 until the record is written
+	entries      []Entry // their Data is nil once it has been evicted from memory
+	bytes        int     // the memory size of the entries, including their data
+	isCached     bool    // the data is in memory, and not only on disk
+	older, newer *record // the neighbors among the cached records
+	seq          uint64  // the sequence in the store, 0 until the record is written
 	// firstOnDisk is the index of the first entry in the record on disk. It is lower than the index of entries[0] once
 	// compaction has dropped entries from memory.
 	firstOnDisk uint64
@@ -206,15 +206,33 @@ func (l *Log) dropRecords(i, j int) {
 }
 
 // Compact drops the entries up to and including index, and sets the state.
-func (l *Log) Compact(index uint64, state []byte) error {
+func (l *Log) Compact(index uint64, state []byte) error { return l.compact(index, state, true) }
+
+// CompactUnsynced is to Compact what AppendUnsynced is to Append.
+func (l *Log) CompactUnsynced(index uint64, state []byte) error {
+	return l.compact(index, state, false)
+}
+
+func (l *Log) compact(index uint64, state []byte, sync bool) error {
 	term, ok := l.Term(index)
 	if !ok {
 		return fmt.Errorf("log %s: cut at %d, which it does not have", l.name, index)
 	}
 	l.state = state
+	steps := l.listPurgeSteps(index)
 	l.dropThrough(LogPosition{index, term})
-	l.journal.stagePurge(l)
-	return l.Append(nil)
+	l.journal.stagePurge(l, steps)
+	return l.appendEntries(nil, sync)
+}
+
+// listPurgeSteps returns the bounds by which the records up to index are purged from the store. Each is the sequence of a
+// record in the log, so no later record replaces an earlier entry, and the log can be replayed from there.
+func (l *Log) listPurgeSteps(index uint64) (steps []uint64) {
+	end := l.findRecord(index + 1)
+	for i := recordsPerPurgeStep; i < end && l.records[i].seq > 0; i += recordsPerPurgeStep {
+		steps = append(steps, l.records[i].seq)
+	}
+	return steps
 }
 
 // dropThrough drops the entries up to and including base, which becomes the log's new base.
@@ -236,7 +254,7 @@ func (l *Log) Reset(base LogPosition, state []byte) error {
 	}
 	l.dropRecords(0, len(l.records))
 	l.base, l.state = base, state
-	l.journal.stagePurge(l)
+	l.journal.stagePurge(l, nil)
 	l.resetPending = true
 	return l.Append(nil)
 }
@@ -248,12 +266,17 @@ func (l *Log) replayRecord(c *recordContent, seq uint64) error {
 	if len(c.entries) > 0 {
 		first = c.entries[0].Index
 	}
+	numRecords := len(l.records)
 	switch {
 	case c.reset:
 		l.dropRecords(0, len(l.records))
 		l.base = c.base
 	case c.base.Index > l.base.Index, c.base.Index == l.base.Index && l.base.Term == 0:
 		l.dropThrough(c.base)
+	}
+	if len(l.records) < numRecords {
+		// The purge of the dropped records was interrupted, and they may contain a message that has been erased.
+		l.resumePurge(seq)
 	}
 	if len(l.records) == 0 && first > l.base.Index+1 {
 		// The records before this one are gone, because the log was compacted after this record was written. Use a
@@ -270,6 +293,15 @@ func (l *Log) replayRecord(c *recordContent, seq uint64) error {
 	r.seq = seq
 	l.addRecord(r)
 	return nil
+}
+
+// resumePurge stages the removal of the records that the replayed record at seq has dropped.
+func (l *Log) resumePurge(seq uint64) {
+	if len(l.records) > 0 {
+		seq = l.records[0].seq
+	}
+	b := &l.journal.nextBatch
+	b.purges = append(b.purges, purgeRequest{log: l.name, earlierBound: seq})
 }
 
 // validName reports whether name is valid for a log: it must be one token of a subject.
