@@ -146,7 +146,7 @@ func (d *declaration) scan(s source, decl ast.Node) {
 		case *ast.SelectorExpr:
 			d.uses = append(d.uses, "."+n.Sel.Name)
 		case *ast.CallExpr:
-			d.callsSynctest = d.callsSynctest || isCall(n, "synctest", "Test") || isCall(n, "test", "Synctest")
+			d.callsSynctest = d.callsSynctest || isCall(n, "synctest", "Test") || isCall(n, "test", "Synctest") || isCall(n, "harness", "Simulate")
 		case *ast.CommClause:
 			allowed[n.Comm] = true
 		case *ast.ForStmt:

@@ -88,9 +88,15 @@ func textFiles(t *testing.T) []textFile {
 	return files
 }
 
-// sources parses every Go file of the repository.
+// parsedSources is the result of sources, which the tests share and must not change.
+var parsedSources []source
+
+// sources parses every Go file of the repository, once.
 func sources(t *testing.T) []source {
 	t.Helper()
+	if parsedSources != nil {
+		return parsedSources
+	}
 	var list []source
 	for _, f := range textFiles(t) {
 		if !strings.HasSuffix(f.path, ".go") {
@@ -104,5 +110,6 @@ func sources(t *testing.T) []source {
 		}
 		list = append(list, source{path: f.path, ast: parsed, fset: fset})
 	}
+	parsedSources = list
 	return list
 }
