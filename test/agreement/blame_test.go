@@ -42,7 +42,7 @@ func TestAllowListsOfLeafnodes(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := startStar(t, leafnodes, false, false)
 			hub := s.hosts[0]
-			hub.clients["A"].send("SUB orders.new 2")
+			hub.clients["A"].Send("SUB orders.new 2")
 			settle()
 			if a := s.explain(hub, "stock.level"); a.Rule != explain.ByImport {
 				t.Errorf("%d leafnodes, a missing import: %+v", leafnodes, a)
@@ -58,7 +58,7 @@ func TestAllowListsOfLeafnodes(t *testing.T) {
 func TestIsolatingHub(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startStar(t, 2, true, true)
-		s.hosts[2].clients["A"].send("SUB edge.news 2")
+		s.hosts[2].clients["A"].Send("SUB edge.news 2")
 		settle()
 		if a := s.explain(s.hosts[1], "edge.news"); a.Rule != explain.ByLink || !strings.Contains(a.Because.Text, `isolate_leafnode_interest on server "hub"`) {
 			t.Errorf("with a subscriber: %+v, because %v", a, a.Because)
@@ -87,7 +87,7 @@ func startSpokeOfTwoHubs(t *testing.T) *system {
 func TestSpokeOfTwoHubs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startSpokeOfTwoHubs(t)
-		s.hosts[1].clients["A"].send("SUB news 2")
+		s.hosts[1].clients["A"].Send("SUB news 2")
 		settle()
 		if a := s.explain(s.hosts[0], "news"); a.Rule != explain.ByLink || !strings.Contains(a.Because.Text, "behind another hub") || a.Because.At == "" {
 			t.Errorf("%+v, because %v", a, a.Because)
@@ -121,7 +121,7 @@ func TestWeightedMapping(t *testing.T) {
 		s.startHost(s.add("C1", `accounts { SYS { users: [ { user: SYS, password: x } ] }, A { users: [ { user: A, password: x } ]
 			mappings { lossy: [ { destination: lossy, weight: 1% } ], split: [ { destination: lossy, weight: 1% } ] } } }`+"\n"))
 		h := s.hosts[0]
-		connect(t, h.srv, "A", "sub").send("SUB lossy 1")
+		connect(t, h.srv, "A", "sub").Send("SUB lossy 1")
 		settle()
 		for _, subject := range []string{"lossy", "split"} {
 			traces := s.traceOnly(h, "A", subject, "")
@@ -166,9 +166,9 @@ func TestLostShare(t *testing.T) {
 		edge.hub, edge.remotes = hub, fmt.Sprintf(`{ url: "nats-leaf://A:x@%s:7422", account: A }, { url: "nats-leaf://SYS:x@%[1]s:7422", account: SYS }`, hub.ip)
 		s.startHost(hub)
 		s.startHost(edge)
-		connect(t, s.hosts[0].srv, "A", "sub").send("SUB got.* 1")
-		connect(t, s.hosts[1].srv, "A", "far").send("SUB far 1")
-		connect(t, s.hosts[0].srv, "B", "service").send("SUB up 1")
+		connect(t, s.hosts[0].srv, "A", "sub").Send("SUB got.* 1")
+		connect(t, s.hosts[1].srv, "A", "far").Send("SUB far 1")
+		connect(t, s.hosts[0].srv, "B", "service").Send("SUB up 1")
 		settle()
 		for _, c := range []struct{ subject, verdict, note string }{
 			{"split", "delivered, but 25 % of the messages are lost (mapping)", `nobody gets the 25 % that the mapping of account A puts on "trial"`},

@@ -39,8 +39,8 @@ func (s *system) explain(h *host, subject string) *explain.Answer {
 func TestSilentServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startCluster(t, 3, "", "")
-		s.hosts[1].clients["A"].send("SUB second 2")
-		s.hosts[2].clients["A"].send("SUB third 2")
+		s.hosts[1].clients["A"].Send("SUB second 2")
+		s.hosts[2].clients["A"].Send("SUB third 2")
 		settle()
 		defer s.net.Stall(s.hosts[2].ip, s.hosts[0].ip)()
 		if a := s.explain(s.hosts[0], "third"); a.Verdict != explain.Unknown || !strings.Contains(a.Because.Text, `server "C3"`) {
@@ -51,13 +51,13 @@ func TestSilentServer(t *testing.T) {
 		}
 		for subject, most := range map[string]time.Duration{"second": time.Second / 2, "nobody": 2 * time.Second} {
 			h, start := s.hosts[0], time.Now()
-			h.clients["SYS"].publish("$SYS.REQ.SERVER."+h.srv.ID()+".EXPLAIN", h.inbox(), fmt.Sprintf(`{"account":"A","subject":%q}`, subject))
+			h.clients["SYS"].Publish("$SYS.REQ.SERVER."+h.srv.ID()+".EXPLAIN", h.inbox(), fmt.Sprintf(`{"account":"A","subject":%q}`, subject))
 			if <-time.After(most); len(h.clients["SYS"].take()) != 1 {
 				t.Errorf("%s: no answer after %v", subject, time.Since(start))
 			}
 		}
 		h := s.hosts[0]
-		h.clients["SYS"].publish("$SYS.REQ.SERVER."+h.srv.ID()+".EXPLAIN", h.inbox(), `{"account":"A","subject":"third","max_wait":300000000}`)
+		h.clients["SYS"].Publish("$SYS.REQ.SERVER."+h.srv.ID()+".EXPLAIN", h.inbox(), `{"account":"A","subject":"third","max_wait":300000000}`)
 		if <-time.After(400 * time.Millisecond); len(h.clients["SYS"].take()) != 1 {
 			t.Error("no answer after max_wait")
 		}
@@ -70,7 +70,7 @@ func TestManyReceivers(t *testing.T) {
 		const subscribers, maxPayload = 300, 2048
 		s := startCluster(t, 2, "", fmt.Sprint("max_payload: ", maxPayload))
 		for i := range subscribers {
-			connect(t, s.hosts[i%2].srv, "A", fmt.Sprint("sub", i)).send("SUB news 1")
+			connect(t, s.hosts[i%2].srv, "A", fmt.Sprint("sub", i)).Send("SUB news 1")
 		}
 		settle()
 		a := s.explain(s.hosts[0], "news")

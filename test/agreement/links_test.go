@@ -48,7 +48,7 @@ func (s *system) hostOf(n *node) *host { return s.hosts[slices.Index(s.nodes, n)
 // subscribe adds a subscriber, who is named sub0 if it is the first. to is a subject, and may end in a queue group.
 func (s *system) subscribe(n *node, to string) {
 	c := connect(s.t, s.hostOf(n).srv, "A", fmt.Sprint("sub", len(s.subscribers)))
-	c.send("SUB %s 1", to)
+	c.Send("SUB %s 1", to)
 	s.subscribers = append(s.subscribers, &subscriber{client: c})
 	settle()
 }
@@ -57,7 +57,7 @@ func (s *system) subscribe(n *node, to string) {
 func (s *system) checkMissed(n *node, subject string, rule explain.Rule, reason string) *explain.Answer {
 	s.t.Helper()
 	a := s.explain(s.hostOf(n), subject)
-	s.hostOf(n).clients["A"].publish(subject, "", payload)
+	s.hostOf(n).clients["A"].Publish(subject, "", payload)
 	synctest.Wait()
 	if got := s.subscribers[0].take(); len(got) > 0 {
 		s.t.Errorf("sub0 has received %q", got)

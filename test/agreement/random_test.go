@@ -93,7 +93,7 @@ func (s *system) sendMessage() *message {
 
 	m.traces = s.traceOnly(h, q.User, q.Subject, "")
 
-	h.clients[q.User].publish(q.Subject, "", payload)
+	h.clients[q.User].Publish(q.Subject, "", payload)
 	synctest.Wait()
 	for _, sub := range s.subscribers {
 		if slices.Contains(sub.take(), payload) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/midge-nats/midge/internal/dev/rawclient"
 	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/explain"
@@ -28,10 +29,15 @@ func (r *remedyRun) subscribeAndHang() net.Conn {
 	if _, err := bufio.NewReader(nc).ReadString('\n'); err != nil {
 		r.t.Fatal(err)
 	}
-	r.receiver = &client{nc: nc}
-	r.receiver.send(`CONNECT {"verbose":false,"name":"sub","user":"A2","pass":"x"}` + "\r\nSUB news 1")
+	r.receiver = &client{Client: rawclient.Connect(unreadConn{nc}, "sub", "A2", "x")}
+	r.receiver.Send("SUB news 1")
 	return nc
 }
+
+// unreadConn keeps a client from reading its connection.
+type unreadConn struct{ net.Conn }
+
+func (unreadConn) Read([]byte) (int, error) { return 0, io.EOF }
 
 func (r *remedyRun) kickSubscriber() {
 	conns, err := r.to.srv.Connz(&server.ConnzOptions{})
@@ -52,9 +58,9 @@ func TestRemediesForDisconnectionsWork(t *testing.T) {
 	for name, c := range map[string]*remedyCase{
 		"max_payload": {
 			remedy: "Make its messages smaller or raise the limit, and restart the client", server: "max_payload: 4096",
-			spoil: func(r *remedyRun) { r.receiver.send("PUB big 5000") },
+			spoil: func(r *remedyRun) { r.receiver.Send("PUB big 5000") },
 		},
-		"protocol": {remedy: "Correct the client, and restart it", spoil: func(r *remedyRun) { r.receiver.send("NONSENSE") }},
+		"protocol": {remedy: "Correct the client, and restart it", spoil: func(r *remedyRun) { r.receiver.Send("NONSENSE") }},
 		"kicked":   {remedy: "Find out why it was kicked, and restart the client", spoil: (*remedyRun).kickSubscriber},
 		"removed user": {
 			remedy: "Restore its user", subscriberUser: "A3", subscriber: "«→}, { user: A3, password: x»", breaksByReload: true,
@@ -66,7 +72,7 @@ func TestRemediesForDisconnectionsWork(t *testing.T) {
 		"max_connections": {
 			remedy: "raise its max_connections", account: "limits: { max_connections: «4→10» }",
 			spoil: func(r *remedyRun) {
-				_ = r.receiver.nc.Close()
+				r.receiver.Close()
 				synctest.Wait()
 				connect(r.t, r.to.srv, "A", "rival")
 				settle()
@@ -182,7 +188,7 @@ func TestRemedyForStalledHubWorks(t *testing.T) {
 		_ = stalled.Close() // it has accepted nothing
 		s.startHost(hub)
 		s.subscribe(hub, "news")
-		s.hostOf(leaf).clients["A"].publish("news", "", payload)
+		s.hostOf(leaf).clients["A"].Publish("news", "", payload)
 		if synctest.Wait(); len(s.subscribers[0].take()) == 0 {
 			t.Error("the message is still lost")
 		}
@@ -199,7 +205,7 @@ func TestRemediesForUntoldSubscriptionsWork(t *testing.T) {
 		s.startAll()
 		subscribeToMany := func(prefix string) {
 			for i := range limit {
-				s.hostOf(leaf).clients["A"].send("SUB %[1]s.%[2]d %[1]s%[2]d", prefix, i)
+				s.hostOf(leaf).clients["A"].Send("SUB %[1]s.%[2]d %[1]s%[2]d", prefix, i)
 			}
 			settle()
 		}

@@ -55,12 +55,12 @@ type remedyRun struct {
 
 func (r *remedyRun) subscribeAgain() {
 	r.receiver = connect(r.t, r.to.srv, cmp.Or(r.subscriberUser, "A2"), "sub")
-	r.receiver.send("SUB %s 1", cmp.Or(r.subscription, "news"))
+	r.receiver.Send("SUB %s 1", cmp.Or(r.subscription, "news"))
 }
 
 func (r *remedyRun) subscribeTwice() {
 	r.receiver = connect(r.t, r.to.srv, "A2", "sub")
-	r.receiver.send("SUB first 1\r\nSUB news 2")
+	r.receiver.Send("SUB first 1\r\nSUB news 2")
 }
 
 func (r *remedyRun) callAPI(subject, body string) {
@@ -86,7 +86,7 @@ func (r *remedyRun) arrives() bool {
 	if r.stream != "" {
 		r.request(r.to, "A", "$JS.API.STREAM.INFO.S", "", &before)
 	}
-	connect(r.t, r.from.srv, "A1", "pub").publish(r.subject, "", text)
+	connect(r.t, r.from.srv, "A1", "pub").Publish(r.subject, "", text)
 	synctest.Wait()
 	if r.stream == "" {
 		return slices.Contains(r.receiver.take(), text)
@@ -194,7 +194,7 @@ func TestRemediesWork(t *testing.T) {
 	for name, c := range map[string]*remedyCase{
 		"typo":               {remedy: "Check the spelling", subject: "nwes", apply: useSubject("news")},
 		"reserved":           {remedy: "Publish to another subject", subject: "$NRG.x", apply: useSubject("news")},
-		"departed":           {remedy: "Start that client again", spoil: func(r *remedyRun) { _ = r.receiver.nc.Close() }, apply: (*remedyRun).subscribeAgain},
+		"departed":           {remedy: "Start that client again", spoil: func(r *remedyRun) { r.receiver.Close() }, apply: (*remedyRun).subscribeAgain},
 		"publish allow list": {remedy: `user A1, add "news" to the allow list.`, publisher: `permissions: { publish: [other«→, news»] }`},
 		"deny overrides allow": {
 			remedy: `user A1, remove or narrow "*", "news" in the deny list.`, publisher: `permissions: { publish: { allow: news«, deny: ["*", news]→» } }`,
@@ -275,7 +275,7 @@ func TestRemediesWork(t *testing.T) {
 func (s *system) checkRemedy(from *node, remedy string, apply func()) {
 	s.t.Helper()
 	arrives := func() bool {
-		s.hostOf(from).clients["A"].publish("news", "", payload)
+		s.hostOf(from).clients["A"].Publish("news", "", payload)
 		synctest.Wait()
 		return len(s.subscribers[0].take()) > 0
 	}
@@ -368,7 +368,7 @@ func TestHidingRuleIsNotBlamed(t *testing.T) {
 			}
 			s.subscribe(hub, "prices.get")
 			check("prices.gte", "Check the spelling")
-			_ = s.subscribers[0].nc.Close()
+			s.subscribers[0].Close()
 			settle()
 			check("prices.get", "Start that client again")
 		})

@@ -69,7 +69,7 @@ func startSystem(t *testing.T, w *world) *system {
 		h, user := s.hosts[w.IntN(len(s.hosts))], w.one("A", "A", "B")+w.one("", "1", "2")
 		sub := &subscriber{client: connect(t, h.srv, user, fmt.Sprint("sub", i)), host: h, queue: w.one("", "", "q")}
 		pattern := w.one(patterns...)
-		sub.send("SUB %s %s 1", pattern, sub.queue)
+		sub.Send("SUB %s %s 1", pattern, sub.queue)
 		s.subscribers = append(s.subscribers, sub)
 		s.story = append(s.story, fmt.Sprintf("%s of user %s on %s subscribes to %s %s", sub.name, user, h.name, pattern, sub.queue))
 	}
@@ -132,7 +132,7 @@ func (s *system) startServer(h *host) {
 		h.clients[user] = connect(s.t, srv, user, user)
 	}
 	for _, user := range []string{"SYS", "A", "B"} {
-		h.clients[user].send("SUB %s 1", h.inbox())
+		h.clients[user].Send("SUB %s 1", h.inbox())
 	}
 }
 
@@ -146,7 +146,7 @@ func (s *system) restart(h *host) {
 func (s *system) request(h *host, user, subject, body string, into any) {
 	c := h.clients[user]
 	c.take()
-	c.publish(subject, h.inbox(), body)
+	c.Publish(subject, h.inbox(), body)
 	synctest.Wait()
 	got := c.take()
 	if len(got) == 0 {
@@ -175,7 +175,7 @@ func (s *system) addStream(h *host) {
 func (s *system) traceOnly(h *host, user, subject, reply string) (traces link.Collector) {
 	inbox := h.clients[user[:1]]
 	inbox.take()
-	h.clients[user].publish(subject, reply, payload,
+	h.clients[user].Publish(subject, reply, payload,
 		trace.DestHeader+": "+h.inbox(), trace.OnlyHeader+": true", trace.RoomHeader+": true", trace.DetailHeader+": true")
 	synctest.Wait()
 	for _, text := range inbox.take() {

@@ -12,8 +12,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/dev/rawclient"
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/server"
@@ -92,13 +94,14 @@ func (r *trial) run() bool {
 	}
 	srv.Start()
 	defer srv.Shutdown()
-	if !srv.ReadyForConnections(waitTimeout) {
+	if !srv.ReadyForConnections(20 * time.Second) {
 		r.recordStep("start: %v", srv.StartError())
 		return false
 	}
 	for _, u := range r.users {
-		u.client = dial(r.T, srv, u.name)
-		defer u.client.conn.Close()
+		u.client = rawclient.Connect(testutil.Must(srv.InProcessConn()), u.name, u.name, "pw")
+		defer u.client.Close()
+		testutil.Check(r.T, u.client.Flush())
 	}
 	for i := range subscriptions {
 		if !r.subscribe(fmt.Sprint(i)) {
@@ -121,9 +124,9 @@ func (r *trial) subscribe(sid string) bool {
 		s.queue = r.one("q", "v.1", "v.2")
 		want = strings.TrimSuffix(want, "'") + fmt.Sprintf(" using queue %q'", s.queue)
 	}
-	u.client.send(r.T, fmt.Sprintf("SUB %s %s %s\r\n", s.pattern, s.queue, s.sid))
-	u.client.flush(r.T)
-	_, errs := u.client.take()
+	u.client.Send("SUB %s %s %s", s.pattern, s.queue, s.sid)
+	testutil.Check(r.T, u.client.Flush())
+	errs := u.client.TakeErrors()
 	allowed := u.rules.maySubscribe(s.pattern, s.queue)
 	r.recordStep("%s: SUB %s %s %s: %q", u.name, s.pattern, s.queue, s.sid, errs)
 	if allowed {
@@ -139,8 +142,8 @@ func (r *trial) publish() bool {
 	if r.chance(30) {
 		reply = "r." + r.one("a", "b")
 	}
-	u.client.send(r.T, fmt.Sprintf("PUB %s %s 0\r\n\r\n", subj, reply))
-	u.client.flush(r.T)
+	u.client.Publish(subj, reply, "")
+	testutil.Check(r.T, u.client.Flush())
 	to := r.mapped(u.account, subj)
 	allowed := u.rules.mayPublish(to)
 	explanation, err := r.explained.Ask(explain.Question{Subject: subj, User: u.name})
@@ -173,17 +176,16 @@ func (r *trial) publish() bool {
 // collect returns what everybody received, and notes whom they may respond to.
 func (r *trial) collect(reply string) (got []delivery, errs []string) {
 	for _, u := range r.users {
-		u.client.flush(r.T)
-		msgs, told := u.client.take()
-		errs = append(errs, told...)
-		for _, m := range msgs {
-			got = append(got, delivery{u.name, m.sid, m.subject})
-			if m.reply != reply && !strings.HasPrefix(m.reply, "_R_.") {
-				r.recordStep("%s: reply %q instead of %q", u.name, m.reply, reply)
-				got = append(got, delivery{"nobody", "", m.reply})
+		testutil.Check(r.T, u.client.Flush())
+		errs = append(errs, u.client.TakeErrors()...)
+		for _, m := range u.client.TakeMsgs() {
+			got = append(got, delivery{u.name, m.SID, m.Subject})
+			if m.Reply != reply && !strings.HasPrefix(m.Reply, "_R_.") {
+				r.recordStep("%s: reply %q instead of %q", u.name, m.Reply, reply)
+				got = append(got, delivery{"nobody", "", m.Reply})
 			}
-			if m.reply != "" && u.rules.responses > 0 && !u.rules.mayPublish(m.reply) {
-				u.replies[m.reply] = u.rules.responses
+			if m.Reply != "" && u.rules.responses > 0 && !u.rules.mayPublish(m.Reply) {
+				u.replies[m.Reply] = u.rules.responses
 			}
 		}
 	}

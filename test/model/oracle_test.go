@@ -3,6 +3,8 @@ package model_test
 import (
 	"slices"
 	"strings"
+
+	"github.com/midge-nats/midge/internal/dev/rawclient"
 )
 
 // The oracle computes the expected deliveries by plain comparison of subject tokens. It shares none of the server's
@@ -131,7 +133,7 @@ type user struct {
 	name, account string
 	rules         rules
 	replies       map[string]int // how often a subject may still be published to
-	client        *client
+	client        *rawclient.Client
 }
 
 // delivery is a message as its subscriber sees it.

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/internal/dev/rawclient"
 	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/trace"
@@ -205,7 +206,7 @@ func (w *world) disconnectClient() {
 		return
 	}
 	w.note("%s leaves", c.name)
-	_ = c.nc.Close() // closing a pipe does not fail
+	c.Close()
 	c.node.clients = slices.DeleteFunc(c.node.clients, func(o *client) bool { return o == c })
 }
 
@@ -219,9 +220,9 @@ func (w *world) verify() error {
 	}
 	for _, n := range w.running() {
 		for _, c := range n.clients {
-			c.take()
-			if len(c.errors) > 0 {
-				return fmt.Errorf("%s: %v", c.name, c.errors)
+			c.TakeMsgs()
+			if errs := c.TakeErrors(); len(errs) > 0 {
+				return fmt.Errorf("%s: %v", c.name, errs)
 			}
 		}
 	}
@@ -253,18 +254,18 @@ func (w *world) deliver(c *client, subj, payload string, r *reach) error {
 	c.publish(subj, dest, payload)
 	synctest.Wait()
 	var got []*subscription
-	var traces []delivery
+	var traces []rawclient.Msg
 	for _, n := range w.running() {
 		for _, receiver := range n.clients {
-			for _, d := range receiver.take() {
-				s := receiver.subs[d.sid]
+			for _, d := range receiver.TakeMsgs() {
+				s := receiver.subscriptionOf(d)
 				switch {
 				case s == nil:
-					return fmt.Errorf("%s got %q for a subscription that it has not", receiver.name, d.payload)
+					return fmt.Errorf("%s got %q for a subscription that it has not", receiver.name, d.Payload)
 				case s.subject == dest:
 					traces = append(traces, d)
-				case d.payload != payload:
-					return fmt.Errorf("%v got %q", s, d.payload)
+				case d.Payload != payload:
+					return fmt.Errorf("%v got %q", s, d.Payload)
 				default:
 					got = append(got, s)
 				}
@@ -282,21 +283,21 @@ func (w *world) deliver(c *client, subj, payload string, r *reach) error {
 
 // checkTrace compares a trace with what was delivered: it names the servers on
 // the ways to the deliveries and no others, and the connections. [T-26] [T-30]
-func (r *reach) checkTrace(traces []delivery, publisher *client, got []*subscription) error {
+func (r *reach) checkTrace(traces []rawclient.Msg, publisher *client, got []*subscription) error {
 	var all link.Collector
 	for _, d := range traces {
-		m, err := trace.Parse([]byte(d.payload), "")
+		m, err := trace.Parse([]byte(d.Payload), "")
 		if err != nil {
 			return err
 		}
 		if !all.Add(m) {
-			return fmt.Errorf("the trace of %s has no place: %s", m.Server.Name, d.payload)
+			return fmt.Errorf("the trace of %s has no place: %s", m.Server.Name, d.Payload)
 		}
 	}
 	if !all.Complete() {
 		var b strings.Builder
 		for _, d := range traces {
-			b.WriteString("\n" + d.payload)
+			b.WriteString("\n" + d.Payload)
 		}
 		return fmt.Errorf("the trace is not complete: deliveries to %v,%s", got, &b)
 	}

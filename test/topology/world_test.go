@@ -154,7 +154,7 @@ func (w *world) start(n *node) error {
 func (w *world) stop(n *node) {
 	n.srv.Shutdown()
 	for _, c := range n.clients {
-		_ = c.nc.Close() // the server has closed it
+		c.Close()
 	}
 	n.srv, n.clients = nil, nil
 }

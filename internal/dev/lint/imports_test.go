@@ -186,6 +186,7 @@ var graph = []layer{
 
 	// Development tools, which are not linked into any released binary.
 	{packages: []string{"internal/dev/kvmodel"}, mayImport: []string{porcupine}},
+	{packages: []string{"internal/dev/rawclient"}, mayImport: []string{"internal/base/group"}},
 	{packages: []string{"internal/dev/coretest"}, mayImport: []string{"core", "protocol", "internal/base/group", "internal/dev/testutil"}},
 	{packages: []string{"internal/dev/..."}},
 }
