@@ -218,11 +218,7 @@ func startStreamServers(t *testing.T, size int) []harness.Server {
 	if size == 1 {
 		return []harness.Server{harness.StartEmbedded(t, config(0))}
 	}
-	addrs := []string{harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)}
-	var servers []harness.Server
-	for i, addr := range addrs {
-		servers = append(servers, harness.StartEmbedded(t, config(i)+harness.Cluster{Listen: addr, Routes: addrs}.String()))
-	}
+	servers := harness.Cluster{ListsAll: true}.Start(t, harness.StartEmbedded, size, config)
 	harness.WaitUntil(t, "the servers have a meta group", func() bool {
 		return !slices.ContainsFunc(servers, func(srv harness.Server) bool {
 			code, _ := harness.Get(t, srv, "/healthz?js-meta-only=1")

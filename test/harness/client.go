@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,9 @@ func DialTo(url string, options ...nats.Option) (*nats.Conn, error) {
 		nats.MaxReconnects(0),
 		nats.SyncQueueLen(16 << 10), // the default of half a million takes 4 MB per subscription
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}),
+	}
+	if simulation.Load() != nil {
+		defaults = append(defaults, nats.SetCustomDialer(clientDialer{}))
 	}
 	options = append(defaults, options...)
 	for again := 0; ; again++ {
@@ -191,6 +195,11 @@ func RequestJSON(t testing.TB, nc *nats.Conn, subject, data string, into any) {
 // Get reads a monitoring page and returns its status and body.
 func Get(t testing.TB, srv Server, path string) (int, []byte) {
 	t.Helper()
+	if e, ok := srv.(*embedded); ok && simulation.Load() != nil {
+		page := httptest.NewRecorder()
+		e.srv.MonitorHandler().ServeHTTP(page, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
+		return page.Code, page.Body.Bytes()
+	}
 	resp, err := http.Get(srv.MonitorURL() + path)
 	if err != nil {
 		t.Fatalf("get %s: %v", path, err)

@@ -14,6 +14,9 @@ type Cluster struct {
 	Advertise string   // host:port that the other servers are told to dial, such as a [FaultProxy]'s
 	Routes    []string // host:port of each server to dial
 	Options   string   // further settings of the block, such as "pool_size: -1"
+
+	// ListsAll makes Start give each server the routes of all. JetStream then needs no cluster_size.
+	ListsAll bool
 }
 
 // WithRoutesTo returns c with a route to each of the servers. It skips nil ones, which stand for servers that are down.
@@ -47,9 +50,17 @@ func (c Cluster) String() string {
 // server i, counted from 0. Start does not wait for the routes to connect.
 func (c Cluster) Start(t testing.TB, start Starter, size int, config func(i int) string) []Server {
 	t.Helper()
+	var all []string
+	for c.ListsAll && len(all) < size {
+		all = append(all, FreeAddr(t))
+	}
 	var servers []Server
 	for i := range size {
-		servers = append(servers, start(t, config(i)+c.WithRoutesTo(servers...).String()))
+		block := c.WithRoutesTo(servers...)
+		if c.ListsAll {
+			block.Listen, block.Routes = all[i], all
+		}
+		servers = append(servers, start(t, config(i)+block.String()))
 	}
 	return servers
 }

@@ -36,7 +36,7 @@ func StartEmbedded(t testing.TB, config string) Server {
 	if err != nil {
 		t.Fatalf("configuration: %v", err)
 	}
-	if e.srv, err = server.NewServer(opts); err != nil {
+	if e.srv, err = newServer(opts); err != nil {
 		t.Fatalf("new server: %v", err)
 	}
 	e.srv.SetLogger(newLogger(e.log), false, false)
@@ -59,7 +59,7 @@ func StartEmbedded(t testing.TB, config string) Server {
 // StartWithOptions starts an embedded server from opts rather than from a configuration file.
 func StartWithOptions(t testing.TB, opts *server.Options) *server.Server {
 	t.Helper()
-	s, err := server.NewServer(opts)
+	s, err := newServer(opts)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,10 +8,13 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/midge-nats/midge/internal/base/netx"
 )
 
 // FaultProxy is a TCP proxy in front of a server. It can cut, stall, slow down or silently drop the traffic.
 type FaultProxy struct {
+	network    netx.Network
 	listener   net.Listener
 	targetAddr string // the address of the server
 
@@ -30,11 +33,12 @@ type FaultProxy struct {
 // NewFaultProxy starts a proxy to an address, which need not be listening yet.
 func NewFaultProxy(t testing.TB, to string) *FaultProxy {
 	t.Helper()
-	l, err := net.Listen("tcp", FreeAddr(t))
+	network := serverNetwork()
+	l, err := network.Listen(FreeAddr(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &FaultProxy{listener: l, targetAddr: to}
+	c := &FaultProxy{network: network, listener: l, targetAddr: to}
 	t.Cleanup(func() {
 		_ = l.Close()
 		c.EndStall()
@@ -53,7 +57,7 @@ func (c *FaultProxy) accept() {
 		if err != nil {
 			return
 		}
-		far, err := net.Dial("tcp", c.targetAddr)
+		far, err := c.network.Dial(c.targetAddr, timeout)
 		if err != nil {
 			_ = near.Close()
 			continue

@@ -12,14 +12,13 @@ const healthTimeout = 2 * timeout
 // AwaitHealthy waits until /healthz passes on each of the servers. A failure shows the last response.
 func AwaitHealthy(t testing.TB, servers ...Server) {
 	t.Helper()
-	tick := time.NewTicker(5 * pollInterval)
-	defer tick.Stop()
-	deadline := time.Now().Add(healthTimeout)
+	began := time.Now()
 	for _, srv := range servers {
 		for status, body := Get(t, srv, "/healthz"); status != http.StatusOK; status, body = Get(t, srv, "/healthz") {
-			if now := <-tick.C; now.After(deadline) {
+			if time.Since(began) > healthTimeout {
 				t.Fatalf("the server at %s is not healthy after %v: %s", srv.Addr(), healthTimeout, body)
 			}
+			pauseBetweenPolls(began)
 		}
 	}
 }

@@ -105,7 +105,7 @@ func (c *MQTTClient) encodeProperties(props []byte) []byte {
 
 // DialMQTT connects to addr, and returns when CONNACK has arrived, whatever its code.
 func DialMQTT(addr string, o MQTTOptions) (*MQTTClient, error) {
-	nc, err := net.DialTimeout("tcp", addr, timeout)
+	nc, err := dialAsClient(addr)
 	if err != nil {
 		return nil, err
 	}

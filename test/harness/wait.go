@@ -13,8 +13,17 @@ import (
 // catch hangs.
 const timeout = 20 * time.Second
 
-// pollInterval is the polling interval of WaitUntil and WaitUpTo.
-const pollInterval = 2 * time.Millisecond
+// The pause between two checks of a condition is an eighth of the time waited so far, within these bounds. Many conditions
+// are requests, which would otherwise take the processors from the servers that they wait for.
+const (
+	minPollInterval = 2 * time.Millisecond
+	maxPollInterval = 50 * time.Millisecond
+)
+
+// pauseBetweenPolls waits until the next check of a condition that has been awaited since began.
+func pauseBetweenPolls(began time.Time) {
+	time.Sleep(min(max(time.Since(began)/8, minPollInterval), maxPollInterval))
+}
 
 // WaitUntil polls until a condition holds. what describes the condition in the failure message.
 func WaitUntil(t testing.TB, what string, condition func() bool) {
@@ -25,13 +34,12 @@ func WaitUntil(t testing.TB, what string, condition func() bool) {
 // WaitUpTo is WaitUntil with its own timeout, for slow conditions such as an election.
 func WaitUpTo(t testing.TB, timeout time.Duration, what string, condition func() bool) {
 	t.Helper()
-	deadline := time.After(timeout)
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for !condition() {
-		select {
-		case <-tick.C:
-		case <-deadline:
+	for began := time.Now(); ; pauseBetweenPolls(began) {
+		isLastCheck := time.Since(began) > timeout
+		if condition() {
+			return
+		}
+		if isLastCheck {
 			t.Fatalf("waited %v in vain: %s", timeout, what)
 		}
 	}

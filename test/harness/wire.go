@@ -73,7 +73,7 @@ func OpenRoute(t testing.TB, srv Server) *Wire {
 
 func dialWire(t testing.TB, addr string) *Wire {
 	t.Helper()
-	nc, err := net.DialTimeout("tcp", addr, timeout)
+	nc, err := dialAsClient(addr)
 	if err != nil {
 		t.Fatalf("dial: %v", err)
 	}

@@ -81,11 +81,9 @@ func awaitHealthy(t *testing.T, servers ...harness.Server) {
 
 func startThree(t *testing.T) []harness.Server {
 	t.Helper()
-	routes := []string{harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)}
-	var servers []harness.Server
-	for i, addr := range routes {
-		servers = append(servers, harness.StartEmbedded(t, fmt.Sprint("server_name: s", i, jetStream(t), listener(roamingAckWait), harness.Cluster{Listen: addr, Routes: routes})))
-	}
+	servers := harness.Cluster{ListsAll: true}.Start(t, harness.StartEmbedded, 3, func(i int) string {
+		return fmt.Sprint("server_name: s", i, jetStream(t), listener(roamingAckWait))
+	})
 	awaitHealthy(t, servers...)
 	return servers
 }

@@ -77,12 +77,9 @@ func overhear(t *testing.T, nc *nats.Conn) (heard func() []string) {
 
 func TestClientsOverhearNoMQTTTraffic(t *testing.T) {
 	t.Parallel()
-	routes := []string{harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)}
-	var servers []harness.Server
-	for i, addr := range routes {
-		servers = append(servers, harness.StartEmbedded(t, fmt.Sprint("server_name: s", i, usersOfApp, `leafnodes { listen: "127.0.0.1:-1" }`,
-			jetStream(t), listener(roamingAckWait), harness.Cluster{Listen: addr, Routes: routes})))
-	}
+	servers := harness.Cluster{ListsAll: true}.Start(t, harness.StartEmbedded, 3, func(i int) string {
+		return fmt.Sprint("server_name: s", i, usersOfApp, `leafnodes { listen: "127.0.0.1:-1" }`, jetStream(t), listener(roamingAckWait))
+	})
 	awaitHealthy(t, servers...)
 	leaf := startLeaf(t, servers[2].LeafAddr(), "")
 	listeners := map[string]func() []string{"importer": overhear(t, connectNATS(t, servers[0], "other"))}
@@ -274,12 +271,8 @@ func TestLimitedLeafnodeGetsOnlyPermittedCopies(t *testing.T) {
 // The permissions of a cluster keep a live message on its server, but do not keep it from being stored. [Q-44]
 func TestClusterPermissionsLetCopiesPass(t *testing.T) {
 	t.Parallel()
-	routes := []string{harness.FreeAddr(t), harness.FreeAddr(t)}
-	var servers []harness.Server
-	for i, addr := range routes {
-		cluster := harness.Cluster{Listen: addr, Routes: routes, Options: `permissions { import { deny: "local.>" }, export { deny: "local.>" } }`}
-		servers = append(servers, harness.StartEmbedded(t, fmt.Sprint("server_name: s", i, jetStream(t), listener(""), cluster)))
-	}
+	cluster := harness.Cluster{ListsAll: true, Options: `permissions { import { deny: "local.>" }, export { deny: "local.>" } }`}
+	servers := cluster.Start(t, harness.StartEmbedded, 2, func(i int) string { return fmt.Sprint("server_name: s", i, jetStream(t), listener("")) })
 	awaitHealthy(t, servers...)
 	for i, srv := range servers {
 		topic := fmt.Sprint("local/", i)
