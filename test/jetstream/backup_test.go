@@ -107,31 +107,33 @@ func restore(t *testing.T, nc *nats.Conn, stream string, about restoreRequest, c
 
 // A stream with three replicas that is restored gets them again, and outlives its leader. [J-120] [JC-43]
 func TestRestoredStreamGetsItsReplicas(t *testing.T) {
-	t.Parallel()
-	s := startCluster(t, 3, 0)
-	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 100)
-	leader := s.leaderOf("S", 3)
-	about, chunks := backup(t, s.conns[leader], "S")
-	check(t, s.clients[leader].DeleteStream(t.Context(), "S"))
-	restore(t, s.conns[leader], "S", about, chunks)
-	s.awaitPeers("S", 3)
-	s.stop(s.leaderOf("S", 3))
-	s.expectMessages("S", 100)
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 3, 0)
+		s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 100)
+		leader := s.leaderOf("S", 3)
+		about, chunks := backup(t, s.conns[leader], "S")
+		check(t, s.clients[leader].DeleteStream(t.Context(), "S"))
+		restore(t, s.conns[leader], "S", about, chunks)
+		s.awaitPeers("S", 3)
+		s.stop(s.leaderOf("S", 3))
+		s.expectMessages("S", 100)
+	})
 }
 
 // A stream may be restored with fewer replicas than one of its consumers had. The consumer then inherits the stream's
 // number. [J-121] [JC-33]
 func TestRestoreWithFewerReplicasKeepsConsumers(t *testing.T) {
-	t.Parallel()
-	s := startCluster(t, 3, 0)
-	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
-	s.expectCode(s.conns[0], "CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","num_replicas":3}}`, 0)
-	about, chunks := backup(t, s.conns[s.leaderOf("S", 3)], "S")
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 3, 0)
+		s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 2)
+		s.expectCode(s.conns[0], "CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","num_replicas":3}}`, 0)
+		about, chunks := backup(t, s.conns[s.leaderOf("S", 3)], "S")
 
-	ctx, js := open(t, harness.StartEmbedded(t, withStreams(t)))
-	about.Config = json.RawMessage(`{"name":"S","num_replicas":1}`)
-	restore(t, js.Conn(), "S", about, chunks)
-	if info := must[jetstream.Consumer](t)(js.Consumer(ctx, "S", "C")).CachedInfo(); info.Config.Replicas != 0 || info.NumPending != 2 {
-		t.Errorf("the consumer has %d replicas and %d pending messages", info.Config.Replicas, info.NumPending)
-	}
+		ctx, js := open(t, harness.StartEmbedded(t, withStreams(t)))
+		about.Config = json.RawMessage(`{"name":"S","num_replicas":1}`)
+		restore(t, js.Conn(), "S", about, chunks)
+		if info := must[jetstream.Consumer](t)(js.Consumer(ctx, "S", "C")).CachedInfo(); info.Config.Replicas != 0 || info.NumPending != 2 {
+			t.Errorf("the consumer has %d replicas and %d pending messages", info.Config.Replicas, info.NumPending)
+		}
+	})
 }

@@ -111,15 +111,8 @@ func (s *jsCluster) start(i int) {
 func (s *jsCluster) attach(i int, srv harness.Server) {
 	s.t.Helper()
 	s.servers[i] = srv
-	nc, err := nats.Connect(s.servers[i].URL(), nats.UserInfo("a", "a"))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	s.t.Cleanup(nc.Close)
-	if s.clients[i], err = jetstream.New(nc); err != nil {
-		s.t.Fatal(err)
-	}
-	s.conns[i] = nc
+	s.conns[i] = harness.Connect(s.t, srv, nats.UserInfo("a", "a"), nats.MaxReconnects(nats.DefaultMaxReconnect))
+	s.clients[i] = must[jetstream.JetStream](s.t)(jetstream.New(s.conns[i]))
 }
 
 // await retries f until it succeeds.

@@ -40,34 +40,35 @@ func (s *jsCluster) requestWithExtensions(nc *nats.Conn, subject string) *apiRes
 // While a stream lacks a replica, each response that describes it says why only on request, whichever server the client is
 // connected to and whichever responds. [J-151] [JC-14]
 func TestDetailIsSentOnRequest(t *testing.T) {
-	t.Parallel()
-	s := startCluster(t, 3, 0)
-	s.stop(2)
-	const (
-		stream   = `{"name":"S","num_replicas":3}`
-		consumer = `{"stream_name":"S","config":{"durable_name":"C"}}`
-	)
-	s.await("a stream on two of three", func() error {
-		_, err := s.clients[0].CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 3})
-		return err
-	})
-	s.awaitDetail(s.conns[0], "S", "N3: the server is offline")
-	for _, c := range [][2]string{
-		{"STREAM.INFO.S", ""}, {"STREAM.LIST", ""}, {"STREAM.UPDATE.S", stream}, {"STREAM.CREATE.S", stream},
-		{"CONSUMER.CREATE.S.C", consumer}, {"CONSUMER.INFO.S.C", ""}, {"CONSUMER.LIST.S", ""}, {"CONSUMER.RESET.S.C", ""},
-	} {
-		for _, nc := range s.conns[:2] {
-			for _, asked := range []bool{false, true} {
-				text := s.requestText(nc, c[0], c[1], asked)
-				if !strings.Contains(text, `"desired":`) || strings.Contains(text, `"detail":`) != asked {
-					t.Errorf("%s, extensions %v: %s", c[0], asked, text)
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 3, 0)
+		s.stop(2)
+		const (
+			stream   = `{"name":"S","num_replicas":3}`
+			consumer = `{"stream_name":"S","config":{"durable_name":"C"}}`
+		)
+		s.await("a stream on two of three", func() error {
+			_, err := s.clients[0].CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Replicas: 3})
+			return err
+		})
+		s.awaitDetail(s.conns[0], "S", "N3: the server is offline")
+		for _, c := range [][2]string{
+			{"STREAM.INFO.S", ""}, {"STREAM.LIST", ""}, {"STREAM.UPDATE.S", stream}, {"STREAM.CREATE.S", stream},
+			{"CONSUMER.CREATE.S.C", consumer}, {"CONSUMER.INFO.S.C", ""}, {"CONSUMER.LIST.S", ""}, {"CONSUMER.RESET.S.C", ""},
+		} {
+			for _, nc := range s.conns[:2] {
+				for _, asked := range []bool{false, true} {
+					text := s.requestText(nc, c[0], c[1], asked)
+					if !strings.Contains(text, `"desired":`) || strings.Contains(text, `"detail":`) != asked {
+						t.Errorf("%s, extensions %v: %s", c[0], asked, text)
+					}
 				}
 			}
 		}
-	}
-	if d := s.readJszStreams(s.servers[indexOf(s.request(s.conns[0], "STREAM.INFO.S", "").Cluster.Leader)])[0].Cluster.Desired; d == nil || d.Status.Detail == "" {
-		t.Errorf("/jsz has %+v", d)
-	}
+		if d := s.readJszStreams(s.servers[indexOf(s.request(s.conns[0], "STREAM.INFO.S", "").Cluster.Leader)])[0].Cluster.Desired; d == nil || d.Status.Detail == "" {
+			t.Errorf("/jsz has %+v", d)
+		}
+	})
 }
 
 func (s *jsCluster) readJszStreams(srv harness.Server) []*api.StreamDetail {

@@ -61,40 +61,40 @@ var plannedChanges = map[string]plannedChange{
 // Through a planned change, a waiting pull stays open and a mirror keeps its consumer. Meanwhile each publish, pull, acknowledgement,
 // direct get and API request gets its response, at the first attempt. [JC-122] [JC-124] [JC-125]
 func TestPlannedChangesGoUnnoticed(t *testing.T) {
-	t.Parallel()
 	for name, change := range plannedChanges {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s, config := startCluster(t, change.size, change.far), change.config
-			config.Name, config.Subjects, config.AllowDirect, config.MaxMsgsPerSubject = "S", []string{"S", "work.*"}, true, 10
-			s.create(config, 1)
-			waits := s.openPull("IDLE", 3)
-			s.expectDelivery(waits, "1")
-			mirror := s.openDirectConsumer()
-			s.expectDelivery(mirror, "1")
+			harness.Simulate(t, func(t *testing.T) {
+				s, config := startCluster(t, change.size, change.far), change.config
+				config.Name, config.Subjects, config.AllowDirect, config.MaxMsgsPerSubject = "S", []string{"S", "work.*"}, true, 10
+				s.create(config, 1)
+				waits := s.openPull("IDLE", 3)
+				s.expectDelivery(waits, "1")
+				mirror := s.openDirectConsumer()
+				s.expectDelivery(mirror, "1")
 
-			ctx, stop := context.WithCancel(t.Context())
-			var workers sync.WaitGroup
-			defer workers.Wait()
-			defer stop()
-			s.isBusy = true
-			for i, nc := range s.conns {
-				name := fmt.Sprint("W", i)
-				s.expectCode(nc, "CONSUMER.CREATE.S."+name, consumerRequest(name, "work."+name), 0)
-				workers.Go(func() {
-					if err := work(ctx, nc, name); err != nil {
-						t.Errorf("the worker on N%d: %v", i+1, err)
-					}
-				})
-			}
-			change.run(s, config)
-			for _, text := range []string{"2", "3"} {
-				if _, err := s.conns[0].Request("S", []byte(text), responseTimeout); err != nil {
-					t.Fatal(err)
+				ctx, stop := context.WithCancel(t.Context())
+				var workers sync.WaitGroup
+				defer workers.Wait()
+				defer stop()
+				s.isBusy = true
+				for i, nc := range s.conns {
+					name := fmt.Sprint("W", i)
+					s.expectCode(nc, "CONSUMER.CREATE.S."+name, consumerRequest(name, "work."+name), 0)
+					workers.Go(func() {
+						if err := work(ctx, nc, name); err != nil {
+							t.Errorf("the worker on N%d: %v", i+1, err)
+						}
+					})
 				}
-				s.expectDelivery(waits, text)
-				s.expectDelivery(mirror, text)
-			}
+				change.run(s, config)
+				for _, text := range []string{"2", "3"} {
+					if _, err := s.conns[0].Request("S", []byte(text), responseTimeout); err != nil {
+						t.Fatal(err)
+					}
+					s.expectDelivery(waits, text)
+					s.expectDelivery(mirror, text)
+				}
+			})
 		})
 	}
 }
@@ -159,6 +159,7 @@ func work(ctx context.Context, nc *nats.Conn, name string) error {
 		return m, nil
 	}
 	for n := 0; ctx.Err() == nil; n++ {
+		time.Sleep(requestPause)
 		text := fmt.Sprint("job ", n)
 		if _, err := ask("work."+name, text); err != nil {
 			return err
@@ -188,45 +189,47 @@ func jsonKeys(text []byte) []string {
 
 // A mirror of a work queue goes on while it is scaled, and keeps the consumer that holds its messages at the origin. [JC-124]
 func TestScaledMirrorKeepsItsConsumer(t *testing.T) {
-	t.Parallel()
-	s := startCluster(t, 3, 0)
-	origin := s.create(jetstream.StreamConfig{Name: "S", Retention: jetstream.WorkQueuePolicy}, 1)
-	config := jetstream.StreamConfig{Name: "M", Mirror: &jetstream.StreamSource{Name: "S"}}
-	s.create(config, 0)
-	s.awaitMessages("M", 1)
-	listCreationTimes := func() (times []time.Time) {
-		for info := range origin.ListConsumers(t.Context()).Info() {
-			times = append(times, info.Created)
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 3, 0)
+		origin := s.create(jetstream.StreamConfig{Name: "S", Retention: jetstream.WorkQueuePolicy}, 1)
+		config := jetstream.StreamConfig{Name: "M", Mirror: &jetstream.StreamSource{Name: "S"}}
+		s.create(config, 0)
+		s.awaitMessages("M", 1)
+		listCreationTimes := func() (times []time.Time) {
+			for info := range origin.ListConsumers(t.Context()).Info() {
+				times = append(times, info.Created)
+			}
+			return times
 		}
-		return times
-	}
-	before := listCreationTimes()
-	for i, replicas := range []int{3, 1} {
-		s.scale(config, replicas)
-		if _, err := s.clients[0].Publish(t.Context(), "S", nil); err != nil {
-			t.Fatal(err)
+		before := listCreationTimes()
+		for i, replicas := range []int{3, 1} {
+			s.scale(config, replicas)
+			if _, err := s.clients[0].Publish(t.Context(), "S", nil); err != nil {
+				t.Fatal(err)
+			}
+			s.awaitMessages("M", uint64(2+i))
 		}
-		s.awaitMessages("M", uint64(2+i))
-	}
-	if after := listCreationTimes(); len(before) != 1 || !slices.EqualFunc(before, after, time.Time.Equal) {
-		t.Errorf("the origin had consumers of %v, and now has those of %v", before, after)
-	}
+		if after := listCreationTimes(); len(before) != 1 || !slices.EqualFunc(before, after, time.Time.Equal) {
+			t.Errorf("the origin had consumers of %v, and now has those of %v", before, after)
+		}
+	})
 }
 
 // A waiting pull stays open when its leader steps down, and when the next one stops. [JC-40] [JC-122]
 func TestPullThroughAStepDown(t *testing.T) {
-	t.Parallel()
-	s := startCluster(t, 3, 0)
-	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
-	s.moveLeaderTo("S", 1)
-	waits := s.openPull("C", 2)
-	s.expectDelivery(waits, "1")
-	s.moveLeaderTo("S", 2)
-	s.stop(2)
-	if _, err := s.clients[0].Publish(t.Context(), "S", []byte("2")); err != nil {
-		t.Fatal(err)
-	}
-	s.expectDelivery(waits, "2")
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 3, 0)
+		s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
+		s.moveLeaderTo("S", 1)
+		waits := s.openPull("C", 2)
+		s.expectDelivery(waits, "1")
+		s.moveLeaderTo("S", 2)
+		s.stop(2)
+		if _, err := s.clients[0].Publish(t.Context(), "S", []byte("2")); err != nil {
+			t.Fatal(err)
+		}
+		s.expectDelivery(waits, "2")
+	})
 }
 
 // A successor of the last release takes no pulls over. The pull is ended, and the next one is served. [JC-123]
@@ -257,17 +260,18 @@ func TestPullThroughAStepDownToTheLastRelease(t *testing.T) {
 // When the only server of a stream stops, a client of another server is told to pull again. While the stream is offline, a request to
 // create a consumer gets an error after which watchers try again. [JC-126]
 func TestStatusesOfAStreamThatIsOffline(t *testing.T) {
-	t.Parallel()
-	s := startCluster(t, 3, 0)
-	s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
-	s.moveLeaderTo("S", 1)
-	s.scale(jetstream.StreamConfig{Name: "S"}, 1)
-	waits := s.openPull("C", 2)
-	s.expectDelivery(waits, "1")
-	s.stop(1)
-	s.expectDelivery(waits, "Leadership Change")
-	s.expectCode(s.conns[0], "STREAM.INFO.S", "", 10118)
-	if a := s.request(s.conns[0], "CONSUMER.CREATE.S.W", consumerRequest("W", "S")); a.code() != 10008 {
-		t.Errorf("a new consumer gets %v", a.Error)
-	}
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 3, 0)
+		s.create(jetstream.StreamConfig{Name: "S", Replicas: 3}, 1)
+		s.moveLeaderTo("S", 1)
+		s.scale(jetstream.StreamConfig{Name: "S"}, 1)
+		waits := s.openPull("C", 2)
+		s.expectDelivery(waits, "1")
+		s.stop(1)
+		s.expectDelivery(waits, "Leadership Change")
+		s.expectCode(s.conns[0], "STREAM.INFO.S", "", 10118)
+		if a := s.request(s.conns[0], "CONSUMER.CREATE.S.W", consumerRequest("W", "S")); a.code() != 10008 {
+			t.Errorf("a new consumer gets %v", a.Error)
+		}
+	})
 }

@@ -125,21 +125,23 @@ func (p *publishers) checkStored(server int) {
 func TestPublishesThroughStepDowns(t *testing.T) {
 	for _, watched := range []bool{false, true} {
 		t.Run(fmt.Sprint("watched=", watched), func(t *testing.T) {
-			p := startPublishers(startCluster(t, 4, 0))
-			for i, nc := range p.conns {
-				if watched {
-					must[*nats.Subscription](t)(nc.Subscribe("s.x", func(*nats.Msg) {}))
+			harness.Simulate(t, func(t *testing.T) {
+				p := startPublishers(startCluster(t, 4, 0))
+				for i, nc := range p.conns {
+					if watched {
+						must[*nats.Subscription](t)(nc.Subscribe("s.x", func(*nats.Msg) {}))
+					}
+					p.publishOn(i, 1)
+					p.publishOn(i, 16)
 				}
-				p.publishOn(i, 1)
-				p.publishOn(i, 16)
-			}
-			leader := p.awaitInfo(0, "").Cluster.Leader
-			for range 10 {
-				p.awaitMore()
-				must[*nats.Msg](t)(p.conns[0].Request("$JS.API.STREAM.LEADER.STEPDOWN.S", nil, ackTimeout))
-				leader = p.awaitInfo(0, leader).Cluster.Leader
-			}
-			p.checkStored(0)
+				leader := p.awaitInfo(0, "").Cluster.Leader
+				for range 10 {
+					p.awaitMore()
+					must[*nats.Msg](t)(p.conns[0].Request("$JS.API.STREAM.LEADER.STEPDOWN.S", nil, ackTimeout))
+					leader = p.awaitInfo(0, leader).Cluster.Leader
+				}
+				p.checkStored(0)
+			})
 		})
 	}
 }
@@ -147,21 +149,22 @@ func TestPublishesThroughStepDowns(t *testing.T) {
 // The server that leads a stream is stopped, at once or in lame duck mode. The clients of the others notice nothing.
 // [JC-92] [JC-93]
 func TestPublishesThroughAShutdown(t *testing.T) {
-	t.Parallel()
 	for name, end := range map[string]func(harness.Server, testing.TB){"stop": harness.Server.Stop, "lame duck": harness.Server.LameDuck} {
 		t.Run(name, func(t *testing.T) {
-			p := startPublishers(startCluster(t, 3, 0))
-			leader := p.leaderOf("S", 3)
-			other := (leader + 1) % 3
-			for _, i := range []int{other, (leader + 2) % 3} {
-				p.publishOn(i, 1)
-				p.publishOn(i, 16)
-			}
-			p.awaitMore()
-			end(p.servers[leader], t)
-			p.awaitInfo(other, fmt.Sprint("N", leader+1))
-			p.awaitMore()
-			p.checkStored(other)
+			harness.Simulate(t, func(t *testing.T) {
+				p := startPublishers(startCluster(t, 3, 0))
+				leader := p.leaderOf("S", 3)
+				other := (leader + 1) % 3
+				for _, i := range []int{other, (leader + 2) % 3} {
+					p.publishOn(i, 1)
+					p.publishOn(i, 16)
+				}
+				p.awaitMore()
+				end(p.servers[leader], t)
+				p.awaitInfo(other, fmt.Sprint("N", leader+1))
+				p.awaitMore()
+				p.checkStored(other)
+			})
 		})
 	}
 }

@@ -14,11 +14,11 @@ import (
 // A leaf cluster shares the system account with a hub that runs already. The hub's servers do not count for
 // its majority, and each cluster has its own streams, also where both name the same domain.
 func TestLeafClusterDoesNotCountTheHub(t *testing.T) {
-	t.Parallel()
 	for _, domain := range []string{"edge", "hub"} {
 		t.Run(domain, func(t *testing.T) {
-			t.Parallel()
-			checkLeafCluster(t, domain)
+			harness.Simulate(t, func(t *testing.T) {
+				checkLeafCluster(t, domain)
+			})
 		})
 	}
 }
@@ -28,19 +28,13 @@ func checkLeafCluster(t *testing.T, edgeDomain string) {
 	const accounts = `
 		accounts { A { jetstream: enabled, users: [{user: a, password: a}] }, SYS { users: [{user: sys, password: sys}] } }
 		system_account: SYS`
-	start := func(name string, size int, leafnodes string) (servers []harness.Server) {
-		var routes []string
-		for range size {
-			routes = append(routes, harness.FreeAddr(t))
-		}
-		for i, listen := range routes {
-			servers = append(servers, harness.StartEmbedded(t, fmt.Sprintf(`
+	start := func(name string, size int, leafnodes string) []harness.Server {
+		return harness.Cluster{Name: name, ListsAll: true}.Start(t, harness.StartEmbedded, size, func(i int) string {
+			return fmt.Sprintf(`
 				server_name: %s%d
 				jetstream { store_dir: %q, domain: %s }
-				leafnodes { %s }`, name, i, t.TempDir(), domains[name], leafnodes)+
-				accounts+harness.Cluster{Name: name, Listen: listen, Routes: routes}.String()))
-		}
-		return servers
+				leafnodes { %s }`, name, i, t.TempDir(), domains[name], leafnodes) + accounts
+		})
 	}
 	hub := start("hub", 3, `listen: "127.0.0.1:-1"`)
 	edge := start("edge", 2, fmt.Sprintf(`remotes: [{url: "nats://sys:sys@%s", account: SYS}]`, hub[0].LeafAddr()))

@@ -80,35 +80,38 @@ func expectLifecycleEvent(t *testing.T, traces *nats.Subscription, want string) 
 
 // On a replicated stream, consumer events are reported once they are committed, with the time at which they happened.
 func TestLifecycleTraceOfReplicatedStream(t *testing.T) {
-	t.Parallel()
-	s := startCluster(t, 3, 0, "trace { jetstream: lifecycle }")
-	ctx, js := t.Context(), s.clients[0]
-	st := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3}))
-	c := must[jetstream.Consumer](t)(st.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c"}))
-	traces := harness.Subscribe(t, s.conns[0], "trace.here")
-	for range 20 {
-		must[*jetstream.PubAck](t)(js.PublishMsg(ctx, &nats.Msg{Subject: "s", Header: nats.Header{"Nats-Trace-Dest": {"trace.here"}}}))
-		check(t, fetch(t, c, 1)[0].DoubleAck(ctx))
-		type event struct {
-			Server struct{ Name string }
-			JS     struct {
-				Type string
-				Time time.Time `json:"ts"`
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 3, 0, "trace { jetstream: lifecycle }")
+		ctx, js := t.Context(), s.clients[0]
+		st := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3}))
+		c := must[jetstream.Consumer](t)(st.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c"}))
+		traces := harness.Subscribe(t, s.conns[0], "trace.here")
+		for range 20 {
+			must[*jetstream.PubAck](t)(js.PublishMsg(ctx, &nats.Msg{Subject: "s", Header: nats.Header{"Nats-Trace-Dest": {"trace.here"}}}))
+			m := fetch(t, c, 1)[0]
+			time.Sleep(time.Millisecond)
+			check(t, m.DoubleAck(ctx))
+			type event struct {
+				Server struct{ Name string }
+				JS     struct {
+					Type string
+					Time time.Time `json:"ts"`
+				}
+			}
+			var delivered, e event
+			for e.JS.Type != "ack" {
+				e = event{}
+				check(t, json.Unmarshal(harness.Next(t, traces).Data, &e))
+				if e.JS.Type == "deliver" {
+					delivered = e
+				}
+			}
+			// Compare the times only if one server reported both events, since the clocks of two leaders may differ.
+			if e.Server == delivered.Server && !e.JS.Time.After(delivered.JS.Time) {
+				t.Errorf("delivered at %v, and acknowledged at %v", delivered.JS.Time, e.JS.Time)
 			}
 		}
-		var delivered, e event
-		for e.JS.Type != "ack" {
-			e = event{}
-			check(t, json.Unmarshal(harness.Next(t, traces).Data, &e))
-			if e.JS.Type == "deliver" {
-				delivered = e
-			}
-		}
-		// Compare the times only if one server reported both events, since the clocks of two leaders may differ.
-		if e.Server == delivered.Server && !e.JS.Time.After(delivered.JS.Time) {
-			t.Errorf("delivered at %v, and acknowledged at %v", delivered.JS.Time, e.JS.Time)
-		}
-	}
+	})
 }
 
 // The API belongs to another account, which a trace-only message does not

@@ -27,6 +27,9 @@ const testTimeout = 5 * time.Minute
 // seconds to refuse a request.
 const clientTimeout = 5 * time.Second
 
+// requestPause separates the requests of a busy client. Fake time would otherwise stand still while its own server responds.
+const requestPause = time.Millisecond
+
 // withStreams returns the configuration of a server with streams in a directory of the test's.
 func withStreams(t *testing.T) string {
 	return fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir())

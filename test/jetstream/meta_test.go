@@ -96,113 +96,116 @@ func (s *jsCluster) damageMeta(server int) {
 // has all its streams. Then they are damaged or removed on all. An R1 stream is assigned again; an R3 stream is
 // offline, says why, and keeps its files until all servers are up. Then it is back. [JC-98]
 func TestLostMetaGroupDeletesNothing(t *testing.T) {
-	t.Parallel()
-	s := startCluster(t, 3, 0)
-	s.fill(s.clients[0], "THREE", 3)
-	at := s.fill(s.clients[0], "ONE", 1)
-	mishaps := []func(server int){s.damageMeta, s.removeMeta}
-	for _, lose := range mishaps {
-		s.stop(at)
-		lose(at)
-		s.start(at)
-		s.awaitFilled(s.clients[at], "ONE")
-		s.awaitFilled(s.clients[at], "THREE")
-		s.leaderOf("THREE", 3)
-	}
-
-	for i := range s.servers {
-		s.stop(i)
-		mishaps[i%2](i)
-	}
-	clear(s.servers)
-	first, last := []int{at, (at + 1) % 3}, (at+2)%3
-	for _, i := range first {
-		s.start(i)
-	}
-	s.awaitFilled(s.clients[at], "ONE")
-	for _, i := range first {
-		srv := s.servers[i]
-		harness.WaitUntil(t, "the stream that is not listed is named, or gone", func() bool {
-			_, err := os.Stat(s.streamDir(i, "THREE"))
-			return err != nil || strings.Contains(srv.Log(), "'A > THREE' is offline: it has no assignment in the meta group")
-		})
-		if n := s.countOnDisk(i, "THREE"); n != fillCount {
-			t.Fatalf("N%d has kept %d messages of %d", i+1, n, fillCount)
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 3, 0)
+		s.fill(s.clients[0], "THREE", 3)
+		at := s.fill(s.clients[0], "ONE", 1)
+		mishaps := []func(server int){s.damageMeta, s.removeMeta}
+		for _, lose := range mishaps {
+			s.stop(at)
+			lose(at)
+			s.start(at)
+			s.awaitFilled(s.clients[at], "ONE")
+			s.awaitFilled(s.clients[at], "THREE")
+			s.leaderOf("THREE", 3)
 		}
-	}
-	if _, err := s.describe(s.clients[at], "THREE"); !isError(err, 10194) {
-		t.Errorf("clients are told %v", err)
-	}
-	s.start(last)
-	s.awaitFilled(s.clients[at], "THREE")
-	s.awaitPeers("THREE", 3)
+
+		for i := range s.servers {
+			s.stop(i)
+			mishaps[i%2](i)
+		}
+		clear(s.servers)
+		first, last := []int{at, (at + 1) % 3}, (at+2)%3
+		for _, i := range first {
+			s.start(i)
+		}
+		s.awaitFilled(s.clients[at], "ONE")
+		for _, i := range first {
+			srv := s.servers[i]
+			harness.WaitUntil(t, "the stream that is not listed is named, or gone", func() bool {
+				_, err := os.Stat(s.streamDir(i, "THREE"))
+				return err != nil || strings.Contains(srv.Log(), "'A > THREE' is offline: it has no assignment in the meta group")
+			})
+			if n := s.countOnDisk(i, "THREE"); n != fillCount {
+				t.Fatalf("N%d has kept %d messages of %d", i+1, n, fillCount)
+			}
+		}
+		if _, err := s.describe(s.clients[at], "THREE"); !isError(err, 10194) {
+			t.Errorf("clients are told %v", err)
+		}
+		s.start(last)
+		s.awaitFilled(s.clients[at], "THREE")
+		s.awaitPeers("THREE", 3)
+	})
 }
 
 // While the server of a stream is away the other two lose the meta group. They bootstrap a new one, in which another
 // stream of that name is made and deleted. That deletion is not for the first stream, which is served again when its
 // server returns.
 func TestDeletionIsForOneStreamOnly(t *testing.T) {
-	t.Parallel()
-	s := startCluster(t, 3, 0)
-	away := s.fill(s.clients[0], "S", 1)
-	for i := range s.servers {
-		s.stop(i)
-	}
-	clear(s.servers)
-	for _, i := range []int{(away + 1) % 3, (away + 2) % 3} {
-		s.removeMeta(i)
-		s.start(i)
-	}
-	js := s.clients[(away+1)%3]
-	s.await("another stream of that name", func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S"})
-		return err
-	})
-	check(t, js.DeleteStream(t.Context(), "S"))
-	s.start(away)
-	s.await("the first stream is listed", func() error {
-		if _, err := os.Stat(s.streamDir(away, "S")); err != nil {
-			t.Fatalf("the first stream was deleted too: %v", err)
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 3, 0)
+		away := s.fill(s.clients[0], "S", 1)
+		for i := range s.servers {
+			s.stop(i)
 		}
-		names := js.StreamNames(t.Context())
-		if <-names.Name() != "S" {
-			return errors.Join(errors.New("it is not"), names.Err())
+		clear(s.servers)
+		for _, i := range []int{(away + 1) % 3, (away + 2) % 3} {
+			s.removeMeta(i)
+			s.start(i)
 		}
-		return nil
+		js := s.clients[(away+1)%3]
+		s.await("another stream of that name", func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S"})
+			return err
+		})
+		check(t, js.DeleteStream(t.Context(), "S"))
+		s.start(away)
+		s.await("the first stream is listed", func() error {
+			if _, err := os.Stat(s.streamDir(away, "S")); err != nil {
+				t.Fatalf("the first stream was deleted too: %v", err)
+			}
+			names := js.StreamNames(t.Context())
+			if <-names.Name() != "S" {
+				return errors.Join(errors.New("it is not"), names.Err())
+			}
+			return nil
+		})
+		s.awaitFilled(js, "S")
 	})
-	s.awaitFilled(js, "S")
 }
 
 // Three servers of five end, the leader of a stream among them. The meta group has no quorum, and the stream, which
 // has two replicas left, gets another leader and takes messages. [JC-43] [JC-47]
 func TestPublishesNeedNoMetaLeader(t *testing.T) {
-	t.Parallel()
-	s := startCluster(t, 5, 0)
-	s.awaitMetaSize(5)
-	leader := s.fill(s.clients[0], "S", 3)
-	stay := s.findReplicas(s.clients[0], "S")[1:]
-	for i := range s.servers {
-		if i != leader && i != stay[0] && i != stay[1] {
-			s.stop(i)
-		}
-	}
-	s.stop(leader)
-	for _, i := range stay {
-		s.await("a list without a leader", func() error {
-			if list := s.describeMeta(i); list.Leader != "" {
-				return fmt.Errorf("%s leads it", list.Leader)
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 5, 0)
+		s.awaitMetaSize(5)
+		leader := s.fill(s.clients[0], "S", 3)
+		stay := s.findReplicas(s.clients[0], "S")[1:]
+		for i := range s.servers {
+			if i != leader && i != stay[0] && i != stay[1] {
+				s.stop(i)
 			}
-			return nil
-		})
-	}
-	for n := range uint64(10) {
-		ack, err := s.clients[stay[n%2]].Publish(t.Context(), "S", nil, jetstream.WithRetryAttempts(20))
-		if err != nil || ack.Sequence != fillCount+n+1 {
-			t.Fatalf("without a meta leader a publish gets the response %+v, %v", ack, err)
 		}
-	}
+		s.stop(leader)
+		for _, i := range stay {
+			s.await("a list without a leader", func() error {
+				if list := s.describeMeta(i); list.Leader != "" {
+					return fmt.Errorf("%s leads it", list.Leader)
+				}
+				return nil
+			})
+		}
+		for n := range uint64(10) {
+			ack, err := s.clients[stay[n%2]].Publish(t.Context(), "S", nil, jetstream.WithRetryAttempts(20))
+			if err != nil || ack.Sequence != fillCount+n+1 {
+				t.Fatalf("without a meta leader a publish gets the response %+v, %v", ack, err)
+			}
+		}
+	})
 }
 
 // metaGroup is the meta group as /jsz shows it.

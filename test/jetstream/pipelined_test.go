@@ -9,45 +9,48 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/midge-nats/midge/test/harness"
 )
 
 // Requests that a client sends without waiting share turns of their stream. Each must still see the effects of the earlier
 // ones, and get its response in order.
 func TestPipelinedRequestsKeepTheirOrder(t *testing.T) {
-	t.Parallel()
-	s, seed := startCluster(t, 3, 0), rand.Uint64()
-	t.Logf("seed %d", seed)
-	rng, nc := rand.New(rand.NewPCG(seed, 0)), s.conns[0]
-	_, err := s.clients[0].CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
-	check(t, err)
-	s.leaderOf("S", 3)
-	responses := must[*nats.Subscription](t)(nc.SubscribeSync("responses.*"))
-	exists, succeeds := map[string]bool{}, make([]bool, 200)
-	for i := range succeeds {
-		name, extra := "pull", ""
-		if rng.IntN(2) == 0 {
-			name, extra = "push", `,"deliver_subject":"nowhere"`
+	harness.Simulate(t, func(t *testing.T) {
+		s, seed := startCluster(t, 3, 0), rand.Uint64()
+		t.Logf("seed %d", seed)
+		rng, nc := rand.New(rand.NewPCG(seed, 0)), s.conns[0]
+		_, err := s.clients[0].CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Replicas: 3})
+		check(t, err)
+		s.leaderOf("S", 3)
+		responses := must[*nats.Subscription](t)(nc.SubscribeSync("responses.*"))
+		exists, succeeds := map[string]bool{}, make([]bool, 200)
+		for i := range succeeds {
+			name, extra := "pull", ""
+			if rng.IntN(2) == 0 {
+				name, extra = "push", `,"deliver_subject":"nowhere"`
+			}
+			endpoint, body := "CONSUMER.INFO.S."+name, ""
+			switch succeeds[i] = exists[name]; rng.IntN(6) {
+			case 0, 1:
+				endpoint, body = "CONSUMER.CREATE.S."+name, `{"stream_name":"S","config":{"inactive_threshold":60000000000`+extra+`}}`
+				succeeds[i], exists[name] = true, true
+			case 2:
+				endpoint, exists[name] = "CONSUMER.DELETE.S."+name, false
+			case 3:
+				endpoint, body, succeeds[i] = "CONSUMER.CREATE.S."+name, "{", false
+			case 4:
+				endpoint, succeeds[i] = "STREAM.INFO.S", true
+			}
+			check(t, nc.PublishRequest("$JS.API."+endpoint, fmt.Sprint("responses.", i), []byte(body)))
 		}
-		endpoint, body := "CONSUMER.INFO.S."+name, ""
-		switch succeeds[i] = exists[name]; rng.IntN(6) {
-		case 0, 1:
-			endpoint, body = "CONSUMER.CREATE.S."+name, `{"stream_name":"S","config":{"inactive_threshold":60000000000`+extra+`}}`
-			succeeds[i], exists[name] = true, true
-		case 2:
-			endpoint, exists[name] = "CONSUMER.DELETE.S."+name, false
-		case 3:
-			endpoint, body, succeeds[i] = "CONSUMER.CREATE.S."+name, "{", false
-		case 4:
-			endpoint, succeeds[i] = "STREAM.INFO.S", true
+		for i, want := range succeeds {
+			m := must[*nats.Msg](t)(responses.NextMsg(30 * time.Second))
+			var r struct{ Error any }
+			check(t, json.Unmarshal(m.Data, &r))
+			if m.Subject != fmt.Sprint("responses.", i) || (r.Error == nil) != want {
+				t.Fatalf("response %d arrived on %s, want success %v: %s", i, m.Subject, want, m.Data)
+			}
 		}
-		check(t, nc.PublishRequest("$JS.API."+endpoint, fmt.Sprint("responses.", i), []byte(body)))
-	}
-	for i, want := range succeeds {
-		m := must[*nats.Msg](t)(responses.NextMsg(30 * time.Second))
-		var r struct{ Error any }
-		check(t, json.Unmarshal(m.Data, &r))
-		if m.Subject != fmt.Sprint("responses.", i) || (r.Error == nil) != want {
-			t.Fatalf("response %d arrived on %s, want success %v: %s", i, m.Subject, want, m.Data)
-		}
-	}
+	})
 }

@@ -69,23 +69,24 @@ func TestReports(t *testing.T) {
 // /jsz lists direct consumers apart from the others, and only on request. /healthz reports a consumer that does not
 // exist. [J-57]
 func TestConsumersInMonitoringPages(t *testing.T) {
-	t.Parallel()
-	srv := harness.StartEmbedded(t, withStreams(t))
-	s, nc := &jsCluster{t: t}, harness.Connect(t, srv)
-	s.expectCode(nc, "STREAM.CREATE.S", `{"name":"S"}`, 0)
-	s.expectCode(nc, "CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C"}}`, 0)
-	harness.Subscribe(t, nc, "to")
-	s.expectCode(nc, "CONSUMER.CREATE.S", `{"stream_name":"S","config":{"direct":true,"deliver_subject":"to","ack_policy":"none"}}`, 0)
+	harness.Simulate(t, func(t *testing.T) {
+		srv := harness.StartEmbedded(t, withStreams(t))
+		s, nc := &jsCluster{t: t}, harness.Connect(t, srv)
+		s.expectCode(nc, "STREAM.CREATE.S", `{"name":"S"}`, 0)
+		s.expectCode(nc, "CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C"}}`, 0)
+		harness.Subscribe(t, nc, "to")
+		s.expectCode(nc, "CONSUMER.CREATE.S", `{"stream_name":"S","config":{"direct":true,"deliver_subject":"to","ack_policy":"none"}}`, 0)
 
-	for query, direct := range map[string]int{"consumers=true": 0, "consumers=true&direct-consumers=true": 1} {
-		var page api.Jsz
-		harness.GetJSON(t, srv, "/jsz?"+query, &page)
-		if d := page.Details[0].Streams[0]; len(d.Consumers) != 1 || d.Consumers[0].Name != "C" || len(d.DirectConsumers) != direct {
-			t.Errorf("/jsz?%s lists %d consumers and %d direct ones", query, len(d.Consumers), len(d.DirectConsumers))
+		for query, direct := range map[string]int{"consumers=true": 0, "consumers=true&direct-consumers=true": 1} {
+			var page api.Jsz
+			harness.GetJSON(t, srv, "/jsz?"+query, &page)
+			if d := page.Details[0].Streams[0]; len(d.Consumers) != 1 || d.Consumers[0].Name != "C" || len(d.DirectConsumers) != direct {
+				t.Errorf("/jsz?%s lists %d consumers and %d direct ones", query, len(d.Consumers), len(d.DirectConsumers))
+			}
 		}
-	}
-	code, body := harness.Get(t, srv, "/healthz?account=$G&stream=S&consumer=NONE")
-	if code != http.StatusNotFound || !strings.Contains(string(body), `consumer \"NONE\" not found`) {
-		t.Errorf("/healthz of an unknown consumer: %d %s", code, body)
-	}
+		code, body := harness.Get(t, srv, "/healthz?account=$G&stream=S&consumer=NONE")
+		if code != http.StatusNotFound || !strings.Contains(string(body), `consumer \"NONE\" not found`) {
+			t.Errorf("/healthz of an unknown consumer: %d %s", code, body)
+		}
+	})
 }

@@ -98,7 +98,6 @@ var serverPublishTriggers = map[string]struct {
 // A message that the server publishes to a subject of a user's choice is never treated as an API request. That holds in
 // the user's account, through an import, and at a hub that is reached by its domain or by an import. [P-31]
 func TestServerOutputIsNoRequest(t *testing.T) {
-	t.Parallel()
 	const alias = "OTHER.API.STREAM.DELETE.VICTIM"
 	for name, way := range serverPublishTriggers {
 		for target, to := range map[string]string{"own account": "$JS.API.STREAM.DELETE.VICTIM", "import": alias, "hub": "$JS.hub.API.STREAM.DELETE.VICTIM", "import at the hub": alias} {
@@ -106,30 +105,31 @@ func TestServerOutputIsNoRequest(t *testing.T) {
 				continue
 			}
 			t.Run(name+"/"+target, func(t *testing.T) {
-				t.Parallel()
-				victims := harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q, domain: hub }, leafnodes { listen: "127.0.0.1:-1" }, %s`, t.TempDir(), twoAccounts))
-				srv, owner := victims, "admin"
-				if to == alias {
-					owner = "other"
-				}
-				if strings.HasSuffix(target, "hub") {
-					srv = harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q, domain: leaf }, %s
+				harness.Simulate(t, func(t *testing.T) {
+					victims := harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q, domain: hub }, leafnodes { listen: "127.0.0.1:-1" }, %s`, t.TempDir(), twoAccounts))
+					srv, owner := victims, "admin"
+					if to == alias {
+						owner = "other"
+					}
+					if strings.HasSuffix(target, "hub") {
+						srv = harness.StartEmbedded(t, fmt.Sprintf(`jetstream { store_dir: %q, domain: leaf }, %s
 						leafnodes { remotes: [{url: "nats://admin:p@%s", account: A}] }`, t.TempDir(), strings.Replace(twoAccounts, apiImport, "", 1), victims.LeafAddr()))
-				}
-				admin, app := harness.Connect(t, victims, nats.UserInfo(owner, "p")), harness.Connect(t, srv, nats.UserInfo("app", "p"))
-				harness.AwaitDelivery(t, app, harness.Connect(t, victims, nats.UserInfo("admin", "p")), "linked")
-				harness.Respond(t, harness.Connect(t, srv, nats.UserInfo("other", "p")), "echo", func(*nats.Msg) []byte { return nil })
-				requestAPI(t, admin, "STREAM.CREATE.VICTIM", `{"name":"VICTIM"}`)
-				requestAPI(t, app, "STREAM.CREATE.OWN", `{"name":"OWN","subjects":["own"],"allow_direct":true}`)
-				harness.Request(t, app, "own", "")
-				harness.Subscribe(t, app, to)
+					}
+					admin, app := harness.Connect(t, victims, nats.UserInfo(owner, "p")), harness.Connect(t, srv, nats.UserInfo("app", "p"))
+					harness.AwaitDelivery(t, app, harness.Connect(t, victims, nats.UserInfo("admin", "p")), "linked")
+					harness.Respond(t, harness.Connect(t, srv, nats.UserInfo("other", "p")), "echo", func(*nats.Msg) []byte { return nil })
+					requestAPI(t, admin, "STREAM.CREATE.VICTIM", `{"name":"VICTIM"}`)
+					requestAPI(t, app, "STREAM.CREATE.OWN", `{"name":"OWN","subjects":["own"],"allow_direct":true}`)
+					harness.Request(t, app, "own", "")
+					harness.Subscribe(t, app, to)
 
-				way.send(t, srv, app, to)
-				harness.WaitUntil(t, "the server drops its message", func() bool {
+					way.send(t, srv, app, to)
+					harness.WaitUntil(t, "the server drops its message", func() bool {
+						requestAPI(t, admin, "STREAM.INFO.VICTIM", "")
+						return deniedPublishes(t, srv)+deniedPublishes(t, victims) > 0
+					})
 					requestAPI(t, admin, "STREAM.INFO.VICTIM", "")
-					return deniedPublishes(t, srv)+deniedPublishes(t, victims) > 0
 				})
-				requestAPI(t, admin, "STREAM.INFO.VICTIM", "")
 			})
 		}
 	}
@@ -150,23 +150,24 @@ const twoAccounts = `accounts {
 // A stream that republishes to an acknowledgement's subject acknowledges nothing, on whichever server
 // the consumer is. [P-31]
 func TestServerOutputIsNoAcknowledgement(t *testing.T) {
-	t.Parallel()
-	s := startCluster(t, 3, 0)
-	ctx, js := t.Context(), s.clients[0]
-	jobs := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "JOBS", Retention: jetstream.WorkQueuePolicy}))
-	worker := must[jetstream.Consumer](t)(jobs.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "w"}))
-	must[*jetstream.PubAck](t)(js.Publish(ctx, "JOBS", nil))
-	job := must[jetstream.Msg](t)(worker.Next())
-	for i := range s.servers { // they are placed on all servers
-		name := fmt.Sprint("R", i)
-		must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: name, RePublish: &jetstream.RePublish{Source: name, Destination: job.Reply()}}))
-		must[*jetstream.PubAck](t)(js.Publish(ctx, name, []byte("+ACK")))
-	}
-	harness.WaitUntil(t, "the servers drop their messages", func() bool {
-		return deniedPublishes(t, s.servers[0])+deniedPublishes(t, s.servers[1])+deniedPublishes(t, s.servers[2]) == 3
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 3, 0)
+		ctx, js := t.Context(), s.clients[0]
+		jobs := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "JOBS", Retention: jetstream.WorkQueuePolicy}))
+		worker := must[jetstream.Consumer](t)(jobs.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "w"}))
+		must[*jetstream.PubAck](t)(js.Publish(ctx, "JOBS", nil))
+		job := must[jetstream.Msg](t)(worker.Next())
+		for i := range s.servers { // they are placed on all servers
+			name := fmt.Sprint("R", i)
+			must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: name, RePublish: &jetstream.RePublish{Source: name, Destination: job.Reply()}}))
+			must[*jetstream.PubAck](t)(js.Publish(ctx, name, []byte("+ACK")))
+		}
+		harness.WaitUntil(t, "the servers drop their messages", func() bool {
+			return deniedPublishes(t, s.servers[0])+deniedPublishes(t, s.servers[1])+deniedPublishes(t, s.servers[2]) == 3
+		})
+		if n := must[*jetstream.ConsumerInfo](t)(worker.Info(ctx)).NumAckPending; n != 1 {
+			t.Errorf("%d messages await their acknowledgement, want 1", n)
+		}
+		check(t, job.DoubleAck(ctx))
 	})
-	if n := must[*jetstream.ConsumerInfo](t)(worker.Info(ctx)).NumAckPending; n != 1 {
-		t.Errorf("%d messages await their acknowledgement, want 1", n)
-	}
-	check(t, job.DoubleAck(ctx))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/test/harness"
 )
 
 // apiResponse has the fields of all responses that these tests read.
@@ -134,67 +135,69 @@ func (s *jsCluster) takeNext(stream, consumer string, seq uint64) {
 // A consumer with mem_storage keeps its position while its stream is scaled up, changes its leader and is scaled down
 // to one replica. Another one, which asked for three replicas, has that number lowered. [JC-33] [JC-52]
 func TestConsumersFollowTheirStream(t *testing.T) {
-	t.Parallel()
-	s := startCluster(t, 3, 0)
-	config := jetstream.StreamConfig{Name: "S"}
-	st := s.create(config, 4)
-	add := func(name string) {
-		if _, err := st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: name, MemoryStorage: true}); err != nil {
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 3, 0)
+		config := jetstream.StreamConfig{Name: "S"}
+		st := s.create(config, 4)
+		add := func(name string) {
+			if _, err := st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: name, MemoryStorage: true}); err != nil {
+				t.Fatal(err)
+			}
+			s.takeNext("S", name, 1)
+		}
+		add("BEFORE")
+		leader := s.scale(config, 3)[0]
+		s.takeNext("S", "BEFORE", 2)
+		add("AFTER")
+		if _, err := st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "THREE", Replicas: 3}); err != nil {
 			t.Fatal(err)
 		}
-		s.takeNext("S", name, 1)
-	}
-	add("BEFORE")
-	leader := s.scale(config, 3)[0]
-	s.takeNext("S", "BEFORE", 2)
-	add("AFTER")
-	if _, err := st.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "THREE", Replicas: 3}); err != nil {
-		t.Fatal(err)
-	}
 
-	s.request(s.conns[0], "STREAM.LEADER.STEPDOWN.S", "")
-	s.await("another leader", func() error {
-		if s.awaitPeers("S", 3)[0] == leader {
-			return errors.New(leader + " leads")
+		s.request(s.conns[0], "STREAM.LEADER.STEPDOWN.S", "")
+		s.await("another leader", func() error {
+			if s.awaitPeers("S", 3)[0] == leader {
+				return errors.New(leader + " leads")
+			}
+			return nil
+		})
+		s.takeNext("S", "BEFORE", 3)
+		s.takeNext("S", "AFTER", 2)
+
+		s.scale(config, 1)
+		s.takeNext("S", "BEFORE", 4)
+		s.takeNext("S", "AFTER", 3)
+		c, err := st.Consumer(t.Context(), "THREE")
+		if err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		if n := c.CachedInfo().Config.Replicas; n != 1 {
+			t.Errorf("num_replicas of the consumer is %d", n)
+		}
 	})
-	s.takeNext("S", "BEFORE", 3)
-	s.takeNext("S", "AFTER", 2)
-
-	s.scale(config, 1)
-	s.takeNext("S", "BEFORE", 4)
-	s.takeNext("S", "AFTER", 3)
-	c, err := st.Consumer(t.Context(), "THREE")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n := c.CachedInfo().Config.Replicas; n != 1 {
-		t.Errorf("num_replicas of the consumer is %d", n)
-	}
 }
 
 // An R1 memory stream is scaled up to R3. It keeps its messages, the IDs of removed ones too, and its consumer.
 // [JC-32]
 func TestStreamInMemoryGrows(t *testing.T) {
-	t.Parallel()
-	s := startCluster(t, 3, 0)
-	ctx := t.Context()
-	config := jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage, Retention: jetstream.WorkQueuePolicy}
-	st := s.create(config, 3)
-	if _, err := st.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C"}); err != nil {
-		t.Fatal(err)
-	}
-	s.takeNext("S", "C", 1)
+	harness.Simulate(t, func(t *testing.T) {
+		s := startCluster(t, 3, 0)
+		ctx := t.Context()
+		config := jetstream.StreamConfig{Name: "S", Storage: jetstream.MemoryStorage, Retention: jetstream.WorkQueuePolicy}
+		st := s.create(config, 3)
+		if _, err := st.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C"}); err != nil {
+			t.Fatal(err)
+		}
+		s.takeNext("S", "C", 1)
 
-	s.stop(indexOf(s.scale(config, 3)[0]))
-	s.leaderOf("S", 2)
-	s.takeNext("S", "C", 2)
-	_, js := s.client()
-	if ack, err := js.Publish(ctx, "S", nil, jetstream.WithMsgID("1")); err != nil || !ack.Duplicate {
-		t.Errorf("the first message again: %+v, %v", ack, err)
-	}
-	if ack, err := js.Publish(ctx, "S", nil); err != nil || ack.Sequence != 4 {
-		t.Errorf("the next message: %+v, %v", ack, err)
-	}
+		s.stop(indexOf(s.scale(config, 3)[0]))
+		s.leaderOf("S", 2)
+		s.takeNext("S", "C", 2)
+		_, js := s.client()
+		if ack, err := js.Publish(ctx, "S", nil, jetstream.WithMsgID("1")); err != nil || !ack.Duplicate {
+			t.Errorf("the first message again: %+v, %v", ack, err)
+		}
+		if ack, err := js.Publish(ctx, "S", nil); err != nil || ack.Sequence != 4 {
+			t.Errorf("the next message: %+v, %v", ack, err)
+		}
+	})
 }

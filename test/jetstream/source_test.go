@@ -29,36 +29,38 @@ func startHubAndLeafDomains(t *testing.T) (hub, leaf *server.Server) {
 // A hub and its leafnode each reach the other's streams by naming its domain, and their own streams without a domain.
 // [J-122] [L-23]
 func TestDomains(t *testing.T) {
-	t.Parallel()
-	hub, leaf := startHubAndLeafDomains(t)
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
-	defer cancel()
-	for _, c := range []struct {
-		from         *server.Server
-		domain, want string
-	}{{hub, "", "hub"}, {hub, "hub", "hub"}, {hub, "leaf", "leaf"}, {leaf, "", "leaf"}, {leaf, "leaf", "leaf"}, {leaf, "hub", "hub"}} {
-		old, js := client(t, c.from, c.domain)
-		name := fmt.Sprintf("%s-%s-%s", c.from.Name(), c.domain, c.want)
-		info := eventually(t, "the domain is reached", func() (*jetstream.AccountInfo, error) { return js.AccountInfo(ctx) })
-		if info.Domain != c.want {
-			t.Errorf("from %s domain %q is %q", c.from.Name(), c.domain, info.Domain)
+	harness.Simulate(t, func(t *testing.T) {
+		hub, leaf := startHubAndLeafDomains(t)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+		defer cancel()
+		for _, c := range []struct {
+			from         *server.Server
+			domain, want string
+		}{{hub, "", "hub"}, {hub, "hub", "hub"}, {hub, "leaf", "leaf"}, {leaf, "", "leaf"}, {leaf, "leaf", "leaf"}, {leaf, "hub", "hub"}} {
+			old, js := client(t, c.from, c.domain)
+			name := fmt.Sprintf("%s-%s-%s", c.from.Name(), c.domain, c.want)
+			info := eventually(t, "the domain is reached", func() (*jetstream.AccountInfo, error) { return js.AccountInfo(ctx) })
+			if info.Domain != c.want {
+				t.Errorf("from %s domain %q is %q", c.from.Name(), c.domain, info.Domain)
+			}
+			checkPublishAndPull(ctx, t, js, name)
+			checkPushConsumers(t, old, name)
+			checkBucket(ctx, t, js, name)
 		}
-		checkPublishAndPull(ctx, t, js, name)
-		checkPushConsumers(t, old, name)
-		checkBucket(ctx, t, js, name)
-	}
-	_, js := client(t, leaf, "nowhere")
-	if _, err := js.AccountInfo(ctx); err == nil {
-		t.Error("a domain that is nowhere responds")
-	}
+		_, js := client(t, leaf, "nowhere")
+		if _, err := js.AccountInfo(ctx); err == nil {
+			t.Error("a domain that is nowhere responds")
+		}
+	})
 }
 
 // A stream is mirrored and sourced from one domain into another. [J-92] [J-93]
 func TestSourcingBetweenDomains(t *testing.T) {
-	t.Parallel()
-	hub, leaf := startHubAndLeafDomains(t)
-	mirrorAndSource(t, hub, leaf, "hub")
-	mirrorAndSource(t, leaf, hub, "leaf")
+	harness.Simulate(t, func(t *testing.T) {
+		hub, leaf := startHubAndLeafDomains(t)
+		mirrorAndSource(t, hub, leaf, "hub")
+		mirrorAndSource(t, leaf, hub, "leaf")
+	})
 }
 
 // mirrorAndSource creates a stream in the domain of one server, and a mirror and a sourcing stream of it on the other.
@@ -119,31 +121,32 @@ system_account: SYS
 // An account mirrors and sources the streams of another that exports its API and the deliver subjects, and stores what
 // it imports from there. [J-92] [J-93]
 func TestSourcingBetweenAccounts(t *testing.T) {
-	t.Parallel()
-	s := node(t, "S", fmt.Sprintf("jetstream { store_dir: %q }\n%s", t.TempDir(), streamExportConfig))
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
-	defer cancel()
-	as := func(user string) jetstream.JetStream {
-		return must[jetstream.JetStream](t)(jetstream.New(harness.ConnectTo(t, s.ClientURL(), nats.UserInfo(user, "pwd"))))
-	}
-	origin, far := as("origin"), as("copy")
-	must[jetstream.Stream](t)(origin.CreateStream(ctx, jetstream.StreamConfig{Name: "O", Subjects: []string{"news.>"}}))
-	imported := must[jetstream.Stream](t)(far.CreateStream(ctx, jetstream.StreamConfig{Name: "I", Subjects: []string{"imported.>"}}))
-	const n = 2000
-	fill := nats.Header{"Fill": []string{strings.Repeat("x", 1500)}} // large enough to trigger flow control
-	for i := range n {
-		must[*jetstream.PubAck](t)(origin.PublishMsg(ctx, &nats.Msg{Subject: fmt.Sprintf("news.%d", i), Data: fmt.Append(nil, i), Header: fill}))
-	}
-	external := &jetstream.ExternalStream{APIPrefix: "ORIGIN.API", DeliverPrefix: "copy"}
-	mirror := must[jetstream.Stream](t)(far.CreateStream(ctx, jetstream.StreamConfig{
-		Name: "M", Mirror: &jetstream.StreamSource{Name: "O", External: external},
-	}))
-	sourced := must[jetstream.Stream](t)(far.CreateStream(ctx, jetstream.StreamConfig{
-		Name: "S", Sources: []*jetstream.StreamSource{{Name: "O", External: external}},
-	}))
-	awaitSourced(ctx, t, imported, "imported", n)
-	awaitSourced(ctx, t, mirror, "news", n)
-	awaitSourced(ctx, t, sourced, "news", n)
+	harness.Simulate(t, func(t *testing.T) {
+		s := node(t, "S", fmt.Sprintf("jetstream { store_dir: %q }\n%s", t.TempDir(), streamExportConfig))
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+		defer cancel()
+		as := func(user string) jetstream.JetStream {
+			return must[jetstream.JetStream](t)(jetstream.New(harness.ConnectTo(t, s.ClientURL(), nats.UserInfo(user, "pwd"))))
+		}
+		origin, far := as("origin"), as("copy")
+		must[jetstream.Stream](t)(origin.CreateStream(ctx, jetstream.StreamConfig{Name: "O", Subjects: []string{"news.>"}}))
+		imported := must[jetstream.Stream](t)(far.CreateStream(ctx, jetstream.StreamConfig{Name: "I", Subjects: []string{"imported.>"}}))
+		const n = 2000
+		fill := nats.Header{"Fill": []string{strings.Repeat("x", 1500)}} // large enough to trigger flow control
+		for i := range n {
+			must[*jetstream.PubAck](t)(origin.PublishMsg(ctx, &nats.Msg{Subject: fmt.Sprintf("news.%d", i), Data: fmt.Append(nil, i), Header: fill}))
+		}
+		external := &jetstream.ExternalStream{APIPrefix: "ORIGIN.API", DeliverPrefix: "copy"}
+		mirror := must[jetstream.Stream](t)(far.CreateStream(ctx, jetstream.StreamConfig{
+			Name: "M", Mirror: &jetstream.StreamSource{Name: "O", External: external},
+		}))
+		sourced := must[jetstream.Stream](t)(far.CreateStream(ctx, jetstream.StreamConfig{
+			Name: "S", Sources: []*jetstream.StreamSource{{Name: "O", External: external}},
+		}))
+		awaitSourced(ctx, t, imported, "imported", n)
+		awaitSourced(ctx, t, mirror, "news", n)
+		awaitSourced(ctx, t, sourced, "news", n)
+	})
 }
 
 // A mirror that starts late uses the sequences of its origin from the first message. [J-92]

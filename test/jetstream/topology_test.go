@@ -105,18 +105,17 @@ func eventually[T any](t *testing.T, what string, call func() (T, error)) T {
 // A client reaches the streams from anywhere: a server of the cluster, behind a gateway, behind a leafnode. [R-39]
 // [R-53] [R-54]
 func TestStreamsFromEverywhere(t *testing.T) {
-	t.Parallel()
-	w := newTopology(t)
-	for _, place := range []struct {
-		name   string
-		server *server.Server
-		domain string
-	}{{"STREAMS", w.streams, ""}, {"MEMBER", w.member, ""}, {"FAR", w.far, ""}, {"SPOKE", w.spoke, "hub"}} {
-		t.Run(place.name, func(t *testing.T) {
-			t.Parallel()
+	harness.Simulate(t, func(t *testing.T) {
+		w := newTopology(t)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+		defer cancel()
+		for _, place := range []struct {
+			name   string
+			server *server.Server
+			domain string
+		}{{"STREAMS", w.streams, ""}, {"MEMBER", w.member, ""}, {"FAR", w.far, ""}, {"SPOKE", w.spoke, "hub"}} {
+			t.Log("from", place.name)
 			old, js := client(t, place.server, place.domain)
-			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
-			defer cancel()
 			eventually(t, "the API is reached", func() (*jetstream.AccountInfo, error) {
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()
@@ -125,8 +124,8 @@ func TestStreamsFromEverywhere(t *testing.T) {
 			checkPublishAndPull(ctx, t, js, place.name)
 			checkPushConsumers(t, old, place.name)
 			checkBucket(ctx, t, js, place.name)
-		})
-	}
+		}
+	})
 }
 
 // publish publishes until the stream is known here.
@@ -248,66 +247,68 @@ func checkBucket(ctx context.Context, t *testing.T, js jetstream.JetStream, name
 
 // A push consumer follows its subscriber from one place to another. [R-39]
 func TestPushFollowsSubscriber(t *testing.T) {
-	t.Parallel()
-	w := newTopology(t)
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
-	defer cancel()
-	_, js := client(t, w.streams, "")
-	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
-	must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte("m1")))
-	old, _ := client(t, w.streams, "")
-	must[*nats.ConsumerInfo](t)(old.AddConsumer("S", &nats.ConsumerConfig{
-		Durable: "push", DeliverSubject: "here", AckPolicy: nats.AckExplicitPolicy,
-	}))
-	for i, place := range []*server.Server{w.far, w.spoke, w.member, w.memberSpoke, w.far, w.streams} {
-		nc := harness.ConnectTo(t, place.ClientURL())
-		sub := harness.Subscribe(t, nc, "here")
-		m := harness.Expect(t, sub, "s", fmt.Sprintf("m%d", i+1))
-		check(t, m.AckSync())
-		check(t, sub.Unsubscribe())
-		harness.Flush(t, nc)
-		harness.WaitUntil(t, "nobody is bound", func() bool {
-			return !must[*nats.ConsumerInfo](t)(old.ConsumerInfo("S", "push")).PushBound
-		})
-		must[*jetstream.PubAck](t)(js.Publish(ctx, "s", fmt.Appendf(nil, "m%d", i+2)))
-	}
+	harness.Simulate(t, func(t *testing.T) {
+		w := newTopology(t)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+		defer cancel()
+		_, js := client(t, w.streams, "")
+		must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
+		must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte("m1")))
+		old, _ := client(t, w.streams, "")
+		must[*nats.ConsumerInfo](t)(old.AddConsumer("S", &nats.ConsumerConfig{
+			Durable: "push", DeliverSubject: "here", AckPolicy: nats.AckExplicitPolicy,
+		}))
+		for i, place := range []*server.Server{w.far, w.spoke, w.member, w.memberSpoke, w.far, w.streams} {
+			nc := harness.ConnectTo(t, place.ClientURL())
+			sub := harness.Subscribe(t, nc, "here")
+			m := harness.Expect(t, sub, "s", fmt.Sprintf("m%d", i+1))
+			check(t, m.AckSync())
+			check(t, sub.Unsubscribe())
+			harness.Flush(t, nc)
+			harness.WaitUntil(t, "nobody is bound", func() bool {
+				return !must[*nats.ConsumerInfo](t)(old.ConsumerInfo("S", "push")).PushBound
+			})
+			must[*jetstream.PubAck](t)(js.Publish(ctx, "s", fmt.Appendf(nil, "m%d", i+2)))
+		}
+	})
 }
 
 // A wildcard subscriber, on whatever server, does not count as the receiver of a push consumer: messages wait while
 // the receiver is away. [jetstream-consumers.md 8]
 func TestPushWaitsForItsReceiver(t *testing.T) {
-	t.Parallel()
-	w := newTopology(t)
-	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
-	defer cancel()
-	nc, js := client(t, w.streams, "")
-	must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
-	for _, place := range []*server.Server{w.streams, w.far, w.spoke, w.member} {
-		watcher := harness.ConnectTo(t, place.ClientURL())
-		harness.Subscribe(t, watcher, ">")
-		harness.AwaitDelivery(t, js.Conn(), watcher, "watched")
-	}
-	for _, group := range []string{"", "workers"} {
-		subject := "receiver" + group
-		must[*nats.ConsumerInfo](t)(nc.AddConsumer("S", &nats.ConsumerConfig{
-			Durable: "push" + group, DeliverSubject: subject, DeliverGroup: group, AckPolicy: nats.AckNonePolicy, DeliverPolicy: nats.DeliverNewPolicy,
-		}))
-		must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte("waits")))
-		receiver := harness.Subscribe
-		if group != "" {
-			receiver = func(t testing.TB, nc *nats.Conn, subject string) *nats.Subscription {
-				return harness.QueueSubscribe(t, nc, subject, group)
-			}
+	harness.Simulate(t, func(t *testing.T) {
+		w := newTopology(t)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+		defer cancel()
+		nc, js := client(t, w.streams, "")
+		must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}))
+		for _, place := range []*server.Server{w.streams, w.far, w.spoke, w.member} {
+			watcher := harness.ConnectTo(t, place.ClientURL())
+			harness.Subscribe(t, watcher, ">")
+			harness.AwaitDelivery(t, js.Conn(), watcher, "watched")
 		}
-		harness.Expect(t, receiver(t, harness.ConnectTo(t, w.streams.ClientURL()), subject), "s", "waits")
-	}
+		for _, group := range []string{"", "workers"} {
+			subject := "receiver" + group
+			must[*nats.ConsumerInfo](t)(nc.AddConsumer("S", &nats.ConsumerConfig{
+				Durable: "push" + group, DeliverSubject: subject, DeliverGroup: group, AckPolicy: nats.AckNonePolicy, DeliverPolicy: nats.DeliverNewPolicy,
+			}))
+			must[*jetstream.PubAck](t)(js.Publish(ctx, "s", []byte("waits")))
+			receiver := harness.Subscribe
+			if group != "" {
+				receiver = func(t testing.TB, nc *nats.Conn, subject string) *nats.Subscription {
+					return harness.QueueSubscribe(t, nc, subject, group)
+				}
+			}
+			harness.Expect(t, receiver(t, harness.ConnectTo(t, w.streams.ClientURL()), subject), "s", "waits")
+		}
+	})
 }
 
 // A push consumer's deliveries reach an importing account, and a leafnode of that account, with the subject of the
 // stored message. That holds even if the import changes subjects. [jetstream-consumers.md 8]
 func TestImportedPushShowsStoredSubject(t *testing.T) {
-	t.Parallel()
-	hub := node(t, "HUB", fmt.Sprintf(`
+	harness.Simulate(t, func(t *testing.T) {
+		hub := node(t, "HUB", fmt.Sprintf(`
 		jetstream { store_dir: %q }
 		leafnodes { listen: "127.0.0.1:-1" }
 		accounts {
@@ -317,18 +318,19 @@ func TestImportedPushShowsStoredSubject(t *testing.T) {
 		}
 		system_account: SYS
 		no_auth_user: app`, t.TempDir()))
-	leaf := node(t, "LEAF", fmt.Sprintf(`
+		leaf := node(t, "LEAF", fmt.Sprintf(`
 		leafnodes { remotes: [ { url: %q, account: APP } ] }`, strings.Replace(leafURL(t, hub), "app:", "other:", 1)))
-	harness.WaitUntil(t, "the leafnode is connected", func() bool { return hub.NumLeafNodes() == 1 })
-	nc, js := client(t, hub, "")
-	must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s.*"}}))
-	must[*jetstream.PubAck](t)(js.Publish(t.Context(), "s.a", []byte("x")))
-	for name, other := range map[string]*nats.Conn{
-		"hub":  harness.ConnectTo(t, hub.ClientURL(), nats.UserInfo("other", "pwd")),
-		"leaf": harness.ConnectTo(t, leaf.ClientURL()),
-	} {
-		sub := harness.Subscribe(t, other, "in."+name)
-		must[*nats.ConsumerInfo](t)(nc.AddConsumer("S", &nats.ConsumerConfig{Durable: name, DeliverSubject: "out." + name, AckPolicy: nats.AckNonePolicy}))
-		harness.Expect(t, sub, "s.a", "x")
-	}
+		harness.WaitUntil(t, "the leafnode is connected", func() bool { return hub.NumLeafNodes() == 1 })
+		nc, js := client(t, hub, "")
+		must[jetstream.Stream](t)(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s.*"}}))
+		must[*jetstream.PubAck](t)(js.Publish(t.Context(), "s.a", []byte("x")))
+		for name, other := range map[string]*nats.Conn{
+			"hub":  harness.ConnectTo(t, hub.ClientURL(), nats.UserInfo("other", "pwd")),
+			"leaf": harness.ConnectTo(t, leaf.ClientURL()),
+		} {
+			sub := harness.Subscribe(t, other, "in."+name)
+			must[*nats.ConsumerInfo](t)(nc.AddConsumer("S", &nats.ConsumerConfig{Durable: name, DeliverSubject: "out." + name, AckPolicy: nats.AckNonePolicy}))
+			harness.Expect(t, sub, "s.a", "x")
+		}
+	})
 }

@@ -68,57 +68,59 @@ func TestTraceHasStreamDetail(t *testing.T) {
 
 // Republishing is a lifecycle event, also in an atomic batch. The republished message is not traced again. [T-40]
 func TestLifecycleTraceOfRepublish(t *testing.T) {
-	t.Parallel()
-	ctx, js := open(t, harness.StartEmbedded(t, withStreams(t)+"\ntrace { jetstream: lifecycle }"))
-	nc := js.Conn()
-	harness.Request(t, nc, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.*"],"allow_atomic":true,"republish":{"src":"s.yes","dest":"out"}}`)
-	traces, out := harness.Subscribe(t, nc, "trace.here"), harness.Subscribe(t, nc, "out")
-	for i, h := range []nats.Header{{}, {"Nats-Batch-Id": {"b"}, "Nats-Batch-Sequence": {"1"}, "Nats-Batch-Commit": {"1"}}} {
-		h.Set(trace.DestHeader, "trace.here")
-		must[*jetstream.PubAck](t)(js.PublishMsg(ctx, &nats.Msg{Subject: "s.yes", Header: h}))
-		both := string(harness.Next(t, traces).Data) + string(harness.Next(t, traces).Data)
-		if !strings.Contains(both, `"type":"republish"`) || !strings.Contains(both, fmt.Sprintf(`"seq":%d,"subject":"s.yes","to":"out"`, i+1)) {
-			t.Errorf("traces: %s", both)
+	harness.Simulate(t, func(t *testing.T) {
+		ctx, js := open(t, harness.StartEmbedded(t, withStreams(t)+"\ntrace { jetstream: lifecycle }"))
+		nc := js.Conn()
+		harness.Request(t, nc, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.*"],"allow_atomic":true,"republish":{"src":"s.yes","dest":"out"}}`)
+		traces, out := harness.Subscribe(t, nc, "trace.here"), harness.Subscribe(t, nc, "out")
+		for i, h := range []nats.Header{{}, {"Nats-Batch-Id": {"b"}, "Nats-Batch-Sequence": {"1"}, "Nats-Batch-Commit": {"1"}}} {
+			h.Set(trace.DestHeader, "trace.here")
+			must[*jetstream.PubAck](t)(js.PublishMsg(ctx, &nats.Msg{Subject: "s.yes", Header: h}))
+			both := string(harness.Next(t, traces).Data) + string(harness.Next(t, traces).Data)
+			if !strings.Contains(both, `"type":"republish"`) || !strings.Contains(both, fmt.Sprintf(`"seq":%d,"subject":"s.yes","to":"out"`, i+1)) {
+				t.Errorf("traces: %s", both)
+			}
+			if h := harness.Next(t, out).Header; h.Get(trace.DestHeader) != trace.DestDisabled || h.Get("Midge-Trace-Dest") != "" {
+				t.Errorf("republished with %v", h)
+			}
 		}
-		if h := harness.Next(t, out).Header; h.Get(trace.DestHeader) != trace.DestDisabled || h.Get("Midge-Trace-Dest") != "" {
-			t.Errorf("republished with %v", h)
-		}
-	}
-	must[*jetstream.PubAck](t)(js.PublishMsg(ctx, &nats.Msg{Subject: "s.no", Header: nats.Header{trace.DestHeader: {"trace.here"}}}))
-	harness.Next(t, traces)
-	harness.ExpectNothing(t, nc, traces)
+		must[*jetstream.PubAck](t)(js.PublishMsg(ctx, &nats.Msg{Subject: "s.no", Header: nats.Header{trace.DestHeader: {"trace.here"}}}))
+		harness.Next(t, traces)
+		harness.ExpectNothing(t, nc, traces)
+	})
 }
 
 // In an opaque domain only an insider gets lifecycle messages. A destination that was stored under another view gets
 // none, from the stream or from its mirror. [D-11]
 func TestLifecycleTraceInOpaqueDomain(t *testing.T) {
-	t.Parallel()
-	config := withStreams(t) + "\naccounts { A { jetstream: enabled, users: [{user: a, password: a}] } }\nno_auth_user: a\ntrace { jetstream: lifecycle"
-	srv := harness.StartEmbedded(t, config+" }")
-	ctx, js := open(t, srv)
-	nc := js.Conn()
-	st := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S"}))
-	publish := func(dest, name, value string) *nats.Subscription {
-		traces := harness.Subscribe(t, nc, dest)
-		must[*jetstream.PubAck](t)(js.PublishMsg(ctx, &nats.Msg{Subject: "S", Header: nats.Header{trace.DestHeader: {dest}, name: {value}}}))
-		harness.Next(t, traces)
-		return traces
-	}
-	earlier := publish("earlier", "Midge-Trace-Insider", "true")
-	srv.Reload(t, config+", view: opaque, insiders: [A] }")
-	outsider, insider := publish("outsider", "Midge-Trace-Insider", "true"), publish("insider", trace.ViewHeader, "full")
-	mirror := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "M", Mirror: &jetstream.StreamSource{Name: "S"}}))
-	for _, from := range []jetstream.Stream{mirror, st} {
-		c := must[jetstream.Consumer](t)(from.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c"}))
-		for _, m := range fetch(t, c, 3) {
-			if check(t, m.DoubleAck(ctx)); strings.Contains(fmt.Sprint(m.Headers()), "Midge-") {
-				t.Errorf("delivered with %v", m.Headers())
+	harness.Simulate(t, func(t *testing.T) {
+		config := withStreams(t) + "\naccounts { A { jetstream: enabled, users: [{user: a, password: a}] } }\nno_auth_user: a\ntrace { jetstream: lifecycle"
+		srv := harness.StartEmbedded(t, config+" }")
+		ctx, js := open(t, srv)
+		nc := js.Conn()
+		st := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "S"}))
+		publish := func(dest, name, value string) *nats.Subscription {
+			traces := harness.Subscribe(t, nc, dest)
+			must[*jetstream.PubAck](t)(js.PublishMsg(ctx, &nats.Msg{Subject: "S", Header: nats.Header{trace.DestHeader: {dest}, name: {value}}}))
+			harness.Next(t, traces)
+			return traces
+		}
+		earlier := publish("earlier", "Midge-Trace-Insider", "true")
+		srv.Reload(t, config+", view: opaque, insiders: [A] }")
+		outsider, insider := publish("outsider", "Midge-Trace-Insider", "true"), publish("insider", trace.ViewHeader, "full")
+		mirror := must[jetstream.Stream](t)(js.CreateStream(ctx, jetstream.StreamConfig{Name: "M", Mirror: &jetstream.StreamSource{Name: "S"}}))
+		for _, from := range []jetstream.Stream{mirror, st} {
+			c := must[jetstream.Consumer](t)(from.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c"}))
+			for _, m := range fetch(t, c, 3) {
+				if check(t, m.DoubleAck(ctx)); strings.Contains(fmt.Sprint(m.Headers()), "Midge-") {
+					t.Errorf("delivered with %v", m.Headers())
+				}
 			}
 		}
-	}
-	if got := string(harness.Next(t, insider).Data); !strings.Contains(got, `"stream":"S","seq":3`) {
-		t.Errorf("the insider got %s", got)
-	}
-	harness.ExpectNothing(t, nc, earlier)
-	harness.ExpectNothing(t, nc, outsider)
+		if got := string(harness.Next(t, insider).Data); !strings.Contains(got, `"stream":"S","seq":3`) {
+			t.Errorf("the insider got %s", got)
+		}
+		harness.ExpectNothing(t, nc, earlier)
+		harness.ExpectNothing(t, nc, outsider)
+	})
 }
