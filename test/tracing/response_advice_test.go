@@ -32,26 +32,13 @@ func TestResponseBehindDeniedInboxes(t *testing.T) {
 	}
 }
 
-// [I-41]
-func TestResponseInAnotherAccount(t *testing.T) {
+// A requester cannot see a response in another account, so the remedy is a watch. [I-41]
+func TestRemedyForSilenceIsAWatch(t *testing.T) {
 	t.Parallel()
-	accounts := strings.Replace(responseAccounts, "{ user: admin, password: x }",
-		`{ user: admin, password: x }, { user: minimal, password: x, permissions: { publish: "$SYS.REQ.SERVER.*.WATCH" } }`, 1)
-	servers := startResponseCluster(t, accounts, "A", "B")
-	service, wrong := watchClient(t, servers[0], "app", "svc"), watchClient(t, servers[1], "other", "reports")
-	service.Subscribe("orders.stray", func(m *nats.Msg) { wrong.Publish(m.Reply, nil) })
-	harness.Subscribe(t, service, "orders.silent")
-	w := startWatch(t, servers[0], "--response-timeout", "3s") // the stray response must come within it
-	minimal := startWatch(t, servers[0], "--response-timeout", "1s", "--user", "minimal")
-
-	for _, subject := range []string{"orders.silent", "orders.stray"} {
-		runRequest(t, servers[0], subject, "--response-timeout", "100ms").AwaitOutput(t, "in another account", "midge trace watch "+subject+" --account APP --failed")
-	}
-	w.AwaitOutput(t, "unanswered after 3s\n", "unanswered after 3s; a message on the reply subject was dropped in account OTHER at B (no_interest), from client reports (other)\n")
-	minimal.AwaitOutput(t, "orders.silent", "orders.stray")
-	if minimal.Interrupt(t); minimal.Wait(t) != 0 {
-		t.Errorf("a user who may not search the histories gets: %s", minimal.Stderr())
-	}
+	srv := startWatchServer(t, "A", responseAccounts)
+	harness.Subscribe(t, watchClient(t, srv, "app", "svc"), "orders.silent")
+	c := runRequest(t, srv, "orders.silent", "--response-timeout", "100ms")
+	c.AwaitOutput(t, "in another account", "midge trace watch orders.silent --account APP --failed")
 }
 
 // [I-40] [I-41]

@@ -20,11 +20,9 @@ func startForeignLeaf(t *testing.T, hub harness.Server, user, options string) ha
 	return startWatchServer(t, "F", responseAccounts+fmt.Sprintf(`leafnodes { remotes: [ {url: "nats://%s:x@%s", account: APP, %s} ] }`, user, hub.LeafAddr(), options))
 }
 
-func startResponseCluster(t *testing.T, config string, names ...string) (servers []harness.Server) {
+func startResponseCluster(t *testing.T, config string, names ...string) []harness.Server {
 	t.Helper()
-	for _, name := range names {
-		servers = append(servers, startWatchServer(t, name, config+watchStore(t)+harness.Cluster{}.WithRoutesTo(servers...).String()))
-	}
+	servers := harness.Cluster{}.Start(t, harness.StartEmbedded, len(names), func(i int) string { return watchConfig(names[i], config+watchStore(t)) })
 	awaitWatchSystem(t, servers...)
 	return servers
 }

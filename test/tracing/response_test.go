@@ -287,9 +287,13 @@ func TestResponseOnOneServer(t *testing.T) {
 		}
 	})
 
-	for _, flags := range []string{"--password wrong", "--response-timeout 0s", "--response-timeout soon", "--user limited --reply secret.x", "third"} {
-		if status := runRequest(t, srv, "orders.slow", strings.Fields(flags)...).Wait(t); status != 2 {
-			t.Errorf("%s: exit status %d, want 2", flags, status)
+	for flags, reason := range map[string]string{
+		"--password wrong": "Authorization Violation", "--response-timeout 0s": "must be positive", "--response-timeout soon": "invalid argument",
+		"--user limited --reply secret.x": "may not subscribe there", "third": "got 3",
+	} {
+		c := runRequest(t, srv, "orders.slow", strings.Fields(flags)...)
+		if status := c.Wait(t); status != 2 || !strings.Contains(c.Stderr(), reason) {
+			t.Errorf("%s: exit status %d, want 2 and %q: %s", flags, status, reason, c.Stderr())
 		}
 	}
 }
@@ -479,47 +483,16 @@ func TestResponseBesideOtherServers(t *testing.T) {
 	}
 }
 
-// [I-41]
-func TestWatchOfRequests(t *testing.T) {
+// The end of a watch waits for an open request. Package watcher tests what depends on the times of responses. [I-41]
+func TestWatchWaitsForOpenRequest(t *testing.T) {
 	t.Parallel()
-	const good, takes = 2000, 1600 * time.Millisecond // far above what a good request takes on a busy machine
-	srv := startWatchServer(t, "A", responseAccounts+watchStore(t))
-	app, nc := watchClient(t, srv, "app", "svc"), watchClient(t, srv, "app", "web")
-	serve(t, app, "orders.good", "", 0)
-	serve(t, app, "orders.slow", "", takes)
-	serve(t, watchClient(t, srv, "muted", "muted"), "orders.denied", "", 0)
-	harness.Subscribe(t, app, "orders.silent")
-	js := addWatchStream(t, app, &nats.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.stored"}})
-	if _, err := js.AddConsumer("ORDERS", &nats.ConsumerConfig{Durable: "idle", AckPolicy: nats.AckExplicitPolicy}); err != nil {
-		t.Fatal(err)
-	}
-	failed := startWatch(t, srv, "--failed", "--rate", "1", "--response-timeout", "1m", "--timeout", "1s")
-	slower := startWatch(t, srv, "--slower", "1500ms", "--by", "subject", "--response-timeout", "4s")
-	pulls := harness.StartCommand(t, "trace", "watch", "$JS.>", "--account", "APP", "--server", srv.URL(), "--user", "admin", "--password", "x", "--response-timeout", "1ms")
-	pulls.AwaitOutput(t, "Watching ")
-
-	// All requests share one reply subject, so their responses could form bursts.
-	responses := harness.Subscribe(t, nc, "_INBOX.shared")
-	for range good / 100 {
-		for range 100 {
-			nc.PublishRequest("orders.good", responses.Subject, nil)
-		}
-		for range 100 {
-			harness.Next(t, responses)
-		}
-	}
-	harness.Request(t, nc, "orders.slow", "12345")
-	for _, subject := range []string{"orders.silent", "orders.denied", "$JS.API.CONSUMER.MSG.NEXT.ORDERS.idle"} {
-		inbox := harness.Subscribe(t, nc, nats.NewInbox())
-		harness.PublishMsg(t, nc, &nats.Msg{Subject: subject, Reply: inbox.Subject})
-	}
-	failed.AwaitOutput(t, "A → muted  NO RESPONSE: dropped at A: publish_denied\n")
-	slower.Interrupt(t) // waits for the open request
-	slower.AwaitOutput(t, "A → svc  NO RESPONSE: unanswered after 4s\n", "MESSAGES      BYTES  FAILED      P50", "       1          5       0  ")
-	failed.Interrupt(t)
-	failed.AwaitOutput(t, fmt.Sprintf("1 message shown, 1 failed; 0 left out; %d discarded by --failed; 1 still on their way", good+1))
-	pulls.Interrupt(t)
-	pulls.AwaitOutput(t, "1 message shown, 0 failed")
+	srv := startWatchServer(t, "A", responseAccounts)
+	requests := harness.Subscribe(t, watchClient(t, srv, "app", "svc"), "orders.silent")
+	w := startWatch(t, srv, "--slower", "1ms", "--by", "subject", "--response-timeout", "1s")
+	nc := watchClient(t, srv, "app", "web")
+	harness.PublishMsg(t, nc, &nats.Msg{Subject: requests.Subject, Reply: harness.Subscribe(t, nc, nats.NewInbox()).Subject})
+	w.Interrupt(t)
+	w.AwaitOutput(t, "A → svc  NO RESPONSE: unanswered after 1s\n", "MESSAGES      BYTES  FAILED      P50")
 }
 
 // A watch shows the messages that reach its subject under another name. [D-20]

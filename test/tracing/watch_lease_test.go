@@ -3,7 +3,6 @@ package tracing_test
 import (
 	"encoding/json"
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/test"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -70,11 +70,7 @@ func TestWatchIsLoggedAndAnnounced(t *testing.T) {
 
 // A watch lives as long as it is renewed, and at most ten seconds longer. [D-24]
 func TestWatchLeaseExpires(t *testing.T) {
-	// nats.go pools its timers, which must not cross the edge of a bubble. Two collections empty a sync.Pool.
-	emptyPools := func() { runtime.GC(); runtime.GC() }
-	emptyPools()
-	defer emptyPools()
-	synctest.Test(t, func(t *testing.T) {
+	test.Synctest(t, func(t *testing.T) {
 		opts, _, err := conf.Parse(watchAccounts, "test")
 		if err != nil {
 			t.Fatal(err)

@@ -62,7 +62,11 @@ const watchAccounts = `
 
 func startWatchServer(t *testing.T, name, config string) harness.Server {
 	t.Helper()
-	return harness.StartEmbedded(t, fmt.Sprintf("server_name: %s\n%s\n%s", name, watchAccounts, config))
+	return harness.StartEmbedded(t, watchConfig(name, config))
+}
+
+func watchConfig(name, more string) string {
+	return fmt.Sprintf("server_name: %s\n%s\n%s", name, watchAccounts, more)
 }
 
 func watchStore(t *testing.T) string {

@@ -1,6 +1,7 @@
 package tracing_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"regexp"
@@ -9,10 +10,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/test/harness"
 )
 
@@ -26,32 +29,48 @@ const (
 // The same random traffic runs without and with a watch. Subscribers, the stream, its consumer and the publishers' own
 // traces get the same bytes both times. [D-21]
 func TestWatchChangesNothing(t *testing.T) {
-	t.Parallel()
 	from, to := testutil.SeedRange(3)
 	for seed := from; seed < to; seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			t.Parallel()
-			rng := rand.New(rand.NewPCG(seed, 0))
-			x := newWatchTraffic(t, rng)
-			x.run(seed, 0)
-			w := startWatch(t, x.all[rng.IntN(4)], "--rate", "1000", "--json")
-			startWatch(t, x.all[rng.IntN(4)], "--rate", "5", "--failed")
-			published := x.run(seed, 1)
-			defer func() {
-				if t.Failed() {
-					t.Log(x.difference())
-				}
-			}()
-			// Streams publish traces on their own goroutines, so the last ones may still be on their way.
-			harness.WaitUntil(t, "both runs have the same outcome", func() bool { return x.difference() == "" })
-			harness.WaitUntil(t, "the watch has seen the traffic", func() bool { return strings.Count(w.Stdout(), "\n") >= published })
-			for _, r := range watchResults(t, w) {
-				if r.Missing > 0 {
-					t.Errorf("%d servers did not report on %.40s from %s", r.Missing, r.Subject, r.Server)
-				}
-			}
+			harness.Simulate(t, func(t *testing.T) { compareWithAndWithoutWatch(t, seed) })
 		})
 	}
+}
+
+// compareWithAndWithoutWatch needs fake time, because a server waits only watch.ReportTimeout for the reports of the others.
+func compareWithAndWithoutWatch(t *testing.T, seed uint64) {
+	rng := rand.New(rand.NewPCG(seed, 0))
+	x := newWatchTraffic(t, rng)
+	x.run(seed, 0)
+	results := x.startWatch(x.all[rng.IntN(4)], "all", `,"rate":1000`)
+	x.startWatch(x.all[rng.IntN(4)], "failed", `,"rate":5,"failed":true`)
+	published := x.run(seed, 1)
+	time.Sleep(watch.DefaultResponseTimeout + time.Second) // all traces and results have arrived by then
+	if difference := x.difference(); difference != "" {
+		t.Error(difference)
+	}
+	n, _, err := results.Pending()
+	if err != nil || n < published {
+		t.Fatalf("the watch has seen %d of %d messages: %v", n, published, err)
+	}
+	for range n {
+		var r watch.Result
+		testutil.Check(t, json.Unmarshal(harness.Next(t, results).Data, &r))
+		if r.Missing > 0 {
+			t.Errorf("%d servers did not report on %.40s from %s", r.Missing, r.Subject, r.Server)
+		}
+	}
+}
+
+// startWatch starts a watch that lasts for one lease, and returns the subscription of its results.
+func (x *watchTraffic) startWatch(srv harness.Server, id, more string) *nats.Subscription {
+	nc := watchClient(x.t, srv, "admin", "")
+	results := harness.Subscribe(x.t, nc, watch.ResultPrefix+id)
+	if code := requestWatch(x.t, nc, id, more); code != 0 {
+		x.t.Fatalf("the watch is refused with the code %d", code)
+	}
+	time.Sleep(100 * time.Millisecond) // it has reached all servers by then
+	return results
 }
 
 // watchTraffic is a network with random subscribers, and what they received in each of two runs.
