@@ -111,13 +111,22 @@ func TestExplainForScripts(t *testing.T) {
 
 // Status 1 of midge trace --request is a verdict, so no mistake in its flags has it. [I-2]
 func TestRequestStatusAfterFaultyFlag(t *testing.T) {
-	for args, want := range map[string]int{
-		"--request --response-timeout=-1s": 2, "--request --response-timeout=0": 2, "--response-timeout=soon --request": 2,
-		"--request=true --timeout=0": 2, "--request --json --mermaid": 2, "--timeout=0": 1,
+	for _, c := range []struct {
+		args   string
+		status int
+		reason string // a server that is unreachable gives the same status
+	}{
+		{"--request --response-timeout=-1s", 2, "--response-timeout must not be negative"},
+		{"--request --response-timeout=0", 2, "--response-timeout must be positive"},
+		{"--response-timeout=soon --request", 2, `invalid argument "soon"`},
+		{"--request=true --timeout=0", 2, "--timeout must be positive"},
+		{"--request --json --mermaid", 2, "mermaid"},
+		{"--timeout=0", 1, "--timeout must be positive"},
 	} {
 		p := newTestProgram(nil)
-		if status := p.run(strings.Fields("trace x --server nats://127.0.0.1:0 " + args)); status != want {
-			t.Errorf("%s: status %d, want %d: %s", args, status, want, p.errs.String())
+		status := p.run(strings.Fields("trace x --server nats://127.0.0.1:0 " + c.args))
+		if text := p.out.String() + p.errs.String(); status != c.status || !strings.Contains(text, c.reason) {
+			t.Errorf("%s: status %d, want %d and %q: %s", c.args, status, c.status, c.reason, text)
 		}
 	}
 }

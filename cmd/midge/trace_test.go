@@ -78,8 +78,8 @@ func TestTraceAsDiagram(t *testing.T) {
 	if !strings.HasPrefix(out, "flowchart LR\n") || strings.Count(out, "-->") != 3 || !strings.Contains(out, "app") {
 		t.Errorf("no diagram from the client over A and B to app:\n%s", out)
 	}
-	if status, _, _ = runTrace(t, url, "foo", "--mermaid", "--json"); status == 0 {
-		t.Error("two forms at once")
+	if status, out, errs := runTrace(t, url, "foo", "--mermaid", "--json"); status == 0 || !strings.Contains(out+errs, "mermaid") {
+		t.Errorf("two forms at once: status %d, %s%s", status, out, errs)
 	}
 }
 

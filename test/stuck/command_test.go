@@ -37,7 +37,7 @@ func TestQuestionsThatCannotBeAsked(t *testing.T) {
 			t.Errorf("%v: status %d, want 2 and %q: %s", args, status, phrase, out)
 		}
 	}
-	if out, status := s.run("orders.new", "--nonsense"); status != 1 {
+	if out, status := s.run("orders.new", "--nonsense"); status != 1 || !strings.Contains(out, "--nonsense") {
 		t.Errorf("the form with a subject has status %d: %s", status, out)
 	}
 }
@@ -171,7 +171,7 @@ func TestServersThatCannotExplain(t *testing.T) {
 			if expectPhrases(t, out, "> c  no_client", "3 messages wait", "Remedy: Start the client", "could not check ack_denied"); status != 1 {
 				t.Errorf("status %d", status)
 			}
-			if out, status := s.run("--stream", "ABSENT"); status != 2 {
+			if out, status := s.run("--stream", "ABSENT"); status != 2 || !strings.Contains(out, "ABSENT") {
 				t.Errorf("status %d: %s", status, out)
 			}
 		})
