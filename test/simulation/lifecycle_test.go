@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -17,6 +19,7 @@ import (
 func TestLateCreateLeavesNoDirectory(t *testing.T) {
 	runScenario(t, func(r *round) {
 		// The placement decides which server gets the attempt, so each is cut off in turn.
+		numLate := 0
 		for i := 0; i < 9 && !r.hasFailed(); i++ {
 			name := fmt.Sprintf("LATE%d_", i)
 			p, proxy := r.machines[i%3].process.Load(), r.machines[(i+1)%3].process.Load()
@@ -25,8 +28,15 @@ func TestLateCreateLeavesNoDirectory(t *testing.T) {
 			r.sleep(time.Second)
 			endProxyStall := r.net.Stall(proxy.ip, p.ip)
 			ends := []func(){r.net.Stall(third.ip, p.ip), r.net.Stall(p.ip, third.ip), r.net.Stall(p.ip, proxy.ip)}
-			created := r.send(proxy.app.Load(), apiRequest("STREAM.CREATE."+name, object{"name": name}))
-			deleted := r.send(proxy.app.Load(), apiRequest("STREAM.DELETE."+name, nil))
+			create := apiRequest("STREAM.CREATE."+name, object{"name": name})
+			if r.send(proxy.app.Load(), create).problem != "" { // the attempt waits on the stalled link
+				numLate++
+			}
+			for _, m := range []*nats.Msg{create, apiRequest("STREAM.DELETE."+name, nil)} {
+				if resp := r.send(proxy.app.Load(), m); resp.problem != "" {
+					r.fail("%s: %s", m.Subject, resp.problem)
+				}
+			}
 			p.faults.SetHook(func(_ int, op vfs.Op, file string) error {
 				if strings.Contains(file, name+"/msgs") {
 					p.die(fmt.Sprintf("before %s of %s", op, file), nil)
@@ -45,9 +55,15 @@ func TestLateCreateLeavesNoDirectory(t *testing.T) {
 			r.awaitHealth()
 			r.sleep(time.Second)
 			info := r.send(proxy.app.Load(), apiRequest("STREAM.INFO."+name, nil))
-			if created.problem == "" && deleted.problem == "" && info.Error.Code != streamNotFound {
+			if info.Error.Code != streamNotFound {
 				r.fail("the deleted stream %s is back: %q", name, info.problem)
 			}
+			if _, err := p.process.Load().disk.List(path.Join(r.dir, p.name, "jetstream/APP", name)); err == nil {
+				r.fail("%s has a directory of %s", p.name, name)
+			}
+		}
+		if numLate == 0 {
+			r.fail("no attempt was late, so the test shows nothing")
 		}
 	})
 }
