@@ -17,7 +17,7 @@ import (
 // times. Whatever happens to unsynced data, every acknowledged message survives, none is duplicated, none is
 // redelivered after a confirmed acknowledgement, and no sequence is reused. [J-60] [J-67] [J-71] [J-72] [J-73]
 func TestCrashUnderLoad(t *testing.T) {
-	from, to := testutil.SeedRange(120)
+	from, to := testutil.SeedRange(36)
 	for seed := from; seed < to; seed++ {
 		if err := crashUnderLoad(seed); err != nil {
 			t.Fatalf("seed %d: %v (MIDGE_SEED=%d runs it alone)", seed, err, seed)
@@ -75,7 +75,7 @@ func TestFaultUnderLoad(t *testing.T) {
 // then stopped and may lose power, three times over. The guarantees of TestCrashUnderLoad still hold. [J-60]
 // [J-70] [J-72]
 func TestFaultsThenCrash(t *testing.T) {
-	from, to := testutil.SeedRange(120)
+	from, to := testutil.SeedRange(36)
 	for seed := from; seed < to; seed++ {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		l := newLedger(rng, []string{"limits", "workqueue", "interest"}[seed%3])

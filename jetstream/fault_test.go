@@ -467,7 +467,7 @@ func TestIdleStreamsUseLittleMemory(t *testing.T) {
 	}
 	t.Logf("%d KB for each stream when it was busy", (held()-before)/streams>>10)
 	const quiet = 64 << 10
-	for late := time.Now().Add(waitTimeout); held()-before > streams*quiet; {
+	for late := time.Now().Add(waitTimeout); held()-before > streams*quiet; time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(late) {
 			t.Fatalf("%d KB for each stream, want %d", (held()-before)/streams>>10, quiet>>10)
 		}

@@ -41,7 +41,7 @@ func TestLinearizable(t *testing.T) {
 				t.Fatal(err)
 			}
 			rng := rand.New(rand.NewPCG(seed, uint64(100*life+client)))
-			wg.Go(func() { h.work(ctx, js, kv, client, rng) })
+			wg.Go(func() { h.work(ctx, js, kv, client, rng, minOperationInterval) })
 		}
 		timer := time.NewTimer(200 * time.Millisecond)
 		<-timer.C
@@ -70,7 +70,7 @@ func (x *trio) useBucket(seed uint64) (judge func()) {
 			return err == nil
 		})
 		rng := rand.New(rand.NewPCG(seed, uint64(100+client)))
-		clients.Go(func() { h.work(ctx, js, kv, client, rng) })
+		clients.Go(func() { h.work(ctx, js, kv, client, rng, max(*pause, minOperationInterval)) })
 	}
 	return func() { stop(); h.checkLinearizable(x.t) }
 }
@@ -112,14 +112,14 @@ func (h *history) checkLinearizable(t *testing.T) {
 const (
 	// keyRotationInterval is how long the same three keys are used. The search slows down with the length of a key's history.
 	keyRotationInterval = time.Second
-	// operationInterval is how long a client waits between two operations.
-	operationInterval = time.Millisecond
+	// minOperationInterval is the least time between two operations of a client.
+	minOperationInterval = time.Millisecond
 )
 
 // work uses the bucket until ctx is over or the connection is closed for good.
-func (h *history) work(ctx context.Context, js jetstream.JetStream, kv jetstream.KeyValue, client int, rng *rand.Rand) {
+func (h *history) work(ctx context.Context, js jetstream.JetStream, kv jetstream.KeyValue, client int, rng *rand.Rand, interval time.Duration) {
 	seen := make(map[string]uint64)
-	pace := time.NewTicker(operationInterval)
+	pace := time.NewTicker(interval)
 	defer pace.Stop()
 	for i := 0; ctx.Err() == nil && !js.Conn().IsClosed(); i++ {
 		<-pace.C

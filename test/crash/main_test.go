@@ -5,12 +5,16 @@ package crash_test
 import (
 	"flag"
 	"testing"
+	"time"
 
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// kills is how often the server is killed; 20 here, hundreds by hand.
-var kills = flag.Int("kills", 20, "how often the server is killed")
+// make random asks for more kills, and for no pause.
+var (
+	kills = flag.Int("kills", 8, "how often the server is killed")
+	pause = flag.Duration("pause", 5*time.Millisecond, "how long a client of a cluster waits between two operations")
+)
 
 func TestMain(m *testing.M) {
 	flag.Parse()

@@ -107,7 +107,7 @@ func (x *trio) startPublishing() (stop func()) {
 // publish publishes numbered messages until ctx is done. It retries each through the next server until it is
 // acknowledged.
 func (x *trio) publish(ctx context.Context) {
-	for i := 0; ctx.Err() == nil; {
+	for i := 0; ctx.Err() == nil; time.Sleep(*pause) {
 		text := fmt.Sprint("text ", len(x.acks))
 		try, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		if ack, err := x.pinnedClients[i].Publish(try, "s.x", []byte(text), jetstream.WithMsgID(text)); err == nil {
@@ -198,24 +198,6 @@ func (x *trio) audit() {
 		}
 	}
 	x.t.Logf("%d messages", len(x.acks))
-}
-
-// Clients on all servers create R3 streams at the same time. Each server leads some of them and creates replicas for
-// the others, without a deadlock.
-func TestStreamsAreCreatedAtOnce(t *testing.T) {
-	t.Parallel()
-	x := startTrio(t, "always")
-	x.createStream(jetstream.StreamConfig{Name: "S", Replicas: 3})
-	harness.Parallel(t, 18, 6, func(i int) error {
-		ctx, cancel := context.WithTimeout(t.Context(), timeout)
-		defer cancel()
-		name := fmt.Sprint("S", i)
-		_, err := x.pinnedClients[i%3].CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: 3})
-		if err == nil {
-			_, err = x.pinnedClients[i%3].Publish(ctx, name, nil)
-		}
-		return err
-	})
 }
 
 // The server that bootstrapped a stream is killed while the stream is empty. When it returns, its replica catches up

@@ -58,7 +58,9 @@ func TestBusyReplicasFreeDiskSpace(t *testing.T) {
 			}
 		})
 	}
-	harness.WaitUpTo(t, 2*time.Minute, "300 MB are stored", func() bool { return stored.Load() > enough })
+	for sofar := int64(0); sofar <= enough; sofar = stored.Load() {
+		harness.WaitUpTo(t, time.Minute, "more is stored", func() bool { return stored.Load() > sofar })
+	}
 	for i, dir := range x.dirs {
 		harness.WaitUpTo(t, time.Minute, fmt.Sprintf("N%d uses less than 150 MB", i+1), func() bool { return countBytes(dir) < most })
 	}

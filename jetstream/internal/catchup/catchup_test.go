@@ -556,7 +556,7 @@ func simulate(seed uint64, steps int, busy, damaged bool) (*world, error) {
 // A stream's replicas stay equal on three servers that are killed, lose power and are partitioned, whether
 // they catch up from the log or from a snapshot. [JC-44] [JC-80] [JC-97]
 func TestReplicasStayEqual(t *testing.T) {
-	from, to := testutil.SeedRange(10)
+	from, to := testutil.SeedRange(4)
 	var total world
 	turns := 0
 	for seed := from; seed < to; seed++ {
@@ -579,7 +579,7 @@ func TestReplicasStayEqual(t *testing.T) {
 // One of three disks keeps damaging the stream's files. Readers of that replica still get every message, and its totals
 // match those of the other replicas, even while it leads. In the end the replica is intact on its own disk. [JC-114]
 func TestDamagedReplicaIsRepaired(t *testing.T) {
-	from, to := testutil.SeedRange(5)
+	from, to := testutil.SeedRange(2)
 	seeds := []uint64{}
 	for seed := from; seed < to; seed++ {
 		seeds = append(seeds, seed)

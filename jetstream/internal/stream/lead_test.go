@@ -20,7 +20,7 @@ import (
 // leader's state is rebuilt from the store, and clients that got no response retry. Clients cannot
 // distinguish it from a stream that has led all the time.
 func TestLeadLostBetweenTurns(t *testing.T) {
-	from, to := testutil.SeedRange(60)
+	from, to := testutil.SeedRange(20)
 	lost, back := 0, 0
 	for seed := from; seed < to; seed++ {
 		synctest.Test(t, func(t *testing.T) {

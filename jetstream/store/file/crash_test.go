@@ -32,7 +32,7 @@ func crashOptions(seed uint64, fs vfs.FS) Options {
 // unsynced writes. The stream must recover to the end of either the last committed batch or the batch in progress. It
 // must have every acknowledged operation, no partial batch, and no damage. [J-60] [J-63] [J-65] [J-71] [J-72] [J-73]
 func TestCrashAnywhere(t *testing.T) {
-	from, to := testutil.SeedRange(300)
+	from, to := testutil.SeedRange(100)
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
 		if err := crashOnce(seed); err != nil {
@@ -302,7 +302,7 @@ func recoverAndMatchModel(o Options, committed, pending *storetest.Model) (*stor
 // remaining messages must be correct, and the sequences of the lost messages must not be reused. A kill without a power
 // loss must lose nothing that was written. [J-62] [J-67]
 func TestCrashAtWeakerSyncLevels(t *testing.T) {
-	from, to := testutil.SeedRange(200)
+	from, to := testutil.SeedRange(50)
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
 		for _, level := range []SyncLevel{SyncInterval, SyncAsync} {

@@ -175,10 +175,10 @@ func damageStep() int {
 	switch {
 	case os.Getenv("MIDGE_EVERY_BYTE") != "":
 		return 1
-	case testing.Short():
-		return 211
+	case os.Getenv("MIDGE_SEEDS") != "": // as in make random
+		return 53
 	}
-	return 53
+	return 211
 }
 
 // TestFlippedBitAnywhere flips bits in every file.

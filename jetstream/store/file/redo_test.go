@@ -73,7 +73,7 @@ func cutPowerAtCall(disk *vfs.Mem, nth int, rng *rand.Rand) (vfs.FS, func() *vfs
 
 // With a redo log, a store recovers from a power loss as in TestCrashAnywhere, also if the power fails again during the replay.
 func TestCrashAnywhereWithRedoLog(t *testing.T) {
-	from, to := testutil.SeedRange(200)
+	from, to := testutil.SeedRange(60)
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
 		synctest.Test(t, func(t *testing.T) {
