@@ -1,30 +1,25 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
-	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/diagnosis/report"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/jetstream/api"
 )
-
-// maxParallelStreams is how many streams --all-streams asks about at a time.
-const maxParallelStreams = 32
 
 // consumerFlags select the consumers that midge explain looks at. [I-10] [I-11]
 type consumerFlags struct {
@@ -104,22 +99,22 @@ func (p *program) askAboutConsumers(f *explainFlags) (isHealthy bool, err error)
 		if err != nil {
 			return false, q.addRemedy(ctx, client, f.connect.repeatFlags(), err)
 		}
-		return x.IsWell(), p.printAnswer(f.json, x, func() string { return formatExplanation(x, f.connect.repeatFlags(), client.PermitError(q.stream)) })
+		return x.IsWell(), p.printAnswer(f.json, x, func() string { return report.FormatConsumer(x, f.connect.repeatFlags(), client.PermitError(q.stream)) })
 	}
 	list, err := q.listConsumers(ctx, client)
 	if err != nil {
 		return false, q.addRemedy(ctx, client, f.connect.repeatFlags(), err)
 	}
-	if err := p.printAnswer(f.json, list, list.format); err != nil {
+	if err := p.printAnswer(f.json, list, list.Format); err != nil {
 		return false, err
 	}
-	if len(list.Errors) > 0 && list.isHealthy() {
+	if len(list.Errors) > 0 && list.IsHealthy() {
 		return false, fmt.Errorf("%s could not be asked", wording.Count(len(list.Errors), "stream"))
 	}
-	if list.Stale && list.isHealthy() {
+	if list.Stale && list.IsHealthy() {
 		return false, remedy.With(errors.New("the list of streams may be incomplete"), "start a majority of the cluster's servers")
 	}
-	return list.isHealthy(), nil
+	return list.IsHealthy(), nil
 }
 
 func (p *program) printAnswer(asJSON bool, answer any, format func() string) (err error) {
@@ -137,95 +132,21 @@ func (p *program) printAnswer(asJSON bool, answer any, format func() string) (er
 	return nil
 }
 
-// consumerList is the answer about one stream or all. A stream without a leader is an entry of Consumers without a name.
-type consumerList struct {
-	Consumers []api.ConsumerSummary `json:"consumers"`
-	Sources   []api.SourceSummary   `json:"sources"`
-	Streams   []streamNotes         `json:"streams,omitempty"`
-	Errors    []streamError         `json:"errors,omitempty"`
-	Stale     bool                  `json:"stale,omitempty"` // streams may be missing, because there is no meta leader
-	api.Disclosure
-
-	permitErr error // why Redacted is set, if that is known
-}
-
-// streamNotes has the notes about a stream itself.
-type streamNotes struct {
-	Stream string     `json:"stream"`
-	Notes  []api.Note `json:"notes"`
-}
-
-// streamError says why one of several streams could not be asked.
-type streamError struct {
-	Stream string `json:"stream"`
-	Error  string `json:"error"`
-}
-
-func (l *consumerList) isHealthy() bool {
-	return !slices.ContainsFunc(l.Consumers, func(c api.ConsumerSummary) bool { return !c.IsWell() }) &&
-		!slices.ContainsFunc(l.Sources, func(s api.SourceSummary) bool { return !s.IsWell() }) &&
-		!slices.ContainsFunc(l.Streams, func(s streamNotes) bool { return api.HasProblem(s.Notes) })
-}
-
-// listConsumers explains the consumers and sources of the selected streams, and puts the unhealthy ones first.
-func (f *consumerFlags) listConsumers(ctx context.Context, client *jsclient.Client) (*consumerList, error) {
-	names, isStale := []string{f.stream}, false
-	if f.allStreams {
-		var err error
-		if names, isStale, err = client.ListStreamNames(ctx); err != nil {
-			return nil, err
-		}
+// listConsumers explains the consumers and sources of the selected streams.
+func (f *consumerFlags) listConsumers(ctx context.Context, client *jsclient.Client) (*report.ConsumerList, error) {
+	if !f.allStreams {
+		return client.ExplainStreams(ctx, []string{f.stream})
 	}
-	answers, errs := make([]*api.StreamExplainResponse, len(names)), make([]error, len(names))
-	var workers group.Group
-	var numTaken atomic.Int64
-	for range min(len(names), maxParallelStreams) {
-		workers.Go("explain", func() {
-			for i := int(numTaken.Add(1)) - 1; i < len(names); i = int(numTaken.Add(1)) - 1 {
-				answers[i], errs[i] = explainStream(ctx, client, names[i])
-			}
-		})
+	names, isStale, err := client.ListStreamNames(ctx)
+	if err != nil {
+		return nil, err
 	}
-	if workers.Wait(); len(names) > 0 && !slices.Contains(errs, nil) {
-		return nil, errs[0]
+	list, err := client.ExplainStreams(ctx, names)
+	if err != nil {
+		return nil, err
 	}
-	list := &consumerList{Consumers: []api.ConsumerSummary{}, Sources: []api.SourceSummary{}, Stale: isStale}
-	for i, a := range answers {
-		switch {
-		case errors.Is(errs[i], api.ErrStreamNotFound): // it was deleted meanwhile
-		case errs[i] != nil:
-			list.Errors = append(list.Errors, streamError{names[i], errs[i].Error()})
-		case a.NoLeader != nil:
-			list.Consumers = append(list.Consumers, api.ConsumerSummary{Stream: names[i], Diagnosis: *a.NoLeader})
-		default:
-			list.Consumers, list.Sources = append(list.Consumers, a.Consumers...), append(list.Sources, a.Sources...)
-			if len(a.Notes) > 0 {
-				list.Streams = append(list.Streams, streamNotes{names[i], a.Notes})
-			}
-			list.Redacted, list.permitErr = list.Redacted || a.Redacted, cmp.Or(list.permitErr, client.PermitError(names[i]))
-		}
-	}
-	order := api.Causes()
-	compare := func(a, b api.Cause) int { return cmp.Compare(slices.Index(order, a), slices.Index(order, b)) }
-	slices.SortFunc(list.Consumers, func(a, b api.ConsumerSummary) int {
-		return cmp.Or(compare(a.Cause, b.Cause), cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Consumer, b.Consumer))
-	})
-	slices.SortStableFunc(list.Sources, func(a, b api.SourceSummary) int { return compare(a.Cause, b.Cause) })
+	list.Stale = isStale
 	return list, nil
-}
-
-// explainStream asks the stream's server, or works out what it can from the infos if that server cannot answer. [I-13]
-func explainStream(ctx context.Context, client *jsclient.Client, name string) (*api.StreamExplainResponse, error) {
-	answer, err := client.ExplainStream(ctx, name)
-	if errors.Is(err, jsclient.ErrUnsupported) {
-		return client.ExplainStreamFromInfo(ctx, name)
-	}
-	if errors.Is(err, nats.ErrTimeout) {
-		if offline, infoErr := client.ExplainStreamFromInfo(ctx, name); infoErr == nil && offline.NoLeader != nil {
-			return offline, nil
-		}
-	}
-	return answer, err
 }
 
 // addRemedy adds what the user can do about a failed request. connection has the flags for a suggested command.

@@ -13,11 +13,14 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/finder"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -109,7 +112,8 @@ func (f *findFlags) parseQuery(flags *pflag.FlagSet, args []string, now time.Tim
 	}
 	if f.header != "" {
 		name, value, ok := strings.Cut(f.header, ":")
-		if q.Header = (&api.FindHeader{Name: strings.TrimSpace(name), Value: strings.TrimSpace(value)}); !ok || q.Header.Name == "" {
+		q.Header = &api.FindHeader{Name: strings.TrimSpace(name), Value: strings.TrimSpace(value)}
+		if !ok || q.Header.Name == "" {
 			return remedy.With(fmt.Errorf("--header: %q is not a header", f.header), "write it as name:value, such as Customer:42")
 		}
 	}
@@ -172,7 +176,8 @@ func parseTimeFlag(name, text string, now time.Time) (time.Time, error) {
 	}
 	for _, layout := range []string{time.TimeOnly, "15:04"} {
 		if t, err := time.Parse(layout, text); err == nil {
-			if t = time.Date(now.Year(), now.Month(), now.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), now.Location()); t.After(now) {
+			t = time.Date(now.Year(), now.Month(), now.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), now.Location())
+			if t.After(now) {
 				t = t.AddDate(0, 0, -1)
 			}
 			return t, nil
@@ -192,7 +197,7 @@ func (p *program) find(f *findFlags) error {
 	ctx, restoreSignals := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer restoreSignals()
 	f.query.IsImported = !subject.Matches(client.Subject("X"), "$JS.>") // for the other prefixes, the streams say so
-	result := p.runWithProgress(ctx, finder.New(&findAPI{Client: client}, f.query))
+	result := p.runWithProgress(ctx, finder.New(&jsclient.FindAPI{Client: client}, f.query))
 	if result.IsSystemAccount && result.IsEmpty() && len(result.Searched) == 0 {
 		return remedy.With(errors.New("this is the wrong user: it is in the system account, which sees neither the streams nor the drops of other accounts"),
 			"connect as a user of the account in which the message was published")
@@ -205,7 +210,8 @@ func (p *program) find(f *findFlags) error {
 		out.SetIndent("", "  ")
 		err = out.Encode(result)
 	} else {
-		_, err = fmt.Fprint(p.stdout, formatFindResult(result, &f.query, &f.connect, time.Now()))
+		flags := finder.ConnectFlags{SameUser: f.connect.repeatFlags(), AnyUser: f.connect.repeatServerFlags()}
+		_, err = fmt.Fprint(p.stdout, finder.FormatResult(result, &f.query, flags, time.Now()))
 	}
 	switch {
 	case err != nil:
@@ -234,10 +240,34 @@ func (p *program) runWithProgress(ctx context.Context, search *finder.Search) *f
 	for {
 		select {
 		case now := <-tick.C:
-			fmt.Fprintf(p.stderr, format, formatFindProgress(search.Progress(), now))
+			fmt.Fprintf(p.stderr, format, finder.FormatProgress(search.Progress(), now))
 		case result := <-done:
 			fmt.Fprint(p.stderr, end)
 			return result
 		}
 	}
+}
+
+// explainFindFailure returns the error for a search that has failed; see finder.Result.HasFailed.
+func explainFindFailure(r *finder.Result, js *jetStreamFlags) error {
+	u, err := r.Unknown[0], errors.New(strings.Join(r.DescribeUnknown(), "\n  "))
+	switch {
+	case errors.Is(u.Err, finder.ErrNoPermit):
+		return remedy.With(err, "allow the user to publish to %s, or search with --stream and --seq", wording.Text(api.Prefix+"STREAM.MSG.GET."+u.Stream))
+	case errors.Is(u.Err, nats.ErrPermissionViolation):
+		return remedy.With(err, "connect as a user of the message's account who may publish to $JS.API.STREAM.NAMES and $JS.API.STREAM.FIND.*, and subscribe to its inbox")
+	case errors.Is(u.Err, jsclient.ErrUnsupported), errors.Is(u.Err, jsclient.ErrNoDropHistory):
+		return remedy.With(err, "only a current midge can search")
+	case errors.Is(u.Err, nats.ErrMaxPayload):
+		return remedy.With(err, "the request does not fit; raise max_payload of the server, the account or the user")
+	case errors.Is(u.Err, api.ErrStreamNotFound):
+		return remedy.With(err, "leave out --stream to search all streams of the account")
+	case errors.Is(u.Err, nats.ErrNoResponders) && js.apiPrefix != "" && u.What == finder.UnknownStreams:
+		return js.adviseImport(err, "STREAM.NAMES", api.FindPrefix+"*", "STREAM.MSG.GET.*")
+	case errors.Is(u.Err, nats.ErrNoResponders) && js.apiPrefix != "" && u.What == finder.UnknownStream:
+		return js.adviseImport(err, api.FindPrefix+u.Stream, "STREAM.MSG.GET."+u.Stream)
+	case errors.Is(u.Err, nats.ErrNoResponders), errors.Is(u.Err, nats.ErrTimeout), errors.Is(u.Err, api.ErrNotEnabledForAccount):
+		return remedy.With(err, "check that the account has JetStream, and --js-domain or --js-api-prefix if its streams are elsewhere")
+	}
+	return err
 }

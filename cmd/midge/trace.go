@@ -214,7 +214,7 @@ func (p *program) trace(f *traceFlags, args []string) (published time.Time, err 
 	case f.mermaid:
 		err = p.printTraceMermaid(result)
 	default:
-		err = p.printTrace(request, result, why, outages)
+		err = tracer.WriteText(p.stdout, request, result, why, outages)
 	}
 	if err != nil {
 		return result.Published, err

@@ -1,20 +1,14 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"regexp"
-	"slices"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/trace"
-	"github.com/midge-nats/midge/trace/link"
 )
 
 func (p *program) traceExpectCommand() *cobra.Command {
@@ -61,12 +55,10 @@ func (p *program) compareWithRecording(f *traceFlags, file string, servers bool)
 	if err != nil {
 		return err
 	}
-	topic, root := recorded.Subject, result.Collector.Root()
-	stable := newNameNormalizer(recorded.root, root)
-	want, got := comparableSteps(recorded.root, servers, stable), comparableSteps(root, servers, stable)
-	gone, added := subtractLines(want, got), subtractLines(got, want)
+	topic := recorded.Subject
+	gone, added, numSteps := tracer.ComparePaths(recorded.root, result.Collector.Root(), servers)
 	if len(gone)+len(added) == 0 {
-		fmt.Fprintf(p.stdout, "%q takes the path in %s: %s\n", topic, file, wording.Count(len(want), "step"))
+		fmt.Fprintf(p.stdout, "%q takes the path in %s: %s\n", topic, file, wording.Count(numSteps, "step"))
 		return nil
 	}
 	fmt.Fprintf(p.stdout, "%q takes another path than in %s:\n", topic, file)
@@ -77,99 +69,4 @@ func (p *program) compareWithRecording(f *traceFlags, file string, servers bool)
 		fmt.Fprintf(p.stdout, "+ %s\n", l)
 	}
 	return silentExitError(1)
-}
-
-// comparableSteps describes a trace as a sorted list of steps. It omits details that vary between messages on the same
-// path, such as which queue group member was chosen. If the servers argument is true, the steps name the server of each
-// event; otherwise they name only its cluster. The stable function normalizes these names for comparison.
-func comparableSteps(root *link.Node, servers bool, stable func(string) string) (list []string) {
-	add := func(format string, v ...any) { list = append(list, fmt.Sprintf(format, v...)) }
-	root.Walk(func(n *link.Node) {
-		area, place := stable(clusterOrDomainName(n)), stable(clusterOrDomainName(n))
-		if servers && n.Domain() == "" && !n.IsGap() {
-			place = stable(n.Message.Server.Name)
-		}
-		if in := n.Message.Ingress(); in.Error != "" && !n.IsGap() {
-			add("%q: %s", place, in.Error)
-		}
-		for i := range n.Message.Events {
-			e, outcome := &n.Message.Events[i], ""
-			if e.Error != "" {
-				outcome = ": " + e.Error
-			}
-			switch e.Type {
-			case trace.MappingType:
-				add("%q: mapped to %q", place, e.To)
-			case trace.ServiceImportType, trace.StreamExportType:
-				add("%q: into account %q as %q", place, e.Account, e.To)
-			case trace.JetStreamType:
-				add("%q: stream %q, subject %q%s", area, e.Stream, e.StoredSubject, outcome)
-			case trace.EgressType:
-				if child := n.Child(e); child != nil && clusterOrDomainName(child) != clusterOrDomainName(n) {
-					add("%q: by %v to %q%s", area, e.Kind, stable(clusterOrDomainName(child)), outcome)
-				} else if child == nil && e.Kind != trace.Client {
-					add("%q: by %v to %q%s", place, e.Kind, stable(e.Name), outcome)
-				} else if child == nil && n.Domain() != "" {
-					add("%q: clients or streams inside", area)
-				} else if child == nil && e.Queue != "" && outcome == "" {
-					add("%q: queue group %q by subscription %q", area, e.Queue, e.Subscription)
-				} else if child == nil {
-					add("%q: client %q by subscription %q%s", place, e.Name, e.Subscription, outcome)
-				}
-			}
-		}
-	})
-	slices.Sort(list)
-	return list
-}
-
-// clusterOrDomainName returns the name of the node's cluster or opaque domain, or of its server if it has neither.
-func clusterOrDomainName(n *link.Node) string {
-	if n.IsGap() {
-		return "(gap)"
-	}
-	return cmp.Or(n.Message.Server.Cluster, n.Message.Server.Name)
-}
-
-// generatedClusterName matches the random name that an unnamed cluster gets at each start. A configured name can match
-// too, so newNameNormalizer applies further checks.
-var generatedClusterName = regexp.MustCompile(`^[0-9A-Za-z]{22}$`)
-
-// minGeneratedCapitals is the minimum number of capitals and digits for a name to be considered random. A random name
-// has 22 characters, of which 13 are capitals or digits on average. Only one in thousands falls below this minimum.
-const minGeneratedCapitals = 5
-
-// newNameNormalizer returns a function that replaces randomly generated server and cluster names with fixed ones, so
-// that the traces a and b compare equal across a restart.
-func newNameNormalizer(a, b *link.Node) func(string) string {
-	inA, inBoth := map[string]bool{}, map[string]bool{}
-	a.Walk(func(n *link.Node) { inA[n.Message.Server.Cluster] = true })
-	isCluster := maps.Clone(inA)
-	b.Walk(func(n *link.Node) {
-		name := n.Message.Server.Cluster
-		isCluster[name], inBoth[name] = true, inA[name]
-	})
-	return func(name string) string {
-		capitals := len(slices.DeleteFunc([]rune(name), unicode.IsLower))
-		switch {
-		case link.IsServerID(name):
-			return "(unnamed server)"
-		case isCluster[name] && !inBoth[name] && generatedClusterName.MatchString(name) && capitals >= minGeneratedCapitals:
-			return "(unnamed cluster)"
-		}
-		return name
-	}
-}
-
-// subtractLines returns the elements of a that are not in b. Each element of b cancels only one equal element of a.
-func subtractLines(a, b []string) (rest []string) {
-	b = slices.Clone(b)
-	for _, l := range a {
-		if i := slices.Index(b, l); i >= 0 {
-			b = slices.Delete(b, i, i+1)
-		} else {
-			rest = append(rest, l)
-		}
-	}
-	return rest
 }

@@ -40,7 +40,7 @@ func describeOutages(nc *nats.Conn, r *tracer.Request, s *tracer.Message) (lines
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), outageTimeout)
 	defer cancel()
-	answer, err := findDrops(ctx, jsclient.New(nc, api.Prefix, outageTimeout), drops.Query{Since: s.Published, Limit: 1})
+	answer, err := jsclient.New(nc, api.Prefix, outageTimeout).FindDrops(ctx, drops.Query{Since: s.Published, Limit: 1})
 	if err != nil {
 		return nil, false // midge explain names them too
 	}

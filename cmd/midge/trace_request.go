@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,37 +28,6 @@ func checkResponseTimeout(timeout time.Duration) error {
 }
 
 var errTimeoutNeedsRequest = remedy.With(errors.New("--response-timeout is for a request"), "add --request")
-
-// printResponse prints the verdict on the response, and the next step unless an explanation has a better one.
-func (p *program) printResponse(r *tracer.Response, withRemedy bool) {
-	verdict := string(r.Outcome)
-	if r.IsRequestDropped() {
-		verdict = fmt.Sprintf("%s for the request, so %s", r.Reason, r.Outcome)
-	}
-	fmt.Fprintf(p.stdout, "Outcome: %s\n%s\n", verdict, r.Text)
-	if r.Remedy != "" && withRemedy {
-		fmt.Fprintf(p.stdout, "Next: %s\n", r.Remedy)
-	}
-}
-
-// printHints prints what follows the tree of a request: its time, what the trace could not see, and what else may be wrong.
-func (p *program) printHints(r *tracer.Response) {
-	if r.RoundTrip > 0 || len(r.PossibleCauses)+len(r.Unseen)+len(r.Hints) > 0 {
-		fmt.Fprintln(p.stdout)
-	}
-	if r.RoundTrip > 0 {
-		fmt.Fprintf(p.stdout, "Round trip: %v\n", r.RoundTrip.Round(time.Microsecond))
-	}
-	if len(r.PossibleCauses) > 0 {
-		fmt.Fprintf(p.stdout, "Possible causes:\n  %s\n", strings.Join(r.PossibleCauses, "\n  "))
-	}
-	for _, line := range r.Unseen {
-		fmt.Fprintf(p.stdout, "Unknown: %s\n", line)
-	}
-	for _, line := range r.Hints {
-		fmt.Fprintln(p.stdout, line)
-	}
-}
 
 // exitForResponse returns the error that sets the exit status for a response, which may be nil.
 func exitForResponse(r *tracer.Response) error {

@@ -1,5 +1,6 @@
 // Package finder finds out what became of a message. It is the client's side of midge find: it searches the streams of an account
-// step by step, follows the copies in mirrors and sources, and adds the records of drops. [I-20] [I-21] [I-23]
+// step by step, follows the copies in mirrors and sources, adds the records of drops, and puts the result into
+// words. [I-20] [I-21] [I-23]
 package finder
 
 import (

@@ -129,7 +129,11 @@ var graph = []layer{
 	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/diagnosis/...", "internal/disclosure", "internal/investigate/notice", "internal/pubsub/...", "jetstream/...")},
 
 	{packages: []string{"internal/history"}, mayImport: join(storagePackages, "core", "trace", "internal/base/group", "internal/disclosure", "internal/pubsub/...")},
-	{packages: []string{"internal/finder"}, mayImport: []string{"internal/base/group", "internal/diagnosis/nearest", "internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api"}},
+	{
+		packages:  []string{"internal/finder"},
+		mayImport: join(helpers, "internal/diagnosis", "internal/diagnosis/nearest", "internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api", "trace/link"),
+	},
+	{packages: []string{"internal/diagnosis/report"}, mayImport: join(helpers, "internal/diagnosis", "jetstream/api", natsgo)},
 
 	{packages: []string{"internal/sandbox/fault"}, mayImport: []string{"core"}},
 	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "internal/base/netx", "internal/sandbox/fault", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api", "jetstream/vfs"}},

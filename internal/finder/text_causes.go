@@ -1,4 +1,4 @@
-package main
+package finder
 
 import (
 	"fmt"
@@ -7,7 +7,6 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/diagnosis"
-	"github.com/midge-nats/midge/internal/finder"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -16,9 +15,9 @@ import (
 
 // writeConsumerCause writes what midge explain says about a consumer that is not healthy, once for all its messages. It
 // returns the remedy for what it has written. [I-1]
-func (t *findText) writeConsumerCause(m *finder.Message, c *api.ConsumerMessageState, indent int) (remedy string) {
+func (t *resultText) writeConsumerCause(m *Message, c *api.ConsumerMessageState, indent int) (remedy string) {
 	s := t.result.StuckConsumer(m.Stream, c.Name)
-	if s == nil || !finder.NeedsCause(c) || !t.isFirstMention("consumer "+m.Stream+" "+c.Name) {
+	if s == nil || !NeedsCause(c) || !t.isFirstMention("consumer "+m.Stream+" "+c.Name) {
 		return ""
 	}
 	fmt.Fprintf(t, "%*sThe consumer %s (%s): %s\n", indent, "", diagnosis.Verdict(s), wording.Text(string(s.Cause)), wording.Escape(s.Text))
@@ -26,7 +25,7 @@ func (t *findText) writeConsumerCause(m *finder.Message, c *api.ConsumerMessageS
 }
 
 // writeLackOfConsumers points out a message that looks well only because no consumer is listed against it.
-func (t *findText) writeLackOfConsumers(m *finder.Message) {
+func (t *resultText) writeLackOfConsumers(m *Message) {
 	mayHaveHad := func(c api.ConsumerMessageState) bool {
 		return c.State != api.StateFiltered && c.State != api.StateBeforeStart
 	}
@@ -40,7 +39,7 @@ func (t *findText) writeLackOfConsumers(m *finder.Message) {
 }
 
 // isFirstMention reports whether this is the first call for a topic, so that a line that holds for many messages is written once.
-func (t *findText) isFirstMention(topic string) bool {
+func (t *resultText) isFirstMention(topic string) bool {
 	if slices.Contains(t.mentioned, topic) {
 		return false
 	}
@@ -48,7 +47,7 @@ func (t *findText) isFirstMention(topic string) bool {
 	return true
 }
 
-func (t *findText) writeMissingCopy(c *finder.MissingCopy) {
+func (t *resultText) writeMissingCopy(c *MissingCopy) {
 	fmt.Fprintf(t, "  Stream %s has no copy", wording.Text(c.Stream))
 	switch {
 	case len(c.Filters) > 0:
@@ -68,7 +67,7 @@ func (t *findText) writeMissingCopy(c *finder.MissingCopy) {
 }
 
 // writeStalledSources writes what midge explain says about the mirrors and sources that may have kept a message out. [I-1]
-func (t *findText) writeStalledSources() {
+func (t *resultText) writeStalledSources() {
 	stalled := t.result.Stalled
 	for i := range min(len(stalled), wording.MaxListed) {
 		for _, n := range diagnosis.NoteSources(stalled[i : i+1]) {
@@ -83,8 +82,8 @@ func (t *findText) writeStalledSources() {
 
 // describeSubjectHint returns a sentence about the stream that a subject was meant for, or "". droppedAt is zero if nothing was
 // found on the subject.
-func (t *findText) describeSubjectHint(subj string, droppedAt time.Time) string {
-	i := slices.IndexFunc(t.result.SubjectHints, func(h finder.SubjectHint) bool { return h.Subject == subj })
+func (t *resultText) describeSubjectHint(subj string, droppedAt time.Time) string {
+	i := slices.IndexFunc(t.result.SubjectHints, func(h SubjectHint) bool { return h.Subject == subj })
 	if i < 0 {
 		return ""
 	}
@@ -115,7 +114,7 @@ func (t *findText) describeSubjectHint(subj string, droppedAt time.Time) string 
 }
 
 // writeIndented writes a line below a message or drop, unless text is empty.
-func (t *findText) writeIndented(text string) {
+func (t *resultText) writeIndented(text string) {
 	if text != "" {
 		t.WriteString("  " + text + "\n")
 	}

@@ -1,11 +1,10 @@
-package main
+package finder
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/midge-nats/midge/internal/diagnosis"
-	"github.com/midge-nats/midge/internal/finder"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -21,11 +20,11 @@ func TestFindDeliveryToMirrorIsNoLoss(t *testing.T) {
 		{"no_interest", "push", "c", true},
 		{"link_limit", "$JS.M.a", "JS_MIRROR_a", true},
 	} {
-		r := &finder.Result{
-			Messages: []*finder.Message{{FoundMessage: api.FoundMessage{Stream: "COPY", Seq: 1}}},
+		r := &Result{
+			Messages: []*Message{{FoundMessage: api.FoundMessage{Stream: "COPY", Seq: 1}}},
 			Drops:    []drops.Entry{{Reason: c.reason, Record: drops.Record{Subject: c.subject, StoredSubject: "a", Stream: "S", Seq: 1, Consumer: c.consumer}}},
 		}
-		text := formatFindResult(r, &finder.Query{}, new(connectFlags), findTestNow)
+		text := FormatResult(r, &Query{}, ConnectFlags{}, testNow)
 		if r.HasLoss() != c.isLoss || strings.Contains(text, "Remedy") != c.isLoss || strings.Contains(text, "asks for it again") == c.isLoss || strings.Contains(text, "acknowledged") {
 			t.Errorf("%+v:\n%s", c, text)
 		}
@@ -38,8 +37,8 @@ func TestFindNamesWhatBlocksCopy(t *testing.T) {
 		nil: "Raise that limit", api.ErrStreamSealed: "A sealed stream", api.ErrStreamMessageExceedsMaximum: "Raise the stream's max_msg_size",
 	} {
 		facts := []diagnosis.SourceFacts{{SourceInfo: &api.SourceInfo{Lag: 2}, Blockage: "the reason", BlockedBy: refusal}}
-		m := &finder.Message{MissingCopies: []finder.MissingCopy{{Stream: "M", Source: &diagnosis.DiagnoseSources("M", facts, 0)[0].Diagnosis}}}
-		text := formatFindResult(&finder.Result{Messages: []*finder.Message{m}}, &finder.Query{}, new(connectFlags), findTestNow)
+		m := &Message{MissingCopies: []MissingCopy{{Stream: "M", Source: &diagnosis.DiagnoseSources("M", facts, 0)[0].Diagnosis}}}
+		text := FormatResult(&Result{Messages: []*Message{m}}, &Query{}, ConnectFlags{}, testNow)
 		if !strings.Contains(text, "from its origin: the reason.") || !strings.Contains(text, "Remedy: "+remedy) {
 			t.Errorf("want the reason and %q in:\n%s", remedy, text)
 		}
@@ -57,9 +56,9 @@ func TestFindGapOfOrderedConsumerIsNoLoss(t *testing.T) {
 		"Remedy: ":              {Name: "o_1", State: api.StateAcknowledged, Implied: true},
 	} {
 		d := drops.Entry{Reason: "slow_consumer", Record: drops.Record{ID: "x", Stream: "S", Consumer: "o_1", To: &drops.Party{Kind: "Client"}}}
-		m := &finder.Message{FoundMessage: api.FoundMessage{Stream: "S", Seq: 1, ID: "x", Consumers: []state{first, next}}}
-		r := &finder.Result{Messages: []*finder.Message{m}, Drops: []drops.Entry{d}}
-		if got := formatFindResult(r, &finder.Query{}, new(connectFlags), findTestNow); !strings.Contains(got, text) || r.HasLoss() != (text == "Remedy: ") {
+		m := &Message{FoundMessage: api.FoundMessage{Stream: "S", Seq: 1, ID: "x", Consumers: []state{first, next}}}
+		r := &Result{Messages: []*Message{m}, Drops: []drops.Entry{d}}
+		if got := FormatResult(r, &Query{}, ConnectFlags{}, testNow); !strings.Contains(got, text) || r.HasLoss() != (text == "Remedy: ") {
 			t.Errorf("want %q in:\n%s", text, got)
 		}
 	}
@@ -68,11 +67,11 @@ func TestFindGapOfOrderedConsumerIsNoLoss(t *testing.T) {
 // Neither the sender nor the asker is blamed for the rule of a link. [I-1]
 func TestFindBlamesNoUserForLink(t *testing.T) {
 	record := drops.Record{Subject: "a", From: &drops.Party{Kind: "Client"}, To: &drops.Party{Kind: "Leafnode", Name: "hub"}}
-	for want, r := range map[string]*finder.Result{
+	for want, r := range map[string]*Result{
 		"publish_denied: the permissions of a link deny": {Drops: []drops.Entry{{Reason: "publish_denied", Record: record}}},
 		"or of a link may hide drops":                    {DropsRestricted: true},
 	} {
-		if text := formatFindResult(r, &finder.Query{}, new(connectFlags), findTestNow); !strings.Contains(text, want) {
+		if text := FormatResult(r, &Query{}, ConnectFlags{}, testNow); !strings.Contains(text, want) {
 			t.Errorf("want %q in:\n%s", want, text)
 		}
 	}

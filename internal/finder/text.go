@@ -1,4 +1,4 @@
-package main
+package finder
 
 import (
 	"cmp"
@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/finder"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/trace/link"
@@ -19,27 +18,34 @@ import (
 // maxConsumerColumn is the width beyond which a consumer's name does not indent the states of the others.
 const maxConsumerColumn = 30
 
-// findText builds the text output of midge find.
-type findText struct {
-	strings.Builder
-	result    *finder.Result
-	query     *finder.Query
-	now       time.Time
-	connect   *connectFlags // for a suggested command
-	mentioned []string      // see isFirstMention
+// ConnectFlags holds the flags that a suggested command needs to reach the same servers. Each flag has a space before it.
+type ConnectFlags struct {
+	SameUser string // with the user's credentials
+	AnyUser  string // without them
 }
 
-func formatFindResult(r *finder.Result, q *finder.Query, connect *connectFlags, now time.Time) string {
-	t := &findText{result: r, query: q, now: now, connect: connect}
-	duplicates := make(map[*finder.Message][]*drops.Entry)
+// resultText builds the text output of midge find.
+type resultText struct {
+	strings.Builder
+	result    *Result
+	query     *Query
+	now       time.Time
+	connect   ConnectFlags // for a suggested command
+	mentioned []string     // see isFirstMention
+}
+
+// FormatResult returns the text of midge find for the result of q. Times are shown in the location of now.
+func FormatResult(r *Result, q *Query, connect ConnectFlags, now time.Time) string {
+	t := &resultText{result: r, query: q, now: now, connect: connect}
+	duplicates := make(map[*Message][]*drops.Entry)
 	var others []*drops.Entry
 	for i := range slices.Backward(r.Drops) {
 		d := &r.Drops[i]
 		switch m := r.MessageOf(d); {
-		case m != nil && d.Reason == drops.Duplicate.String() && !d.IsOtherMessage():
+		case m != nil && isDuplicate(d) && !d.IsOtherMessage():
 			duplicates[m] = append(duplicates[m], d)
 		case m != nil && m.IsLostTo(d.Consumer) && (m.Removal != nil || d.Reason == drops.MaxDeliveries.String()),
-			d.Reason == drops.MaxDeliveries.String() && r.Judge(d) == finder.AcknowledgedLater:
+			d.Reason == drops.MaxDeliveries.String() && r.Judge(d) == AcknowledgedLater:
 			// The consumer's line says the same.
 		default:
 			others = append(others, d)
@@ -62,7 +68,7 @@ func formatFindResult(r *finder.Result, q *finder.Query, connect *connectFlags, 
 }
 
 // writeMessage writes a message and its consumers. duplicates has its retries, the oldest first.
-func (t *findText) writeMessage(m *finder.Message, duplicates []*drops.Entry) {
+func (t *resultText) writeMessage(m *Message, duplicates []*drops.Entry) {
 	fmt.Fprintf(t, "%s %d  ", wording.Text(m.Stream), m.Seq)
 	if m.Subject != "" {
 		t.WriteString(wording.Text(m.Subject) + "  ")
@@ -133,14 +139,14 @@ func (t *findText) writeMessage(m *finder.Message, duplicates []*drops.Entry) {
 }
 
 // wasNeverStored reports whether a drop shows that m only got a sequence.
-func (t *findText) wasNeverStored(m *finder.Message) bool {
+func (t *resultText) wasNeverStored(m *Message) bool {
 	return m.Removal != nil && slices.ContainsFunc(t.result.Drops, func(d drops.Entry) bool {
 		return d.Reason == drops.StreamNoInterest.String() && t.result.MessageOf(&d) == m
 	})
 }
 
 // describeRetries says when a message was sent again, and by whom.
-func (t *findText) describeRetries(duplicates []*drops.Entry) string {
+func (t *resultText) describeRetries(duplicates []*drops.Entry) string {
 	var times, senders []string
 	for _, d := range duplicates {
 		times = append(times, t.clock(d.Time))
@@ -160,7 +166,7 @@ var removalTexts = map[api.RemovalCause]string{
 	api.RemovedByDelete: "removed by a delete", api.RemovedByRollup: "removed by a rollup",
 }
 
-func (t *findText) describeRemoval(r *api.Removal) string {
+func (t *resultText) describeRemoval(r *api.Removal) string {
 	if r.RemovedBy == api.RemovedByUnknown {
 		return "removed; the cause is unknown, because the stream's leader has no record of it"
 	}
@@ -201,7 +207,7 @@ func describeRollup(stream string, r *api.RollupMessage) string {
 	return text + "."
 }
 
-func (t *findText) describeState(m *finder.Message, c *api.ConsumerMessageState) string {
+func (t *resultText) describeState(m *Message, c *api.ConsumerMessageState) string {
 	at, deliveries := "", ""
 	if c.Time != nil {
 		at = " at " + t.clock(*c.Time)
@@ -238,11 +244,13 @@ func (t *findText) describeState(m *finder.Message, c *api.ConsumerMessageState)
 			text += ", next in line"
 		}
 	case api.StateUnacknowledged:
-		if text += deliveries; c.NextDelivery != nil {
+		text += deliveries
+		if c.NextDelivery != nil {
 			text += "; due again at " + t.clock(*c.NextDelivery)
 		}
 	case api.StateTerminated:
-		if text += at + deliveries; c.Reason != "" {
+		text += at + deliveries
+		if c.Reason != "" {
 			text += ", with the reason " + strconv.Quote(c.Reason)
 		}
 	case api.StateMaxDeliveries:
@@ -263,7 +271,7 @@ func (t *findText) describeState(m *finder.Message, c *api.ConsumerMessageState)
 	return text
 }
 
-func (t *findText) writeDrop(d *drops.Entry) {
+func (t *resultText) writeDrop(d *drops.Entry) {
 	fmt.Fprintf(t, "dropped %s", t.clockAndAge(d.Time))
 	if d.Subject != "" {
 		t.WriteString("  " + wording.Text(d.Subject))
@@ -280,8 +288,7 @@ func (t *findText) writeDrop(d *drops.Entry) {
 	if d.From != nil {
 		facts = append(facts, describeSender(d.From))
 	}
-	isDuplicate := d.Reason == drops.Duplicate.String()
-	if d.Seq != 0 && isDuplicate {
+	if d.Seq != 0 && isDuplicate(d) {
 		facts = append(facts, fmt.Sprintf("the original is %s %d", wording.Text(d.Stream), d.Seq))
 	} else if d.Seq != 0 {
 		facts = append(facts, fmt.Sprintf("message %s %d", wording.Text(d.Stream), d.Seq))
@@ -289,14 +296,14 @@ func (t *findText) writeDrop(d *drops.Entry) {
 	if d.Consumer != "" {
 		facts = append(facts, "for consumer "+wording.Text(d.Consumer))
 	}
-	if d.To != nil && !isDuplicate && (d.Consumer == "" || finder.IsDelivery(d)) {
+	if d.To != nil && !isDuplicate(d) && (d.Consumer == "" || IsDelivery(d)) {
 		facts = append(facts, "to "+describeParty(d.To))
 	}
 	if d.Server != "" {
 		facts = append(facts, "on "+formatName(d.Server))
 	}
 	outcome := t.result.Judge(d)
-	if m := t.result.MessageOf(d); outcome == finder.StoredAnyway && d.Seq == 0 {
+	if m := t.result.MessageOf(d); outcome == StoredAnyway && d.Seq == 0 {
 		facts = append(facts, fmt.Sprintf("no loss, because it was stored as %s %d", wording.Text(m.Stream), m.Seq))
 	} else if text := outcomeTexts[outcome]; text != "" {
 		facts = append(facts, text)
@@ -305,17 +312,17 @@ func (t *findText) writeDrop(d *drops.Entry) {
 	if d.Reason == drops.NoInterest.String() && t.isFirstMention("subject "+d.Subject) {
 		t.writeIndented(t.describeSubjectHint(d.Subject, d.Time))
 	}
-	if outcome == finder.Lost {
+	if outcome == Lost {
 		t.writeRemedy(2, drops.Remedy(d.Reason, &d.Record))
 	}
 }
 
-var outcomeTexts = map[finder.Outcome]string{
-	finder.Conflict:          "no loss, because another writer of the key was first, and this one got the error",
-	finder.AcknowledgedLater: "no loss, because another delivery was acknowledged",
-	finder.ReadAgain:         "no loss, because the client of an ordered consumer asks for it again",
-	finder.ConsumerGone:      "no known loss: that consumer is gone, and the client of an ordered consumer goes on with a new one",
-	finder.Settled:           "no known loss: the consumer has settled it since",
+var outcomeTexts = map[Outcome]string{
+	Conflict:          "no loss, because another writer of the key was first, and this one got the error",
+	AcknowledgedLater: "no loss, because another delivery was acknowledged",
+	ReadAgain:         "no loss, because the client of an ordered consumer asks for it again",
+	ConsumerGone:      "no known loss: that consumer is gone, and the client of an ordered consumer goes on with a new one",
+	Settled:           "no known loss: the consumer has settled it since",
 }
 
 // describeSender names the sender in a record. If that is a link, the publisher is behind it.
@@ -343,21 +350,23 @@ func describeParty(p *drops.Party) string {
 	return text
 }
 
-func formatFindProgress(p finder.Progress, now time.Time) string {
-	t := findText{now: now}
+// FormatProgress returns one line about a running search.
+func FormatProgress(p Progress, now time.Time) string {
+	t := resultText{now: now}
 	streams := fmt.Sprintf("%s (%d done)", wording.Count(p.Streams, "stream"), p.StreamsDone)
 	return fmt.Sprintf("Searching: %s; %d found", t.describeExtent(p.Messages, streams, p.BackTo), p.Matches)
 }
 
 // clock returns the local time of day, with the date unless that is today's.
-func (t *findText) clock(at time.Time) string {
-	if at = at.In(t.now.Location()); at.Format(time.DateOnly) == t.now.Format(time.DateOnly) {
+func (t *resultText) clock(at time.Time) string {
+	at = at.In(t.now.Location())
+	if at.Format(time.DateOnly) == t.now.Format(time.DateOnly) {
 		return at.Format(time.TimeOnly)
 	}
 	return at.Format(time.DateTime)
 }
 
-func (t *findText) clockAndAge(at time.Time) string {
+func (t *resultText) clockAndAge(at time.Time) string {
 	return fmt.Sprintf("%s (%s ago)", t.clock(at), wording.Age(t.now.Sub(at)))
 }
 

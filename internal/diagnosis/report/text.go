@@ -1,4 +1,4 @@
-package main
+package report
 
 import (
 	"cmp"
@@ -28,9 +28,9 @@ func formatRedaction(permitErr error) string {
 	return "Subjects and ids are left out, because the user may not read the stream's messages with STREAM.MSG.GET.\n"
 }
 
-// formatExplanation returns the text about one consumer: the answer and its remedy, and then the details. connection has the flags
+// FormatConsumer returns the text about one consumer: the answer and its remedy, and then the details. connection has the flags
 // for a suggested command. [I-10]
-func formatExplanation(x *api.ConsumerExplanation, connection string, permitErr error) string {
+func FormatConsumer(x *api.ConsumerExplanation, connection string, permitErr error) string {
 	var b strings.Builder
 	text, verdict := wording.Escape(x.Text), diagnosis.Verdict(&x.ConsumerSummary)
 	if x.Cause == api.CauseAckDenied || x.Cause == api.CauseDeliveryLost { // their first sentence has only numbers
@@ -98,7 +98,8 @@ func writePendingTable(b *strings.Builder, x *api.ConsumerExplanation) {
 			first = wording.RoughDuration(x.Time.Sub(*m.FirstDelivered)) + " ago"
 		}
 		if m.NextDelivery != nil {
-			if next = "due"; m.NextDelivery.After(x.Time) {
+			next = "due"
+			if m.NextDelivery.After(x.Time) {
 				next = "in " + wording.RoughDuration(m.NextDelivery.Sub(x.Time))
 			}
 		}
@@ -113,8 +114,8 @@ func writePendingTable(b *strings.Builder, x *api.ConsumerExplanation) {
 	}
 }
 
-// format returns one line for each consumer and source, the unhealthy ones first, and one for each note. [I-11]
-func (l *consumerList) format() string {
+// Format returns one line for each consumer and source, the unhealthy ones first, and one for each note. [I-11]
+func (l *ConsumerList) Format() string {
 	type line struct {
 		name string
 		api.Diagnosis
@@ -167,7 +168,7 @@ func (l *consumerList) format() string {
 		b.WriteString("\nThe cluster has no meta leader, so the newest streams may be missing.\n")
 	}
 	if l.Redacted {
-		b.WriteString("\n" + formatRedaction(l.permitErr))
+		b.WriteString("\n" + formatRedaction(l.PermitError))
 	}
 	return b.String()
 }

@@ -1,9 +1,8 @@
-package main
+package finder
 
 import (
 	"fmt"
 
-	"github.com/midge-nats/midge/internal/finder"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -15,14 +14,14 @@ import (
 const publishAgain = "publish the message again, with a new Nats-Msg-Id"
 
 // writeRemedy writes a remedy below what it is for, unless it is empty or has been written before.
-func (t *findText) writeRemedy(indent int, text string) {
+func (t *resultText) writeRemedy(indent int, text string) {
 	if text != "" && t.isFirstMention("remedy "+text) {
 		fmt.Fprintf(t, "%*sRemedy: %s\n", indent, "", text)
 	}
 }
 
 // remedyForMessage returns "" unless something has happened to m that concerns all its consumers.
-func remedyForMessage(m *finder.Message) string {
+func remedyForMessage(m *Message) string {
 	const noRollup = "If each message counts, publish without Nats-Rollup, or turn off the stream's allow_rollup_hdrs."
 	switch {
 	case m.Damaged:
@@ -36,7 +35,7 @@ func remedyForMessage(m *finder.Message) string {
 }
 
 // remedyForConsumer returns "" unless the consumer has lost m in a way for which remedyForMessage has nothing.
-func remedyForConsumer(m *finder.Message, c *api.ConsumerMessageState) string {
+func remedyForConsumer(m *Message, c *api.ConsumerMessageState) string {
 	ifNeeded := "If the consumer needs it, " + publishAgain + "."
 	if c.State == api.StateUnacknowledged {
 		ifNeeded = "Check whether the client has handled it, or still does. Only if not, " + publishAgain + "."
@@ -63,6 +62,6 @@ func remedyForConsumer(m *finder.Message, c *api.ConsumerMessageState) string {
 	return ifNeeded
 }
 
-func isRolledUp(m *finder.Message) bool {
+func isRolledUp(m *Message) bool {
 	return m.Removal != nil && m.RemovedBy == api.RemovedByRollup
 }

@@ -1,4 +1,4 @@
-package main
+package finder
 
 import (
 	"cmp"
@@ -9,7 +9,6 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/finder"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
@@ -17,7 +16,7 @@ import (
 // This file has the closing lines of midge find: what was searched, what was not, and what to do next.
 
 // writeNothingFound writes the answer to a search without a result, and its likeliest reason if one is known. [I-1]
-func (t *findText) writeNothingFound() {
+func (t *resultText) writeNothingFound() {
 	r := t.result
 	switch {
 	case r.HasFailed():
@@ -37,7 +36,7 @@ func (t *findText) writeNothingFound() {
 }
 
 // writeCoverage writes how far back the search has looked. [I-20]
-func (t *findText) writeCoverage() {
+func (t *resultText) writeCoverage() {
 	r := t.result
 	var messages, damaged uint64
 	var oldest time.Time
@@ -65,7 +64,7 @@ func (t *findText) writeCoverage() {
 }
 
 // describeDropCoverage returns a space and a sentence about the drops that were searched, or "" if none were.
-func (t *findText) describeDropCoverage() string {
+func (t *resultText) describeDropCoverage() string {
 	r := t.result
 	if len(r.DropsSearched) == 0 {
 		return ""
@@ -80,7 +79,7 @@ func (t *findText) describeDropCoverage() string {
 	}
 	extent := "the drops"
 	switch {
-	case slices.ContainsFunc(r.Unknown, func(u finder.Unknown) bool { return u.What == finder.UnknownDrops }):
+	case slices.ContainsFunc(r.Unknown, func(u Unknown) bool { return u.What == UnknownDrops }):
 		extent = "a part of the drops,"
 	case r.IsSystemAccount:
 		extent = "only the drops of the system account,"
@@ -94,9 +93,9 @@ func (t *findText) describeDropCoverage() string {
 	return text + "."
 }
 
-func isStored(m *finder.Message) bool { return m.Removal == nil }
+func isStored(m *Message) bool { return m.Removal == nil }
 
-func (t *findText) describeExtent(messages uint64, streams string, oldest time.Time) string {
+func (t *resultText) describeExtent(messages uint64, streams string, oldest time.Time) string {
 	text := wording.CountThousands(messages, "message") + " in " + streams
 	if !oldest.IsZero() {
 		text += ", back to " + t.clockAndAge(oldest)
@@ -105,32 +104,32 @@ func (t *findText) describeExtent(messages uint64, streams string, oldest time.T
 }
 
 // writeUnknown writes what could not be searched or shown, and why. [I-1]
-func (t *findText) writeUnknown() {
+func (t *resultText) writeUnknown() {
 	r := t.result
-	for _, line := range describeUnknown(r) {
+	for _, line := range r.DescribeUnknown() {
 		t.WriteString("Unknown: " + line + "\n")
 	}
-	if slices.ContainsFunc(r.Messages, func(m *finder.Message) bool { return m.Redacted }) {
+	if slices.ContainsFunc(r.Messages, func(m *Message) bool { return m.Redacted }) {
 		t.WriteString("Subjects, ids and filters are left out where the user may not get the messages (STREAM.MSG.GET).\n")
 	}
 }
 
 var unknownTexts = map[string]string{
-	finder.UnknownStreams: "list the streams", finder.UnknownStream: "search stream ", finder.UnknownCopies: "look for copies in stream ",
-	finder.UnknownConsumers: "list all consumers of stream ", finder.UnknownDrops: "search the drops",
+	UnknownStreams: "list the streams", UnknownStream: "search stream ", UnknownCopies: "look for copies in stream ",
+	UnknownConsumers: "list all consumers of stream ", UnknownDrops: "search the drops",
 }
 
-// describeUnknown returns a line for each reason why something, or the rest of it, was not searched.
-func describeUnknown(r *finder.Result) (lines []string) {
+// DescribeUnknown returns a line for each reason why something, or the rest of it, was not searched.
+func (r *Result) DescribeUnknown() (lines []string) {
 	type gap struct{ action, reason string }
 	var reasons []gap
 	streams := make(map[gap][]string)
 	for _, u := range r.Unknown {
 		key := gap{unknownTexts[u.What], u.Reason}
 		switch {
-		case u.What == finder.UnknownDrops && len(r.DropsSearched) > 0:
+		case u.What == UnknownDrops && len(r.DropsSearched) > 0:
 			key.action = "search the rest of the drops"
-		case u.What == finder.UnknownStream && slices.ContainsFunc(r.Searched, func(c finder.Coverage) bool { return c.Stream == u.Stream }):
+		case u.What == UnknownStream && slices.ContainsFunc(r.Searched, func(c Coverage) bool { return c.Stream == u.Stream }):
 			key.action = "search the rest of stream "
 		}
 		if streams[key] == nil {
@@ -145,7 +144,7 @@ func describeUnknown(r *finder.Result) (lines []string) {
 }
 
 // writeNextStep suggests one further step, unless the result explains a missing message. [I-1]
-func (t *findText) writeNextStep() {
+func (t *resultText) writeNextStep() {
 	const outOfSight = "Other accounts and plain subscribers are out of sight here. To see who gets the subject"
 	r, q := t.result, t.query
 	switch {
@@ -153,14 +152,14 @@ func (t *findText) writeNextStep() {
 	case len(r.Messages) > 0 && !slices.ContainsFunc(r.Messages, isStored): // the removal is the answer
 	case !r.IsEmpty():
 		var subj string
-		if i := slices.IndexFunc(r.Messages, func(m *finder.Message) bool { return m.Subject != "" && !m.Truncated }); i >= 0 {
+		if i := slices.IndexFunc(r.Messages, func(m *Message) bool { return m.Subject != "" && !m.Truncated }); i >= 0 {
 			subj = r.Messages[i].Subject
 		} else if len(r.Drops) > 0 {
 			subj = r.Drops[0].Subject
 		}
 		t.writeExplainCommand(outOfSight, cmp.Or(subj, q.Subject))
 	case q.Subject == "" && strings.ContainsAny(q.ID, ".*>") && subject.Valid(q.ID):
-		fmt.Fprintf(t, "That was a search for an id. If it is a subject, run:\n  midge find --subject %s%s\n", shell.Quote(q.ID), t.connect.repeatFlags())
+		fmt.Fprintf(t, "That was a search for an id. If it is a subject, run:\n  midge find --subject %s%s\n", shell.Quote(q.ID), t.connect.SameUser)
 	case r.HasNoJetStream:
 		t.WriteString("The account has no JetStream here. If its streams are elsewhere, add --js-domain or --js-api-prefix.\n")
 	case q.Header != nil:
@@ -178,7 +177,7 @@ func (t *findText) writeNextStep() {
 }
 
 // writeExplainCommand writes a placeholder for what is not known.
-func (t *findText) writeExplainCommand(purpose, subj string) {
+func (t *resultText) writeExplainCommand(purpose, subj string) {
 	account := t.result.Account
 	if !subject.ValidLiteral(subj) || len(subj) > drops.MaxSubjectBytes {
 		subj = "SUBJECT"
@@ -186,9 +185,9 @@ func (t *findText) writeExplainCommand(purpose, subj string) {
 	if t.result.IsImported { // the message was published in the exporting account
 		account = ""
 	}
-	words := shell.Quote(subj) + " --account " + shell.Quote(cmp.Or(account, "ACCOUNT")) + t.connect.repeatServerFlags()
+	words := shell.Quote(subj) + " --account " + shell.Quote(cmp.Or(account, "ACCOUNT")) + t.connect.AnyUser
 	if strings.HasPrefix(subj, "-") { // it must not be taken for a flag
-		words = "--account " + shell.Quote(cmp.Or(account, "ACCOUNT")) + t.connect.repeatServerFlags() + " -- " + shell.Quote(subj)
+		words = "--account " + shell.Quote(cmp.Or(account, "ACCOUNT")) + t.connect.AnyUser + " -- " + shell.Quote(subj)
 	}
 	fmt.Fprintf(t, "%s, run as a system user:\n  midge explain %s\n", purpose, words)
 }

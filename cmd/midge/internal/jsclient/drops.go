@@ -1,4 +1,4 @@
-package main
+package jsclient
 
 import (
 	"cmp"
@@ -9,34 +9,33 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/jsclient"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
-// errNoDropHistory means that the user's server does not know the request for drops.
-var errNoDropHistory = errors.New("the server keeps no history of drops: it is a nats-server or an earlier midge")
+// ErrNoDropHistory means that the user's server does not know the request for drops.
+var ErrNoDropHistory = errors.New("the server keeps no history of drops: it is a nats-server or an earlier midge")
 
-// findDrops returns the records of the user's account that match q, from all servers. The user's own server gathers them, so
+// FindDrops returns the records of the user's account that match q, from all servers. The user's own server gathers them, so
 // the request has no domain or import prefix. [I-23]
-func findDrops(ctx context.Context, c *jsclient.Client, q drops.Query) (*drops.Answer, error) {
+func (c *Client) FindDrops(ctx context.Context, q drops.Query) (*drops.Answer, error) {
 	var resp struct {
 		api.Response
 		drops.Answer
 	}
 	id := q.ID
 	q.ID = drops.ShortID(id)
-	err := requestDrops(ctx, c, api.Prefix+drops.FindRequest, q, &resp)
+	err := c.requestDrops(ctx, api.Prefix+drops.FindRequest, q, &resp)
 	// The server also answers under a domain's prefix, for users who may use no other.
 	if prefixed := c.Subject(drops.FindRequest); errors.Is(err, nats.ErrPermissionViolation) && subject.Matches(prefixed, "$JS.*.API.>") {
-		err = requestDrops(ctx, c, prefixed, q, &resp)
+		err = c.requestDrops(ctx, prefixed, q, &resp)
 	}
 	_, isRefused := errors.AsType[*api.Error](err)
 	switch {
-	case errors.Is(err, nats.ErrNoResponders), errors.Is(err, errNoDropHistory),
+	case errors.Is(err, nats.ErrNoResponders), errors.Is(err, ErrNoDropHistory),
 		isRefused && resp.Type != drops.FindResponseType, err == nil && resp.Type != drops.FindResponseType:
-		return nil, errNoDropHistory
+		return nil, ErrNoDropHistory
 	case err != nil:
 		return nil, fmt.Errorf("search the dropped messages: %w", err)
 	}
@@ -46,13 +45,13 @@ func findDrops(ctx context.Context, c *jsclient.Client, q drops.Query) (*drops.A
 	return &resp.Answer, nil
 }
 
-// requestDrops is like c.RequestSubject. It fails with errNoDropHistory long before a server that ignores the request lets it time out.
-func requestDrops(ctx context.Context, c *jsclient.Client, subj string, q drops.Query, resp jsclient.Response) error {
+// requestDrops is like c.RequestSubject. It fails with ErrNoDropHistory long before a server that ignores the request lets it time out.
+func (c *Client) requestDrops(ctx context.Context, subj string, q drops.Query, resp Response) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer time.AfterFunc(supportCheckDelay, func() {
+	defer time.AfterFunc(searchCheckDelay, func() {
 		if ignoresDropRequests(c.Conn(), subj) {
-			cancel(errNoDropHistory)
+			cancel(ErrNoDropHistory)
 		}
 	}).Stop()
 	return c.RequestSubject(ctx, subj, q, resp)

@@ -1,4 +1,4 @@
-package main
+package finder
 
 import (
 	"fmt"
@@ -7,7 +7,6 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/diagnosis"
-	"github.com/midge-nats/midge/internal/finder"
 )
 
 // youngStreamAge is the age up to which midge find points out that a stream may have replaced another.
@@ -15,15 +14,15 @@ const youngStreamAge = 24 * time.Hour
 
 // describeYoungStream returns a sentence about the searched stream that is most likely to have lost its earlier messages, or "". No
 // server knows of an earlier stream of the same name. [I-1] [I-20]
-func (t *findText) describeYoungStream() string {
-	streams := slices.DeleteFunc(slices.Clone(t.result.Searched), func(c finder.Coverage) bool {
+func (t *resultText) describeYoungStream() string {
+	streams := slices.DeleteFunc(slices.Clone(t.result.Searched), func(c Coverage) bool {
 		return c.Created.IsZero() || (!c.InMemory && t.now.Sub(c.Created) >= youngStreamAge)
 	})
 	if len(streams) == 0 {
 		return ""
 	}
-	slices.SortStableFunc(streams, func(a, b finder.Coverage) int { return b.Created.Compare(a.Created) })
-	inMemory := slices.IndexFunc(streams, func(c finder.Coverage) bool { return c.InMemory })
+	slices.SortStableFunc(streams, func(a, b Coverage) int { return b.Created.Compare(a.Created) })
+	inMemory := slices.IndexFunc(streams, func(c Coverage) bool { return c.InMemory })
 	text := t.describeStreamAge(&streams[max(inMemory, 0)]) + ". If it existed before, its sequences began again."
 	if n := len(streams) - 1; n > 0 {
 		text += " Also new or in memory: " + wording.Count(n, "other stream") + "."
@@ -31,7 +30,7 @@ func (t *findText) describeYoungStream() string {
 	return text
 }
 
-func (t *findText) describeStreamAge(c *finder.Coverage) string {
+func (t *resultText) describeStreamAge(c *Coverage) string {
 	text := fmt.Sprintf("Stream %s was created at %s", wording.Text(c.Stream), t.clockAndAge(c.Created))
 	delay := c.Created.Sub(c.ServerStarted)
 	switch {
