@@ -5,21 +5,21 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/demo"
 	"github.com/midge-nats/midge/server"
 )
 
 // The audit finds no differences in a healthy system with routes, gateways and leafnodes.
 func TestAuditOfTheDemo(t *testing.T) {
-	s, err := startDemo(demoServers, demoClients, "")
-	if s != nil {
-		defer s.stop()
-	}
-	if err != nil {
+	var s demo.System
+	defer s.Stop()
+	if err := s.Start(demo.Servers, demo.Clients); err != nil {
 		t.Fatal(err)
 	}
 	p := newTestProgram(nil)
-	args := []string{"interest-audit", "--server", s.startOrder[0].ClientURL(), "--user", "admin", "--password", "demo", "--again", "20"}
+	args := []string{"interest-audit", "--server", s.Server("EAST-1").ClientURL(), "--user", "admin", "--password", "demo", "--again", "20"}
 	if status := p.run(args); status != 0 || !strings.Contains(p.out.String(), "6 servers") || !strings.HasSuffix(p.out.String(), ": 0 differences\n") {
 		t.Errorf("status %d\n%s%s", status, p.out.String(), p.errs.String())
 	}
@@ -44,28 +44,35 @@ func TestAuditFindsMissingInterest(t *testing.T) {
 				accounts { SYS { users: [ { user: admin, password: demo } ] }, SHOP { users: [ { user: shop, password: demo } ] } }`
 		}
 	}
-	s, err := startDemo([]demoServer{
-		{"ONE", config("")},
-		{"TWO", config(`, permissions { export { deny: "orders" } }`)},
-	}, nil, "")
-	defer s.stop()
-	if s == nil || len(s.startOrder) != 2 {
-		t.Fatal(err)
-	}
-	if err := s.connect(demoClient{server: "ONE", user: "shop", subject: "orders", queue: "q"}); err != nil {
-		t.Fatal(err)
-	}
-	p := newTestProgram(nil)
-	args := []string{"interest-audit", "--json", "--server", s.servers["TWO"].ClientURL(), "--user", "admin", "--password", "demo"}
-	status := p.run(args)
-	var r auditResult
-	if err := json.Unmarshal(p.out.Bytes(), &r); err != nil {
-		t.Fatalf("%v in %s%s", err, p.out.String(), p.errs.String())
-	}
-	for _, d := range r.Differences {
-		if status == 1 && d.Account == "SHOP" && d.Subject == "orders q" && d.Wants == "ONE" && d.Knows == "TWO" && d.Told == 1 && d.Held == 0 {
-			return
+	var s demo.System
+	defer s.Stop()
+	for _, d := range []demo.Server{
+		{Name: "ONE", Config: config("")},
+		{Name: "TWO", Config: config(`, permissions { export { deny: "orders" } }`)},
+	} {
+		if err := s.StartServer(d); err != nil {
+			t.Fatal(err)
 		}
 	}
-	t.Errorf("status %d, %v", status, r)
+	if err := s.Connect(demo.Client{Server: "ONE", User: "shop", Subject: "orders", Queue: "q"}); err != nil {
+		t.Fatal(err)
+	}
+	args := []string{"interest-audit", "--json", "--server", s.Server("TWO").ClientURL(), "--user", "admin", "--password", "demo"}
+	// An audit sees only one server until the routes are up.
+	for deadline := time.Now().Add(20 * time.Second); ; {
+		p := newTestProgram(nil)
+		status := p.run(args)
+		var r auditResult
+		if err := json.Unmarshal(p.out.Bytes(), &r); err != nil {
+			t.Fatalf("%v in %s%s", err, p.out.String(), p.errs.String())
+		}
+		for _, d := range r.Differences {
+			if status == 1 && d.Account == "SHOP" && d.Subject == "orders q" && d.Wants == "ONE" && d.Knows == "TWO" && d.Told == 1 && d.Held == 0 {
+				return
+			}
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("status %d, %v", status, r)
+		}
+	}
 }

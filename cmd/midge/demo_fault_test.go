@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/midge-nats/midge/cmd/midge/internal/demo"
 )
 
 // failureReasonLines extracts from the demo's output the lines that explain why a message did not arrive. It puts "..."
@@ -68,11 +70,11 @@ func TestFaultsDocument(t *testing.T) {
 		line, shown, _ := strings.Cut(strings.TrimPrefix(blocks[i], "console\n$ "), "\n")
 		words := strings.Fields(line)
 		name, page := words[len(words)-1], filepath.Join(t.TempDir(), "trace.html")
-		fault, err := findFault(name)
+		fault, err := demo.FindFault(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		hasTrace := fault.investigation == nil || fault.investigation.hasTrace
+		hasTrace := fault.HasTrace()
 		if hasTrace {
 			words = append(words, "--html", page)
 		}
@@ -81,7 +83,7 @@ func TestFaultsDocument(t *testing.T) {
 		if status := p.run(words[1:]); status != 0 || p.errs.Len() > 0 {
 			t.Fatalf("%s: status %d, %s", line, status, p.errs.String())
 		}
-		if fault.investigation != nil {
+		if fault.IsInvestigation() {
 			checkShownLines(t, shown, p.out.String())
 		} else {
 			blocks[i] = "console\n$ " + line + "\n" + failureReasonLines(p.out.String())
@@ -91,7 +93,7 @@ func TestFaultsDocument(t *testing.T) {
 		}
 		delete(reasons, name)
 	}
-	if len(reasons) > 0 || len(demoFaults) != len(blocks)/2 {
+	if len(reasons) > 0 || len(demo.FaultNames()) != len(blocks)/2 {
 		t.Errorf("not documented: %v", reasons)
 	}
 	golden(t, doc, strings.Join(blocks, "```"))

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/midge-nats/midge/cmd/midge/internal/demo"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/ui/livepage"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
@@ -14,16 +15,16 @@ import (
 // The live page traces a message with the permissions of the given user, and shows which rule decides the outcome. It
 // never delivers the message or causes a request to be executed.
 func TestPageTracesAsUser(t *testing.T) {
-	s := &demoSystem{dir: t.TempDir(), servers: make(map[string]*server.Server)}
-	t.Cleanup(s.stop)
-	accounts := strings.Replace(demoAccounts, `"orders.new": "orders.v2.new"`, `"orders.new": "orders.v2.new", "ask": "$JS.API.INFO"`, 1)
-	if err := s.startServer(demoServer{"one", func(map[string]*server.Server) string { return accounts }}); err != nil {
+	s := new(demo.System)
+	t.Cleanup(s.Stop)
+	accounts := strings.Replace(demo.Accounts, `"orders.new": "orders.v2.new"`, `"orders.new": "orders.v2.new", "ask": "$JS.API.INFO"`, 1)
+	if err := s.StartServer(demo.Server{Name: "one", Config: func(map[string]*server.Server) string { return accounts }}); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.connect(demoClient{"one", "shop", "warehouse", "orders.*.new", ""}); err != nil {
+	if err := s.Connect(demo.Client{Server: "one", User: "shop", Name: "warehouse", Subject: "orders.*.new"}); err != nil {
 		t.Fatal(err)
 	}
-	trace := pageTracer{s.servers["one"]}.trace
+	trace := pageTracer{s.Server("one")}.trace
 	for name, c := range map[string]struct {
 		request livepage.TraceRequest
 		verdict explain.Verdict
@@ -65,15 +66,15 @@ func TestPageTracesAsUser(t *testing.T) {
 // startPageServer starts a server with the given configuration, and a subscriber "packer" of the user shop.
 func startPageServer(t *testing.T, config string) *server.Server {
 	t.Helper()
-	s := &demoSystem{dir: t.TempDir(), servers: make(map[string]*server.Server)}
-	t.Cleanup(s.stop)
-	if err := s.startServer(demoServer{"one", func(map[string]*server.Server) string { return "listen: \"127.0.0.1:-1\"\n" + config }}); err != nil {
+	s := new(demo.System)
+	t.Cleanup(s.Stop)
+	if err := s.StartServer(demo.Server{Name: "one", Config: func(map[string]*server.Server) string { return "listen: \"127.0.0.1:-1\"\n" + config }}); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.connect(demoClient{"one", "shop", "packer", "orders.>", ""}); err != nil {
+	if err := s.Connect(demo.Client{Server: "one", User: "shop", Name: "packer", Subject: "orders.>"}); err != nil {
 		t.Fatal(err)
 	}
-	return s.servers["one"]
+	return s.Server("one")
 }
 
 // A user with an allow list needs no permission for the page's trace destination, and gains no other permission.

@@ -1,4 +1,4 @@
-package main
+package demo
 
 import (
 	"context"
@@ -13,64 +13,64 @@ import (
 )
 
 const (
-	demoFirstOrder    = 4711 // the number in the first message's id
-	demoNumOrders     = 20
-	demoMaxAckPending = 3
+	firstOrder    = 4711 // the number in the first message's id
+	numOrders     = 20
+	maxAckPending = 3
 )
 
 // stuckFault is a consumer whose client may not acknowledge.
-var stuckFault = demoFault{
+var stuckFault = Fault{
 	name: "stuck", story: "Billing mails an invoice for each order, and has stopped after three.",
 	user: "billing",
-	investigation: &demoInvestigation{
+	investigation: &investigation{
 		addedUser: `{ user: clerk, password: demo, permissions: { publish: { allow: "$JS.API.>" } } }`,
 		setting: fmt.Sprintf(`Stream "ORDERS" has %d messages, and the consumers "invoices" and "ledger".
-"mailer" of user "clerk" on server "EAST-2" pulls from "invoices", and acknowledges each message.`, demoNumOrders),
-		prepare:  (*demoSystem).addStuckConsumer,
-		commands: []string{"explain --stream ORDERS --consumer invoices", fmt.Sprintf("find --id o-%d", demoFirstOrder)},
+"mailer" of user "clerk" on server "EAST-2" pulls from "invoices", and acknowledges each message.`, numOrders),
+		prepare:  (*System).addStuckConsumer,
+		commands: []string{"explain --stream ORDERS --consumer invoices", fmt.Sprintf("find --id o-%d", firstOrder)},
 		template: "explain --stream STREAM --consumer CONSUMER",
 	},
 }
 
 // addStuckConsumer adds the stream, the consumers and the client of stuckFault, and returns when the consumer is stuck.
-func (s *demoSystem) addStuckConsumer() error {
-	ctx, cancel := context.WithTimeout(context.Background(), demoSetupTimeout)
+func (s *System) addStuckConsumer() error {
+	ctx, cancel := context.WithTimeout(context.Background(), setupTimeout)
 	defer cancel()
 	nc, err := s.connectQuietly("EAST-1", "billing", "bookkeeper")
 	if err != nil {
 		return err
 	}
-	orders, err := createDemoOrders(ctx, nc)
+	orders, err := createOrders(ctx, nc)
 	if err != nil {
 		return fmt.Errorf("stream ORDERS: %w", err)
 	}
 	if err := addFinishedConsumer(ctx, orders, "ledger"); err != nil {
 		return fmt.Errorf("consumer ledger: %w", err)
 	}
-	if _, err := orders.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "invoices", MaxAckPending: demoMaxAckPending}); err != nil {
+	if _, err := orders.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "invoices", MaxAckPending: maxAckPending}); err != nil {
 		return fmt.Errorf("consumer invoices: %w", err)
 	}
 	if err := s.startMailer(ctx); err != nil {
 		return fmt.Errorf("client mailer: %w", err)
 	}
 	// The mailer's server tells the stream's server of the deliveries and the denials a moment after they happen.
-	client := jsclient.New(nc, api.Prefix, demoTimeout)
-	return waitForDemo("the consumer did not get stuck in time", func() bool {
+	client := jsclient.New(nc, api.Prefix, Timeout)
+	return waitFor("the consumer did not get stuck in time", func() bool {
 		x, err := client.ExplainConsumer(ctx, "ORDERS", "invoices")
-		return err == nil && x.Cause == api.CauseAckDenied && len(x.Pending) == demoMaxAckPending &&
+		return err == nil && x.Cause == api.CauseAckDenied && len(x.Pending) == maxAckPending &&
 			!slices.ContainsFunc(x.Pending, func(m api.PendingMessage) bool { return m.Holder == nil })
 	})
 }
 
-// createDemoOrders creates the stream ORDERS and its messages.
-func createDemoOrders(ctx context.Context, nc *nats.Conn) (jetstream.Stream, error) {
+// createOrders creates the stream ORDERS and its messages.
+func createOrders(ctx context.Context, nc *nats.Conn) (jetstream.Stream, error) {
 	js, err := jetstream.New(nc)
 	if err != nil {
 		return nil, err
 	}
-	orders, err := createDemoStream(ctx, js, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.*"}})
-	for i := 0; err == nil && i < demoNumOrders; i++ {
-		_, err = js.Publish(ctx, demoMessage[0], []byte(demoMessage[1]), jetstream.WithMsgID(fmt.Sprintf("o-%d", demoFirstOrder+i)))
+	orders, err := createStream(ctx, js, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.*"}})
+	for i := 0; err == nil && i < numOrders; i++ {
+		_, err = js.Publish(ctx, message[0], []byte(message[1]), jetstream.WithMsgID(fmt.Sprintf("o-%d", firstOrder+i)))
 	}
 	return orders, err
 }
@@ -81,7 +81,7 @@ func addFinishedConsumer(ctx context.Context, orders jetstream.Stream, name stri
 	if err != nil {
 		return err
 	}
-	batch, err := c.Fetch(demoNumOrders)
+	batch, err := c.Fetch(numOrders)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func addFinishedConsumer(ctx context.Context, orders jetstream.Stream, name stri
 }
 
 // startMailer starts the client of the stuck consumer. It runs until its connection is closed.
-func (s *demoSystem) startMailer(ctx context.Context) error {
+func (s *System) startMailer(ctx context.Context) error {
 	nc, err := s.connectQuietly("EAST-2", "clerk", "mailer")
 	if err != nil {
 		return err

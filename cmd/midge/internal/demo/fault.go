@@ -1,4 +1,4 @@
-package main
+package demo
 
 import (
 	"fmt"
@@ -11,34 +11,34 @@ import (
 	"github.com/midge-nats/midge/internal/base/remedy"
 )
 
-// demoFault is a scenario for midge demo --fault, in which a message does not reach its receiver, for example because
+// Fault is a scenario for midge demo --fault, in which a message does not reach its receiver, for example because
 // of a rule in the demo's account configuration.
-type demoFault struct {
+type Fault struct {
 	name          string
 	story         string                  // one sentence that introduces the scenario in the output
 	user, subject string                  // the publishing user and the message's subject
-	client        demoClient              // the subscriber that expects the message
+	client        Client                  // the subscriber that expects the message
 	stream        *jetstream.StreamConfig // if not nil, the intended receiver is this stream rather than a subscriber
-	investigation *demoInvestigation      // if not nil, it takes the place of subject, client and stream, and user runs its commands
+	investigation *investigation          // if not nil, it takes the place of subject, client and stream, and user runs its commands
 }
 
-// demoFaults are the faults that the demo can show, in the order of docs/tutorial/faults.md.
-var demoFaults = []demoFault{
+// faults are the faults that the demo can show, in the order of docs/tutorial/faults.md.
+var faults = []Fault{
 	{
 		name: "denied", story: "The apprentice orders a hat, and nobody in the shop hears of it.",
-		user: "apprentice", subject: "orders.new", client: demoClient{"EAST-1", "shop", "hatter", "orders.v2.*", ""},
+		user: "apprentice", subject: "orders.new", client: Client{"EAST-1", "shop", "hatter", "orders.v2.*", ""},
 	},
 	{
 		name: "typo", story: "Accounting waits for payments, and none arrives.",
-		user: "shop", subject: "payments.new", client: demoClient{"EAST-1", "shop", "accounting", "payment.*", ""},
+		user: "shop", subject: "payments.new", client: Client{"EAST-1", "shop", "accounting", "payment.*", ""},
 	},
 	{
 		name: "import", story: "The shop asks for a refund, and the cashier of billing does not get the request.",
-		user: "shop", subject: "refunds.new", client: demoClient{"EAST-1", "billing", "cashier", "refunds.*", ""},
+		user: "shop", subject: "refunds.new", client: Client{"EAST-1", "billing", "cashier", "refunds.*", ""},
 	},
 	{
 		name: "receiver", story: "A visitor reads all news, but this one does not come.",
-		user: "shop", subject: "news.staff", client: demoClient{"EAST-1", "visitor", "reader", "news.>", ""},
+		user: "shop", subject: "news.staff", client: Client{"EAST-1", "visitor", "reader", "news.>", ""},
 	},
 	{
 		name: "full", story: "Billing keeps its receipts in a stream, and a new one is not there.",
@@ -49,37 +49,37 @@ var demoFaults = []demoFault{
 	responseFault,
 }
 
-// faultNames returns the names that --fault takes.
-func faultNames() (names []string) {
-	for _, f := range demoFaults {
+// FaultNames returns the names that --fault takes.
+func FaultNames() (names []string) {
+	for _, f := range faults {
 		names = append(names, f.name)
 	}
 	return names
 }
 
-// findFault returns the demo fault with the given name.
-func findFault(name string) (*demoFault, error) {
-	i := slices.IndexFunc(demoFaults, func(f demoFault) bool { return f.name == name })
+// FindFault returns the demo fault with the given name.
+func FindFault(name string) (*Fault, error) {
+	i := slices.IndexFunc(faults, func(f Fault) bool { return f.name == name })
 	if i < 0 {
-		return nil, remedy.With(fmt.Errorf("the demo has no fault %q", name), "it has %s", strings.Join(faultNames(), ", "))
+		return nil, remedy.With(fmt.Errorf("the demo has no fault %q", name), "it has %s", strings.Join(FaultNames(), ", "))
 	}
-	return &demoFaults[i], nil
+	return &faults[i], nil
 }
 
 // prepare adds the fault's intended receiver, a client or a stream, to the demo system.
-func (f *demoFault) prepare(s *demoSystem) error {
+func (f *Fault) prepare(s *System) error {
 	if f.investigation != nil {
 		return f.investigation.prepare(s)
 	}
 	if f.stream == nil {
-		return s.connect(f.client)
+		return s.Connect(f.client)
 	}
 	// Storing one message fills the stream, so it will reject the traced message.
 	return s.addStream(*f.stream, "receipts.old")
 }
 
 // printScenario prints a description of the fault scenario, followed by the configuration that all servers share.
-func (f *demoFault) printScenario(w io.Writer) {
+func (f *Fault) printScenario(w io.Writer) {
 	fmt.Fprintf(w, "%s\n\n", f.story)
 	switch publisher := fmt.Sprintf("User %q publishes to %q.", f.user, f.subject); {
 	case f.investigation != nil:
@@ -89,8 +89,8 @@ func (f *demoFault) printScenario(w io.Writer) {
 	default:
 		fmt.Fprintf(w, "%s\n%v.\n", publisher, f.client)
 	}
-	fmt.Fprintf(w, "\nAll servers have these lines in %s:\n\n", demoConfigName)
-	for i, line := range strings.Split(strings.TrimSpace(f.withAddedUser(demoAccounts)), "\n") {
+	fmt.Fprintf(w, "\nAll servers have these lines in %s:\n\n", configName)
+	for i, line := range strings.Split(strings.TrimSpace(f.withAddedUser(Accounts)), "\n") {
 		fmt.Fprintf(w, "%4d  %s\n", i+1, line)
 	}
 	fmt.Fprintln(w)

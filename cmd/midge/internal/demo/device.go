@@ -1,4 +1,4 @@
-package main
+package demo
 
 import (
 	"bytes"
@@ -11,12 +11,12 @@ import (
 	"time"
 )
 
-// demoDevice is the demo's MQTT client. Its subject is a topic filter.
-var demoDevice = demoClient{server: "EDGE", user: "shop", name: "label-printer", subject: "orders/+/new"}
+// device is the demo's MQTT client. Its subject is a topic filter.
+var device = Client{Server: "EDGE", User: "shop", Name: "label-printer", Subject: "orders/+/new"}
 
-// connectDevice connects demoDevice and subscribes it with QoS 0. The device sends only two packets of MQTT 3.1.1, which
+// connectDevice connects device and subscribes it with QoS 0. The device sends only two packets of MQTT 3.1.1, which
 // does not justify linking a client library into midge. The device runs until its server closes the connection.
-func (s *demoSystem) connectDevice() error {
+func (s *System) connectDevice() error {
 	const (
 		connect, connack, subscribe, suback = 0x10, 0x20, 0x82, 0x90 // the first byte of each packet
 		level                               = 4
@@ -31,11 +31,11 @@ func (s *demoSystem) connectDevice() error {
 	}
 	noKeepAlive, packetID, qos0, accepted := []byte{0, 0}, []byte{0, 1}, []byte{0}, []byte{0, 0}
 	request := slices.Concat(
-		packet(connect, field("MQTT"), []byte{level, connectFlags}, noKeepAlive, field(demoDevice.name), field(demoDevice.user), field("demo")),
-		packet(subscribe, packetID, field(demoDevice.subject), qos0))
+		packet(connect, field("MQTT"), []byte{level, connectFlags}, noKeepAlive, field(device.Name), field(device.User), field("demo")),
+		packet(subscribe, packetID, field(device.Subject), qos0))
 	want := slices.Concat(packet(connack, accepted), packet(suback, packetID, qos0))
 
-	nc, err := net.DialTimeout("tcp", strings.TrimPrefix(s.servers[demoDevice.server].MQTTURL(), "mqtt://"), demoTimeout)
+	nc, err := net.DialTimeout("tcp", strings.TrimPrefix(s.servers[device.Server].MQTTURL(), "mqtt://"), Timeout)
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (s *demoSystem) connectDevice() error {
 
 // exchangeBytes sends a request, and returns an error unless the response begins with want.
 func exchangeBytes(nc net.Conn, request, want []byte) error {
-	if err := nc.SetDeadline(time.Now().Add(demoTimeout)); err != nil {
+	if err := nc.SetDeadline(time.Now().Add(Timeout)); err != nil {
 		return err
 	}
 	if _, err := nc.Write(request); err != nil {

@@ -1,4 +1,4 @@
-package main
+package demo
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"net"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -16,16 +15,16 @@ import (
 	"github.com/midge-nats/midge/server"
 )
 
-// demoPublisher is a client that publishes for as long as the demo is kept running.
-type demoPublisher struct {
+// publisher is a client that publishes for as long as the demo is kept running.
+type publisher struct {
 	server, user, name, subject string
 	perSecond                   float64 // on average
 	payloadBytes                int
 	traceparent                 bool // the client behaves as if it used OpenTelemetry
 }
 
-// demoPublishers generate traffic for each view of the web UI. The last two publish messages that get dropped.
-var demoPublishers = []demoPublisher{
+// publishers generate traffic for each view of the web UI. The last two publish messages that get dropped.
+var publishers = []publisher{
 	{"EAST-1", "shop", "webshop", "orders.new", 24, 300, false},
 	{"WEST-2", "shop", "courier", "orders.shipped", 16, 120, false},
 	{"EAST-3", "shop", "inventory", "stock.levels", 20, 2000, false},
@@ -36,54 +35,23 @@ var demoPublishers = []demoPublisher{
 }
 
 const (
-	demoTick          = 100 * time.Millisecond // how often the publishers send
-	demoRetention     = 10 * time.Minute       // keeps the streams from growing for as long as the demo runs
-	demoBatchInterval = 45 * time.Second       // how often the consumer "reports" catches up
-	demoSetupTimeout  = 30 * time.Second       // includes the election of a leader
+	publishInterval = 100 * time.Millisecond // how often the publishers send
+	retention       = 10 * time.Minute       // keeps the streams from growing for as long as the demo runs
+	batchInterval   = 45 * time.Second       // how often the consumer "reports" catches up
+	setupTimeout    = 30 * time.Second       // includes the election of a leader
 )
 
-// hasBackgroundTraffic reports whether the demo has background traffic. With --fault it has none, so that the fault stands out.
-func (d *demoFlags) hasBackgroundTraffic() bool { return d.keepRunning && d.fault == "" }
-
-// servers returns the servers to start. If the demo has background traffic, all servers of the cluster EAST run
-// JetStream, the account SHOP has its messages sampled for tracing, and the account BILLING has a trace destination. With
-// --opaque, the clusters form one tracing domain. fault may be nil.
-func (d *demoFlags) servers(fault *demoFault) (list []demoServer) {
-	for _, s := range demoServers {
-		list = append(list, demoServer{s.name, func(running map[string]*server.Server) string {
-			config, traceOptions := s.config(running), ""
-			if fault != nil {
-				config = fault.withAddedUser(config)
-			}
-			if d.opaque && s.name == "EDGE" {
-				config = withoutDemoImports(config)
-			} else if d.opaque {
-				config, traceOptions = withDemoInsiderUser(config), demoDomain
-			}
-			if d.hasBackgroundTraffic() {
-				config = strings.Replace(config, "BILLING {", `BILLING { msg_trace: { dest: "traces" }`, 1)
-				if strings.HasPrefix(s.name, "EAST") {
-					config += fmt.Sprintf("\njetstream { store_dir: \"%s/%s\", cluster_size: 3 }", demoDirPlaceholder, s.name)
-				}
-				traceOptions += "\n" + `sample: [ {account: SHOP, subject: "orders.>", rate: 1}, {account: SHOP, subject: "order.*", rate: 1} ]`
-			}
-			return config + "\ntrace { " + traceOptions + " }"
-		}})
-	}
-	return list
-}
-
-// demoTraffic runs the clients that keep the demo busy.
-type demoTraffic struct {
-	system     *demoSystem
+// traffic runs the clients that keep the demo busy.
+type traffic struct {
+	system     *System
 	done       <-chan struct{}
 	goroutines group.Group
 }
 
 // startTraffic starts publishers, consumers and a slow subscriber. The caller must call stop, also after an error.
-func (s *demoSystem) startTraffic() (stop func(), err error) {
+func (s *System) startTraffic() (stop func(), err error) {
 	done := make(chan struct{})
-	t := &demoTraffic{system: s, done: done}
+	t := &traffic{system: s, done: done}
 	stop = func() { close(done); t.goroutines.Wait() }
 	if err := t.startStreamTraffic(); err != nil {
 		return stop, fmt.Errorf("streams: %w", err)
@@ -95,10 +63,10 @@ func (s *demoSystem) startTraffic() (stop func(), err error) {
 	if _, err := nc.Subscribe("stock.>", func(*nats.Msg) {}); err != nil {
 		return stop, err
 	}
-	if err := nc.FlushTimeout(demoSetupTimeout); err != nil {
+	if err := nc.FlushTimeout(setupTimeout); err != nil {
 		return stop, err
 	}
-	for i, p := range demoPublishers {
+	for i, p := range publishers {
 		if err := t.startPublisher(p, time.Duration(37+17*i)*time.Second); err != nil {
 			return stop, err
 		}
@@ -107,9 +75,9 @@ func (s *demoSystem) startTraffic() (stop func(), err error) {
 }
 
 // connectQuietly connects a client that ignores asynchronous errors, since some of the demo's clients are meant to be refused.
-func (s *demoSystem) connectQuietly(server, user, name string, options ...nats.Option) (*nats.Conn, error) {
+func (s *System) connectQuietly(server, user, name string, options ...nats.Option) (*nats.Conn, error) {
 	nc, err := nats.Connect(s.servers[server].ClientURL(), append(options, nats.Name(name), nats.UserInfo(user, "demo"),
-		nats.Timeout(demoTimeout), nats.NoReconnect(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))...)
+		nats.Timeout(Timeout), nats.NoReconnect(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))...)
 	if err != nil {
 		return nil, fmt.Errorf("client %q: %w", name, err)
 	}
@@ -118,7 +86,7 @@ func (s *demoSystem) connectQuietly(server, user, name string, options ...nats.O
 }
 
 // runPeriodically calls work at the given interval until the traffic stops.
-func (t *demoTraffic) runPeriodically(interval time.Duration, work func()) {
+func (t *traffic) runPeriodically(interval time.Duration, work func()) {
 	t.goroutines.Go("demo traffic", func() {
 		for tick := time.Tick(interval); ; {
 			select {
@@ -132,15 +100,15 @@ func (t *demoTraffic) runPeriodically(interval time.Duration, work func()) {
 }
 
 // startPublisher publishes at a rate that rises and falls once in each period.
-func (t *demoTraffic) startPublisher(p demoPublisher, period time.Duration) error {
+func (t *traffic) startPublisher(p publisher, period time.Duration) error {
 	nc, err := t.system.connectQuietly(p.server, p.user, p.name)
 	if err != nil {
 		return err
 	}
 	m, began, due := &nats.Msg{Subject: p.subject, Data: make([]byte, p.payloadBytes)}, time.Now(), 1.0
-	t.runPeriodically(demoTick, func() {
+	t.runPeriodically(publishInterval, func() {
 		load := 1 + 0.4*math.Sin(2*math.Pi*time.Since(began).Seconds()/period.Seconds())
-		for due += p.perSecond * demoTick.Seconds() * load * (0.5 + rand.Float64()); due >= 1; due-- {
+		for due += p.perSecond * publishInterval.Seconds() * load * (0.5 + rand.Float64()); due >= 1; due-- {
 			if p.traceparent {
 				m.Header = nats.Header{"traceparent": {fmt.Sprintf("00-%016x%016x-%016x-01", rand.Uint64(), rand.Uint64(), rand.Uint64())}}
 			}
@@ -151,7 +119,7 @@ func (t *demoTraffic) startPublisher(p demoPublisher, period time.Duration) erro
 }
 
 // startStreamTraffic adds a replicated stream with two consumers: one that keeps up, and one that works in batches.
-func (t *demoTraffic) startStreamTraffic() error {
+func (t *traffic) startStreamTraffic() error {
 	nc, err := t.system.connectQuietly("EAST-1", "billing", "bookkeeper")
 	if err != nil {
 		return err
@@ -160,18 +128,18 @@ func (t *demoTraffic) startStreamTraffic() error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), demoSetupTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), setupTimeout)
 	defer cancel()
-	invoices := demoStream
-	invoices.MaxAge = demoRetention
+	invoices := invoiceStream
+	invoices.MaxAge = retention
 	if _, err := js.UpdateStream(ctx, invoices); err != nil {
 		return err
 	}
-	payments, err := createDemoStream(ctx, js, jetstream.StreamConfig{Name: "PAYMENTS", Subjects: []string{"paid.*"}, Replicas: 3, MaxAge: demoRetention})
+	payments, err := createStream(ctx, js, jetstream.StreamConfig{Name: "PAYMENTS", Subjects: []string{"paid.*"}, Replicas: 3, MaxAge: retention})
 	if err != nil {
 		return err
 	}
-	for name, interval := range map[string]time.Duration{"ledger": time.Second, "reports": demoBatchInterval} {
+	for name, interval := range map[string]time.Duration{"ledger": time.Second, "reports": batchInterval} {
 		c, err := payments.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: name})
 		if err != nil {
 			return err
@@ -188,17 +156,17 @@ func (t *demoTraffic) startStreamTraffic() error {
 	return nil
 }
 
-// createDemoStream creates a stream. It retries until ctx ends, because the servers may still be forming their cluster.
-func createDemoStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) (jetstream.Stream, error) {
+// createStream creates a stream. It retries until ctx ends, because the servers may still be forming their cluster.
+func createStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) (jetstream.Stream, error) {
 	for {
-		attempt, cancel := context.WithTimeout(ctx, demoTimeout)
+		attempt, cancel := context.WithTimeout(ctx, Timeout)
 		s, err := js.CreateStream(attempt, config)
 		cancel()
 		if err == nil {
 			return s, nil
 		}
 		select {
-		case <-time.After(demoTick):
+		case <-time.After(publishInterval):
 		case <-ctx.Done():
 			return nil, err
 		}

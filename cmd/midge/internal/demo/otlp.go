@@ -1,8 +1,9 @@
-package main
+package demo
 
 import (
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	commonpb "go.opentelemetry.io/proto/slim/otlp/common/v1"
@@ -16,17 +17,17 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// demoSpan is the OpenTelemetry span of the demo's publisher. It is the parent of the spans that the servers create.
-type demoSpan struct {
+// publisherSpan is the OpenTelemetry span of the demo's publisher. It is the parent of the spans that the servers create.
+type publisherSpan struct {
 	sender  *otlp.Sender
 	warning *firstWarningLog // the sender's first warning, shown if the export fails
 	traceID trace.TraceID
 	id      trace.SpanID
 }
 
-// newDemoSpan creates the publisher's span, and a sender that exports it to the collector at url.
-func (p *program) newDemoSpan(url string) (*demoSpan, error) {
-	settings, _, err := otlp.Resolve(&conf.OTLP{URL: url}, p.getenv)
+// newPublisherSpan creates the publisher's span, and a sender that exports it to the collector at url.
+func newPublisherSpan(url string, getenv func(string) string) (*publisherSpan, error) {
+	settings, _, err := otlp.Resolve(&conf.OTLP{URL: url}, getenv)
 	if err == nil && settings == nil {
 		err = errors.New("OTEL_SDK_DISABLED switches the export off")
 	}
@@ -34,20 +35,20 @@ func (p *program) newDemoSpan(url string) (*demoSpan, error) {
 		return nil, remedy.With(err, "--otlp takes the address of a collector, such as http://127.0.0.1:4318")
 	}
 	trouble := new(firstWarningLog)
-	return &demoSpan{
+	return &publisherSpan{
 		sender:  otlp.NewSender(settings, otlp.Options{Version: server.Build(), Log: trouble}),
 		warning: trouble, traceID: trace.NewTraceID(), id: trace.NewSpanID(),
 	}, nil
 }
 
 // traceparentHeader returns the traceparent header line that makes this span the parent of the demo message's trace.
-func (d *demoSpan) traceparentHeader() string {
+func (d *publisherSpan) traceparentHeader() string {
 	return fmt.Sprintf("traceparent: 00-%v-%v-01", d.traceID, d.id)
 }
 
-// sendDemoSpan sends the publisher's span to the collector and prints the trace ID. The span's timestamp is the time at
-// which the message was published. sendDemoSpan returns an error if the collector does not accept the span.
-func (p *program) sendDemoSpan(d *demoSpan, published time.Time) error {
+// send sends the publisher's span to the collector and prints the trace ID. The span's timestamp is the time at
+// which the message was published. send returns an error if the collector does not accept the span.
+func (d *publisherSpan) send(w io.Writer, published time.Time) error {
 	text := func(key, value string) *commonpb.KeyValue {
 		return &commonpb.KeyValue{Key: key, Value: &commonpb.AnyValue{Value: &commonpb.AnyValue_StringValue{StringValue: value}}}
 	}
@@ -66,11 +67,11 @@ func (p *program) sendDemoSpan(d *demoSpan, published time.Time) error {
 			},
 		}}}},
 	}, nil)
-	d.sender.Close(demoTimeout)
+	d.sender.Close(Timeout)
 	if d.sender.SpanCount(otlp.Sent) == 0 {
 		return remedy.With(fmt.Errorf("demo: %s", *d.warning), "is a collector running there? docs/tutorial/otel.md has one in two commands")
 	}
-	fmt.Fprintf(p.stdout, "\nThe collector accepted the spans: look for the trace %v\n", d.traceID)
+	fmt.Fprintf(w, "\nThe collector accepted the spans: look for the trace %v\n", d.traceID)
 	return nil
 }
 
