@@ -22,6 +22,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/textfile"
+	"github.com/midge-nats/midge/internal/broadcast"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
@@ -332,30 +333,17 @@ func withoutPassword(urls string) string {
 // the wait for the first response, which may be slow. After the first response, gatherResponses returns as soon as
 // maxGap passes without another one.
 func gatherResponses(nc *nats.Conn, subject string, request []byte, timeout, maxGap time.Duration, handle func(data []byte) error) error {
-	inbox := nc.NewInbox()
-	sub, err := nc.SubscribeSync(inbox)
-	if err != nil {
-		return err
-	}
-	defer sub.Unsubscribe() //nolint:errcheck // the connection ends next
-	if err := nc.PublishRequest(subject, inbox, request); err != nil {
-		return err
-	}
-	for limit, responded := timeout, false; ; limit, responded = maxGap, true {
-		m, err := sub.NextMsg(limit)
-		switch {
-		case errors.Is(err, nats.ErrTimeout) && responded:
-			return nil
-		case errors.Is(err, nats.ErrNoResponders), errors.Is(err, nats.ErrTimeout):
+	r := broadcast.Request{Subject: subject, Body: request, Wait: broadcast.UntilSilence(timeout, maxGap)}
+	for data, err := range r.Gather(nc) {
+		if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrTimeout) {
 			return remedy.With(fmt.Errorf("no server responds on %q", subject), "is it midge? If so, %s", systemUserAdvice(nc))
-		case err != nil:
-			return err
 		}
-		if len(m.Data) == 0 {
-			continue
+		if err == nil && len(data) > 0 {
+			err = handle(data)
 		}
-		if err := handle(m.Data); err != nil {
+		if err != nil {
 			return err
 		}
 	}
+	return nil
 }

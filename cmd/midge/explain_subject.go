@@ -13,6 +13,7 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/broadcast"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/trace/link"
 )
@@ -105,28 +106,30 @@ const connectedUserWait = time.Second
 // know that user and its account. It returns the first explanation from a server that the user is connected to, or else the
 // one from the connection that has ended last, or nil. best is the explanation at hand, or nil.
 func (f *explainFlags) explainFromAnyServer(nc *nats.Conn, request []byte, best *explain.Answer) *explain.Answer {
-	sub, err := nc.SubscribeSync(nc.NewInbox())
-	if err != nil || nc.PublishRequest("$SYS.REQ.SERVER.PING.EXPLAIN", sub.Subject, request) != nil {
-		return best
-	}
 	deadline := time.Now().Add(f.timeout)
-	for {
-		wait := time.Until(deadline)
+	wait := func(bool) time.Duration {
 		if best != nil {
-			wait = min(wait, connectedUserWait)
+			return min(time.Until(deadline), connectedUserWait)
 		}
-		m, err := sub.NextMsg(wait)
+		return time.Until(deadline)
+	}
+	r := broadcast.Request{Subject: "$SYS.REQ.SERVER.PING.EXPLAIN", Body: request, Wait: wait}
+	for data, err := range r.Gather(nc) {
 		if err != nil {
-			return best
+			break
 		}
-		switch answer, err := parseExplanation(m.Data); {
-		case err != nil:
-		case answer.UserLeft.IsZero():
+		answer, err := parseExplanation(data)
+		if err != nil {
+			continue
+		}
+		if answer.UserLeft.IsZero() {
 			return answer
-		case best == nil || answer.UserLeft.After(best.UserLeft):
+		}
+		if best == nil || answer.UserLeft.After(best.UserLeft) {
 			best = answer
 		}
 	}
+	return best
 }
 
 // parseExplanation parses a server's response to an EXPLAIN request.

@@ -133,6 +133,7 @@ var graph = []layer{
 		packages:  []string{"internal/finder"},
 		mayImport: join(helpers, "internal/diagnosis", "internal/diagnosis/nearest", "internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api", "trace/link"),
 	},
+	{packages: []string{"internal/broadcast"}, mayImport: []string{natsgo}},
 	{packages: []string{"internal/diagnosis/report"}, mayImport: join(helpers, "internal/diagnosis", "jetstream/api", natsgo)},
 
 	{packages: []string{"internal/sandbox/fault"}, mayImport: []string{"core"}},
@@ -179,7 +180,7 @@ var graph = []layer{
 	{
 		packages: []string{"cmd/..."},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
-			"internal/finder", "internal/sandbox", "internal/diagnosis/...", "internal/testbroker/...", "internal/trace/outcome",
+			"internal/broadcast", "internal/finder", "internal/sandbox", "internal/diagnosis/...", "internal/testbroker/...", "internal/trace/outcome",
 			"cmd/midge/internal/...", "server/...", "conf", "trace/...", "jetstream", "jetstream/natsstore", "internal/process", "internal/pubsub/subject",
 			"internal/pubsub/drops", "internal/pubsub/watch", "internal/monitor/...", "internal/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, jwt, xsys, slimotlp,
 		}),

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/midge-nats/midge/internal/broadcast"
 )
 
 // surveyGap is how long a survey waits for each further server.
@@ -17,17 +19,9 @@ func survey[T any](nc *nats.Conn, subject string, request any, timeout time.Dura
 	if err != nil {
 		return false
 	}
-	responses, err := nc.SubscribeSync(nc.NewInbox())
-	if err != nil {
-		return false
-	}
-	defer func() { _ = responses.Unsubscribe() }() // fails only if the connection is closed
-	// After the flush, a violation of the permissions is known, and need not be waited out.
-	if nc.PublishRequest(subject, responses.Subject, body) != nil || nc.FlushTimeout(timeout) != nil || nc.LastError() != nil {
-		return false
-	}
-	for range maxWatchServers {
-		m, err := responses.NextMsg(timeout)
+	q := broadcast.Request{Subject: subject, Body: body, Wait: broadcast.UntilSilence(timeout, surveyGap), ChecksPermissions: true}
+	numResponses := 0
+	for data, err := range q.Gather(nc) {
 		if err != nil {
 			break
 		}
@@ -35,10 +29,14 @@ func survey[T any](nc *nats.Conn, subject string, request any, timeout time.Dura
 			Server struct{ Name string }
 			Data   *T
 		}
-		if timeout = surveyGap; json.Unmarshal(m.Data, &r) != nil || r.Data == nil {
-			continue
+		if json.Unmarshal(data, &r) == nil && r.Data != nil {
+			isAnswered = true
+			if !add(r.Server.Name, r.Data) {
+				break
+			}
 		}
-		if isAnswered = true; !add(r.Server.Name, r.Data) {
+		numResponses++
+		if numResponses == maxWatchServers {
 			break
 		}
 	}
