@@ -1,12 +1,12 @@
 package sandbox
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"fmt"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/inbox"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -27,27 +27,21 @@ func (s *Server) Request(ctx context.Context, account, subject string, body []by
 	if acc == nil {
 		return nil, fmt.Errorf("there is no account %q", account)
 	}
-	inbox, responses := "_INBOX."+rand.Text(), make(chan []byte, 1)
-	sub, err := acc.AddHandler(inbox, "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		select {
-		case responses <- bytes.Clone(m.Payload()):
-		default:
-		}
-		return true
-	})
+	in, err := inbox.Open(inbox.Config{Account: acc, Prefix: "_INBOX." + rand.Text() + "."})
 	if err != nil {
 		return nil, err
 	}
-	defer acc.RemoveHandler(sub)
-	p := s.Broker.NewPublisher(core.KindAccount)
-	p.PublishWithIntent(core.IntentServer, acc, []byte(subject), []byte(inbox), nil, body)
-	p.EndBatch()
-	select {
-	case response := <-responses:
-		return response, nil
-	case <-ctx.Done():
-		return nil, fmt.Errorf("no response on %s: %w", subject, ctx.Err())
+	defer in.Close()
+	response, err := in.AwaitFirst(ctx, func(reply []byte) error {
+		p := s.Broker.NewPublisher(core.KindAccount)
+		p.PublishWithIntent(core.IntentServer, acc, []byte(subject), reply, nil, body)
+		p.EndBatch()
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("no response on %s: %w", subject, err)
 	}
+	return response, nil
 }
 
 // Clients returns the open client connections that have the given account and connection name. An empty argument matches

@@ -9,12 +9,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
+
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/internal/inbox"
 	"github.com/midge-nats/midge/protocol"
-	"github.com/nats-io/jwt/v2"
-	"github.com/nats-io/nkeys"
 )
 
 // Config holds the dependencies that the server provides to a Requester.
@@ -39,9 +41,8 @@ type Requester struct {
 	context        context.Context
 	cancel         context.CancelFunc
 
-	mu              sync.Mutex // guards the fields below
-	inboxSubs       map[*core.Account]*core.Subscription
-	pendingRequests map[string]chan []byte // channels of pending requests, by reply subject
+	mu      sync.Mutex // guards the field below
+	inboxes map[*core.Account]*inbox.Inbox
 }
 
 // signer holds the key pair that signs requests. Its public key identifies this server to authorization services.
@@ -54,7 +55,7 @@ type signer struct {
 func NewRequester(c Config) (*Requester, error) {
 	k := &Requester{
 		Config: c, inboxPrefix: "$SYS._INBOX." + rand.Text()[:8] + ".",
-		inboxSubs: make(map[*core.Account]*core.Subscription), pendingRequests: make(map[string]chan []byte),
+		inboxes: make(map[*core.Account]*inbox.Inbox),
 	}
 	var err error
 	if k.publicCurveKey, err = c.CurveKey.PublicKey(); err != nil {
@@ -80,10 +81,10 @@ func (k *Requester) Stop() {
 	k.cancel()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for acc, sub := range k.inboxSubs {
-		acc.RemoveHandler(sub)
+	for _, in := range k.inboxes {
+		in.Close()
 	}
-	clear(k.inboxSubs)
+	clear(k.inboxes)
 }
 
 // AuthService describes the authorization service that a request is sent to.
@@ -203,67 +204,45 @@ func (k *Requester) buildRequest(server *signer, c *core.Conn, req *protocol.Con
 
 // sendAndAwaitResponse publishes a request and waits for the response.
 func (k *Requester) sendAndAwaitResponse(acc *core.Account, header, payload []byte) ([]byte, error) {
-	if err := k.subscribeToReplies(acc); err != nil {
+	in, err := k.ensureInbox(acc)
+	if err != nil {
 		return nil, err
 	}
-	reply := k.inboxPrefix + rand.Text()[:8]
-	ch := make(chan []byte, 1)
-	k.mu.Lock()
-	k.pendingRequests[reply] = ch
-	k.mu.Unlock()
-	defer func() {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		delete(k.pendingRequests, reply)
-	}()
-	p := k.Broker.NewPublisher(core.KindSystem)
-	sent := p.PublishInternalWithIntent(core.IntentServer, acc, []byte(auth.CalloutSubject), []byte(reply), header, payload)
-	p.EndBatch()
-	if !sent {
-		return nil, errNoService
-	}
-	timeout := time.NewTimer(k.Timeout())
-	defer timeout.Stop()
-	select {
-	case response := <-ch:
-		return response, nil
-	case <-timeout.C:
+	ctx, cancel := context.WithTimeout(k.context, k.Timeout())
+	defer cancel()
+	response, err := in.AwaitFirst(ctx, func(reply []byte) error {
+		p := k.Broker.NewPublisher(core.KindSystem)
+		defer p.EndBatch()
+		if !p.PublishInternalWithIntent(core.IntentServer, acc, []byte(auth.CalloutSubject), reply, header, payload) {
+			return errNoService
+		}
+		return nil
+	})
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
 		return nil, errors.New("no response in time")
-	case <-k.context.Done():
+	case errors.Is(err, context.Canceled), errors.Is(err, inbox.ErrClosed):
 		return nil, errors.New("server is shutting down")
 	}
+	return response, err
 }
 
-// subscribeToReplies subscribes to the Requester's reply subjects in acc, unless it has already done so.
-func (k *Requester) subscribeToReplies(acc *core.Account) error {
+// ensureInbox returns the Requester's inbox in acc, which it opens if necessary.
+func (k *Requester) ensureInbox(acc *core.Account) (*inbox.Inbox, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.inboxSubs[acc] != nil {
-		return nil
+	if in := k.inboxes[acc]; in != nil {
+		return in, nil
 	}
 	if k.context.Err() != nil {
-		return k.context.Err()
+		return nil, k.context.Err()
 	}
-	sub, err := acc.AddHandler(k.inboxPrefix+"*", "", k.handleReply)
+	in, err := inbox.Open(inbox.Config{Account: acc, Prefix: k.inboxPrefix})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	k.inboxSubs[acc] = sub
-	return nil
-}
-
-func (k *Requester) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	ch := k.pendingRequests[string(m.Subject)]
-	if ch == nil {
-		return true // nobody is waiting for this response any more
-	}
-	select {
-	case ch <- append([]byte(nil), m.Payload()...):
-	default: // only the first response is used
-	}
-	return true
+	k.inboxes[acc] = in
+	return in, nil
 }
 
 // jwtPrefix begins every JWT that is not encrypted.

@@ -15,6 +15,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth/resolver"
 	"github.com/midge-nats/midge/internal/base/queue"
+	"github.com/midge-nats/midge/internal/inbox"
 )
 
 // Service handles the requests in the system account that push account JWTs to this server and exchange them between
@@ -29,18 +30,17 @@ type Service struct {
 	refusesPushes bool          // pushed JWTs are refused, because the resolver would lose them at the next restart
 	gatewayName   string        // this server's cluster name; empty without gateways
 
-	inbox   string                                // prefix of reply subjects of this server's own requests
-	jobs    *queue.Queue[func(p *core.Publisher)] // requests that are waiting for the goroutine
-	stop    chan struct{}                         // closed to end the goroutine
-	done    chan struct{}                         // closed when the goroutine has ended
-	started atomic.Bool
-	nextID  atomic.Uint64 // numbers the reply subjects of JWT lookups
+	inboxPrefix string                                // of the reply subjects of this server's own requests
+	inbox       *inbox.Inbox                          // nil until started is set
+	jobs        *queue.Queue[func(p *core.Publisher)] // requests that are waiting for the goroutine
+	stop        chan struct{}                         // closed to end the goroutine
+	done        chan struct{}                         // closed when the goroutine has ended
+	started     atomic.Bool
 	// hasSynced is set once another server has responded to a request to compare JWTs.
 	hasSynced atomic.Bool
 
-	mu             sync.Mutex // guards the fields below
-	subs           []*core.Subscription
-	pendingLookups map[string]chan string // response channels of pending JWT lookups, by reply subject
+	mu   sync.Mutex // guards the field below
+	subs []*core.Subscription
 }
 
 // ServiceConfig configures a Service.
@@ -64,9 +64,8 @@ const maxQueuedRequests = 4096
 func NewService(c ServiceConfig) *Service {
 	return &Service{
 		broker: c.Broker, account: c.Account, manager: c.Manager, dir: c.Dir, syncInterval: c.SyncInterval, refusesPushes: c.RefusePushes, gatewayName: c.GatewayName,
-		inbox: "$SYS._INBOX." + rand.Text()[:8] + ".",
-		jobs:  queue.New[func(p *core.Publisher)](maxQueuedRequests), stop: make(chan struct{}), done: make(chan struct{}),
-		pendingLookups: make(map[string]chan string),
+		inboxPrefix: "$SYS._INBOX." + rand.Text()[:8] + ".",
+		jobs:        queue.New[func(p *core.Publisher)](maxQueuedRequests), stop: make(chan struct{}), done: make(chan struct{}),
 	}
 }
 
@@ -97,11 +96,11 @@ func (s *Service) Start() error {
 			return err
 		}
 	}
-	sub, err := s.account.AddHandler(s.inbox+">", "", s.handleReply)
+	in, err := inbox.Open(inbox.Config{Account: s.account, Prefix: s.inboxPrefix, Receive: s.receivePack, IgnoresEmpty: true})
 	if err != nil {
 		return fmt.Errorf("replies of claims: %w", err)
 	}
-	s.trackSubscription(sub)
+	s.inbox = in
 	s.started.Store(true)
 	s.broker.Go("claims", s.loop)
 	return nil
@@ -135,7 +134,7 @@ const packClustersSubject = "$SYS.REQ.CLAIMS.PACK.CLUSTERS"
 
 func (s *Service) subscribe(subject, group string, handle func(p *core.Publisher, r *claimsRequest)) error {
 	sub, err := s.account.AddHandler(subject, group, func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		if group != "" && bytes.HasPrefix(m.Reply, []byte(s.inbox)) {
+		if group != "" && bytes.HasPrefix(m.Reply, []byte(s.inboxPrefix)) {
 			// This server sent the request, so leave it to another member of the queue group.
 			return false
 		}
@@ -177,6 +176,7 @@ func (s *Service) Stop() {
 		return
 	}
 	close(s.stop)
+	s.inbox.Close()
 	<-s.done
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -206,7 +206,8 @@ func (s *Service) loop() {
 		select {
 		case <-s.jobs.Ready():
 		case <-due:
-			if delay = min(2*delay, s.syncInterval); s.hasSynced.Load() {
+			delay = min(2*delay, s.syncInterval)
+			if s.hasSynced.Load() {
 				delay = s.syncInterval
 			}
 			due = time.After(delay)
@@ -228,64 +229,46 @@ func (s *Service) loop() {
 // responds with its JWTs.
 func (s *Service) publishTokensHash(p *core.Publisher) {
 	hash := s.dir.Hash()
-	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte("$SYS.REQ.CLAIMS.PACK"), []byte(s.inbox+"pack"), nil, hash[:])
+	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte("$SYS.REQ.CLAIMS.PACK"), s.inbox.Subject(packToken), nil, hash[:])
 	if s.gatewayName != "" {
-		p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(packClustersSubject), []byte(s.inbox+"pack"), nil, hash[:])
+		p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(packClustersSubject), s.inbox.Subject(packToken), nil, hash[:])
 	}
 }
 
-// handleReply handles responses to this server's own requests.
-func (s *Service) handleReply(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-	subject, text := string(m.Subject), string(m.Payload())
-	isPack := subject == s.inbox+"pack"
-	if text == "" {
-		// An empty response means that the other server does not have the account, or has sent all its JWTs.
-		if isPack {
-			s.hasSynced.Store(true)
-		}
+// packToken ends the reply subject of a request to compare JWTs.
+const packToken = "pack"
+
+// receivePack handles the responses to publishTokensHash. An empty one means that the other server has sent all its JWTs.
+func (s *Service) receivePack(token string, body []byte) bool {
+	if token != packToken { // a late response to RequestToken
 		return true
 	}
-	if isPack {
-		return s.jobs.Push(func(*core.Publisher) { s.mergeTokens(text) })
+	if len(body) == 0 {
+		s.hasSynced.Store(true)
+		return true
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if ch := s.pendingLookups[subject]; ch != nil {
-		select {
-		case ch <- text:
-		default: // the first response is enough
-		}
-	}
-	return true
+	return s.jobs.Push(func(*core.Publisher) { s.mergeTokens(string(body)) })
 }
 
-// RequestToken requests an account's JWT from all servers and returns the first one that arrives. It may be called
-// from any goroutine.
+// RequestToken requests an account's JWT from all servers and returns the first one that arrives. A server that does not have the
+// account sends an empty response. RequestToken may be called from any goroutine.
 func (s *Service) RequestToken(ctx context.Context, id string) (string, error) {
 	if !s.started.Load() {
 		return "", resolver.ErrUnknownAccount
 	}
-	reply := s.inbox + fmt.Sprint(s.nextID.Add(1))
-	ch := make(chan string, 1)
-	s.mu.Lock()
-	s.pendingLookups[reply] = ch
-	s.mu.Unlock()
-	defer func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.pendingLookups, reply)
-	}()
-	p := s.broker.NewPublisher(core.KindSystem)
-	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(accountSubjectPrefix+id+".CLAIMS.LOOKUP"), []byte(reply), nil, nil)
-	p.EndBatch()
-	select {
-	case token := <-ch:
-		return token, nil
-	case <-ctx.Done():
-		return "", errors.Join(resolver.ErrUnknownAccount, ctx.Err())
-	case <-s.stop:
+	token, err := s.inbox.AwaitFirst(ctx, func(reply []byte) error {
+		p := s.broker.NewPublisher(core.KindSystem)
+		p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(accountSubjectPrefix+id+".CLAIMS.LOOKUP"), reply, nil, nil)
+		p.EndBatch()
+		return nil
+	})
+	switch {
+	case errors.Is(err, inbox.ErrClosed):
 		return "", resolver.ErrUnknownAccount
+	case err != nil:
+		return "", errors.Join(resolver.ErrUnknownAccount, err)
 	}
+	return string(token), nil
 }
 
 // reply sends a response if the request has a reply subject.

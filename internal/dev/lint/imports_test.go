@@ -75,6 +75,7 @@ var graph = []layer{
 	{packages: []string{"internal/investigate/notice"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/...")},
 	{packages: []string{"client"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...")},
 	{packages: []string{"mqtt"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/sandbox/fault", "mqtt/internal/packet")},
+	{packages: []string{"internal/inbox"}, mayImport: []string{"core"}},
 	{packages: []string{"internal/drain"}, mayImport: []string{"core", "protocol", "internal/pubsub/drops", "internal/pubsub/subject"}},
 	{packages: []string{"route", "gateway", "leafnode"}, mayImport: join(helpers, "internal/investigate/notice", "core", "protocol", "trace", "internal/pubsub/...", "internal/transport/...")},
 
@@ -137,18 +138,18 @@ var graph = []layer{
 	{packages: []string{"internal/diagnosis/report"}, mayImport: join(helpers, "internal/diagnosis", "jetstream/api", natsgo)},
 
 	{packages: []string{"internal/sandbox/fault"}, mayImport: []string{"core"}},
-	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "internal/base/netx", "internal/sandbox/fault", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api", "jetstream/vfs"}},
+	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "internal/inbox", "internal/base/netx", "internal/sandbox/fault", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api", "jetstream/vfs"}},
 
 	{packages: []string{"internal/auth"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/access", nkeys, xcrypto)},
 	{packages: []string{"internal/auth/revocation"}, mayImport: join(helpers, "internal/logging", "conf", "protocol", xcrypto)},
 	{packages: []string{"internal/auth/resolver"}, mayImport: join(helpers, nkeys, jwt)},
-	{packages: []string{"internal/auth/..."}, mayImport: join(helpers, "core", "protocol", "trace", "internal/investigate/notice", "internal/pubsub/...", "internal/auth/...", nkeys, jwt, xsync)},
+	{packages: []string{"internal/auth/..."}, mayImport: join(helpers, "core", "protocol", "trace", "internal/investigate/notice", "internal/pubsub/...", "internal/auth/...", "internal/inbox", nkeys, jwt, xsync)},
 
 	{packages: []string{"internal/monitor/explain"}, mayImport: []string{"conf", "protocol", "trace", "trace/link", "internal/pubsub/...", "internal/trace/outcome"}},
 	{packages: []string{"internal/monitor/metrics"}, mayImport: []string{"internal/monitor", "jetstream/api", prometheus, prommodel}},
 	{ // The system account responds with the monitoring pages.
 		packages:  []string{"internal/monitor", "internal/monitor/system"},
-		mayImport: join(helpers, "core", "protocol", "trace", "conf", "internal/investigate/notice", "internal/pubsub/...", "jetstream/api", "internal/monitor", "internal/monitor/explain", nuid, jwt),
+		mayImport: join(helpers, "core", "protocol", "trace", "conf", "internal/investigate/notice", "internal/pubsub/...", "jetstream/api", "internal/inbox", "internal/monitor", "internal/monitor/explain", nuid, jwt),
 	},
 
 	// The OpenTelemetry exporter and the web UI do not depend on package server.

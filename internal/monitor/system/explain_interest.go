@@ -183,8 +183,8 @@ func (b *brokerInterest) probeStream(t *core.Target, size int) (probe *trace.Mes
 	if err != nil {
 		return nil, true
 	}
-	defer inbox.close()
-	if !t.ProbeStream(size, b.system.account, inbox.subjectOf(0)) {
+	defer inbox.Close()
+	if !t.ProbeStream(size, b.system.account, string(inbox.Subject("0"))) {
 		return nil, false
 	}
 	if b.deadline.IsZero() {

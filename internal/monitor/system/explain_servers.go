@@ -1,7 +1,6 @@
 package system
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,14 +9,14 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/inbox"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 )
 
 // explainInbox receives the responses that one explanation waits for, on subjects that end in a number.
 type explainInbox struct {
-	system    *System
-	prefix    string
-	sub       *core.Subscription
+	*inbox.Inbox
+	stop      <-chan struct{}
 	responses chan numberedResponse
 }
 
@@ -28,18 +27,14 @@ type numberedResponse struct {
 
 // newExplainInbox returns an inbox that holds up to capacity responses. The caller must close it.
 func (s *System) newExplainInbox(capacity int) (*explainInbox, error) {
-	in := &explainInbox{
-		system: s, prefix: "$SYS._INBOX." + s.ServerNameHash() + ".EXPLAIN." + strconv.FormatUint(s.numSurveys.Add(1), 10) + ".",
-		responses: make(chan numberedResponse, capacity),
-	}
-	var err error
-	in.sub, err = s.account.AddHandler(in.prefix+"*", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		n, err := strconv.Atoi(string(bytes.TrimPrefix(m.Subject, []byte(in.prefix))))
+	responses := make(chan numberedResponse, capacity)
+	in, err := s.openInbox("EXPLAIN", func(token string, body []byte) bool {
+		n, err := strconv.Atoi(token)
 		if err != nil {
 			return false
 		}
 		select {
-		case in.responses <- numberedResponse{n, bytes.Clone(m.Payload())}:
+		case responses <- numberedResponse{n, body}:
 		default: // more responses than questions
 		}
 		return true
@@ -47,10 +42,8 @@ func (s *System) newExplainInbox(capacity int) (*explainInbox, error) {
 	if err != nil {
 		return nil, fmt.Errorf("subscribe to an inbox: %w", err)
 	}
-	return in, nil
+	return &explainInbox{Inbox: in, stop: s.stop, responses: responses}, nil
 }
-
-func (in *explainInbox) subjectOf(number int) string { return in.prefix + strconv.Itoa(number) }
 
 // await returns the next response. It returns false after the timeout, or when the server stops.
 func (in *explainInbox) await(timeout time.Duration) (r numberedResponse, ok bool) {
@@ -60,7 +53,7 @@ func (in *explainInbox) await(timeout time.Duration) (r numberedResponse, ok boo
 	case r = <-in.responses:
 		return r, true
 	case <-timer.C:
-	case <-in.system.stop:
+	case <-in.stop:
 	}
 	select {
 	case r = <-in.responses: // it was there as well
@@ -69,8 +62,6 @@ func (in *explainInbox) await(timeout time.Duration) (r numberedResponse, ok boo
 		return r, false
 	}
 }
-
-func (in *explainInbox) close() { in.system.account.RemoveHandler(in.sub) }
 
 // The reasons why a server cannot be asked.
 var (
@@ -99,14 +90,15 @@ func (o *otherServers) Ask(id int, serverID string, a explain.Arrival) error {
 		return fmt.Errorf("encode the question: %w", err)
 	}
 	if o.inbox == nil {
-		if o.inbox, err = s.newExplainInbox(2 * explain.MaxQuestions); err != nil {
+		o.inbox, err = s.newExplainInbox(2 * explain.MaxQuestions)
+		if err != nil {
 			return err
 		}
 		if o.deadline.IsZero() || time.Until(o.deadline) > explain.MaxWait {
 			o.deadline = time.Now().Add(explain.MaxWait)
 		}
 	}
-	reply := []byte(o.inbox.subjectOf(id))
+	reply := o.inbox.Subject(strconv.Itoa(id))
 	s.jobs.Push(func(p *core.Publisher) {
 		p.PublishInternalWithIntent(core.IntentServer, s.account, subject, reply, nil, body)
 	})
@@ -156,6 +148,6 @@ func (o *otherServers) listOutages(self string, accounts []string) []explain.Out
 
 func (o *otherServers) close() {
 	if o.inbox != nil {
-		o.inbox.close()
+		o.inbox.Close()
 	}
 }

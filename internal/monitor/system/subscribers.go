@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/inbox"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
@@ -30,23 +30,15 @@ type subscriberQuery struct {
 	Queue   string `json:"queue,omitempty"`
 }
 
-// pendingCountRequests holds the subscriber count requests that are waiting for responses from other servers.
-type pendingCountRequests struct {
-	mu      sync.Mutex // guards the fields below
-	lastID  uint64
-	byReply map[string]*pendingCountRequest // keyed by the reply subject sent to the other servers
-}
-
-// pendingCountRequest is a subscriber count request that is waiting for responses from other servers.
-type pendingCountRequest struct {
-	reply                       string // reply subject of the request
-	subscribers, pendingServers int    // subscribers counted so far; servers yet to respond
-}
-
 // serveSubscriberCounts starts the service that counts the subscribers of a subject across this server and all other
 // servers.
 func (s *System) serveSubscriberCounts() error {
-	inbox := "$SYS._INBOX." + s.ServerNameHash() + ".NSUBS."
+	prefix := "$SYS._INBOX." + s.ServerNameHash() + ".NSUBS."
+	in, err := inbox.Open(inbox.Config{Account: s.account, Prefix: prefix})
+	if err != nil {
+		return fmt.Errorf("system service %q: %w", prefix+"*", err)
+	}
+	s.subscriberCounts = in
 	onRequest := func(p *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		f := strings.Fields(string(m.Payload()))
 		c := p.Conn()
@@ -63,26 +55,17 @@ func (s *System) serveSubscriberCounts() error {
 			i.Queue = f[1]
 		}
 		reply := string(m.Reply)
-		return s.jobs.Push(func(p *core.Publisher) { s.countAllSubscribers(p, &i, inbox, reply) })
+		return s.jobs.Push(func(p *core.Publisher) { s.countAllSubscribers(p, &i, reply) })
 	}
 	onServerRequest := func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
 		var i subscriberQuery
 		reply := string(m.Reply)
-		if reply == "" || strings.HasPrefix(reply, inbox) || json.Unmarshal(m.Payload(), &i) != nil {
+		if reply == "" || strings.HasPrefix(reply, prefix) || json.Unmarshal(m.Payload(), &i) != nil {
 			return true
 		}
 		return s.jobs.Push(func(p *core.Publisher) { s.sendSubscriberCount(p, reply, s.countLocalSubscribers(&i)) })
 	}
-	onResponse := func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		which := string(m.Subject)
-		n, err := strconv.Atoi(string(m.Payload()))
-		return err != nil || s.jobs.Push(func(p *core.Publisher) {
-			if c := s.subscriberCounts.addResponse(which, n); c != nil {
-				s.sendSubscriberCount(p, c.reply, c.subscribers)
-			}
-		})
-	}
-	for subject, h := range map[string]core.MsgHandler{subscribersSubject: onRequest, serverSubscribersSubject: onServerRequest, inbox + "*": onResponse} {
+	for subject, h := range map[string]core.MsgHandler{subscribersSubject: onRequest, serverSubscribersSubject: onServerRequest} {
 		sub, err := s.account.AddHandler(subject, "", h)
 		if err != nil {
 			return fmt.Errorf("system service %q: %w", subject, err)
@@ -94,61 +77,34 @@ func (s *System) serveSubscriberCounts() error {
 
 // countAllSubscribers counts the local subscribers, requests the counts of the other servers if there are any, and
 // sends the sum to the reply subject.
-func (s *System) countAllSubscribers(p *core.Publisher, i *subscriberQuery, inbox, reply string) {
-	c := &pendingCountRequest{reply: reply, subscribers: s.countLocalSubscribers(i), pendingServers: s.peers.count()}
+func (s *System) countAllSubscribers(p *core.Publisher, i *subscriberQuery, reply string) {
+	// Only jobs use these, and they run on one goroutine.
+	subscribers, pendingServers := s.countLocalSubscribers(i), s.peers.count()
 	payload, err := json.Marshal(i)
-	if c.pendingServers == 0 || err != nil {
-		s.sendSubscriberCount(p, reply, c.subscribers)
+	if pendingServers == 0 || err != nil {
+		s.sendSubscriberCount(p, reply, subscribers)
 		return
 	}
-	which := s.subscriberCounts.register(inbox, c)
-	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(serverSubscribersSubject), []byte(which), nil, payload)
-	time.AfterFunc(subscriberCountTimeout, func() {
-		s.jobs.Push(func(p *core.Publisher) {
-			if c := s.subscriberCounts.remove(which); c != nil {
-				s.sendSubscriberCount(p, c.reply, c.subscribers)
+	countsReply, forget := s.subscriberCounts.Expect(func(body []byte) bool {
+		n, err := strconv.Atoi(string(body))
+		return err != nil || s.jobs.Push(func(p *core.Publisher) {
+			subscribers += max(0, n)
+			pendingServers--
+			if pendingServers == 0 {
+				s.sendSubscriberCount(p, reply, subscribers)
 			}
 		})
 	})
-}
-
-// register registers the pending count c and returns a unique reply subject for the other servers' responses.
-func (l *pendingCountRequests) register(inbox string, c *pendingCountRequest) string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.byReply == nil {
-		l.byReply = make(map[string]*pendingCountRequest)
-	}
-	l.lastID++
-	which := inbox + strconv.FormatUint(l.lastID, 10)
-	l.byReply[which] = c
-	return which
-}
-
-// addResponse adds one server's response to a pending count. If no more responses are outstanding, it removes the count and
-// returns it; otherwise it returns nil.
-func (l *pendingCountRequests) addResponse(reply string, n int) *pendingCountRequest {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	c := l.byReply[reply]
-	if c == nil {
-		return nil
-	}
-	c.subscribers += max(0, n)
-	if c.pendingServers--; c.pendingServers > 0 {
-		return nil
-	}
-	delete(l.byReply, reply)
-	return c
-}
-
-// remove removes a pending count and returns it. It returns nil if the count has already completed.
-func (l *pendingCountRequests) remove(reply string) *pendingCountRequest {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	c := l.byReply[reply]
-	delete(l.byReply, reply)
-	return c
+	p.PublishInternalWithIntent(core.IntentServer, s.account, []byte(serverSubscribersSubject), countsReply, nil, payload)
+	time.AfterFunc(subscriberCountTimeout, func() {
+		forget()
+		s.jobs.Push(func(p *core.Publisher) {
+			if pendingServers > 0 {
+				pendingServers = 0 // a response that is still queued must not complete the count again
+				s.sendSubscriberCount(p, reply, subscribers)
+			}
+		})
+	})
 }
 
 func (s *System) sendSubscriberCount(p *core.Publisher, reply string, n int) {

@@ -1,35 +1,36 @@
 package system
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
-	"strconv"
-	"strings"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/inbox"
 )
 
 // Survey requests monitoring pages from all servers that the system account reaches, including this server.
 type Survey struct {
 	system *System
-	inbox  string
-	sub    *core.Subscription
+	inbox  *inbox.Inbox
 }
 
 // NewSurvey returns a Survey that passes each response to the receive function, together with the name of the page.
 // That function may be called concurrently and must return quickly.
 func (s *System) NewSurvey(receive func(page string, body []byte)) (*Survey, error) {
-	v := &Survey{system: s, inbox: "$SYS._INBOX." + s.ServerNameHash() + ".PAGES." + strconv.FormatUint(s.numSurveys.Add(1), 10) + "."}
-	var err error
-	v.sub, err = s.account.AddHandler(v.inbox+"*", "", func(_ *core.Publisher, _ *core.Subscription, m *core.Msg) bool {
-		receive(strings.TrimPrefix(string(m.Subject), v.inbox), bytes.Clone(m.Payload()))
+	in, err := s.openInbox("PAGES", func(page string, body []byte) bool {
+		receive(page, body)
 		return true
 	})
 	if err != nil {
 		return nil, fmt.Errorf("ask the servers of the system: %w", err)
 	}
-	return v, nil
+	return &Survey{system: s, inbox: in}, nil
+}
+
+// openInbox returns a new inbox in the system account, whose subjects name its purpose.
+func (s *System) openInbox(purpose string, receive func(token string, body []byte) bool) (*inbox.Inbox, error) {
+	prefix := fmt.Sprintf("$SYS._INBOX.%s.%s.%d.", s.ServerNameHash(), purpose, s.numSurveys.Add(1))
+	return inbox.Open(inbox.Config{Account: s.account, Prefix: prefix, Receive: receive})
 }
 
 // Ask requests monitoring pages from all servers. The map keys are page names, such as ROUTEZ, and the values are the
@@ -46,11 +47,11 @@ func (v *Survey) Ask(pages map[string]any) error {
 	}
 	v.system.jobs.Push(func(p *core.Publisher) {
 		for page, q := range payloads {
-			p.PublishInternalWithIntent(core.IntentServer, v.system.account, []byte("$SYS.REQ.SERVER.PING."+page), []byte(v.inbox+page), nil, q)
+			p.PublishInternalWithIntent(core.IntentServer, v.system.account, []byte("$SYS.REQ.SERVER.PING."+page), v.inbox.Subject(page), nil, q)
 		}
 	})
 	return nil
 }
 
 // Close ends the survey. Responses that are on their way may still be received.
-func (v *Survey) Close() { v.system.account.RemoveHandler(v.sub) }
+func (v *Survey) Close() { v.inbox.Close() }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/queue"
+	"github.com/midge-nats/midge/internal/inbox"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -48,18 +49,18 @@ type System struct {
 	stop              chan struct{}
 	done              chan struct{}
 	started, stopping atomic.Bool
-	watchingServers   atomic.Bool          // WatchServers has been called
-	statszQueued      atomic.Bool          // a job that publishes the statistics is already queued
-	peers             peerSet              // the other known servers
-	latencyHalves     partialLatencies     // latency measurements that wait for the part measured by another server
-	remoteConns       remoteConnTracker    // accounts' connection counts on other servers
-	connCountsMu      sync.Mutex           // held from reading a count until it is queued, so that the newest is published last
-	subscriberCounts  pendingCountRequests // subscriber count requests that wait for other servers' responses
-	numSurveys        atomic.Uint64        // gives each Survey and explanation its own inbox
-	numExplaining     atomic.Int32         // EXPLAIN requests that are in progress on other goroutines
-	numVisits         atomic.Int32         // the same for the requests of other servers
-	departedUsers     departedUsers        // for EXPLAIN
-	leases            watchLeases          // the watches that clients have started
+	watchingServers   atomic.Bool       // WatchServers has been called
+	statszQueued      atomic.Bool       // a job that publishes the statistics is already queued
+	peers             peerSet           // the other known servers
+	latencyHalves     partialLatencies  // latency measurements that wait for the part measured by another server
+	remoteConns       remoteConnTracker // accounts' connection counts on other servers
+	connCountsMu      sync.Mutex        // held from reading a count until it is queued, so that the newest is published last
+	subscriberCounts  *inbox.Inbox      // for other servers' counts of subscribers; set by Start
+	numSurveys        atomic.Uint64     // gives each Survey and explanation its own inbox
+	numExplaining     atomic.Int32      // EXPLAIN requests that are in progress on other goroutines
+	numVisits         atomic.Int32      // the same for the requests of other servers
+	departedUsers     departedUsers     // for EXPLAIN
+	leases            watchLeases       // the watches that clients have started
 
 	mu   sync.Mutex // guards the field below
 	subs []accountSubscription
@@ -108,6 +109,7 @@ func (s *System) Stop() {
 	s.publish("$SYS.SERVER."+s.id+".SHUTDOWN", s.serverInfoEvent)
 	close(s.stop)
 	<-s.done
+	s.subscriberCounts.Close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, h := range s.subs {
