@@ -23,9 +23,6 @@ const (
 	maxReconnectTime = time.Second
 	// nextPullTime is how long a client may take to ask again after it has used up the bytes of a pull request.
 	nextPullTime = 500 * time.Millisecond
-	// minLateAcks is the number of late acknowledgements from which they count, and lateMemory for how long at least.
-	minLateAcks = 2
-	lateMemory  = 30 * time.Second
 	// MinFailures is the number of failed deliveries from which a message counts as coming again and again.
 	MinFailures = 2
 	// minGivenUp and minFailing are the numbers of messages in a row from which the fault is not that of a few messages.
@@ -161,19 +158,6 @@ func (f *Facts) hasNoClient() bool {
 		return false
 	}
 	return f.isLong(f.Silence.Client) || (f.HasClientLeft && !f.MayReconnect && f.Silence.Client >= maxReconnectTime)
-}
-
-func (f *Facts) hasLateAcks() bool {
-	return f.Lateness.Count >= minLateAcks && f.Lateness.IsCurrent(f.Now)
-}
-
-// IsCurrent reports whether the late acknowledgements still describe the consumer.
-func (l *Lateness) IsCurrent(now time.Time) bool {
-	age := now.Sub(l.At)
-	if l.LastTimely.After(l.At) {
-		return age/2 < max(l.Took, time.Second/2)
-	}
-	return age < lateMemory || age/3 < l.Took
 }
 
 func (f *Facts) isAtMaxAckPending() bool { return f.MaxAckPending > 0 && f.Unacked >= f.MaxAckPending }

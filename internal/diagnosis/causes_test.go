@@ -44,9 +44,14 @@ func TestThresholds(t *testing.T) {
 		{"it has gone", func(f *Facts) { f.ArePullsHeld, f.Silence.Progress = true, long }, api.CausePullRefused},
 		{"a long job", func(f *Facts) { f.Pulls, f.Unacked, f.IsWorkedOn, f.Silence.Client = 0, 1, true, time.Hour }, api.CauseHealthy},
 		{"an MQTT device is away", func(f *Facts) { f.Stream, f.Config.DeliverSubject = "$MQTT_msgs", "x" }, api.CauseHealthy},
-		{"one late ack", func(f *Facts) { f.Lateness = Lateness{Count: 1, At: now} }, api.CauseHealthy},
+		{"a stall", func(f *Facts) { f.Lateness = Lateness{Count: 99, Harmful: 1, Rounds: 1, At: now} }, api.CauseHealthy},
+		{"two stalls", func(f *Facts) { f.Lateness = Lateness{Count: 99, Rounds: 2, At: now} }, api.CauseHealthy},
+		{"late again and again", func(f *Facts) { f.Lateness = Lateness{Count: 3, Rounds: 3, At: now} }, api.CauseAckLate},
+		{"some jobs are handled twice", func(f *Facts) {
+			f.Lateness = Lateness{Count: 2, Harmful: 2, Rounds: 2, At: ago(time.Second), Took: time.Second, LastTimely: now}
+		}, api.CauseAckLate},
 		{"timely acks after late ones", func(f *Facts) {
-			f.Lateness = Lateness{Count: 9, At: ago(3 * time.Second), Took: time.Second, LastTimely: now}
+			f.Lateness = Lateness{Count: 9, Harmful: 9, Rounds: 9, At: ago(3 * time.Second), Took: time.Second, LastTimely: now}
 		}, api.CauseHealthy},
 		{"busy at the limit", func(f *Facts) { f.Unacked, f.Silence.Progress = 10, time.Minute }, api.CauseHealthy},
 		{"stalled at the limit", func(f *Facts) { f.Unacked, f.Silence.Progress = 10, long }, api.CauseMaxAckPending},

@@ -140,15 +140,6 @@ type Refusal struct {
 	Message                Message // that message
 }
 
-// Lateness describes the acknowledgements that have arrived after their ack wait.
-type Lateness struct {
-	Count         int
-	At            time.Time     // of the last one
-	Took, AckWait time.Duration // of the last one
-	Longest       time.Duration // the highest Took among those counted
-	LastTimely    time.Time     // when a message was last acknowledged in time
-}
-
 // since returns the age of an event, which is endless if it has not been seen.
 func (f *Facts) since(t time.Time) time.Duration {
 	if t.IsZero() {

@@ -508,3 +508,37 @@ func TestReusedIDsAreAProblemWhileTheyLoseMessages(t *testing.T) {
 		expectAfterSending(false, "a")
 	})
 }
+
+// A stall makes all acknowledgements late that are under way. That is a cause only while it repeats messages, or if it recurs. [I-16]
+func TestOneStallIsNoLateness(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newSystem(t, singleServer).nodes[0]
+		s := newScene(n, n, nil, object{"ack_wait": 5 * time.Second})
+		stall := func(meanwhile func(time.Duration)) {
+			var jobs []*nats.Msg
+			s.answer = func(m *nats.Msg) { jobs = append(jobs, m) }
+			s.publish(10)
+			s.run(time.Second)
+			meanwhile(7 * time.Second)
+			for _, m := range jobs {
+				s.ack(m)
+			}
+			s.answer = s.ack
+			time.Sleep(time.Second)
+		}
+		stall(time.Sleep)
+		s.expect(api.CauseHealthy)
+		s.expectNote(api.NoteTimedOut, "not acknowledged in time")
+		stall(time.Sleep)
+		s.expect(api.CauseHealthy)
+		stall(time.Sleep)
+		s.expect(api.CauseAckLate, "30 were late")
+
+		time.Sleep(time.Minute)
+		stall(s.run) // the worker goes on pulling, and gets the jobs again
+		s.expect(api.CauseAckLate, "10 were late")
+		s.publish(1)
+		s.run(time.Second)
+		s.expect(api.CauseHealthy)
+	})
+}

@@ -59,7 +59,7 @@ func (c *Consumer) recordIfLate(n uint64, times deliveryTimes) bool {
 	if wait <= 0 || took <= wait {
 		return false
 	}
-	c.recordLateAck(took, wait)
+	c.recordLateAck(took, wait, n < times.count)
 	return true
 }
 
@@ -79,7 +79,7 @@ func (c *Consumer) recordAckAfterEnding(t AckTokens) {
 	switch e, count := c.outcomes.findEnding(t.StreamSeq), c.state.State().Redelivered[t.StreamSeq]; {
 	case e != nil && e.kind == endedByMaxDeliver:
 		if wait := c.ackWait(e.deliveries); e.failure == failedByTimeout {
-			c.recordLateAck(wait+time.Duration(c.env.Clock.Now()-e.at), wait)
+			c.recordLateAck(wait+time.Duration(c.env.Clock.Now()-e.at), wait, true)
 		}
 		e.kind, e.at = endedThenAcked, c.env.Clock.Now()
 		c.stream.RecordLateAck(t.StreamSeq, c.name, "")
@@ -114,10 +114,6 @@ func (c *Consumer) takeBackLoss(seq uint64) {
 	c.stream.RecordLateAck(seq, c.name, r.RemovedBy)
 }
 
-func (c *Consumer) recordLateAck(took, wait time.Duration) {
-	l, now := &c.evidence.ensureTroubles().lateness, c.now()
-	if !l.IsCurrent(now) {
-		l.Count, l.Longest = 0, 0
-	}
-	l.Count, l.At, l.Took, l.AckWait, l.Longest = l.Count+1, now, took, wait, max(l.Longest, took)
+func (c *Consumer) recordLateAck(took, wait time.Duration, isHarmful bool) {
+	c.evidence.ensureTroubles().lateness.Record(c.now(), took, wait, isHarmful)
 }
