@@ -4,6 +4,7 @@ package explain
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -27,13 +28,63 @@ func (a *Answer) NoteMissingSubscribers(list []MissingSubscriber) {
 	}
 }
 
-// NoteOtherAccounts adds notes for the first few of the given subscribers of the answer's subject, which are in other accounts and do
-// not get the message.
+// HasNoSubscriber reports whether the message is lost because no subscription to it is known.
+func (a *Answer) HasNoSubscriber() bool { return a.Rule == ByInterest && len(a.Receivers) == 0 }
+
+// NoteOtherAccounts adds notes for the first few of the given subscribers of the answer's subject, which are in other accounts. One
+// that lacks only the import of a stream export is noted even if others get the message, and is the likely cause if nobody does.
 func (w *Model) NoteOtherAccounts(a *Answer, subscribers []Receiver) {
-	for _, r := range subscribers[:min(len(subscribers), maxSuggestions)] {
-		text, at := describeImportFrom(w.accounts[a.Account], r.Account, a.Subject)
-		a.Notes = append(a.Notes, Step{fmt.Sprintf("%s subscribes to %q, but in account %s%s", r.Who, r.Subject, r.Account, text), at.String()})
+	var forgotten, others []Step
+	for _, r := range subscribers {
+		where := fmt.Sprintf("%s subscribes to %q, but in account %s", r.Who, r.Subject, r.Account)
+		export := w.findUnusedExport(a, r.Account)
+		if export == nil {
+			text, at := describeImportFrom(w.accounts[a.Account], r.Account, a.Subject)
+			others = append(others, Step{where + text, at.String()})
+			continue
+		}
+		note := Step{fmt.Sprintf("%s, which does not import it from the stream export %q of account %s", where, export.Stream, a.Account), export.Pos.String()}
+		forgotten = append(forgotten, note)
+		if a.HasNoSubscriber() && a.LikelyCause == nil && !a.looksMisspelled {
+			a.suspect(note, w.describeStreamImport(a, r.Account, export))
+			a.hasMissingSubscriber = true
+		}
 	}
+	notes := forgotten
+	if a.HasNoSubscriber() {
+		notes = append(notes, others...)
+	}
+	a.Notes = append(a.Notes, notes[:min(len(notes), maxSuggestions)]...)
+}
+
+// findUnusedExport returns the stream export through which the named account could import the answer's message, or nil if there is
+// none or the account imports it. An export that lists only other accounts is meant to leave this one out.
+func (w *Model) findUnusedExport(a *Answer, name string) *conf.Export {
+	exporter, importer := w.accounts[a.Account], w.accounts[name]
+	importsIt := func(im *conf.Import) bool {
+		return im.Account == a.Account && im.Stream != "" && subject.Matches(a.Subject, im.Stream)
+	}
+	getsIt := func(r Receiver) bool { return r.Account == name } // another server has the import
+	if importer == nil || slices.ContainsFunc(importer.Imports, importsIt) || slices.ContainsFunc(a.Receivers, getsIt) {
+		return nil
+	}
+	for _, e := range exporter.Exports {
+		if e.Stream != "" && w.needsActivation(e) && subject.Matches(a.Subject, e.Stream) {
+			return e
+		}
+	}
+	return exporter.ExportOf(name, &conf.Import{Stream: a.Subject})
+}
+
+// needsActivation reports whether e is the private export of a JWT, which does not say who may import it.
+func (w *Model) needsActivation(e *conf.Export) bool { return w.usesJWTs && e.Accounts != nil }
+
+func (w *Model) describeStreamImport(a *Answer, importer string, e *conf.Export) string {
+	remedy := fmt.Sprintf("If that subscriber is meant to get it, give account %s a stream import of %q from account %s.", importer, a.Subject, a.Account)
+	if w.needsActivation(e) {
+		remedy += " Have the exporter issue an activation token for it."
+	}
+	return remedy
 }
 
 // describeImportFrom returns the end of a sentence about an import of subj from the exporter that does not take a message on subj

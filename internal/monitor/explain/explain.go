@@ -124,7 +124,7 @@ type Answer struct {
 	Subjects []string `json:"-"`
 
 	fromConfig           bool // subscriptions are unknown, so Receivers lists the users who may subscribe
-	hasMissingSubscriber bool // LikelyCause is a subscriber that a server has refused or lost
+	hasMissingSubscriber bool // LikelyCause is a subscriber that a server has refused or lost, or that lacks an import
 	looksMisspelled      bool // somebody subscribes to nearly the subject, in its account or behind a service import
 }
 

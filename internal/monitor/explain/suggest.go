@@ -80,7 +80,7 @@ func isNearMiss(subj string, patterns []string) bool {
 // Only the operator gets explanations, and may see the subjects of every account. [I-3]
 func (k *deliveryWalk) noteSimilarServices() {
 	a := k.result
-	if k.exporter == nil || a.fromConfig || a.Rule != ByInterest || len(a.Receivers) > 0 {
+	if k.exporter == nil || a.fromConfig || !a.HasNoSubscriber() {
 		return
 	}
 	near := k.model.similarSubjects(k.exporter, nil, k.exportedSubject)

@@ -173,7 +173,9 @@ func (k *deliveryWalk) missingImports(acc *conf.Account) (list []Step) {
 				continue
 			}
 			text := fmt.Sprintf("account %s does not import the service %q that account %s exports", acc.Name, e.Service, name)
-			if e.Accounts != nil && !slices.Contains(e.Accounts, acc.Name) {
+			if k.model.needsActivation(e) {
+				text += " to those with an activation token"
+			} else if e.Accounts != nil && !slices.Contains(e.Accounts, acc.Name) {
 				text += fmt.Sprintf(", and may not: it is for %s", strings.Join(e.Accounts, ", "))
 			}
 			list = append(list, Step{text, e.Pos.String()})

@@ -180,7 +180,7 @@ func (s *System) newModel(interest *brokerInterest) *explain.Model {
 	return model
 }
 
-// toConfAccount converts the trace view, limits, mappings, service exports and service imports of a running account to
+// toConfAccount converts the trace view, limits, mappings, exports and imports of a running account to
 // a conf.Account. It is needed for accounts and rules that are not in the configuration.
 func toConfAccount(acc *core.Account) *conf.Account {
 	a := &conf.Account{Name: acc.Name(), TraceView: acc.DefaultTraceView()}
@@ -196,7 +196,12 @@ func toConfAccount(acc *core.Account) *conf.Account {
 	for _, e := range acc.Exports() {
 		if e.IsService {
 			a.Exports = append(a.Exports, &conf.Export{Service: e.Subject, Accounts: e.ApprovedAccounts})
+		} else {
+			a.Exports = append(a.Exports, &conf.Export{Stream: e.Subject, Accounts: e.ApprovedAccounts})
 		}
+	}
+	for _, im := range acc.StreamImports() { // the broker finds their receivers, so the local subject is not needed
+		a.Imports = append(a.Imports, &conf.Import{Stream: im.Subject, Account: im.From.Name()})
 	}
 	for _, im := range acc.ServiceImports() {
 		a.Imports = append(a.Imports, &conf.Import{Service: im.Subject, Account: im.From.Name(), To: im.LocalTemplate()})

@@ -12,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
 const (
@@ -23,20 +24,22 @@ const (
 
 // noteMissingSubscriber adds to an answer without receivers what this server knows of refused subscriptions, and of subscribers
 // that have left or are in other accounts. denials are what other servers know of the first two. An answer with a subscriber
-// that a server has not been told of gets only the refusal of a leafnode connection.
+// that a server has not been told of gets only the refusal of a leafnode connection. Any answer gets the subscribers that lack a
+// stream import.
 func (s *System) noteMissingSubscriber(model *explain.Model, a *explain.Answer, reached []explain.Message, denials []explain.MissingSubscriber) {
 	if slices.ContainsFunc(a.Receivers, func(r explain.Receiver) bool { return r.Remedy == explain.UntoldRemedy }) {
 		noteDeniedLeafnode(a, append(s.listMissingSubscribers(reached), denials...))
 	}
-	if a.Rule != explain.ByInterest || len(a.Receivers) > 0 || strings.HasPrefix(a.Subject, "$") {
-		return
-	}
 	own := s.broker.LookupAccount(a.Account)
-	if own == nil {
+	if own == nil || strings.HasPrefix(a.Subject, "$") {
 		return
 	}
-	a.NoteMissingSubscribers(append(s.listMissingSubscribers(reached), denials[:min(len(denials), maxOtherDenials)]...))
-	if slices.Equal(a.Subjects, []string{a.Subject}) { // otherwise a mapping or an import has decided where the message belongs
+	if a.HasNoSubscriber() {
+		a.NoteMissingSubscribers(append(s.listMissingSubscribers(reached), denials[:min(len(denials), maxOtherDenials)]...))
+	}
+	isMapped := !slices.Equal(a.Subjects, []string{a.Subject}) // a mapping or an import has decided where the message belongs
+	isExported := slices.ContainsFunc(own.Exports(), func(e *core.Export) bool { return !e.IsService && subject.Matches(a.Subject, e.Subject) })
+	if !isMapped && (a.HasNoSubscriber() || isExported) {
 		model.NoteOtherAccounts(a, s.findSubscribersOutside(own, a.Subject))
 	}
 }
