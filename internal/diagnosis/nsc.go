@@ -21,7 +21,8 @@ func allowPublishing(d *Drop) string {
 	if !isInJWT {
 		return fmt.Sprintf("Allow %s in the publish permissions of the client's user.", subj)
 	}
-	// A first entry in an allow list would deny all other subjects.
-	return fmt.Sprintf("Allow %s in %s. If there is an allow list: %s --allow-pub '%s'; for an entry that denies it: %[3]s --rm ENTRY. Then %[5]s.",
+	// A first entry in an allow list would deny all other subjects, unless a response permission has done so already.
+	return fmt.Sprintf("Allow %s in %s. If there is an allow list or a response permission: %s --allow-pub '%s'; "+
+		"for an entry that denies it: %[3]s --rm ENTRY, which removes it from the subscribe permissions too. Then %[5]s.",
 		subj, d.Rule, edit.command, strings.ReplaceAll(subj, "'", `'\''`), edit.then)
 }

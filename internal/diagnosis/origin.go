@@ -82,19 +82,31 @@ func describeSilence(f *SourceFacts) (cause api.Cause, text, remedy string) {
 	prefix := plain(f.APIPrefix())
 	switch {
 	case prefix == "":
-		return api.CauseNoLeader, text, "Check that the origin has a leader: midge explain --stream " + plain(f.Name)
+		return api.CauseNoLeader, text, checkOriginLeader(f)
 	case f.Reach == ReachNoResponders:
 		why, remedy := describeMissingAPI(f)
 		return api.CauseDeliveryLost, text + " The requests reach nobody." + why, remedy
 	case f.Reach == ReachUnanswered:
 		text += " The requests leave, but no response comes back."
 	}
-	where := "--js-api-prefix '" + prefix + "'"
-	if domain := f.originDomain(); domain != "" {
-		where = "--js-domain " + plain(domain)
-	}
 	return api.CauseNoLeader, text, fmt.Sprintf("Check the domain or API prefix in external, that the link to it is up, and that imports and permissions carry "+
-		"%s.CONSUMER.> and the responses on $JSC.R.> back. To see whether the origin has a leader: midge explain --stream %s %s", prefix, plain(f.Name), where)
+		"%s.CONSUMER.> and the responses on $JSC.R.> back. To see whether the origin has a leader: %s", prefix, formatOriginCommand(f))
+}
+
+func checkOriginLeader(f *SourceFacts) string {
+	return "Check that the origin has a leader: " + formatOriginCommand(f)
+}
+
+// formatOriginCommand returns the command that explains the origin.
+func formatOriginCommand(f *SourceFacts) string {
+	command := "midge explain --stream " + plain(f.Name)
+	switch prefix, domain := f.APIPrefix(), f.originDomain(); {
+	case domain != "":
+		return command + " --js-domain " + plain(domain)
+	case prefix != "":
+		return command + " --js-api-prefix '" + plain(prefix) + "'"
+	}
+	return command
 }
 
 // describeMissingAPI returns a space and the sentences about why nobody listens on an external API, or "".
@@ -134,6 +146,8 @@ func describeOriginError(f *SourceFacts) (cause api.Cause, text, remedy string) 
 	text = fmt.Sprintf("it gets no messages from its origin: %.200q %s.", f.Error.Description, describeOriginAPI(f))
 	deliveries := plain(f.DeliverPrefix()) + ".>"
 	switch is := func(err *api.Error) bool { return errors.Is(f.Error, err) }; {
+	case is(api.ErrClusterNotAvail), is(api.ErrStreamOffline), is(api.ErrStreamOfflineReason):
+		return api.CauseNoLeader, text, checkOriginLeader(f)
 	case is(api.ErrStreamNotFound) && f.Active >= 0:
 		text += " The origin was there " + formatDuration(f.Active) + " ago."
 		remedy = "If the origin was deleted, restore it or create it again." + choose(f.IsMirror, " A mirror cannot follow a stream whose sequences start over, so create the mirror again too.", "")

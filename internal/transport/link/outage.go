@@ -23,7 +23,7 @@ var (
 	causeUnreachable = Cause{drops.WhyUnreachable, "start the other server, or correct its address"}
 	causeClosed      = Cause{drops.WhyLinkClosed, "look for the reason in the log of the other server"}
 	causeHandshake   = Cause{"the handshake has failed", "check the port, that both servers or neither use TLS on it, and the log of the other server"}
-	causeRefused     = Cause{"one server rejects the other", "correct what the error names; the logs of both servers have it too"}
+	causeRefused     = Cause{"one server rejects the other", "correct what the error names, with a restart if a reload refuses the change; the logs of both servers have it too"}
 	causeSilent      = Cause{"the port accepts the connection but does not answer", "check whether the other server is stalled; if not, check the port and handshake_first"}
 	causeAccountFull = Cause{"the account has reached its limit of leafnode connections", "raise max_leafnodes of the hub's account, or the leafnode limit in its JWT"}
 	causeTLS         = Cause{"the TLS handshake has failed", "check that both servers use TLS, and that each trusts the other's certificate and its names"}

@@ -62,8 +62,8 @@ func (t *Tracer) addAdvice(err error) error {
 	return remedy.With(e, `%straces are sent to the user's inbox, so the user must be allowed to %s to %q.
 Add it to the subjects that are allowed (or remove the deny entry that covers it), and reload the server:
   permissions: { %s }
-In operator mode: nsc edit user NAME %s '%s'
-To use other or fewer subjects, give their prefix, such as --inbox-prefix _INBOX.trace`, about, verbs, e.Pattern, line, flag, e.Pattern)
+%s
+To use other or fewer subjects, give their prefix, such as --inbox-prefix _INBOX.trace`, about, verbs, e.Pattern, line, describeNSCEdit(flag, e.Pattern))
 }
 
 // adviseOnReply returns the error for a requester who may not subscribe to its reply subject. [I-40]
@@ -72,9 +72,17 @@ func adviseOnReply(e *InboxError, alternative string) error {
 	return remedy.With(e, `This is very likely why its requests time out: a service responds, and the response is dropped. No request was sent now.
 Allow the user to subscribe to it (or remove the deny entry that covers it), and reload the server:
   permissions: { subscribe: [ ..., %q ] }
-In operator mode: nsc edit user NAME --allow-sub %s
 %s
-With --explain, this command also shows the rule and its line.`, e.Pattern, shell.Quote(e.Pattern), alternative)
+%s
+With --explain, this command also shows the rule and its line.`, e.Pattern, describeNSCEdit("--allow-sub", e.Pattern), alternative)
+}
+
+// describeNSCEdit returns the advice for operator mode. A client cannot tell which rule denies it the pattern, or which JWT has that
+// rule. A first entry in an allow list would deny all other subjects, and one in the user's JWT would replace the account's defaults.
+func describeNSCEdit(flag, pattern string) string {
+	return fmt.Sprintf(`In operator mode, if there is an allow list: nsc edit user NAME %s %s; for a deny entry: nsc edit user NAME --rm ENTRY.
+Then use the new credentials. For a scoped user or default permissions, edit the signing key or the account instead, and run nsc push.`,
+		flag, shell.Quote(pattern))
 }
 
 // refusalTimeout limits the wait for the server's remaining errors, after it has refused the inbox subscription.
