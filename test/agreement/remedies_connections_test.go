@@ -15,7 +15,6 @@ import (
 	"github.com/midge-nats/midge/internal/dev/rawclient"
 	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/monitor"
-	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/server"
 )
 
@@ -115,8 +114,9 @@ func TestRemediesForOutagesWork(t *testing.T) {
 	}{
 		"address":       {remedy: "correct its address", link: asLeafnode, right: "@10.0.0.1:7422", wrong: "@10.0.0.1:7423"},
 		"port":          {remedy: "dial the port of the other server's", link: asLeafnodeOfCluster, right: "@10.0.0.1:7422", wrong: "@10.0.0.1:6222"},
-		"TLS":           {remedy: "use TLS", link: asLeafnode, right: "account: A,", wrong: "account: A, tls { handshake_first: true },"},
-		"max_leafnodes": {remedy: "raise max_leafnodes", link: asLeafnode, right: "A { users", wrong: "A { limits { max_leafnodes: 0 }, users", isInFirst: true},
+		"TLS":           {remedy: "check that both servers use TLS", link: asLeafnode, right: "account: A,", wrong: "account: A, tls { handshake_first: true },"},
+		"max_leafnodes": {remedy: "raise max_leafnodes of the hub's account", link: asLeafnode, right: "A { users", wrong: "A { limits { max_leafnodes: 0 }, users", isInFirst: true},
+		"min_version":   {remedy: "correct what the error names", link: asLeafnode, right: "leafnodes { ", wrong: `leafnodes { min_version: "99.0.0", `, isInFirst: true},
 		"cluster name":  {remedy: "the same cluster name, and restart", link: asCluster, right: "name: C,", wrong: "name: D,"},
 		"hub's cluster": {remedy: "another cluster name, and restart", link: asLeafnodeOfCluster, right: "name: D,", wrong: "name: C,"},
 		"server name":   {remedy: "its own server_name, and restart", link: asCluster, right: "server_name: second", wrong: "server_name: first"},
@@ -195,6 +195,59 @@ func TestRemedyForStalledHubWorks(t *testing.T) {
 	})
 }
 
+// Something that is no server has the address of a route for a while.
+func TestRemedyForFailedHandshakeWorks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystem(t)
+		near, far := s.addServer("near", "", ""), s.addServer("far", "", "")
+		joinCluster("C", near, far)
+		l, err := s.net.Host(far.ip).Listen(far.ip + ":6222")
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() {
+			for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+				fmt.Fprint(c, `INFO {"server_id":"X","server_name":"x","cluster":"C","auth_required":true}`+"\r\n")
+				for lines := bufio.NewScanner(c); lines.Scan() && !strings.HasPrefix(lines.Text(), "INFO"); {
+				}
+				c.Close()
+			}
+		}()
+		s.startHost(near)
+		s.subscribe(near, "other")
+		s.checkRemedy(near, "check the port, that both servers or neither use TLS", func() {
+			l.Close()
+			s.startHost(far)
+			s.subscribers = nil
+			s.subscribe(far, "news")
+		})
+	})
+}
+
+// The explanation comes before the leafnode's next attempt to connect has ended.
+func TestRemediesForBrokenNetworkWork(t *testing.T) {
+	for remedy, wasUp := range map[string]bool{"check the address, and the network to it": false, "look for the reason in the log of the other server": true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSystem(t)
+			hub, leaf := s.addServer("hub", "", ""), s.addServer("leaf", "", "")
+			leaf.dial(hub, "")
+			s.startHost(hub)
+			s.subscribe(hub, "news")
+			link := simnet.PairOf(hub.ip, leaf.ip)
+			if wasUp {
+				s.startHost(leaf)
+				settle()
+				s.net.Cut(link, simnet.Reset)
+			} else {
+				s.net.Cut(link, simnet.Silent)
+				s.startHost(leaf)
+			}
+			synctest.Wait()
+			s.checkRemedy(leaf, remedy, func() { s.net.Heal(link) })
+		})
+	}
+}
+
 // A hub remembers only the last subscriptions that it has refused a leafnode. The audit finds the earlier ones.
 func TestRemediesForUntoldSubscriptionsWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -223,7 +276,7 @@ func TestRemediesForUntoldSubscriptionsWork(t *testing.T) {
 		s.subscribe(leaf, "news")
 		s.checkRemedy(hub, "account's limits, or subs in its JWT, and make the leafnode reconnect", func() {
 			subscribeToMany("after")
-			if a := s.explain(s.hostOf(hub), "news"); a.Remedy != explain.UntoldRemedy || !isInAudit() {
+			if a := s.explain(s.hostOf(hub), "news"); a.Remedy != "If that lasts, run midge interest-audit." || !isInAudit() {
 				t.Errorf("want the audit, and the subject in it, got %+v", a)
 			}
 			hub.edit = strings.NewReplacer(fmt.Sprint("max_subscriptions: ", limit), "max_subscriptions: 100")

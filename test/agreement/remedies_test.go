@@ -240,10 +240,14 @@ func TestRemediesWork(t *testing.T) {
 		"two max_payloads": {
 			remedy: "of the account and of the server to at least 9000.", size: 9000, account: `limits: { max_payload: «100→9000» }`, server: "max_payload: «8000→9000»",
 		},
-		"mapping": {remedy: "add up to 100 %", account: `mappings: { news: [ { destination: news, weight: «0→100»% } ] }`},
+		"mapping": {remedy: "make the weights of the mapping add up to 100 %", account: `mappings: { news: [ { destination: news, weight: «0→100»% } ] }`},
 		"import": {
 			remedy: "Import the service", subscriberUser: "B", other: `exports: [ { service: news } ]`,
 			account: `«→imports: [ { service: { account: B, subject: news } } ]»`,
+		},
+		"forgotten stream import": {
+			remedy: `If that subscriber is meant to get it, give account B a stream import of "news" from account A.`, subscriberUser: "B",
+			account: `exports: [ { stream: "*" } ]`, other: `«→imports: [ { stream: { account: A, subject: news } } ]»`,
 		},
 		"private export": {
 			remedy: "If the export lists accounts, add that one", subscriberUser: "B", other: `exports: [ { service: news, accounts: [SYS«→, A»] } ]`,
@@ -254,12 +258,12 @@ func TestRemediesWork(t *testing.T) {
 		"leafnode may not get":  {remedy: crossLink, remote: plain, leafUser: `permissions: { subscribe: [other«→, news»] }`},
 		"leafnode may not send": {remedy: crossLink, remote: plain, leafUser: `permissions: { publish: { deny: «news→other» } }`, goesUp: true},
 		"too large for a leafnode": {
-			remedy: "restart those that change", remote: plain, size: 9000, server: "max_payload: 10000", leaf: "max_payload: «8000→10000»",
+			remedy: "restart those that change: a link keeps the limits", remote: plain, size: 9000, server: "max_payload: 10000", leaf: "max_payload: «8000→10000»",
 			restarts: true, apply: (*remedyRun).subscribeAgain,
 		},
 		"full stream":            {remedy: "Raise the limit of the stream", stream: `"discard":"new","max_msgs":«1→2»`, spoil: fill},
 		"full stream makes room": {remedy: "With discard: old", stream: `"discard":"«new→old»","max_msgs":1`, spoil: fill},
-		"too large for a stream": {remedy: "Raise the stream's max_msg_size", stream: `"max_msg_size":«4→8»`},
+		"too large for a stream": {remedy: "Raise the stream's max_msg_size or make the message smaller", stream: `"max_msg_size":«4→8»`},
 		"stream without consumer": {
 			remedy: "create the consumer before publishing", stream: `"retention":"interest"`,
 			apply: func(r *remedyRun) {
@@ -324,7 +328,57 @@ func TestRemediesForTopologyWork(t *testing.T) {
 		leaf.remotes = strings.Replace(leaf.remotes, "Aleaf:x", "Aleaf:wrong", 1)
 		s.startAll()
 		s.subscribe(hub, "news")
-		s.checkRemedy(leaf, "credentials", func() { leaf.dial(hub, "") })
+		s.checkRemedy(leaf, "If the subscriber is behind that link, give the dialing server credentials", func() { leaf.dial(hub, "") })
+	})
+}
+
+// A forgotten stream import is noted beside a delivery. It is not the likely cause if a better one is known, or if the export
+// leaves the account out. [I-1]
+func TestForgottenStreamImportIsNamedOnlyIfItFits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystem(t)
+		s.add("hub", `accounts { SYS { users: [ { user: SYS, password: x } ] }
+			A { users: [ { user: A, password: x } ], exports: [ { stream: "public.*" }, { stream: "private.*", accounts: [SYS] } ] }
+			B { users: [ { user: B, password: x } ], imports: [ { stream: { account: A, subject: public.imported } } ] } }`+"\n")
+		s.startAll()
+		h := s.hosts[0]
+		h.clients["B"].Send("SUB public.* 2\r\nSUB private.* 3\r\nSUB unexported 4")
+		s.subscribe(h.node, "public.delivered")
+		for subject, want := range map[string]struct {
+			isNoted bool
+			remedy  string
+		}{
+			"public.x":         {true, "a stream import of"},
+			"public.delivered": {true, ""},
+			"public.delivreed": {true, "Check the spelling"},
+			"public.imported":  {false, ""},
+			"private.x":        {false, "Check the spelling"},
+			"unexported":       {false, "Check the spelling"},
+		} {
+			a := s.explain(h, subject)
+			isNoted := strings.Contains(fmt.Sprint(a.Notes), `in account B, which does not import it from the stream export "public.*"`)
+			if isNoted != want.isNoted || !strings.Contains(a.Remedy, want.remedy) || (a.Remedy == "") != (want.remedy == "") {
+				t.Errorf("%s: want %+v, got %+v", subject, want, a)
+			}
+		}
+	})
+}
+
+func TestRemedyForWrongBindingWorks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSystem(t)
+		hub, leaf := s.addServer("hub", "", ""), s.addServer("leaf", "", "")
+		leaf.dial(hub, "")
+		hub.edit, leaf.edit = strings.NewReplacer("B { ", "B { users: [ { user: Bleaf, password: x } ], "), strings.NewReplacer("Aleaf:x", "Bleaf:x")
+		s.startAll()
+		s.subscribe(hub, "news")
+		s.checkRemedy(leaf, "Check the spelling", func() {
+			const advice = `give the remote a user of that account. To look for the subscriber, run midge explain for "news" with --account B`
+			if a := s.explain(s.hostOf(leaf), "news"); !strings.Contains(fmt.Sprint(a.Notes), advice) {
+				t.Errorf("got %+v", a)
+			}
+			leaf.edit = nil
+		})
 	})
 }
 

@@ -1,7 +1,11 @@
 package find_test
 
 import (
+	"bytes"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -64,14 +68,14 @@ func TestRemediesWork(t *testing.T) {
 	}{
 		"nak": {
 			consumer: jetstream.ConsumerConfig{MaxDeliver: 1}, lose: func(x *incident) { x.end(jetstream.Msg.Nak) },
-			remedy: []string{"why the client refuses", newID}, apply: (*incident).sendAgain,
+			remedy: []string{"why the client refuses it, and then", newID}, apply: (*incident).sendAgain,
 		},
 		"timeout": {
 			consumer: jetstream.ConsumerConfig{MaxDeliver: 1, AckWait: 20 * time.Millisecond},
 			lose:     func(x *incident) { x.end(func(jetstream.Msg) error { return nil }) },
-			remedy:   []string{"does not acknowledge", newID}, apply: (*incident).sendAgain,
+			remedy:   []string{"does not acknowledge it. Unless the work was done", newID}, apply: (*incident).sendAgain,
 		},
-		"term": {lose: func(x *incident) { x.end(jetstream.Msg.Term) }, remedy: []string{"has terminated", newID}, apply: (*incident).sendAgain},
+		"term": {lose: func(x *incident) { x.end(jetstream.Msg.Term) }, remedy: []string{"why the client has terminated it", "If the consumer needs it", newID}, apply: (*incident).sendAgain},
 		"purge": {
 			lose:   func(x *incident) { x.send(x.name); check(x.t, x.stream.Purge(x.t.Context())) },
 			remedy: []string{newID, "deny_purge and deny_delete"},
@@ -82,6 +86,14 @@ func TestRemediesWork(t *testing.T) {
 					x.t.Error("the message can still be removed")
 				}
 			},
+		},
+		"unacknowledged": {
+			lose: func(x *incident) {
+				x.send(x.name)
+				next(x.t, x.consumer)
+				check(x.t, x.stream.DeleteMsg(x.t.Context(), 1))
+			},
+			remedy: []string{"Check whether the client has handled it", newID}, apply: (*incident).sendAgain,
 		},
 		"max_msgs": {stream: config{MaxMsgs: 1}, lose: displace, remedy: []string{"limit", newID}, apply: raise(func(c *config) { c.MaxMsgs = 10 })},
 		"per_subject": {
@@ -95,7 +107,7 @@ func TestRemediesWork(t *testing.T) {
 		"rollup": {
 			stream: config{AllowRollup: true},
 			lose:   func(x *incident) { x.send(x.name); x.publish(x.t, x.name+".b", "", "Nats-Rollup", "all") },
-			remedy: []string{"Nats-Rollup: sub", "turn off the stream's allow_rollup_hdrs"},
+			remedy: []string{"publish with Nats-Rollup: sub", "turn off the stream's allow_rollup_hdrs"},
 			apply: func(x *incident) {
 				x.sendAgain()
 				x.publish(x.t, x.name+".b", "", "Nats-Rollup", "sub")
@@ -187,6 +199,34 @@ func TestRemediesInConfigurationWork(t *testing.T) {
 	publish()
 	must[*jetstream.PubAck](t)(s.js.Publish(t.Context(), "S.large", make([]byte, 6000), jetstream.WithMsgID("quota")))
 	awaitMessages(t, stream, 3)
+}
+
+// A search goes on past a damaged message, and says so. Its remedy works. [I-1]
+func TestDamagedMessage(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s := &system{configs: []string{fmt.Sprintf("jetstream { store_dir: %q }\n%s", dir, accounts)}}
+	s.servers = []harness.Server{harness.StartEmbedded(t, s.configs[0])}
+	s.js = s.connect(t, "app")
+	s.createStream(t, jetstream.StreamConfig{Name: "S"})
+	for _, id := range []string{"first", "second", "third"} {
+		s.publish(t, "S.a", id)
+	}
+	s.servers[0].Stop(t)
+	check(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".seg" {
+			return err
+		}
+		return os.WriteFile(path, bytes.Replace(must[[]byte](t)(os.ReadFile(path)), []byte("second"), []byte("SECOND"), 1), 0o600)
+	}))
+	s.servers[0] = harness.StartEmbedded(t, s.configs[0])
+	for range 2 { // the first search discovers the damage
+		expectText(t, s.run(t, 0, "--id", "first").Stdout(), "S 1  S.a", "damage on disk: 1 message")
+	}
+	expectText(t, s.run(t, 1, "--stream", "S", "--seq", "2").Stdout(), "S 2  damaged on disk", "Remedy: Check the disk of the stream's server, and publish the message again")
+	s.js = s.connect(t, "app")
+	s.publish(t, "S.a", "second-again")
+	expectText(t, s.run(t, 0, "--id", "second-again").Stdout(), "S 4  S.a")
 }
 
 // expectRemedy checks that the output has one remedy, which stands beside the answer and has the given parts.

@@ -1,11 +1,7 @@
 package find_test
 
 import (
-	"bytes"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -183,31 +179,6 @@ func TestSearchesStallNobody(t *testing.T) {
 			t.Errorf("exit status %d", status)
 		}
 	}
-}
-
-// A search goes on past a damaged message, and says so. [I-1]
-func TestDamagedMessage(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	s := &system{configs: []string{fmt.Sprintf("jetstream { store_dir: %q }\n%s", dir, accounts)}}
-	s.servers = []harness.Server{harness.StartEmbedded(t, s.configs[0])}
-	s.js = s.connect(t, "app")
-	s.createStream(t, jetstream.StreamConfig{Name: "S"})
-	for _, id := range []string{"first", "second", "third"} {
-		s.publish(t, "S.a", id)
-	}
-	s.servers[0].Stop(t)
-	check(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || filepath.Ext(path) != ".seg" {
-			return err
-		}
-		return os.WriteFile(path, bytes.Replace(must[[]byte](t)(os.ReadFile(path)), []byte("second"), []byte("SECOND"), 1), 0o600)
-	}))
-	s.servers[0] = harness.StartEmbedded(t, s.configs[0])
-	for range 2 { // the first search discovers the damage
-		expectText(t, s.run(t, 0, "--id", "first").Stdout(), "S 1  S.a", "damage on disk: 1 message")
-	}
-	expectText(t, s.run(t, 1, "--stream", "S", "--seq", "2").Stdout(), "S 2  damaged on disk")
 }
 
 // A stream whose server is away is named, and the others are searched. [I-1]

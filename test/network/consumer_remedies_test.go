@@ -91,6 +91,14 @@ func (s *scene) ack(m *nats.Msg) {
 
 func (s *scene) alwaysReply(body string) { s.answer = func(m *nats.Msg) { s.reply(m, body) } }
 
+// hold lets the worker take jobs for a second without answering, and returns them.
+func (s *scene) hold() (jobs []*nats.Msg) {
+	s.answer = func(m *nats.Msg) { jobs = append(jobs, m) }
+	s.run(time.Second)
+	s.answer = s.ack
+	return jobs
+}
+
 // run lets the publisher and the worker act for a while.
 func (s *scene) run(d time.Duration) {
 	for range d / time.Second {
@@ -216,7 +224,7 @@ func ackingLateInTurn(s *scene) {
 	s.ack(jobs[0])
 	s.ack(jobs[later])
 	time.Sleep(time.Second)
-	s.expect(api.CauseAckLate, "Raise ack_wait above 30s")
+	s.expect(api.CauseAckLate, "Raise ack_wait above 30s, fetch fewer messages at a time, or report progress")
 	s.update(object{"ack_wait": 35 * time.Second})
 	s.answer = s.ack
 	for _, m := range jobs {
@@ -229,7 +237,7 @@ func hanging(remedy string, change object) func(*scene) {
 	return func(s *scene) {
 		s.answer = func(*nats.Msg) {}
 		s.expectAfter(api.CauseHealthy)
-		s.expectNote(api.NoteHeld, remedy)
+		s.expectNote(api.NoteHeld, "Check whether that client hangs", remedy)
 		s.answer = s.ack
 		s.update(change)
 	}
@@ -247,8 +255,8 @@ var remedyCases = map[string]struct {
 		s.callAPI("CONSUMER.PAUSE.S.c", nil)
 	}},
 	"max_batch":   {nil, object{"max_batch": 2}, refusing(`{"batch":5,"no_wait":true}`, "raise the consumer's max_batch", object{"max_batch": 5})},
-	"max_expires": {nil, object{"max_expires": time.Second}, refusing(`{"expires":2000000000}`, "max_expires", object{"max_expires": time.Minute})},
-	"max_bytes":   {nil, object{"max_bytes": 10}, refusing(`{"max_bytes":999,"no_wait":true}`, "max_bytes", object{"max_bytes": 999})},
+	"max_expires": {nil, object{"max_expires": time.Second}, refusing(`{"expires":2000000000}`, "raise the consumer's max_expires", object{"max_expires": time.Minute})},
+	"max_bytes":   {nil, object{"max_bytes": 10}, refusing(`{"max_bytes":999,"no_wait":true}`, "raise the consumer's max_bytes", object{"max_bytes": 999})},
 	"max_waiting": {nil, object{"max_waiting": 1}, func(s *scene) {
 		s.request = "1"
 		s.run(6 * time.Second)
@@ -265,14 +273,14 @@ var remedyCases = map[string]struct {
 		s.run(time.Second)
 		s.expect(api.CausePullRefused, "one of the consumer's priority_groups")
 		s.request = `{"group":"a","min_pending":9,"expires":5000000000}`
-		s.expectAfter(api.CausePullRefused, "lower min_pending")
+		s.expectAfter(api.CausePullRefused, "or lower min_pending")
 		s.request = `{"group":"a","min_pending":1,"expires":5000000000}`
 	}},
 	"no worker": {nil, nil, func(s *scene) {
 		time.Sleep(time.Minute - time.Second)
 		s.expect(api.CauseHealthy, "up to 1m0s is normal")
 		time.Sleep(2 * time.Second)
-		s.expect(api.CauseNoClient, "Start the client")
+		s.expect(api.CauseNoClient, "Start the client. If it runs, check that it pulls")
 	}},
 	"handler hangs": {nil, nil, func(s *scene) {
 		s.answer = func(*nats.Msg) {}
@@ -282,6 +290,11 @@ var remedyCases = map[string]struct {
 		s.startWorker(s.node, "app", nil)
 		s.expect(api.CauseNoClient, "closed its connection", "Start the client")
 		s.answer = s.ack
+	}},
+	"client closed before its first job": {nil, nil, func(s *scene) {
+		s.openWire("SUB in 1\r\nNONSENSE")
+		time.Sleep(2 * time.Minute)
+		s.expect(api.CauseNoClient, "If that is its client: ", "Correct the client, and restart it")
 	}},
 	"queue group": {nil, object{"deliver_subject": "to", "deliver_group": "a"}, func(s *scene) {
 		s.subscribe("to", "b")
@@ -294,6 +307,45 @@ var remedyCases = map[string]struct {
 	"late with backoff": {nil, object{"ack_wait": time.Hour, "backoff": steps(15 * time.Second)}, ackingLate("Raise the times in backoff", object{"backoff": steps(25 * time.Second)})},
 	"held":              {nil, object{"ack_wait": time.Hour}, hanging("Lower ack_wait", object{"ack_wait": time.Second})},
 	"held with backoff": {nil, object{"backoff": steps(time.Hour)}, hanging("Lower the times in backoff", object{"backoff": steps(time.Second)})},
+	"held by an unknown client": {nil, object{"ack_wait": time.Hour}, func(s *scene) {
+		s.hold()
+		s.restart()
+		s.run(90 * time.Second)
+		s.expectNote(api.NoteHeld, "Check whether a client hangs. Lower ack_wait")
+		s.update(object{"ack_wait": time.Second})
+	}},
+	"held by a client that has left": {nil, object{"ack_wait": time.Hour}, func(s *scene) {
+		for _, m := range s.hold() {
+			s.reply(m, "-NAK")
+		}
+		synctest.Wait()
+		s.startWorker(s.node, "app", nil)
+		s.expectFlow()
+		s.publish(1)
+		s.hold()
+		s.startWorker(s.node, "app", nil)
+		s.expectNote(api.NoteHeld, "Let clients NAK what they hold before they stop", "Lower ack_wait")
+		s.update(object{"ack_wait": time.Second})
+	}},
+	"hoarded": {nil, nil, func(s *scene) {
+		jobs, idle := s.hold(), s.connectAs("idle")
+		got := testutil.Must(idle.SubscribeSync("idle"))
+		askIdly := func() {
+			testutil.Check(s.t, idle.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.c", "idle", []byte(`{"expires":2000000000}`)))
+			time.Sleep(time.Second)
+		}
+		askIdly()
+		s.expectNote(api.NoteHeld, "To share the work, let each client fetch fewer")
+		for _, m := range jobs {
+			s.ack(m)
+		}
+		testutil.Must(got.NextMsg(time.Minute)) // the request expires
+		s.request = "1"
+		s.publish(3)
+		s.hold()
+		askIdly()
+		testutil.Check(s.t, testutil.Must(got.NextMsg(time.Minute)).Ack())
+	}},
 	"only in progress": {nil, nil, func(s *scene) {
 		var jobs []*nats.Msg
 		s.answer = func(m *nats.Msg) { jobs = append(jobs, m) }
@@ -315,7 +367,7 @@ var remedyCases = map[string]struct {
 				s.ack(m)
 			}
 		}
-		s.expectAfter(api.CauseMaxAckPending, "2 of 2", "raise max_ack_pending", "in the stream's consumer_limits")
+		s.expectAfter(api.CauseMaxAckPending, "2 of 2", "raise max_ack_pending if it needs to hold more", "Before that, raise max_ack_pending in the stream's consumer_limits")
 		s.stream["consumer_limits"] = object{"max_ack_pending": 9}
 		s.callAPI("STREAM.UPDATE.S", s.stream)
 		s.update(object{"max_ack_pending": 9})
@@ -329,7 +381,7 @@ var remedyCases = map[string]struct {
 	"terminate": {nil, nil, func(s *scene) {
 		s.alwaysReply("-NAK")
 		s.run(3 * time.Second)
-		s.expect(api.CauseRedelivering, "(+TERM)")
+		s.expect(api.CauseRedelivering, "Let it terminate what it cannot handle (+TERM)")
 		s.alwaysReply("+TERM")
 		s.run(time.Second)
 		s.answer = s.ack
@@ -349,7 +401,7 @@ var remedyCases = map[string]struct {
 	"plain NAK": {nil, object{"max_deliver": 3, "backoff": steps(20*time.Second, 20*time.Second)}, func(s *scene) {
 		s.alwaysReply("-NAK")
 		s.run(4 * time.Second)
-		s.expect(api.CauseRedelivering, "NAK with a delay")
+		s.expect(api.CauseRedelivering, "NAK with a delay", "Find out why it fails on")
 		s.expectNote(api.NoteGivenUp, "3 messages", "backoff applies only to timeouts")
 		s.alwaysReply("-NAK 20s")
 		s.publish(1)
@@ -359,11 +411,21 @@ var remedyCases = map[string]struct {
 		}
 	}},
 	"misspelled filter": {nil, object{"filter_subject": "s.nwe"}, func(s *scene) {
-		s.expect(api.CauseFilterMatchesNothing, "Correct the consumer's filter")
+		s.expect(api.CauseFilterMatchesNothing, "Correct the consumer's filter, or the subject that the publishers use")
 		s.update(object{"filter_subject": "s.new"})
+	}},
+	"changed subject": {nil, object{"filter_subject": "s.new"}, func(s *scene) {
+		s.run(time.Second)
+		s.callAPI("STREAM.PURGE.S", nil)
+		s.node.publish("s.NEW", 1, 1)
+		s.expect(api.CauseFilterMatchesNothing, "Check whether its filter or the publishers' subject has changed")
 	}},
 	"transformed subject": {object{"subject_transform": object{"src": ">", "dest": "eu.>"}}, object{"filter_subject": "s.new"}, func(s *scene) {
 		s.expect(api.CauseFilterMatchesNothing)
+		var page api.StreamExplainResponse
+		if s.explainWithPermit("S", &page); !strings.Contains(fmt.Sprint(page.Consumers[0].Notes), "Filter by the transformed subject") {
+			s.t.Errorf("got %+v", page.Consumers[0])
+		}
 		s.update(object{"filter_subject": "eu.s.later"})
 		s.expect(api.CauseHealthy)
 		s.update(object{"filter_subject": "eu.s.new"})
@@ -389,8 +451,18 @@ var remedyCases = map[string]struct {
 	}},
 	"one at a time": {nil, object{"deliver_subject": "to", "max_ack_pending": 1}, func(s *scene) {
 		s.jobsPerSecond = 2
-		s.expectAfter(api.CauseFallingBehind, "max_ack_pending of 1", "More clients do not help")
+		s.expectAfter(api.CauseFallingBehind, "max_ack_pending of 1", "Raise max_ack_pending, unless the messages", "More clients do not help")
 		s.update(object{"max_ack_pending": 100})
+	}},
+	"two at a time": {nil, object{"deliver_subject": "to", "max_ack_pending": 2}, func(s *scene) {
+		s.jobsPerSecond = 4
+		s.expectAfter(api.CauseFallingBehind, "Raise max_ack_pending if the clients can work on more")
+		s.update(object{"max_ack_pending": 100})
+	}},
+	"slow client": {nil, object{"deliver_subject": "to", "ack_wait": time.Minute}, func(s *scene) {
+		s.jobsPerSecond, s.readsPerSecond = 2, 1
+		s.expectAfter(api.CauseFallingBehind, "Add clients, or make them faster")
+		s.readsPerSecond = 100
 	}},
 	"small batches": {nil, object{"max_batch": 1}, func(s *scene) {
 		s.jobsPerSecond, s.request = 2, "1"
@@ -410,7 +482,7 @@ var remedyCases = map[string]struct {
 				s.ack(m)
 			}
 		}
-		s.expectAfter(api.CauseFallingBehind, "puts off their redelivery by up to 1m0s", "shorten backoff")
+		s.expectAfter(api.CauseFallingBehind, "puts off their redelivery by up to 1m0s", "or shorten backoff")
 		s.update(object{"backoff": steps(time.Second, time.Second)})
 	}},
 	"long NAK delay": {nil, object{"max_ack_pending": 1}, func(s *scene) {
@@ -475,7 +547,7 @@ func TestJobsLeftInAQueueAreNotForgotten(t *testing.T) {
 			s.update(object{"filter_subject": "s.*"})
 			s.expectNote(api.NoteStranded, "7 messages")
 			s.replaceLeader()
-			s.resetAsAdvised(s.expectNote(api.NoteStranded, "7 messages"))
+			s.resetAsAdvised(s.expectNote(api.NoteStranded, "7 messages", "Have it go back"))
 			if s.expectFlow(); s.numAcked != 9 {
 				t.Errorf("%d jobs were handled, want 9", s.numAcked)
 			}
@@ -490,7 +562,7 @@ func TestJobsLeftInAQueueAreNotForgotten(t *testing.T) {
 			s.replaceLeader()
 			s.expect(api.CauseHealthy, "3 messages were given up")
 			s.answer = s.ack
-			s.resetAsAdvised(s.expectNote(api.NoteGivenUp, "The stream is full", "3 of the 3"))
+			s.resetAsAdvised(s.expectNote(api.NoteGivenUp, "The stream is full", "3 of the 3", "To have them delivered again"))
 			if s.expectFlow(); s.numAcked != 4 {
 				t.Errorf("%d jobs were handled, want 4", s.numAcked)
 			}

@@ -58,7 +58,7 @@ func TestRemediesForFaultyClientsWork(t *testing.T) {
 			s.readPage("/connz", &page)
 			testutil.Check(s.t, s.server.DisconnectClientByID(page.Connections[len(page.Connections)-1].CID))
 		}},
-		drops.ClosedMaxSubscriptions: {remedy: "Raise the limit on subscriptions", prepare: useUpSubscriptions, provoke: func(s *scene, worker net.Conn) {
+		drops.ClosedMaxSubscriptions: {remedy: "Raise the limit on subscriptions or use fewer, and restart the client", prepare: useUpSubscriptions, provoke: func(s *scene, worker net.Conn) {
 			for i := range 50 {
 				testutil.Must(fmt.Fprintf(worker, "SUB other x%d\r\n", i))
 			}
@@ -114,6 +114,7 @@ func TestRemedyForShutdownWorks(t *testing.T) {
 type authority struct {
 	operator, account nkeys.KeyPair
 	config            string // that a reload cannot change; it admits clients without a JWT
+	accountExpires    int64  // in Unix seconds; 0 for never
 }
 
 func newAuthority() authority {
@@ -131,7 +132,7 @@ func publicKey(pair nkeys.KeyPair) string { return testutil.Must(pair.PublicKey(
 // configure returns the configuration of a server whose account has revoked the given users.
 func (a authority) configure(revoked ...nkeys.KeyPair) string {
 	account := jwt.NewAccountClaims(publicKey(a.account))
-	account.Limits.DiskStorage = -1
+	account.Limits.DiskStorage, account.Expires = -1, a.accountExpires
 	for _, user := range revoked {
 		account.Revoke(publicKey(user))
 	}
@@ -181,4 +182,44 @@ func TestRemediesForCredentialsWork(t *testing.T) {
 			})
 		})
 	}
+}
+
+// No user of an expired account can ask, but the operator can.
+func TestRemedyForExpiredAccountWorks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newAuthority()
+		a.accountExpires = time.Now().Add(time.Minute).Unix()
+		n := newSystem(t, a.configure()).nodes[0]
+		s := newScene(n, n, nil, nil)
+		for _, nc := range []*nats.Conn{n.client, s.nc} {
+			nc.SetErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}) // both are told of the expiry
+		}
+		s.expectFlow()
+		s.publish(1)
+		time.Sleep(2 * time.Minute)
+		stuck := testutil.Must(n.server.MonitorSnapshot()).Jsz.Causes.Stuck
+		if len(stuck) != 1 || !strings.Contains(fmt.Sprint(stuck), "Renew the account's JWT, and restart the client") {
+			t.Fatalf("got %+v", stuck)
+		}
+		a.accountExpires = 0
+		n.reload(a.configure())
+		n.client = n.connectAs("operator")
+		s.expect(api.CauseNoClient, "Its last client", "the account's JWT has expired")
+		s.startWorker(n, "app", nil)
+		s.expectFlow()
+	})
+}
+
+// The leader cannot see whether a client of another server is still connected.
+func TestRemedyForDistantSilentClientWorks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := newCluster(t).nodes
+		s := newScene(nodes[0], nodes[1], nil, nil)
+		s.publish(3)
+		s.hold()
+		time.Sleep(2 * time.Minute)
+		s.expect(api.CauseNoClient, "and restart it. If it no longer runs, start it")
+		s.startWorker(s.node, "app", nil)
+		s.expectFlow()
+	})
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/test"
 	"github.com/midge-nats/midge/test/harness"
@@ -157,7 +158,7 @@ var dropCases = map[drops.Reason]struct {
 		testutil.Check(b.t, nc.Drain())
 	}},
 	drops.SlowConsumer: {
-		remedy: "raise max_pending and write_deadline", server: `max_payload: 64KB, max_pending: «128KB→4MB», write_deadline: "«1s→1m»"`,
+		remedy: "in a queue group, or raise max_pending and write_deadline", server: `max_payload: 64KB, max_pending: «128KB→4MB», write_deadline: "«1s→1m»"`,
 		run: func(b *burst) {
 			b.message.Data = make([]byte, 32<<10)
 			reader := b.openWire("SUB news 1")
@@ -174,6 +175,28 @@ var dropCases = map[drops.Reason]struct {
 		b.message.Subject, b.message.Data = "news.large", make([]byte, 200)
 		b.sendToDevice(testutil.Must(strconv.Atoi(b.pick("«100→1000»"))))
 	}},
+	drops.StreamLimits: {remedy: "Make the headers smaller", run: func(b *burst) {
+		b.callAPI("STREAM.CREATE.S", object{"name": "S", "subjects": []string{"news"}})
+		b.message.Header = nats.Header{"Note": {b.pick("«" + strings.Repeat("x", 64<<10) + "→x»")}}
+		b.send()
+		for range b.callAPI("STREAM.INFO.S", nil).State.Messages {
+			b.inbox <- nil
+		}
+	}},
+	drops.NoInterest: {remedy: "Raise the requester's timeout", run: func(b *burst) {
+		testutil.Must(b.connectAs("service").Subscribe("news", func(m *nats.Msg) {
+			time.Sleep(2 * time.Second)
+			testutil.Check(b.t, m.Respond(nil))
+		}))
+		synctest.Wait()
+		for range burstSize {
+			inbox := testutil.Must(b.publisher.ChanSubscribe(nats.NewInbox(), b.inbox))
+			testutil.Check(b.t, b.publisher.PublishRequest("news", inbox.Subject, nil))
+			time.Sleep(testutil.Must(time.ParseDuration(b.pick("«1s→3s»"))))
+			testutil.Check(b.t, inbox.Unsubscribe())
+		}
+		time.Sleep(time.Minute)
+	}},
 	drops.TooManyRequests: {remedy: "or wait for acknowledgements", jetStream: "max_buffered_msgs: 5", run: func(b *burst) {
 		b.callAPI("STREAM.CREATE.S", object{"name": "S", "subjects": []string{"news"}})
 		if b.callAPI("STREAM.PURGE.S", nil); b.isCorrected {
@@ -185,7 +208,7 @@ var dropCases = map[drops.Reason]struct {
 			b.inbox <- nil
 		}
 	}},
-	drops.StreamRefused: {remedy: "Correct what the stream's error names", run: func(b *burst) {
+	drops.StreamRefused: {remedy: "Correct what the stream's error names. A publisher", run: func(b *burst) {
 		b.callAPI("STREAM.CREATE.S", object{"name": "S", "subjects": []string{"news"}})
 		b.message.Header = nats.Header{"Nats-Expected-Stream": {b.pick("«T→S»")}}
 		b.send()
@@ -216,7 +239,7 @@ var dropCases = map[drops.Reason]struct {
 			b.openWire("PUB news 200\r\n" + strings.Repeat("m", 200))
 		}
 	}},
-	drops.PublishDenied: {remedy: "in the publish permissions of the sender's user", user: "permissions: {publish: [other«→, news»]}", run: func(b *burst) {
+	drops.PublishDenied: {remedy: "in the publish permissions of the sender's user, or in the rules", user: "permissions: {publish: [other«→, news»]}", run: func(b *burst) {
 		b.publisher = b.asUser("other").client
 		b.subscribeAndSend()
 	}},
@@ -269,6 +292,64 @@ func TestRemediesForDropsWork(t *testing.T) {
 					t.Errorf("after the remedy, %d of %d messages arrive", got, burstSize)
 				}
 			})
+		})
+	}
+}
+
+// The service listens on another subject than the one that is imported.
+func TestRemediesForImportedServiceWork(t *testing.T) {
+	test.Synctest(t, func(t *testing.T) {
+		n := newSystem(t, `accounts {
+			APP {users: [{user: app, password: x}], imports: [{service: {account: HQ, subject: prices}, to: news}]}
+			HQ {users: [{user: hq, password: x}], exports: [{service: prices}]}
+		}`).nodes[0]
+		isAnswered := func(subscription string) bool {
+			testutil.Must(n.asUser("hq").client.Subscribe(subscription, func(m *nats.Msg) { testutil.Check(t, m.Respond(nil)) }))
+			synctest.Wait()
+			_, err := n.request("news", nil, time.Second)
+			return err == nil
+		}
+		if isAnswered("pirces") {
+			t.Fatal("no request is lost")
+		}
+		n.expectDrop(drops.NoInterest, "that the other account's import leads to the subject on which it listens")
+		if a := testutil.Must(n.server.Explain(explain.Question{Subject: "news", User: "app"})); !strings.Contains(a.Remedy, "let it subscribe to the imported subject") {
+			t.Errorf("got %+v", a)
+		}
+		if !isAnswered("prices") {
+			t.Error("the remedy has not helped")
+		}
+	})
+}
+
+// [Q-63]
+func TestRemediesForDevicesWork(t *testing.T) {
+	for _, c := range []struct{ remedy, types, user, topic string }{
+		{"Let that user connect by MQTT", "STANDARD«→, MQTT»", "device", "news"},
+		{"or give the device another one", "STANDARD", "«device→app»", "news"},
+		{"Publish to another topic", "MQTT", "device", "«$MQTT/→»news"},
+	} {
+		test.Synctest(t, func(t *testing.T) {
+			config := fmt.Sprintf("%s\naccounts {APP {users: [{user: app, password: x}, {user: device, password: x, allowed_connection_types: [%s]}]}}", mqttListener, c.types)
+			n := newSystem(t, beforeRemedy(config)).nodes[0]
+			inbox := make(chan *nats.Msg, 1)
+			testutil.Must(n.client.ChanSubscribe(">", inbox))
+			publish := func(user, topic string) *explain.Answer {
+				conn := testutil.Must(n.net.Host("10.0.0.9").Dial(n.ip+":1883", time.Second))
+				defer conn.Close()
+				if device, err := harness.HandshakeMQTT(conn, harness.MQTTOptions{ID: "device", User: user, Password: "x"}); err == nil {
+					_, _ = device.Write(append([]byte{0x30, byte(2 + len(topic)), 0, byte(len(topic))}, topic...)) // the server may have refused the device
+				}
+				time.Sleep(time.Second)
+				return testutil.Must(n.server.Explain(explain.Question{Topic: topic, User: user}))
+			}
+			if a := publish(beforeRemedy(c.user), beforeRemedy(c.topic)); !strings.Contains(a.Remedy, c.remedy) || len(inbox) > 0 {
+				t.Fatalf("want a lost message and the remedy %q, got %+v", c.remedy, a)
+			}
+			n.reload(afterRemedy(config))
+			if a := publish(afterRemedy(c.user), afterRemedy(c.topic)); a.Verdict != explain.Delivered || len(inbox) != 1 {
+				t.Errorf("after %q, %d messages arrive: %+v", c.remedy, len(inbox), a)
+			}
 		})
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -49,9 +50,29 @@ var settingCases = map[string]struct {
 	cause                    api.Cause
 	remedy                   string
 	silence                  time.Duration // before the cause holds
+	drop                     drops.Reason  // that the hub records, if dropRemedy is set
+	dropRemedy               string
 }{
+	"ack, user": {
+		place: "@WORKER", faulty: denying("publish", "$JS.ACK.>"), corrected: denying("publish", "other"), user: "worker",
+		cause: api.CauseAckDenied, remedy: "Allow $JS.ACK.S.c.> in the publish permissions of the client's user",
+		drop: drops.PublishDenied, dropRemedy: "to publish to the $JS.ACK subjects of the consumer",
+	},
+	"pull, user": {
+		place: "@WORKER", faulty: denying("publish", "$JS.API.CONSUMER.MSG.>"), corrected: denying("publish", "other"), user: "worker",
+		cause: api.CausePullRefused, remedy: "Allow $JS.API.CONSUMER.MSG.NEXT.S.c in the publish permissions of the client's user",
+	},
+	"inbox, user": {
+		place: "@WORKER", faulty: denying("subscribe", "inbox.>"), corrected: denying("subscribe", "other"), user: "worker",
+		cause: api.CauseDeliveryLost, remedy: "Allow the client to subscribe to its inbox",
+	},
+	"deliver subject, user": {
+		place: "@WORKER", faulty: denying("subscribe", "to"), corrected: denying("subscribe", "other"), user: "worker", consumer: pushing,
+		cause: api.CauseNoClient, remedy: "Allow the deliver subject in the subscribe permissions",
+	},
 	"ack, deny_exports": {
-		place: "@REMOTE", faulty: `deny_exports: "$JS.ACK.>"`, corrected: `deny_exports: "other"`, cause: api.CauseAckDenied, remedy: "deny_exports",
+		place: "@REMOTE", faulty: `deny_exports: "$JS.ACK.>"`, corrected: `deny_exports: "other"`, cause: api.CauseAckDenied,
+		remedy: "cross the link: see deny_exports and deny_imports of the leafnode remote",
 	},
 	"ack, user of the link": {
 		place: "@LINK", faulty: denying("publish", "$JS.ACK.>"), corrected: denying("publish", "other"), cause: api.CauseAckDenied, remedy: "permissions of its user",
@@ -59,6 +80,7 @@ var settingCases = map[string]struct {
 	"ack, import": {
 		place: "@IMPORT", faulty: `{service: {account: APP, subject: "$JS.ACK.OTHER.>"}}`, corrected: `{service: {account: APP, subject: "$JS.ACK.S.c.>"}}`,
 		user: "guest", cause: api.CauseAckDenied, remedy: "Export $JS.ACK.S.c.> as a service and import it",
+		drop: drops.NoInterest, dropRemedy: "that imports and links carry the subject to its stream",
 	},
 	"pull, user of the link": {
 		place: "@LINK", faulty: denying("publish", "$JS.API.CONSUMER.MSG.>"), corrected: denying("publish", "other"),
@@ -72,7 +94,8 @@ var settingCases = map[string]struct {
 		place: "@REMOTE", faulty: `deny_imports: "inbox.>"`, corrected: `deny_imports: "other"`, cause: api.CauseDeliveryLost, remedy: "let the inbox cross",
 	},
 	"deliver subject, deny_imports": {
-		place: "@REMOTE", faulty: `deny_imports: "to"`, corrected: `deny_imports: "other"`, consumer: pushing, cause: api.CauseNoClient, remedy: "links allow that",
+		place: "@REMOTE", faulty: `deny_imports: "to"`, corrected: `deny_imports: "other"`, consumer: pushing, cause: api.CauseNoClient,
+		remedy: "that permissions, imports and links allow that",
 	},
 	"denied delivery": {
 		place: "@WORKER", faulty: denying("subscribe", "s.>"), corrected: denying("subscribe", "other"), user: "worker", consumer: pushing,
@@ -86,7 +109,7 @@ var settingCases = map[string]struct {
 	"subscriptions, push": {
 		place: "@ACCOUNT", faulty: "limits: {max_subscriptions: 50}", corrected: "limits: {max_subscriptions: 99}",
 		user: "worker", consumer: pushing, prepare: useUpSubscriptions,
-		cause: api.CauseNoClient, remedy: "Raise the limit on subscriptions",
+		cause: api.CauseNoClient, remedy: "Raise the limit on subscriptions or use fewer, and let the client subscribe again",
 	},
 	"subscriptions, pull": {
 		place: "@ACCOUNT", faulty: "limits: {max_subscriptions: 50}", corrected: "limits: {max_subscriptions: 99}",
@@ -144,6 +167,9 @@ func TestRemediesForSettingsWork(t *testing.T) {
 				s.publish(3)
 				s.run(3*time.Second + c.silence)
 				s.expect(c.cause, c.remedy)
+				if c.dropRemedy != "" {
+					hub.expectDrop(c.drop, c.dropRemedy)
+				}
 				for i, n := range sys.nodes {
 					if !strings.Contains(templates[i], c.place) {
 						continue
@@ -221,4 +247,40 @@ func TestRemediesForSlowConsumersWork(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A delivery is on its way to a leafnode when the worker there ends. [I-17]
+func TestRemedyForDeliveryToNobodyWorks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := newSystem(t, fillTemplate(hubTemplate, "@HUB", ""), fillTemplate(leafTemplate, "@LEAF", "")).nodes
+		hub, leaf := nodes[0], nodes[1]
+		time.Sleep(5 * time.Second)
+		s := newScene(hub, hub, nil, pushing)
+		s.startWorker(leaf, "app", nil)
+		leaf.limitLinks(1<<20, 200*time.Millisecond)
+		s.publish(1)
+		s.nc.Close()
+		time.Sleep(time.Second)
+		leaf.expectDrop(drops.NoInterest, "Check that the consumer's client runs")
+		s.startWorker(leaf, "app", nil)
+		s.expectFlow()
+	})
+}
+
+// The stream is on a leafnode, which does not tell its hub that it wants acknowledgements. [I-17]
+func TestRemedyForAckWithoutWayBackWorks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const config = `jetstream {domain: edge}, accounts {APP {jetstream: enabled, users: [{user: app, password: x}]}}
+			leafnodes {remotes: [{account: APP, url: "nats://link:x@10.0.0.1:7422", deny_imports: "«$JS.ACK.>→other»"}]}`
+		nodes := newSystem(t, fillTemplate(hubTemplate, "@HUB", ""), beforeRemedy(config)).nodes
+		hub, leaf := nodes[0], nodes[1]
+		time.Sleep(5 * time.Second)
+		s := newScene(leaf, leaf, nil, pushing)
+		s.startWorker(hub, "app", nil)
+		s.publish(3)
+		s.run(3 * time.Second)
+		s.expect(api.CauseAckDenied, "cross the links to the stream: see deny_imports")
+		leaf.reload(afterRemedy(config))
+		s.expectFlow()
+	})
 }

@@ -28,10 +28,10 @@ var noteCases = map[string]struct {
 	apply            func(*scene)
 }{
 	"max_msgs": {
-		stream: object{"max_msgs": 1}, kind: api.NoteRemoved, remedy: "or raise the limit", apply: func(s *scene) { s.updateStream("max_msgs", 9) },
+		stream: object{"max_msgs": 1}, kind: api.NoteRemoved, remedy: "Let the consumer catch up sooner, or raise the limit. With discard: new", apply: func(s *scene) { s.updateStream("max_msgs", 9) },
 	},
 	"max_msgs_per_subject": {
-		stream: object{"max_msgs_per_subject": 1}, kind: api.NoteRemoved, remedy: "Raise max_msgs_per_subject",
+		stream: object{"max_msgs_per_subject": 1}, kind: api.NoteRemoved, remedy: "have replaced it. Raise max_msgs_per_subject",
 		apply: func(s *scene) { s.updateStream("max_msgs_per_subject", 9) },
 	},
 	"max_age": {
@@ -42,7 +42,7 @@ var noteCases = map[string]struct {
 		apply: func(s *scene) { s.update(object{"filter_subject": "s.new"}) },
 	},
 	"filter outside the stream": {
-		stream: object{"retention": "interest"}, consumer: object{"filter_subject": "t.new"}, kind: api.NoteFilter, remedy: "Correct the consumer's filter",
+		stream: object{"retention": "interest"}, consumer: object{"filter_subject": "t.new"}, kind: api.NoteFilter, remedy: "Correct the consumer's filter, or add the subject",
 		apply: func(s *scene) { s.update(object{"filter_subject": "s.new"}) },
 	},
 	"reused id": {
@@ -56,6 +56,18 @@ var noteCases = map[string]struct {
 				testutil.Must(s.nc.RequestMsg(m, requestTimeout))
 			}
 		},
+	},
+	"full for a while": {
+		stream: object{"retention": "workqueue", "max_msgs": 1, "discard": "new"}, kind: api.NoteRefused, remedy: "If it happens again: Raise the limit",
+		act: func(s *scene, isCorrected bool) {
+			for range 3 {
+				testutil.Must(s.nc.Request(s.subject, []byte("job"), requestTimeout))
+			}
+			if s.run(time.Second); !isCorrected {
+				s.publish(1)
+			}
+		},
+		apply: func(s *scene) { s.updateStream("max_msgs", 9) },
 	},
 	"memory storage": {
 		stream: object{"storage": "memory"}, kind: api.NoteMemory, remedy: "use file storage",

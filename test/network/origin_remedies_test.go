@@ -26,9 +26,11 @@ type originCase struct {
 	domain, link, remote string // of the hub, its leafnode's user, and the leafnode
 	// With imports, O is in another account and S on the hub. Otherwise S is on the leafnode, unless it has no external.
 	exports, imports string
-	stream           string // members of S's configuration
-	jobBytes         int
-	spoil, apply     func(*copyScene)
+	// With lacksJetStream, the account of O has none until the remedy.
+	lacksJetStream        bool
+	stream                string // members of S's configuration
+	jobBytes              int
+	prepare, spoil, apply func(*copyScene)
 }
 
 func (s *copyScene) createOrigin() {
@@ -83,6 +85,30 @@ func originCases() map[string]*originCase {
 		"other domain": {
 			remedy: "create the mirror again with another external.api ($JS.hub.API)", stream: strings.Replace(onHub, "hub", "«central→hub»", 1), apply: createAgain,
 		},
+		"source in another domain": {
+			remedy: "update the source with another external.api ($JS.hub.API)", stream: `"sources":[{"name":"O","external":{"api":"$JS.«central→hub».API"}}]`, apply: update,
+		},
+		"hub without domain": {remedy: "Check that the origin's servers have the JetStream domain hub", domain: `«""→hub»`, stream: onHub, apply: (*copyScene).restartHub},
+		"account without JetStream": {
+			remedy: "Remove the reason for that error at the origin", lacksJetStream: true, stream: onHub, apply: (*copyScene).restartHub,
+		},
+		"named consumer": {
+			remedy: "Create the consumer that the configuration names", stream: `"sources":[{"name":"O","consumer":{"name":"C","deliver_subject":"copies"}}]`,
+			apply: func(s *copyScene) {
+				s.origin.callAPI("CONSUMER.CREATE.O.C", object{"stream_name": "O", "config": object{"durable_name": "C", "deliver_subject": "copies", "ack_policy": "flow_control"}})
+			},
+		},
+		"sealed copy": {
+			remedy: "Copy the origin to another stream", stream: `"sources":[{"name":"O"}]`, apply: createAgain,
+			prepare: func(s *copyScene) {
+				s.configureCopy("CREATE", s.stream)
+				s.copy.callAPI("CONSUMER.CREATE.S.c", object{"stream_name": "S", "config": object{"durable_name": "c"}})
+			},
+			spoil: func(s *copyScene) {
+				s.configureCopy("UPDATE", s.stream+`,"sealed":true`)
+				s.origin.publish("o", 1, 0)
+			},
+		},
 		"renamed domain": {remedy: "name that domain hub", domain: "«central→hub»", stream: onHub, apply: (*copyScene).restartHub},
 		"hub stopped": {
 			remedy: "Bring up the leafnode connection", stream: `"sources":[{"name":"O","external":{"api":"$JS.hub.API"}}]`,
@@ -90,7 +116,7 @@ func originCases() map[string]*originCase {
 		},
 		"requests denied":   {remedy: "Let $JS.hub.API.CONSUMER.> cross the link", remote: `deny_exports: "«$JS.hub.API.CONSUMER.>→other»"`, stream: onHub},
 		"link's user":       {remedy: "the permissions of its user", link: denying("publish", "«$JS.hub.API.CONSUMER.>→other»"), stream: onHub},
-		"responses denied":  {remedy: "the responses on $JSC.R.> back", remote: `deny_imports: "«$JSC.>→other»"`, stream: onHub},
+		"responses denied":  {remedy: "that imports and permissions carry $JS.hub.API.CONSUMER.> and the responses on $JSC.R.> back", remote: `deny_imports: "«$JSC.>→other»"`, stream: onHub},
 		"deliveries denied": {remedy: "Let $JS.M.> come from the origin", remote: `deny_imports: "«$JS.M.>→other»"`, stream: onHub},
 		"no service import": {
 			remedy: "Export $JS.API.CONSUMER.> as a service in the origin's account and import it as HQ.API.CONSUMER.>", stream: inAccount,
@@ -119,11 +145,15 @@ func (s *copyScene) restartHub() {
 }
 
 func (c *originCase) configureHub() string {
+	jetStream := "enabled"
+	if c.lacksJetStream {
+		jetStream = "«disabled→enabled»"
+	}
 	return fmt.Sprintf(`jetstream {domain: %s}, leafnodes {listen: "@IP:7422"}
 		accounts {
-			APP {jetstream: enabled, users: [{user: app, password: x}, {user: link, password: x, %s}], imports: [%s]}
+			APP {jetstream: %s, users: [{user: app, password: x}, {user: link, password: x, %s}], imports: [%s]}
 			HQ {jetstream: enabled, users: [{user: hq, password: x}], exports: [%s]}
-		}`, cmp.Or(c.domain, "hub"), c.link, c.imports, c.exports)
+		}`, cmp.Or(c.domain, "hub"), jetStream, c.link, c.imports, c.exports)
 }
 
 func (c *originCase) check(t *testing.T) {
@@ -137,8 +167,13 @@ func (c *originCase) check(t *testing.T) {
 		s.copy = s.leaf
 	}
 	time.Sleep(5 * time.Second)
-	s.createOrigin()
-	s.origin.publish("o", 3, c.jobBytes)
+	if !c.lacksJetStream {
+		s.createOrigin()
+		s.origin.publish("o", 3, c.jobBytes)
+	}
+	if c.prepare != nil {
+		c.prepare(s)
+	}
 	s.configureCopy("CREATE", beforeRemedy(c.stream))
 	if time.Sleep(5 * time.Second); c.spoil != nil {
 		c.spoil(s)
@@ -175,4 +210,27 @@ func TestRemediesForOriginsWork(t *testing.T) {
 	for name, c := range originCases() {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, c.check) })
 	}
+}
+
+func TestRemedyForLeaderlessOriginWorks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := newCluster(t).nodes
+		s := &copyScene{origin: nodes[0], copy: nodes[2]}
+		s.origin.callAPI("STREAM.CREATE.O", object{"name": "O", "subjects": []string{"o"}, "placement": object{"tags": []string{s.origin.name}}})
+		s.configureCopy("CREATE", `"mirror":{"name":"O"},"placement":{"tags":["n3"]}`)
+		time.Sleep(5 * time.Second)
+		s.origin.kill()
+		time.Sleep(time.Minute)
+		var origin api.StreamExplainResponse
+		if s.copy.explain("O", &origin); origin.NoLeader == nil || s.ask().Cause != api.CauseNoLeader || s.ask().Remedy != "Check that the origin has a leader: midge explain --stream O" {
+			t.Fatalf("got %+v, and for the origin %+v", s.ask(), origin)
+		}
+		s.origin.start()
+		time.Sleep(2 * time.Minute)
+		s.origin.publish("o", 1, 0)
+		time.Sleep(5 * time.Second)
+		if x := s.ask(); !x.IsWell() || s.copy.callAPI("STREAM.INFO.S", nil).State.Messages != 1 {
+			t.Errorf("the remedy has not helped: %+v", x)
+		}
+	})
 }

@@ -112,6 +112,28 @@ func TestRemediesForLostServersWork(t *testing.T) {
 	}
 }
 
+func TestRemedyForElectionWorks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := newCluster(t).nodes
+		s := newScene(nodes[0], nodes[2], nil, nil)
+		pauseRaft := func(isPaused bool) {
+			for _, n := range nodes {
+				n.machine.PauseRaft(isPaused)
+			}
+		}
+		pauseRaft(true)
+		nodes[0].kill()
+		nodes[0].start()
+		pauseRaft(true)
+		time.Sleep(5 * time.Second)
+		s.node = nodes[0]
+		s.expect(api.CauseNoLeader, "Wait for the election")
+		pauseRaft(false)
+		time.Sleep(noticeTime)
+		s.expectFlow()
+	})
+}
+
 // rescueAll sends the requests of midge js rescue to the only server that is left.
 func (n *node) rescueAll() {
 	n.t.Helper()

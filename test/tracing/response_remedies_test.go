@@ -34,18 +34,18 @@ func TestRequestRemediesWork(t *testing.T) {
 	const imports = `imports: [ { service: { account: OTHER, subject: price } } ]`
 	copyHeaders := func(m *nats.Msg, _ bool) { m.RespondMsg(&nats.Msg{Header: m.Header}) }
 	for name, c := range map[string]struct {
-		remedy                           string
-		requester, responder, app, other string // parts of the configuration
-		subject, flags                   string // of the command
-		user                             string // of the service
-		stream                           string // the settings of a stream that takes the place of the service
-		takes                            time.Duration
-		isStopped                        bool
-		respond                          func(m *nats.Msg, isCorrected bool) // if the service does more than respond
+		remedy                                   string
+		requester, responder, app, other, server string // parts of the configuration
+		subject, flags                           string // of the command
+		user                                     string // of the service
+		stream                                   string // the settings of a stream that takes the place of the service
+		takes                                    time.Duration
+		isStopped                                bool
+		respond                                  func(m *nats.Msg, isCorrected bool) // if the service does more than respond
 	}{
-		"no service": {remedy: "Start the service", isStopped: true},
+		"no service": {remedy: "Start the service, or check its subject, account and permissions. To see where the request can go", isStopped: true},
 		"denied after a mapping": {
-			remedy: `Allow "price" in the publish permissions`, subject: "old", app: `mappings: { old: price }`,
+			remedy: `Allow "price" in the publish permissions of the sender's user. A deny entry overrides the allow list. To see what stops the request`, subject: "old", app: `mappings: { old: price }`,
 			requester: `permissions: { publish: [old, "_INBOX.>"«→, price»] }`,
 		},
 		"lost by a mapping":    {remedy: "add up to 100 %", app: `mappings: { price: [ { destination: price, weight: «0→100»% } ] }`},
@@ -53,7 +53,15 @@ func TestRequestRemediesWork(t *testing.T) {
 		"allow_responses":      {remedy: "Add allow_responses: true", responder: `permissions: { publish: other«→, allow_responses: true» }`},
 		"despite a deny entry": {remedy: "Add allow_responses: true", responder: `permissions: { publish: { deny: "_INBOX.>" }«→, allow_responses: true» }`},
 		"publish to the inbox": {remedy: `let it publish to "_INBOX.>"`, responder: `permissions: { publish: [other«→, "_INBOX.>"»] }`},
-		"expires":              {remedy: "Raise expires", responder: `permissions: { allow_responses: { expires: "«1ms→1m»" } }`, takes: 30 * time.Millisecond},
+		"expires":              {remedy: "Raise expires in the allow_responses", responder: `permissions: { allow_responses: { expires: "«1ms→1m»" } }`, takes: 30 * time.Millisecond},
+		"expires behind an import": {
+			remedy: "Raise expires or max in the allow_responses", user: "other", takes: 30 * time.Millisecond, app: imports,
+			other: `exports: [ { service: price, allow_trace: true } ], users: [ { user: other, password: x, permissions: { allow_responses: { expires: "«1ms→1m»" } } } ]`,
+		},
+		"hidden by a tracing domain": {
+			remedy: "Ask the operator of the tracing domain", server: `trace { domain: hub, view: opaque }`, responder: `permissions: { publish: other«→, allow_responses: true» }`,
+		},
+		"reserved reply subject": {remedy: "Use a reply subject that is not reserved", flags: "--reply «$JS.ACK.x→back»"},
 		"copied trace header": {
 			remedy: "stop copying the request's Nats-Trace-Dest", responder: `permissions: { allow_responses: true }`,
 			respond: func(m *nats.Msg, isCorrected bool) {
@@ -75,11 +83,11 @@ func TestRequestRemediesWork(t *testing.T) {
 			},
 		},
 		"mapped reply subject": {
-			remedy: "Keep the reply subject out of the account's mappings", flags: "--reply back",
+			remedy: "Keep the reply subject out of the account's mappings, or make their weights", flags: "--reply back",
 			app: `mappings: { «back→other»: [ { destination: «back→other», weight: 0% } ] }`,
 		},
 		"response_threshold": {
-			remedy: "Raise response_threshold", user: "other", takes: 30 * time.Millisecond,
+			remedy: "Raise response_threshold in the export", user: "other", takes: 30 * time.Millisecond,
 			app: imports, other: `exports: [ { service: price, allow_trace: true, response_threshold: "«1ms→1m»" } ]`,
 		},
 		"stream import": {
@@ -87,12 +95,12 @@ func TestRequestRemediesWork(t *testing.T) {
 			app:   `«exports: [ { stream: price } ]→` + imports + `»`,
 			other: `«imports: [ { stream: { account: APP, subject: price } } ]→exports: [ { service: price } ]»`,
 		},
-		"no_ack":               {remedy: "Look at no_ack", stream: `"no_ack":«true→false»`, flags: "«" + briefly + "→»"},
+		"no_ack":               {remedy: "Look at no_ack in the configuration", stream: `"no_ack":«true→false»`, flags: "«" + briefly + "→»"},
 		"too large for stream": {remedy: "Raise the stream's max_msg_size", stream: `"max_msg_size":«1→4096»`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			store := ""
+			store := c.server
 			if c.stream != "" {
 				c.app, store = "jetstream: enabled", fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir())
 			}
@@ -148,9 +156,9 @@ func TestRequestRemediesForLinksWork(t *testing.T) {
 	harness.Subscribe(t, atHub, "_INBOX.>")
 	harness.AwaitDelivery(t, atLeaf, atHub, "link.wide")
 	for remedy, r := range map[string]*tracedRequest{
-		"on the way back allows the reply subject":  unannounced,
-		"If the message is meant to cross the link": traceRequest(t, leaf, "price"),
-		"Allow the reply subject in that rule":      traceRequest(t, hub, "stock.level", "--reply", "_INBOX.lost.1"),
+		"on the way back allows the reply subject":               unannounced,
+		"If the message is meant to cross the link":              traceRequest(t, leaf, "price"),
+		"Allow the reply subject in that rule. This request had": traceRequest(t, hub, "stock.level", "--reply", "_INBOX.lost.1"),
 	} {
 		if !strings.Contains(r.Response.Remedy, remedy) {
 			t.Errorf("want the remedy %q, got %+v", remedy, r.Response)
@@ -222,7 +230,7 @@ func TestRequestRemedyForLinkLimitWorks(t *testing.T) {
 	service := watchClient(t, hub, "app", "")
 	harness.Respond(t, service, "price", func(*nats.Msg) []byte { return make([]byte, 20000) })
 	leaf := startLeafOfService(t, service, hub.LeafAddr(), "max_payload: 16k")
-	expectRemedy(t, leaf, "the same max_payload and max_control_line, and restart those that change")
+	expectRemedy(t, leaf, "on the way back the same max_payload and max_control_line, and restart those that change")
 	leaf.Stop(t)
 	expectRemedy(t, startLeafOfService(t, service, hub.LeafAddr(), "max_payload: 32k"), "")
 }
@@ -237,7 +245,7 @@ func TestRequestRemedyForStalledLinkWorks(t *testing.T) {
 	proxy.StallOnText("price")
 	harness.WaitUntil(t, "the stalled link is named", func() bool { // the short timeout may end before the first trace
 		run := runRequest(t, leaf, "price", "--timeout", "500ms", "--response-timeout", "1ms")
-		return run.Wait(t) == 1 && strings.Contains(run.Stdout(), "That server or the link to it may be stalled")
+		return run.Wait(t) == 1 && strings.Contains(run.Stdout(), "That server or the link to it may be stalled, or the link may be down in one direction")
 	})
 	proxy.EndStall()
 	expectRemedy(t, leaf, "")
@@ -263,8 +271,11 @@ func TestRequestRemediesForInjectedFaultsWork(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(f.Action, " ", f.Subject), func(t *testing.T) {
 			defer c.ClearFaults()
-			id := c.Inject(f).ID
-			expectRemedy(t, srv, "Remove the injected fault", "--reply", "back")
+			id, remedy := c.Inject(f).ID, "Remove the injected fault."
+			if f.Subject == "price" && f.Action != test.DropReply {
+				remedy = "Remove the injected fault when the test is over."
+			}
+			expectRemedy(t, srv, remedy, "--reply", "back")
 			c.RemoveFault(id)
 			expectRemedy(t, srv, "", "--reply", "back")
 		})
