@@ -105,7 +105,7 @@ func (p *program) rescue(f *rescueFlags, streams []string) error {
 	if err := p.confirm(f.yes); err != nil {
 		return err
 	}
-	// The meta group goes last. Its rescue makes the other survivors join it anew, and until they have, they cannot find a
+	// The meta group goes last. Its rescue makes the other survivors rejoin it, and until they have, they cannot find a
 	// stream's group by its name.
 	if stuck[0].Name == api.ListGroup {
 		stuck = slices.Concat(stuck[1:], stuck[:1])

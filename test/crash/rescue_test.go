@@ -190,7 +190,7 @@ func TestRescueTellsEmptyServersFromMissingOnes(t *testing.T) {
 	harness.WaitUntil(t, "three servers have everything again", func() bool { return x.hasCompleteGroups(2) })
 }
 
-// The meta group continues from one survivor and the streams from another, which has to join the meta group anew. One run
+// The meta group continues from one survivor and the streams from another, which has to rejoin the meta group. One run
 // rescues them all, and that survivor logs no error.
 func TestRescueFromTwoSurvivors(t *testing.T) {
 	t.Parallel()

@@ -83,7 +83,7 @@ func TestLeaksFitTheCode(t *testing.T) {
 // Each scenario passes as the code is, and fails with its leak in the way that the table says.
 func TestBystanderFindsLeaks(t *testing.T) {
 	if os.Getenv("MIDGE_PLANTED") == "" {
-		t.Skip("builds the server anew for each leak: make planted")
+		t.Skip("rebuilds the server for each leak: make planted")
 	}
 	test := build(t, "test", "-c", "-vet=off", "-ldflags=-s -w", "./test/bystander")
 	for _, l := range leaks {

@@ -91,7 +91,7 @@ func TestFaultsFitTheCode(t *testing.T) {
 // Each seed passes as the code is, and fails with its fault in the way that the table says.
 func TestOperatorFindsFaults(t *testing.T) {
 	if os.Getenv("MIDGE_PLANTED") == "" {
-		t.Skip("builds the server anew for each fault: make planted")
+		t.Skip("rebuilds the server for each fault: make planted")
 	}
 	test := build(t, "test", "-c", "-vet=off", "./test/operations")
 	sound := build(t, "build", "-ldflags=-s -w", "./cmd/midge")

@@ -57,7 +57,7 @@ func FindPart(disk vfs.FS, storeDir string, p Part) (string, error) {
 	files, err := listPart(disk, former, p)
 	switch {
 	case err != nil:
-		// A guess could start the part anew, beside the one that has the data.
+		// A guess could start an empty part, beside the one that has the data.
 		return "", err
 	case files.isInUse():
 		return former, nil
