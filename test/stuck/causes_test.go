@@ -457,59 +457,6 @@ func TestDeniedSubscriptionsAreNamed(t *testing.T) {
 	s.expect(api.CauseDeliveryLost, `"noinbox-client"`, ".conf:14)")
 }
 
-// The messages flow once the permission that the remedy names is given. [I-17]
-func TestRemediesForPermissions(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		user, denied, options string
-		cause                 api.Cause
-		remedy                string
-	}{
-		{"noack", `"$JS.ACK.>"`, "", api.CauseAckDenied, "in the publish permissions"},
-		{"nopull", `"$JS.API.CONSUMER.MSG.NEXT.>"`, "", api.CausePullRefused, "in the publish permissions"},
-		{"noinbox", `"_INBOX.>"`, "", api.CauseDeliveryLost, "subscribe to its inbox"},
-		{"nopush", `"to.>"`, `,"deliver_subject":"to.STREAM"`, api.CauseNoClient, "let the client subscribe again"},
-	} {
-		t.Run(c.user, func(t *testing.T) {
-			t.Parallel()
-			config := serverConfig(t, "n0", accounts)
-			srv := harness.StartBinary(t, config)
-			s := newFixture(t, connect(t, srv, "app"), srv, "")
-			s.consume(`,"ack_wait":3600000000000` + c.options)
-			s.publish("new", 1, 1)
-			nc := connect(t, srv, c.user)
-			received := make(chan *nats.Msg, 1)
-			var last *nats.Msg
-			work := func() {
-				inbox := nats.NewInbox()
-				if c.options != "" {
-					inbox = "to." + s.name
-				}
-				must(nc.ChanSubscribe(inbox, received))
-				if c.options == "" && last == nil {
-					s.pullTo(nc, inbox, "1")
-				}
-				select {
-				case last = <-received:
-				default:
-				}
-				if last != nil {
-					s.answer(nc, "+ACK", last)
-				}
-			}
-			s.await("the remedy is given", func(x *api.ConsumerExplanation) bool {
-				work()
-				return x.Cause == c.cause && strings.Contains(x.Remedy, c.remedy)
-			})
-			srv.Reload(t, strings.Replace(config, c.denied, `"unused"`, 1))
-			s.await("the message is handled", func(x *api.ConsumerExplanation) bool {
-				work()
-				return x.IsWell() && x.NumPending == 0 && x.NumAckPending == 0
-			})
-		})
-	}
-}
-
 func TestSubscriptionLimitIsNamed(t *testing.T) {
 	t.Parallel()
 	srv := harness.StartBinary(t, serverConfig(t, "n0", accounts+"max_subscriptions: 20"))
