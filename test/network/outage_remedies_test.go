@@ -112,23 +112,33 @@ func TestRemediesForLostServersWork(t *testing.T) {
 	}
 }
 
+// The other servers run, but have no space to store their votes, when the leader restarts.
 func TestRemedyForElectionWorks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t).nodes
-		s := newScene(nodes[0], nodes[2], nil, nil)
-		pauseRaft := func(isPaused bool) {
-			for _, n := range nodes {
-				n.machine.PauseRaft(isPaused)
+		var isFull atomic.Bool
+		for _, n := range nodes[1:] {
+			n.diskFault = func(op vfs.Op) error {
+				if op == vfs.OpWrite && isFull.Load() {
+					return vfs.ErrNoSpace
+				}
+				return nil
 			}
+			n.stop()
+			n.start()
 		}
-		pauseRaft(true)
+		time.Sleep(noticeTime)
+		s := newScene(nodes[0], nodes[2], nil, nil)
+		time.Sleep(time.Second)
+		isFull.Store(true)
 		nodes[0].kill()
 		nodes[0].start()
-		pauseRaft(true)
-		time.Sleep(5 * time.Second)
-		s.node = nodes[0]
-		s.expect(api.CauseNoLeader, "Wait for the election")
-		pauseRaft(false)
+		time.Sleep(noticeTime)
+		s.expect(api.CauseNoLeader, "Wait for the election. If that takes long, see the logs")
+		if !s.log.Has("space") {
+			t.Error("the log names no fault")
+		}
+		isFull.Store(false)
 		time.Sleep(noticeTime)
 		s.expectFlow()
 	})
