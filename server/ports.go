@@ -3,14 +3,15 @@ package server
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/atomicfile"
 	"github.com/midge-nats/midge/internal/base/netx"
 )
 
@@ -99,16 +100,12 @@ func (s *Server) writePortsFile(opts *Options) error {
 	if old, err := os.ReadFile(name); err == nil && !isPortsFile(old) {
 		return fmt.Errorf("ports file: %s exists and is not a ports file: move it away", name)
 	}
-	f, err := os.CreateTemp(opts.PortsFileDir, filepath.Base(name)+".*.tmp")
+	err = atomicfile.Replace(name, filepath.Base(name)+".*.tmp", 0o644, func(w io.Writer) error {
+		_, err := w.Write(text)
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("ports file: %w", err)
-	}
-	_, err = f.Write(text)
-	if err = errors.Join(err, f.Chmod(0o644), f.Close()); err == nil {
-		err = os.Rename(f.Name(), name)
-	}
-	if err != nil {
-		return fmt.Errorf("ports file: %w", errors.Join(err, os.Remove(f.Name())))
 	}
 	s.portsFileContent.Store(&text)
 	return nil

@@ -43,7 +43,6 @@ type Settings struct {
 // during Save leaves either the old or the new token intact.
 type Dir struct {
 	settings Settings
-	stepHook func(name string) error // called between the steps of a write, so that tests can simulate a crash
 
 	mu         sync.Mutex        // guards the fields below and the directory
 	entries    map[string]*entry // the index of token files, by account public key
@@ -65,7 +64,7 @@ var ErrNoDelete = errors.New("delete must be enabled in server config")
 // Open indexes the tokens in a directory, creating the directory if necessary. If a file is named after an account but
 // does not hold that account's token, Open leaves the file alone and adds an error to the ignored result.
 func Open(set Settings) (d *Dir, ignored []error, err error) {
-	d = &Dir{settings: set, stepHook: func(string) error { return nil }, entries: make(map[string]*entry)}
+	d = &Dir{settings: set, entries: make(map[string]*entry)}
 	if err := os.MkdirAll(set.Dir, 0o755); err != nil {
 		return nil, nil, fmt.Errorf("jwt directory: %w", err)
 	}

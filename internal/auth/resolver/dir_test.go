@@ -2,15 +2,20 @@ package resolver
 
 import (
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
+
+	"github.com/midge-nats/midge/internal/base/atomicfile"
 )
 
 // account returns the public key of a new account, and a function that creates signed tokens for that account.
@@ -50,31 +55,44 @@ func open(t *testing.T, set Settings) *Dir {
 // A crash while a token is being written leaves either the old or the new token intact. The next Open removes any
 // temporary file.
 func TestCrashDuringSaveLeavesIntactToken(t *testing.T) {
-	for step, replaced := range map[string]bool{"created": false, "half written": false, "written": false, "renamed": true} {
-		dir := t.TempDir()
-		d := open(t, Settings{Dir: dir})
-		id, token := account(t)
-		before, after := token("old"), token("new")
-		if err := d.Save(id, before); err != nil {
-			t.Fatal(err)
+	dir := t.TempDir()
+	d := open(t, Settings{Dir: dir})
+	id, token := account(t)
+	before, after := token("old"), token("new")
+	checkAfterRestart := func(want string) {
+		t.Helper()
+		if got, err := open(t, Settings{Dir: dir}).Load(id); err != nil || got != want {
+			t.Errorf("the other token, or none: %v", err)
 		}
-		d.stepHook = func(name string) error {
-			if name == step {
-				return errCrash
-			}
-			return nil
-		}
-		if err := d.Save(id, after); !errors.Is(err, errCrash) {
-			t.Fatalf("%s: %v", step, err)
-		}
-		got, err := open(t, Settings{Dir: dir}).Load(id)
-		if want := map[bool]string{false: before, true: after}[replaced]; err != nil || got != want {
-			t.Errorf("%s: the other token, or none: %v", step, err)
-		}
-		if files, err := filepath.Glob(filepath.Join(dir, "*")); err != nil || len(files) != 1 {
-			t.Errorf("%s: left are %v, %v", step, files, err)
+		if files, err := os.ReadDir(dir); err != nil || len(files) != 1 {
+			t.Errorf("left are %v, %v", files, err)
 		}
 	}
+	if err := d.Save(id, before); err != nil {
+		t.Fatal(err)
+	}
+	for _, written := range []string{"", after[:len(after)/2], after} {
+		// The goroutine ends in the middle of the write, as a killed process does.
+		var writer sync.WaitGroup
+		writer.Go(func() {
+			t.Error(atomicfile.Replace(d.path(id), tempPrefix, 0o600, func(w io.Writer) error {
+				if _, err := io.WriteString(w, written); err != nil {
+					return err
+				}
+				runtime.Goexit()
+				return nil
+			}))
+		})
+		writer.Wait()
+		if files, err := os.ReadDir(dir); err != nil || len(files) != 2 {
+			t.Errorf("the crash has left %v, %v", files, err)
+		}
+		checkAfterRestart(before)
+	}
+	if err := d.Save(id, after); err != nil {
+		t.Fatal(err)
+	}
+	checkAfterRestart(after)
 }
 
 // A cache evicts the least recently used token when it is full, and every token when its TTL expires.

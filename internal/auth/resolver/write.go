@@ -1,63 +1,27 @@
 package resolver
 
 import (
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+	"io"
+
+	"github.com/midge-nats/midge/internal/base/atomicfile"
 )
 
-// write replaces a token's file so that a crash at any point leaves the old file or the new one: it writes and
-// syncs a temporary file, renames it, and syncs the directory.
-func (d *Dir) write(id, token string) (err error) {
-	f, err := os.CreateTemp(d.settings.Dir, tempPrefix)
+// write replaces a token's file so that a crash at any point leaves the old file or the new one.
+func (d *Dir) write(id, token string) error {
+	err := atomicfile.Replace(d.path(id), tempPrefix, 0o600, func(w io.Writer) error {
+		_, err := io.WriteString(w, token)
+		return err
+	})
 	if err != nil {
 		return fmt.Errorf("jwt directory: %w", err)
 	}
-	name := f.Name()
-	defer func() {
-		if err != nil && !errors.Is(err, errCrash) {
-			err = fmt.Errorf("jwt directory: %w", errors.Join(err, f.Close(), os.Remove(name)))
-		}
-	}()
-	if err := d.stepHook("created"); err != nil {
-		return err
-	}
-	half := len(token) / 2
-	if _, err := f.WriteString(token[:half]); err != nil {
-		return err
-	}
-	if err := d.stepHook("half written"); err != nil {
-		return err
-	}
-	if _, err := f.WriteString(token[half:]); err != nil {
-		return err
-	}
-	if err := f.Sync(); err != nil {
-		return err
-	}
-	if err := d.stepHook("written"); err != nil {
-		return err
-	}
-	if err := os.Rename(name, d.path(id)); err != nil {
-		return err
-	}
-	if err := d.stepHook("renamed"); err != nil {
-		return err
-	}
-	return errors.Join(f.Close(), d.syncDir())
+	return nil
 }
-
-// errCrash is returned by Dir.stepHook in tests to simulate a crash: write stops without removing its temporary file.
-var errCrash = errors.New("crash")
 
 // syncDir makes the changes to a directory's entries durable.
 func (d *Dir) syncDir() error {
-	f, err := os.Open(filepath.Clean(d.settings.Dir))
-	if err != nil {
-		return fmt.Errorf("jwt directory: %w", err)
-	}
-	if err := errors.Join(f.Sync(), f.Close()); err != nil {
+	if err := atomicfile.SyncDir(d.settings.Dir); err != nil {
 		return fmt.Errorf("jwt directory: %w", err)
 	}
 	return nil

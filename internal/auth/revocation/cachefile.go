@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"time"
+
+	"github.com/midge-nats/midge/internal/base/atomicfile"
 )
 
 // A cache file is a text file with a header followed by one line for each certificate. A damaged line loses only its
@@ -169,20 +171,12 @@ func writeEntries(dir string, entries map[fingerprint]entry) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(dir, cacheFile+".*")
-	if err != nil {
-		return err
-	}
-	w := bufio.NewWriter(f)
-	_, _ = w.WriteString(cacheHeader) // Flush returns the first error
-	for key, e := range entries {
-		_, _ = w.Write(appendEntry(w.AvailableBuffer(), key, e)) // Flush returns the first error
-	}
-	if err = errors.Join(w.Flush(), f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), filepath.Join(dir, cacheFile))
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	return atomicfile.Replace(filepath.Join(dir, cacheFile), cacheFile+".*", 0o600, func(f io.Writer) error {
+		w := bufio.NewWriter(f)
+		_, _ = w.WriteString(cacheHeader) // Flush returns the first error
+		for key, e := range entries {
+			_, _ = w.Write(appendEntry(w.AvailableBuffer(), key, e)) // Flush returns the first error
+		}
+		return w.Flush()
+	})
 }
