@@ -95,7 +95,7 @@ func (e *Engine) startCluster() error {
 	ce.node, err = cluster.Open(cluster.Options{
 		Broker: e.broker,
 		Server: e.opts.ServerName, System: e.system.Name(), ClusterSize: e.opts.ClusterSize, CountServers: e.opts.CountServers, Log: e.log, Place: ce.localPlacementInfo,
-		Store:       file.Options{FS: e.opts.FS, Dir: dir, Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.isFull},
+		Store:       file.Options{FS: e.opts.FS, Dir: dir, Cipher: e.opts.Cipher, Key: e.opts.Key, PreviousKey: e.opts.PreviousKey, DiskFull: e.reserve.isFull, Go: e.broker.Go},
 		Unsynced:    !e.opts.SyncAlways,
 		Send:        ce.rpc.SendRaftMessage,
 		Broadcast:   func(m []byte) { ce.rpc.Send(rpc.AnnounceSubject, m) },

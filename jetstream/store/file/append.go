@@ -25,7 +25,7 @@ const (
 	// batchReserveBytes is the space reserved in each batch for the frames that are not messages.
 	batchReserveBytes = 4 << 10
 	// smallTailBytes is the size at which the in-memory tail of the log starts to grow in large steps. A smaller tail
-	// grows only as needed.
+	// grows only as needed, except for a large batch.
 	smallTailBytes = 16 << 10
 	// keptTailBytes limits the memory that the in-memory tail of the log keeps after a large batch. A buffer with a
 	// larger capacity is not reused.
@@ -279,16 +279,19 @@ func (s *Store) ensureSpaceForFrame(size int64) error {
 	if err := s.checkWritable(); err != nil {
 		return err
 	}
-	if s.active != nil && !s.batch.dirty &&
-		(s.active.end >= s.opt.SegmentBytes || s.nextSeq-s.active.base > math.MaxInt32/2) {
-		if err := s.sealIfCommitted(); err != nil {
-			return err
-		}
+	var err error
+	switch {
+	case s.active == nil:
+		err = s.startSegment()
+	case s.batch.dirty || (s.active.end < s.opt.SegmentBytes && s.nextSeq-s.active.base <= math.MaxInt32/2):
+		err = s.syncAheadIfDue()
+	case len(s.uncommitted) > 0:
+		err = s.checkMayGrow()
+	default:
+		err = s.startSegment()
 	}
-	if s.active == nil {
-		if err := s.startSegment(); err != nil {
-			return err
-		}
+	if err != nil {
+		return err
 	}
 	s.trimTailBuffer()
 	s.growTailBuffer(int(size))
@@ -375,7 +378,7 @@ func (s *Store) trimTailBuffer() {
 // The built-in append would copy a busy stream's tail twenty times, and each new buffer would cause page faults.
 func (s *Store) growTailBuffer(size int) {
 	need := len(s.tail.buf) + size
-	if need <= cap(s.tail.buf) || len(s.tail.buf) < smallTailBytes {
+	if need <= cap(s.tail.buf) || (len(s.tail.buf) < smallTailBytes && need <= idleBytes) {
 		return
 	}
 	s.mu.Lock()

@@ -84,37 +84,50 @@ func (p *fileCache) evictLocked() {
 	}
 }
 
-func (p *fileCache) closeLocked(h *cachedFile) {
+func (p *fileCache) closeLocked(h *cachedFile) { closeFile(p.detachLocked(h)) }
+
+// detachLocked takes the file from its handle, and returns it. The result is nil if the file is not open.
+func (p *fileCache) detachLocked(h *cachedFile) vfs.File {
 	if i := slices.Index(p.open, h); i >= 0 {
 		p.open[i] = p.open[len(p.open)-1]
 		p.open = p.open[:len(p.open)-1]
 	}
-	if h.file != nil {
-		// The error from Close can be ignored: all data that matters was synced earlier, and the sync reported any
-		// write error.
-		_ = h.file.Close()
-		h.file = nil
+	f := h.file
+	h.file = nil
+	return f
+}
+
+// closeFile closes f, which may be nil. The error can be ignored: all data that matters was synced earlier, and the sync reported
+// any write error.
+func closeFile(f vfs.File) {
+	if f != nil {
+		_ = f.Close()
 	}
 }
 
 // Release drops the reference that Acquire has taken.
 func (p *fileCache) Release(h *cachedFile) {
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	h.readers--
-	if h.readers == 0 && h.retired {
-		p.closeLocked(h)
-	}
+	p.unlockAndCloseIfUnused(h)
 }
 
 // CloseWhenUnused closes the file as soon as its last reader is done.
 func (p *fileCache) CloseWhenUnused(h *cachedFile) {
 	p.mu.Lock()
-	defer p.mu.Unlock()
 	h.retired = true
-	if h.readers == 0 {
-		p.closeLocked(h)
+	p.unlockAndCloseIfUnused(h)
+}
+
+// unlockAndCloseIfUnused releases mu before it closes a retired file. Closing a removed file frees its blocks, which takes
+// milliseconds.
+func (p *fileCache) unlockAndCloseIfUnused(h *cachedFile) {
+	var f vfs.File
+	if h.readers == 0 && h.retired {
+		f = p.detachLocked(h)
 	}
+	p.mu.Unlock()
+	closeFile(f)
 }
 
 // Size returns the size of a file by its handle.

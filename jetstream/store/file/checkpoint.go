@@ -10,8 +10,6 @@ import (
 
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file/format"
-	"github.com/midge-nats/midge/jetstream/store/metafile"
-	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // The checkpoint contains the state as of a position in the log, so that Open has to replay only the frames after
@@ -149,34 +147,6 @@ func (s *Store) logEndLocked() logPosition {
 		return logPosition{g.header.Last, g.end}
 	}
 	return s.checkpoint
-}
-
-// buildCheckpointFile returns the contents of a checkpoint file for the current state, the log position that it covers,
-// and the number of obsolete segments that wait to be deleted.
-func (s *Store) buildCheckpointFile() (b []byte, at logPosition, trash int, err error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	b, err = format.SealCheckpoint(s.encodeCheckpointLocked(), s.streamID, s.opt.Cipher, s.opt.Key)
-	return b, s.logEndLocked(), len(s.obsoleteSegs), err
-}
-
-// writeCheckpoint writes the state to disk and removes the files that only the old checkpoint needed.
-// REQUIRES: wmu, nothing staged, no active segment.
-func (s *Store) writeCheckpoint() error {
-	b, at, trash, err := s.buildCheckpointFile()
-	if err != nil {
-		return fmt.Errorf("checkpoint: %w", err)
-	}
-	if err := metafile.ReplaceFile(s.opt.FS, s.path(format.CheckpointName), b, true); err != nil {
-		s.diskFull = s.diskFull || (trash > 0 && vfs.IsNoSpace(err))
-		return fmt.Errorf("checkpoint: %w", wrapResourceShortage(err))
-	}
-	s.diskFull = false
-	s.mu.Lock()
-	s.checkpoint, s.loggedSinceCheckpoint = at, 0
-	s.mu.Unlock()
-	s.removeObsoleteSegments(trash)
-	return nil
 }
 
 // maxUncheckedCheckpointBytes is the size up to which a checkpoint is read without a look at its header first.

@@ -175,6 +175,7 @@ func (s *Store) writeActiveSegment(end int64) error {
 // is full. None of these changes was acknowledged. The next batch starts a new segment, so nothing is appended after a
 // partial write. If the reload fails for lack of file descriptors, the next commit retries it. REQUIRES: wmu.
 func (s *Store) discardUnwrittenChanges(cause error) error {
+	_ = s.awaitJobs()           // after a failure the store is read-only, which its next use reports
 	_ = s.replayLoggedBatches() // a failure matters only if the reload then misses batches
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -219,6 +220,9 @@ func (s *Store) sync() error {
 	if err := s.flush(); err != nil {
 		return err
 	}
+	if err := s.awaitActiveSync(); err != nil {
+		return err
+	}
 	err := s.syncEarlierSegments()
 	if err == nil && s.active != nil && s.syncedEnd < s.writtenEnd {
 		err = s.syncActiveSegment()
@@ -236,28 +240,6 @@ func (s *Store) sync() error {
 	return nil
 }
 
-// removeObsoleteSegments removes the files of the first n obsolete segments, which the checkpoint on disk no longer refers to.
-// Failing to remove a file is harmless; the removal is retried after the next checkpoint.
-func (s *Store) removeObsoleteSegments(n int) {
-	for ; n > 0; n-- {
-		g := s.obsoleteSegs[0]
-		var err error
-		if g.damaged {
-			err = s.quarantine(g.id)
-		} else {
-			err = s.opt.FS.Remove(s.path(format.SegmentName(g.id)))
-		}
-		if err != nil && !errors.Is(err, vfs.ErrNotExist) {
-			return
-		}
-		_ = s.opt.FS.Remove(s.path(format.IndexName(g.id))) // the index may never have been written
-		s.closeSegmentFilesWhenUnused(g)
-		s.mu.Lock()
-		s.obsoleteSegs = slices.Delete(s.obsoleteSegs, 0, 1)
-		s.mu.Unlock()
-	}
-}
-
 // Flush writes the committed data of a SyncAsync stream to the operating system. The engine calls it every few
 // milliseconds. [J-62]
 func (s *Store) Flush() error {
@@ -269,14 +251,33 @@ func (s *Store) Flush() error {
 	return s.flush()
 }
 
-// Sync implements store.Stream. It may be called while a batch is being staged, and does not write that batch.
+// Sync implements store.Stream. It may be called while a batch is being staged, and does not write that batch. Unless the level is
+// SyncAlways, commits go on while it waits for the disk.
 func (s *Store) Sync() error {
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if err := s.checkWritable(); err != nil {
 		return err
 	}
-	return s.sync()
+	if s.opt.Sync == SyncAlways {
+		return s.sync()
+	}
+	began := time.Now().UnixNano()
+	if err := s.flush(); err != nil {
+		return err
+	}
+	isSynced, err := s.syncBesideWriter()
+	if err == nil {
+		err = s.checkWritable()
+	}
+	if err != nil {
+		return err
+	}
+	if !isSynced {
+		return s.sync()
+	}
+	s.lastSync.Store(max(began, s.lastSync.Load()))
+	return nil
 }
 
 // eraseUnwrittenMessagesLocked handles messages that are appended and erased in the same batch. It overwrites them in memory, so
@@ -298,6 +299,7 @@ func (s *Store) eraseUnwrittenMessagesLocked() {
 // space or file descriptors is retried with the next batch. [J-14: erase]
 func (s *Store) overwriteErasedMessages() error {
 	for len(s.batch.erasures) > 0 {
+		s.cleanup.finish() // the files that a compaction has replaced may have a copy
 		e := &s.batch.erasures[0]
 		if err := s.overwriteMessage(e); vfs.IsShortage(err) {
 			e.isRetry = true

@@ -36,12 +36,11 @@ func (s *Store) Maintain(budget int64) (bool, error) {
 		s.lastRepairSegmentID = 0
 		s.mu.Unlock()
 	}
-	run, err := s.planMaintenance(budget)
-	if errors.Is(err, store.ErrUncommitted) && s.opt.Drain != nil {
-		resume := s.opt.Drain()
-		run, err = s.planMaintenance(budget)
-		resume()
-	}
+	s.awaitIndexes()
+	run, err := s.checkpointBesideWriter(
+		func() (bool, error) { return s.isCheckpointDue(budget), nil },
+		func() []compactionInput { return s.planCompactionLocked(budget) },
+	)
 	if errors.Is(err, store.ErrUncommitted) {
 		return false, nil // the next call tries again
 	}
@@ -65,40 +64,23 @@ type compactionInput struct {
 	repair       bool     // fetch damaged messages from other replicas
 }
 
-// planMaintenance writes a checkpoint if one is due or if there is something to compact, and returns the
-// segments to compact. It returns ErrUncommitted if staged or uncommitted changes prevent the checkpoint.
-func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
-	s.wmu.Lock()
-	defer s.wmu.Unlock()
+// isCheckpointDue reports whether the log has grown enough for a checkpoint, or there is something to compact. REQUIRES: wmu.
+func (s *Store) isCheckpointDue(budget int64) bool {
 	if s.closed || s.writeErr != nil || s.brokenErr.Load() != nil || s.stageErr != nil || len(s.unfinishedRollups) > 0 {
-		return nil, nil
+		return false
 	}
 	s.mu.RLock()
-	run := s.chooseSegmentsToCompactLocked(budget)
+	defer s.mu.RUnlock()
 	waste := int64(0)
 	for _, g := range s.obsoleteSegs {
 		waste += g.end
 	}
 	hasGrown := s.loggedSinceCheckpoint >= s.opt.CheckpointBytes || waste >= s.opt.CheckpointBytes/8
-	due := hasGrown || s.diskFull || len(run) > 0 || (s.isDiskFull() && s.hasGarbageLocked())
-	s.mu.RUnlock()
-	if !due {
-		return nil, nil
-	}
-	// A checkpoint would include the uncommitted consumer changes. That is harmful only in a replicated stream, where
-	// they can be rolled back. A replicated stream therefore waits until it has no such changes. An unreplicated stream
-	// does not wait, because busy consumers would delay its checkpoint forever.
-	if s.batch.dirty || len(s.uncommitted) > 0 || (s.opt.Replicated && len(s.changedConsumers) > 0) {
-		return nil, store.ErrUncommitted
-	}
-	if err := s.sealActiveSegment(); err != nil {
-		return nil, err
-	}
-	if err := s.writeCheckpoint(); err != nil {
-		return nil, err
-	}
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	return hasGrown || s.diskFull || len(s.chooseSegmentsToCompactLocked(budget)) > 0 || (s.isDiskFull() && s.hasGarbageLocked())
+}
+
+// planCompactionLocked returns the segments to compact once a checkpoint of the current state is on disk.
+func (s *Store) planCompactionLocked(budget int64) []compactionInput {
 	var plan []compactionInput
 	for _, g := range s.chooseSegmentsToCompactLocked(budget) {
 		plan = append(plan, compactionInput{
@@ -106,7 +88,7 @@ func (s *Store) planMaintenance(budget int64) ([]compactionInput, error) {
 			isGarbage: g.isTracked && g.numLive == 0 && !g.damaged && g.header.Last < s.consumerSnapshotSeg,
 		})
 	}
-	return plan, nil
+	return plan
 }
 
 // maxMergedSeqSpan limits the range of sequences that a merged segment may cover, because a format.Position stores a
@@ -131,7 +113,7 @@ func (s *Store) chooseSegmentsToCompactLocked(budget int64) []*segment {
 		for ; j < len(s.segs); j++ {
 			g := s.segs[j]
 			garbage, n := worth(g)
-			lacksIndex := g.idx == nil && len(g.positions) > 0
+			lacksIndex := g.idx == nil && len(g.positions) > 0 && s.findIndexJobLocked(g) == nil
 			isLargeAndMostlyLive := 2*garbage < n && n > s.opt.SegmentBytes/4
 			if g == s.active || g.damaged || lacksIndex || isLargeAndMostlyLive {
 				break
@@ -171,6 +153,7 @@ type compaction struct {
 	// repairing makes the compaction skip damaged regions instead of aborting.
 	repairing bool
 	repairState
+	cleanupErr error // see replaceSegments
 }
 
 // compact rewrites adjacent segments as one segment. It writes a temporary file and atomically renames it to the name
@@ -432,6 +415,16 @@ func (c *compaction) finish() {
 // discards the new segment instead. A segment counts as changed if it was dropped, was found to be damaged, or had a
 // message erased.
 func (c *compaction) replaceSegments(run []compactionInput, tmp string) error {
+	cleanup, err := c.switchToNewSegment(run, tmp)
+	if err != nil {
+		return err
+	}
+	cleanup.finish()
+	return c.cleanupErr
+}
+
+// switchToNewSegment is the part of replaceSegments for which the writer and the readers stop. It returns the job for the rest.
+func (c *compaction) switchToNewSegment(run []compactionInput, tmp string) (*job, error) {
 	s := c.s
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
@@ -443,31 +436,49 @@ func (c *compaction) replaceSegments(run []compactionInput, tmp string) error {
 		ok = s.segs[at+i] == run[i].seg && run[i].seg.numErased == run[i].numErased && (c.repairing || !run[i].seg.damaged)
 	}
 	if !ok {
-		return s.opt.FS.Remove(s.path(tmp)) // the new segment is out of date; a later compaction retries
+		// The new segment is out of date; a later compaction retries. A reload may have removed its file.
+		return &job{work: func() { c.cleanupErr = metafile.RemoveIfMidgeFile(s.opt.FS, s.path(tmp)) }}, nil
 	}
 	if err := s.opt.FS.Rename(s.path(tmp), s.path(format.SegmentName(c.newSeg.id))); err != nil {
-		return err
+		return nil, err
 	}
 	// The rename has replaced the first old file, so the in-memory state must switch to the new segment even if a
 	// later step fails.
-	err := s.opt.FS.SyncDir(s.opt.Dir)
+	if len(s.unsyncedParts) > 0 { // some may be durable only in the new file
+		c.cleanupErr = s.opt.FS.SyncDir(s.opt.Dir)
+	}
 	s.dropPendingWrites(run)
 	c.inheritSegmentState(run)
 	c.finishRepairLocked()
 	s.segs = slices.Replace(s.segs, at, at+len(run), c.newSeg)
-	for i, e := range run {
-		if i > 0 && err == nil {
-			_ = s.opt.FS.Remove(s.path(format.SegmentName(e.seg.id))) // on failure, recovery removes the file
-			_ = s.opt.FS.Remove(s.path(format.IndexName(e.seg.id)))
-		}
-		s.closeSegmentFilesWhenUnused(e.seg)
-	}
-	s.buildIndexLocked(c.newSeg)
+	s.addIndexJobLocked(c.newSeg)
 	if c.repairing && !c.newSeg.damaged && s.subjectsMiscounted {
 		s.subjectsMiscounted = false
 		s.recountSubjectsLocked()
 	}
-	return err
+	var replaced []segment
+	for _, e := range run {
+		replaced = append(replaced, *e.seg)
+	}
+	s.cleanup = &job{work: func() { c.removeReplacedFiles(replaced) }}
+	return s.cleanup, nil
+}
+
+// removeReplacedFiles makes the rename of the new segment durable, removes the other old files, and writes the new index.
+func (c *compaction) removeReplacedFiles(replaced []segment) {
+	s := c.s
+	if c.cleanupErr == nil {
+		c.cleanupErr = s.opt.FS.SyncDir(s.opt.Dir)
+	}
+	for i := range replaced {
+		g := &replaced[i]
+		if i > 0 && c.cleanupErr == nil {
+			_ = s.opt.FS.Remove(s.path(format.SegmentName(g.id))) // on failure, recovery removes the file
+			_ = s.opt.FS.Remove(s.path(format.IndexName(g.id)))
+		}
+		s.closeSegmentFilesWhenUnused(g)
+	}
+	s.awaitIndexes()
 }
 
 // inheritSegmentState computes the new segment's totals, positions and removed sequences from the current state of the

@@ -17,6 +17,9 @@ import (
 // tail, the cache and checkpoints. The seed selects compression and encryption.
 func crashOptions(seed uint64, fs vfs.FS) Options {
 	o := Options{FS: fs, Dir: "streams/x", SegmentBytes: 4096, TailBytes: 512, CacheBytes: 1, CheckpointBytes: 12000}
+	if seed%2 == 1 {
+		o.Go = func(string, func()) {} // each job runs as late as possible: when the store waits for it
+	}
 	switch seed % 5 {
 	case 1:
 		o.Compress = true

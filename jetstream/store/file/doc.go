@@ -43,4 +43,8 @@
 // the in-memory state and is held only for work in memory, apart from reads of index pages. The lock order is wmu,
 // then mu. Messages are read from disk with neither lock held: a segment's file stays open until its last reader is
 // done.
+//
+// The writer does not wait for the disk work that it does not depend on: syncs of data that is acknowledged already, indexes,
+// checkpoints and the removal of files. That work is done in jobs (job.go), which hold neither lock during I/O. A reload of the state
+// and Close wait for all jobs first.
 package file

@@ -3,8 +3,6 @@ package file
 import (
 	"crypto/cipher"
 	"fmt"
-	"path"
-	"slices"
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/jetstream/store/file/format"
@@ -143,52 +141,47 @@ func (s *Store) openIndex(g *segment) (*index, error) {
 // indexBuilder sorts the positions of a segment by subject. One builder is used for many segments, so that its buffers
 // are reused.
 type indexBuilder struct {
-	rowOf []uint32 // for each subject ID, 1 + the index of its element in rows; 0 if it has none
-	ids   []subjects.ID
-	rows  []format.IndexRow // for each subject hash, the range of its posting list
-	posts []format.Position // the positions of the messages, grouped by subject
+	rowOf    []uint32      // for each subject ID, 1 + the index of its element in rows; all zero between two segments
+	ids      []subjects.ID // the subject of each message
+	distinct []hashedSubject
+	rows     []format.IndexRow // for each subject hash, the range of its posting list
+	posts    []format.Position // the positions of the messages, grouped by subject
 }
 
-// build groups a segment's message positions by subject, into w.posts and w.rows. ids[i] is the subject of the message
-// at ents[i]. Messages whose subject ID is None are left out: they were removed before the segment was sealed.
-func (w *indexBuilder) build(ents []format.Position, ids []subjects.ID, t *subjects.Table) {
+// readSubjects copies what groupBySubject needs from the store's state. ids has the subject of each of a segment's messages.
+func (w *indexBuilder) readSubjects(ids []subjects.ID, t *subjects.Table) {
 	if len(w.rowOf) < t.Len() {
-		w.rowOf = make([]uint32, t.Len())
+		w.rowOf = make([]uint32, t.Len()+t.Len()/4)
 	}
-	clear(w.rowOf)
-	w.ids, w.rows = w.ids[:0], w.rows[:0]
-	n := 0
+	w.ids, w.distinct = append(w.ids[:0], ids...), w.distinct[:0]
 	for _, id := range ids {
 		if id == subjects.None {
 			continue
 		}
-		n++
 		if w.rowOf[id] == 0 {
-			w.ids = append(w.ids, id)
+			w.distinct = append(w.distinct, hashedSubject{t.Entry(id).Hash, id})
 		}
 		w.rowOf[id]++ // until the rows are built, rowOf counts each subject's messages
 	}
-	slices.SortFunc(w.ids, func(a, b subjects.ID) int {
-		ha, hb := t.Entry(a).Hash, t.Entry(b).Hash
-		switch {
-		case ha < hb:
-			return -1
-		case ha > hb:
-			return 1
-		}
-		return int(a) - int(b)
-	})
+}
+
+// groupBySubject groups the positions of the messages that readSubjects has seen, into w.posts and w.rows. Messages whose subject
+// ID is None are left out: they were removed before the segment was sealed.
+func (w *indexBuilder) groupBySubject(ents []format.Position) {
+	sortByHash(w.distinct)
+	w.rows = w.rows[:0]
 	start := uint32(0)
-	for _, id := range w.ids {
-		hash, count := t.Entry(id).Hash, w.rowOf[id]
+	for _, subj := range w.distinct {
+		hash, count := subj.hash, w.rowOf[subj.id]
 		if k := len(w.rows); k > 0 && w.rows[k-1].Hash == hash {
 			w.rows[k-1].Count += count // hash collision: the subjects share a row, and readers compare names
 		} else {
 			w.rows = append(w.rows, format.IndexRow{Hash: hash, First: start, Count: count})
 		}
 		start += count
-		w.rowOf[id] = uint32(len(w.rows))
+		w.rowOf[subj.id] = uint32(len(w.rows))
 	}
+	n := int(start)
 	if cap(w.posts) < n {
 		w.posts = make([]format.Position, n, n+n/4)
 	}
@@ -196,7 +189,7 @@ func (w *indexBuilder) build(ents []format.Position, ids []subjects.ID, t *subje
 	for i := range w.rows {
 		w.rows[i].Count = 0
 	}
-	for i, id := range ids {
+	for i, id := range w.ids {
 		if id == subjects.None {
 			continue
 		}
@@ -204,15 +197,17 @@ func (w *indexBuilder) build(ents []format.Position, ids []subjects.ID, t *subje
 		w.posts[r.First+r.Count] = ents[i]
 		r.Count++
 	}
+	for _, subj := range w.distinct {
+		w.rowOf[subj.id] = 0
+	}
 }
 
 // writeIndex writes a segment's index file. ents has the message positions in sequence order, and w has them grouped by
 // subject. The file is not synced, because an index that is damaged or out of date is simply rebuilt.
-func (s *Store) writeIndex(g *segment, w *indexBuilder, ents []format.Position) error {
-	h := format.IndexHeader{Cipher: s.opt.Cipher, Generation: g.header.Generation, Stream: g.header.Stream, Segment: g.id, End: g.end, Base: g.base}
+func (s *Store) writeIndex(h format.IndexHeader, w *indexBuilder, ents []format.Position) error {
 	b, err := format.EncodeIndex(h, s.opt.Key, ents, w.rows, w.posts)
 	if err != nil {
 		return err
 	}
-	return metafile.ReplaceFile(s.opt.FS, path.Join(s.opt.Dir, format.IndexName(g.id)), b, false)
+	return metafile.ReplaceFile(s.opt.FS, s.path(format.IndexName(h.Segment)), b, false)
 }

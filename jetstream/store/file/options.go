@@ -86,6 +86,10 @@ type Options struct {
 	// progress.
 	Drain func() (resume func())
 
+	// Go runs fn on another goroutine, for work that the writer would otherwise wait for when a segment is full. Close waits for
+	// that work. Go may be nil; the store then does everything on the goroutines that call it.
+	Go func(name string, fn func())
+
 	// Compress compresses each message's headers and payload with S2, if that saves space.
 	Compress bool
 	// Cipher is used with Key to encrypt newly written data. Data that was written with PreviousKey or without

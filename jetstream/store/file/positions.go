@@ -114,9 +114,12 @@ func (g *segment) skipRemoved(seq uint64) uint64 {
 	return g.base + d
 }
 
+// isGapless reports whether each of the segment's sequences has a position.
+func (g *segment) isGapless() bool { return uint64(g.numPositions()) == g.lastSeq+1-g.base }
+
 // skipLive returns the first sequence at or after seq that may have no live message in g. seq must be at least g.base.
 func (g *segment) skipLive(seq uint64) uint64 {
-	if uint64(g.numPositions()) != g.lastSeq+1-g.base { // the bitmap does not show the gaps between positions
+	if !g.isGapless() { // the bitmap does not show the gaps between positions
 		return seq
 	}
 	for d := seq - g.base; d>>6 < uint64(len(g.removedBits)); d = (d | 63) + 1 {

@@ -52,6 +52,7 @@ var errMissingMessages = errors.New("index and messages are damaged")
 // that case rebuildIndexLocked only deletes the old index and marks the store as broken. When the replica is reopened,
 // recovery finds the segment without an index and ends the log there. The other replicas then send the rest.
 func (s *Store) rebuildIndexLocked(g *segment) error {
+	s.installIndexLocked(s.findIndexJobLocked(g)) // it writes the same file
 	ents, names, err := s.scanMessagesLocked(g)
 	if err != nil {
 		return fmt.Errorf("rebuild index of segment %d: %w", g.id, err)

@@ -206,6 +206,12 @@ func (s *Store) firstLiveLocked(seq uint64) (uint64, bool) {
 		if g.numLive == 0 {
 			continue
 		}
+		if g.isGapless() { // so the index need not be read
+			if at := g.skipRemoved(max(seq, g.base)); at <= g.lastSeq {
+				return at, true
+			}
+			continue
+		}
 		k, err := g.searchPosition(seq)
 		for ; err == nil && k < g.numPositions(); k++ {
 			var e format.Position

@@ -105,12 +105,9 @@ func (s *Store) IsSegmentFull() bool {
 	return s.active != nil && s.active.end >= s.opt.SegmentBytes
 }
 
-// sealIfCommitted seals the active segment if all of its batches are committed. If some are not, the segment stays active
-// and may grow up to maxSegmentBytes; at that size sealIfCommitted returns ErrUncommitted.
-func (s *Store) sealIfCommitted() error {
-	if len(s.uncommitted) == 0 {
-		return s.sealActiveSegment()
-	}
+// checkMayGrow is for an active segment that cannot be sealed, because some of its batches are not committed. It may grow up to
+// maxSegmentBytes; at that size checkMayGrow returns ErrUncommitted.
+func (s *Store) checkMayGrow() error {
 	if s.active.end >= maxSegmentBytes {
 		return store.ErrUncommitted
 	}

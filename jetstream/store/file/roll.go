@@ -2,11 +2,13 @@ package file
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/store/subjects"
+	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
 // MaxGap is the longest run of unused sequences that one segment should span. After a longer gap, callers start a new
@@ -21,12 +23,52 @@ func (s *Store) EndSegment() error {
 	if err := s.checkWritable(); err != nil || s.active == nil || s.batch.dirty {
 		return err
 	}
-	return s.sealIfCommitted()
+	if len(s.uncommitted) > 0 {
+		return s.checkMayGrow()
+	}
+	return s.sealActiveSegment()
 }
 
-// startSegment starts a new segment. It syncs the segment's header and directory entry, which must be durable before any data
-// in the segment is acknowledged. [J-63] REQUIRES: wmu, no active segment.
+// startSegment starts a new segment, and seals the active one if there is one. The new segment's header and directory entry must be
+// durable before any data in it is acknowledged. [J-63] REQUIRES: wmu, nothing staged or uncommitted.
 func (s *Store) startSegment() error {
+	if err := s.flush(); err != nil {
+		return err
+	}
+	s.startActiveSync() // so that the disk works on both files at once
+	h := s.nextSegmentHeader()
+	numExpected := 0 // growing the lists of a busy stream would allocate five times their size
+	s.withReadLock(func() {
+		if s.active != nil {
+			numExpected = len(s.active.positions) + len(s.active.positions)/16
+		}
+	})
+	g, f, err := s.createTempSegment(&h)
+	// The file gets its final name only after its header and the active segment are synced. A segment without a valid header, or
+	// a gap before it, can thus only be the result of damage.
+	if sealErr := s.sealActiveSegment(); sealErr != nil {
+		s.discardTempSegment(&h, f)
+		return sealErr
+	}
+	if err == nil {
+		err = s.renameTempSegment(&h)
+	}
+	if err != nil {
+		s.discardTempSegment(&h, f)
+		return fmt.Errorf("start segment %d: %w", h.ID, wrapResourceShortage(err))
+	}
+	s.files.AddOpenFile(g.file, f)
+	g.positions, g.subjectIDs = slices.Grow(g.positions, numExpected), slices.Grow(g.subjectIDs, numExpected)
+	s.mu.Lock()
+	s.segs = append(s.segs, g)
+	s.active, g.isTracked = g, true
+	s.tail.buf, s.tail.off = s.tail.buf[:0], g.end
+	s.mu.Unlock()
+	s.writtenEnd, s.syncedEnd, s.allocatedEnd = g.end, g.end, g.end
+	return s.snapshotConsumers()
+}
+
+func (s *Store) nextSegmentHeader() format.Header {
 	h := format.Header{
 		Cipher: s.opt.Cipher, Level: uint8(s.opt.Sync), Stream: s.streamID, ID: 1, Base: s.nextSeq,
 		Created: time.Now().UnixNano(), Boot: s.opt.FS.Boot(), SegmentBytes: s.opt.SegmentBytes,
@@ -40,56 +82,53 @@ func (s *Store) startSegment() error {
 	}
 	h.ID = max(h.ID, s.maxInvalidSegmentID+1)
 	h.Last = h.ID
-	g, err := s.createSegment(&h, format.SegmentName(h.ID))
-	if err != nil {
-		return fmt.Errorf("start segment %d: %w", h.ID, wrapResourceShortage(err))
-	}
-	s.mu.Lock()
-	s.segs = append(s.segs, g)
-	s.active, g.isTracked = g, true
-	s.tail.buf, s.tail.off = s.tail.buf[:0], g.end
-	s.mu.Unlock()
-	s.writtenEnd, s.syncedEnd, s.allocatedEnd = g.end, g.end, g.end
-	return s.snapshotConsumers()
+	return h
 }
 
-// createSegment creates the file of a segment. The file is renamed to its final name only after the header is synced,
-// so a segment file without a valid header can only be the result of damage.
-func (s *Store) createSegment(h *format.Header, name string) (*segment, error) {
+func (s *Store) tempSegmentPath(h *format.Header) string {
+	return s.path(format.SegmentName(h.ID) + format.TempSuffix)
+}
+
+// createTempSegment creates the file of a segment under a temporary name, and syncs its header. It returns the file if it has
+// created one, even with an error.
+func (s *Store) createTempSegment(h *format.Header) (*segment, vfs.File, error) {
 	codec, err := h.NewCodec(s.opt.Key)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	g := &segment{header: *h, id: h.ID, base: h.Base, lastSeq: h.Base - 1, file: &cachedFile{Name: name}, codec: codec, end: format.DataStart}
-	tmp := s.path(name + format.TempSuffix)
-	if err := metafile.RemoveIfMidgeFile(s.opt.FS, tmp); err != nil {
-		return nil, err
+	if err := metafile.RemoveIfMidgeFile(s.opt.FS, s.tempSegmentPath(h)); err != nil {
+		return nil, nil, err
 	}
-	f, err := s.opt.FS.Create(tmp)
+	f, err := s.opt.FS.Create(s.tempSegmentPath(h))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	_, err = f.WriteAt(append(h.Encode(), zeros[:paddingBytes]...), 0)
 	if err == nil {
 		err = f.Sync()
 	}
-	if err == nil {
-		err = s.opt.FS.Rename(tmp, s.path(name))
-	}
-	if err == nil {
-		err = s.opt.FS.SyncDir(s.opt.Dir)
-	}
-	if err != nil {
-		_ = f.Close()
-		_ = s.opt.FS.Remove(tmp) // report the first error instead
-		return nil, err
-	}
-	s.files.AddOpenFile(g.file, f)
-	return g, nil
+	file := &cachedFile{Name: format.SegmentName(h.ID)}
+	return &segment{header: *h, id: h.ID, base: h.Base, lastSeq: h.Base - 1, file: file, codec: codec, end: format.DataStart}, f, err
 }
 
-// sealActiveSegment closes the active segment to further writes. It syncs the segment, writes its index file and frees
-// the in-memory positions. REQUIRES: wmu, nothing staged.
+// renameTempSegment durably gives a segment's file its final name.
+func (s *Store) renameTempSegment(h *format.Header) error {
+	if err := s.opt.FS.Rename(s.tempSegmentPath(h), s.path(format.SegmentName(h.ID))); err != nil {
+		return err
+	}
+	return s.opt.FS.SyncDir(s.opt.Dir)
+}
+
+// discardTempSegment undoes createTempSegment, whose result f may be nil.
+func (s *Store) discardTempSegment(h *format.Header, f vfs.File) {
+	if f != nil {
+		_ = f.Close()
+		_ = s.opt.FS.Remove(s.tempSegmentPath(h)) // the caller reports the first error instead
+	}
+}
+
+// sealActiveSegment closes the active segment to further writes. It syncs the segment and starts to write its index.
+// REQUIRES: wmu, nothing staged.
 func (s *Store) sealActiveSegment() error {
 	g := s.active
 	if g == nil {
@@ -110,29 +149,11 @@ func (s *Store) sealActiveSegment() error {
 			s.files.Release(g.file)
 		}
 	}
-	s.buildIndexLocked(g)
+	s.startIndexLocked(g)
 	if s.subjects.NeedsCompaction() {
 		s.compactSubjectsLocked()
 	}
 	return nil
-}
-
-// buildIndexLocked writes the index file of a segment whose message positions are in memory, and then frees that
-// memory. If writing fails, the positions stay in memory and no error is reported, since the store works without the
-// index.
-//
-// The index also lists removed messages. Recovery may start from a checkpoint that is older than the index, and must
-// then find the messages that were live when that checkpoint was written.
-func (s *Store) buildIndexLocked(g *segment) {
-	s.builder.build(g.positions, g.subjectIDs, &s.subjects)
-	if err := s.writeIndex(g, &s.builder, g.positions); err != nil {
-		return
-	}
-	x, err := s.openIndex(g)
-	if err != nil {
-		return
-	}
-	g.idx, g.positions, g.subjectIDs = x, nil, nil
 }
 
 // compactSubjectsLocked removes the subjects that have no messages from the subject table, and updates the subject

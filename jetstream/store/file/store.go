@@ -51,10 +51,13 @@ type Store struct {
 	allocatedEnd  int64 // offset up to which the active segment is preallocated with zeros
 	batch         batch
 	uncommitted   []uncommittedBatch // batches that Raft has not committed yet, oldest first
-	builder       indexBuilder       // builds the index files of segments
 	compressBuf   []byte             // buffer for compression
 	scratchRecord store.Record       // buffer for decoding a message; requires mu locked exclusively, but not wmu
 	removalWindow readAhead          // read-ahead window for removing the oldest messages in order
+
+	activeSync *activeSync // nil unless a sync runs without wmu, or its result has yet to be taken
+	// cleanup is the last job with which maintenance has replaced or removed files, or nil. It may take mu.
+	cleanup *job
 
 	removals    *store.RemovalList // nil unless SetRemovalList was called
 	rollupSteps RollupSteps        // zero unless SetRollupSteps was called
@@ -90,6 +93,9 @@ type Store struct {
 	// lost.
 	mu sync.RWMutex
 	state
+
+	indexJobs    []*indexJob   // the indexes that have yet to be installed, oldest first; guarded by mu
+	spareBuilder *indexBuilder // for the next indexJob, or nil; guarded by mu
 
 	// headerlessSegments lists the segment files whose header recovery could not read.
 	headerlessSegments []uint64
@@ -221,6 +227,7 @@ func openWithNextSeq(opt Options, nextSeq uint64) (*Store, error) {
 	if opt.Replicated && (opt.MemorySizes || s.consumers.Get(store.LimitsRemovalState) != nil) {
 		s.limits = opt.Limits
 	} else if err := s.SetLimits(opt.Limits); err != nil {
+		_ = s.awaitJobs() // report the first error instead
 		s.closeAllFilesWhenUnused()
 		_ = unlock()
 		return nil, fmt.Errorf("open stream store %s: limits: %w", opt.Dir, err)
@@ -324,6 +331,9 @@ func (s *Store) Close() error {
 	} else if !s.batch.dirty && len(s.changedConsumers) == 0 {
 		err = nil
 	}
+	if jobErr := s.awaitJobs(); err == nil {
+		err = jobErr
+	}
 	// The replay does nothing after a clean close. The redo log reports and retries a failure.
 	if s.replayLoggedBatches() == nil {
 		s.removeGuard()
@@ -356,6 +366,7 @@ func (s *Store) closeCleanly() error {
 	if err := s.sealActiveSegment(); err != nil {
 		return err
 	}
+	s.awaitIndexes()
 	if s.isCheckpointCurrent() {
 		return nil
 	}

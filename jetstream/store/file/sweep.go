@@ -1,7 +1,6 @@
 package file
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -42,12 +41,11 @@ func (g *segment) containsRemovedMessages() bool {
 func (s *Store) SweepRemovedMessages(w *SweepProgress) (done bool, err error) {
 	s.maintainMu.Lock()
 	defer s.maintainMu.Unlock()
-	plan, err := s.planSweep(w)
-	if errors.Is(err, store.ErrUncommitted) && s.opt.Drain != nil {
-		resume := s.opt.Drain()
-		plan, err = s.planSweep(w)
-		resume()
-	}
+	// A compaction may drop only messages that the checkpoint records as removed. The checkpoint also deletes the obsolete segments.
+	plan, err := s.checkpointBesideWriter(
+		func() (bool, error) { return s.isSweepDue(w) },
+		func() []compactionInput { return s.planSweepLocked(w) },
+	)
 	if err != nil {
 		return false, err
 	}
@@ -70,36 +68,27 @@ func (s *Store) SweepRemovedMessages(w *SweepProgress) (done bool, err error) {
 	return len(plan) == 0, nil
 }
 
-// planSweep returns the next segments to rewrite. Like Maintain, it first writes a checkpoint, because a compaction
-// may drop only messages that the checkpoint records as removed. Writing the checkpoint also deletes the obsolete
-// segments.
-func (s *Store) planSweep(w *SweepProgress) ([]compactionInput, error) {
-	s.wmu.Lock()
-	defer s.wmu.Unlock()
+// isSweepDue reports whether the pass w has work left. It begins the pass if necessary. REQUIRES: wmu.
+func (s *Store) isSweepDue(w *SweepProgress) (bool, error) {
 	if err := s.checkWritable(); err != nil {
-		return nil, err
+		return false, err
 	}
-	hasUncommitted := s.batch.dirty || len(s.uncommitted) > 0 || (s.opt.Replicated && len(s.changedConsumers) > 0)
-	if hasUncommitted || s.stageErr != nil || len(s.unfinishedRollups) > 0 {
-		return nil, store.ErrUncommitted
-	}
-	s.mu.RLock()
-	if w.endSeq == 0 {
-		w.endSeq = s.nextSeq
-	}
-	due := len(s.obsoleteSegs) > 0 || slices.ContainsFunc(s.segs, w.needsRewrite)
-	s.mu.RUnlock()
-	if !due {
-		return nil, nil
-	}
-	if err := s.sealActiveSegment(); err != nil {
-		return nil, err
-	}
-	if err := s.writeCheckpoint(); err != nil {
-		return nil, err
+	if s.stageErr != nil || len(s.unfinishedRollups) > 0 {
+		return false, store.ErrUncommitted
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	if s.hasUncommittedChanges() {
+		return true, nil // it is known only after the commit
+	}
+	if w.endSeq == 0 {
+		w.endSeq = s.nextSeq
+	}
+	return len(s.obsoleteSegs) > 0 || slices.ContainsFunc(s.segs, w.needsRewrite), nil
+}
+
+// planSweepLocked returns the next segments to rewrite.
+func (s *Store) planSweepLocked(w *SweepProgress) []compactionInput {
 	var plan []compactionInput
 	size := int64(0)
 	for _, g := range s.segs {
@@ -108,7 +97,7 @@ func (s *Store) planSweep(w *SweepProgress) ([]compactionInput, error) {
 			plan = append(plan, compactionInput{seg: g, removedBits: slices.Clone(g.removedBits), numErased: g.numErased, firstLiveSeq: s.firstLiveSeq})
 		}
 	}
-	return plan, nil
+	return plan
 }
 
 // needsRewrite reports whether this pass still has to rewrite the segment g.

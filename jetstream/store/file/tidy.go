@@ -25,7 +25,7 @@ func (s *Store) releaseResourcesIfIdle() {
 		return
 	}
 	s.mu.Lock()
-	s.compressBuf, s.scratchRecord, s.builder, s.removalWindow = nil, store.Record{}, indexBuilder{}, readAhead{}
+	s.compressBuf, s.scratchRecord, s.spareBuilder, s.removalWindow = nil, store.Record{}, nil, readAhead{}
 	if cap(s.tail.buf) > idleBytes && (s.active == nil || s.writtenEnd == s.active.end) {
 		s.tail = tailBuffer{off: s.writtenEnd}
 	}
