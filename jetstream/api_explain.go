@@ -12,6 +12,7 @@ import (
 	"github.com/midge-nats/midge/internal/disclosure"
 	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/search"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
@@ -119,7 +120,7 @@ func (e *Engine) explainBudget() int {
 	return maxExplainBytes - explainHeadBytes
 }
 
-func measureJSON(v any) int { return stream.JSONSize(v) + len(",") }
+func measureJSON(v any) int { return search.JSONSize(v) + len(",") }
 
 // buildExplanation explains one consumer.
 func buildExplanation(s *stream.Stream, name string, asker disclosure.Asker) (*api.ConsumerExplanation, *api.Error) {

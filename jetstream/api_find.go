@@ -1,11 +1,14 @@
 package jetstream
 
 import (
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/search"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
+	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -36,7 +39,7 @@ func findMessages(r *request, resp *api.FindResponse) *api.Error {
 	}
 	asker := r.identifyAsker()
 	resp.Imported = !asker.IsOwnUser
-	limits := stream.SearchLimits{Asker: asker, Duration: shortSearchStep, MaxBytes: maxFindResponseBytes}
+	limits := search.Limits{Asker: asker, Duration: shortSearchStep, MaxBytes: maxFindResponseBytes}
 	if q.Before != 0 {
 		defer r.engine.numContinuedSearches.Add(-1)
 		if r.engine.numContinuedSearches.Add(1) <= maxLongSearchSteps {
@@ -50,15 +53,30 @@ func findMessages(r *request, resp *api.FindResponse) *api.Error {
 	}
 	listBytes := limits.MaxBytes - findEnvelopeBytes - len(r.engine.opts.Domain)
 	limits.MaxBytes = listBytes - listBytes/8 // the rest is for the names of the copying streams
-	if err := s.Search(&q, limits, resp); err != nil {
+	if err := runSearchStep(s, &q, limits, resp); err != nil {
 		return err
 	}
 	resp.StreamID, resp.Created, resp.Domain = s.ID, s.Created, r.engine.opts.Domain
 	resp.InMemory, resp.ServerStarted = s.Config().Storage == api.MemoryStorage, s.SoleServerStart()
 	if len(resp.Messages) > 0 && q.ConsumersAfter == "" {
-		r.listCopyingStreams(resp, listBytes-stream.JSONSize(resp.Messages))
+		r.listCopyingStreams(resp, listBytes-search.JSONSize(resp.Messages))
 	}
 	return nil
+}
+
+func runSearchStep(s *stream.Stream, q *api.FindRequest, limits search.Limits, resp *api.FindResponse) *api.Error {
+	step, err := search.NewStep(s.SearchTarget(), q, limits, resp)
+	if err != nil {
+		return &api.Error{Code: api.ErrBadRequest.Code, ErrCode: api.ErrBadRequest.ErrCode, Description: "bad request: " + err.Error()}
+	}
+	switch err := step.Run(); {
+	case err == nil:
+		return nil
+	case errors.Is(err, stream.ErrStreamGone), errors.Is(err, store.ErrClosed):
+		return api.ErrStreamNotFound
+	default:
+		return api.ErrStreamGeneralError.With(err)
+	}
 }
 
 // investigatesMessages reports whether the request is a search, or asks for a permit. Whoever sends it would rather learn at once
@@ -81,7 +99,7 @@ func (r *request) listCopyingStreams(resp *api.FindResponse, maxBytes int) {
 	})
 	slices.Sort(names)
 	for _, name := range names {
-		if maxBytes -= stream.JSONSize(name) + 1; maxBytes < 0 {
+		if maxBytes -= search.JSONSize(name) + 1; maxBytes < 0 {
 			resp.MoreCopies = true
 			return
 		}

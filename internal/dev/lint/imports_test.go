@@ -111,9 +111,10 @@ var graph = []layer{
 		packages:  js("source"),
 		mayImport: slices.Concat(helpers, js("clock", "consumer", "events", "headers", "inflow"), []string{"core", "protocol", "internal/diagnosis", "internal/pubsub/subject", "jetstream/api", "jetstream/store", nuid}),
 	},
+	{packages: js("search"), mayImport: join(js("clock", "consumer", "events", "headers"), "internal/disclosure", "internal/pubsub/subject", "jetstream/api", "jetstream/store")},
 	{
 		packages: js("stream"),
-		mayImport: slices.Concat(helpers, js("catchup", "clock", "consumer", "events", "failover", "headers", "proxy", "rpc", "source"), storagePackages,
+		mayImport: slices.Concat(helpers, js("catchup", "clock", "consumer", "events", "failover", "headers", "proxy", "rpc", "search", "source"), storagePackages,
 			[]string{"core", "protocol", "trace", "internal/diagnosis", "internal/disclosure", "internal/investigate/notice", "internal/pubsub/...", nuid}),
 	},
 	{packages: js("replica"), mayImport: slices.Concat(helpers, js("catchup", "raft", "rpc", "stream"), []string{"core", "jetstream/api", "jetstream/store/..."})},

@@ -61,6 +61,7 @@ func (s *Stream) updateConsumerCount() {
 
 // addFilters adds a consumer's filter subjects to the stream's indexes of consumers by subject.
 func (s *Stream) addFilters(c *consumer.Consumer) error {
+	s.filterGroups = nil
 	if s.Config().Retention == api.WorkQueueRetention { // which no update can change
 		s.workQueueFilters.Set(c.Name(), c.Filters())
 	} else if s.purgeFilters != nil {
@@ -75,6 +76,7 @@ func (s *Stream) addFilters(c *consumer.Consumer) error {
 }
 
 func (s *Stream) removeFilters(c *consumer.Consumer, filters []string) {
+	s.filterGroups = nil
 	for _, f := range filters {
 		s.consumersByFilter.Remove(f, "", c)
 	}

@@ -41,19 +41,32 @@ func (s *Stream) RecordUse() error {
 	return s.writeMsgIDs(new(savedMsgIDs))
 }
 
-// saveMsgIDs saves the message ids of the duplicate window to disk.
+// saveMsgIDs starts to save the message ids of the duplicate window to disk, unless the last save is still running. Only the copy
+// is made on the stream's goroutine.
 func (s *Stream) saveMsgIDs() {
 	// A replicated stream saves its ids in StateMachine.Save instead.
 	if s.Dir == "" || s.readOnlyErr.Load() != nil || s.savedIDsSeq.Load() == s.lastSeq || s.isReplicated() || !s.HasHadMessages() {
 		return
 	}
-	s.dedupe.expire(s.clock.Now())
-	m := savedMsgIDs{Seq: s.lastSeq, Last: s.dedupe.lastID, IDs: s.dedupe.allRecords()}
-	if err := s.writeMsgIDs(&m); err != nil {
-		s.Env.Log.Warnf("JetStream stream '%s > %s': save message ids: %v", s.Env.Account.Name(), s.Name, err)
+	if !s.savingIDs.TryLock() {
 		return
 	}
-	s.savedIDsSeq.Store(s.lastSeq)
+	s.dedupe.expire(s.clock.Now())
+	m := savedMsgIDs{Seq: s.lastSeq, Last: s.dedupe.lastID, IDs: s.dedupe.allRecords()}
+	s.Env.Broker.Go("save message ids", func() {
+		defer s.savingIDs.Unlock()
+		if err := s.writeMsgIDs(&m); err != nil {
+			s.Env.Log.Warnf("JetStream stream '%s > %s': save message ids: %v", s.Env.Account.Name(), s.Name, err)
+			return
+		}
+		s.savedIDsSeq.Store(m.Seq)
+	})
+}
+
+// awaitSavedMsgIDs waits for the save that saveMsgIDs has started, if any.
+func (s *Stream) awaitSavedMsgIDs() {
+	s.savingIDs.Lock()
+	defer s.savingIDs.Unlock()
 }
 
 // writeMsgIDs encodes and encrypts message ids and the records of API requests, and writes them to the stream's directory.

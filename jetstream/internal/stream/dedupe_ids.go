@@ -168,13 +168,22 @@ type msgIDRecord struct {
 
 // allRecords returns all ids: first those of clients, then those of the servers' writes, each oldest first.
 func (d *msgIDs) allRecords() (list []msgIDRecord) {
+	queued := d.oldestFirst[d.head:]
+	list = slices.Grow(list, len(d.ids))
 	// An id can be in oldestFirst twice with the same time, if it was rolled back and added again. List it only once.
-	listed := make(map[string]bool, len(d.ids))
-	for _, a := range d.oldestFirst[d.head:] {
-		if known, ok := d.ids[a.id]; ok && known.at == a.at && !listed[a.id] {
-			listed[a.id] = true
-			list = append(list, msgIDRecord{a.id, known.seq, a.at})
+	var listed map[string]bool
+	if len(queued) != len(d.ids) {
+		listed = make(map[string]bool, len(d.ids))
+	}
+	for _, a := range queued {
+		known, ok := d.ids[a.id]
+		if !ok || known.at != a.at || listed[a.id] {
+			continue
 		}
+		if listed != nil {
+			listed[a.id] = true
+		}
+		list = append(list, msgIDRecord{a.id, known.seq, a.at})
 	}
 	for e := range d.writes.all {
 		list = append(list, msgIDRecord{formatWriteID(e.number), e.seq, e.at})

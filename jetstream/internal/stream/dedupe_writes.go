@@ -48,9 +48,14 @@ func parseWriteID[S string | []byte](id S) (number uint64) {
 	if len(id) <= start || string(id[:start]) != protocol.WriteIDPrefix || id[start] == '0' {
 		return 0
 	}
-	for i := start; i < len(id); i++ {
+	return parseBase36(id[start:])
+}
+
+// parseBase36 returns the number that strconv formats as text in base 36, or 0 if text is no such number.
+func parseBase36[S string | []byte](text S) (number uint64) {
+	for i := range len(text) {
 		var digit uint64
-		switch c := id[i]; {
+		switch c := text[i]; {
 		case '0' <= c && c <= '9':
 			digit = uint64(c - '0')
 		case 'a' <= c && c <= 'z':

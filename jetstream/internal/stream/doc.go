@@ -44,7 +44,7 @@
 //   - Before a publish reaches the inbox, on any server: subjectindex.go finds its stream, and
 //     throttle*.go slow down publishers that are faster than the stream.
 //   - Reading: direct*.go serve direct gets, find.go selects a message, and position.go lets a client
-//     read its own writes from a replica. search*.go serve midge find.
+//     read its own writes from a replica. searched.go implements the interfaces of package search.
 //   - Removing: retention.go, expiry.go, erase.go and removed.go, which notifies the consumers.
 //     removal_history.go remembers why messages are gone.
 //   - Consumers, mirrors and sources: consumers.go and sources.go implement the interfaces that

@@ -72,12 +72,14 @@ type leaderState struct {
 	consumersByFilter *sublist.Sublist[*consumer.Consumer] // consumers by filter subject
 	workQueueFilters  subject.Index                        // the filters of a work queue's consumers, by consumer name
 	purgeFilters      *subject.Index                       // the same for other streams; nil until overlapIndex is called
+	filterGroups      *filterGroups                        // nil until groupConsumers is called
 	visibleConsumers  []*consumer.Consumer                 // all but the direct consumers, sorted by name
 	runnable          []*consumer.Consumer                 // consumers that may have messages to deliver
 	spareRunnable     []*consumer.Consumer                 // spare slice that is swapped with the runnable field
 	awaitingCommit    map[*consumer.Consumer]struct{}      // consumers whose next message is not committed yet
 	numSourcing       int                                  // number of consumers that feed mirrors or sources
 	removals          store.RemovalList                    // removed messages of which the consumers do not know yet
+	bulkRemovals      []store.RemovedMessage               // reusable memory for notifyRemovedInBulk
 	inherited         inheritedDeliveries                  // deliveries that consumersByFilter may not lead to
 	deletedConsumers  consumer.ApproximateNameSet          // deleted consumers whose state may still be on disk
 

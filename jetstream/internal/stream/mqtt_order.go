@@ -10,7 +10,6 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -140,13 +139,9 @@ func removeWriteOrderHeader(p *incomingMessage, valueLen int) {
 
 // cutWriteNumber returns the number that text begins with, or 0 if there is none, and the fields after it.
 func cutWriteNumber(text []byte) (number uint64, rest []byte) {
-	field, rest, _ := bytes.Cut(text, []byte(" "))
-	if len(field) == 0 { // ParseUint would allocate an error
-		return 0, rest
+	end := 0
+	for end < len(text) && text[end] != ' ' { // the fields are too short for bytes.Cut
+		end++
 	}
-	number, err := strconv.ParseUint(string(field), 36, 64)
-	if err != nil {
-		return 0, rest
-	}
-	return number, rest
+	return parseBase36(text[:end]), text[min(end+1, len(text)):]
 }

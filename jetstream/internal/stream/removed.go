@@ -3,6 +3,7 @@ package stream
 import (
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
@@ -25,14 +26,14 @@ func (s *Stream) notifyRemovedAfter(numAppended int) {
 	// An append visits the consumers of each new message anyway. If it removes about as many, it must not allocate.
 	mayGroup := s.removals.Len() > 2*numAppended
 	var losses lossBatch
-	var bulk []store.RemovedMessage // see removed_bulk.go
+	bulk := s.bulkRemovals[:0] // see removed_bulk.go
 	for i := range s.removals.Len() {
 		m := s.removals.At(i)
 		s.unhandled.reset()
 		if s.hasManyConsumers() && subject.ValidLiteral(m.Subject) {
 			// A lookup alone may take time for each matching consumer, so the rest of the list follows the first costly message.
 			if len(bulk) > 0 || !s.notifyMatchingConsumers(&m, mayGroup) {
-				bulk = append(bulk, m)
+				bulk = append(slices.Grow(bulk, s.removals.Len()-i), m)
 				continue
 			}
 		} else {
@@ -44,6 +45,7 @@ func (s *Stream) notifyRemovedAfter(numAppended int) {
 		s.countIfLost(&losses, &m)
 	}
 	s.notifyRemovedInBulk(bulk, &losses)
+	s.bulkRemovals = bulk
 	if spans := s.removals.Spans(); len(spans) > 0 {
 		s.recordRemovedSpans(spans, &losses)
 	}

@@ -23,12 +23,33 @@ func (s *Stream) isTooCostlyOneByOne(numMatching int) bool {
 	return numMatching > maxUnhandledPerSet && numMatching > maxRemovalVisits/s.removals.Len()
 }
 
-// filterRemovals holds the removed messages that match one filter.
-type filterRemovals struct {
-	seqs         []uint64
+// filterGroups groups a stream's consumers by filter. Building it costs more than using it, so it is kept for the next steps of a
+// long removal, until a consumer's filters change or the stream is idle.
+type filterGroups struct {
+	index   *sublist.Sublist[*filterGroup]
+	members []groupMember // sorted by name, so that successive drops name the same consumer
+}
+
+// filterGroup stands for the consumers that have one filter. All but the filter is about the removal in progress.
+type filterGroup struct {
+	consumer.FilterRemovals
 	firstWaiting uint64 // from this sequence on, some consumer with this filter waits for each message
 	// slowest is the consumer with this filter that is furthest behind, among those to which such a removal is a loss. It may be nil.
-	slowest *consumer.Consumer
+	slowest     *consumer.Consumer
+	slowestFrom uint64 // its FirstSeqByFilter
+}
+
+// groupMember is a consumer with the groups of its filters.
+type groupMember struct {
+	consumer *consumer.Consumer
+	groups   []*filterGroup
+	removals []*consumer.FilterRemovals // of the same groups
+}
+
+// removalFate is what a removal in bulk knows about the consumers of one message.
+type removalFate struct {
+	wasUnhandled bool
+	lostBy       *consumer.Consumer // one of the consumers that have lost the message, or nil
 }
 
 // notifyRemovedInBulk is notifyRemoved for messages with literal subjects. It reorders them.
@@ -51,38 +72,24 @@ func (s *Stream) notifyRemovedInBulk(removed []store.RemovedMessage, losses *los
 // notifyRemovedForOneCause is notifyRemovedInBulk for sorted messages that were all removed in the same way.
 func (s *Stream) notifyRemovedForOneCause(removed []store.RemovedMessage, losses *lossBatch) {
 	cause := removed[0].Cause
-	set := consumer.RemovedSeqs{All: make([]uint64, len(removed)), ByFilter: make(map[string]*[]uint64), Purged: removed[0].Purged}
-	filters := s.indexFilters(&set, cause)
-	fates := make([]struct {
-		wasUnhandled bool
-		lostBy       *consumer.Consumer // one of the consumers that have lost the message, or nil
-	}, len(removed))
+	set := consumer.RemovedSeqs{All: make([]uint64, len(removed)), Purged: removed[0].Purged}
+	index := s.groupConsumers().index
+	var affected []*filterGroup
 	for i := range removed {
-		r := &removed[i]
-		set.All[i] = r.Seq
-		for _, f := range filters.Match(r.Subject).Plain {
-			f.seqs = append(f.seqs, r.Seq)
-			fates[i].wasUnhandled = fates[i].wasUnhandled || r.Seq >= f.firstWaiting
-			if f.slowest != nil && r.Seq >= f.slowest.FirstSeqByFilter() {
-				fates[i].lostBy = f.slowest
+		set.All[i] = removed[i].Seq
+		for _, g := range index.Match(removed[i].Subject).Plain {
+			if len(g.Seqs) == 0 {
+				g.firstWaiting, g.slowest, g.slowestFrom = math.MaxUint64, nil, math.MaxUint64
+				affected = append(affected, g)
 			}
+			g.Seqs = append(g.Seqs, removed[i].Seq)
 		}
 	}
-	for _, c := range s.consumers {
-		lastSeq, n, isExact := c.UpdateAfterRemovals(&set, func(seq uint64, wasDelivered bool) {
-			if wasDelivered {
-				s.recordLoss(c, cause, seq, 1, api.UnhandledUnacknowledged)
-			}
-			i, _ := slices.BinarySearch(set.All, seq)
-			if fates[i].wasUnhandled = true; fates[i].lostBy == nil && s.countsAsLoss(cause, c.Name()) {
-				fates[i].lostBy = c
-			}
-		})
-		state := api.UnhandledWaiting
-		if !isExact || set.All[0] <= s.losses.undoneUpTo {
-			state = api.UnhandledIfMatching // n is an upper bound
-		}
-		s.recordLoss(c, cause, lastSeq, n, state)
+	fates := make([]removalFate, len(removed))
+	s.updateGroupMembers(&set, cause, fates)
+	for _, g := range affected {
+		g.addToFates(set.All, fates)
+		g.Seqs = nil
 	}
 	now := s.clock.Now()
 	for i, fate := range fates {
@@ -94,27 +101,74 @@ func (s *Stream) notifyRemovedForOneCause(removed []store.RemovedMessage, losses
 	}
 }
 
-// indexFilters returns an entry for each filter of each consumer, and makes set.ByFilter refer to their sequences.
-func (s *Stream) indexFilters(set *consumer.RemovedSeqs, cause store.RemovalCause) *sublist.Sublist[*filterRemovals] {
-	index, byFilter := sublist.New[*filterRemovals](), make(map[string]*filterRemovals)
-	for name, c := range s.consumers {
-		for _, filter := range c.Filters() {
-			f := byFilter[filter]
-			if f == nil {
-				f = &filterRemovals{firstWaiting: math.MaxUint64}
-				byFilter[filter], set.ByFilter[filter] = f, &f.seqs
-				_ = index.Insert(filter, "", f) // fails only for an invalid filter, which matches no message
-			}
-			f.firstWaiting = min(f.firstWaiting, c.FirstSeqByFilter())
-			if s.countsAsLoss(cause, name) && (f.slowest == nil || isFurtherBehind(c, f.slowest)) {
-				f.slowest = c
+// updateGroupMembers passes the removals to each consumer, and notes its position in its groups. fates corresponds to set.All. This
+// is the only pass over the consumers, and it allocates nothing for those that are behind.
+func (s *Stream) updateGroupMembers(set *consumer.RemovedSeqs, cause store.RemovalCause, fates []removalFate) {
+	for _, m := range s.filterGroups.members {
+		c := m.consumer
+		from, isLoss := c.FirstSeqByFilter(), s.countsAsLoss(cause, c.Name())
+		for _, g := range m.groups {
+			g.firstWaiting = min(g.firstWaiting, from)
+			if isLoss && from < g.slowestFrom {
+				g.slowest, g.slowestFrom = c, from
 			}
 		}
+		lastSeq, n, isExact := c.UpdateAfterRemovals(set, m.removals, func(seq uint64, wasDelivered bool) {
+			if wasDelivered {
+				s.recordLoss(c, cause, seq, 1, api.UnhandledUnacknowledged)
+			}
+			i, _ := slices.BinarySearch(set.All, seq)
+			fates[i].wasUnhandled = true
+			if fates[i].lostBy == nil && isLoss {
+				fates[i].lostBy = c
+			}
+		})
+		state := api.UnhandledWaiting
+		if !isExact || set.All[0] <= s.losses.undoneUpTo {
+			state = api.UnhandledIfMatching // n is an upper bound
+		}
+		s.recordLoss(c, cause, lastSeq, n, state)
 	}
-	return index
 }
 
-// isFurtherBehind compares names too, so that successive drops name the same consumer.
-func isFurtherBehind(a, b *consumer.Consumer) bool {
-	return cmp.Or(cmp.Compare(a.FirstSeqByFilter(), b.FirstSeqByFilter()), cmp.Compare(a.Name(), b.Name())) < 0
+// addToFates notes the messages that the group's consumers were waiting for. fates corresponds to all.
+func (g *filterGroup) addToFates(all []uint64, fates []removalFate) {
+	i := 0
+	for _, seq := range g.Seqs {
+		if all[i] != seq {
+			skipped, _ := slices.BinarySearch(all[i:], seq)
+			i += skipped
+		}
+		if seq >= g.firstWaiting {
+			fates[i].wasUnhandled = true
+		}
+		if seq >= g.slowestFrom {
+			fates[i].lostBy = g.slowest
+		}
+		i++
+	}
+}
+
+// groupConsumers returns s.filterGroups, which it builds if necessary.
+func (s *Stream) groupConsumers() *filterGroups {
+	if s.filterGroups != nil {
+		return s.filterGroups
+	}
+	index, byFilter := sublist.New[*filterGroup](), make(map[string]*filterGroup)
+	members := make([]groupMember, 0, len(s.consumers))
+	for _, c := range s.SortedConsumers() {
+		m := groupMember{consumer: c}
+		for _, filter := range c.Filters() {
+			g := byFilter[filter]
+			if g == nil {
+				g = &filterGroup{FilterRemovals: consumer.FilterRemovals{Filter: filter}}
+				byFilter[filter] = g
+				_ = index.Insert(filter, "", g) // fails only for an invalid filter, which matches no message
+			}
+			m.groups, m.removals = append(m.groups, g), append(m.removals, &g.FilterRemovals)
+		}
+		members = append(members, m)
+	}
+	s.filterGroups = &filterGroups{index, members}
+	return s.filterGroups
 }

@@ -7,8 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/midge-nats/midge/internal/disclosure"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/search"
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
@@ -57,6 +59,31 @@ func addProbes(t *testing.T, b *bench) (probes []*consumer.Consumer) {
 		t.Fatal(err)
 	}
 	return probes
+}
+
+// benchSearched is a searchedStream without a goroutine.
+type benchSearched struct{ searchedStream }
+
+func (s benchSearched) AskLeader(ask func(search.Leader)) (bool, error) {
+	ask(s)
+	return true, nil
+}
+
+// searchState returns what a search says about a message and the first consumer whose name has the prefix name[:len(name)-1].
+func searchState(t *testing.T, s *Stream, seq uint64, name string) api.ConsumerMessageState {
+	t.Helper()
+	target := s.SearchTarget()
+	target.Stream = benchSearched{searchedStream{s}}
+	var resp api.FindResponse
+	limits := search.Limits{Asker: disclosure.Operator(), MaxBytes: 1 << 10}
+	step, err := search.NewStep(target, &api.FindRequest{Seq: seq, ConsumersAfter: name[:len(name)-1]}, limits, &resp)
+	if err == nil {
+		err = step.Run()
+	}
+	if err != nil || len(resp.Messages) != 1 || resp.Messages[0].Consumers[0].Name != name {
+		t.Fatalf("the search for %s gives %+v, %v", name, resp, err)
+	}
+	return resp.Messages[0].Consumers[0]
 }
 
 // A purge does not visit each of many consumers for each message, nor make them count again. It leaves each consumer as it would
@@ -123,10 +150,7 @@ func TestPurgeAmongManyMatchingConsumers(t *testing.T) {
 						t.Errorf("the removal is %+v", removal)
 					}
 					for _, name := range []string{"all1", "broad1500", "disjoint1", "inexact_overlapping1"} {
-						m, c := match{}, s.Consumer(name)
-						m.Seq, m.Removal = 3004, &removal
-						state := c.StateOfMessage(m.Seq, nil)
-						if applyRemoval(&state, c, &m); state.State != api.StateWaiting || !state.Missed {
+						if state := searchState(t, s, 3004, name); state.State != api.StateWaiting || !state.Missed {
 							t.Errorf("the message's state is %+v", state)
 						}
 					}
@@ -228,5 +252,38 @@ func TestLimitsAmongManyMatchingConsumers(t *testing.T) {
 				})
 			}
 		})
+	}
+}
+
+// The steps of a removal in bulk share the groups of consumers, which still follow each change of the consumers. [J-42]
+func TestFilterGroupsFollowConsumers(t *testing.T) {
+	b := newRemovalBench(t, api.StreamConfig{})
+	b.fill(6000, "", gridSubject)
+	addCrowd(t, b, 200)
+	s, changed := b.stream, b.stream.Consumer("crowd0")
+	removeDownTo := func(n int64) { b.changeConfig(t, func(c *api.StreamConfig) { c.MaxMsgs = n }) }
+	removeDownTo(5001)
+	groups := s.filterGroups
+	removeDownTo(4002)
+	if groups == nil || s.filterGroups != groups {
+		t.Error("the groups were built again")
+	}
+
+	added := b.addPushConsumer(t, api.ConsumerConfig{Durable: "added", FilterSubject: "s.2.*"}, 1)
+	added.Backlog()
+	removeDownTo(3000)
+	if n := added.Backlog(); n != 1000 {
+		t.Errorf("the new consumer has a backlog of %d, want 1000", n)
+	}
+
+	next := *changed.Config()
+	next.FilterSubject = "s.1.2" // matches only the message at 5003
+	if err := s.UpdateConsumer(changed, &next); err != nil {
+		t.Fatal(err)
+	}
+	changed.Backlog()
+	removeDownTo(2001)
+	if n := changed.Backlog(); n != 1 {
+		t.Errorf("the changed consumer has a backlog of %d, want 1", n)
 	}
 }

@@ -40,6 +40,7 @@ type StateMachine struct {
 // replica must then lead.
 func (s *Stream) ConvertToReplica(group Proposer, onFailure func(error)) (*StateMachine, error) {
 	err := s.stopLeading(s.commitChanges)
+	s.awaitSavedMsgIDs() // from now on, StateMachine.Save writes that file
 	s.log, s.groupEvents, s.stepDown = groupLog{Messages: s.FileStore(), Proposer: group}, queue.New[func()](maxGroupEvents), onFailure
 	return &StateMachine{stream: s}, err
 }

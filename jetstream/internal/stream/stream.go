@@ -63,6 +63,7 @@ type Stream struct {
 	isRemoving          atomic.Bool                      // a long removal is unfinished; see removal_steps.go
 	sourceCount         atomic.Int64                     // number of running sources; a mirror counts as one
 	savedIDsSeq         atomic.Uint64                    // last sequence covered by the message ids saved on disk
+	savingIDs           sync.Mutex                       // held while another goroutine saves the message ids
 	inlineReadsResumeAt atomic.Int64                     // nanoseconds since constructedAt until which TryServeLast declines
 	shortLived          layout.ShortLivedFiles           // the metadata files of short-lived consumers
 	drain               drainRequest                     // lets maintenance suspend the leader until all its changes are committed
@@ -131,7 +132,9 @@ func (s *Stream) loop() {
 	defer close(s.done)
 	defer s.timer.Stop()
 	defer s.AbandonSuspension()
-	defer s.shortLived.DiscardDeferred() // the directory of a stopped stream may be removed
+	// The directory of a stopped stream may be removed.
+	defer s.shortLived.DiscardDeferred()
+	defer s.awaitSavedMsgIDs()
 	s.busy.Lock()
 	if !s.runWithPanicRecovery(s.runTurns) || s.haltErr != nil {
 		s.haltAfterPanic()
@@ -170,6 +173,7 @@ func (s *Stream) runTurns() {
 	}
 	s.publisher.EndBatch()
 	if !s.deleting {
+		s.awaitSavedMsgIDs()
 		s.saveMsgIDs()
 		s.logFailure(s.shortLived.Flush())
 	}
@@ -479,6 +483,7 @@ func (s *Stream) releaseIdleMemory() {
 	if s.input, quiet = s.inbox.shrink(s.reusableTurnInput()); quiet && len(s.effects) == 0 {
 		s.recs, s.pendingAcks, s.effects, s.spareBuffers, s.scratch = nil, nil, nil, nil, store.Record{}
 		s.removals.FreeMemory()
+		s.filterGroups, s.bulkRemovals = nil, nil
 		s.publisher.EndBatchAndFreeBuffers()
 	}
 }

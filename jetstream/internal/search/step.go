@@ -1,4 +1,4 @@
-package stream
+package search
 
 import (
 	"errors"
@@ -13,9 +13,6 @@ import (
 	"github.com/midge-nats/midge/jetstream/store"
 )
 
-// A search reads the store on its caller's goroutine, as a direct get does. It needs the stream's goroutine only for moments: to
-// learn the last committed sequence, and to ask the duplicate window and the consumers. [I-3] [I-20]
-
 const (
 	// maxFoundMessages limits the messages of one step.
 	maxFoundMessages = 256
@@ -27,18 +24,18 @@ const (
 	readCostBytes   = 512
 )
 
-// SearchLimits restrict one step of a search.
-type SearchLimits struct {
+// Limits restrict one step of a search.
+type Limits struct {
 	Asker    disclosure.Asker
 	Duration time.Duration // of the scan
 	MaxBytes int           // of the response's messages, as JSON
 }
 
-// search is one step of a search.
-type search struct {
+// Step is one step of a search.
+type Step struct {
 	*selector
-	stream   *Stream
-	limits   SearchLimits
+	stream   Target
+	limits   Limits
 	response *api.FindResponse
 	matches  []match // the newest first
 }
@@ -50,34 +47,29 @@ type match struct {
 	searched uint64 // the messages that the step has read up to this one
 }
 
-// Search runs one step of a search on the stream's leader. Do not call it on the stream's goroutine.
-func (s *Stream) Search(q *api.FindRequest, limits SearchLimits, resp *api.FindResponse) *api.Error {
-	x, err := newSelector(q, s.Config())
+// NewStep returns the step that puts its answer to q into resp. An error says what is wrong with q.
+func NewStep(stream Target, q *api.FindRequest, limits Limits, resp *api.FindResponse) (*Step, error) {
+	x, err := newSelector(q, stream.Config())
 	if err != nil {
-		return &api.Error{Code: api.ErrBadRequest.Code, ErrCode: api.ErrBadRequest.ErrCode, Description: "bad request: " + err.Error()}
+		return nil, err
 	}
-	if resp.Redacted = !limits.Asker.SeesContent(); resp.Redacted && x.readsContent() {
-		resp.Refused = true
-		return nil
-	}
-	step := &search{selector: x, stream: s, limits: limits, response: resp}
-	switch err := step.run(); {
-	case err == nil:
-		return nil
-	case errors.Is(err, ErrStreamGone), errors.Is(err, store.ErrClosed):
-		return api.ErrStreamNotFound
-	default:
-		return api.ErrStreamGeneralError.With(err)
-	}
+	return &Step{selector: x, stream: stream, limits: limits, response: resp}, nil
 }
 
-func (x *search) run() error {
+// Run fills in the response. Do not call it on the stream's goroutine.
+func (x *Step) Run() error {
+	x.response.Redacted = !x.limits.Asker.SeesContent()
+	if x.response.Redacted && x.readsContent() {
+		x.response.Refused = true
+		return nil
+	}
 	s := x.stream
 	var upTo, committed uint64
-	err := s.RunLinearizableRead(func() { upTo, committed = s.Messages.State().LastSeq, s.lastCommittedSeq })
-	if hasLostStream(err) {
+	isCommitted, err := s.AskLeader(func(l Leader) { upTo, committed = s.Messages.State().LastSeq, l.LastCommittedSeq() })
+	if err != nil {
 		return err
-	} else if err != nil {
+	}
+	if !isCommitted {
 		upTo = committed // a stream whose disk fails can still be read
 	}
 	if before := x.request.Before; before != 0 {
@@ -94,23 +86,19 @@ func (x *search) run() error {
 	}
 	switch {
 	case installs != s.SnapshotInstallCount():
-		return ErrNotLeader
+		return api.ErrLeaderLost
 	case err != nil, len(x.matches) == 0:
 		return err
 	}
-	if err := s.RunLinearizableRead(x.describeMatches); hasLostStream(err) {
+	if _, err := s.AskLeader(x.describeMatches); err != nil {
 		return err
 	}
 	x.fillResponse()
 	return nil
 }
 
-func hasLostStream(err error) bool {
-	return errors.Is(err, ErrStreamGone) || errors.Is(err, ErrNotLeader)
-}
-
 // lookUp reads the selected sequences up to upTo.
-func (x *search) lookUp(upTo uint64) error {
+func (x *Step) lookUp(upTo uint64) error {
 	var rec store.Record
 	s, deadline := x.stream, time.Now().Add(x.limits.Duration)
 	for i, seq := range slices.Backward(x.seqs) {
@@ -138,19 +126,14 @@ func (x *search) lookUp(upTo uint64) error {
 
 // lookUpDuplicateWindow adds the message with the selected id if it is gone, but the id is still in the duplicate window. It runs
 // after the scan, because the message may be removed during the search.
-func (x *search) lookUpDuplicateWindow() error {
+func (x *Step) lookUpDuplicateWindow() error {
 	s, q := x.stream, x.request
 	if q.ID == "" || x.needsMoreThanID() || !x.mayMatchSubject {
 		return nil
 	}
 	var seq uint64
 	var at int64 // 0 if unknown
-	err := s.RunLinearizableRead(func() {
-		if found, ok := s.findDuplicate(x.id); ok {
-			seq, at = found, s.dedupe.ids[q.ID].at
-		}
-	})
-	if hasLostStream(err) {
+	if _, err := s.AskLeader(func(l Leader) { seq, at = l.FindMsgID(x.id) }); err != nil {
 		return err
 	}
 	isExcluded := (q.Seq != 0 && q.Seq != seq) || (at != 0 && !x.matchesTime(at))
@@ -164,7 +147,7 @@ func (x *search) lookUpDuplicateWindow() error {
 }
 
 // scan reads the messages from upTo backwards, until it reaches a limit of the step.
-func (x *search) scan(upTo uint64) error {
+func (x *Step) scan(upTo uint64) error {
 	messages, began := x.stream.Messages, time.Now()
 	state := messages.State()
 	first := max(state.FirstSeq, 1)
@@ -184,7 +167,7 @@ func (x *search) scan(upTo uint64) error {
 	next, err := x.readBackwards(reader, first, upTo, deadline)
 	x.response.Next = next
 	for _, seq := range state.Lost.Seqs {
-		if !x.stream.isReplicated() && seq <= upTo && seq >= next && (seq >= first || x.request.Since.IsZero()) {
+		if !x.stream.IsReplicated && seq <= upTo && seq >= next && (seq >= first || x.request.Since.IsZero()) {
 			x.response.Damaged++ // the reader no longer sees these
 		}
 	}
@@ -193,7 +176,7 @@ func (x *search) scan(upTo uint64) error {
 
 // readBackwards tests the messages from upTo down to first. It returns the sequence below which to go on, or 0 at the end. It
 // allocates only for matches.
-func (x *search) readBackwards(reader store.ReverseReader, first, upTo uint64, deadline time.Time) (next uint64, err error) {
+func (x *Step) readBackwards(reader store.ReverseReader, first, upTo uint64, deadline time.Time) (next uint64, err error) {
 	var rec store.Record
 	for unchecked := 0; upTo >= first; {
 		seq, err := reader.Previous(upTo, &rec)
@@ -228,21 +211,21 @@ func (x *search) readBackwards(reader store.ReverseReader, first, upTo uint64, d
 	return 0, nil
 }
 
-func (x *search) countRead(rec *store.Record) {
+func (x *Step) countRead(rec *store.Record) {
 	x.response.Searched++
 	x.response.BackTo = clock.UnixTime(rec.Time)
 }
 
-func (x *search) isFull() bool {
+func (x *Step) isFull() bool {
 	n, limit := len(x.matches), x.request.Limit
 	return n >= maxFoundMessages || (limit > 0 && n >= limit)
 }
 
 // addSeq adds a match of which only the sequence is known.
-func (x *search) addSeq(seq uint64) *match {
+func (x *Step) addSeq(seq uint64) *match {
 	m := match{FoundMessage: api.FoundMessage{Stream: x.stream.Name, Seq: seq}, searched: x.response.Searched}
 	if origin := x.stream.Config().Mirror; origin != nil {
-		m.CopyOf = &api.CopyOrigin{Stream: origin.Name, Seq: seq, Mirror: true, External: !origin.IsInDomain(x.stream.Env.Domain)}
+		m.CopyOf = &api.CopyOrigin{Stream: origin.Name, Seq: seq, Mirror: true, External: !origin.IsInDomain(x.stream.Domain)}
 	}
 	x.matches = append(x.matches, m)
 	return &x.matches[len(x.matches)-1]
@@ -250,7 +233,7 @@ func (x *search) addSeq(seq uint64) *match {
 
 // addUnread adds a match whose read has failed with store.ErrDeleted or store.ErrLost. storedAt is in Unix nanoseconds, or 0 if
 // it is unknown.
-func (x *search) addUnread(seq uint64, storedAt int64, err error) *match {
+func (x *Step) addUnread(seq uint64, storedAt int64, err error) *match {
 	m, q := x.addSeq(seq), x.request
 	if storedAt != 0 {
 		m.Time = clock.UnixTime(storedAt)
@@ -267,7 +250,7 @@ func (m *match) setID(id []byte) {
 	m.ID, m.Truncated = string(id[:min(len(id), maxShownIDBytes)]), len(id) > maxShownIDBytes
 }
 
-func (x *search) addRecord(rec *store.Record) {
+func (x *Step) addRecord(rec *store.Record) {
 	m := x.addSeq(rec.Seq)
 	m.State, m.Time, m.subject = api.MessageStored, clock.UnixTime(rec.Time), slices.Clone(rec.Subject)
 	if !x.limits.Asker.SeesContent() {
@@ -278,7 +261,7 @@ func (x *search) addRecord(rec *store.Record) {
 	o, ok := headers.ParseOrigin(rec.Header)
 	for _, src := range x.stream.Config().Sources {
 		if ok && src.Name == string(o.Stream) && (m.CopyOf == nil || !m.CopyOf.External) {
-			isExternal := !src.IsInDomain(x.stream.Env.Domain)
+			isExternal := !src.IsInDomain(x.stream.Domain)
 			m.CopyOf = &api.CopyOrigin{Stream: src.Name, Seq: o.Seq, StreamID: string(o.StreamID[:min(len(o.StreamID), maxStreamIDBytes)]), External: isExternal}
 		}
 	}

@@ -1,4 +1,4 @@
-package stream
+package search
 
 import (
 	"encoding/json"
@@ -20,10 +20,10 @@ const (
 )
 
 // describeMatches adds what the consumers have done with the matches, and what has removed them. If it runs out of time or space,
-// it leaves consumers to further requests, but describes at least one. Call it on the stream's goroutine. [I-21] [I-22]
-func (x *search) describeMatches() {
+// it leaves consumers to further requests, but describes at least one. [I-21] [I-22]
+func (x *Step) describeMatches(leader Leader) {
 	s, deadline := x.stream, time.Now().Add(maxDescribeTime)
-	consumers, isRedacted := x.listConsumers()
+	consumers, isRedacted := x.listConsumers(leader)
 	numDescribed := 0
 	for i := range x.matches {
 		m := &x.matches[i]
@@ -31,7 +31,7 @@ func (x *search) describeMatches() {
 			m.State, m.subject = api.MessageRemoved, nil
 		}
 		if m.State == api.MessageRemoved {
-			m.Removal = new(s.RemovalOf(m.Seq))
+			m.Removal = new(leader.RemovalOf(m.Seq))
 			m.Limit = limitOf(s.Config(), m.RemovedBy)
 			if by := m.RequestedBy; by != nil && !by.OtherAccount && !x.limits.Asker.SeesClients() {
 				m.RequestedBy = nil // [I-3]
@@ -43,7 +43,7 @@ func (x *search) describeMatches() {
 			if m.MoreConsumers {
 				break
 			}
-			m.Consumers, numDescribed = append(m.Consumers, x.describeConsumer(c, m)), numDescribed+1
+			m.Consumers, numDescribed = append(m.Consumers, x.describeConsumer(leader, c, m)), numDescribed+1
 		}
 		if m.Removal != nil {
 			m.Unhandled, m.UnhandledIncomplete = nil, false
@@ -54,12 +54,8 @@ func (x *search) describeMatches() {
 
 // listConsumers returns the consumers to describe, and reports whether it has left some out. Without a permit it leaves out those
 // with a filter, because their states would reveal whether the subject matches. [I-3]
-func (x *search) listConsumers() (list []*consumer.Consumer, isRedacted bool) {
-	first, isListed := x.stream.findVisibleConsumer(x.request.ConsumersAfter)
-	if isListed {
-		first++
-	}
-	all := x.stream.visibleConsumers[first:]
+func (x *Step) listConsumers(leader Leader) (list []*consumer.Consumer, isRedacted bool) {
+	all := leader.ConsumersAfter(x.request.ConsumersAfter)
 	if x.limits.Asker.SeesContent() {
 		return all, false
 	}
@@ -82,12 +78,12 @@ func limitOf(c *api.StreamConfig, cause api.RemovalCause) int64 {
 	return 0
 }
 
-func (x *search) describeConsumer(c *consumer.Consumer, m *match) api.ConsumerMessageState {
+func (x *Step) describeConsumer(leader Leader, c *consumer.Consumer, m *match) api.ConsumerMessageState {
 	state := c.StateOfMessage(m.Seq, m.subject)
 	if m.Removal != nil {
 		applyRemoval(&state, c, m)
 		qualifyByFilters(&state, c, m)
-		if state.Missed && m.RemovedBy == api.RemovedByMaxMsgsPerSubject && x.stream.needsOnlyLatestValues(state.Name) { // as in countsAsLoss
+		if state.Missed && m.RemovedBy == api.RemovedByMaxMsgsPerSubject && leader.NeedsOnlyLatestValues(state.Name) {
 			if state.Detail = "a newer value has replaced it, which is no loss for this consumer"; state.Uncertain {
 				state.Detail += "; it may not have matched the filter"
 			}
@@ -153,7 +149,7 @@ func qualifyByFilters(state *api.ConsumerMessageState, c *consumer.Consumer, m *
 
 // fillResponse puts as many matches into the response as fit, and then as many of their consumers. The first match and its first
 // consumer are always included, so that each request makes progress.
-func (x *search) fillResponse() {
+func (x *Step) fillResponse() {
 	resp, room := x.response, x.limits.MaxBytes
 	for i := range x.matches {
 		m := x.matches[i].FoundMessage
@@ -188,7 +184,7 @@ func (x *search) fillResponse() {
 }
 
 // describeRollup completes r from its message, if that is still stored and the asker may read it. [I-3] [I-22]
-func (x *search) describeRollup(r *api.RollupMessage) {
+func (x *Step) describeRollup(r *api.RollupMessage) {
 	var rec store.Record
 	if !x.limits.Asker.SeesContent() || x.stream.Messages.Load(r.Seq, &rec) != nil {
 		return

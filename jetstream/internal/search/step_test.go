@@ -1,4 +1,4 @@
-package stream
+package search
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/store"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/memory"
@@ -36,7 +37,7 @@ func TestScanAllocatesNothingPerMessage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			x, steps := &search{selector: selector}, 0
+			x, steps := &Step{selector: selector}, 0
 			allocs := testing.AllocsPerRun(1, func() {
 				x.response, steps = new(api.FindResponse), 0
 				reader := messages.NewReverseReader(nil)
@@ -51,27 +52,23 @@ func TestScanAllocatesNothingPerMessage(t *testing.T) {
 	}
 }
 
-// Without a permit, the consumers with a filter are left out. A step passes over them once, and not once for each match. [I-3]
-func TestHiddenConsumersAreSkippedOnce(t *testing.T) {
-	b := newRemovalBench(t, api.StreamConfig{})
-	for i := range 2000 {
-		b.addPushConsumer(t, api.ConsumerConfig{Durable: fmt.Sprint("C", i), FilterSubject: fmt.Sprint("s.", i)}, 1)
-	}
-	// The best of several runs does not depend on the machine's load.
-	measure := func(numMatches int) time.Duration {
-		best := time.Hour
-		for range 10 {
-			x := &search{selector: &selector{request: new(api.FindRequest)}, stream: b.stream, matches: make([]match, numMatches)}
-			began := time.Now()
-			x.describeMatches()
-			best = min(best, time.Since(began))
-			if m := x.matches[numMatches-1]; !m.ConsumersRedacted || m.MoreConsumers || len(m.Consumers) > 0 {
-				t.Fatalf("the last match is %+v", m.FoundMessage)
-			}
-		}
-		return best
-	}
-	if one, all := measure(1), measure(maxFoundMessages); all > one*maxFoundMessages/8 {
-		t.Errorf("%d matches take %v, and one takes %v", maxFoundMessages, all, one)
+// fakeLeader has no consumers, and counts how often they are listed.
+type fakeLeader struct {
+	Leader
+	numListings int
+}
+
+func (l *fakeLeader) ConsumersAfter(string) []*consumer.Consumer {
+	l.numListings++
+	return nil
+}
+
+// Listing the consumers passes over those that the asker may not see. A step does that once, and not once for each match. [I-3]
+func TestConsumersAreListedOnce(t *testing.T) {
+	x := &Step{selector: &selector{request: new(api.FindRequest)}, matches: make([]match, maxFoundMessages)}
+	leader := new(fakeLeader)
+	x.describeMatches(leader)
+	if last := x.matches[maxFoundMessages-1]; leader.numListings != 1 || last.Consumers == nil {
+		t.Errorf("after %d listings, the last match is %+v", leader.numListings, last.FoundMessage)
 	}
 }

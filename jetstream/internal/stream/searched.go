@@ -1,0 +1,46 @@
+package stream
+
+import (
+	"errors"
+
+	"github.com/midge-nats/midge/jetstream/internal/consumer"
+	"github.com/midge-nats/midge/jetstream/internal/search"
+)
+
+// SearchTarget returns the stream as package search sees it.
+func (s *Stream) SearchTarget() search.Target {
+	return search.Target{Stream: searchedStream{s}, Messages: s.Messages, Name: s.Name, Domain: s.Env.Domain, IsReplicated: s.isReplicated()}
+}
+
+// searchedStream implements search.Stream and search.Leader.
+type searchedStream struct{ *Stream }
+
+// AskLeader implements search.Stream.
+func (s searchedStream) AskLeader(ask func(search.Leader)) (isCommitted bool, err error) {
+	err = s.RunLinearizableRead(func() { ask(s) })
+	if errors.Is(err, ErrStreamGone) || errors.Is(err, ErrNotLeader) {
+		return false, err
+	}
+	return err == nil, nil
+}
+
+// FindMsgID implements search.Leader.
+func (s searchedStream) FindMsgID(id []byte) (seq uint64, storedAt int64) {
+	seq, ok := s.findDuplicate(id)
+	if !ok {
+		return 0, 0
+	}
+	return seq, s.dedupe.ids[string(id)].at
+}
+
+// ConsumersAfter implements search.Leader.
+func (s searchedStream) ConsumersAfter(name string) []*consumer.Consumer {
+	first, isListed := s.findVisibleConsumer(name)
+	if isListed {
+		first++
+	}
+	return s.visibleConsumers[first:]
+}
+
+// NeedsOnlyLatestValues implements search.Leader.
+func (s searchedStream) NeedsOnlyLatestValues(name string) bool { return s.needsOnlyLatestValues(name) }
