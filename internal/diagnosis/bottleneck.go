@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -34,7 +35,7 @@ func (f *Facts) isHeldByRateLimit() bool { return f.hasWork() && f.IsRateLimited
 func (f *Facts) isHeldByReplay() bool { return f.Waiting > 0 && f.ReplayDue.After(f.Now) }
 
 func describeRateLimit(c *api.ConsumerConfig) string {
-	return fmt.Sprintf("its rate_limit_bps holds deliveries to %s bits (%s bytes) a second", formatCount(c.RateLimit), formatCount(c.RateLimit/8))
+	return fmt.Sprintf("its rate_limit_bps holds deliveries to %s bits (%s bytes) a second", wording.Thousands(c.RateLimit), wording.Thousands(c.RateLimit/8))
 }
 
 // describeBottleneck returns a space and a sentence about what holds a working consumer back, or "" if that is unknown.
@@ -49,14 +50,14 @@ func describeBottleneck(f *Facts) (text, remedy string) {
 		return text, remedy
 	}
 	if text = ""; f.LastHandlingTime > 0 {
-		text = " The last acknowledgement came " + formatDuration(f.LastHandlingTime) + " after its delivery."
+		text = " The last acknowledgement came " + wording.Duration(f.LastHandlingTime) + " after its delivery."
 	}
 	switch {
 	case f.MaxAckPending == 1:
 		return " Its max_ack_pending of 1 allows only one message at a time." + text,
 			"Raise max_ack_pending, unless the messages need to be handled in order, or make the client faster. More clients do not help." + describeAckPendingCap(f)
 	case f.isAtMaxAckPending():
-		return fmt.Sprintf(" It is at its max_ack_pending of %s, so each delivery waits for an acknowledgement.%s", formatCount(f.MaxAckPending), text),
+		return fmt.Sprintf(" It is at its max_ack_pending of %s, so each delivery waits for an acknowledgement.%s", wording.Thousands(f.MaxAckPending), text),
 			"Raise max_ack_pending if the clients can work on more messages at a time. Otherwise make them acknowledge sooner, or add clients." + describeAckPendingCap(f)
 	case !f.FlowRequested.IsZero():
 		return " Flow control holds deliveries back until the client has read the earlier ones." + text, "Make the client read faster."
@@ -77,7 +78,7 @@ func describeDelays(f *Facts) (text, remedy string) {
 		return " Of the unacknowledged ones, " + countWaiting(uint64(f.Delayed)) + " for the delay that a client has asked for with NAK.",
 			"Find out why the client refuses them, or shorten its delay. They count against max_ack_pending meanwhile, so more clients do not help."
 	case f.isBackingOff():
-		return " Messages have timed out, and its backoff puts off their redelivery by up to " + formatDuration(slices.Max(f.Config.BackOff)) + ".",
+		return " Messages have timed out, and its backoff puts off their redelivery by up to " + wording.Duration(slices.Max(f.Config.BackOff)) + ".",
 			"Find out why the client does not acknowledge them, or shorten backoff. They count against max_ack_pending meanwhile."
 	}
 	return "", ""

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -24,7 +25,7 @@ type SilentHolder struct {
 }
 
 func (d *Departure) describe() string {
-	return d.Why.Describe(d.IsRefusal, formatDuration(d.Age)+" ago") + "."
+	return d.Why.Describe(d.IsRefusal, wording.Duration(d.Age)+" ago") + "."
 }
 
 // identify returns such as ` "mailer" (user app, on hub-2)`.

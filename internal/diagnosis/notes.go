@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -92,7 +93,7 @@ func listNotes(f *Facts, cause api.Cause) (notes []api.Note) {
 	return notes
 }
 
-func (f *Facts) ago(t time.Time) string { return formatDuration(f.since(t)) + " ago" }
+func (f *Facts) ago(t time.Time) string { return wording.Duration(f.since(t)) + " ago" }
 
 // noteFilter is for a filter that the stream's configuration defeats. It names subjects only if no message has them, or if the
 // asker may see those of the messages. [I-3]
@@ -146,7 +147,7 @@ func (e *Endings) describe(f *Facts) string {
 	if e.Count == 1 && !e.IsPartial {
 		text = fmt.Sprintf("message %d, %s", e.Seq, f.ago(e.At))
 	}
-	if text += fmt.Sprintf(", after %s %s", formatCount(e.Deliveries), choose(e.Deliveries == 1, "delivery", "deliveries")); e.Client != nil {
+	if text += fmt.Sprintf(", after %s %s", wording.Thousands(e.Deliveries), choose(e.Deliveries == 1, "delivery", "deliveries")); e.Client != nil {
 		text += " to " + lowerFirst(nameClient(&Drop{Client: e.Client}))
 	}
 	return text
@@ -167,7 +168,7 @@ func noteRecreation(f *Facts) api.Note {
 	}
 	n := api.Note{Kind: api.NoteRecreated, Text: "the consumer was deleted " + f.ago(d.At) + ", " + describeDeleter(d) + ", and created again"}
 	if d.Count > 1 {
-		n.Text += fmt.Sprintf(", %s times in the last %s", formatCount(d.Count), formatDuration(f.since(d.First)))
+		n.Text += fmt.Sprintf(", %s times in the last %s", wording.Thousands(d.Count), wording.Duration(f.since(d.First)))
 	}
 	n.Text += fmt.Sprintf(". It started at sequence %d (deliver_policy %s)", f.StartSeq, f.Config.DeliverPolicy)
 	switch {
@@ -190,7 +191,7 @@ func noteRecreation(f *Facts) api.Note {
 
 // DescribeDeletion returns when and why a consumer was deleted.
 func DescribeDeletion(d *Deletion, now time.Time) string {
-	return fmt.Sprintf("it was deleted %s ago, at %s, %s", formatDuration(now.Sub(d.At)), d.At.UTC().Format(time.RFC3339), describeDeleter(d))
+	return fmt.Sprintf("it was deleted %s ago, at %s, %s", wording.Duration(now.Sub(d.At)), d.At.UTC().Format(time.RFC3339), describeDeleter(d))
 }
 
 func describeDeleter(d *Deletion) string {
@@ -243,7 +244,7 @@ func notePace(f *Facts, cause api.Cause) api.Note {
 	var clauses []string
 	var remedy string
 	if cause != api.CauseFallingBehind && f.isHeldByReplay() {
-		clauses, remedy = append(clauses, "replay_policy original holds the next message back for another "+formatDuration(f.ReplayDue.Sub(f.Now))), replayRemedy
+		clauses, remedy = append(clauses, "replay_policy original holds the next message back for another "+wording.Duration(f.ReplayDue.Sub(f.Now))), replayRemedy
 	}
 	if cause != api.CauseFallingBehind && f.isHeldByRateLimit() {
 		clauses, remedy = append(clauses, describeRateLimit(f.Config)), rateLimitRemedy
@@ -252,7 +253,7 @@ func notePace(f *Facts, cause api.Cause) api.Note {
 		clauses = append(clauses, countWaiting(uint64(f.Delayed))+" for the delay that a client has asked for with NAK")
 	}
 	if f.Standby > 0 {
-		clauses = append(clauses, fmt.Sprintf("its priority_policy %s passes over %s of the waiting pull requests", f.Config.PriorityPolicy, formatCount(f.Standby)))
+		clauses = append(clauses, fmt.Sprintf("its priority_policy %s passes over %s of the waiting pull requests", f.Config.PriorityPolicy, wording.Thousands(f.Standby)))
 	}
 	if len(clauses) == 0 {
 		return api.Note{}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/shell"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -44,7 +45,7 @@ func (f *Facts) isHoarded() bool {
 func describeHold(f *Facts) (text, remedy string) {
 	h, setting := &f.Hold, nameAckWait(f)
 	silence := fmt.Sprintf("message %d has had no answer for %s, and is delivered again only in %s (%s).",
-		h.Seq, formatDuration(f.since(h.Since)), formatDuration(h.Due.Sub(f.Now)), describeAckWait(f))
+		h.Seq, wording.Duration(f.since(h.Since)), wording.Duration(h.Due.Sub(f.Now)), describeAckWait(f))
 	if !h.IsKnown {
 		return silence, "Check whether a client hangs. Lower " + setting + ", so that another gets its messages sooner, and report progress (+WPI) during long work."
 	}
@@ -59,9 +60,9 @@ func describeHolder(f *Facts) string {
 	if h.Count < f.Unacked || h.Count == 1 {
 		return text + countMessages(h.Count) + "."
 	}
-	text += "all " + formatCount(h.Count) + " unacknowledged messages"
+	text += "all " + wording.Thousands(h.Count) + " unacknowledged messages"
 	if n := f.UnservedPulls; n > 0 {
-		text += ", while " + choose(n == 1, "a pull request with another inbox gets", formatCount(n)+" pull requests with other inboxes get") + " none"
+		text += ", while " + choose(n == 1, "a pull request with another inbox gets", wording.Thousands(n)+" pull requests with other inboxes get") + " none"
 	}
 	return text + "."
 }
@@ -102,7 +103,7 @@ func noteProgressReports(f *Facts) api.Note {
 	return api.Note{
 		Kind: api.NoteInProgress,
 		Text: fmt.Sprintf("%s has had message %d for %s, and has only reported it in progress, last %s. A long job looks the same as one that hangs.",
-			lowerFirst(nameClient(&Drop{Client: h.Client})), h.Seq, formatDuration(f.since(h.Delivered)), f.ago(h.Since)),
+			lowerFirst(nameClient(&Drop{Client: h.Client})), h.Seq, wording.Duration(f.since(h.Delivered)), f.ago(h.Since)),
 		Remedy: "If no job takes that long, restart that client, and let it stop reporting progress after a time limit.",
 	}
 }
@@ -128,7 +129,7 @@ func noteGivenUp(f *Facts) api.Note {
 		n.Text, n.Remedy = n.Text+plainNakText, plainNakRemedy
 	}
 	if n.Problem = f.isFullOfGivenUp(); n.Problem {
-		n.Text += fmt.Sprintf(" The stream is full and refuses new messages, and %s of the %s that it keeps were given up.", formatCount(f.GivenUpStored), formatCount(f.StreamMessages))
+		n.Text += fmt.Sprintf(" The stream is full and refuses new messages, and %s of the %s that it keeps were given up.", wording.Thousands(f.GivenUpStored), wording.Thousands(f.StreamMessages))
 	}
 	if f.isOnWorkQueue() && f.GivenUpStored > 0 {
 		n.Remedy += " They stay in the queue until they are deleted or acknowledged. To have them delivered again: " + resetCommand(f)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -76,7 +77,7 @@ func NoteStream(f *StreamFacts, showsMessages bool) (notes []api.Note) {
 		})
 	}
 	if age := f.Now.Sub(f.MemorySince); !f.MemorySince.IsZero() && age < RoutineMemory && f.Created.Sub(f.MemorySince) < StartupWindow {
-		text := fmt.Sprintf("the stream has memory storage, and its server started %s ago.", formatDuration(age))
+		text := fmt.Sprintf("the stream has memory storage, and its server started %s ago.", wording.Duration(age))
 		if f.Created.After(f.MemorySince) {
 			text += " It was created just after that. If it existed before, its messages are gone, and its sequences began again."
 		} else {
@@ -93,9 +94,9 @@ var pastTense = strings.NewReplacer(" is ", " was ", " are ", " were ", " takes 
 func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note {
 	n, x := api.Note{Kind: api.NoteRefused, Remedy: drops.Remedy(r.Reason.String(), &r.Example)}, &r.Example
 	n.Redacted = r.IsRedacted
-	when := formatDuration(f.Now.Sub(r.Last)) + " ago"
+	when := wording.Duration(f.Now.Sub(r.Last)) + " ago"
 	if r.Count > 1 {
-		when = fmt.Sprintf("in the last %s, last %s", formatDuration(f.Now.Sub(r.First)), when)
+		when = fmt.Sprintf("in the last %s, last %s", wording.Duration(f.Now.Sub(r.First)), when)
 	}
 	verb, why := "refused", x.Detail
 	switch {
@@ -128,7 +129,7 @@ func noteRefusal(f *StreamFacts, r *PublishRefusal, showsMessages bool) api.Note
 	if n.Problem = isDueToStream && f.isCurrent(r); n.Problem {
 		n.Text += " The stream has stored nothing since."
 		if r.isAtStreamLimit() && f.Unclaimed > f.Messages/2 { // a higher limit would fill up too
-			n.Text += fmt.Sprintf(" No consumer's filter matches %s of its %s.", formatCount(f.Unclaimed), countMessages(f.Messages))
+			n.Text += fmt.Sprintf(" No consumer's filter matches %s of its %s.", wording.Thousands(f.Unclaimed), countMessages(f.Messages))
 			n.Remedy = unclaimedRemedy
 		}
 	}

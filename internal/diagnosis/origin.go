@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 
@@ -77,7 +78,7 @@ func describeOriginAPI(f *SourceFacts) string {
 func describeSilence(f *SourceFacts) (cause api.Cause, text, remedy string) {
 	text = "its origin has not answered " + describeOriginAPI(f) + "."
 	if f.Active >= 0 {
-		text = fmt.Sprintf("its origin has been silent for %s %s.", formatDuration(f.Active), describeOriginAPI(f))
+		text = fmt.Sprintf("its origin has been silent for %s %s.", wording.Duration(f.Active), describeOriginAPI(f))
 	}
 	prefix := plain(f.APIPrefix())
 	switch {
@@ -149,7 +150,7 @@ func describeOriginError(f *SourceFacts) (cause api.Cause, text, remedy string) 
 	case is(api.ErrClusterNotAvail), is(api.ErrStreamOffline), is(api.ErrStreamOfflineReason):
 		return api.CauseNoLeader, text, checkOriginLeader(f)
 	case is(api.ErrStreamNotFound) && f.Active >= 0:
-		text += " The origin was there " + formatDuration(f.Active) + " ago."
+		text += " The origin was there " + wording.Duration(f.Active) + " ago."
 		remedy = "If the origin was deleted, restore it or create it again." + choose(f.IsMirror, " A mirror cannot follow a stream whose sequences start over, so create the mirror again too.", "")
 	case is(api.ErrStreamNotFound):
 		remedy = "Correct the origin's name, or create that stream. If it is in another domain or account, name its API in external."
@@ -174,7 +175,7 @@ func describeOriginError(f *SourceFacts) (cause api.Cause, text, remedy string) 
 // NoteSources returns the notes that tell a consumer why messages do not reach its stream. [I-15]
 func NoteSources(sources []api.SourceSummary) (notes []api.Note) {
 	sources = slices.DeleteFunc(slices.Clone(sources), func(s api.SourceSummary) bool { return s.IsWell() })
-	for _, s := range sources[:min(len(sources), maxListed)] {
+	for _, s := range sources[:min(len(sources), wording.MaxListed)] {
 		name := choose(s.Kind == "mirror", "the stream is a mirror of ", "the stream has the source ") + plain(s.Origin)
 		if s.Cause != api.CauseHealthy {
 			notes = append(notes, api.Note{Kind: api.NoteStalled, Problem: true, Text: name + ", and that " + s.Kind + " is stalled: " + s.Text, Remedy: s.Remedy})
@@ -184,9 +185,9 @@ func NoteSources(sources []api.SourceSummary) (notes []api.Note) {
 			notes = append(notes, n)
 		}
 	}
-	if n := len(sources) - maxListed; n > 0 {
+	if n := len(sources) - wording.MaxListed; n > 0 {
 		notes = append(notes, api.Note{
-			Kind: api.NoteStalled, Problem: true, Text: fmt.Sprintf("messages do not arrive from %s more of the stream's sources.", formatCount(n)),
+			Kind: api.NoteStalled, Problem: true, Text: fmt.Sprintf("messages do not arrive from %s more of the stream's sources.", wording.Thousands(n)),
 			Remedy: "To list them, leave out --consumer.",
 		})
 	}

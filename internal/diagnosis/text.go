@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
@@ -17,7 +18,7 @@ import (
 func describePause(f *Facts) (text, remedy string) {
 	text = countWaiting(f.Waiting)
 	if t := f.Config.PauseUntil; t != nil {
-		text += fmt.Sprintf(", and the pause lasts until %s, for another %s", t.UTC().Format(time.RFC3339), formatDuration(t.Sub(f.Now)))
+		text += fmt.Sprintf(", and the pause lasts until %s, for another %s", t.UTC().Format(time.RFC3339), wording.Duration(t.Sub(f.Now)))
 	}
 	return text + ".", fmt.Sprintf("Wait, or resume it: nats consumer resume %s %s", plain(f.Stream), plain(f.Consumer))
 }
@@ -27,10 +28,10 @@ func (f *Facts) countGivenUp() int { return max(f.GivenUpLately.Count, f.GivenUp
 
 // describeBacklog returns a sentence with the numbers of unacknowledged and waiting messages.
 func describeBacklog(f *Facts) string {
-	behind := fmt.Sprintf("%s %s behind them", formatCount(f.Waiting), choose(f.Waiting == 1, "waits", "wait"))
+	behind := fmt.Sprintf("%s %s behind them", wording.Thousands(f.Waiting), choose(f.Waiting == 1, "waits", "wait"))
 	switch {
 	case f.isAtMaxAckPending():
-		return fmt.Sprintf("%s of %s messages are unacknowledged (max_ack_pending), and %s.", formatCount(f.Unacked), formatCount(f.MaxAckPending), behind)
+		return fmt.Sprintf("%s of %s messages are unacknowledged (max_ack_pending), and %s.", wording.Thousands(f.Unacked), wording.Thousands(f.MaxAckPending), behind)
 	case f.Unacked > 0:
 		return fmt.Sprintf("%s %s unacknowledged, and %s.", countMessages(f.Unacked), choose(f.Unacked == 1, "is", "are"), countWaiting(f.Waiting))
 	case f.countGivenUp() > 0:
@@ -65,7 +66,7 @@ func describeLostDelivery(f *Facts) (text, remedy string) {
 				"Allow the client to subscribe to its inbox, and let the inbox cross each leafnode connection (deny_imports, the permissions of its user).")
 	}
 	d := f.DeliveryDrop
-	text += fmt.Sprintf("The delivery of message %d was dropped %s ago: ", d.Seq, formatDuration(f.since(d.At)))
+	text += fmt.Sprintf("The delivery of message %d was dropped %s ago: ", d.Seq, wording.Duration(f.since(d.At)))
 	who := choose(d.IsAtLink, "a link between servers", lowerFirst(nameClient(d)))
 	switch d.Reason {
 	case drops.SlowConsumer.String():
@@ -108,7 +109,7 @@ func describeRefusedPull(f *Facts) (text, remedy string) {
 		return fmt.Sprintf("its pull requests are denied: %s may not publish to %s%s", lowerFirst(nameClient(r.Denial)), plain(r.Denial.Subject), endAfterSubject(r.Denial)),
 			allowPublishing(r.Denial)
 	}
-	text = fmt.Sprintf("its pull requests are refused, last %s ago, with %.120q", formatDuration(f.since(r.At)), r.Status)
+	text = fmt.Sprintf("its pull requests are refused, last %s ago, with %.120q", wording.Duration(f.since(r.At)), r.Status)
 	for _, known := range refusalRemedies {
 		if strings.Contains(r.Status, known.status) {
 			return text + " (" + known.setting + ").", known.remedy
@@ -145,7 +146,7 @@ func describeAbsence(f *Facts) (text, remedy string) {
 
 // describeSilentClients returns the words after "nobody".
 func describeSilentClients(f *Facts) string {
-	silence := formatDuration(f.Silence.Client)
+	silence := wording.Duration(f.Silence.Client)
 	switch {
 	case f.HasSeenClient():
 		return "has pulled for " + silence
@@ -179,14 +180,14 @@ func describeMissingSubscriber(f *Facts) string {
 func describeLateAcks(f *Facts) (text, remedy string) {
 	l := &f.Lateness
 	return fmt.Sprintf("acknowledgements arrive %s after the delivery, but %s is %s, so messages %s (%d were late).",
-			formatDuration(l.Longest), choose(len(f.Config.BackOff) > 0, "its time in backoff", "ack_wait"), formatDuration(l.AckWait),
+			wording.Duration(l.Longest), choose(len(f.Config.BackOff) > 0, "its time in backoff", "ack_wait"), wording.Duration(l.AckWait),
 			choose(f.Config.MaxDeliver == 1, "are given up before they are done", "may be handled twice"), l.Count),
-		fmt.Sprintf("Raise %s above %s, fetch fewer messages at a time, or report progress (+WPI) while working on one.", nameAckWait(f), formatDuration(l.Longest))
+		fmt.Sprintf("Raise %s above %s, fetch fewer messages at a time, or report progress (+WPI) while working on one.", nameAckWait(f), wording.Duration(l.Longest))
 }
 
 func describeMaxAckPending(f *Facts) (text, remedy string) {
 	if text = describeBacklog(f); !f.LastAck.IsZero() {
-		text += fmt.Sprintf(" The last acknowledgement came %s ago.", formatDuration(f.since(f.LastAck)))
+		text += fmt.Sprintf(" The last acknowledgement came %s ago.", wording.Duration(f.since(f.LastAck)))
 	}
 	if f.isRedelivering() { // a higher limit would only put off the stall
 		failure, remedy := describeRedeliveries(f)
@@ -211,11 +212,11 @@ func describeAckPendingCap(f *Facts) string {
 	if s := f.StreamConfig; s != nil && s.ConsumerLimits.MaxAckPending == f.AckPendingCap {
 		where = "the stream's consumer_limits"
 	}
-	return fmt.Sprintf(" Before that, raise max_ack_pending in %s, which allow only %s.", where, formatCount(f.AckPendingCap))
+	return fmt.Sprintf(" Before that, raise max_ack_pending in %s, which allow only %s.", where, wording.Thousands(f.AckPendingCap))
 }
 
 func describeFlowControl(f *Facts) (text, remedy string) {
-	return fmt.Sprintf("it has waited %s for the answer to a flow control request, and %s.", formatDuration(f.since(f.FlowRequested)), countWaiting(f.Waiting)),
+	return fmt.Sprintf("it has waited %s for the answer to a flow control request, and %s.", wording.Duration(f.since(f.FlowRequested)), countWaiting(f.Waiting)),
 		"Make the client read on and answer flow control requests, and check that permissions, imports and links let $JS.FC.> through."
 }
 
@@ -225,14 +226,14 @@ func describeRedeliveries(f *Facts) (text, remedy string) {
 	case !f.IsLooping && f.GivenUpInARow >= minGivenUp:
 		text = countMessages(f.GivenUpInARow) + " in a row came again and again until max_deliver"
 	case !f.IsLooping:
-		text = countMessages(f.FailingInARow) + " in a row have failed, and none has succeeded for " + formatDuration(f.Silence.Failure)
+		text = countMessages(f.FailingInARow) + " in a row have failed, and none has succeeded for " + wording.Duration(f.Silence.Failure)
 	case m.Seq == 0:
 		text = fmt.Sprintf("%s %s again and again", countMessages(f.Repeated), choose(f.Repeated == 1, "comes", "come"))
 	case f.Repeated == 1:
 		which = fmt.Sprintf("message %d", m.Seq)
-		text = fmt.Sprintf("message %s comes again and again, with %s deliveries so far", nameMessage(m), formatCount(f.MostDeliveries))
+		text = fmt.Sprintf("message %s comes again and again, with %s deliveries so far", nameMessage(m), wording.Thousands(f.MostDeliveries))
 	default:
-		text = fmt.Sprintf("%s come again and again, such as message %s with %s deliveries", countMessages(f.Repeated), nameMessage(m), formatCount(f.MostDeliveries))
+		text = fmt.Sprintf("%s come again and again, such as message %s with %s deliveries", countMessages(f.Repeated), nameMessage(m), wording.Thousands(f.MostDeliveries))
 	}
 	if remedy = "Find out why the client fails on " + which + "."; f.IsLooping {
 		remedy += " Let it terminate what it cannot handle (+TERM), or " + choose(f.Config.MaxDeliver > 0, "lower", "set") + " max_deliver" +
@@ -274,7 +275,7 @@ func describeStart(f *Facts) (text, remedy string) {
 		return fmt.Sprintf("it starts at sequence %d, and the stream has only reached %d.", f.StartSeq, f.StreamLastSeq), remedy
 	}
 	t := *f.Config.OptStartTime
-	return fmt.Sprintf("its start time is %s, in %s.", t.UTC().Format(time.RFC3339), formatDuration(t.Sub(f.Now))), remedy
+	return fmt.Sprintf("its start time is %s, in %s.", t.UTC().Format(time.RFC3339), wording.Duration(t.Sub(f.Now))), remedy
 }
 
 func describeRates(f *Facts) (text, remedy string) {
@@ -289,7 +290,7 @@ func describeHealth(f *Facts) string {
 		return "its MQTT session is not connected, and " + countWaiting(f.Waiting+uint64(f.Unacked)) + "."
 	case f.Waiting > 0 && f.hasFinishedReader():
 		return fmt.Sprintf("nobody reads from it at present, and %s. Such a consumer is deleted %s after its reader has finished (inactive_threshold).",
-			countWaiting(f.Waiting), formatDuration(f.Config.InactiveThreshold))
+			countWaiting(f.Waiting), wording.Duration(f.Config.InactiveThreshold))
 	case f.Waiting > 0 || f.Unacked > 0:
 		return describeBacklog(f) + describeActivity(f)
 	case f.countGivenUp() > 0:
@@ -300,14 +301,14 @@ func describeHealth(f *Facts) string {
 
 // describeActivity returns a space and a sentence for each thing that a healthy consumer with a backlog is doing.
 func describeActivity(f *Facts) (text string) {
-	normal := "; up to " + formatDuration(f.silenceThreshold()) + " is normal for it."
+	normal := "; up to " + wording.Duration(f.silenceThreshold()) + " is normal for it."
 	switch {
 	case f.IsWorkedOn:
-		text = " It waits for its clients to finish, and last made progress " + formatDuration(f.Silence.Progress) + " ago."
+		text = " It waits for its clients to finish, and last made progress " + wording.Duration(f.Silence.Progress) + " ago."
 	case f.hasWork() && !f.Config.Push() && f.Pulls == 0:
 		text = " Nobody " + describeSilentClients(f) + normal
 	case f.hasWork():
-		text = " It last made progress " + formatDuration(f.Silence.Progress) + " ago."
+		text = " It last made progress " + wording.Duration(f.Silence.Progress) + " ago."
 	}
 	if n := f.Repeated; n > 0 {
 		text += " " + countMessages(n) + choose(n == 1, " has", " have") + " failed more than once, and will be retried."
@@ -347,9 +348,9 @@ func describeIdleness(f *Facts) string {
 	var text string
 	switch {
 	case !f.LastDelivery.IsZero():
-		text = "it last delivered " + formatDuration(f.since(f.LastDelivery)) + " ago."
+		text = "it last delivered " + wording.Duration(f.since(f.LastDelivery)) + " ago."
 	case !f.ResumedAt.IsZero():
-		text = "it has not delivered since the last restart or change of leader, " + formatDuration(f.since(f.ResumedAt)) + " ago."
+		text = "it has not delivered since the last restart or change of leader, " + wording.Duration(f.since(f.ResumedAt)) + " ago."
 	case f.HasDelivered:
 		text = "the time of its last delivery is unknown."
 	default:

@@ -81,9 +81,9 @@ var graph = []layer{
 
 	// The storage packages deal with records, and do not depend on connections.
 	{packages: []string{"jetstream/api"}, mayImport: []string{"internal/pubsub/subject"}},
-	{packages: []string{"internal/diagnosis"}, mayImport: []string{"internal/base/shell", "internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api"}},
+	{packages: []string{"internal/diagnosis"}, mayImport: []string{"internal/base/shell", "internal/base/wording", "internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api"}},
 	{packages: []string{"internal/disclosure"}, mayImport: []string{"trace", "internal/pubsub/...", "jetstream/api"}},
-	{packages: []string{"internal/diagnosis/nearest"}, mayImport: []string{"conf"}},
+	{packages: []string{"internal/diagnosis/nearest"}, mayImport: []string{"internal/base/wording"}},
 	{packages: []string{"jetstream/vfs"}},
 	{packages: []string{"jetstream/store/file/format"}, mayImport: []string{"jetstream/store", compress, xcrypto}},
 	{packages: []string{"jetstream/store/layout"}, mayImport: join(helpers, "jetstream/api", "jetstream/store/...", "jetstream/vfs")},
@@ -146,7 +146,7 @@ var graph = []layer{
 	{packages: []string{"internal/auth/resolver"}, mayImport: join(helpers, nkeys, jwt)},
 	{packages: []string{"internal/auth/..."}, mayImport: join(helpers, "core", "protocol", "trace", "internal/investigate/notice", "internal/pubsub/...", "internal/auth/...", "internal/inbox", nkeys, jwt, xsync)},
 
-	{packages: []string{"internal/monitor/explain"}, mayImport: []string{"conf", "protocol", "trace", "trace/link", "internal/pubsub/...", "internal/trace/outcome"}},
+	{packages: []string{"internal/monitor/explain"}, mayImport: []string{"internal/base/wording", "conf", "protocol", "trace", "trace/link", "internal/pubsub/...", "internal/trace/outcome"}},
 	{packages: []string{"internal/monitor/metrics"}, mayImport: []string{"internal/monitor", "jetstream/api", prometheus, prommodel}},
 	{ // The system account responds with the monitoring pages.
 		packages:  []string{"internal/monitor", "internal/monitor/system"},

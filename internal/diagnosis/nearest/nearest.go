@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/wording"
 )
 
 const (
@@ -29,7 +29,7 @@ func Subjects(filters, subjects []string) []string {
 	for _, subj := range subjects {
 		c, short := candidate{subj, maxComparedBytes + 1}, clip(subj)
 		for _, f := range filters[:min(len(filters), maxFilters)] {
-			c.cost = min(c.cost, conf.Distance(clip(fillWildcards(clip(f), short)), short, c.cost))
+			c.cost = min(c.cost, wording.Distance(clip(fillWildcards(clip(f), short)), short, c.cost))
 		}
 		if at, _ := slices.BinarySearchFunc(best, c, compare); at < maxResults {
 			best = slices.Insert(best, at, c)
@@ -49,7 +49,7 @@ func Filter(filters []string, subj string) (best string) {
 	short, bestCost := clip(subj), maxComparedBytes+1
 	first, _, _ := strings.Cut(short, ".")
 	for _, f := range filters {
-		cost := conf.Distance(clip(fillWildcards(clip(f), short)), short, bestCost)
+		cost := wording.Distance(clip(fillWildcards(clip(f), short)), short, bestCost)
 		sharesToken := strings.HasPrefix(clip(f)+".", first+".") && !strings.HasPrefix(first, "$") // all buckets share $KV
 		if cost < bestCost && (sharesToken || cost <= len(strings.TrimRight(clip(f), ".*>"))/3) {
 			best, bestCost = f, cost

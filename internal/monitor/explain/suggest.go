@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/midge-nats/midge/conf"
+	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
@@ -23,12 +24,7 @@ const maxNearImports = 8
 
 // suggestName returns a "did you mean" hint with the candidate that is most similar to name, or "" if none is similar.
 func suggestName(name string, candidates []string) string {
-	best, bestCost := "", max(len(name)/2, 1)+1
-	for _, k := range candidates {
-		if c := conf.Distance(name, k, bestCost); c < bestCost {
-			best, bestCost = k, c
-		}
-	}
+	best := wording.Nearest(name, candidates)
 	if best == "" {
 		return ""
 	}
@@ -51,7 +47,7 @@ func (w *Model) similarSubjects(acc *conf.Account, u *user, subj string) []strin
 		// Wildcards match anything, so the allowed edit distance is based on the pattern without its leading and
 		// trailing wildcards.
 		limit := max(len(strings.Trim(p, ".*>"))/2, 1) + 1
-		if cost := conf.Distance(subj, fillWildcards(p, subj), limit); cost < limit && !subject.Matches(subj, p) && u.mayPublish(fillWildcards(p, subj)) {
+		if cost := wording.Distance(subj, fillWildcards(p, subj), limit); cost < limit && !subject.Matches(subj, p) && u.mayPublish(fillWildcards(p, subj)) {
 			list = append(list, candidate{p, cost})
 		}
 	}
@@ -71,7 +67,7 @@ func (w *Model) similarSubjects(acc *conf.Account, u *user, subj string) []strin
 func isNearMiss(subj string, patterns []string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		a, b := strings.ToLower(subj), strings.ToLower(fillWildcards(p, subj))
-		distance := conf.Distance(a, b, 3)
+		distance := wording.Distance(a, b, 3)
 		return distance <= 1 || (distance == 2 && slices.Equal(slices.Sorted(slices.Values([]byte(a))), slices.Sorted(slices.Values([]byte(b)))))
 	})
 }

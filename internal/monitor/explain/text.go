@@ -4,16 +4,15 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
+
+	"github.com/midge-nats/midge/internal/base/wording"
 )
 
 // WriteTo writes the explanation to w as text: the verdict, its reason and the remedy, and then the details.
 func (a *Answer) WriteTo(w io.Writer) (int64, error) {
 	var b strings.Builder
-	printf := func(format string, v ...any) { b.WriteString(Escape(fmt.Sprintf(format, v...)) + "\n") }
+	printf := func(format string, v ...any) { b.WriteString(wording.Escape(fmt.Sprintf(format, v...)) + "\n") }
 	who := "account " + a.Account
 	if a.User != "" {
 		who = fmt.Sprintf("user %s of account %s", a.User, a.Account)
@@ -115,21 +114,4 @@ func (r *Receiver) describeSubscription() string {
 		text += " in queue group " + r.Queue
 	}
 	return text
-}
-
-// Escape replaces the characters that a terminal could interpret. Clients choose subjects and names, and other servers
-// whole sentences.
-func Escape(s string) string {
-	var b strings.Builder
-	for len(s) > 0 {
-		r, n := utf8.DecodeRuneInString(s)
-		if unicode.IsPrint(r) && r != utf8.RuneError {
-			b.WriteString(s[:n])
-		} else {
-			quoted := strconv.Quote(s[:n])
-			b.WriteString(quoted[1 : len(quoted)-1])
-		}
-		s = s[n:]
-	}
-	return b.String()
 }
