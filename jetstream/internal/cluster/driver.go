@@ -404,18 +404,19 @@ func (d *raftDriver) unlockAndWakeWorkers(p *core.Publisher) {
 func (d *raftDriver) unlockAndSend() []core.DeferredWorker {
 	toWake, outbox := d.toWake, d.outbox
 	d.toWake, d.outbox = nil, nil
-	if outbox != nil {
-		d.sendMu.Lock()
+	if outbox == nil {
+		d.runMu.Unlock()
+		// Wake the goroutine in raftDriver.loop, in case events were queued while runMu was held.
+		d.events.Signal()
+		return toWake
 	}
+	d.sendMu.Lock()
 	d.runMu.Unlock()
-	// Wake the goroutine in raftDriver.loop, in case events were queued while runMu was held.
 	d.events.Signal()
-	if outbox != nil {
-		p := d.opt.broker.BorrowPublisher()
-		outbox.drain(p, d.opt.send)
-		d.sendMu.Unlock()
-		d.opt.broker.ReturnPublisher(p) // writes to the sockets
-	}
+	p := d.opt.broker.BorrowPublisher()
+	outbox.drain(p, d.opt.send)
+	d.sendMu.Unlock()
+	d.opt.broker.ReturnPublisher(p) // writes to the sockets
 	return toWake
 }
 
