@@ -9,12 +9,14 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/internal/trace/watch/engine"
 	"github.com/midge-nats/midge/protocol"
 )
 
 // roundtrip sends one batch of messages from a publisher's socket and reads it from the subscribers' sockets.
 type roundtrip struct {
-	broker *core.Broker
+	broker  *core.Broker
+	watches *engine.Engine
 
 	batch []byte
 	pub   *rawClient
@@ -45,7 +47,7 @@ func newRoundtrip(t testing.TB, msg string, count int) *roundtrip {
 	b.grant = func(*protocol.Connect) (*core.Grant, error) {
 		return &core.Grant{Account: b.broker.Account(core.GlobalAccount), Permissions: perms}, nil
 	}
-	r := &roundtrip{broker: b.broker, batch: []byte(strings.Repeat(msg, count)), buf: make([]byte, 1<<20)}
+	r := &roundtrip{broker: b.broker, watches: b.watches, batch: []byte(strings.Repeat(msg, count)), buf: make([]byte, 1<<20)}
 	for i, pattern := range []string{"t.a", "t.*", "t.>", "t.a"} {
 		w := b.dial(fmt.Sprintf("%sSUB %s %d\r\nPING\r\n", quietConnect, pattern, i))
 		w.expectLines("PONG")

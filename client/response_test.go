@@ -18,7 +18,7 @@ func TestPublishAllocsBesideOpenRequests(t *testing.T) {
 	for name, msg := range map[string]string{"burst": "PUB t.a 5\r\nhello\r\n", "reply": "PUB t.a reply 5\r\nhello\r\n"} {
 		t.Run(name, func(t *testing.T) {
 			r := newRoundtrip(t, msg, 10)
-			w := startWatch(r.broker, watch.Spec{Subject: "reply", Failed: true, ResponseTimeout: watch.MaxResponseTimeout})
+			w := startWatch(r.watches, watch.Spec{Subject: "reply", Failed: true, ResponseTimeout: watch.MaxResponseTimeout})
 			if _, err := r.broker.Account(core.GlobalAccount).AddHandler("reply", "", acceptSilently); err != nil {
 				t.Fatal(err)
 			}

@@ -8,11 +8,12 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch/engine"
 )
 
-func startWatch(b *core.Broker, spec watch.Spec) *core.Watch {
+func startWatch(e *engine.Engine, spec watch.Spec) *engine.Watch {
 	spec.Account, spec.Rate = core.GlobalAccount, 1
-	return b.StartWatch(core.WatchConfig{Spec: spec, Export: func(*watch.Result) {}})
+	return e.Start(engine.Config{Spec: spec, Export: func(*watch.Result) {}})
 }
 
 // Neither a tracing domain nor a watch makes other messages allocate. [D-25]
@@ -23,7 +24,7 @@ func TestUnwatchedPublishAllocs(t *testing.T) {
 	r := newRoundtrip(t, "HPUB t.a reply 18 18\r\nNATS/1.0\r\nA: b\r\n\r\n\r\n", 10)
 	r.broker.SetTracePolicy(core.TracePolicy{Domain: "hub", Insiders: []string{"OPS"}, Redact: []string{"A"}})
 	for _, spec := range []watch.Spec{{Subject: "orders.>"}, {Subject: "*.b"}, {Subject: ">", Client: "other"}, {Subject: ">", User: "other"}} {
-		startWatch(r.broker, spec)
+		startWatch(r.watches, spec)
 	}
 	for range 20 {
 		r.run(t)
@@ -36,7 +37,7 @@ func TestUnwatchedPublishAllocs(t *testing.T) {
 // Messages beyond the rate are delivered in bursts, and still counted. [D-20]
 func TestWatchCountsEveryMessageOfABurst(t *testing.T) {
 	b := newPipeServer(t, defaults())
-	w := startWatch(b.broker, watch.Spec{Subject: "a"})
+	w := startWatch(b.watches, watch.Spec{Subject: "a"})
 	b.clients.Serve(&repeatingConn{first: quietConnect + strings.Repeat("PUB a 0\r\n\r\n", 1000) + strings.Repeat("PUB b 0\r\n\r\n", 1000)})
 	if s := w.Stats(); s.Reported == 0 || s.Skipped == 0 || s.Reported+s.Skipped != 1000 {
 		t.Errorf("%+v, want 1000 in all", s)
@@ -47,7 +48,7 @@ func TestWatchCountsEveryMessageOfABurst(t *testing.T) {
 // one of several watches matches. [D-25]
 func TestRememberedMissHidesNoMatch(t *testing.T) {
 	b := newPipeServer(t, defaults())
-	x, y := startWatch(b.broker, watch.Spec{Subject: "*.x.>"}), startWatch(b.broker, watch.Spec{Subject: "*.y.>"})
+	x, y := startWatch(b.watches, watch.Spec{Subject: "*.x.>"}), startWatch(b.watches, watch.Spec{Subject: "*.y.>"})
 	input := quietConnect
 	for token := range strings.FieldsSeq("xz xz x x z y y xz x y") {
 		input += "PUB a." + token + ".b reply 0\r\n\r\n"
@@ -63,7 +64,7 @@ func TestRememberedMissHidesNoMatch(t *testing.T) {
 // A client that takes a watched name with a second CONNECT is watched, also on subjects that it has used before.
 func TestWatchSeesRenamedClient(t *testing.T) {
 	b := newPipeServer(t, defaults())
-	w := startWatch(b.broker, watch.Spec{Subject: ">", Client: "second"})
+	w := startWatch(b.watches, watch.Spec{Subject: ">", Client: "second"})
 	const publish = "PUB a 0\r\n\r\n"
 	b.clients.Serve(&repeatingConn{first: quietConnect + publish + `CONNECT {"verbose":false,"name":"second"}` + "\r\n" + publish})
 	if s := w.Stats(); s.Reported+s.Skipped != 1 {
@@ -94,7 +95,7 @@ func BenchmarkUnwatchedPublish(b *testing.B) {
 			b.Run(kind+"/"+name, func(b *testing.B) {
 				s := newPipeServer(b, defaults())
 				if pattern != "" {
-					startWatch(s.broker, watch.Spec{Subject: pattern})
+					startWatch(s.watches, watch.Spec{Subject: pattern})
 				}
 				input := []io.Reader{strings.NewReader(quietConnect + "SUB *.* 1\r\n")}
 				for range b.N/strings.Count(batch, "PUB ") + 1 {

@@ -17,7 +17,12 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/dev/testutil"
+	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/internal/logging"
+	"github.com/midge-nats/midge/internal/trace/domain"
+	"github.com/midge-nats/midge/internal/trace/report"
+	"github.com/midge-nats/midge/internal/trace/response"
+	"github.com/midge-nats/midge/internal/trace/watch/engine"
 	"github.com/midge-nats/midge/protocol"
 )
 
@@ -27,6 +32,7 @@ type testServer struct {
 	t       testing.TB
 	group   *group.Group
 	broker  *core.Broker
+	watches *engine.Engine
 	clients *client.Server
 	addr    string // empty without listener
 	log     *testutil.Log
@@ -100,6 +106,10 @@ func newPipeServer(t testing.TB, s *client.Settings) *testServer {
 	log.SetLevels(true, true)
 	b.broker = core.New(b.group, log)
 	b.broker.SetConnObserver(b)
+	b.broker.SetWitness(notice.Witness{})
+	reports := report.NewExchange(b.broker)
+	domain.Attach(reports)
+	b.watches = engine.New(reports, response.NewTracer(reports))
 	info := func(i *protocol.Info) { *i = protocol.Info{ServerID: "ID", ServerName: "test", Version: "2.15.2"} }
 	b.clients = client.NewServer(b.broker, b, info, func() *core.Account { return b.system }, s)
 	t.Cleanup(func() {

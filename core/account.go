@@ -31,14 +31,14 @@ type Account struct {
 	displayName   atomic.Pointer[string] // nil unless SetDisplayName was called
 	mappings      atomic.Pointer[subject.Mappings]
 	tracing       atomic.Pointer[Tracing]
-	traceView     atomic.Uint32            // a trace.View
-	watches       atomic.Pointer[watchSet] // nil if there are none
+	traceView     atomic.Uint32               // a trace.View
+	watches       atomic.Pointer[watchFilter] // see SetSelector
 	traffic       inOutTraffic
 	linkTraffic   [linkGroupCount]inOutTraffic // the part of the traffic field that went over links
 	slowConsumers atomic.Int64                 // connections closed as slow consumers
 	drops         atomic.Pointer[drops.Ledger] // nil until the first message is dropped
 
-	awaited atomic.Pointer[replyTable] // reply subjects of traced requests; nil if there are none
+	awaited atomic.Pointer[AwaitedReplies] // see SetAwaitedReplies
 
 	hasLeaderlessStream atomic.Bool                      // see SetHasLeaderlessStream
 	holdsMessages       atomic.Bool                      // see SetHoldsMessages
@@ -122,7 +122,7 @@ func (a *Account) DisplayName() string {
 // SetMappings replaces the account's subject mappings; nil removes them. The source subjects of the mappings are
 // announced to leafnodes as interest, so that the leafnodes forward the messages that this server has to map. [L-24]
 func (a *Account) SetMappings(m *subject.Mappings) {
-	defer a.updateWatchAliases()
+	defer a.updateWatches()
 	a.interestMu.Lock()
 	defer a.interestMu.Unlock()
 	before := a.mappingSources

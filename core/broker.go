@@ -22,16 +22,15 @@ type Broker struct {
 	requesterInfo         func(c *Conn, service string) []byte // describes a requester in JSON; see SetRequesterInfoFunc
 	latencies             LatencyObserver
 	limitsChanged         []func(acc *Account)
-	closers               []func() // see OnCloseAll
-	measuredReplySuffix   []byte   // appended to the reply subjects of measured requests; see SetLatencyObserver
-	reportInbox           string   // last token of the subject on which other servers report about traces
-	// hiddenTraceWatch publishes the full trace for the operator when an account's trace destination gets only a trace
-	// with the internal hops hidden. [D-11]
-	hiddenTraceWatch *Watch
-	sandbox          Sandbox             // nil on an ordinary server
-	newValve         func(c *Conn) Valve // nil on an ordinary server
-	dropFinder       DropFinder          // nil unless SetDropFinder was called
-	witness          Witness             // nil unless SetWitness was called
+	closers               []func()            // see OnCloseAll
+	measuredReplySuffix   []byte              // appended to the reply subjects of measured requests; see SetLatencyObserver
+	sandbox               Sandbox             // nil on an ordinary server
+	newValve              func(c *Conn) Valve // nil on an ordinary server
+	dropFinder            DropFinder          // nil unless SetDropFinder was called
+	witness               Witness             // nil unless SetWitness was called
+	watcher               Watcher             // nil unless SetWatcher was called
+	traceDomain           TraceDomain         // nil unless SetTraceDomain was called
+	responseTracer        ResponseTracer      // nil unless SetResponseTracer was called
 
 	locateRule func(g *Grant, subject string, isPublish bool) string // see SetRuleLocator; may be nil
 
@@ -46,10 +45,8 @@ type Broker struct {
 	numLingering   atomic.Int32  // sockets of closed connections that are still open; see startLinger
 	closeAllReason atomic.Uint32 // close reason + 1 after CloseAll; 0 before
 
-	mu           sync.Mutex // serializes writes to the accounts map; reads need no lock
-	accounts     sync.Map   // string -> *Account
-	watches      []*Watch   // guarded by mu
-	watchVersion uint64     // version of the latest watchSet
+	mu       sync.Mutex // serializes writes to the accounts map; reads need no lock
+	accounts sync.Map   // string -> *Account
 
 	fenceMu   sync.Mutex // held while a fence is queued; guards numFences
 	numFences uint64
@@ -81,10 +78,7 @@ type Broker struct {
 	tracePolicy atomic.Pointer[TracePolicy]     // never nil
 	logins      atomic.Pointer[Logins]          // nil until SetLogins
 
-	systemAccount               atomic.Pointer[Account]                    // nil if there is none
-	isSystemMember              atomic.Pointer[func(serverID string) bool] // see SetSharesSystemAccountFunc
-	domainReports, watchReports reportTable
-	requests                    followedRequests
+	systemAccount atomic.Pointer[Account] // nil if there is none
 }
 
 // New returns a broker that has only the global account. The broker starts its goroutines in g.
@@ -94,7 +88,6 @@ func New(g *group.Group, log Logger) *Broker {
 	b.drops = drops.NewLedger("", b.history)
 	b.SetSizeLimits(defaultMaxPayload, 0)
 	b.SetTracePolicy(TracePolicy{})
-	b.initReports()
 	b.Account(GlobalAccount)
 	return b
 }
@@ -185,9 +178,6 @@ func (b *Broker) CloseAll(reason protocol.CloseReason) {
 		closer()
 	}
 	// A running timer would keep the server in memory.
-	b.domainReports.forgetAll()
-	b.watchReports.forgetAll()
-	b.requests.forgetAll()
 	for acc := range b.Accounts() {
 		if t := acc.responses.Load(); t != nil {
 			t.stop()

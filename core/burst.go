@@ -98,7 +98,8 @@ func (p *Publisher) extendBurst(msg *protocol.Parser, buf []byte) (used int) {
 // prepareBurst reports whether the messages of the burst can be delivered together. They cannot if they are responses to
 // traced requests that share a reply subject.
 func (p *Publisher) prepareBurst() bool {
-	return !p.burst.account.acc.awaitsResponseFrom(p.burst.subject, msgSource{conn: p.conn.idOrZero()}) && p.findBurstReceivers()
+	awaited := p.burst.account.acc.AwaitedReplies()
+	return (awaited == nil || !awaited.AwaitsFrom(p.conn, p.burst.subject)) && p.findBurstReceivers()
 }
 
 // headerPreventsBurst reports whether a message has to be processed individually because of its headers: they ask for
@@ -139,8 +140,8 @@ func (p *Publisher) endBurst() {
 		} else if b.account.acc.hasLeaderlessStream.Load() {
 			p.dropBurstIfLeaderNotReached()
 		}
-		if watches := b.account.acc.watches.Load(); watches != nil {
-			p.countBurstAsSkipped(watches.list)
+		if s := b.account.acc.selector(); s != nil {
+			s.CountSkipped(p.conn, b.subject, b.repeatCount)
 		}
 		p.truncateLinkTargets(0)
 	}

@@ -79,7 +79,11 @@ func (p *Publisher) admitStateWrite(m *Msg) bool {
 
 // ReportDeniedSubject logs and traces that the client may not publish to the subject of m, and returns the error. [T-22]
 func (p *Publisher) ReportDeniedSubject(m *Msg) *protocol.Error {
-	if p.recordDeniedResponse(m); m.Trace != nil {
+	p.recordIfResponse(m)
+	if t := m.responseTrace(); t != nil {
+		t.NoteDenied(p.conn, m)
+	}
+	if m.Trace != nil {
 		m.Trace.Fail(trace.PublishDenied(string(m.Subject)))
 	}
 	p.broker.log.Errorf("%s - Publish Violation - Subject %q", p.conn, m.Subject)

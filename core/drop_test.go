@@ -130,3 +130,17 @@ func TestEachMessageOfABurstCountsAtADomainBorder(t *testing.T) {
 		t.Errorf("got %v, want 5 for jetstream_domain", got)
 	}
 }
+
+// Another server's results and events are not drops if their subscriber has just left.
+func TestForwardedServerEventsAreNoDrops(t *testing.T) {
+	b := newBench(t)
+	b.broker.Account("SYS").MarkSystem()
+	route := b.join(KindRoute, "SYS")
+	for _, subj := range []string{"$SYS.TRACE.SAMPLE", "$SYS.TRACE.WATCH.w", "$SYS.SERVER.N.STATSZ", "$SYS.ACCOUNT.A.CONNECT", "counted"} {
+		route.pub(subj, "")
+	}
+	counts := make(map[string]int64)
+	if route.Account().Drops().AddCountsTo(counts); counts["no_interest"] != 1 {
+		t.Errorf("dropped %v, want one message", counts)
+	}
+}

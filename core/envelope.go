@@ -4,11 +4,9 @@ package core
 
 import (
 	"encoding/base64"
-	"encoding/binary"
 
 	"github.com/midge-nats/midge/internal/base/field"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/trace"
 )
 
 // What travels beside a message between midge servers is its envelope. The envelope is sent as the name of a queue group
@@ -19,30 +17,30 @@ import (
 // value as a uvarint, and the value. A server skips the fields that it does not know, and the end of a longer value.
 const envelopePrefix = "$_M:"
 
-// The tags of the fields, with their values. A text is its length as a uvarint, followed by its bytes.
+// The tags of the fields, with their values. Package internal/trace/mark defines the values of the exported ones.
 const (
 	tagIntent         = 1 + iota // one byte
 	tagPosition                  // the role as one byte; stream, creation time and index as 8 bytes each, big endian
-	tagDomain                    // a traceMark: view and fromClient as one byte each; id as a uvarint; inbox, hop and parent as texts
-	tagWatch                     // a traceMark
-	tagRecord                    // a uvarint
+	TagDomain                    // the mark of a tracing domain
+	TagWatch                     // the mark of a watch
+	TagRecord                    // the mark of the sandbox's record
 	tagHandover                  // the byte 1
 	tagRelayFence                // a fenceID as a uvarint
 	tagPredatedFence             // a fenceID as a uvarint
 	tagPingGateways              // a uvarint
 	tagPingedGateways            // a uvarint
 	tagNotice                    // see Conn.SendNotice
-	tagRequest                   // a responseMark; once for each follower
-	tagResponse                  // likewise
+	TagRequest                   // the mark of a followed request
+	TagResponse                  // the mark of its response
 	tagRepeat                    // the byte 1
 )
 
 // envelope is what travels beside a message.
 type envelope struct {
 	linkMetadata
-	position StreamPosition // valid unless role is noPosition
-	traceMarks
-	predatedFence fenceID // the oldest fence of the receiver that the message predates
+	position      StreamPosition // valid unless role is noPosition
+	marks         string         // the encoded fields with exported tags
+	predatedFence fenceID        // the oldest fence of the receiver that the message predates
 
 	// An envelope with one of these fields comes without a message.
 	relayFence     fenceID // asks the receiver to relay this fence of the sender
@@ -69,13 +67,7 @@ func (e *envelope) appendName(dst []byte) []byte {
 	if e.role != noPosition {
 		b = e.position.appendBytes(append(b, tagPosition, 1+positionBytes, byte(e.role)))
 	}
-	if e.domain != nil {
-		b = field.AppendText(append(b, tagDomain), encodeTraceMark(e.domain))
-	}
-	if e.watch != nil {
-		b = field.AppendText(append(b, tagWatch), encodeTraceMark(e.watch))
-	}
-	b = field.AppendNumber(b, tagRecord, e.recordID)
+	b = append(b, e.marks...)
 	if e.isHandover {
 		b = append(b, tagHandover, 1, 1)
 	}
@@ -87,16 +79,7 @@ func (e *envelope) appendName(dst []byte) []byte {
 	if e.notice != "" {
 		b = field.AppendText(append(b, tagNotice), e.notice)
 	}
-	b = appendResponseMarks(appendResponseMarks(b, tagRequest, &e.request), tagResponse, &e.response)
 	return base64.RawURLEncoding.AppendEncode(append(dst, envelopePrefix...), b)
-}
-
-func encodeTraceMark(k *traceMark) []byte {
-	b := []byte{byte(k.view), 0}
-	if k.fromClient {
-		b[1] = 1
-	}
-	return field.AppendText(field.AppendText(field.AppendText(binary.AppendUvarint(b, k.id), k.inbox), k.hop), k.parent)
 }
 
 // decodeEnvelope decodes a name for which isEnvelope is true. If the name is malformed or has an unknown intent, the
@@ -107,6 +90,7 @@ func decodeEnvelope(name []byte) (e envelope) {
 	if err != nil {
 		return unreadable
 	}
+	var marks []byte
 	for len(b) > 0 {
 		tag := b[0]
 		value, rest, ok := field.CutText(b[1:])
@@ -121,12 +105,8 @@ func decodeEnvelope(name []byte) (e envelope) {
 			}
 		case tag == tagPosition && len(value) > positionBytes && positionRole(value[0]).isValid():
 			e.role, e.position = positionRole(value[0]), positionFromBytes(value[1:])
-		case tag == tagDomain:
-			e.domain = decodeTraceMark(value)
-		case tag == tagWatch:
-			e.watch = decodeTraceMark(value)
-		case tag == tagRecord:
-			e.recordID = field.DecodeNumber(value)
+		case tag == TagDomain, tag == TagWatch, tag == TagRecord, tag == TagRequest, tag == TagResponse:
+			marks = field.AppendText(append(marks, tag), value)
 		case tag == tagHandover:
 			e.isHandover = value[0] == 1
 		case tag == tagRepeat:
@@ -139,37 +119,10 @@ func decodeEnvelope(name []byte) (e envelope) {
 			e.pingGateways = field.DecodeNumber(value)
 		case tag == tagPingedGateways:
 			e.pingedGateways = field.DecodeNumber(value)
-		case tag == tagRequest:
-			e.request = decodeResponseMark(e.request, value)
-		case tag == tagResponse:
-			e.response = decodeResponseMark(e.response, value)
 		case tag == tagNotice:
 			e.notice = string(value)
 		}
 	}
+	e.marks = string(marks)
 	return e
-}
-
-// decodeTraceMark returns nil if b is not a valid mark.
-func decodeTraceMark(b []byte) *traceMark {
-	if len(b) < 2 || trace.View(b[0]) > trace.ViewNone {
-		return nil
-	}
-	id, n := binary.Uvarint(b[2:])
-	if n <= 0 {
-		return nil
-	}
-	k := &traceMark{view: trace.View(b[0]), fromClient: b[1] != 0, id: id}
-	b = b[2+n:]
-	for _, target := range []*string{&k.inbox, &k.hop, &k.parent} {
-		text, rest, ok := field.CutText(b)
-		if !ok {
-			return nil
-		}
-		*target, b = string(text), rest
-	}
-	if !k.isValid() {
-		return nil
-	}
-	return k
 }

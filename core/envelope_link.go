@@ -41,13 +41,11 @@ func (m *Msg) intentForLinks() PublishIntent {
 // addEnvelope adds the envelope of m to the queue group names of t, unless it is empty. A position is not sent to leafnodes,
 // where the same stream name may refer to a different stream.
 func (t *linkTarget) addEnvelope(m *Msg) {
-	e := envelope{linkMetadata: linkMetadata{intent: m.intentForLinks(), isHandover: m.isHandover, isRepeat: m.isRepeat}, predatedFence: t.predatedFence}
+	e := envelope{linkMetadata: linkMetadata{intent: m.intentForLinks(), isHandover: m.isHandover, isRepeat: m.isRepeat}, marks: t.marks, predatedFence: t.predatedFence}
 	if m.role != noPosition && !t.conn.Kind().IsLeafnode() {
 		e.role, e.position = m.role, m.position
 	}
-	if t.marks != nil {
-		e.traceMarks = *t.marks
-	} else if e.linkMetadata == (linkMetadata{}) && e.predatedFence == 0 {
+	if e.linkMetadata == (linkMetadata{}) && e.marks == "" && e.predatedFence == 0 {
 		return
 	}
 	t.addNamesFor(&e)
@@ -102,6 +100,10 @@ func (c *Conn) readEnvelope(names [][]byte) envelope {
 	return envelope{}
 }
 
+// ReceivedMarks returns the trace marks in the envelope of a message that has arrived on c, as the other server has passed them to
+// Crossing.AddMarks.
+func (c *Conn) ReceivedMarks(m *Msg) string { return c.readEnvelope(m.Queues).marks }
+
 // DecodeQueueNames sets the queue group names that another server sent with m, and takes m's intent and stream position from
 // the envelope among them. m.Account and m.Subject must already be set.
 func (p *Publisher) DecodeQueueNames(m *Msg, names [][]byte) Arrival {
@@ -145,7 +147,7 @@ func (p *Publisher) applyEnvelope(m *Msg) Arrival {
 		m.role, m.position = e.role, e.position
 		p.RecordWrittenPosition(m)
 	}
-	if e.traceMarks != (traceMarks{}) {
+	if e.marks != "" {
 		return MarkedArrival
 	}
 	return PlainArrival

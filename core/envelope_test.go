@@ -5,8 +5,6 @@ import (
 	"encoding/base64"
 	"reflect"
 	"testing"
-
-	"github.com/midge-nats/midge/trace"
 )
 
 func newLink(kind Kind, hasEnvelopes bool) *Conn {
@@ -27,11 +25,7 @@ func namesFor(e envelope, hasEnvelopes bool) [][]byte {
 var fullEnvelope = envelope{
 	linkMetadata: linkMetadata{intent: IntentSourcing, role: positionWritten},
 	position:     StreamPosition{1, 2, 3},
-	traceMarks: traceMarks{
-		domain:   &traceMark{view: trace.ViewOpaque, fromClient: true, inbox: "abc", id: 36, hop: "1.2", parent: "span"},
-		watch:    &traceMark{inbox: "def", id: 1, hop: "3"},
-		recordID: 35,
-	},
+	marks:        "\x03\x10\x01\x01\x24\x03abc\x031.2\x04span" + "\x04\x0a\x00\x00\x01\x03def\x013\x00" + "\x05\x01\x23",
 }
 
 // Everything travels in one name, and only between servers that have announced envelopes. [P-31]
@@ -59,7 +53,7 @@ func TestUnusualEnvelopes(t *testing.T) {
 		string([]byte{tagIntent, 1, byte(IntentServer)}): IntentUserSubject,
 		"\x01\x01\xff":                                   IntentUserSubject,
 		"\x01\x01\x07\x02\x7f":                           IntentUserSubject,
-		"\x01\x00\x02\x01W\x03\x01\x00":                  intentPeer,
+		"\x01\x00\x02\x01W\x03\x00":                      intentPeer,
 	} {
 		got := decodeEnvelope(base64.RawURLEncoding.AppendEncode([]byte(envelopePrefix), []byte(fields)))
 		if got != (envelope{linkMetadata: linkMetadata{intent: want}}) {

@@ -53,7 +53,7 @@ func (b *Broker) defaultTracing() *Tracing {
 
 // decideSpanExport decides whether this server exports spans for an incoming message. It returns the state for
 // exporting them, or nil if no spans are exported. [O-1] [O-6]
-func (c *Conn) decideSpanExport(acc *Account, reply []byte, h *trace.Headers, d *domainTrace) *trace.Export {
+func (c *Conn) decideSpanExport(acc *Account, reply []byte, h *trace.Headers, isOpaque bool) *trace.Export {
 	x, link := c.broker.spanExport.Load(), c.Kind().IsLink()
 	if x == nil || (link && isJetStreamAckSubject(reply)) {
 		return nil
@@ -61,21 +61,21 @@ func (c *Conn) decideSpanExport(acc *Account, reply []byte, h *trace.Headers, d 
 	e, announced, ok := h.NewExport(link, x.Adhoc())
 	// A tracing domain that hides its hops forwards the parent span header unchanged, so anybody may have set it.
 	// There, only h.Parent proves that another server of the domain has admitted the message.
-	if !ok || !x.Admit(acc.name, announced && c.isTrustedServer() && (h.Parent != "" || !d.isOpaque())) {
+	if !ok || !x.Admit(acc.name, announced && c.IsTrustedServer() && (h.Parent != "" || !isOpaque)) {
 		return nil
 	}
 	return &e
 }
 
-// isTrustedServer reports whether c is a route or a gateway, and so leads to a trusted server. Leafnodes are not trusted,
+// IsTrustedServer reports whether c is a route or a gateway, and so leads to a trusted server. Leafnodes are not trusted,
 // because anybody with a user's credentials can run one.
-func (c *Conn) isTrustedServer() bool { return c.Kind().IsRoute() || c.Kind().IsGateway() }
+func (c *Conn) IsTrustedServer() bool { return c.Kind().IsRoute() || c.Kind().IsGateway() }
 
 // removeParentSpanHeader removes trace.ParentHeader from m if m comes from a client or leafnode. It is called when this
 // server exports no spans for m. If the header stayed, servers downstream would take it as proof that Exporter.Admit
 // had accepted the message, and would export spans for it. [O-6]
 func (c *Conn) removeParentSpanHeader(m *Msg) {
-	if c.broker.spanExport.Load() == nil || c.isTrustedServer() || isJetStreamAckSubject(m.Reply) || !bytes.Contains(m.Header(), []byte(trace.ParentHeader)) {
+	if c.broker.spanExport.Load() == nil || c.IsTrustedServer() || isJetStreamAckSubject(m.Reply) || !bytes.Contains(m.Header(), []byte(trace.ParentHeader)) {
 		return
 	}
 	m.ReplaceHeader(protocol.AppendWithoutHeader(nil, m.Header(), trace.ParentHeader))
@@ -121,9 +121,9 @@ func withTracingDisabled(hdr []byte) []byte {
 	return protocol.AppendWithHeader(nil, hdr, trace.DestHeader, trace.DestDisabled)
 }
 
-// exportTrace passes the trace r to the span exporter if Exporter.Admit accepted the traced message, and reports
+// ExportTrace passes the trace r to the span exporter if Exporter.Admit accepted the traced message, and reports
 // whether r was exported. The server argument is nil if there is no system account.
-func (p *Publisher) exportTrace(server *trace.Server, r *trace.Recorder) bool {
+func (p *Publisher) ExportTrace(server *trace.Server, r *trace.Recorder) bool {
 	x := p.broker.spanExport.Load()
 	if r.Export() == nil || x == nil {
 		return false
@@ -133,4 +133,27 @@ func (p *Publisher) exportTrace(server *trace.Server, r *trace.Recorder) bool {
 	}
 	x.Export(r, server)
 	return true
+}
+
+// AdmitResponseSpan returns this server's span for a response, as a child of the announced span, or nil if it exports none.
+func (b *Broker) AdmitResponseSpan(acc *Account, parent string, isAdmitted bool) *trace.Export {
+	x := b.spanExport.Load()
+	a, ok := trace.ParseAnnouncement(parent)
+	if x == nil || !ok || !x.Admit(acc.name, isAdmitted) {
+		return nil
+	}
+	e := &trace.Export{Span: a.SpanContext, Parent: a.SpanID, Position: trace.Origin}
+	e.Span.SpanID = trace.NewSpanID()
+	return e
+}
+
+// DescribeServer returns this server's description. A standing watch exports spans even without a system account.
+func (b *Broker) DescribeServer() *trace.Server {
+	if server := b.server.Load(); server != nil {
+		return server
+	}
+	if x := b.spanExport.Load(); x != nil {
+		return x.server
+	}
+	return new(trace.Server)
 }

@@ -213,7 +213,9 @@ func (s *Subscription) remove() {
 // removeAllSubscriptions removes the subscriptions of a closed connection from their accounts. They stay in c.subs, so
 // that monitoring can show which subscriptions the connection had. [M-4]
 func (c *Conn) removeAllSubscriptions() {
-	c.broker.requests.forgetRequester(c) // a response is followed only for its subscriber
+	if t := c.broker.responseTracer; t != nil {
+		t.ForgetRequester(c) // a response is followed only for its subscriber
+	}
 	if w := c.broker.witness; w != nil {
 		w.NoteDeparture(c)
 	}

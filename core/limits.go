@@ -143,9 +143,9 @@ func (c *Conn) warnLinkLimit(acc *Account, what, subject, why string) {
 	}
 }
 
-// maxTraceBytes returns the maximum size of a trace message to dest. The message must fit this server's max_payload,
+// MaxTraceBytes returns the maximum size of a trace message to dest. The message must fit this server's max_payload,
 // which is probably the other servers' limit too, and the max_payload of each leafnode that subscribes to dest.
-func (p *Publisher) maxTraceBytes(acc *Account, dest []byte) int {
+func (p *Publisher) MaxTraceBytes(acc *Account, dest []byte) int {
 	most := p.broker.maxPayload.Load()
 	lower := func(subs []*Subscription) {
 		for _, s := range subs {
@@ -179,7 +179,7 @@ func (p *Publisher) encodeTrace(r *trace.Recorder, server *trace.Server, acc *Ac
 	if len(p.traceScratch) <= smallTraceBytes {
 		return header, body
 	}
-	most := p.maxTraceBytes(acc, p.destScratch)
+	most := p.MaxTraceBytes(acc, p.destScratch)
 	most -= min(most/16, maxTraceHeadroom)
 	if len(header)+len(body) <= most && !trace.TooLargeToParse(len(p.traceScratch)) {
 		return header, body

@@ -99,7 +99,7 @@ func (c *Conn) serveFindRequest(m *Msg) bool {
 	if start := m.Subject[:end]; string(start) != "$JS" && !subject.Matches(start, "$JS.*") {
 		return false
 	}
-	if !c.Grant().Permissions.MayPublish(m.Subject) || IsReservedReply(m.Reply) || m.hasTraceOnlyHeader() {
+	if !c.Grant().Permissions.MayPublish(m.Subject) || IsReservedReply(m.Reply) || m.HasTraceOnlyHeader() {
 		return false
 	}
 	c.publisher.CountReceived(m.Account, m.Size())
@@ -122,9 +122,3 @@ func (c *Conn) LeafnodeAccess() (_ LeafnodeAccess, outgoing *access.Permissions)
 	}
 	return LeafnodeAccess{}, c.sendPermissions.Load()
 }
-
-// IsInTraceDomain reports whether the link c leads to another server of this server's tracing domain. [D-1]
-func (c *Conn) IsInTraceDomain() bool { return c.isInTraceDomain() }
-
-// TracePolicy returns the policy that SetTracePolicy has set. The caller must not modify it.
-func (b *Broker) TracePolicy() *TracePolicy { return b.tracePolicy.Load() }

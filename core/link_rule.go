@@ -70,7 +70,7 @@ func (p *Publisher) dropIfKeptByLeafnode(m *Msg) bool {
 
 // traceSendRule names, in the trace of m, the rule for which the link c has just refused it.
 func (m *Msg) traceSendRule(c *Conn) {
-	m.Trace.SetLinkRule(c.id, c.describeSendRule(m.Account, m.Subject), c.keepsInDomain(m.Subject))
+	m.Trace.SetLinkRule(c.id, c.DescribeSendRule(m.Account, m.Subject), c.keepsInDomain(m.Subject))
 }
 
 // describeLinkRule returns the detail for the record of a drop: the rule of a link or user that has caused it, or "".
@@ -81,7 +81,7 @@ func (p *Publisher) describeLinkRule(d *droppedMsg) string {
 	case d.reason == drops.NoInterest:
 		return d.account.describeHidingRule(d.subject, p.conn)
 	case isDenied && d.to != nil:
-		return d.to.describeSendRule(d.account, d.subject)
+		return d.to.DescribeSendRule(d.account, d.subject)
 	case isDenied && p.conn != nil && p.kind.IsLeafnode() && p.conn.Account() == d.account && p.conn.LinkRules() != nil:
 		if r := access.FindDenyingRule(p.conn.LinkRules().Receive, string(d.subject)); r != nil && r.Option != access.JetStreamDomain {
 			return r.Describe(string(d.subject))
@@ -111,9 +111,9 @@ func (p *Publisher) findDomainBorder(m *Msg) *Conn {
 	return nil
 }
 
-// describeSendRule says which rule of the link c denies a message of the account acc. It returns "" if none does, or if an
+// DescribeSendRule says which rule of the link c denies a message of the account acc. It returns "" if none does, or if an
 // import may have changed the subject.
-func (c *Conn) describeSendRule(acc *Account, subj []byte) string {
+func (c *Conn) DescribeSendRule(acc *Account, subj []byte) string {
 	rules := c.LinkRules()
 	if rules == nil || (c.Kind().IsLeafnode() && c.Account() != acc) {
 		return ""

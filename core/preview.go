@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/midge-nats/midge/internal/base/distinct"
 	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/trace"
@@ -208,8 +209,8 @@ func (w *previewer) addLink(t Target) {
 	case w.targets[i].Refused != "":
 		w.targets[i] = t
 	default:
-		w.targets[i].Patterns = appendDistinct(w.targets[i].Patterns, t.Patterns...)
-		w.targets[i].Queues = appendDistinct(w.targets[i].Queues, t.Queues...)
+		w.targets[i].Patterns = distinct.Append(w.targets[i].Patterns, t.Patterns...)
+		w.targets[i].Queues = distinct.Append(w.targets[i].Queues, t.Queues...)
 		w.targets[i].IsIfChosen = w.targets[i].IsIfChosen && t.IsIfChosen
 	}
 }

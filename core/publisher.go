@@ -54,7 +54,7 @@ type publishState struct {
 	exhaustedSubs  []*Subscription    // subscriptions that reached their auto-unsubscribe maximum
 	burst          publishBurst       // consecutive messages to one subject, to be delivered together
 	random         rand.PCG           // chooses queue group members and the requests whose latency is measured
-	batchTime      time.Time          // cached result of Publisher.now; zero until its first call in a batch
+	batchTime      time.Time          // cached result of Publisher.Now; zero until its first call in a batch
 	requestInfo    requestInfoCache
 	subjectScratch []byte // reusable buffer for the subject of an imported message
 	traceScratch   []byte // reusable buffer for a trace message
@@ -81,9 +81,9 @@ func (p *Publisher) initPublishState() {
 	p.random.Seed(rand.Uint64(), rand.Uint64())
 }
 
-// now returns the current time, but reads the clock only once per batch. That is precise enough for timeouts that are
+// Now returns the current time, but reads the clock only once per batch. That is precise enough for timeouts that are
 // measured in seconds.
-func (p *Publisher) now() time.Time {
+func (p *Publisher) Now() time.Time {
 	if p.batchTime.IsZero() {
 		p.batchTime = time.Now()
 	}

@@ -16,7 +16,8 @@ func (b *Broker) Account(name string) *Account {
 		return a
 	}
 	a := newAccount(b, name)
-	b.updateAccountWatchesLocked(a, exporterSubjects{})
+	a.SetSelector(nil) // a sandbox wants the messages even without a watch
+	a.updateWatches()
 	b.accounts.Store(name, a)
 	return a
 }

@@ -28,6 +28,9 @@ func (a *Account) MarkSystem() {
 	a.broker.systemAccount.Store(a)
 }
 
+// SystemAccount returns the system account, or nil if there is none.
+func (b *Broker) SystemAccount() *Account { return b.systemAccount.Load() }
+
 // IsSystem reports whether a is the system account.
 func (a *Account) IsSystem() bool { return a.isSystem.Load() }
 

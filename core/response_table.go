@@ -62,7 +62,7 @@ type responseExtras struct {
 	measurement  *LatencyMeasurement // nil unless the request's latency is measured
 	traceReturns *trace.Returns      // counts trace messages from other servers; nil in an entry for responses
 	minLifetime  time.Duration       // keeps the entry beyond the export's response threshold
-	awaited      *awaitedReply       // nil unless the requester's trace follows the response
+	awaited      ImportedRequest     // nil unless the requester's trace follows the response
 }
 
 // replySubject returns the requester's reply subject.
@@ -82,7 +82,7 @@ const minSlots = 16
 // addEntry adds an entry whose responses will be forwarded to the given reply subject in the importing account, and
 // returns the entry's token, or 0 if the importer has reached its limit. The extras argument may be nil.
 func (t *responseTable) addEntry(p *Publisher, im *ServiceImport, reply []byte, extras *responseExtras) token.Token {
-	now := p.now().Sub(t.created)
+	now := p.Now().Sub(t.created)
 	expires := now + im.Export.responseThreshold()
 	if extras != nil {
 		expires = max(expires, now+extras.minLifetime)
@@ -229,7 +229,7 @@ func (t *responseTable) measuredRequestsOf(requester *Account) map[token.Token][
 // last response: the single response of an ordinary service, or the empty message without headers that ends a streamed
 // or chunked response.
 func (t *responseTable) lookup(p *Publisher, id token.Token, m *Msg, dst []byte) (im *ServiceImport, reply []byte, extras *responseExtras) {
-	now := p.now().Sub(t.created)
+	now := p.Now().Sub(t.created)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.findLocked(id)

@@ -1,10 +1,13 @@
 package core
 
 import (
+	"time"
+
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/protocol"
+	"github.com/midge-nats/midge/trace"
 )
 
 // Peer is the protocol-specific half of a connection. It parses the input. Peers that speak the NATS protocol use
@@ -136,17 +139,12 @@ type Logger interface {
 // Sandbox injects faults into the messages that clients publish, and keeps a record of these messages. The servers of a
 // test cluster run in one process and share one Sandbox. An ordinary server has none.
 //
-// The broker follows a recorded message in the same way as a watched one, so a server without a Sandbox pays nothing
-// for the record. The methods are called on publishers' goroutines, and must copy any part of a Msg that they keep.
+// The broker shows it each message as it would show it to a watch, so a server without a Sandbox pays nothing for the record.
+// The methods are called on publishers' goroutines, and must copy any part of a Msg that they keep.
 type Sandbox interface {
-	// RecordMsg adds m, which the client c has published, to the record. It returns the id of the entry, or 0 if m is
-	// exempt from both the record and faults. One call of Report follows for each entry.
-	RecordMsg(c *Conn, m *Msg) (id uint64)
-	// ExpectReport tells the sandbox to expect one more call of Report for the entry id, because the entry's message is
-	// about to be sent to the given server. It does nothing and returns false if that server is not in the sandbox.
-	ExpectReport(id uint64, serverID string) bool
-	// Report records in the entry id what this server did with the entry's message.
-	Report(id uint64, h MsgOutcome)
+	MarkReader
+	// RecordMsg is called for a message that has arrived on c. It may set the Record of its Observation.
+	RecordMsg(c *Conn, m *Msg)
 	// InterceptPublish is called when a client or link publishes the traced or recorded message m. If done is true, Publish does
 	// not deliver m, and returns the second result.
 	InterceptPublish(p *Publisher, m *Msg) (done, delivered bool)
@@ -199,4 +197,118 @@ type LinkWitness interface {
 	NoteUnreported(m *Msg)
 	// ReceiveNotice is called with what the other server has passed to Conn.SendNotice. acc may be nil.
 	ReceiveNotice(acc *Account, notice string)
+}
+
+// MsgObserver follows one observed message through this server; see [Observation].
+type MsgObserver interface {
+	// Forward is called for each link that the message is sent over. It must call x.Send, and return the result.
+	Forward(x Crossing) (refusal string)
+	// Finish is called when this server has finished with the message.
+	Finish(p *Publisher)
+}
+
+// MarkReader continues on this server what a MsgObserver has begun on another.
+type MarkReader interface {
+	// ReadMarks is called for a message that has arrived on the link c with marks; see Crossing.AddMarks.
+	ReadMarks(c *Conn, m *Msg, marks string)
+}
+
+// Watcher runs the watches of a server. [D-20]
+type Watcher interface {
+	MarkReader
+	// UpdateAccount is called when an account is created, and when its imports or mappings have changed. It may call
+	// Account.SetSelector, but not create an account.
+	UpdateAccount(acc *Account)
+	// WatchHiddenTrace is called for a sampled message whose account gets only a trace with the domain's servers hidden. [D-11]
+	WatchHiddenTrace(c *Conn, m *Msg)
+}
+
+// Selector holds the watches of one account. It selects a message by setting the Watch of its Observation.
+type Selector interface {
+	// Select is called for a message that has arrived on c. If it returns false, it is not called again for that subject and
+	// that user of c.
+	Select(c *Conn, m *Msg) (matches bool)
+	// SelectRepublished is called for a message that the named stream republishes.
+	SelectRepublished(p *Publisher, m *Msg, stream string)
+	// CountSkipped is called for n messages on subj that have arrived on c right after one that was not selected.
+	CountSkipped(c *Conn, subj []byte, n uint64)
+}
+
+// WatchedMsg is the MsgObserver of a message that a watch has selected.
+type WatchedMsg interface {
+	MsgObserver
+	// NotePublish is called when the connection of p publishes m, whose reply subject is then final.
+	NotePublish(p *Publisher, m *Msg)
+}
+
+// TraceDomain decides how much a trace reveals of this server's tracing domain. [D-1]
+type TraceDomain interface {
+	// Enter is called for a traced message that has arrived on c. It returns nil if no domain concerns the trace, and the headers
+	// with which the trace continues.
+	Enter(c *Conn, m *Msg, h trace.Headers) (DomainTrace, trace.Headers)
+}
+
+// DomainTrace is the state of a trace inside a tracing domain.
+type DomainTrace interface {
+	// View returns how much the trace reveals.
+	View() trace.View
+	// Forward sends the message with x.SendWithHop, x.SendUnchanged or x.SendUntraced, and returns the refusal.
+	Forward(x Crossing) (refusal string)
+	// FinishOpaque is called in place of publishing the completed trace r if the view is trace.ViewOpaque. It must not retain r.
+	FinishOpaque(p *Publisher, server *trace.Server, r *trace.Recorder)
+}
+
+// ResponseTracer remembers the reply subjects of traced and watched requests, and traces their responses. [I-40] [I-41]
+type ResponseTracer interface {
+	MarkReader
+	// FollowRequest is called when the trace r of a request that has arrived on c begins. timeout is the value of
+	// trace.ResponseHeader.
+	FollowRequest(c *Conn, m *Msg, r *trace.Recorder, timeout string)
+	// DeliverRequest is called before the request m is given to the client or handler of sub. The first result is for the
+	// egress, and the second must be called after the delivery. Both may be nil.
+	DeliverRequest(sub *Subscription, m *Msg) (_ *trace.Responder, settle func(accepted bool))
+	// ForwardRequest is called before a request is sent over a link. It may add marks.
+	ForwardRequest(x Crossing)
+	// ImportRequest is called before n, the copy that im has made of the request m, is published. It returns what to keep in the
+	// import's slot, or nil.
+	ImportRequest(im *ServiceImport, n, m *Msg) ImportedRequest
+	// RecordResponse is called for a message that its account's AwaitedReplies may have. It reports whether it has started a trace.
+	RecordResponse(p *Publisher, m *Msg) (started bool)
+	// ImportResponse is called before n, the copy of the response m for the importing account, is published. e may be nil.
+	ImportResponse(p *Publisher, n, m *Msg, e ImportedRequest)
+	// ForgetRequester is called when c has closed.
+	ForgetRequester(c *Conn)
+}
+
+// AwaitedReplies holds the reply subjects on which a ResponseTracer awaits a response in one account. [I-43]
+type AwaitedReplies interface {
+	// MayHave rules out nearly all other subjects, without a lock.
+	MayHave(subj []byte) bool
+	// AwaitsFrom reports whether a message that c sends on subj would be traced as a response.
+	AwaitsFrom(c *Conn, subj []byte) bool
+}
+
+// ImportedRequest is a followed request that has passed a service import.
+type ImportedRequest interface {
+	// TraceLifetime returns how long the trace messages of the response may need to return through the import.
+	TraceLifetime() time.Duration
+	// HoldTraceSlot passes the function that shortens the life of the slot through which they return.
+	HoldTraceSlot(expireWithin func(time.Duration))
+	// Forget is called if the request has reached nobody.
+	Forget()
+}
+
+// ResponseTrace is the MsgObserver of an awaited response. m may be a copy that an import has made.
+type ResponseTrace interface {
+	MsgObserver
+	// NoteDelivery is called with the egress to the client of sub.
+	NoteDelivery(sub *Subscription, m *Msg, e trace.Egress)
+	// NoteHandled is called when the handler of sub has accepted m.
+	NoteHandled(sub *Subscription, m *Msg)
+	// NoteDrop is called when m is dropped. to is the intended receiver, or nil.
+	NoteDrop(m *Msg, why drops.Reason, to *Conn)
+	// NoteDenied is called before that if the client c may not publish m.
+	NoteDenied(c *Conn, m *Msg)
+	// NoteExpired is called before that if the import through which m has to return has forgotten the request.
+	NoteExpired(m *Msg)
 }

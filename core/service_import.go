@@ -3,7 +3,6 @@ package core
 // This file is on the hot path of message handling.
 
 import (
-	"cmp"
 	"fmt"
 	"reflect"
 	"strconv"
@@ -55,6 +54,9 @@ func NewServiceImport(exporter *Account, subj, localSubj string, share bool, exp
 	return im, nil
 }
 
+// Transform returns the translation of Local to Subject, or nil if they are the same.
+func (im *ServiceImport) Transform() *subject.Transform { return im.toRemote }
+
 // equal reports whether two imports have the same configuration.
 func (im *ServiceImport) equal(other *ServiceImport) bool {
 	// Local does not show the order of the wildcards.
@@ -65,7 +67,7 @@ func (im *ServiceImport) equal(other *ServiceImport) bool {
 // SetServiceImports replaces the account's service imports. Unchanged imports keep their subscriptions, so none of
 // their requests is lost during the update.
 func (a *Account) SetServiceImports(list []*ServiceImport) error {
-	defer a.updateWatchAliases()
+	defer a.updateWatches()
 	for _, im := range list {
 		if im.Export.AllowTrace {
 			// Create the response table now, because that subscribes to the subjects on which trace messages return. If
@@ -171,9 +173,9 @@ func (im *ServiceImport) traceRequest(n, m *Msg) bool {
 // that route its responses and traces back. It drops the request if the table refuses an entry.
 func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 	measurement := im.startLatencyMeasurement(p, n, m)
-	var awaited *awaitedReply
-	if m.Trace != nil {
-		awaited = im.awaitImportedResponse(n, m)
+	var awaited ImportedRequest
+	if m.Trace != nil && p.broker.responseTracer != nil {
+		awaited = p.broker.responseTracer.ImportRequest(im, n, m)
 	}
 	response, hasEntries := im.mapReplySubject(p, n, m, measurement, awaited)
 	traced, returns := im.copyContentWithRequestInfo(p, n, m, awaited)
@@ -197,7 +199,7 @@ func (im *ServiceImport) sendRequest(p *Publisher, n, m *Msg) (delivered bool) {
 		measurement.finish(p.broker, LatencyNoResponders)
 	}
 	if awaited != nil && !delivered {
-		p.broker.requests.remove(awaited)
+		awaited.Forget()
 	}
 	// The trace messages of a response come later, and nobody knows how many.
 	if returns != nil && (!delivered || awaited == nil) {
@@ -265,7 +267,7 @@ func (im *ServiceImport) ExportedSubject(local string) (string, bool) {
 // mapReplySubject gives the request n a generated reply subject in the exporting account, and returns that subject's token.
 // Responses to that subject are forwarded to the requester. If m has no reply subject, or if it has a JetStream ack
 // subject, n keeps the reply subject of m and the token is 0. ok is false if the response table has refused the entry. [A-28]
-func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMeasurement, awaited *awaitedReply) (id token.Token, ok bool) {
+func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMeasurement, awaited ImportedRequest) (id token.Token, ok bool) {
 	switch {
 	case len(m.Reply) == 0:
 		return 0, true
@@ -293,7 +295,7 @@ func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMea
 // If m is traced but the export does not allow tracing, n is not traced. If the export allows tracing, n gets a
 // generated trace destination, and a new response table entry forwards the trace messages that arrive there to m's
 // trace destination. copyContentWithRequestInfo then returns that entry's token and its counter of trace messages. [T-43] [T-44]
-func (im *ServiceImport) copyContentWithRequestInfo(p *Publisher, n, m *Msg, awaited *awaitedReply) (id token.Token, returns *trace.Returns) {
+func (im *ServiceImport) copyContentWithRequestInfo(p *Publisher, n, m *Msg, awaited ImportedRequest) (id token.Token, returns *trace.Returns) {
 	info := im.requesterInfo(p, n)
 	hdr := info.block
 	if m.HdrLen > 0 {
@@ -304,18 +306,20 @@ func (im *ServiceImport) copyContentWithRequestInfo(p *Publisher, n, m *Msg, awa
 		hdr = withTracingDisabled(hdr)
 	} else if m.Trace.Requested() {
 		n.Trace = m.Trace
-		dest := cmp.Or(m.traceDest, m.Trace.Dest())
+		dest := m.TraceDest()
 		// A trace that is only exported as OpenTelemetry spans has no destination subject. [O-2]
 		if dest != "" {
 			t := im.From.responseTable()
 			returns = trace.NewReturns()
 			extras := &responseExtras{traceReturns: returns}
 			if awaited != nil {
-				extras.minLifetime = awaited.mark.timeout + traceReturnTime
+				extras.minLifetime = awaited.TraceLifetime()
 			}
-			if id = t.addEntry(p, im, []byte(dest), extras); awaited != nil {
-				awaited.holdTraceSlot(t, id)
+			slot := t.addEntry(p, im, []byte(dest), extras)
+			if awaited != nil {
+				awaited.HoldTraceSlot(func(d time.Duration) { t.expireWithin(slot, d) })
 			}
+			id = slot
 			n.traceDest = string(id.Append(t.prefix[:len(t.prefix):len(t.prefix)]))
 			hdr = protocol.AppendWithHeader(nil, hdr, trace.DestHeader, n.traceDest)
 		}
@@ -377,4 +381,14 @@ func (k *requestInfoKey) encode(b *Broker) string {
 		text += `,"rtt":` + strconv.FormatInt(int64(k.rtt), 10)
 	}
 	return text + "}"
+}
+
+// RequesterAccount returns the account that the request m comes from, and whether m arrived through a service import. If
+// account A imports the service from B, and B imports it from this account, the result is B, because B lets A send
+// requests on its behalf.
+func (p *Publisher) RequesterAccount(m *Msg) (acc *Account, imported bool) {
+	if m.importedBy != nil {
+		return m.importedBy.importer, true
+	}
+	return m.Account, false
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/token"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -104,7 +103,7 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 			n.role, n.position = m.role, m.position
 			p.RecordWrittenPosition(n)
 		}
-		var awaited *awaitedReply
+		var awaited ImportedRequest
 		if extras != nil {
 			awaited = extras.awaited
 		}
@@ -117,8 +116,8 @@ func (t *responseTable) deliver(p *Publisher, _ *Subscription, m *Msg) (delivere
 		default:
 			delivered = p.Publish(n)
 		}
-	} else {
-		m.recordResponseDetail(watch.DetailImportExpired)
+	} else if r := m.responseTrace(); r != nil {
+		r.NoteExpired(m)
 	}
 	p.popImportedMsg(n)
 	switch {

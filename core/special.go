@@ -22,7 +22,8 @@ func (p *Publisher) isSpecial(m *Msg) bool {
 	return p.conn != nil && p.conn.gatewayReplies.MayHaveEntries() // m may be a response for another cluster
 }
 
-// publishSpecial is like Publish, for any message. Its steps are those that may take m away from its subject's subscribers.
+// publishSpecial is like Publish, for any message. Its steps are those that may take m away from the subscribers of its
+// subject.
 func (p *Publisher) publishSpecial(m *Msg) (delivered bool) {
 	if m.Account.mayAwaitResponse(m.Subject) {
 		if done, delivered := p.publishPossibleResponse(m); done {
@@ -31,7 +32,9 @@ func (p *Publisher) publishSpecial(m *Msg) (delivered bool) {
 	}
 	if c := p.conn; c != nil && m.From == p.kind {
 		if m.Trace != nil && !p.IsReplaying(m) {
-			p.openWatchedRequest(m)
+			if o := m.Observation(); o != nil && o.Watch != nil {
+				o.Watch.NotePublish(p, m)
+			}
 			if s := p.broker.sandbox; s != nil {
 				if done, delivered := s.InterceptPublish(p, m); done {
 					return delivered

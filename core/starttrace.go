@@ -78,30 +78,34 @@ func (c *Conn) StartTrace(m *Msg, rules TraceOptions) (process bool) {
 // attachTrace sets m.Trace to a new Recorder, unless the trace has no destination and is not exported as spans. If
 // m.Trace already holds a watch's Recorder, the new Recorder takes ownership of that reference.
 func (c *Conn) attachTrace(m *Msg, h trace.Headers, size int) {
-	d := c.enterTraceDomain(m.Account, &h, m.Queues)
-	export := c.decideSpanExport(m.Account, m.Reply, &h, d)
+	var d DomainTrace
+	if domain := c.broker.traceDomain; domain != nil && (m.Account.HasTracePolicy() || c.IsInTraceDomain()) {
+		d, h = domain.Enter(c, m, h)
+	}
+	isOpaque := d != nil && d.View() != trace.ViewFull
+	export := c.decideSpanExport(m.Account, m.Reply, &h, isOpaque)
 	// A tracing domain that hides its hops must not change the headers. It keeps the parent span header, but does not
 	// trust it. [D-9]
-	if export == nil && !d.isOpaque() {
+	if export == nil && !isOpaque {
 		c.removeParentSpanHeader(m)
 	}
 	if export == nil && h.Dest == "" {
 		return
 	}
-	if d.isOpaque() && h.External && h.Dest != "" && !c.isInTraceDomain() {
-		c.addWatch(m, c.broker.hiddenTraceWatch)
+	if isOpaque && h.External && h.Dest != "" && !c.IsInTraceDomain() && c.broker.watcher != nil {
+		c.broker.watcher.WatchHiddenTrace(c, m)
 	}
 	r := c.newRecorder(h, m.Account, m.Subject, size)
 	r.SetExport(export)
 	if d != nil {
-		r.SetView(d.view)
+		r.SetView(d.View())
 		r.SetState(d)
 	}
-	if !h.External {
-		c.followForRequester(m, r, h.ResponseTimeout)
+	if t := c.broker.responseTracer; t != nil && !h.External && len(m.Reply) > 0 {
+		t.FollowRequest(c, m, r, h.ResponseTimeout)
 	}
 	if m.Trace != nil {
-		m.watchState().export = export
+		m.Observation().Export = export
 		r.SetWatch(m.Trace)
 	}
 	m.Trace = r
@@ -121,7 +125,7 @@ func (c *Conn) TraceOversizedMsg(h trace.Headers, acc *Account, p *protocol.Pars
 // newRecorder begins the trace of a message that was received on this connection. acc is nil if the account is unknown.
 // The size argument is the message's size in bytes, including its headers.
 func (c *Conn) newRecorder(h trace.Headers, acc *Account, subj []byte, size int) *trace.Recorder {
-	in := c.newIngress()
+	in := c.NewIngress()
 	if in.Subject = string(subj); acc != nil {
 		in.Account = acc.name
 	}
@@ -129,8 +133,8 @@ func (c *Conn) newRecorder(h trace.Headers, acc *Account, subj []byte, size int)
 	return trace.NewRecorder(h, in, size, time.Now())
 }
 
-// newIngress returns the part of an ingress event that identifies c.
-func (c *Conn) newIngress() trace.Ingress {
+// NewIngress returns the part of an ingress event that identifies c.
+func (c *Conn) NewIngress() trace.Ingress {
 	return trace.Ingress{Kind: c.Kind().TraceKind(), CID: c.id, Name: c.Name()}
 }
 

@@ -40,9 +40,9 @@ func NewStreamImport(exporter *Account, subj, localSubj string, allowTrace bool)
 	return im, nil
 }
 
-// remoteSubject translates the subject of a subscription in the importing account to the corresponding subject in the
+// RemoteSubject translates the subject of a subscription in the importing account to the corresponding subject in the
 // exporting account. It returns false if the subscription does not overlap the import.
-func (im *StreamImport) remoteSubject(local string) (string, bool) {
+func (im *StreamImport) RemoteSubject(local string) (string, bool) {
 	common, ok := subject.Intersect(local, im.Local)
 	if !ok || im.toRemote == nil {
 		return common, ok
@@ -53,7 +53,7 @@ func (im *StreamImport) remoteSubject(local string) (string, bool) {
 // SetStreamImports replaces the account's stream imports, and updates the existing subscriptions to match.
 func (a *Account) SetStreamImports(list []*StreamImport) {
 	a.streamImports.Store(&list)
-	a.updateWatchAliases()
+	a.updateWatches()
 	for _, c := range a.Conns() {
 		c.rebuildShadowSubs()
 	}
@@ -125,7 +125,7 @@ func (a *Account) removeHandlerShadowSubs(s *Subscription) {
 // import whose subject overlaps that of s.
 func (a *Account) addHandlerShadowSubs(s *Subscription) {
 	for _, im := range a.StreamImports() {
-		remote, ok := im.remoteSubject(s.subject)
+		remote, ok := im.RemoteSubject(s.subject)
 		if !ok {
 			continue
 		}
@@ -181,7 +181,7 @@ func (a *Account) StreamImports() []*StreamImport {
 // subject overlaps that of s. The caller must hold c.mu, and must not hold any account's lock.
 func (c *Conn) addShadowSubsLocked(s *Subscription) {
 	for _, im := range s.acc.StreamImports() {
-		remote, ok := im.remoteSubject(s.subject)
+		remote, ok := im.RemoteSubject(s.subject)
 		if !ok {
 			continue
 		}

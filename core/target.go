@@ -20,8 +20,8 @@ type linkTarget struct {
 	untraced       bool          // the link gets the message only through imports that forbid tracing
 	reply          []byte        // replaces the message's reply subject, unless nil
 	queues         [][]byte
-	marks          *traceMarks // the tracing state for the envelope; nil if there is none
-	predatedFence  fenceID     // for the envelope; see Publisher.oldestFenceOf
+	marks          string  // for the envelope; see Crossing.AddMarks
+	predatedFence  fenceID // for the envelope; see Publisher.oldestFenceOf
 }
 
 // arrivedOver reports whether m arrived over the link c, and so must not be sent back over it. It is false for a message
@@ -274,7 +274,7 @@ func (p *Publisher) sendToLink(t *linkTarget, m *Msg) string {
 	if p.isRelayingFence() {
 		t.predatedFence = p.oldestFenceOf(c, m)
 	}
-	if m.linkMetadata != (linkMetadata{}) || t.marks != nil || t.predatedFence != 0 {
+	if m.linkMetadata != (linkMetadata{}) || t.marks != "" || t.predatedFence != 0 {
 		t.addEnvelope(m)
 	}
 	line := &p.line

@@ -22,6 +22,9 @@ type TracePolicy struct {
 // SetTracePolicy replaces the policy for all later messages.
 func (b *Broker) SetTracePolicy(p TracePolicy) { b.tracePolicy.Store(&p) }
 
+// SetTraceDomain sets the component that applies the policy's view to traces. Call it before the first connection is created.
+func (b *Broker) SetTraceDomain(d TraceDomain) { b.traceDomain = d }
+
 // SetTraceView sets how much the account's traces reveal. It applies only if it is stricter than the server's setting.
 // [D-2]
 func (a *Account) SetTraceView(v trace.View) { a.traceView.Store(uint32(v)) }
@@ -32,8 +35,8 @@ func (a *Account) DefaultTraceView() trace.View {
 	return max(a.broker.tracePolicy.Load().View, trace.View(a.traceView.Load()))
 }
 
-// hasTracePolicy reports whether the server or the account has configured a tracing domain, a view or insiders.
-func (a *Account) hasTracePolicy() bool {
+// HasTracePolicy reports whether the server or the account has configured a tracing domain, a view or insiders.
+func (a *Account) HasTracePolicy() bool {
 	p := a.broker.tracePolicy.Load()
 	return p.Domain != "" || len(p.Insiders) > 0 || a.DefaultTraceView() != trace.ViewFull
 }
@@ -44,9 +47,9 @@ func (a *Account) HasTraceViewHeader(hdr []byte) bool {
 	return len(a.broker.tracePolicy.Load().Insiders) > 0 && protocol.HasIdentity(hdr, trace.ViewHeader)
 }
 
-// mayRequestFullTrace reports whether c is a client that may ask for full traces. In operator mode, accounts and users are
+// MayRequestFullTrace reports whether c is a client that may ask for full traces. In operator mode, accounts and users are
 // matched by public key, because an account can put any name into its JWTs. [D-2] [D-3]
-func (c *Conn) mayRequestFullTrace() bool {
+func (c *Conn) MayRequestFullTrace() bool {
 	g, insiders := c.Grant(), c.broker.tracePolicy.Load().Insiders
 	if !c.Kind().IsClient() || g == nil {
 		return false
@@ -56,7 +59,7 @@ func (c *Conn) mayRequestFullTrace() bool {
 
 // WidestTraceView returns the most detailed trace view that the client c may request. [D-2]
 func (c *Conn) WidestTraceView() trace.View {
-	if c.mayRequestFullTrace() {
+	if c.MayRequestFullTrace() {
 		return trace.ViewFull
 	}
 	return c.Account().DefaultTraceView()
@@ -72,12 +75,34 @@ type TracePeer struct {
 // SetTracePeer records the announcement of the other server. It may be called at any time, from any goroutine.
 func (c *Conn) SetTracePeer(p TracePeer) { c.tracePeer.Store(&p) }
 
-// isInTraceDomain reports whether c leads to another server of this server's tracing domain. Servers of one cluster
+// TracePeer returns the announcement of the other server, or nil if there has been none.
+func (c *Conn) TracePeer() *TracePeer { return c.tracePeer.Load() }
+
+// IsInTraceDomain reports whether c leads to another server of this server's tracing domain. Servers of one cluster
 // that have no domain name count as one domain, so an account's view works without a configured domain. [D-1] [D-13]
-func (c *Conn) isInTraceDomain() bool {
+func (c *Conn) IsInTraceDomain() bool {
 	peer := c.tracePeer.Load()
 	if peer == nil || !peer.Watches || peer.Domain != c.broker.tracePolicy.Load().Domain {
 		return false
 	}
 	return c.Kind().IsRoute() || (c.Kind().IsGateway() && peer.Domain != "")
+}
+
+// TracePolicy returns the policy that SetTracePolicy has set. The caller must not modify it.
+func (b *Broker) TracePolicy() *TracePolicy { return b.tracePolicy.Load() }
+
+// removeViewHeader removes trace.ViewHeader from m, in any spelling that a client library might accept. A service may
+// copy a request's headers into its own messages. If the header stayed, a service that is allowed full traces would
+// then request one for a user who is not. [D-2]
+func (m *Msg) removeViewHeader() {
+	if m.Account != nil && m.Account.HasTracePolicy() && protocol.HasIdentity(m.Header(), trace.ViewHeader) {
+		normalized := protocol.AppendWithIdentity(nil, m.Header(), trace.ViewHeader, "")
+		m.ReplaceHeader(protocol.AppendWithoutHeader(nil, normalized, trace.ViewHeader))
+	}
+}
+
+// mayTraceInto reports whether the trace that m's publisher has requested continues through an import into the account
+// acc. allowTrace is the setting of the import or export. [T-44] [T-49] [D-2]
+func (m *Msg) mayTraceInto(acc *Account, allowTrace bool) bool {
+	return allowTrace && acc.DefaultTraceView() <= max(m.Trace.View(), m.Account.DefaultTraceView())
 }

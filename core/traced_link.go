@@ -5,54 +5,88 @@ import (
 	"github.com/midge-nats/midge/trace"
 )
 
-// sendTraced sends a traced or watched message over a link. It returns "", or a trace.NotDelivered reason.
+// Crossing is a traced or observed message that is about to be sent over a link. It is passed from one [MsgObserver] of the message
+// to the next, and is valid only during that call.
+type Crossing struct {
+	Msg *Msg
+
+	publisher *Publisher
+	target    *linkTarget
+	next      int // the index, in Observation.listObservers, at which Send continues
+}
+
+// sendTraced sends a traced or observed message over a link. It returns "", or a trace.NotDelivered reason.
 func (p *Publisher) sendTraced(t *linkTarget, m *Msg) string {
-	p.markRequestForRequester(t, m)
-	switch s := m.watchState(); {
-	case s == nil:
-		return p.forwardWithRequestedTrace(t, m)
-	case s.responses != [followerCount]*responseTrace{}:
-		return p.forwardResponse(t, m, s)
-	default:
-		return p.forwardTraced(t, m, s)
+	x := Crossing{Msg: m, publisher: p, target: t}
+	if r := p.broker.responseTracer; r != nil && len(m.Reply) > 0 {
+		r.ForwardRequest(x)
 	}
+	return x.Send()
 }
 
-// forwardTraced is like sendTraced, for a message that has a watch's Recorder with the state s.
-func (p *Publisher) forwardTraced(t *linkTarget, m *Msg, s *watchedMsg) string {
-	if s.record.id != 0 {
-		return p.forwardSandboxMsg(t, m, s)
+// Link returns the link.
+func (x Crossing) Link() *Conn { return x.target.conn }
+
+// IsImported reports whether the link gets the message through a stream import.
+func (x Crossing) IsImported() bool { return x.target.imported }
+
+// markHeadroom is the space, in bytes, that AddMarks leaves in a control line for sizes, separators and the rest of the envelope.
+const markHeadroom = 128
+
+// AddMarks adds encoded fields to the message's envelope on this link, and reports whether there was space for them. A mark must
+// not displace a queue group, or make the line too long to send.
+func (x Crossing) AddMarks(fields string) bool {
+	t, m := x.target, x.Msg
+	size := markHeadroom + len(m.Origin) + len(m.Account.name) + len(x.publisher.importedSubject(t.renamingImport, m.Subject)) +
+		max(len(m.Reply), len(t.reply)) + len(m.DeliverSubject)
+	groups, marks := len(t.queues), t.marks+fields
+	t.addNamesFor(&envelope{marks: marks})
+	for _, name := range t.queues {
+		size += len(name) + len(" ")
 	}
-	return p.forwardWatchedMsg(t, m, s)
+	t.queues = t.queues[:groups]
+	if size > t.conn.peerMaxControlLine() {
+		return false
+	}
+	t.marks = marks
+	return true
 }
 
-// forwardUnwatched is like sendTraced, but leaves out what a watch needs.
-func (p *Publisher) forwardUnwatched(t *linkTarget, m *Msg) string {
-	if m.Trace.Requested() {
-		return p.forwardWithRequestedTrace(t, m)
+// Send passes the message to its next observer, and after the last one to the link. It returns "", or a trace.NotDelivered reason.
+func (x Crossing) Send() string {
+	p, t, m := x.publisher, x.target, x.Msg
+	if o := m.Observation(); o != nil {
+		for i, f := range o.listObservers() {
+			if i >= x.next && f != nil {
+				x.next = i + 1
+				return f.Forward(x)
+			}
+		}
 	}
-	return p.sendToTarget(t, m)
-}
-
-// forwardWithRequestedTrace is like sendTraced, for the trace that the message's own headers have requested.
-func (p *Publisher) forwardWithRequestedTrace(t *linkTarget, m *Msg) string {
+	if !m.Trace.Requested() {
+		return x.SendUnchanged()
+	}
 	if t.untraced {
 		m.Trace.StreamExport(t.conn.Account().name, string(p.importedSubject(t.renamingImport, m.Subject)))
-		return p.sendUntraced(t, m)
+		return x.SendUntraced()
 	}
-	if d, ok := m.Trace.State().(*domainTrace); ok {
-		return p.forwardWithDomainTrace(t, m, d)
+	if d, ok := m.Trace.State().(DomainTrace); ok {
+		return d.Forward(x)
 	}
-	_, failed := p.sendAndRecordEgress(t, m)
+	_, failed := x.SendWithHop()
 	return failed
 }
 
-// sendAndRecordEgress sends a traced message over a link, with a header that gives its hop id, and records the egress in the
+// SendUnchanged sends the message as it is, and records nothing. It returns "", or a trace.NotDelivered reason.
+func (x Crossing) SendUnchanged() string { return x.publisher.sendToTarget(x.target, x.Msg) }
+
+// SendWithHop sends a traced message, with a header that gives its hop id, and records the egress in the
 // trace. A trace-only message is not sent if the other server does not support tracing. It returns the egress, and "" or
 // a trace.NotDelivered reason. [T-28] [T-33]
-func (p *Publisher) sendAndRecordEgress(t *linkTarget, m *Msg) (e trace.Egress, failed string) {
+func (x Crossing) SendWithHop() (e trace.Egress, failed string) {
+	p, t, m := x.publisher, x.target, x.Msg
 	r, c := m.Trace, t.conn
-	e = c.newEgress(r.NextHop())
+	e = c.NewEgress(r.NextHop())
 	failed = c.sendDeniedReason(p.importedSubject(t.renamingImport, m.Subject), "")
 	if failed == "" && !c.peerSupportsTracing.Load() {
 		if e.Error = trace.DeliveredNoSupport; r.Only() {
@@ -97,10 +131,11 @@ func withoutTraceHeaders(hdr []byte) []byte {
 	return hdr
 }
 
-// sendUntraced sends m over a link with tracing turned off, as after an import that does not allow
+// SendUntraced sends the message with tracing turned off, as after an import that does not allow
 // tracing. The trace ends here, and a header tells the other server not to start a new trace. A trace-only
 // message is not sent, but counts as delivered. It returns "", or a trace.NotDelivered reason. [T-49]
-func (p *Publisher) sendUntraced(t *linkTarget, m *Msg) string {
+func (x Crossing) SendUntraced() string {
+	p, t, m := x.publisher, x.target, x.Msg
 	if m.Trace.Only() {
 		return ""
 	}

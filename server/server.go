@@ -25,6 +25,7 @@ import (
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"
+	"github.com/midge-nats/midge/internal/trace/watch/engine"
 	"github.com/midge-nats/midge/jetstream"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/leafnode"
@@ -49,6 +50,7 @@ type Server struct {
 	log              *logging.Log
 	goroutines       *group.Group
 	broker           *core.Broker
+	watches          *engine.Engine
 	auth             *auth.Authenticator
 	operators        *operatorMode                // nil unless in operator mode
 	callout          *callout.ConfigAuthenticator // auth callout from the configuration; nil in operator mode
@@ -111,7 +113,7 @@ type Server struct {
 	historySettings   *historyDiskSettings // those of historyDisk, behind a pointer so that fmt cannot show the keys; guarded by reloadMu
 
 	standingMu      sync.Mutex // guards the field below
-	standingWatches map[standingWatch]*core.Watch
+	standingWatches map[standingWatch]*engine.Watch
 }
 
 // lifecycleState is the stage of a server's lifecycle.

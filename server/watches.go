@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"encoding/json"
 
-	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch/engine"
 )
 
 // watchExporter is a SpanExporter that can also export the messages selected by the trace.sample option.
@@ -33,12 +33,12 @@ func (s *Server) applyStandingWatches(opts *Options, exporting bool) {
 	}
 	s.standingMu.Lock()
 	defer s.standingMu.Unlock()
-	next := make(map[standingWatch]*core.Watch)
+	next := make(map[standingWatch]*engine.Watch)
 	for _, sample := range opts.MsgTrace.Sample {
 		key := standingWatch{watch.Spec(sample), exporting}
 		key.spec.Rate = cmp.Or(key.spec.Rate, watch.DefaultRate)
 		if next[key] = cmp.Or(next[key], s.standingWatches[key]); next[key] == nil {
-			next[key] = s.broker.StartWatch(core.WatchConfig{Spec: key.spec, Dest: watch.SampleSubject, Export: export})
+			next[key] = s.watches.Start(engine.Config{Spec: key.spec, Dest: watch.SampleSubject, Export: export})
 		}
 	}
 	for key, w := range s.standingWatches {

@@ -11,6 +11,10 @@ import (
 	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"
+	"github.com/midge-nats/midge/internal/trace/domain"
+	"github.com/midge-nats/midge/internal/trace/report"
+	"github.com/midge-nats/midge/internal/trace/response"
+	"github.com/midge-nats/midge/internal/trace/watch/engine"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )
@@ -19,6 +23,9 @@ import (
 func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	s.broker = core.New(s.goroutines, s.log)
 	s.broker.SetWitness(notice.Witness{})
+	reports := report.NewExchange(s.broker)
+	domain.Attach(reports)
+	s.watches = engine.New(reports, response.NewTracer(reports))
 	s.broker.SetNoStall(opts.NoFastProducerStall)
 	s.broker.SetSizeLimits(int64(opts.MaxPayload), int(opts.MaxControlLine))
 	setup, err := s.compileAccounts(opts)
@@ -68,13 +75,13 @@ func (s *Server) buildComponents(opts *Options, trust *operator.Trust) error {
 	s.broker.SetLogins(configuredLogins(opts))
 	events := connEventObservers{s.monitor}
 	if !opts.NoSystemAccount {
-		s.system = system.New(s.broker, s.broker.Account(opts.SystemAccount), s.monitor, systemAdapter{s}, s.ID())
+		s.system = system.New(s.broker, s.broker.Account(opts.SystemAccount), s.monitor, s.watches, systemAdapter{s}, s.ID())
 		s.broker.AddSubscriptionObserver(s.system)
 		s.broker.SetTraceServerInfo(s.describeServer(opts))
 		s.broker.SetRequesterInfoFunc(s.system.RequestInfo)
 		s.broker.OnLimitsChanged(s.system.LimitsChanged)
 		s.broker.SetLatencyObserver(s.system, s.system.ServerNameHash())
-		s.broker.SetSharesSystemAccountFunc(s.system.IsPeer)
+		reports.SetSharesSystemAccountFunc(s.system.IsPeer)
 		events = append(events, s.system)
 	}
 	if s.operators != nil {

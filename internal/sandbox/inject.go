@@ -16,8 +16,10 @@ var _ fault.Injector = (*brokerHooks)(nil)
 
 // InterceptPublish implements core.Sandbox.
 func (h *brokerHooks) InterceptPublish(p *core.Publisher, m *core.Msg) (done, delivered bool) {
-	id, mayGetFault := m.TakeRecordID()
-	if !mayGetFault && !(m.Trace.Only() && m.From.IsClient() && p.IsFirstFrame(m)) {
+	var id uint64
+	if r := findRecorded(m); r != nil && r.mayGetFault {
+		id, r.mayGetFault = r.id, false
+	} else if !m.Trace.Only() || !m.From.IsClient() || !p.IsFirstFrame(m) {
 		return false, false
 	}
 	if p.Conn().IsDisconnected() {
@@ -78,12 +80,16 @@ func (h *brokerHooks) ChooseMQTTFault(c *core.Conn, subject string, hasAck bool)
 // RecordFault implements fault.Injector.
 func (h *brokerHooks) RecordFault(m *core.Msg, f *fault.Effect) {
 	m.Trace.SetFault(f.Name)
-	h.Record.addFault(m.RecordID(), f)
+	h.Record.addFault(m, f)
 }
 
-// addFault records f in the entry id, unless that has a fault already, as when others hit the message's deliveries.
-func (r *MessageRecord) addFault(id uint64, f *fault.Effect) {
-	r.update(id, func(e *messageEntry) {
+// addFault records f in the entry of m, unless that has a fault already, as when others hit the message's deliveries.
+func (r *MessageRecord) addFault(m *core.Msg, f *fault.Effect) {
+	recorded := findRecorded(m)
+	if recorded == nil {
+		return
+	}
+	r.update(recorded.id, func(e *messageEntry) {
 		if e.msg.Fault == "" {
 			e.msg.Fault, e.msg.FaultID, e.sentAt = Action(f.Action), f.ID, e.sentAt.Add(f.Delay)
 		}
@@ -124,7 +130,7 @@ func (h *brokerHooks) InterceptDelivery(p *core.Publisher, sub *core.Subscriptio
 		return false, ""
 	}
 	if f.ID != 0 {
-		h.Record.addFault(m.RecordID(), &fault.Effect{ID: f.ID, Action: f.Action})
+		h.Record.addFault(m, &fault.Effect{ID: f.ID, Action: f.Action})
 	}
 	if f.Drop || !h.server.delayed.delayDelivery(p, sub, m, f.Delay) {
 		return true, trace.NotDeliveredInjectedFault

@@ -30,8 +30,8 @@ type messageEntry struct {
 	header         string    // the header block as published
 	sentAt         time.Time // when delivery begins, in real time; in the future while the message is delayed
 	missingReports int       // servers that have the message, or were sent it, and have not reported yet
-	wantStreams    []string  // see core.MsgOutcome.WantStreams
-	accepted       bool      // see core.MsgOutcome.Accepted
+	wantStreams    []string  // see msgOutcome.WantStreams
+	accepted       bool      // see msgOutcome.Accepted
 	stored         bool      // a stream has stored the message
 	undecided      bool      // a stream is holding the message until its batch completes or a leader is elected
 }
@@ -54,7 +54,7 @@ func (e *messageEntry) size() int {
 }
 
 // addReport adds the named server's report.
-func (e *messageEntry) addReport(server string, h core.MsgOutcome) {
+func (e *messageEntry) addReport(server string, h msgOutcome) {
 	m := &e.msg
 	e.missingReports--
 	e.accepted = e.accepted || h.Accepted

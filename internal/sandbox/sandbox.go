@@ -99,27 +99,3 @@ type brokerHooks struct {
 	*Sandbox
 	server *Server
 }
-
-// RecordMsg implements core.Sandbox.
-func (h *brokerHooks) RecordMsg(c *core.Conn, m *core.Msg) uint64 {
-	// An advance that sees the response must find it in the record, to wait for its outcome.
-	defer h.workers.trackResponse(h.server, c, m)
-	if c.Name() == ControlClient {
-		return 0
-	}
-	return h.Record.add(newMessageEntry(h.server.Name, c, m, h.Clock.Now()))
-}
-
-// ExpectReport implements core.Sandbox.
-func (h *brokerHooks) ExpectReport(id uint64, serverID string) bool {
-	if !slices.ContainsFunc(h.listServers(), func(s *Server) bool { return s.ID == serverID }) {
-		return false
-	}
-	h.Record.update(id, func(e *messageEntry) { e.missingReports++ })
-	return true
-}
-
-// Report implements core.Sandbox.
-func (h *brokerHooks) Report(id uint64, handling core.MsgOutcome) {
-	h.Record.update(id, func(e *messageEntry) { e.addReport(h.server.Name, handling) })
-}

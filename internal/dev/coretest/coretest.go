@@ -113,8 +113,11 @@ func (c *Conn) Sub(subj, sid string) {
 func (c *Conn) Receive(subj, reply, header, payload string, queues ...[]byte) {
 	p := c.Publisher()
 	m := p.PushFrame()
-	m.Account, m.Subject, m.Reply, m.Queues = c.Account(), []byte(subj), []byte(reply), queues
+	m.Account, m.Subject, m.Reply = c.Account(), []byte(subj), []byte(reply)
 	m.SetContent([]byte(header), []byte(payload))
+	if c.Kind().IsLink() && p.DecodeQueueNames(m, queues) == core.MarkedArrival {
+		c.RecordIfWatchedUpstream(m)
+	}
 	c.RecordIfWatched(m)
 	if c.StartTrace(m, core.TraceOptions{}) {
 		p.Publish(m)

@@ -71,8 +71,21 @@ var graph = []layer{
 	{packages: []string{"internal/transport/websocket"}, mayImport: join(helpers, "protocol", gobwas, compress)},
 	{packages: []string{"internal/transport/link"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/drops", compress)},
 
-	// Layer 4. The packages for the kinds of connection import core, but never each other.
+	// Layer 4. These packages implement the seams of core for tracing and investigating, so core imports none of them.
 	{packages: []string{"internal/investigate/notice"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/...")},
+	{packages: []string{"internal/trace/mark"}, mayImport: join(helpers, "core", "trace", "internal/pubsub/...")},
+	{packages: []string{"internal/trace/report"}, mayImport: []string{"core", "trace", "internal/pubsub/..."}},
+	{packages: []string{"internal/trace/domain"}, mayImport: []string{"core", "trace", "internal/trace/mark", "internal/trace/report"}},
+	{
+		packages:  []string{"internal/trace/response"},
+		mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/trace/domain", "internal/trace/mark", "internal/trace/report"),
+	},
+	{
+		packages:  []string{"internal/trace/watch/engine"},
+		mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/trace/mark", "internal/trace/report", "internal/trace/response"),
+	},
+
+	// The packages for the kinds of connection import core, but never each other.
 	{packages: []string{"client"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...")},
 	{packages: []string{"mqtt"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/sandbox/fault", "mqtt/internal/packet")},
 	{packages: []string{"internal/inbox"}, mayImport: []string{"core"}},
@@ -139,7 +152,7 @@ var graph = []layer{
 	{packages: []string{"internal/diagnosis/report"}, mayImport: join(helpers, "internal/diagnosis", "jetstream/api", natsgo)},
 
 	{packages: []string{"internal/sandbox/fault"}, mayImport: []string{"core"}},
-	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "internal/inbox", "internal/base/netx", "internal/sandbox/fault", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api", "jetstream/vfs"}},
+	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "internal/inbox", "internal/base/netx", "internal/sandbox/fault", "internal/trace/mark", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api", "jetstream/vfs"}},
 
 	{packages: []string{"internal/auth"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/access", nkeys, xcrypto)},
 	{packages: []string{"internal/auth/revocation"}, mayImport: join(helpers, "internal/logging", "conf", "protocol", xcrypto)},
@@ -150,7 +163,7 @@ var graph = []layer{
 	{packages: []string{"internal/monitor/metrics"}, mayImport: []string{"internal/monitor", "jetstream/api", prometheus, prommodel}},
 	{ // The system account responds with the monitoring pages.
 		packages:  []string{"internal/monitor", "internal/monitor/system"},
-		mayImport: join(helpers, "core", "protocol", "trace", "conf", "internal/investigate/notice", "internal/pubsub/...", "jetstream/api", "internal/inbox", "internal/monitor", "internal/monitor/explain", nuid, jwt),
+		mayImport: join(helpers, "core", "protocol", "trace", "conf", "internal/investigate/notice", "internal/trace/watch/engine", "internal/pubsub/...", "jetstream/api", "internal/inbox", "internal/monitor", "internal/monitor/explain", nuid, jwt),
 	},
 
 	// The OpenTelemetry exporter and the web UI do not depend on package server.
@@ -167,7 +180,9 @@ var graph = []layer{
 		packages: []string{"server"},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
 			"core", "client", "mqtt", "route", "gateway", "leafnode", "jetstream", "conf", "protocol", "trace", "internal/process", "internal/pubsub/...",
-			"internal/disclosure", "internal/drain", "internal/history", "internal/investigate/notice", "internal/sandbox", "internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
+			"internal/disclosure", "internal/drain", "internal/history", "internal/investigate/notice", "internal/sandbox",
+			"internal/trace/domain", "internal/trace/report", "internal/trace/response", "internal/trace/watch/engine",
+			"internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
 		}),
 	},
 	{
@@ -195,6 +210,7 @@ var graph = []layer{
 	{packages: []string{"internal/dev/kvmodel"}, mayImport: []string{porcupine}},
 	{packages: []string{"internal/dev/rawclient"}, mayImport: []string{"internal/base/group"}},
 	{packages: []string{"internal/dev/coretest"}, mayImport: []string{"core", "protocol", "internal/base/group", "internal/dev/testutil"}},
+	{packages: []string{"internal/dev/tracetest"}, mayImport: []string{"core", "protocol", "trace", "internal/dev/coretest", "internal/pubsub/...", "internal/trace/..."}},
 	{packages: []string{"internal/dev/..."}},
 }
 

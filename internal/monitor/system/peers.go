@@ -151,7 +151,7 @@ func (s *System) WatchServers() error {
 		return err
 	}
 	s.trackSubscription(s.account, sub)
-	if sub, err = s.broker.SubscribeToTraceReports(s.account); err != nil {
+	if sub, err = s.watches.SubscribeToReports(s.account); err != nil {
 		return err
 	}
 	s.trackSubscription(s.account, sub)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch/engine"
 )
 
 // The types of the events on $SYS.SERVER.<id>.WATCH.START and $SYS.SERVER.<id>.WATCH.END. [D-24]
@@ -25,7 +26,7 @@ type watchLeases struct {
 type watchLease struct {
 	request          watch.Request // only ID and Spec are set
 	requester        watchRequester
-	watch            *core.Watch
+	watch            *engine.Watch
 	started, expires time.Time
 	reply            string // reply subject of the latest request
 	stopping         bool   // the client has stopped the watch, but some results are still pending
@@ -87,7 +88,7 @@ func (s *System) listOutagesForWatch(account string) (texts []string) {
 func (s *System) startLease(p *core.Publisher, r *watchRequest) *watchLease {
 	l := &watchLease{
 		request: watch.Request{ID: r.ID, Spec: r.Spec}, requester: r.Requester, started: time.Now(),
-		watch: s.broker.StartWatch(core.WatchConfig{Spec: r.Spec, Dest: watch.ResultPrefix + r.ID}),
+		watch: s.watches.Start(engine.Config{Spec: r.Spec, Dest: watch.ResultPrefix + r.ID}),
 	}
 	if s.leases.byID == nil {
 		s.leases.byID = make(map[string]*watchLease)

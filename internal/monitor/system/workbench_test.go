@@ -18,6 +18,9 @@ import (
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/monitor/system"
+	"github.com/midge-nats/midge/internal/trace/report"
+	"github.com/midge-nats/midge/internal/trace/response"
+	"github.com/midge-nats/midge/internal/trace/watch/engine"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
@@ -109,7 +112,8 @@ func newBench(t *testing.T, start bool) *bench {
 		SystemAccount: func() *core.Account { return b.account },
 		HTTPPort:      func() int { return 0 }, IsReady: func() bool { return true },
 	})
-	b.system = system.New(b.broker, b.account, m, b, "NID")
+	reports := report.NewExchange(b.broker)
+	b.system = system.New(b.broker, b.account, m, engine.New(reports, response.NewTracer(reports)), b, "NID")
 	b.broker.SetConnObserver(b.system)
 	b.requestPublisher = b.broker.NewPublisher(core.KindSystem)
 	if start {

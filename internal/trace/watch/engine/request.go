@@ -1,4 +1,4 @@
-package core
+package engine
 
 // This file holds a watched request on its entry server, until the outcome of the response is known. [I-41]
 
@@ -6,11 +6,15 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
-	"github.com/midge-nats/midge/internal/pubsub/tracereport"
 	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/mark"
+	"github.com/midge-nats/midge/internal/trace/report"
+	"github.com/midge-nats/midge/internal/trace/response"
 	"github.com/midge-nats/midge/trace"
 )
 
@@ -24,14 +28,21 @@ const (
 	maxReportedReplyBytes = 256
 )
 
+// openRequests holds the watched requests that have entered at this server and await their response.
+type openRequests struct {
+	mu   sync.Mutex              // taken before the locks of package response
+	open map[uint64]*openRequest // by request id
+}
+
 // openRequest is a watched request that awaits its response. Watches with different timeouts may share it.
 type openRequest struct {
 	// Immutable after construction.
-	request *followedRequest
-	account *Account
+	engine  *Engine
+	request *response.Request
+	account *core.Account
 	opened  time.Time
 
-	// Guarded by followedRequests.mu.
+	// Guarded by openRequests.mu.
 	bytes     int
 	path      *watchedPath // the way of the request; nil until its reports are in
 	watches   []*Watch     // those that have no result yet
@@ -43,84 +54,92 @@ type openRequest struct {
 
 // responseReports collects the reports about one response.
 type responseReports struct {
-	reportSet
+	report.Set
 	responseID string
 }
 
-// followForWatch makes the watch w, which has selected m, wait for the response if m is a request.
-func (s *watchedMsg) followForWatch(m *Msg, w *Watch) {
-	if w.responseTimeout == 0 || !m.expectsResponse() {
+// followResponse makes the watch w, which has selected m, wait for the response if m is a request.
+func (s *watchedMsg) followResponse(m *core.Msg, w *Watch) {
+	if w.responseTimeout == 0 || !response.IsExpected(m) {
 		return
 	}
 	if s.request == nil {
-		s.request = &followedRequest{follower: followerWatch, recorder: m.Trace.Watch()}
-		s.request.mark.request, s.request.mark.inbox = rand.Uint64(), w.broker.reportInbox
+		k := mark.Response{RequestID: rand.Uint64(), Trace: mark.Trace{Inbox: s.engine.reports.Inbox}}
+		s.request = s.engine.responses.FollowForWatch(s.observation.Recorder, k)
 	}
-	s.isRequest, s.request.mark.timeout = true, max(s.request.mark.timeout, w.responseTimeout)
+	s.isRequest = true
+	s.request.ExtendTimeout(w.responseTimeout)
 }
 
-// openWatchedRequest is called when a client or link publishes the traced message m, whose reply subject is then final. The
-// entry server awaits the response too, so that it notices one that no other server has traced.
-func (p *Publisher) openWatchedRequest(m *Msg) {
-	s := m.watchState()
-	if s == nil || s.request == nil || !s.isEntryServer() || s.request.requester != 0 {
+// NotePublish implements core.WatchedMsg. On the entry server, it opens the request.
+func (s *watchedMsg) NotePublish(p *core.Publisher, m *core.Msg) {
+	if s.request == nil || !s.IsEntryServer() || s.open != nil {
 		return
 	}
-	f, t := s.request, &p.broker.requests
-	f.requester, f.mark.receiver = p.conn.id, p.conn.identifyReceiver(m)
-	q := &openRequest{request: f, account: m.Account, opened: time.Now(), bytes: reportBytes + f.recorder.Memory()}
-	t.mu.Lock()
-	if t.reserveLocked(followerWatch, q.account, q.bytes) {
-		if t.open == nil {
-			t.open = make(map[uint64]*openRequest)
-		}
-		t.open[f.mark.request], f.open = q, q
-	}
-	t.mu.Unlock()
-	if f.open == nil {
+	q := &openRequest{engine: s.engine, request: s.request, account: m.Account, opened: time.Now(), bytes: reportBytes + s.observation.Recorder.Memory()}
+	if !s.engine.requests.add(q) {
+		s.request.Cancel()
 		s.request = nil
 		return
 	}
-	f.awaitResponse(m, m.Account, m.Reply, nil)
+	s.open = q
+	s.request.Open(p.Conn(), m, q.noteArrival)
+}
+
+// add adds q, and reports whether there was memory for it.
+func (t *openRequests) add(q *openRequest) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !q.engine.responses.Reserve(q.account, q.bytes) {
+		return false
+	}
+	t.open[q.request.ID()] = q
+	return true
+}
+
+// forgetAll forgets all requests without a result, and stops their timers.
+func (t *openRequests) forgetAll() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, q := range t.open {
+		q.closeLocked()
+	}
 }
 
 // awaitResponse publishes the result of a request for the given watches, as soon as its response allows.
-func (s *watchedMsg) awaitResponse(p *Publisher, path *watchedPath, watches []*Watch) {
-	var q *openRequest
-	if s.request != nil {
-		q = s.request.open
-	}
-	response, isSettled := path.judgeWithoutResponse()
+func (s *watchedMsg) awaitResponse(p *core.Publisher, path *watchedPath, watches []*Watch) {
+	q := s.open
+	verdict, isSettled := path.judgeWithoutResponse()
 	if !isSettled && q != nil && q.start(path, watches) {
 		q.update(p, func() {})
 		return
 	}
 	if !isSettled {
-		if p.broker.closeAllReason.Load() != 0 { // the shutdown forgets q, and is no limit
+		if s.engine.broker.IsClosing() { // the shutdown forgets q, and is no limit
 			return
 		}
-		response, path.partial = &watch.Response{Outcome: watch.Unknown, Detail: watch.DetailLimit}, true
+		verdict, path.partial = &watch.Response{Outcome: watch.Unknown, Detail: watch.DetailLimit}, true
 	}
 	if q != nil {
-		t := &p.broker.requests
+		t := &s.engine.requests
 		t.mu.Lock()
 		q.closeLocked()
 		t.mu.Unlock()
 	}
-	path.publish(p, watches, response, nil)
+	path.publish(p, watches, verdict, nil)
 }
 
 // judgeWithoutResponse returns the verdict on a request for whose response there is no point in waiting. The verdict is nil
 // if the message has turned out to be no request.
 func (path *watchedPath) judgeWithoutResponse() (_ *watch.Response, isSettled bool) {
-	hasReport := func(f func(*tracereport.Report) bool) bool { return slices.ContainsFunc(path.reports, f) }
+	hasReport := func(f func(*report.Report) bool) bool { return slices.ContainsFunc(path.reports, f) }
 	switch result := &path.result; {
-	case hasReport(func(r *tracereport.Report) bool { return r.IsPull }):
+	case hasReport(func(r *report.Report) bool { return r.IsPull }):
 		return nil, true
-	case result.Missing > 0, hasReport(func(r *tracereport.Report) bool { return r.Responder != "" }):
+	case result.Missing > 0, hasReport(func(r *report.Report) bool { return r.Responder != "" }):
 	case result.Receivers == 0:
 		return &watch.Response{Outcome: watch.NoResponders, Reason: cmp.Or(watch.ChooseReason("", result.Drops...), drops.NoInterest.String())}, true
-	case hasReport(func(r *tracereport.Report) bool { return r.TraceEnds }):
+	case hasReport(func(r *report.Report) bool { return r.TraceEnds }):
 		return &watch.Response{Outcome: watch.Unknown, Detail: watch.DetailLeftWatch}, true
 	}
 	return nil, false
@@ -132,10 +151,10 @@ func (q *openRequest) start(path *watchedPath, watches []*Watch) bool {
 	for _, r := range path.reports {
 		size += reportBytes + len(r.TraceMessage)
 	}
-	t := &q.account.broker.requests
+	t := &q.engine.requests
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.reserveLocked(followerWatch, q.account, size) {
+	if !q.engine.responses.Reserve(q.account, size) {
 		return false
 	}
 	q.bytes, q.path, q.watches = q.bytes+size, path, slices.DeleteFunc(watches, func(w *Watch) bool { return w.hasEnded })
@@ -143,7 +162,7 @@ func (q *openRequest) start(path *watchedPath, watches []*Watch) bool {
 }
 
 // forgetWatch gives up the results that w still awaits, and the requests that no other watch wants.
-func (t *followedRequests) forgetWatch(w *Watch) {
+func (t *openRequests) forgetWatch(w *Watch) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	w.hasEnded = true
@@ -156,21 +175,20 @@ func (t *followedRequests) forgetWatch(w *Watch) {
 
 // closeLocked forgets the request.
 func (q *openRequest) closeLocked() {
-	t := &q.account.broker.requests
-	if delete(t.open, q.request.mark.request); q.timer != nil {
+	t := &q.engine.requests
+	delete(t.open, q.request.ID())
+	if q.timer != nil {
 		q.timer.Stop()
 	}
-	t.releaseLocked(followerWatch, q.account, q.bytes)
+	q.engine.responses.Release(q.account, q.bytes)
 	q.bytes, q.watches = 0, nil
-	for _, e := range q.request.awaited {
-		t.removeLocked(e)
-	}
+	q.request.Forget()
 }
 
 // noteArrival records that the response with the given id has reached this server. Its report follows only at the end of the
 // batch, and by then a second response may have been dropped because the requester has had the first.
 func (q *openRequest) noteArrival(responseID string) {
-	t := &q.account.broker.requests
+	t := &q.engine.requests
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if q.first == nil {
@@ -186,17 +204,14 @@ func (q *openRequest) findOrAddResponseLocked(id string) *responseReports {
 	if len(q.responses) == maxResponsesPerRequest {
 		return nil
 	}
-	r := &responseReports{responseID: id, reportSet: reportSet{arrived: make(map[string]bool)}}
-	r.expectReportsFrom([]string{""})
+	r := &responseReports{responseID: id}
+	r.Expect("")
 	q.responses = append(q.responses, r)
 	return r
 }
 
 // addReport adds a server's report about a response, if its request is open.
-func (t *followedRequests) addReport(p *Publisher, r *tracereport.Report) {
-	if r.Response == nil {
-		return
-	}
+func (t *openRequests) addReport(p *core.Publisher, r *report.Report) {
 	t.mu.Lock()
 	q := t.open[r.ID]
 	t.mu.Unlock()
@@ -205,25 +220,25 @@ func (t *followedRequests) addReport(p *Publisher, r *tracereport.Report) {
 	}
 	q.update(p, func() {
 		set := q.findOrAddResponseLocked(r.Response.ID)
-		if set == nil || set.arrived[r.Hop] || len(set.reports) == maxReportsPerResponse {
+		if set == nil || set.Has(r.Hop) || len(set.Reports) == maxReportsPerResponse {
 			return
 		}
 		// Without memory for the trace message, the rest still has the outcome.
-		if size := reportBytes + len(r.TraceMessage); t.reserveLocked(followerWatch, q.account, size) {
+		if size := reportBytes + len(r.TraceMessage); q.engine.responses.Reserve(q.account, size) {
 			q.bytes += size
 		} else {
 			r.TraceMessage = nil
 		}
-		set.addReport(r)
-		if outcome := set.summarize().Outcome; q.first == nil && (outcome == watch.Delivered || (outcome == watch.Dropped && set.outstanding == 0)) {
+		set.Add(r)
+		if outcome := set.summarize().Outcome; q.first == nil && (outcome == watch.Delivered || (outcome == watch.Dropped && set.Outstanding == 0)) {
 			q.first, q.firstAt = set, time.Now()
 		}
 	})
 }
 
 func (s *responseReports) summarize() *watch.Response {
-	parts := make([]*trace.Response, len(s.reports))
-	for i, r := range s.reports {
+	parts := make([]*trace.Response, len(s.Reports))
+	for i, r := range s.Reports {
 		parts[i] = r.Response
 	}
 	return watch.SummarizeResponse(parts)
@@ -233,28 +248,25 @@ func (s *responseReports) summarize() *watch.Response {
 type requestVerdict struct {
 	watches  []*Watch
 	response *watch.Response
-	reports  []*tracereport.Report // about the response
+	reports  []*report.Report // about the response
 }
 
 // update calls change with the lock held, unless the request is closed, and publishes the results that are then due.
-func (q *openRequest) update(p *Publisher, change func()) {
-	t := &p.broker.requests
+func (q *openRequest) update(p *core.Publisher, change func()) {
+	t := &q.engine.requests
 	var due []requestVerdict
 	t.mu.Lock()
-	if t.open[q.request.mark.request] == q {
+	if t.open[q.request.ID()] == q {
 		change()
 		due = q.takeDueLocked()
 	}
 	path := q.path
 	t.mu.Unlock()
 	// At a shutdown, it is this server that leaves requests unanswered.
-	if len(due) > 0 && p.broker.closeAllReason.Load() == 0 {
-		if p.publishState == nil {
-			p.initPublishState()
-		}
+	if len(due) > 0 && !q.engine.broker.IsClosing() {
 		for _, v := range due {
 			if v.response.HasFoundNoInterest() {
-				v.response.Requester = q.judgeRequester(v.response.Reply)
+				v.response.Requester = q.request.JudgeRequester(q.account, v.response.Reply)
 			}
 			path.publish(p, v.watches, v.response, v.reports)
 		}
@@ -275,7 +287,7 @@ func (q *openRequest) takeDueLocked() (due []requestVerdict) {
 			deadline = q.firstAt.Add(watch.ReportTimeout)
 			q.preferDeliveredLocked()
 		}
-		if wait := time.Until(deadline); wait > 0 && (!isAnswered || q.first.outstanding > 0 || q.mayBeOvertakenLocked()) {
+		if wait := time.Until(deadline); wait > 0 && (!isAnswered || q.first.Outstanding > 0 || q.mayBeOvertakenLocked()) {
 			q.setTimerLocked(wait)
 			return due
 		}
@@ -295,7 +307,7 @@ func (q *openRequest) takeDueLocked() (due []requestVerdict) {
 // mayBeOvertakenLocked reports whether the first response may have found no subscription because another one has used it up. Of two
 // that reach this server at once, either may be delivered, and the report about that one may come later.
 func (q *openRequest) mayBeOvertakenLocked() bool {
-	if q.path.result.Receivers < 2 || q.first.outstanding > 0 {
+	if q.path.result.Receivers < 2 || q.first.Outstanding > 0 {
 		return false
 	}
 	r := q.first.summarize()
@@ -319,7 +331,7 @@ func (q *openRequest) setTimerLocked(wait time.Duration) {
 		return
 	}
 	q.timer = time.AfterFunc(wait, func() {
-		p := q.account.broker.NewPublisher(KindSystem)
+		p := q.engine.broker.NewPublisher(core.KindSystem)
 		q.update(p, func() {})
 		p.EndBatch()
 	})
@@ -327,19 +339,19 @@ func (q *openRequest) setTimerLocked(wait time.Duration) {
 
 func (q *openRequest) judgeFirstResponseLocked() requestVerdict {
 	r := q.first.summarize()
-	if r.Outcome == watch.Dropped && q.first.outstanding > 0 {
+	if r.Outcome == watch.Dropped && q.first.Outstanding > 0 {
 		r.Outcome, r.Reason, r.Detail = watch.Unknown, "", watch.DetailNoReport
 	}
 	if r.HasFoundNoInterest() {
 		r.Reply = q.reportReplyLocked()
 	}
-	return requestVerdict{response: r, reports: slices.Clone(q.first.reports)}
+	return requestVerdict{response: r, reports: slices.Clone(q.first.Reports)}
 }
 
 // reportReplyLocked returns the request's reply subject, or "" if it is unknown or too long for a result.
 func (q *openRequest) reportReplyLocked() string {
-	if awaited := q.request.awaited; len(awaited) > 0 && len(awaited[0].subject) <= maxReportedReplyBytes {
-		return awaited[0].subject
+	if reply := q.request.ReplySubject(); len(reply) <= maxReportedReplyBytes {
+		return reply
 	}
 	return ""
 }
@@ -348,11 +360,11 @@ func (q *openRequest) reportReplyLocked() string {
 // would have noticed one.
 func (q *openRequest) judgeTimeoutLocked(timeout time.Duration) (v requestVerdict) {
 	r, unknown := &watch.Response{Outcome: watch.Unanswered, Timeout: timeout}, ""
-	for _, report := range q.path.reports {
-		switch r.Responder = cmp.Or(r.Responder, report.Responder); {
-		case report.TraceEnds:
+	for _, part := range q.path.reports {
+		switch r.Responder = cmp.Or(r.Responder, part.Responder); {
+		case part.TraceEnds:
 			unknown = watch.DetailLeftWatch
-		case !report.FollowsResponse && (report.Receivers > 0 || report == q.path.reports[0]):
+		case !part.FollowsResponse && (part.Receivers > 0 || part == q.path.reports[0]):
 			unknown = cmp.Or(unknown, watch.DetailNotFollowed)
 		}
 	}
@@ -360,8 +372,8 @@ func (q *openRequest) judgeTimeoutLocked(timeout time.Duration) (v requestVerdic
 		unknown = watch.DetailNoReport
 	}
 	for _, set := range q.responses {
-		if sent := set.summarize(); set != q.first && len(set.reports) > 0 {
-			v.reports, r.Detail = slices.Clone(set.reports), watch.DetailUnderWay
+		if sent := set.summarize(); set != q.first && len(set.Reports) > 0 {
+			v.reports, r.Detail = slices.Clone(set.Reports), watch.DetailUnderWay
 			if sent.ServiceTime > 0 {
 				r.Responder, r.ServiceTime = sent.Responder, sent.ServiceTime
 			}

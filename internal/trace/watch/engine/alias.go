@@ -1,4 +1,4 @@
-package core
+package engine
 
 // A message can reach a watched subject under another name: through a mapping, $MQTT.pub or an import. A watch selects messages
 // where they enter the server, so it has an alias for each subject that leads to its own. [D-20]
@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 )
@@ -36,11 +37,11 @@ type exporterSubjects map[exporterKey][]watchedSubject
 
 type exporterKey struct {
 	watch    *Watch
-	exporter *Account
+	exporter *core.Account
 	imports  int
 }
 
-func (known exporterSubjects) list(w *Watch, exporter *Account, imports int) []watchedSubject {
+func (known exporterSubjects) list(w *Watch, exporter *core.Account, imports int) []watchedSubject {
 	key := exporterKey{w, exporter, imports}
 	list, ok := known[key]
 	if !ok {
@@ -51,8 +52,8 @@ func (known exporterSubjects) list(w *Watch, exporter *Account, imports int) []w
 }
 
 // appendWithAliases appends the watch to list if it is one of acc, and its aliases in acc.
-func (w *Watch) appendWithAliases(list []*Watch, acc *Account, known exporterSubjects) []*Watch {
-	isOwn := acc.name == w.config.Account
+func (w *Watch) appendWithAliases(list []*Watch, acc *core.Account, known exporterSubjects) []*Watch {
+	isOwn := acc.Name() == w.config.Account
 	if isOwn {
 		list = append(list, w)
 	}
@@ -61,7 +62,7 @@ func (w *Watch) appendWithAliases(list []*Watch, acc *Account, known exporterSub
 		if !isOwn || !subject.IsSubset(s.pattern, w.config.Subject) {
 			config := w.config
 			config.Subject = s.pattern
-			alias := newWatch(w.broker, config)
+			alias := newWatch(w.engine, config)
 			alias.original, alias.accepts, alias.derivation = w, s.accepts, s.derivation
 			list = append(list, alias)
 		}
@@ -79,9 +80,9 @@ func (w *Watch) originalOrSelf() *Watch {
 
 // listSubjects returns the subjects of acc that lead to the watched subject, through at most the given number of service
 // imports. Requests to the server's own services are watched in the account of their client.
-func (w *Watch) listSubjects(acc *Account, imports int, known exporterSubjects) []watchedSubject {
+func (w *Watch) listSubjects(acc *core.Account, imports int, known exporterSubjects) []watchedSubject {
 	list := slices.Clone(w.streamSources[acc])
-	if acc.name == w.config.Account {
+	if acc.Name() == w.config.Account {
 		list = []watchedSubject{{pattern: w.config.Subject}}
 	}
 	for _, s := range list {
@@ -91,7 +92,7 @@ func (w *Watch) listSubjects(acc *Account, imports int, known exporterSubjects) 
 	}
 	for _, im := range acc.ServiceImports() {
 		if imports > 0 && !im.From.IsSystem() {
-			list = appendSources(list, im.Local, im.Subject, im.toRemote, known.list(w, im.From, imports-1))
+			list = appendSources(list, im.Local, im.Subject, im.Transform(), known.list(w, im.From, imports-1))
 		}
 	}
 	mapped := slices.Clone(list)
@@ -106,11 +107,11 @@ func (w *Watch) listSubjects(acc *Account, imports int, known exporterSubjects) 
 }
 
 // findStreamSources returns the value for w.streamSources.
-func (w *Watch) findStreamSources() map[*Account][]watchedSubject {
-	sources := make(map[*Account][]watchedSubject)
-	if watched := w.broker.LookupAccount(w.config.Account); watched != nil {
+func (w *Watch) findStreamSources() map[*core.Account][]watchedSubject {
+	sources := make(map[*core.Account][]watchedSubject)
+	if watched := w.engine.broker.LookupAccount(w.config.Account); watched != nil {
 		for _, im := range watched.StreamImports() {
-			if remote, ok := im.remoteSubject(w.config.Subject); ok {
+			if remote, ok := im.RemoteSubject(w.config.Subject); ok {
 				sources[im.From] = append(sources[im.From], watchedSubject{pattern: remote})
 			}
 		}
@@ -137,45 +138,4 @@ func appendSources(list []watchedSubject, source, dest string, t *subject.Transf
 		}
 	}
 	return list
-}
-
-// updateWatchAliases is called when the imports or mappings of the account have changed.
-func (a *Account) updateWatchAliases() {
-	b := a.broker
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if slices.ContainsFunc(b.watches, func(w *Watch) bool { return w.config.Account == a.name }) {
-		b.updateAllWatchesLocked()
-		return
-	}
-	if len(b.watches) == 0 {
-		return
-	}
-	before := a.listWatches()
-	b.updateAccountWatchesLocked(a, exporterSubjects{})
-	// The aliases of the accounts that import a's services are derived from those of a.
-	isSame := func(x, y *Watch) bool {
-		return x.original == y.original && x.config.Subject == y.config.Subject && x.derivation == y.derivation
-	}
-	if !slices.EqualFunc(before, a.listWatches(), isSame) && slices.ContainsFunc(a.Exports(), func(e *Export) bool { return e.IsService }) {
-		b.updateAllWatchesLocked()
-	}
-}
-
-// listWatches returns the account's watches and aliases.
-func (a *Account) listWatches() []*Watch {
-	if set := a.watches.Load(); set != nil {
-		return set.list
-	}
-	return nil
-}
-
-func (b *Broker) updateAllWatchesLocked() {
-	for _, w := range b.watches {
-		w.streamSources = w.findStreamSources()
-	}
-	known := exporterSubjects{}
-	for acc := range b.Accounts() {
-		b.updateAccountWatchesLocked(acc, known)
-	}
 }

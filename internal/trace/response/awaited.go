@@ -1,6 +1,6 @@
-package core
+package response
 
-// This file holds the reply subjects that a server remembers. Account.mayAwaitResponse is on the hot path of message
+// This file holds the reply subjects that a server remembers. replyTable.MayHave is on the hot path of message
 // handling. [I-43]
 
 import (
@@ -11,13 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/midge-nats/midge/internal/base/token"
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/mark"
 )
-
-// maxFollowerBytes limits the memory of the requests whose responses are followed. Watches have a limit of their own, so that
-// users' traces cannot blind them.
-var maxFollowerBytes = [followerCount]int{followerWatch: 64 << 20, followerRequester: 8 << 20}
 
 const (
 	// The estimated memory of an awaitedReply with its timer, and of each of its responders, without their texts.
@@ -30,38 +27,29 @@ const (
 	maxAwaitedPerRequester = 64
 )
 
-// followedRequests is a server's state for the requests whose responses it traces.
-type followedRequests struct {
-	mu     sync.Mutex // guards the fields below, all replyTables, and what they hold
-	quotas [followerCount]accountQuota
-	open   map[uint64]*openRequest // by request id
-	// byRequester has the entries of followerRequester, by responseMark.receiver.
-	byRequester map[uint64][]*awaitedReply
-}
-
 // accountQuota shares memory between accounts. An account may use as much as is still free, so a single one gets half, and
 // the next always finds some.
 type accountQuota struct {
 	used      int
-	byAccount map[*Account]int
+	byAccount map[*core.Account]int
 }
 
 // reserveLocked counts n bytes for acc, unless that would exceed its share or the server is shutting down. It reports whether it did.
-func (t *followedRequests) reserveLocked(who follower, acc *Account, n int) bool {
-	q := &t.quotas[who]
-	if q.byAccount[acc]+n > maxFollowerBytes[who]-q.used-n || acc.broker.closeAllReason.Load() != 0 {
+func (tr *Tracer) reserveLocked(who mark.Follower, acc *core.Account, n int) bool {
+	q := &tr.quotas[who]
+	if q.byAccount[acc]+n > tr.MaxBytes[who]-q.used-n || acc.Broker().IsClosing() {
 		return false
 	}
 	if q.byAccount == nil {
-		q.byAccount = make(map[*Account]int)
+		q.byAccount = make(map[*core.Account]int)
 	}
 	q.used += n
 	q.byAccount[acc] += n
 	return true
 }
 
-func (t *followedRequests) releaseLocked(who follower, acc *Account, n int) {
-	q := &t.quotas[who]
+func (tr *Tracer) releaseLocked(who mark.Follower, acc *core.Account, n int) {
+	q := &tr.quotas[who]
 	q.used -= n
 	if q.byAccount[acc] -= n; q.byAccount[acc] == 0 {
 		delete(q.byAccount, acc)
@@ -71,23 +59,23 @@ func (t *followedRequests) releaseLocked(who follower, acc *Account, n int) {
 // awaitedReply is the reply subject of one followed request, on a server that the response may come to.
 type awaitedReply struct {
 	// Immutable after construction.
-	follower  follower
-	mark      responseMark // the state with which the response's trace begins
-	account   *Account
+	tracer    *Tracer
+	follower  mark.Follower
+	mark      mark.Response // the state with which the response's trace begins
+	account   *core.Account
 	subject   string // empty if the entry is kept in an import's slot, and not in a replyTable
 	created   time.Time
-	open      *openRequest // set on the entry server of a watched request
-	requester uint64       // there, the id of the requester's connection
+	onArrival func(responseID string) // set on the entry server of a watched request
+	requester uint64                  // there, the id of the requester's connection
 	// isSingleton is set in an import's slot if the export allows only one response.
 	isSingleton bool
 
-	// Guarded by followedRequests.mu.
-	responders []responder    // see also replyTable.mu
-	traceTable *responseTable // has the slot traceSlot, through which trace messages return from an import; may be nil
-	traceSlot  token.Token
-	bytes      int
-	timer      *time.Timer
-	isTaken    bool // the response has come, or is no longer awaited
+	// Guarded by Tracer.mu.
+	responders      []responder         // see also replyTable.mu
+	expireTraceSlot func(time.Duration) // see HoldTraceSlot; may be nil
+	bytes           int
+	timer           *time.Timer
+	isTaken         bool // the response has come, or is no longer awaited
 }
 
 // responder is a receiver of a request.
@@ -114,9 +102,9 @@ type msgSource struct {
 	kind serverMsgKind
 }
 
-func classifyServerMsg(m *Msg) serverMsgKind {
+func classifyServerMsg(m *core.Msg) serverMsgKind {
 	switch {
-	case m.crossedAccount:
+	case m.IsImported():
 		return importedResponse
 	case len(m.DeliverSubject) > 0:
 		return consumerDelivery
@@ -138,7 +126,7 @@ func (e *awaitedReply) findResponderLocked(from msgSource) *responder {
 
 // setRespondersLocked replaces the responders of an entry that is in its account's table.
 func (e *awaitedReply) setRespondersLocked(list []responder) {
-	table := e.account.awaited.Load()
+	table := findTable(e.account)
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	e.responders = list
@@ -151,7 +139,7 @@ type replyTable struct {
 	byHash      [replyBuckets]atomic.Int32
 
 	// mu lets a message that is no response find that out without the lock that all accounts share. Changing bySubject, or the
-	// responders of its entries, needs followedRequests.mu and then mu. Reading needs either.
+	// responders of its entries, needs Tracer.mu and then mu. Reading needs either.
 	mu        sync.RWMutex
 	bySubject map[string][]*awaitedReply // the oldest first, because a requester may use one reply subject many times
 }
@@ -161,36 +149,41 @@ var (
 	replySeed   = maphash.MakeSeed()
 )
 
-// mayAwaitResponse reports whether subj could be an awaited reply subject. It is inlined.
-func (a *Account) mayAwaitResponse(subj []byte) bool {
-	t := a.awaited.Load()
-	return t != nil && t.mayHave(subj)
+// findTable returns the account's table, or nil.
+func findTable(a *core.Account) *replyTable {
+	t, _ := a.AwaitedReplies().(*replyTable)
+	return t
 }
 
-func (t *replyTable) mayHave(subj []byte) bool {
-	subj = TrimGatewayPrefix(subj)
+// MayHave implements core.AwaitedReplies.
+func (t *replyTable) MayHave(subj []byte) bool {
+	subj = core.TrimGatewayPrefix(subj)
 	return len(subj) > 0 && t.byFirstByte[subj[0]].Load() > 0 && t.byHash[maphash.Bytes(replySeed, subj)%replyBuckets].Load() > 0
 }
 
-// awaitsResponseFrom reports whether a message on subj from the given source would be traced as a response.
-func (a *Account) awaitsResponseFrom(subj []byte, from msgSource) bool {
-	t := a.awaited.Load()
-	if t == nil || !t.mayHave(subj) {
+// AwaitsFrom implements core.AwaitedReplies.
+func (t *replyTable) AwaitsFrom(c *core.Conn, subj []byte) bool {
+	return t.awaits(subj, msgSource{conn: c.ID()})
+}
+
+// awaits reports whether a message on subj from the given source would be traced as a response. t may be nil.
+func (t *replyTable) awaits(subj []byte, from msgSource) bool {
+	if t == nil || !t.MayHave(subj) {
 		return false
 	}
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	for _, e := range t.bySubject[string(TrimGatewayPrefix(subj))] {
-		if e.follower == followerWatch || e.findResponderLocked(from) != nil {
+	for _, e := range t.bySubject[string(core.TrimGatewayPrefix(subj))] {
+		if e.follower == mark.ForWatch || e.findResponderLocked(from) != nil {
 			return true
 		}
 	}
 	return false
 }
 
-func (a *Account) listAwaitedLocked(subj []byte) []*awaitedReply {
-	if t := a.awaited.Load(); t != nil {
-		return t.bySubject[string(TrimGatewayPrefix(subj))]
+func listAwaitedLocked(a *core.Account, subj []byte) []*awaitedReply {
+	if t := findTable(a); t != nil {
+		return t.bySubject[string(core.TrimGatewayPrefix(subj))]
 	}
 	return nil
 }
@@ -202,34 +195,34 @@ func (t *replyTable) count(subj string, delta int32) {
 
 // maxRequestsPerReply limits the open requests that share one reply subject, because each message on it searches them. A
 // watch's entry ends the search, but any user can add entries that others' messages pass over.
-var maxRequestsPerReply = [followerCount]int{followerWatch: 1024, followerRequester: 16}
+var maxRequestsPerReply = [mark.FollowerCount]int{mark.ForWatch: 1024, mark.ForRequester: 16}
 
 // addLocked remembers e until its timeout. It returns false if a limit does not allow that.
-func (t *followedRequests) addLocked(e *awaitedReply) bool {
-	e.bytes = awaitedReplyBytes + len(e.subject) + len(e.mark.dest)
-	isForRequester := e.follower == followerRequester
-	if len(e.account.listAwaitedLocked([]byte(e.subject))) >= maxRequestsPerReply[e.follower] ||
-		(isForRequester && len(t.byRequester[e.mark.receiver]) >= maxAwaitedPerRequester) || !t.reserveLocked(e.follower, e.account, e.bytes) {
+func (tr *Tracer) addLocked(e *awaitedReply) bool {
+	e.bytes = awaitedReplyBytes + len(e.subject) + len(e.mark.Dest)
+	isForRequester := e.follower == mark.ForRequester
+	if len(listAwaitedLocked(e.account, []byte(e.subject))) >= maxRequestsPerReply[e.follower] ||
+		(isForRequester && len(tr.byRequester[e.mark.Receiver]) >= maxAwaitedPerRequester) || !tr.reserveLocked(e.follower, e.account, e.bytes) {
 		return false
 	}
 	if isForRequester {
-		if t.byRequester == nil {
-			t.byRequester = make(map[uint64][]*awaitedReply)
+		if tr.byRequester == nil {
+			tr.byRequester = make(map[uint64][]*awaitedReply)
 		}
-		t.byRequester[e.mark.receiver] = append(t.byRequester[e.mark.receiver], e)
+		tr.byRequester[e.mark.Receiver] = append(tr.byRequester[e.mark.Receiver], e)
 	}
 	if e.subject != "" {
 		e.enterTableLocked()
 	}
-	e.timer = time.AfterFunc(e.mark.timeout, func() { t.remove(e) })
+	e.timer = time.AfterFunc(e.mark.Timeout, func() { tr.remove(e) })
 	return true
 }
 
 func (e *awaitedReply) enterTableLocked() {
-	table := e.account.awaited.Load()
+	table := findTable(e.account)
 	if table == nil {
 		table = replyTables.Get().(*replyTable)
-		e.account.awaited.Store(table)
+		e.account.SetAwaitedReplies(table)
 	}
 	table.mu.Lock()
 	defer table.mu.Unlock()
@@ -241,27 +234,27 @@ func (e *awaitedReply) enterTableLocked() {
 }
 
 // remove forgets e, and reports whether it was still awaited.
-func (t *followedRequests) remove(e *awaitedReply) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (tr *Tracer) remove(e *awaitedReply) bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
 	wasAwaited := !e.isTaken
-	t.removeLocked(e)
+	tr.removeLocked(e)
 	return wasAwaited
 }
 
 // removeLocked forgets e, unless that has happened already.
-func (t *followedRequests) removeLocked(e *awaitedReply) {
+func (tr *Tracer) removeLocked(e *awaitedReply) {
 	if e.isTaken {
 		return
 	}
 	e.isTaken = true
 	e.timer.Stop()
-	t.releaseLocked(e.follower, e.account, e.bytes)
-	if e.follower == followerRequester {
-		deleteAwaited(t.byRequester, e.mark.receiver, e)
+	tr.releaseLocked(e.follower, e.account, e.bytes)
+	if e.follower == mark.ForRequester {
+		deleteAwaited(tr.byRequester, e.mark.Receiver, e)
 	}
-	if e.traceTable != nil {
-		e.traceTable.expireWithin(e.traceSlot, traceReturnTime)
+	if e.expireTraceSlot != nil {
+		e.expireTraceSlot(traceReturnTime)
 	}
 	if e.subject != "" {
 		e.leaveTableLocked()
@@ -269,12 +262,13 @@ func (t *followedRequests) removeLocked(e *awaitedReply) {
 }
 
 func (e *awaitedReply) leaveTableLocked() {
-	table := e.account.awaited.Load()
+	table := findTable(e.account)
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	table.count(e.subject, -1)
-	if deleteAwaited(table.bySubject, e.subject, e); len(table.bySubject) == 0 {
-		e.account.awaited.Store(nil)
+	deleteAwaited(table.bySubject, e.subject, e)
+	if len(table.bySubject) == 0 {
+		e.account.SetAwaitedReplies(nil)
 		table.bySubject = nil
 		replyTables.Put(table)
 	}
@@ -286,45 +280,41 @@ func deleteAwaited[K comparable](lists map[K][]*awaitedReply, key K, e *awaitedR
 	}
 }
 
-// forgetRequester removes the entries of the traces that the closed connection c has asked for.
-func (t *followedRequests) forgetRequester(c *Conn) {
-	id := c.hashIdentity()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for len(t.byRequester[id]) > 0 {
-		t.removeLocked(t.byRequester[id][0])
+// ForgetRequester implements core.ResponseTracer. It removes the entries of the traces that c has asked for.
+func (tr *Tracer) ForgetRequester(c *core.Conn) {
+	id := hashIdentity(c)
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for len(tr.byRequester[id]) > 0 {
+		tr.removeLocked(tr.byRequester[id][0])
 	}
 }
 
-// forgetAll forgets all requests without a result, and stops their timers.
-func (t *followedRequests) forgetAll() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, q := range t.open {
-		q.closeLocked()
-	}
-	entries := slices.Concat(slices.Collect(maps.Values(t.byRequester))...)
-	for acc := range t.quotas[followerWatch].byAccount {
-		if table := acc.awaited.Load(); table != nil {
+// forgetAll forgets all entries, and stops their timers.
+func (tr *Tracer) forgetAll() {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	entries := slices.Concat(slices.Collect(maps.Values(tr.byRequester))...)
+	for acc := range tr.quotas[mark.ForWatch].byAccount {
+		if table := findTable(acc); table != nil {
 			for _, list := range table.bySubject {
 				entries = append(entries, list...)
 			}
 		}
 	}
 	for _, e := range entries {
-		t.removeLocked(e)
+		tr.removeLocked(e)
 	}
 }
 
 // takeAwaited removes and returns the follower's oldest entry for subj that wanted accepts, or nil. wanted is called with the
 // lock held. Nobody changes an entry that has been taken.
-func (a *Account) takeAwaited(subj []byte, who follower, wanted func(*awaitedReply) bool) *awaitedReply {
-	t := &a.broker.requests
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, e := range a.listAwaitedLocked(subj) {
+func (tr *Tracer) takeAwaited(a *core.Account, subj []byte, who mark.Follower, wanted func(*awaitedReply) bool) *awaitedReply {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for _, e := range listAwaitedLocked(a, subj) {
 		if e.follower == who && wanted(e) {
-			t.removeLocked(e)
+			tr.removeLocked(e)
 			return e
 		}
 	}

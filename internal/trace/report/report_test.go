@@ -1,4 +1,4 @@
-package tracereport
+package report
 
 import (
 	"bytes"

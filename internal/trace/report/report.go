@@ -1,6 +1,7 @@
-// Package tracereport defines the reports that servers send about a message that is watched, or traced in an opaque
-// domain. The entry server, which is the first to trace the message, collects the reports. [D-5] [D-23]
-package tracereport
+// Package report lets one server describe the whole path of a message that is watched, or traced in an opaque domain. That entry
+// server, which is the first to trace the message, collects the reports that the other servers send to it in the system account.
+// [D-5] [D-23]
+package report
 
 import (
 	"bytes"

@@ -1,0 +1,105 @@
+package response
+
+// This file tells the followers of a request what this server has done with the response; see response.go.
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/distinct"
+	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/trace/domain"
+	"github.com/midge-nats/midge/internal/trace/mark"
+	"github.com/midge-nats/midge/internal/trace/report"
+	"github.com/midge-nats/midge/trace"
+)
+
+// Finish implements core.MsgObserver.
+func (s *traces) Finish(p *core.Publisher) {
+	export := s.observation.Export
+	for _, t := range s.byFollower {
+		if t == nil {
+			continue
+		}
+		export = cmp.Or(export, t.recorder.Export())
+		if t.ingress.Kind != trace.Account {
+			t.recorder.Fail(s.observation.Recorder.Failure())
+		}
+		// The ledger does not count a server's own message that nobody wants.
+		if o := &t.outcome; s.observation.Receivers == 0 && !t.isForwarded && !o.Ends && len(o.Drops) == 0 {
+			o.Drops = []string{drops.NoInterest.String()}
+		}
+	}
+	if t := s.byFollower[mark.ForRequester]; t != nil {
+		t.finishForRequester(p)
+	}
+	if t := s.byFollower[mark.ForWatch]; t != nil {
+		t.recorder.SetExport(export) // so that the watch exports no second span [D-26]
+		t.finishForWatch(p)
+	}
+}
+
+// finishForWatch reports to the entry server of the request, which may be this server.
+func (t *responseTrace) finishForWatch(p *core.Publisher) {
+	summary := t.recorder.Summarize()
+	t.End, t.Redact, t.TraceMessage = summary.End, t.reports.Broker.TracePolicy().Redact, t.reports.EncodeTrace(t.recorder)
+	t.Elapsed = summary.End.Sub(summary.Start) + t.outcome.ServiceTime
+	t.recorder.Free()
+	if t.Inbox == t.reports.Inbox {
+		t.reports.AddResponseReport(p, &t.Report)
+	} else {
+		t.reports.Send(p, &t.Reporter)
+	}
+}
+
+// finishForRequester publishes as much of the trace as its view allows, and exports its span. [D-11]
+func (t *responseTrace) finishForRequester(p *core.Publisher) {
+	server := t.reports.Broker.TraceServerInfo()
+	switch {
+	case server == nil:
+	case t.mark.View == trace.ViewFull:
+		p.PublishTrace(t.account, t.mark.Dest, server, t.recorder, time.Now())
+	case t.mark.View == trace.ViewOpaque:
+		t.finishOpaque(p, server)
+	}
+	if !p.ExportTrace(server, t.recorder) {
+		t.recorder.Free()
+	}
+}
+
+// finishOpaque reports to the entry server of an opaque domain, or publishes the trace there. The domain's name stands for the
+// responder and for its server, because the requester knows neither. [D-6] [D-7]
+func (t *responseTrace) finishOpaque(p *core.Publisher, server *trace.Server) {
+	summary := t.recorder.Summarize()
+	t.Receivers, t.FirstDelivery = summary.Receivers, summary.FirstDelivery
+	if !t.IsEntryServer() {
+		t.reports.Send(p, &t.Reporter)
+		return
+	}
+	name := domain.Name(t.reports.Broker, server)
+	in, outcome := trace.Ingress{Kind: trace.Client}, &trace.Response{ID: t.outcome.ID, RequestHop: t.outcome.RequestHop}
+	if t.mark.Position != "" { // a server outside the domain has traced the response so far
+		in = trace.Ingress{Kind: t.ingress.Kind, Name: t.ingress.Name}
+	} else {
+		outcome.ServiceTime = t.outcome.ServiceTime
+		if t.ingress.Kind != trace.Leaf {
+			outcome.Responder = name
+		}
+	}
+	opaque := trace.NewRecorder(trace.WatchHeaders(nil, t.mark.Position), in, 0, summary.Start)
+	opaque.SetResponse(outcome)
+	t.Await(p, &t.reports.Domains, func(p *core.Publisher, reports []*report.Report, missing int) {
+		domain.AddEgresses(opaque, reports, name)
+		outcome.Ends = missing > 0
+		for _, r := range reports {
+			if part := r.Response; part != nil {
+				outcome.Received, outcome.Ends = outcome.Received || part.Received, outcome.Ends || part.Ends
+				outcome.Drops = distinct.Append(outcome.Drops, part.Drops...)
+			}
+		}
+		hidden := server.Opaque(name)
+		hidden.Name = name
+		p.PublishTrace(t.account, t.mark.Dest, hidden, opaque, time.Now())
+	})
+}
