@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
 // Requests that await their responses make no other message allocate, even if its subject looks like theirs. [I-43]

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/internal/trace/watch/engine"
 )
 

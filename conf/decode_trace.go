@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/trace"
 )
 

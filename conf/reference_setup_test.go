@@ -104,7 +104,7 @@ var defaultsElsewhere = map[string]string{
 	"batch-limits/timeout":                       "jetstream/api.defaultBatchTimeout",
 	"websocket/handshake_timeout":                "server.webSocketHandshakeTimeout",
 	"history/max_memory":                         "internal/pubsub/drops.DefaultMaxBytes",
-	"sample/response_timeout":                    "internal/pubsub/watch.DefaultResponseTimeout",
+	"sample/response_timeout":                    "internal/trace/watch.DefaultResponseTimeout",
 	"otlp/url":                                   "internal/otel/otlp.defaultURL",
 	"otlp/timeout":                               "internal/otel/otlp.defaultTimeout",
 	"otlp/limit":                                 "internal/otel/otlp.defaultRateLimit",

@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/internal/disclosure"
 	"github.com/midge-nats/midge/internal/history"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/vfs"

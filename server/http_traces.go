@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/pubsub/access"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
 // loopbackUserName is how the log and monitoring show the auth.LoopbackUser.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/internal/trace/watch/engine"
 )
 

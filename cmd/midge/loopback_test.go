@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test/harness"
 )

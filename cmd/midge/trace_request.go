@@ -9,7 +9,7 @@ import (
 
 	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
 	"github.com/midge-nats/midge/internal/base/remedy"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
 // registerRequestFlags adds the flags with which midge trace follows a response. [I-40]

@@ -23,7 +23,7 @@ import (
 	"github.com/midge-nats/midge/internal/otel/otlp"
 	"github.com/midge-nats/midge/internal/otel/spans"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/server"
 )
 

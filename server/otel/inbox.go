@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/midge-nats/midge/internal/otel/otlp"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/trace"
 )
 

@@ -3,7 +3,7 @@ package otel
 import (
 	"encoding/json"
 
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
 // ExportWatched queues the spans of a message that a trace.sample rule has selected. traces holds one trace message per

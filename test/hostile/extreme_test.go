@@ -17,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/explain"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/test/harness"
 )

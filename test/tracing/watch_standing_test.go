@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/test/harness"
 )
 

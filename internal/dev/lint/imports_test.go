@@ -58,8 +58,9 @@ var graph = []layer{
 	// Layer 2: subjects, the wire protocol, the configuration and traces.
 	{packages: []string{"protocol"}, mayImport: []string{"internal/pubsub/header"}},
 	{packages: []string{"internal/pubsub/header", "internal/pubsub/subject", "internal/pubsub/topic", "mqtt/internal/packet"}},
-	{packages: []string{"internal/pubsub/..."}, mayImport: []string{"internal/base/mono", "internal/base/rate", "internal/pubsub/...", "protocol", "trace", "trace/link"}},
-	{packages: []string{"conf/..."}, mayImport: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", "internal/pubsub/watch", "trace", jwt)},
+	{packages: []string{"internal/pubsub/..."}, mayImport: []string{"internal/base/mono", "internal/base/rate", "internal/pubsub/...", "protocol", "trace"}},
+	{packages: []string{"internal/trace/watch"}, mayImport: []string{"trace", "trace/link", "internal/pubsub/drops", "internal/pubsub/subject"}},
+	{packages: []string{"conf/..."}, mayImport: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", "internal/trace/watch", "trace", jwt)},
 	{packages: []string{"internal/process"}, mayImport: []string{"conf", "internal/base/textfile"}},
 	{packages: []string{"internal/trace/outcome"}, mayImport: []string{"trace", "trace/link", "internal/pubsub/drops"}},
 	{packages: []string{"trace/render"}, mayImport: []string{"internal/base/wording", "trace", "trace/link", "internal/trace/outcome"}},
@@ -73,16 +74,16 @@ var graph = []layer{
 
 	// Layer 4. These packages implement the seams of core for tracing and investigating, so core imports none of them.
 	{packages: []string{"internal/investigate/notice"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/...")},
-	{packages: []string{"internal/trace/mark"}, mayImport: join(helpers, "core", "trace", "internal/pubsub/...")},
-	{packages: []string{"internal/trace/report"}, mayImport: []string{"core", "trace", "internal/pubsub/..."}},
+	{packages: []string{"internal/trace/mark"}, mayImport: join(helpers, "core", "trace", "internal/pubsub/subject", "internal/trace/watch")},
+	{packages: []string{"internal/trace/report"}, mayImport: []string{"core", "trace", "internal/trace/watch"}},
 	{packages: []string{"internal/trace/domain"}, mayImport: []string{"core", "trace", "internal/trace/mark", "internal/trace/report"}},
 	{
 		packages:  []string{"internal/trace/response"},
-		mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/trace/domain", "internal/trace/mark", "internal/trace/report"),
+		mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/trace/domain", "internal/trace/mark", "internal/trace/report", "internal/trace/watch"),
 	},
 	{
 		packages:  []string{"internal/trace/watch/engine"},
-		mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/trace/mark", "internal/trace/report", "internal/trace/response"),
+		mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/trace/mark", "internal/trace/report", "internal/trace/response", "internal/trace/watch"),
 	},
 
 	// The packages for the kinds of connection import core, but never each other.
@@ -163,7 +164,7 @@ var graph = []layer{
 	{packages: []string{"internal/monitor/metrics"}, mayImport: []string{"internal/monitor", "jetstream/api", prometheus, prommodel}},
 	{ // The system account responds with the monitoring pages.
 		packages:  []string{"internal/monitor", "internal/monitor/system"},
-		mayImport: join(helpers, "core", "protocol", "trace", "conf", "internal/investigate/notice", "internal/trace/watch/engine", "internal/pubsub/...", "jetstream/api", "internal/inbox", "internal/monitor", "internal/monitor/explain", nuid, jwt),
+		mayImport: join(helpers, "core", "protocol", "trace", "conf", "internal/investigate/notice", "internal/trace/watch/...", "internal/pubsub/...", "jetstream/api", "internal/inbox", "internal/monitor", "internal/monitor/explain", nuid, jwt),
 	},
 
 	// The OpenTelemetry exporter and the web UI do not depend on package server.
@@ -171,17 +172,17 @@ var graph = []layer{
 	{
 		packages: []string{"internal/ui/..."},
 		mayImport: join(helpers, "trace/...", "internal/ui/...", "internal/diagnosis", "internal/monitor/explain", "internal/pubsub/drops", "internal/pubsub/subject",
-			"internal/pubsub/watch", "internal/trace/outcome", "jetstream/api"),
+			"internal/trace/watch", "internal/trace/outcome", "jetstream/api"),
 	},
 
 	// Layer 5: the embedding API, which must not pull in heavy dependencies (see TestServerStaysLight).
-	{packages: []string{"server/otel"}, mayImport: join(helpers, "server", "trace", "internal/otel/spans", "internal/otel/otlp", "internal/pubsub/watch")},
+	{packages: []string{"server/otel"}, mayImport: join(helpers, "server", "trace", "internal/otel/spans", "internal/otel/otlp", "internal/trace/watch")},
 	{
 		packages: []string{"server"},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
 			"core", "client", "mqtt", "route", "gateway", "leafnode", "jetstream", "conf", "protocol", "trace", "internal/process", "internal/pubsub/...",
 			"internal/disclosure", "internal/drain", "internal/history", "internal/investigate/notice", "internal/sandbox",
-			"internal/trace/domain", "internal/trace/report", "internal/trace/response", "internal/trace/watch/engine",
+			"internal/trace/domain", "internal/trace/report", "internal/trace/response", "internal/trace/watch/...",
 			"internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
 		}),
 	},
@@ -199,7 +200,7 @@ var graph = []layer{
 		mayImport: slices.Concat(helpers, storagePackages, []string{
 			"internal/broadcast", "internal/finder", "internal/sandbox", "internal/diagnosis/...", "internal/testbroker/...", "internal/trace/outcome",
 			"cmd/midge/internal/...", "server/...", "conf", "trace/...", "jetstream", "jetstream/natsstore", "internal/process", "internal/pubsub/subject",
-			"internal/pubsub/drops", "internal/pubsub/watch", "internal/monitor/...", "internal/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, jwt, xsys, slimotlp,
+			"internal/pubsub/drops", "internal/trace/watch", "internal/monitor/...", "internal/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, jwt, xsys, slimotlp,
 		}),
 	},
 
@@ -210,7 +211,7 @@ var graph = []layer{
 	{packages: []string{"internal/dev/kvmodel"}, mayImport: []string{porcupine}},
 	{packages: []string{"internal/dev/rawclient"}, mayImport: []string{"internal/base/group"}},
 	{packages: []string{"internal/dev/coretest"}, mayImport: []string{"core", "protocol", "internal/base/group", "internal/dev/testutil"}},
-	{packages: []string{"internal/dev/tracetest"}, mayImport: []string{"core", "protocol", "trace", "internal/dev/coretest", "internal/pubsub/...", "internal/trace/..."}},
+	{packages: []string{"internal/dev/tracetest"}, mayImport: []string{"core", "protocol", "trace", "internal/dev/coretest", "internal/trace/..."}},
 	{packages: []string{"internal/dev/..."}},
 }
 

@@ -11,11 +11,11 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/dev/coretest"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/trace/domain"
 	"github.com/midge-nats/midge/internal/trace/mark"
 	"github.com/midge-nats/midge/internal/trace/report"
 	"github.com/midge-nats/midge/internal/trace/response"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/internal/trace/watch/engine"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/internal/trace/watch/engine"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
 // A client sends its watch requests to the server that it is connected to, because only that server knows who the client

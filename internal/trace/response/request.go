@@ -15,8 +15,8 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/base/redact"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/trace/mark"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )

@@ -11,9 +11,9 @@ import (
 	"github.com/midge-nats/midge/internal/base/distinct"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/trace/domain"
 	"github.com/midge-nats/midge/internal/trace/mark"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"
 )

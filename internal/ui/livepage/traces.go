@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/drops"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/monitor/explain"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/monitor/explain"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/trace/outcome"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )

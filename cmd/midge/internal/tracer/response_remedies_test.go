@@ -13,7 +13,7 @@ import (
 	"github.com/midge-nats/midge/internal/dev/simnet"
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/test"
 )

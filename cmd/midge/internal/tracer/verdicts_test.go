@@ -12,7 +12,7 @@ import (
 
 	"github.com/midge-nats/midge/cmd/midge/internal/watcher"
 	"github.com/midge-nats/midge/internal/monitor/explain"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/render"

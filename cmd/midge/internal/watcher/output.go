@@ -17,7 +17,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/otel/otlp"
 	"github.com/midge-nats/midge/internal/otel/spans"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/trace/link"
 	"github.com/midge-nats/midge/trace/render"

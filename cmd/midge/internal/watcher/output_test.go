@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
 // Any number of paths takes bounded memory, and does not crowd out a late failure. [D-23]

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/dev/testutil"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
 // The command reports each change of a server once, and the summary lists the gaps. [D-24]

@@ -10,7 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
 // The output waits for a lookup. So after maxLookups, or after they have taken maxLookupTime, there are none for lookupPause.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
 // The rows are bounded, a rare failure still gets one, and a request without a response has no duration. [I-41]

@@ -10,7 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
 // Limits that bound the memory of a watch, however long it runs.

@@ -10,9 +10,9 @@ import (
 	"sync"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/trace/report"
 	"github.com/midge-nats/midge/internal/trace/response"
+	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
 // Engine holds the watches of one server. It implements [core.Watcher].

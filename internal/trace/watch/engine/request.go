@@ -11,10 +11,10 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/drops"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/trace/mark"
 	"github.com/midge-nats/midge/internal/trace/report"
 	"github.com/midge-nats/midge/internal/trace/response"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/trace"
 )
 

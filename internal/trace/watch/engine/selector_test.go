@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/internal/dev/coretest"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/trace/report"
 	"github.com/midge-nats/midge/internal/trace/response"
+	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
 // The quick check never rules out a subject that matches, also where * and > are ordinary characters.

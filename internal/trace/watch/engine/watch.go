@@ -9,7 +9,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
+	"github.com/midge-nats/midge/internal/trace/watch"
 )
 
 // Config configures a watch: the messages to trace, and the destinations of the results.

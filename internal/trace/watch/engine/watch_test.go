@@ -10,9 +10,9 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/dev/tracetest"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/trace/mark"
 	"github.com/midge-nats/midge/internal/trace/report"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/internal/trace/watch/engine"
 	"github.com/midge-nats/midge/trace"
 )

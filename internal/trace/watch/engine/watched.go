@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/watch"
 	"github.com/midge-nats/midge/internal/trace/mark"
 	"github.com/midge-nats/midge/internal/trace/report"
 	"github.com/midge-nats/midge/internal/trace/response"
+	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/trace"
 )
 
