@@ -1,11 +1,45 @@
 // Package core implements Core NATS: accounts, subscriptions, interest, message delivery and the outbound queue of
-// each connection.
+// each connection. On the way of a message it also records what happens to it: the events of a trace, and each drop.
 //
 // Its API is not stable. Programs that embed midge use package server instead.
 //
 // It contains no protocol handshake, configuration, JSON or HTTP. Each protocol (client, mqtt, route, gateway, leafnode) is
-// a package that imports core and implements [Peer]. The interfaces that core needs other packages to implement are
-// declared in seams.go.
+// a package that imports core and implements [Peer]. Start reading at [Publisher.Publish]; whatever is more than Core NATS
+// begins in special.go.
+//
+// # Seams
+//
+// What has a table, a timer, a goroutine or an encoding of its own, and acts on what core has recorded, is a package above core.
+// core calls it through an interface, most of which are in seams.go, and imports none of these packages:
+//
+//	Watcher, Selector    internal/trace/watch/engine   watches
+//	TraceDomain          internal/trace/domain         tracing domains
+//	ResponseTracer       internal/trace/response       the responses to traced requests
+//	SpanExporter         server/otel                   OpenTelemetry spans
+//	Witness              internal/investigate/notice   evidence about consumers and clients
+//	DropFinder           internal/history              searches for dropped messages
+//	Sandbox, Valve       internal/sandbox              the faults, stalls and record of a test broker
+//	LatencyObserver      internal/monitor/system       the latency of services
+//	Failover             jetstream/internal/failover   messages for a stream that changes its leader
+//	StreamLocator        jetstream/internal/stream     the streams of a cluster
+//	Gateways             gateway                       other clusters
+//
+// # What else is here, and why
+//
+// These parts are not Core NATS. Each is a step of a delivery or needs the same private state, so a package above core could have
+// it only if core exported that state.
+//
+//   - Recording (traced*.go, starttrace.go, observation.go, followed.go, watched.go, witness.go, drop.go): the decisions to trace,
+//     the events, and the calls of the seams. The filters that rule out other messages have to be inlined.
+//   - The envelope and link calls (envelope*.go, link_call.go) are part of the control line that core writes. Trace marks,
+//     notices and the bodies of calls pass through it unread.
+//   - Fences (fence.go) are PINGs in a link's outbound queue, and read positions (position.go) are set while a message is matched.
+//   - Steering and replaying (failover.go, replay.go) choose among a message's subscriptions, and copy its private fields. The
+//     tables and timers are the Failover's.
+//   - Open requests (open_requests.go) and request times (request_times.go) are updated by deliveries to one client. A seam would
+//     cost each request an interface call.
+//   - The request that ends pulls (end_pulls.go) is rewritten by a service import, from the import's slots.
+//   - The preview (preview.go) applies the rules of delivery without delivering, and has to change with them.
 //
 // # Terms
 //
@@ -17,6 +51,8 @@
 //	batch         the operations of one read from a socket; their output is flushed together
 //	grant         the result of authentication: a connection's account, permissions and limits
 //	audience      the kinds of connection that may receive a message, given the kind that sent it
+//	observation   the record of a message for others than its sender: a watch, the sandbox, or a requester
+//	envelope      what travels beside a message between midge servers
 //
 // # Ownership
 //
@@ -28,6 +64,7 @@
 // # Lock order
 //
 //	Broker.mu -> Account.interestMu -> sublist's lock
+//	Broker.mu -> the lock of the Watcher -> Account.importMu -> Account.interestMu
 //	Conn.mu   -> Account.interestMu
 //	Outbound.mu is last: no other lock is acquired under it.
 //

@@ -13,4 +13,40 @@
 // stream that handles the message asynchronously holds a reference to the Recorder, and writes only to its own
 // [JetStreamEvent]. Whoever releases the last reference publishes the trace message. There are no locks except the one
 // in [Returns].
+//
+// # From a header to a trace
+//
+// Other packages of this module do the rest. A message with the header [DestHeader], or with a sampled traceparent, meets them in
+// this order:
+//
+//  1. client, mqtt or internal/transport/link reads the message, and asks [Wanted].
+//  2. core/starttrace.go checks the headers, and gives the message a Recorder. internal/trace/domain chooses its [View], which
+//     says how much it may show of the servers.
+//  3. core records the mappings, imports and deliveries (core/traced.go), and sends the message on with a [HopHeader]
+//     (core/traced_link.go). A stream adds its event in jetstream/internal/stream.
+//  4. core publishes the trace message at the end of the batch. The servers of an opaque domain instead report to the first of
+//     them, through internal/trace/report. What they have to tell each other beside the message is in internal/trace/mark.
+//  5. With [ResponseHeader], internal/trace/response remembers the reply subject, and traces the response.
+//  6. server/otel passes the Recorder to internal/otel, which exports it as OpenTelemetry spans.
+//
+// A watch traces messages that have no such header. internal/trace/watch defines what it selects and its results, and
+// internal/trace/watch/engine runs it on the server, with the same reports, marks and responses.
+//
+// # From trace messages to an answer
+//
+//	trace/link                   links the servers' trace messages into a tree
+//	internal/trace/outcome       judges who got the message, and who did not
+//	trace/render                 prints the tree
+//	cmd/midge/internal/tracer    "midge trace": sends a message and collects its trace
+//	cmd/midge/internal/watcher   runs a watch on all servers, and collects its results
+//	internal/ui                  shows traces as web pages
+//
+// # Messages that were not traced
+//
+//	internal/pubsub/drops         the reasons for a drop, and each server's counts and records
+//	internal/history              keeps those records, and searches them on all servers
+//	internal/finder               "midge find": where a message is now
+//	internal/monitor/explain      where a message on a subject would go
+//	internal/investigate/notice   what a client's server knows about a consumer's deliveries
+//	internal/diagnosis            why a consumer or a source makes no progress
 package trace
