@@ -25,9 +25,9 @@ const (
 
 // stallForSlowConsumerLocked stalls the publisher briefly because the receiver c is slow. Only clients are stalled. Their stalls in
 // one batch are limited to stallBudget in total, or to maxLinkStall if c is a link that has reached max_pending. The
-// result is a trace.NotDelivered reason if the message must not be queued, and "" otherwise. c.outbound.mu is released
+// result is a trace.NotDelivered reason if m must not be queued, and "" otherwise. c.outbound.mu is released
 // during the wait.
-func (p *Publisher) stallForSlowConsumerLocked(c *Conn) string {
+func (p *Publisher) stallForSlowConsumerLocked(c *Conn, m *Msg) string {
 	o := &c.outbound
 	if o.flags&outClosed != 0 {
 		return trace.NotDeliveredClientClosed
@@ -36,6 +36,11 @@ func (p *Publisher) stallForSlowConsumerLocked(c *Conn) string {
 		return ""
 	}
 	if p.broker.noStall.Load() {
+		// The server's own messages are not the producer's, even on its goroutine. One of them may be the trace message that
+		// reports this drop. [P-14]
+		if m.From == KindAccount && !m.crossedAccount {
+			return ""
+		}
 		return trace.NotDeliveredFastProducer
 	}
 	budget, wait := stallBudget, stallShort

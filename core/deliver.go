@@ -137,7 +137,7 @@ func (p *Publisher) deliver(sub *Subscription, m *Msg) string {
 		return trace.NotDeliveredAutoUnsubscribe
 	}
 	if o.flags&(outSlow|outClosed) != 0 {
-		reason := p.stallForSlowConsumerLocked(c)
+		reason := p.stallForSlowConsumerLocked(c, m)
 		// Another publisher may have exhausted the subscription while the lock was released.
 		if reason == "" && counted.reachedMaxMsgsLocked() {
 			reason = trace.NotDeliveredAutoUnsubscribe

@@ -49,7 +49,7 @@ func (p *Publisher) deliverToMQTT(sub *Subscription, subject, reply []byte, m *M
 	o := &c.outbound
 	o.mu.Lock()
 	if o.flags&(outSlow|outClosed) != 0 {
-		refusal = p.stallForSlowConsumerLocked(c)
+		refusal = p.stallForSlowConsumerLocked(c, m)
 	}
 	counted.delivered++ // counted in advance, so that the usual case needs the lock only once
 	o.mu.Unlock()

@@ -313,7 +313,7 @@ func (p *Publisher) queueForLink(c *Conn, line *protocol.LinkMsg, m *Msg) string
 		return trace.NotDeliveredTooLarge
 	}
 	if o.flags&(outSlow|outClosed) != 0 {
-		if reason := p.stallForSlowConsumerLocked(c); reason != "" {
+		if reason := p.stallForSlowConsumerLocked(c, m); reason != "" {
 			o.mu.Unlock()
 			return reason
 		}

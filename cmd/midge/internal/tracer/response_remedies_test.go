@@ -73,7 +73,7 @@ func (c *slowReader) Read(b []byte) (int, error) {
 }
 
 // traceWhileSlow traces a request whose requester stops reading for a while, and gets other messages before the response. The
-// traces go to another connection, because the server would drop them with the response.
+// trace messages use the same connection, and must not be dropped with the response.
 func traceWhileSlow(t *testing.T, config string, pause time.Duration) *Response {
 	srv := startServer(t, "max_payload: 16384, max_pending: 1MB, "+config)
 	defer srv.Shutdown()
@@ -92,14 +92,8 @@ func traceWhileSlow(t *testing.T, config string, pause time.Duration) *Response 
 		testutil.Check(t, m.Respond(nil))
 	}))
 	testutil.Check(t, service.Flush())
-	observer := testutil.Must(nats.Connect("", nats.InProcessServer(srv), nats.NoReconnect()))
-	defer observer.Close()
-	subscribe := func(inbox string, traces chan *nats.Msg) error {
-		testutil.Must(observer.ChanSubscribe(inbox+".*", traces))
-		return observer.Flush()
-	}
 	r := Request{Subject: "price", Reply: "back", Deliver: true, ResponseTimeout: time.Minute}
-	return testutil.Must(testutil.Must(NewWithInbox(requester, r, nil, subscribe)).TraceRequest(time.Minute)).Response
+	return testutil.Must(testutil.Must(New(requester, r, nil)).TraceRequest(time.Minute)).Response
 }
 
 // [I-17] [I-40]
