@@ -24,6 +24,8 @@ type copyScene struct {
 type originCase struct {
 	remedy               string
 	domain, link, remote string // of the hub, its leafnode's user, and the leafnode
+	// With relayed, the hub and the leafnode both connect to a third server, and this is a part of the hub's user there.
+	relayed string
 	// With imports, O is in another account and S on the hub. Otherwise S is on the leafnode, unless it has no external.
 	exports, imports string
 	// With lacksJetStream, the account of O has none until the remedy.
@@ -118,6 +120,10 @@ func originCases() map[string]*originCase {
 		"link's user":       {remedy: "the permissions of its user", link: denying("publish", "«$JS.hub.API.CONSUMER.>→other»"), stream: onHub},
 		"responses denied":  {remedy: "that imports and permissions carry $JS.hub.API.CONSUMER.> and the responses on $JSC.R.> back", remote: `deny_imports: "«$JSC.>→other»"`, stream: onHub},
 		"deliveries denied": {remedy: "Let $JS.M.> come from the origin", remote: `deny_imports: "«$JS.M.>→other»"`, stream: onHub},
+		"denied further away": {
+			remedy: "Allow $JS.hub.API.CONSUMER.> in the permissions of the links on the way", stream: onHub,
+			relayed: denying("subscribe", "«$JS.hub.API.CONSUMER.>→other»"),
+		},
 		"no service import": {
 			remedy: "Export $JS.API.CONSUMER.> as a service in the origin's account and import it as HQ.API.CONSUMER.>", stream: inAccount,
 			exports: exportsAll, imports: deliveries + "«→, " + requests + "»",
@@ -159,7 +165,20 @@ func (c *originCase) configureHub() string {
 func (c *originCase) check(t *testing.T) {
 	leafConfig := fmt.Sprintf(`jetstream {domain: leaf}, accounts {APP {jetstream: enabled, users: [{user: app, password: x}]}}
 		leafnodes {remotes: [{account: APP, url: "nats://link:x@10.0.0.1:7422", %s}]}`, c.remote)
-	nodes := newSystem(t, beforeRemedy(c.configureHub()), beforeRemedy(leafConfig)).nodes
+	configs := []string{c.configureHub(), leafConfig}
+	if c.relayed != "" {
+		configs = []string{
+			strings.Replace(configs[0], `listen: "@IP:7422"`, `remotes: [{account: APP, url: "nats://hub:x@10.0.0.3:7422"}]`, 1),
+			strings.Replace(configs[1], "10.0.0.1", "10.0.0.3", 1),
+			`leafnodes {listen: "@IP:7422"}
+			accounts {APP {users: [{user: app, password: x}, {user: link, password: x}, {user: hub, password: x, ` + c.relayed + `}]}}`,
+		}
+	}
+	var broken []string
+	for _, config := range configs {
+		broken = append(broken, beforeRemedy(config))
+	}
+	nodes := newSystem(t, broken...).nodes
 	s := &copyScene{originCase: c, hub: nodes[0], leaf: nodes[1], origin: nodes[0], copy: nodes[0]}
 	if c.imports != "" {
 		s.origin = s.hub.asUser("hq")
@@ -194,8 +213,9 @@ func (c *originCase) check(t *testing.T) {
 	if c.apply != nil {
 		c.apply(s)
 	} else {
-		s.hub.reload(afterRemedy(c.configureHub()))
-		s.leaf.reload(afterRemedy(leafConfig))
+		for i, n := range nodes {
+			n.reload(afterRemedy(configs[i]))
+		}
 	}
 	time.Sleep(3 * time.Minute)
 	copied := s.copy.callAPI("STREAM.INFO.S", nil).State.Messages
