@@ -169,7 +169,11 @@ func resize(b []byte, size int64) []byte {
 		// Limit the capacity too, so that growing the slice again yields zeros instead of the old bytes.
 		return b[:size:size]
 	}
-	return append(b, make([]byte, size-int64(len(b)))...)
+	if int64(cap(b)) < size {
+		// Double the capacity. With append's smaller steps, a file that grows is copied five times.
+		b = append(make([]byte, 0, max(size, 2*int64(len(b)))), b...)
+	}
+	return b[:size]
 }
 
 // parentDir returns the parent directory and the base name of a path.
