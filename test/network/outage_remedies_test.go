@@ -97,6 +97,7 @@ func TestRemediesForLostServersWork(t *testing.T) {
 					s.update(nil)
 				}
 				s.publish(3)
+				time.Sleep(time.Second) // a rescue keeps only what has reached the last server
 				c.lose(nodes[:c.numLost])
 				time.Sleep(noticeTime)
 				s.expect(api.CauseNoLeader, c.remedy)
