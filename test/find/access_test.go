@@ -134,8 +134,8 @@ func TestOtherServers(t *testing.T) {
 			s := &system{servers: []harness.Server{start(t, fmt.Sprintf("jetstream { store_dir: %q }\n%s", t.TempDir(), accounts))}}
 			s.js = s.connect(t, "app")
 			s.createStream(t, jetstream.StreamConfig{Name: "S"})
-			expectText(t, s.runQuickly(t, 2, "--id", "x").Stderr(), "stream S: its server is a nats-server", "no history of drops")
-			expectText(t, s.runQuickly(t, 2, "--stream", "S", "--seq", "1").Stderr(), "nats-server")
+			expectText(t, s.run(t, 2, "--id", "x").Stderr(), "stream S: its server is a nats-server", "no history of drops")
+			expectText(t, s.run(t, 2, "--stream", "S", "--seq", "1").Stderr(), "nats-server")
 		})
 	}
 }

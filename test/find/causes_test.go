@@ -138,7 +138,7 @@ func TestStuckConsumerIsExplained(t *testing.T) {
 		if strings.Count(text, "is stuck") != 1 {
 			t.Errorf("want the cause once in:\n%s", text)
 		}
-		if text := s.runQuickly(t, 0, as("searcher", "--id", "1")...).Stdout(); strings.Contains(text, "stuck") || !strings.Contains(text, "waiting") {
+		if text := s.run(t, 0, as("searcher", "--id", "1")...).Stdout(); strings.Contains(text, "stuck") || !strings.Contains(text, "waiting") {
 			t.Errorf("a user who may not ask for the cause gets:\n%s", text)
 		}
 	})

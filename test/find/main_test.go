@@ -223,7 +223,8 @@ func (m message) expectStates(t *testing.T, want map[string]string) {
 // anyVerdict stands for the exit status 0 or 1.
 const anyVerdict = -1
 
-// run runs midge find as app through the last server, unless args say otherwise, and checks its exit status.
+// run runs midge find as app through the last server, unless args say otherwise, and checks its exit status. It fails if
+// the command waits for its timeout, which is longer than the harness waits for a command.
 func (s *system) run(t *testing.T, status int, args ...string) *harness.Command {
 	t.Helper()
 	url := s.servers[len(s.servers)-1].URL()
@@ -233,17 +234,6 @@ func (s *system) run(t *testing.T, status int, args ...string) *harness.Command 
 	}
 	if harness.HasCanary(c.Stdout() + c.Stderr()) {
 		t.Error("the output has a payload")
-	}
-	return c
-}
-
-// runQuickly is like run, and fails if the command waits for its timeout.
-func (s *system) runQuickly(t *testing.T, status int, args ...string) *harness.Command {
-	t.Helper()
-	began := time.Now()
-	c := s.run(t, status, args...)
-	if took := time.Since(began); took > timeout/6 {
-		t.Errorf("%v took %v", args, took)
 	}
 	return c
 }

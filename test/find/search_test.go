@@ -207,5 +207,5 @@ func TestOfflineStream(t *testing.T) {
 	expectText(t, s.run(t, 2, "--stream", "LONE", "--seq", "1").Stderr(), "LONE", "offline")
 
 	s.servers[0].Stop(t) // which leaves SAFE without a majority
-	expectText(t, s.runQuickly(t, 2, "--stream", "SAFE", "--id", "x").Stderr(), "SAFE", "no leader")
+	expectText(t, s.run(t, 2, "--stream", "SAFE", "--id", "x").Stderr(), "SAFE", "no leader")
 }
