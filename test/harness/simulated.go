@@ -36,7 +36,7 @@ var simulation atomic.Pointer[simulatedNetwork]
 // directories, but are not synced. The scenario cannot use subtests, other processes, or a server's HTTP listeners; [Get]
 // works without them. Neither the test nor its parents may be parallel.
 //
-// With MIDGE_REAL_TIME set, the scenario runs on sockets and real time instead.
+// With MIDGE_REAL_TIME set, the scenario runs on sockets and real time instead. That suits those that assert no exact times.
 func Simulate(t *testing.T, scenario func(t *testing.T)) {
 	t.Helper()
 	if os.Getenv("MIDGE_REAL_TIME") != "" {

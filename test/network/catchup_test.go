@@ -1,6 +1,7 @@
 package network
 
 import (
+	"flag"
 	"fmt"
 	"slices"
 	"strings"
@@ -55,6 +56,8 @@ func (x transfer) check(to *node, want int) {
 	}
 }
 
+var runsLargeTransfers = flag.Bool("large", false, "also run the transfers that need a gigabyte of memory; make random does")
+
 var transfers = []transfer{
 	{100_000, 0, 200, 10_000},
 	{100_000, 200 * time.Millisecond, 2, 2_000_000},
@@ -65,7 +68,7 @@ var transfers = []transfer{
 
 func runTransfers(t *testing.T, list []transfer, test func(c *cluster, x transfer)) {
 	for _, x := range list {
-		if testing.Short() && x.count*x.messageBytes > 5_000_000 {
+		if size := x.count * x.messageBytes; (testing.Short() && size > 5_000_000) || (!*runsLargeTransfers && size > 50_000_000) {
 			continue
 		}
 		t.Run(x.String(), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(newCluster(t), x) }) })

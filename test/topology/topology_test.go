@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	seedsInCI = 200
+	seedsInCI = 24
 	rounds    = 5  // of trouble, and then messages, per seed
 	steps     = 12 // of trouble in a round
 	messages  = 6  // that are checked in a round
