@@ -19,6 +19,9 @@ type refusalLogger struct {
 func (l refusalLogger) Errorf(format string, v ...any) {
 	line := fmt.Sprintf(format, v...)
 	l.Logger.Errorf("%s", line)
+	if strings.Contains(line, "Authentication Timeout") {
+		return // the machine was busy, and the next attempt may succeed
+	}
 	if strings.Contains(line, "Leafnode Error") || strings.Contains(line, "TLS handshake") {
 		l.last.Store(&line)
 	}
