@@ -10,10 +10,11 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// make random asks for more kills, and for no pause.
+// make random asks for more kills, for no pause, and for the large test.
 var (
 	kills = flag.Int("kills", 8, "how often the server is killed")
 	pause = flag.Duration("pause", 5*time.Millisecond, "how long a client of a cluster waits between two operations")
+	large = flag.Bool("large", false, "also run the test that writes gigabytes")
 )
 
 func TestMain(m *testing.M) {

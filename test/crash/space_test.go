@@ -22,6 +22,9 @@ import (
 // of the messages, no replica fails, and each server frees the disk space of old messages and of its journal while the
 // load continues.
 func TestBusyReplicasFreeDiskSpace(t *testing.T) {
+	if !*large {
+		t.Skip("writes gigabytes: make random runs it")
+	}
 	const enough, most = 300 << 20, 150 << 20
 	x := startTrio(t, "always")
 	s := x.createStream(jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: 3, MaxBytes: 8 << 20})
