@@ -435,7 +435,7 @@ func (c *compaction) switchToNewSegment(run []compactionInput, tmp string) (*job
 	for i := 0; ok && i < len(run); i++ {
 		ok = s.segs[at+i] == run[i].seg && run[i].seg.numErased == run[i].numErased && (c.repairing || !run[i].seg.damaged)
 	}
-	if !ok {
+	if !ok || s.hasCopiedPendingErasure(run) {
 		// The new segment is out of date; a later compaction retries. A reload may have removed its file.
 		return &job{work: func() { c.cleanupErr = metafile.RemoveIfMidgeFile(s.opt.FS, s.path(tmp)) }}, nil
 	}
@@ -462,6 +462,19 @@ func (c *compaction) switchToNewSegment(run []compactionInput, tmp string) (*job
 	}
 	s.cleanup = &job{work: func() { c.removeReplacedFiles(replaced) }}
 	return s.cleanup, nil
+}
+
+// hasCopiedPendingErasure reports whether the compaction of run has copied a message that is waiting to be overwritten. The erasure
+// knows only the message's place in the old file. REQUIRES: wmu.
+func (s *Store) hasCopiedPendingErasure(run []compactionInput) bool {
+	isCopied := func(e erasure) bool {
+		return slices.ContainsFunc(run, func(in compactionInput) bool {
+			planned := segment{base: in.seg.base, removedBits: in.removedBits}
+			return e.seg == in.seg && e.void.Seq >= in.firstLiveSeq && !planned.isRemoved(e.void.Seq)
+		})
+	}
+	return slices.ContainsFunc(s.batch.erasures, isCopied) ||
+		slices.ContainsFunc(s.uncommitted, func(b uncommittedBatch) bool { return slices.ContainsFunc(b.erasures, isCopied) })
 }
 
 // removeReplacedFiles makes the rename of the new segment durable, removes the other old files, and writes the new index.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file/format"
 	"github.com/midge-nats/midge/jetstream/vfs"
 )
 
@@ -64,5 +65,52 @@ func TestRecoveryFinishesAnErasure(t *testing.T) {
 				t.Errorf("%s: the other message: %v; damage: %v", what, err, after.Recovery().Damage)
 			}
 		}
+	}
+}
+
+// A compaction may have copied a message whose erasure still waits for its commit. The copy must not survive. [J-14]
+func TestErasureWaitsForCommitDuringCompaction(t *testing.T) {
+	const erased = 50
+	for _, isProposed := range []bool{false, true} {
+		s := openJobStore(t)
+		s.put(190)
+		for seq := uint64(2); seq < 170; seq++ {
+			if seq != erased {
+				_, _ = s.Remove(seq, false) // the commit reports an error
+			}
+		}
+		if err := s.Commit(1); err != nil {
+			t.Fatal(err)
+		}
+		during := s.block(vfs.OpCreate, format.SegmentName(1)+format.TempSuffix)
+		s.goroutines.Go(func() {
+			if _, err := s.Maintain(0); err != nil {
+				t.Error(err)
+			}
+		})
+		commit := func() error { return s.Commit(2) }
+		during(func() {
+			_, err := s.Remove(erased, true)
+			if err == nil && isProposed {
+				_, err = s.Changes(2)
+				commit = func() error { return s.WriteCommitted(2) }
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		})
+		s.goroutines.Wait()
+		if err := commit(); err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range s.disk.Files() {
+			if contains(s.disk.Bytes(name), s.payloads[erased-1]) {
+				t.Errorf("proposed %v: %s has the erased message", isProposed, name)
+			}
+		}
+		if more, err := s.Maintain(0); !more || err != nil {
+			t.Errorf("proposed %v: the compaction is not repeated: %v", isProposed, err)
+		}
+		s.checkAfterPowerLoss(170)
 	}
 }
