@@ -25,14 +25,15 @@ var parallelWorkloads = []workload{
 	{"many-to-many", "16 publishers on 1,000 subjects, all to the same 16 subscribers", 16_000_000, oneServer, measureManyToMany},
 	{"many-routed", "as many-pairs across a route", 6_000_000, route, pubSubWorkload(parallelClients, 1, 128)},
 	{"many-to-nobody", "16 publishers on 1,000 subjects, nobody listens", 12_000_000, oneServer, measureManyToNobody},
-	{"many-subscriptions", "16 clients subscribe, get a message and unsubscribe", 400_000, oneServer, measureSubscriptionChurn},
+	{"many-subs", "16 clients subscribe, get a message and unsubscribe", 400_000, oneServer, measureSubscriptionChurn},
+	{"many-subs-routed", "as many-subs, and another server learns of each", 400_000, route, measureSubscriptionChurn},
 	{"many-imports", "16 clients with 16 requests in flight each, through a service import", 320_000, oneServerWithImport, measureImportedRequests},
 	{"many-devices", "200 MQTT devices with 10 messages of QoS 0 in flight each", 600_000, oneMQTTServer(syncPeriodically), manyDevicesWorkload(0, 10)},
 	{"many-devices-qos1", "200 MQTT devices with a message of QoS 1 in flight each", 30_000, oneMQTTServer(syncPeriodically), manyDevicesWorkload(1, 1)},
 
 	{"many-r1", "50 streams, one waiting publisher each", 80_000, oneJetStreamServer(syncPeriodically), waitingPublishers.measure},
 	{"many-r1-consumed", "as many-r1, with a consumer for each", 40_000, oneJetStreamServer(syncPeriodically), consumedStreams.measure},
-	{"many-r1-1k", "50 streams, 63 messages of 1 KiB in flight for each", 250_000, oneJetStreamServer(syncPeriodically), busyPublishers.measure},
+	{"many-r1-1k", "50 streams, 63 messages of 1 KiB in flight for each", 400_000, oneJetStreamServer(syncPeriodically), busyPublishers.measure},
 	{"many-r1-durable", "as many-r1 with every ack on disk", 50_000, oneJetStreamServer(syncAlways), waitingPublishers.measure},
 	{"many-r3", "as many-r1 with three replicas", 25_000, jetStreamCluster(syncPeriodically), waitingPublishers.measure},
 	{"many-r3-consumed", "as many-r1-consumed with three replicas", 12_000, jetStreamCluster(syncPeriodically), consumedStreams.measure},
@@ -100,6 +101,9 @@ func measureSubscriptionChurn(e *benchEnv, n int) (metricValues, error) {
 	const inFlight = 16
 	clients, err := e.dialMany(parallelClients)
 	if err != nil {
+		return nil, err
+	}
+	if err := e.awaitInterestEverywhere(); err != nil {
 		return nil, err
 	}
 	return e.measureOperationsOf(inFlight, parallelClients, max(1, n/parallelClients/inFlight), func(client, batch int) error {
