@@ -62,8 +62,10 @@ type Account struct {
 	singleResponseSubs atomic.Int64          // number of subscriptions to the reply subject of one particular service request
 	measuredReplies    pendingLatencyReplies // reply subjects of the account's pending requests whose latency is measured
 
-	// interestMu makes a change of interest and its announcement to links one atomic step.
+	// interestMu makes a change of interest and its announcement to links one atomic step. Release it with unlockInterest.
 	interestMu sync.Mutex
+	// announcedLinks are the links on which the holder of interestMu has queued interest.
+	announcedLinks []*Conn
 	// mappingSources has a dummy subscription for the source subject of each mapping, so that leafnodes forward the
 	// messages to be mapped. These subscriptions receive nothing, and are not in subs.
 	mappingSources []*Subscription
@@ -124,7 +126,7 @@ func (a *Account) DisplayName() string {
 func (a *Account) SetMappings(m *subject.Mappings) {
 	defer a.updateWatches()
 	a.interestMu.Lock()
-	defer a.interestMu.Unlock()
+	defer a.unlockInterest()
 	before := a.mappingSources
 	a.mappings.Store(m)
 	a.mappingSources = nil

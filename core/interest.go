@@ -18,7 +18,7 @@ func (a *Account) insertSubscription(s *Subscription) error {
 		return nil
 	}
 	a.interestMu.Lock()
-	defer a.interestMu.Unlock()
+	defer a.unlockInterest()
 	if err := a.subs.Insert(s.subject, s.queue, s); err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (a *Account) removeSubscription(s *Subscription) {
 
 func (a *Account) removeFromIndex(s *Subscription) {
 	a.interestMu.Lock()
-	defer a.interestMu.Unlock()
+	defer a.unlockInterest()
 	if a.subs.Remove(s.subject, s.queue, s) {
 		a.broker.subscriptions.Add(-1)
 		if a.matchesSingleServiceReply(s.subject) {
@@ -54,7 +54,7 @@ func (a *Account) removeFromIndex(s *Subscription) {
 // setWeight changes how many members of a queue group a subscription stands for.
 func (a *Account) setWeight(s *Subscription, weight int32) {
 	a.interestMu.Lock()
-	defer a.interestMu.Unlock()
+	defer a.unlockInterest()
 	if by := weight - s.weight.Swap(weight); by != 0 && s.queue != "" && !s.closed.Load() {
 		a.notifyObserversLocked(s, by)
 	}
@@ -78,11 +78,37 @@ func (a *Account) announceLocked(s *Subscription, delta int32) {
 	}
 }
 
+// SendInterest is like Send for a caller that holds the interest lock of acc. The bytes are written when that lock has been
+// released, because a write takes ten times as long as the rest of a subscription, and the account's other clients would wait
+// for it.
+func (c *Conn) SendInterest(acc *Account, bytes []byte) {
+	o := &c.outbound
+	o.mu.Lock()
+	if o.flags&outClosed == 0 {
+		o.appendLocked(bytes)
+	}
+	o.mu.Unlock()
+	acc.announcedLinks = append(acc.announcedLinks, c)
+}
+
+// unlockInterest releases interestMu, and then writes what SendInterest has queued. It does not leave that to the end of the
+// batch, in which a request on another link could overtake the interest in its reply subject.
+func (a *Account) unlockInterest() {
+	var buffer [8]*Conn
+	links := append(buffer[:0], a.announcedLinks...)
+	clear(a.announcedLinks)
+	a.announcedLinks = a.announcedLinks[:0]
+	a.interestMu.Unlock()
+	for _, c := range links {
+		c.flushQueued(true)
+	}
+}
+
 // WithInterestLock calls fn with the account's interest lock held, so that no subscription can be added or removed
 // meanwhile.
 func (a *Account) WithInterestLock(fn func()) {
 	a.interestMu.Lock()
-	defer a.interestMu.Unlock()
+	defer a.unlockInterest()
 	fn()
 }
 
@@ -90,7 +116,7 @@ func (a *Account) WithInterestLock(fn func()) {
 // source subjects of mappings, and excluding withdrawn ones. The subscriptions cannot change while fn runs.
 func (a *Account) WithSubscriptions(fn func(all iter.Seq[*Subscription])) {
 	a.interestMu.Lock()
-	defer a.interestMu.Unlock()
+	defer a.unlockInterest()
 	fn(func(yield func(*Subscription) bool) {
 		for _, s := range a.mappingSources {
 			if !yield(s) {

@@ -28,7 +28,7 @@ type Peer interface {
 type SubscriptionObserver interface {
 	// SubscriptionChanged is called when s is added or removed, or when its weight (the number of subscribers that it
 	// represents) changes. The delta argument is the number of subscribers gained, or negative for those lost. The
-	// account's interest lock is held during the call, so implementations should only queue bytes and return.
+	// account's interest lock is held during the call, so implementations should only call Conn.SendInterest and return.
 	SubscriptionChanged(s *Subscription, delta int32)
 }
 

@@ -20,7 +20,7 @@ func (s *Subscription) Withdraw() {
 
 func (s *Subscription) withdrawFromAccount() {
 	s.acc.interestMu.Lock()
-	defer s.acc.interestMu.Unlock()
+	defer s.acc.unlockInterest()
 	if !s.closed.Load() && !s.isInert() {
 		s.acc.announceLocked(s, -s.weight.Load())
 		s.isWithdrawn = true
@@ -30,7 +30,7 @@ func (s *Subscription) withdrawFromAccount() {
 // IsGone reports whether s has been withdrawn or removed.
 func (s *Subscription) IsGone() bool {
 	s.acc.interestMu.Lock()
-	defer s.acc.interestMu.Unlock()
+	defer s.acc.unlockInterest()
 	return s.isWithdrawn || s.closed.Load()
 }
 

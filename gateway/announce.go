@@ -50,10 +50,10 @@ func (c *Conn) sendInterestChange(acc *core.Account, all link.InterestCounts, i 
 		if absent {
 			lines = protocol.AppendAccountSub(lines, acc.Name()) // [G-19]
 		}
-		c.conn.Send(c.appendAccountInterest(lines, acc, all))
+		c.conn.SendInterest(acc, c.appendAccountInterest(lines, acc, all))
 		return
 	}
-	c.conn.Send(c.appendInterest(nil, acc, i, begins))
+	c.conn.SendInterest(acc, c.appendInterest(nil, acc, i, begins))
 }
 
 // sendAllInterest sends the interest of all accounts to a newly registered server. The connection is already visible to
@@ -62,7 +62,7 @@ func (c *Conn) sendAllInterest() {
 	for acc := range c.manager.deps.Broker.Accounts() {
 		acc.WithInterestLock(func() {
 			if already, _ := c.sentAccounts.add(acc.Name()); !already {
-				c.conn.Send(c.appendAccountInterest(nil, acc, c.manager.tallies.ForAccount(acc)))
+				c.conn.SendInterest(acc, c.appendAccountInterest(nil, acc, c.manager.tallies.ForAccount(acc)))
 			}
 		})
 	}

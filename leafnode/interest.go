@@ -92,7 +92,7 @@ func (c *Conn) updateInterestCount(i link.Interest, delta int32) {
 		return
 	}
 	if line := c.appendInterest(nil, i, now); len(line) > 0 {
-		c.conn.Send(line)
+		c.conn.SendInterest(c.account, line)
 	}
 }
 

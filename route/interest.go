@@ -148,18 +148,19 @@ func (c *Conn) sendAllInterest(acc *core.Account, all link.InterestCounts) {
 		lines = c.appendInterest(lines, acc, i, n)
 	}
 	if len(lines) > 0 {
-		c.conn.Send(lines)
+		c.conn.SendInterest(acc, lines)
 	}
 }
 
 // sendInterest sends the change of interest that s has caused to the other server.
 func (c *Conn) sendInterest(s *core.Subscription, i link.Interest, n int32) {
-	switch line := c.appendInterest(nil, s.Account(), i, n); {
+	var buffer [128]byte // saves allocations under the account's lock
+	switch line := c.appendInterest(buffer[:0], s.Account(), i, n); {
 	case len(line) == 0:
 	case s.BatchesInterest():
 		c.conn.SendInBackground(line)
 	default:
-		c.conn.Send(line)
+		c.conn.SendInterest(s.Account(), line)
 	}
 }
 
