@@ -10,9 +10,9 @@
 //     the many instances of a lock that each stream has (instructions.go, probe_linux.go). Probes slow the program
 //     down, so they are set in another run.
 //
-// In doubt, it overstates a lock's share. A lock counts as held at a line if it is held on any path to that line. Where
-// probes are not available or not reached, and for a lock below 3%, all instances count as one lock. They need Linux on amd64, and root or
-// CAP_SYS_ADMIN. Goroutines of one name count as one unless two of them were seen to live at the same time.
+// In doubt, it overstates a share. A lock counts as held at a line if it is held on any path to that line. All its instances count
+// as one if together they stay below 3%, or if no probe has seen them. Probes need Linux on amd64, and CAP_SYS_ADMIN. Goroutines
+// of one name count as one unless two of them were seen to live at the same time.
 //
 // It does not see:
 //

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// minProbedShare is the share of the samples below which a lock is not worth a probe.
+// minProbedShare is the share of the samples below which a lock is not worth a probe. Probes are slow to set and to remove.
 const minProbedShare = 0.03
 
 // measurementName matches the functions that take the profile and the trace.
