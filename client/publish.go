@@ -4,7 +4,7 @@ package client
 
 import (
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"

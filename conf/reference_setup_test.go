@@ -103,14 +103,14 @@ var defaultsElsewhere = map[string]string{
 	"batch-limits/max_inflight_total":            "jetstream/api.defaultMaxBatchesTotal",
 	"batch-limits/timeout":                       "jetstream/api.defaultBatchTimeout",
 	"websocket/handshake_timeout":                "server.webSocketHandshakeTimeout",
-	"history/max_memory":                         "internal/pubsub/drops.DefaultMaxBytes",
+	"history/max_memory":                         "internal/investigate/drops.DefaultMaxBytes",
 	"sample/response_timeout":                    "internal/trace/watch.DefaultResponseTimeout",
-	"otlp/url":                                   "internal/otel/otlp.defaultURL",
-	"otlp/timeout":                               "internal/otel/otlp.defaultTimeout",
-	"otlp/limit":                                 "internal/otel/otlp.defaultRateLimit",
-	"otlp/interval":                              "internal/otel/otlp.defaultInterval",
-	"otlp/batch":                                 "internal/otel/otlp.defaultBatchSize",
-	"otlp/queue":                                 "internal/otel/otlp.defaultQueueSize",
+	"otlp/url":                                   "internal/trace/otel/otlp.defaultURL",
+	"otlp/timeout":                               "internal/trace/otel/otlp.defaultTimeout",
+	"otlp/limit":                                 "internal/trace/otel/otlp.defaultRateLimit",
+	"otlp/interval":                              "internal/trace/otel/otlp.defaultInterval",
+	"otlp/batch":                                 "internal/trace/otel/otlp.defaultBatchSize",
+	"otlp/queue":                                 "internal/trace/otel/otlp.defaultQueueSize",
 }
 
 // provideExampleFiles changes to a directory with the files that the examples name, and sets their variables.

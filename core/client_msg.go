@@ -3,7 +3,7 @@ package core
 // This file maps and checks the messages of NATS and MQTT clients. It is on the hot path of message handling.
 
 import (
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"

@@ -17,7 +17,7 @@
 //	ResponseTracer       internal/trace/response       the responses to traced requests
 //	SpanExporter         server/otel                   OpenTelemetry spans
 //	Witness              internal/investigate/notice   evidence about consumers and clients
-//	DropFinder           internal/history              searches for dropped messages
+//	DropFinder           internal/investigate/history  searches for dropped messages
 //	Sandbox, Valve       internal/sandbox              the faults, stalls and record of a test broker
 //	LatencyObserver      internal/monitor/system       the latency of services
 //	Failover             jetstream/internal/failover   messages for a stream that changes its leader

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/mono"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"

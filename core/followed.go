@@ -6,7 +6,7 @@ package core
 import (
 	"cmp"
 
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/trace"
 )
 

@@ -5,8 +5,8 @@ package core
 import (
 	"slices"
 
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/access"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
 )
 
 // RuledLink is the [Peer] of a link that has permissions.

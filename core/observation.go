@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/distinct"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/trace"
 )
 

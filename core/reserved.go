@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"

@@ -3,7 +3,7 @@ package core
 // This file has the steps that Publish adds for a message that is more than Core NATS. It is on the hot path of message handling.
 
 import (
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/reserved"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )

@@ -3,7 +3,7 @@ package core
 import (
 	"sync/atomic"
 
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 )
 
 // Traffic counts messages and their total size in bytes, including headers.

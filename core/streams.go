@@ -5,7 +5,7 @@ package core
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/trace"
 )

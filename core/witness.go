@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/midge-nats/midge/internal/base/bufpool"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/protocol"
 )
 

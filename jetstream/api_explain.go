@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/midge-nats/midge/internal/diagnosis"
-	"github.com/midge-nats/midge/internal/diagnosis/nearest"
-	"github.com/midge-nats/midge/internal/disclosure"
+	"github.com/midge-nats/midge/internal/investigate/diagnosis"
+	"github.com/midge-nats/midge/internal/investigate/diagnosis/nearest"
+	"github.com/midge-nats/midge/internal/investigate/disclosure"
 	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/search"

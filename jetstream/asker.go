@@ -3,7 +3,7 @@ package jetstream
 import (
 	"encoding/json"
 
-	"github.com/midge-nats/midge/internal/disclosure"
+	"github.com/midge-nats/midge/internal/investigate/disclosure"
 	"github.com/midge-nats/midge/protocol"
 )
 

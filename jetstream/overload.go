@@ -2,7 +2,7 @@ package jetstream
 
 import (
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/internal/rpc"
 )

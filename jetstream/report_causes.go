@@ -3,8 +3,8 @@ package jetstream
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/internal/diagnosis"
-	"github.com/midge-nats/midge/internal/disclosure"
+	"github.com/midge-nats/midge/internal/investigate/diagnosis"
+	"github.com/midge-nats/midge/internal/investigate/disclosure"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/stream"
 )

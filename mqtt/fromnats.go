@@ -11,7 +11,7 @@ import (
 	"strconv"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/topic"
 	"github.com/midge-nats/midge/mqtt/internal/packet"

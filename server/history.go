@@ -11,9 +11,9 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/disclosure"
-	"github.com/midge-nats/midge/internal/history"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/disclosure"
+	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/investigate/history"
 	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/jetstream/store/file"
 	"github.com/midge-nats/midge/jetstream/store/layout"

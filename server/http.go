@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/netx"
+	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/internal/monitor"
-	"github.com/midge-nats/midge/internal/monitor/explain"
 	"github.com/midge-nats/midge/internal/monitor/system"
 )
 

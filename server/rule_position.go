@@ -7,7 +7,7 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/investigate/explain"
 )
 
 // ruleLocator finds the permission that has stopped a consumer's client in the configuration. [I-10]

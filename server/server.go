@@ -21,7 +21,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/netx"
 	"github.com/midge-nats/midge/internal/base/wall"
 	"github.com/midge-nats/midge/internal/drain"
-	"github.com/midge-nats/midge/internal/history"
+	"github.com/midge-nats/midge/internal/investigate/history"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/monitor"
 	"github.com/midge-nats/midge/internal/monitor/system"

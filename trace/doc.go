@@ -27,26 +27,26 @@
 //  4. core publishes the trace message at the end of the batch. The servers of an opaque domain instead report to the first of
 //     them, through internal/trace/report. What they have to tell each other beside the message is in internal/trace/mark.
 //  5. With [ResponseHeader], internal/trace/response remembers the reply subject, and traces the response.
-//  6. server/otel passes the Recorder to internal/otel, which exports it as OpenTelemetry spans.
+//  6. server/otel passes the Recorder to internal/trace/otel, which exports it as OpenTelemetry spans.
 //
 // A watch traces messages that have no such header. internal/trace/watch defines what it selects and its results, and
 // internal/trace/watch/engine runs it on the server, with the same reports, marks and responses.
 //
 // # From trace messages to an answer
 //
-//	trace/link                   links the servers' trace messages into a tree
-//	internal/trace/outcome       judges who got the message, and who did not
-//	trace/render                 prints the tree
-//	cmd/midge/internal/tracer    "midge trace": sends a message and collects its trace
-//	cmd/midge/internal/watcher   runs a watch on all servers, and collects its results
-//	internal/ui                  shows traces as web pages
+//	trace/link               links the servers' trace messages into a tree
+//	internal/trace/outcome   judges who got the message, and who did not
+//	trace/render             prints the tree
+//	internal/trace/tracer    "midge trace": sends a message and collects its trace
+//	internal/trace/watcher   runs a watch on all servers, and collects its results
+//	internal/ui              shows traces as web pages
 //
 // # Messages that were not traced
 //
-//	internal/pubsub/drops         the reasons for a drop, and each server's counts and records
-//	internal/history              keeps those records, and searches them on all servers
-//	internal/finder               "midge find": where a message is now
-//	internal/monitor/explain      where a message on a subject would go
-//	internal/investigate/notice   what a client's server knows about a consumer's deliveries
-//	internal/diagnosis            why a consumer or a source makes no progress
+//	internal/investigate/drops       the reasons for a drop, and each server's counts and records
+//	internal/investigate/history     keeps those records, and searches them on all servers
+//	internal/investigate/finder      "midge find": where a message is now
+//	internal/investigate/explain     where a message on a subject would go
+//	internal/investigate/notice      what a client's server knows about a consumer's deliveries
+//	internal/investigate/diagnosis   why a consumer or a source makes no progress
 package trace

@@ -21,7 +21,7 @@ import (
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/finder"
+	"github.com/midge-nats/midge/internal/investigate/finder"
 	"github.com/midge-nats/midge/internal/logging"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"

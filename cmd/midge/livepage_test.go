@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/cmd/midge/internal/demo"
-	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/internal/ui/livepage"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/server"

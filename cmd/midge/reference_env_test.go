@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/midge-nats/midge/conf"
-	"github.com/midge-nats/midge/internal/otel/otlp"
+	"github.com/midge-nats/midge/internal/trace/otel/otlp"
 )
 
 // The reference page lists every environment variable that the program reads, and no other.

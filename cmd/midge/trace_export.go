@@ -15,9 +15,9 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/remedy"
-	"github.com/midge-nats/midge/internal/otel/exporter"
-	"github.com/midge-nats/midge/internal/otel/otlp"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/otel/exporter"
+	"github.com/midge-nats/midge/internal/trace/otel/otlp"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/trace"
 )

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/trace/outcome"
+	"github.com/midge-nats/midge/internal/trace/tracer"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/tracer"
 	"github.com/midge-nats/midge/internal/base/remedy"
+	"github.com/midge-nats/midge/internal/trace/tracer"
 	"github.com/midge-nats/midge/internal/trace/watch"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/midge-nats/midge/internal/base/group"
 	"github.com/midge-nats/midge/internal/base/remedy"
-	"github.com/midge-nats/midge/internal/otel/exporter"
+	"github.com/midge-nats/midge/internal/trace/otel/exporter"
 	"github.com/midge-nats/midge/trace"
 )
 

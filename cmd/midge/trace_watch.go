@@ -16,14 +16,14 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/watcher"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/otel/otlp"
-	"github.com/midge-nats/midge/internal/otel/spans"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
+	"github.com/midge-nats/midge/internal/trace/otel/otlp"
+	"github.com/midge-nats/midge/internal/trace/otel/spans"
 	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/trace/watcher"
 	"github.com/midge-nats/midge/server"
 )
 

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/midge-nats/midge/cmd/midge/internal/watcher"
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/base/remedy"
 	"github.com/midge-nats/midge/internal/base/shell"
 	"github.com/midge-nats/midge/internal/base/wording"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/trace/watch"
+	"github.com/midge-nats/midge/internal/trace/watcher"
 )
 
 // maxListedAccounts limits the accounts that an error offers for a watch.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 )
 
 // The waits for a client. Those from step 3 on hold up its work, and add up to about half a second.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 )
 
 // Dropz is the response of /dropz, which reports the messages that the server has discarded. The page is a midge

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/sandbox/fault"
 	"github.com/midge-nats/midge/protocol"
 	"github.com/midge-nats/midge/trace"

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/group"
-	"github.com/midge-nats/midge/internal/otel/otlp"
-	"github.com/midge-nats/midge/internal/otel/spans"
+	"github.com/midge-nats/midge/internal/trace/otel/otlp"
+	"github.com/midge-nats/midge/internal/trace/otel/spans"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/trace"
 )

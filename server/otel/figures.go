@@ -1,6 +1,6 @@
 package otel
 
-import "github.com/midge-nats/midge/internal/otel/otlp"
+import "github.com/midge-nats/midge/internal/trace/otel/otlp"
 
 // Figure is one sample of a Prometheus metric about the span export.
 type Figure struct {

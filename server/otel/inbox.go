@@ -3,7 +3,7 @@ package otel
 import (
 	"sync"
 
-	"github.com/midge-nats/midge/internal/otel/otlp"
+	"github.com/midge-nats/midge/internal/trace/otel/otlp"
 	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/trace"
 )

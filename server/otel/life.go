@@ -3,7 +3,7 @@ package otel
 import (
 	"time"
 
-	"github.com/midge-nats/midge/internal/otel/spans"
+	"github.com/midge-nats/midge/internal/trace/otel/spans"
 	"github.com/midge-nats/midge/trace"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/midge-nats/midge/internal/dev/simnet"
-	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/trace"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/dev/simnet"
-	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/investigate/explain"
 )
 
 // startCluster starts servers C1, C2 and so on, whose users have no permissions. They have JetStream unless domain is

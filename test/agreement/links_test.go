@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 
 	"github.com/midge-nats/midge/internal/dev/simnet"
-	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/investigate/explain"
 )
 
 func newSystem(t *testing.T) *system { return &system{world: new(world), t: t, net: simnet.New()} }

@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 
 	"github.com/midge-nats/midge/internal/dev/testutil"
-	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 	"github.com/midge-nats/midge/trace/render"

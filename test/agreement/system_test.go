@@ -10,7 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/internal/dev/simnet"
-	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/server"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"

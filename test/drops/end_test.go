@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/test/harness"
 )
 

@@ -18,12 +18,12 @@ import (
 
 // remedyFiles has the texts that explain, find and trace --request give as remedies.
 var remedyFiles = []string{
-	"internal/diagnosis/*.go", "internal/monitor/explain/*.go", "internal/monitor/system/explain*.go", "internal/pubsub/drops/*.go",
-	"internal/trace/outcome/*.go", "internal/finder/text_remedies.go", "cmd/midge/internal/tracer/response_remedy.go",
+	"internal/investigate/diagnosis/*.go", "internal/investigate/explain/*.go", "internal/monitor/system/explain*.go", "internal/investigate/drops/*.go",
+	"internal/trace/outcome/*.go", "internal/investigate/finder/text_remedies.go", "internal/trace/tracer/response_remedy.go",
 }
 
 // remedyTests has the tests that apply them.
-var remedyTests = []string{"test/*/*remedies*_test.go", "cmd/midge/internal/tracer/response_*_test.go", "server/*remedies*_test.go"}
+var remedyTests = []string{"test/*/*remedies*_test.go", "internal/trace/tracer/response_*_test.go", "server/*remedies*_test.go"}
 
 // describingWords begin the sentences that advise nothing. Any other word is taken for an imperative or its condition.
 var describingWords = strings.Fields(`A An At But Flow It Its Messages No Nobody Of Permissions Such The They Whether With`)

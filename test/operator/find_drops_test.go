@@ -5,7 +5,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/test/harness"
 )
 

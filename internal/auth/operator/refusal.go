@@ -9,8 +9,8 @@ import (
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/auth"
 	"github.com/midge-nats/midge/internal/auth/resolver"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/investigate/notice"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
 	"github.com/midge-nats/midge/protocol"
 )
 

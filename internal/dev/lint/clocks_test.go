@@ -13,10 +13,10 @@ import (
 
 // namesMoments lists the files and directories that may compute with the wall clock, each with its reason.
 var namesMoments = map[string]string{
-	"cmd/midge/internal/watcher/servers.go":    "notices that the computer has slept",
+	"internal/trace/watcher/servers.go":        "notices that the computer has slept",
 	"internal/auth/callout/requester.go":       "the expiry of a JWT",
 	"internal/base/wall/":                      "compares the two clocks",
-	"internal/history/":                        "the timestamps of stored batches",
+	"internal/investigate/history/":            "the timestamps of stored batches",
 	"internal/monitor/token.go":                "the expiry of a JWT",
 	"internal/testbroker/system.go":            "recognizes a synctest bubble",
 	"internal/ui/livepage/":                    "timestamps for the browser",

@@ -58,46 +58,47 @@ var graph = []layer{
 	// Layer 2: subjects, the wire protocol, the configuration and traces.
 	{packages: []string{"protocol"}, mayImport: []string{"internal/pubsub/header"}},
 	{packages: []string{"internal/pubsub/header", "internal/pubsub/subject", "internal/pubsub/topic", "mqtt/internal/packet"}},
-	{packages: []string{"internal/pubsub/..."}, mayImport: []string{"internal/base/mono", "internal/base/rate", "internal/pubsub/...", "protocol", "trace"}},
-	{packages: []string{"internal/trace/watch"}, mayImport: []string{"trace", "trace/link", "internal/pubsub/drops", "internal/pubsub/subject"}},
+	{packages: []string{"internal/pubsub/..."}, mayImport: []string{"internal/pubsub/...", "protocol"}},
+	{packages: []string{"internal/investigate/drops"}, mayImport: []string{"internal/base/mono", "internal/base/rate", "internal/pubsub/...", "protocol", "trace"}},
+	{packages: []string{"internal/trace/watch"}, mayImport: []string{"trace", "trace/link", "internal/investigate/drops", "internal/pubsub/subject"}},
 	{packages: []string{"conf/..."}, mayImport: join(helpers, "conf/internal/conflang", "internal/pubsub/subject", "internal/trace/watch", "trace", jwt)},
 	{packages: []string{"internal/process"}, mayImport: []string{"conf", "internal/base/textfile"}},
-	{packages: []string{"internal/trace/outcome"}, mayImport: []string{"trace", "trace/link", "internal/pubsub/drops"}},
+	{packages: []string{"internal/trace/outcome"}, mayImport: []string{"trace", "trace/link", "internal/investigate/drops"}},
 	{packages: []string{"trace/render"}, mayImport: []string{"internal/base/wording", "trace", "trace/link", "internal/trace/outcome"}},
 	{packages: []string{"trace/..."}, mayImport: []string{"trace/...", "internal/pubsub/header", compress}}, // they work with trace messages from any server
 
 	// Layer 3: Core NATS. It does not depend on the configuration, JSON, HTTP, or the packages client, route, gateway
 	// and leafnode.
-	{packages: []string{"core"}, mayImport: join(helpers, "protocol", "trace", "internal/pubsub/..."), neverImport: []string{"net/http", "encoding/json"}},
+	{packages: []string{"core"}, mayImport: join(helpers, "protocol", "trace", "internal/investigate/drops", "internal/pubsub/..."), neverImport: []string{"net/http", "encoding/json"}},
 	{packages: []string{"internal/transport/websocket"}, mayImport: join(helpers, "protocol", gobwas, compress)},
-	{packages: []string{"internal/transport/link"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/drops", compress)},
+	{packages: []string{"internal/transport/link"}, mayImport: join(helpers, "core", "protocol", "internal/investigate/drops", compress)},
 
 	// Layer 4. These packages implement the seams of core for tracing and investigating, so core imports none of them.
-	{packages: []string{"internal/investigate/notice"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/...")},
+	{packages: []string{"internal/investigate/notice"}, mayImport: join(helpers, "core", "protocol", "internal/investigate/drops", "internal/pubsub/...")},
 	{packages: []string{"internal/trace/mark"}, mayImport: join(helpers, "core", "trace", "internal/pubsub/subject", "internal/trace/watch")},
 	{packages: []string{"internal/trace/report"}, mayImport: []string{"core", "trace", "internal/trace/watch"}},
 	{packages: []string{"internal/trace/domain"}, mayImport: []string{"core", "trace", "internal/trace/mark", "internal/trace/report"}},
 	{
 		packages:  []string{"internal/trace/response"},
-		mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/trace/domain", "internal/trace/mark", "internal/trace/report", "internal/trace/watch"),
+		mayImport: join(helpers, "core", "protocol", "trace", "internal/investigate/drops", "internal/pubsub/...", "internal/trace/domain", "internal/trace/mark", "internal/trace/report", "internal/trace/watch"),
 	},
 	{
 		packages:  []string{"internal/trace/watch/engine"},
-		mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/trace/mark", "internal/trace/report", "internal/trace/response", "internal/trace/watch"),
+		mayImport: join(helpers, "core", "protocol", "trace", "internal/investigate/drops", "internal/pubsub/...", "internal/trace/mark", "internal/trace/report", "internal/trace/response", "internal/trace/watch"),
 	},
 
 	// The packages for the kinds of connection import core, but never each other.
-	{packages: []string{"client"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...")},
-	{packages: []string{"mqtt"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/pubsub/...", "internal/sandbox/fault", "mqtt/internal/packet")},
+	{packages: []string{"client"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/investigate/drops", "internal/pubsub/...")},
+	{packages: []string{"mqtt"}, mayImport: join(helpers, "core", "protocol", "trace", "internal/investigate/drops", "internal/pubsub/...", "internal/sandbox/fault", "mqtt/internal/packet")},
 	{packages: []string{"internal/inbox"}, mayImport: []string{"core"}},
-	{packages: []string{"internal/drain"}, mayImport: []string{"core", "protocol", "internal/pubsub/drops", "internal/pubsub/subject"}},
-	{packages: []string{"route", "gateway", "leafnode"}, mayImport: join(helpers, "internal/investigate/notice", "core", "protocol", "trace", "internal/pubsub/...", "internal/transport/...")},
+	{packages: []string{"internal/drain"}, mayImport: []string{"core", "protocol", "internal/investigate/drops", "internal/pubsub/subject"}},
+	{packages: []string{"route", "gateway", "leafnode"}, mayImport: join(helpers, "internal/investigate/notice", "core", "protocol", "trace", "internal/investigate/drops", "internal/pubsub/...", "internal/transport/...")},
 
 	// The storage packages deal with records, and do not depend on connections.
 	{packages: []string{"jetstream/api"}, mayImport: []string{"internal/pubsub/subject"}},
-	{packages: []string{"internal/diagnosis"}, mayImport: []string{"internal/base/shell", "internal/base/wording", "internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api"}},
-	{packages: []string{"internal/disclosure"}, mayImport: []string{"trace", "internal/pubsub/...", "jetstream/api"}},
-	{packages: []string{"internal/diagnosis/nearest"}, mayImport: []string{"internal/base/wording"}},
+	{packages: []string{"internal/investigate/diagnosis"}, mayImport: []string{"internal/base/shell", "internal/base/wording", "internal/investigate/drops", "internal/pubsub/subject", "jetstream/api"}},
+	{packages: []string{"internal/investigate/disclosure"}, mayImport: []string{"trace", "internal/investigate/drops", "internal/pubsub/...", "jetstream/api"}},
+	{packages: []string{"internal/investigate/diagnosis/nearest"}, mayImport: []string{"internal/base/wording"}},
 	{packages: []string{"jetstream/vfs"}},
 	{packages: []string{"jetstream/store/file/format"}, mayImport: []string{"jetstream/store", compress, xcrypto}},
 	{packages: []string{"jetstream/store/layout"}, mayImport: join(helpers, "jetstream/api", "jetstream/store/...", "jetstream/vfs")},
@@ -115,21 +116,21 @@ var graph = []layer{
 
 	// Consumers and sources access their stream through an interface, and a stream accesses its account through an
 	// interface.
-	{packages: js("events"), mayImport: []string{"core", "protocol", "trace", "internal/pubsub/drops", "jetstream/api", "jetstream/store", nuid}},
+	{packages: js("events"), mayImport: []string{"core", "protocol", "trace", "internal/investigate/drops", "jetstream/api", "jetstream/store", nuid}},
 	{packages: js("headers"), mayImport: []string{"protocol", "trace", "jetstream/api", "jetstream/store", cron}},
 	{packages: js("inflow"), mayImport: []string{"core", "internal/base/mono"}},
 	{packages: js("failover"), mayImport: []string{"core", "protocol", "internal/base/group", "internal/base/memlimit", "internal/base/mono", "internal/pubsub/subject", "internal/pubsub/sublist", "jetstream/api"}},
 	{packages: js("backup"), mayImport: join(js("inflow"), "core", "jetstream/api", "jetstream/store", "internal/base/memlimit", "internal/base/wake", "jetstream/natsstore", nuid, compress)},
-	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/diagnosis", "internal/investigate/notice", "internal/pubsub/drops", "internal/pubsub/subject", nuid})},
+	{packages: js("consumer"), mayImport: slices.Concat(helpers, js("clock", "events"), storagePackages, []string{"core", "protocol", "internal/investigate/diagnosis", "internal/investigate/notice", "internal/investigate/drops", "internal/pubsub/subject", nuid})},
 	{
 		packages:  js("source"),
-		mayImport: slices.Concat(helpers, js("clock", "consumer", "events", "headers", "inflow"), []string{"core", "protocol", "internal/diagnosis", "internal/pubsub/subject", "jetstream/api", "jetstream/store", nuid}),
+		mayImport: slices.Concat(helpers, js("clock", "consumer", "events", "headers", "inflow"), []string{"core", "protocol", "internal/investigate/diagnosis", "internal/pubsub/subject", "jetstream/api", "jetstream/store", nuid}),
 	},
-	{packages: js("search"), mayImport: join(js("clock", "consumer", "events", "headers"), "internal/disclosure", "internal/pubsub/subject", "jetstream/api", "jetstream/store")},
+	{packages: js("search"), mayImport: join(js("clock", "consumer", "events", "headers"), "internal/investigate/disclosure", "internal/pubsub/subject", "jetstream/api", "jetstream/store")},
 	{
 		packages: js("stream"),
 		mayImport: slices.Concat(helpers, js("catchup", "clock", "consumer", "events", "failover", "headers", "proxy", "rpc", "search", "source"), storagePackages,
-			[]string{"core", "protocol", "trace", "internal/diagnosis", "internal/disclosure", "internal/investigate/notice", "internal/pubsub/...", nuid}),
+			[]string{"core", "protocol", "trace", "internal/investigate/diagnosis", "internal/investigate/disclosure", "internal/investigate/notice", "internal/investigate/drops", "internal/pubsub/...", nuid}),
 	},
 	{packages: js("replica"), mayImport: slices.Concat(helpers, js("catchup", "raft", "rpc", "stream"), []string{"core", "jetstream/api", "jetstream/store/..."})},
 	{
@@ -142,48 +143,58 @@ var graph = []layer{
 		mayImport: slices.Concat(helpers, js("clock", "cluster", "meta", "migrate", "raft", "reconcile", "replica", "rpc", "stream"), storagePackages,
 			[]string{"core", "internal/pubsub/subject"}),
 	},
-	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/diagnosis/...", "internal/disclosure", "internal/investigate/notice", "internal/pubsub/...", "jetstream/...")},
+	{packages: []string{"jetstream"}, mayImport: join(helpers, "core", "protocol", "internal/investigate/diagnosis/...", "internal/investigate/disclosure", "internal/investigate/notice", "internal/investigate/drops", "internal/pubsub/...", "jetstream/...")},
 
-	{packages: []string{"internal/history"}, mayImport: join(storagePackages, "core", "trace", "internal/base/group", "internal/disclosure", "internal/pubsub/...")},
+	{packages: []string{"internal/investigate/history"}, mayImport: join(storagePackages, "core", "trace", "internal/base/group", "internal/investigate/disclosure", "internal/investigate/drops", "internal/pubsub/...")},
 	{
-		packages:  []string{"internal/finder"},
-		mayImport: join(helpers, "internal/diagnosis", "internal/diagnosis/nearest", "internal/pubsub/drops", "internal/pubsub/subject", "jetstream/api", "trace/link"),
+		packages:  []string{"internal/investigate/finder"},
+		mayImport: join(helpers, "internal/investigate/diagnosis", "internal/investigate/diagnosis/nearest", "internal/investigate/drops", "internal/pubsub/subject", "jetstream/api", "trace/link"),
 	},
 	{packages: []string{"internal/broadcast"}, mayImport: []string{natsgo}},
-	{packages: []string{"internal/diagnosis/report"}, mayImport: join(helpers, "internal/diagnosis", "jetstream/api", natsgo)},
+	{packages: []string{"internal/investigate/diagnosis/report"}, mayImport: join(helpers, "internal/investigate/diagnosis", "jetstream/api", natsgo)},
 
 	{packages: []string{"internal/sandbox/fault"}, mayImport: []string{"core"}},
-	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "internal/inbox", "internal/base/netx", "internal/sandbox/fault", "internal/trace/mark", "protocol", "trace", "internal/pubsub/...", "jetstream", "jetstream/api", "jetstream/vfs"}},
+	{packages: []string{"internal/sandbox"}, mayImport: []string{"core", "internal/inbox", "internal/base/netx", "internal/sandbox/fault", "internal/trace/mark", "protocol", "trace", "internal/investigate/drops", "internal/pubsub/...", "jetstream", "jetstream/api", "jetstream/vfs"}},
 
 	{packages: []string{"internal/auth"}, mayImport: join(helpers, "core", "protocol", "internal/pubsub/access", nkeys, xcrypto)},
 	{packages: []string{"internal/auth/revocation"}, mayImport: join(helpers, "internal/logging", "conf", "protocol", xcrypto)},
 	{packages: []string{"internal/auth/resolver"}, mayImport: join(helpers, nkeys, jwt)},
-	{packages: []string{"internal/auth/..."}, mayImport: join(helpers, "core", "protocol", "trace", "internal/investigate/notice", "internal/pubsub/...", "internal/auth/...", "internal/inbox", nkeys, jwt, xsync)},
+	{packages: []string{"internal/auth/..."}, mayImport: join(helpers, "core", "protocol", "trace", "internal/investigate/notice", "internal/investigate/drops", "internal/pubsub/...", "internal/auth/...", "internal/inbox", nkeys, jwt, xsync)},
 
-	{packages: []string{"internal/monitor/explain"}, mayImport: []string{"internal/base/wording", "conf", "protocol", "trace", "trace/link", "internal/pubsub/...", "internal/trace/outcome"}},
+	{packages: []string{"internal/investigate/explain"}, mayImport: []string{"internal/base/wording", "conf", "protocol", "trace", "trace/link", "internal/investigate/drops", "internal/pubsub/...", "internal/trace/outcome"}},
 	{packages: []string{"internal/monitor/metrics"}, mayImport: []string{"internal/monitor", "jetstream/api", prometheus, prommodel}},
 	{ // The system account responds with the monitoring pages.
 		packages:  []string{"internal/monitor", "internal/monitor/system"},
-		mayImport: join(helpers, "core", "protocol", "trace", "conf", "internal/investigate/notice", "internal/trace/watch/...", "internal/pubsub/...", "jetstream/api", "internal/inbox", "internal/monitor", "internal/monitor/explain", nuid, jwt),
+		mayImport: join(helpers, "core", "protocol", "trace", "conf", "internal/investigate/notice", "internal/trace/watch/...", "internal/investigate/drops", "internal/pubsub/...", "jetstream/api", "internal/inbox", "internal/monitor", "internal/investigate/explain", nuid, jwt),
 	},
 
 	// The OpenTelemetry exporter and the web UI do not depend on package server.
-	{packages: []string{"internal/otel/..."}, mayImport: join(helpers, "conf", "trace", "trace/link", "internal/otel/...", "internal/pubsub/drops", compress, slimotlp, protobuf)},
+	{packages: []string{"internal/trace/otel/..."}, mayImport: join(helpers, "conf", "trace", "trace/link", "internal/trace/otel/...", "internal/investigate/drops", compress, slimotlp, protobuf)},
 	{
 		packages: []string{"internal/ui/..."},
-		mayImport: join(helpers, "trace/...", "internal/ui/...", "internal/diagnosis", "internal/monitor/explain", "internal/pubsub/drops", "internal/pubsub/subject",
+		mayImport: join(helpers, "trace/...", "internal/ui/...", "internal/investigate/diagnosis", "internal/investigate/explain", "internal/investigate/drops", "internal/pubsub/subject",
 			"internal/trace/watch", "internal/trace/outcome", "jetstream/api"),
 	},
 
+	// The clients of tracing, for the command.
+	{
+		packages:  []string{"internal/trace/tracer"},
+		mayImport: join(helpers, "internal/investigate/drops", "internal/investigate/explain", "internal/pubsub/subject", "internal/trace/outcome", "internal/trace/watch", "trace", "trace/link", "trace/render", natsgo),
+	},
+	{
+		packages:  []string{"internal/trace/watcher"},
+		mayImport: join(helpers, "internal/broadcast", "internal/investigate/drops", "internal/pubsub/subject", "internal/trace/otel/otlp", "internal/trace/otel/spans", "internal/trace/outcome", "internal/trace/watch", "internal/ui/tracepage", "trace", "trace/link", "trace/render", natsgo, nkeys),
+	},
+
 	// Layer 5: the embedding API, which must not pull in heavy dependencies (see TestServerStaysLight).
-	{packages: []string{"server/otel"}, mayImport: join(helpers, "server", "trace", "internal/otel/spans", "internal/otel/otlp", "internal/trace/watch")},
+	{packages: []string{"server/otel"}, mayImport: join(helpers, "server", "trace", "internal/trace/otel/spans", "internal/trace/otel/otlp", "internal/trace/watch")},
 	{
 		packages: []string{"server"},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
-			"core", "client", "mqtt", "route", "gateway", "leafnode", "jetstream", "conf", "protocol", "trace", "internal/process", "internal/pubsub/...",
-			"internal/disclosure", "internal/drain", "internal/history", "internal/investigate/notice", "internal/sandbox",
+			"core", "client", "mqtt", "route", "gateway", "leafnode", "jetstream", "conf", "protocol", "trace", "internal/process", "internal/investigate/drops", "internal/pubsub/...",
+			"internal/investigate/disclosure", "internal/drain", "internal/investigate/history", "internal/investigate/notice", "internal/sandbox",
 			"internal/trace/domain", "internal/trace/report", "internal/trace/response", "internal/trace/watch/...",
-			"internal/transport/...", "internal/auth/...", "internal/monitor", "internal/monitor/explain", "internal/monitor/system", nkeys, jwt, xsys,
+			"internal/transport/...", "internal/auth/...", "internal/monitor", "internal/investigate/explain", "internal/monitor/system", nkeys, jwt, xsys,
 		}),
 	},
 	{
@@ -198,9 +209,10 @@ var graph = []layer{
 	{
 		packages: []string{"cmd/..."},
 		mayImport: slices.Concat(helpers, storagePackages, []string{
-			"internal/broadcast", "internal/finder", "internal/sandbox", "internal/diagnosis/...", "internal/testbroker/...", "internal/trace/outcome",
+			"internal/investigate/explain", "internal/trace/tracer", "internal/trace/watcher",
+			"internal/broadcast", "internal/investigate/finder", "internal/sandbox", "internal/investigate/diagnosis/...", "internal/testbroker/...", "internal/trace/outcome",
 			"cmd/midge/internal/...", "server/...", "conf", "trace/...", "jetstream", "jetstream/natsstore", "internal/process", "internal/pubsub/subject",
-			"internal/pubsub/drops", "internal/trace/watch", "internal/monitor/...", "internal/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, jwt, xsys, slimotlp,
+			"internal/investigate/drops", "internal/trace/watch", "internal/monitor/...", "internal/trace/otel/...", "internal/ui/...", cobra, pflag, natsgo, nkeys, jwt, xsys, slimotlp,
 		}),
 	},
 

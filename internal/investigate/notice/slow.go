@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 )
 
 // maxConsumersOfSlowClient limits the consumers that are told about one slow client.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/midge-nats/midge/conf"
 	"github.com/midge-nats/midge/core"
-	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/investigate/explain"
 )
 
 // Limits on EXPLAIN requests. Both kinds wait for streams, and a user's request also for other servers.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/internal/inbox"
-	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/investigate/explain"
 )
 
 // explainInbox receives the responses that one explanation waits for, on subjects that end in a number.

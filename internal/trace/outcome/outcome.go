@@ -5,7 +5,7 @@ package outcome
 import (
 	"slices"
 
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/investigate/diagnosis"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/jetstream/api"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/shell"
-	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/investigate/diagnosis"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 	"github.com/midge-nats/midge/jetstream/api"
 )

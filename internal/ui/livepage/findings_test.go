@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 )
 
 // A replicated stream is listed once, with the figures of its own and its consumers' leaders. The findings follow it from

@@ -11,7 +11,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 )
 
 const (

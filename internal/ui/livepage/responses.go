@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/jetstream/api"
 )
 

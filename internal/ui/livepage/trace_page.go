@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/ui/tracepage"
 )
 

@@ -1,7 +1,7 @@
 package tracepage
 
 import (
-	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/internal/trace/outcome"
 	"github.com/midge-nats/midge/trace"
 )

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/midge-nats/midge/internal/base/wording"
-	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/internal/dev/testutil"
-	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"
 )

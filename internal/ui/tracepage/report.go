@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/midge-nats/midge/internal/monitor/explain"
+	"github.com/midge-nats/midge/internal/investigate/explain"
 	"github.com/midge-nats/midge/internal/trace/watch"
 	"github.com/midge-nats/midge/trace"
 	"github.com/midge-nats/midge/trace/link"

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/investigate/diagnosis"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/events"
 	"github.com/midge-nats/midge/jetstream/store"

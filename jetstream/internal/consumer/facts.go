@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/investigate/diagnosis"
 	"github.com/midge-nats/midge/internal/investigate/notice"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"

@@ -5,7 +5,7 @@ package consumer
 import (
 	"time"
 
-	"github.com/midge-nats/midge/internal/diagnosis"
+	"github.com/midge-nats/midge/internal/investigate/diagnosis"
 )
 
 // activity has the times of a consumer's last events. They are of the Real timeline, so that neither a step of the wall clock nor

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/internal/disclosure"
+	"github.com/midge-nats/midge/internal/investigate/disclosure"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/clock"
 	"github.com/midge-nats/midge/jetstream/internal/headers"

@@ -6,8 +6,8 @@ import (
 	"math"
 
 	"github.com/midge-nats/midge/internal/base/rate"
-	"github.com/midge-nats/midge/internal/diagnosis"
-	"github.com/midge-nats/midge/internal/pubsub/drops"
+	"github.com/midge-nats/midge/internal/investigate/diagnosis"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/internal/pubsub/sublist"
 	"github.com/midge-nats/midge/jetstream/api"

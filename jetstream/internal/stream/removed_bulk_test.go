@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/midge-nats/midge/internal/disclosure"
+	"github.com/midge-nats/midge/internal/investigate/disclosure"
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/internal/consumer"
 	"github.com/midge-nats/midge/jetstream/internal/search"

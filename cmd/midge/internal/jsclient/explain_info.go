@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/midge-nats/midge/internal/diagnosis"
-	"github.com/midge-nats/midge/internal/diagnosis/nearest"
+	"github.com/midge-nats/midge/internal/investigate/diagnosis"
+	"github.com/midge-nats/midge/internal/investigate/diagnosis/nearest"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 	"github.com/midge-nats/midge/jetstream/api"
 )

@@ -1,0 +1,28 @@
+package diagnosis
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/midge-nats/midge/internal/investigate/drops"
+)
+
+// nscEdits has, for each JWT that permissions may come from, the command that edits it and what makes the change take effect.
+var nscEdits = map[string]struct{ command, then string }{
+	drops.RuleInUserJWT:         {"nsc edit user NAME", "give the client new credentials"},
+	drops.RuleInScope:           {"nsc edit signing-key --sk KEY", "run nsc push"},
+	drops.RuleInAccountDefaults: {"nsc edit account NAME", "run nsc push"},
+}
+
+// allowPublishing returns the remedy for a subject to which the client of d may not publish.
+func allowPublishing(d *Drop) string {
+	subj := plain(d.Subject)
+	edit, isInJWT := nscEdits[d.Rule]
+	if !isInJWT {
+		return fmt.Sprintf("Allow %s in the publish permissions of the client's user.", subj)
+	}
+	// A first entry in an allow list would deny all other subjects, unless a response permission has done so already.
+	return fmt.Sprintf("Allow %s in %s. If there is an allow list or a response permission: %s --allow-pub '%s'; "+
+		"for an entry that denies it: %[3]s --rm ENTRY, which removes it from the subscribe permissions too. Then %[5]s.",
+		subj, d.Rule, edit.command, strings.ReplaceAll(subj, "'", `'\''`), edit.then)
+}

@@ -1,0 +1,459 @@
+package diagnosis
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/midge-nats/midge/internal/base/wording"
+	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/jetstream/api"
+)
+
+// Each text continues "ORDERS > billing is stuck: ", and each remedy is a sentence of its own. No full stop directly follows a
+// subject, because people would copy it along.
+
+func describePause(f *Facts) (text, remedy string) {
+	text = countWaiting(f.Waiting)
+	if t := f.Config.PauseUntil; t != nil {
+		text += fmt.Sprintf(", and the pause lasts until %s, for another %s", t.UTC().Format(time.RFC3339), wording.Duration(t.Sub(f.Now)))
+	}
+	return text + ".", fmt.Sprintf("Wait, or resume it: nats consumer resume %s %s", plain(f.Stream), plain(f.Consumer))
+}
+
+// countGivenUp returns how many given-up messages the leader remembers, or the stored state has.
+func (f *Facts) countGivenUp() int { return max(f.GivenUpLately.Count, f.GivenUpStored) }
+
+// describeBacklog returns a sentence with the numbers of unacknowledged and waiting messages.
+func describeBacklog(f *Facts) string {
+	behind := fmt.Sprintf("%s %s behind them", wording.Thousands(f.Waiting), choose(f.Waiting == 1, "waits", "wait"))
+	switch {
+	case f.isAtMaxAckPending():
+		return fmt.Sprintf("%s of %s messages are unacknowledged (max_ack_pending), and %s.", wording.Thousands(f.Unacked), wording.Thousands(f.MaxAckPending), behind)
+	case f.Unacked > 0:
+		return fmt.Sprintf("%s %s unacknowledged, and %s.", countMessages(f.Unacked), choose(f.Unacked == 1, "is", "are"), countWaiting(f.Waiting))
+	case f.countGivenUp() > 0:
+		n := f.countGivenUp()
+		return fmt.Sprintf("%s %s given up (max_deliver), and %s.", countMessages(n), choose(n == 1, "was", "were"), countWaiting(f.Waiting))
+	}
+	return countWaiting(f.Waiting) + "."
+}
+
+func describeDeniedAck(f *Facts) (text, remedy string) {
+	d, subj := f.AckDrop, plain(f.AckDrop.Subject)
+	text = describeBacklog(f) + " " + nameClient(d) + " acknowledges them, but "
+	switch {
+	case d.IsAtLink:
+		return text + fmt.Sprintf("a link between servers does not carry %s%s", subj, endAfterSubject(d)),
+			fmt.Sprintf("Let %s cross the link: see deny_exports and deny_imports of the leafnode remote, and the permissions of its user.", subj)
+	case d.Reason != drops.NoInterest.String():
+		return text + fmt.Sprintf("may not publish to %s%s", subj, endAfterSubject(d)), allowPublishing(d)
+	case d.IsForeign:
+		return text + fmt.Sprintf("%s has no way back from that account.", subj),
+			fmt.Sprintf("Export %s as a service and import it in the client's account, and let it cross any leafnode connection.", subj)
+	}
+	return text + fmt.Sprintf("%s has no way back from its server%s.", subj, describePlace(d)),
+		fmt.Sprintf("Let %s cross the links to the stream: see deny_imports and deny_exports of the leafnode remote, and the permissions of its user or of the cluster.", subj)
+}
+
+func describeLostDelivery(f *Facts) (text, remedy string) {
+	text = describeBacklog(f) + " "
+	if !f.hasDroppedDelivery() {
+		return text + "The deliveries cannot reach the client: its pull requests arrive, but no subscription to their reply subject does." + describeMissingSubscriber(f),
+			choose(f.SubscriptionLimit > 0, raiseSubscriptionLimit,
+				"Allow the client to subscribe to its inbox, and let the inbox cross each leafnode connection (deny_imports, the permissions of its user).")
+	}
+	d := f.DeliveryDrop
+	text += fmt.Sprintf("The delivery of message %d was dropped %s ago: ", d.Seq, wording.Duration(f.since(d.At)))
+	who := choose(d.IsAtLink, "a link between servers", lowerFirst(nameClient(d)))
+	switch d.Reason {
+	case drops.SlowConsumer.String():
+		return text + fmt.Sprintf("%s reads too slowly, and was closed as a slow consumer%s.", who, describePlace(d)),
+			"Ask for less at a time (batch, max_bytes, max_ack_pending, flow_control), make the client read faster, or raise max_pending."
+	case drops.LinkLimit.String():
+		return text + fmt.Sprintf("it is larger than a link between servers allows%s.", describePlace(d)),
+			"Remove that message, or raise max_payload on the servers between the stream and the client, and restart those that change."
+	case drops.PublishDenied.String(), drops.SubscriptionDenied.String():
+		return text + fmt.Sprintf("it is denied to %s%s.", who, describePlace(d)),
+			"Allow the client, and each link on the way, to receive both the deliver subject or inbox and the subjects of the messages."
+	}
+	return text + cmp.Or(drops.Explain(d.Reason), plain(d.Reason)) + describePlace(d) + ".", "See the drops of that server: /dropz."
+}
+
+// refusalRemedies has, for a part of the status of a refused pull request, the setting that it conflicts with and the remedy.
+var refusalRemedies = []struct{ status, setting, remedy string }{
+	{"MaxWaiting", "max_waiting", "Let fewer pull requests wait at a time, or create the consumer again with a higher max_waiting, which an update cannot change."},
+	{"MaxRequestBatch", "max_batch", "Pull smaller batches, or raise the consumer's max_batch."},
+	{"MaxRequestExpires", "max_expires", "Pull with a shorter expiry, or raise the consumer's max_expires."},
+	{"MaxRequestMaxBytes", "max_bytes", "Pull with a lower max_bytes, or raise the consumer's max_bytes."},
+	{"Priority", "priority group", "Pull with one of the consumer's priority_groups, and only with the options of its priority_policy."},
+	{"Pin-Id", "priority group", "Pull again without the old pin id."},
+	{"push based", "deliver_subject", "Subscribe to the consumer's deliver subject, or use a pull consumer."},
+}
+
+func describeRefusedPull(f *Facts) (text, remedy string) {
+	r := &f.Refusal
+	switch {
+	case !f.hasRefusedPull():
+		return fmt.Sprintf("%s, but its priority group serves none of the waiting pull requests.", countWaiting(f.Waiting+uint64(f.Due))),
+			"Start the client that has priority, unpin the pinned client, or lower min_pending and min_ack_pending of the pull requests."
+	case r.MessageBytes > 0:
+		return fmt.Sprintf("the next message, %s, has %d bytes, more than the max_bytes of its pull requests, %d.", nameMessage(r.Message), r.MessageBytes, r.MaxBytes),
+			fmt.Sprintf("Pull without max_bytes, or with one well above the largest message that max_msg_size and max_payload allow. This one needs %d.", r.MessageBytes)
+	case r.Denial != nil && r.Denial.IsAtLink:
+		return fmt.Sprintf("its pull requests are denied: a link between servers does not carry %s%s", plain(r.Denial.Subject), endAfterSubject(r.Denial)),
+			"Allow that subject in the permissions of the link."
+	case r.Denial != nil:
+		return fmt.Sprintf("its pull requests are denied: %s may not publish to %s%s", lowerFirst(nameClient(r.Denial)), plain(r.Denial.Subject), endAfterSubject(r.Denial)),
+			allowPublishing(r.Denial)
+	}
+	text = fmt.Sprintf("its pull requests are refused, last %s ago, with %.120q", wording.Duration(f.since(r.At)), r.Status)
+	for _, known := range refusalRemedies {
+		if strings.Contains(r.Status, known.status) {
+			return text + " (" + known.setting + ").", known.remedy
+		}
+	}
+	return text + ".", "Correct the client's pull requests."
+}
+
+// describeAbsence returns for how long, or on which subject, a client has been missing.
+func describeAbsence(f *Facts) (text, remedy string) {
+	text = countWaiting(f.Waiting+uint64(f.Due)) + ", and nobody "
+	if cfg := f.Config; cfg.Push() {
+		if text += "subscribes to " + f.listSubjects(cfg.DeliverSubject) + " (its deliver subject)"; cfg.DeliverGroup != "" {
+			text += fmt.Sprintf(" in the queue group %.160q", cfg.DeliverGroup)
+		}
+		text += "."
+		if n := len(f.OtherGroups); n > 0 {
+			text += fmt.Sprintf(" The queue %s %s %s to it.", choose(n == 1, "group", "groups"), listSome(f.OtherGroups), choose(n == 1, "subscribes", "subscribe"))
+		}
+		if text += describeMissingSubscriber(f); f.DeniedSubscription != nil {
+			return text, choose(f.SubscriptionLimit > 0, raiseSubscriptionLimit,
+				"Allow the deliver subject in the subscribe permissions of the client's user, and let the client subscribe again.")
+		}
+		if len(f.OtherGroups) > 0 {
+			return text, "If those are its clients, make their queue group and the consumer's deliver_group the same. Otherwise start its client."
+		}
+		return text, "Start the client. If it runs, check that it subscribes to exactly that subject and queue group, and that permissions, imports and links allow that."
+	}
+	if text += describeSilentClients(f) + "."; f.MayBeWorkedOn {
+		text += " Whether a client still reports progress on the unacknowledged messages is unknown."
+	}
+	return text, "Start the client. If it runs, check that it pulls from this consumer, in this account and domain, and that links allow that."
+}
+
+// describeSilentClients returns the words after "nobody".
+func describeSilentClients(f *Facts) string {
+	silence := wording.Duration(f.Silence.Client)
+	switch {
+	case f.HasSeenClient():
+		return "has pulled for " + silence
+	case !f.ResumedAt.IsZero():
+		return "has pulled since the last restart or change of leader, " + silence + " ago"
+	case f.HasDelivered:
+		return "is pulling"
+	}
+	return "has pulled since it was created, " + silence + " ago"
+}
+
+const raiseSubscriptionLimit = "Raise the limit on subscriptions or use fewer, and let the client subscribe again."
+
+// describeMissingSubscriber returns a space and a sentence about why the deliver subject or inbox has no subscriber, or "".
+func describeMissingSubscriber(f *Facts) string {
+	if d := f.DeniedSubscription; d != nil {
+		if f.IsLeafnodeDenied {
+			return fmt.Sprintf(" A leafnode connection has tried, but had reached its limit on subscriptions, %d.", f.SubscriptionLimit)
+		}
+		if f.SubscriptionLimit > 0 {
+			return fmt.Sprintf(" %s has tried, but had reached its limit on subscriptions, %d.", nameClient(d), f.SubscriptionLimit)
+		}
+		return fmt.Sprintf(" %s has tried, but may not subscribe to it%s.", nameClient(d), describePlace(d))
+	}
+	if f.HidingRule != "" {
+		return " But " + f.HidingRule + "."
+	}
+	return ""
+}
+
+func describeLateAcks(f *Facts) (text, remedy string) {
+	l := &f.Lateness
+	return fmt.Sprintf("acknowledgements arrive %s after the delivery, but %s is %s, so messages %s (%d were late).",
+			wording.Duration(l.Longest), choose(len(f.Config.BackOff) > 0, "its time in backoff", "ack_wait"), wording.Duration(l.AckWait),
+			choose(f.Config.MaxDeliver == 1, "are given up before they are done", "may be handled twice"), l.Count),
+		fmt.Sprintf("Raise %s above %s, fetch fewer messages at a time, or report progress (+WPI) while working on one.", nameAckWait(f), wording.Duration(l.Longest))
+}
+
+func describeMaxAckPending(f *Facts) (text, remedy string) {
+	if text = describeBacklog(f); !f.LastAck.IsZero() {
+		text += fmt.Sprintf(" The last acknowledgement came %s ago.", wording.Duration(f.since(f.LastAck)))
+	}
+	if f.isRedelivering() { // a higher limit would only put off the stall
+		failure, remedy := describeRedeliveries(f)
+		return text + " " + upperFirst(failure), remedy
+	}
+	switch h := &f.Hold; {
+	case h.HasLeft && f.awaitsLongAckWait(0):
+		hold, remedy := describeHold(f)
+		return text + " " + upperFirst(hold), remedy
+	case h.IsKnown && h.Count > f.Unacked/2:
+		text += " " + upperFirst(describeHolder(f))
+	}
+	return text, "Make the client acknowledge or terminate each message, or raise max_ack_pending if it needs to hold more at a time." + describeAckPendingCap(f)
+}
+
+// describeAckPendingCap returns a space and a sentence if another limit keeps max_ack_pending from being raised, or "".
+func describeAckPendingCap(f *Facts) string {
+	if f.AckPendingCap == 0 || f.MaxAckPending < f.AckPendingCap {
+		return ""
+	}
+	where := "the JetStream limits of the account or the server"
+	if s := f.StreamConfig; s != nil && s.ConsumerLimits.MaxAckPending == f.AckPendingCap {
+		where = "the stream's consumer_limits"
+	}
+	return fmt.Sprintf(" Before that, raise max_ack_pending in %s, which allow only %s.", where, wording.Thousands(f.AckPendingCap))
+}
+
+func describeFlowControl(f *Facts) (text, remedy string) {
+	return fmt.Sprintf("it has waited %s for the answer to a flow control request, and %s.", wording.Duration(f.since(f.FlowRequested)), countWaiting(f.Waiting)),
+		"Make the client read on and answer flow control requests, and check that permissions, imports and links let $JS.FC.> through."
+}
+
+func describeRedeliveries(f *Facts) (text, remedy string) {
+	which := "these messages"
+	switch m := f.MostRepeated; {
+	case !f.IsLooping && f.GivenUpInARow >= minGivenUp:
+		text = countMessages(f.GivenUpInARow) + " in a row came again and again until max_deliver"
+	case !f.IsLooping:
+		text = countMessages(f.FailingInARow) + " in a row have failed, and none has succeeded for " + wording.Duration(f.Silence.Failure)
+	case m.Seq == 0:
+		text = fmt.Sprintf("%s %s again and again", countMessages(f.Repeated), choose(f.Repeated == 1, "comes", "come"))
+	case f.Repeated == 1:
+		which = fmt.Sprintf("message %d", m.Seq)
+		text = fmt.Sprintf("message %s comes again and again, with %s deliveries so far", nameMessage(m), wording.Thousands(f.MostDeliveries))
+	default:
+		text = fmt.Sprintf("%s come again and again, such as message %s with %s deliveries", countMessages(f.Repeated), nameMessage(m), wording.Thousands(f.MostDeliveries))
+	}
+	if remedy = "Find out why the client fails on " + which + "."; f.IsLooping {
+		remedy += " Let it terminate what it cannot handle (+TERM), or " + choose(f.Config.MaxDeliver > 0, "lower", "set") + " max_deliver" +
+			choose(len(f.Config.BackOff) > 1, ", and give backoff no more steps than that.", ".")
+	}
+	switch isNak := f.LastNak.After(f.LastTimeout); {
+	case isNak && f.IsLastNakPlain && len(f.Config.BackOff) > 0:
+		return text + ", because the client refuses with NAK." + plainNakText, plainNakRemedy + " Find out why it fails on " + which + "."
+	case isNak:
+		text += ", because the client refuses with NAK"
+	case !f.LastTimeout.IsZero():
+		text += ", because no acknowledgement arrives in time (" + describeAckWait(f) + ")"
+	}
+	return text + ".", remedy
+}
+
+func describeFilter(f *Facts) (text, remedy string) {
+	filters := f.Config.Filters()
+	text = fmt.Sprintf("the stream has %s, and none matches the %s %s", countMessages(f.StreamMessages), choose(len(filters) == 1, "filter", "filters"), f.listSubjects(filters...))
+	text += choose(len(f.NearestSubjects) == 0, " at present", "") + describeNearest(f) // no full stop may follow the filter
+	if f.HasDelivered {
+		return text, "It has delivered messages before. Check whether its filter or the publishers' subject has changed, or whether its messages have only expired."
+	}
+	return text, "Correct the consumer's filter, or the subject that the publishers use."
+}
+
+// describeNearest returns the end of a sentence, with the nearest subjects if there are any.
+func describeNearest(f *Facts) string {
+	n := len(f.NearestSubjects)
+	if n == 0 {
+		return "."
+	}
+	return fmt.Sprintf(" (the nearest %s %s).", choose(n == 1, "subject is", "subjects are"), listSome(f.NearestSubjects))
+}
+
+func describeStart(f *Facts) (text, remedy string) {
+	remedy = "Wait, or create the consumer again with an earlier start."
+	if f.startsAtLaterSeq() {
+		return fmt.Sprintf("it starts at sequence %d, and the stream has only reached %d.", f.StartSeq, f.StreamLastSeq), remedy
+	}
+	t := *f.Config.OptStartTime
+	return fmt.Sprintf("its start time is %s, in %s.", t.UTC().Format(time.RFC3339), wording.Duration(t.Sub(f.Now))), remedy
+}
+
+func describeRates(f *Facts) (text, remedy string) {
+	arrived, finished := f.Progress.rates()
+	return fmt.Sprintf("it handles %s messages/s, while %s messages/s arrive for it, and %s.", formatRate(finished), formatRate(arrived), countWaiting(f.Waiting)),
+		"Add clients, or make them faster. Larger batches or a higher max_ack_pending may help."
+}
+
+func describeHealth(f *Facts) string {
+	switch {
+	case f.isForMQTT() && !f.IsBound:
+		return "its MQTT session is not connected, and " + countWaiting(f.Waiting+uint64(f.Unacked)) + "."
+	case f.Waiting > 0 && f.hasFinishedReader():
+		return fmt.Sprintf("nobody reads from it at present, and %s. Such a consumer is deleted %s after its reader has finished (inactive_threshold).",
+			countWaiting(f.Waiting), wording.Duration(f.Config.InactiveThreshold))
+	case f.Waiting > 0 || f.Unacked > 0:
+		return describeBacklog(f) + describeActivity(f)
+	case f.countGivenUp() > 0:
+		return describeBacklog(f) + " " + describeIdleness(f)
+	}
+	return "no message waits or is unacknowledged. " + describeIdleness(f)
+}
+
+// describeActivity returns a space and a sentence for each thing that a healthy consumer with a backlog is doing.
+func describeActivity(f *Facts) (text string) {
+	normal := "; up to " + wording.Duration(f.silenceThreshold()) + " is normal for it."
+	switch {
+	case f.IsWorkedOn:
+		text = " It waits for its clients to finish, and last made progress " + wording.Duration(f.Silence.Progress) + " ago."
+	case f.hasWork() && !f.Config.Push() && f.Pulls == 0:
+		text = " Nobody " + describeSilentClients(f) + normal
+	case f.hasWork():
+		text = " It last made progress " + wording.Duration(f.Silence.Progress) + " ago."
+	}
+	if n := f.Repeated; n > 0 {
+		text += " " + countMessages(n) + choose(n == 1, " has", " have") + " failed more than once, and will be retried."
+	}
+	return text
+}
+
+// describeSettings returns a space and a sentence for each setting that keeps messages, or a part of them, from a healthy consumer.
+func describeSettings(f *Facts) (text string) {
+	if s := f.StreamConfig; s != nil && f.StreamLastSeq == 0 && len(s.Subjects) > 0 {
+		text += " The stream has never had a message (it listens on " + f.listSubjects(s.Subjects...) + ")."
+	}
+	if p := f.Config.DeliverPolicy; p != api.DeliverAll && f.StreamMessages > 0 && f.StartSeq > f.StreamFirstSeq && f.Predecessor.At.IsZero() {
+		text += fmt.Sprintf(" It skips the messages before sequence %d (deliver_policy %s).", f.StartSeq, p)
+	}
+	if f.Config.HeadersOnly {
+		text += " It delivers no payloads (headers_only)."
+	}
+	return text
+}
+
+// describeReceivers returns a space and a sentence by which people can notice that two applications share a consumer, or "".
+func describeReceivers(f *Facts) string {
+	if len(f.Receivers) < 2 {
+		return ""
+	}
+	var names []string
+	for _, c := range f.Receivers {
+		names = append(names, fmt.Sprintf("%.64q", c.Name)+choose(c.User == "", "", " (user "+plain(c.User)+")"))
+	}
+	slices.Sort(names)
+	return " Its recent deliveries were divided among clients with different names: " + strings.Join(names, ", ") + "."
+}
+
+// describeIdleness returns the sentences by which people can tell a quiet subject from a filter that no longer matches.
+func describeIdleness(f *Facts) string {
+	var text string
+	switch {
+	case !f.LastDelivery.IsZero():
+		text = "it last delivered " + wording.Duration(f.since(f.LastDelivery)) + " ago."
+	case !f.ResumedAt.IsZero():
+		text = "it has not delivered since the last restart or change of leader, " + wording.Duration(f.since(f.ResumedAt)) + " ago."
+	case f.HasDelivered:
+		text = "the time of its last delivery is unknown."
+	default:
+		text = "it has not delivered yet."
+	}
+	if filters := f.Config.Filters(); len(filters) > 0 {
+		text = fmt.Sprintf("its %s %s and %s", choose(len(filters) == 1, "filter is", "filters are"), f.listSubjects(filters...), text)
+	}
+	if n := f.Unmatched; n > 0 {
+		text += " The stream's newest " + choose(n == 1, "message does", countMessages(n)+" do") + " not match" + describeNearest(f)
+	}
+	return upperFirst(text)
+}
+
+// nameMessage returns the sequence of a message, followed by a parenthesis with what else may be shown.
+func nameMessage(m Message) string {
+	switch {
+	case m.Subject == "":
+		return fmt.Sprint(m.Seq)
+	case m.ID == "":
+		return fmt.Sprintf("%d (%s)", m.Seq, plain(m.Subject))
+	}
+	return fmt.Sprintf("%d (%s, id %s)", m.Seq, plain(m.Subject), plain(m.ID))
+}
+
+// nameClient returns the subject of a sentence about the client of a drop.
+func nameClient(d *Drop) string {
+	c := d.Client
+	switch {
+	case d.IsForeign:
+		return "The client, in another account,"
+	case c == nil:
+		return "The client"
+	}
+	text := "The client"
+	if c.Name != "" {
+		text += fmt.Sprintf(" %.64q", c.Name)
+	}
+	var details []string
+	if c.User != "" {
+		details = append(details, "user "+plain(c.User))
+	}
+	if c.Server != "" {
+		details = append(details, "on "+plain(c.Server))
+	}
+	if len(details) > 0 {
+		text += " (" + strings.Join(details, ", ") + ")"
+	}
+	return text
+}
+
+// describePlace returns a parenthesis with the rule of a drop, and with its server unless nameClient has that.
+func describePlace(d *Drop) string {
+	var details []string
+	if d.Rule != "" {
+		details = append(details, plain(d.Rule))
+	}
+	if d.Server != "" && (d.Client == nil || d.IsAtLink) {
+		details = append(details, "on "+plain(d.Server))
+	}
+	if len(details) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(details, ", ") + ")"
+}
+
+// endAfterSubject returns the end of a sentence whose last word is the subject of a drop.
+func endAfterSubject(d *Drop) string {
+	if place := describePlace(d); place != "" {
+		return place + "."
+	}
+	return ""
+}
+
+// Leaderless is what is known about a stream without a leader.
+type Leaderless struct {
+	Servers       int      // that have a replica; 0 if unknown
+	Missing       []string // those of them that are offline
+	HidesNames    bool     // a tracing domain hides the names of the servers [I-3]
+	OfflineReason string   // why a server that runs cannot open the stream
+}
+
+// Diagnose returns the diagnosis of the stream's consumers.
+func (l Leaderless) Diagnose() api.Diagnosis {
+	d := api.Diagnosis{Cause: api.CauseNoLeader, Also: []api.Cause{}, Remedy: "Start the missing servers, or reconnect them."}
+	names := ": " + listSome(l.Missing)
+	if l.HidesNames {
+		names = ""
+	}
+	switch n := len(l.Missing); {
+	case l.OfflineReason != "":
+		d.Text, d.Remedy = fmt.Sprintf("it is offline: %.200q.", l.OfflineReason), "Correct what the log of its server names, and restart that server."
+		d.Remedy += " midge store check lists the damaged files."
+	case n == 1 && l.Servers == 1:
+		d.Text, d.Remedy = "the stream is offline, because its only server is missing"+names+".", "Start that server, or reconnect it."
+		d.Remedy += " Until then the stream stores nothing. With num_replicas 3, a stream stays available when one server is lost."
+	case n > 0:
+		d.Text = fmt.Sprintf("the stream has no leader, and %d of its %d servers %s missing%s.", n, l.Servers, choose(n == 1, "is", "are"), names)
+		d.Remedy += " If they are lost for good, see midge js rescue."
+	case l.Servers > 0:
+		d.Text, d.Remedy = "the stream has no leader, although none of its servers is known to be missing.", "Wait for the election. If that takes long, see the logs of the stream's servers."
+	default:
+		d.Text = "the stream has no leader or is offline; which servers are missing is unknown."
+	}
+	return d
+}

@@ -1,0 +1,272 @@
+package history
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/base/group"
+	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// The store holds batches. A batch is one message on batchSubject, whose payload has a line of JSON for each drops.Item. A
+// search can thus rule out a whole batch by looking for a few bytes in it. The batches of a sample are on sampleSubject.
+const (
+	batchSubject    = "history"
+	sampleSubject   = "sample"
+	maxBatchBytes   = 64 << 10
+	maxSegmentBytes = 8 << 20
+)
+
+const (
+	// batchPause follows each write, so that the items of a busy server share batches.
+	batchPause = 20 * time.Millisecond
+	// maintenanceInterval is how often the store is synced, and batches older than MaxAge are removed.
+	maintenanceInterval = time.Second
+	// reopenPause is the time between two attempts to open a store that has failed.
+	reopenPause = 10 * time.Second
+	// restoreTime limits how long a start reads the newest items into memory.
+	restoreTime = 2 * time.Second
+	// minFreeBytes is the space that the history leaves on the disk. Streams need their reserve in order to remove messages.
+	minFreeBytes = 8 << 20
+	// maxScans limits the searches that read the disk at the same time. An account has one at most.
+	maxScans = 2
+)
+
+// DiskOptions configure a Disk.
+type DiskOptions struct {
+	// Store has the file system, the directory and the keys. The Disk sets the other options.
+	Store    file.Options
+	MaxBytes int64
+	MaxAge   time.Duration // 0 for none
+	// FreeBytes returns the free space on the disk. It may be nil.
+	FreeBytes func(dir string) int64
+}
+
+// Disk keeps a history in a file store. A disk that is full, failing or slow costs only records, which are counted. [I-32]
+type Disk struct {
+	// Immutable after construction.
+	history    *drops.History
+	opts       DiskOptions
+	log        core.Logger
+	opened     time.Time
+	queued     chan struct{} // has an element while items wait
+	scans      scanSlots
+	stop, done chan struct{}
+	goroutines group.Group
+
+	store           atomic.Pointer[file.Store] // nil while the store has failed; written by the Disk's goroutine
+	hasLoggedDamage atomic.Bool
+
+	// Owned by the Disk's goroutine.
+	unmaintained int64           // bytes written since the last maintenance
+	unsampled    int64           // bytes written since the last sample
+	sampled      map[uint64]bool // the serials of the items in the last sample
+	rescued      []*drops.Item   // those of them whose own batch is gone
+	isUnsynced   bool
+	isFailing    bool
+	reopenAt     time.Time
+}
+
+// OpenDisk begins to keep h on disk, until Close. If restores is true, it first fills the memory of h from there. It fails only
+// if the directory cannot be made or is in use. Any other error is logged, and the history stays in memory for now.
+func OpenDisk(h *drops.History, opts DiskOptions, restores bool, log core.Logger) (*Disk, error) {
+	// A segment is freed only as a whole and after a checkpoint, and has an index of 16 KiB. The batches leave room for that.
+	o := &opts.Store
+	o.SegmentBytes = min(max(opts.MaxBytes/8, maxBatchBytes), maxSegmentBytes)
+	o.Limits.MaxBytes = opts.MaxBytes - min(opts.MaxBytes/3, 4*maxSegmentBytes)
+	o.Sync, o.CheckpointBytes, o.TailBytes = file.SyncInterval, o.SegmentBytes, maxBatchBytes
+	d := &Disk{
+		history: h, opts: opts, log: log, opened: time.Now(),
+		queued: make(chan struct{}, 1), scans: scanSlots{all: make(chan struct{}, maxScans), byAccount: make(map[string]chan struct{})},
+		stop: make(chan struct{}), done: make(chan struct{}),
+	}
+	if err := o.FS.MkdirAll(o.Dir); err != nil && !vfs.IsShortage(err) {
+		return nil, fmt.Errorf("make the directory of trace.history: %w", err)
+	}
+	if err := d.open(); errors.Is(err, vfs.ErrLocked) {
+		return nil, fmt.Errorf("open trace.history: %w: give each server its own store_dir", err)
+	} else if err != nil {
+		d.fail(err)
+	}
+	if restores {
+		h.Restore(d, time.Now().Add(restoreTime))
+	}
+	h.SetArchive(d)
+	d.goroutines.Go("write history", d.run)
+	return d, nil
+}
+
+// Close writes the items that wait, and closes the store.
+func (d *Disk) Close() {
+	d.history.SetArchive(nil)
+	close(d.stop)
+	<-d.done
+}
+
+// Notify implements drops.Archive.
+func (d *Disk) Notify() {
+	select {
+	case d.queued <- struct{}{}:
+	default:
+	}
+}
+
+// run writes the history's items until Close is called.
+func (d *Disk) run() {
+	defer close(d.done)
+	maintenance := time.NewTicker(maintenanceInterval)
+	defer maintenance.Stop()
+	for {
+		select {
+		case <-d.queued:
+			d.write(d.history.TakeQueued())
+			d.writeEnds()
+			select {
+			case <-time.After(batchPause):
+			case <-d.stop:
+			}
+		case <-maintenance.C:
+			d.writeEnds()
+			d.write(d.history.TakeTallies(false))
+			d.keepUp()
+		case <-d.stop:
+			d.write(d.history.TakeQueued())
+			d.writeEnds()
+			d.write(d.history.TakeTallies(false))
+			if s := d.store.Swap(nil); s != nil {
+				d.fail(s.Close())
+			}
+			return
+		}
+	}
+}
+
+func (d *Disk) open() error {
+	d.reopenAt = time.Now().Add(reopenPause)
+	s, err := file.Open(d.opts.Store)
+	if err != nil {
+		return err
+	}
+	if err := d.restoreEnds(s); err != nil {
+		return errors.Join(err, s.Close())
+	}
+	if state := s.State(); state.Messages > 0 {
+		d.unsampled = int64(state.Bytes) // the age of the last sample is unknown, so assume the worst
+	}
+	d.store.Store(s)
+	return nil
+}
+
+// write stores items in batches.
+func (d *Disk) write(items []*drops.Item) {
+	var batch []byte
+	for len(items) > 0 {
+		n := 0
+		for batch = batch[:0]; n < len(items) && len(batch) < d.batchBytes(); n++ {
+			batch = append(append(batch, encode(items[n])...), '\n')
+		}
+		if !d.writeBatch(batchSubject, batch) {
+			drops.CountUnwritten(items...)
+			return
+		}
+		items = items[n:]
+		d.sampleIfDue(len(batch))
+		if d.unmaintained >= d.opts.Store.SegmentBytes {
+			d.keepUp()
+		}
+	}
+}
+
+// batchBytes returns the size at which a batch takes no further item.
+func (d *Disk) batchBytes() int { return int(min(d.opts.MaxBytes/32, maxBatchBytes)) }
+
+// writeBatch reports whether it has stored the batch.
+func (d *Disk) writeBatch(subject string, batch []byte) bool {
+	s := d.store.Load()
+	if s == nil {
+		return false
+	}
+	if d.opts.FreeBytes != nil && d.opts.FreeBytes(d.opts.Store.Dir) < minFreeBytes {
+		d.fail(fmt.Errorf("%w: the disk is nearly full", store.ErrFull))
+		return false
+	}
+	records := []store.Record{{Time: time.Now().UnixNano(), Subject: []byte(subject), Payload: batch}}
+	err := d.makeRoom(s, len(batch))
+	if err == nil {
+		_, err = s.Append(records, false)
+	}
+	// Commit also after an error, because it is what undoes a failed change.
+	if err = errors.Join(err, records[0].Err, s.Commit(0)); err != nil {
+		d.fail(err)
+		return false
+	}
+	if d.isFailing {
+		d.log.Noticef("The history of failures is written to disk again")
+	}
+	d.isUnsynced, d.isFailing, d.unmaintained = true, false, d.unmaintained+int64(len(batch))
+	return true
+}
+
+// keepUp removes what is too old, syncs the store and frees its space. It tries to reopen a store that has failed.
+func (d *Disk) keepUp() {
+	d.unmaintained = 0
+	s := d.store.Load()
+	if s == nil {
+		if time.Now().After(d.reopenAt) {
+			d.fail(d.open())
+		}
+		return
+	}
+	var err error
+	if end := d.findExpiredEnd(s); end != 0 {
+		_, err = s.Purge(store.Purge{Seq: end})
+		err, d.isUnsynced = errors.Join(err, s.Commit(0)), true
+	}
+	if err == nil && d.isUnsynced {
+		err, d.isUnsynced = s.Sync(), false
+	}
+	if err == nil {
+		_, err = s.Maintain(0)
+	}
+	d.fail(err)
+}
+
+// findExpiredEnd returns the sequence below which the batches are older than MaxAge, or 0 if none is.
+func (d *Disk) findExpiredEnd(s *file.Store) uint64 {
+	state, now := s.State(), time.Now()
+	if d.opts.MaxAge == 0 || state.Messages == 0 {
+		return 0
+	}
+	find := s.SeqByTime
+	if state.FirstTime.After(now) { // it was written while the clock was ahead, and goes with the first later batch [K-4]
+		find = s.SeqAfterTime
+	}
+	if end := find(now.Add(-d.opts.MaxAge).UnixNano()); end > state.FirstSeq {
+		return end
+	}
+	return 0
+}
+
+// fail handles an error of the store, if there is one. It logs only the first of a series.
+func (d *Disk) fail(err error) {
+	if err == nil {
+		return
+	}
+	if !d.isFailing {
+		d.log.Errorf("The history of failures is kept in memory only, until %s can be written: %q", d.opts.Store.Dir, err.Error())
+	}
+	d.isFailing = true
+	if errors.Is(err, store.ErrFull) || errors.Is(err, store.ErrMaxBytes) || vfs.IsShortage(err) {
+		return // the store is intact, and can still be searched
+	}
+	if s := d.store.Swap(nil); s != nil {
+		_ = s.Close() // err is the one to report
+		d.reopenAt = time.Now().Add(reopenPause)
+	}
+}

@@ -1,0 +1,88 @@
+package history
+
+import (
+	"slices"
+
+	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/jetstream/store"
+	"github.com/midge-nats/midge/jetstream/store/file"
+)
+
+// The store can only lose its oldest batches, so a flood would push out everything else. The Disk therefore keeps writing a
+// sample: the tallies, and copies of a fair choice of the items in memory. The next one is written before the last one goes. [I-31]
+const (
+	// maxSampleBytes is the size of a sample, unless that is more than a quarter of the store.
+	maxSampleBytes = 1 << 20
+	// maxUnsampledBytes is how much is written between two samples, unless that is more than half of the store. A start reads
+	// back to the last sample.
+	maxUnsampledBytes = 8 << 20
+	// maxEvictedBytes is how much more than necessary is evicted at once.
+	maxEvictedBytes = 1 << 20
+	// batchOverheadBytes is more than the store adds to the payload of a batch.
+	batchOverheadBytes = 128
+)
+
+// sampleIfDue is called after each batch with its size.
+func (d *Disk) sampleIfDue(written int) {
+	size := d.opts.Store.Limits.MaxBytes
+	if d.unsampled += int64(written + batchOverheadBytes); d.unsampled < min(size/2, maxUnsampledBytes) {
+		return
+	}
+	room, sampled := int(min(size/4, maxSampleBytes)), make(map[uint64]bool)
+	batches := [][]byte{nil}
+	for _, x := range slices.Concat(d.history.TakeTallies(true), d.history.FairestFirst()) {
+		if room < batchOverheadBytes {
+			break
+		}
+		line := append(encode(x), '\n')
+		if len(line) > room {
+			continue
+		}
+		if len(batches[len(batches)-1]) >= d.batchBytes() {
+			batches, room = append(batches, nil), room-batchOverheadBytes
+		}
+		batches[len(batches)-1] = append(batches[len(batches)-1], line...)
+		room, sampled[x.Serial] = room-len(line), true
+	}
+	rescued := d.rescued
+	d.unsampled, d.sampled, d.rescued = 0, sampled, nil
+	d.countEvicted(rescued)
+	for _, batch := range batches {
+		if !d.writeBatch(sampleSubject, batch) {
+			return
+		}
+	}
+}
+
+// makeRoom removes the oldest batches if one of the given size would not fit, and counts their items. The caller commits.
+func (d *Disk) makeRoom(s *file.Store, batchBytes int) error {
+	state, size := s.State(), d.opts.Store.Limits.MaxBytes
+	excess := int64(state.Bytes) + int64(batchBytes+batchOverheadBytes) - size
+	if excess <= 0 || state.Messages == 0 {
+		return nil
+	}
+	var batch store.Record
+	seq := state.FirstSeq
+	for excess += min(size/32, maxEvictedBytes); excess > 0 && seq <= state.LastSeq; seq++ {
+		if s.Load(seq, &batch) != nil {
+			excess -= int64(d.batchBytes()) // it is damaged, so nothing can be counted
+			continue
+		}
+		if excess -= int64(len(batch.Payload)); string(batch.Subject) == batchSubject {
+			d.countEvicted(decodeBatch(batch.Payload, nil))
+		}
+	}
+	_, err := s.Purge(store.Purge{Seq: seq})
+	return err
+}
+
+// countEvicted counts items whose own batch is gone, unless the last sample has them.
+func (d *Disk) countEvicted(items []*drops.Item) {
+	d.history.CountEvicted(slices.DeleteFunc(items, func(x *drops.Item) bool {
+		isRescued := x.LeftOut == nil && d.sampled[x.Serial]
+		if isRescued {
+			d.rescued = append(d.rescued, x)
+		}
+		return isRescued
+	})...)
+}

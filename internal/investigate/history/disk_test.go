@@ -1,0 +1,337 @@
+package history
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/investigate/disclosure"
+	"github.com/midge-nats/midge/internal/investigate/drops"
+	"github.com/midge-nats/midge/internal/pubsub/access"
+	"github.com/midge-nats/midge/jetstream/store/file"
+	"github.com/midge-nats/midge/jetstream/vfs"
+)
+
+// fakeLogger counts errors.
+type fakeLogger struct {
+	core.Logger
+	errors atomic.Int32
+}
+
+func (l *fakeLogger) Errorf(string, ...any)  { l.errors.Add(1) }
+func (l *fakeLogger) Noticef(string, ...any) {}
+
+// diskBench is a history with little memory, on a simulated disk.
+type diskBench struct {
+	*Disk
+	fs     *vfs.Faults
+	ledger *drops.Ledger
+	log    fakeLogger
+}
+
+func newDiskBench(t *testing.T, fs vfs.FS, o DiskOptions) *diskBench {
+	h := drops.NewHistory()
+	h.SetLimits(16<<10, o.MaxAge)
+	b := &diskBench{fs: &vfs.Faults{FS: fs}, ledger: drops.NewLedger("A", h)}
+	o.Store.FS, o.Store.Dir = b.fs, "history"
+	var err error
+	if b.Disk, err = OpenDisk(h, o, true, &b.log); err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+// keep adds n records, whose ids are the prefix and a number, and lets the disk take them.
+func (b *diskBench) keep(prefix string, n int) {
+	for i := range n {
+		b.ledger.Keep(drops.NoInterest, drops.Record{Time: time.Now(), Subject: "a.<b>.c", ID: fmt.Sprint(prefix, i)})
+	}
+	time.Sleep(2 * batchPause)
+	synctest.Wait()
+}
+
+func (b *diskBench) search(id string) drops.Found {
+	q := drops.Query{ID: id, Subject: "a.<b>.*", Limit: 10}
+	return b.history.Search(drops.Search{Query: q, Accounts: []string{"A"}, Deadline: time.Now().Add(time.Second)})
+}
+
+func (b *diskBench) unwritten() int64 {
+	var o drops.Omissions
+	b.ledger.AddOmissionsTo(&o)
+	return o.Unwritten
+}
+
+// A disk that is full, failing or stalled holds up neither a record nor a search. It is logged once, what it loses is counted,
+// and it is used again when it has recovered. [I-32]
+func TestDiskFaults(t *testing.T) {
+	for name, fault := range map[string]error{"full": vfs.ErrNoSpace, "failing": vfs.ErrIO, "stalled": nil} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := newDiskBench(t, vfs.NewMem(), DiskOptions{MaxBytes: 1 << 30})
+				defer b.Close()
+				b.keep("before", 100)
+				resume, n, wantErrors := make(chan struct{}), 1000, int32(1)
+				if fault == nil {
+					n, wantErrors = 10_000, 0
+				}
+				b.fs.SetHook(func(_ int, op vfs.Op, _ string) error {
+					if op != vfs.OpWrite && op != vfs.OpCreate {
+						return nil
+					}
+					if fault == nil {
+						<-resume
+					}
+					return fault
+				})
+				for i := range 5 {
+					b.keep(fmt.Sprint("during", i, "-"), n)
+					time.Sleep(reopenPause)
+				}
+				if len(b.search(fmt.Sprint("during4-", n-1)).Items) != 1 || b.unwritten() < 5000 || b.log.errors.Load() != wantErrors {
+					t.Errorf("%d unwritten, %d errors, or the memory lacks the newest", b.unwritten(), b.log.errors.Load())
+				}
+				b.fs.SetHook(nil)
+				close(resume)
+				time.Sleep(2 * reopenPause)
+				b.keep("after", 100)
+				if len(b.search("before0").Items) != 1 || len(b.search("after0").Items) != 1 {
+					t.Error("the disk has not recovered")
+				}
+			})
+		})
+	}
+}
+
+// The files stay near max_bytes, nothing outlasts max_age, and a search says how far back it reaches.
+func TestDiskLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const maxBytes = 1 << 20
+		b := newDiskBench(t, vfs.NewMem(), DiskOptions{MaxBytes: maxBytes, MaxAge: time.Minute})
+		defer b.Close()
+		start := time.Now()
+		for i := range 20 {
+			b.keep(fmt.Sprint(i, "-"), 500)
+		}
+		time.Sleep(2 * maintenanceInterval)
+		if old := b.search("0-0"); len(old.Items) != 0 || !old.Since.After(start) || len(b.search("19-0").Items) != 1 {
+			t.Errorf("the oldest is %+v, or the newest is gone", old)
+		}
+		if size := dirBytes(t, b.fs); size > maxBytes || size < maxBytes/2 {
+			t.Errorf("the files take %d bytes", size)
+		}
+		time.Sleep(time.Minute)
+		if got := b.search(""); len(got.Items) != 0 || b.store.Load().State().Messages != 0 {
+			t.Errorf("after max_age: %+v", got)
+		}
+	})
+}
+
+func dirBytes(t *testing.T, fs vfs.FS) (sum int64) {
+	names, err := fs.List("history")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range names {
+		if f, err := fs.Open("history/" + name); err == nil {
+			size, _ := f.Size()
+			sum += size
+			f.Close()
+		}
+	}
+	return sum
+}
+
+// A wrong key costs the history on disk for as long as it is used, but neither the start nor the files.
+func TestDiskWithWrongKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := vfs.NewMem()
+		for i, key := range []string{"right", "wrong", "right"} {
+			b := newDiskBench(t, fs, DiskOptions{MaxBytes: 1 << 20, Store: file.Options{Cipher: file.ChaCha, Key: []byte(key)}})
+			b.keep(fmt.Sprint(i, "-"), 1)
+			if found := len(b.search("0-0").Items) == 1; found != (key == "right") || found == (b.log.errors.Load() == 1) {
+				t.Errorf("%s key: found %v, with %d errors", key, found, b.log.errors.Load())
+			}
+			if got := b.search("").Incomplete; (got == whyDiskFailed) != (key == "wrong") {
+				t.Errorf("%s key: the search is incomplete because %q", key, got)
+			}
+			b.Close()
+		}
+	})
+}
+
+// Whatever another server sends as a query or a report, the result can be encoded within a limit.
+func FuzzReport(f *testing.F) {
+	f.Add([]byte(`{"id":"x","subject":"a.>","view":1,"inside":{"drops":[{"subject":"a.b","id":"x","stream":"S","from":{"kind":"Client"}}],` +
+		`"searched":[{"server":"` + strings.Repeat("s", 600) + `"},{}]}}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		var q query
+		var r report
+		if decodeQuery(body, &q, &q.Query) != nil || json.Unmarshal(body, &r) != nil {
+			return
+		}
+		v := disclosure.NewClientViewer(nil, "")
+		if q.Asker != nil {
+			v.Requests, _ = access.NewPermissions(q.Asker.Rules)
+		}
+		r.leaveDomain("domain", nil, v)
+		v.Filter(&r.Outside, &q.Query)
+		if text := r.encodeWithin(512); len(text) > 512 && (len(r.Outside.Drops) > 0 || len(r.Outside.Searched)+len(r.Outside.Missing) > 2) {
+			t.Errorf("not shrunk: %s", text)
+		}
+	})
+}
+
+func (b *diskBench) omissions(account string) (o drops.Omissions) {
+	b.history.AddOmissionsTo(&o, account, nil)
+	return o
+}
+
+// A flood takes the disk neither from another account nor from a rare subject. What it displaces is counted, and a restart forgets
+// none of that. [I-31] [I-32]
+func TestDiskIsFair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const flood, skipped = 15_000, 7
+		fs, o := vfs.NewMem(), DiskOptions{MaxBytes: 256 << 10}
+		b := newDiskBench(t, fs, o)
+		drops.NewLedger("B", b.history).Keep(drops.NoInterest, drops.Record{Time: time.Now(), Subject: "b"})
+		b.ledger.Keep(drops.NoInterest, drops.Record{Time: time.Now(), Subject: "a.<b>.rare", ID: "rare"})
+		for i := range flood / 500 {
+			b.keep(fmt.Sprint(i, "-"), 500)
+		}
+		b.ledger.Add(drops.NoInterest, 1+flood+skipped)
+		b.Close()
+		b = newDiskBench(t, fs, o)
+		defer b.Close()
+		if len(b.history.Items("B")) != 1 || len(b.search("rare").Items) != 1 {
+			t.Error("the flood has displaced the others")
+		}
+		all := b.history.Search(drops.Search{Query: drops.Query{Limit: flood}, Accounts: []string{"A"}, Deadline: time.Now().Add(time.Second)})
+		got := b.omissions("A")
+		// An earlier sample may still have some that count as evicted.
+		if sum := int(got.Evicted) + len(all.Items); sum < 1+flood || sum > flood+100 || got.Skipped != skipped || b.omissions("B").Total() != 0 {
+			t.Errorf("%d records are left, and the omissions are %+v and %+v", len(all.Items), got, b.omissions("B"))
+		}
+		if newest := b.search(""); !newest.More || newest.Items[0].ID != "29-499" || !newest.Since.Equal(all.Since) {
+			t.Errorf("the newest are %+v", newest)
+		}
+	})
+}
+
+// A search says so if it has not read all of the disk, and one account's searches leave the disk to others. [I-1]
+func TestDiskReportsGaps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newDiskBench(t, vfs.NewMem(), DiskOptions{MaxBytes: 1 << 20})
+		defer b.Close()
+		for i := range 20 {
+			b.keep(fmt.Sprint(i, "-"), 100)
+		}
+		release := b.scans.acquire("busy", nil)
+		if got := b.Scan(&drops.Search{Accounts: []string{"busy"}, Deadline: time.Now().Add(time.Second)}, nil); got.Incomplete != whyDiskBusy {
+			t.Errorf("while the account scans: %+v", got)
+		}
+		defer release()
+		if got := b.search("0-0"); len(got.Items) != 1 || got.Incomplete != "" {
+			t.Errorf("an intact disk: %+v", got)
+		}
+
+		names, _ := b.fs.List("history")
+		f, err := b.fs.Open("history/" + slices.Min(slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, ".seg") })))
+		if err == nil {
+			defer f.Close()
+			_, err = f.WriteAt([]byte("damage"), 40<<10)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if got := b.search("0-0"); len(got.Items) != 1 || got.Incomplete != whyDiskDamaged || b.log.errors.Load() != 1 {
+				t.Errorf("a damaged disk: %+v, with %d errors", got, b.log.errors.Load())
+			}
+		}
+	})
+}
+
+// A disk that is switched on again gets the records of the time without it, and no record twice. [I-32]
+func TestDiskTakesRecordsFromMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, o := vfs.NewMem(), DiskOptions{MaxBytes: 1 << 30}
+		b := newDiskBench(t, fs, o)
+		b.keep("before", 1)
+		b.Close()
+		b.keep("between", 2)
+		reopened, err := OpenDisk(b.history, b.opts, false, &b.log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		reopened.Close()
+		newDiskBench(t, fs, o).Close()
+
+		b = newDiskBench(t, fs, o)
+		defer b.Close()
+		b.keep("after", 1)
+		var ids []string
+		b.Scan(&drops.Search{Deadline: time.Now().Add(time.Second)}, func(x *drops.Item, _ bool) bool {
+			ids = append(ids, x.ID)
+			return true
+		})
+		if want := []string{"after0", "between1", "between0", "before0"}; !slices.Equal(ids, want) {
+			t.Errorf("the disk has %q, want %q", ids, want)
+		}
+	})
+}
+
+// The end of an account's history hides its earlier records on disk too, through a restart. [I-35]
+func TestEndOutlastsRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, options := vfs.NewMem(), DiskOptions{MaxBytes: 1 << 30}
+		b := newDiskBench(t, fs, options)
+		b.keep("old", 200)
+		end := time.Now()
+		time.Sleep(time.Second)
+		b.keep("new", 1)
+		if !b.history.End("A", end) || b.history.End("A", end) {
+			t.Error("want only the first end to count")
+		}
+		for range 2 {
+			if f := b.search(""); len(f.Items) != 1 || f.Items[0].ID != "new0" || f.Since.Before(end) || len(b.history.Items()) != 1 {
+				t.Errorf("found %d records since %v, and the memory has %d", len(f.Items), f.Since, len(b.history.Items()))
+			}
+			b.Close()
+			b = newDiskBench(t, fs, options)
+		}
+		b.Close()
+	})
+}
+
+// A cluster reports its last purge at each start. One from the future spares the later records, also once its time has come. [J-171]
+func TestEndFromTheFutureCountsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs, options := vfs.NewMem(), DiskOptions{MaxBytes: 1 << 30}
+		b := newDiskBench(t, fs, options)
+		b.keep("old", 3)
+		end := time.Now().Add(time.Minute)
+		b.history.End("A", end)
+		time.Sleep(time.Second)
+		b.keep("new", 1)
+		for range 3 {
+			time.Sleep(25 * time.Second)
+			b.Close()
+			b = newDiskBench(t, fs, options)
+			b.history.End("A", end)
+			if f := b.search(""); len(f.Items) != 1 || f.Items[0].ID != "new0" {
+				t.Errorf("%v before the end's time, found %d records, want only the new one", time.Until(end), len(f.Items))
+			}
+		}
+		b.history.End("A", time.Now().Add(time.Second))
+		if f := b.search(""); len(f.Items) != 0 {
+			t.Errorf("found %d records after another end", len(f.Items))
+		}
+		b.Close()
+	})
+}
