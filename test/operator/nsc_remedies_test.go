@@ -152,6 +152,7 @@ func TestNSCRemediesForInboxWork(t *testing.T) {
 		"denied":    {"user", jwt.Permissions{Sub: jwt.Permission{Deny: []string{"_INBOX.>"}}}},
 		"defaults":  {"account", jwt.Permissions{Sub: only("other")}},
 		"scope":     {"signing-key", jwt.Permissions{Pub: only("price")}},
+		"responses": {"user", jwt.Permissions{Resp: &jwt.ResponsePermission{MaxMsgs: 1}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newNSCStore(t, r, srv, c.target, c.rules)

@@ -80,9 +80,14 @@ With --explain, this command also shows the rule and its line.`, e.Pattern, desc
 // describeNSCEdit returns the advice for operator mode. A client cannot tell which rule denies it the pattern, or which JWT has that
 // rule. A first entry in an allow list would deny all other subjects, and one in the user's JWT would replace the account's defaults.
 func describeNSCEdit(flag, pattern string) string {
-	return fmt.Sprintf(`In operator mode, if there is an allow list: nsc edit user NAME %s %s; for a deny entry: nsc edit user NAME --rm ENTRY.
+	condition := "an allow list"
+	if flag != "--allow-sub" {
+		condition += " or a response permission" // which denies publishing to all other subjects
+	}
+	return fmt.Sprintf(`In operator mode, if there is %s: nsc edit user NAME %s %s;
+for a deny entry: nsc edit user NAME --rm ENTRY, which removes it from both the publish and the subscribe permissions.
 Then use the new credentials. For a scoped user or default permissions, edit the signing key or the account instead, and run nsc push.`,
-		flag, shell.Quote(pattern))
+		condition, flag, shell.Quote(pattern))
 }
 
 // refusalTimeout limits the wait for the server's remaining errors, after it has refused the inbox subscription.
