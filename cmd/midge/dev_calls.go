@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"net/url"
@@ -160,8 +161,8 @@ func (d controlCall) newRequest(base string, values map[string]string) (*http.Re
 		case method == http.MethodGet:
 			query.Set(param.name, value)
 		case param.isNumber:
-			number, err := strconv.ParseFloat(value, 64)
-			if err != nil {
+			number, ok := parseNumber(value)
+			if !ok {
 				return nil, fmt.Errorf("--%s must be a number, not %q", param.flagName(), value)
 			}
 			fields[param.name] = number
@@ -185,6 +186,15 @@ func (d controlCall) newRequest(base string, values map[string]string) (*http.Re
 	req.URL.RawQuery = query.Encode()
 	req.Header.Set("Content-Type", "application/json")
 	return req, nil
+}
+
+// parseNumber returns a number that JSON can represent. It keeps all digits of an integer.
+func parseNumber(text string) (number any, ok bool) {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return n, true
+	}
+	f, err := strconv.ParseFloat(text, 64)
+	return f, err == nil && !math.IsNaN(f) && !math.IsInf(f, 0)
 }
 
 // sendControlRequest makes a call and copies the response to out. If the call is refused, it returns the reason.

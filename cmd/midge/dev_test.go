@@ -129,6 +129,8 @@ func TestDevCluster(t *testing.T) {
 	d.call("fault --subject a --action delay --delay 1s", `"id":2`)
 	d.call("clear 1", "{}")
 	d.call("faults", `[{"id":2`)
+	d.call("fault a drop --count 9007199254740993", `"count":9007199254740993`)
+	d.call("fault a drop --probability NaN", "--probability must be a number")
 	d.call("clear", "{}")
 	d.call("faults", "[]")
 	d.call("clock 61m", `"offset":"1h1m0s"`)

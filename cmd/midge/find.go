@@ -184,7 +184,7 @@ func parseTimeFlag(name, text string, now time.Time) (time.Time, error) {
 		}
 	}
 	return time.Time{}, remedy.With(fmt.Errorf("--%s: %q is not a time", name, text),
-		"write a duration such as 90m or 2d, a time of day such as 14:00, or a date such as 2026-05-01T14:00:00Z")
+		"write a duration of at most 290 years such as 90m or 2d, a time of day such as 14:00, or a date such as 2026-05-01T14:00:00Z")
 }
 
 // find runs a search, and prints its result. After an interrupt it prints what it has found so far.
