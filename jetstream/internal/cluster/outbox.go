@@ -18,6 +18,9 @@ type outboxMessage struct {
 	end    int // the offset in outbox.text at which the message ends
 }
 
+// maxReusedOutboxBytes is the size of the largest outbox that is kept for reuse.
+const maxReusedOutboxBytes = 16 << 20
+
 // idleOutboxes has empty outboxes, whose buffers can be reused.
 var idleOutboxes = sync.Pool{New: func() any { return new(outbox) }}
 
@@ -27,6 +30,9 @@ func (o *outbox) drain(p *core.Publisher, send func(p *core.Publisher, server st
 	for _, m := range o.messages {
 		send(p, m.server, o.text[start:m.end])
 		start = m.end
+	}
+	if cap(o.text) > maxReusedOutboxBytes {
+		return
 	}
 	o.text, o.messages = o.text[:0], o.messages[:0]
 	idleOutboxes.Put(o)
