@@ -14,7 +14,7 @@ import (
 	"github.com/midge-nats/midge/test/harness"
 )
 
-// The memory budget of a server with file streams, in bytes. docs/reference/streams.md promises the same numbers.
+// The memory budget of a server with file streams, in bytes. docs/reference/memory.md promises the same numbers.
 const (
 	serverBytes   = 64 << 20 // fixed part, independent of the stored data
 	subjectBytes  = 128      // for each subject with messages
