@@ -182,11 +182,11 @@ func (c *Conn) Subscribe(subject, queue, sid []byte) error {
 	g := c.grant.Load()
 	if e := g.Permissions.CheckSubscription(subject, queue); e != nil {
 		c.broker.log.Errorf("%s - Subscription Violation - %s", c, describeSubscription(subject, queue, sid))
-		c.ReportDeniedSubscription(string(subject), 0)
+		c.ReportDeniedSubscription(string(subject), string(queue), 0)
 		return e
 	}
 	if c.maxSubs > 0 && len(c.subs) >= c.maxSubs {
-		c.ReportDeniedSubscription(string(subject), c.maxSubs)
+		c.ReportDeniedSubscription(string(subject), string(queue), c.maxSubs)
 		return protocol.ErrMaxSubscriptions
 	}
 	if isEnvelope(queue) {

@@ -176,7 +176,7 @@ type Witness interface {
 	NoteUnsent(c *Conn, blocks [][]byte)
 	// NoteDeniedSubscription is called when limit, or the permissions of c if it is 0, have kept c from subscribing to subj. The
 	// caller may hold c's lock.
-	NoteDeniedSubscription(c *Conn, subj string, limit int)
+	NoteDeniedSubscription(c *Conn, subj, queue string, limit int)
 	// NoteAdmission is called when the authenticated connection c has joined its account, or has found it full.
 	NoteAdmission(c *Conn, isAdmitted bool)
 	// NoteDeparture is called when c has closed, and still has its subscriptions.

@@ -94,9 +94,9 @@ func (c *Conn) discardForSlowConsumerLocked(unwritten []byte) {
 }
 
 // ReportDeniedSubscription tells the Witness that limit, or the permissions of c if it is 0, have kept c from subscribing to subj.
-func (c *Conn) ReportDeniedSubscription(subj string, limit int) {
+func (c *Conn) ReportDeniedSubscription(subj, queue string, limit int) {
 	if w := c.broker.witness; w != nil {
-		w.NoteDeniedSubscription(c, subj, limit)
+		w.NoteDeniedSubscription(c, subj, queue, limit)
 	}
 }
 

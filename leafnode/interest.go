@@ -230,7 +230,7 @@ func (c *Conn) addInterest(p *protocol.Parser) error {
 			c.log().Errorf("%s - %v: interest in %.256q is refused by the limit of the leafnode's user or account", c.conn, protocol.ErrMaxSubscriptions, subj)
 		}
 		if !isServerSubject(subj) {
-			c.conn.ReportDeniedSubscription(subj, c.subscriptionLimit())
+			c.conn.ReportDeniedSubscription(subj, "", c.subscriptionLimit())
 		}
 		c.conn.ReplyErr(protocol.ErrMaxSubscriptions)
 		return nil

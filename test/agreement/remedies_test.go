@@ -215,7 +215,12 @@ func TestRemediesWork(t *testing.T) {
 		},
 		"refused subscription": {
 			remedy: "subscribe permissions of that user, and restart the client", subscriber: `permissions: { subscribe: [other«→, news»] }`,
-			apply: (*remedyRun).subscribeAgain,
+			apply: func(r *remedyRun) {
+				if a := r.ask(); !strings.Contains(a.Remedy, "Restart that client, or make it reconnect") || r.arrives() {
+					r.t.Errorf("after the reload alone: %+v", a)
+				}
+				r.subscribeAgain()
+			},
 		},
 		"limit on subscriptions": {
 			remedy: "Raise max_subscriptions in the account's limits", account: `limits: { max_subscriptions: «1→2» }`, prepare: subscribeTwice, apply: subscribeTwice,

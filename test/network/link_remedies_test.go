@@ -64,11 +64,11 @@ var settingCases = map[string]struct {
 	},
 	"inbox, user": {
 		place: "@WORKER", faulty: denying("subscribe", "inbox.>"), corrected: denying("subscribe", "other"), user: "worker",
-		cause: api.CauseDeliveryLost, remedy: "Allow the client to subscribe to its inbox",
+		cause: api.CauseDeliveryLost, remedy: "Allow its inbox in the subscribe permissions of the client's user. Then restart the client",
 	},
 	"deliver subject, user": {
 		place: "@WORKER", faulty: denying("subscribe", "to"), corrected: denying("subscribe", "other"), user: "worker", consumer: pushing,
-		cause: api.CauseNoClient, remedy: "Allow the deliver subject in the subscribe permissions",
+		cause: api.CauseNoClient, remedy: "Allow the deliver subject in the subscribe permissions of the client's user. Then restart the client",
 	},
 	"ack, deny_exports": {
 		place: "@REMOTE", faulty: `deny_exports: "$JS.ACK.>"`, corrected: `deny_exports: "other"`, cause: api.CauseAckDenied,
@@ -109,12 +109,12 @@ var settingCases = map[string]struct {
 	"subscriptions, push": {
 		place: "@ACCOUNT", faulty: "limits: {max_subscriptions: 50}", corrected: "limits: {max_subscriptions: 99}",
 		user: "worker", consumer: pushing, prepare: useUpSubscriptions,
-		cause: api.CauseNoClient, remedy: "Raise the limit on subscriptions or use fewer, and let the client subscribe again",
+		cause: api.CauseNoClient, remedy: "Raise the limit on subscriptions or use fewer, and restart the client",
 	},
 	"subscriptions, pull": {
 		place: "@ACCOUNT", faulty: "limits: {max_subscriptions: 50}", corrected: "limits: {max_subscriptions: 99}",
 		user: "worker", prepare: useUpSubscriptions,
-		cause: api.CauseDeliveryLost, remedy: "Raise the limit on subscriptions",
+		cause: api.CauseDeliveryLost, remedy: "use fewer, and restart the client",
 	},
 }
 
@@ -175,13 +175,15 @@ func TestRemediesForSettingsWork(t *testing.T) {
 						continue
 					}
 					n.reload(fillTemplate(templates[i], c.place, c.corrected))
-					if strings.Contains(c.remedy, "restart") {
+					if strings.Contains(c.remedy, "max_payload") {
 						n.stop()
 						n.start()
 					}
 				}
 				time.Sleep(5 * time.Second)
-				s.startWorker(on, user, c.prepare)
+				if strings.Contains(c.remedy, "restart") {
+					s.startWorker(on, user, c.prepare)
+				}
 				s.expectFlow()
 			})
 		})

@@ -43,6 +43,7 @@ var unapplied = map[string]string{
 	"See the drops":          onlyLooks,
 	"Look for the":           onlyLooks,
 	"look at /leafz":         onlyLooks,
+	"one was sent":           onlyLooks,
 	"To see more":            onlyLooks,
 	"see a response":         onlyLooks,
 	"wants more messages":    "only a race with the end of the subscription brings it about",

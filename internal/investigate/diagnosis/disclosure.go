@@ -1,5 +1,10 @@
 package diagnosis
 
+import "strings"
+
+// minRandomTokenBytes is the length from which a token of an inbox is taken for its random part.
+const minRandomTokenBytes = 16
+
 // hiddenSubjects stands in a text for subjects or filters that the asker may not see.
 const hiddenSubjects = "(not shown)"
 
@@ -10,4 +15,23 @@ func (f *Facts) listSubjects(subjects ...string) string {
 		return hiddenSubjects
 	}
 	return listSome(subjects)
+}
+
+// describeInbox returns a space and a parenthesis with the prefix of the unreachable inbox, or "". Permissions need only the prefix,
+// and the rest is the client's secret. [I-3]
+func (f *Facts) describeInbox() string {
+	if f.UnreachableInbox == "" {
+		return ""
+	}
+	tokens := strings.Split(f.UnreachableInbox, ".")
+	for i := 1; i < len(tokens); i++ {
+		if i == len(tokens)-1 || len(tokens[i]) >= minRandomTokenBytes {
+			tokens = append(tokens[:i], ">")
+			break
+		}
+	}
+	if prefix := f.listSubjects(strings.Join(tokens, ".")); prefix != hiddenSubjects {
+		return " (" + prefix + ")"
+	}
+	return ""
 }

@@ -56,6 +56,7 @@ type Facts struct {
 	DeniedSubscription *Drop
 	SubscriptionLimit  int      // the limit that has refused DeniedSubscription, or 0 if permissions have
 	IsLeafnodeDenied   bool     // DeniedSubscription is that of a leafnode connection, which is not named
+	UnreachableInbox   string   // of the last pull request
 	HidingRule         string   // a sentence about a link's setting
 	OtherGroups        []string // the queue groups that subscribe to the deliver subject, but are not the consumer's
 	// What has become of the last client, and of its attempts to connect again. Suspect is any other client of the account that
@@ -120,6 +121,8 @@ type Drop struct {
 	Reason  string // as in the drop ledger
 	// IsOutstanding is set if the client has not answered for that message since, and it still waits or was given up.
 	IsOutstanding bool
+	// IsRechecked is set if the client's present permissions are known, and IsLifted if they allow what was denied.
+	IsRechecked, IsLifted bool
 
 	IsAtLink  bool // a connection between servers has refused it
 	IsForeign bool // the client is in another account

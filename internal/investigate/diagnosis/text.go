@@ -45,11 +45,13 @@ func describeDeniedAck(f *Facts) (text, remedy string) {
 	d, subj := f.AckDrop, plain(f.AckDrop.Subject)
 	text = describeBacklog(f) + " " + nameClient(d) + " acknowledges them, but "
 	switch {
+	case d.IsLifted:
+		return text + describeLiftedDenial(f, d), awaitNextAttempt + " Messages that it has not acknowledged come again (" + describeAckWait(f) + ")."
 	case d.IsAtLink:
 		return text + fmt.Sprintf("a link between servers does not carry %s%s", subj, endAfterSubject(d)),
-			fmt.Sprintf("Let %s cross the link: see deny_exports and deny_imports of the leafnode remote, and the permissions of its user.", subj)
+			fmt.Sprintf("Let %s cross the link: see deny_exports and deny_imports of the leafnode remote, and the permissions of its user.", subj) + describeDenialAge(f, d)
 	case d.Reason != drops.NoInterest.String():
-		return text + fmt.Sprintf("may not publish to %s%s", subj, endAfterSubject(d)), allowPublishing(d)
+		return text + fmt.Sprintf("may not publish to %s%s", subj, endAfterSubject(d)), allowPublishing(d) + describeDenialAge(f, d)
 	case d.IsForeign:
 		return text + fmt.Sprintf("%s has no way back from that account.", subj),
 			fmt.Sprintf("Export %s as a service and import it in the client's account, and let it cross any leafnode connection.", subj)
@@ -58,12 +60,29 @@ func describeDeniedAck(f *Facts) (text, remedy string) {
 		fmt.Sprintf("Let %s cross the links to the stream: see deny_imports and deny_exports of the leafnode remote, and the permissions of its user or of the cluster.", subj)
 }
 
+const awaitNextAttempt = "Wait for the client's next attempt."
+
+// describeLiftedDenial continues a sentence about the client of d.
+func describeLiftedDenial(f *Facts, d *Drop) string {
+	return fmt.Sprintf("was not allowed to publish to %s %s. Its permissions allow that now.", plain(d.Subject), f.ago(d.At))
+}
+
+// describeDenialAge returns a space and a sentence if the rule that has denied d may have changed since, or "".
+func describeDenialAge(f *Facts, d *Drop) string {
+	if d.IsRechecked || f.since(d.At) < briefDropMemory {
+		return ""
+	}
+	return " The last denial was " + f.ago(d.At) + ", and a change since then shows only at the client's next attempt."
+}
+
 func describeLostDelivery(f *Facts) (text, remedy string) {
 	text = describeBacklog(f) + " "
 	if !f.hasDroppedDelivery() {
-		return text + "The deliveries cannot reach the client: its pull requests arrive, but no subscription to their reply subject does." + describeMissingSubscriber(f),
-			choose(f.SubscriptionLimit > 0, raiseSubscriptionLimit,
-				"Allow the client to subscribe to its inbox, and let the inbox cross each leafnode connection (deny_imports, the permissions of its user).")
+		text += "The deliveries cannot reach the client: its pull requests arrive, but no subscription to their reply subject" + f.describeInbox() + " does."
+		if text += describeMissingSubscriber(f); f.DeniedSubscription != nil {
+			return text, adviseOnDeniedSubscription(f, "its inbox")
+		}
+		return text, "Allow the client to subscribe to its inbox, and let the inbox cross each leafnode connection (deny_imports, the permissions of its user)." + restartIfRefused
 	}
 	d := f.DeliveryDrop
 	text += fmt.Sprintf("The delivery of message %d was dropped %s ago: ", d.Seq, wording.Duration(f.since(d.At)))
@@ -76,7 +95,7 @@ func describeLostDelivery(f *Facts) (text, remedy string) {
 		return text + fmt.Sprintf("it is larger than a link between servers allows%s.", describePlace(d)),
 			"Remove that message, or raise max_payload on the servers between the stream and the client, and restart those that change."
 	case drops.PublishDenied.String(), drops.SubscriptionDenied.String():
-		return text + fmt.Sprintf("it is denied to %s%s.", who, describePlace(d)),
+		return text + fmt.Sprintf("it was denied to %s%s.", who, describePlace(d)),
 			"Allow the client, and each link on the way, to receive both the deliver subject or inbox and the subjects of the messages."
 	}
 	return text + cmp.Or(drops.Explain(d.Reason), plain(d.Reason)) + describePlace(d) + ".", "See the drops of that server: /dropz."
@@ -104,10 +123,12 @@ func describeRefusedPull(f *Facts) (text, remedy string) {
 			fmt.Sprintf("Pull without max_bytes, or with one well above the largest message that max_msg_size and max_payload allow. This one needs %d.", r.MessageBytes)
 	case r.Denial != nil && r.Denial.IsAtLink:
 		return fmt.Sprintf("its pull requests are denied: a link between servers does not carry %s%s", plain(r.Denial.Subject), endAfterSubject(r.Denial)),
-			"Allow that subject in the permissions of the link."
+			"Allow that subject in the permissions of the link." + describeDenialAge(f, r.Denial)
+	case r.Denial != nil && r.Denial.IsLifted:
+		return "its last pull request was denied: " + lowerFirst(nameClient(r.Denial)) + " " + describeLiftedDenial(f, r.Denial), awaitNextAttempt
 	case r.Denial != nil:
 		return fmt.Sprintf("its pull requests are denied: %s may not publish to %s%s", lowerFirst(nameClient(r.Denial)), plain(r.Denial.Subject), endAfterSubject(r.Denial)),
-			allowPublishing(r.Denial)
+			allowPublishing(r.Denial) + describeDenialAge(f, r.Denial)
 	}
 	text = fmt.Sprintf("its pull requests are refused, last %s ago, with %.120q", wording.Duration(f.since(r.At)), r.Status)
 	for _, known := range refusalRemedies {
@@ -130,13 +151,12 @@ func describeAbsence(f *Facts) (text, remedy string) {
 			text += fmt.Sprintf(" The queue %s %s %s to it.", choose(n == 1, "group", "groups"), listSome(f.OtherGroups), choose(n == 1, "subscribes", "subscribe"))
 		}
 		if text += describeMissingSubscriber(f); f.DeniedSubscription != nil {
-			return text, choose(f.SubscriptionLimit > 0, raiseSubscriptionLimit,
-				"Allow the deliver subject in the subscribe permissions of the client's user, and let the client subscribe again.")
+			return text, adviseOnDeniedSubscription(f, "the deliver subject")
 		}
 		if len(f.OtherGroups) > 0 {
 			return text, "If those are its clients, make their queue group and the consumer's deliver_group the same. Otherwise start its client."
 		}
-		return text, "Start the client. If it runs, check that it subscribes to exactly that subject and queue group, and that permissions, imports and links allow that."
+		return text, "Start the client. If it runs, check that it subscribes to exactly that subject and queue group, and that permissions, imports and links allow that." + restartIfRefused
 	}
 	if text += describeSilentClients(f) + "."; f.MayBeWorkedOn {
 		text += " Whether a client still reports progress on the unacknowledged messages is unknown."
@@ -158,7 +178,19 @@ func describeSilentClients(f *Facts) string {
 	return "has pulled since it was created, " + silence + " ago"
 }
 
-const raiseSubscriptionLimit = "Raise the limit on subscriptions or use fewer, and let the client subscribe again."
+// restartIfRefused is for a refusal that the leader cannot know of, such as one by another server.
+const restartIfRefused = " If its subscription was refused, restart the client afterwards."
+
+// adviseOnDeniedSubscription returns the remedy for f.DeniedSubscription. A client repeats a subscription only when it reconnects.
+func adviseOnDeniedSubscription(f *Facts, what string) string {
+	switch {
+	case f.SubscriptionLimit > 0:
+		return "Raise the limit on subscriptions or use fewer, and restart the client."
+	case f.DeniedSubscription.IsLifted:
+		return "Restart the client, or make it reconnect: it does not repeat a refused subscription by itself."
+	}
+	return "Allow " + what + " in the subscribe permissions of the client's user. Then restart the client or make it reconnect, so that it subscribes again."
+}
 
 // describeMissingSubscriber returns a space and a sentence about why the deliver subject or inbox has no subscriber, or "".
 func describeMissingSubscriber(f *Facts) string {
@@ -168,6 +200,12 @@ func describeMissingSubscriber(f *Facts) string {
 		}
 		if f.SubscriptionLimit > 0 {
 			return fmt.Sprintf(" %s has tried, but had reached its limit on subscriptions, %d.", nameClient(d), f.SubscriptionLimit)
+		}
+		if d.IsLifted {
+			return fmt.Sprintf(" %s was refused that subscription earlier. Its permissions allow it now, but it is not subscribed.", nameClient(d))
+		}
+		if !d.IsRechecked {
+			return fmt.Sprintf(" %s was refused that subscription by its permissions%s, and has disconnected since.", nameClient(d), describePlace(d))
 		}
 		return fmt.Sprintf(" %s has tried, but may not subscribe to it%s.", nameClient(d), describePlace(d))
 	}
@@ -320,6 +358,7 @@ func describeActivity(f *Facts) (text string) {
 func describeSettings(f *Facts) (text string) {
 	if s := f.StreamConfig; s != nil && f.StreamLastSeq == 0 && len(s.Subjects) > 0 {
 		text += " The stream has never had a message (it listens on " + f.listSubjects(s.Subjects...) + ")."
+		text += " If one was sent, midge trace SUBJECT on the publisher's server shows where it goes."
 	}
 	if p := f.Config.DeliverPolicy; p != api.DeliverAll && f.StreamMessages > 0 && f.StartSeq > f.StreamFirstSeq && f.Predecessor.At.IsZero() {
 		text += fmt.Sprintf(" It skips the messages before sequence %d (deliver_policy %s).", f.StartSeq, p)

@@ -1,6 +1,6 @@
 package notice
 
-// This file records why a consumer's deliver subject or inbox may have no subscriber. [I-10]
+// This file records why a consumer's deliver subject or inbox may have no subscriber, and checks whether a denial still holds. [I-10]
 
 import (
 	"slices"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/midge-nats/midge/core"
+	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/pubsub/subject"
 )
 
@@ -29,22 +30,25 @@ type DeniedSubscription struct {
 	LimitOwner string
 	// IsLeafnode is set if Client is a leafnode connection. Its name is then that of the other server.
 	IsLeafnode bool
+	// IsLifted is set if the permissions that have refused it allow it now. HasLeft is set if the client has disconnected, so
+	// that this is unknown.
+	IsLifted, HasLeft bool
 
-	subject string
-	at      time.Time
+	subject, queue string
+	at             time.Time
 }
 
 // NoteDeniedSubscription implements core.Witness.
-func (Witness) NoteDeniedSubscription(c *core.Conn, subj string, limit int) {
+func (Witness) NoteDeniedSubscription(c *core.Conn, subj, queue string, limit int) {
 	g := c.Grant()
 	isLeafnode := c.Kind().IsLeafnode() && limit > 0
 	if !c.Kind().IsClient() && !isLeafnode {
 		return
 	}
-	if g.Account == nil || len(subj) > core.MaxConsumerSubjectBytes || subj == ">" || (limit == 0 && strings.HasSuffix(subj, ">")) {
+	if g.Account == nil || max(len(subj), len(queue)) > core.MaxConsumerSubjectBytes || subj == ">" || (limit == 0 && strings.HasSuffix(subj, ">")) {
 		return
 	}
-	d := &DeniedSubscription{Client: c.Identify(), Limit: limit, IsLeafnode: isLeafnode, subject: subj, at: time.Now()}
+	d := &DeniedSubscription{Client: c.Identify(), Limit: limit, IsLeafnode: isLeafnode, subject: subj, queue: queue, at: time.Now()}
 	switch {
 	case limit == 0:
 		d.Rule = c.Broker().LocateRule(g, subj, false)
@@ -80,8 +84,37 @@ func FindDeniedSubscription(a *core.Account, subj string) *DeniedSubscription {
 	stateOf(a).mu.Unlock()
 	for _, d := range slices.Backward(denials) {
 		if subject.Matches(subj, d.subject) && (time.Since(d.at) < deniedSubscriptionMemory || !a.HasLeft(d.Client)) {
-			return d
+			return d.recheck(a.Broker())
 		}
 	}
 	return nil
+}
+
+// recheck returns a copy of d that agrees with the client's present permissions, which a reload may have changed.
+func (d *DeniedSubscription) recheck(b *core.Broker) *DeniedSubscription {
+	now, c := *d, b.Conn(d.Client.ConnID)
+	switch {
+	case c == nil:
+		now.HasLeft = true
+	case d.Limit > 0:
+	case c.Grant().Permissions.MaySubscribe(d.subject, d.queue):
+		now.IsLifted, now.Rule = true, ""
+	default:
+		now.Rule = b.LocateRule(c.Grant(), d.subject, false)
+	}
+	return &now
+}
+
+// RecheckDenial reports whether the client that was denied an acknowledgement or a pull request may publish it now. Only the
+// client's own server knows that, while it is connected.
+func (n *Notice) RecheckDenial(b *core.Broker) (isLifted, isKnown bool) {
+	if n.Kind == DeliveryDropped || n.Reason != drops.PublishDenied.String() || n.IsAtLink || n.IsForeign || n.Client == nil {
+		return false, false
+	}
+	c := b.Conn(n.Client.ConnID)
+	if c == nil {
+		return false, false
+	}
+	hasChanged, p := c.Identify() != n.Client, c.Grant().Permissions
+	return hasChanged && (p == nil || p.MayPublish([]byte(n.Subject))), true
 }

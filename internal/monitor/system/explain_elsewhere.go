@@ -70,6 +70,11 @@ func describeDeniedSubscription(d *notice.DeniedSubscription) explain.MissingSub
 		who += " of user " + d.Client.User
 	}
 	m.Text = who + " tried to subscribe to it, and was refused by "
+	if d.IsLifted {
+		m.Text += "its earlier permissions; the present ones allow it"
+		m.Remedy = "Restart that client, or make it reconnect: it does not repeat a refused subscription by itself."
+		return m
+	}
 	if d.Limit == 0 {
 		m.Text, m.At = m.Text+"its permissions", d.Rule
 		m.Remedy = "Allow the subject in the subscribe permissions of that user, and " + then + ". A deny entry overrides the allow list."

@@ -73,6 +73,7 @@ func adviseOnReply(e *InboxError, alternative string) error {
 Allow the user to subscribe to it (or remove the deny entry that covers it), and reload the server:
   permissions: { subscribe: [ ..., %q ] }
 %s
+Restart the application afterwards: a client repeats a refused subscription only when it reconnects.
 %s
 With --explain, this command also shows the rule and its line.`, e.Pattern, describeNSCEdit("--allow-sub", e.Pattern), alternative)
 }

@@ -44,7 +44,7 @@ const (
 var requesterTexts = map[string]string{
 	RequesterNotSubscribed: "the requester is connected, but has no subscription for the reply subject. It has stopped waiting, or its subscription was never made or was refused",
 	RequesterDenied: "the requester has no subscription for the reply subject, because its permissions deny that. " +
-		"Allow its user to subscribe to it, or give the client the inbox prefix that its permissions expect",
+		"Allow its user to subscribe to it and restart the client, or give the client the inbox prefix that its permissions expect",
 }
 
 var detailTexts = map[string]string{

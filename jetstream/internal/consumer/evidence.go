@@ -76,6 +76,9 @@ func (c *Consumer) recordArrivals(n uint64) {
 	if isCaughtUp { // there was no progress to make
 		c.activity.progress = s.At
 	}
+	if c.incidents != nil && c.pending.n == 0 {
+		c.incidents.recordCatchUp()
+	}
 	e.numArrived += int64(n)
 	c.activity.arrival = s.At
 }

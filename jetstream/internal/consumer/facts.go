@@ -3,6 +3,7 @@ package consumer
 import (
 	"iter"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/midge-nats/midge/internal/investigate/diagnosis"
@@ -240,9 +241,11 @@ func (c *Consumer) addMissingSubscriber(f *diagnosis.Facts, showsClients bool) {
 	}
 	if c.cfg.Push() {
 		f.OtherGroups = slices.DeleteFunc(c.env.Account.ListQueueGroups(subj), func(name string) bool { return name == c.cfg.DeliverGroup })
+	} else if !strings.HasPrefix(subj, protocol.ServiceReplyPrefix) && !protocol.ForGateways(subj) { // it is the client's own
+		f.UnreachableInbox = subj
 	}
 	if d := notice.FindDeniedSubscription(c.env.Account, subj); d != nil {
-		f.DeniedSubscription = &diagnosis.Drop{Rule: d.Rule}
+		f.DeniedSubscription = &diagnosis.Drop{Rule: d.Rule, IsLifted: d.IsLifted, IsRechecked: !d.HasLeft}
 		if f.SubscriptionLimit, f.IsLeafnodeDenied = d.Limit, d.IsLeafnode; !d.IsLeafnode {
 			f.DeniedSubscription.Client = c.showClient(d.Client, showsClients)
 		}
@@ -259,6 +262,7 @@ func (c *Consumer) describeDrop(d *drop, showsClients bool) *diagnosis.Drop {
 	out := &diagnosis.Drop{
 		At: clock.UnixTime(d.at), Seq: d.seq, Reason: d.Reason, IsAtLink: d.IsAtLink, IsForeign: d.IsForeign, Client: c.showClient(d.Client, showsClients),
 	}
+	out.IsLifted, out.IsRechecked = d.RecheckDenial(c.env.Account.Broker())
 	if showsClients {
 		out.Server, out.Rule = d.Server, d.Rule
 	}

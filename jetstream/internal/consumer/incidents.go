@@ -36,6 +36,13 @@ func (in *incidents) findLoss(cause api.RemovalCause, wasDelivered bool) *diagno
 	return nil
 }
 
+// recordCatchUp is called when a message arrives while none waits. Hot path.
+func (in *incidents) recordCatchUp() {
+	for i := range in.losses {
+		in.losses[i].HasCaughtUp = true
+	}
+}
+
 // RecordLoss notes that messages up to seq were removed before the consumer had handled them. See diagnosis.Loss for the counts.
 func (c *Consumer) RecordLoss(cause api.RemovalCause, wasDelivered bool, seq, count, possible uint64) {
 	in, now := c.ensureIncidents(), c.now()
@@ -46,6 +53,11 @@ func (c *Consumer) RecordLoss(cause api.RemovalCause, wasDelivered bool, seq, co
 	}
 	if l.Cause == "" || now.Unix()-l.At.Unix() > int64(diagnosis.RareMemory.Seconds()) {
 		*l = diagnosis.Loss{Cause: cause, WasDelivered: wasDelivered}
+	}
+	if count > 0 {
+		lastVisit := max(c.evidence.lastPull, c.evidence.lastAnswer)
+		hasClientCome := !timeOrZero(lastVisit).Before(l.At) || !c.lastDeliveryTime.Before(l.At)
+		l.RecordPause(now, hasClientCome, c.activity.rhythm.LongestGap())
 	}
 	l.Count, l.Possible, l.At, l.Seq = l.Count+count, l.Possible+possible, now, seq
 }
