@@ -171,6 +171,9 @@ func TestNSCRemediesForInboxWork(t *testing.T) {
 				t.Fatalf("got %s", remedy)
 			}
 			s.edit(strings.ReplaceAll(remedy, "nsc edit user", "nsc edit "+c.target))
+			if c.rules.Resp != nil { // the request itself is denied too
+				s.findPermissions(c.target).Pub.Allow.Add("price")
+			}
 			s.push()
 			s.writeCredentials()
 			trace(0)

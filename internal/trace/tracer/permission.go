@@ -86,7 +86,7 @@ func describeNSCEdit(flag, pattern string) string {
 		condition += " or a response permission" // which denies publishing to all other subjects
 	}
 	return fmt.Sprintf(`In operator mode, if there is %s: nsc edit user NAME %s %s;
-for a deny entry: nsc edit user NAME --rm ENTRY, which removes it from both the publish and the subscribe permissions.
+for a deny entry: nsc edit user NAME --rm ENTRY, which removes it from all allow and deny lists.
 Then use the new credentials. For a scoped user or default permissions, edit the signing key or the account instead, and run nsc push.`,
 		condition, flag, shell.Quote(pattern))
 }
