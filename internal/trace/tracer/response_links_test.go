@@ -56,7 +56,7 @@ func startAndConnect(t *testing.T, name, ip string, network conf.Network, config
 	return nc
 }
 
-// A link that loses a response loses its trace too, which looks like a silent service. [I-1] [I-40]
+// A link that closes with a response loses its trace too, which looks like a silent service. [I-1] [I-40]
 func TestSilenceBehindLinkIsNotBlamedOnService(t *testing.T) {
 	const (
 		nearIP, farIP = "10.0.0.1", "10.0.0.2"
@@ -111,7 +111,11 @@ func TestSilenceBehindLinkIsNotBlamedOnService(t *testing.T) {
 					`server "FAR": either no response was sent, or both were lost on the way.`
 				const remedy = `On server "FAR", look for a closed link in the log and for slow_consumer on /dropz. If there is neither, ` +
 					`look in the log of the service, and repeat with --response-timeout 30s`
-				if r.Text != text || !strings.HasPrefix(r.Remedy, remedy) || len(r.PossibleCauses) == 0 {
+				isRight := r.Text == text && strings.HasPrefix(r.Remedy, remedy) && len(r.PossibleCauses) > 0
+				if c.name == "slow" { // the link stays up, so the report arrives behind its backlog
+					isRight = r.Outcome == watch.Dropped && r.Reason == "slow_consumer" && r.Responder == "pricing"
+				}
+				if !isRight {
 					t.Errorf("got %+v", r)
 				}
 				if r := traceRequest(); r.Outcome != watch.Delivered {
