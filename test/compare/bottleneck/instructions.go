@@ -31,7 +31,7 @@ func readExecutable(name string) (*executable, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close()
+	defer func() { _ = file.Close() }() // it is only read
 	text, lines := file.Section(".text"), file.Section(".gopclntab")
 	if file.Machine != elf.EM_X86_64 || file.Type != elf.ET_EXEC || text == nil || lines == nil {
 		return nil, fmt.Errorf("%s is not a Go program for amd64 with fixed addresses: %w", name, errors.ErrUnsupported)
