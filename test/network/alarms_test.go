@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -49,7 +48,7 @@ func TestRollingRestartRaisesNoAlarm(t *testing.T) {
 		"new disk":  func(n *node) { n.stop(); n.disk = vfs.NewMem() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				common := withJetStream + withAccounts("enabled") + "lame_duck_duration: 30s\n"
 				a := common + inCluster("A", 1, 2, 3) + withGateway("A", "B", 4) + asHub
 				c := newSystem(t, a, a, a, common+inCluster("B", 4)+withGateway("B", "A", 1, 2, 3), withAccounts("disabled")+asLeafOf(1))
@@ -80,7 +79,7 @@ func TestRollingRestartRaisesNoAlarm(t *testing.T) {
 
 // A server is stopped and removed, and a spare one takes its replicas. [JC-117]
 func TestReplacementRaisesNoAlarm(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		config := withJetStream + strings.Replace(withAccounts("enabled"), "SYS {}", "SYS {users: [{user: sys, password: x}]}", 1) + inCluster("A", 1)
 		c := newSystem(t, config, config, config, config)
 		first, old, spare := c.nodes[0], c.nodes[2], c.nodes[3]
@@ -107,7 +106,7 @@ func TestReplacementRaisesNoAlarm(t *testing.T) {
 
 // [JC-117]
 func TestServerThatStaysAwayIsAnError(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.nodes[2].stop()
 		time.Sleep(2*time.Minute + 10*time.Second)
@@ -121,7 +120,7 @@ func TestServerThatStaysAwayIsAnError(t *testing.T) {
 
 // More streams than fetch a snapshot at once take a minute to reach a new disk. [JC-71] [JC-117]
 func TestSlowCatchUpRaisesNoAlarm(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		leader, replaced := c.nodes[0], c.nodes[2]
 		for i := range 4 {
@@ -180,7 +179,7 @@ func TestScaledAwayReplicaLeavesServerHealthy(t *testing.T) {
 	for name, fault := range faults {
 		for _, replicas := range []int{1, 2} {
 			t.Run(fmt.Sprint(name, " R", replicas), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
 					c := newCluster(t)
 					leader, dropped := c.nodes[0], c.nodes[2]
 					leader.createStream("S", object{})
@@ -215,7 +214,7 @@ func TestSuccessorIsNoReplicaOfAServerThatHasJustReturned(t *testing.T) {
 	for _, delay := range []time.Duration{200 * time.Millisecond, 500 * time.Millisecond, 900 * time.Millisecond} {
 		for broken := 1; broken <= 2; broken++ {
 			t.Run(fmt.Sprint("n", broken+1, " after ", delay), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
 					c := newCluster(t)
 					leader, healthy := c.nodes[0], c.nodes[3-broken]
 					leader.createStream("S", object{})
@@ -247,7 +246,7 @@ func TestSuccessorIsNoReplicaOfAServerThatHasJustReturned(t *testing.T) {
 func TestScaleDownKeepsNoReplicaOfAServerThatHasJustReturned(t *testing.T) {
 	for broken := 1; broken <= 2; broken++ {
 		t.Run(fmt.Sprint("n", broken+1), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				c := newCluster(t)
 				leader := c.nodes[0]
 				leader.createStream("S", object{})

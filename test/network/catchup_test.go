@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -71,7 +70,7 @@ func runTransfers(t *testing.T, list []transfer, test func(c *cluster, x transfe
 		if size := x.count * x.messageBytes; (testing.Short() && size > 5_000_000) || (!*runsLargeTransfers && size > 50_000_000) {
 			continue
 		}
-		t.Run(x.String(), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(newCluster(t), x) }) })
+		t.Run(x.String(), func(t *testing.T) { inBubble(t, func(t *testing.T) { test(newCluster(t), x) }) })
 	}
 }
 
@@ -165,7 +164,7 @@ func TestMirrorsAndSourcesFillAThinLink(t *testing.T) {
 
 // A gateway carries all accounts on one connection, so a mirror must leave room for the rest.
 func TestMirrorLetsOtherTrafficPass(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newSupercluster(t)
 		from, to := c.nodes[0], c.nodes[3]
 		from.callAPI("STREAM.CREATE.S", object{"name": "S", "placement": object{"tags": []string{from.name}}})

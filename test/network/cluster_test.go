@@ -27,6 +27,7 @@ import (
 	"github.com/midge-nats/midge/internal/sandbox"
 	"github.com/midge-nats/midge/jetstream/vfs"
 	"github.com/midge-nats/midge/server"
+	"github.com/midge-nats/midge/test"
 )
 
 const (
@@ -349,4 +350,10 @@ func (c observedConn) Write(b []byte) (int, error) {
 		time.Sleep(time.Millisecond)
 	}
 	return c.Conn.Write(b)
+}
+
+// inBubble runs a scenario on fake time. Unlike synctest.Test, it keeps the pooled timers of nats.go out of other bubbles.
+func inBubble(t *testing.T, scenario func(t *testing.T)) {
+	t.Helper()
+	test.Synctest(t, scenario)
 }

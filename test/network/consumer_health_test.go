@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -25,13 +24,13 @@ const singleServer = `jetstream: enabled, accounts { APP { jetstream: enabled, u
 // that createLedStream makes the leader.
 func onOneAndThree(t *testing.T, test func(t *testing.T, leader, clients *node)) {
 	t.Run("one", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		inBubble(t, func(t *testing.T) {
 			n := newSystem(t, singleServer).nodes[0]
 			test(t, n, n)
 		})
 	})
 	t.Run("three", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
+		inBubble(t, func(t *testing.T) {
 			c := newCluster(t)
 			test(t, c.nodes[0], c.nodes[1])
 		})
@@ -419,7 +418,7 @@ func TestOnlyFinishedClientIsAwaited(t *testing.T) {
 
 // A new leader has missed a cron job's earlier runs, and sees only the end of its first pause. [I-16]
 func TestNewLeaderAwaitsClientsThatComeAndGo(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		nodes := newCluster(t).nodes
 		s := newScene(nodes[0], nodes[1], object{}, object{})
 		visit := func(d time.Duration) {
@@ -461,7 +460,7 @@ func TestNewLeaderAwaitsClientsThatComeAndGo(t *testing.T) {
 // A scheduler puts off most of its jobs, so that ever more are unacknowledged, although each is answered at once. [I-16]
 func TestDelayedRetriesAreNoBacklog(t *testing.T) {
 	for answer, config := range map[string]object{"-NAK 10m": {}, "": {"backoff": steps(time.Second, 10*time.Minute)}} {
-		synctest.Test(t, func(t *testing.T) {
+		inBubble(t, func(t *testing.T) {
 			n := newSystem(t, singleServer).nodes[0]
 			s := newScene(n, n, object{}, config)
 			s.jobsPerSecond = 2
@@ -485,7 +484,7 @@ func TestDelayedRetriesAreNoBacklog(t *testing.T) {
 
 // Reused ids are a problem while they lose one message after the other. Retries never are. [I-15]
 func TestReusedIDsAreAProblemWhileTheyLoseMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		n := newSystem(t, singleServer).nodes[0]
 		s := newScene(n, n, object{}, object{})
 		expectAfterSending := func(isProblem bool, payloads ...string) {
@@ -511,7 +510,7 @@ func TestReusedIDsAreAProblemWhileTheyLoseMessages(t *testing.T) {
 
 // A stall makes all acknowledgements late that are under way. That is a cause only while it repeats messages, or if it recurs. [I-16]
 func TestOneStallIsNoLateness(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		n := newSystem(t, singleServer).nodes[0]
 		s := newScene(n, n, nil, object{"ack_wait": 5 * time.Second})
 		stall := func(meanwhile func(time.Duration)) {

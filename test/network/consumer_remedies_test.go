@@ -515,7 +515,7 @@ var remedyCases = map[string]struct {
 func TestConsumerRemediesWork(t *testing.T) {
 	for name, c := range remedyCases {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				n := newSystem(t, singleServer).nodes[0]
 				s := newScene(n, n, c.stream, c.consumer)
 				s.publish(3)

@@ -67,7 +67,7 @@ func TestRemediesForFaultyClientsWork(t *testing.T) {
 		}},
 	} {
 		t.Run(string(why), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				n := newSystem(t, afterRemedy(config)).nodes[0]
 				s := newScene(n, n, nil, object{"ack_wait": time.Second})
 				s.publish(1)
@@ -85,7 +85,7 @@ func TestRemediesForFaultyClientsWork(t *testing.T) {
 }
 
 func TestRemedyForShutdownWorks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		nodes := newCluster(t).nodes
 		s := newScene(nodes[0], nodes[0], nil, nil)
 		home := nodes[1]
@@ -157,7 +157,7 @@ func TestRemediesForCredentialsWork(t *testing.T) {
 		"lifted":   {drops.ClosedRevoked, "or lift the revocation", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				a := newAuthority()
 				n, user := newSystem(t, a.configure()).nodes[0], testutil.Must(nkeys.CreateUser())
 				s, credentials := newScene(n, n, nil, nil), a.issueCredentials(user)
@@ -186,7 +186,7 @@ func TestRemediesForCredentialsWork(t *testing.T) {
 
 // No user of an expired account can ask, but the operator can.
 func TestRemedyForExpiredAccountWorks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		a := newAuthority()
 		a.accountExpires = time.Now().Add(time.Minute).Unix()
 		n := newSystem(t, a.configure()).nodes[0]
@@ -212,7 +212,7 @@ func TestRemedyForExpiredAccountWorks(t *testing.T) {
 
 // The leader cannot see whether a client of another server is still connected.
 func TestRemedyForDistantSilentClientWorks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		nodes := newCluster(t).nodes
 		s := newScene(nodes[0], nodes[1], nil, nil)
 		s.publish(3)

@@ -6,14 +6,12 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -28,14 +26,6 @@ import (
 var stops = map[string]func(*server.Server){"signal": (*server.Server).DrainAndShutdown, "lame duck": (*server.Server).LameDuckShutdown}
 
 const shortLameDuck = "lame_duck_grace_period: 100ms, lame_duck_duration: 30s\n"
-
-// inBubble runs a test whose clients reconnect. They then take timers from a pool, which must hold none of another bubble.
-func inBubble(t *testing.T, test func(t *testing.T)) {
-	emptyPools := func() { runtime.GC(); runtime.GC() }
-	emptyPools()
-	defer emptyPools()
-	synctest.Test(t, test)
-}
 
 func forEachStop(t *testing.T, test func(t *testing.T, stop func(*server.Server))) {
 	for name, stop := range stops {

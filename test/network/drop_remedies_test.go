@@ -21,7 +21,6 @@ import (
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/internal/investigate/explain"
-	"github.com/midge-nats/midge/test"
 	"github.com/midge-nats/midge/test/harness"
 	"github.com/midge-nats/midge/trace"
 )
@@ -261,7 +260,7 @@ var dropCases = map[drops.Reason]struct {
 func TestRemediesForDropsWork(t *testing.T) {
 	for reason, c := range dropCases {
 		t.Run(reason.String(), func(t *testing.T) {
-			test.Synctest(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				config := fmt.Sprintf(`default_js_domain {APP: ""}, leafnodes {listen: "@IP:7422"}
 					jetstream {%s}
 					%s
@@ -298,7 +297,7 @@ func TestRemediesForDropsWork(t *testing.T) {
 
 // The service listens on another subject than the one that is imported.
 func TestRemediesForImportedServiceWork(t *testing.T) {
-	test.Synctest(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		n := newSystem(t, `accounts {
 			APP {users: [{user: app, password: x}], imports: [{service: {account: HQ, subject: prices}, to: news}]}
 			HQ {users: [{user: hq, password: x}], exports: [{service: prices}]}
@@ -329,7 +328,7 @@ func TestRemediesForDevicesWork(t *testing.T) {
 		{"or give the device another one", "STANDARD", "«device→app»", "news"},
 		{"Publish to another topic", "MQTT", "device", "«$MQTT/→»news"},
 	} {
-		test.Synctest(t, func(t *testing.T) {
+		inBubble(t, func(t *testing.T) {
 			config := fmt.Sprintf("%s\naccounts {APP {users: [{user: app, password: x}, {user: device, password: x, allowed_connection_types: [%s]}]}}", mqttListener, c.types)
 			n := newSystem(t, beforeRemedy(config)).nodes[0]
 			inbox := make(chan *nats.Msg, 1)

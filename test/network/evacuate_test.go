@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -14,7 +13,7 @@ import (
 
 // The nats command can remove only a server that is not the meta leader. [JC-37]
 func TestEvacuatedMetaLeaderStepsDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		accounts := strings.Replace(withAccounts("enabled"), "SYS {}", "SYS {users: [{user: sys, password: x}]}", 1)
 		c := newSystem(t, slices.Repeat([]string{withJetStream + accounts + inCluster("C", 1, 2, 3)}, 3)...)
 		findLeader := func() string {

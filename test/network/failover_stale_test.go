@@ -3,7 +3,6 @@ package network
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
@@ -14,7 +13,7 @@ func TestAcknowledgementOfADeliveryThatOnlyTheLostLeaderKnew(t *testing.T) {
 		"frozen": (*node).freeze,
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				c := newCluster(t)
 				leader, entry := c.nodes[0], c.nodes[1]
 				leader.createQueue(object{})
@@ -49,7 +48,7 @@ func TestAcknowledgementOfADeliveryThatOnlyTheLostLeaderKnew(t *testing.T) {
 func TestMirrorAndSourceGoOnWithTheNextLeader(t *testing.T) {
 	for name, config := range map[string]object{"mirror": {"mirror": object{"name": "S"}}, "source": {"sources": []object{{"name": "S"}}}} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				c := newCluster(t)
 				leader, reader := c.nodes[0], c.nodes[1]
 				leader.createQueue(object{})
@@ -68,7 +67,7 @@ func TestMirrorAndSourceGoOnWithTheNextLeader(t *testing.T) {
 func TestLeaderThatWakesUpEndsNoPullOfItsSuccessor(t *testing.T) {
 	for name, next := range map[string]int{"client on the next leader": 1, "client on a follower": 2} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				c := newCluster(t)
 				leader, entry := c.nodes[0], c.nodes[1]
 				leader.createQueue(object{})

@@ -141,7 +141,7 @@ func (n *node) expectStored(want ...string) {
 
 // [JC-140]
 func TestMessagesWaitForAnElection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		leader, entry := c.nodes[0], c.nodes[1]
 		leader.createQueue(object{})
@@ -168,7 +168,7 @@ func TestMessagesWaitForAnElection(t *testing.T) {
 
 // [JC-140]
 func TestHeldMessageIsTracedOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		leader, entry := c.nodes[0], c.nodes[1]
 		leader.createQueue(object{})
@@ -188,7 +188,7 @@ func TestHeldMessageIsTracedOnce(t *testing.T) {
 
 // [JC-140] [JC-142]
 func TestElectionNeitherDelaysNorRepeatsCoreMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		leader, entry := c.nodes[0], c.nodes[1]
 		leader.createQueue(object{})
@@ -207,7 +207,7 @@ func TestElectionNeitherDelaysNorRepeatsCoreMessages(t *testing.T) {
 
 // [JC-45] [JC-144]
 func TestStreamThatStaysWithoutALeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		leader, entry := c.nodes[0], c.nodes[1]
 		leader.createQueue(object{})
@@ -227,7 +227,7 @@ func TestStreamThatStaysWithoutALeader(t *testing.T) {
 }
 
 func TestPullForAMissingConsumerHasNoResponders(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.nodes[0].createQueue(object{})
 		for _, n := range c.nodes {
@@ -277,7 +277,7 @@ func expectRequestsSettled(t *testing.T, client *nats.Conn, lose func(send func(
 
 // [JC-141] [JC-142] [JC-143]
 func TestRequestsUnderWayToAKilledLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.nodes[0].createQueue(object{})
 		expectRequestsSettled(t, c.nodes[1].client, c.nodes[0].killDuring, `"seq":2`)
@@ -287,7 +287,7 @@ func TestRequestsUnderWayToAKilledLeader(t *testing.T) {
 
 // [JC-141]
 func TestRequestsUnderWayToASilentLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.nodes[0].createQueue(object{})
 		var thaw func()
@@ -300,7 +300,7 @@ func TestRequestsUnderWayToASilentLeader(t *testing.T) {
 
 // [JC-141]
 func TestRequestsUnderWayThroughAGateway(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newSupercluster(t)
 		c.nodes[0].createQueue(object{})
 		expectRequestsSettled(t, c.nodes[4].client, c.nodes[0].killDuring, unknownOutcome)
@@ -317,7 +317,7 @@ func newHub(t *testing.T, accounts string) *cluster {
 
 // [JC-141]
 func TestRequestsUnderWayFromALeafnode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newHub(t, withAccounts("enabled"))
 		c.nodes[0].createQueue(object{})
 		expectRequestsSettled(t, c.nodes[3].client, c.nodes[0].killDuring, `"seq":2`)
@@ -326,7 +326,7 @@ func TestRequestsUnderWayFromALeafnode(t *testing.T) {
 
 // [JC-140]
 func TestPublishFromALeafnodeWaitsForAnElection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newHub(t, withAccounts("enabled"))
 		c.nodes[0].createQueue(object{})
 		ack := c.nodes[3].newInbox()
@@ -337,7 +337,7 @@ func TestPublishFromALeafnodeWaitsForAnElection(t *testing.T) {
 
 // [JC-141]
 func TestRequestsUnderWayThroughImports(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		var exports, imports string
 		for _, subject := range []string{"s.*", "$JS.ACK.S.>", pullSubject, "$JS.API.DIRECT.GET.S"} {
 			exports += fmt.Sprintf("{service: %q, response_type: stream}\n", subject)
@@ -358,7 +358,7 @@ func TestRequestsUnderWayThroughImports(t *testing.T) {
 
 // [JC-142]
 func TestRepeatedPublishIsStoredOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		leader, entry := c.nodes[0], c.nodes[1]
 		leader.createQueue(object{})
@@ -376,7 +376,7 @@ func TestRepeatedPublishIsStoredOnce(t *testing.T) {
 
 // [JC-143]
 func TestLossOfAFollowerEndsNoPull(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.nodes[0].createQueue(object{})
 		pull := c.nodes[1].newInbox().send(pullSubject, `{"batch":3}`)
@@ -393,7 +393,7 @@ func TestLossOfAFollowerEndsNoPull(t *testing.T) {
 func TestPullIsEndedWhenItsInboxReturns(t *testing.T) {
 	for name, killed := range map[string]int{"client on the leader": 0, "client on a follower": 1} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				c := newCluster(t)
 				c.nodes[0].createQueue(object{})
 				pull := c.nodes[killed].newInbox().send(pullSubject, "1")
@@ -410,7 +410,7 @@ func TestPullIsEndedWhenItsInboxReturns(t *testing.T) {
 
 // [JC-145]
 func TestPullIsEndedIfItsDeliveryWasLostWithTheClientsServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.nodes[0].createQueue(object{})
 		pull := c.nodes[1].newInbox().send(pullSubject, "1")
@@ -426,7 +426,7 @@ func TestPullIsEndedIfItsDeliveryWasLostWithTheClientsServer(t *testing.T) {
 
 // [JC-146]
 func TestHeartbeatShowsADeliveryThatWasLostWithTheLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		leader, entry := c.nodes[0], c.nodes[1]
 		deliveries := entry.newInbox()
@@ -444,7 +444,7 @@ func TestHeartbeatShowsADeliveryThatWasLostWithTheLeader(t *testing.T) {
 
 // [JC-147]
 func TestAcknowledgementOutlivesTheLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		leader, entry := c.nodes[0], c.nodes[1]
 		leader.createQueue(object{"max_ack_pending": 1})
@@ -461,7 +461,7 @@ func TestAcknowledgementOutlivesTheLeader(t *testing.T) {
 
 // The deliveries of a new consumer have gateway reply subjects, which name its server. [JC-141]
 func TestEarlyAcknowledgementUnderWayThroughAGateway(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newSupercluster(t)
 		leader, edge := c.nodes[0], c.nodes[4]
 		leader.createQueue(object{})
@@ -476,7 +476,7 @@ func TestEarlyAcknowledgementUnderWayThroughAGateway(t *testing.T) {
 
 // A leader that cannot account for a delivery does not confirm its acknowledgement, and says so. [JC-141]
 func TestAcknowledgementOfAnUnknownDeliveryIsRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		leader := newCluster(t).nodes[0]
 		leader.createQueue(object{})
 		leader.newInbox().send("s.a", "first").expect(`"seq":1`, time.Second)

@@ -3,7 +3,6 @@ package network
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/midge-nats/midge/internal/dev/simnet"
@@ -12,7 +11,7 @@ import (
 // The response to a create and the interest in the new subjects take different links to another cluster. Here the response
 // takes the faster one. The interest in the response is late too, so it does not show where the client is. [JC-121]
 func TestNewSubjectsAreKnownAcrossAGateway(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newSupercluster(t)
 		for _, leader := range c.nodes[:3] {
 			for _, client := range c.nodes[3:] {

@@ -3,7 +3,6 @@ package network
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -48,7 +47,7 @@ func newClusterWithFront(t *testing.T) *cluster {
 func TestLateCopyMissesTheNextLeader(t *testing.T) {
 	for name, tt := range map[string]struct{ user, subject string }{"directly": {"app", "imported"}, "through an import": {"other", "exported"}} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				c := newClusterWithFront(t)
 				first, next, front := c.nodes[0], c.nodes[2], c.nodes[3]
 				nc, err := nats.Connect("", nats.InProcessServer(front.server), nats.UserInfo(tt.user, "x"), nats.NoReconnect())
@@ -86,7 +85,7 @@ func TestLateCopyMissesTheNextOwnerOfItsSubject(t *testing.T) {
 		"an updated stream": func(n *node) { n.callAPI("STREAM.UPDATE.T", on(n, "T", "a", "b")) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				c := newClusterWithFront(t)
 				first, next, front := c.nodes[0], c.nodes[2], c.nodes[3]
 				first.callAPI("STREAM.CREATE.S", on(first, "S", "a"))
@@ -107,7 +106,7 @@ func TestLateCopyMissesTheNextOwnerOfItsSubject(t *testing.T) {
 }
 
 func TestLatePullIsServedOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newClusterWithFront(t)
 		first, next, front := c.nodes[0], c.nodes[2], c.nodes[3]
 		next.createStream("S", object{})
@@ -129,7 +128,7 @@ func TestLatePullIsServedOnce(t *testing.T) {
 
 // The copy is delayed between two hubs, so the link to the leafnode is not to blame.
 func TestLateCopyMissesTheNextLeaderBehindAHub(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		hub := withAccounts("enabled") + inCluster("HUB", 4, 5) + asHub
 		leaf := withAccounts("enabled") + inCluster("LEAF", 1, 2, 3) + "jetstream {domain: leaf, max_mem: 1GB, max_file: 1GB}\n"
 		c := newSystem(t, leaf+asLeafOf(4), leaf+asLeafOf(4), leaf+asLeafOf(5), hub, hub)
@@ -149,7 +148,7 @@ func TestLateCopyMissesTheNextLeaderBehindAHub(t *testing.T) {
 }
 
 func TestLateCopyMissesAStreamThatHasMovedToItsCluster(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newSupercluster(t)
 		first, sender, far := c.nodes[0], c.nodes[1], c.nodes[3:]
 		first.createStream("S", object{"placement": object{"cluster": "A"}})
@@ -168,7 +167,7 @@ func TestLateCopyMissesAStreamThatHasMovedToItsCluster(t *testing.T) {
 
 // A cluster gets one copy from a gateway, which stays valid however late it is. [JC-40]
 func TestPublishFromAGatewaySurvivesStepDowns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newSupercluster(t)
 		near, sender := c.nodes[:3], c.nodes[3]
 		near[0].createStream("S", object{"placement": object{"cluster": "A"}})

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
@@ -66,7 +65,7 @@ func TestLeadersShareAStorageLimit(t *testing.T) {
 		"a follower's limit": {[]string{large, large, small}, 2, 3, "file", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				c := newSystem(t, tt.configs...)
 				leaders := c.nodes[:tt.leaders]
 				for _, n := range leaders {
@@ -137,7 +136,7 @@ func TestStorageLimitHoldsOnStalledLinks(t *testing.T) {
 		for _, replicas := range []int{1, 3} {
 			for _, headStart := range []time.Duration{0, offlineAfter} {
 				t.Run(fmt.Sprintf("%s/R%d/after %v", name, replicas, headStart), func(t *testing.T) {
-					synctest.Test(t, func(t *testing.T) {
+					inBubble(t, func(t *testing.T) {
 						c := newLimitedCluster(t, 2, replicas)
 						end := c.stall(links...)
 						time.Sleep(headStart)
@@ -156,7 +155,7 @@ func TestStorageLimitHoldsOnStalledLinks(t *testing.T) {
 func TestAccountFillsWithoutOneServer(t *testing.T) {
 	for _, replicas := range []int{1, 3} {
 		t.Run(fmt.Sprint("R", replicas), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				c := newLimitedCluster(t, 3, replicas)
 				gone := c.nodes[2]
 				gone.publish(gone.name, storageLimit/2/replicas/floodMessageBytes, floodMessageBytes)
@@ -175,7 +174,7 @@ func TestAccountFillsWithoutOneServer(t *testing.T) {
 
 // What a server has freed before it went down is room for the others. [JC-60]
 func TestRoomFreedByAnOfflineServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newLimitedCluster(t, 2, 1)
 		gone := c.nodes[1]
 		flood(gone)
@@ -189,7 +188,7 @@ func TestRoomFreedByAnOfflineServer(t *testing.T) {
 
 // A server that is cut off refuses publishes only while the account has a stream that could grow elsewhere. [JC-60]
 func TestStorageOfAServerThatIsCutOff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newLimitedCluster(t, 2, 1)
 		n, body := c.nodes[0], make([]byte, floodMessageBytes)
 		end := c.stall(cutOffFirst...)

@@ -3,7 +3,6 @@ package network
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -154,7 +153,7 @@ func (s *scene) startWorker(on *node, user string, prepare func(*scene)) {
 func TestRemediesForSettingsWork(t *testing.T) {
 	for name, c := range settingCases {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				templates := []string{hubTemplate, leafTemplate}
 				sys := newSystem(t, fillTemplate(hubTemplate, c.place, c.faulty), fillTemplate(leafTemplate, c.place, c.faulty))
 				hub, on, user := sys.nodes[0], sys.nodes[0], c.user
@@ -203,7 +202,7 @@ func TestRemediesForDeparturesWork(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				hub := newSystem(t, fillTemplate(hubTemplate, "@HUB", "")).nodes[0]
 				s := newScene(hub, hub, nil, nil)
 				s.startWorker(hub, "worker", nil)
@@ -234,7 +233,7 @@ func TestRemediesForSlowConsumersWork(t *testing.T) {
 		"in the last delivery":         {"128KB", api.CauseNoClient, "ask for fewer messages at once"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				hub := newSystem(t, fillTemplate(hubTemplate, "@HUB", "max_payload: 64KB, max_pending: "+c.maxPending)).nodes[0]
 				s := newScene(hub, hub, object{"storage": "memory"}, nil)
 				s.jobBytes = 32 << 10
@@ -253,7 +252,7 @@ func TestRemediesForSlowConsumersWork(t *testing.T) {
 
 // A delivery is on its way to a leafnode when the worker there ends. [I-17]
 func TestRemedyForDeliveryToNobodyWorks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		nodes := newSystem(t, fillTemplate(hubTemplate, "@HUB", ""), fillTemplate(leafTemplate, "@LEAF", "")).nodes
 		hub, leaf := nodes[0], nodes[1]
 		time.Sleep(5 * time.Second)
@@ -271,7 +270,7 @@ func TestRemedyForDeliveryToNobodyWorks(t *testing.T) {
 
 // The stream is on a leafnode, which does not tell its hub that it wants acknowledgements. [I-17]
 func TestRemedyForAckWithoutWayBackWorks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		const config = `jetstream {domain: edge}, accounts {APP {jetstream: enabled, users: [{user: app, password: x}]}}
 			leafnodes {remotes: [{account: APP, url: "nats://link:x@10.0.0.1:7422", deny_imports: "«$JS.ACK.>→other»"}]}`
 		nodes := newSystem(t, fillTemplate(hubTemplate, "@HUB", ""), beforeRemedy(config)).nodes

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -83,7 +82,7 @@ func TestLostReplicaIsFetchedAgain(t *testing.T) {
 		for how, stop := range map[string]func(*node){"stopped": (*node).stop, "killed": (*node).kill} {
 			for _, atOnce := range []int{1, 2} {
 				t.Run(fmt.Sprint(origin, "/", how, "/", atOnce), func(t *testing.T) {
-					synctest.Test(t, func(t *testing.T) { loseEachReplica(newCluster(t), "S", create, stop, atOnce) })
+					inBubble(t, func(t *testing.T) { loseEachReplica(newCluster(t), "S", create, stop, atOnce) })
 				})
 			}
 		}
@@ -94,7 +93,7 @@ func TestLostReplicaIsFetchedAgain(t *testing.T) {
 func TestLostMessagesAreFetchedAgain(t *testing.T) {
 	for origin, create := range origins {
 		t.Run(origin, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { loseEachReplica(newCluster(t), "S/msgs", create, (*node).stop, 2) })
+			inBubble(t, func(t *testing.T) { loseEachReplica(newCluster(t), "S/msgs", create, (*node).stop, 2) })
 		})
 	}
 }
@@ -103,14 +102,14 @@ func TestLostMessagesAreFetchedAgain(t *testing.T) {
 func TestEmptiedReplicaIsFetchedAgain(t *testing.T) {
 	for _, origin := range []string{"scaled up with one", "restored"} {
 		t.Run(origin, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { loseEachReplica(newCluster(t), "S/msgs/*", origins[origin], (*node).stop, 1) })
+			inBubble(t, func(t *testing.T) { loseEachReplica(newCluster(t), "S/msgs/*", origins[origin], (*node).stop, 1) })
 		})
 	}
 }
 
 // The replicas of a stream that has never been used have no files of messages, and have lost nothing.
 func TestUnusedReplicasAreNotEmptied(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.nodes[0].createStream("S", object{"first_seq": 100})
 		time.Sleep(70 * time.Second) // in which the replicas are saved
@@ -130,7 +129,7 @@ func TestUnusedReplicasAreNotEmptied(t *testing.T) {
 
 // A snapshot has a consumer's configuration in one part, however large it is. [JC-95]
 func TestReplicaWithALargeConsumerIsFetched(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		first, loser := c.nodes[0], c.nodes[1]
 		first.createStream("S", object{})
@@ -170,7 +169,7 @@ func (c *cluster) emptyTwoServers(after time.Duration) {
 
 // The logs still have what the third server's replica lacks, so nothing is lost. [JC-95]
 func TestEmptiedServersCatchUpFromAnOlderReplica(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.emptyTwoServers(time.Second)
 		for _, n := range c.nodes {
@@ -183,7 +182,7 @@ func TestEmptiedServersCatchUpFromAnOlderReplica(t *testing.T) {
 // The logs have been compacted, and begin after the third server's replica ends. The stream cannot continue by itself, so it can be
 // rescued while all servers run. [JC-95]
 func TestRescueWhileEmptiedServersRun(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		c.emptyTwoServers(2 * time.Minute)
 		behind := c.nodes[2]
@@ -257,7 +256,7 @@ func loseEachReplica(c *cluster, dir string, create func(*node, object) int, sto
 
 // The server's log is complete, but it is not current until it has the replica.
 func TestRefillingReplicaIsNotCurrent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		const messages = 100
 		c := newCluster(t)
 		leader, loser := c.nodes[0], c.nodes[2]
@@ -286,7 +285,7 @@ func TestRefillingReplicaIsNotCurrent(t *testing.T) {
 
 // Replicas are fetched a few at a time, and the idle groups of the others must not quiesce while they wait.
 func TestManyLostReplicasAreFetchedAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		const streams, messages = 20, 5
 		c := newCluster(t)
 		for i := range streams {
@@ -310,7 +309,7 @@ func TestLostUnreplicatedStreamIsLogged(t *testing.T) {
 		"S": "it is not on the disk: restore the directory", "S/msgs": "has no directory msgs", "S/msgs/*": "has lost the files in its directory msgs",
 	} {
 		t.Run(dir, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				n := newCluster(t).nodes[0]
 				n.callAPI("STREAM.CREATE.S", object{"name": "S", "placement": object{"tags": []string{n.name}}})
 				n.publish("S", 1, 10)

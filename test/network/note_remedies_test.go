@@ -11,7 +11,6 @@ import (
 	"github.com/midge-nats/midge/internal/dev/testutil"
 	"github.com/midge-nats/midge/internal/investigate/drops"
 	"github.com/midge-nats/midge/jetstream/api"
-	"github.com/midge-nats/midge/test"
 )
 
 func (s *scene) updateStream(setting string, value any) {
@@ -135,7 +134,7 @@ var noteCases = map[string]struct {
 func TestRemediesOfNotesWork(t *testing.T) {
 	for name, c := range noteCases {
 		t.Run(name, func(t *testing.T) {
-			test.Synctest(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				n := newSystem(t, singleServer).nodes[0]
 				s := newScene(n, n, c.stream, c.consumer)
 				countHandled := func(isCorrected bool) int {
@@ -184,7 +183,7 @@ func TestRecurringLossStaysAProblem(t *testing.T) {
 		"rare visits": {"max_age", 90 * time.Second, time.Hour, 2 * time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
-			test.Synctest(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				n := newSystem(t, singleServer).nodes[0]
 				s := newScene(n, n, object{c.setting: c.faulty, "storage": "memory"}, nil)
 				if s.visit(c.period); s.expectNote(api.NoteRemoved).Problem {
@@ -216,7 +215,7 @@ func TestOtherLossesEndWhenCaughtUp(t *testing.T) {
 		"replaced values":   {object{"max_msgs_per_subject": 5}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			test.Synctest(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				n := newSystem(t, singleServer).nodes[0]
 				s := newScene(n, n, c.stream, nil)
 				for range 3 {

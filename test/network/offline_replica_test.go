@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"path"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
@@ -41,7 +40,7 @@ func (n *node) restartWithOfflineReplica() {
 func TestScaleDownPassesOverAnOfflineReplica(t *testing.T) {
 	for _, replicas := range []int{1, 2} {
 		t.Run(fmt.Sprint("R", replicas), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				c := newCluster(t)
 				first, second, broken := c.nodes[0], c.nodes[1], c.nodes[2]
 				first.createStream("S", object{})
@@ -65,7 +64,7 @@ func TestScaleDownPassesOverAnOfflineReplica(t *testing.T) {
 
 // The leader of an idle stream knows that the replica has acknowledged all entries, but that was before it went offline.
 func TestOfflineReplicaIsNotCurrent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		leader, broken := c.nodes[0], c.nodes[2]
 		leader.createStream("S", object{})

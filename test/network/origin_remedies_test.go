@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/midge-nats/midge/internal/dev/testutil"
@@ -228,12 +227,12 @@ func (c *originCase) check(t *testing.T) {
 
 func TestRemediesForOriginsWork(t *testing.T) {
 	for name, c := range originCases() {
-		t.Run(name, func(t *testing.T) { synctest.Test(t, c.check) })
+		t.Run(name, func(t *testing.T) { inBubble(t, c.check) })
 	}
 }
 
 func TestRemedyForLeaderlessOriginWorks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		nodes := newCluster(t).nodes
 		s := &copyScene{origin: nodes[0], copy: nodes[2]}
 		s.origin.callAPI("STREAM.CREATE.O", object{"name": "O", "subjects": []string{"o"}, "placement": object{"tags": []string{s.origin.name}}})

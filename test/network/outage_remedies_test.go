@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/midge-nats/midge/internal/base/memlimit"
@@ -87,7 +86,7 @@ func TestRemediesForLostServersWork(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				nodes := newCluster(t).nodes
 				s := newScene(nodes[0], nodes[2], nil, nil)
 				if c.replicas == 1 {
@@ -115,7 +114,7 @@ func TestRemediesForLostServersWork(t *testing.T) {
 
 // The other servers run, but have no space to store their votes, when the leader restarts.
 func TestRemedyForElectionWorks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		nodes := newCluster(t).nodes
 		var isFull atomic.Bool
 		for _, n := range nodes[1:] {
@@ -164,7 +163,7 @@ func (n *node) rescueAll() {
 func TestRemediesForDamagedFilesWork(t *testing.T) {
 	for name, part := range map[string]string{"stream": "/S/stream.meta", "consumer": "/S/consumers/"} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				n := newSystem(t, singleServer).nodes[0]
 				s := newScene(n, n, nil, nil)
 				s.publish(3)
@@ -237,7 +236,7 @@ func TestRemediesForDiskAndMemoryWork(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				n := newSystem(t, singleServer).nodes[0]
 				s := newScene(n, n, nil, nil)
 				s.publish(3)

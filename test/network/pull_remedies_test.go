@@ -4,7 +4,6 @@ package network
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -12,7 +11,7 @@ import (
 
 // A hub does not tell a leafnode the rules of a user with allow_responses, so the pull requests get as far as the hub.
 func TestRemedyForPullsDeniedAtLinkWorks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		config := fillTemplate(hubTemplate, "@LINK", `permissions: {publish: {allow: ">", deny: "«$JS.API.CONSUMER.MSG.>→other»"}, allow_responses: true}`)
 		nodes := newSystem(t, beforeRemedy(config), fillTemplate(leafTemplate, "@LEAF", "")).nodes
 		hub, leaf := nodes[0], nodes[1]
@@ -46,7 +45,7 @@ func TestRemediesForUnfitPullsWork(t *testing.T) {
 		"malformed": {nil, `{"batch":`, "Correct the client's pull requests", func(s *scene) { s.request = "1" }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				n := newSystem(t, singleServer).nodes[0]
 				s := newScene(n, n, nil, c.consumer)
 				if c.consumer["priority_groups"] != nil { // another request has the pin

@@ -2,14 +2,13 @@ package network
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/midge-nats/midge/internal/dev/simnet"
 )
 
 func TestGatewayDialsTheLostAddressLast(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		hub := withAccounts("disabled") + inCluster("A", 1, 2) + withGateway("A", "B", 3)
 		c := newSystem(t, hub, hub, withAccounts("disabled")+withGateway("B", "A", 1, 2))
 		edge := c.nodes[2]

@@ -5,7 +5,6 @@ package network
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/midge-nats/midge/jetstream/api"
@@ -33,7 +32,7 @@ func TestRefusedSubscriptionNeedsRestart(t *testing.T) {
 		"queue group":     {"to q", object{"deliver_subject": "to", "deliver_group": "q"}, func(s *scene) { s.subscribe("to", "q") }, api.CauseNoClient},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				s, permit := denyWorker(t, denying("subscribe", c.denied), c.consumer, c.prepare)
 				permit(`permissions: {subscribe: {deny: ["other", "` + c.denied + `"]}}`)
 				s.expect(c.cause, "may not subscribe", "make it reconnect, so that it subscribes again")
@@ -52,7 +51,7 @@ func TestRefusedSubscriptionNeedsRestart(t *testing.T) {
 
 // The leader knows of no refusal if a reload has removed the subscription.
 func TestRemovedSubscriptionNeedsRestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		s, permit := denyWorker(t, denying("subscribe", "other"), nil, nil)
 		permit(denying("subscribe", "inbox.>"))
 		s.publish(1)
@@ -65,7 +64,7 @@ func TestRemovedSubscriptionNeedsRestart(t *testing.T) {
 }
 
 func TestInboxPrefixNeedsPermit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		s, _ := denyWorker(t, denying("subscribe", "inbox.>"), nil, nil)
 		if x := s.ask(); strings.Contains(x.Text, "inbox.") || !x.Redacted {
 			t.Errorf("without a permit: %+v", x.ConsumerSummary)
@@ -80,7 +79,7 @@ func TestInboxPrefixNeedsPermit(t *testing.T) {
 func TestLiftedPublishDenialIsInThePast(t *testing.T) {
 	for denied, cause := range map[string]api.Cause{"$JS.ACK.>": api.CauseAckDenied, "$JS.API.CONSUMER.MSG.>": api.CausePullRefused} {
 		t.Run(string(cause), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				s, permit := denyWorker(t, denying("publish", denied), nil, nil)
 				permit(`permissions: {publish: {deny: ["other", "` + denied + `"]}}`)
 				s.expect(cause, "may not publish")
@@ -93,7 +92,7 @@ func TestLiftedPublishDenialIsInThePast(t *testing.T) {
 }
 
 func TestUncheckedDenialHasItsAge(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		nodes := newSystem(t, fillTemplate(hubTemplate, "@HUB", ""), fillTemplate(leafTemplate, "@REMOTE", `deny_exports: "$JS.ACK.>"`)).nodes
 		time.Sleep(5 * time.Second)
 		s := newScene(nodes[0], nodes[0], nil, nil)

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"net/url"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -35,7 +34,7 @@ func TestTLSOverSatellite(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
 				t.Cleanup(func() { time.Sleep(2 * time.Minute) }) // of fake time, in which the last goroutines end
 				network := simnet.New()
 				network.Limit(nearIP, farIP, simnet.Shape{Delay: roundTrip / 2})

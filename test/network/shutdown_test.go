@@ -2,7 +2,6 @@ package network
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -11,7 +10,7 @@ import (
 // A server that cannot write to a route closes it, and loses what it has not read. So the server that stops must not close its
 // end before the event has arrived. [M-10]
 func TestShutdownEventCrossesABusyRoute(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		const accounts = "system_account: SYS\naccounts {SYS {users: [{user: app, password: x}]}}\n"
 		c := newSystem(t, accounts+inCluster("C", 2), accounts+inCluster("C", 1))
 		staying, leaving := c.nodes[0], c.nodes[1]

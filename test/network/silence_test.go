@@ -3,7 +3,6 @@ package network
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -20,7 +19,7 @@ func (n *node) countAnsweredGets(count int) (answered int) {
 }
 
 func TestDirectGetsAvoidASilentServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		const gets = 60
 		c := newCluster(t)
 		leader, silent := c.nodes[0], c.nodes[2]
@@ -47,7 +46,7 @@ func TestDirectGetsAvoidASilentServer(t *testing.T) {
 }
 
 func TestOnlyQueueMemberOnASilentServerGetsItsMessageLate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		c := newCluster(t)
 		var got atomic.Bool
 		if _, err := c.nodes[2].client.QueueSubscribe("work", "q", func(*nats.Msg) { got.Store(true) }); err != nil {

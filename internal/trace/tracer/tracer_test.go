@@ -10,11 +10,12 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/midge-nats/midge/server"
+	"github.com/midge-nats/midge/test"
 )
 
-// inBubble runs test in a synctest bubble, with a tracer for the request and a subscription to the request's subject.
-func inBubble(t *testing.T, r Request, test func(*testing.T, *Tracer, *nats.Subscription)) {
-	synctest.Test(t, func(t *testing.T) {
+// inBubble runs check in a synctest bubble, with a tracer for the request and a subscription to the request's subject.
+func inBubble(t *testing.T, r Request, check func(*testing.T, *Tracer, *nats.Subscription)) {
+	test.Synctest(t, func(t *testing.T) {
 		srv, err := server.NewServer(&server.Options{DontListen: true, NoLog: true, NoSigs: true})
 		if err != nil {
 			t.Fatal(err)
@@ -34,7 +35,7 @@ func inBubble(t *testing.T, r Request, test func(*testing.T, *Tracer, *nats.Subs
 		if err != nil {
 			t.Fatal(err)
 		}
-		test(t, tr, sub)
+		check(t, tr, sub)
 	})
 }
 
