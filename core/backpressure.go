@@ -37,7 +37,7 @@ func (p *Publisher) stallForSlowConsumerLocked(c *Conn, m *Msg) string {
 	}
 	if p.broker.noStall.Load() {
 		// The server's own messages are not the producer's, even on its goroutine. One of them may be the trace message that
-		// reports this drop. [P-14]
+		// reports this drop. [client.md 8]
 		if m.From.IsInternalAccountClient() && !m.crossedAccount {
 			return ""
 		}
