@@ -31,22 +31,20 @@ type Account struct {
 	displayName   atomic.Pointer[string] // nil unless SetDisplayName was called
 	mappings      atomic.Pointer[subject.Mappings]
 	tracing       atomic.Pointer[Tracing]
-	traceView     atomic.Uint32               // a trace.View
-	watches       atomic.Pointer[watchFilter] // see SetSelector
+	traceView     atomic.Uint32 // a trace.View
 	traffic       inOutTraffic
 	linkTraffic   [linkGroupCount]inOutTraffic // the part of the traffic field that went over links
 	slowConsumers atomic.Int64                 // connections closed as slow consumers
 	drops         atomic.Pointer[drops.Ledger] // nil until the first message is dropped
 
-	awaited atomic.Pointer[AwaitedReplies] // see SetAwaitedReplies
+	pause clientPause
 
-	hasLeaderlessStream atomic.Bool                      // see SetHasLeaderlessStream
-	holdsMessages       atomic.Bool                      // see SetHoldsMessages
-	responseObserver    atomic.Pointer[ResponseObserver] // see SetResponseObserver
-
-	clientsResume atomic.Pointer[<-chan struct{}] // see PauseClients; nil unless they are paused
-
-	evidence atomic.Value // see Evidence
+	// What each seam needs for an account. These fields are safe for concurrent use.
+	watches         atomic.Pointer[watchFilter]    // see SetSelector
+	awaited         atomic.Pointer[AwaitedReplies] // see SetAwaitedReplies
+	evidence        atomic.Value                   // see Evidence
+	measuredReplies pendingLatencyReplies
+	failover        accountFailover
 
 	exports       atomic.Pointer[[]*Export]
 	streamImports atomic.Pointer[[]*StreamImport]
@@ -58,9 +56,8 @@ type Account struct {
 	handlersMu        sync.Mutex               // guards the field below; taken before any interestMu
 	importingHandlers map[*Subscription]string // internal subscriptions that also receive from stream imports, each with its JetStream stream's name or ""
 
-	remoteQueueMembers atomic.Int64          // number of queue group members on other servers
-	singleResponseSubs atomic.Int64          // number of subscriptions to the reply subject of one particular service request
-	measuredReplies    pendingLatencyReplies // reply subjects of the account's pending requests whose latency is measured
+	remoteQueueMembers atomic.Int64 // number of queue group members on other servers
+	singleResponseSubs atomic.Int64 // number of subscriptions to the reply subject of one particular service request
 
 	// interestMu makes a change of interest and its announcement to links one atomic step. Release it with unlockInterest.
 	interestMu sync.Mutex

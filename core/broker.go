@@ -15,24 +15,29 @@ import (
 // Broker is the Core NATS state of one server: its accounts, connections and statistics.
 type Broker struct {
 	// Set before the first connection and immutable from then on.
-	log                   Logger
-	subscriptionObservers []SubscriptionObserver
-	gateways              Gateways
-	events                ConnObserver
-	requesterInfo         func(c *Conn, service string) []byte // describes a requester in JSON; see SetRequesterInfoFunc
-	latencies             LatencyObserver
-	limitsChanged         []func(acc *Account)
-	closers               []func()            // see OnCloseAll
-	measuredReplySuffix   []byte              // appended to the reply subjects of measured requests; see SetLatencyObserver
-	sandbox               Sandbox             // nil on an ordinary server
-	newValve              func(c *Conn) Valve // nil on an ordinary server
-	dropFinder            DropFinder          // nil unless SetDropFinder was called
-	witness               Witness             // nil unless SetWitness was called
-	watcher               Watcher             // nil unless SetWatcher was called
-	traceDomain           TraceDomain         // nil unless SetTraceDomain was called
-	responseTracer        ResponseTracer      // nil unless SetResponseTracer was called
+	log           Logger
+	limitsChanged []func(acc *Account)
+	closers       []func() // see OnCloseAll
 
-	locateRule func(g *Grant, subject string, isPublish bool) string // see SetRuleLocator; may be nil
+	// The seams, one field each. They too are set before the first connection, and any of them may be unset.
+	subscriptionObservers []SubscriptionObserver
+	events                ConnObserver
+	gateways              Gateways
+	watcher               Watcher
+	traceDomain           TraceDomain
+	responseTracer        ResponseTracer
+	witness               Witness
+	dropFinder            DropFinder
+	sandbox               Sandbox
+	latency               brokerLatency
+	newValve              func(c *Conn) Valve                                   // see SetValveFunc
+	requesterInfo         func(c *Conn, service string) []byte                  // see SetRequesterInfoFunc
+	locateRule            func(g *Grant, subject string, isPublish bool) string // see SetRuleLocator
+
+	// The seams that may be set or removed while the server runs.
+	streams    atomic.Pointer[StreamLocator]   // nil unless JetStream is clustered
+	failover   atomic.Pointer[Failover]        // nil unless JetStream is clustered
+	spanExport atomic.Pointer[spanExportState] // nil unless spans are exported
 
 	goroutines     *group.Group
 	processorCount int // GOMAXPROCS when the broker was created
@@ -48,35 +53,30 @@ type Broker struct {
 	mu       sync.Mutex // serializes writes to the accounts map; reads need no lock
 	accounts sync.Map   // string -> *Account
 
-	fenceMu   sync.Mutex // held while a fence is queued; guards numFences
-	numFences uint64
-
+	fences       fenceCounter
 	gatewayPings gatewayPings
 
 	idlePublishers sync.Pool // see BorrowPublisher
 
-	traffic, clientTraffic    inOutTraffic                  // traffic of all connections, and of clients only
-	subscriptions             atomic.Int64                  // number of subscriptions in all accounts
-	activeAccounts            atomic.Int64                  // number of accounts that have a client or a leafnode
-	slowConsumers             [kindCount]atomic.Int64       // number of connections closed as slow consumers, by kind
-	openConns                 [kindCount]atomic.Int64       // number of open connections, by kind
-	staleConns                [kindCount]atomic.Int64       // number of connections closed as stale, by kind
-	stalls                    atomic.Int64                  // how often a slow receiver has stalled a publisher
-	drops                     *drops.Ledger                 // dropped messages that belong to no account; the pointer never changes
-	history                   *drops.History                // the pointer never changes
-	noStall                   atomic.Bool                   // drop messages for slow consumers instead of stalling publishers
-	maxPayload, maxSubjectLen atomic.Int64                  // bytes; see SetSizeLimits
-	protocolLog               atomic.Pointer[ProtocolLog]   // nil: deliveries are not logged
-	streams                   atomic.Pointer[StreamLocator] // finds the stream that captures a subject; nil unless JetStream is clustered
-	failover                  atomic.Pointer[Failover]      // nil unless JetStream is clustered
+	traffic, clientTraffic    inOutTraffic                // traffic of all connections, and of clients only
+	subscriptions             atomic.Int64                // number of subscriptions in all accounts
+	activeAccounts            atomic.Int64                // number of accounts that have a client or a leafnode
+	slowConsumers             [kindCount]atomic.Int64     // number of connections closed as slow consumers, by kind
+	openConns                 [kindCount]atomic.Int64     // number of open connections, by kind
+	staleConns                [kindCount]atomic.Int64     // number of connections closed as stale, by kind
+	stalls                    atomic.Int64                // how often a slow receiver has stalled a publisher
+	drops                     *drops.Ledger               // dropped messages that belong to no account; the pointer never changes
+	history                   *drops.History              // the pointer never changes
+	noStall                   atomic.Bool                 // drop messages for slow consumers instead of stalling publishers
+	maxPayload, maxSubjectLen atomic.Int64                // bytes; see SetSizeLimits
+	protocolLog               atomic.Pointer[ProtocolLog] // nil: deliveries are not logged
 
 	// server identifies this server in the events and traces that it publishes. It is nil if there is no system
 	// account, and then no traces are published. [T-21]
 	server      atomic.Pointer[trace.Server]
-	seq         atomic.Uint64                   // last sequence number returned by NextEventSeq
-	spanExport  atomic.Pointer[spanExportState] // nil unless spans are exported
-	tracePolicy atomic.Pointer[TracePolicy]     // never nil
-	logins      atomic.Pointer[Logins]          // nil until SetLogins
+	seq         atomic.Uint64               // last sequence number returned by NextEventSeq
+	tracePolicy atomic.Pointer[TracePolicy] // never nil
+	logins      atomic.Pointer[Logins]      // nil until SetLogins
 
 	systemAccount atomic.Pointer[Account] // nil if there is none
 }
@@ -112,13 +112,6 @@ func (b *Broker) SetRequesterInfoFunc(fn func(c *Conn, service string) []byte) {
 // before the first connection is created.
 func (b *Broker) OnLimitsChanged(fn func(acc *Account)) {
 	b.limitsChanged = append(b.limitsChanged, fn)
-}
-
-// SetLatencyObserver sets the receiver of service latency measurements. The name argument identifies this server in the reply
-// subjects of measured requests, and must consist of letters and digits. Call SetLatencyObserver before the first connection
-// is created.
-func (b *Broker) SetLatencyObserver(l LatencyObserver, name string) {
-	b.latencies, b.measuredReplySuffix = l, []byte("."+name+latencyReplySuffix)
 }
 
 // AddSubscriptionObserver adds an observer of subscriptions. Call it before the first connection is created.

@@ -137,7 +137,7 @@ func (p *Publisher) endBurst() {
 		b.account.cache.CountRepeatedMatches(b.repeatCount)
 		if b.clientCount+len(p.links) == 0 {
 			p.countBurstAsDropped()
-		} else if b.account.acc.hasLeaderlessStream.Load() {
+		} else if b.account.acc.hasLeaderlessStream() {
 			p.dropBurstIfLeaderNotReached()
 		}
 		if s := b.account.acc.selector(); s != nil {

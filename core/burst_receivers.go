@@ -17,7 +17,7 @@ func (p *Publisher) findBurstReceivers() bool {
 		return false
 	}
 	r := p.Match(b.account.acc, b.subject)
-	if b.hasHeaders && len(r.Plain) > 0 && b.account.acc.hasLeaderlessStream.Load() && p.missesLeader(b.account.acc, b.subject, r) {
+	if b.hasHeaders && len(r.Plain) > 0 && b.account.acc.hasLeaderlessStream() && p.missesLeader(b.account.acc, b.subject, r) {
 		return false // each message may have an id, which its record needs
 	}
 	if len(r.Queues) > 0 && !b.skipQueues {

@@ -63,23 +63,6 @@ func (a *Account) IsSubscriber(id *ClientIdentity, subj []byte) bool {
 // HidesTopology reports whether a tracing domain hides servers and their clients from the account's users. [I-3]
 func (a *Account) HidesTopology() bool { return a.DefaultTraceView() != trace.ViewFull }
 
-// TakeReceiver returns the client of acc on this server that has received the delivery which p has just published, or nil.
-// Call it after each delivery.
-func (p *Publisher) TakeReceiver(acc *Account) *ClientIdentity {
-	if p.publishState == nil {
-		return nil
-	}
-	sub := p.receiver
-	if sub == nil {
-		return nil
-	}
-	p.receiver = nil
-	if sub.IsEavesdropper() || sub.conn.Account() != acc {
-		return nil
-	}
-	return sub.conn.Identify()
-}
-
 // IsNamesake reports whether the two have the same name and user, as the connections of one application do.
 func (id *ClientIdentity) IsNamesake(other *ClientIdentity) bool {
 	return id.Name == other.Name && id.User == other.User

@@ -18,11 +18,15 @@
 //	SpanExporter         server/otel                   OpenTelemetry spans
 //	Witness              internal/investigate/notice   evidence about consumers and clients
 //	DropFinder           internal/investigate/history  searches for dropped messages
-//	Sandbox, Valve       internal/sandbox              the faults, stalls and record of a test broker
+//	Sandbox              internal/sandbox              the faults and record of a test broker
+//	Valve                internal/sandbox              stalls and crashes; a simulated server has these without a Sandbox
 //	LatencyObserver      internal/monitor/system       the latency of services
 //	Failover             jetstream/internal/failover   messages for a stream that changes its leader
 //	StreamLocator        jetstream/internal/stream     the streams of a cluster
 //	Gateways             gateway                       other clusters
+//
+// [Broker], [Account] and [Publisher] have at most one field for each seam. Where that is more than the interface, it is what core
+// reads on the way of a message to decide whether to call the seam, and its type is in the file that makes the calls.
 //
 // # What else is here, and why
 //
@@ -34,10 +38,13 @@
 //   - The envelope and link calls (envelope*.go, link_call.go) are part of the control line that core writes. Trace marks,
 //     notices and the bodies of calls pass through it unread.
 //   - Fences (fence.go) are PINGs in a link's outbound queue, and read positions (position.go) are set while a message is matched.
+//     The confirmations of gateway PINGs (gateway_interest.go) are envelopes on routes, which the gateway package does not see.
+//   - A pause of an account's clients (pause.go) holds up their read loops.
 //   - Steering and replaying (failover.go, replay.go) choose among a message's subscriptions, and copy its private fields. The
 //     tables and timers are the Failover's.
 //   - Open requests (open_requests.go) and request times (request_times.go) are updated by deliveries to one client. A seam would
 //     cost each request an interface call.
+//   - Latency measurements under way (latency.go) are kept in the slots of service imports, and indexed by their reply subjects.
 //   - The request that ends pulls (end_pulls.go) is rewritten by a service import, from the import's slots.
 //   - The preview (preview.go) applies the rules of delivery without delivering, and has to change with them.
 //

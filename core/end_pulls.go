@@ -86,7 +86,7 @@ func (t *responseTable) listCoveredReplies(im *ServiceImport, r EndPullsRequest)
 		}
 		reply := e.id.Append(slices.Clone(t.prefix))
 		if e.extras != nil && e.extras.measurement != nil {
-			reply = append(reply, t.account.broker.measuredReplySuffix...)
+			reply = t.account.broker.latency.markReply(reply)
 		}
 		matches = append(matches, match{string(reply), e.expires})
 	}

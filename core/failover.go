@@ -4,6 +4,7 @@ package core
 
 import (
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/subject"
@@ -22,6 +23,21 @@ const (
 	SteerRefused                  // it is dropped, and counted
 )
 
+// accountFailover tells Publish which of an account's messages a change of a stream's leader may concern. It is read for each
+// message, so it is not behind the seam.
+type accountFailover struct {
+	observer            atomic.Pointer[ResponseObserver] // see SetResponseObserver
+	holdsMessages       atomic.Bool                      // see SetHoldsMessages
+	hasLeaderlessStream atomic.Bool                      // see SetHasLeaderlessStream
+}
+
+// publisherFailover is what a publisher knows of the messages that it is publishing for the Failover.
+type publisherFailover struct {
+	replayed   *HeldMsg      // what a Replayer is publishing, in frames[0]
+	numTracked int           // the messages on the stack that the Failover tracks
+	epoch      atomic.Uint64 // counts how often numTracked has returned to 0; other goroutines read it through a Handoff
+}
+
 // SetFailover sets the broker's Failover; nil removes it.
 func (b *Broker) SetFailover(f Failover) {
 	if f == nil {
@@ -34,15 +50,15 @@ func (b *Broker) SetFailover(f Failover) {
 // SetResponseObserver sets the account's ResponseObserver; nil removes it.
 func (a *Account) SetResponseObserver(o ResponseObserver) {
 	if o == nil {
-		a.responseObserver.Store(nil)
+		a.failover.observer.Store(nil)
 		return
 	}
-	a.responseObserver.Store(&o)
+	a.failover.observer.Store(&o)
 }
 
 // ResponseObserver returns the account's ResponseObserver, or nil.
 func (a *Account) ResponseObserver() ResponseObserver {
-	if o := a.responseObserver.Load(); o != nil {
+	if o := a.failover.observer.Load(); o != nil {
 		return *o
 	}
 	return nil
@@ -51,16 +67,16 @@ func (a *Account) ResponseObserver() ResponseObserver {
 // Handoff is the step from Failover.Steer to the queues of a message's receivers. Until it is done, a PING or request of another
 // goroutine can overtake the message. The zero value is done.
 type Handoff struct {
-	publisher *Publisher
+	publisher *publisherFailover
 	epoch     uint64
 }
 
 // CurrentHandoff returns the Handoff of the message that Failover.Steer is about to track.
-func (p *Publisher) CurrentHandoff() Handoff { return Handoff{p, p.trackedEpoch.Load()} }
+func (p *Publisher) CurrentHandoff() Handoff { return Handoff{&p.failover, p.failover.epoch.Load()} }
 
 // IsDone reports whether the message has been queued for all its receivers. Any goroutine may call it.
 func (h Handoff) IsDone() bool {
-	return h.publisher == nil || h.publisher.trackedEpoch.Load() != h.epoch
+	return h.publisher == nil || h.publisher.epoch.Load() != h.epoch
 }
 
 // endHandoff must follow each call of steer that has returned SteerTracked.
@@ -68,23 +84,31 @@ func (p *Publisher) endHandoff(m *Msg, delivered bool) {
 	if o := m.Account.ResponseObserver(); o != nil && !delivered {
 		o.Forget(m)
 	}
-	p.numTracked--
-	if p.numTracked == 0 {
-		p.trackedEpoch.Add(1)
+	p.failover.numTracked--
+	if p.failover.numTracked == 0 {
+		p.failover.epoch.Add(1)
 	}
 }
 
 // SetHoldsMessages records whether the Failover is holding messages of the account back. While it is, it sees every message
 // of the account's clients and leafnodes, so that none overtakes those.
-func (a *Account) SetHoldsMessages(holds bool) { a.holdsMessages.Store(holds) }
+func (a *Account) SetHoldsMessages(holds bool) { a.failover.holdsMessages.Store(holds) }
 
 // HoldsMessages returns the value of SetHoldsMessages.
-func (a *Account) HoldsMessages() bool { return a.holdsMessages.Load() }
+func (a *Account) HoldsMessages() bool { return a.failover.holdsMessages.Load() }
+
+// SetHasLeaderlessStream records whether any stream of the account lacks a leader. While one does, the server checks
+// whether each message reaches its stream's leader. Otherwise it skips that check for untraced messages that have a
+// subscriber.
+func (a *Account) SetHasLeaderlessStream(has bool) { a.failover.hasLeaderlessStream.Store(has) }
+
+// hasLeaderlessStream returns the value of SetHasLeaderlessStream.
+func (a *Account) hasLeaderlessStream() bool { return a.failover.hasLeaderlessStream.Load() }
 
 // steer shows m to the account's ResponseObserver and to f, as far as it may concern them. It also returns the subscriptions
 // among those in r that may receive m.
 func (p *Publisher) steer(f Failover, m *Msg, r *sublist.Result[*Subscription]) (Steering, *sublist.Result[*Subscription]) {
-	if o := m.Account.responseObserver.Load(); o != nil && (m.intent != intentPeer || m.From.IsLink()) {
+	if o := m.Account.failover.observer.Load(); o != nil && (m.intent != intentPeer || m.From.IsLink()) {
 		var link *Conn
 		if m.From == p.kind && p.kind.IsLink() {
 			link = p.conn
@@ -110,7 +134,7 @@ func (p *Publisher) steer(f Failover, m *Msg, r *sublist.Result[*Subscription]) 
 		steering, r = SteerTracked, withoutConsumersThatAreDown(r)
 	}
 	if steering == SteerTracked {
-		p.numTracked++
+		p.failover.numTracked++
 	}
 	return steering, r
 }
@@ -147,7 +171,7 @@ func (p *Publisher) isEntryOf(m *Msg) bool {
 func mayMissLeader(m *Msg, r *sublist.Result[*Subscription]) bool {
 	isRequest := len(m.Reply) > 0
 	switch {
-	case m.Account.holdsMessages.Load():
+	case m.Account.HoldsMessages():
 		return true
 	case len(r.Plain) == 0:
 		return isRequest || len(r.Queues) == 0
@@ -168,7 +192,7 @@ func (p *Publisher) selectForRepeat(m *Msg, r *sublist.Result[*Subscription]) *s
 			_, stream := sub.Stream()
 			leadsToStream = stream != ""
 		case p.IsReplaying(m):
-			leadsToStream = c.Kind().IsRoute() && c.Name() == p.replayed.repeatFor
+			leadsToStream = c.Kind().IsRoute() && c.Name() == p.failover.replayed.repeatFor
 		}
 		if leadsToStream {
 			selected.Plain = append(selected.Plain, sub)
@@ -180,7 +204,7 @@ func (p *Publisher) selectForRepeat(m *Msg, r *sublist.Result[*Subscription]) *s
 // failoverPreventsBurst reports whether the Failover must see each message of the current burst.
 func (p *Publisher) failoverPreventsBurst() bool {
 	acc := p.burst.account.acc
-	if isClientOrLeafnode(p.kind) && acc.holdsMessages.Load() {
+	if isClientOrLeafnode(p.kind) && acc.HoldsMessages() {
 		return true
 	}
 	o := acc.ResponseObserver()

@@ -4,6 +4,7 @@ package core
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 )
 
@@ -33,6 +34,17 @@ const (
 type fenceID uint64
 
 func (id fenceID) scope() FenceScope { return FenceScope(id & 1) }
+
+// fenceCounter numbers the fences that a server sets.
+type fenceCounter struct {
+	mu    sync.Mutex // held while a fence is queued, which keeps the fences of each link in the order of their ids
+	count uint64
+}
+
+func (f *fenceCounter) nextLocked(scope FenceScope) fenceID {
+	f.count++
+	return fenceID(f.count<<1 | uint64(scope))
+}
 
 // Fence is a point in time on a server's links; see Account.SetFence.
 type Fence struct{ id fenceID }
@@ -84,11 +96,9 @@ func (a *Account) SetFence(scope FenceScope) Fence {
 
 // queueFence queues a new fence for the links of its scope, and returns those links.
 func (b *Broker) queueFence(a *Account, scope FenceScope, hubs []*Conn) (_ Fence, links []*Conn) {
-	// The lock keeps the fences of each link in the order of their ids.
-	b.fenceMu.Lock()
-	defer b.fenceMu.Unlock()
-	b.numFences++
-	id := fenceID(b.numFences<<1 | uint64(scope))
+	b.fences.mu.Lock()
+	defer b.fences.mu.Unlock()
+	id := b.fences.nextLocked(scope)
 	relays := hubs
 	switch {
 	case scope == ClusterScope:

@@ -30,13 +30,10 @@ func (a *Account) insertSubscription(s *Subscription) error {
 	return nil
 }
 
-// removeSubscription removes s from the account's index. A requester may have been waiting on s for a response. If the
-// latency of that request is being measured, removeSubscription starts endAbandonedMeasurements in the background.
+// removeSubscription removes s from the account's index, and ends the latency measurements that depended on it.
 func (a *Account) removeSubscription(s *Subscription) {
 	a.removeFromIndex(s)
-	if a.measuredReplies.HasPending() && a.measuredReplies.Matches(s.subject) {
-		a.broker.Go("measured requests", a.endAbandonedMeasurements)
-	}
+	a.checkMeasurementsOf(s)
 }
 
 func (a *Account) removeFromIndex(s *Subscription) {
@@ -82,17 +79,13 @@ func (a *Account) announceLocked(s *Subscription, delta int32) {
 // released, because a write takes ten times as long as the rest of a subscription, and the account's other clients would wait
 // for it.
 func (c *Conn) SendInterest(acc *Account, bytes []byte) {
-	o := &c.outbound
-	o.mu.Lock()
-	if o.flags&outClosed == 0 {
-		o.appendLocked(bytes)
-	}
-	o.mu.Unlock()
+	c.queue(bytes)
 	acc.announcedLinks = append(acc.announcedLinks, c)
 }
 
 // unlockInterest releases interestMu, and then writes what SendInterest has queued. It does not leave that to the end of the
-// batch, in which a request on another link could overtake the interest in its reply subject.
+// batch, so that the interest in a reply subject usually has a head start on a request that takes another link. Only the order
+// within one link is certain, and that is the order of queuing.
 func (a *Account) unlockInterest() {
 	var buffer [8]*Conn
 	links := append(buffer[:0], a.announcedLinks...)

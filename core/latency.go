@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,11 +45,32 @@ type LatencyMeasurement struct {
 	hadReplyInterest bool      // whether the reply subject had a subscriber when the request was sent
 }
 
+// brokerLatency is what a broker needs to measure the latency of services. The zero value measures nothing.
+type brokerLatency struct {
+	observer    LatencyObserver
+	replySuffix []byte // appended to the reply subjects of measured requests
+}
+
+// SetLatencyObserver sets the receiver of service latency measurements. The name argument identifies this server in the reply
+// subjects of measured requests, and must consist of letters and digits. Call SetLatencyObserver before the first connection
+// is created.
+func (b *Broker) SetLatencyObserver(l LatencyObserver, name string) {
+	b.latency = brokerLatency{observer: l, replySuffix: []byte("." + name + latencyReplySuffix)}
+}
+
+// markReply appends the suffix that tells the responder's server to time the request, and whom to report to.
+func (l *brokerLatency) markReply(reply []byte) []byte { return append(reply, l.replySuffix...) }
+
+// unmarkReply returns reply without the suffix of markReply, if it has one.
+func (l *brokerLatency) unmarkReply(reply []byte) []byte {
+	return bytes.TrimSuffix(reply, l.replySuffix)
+}
+
 // startLatencyMeasurement starts a latency measurement for a request, or returns nil if the request is not sampled. The
 // argument m is the original request, and n is its copy in the exporting account.
 func (im *ServiceImport) startLatencyMeasurement(p *Publisher, n, m *Msg) *LatencyMeasurement {
 	l := im.Export.Latency
-	if l == nil || p.broker.latencies == nil || (m.Trace != nil && m.Trace.Only()) {
+	if l == nil || p.broker.latency.observer == nil || (m.Trace != nil && m.Trace.Only()) {
 		return nil
 	}
 	var header []HeaderField
@@ -75,7 +97,7 @@ func (im *ServiceImport) startLatencyMeasurement(p *Publisher, n, m *Msg) *Laten
 // finish sets the measurement's status and passes the measurement to the broker's LatencyObserver.
 func (ms *LatencyMeasurement) finish(b *Broker, status LatencyStatus) {
 	ms.Status = status
-	b.latencies.RequestMeasured(ms)
+	b.latency.observer.RequestMeasured(ms)
 }
 
 // finishWithResponse completes the measurement when the response m has arrived. The delivered argument is true if the
@@ -95,6 +117,14 @@ func (ms *LatencyMeasurement) finishWithResponse(p *Publisher, m *Msg, delivered
 		ms.RemoteReplySubject = string(m.Subject)
 	}
 	ms.finish(p.broker, LatencyOK)
+}
+
+// checkMeasurementsOf is called when s has been removed. If a requester may have been waiting on s for the response to a measured
+// request, it starts endAbandonedMeasurements in the background.
+func (a *Account) checkMeasurementsOf(s *Subscription) {
+	if a.measuredReplies.HasPending() && a.measuredReplies.Matches(s.subject) {
+		a.broker.Go("measured requests", a.endAbandonedMeasurements)
+	}
 }
 
 // endAbandonedMeasurements finds the account's pending requests whose reply subject has no subscribers left, and ends

@@ -2,18 +2,28 @@ package core
 
 // This file holds messages back while a link moves from a stopping server to another one.
 
+import "sync/atomic"
+
+// clientPause keeps the clients of an account from being served.
+type clientPause struct {
+	resume atomic.Pointer[<-chan struct{}] // nil unless they are paused
+}
+
 // PauseClients keeps the account's clients from being served until resume is closed. Their input waits in the sockets.
-func (a *Account) PauseClients(resume <-chan struct{}) { a.clientsResume.Store(&resume) }
+func (a *Account) PauseClients(resume <-chan struct{}) { a.pause.resume.Store(&resume) }
+
+// wait returns when the clients are not paused.
+func (p *clientPause) wait() {
+	for resume := p.resume.Load(); resume != nil; resume = p.resume.Load() {
+		<-*resume
+		p.resume.CompareAndSwap(resume, nil)
+	}
+}
 
 // awaitClientsResume waits while c is a client of a paused account. It is called for each read.
 func (c *Conn) awaitClientsResume() {
-	acc := c.Account()
-	if acc == nil {
-		return
-	}
-	for resume := acc.clientsResume.Load(); resume != nil && c.Kind().IsClient(); resume = acc.clientsResume.Load() {
-		<-*resume
-		acc.clientsResume.CompareAndSwap(resume, nil)
+	if acc := c.Account(); acc != nil && c.Kind().IsClient() {
+		acc.pause.wait()
 	}
 }
 

@@ -2,7 +2,6 @@ package core
 
 import (
 	"math/rand/v2"
-	"sync/atomic"
 	"time"
 
 	"github.com/midge-nats/midge/internal/pubsub/access"
@@ -24,9 +23,6 @@ type Publisher struct {
 	dropCount     uint64 // messages dropped so far; compared before and after a delivery to detect a drop
 
 	predatedFence fenceID // the fence that a link's current message predates, according to its envelope
-
-	numTracked   int           // the messages on the stack that the Failover tracks
-	trackedEpoch atomic.Uint64 // counts how often numTracked has returned to 0; see Handoff
 
 	currentAccount *publisherAccountState // state for the last message's account; nil when a batch begins
 	previous       *publisherAccountState // state for the account that was used before currentAccount
@@ -62,14 +58,13 @@ type publishState struct {
 	lineScratch    []byte // reusable buffer for the control line of one delivery
 	replyScratch   []byte // reusable buffer for the reply subject of a JetStream delivery over a link
 
-	receiver    *Subscription // that a stream's last delivery has reached; see TakeReceiver
-	linkWitness LinkWitness   // nil until a JetStream delivery or a notice crosses a link
+	// What each seam needs for a publisher.
+	witness   publisherWitness
+	failover  publisherFailover
+	throttles []Throttle // that the read loop waits for before its next read
 
-	work deferredWork // work to run at the end of the batch
-
-	replayed  *HeldMsg   // what a Replayer is publishing, in frames[0]
-	uncounted *Msg       // the message of PublishAllowingNoInterest, until it turns out to have no receiver
-	throttles []Throttle // throttles that the read loop waits for before its next read
+	work      deferredWork // work to run at the end of the batch
+	uncounted *Msg         // the message of PublishAllowingNoInterest, until it turns out to have no receiver
 }
 
 // init initializes a zero Publisher. c is nil for an internal publisher.

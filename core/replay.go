@@ -87,7 +87,7 @@ func (h *HeldMsg) Free() {
 }
 
 // IsReplaying reports whether m is the message that a Replayer has passed to p.
-func (p *Publisher) IsReplaying(m *Msg) bool { return p.replayed != nil && p.IsFirstFrame(m) }
+func (p *Publisher) IsReplaying(m *Msg) bool { return p.failover.replayed != nil && p.IsFirstFrame(m) }
 
 // Replayer publishes held messages. The publisher of a connection belongs to its read loop, so a Replayer has its own for each
 // sender. The zero value is ready to use. Call EndBatch after the last message.
@@ -100,9 +100,9 @@ func (x *Replayer) Publish(h *HeldMsg) (delivered bool) {
 	m.Account, m.Subject, m.Reply, m.Origin, m.Trace = h.account, h.Subject, h.Reply, h.origin, h.trace
 	m.Queues, m.QueuesOnly, m.crossedAccount, m.isRepeat = h.queues, h.queuesOnly, h.crossedAccount, h.repeatFor != ""
 	m.SetContent(h.header, h.payload)
-	p.replayed = h
+	p.failover.replayed = h
 	delivered = p.Publish(m)
-	p.replayed = nil
+	p.failover.replayed = nil
 	p.PopFrame()
 	return delivered
 }

@@ -90,11 +90,11 @@ func (c *Conn) reportResponseTime(t *requestStartTimes, m *Msg) {
 		return
 	}
 	began, found := t.PopStart(m.Subject)
-	if !found || c.broker.latencies == nil {
+	if !found || c.broker.latency.observer == nil {
 		return
 	}
 	tokens := bytes.Split(m.Subject, []byte("."))
-	c.broker.latencies.ResponseTimed(&TimedResponse{
+	c.broker.latency.observer.ResponseTimed(&TimedResponse{
 		Account: m.Account, ReplySubject: string(m.Subject), MeasuringServer: string(tokens[len(tokens)-2]), Responder: c,
 		Start: began, Total: time.Since(began),
 	})

@@ -283,7 +283,7 @@ func (im *ServiceImport) mapReplySubject(p *Publisher, n, m *Msg, ms *LatencyMea
 	id = t.addEntry(p, im, m.Reply, extras)
 	n.reply = id.Append(append(n.reply[:0], t.prefix...))
 	if ms != nil {
-		n.reply = append(n.reply, p.broker.measuredReplySuffix...)
+		n.reply = p.broker.latency.markReply(n.reply)
 	}
 	n.Reply = n.reply
 	return id, id != 0

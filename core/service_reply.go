@@ -66,7 +66,7 @@ func (a *Account) AwaitsResponse(reply []byte) bool {
 
 // tokenOf returns the token in a reply subject that begins with the table's prefix.
 func (t *responseTable) tokenOf(reply []byte) token.Token {
-	return token.Parse(bytes.TrimSuffix(reply[len(t.prefix):], t.account.broker.measuredReplySuffix))
+	return token.Parse(t.account.broker.latency.unmarkReply(reply[len(t.prefix):]))
 }
 
 // deliver sends a response back to the requester.

@@ -94,7 +94,7 @@ func (p *Publisher) publishPossiblyToStream(m *Msg) (delivered bool) {
 	}
 	if !delivered && p.dropCount == dropped {
 		p.dropNoInterest(m)
-	} else if m.Trace != nil || m.Account.hasLeaderlessStream.Load() {
+	} else if m.Trace != nil || m.Account.hasLeaderlessStream() {
 		p.dropIfLeaderNotReached(m, r)
 	}
 	if subject.HasPrefix(m.Subject, ackPrefix) && delivered && p.dropCount == dropped && m.From.IsClient() {

@@ -32,11 +32,6 @@ type StreamInfo struct {
 	MayBeLedBy func(server string) bool
 }
 
-// SetHasLeaderlessStream records whether any stream of the account lacks a leader. While one does, the server checks
-// whether each message reaches its stream's leader. Otherwise it skips that check for untraced messages that have a
-// subscriber.
-func (a *Account) SetHasLeaderlessStream(has bool) { a.hasLeaderlessStream.Store(has) }
-
 // SetStreamLocator sets the index of clustered streams; nil removes it.
 func (b *Broker) SetStreamLocator(s StreamLocator) {
 	if s == nil {

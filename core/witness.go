@@ -11,6 +11,12 @@ import (
 	"github.com/midge-nats/midge/protocol"
 )
 
+// publisherWitness is what a publisher keeps as evidence about JetStream deliveries.
+type publisherWitness struct {
+	receiver *Subscription // that a stream's last delivery has reached; see TakeReceiver
+	link     LinkWitness   // nil until a JetStream delivery or a notice crosses a link
+}
+
 // SetWitness sets the broker's Witness. Call it before the first connection is created.
 func (b *Broker) SetWitness(w Witness) { b.witness = w }
 
@@ -19,17 +25,17 @@ func (a *Account) Evidence() *atomic.Value { return &a.evidence }
 
 // ensureLinkWitness returns the publisher's LinkWitness, or nil if the broker has no Witness.
 func (p *Publisher) ensureLinkWitness() LinkWitness {
-	if p.linkWitness == nil && p.broker.witness != nil {
-		p.linkWitness = p.broker.witness.NewLinkWitness(p)
+	if p.witness.link == nil && p.broker.witness != nil {
+		p.witness.link = p.broker.witness.NewLinkWitness(p)
 	}
-	return p.linkWitness
+	return p.witness.link
 }
 
 // noteReceiver is called for each JetStream delivery m that is about to be queued for a client's subscription.
 func (p *Publisher) noteReceiver(sub *Subscription, m *Msg) {
 	if p.conn == nil {
-		if p.receiver == nil || len(sub.subject) >= len(p.receiver.subject) {
-			p.receiver = sub
+		if p.witness.receiver == nil || len(sub.subject) >= len(p.witness.receiver.subject) {
+			p.witness.receiver = sub
 		}
 		return
 	}
@@ -39,6 +45,23 @@ func (p *Publisher) noteReceiver(sub *Subscription, m *Msg) {
 	if w := p.ensureLinkWitness(); w != nil {
 		w.NoteReceiver(sub, m)
 	}
+}
+
+// TakeReceiver returns the client of acc on this server that has received the delivery which p has just published, or nil.
+// Call it after each delivery.
+func (p *Publisher) TakeReceiver(acc *Account) *ClientIdentity {
+	if p.publishState == nil {
+		return nil
+	}
+	sub := p.witness.receiver
+	if sub == nil {
+		return nil
+	}
+	p.witness.receiver = nil
+	if sub.IsEavesdropper() || sub.conn.Account() != acc {
+		return nil
+	}
+	return sub.conn.Identify()
 }
 
 // noteLinkDelivery is called for each JetStream delivery m that is about to be sent over the link c.
