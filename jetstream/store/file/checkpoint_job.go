@@ -48,6 +48,9 @@ func (s *Store) prepareCheckpoint() *checkpointJob {
 // recordCheckpoint takes over the result of a job that is done. REQUIRES: wmu.
 func (s *Store) recordCheckpoint(j *checkpointJob) error {
 	s.cleanup = nil
+	if err := j.finish(); err != nil {
+		return s.markFailed(fmt.Errorf("checkpoint: %w", err))
+	}
 	if j.err != nil {
 		s.diskFull = s.diskFull || (len(j.obsolete) > 0 && vfs.IsNoSpace(j.err))
 		return fmt.Errorf("checkpoint: %w", wrapResourceShortage(j.err))
@@ -67,7 +70,7 @@ func (s *Store) recordCheckpoint(j *checkpointJob) error {
 // writeCheckpoint writes a checkpoint for a store that has no other writer. REQUIRES: as prepareCheckpoint.
 func (s *Store) writeCheckpoint() error {
 	j := s.prepareCheckpoint()
-	j.finish()
+	j.run()
 	return s.recordCheckpoint(j)
 }
 
@@ -88,7 +91,7 @@ func (s *Store) checkpointBesideWriter(isDue func() (bool, error), plan func() [
 	if j == nil {
 		return nil, err
 	}
-	j.finish()
+	j.run()
 	s.wmu.Lock()
 	defer s.wmu.Unlock()
 	if err := s.recordCheckpoint(j); err != nil {

@@ -299,7 +299,9 @@ func (s *Store) eraseUnwrittenMessagesLocked() {
 // space or file descriptors is retried with the next batch. [J-14: erase]
 func (s *Store) overwriteErasedMessages() error {
 	for len(s.batch.erasures) > 0 {
-		s.cleanup.finish() // the files that a compaction has replaced may have a copy
+		if err := s.awaitCleanup(); err != nil { // the files that a compaction has replaced may have a copy
+			return err
+		}
 		e := &s.batch.erasures[0]
 		if err := s.overwriteMessage(e); vfs.IsShortage(err) {
 			e.isRetry = true

@@ -419,7 +419,9 @@ func (c *compaction) replaceSegments(run []compactionInput, tmp string) error {
 	if err != nil {
 		return err
 	}
-	cleanup.finish()
+	if err := cleanup.finish(); err != nil {
+		return err
+	}
 	return c.cleanupErr
 }
 

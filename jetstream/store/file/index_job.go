@@ -15,7 +15,7 @@ type indexJob struct {
 	job
 	seg     *segment
 	builder *indexBuilder
-	idx     *index // valid once the job is done; nil if it has failed
+	idx     *index // valid once the job is done; nil if it has failed or panicked
 }
 
 // addIndexJobLocked adds a job for a segment whose message positions are in memory, without starting it.
@@ -55,7 +55,7 @@ func (s *Store) installIndexLocked(j *indexJob) {
 	if i < 0 {
 		return
 	}
-	j.finish()
+	j.run()
 	s.indexJobs, s.spareBuilder = slices.Delete(s.indexJobs, i, i+1), j.builder
 	if g := j.seg; j.idx != nil {
 		g.idx, g.positions, g.subjectIDs = j.idx, nil, nil
@@ -75,7 +75,7 @@ func (s *Store) startIndexLocked(g *segment) {
 	for len(s.indexJobs) > 0 && s.indexJobs[0].isDone.Load() {
 		s.installIndexLocked(s.indexJobs[0])
 	}
-	s.opt.Go("store index", s.addIndexJobLocked(g).finish)
+	s.opt.Go("store index", s.addIndexJobLocked(g).run)
 }
 
 // awaitIndexes waits for the indexes that are being written, without holding mu, and installs them.
@@ -83,7 +83,7 @@ func (s *Store) awaitIndexes() {
 	var jobs []*indexJob
 	s.withReadLock(func() { jobs = slices.Clone(s.indexJobs) })
 	for _, j := range jobs {
-		j.finish()
+		j.run()
 		s.withLock(func() { s.installIndexLocked(j) })
 	}
 }

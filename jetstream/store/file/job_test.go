@@ -319,3 +319,64 @@ func crashBetweenJobs(t *testing.T, seed uint64) error {
 	checkPayloads(t, after, s.payloads[:st.Messages])
 	return errors.Join(after.Close(), s.Close())
 }
+
+// panicIn runs f, and makes the first matching call panic. It recovers from that, as the goroutine of a stream does.
+func (s *jobStore) panicIn(op vfs.Op, suffix string, f func()) {
+	s.t.Helper()
+	s.faults.SetHook(func(_ int, o vfs.Op, name string) error {
+		if o == op && strings.Contains(path.Base(name), suffix) {
+			panic("planted")
+		}
+		return nil
+	})
+	defer func() {
+		s.faults.SetHook(func(int, vfs.Op, string) error { return nil })
+		if got := recover(); got != "planted" {
+			s.t.Fatalf("recovered %v, want the planted panic", got)
+		}
+	}()
+	f()
+}
+
+func TestSyncThatHasPanickedIsNotTakenForDone(t *testing.T) {
+	s := openJobStore(t)
+	s.put(1)
+	synced := s.syncedEnd
+	if !s.prepareActiveSync() {
+		t.Fatal("there is nothing to sync")
+	}
+	s.panicIn(vfs.OpSync, format.SegmentSuffix, s.activeSync.run)
+	if err := s.Sync(); !errors.Is(err, store.ErrFailed) || s.syncedEnd != synced {
+		t.Errorf("Sync returns %v, and %d more bytes count as synced", err, s.syncedEnd-synced)
+	}
+}
+
+// Both the maintenance that has made a checkpoint's job and the writer may wait for it.
+func TestCheckpointThatHasPanickedIsNotTakenForDone(t *testing.T) {
+	for name, wait := range map[string]func(*jobStore, *checkpointJob) error{
+		"maintenance": func(s *jobStore, j *checkpointJob) error { return s.recordCheckpoint(j) },
+		"reload":      func(s *jobStore, _ *checkpointJob) error { return s.awaitJobs() },
+		"erasure": func(s *jobStore, _ *checkpointJob) error {
+			_, err := s.Remove(1, true)
+			return errors.Join(err, s.Commit(1), s.Sync())
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := openJobStore(t)
+			s.put(10)
+			before := s.checkpoint
+			j, _, err := s.sealForCheckpoint(func() (bool, error) { return true, nil }, func() []compactionInput { return nil })
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.goroutines.Wait()
+			s.panicIn(vfs.OpSync, format.CheckpointName, j.run)
+			if err := wait(s, j); !errors.Is(err, errJobPanicked) || s.checkpoint != before {
+				t.Errorf("got %v, and the checkpoint has moved from %v to %v", err, before, s.checkpoint)
+			}
+			if err := s.tryPut(); !errors.Is(err, store.ErrFailed) {
+				t.Errorf("the next message gets %v, want %v", err, store.ErrFailed)
+			}
+		})
+	}
+}

@@ -41,7 +41,7 @@ func (s *Store) syncAheadIfDue() error {
 // startActiveSync starts a sync in the background, if that is possible and none is running. REQUIRES: wmu.
 func (s *Store) startActiveSync() {
 	if s.opt.Go != nil && s.activeSync == nil && s.prepareActiveSync() {
-		s.opt.Go("store sync", s.activeSync.finish)
+		s.opt.Go("store sync", s.activeSync.run)
 	}
 }
 
@@ -58,8 +58,8 @@ func (s *Store) prepareActiveSync() bool {
 	}
 	j := &activeSync{end: s.writtenEnd}
 	j.work = func() {
+		defer s.files.Release(h)
 		j.err = f.Sync()
-		s.files.Release(h)
 	}
 	s.activeSync = j
 	return true
@@ -72,15 +72,18 @@ func (s *Store) awaitActiveSync() error {
 	if j == nil {
 		return nil
 	}
-	j.finish()
+	err := j.finish()
+	if err == nil {
+		err = j.err
+	}
 	s.activeSync = nil
 	switch {
-	case j.err == nil:
+	case err == nil:
 		s.syncedEnd = j.end
-	case vfs.IsShortage(j.err):
+	case vfs.IsShortage(err):
 		s.syncFailed = true
 	default:
-		return s.markFailed(fmt.Errorf("sync: %w", j.err))
+		return s.markFailed(fmt.Errorf("sync: %w", err))
 	}
 	return nil
 }
@@ -95,7 +98,7 @@ func (s *Store) syncBesideWriter() (isSynced bool, err error) {
 			return false, nil
 		}
 		j := s.activeSync
-		s.withoutWriteLock(j.finish)
+		s.withoutWriteLock(j.run)
 		if s.activeSync != j { // another goroutine has taken the result
 			continue
 		}
