@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/midge-nats/midge/jetstream/api"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -16,30 +17,33 @@ import (
 // starts, and either nothing has changed, or the damaged part is offline and reported and its files are left
 // alone. Damaged messages are tested with the store. [J-66] [J-68]
 func TestDamagedAnywhere(t *testing.T) {
-	disk := vfs.NewMem()
-	b := startBench(t, disk, nil)
-	must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
-	must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
-	for i := range 3 {
-		_, err := b.put("a", fmt.Sprint(i), "Nats-Msg-Id", fmt.Sprint("id", i))
-		must(t, err)
-	}
-	b.stop()
-	for _, name := range disk.Files() {
-		if strings.Contains(name, "/msgs/") {
-			continue
+	// The message ids of the first run have to stay within the duplicate window, however long the others take.
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		b := startBench(t, disk, nil)
+		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
+		must(t, b.createConsumer("S", map[string]any{"durable_name": "C", "ack_policy": "explicit"}))
+		for i := range 3 {
+			_, err := b.put("a", fmt.Sprint(i), "Nats-Msg-Id", fmt.Sprint("id", i))
+			must(t, err)
 		}
-		for at := range disk.Bytes(name) {
-			flipped, cut := disk.Clone(), disk.Clone()
-			flipped.Bytes(name)[at] ^= 1 << (at % 8)
-			cut.Cut(name, int64(at))
-			for how, d := range map[string]*vfs.Mem{"flipped": flipped, "cut": cut} {
-				if err := checkIntactOrUnhealthy(d); err != nil {
-					t.Fatalf("%s %s at byte %d: %v", name, how, at, err)
+		b.stop()
+		for _, name := range disk.Files() {
+			if strings.Contains(name, "/msgs/") {
+				continue
+			}
+			for at := range disk.Bytes(name) {
+				flipped, cut := disk.Clone(), disk.Clone()
+				flipped.Bytes(name)[at] ^= 1 << (at % 8)
+				cut.Cut(name, int64(at))
+				for how, d := range map[string]*vfs.Mem{"flipped": flipped, "cut": cut} {
+					if err := checkIntactOrUnhealthy(d); err != nil {
+						t.Fatalf("%s %s at byte %d: %v", name, how, at, err)
+					}
 				}
 			}
 		}
-	}
+	})
 }
 
 // checkIntactOrUnhealthy starts a server on disk, and returns an error unless the server either serves exactly what was stored or
