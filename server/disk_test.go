@@ -2,6 +2,7 @@ package server
 
 import (
 	"path"
+	"path/filepath"
 	"strings"
 	"sync"
 
@@ -47,6 +48,19 @@ func (v *volume) freeBytes() int64 {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return max(v.capacity-v.used, 0)
+}
+
+// usedBytesIn returns the space that the files below dir take up. The real file system cannot tell, because a removed file disappears
+// there before its space is free on the volume.
+func (v *volume) usedBytesIn(dir string) (bytes int64) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for name, size := range v.sizes {
+		if strings.HasPrefix(filepath.Clean(name), dir+string(filepath.Separator)) {
+			bytes += *size
+		}
+	}
+	return bytes
 }
 
 // fill simulates another program using up all the free space.

@@ -180,24 +180,22 @@ func (c *volumeCluster) delete(ctx context.Context) error {
 	return nil
 }
 
-// checkHealth checks that /healthz of server i responds with the given HTTP status and with details that contain text.
+// awaitHealth waits until /healthz of server i responds with the given HTTP status and with details that contain text.
 // If text is empty, the response must contain no notices.
-func (c *volumeCluster) checkHealth(i, status int, text string) error {
-	r, err := http.Get(fmt.Sprintf("http://%s/healthz?details=true", net.Addr(c.servers[i].MonitorAddr())))
-	if err != nil {
-		return err
-	}
-	defer r.Body.Close()
-	body, err := io.ReadAll(r.Body)
-	if r.StatusCode != status || !strings.Contains(string(body), text) || (text == "" && strings.Contains(string(body), "notices")) {
-		return fmt.Errorf("%d %s", r.StatusCode, body)
-	}
-	return err
-}
-
 func (c *volumeCluster) awaitHealth(i, status int, text string) {
 	c.t.Helper()
-	c.await(fmt.Sprintf("the health of N%d", i), func(context.Context) error { return c.checkHealth(i, status, text) })
+	c.await(fmt.Sprintf("the health of N%d", i), func(context.Context) error {
+		r, err := http.Get(fmt.Sprintf("http://%s/healthz?details=true", net.Addr(c.servers[i].MonitorAddr())))
+		if err != nil {
+			return err
+		}
+		defer r.Body.Close()
+		body, err := io.ReadAll(r.Body)
+		if r.StatusCode != status || !strings.Contains(string(body), text) || (text == "" && strings.Contains(string(body), "notices")) {
+			return fmt.Errorf("%d %s", r.StatusCode, body)
+		}
+		return err
+	})
 }
 
 func (c *volumeCluster) awaitHealthy() {
@@ -261,14 +259,8 @@ func TestDisksFilledByOthers(t *testing.T) {
 			if x.restart {
 				c.restartWithFullDisks()
 			}
-			c.await("N0 reports its full disk", func(context.Context) error {
-				c.awaitRefusal()
-				err := c.checkHealth(0, http.StatusOK, jetstream.DiskFullRemedy)
-				if err != nil && c.volumes[0].freeBytes() > 1<<20 {
-					c.volumes[0].fill() // maintenance has freed space since, and the server is right to call itself healthy
-				}
-				return err
-			})
+			c.awaitRefusal()
+			c.awaitHealth(0, http.StatusOK, jetstream.DiskFullRemedy)
 			if x.servers == 1 {
 				if err := c.create(t.Context(), "NEW"); err == nil || !strings.Contains(err.Error(), jetstream.DiskFullRemedy) {
 					t.Errorf("a new stream on the full disk: %v", err)
@@ -287,7 +279,7 @@ func (c *volumeCluster) keepFull(n int) {
 	for i, v := range c.volumes[:n] {
 		c.await("the journal is small", func(context.Context) error {
 			v.fill()
-			if size := totalFileBytes(filepath.Join(layout.StateDir(c.dirs[i]), "cluster")); size > 2<<20 {
+			if size := v.usedBytesIn(filepath.Join(layout.StateDir(c.dirs[i]), "cluster")); size > 2<<20 {
 				return fmt.Errorf("it has %d bytes", size)
 			}
 			return nil
