@@ -2,11 +2,15 @@ package jetstream
 
 import (
 	"errors"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/midge-nats/midge/core"
 	"github.com/midge-nats/midge/jetstream/api"
+	"github.com/midge-nats/midge/jetstream/internal/meta"
 	"github.com/midge-nats/midge/jetstream/store/layout"
 	"github.com/midge-nats/midge/jetstream/store/metafile"
 	"github.com/midge-nats/midge/jetstream/vfs"
@@ -79,6 +83,57 @@ func TestHalfDeletedStreamOfAPurgedAccount(t *testing.T) {
 		synctest.Wait()
 		if names, err := disk.List(dir); len(names) != 1 || names[0] != "OTHER" {
 			t.Errorf("the account's directory has %q (%v)", names, err)
+		}
+	})
+}
+
+// subscriptionCounter counts the subscriptions that have been made to one subject.
+type subscriptionCounter struct {
+	subject string
+	count   atomic.Int32
+}
+
+func (c *subscriptionCounter) SubscriptionChanged(s *core.Subscription, delta int32) {
+	if delta > 0 && s.Subject() == c.subject {
+		c.count.Add(1)
+	}
+}
+
+// An assignment may arrive while a server examines a stream that it has found on its disk. If the stream has since been replicated
+// from another server, the directory has an earlier state, which must not be served even for a moment.
+func TestAssignmentArrivesWhileStoredStreamIsExamined(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, served := &vfs.Faults{FS: vfs.NewMem()}, &subscriptionCounter{subject: "a"}
+		b, err := newBench(disk, func(o *Options) { o.ClusterSize, o.ServerName = 1, "N1" }, served)
+		must(t, err)
+		defer b.stop()
+		time.Sleep(leaderTimeout)
+		must(t, b.createStream(streamConfig{"name": "S", "subjects": []string{"a"}}))
+		_, err = b.put("a", "old")
+		must(t, err)
+		b.engine.DisableAccount("APP")
+		synctest.Wait()
+
+		assignments := &b.engine.cluster.Load().assignments
+		replicated := *assignments.Get("APP", "S").Record
+		replicated.Group, replicated.Members, replicated.BootstrapServer = "G", []string{"N1", "N2"}, "N2"
+		assignments.Clear()
+		var hasArrived atomic.Bool
+		disk.SetHook(func(_ int, op vfs.Op, name string) error {
+			// The server looks for this file because it has found no assignment.
+			if op == vfs.OpOpen && strings.Contains(name, "/S/"+layout.RestoringFile) && !hasArrived.Swap(true) {
+				assignments.Apply(meta.Key{Account: "APP", Stream: "S"}, &replicated)
+			}
+			return nil
+		})
+		before := served.count.Load()
+		must(t, b.engine.EnableAccount(b.account, api.Unlimited, nil))
+		synctest.Wait()
+		if !hasArrived.Load() || before == 0 {
+			t.Fatalf("the assignment has arrived: %t; the stream had subscribed %d times", hasArrived.Load(), before)
+		}
+		if served.count.Load() != before {
+			t.Error("the earlier state of the stream has been served")
 		}
 	})
 }
