@@ -67,15 +67,15 @@ func hang(w http.ResponseWriter) {
 	_, _ = conn.Read(make([]byte, 1)) // until the other end closes
 }
 
-// Whatever the collector does, messages are delivered, and the server ends in time.
-// [O-32] [O-33]
+// Whatever the collector does, messages are delivered, and the server ends. No request times out, so the test hangs unless the
+// shutdown gives up on the collector. The tests of packages server and otlp check on fake time when it does. [O-32] [O-33]
 func TestCollectorFaultsDoNotAffectServer(t *testing.T) {
 	for name, respond := range faults {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := newCollector(t)
 			c.misbehave(respond)
-			srv := start(t, fmt.Sprintf(`url: %q, interval: "5ms", queue: 100, batch: 10, limit: 0`, c.URL))
+			srv := start(t, fmt.Sprintf(`url: %q, interval: "5ms", queue: 100, batch: 10, limit: 0, timeout: "24h"`, c.URL))
 			nc := harness.ConnectTo(t, srv.ClientURL())
 			sub := harness.Subscribe(t, nc, "orders.>")
 			const messages = 2000
@@ -90,11 +90,7 @@ func TestCollectorFaultsDoNotAffectServer(t *testing.T) {
 					t.Fatalf("arrived with the headers %v", m.Header)
 				}
 			}
-			began := time.Now()
 			srv.Shutdown()
-			if took := time.Since(began); took > 15*time.Second {
-				t.Errorf("the server took %v to end", took)
-			}
 		})
 	}
 }
