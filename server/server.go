@@ -331,11 +331,16 @@ func (s *Server) ReadyForConnections(d time.Duration) bool {
 	defer timer.Stop()
 	select {
 	case <-s.ready:
-		return s.Running()
 	case <-s.stopped:
 	case <-timer.C:
 	}
-	return false
+	// If the time has run out as well, the select above may have chosen either case.
+	select {
+	case <-s.ready:
+		return s.Running()
+	default:
+		return false
+	}
 }
 
 // Running reports whether the server was started and not stopped.

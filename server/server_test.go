@@ -243,3 +243,21 @@ func TestProfiling(t *testing.T) {
 		t.Errorf("profile %.80q, %v", text, err)
 	}
 }
+
+// A server that is ready says so even if the time to wait has run out, as a short one may on a busy machine.
+func TestReadyServerIsReadyWithoutWaiting(t *testing.T) {
+	s, err := server.NewServer(&server.Options{DontListen: true, NoSigs: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Start()
+	defer s.Shutdown()
+	if !s.ReadyForConnections(time.Minute) {
+		t.Fatal(s.StartError())
+	}
+	for i := range 100 {
+		if !s.ReadyForConnections(0) {
+			t.Fatalf("call %d reports that the server is not ready", i)
+		}
+	}
+}
