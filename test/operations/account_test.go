@@ -201,11 +201,12 @@ func (w *world) drawChangeAccount() step {
 	return step{fmt.Sprintf("change account %s to %s", acc.name, acc.describeLimits()), func() { w.changeAccount(acc) }}
 }
 
-// changeAccount gives the servers an account's present limits, and waits until those that are up have them.
+// changeAccount gives the servers an account's present limits, and waits until account info shows them through each server
+// that is up. The meta leader responds to that, so the others may still have the former limits.
 func (w *world) changeAccount(acc *account) {
 	w.sign(acc)
 	w.distribute(acc)
-	w.await(time.Now().Add(settleTime), "the servers that are up apply the limits", func() error {
+	w.await(time.Now().Add(settleTime), "account info shows the limits", func() error {
 		for _, srv := range filter(w.hub.servers, func(srv *server) bool { return srv.url != "" }) {
 			if _, err := w.readAccount(srv, acc); err != nil {
 				return err
@@ -215,44 +216,68 @@ func (w *world) changeAccount(acc *account) {
 	})
 }
 
-// drawProbeLimit lowers an account's limit of storage to a little above its usage for a moment. A small message has
-// to fit, and a large one must not. Account info does not show this: it asks the servers, while limits are enforced
-// with what they have reported.
 func (w *world) drawProbeLimit() step {
-	const spareBytes = 1500
 	s := w.pickStream(func(s *stream) bool { return isPlain(s) && s.account.maxStreams > 0 && s.account.tiers == nil })
 	if s == nil {
 		return step{}
 	}
+	return step{fmt.Sprint("probe the limit of storage with ", s), func() { w.probeLimit(s) }}
+}
+
+// probeLimit sets the limit of storage of a stream's account to a little above its usage for a moment. A small message has
+// to fit, and a large one must not. Account info does not show this: it asks the servers, while limits are enforced
+// with what they have reported.
+//
+// Nor does it show whether the stream's leader has a new limit yet, and under the usual one any message fits. So the limit
+// first leaves no room at all, and is raised once the leader has refused a message.
+func (w *world) probeLimit(s *stream) {
+	const (
+		spareBytes = 1500
+		smallBytes = 128 // at least what a replica counts for a small message
+	)
 	acc := s.account
-	return step{fmt.Sprint("probe the limit of storage with ", s), func() {
-		w.settle()
-		var usage map[int]jetstream.Tier
-		w.retryRequest(acc, nil, "account info", func(a attempt) (err error) { usage, err = w.readAccount(a.server, acc); return err })
-		if acc.maxBytes = int64(usage[0].Store) + spareBytes; s.memory {
-			acc.maxBytes = int64(usage[0].Memory) + spareBytes
-		}
-		w.changeAccount(acc)
-		publish := func(size int) (err error) {
-			w.retryRequest(acc, s, "publish to "+s.name, func(a attempt) error {
-				if err = w.publish(a.ctx, a.client, s.name, s.ledger, newPayload(size)); code(err) == 10002 {
-					return nil
-				}
-				return err
-			})
+	w.settle()
+	var usage map[int]jetstream.Tier
+	w.retryRequest(acc, nil, "account info", func(a attempt) (err error) { usage, err = w.readAccount(a.server, acc); return err })
+	usedBytes := int64(usage[0].Store)
+	if s.memory {
+		usedBytes = int64(usage[0].Memory)
+	}
+	var numStored int64 // includes the attempts whose outcome is unknown
+	publish := func(size int) (err error) {
+		w.retryRequest(acc, s, "publish to "+s.name, func(a attempt) error {
+			if err = w.publish(a.ctx, a.client, s.name, s.ledger, newPayload(size)); code(err) == 10002 {
+				return nil
+			}
+			numStored++
 			return err
-		}
-		w.await(time.Now().Add(settleTime), "a message within the limit is stored", func() error { return publish(0) })
+		})
+		return err
+	}
+	awaitRefusal := func(size int) {
 		w.await(time.Now().Add(settleTime), "a message beyond the limit is refused", func() error {
-			if publish(spareBytes) == nil {
+			if publish(size) == nil {
 				return errors.New("it is stored")
 			}
 			return nil
 		})
-		acc.maxBytes = accountBytes
-		w.changeAccount(acc)
-		w.startLoad()
-	}}
+	}
+
+	acc.maxBytes = 1
+	w.changeAccount(acc)
+	awaitRefusal(0)
+	for _, holder := range filter(w.streams, func(o *stream) bool { return o == s || o.origin == s }) {
+		usedBytes += numStored * smallBytes * int64(holder.replicas)
+	}
+
+	acc.maxBytes = usedBytes + spareBytes
+	w.changeAccount(acc)
+	w.await(time.Now().Add(settleTime), "a message within the limit is stored", func() error { return publish(0) })
+	awaitRefusal(spareBytes)
+
+	acc.maxBytes = accountBytes
+	w.changeAccount(acc)
+	w.startLoad()
 }
 
 // drawExceedLimit expects the refusal of one stream too many.

@@ -52,9 +52,19 @@ var faults = []fault{
 		seed:  4339, stepsPattern: `rename east`, failurePattern: `not settled`,
 	},
 	{
-		what:  "the usage of a removed server counts forever",
-		edits: []edit{{"jetstream/internal/rpc/usage.go", "return !slices.Contains(online, server) || x.round-u.round > expiryRounds", "return false"}},
-		seed:  18901, stepsPattern: `is lost, removed(.|\n)*probe the limit`, failurePattern: `within the limit is stored`,
+		what: "the usage of a removed server counts forever",
+		edits: []edit{
+			{"jetstream/internal/rpc/usage.go", "return !slices.Contains(online, server) || x.round-u.round > expiryRounds", "return false"},
+			// Servers report once a second, and no client can see when. One could be lost before its first report, or its
+			// successor's could be missing from the sum. So they also report whenever the test looks at their usage.
+			{"jetstream/account.go", "localUsage(tier int) api.Usage {", `localUsage(tier int) api.Usage {
+				if ce := acc.engine.cluster.Load(); ce != nil {
+					use := map[string]any{acc.name: acc.storedBytes.BytesInTier(0)}
+					ce.rpc.SendJSON(rpc.UsageSubject, map[string]any{"from": acc.engine.opts.ServerName, "use": use})
+				}`},
+		},
+		// With three servers, the lost one has a replica wherever the stream is placed.
+		seed: 27422, stepsPattern: `servers 3, second cluster 0(.|\n)*is lost, removed.*\n.*probe the limit.*R3`, failurePattern: `within the limit is stored`,
 	},
 	{
 		what:  "a stream that has lost one of two replicas cannot be shrunk",
@@ -93,7 +103,7 @@ func TestOperatorFindsFaults(t *testing.T) {
 	if os.Getenv("MIDGE_PLANTED") == "" {
 		t.Skip("rebuilds the server for each fault: make planted")
 	}
-	test := build(t, "test", "-c", "-vet=off", "./test/operations")
+	test := build(t, "test", "-c", "-vet=off", "-ldflags=-s -w", "./test/operations")
 	sound := build(t, "build", "-ldflags=-s -w", "./cmd/midge")
 	for _, f := range faults {
 		t.Run(fmt.Sprint(f.seed, " ", f.what), func(t *testing.T) {
